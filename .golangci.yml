@@ -1,7 +1,7 @@
 version: "2"
 
 run:
-  build-tags: [chaos, e2e, interop]
+  build-tags: [chaos, e2e, interop, spire]
 
 issues:
   max-issues-per-linter: 0
@@ -16,6 +16,7 @@ linters:
     - depguard
     - errorlint
     - forbidigo
+    - gosec
     - misspell
     - revive
     - thelper
@@ -30,6 +31,9 @@ linters:
         path-except: ^(fsm|spt)/
       - linters: [forbidigo, unparam]
         path: _test\.go$
+      # Tests and development tools run programs and write files of their own choice.
+      - linters: [gosec]
+        path: _test\.go$|^(test|scripts)/
       # A scenario need not use every part of the rig that it gets.
       - linters: [revive]
         path: _test\.go$
@@ -135,6 +139,11 @@ linters:
             - {pkg: github.com/slim-cp/slim-cp, desc: "fsm uses proto, spt and fsm/topology only"}
             - {pkg: crypto/rand, desc: Apply must be deterministic}
             - {pkg: net, desc: Apply must not leave the process}
+        keyring:
+          list-mode: lax
+          files: ["**/keyring/*.go", "!$test"]
+          allow: [github.com/slim-cp/slim-cp/proto, github.com/slim-cp/slim-cp/fsm]
+          deny: [{pkg: github.com/slim-cp/slim-cp, desc: keyring uses fsm and proto only}]
         topology:
           list-mode: lax
           files: ["**/fsm/topology/*.go", "!$test"]
@@ -148,8 +157,8 @@ linters:
         southbound:
           list-mode: lax
           files: ["**/southbound/*.go", "!$test"]
-          allow: [github.com/slim-cp/slim-cp/proto, github.com/slim-cp/slim-cp/fsm, github.com/slim-cp/slim-cp/cluster, github.com/slim-cp/slim-cp/auth, github.com/slim-cp/slim-cp/budget, github.com/slim-cp/slim-cp/metrics, github.com/slim-cp/slim-cp/southbound/push, github.com/slim-cp/slim-cp/southbound/retry]
-          deny: [{pkg: github.com/slim-cp/slim-cp, desc: "southbound uses its push and retry, cluster, auth, fsm, budget, metrics and proto only"}]
+          allow: [github.com/slim-cp/slim-cp/proto, github.com/slim-cp/slim-cp/fsm, github.com/slim-cp/slim-cp/cluster, github.com/slim-cp/slim-cp/auth, github.com/slim-cp/slim-cp/keyring, github.com/slim-cp/slim-cp/budget, github.com/slim-cp/slim-cp/metrics, github.com/slim-cp/slim-cp/southbound/push, github.com/slim-cp/slim-cp/southbound/retry]
+          deny: [{pkg: github.com/slim-cp/slim-cp, desc: "southbound uses its push and retry, cluster, auth, keyring, fsm, budget, metrics and proto only"}]
         relay:
           list-mode: lax
           files: ["**/southbound/relay/*.go", "!$test"]
@@ -177,7 +186,8 @@ linters:
             - github.com/slim-cp/slim-cp/segmenttemplate
             - github.com/slim-cp/slim-cp/caller
             - github.com/slim-cp/slim-cp/logging
-          deny: [{pkg: github.com/slim-cp/slim-cp, desc: "reconciler and northbound use southbound, cluster, fsm, segmenttemplate, caller, budget, metrics, logging and proto only"}]
+            - github.com/slim-cp/slim-cp/keyring
+          deny: [{pkg: github.com/slim-cp/slim-cp, desc: "reconciler and northbound use southbound, cluster, keyring, fsm, segmenttemplate, caller, budget, metrics, logging and proto only"}]
         server:
           list-mode: lax
           files: ["**/server/*.go", "**/server/*/*.go", "!$test"]

@@ -21,14 +21,17 @@ type Conn struct {
 	closeOnce sync.Once
 	closed    chan struct{}
 	trusted   chan struct{} // closed with the first registration
+	host      func() string
+	admitted  func() error // by takeShare
 
 	// Guarded by of.mu.
-	opened     time.Time // or when the last stream was
-	used       bool      // it had a stream
-	streams    int       // that are held
-	registered bool
-	read       int // bytes before a registration
-	charged    int // of them to the bound of all
+	opened       time.Time // or when the last stream was
+	used         bool      // it had a stream
+	streams      int       // that are held
+	registered   bool
+	read         int // bytes before a registration
+	charged      int // of them to the bound of all
+	releaseShare func()
 }
 
 // Addr is the remote address of a Conn.
@@ -58,6 +61,9 @@ func (c *Conn) Read(p []byte) (int, error) {
 	case <-c.trusted:
 		return c.Conn.Read(p)
 	default:
+	}
+	if err := c.admitted(); err != nil {
+		return 0, err
 	}
 	if c.of.unfinished == 0 {
 		return c.Conn.Read(p)
@@ -219,3 +225,7 @@ func headersSize(headers metadata.MD) int {
 	}
 	return size
 }
+
+// SmallReadBuffer keeps a silent connection cheap: gRPC gives each 32 KiB before its first
+// byte. Long frames bypass the buffer.
+func SmallReadBuffer() grpc.ServerOption { return grpc.ReadBufferSize(2 << 10) }

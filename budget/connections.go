@@ -29,6 +29,7 @@ var errTooMuch = errors.New("too much was sent before a registration")
 type Connections struct {
 	limit      int
 	unfinished int // bytes of all together before registrations; 0: not bounded
+	perHost    *Quota
 
 	mu       sync.Mutex
 	open     map[*Conn]struct{}
@@ -46,6 +47,7 @@ type Counters struct {
 	Unfinished int    // bytes that unregistered connections hold now, beyond their free ones
 	Idle       uint64 // closed for lack of a stream
 	TooMuch    uint64 // closed for what they sent before a registration
+	OverShare  uint64 // closed because their host had too many
 	Held       uint64 // reads that had to wait for others' unfinished requests
 	Full       uint64 // times that the limit was reached
 }
@@ -54,7 +56,7 @@ type Counters struct {
 // have not registered (0: they are not bounded).
 func NewConnections(limit, unfinished int) *Connections {
 	return &Connections{
-		limit: limit, unfinished: unfinished, open: map[*Conn]struct{}{},
+		limit: limit, unfinished: unfinished, perHost: NewQuota(0), open: map[*Conn]struct{}{},
 		room: make(chan struct{}), changed: make(chan struct{}, 1),
 	}
 }
@@ -105,8 +107,10 @@ func (c *Connections) update() {
 }
 
 // add begins to count a connection.
-func (c *Connections) add(conn net.Conn) *Conn {
+func (c *Connections) add(conn net.Conn, proxies Proxies) *Conn {
 	added := &Conn{Conn: conn, of: c, opened: time.Now(), closed: make(chan struct{}), trusted: make(chan struct{})}
+	added.host = sync.OnceValue(func() string { return proxies.hostOf(conn.RemoteAddr()) })
+	added.admitted = sync.OnceValue(added.takeShare)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.open[added] = struct{}{}
@@ -123,6 +127,9 @@ func (c *Connections) remove(conn *Conn) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	delete(c.open, conn)
+	if conn.releaseShare != nil {
+		conn.releaseShare()
+	}
 	c.giveBack(conn)
 	c.update()
 	c.freed()

@@ -9,6 +9,7 @@ import (
 type listener struct {
 	net.Listener
 	of        *Connections
+	proxies   Proxies
 	closeOnce sync.Once
 	closed    chan struct{}
 }
@@ -16,7 +17,12 @@ type listener struct {
 // Listen returns a listener whose connections count. At the limit it accepts
 // nothing, so that descriptors are left for others.
 func (c *Connections) Listen(inner net.Listener) net.Listener {
-	return &listener{Listener: inner, of: c, closed: make(chan struct{})}
+	return c.ListenBehind(Proxies{}, inner)
+}
+
+// ListenBehind is Listen for a listener that proxies connect to.
+func (c *Connections) ListenBehind(proxies Proxies, inner net.Listener) net.Listener {
+	return &listener{Listener: inner, of: c, proxies: proxies, closed: make(chan struct{})}
 }
 
 // Accept implements net.Listener.
@@ -26,7 +32,7 @@ func (l *listener) Accept() (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	return l.of.add(conn), nil
+	return l.of.add(l.proxies.unwrap(conn), l.proxies), nil
 }
 
 // Close implements net.Listener.

@@ -21,6 +21,7 @@ func (m *Memory) Collectors(purpose string) []prometheus.Collector {
 func (c *Connections) Collectors(listener string) []prometheus.Collector {
 	const subsystem = "budget"
 	labels := metrics.Labels{"listener": listener}
+	const closed = "Connections that were closed: idle for lack of a stream, too_much for what they sent before a registration, host because their host had too many."
 	with := func(reason string) metrics.Labels { return metrics.Labels{"listener": listener, "reason": reason} }
 	gauge := func(name, help string, value func() int) prometheus.Collector {
 		return metrics.Gauge(subsystem, name, help, labels, value)
@@ -33,10 +34,9 @@ func (c *Connections) Collectors(listener string) []prometheus.Collector {
 		gauge("connections_limit", "Connections that may be open.", func() int { return c.limit }),
 		gauge("unfinished_bytes", "Bytes that connections without a registration hold, beyond those that each may.", func() int { return c.Counters().Unfinished }),
 		gauge("unfinished_limit_bytes", "Their limit, from which on their reads wait; 0: there is none.", func() int { return c.unfinished }),
-		metrics.Counter(subsystem, "closed_connections_total", "Connections that were closed: idle for lack of a stream, too_much for what they sent before a registration.",
-			with("idle"), counted(func(n Counters) uint64 { return n.Idle })),
-		metrics.Counter(subsystem, "closed_connections_total", "Connections that were closed: idle for lack of a stream, too_much for what they sent before a registration.",
-			with("too_much"), counted(func(n Counters) uint64 { return n.TooMuch })),
+		metrics.Counter(subsystem, "closed_connections_total", closed, with("idle"), counted(func(n Counters) uint64 { return n.Idle })),
+		metrics.Counter(subsystem, "closed_connections_total", closed, with("too_much"), counted(func(n Counters) uint64 { return n.TooMuch })),
+		metrics.Counter(subsystem, "closed_connections_total", closed, with("host"), counted(func(n Counters) uint64 { return n.OverShare })),
 		metrics.Counter(subsystem, "delayed_reads_total", "Reads that waited, since unfinished_bytes was at its limit.", labels, counted(func(n Counters) uint64 { return n.Held })),
 		metrics.Counter(subsystem, "exhausted_total", "Times that all connections but a reserve were in use.", labels, counted(func(n Counters) uint64 { return n.Full })),
 	}

@@ -57,6 +57,27 @@ func (a *seenPeers) set(id string, now seenPeer) {
 // Raft, which would merge them, so nobody passes on trust (hashicorp/raft#122,
 // openziti/ziti#4104).
 func (r *Replica) admit(ctx context.Context, hello *slimcppb.Hello) error {
+	if err := r.checkCluster(hello); err != nil || hello.GetClusterId() == "" {
+		return err
+	}
+	return r.checkStart(ctx, hello)
+}
+
+// admitUnproven judges a caller without a proof of membership. It may ask to join. If it
+// was removed, or runs on an older image, it is told so and stops.
+func (r *Replica) admitUnproven(hello *slimcppb.Hello, unproven error) error {
+	if err := r.checkCluster(hello); err != nil || hello.GetClusterId() == "" {
+		return err
+	}
+	id := hello.GetReplicaId()
+	if hello.GetKind() == slimcppb.ConnectionKind_CONNECTION_KIND_RPC && r.gate.isStarted() && !r.isMember(hello) {
+		return nil // a replica that has asked to join before knows the cluster's id
+	}
+	return cmp.Or(r.checkBoots(id, hello.GetBoots(), hello.GetBootId()), unproven)
+}
+
+// checkCluster refuses a caller that belongs to another cluster, or no longer to this one.
+func (r *Replica) checkCluster(hello *slimcppb.Hello) error {
 	own, theirs := r.identity.ownCluster(), hello.GetClusterId()
 	stranger := theirs == "" && hello.GetKind() == slimcppb.ConnectionKind_CONNECTION_KIND_RPC
 	switch {
@@ -72,7 +93,7 @@ func (r *Replica) admit(ctx context.Context, hello *slimcppb.Hello) error {
 	case r.store.View().ReplicaRemoved(hello.GetReplicaId()):
 		return fmt.Errorf("%w: set the data directory of %s aside and let it join anew", peer.ErrRemoved, hello.GetReplicaId())
 	}
-	return r.checkStart(ctx, hello)
+	return nil
 }
 
 // checkStart refuses who speaks for a replica and is not its present start: a copy of

@@ -8,6 +8,8 @@ import (
 
 	"github.com/hashicorp/raft"
 	autopilot "github.com/hashicorp/raft-autopilot"
+
+	"github.com/slim-cp/slim-cp/fsm"
 )
 
 const (
@@ -129,7 +131,7 @@ func (p *pilot) KnownServers() map[raft.ServerID]*autopilot.Server {
 			kind = heldBackNode
 		}
 		servers[id] = &autopilot.Server{
-			ID: id, Name: ReplicaName(member.ReplicaID), Address: raft.ServerAddress(member.Address),
+			ID: id, Name: fsm.ReplicaName(member.ReplicaID), Address: raft.ServerAddress(member.Address),
 			NodeStatus: status, Version: p.statuses[id].Version, RaftVersion: int(raft.ProtocolVersionMax),
 			IsLeader: member.ReplicaID == leader, NodeType: kind,
 		}

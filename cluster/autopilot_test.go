@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/cluster"
+	"github.com/slim-cp/slim-cp/fsm"
 )
 
 // voters returns the names of the members that vote, as a replica knows it.
@@ -14,7 +15,7 @@ func voters(replica *cluster.Replica) map[string]bool {
 	names := map[string]bool{}
 	for _, member := range replica.Members() {
 		if member.Voter {
-			names[cluster.ReplicaName(member.ReplicaID)] = true
+			names[fsm.ReplicaName(member.ReplicaID)] = true
 		}
 	}
 	return names

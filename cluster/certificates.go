@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/slim-cp/slim-cp/cluster/peer"
+	"github.com/slim-cp/slim-cp/fsm"
 )
 
 // IdentityMode says what becomes of a replica whose certificate does not bear its name.
@@ -42,7 +43,7 @@ func (p PeerIdentity) bears(leaf *x509.Certificate, replicaID string) error {
 	}
 	wanted := make([]string, len(p.Names))
 	for i, name := range p.Names {
-		wanted[i] = strings.ReplaceAll(name, namePlaceholder, ReplicaName(replicaID))
+		wanted[i] = strings.ReplaceAll(name, namePlaceholder, fsm.ReplicaName(replicaID))
 		for _, has := range held {
 			if strings.EqualFold(has, wanted[i]) {
 				return nil
@@ -73,8 +74,9 @@ type certificates struct {
 	ownID    string
 	logger   hclog.Logger
 
-	mu     sync.Mutex
-	logged map[string]bool // what was logged, by replica
+	mu      sync.Mutex
+	logged  map[string]bool // what was logged, by replica
+	unnamed map[string]bool // replicas whose last certificate did not bear their name
 }
 
 // judge is asked on each new connection. A replica is named in the log once.
@@ -83,6 +85,7 @@ func (c *certificates) judge(leaf *x509.Certificate, replicaID string) error {
 		return nil
 	}
 	err := c.identity.bears(leaf, replicaID)
+	c.setUnnamed(replicaID, err != nil && c.identity.Mode == IdentityWarn)
 	switch {
 	case err == nil && replicaID != c.ownID && c.identity.bears(leaf, c.ownID) == nil:
 		if c.first(replicaID) {
@@ -128,4 +131,20 @@ func (c *certificates) checkOwn(peers *Peers) error {
 		return fmt.Errorf("%w; give it one of these names, or let cluster.tls.peer_identity.mode be warn", err)
 	}
 	return nil
+}
+
+func (c *certificates) setUnnamed(replicaID string, unnamed bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.unnamed == nil || len(c.unnamed) >= maxSeenPeers {
+		c.unnamed = map[string]bool{}
+	}
+	c.unnamed[replicaID] = unnamed
+}
+
+// isUnnamed reports whether a replica was let in with a certificate that does not bear its name.
+func (c *certificates) isUnnamed(replicaID string) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.unnamed[replicaID]
 }

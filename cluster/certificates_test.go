@@ -47,7 +47,7 @@ func speakFor(t *testing.T, e *ensemble, hello *slimcppb.Hello, kind slimcppb.Co
 		t.Fatal(err)
 	}
 	port := peer.NewPort(peer.Options{
-		Listener: listener, ClientTLS: func() *tls.Config { return client }, Dial: e.network.dial("stranger"),
+		Listener: listener, ClientTLS: func() *tls.Config { return client }, Dial: e.network.dial("stranger"), Keys: e.stolenKeys(),
 		Hello:   func() *slimcppb.Hello { return hello },
 		Admit:   func(context.Context, *slimcppb.Hello) error { return nil },
 		Refused: func(*slimcppb.HelloAnswer, error) {},

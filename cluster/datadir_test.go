@@ -202,7 +202,7 @@ func TestConfiguredNameThatIsNotUsedIsLogged(t *testing.T) {
 		}
 		id := replica.ReplicaID()
 		stop(t, replica)
-		if cluster.ReplicaName(id) != "old" {
+		if fsm.ReplicaName(id) != "old" {
 			t.Errorf("started as %s: the id is %s", name, id)
 		}
 		if got := strings.Contains(log.String(), "ignoring the configured name"); got != want {

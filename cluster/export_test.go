@@ -6,6 +6,9 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/slim-cp/slim-cp/cluster/peer"
+	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 // Limits that tests fill up.
@@ -134,3 +137,24 @@ func (r *Replica) HasLogEntry(index uint64) bool {
 
 // Raft returns the library's replica.
 func (r *Replica) Raft() *raft.Raft { return r.raft }
+
+// Keys returns the membership keys as they are now, for a caller that requires no proof itself.
+func (r *Replica) Keys() peer.Keys {
+	record := *r.keys.record.Load()
+	record.Reported = nil
+	keys := &membershipKeys{isMember: func(string) bool { return true }}
+	keys.record.Store(&record)
+	return keys
+}
+
+// RequiredKey returns the oldest membership key that is accepted from a replica.
+func (r *Replica) RequiredKey(id string) uint64 { return r.keys.Required(id) }
+
+// DialMember says why Raft cannot connect to a replica, nil if it can.
+func (r *Replica) DialMember(ctx context.Context, id string) error {
+	conn, err := r.dial(ctx, slimcppb.ConnectionKind_CONNECTION_KIND_RAFT, id)
+	if err != nil {
+		return err
+	}
+	return conn.Close()
+}

@@ -14,6 +14,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/slim-cp/slim-cp/cluster"
+	"github.com/slim-cp/slim-cp/fsm"
 )
 
 // The public faults of the Raft library, one test each. Where the library still
@@ -476,7 +477,7 @@ func TestTransferGoesToALivingFollower(t *testing.T) {
 		t.Errorf("transfer to a dead replica: %v", err)
 	}
 	to, err := e.replicas[leader].TransferLeadership(t.Context(), "")
-	if err != nil || cluster.ReplicaName(to) != alive {
+	if err != nil || fsm.ReplicaName(to) != alive {
 		t.Errorf("transferred to %s, %v", to, err)
 	}
 }

@@ -117,6 +117,7 @@ func registerNamed(node string, counter uint64) *slimcppb.Command {
 	return &slimcppb.Command{Payload: &slimcppb.Command_RegisterNode{RegisterNode: &slimcppb.RegisterNode{
 		Session: &slimcppb.SessionName{ReplicaId: "other-01", BootId: "boot", Counter: counter},
 		Group:   "g", Node: node,
+		Resumed: true, // no limit applies: tests fill the log with these
 	}}}
 }
 

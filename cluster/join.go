@@ -284,6 +284,11 @@ func (r *Replica) acceptable(ctx context.Context, request *slimcppb.JoinRequest)
 	if known && present.Address != request.GetAdvertise() && r.livesAt(ctx, present.Address, id, request.GetBootId()) {
 		return fmt.Errorf("%w: %s", ErrDuplicate, copiedDirectory(id, request.GetAdvertise(), present.Address))
 	}
+	// Only where certificates bind names does a name stand for a credential.
+	if name := fsm.ReplicaName(id); !known && r.options.Peers.Identity.Mode == IdentityRequire && view.NameDenied(name) {
+		return fmt.Errorf("%w: a replica named %s was removed, and its certificate may still be valid: run \"slim-cp cluster allow %s\" on a member, then join again",
+			ErrMembership, name, name)
+	}
 	if !known && len(r.Members()) >= maxReplicas {
 		return fmt.Errorf("%w: the cluster has %d replicas, at most %d are accepted", ErrMembership, len(r.Members()), maxReplicas)
 	}
@@ -309,7 +314,11 @@ func (r *Replica) livesAt(ctx context.Context, address, id, bootID string) bool 
 func (r *Replica) provesReachable(ctx context.Context, request *slimcppb.JoinRequest) error {
 	ctx, cancel := context.WithTimeout(ctx, reachTimeout)
 	defer cancel()
-	conn, answer, err := r.network.port.Dial(ctx, slimcppb.ConnectionKind_CONNECTION_KIND_RPC, request.GetAdvertise())
+	wanted := ""
+	if r.inConfiguration(request.GetReplicaId()) {
+		wanted = request.GetReplicaId() // only the member itself can change its address
+	}
+	conn, answer, err := r.network.port.DialReplica(ctx, slimcppb.ConnectionKind_CONNECTION_KIND_RPC, wanted, []string{request.GetAdvertise()})
 	if err != nil {
 		return fmt.Errorf("%w: the leader %s cannot reach %s at %s, which it advertises: %w",
 			ErrMembership, r.ReplicaID(), request.GetReplicaId(), request.GetAdvertise(), err)

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -106,7 +105,7 @@ func (r *Replica) findMember(nameOrID string) (Member, error) {
 		if member.ReplicaID == nameOrID {
 			return member, nil
 		}
-		if ReplicaName(member.ReplicaID) == nameOrID {
+		if fsm.ReplicaName(member.ReplicaID) == nameOrID {
 			found = append(found, member)
 		}
 	}
@@ -117,15 +116,6 @@ func (r *Replica) findMember(nameOrID string) (Member, error) {
 		return Member{}, fmt.Errorf("%w: %q is neither the name nor the id of a member", ErrUnknownReplica, nameOrID)
 	}
 	return Member{}, fmt.Errorf("%w: %d members are called %q, give the id of one", ErrMembership, len(found), nameOrID)
-}
-
-// ReplicaName returns the name in a replica id, which is the name and eight
-// hexadecimal digits.
-func ReplicaName(replicaID string) string {
-	if at := strings.LastIndexByte(replicaID, '-'); at > 0 {
-		return replicaID[:at]
-	}
-	return replicaID
 }
 
 // change makes one change of Raft's configuration, with a deadline that the
@@ -236,7 +226,7 @@ func (r *Replica) finishRemoval(ctx context.Context, nameOrID string) bool {
 	}
 	removed := false
 	for record := range r.store.View().Replicas() {
-		if record.ID != nameOrID && ReplicaName(record.ID) != nameOrID {
+		if record.ID != nameOrID && fsm.ReplicaName(record.ID) != nameOrID {
 			continue
 		}
 		if !record.Removed {
@@ -296,11 +286,11 @@ func (r *Replica) remove(ctx context.Context, member Member) error {
 	return nil
 }
 
-// deny notes in the state that an id never joins again.
+// deny notes in the state that an id never joins again, and rotates the membership key.
 func (r *Replica) deny(ctx context.Context, replicaID string) error {
 	_, term := r.Leadership()
 	return accepted(r.ProposeAsLeader(ctx, term, &slimcppb.Command{
-		Payload: &slimcppb.Command_RemoveReplica{RemoveReplica: &slimcppb.RemoveReplica{ReplicaId: replicaID}},
+		Payload: &slimcppb.Command_RemoveReplica{RemoveReplica: &slimcppb.RemoveReplica{ReplicaId: replicaID, MembershipKey: newMembershipKey()}},
 	}))
 }
 
@@ -480,7 +470,7 @@ func (r *Replica) transferTarget(ctx context.Context, nameOrID string) (Member, 
 	var best *MemberStatus
 	failed, term := "", r.raft.CurrentTerm()
 	for _, status := range r.describeMembers(ctx) {
-		named := nameOrID == status.ReplicaID || nameOrID == ReplicaName(status.ReplicaID)
+		named := nameOrID == status.ReplicaID || nameOrID == fsm.ReplicaName(status.ReplicaID)
 		if nameOrID != "" && !named {
 			continue
 		}
@@ -536,7 +526,7 @@ func (r *Replica) FinalizeUpgrade(ctx context.Context) (schema uint32, err error
 		}
 	}
 	err = accepted(r.ProposeAsLeader(ctx, term, &slimcppb.Command{
-		Payload: &slimcppb.Command_FinalizeUpgrade{FinalizeUpgrade: &slimcppb.FinalizeUpgrade{Schema: schema}},
+		Payload: &slimcppb.Command_FinalizeUpgrade{FinalizeUpgrade: &slimcppb.FinalizeUpgrade{Schema: schema, MembershipKey: newMembershipKey()}},
 	}))
 	return schema, err
 }

@@ -227,21 +227,21 @@ func TestDemotedReplicaStaysWithoutAVote(t *testing.T) {
 	}
 	eventually(t, "the new one votes", func() bool {
 		for _, member := range e.replicas["a"].Members() {
-			if cluster.ReplicaName(member.ReplicaID) == "d" {
+			if fsm.ReplicaName(member.ReplicaID) == "d" {
 				return member.Voter
 			}
 		}
 		return false
 	})
 	for _, status := range e.replicas["a"].Status(t.Context()).Members {
-		if name := cluster.ReplicaName(status.ReplicaID); name == "c" && (status.Voter || !status.HeldBack) {
+		if name := fsm.ReplicaName(status.ReplicaID); name == "c" && (status.Voter || !status.HeldBack) {
 			t.Errorf("the demoted replica: %+v", status)
 		}
 	}
 	e.promote("c")
 	eventually(t, "it votes again", func() bool {
 		for _, status := range e.replicas["a"].Status(t.Context()).Members {
-			if cluster.ReplicaName(status.ReplicaID) == "c" {
+			if fsm.ReplicaName(status.ReplicaID) == "c" {
 				return status.Voter && !status.HeldBack
 			}
 		}

@@ -245,17 +245,18 @@ func (r *Replica) keepAddress(ctx context.Context, _ uint64) {
 type recordedUnder struct {
 	generation uint64
 	schema     uint32
+	key        uint64 // the newest membership key
 }
 
 func (r *Replica) recordsUnder() recordedUnder {
 	view := r.store.View()
-	return recordedUnder{generation: view.Generation(), schema: view.ActiveSchema()}
+	return recordedUnder{generation: view.Generation(), schema: view.ActiveSchema(), key: r.keys.Newest()}
 }
 
 // record notes in the state what this replica is.
 func (r *Replica) record(ctx context.Context) bool {
 	known, ok := r.store.View().Replica(r.ReplicaID())
-	if ok && known.BootID == r.bootID && known.Address == r.network.advertise &&
+	if ok && known.BootID == r.bootID && known.Address == r.network.advertise && known.MembershipKey >= r.keys.Newest() &&
 		(known.Boots == r.identity.boots() || r.store.View().ActiveSchema() < 2) {
 		return true
 	}
@@ -275,10 +276,10 @@ func (r *Replica) record(ctx context.Context) bool {
 func (r *Replica) ownRecord() *slimcppb.Command {
 	record := &slimcppb.RecordReplica{
 		ReplicaId: r.ReplicaID(), BootId: r.bootID, Name: r.options.Name,
-		Version: r.options.Version, Schema: fsm.SchemaVersion, Boots: r.identity.boots(),
+		Version: r.options.Version, Schema: fsm.SchemaVersion, Boots: r.identity.boots(), EncryptionKeys: r.options.EncryptionKeys,
 	}
 	if r.network != nil {
-		record.Address = r.network.advertise
+		record.Address, record.MembershipKey = r.network.advertise, r.keys.Newest()
 	}
 	return &slimcppb.Command{Payload: &slimcppb.Command_RecordReplica{RecordReplica: record}}
 }

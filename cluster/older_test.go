@@ -11,6 +11,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/slim-cp/slim-cp/cluster"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -98,7 +99,11 @@ func TestReplicasOfAnOlderVersion(t *testing.T) {
 	e := newEnsemble(t)
 	members := []string{"a", "b", "c"}
 	e.network.setOlder(members...)
-	e.form(members...)
+	for _, name := range members {
+		e.start(name, func(o *cluster.Options) { *o = o.WithSchema(2) }) // without membership keys
+	}
+	e.unite(members...)
+	e.waitVoters(members...)
 	for i, older := range [][]string{{"b", "c"}, {"c"}, {}, {"a"}, {"a", "b"}} {
 		changed := []string{"a", "b", "c", "a", "b"}[i]
 		e.kill(changed)

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/slim-cp/slim-cp/fsm"
 )
 
 const (
@@ -90,6 +92,10 @@ type Options struct {
 	// MaxLogBytes bounds the entries of the log together (protocol X6). 0 stands for
 	// 256 MiB, or for 64 MiB in memory; less than 32 MiB is refused.
 	MaxLogBytes uint64
+	// EncryptionKeys are the ids of the keys with which this replica can decrypt secrets.
+	EncryptionKeys []string
+	// ImportSecret converts the secrets of a snapshot that is restored; nil: they stay.
+	ImportSecret fsm.SecretImporter
 	// Now is the clock that stamps commands (protocol D6), time.Now if nil.
 	Now func() time.Time
 

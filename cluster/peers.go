@@ -108,6 +108,8 @@ func (r *Replica) openNetwork(peers *Peers) *network {
 		Hello:         r.hello,
 		LastIndex:     r.lastIndex,
 		Admit:         r.admit,
+		Keys:          r.keys,
+		AdmitUnproven: r.admitUnproven,
 		Refused:       r.refused,
 		Certificate:   r.certificates.judge,
 		Met:           r.met,

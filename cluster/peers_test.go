@@ -144,6 +144,9 @@ func (e *ensemble) transfer(name string) {
 	e.tb.Helper()
 	eventually(e.tb, name+" leads", func() bool {
 		_, err := e.replicas[e.leader()].TransferLeadership(e.tb.Context(), name)
+		if err != nil && strings.Contains(err.Error(), "failed in this term") { // a busy machine: another term has to begin
+			_, _ = e.replicas[e.leader()].TransferLeadership(e.tb.Context(), "")
+		}
 		leading, _ := e.replicas[name].Leadership()
 		return err == nil && leading
 	})
@@ -163,7 +166,7 @@ func (e *ensemble) waitVotersOf(present []string, names ...string) {
 			var voters []string
 			for _, member := range e.replicas[name].Members() {
 				if member.Voter {
-					voters = append(voters, cluster.ReplicaName(member.ReplicaID))
+					voters = append(voters, fsm.ReplicaName(member.ReplicaID))
 				}
 			}
 			if slices.Sort(voters); !slices.Equal(voters, slices.Sorted(slices.Values(names))) || !e.replicas[name].Ready() {

@@ -245,7 +245,8 @@ func carryOut(recovery *Recovery, options RecoverOptions) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, storage.close()) }()
-	if err := errors.Join(lowerCommitted(options.DataDir, recovery.LastIndex), removeFence(options.DataDir)); err != nil {
+	keys := filepath.Join(options.DataDir, keysFile) // the next start takes them from the recovered state
+	if err := errors.Join(lowerCommitted(options.DataDir, recovery.LastIndex), removeFence(options.DataDir), os.RemoveAll(keys)); err != nil {
 		return storeFailed(err)
 	}
 	if recovery.Cut > 0 {
@@ -319,7 +320,7 @@ func (m *recoveredMachine) barOthers() {
 		}
 		entry.Commands = append(entry.Commands, &slimcppb.Command{
 			Schema: 1, Generation: view.Generation(), Term: view.Term(), TimeUnixNanos: view.Clock().UnixNano(),
-			Payload: &slimcppb.Command_RemoveReplica{RemoveReplica: &slimcppb.RemoveReplica{ReplicaId: member.ReplicaID}},
+			Payload: &slimcppb.Command_RemoveReplica{RemoveReplica: &slimcppb.RemoveReplica{ReplicaId: member.ReplicaID, MembershipKey: newMembershipKey()}},
 		})
 	}
 	if len(entry.GetCommands()) > 0 {

@@ -27,6 +27,7 @@ type Replica struct {
 	store    *fsm.Store
 	identity *identity
 	bootID   string
+	keys     *membershipKeys // nil on a lone replica
 
 	storage   *storage
 	logWrites logWrites
@@ -214,7 +215,7 @@ func (r *Replica) startRaft(config *raft.Config) error {
 	}
 	machine := &stateMachine{
 		store: r.store, fail: r.fail, leaderStarted: r.readiness.notify,
-		snapshotMoved: r.storage.log.Disk.SnapshotMoved, applied: r.storage.committed.raise,
+		snapshotMoved: r.storage.log.Disk.SnapshotMoved, applied: r.storage.committed.raise, changed: r.followKeys,
 	}
 	if r.options.DataDir != "" {
 		logs = &guardedLogs{LogStore: logs, storage: r.storage, fence: r.fenceOff}
@@ -247,6 +248,10 @@ func (r *Replica) openTransport(config *raft.Config) (raft.Transport, error) {
 	if r.options.Peers != nil {
 		r.certificates = certificates{identity: r.options.Peers.Identity, ownID: r.ReplicaID(), logger: r.logger}
 		if err := r.certificates.checkOwn(r.options.Peers); err != nil {
+			return nil, err
+		}
+		var err error
+		if r.keys, err = loadMembershipKeys(r.options.DataDir, r.inConfiguration); err != nil {
 			return nil, err
 		}
 		r.gate = newGate(r)

@@ -53,7 +53,7 @@ func (r *Replica) SaveStaleSnapshot(w io.Writer) (fsm.SnapshotInfo, error) {
 }
 
 func writeSnapshot(view *fsm.View, w io.Writer) (fsm.SnapshotInfo, error) {
-	snapshot := view.Snapshot()
+	snapshot := view.Snapshot().Backup()
 	if err := snapshot.Write(w); err != nil {
 		return fsm.SnapshotInfo{}, fmt.Errorf("write the snapshot: %w", err)
 	}
@@ -111,7 +111,7 @@ func (r *Replica) RestoreSnapshot(ctx context.Context, file io.Reader, force boo
 	if err := r.barrier(ctx); err != nil {
 		return fsm.SnapshotInfo{}, err
 	}
-	info, err := fsm.RewriteSnapshot(rewritten, received, r.store.View(), fsm.RestoreOptions{Now: r.options.Now(), Force: force})
+	info, err := fsm.RewriteSnapshot(rewritten, received, r.store.View(), fsm.RestoreOptions{Now: r.options.Now(), Force: force, Secrets: r.options.ImportSecret})
 	if err != nil {
 		return fsm.SnapshotInfo{}, err
 	}

@@ -190,6 +190,7 @@ func newStranger(t *testing.T, e *ensemble, clusterID, hello string) stranger {
 	port := peer.NewPort(peer.Options{
 		Listener: listener,
 		Dial:     e.network.dial("stranger"),
+		Keys:     e.stolenKeys(),
 		Hello: func() *slimcppb.Hello {
 			return &slimcppb.Hello{ClusterId: clusterID, ReplicaId: hello, BootId: "boot", Advertise: "stranger:1"}
 		},

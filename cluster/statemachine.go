@@ -26,6 +26,8 @@ type stateMachine struct {
 	// applied is called with the last entry of each batch that was applied, if it is not
 	// nil. It must not block.
 	applied func(index, term uint64)
+	// changed is called after each batch and each snapshot, if it is not nil.
+	changed func()
 
 	leaderTerm uint64
 	// stopped is set once an entry could not be applied. Nothing is applied and
@@ -73,7 +75,7 @@ func (m *stateMachine) ApplyBatch(logs []*raft.Log) []any {
 	if last := logs[len(logs)-1]; m.stopped == nil && m.applied != nil {
 		m.applied(last.Index, last.Term)
 	}
-	m.noticeLeader()
+	m.notify()
 	return responses
 }
 
@@ -82,7 +84,10 @@ func (m *stateMachine) stop(err error) {
 	m.fail(err)
 }
 
-func (m *stateMachine) noticeLeader() {
+func (m *stateMachine) notify() {
+	if m.changed != nil {
+		m.changed()
+	}
 	if term := m.store.View().LeaderTerm(); term != m.leaderTerm {
 		m.leaderTerm = term
 		m.leaderStarted()
@@ -110,7 +115,7 @@ func (m *stateMachine) Restore(snapshot io.ReadCloser) error {
 		}
 		return err
 	}
-	m.noticeLeader()
+	m.notify()
 	return nil
 }
 

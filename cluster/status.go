@@ -59,6 +59,8 @@ type MemberStatus struct {
 	Ports *slimcppb.PortCounters
 	// HeldBack: an operator keeps it from voting.
 	HeldBack bool
+	// CertificateUnnamed: its certificate does not bear its name.
+	CertificateUnnamed bool
 	// Hashes of its state at the last checkpoints.
 	Hashes []*slimcppb.StateHash
 	// Distrusted says why its state is not to be used.
@@ -101,6 +103,9 @@ func (r *Replica) Status(ctx context.Context) Status {
 	}
 	s.LeaderWorks = r.Ready()
 	s.Members = r.describeMembers(ctx)
+	for i, member := range s.Members {
+		s.Members[i].CertificateUnnamed = r.certificates.isUnnamed(member.ReplicaID)
+	}
 	if r.leaderID() == "" {
 		s.LeaderID = "" // it was lost while the members were asked
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/slim-cp/slim-cp/cluster/raftlog"
+	"github.com/slim-cp/slim-cp/fsm"
 )
 
 // keyCurrentTerm is raft's key of the current term in its stable store.
@@ -83,8 +84,29 @@ func (s *storage) openSnapshots(dir string, logger hclog.Logger) error {
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrDataDir, err)
 	}
-	s.snapshots = s.log.Snapshots(files)
+	s.snapshots = s.log.Snapshots(privateSnapshots{files, filepath.Join(dir, snapshotsDir)})
 	return nil
+}
+
+// privateSnapshots gives the library's files the modes 0700 and 0600, which a copy of
+// them keeps.
+type privateSnapshots struct {
+	raft.SnapshotStore
+	dir string
+}
+
+// Create implements raft.SnapshotStore.
+func (p privateSnapshots) Create(
+	version raft.SnapshotVersion, index, term uint64, members raft.Configuration, membersIndex uint64, transport raft.Transport,
+) (raft.SnapshotSink, error) {
+	sink, err := p.SnapshotStore.Create(version, index, term, members, membersIndex, transport)
+	if err != nil {
+		return nil, err
+	}
+	for name, mode := range map[string]os.FileMode{".": 0o700, "meta.json": 0o600, "state.bin": 0o600} {
+		_ = os.Chmod(filepath.Join(p.dir, sink.ID()+".tmp", name), mode) // keepPrivate warns of a file system without modes
+	}
+	return sink, nil
 }
 
 // snapshotsDir is where the library keeps snapshots in the data directory.
@@ -130,7 +152,7 @@ func (s *storage) openIdentity(options Options, logger hclog.Logger) error {
 		return fmt.Errorf("%w: %s belongs to cluster %s but holds neither log nor snapshot; %s",
 			ErrDataDir, options.DataDir, s.identity.clusterID(), setAside)
 	case err == nil:
-		if id := s.identity.replicaID(); options.Name != "" && ReplicaName(id) != options.Name {
+		if id := s.identity.replicaID(); options.Name != "" && fsm.ReplicaName(id) != options.Name {
 			logger.Warn("ignoring the configured name: the data directory keeps the name that it was created with",
 				"configured", options.Name, "replica", id)
 		}

@@ -244,7 +244,7 @@ func (e *ensemble) callerPort(hello *slimcppb.Hello) *peer.Port {
 		e.tb.Fatal(err)
 	}
 	port := peer.NewPort(peer.Options{
-		Listener: listener, Dial: e.network.dial("stranger"), Logger: quiet(e.tb),
+		Listener: listener, Dial: e.network.dial("stranger"), Keys: e.stolenKeys(), Logger: quiet(e.tb),
 		Hello: func() *slimcppb.Hello {
 			return &slimcppb.Hello{
 				ClusterId: hello.GetClusterId(), ReplicaId: hello.GetReplicaId(), BootId: hello.GetBootId(),

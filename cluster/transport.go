@@ -178,10 +178,8 @@ func (t *memberTransport) leave(caller string) {
 // count bounds the connections of all callers together that are no members: each may
 // have many ids.
 func (t *memberTransport) count(conn *peer.Conn) net.Conn {
-	if t.gate.isStarted() {
-		if _, member := t.gate.replica.member(conn.Caller()); member {
-			return conn
-		}
+	if t.gate.replica.inConfiguration(conn.Caller()) {
+		return conn
 	}
 	kept, excess := t.strangers.add(conn, "")
 	if excess != nil {

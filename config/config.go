@@ -1,6 +1,7 @@
 package config
 
 import (
+	"net/netip"
 	"slices"
 	"time"
 )
@@ -19,6 +20,9 @@ type Config struct {
 	Limits                Limits
 	Cluster               *Cluster // nil without a cluster section
 	Admin                 Admin
+	Audit                 Audit
+	// EncryptionKeys encrypt the secrets of groups: 32 bytes each, the preferred one first.
+	EncryptionKeys []Secret
 
 	// Warnings are lines for the log: what was ignored, and why.
 	Warnings []string
@@ -45,6 +49,11 @@ type Listener struct {
 	// prove nothing.
 	Roles               map[string]Role
 	AllowAnonymousAdmin bool
+
+	// Proxies are exempt from the limits per host. With ProxyProtocol they must say for
+	// whom they connect, and the limits apply to that host.
+	Proxies       []netip.Prefix
+	ProxyProtocol bool
 
 	// Limits of one HTTP/2 connection; 0 leaves them to the server.
 	MaxConcurrentStreams uint32
@@ -157,11 +166,6 @@ type Sessions struct {
 	ShutdownDelay      time.Duration // between the pause of the listeners and the end of a replica
 }
 
-// Limits bound what a peer may cost.
-type Limits struct {
-	MaxMessageSize int // bytes of one received gRPC message
-}
-
 // Cluster is a replica's part in a cluster.
 type Cluster struct {
 	Name      string // empty: the host's name
@@ -257,7 +261,8 @@ func Default() *Config {
 			TombstoneRetention: time.Minute,
 			ShutdownDelay:      time.Second,
 		},
-		Limits: Limits{MaxMessageSize: 64 * mebibyte},
+		Limits: defaultLimits(),
+		Audit:  Audit{MaxSize: 10 * mebibyte},
 		Admin:  Admin{Enabled: true, Endpoint: Endpoint{Network: "tcp", Address: defaultAdminHost + ":" + defaultAdminPort}},
 	}
 }

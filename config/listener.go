@@ -44,12 +44,20 @@ func (v value) listener(more func(*Listener) fields) Listener {
 	table["keepalive"] = optional(keepalive(&l.Keepalive))
 	table["max_concurrent_streams"] = optional(integer(&l.MaxConcurrentStreams, 0, math.MaxUint32))
 	table["max_header_list_size"] = optional(integer(&l.MaxHeaderListSize, 0, math.MaxUint32))
+	table["proxies"] = networks(&l.Proxies)
+	table["proxy_protocol"] = boolean(&l.ProxyProtocol)
 	if more != nil {
 		maps.Copy(table, more(&l))
 	}
 	found := v.object(table)
 	found.require("endpoint", acceptedEndpoint)
 	found.checkRoles(l)
+	if len(l.Proxies) > 0 && l.Endpoint.Network == "unix" {
+		found.failAt("proxies", "not on a Unix socket: accepted: on a listener with HOST:PORT")
+	}
+	if l.ProxyProtocol {
+		found.require("proxies", "the addresses of the proxies that send the PROXY protocol")
+	}
 	if found.valid && !found.old && !transport.old {
 		found.checkTransport(l)
 	}

@@ -20,6 +20,8 @@ func (v value) config(c *Config) {
 		"sessions":                optional(sessions(&c.Sessions)),
 		"limits":                  optional(limits(&c.Limits)),
 		"cluster":                 optional(cluster(&c.Cluster)),
+		"audit":                   optional(audit(&c.Audit)),
+		"encryption":              encryption(&c.EncryptionKeys),
 		"admin":                   optional(admin(&c.Admin)),
 	})
 	found.checkDatabase(c.Cluster, c.Database)
@@ -169,20 +171,3 @@ func sessions(s *Sessions) decode {
 		})
 	}
 }
-
-func limits(l *Limits) decode {
-	return func(v value) {
-		size := l.MaxMessageSize / mebibyte
-		v.object(fields{
-			"max_message_size": integer(&size, minMessageSize, maxMessageSize),
-		})
-		l.MaxMessageSize = size * mebibyte
-	}
-}
-
-// Bounds of max_message_size in MiB: a node may send 4 (upstream's own limit),
-// and gRPC cannot receive more than 2 GiB.
-const (
-	minMessageSize = 4
-	maxMessageSize = 2047
-)

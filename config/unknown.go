@@ -15,8 +15,8 @@ var restrictions = []string{
 
 // essential are the keys of the top level in whose place a default would be another
 // control plane: other ports or plaintext, a state that vanishes, a replica that is
-// alone, no topology.
-var essential = []string{"cluster", "database", "northbound", "southbound", "topology"}
+// alone, secrets in plaintext, no topology.
+var essential = []string{"cluster", "database", "encryption", "northbound", "southbound", "topology"}
 
 // unknownKeyIsFatal reports whether a file is refused for an unknown key of this
 // map. Ignored, a misspelled key of the topology or of the registration would take

@@ -88,7 +88,11 @@ func (a *applier) fenced() Result {
 		return Result{Err: ErrStaleTerm}
 	}
 	a.advanceClock()
+	linksFull := a.LinksFull()
 	result := a.dispatch()
+	if linksFull && !a.LinksFull() {
+		a.retryLinks()
+	}
 	if a.pairsChanged {
 		a.topologyChanged()
 	}
@@ -104,7 +108,7 @@ func leadersWork(command *slimcppb.Command) bool {
 		*slimcppb.Command_NodeReconciled, *slimcppb.Command_Observed, *slimcppb.Command_ReplaceLink,
 		*slimcppb.Command_PurgeTombstones, *slimcppb.Command_SetRenderedSegments, *slimcppb.Command_RemoveReplica,
 		*slimcppb.Command_HoldReplica, *slimcppb.Command_Checkpoint, *slimcppb.Command_Probe,
-		*slimcppb.Command_MakeLinks:
+		*slimcppb.Command_MakeLinks, *slimcppb.Command_EncryptSecrets:
 		return true
 	}
 	return false
@@ -164,6 +168,10 @@ func (a *applier) dispatch() Result {
 		return a.recordReplica(payload.RecordReplica)
 	case *slimcppb.Command_RemoveReplica:
 		return a.removeReplica(payload.RemoveReplica)
+	case *slimcppb.Command_AllowReplica:
+		return a.allowReplica(payload.AllowReplica)
+	case *slimcppb.Command_EncryptSecrets:
+		return a.encryptSecrets(payload.EncryptSecrets)
 	case *slimcppb.Command_HoldReplica:
 		return a.holdReplica(payload.HoldReplica)
 	case *slimcppb.Command_FinalizeUpgrade:
@@ -195,6 +203,7 @@ func (a *applier) initCluster(command *slimcppb.InitCluster) Result {
 	a.advanceClock()
 	a.meta.ActiveSchema = max(1, command.GetActiveSchema())
 	a.meta.ClusterID, a.meta.Generation = command.GetClusterId(), 1
+	a.addMembershipKey(command.GetMembershipKey())
 	return Result{}
 }
 
@@ -212,7 +221,7 @@ func (a *applier) leaderStarted(command *slimcppb.LeaderStarted) Result {
 
 func (a *applier) forgetEnded(replica string, over func(boot string) bool) {
 	var forget []endedSession
-	for ended := range a.ended.from(endedSession{name: SessionName{ReplicaID: replica}}) {
+	for ended := range scanFrom(a.ended, endedSession{name: SessionName{ReplicaID: replica}}) {
 		if ended.name.ReplicaID != replica {
 			break
 		}

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -79,12 +81,9 @@ func (a *applier) dropFileSecret(group string) {
 	if at < 0 {
 		return
 	}
-	// The message is shared with older views: it is copied, not changed.
-	a.fleet = &slimcppb.FleetConfig{
-		Topology:           a.fleet.GetTopology(),
-		EnforcedConnection: a.fleet.GetEnforcedConnection(),
-		RegistrationAuth:   a.fleet.GetRegistrationAuth(),
-		Graces:             a.fleet.GetGraces(),
-		Secrets:            slices.Delete(slices.Clone(a.fleet.GetSecrets()), at, at+1),
+	a.fleet = proto.CloneOf(a.fleet) // older views share it
+	a.fleet.Secrets = slices.Delete(a.fleet.GetSecrets(), at, at+1)
+	if a.meta.ActiveSchema < SecuritySchema {
+		a.fleet.Limits = nil // older versions drop the fields that they do not know
 	}
 }

@@ -12,6 +12,7 @@ func (a *applier) announce(command *slimcppb.Announce) Result {
 	if err != nil {
 		return Result{Err: err}
 	}
+	defer a.resyncIfRoom(node, a.namesFull(node))
 	for _, change := range command.GetChanges() {
 		name, err := nameFromProto(change.GetName())
 		if err != nil {
@@ -57,6 +58,9 @@ func (a *applier) addAnnouncer(name Name, node *Node, epoch uint64, replay bool)
 	}
 	if at := announcerIndex(announcers, node.ID); at >= 0 {
 		a.announceAgain(record, at, epoch, replay)
+		return
+	}
+	if a.namesFull(node) {
 		return
 	}
 	a.tombstones.delete(&Tombstone{Name: name, Announcer: Announcer{NodeID: node.ID}})
@@ -122,6 +126,7 @@ func (a *applier) audited(node *Node, audit *slimcppb.Audit) {
 	if node.State != NodePresent {
 		return
 	}
+	defer a.resyncIfRoom(node, a.namesFull(node))
 	session, _ := node.CommandSession()
 	find := func(message *slimcppb.Name) (*NameRecord, int, bool) {
 		name, err := nameFromProto(message)

@@ -31,6 +31,11 @@ func (a *applier) registerNode(command *slimcppb.RegisterNode) Result {
 	if err := a.checkNodeID(command.GetGroup(), command.GetNode()); err != nil {
 		return Result{Err: fmt.Errorf("%w: %w", ErrInvalid, err)}
 	}
+	if resumed := command.GetResumed() && command.GetProvisionalEpoch() == 0; !resumed {
+		if err := a.checkRoom(command.GetGroup(), command.GetNode()); err != nil {
+			return Result{Err: err}
+		}
+	}
 	if err := a.admit(name, command); err != nil {
 		return Result{Err: err}
 	}
@@ -124,7 +129,7 @@ func (a *applier) deny(ended endedSession) {
 		return
 	}
 	if a.ended.len() >= maxEnded {
-		for oldest := range a.endedOrder.all() {
+		for oldest := range scan(a.endedOrder) {
 			a.allow(oldest)
 			break
 		}

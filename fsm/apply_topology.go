@@ -33,6 +33,9 @@ func (a *applier) setFleetConfig(command *slimcppb.SetFleetConfig) Result {
 	if command.GetConfig() == nil {
 		return Result{}
 	}
+	if !proto.Equal(a.fleet.GetLimits(), command.GetConfig().GetLimits()) {
+		a.resyncFullNodes()
+	}
 	before, rendered := a.fleet, a.rendered
 	a.fleet, a.rendered = command.GetConfig(), command.GetRendered()
 	a.meta.FleetRevision = a.index()
@@ -56,7 +59,7 @@ func (a *applier) topologyChanged() {
 		return
 	}
 	var forbidden []*Link
-	for pair := range a.pairs.all() {
+	for pair := range scan(a.pairs) {
 		if link, ok := a.Link(pair.linkID); ok && !a.graph.Allowed(pair.a, pair.b) {
 			forbidden = append(forbidden, link)
 		}

@@ -30,12 +30,12 @@ func (t *tables) dialable(group string) bool {
 // and what is allowed to groups that nobody can dial.
 func (t *tables) allBlocked() topology.Pairs {
 	found := topology.NewPairs()
-	for pair := range t.pairs.all() {
+	for pair := range scan(t.pairs) {
 		if link, ok := t.Link(pair.linkID); ok && link.Exhausted && t.graph.Allowed(pair.a, pair.b) {
 			found.Put(pair.a, pair.b, true)
 		}
 	}
-	for group := range t.groups.all() {
+	for group := range scan(t.groups) {
 		if group.Present == 0 || group.Dialable > 0 {
 			continue
 		}

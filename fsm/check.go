@@ -62,12 +62,12 @@ func (j *judge) checkLinks() {
 	if j.pairs.len() != live || j.groupLinks.len() != 2*live {
 		j.say("%d live links, but %d pairs and %d neighbours", live, j.pairs.len(), j.groupLinks.len())
 	}
-	for key := range j.linksOfNode.all() {
+	for key := range scan(j.linksOfNode) {
 		if link, ok := j.Link(key.link); !ok || (link.SourceNode != key.node && link.DestNode != key.node) {
 			j.say("index gives node %q link %s, which does not end there", key.node, key.link)
 		}
 	}
-	for key := range j.former.all() {
+	for key := range scan(j.former) {
 		if link, ok := j.Link(key.linkID); !ok || link.Live() {
 			j.say("former link %s of %s~%s is not a deleted one", key.linkID, key.a, key.b)
 		}

@@ -51,6 +51,8 @@ func errorNames() []errorName {
 		{"bad_id", ErrBadID},
 		{"bad_name", ErrBadName},
 		{"groups_changed", ErrGroupsChanged},
+		{"over_limit", ErrOverLimit},
+		{"secret_unusable", ErrSecretUnusable},
 	}
 }
 

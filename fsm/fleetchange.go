@@ -77,6 +77,9 @@ func (t *tables) FleetChange(wanted *slimcppb.FleetConfig, rendered *slimcppb.Re
 	if !proto.Equal(t.fleet.GetGraces(), wanted.GetGraces()) {
 		c.Other = append(c.Other, "sessions")
 	}
+	if !proto.Equal(t.fleet.GetLimits(), wanted.GetLimits()) {
+		c.Other = append(c.Other, "limits")
+	}
 	return c
 }
 
@@ -124,7 +127,7 @@ func (c *FleetChange) compareSecrets(before, after *slimcppb.FleetConfig) {
 func (c *FleetChange) compareLinks(before, after *tables) {
 	groups := before.presentGroups()
 	graph := after.expand(groups)
-	for pair := range before.pairs.all() {
+	for pair := range scan(before.pairs) {
 		c.Links++
 		if !graph.Allowed(pair.a, pair.b) {
 			c.LinksRemoved = append(c.LinksRemoved, [2]string{pair.a, pair.b})

@@ -186,6 +186,7 @@ func goldenHistory(t *testing.T) *history {
 	h.goldenTemplate()
 	h.goldenGroups()
 	h.goldenChanges()
+	h.goldenSecurity()
 	h.check()
 	return h
 }
@@ -432,4 +433,15 @@ func goldenSnapshot(t testing.TB) []byte {
 		t.Fatal(err)
 	}
 	return data
+}
+
+// goldenSecurity rotates the membership key, encrypts a secret and allows a name.
+func (h *history) goldenSecurity() {
+	h.must(rotatingRemoval("old-00000001", 1))
+	h.must(allowCommand("old"))
+	record := recordCommand("cp-2", SchemaVersion)
+	record.GetRecordReplica().MembershipKey, record.GetRecordReplica().EncryptionKeys = h.view().MembershipKeys()[0].GetIndex(), []string{"k"}
+	h.must(record)
+	secret, _ := h.view().Secret("a")
+	h.must(encryptCommand("a", secret.Index, false))
 }

@@ -241,6 +241,13 @@ func TestEveryFieldIsHashed(t *testing.T) {
 				return state
 			})
 		},
+		"membershipKeys": func() {
+			expectHashed(t, "membershipKeys", func(key *slimcppb.MembershipKey) tables {
+				state := newTables()
+				state.membershipKeys = []*slimcppb.MembershipKey{key}
+				return state
+			})
+		},
 		"requestOrder": func() {
 			expectHashed(t, "requests", func(record *request) tables {
 				state := newTables()
@@ -251,7 +258,7 @@ func TestEveryFieldIsHashed(t *testing.T) {
 	}
 	// These follow from the others.
 	derived := strings.Fields(`graph groups endedOrder tokenExpires requests
-		sessions members connected pairs former groupLinks linksOfNode namesOfNode blocked`)
+		sessions members connected pairs former groupLinks linksOfNode namesOfNode present blocked`)
 	for i := range reflect.TypeFor[tables]().NumField() {
 		name := reflect.TypeFor[tables]().Field(i).Name
 		check, ok := hashed[name]
@@ -288,7 +295,7 @@ func texts(v reflect.Value, path string, visit func(path, text string)) {
 
 // textsOf calls with every string of the records of a table.
 func textsOf[T any](what string, records table[T], visit func(path, text string)) {
-	for record := range records.all() {
+	for record := range scan(records) {
 		copied := record
 		texts(reflect.ValueOf(&copied).Elem(), what, visit)
 	}
@@ -330,7 +337,7 @@ func TestTheHashCoversNoWordsOfOurs(t *testing.T) {
 	for _, change := range s.history {
 		texts(reflect.ValueOf(change).Elem(), "history", visit)
 	}
-	for result := range s.requestOrder.all() {
+	for result := range scan(s.requestOrder) {
 		texts(reflect.ValueOf(result.request).Elem(), "requests", visit)
 	}
 	if covered == 0 {
@@ -390,7 +397,7 @@ func TestEveryFieldIsInTheSnapshot(t *testing.T) {
 	}
 	equal(t, "tombstone", tombstone, buried)
 	equal(t, "segment", segmentFromProto(filled[*Segment](t).proto()), filled[*Segment](t))
-	secret := filled[*Secret](t).proto()
+	secret := filled[*Secret](t).record()
 	equal(t, "secret", secretFromProto(secret.GetSecret(), secret.GetIndex()), filled[*Secret](t))
 	equal(t, "replica", replicaFromProto(filled[*Replica](t).proto()), filled[*Replica](t))
 	equal(t, "request", requestFromProto(filled[*request](t).proto()), filled[*request](t))

@@ -73,6 +73,7 @@ func (j *judge) state() {
 	j.judgeLinks()
 	j.judgeNames()
 	j.judgeOthers()
+	j.judgeMembershipKeys()
 	j.judgeRendered()
 	j.checkLinks()
 	j.checkNodes()
@@ -209,11 +210,11 @@ func (j *judge) announcer(announcer *Announcer, name Name) {
 }
 
 func (j *judge) judgeOthers() {
-	for ended := range j.ended.all() {
+	for ended := range scan(j.ended) {
 		j.number(ended.name.Counter, "the number of an ended session")
 		j.index(ended.index, "the end of a session")
 	}
-	for segment := range j.segments.all() {
+	for segment := range scan(j.segments) {
 		if segment.Name == "" {
 			j.say("a segment has no name")
 		}
@@ -226,23 +227,23 @@ func (j *judge) judgeOthers() {
 			}
 		}
 	}
-	for secret := range j.secrets.all() {
+	for secret := range scan(j.secrets) {
 		j.group(secret.Group, "a secret")
 		if secret.KeyID == "" && len(secret.Value) < MinSecretBytes {
 			j.say("the secret of group %q is shorter than %d bytes", secret.Group, MinSecretBytes)
 		}
 		j.index(secret.Index, "the beginning of the secret of group %q", secret.Group)
 	}
-	for token := range j.tokens.all() {
+	for token := range scan(j.tokens) {
 		j.number(token.session.Counter, "the number of the session of a token")
 	}
-	for replica := range j.replicas.all() {
+	for replica := range scan(j.replicas) {
 		if replica.ID == "" {
 			j.say("a replica has no id")
 		}
 		j.index(replica.Confirmed, "the end of the log of replica %q", replica.ID)
 	}
-	for unlinked := range j.unlinked.all() {
+	for unlinked := range scan(j.unlinked) {
 		j.group(unlinked.Group, "links that are to be made")
 		if j.meta.ActiveSchema < 2 {
 			j.say("group %q has links that are to be made, which schema %d does not know", unlinked.Group, j.meta.ActiveSchema)
@@ -254,7 +255,7 @@ func (j *judge) judgeOthers() {
 	for _, change := range j.history {
 		j.index(change.Index, "a change")
 	}
-	for result := range j.requestOrder.all() {
+	for result := range scan(j.requestOrder) {
 		within := j.index
 		if j.meta.ActiveSchema < numbersAgree {
 			within = j.number

@@ -75,7 +75,8 @@ func TestAFileThatCannotBeAStateIsRefused(t *testing.T) {
 			s.fleet = proto.Clone(s.fleet).(*slimcppb.FleetConfig)
 			s.fleet.RegistrationAuth = "kerberos"
 		}, `registration_auth "kerberos": accepted are "none", "shared_secret" and "spire"`},
-		"a secret that is too short": {func(s *tables) { changeFirst(s.secrets, func(s *Secret) { s.Value = []byte("short") }) }, "is shorter than"},
+		"a secret that is too short": {func(s *tables) { changeFirst(s.secrets, func(s *Secret) { s.Value, s.KeyID = []byte("short"), "" }) }, "is shorter than"},
+		"a short membership key":     {func(s *tables) { s.membershipKeys = []*slimcppb.MembershipKey{{Index: 1}} }, "membership key 1"},
 		"a grace without end": {func(s *tables) {
 			s.fleet = proto.Clone(s.fleet).(*slimcppb.FleetConfig)
 			s.fleet.Graces = &slimcppb.Graces{DepartureMs: math.MaxUint64}

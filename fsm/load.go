@@ -143,7 +143,7 @@ func (l *loader) finish(outside bool) error {
 		return l.judge.err()
 	}
 	l.applier.loading = true // the topology is expanded once, at the end
-	for node := range l.tables.nodes.all() {
+	for node := range scan(l.tables.nodes) {
 		l.applier.indexSessions(nil, node)
 		l.applier.countNode(nil, node)
 	}
@@ -154,6 +154,7 @@ func (l *loader) finish(outside bool) error {
 	m.Clock = timeFromProto(l.state.GetClockUnixNanos())
 	m.LeaderTerm, m.LeaderReplica, m.LeaderBoot = l.state.GetLeaderTerm(), l.state.GetLeaderReplica(), l.state.GetLeaderBoot()
 	m.TreesRevision, m.FleetRevision = l.state.GetTreesRevision(), l.state.GetFleetRevision()
+	l.tables.membershipKeys = l.state.GetMembershipKeys()
 	for kind, size := range l.tables.sizes() {
 		if read := l.counts[kind]; read > size {
 			l.judge.say("%d records of %s, and %d of them are there twice or too many", read, recordKinds[kind], read-size)

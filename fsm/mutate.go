@@ -63,6 +63,9 @@ func (a *applier) countNode(old, node *Node) {
 	count(&group.Present, present(old), present(node))
 	count(&group.Connected, isCandidate(old), isCandidate(node))
 	count(&group.Dialable, isDialable(old), isDialable(node))
+	if group.Name != "" {
+		count(&a.present, wasPresent, group.Present > 0)
+	}
 
 	if node != nil {
 		a.members.set(key)

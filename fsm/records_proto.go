@@ -228,10 +228,8 @@ func segmentFromProto(record *slimcppb.SegmentRecord) *Segment {
 	return segment
 }
 
-func (s *Secret) proto() *slimcppb.SecretRecord {
-	return &slimcppb.SecretRecord{
-		Secret: &slimcppb.GroupSecret{Group: s.Group, Secret: s.Value, KeyId: s.KeyID}, Index: s.Index,
-	}
+func (s *Secret) record() *slimcppb.SecretRecord {
+	return &slimcppb.SecretRecord{Secret: s.Proto(), Index: s.Index}
 }
 
 func secretFromProto(message *slimcppb.GroupSecret, index uint64) *Secret {

@@ -45,10 +45,18 @@ type Replica struct {
 	// noted one.
 	Confirmed uint64
 
+	// MembershipKey is the index of the newest membership key on its disk, 0 if it has
+	// reported none. Nobody speaks for it with an older one.
+	MembershipKey uint64
+	// EncryptionKeys are the ids of the keys with which it can decrypt secrets.
+	EncryptionKeys []string
+
 	// HeldBack: an operator keeps it from voting.
 	HeldBack bool
 	// Removed replicas are kept, so that their id stays barred.
 	Removed bool
+	// NameAllowed: it was removed, and an operator lets another replica have its name.
+	NameAllowed bool
 }
 
 // Presented reports whether the replica's file was presented before; the record
@@ -56,7 +64,7 @@ type Replica struct {
 func (r *Replica) Presented() bool { return len(r.Fingerprint) > 0 }
 
 // Replicas yields the replicas that the state knows, the removed ones too, by id.
-func (t *tables) Replicas() iter.Seq[*Replica] { return t.replicas.all() }
+func (t *tables) Replicas() iter.Seq[*Replica] { return scan(t.replicas) }
 
 // Replica returns what the state knows of a replica, also of one that was removed.
 func (t *tables) Replica(id string) (*Replica, bool) { return t.replicas.get(&Replica{ID: id}) }
@@ -85,6 +93,12 @@ func (a *applier) recordReplica(command *slimcppb.RecordReplica) Result {
 			return Result{Err: fmt.Errorf("%w: start %d of %q, %d is known", ErrEarlierStart, command.GetBoots(), replica.ID, replica.Boots)}
 		}
 		replica.Boots = max(replica.Boots, command.GetBoots())
+	}
+	if a.meta.ActiveSchema >= SecuritySchema {
+		if key := command.GetMembershipKey(); key <= a.index() {
+			replica.MembershipKey = max(replica.MembershipKey, key)
+		}
+		replica.EncryptionKeys = command.GetEncryptionKeys()
 	}
 	replica.BootID, replica.Name, replica.Address = command.GetBootId(), command.GetName(), command.GetAddress()
 	replica.Version, replica.Schema = command.GetVersion(), command.GetSchema()
@@ -170,6 +184,7 @@ func (a *applier) removeReplica(command *slimcppb.RemoveReplica) Result {
 		return Result{Err: err}
 	}
 	a.setReplica(Replica{ID: id, Name: replica.Name, Address: replica.Address, Version: replica.Version, Boots: replica.Boots, Removed: true})
+	a.addMembershipKey(command.GetMembershipKey())
 	a.endSessionsFor(id, slimcppb.LossReason_LOSS_REASON_DRAINING, func(string) bool { return true })
 	return Result{}
 }
@@ -184,7 +199,7 @@ func (a *applier) endSessions(replica string, over func(boot string) bool) {
 // forgets which of theirs ended before.
 func (a *applier) endSessionsFor(replica string, reason slimcppb.LossReason, over func(boot string) bool) {
 	var ending []SessionName
-	for key := range a.sessions.from(sessionKey{name: SessionName{ReplicaID: replica}}) {
+	for key := range scanFrom(a.sessions, sessionKey{name: SessionName{ReplicaID: replica}}) {
 		if key.name.ReplicaID != replica {
 			break
 		}
@@ -227,6 +242,7 @@ func (a *applier) finalizeUpgrade(command *slimcppb.FinalizeUpgrade) Result {
 		return Result{Err: schemaError("cluster", schema, a.known)}
 	}
 	a.meta.ActiveSchema = schema
+	a.addMembershipKey(command.GetMembershipKey())
 	return Result{}
 }
 
@@ -247,6 +263,7 @@ func (r *Replica) proto() *slimcppb.ReplicaRecord {
 		ReplicaId: r.ID, Fingerprint: r.Fingerprint, Name: r.Name, Address: r.Address,
 		Version: r.Version, Schema: r.Schema, BootId: r.BootID, Removed: r.Removed,
 		HeldBack: r.HeldBack, Boots: r.Boots, Confirmed: r.Confirmed,
+		MembershipKey: r.MembershipKey, EncryptionKeys: r.EncryptionKeys, NameAllowed: r.NameAllowed,
 	}
 }
 
@@ -256,5 +273,6 @@ func replicaFromProto(record *slimcppb.ReplicaRecord) *Replica {
 		Name: record.GetName(), Address: record.GetAddress(), Version: record.GetVersion(),
 		Schema: record.GetSchema(), BootID: record.GetBootId(), Removed: record.GetRemoved(),
 		HeldBack: record.GetHeldBack(), Boots: record.GetBoots(), Confirmed: record.GetConfirmed(),
+		MembershipKey: record.GetMembershipKey(), EncryptionKeys: record.GetEncryptionKeys(), NameAllowed: record.GetNameAllowed(),
 	}
 }

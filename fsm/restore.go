@@ -22,6 +22,8 @@ type RestoreOptions struct {
 	Force bool
 	// Own: the file is this cluster's own state, and not from outside.
 	Own bool
+	// Secrets converts the secrets of the file; nil: they stay as they are.
+	Secrets SecretImporter
 }
 
 // SnapshotInfo says what a snapshot holds.
@@ -108,7 +110,7 @@ func InspectSnapshot(r io.Reader) (SnapshotInfo, error) {
 // The returned info is that of what was written. The errors are ErrSnapshot for a
 // file that cannot be read, ErrOtherCluster without Force, ErrInactiveSchema for a
 // file that needs an upgrade that is not finalized here, ErrNotInitialised for a
-// present state without a cluster, and those of w.
+// present state without a cluster, ErrSecretUnusable, and those of w.
 func RewriteSnapshot(w io.Writer, r io.Reader, present *View, options RestoreOptions) (SnapshotInfo, error) {
 	return rewriteSnapshot(w, r, present, options, SchemaVersion)
 }
@@ -122,6 +124,9 @@ func rewriteSnapshot(w io.Writer, r io.Reader, present *View, options RestoreOpt
 		return SnapshotInfo{}, err
 	}
 	if err := fits(&file.tables, present, options); err != nil {
+		return SnapshotInfo{}, err
+	}
+	if err := file.tables.importSecrets(present, options.Secrets); err != nil {
 		return SnapshotInfo{}, err
 	}
 	rewritten := &Snapshot{tables: restored(&file.tables, &present.tables, options.Now)}
@@ -168,20 +173,21 @@ func restored(file, present *tables, now time.Time) tables {
 		TreesRevision: file.meta.TreesRevision,
 		FleetRevision: file.meta.FleetRevision,
 	}
-	for node := range file.nodes.all() {
+	for node := range scan(file.nodes) {
 		t.nodes.set(withoutSessions(node, &t.meta))
 	}
 	fresh := newTables()
 	t.ended, t.replicas, t.requestOrder = fresh.ended, fresh.replicas, fresh.requestOrder
+	t.membershipKeys = present.membershipKeys
 	t.history = present.history // what was done since the file was saved was done
 	// The present tables belong to a view: they are read, not copied.
-	for replica := range present.replicas.all() {
+	for replica := range scan(present.replicas) {
 		t.replicas.set(replica)
 	}
-	for result := range present.requestOrder.all() {
+	for result := range scan(present.requestOrder) {
 		t.requestOrder.set(result)
 	}
-	for token := range present.tokens.all() { // one that was used stays used
+	for token := range scan(present.tokens) { // one that was used stays used
 		t.tokens.set(token)
 	}
 	return t

@@ -79,7 +79,7 @@ func (t *tables) records() iter.Seq[*slimcppb.SnapshotRecord] {
 		state := &slimcppb.StateRecord{
 			ClockUnixNanos: timeToProto(t.meta.Clock),
 			LeaderTerm:     t.meta.LeaderTerm, LeaderReplica: t.meta.LeaderReplica, LeaderBoot: t.meta.LeaderBoot,
-			TreesRevision: t.meta.TreesRevision, FleetRevision: t.meta.FleetRevision,
+			TreesRevision: t.meta.TreesRevision, FleetRevision: t.meta.FleetRevision, MembershipKeys: t.membershipKeys,
 		}
 		_ = yield(&slimcppb.SnapshotRecord{Record: &slimcppb.SnapshotRecord_State{State: state}}) &&
 			yield(&slimcppb.SnapshotRecord{Record: &slimcppb.SnapshotRecord_Fleet{Fleet: t.fleet}}) &&
@@ -105,7 +105,7 @@ func (t *tables) records() iter.Seq[*slimcppb.SnapshotRecord] {
 				return &slimcppb.SnapshotRecord{Record: &slimcppb.SnapshotRecord_Segment{Segment: s.proto()}}
 			}) &&
 			each(t.secrets, yield, func(s *Secret) *slimcppb.SnapshotRecord {
-				return &slimcppb.SnapshotRecord{Record: &slimcppb.SnapshotRecord_Secret{Secret: s.proto()}}
+				return &slimcppb.SnapshotRecord{Record: &slimcppb.SnapshotRecord_Secret{Secret: s.record()}}
 			}) &&
 			each(t.tokens, yield, func(u usedToken) *slimcppb.SnapshotRecord {
 				record := &slimcppb.TokenRecord{
@@ -130,7 +130,7 @@ func (t *tables) records() iter.Seq[*slimcppb.SnapshotRecord] {
 }
 
 func each[T any](records table[T], yield func(*slimcppb.SnapshotRecord) bool, convert func(T) *slimcppb.SnapshotRecord) bool {
-	for record := range records.all() {
+	for record := range scan(records) {
 		if !yield(convert(record)) {
 			return false
 		}

@@ -10,7 +10,10 @@ import (
 )
 
 // SchemaVersion is the newest schema of commands that this binary knows.
-const SchemaVersion = 2
+const SchemaVersion = 3
+
+// SecuritySchema is the first with membership keys, encrypted secrets and limits.
+const SecuritySchema = 3
 
 // Errors that Apply answers a command with. They are results like any other:
 // every replica computes the same one.

@@ -8,8 +8,19 @@ import (
 
 // table is an ordered set of immutable records. Copying it costs O(1); a copy
 // and its original are independent and may be used by different goroutines.
+//
+// Neither its field nor its methods name the library's type. If they did, every package
+// that uses a View would compile the whole tree again for each kind of record, which takes
+// far longer than the package itself.
 type table[T any] struct {
-	tree *btree.BTreeG[T]
+	tree interface {
+		Len() int
+		Min() (T, bool)
+		Get(T) (T, bool)
+		GetAt(int) (T, bool)
+		Set(T) (T, bool)
+		Delete(T) (T, bool)
+	}
 }
 
 func newTable[T any](less func(a, b T) bool) table[T] {
@@ -18,21 +29,31 @@ func newTable[T any](less func(a, b T) bool) table[T] {
 	return table[T]{tree: btree.NewBTreeGOptions(less, btree.Options{NoLocks: true})}
 }
 
-func (t table[T]) copy() table[T]      { return table[T]{tree: t.tree.IsoCopy()} }
 func (t table[T]) len() int            { return t.tree.Len() }
 func (t table[T]) get(key T) (T, bool) { return t.tree.Get(key) }
 func (t table[T]) set(record T)        { t.tree.Set(record) }
 func (t table[T]) delete(key T)        { t.tree.Delete(key) }
 func (t table[T]) has(key T) bool      { _, ok := t.tree.Get(key); return ok }
 func (t table[T]) first() (T, bool)    { return t.tree.Min() }
-func (t table[T]) all() iter.Seq[T]    { return func(yield func(T) bool) { t.tree.Scan(yield) } }
-func (t table[T]) from(key T) iter.Seq[T] {
-	return func(yield func(T) bool) { t.tree.Ascend(key, yield) }
+
+// treeOf is for calls with a callback, which an interface would move to the heap.
+func treeOf[T any](t table[T]) *btree.BTreeG[T] { return t.tree.(*btree.BTreeG[T]) }
+
+func copyOf[T any](t table[T]) table[T] { return table[T]{tree: treeOf(t).IsoCopy()} }
+
+// scan yields all records in order.
+func scan[T any](t table[T]) iter.Seq[T] {
+	return func(yield func(T) bool) { treeOf(t).Scan(yield) }
+}
+
+// scanFrom yields the records that are not less than the key.
+func scanFrom[T any](t table[T], key T) iter.Seq[T] {
+	return func(yield func(T) bool) { treeOf(t).Ascend(key, yield) }
 }
 
 // lastBefore returns the greatest record that is not greater than the key.
-func (t table[T]) lastBefore(key T) (last T, ok bool) {
-	t.tree.Descend(key, func(record T) bool {
+func lastBefore[T any](t table[T], key T) (last T, ok bool) {
+	treeOf(t).Descend(key, func(record T) bool {
 		last, ok = record, true
 		return false
 	})

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"iter"
 	"math"
-	"slices"
 	"strings"
 	"time"
 
@@ -105,6 +104,8 @@ type tables struct {
 	// history are the last changes that somebody asked for. It is replaced, never changed:
 	// a table would cost a copy with every command.
 	history []*ChangeRecord
+	// membershipKeys is replaced too, never changed.
+	membershipKeys []*slimcppb.MembershipKey
 
 	sessions    table[sessionKey]   // live sessions
 	members     table[groupNodeKey] // nodes of a group
@@ -114,6 +115,7 @@ type tables struct {
 	groupLinks  table[groupLinkKey] // groups that a group has a live link with
 	linksOfNode table[nodeLinkKey]  // links by each node that holds an end
 	namesOfNode table[nodeNameKey]  // names by announcing node
+	present     int                 // groups with a present node
 	blocked     topology.Pairs      // pairs that names are led around
 }
 
@@ -176,14 +178,14 @@ func lessPair(a, b pairKey) bool {
 // them first.
 func (t *tables) copy() tables {
 	c := *t
-	c.nodes, c.links, c.names = t.nodes.copy(), t.links.copy(), t.names.copy()
-	c.tombstones, c.groups, c.ended, c.endedOrder = t.tombstones.copy(), t.groups.copy(), t.ended.copy(), t.endedOrder.copy()
-	c.segments, c.secrets, c.replicas = t.segments.copy(), t.secrets.copy(), t.replicas.copy()
-	c.tokens, c.tokenExpires = t.tokens.copy(), t.tokenExpires.copy()
-	c.requests, c.requestOrder, c.unlinked = t.requests.copy(), t.requestOrder.copy(), t.unlinked.copy()
-	c.sessions, c.members, c.connected = t.sessions.copy(), t.members.copy(), t.connected.copy()
-	c.pairs, c.former, c.groupLinks = t.pairs.copy(), t.former.copy(), t.groupLinks.copy()
-	c.linksOfNode, c.namesOfNode = t.linksOfNode.copy(), t.namesOfNode.copy()
+	c.nodes, c.links, c.names = copyOf(t.nodes), copyOf(t.links), copyOf(t.names)
+	c.tombstones, c.groups, c.ended, c.endedOrder = copyOf(t.tombstones), copyOf(t.groups), copyOf(t.ended), copyOf(t.endedOrder)
+	c.segments, c.secrets, c.replicas = copyOf(t.segments), copyOf(t.secrets), copyOf(t.replicas)
+	c.tokens, c.tokenExpires = copyOf(t.tokens), copyOf(t.tokenExpires)
+	c.requests, c.requestOrder, c.unlinked = copyOf(t.requests), copyOf(t.requestOrder), copyOf(t.unlinked)
+	c.sessions, c.members, c.connected = copyOf(t.sessions), copyOf(t.members), copyOf(t.connected)
+	c.pairs, c.former, c.groupLinks = copyOf(t.pairs), copyOf(t.former), copyOf(t.groupLinks)
+	c.linksOfNode, c.namesOfNode = copyOf(t.linksOfNode), copyOf(t.namesOfNode)
 	return c
 }
 
@@ -191,7 +193,7 @@ func (t *tables) copy() tables {
 func (t *tables) Node(id string) (*Node, bool) { return t.nodes.get(&Node{ID: id}) }
 
 // Nodes yields all nodes by id.
-func (t *tables) Nodes() iter.Seq[*Node] { return t.nodes.all() }
+func (t *tables) Nodes() iter.Seq[*Node] { return scan(t.nodes) }
 
 // NodeCount returns the number of node records.
 func (t *tables) NodeCount() int { return t.nodes.len() }
@@ -200,7 +202,7 @@ func (t *tables) NodeCount() int { return t.nodes.len() }
 func (t *tables) Link(id string) (*Link, bool) { return t.links.get(&Link{ID: id}) }
 
 // Links yields all links by id, also those being deleted.
-func (t *tables) Links() iter.Seq[*Link] { return t.links.all() }
+func (t *tables) Links() iter.Seq[*Link] { return scan(t.links) }
 
 // LinkBetween returns the live link of two groups.
 func (t *tables) LinkBetween(a, b string) (*Link, bool) {
@@ -215,7 +217,7 @@ func (t *tables) LinkBetween(a, b string) (*Link, bool) {
 // it is still listed.
 func (t *tables) formerLinkBetween(a, b string) (*Link, bool) {
 	pair := pairOf(a, b)
-	last, ok := t.former.lastBefore(formerKey{pairKey: pair, revision: math.MaxUint64})
+	last, ok := lastBefore(t.former, formerKey{pairKey: pair, revision: math.MaxUint64})
 	if !ok || last.a != pair.a || last.b != pair.b {
 		return nil, false
 	}
@@ -226,7 +228,7 @@ func (t *tables) formerLinkBetween(a, b string) (*Link, bool) {
 // deleted, by id.
 func (t *tables) LinksOf(nodeID string) iter.Seq[*Link] {
 	return func(yield func(*Link) bool) {
-		for key := range t.linksOfNode.from(nodeLinkKey{node: nodeID}) {
+		for key := range scanFrom(t.linksOfNode, nodeLinkKey{node: nodeID}) {
 			if key.node != nodeID {
 				return
 			}
@@ -243,7 +245,7 @@ func (t *tables) NameRecord(name Name) (*NameRecord, bool) {
 }
 
 // Names yields all announced names in order.
-func (t *tables) Names() iter.Seq[*NameRecord] { return t.names.all() }
+func (t *tables) Names() iter.Seq[*NameRecord] { return scan(t.names) }
 
 // NameCount returns how many names are announced.
 func (t *tables) NameCount() int { return t.names.len() }
@@ -251,7 +253,7 @@ func (t *tables) NameCount() int { return t.names.len() }
 // NamesOf yields the names that the node announces, in order.
 func (t *tables) NamesOf(nodeID string) iter.Seq[Name] {
 	return func(yield func(Name) bool) {
-		for key := range t.namesOfNode.from(nodeNameKey{node: nodeID}) {
+		for key := range scanFrom(t.namesOfNode, nodeNameKey{node: nodeID}) {
 			if key.node != nodeID || !yield(key.name) {
 				return
 			}
@@ -260,12 +262,12 @@ func (t *tables) NamesOf(nodeID string) iter.Seq[Name] {
 }
 
 // Tombstones yields all tombstones by name, then node.
-func (t *tables) Tombstones() iter.Seq[*Tombstone] { return t.tombstones.all() }
+func (t *tables) Tombstones() iter.Seq[*Tombstone] { return scan(t.tombstones) }
 
 // tombstonesOf yields the tombstones of a name.
 func (t *tables) tombstonesOf(name Name) iter.Seq[*Tombstone] {
 	return func(yield func(*Tombstone) bool) {
-		for tombstone := range t.tombstones.from(&Tombstone{Name: name}) {
+		for tombstone := range scanFrom(t.tombstones, &Tombstone{Name: name}) {
 			if tombstone.Name != name || !yield(tombstone) {
 				return
 			}
@@ -274,7 +276,7 @@ func (t *tables) tombstonesOf(name Name) iter.Seq[*Tombstone] {
 }
 
 // Groups yields all groups that have nodes, by name.
-func (t *tables) Groups() iter.Seq[*Group] { return t.groups.all() }
+func (t *tables) Groups() iter.Seq[*Group] { return scan(t.groups) }
 
 // Group returns a group that has nodes.
 func (t *tables) Group(name string) (*Group, bool) { return t.groups.get(&Group{Name: name}) }
@@ -287,7 +289,7 @@ func (t *tables) ConnectedMembers(group string) iter.Seq[string] { return idsOf(
 
 func idsOf(index table[groupNodeKey], group string) iter.Seq[string] {
 	return func(yield func(string) bool) {
-		for key := range index.from(groupNodeKey{group: group}) {
+		for key := range scanFrom(index, groupNodeKey{group: group}) {
 			if key.group != group || !yield(key.node) {
 				return
 			}
@@ -301,7 +303,7 @@ func (t *tables) LinkedGroups(group string) iter.Seq[string] { return t.linkedFr
 // linkedFrom yields the groups from a peer on that a group has a live link with.
 func (t *tables) linkedFrom(group, peer string) iter.Seq[string] {
 	return func(yield func(string) bool) {
-		for key := range t.groupLinks.from(groupLinkKey{group: group, peer: peer}) {
+		for key := range scanFrom(t.groupLinks, groupLinkKey{group: group, peer: peer}) {
 			if key.group != group || !yield(key.peer) {
 				return
 			}
@@ -316,33 +318,6 @@ func (t *tables) SessionNode(name SessionName) (*Node, bool) {
 		return nil, false
 	}
 	return t.Node(key.node)
-}
-
-// Secret returns the registration secret of a group: the one set through the API,
-// else the one that the file gave.
-func (t *tables) Secret(group string) (Secret, bool) {
-	if secret, ok := t.secrets.get(&Secret{Group: group}); ok {
-		return *secret, true
-	}
-	for _, secret := range t.fleet.GetSecrets() {
-		if secret.GetGroup() == group {
-			return Secret{Group: group, Value: secret.GetSecret(), KeyID: secret.GetKeyId(), Index: t.meta.FleetRevision}, true
-		}
-	}
-	return Secret{}, false
-}
-
-// SecretGroups returns the groups that have a registration secret, in order.
-func (t *tables) SecretGroups() []string {
-	var groups []string
-	for secret := range t.secrets.all() {
-		groups = append(groups, secret.Group)
-	}
-	for _, secret := range t.fleet.GetSecrets() {
-		groups = append(groups, secret.GetGroup())
-	}
-	slices.Sort(groups)
-	return slices.Compact(groups)
 }
 
 // Index returns the log index of the last command applied.

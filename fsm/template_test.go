@@ -57,7 +57,7 @@ func TestSnapshotInfoCountsRenderedSegments(t *testing.T) {
 func wantLinked(t *testing.T, h *history, pairs ...string) {
 	t.Helper()
 	var got []string
-	for pair := range h.view().pairs.all() {
+	for pair := range scan(h.view().pairs) {
 		got = append(got, pair.a+"~"+pair.b)
 	}
 	if !slices.Equal(got, pairs) {

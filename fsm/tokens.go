@@ -60,7 +60,7 @@ func (a *applier) setToken(token usedToken) {
 func (a *applier) expireTokens() {
 	var expired []usedToken
 	excess := a.tokens.len() - maxTokens + 1
-	for token := range a.tokenExpires.all() {
+	for token := range scan(a.tokenExpires) {
 		if len(expired) >= excess && token.expires.After(a.now()) {
 			break
 		}

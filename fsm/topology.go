@@ -36,7 +36,7 @@ func (t *tables) expand(groups []string) *topology.Graph {
 		return topology.New(topology.FromFile(t.fileSegments(groups), groups), t.blocked)
 	}
 	var segments []topology.Segment
-	for segment := range t.segments.all() {
+	for segment := range scan(t.segments) {
 		if len(segment.Edges) > 0 { // others link nobody
 			segments = append(segments, topology.FromEdges(segment.Name, segment.Edges, groups))
 		}
@@ -133,7 +133,7 @@ func (t *tables) WantedPairs() iter.Seq2[string, string] {
 func (t *tables) wantedGroups() []string {
 	groups := t.groupNames()
 	if !t.ConfigManaged() {
-		for segment := range t.segments.all() {
+		for segment := range scan(t.segments) {
 			for _, edge := range segment.Edges {
 				groups = append(groups, edge[0], edge[1])
 			}
@@ -161,7 +161,7 @@ func (t *tables) managedSegments() []SegmentInfo {
 	}
 	fallback, _ := t.managedSegment(DefaultSegment)
 	add(fallback)
-	for segment := range t.segments.all() {
+	for segment := range scan(t.segments) {
 		if segment.Name != DefaultSegment {
 			add(segment)
 		}

@@ -75,7 +75,7 @@ func (a *applier) compareLinks(rest UnlinkedGroup, prefer string) {
 				a.deleteLink(link, notAllowed)
 				*a.linkBudget -= linkCost
 			}
-		case a.mayLink(group, peer):
+		case !a.LinksFull() && a.mayLink(group, peer):
 			a.createLink(group, peer, prefer)
 			*a.linkBudget -= linkCost
 		}

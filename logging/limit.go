@@ -23,7 +23,7 @@ const (
 // such as an error, may differ each time, and make no line another one.
 var subjects = map[string]bool{
 	"address": true, "candidate": true, "endpoint": true, "file": true, "from": true, "group": true, "id": true, "kind": true,
-	"link": true, "listener": true, "name": true, "node": true, "path": true, "peer": true, "problem": true, "removed": true,
+	"limit": true, "link": true, "listener": true, "name": true, "node": true, "path": true, "peer": true, "problem": true, "removed": true,
 	"replica": true, "route": true, "server-id": true, "target": true,
 }
 

@@ -3,7 +3,6 @@ package northbound
 import (
 	"context"
 	"fmt"
-	"slices"
 	"strconv"
 	"strings"
 
@@ -48,6 +47,7 @@ var neededRoles = map[string]caller.Role{
 	slimcppb.ClusterService_Join_FullMethodName:               caller.Admin,
 	slimcppb.ClusterService_Leave_FullMethodName:              caller.Admin,
 	slimcppb.ClusterService_RemoveReplica_FullMethodName:      caller.Admin,
+	slimcppb.ClusterService_AllowReplica_FullMethodName:       caller.Admin,
 	slimcppb.ClusterService_PromoteReplica_FullMethodName:     caller.Admin,
 	slimcppb.ClusterService_DemoteReplica_FullMethodName:      caller.Admin,
 	slimcppb.ClusterService_TransferLeadership_FullMethodName: caller.Admin,
@@ -110,47 +110,21 @@ type guarded struct {
 
 // RegisterService implements grpc.ServiceRegistrar.
 func (g guarded) RegisterService(description *grpc.ServiceDesc, implementation any) {
-	changed := *description
-	changed.Methods, changed.Streams = slices.Clone(description.Methods), slices.Clone(description.Streams)
-	for i, method := range description.Methods {
-		name := "/" + description.ServiceName + "/" + method.MethodName
-		changed.Methods[i].Handler = func(
-			service any, ctx context.Context, decode func(any) error, interceptor grpc.UnaryServerInterceptor,
-		) (any, error) {
-			ctx, err := g.admit(ctx, name)
-			if err != nil {
-				return nil, err
-			}
-			return method.Handler(service, ctx, decode, interceptor)
+	g.ServiceRegistrar.RegisterService(intercept(description, func(ctx context.Context, method string, receive receiver, handle handler) error {
+		ctx, err := g.admit(ctx, method)
+		if err != nil {
+			return err
 		}
-	}
-	for i, method := range description.Streams {
-		name := "/" + description.ServiceName + "/" + method.StreamName
-		changed.Streams[i].Handler = func(service any, stream grpc.ServerStream) error {
-			ctx, err := g.admit(stream.Context(), name)
-			if err != nil {
-				return err
-			}
-			return method.Handler(service, &callersStream{stream, ctx})
-		}
-	}
-	g.ServiceRegistrar.RegisterService(&changed, implementation)
+		return handle(ctx, receive)
+	}), implementation)
 }
-
-// callersStream has a context that says who calls.
-type callersStream struct {
-	grpc.ServerStream
-	ctx context.Context //nolint:containedctx // that of the stream
-}
-
-func (s *callersStream) Context() context.Context { return s.ctx }
 
 // admit returns the context of a call whose caller has the role that it needs.
 func (g guarded) admit(ctx context.Context, method string) (context.Context, error) {
 	g.service.sayWhoAnswers(ctx)
 	c, err := g.callerOf(ctx)
 	if err != nil {
-		g.service.denied(method, c, status.Convert(err).Message())
+		g.service.denied(ctx, method, c, status.Convert(err).Message())
 		return nil, err
 	}
 	needed, ok := neededRoles[method]
@@ -161,7 +135,7 @@ func (g guarded) admit(ctx context.Context, method string) (context.Context, err
 		return caller.NewContext(ctx, c), nil
 	}
 	reason := fmt.Sprintf("%s requires the role %s, and %s", method[strings.LastIndexByte(method, '/')+1:], needed, describeRole(c))
-	g.service.denied(method, c, reason)
+	g.service.denied(ctx, method, c, reason)
 	return nil, status.Error(codes.PermissionDenied, reason+": "+g.service.remedy(ctx, needed, c))
 }
 
@@ -205,8 +179,14 @@ func (s *Service) forwarded(ctx context.Context) (caller.Caller, error) {
 	return c, nil
 }
 
-// denied leaves a line about a call that its caller may not make.
-func (s *Service) denied(method string, c caller.Caller, reason string) {
+// denied records a call that its caller may not make. The log leaves repeats out; the file
+// of denials has each.
+func (s *Service) denied(ctx context.Context, method string, c caller.Caller, reason string) {
 	s.denials.Add(1)
-	s.audit.Warn("call denied", "method", method, "identity", hclog.Quote(shown(c.Name)), "proof", c.Proof, "address", c.Host(), "reason", hclog.Quote(reason))
+	values := []any{
+		"method", method, "identity", hclog.Quote(shown(c.Name)), "proof", c.Proof.String(), "address", c.Host(),
+		"reason", hclog.Quote(reason), "request", hclog.Quote(shown(lastValue(ctx, RequestIDKey))),
+	}
+	s.logger.Named("audit").Warn("call denied", values...)
+	s.denialLog.Warn("call denied", values...)
 }

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/slim-cp/slim-cp/cluster"
+	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -73,10 +74,13 @@ func (s *Service) ClusterStatus(ctx context.Context, _ *slimcppb.ClusterStatusRe
 
 func replicaStatus(member cluster.MemberStatus, leaderID string) *slimcppb.ReplicaStatus {
 	shown := &slimcppb.ReplicaStatus{
-		ReplicaId: member.ReplicaID, Name: cluster.ReplicaName(member.ReplicaID), Address: member.Address,
+		ReplicaId: member.ReplicaID, Name: fsm.ReplicaName(member.ReplicaID), Address: member.Address,
 		Role: roleOf(member, leaderID), Healthy: member.Healthy, Problem: member.Problem,
 		AppliedIndex: member.Applied, Lag: member.Lag, Version: member.Version, Schema: member.Schema,
 		Sessions: member.Sessions, Draining: member.Draining, Ready: &member.Ready, Ports: member.Ports,
+	}
+	if member.CertificateUnnamed {
+		shown.CertificateUnnamed = new(true)
 	}
 	if member.LastContact >= 0 {
 		ms := member.LastContact.Milliseconds()

@@ -11,6 +11,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/cluster"
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/keyring"
 )
 
 const (
@@ -61,6 +62,7 @@ var (
 	errUnchanged    = errors.New("the state is as asked already")
 	errChangeFailed = errors.New("the cluster was not changed")
 	errManySaves    = errors.New("too many snapshots are being saved")
+	errManyCalls    = errors.New("too many calls in flight")
 	errNeedsForce   = errors.New("the change has to be forced")
 	errStalled      = errors.New("the transfer of the snapshot stands still")
 )
@@ -104,6 +106,9 @@ func codeOf(err error) codes.Code {
 		{errUnconfirmed, codes.Unavailable},
 		{errNotProposed, codes.Unavailable},
 		{errManySaves, codes.ResourceExhausted},
+		{errManyCalls, codes.ResourceExhausted},
+		{keyring.ErrNoKey, codes.FailedPrecondition},
+		{fsm.ErrSecretUnusable, codes.FailedPrecondition},
 		{errStalled, codes.Unavailable},
 		{fsm.ErrGroupsChanged, codes.Unavailable}, // while the change was made
 		{errNeedsForce, codes.FailedPrecondition},

@@ -51,6 +51,7 @@ func (e *explainer) sayGroup(group string) bool {
 	record, known := e.view.Group(group)
 	if !known {
 		e.say("group %s has no node%s", group, newPairs(e.view).hint(group))
+		e.lines = append(e.lines, e.limitLines(fsm.LimitGroups)...)
 		return false
 	}
 	if record.Connected == 0 {

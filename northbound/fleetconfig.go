@@ -26,7 +26,7 @@ func (s *Service) ApplyFleetConfig(ctx context.Context, request *slimcppb.ApplyF
 	if request.GetForce() {
 		subject = append(subject, "force", true)
 	}
-	set := &slimcppb.SetFleetConfig{Config: wanted}
+	set := &slimcppb.SetFleetConfig{}
 	command := &slimcppb.Command{Payload: &slimcppb.Command_SetFleetConfig{SetFleetConfig: set}}
 	result, err := s.mutate(ctx, mutation{
 		action:  "apply fleet configuration",
@@ -34,6 +34,11 @@ func (s *Service) ApplyFleetConfig(ctx context.Context, request *slimcppb.ApplyF
 		refused: checkFleetConfig(wanted),
 		fresh:   true, // an older view may lack the nodes and links that would be lost
 		judge: func(view *fsm.View) error {
+			wanted, err := s.keyring.EncryptFleet(view, wanted)
+			if err != nil {
+				return err
+			}
+			set.Config = wanted
 			again := request.GetForce() && view.Rendered().GetError() != ""
 			if proto.Equal(view.Fleet(), wanted) && !again {
 				return errUnchanged
@@ -68,6 +73,9 @@ func (s *Service) PreviewFleetConfig(ctx context.Context, request *slimcppb.Prev
 	view, err := s.view(ctx)
 	if err != nil {
 		return nil, err
+	}
+	if wanted, err = s.keyring.EncryptFleet(view, wanted); err != nil {
+		return nil, s.statusOf(err)
 	}
 	response := &slimcppb.PreviewFleetConfigResponse{Index: view.Index()}
 	if !proto.Equal(view.Fleet(), wanted) {
@@ -110,6 +118,11 @@ func checkFleetConfig(config *slimcppb.FleetConfig) error {
 	}
 	if config.GetRegistrationAuth() == "" {
 		return argumentError("registration_auth \"\": accepted are %q, %q and %q", fsm.NoAuth, fsm.SharedSecret, fsm.SPIREAuth)
+	}
+	for _, secret := range config.GetSecrets() {
+		if secret.GetKeyId() != "" {
+			return argumentError("secrets: key_id must be empty: the replica encrypts secrets itself")
+		}
 	}
 	if problems := fsm.FleetProblems(config); len(problems) > 0 {
 		return argumentError("%s", problems[0])

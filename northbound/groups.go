@@ -47,6 +47,7 @@ func (s *Service) AddDomain(ctx context.Context, request *controlplanepb.AddDoma
 		fsm.ErrNotSharedSecret: "add_domain is only supported in shared_secret auth mode",
 		fsm.ErrShortSecret:     fmt.Sprintf("secret of domain '%s' is too short: at least %d bytes are accepted", shown(name), fsm.MinSecretBytes),
 	}
+	add := &slimcppb.AddGroup{}
 	_, err := s.mutate(ctx, mutation{
 		action:  "add group",
 		subject: []any{"group", name},
@@ -64,12 +65,14 @@ func (s *Service) AddDomain(ctx context.Context, request *controlplanepb.AddDoma
 			case len(secret) < fsm.MinSecretBytes:
 				return fsm.ErrShortSecret
 			}
-			return checkSecretGroup(name)
+			err := checkSecretGroup(name)
+			if err == nil {
+				add.Secret, err = s.keyring.Encrypt(view, name, []byte(secret))
+			}
+			return err
 		},
-		command: &slimcppb.Command{Payload: &slimcppb.Command_AddGroup{AddGroup: &slimcppb.AddGroup{
-			Secret: &slimcppb.GroupSecret{Group: name, Secret: []byte(secret)},
-		}}},
-		texts: texts,
+		command: &slimcppb.Command{Payload: &slimcppb.Command_AddGroup{AddGroup: add}},
+		texts:   texts,
 	})
 	return &controlplanepb.AddDomainResponse{}, err
 }

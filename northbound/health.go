@@ -1,7 +1,6 @@
 package northbound
 
 import (
-	"google.golang.org/grpc"
 	"google.golang.org/grpc/health"
 	"google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/reflection"
@@ -45,7 +44,7 @@ func (h *Health) Shutdown() { h.server.Shutdown() }
 
 // RegisterIntrospection adds health and reflection to a gRPC server that does
 // not serve yet. Every gRPC port has both.
-func RegisterIntrospection(server *grpc.Server, health *Health) {
+func RegisterIntrospection(server reflection.GRPCServer, health *Health) {
 	grpc_health_v1.RegisterHealthServer(server, health.server)
 	reflection.Register(server)
 }

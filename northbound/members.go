@@ -2,8 +2,9 @@ package northbound
 
 import (
 	"context"
+	"fmt"
 
-	"github.com/slim-cp/slim-cp/cluster"
+	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -29,6 +30,25 @@ func (s *Service) RemoveReplica(ctx context.Context, request *slimcppb.RemoveRep
 		})
 }
 
+// AllowReplica lets a new replica join under the name of a removed one.
+func (s *Service) AllowReplica(ctx context.Context, request *slimcppb.AllowReplicaRequest) (*slimcppb.AllowReplicaResponse, error) {
+	name := request.GetName()
+	_, err := s.mutate(ctx, mutation{
+		action: "allow replica", subject: []any{"name", name}, refused: checkLength("name", name),
+		judge: func(view *fsm.View) error {
+			if view.ActiveSchema() < fsm.SecuritySchema {
+				return errUnchanged // no name is denied yet
+			}
+			return nil
+		},
+		command: &slimcppb.Command{
+			Schema: fsm.SecuritySchema, Payload: &slimcppb.Command_AllowReplica{AllowReplica: &slimcppb.AllowReplica{Name: name}},
+		},
+		texts: map[error]string{fsm.ErrInvalid: fmt.Sprintf("no replica named %q was removed", shown(name))},
+	})
+	return &slimcppb.AllowReplicaResponse{}, err
+}
+
 // isLeader reports whether the one member of that name or id leads.
 func (s *Service) isLeader(nameOrID string) bool {
 	leading, _ := s.cluster.Leadership()
@@ -44,11 +64,11 @@ func (s *Service) isLeader(nameOrID string) bool {
 		if member.ReplicaID == nameOrID {
 			return nameOrID == leaderID
 		}
-		if cluster.ReplicaName(member.ReplicaID) == nameOrID {
+		if fsm.ReplicaName(member.ReplicaID) == nameOrID {
 			named++
 		}
 	}
-	return named == 1 && cluster.ReplicaName(leaderID) == nameOrID
+	return named == 1 && fsm.ReplicaName(leaderID) == nameOrID
 }
 
 // PromoteReplica gives a member a vote.

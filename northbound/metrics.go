@@ -23,11 +23,12 @@ type census struct {
 	groups, names, tombstones             int
 	links                                 map[fsm.LinkStatus]int
 	unlinkedPairs                         int
+	limits                                map[fsm.Limit][]string
 }
 
 // takeCensus counts.
 func takeCensus(view *fsm.View) census {
-	c := census{names: view.NameCount(), links: map[fsm.LinkStatus]int{}}
+	c := census{names: view.NameCount(), links: map[fsm.LinkStatus]int{}, limits: limitsReached(view)}
 	for node := range view.Nodes() {
 		switch node.State {
 		case fsm.NodePresent:
@@ -78,7 +79,7 @@ func (s *Service) takeRouteCensus() routeCensus {
 // Collectors returns the metrics of the operator API, and of the state as this replica has
 // applied it.
 func (s *Service) Collectors() []prometheus.Collector {
-	return []prometheus.Collector{s.stateCollector(), metrics.Counter("northbound", "denied_total",
+	return []prometheus.Collector{s.stateCollector(), s.limited, metrics.Counter("northbound", "denied_total",
 		"Calls denied because their caller proved no name, or has not the role that they need.", nil, s.denials.Load)}
 }
 
@@ -96,6 +97,7 @@ func (s *Service) stateCollector() prometheus.Collector {
 		unlinked:    desc("unlinked_pairs", "Pairs of groups with nodes that the topology links and that have no link."),
 		routes:      desc("routes", "Routes that nodes should hold, by status: applied, pending, or refused by the node (failed).", "status"),
 		counted:     desc("routes_counted_timestamp_seconds", "When the routes were counted: some 10 s ago, of a large fleet up to a minute."),
+		limits:      desc("limit_reached", "Nodes or groups that have reached a limit; 1 if the fleet has.", "limit"),
 		names:       desc("names", "Names that nodes announce."),
 		tombstones:  desc("tombstones", "Withdrawn names whose routes nodes may still hold, or that are still listed."),
 	}
@@ -107,12 +109,12 @@ type stateCollector struct {
 	routeCensus                         *metrics.Cached[routeCensus]
 	nodes, connected, groups, links     *prometheus.Desc
 	unlinked, routes, names, tombstones *prometheus.Desc
-	counted                             *prometheus.Desc
+	counted, limits                     *prometheus.Desc
 }
 
 // Describe implements prometheus.Collector.
 func (s *stateCollector) Describe(ch chan<- *prometheus.Desc) {
-	for _, desc := range []*prometheus.Desc{s.nodes, s.connected, s.groups, s.links, s.unlinked, s.routes, s.counted, s.names, s.tombstones} {
+	for _, desc := range []*prometheus.Desc{s.nodes, s.connected, s.groups, s.links, s.unlinked, s.routes, s.counted, s.names, s.tombstones, s.limits} {
 		ch <- desc
 	}
 }
@@ -136,6 +138,9 @@ func (s *stateCollector) Collect(ch chan<- prometheus.Metric) {
 		show(s.names, float64(c.names))
 		show(s.tombstones, float64(c.tombstones))
 		show(s.unlinked, float64(c.unlinkedPairs))
+		for _, limit := range fleetLimits() {
+			show(s.limits, float64(len(c.limits[limit])), string(limit))
+		}
 		for label, status := range linkStatuses {
 			show(s.links, float64(c.links[status]), label)
 		}

@@ -5,11 +5,19 @@ import (
 	"strings"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/metadata"
 
 	"github.com/slim-cp/slim-cp/fsm"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
 )
+
+// DuplicateKey is in the trailer of ListNodes with each id that two processes use, up to
+// maxDuplicates. Upstream's entries have no field for it.
+const DuplicateKey = "slimcp-duplicate-bin"
+
+// maxDuplicates of the longest ids fit into the 8 KiB that clients accept as a trailer.
+const maxDuplicates = 10
 
 // ListNodes streams all nodes by id.
 func (s *Service) ListNodes(_ *controlplanepb.NodeListRequest, stream grpc.ServerStreamingServer[controlplanepb.NodeEntry]) error {
@@ -17,8 +25,12 @@ func (s *Service) ListNodes(_ *controlplanepb.NodeListRequest, stream grpc.Serve
 	if err != nil {
 		return err
 	}
-	provisional := s.provisionalNodes(stream)
+	provisional, duplicates := s.provisionalNodes(stream), 0
 	for node := range view.Nodes() {
+		if _, _, duplicate := node.Double(view.Clock()); duplicate && duplicates < maxDuplicates {
+			duplicates++
+			stream.SetTrailer(metadata.Pairs(DuplicateKey, node.ID))
+		}
 		for len(provisional) > 0 && provisional[0] < node.ID {
 			if err := stream.Send(provisionalEntry(provisional[0])); err != nil {
 				return err

@@ -90,6 +90,8 @@ func (p *pairs) reason(a, b string) string {
 		return fmt.Sprintf("no connected node of group %s answers", b)
 	case !first.reachable && !second.reachable:
 		return fmt.Sprintf("neither group %s nor group %s has a connected node with an external endpoint", a, b)
+	case p.view.LinksFull():
+		return fmt.Sprintf("the fleet has reached limits.links (%d)", p.view.Max(fsm.LimitLinks))
 	}
 	return ""
 }

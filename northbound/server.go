@@ -14,6 +14,9 @@ const (
 	// maxRequestBytes bounds a message of a caller, 1 MiB: no change is larger than a
 	// command of the log may be, and a snapshot comes in parts.
 	maxRequestBytes = 2 * cluster.MaxCommandBytes
+	// streamWindow is what a caller can send before its request is read. Left to gRPC, it
+	// grows to 16 MiB.
+	streamWindow = 64 << 10
 	// maxAnswerBytes bounds a message to a caller. The largest is a node's own table.
 	maxAnswerBytes = 64 << 20
 	// maxHeaderBytes bounds the metadata of a call.
@@ -42,10 +45,13 @@ func NewServer(service *Service, health *Health, access Access, options ...grpc.
 		grpc.ChainUnaryInterceptor(unaryWords),
 		grpc.ChainStreamInterceptor(streamWords),
 		grpc.MaxRecvMsgSize(maxRequestBytes),
+		grpc.StaticStreamWindowSize(streamWindow),
+		grpc.StaticConnWindowSize(maxRequestBytes),
 		grpc.MaxSendMsgSize(maxAnswerBytes),
 		grpc.MaxHeaderListSize(maxHeaderBytes),
 		grpc.ForceServerCodecV2(budget.Codec()),
 		budget.NoCompression(),
+		budget.SmallReadBuffer(),
 		grpc.InTapHandle(budget.Opened),
 		grpc.ChainStreamInterceptor(budget.HoldStream),
 		grpc.MaxConcurrentStreams(maxConcurrentStreams),
@@ -53,7 +59,8 @@ func NewServer(service *Service, health *Health, access Access, options ...grpc.
 		grpc.KeepaliveParams(keepalive.ServerParameters{Time: keepaliveTime, Timeout: keepaliveTimeout}),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: minClientKeepalive, PermitWithoutStream: true}),
 	}, options...)...)
-	service.register(guarded{server, service, access.callerOf})
-	RegisterIntrospection(server, health)
+	limited := service.limit(server)
+	service.register(guarded{limited, service, access.callerOf})
+	RegisterIntrospection(limited, health)
 	return server
 }

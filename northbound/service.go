@@ -7,10 +7,13 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+	"github.com/prometheus/client_golang/prometheus"
 	"google.golang.org/grpc"
 
 	"github.com/slim-cp/slim-cp/budget"
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/keyring"
+	"github.com/slim-cp/slim-cp/metrics"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
@@ -57,7 +60,13 @@ type Options struct {
 	// Memory is for long answers of other replicas; nil: as much as without a limit of
 	// memory.
 	Memory *budget.Memory
-	Logger hclog.Logger
+	// Keyring encrypts secrets before they are proposed.
+	Keyring keyring.Keyring
+	Limits  Limits
+	Logger  hclog.Logger
+	// Changes gets a line for each change; nil: Logger does. Denials gets one for each
+	// denied call, beside Logger. Neither may block.
+	Changes, Denials hclog.Logger
 	// Now is time.Now if nil.
 	Now func() time.Time
 }
@@ -79,6 +88,10 @@ type Service struct {
 	memory        *budget.Memory
 	logger        hclog.Logger
 	audit         hclog.Logger
+	denialLog     hclog.Logger
+	keyring       keyring.Keyring
+	limits        Limits
+	limited       *prometheus.CounterVec
 	denials       atomic.Uint64
 	// saves holds one value for each snapshot that is on its way to an operator.
 	saves chan struct{}
@@ -99,6 +112,11 @@ func NewService(options Options) *Service {
 		memory:        cmp.Or(options.Memory, budget.NewAnswersMemory(0)),
 		logger:        options.Logger,
 		now:           options.Now,
+		denialLog:     options.Denials,
+		audit:         options.Changes,
+		keyring:       options.Keyring,
+		limits:        options.Limits,
+		limited:       metrics.NewCounterVec("northbound", "limited_total", "Calls refused because too many were in flight.", "limit", limitCalls, limitHostCalls),
 		saves:         make(chan struct{}, maxSaves),
 	}
 	if s.provisional == nil {
@@ -113,7 +131,12 @@ func NewService(options Options) *Service {
 	if s.logger == nil {
 		s.logger = hclog.NewNullLogger()
 	}
-	s.audit = s.logger.Named("audit")
+	if s.audit == nil {
+		s.audit = s.logger.Named("audit")
+	}
+	if s.denialLog == nil {
+		s.denialLog = hclog.NewNullLogger()
+	}
 	if s.now == nil {
 		s.now = time.Now
 	}

@@ -44,7 +44,14 @@ func (d *driver) audit(view *fsm.View, routes []*controllerpb.RouteEntry) []*sli
 			chunks.add(name, func(a *slimcppb.Audit) *[]*slimcppb.Name { return &a.Kept })
 		}
 	}
+	room := 0
+	if node, ok := view.Node(d.id); ok {
+		room, _ = view.NameRoom(node, len(local))
+	}
 	for name := range local {
+		if room--; room < 0 {
+			break // a limit keeps the others out
+		}
 		chunks.add(name, func(a *slimcppb.Audit) *[]*slimcppb.Name { return &a.Present })
 	}
 	return chunks.done

@@ -2,6 +2,8 @@ package reconciler
 
 import (
 	"context"
+	"iter"
+	"slices"
 	"time"
 
 	"github.com/slim-cp/slim-cp/fsm"
@@ -13,6 +15,8 @@ const (
 	purgePeriod = 5 * time.Second
 	// purgeLimit bounds one command.
 	purgeLimit = 1000
+	// maxDeparted nodes stay listed. Whoever can register can make up ids.
+	maxDeparted = 10_000
 	// confirmLimit is how long a tombstone waits for the nodes that forwarded its
 	// name. One of them may keep its stream and obey nothing.
 	confirmLimit = time.Minute
@@ -105,27 +109,35 @@ func (l *leadership) purgeable(view *fsm.View, seen map[tombstoneID]time.Time, r
 	return command
 }
 
-// expire removes the records of nodes that departed long ago. Days are counted by
-// stamped time (protocol D6).
+// expire removes the records of nodes that departed long ago, and the oldest of too many.
+// Days are counted by stamped time (protocol D6).
 func (l *leadership) expire(ctx context.Context) {
 	view := l.view()
-	retention := milliseconds(view.Fleet().GetGraces().GetNodeRetentionMs())
-	if retention == 0 {
-		return // for ever
+	expired := expiredNodes(view.Nodes(), milliseconds(view.Fleet().GetGraces().GetNodeRetentionMs()))
+	for ids := range slices.Chunk(expired, purgeLimit) {
+		l.Logger.Info("forgetting nodes that departed long ago", "nodes", len(ids))
+		payload := &slimcppb.Command_ExpireNodes{ExpireNodes: &slimcppb.ExpireNodes{NodeIds: ids}}
+		if _, err := l.propose(ctx, &slimcppb.Command{Payload: payload}); err != nil {
+			l.Logger.Debug("nodes were not forgotten", "error", err)
+			return
+		}
 	}
+}
+
+// expiredNodes returns the ids of the nodes to forget. A retention of 0 is for ever.
+func expiredNodes(nodes iter.Seq[*fsm.Node], retention time.Duration) []string {
+	var departed []*fsm.Node
+	for node := range nodes {
+		if node.State == fsm.NodeDeparted && !node.Connected() {
+			departed = append(departed, node)
+		}
+	}
+	slices.SortFunc(departed, func(a, b *fsm.Node) int { return a.LastSession.At.Compare(b.LastSession.At) })
 	var expired []string
-	for node := range view.Nodes() {
-		if node.State == fsm.NodeDeparted && !node.Connected() && len(expired) < purgeLimit &&
-			time.Since(node.LastSession.At) > retention {
+	for i, node := range departed {
+		if i < len(departed)-maxDeparted || retention > 0 && time.Since(node.LastSession.At) > retention {
 			expired = append(expired, node.ID)
 		}
 	}
-	if len(expired) == 0 {
-		return
-	}
-	l.Logger.Info("forgetting nodes that departed long ago", "nodes", len(expired))
-	payload := &slimcppb.Command_ExpireNodes{ExpireNodes: &slimcppb.ExpireNodes{NodeIds: expired}}
-	if _, err := l.propose(ctx, &slimcppb.Command{Payload: payload}); err != nil {
-		l.Logger.Debug("nodes were not forgotten", "error", err)
-	}
+	return expired
 }

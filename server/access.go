@@ -16,7 +16,7 @@ import (
 // access says who may do what on a northbound listener. The login is nil without auth.
 func access(settings config.Listener, users *login.Login) northbound.Access {
 	a := northbound.Access{
-		Loopback: settings.Endpoint.OnLoopback(), AnonymousAdmin: settings.AllowAnonymousAdmin,
+		Loopback: onlyLocal(settings), AnonymousAdmin: settings.AllowAnonymousAdmin,
 		Workloads: settings.TLS.ClientCA.Type == config.SourceSPIRE,
 	}
 	for _, role := range []caller.Role{caller.Admin, caller.Operator, caller.Reader} {
@@ -36,6 +36,11 @@ func access(settings config.Listener, users *login.Login) northbound.Access {
 	return a
 }
 
+// onlyLocal reports whether all callers of a listener are on this host. Those of a proxy are not.
+func onlyLocal(settings config.Listener) bool {
+	return settings.Endpoint.OnLoopback() && len(settings.Proxies) == 0
+}
+
 // admins says who has the role admin on a northbound listener.
 func admins(settings config.Listener) string {
 	switch {
@@ -49,7 +54,7 @@ func admins(settings config.Listener) string {
 		return "everybody"
 	case settings.Endpoint.Network == "unix":
 		return "everybody who may open the socket"
-	case settings.Endpoint.OnLoopback():
+	case onlyLocal(settings):
 		return "everybody on this host"
 	case settings.TLS.Insecure || settings.TLS.ClientCA.Type == config.SourceNone:
 		return "nobody: add a listener on a Unix socket"

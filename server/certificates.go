@@ -2,12 +2,20 @@ package server
 
 import (
 	"context"
+	"errors"
+	"io"
+	"net"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+	"github.com/prometheus/client_golang/prometheus"
+	"google.golang.org/grpc/credentials"
 
 	"github.com/slim-cp/slim-cp/auth"
+	"github.com/slim-cp/slim-cp/cluster/peer"
+	"github.com/slim-cp/slim-cp/metrics"
 )
 
 const (
@@ -50,8 +58,9 @@ func (c *certificates) add(listener string, security *auth.Security, open func(v
 	c.list = append(c.list, &certificate{listener: listener, security: security, open: open})
 }
 
-// run looks until the context ends, also when there is something new.
-func (c *certificates) run(ctx context.Context, renewed <-chan struct{}) {
+// followCertificates keeps the certificates up to date until the context ends. It takes
+// SIGHUP first: a replica may need a new certificate before it can reach a leader.
+func (s *Server) followCertificates(ctx context.Context) {
 	ticker := time.NewTicker(certificateInterval)
 	defer ticker.Stop()
 	for {
@@ -59,9 +68,14 @@ func (c *certificates) run(ctx context.Context, renewed <-chan struct{}) {
 		case <-ctx.Done():
 			return
 		case <-ticker.C:
-		case <-renewed:
+		case <-s.agents.Renewed():
+		case <-s.options.Hangups:
+			select {
+			case s.reload <- struct{}{}:
+			default:
+			}
 		}
-		c.look(time.Now())
+		s.certificates.look(time.Now())
 	}
 }
 
@@ -114,6 +128,38 @@ func (c *certificates) notes() []string {
 		}
 	}
 	return notes
+}
+
+var expiryDesc = prometheus.NewDesc(prometheus.BuildFQName(metrics.Namespace, "tls", "certificate_expiry_timestamp_seconds"),
+	"When the certificate of a listener, or the last authority of its clients, expires; 0 without a valid one.", []string{"listener"}, nil)
+
+// Describe implements prometheus.Collector.
+func (c *certificates) Describe(ch chan<- *prometheus.Desc) { ch <- expiryDesc }
+
+// Collect implements prometheus.Collector.
+func (c *certificates) Collect(ch chan<- prometheus.Metric) {
+	c.mu.Lock()
+	list := c.list
+	c.mu.Unlock()
+	for _, each := range list {
+		ch <- prometheus.MustNewConstMetric(expiryDesc, prometheus.GaugeValue, float64(max(0, each.security.Expires().Unix())), each.listener)
+	}
+}
+
+// loggedHandshakes says why a client's TLS handshake failed, which gRPC keeps to itself.
+type loggedHandshakes struct {
+	credentials.TransportCredentials
+	logger hclog.Logger
+}
+
+// ServerHandshake implements credentials.TransportCredentials.
+func (l loggedHandshakes) ServerHandshake(conn net.Conn) (net.Conn, credentials.AuthInfo, error) {
+	secured, info, err := l.TransportCredentials.ServerHandshake(conn)
+	// The checks of load balancers connect and hang up.
+	if err != nil && !errors.Is(err, io.EOF) && !errors.Is(err, syscall.ECONNRESET) && !errors.Is(err, net.ErrClosed) {
+		l.logger.Warn("TLS handshake failed", "address", peer.HostOf(conn.RemoteAddr().String()), "reason", peer.Shorten(err.Error()))
+	}
+	return secured, info, err
 }
 
 func text(err error) string {

@@ -53,6 +53,9 @@ var checks = []check{
 		if s.nodeConns.Full() {
 			return fmt.Sprintf("nodes and others use three quarters of the %d connections that the limits of this process leave for them", s.plan.Nodes)
 		}
+		if s.nodes.Full() {
+			return "this replica has reached limits.sessions_per_replica"
+		}
 		return ""
 	}},
 	{"certificates", true, func(s *Server) string {
@@ -65,7 +68,7 @@ var checks = []check{
 		if s.publisher.OtherAuth() {
 			return "nodes register in another way than the file of this replica says"
 		}
-		return s.withoutSPIRE()
+		return cmp.Or(s.withoutSPIRE(), text(s.keyring.Check(s.store.View())))
 	}},
 	{"progress", false, func(s *Server) string { return s.replica.Problem() }},
 	{"store", false, func(s *Server) string { return s.replica.DiskProblem() }},

@@ -98,6 +98,7 @@ func (s *Server) openReplica(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	options.EncryptionKeys, options.ImportSecret = s.keyring.IDs(), s.keyring.Import
 	if options.Peers != nil {
 		options.Peers.MaxHandshakes, options.Peers.Memory = s.plan.Strangers, s.callsMemory
 	}

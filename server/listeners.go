@@ -14,6 +14,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/auth"
 	"github.com/slim-cp/slim-cp/auth/login"
+	"github.com/slim-cp/slim-cp/budget"
 	"github.com/slim-cp/slim-cp/config"
 	"github.com/slim-cp/slim-cp/northbound"
 	"github.com/slim-cp/slim-cp/southbound/listener"
@@ -54,7 +55,12 @@ func (s *Server) listen() (*grpcServers, error) {
 		TrustReplicas: s.trustsReplicas(),
 		Memory:        s.answersMemory,
 		Logger:        s.logger.Named("northbound"),
+		Changes:       s.audit.changes,
+		Denials:       s.audit.denials,
+		Keyring:       s.keyring,
+		Limits:        northbound.Limits{Calls: s.settings.Limits.NorthboundCalls, CallsPerHost: s.settings.Limits.NorthboundCallsPerHost},
 	})
+	s.operators = service
 	s.replica.RegisterPeerService(service.RegisterPeerServices)
 	s.addMetrics(service)
 	for _, settings := range s.settings.Northbound {
@@ -71,8 +77,8 @@ func (s *Server) listen() (*grpcServers, error) {
 		if err != nil {
 			return nil, errors.Join(fmt.Errorf("%s.endpoint: %w", settings.Key, err), all.close())
 		}
-		each.grpc = northbound.NewServer(service, s.health, access(settings, users), listenerOptions(settings, security)...)
-		each.listener = s.operatorConns.Listen(port)
+		each.grpc = northbound.NewServer(service, s.health, access(settings, users), s.listenerOptions(settings, security)...)
+		each.listener = s.operatorConns.ListenBehind(proxies(settings), port)
 		s.logger.Info("operators' listener", "listener", settings.Key, "address", port.Addr().String(), "admin", admins(settings))
 		all.north = append(all.north, each)
 		s.certificates.add(settings.Key, security, func(valid bool) error { return all.certify(each, valid) })
@@ -90,18 +96,22 @@ func (s *Server) listen() (*grpcServers, error) {
 		if err != nil {
 			return nil, errors.Join(err, port.Close(), all.close())
 		}
-		south := grpc.NewServer(append(s.nodes.ServerOptions(), listenerOptions(settings, security)...)...)
+		south := grpc.NewServer(append(s.nodes.ServerOptions(), s.listenerOptions(settings, security)...)...)
 		s.nodes.Register(south, nodesLogin(users))
 		northbound.RegisterIntrospection(south, s.health)
 		port.LimitBacklog(s.nodeConns.Reserve())
 		each := &grpcServer{
-			grpc: south, listener: s.nodeConns.Listen(port), pausable: port, settings: settings, forNodes: true,
+			grpc: south, listener: s.nodeConns.ListenBehind(proxies(settings), port), pausable: port, settings: settings, forNodes: true,
 		}
 		all.south = append(all.south, each)
 		s.certificates.add(settings.Key, security, func(valid bool) error { return all.certify(each, valid) })
 	}
 	s.certificates.look(time.Now())
 	return all, nil
+}
+
+func proxies(settings config.Listener) budget.Proxies {
+	return budget.Proxies{Networks: settings.Proxies, Protocol: settings.ProxyProtocol}
 }
 
 // listenNorth binds the listener of a northbound server. With TLS it is paused until
@@ -151,7 +161,7 @@ func (s *grpcServers) uncertified() bool {
 // cluster.
 func (s *Server) notes() []string {
 	var notes []string
-	for _, note := range []string{s.publisher.Note(), s.replica.Alarm()} {
+	for _, note := range []string{s.publisher.Note(), s.replica.Alarm(), s.keyring.Note(s.store.View())} {
 		if note != "" {
 			notes = append(notes, note)
 		}
@@ -159,7 +169,7 @@ func (s *Server) notes() []string {
 	return append(notes, s.certificates.notes()...)
 }
 
-func listenerOptions(settings config.Listener, security *auth.Security) []grpc.ServerOption {
+func (s *Server) listenerOptions(settings config.Listener, security *auth.Security) []grpc.ServerOption {
 	options := []grpc.ServerOption{grpc.KeepaliveParams(keepalive.ServerParameters{
 		Time:    settings.Keepalive.Time,
 		Timeout: settings.Keepalive.Timeout,
@@ -171,7 +181,7 @@ func listenerOptions(settings config.Listener, security *auth.Security) []grpc.S
 		options = append(options, grpc.MaxHeaderListSize(settings.MaxHeaderListSize))
 	}
 	if security != nil {
-		options = append(options, grpc.Creds(credentials.NewTLS(security.Server())))
+		options = append(options, grpc.Creds(loggedHandshakes{credentials.NewTLS(security.Server()), s.logger.With("listener", settings.Key)}))
 	}
 	return options
 }

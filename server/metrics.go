@@ -41,13 +41,16 @@ func (s *Server) logMetrics() []prometheus.Collector {
 		}
 		return func() uint64 { return 0 }
 	}
-	const help = "Lines that were dropped because their reader was slow or gone."
 	return []prometheus.Collector{
-		metrics.Counter("log", "dropped_lines_total", help, metrics.Labels{"stream": "stdout"}, dropped(s.options.Stdout)),
-		metrics.Counter("log", "dropped_lines_total", help, metrics.Labels{"stream": "stderr"}, dropped(s.options.Stderr)),
+		droppedLines("stdout", dropped(s.options.Stdout)),
+		droppedLines("stderr", dropped(s.options.Stderr)),
 		metrics.Counter("log", "repeated_lines_total", "Lines that were left out because the same was logged again and again.", nil,
 			func() uint64 { return logging.LeftOut(s.logger) }),
 	}
+}
+
+func droppedLines(stream string, count func() uint64) prometheus.Collector {
+	return metrics.Counter("log", "dropped_lines_total", "Lines that were dropped because their reader was slow or gone.", metrics.Labels{"stream": stream}, count)
 }
 
 // addMetrics adds those of what a replica consists of.
@@ -58,6 +61,7 @@ func (s *Server) addMetrics(service *northbound.Service) {
 	s.metrics.MustRegister(s.router.Collectors()...)
 	s.metrics.MustRegister(s.reconciler.Collectors()...)
 	s.metrics.MustRegister(service.Collectors()...)
+	s.metrics.MustRegister(s.certificates)
 	s.metrics.MustRegister(s.snapshots.Collectors()...)
 }
 

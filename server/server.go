@@ -22,6 +22,7 @@ import (
 	"github.com/slim-cp/slim-cp/cluster"
 	"github.com/slim-cp/slim-cp/config"
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/keyring"
 	"github.com/slim-cp/slim-cp/northbound"
 	"github.com/slim-cp/slim-cp/reconciler"
 	"github.com/slim-cp/slim-cp/server/fleetfile"
@@ -34,6 +35,9 @@ import (
 // readyTimeout is how long the start waits for a leader before it says that the
 // southbound listeners are paused, and goes on waiting.
 const readyTimeout = 10 * time.Second
+
+// warningInterval is how often the leader logs what is wrong with the fleet.
+const warningInterval = time.Minute
 
 // startedLine is printed when nodes are let in: scripts wait for it, as they do for
 // upstream's.
@@ -76,6 +80,9 @@ type Server struct {
 	store       *fsm.Store
 	replica     *cluster.Replica
 	nodes       *southbound.Service
+	operators   *northbound.Service
+	keyring     keyring.Keyring
+	audit       auditFiles
 	reconciler  *reconciler.Reconciler
 	health      *northbound.Health
 	grpcServers *grpcServers
@@ -83,6 +90,7 @@ type Server struct {
 	relay       *backgroundRelay
 	router      *relay.Router
 	drain       *drain
+	reload      chan struct{} // holds a token when the file is to be read again
 	// certificates of the listeners.
 	certificates *certificates
 	agents       *spire.Agents
@@ -150,7 +158,7 @@ func New(options Options) *Server {
 	}
 	s := &Server{
 		options: options, settings: options.Config, logger: options.Logger,
-		store: fsm.New(), health: northbound.NewHealth(), drain: newDrain(), releaseRaft: func() {},
+		store: fsm.New(), health: northbound.NewHealth(), drain: newDrain(), reload: make(chan struct{}, 1), releaseRaft: func() {},
 		certificates: &certificates{logger: options.Logger}, agents: spire.NewAgents(options.Logger.Named("spire")),
 	}
 	s.background, s.end = context.WithCancelCause(context.Background())
@@ -162,8 +170,9 @@ func New(options Options) *Server {
 // registered. After an error nothing is left that would have to be stopped.
 func (s *Server) Start(ctx context.Context) error {
 	s.planBudget()
+	s.keyring = s.newKeyring()
 	openReplica := func() error { return s.openReplica(ctx) }
-	for _, step := range []func() error{s.beginMetrics, s.listenAdmin, openReplica, s.wire} {
+	for _, step := range []func() error{s.beginMetrics, s.listenAdmin, openReplica, s.openAudit, s.wire} {
 		if err := step(); err != nil {
 			ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopTimeout)
 			defer cancel()
@@ -183,7 +192,7 @@ func (s *Server) Start(ctx context.Context) error {
 		case <-s.background.Done():
 		}
 	})
-	s.running.Go(func() { s.certificates.run(s.background, s.agents.Renewed()) })
+	s.running.Go(func() { s.followCertificates(s.background) })
 	s.running.Go(func() { watchOperators(s.background, s.operatorConns, s.plan.Operators, s.logger) })
 	s.running.Go(func() {
 		if err := s.serveNodes(s.background); err != nil {
@@ -198,12 +207,18 @@ func (s *Server) wire() (err error) {
 	if err := s.useSPIRE(); err != nil {
 		return err
 	}
+	limits := s.settings.Limits
 	s.nodes = southbound.New(southbound.Options{
 		SVIDs:           s.svids,
 		Proposer:        s.replica,
 		Store:           s.store,
 		Logger:          s.logger.Named("southbound"),
-		MaxReceiveBytes: s.settings.Limits.MaxMessageSize,
+		Keyring:         s.keyring,
+		MaxReceiveBytes: limits.MaxMessageSize,
+		Limits: southbound.Limits{
+			SessionsPerReplica: limits.SessionsPerReplica, SessionsPerHost: limits.SessionsPerHost,
+			RegistrationsPerSecond: limits.RegistrationsPerSecond, ConnectionDetails: limits.ConnectionDetails,
+		},
 	})
 	s.relay = newRelay(s)
 	s.router = relay.NewRouter(relay.RouterOptions{
@@ -225,7 +240,7 @@ func (s *Server) wire() (err error) {
 		OrphanDetection: s.settings.Reconciler.EnableOrphanDetection,
 		DepartureHold:   s.options.Overrides.DepartureHold,
 	})
-	s.publisher = fleetfile.New(s.replica, s.settings, s.options.Reload, s.logger.Named("fleet"))
+	s.publisher = fleetfile.New(s.replica, s.keyring, s.settings, s.options.Reload, s.logger.Named("fleet"))
 	var schedule config.Snapshots // of a lone replica: none
 	if s.settings.Cluster != nil {
 		schedule = s.settings.Cluster.Snapshots
@@ -263,7 +278,7 @@ func (s *Server) Err() error {
 func (s *Server) planBudget() {
 	s.plan = budget.NewPlan(budget.ProcessLimits())
 	s.nodeConns = budget.NewConnections(s.plan.Nodes, s.plan.Unfinished)
-	s.operatorConns = budget.NewConnections(s.plan.Operators, 0)
+	s.operatorConns = budget.NewConnections(s.plan.Operators, 0).ShareAmongHosts()
 	s.callsMemory, s.answersMemory = budget.NewCallsMemory(s.plan.Calls), budget.NewAnswersMemory(s.plan.Answers)
 	if s.plan.Limits.Memory > 0 && os.Getenv("GOMEMLIMIT") == "" {
 		debug.SetMemoryLimit(s.plan.Limits.Memory / 10 * 9)
@@ -300,6 +315,8 @@ func (s *Server) serveNodes(ctx context.Context) error {
 	}
 	s.replica.LeadWith(s.router.Run)
 	s.replica.LeadWith(s.reconciler.Run)
+	s.replica.LeadWith(s.rotateSecrets)
+	s.replica.LeadWith(func(ctx context.Context, _ uint64) { every(ctx, warningInterval, s.operators.LogWarnings) })
 	gate := &gate{
 		listeners: s.grpcServers, logger: s.logger, setReady: s.health.SetReady, notReadyReason: s.notReadyReason, problem: s.problem,
 		changed: s.nodeConns.Changed(),
@@ -343,8 +360,22 @@ func (s *Server) followHangups(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-s.options.Hangups:
+		case <-s.reload:
 			s.publisher.Reload(ctx)
+		}
+	}
+}
+
+// every calls a function at an interval until the context ends.
+func every(ctx context.Context, interval time.Duration, do func()) {
+	ticker := time.NewTicker(interval)
+	defer ticker.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-ticker.C:
+			do()
 		}
 	}
 }

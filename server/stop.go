@@ -47,6 +47,7 @@ func (s *Server) close(ctx context.Context) error {
 		problems = append(problems, s.replica.Shutdown(ctx))
 	}
 	problems = append(problems, s.closeAdmin())
+	s.audit.close(ctx)
 	s.agents.Close()
 	s.releaseRaft()
 	return errors.Join(problems...)

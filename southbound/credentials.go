@@ -7,6 +7,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/auth"
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/keyring"
 )
 
 // Credentials are what a node says of itself when it registers, and its proof.
@@ -43,7 +44,8 @@ type SVIDs interface {
 
 // fleetAuthenticator goes by the kind of authentication in the state.
 type fleetAuthenticator struct {
-	svids SVIDs // nil: there is no SPIRE agent
+	svids   SVIDs // nil: there is no SPIRE agent
+	keyring keyring.Keyring
 }
 
 func (a fleetAuthenticator) Authenticate(view *fsm.View, c Credentials) (auth.Proof, error) {
@@ -54,10 +56,12 @@ func (a fleetAuthenticator) Authenticate(view *fsm.View, c Credentials) (auth.Pr
 		if c.Group == "" {
 			return auth.Proof{}, errNoGroup
 		}
-		verifier := auth.NewVerifier(func(group string) ([]byte, bool) {
-			secret, ok := view.Secret(group)
-			return secret.Value, ok && secret.KeyID == "" // with one it is sealed
-		})
+		secret, ok := view.Secret(c.Group)
+		value, err := a.keyring.Decrypt(secret.Proto())
+		if err != nil {
+			return auth.Proof{}, fmt.Errorf("%w: %w", ErrUnjudged, err)
+		}
+		verifier := auth.NewVerifier(func(string) ([]byte, bool) { return value, ok })
 		return verifier.Verify(c.Group, c.Node, c.Token, c.ReceivedAt)
 	case fsm.SPIREAuth:
 		if a.svids == nil {

@@ -65,6 +65,7 @@ var statusCodes = []struct {
 	{errLogin, codes.Unauthenticated},
 	{errBadRegistration, codes.InvalidArgument},
 	{errDenied, codes.PermissionDenied},
+	{errRoom, codes.Unavailable},
 	{errUndecided, codes.Unavailable},
 	{errNotConfirmed, codes.PermissionDenied},
 	{errNotRegistered, codes.DeadlineExceeded},

@@ -57,15 +57,8 @@ func (st *stream) awaitLogin(login Login) (judged bool, err error) {
 	if login == nil {
 		return true, nil
 	}
-	ctx, cancel := context.WithCancel(st.ctx)
+	ctx, cancel := st.untilDrain()
 	defer cancel()
-	st.service.running.Go(func() {
-		select {
-		case <-st.service.draining:
-			cancel()
-		case <-ctx.Done():
-		}
-	})
 	for {
 		err := login(ctx)
 		if err == nil {

@@ -54,6 +54,7 @@ func (s *Service) Collectors() []prometheus.Collector {
 		}
 	}
 	list := []prometheus.Collector{
+		s.limits.exceeded,
 		metrics.Gauge(subsystem, "streams", "Streams of nodes that are open on this replica, registered or not.", nil, lockedLen(func() int { return len(s.streams) })),
 		metrics.Gauge(subsystem, "sessions", "Sessions of nodes on this replica that can be called.", nil, lockedLen(func() int { return len(s.sessions) })),
 		metrics.Gauge(subsystem, "quarantined_streams", "Streams that wait for a leader to decide about their registration.", nil, s.quarantine.size),

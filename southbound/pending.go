@@ -53,6 +53,7 @@ type arrival struct {
 // batch is one proposal: names, or a claim.
 type batch struct {
 	changes   []*slimcppb.NameChange
+	names     []fsm.Name // of the changes, as take returns them
 	linkID    string
 	messageID string
 	// flapBytes of the changes are of withdrawals, and of names that came back.
@@ -152,7 +153,7 @@ func (p *pending) take(unchanged func(fsm.Name) bool) *batch {
 			if latest.withdraw || latest.reversed {
 				next.flapBytes += bytes
 			}
-			next.changes = append(next.changes, change)
+			next.changes, next.names = append(next.changes, change), append(next.names, head.name)
 		}
 		p.drop()
 		delete(p.names, head.name)

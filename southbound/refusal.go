@@ -106,6 +106,9 @@ func (st *stream) holdUndecided() error {
 		st.service.forgetRejected(st.registration.nodeID)
 		return errUndecided
 	case reason := <-st.refused:
+		if errors.Is(reason, fsm.ErrOverLimit) {
+			return errRoom
+		}
 		st.noteRefused(reason)
 		return refusal(reason)
 	case <-st.service.draining:
@@ -115,17 +118,22 @@ func (st *stream) holdUndecided() error {
 	}
 }
 
-// enterQuarantine answers a node as if it were registered; nothing that it says
-// from then on counts.
+// enterQuarantine answers a node about which nothing can be decided yet.
 func (st *stream) enterQuarantine(reason error) (leave func()) {
 	st.log.Warn("a registration cannot be decided yet, the node waits in quarantine", "reason", reason)
+	st.service.quarantine.enter()
+	st.answerAndDiscard()
+	return st.service.quarantine.leave
+}
+
+// answerAndDiscard answers a node as if it were registered; nothing that it says from then
+// on counts.
+func (st *stream) answerAndDiscard() {
 	st.mu.Lock()
 	st.discard = true
 	st.mu.Unlock()
-	st.service.quarantine.enter()
 	st.outbox.offer(registerResponse(st.registration.requestID, true))
 	st.setAnswered()
-	return st.service.quarantine.leave
 }
 
 // isRejected reports whether a leader refused the node after it was answered:

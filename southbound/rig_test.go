@@ -9,6 +9,7 @@ import (
 	"net"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -190,6 +191,7 @@ type rig struct {
 	replica *replica
 	service *southbound.Service
 	login   southbound.Login // of the listener
+	host    atomic.Uint32    // if not 0, the next connections come from 192.0.2.host
 	logs    *logBuffer
 	conns   *bufconn.Listener
 	wrap    func(net.Conn) net.Conn // of the nodes' connections; nil: as they are
@@ -245,7 +247,7 @@ func playIn(t *testing.T, options southbound.Options, play func(t *testing.T, r 
 	server := grpc.NewServer(r.service.ServerOptions()...)
 	r.service.Register(server, r.login)
 	served := make(chan error, 1)
-	go func() { served <- server.Serve(r.conns) }()
+	go func() { served <- server.Serve(hostListener{r.conns, r}) }()
 	defer func() {
 		server.Stop()
 		if err := <-served; err != nil {

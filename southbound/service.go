@@ -13,6 +13,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/budget"
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/keyring"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
@@ -54,6 +55,9 @@ type Options struct {
 	Authenticator Authenticator
 	// SVIDs judges the tokens of nodes that register with SPIRE; nil: they wait.
 	SVIDs SVIDs
+	// Keyring decrypts the secrets of groups.
+	Keyring keyring.Keyring
+	Limits  Limits
 	// MaxReceiveBytes is DefaultMaxReceiveBytes if it is 0.
 	MaxReceiveBytes int
 	// MaxPending is DefaultMaxPending if it is 0.
@@ -86,6 +90,7 @@ type Service struct {
 	logger          hclog.Logger
 	maxReceiveBytes int
 	maxPending      int
+	limits          limiter
 
 	counter      atomic.Uint64 // of session names
 	stats        stats
@@ -129,7 +134,7 @@ func New(options Options) *Service {
 		options.Logger = hclog.NewNullLogger()
 	}
 	if options.Authenticator == nil {
-		options.Authenticator = fleetAuthenticator{svids: options.SVIDs}
+		options.Authenticator = fleetAuthenticator{svids: options.SVIDs, keyring: options.Keyring}
 	}
 	if options.MaxReceiveBytes == 0 {
 		options.MaxReceiveBytes = DefaultMaxReceiveBytes
@@ -144,6 +149,7 @@ func New(options Options) *Service {
 		logger:          options.Logger,
 		maxReceiveBytes: options.MaxReceiveBytes,
 		maxPending:      options.MaxPending,
+		limits:          newLimiter(options.Limits),
 		quarantine:      newRoom(maxQuarantined),
 		unregistered:    newRoom(maxUnregistered),
 		draining:        make(chan struct{}),
@@ -219,6 +225,7 @@ func (s *Service) ServerOptions() []grpc.ServerOption {
 		grpc.MaxConcurrentStreams(maxConcurrentStreams),
 		// Nodes do not compress, and a compressed message says nothing of its size.
 		budget.NoCompression(),
+		budget.SmallReadBuffer(),
 		grpc.ForceServerCodecV2(budget.Codec()),
 		grpc.InTapHandle(budget.Opened),
 	}

@@ -87,10 +87,15 @@ func (p *proposals) register() bool {
 			if s.store.WaitApplied(p.ctx, result.Index) != nil {
 				return false
 			}
-			if reason := p.judge(s.store.View()); reason != nil {
+			if reason := p.judge(s.store.View()); reason != nil && !errors.Is(reason, ErrUnjudged) {
 				p.refused <- reason
 				return false
 			}
+		case err == nil && errors.Is(result.Err, fsm.ErrOverLimit):
+			if s.store.WaitApplied(p.ctx, result.Index) == nil {
+				p.refused <- result.Err
+			}
+			return false
 		case err == nil && !retriable(result.Err):
 			p.refused <- result.Err
 			return false
@@ -211,7 +216,7 @@ func (p *proposals) publishPending(ctx context.Context) outcome {
 			if !p.slow(ctx) {
 				return stopped
 			}
-			p.inFlight = p.pending.take(p.announces)
+			p.inFlight = p.takeBatch()
 			if p.inFlight == nil {
 				return idle
 			}

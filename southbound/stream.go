@@ -176,13 +176,17 @@ func (st *stream) serve(login Login) error {
 	if err != nil {
 		return err
 	}
+	answered, ended := st.awaitTurn()
+	defer ended()
+	answered = sync.OnceFunc(answered)
+	defer answered()
 	if err := st.service.quarantine.waitRoom(st.ctx, st.service.draining); err != nil {
 		return err
 	}
 	if err := st.service.unregistered.waitEnter(st.ctx, st.service.draining, st.service.heldBack); err != nil {
 		return err
 	}
-	st.leaveUnregistered = sync.OnceFunc(st.service.unregistered.leave)
+	st.leaveUnregistered = sync.OnceFunc(func() { st.service.unregistered.leave(); answered() })
 	defer st.leaveUnregistered()
 	// The node says nothing before it has the headers, and gRPC would send them
 	// with our first message only.
@@ -276,6 +280,10 @@ func (st *stream) awaitFirst() (*controllerpb.ControlMessage, error) {
 
 // serveNode registers the node, answers it and stays until the stream ends.
 func (st *stream) serveNode() error {
+	if st.registrationLimit() != "" {
+		return st.awaitRoom()
+	}
+	st.limitDetails()
 	s := st.service
 	rejected := s.isRejected(st.registration.nodeID)
 	if rejected {
@@ -326,6 +334,9 @@ func (st *stream) awaitCommitted(rejected bool) error {
 		st.claimRemaining()
 		return nil
 	case reason := <-st.refused:
+		if errors.Is(reason, fsm.ErrOverLimit) {
+			return st.awaitRoom()
+		}
 		return st.sayRefused(reason)
 	case <-timer.C:
 		return undecided()
@@ -398,6 +409,10 @@ func (st *stream) stay() error {
 	case <-st.ctx.Done():
 		return context.Cause(st.ctx)
 	case reason := <-st.refused:
+		if errors.Is(reason, fsm.ErrOverLimit) {
+			st.flush()
+			return errRoom
+		}
 		st.service.rememberRejected(st.registration.nodeID)
 		st.service.stats.countRefusal(reason)
 		st.log.Warn("registration was rejected after it was acknowledged", "reason", reason)

@@ -7,6 +7,8 @@ import (
 	"io"
 	"syscall"
 
+	"github.com/hashicorp/go-hclog"
+
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -26,6 +28,8 @@ var (
 	ErrOtherReplica = errors.New("another replica is there")
 	// ErrCertificate: the certificate is not that of the replica that uses it.
 	ErrCertificate = errors.New("certificate of another replica")
+	// ErrUnproven: the other side did not prove that it is the member that it claims to be.
+	ErrUnproven = errors.New("no proof of membership")
 	// ErrClosed: the port is closed.
 	ErrClosed = errors.New("cluster port is closed")
 )
@@ -45,6 +49,7 @@ var refusals = map[slimcppb.Refusal]error{
 	slimcppb.Refusal_REFUSAL_NO_CLUSTER:     ErrNoCluster,
 	slimcppb.Refusal_REFUSAL_OTHER_REPLICA:  ErrOtherReplica,
 	slimcppb.Refusal_REFUSAL_CERTIFICATE:    ErrCertificate,
+	slimcppb.Refusal_REFUSAL_UNPROVEN:       ErrUnproven,
 }
 
 // refusalOf returns how an error is refused on the wire.
@@ -128,4 +133,16 @@ func explainHello(address string, secured bool, err error) error {
 		return fmt.Errorf("%s hung up; it may use TLS, unlike this replica, or not be the cluster port of a slim-cp replica: %w", address, err)
 	}
 	return fmt.Errorf("%s: %w", address, err)
+}
+
+// errTLS: a caller did not get through the TLS handshake.
+var errTLS = errors.New("TLS handshake failed")
+
+// levelOf says how a refused connection is logged. Wrong credentials are a warning; probes
+// that hang up, and replicas that look for each other, are not.
+func levelOf(err error) hclog.Level {
+	if errors.Is(err, ErrCertificate) || errors.Is(err, ErrUnproven) || errors.Is(err, errTLS) && !hungUp(err) {
+		return hclog.Warn
+	}
+	return hclog.Debug
 }

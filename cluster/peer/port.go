@@ -59,6 +59,12 @@ type Options struct {
 	// Admit judges a connection: one of this package's errors refuses it. It may
 	// ask others, within the context.
 	Admit func(ctx context.Context, hello *slimcppb.Hello) error
+	// Keys prove membership; nil: nobody has to.
+	Keys Keys
+	// AdmitUnproven takes the place of Admit for a caller without a valid proof, which
+	// the error describes. It must not remember anything that the caller says. Nil: such
+	// callers are refused.
+	AdmitUnproven func(hello *slimcppb.Hello, unproven error) error
 	// Certificate judges whether a verified certificate may be a replica's; nil: any
 	// may. ErrCertificate refuses it.
 	Certificate func(leaf *x509.Certificate, replicaID string) error
@@ -91,6 +97,12 @@ type Port struct {
 func NewPort(options Options) *Port {
 	if options.Dial == nil {
 		options.Dial = (&net.Dialer{}).DialContext
+	}
+	if options.Keys == nil {
+		options.Keys = noKeys{}
+	}
+	if options.AdmitUnproven == nil {
+		options.AdmitUnproven = func(_ *slimcppb.Hello, unproven error) error { return unproven }
 	}
 	p := &Port{options: options, handshakes: newHandshakes(cmp.Or(options.MaxHandshakes, maxHandshakes)), open: map[*Conn]struct{}{}}
 	p.closing, p.close = context.WithCancel(context.Background())
@@ -232,7 +244,7 @@ func (p *Port) welcome(handshake *handshake) {
 	}
 	if err != nil {
 		_ = handshake.Close()
-		p.options.Logger.Debug("connection on the cluster port was refused", "from", handshake.RemoteAddr().String(), "reason", err)
+		p.options.Logger.Log(levelOf(err), "refused a connection on the cluster port", "from", HostOf(handshake.RemoteAddr().String()), "reason", Shorten(err.Error()))
 		return
 	}
 	tracked, err := p.track(conn, hello, nil)
@@ -269,7 +281,7 @@ func (p *Port) hear(handshake *handshake) (net.Conn, *slimcppb.Hello, error) {
 		secured := tls.Server(handshake, p.options.ServerTLS)
 		conn = secured
 		if err := secured.HandshakeContext(ctx); err != nil {
-			return err
+			return fmt.Errorf("%w: %w", errTLS, err)
 		}
 		p.handshakes.advance(handshake, verified)
 		return readFrame(conn, hello)
@@ -283,7 +295,11 @@ func (p *Port) hear(handshake *handshake) (net.Conn, *slimcppb.Hello, error) {
 // answer says whether a connection stands. The error is nil if it does.
 func (p *Port) answer(ctx context.Context, conn net.Conn, hello *slimcppb.Hello) error {
 	own := p.options.Hello()
-	refusal := p.judge(ctx, conn, hello)
+	proof, err := p.challenge(conn, hello)
+	if err != nil {
+		return err
+	}
+	refusal := p.judge(ctx, conn, hello, proof.index)
 	if refusal != nil && hello.GetKind() == slimcppb.ConnectionKind_CONNECTION_KIND_RAFT &&
 		(own.GetClusterId() == "" || hello.GetClusterId() != own.GetClusterId()) {
 		return refusal // who speaks Raft knows its cluster: a stranger is told nothing
@@ -301,13 +317,14 @@ func (p *Port) answer(ctx context.Context, conn net.Conn, hello *slimcppb.Hello)
 	if errors.Is(refusal, ErrCertificate) { // whoever it is, it is told no more than that
 		answer = &slimcppb.HelloAnswer{Protocol: Protocol, Refusal: answer.GetRefusal(), Reason: answer.GetReason()}
 	}
+	answer.Mac = proof.ofAcceptor(answer)
 	if err := writeFrame(conn, answer); err != nil {
 		return err
 	}
 	return refusal
 }
 
-func (p *Port) judge(ctx context.Context, conn net.Conn, hello *slimcppb.Hello) error {
+func (p *Port) judge(ctx context.Context, conn net.Conn, hello *slimcppb.Hello, proved uint64) error {
 	switch {
 	case hello.GetProtocol() != Protocol:
 		return fmt.Errorf("%w: %d, this replica speaks %d", ErrWrongProtocol, hello.GetProtocol(), Protocol)
@@ -320,7 +337,13 @@ func (p *Port) judge(ctx context.Context, conn net.Conn, hello *slimcppb.Hello) 
 	if err := p.judgeCertificate(conn, hello.GetReplicaId()); err != nil {
 		return err
 	}
-	if err := p.options.Admit(ctx, hello); err != nil {
+	err := p.checkProof(hello.GetReplicaId(), proved)
+	if err == nil {
+		err = p.options.Admit(ctx, hello)
+	} else {
+		err = p.options.AdmitUnproven(hello, err)
+	}
+	if err != nil {
 		return err
 	}
 	own := p.options.Hello().GetReplicaId()
@@ -353,7 +376,7 @@ func (p *Port) Dial(ctx context.Context, kind slimcppb.ConnectionKind, address s
 
 // Ask returns who is at an address. It asks as one who belongs to no cluster, of whom
 // nothing is noted and about whom nobody is asked in turn. A refusal says who refuses,
-// too; nil: nobody answered.
+// too; nil: nobody answered, or nobody with a proof of membership.
 func (p *Port) Ask(ctx context.Context, address string) *slimcppb.HelloAnswer {
 	hello := p.hello(slimcppb.ConnectionKind_CONNECTION_KIND_RPC, "")
 	hello.ClusterId = ""
@@ -367,6 +390,7 @@ func (p *Port) Ask(ctx context.Context, address string) *slimcppb.HelloAnswer {
 func (p *Port) hello(kind slimcppb.ConnectionKind, wanted string) *slimcppb.Hello {
 	hello := p.options.Hello()
 	hello.Protocol, hello.Kind, hello.WantedReplicaId = Protocol, kind, wanted
+	hello.Challenge = newChallenge(p.options.Keys.Newest())
 	return hello
 }
 
@@ -483,11 +507,7 @@ func (p *Port) introduce(ctx context.Context, conn net.Conn, address string, hel
 		}
 		conn = secured
 	}
-	answer := &slimcppb.HelloAnswer{}
-	err := writeFrame(conn, hello)
-	if err == nil {
-		err = readFrame(conn, answer)
-	}
+	answer, proved, err := p.greet(conn, hello)
 	if err != nil {
 		return nil, nil, explainHello(address, p.options.ClientTLS != nil, err)
 	}
@@ -498,6 +518,14 @@ func (p *Port) introduce(ctx context.Context, conn net.Conn, address string, hel
 		if err := p.judgeCertificate(conn, answer.GetReplicaId()); err != nil {
 			return nil, nil, fmt.Errorf("%s: %w", address, err)
 		}
+	}
+	if unproven := p.checkProof(answer.GetReplicaId(), proved); unproven != nil {
+		// Whoever it is, it can neither stop this replica nor change where a member is sought.
+		err = refused(answer, address)
+		if hello.GetWantedReplicaId() != "" || hello.GetClusterId() == "" { // a member is wanted: DialReplica, Ask
+			return nil, nil, cmp.Or(err, fmt.Errorf("%s: %w", address, unproven))
+		}
+		return conn, answer, err
 	}
 	var met error
 	if p.options.Met != nil {

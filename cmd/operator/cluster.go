@@ -25,7 +25,7 @@ func (t *tree) clusterCommand(offline ...*cobra.Command) *cobra.Command {
 	return nounCommand(&cobra.Command{Use: "cluster", Short: "The replicas of the control plane"},
 		append([]*cobra.Command{
 			t.initCommand(), t.joinCommand(), t.leaveCommand(),
-			t.removeReplicaCommand(), t.promoteCommand(), t.demoteCommand(),
+			t.removeReplicaCommand(), t.allowCommand(), t.promoteCommand(), t.demoteCommand(),
 			t.transferCommand(), t.finalizeCommand(), t.clusterStatusCommand(),
 		}, offline...)...)
 }
@@ -203,6 +203,24 @@ func (t *tree) clusterStatus(command *cobra.Command, action string) (answer *sli
 		return err
 	})
 	return answer, err
+}
+
+func (t *tree) allowCommand() *cobra.Command {
+	return &cobra.Command{
+		Use:   "allow NAME",
+		Short: "Let a new replica join under the name of a removed one",
+		Long: "Let a new replica join under the name of a removed one. With cluster.tls.peer_identity.mode \"require\" " +
+			"a removed name cannot join, because the old certificate may still be valid. You may repeat the command.",
+		Args: exactly("NAME"),
+		RunE: func(command *cobra.Command, args []string) error {
+			answer, err := changeCluster(t, command, "allow "+args[0], &slimcppb.AllowReplicaRequest{Name: args[0]},
+				slimcppb.ClusterServiceClient.AllowReplica)
+			if err != nil {
+				return err
+			}
+			return t.printMessage(command, fmt.Sprintf("A new replica may join as '%s'\n", printable(args[0])), answer)
+		},
+	}
 }
 
 func (t *tree) promoteCommand() *cobra.Command {

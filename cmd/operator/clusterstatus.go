@@ -177,6 +177,16 @@ func clusterListing(answer *slimcppb.ClusterStatusResponse) listing {
 			list.rows[i] = append(list.rows[i], text)
 		}
 	}
+	if slices.ContainsFunc(answer.GetReplicas(), (*slimcppb.ReplicaStatus).GetCertificateUnnamed) {
+		list.columns = append(list.columns, "CERTIFICATE")
+		for i, replica := range answer.GetReplicas() {
+			text := absent
+			if replica.GetCertificateUnnamed() {
+				text = "lacks the name"
+			}
+			list.rows[i] = append(list.rows[i], text)
+		}
+	}
 	return list
 }
 

@@ -9,6 +9,9 @@ import (
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
 )
 
+// duplicateKey is in the trailer of a list of nodes with each id that two processes use.
+const duplicateKey = "slimcp-duplicate-bin"
+
 func (t *tree) nodeCommand() *cobra.Command {
 	return nounCommand(&cobra.Command{
 		Use:     "node",
@@ -19,16 +22,21 @@ func (t *tree) nodeCommand() *cobra.Command {
 
 func (t *tree) listNodes(command *cobra.Command) error {
 	var nodes []*controlplanepb.NodeEntry
+	var duplicates []string
 	err := t.ask(command, "list nodes", func(ctx context.Context, client controlplanepb.ControlPlaneServiceClient) error {
 		stream, err := client.ListNodes(ctx, &controlplanepb.NodeListRequest{})
 		if err != nil {
 			return err
 		}
 		nodes, err = collect(stream)
+		duplicates = stream.Trailer().Get(duplicateKey)
 		return err
 	})
 	if err != nil {
 		return err
+	}
+	for _, id := range duplicates {
+		fmt.Fprintf(command.ErrOrStderr(), "Warning: two processes use the id %s; \"slim-cp status\" shows their addresses\n", printable(id))
 	}
 	rows := make([][]string, len(nodes))
 	connected := 0

@@ -1,6 +1,7 @@
 package operator
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -25,7 +26,7 @@ const standardOutput = "-"
 const snapshotPart = 256 << 10
 
 func (t *tree) snapshotCommand() *cobra.Command {
-	var force, stale bool
+	var force, stale, redact bool
 	save := &cobra.Command{
 		Use:   "save FILE",
 		Short: "Save the state of the cluster to a file",
@@ -35,9 +36,12 @@ func (t *tree) snapshotCommand() *cobra.Command {
 			"With --stale it saves the replica's own copy, which may be old. That needs no leader, so it can save the state " +
 			"of the last replica. " + longLimit,
 		Args: exactly("FILE"),
-		RunE: func(command *cobra.Command, args []string) error { return t.saveSnapshot(command, args[0], stale) },
+		RunE: func(command *cobra.Command, args []string) error {
+			return t.saveSnapshot(command, args[0], stale, redact)
+		},
 	}
 	save.Flags().BoolVar(&stale, "stale", false, "save the replica's own copy, which may be old and needs no leader")
+	save.Flags().BoolVar(&redact, "redact", false, "leave out the secrets of groups; a restore of the file keeps those that the cluster has")
 	inspect := &cobra.Command{
 		Use:   "inspect FILE",
 		Short: "Check a saved state and say what it holds",
@@ -71,7 +75,7 @@ func (t *tree) snapshotCommand() *cobra.Command {
 	return nounCommand(&cobra.Command{Use: "snapshot", Short: "The state of the cluster as a file"}, save, inspect, restore)
 }
 
-func (t *tree) saveSnapshot(command *cobra.Command, path string, stale bool) error {
+func (t *tree) saveSnapshot(command *cobra.Command, path string, stale, redact bool) error {
 	var info fsm.SnapshotInfo
 	toOutput := isStandardOutput(path, command.OutOrStdout())
 	err := t.connectFor(command, defaultLongWait, "save snapshot", func(ctx context.Context, connection *grpc.ClientConn) error {
@@ -82,6 +86,9 @@ func (t *tree) saveSnapshot(command *cobra.Command, path string, stale bool) err
 			return err
 		}
 		receive := func(w io.Writer) error { return receiveSnapshot(w, stream) }
+		if redact {
+			receive = withoutSecrets(receive)
+		}
 		if toOutput {
 			info, err = snapshotfile.WriteTo(command.OutOrStdout(), receive)
 		} else {
@@ -93,6 +100,22 @@ func (t *tree) saveSnapshot(command *cobra.Command, path string, stale bool) err
 		return err // what it holds is no part of it
 	}
 	return t.printSnapshot(command, "Saved "+path, messageOf(info))
+}
+
+// withoutSecrets leaves the secrets out of what receive writes. The client does it, in memory: an
+// older server would ignore the wish and send them.
+func withoutSecrets(receive func(io.Writer) error) func(io.Writer) error {
+	return func(w io.Writer) error {
+		var whole bytes.Buffer
+		if err := receive(&whole); err != nil {
+			return err
+		}
+		snapshot, err := fsm.ReadSnapshot(&whole)
+		if err != nil {
+			return err
+		}
+		return snapshot.Redacted().Write(w)
+	}
 }
 
 // isStandardOutput reports whether a FILE is standard output: "-", or another name of it

@@ -45,6 +45,12 @@ func FromSettings(settings *config.Config) *slimcppb.FleetConfig {
 		},
 		EnforcedConnection: enforcedConnection(settings.EnforceNodeConnection),
 	}
+	if l := settings.Limits.Fleet; l != (config.FleetLimits{}) {
+		fleet.Limits = &slimcppb.Limits{
+			Groups: l.Groups, Links: l.Links, SessionsPerGroup: l.SessionsPerGroup, SessionsPerNode: l.SessionsPerNode,
+			NamesPerNode: l.NamesPerNode, NamesPerGroup: l.NamesPerGroup,
+		}
+	}
 	for _, segment := range settings.Topology.Segments {
 		converted := &slimcppb.Segment{Name: segment.Name}
 		for _, link := range segment.Links {

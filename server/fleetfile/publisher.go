@@ -18,6 +18,7 @@ import (
 	"github.com/slim-cp/slim-cp/config"
 	"github.com/slim-cp/slim-cp/config/fleetconfig"
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/keyring"
 	"github.com/slim-cp/slim-cp/northbound"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
@@ -42,6 +43,7 @@ type Replica interface {
 // changed: a restart must not undo what was applied since.
 type Publisher struct {
 	state  Replica
+	keys   keyring.Keyring
 	logger hclog.Logger
 	load   func() (*config.Config, error) // reads the file
 
@@ -58,8 +60,8 @@ type Publisher struct {
 }
 
 // New returns a publisher that has presented nothing. load reads the file again.
-func New(state Replica, settings *config.Config, load func() (*config.Config, error), logger hclog.Logger) *Publisher {
-	return &Publisher{state: state, logger: logger, load: load, wanted: fleetconfig.FromSettings(settings)}
+func New(state Replica, keys keyring.Keyring, settings *config.Config, load func() (*config.Config, error), logger hclog.Logger) *Publisher {
+	return &Publisher{state: state, keys: keys, logger: logger, load: load, wanted: fleetconfig.FromSettings(settings)}
 }
 
 // start presents the file if it is not the one that this replica presented last.
@@ -79,7 +81,8 @@ func (p *Publisher) start(ctx context.Context) error {
 		return nil
 	case presented || view.FleetRevision() == 0:
 		err := p.activate(ctx, view, wanted)
-		if errors.Is(err, errPending) {
+		// Without any active configuration nodes would register without authentication.
+		if errors.Is(err, errPending) && (view.FleetRevision() > 0 || wanted.GetRegistrationAuth() == fsm.NoAuth) {
 			p.logger.Error("the changed configuration file is not active: confirm it, or restore the file", "reason", err)
 			return nil
 		}
@@ -189,11 +192,14 @@ func (p *Publisher) activate(ctx context.Context, view *fsm.View, wanted *slimcp
 				"groups", removed)
 		}
 	}
+	wanted, err := p.keys.EncryptFleet(view, wanted)
+	if err != nil {
+		return p.wait(view, "its secrets can be encrypted", err.Error())
+	}
 	same := view.FleetRevision() > 0 && proto.Equal(view.Fleet(), wanted)
 	if !same {
 		command.Config = wanted
 	}
-	var err error
 	if command.Rendered, err = northbound.RenderSegments(ctx, view, command.GetConfig()); err != nil {
 		return p.wait(view, "the topology is corrected", err.Error())
 	}
@@ -306,7 +312,7 @@ func (p *Publisher) OtherAuth() bool {
 	p.compared = view.FleetRevision()
 	waits := len(p.pending) > 0 && active.GetRegistrationAuth() == p.pendingAuth // as before
 	p.differs = active.GetRegistrationAuth() != p.wanted.GetRegistrationAuth() && !waits
-	if differing := differences(active, p.wanted); len(differing) > 0 {
+	if differing := p.differences(view, p.wanted); len(differing) > 0 {
 		p.logger.Warn("the active fleet configuration differs from this replica's file",
 			"differing", differing, "active_since_index", p.compared)
 	}
@@ -323,7 +329,7 @@ func (p *Publisher) Note() string {
 	p.mu.Lock()
 	wanted, pending, until := p.wanted, p.pending, p.pendingUntil
 	p.mu.Unlock()
-	differing := differences(active.Fleet(), wanted)
+	differing := p.differences(active, wanted)
 	switch {
 	case len(differing) == 0:
 		return ""
@@ -334,8 +340,15 @@ func (p *Publisher) Note() string {
 		" (bring the file up to date, or make it active with slim-cp topology apply)"
 }
 
-// differences names the parts in which two documents differ. Values are not
-// told: there are secrets among them.
+// differences names the parts in which a file differs from the active document. Values
+// are not told: there are secrets among them.
+func (p *Publisher) differences(view *fsm.View, file *slimcppb.FleetConfig) []string {
+	if encrypted, err := p.keys.EncryptFleet(view, file); err == nil {
+		file = encrypted
+	}
+	return differences(view.Fleet(), file)
+}
+
 func differences(a, b *slimcppb.FleetConfig) []string {
 	var names []string
 	left, right := a.ProtoReflect(), b.ProtoReflect()

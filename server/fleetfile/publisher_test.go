@@ -15,6 +15,7 @@ import (
 	"github.com/slim-cp/slim-cp/config"
 	"github.com/slim-cp/slim-cp/config/fleetconfig"
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/keyring"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -125,7 +126,7 @@ func (s *replicatedState) boot(id, file string) *replica {
 	if err != nil {
 		s.t.Fatal(err)
 	}
-	r.Publisher = New(r, settings, load, hclog.New(&hclog.LoggerOptions{Output: &r.log}))
+	r.Publisher = New(r, keyring.Keyring{}, settings, load, hclog.New(&hclog.LoggerOptions{Output: &r.log}))
 	if err := r.start(s.t.Context()); err != nil {
 		s.t.Fatal(err)
 	}

@@ -78,13 +78,34 @@ func (a *Authority) Issue(tb testing.TB, name string, dnsNames ...string) string
 // IssueUntil is Issue for a certificate that is valid until a certain time.
 func (a *Authority) IssueUntil(tb testing.TB, until time.Time, name string, dnsNames ...string) string {
 	tb.Helper()
+	return a.IssueWith(tb, name, func(c *x509.Certificate) { c.NotAfter, c.DNSNames = until, dnsNames })
+}
+
+// Client returns the settings of a client that trusts the authority and always shows a
+// certificate that it has issued, whatever the server asks for.
+func (a *Authority) Client(tb testing.TB, name string) *tls.Config {
+	tb.Helper()
+	pair, err := tls.LoadX509KeyPair(a.Path(name+".pem"), a.Path(name+".key"))
+	if err != nil {
+		tb.Fatal(err)
+	}
+	client := a.Trust()
+	client.NextProtos = []string{"h2"}
+	client.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &pair, nil }
+	return client
+}
+
+// IssueWith is Issue for a certificate that a test changes before it is signed.
+func (a *Authority) IssueWith(tb testing.TB, name string, change func(*x509.Certificate)) string {
+	tb.Helper()
 	key := newKey(tb)
 	template := &x509.Certificate{
 		SerialNumber: big.NewInt(time.Now().UnixNano()), Subject: pkix.Name{CommonName: name},
-		NotBefore: time.Now().Add(-time.Hour), NotAfter: until,
-		IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)}, DNSNames: dnsNames, KeyUsage: x509.KeyUsageDigitalSignature,
+		NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(time.Hour),
+		IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)}, KeyUsage: x509.KeyUsageDigitalSignature,
 		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
 	}
+	change(template)
 	der, err := x509.CreateCertificate(rand.Reader, template, a.certificate, &key.PublicKey, a.key)
 	if err != nil {
 		tb.Fatal(err)

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -163,4 +165,20 @@ func (r *Replica) MustOperate(tb testing.TB, args ...string) (stdout string) {
 		tb.Fatalf("slim-cp %v on %s: exit code %d\n%s%s", args, r.Member.Name, code, stdout, stderr)
 	}
 	return stdout
+}
+
+// OperateWith has the operators' commands of a test use mutual TLS, with these files.
+func OperateWith(tb testing.TB, ca, certificate, key string) {
+	tb.Helper()
+	tb.Setenv("SLIM_CP_TLS_CA_FILE", ca)
+	tb.Setenv("SLIM_CP_TLS_CERT_FILE", certificate)
+	tb.Setenv("SLIM_CP_TLS_KEY_FILE", key)
+}
+
+// WaitLog waits for a line of the replica that has all the words.
+func (r *Replica) WaitLog(tb testing.TB, words ...string) {
+	tb.Helper()
+	r.WaitFor(tb, fmt.Sprintf("line with %q", words), replicaStart, func(line Line) bool {
+		return !slices.ContainsFunc(words, func(word string) bool { return !strings.Contains(line.Text, word) })
+	})
 }

@@ -54,7 +54,7 @@ func upgradeCluster(t *testing.T, before, present process.Binaries) {
 			u.replace(t, u.replicas[i], order.to)
 		}
 	}
-	if said := u.operate(t, u.replicas[1], "cluster", "finalize-upgrade"); !strings.Contains(said, "Schema 2 is active") {
+	if said := u.operate(t, u.replicas[1], "cluster", "finalize-upgrade"); !strings.Contains(said, "Schema 3 is active") {
 		t.Errorf("finalize-upgrade says %q", said)
 	}
 	u.check(t, "after the upgrade was finalized", true)
@@ -100,7 +100,7 @@ func upgradeLoneReplica(t *testing.T, before, present process.Binaries) {
 			}
 		}
 	}
-	if said := r.MustOperate(t, "cluster", "finalize-upgrade"); !strings.Contains(said, "Schema 2 is active") {
+	if said := r.MustOperate(t, "cluster", "finalize-upgrade"); !strings.Contains(said, "Schema 3 is active") {
 		t.Errorf("finalize-upgrade says %q", said)
 	}
 	r.Stop(t)

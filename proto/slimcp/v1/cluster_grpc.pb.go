@@ -31,6 +31,7 @@ const (
 	ClusterService_Join_FullMethodName               = "/slimcp.v1.ClusterService/Join"
 	ClusterService_Leave_FullMethodName              = "/slimcp.v1.ClusterService/Leave"
 	ClusterService_RemoveReplica_FullMethodName      = "/slimcp.v1.ClusterService/RemoveReplica"
+	ClusterService_AllowReplica_FullMethodName       = "/slimcp.v1.ClusterService/AllowReplica"
 	ClusterService_PromoteReplica_FullMethodName     = "/slimcp.v1.ClusterService/PromoteReplica"
 	ClusterService_DemoteReplica_FullMethodName      = "/slimcp.v1.ClusterService/DemoteReplica"
 	ClusterService_TransferLeadership_FullMethodName = "/slimcp.v1.ClusterService/TransferLeadership"
@@ -67,6 +68,8 @@ type ClusterServiceClient interface {
 	Leave(ctx context.Context, in *LeaveRequest, opts ...grpc.CallOption) (*LeaveResponse, error)
 	// RemoveReplica removes a member for good: its id never joins again.
 	RemoveReplica(ctx context.Context, in *RemoveReplicaRequest, opts ...grpc.CallOption) (*RemoveReplicaResponse, error)
+	// AllowReplica lets a new replica join under the name of a removed one.
+	AllowReplica(ctx context.Context, in *AllowReplicaRequest, opts ...grpc.CallOption) (*AllowReplicaResponse, error)
 	// PromoteReplica gives a member a vote.
 	PromoteReplica(ctx context.Context, in *PromoteReplicaRequest, opts ...grpc.CallOption) (*PromoteReplicaResponse, error)
 	// DemoteReplica takes the vote of a member, until it is promoted.
@@ -202,6 +205,16 @@ func (c *clusterServiceClient) RemoveReplica(ctx context.Context, in *RemoveRepl
 	return out, nil
 }
 
+func (c *clusterServiceClient) AllowReplica(ctx context.Context, in *AllowReplicaRequest, opts ...grpc.CallOption) (*AllowReplicaResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(AllowReplicaResponse)
+	err := c.cc.Invoke(ctx, ClusterService_AllowReplica_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *clusterServiceClient) PromoteReplica(ctx context.Context, in *PromoteReplicaRequest, opts ...grpc.CallOption) (*PromoteReplicaResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(PromoteReplicaResponse)
@@ -311,6 +324,8 @@ type ClusterServiceServer interface {
 	Leave(context.Context, *LeaveRequest) (*LeaveResponse, error)
 	// RemoveReplica removes a member for good: its id never joins again.
 	RemoveReplica(context.Context, *RemoveReplicaRequest) (*RemoveReplicaResponse, error)
+	// AllowReplica lets a new replica join under the name of a removed one.
+	AllowReplica(context.Context, *AllowReplicaRequest) (*AllowReplicaResponse, error)
 	// PromoteReplica gives a member a vote.
 	PromoteReplica(context.Context, *PromoteReplicaRequest) (*PromoteReplicaResponse, error)
 	// DemoteReplica takes the vote of a member, until it is promoted.
@@ -366,6 +381,9 @@ func (UnimplementedClusterServiceServer) Leave(context.Context, *LeaveRequest) (
 }
 func (UnimplementedClusterServiceServer) RemoveReplica(context.Context, *RemoveReplicaRequest) (*RemoveReplicaResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method RemoveReplica not implemented")
+}
+func (UnimplementedClusterServiceServer) AllowReplica(context.Context, *AllowReplicaRequest) (*AllowReplicaResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method AllowReplica not implemented")
 }
 func (UnimplementedClusterServiceServer) PromoteReplica(context.Context, *PromoteReplicaRequest) (*PromoteReplicaResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method PromoteReplica not implemented")
@@ -582,6 +600,24 @@ func _ClusterService_RemoveReplica_Handler(srv interface{}, ctx context.Context,
 	return interceptor(ctx, in, info, handler)
 }
 
+func _ClusterService_AllowReplica_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(AllowReplicaRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClusterServiceServer).AllowReplica(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: ClusterService_AllowReplica_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClusterServiceServer).AllowReplica(ctx, req.(*AllowReplicaRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _ClusterService_PromoteReplica_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(PromoteReplicaRequest)
 	if err := dec(in); err != nil {
@@ -732,6 +768,10 @@ var ClusterService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "RemoveReplica",
 			Handler:    _ClusterService_RemoveReplica_Handler,
+		},
+		{
+			MethodName: "AllowReplica",
+			Handler:    _ClusterService_AllowReplica_Handler,
 		},
 		{
 			MethodName: "PromoteReplica",

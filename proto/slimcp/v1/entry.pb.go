@@ -116,6 +116,8 @@ type Command struct {
 	//	*Command_Probe
 	//	*Command_MakeLinks
 	//	*Command_Note
+	//	*Command_AllowReplica
+	//	*Command_EncryptSecrets
 	Payload       isCommand_Payload `protobuf_oneof:"payload"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -477,6 +479,24 @@ func (x *Command) GetNote() *Note {
 	return nil
 }
 
+func (x *Command) GetAllowReplica() *AllowReplica {
+	if x != nil {
+		if x, ok := x.Payload.(*Command_AllowReplica); ok {
+			return x.AllowReplica
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetEncryptSecrets() *EncryptSecrets {
+	if x != nil {
+		if x, ok := x.Payload.(*Command_EncryptSecrets); ok {
+			return x.EncryptSecrets
+		}
+	}
+	return nil
+}
+
 type isCommand_Payload interface {
 	isCommand_Payload()
 }
@@ -601,6 +621,14 @@ type Command_Note struct {
 	Note *Note `protobuf:"bytes,52,opt,name=note,proto3,oneof"`
 }
 
+type Command_AllowReplica struct {
+	AllowReplica *AllowReplica `protobuf:"bytes,53,opt,name=allow_replica,json=allowReplica,proto3,oneof"`
+}
+
+type Command_EncryptSecrets struct {
+	EncryptSecrets *EncryptSecrets `protobuf:"bytes,54,opt,name=encrypt_secrets,json=encryptSecrets,proto3,oneof"`
+}
+
 func (*Command_RegisterNode) isCommand_Payload() {}
 
 func (*Command_SessionLost) isCommand_Payload() {}
@@ -660,6 +688,10 @@ func (*Command_Probe) isCommand_Payload() {}
 func (*Command_MakeLinks) isCommand_Payload() {}
 
 func (*Command_Note) isCommand_Payload() {}
+
+func (*Command_AllowReplica) isCommand_Payload() {}
+
+func (*Command_EncryptSecrets) isCommand_Payload() {}
 
 // RegisterNode opens a session (protocol S1, S2, A9).
 type RegisterNode struct {
@@ -2078,6 +2110,7 @@ type InitCluster struct {
 	ClusterId string                 `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
 	// The schema that a new cluster uses from its first entry; 0: 1.
 	ActiveSchema  uint32 `protobuf:"varint,2,opt,name=active_schema,json=activeSchema,proto3" json:"active_schema,omitempty"`
+	MembershipKey []byte `protobuf:"bytes,3,opt,name=membership_key,json=membershipKey,proto3" json:"membership_key,omitempty"` // the first one. Schema 3.
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2124,6 +2157,13 @@ func (x *InitCluster) GetActiveSchema() uint32 {
 		return x.ActiveSchema
 	}
 	return 0
+}
+
+func (x *InitCluster) GetMembershipKey() []byte {
+	if x != nil {
+		return x.MembershipKey
+	}
+	return nil
 }
 
 // AddSegment creates a segment of the API-managed topology, if it is not there.
@@ -2482,9 +2522,13 @@ type RecordReplica struct {
 	Schema    uint32                 `protobuf:"varint,6,opt,name=schema,proto3" json:"schema,omitempty"`  // the newest that its binary knows
 	// How often its data directory was started (schema 2): a later start has a higher
 	// number, which the boot id does not tell.
-	Boots         uint64 `protobuf:"varint,7,opt,name=boots,proto3" json:"boots,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Boots uint64 `protobuf:"varint,7,opt,name=boots,proto3" json:"boots,omitempty"`
+	// The index of the newest membership key on its disk. Schema 3.
+	MembershipKey uint64 `protobuf:"varint,8,opt,name=membership_key,json=membershipKey,proto3" json:"membership_key,omitempty"`
+	// The ids of the encryption keys in its configuration. Schema 3.
+	EncryptionKeys []string `protobuf:"bytes,9,rep,name=encryption_keys,json=encryptionKeys,proto3" json:"encryption_keys,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *RecordReplica) Reset() {
@@ -2566,10 +2610,25 @@ func (x *RecordReplica) GetBoots() uint64 {
 	return 0
 }
 
+func (x *RecordReplica) GetMembershipKey() uint64 {
+	if x != nil {
+		return x.MembershipKey
+	}
+	return 0
+}
+
+func (x *RecordReplica) GetEncryptionKeys() []string {
+	if x != nil {
+		return x.EncryptionKeys
+	}
+	return nil
+}
+
 // RemoveReplica bars a replica id for good and ends its sessions.
 type RemoveReplica struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	ReplicaId     string                 `protobuf:"bytes,1,opt,name=replica_id,json=replicaId,proto3" json:"replica_id,omitempty"`
+	MembershipKey []byte                 `protobuf:"bytes,2,opt,name=membership_key,json=membershipKey,proto3" json:"membership_key,omitempty"` // the next one, which the replica does not get. Schema 3.
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2611,17 +2670,176 @@ func (x *RemoveReplica) GetReplicaId() string {
 	return ""
 }
 
+func (x *RemoveReplica) GetMembershipKey() []byte {
+	if x != nil {
+		return x.MembershipKey
+	}
+	return nil
+}
+
+// AllowReplica lets a new replica join under the name of a removed one. Schema 3.
+type AllowReplica struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AllowReplica) Reset() {
+	*x = AllowReplica{}
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[32]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AllowReplica) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AllowReplica) ProtoMessage() {}
+
+func (x *AllowReplica) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[32]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AllowReplica.ProtoReflect.Descriptor instead.
+func (*AllowReplica) Descriptor() ([]byte, []int) {
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{32}
+}
+
+func (x *AllowReplica) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+// EncryptSecrets stores the same secrets under another key. Schema 3.
+type EncryptSecrets struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Secrets       []*EncryptedSecret     `protobuf:"bytes,1,rep,name=secrets,proto3" json:"secrets,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *EncryptSecrets) Reset() {
+	*x = EncryptSecrets{}
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[33]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *EncryptSecrets) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*EncryptSecrets) ProtoMessage() {}
+
+func (x *EncryptSecrets) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[33]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use EncryptSecrets.ProtoReflect.Descriptor instead.
+func (*EncryptSecrets) Descriptor() ([]byte, []int) {
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{33}
+}
+
+func (x *EncryptSecrets) GetSecrets() []*EncryptedSecret {
+	if x != nil {
+		return x.Secrets
+	}
+	return nil
+}
+
+// EncryptedSecret replaces a stored secret, unless that has changed meanwhile.
+type EncryptedSecret struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Secret        *GroupSecret           `protobuf:"bytes,1,opt,name=secret,proto3" json:"secret,omitempty"`
+	Index         uint64                 `protobuf:"varint,2,opt,name=index,proto3" json:"index,omitempty"`                 // at which the stored one was set
+	OfFile        bool                   `protobuf:"varint,3,opt,name=of_file,json=ofFile,proto3" json:"of_file,omitempty"` // it is in the fleet configuration
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *EncryptedSecret) Reset() {
+	*x = EncryptedSecret{}
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[34]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *EncryptedSecret) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*EncryptedSecret) ProtoMessage() {}
+
+func (x *EncryptedSecret) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[34]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use EncryptedSecret.ProtoReflect.Descriptor instead.
+func (*EncryptedSecret) Descriptor() ([]byte, []int) {
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{34}
+}
+
+func (x *EncryptedSecret) GetSecret() *GroupSecret {
+	if x != nil {
+		return x.Secret
+	}
+	return nil
+}
+
+func (x *EncryptedSecret) GetIndex() uint64 {
+	if x != nil {
+		return x.Index
+	}
+	return 0
+}
+
+func (x *EncryptedSecret) GetOfFile() bool {
+	if x != nil {
+		return x.OfFile
+	}
+	return false
+}
+
 // FinalizeUpgrade lets commands of a newer schema be proposed (protocol X5).
 type FinalizeUpgrade struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Schema        uint32                 `protobuf:"varint,1,opt,name=schema,proto3" json:"schema,omitempty"`
+	MembershipKey []byte                 `protobuf:"bytes,2,opt,name=membership_key,json=membershipKey,proto3" json:"membership_key,omitempty"` // the first one. Schema 3.
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *FinalizeUpgrade) Reset() {
 	*x = FinalizeUpgrade{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[32]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2633,7 +2851,7 @@ func (x *FinalizeUpgrade) String() string {
 func (*FinalizeUpgrade) ProtoMessage() {}
 
 func (x *FinalizeUpgrade) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[32]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2646,7 +2864,7 @@ func (x *FinalizeUpgrade) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinalizeUpgrade.ProtoReflect.Descriptor instead.
 func (*FinalizeUpgrade) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{32}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *FinalizeUpgrade) GetSchema() uint32 {
@@ -2654,6 +2872,13 @@ func (x *FinalizeUpgrade) GetSchema() uint32 {
 		return x.Schema
 	}
 	return 0
+}
+
+func (x *FinalizeUpgrade) GetMembershipKey() []byte {
+	if x != nil {
+		return x.MembershipKey
+	}
+	return nil
 }
 
 // Checkpoint is the place in the log at which replicas compare the hashes of
@@ -2666,7 +2891,7 @@ type Checkpoint struct {
 
 func (x *Checkpoint) Reset() {
 	*x = Checkpoint{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[33]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2678,7 +2903,7 @@ func (x *Checkpoint) String() string {
 func (*Checkpoint) ProtoMessage() {}
 
 func (x *Checkpoint) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[33]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2691,7 +2916,7 @@ func (x *Checkpoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Checkpoint.ProtoReflect.Descriptor instead.
 func (*Checkpoint) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{33}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{36}
 }
 
 // HoldReplica notes whether an operator keeps a replica from voting, so that
@@ -2706,7 +2931,7 @@ type HoldReplica struct {
 
 func (x *HoldReplica) Reset() {
 	*x = HoldReplica{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[34]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2718,7 +2943,7 @@ func (x *HoldReplica) String() string {
 func (*HoldReplica) ProtoMessage() {}
 
 func (x *HoldReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[34]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2731,7 +2956,7 @@ func (x *HoldReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldReplica.ProtoReflect.Descriptor instead.
 func (*HoldReplica) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{34}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *HoldReplica) GetReplicaId() string {
@@ -2763,7 +2988,7 @@ type Probe struct {
 
 func (x *Probe) Reset() {
 	*x = Probe{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[35]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2775,7 +3000,7 @@ func (x *Probe) String() string {
 func (*Probe) ProtoMessage() {}
 
 func (x *Probe) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[35]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2788,7 +3013,7 @@ func (x *Probe) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Probe.ProtoReflect.Descriptor instead.
 func (*Probe) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{35}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *Probe) GetConfirmed() []*ConfirmedIndex {
@@ -2815,7 +3040,7 @@ type MakeLinks struct {
 
 func (x *MakeLinks) Reset() {
 	*x = MakeLinks{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[36]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2827,7 +3052,7 @@ func (x *MakeLinks) String() string {
 func (*MakeLinks) ProtoMessage() {}
 
 func (x *MakeLinks) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[36]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2840,7 +3065,7 @@ func (x *MakeLinks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MakeLinks.ProtoReflect.Descriptor instead.
 func (*MakeLinks) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{36}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{39}
 }
 
 // Note has no effect but that its caller is in the history: of a change that no command
@@ -2853,7 +3078,7 @@ type Note struct {
 
 func (x *Note) Reset() {
 	*x = Note{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[37]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2865,7 +3090,7 @@ func (x *Note) String() string {
 func (*Note) ProtoMessage() {}
 
 func (x *Note) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[37]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2878,7 +3103,7 @@ func (x *Note) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Note.ProtoReflect.Descriptor instead.
 func (*Note) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{37}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{40}
 }
 
 // ConfirmedIndex is how far a replica's log reached.
@@ -2892,7 +3117,7 @@ type ConfirmedIndex struct {
 
 func (x *ConfirmedIndex) Reset() {
 	*x = ConfirmedIndex{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[38]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2904,7 +3129,7 @@ func (x *ConfirmedIndex) String() string {
 func (*ConfirmedIndex) ProtoMessage() {}
 
 func (x *ConfirmedIndex) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[38]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2917,7 +3142,7 @@ func (x *ConfirmedIndex) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmedIndex.ProtoReflect.Descriptor instead.
 func (*ConfirmedIndex) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{38}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *ConfirmedIndex) GetReplicaId() string {
@@ -2940,7 +3165,7 @@ const file_proto_slimcp_v1_entry_proto_rawDesc = "" +
 	"\n" +
 	"\x1bproto/slimcp/v1/entry.proto\x12\tslimcp.v1\x1a\x1bproto/slimcp/v1/types.proto\"7\n" +
 	"\x05Entry\x12.\n" +
-	"\bcommands\x18\x01 \x03(\v2\x12.slimcp.v1.CommandR\bcommands\"\xfd\x0f\n" +
+	"\bcommands\x18\x01 \x03(\v2\x12.slimcp.v1.CommandR\bcommands\"\x83\x11\n" +
 	"\aCommand\x12\x16\n" +
 	"\x06schema\x18\x01 \x01(\rR\x06schema\x12\x1e\n" +
 	"\n" +
@@ -2988,7 +3213,9 @@ const file_proto_slimcp_v1_entry_proto_rawDesc = "" +
 	"\x05probe\x182 \x01(\v2\x10.slimcp.v1.ProbeH\x00R\x05probe\x125\n" +
 	"\n" +
 	"make_links\x183 \x01(\v2\x14.slimcp.v1.MakeLinksH\x00R\tmakeLinks\x12%\n" +
-	"\x04note\x184 \x01(\v2\x0f.slimcp.v1.NoteH\x00R\x04noteB\t\n" +
+	"\x04note\x184 \x01(\v2\x0f.slimcp.v1.NoteH\x00R\x04note\x12>\n" +
+	"\rallow_replica\x185 \x01(\v2\x17.slimcp.v1.AllowReplicaH\x00R\fallowReplica\x12D\n" +
+	"\x0fencrypt_secrets\x186 \x01(\v2\x19.slimcp.v1.EncryptSecretsH\x00R\x0eencryptSecretsB\t\n" +
 	"\apayload\"\xb5\x03\n" +
 	"\fRegisterNode\x120\n" +
 	"\asession\x18\x01 \x01(\v2\x16.slimcp.v1.SessionNameR\asession\x12\x14\n" +
@@ -3097,11 +3324,12 @@ const file_proto_slimcp_v1_entry_proto_rawDesc = "" +
 	"\n" +
 	"replica_id\x18\x02 \x01(\tR\treplicaId\x12 \n" +
 	"\vfingerprint\x18\x03 \x01(\fR\vfingerprint\x127\n" +
-	"\brendered\x18\b \x01(\v2\x1b.slimcp.v1.RenderedSegmentsR\brendered\"Q\n" +
+	"\brendered\x18\b \x01(\v2\x1b.slimcp.v1.RenderedSegmentsR\brendered\"x\n" +
 	"\vInitCluster\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12#\n" +
-	"\ractive_schema\x18\x02 \x01(\rR\factiveSchema\" \n" +
+	"\ractive_schema\x18\x02 \x01(\rR\factiveSchema\x12%\n" +
+	"\x0emembership_key\x18\x03 \x01(\fR\rmembershipKey\" \n" +
 	"\n" +
 	"AddSegment\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\"#\n" +
@@ -3121,7 +3349,7 @@ const file_proto_slimcp_v1_entry_proto_rawDesc = "" +
 	"\vRemoveGroup\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\"(\n" +
 	"\vExpireNodes\x12\x19\n" +
-	"\bnode_ids\x18\x01 \x03(\tR\anodeIds\"\xbd\x01\n" +
+	"\bnode_ids\x18\x01 \x03(\tR\anodeIds\"\x8d\x02\n" +
 	"\rRecordReplica\x12\x1d\n" +
 	"\n" +
 	"replica_id\x18\x01 \x01(\tR\treplicaId\x12\x17\n" +
@@ -3130,12 +3358,24 @@ const file_proto_slimcp_v1_entry_proto_rawDesc = "" +
 	"\aaddress\x18\x04 \x01(\tR\aaddress\x12\x18\n" +
 	"\aversion\x18\x05 \x01(\tR\aversion\x12\x16\n" +
 	"\x06schema\x18\x06 \x01(\rR\x06schema\x12\x14\n" +
-	"\x05boots\x18\a \x01(\x04R\x05boots\".\n" +
+	"\x05boots\x18\a \x01(\x04R\x05boots\x12%\n" +
+	"\x0emembership_key\x18\b \x01(\x04R\rmembershipKey\x12'\n" +
+	"\x0fencryption_keys\x18\t \x03(\tR\x0eencryptionKeys\"U\n" +
 	"\rRemoveReplica\x12\x1d\n" +
 	"\n" +
-	"replica_id\x18\x01 \x01(\tR\treplicaId\")\n" +
+	"replica_id\x18\x01 \x01(\tR\treplicaId\x12%\n" +
+	"\x0emembership_key\x18\x02 \x01(\fR\rmembershipKey\"\"\n" +
+	"\fAllowReplica\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\"F\n" +
+	"\x0eEncryptSecrets\x124\n" +
+	"\asecrets\x18\x01 \x03(\v2\x1a.slimcp.v1.EncryptedSecretR\asecrets\"p\n" +
+	"\x0fEncryptedSecret\x12.\n" +
+	"\x06secret\x18\x01 \x01(\v2\x16.slimcp.v1.GroupSecretR\x06secret\x12\x14\n" +
+	"\x05index\x18\x02 \x01(\x04R\x05index\x12\x17\n" +
+	"\aof_file\x18\x03 \x01(\bR\x06ofFile\"P\n" +
 	"\x0fFinalizeUpgrade\x12\x16\n" +
-	"\x06schema\x18\x01 \x01(\rR\x06schema\"\f\n" +
+	"\x06schema\x18\x01 \x01(\rR\x06schema\x12%\n" +
+	"\x0emembership_key\x18\x02 \x01(\fR\rmembershipKey\"\f\n" +
 	"\n" +
 	"Checkpoint\"@\n" +
 	"\vHoldReplica\x12\x1d\n" +
@@ -3164,7 +3404,7 @@ func file_proto_slimcp_v1_entry_proto_rawDescGZIP() []byte {
 	return file_proto_slimcp_v1_entry_proto_rawDescData
 }
 
-var file_proto_slimcp_v1_entry_proto_msgTypes = make([]protoimpl.MessageInfo, 39)
+var file_proto_slimcp_v1_entry_proto_msgTypes = make([]protoimpl.MessageInfo, 42)
 var file_proto_slimcp_v1_entry_proto_goTypes = []any{
 	(*Entry)(nil),            // 0: slimcp.v1.Entry
 	(*Command)(nil),          // 1: slimcp.v1.Command
@@ -3198,25 +3438,28 @@ var file_proto_slimcp_v1_entry_proto_goTypes = []any{
 	(*ExpireNodes)(nil),      // 29: slimcp.v1.ExpireNodes
 	(*RecordReplica)(nil),    // 30: slimcp.v1.RecordReplica
 	(*RemoveReplica)(nil),    // 31: slimcp.v1.RemoveReplica
-	(*FinalizeUpgrade)(nil),  // 32: slimcp.v1.FinalizeUpgrade
-	(*Checkpoint)(nil),       // 33: slimcp.v1.Checkpoint
-	(*HoldReplica)(nil),      // 34: slimcp.v1.HoldReplica
-	(*Probe)(nil),            // 35: slimcp.v1.Probe
-	(*MakeLinks)(nil),        // 36: slimcp.v1.MakeLinks
-	(*Note)(nil),             // 37: slimcp.v1.Note
-	(*ConfirmedIndex)(nil),   // 38: slimcp.v1.ConfirmedIndex
-	(*Caller)(nil),           // 39: slimcp.v1.Caller
-	(*RenderedSegments)(nil), // 40: slimcp.v1.RenderedSegments
-	(*SessionName)(nil),      // 41: slimcp.v1.SessionName
-	(*ConnectionDetail)(nil), // 42: slimcp.v1.ConnectionDetail
-	(LossReason)(0),          // 43: slimcp.v1.LossReason
-	(*Name)(nil),             // 44: slimcp.v1.Name
-	(*FleetConfig)(nil),      // 45: slimcp.v1.FleetConfig
-	(*GroupSecret)(nil),      // 46: slimcp.v1.GroupSecret
+	(*AllowReplica)(nil),     // 32: slimcp.v1.AllowReplica
+	(*EncryptSecrets)(nil),   // 33: slimcp.v1.EncryptSecrets
+	(*EncryptedSecret)(nil),  // 34: slimcp.v1.EncryptedSecret
+	(*FinalizeUpgrade)(nil),  // 35: slimcp.v1.FinalizeUpgrade
+	(*Checkpoint)(nil),       // 36: slimcp.v1.Checkpoint
+	(*HoldReplica)(nil),      // 37: slimcp.v1.HoldReplica
+	(*Probe)(nil),            // 38: slimcp.v1.Probe
+	(*MakeLinks)(nil),        // 39: slimcp.v1.MakeLinks
+	(*Note)(nil),             // 40: slimcp.v1.Note
+	(*ConfirmedIndex)(nil),   // 41: slimcp.v1.ConfirmedIndex
+	(*Caller)(nil),           // 42: slimcp.v1.Caller
+	(*RenderedSegments)(nil), // 43: slimcp.v1.RenderedSegments
+	(*SessionName)(nil),      // 44: slimcp.v1.SessionName
+	(*ConnectionDetail)(nil), // 45: slimcp.v1.ConnectionDetail
+	(LossReason)(0),          // 46: slimcp.v1.LossReason
+	(*Name)(nil),             // 47: slimcp.v1.Name
+	(*FleetConfig)(nil),      // 48: slimcp.v1.FleetConfig
+	(*GroupSecret)(nil),      // 49: slimcp.v1.GroupSecret
 }
 var file_proto_slimcp_v1_entry_proto_depIdxs = []int32{
 	1,  // 0: slimcp.v1.Entry.commands:type_name -> slimcp.v1.Command
-	39, // 1: slimcp.v1.Command.caller:type_name -> slimcp.v1.Caller
+	42, // 1: slimcp.v1.Command.caller:type_name -> slimcp.v1.Caller
 	2,  // 2: slimcp.v1.Command.register_node:type_name -> slimcp.v1.RegisterNode
 	4,  // 3: slimcp.v1.Command.session_lost:type_name -> slimcp.v1.SessionLost
 	5,  // 4: slimcp.v1.Command.deregister_node:type_name -> slimcp.v1.DeregisterNode
@@ -3240,45 +3483,49 @@ var file_proto_slimcp_v1_entry_proto_depIdxs = []int32{
 	29, // 22: slimcp.v1.Command.expire_nodes:type_name -> slimcp.v1.ExpireNodes
 	30, // 23: slimcp.v1.Command.record_replica:type_name -> slimcp.v1.RecordReplica
 	31, // 24: slimcp.v1.Command.remove_replica:type_name -> slimcp.v1.RemoveReplica
-	32, // 25: slimcp.v1.Command.finalize_upgrade:type_name -> slimcp.v1.FinalizeUpgrade
-	33, // 26: slimcp.v1.Command.checkpoint:type_name -> slimcp.v1.Checkpoint
-	34, // 27: slimcp.v1.Command.hold_replica:type_name -> slimcp.v1.HoldReplica
-	40, // 28: slimcp.v1.Command.set_rendered_segments:type_name -> slimcp.v1.RenderedSegments
-	35, // 29: slimcp.v1.Command.probe:type_name -> slimcp.v1.Probe
-	36, // 30: slimcp.v1.Command.make_links:type_name -> slimcp.v1.MakeLinks
-	37, // 31: slimcp.v1.Command.note:type_name -> slimcp.v1.Note
-	41, // 32: slimcp.v1.RegisterNode.session:type_name -> slimcp.v1.SessionName
-	42, // 33: slimcp.v1.RegisterNode.details:type_name -> slimcp.v1.ConnectionDetail
-	3,  // 34: slimcp.v1.RegisterNode.links:type_name -> slimcp.v1.ReportedLink
-	41, // 35: slimcp.v1.SessionLost.session:type_name -> slimcp.v1.SessionName
-	43, // 36: slimcp.v1.SessionLost.reason:type_name -> slimcp.v1.LossReason
-	41, // 37: slimcp.v1.DeregisterNode.session:type_name -> slimcp.v1.SessionName
-	41, // 38: slimcp.v1.DepartNode.last_session:type_name -> slimcp.v1.SessionName
-	41, // 39: slimcp.v1.Announce.session:type_name -> slimcp.v1.SessionName
-	9,  // 40: slimcp.v1.Announce.changes:type_name -> slimcp.v1.NameChange
-	44, // 41: slimcp.v1.NameChange.name:type_name -> slimcp.v1.Name
-	41, // 42: slimcp.v1.ClaimLink.session:type_name -> slimcp.v1.SessionName
-	41, // 43: slimcp.v1.NodeReconciled.session:type_name -> slimcp.v1.SessionName
-	12, // 44: slimcp.v1.NodeReconciled.links:type_name -> slimcp.v1.LinkAck
-	13, // 45: slimcp.v1.NodeReconciled.failures:type_name -> slimcp.v1.RouteFailure
-	44, // 46: slimcp.v1.RouteFailure.name:type_name -> slimcp.v1.Name
-	41, // 47: slimcp.v1.Observed.session:type_name -> slimcp.v1.SessionName
-	16, // 48: slimcp.v1.Observed.links:type_name -> slimcp.v1.LinkObservation
-	15, // 49: slimcp.v1.Observed.audit:type_name -> slimcp.v1.Audit
-	44, // 50: slimcp.v1.Audit.present:type_name -> slimcp.v1.Name
-	44, // 51: slimcp.v1.Audit.absent:type_name -> slimcp.v1.Name
-	44, // 52: slimcp.v1.Audit.kept:type_name -> slimcp.v1.Name
-	19, // 53: slimcp.v1.PurgeTombstones.keys:type_name -> slimcp.v1.TombstoneKey
-	44, // 54: slimcp.v1.TombstoneKey.name:type_name -> slimcp.v1.Name
-	45, // 55: slimcp.v1.SetFleetConfig.config:type_name -> slimcp.v1.FleetConfig
-	40, // 56: slimcp.v1.SetFleetConfig.rendered:type_name -> slimcp.v1.RenderedSegments
-	46, // 57: slimcp.v1.AddGroup.secret:type_name -> slimcp.v1.GroupSecret
-	38, // 58: slimcp.v1.Probe.confirmed:type_name -> slimcp.v1.ConfirmedIndex
-	59, // [59:59] is the sub-list for method output_type
-	59, // [59:59] is the sub-list for method input_type
-	59, // [59:59] is the sub-list for extension type_name
-	59, // [59:59] is the sub-list for extension extendee
-	0,  // [0:59] is the sub-list for field type_name
+	35, // 25: slimcp.v1.Command.finalize_upgrade:type_name -> slimcp.v1.FinalizeUpgrade
+	36, // 26: slimcp.v1.Command.checkpoint:type_name -> slimcp.v1.Checkpoint
+	37, // 27: slimcp.v1.Command.hold_replica:type_name -> slimcp.v1.HoldReplica
+	43, // 28: slimcp.v1.Command.set_rendered_segments:type_name -> slimcp.v1.RenderedSegments
+	38, // 29: slimcp.v1.Command.probe:type_name -> slimcp.v1.Probe
+	39, // 30: slimcp.v1.Command.make_links:type_name -> slimcp.v1.MakeLinks
+	40, // 31: slimcp.v1.Command.note:type_name -> slimcp.v1.Note
+	32, // 32: slimcp.v1.Command.allow_replica:type_name -> slimcp.v1.AllowReplica
+	33, // 33: slimcp.v1.Command.encrypt_secrets:type_name -> slimcp.v1.EncryptSecrets
+	44, // 34: slimcp.v1.RegisterNode.session:type_name -> slimcp.v1.SessionName
+	45, // 35: slimcp.v1.RegisterNode.details:type_name -> slimcp.v1.ConnectionDetail
+	3,  // 36: slimcp.v1.RegisterNode.links:type_name -> slimcp.v1.ReportedLink
+	44, // 37: slimcp.v1.SessionLost.session:type_name -> slimcp.v1.SessionName
+	46, // 38: slimcp.v1.SessionLost.reason:type_name -> slimcp.v1.LossReason
+	44, // 39: slimcp.v1.DeregisterNode.session:type_name -> slimcp.v1.SessionName
+	44, // 40: slimcp.v1.DepartNode.last_session:type_name -> slimcp.v1.SessionName
+	44, // 41: slimcp.v1.Announce.session:type_name -> slimcp.v1.SessionName
+	9,  // 42: slimcp.v1.Announce.changes:type_name -> slimcp.v1.NameChange
+	47, // 43: slimcp.v1.NameChange.name:type_name -> slimcp.v1.Name
+	44, // 44: slimcp.v1.ClaimLink.session:type_name -> slimcp.v1.SessionName
+	44, // 45: slimcp.v1.NodeReconciled.session:type_name -> slimcp.v1.SessionName
+	12, // 46: slimcp.v1.NodeReconciled.links:type_name -> slimcp.v1.LinkAck
+	13, // 47: slimcp.v1.NodeReconciled.failures:type_name -> slimcp.v1.RouteFailure
+	47, // 48: slimcp.v1.RouteFailure.name:type_name -> slimcp.v1.Name
+	44, // 49: slimcp.v1.Observed.session:type_name -> slimcp.v1.SessionName
+	16, // 50: slimcp.v1.Observed.links:type_name -> slimcp.v1.LinkObservation
+	15, // 51: slimcp.v1.Observed.audit:type_name -> slimcp.v1.Audit
+	47, // 52: slimcp.v1.Audit.present:type_name -> slimcp.v1.Name
+	47, // 53: slimcp.v1.Audit.absent:type_name -> slimcp.v1.Name
+	47, // 54: slimcp.v1.Audit.kept:type_name -> slimcp.v1.Name
+	19, // 55: slimcp.v1.PurgeTombstones.keys:type_name -> slimcp.v1.TombstoneKey
+	47, // 56: slimcp.v1.TombstoneKey.name:type_name -> slimcp.v1.Name
+	48, // 57: slimcp.v1.SetFleetConfig.config:type_name -> slimcp.v1.FleetConfig
+	43, // 58: slimcp.v1.SetFleetConfig.rendered:type_name -> slimcp.v1.RenderedSegments
+	49, // 59: slimcp.v1.AddGroup.secret:type_name -> slimcp.v1.GroupSecret
+	34, // 60: slimcp.v1.EncryptSecrets.secrets:type_name -> slimcp.v1.EncryptedSecret
+	49, // 61: slimcp.v1.EncryptedSecret.secret:type_name -> slimcp.v1.GroupSecret
+	41, // 62: slimcp.v1.Probe.confirmed:type_name -> slimcp.v1.ConfirmedIndex
+	63, // [63:63] is the sub-list for method output_type
+	63, // [63:63] is the sub-list for method input_type
+	63, // [63:63] is the sub-list for extension type_name
+	63, // [63:63] is the sub-list for extension extendee
+	0,  // [0:63] is the sub-list for field type_name
 }
 
 func init() { file_proto_slimcp_v1_entry_proto_init() }
@@ -3318,6 +3565,8 @@ func file_proto_slimcp_v1_entry_proto_init() {
 		(*Command_Probe)(nil),
 		(*Command_MakeLinks)(nil),
 		(*Command_Note)(nil),
+		(*Command_AllowReplica)(nil),
+		(*Command_EncryptSecrets)(nil),
 	}
 	file_proto_slimcp_v1_entry_proto_msgTypes[14].OneofWrappers = []any{}
 	file_proto_slimcp_v1_entry_proto_msgTypes[16].OneofWrappers = []any{
@@ -3330,7 +3579,7 @@ func file_proto_slimcp_v1_entry_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_slimcp_v1_entry_proto_rawDesc), len(file_proto_slimcp_v1_entry_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   39,
+			NumMessages:   42,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -88,6 +88,8 @@ const (
 	Refusal_REFUSAL_OTHER_REPLICA Refusal = 6
 	// The certificate does not bear the name of the replica that uses it.
 	Refusal_REFUSAL_CERTIFICATE Refusal = 7
+	// The caller did not prove its membership.
+	Refusal_REFUSAL_UNPROVEN Refusal = 8
 )
 
 // Enum value maps for Refusal.
@@ -101,6 +103,7 @@ var (
 		5: "REFUSAL_NO_CLUSTER",
 		6: "REFUSAL_OTHER_REPLICA",
 		7: "REFUSAL_CERTIFICATE",
+		8: "REFUSAL_UNPROVEN",
 	}
 	Refusal_value = map[string]int32{
 		"REFUSAL_NONE":           0,
@@ -111,6 +114,7 @@ var (
 		"REFUSAL_NO_CLUSTER":     5,
 		"REFUSAL_OTHER_REPLICA":  6,
 		"REFUSAL_CERTIFICATE":    7,
+		"REFUSAL_UNPROVEN":       8,
 	}
 )
 
@@ -229,7 +233,9 @@ type Hello struct {
 	// How often the data directory was started; 0: the binary does not count.
 	Boots uint64 `protobuf:"varint,10,opt,name=boots,proto3" json:"boots,omitempty"`
 	// It sends long messages in parts. An older version sends them whole.
-	SendsParts    bool `protobuf:"varint,11,opt,name=sends_parts,json=sendsParts,proto3" json:"sends_parts,omitempty"`
+	SendsParts bool `protobuf:"varint,11,opt,name=sends_parts,json=sendsParts,proto3" json:"sends_parts,omitempty"`
+	// Its newest membership key. Absent: it has none, and proves nothing.
+	Challenge     *Challenge `protobuf:"bytes,12,opt,name=challenge,proto3" json:"challenge,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -341,6 +347,111 @@ func (x *Hello) GetSendsParts() bool {
 	return false
 }
 
+func (x *Hello) GetChallenge() *Challenge {
+	if x != nil {
+		return x.Challenge
+	}
+	return nil
+}
+
+// Challenge asks the other side to prove that it has a membership key.
+type Challenge struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	KeyIndex      uint64                 `protobuf:"varint,1,opt,name=key_index,json=keyIndex,proto3" json:"key_index,omitempty"`
+	Nonce         []byte                 `protobuf:"bytes,2,opt,name=nonce,proto3" json:"nonce,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Challenge) Reset() {
+	*x = Challenge{}
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Challenge) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Challenge) ProtoMessage() {}
+
+func (x *Challenge) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Challenge.ProtoReflect.Descriptor instead.
+func (*Challenge) Descriptor() ([]byte, []int) {
+	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *Challenge) GetKeyIndex() uint64 {
+	if x != nil {
+		return x.KeyIndex
+	}
+	return 0
+}
+
+func (x *Challenge) GetNonce() []byte {
+	if x != nil {
+		return x.Nonce
+	}
+	return nil
+}
+
+// Proof is the dialler's reply to a HelloAnswer with a challenge.
+type Proof struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Mac           []byte                 `protobuf:"bytes,1,opt,name=mac,proto3" json:"mac,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Proof) Reset() {
+	*x = Proof{}
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Proof) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Proof) ProtoMessage() {}
+
+func (x *Proof) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Proof.ProtoReflect.Descriptor instead.
+func (*Proof) Descriptor() ([]byte, []int) {
+	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *Proof) GetMac() []byte {
+	if x != nil {
+		return x.Mac
+	}
+	return nil
+}
+
 type HelloAnswer struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
 	Protocol uint32                 `protobuf:"varint,1,opt,name=protocol,proto3" json:"protocol,omitempty"`
@@ -355,14 +466,18 @@ type HelloAnswer struct {
 	Boots     uint64  `protobuf:"varint,9,opt,name=boots,proto3" json:"boots,omitempty"` // as in Hello
 	// Of the replica's log, when it wrote the answer; absent: an older version does not
 	// say.
-	LastIndex     *uint64 `protobuf:"varint,10,opt,name=last_index,json=lastIndex,proto3,oneof" json:"last_index,omitempty"`
+	LastIndex *uint64 `protobuf:"varint,10,opt,name=last_index,json=lastIndex,proto3,oneof" json:"last_index,omitempty"`
+	// The newest key that both sides have. It comes alone: the dialler sends a Proof, and
+	// then gets the answer itself, with the acceptor's proof.
+	Challenge     *Challenge `protobuf:"bytes,11,opt,name=challenge,proto3" json:"challenge,omitempty"`
+	Mac           []byte     `protobuf:"bytes,12,opt,name=mac,proto3" json:"mac,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *HelloAnswer) Reset() {
 	*x = HelloAnswer{}
-	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[1]
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -374,7 +489,7 @@ func (x *HelloAnswer) String() string {
 func (*HelloAnswer) ProtoMessage() {}
 
 func (x *HelloAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[1]
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -387,7 +502,7 @@ func (x *HelloAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HelloAnswer.ProtoReflect.Descriptor instead.
 func (*HelloAnswer) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{1}
+	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *HelloAnswer) GetProtocol() uint32 {
@@ -460,6 +575,20 @@ func (x *HelloAnswer) GetLastIndex() uint64 {
 	return 0
 }
 
+func (x *HelloAnswer) GetChallenge() *Challenge {
+	if x != nil {
+		return x.Challenge
+	}
+	return nil
+}
+
+func (x *HelloAnswer) GetMac() []byte {
+	if x != nil {
+		return x.Mac
+	}
+	return nil
+}
+
 type NodeListRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	NodeId        string                 `protobuf:"bytes,1,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
@@ -470,7 +599,7 @@ type NodeListRequest struct {
 
 func (x *NodeListRequest) Reset() {
 	*x = NodeListRequest{}
-	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[2]
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -482,7 +611,7 @@ func (x *NodeListRequest) String() string {
 func (*NodeListRequest) ProtoMessage() {}
 
 func (x *NodeListRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[2]
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -495,7 +624,7 @@ func (x *NodeListRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeListRequest.ProtoReflect.Descriptor instead.
 func (*NodeListRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{2}
+	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *NodeListRequest) GetNodeId() string {
@@ -520,7 +649,7 @@ type DescribeRequest struct {
 
 func (x *DescribeRequest) Reset() {
 	*x = DescribeRequest{}
-	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[3]
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -532,7 +661,7 @@ func (x *DescribeRequest) String() string {
 func (*DescribeRequest) ProtoMessage() {}
 
 func (x *DescribeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[3]
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -545,7 +674,7 @@ func (x *DescribeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeRequest.ProtoReflect.Descriptor instead.
 func (*DescribeRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{3}
+	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{5}
 }
 
 type ReplicaDescription struct {
@@ -592,7 +721,7 @@ type ReplicaDescription struct {
 
 func (x *ReplicaDescription) Reset() {
 	*x = ReplicaDescription{}
-	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[4]
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -604,7 +733,7 @@ func (x *ReplicaDescription) String() string {
 func (*ReplicaDescription) ProtoMessage() {}
 
 func (x *ReplicaDescription) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[4]
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -617,7 +746,7 @@ func (x *ReplicaDescription) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaDescription.ProtoReflect.Descriptor instead.
 func (*ReplicaDescription) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{4}
+	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *ReplicaDescription) GetReplicaId() string {
@@ -801,7 +930,7 @@ type StateHash struct {
 
 func (x *StateHash) Reset() {
 	*x = StateHash{}
-	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[5]
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -813,7 +942,7 @@ func (x *StateHash) String() string {
 func (*StateHash) ProtoMessage() {}
 
 func (x *StateHash) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[5]
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -826,7 +955,7 @@ func (x *StateHash) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StateHash.ProtoReflect.Descriptor instead.
 func (*StateHash) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{5}
+	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *StateHash) GetGeneration() uint64 {
@@ -870,7 +999,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[6]
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -882,7 +1011,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[6]
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -895,7 +1024,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{6}
+	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *JoinRequest) GetReplicaId() string {
@@ -943,7 +1072,7 @@ type JoinResponse struct {
 
 func (x *JoinResponse) Reset() {
 	*x = JoinResponse{}
-	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[7]
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -955,7 +1084,7 @@ func (x *JoinResponse) String() string {
 func (*JoinResponse) ProtoMessage() {}
 
 func (x *JoinResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[7]
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -968,7 +1097,7 @@ func (x *JoinResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinResponse.ProtoReflect.Descriptor instead.
 func (*JoinResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{7}
+	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *JoinResponse) GetClusterId() string {
@@ -995,7 +1124,7 @@ type PledgeRequest struct {
 
 func (x *PledgeRequest) Reset() {
 	*x = PledgeRequest{}
-	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[8]
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1007,7 +1136,7 @@ func (x *PledgeRequest) String() string {
 func (*PledgeRequest) ProtoMessage() {}
 
 func (x *PledgeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[8]
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1020,7 +1149,7 @@ func (x *PledgeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PledgeRequest.ProtoReflect.Descriptor instead.
 func (*PledgeRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{8}
+	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *PledgeRequest) GetReplicaId() string {
@@ -1047,7 +1176,7 @@ type PledgeResponse struct {
 
 func (x *PledgeResponse) Reset() {
 	*x = PledgeResponse{}
-	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[9]
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1059,7 +1188,7 @@ func (x *PledgeResponse) String() string {
 func (*PledgeResponse) ProtoMessage() {}
 
 func (x *PledgeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[9]
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1072,7 +1201,7 @@ func (x *PledgeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PledgeResponse.ProtoReflect.Descriptor instead.
 func (*PledgeResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{9}
+	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *PledgeResponse) GetGranted() bool {
@@ -1099,7 +1228,7 @@ type ProposeRequest struct {
 
 func (x *ProposeRequest) Reset() {
 	*x = ProposeRequest{}
-	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[10]
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1111,7 +1240,7 @@ func (x *ProposeRequest) String() string {
 func (*ProposeRequest) ProtoMessage() {}
 
 func (x *ProposeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[10]
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1124,7 +1253,7 @@ func (x *ProposeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProposeRequest.ProtoReflect.Descriptor instead.
 func (*ProposeRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{10}
+	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ProposeRequest) GetCommands() [][]byte {
@@ -1144,7 +1273,7 @@ type ProposeResponse struct {
 
 func (x *ProposeResponse) Reset() {
 	*x = ProposeResponse{}
-	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[11]
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1156,7 +1285,7 @@ func (x *ProposeResponse) String() string {
 func (*ProposeResponse) ProtoMessage() {}
 
 func (x *ProposeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[11]
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1169,7 +1298,7 @@ func (x *ProposeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProposeResponse.ProtoReflect.Descriptor instead.
 func (*ProposeResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{11}
+	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ProposeResponse) GetOutcomes() []*Outcome {
@@ -1199,7 +1328,7 @@ type Outcome struct {
 
 func (x *Outcome) Reset() {
 	*x = Outcome{}
-	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[12]
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1211,7 +1340,7 @@ func (x *Outcome) String() string {
 func (*Outcome) ProtoMessage() {}
 
 func (x *Outcome) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[12]
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1224,7 +1353,7 @@ func (x *Outcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Outcome.ProtoReflect.Descriptor instead.
 func (*Outcome) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{12}
+	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Outcome) GetError() ProposalError {
@@ -1291,7 +1420,7 @@ type ReadIndexRequest struct {
 
 func (x *ReadIndexRequest) Reset() {
 	*x = ReadIndexRequest{}
-	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[13]
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1303,7 +1432,7 @@ func (x *ReadIndexRequest) String() string {
 func (*ReadIndexRequest) ProtoMessage() {}
 
 func (x *ReadIndexRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[13]
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1316,7 +1445,7 @@ func (x *ReadIndexRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadIndexRequest.ProtoReflect.Descriptor instead.
 func (*ReadIndexRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{13}
+	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{15}
 }
 
 type ReadIndexResponse struct {
@@ -1329,7 +1458,7 @@ type ReadIndexResponse struct {
 
 func (x *ReadIndexResponse) Reset() {
 	*x = ReadIndexResponse{}
-	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[14]
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1341,7 +1470,7 @@ func (x *ReadIndexResponse) String() string {
 func (*ReadIndexResponse) ProtoMessage() {}
 
 func (x *ReadIndexResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[14]
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1354,7 +1483,7 @@ func (x *ReadIndexResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadIndexResponse.ProtoReflect.Descriptor instead.
 func (*ReadIndexResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{14}
+	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ReadIndexResponse) GetIndex() uint64 {
@@ -1379,7 +1508,7 @@ type ConfirmRequest struct {
 
 func (x *ConfirmRequest) Reset() {
 	*x = ConfirmRequest{}
-	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[15]
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1391,7 +1520,7 @@ func (x *ConfirmRequest) String() string {
 func (*ConfirmRequest) ProtoMessage() {}
 
 func (x *ConfirmRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[15]
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1404,7 +1533,7 @@ func (x *ConfirmRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmRequest.ProtoReflect.Descriptor instead.
 func (*ConfirmRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{15}
+	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{17}
 }
 
 type ConfirmResponse struct {
@@ -1417,7 +1546,7 @@ type ConfirmResponse struct {
 
 func (x *ConfirmResponse) Reset() {
 	*x = ConfirmResponse{}
-	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[16]
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1429,7 +1558,7 @@ func (x *ConfirmResponse) String() string {
 func (*ConfirmResponse) ProtoMessage() {}
 
 func (x *ConfirmResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[16]
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1442,7 +1571,7 @@ func (x *ConfirmResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmResponse.ProtoReflect.Descriptor instead.
 func (*ConfirmResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{16}
+	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ConfirmResponse) GetReplicaId() string {
@@ -1468,7 +1597,7 @@ type FarewellRequest struct {
 
 func (x *FarewellRequest) Reset() {
 	*x = FarewellRequest{}
-	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[17]
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1480,7 +1609,7 @@ func (x *FarewellRequest) String() string {
 func (*FarewellRequest) ProtoMessage() {}
 
 func (x *FarewellRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[17]
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1493,7 +1622,7 @@ func (x *FarewellRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FarewellRequest.ProtoReflect.Descriptor instead.
 func (*FarewellRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{17}
+	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *FarewellRequest) GetReplicaId() string {
@@ -1511,7 +1640,7 @@ type FarewellResponse struct {
 
 func (x *FarewellResponse) Reset() {
 	*x = FarewellResponse{}
-	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[18]
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1523,7 +1652,7 @@ func (x *FarewellResponse) String() string {
 func (*FarewellResponse) ProtoMessage() {}
 
 func (x *FarewellResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[18]
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1536,7 +1665,7 @@ func (x *FarewellResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FarewellResponse.ProtoReflect.Descriptor instead.
 func (*FarewellResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{18}
+	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{20}
 }
 
 type ReleaseRequest struct {
@@ -1548,7 +1677,7 @@ type ReleaseRequest struct {
 
 func (x *ReleaseRequest) Reset() {
 	*x = ReleaseRequest{}
-	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[19]
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1560,7 +1689,7 @@ func (x *ReleaseRequest) String() string {
 func (*ReleaseRequest) ProtoMessage() {}
 
 func (x *ReleaseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[19]
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1573,7 +1702,7 @@ func (x *ReleaseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseRequest.ProtoReflect.Descriptor instead.
 func (*ReleaseRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{19}
+	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ReleaseRequest) GetReplicaId() string {
@@ -1591,7 +1720,7 @@ type ReleaseResponse struct {
 
 func (x *ReleaseResponse) Reset() {
 	*x = ReleaseResponse{}
-	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[20]
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1603,7 +1732,7 @@ func (x *ReleaseResponse) String() string {
 func (*ReleaseResponse) ProtoMessage() {}
 
 func (x *ReleaseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[20]
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1616,7 +1745,7 @@ func (x *ReleaseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseResponse.ProtoReflect.Descriptor instead.
 func (*ReleaseResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{20}
+	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{22}
 }
 
 type DistrustRequest struct {
@@ -1631,7 +1760,7 @@ type DistrustRequest struct {
 
 func (x *DistrustRequest) Reset() {
 	*x = DistrustRequest{}
-	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[21]
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1643,7 +1772,7 @@ func (x *DistrustRequest) String() string {
 func (*DistrustRequest) ProtoMessage() {}
 
 func (x *DistrustRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[21]
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1656,7 +1785,7 @@ func (x *DistrustRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DistrustRequest.ProtoReflect.Descriptor instead.
 func (*DistrustRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{21}
+	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *DistrustRequest) GetReason() string {
@@ -1681,7 +1810,7 @@ type DistrustResponse struct {
 
 func (x *DistrustResponse) Reset() {
 	*x = DistrustResponse{}
-	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[22]
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1693,7 +1822,7 @@ func (x *DistrustResponse) String() string {
 func (*DistrustResponse) ProtoMessage() {}
 
 func (x *DistrustResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[22]
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1706,14 +1835,14 @@ func (x *DistrustResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DistrustResponse.ProtoReflect.Descriptor instead.
 func (*DistrustResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{22}
+	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{24}
 }
 
 var File_proto_slimcp_v1_replica_proto protoreflect.FileDescriptor
 
 const file_proto_slimcp_v1_replica_proto_rawDesc = "" +
 	"\n" +
-	"\x1dproto/slimcp/v1/replica.proto\x12\tslimcp.v1\x1a\x1bproto/slimcp/v1/types.proto\"\xdc\x02\n" +
+	"\x1dproto/slimcp/v1/replica.proto\x12\tslimcp.v1\x1a\x1bproto/slimcp/v1/types.proto\"\x90\x03\n" +
 	"\x05Hello\x12\x1a\n" +
 	"\bprotocol\x18\x01 \x01(\rR\bprotocol\x12-\n" +
 	"\x04kind\x18\x02 \x01(\x0e2\x19.slimcp.v1.ConnectionKindR\x04kind\x12\x1d\n" +
@@ -1729,7 +1858,13 @@ const file_proto_slimcp_v1_replica_proto_rawDesc = "" +
 	"\x05boots\x18\n" +
 	" \x01(\x04R\x05boots\x12\x1f\n" +
 	"\vsends_parts\x18\v \x01(\bR\n" +
-	"sendsParts\"\xc1\x02\n" +
+	"sendsParts\x122\n" +
+	"\tchallenge\x18\f \x01(\v2\x14.slimcp.v1.ChallengeR\tchallenge\">\n" +
+	"\tChallenge\x12\x1b\n" +
+	"\tkey_index\x18\x01 \x01(\x04R\bkeyIndex\x12\x14\n" +
+	"\x05nonce\x18\x02 \x01(\fR\x05nonce\"\x19\n" +
+	"\x05Proof\x12\x10\n" +
+	"\x03mac\x18\x01 \x01(\fR\x03mac\"\x87\x03\n" +
 	"\vHelloAnswer\x12\x1a\n" +
 	"\bprotocol\x18\x01 \x01(\rR\bprotocol\x12,\n" +
 	"\arefusal\x18\x02 \x01(\x0e2\x12.slimcp.v1.RefusalR\arefusal\x12\x16\n" +
@@ -1744,7 +1879,9 @@ const file_proto_slimcp_v1_replica_proto_rawDesc = "" +
 	"\x05boots\x18\t \x01(\x04R\x05boots\x12\"\n" +
 	"\n" +
 	"last_index\x18\n" +
-	" \x01(\x04H\x00R\tlastIndex\x88\x01\x01B\r\n" +
+	" \x01(\x04H\x00R\tlastIndex\x88\x01\x01\x122\n" +
+	"\tchallenge\x18\v \x01(\v2\x14.slimcp.v1.ChallengeR\tchallenge\x12\x10\n" +
+	"\x03mac\x18\f \x01(\fR\x03macB\r\n" +
 	"\v_last_index\"B\n" +
 	"\x0fNodeListRequest\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x16\n" +
@@ -1848,7 +1985,7 @@ const file_proto_slimcp_v1_replica_proto_rawDesc = "" +
 	"\x0eConnectionKind\x12\x1f\n" +
 	"\x1bCONNECTION_KIND_UNSPECIFIED\x10\x00\x12\x18\n" +
 	"\x14CONNECTION_KIND_RAFT\x10\x01\x12\x17\n" +
-	"\x13CONNECTION_KIND_RPC\x10\x02*\xca\x01\n" +
+	"\x13CONNECTION_KIND_RPC\x10\x02*\xe0\x01\n" +
 	"\aRefusal\x12\x10\n" +
 	"\fREFUSAL_NONE\x10\x00\x12\x19\n" +
 	"\x15REFUSAL_WRONG_CLUSTER\x10\x01\x12\x1a\n" +
@@ -1857,7 +1994,8 @@ const file_proto_slimcp_v1_replica_proto_rawDesc = "" +
 	"\x11REFUSAL_DUPLICATE\x10\x04\x12\x16\n" +
 	"\x12REFUSAL_NO_CLUSTER\x10\x05\x12\x19\n" +
 	"\x15REFUSAL_OTHER_REPLICA\x10\x06\x12\x17\n" +
-	"\x13REFUSAL_CERTIFICATE\x10\a*\xf7\x01\n" +
+	"\x13REFUSAL_CERTIFICATE\x10\a\x12\x14\n" +
+	"\x10REFUSAL_UNPROVEN\x10\b*\xf7\x01\n" +
 	"\rProposalError\x12\x17\n" +
 	"\x13PROPOSAL_ERROR_NONE\x10\x00\x12\x1d\n" +
 	"\x19PROPOSAL_ERROR_NOT_LEADER\x10\x01\x12\x1c\n" +
@@ -1893,69 +2031,73 @@ func file_proto_slimcp_v1_replica_proto_rawDescGZIP() []byte {
 }
 
 var file_proto_slimcp_v1_replica_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_proto_slimcp_v1_replica_proto_msgTypes = make([]protoimpl.MessageInfo, 23)
+var file_proto_slimcp_v1_replica_proto_msgTypes = make([]protoimpl.MessageInfo, 25)
 var file_proto_slimcp_v1_replica_proto_goTypes = []any{
 	(ConnectionKind)(0),        // 0: slimcp.v1.ConnectionKind
 	(Refusal)(0),               // 1: slimcp.v1.Refusal
 	(ProposalError)(0),         // 2: slimcp.v1.ProposalError
 	(*Hello)(nil),              // 3: slimcp.v1.Hello
-	(*HelloAnswer)(nil),        // 4: slimcp.v1.HelloAnswer
-	(*NodeListRequest)(nil),    // 5: slimcp.v1.NodeListRequest
-	(*DescribeRequest)(nil),    // 6: slimcp.v1.DescribeRequest
-	(*ReplicaDescription)(nil), // 7: slimcp.v1.ReplicaDescription
-	(*StateHash)(nil),          // 8: slimcp.v1.StateHash
-	(*JoinRequest)(nil),        // 9: slimcp.v1.JoinRequest
-	(*JoinResponse)(nil),       // 10: slimcp.v1.JoinResponse
-	(*PledgeRequest)(nil),      // 11: slimcp.v1.PledgeRequest
-	(*PledgeResponse)(nil),     // 12: slimcp.v1.PledgeResponse
-	(*ProposeRequest)(nil),     // 13: slimcp.v1.ProposeRequest
-	(*ProposeResponse)(nil),    // 14: slimcp.v1.ProposeResponse
-	(*Outcome)(nil),            // 15: slimcp.v1.Outcome
-	(*ReadIndexRequest)(nil),   // 16: slimcp.v1.ReadIndexRequest
-	(*ReadIndexResponse)(nil),  // 17: slimcp.v1.ReadIndexResponse
-	(*ConfirmRequest)(nil),     // 18: slimcp.v1.ConfirmRequest
-	(*ConfirmResponse)(nil),    // 19: slimcp.v1.ConfirmResponse
-	(*FarewellRequest)(nil),    // 20: slimcp.v1.FarewellRequest
-	(*FarewellResponse)(nil),   // 21: slimcp.v1.FarewellResponse
-	(*ReleaseRequest)(nil),     // 22: slimcp.v1.ReleaseRequest
-	(*ReleaseResponse)(nil),    // 23: slimcp.v1.ReleaseResponse
-	(*DistrustRequest)(nil),    // 24: slimcp.v1.DistrustRequest
-	(*DistrustResponse)(nil),   // 25: slimcp.v1.DistrustResponse
-	(*PortCounters)(nil),       // 26: slimcp.v1.PortCounters
-	(*Part)(nil),               // 27: slimcp.v1.Part
+	(*Challenge)(nil),          // 4: slimcp.v1.Challenge
+	(*Proof)(nil),              // 5: slimcp.v1.Proof
+	(*HelloAnswer)(nil),        // 6: slimcp.v1.HelloAnswer
+	(*NodeListRequest)(nil),    // 7: slimcp.v1.NodeListRequest
+	(*DescribeRequest)(nil),    // 8: slimcp.v1.DescribeRequest
+	(*ReplicaDescription)(nil), // 9: slimcp.v1.ReplicaDescription
+	(*StateHash)(nil),          // 10: slimcp.v1.StateHash
+	(*JoinRequest)(nil),        // 11: slimcp.v1.JoinRequest
+	(*JoinResponse)(nil),       // 12: slimcp.v1.JoinResponse
+	(*PledgeRequest)(nil),      // 13: slimcp.v1.PledgeRequest
+	(*PledgeResponse)(nil),     // 14: slimcp.v1.PledgeResponse
+	(*ProposeRequest)(nil),     // 15: slimcp.v1.ProposeRequest
+	(*ProposeResponse)(nil),    // 16: slimcp.v1.ProposeResponse
+	(*Outcome)(nil),            // 17: slimcp.v1.Outcome
+	(*ReadIndexRequest)(nil),   // 18: slimcp.v1.ReadIndexRequest
+	(*ReadIndexResponse)(nil),  // 19: slimcp.v1.ReadIndexResponse
+	(*ConfirmRequest)(nil),     // 20: slimcp.v1.ConfirmRequest
+	(*ConfirmResponse)(nil),    // 21: slimcp.v1.ConfirmResponse
+	(*FarewellRequest)(nil),    // 22: slimcp.v1.FarewellRequest
+	(*FarewellResponse)(nil),   // 23: slimcp.v1.FarewellResponse
+	(*ReleaseRequest)(nil),     // 24: slimcp.v1.ReleaseRequest
+	(*ReleaseResponse)(nil),    // 25: slimcp.v1.ReleaseResponse
+	(*DistrustRequest)(nil),    // 26: slimcp.v1.DistrustRequest
+	(*DistrustResponse)(nil),   // 27: slimcp.v1.DistrustResponse
+	(*PortCounters)(nil),       // 28: slimcp.v1.PortCounters
+	(*Part)(nil),               // 29: slimcp.v1.Part
 }
 var file_proto_slimcp_v1_replica_proto_depIdxs = []int32{
 	0,  // 0: slimcp.v1.Hello.kind:type_name -> slimcp.v1.ConnectionKind
-	1,  // 1: slimcp.v1.HelloAnswer.refusal:type_name -> slimcp.v1.Refusal
-	8,  // 2: slimcp.v1.ReplicaDescription.hashes:type_name -> slimcp.v1.StateHash
-	26, // 3: slimcp.v1.ReplicaDescription.ports:type_name -> slimcp.v1.PortCounters
-	15, // 4: slimcp.v1.ProposeResponse.outcomes:type_name -> slimcp.v1.Outcome
-	2,  // 5: slimcp.v1.Outcome.error:type_name -> slimcp.v1.ProposalError
-	6,  // 6: slimcp.v1.ReplicaService.Describe:input_type -> slimcp.v1.DescribeRequest
-	9,  // 7: slimcp.v1.ReplicaService.Join:input_type -> slimcp.v1.JoinRequest
-	11, // 8: slimcp.v1.ReplicaService.Pledge:input_type -> slimcp.v1.PledgeRequest
-	13, // 9: slimcp.v1.ReplicaService.Propose:input_type -> slimcp.v1.ProposeRequest
-	16, // 10: slimcp.v1.ReplicaService.ReadIndex:input_type -> slimcp.v1.ReadIndexRequest
-	18, // 11: slimcp.v1.ReplicaService.Confirm:input_type -> slimcp.v1.ConfirmRequest
-	20, // 12: slimcp.v1.ReplicaService.Farewell:input_type -> slimcp.v1.FarewellRequest
-	22, // 13: slimcp.v1.ReplicaService.Release:input_type -> slimcp.v1.ReleaseRequest
-	24, // 14: slimcp.v1.ReplicaService.Distrust:input_type -> slimcp.v1.DistrustRequest
-	5,  // 15: slimcp.v1.NodeListService.NodeList:input_type -> slimcp.v1.NodeListRequest
-	7,  // 16: slimcp.v1.ReplicaService.Describe:output_type -> slimcp.v1.ReplicaDescription
-	10, // 17: slimcp.v1.ReplicaService.Join:output_type -> slimcp.v1.JoinResponse
-	12, // 18: slimcp.v1.ReplicaService.Pledge:output_type -> slimcp.v1.PledgeResponse
-	14, // 19: slimcp.v1.ReplicaService.Propose:output_type -> slimcp.v1.ProposeResponse
-	17, // 20: slimcp.v1.ReplicaService.ReadIndex:output_type -> slimcp.v1.ReadIndexResponse
-	19, // 21: slimcp.v1.ReplicaService.Confirm:output_type -> slimcp.v1.ConfirmResponse
-	21, // 22: slimcp.v1.ReplicaService.Farewell:output_type -> slimcp.v1.FarewellResponse
-	23, // 23: slimcp.v1.ReplicaService.Release:output_type -> slimcp.v1.ReleaseResponse
-	25, // 24: slimcp.v1.ReplicaService.Distrust:output_type -> slimcp.v1.DistrustResponse
-	27, // 25: slimcp.v1.NodeListService.NodeList:output_type -> slimcp.v1.Part
-	16, // [16:26] is the sub-list for method output_type
-	6,  // [6:16] is the sub-list for method input_type
-	6,  // [6:6] is the sub-list for extension type_name
-	6,  // [6:6] is the sub-list for extension extendee
-	0,  // [0:6] is the sub-list for field type_name
+	4,  // 1: slimcp.v1.Hello.challenge:type_name -> slimcp.v1.Challenge
+	1,  // 2: slimcp.v1.HelloAnswer.refusal:type_name -> slimcp.v1.Refusal
+	4,  // 3: slimcp.v1.HelloAnswer.challenge:type_name -> slimcp.v1.Challenge
+	10, // 4: slimcp.v1.ReplicaDescription.hashes:type_name -> slimcp.v1.StateHash
+	28, // 5: slimcp.v1.ReplicaDescription.ports:type_name -> slimcp.v1.PortCounters
+	17, // 6: slimcp.v1.ProposeResponse.outcomes:type_name -> slimcp.v1.Outcome
+	2,  // 7: slimcp.v1.Outcome.error:type_name -> slimcp.v1.ProposalError
+	8,  // 8: slimcp.v1.ReplicaService.Describe:input_type -> slimcp.v1.DescribeRequest
+	11, // 9: slimcp.v1.ReplicaService.Join:input_type -> slimcp.v1.JoinRequest
+	13, // 10: slimcp.v1.ReplicaService.Pledge:input_type -> slimcp.v1.PledgeRequest
+	15, // 11: slimcp.v1.ReplicaService.Propose:input_type -> slimcp.v1.ProposeRequest
+	18, // 12: slimcp.v1.ReplicaService.ReadIndex:input_type -> slimcp.v1.ReadIndexRequest
+	20, // 13: slimcp.v1.ReplicaService.Confirm:input_type -> slimcp.v1.ConfirmRequest
+	22, // 14: slimcp.v1.ReplicaService.Farewell:input_type -> slimcp.v1.FarewellRequest
+	24, // 15: slimcp.v1.ReplicaService.Release:input_type -> slimcp.v1.ReleaseRequest
+	26, // 16: slimcp.v1.ReplicaService.Distrust:input_type -> slimcp.v1.DistrustRequest
+	7,  // 17: slimcp.v1.NodeListService.NodeList:input_type -> slimcp.v1.NodeListRequest
+	9,  // 18: slimcp.v1.ReplicaService.Describe:output_type -> slimcp.v1.ReplicaDescription
+	12, // 19: slimcp.v1.ReplicaService.Join:output_type -> slimcp.v1.JoinResponse
+	14, // 20: slimcp.v1.ReplicaService.Pledge:output_type -> slimcp.v1.PledgeResponse
+	16, // 21: slimcp.v1.ReplicaService.Propose:output_type -> slimcp.v1.ProposeResponse
+	19, // 22: slimcp.v1.ReplicaService.ReadIndex:output_type -> slimcp.v1.ReadIndexResponse
+	21, // 23: slimcp.v1.ReplicaService.Confirm:output_type -> slimcp.v1.ConfirmResponse
+	23, // 24: slimcp.v1.ReplicaService.Farewell:output_type -> slimcp.v1.FarewellResponse
+	25, // 25: slimcp.v1.ReplicaService.Release:output_type -> slimcp.v1.ReleaseResponse
+	27, // 26: slimcp.v1.ReplicaService.Distrust:output_type -> slimcp.v1.DistrustResponse
+	29, // 27: slimcp.v1.NodeListService.NodeList:output_type -> slimcp.v1.Part
+	18, // [18:28] is the sub-list for method output_type
+	8,  // [8:18] is the sub-list for method input_type
+	8,  // [8:8] is the sub-list for extension type_name
+	8,  // [8:8] is the sub-list for extension extendee
+	0,  // [0:8] is the sub-list for field type_name
 }
 
 func init() { file_proto_slimcp_v1_replica_proto_init() }
@@ -1964,15 +2106,15 @@ func file_proto_slimcp_v1_replica_proto_init() {
 		return
 	}
 	file_proto_slimcp_v1_types_proto_init()
-	file_proto_slimcp_v1_replica_proto_msgTypes[1].OneofWrappers = []any{}
-	file_proto_slimcp_v1_replica_proto_msgTypes[4].OneofWrappers = []any{}
+	file_proto_slimcp_v1_replica_proto_msgTypes[3].OneofWrappers = []any{}
+	file_proto_slimcp_v1_replica_proto_msgTypes[6].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_slimcp_v1_replica_proto_rawDesc), len(file_proto_slimcp_v1_replica_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   23,
+			NumMessages:   25,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

@@ -460,6 +460,7 @@ type StateRecord struct {
 	LeaderBoot     string                 `protobuf:"bytes,4,opt,name=leader_boot,json=leaderBoot,proto3" json:"leader_boot,omitempty"`
 	TreesRevision  uint64                 `protobuf:"varint,5,opt,name=trees_revision,json=treesRevision,proto3" json:"trees_revision,omitempty"`
 	FleetRevision  uint64                 `protobuf:"varint,6,opt,name=fleet_revision,json=fleetRevision,proto3" json:"fleet_revision,omitempty"`
+	MembershipKeys []*MembershipKey       `protobuf:"bytes,7,rep,name=membership_keys,json=membershipKeys,proto3" json:"membership_keys,omitempty"` // the oldest first. Schema 3.
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -536,6 +537,66 @@ func (x *StateRecord) GetFleetRevision() uint64 {
 	return 0
 }
 
+func (x *StateRecord) GetMembershipKeys() []*MembershipKey {
+	if x != nil {
+		return x.MembershipKeys
+	}
+	return nil
+}
+
+// MembershipKey is a random key by which replicas prove that they are members.
+type MembershipKey struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Index         uint64                 `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"` // of the log entry that brought it
+	Value         []byte                 `protobuf:"bytes,2,opt,name=value,proto3" json:"value,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MembershipKey) Reset() {
+	*x = MembershipKey{}
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MembershipKey) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MembershipKey) ProtoMessage() {}
+
+func (x *MembershipKey) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MembershipKey.ProtoReflect.Descriptor instead.
+func (*MembershipKey) Descriptor() ([]byte, []int) {
+	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *MembershipKey) GetIndex() uint64 {
+	if x != nil {
+		return x.Index
+	}
+	return 0
+}
+
+func (x *MembershipKey) GetValue() []byte {
+	if x != nil {
+		return x.Value
+	}
+	return nil
+}
+
 // UnlinkedGroupRecord is a group of which some links have yet to be compared with the
 // topology: those with the peers from next_peer on. Schema 2.
 type UnlinkedGroupRecord struct {
@@ -548,7 +609,7 @@ type UnlinkedGroupRecord struct {
 
 func (x *UnlinkedGroupRecord) Reset() {
 	*x = UnlinkedGroupRecord{}
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[4]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -560,7 +621,7 @@ func (x *UnlinkedGroupRecord) String() string {
 func (*UnlinkedGroupRecord) ProtoMessage() {}
 
 func (x *UnlinkedGroupRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[4]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -573,7 +634,7 @@ func (x *UnlinkedGroupRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnlinkedGroupRecord.ProtoReflect.Descriptor instead.
 func (*UnlinkedGroupRecord) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{4}
+	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *UnlinkedGroupRecord) GetGroup() string {
@@ -609,7 +670,7 @@ type NodeRecord struct {
 
 func (x *NodeRecord) Reset() {
 	*x = NodeRecord{}
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[5]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -621,7 +682,7 @@ func (x *NodeRecord) String() string {
 func (*NodeRecord) ProtoMessage() {}
 
 func (x *NodeRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[5]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -634,7 +695,7 @@ func (x *NodeRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeRecord.ProtoReflect.Descriptor instead.
 func (*NodeRecord) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{5}
+	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *NodeRecord) GetNodeId() string {
@@ -729,7 +790,7 @@ type SessionRecord struct {
 
 func (x *SessionRecord) Reset() {
 	*x = SessionRecord{}
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[6]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -741,7 +802,7 @@ func (x *SessionRecord) String() string {
 func (*SessionRecord) ProtoMessage() {}
 
 func (x *SessionRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[6]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -754,7 +815,7 @@ func (x *SessionRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionRecord.ProtoReflect.Descriptor instead.
 func (*SessionRecord) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{6}
+	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *SessionRecord) GetSession() *SessionName {
@@ -818,7 +879,7 @@ type LostSession struct {
 
 func (x *LostSession) Reset() {
 	*x = LostSession{}
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[7]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -830,7 +891,7 @@ func (x *LostSession) String() string {
 func (*LostSession) ProtoMessage() {}
 
 func (x *LostSession) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[7]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -843,7 +904,7 @@ func (x *LostSession) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostSession.ProtoReflect.Descriptor instead.
 func (*LostSession) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{7}
+	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *LostSession) GetSession() *SessionName {
@@ -887,7 +948,7 @@ type FailureRecord struct {
 
 func (x *FailureRecord) Reset() {
 	*x = FailureRecord{}
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[8]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -899,7 +960,7 @@ func (x *FailureRecord) String() string {
 func (*FailureRecord) ProtoMessage() {}
 
 func (x *FailureRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[8]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -912,7 +973,7 @@ func (x *FailureRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailureRecord.ProtoReflect.Descriptor instead.
 func (*FailureRecord) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{8}
+	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *FailureRecord) GetLinkId() string {
@@ -983,7 +1044,7 @@ type LinkRecord struct {
 
 func (x *LinkRecord) Reset() {
 	*x = LinkRecord{}
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[9]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -995,7 +1056,7 @@ func (x *LinkRecord) String() string {
 func (*LinkRecord) ProtoMessage() {}
 
 func (x *LinkRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[9]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1008,7 +1069,7 @@ func (x *LinkRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LinkRecord.ProtoReflect.Descriptor instead.
 func (*LinkRecord) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{9}
+	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *LinkRecord) GetLinkId() string {
@@ -1198,7 +1259,7 @@ type NameRecord struct {
 
 func (x *NameRecord) Reset() {
 	*x = NameRecord{}
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[10]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1210,7 +1271,7 @@ func (x *NameRecord) String() string {
 func (*NameRecord) ProtoMessage() {}
 
 func (x *NameRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[10]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1223,7 +1284,7 @@ func (x *NameRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NameRecord.ProtoReflect.Descriptor instead.
 func (*NameRecord) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{10}
+	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *NameRecord) GetName() *Name {
@@ -1271,7 +1332,7 @@ type AnnouncerRecord struct {
 
 func (x *AnnouncerRecord) Reset() {
 	*x = AnnouncerRecord{}
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[11]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1283,7 +1344,7 @@ func (x *AnnouncerRecord) String() string {
 func (*AnnouncerRecord) ProtoMessage() {}
 
 func (x *AnnouncerRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[11]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1296,7 +1357,7 @@ func (x *AnnouncerRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AnnouncerRecord.ProtoReflect.Descriptor instead.
 func (*AnnouncerRecord) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{11}
+	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *AnnouncerRecord) GetNodeId() string {
@@ -1378,7 +1439,7 @@ type TombstoneRecord struct {
 
 func (x *TombstoneRecord) Reset() {
 	*x = TombstoneRecord{}
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[12]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1390,7 +1451,7 @@ func (x *TombstoneRecord) String() string {
 func (*TombstoneRecord) ProtoMessage() {}
 
 func (x *TombstoneRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[12]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1403,7 +1464,7 @@ func (x *TombstoneRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TombstoneRecord.ProtoReflect.Descriptor instead.
 func (*TombstoneRecord) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{12}
+	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *TombstoneRecord) GetName() *Name {
@@ -1472,7 +1533,7 @@ type EndedSessionRecord struct {
 
 func (x *EndedSessionRecord) Reset() {
 	*x = EndedSessionRecord{}
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[13]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1484,7 +1545,7 @@ func (x *EndedSessionRecord) String() string {
 func (*EndedSessionRecord) ProtoMessage() {}
 
 func (x *EndedSessionRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[13]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1497,7 +1558,7 @@ func (x *EndedSessionRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndedSessionRecord.ProtoReflect.Descriptor instead.
 func (*EndedSessionRecord) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{13}
+	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *EndedSessionRecord) GetSession() *SessionName {
@@ -1525,7 +1586,7 @@ type SegmentRecord struct {
 
 func (x *SegmentRecord) Reset() {
 	*x = SegmentRecord{}
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[14]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1537,7 +1598,7 @@ func (x *SegmentRecord) String() string {
 func (*SegmentRecord) ProtoMessage() {}
 
 func (x *SegmentRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[14]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1550,7 +1611,7 @@ func (x *SegmentRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SegmentRecord.ProtoReflect.Descriptor instead.
 func (*SegmentRecord) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{14}
+	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *SegmentRecord) GetName() string {
@@ -1577,7 +1638,7 @@ type EdgeRecord struct {
 
 func (x *EdgeRecord) Reset() {
 	*x = EdgeRecord{}
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[15]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1589,7 +1650,7 @@ func (x *EdgeRecord) String() string {
 func (*EdgeRecord) ProtoMessage() {}
 
 func (x *EdgeRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[15]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1602,7 +1663,7 @@ func (x *EdgeRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EdgeRecord.ProtoReflect.Descriptor instead.
 func (*EdgeRecord) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{15}
+	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *EdgeRecord) GetGroupA() string {
@@ -1630,7 +1691,7 @@ type SecretRecord struct {
 
 func (x *SecretRecord) Reset() {
 	*x = SecretRecord{}
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[16]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1642,7 +1703,7 @@ func (x *SecretRecord) String() string {
 func (*SecretRecord) ProtoMessage() {}
 
 func (x *SecretRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[16]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1655,7 +1716,7 @@ func (x *SecretRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecretRecord.ProtoReflect.Descriptor instead.
 func (*SecretRecord) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{16}
+	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *SecretRecord) GetSecret() *GroupSecret {
@@ -1684,7 +1745,7 @@ type TokenRecord struct {
 
 func (x *TokenRecord) Reset() {
 	*x = TokenRecord{}
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[17]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1696,7 +1757,7 @@ func (x *TokenRecord) String() string {
 func (*TokenRecord) ProtoMessage() {}
 
 func (x *TokenRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[17]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1709,7 +1770,7 @@ func (x *TokenRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TokenRecord.ProtoReflect.Descriptor instead.
 func (*TokenRecord) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{17}
+	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *TokenRecord) GetHash() []byte {
@@ -1735,25 +1796,28 @@ func (x *TokenRecord) GetExpiresUnixNanos() int64 {
 
 // ReplicaRecord is what the state knows of a replica.
 type ReplicaRecord struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	ReplicaId     string                 `protobuf:"bytes,1,opt,name=replica_id,json=replicaId,proto3" json:"replica_id,omitempty"`
-	Fingerprint   []byte                 `protobuf:"bytes,2,opt,name=fingerprint,proto3" json:"fingerprint,omitempty"`
-	Name          string                 `protobuf:"bytes,3,opt,name=name,proto3" json:"name,omitempty"`
-	Address       string                 `protobuf:"bytes,4,opt,name=address,proto3" json:"address,omitempty"`
-	Version       string                 `protobuf:"bytes,5,opt,name=version,proto3" json:"version,omitempty"`
-	Schema        uint32                 `protobuf:"varint,6,opt,name=schema,proto3" json:"schema,omitempty"`
-	BootId        string                 `protobuf:"bytes,7,opt,name=boot_id,json=bootId,proto3" json:"boot_id,omitempty"`
-	Removed       bool                   `protobuf:"varint,8,opt,name=removed,proto3" json:"removed,omitempty"`
-	HeldBack      bool                   `protobuf:"varint,9,opt,name=held_back,json=heldBack,proto3" json:"held_back,omitempty"`
-	Boots         uint64                 `protobuf:"varint,10,opt,name=boots,proto3" json:"boots,omitempty"`
-	Confirmed     uint64                 `protobuf:"varint,11,opt,name=confirmed,proto3" json:"confirmed,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state          protoimpl.MessageState `protogen:"open.v1"`
+	ReplicaId      string                 `protobuf:"bytes,1,opt,name=replica_id,json=replicaId,proto3" json:"replica_id,omitempty"`
+	Fingerprint    []byte                 `protobuf:"bytes,2,opt,name=fingerprint,proto3" json:"fingerprint,omitempty"`
+	Name           string                 `protobuf:"bytes,3,opt,name=name,proto3" json:"name,omitempty"`
+	Address        string                 `protobuf:"bytes,4,opt,name=address,proto3" json:"address,omitempty"`
+	Version        string                 `protobuf:"bytes,5,opt,name=version,proto3" json:"version,omitempty"`
+	Schema         uint32                 `protobuf:"varint,6,opt,name=schema,proto3" json:"schema,omitempty"`
+	BootId         string                 `protobuf:"bytes,7,opt,name=boot_id,json=bootId,proto3" json:"boot_id,omitempty"`
+	Removed        bool                   `protobuf:"varint,8,opt,name=removed,proto3" json:"removed,omitempty"`
+	HeldBack       bool                   `protobuf:"varint,9,opt,name=held_back,json=heldBack,proto3" json:"held_back,omitempty"`
+	Boots          uint64                 `protobuf:"varint,10,opt,name=boots,proto3" json:"boots,omitempty"`
+	Confirmed      uint64                 `protobuf:"varint,11,opt,name=confirmed,proto3" json:"confirmed,omitempty"`
+	MembershipKey  uint64                 `protobuf:"varint,12,opt,name=membership_key,json=membershipKey,proto3" json:"membership_key,omitempty"`
+	EncryptionKeys []string               `protobuf:"bytes,13,rep,name=encryption_keys,json=encryptionKeys,proto3" json:"encryption_keys,omitempty"`
+	NameAllowed    bool                   `protobuf:"varint,14,opt,name=name_allowed,json=nameAllowed,proto3" json:"name_allowed,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *ReplicaRecord) Reset() {
 	*x = ReplicaRecord{}
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[18]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1765,7 +1829,7 @@ func (x *ReplicaRecord) String() string {
 func (*ReplicaRecord) ProtoMessage() {}
 
 func (x *ReplicaRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[18]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1778,7 +1842,7 @@ func (x *ReplicaRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaRecord.ProtoReflect.Descriptor instead.
 func (*ReplicaRecord) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{18}
+	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ReplicaRecord) GetReplicaId() string {
@@ -1858,6 +1922,27 @@ func (x *ReplicaRecord) GetConfirmed() uint64 {
 	return 0
 }
 
+func (x *ReplicaRecord) GetMembershipKey() uint64 {
+	if x != nil {
+		return x.MembershipKey
+	}
+	return 0
+}
+
+func (x *ReplicaRecord) GetEncryptionKeys() []string {
+	if x != nil {
+		return x.EncryptionKeys
+	}
+	return nil
+}
+
+func (x *ReplicaRecord) GetNameAllowed() bool {
+	if x != nil {
+		return x.NameAllowed
+	}
+	return false
+}
+
 // RequestRecord is the result of an operator's command (protocol X1).
 type RequestRecord struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
@@ -1876,7 +1961,7 @@ type RequestRecord struct {
 
 func (x *RequestRecord) Reset() {
 	*x = RequestRecord{}
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[19]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1888,7 +1973,7 @@ func (x *RequestRecord) String() string {
 func (*RequestRecord) ProtoMessage() {}
 
 func (x *RequestRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[19]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1901,7 +1986,7 @@ func (x *RequestRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestRecord.ProtoReflect.Descriptor instead.
 func (*RequestRecord) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{19}
+	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *RequestRecord) GetRequestId() string {
@@ -1995,7 +2080,7 @@ const file_proto_slimcp_v1_snapshot_proto_rawDesc = "" +
 	"\x06record\"C\n" +
 	"\x0fSnapshotTrailer\x12\x18\n" +
 	"\arecords\x18\x01 \x01(\x04R\arecords\x12\x16\n" +
-	"\x06sha256\x18\x02 \x01(\fR\x06sha256\"\xee\x01\n" +
+	"\x06sha256\x18\x02 \x01(\fR\x06sha256\"\xb1\x02\n" +
 	"\vStateRecord\x12(\n" +
 	"\x10clock_unix_nanos\x18\x01 \x01(\x03R\x0eclockUnixNanos\x12\x1f\n" +
 	"\vleader_term\x18\x02 \x01(\x04R\n" +
@@ -2004,7 +2089,11 @@ const file_proto_slimcp_v1_snapshot_proto_rawDesc = "" +
 	"\vleader_boot\x18\x04 \x01(\tR\n" +
 	"leaderBoot\x12%\n" +
 	"\x0etrees_revision\x18\x05 \x01(\x04R\rtreesRevision\x12%\n" +
-	"\x0efleet_revision\x18\x06 \x01(\x04R\rfleetRevision\"H\n" +
+	"\x0efleet_revision\x18\x06 \x01(\x04R\rfleetRevision\x12A\n" +
+	"\x0fmembership_keys\x18\a \x03(\v2\x18.slimcp.v1.MembershipKeyR\x0emembershipKeys\";\n" +
+	"\rMembershipKey\x12\x14\n" +
+	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\fR\x05value\"H\n" +
 	"\x13UnlinkedGroupRecord\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x1b\n" +
 	"\tnext_peer\x18\x02 \x01(\tR\bnextPeer\"\x9f\x03\n" +
@@ -2120,7 +2209,7 @@ const file_proto_slimcp_v1_snapshot_proto_rawDesc = "" +
 	"\vTokenRecord\x12\x12\n" +
 	"\x04hash\x18\x01 \x01(\fR\x04hash\x120\n" +
 	"\asession\x18\x02 \x01(\v2\x16.slimcp.v1.SessionNameR\asession\x12,\n" +
-	"\x12expires_unix_nanos\x18\x03 \x01(\x03R\x10expiresUnixNanos\"\xb4\x02\n" +
+	"\x12expires_unix_nanos\x18\x03 \x01(\x03R\x10expiresUnixNanos\"\xa7\x03\n" +
 	"\rReplicaRecord\x12\x1d\n" +
 	"\n" +
 	"replica_id\x18\x01 \x01(\tR\treplicaId\x12 \n" +
@@ -2134,7 +2223,10 @@ const file_proto_slimcp_v1_snapshot_proto_rawDesc = "" +
 	"\theld_back\x18\t \x01(\bR\bheldBack\x12\x14\n" +
 	"\x05boots\x18\n" +
 	" \x01(\x04R\x05boots\x12\x1c\n" +
-	"\tconfirmed\x18\v \x01(\x04R\tconfirmed\"\xe4\x01\n" +
+	"\tconfirmed\x18\v \x01(\x04R\tconfirmed\x12%\n" +
+	"\x0emembership_key\x18\f \x01(\x04R\rmembershipKey\x12'\n" +
+	"\x0fencryption_keys\x18\r \x03(\tR\x0eencryptionKeys\x12!\n" +
+	"\fname_allowed\x18\x0e \x01(\bR\vnameAllowed\"\xe4\x01\n" +
 	"\rRequestRecord\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tR\trequestId\x12\x14\n" +
@@ -2159,76 +2251,78 @@ func file_proto_slimcp_v1_snapshot_proto_rawDescGZIP() []byte {
 	return file_proto_slimcp_v1_snapshot_proto_rawDescData
 }
 
-var file_proto_slimcp_v1_snapshot_proto_msgTypes = make([]protoimpl.MessageInfo, 20)
+var file_proto_slimcp_v1_snapshot_proto_msgTypes = make([]protoimpl.MessageInfo, 21)
 var file_proto_slimcp_v1_snapshot_proto_goTypes = []any{
 	(*SnapshotHeader)(nil),      // 0: slimcp.v1.SnapshotHeader
 	(*SnapshotRecord)(nil),      // 1: slimcp.v1.SnapshotRecord
 	(*SnapshotTrailer)(nil),     // 2: slimcp.v1.SnapshotTrailer
 	(*StateRecord)(nil),         // 3: slimcp.v1.StateRecord
-	(*UnlinkedGroupRecord)(nil), // 4: slimcp.v1.UnlinkedGroupRecord
-	(*NodeRecord)(nil),          // 5: slimcp.v1.NodeRecord
-	(*SessionRecord)(nil),       // 6: slimcp.v1.SessionRecord
-	(*LostSession)(nil),         // 7: slimcp.v1.LostSession
-	(*FailureRecord)(nil),       // 8: slimcp.v1.FailureRecord
-	(*LinkRecord)(nil),          // 9: slimcp.v1.LinkRecord
-	(*NameRecord)(nil),          // 10: slimcp.v1.NameRecord
-	(*AnnouncerRecord)(nil),     // 11: slimcp.v1.AnnouncerRecord
-	(*TombstoneRecord)(nil),     // 12: slimcp.v1.TombstoneRecord
-	(*EndedSessionRecord)(nil),  // 13: slimcp.v1.EndedSessionRecord
-	(*SegmentRecord)(nil),       // 14: slimcp.v1.SegmentRecord
-	(*EdgeRecord)(nil),          // 15: slimcp.v1.EdgeRecord
-	(*SecretRecord)(nil),        // 16: slimcp.v1.SecretRecord
-	(*TokenRecord)(nil),         // 17: slimcp.v1.TokenRecord
-	(*ReplicaRecord)(nil),       // 18: slimcp.v1.ReplicaRecord
-	(*RequestRecord)(nil),       // 19: slimcp.v1.RequestRecord
-	(*FleetConfig)(nil),         // 20: slimcp.v1.FleetConfig
-	(*ChangeRecord)(nil),        // 21: slimcp.v1.ChangeRecord
-	(*RenderedSegments)(nil),    // 22: slimcp.v1.RenderedSegments
-	(*ConnectionDetail)(nil),    // 23: slimcp.v1.ConnectionDetail
-	(*SessionName)(nil),         // 24: slimcp.v1.SessionName
-	(LossReason)(0),             // 25: slimcp.v1.LossReason
-	(*Name)(nil),                // 26: slimcp.v1.Name
-	(AuthMethod)(0),             // 27: slimcp.v1.AuthMethod
-	(*GroupSecret)(nil),         // 28: slimcp.v1.GroupSecret
+	(*MembershipKey)(nil),       // 4: slimcp.v1.MembershipKey
+	(*UnlinkedGroupRecord)(nil), // 5: slimcp.v1.UnlinkedGroupRecord
+	(*NodeRecord)(nil),          // 6: slimcp.v1.NodeRecord
+	(*SessionRecord)(nil),       // 7: slimcp.v1.SessionRecord
+	(*LostSession)(nil),         // 8: slimcp.v1.LostSession
+	(*FailureRecord)(nil),       // 9: slimcp.v1.FailureRecord
+	(*LinkRecord)(nil),          // 10: slimcp.v1.LinkRecord
+	(*NameRecord)(nil),          // 11: slimcp.v1.NameRecord
+	(*AnnouncerRecord)(nil),     // 12: slimcp.v1.AnnouncerRecord
+	(*TombstoneRecord)(nil),     // 13: slimcp.v1.TombstoneRecord
+	(*EndedSessionRecord)(nil),  // 14: slimcp.v1.EndedSessionRecord
+	(*SegmentRecord)(nil),       // 15: slimcp.v1.SegmentRecord
+	(*EdgeRecord)(nil),          // 16: slimcp.v1.EdgeRecord
+	(*SecretRecord)(nil),        // 17: slimcp.v1.SecretRecord
+	(*TokenRecord)(nil),         // 18: slimcp.v1.TokenRecord
+	(*ReplicaRecord)(nil),       // 19: slimcp.v1.ReplicaRecord
+	(*RequestRecord)(nil),       // 20: slimcp.v1.RequestRecord
+	(*FleetConfig)(nil),         // 21: slimcp.v1.FleetConfig
+	(*ChangeRecord)(nil),        // 22: slimcp.v1.ChangeRecord
+	(*RenderedSegments)(nil),    // 23: slimcp.v1.RenderedSegments
+	(*ConnectionDetail)(nil),    // 24: slimcp.v1.ConnectionDetail
+	(*SessionName)(nil),         // 25: slimcp.v1.SessionName
+	(LossReason)(0),             // 26: slimcp.v1.LossReason
+	(*Name)(nil),                // 27: slimcp.v1.Name
+	(AuthMethod)(0),             // 28: slimcp.v1.AuthMethod
+	(*GroupSecret)(nil),         // 29: slimcp.v1.GroupSecret
 }
 var file_proto_slimcp_v1_snapshot_proto_depIdxs = []int32{
 	3,  // 0: slimcp.v1.SnapshotRecord.state:type_name -> slimcp.v1.StateRecord
-	20, // 1: slimcp.v1.SnapshotRecord.fleet:type_name -> slimcp.v1.FleetConfig
-	5,  // 2: slimcp.v1.SnapshotRecord.node:type_name -> slimcp.v1.NodeRecord
-	9,  // 3: slimcp.v1.SnapshotRecord.link:type_name -> slimcp.v1.LinkRecord
-	10, // 4: slimcp.v1.SnapshotRecord.name:type_name -> slimcp.v1.NameRecord
-	12, // 5: slimcp.v1.SnapshotRecord.tombstone:type_name -> slimcp.v1.TombstoneRecord
-	13, // 6: slimcp.v1.SnapshotRecord.ended_session:type_name -> slimcp.v1.EndedSessionRecord
-	14, // 7: slimcp.v1.SnapshotRecord.segment:type_name -> slimcp.v1.SegmentRecord
-	16, // 8: slimcp.v1.SnapshotRecord.secret:type_name -> slimcp.v1.SecretRecord
-	17, // 9: slimcp.v1.SnapshotRecord.token:type_name -> slimcp.v1.TokenRecord
-	18, // 10: slimcp.v1.SnapshotRecord.replica:type_name -> slimcp.v1.ReplicaRecord
-	19, // 11: slimcp.v1.SnapshotRecord.request:type_name -> slimcp.v1.RequestRecord
-	4,  // 12: slimcp.v1.SnapshotRecord.unlinked_group:type_name -> slimcp.v1.UnlinkedGroupRecord
-	21, // 13: slimcp.v1.SnapshotRecord.change:type_name -> slimcp.v1.ChangeRecord
-	22, // 14: slimcp.v1.SnapshotRecord.rendered_segments:type_name -> slimcp.v1.RenderedSegments
-	6,  // 15: slimcp.v1.NodeRecord.sessions:type_name -> slimcp.v1.SessionRecord
-	7,  // 16: slimcp.v1.NodeRecord.last_session:type_name -> slimcp.v1.LostSession
-	23, // 17: slimcp.v1.NodeRecord.details:type_name -> slimcp.v1.ConnectionDetail
-	8,  // 18: slimcp.v1.NodeRecord.failures:type_name -> slimcp.v1.FailureRecord
-	24, // 19: slimcp.v1.SessionRecord.session:type_name -> slimcp.v1.SessionName
-	23, // 20: slimcp.v1.SessionRecord.details:type_name -> slimcp.v1.ConnectionDetail
-	24, // 21: slimcp.v1.LostSession.session:type_name -> slimcp.v1.SessionName
-	25, // 22: slimcp.v1.LostSession.reason:type_name -> slimcp.v1.LossReason
-	26, // 23: slimcp.v1.FailureRecord.name:type_name -> slimcp.v1.Name
-	27, // 24: slimcp.v1.LinkRecord.auth_method:type_name -> slimcp.v1.AuthMethod
-	26, // 25: slimcp.v1.NameRecord.name:type_name -> slimcp.v1.Name
-	11, // 26: slimcp.v1.NameRecord.announcers:type_name -> slimcp.v1.AnnouncerRecord
-	26, // 27: slimcp.v1.TombstoneRecord.name:type_name -> slimcp.v1.Name
-	24, // 28: slimcp.v1.EndedSessionRecord.session:type_name -> slimcp.v1.SessionName
-	15, // 29: slimcp.v1.SegmentRecord.edges:type_name -> slimcp.v1.EdgeRecord
-	28, // 30: slimcp.v1.SecretRecord.secret:type_name -> slimcp.v1.GroupSecret
-	24, // 31: slimcp.v1.TokenRecord.session:type_name -> slimcp.v1.SessionName
-	32, // [32:32] is the sub-list for method output_type
-	32, // [32:32] is the sub-list for method input_type
-	32, // [32:32] is the sub-list for extension type_name
-	32, // [32:32] is the sub-list for extension extendee
-	0,  // [0:32] is the sub-list for field type_name
+	21, // 1: slimcp.v1.SnapshotRecord.fleet:type_name -> slimcp.v1.FleetConfig
+	6,  // 2: slimcp.v1.SnapshotRecord.node:type_name -> slimcp.v1.NodeRecord
+	10, // 3: slimcp.v1.SnapshotRecord.link:type_name -> slimcp.v1.LinkRecord
+	11, // 4: slimcp.v1.SnapshotRecord.name:type_name -> slimcp.v1.NameRecord
+	13, // 5: slimcp.v1.SnapshotRecord.tombstone:type_name -> slimcp.v1.TombstoneRecord
+	14, // 6: slimcp.v1.SnapshotRecord.ended_session:type_name -> slimcp.v1.EndedSessionRecord
+	15, // 7: slimcp.v1.SnapshotRecord.segment:type_name -> slimcp.v1.SegmentRecord
+	17, // 8: slimcp.v1.SnapshotRecord.secret:type_name -> slimcp.v1.SecretRecord
+	18, // 9: slimcp.v1.SnapshotRecord.token:type_name -> slimcp.v1.TokenRecord
+	19, // 10: slimcp.v1.SnapshotRecord.replica:type_name -> slimcp.v1.ReplicaRecord
+	20, // 11: slimcp.v1.SnapshotRecord.request:type_name -> slimcp.v1.RequestRecord
+	5,  // 12: slimcp.v1.SnapshotRecord.unlinked_group:type_name -> slimcp.v1.UnlinkedGroupRecord
+	22, // 13: slimcp.v1.SnapshotRecord.change:type_name -> slimcp.v1.ChangeRecord
+	23, // 14: slimcp.v1.SnapshotRecord.rendered_segments:type_name -> slimcp.v1.RenderedSegments
+	4,  // 15: slimcp.v1.StateRecord.membership_keys:type_name -> slimcp.v1.MembershipKey
+	7,  // 16: slimcp.v1.NodeRecord.sessions:type_name -> slimcp.v1.SessionRecord
+	8,  // 17: slimcp.v1.NodeRecord.last_session:type_name -> slimcp.v1.LostSession
+	24, // 18: slimcp.v1.NodeRecord.details:type_name -> slimcp.v1.ConnectionDetail
+	9,  // 19: slimcp.v1.NodeRecord.failures:type_name -> slimcp.v1.FailureRecord
+	25, // 20: slimcp.v1.SessionRecord.session:type_name -> slimcp.v1.SessionName
+	24, // 21: slimcp.v1.SessionRecord.details:type_name -> slimcp.v1.ConnectionDetail
+	25, // 22: slimcp.v1.LostSession.session:type_name -> slimcp.v1.SessionName
+	26, // 23: slimcp.v1.LostSession.reason:type_name -> slimcp.v1.LossReason
+	27, // 24: slimcp.v1.FailureRecord.name:type_name -> slimcp.v1.Name
+	28, // 25: slimcp.v1.LinkRecord.auth_method:type_name -> slimcp.v1.AuthMethod
+	27, // 26: slimcp.v1.NameRecord.name:type_name -> slimcp.v1.Name
+	12, // 27: slimcp.v1.NameRecord.announcers:type_name -> slimcp.v1.AnnouncerRecord
+	27, // 28: slimcp.v1.TombstoneRecord.name:type_name -> slimcp.v1.Name
+	25, // 29: slimcp.v1.EndedSessionRecord.session:type_name -> slimcp.v1.SessionName
+	16, // 30: slimcp.v1.SegmentRecord.edges:type_name -> slimcp.v1.EdgeRecord
+	29, // 31: slimcp.v1.SecretRecord.secret:type_name -> slimcp.v1.GroupSecret
+	25, // 32: slimcp.v1.TokenRecord.session:type_name -> slimcp.v1.SessionName
+	33, // [33:33] is the sub-list for method output_type
+	33, // [33:33] is the sub-list for method input_type
+	33, // [33:33] is the sub-list for extension type_name
+	33, // [33:33] is the sub-list for extension extendee
+	0,  // [0:33] is the sub-list for field type_name
 }
 
 func init() { file_proto_slimcp_v1_snapshot_proto_init() }
@@ -2260,7 +2354,7 @@ func file_proto_slimcp_v1_snapshot_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_slimcp_v1_snapshot_proto_rawDesc), len(file_proto_slimcp_v1_snapshot_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   20,
+			NumMessages:   21,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

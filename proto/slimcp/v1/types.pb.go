@@ -359,6 +359,7 @@ type FleetConfig struct {
 	Graces             *Graces                `protobuf:"bytes,4,opt,name=graces,proto3" json:"graces,omitempty"`
 	// Registration secrets that a file gives, by group, with shared_secret.
 	Secrets       []*GroupSecret `protobuf:"bytes,5,rep,name=secrets,proto3" json:"secrets,omitempty"`
+	Limits        *Limits        `protobuf:"bytes,6,opt,name=limits,proto3" json:"limits,omitempty"` // enforced from schema 3 on
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -428,6 +429,98 @@ func (x *FleetConfig) GetSecrets() []*GroupSecret {
 	return nil
 }
 
+func (x *FleetConfig) GetLimits() *Limits {
+	if x != nil {
+		return x.Limits
+	}
+	return nil
+}
+
+// Limits bound what nodes can put into the state. Zero stands for the default.
+type Limits struct {
+	state            protoimpl.MessageState `protogen:"open.v1"`
+	Groups           uint32                 `protobuf:"varint,1,opt,name=groups,proto3" json:"groups,omitempty"`
+	Links            uint32                 `protobuf:"varint,2,opt,name=links,proto3" json:"links,omitempty"`
+	SessionsPerGroup uint32                 `protobuf:"varint,3,opt,name=sessions_per_group,json=sessionsPerGroup,proto3" json:"sessions_per_group,omitempty"`
+	NamesPerNode     uint32                 `protobuf:"varint,4,opt,name=names_per_node,json=namesPerNode,proto3" json:"names_per_node,omitempty"`
+	NamesPerGroup    uint32                 `protobuf:"varint,5,opt,name=names_per_group,json=namesPerGroup,proto3" json:"names_per_group,omitempty"`
+	SessionsPerNode  uint32                 `protobuf:"varint,6,opt,name=sessions_per_node,json=sessionsPerNode,proto3" json:"sessions_per_node,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
+}
+
+func (x *Limits) Reset() {
+	*x = Limits{}
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Limits) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Limits) ProtoMessage() {}
+
+func (x *Limits) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Limits.ProtoReflect.Descriptor instead.
+func (*Limits) Descriptor() ([]byte, []int) {
+	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *Limits) GetGroups() uint32 {
+	if x != nil {
+		return x.Groups
+	}
+	return 0
+}
+
+func (x *Limits) GetLinks() uint32 {
+	if x != nil {
+		return x.Links
+	}
+	return 0
+}
+
+func (x *Limits) GetSessionsPerGroup() uint32 {
+	if x != nil {
+		return x.SessionsPerGroup
+	}
+	return 0
+}
+
+func (x *Limits) GetNamesPerNode() uint32 {
+	if x != nil {
+		return x.NamesPerNode
+	}
+	return 0
+}
+
+func (x *Limits) GetNamesPerGroup() uint32 {
+	if x != nil {
+		return x.NamesPerGroup
+	}
+	return 0
+}
+
+func (x *Limits) GetSessionsPerNode() uint32 {
+	if x != nil {
+		return x.SessionsPerNode
+	}
+	return 0
+}
+
 // GroupSecret is what the nodes of a group prove their membership with.
 type GroupSecret struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
@@ -441,7 +534,7 @@ type GroupSecret struct {
 
 func (x *GroupSecret) Reset() {
 	*x = GroupSecret{}
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[4]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -453,7 +546,7 @@ func (x *GroupSecret) String() string {
 func (*GroupSecret) ProtoMessage() {}
 
 func (x *GroupSecret) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[4]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -466,7 +559,7 @@ func (x *GroupSecret) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupSecret.ProtoReflect.Descriptor instead.
 func (*GroupSecret) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{4}
+	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *GroupSecret) GetGroup() string {
@@ -503,7 +596,7 @@ type Topology struct {
 
 func (x *Topology) Reset() {
 	*x = Topology{}
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[5]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -515,7 +608,7 @@ func (x *Topology) String() string {
 func (*Topology) ProtoMessage() {}
 
 func (x *Topology) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[5]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -528,7 +621,7 @@ func (x *Topology) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Topology.ProtoReflect.Descriptor instead.
 func (*Topology) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{5}
+	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Topology) GetSegments() []*Segment {
@@ -559,7 +652,7 @@ type RenderedSegments struct {
 
 func (x *RenderedSegments) Reset() {
 	*x = RenderedSegments{}
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[6]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -571,7 +664,7 @@ func (x *RenderedSegments) String() string {
 func (*RenderedSegments) ProtoMessage() {}
 
 func (x *RenderedSegments) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[6]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -584,7 +677,7 @@ func (x *RenderedSegments) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenderedSegments.ProtoReflect.Descriptor instead.
 func (*RenderedSegments) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{6}
+	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *RenderedSegments) GetTemplate() []byte {
@@ -625,7 +718,7 @@ type Segment struct {
 
 func (x *Segment) Reset() {
 	*x = Segment{}
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[7]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -637,7 +730,7 @@ func (x *Segment) String() string {
 func (*Segment) ProtoMessage() {}
 
 func (x *Segment) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[7]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -650,7 +743,7 @@ func (x *Segment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Segment.ProtoReflect.Descriptor instead.
 func (*Segment) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{7}
+	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Segment) GetName() string {
@@ -677,7 +770,7 @@ type Adjacency struct {
 
 func (x *Adjacency) Reset() {
 	*x = Adjacency{}
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[8]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -689,7 +782,7 @@ func (x *Adjacency) String() string {
 func (*Adjacency) ProtoMessage() {}
 
 func (x *Adjacency) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[8]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -702,7 +795,7 @@ func (x *Adjacency) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Adjacency.ProtoReflect.Descriptor instead.
 func (*Adjacency) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{8}
+	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Adjacency) GetGroup() string {
@@ -731,7 +824,7 @@ type EnforcedConnection struct {
 
 func (x *EnforcedConnection) Reset() {
 	*x = EnforcedConnection{}
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[9]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -743,7 +836,7 @@ func (x *EnforcedConnection) String() string {
 func (*EnforcedConnection) ProtoMessage() {}
 
 func (x *EnforcedConnection) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[9]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -756,7 +849,7 @@ func (x *EnforcedConnection) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EnforcedConnection.ProtoReflect.Descriptor instead.
 func (*EnforcedConnection) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{9}
+	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *EnforcedConnection) GetTimeoutMs() uint32 {
@@ -792,7 +885,7 @@ type Keepalive struct {
 
 func (x *Keepalive) Reset() {
 	*x = Keepalive{}
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[10]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -804,7 +897,7 @@ func (x *Keepalive) String() string {
 func (*Keepalive) ProtoMessage() {}
 
 func (x *Keepalive) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[10]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -817,7 +910,7 @@ func (x *Keepalive) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Keepalive.ProtoReflect.Descriptor instead.
 func (*Keepalive) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{10}
+	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Keepalive) GetTcpKeepaliveMs() uint64 {
@@ -863,7 +956,7 @@ type Graces struct {
 
 func (x *Graces) Reset() {
 	*x = Graces{}
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[11]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -875,7 +968,7 @@ func (x *Graces) String() string {
 func (*Graces) ProtoMessage() {}
 
 func (x *Graces) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[11]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -888,7 +981,7 @@ func (x *Graces) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Graces.ProtoReflect.Descriptor instead.
 func (*Graces) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{11}
+	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Graces) GetFailoverMs() uint64 {
@@ -949,7 +1042,7 @@ type ConnectionCounters struct {
 
 func (x *ConnectionCounters) Reset() {
 	*x = ConnectionCounters{}
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[12]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -961,7 +1054,7 @@ func (x *ConnectionCounters) String() string {
 func (*ConnectionCounters) ProtoMessage() {}
 
 func (x *ConnectionCounters) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[12]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -974,7 +1067,7 @@ func (x *ConnectionCounters) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectionCounters.ProtoReflect.Descriptor instead.
 func (*ConnectionCounters) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{12}
+	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ConnectionCounters) GetOpen() uint64 {
@@ -1031,7 +1124,7 @@ type Part struct {
 
 func (x *Part) Reset() {
 	*x = Part{}
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[13]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1043,7 +1136,7 @@ func (x *Part) String() string {
 func (*Part) ProtoMessage() {}
 
 func (x *Part) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[13]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1056,7 +1149,7 @@ func (x *Part) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Part.ProtoReflect.Descriptor instead.
 func (*Part) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{13}
+	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Part) GetSize() uint64 {
@@ -1084,7 +1177,7 @@ type PortCounters struct {
 
 func (x *PortCounters) Reset() {
 	*x = PortCounters{}
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[14]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1096,7 +1189,7 @@ func (x *PortCounters) String() string {
 func (*PortCounters) ProtoMessage() {}
 
 func (x *PortCounters) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[14]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1109,7 +1202,7 @@ func (x *PortCounters) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PortCounters.ProtoReflect.Descriptor instead.
 func (*PortCounters) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{14}
+	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *PortCounters) GetNodes() *ConnectionCounters {
@@ -1140,7 +1233,7 @@ type Caller struct {
 
 func (x *Caller) Reset() {
 	*x = Caller{}
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[15]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1152,7 +1245,7 @@ func (x *Caller) String() string {
 func (*Caller) ProtoMessage() {}
 
 func (x *Caller) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[15]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1165,7 +1258,7 @@ func (x *Caller) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Caller.ProtoReflect.Descriptor instead.
 func (*Caller) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{15}
+	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Caller) GetIdentity() string {
@@ -1218,7 +1311,7 @@ type ChangeRecord struct {
 
 func (x *ChangeRecord) Reset() {
 	*x = ChangeRecord{}
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[16]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1230,7 +1323,7 @@ func (x *ChangeRecord) String() string {
 func (*ChangeRecord) ProtoMessage() {}
 
 func (x *ChangeRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[16]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1243,7 +1336,7 @@ func (x *ChangeRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeRecord.ProtoReflect.Descriptor instead.
 func (*ChangeRecord) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{16}
+	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ChangeRecord) GetIndex() uint64 {
@@ -1318,13 +1411,21 @@ const file_proto_slimcp_v1_types_proto_rawDesc = "" +
 	"authMethod\x12!\n" +
 	"\ftrust_domain\x18\x05 \x01(\tR\vtrustDomain\x12>\n" +
 	"\x1bexternal_endpoint_malformed\x18\x06 \x01(\bR\x19externalEndpointMalformedB\x14\n" +
-	"\x12_external_endpoint\"\x98\x02\n" +
+	"\x12_external_endpoint\"\xc3\x02\n" +
 	"\vFleetConfig\x12/\n" +
 	"\btopology\x18\x01 \x01(\v2\x13.slimcp.v1.TopologyR\btopology\x12N\n" +
 	"\x13enforced_connection\x18\x02 \x01(\v2\x1d.slimcp.v1.EnforcedConnectionR\x12enforcedConnection\x12+\n" +
 	"\x11registration_auth\x18\x03 \x01(\tR\x10registrationAuth\x12)\n" +
 	"\x06graces\x18\x04 \x01(\v2\x11.slimcp.v1.GracesR\x06graces\x120\n" +
-	"\asecrets\x18\x05 \x03(\v2\x16.slimcp.v1.GroupSecretR\asecrets\"R\n" +
+	"\asecrets\x18\x05 \x03(\v2\x16.slimcp.v1.GroupSecretR\asecrets\x12)\n" +
+	"\x06limits\x18\x06 \x01(\v2\x11.slimcp.v1.LimitsR\x06limits\"\xde\x01\n" +
+	"\x06Limits\x12\x16\n" +
+	"\x06groups\x18\x01 \x01(\rR\x06groups\x12\x14\n" +
+	"\x05links\x18\x02 \x01(\rR\x05links\x12,\n" +
+	"\x12sessions_per_group\x18\x03 \x01(\rR\x10sessionsPerGroup\x12$\n" +
+	"\x0enames_per_node\x18\x04 \x01(\rR\fnamesPerNode\x12&\n" +
+	"\x0fnames_per_group\x18\x05 \x01(\rR\rnamesPerGroup\x12*\n" +
+	"\x11sessions_per_node\x18\x06 \x01(\rR\x0fsessionsPerNode\"R\n" +
 	"\vGroupSecret\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x16\n" +
 	"\x06secret\x18\x02 \x01(\fR\x06secret\x12\x15\n" +
@@ -1423,7 +1524,7 @@ func file_proto_slimcp_v1_types_proto_rawDescGZIP() []byte {
 }
 
 var file_proto_slimcp_v1_types_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_proto_slimcp_v1_types_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
+var file_proto_slimcp_v1_types_proto_msgTypes = make([]protoimpl.MessageInfo, 18)
 var file_proto_slimcp_v1_types_proto_goTypes = []any{
 	(AuthMethod)(0),            // 0: slimcp.v1.AuthMethod
 	(LossReason)(0),            // 1: slimcp.v1.LossReason
@@ -1431,38 +1532,40 @@ var file_proto_slimcp_v1_types_proto_goTypes = []any{
 	(*Name)(nil),               // 3: slimcp.v1.Name
 	(*ConnectionDetail)(nil),   // 4: slimcp.v1.ConnectionDetail
 	(*FleetConfig)(nil),        // 5: slimcp.v1.FleetConfig
-	(*GroupSecret)(nil),        // 6: slimcp.v1.GroupSecret
-	(*Topology)(nil),           // 7: slimcp.v1.Topology
-	(*RenderedSegments)(nil),   // 8: slimcp.v1.RenderedSegments
-	(*Segment)(nil),            // 9: slimcp.v1.Segment
-	(*Adjacency)(nil),          // 10: slimcp.v1.Adjacency
-	(*EnforcedConnection)(nil), // 11: slimcp.v1.EnforcedConnection
-	(*Keepalive)(nil),          // 12: slimcp.v1.Keepalive
-	(*Graces)(nil),             // 13: slimcp.v1.Graces
-	(*ConnectionCounters)(nil), // 14: slimcp.v1.ConnectionCounters
-	(*Part)(nil),               // 15: slimcp.v1.Part
-	(*PortCounters)(nil),       // 16: slimcp.v1.PortCounters
-	(*Caller)(nil),             // 17: slimcp.v1.Caller
-	(*ChangeRecord)(nil),       // 18: slimcp.v1.ChangeRecord
+	(*Limits)(nil),             // 6: slimcp.v1.Limits
+	(*GroupSecret)(nil),        // 7: slimcp.v1.GroupSecret
+	(*Topology)(nil),           // 8: slimcp.v1.Topology
+	(*RenderedSegments)(nil),   // 9: slimcp.v1.RenderedSegments
+	(*Segment)(nil),            // 10: slimcp.v1.Segment
+	(*Adjacency)(nil),          // 11: slimcp.v1.Adjacency
+	(*EnforcedConnection)(nil), // 12: slimcp.v1.EnforcedConnection
+	(*Keepalive)(nil),          // 13: slimcp.v1.Keepalive
+	(*Graces)(nil),             // 14: slimcp.v1.Graces
+	(*ConnectionCounters)(nil), // 15: slimcp.v1.ConnectionCounters
+	(*Part)(nil),               // 16: slimcp.v1.Part
+	(*PortCounters)(nil),       // 17: slimcp.v1.PortCounters
+	(*Caller)(nil),             // 18: slimcp.v1.Caller
+	(*ChangeRecord)(nil),       // 19: slimcp.v1.ChangeRecord
 }
 var file_proto_slimcp_v1_types_proto_depIdxs = []int32{
 	0,  // 0: slimcp.v1.ConnectionDetail.auth_method:type_name -> slimcp.v1.AuthMethod
-	7,  // 1: slimcp.v1.FleetConfig.topology:type_name -> slimcp.v1.Topology
-	11, // 2: slimcp.v1.FleetConfig.enforced_connection:type_name -> slimcp.v1.EnforcedConnection
-	13, // 3: slimcp.v1.FleetConfig.graces:type_name -> slimcp.v1.Graces
-	6,  // 4: slimcp.v1.FleetConfig.secrets:type_name -> slimcp.v1.GroupSecret
-	9,  // 5: slimcp.v1.Topology.segments:type_name -> slimcp.v1.Segment
-	9,  // 6: slimcp.v1.RenderedSegments.segments:type_name -> slimcp.v1.Segment
-	10, // 7: slimcp.v1.Segment.links:type_name -> slimcp.v1.Adjacency
-	12, // 8: slimcp.v1.EnforcedConnection.keepalive:type_name -> slimcp.v1.Keepalive
-	14, // 9: slimcp.v1.PortCounters.nodes:type_name -> slimcp.v1.ConnectionCounters
-	14, // 10: slimcp.v1.PortCounters.operators:type_name -> slimcp.v1.ConnectionCounters
-	17, // 11: slimcp.v1.ChangeRecord.caller:type_name -> slimcp.v1.Caller
-	12, // [12:12] is the sub-list for method output_type
-	12, // [12:12] is the sub-list for method input_type
-	12, // [12:12] is the sub-list for extension type_name
-	12, // [12:12] is the sub-list for extension extendee
-	0,  // [0:12] is the sub-list for field type_name
+	8,  // 1: slimcp.v1.FleetConfig.topology:type_name -> slimcp.v1.Topology
+	12, // 2: slimcp.v1.FleetConfig.enforced_connection:type_name -> slimcp.v1.EnforcedConnection
+	14, // 3: slimcp.v1.FleetConfig.graces:type_name -> slimcp.v1.Graces
+	7,  // 4: slimcp.v1.FleetConfig.secrets:type_name -> slimcp.v1.GroupSecret
+	6,  // 5: slimcp.v1.FleetConfig.limits:type_name -> slimcp.v1.Limits
+	10, // 6: slimcp.v1.Topology.segments:type_name -> slimcp.v1.Segment
+	10, // 7: slimcp.v1.RenderedSegments.segments:type_name -> slimcp.v1.Segment
+	11, // 8: slimcp.v1.Segment.links:type_name -> slimcp.v1.Adjacency
+	13, // 9: slimcp.v1.EnforcedConnection.keepalive:type_name -> slimcp.v1.Keepalive
+	15, // 10: slimcp.v1.PortCounters.nodes:type_name -> slimcp.v1.ConnectionCounters
+	15, // 11: slimcp.v1.PortCounters.operators:type_name -> slimcp.v1.ConnectionCounters
+	18, // 12: slimcp.v1.ChangeRecord.caller:type_name -> slimcp.v1.Caller
+	13, // [13:13] is the sub-list for method output_type
+	13, // [13:13] is the sub-list for method input_type
+	13, // [13:13] is the sub-list for extension type_name
+	13, // [13:13] is the sub-list for extension extendee
+	0,  // [0:13] is the sub-list for field type_name
 }
 
 func init() { file_proto_slimcp_v1_types_proto_init() }
@@ -1471,14 +1574,14 @@ func file_proto_slimcp_v1_types_proto_init() {
 		return
 	}
 	file_proto_slimcp_v1_types_proto_msgTypes[2].OneofWrappers = []any{}
-	file_proto_slimcp_v1_types_proto_msgTypes[9].OneofWrappers = []any{}
+	file_proto_slimcp_v1_types_proto_msgTypes[10].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_slimcp_v1_types_proto_rawDesc), len(file_proto_slimcp_v1_types_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   17,
+			NumMessages:   18,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -1,0 +1,21 @@
+package config
+
+// Audit says where a replica records what callers did.
+type Audit struct {
+	ChangesFile string // empty: the log
+	DenialsFile string // empty: one in the data directory, if there is one
+	MaxSize     int    // bytes of each file, and of its predecessor
+}
+
+func audit(a *Audit) decode {
+	return func(v value) {
+		found := v.strictObject(fields{
+			"changes_file": str(&a.ChangesFile, acceptedFile),
+			"denials_file": str(&a.DenialsFile, acceptedFile),
+			"max_size":     mebibytes(&a.MaxSize, 1, 1024),
+		})
+		if a.ChangesFile != "" && a.ChangesFile == a.DenialsFile {
+			found.failAt("denials_file", "the same as changes_file: accepted: another file, so that denials cannot push changes out")
+		}
+	}
+}

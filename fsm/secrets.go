@@ -1,0 +1,151 @@
+package fsm
+
+import (
+	"errors"
+	"fmt"
+	"iter"
+	"slices"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+)
+
+// redactedKey is the key id of a secret whose value was left out of a snapshot.
+const redactedKey = "redacted"
+
+// ErrSecretUnusable refuses a snapshot with a secret that the cluster cannot read: the
+// nodes of its group could not register.
+var ErrSecretUnusable = errors.New("snapshot has a secret that this cluster cannot use")
+
+// Secret returns the registration secret of a group: the one set through the API,
+// else the one that the file gave.
+func (t *tables) Secret(group string) (Secret, bool) {
+	if secret, ok := t.secrets.get(&Secret{Group: group}); ok {
+		return *secret, true
+	}
+	for _, secret := range t.fleet.GetSecrets() {
+		if secret.GetGroup() == group {
+			return *secretFromProto(secret, t.meta.FleetRevision), true
+		}
+	}
+	return Secret{}, false
+}
+
+// Secrets yields every stored secret, and whether it is in the fleet configuration. A group
+// may have one there and one that was set through the API.
+func (t *tables) Secrets() iter.Seq2[Secret, bool] {
+	return func(yield func(Secret, bool) bool) {
+		for secret := range scan(t.secrets) {
+			if !yield(*secret, false) {
+				return
+			}
+		}
+		for _, secret := range t.fleet.GetSecrets() {
+			if !yield(*secretFromProto(secret, t.meta.FleetRevision), true) {
+				return
+			}
+		}
+	}
+}
+
+// SecretGroups returns the groups that have a registration secret, in order.
+func (t *tables) SecretGroups() []string {
+	var groups []string
+	for secret := range t.Secrets() {
+		groups = append(groups, secret.Group)
+	}
+	slices.Sort(groups)
+	return slices.Compact(groups)
+}
+
+// Proto returns the secret as commands carry it.
+func (s *Secret) Proto() *slimcppb.GroupSecret {
+	return &slimcppb.GroupSecret{Group: s.Group, Secret: s.Value, KeyId: s.KeyID}
+}
+
+// encryptSecrets replaces how secrets are stored. They keep their indexes, so that
+// registrations under way stay valid.
+func (a *applier) encryptSecrets(command *slimcppb.EncryptSecrets) Result {
+	ofFile := map[string]*slimcppb.GroupSecret{}
+	for _, change := range command.GetSecrets() {
+		secret := change.GetSecret()
+		stored, ok := a.secrets.get(&Secret{Group: secret.GetGroup()})
+		switch {
+		case secret.GetKeyId() == "":
+		case change.GetOfFile() && change.GetIndex() == a.meta.FleetRevision:
+			ofFile[secret.GetGroup()] = secret
+		case !change.GetOfFile() && ok && change.GetIndex() == stored.Index:
+			a.secrets.set(secretFromProto(secret, stored.Index))
+		}
+	}
+	a.fleet = proto.CloneOf(a.fleet) // older views share it
+	for i, secret := range a.fleet.GetSecrets() {
+		if changed, ok := ofFile[secret.GetGroup()]; ok {
+			a.fleet.Secrets[i] = changed
+		}
+	}
+	return Result{}
+}
+
+// mapSecrets replaces every secret. It leaves alone what the tables share with others.
+func (t *tables) mapSecrets(replace func(*slimcppb.GroupSecret) *slimcppb.GroupSecret) {
+	before := t.secrets
+	t.secrets, t.fleet = newTables().secrets, proto.CloneOf(t.fleet)
+	for secret := range scan(before) {
+		t.secrets.set(secretFromProto(replace(secret.Proto()), secret.Index))
+	}
+	for i, secret := range t.fleet.GetSecrets() {
+		t.fleet.Secrets[i] = replace(secret)
+	}
+}
+
+// Backup returns the snapshot as it leaves the cluster: without the membership keys, which
+// no restore needs.
+func (s *Snapshot) Backup() *Snapshot {
+	backup := *s
+	backup.tables.membershipKeys = nil
+	return &backup
+}
+
+// Redacted returns a backup without the values of secrets, and without the hashes by which
+// somebody could test a guess: those of tokens, requests and files.
+func (s *Snapshot) Redacted() *Snapshot {
+	redacted, empty := s.Backup(), newTables()
+	t := &redacted.tables
+	t.mapSecrets(func(secret *slimcppb.GroupSecret) *slimcppb.GroupSecret {
+		return &slimcppb.GroupSecret{Group: secret.GetGroup(), KeyId: redactedKey}
+	})
+	t.tokens, t.requestOrder, t.replicas = empty.tokens, empty.requestOrder, empty.replicas
+	for replica := range s.tables.Replicas() {
+		without := *replica
+		without.Fingerprint = nil
+		t.replicas.set(&without)
+	}
+	return redacted
+}
+
+// importSecrets gives the secrets of a file the form in which the cluster stores them. A
+// redacted one becomes the secret that its group has now.
+func (t *tables) importSecrets(present *View, convert SecretImporter) (first error) {
+	t.mapSecrets(func(secret *slimcppb.GroupSecret) *slimcppb.GroupSecret {
+		var err error
+		if secret.GetKeyId() == redactedKey {
+			if kept, ok := present.Secret(secret.GetGroup()); ok {
+				return kept.Proto()
+			}
+			err = fmt.Errorf("the secret of group %q is redacted: give the group a secret, then restore again", secret.GetGroup())
+		} else if convert != nil {
+			secret, err = convert(present, secret)
+		}
+		if err != nil && first == nil {
+			first = fmt.Errorf("%w: %w", ErrSecretUnusable, err)
+		}
+		return secret
+	})
+	return first
+}
+
+// SecretImporter returns a secret of a snapshot as a cluster has to store it, or says why
+// the cluster cannot use it.
+type SecretImporter func(present *View, secret *slimcppb.GroupSecret) (*slimcppb.GroupSecret, error)

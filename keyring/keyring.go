@@ -1,0 +1,91 @@
+package keyring
+
+import (
+	"crypto/cipher"
+	"crypto/hmac"
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"slices"
+
+	"golang.org/x/crypto/chacha20poly1305"
+
+	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+)
+
+// ErrNoKey is wrapped by errors about a secret that this replica cannot encrypt or decrypt.
+var ErrNoKey = errors.New("encryption key is missing")
+
+// Keyring holds a replica's keys, the preferred one first. The zero value has none, and
+// leaves secrets in plaintext. Any goroutine may use it.
+type Keyring struct {
+	keys    []key
+	replica func() string
+}
+
+type key struct {
+	id     string
+	aead   cipher.AEAD
+	nonces []byte // the key from which they are derived
+}
+
+// New returns a keyring. replica returns the id of the replica that has it.
+func New(replica func() string, keys ...[]byte) Keyring {
+	k := Keyring{replica: replica}
+	for _, material := range keys {
+		aead, _ := chacha20poly1305.NewX(derive(material, "encryption")) // the length is right
+		k.keys = append(k.keys, key{id: hex.EncodeToString(derive(material, "id")[:8]), aead: aead, nonces: derive(material, "nonces")})
+	}
+	return k
+}
+
+func derive(key []byte, from ...string) []byte {
+	mac := hmac.New(sha256.New, key)
+	fmt.Fprintf(mac, "slim-cp %x", from)
+	return mac.Sum(nil)
+}
+
+// IDs returns the ids of the keys. They reveal nothing about the keys.
+func (k Keyring) IDs() []string {
+	var ids []string
+	for _, key := range k.keys {
+		ids = append(ids, key.id)
+	}
+	return ids
+}
+
+// encrypt binds a secret to its group. The nonce is derived from both, so a request that is
+// sent again, to any replica, is the same command (protocol X1). All that this reveals is
+// whether a group got the same secret twice.
+func (k key) encrypt(group string, value []byte) *slimcppb.GroupSecret {
+	nonce := slices.Clip(derive(k.nonces, group, string(value))[:chacha20poly1305.NonceSizeX])
+	return &slimcppb.GroupSecret{Group: group, KeyId: k.id, Secret: k.aead.Seal(nonce, nonce, value, []byte(group))}
+}
+
+// keyOf returns the key of an encrypted secret.
+func (k Keyring) keyOf(group, id string) (key, error) {
+	at := slices.IndexFunc(k.keys, func(key key) bool { return key.id == id })
+	if at < 0 {
+		return key{}, fmt.Errorf("%w: the secret of group %q needs key %.32q; add it to encryption.keys and restart the replica", ErrNoKey, group, id)
+	}
+	return k.keys[at], nil
+}
+
+// Decrypt returns the value of a stored secret, which may be in plaintext.
+func (k Keyring) Decrypt(secret *slimcppb.GroupSecret) ([]byte, error) {
+	group, stored := secret.GetGroup(), secret.GetSecret()
+	if secret.GetKeyId() == "" {
+		return stored, nil
+	}
+	key, err := k.keyOf(group, secret.GetKeyId())
+	if err != nil {
+		return nil, err
+	}
+	if n := chacha20poly1305.NonceSizeX; len(stored) >= n {
+		if value, err := key.aead.Open(nil, stored[:n], stored[n:], []byte(group)); err == nil {
+			return value, nil
+		}
+	}
+	return nil, fmt.Errorf("the encrypted secret of group %q is damaged", group)
+}

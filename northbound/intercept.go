@@ -1,0 +1,52 @@
+package northbound
+
+import (
+	"context"
+	"slices"
+
+	"google.golang.org/grpc"
+)
+
+type (
+	// receiver reads and decodes a request.
+	receiver = func(request any) error
+	// handler answers a call.
+	handler func(ctx context.Context, receive receiver) error
+	// interceptor stands around a handler. Unlike those of gRPC it runs before the request
+	// is read, so a call that it refuses costs little.
+	interceptor func(ctx context.Context, method string, receive receiver, handle handler) error
+)
+
+// intercept returns a service whose calls, unary or not, go through an interceptor.
+func intercept(description *grpc.ServiceDesc, around interceptor) *grpc.ServiceDesc {
+	changed := *description
+	changed.Methods, changed.Streams = slices.Clone(description.Methods), slices.Clone(description.Streams)
+	for i, method := range description.Methods {
+		name := "/" + description.ServiceName + "/" + method.MethodName
+		changed.Methods[i].Handler = func(service any, ctx context.Context, receive receiver, inner grpc.UnaryServerInterceptor) (response any, err error) {
+			err = around(ctx, name, receive, func(ctx context.Context, receive receiver) (err error) {
+				response, err = method.Handler(service, ctx, receive, inner)
+				return err
+			})
+			return response, err
+		}
+	}
+	for i, method := range description.Streams {
+		name := "/" + description.ServiceName + "/" + method.StreamName
+		changed.Streams[i].Handler = func(service any, stream grpc.ServerStream) error {
+			return around(stream.Context(), name, stream.RecvMsg, func(ctx context.Context, receive receiver) error {
+				return method.Handler(service, &interceptedStream{stream, ctx, receive})
+			})
+		}
+	}
+	return &changed
+}
+
+type interceptedStream struct {
+	grpc.ServerStream
+	ctx     context.Context
+	receive receiver
+}
+
+func (s *interceptedStream) Context() context.Context  { return s.ctx }
+func (s *interceptedStream) RecvMsg(request any) error { return s.receive(request) }

@@ -1,0 +1,143 @@
+package northbound
+
+import (
+	"fmt"
+	"net"
+	"net/netip"
+	"net/url"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/slim-cp/slim-cp/fsm"
+)
+
+// LogWarnings logs the limits that the fleet has reached, and the ids that two processes
+// use. It costs a pass over the nodes.
+func (s *Service) LogWarnings() {
+	e := s.explainer(s.reader.View())
+	if lines := e.doubles(); len(lines) > 0 {
+		s.logger.Warn("duplicate node ids", "count", len(lines), "first", lines[0])
+	}
+	reached := limitsReached(e.view)
+	for _, limit := range fleetLimits() {
+		if lines := reached[limit]; len(lines) > 0 {
+			s.logger.Warn("limit reached", "limit", string(limit), "count", len(lines), "first", lines[0])
+		}
+	}
+}
+
+// fleetLimits returns the limits of the fleet in the order in which they are reported.
+func fleetLimits() []fsm.Limit {
+	return []fsm.Limit{
+		fsm.LimitGroups, fsm.LimitLinks, fsm.LimitSessionsPerGroup, fsm.LimitSessionsPerNode, fsm.LimitNamesPerGroup, fsm.LimitNamesPerNode,
+	}
+}
+
+// limitsReached says who has reached which limit, a line each.
+func limitsReached(view *fsm.View) map[fsm.Limit][]string {
+	reached := map[fsm.Limit][]string{}
+	add := func(limit fsm.Limit, who, effect string) {
+		line := fmt.Sprintf("%s has reached limits.%s (%d): %s", who, limit, view.Max(limit), effect)
+		if lines := reached[limit]; len(lines) == 0 || lines[len(lines)-1] != line { // once for the nodes of a group
+			reached[limit] = append(lines, line)
+		}
+	}
+	if view.GroupsFull() {
+		add(fsm.LimitGroups, "the fleet", "nodes of further groups wait")
+	}
+	if view.LinksFull() {
+		add(fsm.LimitLinks, "the fleet", "further pairs of groups get no link")
+	}
+	for group := range view.Groups() {
+		if group.Present >= view.Max(fsm.LimitSessionsPerGroup) {
+			add(fsm.LimitSessionsPerGroup, "group "+group.Name, "further nodes wait")
+		}
+	}
+	for node := range view.Nodes() {
+		if len(node.Sessions) >= view.Max(fsm.LimitSessionsPerNode) {
+			add(fsm.LimitSessionsPerNode, "node "+node.ID, "further streams with its id wait")
+		}
+		switch _, limit := view.NameRoom(node, 1); limit {
+		case fsm.LimitNamesPerNode:
+			add(limit, "node "+node.ID, "its further names get no routes")
+		case fsm.LimitNamesPerGroup:
+			add(limit, "group "+node.Group, "its further names get no routes")
+		}
+	}
+	return reached
+}
+
+// limitLines names the first few that have reached each of some limits.
+func (e *explainer) limitLines(limits ...fsm.Limit) []string {
+	var lines []string
+	reached := limitsReached(e.view)
+	for _, limit := range limits {
+		lines = append(lines, bounded(reached[limit], maxNamed)...)
+	}
+	return lines
+}
+
+// endpointWarnings names the external endpoints by which a node may be sending others where
+// they should not go: to another group, or to their own host. Both can be meant, behind a
+// shared proxy or a sidecar, so they are only reported.
+func (e *explainer) endpointWarnings() []string {
+	var shared, local []string
+	users := map[string]*fsm.Node{} // the first node with each endpoint
+	nodes := slices.SortedStableFunc(e.view.Nodes(), func(a, b *fsm.Node) int { return a.CreatedAt.Compare(b.CreatedAt) })
+	for _, node := range nodes {
+		detail, ok := node.ExternalDetail()
+		if !ok || node.State != fsm.NodePresent {
+			continue
+		}
+		host, port := splitEndpoint(detail.ExternalEndpoint)
+		if first, used := users[net.JoinHostPort(host, port)]; !used {
+			users[net.JoinHostPort(host, port)] = node
+		} else if first.Group != node.Group {
+			shared = append(shared, fmt.Sprintf("node %s has the external endpoint %q, which node %s of another group already uses",
+				node.ID, shown(detail.ExternalEndpoint), first.ID))
+		}
+		session, _ := node.CommandSession()
+		from, err := netip.ParseAddrPort(session.PeerAddress) // fails for a Unix socket, which is on this host
+		if kind := addressKind(host); err == nil && kind != "" && kind != addressKind(from.Addr().String()) {
+			local = append(local, fmt.Sprintf("node %s connected from %s, but its external endpoint %q is a %s address",
+				node.ID, from.Addr(), shown(detail.ExternalEndpoint), kind))
+		}
+	}
+	return slices.Concat(bounded(shared, maxNamed), bounded(local, maxNamed))
+}
+
+// splitEndpoint returns host and port in one spelling.
+func splitEndpoint(endpoint string) (host, port string) {
+	if _, rest, ok := strings.Cut(endpoint, "://"); ok {
+		endpoint = rest
+	}
+	parsed, err := url.Parse("//" + endpoint)
+	if err != nil {
+		return endpoint, ""
+	}
+	host = strings.TrimSuffix(strings.ToLower(parsed.Hostname()), ".")
+	if address, err := netip.ParseAddr(host); err == nil {
+		host = address.Unmap().WithZone("").String()
+	}
+	return host, strings.TrimLeft(parsed.Port(), "0")
+}
+
+// numericHost matches what resolvers read as an IPv4 address: 127.1, 0x7f000001.
+var numericHost = regexp.MustCompile(`^(0x[0-9a-f]+|\d+)(\.(0x[0-9a-f]+|\d+))*$`)
+
+// addressKind says why a host does not lead to another machine of the fleet, "" if it may.
+// Names are not resolved: the node that dials has a resolver of its own.
+func addressKind(host string) string {
+	switch address, err := netip.ParseAddr(host); {
+	case slices.Contains([]string{"169.254.169.254", "fd00:ec2::254", "100.100.100.200", "metadata.google.internal"}, host):
+		return "cloud metadata"
+	case address.IsLoopback(), address.IsUnspecified(), host == "localhost", strings.HasSuffix(host, ".localhost"):
+		return "loopback"
+	case address.IsLinkLocalUnicast():
+		return "link-local"
+	case err != nil && numericHost.MatchString(host):
+		return "disguised"
+	}
+	return ""
+}

@@ -1,0 +1,37 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/slim-cp/slim-cp/keyring"
+)
+
+// rotationInterval is how often the leader looks for secrets that need another key.
+const rotationInterval = time.Second
+
+func (s *Server) newKeyring() keyring.Keyring {
+	var keys [][]byte
+	for _, key := range s.settings.EncryptionKeys {
+		keys = append(keys, []byte(key.Reveal()))
+	}
+	return keyring.New(func() string { return s.replica.ReplicaID() }, keys...)
+}
+
+// rotateSecrets keeps all secrets encrypted with the preferred key, for one leadership.
+func (s *Server) rotateSecrets(ctx context.Context, term uint64) {
+	every(ctx, rotationInterval, func() {
+		command := s.keyring.Rotation(s.store.View())
+		if command == nil {
+			return
+		}
+		result, err := s.replica.ProposeAsLeader(ctx, term, command)
+		if err := errors.Join(err, result.Err); err != nil {
+			s.logger.Warn("could not encrypt secrets, retrying", "error", err)
+			return
+		}
+		secrets := command.GetEncryptSecrets().GetSecrets()
+		s.logger.Info("encrypted secrets", "count", len(secrets), "key", secrets[0].GetSecret().GetKeyId())
+	})
+}

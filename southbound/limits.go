@@ -1,0 +1,187 @@
+package southbound
+
+import (
+	"context"
+	"errors"
+	"math/rand/v2"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/slim-cp/slim-cp/budget"
+	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/metrics"
+)
+
+// Limits bound what nodes may cost this replica; zero is no limit. Those of the fleet are
+// in the state. No limit refuses a node (protocol A7).
+type Limits struct {
+	SessionsPerReplica     int
+	SessionsPerHost        int
+	RegistrationsPerSecond int // of one host
+	ConnectionDetails      int // of one node
+}
+
+// The limits as the configuration, the log and the metrics name them.
+const (
+	limitReplicaSessions = "sessions_per_replica"
+	limitHostSessions    = "sessions_per_host"
+	limitRegistrations   = "registrations_per_second"
+	limitDetails         = "connection_details"
+)
+
+const (
+	// maxUnregisteredPerHost keeps a host whose streams say nothing from holding up the
+	// registrations of all others.
+	maxUnregisteredPerHost = maxUnregistered / 4
+	// roomInterval is how often a node that waits for room in the state checks again. It
+	// draws between one and two of it.
+	roomInterval = time.Second
+	// thisReplica owns the quota of sessions.
+	thisReplica = "replica"
+)
+
+// errRoom ends the stream of a node that waited for a limit. The node comes back at once.
+var errRoom = errors.New("a limit delayed the registration, register again")
+
+// limiter enforces Limits.
+type limiter struct {
+	sessions, hostSessions, hostUnregistered *budget.Quota
+	registrations                            *budget.Rate
+	details                                  int
+	exceeded                                 *prometheus.CounterVec
+}
+
+func newLimiter(limits Limits) limiter {
+	return limiter{
+		sessions:         budget.NewQuota(limits.SessionsPerReplica),
+		hostSessions:     budget.NewQuota(limits.SessionsPerHost),
+		hostUnregistered: budget.NewQuota(maxUnregisteredPerHost),
+		registrations:    budget.NewRate(limits.RegistrationsPerSecond),
+		details:          limits.ConnectionDetails,
+		exceeded: metrics.NewCounterVec("southbound", "limited_total",
+			"Streams that a limit delayed, and names and connection details that it kept out.", "limit",
+			limitReplicaSessions, limitHostSessions, limitRegistrations, limitDetails,
+			string(fsm.LimitGroups), string(fsm.LimitSessionsPerGroup), string(fsm.LimitSessionsPerNode),
+			string(fsm.LimitNamesPerNode), string(fsm.LimitNamesPerGroup)),
+	}
+}
+
+// Full reports whether this replica has as many streams as it may have sessions.
+func (s *Service) Full() bool { return s.limits.sessions.Full(thisReplica) }
+
+// limited counts and logs what a limit did.
+func (st *stream) limited(limit string, count int, effect string) {
+	st.service.limits.exceeded.WithLabelValues(limit).Add(float64(count))
+	st.log.Warn("limit reached: "+effect, "limit", limit, "address", st.host())
+}
+
+// awaitTurn holds back the headers while the host or the replica is over a limit. The
+// limits of the host come first, so a host that waits takes nothing from others. A replica
+// that drains lets all through: it must answer them before it goes.
+//
+// The stream calls answered when it has its answer and ended at its end, each once.
+func (st *stream) awaitTurn() (answered, ended func()) {
+	limits, host := st.service.limits, budget.Host(st.ctx)
+	ctx, cancel := st.untilDrain()
+	defer cancel()
+	acquire := func(quota *budget.Quota, owner, limit string) func() {
+		release, ok := quota.TryAcquire(owner)
+		if !ok {
+			st.limited(limit, 1, "a node waits")
+			release, _ = quota.Acquire(ctx, owner)
+		}
+		return release
+	}
+	ofHost := acquire(limits.hostSessions, host, limitHostSessions)
+	answered, _ = limits.hostUnregistered.Acquire(ctx, host)
+	limits.registrations.Wait(ctx, host, func() { st.limited(limitRegistrations, 1, "a node waits") })
+	ofReplica := acquire(limits.sessions, thisReplica, limitReplicaSessions)
+	return answered, func() { ofReplica(); ofHost() }
+}
+
+// untilDrain returns a context that ends with the stream, or when the replica drains.
+func (st *stream) untilDrain() (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithCancel(st.ctx)
+	st.service.running.Go(func() {
+		select {
+		case <-st.service.draining:
+			cancel()
+		case <-ctx.Done():
+		}
+	})
+	return ctx, cancel
+}
+
+// limitDetails drops the connection details of a registration that are over the limit.
+func (st *stream) limitDetails() {
+	command, most := st.registration.command, st.service.limits.details
+	if over := len(command.GetDetails()) - most; most > 0 && over > 0 {
+		command.Details = command.Details[:most]
+		st.limited(limitDetails, over, "connection details are ignored")
+	}
+}
+
+// registrationLimit returns the limit of the fleet that the node has to wait for, "" if none.
+func (st *stream) registrationLimit() fsm.Limit {
+	node := st.registration.credentials
+	return st.service.store.View().RegistrationLimit(node.Group, node.Node)
+}
+
+// awaitRoom keeps a node for which the state has no room. It named its group only after it
+// had the headers, so it must be answered. When there is room its stream ends, and it
+// registers again.
+func (st *stream) awaitRoom() error {
+	if limit := st.registrationLimit(); limit != "" {
+		st.limited(string(limit), 1, "a node waits")
+	}
+	st.answerAndDiscard()
+	for {
+		select {
+		case <-time.After(roomInterval + rand.N(roomInterval)):
+		case <-st.service.draining:
+			return st.drain()
+		case <-st.ctx.Done():
+			return context.Cause(st.ctx)
+		}
+		if st.registrationLimit() == "" {
+			st.flush()
+			return errRoom
+		}
+	}
+}
+
+// takeBatch returns the next proposal, without the names that Apply would keep out: they
+// would cost every replica a write.
+func (p *proposals) takeBatch() *batch {
+	for {
+		next, view := p.pending.take(p.announces), p.service.store.View()
+		node, ok := view.Node(p.registration.nodeID)
+		if next == nil || !ok {
+			return next
+		}
+		room, limit := view.NameRoom(node, len(next.changes))
+		if limit == "" {
+			return next
+		}
+		kept := next.changes[:0]
+		for i, change := range next.changes {
+			switch announced := view.Announces(node.ID, next.names[i]); {
+			case change.GetWithdraw() && announced:
+				room++
+			case change.GetWithdraw() || announced:
+			case room == 0:
+				continue
+			default:
+				room--
+			}
+			kept = append(kept, change)
+		}
+		if over := len(next.changes) - len(kept); over > 0 {
+			p.limited(string(limit), over, "names get no routes")
+		}
+		if next.changes = kept; len(kept) > 0 {
+			return next
+		}
+	}
+}

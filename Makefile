@@ -6,7 +6,8 @@ SHELL := bash
 .DEFAULT_GOAL := build
 
 golangci_version := v2.15.0
-golangci := bin/tools/golangci-lint
+# Built once for a machine, not for each checkout.
+golangci := $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/slim-cp/golangci-lint/$(golangci_version)/golangci-lint
 node_modules := test/interop/node_modules
 venv := test/interop/venv
 
@@ -22,7 +23,7 @@ race := $(if $(shell command -v $${CC:-gcc}),-race -gcflags=github.com/hashicorp
 # What "slim-cp version" says; without git it is what the Go tool knows.
 version = $(shell git describe --tags --always --dirty 2>/dev/null)
 
-.PHONY: build test e2e attack kills kills-large chaos interop spire node_modules venv lint bench bench-long fuzz demo up proto clean
+.PHONY: build test e2e attack kills kills-large chaos interop spire node_modules venv lint vuln verify-all bench bench-long fuzz demo up proto clean
 
 build: ## bin/slim-cp, bin/slimctl and bin/slim-node
 	go build -ldflags '-X main.version=$(version)' -o bin/ ./cmd/slim-cp ./cmd/slimctl ./cmd/slim-node
@@ -35,7 +36,7 @@ test: ## all tests but those of running binaries
 	$(if $(race),go test -run '^TestModel$$' ./reconciler)
 
 e2e: ## the built binaries as processes, beside those of the version before, too
-	go test -count=1 -timeout 20m -p 1 -tags e2e ./test/e2e ./test/upgrade
+	go test -count=1 -timeout 20m -p 1 -tags e2e ./test/e2e ./test/attack ./test/upgrade
 
 kills: ## fifty faults of replicas while 40 nodes announce names: no link may change its id
 	go test -count=1 -timeout 60m -tags e2e -v -run '^TestKilledProcessesChangeNoLinkID$$' ./test/e2e -args -kills 50 -kills.groups 20 -kills.nodes 2 -kills.names 5
@@ -46,15 +47,15 @@ kills-large: ## the leader of 2,000 nodes with 10,000 names dies five times: no 
 chaos: ## five replicas under faults, ten minutes: CHAOS="-chaos.time 90s -chaos.seed N"
 	go test -count=1 -timeout 90m -tags chaos -v ./test/chaos -args $(CHAOS)
 
-attack: ## what strangers may do to a replica's port, 20 s each: ATTACK="-attack.time 60s"
-	go test -count=1 -timeout 20m -tags e2e -v -run '^TestAttacks' ./test/e2e -args -attack.time 20s $(ATTACK)
+attack: ## what strangers may do to a replica's ports, 10 s each: ATTACK="-attack.time 60s"
+	go test -count=1 -timeout 60m -tags e2e -v ./test/attack -args -attack.time 10s $(ATTACK)
 
 # Nodes and applications are of both releases in turn, then of the newer one alone.
 interop: node_modules venv ## real SLIM nodes and applications; those of one replica again on followers
 	go test -count=1 -timeout 10m -parallel 4 -tags interop ./test/interop -args -releases 2,3
 	go test -count=1 -timeout 10m -parallel 4 -tags interop -run '^TestScenario(0|1|2[0-2])' ./test/interop -args -followers -releases 3
 
-spire: ## nodes that register with SPIRE itself, which is built once: some eight minutes
+spire: node_modules venv ## real nodes that register with SPIRE itself, which is built once: some eight minutes
 	go test -count=1 -timeout 10m -tags spire -v ./test/spire -args -spire "$$(scripts/spire.sh)"
 
 node_modules: $(node_modules)/.package-lock.json
@@ -80,7 +81,13 @@ lint: $(golangci)
 	scripts/proto.sh check
 
 $(golangci):
-	GOBIN=$(CURDIR)/bin/tools go install github.com/golangci/golangci-lint/v2/cmd/golangci-lint@$(golangci_version)
+	GOBIN=$(@D) go install github.com/golangci/golangci-lint/v2/cmd/golangci-lint@$(golangci_version)
+
+vuln: ## known vulnerabilities of dependencies, by an offline database
+	scripts/vuln.sh
+
+verify-all: ## what CI runs, and what needs SPIRE or more time
+	.ci/run all
 
 bench: ## time and memory of the hot paths
 	go test -run '^$$' -bench . -benchmem -timeout 30m ./...

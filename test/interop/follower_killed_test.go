@@ -107,6 +107,24 @@ func TestScenario25PlaintextNodesAreCounted(t *testing.T) {
 	}
 }
 
+// With TLS a node that finds the dying process's listener fails in the handshake, and
+// tries again.
+func TestScenario25NodesWithTLSAllComeBack(t *testing.T) {
+	c := formCluster(t, managed)
+	waitTolerance(t, c.replicas[0], 1)
+	_, others := c.leader(t)
+	l, specs := c.ask(t, others[1]), make([]nodeSpec, 20)
+	for i := range specs {
+		specs[i] = c.spec(t, "a", fmt.Sprintf("node-%d", i), others...)
+	}
+	nodes := l.start(t, specs...)
+	others[0].Kill(t)
+	back := l.waitSettled(t, nodes)
+	if t.Logf("%d of %d nodes survived a SIGKILL of their replica with TLS", back, len(nodes)); back != len(nodes) {
+		t.Fail()
+	}
+}
+
 // waitSettled waits until each node has come back after the loss of its stream, or
 // has given up, and returns how many are back.
 func (l *lab) waitSettled(t *testing.T, nodes []*node) (back int) {

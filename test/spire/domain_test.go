@@ -42,6 +42,8 @@ server {
   socket_path = "%s"
   trust_domain = "%s"
   data_dir = "%s"
+  default_x509_svid_ttl = "20s"
+  default_jwt_svid_ttl = "20s"
   experimental { cache_reload_interval = "500ms" }
   federation {
     bundle_endpoint {
@@ -65,13 +67,14 @@ plugins {
 	d.waitHealthy(t, "spire-server", "server.sock")
 }
 
-// startAgent runs the agent. It gives every process of root the identity of a path, and the
+// startAgent runs the agent. It gives every process of this user the identity of a path, and the
 // keys of another domain.
 func (d *domain) startAgent(t *testing.T, other *domain, path string) {
 	t.Helper()
 	write(t, d.path("other.json"), other.ask(t, "bundle", "show", "-format", "spiffe"))
 	d.ask(t, "bundle", "set", "-format", "spiffe", "-id", other.id(""), "-path", d.path("other.json"))
-	d.ask(t, "entry", "create", "-parentID", d.id("/agent"), "-spiffeID", d.id(path), "-selector", "unix:uid:0", "-federatesWith", other.id(""))
+	d.ask(t, "entry", "create", "-parentID", d.id("/agent"), "-spiffeID", d.id(path), "-selector", fmt.Sprint("unix:uid:", os.Getuid()),
+		"-entryID", "workload", "-dns", "localhost", "-federatesWith", other.id(""))
 	write(t, d.path("bundle.pem"), d.ask(t, "bundle", "show", "-format", "pem"))
 	var token struct{ Value string }
 	if err := json.Unmarshal([]byte(d.ask(t, "token", "generate", "-spiffeID", d.id("/agent"), "-output", "json")), &token); err != nil {
@@ -131,4 +134,33 @@ func write(t *testing.T, path, text string) {
 	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
+}
+
+// federation starts two trust domains that trust each other. The replicas are in the first.
+func federation(t *testing.T) (own, other *domain) {
+	t.Helper()
+	own, other = newDomain(t, "own"), newDomain(t, "other")
+	own.startServer(t, other)
+	other.startServer(t, own)
+	own.startAgent(t, other, "/slim-cp")
+	other.startAgent(t, own, "/slim/node")
+	return own, other
+}
+
+// rotate replaces the domain's authority of a kind, "x509" or "jwt", and returns the id of the
+// new one. Another domain fetches it before it is used.
+func (d *domain) rotate(t *testing.T, kind string, other *domain) string {
+	t.Helper()
+	var prepared struct {
+		Authority struct {
+			ID string `json:"authority_id"`
+		} `json:"prepared_authority"`
+	}
+	if err := json.Unmarshal([]byte(d.ask(t, "localauthority", kind, "prepare", "-output", "json")), &prepared); err != nil {
+		t.Fatal(err)
+	}
+	write(t, other.path("other.json"), d.ask(t, "bundle", "show", "-format", "spiffe"))
+	other.ask(t, "bundle", "set", "-format", "spiffe", "-id", d.id(""), "-path", other.path("other.json"))
+	d.ask(t, "localauthority", kind, "activate", "-authorityID", prepared.Authority.ID)
+	return prepared.Authority.ID
 }

@@ -40,12 +40,8 @@ func TestMain(m *testing.M) {
 // Nodes of the replica's own trust domain and of one that it is federated with register,
 // each for the group of its domain only.
 func TestNodesOfFederatedTrustDomains(t *testing.T) {
-	own, other := newDomain(t, "own"), newDomain(t, "other")
-	own.startServer(t, other)
-	other.startServer(t, own)
-	own.startAgent(t, other, "/slim-cp/cp-1")
-	other.startAgent(t, own, "/slim/node")
-
+	t.Parallel()
+	own, other := federation(t)
 	replica := process.StartReplica(t, binaries, fmt.Sprintf(
 		"topology: {links: [{group: \"*\", neighbors: [\"*\"]}], registration_auth: {type: spire, socket_path: %q}}\n", own.path("agent.sock")))
 	conn, err := grpc.NewClient(replica.Southbound, grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithNoProxy())
@@ -67,6 +63,21 @@ func TestNodesOfFederatedTrustDomains(t *testing.T) {
 			t.Errorf("%s: registered: %v", c.name, got)
 		}
 	}
+
+	// A token outlives its entry, but only until it expires. The library allows a minute for
+	// clocks that differ.
+	other.ask(t, "entry", "delete", "-entryID", "workload")
+	svid, err := jwtsvid.ParseInsecure(ofOther, []string{"slim"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for register(t, conn, "other", ofOther) {
+		if <-time.After(time.Second); time.Since(svid.Expiry) > 70*time.Second {
+			t.Fatal("the token of a removed entry is still accepted")
+		}
+	}
+	t.Logf("the token of a removed entry was refused %v after its expiry", time.Since(svid.Expiry).Round(time.Second))
+	replica.WaitLog(t, "registration refused", "expired")
 }
 
 // token returns a JWT-SVID as nodes fetch it.

@@ -40,7 +40,7 @@ const (
 type Plan struct {
 	Limits     Limits
 	Own        int // descriptors that are set aside for Raft, files and the relay
-	Strangers  int // of them for connections on the cluster port that are not known yet
+	NonMembers int // of them for connections on the cluster port that are not known yet
 	Operators  int // connections
 	Admin      int // connections of the admin listener
 	Nodes      int // connections
@@ -77,7 +77,7 @@ func NewPlan(limits Limits) Plan {
 		Unfinished: unfinishedMemory,
 		Calls:      callsMemory, Answers: answersMemory,
 	}
-	p.Strangers = p.Own / 4
+	p.NonMembers = p.Own / 4
 	p.Nodes = min(maxNodeConns, max(1, limits.Descriptors-p.Own-p.Operators-p.Admin))
 	if limits.Memory > 0 {
 		p.Nodes = min(p.Nodes, max(16, int(limits.Memory/2/connMemory)))

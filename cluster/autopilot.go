@@ -45,9 +45,9 @@ type pilot struct {
 	handingOver bool
 }
 
-// heldBackNode is the type of replicas that are not to vote. It is not among those
+// demotedNode is the type of replicas that are not to vote. It is not among those
 // that the library counts as voters to be.
-const heldBackNode autopilot.NodeType = "held back"
+const demotedNode autopilot.NodeType = "held back"
 
 // runAutopilot looks after the members while this replica leads.
 func (r *Replica) runAutopilot(ctx context.Context, _ uint64) {
@@ -57,7 +57,7 @@ func (r *Replica) runAutopilot(ctx context.Context, _ uint64) {
 		autopilot.WithLogger(libraryLogger(r.logger)), // which names itself,
 		autopilot.WithUpdateInterval(period),
 		autopilot.WithReconcileInterval(period),
-		autopilot.WithPromoter(heldBackPromoter{Promoter: autopilot.DefaultPromoter(), replica: r}),
+		autopilot.WithPromoter(demotedPromoter{Promoter: autopilot.DefaultPromoter(), replica: r}),
 	)
 	runner.Start(ctx)
 	<-ctx.Done()
@@ -82,7 +82,7 @@ func (p *pilot) NotifyState(*autopilot.State) {}
 // FetchServerStats implements autopilot.ApplicationIntegration.
 func (p *pilot) FetchServerStats(ctx context.Context, servers map[raft.ServerID]*autopilot.Server) map[raft.ServerID]*autopilot.ServerStats {
 	stats := map[raft.ServerID]*autopilot.ServerStats{}
-	p.look(ctx)
+	p.check(ctx)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for id := range servers {
@@ -98,8 +98,8 @@ func (p *pilot) FetchServerStats(ctx context.Context, servers map[raft.ServerID]
 	return stats
 }
 
-// look asks all members how they are.
-func (p *pilot) look(ctx context.Context) {
+// check asks all members how they are.
+func (p *pilot) check(ctx context.Context) {
 	statuses := p.describeMembers(ctx)
 	p.handOverIfMissed(statuses)
 	now := time.Now()
@@ -128,7 +128,7 @@ func (p *pilot) KnownServers() map[raft.ServerID]*autopilot.Server {
 			status = autopilot.NodeFailed
 		}
 		if !member.Voter && !p.mayVote(member.ReplicaID) {
-			kind = heldBackNode
+			kind = demotedNode
 		}
 		servers[id] = &autopilot.Server{
 			ID: id, Name: fsm.ReplicaName(member.ReplicaID), Address: raft.ServerAddress(member.Address),
@@ -151,7 +151,7 @@ func (p *pilot) isDead(id raft.ServerID) bool {
 // keeps it from voting, or its id is barred.
 func (r *Replica) mayVote(replicaID string) bool {
 	record, ok := r.store.View().Replica(replicaID)
-	return !ok || !record.HeldBack && !record.Removed
+	return !ok || !record.Demoted && !record.Removed
 }
 
 // RemoveFailedServer implements autopilot.ApplicationIntegration: one removal at a
@@ -238,14 +238,14 @@ func (p *pilot) changeNow(id raft.ServerID, change func(Member) error) error {
 	return change(member)
 }
 
-// heldBackPromoter is the library's promoter, which would give votes to replicas
+// demotedPromoter is the library's promoter, which would give votes to replicas
 // that an operator has demoted or removed.
-type heldBackPromoter struct {
+type demotedPromoter struct {
 	autopilot.Promoter
 	replica *Replica
 }
 
-func (p heldBackPromoter) CalculatePromotionsAndDemotions(config *autopilot.Config, state *autopilot.State) autopilot.RaftChanges {
+func (p demotedPromoter) CalculatePromotionsAndDemotions(config *autopilot.Config, state *autopilot.State) autopilot.RaftChanges {
 	changes := p.Promoter.CalculatePromotionsAndDemotions(config, state)
 	var promoted []raft.ServerID
 	for _, id := range changes.Promotions {

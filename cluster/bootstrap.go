@@ -25,7 +25,7 @@ type promise struct {
 
 // promise grants the request of another replica to form the cluster, unless this
 // one is in one or has promised that to somebody else.
-func (r *Replica) promise(ctx context.Context, request *slimcppb.PledgeRequest) (granted bool, reason string) {
+func (r *Replica) promise(ctx context.Context, request *slimcppb.BootstrapPromiseRequest) (granted bool, reason string) {
 	if err := r.members.lock(ctx); err != nil {
 		return false, err.Error()
 	}
@@ -109,7 +109,7 @@ func (u *automaticBootstrap) first(others map[string]string) bool {
 // form makes this replica the first member once all the others have promised to
 // wait for it. They join it then.
 func (u *automaticBootstrap) form(ctx context.Context, others map[string]string) {
-	request := &slimcppb.PledgeRequest{ReplicaId: u.ReplicaID(), BootstrapExpect: uint32(u.options.Peers.BootstrapExpect)}
+	request := &slimcppb.BootstrapPromiseRequest{ReplicaId: u.ReplicaID(), BootstrapExpect: uint32(u.options.Peers.BootstrapExpect)}
 	if granted, reason := u.promise(ctx, request); !granted {
 		u.waits.Info("waiting for a cluster: this replica does not form one", "reason", reason)
 		return
@@ -117,7 +117,7 @@ func (u *automaticBootstrap) form(ctx context.Context, others map[string]string)
 	for id, address := range others {
 		ctx, cancel := context.WithTimeout(ctx, reachTimeout)
 		conn, err := u.connAt(address)
-		var response *slimcppb.PledgeResponse
+		var response *slimcppb.BootstrapPromiseResponse
 		if err == nil {
 			response, err = slimcppb.NewReplicaServiceClient(conn).Pledge(ctx, request)
 		}

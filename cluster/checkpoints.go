@@ -44,7 +44,7 @@ type checkpoints struct {
 	// judged runs once, when a verdict comes; the others wait until it is kept.
 	judged sync.Once
 	// distrusted says why this replica's state is not to be used; "" if it is.
-	distrusted string
+	corruption string
 	alarm      string // for the leader's status: states differ, and no majority says which is right
 }
 
@@ -76,34 +76,34 @@ func (c *checkpoints) hashes() []*slimcppb.StateHash {
 	return slices.Clone(c.kept)
 }
 
-// Distrusted says why this replica's state must not be served, "" if it may: a
+// Corruption says why this replica's state must not be served, "" if it may: a
 // majority of the voters agree on another one (protocol X4).
-func (r *Replica) Distrusted() string {
+func (r *Replica) Corruption() string {
 	r.checkpoints.mu.Lock()
 	defer r.checkpoints.mu.Unlock()
-	return r.checkpoints.distrusted
+	return r.checkpoints.corruption
 }
 
-// distrustedFile keeps the verdict in the data directory: a restart does not make a
+// corruptFile keeps the verdict in the data directory: a restart does not make a
 // state right.
-const distrustedFile = "distrusted"
+const corruptFile = "distrusted"
 
-// distrust takes this replica out of service, for as long as it has this data
+// markCorrupt takes this replica out of service, for as long as it has this data
 // directory. The first reason counts.
-func (r *Replica) distrust(reason string) {
-	if r.Distrusted() != "" {
+func (r *Replica) markCorrupt(reason string) {
+	if r.Corruption() != "" {
 		return
 	}
 	r.checkpoints.judged.Do(func() {
 		r.logger.Error("this replica is out of service: remove it, set its data directory aside and let it join anew", "reason", reason)
 		if r.options.DataDir != "" {
-			if err := durable.WriteFile(filepath.Join(r.options.DataDir, distrustedFile), []byte(reason+"\n")); err != nil {
+			if err := durable.WriteFile(filepath.Join(r.options.DataDir, corruptFile), []byte(reason+"\n")); err != nil {
 				r.logger.Error("could not persist that this replica is out of service: do not restart it, remove it", "error", err)
 			}
 		}
 		// Who is shown it may restart the replica: by then it is on the disk.
 		r.checkpoints.mu.Lock()
-		r.checkpoints.distrusted = cmp.Or(r.checkpoints.distrusted, reason)
+		r.checkpoints.corruption = cmp.Or(r.checkpoints.corruption, reason)
 		r.checkpoints.mu.Unlock()
 		r.readiness.notify()
 	})
@@ -114,14 +114,14 @@ func (c *checkpoints) loadVerdict(dataDir string) error {
 	if dataDir == "" {
 		return nil
 	}
-	reason, err := os.ReadFile(filepath.Join(dataDir, distrustedFile))
+	reason, err := os.ReadFile(filepath.Join(dataDir, corruptFile))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrDataDir, err)
 	}
-	c.distrusted = cmp.Or(strings.TrimSpace(string(reason)), "its verdict is empty")
+	c.corruption = cmp.Or(strings.TrimSpace(string(reason)), "its verdict is empty")
 	return nil
 }
 
@@ -147,16 +147,16 @@ func (r *Replica) stepAside(ctx context.Context) {
 
 // Distrust is told to a replica whose state differs from that of the majority, or which
 // has lost entries. The latter it sees itself.
-func (s service) Distrust(_ context.Context, request *slimcppb.DistrustRequest) (*slimcppb.DistrustResponse, error) {
+func (s service) Distrust(_ context.Context, request *slimcppb.CorruptionNoticeRequest) (*slimcppb.CorruptionNoticeResponse, error) {
 	reason := peer.Shorten(cmp.Or(request.GetReason(), "the leader gave no reason"))
 	if confirmed := request.GetConfirmedIndex(); confirmed != 0 {
 		if s.lastIndex() < confirmed {
 			s.fenceOff(reason)
 		}
-		return &slimcppb.DistrustResponse{}, nil
+		return &slimcppb.CorruptionNoticeResponse{}, nil
 	}
-	s.distrust(reason)
-	return &slimcppb.DistrustResponse{}, nil
+	s.markCorrupt(reason)
+	return &slimcppb.CorruptionNoticeResponse{}, nil
 }
 
 // runCheckpoints compares the replicas' states while this one leads.
@@ -269,7 +269,7 @@ func judgeStates(states []stateOf, members []MemberStatus) (diverged []stateOf, 
 func (r *Replica) expose(ctx context.Context, state stateOf) {
 	reason := fmt.Sprintf("the state of %s differs from that of a majority", state.member.ReplicaID)
 	if state.member.ReplicaID == r.ReplicaID() {
-		r.distrust(reason)
+		r.markCorrupt(reason)
 		if _, term := r.Leadership(); term != 0 {
 			r.leadership.suspend(term)
 			r.leadership.resume() // openLeadership steps aside
@@ -280,7 +280,7 @@ func (r *Replica) expose(ctx context.Context, state stateOf) {
 	defer cancel()
 	conn, err := r.connTo(state.member.ReplicaID, false)
 	if err == nil {
-		_, err = slimcppb.NewReplicaServiceClient(conn).Distrust(ctx, &slimcppb.DistrustRequest{Reason: reason})
+		_, err = slimcppb.NewReplicaServiceClient(conn).Distrust(ctx, &slimcppb.CorruptionNoticeRequest{Reason: reason})
 	}
 	if err != nil {
 		r.logger.Warn("could not notify a replica whose state differs", "replica", state.member.ReplicaID, "error", err)

@@ -131,7 +131,7 @@ func (r *Replica) tellWentBack(id, reason string, must uint64) {
 	defer cancel()
 	conn, err := r.connTo(id, false)
 	if err == nil {
-		_, err = slimcppb.NewReplicaServiceClient(conn).Distrust(ctx, &slimcppb.DistrustRequest{Reason: reason, ConfirmedIndex: must})
+		_, err = slimcppb.NewReplicaServiceClient(conn).Distrust(ctx, &slimcppb.CorruptionNoticeRequest{Reason: reason, ConfirmedIndex: must})
 	}
 	if err != nil {
 		r.logger.Warn("could not notify a replica that has lost entries", "replica", id, "error", err)

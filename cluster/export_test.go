@@ -18,20 +18,20 @@ const (
 	MaxEntryCommands   = maxEntryCommands
 	MaxEntriesInFlight = maxEntriesInFlight
 	StoreLimit         = storeLimit
-	MaxStrangers       = maxStrangers
+	MaxNonMembers      = maxNonMembers
 )
 
-// Strangers returns how many connections for calls the callers have that are no members.
-func (r *Replica) Strangers() int {
-	t := r.network.ofStrangers
+// NonMembers returns how many connections for calls the callers have that are no members.
+func (r *Replica) NonMembers() int {
+	t := r.network.ofNonMembers
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return len(t.open[""])
 }
 
-// StrangersCalls returns how many calls they have under way.
-func (r *Replica) StrangersCalls() (calls int) {
-	t := r.network.ofStrangers
+// NonMembersCalls returns how many calls they have under way.
+func (r *Replica) NonMembersCalls() (calls int) {
+	t := r.network.ofNonMembers
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for _, conn := range t.open[""] {

@@ -54,7 +54,7 @@ func (r *Replica) fenceOff(reason string) {
 	}
 	// Who is shown it may restart the replica: by then it is on the disk.
 	r.checkpoints.mu.Lock()
-	r.checkpoints.distrusted = reason
+	r.checkpoints.corruption = reason
 	r.checkpoints.mu.Unlock()
 	r.readiness.notify()
 }
@@ -73,7 +73,7 @@ func (r *Replica) loadFence() error {
 	}
 	reason := cmp.Or(strings.TrimSpace(string(content)), "it was fenced before, and the reason is lost")
 	r.fence.reason.Store(&reason)
-	r.checkpoints.distrusted = reason
+	r.checkpoints.corruption = reason
 	r.logger.Error("this replica is fenced: it keeps its log and takes no part in Raft until an operator removes or recovers it", "reason", reason)
 	return nil
 }

@@ -125,7 +125,7 @@ func (r *Replica) runProbes(ctx context.Context, term uint64) {
 	for {
 		select {
 		case <-ticker.C:
-			p.look(ctx)
+			p.check(ctx)
 		case err := <-p.answers:
 			p.answers = nil
 			p.settle(ctx, err)
@@ -135,8 +135,8 @@ func (r *Replica) runProbes(ctx context.Context, term uint64) {
 	}
 }
 
-// look measures, and proposes a probe if one is due and none is under way.
-func (p *prober) look(ctx context.Context) {
+// check measures, and proposes a probe if one is due and none is under way.
+func (p *prober) check(ctx context.Context) {
 	view := p.store.View()
 	still := p.progress.tick(view.Index(), p.storage.log.Disk.SinceSnapshotBytes() < probePeriod)
 	if still <= unhealthyAfter {

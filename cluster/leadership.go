@@ -229,7 +229,7 @@ func (r *Replica) lead(ctx context.Context) {
 func (r *Replica) openLeadership(ctx context.Context) (term uint64, ok bool) {
 	began := time.Now()
 	for {
-		if r.Distrusted() != "" {
+		if r.Corruption() != "" {
 			r.stepAside(ctx)
 			return 0, false
 		}

@@ -300,7 +300,7 @@ func (r *Replica) sendRemovalNotice(member Member) {
 	defer cancel()
 	conn, err := r.connTo(member.ReplicaID, false)
 	if err == nil {
-		_, err = slimcppb.NewReplicaServiceClient(conn).Farewell(ctx, &slimcppb.FarewellRequest{ReplicaId: member.ReplicaID})
+		_, err = slimcppb.NewReplicaServiceClient(conn).Farewell(ctx, &slimcppb.RemovalNoticeRequest{ReplicaId: member.ReplicaID})
 	}
 	if err != nil {
 		r.logger.Info("could not notify a removed replica", "removed", member.ReplicaID, "error", err)
@@ -328,12 +328,12 @@ func (r *Replica) failRemoved(err error) {
 	r.fail(err)
 }
 
-// Farewell is told to a replica that was removed.
-func (s service) Farewell(_ context.Context, request *slimcppb.FarewellRequest) (*slimcppb.FarewellResponse, error) {
+// Farewell stops a replica that was removed.
+func (s service) Farewell(_ context.Context, request *slimcppb.RemovalNoticeRequest) (*slimcppb.RemovalNoticeResponse, error) {
 	if request.GetReplicaId() == s.ReplicaID() {
 		s.failRemoved(fmt.Errorf("%w %s", ErrRemoved, s.ClusterID()))
 	}
-	return &slimcppb.FarewellResponse{}, nil
+	return &slimcppb.RemovalNoticeResponse{}, nil
 }
 
 // keepsQuorum refuses to remove or demote a voter if those that remain and answer
@@ -368,7 +368,7 @@ func (r *Replica) Promote(ctx context.Context, nameOrID string) error {
 		if err := r.giveVote(ctx, member); err != nil {
 			return err
 		}
-		return r.holdBack(ctx, member.ReplicaID, false)
+		return r.setDemoted(ctx, member.ReplicaID, false)
 	})
 }
 
@@ -406,16 +406,16 @@ func (r *Replica) Demote(ctx context.Context, nameOrID string) error {
 		if err := r.keepsQuorum(ctx, member); err != nil {
 			return err
 		}
-		if err := r.holdBack(ctx, member.ReplicaID, true); err != nil {
+		if err := r.setDemoted(ctx, member.ReplicaID, true); err != nil {
 			return err
 		}
 		return r.takeVote(ctx, member)
 	})
 }
 
-// holdBack notes whether an operator keeps a replica from voting.
-func (r *Replica) holdBack(ctx context.Context, replicaID string, held bool) error {
-	if record, ok := r.store.View().Replica(replicaID); ok && record.HeldBack == held || !ok && !held {
+// setDemoted notes whether an operator keeps a replica from voting.
+func (r *Replica) setDemoted(ctx context.Context, replicaID string, held bool) error {
+	if record, ok := r.store.View().Replica(replicaID); ok && record.Demoted == held || !ok && !held {
 		return nil
 	}
 	_, term := r.Leadership()

@@ -234,7 +234,7 @@ func TestDemotedReplicaStaysWithoutAVote(t *testing.T) {
 		return false
 	})
 	for _, status := range e.replicas["a"].Status(t.Context()).Members {
-		if name := fsm.ReplicaName(status.ReplicaID); name == "c" && (status.Voter || !status.HeldBack) {
+		if name := fsm.ReplicaName(status.ReplicaID); name == "c" && (status.Voter || !status.Demoted) {
 			t.Errorf("the demoted replica: %+v", status)
 		}
 	}
@@ -242,7 +242,7 @@ func TestDemotedReplicaStaysWithoutAVote(t *testing.T) {
 	eventually(t, "it votes again", func() bool {
 		for _, status := range e.replicas["a"].Status(t.Context()).Members {
 			if fsm.ReplicaName(status.ReplicaID) == "c" {
-				return status.Voter && !status.HeldBack
+				return status.Voter && !status.Demoted
 			}
 		}
 		return false

@@ -29,7 +29,7 @@ const (
 // startNetwork serves the cluster port and keeps the replica's membership.
 func (r *Replica) startNetwork(ctx context.Context) {
 	r.forwarder = newForwarder(r.withLeader)
-	for _, server := range []*grpc.Server{r.network.server, r.network.older, r.network.strangers} {
+	for _, server := range []*grpc.Server{r.network.server, r.network.older, r.network.nonMembers} {
 		slimcppb.RegisterReplicaServiceServer(server, service{Replica: r})
 	}
 	r.watch.Go(func() { r.keepMembership(ctx) })

@@ -179,7 +179,7 @@ const maxHashBytes = 64
 // shortenDescription bounds what a replica says of itself, where it is sent and where it
 // is received: it is kept and shown.
 func shortenDescription(d *slimcppb.ReplicaDescription) {
-	d.Distrusted, d.DiskProblem, d.Problem = peer.Shorten(d.GetDistrusted()), peer.Shorten(d.GetDiskProblem()), peer.Shorten(d.GetProblem())
+	d.Corruption, d.DiskProblem, d.Problem = peer.Shorten(d.GetCorruption()), peer.Shorten(d.GetDiskProblem()), peer.Shorten(d.GetProblem())
 	if excess := len(d.GetHashes()) - keptCheckpoints; excess > 0 {
 		d.Hashes = d.GetHashes()[excess:]
 	}

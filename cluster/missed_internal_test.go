@@ -16,35 +16,35 @@ import (
 // A leader is missed that is heard, and could not be called, for 5 s without a break.
 func TestMissedLeader(t *testing.T) {
 	start := time.Date(2026, 1, 2, 3, 4, 5, 0, time.UTC)
-	type look struct {
+	type check struct {
 		after    time.Duration // the one before
 		leader   string
 		silent   time.Duration
 		callable bool
 	}
-	ticks := func(count int, l look) []look {
-		looks := make([]look, count)
+	ticks := func(count int, l check) []check {
+		looks := make([]check, count)
 		for i := range looks {
 			looks[i] = l
 			looks[i].after = probeTick
 		}
 		return looks
 	}
-	missing := look{leader: "a"}
+	missing := check{leader: "a"}
 	for name, c := range map[string]struct {
-		looks  []look
+		looks  []check
 		missed bool
 	}{
 		"heard, and not called":               {ticks(6, missing), true},
 		"for a moment":                        {ticks(5, missing), false},
-		"called":                              {ticks(10, look{leader: "a", callable: true}), false},
-		"called once in between":              {append(append(ticks(5, missing), ticks(1, look{leader: "a", callable: true})...), ticks(4, missing)...), false},
-		"called since":                        {append(ticks(6, missing), ticks(1, look{leader: "a", callable: true})...), false},
-		"not heard":                           {ticks(10, look{leader: "a", silent: maxHealthyContact}), false},
-		"nobody leads":                        {ticks(10, look{}), false},
-		"this one leads":                      {ticks(10, look{leader: "own"}), false},
-		"two leaders":                         {append(ticks(5, missing), ticks(4, look{leader: "b"})...), false},
-		"this process stood still in between": {append(append(ticks(2, missing), look{after: 10 * time.Second, leader: "a"}), ticks(4, missing)...), false},
+		"called":                              {ticks(10, check{leader: "a", callable: true}), false},
+		"called once in between":              {append(append(ticks(5, missing), ticks(1, check{leader: "a", callable: true})...), ticks(4, missing)...), false},
+		"called since":                        {append(ticks(6, missing), ticks(1, check{leader: "a", callable: true})...), false},
+		"not heard":                           {ticks(10, check{leader: "a", silent: maxHealthyContact}), false},
+		"nobody leads":                        {ticks(10, check{}), false},
+		"this one leads":                      {ticks(10, check{leader: "own"}), false},
+		"two leaders":                         {append(ticks(5, missing), ticks(4, check{leader: "b"})...), false},
+		"this process stood still in between": {append(append(ticks(2, missing), check{after: 10 * time.Second, leader: "a"}), ticks(4, missing)...), false},
 	} {
 		now, missed := start, (*string)(nil)
 		watch := newCallWatch("own", now)

@@ -73,15 +73,15 @@ type Peers struct {
 
 // network is a replica's end of the cluster port. A lone replica has none.
 type network struct {
-	advertise string
-	port      *peer.Port
-	server    *grpc.Server
-	strangers *grpc.Server // for callers that are no members
-	older     *grpc.Server // for members that send nothing in parts
-	// ofStrangers are the connections of these.
-	ofStrangers *connTable
-	sendsLong   func(*slimcppb.Hello) bool
-	serving     sync.WaitGroup
+	advertise  string
+	port       *peer.Port
+	server     *grpc.Server
+	nonMembers *grpc.Server // for callers that are no members
+	older      *grpc.Server // for members that send nothing in parts
+	// ofNonMembers are the connections of these.
+	ofNonMembers *connTable
+	sendsLong    func(*slimcppb.Hello) bool
+	serving      sync.WaitGroup
 
 	mu     sync.Mutex
 	closed bool
@@ -99,7 +99,7 @@ type connKey struct {
 
 // openNetwork starts the cluster port. Its gRPC server begins with serve.
 func (r *Replica) openNetwork(peers *Peers) *network {
-	n := &network{advertise: peers.Advertise, conns: map[connKey]*grpc.ClientConn{}, ofStrangers: newConnTable(strangersLimit(peers.MaxHandshakes)), sendsLong: r.sendsLong}
+	n := &network{advertise: peers.Advertise, conns: map[connKey]*grpc.ClientConn{}, ofNonMembers: newConnTable(nonMembersLimit(peers.MaxHandshakes)), sendsLong: r.sendsLong}
 	n.port = peer.NewPort(peer.Options{
 		Listener:      peers.Listener,
 		ServerTLS:     peers.ServerTLS,
@@ -125,7 +125,7 @@ func (r *Replica) openNetwork(peers *Peers) *network {
 	n.server = newMembersServer(r.guard, memory, slices.Clip(options)...)
 	n.older = grpc.NewServer(append(slices.Clip(options), grpc.ForceServerCodecV2(budget.Codec()),
 		grpc.MaxRecvMsgSize(maxOlderMessage), grpc.InTapHandle(r.guard))...)
-	n.strangers = r.newStrangersServer(memory, slices.Clip(options)...)
+	n.nonMembers = r.newNonMembersServer(memory, slices.Clip(options)...)
 	return n
 }
 
@@ -173,8 +173,8 @@ func (r *Replica) transport(without failpoints, logger hclog.Logger) peerTranspo
 
 // serve begins to answer members, and all others apart from them.
 func (n *network) serve(member func(*slimcppb.Hello) bool, logger hclog.Logger) {
-	members, older, strangers := n.divide(member, logger)
-	for server, listener := range map[*grpc.Server]net.Listener{n.server: members, n.older: older, n.strangers: strangers} {
+	members, older, nonMembers := n.divide(member, logger)
+	for server, listener := range map[*grpc.Server]net.Listener{n.server: members, n.older: older, n.nonMembers: nonMembers} {
 		n.serving.Go(func() {
 			if err := server.Serve(listener); err != nil && !errors.Is(err, peer.ErrClosed) {
 				logger.Error("cluster port failed: restart this replica", "error", err)
@@ -246,7 +246,7 @@ func (n *network) forget(keep func(id string) bool) {
 func (n *network) stopServing() {
 	n.server.Stop()
 	n.older.Stop()
-	n.strangers.Stop()
+	n.nonMembers.Stop()
 	n.mu.Lock()
 	n.closed = true
 	for key, conn := range n.conns {

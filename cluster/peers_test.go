@@ -364,11 +364,11 @@ func TestDivergedReplicaIsTakenOutOfService(t *testing.T) {
 	e.waitVoters("a", "b", "c")
 	propose(t, e.replicas["b"], register(1))
 	waitReady(t, e.replicas["c"])
-	if reason := e.replicas["c"].Distrusted(); reason != "" {
+	if reason := e.replicas["c"].Corruption(); reason != "" {
 		t.Fatalf("out of service without a reason: %s", reason)
 	}
 	propose(t, e.replicas["b"], register(42))
-	for deadline := time.Now().Add(timeout); e.replicas["c"].Distrusted() == ""; {
+	for deadline := time.Now().Add(timeout); e.replicas["c"].Corruption() == ""; {
 		if time.Now().After(deadline) {
 			t.Fatal("the diverged replica is not found")
 		}
@@ -378,7 +378,7 @@ func TestDivergedReplicaIsTakenOutOfService(t *testing.T) {
 		t.Errorf("it is shown before it is kept: %v", err)
 	}
 	for _, name := range []string{"a", "b"} {
-		if reason := e.replicas[name].Distrusted(); reason != "" {
+		if reason := e.replicas[name].Corruption(); reason != "" {
 			t.Errorf("%s: %s", name, reason)
 		}
 	}
@@ -393,7 +393,7 @@ func TestDivergedReplicaIsTakenOutOfService(t *testing.T) {
 	e.transfer("a")
 	e.kill("c")
 	c := e.start("c", often)
-	if c.Distrusted() == "" {
+	if c.Corruption() == "" {
 		t.Error("after a restart it is in service")
 	}
 	if view, err := c.Read(t.Context()); !errors.Is(err, cluster.ErrNoLeader) {

@@ -64,7 +64,7 @@ type proposer struct {
 	// leads returns nil while this replica's leadership has started its work.
 	leads func() error
 
-	admission *admission
+	limiter   *limiter
 	slots     chan struct{} // one token for each entry with Raft
 	queue     *queue
 	abandoned chan struct{} // closed by abandon
@@ -82,7 +82,7 @@ func newProposer(r *raft.Raft, store *fsm.Store, now func() time.Time, leads fun
 	p := &proposer{
 		raft: r, store: store, now: now, leads: leads,
 		slots:     make(chan struct{}, maxEntriesInFlight),
-		admission: newAdmission(),
+		limiter:   newLimiter(),
 		queue:     newQueue(),
 		abandoned: make(chan struct{}),
 	}
@@ -96,7 +96,7 @@ func (p *proposer) proposeEncoded(ctx context.Context, encoded []byte) (fsm.Resu
 	if len(encoded) > MaxCommandBytes+maxFillBytes {
 		return fsm.Result{}, fmt.Errorf("%w: %d bytes", ErrTooLarge, len(encoded))
 	}
-	if err := p.admission.acquire(ctx, len(encoded), true); err != nil {
+	if err := p.limiter.acquire(ctx, len(encoded), true); err != nil {
 		return fsm.Result{}, err
 	}
 	return p.await(ctx, &proposal{encoded: encoded})
@@ -200,14 +200,14 @@ func (p *proposer) giveUp(waiting *proposal, cause error) (fsm.Result, error) {
 
 func (p *proposer) release(done *proposal) {
 	if !done.leaderStart {
-		p.admission.release(len(done.encoded))
+		p.limiter.release(len(done.encoded))
 	}
 }
 
 // stop refuses further proposals and those in the queue, with the cause. Entries
 // that are with Raft are answered; drain waits for them.
 func (p *proposer) stop(cause error) {
-	p.admission.close(cause)
+	p.limiter.close(cause)
 	for _, waiting := range p.queue.close(cause) {
 		p.release(waiting)
 	}

@@ -26,9 +26,9 @@ const (
 	// sentAppendBytes and one entry; earlier versions sent maxAppendEntries of any
 	// length.
 	maxAppendBytes = maxAppendEntries*(maxEntryData+raftlog.EntryOverheadBytes) + maxRaftBytes
-	// maxStrangerAppendBytes bounds one of a caller that was no member when it connected.
+	// maxNonMemberAppendBytes bounds one of a caller that was no member when it connected.
 	// Each of its connections may hold so much, and it may give itself any number of ids.
-	maxStrangerAppendBytes = 16 << 20
+	maxNonMemberAppendBytes = 16 << 20
 	// maxAppendValues bounds its values: an entry is a map of six fields.
 	maxAppendValues = maxAppendEntries*16 + maxRaftValues
 	// maxRaftBytes and maxRaftValues bound all other requests: what is long in them
@@ -65,8 +65,8 @@ var errTooLong = errors.New("message out of bounds")
 // raftMessages follows the messages on a connection of Raft: MessagePack, a request
 // behind a byte that names it, a snapshot behind the request that announces it.
 type raftMessages struct {
-	answers  bool // there are answers on the connection, instead of requests
-	stranger bool // the caller is no member
+	answers   bool // there are answers on the connection, instead of requests
+	nonMember bool // the caller is no member
 	// counted are the bytes of all messages so far, without snapshots.
 	counted int
 
@@ -149,8 +149,8 @@ func (m *raftMessages) begin(first byte) (named int, err error) {
 	switch m.request = first; first {
 	case requestAppendEntries:
 		m.most, m.values = maxAppendBytes, maxAppendValues-1
-		if m.stranger {
-			m.most = maxStrangerAppendBytes
+		if m.nonMember {
+			m.most = maxNonMemberAppendBytes
 		}
 	case requestInstallSnapshot:
 		m.sized = false
@@ -336,8 +336,8 @@ type boundedConn struct {
 }
 
 // boundRequests bounds what a caller sends.
-func boundRequests(conn net.Conn, stranger bool, held *callerBytes, refused func(error)) *boundedConn {
-	return &boundedConn{Conn: conn, held: held, refused: refused, messages: raftMessages{stranger: stranger}}
+func boundRequests(conn net.Conn, nonMember bool, held *callerBytes, refused func(error)) *boundedConn {
+	return &boundedConn{Conn: conn, held: held, refused: refused, messages: raftMessages{nonMember: nonMember}}
 }
 
 // boundAnswers bounds what is answered over a connection that this replica dialled.

@@ -67,7 +67,7 @@ func TestRaftRequestsAreBounded(t *testing.T) {
 	e.transfer("a")
 	member := e.replicas["c"].ReplicaID()
 	e.kill("c") // its id is free to be taken
-	s := newStranger(t, e, e.replicas["a"].ClusterID(), member)
+	s := newNonMember(t, e, e.replicas["a"].ClusterID(), member)
 
 	emptyEntries := binary.BigEndian.AppendUint32(append(appendHeader("Entries"), 0xdd), 4<<20)
 	longEntry := binary.BigEndian.AppendUint32(append(appendHeader("Entries"), 0x91, 0x81, 0xa4, 'D', 'a', 't', 'a', 0xc6), 64<<20)
@@ -110,7 +110,7 @@ func TestStrangersRequestsAreShort(t *testing.T) {
 	t.Parallel()
 	e := newEnsemble(t)
 	e.form("a")
-	s := newStranger(t, e, e.replicas["a"].ClusterID(), "stranger-00000001")
+	s := newNonMember(t, e, e.replicas["a"].ClusterID(), "stranger-00000001")
 	long := binary.BigEndian.AppendUint32([]byte{0x81, 0xa4, 'D', 'a', 't', 'a', 0xc6}, 512<<10)
 	long = append(long, make([]byte, 512<<10)...)
 	if !closes(t, s.dialRaft(t, "a"), append(appendHeader("Entries"), 0xdc, 0, 64), long, 40) {

@@ -94,7 +94,7 @@ func (r *Replica) LeaderKnown() (known bool, since time.Time) {
 // up to that leader's LeaderStarted, and once since it started all that a leader
 // had. One whose state is not to be used never is.
 func (r *Replica) Ready() bool {
-	if r.Distrusted() != "" {
+	if r.Corruption() != "" {
 		return false
 	}
 	switch r.leaderID() {

@@ -35,7 +35,7 @@ func (r *Replica) Read(ctx context.Context) (*fsm.View, error) {
 		if r.life.Err() != nil {
 			return nil, r.stopCause()
 		}
-		if reason := r.Distrusted(); reason != "" {
+		if reason := r.Corruption(); reason != "" {
 			return nil, fmt.Errorf("%w here: this replica is out of service: %s", ErrNoLeader, reason)
 		}
 		if err := r.WaitReady(ctx); err != nil {

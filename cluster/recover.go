@@ -109,8 +109,8 @@ func planRecovery(options RecoverOptions) (Recovery, error) {
 		return recovery, errNotToBeRecovered(recovery)
 	}
 	for file, reason := range map[string]string{
-		distrustedFile: "its state differs from that of a majority: recover from another replica, or remove the file to use this state all the same",
-		restoreFile:    "a restore was under way: start the replica once, which settles it, and stop it again",
+		corruptFile: "its state differs from that of a majority: recover from another replica, or remove the file to use this state all the same",
+		restoreFile: "a restore was under way: start the replica once, which settles it, and stop it again",
 	} {
 		if _, err := os.Stat(filepath.Join(options.DataDir, file)); err == nil {
 			return recovery, fmt.Errorf("%w: %s: %s", ErrDataDir, filepath.Join(options.DataDir, file), reason)
@@ -295,7 +295,7 @@ func (m *recoveredMachine) Snapshot() (raft.FSMSnapshot, error) {
 	if m.stopped != nil {
 		return nil, m.stopped
 	}
-	m.barOthers()
+	m.denyOthers()
 	var state, rewritten bytes.Buffer
 	if err := m.store.Capture().Write(&state); err != nil {
 		return nil, err
@@ -309,9 +309,9 @@ func (m *recoveredMachine) Snapshot() (raft.FSMSnapshot, error) {
 	return &writtenSnapshot{content: rewritten.Bytes()}, nil
 }
 
-// barOthers removes the other members from the state, as the last entry of the
+// denyOthers removes the other members from the state, as the last entry of the
 // old generation: at the index and in the term of the last one.
-func (m *recoveredMachine) barOthers() {
+func (m *recoveredMachine) denyOthers() {
 	view := m.store.View()
 	entry := &slimcppb.Entry{}
 	for _, member := range m.members {

@@ -178,10 +178,10 @@ func TestReplicasExchangeTheirAddresses(t *testing.T) {
 // stranger speaks Raft to a replica under a hello of its own making.
 type stranger struct {
 	*raft.NetworkTransport
-	layer strangerLayer
+	layer nonMemberLayer
 }
 
-func newStranger(t *testing.T, e *ensemble, clusterID, hello string) stranger {
+func newNonMember(t *testing.T, e *ensemble, clusterID, hello string) stranger {
 	t.Helper()
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -198,7 +198,7 @@ func newStranger(t *testing.T, e *ensemble, clusterID, hello string) stranger {
 		Refused: func(*slimcppb.HelloAnswer, error) {},
 		Logger:  hclog.NewNullLogger(),
 	})
-	layer := strangerLayer{Listener: port.Raft(), port: port}
+	layer := nonMemberLayer{Listener: port.Raft(), port: port}
 	transport := raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 		Stream: layer, Timeout: 2 * time.Second, Logger: hclog.NewNullLogger(), MaxPool: 1,
 	})
@@ -210,12 +210,12 @@ func newStranger(t *testing.T, e *ensemble, clusterID, hello string) stranger {
 	return stranger{transport, layer}
 }
 
-type strangerLayer struct {
+type nonMemberLayer struct {
 	net.Listener
 	port *peer.Port
 }
 
-func (l strangerLayer) Dial(address raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
+func (l nonMemberLayer) Dial(address raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	conn, _, err := l.port.Dial(ctx, slimcppb.ConnectionKind_CONNECTION_KIND_RAFT, string(address))
@@ -246,7 +246,7 @@ func TestStrangersRaftIsRefused(t *testing.T) {
 		"another cluster": {"another", member, member, term + 1, 0, ""},
 		"no cluster":      {"", member, member, term + 1, 0, ""},
 	} {
-		s := newStranger(t, e, c.clusterID, c.hello)
+		s := newNonMember(t, e, c.clusterID, c.hello)
 		for _, target := range []string{"a", "b"} {
 			err := s.AppendEntries("any", raft.ServerAddress(target+":1"), &raft.AppendEntriesRequest{
 				RPCHeader: raft.RPCHeader{ProtocolVersion: 3, ID: []byte(c.header), Addr: []byte("stranger:1")},

@@ -80,7 +80,7 @@ func TestAcknowledgedEntriesAreNotGivenUp(t *testing.T) {
 			e.start("c")
 			propose(t, e.replicas["c"], register(9))
 			a := e.start("a")
-			eventually(t, "a is fenced", func() bool { return strings.Contains(a.Distrusted(), "acknowledged") })
+			eventually(t, "a is fenced", func() bool { return strings.Contains(a.Corruption(), "acknowledged") })
 			if got := a.LastLogIndex(); got < last {
 				t.Errorf("its log ends at index %d, not %d", got, last)
 			}
@@ -96,7 +96,7 @@ func TestAcknowledgedEntriesAreNotGivenUp(t *testing.T) {
 
 			e.kill("a")
 			a = e.start("a")
-			if a.Distrusted() == "" {
+			if a.Corruption() == "" {
 				t.Error("after a restart it is in service")
 			}
 			for _, name := range []string{"a", "b", "c"} {

@@ -73,7 +73,7 @@ func (r *Replica) describe() *slimcppb.ReplicaDescription {
 		LeaderId: r.leaderID(), Term: r.raft.CurrentTerm(),
 		LastIndex: r.raft.LastIndex(), AppliedIndex: view.Index(), Generation: view.Generation(),
 		BootstrapExpect: uint32(peers.BootstrapExpect), Draining: r.draining.Load(),
-		Hashes: r.checkpoints.hashes(), Distrusted: r.Distrusted(), Problem: r.Problem(), Ready: new(r.serves()),
+		Hashes: r.checkpoints.hashes(), Corruption: r.Corruption(), Problem: r.Problem(), Ready: new(r.serves()),
 		MissesLeader: r.misses(r.leaderID()),
 	}
 	if term, err := r.lastLogTerm(); err == nil {
@@ -107,9 +107,9 @@ func (s service) Join(ctx context.Context, request *slimcppb.JoinRequest) (*slim
 	return response, nil
 }
 
-func (s service) Pledge(ctx context.Context, request *slimcppb.PledgeRequest) (*slimcppb.PledgeResponse, error) {
+func (s service) Pledge(ctx context.Context, request *slimcppb.BootstrapPromiseRequest) (*slimcppb.BootstrapPromiseResponse, error) {
 	granted, reason := s.promise(ctx, request)
-	return &slimcppb.PledgeResponse{Granted: granted, Reason: reason}, nil
+	return &slimcppb.BootstrapPromiseResponse{Granted: granted, Reason: reason}, nil
 }
 
 // membershipErrors maps the errors of membership changes to the wire. The first

@@ -57,14 +57,14 @@ type MemberStatus struct {
 	Draining    bool
 	// Ports counts the connections of its listeners; nil: it does not say.
 	Ports *slimcppb.PortCounters
-	// HeldBack: an operator keeps it from voting.
-	HeldBack bool
+	// Demoted: an operator keeps it from voting.
+	Demoted bool
 	// CertificateUnnamed: its certificate does not bear its name.
 	CertificateUnnamed bool
 	// Hashes of its state at the last checkpoints.
 	Hashes []*slimcppb.StateHash
-	// Distrusted says why its state is not to be used.
-	Distrusted string
+	// Corruption says why its state is not to be used.
+	Corruption string
 
 	reported     string // why it is not healthy, by itself
 	follows      string // the leader that it knows
@@ -182,7 +182,7 @@ func (r *Replica) describeThese(ctx context.Context, members []Member) []MemberS
 // judgeMember says whether a member that was asked is healthy.
 func (r *Replica) judgeMember(status *MemberStatus, view *fsm.View, newest uint64) {
 	if record, ok := view.Replica(status.ReplicaID); ok {
-		status.HeldBack = record.HeldBack
+		status.Demoted = record.Demoted
 		status.Version = cmp.Or(status.Version, record.Version) // what it said when it started
 	}
 	if status.Problem != "" { // it cannot be reached
@@ -228,7 +228,7 @@ func memberStatus(member Member, d *slimcppb.ReplicaDescription) MemberStatus {
 		Leader:    d.GetReplicaId() != "" && d.GetLeaderId() == d.GetReplicaId(),
 		LastIndex: d.GetLastIndex(), LastTerm: d.GetLastTerm(), Applied: d.GetAppliedIndex(),
 		Generation: d.GetGeneration(), LastContact: -1, LastWrite: -1, DiskProblem: d.GetDiskProblem(), Sessions: d.GetSessions(), Draining: d.GetDraining(),
-		Ports: d.GetPorts(), Hashes: d.GetHashes(), Distrusted: d.GetDistrusted(),
+		Ports: d.GetPorts(), Hashes: d.GetHashes(), Corruption: d.GetCorruption(),
 	}
 	// An older version does not say whether it is ready.
 	status.Ready = d != nil && (d.Ready == nil || d.GetReady())
@@ -245,8 +245,8 @@ func memberStatus(member Member, d *slimcppb.ReplicaDescription) MemberStatus {
 // problem says why a member that answers is not healthy, "" if it is.
 func (s *MemberStatus) problem(r *Replica) string {
 	switch {
-	case s.Distrusted != "":
-		return s.Distrusted
+	case s.Corruption != "":
+		return s.Corruption
 	case s.Draining:
 		return "it is shutting down"
 	case s.DiskProblem != "":

@@ -72,7 +72,7 @@ type memberTransport struct {
 	callers   map[string]*callerConns // by id
 	// strangers are the connections of callers that were no members when they
 	// connected: who follows its cluster again after a long time may know no other.
-	strangers *connTable
+	nonMembers *connTable
 }
 
 // callerConns are the connections that were accepted of one replica.
@@ -97,7 +97,7 @@ func newMemberTransport(config raft.NetworkTransportConfig, port *peer.Port, adv
 		NetworkTransport: raft.NewNetworkTransportWithConfig(&config),
 		gate:             gate, advertise: advertise, logger: config.Logger,
 		requests: make(chan raft.RPC), closed: make(chan struct{}), callers: map[string]*callerConns{},
-		strangers: newConnTable(strangersLimit(handshakes)),
+		nonMembers: newConnTable(nonMembersLimit(handshakes)),
 	}
 	t.serving.Go(func() { t.accept(port.Raft()) })
 	return t
@@ -181,7 +181,7 @@ func (t *memberTransport) count(conn *peer.Conn) net.Conn {
 	if t.gate.replica.inConfiguration(conn.Caller()) {
 		return conn
 	}
-	kept, excess := t.strangers.add(conn, "")
+	kept, excess := t.nonMembers.add(conn, "")
 	if excess != nil {
 		t.serving.Go(func() { _ = excess.Close() })
 	}
@@ -191,8 +191,8 @@ func (t *memberTransport) count(conn *peer.Conn) net.Conn {
 // serve passes on what comes over one connection. It has a transport of the library
 // of its own, since a request does not tell by which connection it came.
 func (t *memberTransport) serve(caller string, conn net.Conn, held *callerBytes) {
-	_, stranger := conn.(*countedConn)
-	bounded := boundRequests(conn, stranger, held, func(err error) { t.gate.note(caller, err) })
+	_, nonMember := conn.(*countedConn)
+	bounded := boundRequests(conn, nonMember, held, func(err error) { t.gate.note(caller, err) })
 	single := newSingleListener(bounded)
 	transport := raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 		Stream: single, Timeout: transportTimeout, Logger: t.logger,

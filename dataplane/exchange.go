@@ -12,26 +12,26 @@ import (
 // knows the same, so it is kept once: a copy in the table of each would grow with
 // the nodes of the group times the names of the fleet.
 type exchange struct {
-	table[*told]
-	listed atomic.Pointer[[]told] // nil: to be made
+	table[*peerName]
+	listed atomic.Pointer[[]peerName] // nil: to be made
 }
 
-// told is a name that nodes of the group reach themselves.
-type told struct {
+// peerName is a name that nodes of the group reach themselves.
+type peerName struct {
 	name *dataplanepb.Name
 	by   []*memoryDatapath // by id; never written to
 }
 
-func (t *told) key() nameKey { return keyOf(t.name) }
+func (t *peerName) key() nameKey { return keyOf(t.name) }
 
-func newExchange() *exchange { return &exchange{table: make(table[*told])} }
+func newExchange() *exchange { return &exchange{table: make(table[*peerName])} }
 
 // all returns all names in order. mu is held; what is returned needs no lock.
-func (x *exchange) all() []told {
+func (x *exchange) all() []peerName {
 	if listed := x.listed.Load(); listed != nil {
 		return *listed
 	}
-	all := make([]told, 0, len(x.table))
+	all := make([]peerName, 0, len(x.table))
 	for _, t := range x.sorted() {
 		all = append(all, *t)
 	}
@@ -56,7 +56,7 @@ func (x *exchange) tell(d *memoryDatapath, name *dataplanepb.Name, present bool)
 	key := keyOf(name)
 	x.listed.Store(nil)
 	if present {
-		t := x.ensure(key, func() *told { return &told{name: name} })
+		t := x.ensure(key, func() *peerName { return &peerName{name: name} })
 		if at, found := t.search(d); !found {
 			t.by = slices.Insert(slices.Clone(t.by), at, d)
 		}
@@ -74,7 +74,7 @@ func (x *exchange) tell(d *memoryDatapath, name *dataplanepb.Name, present bool)
 	}
 }
 
-func (t *told) search(d *memoryDatapath) (at int, found bool) {
+func (t *peerName) search(d *memoryDatapath) (at int, found bool) {
 	return slices.BinarySearchFunc(t.by, d, func(a, b *memoryDatapath) int { return cmp.Compare(a.fullID, b.fullID) })
 }
 

@@ -278,10 +278,10 @@ func (d *memoryDatapath) Table() []TableEntry {
 		}
 		own = append(own, TableEntry{Name: e.name, Connections: e.connections(peers)})
 	}
-	peers, told := slices.Clone(d.peers), d.exchange.all()
+	peers, shared := slices.Clone(d.peers), d.exchange.all()
 	d.network.mu.RUnlock()
-	entries := make([]TableEntry, 0, len(own)+len(told))
-	for _, t := range told {
+	entries := make([]TableEntry, 0, len(own)+len(shared))
+	for _, t := range shared {
 		for len(own) > 0 && compareKeys(keyOf(own[0].Name), t.key()) < 0 {
 			entries, own = append(entries, own[0]), own[1:]
 		}

@@ -36,7 +36,7 @@ func (a *applier) registerNode(command *slimcppb.RegisterNode) Result {
 			return Result{Err: err}
 		}
 	}
-	if err := a.admit(name, command); err != nil {
+	if err := a.authenticate(name, command); err != nil {
 		return Result{Err: err}
 	}
 	session := Session{
@@ -121,7 +121,7 @@ func (a *applier) sessionLost(command *slimcppb.SessionLost) Result {
 	return Result{}
 }
 
-// bar remembers that a session is over, so that a registration of its name that
+// deny remembers that a session is over, so that a registration of its name that
 // comes behind does not revive it. The oldest are forgotten: a proposal is not
 // under way for ever.
 func (a *applier) deny(ended endedSession) {

@@ -41,7 +41,7 @@ func errorNames() []errorName {
 		{"short_secret", ErrShortSecret},
 		{"no_secret", ErrNoSecret},
 		{"replayed", ErrReplayed},
-		{"unjudged", ErrUnjudged},
+		{"unjudged", ErrReauthenticate},
 		{"replica_removed", ErrReplicaRemoved},
 		{"other_cluster", ErrOtherCluster},
 		{"snapshot", ErrSnapshot},

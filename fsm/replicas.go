@@ -51,8 +51,8 @@ type Replica struct {
 	// EncryptionKeys are the ids of the keys with which it can decrypt secrets.
 	EncryptionKeys []string
 
-	// HeldBack: an operator keeps it from voting.
-	HeldBack bool
+	// Demoted: an operator keeps it from voting.
+	Demoted bool
 	// Removed replicas are kept, so that their id stays barred.
 	Removed bool
 	// NameAllowed: it was removed, and an operator lets another replica have its name.
@@ -166,7 +166,7 @@ func (a *applier) holdReplica(command *slimcppb.HoldReplica) Result {
 	if err != nil {
 		return Result{Err: err}
 	}
-	replica.HeldBack = command.GetHeld()
+	replica.Demoted = command.GetHeld()
 	a.setReplica(replica)
 	return Result{}
 }
@@ -262,7 +262,7 @@ func (r *Replica) proto() *slimcppb.ReplicaRecord {
 	return &slimcppb.ReplicaRecord{
 		ReplicaId: r.ID, Fingerprint: r.Fingerprint, Name: r.Name, Address: r.Address,
 		Version: r.Version, Schema: r.Schema, BootId: r.BootID, Removed: r.Removed,
-		HeldBack: r.HeldBack, Boots: r.Boots, Confirmed: r.Confirmed,
+		Demoted: r.Demoted, Boots: r.Boots, Confirmed: r.Confirmed,
 		MembershipKey: r.MembershipKey, EncryptionKeys: r.EncryptionKeys, NameAllowed: r.NameAllowed,
 	}
 }
@@ -272,7 +272,7 @@ func replicaFromProto(record *slimcppb.ReplicaRecord) *Replica {
 		ID: record.GetReplicaId(), Fingerprint: slices.Clone(record.GetFingerprint()),
 		Name: record.GetName(), Address: record.GetAddress(), Version: record.GetVersion(),
 		Schema: record.GetSchema(), BootID: record.GetBootId(), Removed: record.GetRemoved(),
-		HeldBack: record.GetHeldBack(), Boots: record.GetBoots(), Confirmed: record.GetConfirmed(),
+		Demoted: record.GetDemoted(), Boots: record.GetBoots(), Confirmed: record.GetConfirmed(),
 		MembershipKey: record.GetMembershipKey(), EncryptionKeys: record.GetEncryptionKeys(), NameAllowed: record.GetNameAllowed(),
 	}
 }

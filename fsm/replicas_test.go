@@ -55,11 +55,11 @@ func TestAReplicaIsRecorded(t *testing.T) {
 	restarted := recordCommand("cp-1", 1)
 	restarted.GetRecordReplica().BootId = "boot-2"
 	h.must(restarted)
-	want.BootID, want.Fingerprint, want.HeldBack = "boot-2", []byte("fingerprint of cp-1"), true
+	want.BootID, want.Fingerprint, want.Demoted = "boot-2", []byte("fingerprint of cp-1"), true
 	equal(t, "replica after it presented its file", h.replica("cp-1"), want)
 	equal(t, "presented a file", h.replica("cp-1").Presented(), true)
 	h.must(holdCommand("cp-1", false))
-	equal(t, "held back", h.replica("cp-1").HeldBack, false)
+	equal(t, "held back", h.replica("cp-1").Demoted, false)
 
 	var ids []string
 	for replica := range h.view().Replicas() {
@@ -67,7 +67,7 @@ func TestAReplicaIsRecorded(t *testing.T) {
 	}
 	equal(t, "replicas", ids, []string{"cp-1", "cp-2"})
 	h.reopen()
-	want.HeldBack = false
+	want.Demoted = false
 	equal(t, "replica after a restore", h.replica("cp-1"), want)
 }
 

@@ -69,18 +69,18 @@ type ForwardingLinks struct {
 // ForwardingLinks returns the links over which a node has routes: those with two known ends
 // (protocol L5), whatever their status.
 func (v *View) ForwardingLinks(nodeID string) ForwardingLinks {
-	fan := ForwardingLinks{graph: v.graph, links: map[string]*Link{}}
+	forwarding := ForwardingLinks{graph: v.graph, links: map[string]*Link{}}
 	node, ok := v.Node(nodeID)
 	if !ok || node.Group == "" {
-		return fan
+		return forwarding
 	}
-	fan.group = node.Group
+	forwarding.group = node.Group
 	for link := range v.LinksOf(nodeID) {
 		if link.Live() && link.DestNode != "" && link.End(node.Group) == nodeID {
-			fan.links[link.PeerGroup(node.Group)] = link
+			forwarding.links[link.PeerGroup(node.Group)] = link
 		}
 	}
-	return fan
+	return forwarding
 }
 
 // Empty reports whether the node has no link with routes.
@@ -129,12 +129,12 @@ func (v *View) forwardingNodes(graph *topology.Graph, groups []string) iter.Seq2
 // link each goes over. It costs the names of the fleet.
 func (v *View) NodeRoutes(nodeID string) iter.Seq2[*Link, *NameRecord] {
 	return func(yield func(*Link, *NameRecord) bool) {
-		fan := v.ForwardingLinks(nodeID)
-		if fan.Empty() {
+		forwarding := v.ForwardingLinks(nodeID)
+		if forwarding.Empty() {
 			return
 		}
 		for record := range v.Names() {
-			for link := range fan.Links(record) {
+			for link := range forwarding.Links(record) {
 				if !yield(link, record) {
 					return
 				}

@@ -15,18 +15,18 @@ const maxTokens = 200_000
 var (
 	ErrNoSecret = errors.New("no registration secret is configured for the group")
 	ErrReplayed = errors.New("registration token was used before")
-	// ErrUnjudged: nodes began to prove their group after the replica had judged the
+	// ErrReauthenticate: nodes began to prove their group after the replica had judged the
 	// registration, or the group has another secret since. It is to be judged again,
 	// with a state that holds the change, and proposed with the token that it proves
 	// (protocol A6).
-	ErrUnjudged = errors.New("registration was judged by what nodes had to prove before")
+	ErrReauthenticate = errors.New("registration was judged by what nodes had to prove before")
 )
 
-// admit decides what of a registration's credentials only the log can: that the
+// authenticate decides what of a registration's credentials only the log can: that the
 // group may still register, and that a token opens one session only. A
 // registration of a stream that goes on was admitted before (protocol S5); one that
 // was answered provisionally was not.
-func (a *applier) admit(name SessionName, command *slimcppb.RegisterNode) error {
+func (a *applier) authenticate(name SessionName, command *slimcppb.RegisterNode) error {
 	if a.fleet.GetRegistrationAuth() != SharedSecret ||
 		command.GetResumed() && command.GetProvisionalEpoch() == 0 {
 		return nil
@@ -37,7 +37,7 @@ func (a *applier) admit(name SessionName, command *slimcppb.RegisterNode) error 
 	}
 	judgedBy := command.GetSecretIndex()
 	if len(command.GetTokenHash()) == 0 || judgedBy != 0 && judgedBy != secret.Index {
-		return ErrUnjudged
+		return ErrReauthenticate
 	}
 	a.expireTokens()
 	token := usedToken{

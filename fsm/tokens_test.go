@@ -108,7 +108,7 @@ func TestARegistrationJudgedByAnOldSecretIsSentBack(t *testing.T) {
 		t.Fatal(err)
 	}
 	h.requireSecret("a") // which makes it another one
-	if err := h.registerWith(h.sessionName(), "a", "n", "second token", judged); !errors.Is(err, ErrUnjudged) {
+	if err := h.registerWith(h.sessionName(), "a", "n", "second token", judged); !errors.Is(err, ErrReauthenticate) {
 		t.Errorf("a token of the old secret: %v", err)
 	}
 	secret, _ = h.view().Secret("a")
@@ -124,7 +124,7 @@ func TestARegistrationThatNobodyJudgedIsSentBack(t *testing.T) {
 	name := h.sessionName()
 	provisional := func(r *slimcppb.RegisterNode) { r.Resumed, r.ProvisionalEpoch = true, 1 }
 	for what, change := range map[string]func(*slimcppb.RegisterNode){"new": nil, "provisional": provisional} {
-		if err := h.registerWith(name, "a", "n", "", change); !errors.Is(err, ErrUnjudged) {
+		if err := h.registerWith(name, "a", "n", "", change); !errors.Is(err, ErrReauthenticate) {
 			t.Errorf("%s registration without a token: %v", what, err)
 		}
 	}

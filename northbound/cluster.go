@@ -95,7 +95,7 @@ func roleOf(member cluster.MemberStatus, leaderID string) slimcppb.ReplicaRole {
 		return slimcppb.ReplicaRole_REPLICA_ROLE_LEADER
 	case member.Voter:
 		return slimcppb.ReplicaRole_REPLICA_ROLE_VOTER
-	case member.HeldBack:
+	case member.Demoted:
 		return slimcppb.ReplicaRole_REPLICA_ROLE_DEMOTED
 	}
 	return slimcppb.ReplicaRole_REPLICA_ROLE_NON_VOTER
@@ -189,11 +189,11 @@ func checkHostPort(address string) error {
 func (s *Service) followJoin(stream grpc.ServerStreamingServer[slimcppb.JoinProgress]) error {
 	ticker := time.NewTicker(joinPollInterval)
 	defer ticker.Stop()
-	told := ""
+	reported := ""
 	for {
 		progress := s.joinProgress(stream.Context())
-		if progress.GetLine() != told {
-			told = progress.GetLine()
+		if progress.GetLine() != reported {
+			reported = progress.GetLine()
 			if err := stream.Send(progress); err != nil {
 				return err
 			}
@@ -235,7 +235,7 @@ func (s *Service) joinProgress(ctx context.Context) *slimcppb.JoinProgress {
 	switch {
 	case own.Voter:
 		progress.Line, progress.Done = "votes", true
-	case own.HeldBack:
+	case own.Demoted:
 		progress.Line, progress.Done = "is a member without a vote: an operator keeps it so (cluster promote gives it one)", true
 	case leader == nil:
 		progress.Line = "is a member without a vote, waiting for a leader"

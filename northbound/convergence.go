@@ -32,7 +32,7 @@ func (s *Service) Convergence(ctx context.Context, _ *slimcppb.ConvergenceReques
 	response.Converged = len(e.lines) == 0
 	response.Lines = bounded(e.lines, maxConvergenceLines)
 	response.Warnings = bounded(slices.Concat(s.notes(), e.limitLines(fleetLimits()...), e.endpointWarnings(),
-		notable, e.templateProblem(), e.doubles(), caseHints(view, view.Fleet()), waiting), maxConvergenceLines)
+		notable, e.templateProblem(), e.duplicateIDs(), caseHints(view, view.Fleet()), waiting), maxConvergenceLines)
 	return response, nil
 }
 
@@ -72,12 +72,12 @@ func (e *explainer) nodesConverge(response *slimcppb.ConvergenceResponse) (notab
 	return notable
 }
 
-// doubles names the nodes whose id seems to be that of two processes (protocol S4).
-func (e *explainer) doubles() []string {
+// duplicateIDs names the nodes whose id seems to be that of two processes (protocol S4).
+func (e *explainer) duplicateIDs() []string {
 	var lines []string
 	for node := range e.view.Nodes() {
-		older, newer, double := node.Double(e.view.Clock()) // whose stamps these are, too
-		if !double {
+		older, newer, duplicate := node.Duplicate(e.view.Clock()) // whose stamps these are, too
+		if !duplicate {
 			continue
 		}
 		lines = append(lines, fmt.Sprintf(

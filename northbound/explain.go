@@ -19,12 +19,12 @@ type explainer struct {
 	view  *fsm.View
 	now   time.Time
 	lines []string
-	// told are the nodes whose trouble was said; looked up only.
-	told map[string]bool
+	// reported are the nodes whose trouble was said; looked up only.
+	reported map[string]bool
 }
 
 func (s *Service) explainer(view *fsm.View) *explainer {
-	return &explainer{view: view, now: s.now(), told: map[string]bool{}}
+	return &explainer{view: view, now: s.now(), reported: map[string]bool{}}
 }
 
 func (e *explainer) say(text string, args ...any) {
@@ -67,10 +67,10 @@ func (e *explainer) sayTroubles(ids iter.Seq[string]) {
 	troubles := 0
 	for id := range ids {
 		node, ok := e.view.Node(id)
-		if !ok || e.told[id] || e.nodeTrouble(node) == "" {
+		if !ok || e.reported[id] || e.nodeTrouble(node) == "" {
 			continue
 		}
-		e.told[id] = true
+		e.reported[id] = true
 		if troubles++; troubles <= maxNamed {
 			e.say("%s", e.nodeTrouble(node))
 		}

@@ -221,9 +221,9 @@ func TestApplyTemplate(t *testing.T) {
 	f.apply(&slimcppb.Command{Payload: &slimcppb.Command_SetRenderedSegments{
 		SetRenderedSegments: fsm.FailedSegments(good, f.view().TemplateGroups(), errors.New("x is wrong")),
 	}})
-	const told = "the topology is the last good one, since its template fails for the groups that there are: x is wrong"
-	f.wantLinkPrefix(t, told)
-	if warnings := f.convergence().GetWarnings(); !slices.Contains(warnings, told) {
+	const reported = "the topology is the last good one, since its template fails for the groups that there are: x is wrong"
+	f.wantLinkPrefix(t, reported)
+	if warnings := f.convergence().GetWarnings(); !slices.Contains(warnings, reported) {
 		t.Errorf("status warns of %q", warnings)
 	}
 	if !f.view().Allowed("a", "b") {

@@ -27,7 +27,7 @@ func (s *Service) ListNodes(_ *controlplanepb.NodeListRequest, stream grpc.Serve
 	}
 	provisional, duplicates := s.provisionalNodes(stream), 0
 	for node := range view.Nodes() {
-		if _, _, duplicate := node.Double(view.Clock()); duplicate && duplicates < maxDuplicates {
+		if _, _, duplicate := node.Duplicate(view.Clock()); duplicate && duplicates < maxDuplicates {
 			duplicates++
 			stream.SetTrailer(metadata.Pairs(DuplicateKey, node.ID))
 		}

@@ -16,7 +16,7 @@ import (
 // use. It costs a pass over the nodes.
 func (s *Service) LogWarnings() {
 	e := s.explainer(s.reader.View())
-	if lines := e.doubles(); len(lines) > 0 {
+	if lines := e.duplicateIDs(); len(lines) > 0 {
 		s.logger.Warn("duplicate node ids", "count", len(lines), "first", lines[0])
 	}
 	reached := limitsReached(e.view)

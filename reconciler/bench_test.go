@@ -129,8 +129,8 @@ func (d *desk) settle() {
 			d.l.take(changes, view)
 			worked = true
 		}
-		worked = d.work(d.l.links, lookLinks) || worked
-		worked = d.work(d.l.routes, lookRoutes) || worked
+		worked = d.work(d.l.links, linkWork) || worked
+		worked = d.work(d.l.routes, routeWork) || worked
 		answers := d.answers
 		d.answers = nil
 		for _, answer := range answers {
@@ -151,10 +151,10 @@ func (d *desk) settle() {
 	}
 }
 
-func (d *desk) work(q queue, what look) (worked bool) {
+func (d *desk) work(q queue, what workKind) (worked bool) {
 	for q.Len() > 0 {
 		id, _ := q.Get()
-		d.l.look(id, what)
+		d.l.reconcile(id, what)
 		q.Done(id)
 		worked = true
 	}

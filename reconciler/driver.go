@@ -239,8 +239,8 @@ func (d *driver) swept() {
 	d.batch.markAll()
 }
 
-// look does the next thing for the node, if the slot is free. It never blocks.
-func (d *driver) look(what look) {
+// reconcile does the next thing for the node, if the slot is free. It never blocks.
+func (d *driver) reconcile(what workKind) {
 	view := d.l.view()
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -251,7 +251,7 @@ func (d *driver) look(what look) {
 		d.requeue(what, viewDelay)
 		return
 	case d.flight != nil:
-		d.note(what)
+		d.markPending(what)
 		d.yieldList()
 		return
 	}
@@ -270,37 +270,37 @@ func (d *driver) look(what look) {
 }
 
 // next does the next thing for the node. d.mu is held.
-func (d *driver) next(view *fsm.View, node *fsm.Node, what look) {
+func (d *driver) next(view *fsm.View, node *fsm.Node, what workKind) {
 	switch {
 	case d.flight != nil:
-		d.note(what)
+		d.markPending(what)
 	case len(d.requests) > 0:
-		d.note(what)
+		d.markPending(what)
 		d.serve()
 	case time.Now().Before(d.pausedUntil):
 		d.requeue(what, time.Until(d.pausedUntil))
 	case d.listsTurn(view):
-		d.note(what)
+		d.markPending(what)
 		d.askLists()
 	case d.listsFirst:
-		d.note(what) // the turn of the lists wakes us
-	case what == lookLinks:
+		d.markPending(what) // the turn of the lists wakes us
+	case what == linkWork:
 		d.reconcileLinks(view, node)
 	default:
 		d.reconcileRoutes(view, node)
 	}
 }
 
-func (d *driver) note(what look) {
-	if what == lookLinks {
+func (d *driver) markPending(what workKind) {
+	if what == linkWork {
 		d.linksNoted = true
 	} else {
 		d.routesNoted = true
 	}
 }
 
-func (d *driver) requeue(what look, delay time.Duration) {
-	if what == lookLinks {
+func (d *driver) requeue(what workKind, delay time.Duration) {
+	if what == linkWork {
 		d.l.links.AddAfter(d.id, delay)
 	} else {
 		d.l.routes.AddAfter(d.id, delay)
@@ -416,7 +416,7 @@ func (d *driver) failed(err error) {
 	}
 	d.logger.Warn("request to the node failed", "session", d.session.Name, "error", err)
 	d.flight = nil
-	d.backOff(lookLinks)
+	d.backOff(linkWork)
 }
 
 // isUnreached reports whether an error is of the way to the node, not of the node.
@@ -426,7 +426,7 @@ func isUnreached(err error) bool {
 
 // backOff looks again after the next delay of the table, until the attempts are
 // used up; then the next event, session or sweep does.
-func (d *driver) backOff(what look) {
+func (d *driver) backOff(what workKind) {
 	d.attempts++
 	if d.attempts > d.l.MaxRequeues {
 		d.l.counters.abandoned.Add(1)

@@ -91,14 +91,14 @@ func (l *leadership) followSome(changes fsm.Changes, view *fsm.View) map[string]
 			}
 		}
 	}
-	carriers := newCarrierCache(view)
+	forwarders := newForwarderCache(view)
 	for _, change := range changes.Names {
 		var after []string
 		if record, ok := view.NameRecord(change.Name); ok {
 			after = record.Groups()
 		}
 		for _, groups := range [][]string{change.GroupsBefore, after} {
-			for _, id := range carriers.of(groups) {
+			for _, id := range forwarders.of(groups) {
 				if d, ok := l.driver(id); ok {
 					d.mark(change.Name, view.Index())
 					marked[id] = struct{}{}
@@ -182,18 +182,18 @@ func ends(change fsm.LinkChange, view *fsm.View) []string {
 	return ids
 }
 
-// carrierCache remembers who carries the names of a list of groups: a batch of
+// forwarderCache remembers who carries the names of a list of groups: a batch of
 // announcements mostly has few such lists.
-type carrierCache struct {
+type forwarderCache struct {
 	view  *fsm.View
 	known map[string][]string
 }
 
-func newCarrierCache(view *fsm.View) *carrierCache {
-	return &carrierCache{view: view, known: map[string][]string{}}
+func newForwarderCache(view *fsm.View) *forwarderCache {
+	return &forwarderCache{view: view, known: map[string][]string{}}
 }
 
-func (c *carrierCache) of(groups []string) []string {
+func (c *forwarderCache) of(groups []string) []string {
 	if len(groups) == 0 {
 		return nil
 	}

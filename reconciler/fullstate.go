@@ -50,10 +50,10 @@ func (d *driver) fullState(view *fsm.View, node *fsm.Node, dial []*fsm.Link) *co
 		}
 	}
 	command.ConnectionsToCreate = append(kept, command.ConnectionsToCreate...)
-	fan := view.ForwardingLinks(node.ID)
+	forwarding := view.ForwardingLinks(node.ID)
 	size, left := proto.Size(command), 0
 	for record := range view.Names() {
-		for link := range fan.Links(record) {
+		for link := range forwarding.Links(record) {
 			if link.Status != fsm.LinkApplied || !d.mirror.repeat(link.ID, unique.Make(record.Name)) {
 				continue
 			}

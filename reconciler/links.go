@@ -236,18 +236,18 @@ func (d *driver) linksDialled(links []*fsm.Link, acks map[string]*controllerpb.C
 	var outcome []*slimcppb.LinkAck
 	for _, link := range links {
 		ack := acks[link.ID]
-		told := &slimcppb.LinkAck{LinkId: link.ID, Revision: link.SourceRevision, Success: ack.GetSuccess(), Error: ack.GetErrorMsg()}
-		count(d.l.counters.linksDialled, told.Success)
+		result := &slimcppb.LinkAck{LinkId: link.ID, Revision: link.SourceRevision, Success: ack.GetSuccess(), Error: ack.GetErrorMsg()}
+		count(d.l.counters.linksDialled, result.Success)
 		if ack == nil {
-			told.Error = "the node's answer does not mention the link"
+			result.Error = "the node's answer does not mention the link"
 		}
-		if told.Success {
+		if result.Success {
 			d.linkHeld(link)
 		} else {
 			delete(d.mirror.links, link.ID)
-			d.logger.Warn("link failed", "link", link.ID, "endpoint", link.Endpoint, "error", told.Error)
+			d.logger.Warn("link failed", "link", link.ID, "endpoint", link.Endpoint, "error", result.Error)
 		}
-		outcome = append(outcome, told)
+		outcome = append(outcome, result)
 	}
 	return outcome
 }

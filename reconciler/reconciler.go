@@ -231,8 +231,8 @@ func (l *leadership) run(ctx context.Context) {
 	group.Go(func() { l.makeLinks(ctx) })
 	group.Go(func() { l.renderSegments(ctx) })
 	for range l.Workers {
-		group.Go(func() { work(l.links, func(id string) { l.look(id, lookLinks) }) })
-		group.Go(func() { work(l.routes, func(id string) { l.look(id, lookRoutes) }) })
+		group.Go(func() { work(l.links, func(id string) { l.reconcile(id, linkWork) }) })
+		group.Go(func() { work(l.routes, func(id string) { l.reconcile(id, routeWork) }) })
 	}
 	group.Go(func() { work(l.timers, l.tick) })
 	<-ctx.Done()
@@ -285,17 +285,17 @@ func (l *leadership) stopDrivers() {
 	}
 }
 
-// what a queue wants looked at.
-type look int
+// workKind is what a queue wants reconciled.
+type workKind int
 
 const (
-	lookLinks look = iota
-	lookRoutes
+	linkWork workKind = iota
+	routeWork
 )
 
-func (l *leadership) look(id string, what look) {
+func (l *leadership) reconcile(id string, what workKind) {
 	if d, ok := l.driver(id); ok {
-		d.look(what)
+		d.reconcile(what)
 	}
 }
 

@@ -31,7 +31,7 @@ type step struct {
 // reconcileRoutes sends the next difference between what the node holds and what
 // it should hold. Called with the lock held and the slot free.
 func (d *driver) reconcileRoutes(view *fsm.View, node *fsm.Node) {
-	fan := view.ForwardingLinks(d.id)
+	forwarding := view.ForwardingLinks(d.id)
 	if d.staleMirror(view) {
 		d.needLists()
 		d.routesNoted = true
@@ -42,16 +42,16 @@ func (d *driver) reconcileRoutes(view *fsm.View, node *fsm.Node) {
 		if !d.batch.waiting() {
 			return
 		}
-		d.batch.start(view.Index(), func() ([]fsm.Name, bool) { return d.differing(view, node, fan) })
+		d.batch.start(view.Index(), func() ([]fsm.Name, bool) { return d.differing(view, node, forwarding) })
 	}
-	next := d.nextStep(view, node, fan)
+	next := d.nextStep(view, node, forwarding)
 	switch {
 	case len(next.deletes) > 0:
 		d.sendDeletes(next.deletes)
 	case len(next.sets) > 0:
 		d.sendSets(view, node, next)
 	default:
-		d.confirm(view, node, fan)
+		d.confirm(view, node, forwarding)
 	}
 }
 
@@ -78,7 +78,7 @@ func (d *driver) staleMirror(view *fsm.View) bool {
 
 // differing returns every name of which the node holds too many or too few
 // routes, and whether something was stamped since the node's last confirmation.
-func (d *driver) differing(view *fsm.View, node *fsm.Node, fan fsm.ForwardingLinks) ([]fsm.Name, bool) {
+func (d *driver) differing(view *fsm.View, node *fsm.Node, forwarding fsm.ForwardingLinks) ([]fsm.Name, bool) {
 	differ := map[fsm.Name]struct{}{}
 	kept := map[string]int{} // routes that the node holds and should, by link
 	stamped := false
@@ -99,7 +99,7 @@ func (d *driver) differing(view *fsm.View, node *fsm.Node, fan fsm.ForwardingLin
 			continue
 		}
 		for handle := range held.routes {
-			if !wanted(view, fan, id, handle.Value()) {
+			if !wanted(view, forwarding, id, handle.Value()) {
 				differ[handle.Value()] = struct{}{}
 			}
 		}
@@ -119,12 +119,12 @@ func (d *driver) lacks(link *fsm.Link, name nameHandle) bool {
 
 // wanted reports whether the node should hold a route, whatever the state of its
 // link.
-func wanted(view *fsm.View, fan fsm.ForwardingLinks, linkID string, name fsm.Name) bool {
+func wanted(view *fsm.View, forwarding fsm.ForwardingLinks, linkID string, name fsm.Name) bool {
 	record, ok := view.NameRecord(name)
 	if !ok {
 		return false
 	}
-	for link := range fan.Links(record) {
+	for link := range forwarding.Links(record) {
 		if link.ID == linkID {
 			return true
 		}
@@ -133,11 +133,11 @@ func wanted(view *fsm.View, fan fsm.ForwardingLinks, linkID string, name fsm.Nam
 }
 
 // nextStep compares names of the batch until a command is full.
-func (d *driver) nextStep(view *fsm.View, node *fsm.Node, fan fsm.ForwardingLinks) step {
+func (d *driver) nextStep(view *fsm.View, node *fsm.Node, forwarding fsm.ForwardingLinks) step {
 	var next step
 	size := 0
 	for i, name := range d.batch.rest() {
-		deletes, sets := d.compare(view, node, fan, name)
+		deletes, sets := d.compare(view, node, forwarding, name)
 		for _, key := range slices.Concat(deletes, sets) {
 			size += proto.Size(push.Route(name, key.linkID)) + routeWire
 		}
@@ -154,14 +154,14 @@ func (d *driver) nextStep(view *fsm.View, node *fsm.Node, fan fsm.ForwardingLink
 }
 
 // compare returns what of a name the node must delete and set.
-func (d *driver) compare(view *fsm.View, node *fsm.Node, fan fsm.ForwardingLinks, name fsm.Name) (deletes, sets []routeKey) {
+func (d *driver) compare(view *fsm.View, node *fsm.Node, forwarding fsm.ForwardingLinks, name fsm.Name) (deletes, sets []routeKey) {
 	handle := unique.Make(name)
 	record, announced := view.NameRecord(name)
 	if !announced || record.Revision > node.Acked {
 		d.batch.relevant = true
 	}
 	if announced {
-		for link := range fan.Links(record) {
+		for link := range forwarding.Links(record) {
 			if !d.lacks(link, handle) {
 				continue
 			}
@@ -180,7 +180,7 @@ func (d *driver) compare(view *fsm.View, node *fsm.Node, fan fsm.ForwardingLinks
 	}
 	for id, held := range d.mirror.links {
 		route, ok := held.routes[handle]
-		if !ok || wanted(view, fan, id, name) {
+		if !ok || wanted(view, forwarding, id, name) {
 			continue
 		}
 		d.batch.relevant = true
@@ -341,14 +341,14 @@ func (d *driver) routeFailed(view *fsm.View, node *fsm.Node, key routeKey, text 
 
 // confirm ends a batch: the node holds everything that the view wanted when the
 // batch was opened, apart from what it refused.
-func (d *driver) confirm(view *fsm.View, node *fsm.Node, fan fsm.ForwardingLinks) {
+func (d *driver) confirm(view *fsm.View, node *fsm.Node, forwarding fsm.ForwardingLinks) {
 	index, relevant, refused := d.batch.index, d.batch.relevant, d.batch.refused
 	if d.batch.blocked {
 		index = 0
 	}
 	d.batch.close()
 	d.routesNoted = d.routesNoted || d.batch.waiting()
-	failed := d.currentFailures(view, fan)
+	failed := d.currentFailures(view, forwarding)
 	switch {
 	case refused && len(failed) > 0:
 		d.retryFailures()
@@ -372,10 +372,10 @@ func (d *driver) confirm(view *fsm.View, node *fsm.Node, fan fsm.ForwardingLinks
 
 // currentFailures are the refused routes that are still wanted, for the state to
 // keep, by link and name.
-func (d *driver) currentFailures(view *fsm.View, fan fsm.ForwardingLinks) []*slimcppb.RouteFailure {
+func (d *driver) currentFailures(view *fsm.View, forwarding fsm.ForwardingLinks) []*slimcppb.RouteFailure {
 	var current []fsm.RouteFailure
 	for key, failure := range d.failures {
-		if !wanted(view, fan, key.linkID, key.name.Value()) {
+		if !wanted(view, forwarding, key.linkID, key.name.Value()) {
 			delete(d.failures, key)
 			continue
 		}

@@ -74,8 +74,8 @@ func lag(t *testing.T, play func(l *lagging)) {
 		ctx, cancel := context.WithCancel(t.Context())
 		var running sync.WaitGroup
 		running.Go(func() { l.outbox.run(ctx) })
-		running.Go(func() { work(l.links, func(id string) { l.look(id, lookLinks) }) })
-		running.Go(func() { work(l.routes, func(id string) { l.look(id, lookRoutes) }) })
+		running.Go(func() { work(l.links, func(id string) { l.reconcile(id, linkWork) }) })
+		running.Go(func() { work(l.routes, func(id string) { l.reconcile(id, routeWork) }) })
 		running.Go(func() { work(l.timers, l.tick) })
 		defer func() {
 			cancel()

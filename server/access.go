@@ -80,7 +80,7 @@ func nodesLogin(users *login.Login) southbound.Login {
 	return func(ctx context.Context) error {
 		_, err := users.Caller(ctx)
 		if errors.Is(err, login.ErrLater) {
-			return fmt.Errorf("%w: %w", southbound.ErrUnjudged, err)
+			return fmt.Errorf("%w: %w", southbound.ErrAuthUnavailable, err)
 		}
 		return err
 	}

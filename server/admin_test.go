@@ -137,7 +137,7 @@ func TestProbesBeforeTheStateIsRead(t *testing.T) {
 // A process in which something is stuck is restarted by who probes it.
 func TestLivenessOfAStuckProcess(t *testing.T) {
 	g := &gate{listeners: &door{}, logger: hclog.NewNullLogger(), setReady: func(bool) {}, notReadyReason: func() string { return "" }, problem: func() string { return "" }}
-	if err := g.look(); err != nil {
+	if err := g.update(); err != nil {
 		t.Fatal(err)
 	}
 	s := &Server{}
@@ -153,7 +153,7 @@ func TestLivenessOfAStuckProcess(t *testing.T) {
 	if problem := loop(); problem != "" {
 		t.Error(problem)
 	}
-	g.looked.Store(new(time.Now().Add(-time.Minute)))
+	g.updated.Store(new(time.Now().Add(-time.Minute)))
 	if problem := loop(); problem == "" {
 		t.Error("it lives")
 	}

@@ -75,12 +75,12 @@ func (s *Server) followCertificates(ctx context.Context) {
 			default:
 			}
 		}
-		s.certificates.look(time.Now())
+		s.certificates.update(time.Now())
 	}
 }
 
-// look reads the files, and opens or closes listeners. One goroutine at a time calls it.
-func (c *certificates) look(now time.Time) {
+// update reads the files, and opens or closes listeners. One goroutine at a time calls it.
+func (c *certificates) update(now time.Time) {
 	c.mu.Lock()
 	list := c.list
 	c.mu.Unlock()

@@ -52,10 +52,10 @@ func newCertified(t *testing.T) *certified {
 	return c
 }
 
-// look lets time pass and has the files read.
-func (c *certified) look(later time.Duration) {
+// update lets time pass and has the files read.
+func (c *certified) update(later time.Duration) {
 	c.now = c.now.Add(later)
-	c.certificates.look(c.now)
+	c.certificates.update(c.now)
 }
 
 // want checks whether the listeners take connections.
@@ -88,8 +88,8 @@ func TestListenerWithoutAValidCertificateIsClosed(t *testing.T) {
 	if err := c.servers.resume(); err != nil {
 		t.Fatal(err)
 	}
-	c.look(0)
-	c.look(time.Minute)
+	c.update(0)
+	c.update(time.Minute)
 	c.want("without a certificate", false, true)
 	if lines := c.lines("[ERROR]"); len(lines) != 1 || !strings.Contains(lines[0], "listener=southbound[0]") || !strings.Contains(lines[0], "south.pem") {
 		t.Errorf("errors: %q", lines)
@@ -99,11 +99,11 @@ func TestListenerWithoutAValidCertificateIsClosed(t *testing.T) {
 	}
 
 	c.authority.Issue(t, "south")
-	c.look(0)
+	c.update(0)
 	c.want("with a certificate", true, true)
 	c.shake()
 
-	c.look(2 * time.Hour)
+	c.update(2 * time.Hour)
 	c.want("when it has expired", false, true)
 	if lines := c.lines("[ERROR]"); len(lines) != 2 || !strings.Contains(lines[1], "expired") {
 		t.Errorf("errors: %q", lines)
@@ -113,7 +113,7 @@ func TestListenerWithoutAValidCertificateIsClosed(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.authority.IssueUntil(t, c.now.Add(time.Hour), "south")
-	c.look(0)
+	c.update(0)
 	c.want("when nodes must not come", false, false)
 	if err := c.servers.resume(); err != nil {
 		t.Fatal(err)
@@ -157,19 +157,19 @@ func TestCertificateStaysUntilItsFilesAreGood(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.authority.IssueUntil(t, c.now.Add(100*24*time.Hour), "south")
-	c.look(0)
+	c.update(0)
 	before := c.security.Expires()
 	if err := os.WriteFile(c.authority.Path("south.key"), []byte("half a"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	c.look(time.Second)
-	c.look(time.Second)
+	c.update(time.Second)
+	c.update(time.Second)
 	c.want("with a bad file", true, true)
 	if warnings := c.lines("[WARN]"); len(warnings) != 1 || len(c.lines("[ERROR]")) != 0 {
 		t.Errorf("the log is:\n%s", &c.log)
 	}
 	c.authority.IssueUntil(t, c.now.Add(200*24*time.Hour), "south")
-	c.look(time.Second)
+	c.update(time.Second)
 	if expires := c.security.Expires(); !expires.After(before) {
 		t.Errorf("it still expires at %s", expires)
 	}
@@ -180,21 +180,21 @@ func TestCertificateThatExpiresSoonIsNamedOnceADay(t *testing.T) {
 	const day = 24 * time.Hour
 	c := newCertified(t)
 	c.authority.IssueUntil(t, c.now.Add(15*day), "south")
-	c.look(0)
+	c.update(0)
 	if len(c.lines("[WARN]")) != 0 {
 		t.Errorf("15 days before:\n%s", &c.log)
 	}
-	c.look(day + time.Hour)
-	c.look(10 * time.Second)
+	c.update(day + time.Hour)
+	c.update(10 * time.Second)
 	if lines := c.lines("[WARN]"); len(lines) != 1 || !strings.Contains(lines[0], "listener=southbound[0]") {
 		t.Errorf("less than 14 days before: %q", lines)
 	}
-	c.look(day)
+	c.update(day)
 	if lines := c.lines("[WARN]"); len(lines) != 2 {
 		t.Errorf("a day later: %q", lines)
 	}
 	c.authority.IssueUntil(t, c.now.Add(90*day), "south")
-	c.look(day)
+	c.update(day)
 	if lines := c.lines("[WARN]"); len(lines) != 2 {
 		t.Errorf("when it was renewed: %q", lines)
 	}

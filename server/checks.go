@@ -47,7 +47,7 @@ var checks = []check{
 		if s.replica.Fenced() != "" { // which says more
 			return ""
 		}
-		return s.distrusted()
+		return s.corruption()
 	}},
 	{"connections", true, func(s *Server) string {
 		if s.nodeConns.Full() {
@@ -88,14 +88,14 @@ func (s *Server) firstProblem(pauses bool) string {
 	return ""
 }
 
-// distrusted says why this replica's state must not be served, "" if it may.
-func (s *Server) distrusted() string {
-	if override := s.options.Overrides.Distrusted; override != nil {
+// corruption says why this replica's state must not be served, "" if it may.
+func (s *Server) corruption() string {
+	if override := s.options.Overrides.Corruption; override != nil {
 		if why := override(); why != "" {
 			return why
 		}
 	}
-	return s.replica.Distrusted()
+	return s.replica.Corruption()
 }
 
 // notReadyReason says why nodes must not be let in, "" if they may.

@@ -74,7 +74,7 @@ func (s *Server) listenPeers(peers *cluster.Peers, section *config.Cluster) erro
 	if err != nil {
 		return fmt.Errorf("cluster.endpoint: %w", err)
 	}
-	s.certificates.look(time.Now())
+	s.certificates.update(time.Now())
 	return nil
 }
 
@@ -100,7 +100,7 @@ func (s *Server) openReplica(ctx context.Context) error {
 	}
 	options.EncryptionKeys, options.ImportSecret = s.keyring.IDs(), s.keyring.Import
 	if options.Peers != nil {
-		options.Peers.MaxHandshakes, options.Peers.Memory = s.plan.Strangers, s.callsMemory
+		options.Peers.MaxHandshakes, options.Peers.Memory = s.plan.NonMembers, s.callsMemory
 	}
 	if s.replica, err = cluster.Open(ctx, options, s.store, s.logger.Named("cluster")); err != nil && options.Peers != nil {
 		if closeErr := options.Peers.Listener.Close(); !errors.Is(closeErr, net.ErrClosed) {

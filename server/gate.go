@@ -41,7 +41,7 @@ type gate struct {
 
 	open    bool
 	serving atomic.Bool
-	looked  atomic.Pointer[time.Time] // when look ended last
+	updated atomic.Pointer[time.Time] // when update ended last
 	ready   bool                      // that was told last
 	why     string                    // that was logged last
 }
@@ -64,12 +64,12 @@ func (g *gate) serve(serving bool) {
 	g.setReady(ready)
 }
 
-// sinceCheck is how long ago look ended last. Any goroutine may ask.
-func (g *gate) sinceCheck() time.Duration { return time.Since(*g.looked.Load()) }
+// sinceCheck is how long ago update ended last. Any goroutine may ask.
+func (g *gate) sinceCheck() time.Duration { return time.Since(*g.updated.Load()) }
 
-// look opens or closes the gate if that is due.
-func (g *gate) look() error {
-	defer func() { g.looked.Store(new(time.Now())) }()
+// update opens or closes the gate if that is due.
+func (g *gate) update() error {
+	defer func() { g.updated.Store(new(time.Now())) }()
 	why := g.notReadyReason()
 	if why != g.why && why != "" {
 		level := hclog.Warn
@@ -108,7 +108,7 @@ func (g *gate) run(ctx context.Context) {
 		case <-ticker.C:
 		case <-g.changed:
 		}
-		if err := g.look(); err != nil {
+		if err := g.update(); err != nil {
 			g.logger.Error("cannot pause or resume the southbound listeners: check their endpoints", "error", err)
 		}
 	}

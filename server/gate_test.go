@@ -44,7 +44,7 @@ func TestGate(t *testing.T) {
 		{"", nil, true},
 	} {
 		why, door.stuck = step.why, step.stuck
-		if err := g.look(); !errors.Is(err, step.stuck) {
+		if err := g.update(); !errors.Is(err, step.stuck) {
 			t.Errorf("step %d: %v", i, err)
 		}
 		if door.open != step.open || ready != step.open {
@@ -56,16 +56,16 @@ func TestGate(t *testing.T) {
 	}
 	// A replica that is not healthy keeps its nodes, and says that it is not.
 	for _, problem = range []string{"it applies nothing", ""} {
-		if err := g.look(); err != nil || !door.open || !g.serves() || ready != (problem == "") {
+		if err := g.update(); err != nil || !door.open || !g.serves() || ready != (problem == "") {
 			t.Errorf("%q: %v, open %v, ready %v", problem, err, door.open, ready)
 		}
 	}
 	why, door.stuck = "no leader is known", stuck
-	if err := g.look(); !errors.Is(err, stuck) || ready || g.serves() {
+	if err := g.update(); !errors.Is(err, stuck) || ready || g.serves() {
 		t.Errorf("a door that cannot be closed: %v, ready %v", err, ready)
 	}
 	door.stuck = nil
-	if err := g.look(); err != nil || door.open {
+	if err := g.update(); err != nil || door.open {
 		t.Errorf("it is not tried again: %v, open %v", err, door.open)
 	}
 }

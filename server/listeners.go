@@ -106,7 +106,7 @@ func (s *Server) listen() (*grpcServers, error) {
 		all.south = append(all.south, each)
 		s.certificates.add(settings.Key, security, func(valid bool) error { return all.certify(each, valid) })
 	}
-	s.certificates.look(time.Now())
+	s.certificates.update(time.Now())
 	return all, nil
 }
 

@@ -35,8 +35,8 @@ type peers struct {
 	server *Server
 }
 
-// Distrusted implements relay.Peers.
-func (p peers) Distrusted() string { return p.server.distrusted() }
+// Corruption implements relay.Peers.
+func (p peers) Corruption() string { return p.server.corruption() }
 
 func (r *backgroundRelay) start() {
 	if r.alone {

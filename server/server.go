@@ -62,8 +62,8 @@ type Options struct {
 type Overrides struct {
 	// Dial opens the connections to other replicas.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
-	// Distrusted adds a reason why the replica's state must not be served, "" for none.
-	Distrusted func() string
+	// Corruption adds a reason why the replica's state must not be served, "" for none.
+	Corruption func() string
 	// LeaderTimeout is that of protocol A2, OrphanTimeout and OrphanSpread are those of
 	// D4, and DepartureHold is that of D3.
 	LeaderTimeout               time.Duration
@@ -321,7 +321,7 @@ func (s *Server) serveNodes(ctx context.Context) error {
 		listeners: s.grpcServers, logger: s.logger, setReady: s.health.SetReady, notReadyReason: s.notReadyReason, problem: s.problem,
 		changed: s.nodeConns.Changed(),
 	}
-	if err := gate.look(); err != nil {
+	if err := gate.update(); err != nil {
 		return err
 	}
 	s.gate.Store(gate)

@@ -31,7 +31,7 @@ type nodeSVIDs struct{ *spire.Nodes }
 func (n nodeSVIDs) Prove(group, node, token string) (string, error) {
 	id, err := n.Nodes.Prove(group, node, token)
 	if errors.Is(err, spire.ErrUnavailable) {
-		err = fmt.Errorf("%w: %w", southbound.ErrUnjudged, err)
+		err = fmt.Errorf("%w: %w", southbound.ErrAuthUnavailable, err)
 	}
 	return id, err
 }

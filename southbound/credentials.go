@@ -33,12 +33,12 @@ type Authenticator interface {
 var errNoGroup = errors.New("a node without a group cannot prove who it is")
 
 // errNoAgent: this replica was started without one, and its listeners are about to pause.
-var errNoAgent = fmt.Errorf("%w: this replica has no SPIRE agent", ErrUnjudged)
+var errNoAgent = fmt.Errorf("%w: this replica has no SPIRE agent", ErrAuthUnavailable)
 
 // SVIDs judges the JWT-SVIDs of nodes.
 type SVIDs interface {
 	// Prove returns the SPIFFE id of a node's token if that is one of its group. It does
-	// not block. An error may wrap ErrUnjudged.
+	// not block. An error may wrap ErrAuthUnavailable.
 	Prove(group, node, token string) (spiffeID string, err error)
 }
 
@@ -59,7 +59,7 @@ func (a fleetAuthenticator) Authenticate(view *fsm.View, c Credentials) (auth.Pr
 		secret, ok := view.Secret(c.Group)
 		value, err := a.keyring.Decrypt(secret.Proto())
 		if err != nil {
-			return auth.Proof{}, fmt.Errorf("%w: %w", ErrUnjudged, err)
+			return auth.Proof{}, fmt.Errorf("%w: %w", ErrAuthUnavailable, err)
 		}
 		verifier := auth.NewVerifier(func(string) ([]byte, bool) { return value, ok })
 		return verifier.Verify(c.Group, c.Node, c.Token, c.ReceivedAt)

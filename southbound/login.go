@@ -12,12 +12,12 @@ import (
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 )
 
-// ErrUnjudged is wrapped by errors about credentials that cannot be judged yet. The node
+// ErrAuthUnavailable is wrapped by errors about credentials that cannot be judged yet. The node
 // waits: it would not come back after a refusal.
-var ErrUnjudged = errors.New("credentials cannot be judged yet")
+var ErrAuthUnavailable = errors.New("credentials cannot be judged yet")
 
 // Login judges the headers of a stream, before the node gets any. It may block for some
-// seconds. An error that wraps ErrUnjudged is no refusal: the login is asked again. An error
+// seconds. An error that wraps ErrAuthUnavailable is no refusal: the login is asked again. An error
 // due to the end of the context has to wrap it, too.
 type Login func(ctx context.Context) error
 
@@ -64,7 +64,7 @@ func (st *stream) awaitLogin(login Login) (judged bool, err error) {
 		if err == nil {
 			return true, nil
 		}
-		if !errors.Is(err, ErrUnjudged) {
+		if !errors.Is(err, ErrAuthUnavailable) {
 			if st.ctx.Err() != nil {
 				return false, context.Cause(st.ctx)
 			}

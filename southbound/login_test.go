@@ -19,7 +19,7 @@ type absent struct{ back atomic.Bool }
 
 func (a *absent) Authenticate(*fsm.View, southbound.Credentials) (auth.Proof, error) {
 	if !a.back.Load() {
-		return auth.Proof{}, fmt.Errorf("%w: nobody answers", southbound.ErrUnjudged)
+		return auth.Proof{}, fmt.Errorf("%w: nobody answers", southbound.ErrAuthUnavailable)
 	}
 	return auth.Proof{}, nil
 }

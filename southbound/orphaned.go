@@ -28,8 +28,8 @@ type Leadership interface {
 	// LeaderElsewhere reports whether this replica, which knows no leader, can reach
 	// a member that has one. It may block until the context ends.
 	LeaderElsewhere(ctx context.Context) bool
-	// Distrusted says why this replica's state must not be served, "" if it may.
-	Distrusted() string
+	// Corruption says why this replica's state must not be served, "" if it may.
+	Corruption() string
 }
 
 // OrphanOptions say when streams end that no leader reaches.
@@ -62,9 +62,9 @@ func (s *Service) EndOrphaned(ctx context.Context, options OrphanOptions) {
 		if len(streams) == 0 {
 			continue
 		}
-		if reason := o.Leadership.Distrusted(); reason != "" {
+		if reason := o.Leadership.Corruption(); reason != "" {
 			o.Logger.Warn("ending the nodes' streams", "streams", len(streams), "within", o.Spread, "reason", reason)
-			shed(ctx, streams, o.Spread, errDistrusted)
+			shed(ctx, streams, o.Spread, errCorrupt)
 			continue
 		}
 		if !o.orphaned(ctx) {

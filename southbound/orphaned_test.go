@@ -30,7 +30,7 @@ func (p *peers) LeaderElsewhere(context.Context) bool {
 	return p.elsewhere
 }
 
-func (p *peers) Distrusted() string { return "" }
+func (p *peers) Corruption() string { return "" }
 
 func (p *peers) setKnown(known bool) {
 	p.mu.Lock()

@@ -29,7 +29,7 @@ func (st *stream) refuse(reason error) error {
 	switch reason = st.judge(view); {
 	case reason == nil:
 		return st.serveNode()
-	case errors.Is(reason, ErrUnjudged):
+	case errors.Is(reason, ErrAuthUnavailable):
 		return st.waitInQuarantine(reason)
 	}
 	return st.sayRefused(reason)
@@ -78,7 +78,7 @@ func (st *stream) waitInQuarantine(reason error) error {
 	var tries retry.Backoff
 	for {
 		if view, ok := st.leadersView(); ok {
-			if reason = st.judge(view); !errors.Is(reason, ErrUnjudged) {
+			if reason = st.judge(view); !errors.Is(reason, ErrAuthUnavailable) {
 				break
 			}
 		}

@@ -92,12 +92,12 @@ type Service struct {
 	maxPending      int
 	limits          limiter
 
-	counter      atomic.Uint64 // of session names
-	stats        stats
-	toldHeldBack atomic.Bool
-	lostSessions *LostSessions
-	quarantine   *room
-	flapping     flappingNodes
+	counter        atomic.Uint64 // of session names
+	stats          stats
+	loggedHeldBack atomic.Bool
+	lostSessions   *LostSessions
+	quarantine     *room
+	flapping       flappingNodes
 	// unregistered are the streams that have their headers and no answer yet.
 	unregistered *room
 
@@ -271,7 +271,7 @@ func (s *Service) Close() {
 // heldBack notes that a stream waits for its headers. The log says it once.
 func (s *Service) heldBack() {
 	s.stats.heldBack.Add(1)
-	if s.toldHeldBack.CompareAndSwap(false, true) {
+	if s.loggedHeldBack.CompareAndSwap(false, true) {
 		s.logger.Warn("many streams have not registered a node: newer ones wait for their headers", "streams", maxUnregistered)
 	}
 }

@@ -82,12 +82,12 @@ func (p *proposals) register() bool {
 			}
 			p.admitted = p.admitted || p.wasAdmitted()
 			p.rename()
-		case err == nil && errors.Is(result.Err, fsm.ErrUnjudged):
+		case err == nil && errors.Is(result.Err, fsm.ErrReauthenticate):
 			// The log itself says so: no leader need confirm what this view refuses.
 			if s.store.WaitApplied(p.ctx, result.Index) != nil {
 				return false
 			}
-			if reason := p.judge(s.store.View()); reason != nil && !errors.Is(reason, ErrUnjudged) {
+			if reason := p.judge(s.store.View()); reason != nil && !errors.Is(reason, ErrAuthUnavailable) {
 				p.refused <- reason
 				return false
 			}

@@ -217,7 +217,7 @@ func (st *stream) serve(login Login) error {
 		st.service.stats.countMalformed("registration")
 	}
 	if !judged {
-		defer st.enterQuarantine(ErrUnjudged)()
+		defer st.enterQuarantine(ErrAuthUnavailable)()
 		return st.drain()
 	}
 	if reason := st.judge(view); reason != nil {

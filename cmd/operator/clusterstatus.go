@@ -42,7 +42,7 @@ func (t *tree) showClusterStatus(command *cobra.Command, wait, judged bool) erro
 	}
 	var answer *slimcppb.ClusterStatusResponse
 	err := t.connectServers(command, limit, "cluster status", func(ctx context.Context, servers *servers) (err error) {
-		look := func(ctx context.Context) (answer *slimcppb.ClusterStatusResponse, err error) {
+		poll := func(ctx context.Context) (answer *slimcppb.ClusterStatusResponse, err error) {
 			err = servers.call(ctx, func(ctx context.Context, connection *grpc.ClientConn) (err error) {
 				answer, err = slimcppb.NewClusterServiceClient(connection).ClusterStatus(ctx, &slimcppb.ClusterStatusRequest{})
 				return err
@@ -50,9 +50,9 @@ func (t *tree) showClusterStatus(command *cobra.Command, wait, judged bool) erro
 			return answer, err
 		}
 		if wait {
-			look = waiting(look, func(answer *slimcppb.ClusterStatusResponse) bool { return clusterProblem(answer) == "" })
+			poll = waiting(poll, func(answer *slimcppb.ClusterStatusResponse) bool { return clusterProblem(answer) == "" })
 		}
-		answer, err = look(ctx)
+		answer, err = poll(ctx)
 		return err
 	})
 	if err != nil {

@@ -53,7 +53,7 @@ func (t *tree) status(command *cobra.Command, wait, expectAll bool) error {
 	var answer *slimcppb.ConvergenceResponse
 	err := t.connectServers(command, limit, "status", func(ctx context.Context, servers *servers) (err error) {
 		limit = servers.limit
-		look := func(ctx context.Context) (answer *slimcppb.ConvergenceResponse, err error) {
+		poll := func(ctx context.Context) (answer *slimcppb.ConvergenceResponse, err error) {
 			err = servers.call(ctx, func(ctx context.Context, connection *grpc.ClientConn) (err error) {
 				answer, err = slimcppb.NewClusterServiceClient(connection).Convergence(ctx, &slimcppb.ConvergenceRequest{})
 				return err
@@ -61,9 +61,9 @@ func (t *tree) status(command *cobra.Command, wait, expectAll bool) error {
 			return answer, err
 		}
 		if wait {
-			look = waiting(look, converged)
+			poll = waiting(poll, converged)
 		}
-		answer, err = look(ctx)
+		answer, err = poll(ctx)
 		return err
 	})
 	if err != nil {

@@ -82,7 +82,7 @@ func checkFile(path string, instead map[string]string) (found []string, err erro
 		if kind != token.IDENT && kind != token.COMMENT && kind != token.STRING {
 			continue
 		}
-		for _, word := range split(text) {
+		for _, word := range split(wireNames.ReplaceAllString(text, "")) {
 			for _, form := range []string{word, strings.TrimSuffix(word, "s"), strings.TrimSuffix(word, "d"), strings.TrimSuffix(word, "ed")} {
 				if better, refused := instead[form]; refused {
 					found = append(found, fmt.Sprintf("%s: %q: say %q", files.Position(at), word, better))
@@ -92,6 +92,9 @@ func checkFile(path string, instead map[string]string) (found []string, err erro
 		}
 	}
 }
+
+// wireNames are two calls between replicas. Older versions know them by these names.
+var wireNames = regexp.MustCompile(`\b(ReplicaService_)?(Farewell|Pledge)(_FullMethodName)?\b`)
 
 var letters = regexp.MustCompile(`[A-Za-z]+`)
 

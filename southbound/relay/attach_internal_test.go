@@ -238,7 +238,7 @@ func (f *following) LeaderConn(bool) (*grpc.ClientConn, string, error) {
 
 func (f *following) LeaderKnown() (bool, time.Time)       { return true, time.Time{} }
 func (f *following) LeaderElsewhere(context.Context) bool { return false }
-func (f *following) Distrusted() string                   { return "" }
+func (f *following) Corruption() string                   { return "" }
 
 // Another replica may begin to lead while one stops: it is told, too, that the sessions
 // are over when the relay ends.

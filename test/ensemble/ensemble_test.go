@@ -78,8 +78,8 @@ type replica struct {
 	wrong atomic.Pointer[string]
 }
 
-// distrusted is what a test says of the replica's state.
-func (r *replica) distrusted() string {
+// corruption is what a test says of the replica's state.
+func (r *replica) corruption() string {
 	if wrong := r.wrong.Load(); wrong != nil {
 		return *wrong
 	}
@@ -185,7 +185,7 @@ func (e *ensemble) start(name string) *replica {
 	r := &replica{name: name}
 	r.server = server.New(server.Options{
 		Config: file, Version: "test", Logger: e.logger(name), Overrides: server.Overrides{
-			Dial: e.links.dialer(name), Distrusted: r.distrusted, DepartureHold: e.hold,
+			Dial: e.links.dialer(name), Corruption: r.corruption, DepartureHold: e.hold,
 			LeaderTimeout: orphanTimeout, OrphanTimeout: orphanTimeout, OrphanSpread: orphanSpread,
 		},
 	})

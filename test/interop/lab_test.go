@@ -151,7 +151,7 @@ type departure struct {
 }
 
 // eachDeparture runs a scenario with a killed node and with one that said
-// farewell. Nodes do not say it by themselves: for them it comes from a relay on
+// goodbye. Nodes do not say it by themselves: for them it comes from a relay on
 // their stream, or from a simulated node that takes their place.
 func eachDeparture(t *testing.T, scenario func(t *testing.T, leave departure)) {
 	t.Helper()

@@ -23,10 +23,10 @@ import (
 const (
 	// messageLimit is what a gRPC end takes unless it is told otherwise. Nothing
 	// may be larger; the relay itself takes more, to see it.
-	messageLimit   = 4 << 20
-	relayLimit     = 64 << 20
-	farewellID     = "farewell"
-	farewellAnswer = 10 * time.Second
+	messageLimit      = 4 << 20
+	relayLimit        = 64 << 20
+	deregisterID      = "goodbye"
+	deregisterTimeout = 10 * time.Second
 )
 
 // relay stands on the control stream between one real node and the replica. It
@@ -37,7 +37,7 @@ type relay struct {
 	endpoint string
 	target   string // the southbound listener
 	replica  controllerpb.ControllerServiceClient
-	answered chan struct{} // gets a value when the farewell is answered
+	answered chan struct{} // gets a value when the goodbye is answered
 	server   *grpc.Server  // nil while the node is refused
 	served   chan error    // gets the server's end
 
@@ -143,12 +143,12 @@ func (r *relay) OpenControlChannel(down grpc.BidiStreamingServer[controllerpb.Co
 		message, err := up.Recv()
 		if err != nil {
 			if stream.leaving.Load() {
-				// A node that has said farewell does not register again.
+				// A node that has said goodbye does not register again.
 				<-down.Context().Done()
 			}
 			return err
 		}
-		if message.GetDeregisterNodeResponse().GetOriginalMessageId() == farewellID {
+		if message.GetDeregisterNodeResponse().GetOriginalMessageId() == deregisterID {
 			r.answered <- struct{}{}
 			continue
 		}
@@ -181,21 +181,21 @@ func (r *relay) stream() *relayed {
 	return r.current
 }
 
-// deregister says farewell for the node, and returns when the replica has
+// deregister says goodbye for the node, and returns when the replica has
 // answered.
 func (r *relay) deregister(t *testing.T, n nodeSpec) {
 	t.Helper()
 	stream := r.stream()
 	stream.leaving.Store(true)
 	if err := stream.send(&controllerpb.ControlMessage{
-		MessageId: farewellID,
+		MessageId: deregisterID,
 		Payload: &controllerpb.ControlMessage_DeregisterNodeRequest{DeregisterNodeRequest: &controllerpb.DeregisterNodeRequest{
 			Node: &controllerpb.Node{Id: n.id},
 		}},
 	}); err != nil {
 		t.Fatal(err)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), farewellAnswer)
+	ctx, cancel := context.WithTimeout(t.Context(), deregisterTimeout)
 	defer cancel()
 	receive(ctx, t, r.answered, "answer to the deregistration of "+n.fullID())
 }

@@ -10,12 +10,12 @@ import (
 	"github.com/slim-cp/slim-cp/dataplane"
 )
 
-// farewell bounds the life of a stand-in, which needs a small part of it.
-const farewell = 10 * time.Second
+// standInTimeout bounds the life of a stand-in, which needs a small part of it.
+const standInTimeout = 10 * time.Second
 
 // standIn takes the place of a node that is gone, as its restarted process would:
 // it registers under the node's id and endpoint and announces what the node's
-// applications had. Then it says farewell on its own stream, which no real node
+// applications had. Then it says goodbye on its own stream, which no real node
 // does by itself.
 func standIn(t *testing.T, l *lab, spec nodeSpec, apps []*app) {
 	t.Helper()
@@ -37,7 +37,7 @@ func standIn(t *testing.T, l *lab, spec nodeSpec, apps []*app) {
 	if err := node.Start(); err != nil {
 		t.Fatal(err)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), farewell)
+	ctx, cancel := context.WithTimeout(t.Context(), standInTimeout)
 	defer cancel()
 	if err := node.WaitRegistered(ctx); err != nil {
 		t.Fatal(err)

@@ -701,7 +701,7 @@ type ReplicaDescription struct {
 	// At the last checkpoints, oldest first (protocol X4).
 	Hashes []*StateHash `protobuf:"bytes,17,rep,name=hashes,proto3" json:"hashes,omitempty"`
 	// Why its state is not to be used; empty if it is.
-	Distrusted string `protobuf:"bytes,18,opt,name=distrusted,proto3" json:"distrusted,omitempty"`
+	Corruption string `protobuf:"bytes,18,opt,name=corruption,proto3" json:"corruption,omitempty"`
 	// Why its last write to the log failed; empty: it did not.
 	DiskProblem string `protobuf:"bytes,19,opt,name=disk_problem,json=diskProblem,proto3" json:"disk_problem,omitempty"`
 	// Since its log or its snapshot grew; absent: it keeps neither.
@@ -868,9 +868,9 @@ func (x *ReplicaDescription) GetHashes() []*StateHash {
 	return nil
 }
 
-func (x *ReplicaDescription) GetDistrusted() string {
+func (x *ReplicaDescription) GetCorruption() string {
 	if x != nil {
-		return x.Distrusted
+		return x.Corruption
 	}
 	return ""
 }
@@ -1114,7 +1114,7 @@ func (x *JoinResponse) GetLeaderId() string {
 	return ""
 }
 
-type PledgeRequest struct {
+type BootstrapPromiseRequest struct {
 	state           protoimpl.MessageState `protogen:"open.v1"`
 	ReplicaId       string                 `protobuf:"bytes,1,opt,name=replica_id,json=replicaId,proto3" json:"replica_id,omitempty"`
 	BootstrapExpect uint32                 `protobuf:"varint,2,opt,name=bootstrap_expect,json=bootstrapExpect,proto3" json:"bootstrap_expect,omitempty"`
@@ -1122,20 +1122,20 @@ type PledgeRequest struct {
 	sizeCache       protoimpl.SizeCache
 }
 
-func (x *PledgeRequest) Reset() {
-	*x = PledgeRequest{}
+func (x *BootstrapPromiseRequest) Reset() {
+	*x = BootstrapPromiseRequest{}
 	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *PledgeRequest) String() string {
+func (x *BootstrapPromiseRequest) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*PledgeRequest) ProtoMessage() {}
+func (*BootstrapPromiseRequest) ProtoMessage() {}
 
-func (x *PledgeRequest) ProtoReflect() protoreflect.Message {
+func (x *BootstrapPromiseRequest) ProtoReflect() protoreflect.Message {
 	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -1147,26 +1147,26 @@ func (x *PledgeRequest) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use PledgeRequest.ProtoReflect.Descriptor instead.
-func (*PledgeRequest) Descriptor() ([]byte, []int) {
+// Deprecated: Use BootstrapPromiseRequest.ProtoReflect.Descriptor instead.
+func (*BootstrapPromiseRequest) Descriptor() ([]byte, []int) {
 	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{10}
 }
 
-func (x *PledgeRequest) GetReplicaId() string {
+func (x *BootstrapPromiseRequest) GetReplicaId() string {
 	if x != nil {
 		return x.ReplicaId
 	}
 	return ""
 }
 
-func (x *PledgeRequest) GetBootstrapExpect() uint32 {
+func (x *BootstrapPromiseRequest) GetBootstrapExpect() uint32 {
 	if x != nil {
 		return x.BootstrapExpect
 	}
 	return 0
 }
 
-type PledgeResponse struct {
+type BootstrapPromiseResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Granted       bool                   `protobuf:"varint,1,opt,name=granted,proto3" json:"granted,omitempty"`
 	Reason        string                 `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
@@ -1174,20 +1174,20 @@ type PledgeResponse struct {
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *PledgeResponse) Reset() {
-	*x = PledgeResponse{}
+func (x *BootstrapPromiseResponse) Reset() {
+	*x = BootstrapPromiseResponse{}
 	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *PledgeResponse) String() string {
+func (x *BootstrapPromiseResponse) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*PledgeResponse) ProtoMessage() {}
+func (*BootstrapPromiseResponse) ProtoMessage() {}
 
-func (x *PledgeResponse) ProtoReflect() protoreflect.Message {
+func (x *BootstrapPromiseResponse) ProtoReflect() protoreflect.Message {
 	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -1199,19 +1199,19 @@ func (x *PledgeResponse) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use PledgeResponse.ProtoReflect.Descriptor instead.
-func (*PledgeResponse) Descriptor() ([]byte, []int) {
+// Deprecated: Use BootstrapPromiseResponse.ProtoReflect.Descriptor instead.
+func (*BootstrapPromiseResponse) Descriptor() ([]byte, []int) {
 	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{11}
 }
 
-func (x *PledgeResponse) GetGranted() bool {
+func (x *BootstrapPromiseResponse) GetGranted() bool {
 	if x != nil {
 		return x.Granted
 	}
 	return false
 }
 
-func (x *PledgeResponse) GetReason() string {
+func (x *BootstrapPromiseResponse) GetReason() string {
 	if x != nil {
 		return x.Reason
 	}
@@ -1588,27 +1588,27 @@ func (x *ConfirmResponse) GetTerm() uint64 {
 	return 0
 }
 
-type FarewellRequest struct {
+type RemovalNoticeRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	ReplicaId     string                 `protobuf:"bytes,1,opt,name=replica_id,json=replicaId,proto3" json:"replica_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *FarewellRequest) Reset() {
-	*x = FarewellRequest{}
+func (x *RemovalNoticeRequest) Reset() {
+	*x = RemovalNoticeRequest{}
 	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *FarewellRequest) String() string {
+func (x *RemovalNoticeRequest) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*FarewellRequest) ProtoMessage() {}
+func (*RemovalNoticeRequest) ProtoMessage() {}
 
-func (x *FarewellRequest) ProtoReflect() protoreflect.Message {
+func (x *RemovalNoticeRequest) ProtoReflect() protoreflect.Message {
 	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -1620,38 +1620,38 @@ func (x *FarewellRequest) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use FarewellRequest.ProtoReflect.Descriptor instead.
-func (*FarewellRequest) Descriptor() ([]byte, []int) {
+// Deprecated: Use RemovalNoticeRequest.ProtoReflect.Descriptor instead.
+func (*RemovalNoticeRequest) Descriptor() ([]byte, []int) {
 	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{19}
 }
 
-func (x *FarewellRequest) GetReplicaId() string {
+func (x *RemovalNoticeRequest) GetReplicaId() string {
 	if x != nil {
 		return x.ReplicaId
 	}
 	return ""
 }
 
-type FarewellResponse struct {
+type RemovalNoticeResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *FarewellResponse) Reset() {
-	*x = FarewellResponse{}
+func (x *RemovalNoticeResponse) Reset() {
+	*x = RemovalNoticeResponse{}
 	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *FarewellResponse) String() string {
+func (x *RemovalNoticeResponse) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*FarewellResponse) ProtoMessage() {}
+func (*RemovalNoticeResponse) ProtoMessage() {}
 
-func (x *FarewellResponse) ProtoReflect() protoreflect.Message {
+func (x *RemovalNoticeResponse) ProtoReflect() protoreflect.Message {
 	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -1663,8 +1663,8 @@ func (x *FarewellResponse) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use FarewellResponse.ProtoReflect.Descriptor instead.
-func (*FarewellResponse) Descriptor() ([]byte, []int) {
+// Deprecated: Use RemovalNoticeResponse.ProtoReflect.Descriptor instead.
+func (*RemovalNoticeResponse) Descriptor() ([]byte, []int) {
 	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{20}
 }
 
@@ -1748,7 +1748,7 @@ func (*ReleaseResponse) Descriptor() ([]byte, []int) {
 	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{22}
 }
 
-type DistrustRequest struct {
+type CorruptionNoticeRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Reason string                 `protobuf:"bytes,1,opt,name=reason,proto3" json:"reason,omitempty"`
 	// Not 0: the replica had confirmed to have its log up to this index, and its log ends
@@ -1758,20 +1758,20 @@ type DistrustRequest struct {
 	sizeCache      protoimpl.SizeCache
 }
 
-func (x *DistrustRequest) Reset() {
-	*x = DistrustRequest{}
+func (x *CorruptionNoticeRequest) Reset() {
+	*x = CorruptionNoticeRequest{}
 	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *DistrustRequest) String() string {
+func (x *CorruptionNoticeRequest) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*DistrustRequest) ProtoMessage() {}
+func (*CorruptionNoticeRequest) ProtoMessage() {}
 
-func (x *DistrustRequest) ProtoReflect() protoreflect.Message {
+func (x *CorruptionNoticeRequest) ProtoReflect() protoreflect.Message {
 	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -1783,45 +1783,45 @@ func (x *DistrustRequest) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use DistrustRequest.ProtoReflect.Descriptor instead.
-func (*DistrustRequest) Descriptor() ([]byte, []int) {
+// Deprecated: Use CorruptionNoticeRequest.ProtoReflect.Descriptor instead.
+func (*CorruptionNoticeRequest) Descriptor() ([]byte, []int) {
 	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{23}
 }
 
-func (x *DistrustRequest) GetReason() string {
+func (x *CorruptionNoticeRequest) GetReason() string {
 	if x != nil {
 		return x.Reason
 	}
 	return ""
 }
 
-func (x *DistrustRequest) GetConfirmedIndex() uint64 {
+func (x *CorruptionNoticeRequest) GetConfirmedIndex() uint64 {
 	if x != nil {
 		return x.ConfirmedIndex
 	}
 	return 0
 }
 
-type DistrustResponse struct {
+type CorruptionNoticeResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *DistrustResponse) Reset() {
-	*x = DistrustResponse{}
+func (x *CorruptionNoticeResponse) Reset() {
+	*x = CorruptionNoticeResponse{}
 	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *DistrustResponse) String() string {
+func (x *CorruptionNoticeResponse) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*DistrustResponse) ProtoMessage() {}
+func (*CorruptionNoticeResponse) ProtoMessage() {}
 
-func (x *DistrustResponse) ProtoReflect() protoreflect.Message {
+func (x *CorruptionNoticeResponse) ProtoReflect() protoreflect.Message {
 	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -1833,8 +1833,8 @@ func (x *DistrustResponse) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use DistrustResponse.ProtoReflect.Descriptor instead.
-func (*DistrustResponse) Descriptor() ([]byte, []int) {
+// Deprecated: Use CorruptionNoticeResponse.ProtoReflect.Descriptor instead.
+func (*CorruptionNoticeResponse) Descriptor() ([]byte, []int) {
 	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{24}
 }
 
@@ -1912,8 +1912,8 @@ const file_proto_slimcp_v1_replica_proto_rawDesc = "" +
 	"\bdraining\x18\x10 \x01(\bR\bdraining\x12,\n" +
 	"\x06hashes\x18\x11 \x03(\v2\x14.slimcp.v1.StateHashR\x06hashes\x12\x1e\n" +
 	"\n" +
-	"distrusted\x18\x12 \x01(\tR\n" +
-	"distrusted\x12!\n" +
+	"corruption\x18\x12 \x01(\tR\n" +
+	"corruption\x12!\n" +
 	"\fdisk_problem\x18\x13 \x01(\tR\vdiskProblem\x12'\n" +
 	"\rlast_write_ms\x18\x14 \x01(\x03H\x01R\vlastWriteMs\x88\x01\x01\x12\x18\n" +
 	"\aproblem\x18\x1e \x01(\tR\aproblem\x12\x19\n" +
@@ -1940,12 +1940,12 @@ const file_proto_slimcp_v1_replica_proto_rawDesc = "" +
 	"\fJoinResponse\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x1b\n" +
-	"\tleader_id\x18\x02 \x01(\tR\bleaderId\"Y\n" +
-	"\rPledgeRequest\x12\x1d\n" +
+	"\tleader_id\x18\x02 \x01(\tR\bleaderId\"c\n" +
+	"\x17BootstrapPromiseRequest\x12\x1d\n" +
 	"\n" +
 	"replica_id\x18\x01 \x01(\tR\treplicaId\x12)\n" +
-	"\x10bootstrap_expect\x18\x02 \x01(\rR\x0fbootstrapExpect\"B\n" +
-	"\x0ePledgeResponse\x12\x18\n" +
+	"\x10bootstrap_expect\x18\x02 \x01(\rR\x0fbootstrapExpect\"L\n" +
+	"\x18BootstrapPromiseResponse\x12\x18\n" +
 	"\agranted\x18\x01 \x01(\bR\agranted\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\",\n" +
 	"\x0eProposeRequest\x12\x1a\n" +
@@ -1969,19 +1969,19 @@ const file_proto_slimcp_v1_replica_proto_rawDesc = "" +
 	"\x0fConfirmResponse\x12\x1d\n" +
 	"\n" +
 	"replica_id\x18\x01 \x01(\tR\treplicaId\x12\x12\n" +
-	"\x04term\x18\x02 \x01(\x04R\x04term\"0\n" +
-	"\x0fFarewellRequest\x12\x1d\n" +
+	"\x04term\x18\x02 \x01(\x04R\x04term\"5\n" +
+	"\x14RemovalNoticeRequest\x12\x1d\n" +
 	"\n" +
-	"replica_id\x18\x01 \x01(\tR\treplicaId\"\x12\n" +
-	"\x10FarewellResponse\"/\n" +
+	"replica_id\x18\x01 \x01(\tR\treplicaId\"\x17\n" +
+	"\x15RemovalNoticeResponse\"/\n" +
 	"\x0eReleaseRequest\x12\x1d\n" +
 	"\n" +
 	"replica_id\x18\x01 \x01(\tR\treplicaId\"\x11\n" +
-	"\x0fReleaseResponse\"R\n" +
-	"\x0fDistrustRequest\x12\x16\n" +
+	"\x0fReleaseResponse\"Z\n" +
+	"\x17CorruptionNoticeRequest\x12\x16\n" +
 	"\x06reason\x18\x01 \x01(\tR\x06reason\x12'\n" +
-	"\x0fconfirmed_index\x18\x02 \x01(\x04R\x0econfirmedIndex\"\x12\n" +
-	"\x10DistrustResponse*d\n" +
+	"\x0fconfirmed_index\x18\x02 \x01(\x04R\x0econfirmedIndex\"\x1a\n" +
+	"\x18CorruptionNoticeResponse*d\n" +
 	"\x0eConnectionKind\x12\x1f\n" +
 	"\x1bCONNECTION_KIND_UNSPECIFIED\x10\x00\x12\x18\n" +
 	"\x14CONNECTION_KIND_RAFT\x10\x01\x12\x17\n" +
@@ -2004,17 +2004,17 @@ const file_proto_slimcp_v1_replica_proto_rawDesc = "" +
 	"\x18PROPOSAL_ERROR_TOO_LARGE\x10\x04\x12\x1a\n" +
 	"\x16PROPOSAL_ERROR_INVALID\x10\x05\x12\x1b\n" +
 	"\x17PROPOSAL_ERROR_SHUTDOWN\x10\x06\x12\x1a\n" +
-	"\x16PROPOSAL_ERROR_UNKNOWN\x10\a2\xe7\x04\n" +
+	"\x16PROPOSAL_ERROR_UNKNOWN\x10\a2\x95\x05\n" +
 	"\x0eReplicaService\x12E\n" +
 	"\bDescribe\x12\x1a.slimcp.v1.DescribeRequest\x1a\x1d.slimcp.v1.ReplicaDescription\x127\n" +
-	"\x04Join\x12\x16.slimcp.v1.JoinRequest\x1a\x17.slimcp.v1.JoinResponse\x12=\n" +
-	"\x06Pledge\x12\x18.slimcp.v1.PledgeRequest\x1a\x19.slimcp.v1.PledgeResponse\x12@\n" +
+	"\x04Join\x12\x16.slimcp.v1.JoinRequest\x1a\x17.slimcp.v1.JoinResponse\x12Q\n" +
+	"\x06Pledge\x12\".slimcp.v1.BootstrapPromiseRequest\x1a#.slimcp.v1.BootstrapPromiseResponse\x12@\n" +
 	"\aPropose\x12\x19.slimcp.v1.ProposeRequest\x1a\x1a.slimcp.v1.ProposeResponse\x12F\n" +
 	"\tReadIndex\x12\x1b.slimcp.v1.ReadIndexRequest\x1a\x1c.slimcp.v1.ReadIndexResponse\x12@\n" +
-	"\aConfirm\x12\x19.slimcp.v1.ConfirmRequest\x1a\x1a.slimcp.v1.ConfirmResponse\x12C\n" +
-	"\bFarewell\x12\x1a.slimcp.v1.FarewellRequest\x1a\x1b.slimcp.v1.FarewellResponse\x12@\n" +
-	"\aRelease\x12\x19.slimcp.v1.ReleaseRequest\x1a\x1a.slimcp.v1.ReleaseResponse\x12C\n" +
-	"\bDistrust\x12\x1a.slimcp.v1.DistrustRequest\x1a\x1b.slimcp.v1.DistrustResponse2L\n" +
+	"\aConfirm\x12\x19.slimcp.v1.ConfirmRequest\x1a\x1a.slimcp.v1.ConfirmResponse\x12M\n" +
+	"\bFarewell\x12\x1f.slimcp.v1.RemovalNoticeRequest\x1a .slimcp.v1.RemovalNoticeResponse\x12@\n" +
+	"\aRelease\x12\x19.slimcp.v1.ReleaseRequest\x1a\x1a.slimcp.v1.ReleaseResponse\x12S\n" +
+	"\bDistrust\x12\".slimcp.v1.CorruptionNoticeRequest\x1a#.slimcp.v1.CorruptionNoticeResponse2L\n" +
 	"\x0fNodeListService\x129\n" +
 	"\bNodeList\x12\x1a.slimcp.v1.NodeListRequest\x1a\x0f.slimcp.v1.Part0\x01B5Z3github.com/slim-cp/slim-cp/proto/slimcp/v1;slimcppbb\x06proto3"
 
@@ -2033,36 +2033,36 @@ func file_proto_slimcp_v1_replica_proto_rawDescGZIP() []byte {
 var file_proto_slimcp_v1_replica_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
 var file_proto_slimcp_v1_replica_proto_msgTypes = make([]protoimpl.MessageInfo, 25)
 var file_proto_slimcp_v1_replica_proto_goTypes = []any{
-	(ConnectionKind)(0),        // 0: slimcp.v1.ConnectionKind
-	(Refusal)(0),               // 1: slimcp.v1.Refusal
-	(ProposalError)(0),         // 2: slimcp.v1.ProposalError
-	(*Hello)(nil),              // 3: slimcp.v1.Hello
-	(*Challenge)(nil),          // 4: slimcp.v1.Challenge
-	(*Proof)(nil),              // 5: slimcp.v1.Proof
-	(*HelloAnswer)(nil),        // 6: slimcp.v1.HelloAnswer
-	(*NodeListRequest)(nil),    // 7: slimcp.v1.NodeListRequest
-	(*DescribeRequest)(nil),    // 8: slimcp.v1.DescribeRequest
-	(*ReplicaDescription)(nil), // 9: slimcp.v1.ReplicaDescription
-	(*StateHash)(nil),          // 10: slimcp.v1.StateHash
-	(*JoinRequest)(nil),        // 11: slimcp.v1.JoinRequest
-	(*JoinResponse)(nil),       // 12: slimcp.v1.JoinResponse
-	(*PledgeRequest)(nil),      // 13: slimcp.v1.PledgeRequest
-	(*PledgeResponse)(nil),     // 14: slimcp.v1.PledgeResponse
-	(*ProposeRequest)(nil),     // 15: slimcp.v1.ProposeRequest
-	(*ProposeResponse)(nil),    // 16: slimcp.v1.ProposeResponse
-	(*Outcome)(nil),            // 17: slimcp.v1.Outcome
-	(*ReadIndexRequest)(nil),   // 18: slimcp.v1.ReadIndexRequest
-	(*ReadIndexResponse)(nil),  // 19: slimcp.v1.ReadIndexResponse
-	(*ConfirmRequest)(nil),     // 20: slimcp.v1.ConfirmRequest
-	(*ConfirmResponse)(nil),    // 21: slimcp.v1.ConfirmResponse
-	(*FarewellRequest)(nil),    // 22: slimcp.v1.FarewellRequest
-	(*FarewellResponse)(nil),   // 23: slimcp.v1.FarewellResponse
-	(*ReleaseRequest)(nil),     // 24: slimcp.v1.ReleaseRequest
-	(*ReleaseResponse)(nil),    // 25: slimcp.v1.ReleaseResponse
-	(*DistrustRequest)(nil),    // 26: slimcp.v1.DistrustRequest
-	(*DistrustResponse)(nil),   // 27: slimcp.v1.DistrustResponse
-	(*PortCounters)(nil),       // 28: slimcp.v1.PortCounters
-	(*Part)(nil),               // 29: slimcp.v1.Part
+	(ConnectionKind)(0),              // 0: slimcp.v1.ConnectionKind
+	(Refusal)(0),                     // 1: slimcp.v1.Refusal
+	(ProposalError)(0),               // 2: slimcp.v1.ProposalError
+	(*Hello)(nil),                    // 3: slimcp.v1.Hello
+	(*Challenge)(nil),                // 4: slimcp.v1.Challenge
+	(*Proof)(nil),                    // 5: slimcp.v1.Proof
+	(*HelloAnswer)(nil),              // 6: slimcp.v1.HelloAnswer
+	(*NodeListRequest)(nil),          // 7: slimcp.v1.NodeListRequest
+	(*DescribeRequest)(nil),          // 8: slimcp.v1.DescribeRequest
+	(*ReplicaDescription)(nil),       // 9: slimcp.v1.ReplicaDescription
+	(*StateHash)(nil),                // 10: slimcp.v1.StateHash
+	(*JoinRequest)(nil),              // 11: slimcp.v1.JoinRequest
+	(*JoinResponse)(nil),             // 12: slimcp.v1.JoinResponse
+	(*BootstrapPromiseRequest)(nil),  // 13: slimcp.v1.BootstrapPromiseRequest
+	(*BootstrapPromiseResponse)(nil), // 14: slimcp.v1.BootstrapPromiseResponse
+	(*ProposeRequest)(nil),           // 15: slimcp.v1.ProposeRequest
+	(*ProposeResponse)(nil),          // 16: slimcp.v1.ProposeResponse
+	(*Outcome)(nil),                  // 17: slimcp.v1.Outcome
+	(*ReadIndexRequest)(nil),         // 18: slimcp.v1.ReadIndexRequest
+	(*ReadIndexResponse)(nil),        // 19: slimcp.v1.ReadIndexResponse
+	(*ConfirmRequest)(nil),           // 20: slimcp.v1.ConfirmRequest
+	(*ConfirmResponse)(nil),          // 21: slimcp.v1.ConfirmResponse
+	(*RemovalNoticeRequest)(nil),     // 22: slimcp.v1.RemovalNoticeRequest
+	(*RemovalNoticeResponse)(nil),    // 23: slimcp.v1.RemovalNoticeResponse
+	(*ReleaseRequest)(nil),           // 24: slimcp.v1.ReleaseRequest
+	(*ReleaseResponse)(nil),          // 25: slimcp.v1.ReleaseResponse
+	(*CorruptionNoticeRequest)(nil),  // 26: slimcp.v1.CorruptionNoticeRequest
+	(*CorruptionNoticeResponse)(nil), // 27: slimcp.v1.CorruptionNoticeResponse
+	(*PortCounters)(nil),             // 28: slimcp.v1.PortCounters
+	(*Part)(nil),                     // 29: slimcp.v1.Part
 }
 var file_proto_slimcp_v1_replica_proto_depIdxs = []int32{
 	0,  // 0: slimcp.v1.Hello.kind:type_name -> slimcp.v1.ConnectionKind
@@ -2075,23 +2075,23 @@ var file_proto_slimcp_v1_replica_proto_depIdxs = []int32{
 	2,  // 7: slimcp.v1.Outcome.error:type_name -> slimcp.v1.ProposalError
 	8,  // 8: slimcp.v1.ReplicaService.Describe:input_type -> slimcp.v1.DescribeRequest
 	11, // 9: slimcp.v1.ReplicaService.Join:input_type -> slimcp.v1.JoinRequest
-	13, // 10: slimcp.v1.ReplicaService.Pledge:input_type -> slimcp.v1.PledgeRequest
+	13, // 10: slimcp.v1.ReplicaService.Pledge:input_type -> slimcp.v1.BootstrapPromiseRequest
 	15, // 11: slimcp.v1.ReplicaService.Propose:input_type -> slimcp.v1.ProposeRequest
 	18, // 12: slimcp.v1.ReplicaService.ReadIndex:input_type -> slimcp.v1.ReadIndexRequest
 	20, // 13: slimcp.v1.ReplicaService.Confirm:input_type -> slimcp.v1.ConfirmRequest
-	22, // 14: slimcp.v1.ReplicaService.Farewell:input_type -> slimcp.v1.FarewellRequest
+	22, // 14: slimcp.v1.ReplicaService.Farewell:input_type -> slimcp.v1.RemovalNoticeRequest
 	24, // 15: slimcp.v1.ReplicaService.Release:input_type -> slimcp.v1.ReleaseRequest
-	26, // 16: slimcp.v1.ReplicaService.Distrust:input_type -> slimcp.v1.DistrustRequest
+	26, // 16: slimcp.v1.ReplicaService.Distrust:input_type -> slimcp.v1.CorruptionNoticeRequest
 	7,  // 17: slimcp.v1.NodeListService.NodeList:input_type -> slimcp.v1.NodeListRequest
 	9,  // 18: slimcp.v1.ReplicaService.Describe:output_type -> slimcp.v1.ReplicaDescription
 	12, // 19: slimcp.v1.ReplicaService.Join:output_type -> slimcp.v1.JoinResponse
-	14, // 20: slimcp.v1.ReplicaService.Pledge:output_type -> slimcp.v1.PledgeResponse
+	14, // 20: slimcp.v1.ReplicaService.Pledge:output_type -> slimcp.v1.BootstrapPromiseResponse
 	16, // 21: slimcp.v1.ReplicaService.Propose:output_type -> slimcp.v1.ProposeResponse
 	19, // 22: slimcp.v1.ReplicaService.ReadIndex:output_type -> slimcp.v1.ReadIndexResponse
 	21, // 23: slimcp.v1.ReplicaService.Confirm:output_type -> slimcp.v1.ConfirmResponse
-	23, // 24: slimcp.v1.ReplicaService.Farewell:output_type -> slimcp.v1.FarewellResponse
+	23, // 24: slimcp.v1.ReplicaService.Farewell:output_type -> slimcp.v1.RemovalNoticeResponse
 	25, // 25: slimcp.v1.ReplicaService.Release:output_type -> slimcp.v1.ReleaseResponse
-	27, // 26: slimcp.v1.ReplicaService.Distrust:output_type -> slimcp.v1.DistrustResponse
+	27, // 26: slimcp.v1.ReplicaService.Distrust:output_type -> slimcp.v1.CorruptionNoticeResponse
 	29, // 27: slimcp.v1.NodeListService.NodeList:output_type -> slimcp.v1.Part
 	18, // [18:28] is the sub-list for method output_type
 	8,  // [8:18] is the sub-list for method input_type

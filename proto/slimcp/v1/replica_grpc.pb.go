@@ -42,7 +42,7 @@ type ReplicaServiceClient interface {
 	Join(ctx context.Context, in *JoinRequest, opts ...grpc.CallOption) (*JoinResponse, error)
 	// Pledge asks a replica without a cluster to wait for the one that asks to
 	// form it (bootstrap_expect).
-	Pledge(ctx context.Context, in *PledgeRequest, opts ...grpc.CallOption) (*PledgeResponse, error)
+	Pledge(ctx context.Context, in *BootstrapPromiseRequest, opts ...grpc.CallOption) (*BootstrapPromiseResponse, error)
 	// Propose has the leader put commands into the log.
 	Propose(ctx context.Context, in *ProposeRequest, opts ...grpc.CallOption) (*ProposeResponse, error)
 	// ReadIndex returns an index to wait for before a linearizable read (protocol
@@ -52,11 +52,11 @@ type ReplicaServiceClient interface {
 	// later one when it answers.
 	Confirm(ctx context.Context, in *ConfirmRequest, opts ...grpc.CallOption) (*ConfirmResponse, error)
 	// Farewell tells a replica that it was removed.
-	Farewell(ctx context.Context, in *FarewellRequest, opts ...grpc.CallOption) (*FarewellResponse, error)
+	Farewell(ctx context.Context, in *RemovalNoticeRequest, opts ...grpc.CallOption) (*RemovalNoticeResponse, error)
 	// Release has the leader remove the replica that asks.
 	Release(ctx context.Context, in *ReleaseRequest, opts ...grpc.CallOption) (*ReleaseResponse, error)
 	// Distrust tells a replica that a majority has another state (protocol X4).
-	Distrust(ctx context.Context, in *DistrustRequest, opts ...grpc.CallOption) (*DistrustResponse, error)
+	Distrust(ctx context.Context, in *CorruptionNoticeRequest, opts ...grpc.CallOption) (*CorruptionNoticeResponse, error)
 }
 
 type replicaServiceClient struct {
@@ -87,9 +87,9 @@ func (c *replicaServiceClient) Join(ctx context.Context, in *JoinRequest, opts .
 	return out, nil
 }
 
-func (c *replicaServiceClient) Pledge(ctx context.Context, in *PledgeRequest, opts ...grpc.CallOption) (*PledgeResponse, error) {
+func (c *replicaServiceClient) Pledge(ctx context.Context, in *BootstrapPromiseRequest, opts ...grpc.CallOption) (*BootstrapPromiseResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(PledgeResponse)
+	out := new(BootstrapPromiseResponse)
 	err := c.cc.Invoke(ctx, ReplicaService_Pledge_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
@@ -127,9 +127,9 @@ func (c *replicaServiceClient) Confirm(ctx context.Context, in *ConfirmRequest, 
 	return out, nil
 }
 
-func (c *replicaServiceClient) Farewell(ctx context.Context, in *FarewellRequest, opts ...grpc.CallOption) (*FarewellResponse, error) {
+func (c *replicaServiceClient) Farewell(ctx context.Context, in *RemovalNoticeRequest, opts ...grpc.CallOption) (*RemovalNoticeResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(FarewellResponse)
+	out := new(RemovalNoticeResponse)
 	err := c.cc.Invoke(ctx, ReplicaService_Farewell_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
@@ -147,9 +147,9 @@ func (c *replicaServiceClient) Release(ctx context.Context, in *ReleaseRequest, 
 	return out, nil
 }
 
-func (c *replicaServiceClient) Distrust(ctx context.Context, in *DistrustRequest, opts ...grpc.CallOption) (*DistrustResponse, error) {
+func (c *replicaServiceClient) Distrust(ctx context.Context, in *CorruptionNoticeRequest, opts ...grpc.CallOption) (*CorruptionNoticeResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(DistrustResponse)
+	out := new(CorruptionNoticeResponse)
 	err := c.cc.Invoke(ctx, ReplicaService_Distrust_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
@@ -167,7 +167,7 @@ type ReplicaServiceServer interface {
 	Join(context.Context, *JoinRequest) (*JoinResponse, error)
 	// Pledge asks a replica without a cluster to wait for the one that asks to
 	// form it (bootstrap_expect).
-	Pledge(context.Context, *PledgeRequest) (*PledgeResponse, error)
+	Pledge(context.Context, *BootstrapPromiseRequest) (*BootstrapPromiseResponse, error)
 	// Propose has the leader put commands into the log.
 	Propose(context.Context, *ProposeRequest) (*ProposeResponse, error)
 	// ReadIndex returns an index to wait for before a linearizable read (protocol
@@ -177,11 +177,11 @@ type ReplicaServiceServer interface {
 	// later one when it answers.
 	Confirm(context.Context, *ConfirmRequest) (*ConfirmResponse, error)
 	// Farewell tells a replica that it was removed.
-	Farewell(context.Context, *FarewellRequest) (*FarewellResponse, error)
+	Farewell(context.Context, *RemovalNoticeRequest) (*RemovalNoticeResponse, error)
 	// Release has the leader remove the replica that asks.
 	Release(context.Context, *ReleaseRequest) (*ReleaseResponse, error)
 	// Distrust tells a replica that a majority has another state (protocol X4).
-	Distrust(context.Context, *DistrustRequest) (*DistrustResponse, error)
+	Distrust(context.Context, *CorruptionNoticeRequest) (*CorruptionNoticeResponse, error)
 	mustEmbedUnimplementedReplicaServiceServer()
 }
 
@@ -198,7 +198,7 @@ func (UnimplementedReplicaServiceServer) Describe(context.Context, *DescribeRequ
 func (UnimplementedReplicaServiceServer) Join(context.Context, *JoinRequest) (*JoinResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Join not implemented")
 }
-func (UnimplementedReplicaServiceServer) Pledge(context.Context, *PledgeRequest) (*PledgeResponse, error) {
+func (UnimplementedReplicaServiceServer) Pledge(context.Context, *BootstrapPromiseRequest) (*BootstrapPromiseResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Pledge not implemented")
 }
 func (UnimplementedReplicaServiceServer) Propose(context.Context, *ProposeRequest) (*ProposeResponse, error) {
@@ -210,13 +210,13 @@ func (UnimplementedReplicaServiceServer) ReadIndex(context.Context, *ReadIndexRe
 func (UnimplementedReplicaServiceServer) Confirm(context.Context, *ConfirmRequest) (*ConfirmResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Confirm not implemented")
 }
-func (UnimplementedReplicaServiceServer) Farewell(context.Context, *FarewellRequest) (*FarewellResponse, error) {
+func (UnimplementedReplicaServiceServer) Farewell(context.Context, *RemovalNoticeRequest) (*RemovalNoticeResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Farewell not implemented")
 }
 func (UnimplementedReplicaServiceServer) Release(context.Context, *ReleaseRequest) (*ReleaseResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Release not implemented")
 }
-func (UnimplementedReplicaServiceServer) Distrust(context.Context, *DistrustRequest) (*DistrustResponse, error) {
+func (UnimplementedReplicaServiceServer) Distrust(context.Context, *CorruptionNoticeRequest) (*CorruptionNoticeResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Distrust not implemented")
 }
 func (UnimplementedReplicaServiceServer) mustEmbedUnimplementedReplicaServiceServer() {}
@@ -277,7 +277,7 @@ func _ReplicaService_Join_Handler(srv interface{}, ctx context.Context, dec func
 }
 
 func _ReplicaService_Pledge_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(PledgeRequest)
+	in := new(BootstrapPromiseRequest)
 	if err := dec(in); err != nil {
 		return nil, err
 	}
@@ -289,7 +289,7 @@ func _ReplicaService_Pledge_Handler(srv interface{}, ctx context.Context, dec fu
 		FullMethod: ReplicaService_Pledge_FullMethodName,
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(ReplicaServiceServer).Pledge(ctx, req.(*PledgeRequest))
+		return srv.(ReplicaServiceServer).Pledge(ctx, req.(*BootstrapPromiseRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -349,7 +349,7 @@ func _ReplicaService_Confirm_Handler(srv interface{}, ctx context.Context, dec f
 }
 
 func _ReplicaService_Farewell_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(FarewellRequest)
+	in := new(RemovalNoticeRequest)
 	if err := dec(in); err != nil {
 		return nil, err
 	}
@@ -361,7 +361,7 @@ func _ReplicaService_Farewell_Handler(srv interface{}, ctx context.Context, dec 
 		FullMethod: ReplicaService_Farewell_FullMethodName,
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(ReplicaServiceServer).Farewell(ctx, req.(*FarewellRequest))
+		return srv.(ReplicaServiceServer).Farewell(ctx, req.(*RemovalNoticeRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -385,7 +385,7 @@ func _ReplicaService_Release_Handler(srv interface{}, ctx context.Context, dec f
 }
 
 func _ReplicaService_Distrust_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(DistrustRequest)
+	in := new(CorruptionNoticeRequest)
 	if err := dec(in); err != nil {
 		return nil, err
 	}
@@ -397,7 +397,7 @@ func _ReplicaService_Distrust_Handler(srv interface{}, ctx context.Context, dec 
 		FullMethod: ReplicaService_Distrust_FullMethodName,
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(ReplicaServiceServer).Distrust(ctx, req.(*DistrustRequest))
+		return srv.(ReplicaServiceServer).Distrust(ctx, req.(*CorruptionNoticeRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }

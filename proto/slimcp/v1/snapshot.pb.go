@@ -1805,7 +1805,7 @@ type ReplicaRecord struct {
 	Schema         uint32                 `protobuf:"varint,6,opt,name=schema,proto3" json:"schema,omitempty"`
 	BootId         string                 `protobuf:"bytes,7,opt,name=boot_id,json=bootId,proto3" json:"boot_id,omitempty"`
 	Removed        bool                   `protobuf:"varint,8,opt,name=removed,proto3" json:"removed,omitempty"`
-	HeldBack       bool                   `protobuf:"varint,9,opt,name=held_back,json=heldBack,proto3" json:"held_back,omitempty"`
+	Demoted        bool                   `protobuf:"varint,9,opt,name=demoted,proto3" json:"demoted,omitempty"`
 	Boots          uint64                 `protobuf:"varint,10,opt,name=boots,proto3" json:"boots,omitempty"`
 	Confirmed      uint64                 `protobuf:"varint,11,opt,name=confirmed,proto3" json:"confirmed,omitempty"`
 	MembershipKey  uint64                 `protobuf:"varint,12,opt,name=membership_key,json=membershipKey,proto3" json:"membership_key,omitempty"`
@@ -1901,9 +1901,9 @@ func (x *ReplicaRecord) GetRemoved() bool {
 	return false
 }
 
-func (x *ReplicaRecord) GetHeldBack() bool {
+func (x *ReplicaRecord) GetDemoted() bool {
 	if x != nil {
-		return x.HeldBack
+		return x.Demoted
 	}
 	return false
 }
@@ -2209,7 +2209,7 @@ const file_proto_slimcp_v1_snapshot_proto_rawDesc = "" +
 	"\vTokenRecord\x12\x12\n" +
 	"\x04hash\x18\x01 \x01(\fR\x04hash\x120\n" +
 	"\asession\x18\x02 \x01(\v2\x16.slimcp.v1.SessionNameR\asession\x12,\n" +
-	"\x12expires_unix_nanos\x18\x03 \x01(\x03R\x10expiresUnixNanos\"\xa7\x03\n" +
+	"\x12expires_unix_nanos\x18\x03 \x01(\x03R\x10expiresUnixNanos\"\xa4\x03\n" +
 	"\rReplicaRecord\x12\x1d\n" +
 	"\n" +
 	"replica_id\x18\x01 \x01(\tR\treplicaId\x12 \n" +
@@ -2219,8 +2219,8 @@ const file_proto_slimcp_v1_snapshot_proto_rawDesc = "" +
 	"\aversion\x18\x05 \x01(\tR\aversion\x12\x16\n" +
 	"\x06schema\x18\x06 \x01(\rR\x06schema\x12\x17\n" +
 	"\aboot_id\x18\a \x01(\tR\x06bootId\x12\x18\n" +
-	"\aremoved\x18\b \x01(\bR\aremoved\x12\x1b\n" +
-	"\theld_back\x18\t \x01(\bR\bheldBack\x12\x14\n" +
+	"\aremoved\x18\b \x01(\bR\aremoved\x12\x18\n" +
+	"\ademoted\x18\t \x01(\bR\ademoted\x12\x14\n" +
 	"\x05boots\x18\n" +
 	" \x01(\x04R\x05boots\x12\x1c\n" +
 	"\tconfirmed\x18\v \x01(\x04R\tconfirmed\x12%\n" +

@@ -119,8 +119,8 @@ func TestLongTextsOfOthersAreBounded(t *testing.T) {
 			t.Errorf("%s: refused with %d bytes", what, len(status.Convert(err).Message()))
 		}
 	}
-	if answer, err := stranger.Pledge(ctx, &slimcppb.PledgeRequest{ReplicaId: long}); err != nil || answer.GetGranted() || len(answer.GetReason()) > 2000 {
-		t.Errorf("pledge: %d bytes, %v", len(answer.GetReason()), err)
+	if answer, err := stranger.Pledge(ctx, &slimcppb.BootstrapPromiseRequest{ReplicaId: long}); err != nil || answer.GetGranted() || len(answer.GetReason()) > 2000 {
+		t.Errorf("promise: %d bytes, %v", len(answer.GetReason()), err)
 	}
 	for _, hello := range []*slimcppb.Hello{
 		{ReplicaId: long[:10<<10]}, {ReplicaId: "c-00000001", ClusterId: long[:10<<10]},
@@ -143,8 +143,8 @@ func TestStrangersConnectionsAreBounded(t *testing.T) {
 	port := e.callerPort(&slimcppb.Hello{ReplicaId: "stranger-00000001", BootId: "boot", Advertise: "stranger:1"})
 	ctx, cancel := context.WithTimeout(t.Context(), timeout)
 	defer cancel()
-	closed := make(chan struct{}, 2*cluster.MaxStrangers)
-	for range 2 * cluster.MaxStrangers {
+	closed := make(chan struct{}, 2*cluster.MaxNonMembers)
+	for range 2 * cluster.MaxNonMembers {
 		conn, _, err := port.Dial(ctx, slimcppb.ConnectionKind_CONNECTION_KIND_RPC, leader+":1")
 		if err != nil {
 			t.Fatal(err)
@@ -160,11 +160,11 @@ func TestStrangersConnectionsAreBounded(t *testing.T) {
 		}()
 	}
 	late := time.After(5 * time.Second) // before gRPC gives up on silent connections
-	for i := range cluster.MaxStrangers {
+	for i := range cluster.MaxNonMembers {
 		select {
 		case <-closed:
 		case <-late:
-			t.Fatalf("%d of %d connections were closed", i, 2*cluster.MaxStrangers)
+			t.Fatalf("%d of %d connections were closed", i, 2*cluster.MaxNonMembers)
 		}
 	}
 	c := e.start("c")
@@ -197,7 +197,7 @@ func TestStrangersShareTheirMemory(t *testing.T) {
 		}
 	}
 	call("x-00000001", most-1)
-	eventually(t, "the calls have come", func() bool { return e.replicas["a"].StrangersCalls() == most-1 })
+	eventually(t, "the calls have come", func() bool { return e.replicas["a"].NonMembersCalls() == most-1 })
 	call("y-00000001", 2)
 	if err := <-refused; status.Code(err) != codes.ResourceExhausted {
 		t.Errorf("a call too many: %v", err)
@@ -212,19 +212,19 @@ func TestStrangersWithCallsStay(t *testing.T) {
 	leader := e.leader()
 	ctx, cancel := context.WithTimeout(t.Context(), timeout)
 	defer cancel()
-	conn := e.strangerConn(leader)
+	conn := e.nonMemberConn(leader)
 	calling, err := conn.NewStream(ctx, &grpc.StreamDesc{ClientStreams: true}, slimcppb.ReplicaService_Describe_FullMethodName)
 	if err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, "the call has come", func() bool { return e.replicas[leader].StrangersCalls() == 1 })
+	eventually(t, "the call has come", func() bool { return e.replicas[leader].NonMembersCalls() == 1 })
 	port := e.callerPort(&slimcppb.Hello{ReplicaId: "other-00000001", BootId: "boot", Advertise: "other:1"})
-	for range 2 * cluster.MaxStrangers {
+	for range 2 * cluster.MaxNonMembers {
 		if _, _, err := port.Dial(ctx, slimcppb.ConnectionKind_CONNECTION_KIND_RPC, leader+":1"); err != nil {
 			t.Fatal(err)
 		}
 	}
-	eventually(t, "others made room", func() bool { return e.replicas[leader].Strangers() <= cluster.MaxStrangers })
+	eventually(t, "others made room", func() bool { return e.replicas[leader].NonMembers() <= cluster.MaxNonMembers })
 	if err := calling.SendMsg(&slimcppb.DescribeRequest{}); err != nil {
 		t.Fatal(err)
 	}
@@ -266,8 +266,8 @@ func TestStrangersRaftConnectionsAreBounded(t *testing.T) {
 	leader := e.leader()
 	ctx, cancel := context.WithTimeout(t.Context(), timeout)
 	defer cancel()
-	closed := make(chan struct{}, 2*cluster.MaxStrangers)
-	for i := range 2 * cluster.MaxStrangers {
+	closed := make(chan struct{}, 2*cluster.MaxNonMembers)
+	for i := range 2 * cluster.MaxNonMembers {
 		id := fmt.Sprintf("stranger-%08x", i)
 		port := e.callerPort(&slimcppb.Hello{ClusterId: e.replicas[leader].ClusterID(), ReplicaId: id, BootId: "boot", Advertise: id + ":1"})
 		conn, _, err := port.Dial(ctx, slimcppb.ConnectionKind_CONNECTION_KIND_RAFT, leader+":1")
@@ -279,11 +279,11 @@ func TestStrangersRaftConnectionsAreBounded(t *testing.T) {
 			closed <- struct{}{}
 		}()
 	}
-	for i := range cluster.MaxStrangers {
+	for i := range cluster.MaxNonMembers {
 		select {
 		case <-closed:
 		case <-ctx.Done():
-			t.Fatalf("%d of %d connections were closed", i, 2*cluster.MaxStrangers)
+			t.Fatalf("%d of %d connections were closed", i, 2*cluster.MaxNonMembers)
 		}
 	}
 	propose(t, e.replicas["a"], register(1))

@@ -21,46 +21,46 @@ import (
 )
 
 const (
-	// maxStrangerMessage bounds a message of a caller that is no member: it describes
+	// maxNonMemberMessage bounds a message of a caller that is no member: it describes
 	// itself and asks to join.
-	maxStrangerMessage = 64 << 10
-	// maxStrangerStreams bounds its calls at a time.
-	maxStrangerStreams = 16
-	// strangersQueue is how many connections of such callers wait to be served.
-	strangersQueue = 16
-	// maxStrangers bounds their connections, and apart from these their connections
+	maxNonMemberMessage = 64 << 10
+	// maxNonMemberStreams bounds its calls at a time.
+	maxNonMemberStreams = 16
+	// nonMembersQueue is how many connections of such callers wait to be served.
+	nonMembersQueue = 16
+	// maxNonMembers bounds their connections, and apart from these their connections
 	// for Raft. Where there are few descriptors it is less.
-	maxStrangers = 32
-	minStrangers = 4
-	// strangerIdle is after how long without a call one of their connections ends, and
-	// strangerSetup how long it may take to begin HTTP/2.
-	strangerIdle  = time.Minute
-	strangerSetup = 10 * time.Second
+	maxNonMembers = 32
+	minNonMembers = 4
+	// nonMemberIdle is after how long without a call one of their connections ends, and
+	// nonMemberSetup how long it may take to begin HTTP/2.
+	nonMemberIdle  = time.Minute
+	nonMemberSetup = 10 * time.Second
 	// maxMemberConns bounds the connections for calls of one member. It has two; of
 	// earlier ones the end may not be known yet.
 	maxMemberConns = 8
 )
 
-// strangersLimit is maxStrangers where so many connections may be before their hello.
-func strangersLimit(handshakes int) int {
+// nonMembersLimit is maxNonMembers where so many connections may be before their hello.
+func nonMembersLimit(handshakes int) int {
 	if handshakes == 0 {
-		return maxStrangers
+		return maxNonMembers
 	}
-	return max(minStrangers, min(maxStrangers, handshakes/2))
+	return max(minNonMembers, min(maxNonMembers, handshakes/2))
 }
 
 // divide hands the connections of members to one gRPC server, those of members of an
 // older version, which send very long messages, to a second one, and those of all others
 // to a third one with narrow bounds. gRPC decompresses a request and keeps it before
 // anything is asked about its caller.
-func (n *network) divide(member func(*slimcppb.Hello) bool, logger hclog.Logger) (members, older, strangers net.Listener) {
+func (n *network) divide(member func(*slimcppb.Hello) bool, logger hclog.Logger) (members, older, nonMembers net.Listener) {
 	in := n.port.RPC()
-	toMembers, toOlder, toStrangers := newQueuedListener(in.Addr()), newQueuedListener(in.Addr()), newQueuedListener(in.Addr())
+	toMembers, toOlder, toNonMembers := newQueuedListener(in.Addr()), newQueuedListener(in.Addr()), newQueuedListener(in.Addr())
 	n.serving.Go(func() {
 		defer func() {
 			_ = toMembers.Close()
 			_ = toOlder.Close()
-			_ = toStrangers.Close()
+			_ = toNonMembers.Close()
 		}()
 		ofMembers, log := newConnTable(maxMemberConns), logging.Limit(logger, hclog.Warn)
 		for {
@@ -79,36 +79,36 @@ func (n *network) divide(member func(*slimcppb.Hello) bool, logger hclog.Logger)
 				}
 				continue
 			}
-			kept, excess := n.ofStrangers.add(conn, "")
+			kept, excess := n.ofNonMembers.add(conn, "")
 			if excess != nil {
-				log.Warn("too many connections from non-members: closing the oldest", "limit", n.ofStrangers.limit)
+				log.Warn("too many connections from non-members: closing the oldest", "limit", n.ofNonMembers.limit)
 			}
 			n.closeExcess(excess)
-			toStrangers.offer(&strangerConn{kept})
+			toNonMembers.offer(&nonMemberConn{kept})
 		}
 	})
-	return toMembers, toOlder, toStrangers
+	return toMembers, toOlder, toNonMembers
 }
 
-// newStrangersServer returns the gRPC server for callers that are no members. Beside
+// newNonMembersServer returns the gRPC server for callers that are no members. Beside
 // its bounds it is as the members' one.
-func (r *Replica) newStrangersServer(memory *budget.Memory, options ...grpc.ServerOption) *grpc.Server {
-	calls := callMemory{memory: memory, message: maxStrangerMessage}
+func (r *Replica) newNonMembersServer(memory *budget.Memory, options ...grpc.ServerOption) *grpc.Server {
+	calls := callMemory{memory: memory, message: maxNonMemberMessage}
 	return grpc.NewServer(append(options,
 		grpc.ForceServerCodecV2(budget.LimitedCodec(requestLimit)),
-		grpc.MaxRecvMsgSize(maxStrangerMessage),
-		grpc.MaxConcurrentStreams(maxStrangerStreams),
+		grpc.MaxRecvMsgSize(maxNonMemberMessage),
+		grpc.MaxConcurrentStreams(maxNonMemberStreams),
 		budget.NoCompression(),
 		grpc.InTapHandle(func(ctx context.Context, call *tap.Info) (context.Context, error) {
-			if _, err := r.guardStrangers(ctx, call); err != nil {
+			if _, err := r.guardNonMembers(ctx, call); err != nil {
 				return nil, err
 			}
 			return calls.takeFor(ctx, call, "") // its id may be any
 		}),
-		grpc.StatsHandler(strangersCalls{}),
+		grpc.StatsHandler(nonMembersCalls{}),
 		grpc.StatsHandler(calls),
-		grpc.ConnectionTimeout(strangerSetup),
-		grpc.KeepaliveParams(keepalive.ServerParameters{Time: peerPing, Timeout: peerPingTimeout, MaxConnectionIdle: strangerIdle}),
+		grpc.ConnectionTimeout(nonMemberSetup),
+		grpc.KeepaliveParams(keepalive.ServerParameters{Time: peerPing, Timeout: peerPingTimeout, MaxConnectionIdle: nonMemberIdle}),
 	)...)
 }
 
@@ -119,34 +119,34 @@ func (n *network) closeExcess(conn net.Conn) {
 	}
 }
 
-// strangerConn is the connection of a caller that was no member when it connected.
-type strangerConn struct{ *countedConn }
+// nonMemberConn is the connection of a caller that was no member when it connected.
+type nonMemberConn struct{ *countedConn }
 
-// RemoteAddr returns a strangerAddr.
-func (c *strangerConn) RemoteAddr() net.Addr {
+// RemoteAddr returns a nonMemberAddr.
+func (c *nonMemberConn) RemoteAddr() net.Addr {
 	address, _ := c.Conn.RemoteAddr().(peer.Addr)
-	return strangerAddr{Addr: address, conn: c.countedConn}
+	return nonMemberAddr{Addr: address, conn: c.countedConn}
 }
 
-// strangerAddr also leads to the connection, which gRPC shows to nobody.
-type strangerAddr struct {
+// nonMemberAddr also leads to the connection, which gRPC shows to nobody.
+type nonMemberAddr struct {
 	peer.Addr
 	conn *countedConn
 }
 
-// strangersCalls counts the calls on the connections of strangers.
-type strangersCalls struct{}
+// nonMembersCalls counts the calls on the connections of strangers.
+type nonMembersCalls struct{}
 
 // TagRPC implements stats.Handler.
-func (strangersCalls) TagRPC(ctx context.Context, _ *stats.RPCTagInfo) context.Context { return ctx }
+func (nonMembersCalls) TagRPC(ctx context.Context, _ *stats.RPCTagInfo) context.Context { return ctx }
 
 // HandleRPC implements stats.Handler.
-func (strangersCalls) HandleRPC(ctx context.Context, event stats.RPCStats) {
+func (nonMembersCalls) HandleRPC(ctx context.Context, event stats.RPCStats) {
 	from, ok := grpcpeer.FromContext(ctx)
 	if !ok {
 		return
 	}
-	address, ok := from.Addr.(strangerAddr)
+	address, ok := from.Addr.(nonMemberAddr)
 	if !ok {
 		return
 	}
@@ -159,10 +159,10 @@ func (strangersCalls) HandleRPC(ctx context.Context, event stats.RPCStats) {
 }
 
 // TagConn implements stats.Handler.
-func (strangersCalls) TagConn(ctx context.Context, _ *stats.ConnTagInfo) context.Context { return ctx }
+func (nonMembersCalls) TagConn(ctx context.Context, _ *stats.ConnTagInfo) context.Context { return ctx }
 
 // HandleConn implements stats.Handler.
-func (strangersCalls) HandleConn(context.Context, stats.ConnStats) {}
+func (nonMembersCalls) HandleConn(context.Context, stats.ConnStats) {}
 
 // connTable bounds the connections that somebody has open.
 type connTable struct {
@@ -251,7 +251,7 @@ type queuedListener struct {
 }
 
 func newQueuedListener(addr net.Addr) *queuedListener {
-	return &queuedListener{closable: newClosable(), conns: make(chan net.Conn, strangersQueue), addr: addr}
+	return &queuedListener{closable: newClosable(), conns: make(chan net.Conn, nonMembersQueue), addr: addr}
 }
 
 // put waits for room.

@@ -14,18 +14,18 @@ const (
 	maxProposalBytes = 8 << 20
 )
 
-// admission bounds the number and the bytes of proposals in flight, first come first
+// limiter bounds the number and the bytes of proposals in flight, first come first
 // served. A proposal is in flight until its outcome is known, also when its caller has
 // given up: else a hanging disk would let them pile up.
-type admission struct {
+type limiter struct {
 	number, size     *semaphore.Weighted
 	proposals, bytes atomic.Int64 // admitted; the semaphores do not tell
 	closed           context.Context
 	close            context.CancelCauseFunc // refuses everything from now on with the cause, callers that wait included
 }
 
-func newAdmission() *admission {
-	a := &admission{number: semaphore.NewWeighted(maxProposals), size: semaphore.NewWeighted(maxProposalBytes)}
+func newLimiter() *limiter {
+	a := &limiter{number: semaphore.NewWeighted(maxProposals), size: semaphore.NewWeighted(maxProposalBytes)}
 	a.closed, a.close = context.WithCancelCause(context.Background())
 	return a
 }
@@ -33,7 +33,7 @@ func newAdmission() *admission {
 // acquire admits a proposal of the given size. If there is no room it waits for
 // it, or returns ErrOverloaded when told not to wait. The number of callers that
 // wait is not bounded here: each is a goroutine of its caller.
-func (a *admission) acquire(ctx context.Context, size int, wait bool) error {
+func (a *limiter) acquire(ctx context.Context, size int, wait bool) error {
 	if a.closed.Err() != nil {
 		return context.Cause(a.closed)
 	}
@@ -52,7 +52,7 @@ func (a *admission) acquire(ctx context.Context, size int, wait bool) error {
 }
 
 // tryAcquire fails while others wait.
-func (a *admission) tryAcquire(size int) bool {
+func (a *limiter) tryAcquire(size int) bool {
 	if !a.number.TryAcquire(1) {
 		return false
 	}
@@ -63,7 +63,7 @@ func (a *admission) tryAcquire(size int) bool {
 	return true
 }
 
-func (a *admission) wait(ctx context.Context, size int) error {
+func (a *limiter) wait(ctx context.Context, size int) error {
 	waiting, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(a.closed, cancel)()
@@ -84,7 +84,7 @@ func (a *admission) wait(ctx context.Context, size int) error {
 }
 
 // release ends a proposal's flight.
-func (a *admission) release(size int) {
+func (a *limiter) release(size int) {
 	a.proposals.Add(-1)
 	a.bytes.Add(-int64(size))
 	a.size.Release(int64(size))
@@ -93,6 +93,6 @@ func (a *admission) release(size int) {
 
 // inFlight returns how many proposals were admitted and have no outcome yet, and their
 // bytes.
-func (a *admission) inFlight() (proposals, bytes int) {
+func (a *limiter) inFlight() (proposals, bytes int) {
 	return int(a.proposals.Load()), int(a.bytes.Load())
 }

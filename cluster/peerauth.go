@@ -79,11 +79,11 @@ func (r *Replica) admitUnproven(hello *slimcppb.Hello, unproven error) error {
 // checkCluster refuses a caller that belongs to another cluster, or no longer to this one.
 func (r *Replica) checkCluster(hello *slimcppb.Hello) error {
 	own, theirs := r.identity.ownCluster(), hello.GetClusterId()
-	stranger := theirs == "" && hello.GetKind() == slimcppb.ConnectionKind_CONNECTION_KIND_RPC
+	nonMember := theirs == "" && hello.GetKind() == slimcppb.ConnectionKind_CONNECTION_KIND_RPC
 	switch {
 	case hello.GetReplicaId() == r.ReplicaID() && hello.GetBootId() != r.bootID:
 		return fmt.Errorf("%w: %s", peer.ErrDuplicate, copiedDirectory(hello.GetReplicaId(), hello.GetAdvertise(), r.options.Peers.Advertise))
-	case stranger:
+	case nonMember:
 		return nil // may ask to join: see guard
 	case own == "":
 		return fmt.Errorf("%w: %s waits for init or join", peer.ErrNoCluster, r.ReplicaID())
@@ -223,15 +223,15 @@ func (r *Replica) guard(ctx context.Context, call *tap.Info) (context.Context, e
 	return nil, status.Errorf(codes.PermissionDenied, "%s is not a member of cluster %s", hello.GetReplicaId(), r.identity.ownCluster())
 }
 
-// guardStrangers is guard for connections of callers that were no members when they
+// guardNonMembers is guard for connections of callers that were no members when they
 // connected. One that has become one since has to connect again: what it may send is
 // bounded on this one.
-func (r *Replica) guardStrangers(ctx context.Context, call *tap.Info) (context.Context, error) {
+func (r *Replica) guardNonMembers(ctx context.Context, call *tap.Info) (context.Context, error) {
 	if _, err := r.guard(ctx, call); err != nil || openToNonMembers[call.FullMethodName] {
 		return ctx, err
 	}
 	if from, ok := grpcpeer.FromContext(ctx); ok {
-		if address, ok := from.Addr.(strangerAddr); ok {
+		if address, ok := from.Addr.(nonMemberAddr); ok {
 			go func() { _ = address.conn.Close() }() // TLS says goodbye, which may take a while
 		}
 	}
@@ -285,7 +285,7 @@ func callerHello(ctx context.Context) *slimcppb.Hello {
 		switch address := p.Addr.(type) {
 		case peer.Addr:
 			return address.Hello
-		case strangerAddr:
+		case nonMemberAddr:
 			return address.Hello
 		}
 	}

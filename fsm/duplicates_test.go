@@ -25,14 +25,14 @@ func TestTwoProcessesWithOneID(t *testing.T) {
 			second := registerCommand(h.sessionName(), "a", "n1", c.endpoint)
 			second.GetRegisterNode().PeerAddress = c.address
 			h.must(second)
-			older, newer, double := h.node("a/n1").Double(h.clock.Add(c.after))
+			older, newer, double := h.node("a/n1").Duplicate(h.clock.Add(c.after))
 			equal(t, "double", double, c.want)
 			if double {
 				equal(t, "older", older.PeerAddress, "10.0.0.1:5000")
 				equal(t, "newer", newer.PeerAddress, c.address)
 			}
 			h.lose(sessionNameFromProto(first.GetRegisterNode().GetSession()))
-			_, _, double = h.node("a/n1").Double(h.clock.Add(time.Hour))
+			_, _, double = h.node("a/n1").Duplicate(h.clock.Add(time.Hour))
 			equal(t, "double after one is gone", double, false)
 		})
 	}

@@ -26,7 +26,7 @@ func (r *Replica) propose(ctx context.Context, command *slimcppb.Command, wait b
 	if err != nil {
 		return fsm.Result{}, err
 	}
-	if err := r.proposer.admission.acquire(ctx, len(encoded), wait); err != nil {
+	if err := r.proposer.limiter.acquire(ctx, len(encoded), wait); err != nil {
 		return fsm.Result{}, err
 	}
 	if r.options.Peers == nil {
@@ -48,7 +48,7 @@ func (r *Replica) propose(ctx context.Context, command *slimcppb.Command, wait b
 		if !again || !r.waitLeaderChange(patient, changed) {
 			return out.result, stillOpen(open, out.err)
 		}
-		if err := r.proposer.admission.acquire(ctx, len(encoded), true); err != nil {
+		if err := r.proposer.limiter.acquire(ctx, len(encoded), true); err != nil {
 			return fsm.Result{}, stillOpen(open, err)
 		}
 	}

@@ -29,7 +29,7 @@ func TestAdmissionHoldsItsBounds(t *testing.T) {
 				arrives: milliseconds("arrives", 4), timeout: milliseconds("timeout", 8), holds: milliseconds("holds", 3),
 			}
 		}), 5, 30).Draw(rt, "callers")
-		a := newAdmission()
+		a := newLimiter()
 		var running sync.WaitGroup
 		for _, c := range callers {
 			running.Go(func() {
@@ -61,7 +61,7 @@ func TestAdmissionHoldsItsBounds(t *testing.T) {
 
 func TestClosedAdmissionSendsEverybodyAway(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		a := newAdmission()
+		a := newLimiter()
 		if err := a.acquire(t.Context(), maxProposalBytes, false); err != nil {
 			t.Fatal(err)
 		}

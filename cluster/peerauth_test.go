@@ -20,10 +20,10 @@ import (
 // stranger connects to a replica's cluster port as one that has the id of the
 // cluster and is no member.
 func (e *ensemble) stranger(to string) slimcppb.ReplicaServiceClient {
-	return slimcppb.NewReplicaServiceClient(e.strangerConn(to))
+	return slimcppb.NewReplicaServiceClient(e.nonMemberConn(to))
 }
 
-func (e *ensemble) strangerConn(to string) *grpc.ClientConn {
+func (e *ensemble) nonMemberConn(to string) *grpc.ClientConn {
 	e.tb.Helper()
 	return e.connAs(to, e.replicas[to].ClusterID(), "stranger-00000001")
 }
@@ -59,8 +59,8 @@ func TestStrangersMayOnlyAskToJoin(t *testing.T) {
 		"propose": func() error { _, err := stranger.Propose(ctx, &slimcppb.ProposeRequest{}); return err },
 		"confirm": func() error { _, err := stranger.Confirm(ctx, &slimcppb.ConfirmRequest{}); return err },
 		"index":   func() error { _, err := stranger.ReadIndex(ctx, &slimcppb.ReadIndexRequest{}); return err },
-		"farewell": func() error {
-			_, err := stranger.Farewell(ctx, &slimcppb.FarewellRequest{ReplicaId: e.replicas[e.leader()].ReplicaID()})
+		"removal notice": func() error {
+			_, err := stranger.Farewell(ctx, &slimcppb.RemovalNoticeRequest{ReplicaId: e.replicas[e.leader()].ReplicaID()})
 			return err
 		},
 	} {
@@ -76,7 +76,7 @@ func TestStrangersMessagesAreBounded(t *testing.T) {
 	t.Parallel()
 	e := newEnsemble(t)
 	e.form("a", "b")
-	conn := e.strangerConn(e.leader())
+	conn := e.nonMemberConn(e.leader())
 	ctx, cancel := context.WithTimeout(t.Context(), timeout)
 	defer cancel()
 	stranger := slimcppb.NewReplicaServiceClient(conn)

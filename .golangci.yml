@@ -34,11 +34,33 @@ linters:
       # Tests and development tools run programs and write files of their own choice.
       - linters: [gosec]
         path: _test\.go$|^(test|scripts)/
+      # These name variables, commands and kinds of credentials, and hold none.
+      - linters: [gosec]
+        path: ^(cmd/operator/dialect|config/auth)\.go$
+        text: G101
+      # A change that has begun is finished, also if its caller has gone.
+      - linters: [gosec]
+        path: ^(cluster/membership|northbound/mutate)\.go$
+        text: G118
+      # 0700 is the mode of a directory.
+      - linters: [gosec]
+        path: ^cluster/storage\.go$
+        text: G302
+      # The user has asked not to verify the server.
+      - linters: [gosec]
+        path: ^cmd/operator/tls\.go$
+        text: G402
       # A scenario need not use every part of the rig that it gets.
       - linters: [revive]
         path: _test\.go$
         text: unused-parameter
   settings:
+    gosec:
+      excludes:
+        - G104 # unchecked errors: errcheck reports them
+        - G115 # integer conversions: of lengths and counts; sizes from outside are bounded first, and fuzzed
+        - G304 # variable paths: the operator names every file
+        - G404 # math/rand: for jitter and seeds; keys and nonces come from crypto/rand
     # A scenario is a closure that gets t: it is no helper.
     thelper:
       test: {begin: false}

@@ -11,9 +11,12 @@ golangci := $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/slim-cp/golangci-lint/$(golan
 node_modules := test/interop/node_modules
 venv := test/interop/venv
 
-# Replicas with real elections: their tests mostly wait, and need a machine that does
-# nothing else.
-timed := -e /cluster$$ -e /cluster/peer$$ -e /test/ensemble$$
+# Replicas with real elections. Their tests mostly wait, so they start first and run beside
+# the others.
+waiting := ./cluster ./test/ensemble
+
+# These fill a bound. The race detector would make each take half a minute.
+bounds := TestCommandsAreBounded|TestRenderingIsBounded|TestNoRequestIsForgottenEarly|TestLinksOfManyGroupsAreMadeOverManyEntries
 
 # The race detector needs a C compiler. It leaves out the accesses of hashicorp/raft's own
 # code: up to 1.8.0, updateLastAppended reads a peer's id without the lock under which
@@ -28,12 +31,11 @@ version = $(shell git describe --tags --always --dirty 2>/dev/null)
 build: ## bin/slim-cp, bin/slimctl and bin/slim-node
 	go build -ldflags '-X main.version=$(version)' -o bin/ ./cmd/slim-cp ./cmd/slimctl ./cmd/slim-node
 
-# The model test runs in full only without the race detector.
+# The model test runs in full only without the race detector. "make lint" runs vet.
 test: ## all tests but those of running binaries
 	$(if $(race),,@echo "no C compiler: testing without the race detector")
-	go test $(race) $$(go list ./... | grep -v $(timed))
-	go test -p 2 $(race) $$(go list ./... | grep $(timed))
-	$(if $(race),go test -run '^TestModel$$' ./reconciler)
+	go test -vet=off -timeout 20m -p 4 $(race) $(if $(race),-skip '^($(bounds))$$') $(waiting) ./...
+	$(if $(race),go test -vet=off -run '^(TestModel|$(bounds))$$' ./reconciler ./fsm ./segmenttemplate)
 
 e2e: ## the built binaries as processes, beside those of the version before, too
 	go test -count=1 -timeout 20m -p 1 -tags e2e ./test/e2e ./test/attack ./test/upgrade

@@ -65,7 +65,7 @@ type Server struct {
 func Serve(listener net.Listener, options Options) *Server {
 	local := isLocal(listener.Addr())
 	s := &Server{
-		conns: budget.NewConnections(options.Limit, 0).ShareAmongHosts(), logger: options.Logger,
+		conns: budget.NewConnections(options.Limit, 0), logger: options.Logger,
 		ended: make(chan struct{}), limit: max(1, options.Limit-options.Limit/4),
 	}
 	mux := http.NewServeMux()

@@ -22,6 +22,8 @@ type Proxies struct {
 	// Protocol: they begin each connection with a header of the PROXY protocol, version 1
 	// or 2. The header is required, or a client could send its own through a proxy.
 	Protocol bool
+	// NoHeader, if not nil, is told of a proxy that sent none. It must not block.
+	NoHeader func(proxy netip.Addr)
 }
 
 func ipOf(addr net.Addr) netip.Addr {
@@ -39,7 +41,41 @@ func (p Proxies) unwrap(conn net.Conn) net.Conn {
 	if !p.Protocol || !p.contain(conn.RemoteAddr()) {
 		return conn
 	}
-	return proxyproto.NewConn(conn, proxyproto.WithPolicy(proxyproto.REQUIRE), proxyproto.SetReadHeaderTimeout(openTimeout))
+	return proxied{proxyproto.NewConn(conn, proxyproto.WithPolicy(proxyproto.REQUIRE),
+		proxyproto.SetReadHeaderTimeout(openTimeout), proxyproto.ValidateHeader(onlyTCP)), p.NoHeader}
+}
+
+// onlyTCP refuses a header that names a Unix socket, whose callers are trusted.
+func onlyTCP(header *proxyproto.Header) error {
+	if _, _, tcp := header.TCPAddrs(); !tcp && !header.Command.IsLocal() {
+		return proxyproto.ErrUnsupportedAddressFamilyAndProtocol
+	}
+	return nil
+}
+
+// proxied is a connection that has to begin with a header.
+type proxied struct {
+	net.Conn
+	noHeader func(proxy netip.Addr)
+}
+
+// Read implements net.Conn.
+func (c proxied) Read(p []byte) (int, error) {
+	n, err := c.Conn.Read(p)
+	return n, c.report(err)
+}
+
+// Write implements net.Conn. It waits for the header too.
+func (c proxied) Write(p []byte) (int, error) {
+	n, err := c.Conn.Write(p)
+	return n, c.report(err)
+}
+
+func (c proxied) report(err error) error {
+	if errors.Is(err, proxyproto.ErrNoProxyProtocol) && c.noHeader != nil {
+		c.noHeader(ipOf(c.RemoteAddr()))
+	}
+	return err
 }
 
 // hostOf returns the host that limits count for an address, "" if it is exempt.

@@ -50,14 +50,18 @@ func TestHostsBehindProxies(t *testing.T) {
 		"version 2":                  {true, proxy, v2 + "data", "198.51.100.7", "data"},
 		"a proxy's own check":        {true, proxy, "PROXY UNKNOWN\r\ndata", "", "data"},
 		"a proxy without the header": {true, proxy, "data", "", ""},
+		"a Unix socket":              {true, proxy, v2[:13] + "\x31\x00\xd8" + strings.Repeat("\x00", 216) + "data", "", ""},
 		"a client's header":          {true, client, v1, "203.0.113.1", v1},
 		"through a plain proxy":      {false, proxy, v1, "", v1},
 		"a mapped address":           {false, "[::ffff:192.0.2.1]:1", "data", "", "data"},
 		"IPv6":                       {false, "[2001:db8::5]:1", "data", "2001:db8::/64", "data"},
 	} {
 		proxies := Proxies{Networks: []netip.Prefix{netip.MustParsePrefix("192.0.2.0/24")}, Protocol: c.protocol}
-		if conn, read, _ := arrive(t, NewConnections(1, 0), proxies, c.from, c.sent); conn.host() != c.host || read != c.read {
-			t.Errorf("%s: host %q, read %q", name, conn.host(), read)
+		reported := false
+		proxies.NoHeader = func(netip.Addr) { reported = true }
+		conn, read, _ := arrive(t, NewConnections(1, 0), proxies, c.from, c.sent)
+		if conn.host() != c.host || read != c.read || conn.RemoteAddr().Network() != "tcp" || reported != (c.protocol && c.sent == "data") {
+			t.Errorf("%s: address %v, host %q, read %q, reported %v", name, conn.RemoteAddr(), conn.host(), read, reported)
 		}
 	}
 }

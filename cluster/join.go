@@ -234,6 +234,10 @@ func membershipError(err error, answered bool) error {
 // admitMember takes a replica in, or passes its request on to the leader.
 func (r *Replica) admitMember(ctx context.Context, request *slimcppb.JoinRequest) (*slimcppb.JoinResponse, error) {
 	r.sayAnswered(ctx)
+	// A proof at the new address is not enough: a stranger may forward it to the member.
+	if member, ok := r.member(request.GetReplicaId()); ok && member.Address != request.GetAdvertise() && disconnectNonMember(ctx, time.Second) {
+		return nil, fmt.Errorf("%w: %w: only %s can change its address", ErrMembership, peer.ErrUnproven, member.ReplicaID)
+	}
 	if leading, _ := r.Leadership(); !leading {
 		return r.passJoinOn(ctx, request)
 	}

@@ -298,7 +298,7 @@ func (r *Replica) deny(ctx context.Context, replicaID string) error {
 func (r *Replica) sendRemovalNotice(member Member) {
 	ctx, cancel := context.WithTimeout(context.Background(), transportTimeout)
 	defer cancel()
-	conn, err := r.connTo(member.ReplicaID, false)
+	conn, err := r.connAt(member.Address) // by its id it would have to prove the new key
 	if err == nil {
 		_, err = slimcppb.NewReplicaServiceClient(conn).Farewell(ctx, &slimcppb.RemovalNoticeRequest{ReplicaId: member.ReplicaID})
 	}

@@ -128,7 +128,8 @@ func TestProofOfWhoAnswers(t *testing.T) {
 	}
 }
 
-// B-220: anybody may ask to join, but not under the id of a member that is down.
+// B-220: anybody may ask to join, but not under the id of a member. What answers at the new
+// address has the keys, as a forwarder to the member would seem to.
 func TestProofForANewAddress(t *testing.T) {
 	t.Parallel()
 	e := newEnsemble(t)
@@ -136,7 +137,7 @@ func TestProofForANewAddress(t *testing.T) {
 	e.waitKeys()
 	c := e.replicas["c"]
 	e.kill("c")
-	e.impostor("x", &slimcppb.Hello{ClusterId: c.ClusterID(), ReplicaId: c.ReplicaID(), BootId: "x"}, nil, anybody)
+	e.impostor("x", &slimcppb.Hello{ClusterId: c.ClusterID(), ReplicaId: c.ReplicaID(), BootId: "x"}, c.Keys(), anybody)
 	eventually(t, "the request is refused", func() bool {
 		_, err := slimcppb.NewReplicaServiceClient(e.connAs(e.leader(), "", c.ReplicaID())).Join(t.Context(),
 			&slimcppb.JoinRequest{ReplicaId: c.ReplicaID(), BootId: "x", Advertise: "x:1", Schema: fsm.SchemaVersion})

@@ -230,12 +230,22 @@ func (r *Replica) guardNonMembers(ctx context.Context, call *tap.Info) (context.
 	if _, err := r.guard(ctx, call); err != nil || openToNonMembers[call.FullMethodName] {
 		return ctx, err
 	}
-	if from, ok := grpcpeer.FromContext(ctx); ok {
-		if address, ok := from.Addr.(nonMemberAddr); ok {
-			go func() { _ = address.conn.Close() }() // TLS says goodbye, which may take a while
-		}
-	}
+	disconnectNonMember(ctx, 0)
 	return nil, status.Errorf(codes.Unavailable, "%s has become a member: it has to connect again", callerHello(ctx).GetReplicaId())
+}
+
+// disconnectNonMember reports whether the caller was no member when it connected. If so, it
+// closes the connection after a delay: a member proves itself on the next one.
+func disconnectNonMember(ctx context.Context, delay time.Duration) bool {
+	from, ok := grpcpeer.FromContext(ctx)
+	if !ok {
+		return false
+	}
+	address, ok := from.Addr.(nonMemberAddr)
+	if ok {
+		time.AfterFunc(delay, func() { _ = address.conn.Close() })
+	}
+	return ok
 }
 
 // isMember reports whether a caller is a member of this replica's cluster. A replica

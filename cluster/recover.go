@@ -245,8 +245,7 @@ func carryOut(recovery *Recovery, options RecoverOptions) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, storage.close()) }()
-	keys := filepath.Join(options.DataDir, keysFile) // the next start takes them from the recovered state
-	if err := errors.Join(lowerCommitted(options.DataDir, recovery.LastIndex), removeFence(options.DataDir), os.RemoveAll(keys)); err != nil {
+	if err := errors.Join(lowerCommitted(options.DataDir, recovery.LastIndex), removeFence(options.DataDir)); err != nil {
 		return storeFailed(err)
 	}
 	if recovery.Cut > 0 {
@@ -265,6 +264,11 @@ func carryOut(recovery *Recovery, options RecoverOptions) (err error) {
 		Servers: []raft.Server{{Suffrage: raft.Voter, ID: config.LocalID, Address: raft.ServerAddress(options.Advertise)}},
 	})
 	if err := cmp.Or(machine.stopped, err); err != nil {
+		return storeFailed(err)
+	}
+	// The next start takes the keys from the recovered state. After a failure the replica
+	// needs the old ones to rejoin.
+	if err := os.RemoveAll(filepath.Join(options.DataDir, keysFile)); err != nil {
 		return storeFailed(err)
 	}
 	recovery.State = machine.info

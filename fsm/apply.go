@@ -29,6 +29,8 @@ type applier struct {
 	loading bool
 	// linkBudget is what the links that this entry makes and ends may yet cost.
 	linkBudget *int
+	// linksLimited: a pair may have got no link for lack of room.
+	linksLimited bool
 	// known is the newest schema that this binary knows.
 	known uint32
 	// checkpoint: the state after the entry is to be handed out.
@@ -88,13 +90,13 @@ func (a *applier) fenced() Result {
 		return Result{Err: ErrStaleTerm}
 	}
 	a.advanceClock()
-	linksFull := a.LinksFull()
+	a.linksLimited = a.LinksFull()
 	result := a.dispatch()
-	if linksFull && !a.LinksFull() {
-		a.retryLinks()
-	}
 	if a.pairsChanged {
 		a.topologyChanged()
+	}
+	if a.linksLimited && !a.LinksFull() {
+		a.retryLinks()
 	}
 	a.settleBlocked()
 	return result

@@ -24,21 +24,30 @@ var (
 )
 
 // membershipManaged says whether operators may change who may register.
-func (a *applier) membershipManaged() error {
+func (t *tables) membershipManaged() error {
 	switch {
-	case a.ConfigManaged():
+	case t.ConfigManaged():
 		return ErrConfigManaged
-	case a.fleet.GetRegistrationAuth() != SharedSecret:
+	case t.fleet.GetRegistrationAuth() != SharedSecret:
 		return ErrNotSharedSecret
 	}
 	return nil
 }
 
+// MaySetSecret returns ErrConfigManaged or ErrNotSharedSecret if AddGroup would. An encrypted
+// secret that the API has set can always be replaced, because its key may be lost.
+func (t *tables) MaySetSecret(group string) error {
+	if stored, ok := t.secrets.get(&Secret{Group: group}); ok && stored.KeyID != "" {
+		return nil
+	}
+	return t.membershipManaged()
+}
+
 func (a *applier) addGroup(command *slimcppb.AddGroup) Result {
-	if err := a.membershipManaged(); err != nil {
+	secret := secretFromProto(command.GetSecret(), a.index())
+	if err := a.MaySetSecret(secret.Group); err != nil {
 		return Result{Err: err}
 	}
-	secret := secretFromProto(command.GetSecret(), a.index())
 	if err := a.checkGroup(secret.Group); err != nil || secret.Group == "" {
 		return Result{Err: fmt.Errorf("%w: group %q", ErrInvalid, secret.Group)}
 	}

@@ -46,6 +46,9 @@ var wordEnd = regexp.MustCompile("([a-z])([A-Z])")
 
 // nameOf turns ErrNoSecret into no_secret.
 func nameOf(identifier string) string {
+	if identifier == "ErrReauthenticate" {
+		return "unjudged" // as older replicas know it
+	}
 	return strings.ToLower(wordEnd.ReplaceAllString(strings.TrimPrefix(identifier, "Err"), "${1}_$2"))
 }
 

@@ -340,7 +340,7 @@ func FleetProblems(config *slimcppb.FleetConfig) []string {
 		case err != nil:
 			say("secrets: %v", err)
 		case secret.GetKeyId() == "" && len(secret.GetSecret()) < MinSecretBytes:
-			say("secret of group '%s' is too short: at least %d bytes are accepted", secret.GetGroup(), MinSecretBytes)
+			say("secret of group '%s' is too short: it must have at least %d bytes", secret.GetGroup(), MinSecretBytes)
 		}
 	}
 	graces := config.GetGraces()

@@ -105,6 +105,22 @@ func TestLimitOfLinks(t *testing.T) {
 	wantLinks(1, 5) // a limit removes nothing
 }
 
+// One command fills the room, skips a pair, and frees the room again.
+func TestLimitOfLinksReachedInPassing(t *testing.T) {
+	h := newHistoryOf(t, SchemaVersion)
+	for _, group := range []string{"a", "b", "c", "x", "y", "z"} {
+		h.register(group, "1")
+	}
+	for _, pairs := range [][][2]string{{{"x", "y"}, {"y", "z"}}, {{"a", "b"}, {"a", "c"}}} {
+		command := topologyCommand(linksSegment(DefaultSegment, pairs...))
+		command.GetSetFleetConfig().Config.Limits = &slimcppb.Limits{Links: 3}
+		h.must(command)
+		if h.must(makeLinksCommand()); h.view().pairs.len() != 2 {
+			t.Errorf("%d links for %v", h.view().pairs.len(), pairs)
+		}
+	}
+}
+
 func TestLimitsWaitForTheUpgrade(t *testing.T) {
 	h := newHistoryOf(t, 2)
 	h.must(limitedMesh(&slimcppb.Limits{Groups: 1, NamesPerNode: 1}))

@@ -35,6 +35,7 @@ type SnapshotInfo struct {
 	Schema     uint32 // that was active, so what reading the file needs
 	Clock      time.Time
 	Records    []RecordCount // every kind, in the order of the file
+	Secrets    []RecordCount // those of the fleet configuration too, by how they are stored
 }
 
 // RecordCount is the number of records of a kind.
@@ -50,7 +51,7 @@ func (s *Snapshot) Info() SnapshotInfo {
 		ClusterID: t.meta.ClusterID, Generation: t.meta.Generation, Index: t.meta.Index, Term: t.meta.Term,
 		Schema: t.meta.ActiveSchema, Clock: t.meta.Clock,
 	}
-	info.Records = t.recordCounts()
+	info.Records, info.Secrets = t.recordCounts(), t.countSecrets()
 	return info
 }
 

@@ -59,6 +59,25 @@ func (t *tables) SecretGroups() []string {
 	return slices.Compact(groups)
 }
 
+// countSecrets tells whether a file is safe to share, and which keys it needs.
+func (t *tables) countSecrets() (counts []RecordCount) {
+	at := map[string]int{}
+	for secret := range t.Secrets() {
+		kind := fmt.Sprintf("secrets with key %.32q", secret.KeyID)
+		switch secret.KeyID {
+		case "":
+			kind = "plaintext secrets"
+		case redactedKey:
+			kind = "redacted secrets"
+		}
+		if _, ok := at[kind]; !ok {
+			at[kind], counts = len(counts), append(counts, RecordCount{Kind: kind})
+		}
+		counts[at[kind]].Count++
+	}
+	return counts
+}
+
 // Proto returns the secret as commands carry it.
 func (s *Secret) Proto() *slimcppb.GroupSecret {
 	return &slimcppb.GroupSecret{Group: s.Group, Secret: s.Value, KeyId: s.KeyID}

@@ -75,7 +75,9 @@ func (a *applier) compareLinks(rest UnlinkedGroup, prefer string) {
 				a.deleteLink(link, notAllowed)
 				*a.linkBudget -= linkCost
 			}
-		case !a.LinksFull() && a.mayLink(group, peer):
+		case a.LinksFull():
+			a.linksLimited = true
+		case a.mayLink(group, peer):
 			a.createLink(group, peer, prefer)
 			*a.linkBudget -= linkCost
 		}

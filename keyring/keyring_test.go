@@ -116,6 +116,9 @@ func TestRotationWaitsForEveryMember(t *testing.T) {
 			t.Fatalf("while a member lacks the key: %q", note)
 		}
 		s.started("other", keys)
+		if note := before.Note(s.View()); !strings.Contains(note, "until this replica has key") {
+			t.Errorf("while this replica lacks the key: %q", note)
+		}
 		if note := keys.Note(s.View()); !strings.Contains(note, "until the leader") {
 			t.Errorf("before the leader has acted: %q", note)
 		}
@@ -130,6 +133,9 @@ func TestRotationWaitsForEveryMember(t *testing.T) {
 	}
 	if stored, err := ring("three", "two").Encrypt(s.View(), "b", []byte(secret)); err != nil || stored.GetKeyId() != ring("two").IDs()[0] {
 		t.Errorf("a new secret does not get the key that all have: %v", err)
+	}
+	if _, err := ring("three").Encrypt(s.View(), "b", []byte(secret)); !errors.Is(err, keyring.ErrNoKey) {
+		t.Errorf("a secret is proposed that a member cannot read: %v", err)
 	}
 	if _, err := ring().Encrypt(s.View(), "b", []byte(secret)); !errors.Is(err, keyring.ErrNoKey) {
 		t.Errorf("a replica without keys proposes plaintext: %v", err)
@@ -157,5 +163,19 @@ func TestEncryptionWaitsForTheUpgrade(t *testing.T) {
 	}
 	if _, err := keys.EncryptFleet(view, fleet(secret+"!", "a")); !errors.Is(err, fsm.ErrInactiveSchema) {
 		t.Errorf("a new secret: %v", err)
+	}
+}
+
+// A file that has taken over the topology does not stand in the way.
+func TestSecretOfALostKeyCanBeSetAgain(t *testing.T) {
+	s := newState(t, fsm.SchemaVersion)
+	for _, keys := range []keyring.Keyring{ring("lost"), ring("new")} {
+		stored, _ := keys.Encrypt(s.View(), "b", []byte(secret))
+		s.apply(&slimcppb.Command{Payload: &slimcppb.Command_AddGroup{AddGroup: &slimcppb.AddGroup{Secret: stored}}})
+		managed := fleet(secret, "a")
+		managed.Topology = &slimcppb.Topology{Segments: []*slimcppb.Segment{{Name: "s"}}}
+		if s.set(managed); !s.View().ConfigManaged() || keys.Check(s.View()) != nil {
+			t.Fatal(s.View().ConfigManaged(), keys.Check(s.View()))
+		}
 	}
 }

@@ -49,7 +49,10 @@ func (k Keyring) Encrypt(view *fsm.View, group string, value []byte) (*slimcppb.
 	if view.ActiveSchema() < fsm.SecuritySchema {
 		return nil, fmt.Errorf("%w: encryption.keys needs \"slim-cp cluster finalize-upgrade\"", fsm.ErrInactiveSchema)
 	}
-	key, _ := k.shared(view)
+	key, ok := k.shared(view)
+	if !ok { // that member would stop taking nodes
+		return nil, fmt.Errorf("%w: %s does not have key %s yet", ErrNoKey, k.lacking(view, key), key.id)
+	}
 	return key.encrypt(group, value), nil
 }
 
@@ -103,6 +106,11 @@ func (k Keyring) Check(view *fsm.View) error {
 func (k Keyring) Note(view *fsm.View) string {
 	if err := k.Check(view); err != nil {
 		return err.Error()
+	}
+	for _, replica := range k.others(view) {
+		if ids := replica.EncryptionKeys; len(ids) > 0 && !slices.Contains(k.IDs(), ids[0]) {
+			return fmt.Sprintf("encryption: pending until this replica has key %s, which %s lists first", ids[0], replica.ID)
+		}
 	}
 	if len(k.keys) == 0 {
 		return ""

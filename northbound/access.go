@@ -110,13 +110,16 @@ type guarded struct {
 
 // RegisterService implements grpc.ServiceRegistrar.
 func (g guarded) RegisterService(description *grpc.ServiceDesc, implementation any) {
-	g.ServiceRegistrar.RegisterService(intercept(description, func(ctx context.Context, method string, receive receiver, handle handler) error {
-		ctx, err := g.admit(ctx, method)
-		if err != nil {
-			return err
-		}
-		return handle(ctx, receive)
-	}), implementation)
+	g.ServiceRegistrar.RegisterService(intercept(description, g.serve), implementation)
+}
+
+// serve is an interceptor.
+func (g guarded) serve(ctx context.Context, method string, receive receiver, handle handler) error {
+	ctx, err := g.admit(ctx, method)
+	if err != nil {
+		return err
+	}
+	return handle(ctx, receive)
 }
 
 // admit returns the context of a call whose caller has the role that it needs.

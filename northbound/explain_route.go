@@ -102,7 +102,7 @@ func (e *explainer) explainNames(wanted namePattern, group string) bool {
 	if found == 0 {
 		e.say("nobody announces %v", wanted)
 		e.sayWithdrawn(wanted)
-		e.lines = append(e.lines, e.limitLines(fsm.LimitNamesPerGroup, fsm.LimitNamesPerNode)...)
+		e.lines = append(e.lines, e.limitLines(fsm.LimitGroups, fsm.LimitSessionsPerGroup, fsm.LimitNamesPerGroup, fsm.LimitNamesPerNode)...)
 	}
 	return works && found > 0
 }

@@ -88,7 +88,7 @@ func TestApplyFleetConfigRefusals(t *testing.T) {
 		},
 		{
 			&slimcppb.FleetConfig{RegistrationAuth: "shared_secret", Secrets: []*slimcppb.GroupSecret{secretOf("a", "short-one")}},
-			"secret of group 'a' is too short: at least 32 bytes are accepted",
+			"secret of group 'a' is too short: it must have at least 32 bytes",
 		},
 	} {
 		_, err := operator.ApplyFleetConfig(t.Context(), &slimcppb.ApplyFleetConfigRequest{Config: c.config})

@@ -45,7 +45,7 @@ func (s *Service) AddDomain(ctx context.Context, request *controlplanepb.AddDoma
 	name, secret := request.GetDomainName(), request.GetSecret()
 	texts := map[error]string{
 		fsm.ErrNotSharedSecret: "add_domain is only supported in shared_secret auth mode",
-		fsm.ErrShortSecret:     fmt.Sprintf("secret of domain '%s' is too short: at least %d bytes are accepted", shown(name), fsm.MinSecretBytes),
+		fsm.ErrShortSecret:     fmt.Sprintf("secret of domain '%s' is too short: it must have at least %d bytes", shown(name), fsm.MinSecretBytes),
 	}
 	add := &slimcppb.AddGroup{}
 	_, err := s.mutate(ctx, mutation{
@@ -53,11 +53,9 @@ func (s *Service) AddDomain(ctx context.Context, request *controlplanepb.AddDoma
 		subject: []any{"group", name},
 		// Looking first keeps the secret of a refused command out of the log.
 		judge: func(view *fsm.View) error {
-			switch {
-			case view.ConfigManaged():
-				return fsm.ErrConfigManaged
-			case view.Fleet().GetRegistrationAuth() != fsm.SharedSecret:
-				return fsm.ErrNotSharedSecret
+			switch err := view.MaySetSecret(name); {
+			case err != nil:
+				return err
 			case name == "":
 				return argumentError("domain_name must not be empty")
 			case secret == "":

@@ -17,6 +17,20 @@ type (
 	interceptor func(ctx context.Context, method string, receive receiver, handle handler) error
 )
 
+// intercepted is a server whose calls go through interceptors, from the first to the last.
+type intercepted struct {
+	*grpc.Server
+	chain []interceptor
+}
+
+// RegisterService implements grpc.ServiceRegistrar.
+func (i intercepted) RegisterService(description *grpc.ServiceDesc, implementation any) {
+	for _, around := range slices.Backward(i.chain) {
+		description = intercept(description, around)
+	}
+	i.Server.RegisterService(description, implementation)
+}
+
 // intercept returns a service whose calls, unary or not, go through an interceptor.
 func intercept(description *grpc.ServiceDesc, around interceptor) *grpc.ServiceDesc {
 	changed := *description

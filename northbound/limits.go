@@ -4,8 +4,6 @@ import (
 	"context"
 	"fmt"
 
-	"google.golang.org/grpc"
-
 	"github.com/slim-cp/slim-cp/budget"
 )
 
@@ -22,46 +20,42 @@ const (
 // that waits for its turn takes no more than streamWindow.
 const maxReceiving = 16
 
-// limited is a gRPC server whose calls count against the limits.
-type limited struct {
-	*grpc.Server
-	service                     *Service
-	calls, hostCalls, receiving *budget.Quota
-}
-
-func (s *Service) limit(server *grpc.Server) limited {
-	return limited{server, s, budget.NewQuota(s.limits.Calls), budget.NewQuota(s.limits.CallsPerHost), budget.NewQuota(maxReceiving)}
-}
-
-// RegisterService implements grpc.ServiceRegistrar.
-func (l limited) RegisterService(description *grpc.ServiceDesc, implementation any) {
-	l.Server.RegisterService(intercept(description, l.serve), implementation)
-}
-
-func (l limited) serve(ctx context.Context, _ string, receive receiver, handle handler) error {
-	host := budget.Host(ctx)
-	ofHost, ok := l.hostCalls.TryAcquire(host)
-	defer ofHost()
-	if !ok {
-		return l.refuse(limitHostCalls, host)
-	}
-	ofAll, ok := l.calls.TryAcquire("listener")
-	defer ofAll()
-	if !ok {
-		return l.refuse(limitCalls, host)
-	}
-	return handle(ctx, func(request any) error {
-		release, ok := l.receiving.Acquire(ctx, host)
+// limitHosts returns an interceptor that bounds the calls of each host.
+func (s *Service) limitHosts() interceptor {
+	calls, receiving := budget.NewQuota(s.limits.CallsPerHost), budget.NewQuota(maxReceiving)
+	return func(ctx context.Context, _ string, receive receiver, handle handler) error {
+		host := budget.Host(ctx)
+		release, ok := calls.TryAcquire(host)
 		defer release()
 		if !ok {
-			return l.service.statusOf(ctx.Err())
+			return s.overLimit(ctx, limitHostCalls)
 		}
-		return receive(request)
-	})
+		return handle(ctx, func(request any) error {
+			release, ok := receiving.Acquire(ctx, host)
+			defer release()
+			if !ok {
+				return s.statusOf(ctx.Err())
+			}
+			return receive(request)
+		})
+	}
 }
 
-func (l limited) refuse(limit, host string) error {
-	l.service.limited.WithLabelValues(limit).Inc()
-	l.service.logger.Warn("limit reached: a call is refused", "limit", limit, "address", host)
-	return l.service.statusOf(fmt.Errorf("%w (limits.%s): try again later", errManyCalls, limit))
+// limitAll returns an interceptor that bounds the calls of all hosts together.
+func (s *Service) limitAll() interceptor {
+	calls := budget.NewQuota(s.limits.Calls)
+	return func(ctx context.Context, _ string, receive receiver, handle handler) error {
+		release, ok := calls.TryAcquire("all")
+		defer release()
+		if !ok {
+			return s.overLimit(ctx, limitCalls)
+		}
+		return handle(ctx, receive)
+	}
+}
+
+func (s *Service) overLimit(ctx context.Context, limit string) error {
+	s.limited.WithLabelValues(limit).Inc()
+	s.logger.Warn("limit reached: a call is refused", "limit", limit, "address", budget.Host(ctx))
+	return s.statusOf(fmt.Errorf("%w (limits.%s): try again later", errManyCalls, limit))
 }

@@ -80,7 +80,7 @@ func TestMutationRefusals(t *testing.T) {
 		keepDefault  = "the default segment cannot be removed; remove its links instead"
 		addUnserved  = "add_domain is only supported in shared_secret auth mode"
 		dropUnserved = "remove_domain is only supported in shared_secret auth mode"
-		tooShort     = "secret of domain 'x' is too short: at least 32 bytes are accepted"
+		tooShort     = "secret of domain 'x' is too short: it must have at least 32 bytes"
 	)
 	modes := map[string]func(*fleet){
 		"api":    func(f *fleet) { f.setTopology() },

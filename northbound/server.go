@@ -59,8 +59,10 @@ func NewServer(service *Service, health *Health, access Access, options ...grpc.
 		grpc.KeepaliveParams(keepalive.ServerParameters{Time: keepaliveTime, Timeout: keepaliveTimeout}),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: minClientKeepalive, PermitWithoutStream: true}),
 	}, options...)...)
-	limited := service.limit(server)
-	service.register(guarded{limited, service, access.callerOf})
-	RegisterIntrospection(limited, health)
+	// Strangers must not use up the operators' calls: a call counts for all only after its
+	// login, and health and reflection are counted apart.
+	guard := guarded{server, service, access.callerOf}
+	service.register(intercepted{server, []interceptor{service.limitHosts(), guard.serve, service.limitAll()}})
+	RegisterIntrospection(intercepted{server, []interceptor{service.limitHosts(), service.limitAll()}}, health)
 	return server
 }

@@ -96,7 +96,11 @@ func TestWarningsAboutLimits(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	wantLines(t, explained.GetLines(), append([]string{"nobody announces org/ns/z"}, names...)...)
+	wantLines(t, explained.GetLines(), append([]string{
+		"nobody announces org/ns/z",
+		"the fleet has reached limits.groups (3): nodes of further groups wait",
+		"group a has reached limits.sessions_per_group (2): further nodes wait",
+	}, names...)...)
 	log, series := f.loggedWarnings(), scrape.Collect(t, NewService(f.options()).Collectors()...).Series
 	for _, limit := range fleetLimits() {
 		if !strings.Contains(log, fmt.Sprintf("limit=%s ", limit)) || series[fmt.Sprintf("slimcp_state_limit_reached{limit=%q}", limit)] != 1 {

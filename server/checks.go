@@ -66,7 +66,7 @@ var checks = []check{
 	}},
 	{"registration-auth", true, func(s *Server) string {
 		if s.publisher.OtherAuth() {
-			return "nodes register in another way than the file of this replica says"
+			return "the active registration_auth differs from this replica's file: update the file and send SIGHUP"
 		}
 		return cmp.Or(s.withoutSPIRE(), text(s.keyring.Check(s.store.View())))
 	}},

@@ -99,6 +99,9 @@ func (s *Server) openReplica(ctx context.Context) error {
 		return err
 	}
 	options.EncryptionKeys, options.ImportSecret = s.keyring.IDs(), s.keyring.Import
+	if len(options.EncryptionKeys) > 0 {
+		s.logger.Info("loaded the encryption keys", "ids", options.EncryptionKeys)
+	}
 	if options.Peers != nil {
 		options.Peers.MaxHandshakes, options.Peers.Memory = s.plan.NonMembers, s.callsMemory
 	}

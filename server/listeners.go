@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/netip"
 	"sync"
 	"time"
 
@@ -16,6 +17,7 @@ import (
 	"github.com/slim-cp/slim-cp/auth/login"
 	"github.com/slim-cp/slim-cp/budget"
 	"github.com/slim-cp/slim-cp/config"
+	"github.com/slim-cp/slim-cp/logging"
 	"github.com/slim-cp/slim-cp/northbound"
 	"github.com/slim-cp/slim-cp/southbound/listener"
 )
@@ -78,7 +80,7 @@ func (s *Server) listen() (*grpcServers, error) {
 			return nil, errors.Join(fmt.Errorf("%s.endpoint: %w", settings.Key, err), all.close())
 		}
 		each.grpc = northbound.NewServer(service, s.health, access(settings, users), s.listenerOptions(settings, security)...)
-		each.listener = s.operatorConns.ListenBehind(proxies(settings), port)
+		each.listener = s.operatorConns.ListenBehind(s.proxies(settings), port)
 		s.logger.Info("operators' listener", "listener", settings.Key, "address", port.Addr().String(), "admin", admins(settings))
 		all.north = append(all.north, each)
 		s.certificates.add(settings.Key, security, func(valid bool) error { return all.certify(each, valid) })
@@ -101,7 +103,7 @@ func (s *Server) listen() (*grpcServers, error) {
 		northbound.RegisterIntrospection(south, s.health)
 		port.LimitBacklog(s.nodeConns.Reserve())
 		each := &grpcServer{
-			grpc: south, listener: s.nodeConns.ListenBehind(proxies(settings), port), pausable: port, settings: settings, forNodes: true,
+			grpc: south, listener: s.nodeConns.ListenBehind(s.proxies(settings), port), pausable: port, settings: settings, forNodes: true,
 		}
 		all.south = append(all.south, each)
 		s.certificates.add(settings.Key, security, func(valid bool) error { return all.certify(each, valid) })
@@ -110,8 +112,11 @@ func (s *Server) listen() (*grpcServers, error) {
 	return all, nil
 }
 
-func proxies(settings config.Listener) budget.Proxies {
-	return budget.Proxies{Networks: settings.Proxies, Protocol: settings.ProxyProtocol}
+func (s *Server) proxies(settings config.Listener) budget.Proxies {
+	log := logging.Limit(s.logger, hclog.Warn)
+	return budget.Proxies{Networks: settings.Proxies, Protocol: settings.ProxyProtocol, NoHeader: func(proxy netip.Addr) {
+		log.Warn("a proxy sent no PROXY header", "listener", settings.Key, "address", proxy.String())
+	}}
 }
 
 // listenNorth binds the listener of a northbound server. With TLS it is paused until

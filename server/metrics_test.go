@@ -170,7 +170,7 @@ var metricsHead = strings.ReplaceAll(`# Metrics
 |---|---|---|---|
 `, "'", "`")
 
-const metricsMiddle = `
+const metricsMiddle = "\nEach listener with TLS adds the gauge `slimcp_tls_certificate_expiry_timestamp_seconds`.\n" + `
 ## Raft
 
 These are the metrics of the Raft library and of its log, under the library's names and in milliseconds. Of requests to peers each peer has its own, which goes a minute after the last one; requests of peers are told apart by their type.

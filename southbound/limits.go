@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"math/rand/v2"
+	"slices"
+	"sync"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -11,6 +13,7 @@ import (
 	"github.com/slim-cp/slim-cp/budget"
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/metrics"
+	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 // Limits bound what nodes may cost this replica; zero is no limit. Those of the fleet are
@@ -37,6 +40,11 @@ const (
 	// roomInterval is how often a node that waits for room in the state checks again. It
 	// draws between one and two of it.
 	roomInterval = time.Second
+	// maxWaitingPerGroup nodes wait so. The streams of further ones end after one interval.
+	maxWaitingPerGroup = 1000
+	// fullTimeout is how long a node waits for a replica that is full. Then it is sent
+	// away, because another replica may have room.
+	fullTimeout = 10 * time.Second
 	// thisReplica owns the quota of sessions.
 	thisReplica = "replica"
 )
@@ -46,10 +54,10 @@ var errRoom = errors.New("a limit delayed the registration, register again")
 
 // limiter enforces Limits.
 type limiter struct {
-	sessions, hostSessions, hostUnregistered *budget.Quota
-	registrations                            *budget.Rate
-	details                                  int
-	exceeded                                 *prometheus.CounterVec
+	sessions, hostSessions, hostUnregistered, waiting *budget.Quota
+	registrations                                     *budget.Rate
+	details                                           int
+	exceeded                                          *prometheus.CounterVec
 }
 
 func newLimiter(limits Limits) limiter {
@@ -57,6 +65,7 @@ func newLimiter(limits Limits) limiter {
 		sessions:         budget.NewQuota(limits.SessionsPerReplica),
 		hostSessions:     budget.NewQuota(limits.SessionsPerHost),
 		hostUnregistered: budget.NewQuota(maxUnregisteredPerHost),
+		waiting:          budget.NewQuota(maxWaitingPerGroup),
 		registrations:    budget.NewRate(limits.RegistrationsPerSecond),
 		details:          limits.ConnectionDetails,
 		exceeded: metrics.NewCounterVec("southbound", "limited_total",
@@ -80,24 +89,34 @@ func (st *stream) limited(limit string, count int, effect string) {
 // limits of the host come first, so a host that waits takes nothing from others. A replica
 // that drains lets all through: it must answer them before it goes.
 //
-// The stream calls answered when it has its answer and ended at its end, each once.
-func (st *stream) awaitTurn() (answered, ended func()) {
+// The stream calls answered when it has its answer and ended at its end, each once. If
+// the replica stays full, it has to send the node away.
+func (st *stream) awaitTurn() (answered, ended func(), full bool) {
 	limits, host := st.service.limits, budget.Host(st.ctx)
 	ctx, cancel := st.untilDrain()
 	defer cancel()
-	acquire := func(quota *budget.Quota, owner, limit string) func() {
+	acquire := func(ctx context.Context, quota *budget.Quota, owner, limit string) (func(), bool) {
 		release, ok := quota.TryAcquire(owner)
 		if !ok {
 			st.limited(limit, 1, "a node waits")
-			release, _ = quota.Acquire(ctx, owner)
+			return quota.Acquire(ctx, owner)
 		}
-		return release
+		return release, true
 	}
-	ofHost := acquire(limits.hostSessions, host, limitHostSessions)
+	ofHost, _ := acquire(ctx, limits.hostSessions, host, limitHostSessions)
 	answered, _ = limits.hostUnregistered.Acquire(ctx, host)
 	limits.registrations.Wait(ctx, host, func() { st.limited(limitRegistrations, 1, "a node waits") })
-	ofReplica := acquire(limits.sessions, thisReplica, limitReplicaSessions)
-	return answered, func() { ofReplica(); ofHost() }
+	briefly, stop := context.WithTimeout(ctx, fullTimeout)
+	defer stop()
+	ofReplica, ok := acquire(briefly, limits.sessions, thisReplica, limitReplicaSessions)
+	st.releaseSession = sync.OnceFunc(ofReplica)
+	return answered, func() { st.releaseSession(); ofHost() }, !ok && ctx.Err() == nil
+}
+
+// sendAway ends the stream of a node that has been answered, so that it registers again.
+func (st *stream) sendAway() error {
+	st.flush()
+	return errRoom
 }
 
 // untilDrain returns a context that ends with the stream, or when the replica drains.
@@ -117,6 +136,10 @@ func (st *stream) untilDrain() (context.Context, context.CancelFunc) {
 func (st *stream) limitDetails() {
 	command, most := st.registration.command, st.service.limits.details
 	if over := len(command.GetDetails()) - most; most > 0 && over > 0 {
+		// Links need an external endpoint.
+		if at := slices.IndexFunc(command.GetDetails(), func(d *slimcppb.ConnectionDetail) bool { return d.GetExternalEndpoint() != "" }); at >= most {
+			command.Details[most-1] = command.Details[at]
+		}
 		command.Details = command.Details[:most]
 		st.limited(limitDetails, over, "connection details are ignored")
 	}
@@ -130,11 +153,15 @@ func (st *stream) registrationLimit() fsm.Limit {
 
 // awaitRoom keeps a node for which the state has no room. It named its group only after it
 // had the headers, so it must be answered. When there is room its stream ends, and it
-// registers again.
+// registers again. Meanwhile it holds nothing that other groups need.
 func (st *stream) awaitRoom() error {
 	if limit := st.registrationLimit(); limit != "" {
 		st.limited(string(limit), 1, "a node waits")
 	}
+	st.releaseSession()
+	budget.Registered(st.rpc.Context())
+	release, mayWait := st.service.limits.waiting.TryAcquire(st.registration.credentials.Group + "/")
+	defer release()
 	st.answerAndDiscard()
 	for {
 		select {
@@ -144,9 +171,8 @@ func (st *stream) awaitRoom() error {
 		case <-st.ctx.Done():
 			return context.Cause(st.ctx)
 		}
-		if st.registrationLimit() == "" {
-			st.flush()
-			return errRoom
+		if !mayWait || st.registrationLimit() == "" {
+			return st.sendAway()
 		}
 	}
 }

@@ -1,6 +1,7 @@
 package southbound_test
 
 import (
+	"cmp"
 	"fmt"
 	"net"
 	"testing"
@@ -26,7 +27,7 @@ type hostListener struct {
 func (l hostListener) Accept() (net.Conn, error) {
 	conn, err := l.Listener.Accept()
 	if host := l.rig.host.Load(); err == nil && host != 0 {
-		return budget.NewConnections(1, 0).Listen(hostConn{conn, byte(host)}).Accept()
+		return cmp.Or(l.rig.counted.Load(), budget.NewConnections(1, 0)).Listen(hostConn{conn, byte(host)}).Accept()
 	}
 	return conn, err
 }
@@ -213,10 +214,43 @@ func TestLimitsKeepNamesOutOfTheLog(t *testing.T) {
 
 func TestLimitOfConnectionDetails(t *testing.T) {
 	runWith(t, southbound.Options{Limits: southbound.Limits{ConnectionDetails: 2}}, func(t *testing.T, r *rig) {
-		r.join("a", "1", external("a:1"), external("b:1"), external("c:1"))
+		r.join("a", "1", external(""), external(""), external("c:1"))
 		r.wantLimited("connection_details", 1)
-		if node, _ := r.replica.store.View().Node("a/1"); len(node.Details) != 2 {
+		if node, _ := r.replica.store.View().Node("a/1"); len(node.Details) != 2 || node.Details[1].ExternalEndpoint != "c:1" {
 			t.Errorf("%v", node.Details)
+		}
+	})
+}
+
+func TestLimitOfTheReplicaSendsANodeElsewhere(t *testing.T) {
+	runWith(t, southbound.Options{Limits: southbound.Limits{SessionsPerReplica: 1}}, func(t *testing.T, r *rig) {
+		r.join("a", "1")
+		waiting := r.open(true)
+		<-time.After(10 * time.Second)
+		waiting.ack()
+		waiting.registered(waiting.send(registerMessage(request("a", "2"))))
+		if code := waiting.end(); code != codes.Unavailable {
+			t.Errorf("its stream ends with %v", code)
+		}
+		if _, ok := r.replica.store.View().Node("a/2"); ok {
+			t.Error("it was registered")
+		}
+	})
+}
+
+// A node that waits for its group holds neither a session of the replica nor the bytes that
+// all unregistered connections share.
+func TestLimitOfAGroupCostsOthersNothing(t *testing.T) {
+	runWith(t, southbound.Options{Limits: southbound.Limits{SessionsPerReplica: 2}}, func(t *testing.T, r *rig) {
+		r.setLimits(&slimcppb.Limits{SessionsPerGroup: 1})
+		r.join("a", "1")
+		conns := budget.NewConnections(2, 1<<20)
+		r.counted.Store(conns)
+		waiting, answered := r.from(1).asks("a", "2")
+		answered()
+		waiting.announce(names("x", 0, 2000)...)
+		if synctest.Wait(); r.service.Full() || conns.Counters().Unfinished > 0 {
+			t.Errorf("full: %v, %+v", r.service.Full(), conns.Counters())
 		}
 	})
 }

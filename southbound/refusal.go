@@ -104,10 +104,11 @@ func (st *stream) holdUndecided() error {
 	select {
 	case <-st.committed:
 		st.service.forgetRejected(st.registration.nodeID)
+		st.flush()
 		return errUndecided
 	case reason := <-st.refused:
 		if errors.Is(reason, fsm.ErrOverLimit) {
-			return errRoom
+			return st.sendAway()
 		}
 		st.noteRefused(reason)
 		return refusal(reason)

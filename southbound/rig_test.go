@@ -23,6 +23,7 @@ import (
 	"google.golang.org/grpc/test/bufconn"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/slim-cp/slim-cp/budget"
 	"github.com/slim-cp/slim-cp/cluster"
 	"github.com/slim-cp/slim-cp/fsm"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
@@ -190,8 +191,9 @@ type rig struct {
 	t       *testing.T
 	replica *replica
 	service *southbound.Service
-	login   southbound.Login // of the listener
-	host    atomic.Uint32    // if not 0, the next connections come from 192.0.2.host
+	login   southbound.Login                   // of the listener
+	host    atomic.Uint32                      // if not 0, the next connections come from 192.0.2.host
+	counted atomic.Pointer[budget.Connections] // if not nil, it counts them
 	logs    *logBuffer
 	conns   *bufconn.Listener
 	wrap    func(net.Conn) net.Conn // of the nodes' connections; nil: as they are

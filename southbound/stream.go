@@ -62,8 +62,10 @@ type stream struct {
 	answered chan struct{}
 	// leaveUnregistered is set before the stream is answered.
 	leaveUnregistered func()
-	committed         chan struct{} // closed when the session is in the state
-	refused           chan error    // holds why the registration was refused by Apply
+	// releaseSession frees its place among the sessions of the replica.
+	releaseSession func()
+	committed      chan struct{} // closed when the session is in the state
+	refused        chan error    // holds why the registration was refused by Apply
 
 	burst *burst
 	// handling: what the node said is being handled; nothing is read meanwhile.
@@ -176,7 +178,7 @@ func (st *stream) serve(login Login) error {
 	if err != nil {
 		return err
 	}
-	answered, ended := st.awaitTurn()
+	answered, ended, full := st.awaitTurn()
 	defer ended()
 	answered = sync.OnceFunc(answered)
 	defer answered()
@@ -219,6 +221,10 @@ func (st *stream) serve(login Login) error {
 	if !judged {
 		defer st.enterQuarantine(ErrAuthUnavailable)()
 		return st.drain()
+	}
+	if full {
+		st.answerAndDiscard()
+		return st.sendAway()
 	}
 	if reason := st.judge(view); reason != nil {
 		return st.refuse(reason)

@@ -48,7 +48,8 @@ type stage int
 const (
 	silent   stage = iota // not a byte has come
 	speaking              // some have
-	// verified: the certificate is, or without TLS the hello is complete. Such a
+	greeted               // the hello is complete, and the proof of membership is due
+	// verified: the certificate is, or without TLS the caller has said all. Such a
 	// handshake is never pushed out; its time is bounded.
 	verified
 )

@@ -237,7 +237,7 @@ func (p *Port) admit(conn net.Conn) admission {
 func (p *Port) welcome(handshake *handshake) {
 	conn, hello, err := p.hear(handshake)
 	if err == nil {
-		err = within(p.closing, answerTimeout, handshake, func(ctx context.Context) error { return p.answer(ctx, conn, hello) })
+		err = within(p.closing, answerTimeout, handshake, func(ctx context.Context) error { return p.answer(ctx, handshake, conn, hello) })
 	}
 	if !p.handshakes.leave(handshake) {
 		err = errEvicted
@@ -287,18 +287,19 @@ func (p *Port) hear(handshake *handshake) (net.Conn, *slimcppb.Hello, error) {
 		return readFrame(conn, hello)
 	})
 	if err == nil {
-		p.handshakes.advance(handshake, verified)
+		p.handshakes.advance(handshake, greeted)
 	}
 	return conn, hello, err
 }
 
 // answer says whether a connection stands. The error is nil if it does.
-func (p *Port) answer(ctx context.Context, conn net.Conn, hello *slimcppb.Hello) error {
+func (p *Port) answer(ctx context.Context, handshake *handshake, conn net.Conn, hello *slimcppb.Hello) error {
 	own := p.options.Hello()
 	proof, err := p.challenge(conn, hello)
 	if err != nil {
 		return err
 	}
+	p.handshakes.advance(handshake, verified)
 	refusal := p.judge(ctx, conn, hello, proof.index)
 	if refusal != nil && hello.GetKind() == slimcppb.ConnectionKind_CONNECTION_KIND_RAFT &&
 		(own.GetClusterId() == "" || hello.GetClusterId() != own.GetClusterId()) {

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -219,7 +220,7 @@ func messageOf(info fsm.SnapshotInfo) *slimcppb.SnapshotInfo {
 	if !info.Clock.IsZero() {
 		message.TimeUnixNanos = info.Clock.UnixNano()
 	}
-	for _, kind := range info.Records {
+	for _, kind := range slices.Concat(info.Records, info.Secrets) {
 		message.Records = append(message.Records, &slimcppb.SnapshotRecords{Kind: kind.Kind, Count: uint64(kind.Count)})
 	}
 	return message

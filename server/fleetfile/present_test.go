@@ -24,7 +24,7 @@ func TestRecordedReplicaIsStillNew(t *testing.T) {
 	two := s.boot("two", other)
 	s.wantProposals(1)
 	s.wantActive(none)
-	if note := two.Note(); note != "the active fleet configuration differs from this replica's file: topology (bring the file up to date, or make it active with slim-cp topology apply)" {
+	if note := two.Note(); note != "the active fleet configuration differs from this replica's file: topology (update the file and send SIGHUP, or make it active with slim-cp topology apply)" {
 		t.Errorf("note %q", note)
 	}
 	if err := two.start(t.Context()); err != nil {

@@ -337,7 +337,7 @@ func (p *Publisher) Note() string {
 		return "pending: this replica's file is not active until " + until + ": " + strings.Join(pending, "; ")
 	}
 	return "the active fleet configuration differs from this replica's file: " + strings.Join(differing, ", ") +
-		" (bring the file up to date, or make it active with slim-cp topology apply)"
+		" (update the file and send SIGHUP, or make it active with slim-cp topology apply)"
 }
 
 // differences names the parts in which a file differs from the active document. Values

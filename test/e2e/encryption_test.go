@@ -54,8 +54,11 @@ func TestEncryptionOfSecrets(t *testing.T) {
 	}
 	asked.MustOperate(t, "group", "add", "api", secretPrefix+"api")
 	asked.MustOperate(t, "topology", "apply", "-c", writeConfig(t, encrypted("file", "")))
-	asked.MustOperate(t, "snapshot", "save", filepath.Join(saved, "old"))
-	asked.MustOperate(t, "snapshot", "save", "--redact", filepath.Join(saved, "redacted"))
+	whole := asked.MustOperate(t, "snapshot", "save", filepath.Join(saved, "old"))
+	redacted := asked.MustOperate(t, "snapshot", "save", "--redact", filepath.Join(saved, "redacted"))
+	if !strings.Contains(whole, "secrets with key") || !strings.Contains(redacted, "redacted secrets: 2") {
+		t.Errorf("saved:\n%s%s", whole, redacted)
+	}
 
 	restart(replicas[2], "")
 	replicas[2].WaitLog(t, "southbound listeners are paused", "encryption key is missing")

@@ -11,17 +11,17 @@ golangci := $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/slim-cp/golangci-lint/$(golan
 node_modules := test/interop/node_modules
 venv := test/interop/venv
 
-# Replicas with real elections. Their tests mostly wait, so they start first and run beside
-# the others.
-waiting := ./cluster ./test/ensemble
+# Replicas with real elections. Their tests mostly wait, and run after the others.
+timed := -e /cluster$$ -e /cluster/peer$$ -e /test/ensemble$$
 
-# These fill a bound. The race detector would make each take half a minute.
+# These fill a bound. The race detector would make each take half a minute or more.
 bounds := TestCommandsAreBounded|TestRenderingIsBounded|TestNoRequestIsForgottenEarly|TestLinksOfManyGroupsAreMadeOverManyEntries
+bounds := $(bounds)|TestSnapshotThatTakesLong|TestReplicaThatLacksLongEntriesCatchesUp
 
 # The race detector needs a C compiler. It leaves out the accesses of hashicorp/raft's own
 # code: up to 1.8.0, updateLastAppended reads a peer's id without the lock under which
 # startStopReplication writes the same id again when the peer's address changes.
-race := $(if $(shell command -v $${CC:-gcc}),-race -gcflags=github.com/hashicorp/raft=-race=false)
+race := $(if $(shell command -v $${CC:-gcc}),-race -gcflags=github.com/hashicorp/raft=-race=false -skip '^($(bounds))$$')
 
 # What "slim-cp version" says; without git it is what the Go tool knows.
 version = $(shell git describe --tags --always --dirty 2>/dev/null)
@@ -34,8 +34,9 @@ build: ## bin/slim-cp, bin/slimctl and bin/slim-node
 # The model test runs in full only without the race detector. "make lint" runs vet.
 test: ## all tests but those of running binaries
 	$(if $(race),,@echo "no C compiler: testing without the race detector")
-	go test -vet=off -timeout 20m -p 4 $(race) $(if $(race),-skip '^($(bounds))$$') $(waiting) ./...
-	$(if $(race),go test -vet=off -run '^(TestModel|$(bounds))$$' ./reconciler ./fsm ./segmenttemplate)
+	go test -vet=off $(race) $$(go list ./... | grep -v $(timed))
+	go test -vet=off -timeout 20m -p 2 $(race) $$(go list ./... | grep $(timed))
+	$(if $(race),go test -vet=off -run '^(TestModel|$(bounds))$$' ./reconciler ./cluster ./fsm ./segmenttemplate)
 
 e2e: ## the built binaries as processes, beside those of the version before, too
 	go test -count=1 -timeout 20m -p 1 -tags e2e ./test/e2e ./test/attack ./test/upgrade

@@ -3,6 +3,7 @@ package cluster_test
 import (
 	"context"
 	"net"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -108,8 +109,12 @@ func TestStrangersMessagesAreBounded(t *testing.T) {
 func TestForwardedGarbageDoesNotEnterTheLog(t *testing.T) {
 	t.Parallel()
 	e := newEnsemble(t)
-	e.form("a", "b", "c")
-	e.transfer("a")
+	var entered atomic.Int32
+	e.formWatched(func(command *slimcppb.Command) {
+		if command.GetPayload() == nil || command.GetRegisterNode() != nil {
+			entered.Add(1)
+		}
+	})
 	encode := func(command *slimcppb.Command) []byte {
 		encoded, err := proto.Marshal(command)
 		if err != nil {
@@ -129,7 +134,6 @@ func TestForwardedGarbageDoesNotEnterTheLog(t *testing.T) {
 	commands := [][]byte{[]byte("garbage"), nil, {0x0a, 0xff}, encode(newer), encode(decided), unknown, encode(good)}
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 	defer cancel()
-	before := e.replicas["a"].LastLogIndex()
 	response, err := slimcppb.NewReplicaServiceClient(conn).Propose(ctx, &slimcppb.ProposeRequest{Commands: commands})
 	if err != nil {
 		t.Fatal(err)
@@ -143,8 +147,8 @@ func TestForwardedGarbageDoesNotEnterTheLog(t *testing.T) {
 			t.Errorf("command %d: %v", i, outcome)
 		}
 	}
-	if added := e.replicas["a"].LastLogIndex() - before; added != 1 {
-		t.Errorf("%d entries entered the log for one good command", added)
+	if added := entered.Load(); added != 1 {
+		t.Errorf("%d commands entered the log for one good command", added)
 	}
 	for name, replica := range e.replicas {
 		view, err := replica.Read(t.Context())

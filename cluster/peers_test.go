@@ -16,9 +16,11 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 	"google.golang.org/grpc"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/slim-cp/slim-cp/cluster"
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 // testTimings are as short as a busy machine with two processors bears.
@@ -120,6 +122,38 @@ func (e *ensemble) form(names ...string) {
 	}
 	e.unite(names...)
 	e.waitVoters(names...)
+}
+
+// formWatched forms a, b and c with a as the leader, and shows each command that a is about
+// to write to its log.
+func (e *ensemble) formWatched(see func(*slimcppb.Command)) {
+	e.tb.Helper()
+	e.start("a", steady, func(o *cluster.Options) {
+		*o = o.WithLogs(func(logs raft.LogStore) raft.LogStore { return watchedCommands{logs, see} })
+	})
+	e.start("b", steady)
+	e.start("c", steady)
+	e.unite("a", "b", "c")
+	e.waitVoters("a", "b", "c")
+	e.transfer("a")
+}
+
+type watchedCommands struct {
+	raft.LogStore
+	see func(*slimcppb.Command)
+}
+
+func (w watchedCommands) StoreLogs(logs []*raft.Log) error {
+	for _, log := range logs {
+		entry := &slimcppb.Entry{}
+		if log.Type == raft.LogCommand && proto.Unmarshal(log.Data, entry) != nil {
+			w.see(nil)
+		}
+		for _, command := range entry.GetCommands() {
+			w.see(command)
+		}
+	}
+	return w.LogStore.StoreLogs(logs)
 }
 
 // unite makes replicas one cluster. They need not vote yet.

@@ -3,10 +3,12 @@ package cluster_test
 import (
 	"context"
 	"errors"
+	"sync"
 	"testing"
 	"time"
 
 	"github.com/slim-cp/slim-cp/cluster"
+	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 // Whether an entry of a leader that is cut off takes effect the next leader decides.
@@ -15,10 +17,15 @@ import (
 func TestUnknownOutcomeIsNotProposedAgain(t *testing.T) {
 	t.Parallel()
 	e := newEnsemble(t)
-	e.form("a", "b", "c")
-	e.transfer("a")
+	// The leader is cut off when the command enters its log. Before that a command may wait
+	// behind a probe, and then it is safe to propose it again.
+	cutOff := sync.OnceFunc(func() { e.network.isolate("a", true) })
+	e.formWatched(func(command *slimcppb.Command) {
+		if command.GetRegisterNode() != nil {
+			cutOff()
+		}
+	})
 	old := e.replicas["a"]
-	e.network.isolate("a", true)
 	ended := make(chan error, 1)
 	go func() {
 		ctx, cancel := context.WithTimeout(context.Background(), timeout)

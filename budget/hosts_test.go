@@ -110,3 +110,17 @@ func TestHostsAreForgotten(t *testing.T) {
 		}
 	})
 }
+
+func TestHostsKeepToTheirRate(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		turns, began := NewRate(1), time.Now()
+		for range burstSeconds + 15 {
+			turns.Wait(t.Context(), "a", func() {})
+		}
+		leaving, leave := context.WithCancel(t.Context())
+		turns.Wait(leaving, "a", leave) // it gives its turn back
+		if turns.Wait(t.Context(), "a", func() {}); time.Since(began) != 16*time.Second {
+			t.Errorf("16 turns after the burst took %v", time.Since(began))
+		}
+	})
+}

@@ -116,6 +116,12 @@ func TestRotationWaitsForEveryMember(t *testing.T) {
 			t.Fatalf("while a member lacks the key: %q", note)
 		}
 		s.started("other", keys)
+		if _, err := ring().Encrypt(s.View(), "b", []byte(secret)); !errors.Is(err, keyring.ErrNoKey) {
+			t.Errorf("a replica without keys proposes plaintext: %v", err)
+		}
+		if keys.Rotation(s.View()).GetGeneration() != 1 {
+			t.Error("a rotation would still be applied after a restore")
+		}
 		if note := before.Note(s.View()); !strings.Contains(note, "until this replica has key") {
 			t.Errorf("while this replica lacks the key: %q", note)
 		}
@@ -136,9 +142,6 @@ func TestRotationWaitsForEveryMember(t *testing.T) {
 	}
 	if _, err := ring("three").Encrypt(s.View(), "b", []byte(secret)); !errors.Is(err, keyring.ErrNoKey) {
 		t.Errorf("a secret is proposed that a member cannot read: %v", err)
-	}
-	if _, err := ring().Encrypt(s.View(), "b", []byte(secret)); !errors.Is(err, keyring.ErrNoKey) {
-		t.Errorf("a replica without keys proposes plaintext: %v", err)
 	}
 }
 

@@ -11,9 +11,11 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials/insecure"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
+	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
 	"github.com/slim-cp/slim-cp/budget"
+	"github.com/slim-cp/slim-cp/caller"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/test/scrape"
 )
@@ -25,7 +27,12 @@ func TestLimitsOfCalls(t *testing.T) {
 			options := newFleet(t).options()
 			options.Limits = limits
 			service := NewService(options)
-			server := NewServer(service, NewHealth(), Access{AnonymousAdmin: true})
+			server := NewServer(service, NewHealth(), Access{Login: func(ctx context.Context) (caller.Caller, error) {
+				if lastValue(ctx, "authorization") == "wrong" {
+					return caller.Caller{}, status.Error(codes.Unauthenticated, "wrong")
+				}
+				return caller.Caller{Name: "alice", Proof: caller.Basic}, nil
+			}})
 			port, err := net.Listen("tcp", "127.0.0.1:0")
 			if err != nil {
 				t.Fatal(err)
@@ -71,6 +78,10 @@ func TestLimitsOfCalls(t *testing.T) {
 			}
 			if got := scrape.Collect(t, service.limited).Series[fmt.Sprintf("slimcp_northbound_limited_total{limit=%q}", limit)]; got != 2 {
 				t.Errorf("counted %v", got)
+			}
+			_, err = slimcppb.NewClusterServiceClient(connection).ListChanges(metadata.AppendToOutgoingContext(ctx, "authorization", "wrong"), nil)
+			if limit == limitCalls && status.Code(err) != codes.Unauthenticated {
+				t.Errorf("a call counts for all before its login: %v", err)
 			}
 		})
 	}

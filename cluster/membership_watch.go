@@ -129,10 +129,22 @@ func (r *Replica) keepMembership(ctx context.Context) {
 				retaken = time.Now()
 			}
 		case recorded != r.recordsUnder() && r.Ready():
-			if under := r.recordsUnder(); r.record(ctx) {
+			under := r.recordsUnder()
+			if recorded.schema != 0 && recorded.schema < under.schema {
+				r.snapshotUpgrade(ctx)
+			}
+			if r.record(ctx) {
 				recorded = under
 			}
 		}
+	}
+}
+
+// snapshotUpgrade puts the new schema where an older binary finds it at its start, and
+// stops. No leader would tell it, because it cannot prove its membership.
+func (r *Replica) snapshotUpgrade(ctx context.Context) {
+	if err := r.Snapshot(ctx); err != nil {
+		r.repeated.Warn("could not take a snapshot after the upgrade", "error", err)
 	}
 }
 

@@ -73,6 +73,9 @@ func (r *Replica) admitUnproven(hello *slimcppb.Hello, unproven error) error {
 	if hello.GetKind() == slimcppb.ConnectionKind_CONNECTION_KIND_RPC && r.gate.isStarted() && !r.isMember(hello) {
 		return nil // a replica that has asked to join before knows the cluster's id
 	}
+	if known, active := hello.GetSchema(), r.store.View().ActiveSchema(); known != 0 && known < active {
+		return fmt.Errorf("%w: %s knows schema %d, the cluster uses %d: upgrade it", peer.ErrUnproven, id, known, active)
+	}
 	return cmp.Or(r.checkBoots(id, hello.GetBoots(), hello.GetBootId()), unproven)
 }
 

@@ -53,7 +53,7 @@ func buildBefore(t *testing.T) process.Binaries {
 		run(root, "git", "archive", "-o", archive, commit),
 		run(source, "tar", "-xf", archive),
 		// Without the folder's name in it, the next run finds its objects in Go's cache.
-		run(source, "go", "build", "-trimpath", "-ldflags", "-X main.version="+versionBefore, "-o", "bin/", "./cmd/slim-cp"),
+		run(source, "go", "build", "-ldflags", "-X main.version="+versionBefore, "-o", "bin/", "./cmd/slim-cp"),
 	} {
 		if err != nil {
 			t.Fatal(err)

@@ -40,6 +40,7 @@ type pilot struct {
 	mu       sync.Mutex
 	statuses map[raft.ServerID]MemberStatus
 	seen     map[raft.ServerID]time.Time // when it was last heard of
+	checked  time.Time                   // when all were last asked
 	removing bool
 	// handingOver: somebody else is being asked to lead.
 	handingOver bool
@@ -80,8 +81,11 @@ func (p *pilot) AutopilotConfig() *autopilot.Config {
 func (p *pilot) NotifyState(*autopilot.State) {}
 
 // FetchServerStats implements autopilot.ApplicationIntegration.
-func (p *pilot) FetchServerStats(ctx context.Context, servers map[raft.ServerID]*autopilot.Server) map[raft.ServerID]*autopilot.ServerStats {
+func (p *pilot) FetchServerStats(_ context.Context, servers map[raft.ServerID]*autopilot.Server) map[raft.ServerID]*autopilot.ServerStats {
 	stats := map[raft.ServerID]*autopilot.ServerStats{}
+	// The library's deadline is half its period, which may be less than a round trip.
+	ctx, cancel := context.WithTimeout(p.ctx, autopilotInterval/2)
+	defer cancel()
 	p.check(ctx)
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -105,6 +109,7 @@ func (p *pilot) check(ctx context.Context) {
 	now := time.Now()
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	p.checked = now
 	clear(p.statuses)
 	for _, status := range statuses {
 		id := raft.ServerID(status.ReplicaID)
@@ -144,7 +149,7 @@ func (p *pilot) KnownServers() map[raft.ServerID]*autopilot.Server {
 func (p *pilot) isDead(id raft.ServerID) bool {
 	seen, ok := p.seen[id]
 	timeout := p.options.Peers.Autopilot.DeadAfter
-	return ok && timeout > 0 && time.Since(seen) > timeout
+	return ok && timeout > 0 && p.checked.Sub(seen) > timeout
 }
 
 // mayVote reports whether autopilot may give a replica a vote: not if an operator

@@ -3,6 +3,7 @@ package cluster_test
 import (
 	"context"
 	"errors"
+	"net"
 	"testing"
 	"time"
 
@@ -158,4 +159,28 @@ func TestMinQuorumDoesNotCountNewcomers(t *testing.T) {
 	if !voters(a)["d"] || len(voters(a)) != 3 {
 		t.Errorf("voters %v when the dead one was removed", voters(a))
 	}
+}
+
+// distantConn takes a while for each write.
+type distantConn struct{ net.Conn }
+
+func (c distantConn) Write(p []byte) (int, error) {
+	<-time.After(40 * time.Millisecond)
+	return c.Conn.Write(p)
+}
+
+// B-226: a short stabilization time does not shorten the time for an answer.
+func TestDistantReplicaGetsItsVote(t *testing.T) {
+	t.Parallel()
+	e := newEnsemble(t)
+	e.start("a", steady, func(o *cluster.Options) {
+		dial := o.Peers.Dial
+		o.Peers.Dial = func(ctx context.Context, network, address string) (net.Conn, error) {
+			conn, err := dial(ctx, network, address)
+			return distantConn{conn}, err
+		}
+	})
+	e.start("b", steady)
+	e.unite("a", "b")
+	e.waitVoters("a", "b")
 }

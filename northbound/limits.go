@@ -3,6 +3,7 @@ package northbound
 import (
 	"context"
 	"fmt"
+	"strings"
 
 	"github.com/slim-cp/slim-cp/budget"
 )
@@ -19,6 +20,26 @@ const (
 // maxReceiving requests of a host are read at a time. Each may take maxRequestBytes; one
 // that waits for its turn takes no more than streamWindow.
 const maxReceiving = 16
+
+// maxListing lists are sent to a host at a time. For each that is not read, gRPC queues
+// hundreds of messages.
+const maxListing = 64
+
+// limitLists returns an interceptor that makes further lists of a host wait.
+func (s *Service) limitLists() interceptor {
+	listing := budget.NewQuota(maxListing)
+	return func(ctx context.Context, method string, receive receiver, handle handler) error {
+		if !strings.Contains(method, "/List") {
+			return handle(ctx, receive)
+		}
+		release, ok := listing.Acquire(ctx, budget.Host(ctx))
+		defer release()
+		if !ok {
+			return s.statusOf(ctx.Err())
+		}
+		return handle(ctx, receive)
+	}
+}
 
 // limitHosts returns an interceptor that bounds the calls of each host.
 func (s *Service) limitHosts() interceptor {

@@ -62,7 +62,7 @@ func NewServer(service *Service, health *Health, access Access, options ...grpc.
 	// Strangers must not use up the operators' calls: a call counts for all only after its
 	// login, and health and reflection are counted apart.
 	guard := guarded{server, service, access.callerOf}
-	service.register(intercepted{server, []interceptor{service.limitHosts(), guard.serve, service.limitAll()}})
+	service.register(intercepted{server, []interceptor{service.limitHosts(), guard.serve, service.limitAll(), service.limitLists()}})
 	RegisterIntrospection(intercepted{server, []interceptor{service.limitHosts(), service.limitAll()}}, health)
 	return server
 }

@@ -72,15 +72,21 @@ func TestAttacksOnEveryPort(t *testing.T) {
 }
 
 func TestAttacksWithHalfOpenConnections(t *testing.T) {
-	v := newVictim(t, plainCluster(t, 0), nil)
-	for _, to := range []port{v.north, v.south, v.cluster, v.admin} {
-		v.attackOnce(t, "ten thousand", to, 20, idles(500))
+	for i := range 4 { // each on a new cluster: a process gives memory back slowly
+		t.Run(strconv.Itoa(i), func(t *testing.T) {
+			v := newVictim(t, plainCluster(t, 0), nil)
+			v.attackOnce(t, "ten thousand", []port{v.north, v.south, v.cluster, v.admin}[i], 20, idles(500))
+		})
 	}
+}
+
+func TestAttacksWithNewIDs(t *testing.T) {
+	v := newVictim(t, plainCluster(t, 0), nil)
+	v.attack(t, "new ids", v.south, 64, registers)
 }
 
 func TestAttacksOfNodes(t *testing.T) {
 	v := newVictim(t, plainCluster(t, 0), nil)
-	v.attack(t, "new ids", v.south, 64, registers)
 	v.attack(t, "slow readers", v.south, 4, holds(100, 0, newNode))
 	v.attackOnce(t, "a million names", v.south, 1, announces)
 	observer.Eventually(t, "a count of the names that were kept out", func(context.Context) error {

@@ -118,6 +118,13 @@ func TestScenario25NodesWithTLSAllComeBack(t *testing.T) {
 		specs[i] = c.spec(t, "a", fmt.Sprintf("node-%d", i), others...)
 	}
 	nodes := l.start(t, specs...)
+	// A node is listed before it has its answer, and gives up if its stream breaks then.
+	observer.Eventually(t, "the answer to each registration", func(context.Context) error {
+		if slices.ContainsFunc(nodes, func(n *node) bool { return !n.said("registration acknowledged") }) {
+			return errors.New("a node has none")
+		}
+		return nil
+	})
 	others[0].Kill(t)
 	back := l.waitSettled(t, nodes)
 	if t.Logf("%d of %d nodes survived a SIGKILL of their replica with TLS", back, len(nodes)); back != len(nodes) {

@@ -145,6 +145,7 @@ func Open(ctx context.Context, options Options, store *fsm.Store, logger hclog.L
 		err = r.startRaft(config)
 	}
 	if err != nil {
+		r.finish() // requests of peers may be waiting for Raft to start
 		return nil, errors.Join(err, r.closeNetwork(), storage.close())
 	}
 	r.startWork(elections)

@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"sync"
 	"syscall"
 	"time"
 
@@ -121,7 +122,11 @@ func (c *chaos) cut(victims []*member, from, to bool) func() {
 func (c *chaos) cutPair(victims []*member) func() {
 	others := c.others(victims)
 	other := others[c.random.IntN(len(others))]
-	return c.change([][2]string{{victims[0].name, other.name}, {other.name, victims[0].name}}, func() path { return path{closed: true} })
+	heal := sync.OnceFunc(c.change([][2]string{{victims[0].name, other.name}, {other.name, victims[0].name}}, func() path { return path{closed: true} }))
+	// The end of another fault may come first, and wait for a replica that this one keeps
+	// from its leader.
+	time.AfterFunc(10*time.Second, heal)
+	return heal
 }
 
 func (c *chaos) slow([]*member) func() {

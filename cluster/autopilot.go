@@ -48,7 +48,7 @@ type pilot struct {
 
 // demotedNode is the type of replicas that are not to vote. It is not among those
 // that the library counts as voters to be.
-const demotedNode autopilot.NodeType = "held back"
+const demotedNode autopilot.NodeType = "demoted"
 
 // runAutopilot looks after the members while this replica leads.
 func (r *Replica) runAutopilot(ctx context.Context, _ uint64) {

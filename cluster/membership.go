@@ -328,7 +328,7 @@ func (r *Replica) failRemoved(err error) {
 	r.fail(err)
 }
 
-// Farewell stops a replica that was removed.
+// Farewell handles a removal notice: it stops this replica. Older versions call it by this name.
 func (s service) Farewell(_ context.Context, request *slimcppb.RemovalNoticeRequest) (*slimcppb.RemovalNoticeResponse, error) {
 	if request.GetReplicaId() == s.ReplicaID() {
 		s.failRemoved(fmt.Errorf("%w %s", ErrRemoved, s.ClusterID()))

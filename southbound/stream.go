@@ -416,8 +416,7 @@ func (st *stream) stay() error {
 		return context.Cause(st.ctx)
 	case reason := <-st.refused:
 		if errors.Is(reason, fsm.ErrOverLimit) {
-			st.flush()
-			return errRoom
+			return st.sendAway()
 		}
 		st.service.rememberRejected(st.registration.nodeID)
 		st.service.stats.countRefusal(reason)

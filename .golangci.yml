@@ -94,8 +94,8 @@ linters:
           deny: [{pkg: github.com/slim-cp/slim-cp, desc: proto is the ground floor}]
         ground:
           list-mode: lax
-          files: ["**/spt/*.go", "**/metrics/*.go", "**/logging/*.go", "**/spire/*.go", "!$test"]
-          deny: [{pkg: github.com/slim-cp/slim-cp, desc: "spt, metrics, logging and spire use nothing of ours"}]
+          files: ["**/spt/*.go", "**/metrics/*.go", "**/logging/*.go", "**/spire/*.go", "**/tracing/*.go", "!$test"]
+          deny: [{pkg: github.com/slim-cp/slim-cp, desc: "spt, metrics, logging, tracing and spire use nothing of ours"}]
         budget:
           list-mode: lax
           files: ["**/budget/*.go", "!$test"]
@@ -164,9 +164,9 @@ linters:
             - {pkg: net, desc: Apply must not leave the process}
         keyring:
           list-mode: lax
-          files: ["**/keyring/*.go", "!$test"]
+          files: ["**/keyring/*.go", "**/watch/*.go", "!$test"]
           allow: [github.com/slim-cp/slim-cp/proto, github.com/slim-cp/slim-cp/fsm]
-          deny: [{pkg: github.com/slim-cp/slim-cp, desc: keyring uses fsm and proto only}]
+          deny: [{pkg: github.com/slim-cp/slim-cp, desc: keyring and watch use fsm and proto only}]
         topology:
           list-mode: lax
           files: ["**/fsm/topology/*.go", "!$test"]
@@ -180,8 +180,8 @@ linters:
         southbound:
           list-mode: lax
           files: ["**/southbound/*.go", "!$test"]
-          allow: [github.com/slim-cp/slim-cp/proto, github.com/slim-cp/slim-cp/fsm, github.com/slim-cp/slim-cp/cluster, github.com/slim-cp/slim-cp/auth, github.com/slim-cp/slim-cp/keyring, github.com/slim-cp/slim-cp/budget, github.com/slim-cp/slim-cp/metrics, github.com/slim-cp/slim-cp/southbound/push, github.com/slim-cp/slim-cp/southbound/retry]
-          deny: [{pkg: github.com/slim-cp/slim-cp, desc: "southbound uses its push and retry, cluster, auth, keyring, fsm, budget, metrics and proto only"}]
+          allow: [github.com/slim-cp/slim-cp/proto, github.com/slim-cp/slim-cp/fsm, github.com/slim-cp/slim-cp/cluster, github.com/slim-cp/slim-cp/auth, github.com/slim-cp/slim-cp/keyring, github.com/slim-cp/slim-cp/budget, github.com/slim-cp/slim-cp/metrics, github.com/slim-cp/slim-cp/tracing, github.com/slim-cp/slim-cp/southbound/push, github.com/slim-cp/slim-cp/southbound/retry]
+          deny: [{pkg: github.com/slim-cp/slim-cp, desc: "southbound uses its push and retry, cluster, auth, keyring, fsm, budget, metrics, tracing and proto only"}]
         relay:
           list-mode: lax
           files: ["**/southbound/relay/*.go", "!$test"]
@@ -210,7 +210,14 @@ linters:
             - github.com/slim-cp/slim-cp/caller
             - github.com/slim-cp/slim-cp/logging
             - github.com/slim-cp/slim-cp/keyring
-          deny: [{pkg: github.com/slim-cp/slim-cp, desc: "reconciler and northbound use southbound, cluster, keyring, fsm, segmenttemplate, caller, budget, metrics, logging and proto only"}]
+            - github.com/slim-cp/slim-cp/watch
+            - github.com/slim-cp/slim-cp/tracing
+          deny: [{pkg: github.com/slim-cp/slim-cp, desc: "reconciler and northbound use southbound, cluster, keyring, watch, tracing, fsm, segmenttemplate, caller, budget, metrics, logging and proto only"}]
+        console:
+          list-mode: lax
+          files: ["**/console/*.go", "!$test"]
+          allow: [github.com/slim-cp/slim-cp/northbound, github.com/slim-cp/slim-cp/watch, github.com/slim-cp/slim-cp/fsm, github.com/slim-cp/slim-cp/proto]
+          deny: [{pkg: github.com/slim-cp/slim-cp, desc: "console uses northbound, watch, fsm and proto only"}]
         server:
           list-mode: lax
           files: ["**/server/*.go", "**/server/*/*.go", "!$test"]

@@ -26,6 +26,7 @@ race := $(if $(shell command -v $${CC:-gcc}),-race -gcflags=github.com/hashicorp
 # What "slim-cp version" says; without git it is what the Go tool knows.
 version = $(shell git describe --tags --always --dirty 2>/dev/null)
 
+.PHONY: console
 .PHONY: build test e2e attack kills kills-large chaos interop spire node_modules venv lint vuln verify-all bench bench-long fuzz demo up proto clean
 
 build: ## bin/slim-cp, bin/slimctl and bin/slim-node
@@ -60,6 +61,13 @@ interop: node_modules venv ## real SLIM nodes and applications; those of one rep
 
 spire: node_modules venv ## real nodes that register with SPIRE itself, which is built once: some eight minutes
 	go test -count=1 -timeout 10m -tags spire -v ./test/spire -args -spire "$$(scripts/spire.sh)"
+
+console: test/console/node_modules/.package-lock.json ## the console in Chromium: CONSOLE="-pictures DIR" saves screenshots
+	go test -count=1 -timeout 15m -tags console -v ./test/console -args $(CONSOLE)
+
+test/console/node_modules/.package-lock.json: test/console/package.json
+	cd test/console && npm install --no-progress --no-audit --no-fund --no-package-lock
+	touch $@
 
 node_modules: $(node_modules)/.package-lock.json
 

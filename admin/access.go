@@ -4,8 +4,47 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
+	"path"
 	"strings"
 )
+
+// Resource is what a caller needs a role for. Probes and the files of the console need none.
+type Resource string
+
+// The resources, as denials name them.
+const (
+	Metrics  Resource = "metrics"
+	Console  Resource = "console"
+	Profiles Resource = "pprof"
+)
+
+// Refusal is the answer to a caller who may not have a resource.
+type Refusal struct {
+	Status int
+	Text   string
+	Scheme string // of the credentials that would do, with status 401
+}
+
+// authorized serves a resource to those who may have it.
+func (s *Server) authorized(resource Resource, next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		conn := connOf(r)
+		refusal := s.authorize(r, conn.RemoteAddr(), resource)
+		if refusal != nil {
+			if refusal.Scheme != "" {
+				w.Header().Set("WWW-Authenticate", refusal.Scheme+` realm="slim-cp"`)
+			}
+			http.Error(w, refusal.Text, refusal.Status)
+			return
+		}
+		// A login and a query of the console may take long. Their connections still make
+		// room for others, or many of them would keep the probes out.
+		if resource != Console {
+			s.begin(conn)
+		}
+		next.ServeHTTP(w, r)
+	})
+}
 
 // isLocal reports whether only this host can reach an address.
 func isLocal(address net.Addr) bool {
@@ -20,10 +59,11 @@ func isLocal(address net.Addr) bool {
 // on a loopback address, so every honest request names one.
 func guard(next http.Handler, loopback bool) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		r.TLS = connOf(r).tlsState()
 		switch {
-		case loopback && !namesLoopback(r.Host):
+		case loopback && r.TLS == nil && !namesLoopback(r.Host):
 			http.Error(w, "the Host header must name a loopback address or localhost", http.StatusForbidden)
-		case fromOtherSite(r.Header):
+		case fromOtherSite(r.Header) && !isConsoleFile(r.URL.Path):
 			http.Error(w, "requests of other sites are refused", http.StatusForbidden)
 		case r.Method != http.MethodGet && r.Method != http.MethodHead:
 			w.Header().Set("Allow", "GET, HEAD")
@@ -54,9 +94,16 @@ func namesLoopback(host string) bool {
 // fromOtherSite reports whether a browser made the request for a page of another site.
 // Others than browsers do not send these headers.
 func fromOtherSite(header http.Header) bool {
-	if header.Get("Origin") != "" { // nothing here needs to be read by a script
+	if header.Get("Origin") != "" { // a GET of the console itself has none
 		return true
 	}
 	site := header.Get("Sec-Fetch-Site")
 	return site != "" && site != "none" && site != "same-origin"
+}
+
+// isConsoleFile reports whether a path is that of the console's page or one of its files.
+// They hold no data, and other sites may link to them.
+func isConsoleFile(name string) bool {
+	folder, _ := path.Split(name)
+	return folder == consolePath || name == "/" || name+"/" == consolePath
 }

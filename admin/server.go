@@ -3,6 +3,7 @@ package admin
 import (
 	"bytes"
 	"context"
+	"crypto/tls"
 	"errors"
 	"io"
 	"log"
@@ -29,10 +30,13 @@ const (
 	// may take to read one that is not a profile.
 	writeTimeout  = maxProfile + 15*time.Second
 	answerTimeout = 10 * time.Second
-	// maxHeaderBytes bounds the headers of a request; the library reads 4 KiB more.
-	maxHeaderBytes = 4 << 10
+	// maxHeaderBytes bounds the headers of a request, a token among them; the library reads
+	// 4 KiB more.
+	maxHeaderBytes = 12 << 10
 	// stopTimeout bounds how long requests under way may take at the end.
 	stopTimeout = time.Second
+
+	consolePath = "/console/"
 )
 
 // Options say what a Server serves.
@@ -43,15 +47,22 @@ type Options struct {
 	Logger      hclog.Logger
 	// Limit is how many connections there may be.
 	Limit int
+	// Authorize returns why a caller may not have a resource, or nil. It may block.
+	Authorize func(r *http.Request, from net.Addr, resource Resource) *Refusal
+	// TLS returns the settings for a caller that starts a TLS handshake.
+	TLS func(*tls.ClientHelloInfo) (*tls.Config, error)
+	// Console serves the files of the console, and ConsoleAPI its data.
+	Console, ConsoleAPI http.Handler
 }
 
 // Server serves one listener.
 type Server struct {
-	http     *http.Server
-	listener net.Listener
-	conns    *budget.Connections
-	logger   hclog.Logger
-	ended    chan struct{}
+	http      *http.Server
+	listener  net.Listener
+	conns     *budget.Connections
+	logger    hclog.Logger
+	ended     chan struct{}
+	authorize func(*http.Request, net.Addr, Resource) *Refusal
 
 	mu sync.Mutex
 	// waiting are the connections without a complete request, or whose answer is being
@@ -65,18 +76,19 @@ type Server struct {
 func Serve(listener net.Listener, options Options) *Server {
 	local := isLocal(listener.Addr())
 	s := &Server{
-		conns: budget.NewConnections(options.Limit, 0), logger: options.Logger,
+		conns: budget.NewConnections(options.Limit, 0), logger: options.Logger, authorize: options.Authorize,
 		ended: make(chan struct{}), limit: max(1, options.Limit-options.Limit/4),
 	}
 	mux := http.NewServeMux()
 	probe(mux, "livez", options.Live)
 	probe(mux, "readyz", options.Ready)
-	mux.Handle("GET /metrics", scrapes(options.Metrics, options.Logger))
-	if local {
-		profiles(mux)
-	} else {
-		options.Logger.Warn("other hosts may connect to the admin listener: it serves no profiles", "endpoint", listener.Addr())
-	}
+	mux.Handle("GET /metrics", s.authorized(Metrics, scrapes(options.Metrics, options.Logger)))
+	pprof := http.NewServeMux()
+	profiles(pprof)
+	mux.Handle("GET /debug/pprof/", s.authorized(Profiles, pprof))
+	mux.Handle("GET /{$}", http.RedirectHandler(consolePath, http.StatusFound))
+	mux.Handle("GET "+consolePath, http.StripPrefix("/console", options.Console))
+	mux.Handle("GET "+consolePath+"api/", s.authorized(Console, http.StripPrefix(consolePath+"api", options.ConsoleAPI)))
 	s.http = &http.Server{
 		Handler:           guard(s.bounded(mux), local && listener.Addr().Network() != "unix"),
 		ReadHeaderTimeout: headerTimeout, ReadTimeout: headerTimeout, WriteTimeout: writeTimeout, IdleTimeout: idleTimeout,
@@ -87,7 +99,7 @@ func Serve(listener net.Listener, options Options) *Server {
 			return context.WithValue(ctx, connKey{}, conn)
 		},
 	}
-	s.listener = s.conns.Listen(listener)
+	s.listener = newDualListener(s.conns.Listen(listener), options.TLS)
 	go s.serve()
 	return s
 }
@@ -120,28 +132,23 @@ func (s *Server) Close() error {
 // connKey is the key of a request's connection in its context.
 type connKey struct{}
 
+func connOf(r *http.Request) *dualConn { return r.Context().Value(connKey{}).(*dualConn) }
+
 // bounded serves a request. What is not a profile is short and answered at once: it is
 // sent from memory, and its connection may make room while it is sent, so nobody keeps
 // others out by not reading.
 func (s *Server) bounded(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		conn, ok := r.Context().Value(connKey{}).(*budget.Conn)
-		if ok {
-			defer conn.Hold()()
-			s.begin(conn)
-		}
+		conn := connOf(r)
+		defer conn.Hold()()
 		if isProfile(r.URL.Path) {
-			if ok {
-				defer s.end(conn)
-			}
+			defer s.end(conn)
 			next.ServeHTTP(w, r)
 			return
 		}
 		answer := &bufferedAnswer{header: w.Header(), status: http.StatusOK}
 		next.ServeHTTP(answer, r)
-		if ok {
-			s.end(conn)
-		}
+		s.end(conn)
 		_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(answerTimeout)) // a bound beside writeTimeout
 		w.WriteHeader(answer.status)
 		_, _ = w.Write(answer.body.Bytes()) // the caller may be gone
@@ -221,7 +228,7 @@ func hostOf(conn net.Conn) string {
 	return host
 }
 
-// begin notes that a connection has sent a request, end that its answer is made.
+// begin notes that a connection is being served and makes no room, end that its answer is made.
 func (s *Server) begin(conn net.Conn) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -230,6 +237,7 @@ func (s *Server) begin(conn net.Conn) {
 
 func (s *Server) end(conn net.Conn) {
 	s.mu.Lock()
+	s.forget(conn)
 	var excess net.Conn
 	if s.open > s.limit && len(s.answered) > 0 { // when the last ones came, all may have had requests
 		excess = s.answered[0]

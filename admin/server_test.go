@@ -22,7 +22,8 @@ import (
 // fixture is a server whose checks can be set.
 type fixture struct {
 	*admin.Server
-	t *testing.T
+	t      *testing.T
+	logins atomic.Int64 // that never end
 
 	mu     sync.Mutex
 	checks []admin.Check
@@ -66,6 +67,15 @@ func serve(t *testing.T, listener net.Listener, limit int, metrics prometheus.Ga
 	}
 	f.Server = admin.Serve(listener, admin.Options{
 		Live: f.get, Ready: f.get, Metrics: metrics, Logger: hclog.NewNullLogger(), Limit: limit,
+		Console: http.NotFoundHandler(), ConsoleAPI: http.NotFoundHandler(),
+		Authorize: func(r *http.Request, _ net.Addr, _ admin.Resource) *admin.Refusal {
+			if r.Header.Get("Authorization") == "slow" {
+				f.logins.Add(1)
+				<-r.Context().Done()
+				return &admin.Refusal{Status: http.StatusServiceUnavailable}
+			}
+			return nil
+		},
 	})
 	t.Cleanup(func() { _ = f.Close() })
 	return f
@@ -199,7 +209,7 @@ func TestHostMayBeMissing(t *testing.T) {
 	}
 }
 
-func TestProfilesOnlyLocally(t *testing.T) {
+func TestProfilesTakeAMinuteAtMost(t *testing.T) {
 	local := serve(t, listen(t, "tcp", "127.0.0.1"), 20, nil)
 	for path, want := range map[string]int{
 		"/debug/pprof/cmdline": 200, "/debug/pprof/profile?seconds=1": 200,
@@ -210,20 +220,20 @@ func TestProfilesOnlyLocally(t *testing.T) {
 			t.Errorf("%s: %d %.200q, want %d", path, status, text, want)
 		}
 	}
-	open := serve(t, listen(t, "tcp", "0.0.0.0"), 20, nil)
-	for path, want := range map[string]int{"/debug/pprof/": 404, "/debug/pprof/profile": 404, "/livez": 200, "/metrics": 200} {
-		_, port, err := net.SplitHostPort(open.Addr().String())
-		if err != nil {
-			t.Fatal(err)
+}
+
+func TestSlowLoginsKeepNoProbeOut(t *testing.T) {
+	f := serve(t, listen(t, "tcp", "127.0.0.1"), 8, nil)
+	for i := range int64(20) {
+		fmt.Fprint(dial(t, f), "GET /metrics HTTP/1.1\r\nHost: localhost\r\nAuthorization: slow\r\n\r\n")
+		for deadline := time.Now().Add(30 * time.Second); f.logins.Load() <= i; <-time.After(time.Millisecond) {
+			if time.Now().After(deadline) {
+				t.Fatalf("request %d is not read", i)
+			}
 		}
-		response, err := http.Get("http://127.0.0.1:" + port + path)
-		if err != nil {
-			t.Fatal(err)
-		}
-		_ = response.Body.Close()
-		if response.StatusCode != want {
-			t.Errorf("on all addresses, %s: %s, want %d", path, response.Status, want)
-		}
+	}
+	if status, text := f.ask("/livez"); status != 200 {
+		t.Errorf("%d %s", status, text)
 	}
 }
 

@@ -70,6 +70,25 @@ func PeerTLS(key string, settings config.ServerTLS, names []string, agents *spir
 	return server, client, nil
 }
 
+// ClientTLS makes the transport security of a client, from files or PEM text. Without
+// authorities it trusts those of the system.
+func ClientTLS(key string, ca config.CASource, source config.CertificateSource) (client *tls.Config, err error) {
+	client = &tls.Config{MinVersion: tls.VersionTLS12}
+	if ca.Type != config.SourceNone {
+		if client.RootCAs, err = authorities(key+".ca_source", ca); err != nil {
+			return nil, err
+		}
+	}
+	if source.Type != config.SourceNone {
+		// Read for each connection, so that a renewed certificate is used.
+		client.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
+			pair, err := certificate(key+".source", source, nil)
+			return &pair, err
+		}
+	}
+	return client, nil
+}
+
 // replicaIDs accepts what one of the names may stand for. Which replica it is shows
 // behind the handshake.
 func replicaIDs(names []string) func(id string) bool {

@@ -175,3 +175,26 @@ func (r *Replica) LeaderConn(bulk bool) (conn *grpc.ClientConn, leaderID string,
 	conn, err = r.connTo(string(id), true)
 	return conn, string(id), err
 }
+
+// LeaderIn returns the id of the replica that leads in a term, or "" if that term is over.
+func (r *Replica) LeaderIn(term uint64) string {
+	if _, id := r.raft.LeaderWithID(); r.raft.CurrentTerm() == term {
+		return string(id)
+	}
+	return ""
+}
+
+// MemberConn returns the bulk connection to a member's cluster port, or nil for this
+// replica. The error wraps ErrUnknownReplica if there is no such member.
+func (r *Replica) MemberConn(nameOrID string) (*grpc.ClientConn, error) {
+	is := func(id string) bool { return id == nameOrID || fsm.ReplicaName(id) == nameOrID }
+	if is(r.ReplicaID()) {
+		return nil, nil
+	}
+	for _, member := range r.Members() {
+		if is(member.ReplicaID) {
+			return r.connTo(member.ReplicaID, true)
+		}
+	}
+	return nil, fmt.Errorf("%w: %.100q", ErrUnknownReplica, nameOrID)
+}

@@ -101,13 +101,6 @@ type Database struct {
 	SQLitePath string
 }
 
-// Tracing is what gets logged.
-type Tracing struct {
-	LogLevel           string // trace, debug, info, warn, error
-	DisplayThreadNames bool
-	DisplayThreadIDs   bool
-}
-
 // Topology says which groups get linked.
 type Topology struct {
 	// ConfigManaged: the segments below are the topology. Otherwise there are
@@ -250,7 +243,7 @@ func Default() *Config {
 			Workers:         4,
 		},
 		Database:         Database{Type: InMemory},
-		Tracing:          Tracing{LogLevel: "info", DisplayThreadNames: true},
+		Tracing:          Tracing{LogLevel: "info", Format: LogText, DisplayThreadNames: true},
 		RegistrationAuth: RegistrationAuth{Type: RegistrationNone},
 		Sessions: Sessions{
 			FailoverGrace:      time.Second,

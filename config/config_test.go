@@ -113,7 +113,9 @@ func TestValues(t *testing.T) {
 		},
 		"tracing": {
 			`tracing: {log_level: DEBUG, display_thread_names: false, display_thread_ids: true, filters: [a]}`,
-			func(c *config.Config) { c.Tracing = config.Tracing{LogLevel: "debug", DisplayThreadIDs: true} },
+			func(c *config.Config) {
+				c.Tracing = config.Tracing{LogLevel: "debug", Format: config.LogText, DisplayThreadIDs: true}
+			},
 		},
 		"links": {
 			`topology: {links: [{domain: hub, neighbors: ["*"]}, {group: a, neighbors: [b, c]}]}`,

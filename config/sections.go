@@ -3,7 +3,6 @@ package config
 import (
 	"fmt"
 	"math"
-	"strings"
 	"time"
 )
 
@@ -78,53 +77,6 @@ func database(d *Database) decode {
 			found.require("path", "the path of a file")
 			*d = Database{Type: Raft, Path: path + ".d", SQLitePath: path}
 		}
-	}
-}
-
-func tracing(t *Tracing) decode {
-	return func(v value) {
-		var filters []string
-		v.strictObject(fields{
-			"log_level":            logLevel(&t.LogLevel),
-			"display_thread_names": boolean(&t.DisplayThreadNames),
-			"display_thread_ids":   boolean(&t.DisplayThreadIDs),
-			"filters":              strs(&filters), // names of upstream's crates
-			"opentelemetry":        optional(openTelemetry),
-		})
-	}
-}
-
-// logLevel takes an unknown word for info, as upstream does.
-func logLevel(to *string) decode {
-	return func(v value) {
-		const accepted = "trace, debug, info, warn, error"
-		text, ok := v.text()
-		level := strings.ToLower(text)
-		switch {
-		case !ok:
-			v.refuse(accepted, true)
-		case level == "trace", level == "debug", level == "info", level == "warn", level == "error":
-			*to = level
-		default:
-			v.warn(fmt.Sprintf("value %s: accepted: %s; info is used", v.show(), accepted))
-		}
-	}
-}
-
-func openTelemetry(v value) {
-	var enabled bool
-	var text string
-	var seconds int
-	found := v.strictObject(fields{
-		"enabled":               boolean(&enabled),
-		"grpc":                  ignore,
-		"service_name":          anyStr(&text),
-		"service_version":       anyStr(&text),
-		"environment":           anyStr(&text),
-		"metrics_interval_secs": integer(&seconds, 0, math.MaxInt32),
-	})
-	if enabled {
-		found.keys["enabled"].warn("ignored: traces are not exported")
 	}
 }
 

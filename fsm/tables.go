@@ -264,6 +264,19 @@ func (t *tables) NamesOf(nodeID string) iter.Seq[Name] {
 // Tombstones yields all tombstones by name, then node.
 func (t *tables) Tombstones() iter.Seq[*Tombstone] { return scan(t.tombstones) }
 
+// LastTombstone returns the newest withdrawal of a name that is still remembered.
+func (t *tables) LastTombstone(name Name) (last *Tombstone, ok bool) {
+	for tombstone := range scanFrom(t.tombstones, &Tombstone{Name: name}) {
+		if tombstone.Name != name {
+			break
+		}
+		if !ok || tombstone.Revision > last.Revision {
+			last, ok = tombstone, true
+		}
+	}
+	return last, ok
+}
+
 // tombstonesOf yields the tombstones of a name.
 func (t *tables) tombstonesOf(name Name) iter.Seq[*Tombstone] {
 	return func(yield func(*Tombstone) bool) {

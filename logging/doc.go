@@ -1,3 +1,3 @@
-// Package logging keeps the log from disturbing the work: lines never wait for
-// whoever reads them.
+// Package logging is the log of a replica: text or JSON, a level that can change, repeats
+// that are counted, and the last lines for operators. No line waits for its reader.
 package logging

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -22,6 +23,7 @@ const lineOverhead = 64
 type Writer struct {
 	out   io.Writer
 	limit int
+	json  atomic.Bool // other lines are turned into JSON objects
 
 	mu      sync.Mutex
 	lines   [][]byte
@@ -132,6 +134,9 @@ func (w *Writer) pass(line []byte, dropped int) {
 		lost = dropped
 		line = fmt.Appendf(nil, "%s [WARN]  log lines were dropped because they could not be written: lines=%d\n",
 			time.Now().Format(time.RFC3339Nano), dropped)
+	}
+	if w.json.Load() {
+		line = jsonLine(line)
 	}
 	_, err := w.out.Write(line)
 	w.mu.Lock()

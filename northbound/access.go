@@ -30,6 +30,7 @@ var neededRoles = map[string]caller.Role{
 	slimcppb.ClusterService_ExplainRoute_FullMethodName:               caller.Reader,
 	slimcppb.ClusterService_Convergence_FullMethodName:                caller.Reader,
 	slimcppb.ClusterService_ClusterStatus_FullMethodName:              caller.Reader,
+	slimcppb.MonitorService_Watch_FullMethodName:                      caller.Reader,
 
 	controlplanepb.ControlPlaneService_AddSegment_FullMethodName:         caller.Operator,
 	controlplanepb.ControlPlaneService_RemoveSegment_FullMethodName:      caller.Operator,
@@ -54,6 +55,9 @@ var neededRoles = map[string]caller.Role{
 	slimcppb.ClusterService_FinalizeUpgrade_FullMethodName:    caller.Admin,
 	slimcppb.ClusterService_SaveSnapshot_FullMethodName:       caller.Admin,
 	slimcppb.ClusterService_RestoreSnapshot_FullMethodName:    caller.Admin,
+	slimcppb.MonitorService_Logs_FullMethodName:               caller.Admin,
+	slimcppb.MonitorService_LogLevel_FullMethodName:           caller.Admin,
+	slimcppb.MonitorService_Diagnostics_FullMethodName:        caller.Admin,
 }
 
 // Access says who may do what on one listener of the operator API. The zero value is
@@ -125,14 +129,26 @@ func (g guarded) serve(ctx context.Context, method string, receive receiver, han
 // admit returns the context of a call whose caller has the role that it needs.
 func (g guarded) admit(ctx context.Context, method string) (context.Context, error) {
 	g.service.sayWhoAnswers(ctx)
+	needed, ok := neededRoles[method]
+	if !ok {
+		needed = caller.Admin
+	}
+	return g.require(ctx, method, needed)
+}
+
+// Authorize judges a request that came over another port as it would a call on a listener,
+// and records a denial. The context holds its peer and headers, as gRPC's does. Errors carry
+// a gRPC status.
+func (s *Service) Authorize(ctx context.Context, access Access, what string, needed caller.Role) error {
+	_, err := guarded{service: s, callerOf: access.callerOf}.require(ctx, what, needed)
+	return err
+}
+
+func (g guarded) require(ctx context.Context, method string, needed caller.Role) (context.Context, error) {
 	c, err := g.callerOf(ctx)
 	if err != nil {
 		g.service.denied(ctx, method, c, status.Convert(err).Message())
 		return nil, err
-	}
-	needed, ok := neededRoles[method]
-	if !ok {
-		needed = caller.Admin
 	}
 	if c.Role >= needed {
 		return caller.NewContext(ctx, c), nil
@@ -157,7 +173,7 @@ func describeRole(c caller.Caller) string {
 func (s *Service) remedy(ctx context.Context, role caller.Role, c caller.Caller) string {
 	switch {
 	case fromReplica(ctx) && !s.trustReplicas:
-		return "cluster.insecure is set, so the leader does not accept roles from other replicas; send the command to the leader, " + s.cluster.ReplicaID()
+		return "cluster.insecure is set, so replicas do not accept roles from each other; send the command to " + s.cluster.ReplicaID()
 	case c.Proof != caller.None:
 		return fmt.Sprintf("northbound.roles.%s has to name the caller", role)
 	}

@@ -23,7 +23,7 @@ import (
 // methods are all calls of the operator API.
 func methods() map[string]bool {
 	found := map[string]bool{} // true: it streams
-	for _, service := range []grpc.ServiceDesc{controlplanepb.ControlPlaneService_ServiceDesc, slimcppb.ClusterService_ServiceDesc} {
+	for _, service := range []grpc.ServiceDesc{controlplanepb.ControlPlaneService_ServiceDesc, slimcppb.ClusterService_ServiceDesc, slimcppb.MonitorService_ServiceDesc} {
 		for _, method := range service.Methods {
 			found["/"+service.ServiceName+"/"+method.MethodName] = false
 		}
@@ -169,7 +169,7 @@ func TestLeaderThatTrustsNoReplicaSaysSo(t *testing.T) {
 	p := newPair(t)
 	p.leaderService.trustReplicas = false
 	_, err := p.PromoteReplica(t.Context(), &slimcppb.PromoteReplicaRequest{Replica: "x"})
-	if status.Code(err) != codes.PermissionDenied || !strings.Contains(err.Error(), "send the command to the leader, "+leaderID) {
+	if status.Code(err) != codes.PermissionDenied || !strings.Contains(err.Error(), "send the command to "+leaderID) {
 		t.Error(err)
 	}
 }

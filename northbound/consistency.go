@@ -22,6 +22,8 @@ const (
 	ConsistencyKey = "slimcp-consistency"
 	// IndexKey tells the log index of the view that a list shows.
 	IndexKey = "slimcp-index"
+	// GenerationKey tells its generation. A watch can start from the two.
+	GenerationKey = "slimcp-generation"
 	// AgeKey tells of a stale list by how many milliseconds it may be behind:
 	// the time since the last command that it shows was stamped. In a quiet
 	// cluster that is more than it really is.
@@ -52,9 +54,18 @@ func consistency(ctx context.Context) (string, error) {
 	}
 }
 
+type localKey struct{}
+
+// Local returns the context for a call from within this process. It reads the replica's own
+// copy of the state.
+func Local(ctx context.Context) context.Context { return context.WithValue(ctx, localKey{}, true) }
+
 // view returns the state in the consistency that the caller asked for and tells
 // its index in the response headers. Errors carry a gRPC status.
 func (s *Service) view(ctx context.Context) (*fsm.View, error) {
+	if ctx.Value(localKey{}) != nil {
+		return s.reader.View(), nil
+	}
 	wanted, err := consistency(ctx)
 	if err != nil {
 		return nil, err
@@ -106,7 +117,7 @@ func timeout(ctx context.Context, limit time.Duration) time.Duration {
 }
 
 func indexHeader(view *fsm.View) metadata.MD {
-	return metadata.Pairs(IndexKey, strconv.FormatUint(view.Index(), 10))
+	return metadata.Pairs(IndexKey, strconv.FormatUint(view.Index(), 10), GenerationKey, strconv.FormatUint(view.Generation(), 10))
 }
 
 func (s *Service) staleHeaders(view *fsm.View) metadata.MD {

@@ -12,6 +12,7 @@ import (
 	"github.com/slim-cp/slim-cp/cluster"
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/keyring"
+	"github.com/slim-cp/slim-cp/watch"
 )
 
 const (
@@ -107,6 +108,8 @@ func codeOf(err error) codes.Code {
 		{errNotProposed, codes.Unavailable},
 		{errManySaves, codes.ResourceExhausted},
 		{errManyCalls, codes.ResourceExhausted},
+		{watch.ErrTooOld, codes.OutOfRange},
+		{watch.ErrStopped, codes.Unavailable},
 		{keyring.ErrNoKey, codes.FailedPrecondition},
 		{fsm.ErrSecretUnusable, codes.FailedPrecondition},
 		{errStalled, codes.Unavailable},

@@ -36,7 +36,7 @@ const (
 	minClientKeepalive = 5 * time.Second
 )
 
-// NewServer returns a gRPC server with both services of the operator API, health
+// NewServer returns a gRPC server with the services of the operator API, health
 // and reflection.
 // Access says who may do what; health and reflection are for everybody. The options come
 // on top, for instance the transport's credentials.

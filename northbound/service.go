@@ -62,6 +62,8 @@ type Options struct {
 	Memory *budget.Memory
 	// Keyring encrypts secrets before they are proposed.
 	Keyring keyring.Keyring
+	// Monitor serves watches, logs and diagnostics. Nil: they are not served.
+	Monitor *Monitor
 	Limits  Limits
 	Logger  hclog.Logger
 	// Changes gets a line for each change; nil: Logger does. Denials gets one for each
@@ -71,11 +73,12 @@ type Options struct {
 	Now func() time.Time
 }
 
-// Service implements controlplanepb.ControlPlaneServiceServer and
-// slimcppb.ClusterServiceServer. It may be used by any number of goroutines.
+// Service implements controlplanepb.ControlPlaneServiceServer, slimcppb.ClusterServiceServer and
+// slimcppb.MonitorServiceServer. It may be used by any number of goroutines.
 type Service struct {
 	controlplanepb.UnimplementedControlPlaneServiceServer
 	slimcppb.UnimplementedClusterServiceServer
+	slimcppb.UnimplementedMonitorServiceServer
 
 	reader        Reader
 	proposer      Proposer
@@ -96,6 +99,9 @@ type Service struct {
 	// saves holds one value for each snapshot that is on its way to an operator.
 	saves chan struct{}
 	now   func() time.Time
+
+	monitor                          *Monitor
+	watches, hostWatches, debugCalls *budget.Quota
 }
 
 // NewService returns the operator API over a replica.
@@ -118,6 +124,10 @@ func NewService(options Options) *Service {
 		limits:        options.Limits,
 		limited:       metrics.NewCounterVec("northbound", "limited_total", "Calls refused because too many were in flight.", "limit", limitCalls, limitHostCalls),
 		saves:         make(chan struct{}, maxSaves),
+		monitor:       options.Monitor,
+		watches:       budget.NewQuota(maxWatches),
+		hostWatches:   budget.NewQuota(maxHostWatches),
+		debugCalls:    budget.NewQuota(maxDebugCalls),
 	}
 	if s.provisional == nil {
 		s.provisional = func() []string { return nil }
@@ -153,6 +163,11 @@ func (s *Service) RegisterPeerServices(registrar grpc.ServiceRegistrar) {
 func (s *Service) register(registrar grpc.ServiceRegistrar) {
 	controlplanepb.RegisterControlPlaneServiceServer(registrar, s)
 	slimcppb.RegisterClusterServiceServer(registrar, s)
+	if s.monitor != nil {
+		slimcppb.RegisterMonitorServiceServer(registrar, s)
+	} else {
+		slimcppb.RegisterMonitorServiceServer(registrar, slimcppb.UnimplementedMonitorServiceServer{})
+	}
 }
 
 // unixSeconds is a time as lists show it, 0 for none.

@@ -379,7 +379,7 @@ func (d *driver) call(call southbound.Call, handle func(southbound.Answer)) {
 	call.NodeID, call.Session, call.Term = d.id, d.session.Name, d.l.term
 	call.Late = func() { d.lateAnswer(flight) }
 	call.Silent = func() { d.unanswered(flight) }
-	d.l.Nodes.Call(call, func(answer southbound.Answer) { d.answered(flight, answer, handle) })
+	d.l.Nodes.Call(call, d.traced(call.Command, func(answer southbound.Answer) { d.answered(flight, answer, handle) }))
 }
 
 func (d *driver) answered(flight *flight, answer southbound.Answer, handle func(southbound.Answer)) {

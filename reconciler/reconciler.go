@@ -13,6 +13,7 @@ import (
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/southbound"
+	"github.com/slim-cp/slim-cp/tracing"
 )
 
 // Proposer commits what the leadership decided. cluster.Replica is one.
@@ -40,6 +41,7 @@ type Options struct {
 	Nodes    Nodes
 	Store    *fsm.Store
 	Logger   hclog.Logger
+	Tracer   *tracing.Tracer // may be nil
 
 	// Workers per queue; default 4.
 	Workers int

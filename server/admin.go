@@ -4,8 +4,10 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/http"
 
 	"github.com/slim-cp/slim-cp/admin"
+	"github.com/slim-cp/slim-cp/console"
 )
 
 // listenAdmin serves the admin listener, before there is anything to watch: who starts
@@ -27,9 +29,12 @@ func (s *Server) listenAdmin() error {
 	}
 	s.admin = admin.Serve(listener, admin.Options{
 		Live: s.liveness, Ready: s.readiness, Metrics: s.metrics, Logger: s.logger.Named("admin"), Limit: s.plan.Admin,
+		Authorize: s.authorizeAdmin, TLS: s.adminTLS, Console: console.Files(),
+		ConsoleAPI: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { s.console.ServeHTTP(w, r) }), // set before anybody is authorized
 	})
 	s.metrics.MustRegister(s.admin.Connections().Collectors("admin")...)
-	s.logger.Info("admin listener", "endpoint", listener.Addr())
+	s.logger.Info("admin listener", "endpoint", listener.Addr(), "console", "/console/",
+		"access_as", s.settings.Northbound[adminFollows(s.settings)].Key)
 	return nil
 }
 

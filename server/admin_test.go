@@ -29,8 +29,8 @@ type watched struct {
 	stop   func() error
 }
 
-// watch runs a replica until the test ends, a member of a cluster if dataDir is given.
-func watch(t *testing.T, dataDir, yaml string) *watched {
+// withAdmin runs a replica until the test ends, a member of a cluster if dataDir is given.
+func withAdmin(t *testing.T, dataDir, yaml string) *watched {
 	t.Helper()
 	w := &watched{T: t, stdout: &printed{}, folder: t.TempDir()}
 	w.admin = fmt.Sprintf("127.0.0.1:%d", freePort(t))
@@ -90,7 +90,7 @@ func (w *watched) init() {
 // A replica is ready from when nodes are served until it is stopped, and alive all the
 // time.
 func TestProbesFollowTheLifeOfAReplica(t *testing.T) {
-	w := watch(t, t.TempDir(), "sessions: {shutdown_delay: 2s}")
+	w := withAdmin(t, t.TempDir(), "sessions: {shutdown_delay: 2s}")
 	w.wait("/readyz", 503, "[-]member failed: this replica is not a member of a cluster\n")
 	w.wait("/readyz", 503, "[-]caught-up failed: what the leader has is not applied yet\n")
 	w.wait("/readyz", 503, "[-]southbound failed: the southbound listeners are not open yet\n")
@@ -171,7 +171,7 @@ func TestReadinessOfAReplicaOutOfService(t *testing.T) {
 	} {
 		t.Run(file, func(t *testing.T) {
 			dir := t.TempDir()
-			first := watch(t, dir, "")
+			first := withAdmin(t, dir, "")
 			first.init()
 			first.stdout.wait(t, startedLine)
 			if err := first.stop(); err != nil {
@@ -180,7 +180,7 @@ func TestReadinessOfAReplicaOutOfService(t *testing.T) {
 			if err := os.WriteFile(filepath.Join(dir, file), []byte("entries would be lost\n"), 0o600); err != nil {
 				t.Fatal(err)
 			}
-			again := watch(t, dir, "")
+			again := withAdmin(t, dir, "")
 			again.wait("/readyz", 503, line)
 			again.wait("/livez", 200, "ok")
 		})
@@ -190,7 +190,7 @@ func TestReadinessOfAReplicaOutOfService(t *testing.T) {
 func TestReadinessWithoutACertificate(t *testing.T) {
 	a := authority.New(t)
 	source := a.IssueUntil(t, time.Now().Add(-time.Minute), "south")
-	w := watch(t, "", fmt.Sprintf("southbound: {endpoint: \"127.0.0.1:%d\", tls: {source: %s}}", freePort(t), source))
+	w := withAdmin(t, "", fmt.Sprintf("southbound: {endpoint: \"127.0.0.1:%d\", tls: {source: %s}}", freePort(t), source))
 	w.wait("/readyz", 503, "[-]certificates failed: no southbound listener has a valid certificate\n")
 	w.wait("/readyz", 503, "[-]southbound failed: the southbound listeners are paused\n")
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/slim-cp/slim-cp/config"
 	"github.com/slim-cp/slim-cp/logging"
 )
 
@@ -41,19 +42,19 @@ func (s *Server) openAudit() error {
 	if settings.DenialsFile == "" && dataDir != "" {
 		settings.DenialsFile = filepath.Join(dataDir, denialsFile)
 	}
-	s.audit.changes = s.audit.open(settings.ChangesFile, settings.MaxSize)
-	s.audit.denials = s.audit.open(settings.DenialsFile, settings.MaxSize)
+	s.audit.changes = s.audit.open(settings.ChangesFile, s.settings)
+	s.audit.denials = s.audit.open(settings.DenialsFile, s.settings)
 	s.metrics.MustRegister(droppedLines("audit", s.audit.dropped))
 	return nil
 }
 
-func (a *auditFiles) open(path string, maxSize int) hclog.Logger {
+func (a *auditFiles) open(path string, settings *config.Config) hclog.Logger {
 	if path == "" {
 		return nil
 	}
-	writer := logging.NewWriter(logging.File{Path: path, MaxSize: maxSize})
+	writer := logging.NewWriter(logging.File{Path: path, MaxSize: settings.Audit.MaxSize})
 	a.writers = append(a.writers, writer)
-	return hclog.New(&hclog.LoggerOptions{Output: writer, TimeFormat: time.RFC3339Nano})
+	return logging.Format(writer, settings.Tracing.Format == config.LogJSON)
 }
 
 func (a *auditFiles) dropped() (lines uint64) {

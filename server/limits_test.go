@@ -32,7 +32,13 @@ func behindProxy(t *testing.T, yaml string) *Server {
 	for _, side := range []string{"northbound", "southbound"} {
 		yaml += fmt.Sprintf("\n%s: {endpoint: \"127.0.0.1:%d\", tls: {insecure: true}, proxies: [127.0.0.1], proxy_protocol: true}", side, freePort(t))
 	}
-	s := New(lone(t, yaml))
+	return serving(t, lone(t, yaml))
+}
+
+// serving runs a server until the test ends.
+func serving(t *testing.T, options Options) *Server {
+	t.Helper()
+	s := New(options)
 	if err := s.Start(t.Context()); err != nil {
 		t.Fatal(err)
 	}

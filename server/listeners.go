@@ -29,6 +29,9 @@ type grpcServer struct {
 	pausable *listener.Listener // nil: it is always open
 	settings config.Listener
 	forNodes bool
+	// Of a northbound listener, which the admin listener may follow. Both may be nil.
+	security *auth.Security
+	users    *login.Login
 	// uncertified: there is no valid certificate. Guarded by grpcServers.mu.
 	uncertified bool
 }
@@ -60,6 +63,7 @@ func (s *Server) listen() (*grpcServers, error) {
 		Changes:       s.audit.changes,
 		Denials:       s.audit.denials,
 		Keyring:       s.keyring,
+		Monitor:       &northbound.Monitor{History: s.history, Log: s.options.Log, Diagnostics: s.diagnostics, MemberConn: s.replica.MemberConn},
 		Limits:        northbound.Limits{Calls: s.settings.Limits.NorthboundCalls, CallsPerHost: s.settings.Limits.NorthboundCallsPerHost},
 	})
 	s.operators = service
@@ -74,7 +78,7 @@ func (s *Server) listen() (*grpcServers, error) {
 		if err != nil {
 			return nil, errors.Join(err, all.close())
 		}
-		each := &grpcServer{settings: settings}
+		each := &grpcServer{settings: settings, security: security, users: users}
 		port, err := each.listenNorth(security != nil)
 		if err != nil {
 			return nil, errors.Join(fmt.Errorf("%s.endpoint: %w", settings.Key, err), all.close())

@@ -63,7 +63,7 @@ func families(t *testing.T, text string) []family {
 
 // The page of the metrics is what a replica of a cluster shows.
 func TestMetricsPage(t *testing.T) {
-	w := watch(t, t.TempDir(), "")
+	w := withAdmin(t, t.TempDir(), "")
 	w.init()
 	w.stdout.wait(t, startedLine)
 	status, text := w.get("/metrics")
@@ -118,7 +118,7 @@ func backquoted(labels []string) string {
 
 // Names follow the conventions of Prometheus, so that nobody has to look up a unit.
 func TestMetricNames(t *testing.T) {
-	w := watch(t, "", "")
+	w := withAdmin(t, "", "")
 	w.stdout.wait(t, startedLine)
 	_, text := w.get("/metrics")
 	units := regexp.MustCompile(`_(seconds|bytes|ratio|total|info|entries)$`)

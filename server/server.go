@@ -21,8 +21,10 @@ import (
 	"github.com/slim-cp/slim-cp/budget"
 	"github.com/slim-cp/slim-cp/cluster"
 	"github.com/slim-cp/slim-cp/config"
+	"github.com/slim-cp/slim-cp/console"
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/keyring"
+	"github.com/slim-cp/slim-cp/logging"
 	"github.com/slim-cp/slim-cp/northbound"
 	"github.com/slim-cp/slim-cp/reconciler"
 	"github.com/slim-cp/slim-cp/server/fleetfile"
@@ -30,6 +32,8 @@ import (
 	"github.com/slim-cp/slim-cp/southbound"
 	"github.com/slim-cp/slim-cp/southbound/relay"
 	"github.com/slim-cp/slim-cp/spire"
+	"github.com/slim-cp/slim-cp/tracing"
+	"github.com/slim-cp/slim-cp/watch"
 )
 
 // readyTimeout is how long the start waits for a leader before it says that the
@@ -51,6 +55,8 @@ type Options struct {
 	Hangups <-chan os.Signal
 	Version string // of the binary, for people and for the other replicas
 	Logger  hclog.Logger
+	// Log is where Logger writes; nil: operators cannot read the log through the API.
+	Log *logging.Log
 	// Stdout gets the lines that scripts wait for; nil: nobody does. Stderr is what
 	// Logger writes to; it is only asked what it dropped.
 	Stdout, Stderr io.Writer
@@ -99,6 +105,9 @@ type Server struct {
 	metrics      *prometheus.Registry
 	releaseRaft  func() // ends the metrics of Raft
 	snapshots    *snapshots.Schedule
+	history      *watch.History
+	console      *console.API
+	tracer       *tracing.Tracer // nil: no traces
 
 	// How far this server is, for who watches it from its first moment.
 	opened   atomic.Bool          // the fields above are set
@@ -153,6 +162,9 @@ func New(options Options) *Server {
 	if options.Logger == nil {
 		options.Logger = hclog.NewNullLogger()
 	}
+	if options.Log == nil {
+		options.Log = logging.New(io.Discard, hclog.Info, false)
+	}
 	if options.Stdout == nil {
 		options.Stdout = io.Discard
 	}
@@ -172,7 +184,7 @@ func (s *Server) Start(ctx context.Context) error {
 	s.planBudget()
 	s.keyring = s.newKeyring()
 	openReplica := func() error { return s.openReplica(ctx) }
-	for _, step := range []func() error{s.beginMetrics, s.listenAdmin, openReplica, s.openAudit, s.wire} {
+	for _, step := range []func() error{s.beginMetrics, s.listenAdmin, openReplica, s.openAudit, s.beginTracing, s.wire} {
 		if err := step(); err != nil {
 			ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), stopTimeout)
 			defer cancel()
@@ -192,6 +204,7 @@ func (s *Server) Start(ctx context.Context) error {
 		case <-s.background.Done():
 		}
 	})
+	s.running.Go(func() { s.history.Run(s.background) })
 	s.running.Go(func() { s.followCertificates(s.background) })
 	s.running.Go(func() { watchOperators(s.background, s.operatorConns, s.plan.Operators, s.logger) })
 	s.running.Go(func() {
@@ -214,6 +227,7 @@ func (s *Server) wire() (err error) {
 		Store:           s.store,
 		Logger:          s.logger.Named("southbound"),
 		Keyring:         s.keyring,
+		Tracer:          s.tracer,
 		MaxReceiveBytes: limits.MaxMessageSize,
 		Limits: southbound.Limits{
 			SessionsPerReplica: limits.SessionsPerReplica, SessionsPerHost: limits.SessionsPerHost,
@@ -233,6 +247,7 @@ func (s *Server) wire() (err error) {
 		Nodes:           s.router,
 		Store:           s.store,
 		Logger:          s.logger.Named("reconciler"),
+		Tracer:          s.tracer,
 		Workers:         s.settings.Reconciler.Workers,
 		MaxRequeues:     s.settings.Reconciler.MaxRequeues,
 		BaseRetryDelay:  s.settings.Reconciler.BaseRetryDelay,
@@ -240,14 +255,25 @@ func (s *Server) wire() (err error) {
 		OrphanDetection: s.settings.Reconciler.EnableOrphanDetection,
 		DepartureHold:   s.options.Overrides.DepartureHold,
 	})
-	s.publisher = fleetfile.New(s.replica, s.keyring, s.settings, s.options.Reload, s.logger.Named("fleet"))
+	s.publisher = fleetfile.New(s.replica, s.keyring, s.settings, s.reloadFile, s.logger.Named("fleet"))
 	var schedule config.Snapshots // of a lone replica: none
 	if s.settings.Cluster != nil {
 		schedule = s.settings.Cluster.Snapshots
 	}
 	s.snapshots = snapshots.NewSchedule(s.replica, schedule, s.logger.Named("snapshots"))
+	s.history = watch.New(s.store, s.replica.LeaderIn)
 	s.grpcServers, err = s.listen()
+	s.console = console.NewAPI(s.operators, s.store, s.history)
 	return err
+}
+
+// reloadFile reads the configuration file again, and takes its log level.
+func (s *Server) reloadFile() (*config.Config, error) {
+	settings, err := s.options.Reload()
+	if err == nil {
+		s.options.Log.SetLevel(hclog.LevelFromString(settings.Tracing.LogLevel))
+	}
+	return settings, err
 }
 
 // Parts returns what the server has made. It is valid after Start.

@@ -48,6 +48,7 @@ func (s *Server) close(ctx context.Context) error {
 	}
 	problems = append(problems, s.closeAdmin())
 	s.audit.close(ctx)
+	s.tracer.Close(ctx)
 	s.agents.Close()
 	s.releaseRaft()
 	return errors.Join(problems...)

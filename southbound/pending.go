@@ -3,6 +3,7 @@ package southbound
 import (
 	"context"
 	"sync"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 
@@ -48,6 +49,7 @@ type operation struct {
 type arrival struct {
 	linkID string
 	name   fsm.Name
+	at     time.Time
 }
 
 // batch is one proposal: names, or a claim.
@@ -56,6 +58,7 @@ type batch struct {
 	names     []fsm.Name // of the changes, as take returns them
 	linkID    string
 	messageID string
+	arrived   time.Time // of its first change
 	// flapBytes of the changes are of withdrawals, and of names that came back.
 	flapBytes int
 }
@@ -94,7 +97,7 @@ func (p *pending) addName(name fsm.Name, next func(last operation, known bool) o
 		if len(p.arrivals) >= p.most {
 			return false
 		}
-		p.arrivals = append(p.arrivals, arrival{name: name})
+		p.arrivals = append(p.arrivals, arrival{name: name, at: time.Now()})
 	}
 	p.names[name] = next(last, known)
 	notify(p.ready)
@@ -109,7 +112,7 @@ func (p *pending) addClaim(linkID, messageID string) bool {
 		if len(p.arrivals) >= p.most {
 			return false
 		}
-		p.arrivals = append(p.arrivals, arrival{linkID: linkID})
+		p.arrivals = append(p.arrivals, arrival{linkID: linkID, at: time.Now()})
 	}
 	p.claims[linkID] = messageID
 	notify(p.ready)
@@ -135,6 +138,9 @@ func (p *pending) take(unchanged func(fsm.Name) bool) *batch {
 	next, size := &batch{}, 0
 	for len(p.arrivals) > 0 && len(next.changes) < maxBatchNames {
 		head := p.arrivals[0]
+		if len(next.changes) == 0 {
+			next.arrived = head.at
+		}
 		if head.linkID != "" {
 			if len(next.changes) > 0 {
 				break

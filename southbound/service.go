@@ -16,6 +16,7 @@ import (
 	"github.com/slim-cp/slim-cp/keyring"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/tracing"
 )
 
 const (
@@ -57,7 +58,9 @@ type Options struct {
 	SVIDs SVIDs
 	// Keyring decrypts the secrets of groups.
 	Keyring keyring.Keyring
-	Limits  Limits
+	// Tracer records the changes of nodes; it may be nil.
+	Tracer *tracing.Tracer
+	Limits Limits
 	// MaxReceiveBytes is DefaultMaxReceiveBytes if it is 0.
 	MaxReceiveBytes int
 	// MaxPending is DefaultMaxPending if it is 0.
@@ -85,6 +88,7 @@ type Service struct {
 	controllerpb.UnimplementedControllerServiceServer
 
 	proposer        Proposer
+	tracer          *tracing.Tracer
 	store           *fsm.Store
 	authenticator   Authenticator
 	logger          hclog.Logger
@@ -144,6 +148,7 @@ func New(options Options) *Service {
 	}
 	s := &Service{
 		proposer:        options.Proposer,
+		tracer:          options.Tracer,
 		store:           options.Store,
 		authenticator:   options.Authenticator,
 		logger:          options.Logger,

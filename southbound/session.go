@@ -62,6 +62,7 @@ func (st *stream) propose() {
 // register returns true once the session is in the state and visible here. The
 // same name is proposed until the outcome is known (protocol S2).
 func (p *proposals) register() bool {
+	begun := time.Now()
 	s, tries := p.service, retry.Backoff{}
 	for {
 		result, err := s.propose(p.ctx, p.registerCommand())
@@ -72,6 +73,7 @@ func (p *proposals) register() bool {
 				return false
 			}
 			p.epoch, p.sequence = result.Epoch, 0
+			p.trace(result, "register", "", begun)
 			p.setCommitted()
 			return true
 		case err == nil && errors.Is(result.Err, fsm.ErrSessionEnded):
@@ -276,6 +278,7 @@ func (p *proposals) proposeBatch(ctx context.Context) outcome {
 			return over
 		default: // a number that was passed is that of an earlier try
 			p.count()
+			p.traceBatch(result)
 			if s.store.WaitApplied(ctx, result.Index) != nil {
 				return stopped
 			}

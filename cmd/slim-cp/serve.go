@@ -11,7 +11,6 @@ import (
 	"os/signal"
 	"path/filepath"
 	"syscall"
-	"time"
 
 	"github.com/hashicorp/go-hclog"
 
@@ -69,7 +68,8 @@ func serve(ctx context.Context, file string, stdout, stderr io.Writer) error {
 	signal.Ignore(syscall.SIGPIPE)
 	output := logging.NewWriter(stdout)
 	defer flush(output)
-	logger := newLogger(settings.Tracing, stderr)
+	log := newLog(settings.Tracing, stderr)
+	logger := log.Logger()
 	for _, warning := range settings.Warnings {
 		logger.Warn(warning)
 	}
@@ -77,7 +77,7 @@ func serve(ctx context.Context, file string, stdout, stderr io.Writer) error {
 		return err
 	}
 	return withExitCode(server.Run(ctx, server.Options{
-		Config: settings, Reload: read, Hangups: hangups, Version: versionText(), Logger: logger, Stdout: output, Stderr: stderr,
+		Config: settings, Reload: read, Hangups: hangups, Version: versionText(), Logger: logger, Log: log, Stdout: output, Stderr: stderr,
 	}))
 }
 
@@ -113,13 +113,6 @@ func checkOldDatabase(database config.Database) error {
 		"move %s away to start empty", database.SQLitePath, database.Path, filepath.Base(database.SQLitePath))
 }
 
-func newLogger(tracing config.Tracing, stderr io.Writer) hclog.Logger {
-	// What a loop repeats must not fill the disk, nor hide everything else.
-	return logging.Limit(hclog.New(&hclog.LoggerOptions{
-		Name:       "slim-cp",
-		Level:      hclog.LevelFromString(tracing.LogLevel),
-		Output:     stderr,
-		TimeFormat: time.RFC3339Nano,
-		TimeFn:     time.Now,
-	}), hclog.Warn)
+func newLog(tracing config.Tracing, stderr io.Writer) *logging.Log {
+	return logging.New(stderr, hclog.LevelFromString(tracing.LogLevel), tracing.Format == config.LogJSON)
 }

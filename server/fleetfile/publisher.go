@@ -154,7 +154,7 @@ func (p *Publisher) Reload(ctx context.Context) {
 		p.logger.Error("configuration file loaded but not active: send SIGHUP again", "error", err)
 		return
 	}
-	p.logger.Info("configuration file reloaded; the fleet configuration is active now, all else takes effect at the next start")
+	p.logger.Info("configuration file reloaded; the fleet configuration is active now, and so is the log level; all else takes effect at the next start")
 }
 
 // replace takes another file over.

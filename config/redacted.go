@@ -1,0 +1,21 @@
+package config
+
+import (
+	"fmt"
+	"regexp"
+
+	"go.yaml.in/yaml/v3"
+)
+
+// privateKey matches a key that came with a certificate, in a value that is no Secret.
+var privateKey = regexp.MustCompile(`(?s)-----BEGIN [A-Z ]*PRIVATE KEY-----.*?PRIVATE KEY-----`)
+
+// Redacted returns the settings in effect, with defaults and without secrets. It is YAML
+// for people, not a configuration file.
+func (c *Config) Redacted() ([]byte, error) {
+	text, err := yaml.Marshal(c) // a Secret hides itself
+	if err != nil {
+		return nil, fmt.Errorf("encode the configuration: %w", err)
+	}
+	return privateKey.ReplaceAll(text, []byte(hidden)), nil
+}

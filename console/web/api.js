@@ -1,0 +1,54 @@
+// Requests to the replica.
+
+import { html, replace } from "./dom.js";
+
+const interval = 1000; // ms between an answer and the next request
+const timeout = 15000;
+
+const problems = new Map();
+
+// report shows a problem above the page, or takes it back if there is no text.
+export function report(key, text) {
+  if (text) problems.set(key, text);
+  else problems.delete(key);
+  replace(document.querySelector("#alert"), [...new Set(problems.values())].map((line) => html("p", {}, line)));
+}
+
+function askForToken() {
+  const dialog = document.querySelector("dialog");
+  if (!dialog.open) dialog.showModal();
+  return new Promise((resolve) => dialog.addEventListener("close", () => {
+    const input = dialog.querySelector("input");
+    if (input.validity.valid) sessionStorage.setItem("token", input.value.trim());
+    resolve();
+  }, { once: true }));
+}
+
+async function request(path, signal) {
+  const token = sessionStorage.getItem("token");
+  try {
+    const response = await fetch(`api/${path}`, {
+      headers: token ? { Authorization: `Bearer ${token}` } : {},
+      signal: AbortSignal.any([signal, AbortSignal.timeout(timeout)]),
+    });
+    return { status: response.status, text: await response.text(), scheme: response.headers.get("WWW-Authenticate") };
+  } catch {
+    return { status: 0, text: "The replica does not answer. This page shows its last answer." };
+  }
+}
+
+// follow calls show with each new answer, until the signal aborts. A hidden tab asks nothing.
+export async function follow(name, query, signal, show) {
+  const key = Symbol();
+  signal.addEventListener("abort", () => report(key));
+  for (let last; !signal.aborted; await new Promise((resolve) => setTimeout(resolve, interval))) {
+    if (document.hidden && last) continue;
+    const { status, text, scheme } = await request(`${name}?${new URLSearchParams(query)}`, signal);
+    if (signal.aborted) return;
+    report(key, status !== 200 && text.trim());
+    if (name === "cluster") document.body.classList.toggle("stale", status !== 200);
+    if (status === 200 && text !== last) show(JSON.parse((last = text)));
+    else if (scheme?.startsWith("Bearer") || (status === 403 && sessionStorage.getItem("token"))) await askForToken();
+    else if (status >= 400 && status < 500) return; // the next request would fail the same way
+  }
+}

@@ -1,0 +1,174 @@
+package northbound
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/status"
+
+	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/logging"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/watch"
+)
+
+const (
+	// maxDebugCalls bounds the calls of Logs, and those of Diagnostics, on a replica. Each
+	// holds some megabytes.
+	maxDebugCalls = 8
+	// maxFilterBytes bounds the text that every log line is searched for.
+	maxFilterBytes = 1 << 10
+	// diagnosticsPart bounds a message of Diagnostics, in bytes.
+	diagnosticsPart = 256 << 10
+	// diagnosticsTimeout bounds the wait for the files of another replica.
+	diagnosticsTimeout = time.Minute
+)
+
+// Monitor is what slimcppb.MonitorServiceServer needs.
+type Monitor struct {
+	History *watch.History
+	Log     *logging.Log
+	// Diagnostics returns this replica's files for a debug bundle, by name.
+	Diagnostics func() map[string][]byte
+	// MemberConn returns the connection to a member, nil for this replica.
+	MemberConn func(nameOrID string) (*grpc.ClientConn, error)
+}
+
+// Logs streams the log lines of a replica.
+func (s *Service) Logs(request *slimcppb.LogsRequest, stream grpc.ServerStreamingServer[slimcppb.LogsResponse]) error {
+	level, err := parseLevel(cmp.Or(request.GetLevel(), "info"))
+	if len(request.GetFilter()) > maxFilterBytes {
+		err = argumentError("filter: accepted are up to %d bytes", maxFilterBytes)
+	}
+	if err != nil {
+		return s.statusOf(err)
+	}
+	return atMember(s, request, stream, streamLifetime+readTimeout, slimcppb.MonitorServiceClient.Logs, func() error {
+		follower, stop := s.monitor.Log.Follow(level, request.GetFilter())
+		defer stop()
+		line, end := "", time.After(streamLifetime)
+		for {
+			if err := stream.Send(&slimcppb.LogsResponse{Line: line, Dropped: follower.Dropped.Swap(0)}); err != nil {
+				return err
+			}
+			select {
+			case line = <-follower.Lines:
+			case <-end:
+				return nil
+			case <-s.monitor.History.Stopped():
+				return s.statusOf(watch.ErrStopped)
+			case <-stream.Context().Done():
+				return s.statusOf(stream.Context().Err())
+			}
+		}
+	})
+}
+
+// LogLevel returns or sets the log level of a replica.
+func (s *Service) LogLevel(ctx context.Context, request *slimcppb.LogLevelRequest) (*slimcppb.LogLevelResponse, error) {
+	member, err := s.member(ctx, request.GetReplica())
+	if err != nil {
+		return nil, err
+	}
+	if member != nil {
+		ctx, cancel := context.WithTimeout(onBehalf(ctx), readTimeout)
+		defer cancel()
+		response, err := member.LogLevel(ctx, request)
+		return response, fromMember(request.GetReplica(), err)
+	}
+	name := fsm.ReplicaName(s.cluster.ReplicaID())
+	if request.GetLevel() != "" {
+		level, err := parseLevel(request.GetLevel())
+		if err != nil {
+			return nil, s.statusOf(err)
+		}
+		// Before the change: a higher level hides the audit lines, and must not hide this one.
+		s.auditOf(ctx, "set log level", []any{"replica", name, "level", level.String()}, nil)
+		s.monitor.Log.SetLevel(level)
+	}
+	return &slimcppb.LogLevelResponse{Replica: name, Level: s.monitor.Log.Level().String()}, nil
+}
+
+func parseLevel(text string) (hclog.Level, error) {
+	level := hclog.LevelFromString(text)
+	if level < hclog.Trace || level > hclog.Error {
+		return level, argumentError("level %q: accepted are trace, debug, info, warn and error", shown(text))
+	}
+	return level, nil
+}
+
+// Diagnostics sends the files of one replica for a debug bundle.
+func (s *Service) Diagnostics(request *slimcppb.DiagnosticsRequest, stream grpc.ServerStreamingServer[slimcppb.DiagnosticsResponse]) error {
+	return atMember(s, request, stream, diagnosticsTimeout, slimcppb.MonitorServiceClient.Diagnostics, func() error {
+		s.logOf(stream.Context(), "collect diagnostics", nil, nil)
+		files := s.monitor.Diagnostics()
+		for _, name := range slices.Sorted(maps.Keys(files)) {
+			for data := range slices.Chunk(files[name], diagnosticsPart) {
+				if err := stream.Send(&slimcppb.DiagnosticsResponse{File: name, Data: data}); err != nil {
+					return err
+				}
+			}
+		}
+		return nil
+	})
+}
+
+// member returns a client of the replica that a call is about, nil if it is this one. A call
+// travels one hop only. Errors carry a gRPC status.
+func (s *Service) member(ctx context.Context, nameOrID string) (slimcppb.MonitorServiceClient, error) {
+	if nameOrID == "" || fromReplica(ctx) {
+		return nil, nil
+	}
+	conn, err := s.monitor.MemberConn(nameOrID)
+	if conn == nil {
+		return nil, s.membershipStatus(err)
+	}
+	return slimcppb.NewMonitorServiceClient(conn), nil
+}
+
+// fromMember names the replica in an error of a call to it.
+func fromMember(name string, err error) error {
+	return status.Error(status.Code(err), statusText("replica "+name+": "+status.Convert(err).Message())) // nil for the code OK
+}
+
+// atMember serves a stream here, or relays it from the replica that the request names.
+func atMember[Request interface{ GetReplica() string }, Response any](
+	s *Service, request Request, stream grpc.ServerStreamingServer[Response], limit time.Duration,
+	call func(slimcppb.MonitorServiceClient, context.Context, Request, ...grpc.CallOption) (grpc.ServerStreamingClient[Response], error),
+	local func() error,
+) error {
+	method, _ := grpc.Method(stream.Context())
+	release, ok := s.debugCalls.TryAcquire(method)
+	defer release()
+	if !ok {
+		return s.statusOf(fmt.Errorf("%w: a replica serves %d of this kind", errManyCalls, maxDebugCalls))
+	}
+	member, err := s.member(stream.Context(), request.GetReplica())
+	if err != nil {
+		return err
+	}
+	if member == nil {
+		return local()
+	}
+	ctx, cancel := context.WithTimeout(onBehalf(stream.Context()), limit)
+	defer cancel()
+	remote, err := call(member, ctx, request)
+	for err == nil {
+		var response *Response
+		if response, err = remote.Recv(); err == nil {
+			err = stream.Send(response)
+		}
+	}
+	if errors.Is(err, io.EOF) {
+		return nil
+	}
+	return fromMember(request.GetReplica(), err)
+}

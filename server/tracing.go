@@ -1,0 +1,35 @@
+package server
+
+import (
+	"cmp"
+
+	"github.com/slim-cp/slim-cp/auth"
+	"github.com/slim-cp/slim-cp/tracing"
+)
+
+// beginTracing starts the export of traces, if the configuration asks for it.
+func (s *Server) beginTracing() (err error) {
+	settings := s.settings.Tracing.OpenTelemetry
+	if settings == nil {
+		return nil
+	}
+	options := tracing.Options{
+		Address: settings.Address, Headers: map[string]string{}, Ratio: float64(settings.SamplePercent) / 100, Logger: s.logger.Named("tracing"),
+		Resource: map[string]string{
+			"service.name":                settings.ServiceName,
+			"service.version":             cmp.Or(settings.ServiceVersion, s.options.Version),
+			"service.instance.id":         s.replica.ReplicaID(),
+			"deployment.environment.name": settings.Environment,
+		},
+	}
+	for name, value := range settings.Headers {
+		options.Headers[name] = value.Reveal()
+	}
+	if !settings.Insecure {
+		if options.TLS, err = auth.ClientTLS("tracing.opentelemetry.grpc.tls", settings.CA, settings.Source); err != nil {
+			return err
+		}
+	}
+	s.tracer, err = tracing.New(s.background, options)
+	return err
+}

@@ -1,0 +1,147 @@
+package watch
+
+import (
+	"cmp"
+	"fmt"
+	"iter"
+	"slices"
+	"strings"
+
+	"github.com/slim-cp/slim-cp/fsm"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+)
+
+const (
+	// removed is the state of an object that no longer exists.
+	removed = "REMOVED"
+	// maxAnnouncers bounds the nodes in the event of a name.
+	maxAnnouncers = 8
+)
+
+// NodeState returns the code of a node's state.
+func NodeState(node *fsm.Node) string {
+	switch {
+	case node.State == fsm.NodeDeparted:
+		return "DEPARTED"
+	case node.State == fsm.NodeLeaving:
+		return "LEAVING"
+	case !node.Connected():
+		return "DISCONNECTED"
+	case node.Silent:
+		return "SILENT"
+	}
+	return "CONNECTED"
+}
+
+// describer returns the event of one object in a view.
+type describer func(*fsm.View) *slimcppb.Event
+
+// touched yields each object that the changes may have touched, once. The feed does not
+// name replicas, but there are few.
+func touched(changes fsm.Changes, view *fsm.View) iter.Seq[describer] {
+	return func(yield func(describer) bool) {
+		_ = each(yield, slices.Values(changes.Nodes), func(id string) string { return id }, nodeEvent) &&
+			each(yield, slices.Values(changes.Links), func(c fsm.LinkChange) string { return c.LinkID }, linkEvent) &&
+			each(yield, slices.Values(changes.Names), func(c fsm.NameChange) fsm.Name { return c.Name }, nameEvent) &&
+			each(yield, view.Replicas(), func(r *fsm.Replica) string { return r.ID }, replicaEvent)
+	}
+}
+
+func each[T any, K comparable](yield func(describer) bool, items iter.Seq[T], keyOf func(T) K, event func(*fsm.View, K) *slimcppb.Event) bool {
+	seen := map[K]bool{}
+	for item := range items {
+		key := keyOf(item)
+		if !seen[key] && !yield(func(view *fsm.View) *slimcppb.Event { return event(view, key) }) {
+			return false
+		}
+		seen[key] = true
+	}
+	return true
+}
+
+func nodeEvent(view *fsm.View, id string) *slimcppb.Event {
+	event := &slimcppb.Event{Kind: slimcppb.EventKind_EVENT_KIND_NODE, Id: id, State: removed}
+	if node, ok := view.Node(id); ok {
+		event.State = NodeState(node)
+		if session, ok := node.CommandSession(); ok {
+			event.Detail = fmt.Sprintf("on %s, from %s", fsm.ReplicaName(session.Name.ReplicaID), session.PeerAddress)
+		}
+	}
+	return event
+}
+
+func linkEvent(view *fsm.View, id string) *slimcppb.Event {
+	event := &slimcppb.Event{Kind: slimcppb.EventKind_EVENT_KIND_LINK, Id: id, State: removed}
+	if link, ok := view.Link(id); ok {
+		event.State, event.Nodes = link.Status.String(), []string{link.SourceNode, link.DestNode}
+		event.Detail = link.SourceNode + " to " + cmp.Or(link.DestNode, link.DestGroup)
+		if link.StatusMessage != "" {
+			event.Detail += ": " + link.StatusMessage
+		}
+	}
+	return event
+}
+
+func nameEvent(view *fsm.View, name fsm.Name) *slimcppb.Event {
+	event := &slimcppb.Event{Kind: slimcppb.EventKind_EVENT_KIND_NAME, Id: name.String(), State: removed}
+	if record, ok := view.NameRecord(name); ok {
+		nodes, text := Announcers(record)
+		event.State, event.Nodes, event.Detail = "ANNOUNCED", nodes, "by "+text
+	}
+	return event
+}
+
+// Announcers returns the oldest announcers of a name, and a text that also counts the others.
+func Announcers(record *fsm.NameRecord) (nodes []string, text string) {
+	for _, announcer := range record.Announcers[:min(len(record.Announcers), maxAnnouncers)] {
+		nodes = append(nodes, announcer.NodeID)
+	}
+	text = strings.Join(nodes, ", ")
+	if more := len(record.Announcers) - len(nodes); more > 0 {
+		text += fmt.Sprintf(" and %d more", more)
+	}
+	return nodes, text
+}
+
+func replicaEvent(view *fsm.View, id string) *slimcppb.Event {
+	replica, ok := view.Replica(id)
+	if !ok || replica.Removed {
+		return clusterEvent(id, removed, "")
+	}
+	event := clusterEvent(id, "MEMBER", "")
+	if replica.Demoted {
+		event.State = "DEMOTED"
+	}
+	if replica.Version != "" {
+		event.Detail = fmt.Sprintf("version %s, start %d", replica.Version, replica.Boots)
+	}
+	return event
+}
+
+func clusterEvent(id, state, detail string) *slimcppb.Event {
+	return &slimcppb.Event{Kind: slimcppb.EventKind_EVENT_KIND_CLUSTER, Id: id, State: state, Detail: detail}
+}
+
+// clusterEvents returns the elections and the operators' changes between two views.
+func (h *History) clusterEvents(before, after *fsm.View) (events []*slimcppb.Event) {
+	if term := after.Term(); term != before.Term() {
+		leader := cmp.Or(fsm.ReplicaName(h.leaderIn(term)), "a replica")
+		events = append(events, clusterEvent("leader", "ELECTED", fmt.Sprintf("%s leads in term %d", leader, term)))
+	}
+	// Readers may watch, and may not list the audit history: who asked, and for what, stays out.
+	var actions []string
+	for _, change := range slices.Backward(after.History()) {
+		if change.Index <= before.Index() {
+			break
+		}
+		if change.ErrorName == "" && !slices.Contains(actions, change.Action) {
+			actions = slices.Insert(actions, 0, change.Action)
+		}
+	}
+	if len(actions) > 0 || after.FleetRevision() != before.FleetRevision() {
+		events = append(events, clusterEvent("configuration", "CHANGED", strings.Join(actions, ", ")))
+	}
+	return events
+}
+
+func same(a, b *slimcppb.Event) bool { return a.State == b.State && a.Detail == b.Detail }

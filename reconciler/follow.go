@@ -39,6 +39,7 @@ func (l *leadership) take(changes fsm.Changes, view *fsm.View) {
 	}
 	l.wake(changes, view)
 	l.noteUnlinked(view)
+	l.logLinks(changes, view)
 }
 
 // followAll makes every driver compare everything. It returns the ids of the

@@ -1,6 +1,7 @@
 package reconciler
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/slim-cp/slim-cp/fsm"
@@ -14,6 +15,25 @@ const (
 	unclaimedInterval = 2 * time.Second
 	unclaimedReplace  = 30 * time.Second
 )
+
+// logLinks writes one line for each link that has come up, gone down or been removed.
+func (l *leadership) logLinks(changes fsm.Changes, view *fsm.View) {
+	seen := map[string]bool{} // the first change of a link has its state before all of them
+	for _, change := range changes.Links {
+		link, ok := view.Link(change.LinkID)
+		before := cmp.Or(change.Before, &fsm.Link{}).Status
+		switch {
+		case !ok || seen[link.ID] || link.Status == before:
+		case link.Status == fsm.LinkApplied:
+			l.Logger.Info("link is up", "link", link.ID, "source", link.SourceNode, "destination", link.DestNode)
+		case !link.Live():
+			l.Logger.Info("link removed", "link", link.ID, "source", link.SourceNode, "destination", link.DestGroup, "reason", link.StatusMessage)
+		case before == fsm.LinkApplied:
+			l.Logger.Info("link is down", "link", link.ID, "source", link.SourceNode, "destination", link.DestGroup, "reason", link.StatusMessage)
+		}
+		seen[change.LinkID] = true
+	}
+}
 
 // scheduleLinks starts the timers of links that were dialled and are not
 // confirmed, and forgets those of the others.

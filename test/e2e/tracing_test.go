@@ -74,7 +74,11 @@ func TestTraceLeadsFromOneNodeToTheOthers(t *testing.T) {
 		t.Fatal(err)
 	}
 	a.Issue(t, "collector")
-	server := grpc.NewServer(grpc.Creds(credentials.NewTLS(a.Client(t, "collector"))))
+	security, err := credentials.NewServerTLSFromFile(a.Path("collector.pem"), a.Path("collector.key"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	server := grpc.NewServer(grpc.Creds(security))
 	collectorpb.RegisterTraceServiceServer(server, c)
 	go func() { _ = server.Serve(listener) }()
 	defer server.Stop()

@@ -92,6 +92,9 @@ type Status struct {
 	// Alarm says which replicas' states differ, as this replica found when it led
 	// last (protocol X4); "" if none do.
 	Alarm string
+	// StabilizationTime is how long a new member must be healthy before it votes, by this
+	// replica's options.
+	StabilizationTime time.Duration
 }
 
 // Status asks every member how it is doing.
@@ -102,6 +105,9 @@ func (r *Replica) Status(ctx context.Context) Status {
 		Generation: view.Generation(), Index: view.Index(), Schema: view.ActiveSchema(),
 	}
 	s.LeaderWorks = r.Ready()
+	if r.options.Peers != nil {
+		s.StabilizationTime = r.options.Peers.Autopilot.StabilizationTime
+	}
 	s.Members = r.describeMembers(ctx)
 	for i, member := range s.Members {
 		s.Members[i].CertificateUnnamed = r.certificates.isUnnamed(member.ReplicaID)

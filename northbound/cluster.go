@@ -79,6 +79,9 @@ func replicaStatus(member cluster.MemberStatus, leaderID string) *slimcppb.Repli
 		AppliedIndex: member.Applied, Lag: member.Lag, Version: member.Version, Schema: member.Schema,
 		Sessions: member.Sessions, Draining: member.Draining, Ready: &member.Ready, Ports: member.Ports,
 	}
+	if member.Problem != "" {
+		shown.Reason = replicaReason(member).Enum()
+	}
 	if member.CertificateUnnamed {
 		shown.CertificateUnnamed = new(true)
 	}
@@ -243,6 +246,7 @@ func (s *Service) joinProgress(ctx context.Context) *slimcppb.JoinProgress {
 		progress.Line = fmt.Sprintf("is a member without a vote, catching up: state at index %d of %d", own.Applied, leader.Applied)
 	default:
 		progress.Line = "is a member without a vote and up to date: it votes when it has been healthy for cluster.autopilot.stabilization_time"
+		progress.VoteInMs = new(seen.StabilizationTime.Milliseconds())
 	}
 	return progress
 }

@@ -12,6 +12,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/hashicorp/go-hclog"
 	"google.golang.org/grpc"
@@ -388,7 +389,7 @@ func TestOwnChanges(t *testing.T) {
 func TestJoinTellsItsProgress(t *testing.T) {
 	p := newPair(t)
 	seen := func(own *cluster.MemberStatus, leaderApplied uint64) cluster.Status {
-		status := cluster.Status{ClusterID: "cluster", ReplicaID: p.follower.id, LeaderID: leaderID}
+		status := cluster.Status{ClusterID: "cluster", ReplicaID: p.follower.id, LeaderID: leaderID, StabilizationTime: 7 * time.Second}
 		status.Members = []cluster.MemberStatus{{Member: cluster.Member{ReplicaID: leaderID, Voter: true}, Applied: leaderApplied}}
 		if own != nil {
 			own.ReplicaID = p.follower.id
@@ -414,6 +415,9 @@ func TestJoinTellsItsProgress(t *testing.T) {
 			t.Fatal(err)
 		}
 		lines = append(lines, progress.GetLine())
+		if upToDate := len(lines) == 3; upToDate != (progress.GetVoteInMs() == 7000) {
+			t.Errorf("the time until the vote: %v", progress)
+		}
 	}
 	want := []string{
 		"added, replicating the log",

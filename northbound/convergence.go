@@ -17,13 +17,14 @@ const maxConvergenceLines = 100
 
 // Convergence says whether every node holds what the state wants, and what is
 // still missing. It costs the names and links of the fleet, not its routes.
-func (s *Service) Convergence(ctx context.Context, _ *slimcppb.ConvergenceRequest) (*slimcppb.ConvergenceResponse, error) {
+func (s *Service) Convergence(ctx context.Context, request *slimcppb.ConvergenceRequest) (*slimcppb.ConvergenceResponse, error) {
 	view, err := s.view(ctx)
 	if err != nil {
 		return nil, err
 	}
 	e := s.explainer(view)
 	response := &slimcppb.ConvergenceResponse{Index: view.Index()}
+	notes := e.warnings(slimcppb.Reason_REASON_REPLICA_NOTE, s.notes())
 	notable := e.nodesConverge(response)
 	waiting := e.pairsConverge(response)
 	e.linksConverge(response)
@@ -31,8 +32,10 @@ func (s *Service) Convergence(ctx context.Context, _ *slimcppb.ConvergenceReques
 	e.removalsConverge()
 	response.Converged = len(e.lines) == 0
 	response.Lines = bounded(e.lines, maxConvergenceLines)
-	response.Warnings = bounded(slices.Concat(s.notes(), e.limitLines(fleetLimits()...), e.endpointWarnings(),
-		notable, e.templateProblem(), e.duplicateIDs(), caseHints(view, view.Fleet()), waiting), maxConvergenceLines)
+	response.Warnings = bounded(slices.Concat(notes, e.limitLines(fleetLimits()...), e.endpointWarnings(),
+		notable, e.warnings(slimcppb.Reason_REASON_TEMPLATE_FAILED, e.templateProblem()), e.duplicateIDs(),
+		e.warnings(slimcppb.Reason_REASON_GROUP_CASE_MISMATCH, caseHints(view, view.Fleet())), waiting), maxConvergenceLines)
+	response.Causes = causes(e.findings, request)
 	return response, nil
 }
 
@@ -50,8 +53,9 @@ func bounded(lines []string, limit int) []string {
 func (e *explainer) nodesConverge(response *slimcppb.ConvergenceResponse) (notable []string) {
 	for node := range e.view.Nodes() {
 		if node.State == fsm.NodeDeparted {
+			gone := e.warning(slimcppb.Reason_REASON_NODE_GONE, e.nodeTrouble(node), node.Group)
 			if response.DepartedNodes++; response.DepartedNodes <= maxNamed {
-				notable = append(notable, e.nodeTrouble(node))
+				notable = append(notable, gone)
 			}
 			continue
 		}
@@ -60,10 +64,10 @@ func (e *explainer) nodesConverge(response *slimcppb.ConvergenceResponse) (notab
 			response.ConnectedNodes++
 		}
 		if trouble := e.nodeTrouble(node); trouble != "" {
-			e.say("%s", trouble)
+			e.problem(nodeReason(node), trouble, node.Group)
 		}
 		if problem := undialable(node); problem != "" {
-			notable = append(notable, problem)
+			notable = append(notable, e.warning(slimcppb.Reason_REASON_ENDPOINT_MALFORMED, problem, node.Group))
 		}
 	}
 	if more := response.DepartedNodes; more > maxNamed {
@@ -80,9 +84,9 @@ func (e *explainer) duplicateIDs() []string {
 		if !duplicate {
 			continue
 		}
-		lines = append(lines, fmt.Sprintf(
+		lines = append(lines, e.warning(slimcppb.Reason_REASON_DUPLICATE_NODE_ID, fmt.Sprintf(
 			"two processes with one id: %s has been connected from %s since %s and from %s since %s; the later one gets the commands",
-			node.ID, older.PeerAddress, e.at(older.RegisteredAt), newer.PeerAddress, e.at(newer.RegisteredAt)))
+			node.ID, older.PeerAddress, e.at(older.RegisteredAt), newer.PeerAddress, e.at(newer.RegisteredAt)), node.Group))
 	}
 	return lines
 }
@@ -97,13 +101,14 @@ func (e *explainer) pairsConverge(response *slimcppb.ConvergenceResponse) (waiti
 			continue
 		}
 		line := fmt.Sprintf("groups %s and %s are not linked", a, b)
-		if reason := pairs.reason(a, b); reason != "" {
-			line += ": " + reason
+		reason, text := pairs.reason(a, b)
+		if text != "" {
+			line += ": " + text
 		}
 		if e.view.Allowed(a, b) {
-			e.say("%s", line)
+			e.problem(reason, line, a, b)
 		} else {
-			waiting = append(waiting, line)
+			waiting = append(waiting, e.warning(reason, line, a, b))
 			response.WaitingPairs = proto.Uint64(uint64(len(waiting)))
 		}
 	}
@@ -120,8 +125,8 @@ func (e *explainer) linksConverge(response *slimcppb.ConvergenceResponse) {
 			response.AppliedLinks++
 		}
 		if link.Status != fsm.LinkApplied || link.DisputedBy != "" {
-			e.say("link %s of groups %s and %s is %v: %s",
-				link.ID, link.SourceGroup, link.DestGroup, link.Status, strings.Join(e.linkState(link), "; "))
+			e.problem(linkReason(link), fmt.Sprintf("link %s of groups %s and %s is %v: %s",
+				link.ID, link.SourceGroup, link.DestGroup, link.Status, strings.Join(e.linkState(link), "; ")), link.SourceGroup, link.DestGroup)
 		}
 	}
 }
@@ -135,10 +140,12 @@ func (e *explainer) routesConverge(response *slimcppb.ConvergenceResponse) {
 			continue
 		}
 		if count.pending > 0 {
-			e.say("node %s: routes not applied: %d, among them %s", node.ID, count.pending, count.firstPending)
+			e.problem(slimcppb.Reason_REASON_ROUTE_PENDING,
+				fmt.Sprintf("node %s: routes not applied: %d, among them %s", node.ID, count.pending, count.firstPending), node.Group)
 		}
 		if count.failed > 0 {
-			e.say("node %s: routes failed: %d, among them %s", node.ID, count.failed, count.firstFailed)
+			e.problem(slimcppb.Reason_REASON_ROUTE_FAILED,
+				fmt.Sprintf("node %s: routes failed: %d, among them %s", node.ID, count.failed, count.firstFailed), node.Group)
 		}
 	}
 }
@@ -147,7 +154,8 @@ func (e *explainer) routesConverge(response *slimcppb.ConvergenceResponse) {
 func (e *explainer) removalsConverge() {
 	for link := range e.view.Links() {
 		if !link.Live() && !link.Gone {
-			e.say("node %s still holds the deleted link %s: %s", link.SourceNode, link.ID, link.StatusMessage)
+			e.problem(slimcppb.Reason_REASON_REMOVAL_PENDING,
+				fmt.Sprintf("node %s still holds the deleted link %s: %s", link.SourceNode, link.ID, link.StatusMessage), link.SourceGroup, link.DestGroup)
 		}
 	}
 	unconfirmed, first := 0, ""
@@ -160,6 +168,7 @@ func (e *explainer) removalsConverge() {
 		}
 	}
 	if unconfirmed > 0 {
-		e.say("withdrawn names whose routes nodes may still hold: %d, among them %s", unconfirmed, first)
+		e.problem(slimcppb.Reason_REASON_REMOVAL_PENDING,
+			fmt.Sprintf("withdrawn names whose routes nodes may still hold: %d, among them %s", unconfirmed, first))
 	}
 }

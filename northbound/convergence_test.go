@@ -38,7 +38,8 @@ func (f *fleet) wantConvergence(tb testing.TB, counts *slimcppb.ConvergenceRespo
 	got := f.convergence()
 	wantLines(tb, got.GetLines(), lines...)
 	counts.Index, counts.Converged = f.index, len(lines) == 0
-	got.Lines = nil
+	wantCauses(tb, got)
+	got.Lines, got.Causes = nil, nil
 	got.Warnings = plain(got.Warnings)
 	if len(got.Warnings) == 0 {
 		got.Warnings = nil

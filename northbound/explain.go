@@ -19,6 +19,9 @@ type explainer struct {
 	view  *fsm.View
 	now   time.Time
 	lines []string
+	// findings are what Convergence counts; reason is that of an explanation.
+	findings []finding
+	reason   slimcppb.Reason
 	// reported are the nodes whose trouble was said; looked up only.
 	reported map[string]bool
 }
@@ -32,7 +35,11 @@ func (e *explainer) say(text string, args ...any) {
 }
 
 func (e *explainer) explanation(works bool) *slimcppb.Explanation {
-	return &slimcppb.Explanation{Works: works, Lines: e.lines, Index: e.view.Index()}
+	explanation := &slimcppb.Explanation{Works: works, Lines: e.lines, Index: e.view.Index()}
+	if !works {
+		explanation.Reason = e.reason.Enum()
+	}
+	return explanation
 }
 
 // at says when something was, in absolute time and as its age by this replica's
@@ -50,11 +57,13 @@ func (e *explainer) at(t time.Time) string {
 func (e *explainer) sayGroup(group string) bool {
 	record, known := e.view.Group(group)
 	if !known {
+		e.fail(slimcppb.Reason_REASON_GROUP_DISCONNECTED)
 		e.say("group %s has no node%s", group, newPairs(e.view).hint(group))
 		e.lines = append(e.lines, e.limitLines(fsm.LimitGroups)...)
 		return false
 	}
 	if record.Connected == 0 {
+		e.fail(slimcppb.Reason_REASON_GROUP_DISCONNECTED)
 		e.say("group %s has no connected node", group)
 	}
 	e.sayTroubles(e.view.Members(group))

@@ -44,11 +44,11 @@ func (e *explainer) explainPair(a, b string) bool {
 		return e.explainLink(link)
 	}
 	if e.view.Allowed(a, b) && firstConnected && secondConnected {
-		if reason := newPairs(e.view).reason(a, b); reason != "" {
-			e.say("%s", reason)
-		} else {
-			e.say("there is no link yet, and nothing that is known stands in its way")
-		}
+		reason, text := newPairs(e.view).reason(a, b)
+		e.fail(reason)
+		e.say("%s", cmp.Or(text, "there is no link yet, and nothing that is known stands in its way"))
+	} else {
+		e.fail(slimcppb.Reason_REASON_NOT_IN_TOPOLOGY) // unless a group has no connected node
 	}
 	if former := e.formerLink(a, b); former != nil {
 		e.sayFormer(former)
@@ -118,7 +118,11 @@ func (e *explainer) explainLink(link *fsm.Link) bool {
 	for _, line := range e.linkState(link) {
 		e.say("%s", line)
 	}
-	return link.Status == fsm.LinkApplied && link.DisputedBy == ""
+	works := link.Status == fsm.LinkApplied && link.DisputedBy == ""
+	if !works {
+		e.fail(linkReason(link))
+	}
+	return works
 }
 
 // linkState says where a live link stands, one fact a line.

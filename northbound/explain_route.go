@@ -1,6 +1,7 @@
 package northbound
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -100,6 +101,7 @@ func (e *explainer) explainNames(wanted namePattern, group string) bool {
 		e.say("more instances that are announced: %d; name one to have it explained", found-maxInstances)
 	}
 	if found == 0 {
+		e.fail(slimcppb.Reason_REASON_NAME_NOT_ANNOUNCED)
 		e.say("nobody announces %v", wanted)
 		e.sayWithdrawn(wanted)
 		e.lines = append(e.lines, e.limitLines(fsm.LimitGroups, fsm.LimitSessionsPerGroup, fsm.LimitNamesPerGroup, fsm.LimitNamesPerNode)...)
@@ -137,6 +139,9 @@ func (e *explainer) explainName(record *fsm.NameRecord, group string) bool {
 		reached++
 		e.sayDetour(path, configured.to(goal))
 		works = e.explainPath(path, record) && works
+	}
+	if reached == 0 {
+		e.fail(slimcppb.Reason_REASON_NO_PATH)
 	}
 	return works && reached > 0
 }
@@ -202,18 +207,25 @@ func (e *explainer) explainPath(path []string, record *fsm.NameRecord) bool {
 func (e *explainer) hop(from, to string, record *fsm.NameRecord) (fsm.RouteStatus, string) {
 	link, linked := e.view.LinkBetween(from, to)
 	if !linked {
-		reason := newPairs(e.view).reason(from, to)
-		if reason == "" {
-			reason = "it will be made"
-		}
-		return fsm.RoutePending, "PENDING: there is no link yet: " + reason
+		reason, text := newPairs(e.view).reason(from, to)
+		e.fail(reason)
+		return fsm.RoutePending, "PENDING: there is no link yet: " + cmp.Or(text, "it will be made")
 	}
 	node, known := e.view.Node(link.End(from))
+	if !known || link.Status != fsm.LinkApplied {
+		e.fail(linkReason(link))
+	}
 	if !known {
 		return fsm.RoutePending, fmt.Sprintf("PENDING: no node of group %s holds link %s: %s",
 			from, link.ID, strings.Join(e.linkState(link), "; "))
 	}
 	status, reason := e.routeStatus(link, node, record)
+	switch status {
+	case fsm.RouteFailed:
+		e.fail(slimcppb.Reason_REASON_ROUTE_FAILED)
+	case fsm.RoutePending:
+		e.fail(slimcppb.Reason_REASON_ROUTE_PENDING)
+	}
 	text := fmt.Sprintf("node %s over link %s is %s", node.ID, link.ID, routeStatusText(status))
 	if reason != "" {
 		text += ": " + reason

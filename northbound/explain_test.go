@@ -44,6 +44,7 @@ func (f *fleet) wantLink(tb testing.TB, works bool, want ...string) {
 		tb.Errorf("works: %v at index %d, want %v at %d", answer.GetWorks(), answer.GetIndex(), works, f.index)
 	}
 	wantLines(tb, answer.GetLines(), want...)
+	wantReason(tb, answer)
 }
 
 const allowed = "the topology links groups a and b in segment default"
@@ -229,6 +230,7 @@ func (f *fleet) wantRoute(tb testing.TB, name, group string, works bool, want ..
 		tb.Errorf("works: %v at index %d, want %v at %d", answer.GetWorks(), answer.GetIndex(), works, f.index)
 	}
 	wantLines(tb, answer.GetLines(), want...)
+	wantReason(tb, answer)
 }
 
 const app = "org/ns/app/NULL_COMPONENT"

@@ -348,7 +348,7 @@ func connect(tb testing.TB, server *grpc.Server, options ...grpc.DialOption) *gr
 			tb.Error(err)
 		}
 		server.Stop()
-		if err := <-done; err != nil {
+		if err := <-done; err != nil && !errors.Is(err, grpc.ErrServerStopped) { // a short test ends before Serve begins
 			tb.Errorf("serve: %v", err)
 		}
 	})

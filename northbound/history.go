@@ -8,9 +8,9 @@ import (
 
 // ListChanges returns the last changes that somebody asked for, the oldest first.
 func (s *Service) ListChanges(ctx context.Context, _ *slimcppb.ListChangesRequest) (*slimcppb.ListChangesResponse, error) {
-	view, err := s.read(ctx)
+	view, err := s.view(ctx)
 	if err != nil {
-		return nil, s.statusOf(err)
+		return nil, err
 	}
 	answer := &slimcppb.ListChangesResponse{}
 	for _, change := range view.History() {

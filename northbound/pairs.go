@@ -63,6 +63,7 @@ func (p *pairs) unlinked() iter.Seq2[string, string] {
 
 func (p *pairs) entry(a, b string) *controlplanepb.LinkEntry {
 	const none = "-"
+	_, text := p.reason(a, b)
 	return &controlplanepb.LinkEntry{
 		Id:           "pending|" + a + "|" + b,
 		LinkId:       none,
@@ -70,30 +71,30 @@ func (p *pairs) entry(a, b string) *controlplanepb.LinkEntry {
 		DestNodeId:   b,
 		DestEndpoint: none,
 		Status:       controlplanepb.LinkStatus_LINK_STATUS_PENDING,
-		StatusMsg:    p.reason(a, b),
+		StatusMsg:    text,
 	}
 }
 
-// reason says why the pair has no link, empty if that cannot be told.
-func (p *pairs) reason(a, b string) string {
+// reason says why the pair has no link. The text is empty if nothing is in the way.
+func (p *pairs) reason(a, b string) (slimcppb.Reason, string) {
 	first, second := p.dialling(a), p.dialling(b)
 	switch {
 	case !first.connected && !second.connected:
-		return fmt.Sprintf("groups %s and %s have no connected node%s%s", a, b, p.hint(a), p.hint(b))
+		return slimcppb.Reason_REASON_GROUP_DISCONNECTED, fmt.Sprintf("groups %s and %s have no connected node%s%s", a, b, p.hint(a), p.hint(b))
 	case !first.connected:
-		return fmt.Sprintf("group %s has no connected node%s", a, p.hint(a))
+		return slimcppb.Reason_REASON_GROUP_DISCONNECTED, fmt.Sprintf("group %s has no connected node%s", a, p.hint(a))
 	case !second.connected:
-		return fmt.Sprintf("group %s has no connected node%s", b, p.hint(b))
+		return slimcppb.Reason_REASON_GROUP_DISCONNECTED, fmt.Sprintf("group %s has no connected node%s", b, p.hint(b))
 	case !first.answering:
-		return fmt.Sprintf("no connected node of group %s answers", a)
+		return slimcppb.Reason_REASON_GROUP_SILENT, fmt.Sprintf("no connected node of group %s answers", a)
 	case !second.answering:
-		return fmt.Sprintf("no connected node of group %s answers", b)
+		return slimcppb.Reason_REASON_GROUP_SILENT, fmt.Sprintf("no connected node of group %s answers", b)
 	case !first.reachable && !second.reachable:
-		return fmt.Sprintf("neither group %s nor group %s has a connected node with an external endpoint", a, b)
+		return slimcppb.Reason_REASON_ENDPOINT_MISSING, fmt.Sprintf("neither group %s nor group %s has a connected node with an external endpoint", a, b)
 	case p.view.LinksFull():
-		return fmt.Sprintf("the fleet has reached limits.links (%d)", p.view.Max(fsm.LimitLinks))
+		return slimcppb.Reason_REASON_LIMIT_REACHED, fmt.Sprintf("the fleet has reached limits.links (%d)", p.view.Max(fsm.LimitLinks))
 	}
-	return ""
+	return slimcppb.Reason_REASON_LINK_PENDING, ""
 }
 
 // otherCase returns a group that has a node and whose name differs only by case from

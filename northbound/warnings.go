@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 // LogWarnings logs the limits that the fleet has reached, and the ids that two processes
@@ -73,7 +74,7 @@ func (e *explainer) limitLines(limits ...fsm.Limit) []string {
 	var lines []string
 	reached := limitsReached(e.view)
 	for _, limit := range limits {
-		lines = append(lines, bounded(reached[limit], maxNamed)...)
+		lines = append(lines, bounded(e.warnings(slimcppb.Reason_REASON_LIMIT_REACHED, reached[limit]), maxNamed)...)
 	}
 	return lines
 }
@@ -94,14 +95,16 @@ func (e *explainer) endpointWarnings() []string {
 		if first, used := users[net.JoinHostPort(host, port)]; !used {
 			users[net.JoinHostPort(host, port)] = node
 		} else if first.Group != node.Group {
-			shared = append(shared, fmt.Sprintf("node %s has the external endpoint %q, which node %s of another group already uses",
-				node.ID, shown(detail.ExternalEndpoint), first.ID))
+			text := fmt.Sprintf("node %s has the external endpoint %q, which node %s of another group already uses",
+				node.ID, shown(detail.ExternalEndpoint), first.ID)
+			shared = append(shared, e.warning(slimcppb.Reason_REASON_ENDPOINT_SHARED, text, node.Group, first.Group))
 		}
 		session, _ := node.CommandSession()
 		from, err := netip.ParseAddrPort(session.PeerAddress) // fails for a Unix socket, which is on this host
 		if kind := addressKind(host); err == nil && kind != "" && kind != addressKind(from.Addr().String()) {
-			local = append(local, fmt.Sprintf("node %s connected from %s, but its external endpoint %q is a %s address",
-				node.ID, from.Addr(), shown(detail.ExternalEndpoint), kind))
+			text := fmt.Sprintf("node %s connected from %s, but its external endpoint %q is a %s address",
+				node.ID, from.Addr(), shown(detail.ExternalEndpoint), kind)
+			local = append(local, e.warning(slimcppb.Reason_REASON_ENDPOINT_LOCAL, text, node.Group))
 		}
 	}
 	return slices.Concat(bounded(shared, maxNamed), bounded(local, maxNamed))

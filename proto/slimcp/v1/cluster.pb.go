@@ -23,6 +23,140 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+// Reason is for programs what a line of text is for people. Texts may change; these stay.
+type Reason int32
+
+const (
+	Reason_REASON_UNSPECIFIED         Reason = 0
+	Reason_REASON_NODE_DISCONNECTED   Reason = 1  // a node has no stream, and may come back
+	Reason_REASON_NODE_SILENT         Reason = 2  // a node is connected but does not answer
+	Reason_REASON_NODE_LEAVING        Reason = 3  // a node deregistered or was evicted
+	Reason_REASON_NODE_GONE           Reason = 4  // a node was given up
+	Reason_REASON_DUPLICATE_NODE_ID   Reason = 5  // two processes use one node id
+	Reason_REASON_GROUP_DISCONNECTED  Reason = 6  // a group has no connected node
+	Reason_REASON_GROUP_SILENT        Reason = 7  // no connected node of a group answers
+	Reason_REASON_GROUP_CASE_MISMATCH Reason = 8  // the configuration spells a group in another case than its nodes
+	Reason_REASON_ENDPOINT_MISSING    Reason = 9  // neither of two groups has an external endpoint
+	Reason_REASON_ENDPOINT_MALFORMED  Reason = 10 // nobody can dial an external endpoint
+	Reason_REASON_ENDPOINT_SHARED     Reason = 11 // nodes of two groups have the same external endpoint
+	Reason_REASON_ENDPOINT_LOCAL      Reason = 12 // an external endpoint does not lead to another machine
+	Reason_REASON_NOT_IN_TOPOLOGY     Reason = 13 // no segment links two groups
+	Reason_REASON_TEMPLATE_FAILED     Reason = 14 // the template of segments fails for the present groups
+	Reason_REASON_LINK_PENDING        Reason = 15 // a link is being made
+	Reason_REASON_LINK_UNCLAIMED      Reason = 16 // a link was dialled, and no node has claimed it
+	Reason_REASON_LINK_FAILED         Reason = 17 // the last dial of a link failed
+	Reason_REASON_LINK_DISPUTED       Reason = 18 // two nodes claim the same end of a link
+	Reason_REASON_NAME_NOT_ANNOUNCED  Reason = 19 // nobody announces a name
+	Reason_REASON_NO_PATH             Reason = 20 // no path leads to a group that announces a name
+	Reason_REASON_ROUTE_PENDING       Reason = 21 // a node has not confirmed a route
+	Reason_REASON_ROUTE_FAILED        Reason = 22 // a node refused a route
+	Reason_REASON_REMOVAL_PENDING     Reason = 23 // a node may still hold a deleted link or route
+	Reason_REASON_LIMIT_REACHED       Reason = 24 // a limit of the fleet is reached
+	Reason_REASON_REPLICA_NOTE        Reason = 25 // the replica asked has a note about its file, keys, certificates or state
+	Reason_REASON_REPLICA_UNREACHABLE Reason = 26 // a replica does not answer
+	Reason_REASON_REPLICA_CORRUPT     Reason = 27 // the state of a replica must not be used
+	Reason_REASON_REPLICA_STOPPING    Reason = 28 // a replica is shutting down
+	Reason_REASON_REPLICA_DISK_FAILED Reason = 29 // a replica cannot write its log
+	Reason_REASON_REPLICA_UNHEALTHY   Reason = 30 // a replica has another problem, such as lag or no leader
+)
+
+// Enum value maps for Reason.
+var (
+	Reason_name = map[int32]string{
+		0:  "REASON_UNSPECIFIED",
+		1:  "REASON_NODE_DISCONNECTED",
+		2:  "REASON_NODE_SILENT",
+		3:  "REASON_NODE_LEAVING",
+		4:  "REASON_NODE_GONE",
+		5:  "REASON_DUPLICATE_NODE_ID",
+		6:  "REASON_GROUP_DISCONNECTED",
+		7:  "REASON_GROUP_SILENT",
+		8:  "REASON_GROUP_CASE_MISMATCH",
+		9:  "REASON_ENDPOINT_MISSING",
+		10: "REASON_ENDPOINT_MALFORMED",
+		11: "REASON_ENDPOINT_SHARED",
+		12: "REASON_ENDPOINT_LOCAL",
+		13: "REASON_NOT_IN_TOPOLOGY",
+		14: "REASON_TEMPLATE_FAILED",
+		15: "REASON_LINK_PENDING",
+		16: "REASON_LINK_UNCLAIMED",
+		17: "REASON_LINK_FAILED",
+		18: "REASON_LINK_DISPUTED",
+		19: "REASON_NAME_NOT_ANNOUNCED",
+		20: "REASON_NO_PATH",
+		21: "REASON_ROUTE_PENDING",
+		22: "REASON_ROUTE_FAILED",
+		23: "REASON_REMOVAL_PENDING",
+		24: "REASON_LIMIT_REACHED",
+		25: "REASON_REPLICA_NOTE",
+		26: "REASON_REPLICA_UNREACHABLE",
+		27: "REASON_REPLICA_CORRUPT",
+		28: "REASON_REPLICA_STOPPING",
+		29: "REASON_REPLICA_DISK_FAILED",
+		30: "REASON_REPLICA_UNHEALTHY",
+	}
+	Reason_value = map[string]int32{
+		"REASON_UNSPECIFIED":         0,
+		"REASON_NODE_DISCONNECTED":   1,
+		"REASON_NODE_SILENT":         2,
+		"REASON_NODE_LEAVING":        3,
+		"REASON_NODE_GONE":           4,
+		"REASON_DUPLICATE_NODE_ID":   5,
+		"REASON_GROUP_DISCONNECTED":  6,
+		"REASON_GROUP_SILENT":        7,
+		"REASON_GROUP_CASE_MISMATCH": 8,
+		"REASON_ENDPOINT_MISSING":    9,
+		"REASON_ENDPOINT_MALFORMED":  10,
+		"REASON_ENDPOINT_SHARED":     11,
+		"REASON_ENDPOINT_LOCAL":      12,
+		"REASON_NOT_IN_TOPOLOGY":     13,
+		"REASON_TEMPLATE_FAILED":     14,
+		"REASON_LINK_PENDING":        15,
+		"REASON_LINK_UNCLAIMED":      16,
+		"REASON_LINK_FAILED":         17,
+		"REASON_LINK_DISPUTED":       18,
+		"REASON_NAME_NOT_ANNOUNCED":  19,
+		"REASON_NO_PATH":             20,
+		"REASON_ROUTE_PENDING":       21,
+		"REASON_ROUTE_FAILED":        22,
+		"REASON_REMOVAL_PENDING":     23,
+		"REASON_LIMIT_REACHED":       24,
+		"REASON_REPLICA_NOTE":        25,
+		"REASON_REPLICA_UNREACHABLE": 26,
+		"REASON_REPLICA_CORRUPT":     27,
+		"REASON_REPLICA_STOPPING":    28,
+		"REASON_REPLICA_DISK_FAILED": 29,
+		"REASON_REPLICA_UNHEALTHY":   30,
+	}
+)
+
+func (x Reason) Enum() *Reason {
+	p := new(Reason)
+	*p = x
+	return p
+}
+
+func (x Reason) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (Reason) Descriptor() protoreflect.EnumDescriptor {
+	return file_proto_slimcp_v1_cluster_proto_enumTypes[0].Descriptor()
+}
+
+func (Reason) Type() protoreflect.EnumType {
+	return &file_proto_slimcp_v1_cluster_proto_enumTypes[0]
+}
+
+func (x Reason) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use Reason.Descriptor instead.
+func (Reason) EnumDescriptor() ([]byte, []int) {
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{0}
+}
+
 type ReplicaRole int32
 
 const (
@@ -63,11 +197,11 @@ func (x ReplicaRole) String() string {
 }
 
 func (ReplicaRole) Descriptor() protoreflect.EnumDescriptor {
-	return file_proto_slimcp_v1_cluster_proto_enumTypes[0].Descriptor()
+	return file_proto_slimcp_v1_cluster_proto_enumTypes[1].Descriptor()
 }
 
 func (ReplicaRole) Type() protoreflect.EnumType {
-	return &file_proto_slimcp_v1_cluster_proto_enumTypes[0]
+	return &file_proto_slimcp_v1_cluster_proto_enumTypes[1]
 }
 
 func (x ReplicaRole) Number() protoreflect.EnumNumber {
@@ -76,7 +210,7 @@ func (x ReplicaRole) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ReplicaRole.Descriptor instead.
 func (ReplicaRole) EnumDescriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{0}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{1}
 }
 
 type ExplainLinkRequest struct {
@@ -190,8 +324,10 @@ type Explanation struct {
 	// Everything that is asked about works.
 	Works bool `protobuf:"varint,1,opt,name=works,proto3" json:"works,omitempty"`
 	// In plain words, one fact a line.
-	Lines         []string `protobuf:"bytes,2,rep,name=lines,proto3" json:"lines,omitempty"`
-	Index         uint64   `protobuf:"varint,3,opt,name=index,proto3" json:"index,omitempty"` // of the view that was explained
+	Lines []string `protobuf:"bytes,2,rep,name=lines,proto3" json:"lines,omitempty"`
+	Index uint64   `protobuf:"varint,3,opt,name=index,proto3" json:"index,omitempty"` // of the view that was explained
+	// The first thing that is in the way. Absent: it works, or an older version answers.
+	Reason        *Reason `protobuf:"varint,4,opt,name=reason,proto3,enum=slimcp.v1.Reason,oneof" json:"reason,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -247,15 +383,98 @@ func (x *Explanation) GetIndex() uint64 {
 	return 0
 }
 
+func (x *Explanation) GetReason() Reason {
+	if x != nil && x.Reason != nil {
+		return *x.Reason
+	}
+	return Reason_REASON_UNSPECIFIED
+}
+
+// Cause holds the findings that have the same reason.
+type Cause struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Reason Reason                 `protobuf:"varint,1,opt,name=reason,proto3,enum=slimcp.v1.Reason" json:"reason,omitempty"`
+	// It keeps nothing from converging.
+	Warning bool   `protobuf:"varint,2,opt,name=warning,proto3" json:"warning,omitempty"`
+	Count   uint64 `protobuf:"varint,3,opt,name=count,proto3" json:"count,omitempty"`
+	// The first ten findings, in plain words.
+	Messages      []string `protobuf:"bytes,4,rep,name=messages,proto3" json:"messages,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Cause) Reset() {
+	*x = Cause{}
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Cause) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Cause) ProtoMessage() {}
+
+func (x *Cause) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Cause.ProtoReflect.Descriptor instead.
+func (*Cause) Descriptor() ([]byte, []int) {
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *Cause) GetReason() Reason {
+	if x != nil {
+		return x.Reason
+	}
+	return Reason_REASON_UNSPECIFIED
+}
+
+func (x *Cause) GetWarning() bool {
+	if x != nil {
+		return x.Warning
+	}
+	return false
+}
+
+func (x *Cause) GetCount() uint64 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
+}
+
+func (x *Cause) GetMessages() []string {
+	if x != nil {
+		return x.Messages
+	}
+	return nil
+}
+
 type ConvergenceRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The causes have all their messages, up to 2 MiB together.
+	Verbose bool `protobuf:"varint,1,opt,name=verbose,proto3" json:"verbose,omitempty"`
+	// The causes leave out what concerns only other groups. The rest of the answer is
+	// about the whole fleet.
+	Group         string `protobuf:"bytes,2,opt,name=group,proto3" json:"group,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ConvergenceRequest) Reset() {
 	*x = ConvergenceRequest{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[3]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -267,7 +486,7 @@ func (x *ConvergenceRequest) String() string {
 func (*ConvergenceRequest) ProtoMessage() {}
 
 func (x *ConvergenceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[3]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -280,7 +499,21 @@ func (x *ConvergenceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConvergenceRequest.ProtoReflect.Descriptor instead.
 func (*ConvergenceRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{3}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *ConvergenceRequest) GetVerbose() bool {
+	if x != nil {
+		return x.Verbose
+	}
+	return false
+}
+
+func (x *ConvergenceRequest) GetGroup() string {
+	if x != nil {
+		return x.Group
+	}
+	return ""
 }
 
 type ConvergenceResponse struct {
@@ -302,14 +535,16 @@ type ConvergenceResponse struct {
 	DepartedNodes uint64 `protobuf:"varint,13,opt,name=departed_nodes,json=departedNodes,proto3" json:"departed_nodes,omitempty"`
 	// Pairs of groups that the topology links and of which a group has no node. They
 	// keep nothing from converging, and are among the warnings. Absent: none.
-	WaitingPairs  *uint64 `protobuf:"varint,14,opt,name=waiting_pairs,json=waitingPairs,proto3,oneof" json:"waiting_pairs,omitempty"`
+	WaitingPairs *uint64 `protobuf:"varint,14,opt,name=waiting_pairs,json=waitingPairs,proto3,oneof" json:"waiting_pairs,omitempty"`
+	// What lines and warnings say, by reason and counted in full.
+	Causes        []*Cause `protobuf:"bytes,15,rep,name=causes,proto3" json:"causes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ConvergenceResponse) Reset() {
 	*x = ConvergenceResponse{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[4]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -321,7 +556,7 @@ func (x *ConvergenceResponse) String() string {
 func (*ConvergenceResponse) ProtoMessage() {}
 
 func (x *ConvergenceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[4]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -334,7 +569,7 @@ func (x *ConvergenceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConvergenceResponse.ProtoReflect.Descriptor instead.
 func (*ConvergenceResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{4}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *ConvergenceResponse) GetConverged() bool {
@@ -421,6 +656,13 @@ func (x *ConvergenceResponse) GetWaitingPairs() uint64 {
 	return 0
 }
 
+func (x *ConvergenceResponse) GetCauses() []*Cause {
+	if x != nil {
+		return x.Causes
+	}
+	return nil
+}
+
 type ApplyFleetConfigRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Config *FleetConfig           `protobuf:"bytes,1,opt,name=config,proto3" json:"config,omitempty"`
@@ -433,7 +675,7 @@ type ApplyFleetConfigRequest struct {
 
 func (x *ApplyFleetConfigRequest) Reset() {
 	*x = ApplyFleetConfigRequest{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[5]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -445,7 +687,7 @@ func (x *ApplyFleetConfigRequest) String() string {
 func (*ApplyFleetConfigRequest) ProtoMessage() {}
 
 func (x *ApplyFleetConfigRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[5]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -458,7 +700,7 @@ func (x *ApplyFleetConfigRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApplyFleetConfigRequest.ProtoReflect.Descriptor instead.
 func (*ApplyFleetConfigRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{5}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *ApplyFleetConfigRequest) GetConfig() *FleetConfig {
@@ -488,7 +730,7 @@ type ApplyFleetConfigResponse struct {
 
 func (x *ApplyFleetConfigResponse) Reset() {
 	*x = ApplyFleetConfigResponse{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[6]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -500,7 +742,7 @@ func (x *ApplyFleetConfigResponse) String() string {
 func (*ApplyFleetConfigResponse) ProtoMessage() {}
 
 func (x *ApplyFleetConfigResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[6]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -513,7 +755,7 @@ func (x *ApplyFleetConfigResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApplyFleetConfigResponse.ProtoReflect.Descriptor instead.
 func (*ApplyFleetConfigResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{6}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *ApplyFleetConfigResponse) GetChanged() bool {
@@ -546,7 +788,7 @@ type PreviewFleetConfigRequest struct {
 
 func (x *PreviewFleetConfigRequest) Reset() {
 	*x = PreviewFleetConfigRequest{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[7]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -558,7 +800,7 @@ func (x *PreviewFleetConfigRequest) String() string {
 func (*PreviewFleetConfigRequest) ProtoMessage() {}
 
 func (x *PreviewFleetConfigRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[7]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -571,7 +813,7 @@ func (x *PreviewFleetConfigRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreviewFleetConfigRequest.ProtoReflect.Descriptor instead.
 func (*PreviewFleetConfigRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{7}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *PreviewFleetConfigRequest) GetConfig() *FleetConfig {
@@ -596,7 +838,7 @@ type PreviewFleetConfigResponse struct {
 
 func (x *PreviewFleetConfigResponse) Reset() {
 	*x = PreviewFleetConfigResponse{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[8]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -608,7 +850,7 @@ func (x *PreviewFleetConfigResponse) String() string {
 func (*PreviewFleetConfigResponse) ProtoMessage() {}
 
 func (x *PreviewFleetConfigResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[8]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -621,7 +863,7 @@ func (x *PreviewFleetConfigResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreviewFleetConfigResponse.ProtoReflect.Descriptor instead.
 func (*PreviewFleetConfigResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{8}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *PreviewFleetConfigResponse) GetChanged() bool {
@@ -660,7 +902,7 @@ type ClusterStatusRequest struct {
 
 func (x *ClusterStatusRequest) Reset() {
 	*x = ClusterStatusRequest{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[9]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -672,7 +914,7 @@ func (x *ClusterStatusRequest) String() string {
 func (*ClusterStatusRequest) ProtoMessage() {}
 
 func (x *ClusterStatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[9]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -685,7 +927,7 @@ func (x *ClusterStatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterStatusRequest.ProtoReflect.Descriptor instead.
 func (*ClusterStatusRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{9}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{10}
 }
 
 type ClusterStatusResponse struct {
@@ -714,7 +956,7 @@ type ClusterStatusResponse struct {
 
 func (x *ClusterStatusResponse) Reset() {
 	*x = ClusterStatusResponse{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[10]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -726,7 +968,7 @@ func (x *ClusterStatusResponse) String() string {
 func (*ClusterStatusResponse) ProtoMessage() {}
 
 func (x *ClusterStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[10]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -739,7 +981,7 @@ func (x *ClusterStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterStatusResponse.ProtoReflect.Descriptor instead.
 func (*ClusterStatusResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{10}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *ClusterStatusResponse) GetClusterId() string {
@@ -850,13 +1092,15 @@ type ReplicaStatus struct {
 	// Its certificate does not bear its name (peer_identity in mode warn). Absent: it does,
 	// or nobody checks.
 	CertificateUnnamed *bool `protobuf:"varint,16,opt,name=certificate_unnamed,json=certificateUnnamed,proto3,oneof" json:"certificate_unnamed,omitempty"`
-	unknownFields      protoimpl.UnknownFields
-	sizeCache          protoimpl.SizeCache
+	// The code of problem. Absent: it is healthy, or an older version answers.
+	Reason        *Reason `protobuf:"varint,17,opt,name=reason,proto3,enum=slimcp.v1.Reason,oneof" json:"reason,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ReplicaStatus) Reset() {
 	*x = ReplicaStatus{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[11]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -868,7 +1112,7 @@ func (x *ReplicaStatus) String() string {
 func (*ReplicaStatus) ProtoMessage() {}
 
 func (x *ReplicaStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[11]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -881,7 +1125,7 @@ func (x *ReplicaStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaStatus.ProtoReflect.Descriptor instead.
 func (*ReplicaStatus) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{11}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ReplicaStatus) GetReplicaId() string {
@@ -996,6 +1240,13 @@ func (x *ReplicaStatus) GetCertificateUnnamed() bool {
 	return false
 }
 
+func (x *ReplicaStatus) GetReason() Reason {
+	if x != nil && x.Reason != nil {
+		return *x.Reason
+	}
+	return Reason_REASON_UNSPECIFIED
+}
+
 type InitRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -1004,7 +1255,7 @@ type InitRequest struct {
 
 func (x *InitRequest) Reset() {
 	*x = InitRequest{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[12]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1016,7 +1267,7 @@ func (x *InitRequest) String() string {
 func (*InitRequest) ProtoMessage() {}
 
 func (x *InitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[12]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1029,7 +1280,7 @@ func (x *InitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InitRequest.ProtoReflect.Descriptor instead.
 func (*InitRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{12}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{13}
 }
 
 type InitResponse struct {
@@ -1042,7 +1293,7 @@ type InitResponse struct {
 
 func (x *InitResponse) Reset() {
 	*x = InitResponse{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[13]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1054,7 +1305,7 @@ func (x *InitResponse) String() string {
 func (*InitResponse) ProtoMessage() {}
 
 func (x *InitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[13]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1067,7 +1318,7 @@ func (x *InitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InitResponse.ProtoReflect.Descriptor instead.
 func (*InitResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{13}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *InitResponse) GetClusterId() string {
@@ -1094,7 +1345,7 @@ type JoinClusterRequest struct {
 
 func (x *JoinClusterRequest) Reset() {
 	*x = JoinClusterRequest{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[14]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1106,7 +1357,7 @@ func (x *JoinClusterRequest) String() string {
 func (*JoinClusterRequest) ProtoMessage() {}
 
 func (x *JoinClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[14]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1119,7 +1370,7 @@ func (x *JoinClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinClusterRequest.ProtoReflect.Descriptor instead.
 func (*JoinClusterRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{14}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *JoinClusterRequest) GetAddress() string {
@@ -1136,14 +1387,17 @@ type JoinProgress struct {
 	ClusterId string                 `protobuf:"bytes,3,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
 	Role      ReplicaRole            `protobuf:"varint,4,opt,name=role,proto3,enum=slimcp.v1.ReplicaRole" json:"role,omitempty"` // unspecified: not a member yet
 	// The last message: the replica votes or an operator demoted it.
-	Done          bool `protobuf:"varint,5,opt,name=done,proto3" json:"done,omitempty"`
+	Done bool `protobuf:"varint,5,opt,name=done,proto3" json:"done,omitempty"`
+	// About how long the replica has to stay healthy until it votes, by its own
+	// configuration. Absent: it waits for something else.
+	VoteInMs      *int64 `protobuf:"varint,6,opt,name=vote_in_ms,json=voteInMs,proto3,oneof" json:"vote_in_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *JoinProgress) Reset() {
 	*x = JoinProgress{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[15]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1155,7 +1409,7 @@ func (x *JoinProgress) String() string {
 func (*JoinProgress) ProtoMessage() {}
 
 func (x *JoinProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[15]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1168,7 +1422,7 @@ func (x *JoinProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinProgress.ProtoReflect.Descriptor instead.
 func (*JoinProgress) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{15}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *JoinProgress) GetLine() string {
@@ -1206,6 +1460,13 @@ func (x *JoinProgress) GetDone() bool {
 	return false
 }
 
+func (x *JoinProgress) GetVoteInMs() int64 {
+	if x != nil && x.VoteInMs != nil {
+		return *x.VoteInMs
+	}
+	return 0
+}
+
 type LeaveRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -1214,7 +1475,7 @@ type LeaveRequest struct {
 
 func (x *LeaveRequest) Reset() {
 	*x = LeaveRequest{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[16]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1226,7 +1487,7 @@ func (x *LeaveRequest) String() string {
 func (*LeaveRequest) ProtoMessage() {}
 
 func (x *LeaveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[16]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1239,7 +1500,7 @@ func (x *LeaveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveRequest.ProtoReflect.Descriptor instead.
 func (*LeaveRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{16}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{17}
 }
 
 type LeaveResponse struct {
@@ -1251,7 +1512,7 @@ type LeaveResponse struct {
 
 func (x *LeaveResponse) Reset() {
 	*x = LeaveResponse{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[17]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1263,7 +1524,7 @@ func (x *LeaveResponse) String() string {
 func (*LeaveResponse) ProtoMessage() {}
 
 func (x *LeaveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[17]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1276,7 +1537,7 @@ func (x *LeaveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveResponse.ProtoReflect.Descriptor instead.
 func (*LeaveResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{17}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *LeaveResponse) GetReplicaId() string {
@@ -1295,7 +1556,7 @@ type RemoveReplicaRequest struct {
 
 func (x *RemoveReplicaRequest) Reset() {
 	*x = RemoveReplicaRequest{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[18]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1307,7 +1568,7 @@ func (x *RemoveReplicaRequest) String() string {
 func (*RemoveReplicaRequest) ProtoMessage() {}
 
 func (x *RemoveReplicaRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[18]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1320,7 +1581,7 @@ func (x *RemoveReplicaRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveReplicaRequest.ProtoReflect.Descriptor instead.
 func (*RemoveReplicaRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{18}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *RemoveReplicaRequest) GetReplica() string {
@@ -1338,7 +1599,7 @@ type RemoveReplicaResponse struct {
 
 func (x *RemoveReplicaResponse) Reset() {
 	*x = RemoveReplicaResponse{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[19]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1350,7 +1611,7 @@ func (x *RemoveReplicaResponse) String() string {
 func (*RemoveReplicaResponse) ProtoMessage() {}
 
 func (x *RemoveReplicaResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[19]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1363,7 +1624,7 @@ func (x *RemoveReplicaResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveReplicaResponse.ProtoReflect.Descriptor instead.
 func (*RemoveReplicaResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{19}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{20}
 }
 
 type AllowReplicaRequest struct {
@@ -1375,7 +1636,7 @@ type AllowReplicaRequest struct {
 
 func (x *AllowReplicaRequest) Reset() {
 	*x = AllowReplicaRequest{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[20]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1387,7 +1648,7 @@ func (x *AllowReplicaRequest) String() string {
 func (*AllowReplicaRequest) ProtoMessage() {}
 
 func (x *AllowReplicaRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[20]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1400,7 +1661,7 @@ func (x *AllowReplicaRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AllowReplicaRequest.ProtoReflect.Descriptor instead.
 func (*AllowReplicaRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{20}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *AllowReplicaRequest) GetName() string {
@@ -1418,7 +1679,7 @@ type AllowReplicaResponse struct {
 
 func (x *AllowReplicaResponse) Reset() {
 	*x = AllowReplicaResponse{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[21]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1430,7 +1691,7 @@ func (x *AllowReplicaResponse) String() string {
 func (*AllowReplicaResponse) ProtoMessage() {}
 
 func (x *AllowReplicaResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[21]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1443,7 +1704,7 @@ func (x *AllowReplicaResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AllowReplicaResponse.ProtoReflect.Descriptor instead.
 func (*AllowReplicaResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{21}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{22}
 }
 
 type PromoteReplicaRequest struct {
@@ -1455,7 +1716,7 @@ type PromoteReplicaRequest struct {
 
 func (x *PromoteReplicaRequest) Reset() {
 	*x = PromoteReplicaRequest{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[22]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1467,7 +1728,7 @@ func (x *PromoteReplicaRequest) String() string {
 func (*PromoteReplicaRequest) ProtoMessage() {}
 
 func (x *PromoteReplicaRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[22]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1480,7 +1741,7 @@ func (x *PromoteReplicaRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PromoteReplicaRequest.ProtoReflect.Descriptor instead.
 func (*PromoteReplicaRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{22}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *PromoteReplicaRequest) GetReplica() string {
@@ -1498,7 +1759,7 @@ type PromoteReplicaResponse struct {
 
 func (x *PromoteReplicaResponse) Reset() {
 	*x = PromoteReplicaResponse{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[23]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1510,7 +1771,7 @@ func (x *PromoteReplicaResponse) String() string {
 func (*PromoteReplicaResponse) ProtoMessage() {}
 
 func (x *PromoteReplicaResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[23]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1523,7 +1784,7 @@ func (x *PromoteReplicaResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PromoteReplicaResponse.ProtoReflect.Descriptor instead.
 func (*PromoteReplicaResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{23}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{24}
 }
 
 type DemoteReplicaRequest struct {
@@ -1535,7 +1796,7 @@ type DemoteReplicaRequest struct {
 
 func (x *DemoteReplicaRequest) Reset() {
 	*x = DemoteReplicaRequest{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[24]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1547,7 +1808,7 @@ func (x *DemoteReplicaRequest) String() string {
 func (*DemoteReplicaRequest) ProtoMessage() {}
 
 func (x *DemoteReplicaRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[24]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1560,7 +1821,7 @@ func (x *DemoteReplicaRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DemoteReplicaRequest.ProtoReflect.Descriptor instead.
 func (*DemoteReplicaRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{24}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *DemoteReplicaRequest) GetReplica() string {
@@ -1578,7 +1839,7 @@ type DemoteReplicaResponse struct {
 
 func (x *DemoteReplicaResponse) Reset() {
 	*x = DemoteReplicaResponse{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[25]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1590,7 +1851,7 @@ func (x *DemoteReplicaResponse) String() string {
 func (*DemoteReplicaResponse) ProtoMessage() {}
 
 func (x *DemoteReplicaResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[25]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1603,7 +1864,7 @@ func (x *DemoteReplicaResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DemoteReplicaResponse.ProtoReflect.Descriptor instead.
 func (*DemoteReplicaResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{25}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{26}
 }
 
 type TransferLeadershipRequest struct {
@@ -1616,7 +1877,7 @@ type TransferLeadershipRequest struct {
 
 func (x *TransferLeadershipRequest) Reset() {
 	*x = TransferLeadershipRequest{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[26]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1628,7 +1889,7 @@ func (x *TransferLeadershipRequest) String() string {
 func (*TransferLeadershipRequest) ProtoMessage() {}
 
 func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[26]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1641,7 +1902,7 @@ func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeadershipRequest.ProtoReflect.Descriptor instead.
 func (*TransferLeadershipRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{26}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *TransferLeadershipRequest) GetTo() string {
@@ -1660,7 +1921,7 @@ type TransferLeadershipResponse struct {
 
 func (x *TransferLeadershipResponse) Reset() {
 	*x = TransferLeadershipResponse{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[27]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1672,7 +1933,7 @@ func (x *TransferLeadershipResponse) String() string {
 func (*TransferLeadershipResponse) ProtoMessage() {}
 
 func (x *TransferLeadershipResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[27]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1685,7 +1946,7 @@ func (x *TransferLeadershipResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeadershipResponse.ProtoReflect.Descriptor instead.
 func (*TransferLeadershipResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{27}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *TransferLeadershipResponse) GetLeaderId() string {
@@ -1703,7 +1964,7 @@ type FinalizeUpgradeRequest struct {
 
 func (x *FinalizeUpgradeRequest) Reset() {
 	*x = FinalizeUpgradeRequest{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[28]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1715,7 +1976,7 @@ func (x *FinalizeUpgradeRequest) String() string {
 func (*FinalizeUpgradeRequest) ProtoMessage() {}
 
 func (x *FinalizeUpgradeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[28]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1728,7 +1989,7 @@ func (x *FinalizeUpgradeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinalizeUpgradeRequest.ProtoReflect.Descriptor instead.
 func (*FinalizeUpgradeRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{28}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{29}
 }
 
 type FinalizeUpgradeResponse struct {
@@ -1740,7 +2001,7 @@ type FinalizeUpgradeResponse struct {
 
 func (x *FinalizeUpgradeResponse) Reset() {
 	*x = FinalizeUpgradeResponse{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[29]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1752,7 +2013,7 @@ func (x *FinalizeUpgradeResponse) String() string {
 func (*FinalizeUpgradeResponse) ProtoMessage() {}
 
 func (x *FinalizeUpgradeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[29]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1765,7 +2026,7 @@ func (x *FinalizeUpgradeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinalizeUpgradeResponse.ProtoReflect.Descriptor instead.
 func (*FinalizeUpgradeResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{29}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *FinalizeUpgradeResponse) GetSchema() uint32 {
@@ -1790,7 +2051,7 @@ type SnapshotInfo struct {
 
 func (x *SnapshotInfo) Reset() {
 	*x = SnapshotInfo{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[30]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1802,7 +2063,7 @@ func (x *SnapshotInfo) String() string {
 func (*SnapshotInfo) ProtoMessage() {}
 
 func (x *SnapshotInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[30]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1815,7 +2076,7 @@ func (x *SnapshotInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotInfo.ProtoReflect.Descriptor instead.
 func (*SnapshotInfo) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{30}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *SnapshotInfo) GetClusterId() string {
@@ -1878,7 +2139,7 @@ type SnapshotRecords struct {
 
 func (x *SnapshotRecords) Reset() {
 	*x = SnapshotRecords{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[31]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1890,7 +2151,7 @@ func (x *SnapshotRecords) String() string {
 func (*SnapshotRecords) ProtoMessage() {}
 
 func (x *SnapshotRecords) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[31]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1903,7 +2164,7 @@ func (x *SnapshotRecords) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotRecords.ProtoReflect.Descriptor instead.
 func (*SnapshotRecords) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{31}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *SnapshotRecords) GetKind() string {
@@ -1930,7 +2191,7 @@ type SaveSnapshotRequest struct {
 
 func (x *SaveSnapshotRequest) Reset() {
 	*x = SaveSnapshotRequest{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[32]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1942,7 +2203,7 @@ func (x *SaveSnapshotRequest) String() string {
 func (*SaveSnapshotRequest) ProtoMessage() {}
 
 func (x *SaveSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[32]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1955,7 +2216,7 @@ func (x *SaveSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*SaveSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{32}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *SaveSnapshotRequest) GetStale() bool {
@@ -1978,7 +2239,7 @@ type SaveSnapshotResponse struct {
 
 func (x *SaveSnapshotResponse) Reset() {
 	*x = SaveSnapshotResponse{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[33]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1990,7 +2251,7 @@ func (x *SaveSnapshotResponse) String() string {
 func (*SaveSnapshotResponse) ProtoMessage() {}
 
 func (x *SaveSnapshotResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[33]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2003,7 +2264,7 @@ func (x *SaveSnapshotResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveSnapshotResponse.ProtoReflect.Descriptor instead.
 func (*SaveSnapshotResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{33}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *SaveSnapshotResponse) GetPart() isSaveSnapshotResponse_Part {
@@ -2060,7 +2321,7 @@ type RestoreSnapshotRequest struct {
 
 func (x *RestoreSnapshotRequest) Reset() {
 	*x = RestoreSnapshotRequest{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[34]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2072,7 +2333,7 @@ func (x *RestoreSnapshotRequest) String() string {
 func (*RestoreSnapshotRequest) ProtoMessage() {}
 
 func (x *RestoreSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[34]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2085,7 +2346,7 @@ func (x *RestoreSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*RestoreSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{34}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *RestoreSnapshotRequest) GetPart() isRestoreSnapshotRequest_Part {
@@ -2139,7 +2400,7 @@ type RestoreOptions struct {
 
 func (x *RestoreOptions) Reset() {
 	*x = RestoreOptions{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[35]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2151,7 +2412,7 @@ func (x *RestoreOptions) String() string {
 func (*RestoreOptions) ProtoMessage() {}
 
 func (x *RestoreOptions) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[35]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2164,7 +2425,7 @@ func (x *RestoreOptions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreOptions.ProtoReflect.Descriptor instead.
 func (*RestoreOptions) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{35}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *RestoreOptions) GetForce() bool {
@@ -2183,7 +2444,7 @@ type RestoreSnapshotResponse struct {
 
 func (x *RestoreSnapshotResponse) Reset() {
 	*x = RestoreSnapshotResponse{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[36]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2195,7 +2456,7 @@ func (x *RestoreSnapshotResponse) String() string {
 func (*RestoreSnapshotResponse) ProtoMessage() {}
 
 func (x *RestoreSnapshotResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[36]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2208,7 +2469,7 @@ func (x *RestoreSnapshotResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreSnapshotResponse.ProtoReflect.Descriptor instead.
 func (*RestoreSnapshotResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{36}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *RestoreSnapshotResponse) GetInfo() *SnapshotInfo {
@@ -2226,7 +2487,7 @@ type ListChangesRequest struct {
 
 func (x *ListChangesRequest) Reset() {
 	*x = ListChangesRequest{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[37]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2238,7 +2499,7 @@ func (x *ListChangesRequest) String() string {
 func (*ListChangesRequest) ProtoMessage() {}
 
 func (x *ListChangesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[37]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2251,7 +2512,7 @@ func (x *ListChangesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListChangesRequest.ProtoReflect.Descriptor instead.
 func (*ListChangesRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{37}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{38}
 }
 
 type ListChangesResponse struct {
@@ -2263,7 +2524,7 @@ type ListChangesResponse struct {
 
 func (x *ListChangesResponse) Reset() {
 	*x = ListChangesResponse{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[38]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2275,7 +2536,7 @@ func (x *ListChangesResponse) String() string {
 func (*ListChangesResponse) ProtoMessage() {}
 
 func (x *ListChangesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[38]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2288,7 +2549,7 @@ func (x *ListChangesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListChangesResponse.ProtoReflect.Descriptor instead.
 func (*ListChangesResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{38}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *ListChangesResponse) GetChanges() []*ChangeRecord {
@@ -2308,12 +2569,21 @@ const file_proto_slimcp_v1_cluster_proto_rawDesc = "" +
 	"\agroup_b\x18\x02 \x01(\tR\x06groupB\"?\n" +
 	"\x13ExplainRouteRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
-	"\x05group\x18\x02 \x01(\tR\x05group\"O\n" +
+	"\x05group\x18\x02 \x01(\tR\x05group\"\x8a\x01\n" +
 	"\vExplanation\x12\x14\n" +
 	"\x05works\x18\x01 \x01(\bR\x05works\x12\x14\n" +
 	"\x05lines\x18\x02 \x03(\tR\x05lines\x12\x14\n" +
-	"\x05index\x18\x03 \x01(\x04R\x05index\"\x14\n" +
-	"\x12ConvergenceRequest\"\x97\x03\n" +
+	"\x05index\x18\x03 \x01(\x04R\x05index\x12.\n" +
+	"\x06reason\x18\x04 \x01(\x0e2\x11.slimcp.v1.ReasonH\x00R\x06reason\x88\x01\x01B\t\n" +
+	"\a_reason\"~\n" +
+	"\x05Cause\x12)\n" +
+	"\x06reason\x18\x01 \x01(\x0e2\x11.slimcp.v1.ReasonR\x06reason\x12\x18\n" +
+	"\awarning\x18\x02 \x01(\bR\awarning\x12\x14\n" +
+	"\x05count\x18\x03 \x01(\x04R\x05count\x12\x1a\n" +
+	"\bmessages\x18\x04 \x03(\tR\bmessages\"D\n" +
+	"\x12ConvergenceRequest\x12\x18\n" +
+	"\averbose\x18\x01 \x01(\bR\averbose\x12\x14\n" +
+	"\x05group\x18\x02 \x01(\tR\x05group\"\xc1\x03\n" +
 	"\x13ConvergenceResponse\x12\x1c\n" +
 	"\tconverged\x18\x01 \x01(\bR\tconverged\x12\x14\n" +
 	"\x05lines\x18\x02 \x03(\tR\x05lines\x12\x14\n" +
@@ -2327,7 +2597,8 @@ const file_proto_slimcp_v1_cluster_proto_rawDesc = "" +
 	"\bwarnings\x18\n" +
 	" \x03(\tR\bwarnings\x12%\n" +
 	"\x0edeparted_nodes\x18\r \x01(\x04R\rdepartedNodes\x12(\n" +
-	"\rwaiting_pairs\x18\x0e \x01(\x04H\x00R\fwaitingPairs\x88\x01\x01B\x10\n" +
+	"\rwaiting_pairs\x18\x0e \x01(\x04H\x00R\fwaitingPairs\x88\x01\x01\x12(\n" +
+	"\x06causes\x18\x0f \x03(\v2\x10.slimcp.v1.CauseR\x06causesB\x10\n" +
 	"\x0e_waiting_pairs\"_\n" +
 	"\x17ApplyFleetConfigRequest\x12.\n" +
 	"\x06config\x18\x01 \x01(\v2\x16.slimcp.v1.FleetConfigR\x06config\x12\x14\n" +
@@ -2362,7 +2633,7 @@ const file_proto_slimcp_v1_cluster_proto_rawDesc = "" +
 	" \x03(\tR\x05notes\x12!\n" +
 	"\fleader_works\x18\v \x01(\bR\vleaderWorks\x12\x1f\n" +
 	"\vquorum_lost\x18\f \x01(\bR\n" +
-	"quorumLost\"\xc0\x04\n" +
+	"quorumLost\"\xfb\x04\n" +
 	"\rReplicaStatus\x12\x1d\n" +
 	"\n" +
 	"replica_id\x18\x01 \x01(\tR\treplicaId\x12\x12\n" +
@@ -2381,10 +2652,12 @@ const file_proto_slimcp_v1_cluster_proto_rawDesc = "" +
 	"\bdraining\x18\r \x01(\bR\bdraining\x12\x19\n" +
 	"\x05ready\x18\x0e \x01(\bH\x01R\x05ready\x88\x01\x01\x12-\n" +
 	"\x05ports\x18\x0f \x01(\v2\x17.slimcp.v1.PortCountersR\x05ports\x124\n" +
-	"\x13certificate_unnamed\x18\x10 \x01(\bH\x02R\x12certificateUnnamed\x88\x01\x01B\x12\n" +
+	"\x13certificate_unnamed\x18\x10 \x01(\bH\x02R\x12certificateUnnamed\x88\x01\x01\x12.\n" +
+	"\x06reason\x18\x11 \x01(\x0e2\x11.slimcp.v1.ReasonH\x03R\x06reason\x88\x01\x01B\x12\n" +
 	"\x10_last_contact_msB\b\n" +
 	"\x06_readyB\x16\n" +
-	"\x14_certificate_unnamed\"\r\n" +
+	"\x14_certificate_unnamedB\t\n" +
+	"\a_reason\"\r\n" +
 	"\vInitRequest\"L\n" +
 	"\fInitResponse\x12\x1d\n" +
 	"\n" +
@@ -2392,7 +2665,7 @@ const file_proto_slimcp_v1_cluster_proto_rawDesc = "" +
 	"\n" +
 	"replica_id\x18\x02 \x01(\tR\treplicaId\".\n" +
 	"\x12JoinClusterRequest\x12\x18\n" +
-	"\aaddress\x18\x01 \x01(\tR\aaddress\"\xa0\x01\n" +
+	"\aaddress\x18\x01 \x01(\tR\aaddress\"\xd2\x01\n" +
 	"\fJoinProgress\x12\x12\n" +
 	"\x04line\x18\x01 \x01(\tR\x04line\x12\x1d\n" +
 	"\n" +
@@ -2400,7 +2673,10 @@ const file_proto_slimcp_v1_cluster_proto_rawDesc = "" +
 	"\n" +
 	"cluster_id\x18\x03 \x01(\tR\tclusterId\x12*\n" +
 	"\x04role\x18\x04 \x01(\x0e2\x16.slimcp.v1.ReplicaRoleR\x04role\x12\x12\n" +
-	"\x04done\x18\x05 \x01(\bR\x04done\"\x0e\n" +
+	"\x04done\x18\x05 \x01(\bR\x04done\x12!\n" +
+	"\n" +
+	"vote_in_ms\x18\x06 \x01(\x03H\x00R\bvoteInMs\x88\x01\x01B\r\n" +
+	"\v_vote_in_ms\"\x0e\n" +
 	"\fLeaveRequest\".\n" +
 	"\rLeaveResponse\x12\x1d\n" +
 	"\n" +
@@ -2454,7 +2730,40 @@ const file_proto_slimcp_v1_cluster_proto_rawDesc = "" +
 	"\x04info\x18\x01 \x01(\v2\x17.slimcp.v1.SnapshotInfoR\x04info\"\x14\n" +
 	"\x12ListChangesRequest\"H\n" +
 	"\x13ListChangesResponse\x121\n" +
-	"\achanges\x18\x01 \x03(\v2\x17.slimcp.v1.ChangeRecordR\achanges*\x92\x01\n" +
+	"\achanges\x18\x01 \x03(\v2\x17.slimcp.v1.ChangeRecordR\achanges*\xd8\x06\n" +
+	"\x06Reason\x12\x16\n" +
+	"\x12REASON_UNSPECIFIED\x10\x00\x12\x1c\n" +
+	"\x18REASON_NODE_DISCONNECTED\x10\x01\x12\x16\n" +
+	"\x12REASON_NODE_SILENT\x10\x02\x12\x17\n" +
+	"\x13REASON_NODE_LEAVING\x10\x03\x12\x14\n" +
+	"\x10REASON_NODE_GONE\x10\x04\x12\x1c\n" +
+	"\x18REASON_DUPLICATE_NODE_ID\x10\x05\x12\x1d\n" +
+	"\x19REASON_GROUP_DISCONNECTED\x10\x06\x12\x17\n" +
+	"\x13REASON_GROUP_SILENT\x10\a\x12\x1e\n" +
+	"\x1aREASON_GROUP_CASE_MISMATCH\x10\b\x12\x1b\n" +
+	"\x17REASON_ENDPOINT_MISSING\x10\t\x12\x1d\n" +
+	"\x19REASON_ENDPOINT_MALFORMED\x10\n" +
+	"\x12\x1a\n" +
+	"\x16REASON_ENDPOINT_SHARED\x10\v\x12\x19\n" +
+	"\x15REASON_ENDPOINT_LOCAL\x10\f\x12\x1a\n" +
+	"\x16REASON_NOT_IN_TOPOLOGY\x10\r\x12\x1a\n" +
+	"\x16REASON_TEMPLATE_FAILED\x10\x0e\x12\x17\n" +
+	"\x13REASON_LINK_PENDING\x10\x0f\x12\x19\n" +
+	"\x15REASON_LINK_UNCLAIMED\x10\x10\x12\x16\n" +
+	"\x12REASON_LINK_FAILED\x10\x11\x12\x18\n" +
+	"\x14REASON_LINK_DISPUTED\x10\x12\x12\x1d\n" +
+	"\x19REASON_NAME_NOT_ANNOUNCED\x10\x13\x12\x12\n" +
+	"\x0eREASON_NO_PATH\x10\x14\x12\x18\n" +
+	"\x14REASON_ROUTE_PENDING\x10\x15\x12\x17\n" +
+	"\x13REASON_ROUTE_FAILED\x10\x16\x12\x1a\n" +
+	"\x16REASON_REMOVAL_PENDING\x10\x17\x12\x18\n" +
+	"\x14REASON_LIMIT_REACHED\x10\x18\x12\x17\n" +
+	"\x13REASON_REPLICA_NOTE\x10\x19\x12\x1e\n" +
+	"\x1aREASON_REPLICA_UNREACHABLE\x10\x1a\x12\x1a\n" +
+	"\x16REASON_REPLICA_CORRUPT\x10\x1b\x12\x1b\n" +
+	"\x17REASON_REPLICA_STOPPING\x10\x1c\x12\x1e\n" +
+	"\x1aREASON_REPLICA_DISK_FAILED\x10\x1d\x12\x1c\n" +
+	"\x18REASON_REPLICA_UNHEALTHY\x10\x1e*\x92\x01\n" +
 	"\vReplicaRole\x12\x1c\n" +
 	"\x18REPLICA_ROLE_UNSPECIFIED\x10\x00\x12\x17\n" +
 	"\x13REPLICA_ROLE_LEADER\x10\x01\x12\x16\n" +
@@ -2493,106 +2802,112 @@ func file_proto_slimcp_v1_cluster_proto_rawDescGZIP() []byte {
 	return file_proto_slimcp_v1_cluster_proto_rawDescData
 }
 
-var file_proto_slimcp_v1_cluster_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_proto_slimcp_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 39)
+var file_proto_slimcp_v1_cluster_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
+var file_proto_slimcp_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 40)
 var file_proto_slimcp_v1_cluster_proto_goTypes = []any{
-	(ReplicaRole)(0),                   // 0: slimcp.v1.ReplicaRole
-	(*ExplainLinkRequest)(nil),         // 1: slimcp.v1.ExplainLinkRequest
-	(*ExplainRouteRequest)(nil),        // 2: slimcp.v1.ExplainRouteRequest
-	(*Explanation)(nil),                // 3: slimcp.v1.Explanation
-	(*ConvergenceRequest)(nil),         // 4: slimcp.v1.ConvergenceRequest
-	(*ConvergenceResponse)(nil),        // 5: slimcp.v1.ConvergenceResponse
-	(*ApplyFleetConfigRequest)(nil),    // 6: slimcp.v1.ApplyFleetConfigRequest
-	(*ApplyFleetConfigResponse)(nil),   // 7: slimcp.v1.ApplyFleetConfigResponse
-	(*PreviewFleetConfigRequest)(nil),  // 8: slimcp.v1.PreviewFleetConfigRequest
-	(*PreviewFleetConfigResponse)(nil), // 9: slimcp.v1.PreviewFleetConfigResponse
-	(*ClusterStatusRequest)(nil),       // 10: slimcp.v1.ClusterStatusRequest
-	(*ClusterStatusResponse)(nil),      // 11: slimcp.v1.ClusterStatusResponse
-	(*ReplicaStatus)(nil),              // 12: slimcp.v1.ReplicaStatus
-	(*InitRequest)(nil),                // 13: slimcp.v1.InitRequest
-	(*InitResponse)(nil),               // 14: slimcp.v1.InitResponse
-	(*JoinClusterRequest)(nil),         // 15: slimcp.v1.JoinClusterRequest
-	(*JoinProgress)(nil),               // 16: slimcp.v1.JoinProgress
-	(*LeaveRequest)(nil),               // 17: slimcp.v1.LeaveRequest
-	(*LeaveResponse)(nil),              // 18: slimcp.v1.LeaveResponse
-	(*RemoveReplicaRequest)(nil),       // 19: slimcp.v1.RemoveReplicaRequest
-	(*RemoveReplicaResponse)(nil),      // 20: slimcp.v1.RemoveReplicaResponse
-	(*AllowReplicaRequest)(nil),        // 21: slimcp.v1.AllowReplicaRequest
-	(*AllowReplicaResponse)(nil),       // 22: slimcp.v1.AllowReplicaResponse
-	(*PromoteReplicaRequest)(nil),      // 23: slimcp.v1.PromoteReplicaRequest
-	(*PromoteReplicaResponse)(nil),     // 24: slimcp.v1.PromoteReplicaResponse
-	(*DemoteReplicaRequest)(nil),       // 25: slimcp.v1.DemoteReplicaRequest
-	(*DemoteReplicaResponse)(nil),      // 26: slimcp.v1.DemoteReplicaResponse
-	(*TransferLeadershipRequest)(nil),  // 27: slimcp.v1.TransferLeadershipRequest
-	(*TransferLeadershipResponse)(nil), // 28: slimcp.v1.TransferLeadershipResponse
-	(*FinalizeUpgradeRequest)(nil),     // 29: slimcp.v1.FinalizeUpgradeRequest
-	(*FinalizeUpgradeResponse)(nil),    // 30: slimcp.v1.FinalizeUpgradeResponse
-	(*SnapshotInfo)(nil),               // 31: slimcp.v1.SnapshotInfo
-	(*SnapshotRecords)(nil),            // 32: slimcp.v1.SnapshotRecords
-	(*SaveSnapshotRequest)(nil),        // 33: slimcp.v1.SaveSnapshotRequest
-	(*SaveSnapshotResponse)(nil),       // 34: slimcp.v1.SaveSnapshotResponse
-	(*RestoreSnapshotRequest)(nil),     // 35: slimcp.v1.RestoreSnapshotRequest
-	(*RestoreOptions)(nil),             // 36: slimcp.v1.RestoreOptions
-	(*RestoreSnapshotResponse)(nil),    // 37: slimcp.v1.RestoreSnapshotResponse
-	(*ListChangesRequest)(nil),         // 38: slimcp.v1.ListChangesRequest
-	(*ListChangesResponse)(nil),        // 39: slimcp.v1.ListChangesResponse
-	(*FleetConfig)(nil),                // 40: slimcp.v1.FleetConfig
-	(*PortCounters)(nil),               // 41: slimcp.v1.PortCounters
-	(*ChangeRecord)(nil),               // 42: slimcp.v1.ChangeRecord
+	(Reason)(0),                        // 0: slimcp.v1.Reason
+	(ReplicaRole)(0),                   // 1: slimcp.v1.ReplicaRole
+	(*ExplainLinkRequest)(nil),         // 2: slimcp.v1.ExplainLinkRequest
+	(*ExplainRouteRequest)(nil),        // 3: slimcp.v1.ExplainRouteRequest
+	(*Explanation)(nil),                // 4: slimcp.v1.Explanation
+	(*Cause)(nil),                      // 5: slimcp.v1.Cause
+	(*ConvergenceRequest)(nil),         // 6: slimcp.v1.ConvergenceRequest
+	(*ConvergenceResponse)(nil),        // 7: slimcp.v1.ConvergenceResponse
+	(*ApplyFleetConfigRequest)(nil),    // 8: slimcp.v1.ApplyFleetConfigRequest
+	(*ApplyFleetConfigResponse)(nil),   // 9: slimcp.v1.ApplyFleetConfigResponse
+	(*PreviewFleetConfigRequest)(nil),  // 10: slimcp.v1.PreviewFleetConfigRequest
+	(*PreviewFleetConfigResponse)(nil), // 11: slimcp.v1.PreviewFleetConfigResponse
+	(*ClusterStatusRequest)(nil),       // 12: slimcp.v1.ClusterStatusRequest
+	(*ClusterStatusResponse)(nil),      // 13: slimcp.v1.ClusterStatusResponse
+	(*ReplicaStatus)(nil),              // 14: slimcp.v1.ReplicaStatus
+	(*InitRequest)(nil),                // 15: slimcp.v1.InitRequest
+	(*InitResponse)(nil),               // 16: slimcp.v1.InitResponse
+	(*JoinClusterRequest)(nil),         // 17: slimcp.v1.JoinClusterRequest
+	(*JoinProgress)(nil),               // 18: slimcp.v1.JoinProgress
+	(*LeaveRequest)(nil),               // 19: slimcp.v1.LeaveRequest
+	(*LeaveResponse)(nil),              // 20: slimcp.v1.LeaveResponse
+	(*RemoveReplicaRequest)(nil),       // 21: slimcp.v1.RemoveReplicaRequest
+	(*RemoveReplicaResponse)(nil),      // 22: slimcp.v1.RemoveReplicaResponse
+	(*AllowReplicaRequest)(nil),        // 23: slimcp.v1.AllowReplicaRequest
+	(*AllowReplicaResponse)(nil),       // 24: slimcp.v1.AllowReplicaResponse
+	(*PromoteReplicaRequest)(nil),      // 25: slimcp.v1.PromoteReplicaRequest
+	(*PromoteReplicaResponse)(nil),     // 26: slimcp.v1.PromoteReplicaResponse
+	(*DemoteReplicaRequest)(nil),       // 27: slimcp.v1.DemoteReplicaRequest
+	(*DemoteReplicaResponse)(nil),      // 28: slimcp.v1.DemoteReplicaResponse
+	(*TransferLeadershipRequest)(nil),  // 29: slimcp.v1.TransferLeadershipRequest
+	(*TransferLeadershipResponse)(nil), // 30: slimcp.v1.TransferLeadershipResponse
+	(*FinalizeUpgradeRequest)(nil),     // 31: slimcp.v1.FinalizeUpgradeRequest
+	(*FinalizeUpgradeResponse)(nil),    // 32: slimcp.v1.FinalizeUpgradeResponse
+	(*SnapshotInfo)(nil),               // 33: slimcp.v1.SnapshotInfo
+	(*SnapshotRecords)(nil),            // 34: slimcp.v1.SnapshotRecords
+	(*SaveSnapshotRequest)(nil),        // 35: slimcp.v1.SaveSnapshotRequest
+	(*SaveSnapshotResponse)(nil),       // 36: slimcp.v1.SaveSnapshotResponse
+	(*RestoreSnapshotRequest)(nil),     // 37: slimcp.v1.RestoreSnapshotRequest
+	(*RestoreOptions)(nil),             // 38: slimcp.v1.RestoreOptions
+	(*RestoreSnapshotResponse)(nil),    // 39: slimcp.v1.RestoreSnapshotResponse
+	(*ListChangesRequest)(nil),         // 40: slimcp.v1.ListChangesRequest
+	(*ListChangesResponse)(nil),        // 41: slimcp.v1.ListChangesResponse
+	(*FleetConfig)(nil),                // 42: slimcp.v1.FleetConfig
+	(*PortCounters)(nil),               // 43: slimcp.v1.PortCounters
+	(*ChangeRecord)(nil),               // 44: slimcp.v1.ChangeRecord
 }
 var file_proto_slimcp_v1_cluster_proto_depIdxs = []int32{
-	40, // 0: slimcp.v1.ApplyFleetConfigRequest.config:type_name -> slimcp.v1.FleetConfig
-	40, // 1: slimcp.v1.PreviewFleetConfigRequest.config:type_name -> slimcp.v1.FleetConfig
-	12, // 2: slimcp.v1.ClusterStatusResponse.replicas:type_name -> slimcp.v1.ReplicaStatus
-	0,  // 3: slimcp.v1.ReplicaStatus.role:type_name -> slimcp.v1.ReplicaRole
-	41, // 4: slimcp.v1.ReplicaStatus.ports:type_name -> slimcp.v1.PortCounters
-	0,  // 5: slimcp.v1.JoinProgress.role:type_name -> slimcp.v1.ReplicaRole
-	32, // 6: slimcp.v1.SnapshotInfo.records:type_name -> slimcp.v1.SnapshotRecords
-	31, // 7: slimcp.v1.SaveSnapshotResponse.info:type_name -> slimcp.v1.SnapshotInfo
-	36, // 8: slimcp.v1.RestoreSnapshotRequest.options:type_name -> slimcp.v1.RestoreOptions
-	31, // 9: slimcp.v1.RestoreSnapshotResponse.info:type_name -> slimcp.v1.SnapshotInfo
-	42, // 10: slimcp.v1.ListChangesResponse.changes:type_name -> slimcp.v1.ChangeRecord
-	1,  // 11: slimcp.v1.ClusterService.ExplainLink:input_type -> slimcp.v1.ExplainLinkRequest
-	2,  // 12: slimcp.v1.ClusterService.ExplainRoute:input_type -> slimcp.v1.ExplainRouteRequest
-	4,  // 13: slimcp.v1.ClusterService.Convergence:input_type -> slimcp.v1.ConvergenceRequest
-	6,  // 14: slimcp.v1.ClusterService.ApplyFleetConfig:input_type -> slimcp.v1.ApplyFleetConfigRequest
-	8,  // 15: slimcp.v1.ClusterService.PreviewFleetConfig:input_type -> slimcp.v1.PreviewFleetConfigRequest
-	10, // 16: slimcp.v1.ClusterService.ClusterStatus:input_type -> slimcp.v1.ClusterStatusRequest
-	13, // 17: slimcp.v1.ClusterService.Init:input_type -> slimcp.v1.InitRequest
-	15, // 18: slimcp.v1.ClusterService.Join:input_type -> slimcp.v1.JoinClusterRequest
-	17, // 19: slimcp.v1.ClusterService.Leave:input_type -> slimcp.v1.LeaveRequest
-	19, // 20: slimcp.v1.ClusterService.RemoveReplica:input_type -> slimcp.v1.RemoveReplicaRequest
-	21, // 21: slimcp.v1.ClusterService.AllowReplica:input_type -> slimcp.v1.AllowReplicaRequest
-	23, // 22: slimcp.v1.ClusterService.PromoteReplica:input_type -> slimcp.v1.PromoteReplicaRequest
-	25, // 23: slimcp.v1.ClusterService.DemoteReplica:input_type -> slimcp.v1.DemoteReplicaRequest
-	27, // 24: slimcp.v1.ClusterService.TransferLeadership:input_type -> slimcp.v1.TransferLeadershipRequest
-	29, // 25: slimcp.v1.ClusterService.FinalizeUpgrade:input_type -> slimcp.v1.FinalizeUpgradeRequest
-	38, // 26: slimcp.v1.ClusterService.ListChanges:input_type -> slimcp.v1.ListChangesRequest
-	33, // 27: slimcp.v1.ClusterService.SaveSnapshot:input_type -> slimcp.v1.SaveSnapshotRequest
-	35, // 28: slimcp.v1.ClusterService.RestoreSnapshot:input_type -> slimcp.v1.RestoreSnapshotRequest
-	3,  // 29: slimcp.v1.ClusterService.ExplainLink:output_type -> slimcp.v1.Explanation
-	3,  // 30: slimcp.v1.ClusterService.ExplainRoute:output_type -> slimcp.v1.Explanation
-	5,  // 31: slimcp.v1.ClusterService.Convergence:output_type -> slimcp.v1.ConvergenceResponse
-	7,  // 32: slimcp.v1.ClusterService.ApplyFleetConfig:output_type -> slimcp.v1.ApplyFleetConfigResponse
-	9,  // 33: slimcp.v1.ClusterService.PreviewFleetConfig:output_type -> slimcp.v1.PreviewFleetConfigResponse
-	11, // 34: slimcp.v1.ClusterService.ClusterStatus:output_type -> slimcp.v1.ClusterStatusResponse
-	14, // 35: slimcp.v1.ClusterService.Init:output_type -> slimcp.v1.InitResponse
-	16, // 36: slimcp.v1.ClusterService.Join:output_type -> slimcp.v1.JoinProgress
-	18, // 37: slimcp.v1.ClusterService.Leave:output_type -> slimcp.v1.LeaveResponse
-	20, // 38: slimcp.v1.ClusterService.RemoveReplica:output_type -> slimcp.v1.RemoveReplicaResponse
-	22, // 39: slimcp.v1.ClusterService.AllowReplica:output_type -> slimcp.v1.AllowReplicaResponse
-	24, // 40: slimcp.v1.ClusterService.PromoteReplica:output_type -> slimcp.v1.PromoteReplicaResponse
-	26, // 41: slimcp.v1.ClusterService.DemoteReplica:output_type -> slimcp.v1.DemoteReplicaResponse
-	28, // 42: slimcp.v1.ClusterService.TransferLeadership:output_type -> slimcp.v1.TransferLeadershipResponse
-	30, // 43: slimcp.v1.ClusterService.FinalizeUpgrade:output_type -> slimcp.v1.FinalizeUpgradeResponse
-	39, // 44: slimcp.v1.ClusterService.ListChanges:output_type -> slimcp.v1.ListChangesResponse
-	34, // 45: slimcp.v1.ClusterService.SaveSnapshot:output_type -> slimcp.v1.SaveSnapshotResponse
-	37, // 46: slimcp.v1.ClusterService.RestoreSnapshot:output_type -> slimcp.v1.RestoreSnapshotResponse
-	29, // [29:47] is the sub-list for method output_type
-	11, // [11:29] is the sub-list for method input_type
-	11, // [11:11] is the sub-list for extension type_name
-	11, // [11:11] is the sub-list for extension extendee
-	0,  // [0:11] is the sub-list for field type_name
+	0,  // 0: slimcp.v1.Explanation.reason:type_name -> slimcp.v1.Reason
+	0,  // 1: slimcp.v1.Cause.reason:type_name -> slimcp.v1.Reason
+	5,  // 2: slimcp.v1.ConvergenceResponse.causes:type_name -> slimcp.v1.Cause
+	42, // 3: slimcp.v1.ApplyFleetConfigRequest.config:type_name -> slimcp.v1.FleetConfig
+	42, // 4: slimcp.v1.PreviewFleetConfigRequest.config:type_name -> slimcp.v1.FleetConfig
+	14, // 5: slimcp.v1.ClusterStatusResponse.replicas:type_name -> slimcp.v1.ReplicaStatus
+	1,  // 6: slimcp.v1.ReplicaStatus.role:type_name -> slimcp.v1.ReplicaRole
+	43, // 7: slimcp.v1.ReplicaStatus.ports:type_name -> slimcp.v1.PortCounters
+	0,  // 8: slimcp.v1.ReplicaStatus.reason:type_name -> slimcp.v1.Reason
+	1,  // 9: slimcp.v1.JoinProgress.role:type_name -> slimcp.v1.ReplicaRole
+	34, // 10: slimcp.v1.SnapshotInfo.records:type_name -> slimcp.v1.SnapshotRecords
+	33, // 11: slimcp.v1.SaveSnapshotResponse.info:type_name -> slimcp.v1.SnapshotInfo
+	38, // 12: slimcp.v1.RestoreSnapshotRequest.options:type_name -> slimcp.v1.RestoreOptions
+	33, // 13: slimcp.v1.RestoreSnapshotResponse.info:type_name -> slimcp.v1.SnapshotInfo
+	44, // 14: slimcp.v1.ListChangesResponse.changes:type_name -> slimcp.v1.ChangeRecord
+	2,  // 15: slimcp.v1.ClusterService.ExplainLink:input_type -> slimcp.v1.ExplainLinkRequest
+	3,  // 16: slimcp.v1.ClusterService.ExplainRoute:input_type -> slimcp.v1.ExplainRouteRequest
+	6,  // 17: slimcp.v1.ClusterService.Convergence:input_type -> slimcp.v1.ConvergenceRequest
+	8,  // 18: slimcp.v1.ClusterService.ApplyFleetConfig:input_type -> slimcp.v1.ApplyFleetConfigRequest
+	10, // 19: slimcp.v1.ClusterService.PreviewFleetConfig:input_type -> slimcp.v1.PreviewFleetConfigRequest
+	12, // 20: slimcp.v1.ClusterService.ClusterStatus:input_type -> slimcp.v1.ClusterStatusRequest
+	15, // 21: slimcp.v1.ClusterService.Init:input_type -> slimcp.v1.InitRequest
+	17, // 22: slimcp.v1.ClusterService.Join:input_type -> slimcp.v1.JoinClusterRequest
+	19, // 23: slimcp.v1.ClusterService.Leave:input_type -> slimcp.v1.LeaveRequest
+	21, // 24: slimcp.v1.ClusterService.RemoveReplica:input_type -> slimcp.v1.RemoveReplicaRequest
+	23, // 25: slimcp.v1.ClusterService.AllowReplica:input_type -> slimcp.v1.AllowReplicaRequest
+	25, // 26: slimcp.v1.ClusterService.PromoteReplica:input_type -> slimcp.v1.PromoteReplicaRequest
+	27, // 27: slimcp.v1.ClusterService.DemoteReplica:input_type -> slimcp.v1.DemoteReplicaRequest
+	29, // 28: slimcp.v1.ClusterService.TransferLeadership:input_type -> slimcp.v1.TransferLeadershipRequest
+	31, // 29: slimcp.v1.ClusterService.FinalizeUpgrade:input_type -> slimcp.v1.FinalizeUpgradeRequest
+	40, // 30: slimcp.v1.ClusterService.ListChanges:input_type -> slimcp.v1.ListChangesRequest
+	35, // 31: slimcp.v1.ClusterService.SaveSnapshot:input_type -> slimcp.v1.SaveSnapshotRequest
+	37, // 32: slimcp.v1.ClusterService.RestoreSnapshot:input_type -> slimcp.v1.RestoreSnapshotRequest
+	4,  // 33: slimcp.v1.ClusterService.ExplainLink:output_type -> slimcp.v1.Explanation
+	4,  // 34: slimcp.v1.ClusterService.ExplainRoute:output_type -> slimcp.v1.Explanation
+	7,  // 35: slimcp.v1.ClusterService.Convergence:output_type -> slimcp.v1.ConvergenceResponse
+	9,  // 36: slimcp.v1.ClusterService.ApplyFleetConfig:output_type -> slimcp.v1.ApplyFleetConfigResponse
+	11, // 37: slimcp.v1.ClusterService.PreviewFleetConfig:output_type -> slimcp.v1.PreviewFleetConfigResponse
+	13, // 38: slimcp.v1.ClusterService.ClusterStatus:output_type -> slimcp.v1.ClusterStatusResponse
+	16, // 39: slimcp.v1.ClusterService.Init:output_type -> slimcp.v1.InitResponse
+	18, // 40: slimcp.v1.ClusterService.Join:output_type -> slimcp.v1.JoinProgress
+	20, // 41: slimcp.v1.ClusterService.Leave:output_type -> slimcp.v1.LeaveResponse
+	22, // 42: slimcp.v1.ClusterService.RemoveReplica:output_type -> slimcp.v1.RemoveReplicaResponse
+	24, // 43: slimcp.v1.ClusterService.AllowReplica:output_type -> slimcp.v1.AllowReplicaResponse
+	26, // 44: slimcp.v1.ClusterService.PromoteReplica:output_type -> slimcp.v1.PromoteReplicaResponse
+	28, // 45: slimcp.v1.ClusterService.DemoteReplica:output_type -> slimcp.v1.DemoteReplicaResponse
+	30, // 46: slimcp.v1.ClusterService.TransferLeadership:output_type -> slimcp.v1.TransferLeadershipResponse
+	32, // 47: slimcp.v1.ClusterService.FinalizeUpgrade:output_type -> slimcp.v1.FinalizeUpgradeResponse
+	41, // 48: slimcp.v1.ClusterService.ListChanges:output_type -> slimcp.v1.ListChangesResponse
+	36, // 49: slimcp.v1.ClusterService.SaveSnapshot:output_type -> slimcp.v1.SaveSnapshotResponse
+	39, // 50: slimcp.v1.ClusterService.RestoreSnapshot:output_type -> slimcp.v1.RestoreSnapshotResponse
+	33, // [33:51] is the sub-list for method output_type
+	15, // [15:33] is the sub-list for method input_type
+	15, // [15:15] is the sub-list for extension type_name
+	15, // [15:15] is the sub-list for extension extendee
+	0,  // [0:15] is the sub-list for field type_name
 }
 
 func init() { file_proto_slimcp_v1_cluster_proto_init() }
@@ -2601,13 +2916,15 @@ func file_proto_slimcp_v1_cluster_proto_init() {
 		return
 	}
 	file_proto_slimcp_v1_types_proto_init()
-	file_proto_slimcp_v1_cluster_proto_msgTypes[4].OneofWrappers = []any{}
-	file_proto_slimcp_v1_cluster_proto_msgTypes[11].OneofWrappers = []any{}
-	file_proto_slimcp_v1_cluster_proto_msgTypes[33].OneofWrappers = []any{
+	file_proto_slimcp_v1_cluster_proto_msgTypes[2].OneofWrappers = []any{}
+	file_proto_slimcp_v1_cluster_proto_msgTypes[5].OneofWrappers = []any{}
+	file_proto_slimcp_v1_cluster_proto_msgTypes[12].OneofWrappers = []any{}
+	file_proto_slimcp_v1_cluster_proto_msgTypes[16].OneofWrappers = []any{}
+	file_proto_slimcp_v1_cluster_proto_msgTypes[34].OneofWrappers = []any{
 		(*SaveSnapshotResponse_Data)(nil),
 		(*SaveSnapshotResponse_Info)(nil),
 	}
-	file_proto_slimcp_v1_cluster_proto_msgTypes[34].OneofWrappers = []any{
+	file_proto_slimcp_v1_cluster_proto_msgTypes[35].OneofWrappers = []any{
 		(*RestoreSnapshotRequest_Options)(nil),
 		(*RestoreSnapshotRequest_Data)(nil),
 	}
@@ -2616,8 +2933,8 @@ func file_proto_slimcp_v1_cluster_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_slimcp_v1_cluster_proto_rawDesc), len(file_proto_slimcp_v1_cluster_proto_rawDesc)),
-			NumEnums:      1,
-			NumMessages:   39,
+			NumEnums:      2,
+			NumMessages:   40,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -26,6 +26,9 @@ type decoder struct {
 	refused    bool // for an old key
 
 	endpoints map[string]Problem // where each endpoint was seen first
+
+	// visit, if set, gets each table of known keys. That is how a test finds all keys.
+	visit func(path string, known fields)
 }
 
 // value is a node of the file and the path of keys that leads to it.
@@ -126,6 +129,9 @@ func (v value) object(known fields) object { return v.decodeObject(known, false)
 func (v value) strictObject(known fields) object { return v.decodeObject(known, true) }
 
 func (v value) decodeObject(known fields, strict bool) object {
+	if v.visit != nil {
+		v.visit(v.path, known)
+	}
 	o := v.readObject()
 	v.problems = append(v.problems, o.faults...)
 	for _, key := range o.order {
@@ -216,6 +222,12 @@ func (o object) require(key, accepted string) {
 // variant decodes a map whose other keys depend on the value of its key "type",
 // which it returns, empty after a problem.
 func (v value) variant(kinds map[string]fields) (string, object) {
+	if v.visit != nil {
+		v.visit(v.path, fields{"type": ignore})
+		for _, known := range kinds {
+			v.visit(v.path, known)
+		}
+	}
 	head := v.readObject()
 	accepted := strings.Join(slices.Sorted(maps.Keys(kinds)), ", ")
 	tag, tagged := head.keys["type"]

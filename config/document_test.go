@@ -1,7 +1,6 @@
 package config_test
 
 import (
-	"os"
 	"reflect"
 	"regexp"
 	"strings"
@@ -13,17 +12,23 @@ import (
 // What docs/config.md calls a default is what a file without the key means, and the key
 // is one that the program knows.
 func TestDocumentedDefaults(t *testing.T) {
-	text, err := os.ReadFile("../docs/config.md")
-	if err != nil {
-		t.Fatal(err)
-	}
 	const cluster = "cluster.data_dir: data\ncluster.advertise: 127.0.0.1:1\ncluster.insecure: true\ncluster.name: cp\n"
 	count := 0
-	for _, row := range regexp.MustCompile("(?m)^\\| `([a-z_.]+)` \\| `([^`]+)` \\|").FindAllStringSubmatch(string(text), -1) {
-		key, value := row[1], row[2]
+	for _, described := range config.Keys() {
+		literal := regexp.MustCompile("^`([^`]+)`($|,)").FindStringSubmatch(described.Default)
+		if literal == nil {
+			continue
+		}
+		key, value := strings.Replace(described.Name, "LISTENER", "northbound", 1), literal[1]
 		base := cluster
 		if strings.HasPrefix(key, "database.") {
 			base = ""
+		}
+		if strings.HasPrefix(key, "northbound.") {
+			base = "northbound.endpoint: 127.0.0.1:1\nnorthbound.tls.source: {type: file, cert: c, key: k}\n" + map[string]string{
+				"northbound.auth.jwks_ttl":      "northbound.auth.type: oidc\nnorthbound.auth.issuer_url: https://a.example\nnorthbound.auth.audience: a\n",
+				"northbound.auth.jwt_audiences": "northbound.auth.type: spire\n",
+			}[key]
 		}
 		if strings.Contains(base, key+":") {
 			continue // a default that needs another file

@@ -30,7 +30,27 @@ func Load(path string) (*Config, error) {
 // the file, for messages. It reads the environment and the files that
 // references name. The error is Errors.
 func Parse(name string, data []byte) (*Config, error) {
-	return parse(name, data, map[string]source{"env": readEnvironment, "file": readFile})
+	return parse(name, data, systemSources())
+}
+
+// Check returns all errors and warnings of a file, in the order of its lines. What
+// this version does not serve is an error.
+func Check(path string) []Problem {
+	data, err := readFile(path)
+	if err != nil {
+		return []Problem{{File: path, Text: err.Error()}}
+	}
+	d := newDecoder(path)
+	var syntax Errors
+	if _, err := d.parse([]byte(data), systemSources()); len(d.problems) == 0 && errors.As(err, &syntax) {
+		return syntax
+	}
+	d.problems = append(d.problems, d.unserved...)
+	return d.refusal()
+}
+
+func systemSources() map[string]source {
+	return map[string]source{"env": readEnvironment, "file": readFile}
 }
 
 func readEnvironment(name string) (string, error) {
@@ -59,7 +79,14 @@ func readFile(path string) (string, error) {
 }
 
 func parse(name string, data []byte, sources map[string]source) (*Config, error) {
-	d := &decoder{file: name, endpoints: make(map[string]Problem)}
+	return newDecoder(name).parse(data, sources)
+}
+
+func newDecoder(file string) *decoder {
+	return &decoder{file: file, endpoints: make(map[string]Problem)}
+}
+
+func (d *decoder) parse(data []byte, sources map[string]source) (*Config, error) {
 	config := Default()
 	root, err := d.readTree(data, sources)
 	if err != nil {
@@ -84,7 +111,7 @@ func parse(name string, data []byte, sources map[string]source) (*Config, error)
 // refusal is everything there is to say about a file that is refused: a warning may
 // name its reason, and who mends the errors wants to see it at once.
 func (d *decoder) refusal() Errors {
-	all := d.problems
+	all := slices.Clone(d.problems)
 	for _, warning := range d.warnings {
 		warning.Warning = true
 		all = append(all, warning)

@@ -1,0 +1,126 @@
+package config
+
+// Key describes a key of the file, for "slim-cp config explain" and docs/config.md.
+type Key struct {
+	// Name is the path. LISTENER stands for northbound and southbound.
+	Name string
+	// Default and Meaning are Markdown. A default in backquotes is YAML, and a test compares
+	// it with what the decoder does. A key below this one needs no entry of its own if the
+	// meaning has its name in backquotes.
+	Default, Meaning string
+}
+
+// Keys describes every key that has an effect. "make docs" writes them into docs/config.md.
+func Keys() []Key {
+	return []Key{
+		{"northbound", "port 50051 on all addresses, plaintext", "the listener for operators, or a list of them"},
+		{"southbound", "port 50052 on all addresses, plaintext", "the listener for nodes, or a list of them"},
+		{"LISTENER.endpoint", "required", "`HOST:PORT` or `unix:///PATH`, where the listener accepts connections"},
+		{"LISTENER.tls.source", "required, or `insecure: true`", "`{type: file, cert: FILE, key: FILE}`, `{type: pem, cert: TEXT, key: TEXT}` or [`{type: spire, socket_path: PATH}`](security.md#spire); `target_spiffe_id` chooses among several identities"},
+		{"LISTENER.tls.client_ca", "none", "`{type: file, path: FILE}`, `{type: pem, data: TEXT}` or `{type: spire, socket_path: PATH}`: only callers with a certificate of this authority are let in. With `spire`, `trust_domains` lists those that are accepted"},
+		{"LISTENER.tls.tls_version", "`tls1.3`", "the oldest version that is accepted; or `tls1.2`"},
+		{"LISTENER.tls.insecure", "`false`", "`true`: plaintext"},
+		{"LISTENER.auth.type", "`none`", "how callers [prove who they are](security.md#authentication): `none`, `basic`, `jwt`, `oidc` or `spire`"},
+		{"LISTENER.auth.users", "none", "with `basic`: `{NAME: PASSWORD}`. A password is plain text or a bcrypt hash, or a list of two during a change"},
+		{"LISTENER.auth.username", "none", "with `basic`: the name of a single user"},
+		{"LISTENER.auth.password", "none", "with `basic`: the password of `username`"},
+		{"LISTENER.auth.claims", "none", "with `jwt`: what a token must say: `issuer` (or `iss`), `subject` (or `sub`), and one of the list `audience` (or `audiences`, `aud`)"},
+		{"LISTENER.auth.key", "required with `jwt`", "what verifies tokens: `{type: decoding, algorithm: ES256, format: pem, key: {file: FILE}}`, the same with `key: {data: TEXT}`, or `{type: autoresolve}` for the keys that the issuer publishes"},
+		{"LISTENER.auth.issuer_url", "required with `oidc`", "the URL of the provider"},
+		{"LISTENER.auth.audience", "required with `oidc`", "the audience that a token must name"},
+		{"LISTENER.auth.jwks_ttl", "`1h`", "with `oidc`: how long the provider's keys are used before they are fetched again"},
+		{"LISTENER.auth.socket_path", "that of `SPIFFE_ENDPOINT_SOCKET`", "with `spire`: the agent's socket"},
+		{"LISTENER.auth.jwt_audiences", "`[slim]`", "with `spire`: the audiences that are accepted"},
+		{"LISTENER.auth.trust_domains", "the replica's own", "with `spire`: the trust domains that are accepted"},
+		{"LISTENER.auth.policy", "none", "`rego`, `rego_file` or `cel`. Not supported: a replica whose file has it does not start"},
+		{"northbound.roles", "none", "who has the [role](security.md#roles) `reader`, `operator` or `admin`, each as `{names: [NAME], claims: {CLAIM: [VALUE]}}`"},
+		{"northbound.allow_anonymous_admin", "`false`", "`true`: callers who prove nothing may do everything"},
+		{"LISTENER.proxies", "none", "IP addresses or CIDR ranges of [load balancers](security.md#behind-a-load-balancer); limits per host do not apply to them"},
+		{"LISTENER.proxy_protocol", "`false`", "`true`: these proxies send the PROXY protocol, version 1 or 2"},
+		{"LISTENER.keepalive.time", "`20s`", "ping a peer that has been silent for so long"},
+		{"LISTENER.keepalive.timeout", "`10s`", "close the connection if a ping gets no answer for so long"},
+		{"LISTENER.max_concurrent_streams", "gRPC's", "calls on one connection"},
+		{"LISTENER.max_header_list_size", "gRPC's", "bytes in the headers of one call"},
+		{"database.type", "`in_memory`", "where the state is kept: `in_memory` or `raft`; `sqlite`, as upstream's files say, means `raft` in the directory `PATH.d`"},
+		{"database.path", "required with `raft`", "the directory of the log"},
+		{"cluster.name", "the host's name", "the replica's name. Its id, the name and eight digits, is made at the first start and stays: a later name is ignored with a warning in the log"},
+		{"cluster.data_dir", "required", "the directory of the log; no `database` section is needed"},
+		{"cluster.endpoint", "`0.0.0.0:50053`", "where the other replicas connect"},
+		{"cluster.advertise", "the endpoint", "`HOST:PORT` by which the other replicas reach this one; required if the endpoint is every address"},
+		{"cluster.tls", "required, or `insecure: true`", "as `tls` of a listener, with a certificate and an authority: replicas prove themselves to each other"},
+		{"cluster.tls.peer_identity.mode", "`warn`", "what happens to a replica whose certificate does not contain its name. `warn`: the log names it; `require`: it is refused, and a replica whose own certificate does not contain it does not start; `off`: no check"},
+		{"cluster.tls.peer_identity.names", "`[\"{name}\"]`", "DNS names or URIs, of which a replica's certificate contains one exactly; `{name}` is the name in its id"},
+		{"cluster.insecure", "`false`", "`true`: plaintext between replicas"},
+		{"cluster.bootstrap_expect", "`0`", "with N, a replica of `join` creates the cluster when N of them see each other"},
+		{"cluster.join", "none", "cluster ports (`HOST:PORT`) of replicas to join, tried until it succeeds"},
+		{"cluster.raft.heartbeat_timeout", "`500ms`", "a replica that hears nothing from the leader for so long starts an election; fast: `250ms`"},
+		{"cluster.raft.election_timeout", "`500ms`, at least the heartbeat's", "an election without a winner is repeated after this time; fast: `250ms`"},
+		{"cluster.raft.leader_lease_timeout", "`400ms`, at most the heartbeat's", "a leader that reaches no majority for so long steps down; fast: `200ms`"},
+		{"cluster.raft.snapshot_threshold", "`8192`", "log entries between two of Raft's own snapshots"},
+		{"cluster.raft.max_log_bytes", "`268435456`", "limit of all log entries together, at least 32 MiB; the file has at most about twice that"},
+		{"cluster.autopilot.stabilization_time", "`10s`", "a new replica votes after so long in good health; a leader younger than that promotes it at once"},
+		{"cluster.autopilot.dead_server_cleanup", "`true`", "remove dead voters"},
+		{"cluster.autopilot.dead_after", "`1h`", "a voter is dead after so long without contact"},
+		{"cluster.autopilot.min_quorum", "`3`", "dead voters are removed only while at least so many voters remain"},
+		{"cluster.snapshots.interval", "`1h`", "how often each replica saves the state, if it has changed; `0s`: never"},
+		{"cluster.snapshots.retain", "`24`", "the number of files that are kept"},
+		{"cluster.snapshots.path", "`saved` in `data_dir`", "the directory of the saved files"},
+		{"topology.links", "none", "list of `{group, neighbors}`; `\"*\"` is every group; `domain` and `name` mean `group`"},
+		{"topology.segments", "none", "list of `{name, links}`; a `$group` in it makes one segment for each group"},
+		{"topology.segments-template", "none", "a template of a list of segments, rendered for the present groups: [docs/deploy.md](deploy.md#a-template-of-segments)"},
+		{"topology.registration_auth", "`{type: none}`", "or `{type: shared_secret, secrets: {GROUP: SECRET}}`: nodes prove their group by its secret. Newlines at the end of a secret are ignored. Or [`{type: spire, socket_path: PATH}`](security.md#spire); with `match_node_id: true` the SPIFFE id must end in the id of the node"},
+		{"sessions.failover_grace", "`1s`", "time from the end of a node's stream until another node of its group takes its links"},
+		{"sessions.departure_grace", "`10s`", "time from the end of the stream of a group's last node until its links and names are removed"},
+		{"sessions.replica_grace", "`5s`", "time from the loss of a replica until its nodes that did not connect elsewhere depart, if another node of the group can take their links"},
+		{"sessions.detached_grace", "`10m`", "time from the loss of a replica until the last node of a group departs, if it did not connect elsewhere"},
+		{"sessions.node_retention", "`24h`", "how long a departed node stays listed"},
+		{"sessions.tombstone_retention", "`1m`", "how long a deleted link or route stays listed"},
+		{"sessions.shutdown_delay", "`1s`", "time between the pause of the listeners and the end of the streams; at most `10s` is waited"},
+		{"reconciler.workers", "`4`", "workers of each work queue"},
+		{"reconciler.reconcile_period", "`60s`", "how often all nodes are compared with the state; `0s`: never"},
+		{"reconciler.base_retry_delay", "`200ms`", "delay after a node answered with an error, doubled each time"},
+		{"reconciler.max_requeues", "`15`", "after so many failures in a row the node waits for an event or a sweep"},
+		{"reconciler.enable_orphan_detection", "`false`", "remove links from nodes that this control plane does not know"},
+		{"enforce_node_connection.backoff", "the node's own", "milliseconds between two attempts to connect, for the links of all nodes"},
+		{"enforce_node_connection.timeout", "the node's own", "milliseconds for one attempt to connect, for the links of all nodes"},
+		{"enforce_node_connection.keepalive", "the node's own", "`tcp_keepalive`, `http2_keepalive`, `timeout`, `keep_alive_while_idle`"},
+		{"limits.max_message_size", "`64`", "MiB in one message of a node, from 4 to 2047"},
+		{"limits.sessions_per_replica", "`20000`", "streams of nodes on this replica. [What happens at each limit](security.md#limits)"},
+		{"limits.sessions_per_host", "`10000`", "streams of nodes from one host on this replica"},
+		{"limits.registrations_per_second", "`500`", "of one host on this replica; four times as many may come at once"},
+		{"limits.connection_details", "`16`", "endpoints of one node"},
+		{"limits.northbound_calls", "`4096`", "calls in flight on one northbound listener"},
+		{"limits.northbound_calls_per_host", "`512`", "calls of one host in flight on one northbound listener"},
+		{"limits.groups", "1000", "groups with nodes; a limit of the fleet"},
+		{"limits.links", "100000", "links between groups; a limit of the fleet"},
+		{"limits.sessions_per_group", "5000", "nodes of one group; a node counts once, until it departs; a limit of the fleet"},
+		{"limits.sessions_per_node", "16", "streams with one node id; a limit of the fleet"},
+		{"limits.names_per_node", "20000", "names that one node announces; a limit of the fleet"},
+		{"limits.names_per_group", "100000", "names that the nodes of one group announce, added up; a limit of the fleet"},
+		{"encryption.keys", "none", "list of keys that [encrypt the secrets of groups](security.md#secrets), the preferred one first"},
+		{"audit.changes_file", "the log", "file with a line for each change: [security.md](security.md#audit)"},
+		{"audit.denials_file", "`denials.log` in the data directory", "file with a line for each denied call"},
+		{"audit.max_size", "`10`", "MiB of each file; a full one becomes `FILE.1`"},
+		{"admin.enabled", "`true`", "serve the [admin listener](operate.md#admin-listener)"},
+		{"admin.endpoint", "port 50054 of the northbound's address if that is in 127.0.0.0/8, else of 127.0.0.1", "`HOST:PORT` or `unix:///PATH`"},
+		{"tracing.log_level", "`info`", "`trace`, `debug`, `info`, `warn`, `error`"},
+	}
+}
+
+// ignoredKeys are keys of upstream's files that are accepted and change nothing, with all
+// keys below them.
+func ignoredKeys() []string {
+	return []string{
+		"LISTENER.http2_only", "LISTENER.max_frame_size", "LISTENER.read_buffer_size", "LISTENER.write_buffer_size", "LISTENER.metadata",
+		"LISTENER.require_header_mac", "LISTENER.negotiation_timeout_secs", "LISTENER.link_hmac_timeout_secs", "LISTENER.link_hmac_poll_interval_ms",
+		"LISTENER.keepalive.max_connection_idle", "LISTENER.keepalive.max_connection_age", "LISTENER.keepalive.max_connection_age_grace",
+		"LISTENER.tls.reload_interval", "LISTENER.tls.ca_source", "LISTENER.tls.include_system_ca_certs_pool", "LISTENER.tls.reload_client_ca_file",
+		"LISTENER.tls.source.jwt_audiences", "LISTENER.tls.source.trust_domains",
+		"LISTENER.tls.client_ca.jwt_audiences", "LISTENER.tls.client_ca.target_spiffe_id",
+		"LISTENER.auth.duration", "LISTENER.auth.claims.custom_claims", "LISTENER.auth.claim_cache_ttl", "LISTENER.auth.target_spiffe_id",
+		"LISTENER.auth.client_id", "LISTENER.auth.client_secret", "LISTENER.auth.scope", "LISTENER.auth.timeout",
+		"LISTENER.auth.refresh_token", "LISTENER.auth.refresh_token_file", "LISTENER.auth.access_token_file",
+		"tracing.display_thread_names", "tracing.display_thread_ids", "tracing.filters",
+		"tracing.opentelemetry",
+	}
+}

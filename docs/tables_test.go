@@ -22,6 +22,7 @@ func TestTablesAreComplete(t *testing.T) {
 			regexp.MustCompile(`(?m)^    (?:RenderedSegments (set_rendered_segments)|([A-Z]\w+) [a-z_]+) = \d+;`), "", 25,
 		},
 		{"file of the data directory", "cluster.md", "../cluster/*.go", regexp.MustCompile(`(?m)^(?:const )?\t?\w*(?:File|Dir) += "([^"]+)"`), "`", 7},
+		{"reason", "operate.md", "../proto/slimcp/v1/cluster.proto", regexp.MustCompile(`(?m)^  REASON_(\w+) = [1-9]`), "`", 30},
 		{"kind of timer", "reconciler.md", "../reconciler/timers.go", regexp.MustCompile(`(?m)^\ttimer\w+ += "([a-z ]+)"`), "", 13},
 		{"check of /readyz", "cluster.md", "../server/checks.go", regexp.MustCompile(`(?m)^\t\{"([a-z-]+)", (?:true|false), func`), "`", 10},
 	} {

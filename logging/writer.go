@@ -61,6 +61,9 @@ func (w *Writer) Write(line []byte) (int, error) {
 	return len(line), nil
 }
 
+// Unwrap returns the writer that gets the lines.
+func (w *Writer) Unwrap() io.Writer { return w.out }
+
 // Dropped returns how many lines were dropped.
 func (w *Writer) Dropped() uint64 {
 	w.mu.Lock()

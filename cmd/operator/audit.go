@@ -3,6 +3,7 @@ package operator
 import (
 	"cmp"
 	"context"
+	"strconv"
 	"strings"
 	"time"
 
@@ -13,13 +14,18 @@ import (
 )
 
 func (t *tree) auditCommand() *cobra.Command {
-	return nounCommand(&cobra.Command{Use: "audit", Short: "Who changed what"},
-		listCommand("List the last thousand changes, the oldest first", t.listChanges))
+	list := listCommand("List the last thousand changes, the oldest first", t.listChanges)
+	t.addSortFlag(list, changeColumns())
+	return nounCommand(&cobra.Command{Use: "audit", Short: "Who changed what"}, list)
+}
+
+func changeColumns() []string {
+	return []string{"TIME", "WHO", "PROOF", "FROM", "CHANGE", "RESULT", "INDEX", "REQUEST_ID"}
 }
 
 func (t *tree) listChanges(command *cobra.Command) error {
 	var answer *slimcppb.ListChangesResponse
-	err := t.connect(command, "list changes", func(ctx context.Context, connection *grpc.ClientConn) (err error) {
+	err := t.read(command, "list changes", func(ctx context.Context, connection *grpc.ClientConn) (err error) {
 		answer, err = slimcppb.NewClusterServiceClient(connection).ListChanges(ctx, &slimcppb.ListChangesRequest{})
 		return err
 	})
@@ -35,12 +41,15 @@ func (t *tree) listChanges(command *cobra.Command) error {
 			orAbsent(from.GetIdentity()), orAbsent(from.GetProof()), orAbsent(from.GetAddress()),
 			strings.TrimSpace(from.GetAction() + " " + from.GetSubject()),
 			cmp.Or(change.GetErrorName(), "done"),
+			strconv.FormatUint(change.GetIndex(), 10), orAbsent(change.GetRequestId()),
 		}
 	}
 	return t.print(command, listing{
 		heading: counted(len(changes), "change"),
-		columns: []string{"TIME", "WHO", "PROOF", "FROM", "CHANGE", "RESULT"},
+		columns: changeColumns(),
+		wide:    2,
 		rows:    rows,
+		names:   mapped(changes, (*slimcppb.ChangeRecord).GetRequestId),
 		key:     "changes",
 		entries: messages(changes),
 	})

@@ -5,13 +5,19 @@ import (
 	"strings"
 	"testing"
 
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/metadata"
+
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 // auditor remembers two changes.
 type auditor struct{ stub }
 
-func (*auditor) ListChanges(context.Context, *slimcppb.ListChangesRequest) (*slimcppb.ListChangesResponse, error) {
+func (*auditor) ListChanges(ctx context.Context, _ *slimcppb.ListChangesRequest) (*slimcppb.ListChangesResponse, error) {
+	if len(metadata.ValueFromIncomingContext(ctx, consistencyKey)) > 0 {
+		_ = grpc.SetHeader(ctx, metadata.Pairs(indexKey, "9"))
+	}
 	return &slimcppb.ListChangesResponse{Changes: []*slimcppb.ChangeRecord{
 		{Index: 7, TimeUnixNanos: 1e18, Caller: &slimcppb.Caller{
 			Identity: "alice\x1b[2J", Proof: "basic", Address: "192.0.2.1:5", Action: "add segment", Subject: "segment=s",
@@ -38,4 +44,9 @@ func TestAuditList(t *testing.T) {
 	if !strings.Contains(got.stdout, `"action": "add segment"`) || got.code != 0 {
 		t.Errorf("%+v", got)
 	}
+}
+
+func TestAuditListMayBeStale(t *testing.T) {
+	isolate(t)
+	wantParts(t, runLine(t, serve(t, &auditor{}), "audit list --stale", ExitDone).stderr, "As of index 9")
 }

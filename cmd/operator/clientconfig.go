@@ -49,6 +49,7 @@ func NewConfigCommand() *cobra.Command {
 		})
 	}
 	command.AddCommand(set)
+	addExamples(command, Slimctl.examples())
 	return command
 }
 

@@ -43,7 +43,7 @@ func (t *tree) initCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return t.printMessage(command, fmt.Sprintf("Replica %s is a member of cluster %s\n", answer.GetReplicaId(), answer.GetClusterId()), answer)
+			return t.printMessage(command, fmt.Sprintf("Replica %s is a member of cluster %s\n", answer.GetReplicaId(), answer.GetClusterId()), answer, answer.GetReplicaId())
 		},
 	}
 }
@@ -86,28 +86,50 @@ func (t *tree) join(command *cobra.Command, address string) error {
 		if err != nil {
 			return err
 		}
-		for {
-			progress, err := stream.Recv()
-			if errors.Is(err, io.EOF) {
-				return nil
-			}
-			if err != nil {
-				return err
-			}
-			if last = progress; t.format == formatTable {
-				fmt.Fprintf(command.OutOrStdout(), "%s %s\n", printable(progress.GetReplicaId()), printable(progress.GetLine()))
-			}
-		}
+		return t.followJoin(command, stream, func(progress *slimcppb.JoinProgress) { last = progress })
 	}, grpc.WithStatsHandler(reached))
 	switch {
 	case err != nil && last != nil && !last.GetDone():
 		return &incompleteJoinError{last.GetReplicaId(), err}
 	case err != nil && reached.unknown(err):
 		return &unknownOutcomeError{err}
-	case err != nil || t.format == formatTable:
+	case err != nil || t.format.forPeople():
 		return err
 	}
-	return t.printMessage(command, "", last)
+	return t.printMessage(command, "", last, last.GetReplicaId())
+}
+
+// followJoin prints each step of a join, and counts down while the replica waits for its vote.
+func (t *tree) followJoin(command *cobra.Command, stream grpc.ServerStreamingClient[slimcppb.JoinProgress], seen func(*slimcppb.JoinProgress)) error {
+	stop := func() {}
+	for {
+		progress, err := stream.Recv()
+		stop()
+		if errors.Is(err, io.EOF) {
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+		seen(progress)
+		if t.format.forPeople() {
+			fmt.Fprintf(command.OutOrStdout(), "%s %s\n", printable(progress.GetReplicaId()), printable(progress.GetLine()))
+		}
+		if progress.VoteInMs != nil {
+			stop = showProgress(command, countdown(time.Duration(progress.GetVoteInMs())*time.Millisecond))
+		}
+	}
+}
+
+// countdown is an estimate: the leader decides, by its own clock and configuration.
+func countdown(wait time.Duration) func() string {
+	end := time.Now().Add(wait)
+	return func() string {
+		if left := time.Until(end).Round(time.Second); left > 0 {
+			return fmt.Sprintf("Votes in about %v", left)
+		}
+		return "Waiting for the leader to give it a vote"
+	}
 }
 
 // incompleteJoinError is a join whose wait for the vote ended. Progress comes only
@@ -137,24 +159,25 @@ func (t *tree) leaveCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return t.printMessage(command, fmt.Sprintf("Replica %s has left the cluster\n", answer.GetReplicaId()), answer)
+			return t.printMessage(command, fmt.Sprintf("Replica %s has left the cluster\n", answer.GetReplicaId()), answer, answer.GetReplicaId())
 		},
 	}
 }
 
 // replicaCommand makes a command that does something to one member.
-func replicaCommand(verb, short, long string, run func(*cobra.Command, string) error) *cobra.Command {
+func (t *tree) replicaCommand(verb, short, long string, run func(*cobra.Command, string) error) *cobra.Command {
 	return &cobra.Command{
-		Use:   verb + " REPLICA",
-		Short: short,
-		Long:  short + ". REPLICA is a name, or an id if several members have that name. " + long,
-		Args:  exactly("REPLICA"),
-		RunE:  func(command *cobra.Command, args []string) error { return run(command, args[0]) },
+		Use:               verb + " REPLICA",
+		Short:             short,
+		Long:              short + ". REPLICA is a name, or an id if several members have that name. " + long,
+		Args:              exactly("REPLICA"),
+		ValidArgsFunction: positions(t.replicaNames),
+		RunE:              func(command *cobra.Command, args []string) error { return run(command, args[0]) },
 	}
 }
 
 func (t *tree) removeReplicaCommand() *cobra.Command {
-	return replicaCommand("remove", "Remove a member from the cluster for good",
+	return t.replicaCommand("remove", "Remove a member from the cluster for good",
 		"Its id never joins again; its process ends if it runs. A leader transfers the leadership first. "+
 			"You may repeat the command; use the id if a replica of the same name may have joined since.",
 		t.removeReplica)
@@ -172,7 +195,7 @@ func (t *tree) removeReplica(command *cobra.Command, replica string) error {
 	if err != nil {
 		return err
 	}
-	return t.printMessage(command, fmt.Sprintf("Replica '%s' is removed\n", printable(replica)), answer)
+	return t.printMessage(command, fmt.Sprintf("Replica '%s' is removed\n", printable(replica)), answer, replica)
 }
 
 // replicaID returns the id of the one member that has a name. Whatever else is given
@@ -218,32 +241,32 @@ func (t *tree) allowCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return t.printMessage(command, fmt.Sprintf("A new replica may join as '%s'\n", printable(args[0])), answer)
+			return t.printMessage(command, fmt.Sprintf("A new replica may join as '%s'\n", printable(args[0])), answer, args[0])
 		},
 	}
 }
 
 func (t *tree) promoteCommand() *cobra.Command {
-	return replicaCommand("promote", "Give a member a vote", "It must be healthy. You may repeat the command.",
+	return t.replicaCommand("promote", "Give a member a vote", "It must be healthy. You may repeat the command.",
 		func(command *cobra.Command, replica string) error {
 			answer, err := changeCluster(t, command, "promote "+replica, &slimcppb.PromoteReplicaRequest{Replica: replica},
 				slimcppb.ClusterServiceClient.PromoteReplica)
 			if err != nil {
 				return err
 			}
-			return t.printMessage(command, fmt.Sprintf("Replica '%s' votes\n", printable(replica)), answer)
+			return t.printMessage(command, fmt.Sprintf("Replica '%s' votes\n", printable(replica)), answer, replica)
 		})
 }
 
 func (t *tree) demoteCommand() *cobra.Command {
-	return replicaCommand("demote", "Take the vote of a member", "It keeps replicating, and gets no vote until it is promoted. A leader transfers the leadership first.",
+	return t.replicaCommand("demote", "Take the vote of a member", "It keeps replicating, and gets no vote until it is promoted. A leader transfers the leadership first.",
 		func(command *cobra.Command, replica string) error {
 			answer, err := changeCluster(t, command, "demote "+replica, &slimcppb.DemoteReplicaRequest{Replica: replica},
 				slimcppb.ClusterServiceClient.DemoteReplica)
 			if err != nil {
 				return err
 			}
-			return t.printMessage(command, fmt.Sprintf("Replica '%s' demoted: it no longer votes\n", printable(replica)), answer)
+			return t.printMessage(command, fmt.Sprintf("Replica '%s' demoted: it no longer votes\n", printable(replica)), answer, replica)
 		})
 }
 
@@ -253,7 +276,8 @@ func (t *tree) transferCommand() *cobra.Command {
 		Short: "Transfer the leadership to another member",
 		Long: "Transfer the leadership to the member named, by name or id, or to the one that is most up to date. " +
 			"It must vote, be healthy and be up to date.",
-		Args: exactly("[REPLICA]"),
+		Args:              exactly("[REPLICA]"),
+		ValidArgsFunction: positions(t.replicaNames),
 		RunE: func(command *cobra.Command, args []string) error {
 			request := &slimcppb.TransferLeadershipRequest{}
 			if len(args) > 0 {
@@ -263,7 +287,7 @@ func (t *tree) transferCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return t.printMessage(command, fmt.Sprintf("Replica %s leads\n", answer.GetLeaderId()), answer)
+			return t.printMessage(command, fmt.Sprintf("Replica %s leads\n", answer.GetLeaderId()), answer, answer.GetLeaderId())
 		},
 	}
 }
@@ -280,7 +304,7 @@ func (t *tree) finalizeCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return t.printMessage(command, fmt.Sprintf("Schema %d is active\n", answer.GetSchema()), answer)
+			return t.printMessage(command, fmt.Sprintf("Schema %d is active\n", answer.GetSchema()), answer, fmt.Sprint(answer.GetSchema()))
 		},
 	}
 }

@@ -67,7 +67,7 @@ func (s *stub) Join(request *slimcppb.JoinClusterRequest, stream grpc.ServerStre
 		return err
 	}
 	for _, progress := range []*slimcppb.JoinProgress{
-		{Line: "added, replicating the log"},
+		{Line: "added, replicating the log", VoteInMs: new(int64(30_000))},
 		{Line: "votes", Role: slimcppb.ReplicaRole_REPLICA_ROLE_VOTER, Done: true},
 	} {
 		progress.ReplicaId, progress.ClusterId = "cp-2-00000002", "c1"
@@ -195,7 +195,7 @@ func TestQuorumLost(t *testing.T) {
 	}
 	compareGolden(t, filepath.Join("testdata", "slim-cp", "cluster-status-alone.txt"), got.stdout)
 	got = run(t, Options{}, "cluster", "status", "-o", "json", "--server", address)
-	if !strings.Contains(got.stdout, "quorum lost") || strings.Contains(got.stdout, "REPLICA_ROLE_LEADER") {
+	if !strings.Contains(got.stdout, "quorum lost") || strings.Contains(got.stdout, "LEADER") {
 		t.Errorf("the document is\n%s", got.stdout)
 	}
 }
@@ -218,7 +218,7 @@ func TestSlowMembersAreNoLostQuorum(t *testing.T) {
 	for _, asked := range []string{"cp-1-0a1b2c3d", "cp-2-00000002"} {
 		isolate(t)
 		got := run(t, Options{}, "cluster", "status", "-o", "json", "--server", serve(t, &stub{slow: slow(asked)}))
-		if got.code != ExitDone || strings.Contains(got.stdout, "quorum lost") || !strings.Contains(got.stdout, "REPLICA_ROLE_LEADER") {
+		if got.code != ExitDone || strings.Contains(got.stdout, "quorum lost") || !strings.Contains(got.stdout, "LEADER") {
 			t.Errorf("%s was asked: exit code %d:\n%s", asked, got.code, got.stdout)
 		}
 	}

@@ -59,7 +59,7 @@ func (t *tree) showClusterStatus(command *cobra.Command, wait, judged bool) erro
 		return err
 	}
 	noteAbsentees(answer)
-	if t.format == formatTable {
+	if t.format.forPeople() || t.format == formatName {
 		err = t.print(command, clusterListing(answer))
 	} else {
 		err = t.printMessage(command, "", answer)

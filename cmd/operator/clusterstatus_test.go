@@ -144,7 +144,7 @@ func TestClusterStatusShowsWhatWasRefused(t *testing.T) {
 	if err := json.Unmarshal([]byte(document), &parsed); err != nil {
 		t.Fatal(err)
 	}
-	if parsed.Replicas[0].Ports == nil || parsed.Replicas[0].Ports.Nodes["closed_idle"] != "7" || parsed.Replicas[2].Ports != nil {
+	if parsed.Replicas[0].Ports == nil || parsed.Replicas[0].Ports.Nodes["closed_idle"] != 7.0 || parsed.Replicas[2].Ports != nil {
 		t.Errorf("document %s", document)
 	}
 }

@@ -110,7 +110,7 @@ func TestWrongUsage(t *testing.T) {
 		{Slimctl, "c route list -n a -a", []string{"--node-id", "--all", "exclude"}},
 		{Slimctl, "c route list -n a -o b", []string{"--node-id", "--origin-node-id"}},
 		{Slimctl, "c route list -n a -t b", []string{"--node-id", "--target-node-id"}},
-		{Slimctl, "c node list --output xml", []string{"xml", "table, json and yaml"}},
+		{Slimctl, "c node list --output xml", []string{"xml", "table, wide, json, yaml and name"}},
 		{Slimctl, "c node list --origin x", []string{"unknown flag: --origin"}},
 		{Slimctl, "c node list --server=", []string{"--server", "empty"}},
 		{SlimCP, "node list --server=", []string{"--server", "empty"}},
@@ -148,7 +148,7 @@ func TestWrongUsage(t *testing.T) {
 		{SlimCP, "explain", []string{"link", "route"}},
 		{SlimCP, "topology apply", []string{"config"}},
 		{SlimCP, "status now", []string{`"now"`}},
-		{SlimCP, "node list -o xml", []string{"xml", "table, json and yaml"}},
+		{SlimCP, "node list -o xml", []string{"xml", "table, wide, json, yaml and name"}},
 		{SlimCP, "route list -n a --origin b", []string{"--node-id", "--origin"}},
 		{SlimCP, "node list --config x", []string{"unknown flag: --config"}},
 		{SlimCP, "domain list", []string{`"domain"`}},
@@ -247,7 +247,7 @@ func TestTimeoutCoversTheAnswer(t *testing.T) {
 func TestLargeAnswer(t *testing.T) {
 	isolate(t)
 	const size = 5 << 20
-	got := run(t, Options{}, "connection", "list", "-n", "a", "--server", serve(t, &stub{linkIDBytes: size}))
+	got := run(t, Options{}, "connection", "list", "-n", "a", "-o", "wide", "--server", serve(t, &stub{linkIDBytes: size}))
 	if got.code != ExitDone || len(got.stdout) < size {
 		t.Errorf("exit code %d, %d bytes: %.200s", got.code, len(got.stdout), got.stderr)
 	}

@@ -18,11 +18,17 @@ func (t *tree) connectionCommand() *cobra.Command {
 	list.Flags().StringVarP(&nodeID, nodeIDFlag, "n", "", "id of the node to ask")
 	// The flag was defined just above; the only error is that it does not exist.
 	_ = list.MarkFlagRequired(nodeIDFlag)
+	completeFlag(list, nodeIDFlag, t.nodeNames)
+	t.addSortFlag(list, connectionColumns())
 	return nounCommand(&cobra.Command{
 		Use:     "connection",
 		Aliases: []string{"conn"},
 		Short:   "Connections of a node",
 	}, list)
+}
+
+func connectionColumns() []string {
+	return []string{"CONN_ID", "TYPE", "DIRECTION", "ENDPOINT", "LINK_ID", "CONFIG"}
 }
 
 func (t *tree) listConnections(command *cobra.Command, nodeID string) error {
@@ -43,11 +49,13 @@ func (t *tree) listConnections(command *cobra.Command, nodeID string) error {
 			connectionDirection(connection.GetDirection()),
 			connectionEndpoint(connection),
 			t.orAbsent(optional(connection.LinkId)),
+			orAbsent(connection.GetConfigData()),
 		}
 	}
 	return t.print(command, listing{
 		heading: "Connections for node: " + nodeID + "\n" + counted(len(connections), "connection"),
-		columns: []string{"CONN_ID", "TYPE", "DIRECTION", "ENDPOINT", "LINK_ID"},
+		columns: connectionColumns(),
+		wide:    1,
 		rows:    rows,
 		key:     "connections",
 		entries: messages(connections),

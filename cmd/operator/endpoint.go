@@ -33,6 +33,8 @@ type endpoint struct {
 	userAgent string
 	// timeout covers connecting and the whole answer.
 	timeout time.Duration
+	// timeoutGiven: a flag or a variable says so, and it holds for long calls too.
+	timeoutGiven bool
 }
 
 // dial prepares a connection; it does not block, the first call connects.

@@ -28,6 +28,7 @@ const (
 func Execute(ctx context.Context, root *cobra.Command) int {
 	root.SilenceErrors = true
 	root.SilenceUsage = true
+	completeHelp(root)
 	started := false
 	prepare(root, &started)
 

@@ -35,6 +35,8 @@ func (t *tree) explainCommand() *cobra.Command {
 			})
 		},
 	}
+	link.ValidArgsFunction = positions(t.groupNames, t.groupNames)
+	route.ValidArgsFunction = positions(cobra.NoFileCompletions, t.groupNames)
 	return nounCommand(&cobra.Command{
 		Use: "explain", Short: "Why a link or a route exists, or does not",
 		Long: "Why a link or a route exists, or does not.\n\nExit codes: 0 it works, 1 no answer, 2 usage, 4 it does not work.",
@@ -58,7 +60,11 @@ func (t *tree) explain(
 	if !answer.GetWorks() {
 		verdict = " does not work"
 	}
-	err = t.printMessage(command, indented(subject+verdict, answer.GetLines()), answer)
+	heading, code := subject+verdict, reasonText(answer.GetReason())
+	if code != "" {
+		heading += " [" + code + "]"
+	}
+	err = printVerdict(command, answer.GetWorks(), indented(heading, answer.GetLines()), answer, code)
 	if err == nil && !answer.GetWorks() {
 		return &notConvergedError{subject + verdict}
 	}

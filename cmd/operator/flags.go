@@ -4,6 +4,7 @@ import (
 	"encoding/base64"
 	"fmt"
 	"os"
+	"strconv"
 	"strings"
 	"time"
 
@@ -16,6 +17,7 @@ const defaultTimeout = 15 * time.Second
 // The flags that say which control plane to ask and how.
 const (
 	configFlag     = "config"
+	contextFlag    = "context"
 	basicAuthFlag  = "basic-auth-creds"
 	tokenFileFlag  = "token-file"
 	serverFlag     = "server"
@@ -29,12 +31,15 @@ const (
 // connectionFlags holds the values of the flags above.
 type connectionFlags struct {
 	config, server, timeout   string
+	context                   string
 	basicAuth, tokenFile      string
 	skipVerify                bool
 	caFile, certFile, keyFile string
 
-	// variables holds, by flag, the environment variable that set it.
-	variables map[string]string
+	// places says by flag where its value came from.
+	places map[string]string
+	// contextTLS: the context asks for TLS, whatever the values above say.
+	contextTLS bool
 }
 
 func (c *connectionFlags) define(flags *pflag.FlagSet, v vocabulary, defaultServer string) {
@@ -48,6 +53,7 @@ func (c *connectionFlags) define(flags *pflag.FlagSet, v vocabulary, defaultServ
 	flags.StringVarP(&c.basicAuth, basicAuthFlag, "b", "", usage(basicAuthFlag, "credentials as `USERNAME:PASSWORD`"))
 	if v.configVariable == "" { // where there is a configuration file, that names the token
 		flags.StringVar(&c.tokenFile, tokenFileFlag, "", usage(tokenFileFlag, "`file` with a bearer token"))
+		flags.StringVar(&c.context, contextFlag, "", usage(contextFlag, "`name` of the context to use instead of the current one"))
 	}
 	flags.StringVar(&c.server, serverFlag, "", withDefault(serverFlag, "control plane to ask: `HOST:PORT`, http://HOST:PORT, https://HOST:PORT or unix:///PATH; of several, with commas between them, the first that is available", defaultServer))
 	flags.StringVar(&c.timeout, timeoutFlag, "", withDefault(timeoutFlag, "`limit` for connecting and the whole answer, like 30s or 1m",
@@ -66,53 +72,48 @@ func variable(v vocabulary, flag string) string {
 	return v.environmentPrefix + strings.ToUpper(strings.NewReplacer("-", "_", ".", "_").Replace(flag))
 }
 
-// applyEnvironment sets the flags that were not given on the command line and
+// applyEnvironment sets the values that were not given on the command line and
 // have a variable. An empty variable counts as none.
-func (c *connectionFlags) applyEnvironment(flags *pflag.FlagSet, v vocabulary) error {
-	c.variables = make(map[string]string)
-	for _, name := range []string{
-		configFlag, basicAuthFlag, tokenFileFlag, serverFlag, timeoutFlag,
-		skipVerifyFlag, caFileFlag, certFileFlag, keyFileFlag,
+func (c *connectionFlags) applyEnvironment(flags *pflag.FlagSet, v vocabulary) (err error) {
+	c.places = make(map[string]string)
+	skipVerify := strconv.FormatBool(c.skipVerify)
+	for name, to := range map[string]*string{
+		configFlag: &c.config, contextFlag: &c.context, serverFlag: &c.server, timeoutFlag: &c.timeout,
+		basicAuthFlag: &c.basicAuth, tokenFileFlag: &c.tokenFile,
+		skipVerifyFlag: &skipVerify, caFileFlag: &c.caFile, certFileFlag: &c.certFile, keyFileFlag: &c.keyFile,
 	} {
-		flag := flags.Lookup(name)
-		if flag == nil || flag.Changed {
-			continue
+		switch flag, value := flags.Lookup(name), os.Getenv(variable(v, name)); {
+		case flag == nil:
+		case flag.Changed:
+			c.places[name] = "--" + name
+		case value != "":
+			*to, c.places[name] = value, "environment "+variable(v, name)
 		}
-		value := os.Getenv(variable(v, name))
-		if value == "" {
-			continue
-		}
-		// Only the switch can fail, and its value is no secret.
-		if err := flags.Set(name, value); err != nil {
-			return usageErrorf("environment %s=%q: accepted are true and false", variable(v, name), value)
-		}
-		c.variables[name] = variable(v, name)
+	}
+	if c.skipVerify, err = strconv.ParseBool(skipVerify); err != nil {
+		return usageErrorf("%s=%q: accepted are true and false", c.places[skipVerifyFlag], skipVerify)
 	}
 	return nil
 }
 
-// place says where a value came from, for errors.
-func (c *connectionFlags) place(flag string) string {
-	if name, found := c.variables[flag]; found {
-		return "environment " + name
-	}
-	return "--" + flag
-}
-
-// resolve makes endpoints out of command line, environment, client file and
+// resolve makes endpoints out of command line, environment, client file or context, and
 // defaults, in this order of precedence. There is one at least.
 func (c *connectionFlags) resolve(flags *pflag.FlagSet, v vocabulary, defaultServer string) ([]endpoint, error) {
+	c = new(*c) // a command may connect again, and finds the flags as they were given
 	if err := c.applyEnvironment(flags, v); err != nil {
 		return nil, err
 	}
 	var file clientFile
 	var err error
 	if v.configVariable != "" {
-		if file, err = findClientFile(c.config); err != nil {
-			return nil, err
-		}
+		file, err = findClientFile(c.config)
+	} else {
+		err = c.applyContext()
 	}
-	common := endpoint{userAgent: v.userAgent}
+	if err != nil {
+		return nil, err
+	}
+	common := endpoint{userAgent: v.userAgent, timeoutGiven: c.timeout != ""}
 	if common.timeout, err = c.resolveTimeout(file); err != nil {
 		return nil, err
 	}
@@ -130,7 +131,7 @@ func (c *connectionFlags) resolveServers(common endpoint, file clientFile, defau
 	text, source, fromFile := defaultServer, "default server", false
 	switch {
 	case c.server != "":
-		text, source = c.server, c.place(serverFlag)
+		text, source = c.server, c.places[serverFlag]
 	case file.Endpoint != "":
 		text, source, fromFile = file.Endpoint, file.path+": endpoint", true
 	}
@@ -138,7 +139,7 @@ func (c *connectionFlags) resolveServers(common endpoint, file clientFile, defau
 	if err != nil {
 		return nil, err
 	}
-	given := c.skipVerify || c.caFile != "" || c.certFile != ""
+	given := c.contextTLS || c.skipVerify || c.caFile != "" || c.certFile != ""
 	byDefault := given || !file.TLS.Insecure && (fromFile || file.TLS != tlsSettings{})
 	var resolved []endpoint
 	for each := range strings.SplitSeq(text, ",") {
@@ -178,7 +179,7 @@ func (c *connectionFlags) resolveTimeout(file clientFile) (time.Duration, error)
 	if c.timeout != "" {
 		limit, err := parseDuration(c.timeout)
 		if err != nil || limit <= 0 {
-			return 0, usageErrorf("%s %q: accepted are positive durations like 15s, 1m or 1m30s", c.place(timeoutFlag), c.timeout)
+			return 0, usageErrorf("%s %q: accepted are positive durations like 15s, 1m or 1m30s", c.places[timeoutFlag], c.timeout)
 		}
 		return limit, nil
 	}
@@ -192,7 +193,7 @@ func (c *connectionFlags) resolveTimeout(file clientFile) (time.Duration, error)
 // file, else the token that a login left behind.
 func (c *connectionFlags) resolveAuthorization(file clientFile, v vocabulary) (string, error) {
 	if c.basicAuth != "" && c.tokenFile != "" {
-		return "", usageErrorf("%s and %s: give one of them", c.place(basicAuthFlag), c.place(tokenFileFlag))
+		return "", usageErrorf("%s and %s: give one of them", c.places[basicAuthFlag], c.places[tokenFileFlag])
 	}
 	if c.tokenFile != "" {
 		return bearerAuthorization(c.tokenFile)
@@ -201,7 +202,7 @@ func (c *connectionFlags) resolveAuthorization(file clientFile, v vocabulary) (s
 		username, password, found := strings.Cut(c.basicAuth, ":")
 		if !found {
 			// The value may be a password: it is not repeated.
-			return "", usageErrorf("%s: accepted is USERNAME:PASSWORD", c.place(basicAuthFlag))
+			return "", usageErrorf("%s: accepted is USERNAME:PASSWORD", c.places[basicAuthFlag])
 		}
 		return basicAuthorization(username, password), nil
 	}

@@ -168,7 +168,7 @@ func TestTableShape(t *testing.T) {
 func TestControlCharactersStayOffTheScreen(t *testing.T) {
 	list := listing{heading: "of \u202eb", columns: []string{"NODE_ID"}, rows: [][]string{{"a\x1b[2Jb\nc"}}}
 	var output bytes.Buffer
-	list.writeTable(&output)
+	list.writeTable(&output, tableStyle{})
 	if strings.ContainsAny(output.String(), "\x1b\u202e") || strings.Count(output.String(), "\n") != 5 {
 		t.Errorf("table is %q", output.String())
 	}

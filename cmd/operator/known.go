@@ -1,12 +1,9 @@
 package operator
 
 import (
-	"context"
 	"fmt"
 
 	"github.com/spf13/cobra"
-
-	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
 )
 
 // checkFilter says whether a list is empty because a filter names what nobody knows. It
@@ -16,15 +13,7 @@ func (t *tree) checkFilter(command *cobra.Command, action string, filter filterF
 	if filter.origin == "" && filter.target == "" {
 		return nil
 	}
-	var nodes []*controlplanepb.NodeEntry
-	err := t.ask(command, action, func(ctx context.Context, client controlplanepb.ControlPlaneServiceClient) error {
-		stream, err := client.ListNodes(ctx, &controlplanepb.NodeListRequest{})
-		if err != nil {
-			return err
-		}
-		nodes, err = collect(stream)
-		return err
-	})
+	nodes, _, err := t.fetchNodes(command, action)
 	if err != nil {
 		return err
 	}

@@ -3,6 +3,7 @@ package operator
 import (
 	"context"
 	"fmt"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -14,7 +15,9 @@ func (t *tree) linkCommand() *cobra.Command {
 	list := listCommand("List the links of the control plane", func(command *cobra.Command) error {
 		return t.listLinks(command, filter)
 	})
-	filter.define(list.Flags(), t.vocabulary)
+	filter.define(list, t)
+	t.addGroupFlag(list, "only the links from or to this `group`")
+	t.addSortFlag(list, linkColumns())
 	word := t.vocabulary.membership.singular
 	var segment string
 	add := addCommand("A B", "Link two "+word+"s", func(command *cobra.Command, args []string) error {
@@ -25,6 +28,8 @@ func (t *tree) linkCommand() *cobra.Command {
 	})
 	for _, command := range []*cobra.Command{add, remove} {
 		command.Flags().StringVarP(&segment, "segment", "s", defaultSegment, "segment of the topology")
+		completeFlag(command, "segment", t.segmentNames)
+		command.ValidArgsFunction = positions(t.groupNames, t.groupNames)
 	}
 	return nounCommand(&cobra.Command{
 		Use:   "link",
@@ -51,7 +56,7 @@ func (t *tree) addLink(command *cobra.Command, a, b, segment string) error {
 	for _, warning := range answer.GetWarnings() {
 		text += "\n  Warning: " + printable(warning)
 	}
-	return t.printMessage(command, text+"\n", answer)
+	return t.printMessage(command, text+"\n", answer, pairText(a, b))
 }
 
 func (t *tree) removeLink(command *cobra.Command, a, b, segment string) error {
@@ -67,7 +72,11 @@ func (t *tree) removeLink(command *cobra.Command, a, b, segment string) error {
 	if segment != defaultSegment {
 		text += fmt.Sprintf(" from segment '%s'", segment)
 	}
-	return t.printMessage(command, text+"\n", answer)
+	return t.printMessage(command, text+"\n", answer, pairText(a, b))
+}
+
+func linkColumns() []string {
+	return []string{"LINK_ID", "SOURCE", "DEST_NODE", "DEST_ENDPOINT", "STATUS", "UPDATED", "MESSAGE"}
 }
 
 func (t *tree) listLinks(command *cobra.Command, filter filterFlags) error {
@@ -88,6 +97,9 @@ func (t *tree) listLinks(command *cobra.Command, filter filterFlags) error {
 			return err
 		}
 	}
+	if links, err = t.linksOfGroup(command, links); err != nil {
+		return err
+	}
 	if !filter.all {
 		links = keep(links, func(link *controlplanepb.LinkEntry) bool {
 			return link.GetStatus() == controlplanepb.LinkStatus_LINK_STATUS_APPLIED
@@ -101,15 +113,46 @@ func (t *tree) listLinks(command *cobra.Command, filter filterFlags) error {
 			t.orAbsent(link.GetDestNodeId()),
 			t.orAbsent(link.GetDestEndpoint()),
 			t.linkStatus(link),
+			secondsText(link.GetLastUpdated()),
+			orAbsent(link.GetStatusMsg()),
 		}
 	}
 	return t.print(command, listing{
 		heading: t.linksHeading(links, filter),
-		columns: []string{"LINK_ID", "SOURCE", "DEST_NODE", "DEST_ENDPOINT", "STATUS"},
+		columns: linkColumns(),
+		wide:    2,
 		rows:    rows,
 		key:     "links",
 		entries: messages(links),
 	})
+}
+
+// linksOfGroup applies --group. A link that no node has claimed shows its destination only
+// by the endpoint that it dials.
+func (t *tree) linksOfGroup(command *cobra.Command, links []*controlplanepb.LinkEntry) ([]*controlplanepb.LinkEntry, error) {
+	if t.group == "" {
+		return links, nil
+	}
+	nodes, _, err := t.fetchNodes(command, "list links")
+	if err != nil {
+		return nil, err
+	}
+	bare := strings.NewReplacer("http://", "", "https://", "").Replace
+	offered := map[string]bool{}
+	for _, node := range nodes {
+		for _, detail := range node.GetConnections() {
+			if t.inGroup(node.GetId()) && detail.GetExternalEndpoint() != "" {
+				offered[bare(detail.GetExternalEndpoint())] = true
+			}
+		}
+	}
+	return keep(links, func(link *controlplanepb.LinkEntry) bool {
+		source, dest := link.GetSourceNodeId(), link.GetDestNodeId()
+		if link.GetLinkId() == absent { // a pair of groups
+			return source == t.group || dest == t.group
+		}
+		return t.inGroup(source) || t.inGroup(dest) || dest == "" && offered[bare(link.GetDestEndpoint())]
+	}), nil
 }
 
 // linksHeading counts links as status does. Upstream's counts rows.

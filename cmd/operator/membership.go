@@ -6,6 +6,7 @@ import (
 	"io"
 	"os"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -61,6 +62,10 @@ func (t *tree) membershipCommand(word noun, methods membershipMethods) *cobra.Co
 		func(command *cobra.Command, args []string) error {
 			return t.removeMembership(command, word, methods, args[0])
 		})
+	remove.ValidArgsFunction = positions(t.groupNames)
+	t.addGroupFlag(list, "only this `group`")
+	t.addSortFlag(list, memberColumns(word))
+	t.addVerboseFlag(list, "list all nodes of each group")
 	return nounCommand(&cobra.Command{
 		Use:   word.singular,
 		Short: "The " + word.singular + "s that nodes belong to",
@@ -81,6 +86,7 @@ func (t *tree) addMembershipCommand(word noun, methods membershipMethods) *cobra
 		return t.addMembership(command, word, methods, args[0], secret)
 	})
 	add.Flags().StringVar(&file, secretFileFlag, "", "read the secret from this `file` instead (\"-\": standard input), without the end of its last line")
+	add.ValidArgsFunction = positions(t.groupNames)
 	return add
 }
 
@@ -123,11 +129,15 @@ func (t *tree) addMembership(command *cobra.Command, word noun, methods membersh
 	if err != nil {
 		return err
 	}
-	return t.printMessage(command, fmt.Sprintf("%s '%s' added\n", word.title, name), answer)
+	text := fmt.Sprintf("%s '%s' added\n", word.title, name)
+	if t.vocabulary.ownTables { // the answer does not tell whether there was a secret before
+		text = fmt.Sprintf("Secret of group '%s' set\n", name)
+	}
+	return t.printMessage(command, text, answer, name)
 }
 
 func (t *tree) removeMembership(command *cobra.Command, word noun, methods membershipMethods, name string) error {
-	known, err := t.isMembership(command, word, methods, name)
+	known, err := t.isMembership(command, "remove "+word.singular+" "+name, methods, name)
 	if err != nil {
 		return err
 	}
@@ -142,42 +152,42 @@ func (t *tree) removeMembership(command *cobra.Command, word noun, methods membe
 	if !known {
 		fmt.Fprintf(command.ErrOrStderr(), "Warning: %s '%s' was not there\n", word.singular, printable(name))
 	}
-	return t.printMessage(command, fmt.Sprintf("%s '%s' removed (all nodes disconnected)\n", word.title, name), answer)
+	return t.printMessage(command, fmt.Sprintf("%s '%s' removed (all nodes disconnected)\n", word.title, name), answer, name)
 }
 
 // isMembership reports whether a set with that name has a node or a secret.
-func (t *tree) isMembership(command *cobra.Command, word noun, methods membershipMethods, name string) (bool, error) {
-	var answer *controlplanepb.ListDomainsResponse
-	err := t.ask(command, "remove "+word.singular+" "+name, func(ctx context.Context, client controlplanepb.ControlPlaneServiceClient) (err error) {
-		answer, err = methods.list(client, ctx, &controlplanepb.ListDomainsRequest{})
-		return err
-	})
-	return slices.ContainsFunc(answer.GetDomains(), func(entry *controlplanepb.DomainEntry) bool { return entry.GetDomainName() == name }), err
+func (t *tree) isMembership(command *cobra.Command, action string, methods membershipMethods, name string) (bool, error) {
+	entries, err := t.fetchMembers(command, action, methods)
+	return slices.ContainsFunc(entries, func(entry *controlplanepb.DomainEntry) bool { return entry.GetDomainName() == name }), err
 }
 
-func (t *tree) listMembers(command *cobra.Command, word noun, methods membershipMethods) error {
+func (t *tree) fetchMembers(command *cobra.Command, action string, methods membershipMethods) ([]*controlplanepb.DomainEntry, error) {
 	var answer *controlplanepb.ListDomainsResponse
-	err := t.ask(command, "list "+word.singular+"s", func(ctx context.Context, client controlplanepb.ControlPlaneServiceClient) (err error) {
+	err := t.ask(command, action, func(ctx context.Context, client controlplanepb.ControlPlaneServiceClient) (err error) {
 		answer, err = methods.list(client, ctx, &controlplanepb.ListDomainsRequest{})
 		return err
 	})
+	return answer.GetDomains(), err
+}
+
+func memberColumns(word noun) []string { return []string{word.heading, "NODES", "NODE_COUNT"} }
+
+func (t *tree) listMembers(command *cobra.Command, word noun, methods membershipMethods) error {
+	entries, err := t.fetchMembers(command, "list "+word.singular+"s", methods)
 	if err != nil {
 		return err
 	}
-	entries := answer.GetDomains()
-	rows := make([][]string, len(entries))
-	for i, entry := range entries {
-		members := strings.Join(entry.GetNodes(), ", ")
-		if len(entry.GetNodes()) == 0 {
-			members = "(no nodes connected)"
-		}
-		rows[i] = []string{entry.GetDomainName(), members}
-	}
-	return t.print(command, listing{
+	entries = keep(entries, func(entry *controlplanepb.DomainEntry) bool { return t.group == "" || entry.GetDomainName() == t.group })
+	list := listing{
 		heading: counted(len(entries), word.singular),
-		columns: []string{word.heading, "NODES"},
-		rows:    rows,
+		columns: memberColumns(word),
+		wide:    t.ownColumns(1),
 		key:     word.singular + "s",
 		entries: messages(entries),
-	})
+	}
+	for _, entry := range entries {
+		nodes := entry.GetNodes()
+		list.add([]string{entry.GetDomainName()}, t.wordsCell(nodes, "(no nodes connected)"), []string{strconv.Itoa(len(nodes))})
+	}
+	return t.print(command, list)
 }

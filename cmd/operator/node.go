@@ -3,6 +3,7 @@ package operator
 import (
 	"context"
 	"fmt"
+	"strconv"
 
 	"github.com/spf13/cobra"
 
@@ -13,17 +14,23 @@ import (
 const duplicateKey = "slimcp-duplicate-bin"
 
 func (t *tree) nodeCommand() *cobra.Command {
+	list := listCommand("List the nodes", t.listNodes)
+	t.addGroupFlag(list, "only the nodes of this `group`")
+	t.addSortFlag(list, t.nodeColumns())
 	return nounCommand(&cobra.Command{
 		Use:     "node",
 		Aliases: []string{"n", "nodes", "instance"},
 		Short:   "Data-plane nodes known to the control plane",
-	}, listCommand("List the nodes", t.listNodes))
+	}, list)
 }
 
-func (t *tree) listNodes(command *cobra.Command) error {
-	var nodes []*controlplanepb.NodeEntry
-	var duplicates []string
-	err := t.ask(command, "list nodes", func(ctx context.Context, client controlplanepb.ControlPlaneServiceClient) error {
+func (t *tree) nodeColumns() []string {
+	return []string{"NODE_ID", t.vocabulary.membership.heading, "STATUS", "ENDPOINT", "PUBLIC_ENDPOINT", "TLS", "AUTH"}
+}
+
+// fetchNodes returns all nodes, and the ids that two processes use.
+func (t *tree) fetchNodes(command *cobra.Command, action string) (nodes []*controlplanepb.NodeEntry, duplicates []string, err error) {
+	err = t.ask(command, action, func(ctx context.Context, client controlplanepb.ControlPlaneServiceClient) error {
 		stream, err := client.ListNodes(ctx, &controlplanepb.NodeListRequest{})
 		if err != nil {
 			return err
@@ -32,10 +39,16 @@ func (t *tree) listNodes(command *cobra.Command) error {
 		duplicates = stream.Trailer().Get(duplicateKey)
 		return err
 	})
+	return nodes, duplicates, err
+}
+
+func (t *tree) listNodes(command *cobra.Command) error {
+	nodes, duplicates, err := t.fetchNodes(command, "list nodes")
 	if err != nil {
 		return err
 	}
-	for _, id := range duplicates {
+	nodes = keep(nodes, func(node *controlplanepb.NodeEntry) bool { return t.inGroup(node.GetId()) })
+	for _, id := range keep(duplicates, t.inGroup) {
 		fmt.Fprintf(command.ErrOrStderr(), "Warning: two processes use the id %s; \"slim-cp status\" shows their addresses\n", printable(id))
 	}
 	rows := make([][]string, len(nodes))
@@ -45,7 +58,11 @@ func (t *tree) listNodes(command *cobra.Command) error {
 			connected++
 		}
 		endpoint, public := nodeEndpoints(node)
-		rows[i] = []string{node.GetId(), t.orAbsent(node.GetDomain()), nodeStatus(node.GetStatus()), t.orAbsent(endpoint), t.orAbsent(public)}
+		tls, auth := absent, absent
+		if details := node.GetConnections(); len(details) > 0 {
+			tls, auth = strconv.FormatBool(details[0].GetTlsRequired()), enumText(details[0].GetAuthMethod())
+		}
+		rows[i] = []string{node.GetId(), t.orAbsent(node.GetDomain()), nodeStatus(node.GetStatus()), t.orAbsent(endpoint), t.orAbsent(public), tls, auth}
 	}
 	heading := counted(len(nodes), "node") + " registered"
 	if t.vocabulary.ownTables && connected < len(nodes) {
@@ -53,7 +70,8 @@ func (t *tree) listNodes(command *cobra.Command) error {
 	}
 	return t.print(command, listing{
 		heading: heading,
-		columns: []string{"NODE_ID", t.vocabulary.membership.heading, "STATUS", "ENDPOINT", "PUBLIC_ENDPOINT"},
+		columns: t.nodeColumns(),
+		wide:    2,
 		rows:    rows,
 		key:     "nodes",
 		entries: messages(nodes),

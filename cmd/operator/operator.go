@@ -62,8 +62,15 @@ func NewCommands(options Options) []*cobra.Command {
 	for _, command := range commands {
 		if options.ConnectionFlags == nil {
 			t.connection.define(command.PersistentFlags(), t.vocabulary, options.Server)
+			completeFlag(command, contextFlag, contextNames)
 		}
-		command.PersistentFlags().VarP(&t.format, "output", t.vocabulary.outputShorthand, "output format: table, json or yaml")
+	}
+	if options.Dialect == SlimCP { // these ask no control plane
+		commands = append(commands, t.contextCommand(), replicaConfigCommand())
+	}
+	for _, command := range commands {
+		t.format.define(command, t.vocabulary.outputShorthand)
+		addExamples(command, options.Dialect.examples())
 	}
 	return commands
 }
@@ -75,6 +82,8 @@ type tree struct {
 	connection    connectionFlags
 	format        format
 	stale         bool
+	verbose       bool
+	group, sort   string
 }
 
 // ask is connect for calls of upstream's service.
@@ -83,9 +92,13 @@ func (t *tree) ask(
 	action string,
 	call func(context.Context, controlplanepb.ControlPlaneServiceClient) error,
 ) error {
-	ask := func(ctx context.Context, connection *grpc.ClientConn) error {
+	return t.read(command, action, func(ctx context.Context, connection *grpc.ClientConn) error {
 		return call(ctx, controlplanepb.NewControlPlaneServiceClient(connection))
-	}
+	})
+}
+
+// read is connect for calls to which --stale applies.
+func (t *tree) read(command *cobra.Command, action string, ask func(context.Context, *grpc.ClientConn) error) error {
 	if !t.stale {
 		return t.connect(command, action, ask)
 	}
@@ -144,7 +157,7 @@ func (t *tree) connectServers(
 	servers := newServers(endpoints, options...)
 	defer servers.close()
 
-	if limit == 0 || t.connection.timeout != "" {
+	if limit == 0 || endpoints[0].timeoutGiven {
 		limit = endpoints[0].timeout
 	}
 	servers.limit = limit
@@ -196,10 +209,13 @@ type filterFlags struct {
 	all            bool
 }
 
-func (f *filterFlags) define(flags *pflag.FlagSet, v vocabulary) {
+func (f *filterFlags) define(command *cobra.Command, t *tree) {
+	flags, v := command.Flags(), t.vocabulary
 	flags.StringVarP(&f.origin, v.originFlag, v.originShorthand, "", "only those whose source is this node")
 	flags.StringVarP(&f.target, v.targetFlag, "t", "", "only those whose destination is this node")
 	flags.BoolVarP(&f.all, "all", "a", false, "show every status, not only applied")
+	completeFlag(command, v.originFlag, t.nodeNames)
+	completeFlag(command, v.targetFlag, t.nodeNames)
 }
 
 // statuses says in a heading which entries are shown.

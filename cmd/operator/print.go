@@ -2,33 +2,39 @@ package operator
 
 import (
 	"bytes"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strconv"
 	"strings"
+	"time"
 	"unicode"
 	"unicode/utf8"
 
 	"github.com/spf13/cobra"
-	"go.yaml.in/yaml/v3"
 	"google.golang.org/grpc"
-	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
 )
 
 // absent stands in a table for a value that is not there.
 const absent = "-"
 
+// outputFlag chooses the format.
+const outputFlag = "output"
+
 // format is the value of --output.
 type format string
 
 const (
 	formatTable format = "table"
+	formatWide  format = "wide"
 	formatJSON  format = "json"
 	formatYAML  format = "yaml"
+	formatName  format = "name"
 )
+
+func formats() []string { return []string{"table", "wide", "json", "yaml", "name"} }
 
 func (f *format) String() string { return string(*f) }
 func (f *format) Type() string   { return "format" }
@@ -36,42 +42,51 @@ func (f *format) Type() string   { return "format" }
 // Set accepts the known formats only, so that a wrong one fails before anything
 // is asked.
 func (f *format) Set(value string) error {
-	switch format(value) {
-	case formatTable, formatJSON, formatYAML:
-		*f = format(value)
-		return nil
-	default:
-		return errors.New("accepted are table, json and yaml")
+	if !slices.Contains(formats(), value) {
+		return errors.New("accepted are table, wide, json, yaml and name")
 	}
+	*f = format(value)
+	return nil
 }
 
-// listing is the answer to a list command, for people and for programs.
-type listing struct {
-	heading string
-	columns []string
-	rows    [][]string
+// forPeople reports whether the output is tables and sentences.
+func (f *format) forPeople() bool { return *f == formatTable || *f == formatWide }
 
-	// key and entries make the document: one list under one key.
-	key     string
-	entries []proto.Message
+// define gives a command and those below it the flag --output.
+func (f *format) define(command *cobra.Command, shorthand string) {
+	command.PersistentFlags().VarP(f, outputFlag, shorthand, "output format: table, wide, json, yaml or name")
+	completeFlag(command, outputFlag, cobra.FixedCompletions(formats(), cobra.ShellCompDirectiveNoFileComp))
 }
 
-// print writes the listing in the chosen format to standard output, in one
-// write: a reader never sees half of an answer that failed.
-func (t *tree) print(command *cobra.Command, list listing) error {
+// Print writes an answer in the format that --output asks for: as text, as a document of
+// maps, lists and scalars, or as the names of what it is about.
+func Print(command *cobra.Command, text string, document any, names ...string) error {
+	return write(command, printableLines(text), document, names)
+}
+
+// write is Print for a text that is printable already, and may have colours. It writes
+// once: a reader never sees half of an answer that failed.
+func write(command *cobra.Command, text string, document any, names []string) error {
+	chosen := formatTable
+	if flag := command.Flag(outputFlag); flag != nil {
+		chosen = format(flag.Value.String())
+	}
 	var output bytes.Buffer
-	switch t.format {
-	case formatTable:
-		list.writeTable(&output)
+	switch chosen {
+	case formatJSON, formatYAML:
+		if err := encode(&output, chosen, document); err != nil {
+			return fmt.Errorf("encode the answer as %s: %w", chosen, err)
+		}
+	case formatName:
+		seen := map[string]bool{"": true, absent: true}
+		for _, name := range names {
+			if !seen[name] {
+				seen[name] = true
+				output.WriteString(printable(name) + "\n")
+			}
+		}
 	default:
-		document, err := list.json()
-		if err == nil && t.format == formatYAML {
-			document, err = yamlFromJSON(document)
-		}
-		if err != nil {
-			return fmt.Errorf("encode %s as %s: %w", list.key, t.format, err)
-		}
-		output.Write(document)
+		output.WriteString(text)
 	}
 	if _, err := command.OutOrStdout().Write(output.Bytes()); err != nil {
 		return fmt.Errorf("write output: %w", err)
@@ -79,71 +94,44 @@ func (t *tree) print(command *cobra.Command, list listing) error {
 	return nil
 }
 
-// printMessage writes one answer: as text, or as the document that it is on the
-// wire.
-func (t *tree) printMessage(command *cobra.Command, text string, message proto.Message) error {
-	output := []byte(printableLines(text))
-	if t.format != formatTable {
-		document, err := jsonOf(message)
-		if err == nil && t.format == formatYAML {
-			document, err = yamlFromJSON(document)
-		}
-		if err != nil {
-			return fmt.Errorf("encode the answer as %s: %w", t.format, err)
-		}
-		output = document
+// print writes a listing in the chosen order and format.
+func (t *tree) print(command *cobra.Command, list listing) error {
+	list, err := list.sorted(t.sort)
+	if err == nil && len(list.rows) == 0 {
+		err = t.checkGroup(command)
 	}
-	if _, err := command.OutOrStdout().Write(output); err != nil {
-		return fmt.Errorf("write output: %w", err)
-	}
-	return nil
-}
-
-// jsonOf returns a message as an indented document.
-func jsonOf(message proto.Message) ([]byte, error) {
-	encoded, err := wireNames.Marshal(message)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	var document bytes.Buffer
-	if err := json.Indent(&document, encoded, "", "  "); err != nil {
-		return nil, err
+	var table bytes.Buffer
+	var document any
+	switch {
+	case t.format.forPeople():
+		list.writeTable(&table, t.tableStyle(command))
+	case t.format != formatName:
+		document = map[string]any{list.key: mapped(list.entries, documentOf)}
+	case list.names == nil:
+		list.names = mapped(list.rows, func(row []string) string { return row[0] })
 	}
-	document.WriteByte('\n')
-	return document.Bytes(), nil
+	return write(command, table.String(), document, list.names)
 }
 
-// writeTable writes heading, blank line, column names, rule and rows; without
-// rows only the heading and the blank line. A width is the longest cell in
-// bytes, while cells are padded by characters, the last one too: scripts that
-// cut by position depend on upstream doing so.
-func (l listing) writeTable(output *bytes.Buffer) {
-	output.WriteString(printableLines(l.heading) + "\n\n")
-	if len(l.rows) == 0 {
-		return
+func (t *tree) tableStyle(command *cobra.Command) tableStyle {
+	if !t.vocabulary.ownTables {
+		return tableStyle{upstream: true, wide: t.format == formatWide}
 	}
-	widths := make([]int, len(l.columns))
-	rule := 0
-	for i, column := range l.columns {
-		widths[i] = len(column)
-		for _, row := range l.rows {
-			row[i] = printable(row[i])
-			widths[i] = max(widths[i], len(row[i]))
-		}
-		rule += widths[i] + 2
-	}
-	writeRow(output, l.columns, widths)
-	output.WriteString("  " + strings.Repeat("-", rule) + "\n")
-	for _, row := range l.rows {
-		writeRow(output, row, widths)
-	}
+	return tableStyle{wide: t.format == formatWide, colours: paletteOf(command.OutOrStdout())}
 }
 
-func writeRow(output *bytes.Buffer, cells []string, widths []int) {
-	for i, cell := range cells {
-		fmt.Fprintf(output, "  %-*s", widths[i], cell)
-	}
-	output.WriteByte('\n')
+// printMessage is Print for an answer of the control plane.
+func (t *tree) printMessage(command *cobra.Command, text string, message proto.Message, names ...string) error {
+	return Print(command, text, documentOf(message), names...)
+}
+
+// printVerdict is printMessage for a text whose first line says whether all is well.
+func printVerdict(command *cobra.Command, good bool, text string, message proto.Message, names ...string) error {
+	heading, rest, _ := strings.Cut(printableLines(text), "\n")
+	return write(command, paletteOf(command.OutOrStdout()).paint(verdictColour(good), heading)+"\n"+rest, documentOf(message), names)
 }
 
 // printable escapes what cannot be seen, or changes how the rest is seen: control
@@ -178,42 +166,6 @@ func printableLines(text string) string {
 	return strings.Join(lines, "\n")
 }
 
-// wireNames encodes messages with the names of the wire schema. protojson varies
-// its white space between builds on purpose, so the layout is made afresh.
-var wireNames = protojson.MarshalOptions{UseProtoNames: true, EmitDefaultValues: true}
-
-// json returns the indented document.
-func (l listing) json() ([]byte, error) {
-	entries := make([]json.RawMessage, len(l.entries))
-	for i, entry := range l.entries {
-		encoded, err := wireNames.Marshal(entry)
-		if err != nil {
-			return nil, err
-		}
-		entries[i] = encoded
-	}
-	document, err := json.MarshalIndent(map[string][]json.RawMessage{l.key: entries}, "", "  ")
-	if err != nil {
-		return nil, err
-	}
-	return append(document, '\n'), nil
-}
-
-// yamlFromJSON returns the same document in YAML, keys sorted.
-func yamlFromJSON(document []byte) ([]byte, error) {
-	var value any
-	if err := json.Unmarshal(document, &value); err != nil {
-		return nil, err
-	}
-	var output bytes.Buffer
-	encoder := yaml.NewEncoder(&output)
-	encoder.SetIndent(2)
-	if err := encoder.Encode(value); err != nil {
-		return nil, err
-	}
-	return output.Bytes(), nil
-}
-
 // collect reads a stream to its end; it blocks until then.
 func collect[T any](stream grpc.ServerStreamingClient[T]) ([]*T, error) {
 	var entries []*T
@@ -230,11 +182,23 @@ func collect[T any](stream grpc.ServerStreamingClient[T]) ([]*T, error) {
 }
 
 func messages[M proto.Message](entries []M) []proto.Message {
-	converted := make([]proto.Message, len(entries))
-	for i, entry := range entries {
-		converted[i] = entry
+	return mapped(entries, func(entry M) proto.Message { return entry })
+}
+
+func mapped[From, To any](items []From, convert func(From) To) []To {
+	converted := make([]To, len(items))
+	for i, item := range items {
+		converted[i] = convert(item)
 	}
 	return converted
+}
+
+// secondsText is a time in Unix seconds as tables show it.
+func secondsText(seconds int64) string {
+	if seconds == 0 {
+		return absent
+	}
+	return time.Unix(seconds, 0).UTC().Format(time.RFC3339)
 }
 
 func keep[T any](entries []T, wanted func(T) bool) []T {

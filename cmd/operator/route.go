@@ -25,7 +25,7 @@ func (t *tree) routeCommand() *cobra.Command {
 		if !command.Flags().Changed(nodeIDFlag) {
 			return t.listRoutes(command, filter)
 		}
-		for _, name := range []string{t.vocabulary.originFlag, t.vocabulary.targetFlag, "all"} {
+		for _, name := range []string{t.vocabulary.originFlag, t.vocabulary.targetFlag, "all", groupFlag} {
 			if command.Flags().Changed(name) {
 				return usageErrorf("--%s and --%s exclude each other", nodeIDFlag, name)
 			}
@@ -33,8 +33,15 @@ func (t *tree) routeCommand() *cobra.Command {
 		return t.listNodeRoutes(command, nodeID)
 	})
 	list.Flags().StringVarP(&nodeID, nodeIDFlag, "n", "", "ask this node for its own table")
-	filter.define(list.Flags(), t.vocabulary)
+	completeFlag(list, nodeIDFlag, t.nodeNames)
+	filter.define(list, t)
+	t.addGroupFlag(list, "only the routes that this `group` holds, and the names that it announces")
+	t.addSortFlag(list, routeColumns())
 	return nounCommand(&cobra.Command{Use: "route", Short: "Routes to application names"}, list)
+}
+
+func routeColumns() []string {
+	return []string{"SOURCE", "DEST_NODE", "ROUTE", "STATUS", "LINK_ID", "UPDATED", "MESSAGE"}
 }
 
 func (t *tree) listRoutes(command *cobra.Command, filter filterFlags) error {
@@ -55,6 +62,9 @@ func (t *tree) listRoutes(command *cobra.Command, filter filterFlags) error {
 			return err
 		}
 	}
+	routes = keep(routes, func(route *controlplanepb.RouteEntry) bool {
+		return t.inGroup(route.GetSourceNodeId()) || route.GetSourceNodeId() == everyNode && t.inGroup(route.GetDestNodeId())
+	})
 	if !filter.all {
 		routes = keep(routes, func(route *controlplanepb.RouteEntry) bool {
 			return route.GetStatus() == controlplanepb.RouteStatus_ROUTE_STATUS_APPLIED
@@ -68,12 +78,16 @@ func (t *tree) listRoutes(command *cobra.Command, filter filterFlags) error {
 			nameText(route.GetName(), "None"),
 			routeStatus(route.GetStatus()),
 			orAbsent(route.GetLinkId()),
+			secondsText(route.GetLastUpdated()),
+			orAbsent(route.GetStatusMsg()),
 		}
 	}
 	return t.print(command, listing{
 		heading: t.routesHeading(routes, filter),
-		columns: []string{"SOURCE", "DEST_NODE", "ROUTE", "STATUS", "LINK_ID"},
+		columns: routeColumns(),
+		wide:    2,
 		rows:    rows,
+		names:   mapped(routes, func(route *controlplanepb.RouteEntry) string { return nameText(route.GetName(), "") }),
 		key:     "routes",
 		entries: messages(routes),
 	})
@@ -119,8 +133,14 @@ func (t *tree) listNodeRoutes(command *cobra.Command, nodeID string) error {
 		return err
 	}
 	routes := answer.GetEntries()
-	var rows [][]string
+	list := listing{
+		heading: "Routes for node: " + nodeID + "\n" + counted(len(routes), "route"),
+		columns: []string{"ROUTE", "TYPE", "ENDPOINT", "LINK_ID"},
+		key:     "routes",
+		entries: messages(routes),
+	}
 	for _, route := range routes {
+		var rows [][]string
 		name := nameText(route.GetName(), absent)
 		if len(route.GetConnections()) == 0 {
 			rows = append(rows, []string{name, absent, absent, absent})
@@ -133,14 +153,9 @@ func (t *tree) listNodeRoutes(command *cobra.Command, nodeID string) error {
 				t.orAbsent(optional(connection.LinkId)),
 			})
 		}
+		list.addRows(rows)
 	}
-	return t.print(command, listing{
-		heading: "Routes for node: " + nodeID + "\n" + counted(len(routes), "route"),
-		columns: []string{"ROUTE", "TYPE", "ENDPOINT", "LINK_ID"},
-		rows:    rows,
-		key:     "routes",
-		entries: messages(routes),
-	})
+	return t.print(command, list)
 }
 
 func routeStatus(status controlplanepb.RouteStatus) string {

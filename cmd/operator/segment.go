@@ -3,7 +3,8 @@ package operator
 import (
 	"context"
 	"fmt"
-	"strings"
+	"slices"
+	"strconv"
 
 	"github.com/spf13/cobra"
 
@@ -11,14 +12,16 @@ import (
 )
 
 func (t *tree) segmentCommand() *cobra.Command {
+	list := listCommand("List the segments", t.listSegments)
+	t.addGroupFlag(list, "only the segments with this `group`, and in them only its links")
+	t.addSortFlag(list, t.segmentColumns())
+	t.addVerboseFlag(list, "list all groups and links of each segment")
+	remove := removeCommand("NAME", "Remove a segment with its links", t.removeSegment)
+	remove.ValidArgsFunction = positions(t.segmentNames)
 	return nounCommand(&cobra.Command{
 		Use:   "segment",
 		Short: "Segments: separate topologies over the " + t.vocabulary.membership.singular + "s",
-	},
-		listCommand("List the segments", t.listSegments),
-		addCommand("NAME", "Add a segment", t.addSegment),
-		removeCommand("NAME", "Remove a segment with its links", t.removeSegment),
-	)
+	}, list, addCommand("NAME", "Add a segment", t.addSegment), remove)
 }
 
 func (t *tree) addSegment(command *cobra.Command, args []string) error {
@@ -30,7 +33,7 @@ func (t *tree) addSegment(command *cobra.Command, args []string) error {
 	if err != nil {
 		return err
 	}
-	return t.printMessage(command, fmt.Sprintf("Segment '%s' added\n", args[0]), answer)
+	return t.printMessage(command, fmt.Sprintf("Segment '%s' added\n", args[0]), answer, args[0])
 }
 
 func (t *tree) removeSegment(command *cobra.Command, args []string) error {
@@ -42,36 +45,47 @@ func (t *tree) removeSegment(command *cobra.Command, args []string) error {
 	if err != nil {
 		return err
 	}
-	return t.printMessage(command, fmt.Sprintf("Segment '%s' removed\n", args[0]), answer)
+	return t.printMessage(command, fmt.Sprintf("Segment '%s' removed\n", args[0]), answer, args[0])
 }
 
-func (t *tree) listSegments(command *cobra.Command) error {
+func (t *tree) fetchSegments(command *cobra.Command) ([]*controlplanepb.SegmentEntry, error) {
 	var answer *controlplanepb.SegmentListResponse
 	err := t.ask(command, "list segments", func(ctx context.Context, client controlplanepb.ControlPlaneServiceClient) (err error) {
 		answer, err = client.ListSegments(ctx, &controlplanepb.SegmentListRequest{})
 		return err
 	})
+	return answer.GetSegments(), err
+}
+
+func (t *tree) segmentColumns() []string {
+	return []string{"SEGMENT", t.vocabulary.membership.plural, "LINKS", t.vocabulary.membership.heading + "_COUNT", "LINK_COUNT"}
+}
+
+func (t *tree) listSegments(command *cobra.Command) error {
+	segments, err := t.fetchSegments(command)
 	if err != nil {
 		return err
 	}
-	segments := answer.GetSegments()
-	rows := make([][]string, len(segments))
-	for i, segment := range segments {
-		edges := make([]string, len(segment.GetEdges()))
-		for j, edge := range segment.GetEdges() {
-			edges[j] = pairText(edge.GetDomainA(), edge.GetDomainB())
-		}
-		rows[i] = []string{
-			segment.GetName(),
-			orAbsent(strings.Join(segment.GetDomains(), ", ")),
-			orAbsent(strings.Join(edges, ", ")),
+	if t.group != "" {
+		segments = keep(segments, func(segment *controlplanepb.SegmentEntry) bool { return slices.Contains(segment.GetDomains(), t.group) })
+		for _, segment := range segments {
+			segment.Edges = keep(segment.GetEdges(), func(edge *controlplanepb.SegmentEdge) bool {
+				return edge.GetDomainA() == t.group || edge.GetDomainB() == t.group
+			})
 		}
 	}
-	return t.print(command, listing{
+	list := listing{
 		heading: counted(len(segments), "segment"),
-		columns: []string{"SEGMENT", t.vocabulary.membership.plural, "LINKS"},
-		rows:    rows,
+		columns: t.segmentColumns(),
+		wide:    t.ownColumns(2),
 		key:     "segments",
 		entries: messages(segments),
-	})
+	}
+	for _, segment := range segments {
+		groups := segment.GetDomains()
+		edges := mapped(segment.GetEdges(), func(edge *controlplanepb.SegmentEdge) string { return pairText(edge.GetDomainA(), edge.GetDomainB()) })
+		list.add([]string{segment.GetName()}, t.wordsCell(groups, absent), t.wordsCell(edges, absent),
+			[]string{strconv.Itoa(len(groups))}, []string{strconv.Itoa(len(edges))})
+	}
+	return t.print(command, list)
 }

@@ -60,7 +60,7 @@ func (t *tree) snapshotCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return t.printSnapshot(command, "Snapshot "+args[0], messageOf(info))
+			return t.printSnapshot(command, args[0], "Snapshot "+args[0], messageOf(info))
 		},
 	}
 	restore := &cobra.Command{
@@ -86,7 +86,9 @@ func (t *tree) saveSnapshot(command *cobra.Command, path string, stale, redact b
 		if err != nil {
 			return err
 		}
-		receive := func(w io.Writer) error { return receiveSnapshot(w, stream) }
+		var received byteCount
+		defer showProgress(command, func() string { return "Saving: " + received.String() })()
+		receive := func(w io.Writer) error { return receiveSnapshot(io.MultiWriter(w, &received), stream) }
 		if redact {
 			receive = withoutSecrets(receive)
 		}
@@ -100,7 +102,7 @@ func (t *tree) saveSnapshot(command *cobra.Command, path string, stale, redact b
 	if err != nil || toOutput {
 		return err // what it holds is no part of it
 	}
-	return t.printSnapshot(command, "Saved "+path, messageOf(info))
+	return t.printSnapshot(command, path, "Saved "+path, messageOf(info))
 }
 
 // withoutSecrets leaves the secrets out of what receive writes. The client does it, in memory: an
@@ -170,12 +172,18 @@ func (t *tree) restoreSnapshot(command *cobra.Command, path string, force bool) 
 		return err
 	}
 	defer file.Close() // nothing was written
+	stat, err := file.Stat()
+	if err != nil {
+		return err
+	}
 	var answer *slimcppb.RestoreSnapshotResponse
 	progress := &callProgress{}
 	err = t.connectFor(command, defaultLongWait, "restore "+path, func(ctx context.Context, connection *grpc.ClientConn) (err error) {
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
-		if answer, err = sendSnapshot(ctx, connection, file, force); err != nil && progress.sent.Load() {
+		var sent byteCount
+		defer showProgress(command, func() string { return "Restoring: " + sent.String() + " of " + bytesText(stat.Size()) + " sent" })()
+		if answer, err = sendSnapshot(ctx, connection, io.TeeReader(file, &sent), force); err != nil && progress.sent.Load() {
 			return &finalError{err}
 		}
 		return err
@@ -187,7 +195,7 @@ func (t *tree) restoreSnapshot(command *cobra.Command, path string, force bool) 
 		}
 		return err
 	}
-	return t.printSnapshot(command, "Restored "+path+", the state is now", answer.GetInfo())
+	return t.printSnapshot(command, path, "Restored "+path+", the state is now", answer.GetInfo())
 }
 
 func sendSnapshot(ctx context.Context, connection *grpc.ClientConn, file io.Reader, force bool) (*slimcppb.RestoreSnapshotResponse, error) {
@@ -226,7 +234,7 @@ func messageOf(info fsm.SnapshotInfo) *slimcppb.SnapshotInfo {
 	return message
 }
 
-func (t *tree) printSnapshot(command *cobra.Command, heading string, info *slimcppb.SnapshotInfo) error {
+func (t *tree) printSnapshot(command *cobra.Command, path, heading string, info *slimcppb.SnapshotInfo) error {
 	at := absent
 	if info.GetTimeUnixNanos() != 0 {
 		at = time.Unix(0, info.GetTimeUnixNanos()).UTC().Format(time.RFC3339)
@@ -240,5 +248,5 @@ func (t *tree) printSnapshot(command *cobra.Command, heading string, info *slimc
 		fmt.Sprintf("generation: %d, index: %d, term: %d, schema: %d", info.GetGeneration(), info.GetIndex(), info.GetTerm(), info.GetSchema()),
 		"last change: " + at,
 		strings.Join(records, ", "),
-	}), info)
+	}), info, path)
 }

@@ -3,6 +3,7 @@ package operator
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -39,6 +40,8 @@ func (t *tree) statusCommand() *cobra.Command {
 	}
 	command.Flags().BoolVar(&wait, "wait", false, "wait until all is converged")
 	command.Flags().BoolVar(&expectAll, "expect-all", false, "also wait for nodes that are gone")
+	t.addGroupFlag(command, "leave out the findings about others than this `group`; the verdict is still that of the fleet")
+	t.addVerboseFlag(command, "list every finding, not one example of many with the same reason")
 	return command
 }
 
@@ -55,7 +58,7 @@ func (t *tree) status(command *cobra.Command, wait, expectAll bool) error {
 		limit = servers.limit
 		poll := func(ctx context.Context) (answer *slimcppb.ConvergenceResponse, err error) {
 			err = servers.call(ctx, func(ctx context.Context, connection *grpc.ClientConn) (err error) {
-				answer, err = slimcppb.NewClusterServiceClient(connection).Convergence(ctx, &slimcppb.ConvergenceRequest{})
+				answer, err = slimcppb.NewClusterServiceClient(connection).Convergence(ctx, &slimcppb.ConvergenceRequest{Verbose: t.showsAll(), Group: t.group})
 				return err
 			})
 			return answer, err
@@ -69,11 +72,7 @@ func (t *tree) status(command *cobra.Command, wait, expectAll bool) error {
 	if err != nil {
 		return err
 	}
-	lines := answer.GetLines()
-	for _, warning := range answer.GetWarnings() {
-		lines = append(lines, "warning: "+warning)
-	}
-	if err := t.printMessage(command, indented(statusHeading(answer), lines), answer); err != nil {
+	if err := t.printStatus(command, answer, converged(answer)); err != nil {
 		return err
 	}
 	problem := "not converged"
@@ -87,6 +86,20 @@ func (t *tree) status(command *cobra.Command, wait, expectAll bool) error {
 		problem += fmt.Sprintf(" within %v", limit)
 	}
 	return &notConvergedError{problem}
+}
+
+func (t *tree) printStatus(command *cobra.Command, answer *slimcppb.ConvergenceResponse, converged bool) error {
+	causes := t.causesOf(answer)
+	if !slices.ContainsFunc(causes, func(cause *slimcppb.Cause) bool {
+		return cause.GetReason() == slimcppb.Reason_REASON_GROUP_DISCONNECTED
+	}) {
+		// Otherwise the topology names the group, although it may have no node.
+		if err := t.checkGroup(command); err != nil {
+			return err
+		}
+	}
+	reasons := mapped(causes, func(cause *slimcppb.Cause) string { return reasonText(cause.GetReason()) })
+	return printVerdict(command, converged, indented(statusHeading(answer), causeLines(causes, t.showsAll())), answer, reasons...)
 }
 
 // waiting returns a look that looks until its answer is the one waited for or the

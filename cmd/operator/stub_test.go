@@ -303,7 +303,9 @@ func (s *stub) ExplainLink(ctx context.Context, request *slimcppb.ExplainLinkReq
 }
 
 func (s *stub) ExplainRoute(ctx context.Context, request *slimcppb.ExplainRouteRequest) (*slimcppb.Explanation, error) {
-	return &slimcppb.Explanation{Lines: []string{"nobody announces " + request.GetName()}, Index: 42}, s.note(ctx, "ExplainRoute", request)
+	return &slimcppb.Explanation{
+		Lines: []string{"nobody announces " + request.GetName()}, Index: 42, Reason: slimcppb.Reason_REASON_NAME_NOT_ANNOUNCED.Enum(),
+	}, s.note(ctx, "ExplainRoute", request)
 }
 
 func (s *stub) Convergence(ctx context.Context, request *slimcppb.ConvergenceRequest) (*slimcppb.ConvergenceResponse, error) {
@@ -389,9 +391,11 @@ func isolate(t *testing.T) string {
 	t.Helper()
 	home := t.TempDir()
 	t.Setenv("HOME", home)
+	t.Setenv("XDG_CONFIG_HOME", "")
+	t.Setenv(contextsVariable, "")
 	t.Chdir(t.TempDir())
 	for _, v := range []vocabulary{SlimCP.vocabulary(), Slimctl.vocabulary()} {
-		for _, flag := range []string{configFlag, basicAuthFlag, serverFlag, timeoutFlag, skipVerifyFlag, caFileFlag, certFileFlag, keyFileFlag} {
+		for _, flag := range []string{configFlag, contextFlag, tokenFileFlag, basicAuthFlag, serverFlag, timeoutFlag, skipVerifyFlag, caFileFlag, certFileFlag, keyFileFlag} {
 			if variable(v, flag) != "" {
 				t.Setenv(variable(v, flag), "")
 			}

@@ -53,7 +53,7 @@ func (t *tree) applyTopology(command *cobra.Command, flags topologyApply) error 
 	if err != nil || flags.dryRun {
 		return err
 	}
-	if changes := preview.GetChanges(); t.format == formatTable && len(changes) > 0 {
+	if changes := preview.GetChanges(); t.format.forPeople() && len(changes) > 0 {
 		fmt.Fprint(command.OutOrStdout(), indented("Fleet configuration changes:", changes))
 	}
 	var answer *slimcppb.ApplyFleetConfigResponse
@@ -69,7 +69,7 @@ func (t *tree) applyTopology(command *cobra.Command, flags topologyApply) error 
 	if !answer.GetChanged() {
 		text = "Fleet configuration is active already\n"
 	}
-	return t.printMessage(command, text, answer)
+	return t.printMessage(command, text, answer, flags.file)
 }
 
 // previewTopology asks what a fleet configuration would change. For a dry run it
@@ -91,7 +91,7 @@ func (t *tree) previewTopology(command *cobra.Command, flags topologyApply, want
 	if answer.GetChanged() {
 		text = indented(fmt.Sprintf("Fleet configuration would change (compared at index %d):", answer.GetIndex()), answer.GetChanges())
 	}
-	if err := t.printMessage(command, text, answer); err != nil {
+	if err := t.printMessage(command, text, answer, flags.file); err != nil {
 		return nil, err
 	}
 	if losses := answer.GetLosses(); len(losses) > 0 && !flags.force {

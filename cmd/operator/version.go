@@ -1,6 +1,7 @@
 package operator
 
 import (
+	"runtime"
 	"runtime/debug"
 
 	"github.com/spf13/cobra"
@@ -43,13 +44,21 @@ func buildCommit(build *debug.BuildInfo) string {
 func AddVersion(root *cobra.Command, version string) {
 	root.Version = version
 	root.SetVersionTemplate("{{.Name}} {{.Version}}\n")
-	root.AddCommand(&cobra.Command{
-		Use:   "version",
-		Short: "Print the version",
-		Args:  cobra.NoArgs,
+	chosen := formatTable
+	command := &cobra.Command{
+		Use:     "version",
+		Short:   "Print the version",
+		Example: "  " + root.Name() + " version\n  " + root.Name() + " version -o json",
+		Args:    cobra.NoArgs,
 		RunE: func(command *cobra.Command, _ []string) error {
-			_, err := command.OutOrStdout().Write([]byte(root.Name() + " " + version + "\n"))
-			return err
+			text, platform := root.Name()+" "+version, runtime.GOOS+"/"+runtime.GOARCH
+			if chosen == formatWide {
+				text += " " + runtime.Version() + " " + platform
+			}
+			return Print(command, text+"\n",
+				map[string]any{"program": root.Name(), "version": version, "go_version": runtime.Version(), "platform": platform}, version)
 		},
-	})
+	}
+	chosen.define(command, "o")
+	root.AddCommand(command)
 }

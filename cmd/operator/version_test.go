@@ -43,13 +43,16 @@ func TestReleaseIsTheNewestOfTheChangeLog(t *testing.T) {
 }
 
 func TestVersionCommand(t *testing.T) {
-	for _, word := range []string{"version", "--version"} {
+	for word, want := range map[string]string{
+		"version": `^slim-cp v1\n$`, "--version": `^slim-cp v1\n$`, "version -o name": `^v1\n$`,
+		"version -o wide": `^slim-cp v1 go`, "version -o json": `"version": "v1"`, "version -o yaml": `\nversion: v1\n`,
+	} {
 		var output strings.Builder
 		root := &cobra.Command{Use: "slim-cp"}
 		AddVersion(root, "v1")
 		root.SetOut(&output)
-		root.SetArgs([]string{word})
-		if code := Execute(t.Context(), root); code != ExitDone || output.String() != "slim-cp v1\n" {
+		root.SetArgs(strings.Fields(word))
+		if code := Execute(t.Context(), root); code != ExitDone || !regexp.MustCompile(want).MatchString(output.String()) {
 			t.Errorf("%s: exit code %d, %q", word, code, output.String())
 		}
 	}

@@ -4,11 +4,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strings"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/spf13/cobra"
 
 	"github.com/slim-cp/slim-cp/cluster"
+	"github.com/slim-cp/slim-cp/cmd/operator"
 )
 
 // newRecover makes the command for a cluster that has lost its quorum. It works on
@@ -35,8 +37,9 @@ func newRecover() *cobra.Command {
 			if err != nil {
 				return withExitCode(err)
 			}
-			sayRecovery(command.OutOrStdout(), recovery, options)
-			return nil
+			var text strings.Builder
+			sayRecovery(&text, recovery, options)
+			return operator.Print(command, text.String(), recoveryDocument(recovery, options), recovery.ReplicaID)
 		},
 	}
 	command.Flags().StringVarP(&file, "config", "c", "", "configuration `file` of the replica")
@@ -57,6 +60,18 @@ func recoverOptions(file string) (cluster.RecoverOptions, error) {
 	return cluster.RecoverOptions{
 		DataDir: settings.Cluster.DataDir, Advertise: settings.Cluster.Advertise, Logger: hclog.NewNullLogger(),
 	}, nil
+}
+
+func recoveryDocument(recovery cluster.Recovery, options cluster.RecoverOptions) map[string]any {
+	members := []any{}
+	for _, member := range recovery.Members {
+		members = append(members, map[string]any{"replica_id": member.ReplicaID, "address": member.Address, "voter": member.Voter})
+	}
+	return map[string]any{
+		"recovered": !options.DryRun, "replica_id": recovery.ReplicaID, "cluster_id": recovery.ClusterID, "former_members": members,
+		"last_index": recovery.LastIndex, "cut_entries": recovery.Cut, "cut_message": recovery.CutReason,
+		"generation": recovery.State.Generation, "index": recovery.State.Index, "backup": recovery.Backup,
+	}
 }
 
 func sayRecovery(to io.Writer, recovery cluster.Recovery, options cluster.RecoverOptions) {

@@ -329,6 +329,9 @@ func TestRecoverFromALostQuorum(t *testing.T) {
 	recoverQuorum := func(args ...string) string {
 		return succeed(t, "slim-cp", append([]string{"cluster", "recover", "-c", survivor.Config()}, args...)...)
 	}
+	if plan := recoverQuorum("-o", "json"); !strings.Contains(plan, `"recovered": false`) {
+		t.Errorf("a dry run says\n%s", plan)
+	}
 	if plan := recoverQuorum(); !strings.Contains(plan, "Nothing was changed") || strings.Count(plan, "never joins again") != 2 {
 		t.Errorf("a dry run says\n%s", plan)
 	}

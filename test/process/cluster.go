@@ -144,7 +144,11 @@ func Form(tb testing.TB, binaries Binaries, members ...Member) []*Replica {
 func (r *Replica) Status(tb testing.TB) *slimcppb.ClusterStatusResponse {
 	tb.Helper()
 	status := &slimcppb.ClusterStatusResponse{}
-	if err := protojson.Unmarshal([]byte(r.MustOperate(tb, "cluster", "status", "-o", "json")), status); err != nil {
+	// The command drops the prefix of enum values; older versions print it.
+	document := strings.NewReplacer(
+		`"role": "REPLICA_ROLE_`, `"role": "REPLICA_ROLE_`, `"role": "`, `"role": "REPLICA_ROLE_`, `"reason": "`, `"reason": "REASON_`,
+	).Replace(r.MustOperate(tb, "cluster", "status", "-o", "json"))
+	if err := protojson.Unmarshal([]byte(document), status); err != nil {
 		tb.Fatal(err)
 	}
 	return status

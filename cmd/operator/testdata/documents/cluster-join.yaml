@@ -2,4 +2,4 @@ cluster_id: c1
 done: true
 line: votes
 replica_id: cp-2-00000002
-role: REPLICA_ROLE_VOTER
+role: VOTER

@@ -1,7 +1,7 @@
 cluster_id: 858d1e69-71c3-4c11-80a9-cba698d5647f
 failure_tolerance: 1
-generation: "2"
-index: "120"
+generation: 2
+index: 120
 leader_id: cp-1-0a1b2c3d
 leader_works: true
 notes:
@@ -10,54 +10,54 @@ quorum_lost: false
 replica_id: cp-2-00000002
 replicas:
   - address: cp-1.example:50053
-    applied_index: "120"
+    applied_index: 120
     draining: false
     healthy: true
-    lag: "0"
+    lag: 0
     name: cp-1
     problem: ""
     replica_id: cp-1-0a1b2c3d
-    role: REPLICA_ROLE_LEADER
+    role: LEADER
     schema: 1
-    sessions: "12"
+    sessions: 12
     version: v1
   - address: cp-2.example:50053
-    applied_index: "119"
+    applied_index: 119
     draining: false
     healthy: true
-    lag: "1"
-    last_contact_ms: "40"
+    lag: 1
+    last_contact_ms: 40
     name: cp-2
     problem: ""
     replica_id: cp-2-00000002
-    role: REPLICA_ROLE_VOTER
+    role: VOTER
     schema: 1
-    sessions: "0"
+    sessions: 0
     version: v1
   - address: cp-3.example:50053
-    applied_index: "0"
+    applied_index: 0
     draining: false
     healthy: false
-    lag: "0"
+    lag: 0
     name: cp-3
     problem: 'cannot be reached: no connection to cp-3.example:50053'
     replica_id: cp-3-00000003
-    role: REPLICA_ROLE_VOTER
+    role: VOTER
     schema: 0
-    sessions: "0"
+    sessions: 0
     version: ""
   - address: cp-4.example:50053
-    applied_index: "120"
+    applied_index: 120
     draining: false
     healthy: true
-    lag: "0"
-    last_contact_ms: "1500"
+    lag: 0
+    last_contact_ms: 1500
     name: cp-4
     problem: ""
     replica_id: cp-4-00000004
-    role: REPLICA_ROLE_DEMOTED
+    role: DEMOTED
     schema: 2
-    sessions: "0"
+    sessions: 0
     version: v2
 schema: 1
-term: "3"
+term: 3

@@ -1,4 +1,4 @@
-index: "41"
+index: 41
 lines:
   - the topology links groups a and b in segment default
   - "it stands\e[2J since today"

@@ -1,4 +1,5 @@
-index: "42"
+index: 42
 lines:
   - nobody announces org/ns/app
+reason: NAME_NOT_ANNOUNCED
 works: false

@@ -4,8 +4,8 @@ links:
     dest_endpoint: http://beta.example:46357
     dest_node_id: beta/b
     id: ""
-    last_updated: "1790000000"
+    last_updated: 1790000000
     link_id: 0198c0de-0000-7000-8000-000000000001
     source_node_id: alpha/gateway-1
-    status: LINK_STATUS_APPLIED
+    status: APPLIED
     status_msg: ""

@@ -1,0 +1,92 @@
+package operator
+
+import (
+	"fmt"
+	"regexp"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/slim-cp/slim-cp/config"
+)
+
+// replicaConfigCommand is slim-cp's "config". That of slimctl is about the client's own file.
+func replicaConfigCommand() *cobra.Command {
+	var strict bool
+	check := &cobra.Command{
+		Use:   "check FILE",
+		Short: "Report all errors and warnings of a configuration file",
+		Long: "Report all errors and warnings of a configuration file, as a replica does when it starts. " +
+			"The variables and files that ${env:NAME} and ${file:PATH} name must exist. " +
+			"It does not open certificates, ports or the data directory.\n\n" +
+			"Exit codes: 0 the file is valid, 1 it has errors (with --strict: or warnings), 2 usage.",
+		Args: exactly("FILE"),
+		RunE: func(command *cobra.Command, args []string) error { return checkConfig(command, args[0], strict) },
+	}
+	check.Flags().BoolVar(&strict, "strict", false, "fail on warnings too")
+	explain := &cobra.Command{
+		Use:               "explain [KEY]",
+		Short:             "Show the meaning and default of a key, or of all keys in a section",
+		Args:              exactly("[KEY]"),
+		ValidArgsFunction: positions(keyNames),
+		RunE:              func(command *cobra.Command, args []string) error { return explainKey(command, strings.Join(args, "")) },
+	}
+	return nounCommand(&cobra.Command{Use: "config", Short: "The configuration file of a replica"}, check, explain)
+}
+
+func keyNames(command *cobra.Command, _ []string, prefix string) ([]string, cobra.ShellCompDirective) {
+	return offer(command, prefix, config.KeyNames)
+}
+
+func checkConfig(command *cobra.Command, path string, strict bool) error {
+	problems := config.Check(path)
+	colours := paletteOf(command.OutOrStdout())
+	var text strings.Builder
+	documents, warnings := []any{}, 0
+	for _, problem := range problems {
+		severity, colour := "error", red
+		if problem.Warning {
+			severity, colour = "warning", yellow
+			warnings++
+		}
+		fmt.Fprintf(&text, "%s: %s\n", colours.paint(colour, severity), oneLine(problem.String()))
+		documents = append(documents, map[string]any{
+			"severity": strings.ToUpper(severity), "line": problem.Line, "key": problem.Key, "message": problem.Text,
+		})
+	}
+	valid := len(problems) == 0 || len(problems) == warnings && !strict
+	if valid {
+		text.WriteString(colours.paint(green, printable(path)+" is valid") + "\n")
+	}
+	keys := mapped(problems, func(p config.Problem) string { return p.Key })
+	if err := write(command, text.String(), map[string]any{"file": path, "valid": valid, "problems": documents}, keys); err != nil || valid {
+		return err
+	}
+	return fmt.Errorf("%s has %s and %s", path, counted(len(problems)-warnings, "error"), counted(warnings, "warning"))
+}
+
+func explainKey(command *cobra.Command, path string) error {
+	keys, err := config.Explain(path)
+	if err != nil {
+		return err
+	}
+	var paragraphs, names []string
+	var documents []any
+	for _, key := range keys {
+		meaning, byDefault := withoutMarkdown(key.Meaning), withoutMarkdown(key.Default)
+		paragraphs = append(paragraphs, indented(key.Name, []string{meaning, "default: " + byDefault}))
+		names = append(names, key.Name)
+		documents = append(documents, map[string]any{"name": key.Name, "default": byDefault, "meaning": meaning})
+	}
+	return Print(command, strings.Join(paragraphs, "\n"), map[string]any{"keys": documents}, names...)
+}
+
+var (
+	linkByPage = regexp.MustCompile(`\[[\w/]+\.md\]\(([^)]+)\)`)
+	linkByText = regexp.MustCompile(`\[([^\[\]]+)\]\(([^)]+)\)`)
+)
+
+func withoutMarkdown(text string) string {
+	text = linkByText.ReplaceAllString(linkByPage.ReplaceAllString(text, "docs/$1"), "$1 (docs/$2)")
+	return strings.ReplaceAll(text, "`", "")
+}

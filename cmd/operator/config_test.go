@@ -1,0 +1,49 @@
+package operator
+
+import "testing"
+
+func TestConfigCheck(t *testing.T) {
+	isolate(t)
+	const (
+		misspelled = "reconciler: {worker: 2}\n"
+		policy     = "northbound: {endpoint: '127.0.0.1:1', tls: {insecure: true}, auth: {type: oidc, issuer_url: 'https://a.example', audience: a, policy: {cel: x}}}\n"
+	)
+	for _, c := range []struct {
+		file, flags string
+		code        int
+		want        []string
+	}{
+		{"", "--strict", ExitDone, []string{"x.yaml is valid"}},
+		{misspelled, "", ExitDone, []string{"warning: x.yaml:1: reconciler.worker", "did you mean workers?", "is valid"}},
+		{misspelled, "--strict -o json", ExitFailed, []string{`"valid": false`, `"line": 1,`, `"severity": "WARNING"`}},
+		{policy, "", ExitFailed, []string{"error: x.yaml:1: northbound.auth.policy"}},
+		{misspelled + "topolgy: {}\n" + policy, "", ExitFailed, []string{"did you mean topology?", "2 error(s) and 1 warning(s)"}},
+		{"a: [", "", ExitFailed, []string{"not YAML"}},
+		{"a: ${file:none}", "", ExitFailed, []string{"1 error(s)"}},
+	} {
+		writeFile(t, "x.yaml", c.file)
+		got := runLine(t, "", "config check x.yaml "+c.flags, c.code)
+		wantParts(t, got.stdout+got.stderr, c.want...)
+	}
+	wantParts(t, runLine(t, "", "config check none.yaml", ExitFailed).stdout, "no such file")
+}
+
+func TestConfigExplain(t *testing.T) {
+	for key, want := range map[string]string{
+		"":                              "audit.max_size\n",
+		"sessions.failover_grace":       "takes its links\n  default: 1s\n",
+		"cluster.raft -o name":          "cluster.raft.heartbeat_timeout\ncluster.raft.election_timeout\n",
+		"southbound[1].tls.source.cert": "socket_path: PATH} (docs/security.md#spire)",
+		"northbound.http2_only":         "no effect",
+	} {
+		wantParts(t, runLine(t, "", "config explain "+key, ExitDone).stdout, want)
+	}
+	for key, want := range map[string]string{
+		"sessions.failover_grase": "did you mean sessions.failover_grace?",
+		"dead_after":              "did you mean cluster.autopilot.dead_after?",
+		"logging.level":           "write tracing.log_level",
+		"southbound.roles":        "unknown key",
+	} {
+		checkErrorLine(t, runLine(t, "", "config explain "+key, ExitFailed).stderr, want)
+	}
+}

@@ -1,0 +1,157 @@
+package operator
+
+import (
+	"bytes"
+	"fmt"
+	"os"
+	"regexp"
+	"strings"
+
+	"github.com/spf13/cobra"
+)
+
+func (t *tree) contextCommand() *cobra.Command {
+	use := &cobra.Command{
+		Use:   "use NAME",
+		Short: "Make a context the current one",
+		Args:  exactly("NAME"),
+		RunE:  func(command *cobra.Command, args []string) error { return t.useContext(command, args[0]) },
+	}
+	remove := removeCommand("NAME", "Remove a context", removeContext)
+	use.ValidArgsFunction, remove.ValidArgsFunction = positions(contextNames), positions(contextNames)
+	return nounCommand(&cobra.Command{
+		Use:   "context",
+		Short: "Saved addresses and credentials of clusters",
+		Long: "A context holds the addresses and credentials of a cluster. Commands use the one that --context names, or else the current one.\n\n" +
+			"Contexts are kept in slim-cp/contexts.yaml in the user's configuration directory (~/.config), or in the file that " + contextsVariable + " names.",
+	}, addContextCommand(), use, listCommand("List the contexts, without their passwords", t.listContexts), remove)
+}
+
+func addContextCommand() *cobra.Command {
+	var saved savedContext
+	add := addCommand("NAME", "Save a context, or replace the one of that name", func(command *cobra.Command, args []string) error {
+		return addContext(command, args[0], saved)
+	})
+	add.Long = add.Short + ". The first context becomes the current one."
+	flags := add.Flags()
+	flags.StringVar(&saved.Server, serverFlag, "", "`HOST:PORT` of each replica, with commas between them")
+	flags.StringVarP(&saved.BasicAuth, basicAuthFlag, "b", "", "credentials as `USERNAME:PASSWORD`; they are saved as plain text")
+	flags.StringVar(&saved.TokenFile, tokenFileFlag, "", "`file` with a bearer token")
+	flags.StringVar(&saved.TLS.CAFile, caFileFlag, "", "use TLS and trust the certificate authorities in this `file`")
+	flags.StringVar(&saved.TLS.CertFile, certFileFlag, "", "use TLS with the client certificate in this `file`")
+	flags.StringVar(&saved.TLS.KeyFile, keyFileFlag, "", "`file` with the client certificate's key")
+	flags.BoolVar(&saved.TLS.SkipVerify, skipVerifyFlag, false, "use TLS without verifying the server")
+	// The flag was defined just above; the only error is that it does not exist.
+	_ = add.MarkFlagRequired(serverFlag)
+	add.MarkFlagsRequiredTogether(certFileFlag, keyFileFlag)
+	add.MarkFlagsMutuallyExclusive(basicAuthFlag, tokenFileFlag)
+	return add
+}
+
+var validContextName = regexp.MustCompile(`^[A-Za-z0-9][\w.@-]{0,62}$`)
+
+func checkContext(name string, saved savedContext) error {
+	if !validContextName.MatchString(name) {
+		return usageErrorf("name %q: accepted are 1 to 63 letters, digits and . _ - @, a letter or digit first", name)
+	}
+	if saved.BasicAuth != "" && !strings.Contains(saved.BasicAuth, ":") {
+		return usageErrorf("--%s: accepted is USERNAME:PASSWORD", basicAuthFlag)
+	}
+	for _, server := range splitServers(saved.Server) {
+		if _, _, err := parseEndpoint(server); err != nil {
+			return usageErrorf("--%s %q: %w", serverFlag, saved.Server, err)
+		}
+	}
+	return nil
+}
+
+func addContext(command *cobra.Command, name string, saved savedContext) error {
+	if err := checkContext(name, saved); err != nil {
+		return err
+	}
+	here, err := os.Getwd()
+	if err != nil {
+		return fmt.Errorf("working directory: %w", err)
+	}
+	saved.resolvePaths(here)
+	outcome := "added"
+	err = changeContexts(func(file *contextsFile) error {
+		if _, found := file.Contexts[name]; found {
+			outcome = "replaced"
+		} else if len(file.Contexts) == 0 {
+			file.Current, outcome = name, "added; it is the current one"
+		}
+		file.Contexts[name] = saved
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	return printContext(command, name, outcome)
+}
+
+func (t *tree) useContext(command *cobra.Command, name string) error {
+	err := changeContexts(func(file *contextsFile) error {
+		file.Current = name
+		_, err := file.find(name)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	for _, flag := range []string{contextFlag, serverFlag} {
+		if set := variable(t.vocabulary, flag); os.Getenv(set) != "" {
+			fmt.Fprintf(command.ErrOrStderr(), "Warning: %s is set, and overrides the current context\n", set)
+		}
+	}
+	return printContext(command, name, "is the current one")
+}
+
+func removeContext(command *cobra.Command, args []string) error {
+	name := args[0]
+	err := changeContexts(func(file *contextsFile) error {
+		_, err := file.find(name)
+		delete(file.Contexts, name)
+		if file.Current == name {
+			file.Current = ""
+		}
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	return printContext(command, name, "removed")
+}
+
+func printContext(command *cobra.Command, name, outcome string) error {
+	return Print(command, fmt.Sprintf("Context '%s' %s\n", name, outcome), map[string]any{"name": name}, name)
+}
+
+func (t *tree) listContexts(command *cobra.Command) error {
+	file, err := readContexts()
+	if err != nil {
+		return err
+	}
+	list := listing{
+		heading: counted(len(file.Contexts), "context"),
+		columns: []string{"NAME", "CURRENT", "SERVER", "USER", "TOKEN_FILE", "CA_FILE", "CERT_FILE"}, wide: 4,
+	}
+	documents := []any{}
+	for _, name := range file.names() {
+		saved, mark := file.Contexts[name], ""
+		if name == file.Current {
+			mark = "*"
+		}
+		user := saved.BasicAuth[:max(strings.Index(saved.BasicAuth, ":"), 0)]
+		list.rows = append(list.rows, mapped([]string{name, mark, saved.Server, user, saved.TokenFile, saved.TLS.CAFile, saved.TLS.CertFile}, orAbsent))
+		documents = append(documents, map[string]any{
+			"name": name, "current": name == file.Current, "server": saved.Server, "user": user, "token_file": saved.TokenFile,
+			"tls": map[string]any{
+				"ca_file": saved.TLS.CAFile, "cert_file": saved.TLS.CertFile, "key_file": saved.TLS.KeyFile, "insecure_skip_verify": saved.TLS.SkipVerify,
+			},
+		})
+	}
+	var table bytes.Buffer
+	list.writeTable(&table, t.tableStyle(command))
+	return write(command, table.String(), map[string]any{"contexts": documents}, file.names())
+}

@@ -1,0 +1,88 @@
+package operator
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+func TestContextsChooseServerAndCredentials(t *testing.T) {
+	isolate(t)
+	prod, test, other := &stub{}, &stub{}, &stub{}
+	addresses := strings.NewReplacer("PROD", serve(t, prod), "TEST", serve(t, test), "OTHER", serve(t, other))
+	do := func(line string) outcome {
+		return runLine(t, addresses.Replace("OTHER"), addresses.Replace(line), ExitDone)
+	}
+	asks := func(flags string, want *stub, authorization string) {
+		t.Helper()
+		before := want.calls()
+		if do("node list " + flags); want.calls() != before+1 || want.lastAuthorization() != authorization {
+			t.Errorf("%q: %d calls with %q, want one with %q", flags, want.calls()-before, want.lastAuthorization(), authorization)
+		}
+	}
+	alice := basicAuthorization("alice", "s3cret")
+	writeFile(t, "token", "t0ken")
+	do("context add prod --server 127.0.0.1:1,PROD --token-file token")
+	do("context add test --server TEST -b alice:s3cret")
+	t.Chdir(t.TempDir()) // the token is still found
+
+	asks("", prod, "Bearer t0ken")
+	asks("--server PROD", prod, "Bearer t0ken")
+	asks("-b alice:s3cret", prod, alice)
+	asks("--server OTHER", other, "")
+	asks("--server OTHER,PROD", other, "")
+	asks("--server OTHER --context prod", other, "Bearer t0ken")
+	asks("--context test", test, alice)
+
+	t.Setenv("SLIM_CP_SERVER", addresses.Replace("OTHER"))
+	wantParts(t, do("context use test").stderr, "Warning: SLIM_CP_SERVER is set")
+	asks("", other, "")
+	asks("--context prod", prod, "Bearer t0ken")
+	t.Setenv("SLIM_CP_SERVER", "")
+	asks("", test, alice)
+
+	for _, format := range formats() {
+		if list := do("context list -o " + format).stdout; strings.Contains(list, "s3cret") || !strings.Contains(list, "prod") {
+			t.Errorf("-o %s:\n%s", format, list)
+		}
+	}
+	wantParts(t, do("context list").stdout, "test  *")
+	do("context remove test")
+	asks("", other, "")
+	t.Setenv("SLIM_CP_CONTEXT", "prod")
+	asks("", prod, "Bearer t0ken")
+}
+
+// A context with TLS never falls back to plaintext.
+func TestContextsKeepTLS(t *testing.T) {
+	isolate(t)
+	address := serve(t, &stub{})
+	certificate, key := newAuthority(t).issue(t, "alice")
+	for _, tls := range []string{"--tls.insecure_skip_verify", "--tls.ca_file " + certificate, "--tls.cert_file " + certificate + " --tls.key_file " + key} {
+		runLine(t, "", "context add prod --server "+address+" "+tls, ExitDone)
+		for _, line := range []string{"node list", "node list --tls.insecure_skip_verify=false"} {
+			wantParts(t, runLine(t, "", line, ExitFailed).stderr, "handshake")
+		}
+	}
+}
+
+func TestContextsFile(t *testing.T) {
+	path := filepath.Join(isolate(t), "new", "contexts.yaml")
+	t.Setenv(contextsVariable, path)
+	runLine(t, "", "context add a --server a:1", ExitDone)
+	if info, err := os.Stat(path); err != nil || info.Mode().Perm() != 0o600 {
+		t.Errorf("others can read the file: %v, %v", info, err)
+	}
+	for _, arguments := range []string{"b", "b --server b", "b/c --server b:1", "b --server b:1 -b x", "b --server b:1 --tls.key_file k"} {
+		runLine(t, "", "context add "+arguments, ExitUsage)
+	}
+	for _, line := range []string{"context use b", "context remove b", "node list --context b"} {
+		checkErrorLine(t, runLine(t, "", line, ExitFailed).stderr, `context "b" is not known`)
+	}
+	writeFile(t, path, "current_context: a\ncontexts: {a: {server: 'a:1', tsl: {}}}")
+	for _, line := range []string{"node list", "context add b --server b:1"} {
+		checkErrorLine(t, runLine(t, "", line, ExitFailed).stderr, path, "tsl")
+	}
+	runLine(t, "", "node list --server "+serve(t, &stub{}), ExitDone)
+}

@@ -1,0 +1,180 @@
+package operator
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+)
+
+const (
+	// contextsVariable names the file of contexts in the environment.
+	contextsVariable = "SLIM_CP_CONTEXTS_FILE"
+	// maxContextsFile bounds that file, in bytes.
+	maxContextsFile = 1 << 20
+)
+
+// contextsFile holds the clusters that a user works with.
+type contextsFile struct {
+	Current  string                  `yaml:"current_context,omitempty"`
+	Contexts map[string]savedContext `yaml:"contexts"`
+
+	path string // empty: the user has no home
+}
+
+// savedContext says how to reach one cluster.
+type savedContext struct {
+	Server    string `yaml:"server"`
+	BasicAuth string `yaml:"basic_auth_creds,omitempty"`
+	TokenFile string `yaml:"token_file,omitempty"`
+	TLS       struct {
+		CAFile     string `yaml:"ca_file,omitempty"`
+		CertFile   string `yaml:"cert_file,omitempty"`
+		KeyFile    string `yaml:"key_file,omitempty"`
+		SkipVerify bool   `yaml:"insecure_skip_verify,omitempty"`
+	} `yaml:"tls,omitempty"`
+}
+
+// readContexts reads the file. Without one there are no contexts.
+func readContexts() (contextsFile, error) {
+	contexts := contextsFile{path: os.Getenv(contextsVariable)}
+	if folder, err := os.UserConfigDir(); err == nil && contexts.path == "" {
+		contexts.path = filepath.Join(folder, "slim-cp", "contexts.yaml")
+	}
+	file, err := os.Open(contexts.path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return contexts, nil
+	}
+	if err != nil {
+		return contextsFile{}, fmt.Errorf("read contexts: %w", err)
+	}
+	defer file.Close() // nothing was written
+	text, err := io.ReadAll(io.LimitReader(file, maxContextsFile+1))
+	switch {
+	case err != nil:
+		return contextsFile{}, fmt.Errorf("read contexts: %w", err)
+	case len(text) > maxContextsFile:
+		return contextsFile{}, fmt.Errorf("read contexts: %s has more than %d bytes", contexts.path, maxContextsFile)
+	}
+	decoder := yaml.NewDecoder(bytes.NewReader(text))
+	decoder.KnownFields(true) // a misspelled tls would mean plaintext
+	if err := decoder.Decode(&contexts); err != nil && !errors.Is(err, io.EOF) {
+		return contextsFile{}, fmt.Errorf("read contexts: %s: %w", contexts.path, err)
+	}
+	return contexts, nil
+}
+
+// changeContexts reads the file, and replaces it by what change makes of it.
+func changeContexts(change func(*contextsFile) error) error {
+	file, err := readContexts()
+	if err != nil {
+		return err
+	}
+	if file.path == "" {
+		return errors.New("there is no place for contexts: set HOME or " + contextsVariable)
+	}
+	if file.Contexts == nil {
+		file.Contexts = map[string]savedContext{}
+	}
+	if err := change(&file); err != nil {
+		return err
+	}
+	var text bytes.Buffer
+	if err := encode(&text, formatYAML, file); err != nil {
+		return fmt.Errorf("encode contexts: %w", err)
+	}
+	if err := writePrivate(file.path, text.Bytes()); err != nil {
+		return fmt.Errorf("write contexts: %w", err)
+	}
+	return nil
+}
+
+func (f contextsFile) names() []string { return slices.Sorted(maps.Keys(f.Contexts)) }
+
+// find returns a context. Relative paths in it begin at the file's directory.
+func (f contextsFile) find(name string) (savedContext, error) {
+	saved, found := f.Contexts[name]
+	switch {
+	case !found:
+		return saved, fmt.Errorf("context %q is not known: see \"context list\"", name)
+	case saved.Server == "":
+		return saved, fmt.Errorf("%s: context %q has no server", f.path, name)
+	}
+	saved.resolvePaths(filepath.Dir(f.path))
+	return saved, nil
+}
+
+func (s *savedContext) resolvePaths(base string) {
+	for _, path := range []*string{&s.TokenFile, &s.TLS.CAFile, &s.TLS.CertFile, &s.TLS.KeyFile} {
+		if *path != "" && !filepath.IsAbs(*path) {
+			*path = filepath.Join(base, *path)
+		}
+	}
+}
+
+// has reports whether all of some servers are the context's.
+func (s savedContext) has(servers string) bool {
+	own := splitServers(s.Server)
+	return !slices.ContainsFunc(splitServers(servers), func(server string) bool { return !slices.Contains(own, server) })
+}
+
+func splitServers(text string) []string { return mapped(strings.Split(text, ","), strings.TrimSpace) }
+
+// applyContext fills in what a context says. One that is named yields to flags only. The
+// current one also yields to the environment, and does not apply to servers that are not its
+// own: its credentials must not go to whoever else is asked.
+func (c *connectionFlags) applyContext() error {
+	file, err := readContexts()
+	name, named := c.context, c.context != ""
+	if !named {
+		name = file.Current
+	}
+	if !named && c.server != "" && !file.Contexts[name].has(c.server) {
+		return nil // also if the file cannot be read, as in a service without a home
+	}
+	if err != nil || name == "" {
+		return err
+	}
+	saved, err := file.find(name)
+	if err != nil {
+		return err
+	}
+	// Settings that belong together come from one place.
+	takes := func(flags ...string) bool {
+		for _, flag := range flags {
+			if place := c.places[flag]; place == "--"+flag || place != "" && !named {
+				return false
+			}
+		}
+		for _, flag := range flags {
+			c.places[flag] = "context " + name + ": " + flag
+		}
+		return true
+	}
+	if takes(serverFlag) {
+		c.server = saved.Server
+	}
+	if saved.BasicAuth+saved.TokenFile != "" && takes(basicAuthFlag, tokenFileFlag) {
+		c.basicAuth, c.tokenFile = saved.BasicAuth, saved.TokenFile
+	}
+	if (saved.TLS.CAFile != "" || saved.TLS.SkipVerify) && takes(caFileFlag, skipVerifyFlag) {
+		c.caFile, c.skipVerify = saved.TLS.CAFile, saved.TLS.SkipVerify
+	}
+	// "Verify the server" names no authority, and must not turn TLS off.
+	if c.caFile == "" {
+		c.caFile = saved.TLS.CAFile
+	}
+	c.contextTLS = saved.TLS.SkipVerify
+	if saved.TLS.CertFile+saved.TLS.KeyFile != "" && takes(certFileFlag, keyFileFlag) {
+		c.certFile, c.keyFile = saved.TLS.CertFile, saved.TLS.KeyFile
+	}
+	return nil
+}

@@ -1,0 +1,103 @@
+package operator
+
+import (
+	"bytes"
+	"encoding/base64"
+	"encoding/json"
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+	"google.golang.org/protobuf/encoding/protojson"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
+
+	dataplanepb "github.com/slim-cp/slim-cp/proto/dataplane/v1"
+)
+
+// encode writes maps, lists and scalars as JSON or YAML, with sorted keys.
+func encode(output *bytes.Buffer, f format, document any) error {
+	if f == formatYAML {
+		encoder := yaml.NewEncoder(output)
+		encoder.SetIndent(2)
+		return encoder.Encode(document)
+	}
+	encoder := json.NewEncoder(output)
+	encoder.SetIndent("", "  ")
+	encoder.SetEscapeHTML(false)
+	return encoder.Encode(document)
+}
+
+// documentOf turns a message into maps, lists and scalars, with the field names of the wire
+// schema. Unlike protojson it keeps 64-bit integers as numbers, drops the prefix of enum
+// values, and writes a SLIM name as one string.
+func documentOf(message proto.Message) any {
+	if name, ok := message.(*dataplanepb.Name); ok {
+		return nameText(name, "")
+	}
+	reflected := message.ProtoReflect()
+	if reflected.Descriptor().FullName().Parent() == "google.protobuf" {
+		// These have a JSON form of their own. One that is not valid is null.
+		var document any
+		if text, err := protojson.Marshal(message); err != nil || json.Unmarshal(text, &document) != nil {
+			return nil
+		}
+		return document
+	}
+	document := map[string]any{}
+	fields := reflected.Descriptor().Fields()
+	for i := range fields.Len() {
+		if field := fields.Get(i); !field.HasPresence() || reflected.Has(field) {
+			document[string(field.Name())] = fieldDocument(field, reflected.Get(field))
+		}
+	}
+	return document
+}
+
+func fieldDocument(field protoreflect.FieldDescriptor, value protoreflect.Value) any {
+	switch {
+	case field.IsList():
+		items := make([]any, value.List().Len())
+		for i := range items {
+			items[i] = valueDocument(field, value.List().Get(i))
+		}
+		return items
+	case field.IsMap():
+		items := map[string]any{}
+		for key, item := range value.Map().Range {
+			items[key.String()] = valueDocument(field.MapValue(), item)
+		}
+		return items
+	}
+	return valueDocument(field, value)
+}
+
+func valueDocument(field protoreflect.FieldDescriptor, value protoreflect.Value) any {
+	switch field.Kind() {
+	case protoreflect.MessageKind:
+		return documentOf(value.Message().Interface())
+	case protoreflect.EnumKind:
+		return shortName(field.Enum(), value.Enum())
+	case protoreflect.BytesKind:
+		return base64.StdEncoding.EncodeToString(value.Bytes())
+	}
+	return value.Interface()
+}
+
+// enumText returns the short name of an enum value.
+func enumText(value protoreflect.Enum) string { return shortName(value.Descriptor(), value.Number()) }
+
+// shortName makes FAILED of LinkStatus's LINK_STATUS_FAILED. A value of a newer version is
+// UNKNOWN.
+func shortName(enum protoreflect.EnumDescriptor, number protoreflect.EnumNumber) string {
+	value := enum.Values().ByNumber(number)
+	if value == nil {
+		return "UNKNOWN"
+	}
+	words := strings.Split(string(value.Name()), "_")
+	for i := range words {
+		if strings.EqualFold(strings.Join(words[:i], ""), string(enum.Name())) {
+			return strings.Join(words[i:], "_")
+		}
+	}
+	return string(value.Name())
+}

@@ -1,0 +1,148 @@
+package operator
+
+import (
+	"strings"
+
+	"github.com/spf13/cobra"
+)
+
+// Each line is shown in the help of the command that it calls. A test parses them.
+const (
+	slimCPExamples = `
+slim-cp status
+slim-cp status --wait --timeout 2m        # in a script, after a change
+slim-cp status --group berlin --verbose   # every finding about one group
+slim-cp node list
+slim-cp node list --sort -status          # those that are not connected first
+slim-cp node list --group berlin -o name
+slim-cp connection list -n berlin/node-1
+slim-cp route list --group berlin
+slim-cp route list --all -o wide      # also pending and failed ones, and why
+slim-cp route list -n berlin/node-1   # ask the node itself
+slim-cp link list
+slim-cp link list --group berlin --all -o wide   # also pending and failed ones, and why
+slim-cp link add berlin paris
+slim-cp link add berlin rome --segment partners
+slim-cp link remove berlin paris
+slim-cp segment list
+slim-cp segment list --group berlin --verbose
+slim-cp segment add partners
+slim-cp segment remove partners
+slim-cp group list
+slim-cp group list --sort -node_count   # the largest first
+slim-cp group add berlin --secret-file berlin.secret
+slim-cp group remove berlin
+slim-cp topology apply --config slim-cp.yaml --dry-run
+slim-cp topology apply --config slim-cp.yaml
+slim-cp explain link berlin paris
+slim-cp explain link berlin paris -o name   # only the reason, such as LINK_FAILED
+slim-cp explain route acme/shop/cart berlin
+slim-cp cluster init --server cp-1:50051
+slim-cp cluster join cp-1:50053 --server cp-2:50051   # cp-2 joins the cluster of cp-1
+slim-cp cluster leave --server cp-3:50051
+slim-cp cluster remove cp-3
+slim-cp cluster allow cp-3
+slim-cp cluster promote cp-3
+slim-cp cluster demote cp-3
+slim-cp cluster transfer-leader cp-2
+slim-cp cluster finalize-upgrade
+slim-cp cluster status
+slim-cp cluster status --wait   # before you restart the next replica
+slim-cp cluster recover --config cp-1.yaml   # only says what it would do
+slim-cp cluster recover --config cp-1.yaml --yes
+slim-cp snapshot save backup.snap
+slim-cp snapshot save --redact report.snap   # without secrets
+slim-cp snapshot inspect backup.snap
+slim-cp snapshot restore backup.snap
+slim-cp audit list
+slim-cp audit list --sort -time -o json
+slim-cp context add local --server 127.0.0.1:50051
+slim-cp context add prod --server cp-1:50051,cp-2:50051,cp-3:50051 --tls.ca_file ca.pem --token-file token.txt
+slim-cp context use prod
+slim-cp context list
+slim-cp context remove local
+slim-cp config check slim-cp.yaml
+slim-cp config check slim-cp.yaml --strict -o json   # in CI
+slim-cp config explain sessions.failover_grace
+slim-cp config explain cluster.raft   # a whole section
+`
+	slimctlExamples = `
+slimctl controller node list
+slimctl controller node list --server cp-1:50051 --output json
+slimctl controller connection list -n berlin/node-1
+slimctl controller route list --all
+slimctl controller route list -n berlin/node-1   # ask the node itself
+slimctl controller link list -o berlin/node-1
+slimctl controller link add berlin paris
+slimctl controller link remove berlin paris
+slimctl controller segment list
+slimctl controller segment add partners
+slimctl controller segment remove partners
+slimctl controller domain list
+slimctl controller domain add berlin --secret-file berlin.secret
+slimctl controller domain remove berlin
+slimctl controller group list
+slimctl controller group add berlin --secret-file berlin.secret
+slimctl controller group remove berlin
+slimctl config list
+slimctl config set basic-auth-creds alice:PASSWORD
+slimctl config set server cp-1:50051
+slimctl config set timeout 30s
+slimctl config set tls-ca-file /etc/slim/ca.pem
+slimctl config set tls-cert /etc/slim/alice.pem /etc/slim/alice.key
+slimctl config set tls-insecure-skip-verify false
+`
+)
+
+func (d Dialect) examples() string {
+	if d == Slimctl {
+		return slimctlExamples
+	}
+	return slimCPExamples
+}
+
+// addExamples gives the commands of a noun their lines of the examples.
+func addExamples(noun *cobra.Command, examples string) {
+	for line := range strings.Lines(examples) {
+		words := strings.Fields(strings.Replace(line, " controller ", " ", 1))
+		if len(words) < 2 || words[1] != noun.Name() {
+			continue
+		}
+		if command, _, err := noun.Find(words[2:]); err == nil && !command.HasSubCommands() {
+			addExample(command, line)
+		}
+	}
+}
+
+func addExample(command *cobra.Command, line string) {
+	command.Example = strings.TrimPrefix(command.Example+"\n  "+strings.TrimSpace(line), "\n")
+}
+
+// completeHelp adds the examples that follow from the whole tree: those of cobra's own
+// commands, and of commands that only hold others.
+func completeHelp(root *cobra.Command) {
+	root.InitDefaultHelpCmd()
+	root.InitDefaultCompletionCmd()
+	examples := strings.ReplaceAll(`
+PROGRAM help config
+PROGRAM completion bash > ~/.local/share/bash-completion/completions/PROGRAM
+PROGRAM completion zsh > "${fpath[1]}/_PROGRAM"
+PROGRAM completion fish > ~/.config/fish/completions/PROGRAM.fish
+PROGRAM completion powershell >> $PROFILE
+`, "PROGRAM", root.Name())
+	for _, command := range root.Commands() {
+		addExamples(command, examples)
+		inheritExamples(command)
+	}
+}
+
+// inheritExamples gives a command without examples the first one of each command below it.
+func inheritExamples(command *cobra.Command) {
+	own := command.Example != ""
+	for _, child := range command.Commands() {
+		inheritExamples(child)
+		if first, _, _ := strings.Cut(child.Example, "\n"); !own && first != "" {
+			addExample(command, first)
+		}
+	}
+}

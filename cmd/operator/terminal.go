@@ -1,0 +1,133 @@
+package operator
+
+import (
+	"fmt"
+	"io"
+	"os"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/mattn/go-isatty"
+	"github.com/spf13/cobra"
+)
+
+// terminalOf returns the terminal that a writer leads to, nil if it leads elsewhere. A writer
+// in between tells where it leads by a method Unwrap.
+func terminalOf(w io.Writer) *os.File {
+	switch w := w.(type) {
+	case interface{ Unwrap() io.Writer }:
+		return terminalOf(w.Unwrap())
+	case *os.File:
+		if isatty.IsTerminal(w.Fd()) && os.Getenv("TERM") != "dumb" {
+			return w
+		}
+	}
+	return nil
+}
+
+// colour is a parameter of the terminal's escape sequence for graphics.
+type colour string
+
+const (
+	uncoloured colour = ""
+	bold       colour = "1"
+	red        colour = "31"
+	green      colour = "32"
+	yellow     colour = "33"
+)
+
+// palette is true where colours are wanted.
+type palette bool
+
+func paletteOf(w io.Writer) palette { return terminalOf(w) != nil && os.Getenv("NO_COLOR") == "" }
+
+func (p palette) paint(c colour, text string) string {
+	if !p || c == uncoloured {
+		return text
+	}
+	return "\x1b[" + string(c) + "m" + text + "\x1b[0m"
+}
+
+func verdictColour(good bool) colour {
+	if good {
+		return green
+	}
+	return red
+}
+
+// cellColour colours the columns that say how something is doing.
+func cellColour(column, cell string) colour {
+	switch column {
+	case "STATUS", "HEALTH", "READY", "RESULT":
+	default:
+		return uncoloured
+	}
+	switch cell {
+	case "Connected", "APPLIED", "healthy", "yes", "done":
+		return green
+	case "PENDING", "DELETED":
+		return yellow
+	}
+	return red
+}
+
+// progressInterval is how often a line of progress is drawn.
+const progressInterval = 200 * time.Millisecond
+
+// showProgress keeps a line up to date on standard error, if that is a terminal, until stop
+// erases it. Another goroutine calls line, which must return a short text.
+func showProgress(command *cobra.Command, line func() string) (stop func()) {
+	// Past any buffer, for the line must be gone before the result is printed.
+	terminal := terminalOf(command.ErrOrStderr())
+	if terminal == nil {
+		return func() {}
+	}
+	stopped := make(chan struct{})
+	var drawing sync.WaitGroup
+	drawing.Go(func() {
+		ticker := time.NewTicker(progressInterval)
+		defer ticker.Stop()
+		width := 0
+		draw := func() {
+			text := line()
+			width = max(width, len(text))
+			fmt.Fprintf(terminal, "\r%-*s", width, text)
+		}
+		for {
+			draw()
+			select {
+			case <-ticker.C:
+			case <-stopped:
+				draw()
+				fmt.Fprint(terminal, "\r"+strings.Repeat(" ", width)+"\r")
+				return
+			}
+		}
+	})
+	return sync.OnceFunc(func() {
+		close(stopped)
+		drawing.Wait()
+	})
+}
+
+// byteCount is a writer that counts, and says how much it has got.
+type byteCount struct{ n atomic.Int64 }
+
+func (c *byteCount) Write(data []byte) (int, error) {
+	c.n.Add(int64(len(data)))
+	return len(data), nil
+}
+
+func (c *byteCount) String() string { return bytesText(c.n.Load()) }
+
+func bytesText(n int64) string {
+	switch {
+	case n < 1<<10:
+		return fmt.Sprintf("%d B", n)
+	case n < 1<<20:
+		return fmt.Sprintf("%.1f KiB", float64(n)/(1<<10))
+	}
+	return fmt.Sprintf("%.1f MiB", float64(n)/(1<<20))
+}

@@ -1,0 +1,86 @@
+package operator
+
+import (
+	"fmt"
+	"io"
+	"os"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/spf13/cobra"
+	"golang.org/x/sys/unix"
+
+	"github.com/slim-cp/slim-cp/logging"
+)
+
+// onTerminal runs a command line on a pseudo-terminal and returns what that received.
+func onTerminal(t *testing.T, options Options, line string) string {
+	t.Helper()
+	screen, err := os.OpenFile("/dev/ptmx", os.O_RDWR|unix.O_NOCTTY, 0)
+	if err != nil {
+		t.Skipf("no pseudo-terminal: %v", err)
+	}
+	defer screen.Close()
+	if err := unix.IoctlSetPointerInt(int(screen.Fd()), unix.TIOCSPTLCK, 0); err != nil {
+		t.Fatal(err)
+	}
+	number, err := unix.IoctlGetUint32(int(screen.Fd()), unix.TIOCGPTN)
+	if err != nil {
+		t.Fatal(err)
+	}
+	terminal, err := os.OpenFile(fmt.Sprint("/dev/pts/", number), os.O_RDWR|unix.O_NOCTTY, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	go func() {
+		defer terminal.Close()
+		stderr := logging.NewWriter(terminal) // as in slim-cp
+		root := &cobra.Command{Use: "slim-cp"}
+		root.AddCommand(NewCommands(options)...)
+		root.SetOut(terminal)
+		root.SetErr(stderr)
+		root.SetArgs(strings.Fields(line))
+		Execute(t.Context(), root)
+		_ = stderr.Close(t.Context())
+	}()
+	shown, _ := io.ReadAll(screen) // it ends with EIO
+	return strings.ReplaceAll(string(shown), "\r\n", "\n")
+}
+
+func TestColourIsForTerminals(t *testing.T) {
+	isolate(t)
+	t.Setenv("TERM", "xterm")
+	t.Setenv("NO_COLOR", "")
+	options := Options{Server: serve(t, &stub{})}
+	piped, coloured := runLine(t, options.Server, "node list", ExitDone).stdout, onTerminal(t, options, "node list")
+	wantParts(t, coloured, "\x1b[32mConnected\x1b[0m", "\x1b[31mNotConnected\x1b[0m")
+	if regexp.MustCompile("\x1b\\[\\d+m").ReplaceAllString(coloured, "") != piped {
+		t.Errorf("colours change the layout:\n%s", coloured)
+	}
+	wantParts(t, onTerminal(t, options, "status"), "\x1b[32mConverged")
+	plain := onTerminal(t, options, "status -o json") + onTerminal(t, Options{Dialect: Slimctl, Server: options.Server}, "node list")
+	t.Setenv("NO_COLOR", "1")
+	if plain += onTerminal(t, options, "node list"); strings.Contains(plain, "\x1b") {
+		t.Errorf("colours in %q", plain)
+	}
+}
+
+func TestProgressIsForTerminals(t *testing.T) {
+	isolate(t)
+	t.Setenv("TERM", "xterm")
+	state := savedState(t)
+	options := Options{Server: serve(t, &stub{snapshot: state})}
+	for _, c := range [][2]string{
+		{"snapshot save s", fmt.Sprintf(`\rSaving: %d B\r +\rSaved s`, len(state))},
+		{"snapshot restore s", fmt.Sprintf(`\rRestoring: %d B of %[1]d B sent\r +\rRestored s`, len(state))},
+		{"cluster join a:1", `\rVotes in about \d+s *\r +\rcp-2-00000002 votes`},
+	} {
+		if shown := onTerminal(t, options, c[0]); !regexp.MustCompile(c[1]).MatchString(shown) {
+			t.Errorf("%s shows %q", c[0], shown)
+		}
+		if got := runLine(t, options.Server, c[0], ExitDone); got.stderr != "" {
+			t.Errorf("%s writes to a pipe: %q", c[0], got.stderr)
+		}
+	}
+}

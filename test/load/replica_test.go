@@ -24,18 +24,23 @@ type replica struct {
 	server.Parts
 	server  *server.Server
 	address string // of the southbound listener
+	// The addresses of the other listeners.
+	northbound, admin string
 }
 
 // startReplica starts a replica. The YAML says what is not in every one's file.
 func startReplica(tb testing.TB, logger hclog.Logger, yaml string) *replica {
 	tb.Helper()
-	r := &replica{address: process.Loopback(process.FreePort(tb))}
+	r := &replica{
+		address: process.Loopback(process.FreePort(tb)), admin: process.Loopback(process.FreePort(tb)),
+		northbound: "unix://" + filepath.Join(tb.TempDir(), "n.sock"),
+	}
 	file, err := config.Parse("load.yaml", fmt.Appendf(nil, `
-northbound: {endpoint: "unix://%s", tls: {insecure: true}}
+northbound: {endpoint: %q, tls: {insecure: true}}
 southbound: {endpoint: %q, tls: {insecure: true}}
-admin: {enabled: false}
+admin: {endpoint: %q}
 sessions: {shutdown_delay: 1ms}
-%s`, filepath.Join(tb.TempDir(), "n.sock"), r.address, yaml))
+%s`, r.northbound, r.address, r.admin, yaml))
 	if err != nil {
 		tb.Fatal(err)
 	}

@@ -225,6 +225,10 @@ linters:
             - {pkg: github.com/slim-cp/slim-cp/cmd, desc: commands use the server}
             - {pkg: github.com/slim-cp/slim-cp/dataplane, desc: simulated nodes are for tests}
             - {pkg: github.com/slim-cp/slim-cp/test, desc: test rigs use the server}
+        manual:
+          list-mode: lax
+          files: ["**/cmd/manual/*.go"]
+          deny: [{pkg: github.com/slim-cp/slim-cp, desc: cmd/manual uses nothing of ours}]
         dataplane:
           list-mode: lax
           files: ["**/dataplane/*.go", "!$test"]

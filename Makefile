@@ -16,7 +16,7 @@ timed := -e /cluster$$ -e /cluster/peer$$ -e /test/ensemble$$
 
 # These fill a bound. The race detector would make each take half a minute or more.
 bounds := TestCommandsAreBounded|TestRenderingIsBounded|TestNoRequestIsForgottenEarly|TestLinksOfManyGroupsAreMadeOverManyEntries
-bounds := $(bounds)|TestSnapshotThatTakesLong|TestReplicaThatLacksLongEntriesCatchesUp
+bounds := $(bounds)|TestSnapshotThatTakesLong|TestReplicaThatLacksLongEntriesCatchesUp|TestLargeFleetStaysReadable
 
 # The race detector needs a C compiler. It leaves out the accesses of hashicorp/raft's own
 # code: up to 1.8.0, updateLastAppended reads a peer's id without the lock under which
@@ -37,7 +37,7 @@ test: ## all tests but those of running binaries
 	$(if $(race),,@echo "no C compiler: testing without the race detector")
 	go test -vet=off $(race) $$(go list ./... | grep -v $(timed))
 	go test -vet=off -timeout 20m -p 2 $(race) $$(go list ./... | grep $(timed))
-	$(if $(race),go test -vet=off -run '^(TestModel|$(bounds))$$' ./reconciler ./cluster ./fsm ./segmenttemplate)
+	$(if $(race),go test -vet=off -run '^(TestModel|$(bounds))$$' ./reconciler ./cluster ./fsm ./segmenttemplate ./test/load)
 
 e2e: ## the built binaries as processes, beside those of the version before, too
 	go test -count=1 -timeout 20m -p 1 -tags e2e ./test/e2e ./test/attack ./test/upgrade
@@ -114,6 +114,18 @@ demo: build ## three replicas and a simulated fleet: the leader is killed, a sta
 
 up: build ## such a cluster with a fleet, until Ctrl-C
 	scripts/up.sh
+
+.PHONY: man docs
+
+man: build ## man pages in bin/man
+	rm -rf bin/man && mkdir bin/man
+	bin/slim-cp manual --man bin/man
+	bin/slimctl manual --man bin/man
+
+docs: build ## docs/cli and the table of docs/config.md, from the code
+	bin/slim-cp manual > docs/cli/slim-cp.md
+	bin/slimctl manual > docs/cli/slimctl.md
+	go test -vet=off ./config -run '^TestDocsAreCurrent$$' -update
 
 proto: ## generated code from the wire schemas
 	scripts/proto.sh

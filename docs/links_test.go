@@ -32,7 +32,7 @@ func anchors(text string) map[string]bool {
 
 func TestLinksLeadSomewhere(t *testing.T) {
 	var pages []string
-	for _, pattern := range []string{"../*.md", "*.md", "../test/*.md"} {
+	for _, pattern := range []string{"../*.md", "*.md", "cli/*.md", "../test/*.md"} {
 		found, err := filepath.Glob(pattern)
 		if err != nil {
 			t.Fatal(err)

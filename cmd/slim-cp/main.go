@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 	"google.golang.org/grpc/grpclog"
 
+	"github.com/slim-cp/slim-cp/cmd/manual"
 	"github.com/slim-cp/slim-cp/cmd/operator"
 	"github.com/slim-cp/slim-cp/logging"
 )
@@ -52,7 +53,8 @@ func newRoot() *cobra.Command {
 		Long: "A highly available control plane for SLIM.\n\n" +
 			"Exit codes: 0 done, 1 failed or no answer, 2 wrong command line, 3 a change may or may not have been made, or is not complete, " +
 			"4 not converged (status), not working (explain), not healthy (cluster status with --wait or --exit-code). For those of serve: slim-cp serve --help.",
-		Args: cobra.NoArgs,
+		Example: "  slim-cp serve --config slim-cp.yaml\n  slim-cp status --server cp-1:50051\n  slim-cp explain link berlin paris",
+		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if file == "" {
 				return cmd.Help()
@@ -62,7 +64,7 @@ func newRoot() *cobra.Command {
 	}
 	// The older control plane had no sub-commands: "-c FILE" alone serves.
 	root.Flags().StringVarP(&file, "config", "c", "", "serve with this configuration file")
-	root.AddCommand(newServe())
+	root.AddCommand(newServe(), manual.NewCommand())
 	root.AddCommand(operator.NewCommands(operator.Options{
 		Dialect: operator.SlimCP,
 		Offline: []*cobra.Command{newRecover()},
@@ -79,7 +81,8 @@ func newServe() *cobra.Command {
 		Long: "Run a replica until SIGTERM. Without --config the file ./config.yaml is used if it exists, " +
 			"and the defaults if not.\n\n" +
 			"Exit codes: 0 stopped, 1 did not start or failed, 2 wrong command line, 10 removed from the cluster, 11 the disk failed or its data is damaged, 12 the log needs a newer version.",
-		Args: cobra.NoArgs,
+		Example: "  slim-cp serve --config /etc/slim-cp/config.yaml",
+		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return serve(cmd.Context(), file, cmd.OutOrStdout(), cmd.ErrOrStderr())
 		},

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/slim-cp/slim-cp/cmd/manual"
 	"github.com/slim-cp/slim-cp/cmd/operator"
 )
 
@@ -25,8 +26,9 @@ func main() {
 
 func newRoot() *cobra.Command {
 	root := &cobra.Command{
-		Use:   "slimctl",
-		Short: "Ask and change a SLIM control plane",
+		Use:     "slimctl",
+		Short:   "Ask and change a SLIM control plane",
+		Example: "  slimctl controller node list --server cp-1:50051",
 	}
 	controller := &cobra.Command{
 		Use:     "controller",
@@ -37,7 +39,7 @@ func newRoot() *cobra.Command {
 		Dialect:         operator.Slimctl,
 		ConnectionFlags: root.PersistentFlags(),
 	})...)
-	root.AddCommand(controller, operator.NewConfigCommand())
+	root.AddCommand(controller, operator.NewConfigCommand(), manual.NewCommand())
 	operator.AddVersion(root, operator.Version(version))
 	return root
 }

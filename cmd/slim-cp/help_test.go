@@ -1,0 +1,13 @@
+package main
+
+import (
+	"testing"
+
+	"github.com/slim-cp/slim-cp/test/help"
+)
+
+func TestEveryHelpHasExamples(t *testing.T) { help.Program(newRoot).CheckExamples(t) }
+func TestDocsAreCurrent(t *testing.T) {
+	help.Program(newRoot).CheckPage(t, "../../docs/cli/slim-cp.md")
+}
+func TestManPages(t *testing.T) { help.Program(newRoot).CheckManPages(t) }

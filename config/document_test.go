@@ -30,6 +30,9 @@ func TestDocumentedDefaults(t *testing.T) {
 				"northbound.auth.jwt_audiences": "northbound.auth.type: spire\n",
 			}[key]
 		}
+		if strings.HasPrefix(key, "tracing.opentelemetry.") && key != "tracing.opentelemetry.enabled" {
+			base = "tracing.opentelemetry.enabled: true\n"
+		}
 		if strings.Contains(base, key+":") {
 			continue // a default that needs another file
 		}

@@ -104,6 +104,16 @@ func Keys() []Key {
 		{"admin.enabled", "`true`", "serve the [admin listener](operate.md#admin-listener)"},
 		{"admin.endpoint", "port 50054 of the northbound's address if that is in 127.0.0.0/8, else of 127.0.0.1", "`HOST:PORT` or `unix:///PATH`"},
 		{"tracing.log_level", "`info`", "`trace`, `debug`, `info`, `warn`, `error`"},
+		{"tracing.format", "`text`", "how log lines are written: `text` or `json`"},
+		{"tracing.opentelemetry.enabled", "`false`", "export [traces](tracing.md)"},
+		{"tracing.opentelemetry.grpc.endpoint", "`http://localhost:4317`", "the collector, for OTLP over gRPC: `http://HOST:PORT`, `https://HOST:PORT` or `HOST:PORT`"},
+		{"tracing.opentelemetry.grpc.headers", "none", "`{NAME: VALUE}`, sent with each export"},
+		{"tracing.opentelemetry.grpc.tls", "the system's authorities, no client certificate", "`ca_source` verifies the collector: `{type: file, path: FILE}` or `{type: pem, data: TEXT}`. `source` is the client certificate: `{type: file, cert: FILE, key: FILE}`, or the same with `pem`. SPIRE (`socket_path`, `target_spiffe_id`, `jwt_audiences`, `trust_domains`) is refused"},
+		{"tracing.opentelemetry.grpc.tls.insecure", "`false`", "`true`: plaintext to an endpoint without a scheme"},
+		{"tracing.opentelemetry.sample_percent", "`100`", "the share of changes that are traced"},
+		{"tracing.opentelemetry.service_name", "`slim-cp`", "the name of the service in traces"},
+		{"tracing.opentelemetry.service_version", "that of the binary", "the version of the service in traces"},
+		{"tracing.opentelemetry.environment", "none", "the deployment environment in traces"},
 	}
 }
 
@@ -121,6 +131,6 @@ func ignoredKeys() []string {
 		"LISTENER.auth.client_id", "LISTENER.auth.client_secret", "LISTENER.auth.scope", "LISTENER.auth.timeout",
 		"LISTENER.auth.refresh_token", "LISTENER.auth.refresh_token_file", "LISTENER.auth.access_token_file",
 		"tracing.display_thread_names", "tracing.display_thread_ids", "tracing.filters",
-		"tracing.opentelemetry",
+		"tracing.opentelemetry.metrics_interval_secs",
 	}
 }

@@ -56,6 +56,15 @@ slim-cp snapshot inspect backup.snap
 slim-cp snapshot restore backup.snap
 slim-cp audit list
 slim-cp audit list --sort -time -o json
+slim-cp node list --watch
+slim-cp link list --all --watch
+slim-cp monitor
+slim-cp monitor --replica cp-2 --level debug --filter berlin/node-1
+slim-cp monitor --no-logs -o json
+slim-cp log-level
+slim-cp log-level debug --replica cp-2
+slim-cp debug bundle
+slim-cp debug bundle report.tar.gz
 slim-cp context add local --server 127.0.0.1:50051
 slim-cp context add prod --server cp-1:50051,cp-2:50051,cp-3:50051 --tls.ca_file ca.pem --token-file token.txt
 slim-cp context use prod

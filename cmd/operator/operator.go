@@ -56,7 +56,9 @@ func NewCommands(options Options) []*cobra.Command {
 	commands = append(commands, t.membershipCommands()...)
 	if options.Dialect == SlimCP {
 		commands = append(commands, t.topologyCommand(), t.explainCommand(), t.statusCommand(),
-			t.clusterCommand(options.Offline...), t.snapshotCommand(), t.auditCommand())
+			t.clusterCommand(options.Offline...), t.snapshotCommand(), t.auditCommand(),
+			t.monitorCommand(), t.logLevelCommand(), t.debugCommand())
+		t.addWatchFlags(commands)
 		t.addStaleFlags(commands)
 	}
 	for _, command := range commands {

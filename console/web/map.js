@@ -5,6 +5,7 @@ import { address, badge, figures, html, link, list, note, number, replace, state
 import { layout } from "./layout.js";
 import { picture } from "./picture.js";
 
+const examples = 3; // of each cause
 const directions = { ArrowLeft: [-1, 0], ArrowRight: [1, 0], ArrowUp: [0, -1], ArrowDown: [0, 1] };
 
 export function map(query, signal) {
@@ -87,8 +88,10 @@ function showStatus(answer, totals, status) {
     "Routes applied": share(answer.appliedRoutes, answer.routes),
   }));
   replace(status,
-    answer.converged ? note("Every node holds what it should. Select a group to see its nodes and links.") : [html("h2", {}, "Not converged"), list(answer.lines)],
-    answer.warnings.length > 0 && [html("h2", {}, "Warnings"), list(answer.warnings)]);
+    answer.converged && note("Every node holds what it should. Select a group to see its nodes and links."),
+    answer.causes.map(({ reason, warning, count, messages }) => html("div", {},
+      html("h2", { class: "row" }, badge(warning ? "waiting" : "bad", reason.replace("REASON_", "").replaceAll("_", " ").toLowerCase()), number(count)),
+      list(messages.slice(0, examples)), count > examples && note(`and ${number(count - examples)} more`))));
 }
 
 function describe(group, signal) {

@@ -1,0 +1,52 @@
+package operator
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"google.golang.org/grpc"
+
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+)
+
+func logLevels() []string { return []string{"trace", "debug", "info", "warn", "error"} }
+
+func checkLevel(level string) error {
+	if !slices.Contains(logLevels(), level) {
+		return usageErrorf("level %q: accepted are %s", level, strings.Join(logLevels(), ", "))
+	}
+	return nil
+}
+
+func (t *tree) logLevelCommand() *cobra.Command {
+	request := &slimcppb.LogLevelRequest{}
+	command := &cobra.Command{
+		Use:   "log-level [LEVEL]",
+		Short: "Show or set the log level of a replica",
+		Long: "Show or set the log level of a replica: trace, debug, info, warn or error. " +
+			"A restart or SIGHUP brings back the level of the configuration file.",
+		Args:      cobra.MaximumNArgs(1),
+		ValidArgs: logLevels(),
+		RunE: func(command *cobra.Command, args []string) error {
+			if len(args) > 0 {
+				request.Level = args[0]
+				if err := checkLevel(request.Level); err != nil {
+					return err
+				}
+			}
+			return t.connect(command, "log level", func(ctx context.Context, connection *grpc.ClientConn) error {
+				answer, err := slimcppb.NewMonitorServiceClient(connection).LogLevel(ctx, request)
+				if err != nil {
+					return err
+				}
+				return t.printMessage(command, fmt.Sprintf("Replica '%s' logs at level %s\n", answer.GetReplica(), answer.GetLevel()), answer, answer.GetLevel())
+			})
+		},
+	}
+	command.Flags().StringVar(&request.Replica, "replica", "", "this member instead of the replica asked")
+	completeFlag(command, "replica", t.replicaNames)
+	return command
+}

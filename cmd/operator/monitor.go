@@ -1,0 +1,127 @@
+package operator
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"golang.org/x/sync/errgroup"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
+
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+)
+
+// monitor prints events and log lines.
+type monitor struct {
+	follower
+	logs             slimcppb.LogsRequest
+	noLogs, noEvents bool
+	position         *slimcppb.WatchResponse // the last one; nil: start now
+}
+
+func (t *tree) monitorCommand() *cobra.Command {
+	m := &monitor{follower: follower{tree: t}}
+	m.command = &cobra.Command{
+		Use:   "monitor",
+		Short: "Follow the events of the fleet and the log of a replica",
+		Long: "Follow the events of the fleet and the log of a replica until Ctrl-C. " +
+			"If the replica stops, the command waits for it, or continues on the next address of --server without losing a change. " +
+			"--level does not change what the replica writes to its own log. Events need the role reader, log lines the role admin.",
+		Args: cobra.NoArgs,
+		RunE: func(*cobra.Command, []string) error { return m.run() },
+	}
+	flags := m.command.Flags()
+	flags.StringVar(&m.logs.Replica, "replica", "", "show the log of this member instead of the replica asked")
+	flags.StringVar(&m.logs.Level, "level", "info", "lowest level of log lines: trace, debug, info, warn or error")
+	flags.StringVar(&m.logs.Filter, "filter", "", "show only what contains this text")
+	flags.BoolVar(&m.noLogs, "no-logs", false, "show only events")
+	flags.BoolVar(&m.noEvents, "no-events", false, "show only log lines")
+	m.command.MarkFlagsMutuallyExclusive("no-logs", "no-events")
+	completeFlag(m.command, "replica", t.replicaNames)
+	completeFlag(m.command, "level", cobra.FixedCompletions(logLevels(), cobra.ShellCompDirectiveNoFileComp))
+	return m.command
+}
+
+func (m *monitor) run() error {
+	if err := checkLevel(m.logs.GetLevel()); err != nil {
+		return err
+	}
+	streams, ctx := errgroup.WithContext(m.command.Context())
+	if !m.noEvents {
+		streams.Go(func() error { return m.follow(ctx, "watch", m.readEvents) })
+	}
+	if !m.noLogs {
+		streams.Go(func() error {
+			err := m.follow(ctx, "read the log", m.readLogs)
+			if status.Code(err) == codes.PermissionDenied && !m.noEvents {
+				m.warn("showing only events: %v", err)
+				return nil
+			}
+			return err
+		})
+	}
+	return streams.Wait()
+}
+
+// readEvents is a streamReader.
+func (m *monitor) readEvents(ctx context.Context, client slimcppb.MonitorServiceClient, opened func()) error {
+	stream, err := client.Watch(ctx, &slimcppb.WatchRequest{Index: m.position.GetIndex(), Generation: m.position.GetGeneration()})
+	if err != nil {
+		return err
+	}
+	err = receive(stream, func(response *slimcppb.WatchResponse) error {
+		opened()
+		m.position = response
+		for _, event := range response.GetEvents() {
+			at := time.Unix(0, event.GetTimeUnixNanos()).UTC().Format(time.RFC3339Nano)
+			text := fmt.Sprintf("%s [EVENT] %s %s %s %s", at, strings.ToLower(enumText(event.GetKind())), event.GetId(), event.GetState(), event.GetDetail())
+			if !strings.Contains(text, m.logs.GetFilter()) {
+				continue
+			}
+			if err := m.print(printable(strings.TrimSpace(text)), event, event.GetId()); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	if status.Code(err) == codes.OutOfRange {
+		m.warn("some events are missing: the replica no longer has those after index %d", m.position.GetIndex())
+		m.position = nil
+		return nil
+	}
+	return err
+}
+
+// readLogs is a streamReader.
+func (m *monitor) readLogs(ctx context.Context, client slimcppb.MonitorServiceClient, opened func()) error {
+	stream, err := client.Logs(ctx, &m.logs)
+	if err != nil {
+		return err
+	}
+	return receive(stream, func(response *slimcppb.LogsResponse) error {
+		opened()
+		if dropped := response.GetDropped(); dropped > 0 {
+			m.warn("%d log lines are missing: they came too fast", dropped)
+		}
+		if response.GetLine() == "" {
+			return nil
+		}
+		return m.print(response.GetLine(), response)
+	})
+}
+
+func (m *monitor) print(text string, message proto.Message, names ...string) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.tree.format == formatYAML {
+		if _, err := io.WriteString(m.command.OutOrStdout(), "---\n"); err != nil {
+			return err
+		}
+	}
+	return m.tree.printMessage(m.command, text+"\n", message, names...)
+}

@@ -12,6 +12,7 @@ import (
 	"github.com/slim-cp/slim-cp/cluster"
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/test/scrape"
 )
 
 // openOver opens a replica over a store that the test holds up.
@@ -221,6 +222,7 @@ func TestLagIsRightWhoeverIsAsked(t *testing.T) {
 	e := newEnsemble(t)
 	e.form("a", "b", "c")
 	e.transfer("a")
+	before := scrape.Collect(t, e.replicas["b"].Collectors()...)
 	release := holdApply(e.stores["b"])
 	defer release()
 	checkpointAsLeader(t, e.replicas["a"])
@@ -240,6 +242,7 @@ func TestLagIsRightWhoeverIsAsked(t *testing.T) {
 			return true
 		})
 	}
+	scrape.WantRise(t, "slimcp_cluster_applied_lag_entries", before, scrape.Collect(t, e.replicas["b"].Collectors()...))
 }
 
 // Replicas that stop at the same time wait for nobody.

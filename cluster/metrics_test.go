@@ -3,6 +3,8 @@ package cluster_test
 import (
 	"context"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/slim-cp/slim-cp/cluster"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
@@ -89,4 +91,20 @@ func TestReplicaMetrics(t *testing.T) {
 	if before != 0 || after == 0 {
 		t.Errorf("snapshot times are %v and %v", before, after)
 	}
+}
+
+func TestCommandDurationShowsASlowDisk(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		logs := &faultyLogs{}
+		replica := start(t, cluster.Options{}.WithLogs(logs.wrap))
+		propose(t, replica, register(0))
+		before := scrape.Collect(t, replica.Collectors()...)
+		time.AfterFunc(2*time.Second, logs.block())
+		propose(t, replica, register(1))
+		after := scrape.Collect(t, replica.Collectors()...)
+		scrape.WantRise(t, `slimcp_cluster_command_duration_seconds_bucket{type="register_node",le="2.5"}`, before, after)
+		if fast := `slimcp_cluster_command_duration_seconds_bucket{type="register_node",le="1"}`; after.Series[fast] != before.Series[fast] {
+			t.Error("the command counts as faster than a second")
+		}
+	})
 }

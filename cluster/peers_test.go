@@ -21,6 +21,7 @@ import (
 	"github.com/slim-cp/slim-cp/cluster"
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/test/scrape"
 )
 
 // testTimings are as short as a busy machine with two processors bears.
@@ -401,6 +402,7 @@ func TestDivergedReplicaIsTakenOutOfService(t *testing.T) {
 	if reason := e.replicas["c"].Corruption(); reason != "" {
 		t.Fatalf("out of service without a reason: %s", reason)
 	}
+	before := scrape.Collect(t, e.replicas[e.leader()].Collectors()...)
 	propose(t, e.replicas["b"], register(42))
 	for deadline := time.Now().Add(timeout); e.replicas["c"].Corruption() == ""; {
 		if time.Now().After(deadline) {
@@ -420,6 +422,7 @@ func TestDivergedReplicaIsTakenOutOfService(t *testing.T) {
 	if status.Alarm == "" || status.FailureTolerance != 0 {
 		t.Errorf("status tells of %q, tolerance %d", status.Alarm, status.FailureTolerance)
 	}
+	scrape.WantRise(t, "slimcp_cluster_states_differ", before, scrape.Collect(t, e.replicas[e.leader()].Collectors()...))
 	if leader := e.leader(); leader == "c" {
 		t.Error("the diverged replica leads")
 	}

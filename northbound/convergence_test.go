@@ -17,6 +17,7 @@ import (
 	"github.com/slim-cp/slim-cp/fsm"
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/test/scrape"
 )
 
 // convergence asks the handler without a connection.
@@ -53,11 +54,13 @@ func (f *fleet) wantConvergence(tb testing.TB, counts *slimcppb.ConvergenceRespo
 func TestConvergence(t *testing.T) {
 	f := newFleet(t, mesh())
 	f.wantConvergence(t, &slimcppb.ConvergenceResponse{})
+	healthy := f.metrics(t)
 
 	f.register("a/1", inner())
 	f.register("b/1", inner())
 	f.wantConvergence(t, &slimcppb.ConvergenceResponse{Nodes: 2, ConnectedNodes: 2},
 		"groups a and b are not linked: neither group a nor group b has a connected node with an external endpoint")
+	scrape.WantRise(t, `slimcp_state_unlinked_pairs`, healthy, f.metrics(t))
 
 	f.register("a/1", gateway("a-ext:1"))
 	f.announce("a/1", "app")
@@ -70,13 +73,16 @@ func TestConvergence(t *testing.T) {
 	f.reconciled("b/1", dialled(link, "connection refused"))
 	f.wantConvergence(t, counts,
 		"link LINK of groups b and a is FAILED: it was dialled at TIME and failed, 1 in a row: connection refused; the next try is due at TIME")
+	scrape.WantRise(t, `slimcp_state_links{status="failed"}`, healthy, f.metrics(t))
 
 	f.claim("a/1", link)
 	counts.AppliedLinks, counts.Routes = 1, 1
 	f.wantConvergence(t, counts, fmt.Sprintf(
 		"node b/1: routes not applied: 1, among them %s over link LINK: the node has confirmed index %d, the route is of index %d", app, f.index-2, f.index))
+	scrape.WantRise(t, `slimcp_state_routes{status="pending"}`, healthy, f.metrics(t))
 	f.reconciled("b/1", nil, &slimcppb.RouteFailure{Name: appName("app"), LinkId: link.ID, Revision: f.index, Error: "connection not found"})
 	f.wantConvergence(t, counts, "node b/1: routes failed: 1, among them "+app+" over link LINK: connection not found")
+	scrape.WantRise(t, `slimcp_state_routes{status="failed"}`, healthy, f.metrics(t))
 	f.reconciled("b/1", nil)
 	counts.AppliedRoutes = 1
 	f.wantConvergence(t, counts)

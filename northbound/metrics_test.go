@@ -9,6 +9,12 @@ import (
 	"github.com/slim-cp/slim-cp/test/scrape"
 )
 
+// metrics scrapes a new service, which has nothing cached.
+func (f *fleet) metrics(t *testing.T) scrape.Scrape {
+	t.Helper()
+	return scrape.Collect(t, NewService(f.options()).Collectors()...)
+}
+
 // The metrics say the same as "status".
 func TestStateMetricsCountAsStatusDoes(t *testing.T) {
 	f := newFleet(t, star("a"))

@@ -72,6 +72,7 @@ func TestWarningsAboutLimits(t *testing.T) {
 	if log := f.loggedWarnings(); log != "" {
 		t.Errorf("of an empty fleet: %s", log)
 	}
+	before := f.metrics(t)
 	for _, id := range []string{"a/1", "a/2", "b/1", "c/1", "c/1"} {
 		f.register(id, gateway(id[:1]+":1"))
 	}
@@ -101,7 +102,8 @@ func TestWarningsAboutLimits(t *testing.T) {
 		"the fleet has reached limits.groups (3): nodes of further groups wait",
 		"group a has reached limits.sessions_per_group (2): further nodes wait",
 	}, names...)...)
-	log, series := f.loggedWarnings(), scrape.Collect(t, NewService(f.options()).Collectors()...).Series
+	scrape.WantRise(t, `slimcp_state_limit_reached{limit="groups"}`, before, f.metrics(t))
+	log, series := f.loggedWarnings(), f.metrics(t).Series
 	for _, limit := range fleetLimits() {
 		if !strings.Contains(log, fmt.Sprintf("limit=%s ", limit)) || series[fmt.Sprintf("slimcp_state_limit_reached{limit=%q}", limit)] != 1 {
 			t.Errorf("%s has no metric, or no line in:\n%s", limit, log)

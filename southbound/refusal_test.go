@@ -212,6 +212,7 @@ func TestLongReport(t *testing.T) {
 func TestRefusalsAreCountedByReason(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		r.require(map[string]string{"a": secretOfA})
+		healthy := scrape.Collect(t, r.service.Collectors()...)
 		for reason, registration := range map[string]*controllerpb.RegisterNodeRequest{
 			"no_token":      proven("a", "n", ""),
 			"no_secret":     proven("b", "n", token(t, secretOfA, "b", "n", 0)),
@@ -228,5 +229,6 @@ func TestRefusalsAreCountedByReason(t *testing.T) {
 				t.Errorf("%s was counted %v times", reason, got)
 			}
 		}
+		scrape.WantRise(t, `slimcp_southbound_refusals_total{reason="bad_token"}`, healthy, scrape.Collect(t, r.service.Collectors()...))
 	})
 }

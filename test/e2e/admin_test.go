@@ -31,6 +31,27 @@ func ask(t *testing.T, r *process.Replica, path string) (status int, text string
 	return response.StatusCode, string(body)
 }
 
+// metricsOf scrapes a replica that must answer.
+func metricsOf(t *testing.T, r *process.Replica) scrape.Scrape {
+	t.Helper()
+	s, ok := scrape.Get(t, r.Admin)
+	if !ok {
+		t.Fatalf("no metrics at %s", r.Admin)
+	}
+	return s
+}
+
+// metricsAfter waits until a series differs from an earlier scrape: a replica answers
+// scrapes in quick succession from a cache.
+func metricsAfter(t *testing.T, r *process.Replica, before scrape.Scrape, series string) (after scrape.Scrape) {
+	t.Helper()
+	eventually(t, series+" changes", func() bool {
+		after = metricsOf(t, r)
+		return after.Series[series] != before.Series[series]
+	})
+	return after
+}
+
 // Who watches three replicas sees who leads, that another one does after a kill, and at
 // last that nobody can: the one that is left is alive and not ready.
 func TestMetricsAndProbesThroughKills(t *testing.T) {
@@ -50,7 +71,7 @@ func TestMetricsAndProbesThroughKills(t *testing.T) {
 		good := shows(leader, map[string]float64{"slimcp_cluster_is_leader": 1, "slimcp_cluster_failure_tolerance": 1, "slimcp_relay_attached_replicas": 2})
 		for _, r := range others {
 			good = good && shows(r, map[string]float64{
-				"slimcp_cluster_is_leader": 0, "slimcp_cluster_has_leader": 1, "slimcp_relay_attached": 1,
+				"slimcp_cluster_is_leader": 0, "slimcp_cluster_has_leader": 1, "slimcp_relay_attached": 1, "slimcp_cluster_failure_tolerance": 1,
 				"slimcp_state_nodes{state=\"present\"}": 2, "slimcp_state_names": 4, "slimcp_state_links{status=\"applied\"}": 1,
 				"slimcp_state_routes{status=\"applied\"}": 4,
 			})
@@ -63,12 +84,18 @@ func TestMetricsAndProbesThroughKills(t *testing.T) {
 		t.Error("the replica of the nodes does not count their sessions, names and connections, or its log's writes")
 	}
 
+	healthy := map[*process.Replica]scrape.Scrape{others[0]: metricsOf(t, others[0]), others[1]: metricsOf(t, others[1])}
 	leader.Kill(t)
 	second, third := leaderOf(t, others)
 	eventually(t, "another replica shows that it leads", func() bool {
 		return shows(second, map[string]float64{"slimcp_cluster_is_leader": 1, "slimcp_cluster_failure_tolerance": 0, "slimcp_cluster_unhealthy_members": 1}) &&
 			shows(third[0], map[string]float64{"slimcp_cluster_is_leader": 0, "slimcp_cluster_has_leader": 1})
 	})
+	before, after := healthy[second], metricsOf(t, second)
+	scrape.WantRise(t, "slimcp_cluster_is_leader", before, after)
+	scrape.WantRise(t, "slimcp_cluster_leader_changes_total", before, after)
+	scrape.WantRise(t, "slimcp_cluster_unhealthy_members", before, after)
+	scrape.WantFall(t, "slimcp_cluster_failure_tolerance", before, after)
 	for _, r := range others {
 		eventually(t, "it is ready", func() bool { status, _ := ask(t, r, "/readyz"); return status == http.StatusOK })
 	}
@@ -89,6 +116,10 @@ func TestMetricsAndProbesThroughKills(t *testing.T) {
 			"slimcp_cluster_quorum_lost": 1, "slimcp_cluster_is_leader": 0, `slimcp_health_check_ok{check="leader"}`: 0, `slimcp_health_check_ok{check="member"}`: 1,
 		})
 	})
+	before, after = healthy[third[0]], metricsOf(t, third[0])
+	scrape.WantRise(t, "slimcp_cluster_quorum_lost", before, after)
+	scrape.WantFall(t, "slimcp_cluster_has_leader", before, after)
+	scrape.WantFall(t, `slimcp_health_check_ok{check="leader"}`, before, after)
 }
 
 // Connections that use up what the limit of open files leaves for nodes show in the
@@ -103,6 +134,7 @@ func TestReadinessNamesTheReason(t *testing.T) {
 		}
 	}
 	eventually(t, "it is ready", ready(http.StatusOK, "ok"))
+	before := metricsOf(t, r)
 	var conns []net.Conn
 	full := ready(http.StatusServiceUnavailable, "[-]connections failed: nodes and others use three quarters of the ")
 	eventually(t, "the connections are in use", func() bool {
@@ -115,6 +147,8 @@ func TestReadinessNamesTheReason(t *testing.T) {
 		}
 		return full()
 	})
+	after := metricsAfter(t, r, before, `slimcp_budget_exhausted_total{listener="southbound"}`)
+	scrape.WantRise(t, `slimcp_budget_exhausted_total{listener="southbound"}`, before, after)
 	for _, conn := range conns {
 		_ = conn.Close()
 	}

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/slim-cp/slim-cp/test/process"
+	"github.com/slim-cp/slim-cp/test/scrape"
 )
 
 // A replica whose log is not read any more, or whose reader is gone, works as before
@@ -38,10 +39,15 @@ func TestAReplicaNeedsNoReaderOfItsLog(t *testing.T) {
 			}
 			defer func() { _ = pipe.Close() }() // it may be closed
 			r := startLoggingTo(t, path)
+			before := metricsOf(t, r)
 			test.loseIt(t, pipe)
 			for i := range 20 {
 				// Each is logged.
 				succeed(t, "slim-cp", "segment", "add", fmt.Sprintf("segment-%d", i), "--server", r.Northbound)
+			}
+			if name == "goes away" { // otherwise so few lines wait in the buffer
+				after := metricsAfter(t, r, before, `slimcp_log_dropped_lines_total{stream="stderr"}`)
+				scrape.WantRise(t, `slimcp_log_dropped_lines_total{stream="stderr"}`, before, after)
 			}
 			if code := r.Terminate(t, process.ReplicaStop); code != 0 {
 				t.Errorf("exit code %d after SIGTERM", code)
@@ -72,7 +78,8 @@ func fill(t *testing.T, pipe *os.File) {
 func startLoggingTo(t *testing.T, path string) *process.Replica {
 	t.Helper()
 	r := &process.Replica{Northbound: process.Loopback(process.FreePort(t)), Southbound: process.Loopback(process.FreePort(t))}
-	yaml := process.Listeners{Northbound: []string{r.Northbound}, Southbound: []string{r.Southbound}}.YAML()
+	r.Admin = process.Loopback(process.FreePort(t))
+	yaml := process.Listeners{Admin: r.Admin, Northbound: []string{r.Northbound}, Southbound: []string{r.Southbound}}.YAML()
 	r.Process = process.Start(t, process.Spec{
 		Name: "slim-cp", Path: "/bin/sh",
 		Args: []string{"-c", `exec "$0" serve -c "$1" 2>"$2"`, binaries.Path("slim-cp"), writeConfig(t, yaml), path},

@@ -23,7 +23,7 @@ import (
 )
 
 // The certificates of all ports are replaced, then their authority, by the steps of
-// docs/security.md. No stream ends.
+// docs/rotate.md. No stream ends.
 func TestRotationOfCertificates(t *testing.T) {
 	old, next, folder := authority.New(t), authority.New(t), t.TempDir()
 	path := func(name string) string { return filepath.Join(folder, name) }
@@ -84,6 +84,14 @@ func TestRotationOfCertificates(t *testing.T) {
 	if table := replicas[0].MustOperate(t, "cluster", "status", "--wait"); !containsAll(table, []string{"CERTIFICATE", "lacks the name"}) {
 		t.Errorf("the status does not show that the certificate names no replica:\n%s", table)
 	}
+
+	// A certificate that is about to expire shows in the metrics.
+	before := metricsOf(t, replicas[0])
+	expires = expires.Add(-20 * time.Minute)
+	issue(next)
+	replicas[0].Signal(t, syscall.SIGHUP)
+	wantCertificate(t, replicas[0], next.Client(t, "leaf"), expires)
+	scrape.WantFall(t, `slimcp_tls_certificate_expiry_timestamp_seconds{listener="cluster"}`, before, metricsOf(t, replicas[0]))
 }
 
 // openStreams opens one of an operator and one of a node, and says when they end.

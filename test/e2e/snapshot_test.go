@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/slim-cp/slim-cp/test/process"
+	"github.com/slim-cp/slim-cp/test/scrape"
 )
 
 // A saved state comes back on all replicas, while nodes stay connected.
@@ -78,4 +79,21 @@ func TestScheduledSnapshots(t *testing.T) {
 		files := savedFiles(folder)
 		return len(files) == 2 && strings.Contains(succeed(t, "slim-cp", "snapshot", "inspect", filepath.Join(folder, files[1])), "segments: 4,") // with the one that is always there
 	})
+}
+
+// While snapshots cannot be written, failures are counted and the last success ages.
+func TestScheduledSnapshotsThatFail(t *testing.T) {
+	const failures, saved = "slimcp_snapshots_failures_total", "slimcp_snapshots_last_saved_timestamp_seconds"
+	folder := writeConfig(t, "a file in the place of the directory")
+	r := process.Form(t, binaries, process.Member{Name: "cp-1", Section: "insecure: true, snapshots: {interval: 200ms, path: " + folder + "}"})[0]
+	before := metricsOf(t, r)
+	failing := metricsAfter(t, r, before, failures)
+	scrape.WantRise(t, "slimcp_snapshots_failures_total", before, failing)
+	if failing.Series[saved] != 0 {
+		t.Error("a failure counts as a backup")
+	}
+	if err := os.Remove(folder); err != nil {
+		t.Fatal(err)
+	}
+	scrape.WantRise(t, "slimcp_snapshots_last_saved_timestamp_seconds", failing, metricsAfter(t, r, failing, saved))
 }

@@ -3,6 +3,7 @@ package scrape
 
 import (
 	"io"
+	"math"
 	"net/http"
 	"net/http/httptest"
 	"regexp"
@@ -79,4 +80,31 @@ func Parse(tb testing.TB, text string) Scrape {
 // Has reports whether a metric has a series. The name is without labels.
 func (s Scrape) Has(name string) bool {
 	return strings.Contains(s.Text, "# TYPE "+name+" ")
+}
+
+// WantRise checks that a fault between two scrapes raised a series. Each metric of an alert
+// rule needs a call of WantRise or WantFall: a test in deploy/monitoring looks for it.
+func WantRise(tb testing.TB, series string, before, after Scrape) {
+	tb.Helper()
+	if from, to := before.value(tb, series), after.value(tb, series); to <= from {
+		tb.Errorf("%s went from %v to %v, want a rise", series, from, to)
+	}
+}
+
+// WantFall is the opposite of WantRise.
+func WantFall(tb testing.TB, series string, before, after Scrape) {
+	tb.Helper()
+	if from, to := before.value(tb, series), after.value(tb, series); to >= from {
+		tb.Errorf("%s went from %v to %v, want a fall", series, from, to)
+	}
+}
+
+// value does not take an absent series for zero, because Prometheus does not.
+func (s Scrape) value(tb testing.TB, series string) float64 {
+	tb.Helper()
+	value, ok := s.Series[series]
+	if !ok || math.IsNaN(value) {
+		tb.Fatalf("%s has no value", series)
+	}
+	return value
 }

@@ -42,6 +42,11 @@ test: ## all tests but those of running binaries
 e2e: ## the built binaries as processes, beside those of the version before, too
 	go test -count=1 -timeout 20m -p 1 -tags e2e ./test/e2e ./test/attack ./test/upgrade
 
+.PHONY: alerts
+alerts: ## the alert rules over time, and rules and dashboard in a real Prometheus; needs prometheus and promtool
+	promtool test rules deploy/monitoring/alerts_test.yml
+	go test -count=1 -tags e2e ./deploy/monitoring
+
 kills: ## fifty faults of replicas while 40 nodes announce names: no link may change its id
 	go test -count=1 -timeout 60m -tags e2e -v -run '^TestKilledProcessesChangeNoLinkID$$' ./test/e2e -args -kills 50 -kills.groups 20 -kills.nodes 2 -kills.names 5
 

@@ -1,0 +1,221 @@
+# Prometheus alert rules for slim-cp; see docs/monitor.md. "make alerts" tests them.
+#
+# The replicas of one cluster share the labels job and, if there is one, namespace.
+# The name of the job contains "slim-cp".
+groups:
+  - name: slim-cp-cluster
+    rules:
+      - alert: SlimCPDown
+        expr: |
+          max by (namespace, job) (up{job=~".*slim-cp.*"}) == 0
+          or absent(up{job=~".*slim-cp.*"})
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: Prometheus reaches no replica.
+          description: "Either all replicas are down, or they are not scraped. No other alert can fire."
+          runbook_url: https://github.com/slim-cp/slim-cp/blob/main/docs/troubleshooting.md#a-replica-is-down
+
+      - alert: SlimCPNoLeader
+        expr: |
+          max by (namespace, job) (slimcp_cluster_has_leader) == 0
+          unless min by (namespace, job) (slimcp_cluster_quorum_lost) == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: The cluster has no leader.
+          description: "Changes fail, and nodes cannot connect."
+          runbook_url: https://github.com/slim-cp/slim-cp/blob/main/docs/troubleshooting.md#there-is-no-leader
+
+      # min: a replica that is cut off reports a lost quorum while the others work.
+      - alert: SlimCPQuorumLost
+        expr: min by (namespace, job) (slimcp_cluster_quorum_lost) == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: The cluster has lost its quorum.
+          description: "No replica reaches a majority of the voters. Changes fail, and nodes cannot connect."
+          runbook_url: https://github.com/slim-cp/slim-cp/blob/main/docs/troubleshooting.md#the-quorum-is-lost
+
+      # A former leader keeps its last finding, so only the current leader counts.
+      - alert: SlimCPStatesDiffer
+        expr: max by (namespace, job) (slimcp_cluster_states_differ and slimcp_cluster_is_leader == 1) == 1
+        labels: {severity: critical}
+        annotations:
+          summary: Replicas have different states.
+          description: "The leader found that the state hashes of the members differ."
+          runbook_url: https://github.com/slim-cp/slim-cp/blob/main/docs/troubleshooting.md#replicas-have-different-states
+
+      # Remove this rule if you run a single replica on purpose.
+      - alert: SlimCPNoFailureTolerance
+        expr: max by (namespace, job) (slimcp_cluster_failure_tolerance) < 1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: The cluster cannot lose another replica.
+          description: "The next failure stops all changes."
+          runbook_url: https://github.com/slim-cp/slim-cp/blob/main/docs/troubleshooting.md#the-failure-tolerance-is-zero
+
+      # This also finds a member that service discovery no longer lists.
+      - alert: SlimCPMemberUnhealthy
+        expr: min by (namespace, job) (slimcp_cluster_unhealthy_members) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: A member of the cluster is unhealthy.
+          description: "Unhealthy members: {{ $value }}."
+          runbook_url: https://github.com/slim-cp/slim-cp/blob/main/docs/troubleshooting.md#a-replica-is-down
+
+      # A rolling restart of five replicas can change the leader five times.
+      - alert: SlimCPFrequentElections
+        expr: max by (namespace, job) (increase(slimcp_cluster_leader_changes_total[15m])) > 6
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The leader changes often.
+          description: "The leader changed more than six times in 15 minutes."
+          runbook_url: https://github.com/slim-cp/slim-cp/blob/main/docs/troubleshooting.md#the-leader-changes-often
+
+  - name: slim-cp-replicas
+    rules:
+      - alert: SlimCPReplicaDown
+        expr: up{job=~".*slim-cp.*"} == 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: A replica is down.
+          description: "Prometheus cannot scrape {{ $labels.instance }}."
+          runbook_url: https://github.com/slim-cp/slim-cp/blob/main/docs/troubleshooting.md#a-replica-is-down
+
+      - alert: SlimCPReplicaNotReady
+        expr: slimcp_health_check_ok == 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: A replica is not ready.
+          description: "{{ $labels.instance }} fails the check {{ $labels.check }}."
+          runbook_url: https://github.com/slim-cp/slim-cp/blob/main/docs/troubleshooting.md#a-replica-is-not-ready
+
+      - alert: SlimCPReplicaLagging
+        expr: slimcp_cluster_applied_lag_entries > 1000
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: A replica does not keep up.
+          description: "{{ $labels.instance }} is {{ $value }} entries behind."
+          runbook_url: https://github.com/slim-cp/slim-cp/blob/main/docs/troubleshooting.md#a-replica-lags
+
+      - alert: SlimCPSlowChanges
+        expr: histogram_quantile(0.99, sum without (type) (rate(slimcp_cluster_command_duration_seconds_bucket[5m]))) > 1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: Changes are slow.
+          description: "More than 1% of the changes through {{ $labels.instance }} take over a second."
+          runbook_url: https://github.com/slim-cp/slim-cp/blob/main/docs/troubleshooting.md#changes-are-slow
+
+      - alert: SlimCPConnectionsExhausted
+        expr: increase(slimcp_budget_exhausted_total[15m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: A replica ran out of connections.
+          description: "{{ $labels.instance }} used nearly all of its {{ $labels.listener }} connections."
+          runbook_url: https://github.com/slim-cp/slim-cp/blob/main/docs/troubleshooting.md#connections-run-out
+
+      # Certificates that are renewed at least hourly, as SPIRE's are by default, do not count.
+      - alert: SlimCPCertificateExpiring
+        expr: |
+          slimcp_tls_certificate_expiry_timestamp_seconds - time() < 14 * 86400
+          and changes(slimcp_tls_certificate_expiry_timestamp_seconds[1h]) == 0
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: A certificate expires within 14 days.
+          description: "The {{ $labels.listener }} certificate of {{ $labels.instance }} has not been renewed."
+          runbook_url: https://github.com/slim-cp/slim-cp/blob/main/docs/troubleshooting.md#a-certificate-expires
+
+      # The two rules for backups assume that cluster.snapshots.interval is 1h or less.
+      - alert: SlimCPBackupFailed
+        expr: |
+          increase(slimcp_snapshots_failures_total[2h]) > 0
+          unless changes(slimcp_snapshots_last_saved_timestamp_seconds[2h]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: Scheduled snapshots fail.
+          description: "{{ $labels.instance }} has tried and failed to save a snapshot, with no success in two hours."
+          runbook_url: https://github.com/slim-cp/slim-cp/blob/main/docs/troubleshooting.md#backups-fail
+
+      - alert: SlimCPBackupOld
+        expr: time() - max by (namespace, job) (slimcp_snapshots_last_saved_timestamp_seconds > 0) > 3 * 3600
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: There is no recent backup.
+          description: "No replica has saved or verified a snapshot for three hours."
+          runbook_url: https://github.com/slim-cp/slim-cp/blob/main/docs/troubleshooting.md#backups-fail
+
+      - alert: SlimCPLogLinesDropped
+        expr: increase(slimcp_log_dropped_lines_total[15m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: A log has gaps.
+          description: "{{ $labels.instance }} dropped lines of {{ $labels.stream }}."
+          runbook_url: https://github.com/slim-cp/slim-cp/blob/main/docs/troubleshooting.md#the-log-has-gaps
+
+  - name: slim-cp-fleet
+    rules:
+      - alert: SlimCPNodesRefused
+        expr: sum by (namespace, job, reason) (increase(slimcp_southbound_refusals_total[15m])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: Nodes were refused.
+          description: "The reason is {{ $labels.reason }}. A refused node does not reconnect until you restart it."
+          runbook_url: https://github.com/slim-cp/slim-cp/blob/main/docs/troubleshooting.md#a-node-is-refused
+
+      # These rules read the leader's state: that of a replica that is cut off is stale.
+      - alert: SlimCPGroupsUnlinked
+        expr: max by (namespace, job) (slimcp_state_unlinked_pairs and slimcp_cluster_is_leader == 1) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Groups that should be linked have no link.
+          description: "Pairs of groups without a link: {{ $value }}."
+          runbook_url: https://github.com/slim-cp/slim-cp/blob/main/docs/troubleshooting.md#two-groups-are-not-linked
+
+      - alert: SlimCPLinksDown
+        expr: |
+          sum by (namespace, job) (
+            slimcp_state_links{status=~"pending|connecting|failed"}
+            and ignoring (status) slimcp_cluster_is_leader == 1
+          ) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Links do not come up.
+          description: "Links that are not up: {{ $value }}."
+          runbook_url: https://github.com/slim-cp/slim-cp/blob/main/docs/troubleshooting.md#two-groups-are-not-linked
+
+      - alert: SlimCPRoutesNotApplied
+        expr: |
+          sum by (namespace, job) (
+            slimcp_state_routes{status=~"pending|failed"}
+            and ignoring (status) slimcp_cluster_is_leader == 1
+          ) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: Nodes lack routes.
+          description: "Routes that are pending or failed: {{ $value }}."
+          runbook_url: https://github.com/slim-cp/slim-cp/blob/main/docs/troubleshooting.md#messages-do-not-arrive
+
+      - alert: SlimCPLimitReached
+        expr: |
+          max by (namespace, job, limit) (
+            slimcp_state_limit_reached and ignoring (limit) slimcp_cluster_is_leader == 1
+          ) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The fleet has reached a limit.
+          description: "limits.{{ $labels.limit }} keeps further nodes, links or names out."
+          runbook_url: https://github.com/slim-cp/slim-cp/blob/main/docs/troubleshooting.md#a-limit-is-reached

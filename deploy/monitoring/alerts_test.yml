@@ -1,0 +1,375 @@
+# Each alert is silent just before its time, fires, and resolves. Series have one sample
+# a minute; "1x9 0x19" is ten ones, then twenty zeros. Most faults last from minute 10 to 29.
+rule_files: [alerts.yml]
+evaluation_interval: 1m
+tests:
+  - interval: 1m
+    input_series:
+      - {series: 'up{job="slim-cp", instance="cp-1"}', values: 1x9 0x19 1x30}
+      - {series: 'up{job="slim-cp", instance="cp-2"}', values: 0x60}
+    alert_rule_test:
+      - {alertname: SlimCPDown, eval_time: 11m}
+      - alertname: SlimCPDown
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: slim-cp}
+            exp_annotations:
+              summary: Prometheus reaches no replica.
+              description: "Either all replicas are down, or they are not scraped. No other alert can fire."
+              runbook_url: https://github.com/slim-cp/slim-cp/blob/main/docs/troubleshooting.md#a-replica-is-down
+      - {alertname: SlimCPDown, eval_time: 30m}
+
+  # Service discovery lists no replica.
+  - interval: 1m
+    input_series:
+      - {series: 'up{job="slim-cp", instance="cp-1"}', values: 1x9 stale _x19 1x30}
+    alert_rule_test:
+      - {alertname: SlimCPDown, eval_time: 11m}
+      - alertname: SlimCPDown
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: {severity: critical}
+            exp_annotations:
+              summary: Prometheus reaches no replica.
+              description: "Either all replicas are down, or they are not scraped. No other alert can fire."
+              runbook_url: https://github.com/slim-cp/slim-cp/blob/main/docs/troubleshooting.md#a-replica-is-down
+      - {alertname: SlimCPDown, eval_time: 30m}
+
+  # From minute 40 the quorum is lost, which has its own alert.
+  - interval: 1m
+    input_series:
+      - {series: 'slimcp_cluster_has_leader{job="slim-cp", instance="cp-1"}', values: 1x9 0x19 1x9 0x20}
+      - {series: 'slimcp_cluster_has_leader{job="slim-cp", instance="cp-2"}', values: 0x60}
+      - {series: 'slimcp_cluster_quorum_lost{job="slim-cp", instance="cp-1"}', values: 0x39 1x20}
+    alert_rule_test:
+      - {alertname: SlimCPNoLeader, eval_time: 10m}
+      - alertname: SlimCPNoLeader
+        eval_time: 11m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: slim-cp}
+            exp_annotations:
+              summary: The cluster has no leader.
+              description: "Changes fail, and nodes cannot connect."
+              runbook_url: https://github.com/slim-cp/slim-cp/blob/main/docs/troubleshooting.md#there-is-no-leader
+      - {alertname: SlimCPNoLeader, eval_time: 30m}
+      - {alertname: SlimCPNoLeader, eval_time: 50m}
+
+  - interval: 1m
+    input_series:
+      - {series: 'slimcp_cluster_quorum_lost{job="slim-cp", instance="cp-1"}', values: 0x9 1x19 0x30}
+      - {series: 'slimcp_cluster_quorum_lost{job="slim-cp", instance="cp-2"}', values: 1x60}
+    alert_rule_test:
+      - {alertname: SlimCPQuorumLost, eval_time: 10m}
+      - alertname: SlimCPQuorumLost
+        eval_time: 11m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: slim-cp}
+            exp_annotations:
+              summary: The cluster has lost its quorum.
+              description: "No replica reaches a majority of the voters. Changes fail, and nodes cannot connect."
+              runbook_url: https://github.com/slim-cp/slim-cp/blob/main/docs/troubleshooting.md#the-quorum-is-lost
+      - {alertname: SlimCPQuorumLost, eval_time: 30m}
+
+  - interval: 1m
+    input_series:
+      - {series: 'slimcp_cluster_states_differ{job="slim-cp", instance="cp-1"}', values: 0x9 1x19 0x30}
+      - {series: 'slimcp_cluster_states_differ{job="slim-cp", instance="cp-2"}', values: 1x60}
+      - {series: 'slimcp_cluster_is_leader{job="slim-cp", instance="cp-1"}', values: 1x60}
+      - {series: 'slimcp_cluster_is_leader{job="slim-cp", instance="cp-2"}', values: 0x60}
+    alert_rule_test:
+      - {alertname: SlimCPStatesDiffer, eval_time: 9m}
+      - alertname: SlimCPStatesDiffer
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: slim-cp}
+            exp_annotations:
+              summary: Replicas have different states.
+              description: "The leader found that the state hashes of the members differ."
+              runbook_url: https://github.com/slim-cp/slim-cp/blob/main/docs/troubleshooting.md#replicas-have-different-states
+      - {alertname: SlimCPStatesDiffer, eval_time: 30m}
+
+  - interval: 1m
+    input_series:
+      - {series: 'slimcp_cluster_failure_tolerance{job="slim-cp", instance="cp-1"}', values: 1x9 0x19 1x30}
+      - {series: 'slimcp_cluster_failure_tolerance{job="slim-cp", instance="cp-2"}', values: 0x60}
+    alert_rule_test:
+      - {alertname: SlimCPNoFailureTolerance, eval_time: 19m}
+      - alertname: SlimCPNoFailureTolerance
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: slim-cp}
+            exp_annotations:
+              summary: The cluster cannot lose another replica.
+              description: "The next failure stops all changes."
+              runbook_url: https://github.com/slim-cp/slim-cp/blob/main/docs/troubleshooting.md#the-failure-tolerance-is-zero
+      - {alertname: SlimCPNoFailureTolerance, eval_time: 30m}
+
+  - interval: 1m
+    input_series:
+      - {series: 'slimcp_cluster_unhealthy_members{job="slim-cp", instance="cp-1"}', values: 0x9 1x19 0x30}
+      - {series: 'slimcp_cluster_unhealthy_members{job="slim-cp", instance="cp-2"}', values: 2x60}
+    alert_rule_test:
+      - {alertname: SlimCPMemberUnhealthy, eval_time: 19m}
+      - alertname: SlimCPMemberUnhealthy
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: slim-cp}
+            exp_annotations:
+              summary: A member of the cluster is unhealthy.
+              description: "Unhealthy members: 1."
+              runbook_url: https://github.com/slim-cp/slim-cp/blob/main/docs/troubleshooting.md#a-replica-is-down
+      - {alertname: SlimCPMemberUnhealthy, eval_time: 30m}
+
+  # A rolling restart from minute 20, and ten elections at minute 50.
+  - interval: 1m
+    input_series:
+      - {series: 'slimcp_cluster_leader_changes_total{job="slim-cp", instance="cp-1"}', values: 1x19 2+1x4 6x24 16x30}
+    alert_rule_test:
+      - {alertname: SlimCPFrequentElections, eval_time: 30m}
+      - {alertname: SlimCPFrequentElections, eval_time: 54m}
+      - alertname: SlimCPFrequentElections
+        eval_time: 55m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: slim-cp}
+            exp_annotations:
+              summary: The leader changes often.
+              description: "The leader changed more than six times in 15 minutes."
+              runbook_url: https://github.com/slim-cp/slim-cp/blob/main/docs/troubleshooting.md#the-leader-changes-often
+      - {alertname: SlimCPFrequentElections, eval_time: 66m}
+
+  - interval: 1m
+    input_series:
+      - {series: 'up{job="slim-cp", instance="cp-1"}', values: 1x9 0x19 1x30}
+      - {series: 'up{job="slim-cp", instance="cp-2"}', values: 1x60}
+      - {series: 'up{job="other"}', values: 0x60}
+    alert_rule_test:
+      - {alertname: SlimCPReplicaDown, eval_time: 14m}
+      - alertname: SlimCPReplicaDown
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: slim-cp, instance: cp-1}
+            exp_annotations:
+              summary: A replica is down.
+              description: "Prometheus cannot scrape cp-1."
+              runbook_url: https://github.com/slim-cp/slim-cp/blob/main/docs/troubleshooting.md#a-replica-is-down
+      - {alertname: SlimCPReplicaDown, eval_time: 30m}
+
+  - interval: 1m
+    input_series:
+      - {series: 'slimcp_health_check_ok{job="slim-cp", instance="cp-1", check="store"}', values: 1x9 0x19 1x30}
+    alert_rule_test:
+      - {alertname: SlimCPReplicaNotReady, eval_time: 14m}
+      - alertname: SlimCPReplicaNotReady
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: slim-cp, instance: cp-1, check: store}
+            exp_annotations:
+              summary: A replica is not ready.
+              description: "cp-1 fails the check store."
+              runbook_url: https://github.com/slim-cp/slim-cp/blob/main/docs/troubleshooting.md#a-replica-is-not-ready
+      - {alertname: SlimCPReplicaNotReady, eval_time: 30m}
+
+  - interval: 1m
+    input_series:
+      - {series: 'slimcp_cluster_applied_lag_entries{job="slim-cp", instance="cp-1"}', values: 900x9 1100x19 900x30}
+    alert_rule_test:
+      - {alertname: SlimCPReplicaLagging, eval_time: 14m}
+      - alertname: SlimCPReplicaLagging
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: slim-cp, instance: cp-1}
+            exp_annotations:
+              summary: A replica does not keep up.
+              description: "cp-1 is 1100 entries behind."
+              runbook_url: https://github.com/slim-cp/slim-cp/blob/main/docs/troubleshooting.md#a-replica-lags
+      - {alertname: SlimCPReplicaLagging, eval_time: 30m}
+
+  - interval: 1m
+    input_series:
+      - {series: 'slimcp_cluster_command_duration_seconds_bucket{job="slim-cp", instance="cp-1", type="register_node", le="1"}', values: 0+100x9 990+90x19 2800+100x30}
+      - {series: 'slimcp_cluster_command_duration_seconds_bucket{job="slim-cp", instance="cp-1", type="register_node", le="2.5"}', values: 0+100x60}
+      - {series: 'slimcp_cluster_command_duration_seconds_bucket{job="slim-cp", instance="cp-1", type="register_node", le="+Inf"}', values: 0+100x60}
+    alert_rule_test:
+      - {alertname: SlimCPSlowChanges, eval_time: 19m}
+      - alertname: SlimCPSlowChanges
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: slim-cp, instance: cp-1}
+            exp_annotations:
+              summary: Changes are slow.
+              description: "More than 1% of the changes through cp-1 take over a second."
+              runbook_url: https://github.com/slim-cp/slim-cp/blob/main/docs/troubleshooting.md#changes-are-slow
+      - {alertname: SlimCPSlowChanges, eval_time: 35m}
+
+  - interval: 1m
+    input_series:
+      - {series: 'slimcp_budget_exhausted_total{job="slim-cp", instance="cp-1", listener="southbound"}', values: 2x9 3x50}
+    alert_rule_test:
+      - {alertname: SlimCPConnectionsExhausted, eval_time: 9m}
+      - alertname: SlimCPConnectionsExhausted
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: slim-cp, instance: cp-1, listener: southbound}
+            exp_annotations:
+              summary: A replica ran out of connections.
+              description: "cp-1 used nearly all of its southbound connections."
+              runbook_url: https://github.com/slim-cp/slim-cp/blob/main/docs/troubleshooting.md#connections-run-out
+      - {alertname: SlimCPConnectionsExhausted, eval_time: 25m}
+
+  # The certificate of cp-2 lasts an hour and is renewed in time.
+  - interval: 1m
+    input_series:
+      - {series: 'slimcp_tls_certificate_expiry_timestamp_seconds{job="slim-cp", instance="cp-1", listener="cluster"}', values: 1210170x89 31536000x30}
+      - {series: 'slimcp_tls_certificate_expiry_timestamp_seconds{job="slim-cp", instance="cp-2", listener="cluster"}', values: 3600x29 5400x29 7200x29 9000x30}
+    alert_rule_test:
+      - {alertname: SlimCPCertificateExpiring, eval_time: 69m}
+      - alertname: SlimCPCertificateExpiring
+        eval_time: 70m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: slim-cp, instance: cp-1, listener: cluster}
+            exp_annotations:
+              summary: A certificate expires within 14 days.
+              description: "The cluster certificate of cp-1 has not been renewed."
+              runbook_url: https://github.com/slim-cp/slim-cp/blob/main/docs/troubleshooting.md#a-certificate-expires
+      - {alertname: SlimCPCertificateExpiring, eval_time: 90m}
+
+  # One snapshot succeeds, two fail, the next succeeds.
+  - interval: 1m
+    input_series:
+      - {series: 'slimcp_snapshots_failures_total{job="slim-cp", instance="cp-1"}', values: 0x119 1x59 2x80}
+      - {series: 'slimcp_snapshots_last_saved_timestamp_seconds{job="slim-cp", instance="cp-1"}', values: 0x59 3600x179 14400x20}
+    alert_rule_test:
+      - {alertname: SlimCPBackupFailed, eval_time: 178m}
+      - alertname: SlimCPBackupFailed
+        eval_time: 180m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: slim-cp, instance: cp-1}
+            exp_annotations:
+              summary: Scheduled snapshots fail.
+              description: "cp-1 has tried and failed to save a snapshot, with no success in two hours."
+              runbook_url: https://github.com/slim-cp/slim-cp/blob/main/docs/troubleshooting.md#backups-fail
+      - {alertname: SlimCPBackupFailed, eval_time: 240m}
+
+  # 0 means that there is no file yet, or no schedule.
+  - interval: 1m
+    input_series:
+      - {series: 'slimcp_snapshots_last_saved_timestamp_seconds{job="slim-cp", instance="cp-1"}', values: 0x199 11970x199 24000x10}
+    alert_rule_test:
+      - {alertname: SlimCPBackupOld, eval_time: 199m}
+      - {alertname: SlimCPBackupOld, eval_time: 389m}
+      - alertname: SlimCPBackupOld
+        eval_time: 390m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: slim-cp}
+            exp_annotations:
+              summary: There is no recent backup.
+              description: "No replica has saved or verified a snapshot for three hours."
+              runbook_url: https://github.com/slim-cp/slim-cp/blob/main/docs/troubleshooting.md#backups-fail
+      - {alertname: SlimCPBackupOld, eval_time: 400m}
+
+  - interval: 1m
+    input_series:
+      - {series: 'slimcp_log_dropped_lines_total{job="slim-cp", instance="cp-1", stream="stderr"}', values: 2x9 30x50}
+    alert_rule_test:
+      - {alertname: SlimCPLogLinesDropped, eval_time: 9m}
+      - alertname: SlimCPLogLinesDropped
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: slim-cp, instance: cp-1, stream: stderr}
+            exp_annotations:
+              summary: A log has gaps.
+              description: "cp-1 dropped lines of stderr."
+              runbook_url: https://github.com/slim-cp/slim-cp/blob/main/docs/troubleshooting.md#the-log-has-gaps
+      - {alertname: SlimCPLogLinesDropped, eval_time: 25m}
+
+  # The replica restarts at minute 5.
+  - interval: 1m
+    input_series:
+      - {series: 'slimcp_southbound_refusals_total{job="slim-cp", instance="cp-1", reason="bad_token"}', values: 2x4 0x4 1x50}
+    alert_rule_test:
+      - {alertname: SlimCPNodesRefused, eval_time: 9m}
+      - alertname: SlimCPNodesRefused
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: slim-cp, reason: bad_token}
+            exp_annotations:
+              summary: Nodes were refused.
+              description: "The reason is bad_token. A refused node does not reconnect until you restart it."
+              runbook_url: https://github.com/slim-cp/slim-cp/blob/main/docs/troubleshooting.md#a-node-is-refused
+      - {alertname: SlimCPNodesRefused, eval_time: 25m}
+
+  - interval: 1m
+    input_series:
+      - {series: 'slimcp_state_unlinked_pairs{job="slim-cp", instance="cp-1"}', values: 0x9 2x19 0x30}
+      - {series: 'slimcp_state_unlinked_pairs{job="slim-cp", instance="cp-2"}', values: 7x60}
+      - {series: 'slimcp_cluster_is_leader{job="slim-cp", instance="cp-1"}', values: 1x60}
+      - {series: 'slimcp_cluster_is_leader{job="slim-cp", instance="cp-2"}', values: 0x60}
+    alert_rule_test:
+      - {alertname: SlimCPGroupsUnlinked, eval_time: 14m}
+      - alertname: SlimCPGroupsUnlinked
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: slim-cp}
+            exp_annotations:
+              summary: Groups that should be linked have no link.
+              description: "Pairs of groups without a link: 2."
+              runbook_url: https://github.com/slim-cp/slim-cp/blob/main/docs/troubleshooting.md#two-groups-are-not-linked
+      - {alertname: SlimCPGroupsUnlinked, eval_time: 30m}
+
+  # The link is first pending, then failed.
+  - interval: 1m
+    input_series:
+      - {series: 'slimcp_state_links{job="slim-cp", instance="cp-1", status="pending"}', values: 0x9 1x2 0x47}
+      - {series: 'slimcp_state_links{job="slim-cp", instance="cp-1", status="failed"}', values: 0x12 1x16 0x30}
+      - {series: 'slimcp_state_links{job="slim-cp", instance="cp-1", status="applied"}', values: 5x60}
+      - {series: 'slimcp_state_links{job="slim-cp", instance="cp-2", status="failed"}', values: 7x60}
+      - {series: 'slimcp_cluster_is_leader{job="slim-cp", instance="cp-1"}', values: 1x60}
+      - {series: 'slimcp_cluster_is_leader{job="slim-cp", instance="cp-2"}', values: 0x60}
+    alert_rule_test:
+      - {alertname: SlimCPLinksDown, eval_time: 14m}
+      - alertname: SlimCPLinksDown
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: slim-cp}
+            exp_annotations:
+              summary: Links do not come up.
+              description: "Links that are not up: 1."
+              runbook_url: https://github.com/slim-cp/slim-cp/blob/main/docs/troubleshooting.md#two-groups-are-not-linked
+      - {alertname: SlimCPLinksDown, eval_time: 30m}
+
+  - interval: 1m
+    input_series:
+      - {series: 'slimcp_state_routes{job="slim-cp", instance="cp-1", status="failed"}', values: 0x9 3x19 0x30}
+      - {series: 'slimcp_state_routes{job="slim-cp", instance="cp-1", status="applied"}', values: 50x60}
+      - {series: 'slimcp_state_routes{job="slim-cp", instance="cp-2", status="pending"}', values: 7x60}
+      - {series: 'slimcp_cluster_is_leader{job="slim-cp", instance="cp-1"}', values: 1x60}
+      - {series: 'slimcp_cluster_is_leader{job="slim-cp", instance="cp-2"}', values: 0x60}
+    alert_rule_test:
+      - {alertname: SlimCPRoutesNotApplied, eval_time: 24m}
+      - alertname: SlimCPRoutesNotApplied
+        eval_time: 25m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: slim-cp}
+            exp_annotations:
+              summary: Nodes lack routes.
+              description: "Routes that are pending or failed: 3."
+              runbook_url: https://github.com/slim-cp/slim-cp/blob/main/docs/troubleshooting.md#messages-do-not-arrive
+      - {alertname: SlimCPRoutesNotApplied, eval_time: 30m}
+
+  - interval: 1m
+    input_series:
+      - {series: 'slimcp_state_limit_reached{job="slim-cp", instance="cp-1", limit="groups"}', values: 0x9 1x19 0x30}
+      - {series: 'slimcp_state_limit_reached{job="slim-cp", instance="cp-2", limit="groups"}', values: 1x60}
+      - {series: 'slimcp_cluster_is_leader{job="slim-cp", instance="cp-1"}', values: 1x60}
+      - {series: 'slimcp_cluster_is_leader{job="slim-cp", instance="cp-2"}', values: 0x60}
+    alert_rule_test:
+      - {alertname: SlimCPLimitReached, eval_time: 14m}
+      - alertname: SlimCPLimitReached
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: slim-cp, limit: groups}
+            exp_annotations:
+              summary: The fleet has reached a limit.
+              description: "limits.groups keeps further nodes, links or names out."
+              runbook_url: https://github.com/slim-cp/slim-cp/blob/main/docs/troubleshooting.md#a-limit-is-reached
+      - {alertname: SlimCPLimitReached, eval_time: 30m}

@@ -1,0 +1,120 @@
+//go:build e2e
+
+package monitoring_test
+
+import (
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"net/url"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/slim-cp/slim-cp/test/authority"
+	"github.com/slim-cp/slim-cp/test/process"
+)
+
+// A real Prometheus scrapes three replicas. Each query of the dashboard parses and has
+// data, each label value that a query names exists, and kills activate the right alerts.
+func TestPrometheus(t *testing.T) {
+	replicas := startCluster(t)
+	p := startPrometheus(t, replicas)
+	for _, q := range dashboardQueries(t) {
+		p.waitForData(t, q.expr)
+	}
+	for _, q := range allQueries(t) {
+		for _, s := range selector.FindAllStringSubmatch(q.expr, -1) {
+			p.waitForData(t, s[0])
+			for _, m := range matcher.FindAllStringSubmatch(s[2], -1) {
+				if slices.Contains(targetLabels, m[1]) {
+					continue
+				}
+				for value := range strings.SplitSeq(m[2], "|") {
+					p.waitForData(t, fmt.Sprintf("%s{%s=%q}", s[1], m[1], value))
+				}
+			}
+		}
+	}
+
+	// ALERTS includes pending ones. The test's certificates expire soon, and its machine may be slow.
+	p.waitForData(t, `ALERTS{alertname="SlimCPCertificateExpiring"}`)
+	p.waitForData(t, `absent(ALERTS{alertname!~"SlimCP(CertificateExpiring|SlowChanges|FrequentElections)"})`)
+	replicas[1].Kill(t)
+	replicas[2].Kill(t)
+	for _, alert := range []string{"SlimCPReplicaDown", "SlimCPQuorumLost", "SlimCPNoFailureTolerance", "SlimCPMemberUnhealthy"} {
+		p.waitForData(t, fmt.Sprintf("ALERTS{alertname=%q}", alert))
+	}
+	replicas[0].Kill(t)
+	p.waitForData(t, `ALERTS{alertname="SlimCPDown"}`)
+}
+
+// startCluster uses TLS and scheduled snapshots, which have metrics of their own.
+func startCluster(t *testing.T) []*process.Replica {
+	t.Helper()
+	binaries, err := process.Build()
+	if err != nil {
+		t.Fatal(err)
+	}
+	ca := authority.New(t)
+	ca.IssueUntil(t, time.Now().Add(time.Hour), "leaf")
+	members := make([]process.Member, 3)
+	for i := range members {
+		members[i] = process.Member{
+			Name:          fmt.Sprint("cp-", i+1),
+			SouthboundTLS: fmt.Sprintf("{source: {type: file, cert: %q, key: %q}}", ca.Path("leaf.pem"), ca.Path("leaf.key")),
+			Section:       "insecure: true, autopilot: {stabilization_time: 300ms}, snapshots: {interval: 1s}",
+		}
+	}
+	return process.Form(t, binaries, members...)
+}
+
+// prometheus is the address of a server.
+type prometheus string
+
+func startPrometheus(t *testing.T, replicas []*process.Replica) prometheus {
+	t.Helper()
+	folder, address := t.TempDir(), process.Loopback(process.FreePort(t))
+	settings := strings.ReplaceAll(read(t, "prometheus.yml"), "15s", "1s")
+	for _, r := range replicas {
+		settings = strings.ReplaceAll(settings, r.Member.Name+".example.org:50054", r.Admin)
+	}
+	for name, text := range map[string]string{"prometheus.yml": settings, "alerts.yml": read(t, "alerts.yml")} {
+		if err := os.WriteFile(filepath.Join(folder, name), []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	process.Start(t, process.Spec{Name: "prometheus", Path: "prometheus", Dir: folder, Args: []string{
+		"--config.file=prometheus.yml", "--storage.tsdb.path=data", "--web.listen-address=" + address,
+	}}).WaitFor(t, "its start", time.Minute, func(line process.Line) bool { return strings.Contains(line.Text, "ready to receive") })
+	return prometheus(address)
+}
+
+// waitForData fills in Grafana's variables and waits until the expression has a result.
+func (p prometheus) waitForData(t *testing.T, expr string) {
+	t.Helper()
+	expr = strings.NewReplacer("$namespace", ".*", "$job", "slim-cp", "$__rate_interval", "1m").Replace(expr)
+	client := http.Client{Timeout: time.Minute}
+	for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); <-time.After(100 * time.Millisecond) {
+		response, err := client.PostForm("http://"+string(p)+"/api/v1/query", url.Values{"query": {expr}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		var answer struct {
+			Error string
+			Data  struct{ Result []any }
+		}
+		err = json.NewDecoder(response.Body).Decode(&answer)
+		_ = response.Body.Close()
+		if err != nil || answer.Error != "" {
+			t.Fatalf("%s: %v %s", expr, err, answer.Error)
+		}
+		if len(answer.Data.Result) > 0 {
+			return
+		}
+	}
+	t.Fatalf("no data: %s", expr)
+}

@@ -150,21 +150,7 @@ var metricsHead = strings.ReplaceAll(`# Metrics
 
 '/metrics' of the [admin listener](operate.md#admin-listener) has what follows, and 'go_' and 'process_' of the Go runtime and of the process: some 50 KB, however large the fleet is. No label has a value that a node or an operator chooses. Counters begin at 0 with each start. What is said of the state is what this replica has applied: take 'max' over the replicas, not 'sum'.
 
-| Watch | Because |
-|---|---|
-| 'sum(slimcp_cluster_is_leader) != 1' for 1 minute | nobody leads, or replicas are not reached |
-| 'min(slimcp_cluster_failure_tolerance) < 1' for 5 minutes, 'max(slimcp_cluster_quorum_lost) > 0' | the next failure stops all changes; they have stopped |
-| 'slimcp_health_check_ok == 0' for 1 minute | a replica serves no nodes, or is not healthy; the check says why |
-| 'slimcp_cluster_states_differ > 0' | replicas have different states |
-| 'slimcp_cluster_applied_lag_entries > 1000' for 1 minute | a replica does not keep up |
-| 'rate(slimcp_cluster_leader_changes_total[15m]) * 900 > 3' | the network or a disk is too slow for the timeouts |
-| 'raft_boltdb_storeLogs{quantile="0.99"} > 100' | the disk is slow, in milliseconds |
-| 'histogram_quantile(0.99, rate(slimcp_cluster_command_duration_seconds_bucket[5m])) > 1' | changes take long |
-| 'time() - max(slimcp_snapshots_last_saved_timestamp_seconds) > 3 * 3600' | no backup, with 'interval: 1h' |
-| 'slimcp_state_routes{status!="applied"} > 0', 'slimcp_state_unlinked_pairs > 0' for 5 minutes | messages may not arrive: 'slim-cp status' says which |
-| 'rate(slimcp_southbound_refusals_total[5m]) > 0' | nodes are refused for good, by reason |
-| 'increase(slimcp_budget_exhausted_total[1h]) > 0' | connections or descriptors run out |
-| 'increase(slimcp_log_dropped_lines_total[1h]) > 0' | the log has gaps |
+[Monitor](monitor.md) has alert rules and a dashboard for them.
 
 | Metric | Type | Labels | |
 |---|---|---|---|

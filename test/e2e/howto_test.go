@@ -1,0 +1,118 @@
+//go:build e2e
+
+package e2e_test
+
+import (
+	"fmt"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/slim-cp/slim-cp/test/page"
+	"github.com/slim-cp/slim-cp/test/process"
+)
+
+// The how-to guides work as printed, one after the other on one cluster with a fleet.
+func TestHowTos(t *testing.T) {
+	t.Parallel() // it mostly waits for restarts
+	s := newSite(t)
+	f := s.startFleet()
+	for _, block := range page.Blocks(t, "deploy.md") {
+		if block.Heading == "Check" {
+			s.shell(workstation, block.Text)
+		}
+	}
+	s.follow("troubleshooting.md", nil)
+	s.follow("debug.md", nil)
+
+	// test/upgrade has two versions; here only the steps count.
+	links := s.linkIDs()
+	s.shell(workstation, fmt.Sprintf("ln -s %q slim-cp.new", binaries.Path("slim-cp")))
+	s.follow("upgrade.md", nil)
+	eventually(t, "a scheduled snapshot", func() bool { return s.shell("cp-1", "find /var/lib/slim-cp -name '*.snapshot'") != "" })
+	s.follow("backup.md", nil)
+	s.wantServed(f, links)
+
+	s.follow("restore.md", map[string]func(){"Rebuild a lost cluster": func() {
+		s.wantServed(f, links)
+		s.kill(siteMachines...)
+		for _, name := range siteMachines {
+			s.shell(name, "rm -r /var/lib/slim-cp")
+			s.service(name, "start")
+		}
+	}})
+	s.wantServed(f, links)
+
+	s.kill("cp-2", "cp-3")
+	eventually(t, "the quorum is lost", func() bool {
+		return strings.Contains(s.shell(workstation, "slim-cp cluster status"), "quorum lost")
+	})
+	s.follow("recover.md", nil)
+	s.wantServed(f, links)
+
+	s.kill("cp-3")
+	s.follow("replace.md", map[string]func(){"Replace a working replica": func() { s.service("cp-4", "start") }})
+	s.wantServed(f, links)
+	if status := s.shell(workstation, "slim-cp cluster status"); strings.Contains(status, "cp-3") ||
+		!containsAll(status, []string{"cp-4", s.addresses["cp-2.example.org:50063"]}) {
+		t.Errorf("cp-3 was not replaced, or cp-2 has not moved:\n%s", status)
+	}
+}
+
+// This guide needs group secrets, which the simulated fleet cannot present.
+func TestHowToRotate(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	for _, name := range siteMachines {
+		s.shell(name, `sed -i 's/^  links:.*/  registration_auth: {type: shared_secret}/' /etc/slim-cp/slim-cp.yaml
+			slim-cp topology apply --force -c /etc/slim-cp/slim-cp.yaml`)
+		s.service(name, "reload")
+	}
+	s.shell(workstation, "slim-cp group add paris "+strings.Repeat("x", 32)+"; mkdir old; cp operator.* old")
+	keys := func() []string {
+		return regexp.MustCompile(`secrets with key "\w+"`).FindAllString(s.shell(workstation, "rm -f keys; slim-cp snapshot save keys"), -1)
+	}
+	before := keys()
+	s.follow("rotate.md", nil)
+	if after := keys(); len(after) != 1 || slices.Equal(after, before) {
+		t.Errorf("before the rotation: %q, after it: %q", before, after)
+	}
+	s.shell(workstation, "! slim-cp node list --tls.cert_file old/operator.pem --tls.key_file old/operator.key")
+}
+
+// startFleet starts nodes that never give up, because the test kills replicas in a row.
+func (s *site) startFleet() *fleet {
+	s.t.Helper()
+	f := &fleet{socket: filepath.Join(s.folder, "fleet.sock")}
+	f.Process = process.Start(s.t, s.spec(workstation, "exec slim-node fleet --groups 2 --reconnect forever --control fleet.sock "+
+		"--tls-ca ca.pem --server cp-1.example.org:50052,cp-2.example.org:50052,cp-3.example.org:50052"))
+	f.WaitStdout(s.t, "fleet started", commandTime)
+	f.wantDelivery(s.t)
+	return f
+}
+
+func (s *site) kill(machines ...string) {
+	s.t.Helper()
+	for _, name := range machines {
+		s.replicas[name].Kill(s.t)
+	}
+}
+
+func (s *site) linkIDs() []string {
+	s.t.Helper()
+	return regexp.MustCompile(`[0-9a-f-]{36}`).FindAllString(s.shell(workstation, "slim-cp status --wait > /dev/null; slim-cp link list -o json"), -1)
+}
+
+// wantServed checks that the cluster is whole, and that messages arrive over these links.
+func (s *site) wantServed(f *fleet, links []string) {
+	s.t.Helper()
+	if status := s.shell(workstation, "slim-cp cluster status --wait"); !strings.Contains(status, "failure tolerance: 1") {
+		s.t.Errorf("the cluster is not whole:\n%s", status)
+	}
+	f.wantDelivery(s.t)
+	if now := s.linkIDs(); len(now) == 0 || !slices.Equal(now, links) {
+		s.t.Errorf("the links are %q, want %q", now, links)
+	}
+}

@@ -3,5 +3,7 @@ global: {scrape_interval: 15s, evaluation_interval: 15s}
 rule_files: [alerts.yml]
 scrape_configs:
   - job_name: slim-cp
+    scheme: https
+    tls_config: {ca_file: ca.pem, cert_file: prometheus.pem, key_file: prometheus.key}
     static_configs:
       - targets: ["cp-1.example.org:50054", "cp-2.example.org:50054", "cp-3.example.org:50054"]

@@ -21,8 +21,9 @@ import (
 // A real Prometheus scrapes three replicas. Each query of the dashboard parses and has
 // data, each label value that a query names exists, and kills activate the right alerts.
 func TestPrometheus(t *testing.T) {
-	replicas := startCluster(t)
-	p := startPrometheus(t, replicas)
+	ca := authority.New(t)
+	replicas := startCluster(t, ca)
+	p := startPrometheus(t, ca, replicas)
 	for _, q := range dashboardQueries(t) {
 		p.waitForData(t, q.expr)
 	}
@@ -53,20 +54,20 @@ func TestPrometheus(t *testing.T) {
 }
 
 // startCluster uses TLS and scheduled snapshots, which have metrics of their own.
-func startCluster(t *testing.T) []*process.Replica {
+func startCluster(t *testing.T, ca *authority.Authority) []*process.Replica {
 	t.Helper()
 	binaries, err := process.Build()
 	if err != nil {
 		t.Fatal(err)
 	}
-	ca := authority.New(t)
 	ca.IssueUntil(t, time.Now().Add(time.Hour), "leaf")
+	process.OperateWith(t, ca.CA(), ca.Path("leaf.pem"), ca.Path("leaf.key"))
 	members := make([]process.Member, 3)
 	for i := range members {
 		members[i] = process.Member{
-			Name:          fmt.Sprint("cp-", i+1),
-			SouthboundTLS: fmt.Sprintf("{source: {type: file, cert: %q, key: %q}}", ca.Path("leaf.pem"), ca.Path("leaf.key")),
-			Section:       "insecure: true, autopilot: {stabilization_time: 300ms}, snapshots: {interval: 1s}",
+			Name:    fmt.Sprint("cp-", i+1),
+			TLS:     fmt.Sprintf("{source: {type: file, cert: %q, key: %q}, client_ca: {type: file, path: %q}}", ca.Path("leaf.pem"), ca.Path("leaf.key"), ca.CA()),
+			Section: "insecure: true, autopilot: {stabilization_time: 300ms}, snapshots: {interval: 1s}",
 		}
 	}
 	return process.Form(t, binaries, members...)
@@ -75,10 +76,11 @@ func startCluster(t *testing.T) []*process.Replica {
 // prometheus is the address of a server.
 type prometheus string
 
-func startPrometheus(t *testing.T, replicas []*process.Replica) prometheus {
+func startPrometheus(t *testing.T, ca *authority.Authority, replicas []*process.Replica) prometheus {
 	t.Helper()
 	folder, address := t.TempDir(), process.Loopback(process.FreePort(t))
-	settings := strings.ReplaceAll(read(t, "prometheus.yml"), "15s", "1s")
+	settings := strings.NewReplacer("15s", "1s", "ca.pem", ca.CA(), "prometheus.pem", ca.Path("leaf.pem"), "prometheus.key", ca.Path("leaf.key")).
+		Replace(read(t, "prometheus.yml"))
 	for _, r := range replicas {
 		settings = strings.ReplaceAll(settings, r.Member.Name+".example.org:50054", r.Admin)
 	}

@@ -8,6 +8,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/slim-cp/slim-cp/test/page"
@@ -31,6 +32,13 @@ func TestHowTos(t *testing.T) {
 	links := s.linkIDs()
 	s.shell(workstation, fmt.Sprintf("ln -s %q slim-cp.new", binaries.Path("slim-cp")))
 	s.follow("upgrade.md", nil)
+	for _, watcher := range s.watchers { // of debug.md; the restarts gave them something to show
+		watcher.WaitFor(t, "a line about the node", commandTime, func(line process.Line) bool {
+			return line.Stream == process.Stdout && strings.Contains(line.Text, "group-1/node-1")
+		})
+		watcher.Signal(t, syscall.SIGINT)
+		watcher.Wait(t, commandTime)
+	}
 	eventually(t, "a scheduled snapshot", func() bool { return s.shell("cp-1", "find /var/lib/slim-cp -name '*.snapshot'") != "" })
 	s.follow("backup.md", nil)
 	s.wantServed(f, links)

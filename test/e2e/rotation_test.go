@@ -86,12 +86,13 @@ func TestRotationOfCertificates(t *testing.T) {
 	}
 
 	// A certificate that is about to expire shows in the metrics.
-	before := metricsOf(t, replicas[0])
+	before, _ := scrape.GetTLS(t, replicas[0].Admin, next.Client(t, "leaf"))
 	expires = expires.Add(-20 * time.Minute)
 	issue(next)
 	replicas[0].Signal(t, syscall.SIGHUP)
 	wantCertificate(t, replicas[0], next.Client(t, "leaf"), expires)
-	scrape.WantFall(t, `slimcp_tls_certificate_expiry_timestamp_seconds{listener="cluster"}`, before, metricsOf(t, replicas[0]))
+	after, _ := scrape.GetTLS(t, replicas[0].Admin, next.Client(t, "leaf"))
+	scrape.WantFall(t, `slimcp_tls_certificate_expiry_timestamp_seconds{listener="cluster"}`, before, after)
 }
 
 // openStreams opens one of an operator and one of a node, and says when they end.
@@ -139,7 +140,7 @@ func wantCertificate(t *testing.T, r *process.Replica, client *tls.Config, expir
 				return false
 			}
 			defer conn.Close()
-			metrics, _ := scrape.Get(t, r.Admin)
+			metrics, _ := scrape.GetTLS(t, r.Admin, client)
 			return conn.ConnectionState().PeerCertificates[0].NotAfter.Equal(expires) &&
 				metrics.Series[fmt.Sprintf("slimcp_tls_certificate_expiry_timestamp_seconds{listener=%q}", listener)] == float64(expires.Unix())
 		})

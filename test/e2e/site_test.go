@@ -26,6 +26,7 @@ type site struct {
 	addresses   map[string]string // by the HOST:PORT of the pages
 	environment string            // of the operator
 	replicas    map[string]*process.Replica
+	watchers    []*process.Process // commands that run until Ctrl-C
 }
 
 // workstation is the machine of the operator.
@@ -136,6 +137,10 @@ func (s *site) follow(name string, before map[string]func()) {
 			delete(before, block.Heading)
 		}
 		if block.Language != "bash" {
+			continue
+		}
+		if strings.HasSuffix(block.Text, "# until Ctrl-C\n") {
+			s.watchers = append(s.watchers, process.Start(s.t, s.spec(workstation, "exec "+block.Text)))
 			continue
 		}
 		for _, machine := range machinesOf(block.Text) {

@@ -2,6 +2,7 @@
 package scrape
 
 import (
+	"crypto/tls"
 	"io"
 	"math"
 	"net/http"
@@ -41,7 +42,20 @@ func Collect(tb testing.TB, collectors ...prometheus.Collector) Scrape {
 // Get scrapes an admin listener (host:port); ok is false if it does not answer.
 func Get(tb testing.TB, address string) (s Scrape, ok bool) {
 	tb.Helper()
-	response, err := http.Get("http://" + address + "/metrics")
+	return get(tb, http.DefaultClient, "http://"+address)
+}
+
+// GetTLS is Get over HTTPS.
+func GetTLS(tb testing.TB, address string, settings *tls.Config) (s Scrape, ok bool) {
+	tb.Helper()
+	settings = settings.Clone()
+	settings.NextProtos = nil // those of a gRPC client would not do
+	return get(tb, &http.Client{Transport: &http.Transport{TLSClientConfig: settings, DisableKeepAlives: true}}, "https://"+address)
+}
+
+func get(tb testing.TB, client *http.Client, base string) (s Scrape, ok bool) {
+	tb.Helper()
+	response, err := client.Get(base + "/metrics")
 	if err != nil {
 		return Scrape{}, false
 	}

@@ -85,6 +85,13 @@ func (a *applier) removeGroup(command *slimcppb.RemoveGroup) Result {
 	return Result{}
 }
 
+// RemovalDropsLimits reports whether RemoveGroup would also drop the configured limits. Apply
+// must do that under schemas without limits, to agree with the replicas of those versions.
+func (t *tables) RemovalDropsLimits(group string) bool {
+	return t.meta.ActiveSchema < SecuritySchema && t.fleet.GetLimits() != nil &&
+		slices.ContainsFunc(t.fleet.GetSecrets(), func(s *slimcppb.GroupSecret) bool { return s.GetGroup() == group })
+}
+
 func (a *applier) dropFileSecret(group string) {
 	at := slices.IndexFunc(a.fleet.GetSecrets(), func(s *slimcppb.GroupSecret) bool { return s.GetGroup() == group })
 	if at < 0 {

@@ -94,6 +94,9 @@ func (s *Service) RemoveDomain(ctx context.Context, request *controlplanepb.Remo
 			case name == "":
 				// Nodes without a group must not be taken for its members.
 				return argumentError("domain_name must not be empty")
+			case view.RemovalDropsLimits(name):
+				return fmt.Errorf(`%w: removing this group now would drop the configured limits; run "slim-cp cluster finalize-upgrade" first, `+
+					`or remove the group from the file and run "slim-cp topology apply"`, fsm.ErrInactiveSchema)
 			}
 			return checkLength("domain_name", name)
 		},

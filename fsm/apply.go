@@ -164,6 +164,8 @@ func (a *applier) dispatch() Result {
 		return a.addGroup(payload.AddGroup)
 	case *slimcppb.Command_RemoveGroup:
 		return a.removeGroup(payload.RemoveGroup)
+	case *slimcppb.Command_ImportDatabase:
+		return a.importDatabase(payload.ImportDatabase)
 	case *slimcppb.Command_ExpireNodes:
 		return a.expireNodes(payload.ExpireNodes)
 	case *slimcppb.Command_RecordReplica:

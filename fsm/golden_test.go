@@ -179,6 +179,7 @@ func goldenHistory(t *testing.T) *history {
 	h.goldenReplicas()
 	h.goldenMembership()
 	h.goldenManagedTopology()
+	h.must(importCommand(testImport()))
 	h.goldenFleet()
 	h.goldenDepartures()
 	h.goldenLinks()

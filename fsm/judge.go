@@ -3,6 +3,7 @@ package fsm
 import (
 	"bytes"
 	"crypto/sha256"
+	"errors"
 	"fmt"
 	"math"
 	"strings"
@@ -75,6 +76,7 @@ func (j *judge) state() {
 	j.judgeOthers()
 	j.judgeMembershipKeys()
 	j.judgeRendered()
+	j.judgeImport()
 	j.checkLinks()
 	j.checkNodes()
 	j.checkNames()
@@ -332,15 +334,8 @@ func FleetProblems(config *slimcppb.FleetConfig) []string {
 		say("'links', 'segments', and 'segments-template' are mutually exclusive in topology config")
 	}
 	for _, secret := range config.GetSecrets() {
-		switch err := checkGroup(secret.GetGroup()); {
-		case secret.GetGroup() == "":
-			say("secrets: group must not be empty")
-		case strings.Contains(secret.GetGroup(), ":") || strings.ContainsFunc(secret.GetGroup(), unicode.IsSpace):
-			say("no token can name group %q: ':' and white space are not accepted beside shared secrets", shorten(secret.GetGroup()))
-		case err != nil:
-			say("secrets: %v", err)
-		case secret.GetKeyId() == "" && len(secret.GetSecret()) < MinSecretBytes:
-			say("secret of group '%s' is too short: it must have at least %d bytes", secret.GetGroup(), MinSecretBytes)
+		if err := CheckSecret(secret); err != nil {
+			say("%v", err)
 		}
 	}
 	graces := config.GetGraces()
@@ -353,6 +348,22 @@ func FleetProblems(config *slimcppb.FleetConfig) []string {
 		}
 	}
 	return problems
+}
+
+// CheckSecret says why no node could register with a secret.
+func CheckSecret(secret *slimcppb.GroupSecret) error {
+	group := secret.GetGroup()
+	switch err := checkGroup(group); {
+	case group == "":
+		return errors.New("secrets: group must not be empty")
+	case strings.Contains(group, ":") || strings.ContainsFunc(group, unicode.IsSpace):
+		return fmt.Errorf("no token can name group %q: ':' and white space are not accepted beside shared secrets", shorten(group))
+	case err != nil:
+		return fmt.Errorf("secrets: %w", err)
+	case secret.GetKeyId() == "" && len(secret.GetSecret()) < MinSecretBytes:
+		return fmt.Errorf("secret of group '%s' is too short: it must have at least %d bytes", group, MinSecretBytes)
+	}
+	return nil
 }
 
 // shorten cuts a value that is told to people, and says so.

@@ -157,7 +157,7 @@ func TestAFileIsJudgedByTheCluster(t *testing.T) {
 		"clock above":        {func(m *meta) { m.Clock = fresh.clock.Add(maxClockStep + time.Hour) }, false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			file := crafted(t, h.view(), func(s *tables) { c.change(&s.meta); s.meta.ActiveSchema = 1 })
+			file := crafted(t, h.view(), func(s *tables) { c.change(&s.meta); s.meta.ActiveSchema, s.meta.ImportedDatabase = 1, "" })
 			var out bytes.Buffer
 			info, err := RewriteSnapshot(&out, bytes.NewReader(file), fresh.view(), RestoreOptions{Now: fresh.clock, Force: true})
 			if c.good != (err == nil) || !c.good && !errors.Is(err, ErrSnapshot) {

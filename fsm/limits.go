@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"math"
 	"sort"
+
+	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 // Limit names a bound on what nodes can put into the state. It is the key under "limits"
@@ -32,7 +34,12 @@ func (t *tables) Max(limit Limit) int {
 	if t.meta.ActiveSchema < SecuritySchema {
 		return math.MaxInt32
 	}
-	set, value := t.fleet.GetLimits(), uint32(0)
+	return limit.In(t.fleet.GetLimits())
+}
+
+// In returns the value that a configuration gives the limit, or its default.
+func (limit Limit) In(set *slimcppb.Limits) int {
+	var value uint32
 	switch limit {
 	case LimitGroups:
 		value = cmp.Or(set.GetGroups(), 1000)

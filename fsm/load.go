@@ -154,6 +154,7 @@ func (l *loader) finish(outside bool) error {
 	m.Clock = timeFromProto(l.state.GetClockUnixNanos())
 	m.LeaderTerm, m.LeaderReplica, m.LeaderBoot = l.state.GetLeaderTerm(), l.state.GetLeaderReplica(), l.state.GetLeaderBoot()
 	m.TreesRevision, m.FleetRevision = l.state.GetTreesRevision(), l.state.GetFleetRevision()
+	m.ImportedDatabase = l.state.GetImportedDatabase()
 	l.tables.membershipKeys = l.state.GetMembershipKeys()
 	for kind, size := range l.tables.sizes() {
 		if read := l.counts[kind]; read > size {

@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -173,6 +174,9 @@ func restored(file, present *tables, now time.Time) tables {
 		LeaderBoot:    present.meta.LeaderBoot,
 		TreesRevision: file.meta.TreesRevision,
 		FleetRevision: file.meta.FleetRevision,
+
+		// Otherwise the next start would import again, on top of the restored state.
+		ImportedDatabase: cmp.Or(present.meta.ImportedDatabase, file.meta.ImportedDatabase),
 	}
 	for node := range scan(file.nodes) {
 		t.nodes.set(withoutSessions(node, &t.meta))

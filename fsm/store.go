@@ -10,7 +10,7 @@ import (
 )
 
 // SchemaVersion is the newest schema of commands that this binary knows.
-const SchemaVersion = 3
+const SchemaVersion = 4
 
 // SecuritySchema is the first with membership keys, encrypted secrets and limits.
 const SecuritySchema = 3
@@ -71,10 +71,14 @@ type Store struct {
 }
 
 // New returns a store with an empty state.
-func New() *Store {
+func New() *Store { return NewWithSchema(SchemaVersion) }
+
+// NewWithSchema returns a store that applies the log up to another schema than
+// SchemaVersion. Tests of upgrades use it to stand in for a later release.
+func NewWithSchema(known uint32) *Store {
 	s := &Store{
 		state:      newTables(),
-		known:      SchemaVersion,
+		known:      known,
 		linkBudget: entryLinkBudget,
 		feeds:      map[*Feed]struct{}{},
 		applied:    make(chan struct{}),
@@ -82,6 +86,9 @@ func New() *Store {
 	s.publish(nil)
 	return s
 }
+
+// Schema returns the newest schema that the store can apply.
+func (s *Store) Schema() uint32 { return s.known }
 
 // View returns the state after the last published entry. It never blocks.
 func (s *Store) View() *View { return s.view.Load() }

@@ -31,6 +31,8 @@ type meta struct {
 	FleetRevision uint64
 	// ActiveSchema is the newest schema that a command may need (protocol X5).
 	ActiveSchema uint32
+	// ImportedDatabase is the hash of the file that ImportDatabase came from.
+	ImportedDatabase string
 }
 
 // pairKey is an unordered pair of groups, a < b, and the live link between them.

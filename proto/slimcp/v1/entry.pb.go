@@ -118,6 +118,7 @@ type Command struct {
 	//	*Command_Note
 	//	*Command_AllowReplica
 	//	*Command_EncryptSecrets
+	//	*Command_ImportDatabase
 	Payload       isCommand_Payload `protobuf_oneof:"payload"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -497,6 +498,15 @@ func (x *Command) GetEncryptSecrets() *EncryptSecrets {
 	return nil
 }
 
+func (x *Command) GetImportDatabase() *ImportDatabase {
+	if x != nil {
+		if x, ok := x.Payload.(*Command_ImportDatabase); ok {
+			return x.ImportDatabase
+		}
+	}
+	return nil
+}
+
 type isCommand_Payload interface {
 	isCommand_Payload()
 }
@@ -629,6 +639,10 @@ type Command_EncryptSecrets struct {
 	EncryptSecrets *EncryptSecrets `protobuf:"bytes,54,opt,name=encrypt_secrets,json=encryptSecrets,proto3,oneof"`
 }
 
+type Command_ImportDatabase struct {
+	ImportDatabase *ImportDatabase `protobuf:"bytes,55,opt,name=import_database,json=importDatabase,proto3,oneof"`
+}
+
 func (*Command_RegisterNode) isCommand_Payload() {}
 
 func (*Command_SessionLost) isCommand_Payload() {}
@@ -692,6 +706,8 @@ func (*Command_Note) isCommand_Payload() {}
 func (*Command_AllowReplica) isCommand_Payload() {}
 
 func (*Command_EncryptSecrets) isCommand_Payload() {}
+
+func (*Command_ImportDatabase) isCommand_Payload() {}
 
 // RegisterNode opens a session (protocol S1, S2, A9).
 type RegisterNode struct {
@@ -3159,13 +3175,137 @@ func (x *ConfirmedIndex) GetIndex() uint64 {
 	return 0
 }
 
+// ImportDatabase adds the topology and the secrets of upstream's database, once for a
+// cluster. Schema 4.
+type ImportDatabase struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Sha256        string                 `protobuf:"bytes,1,opt,name=sha256,proto3" json:"sha256,omitempty"` // of the file followed by its write-ahead log, in hex
+	Groups        []string               `protobuf:"bytes,2,rep,name=groups,proto3" json:"groups,omitempty"` // that the segments link
+	Segments      []*ImportedSegment     `protobuf:"bytes,3,rep,name=segments,proto3" json:"segments,omitempty"`
+	Secrets       []*GroupSecret         `protobuf:"bytes,4,rep,name=secrets,proto3" json:"secrets,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ImportDatabase) Reset() {
+	*x = ImportDatabase{}
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[42]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ImportDatabase) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ImportDatabase) ProtoMessage() {}
+
+func (x *ImportDatabase) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[42]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ImportDatabase.ProtoReflect.Descriptor instead.
+func (*ImportDatabase) Descriptor() ([]byte, []int) {
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{42}
+}
+
+func (x *ImportDatabase) GetSha256() string {
+	if x != nil {
+		return x.Sha256
+	}
+	return ""
+}
+
+func (x *ImportDatabase) GetGroups() []string {
+	if x != nil {
+		return x.Groups
+	}
+	return nil
+}
+
+func (x *ImportDatabase) GetSegments() []*ImportedSegment {
+	if x != nil {
+		return x.Segments
+	}
+	return nil
+}
+
+func (x *ImportDatabase) GetSecrets() []*GroupSecret {
+	if x != nil {
+		return x.Secrets
+	}
+	return nil
+}
+
+type ImportedSegment struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// Two indexes into ImportDatabase.groups for each link. With names instead, a mesh of
+	// 300 groups would not fit into one command.
+	Ends          []uint32 `protobuf:"varint,2,rep,packed,name=ends,proto3" json:"ends,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ImportedSegment) Reset() {
+	*x = ImportedSegment{}
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[43]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ImportedSegment) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ImportedSegment) ProtoMessage() {}
+
+func (x *ImportedSegment) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[43]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ImportedSegment.ProtoReflect.Descriptor instead.
+func (*ImportedSegment) Descriptor() ([]byte, []int) {
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{43}
+}
+
+func (x *ImportedSegment) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *ImportedSegment) GetEnds() []uint32 {
+	if x != nil {
+		return x.Ends
+	}
+	return nil
+}
+
 var File_proto_slimcp_v1_entry_proto protoreflect.FileDescriptor
 
 const file_proto_slimcp_v1_entry_proto_rawDesc = "" +
 	"\n" +
 	"\x1bproto/slimcp/v1/entry.proto\x12\tslimcp.v1\x1a\x1bproto/slimcp/v1/types.proto\"7\n" +
 	"\x05Entry\x12.\n" +
-	"\bcommands\x18\x01 \x03(\v2\x12.slimcp.v1.CommandR\bcommands\"\x83\x11\n" +
+	"\bcommands\x18\x01 \x03(\v2\x12.slimcp.v1.CommandR\bcommands\"\xc9\x11\n" +
 	"\aCommand\x12\x16\n" +
 	"\x06schema\x18\x01 \x01(\rR\x06schema\x12\x1e\n" +
 	"\n" +
@@ -3215,7 +3355,8 @@ const file_proto_slimcp_v1_entry_proto_rawDesc = "" +
 	"make_links\x183 \x01(\v2\x14.slimcp.v1.MakeLinksH\x00R\tmakeLinks\x12%\n" +
 	"\x04note\x184 \x01(\v2\x0f.slimcp.v1.NoteH\x00R\x04note\x12>\n" +
 	"\rallow_replica\x185 \x01(\v2\x17.slimcp.v1.AllowReplicaH\x00R\fallowReplica\x12D\n" +
-	"\x0fencrypt_secrets\x186 \x01(\v2\x19.slimcp.v1.EncryptSecretsH\x00R\x0eencryptSecretsB\t\n" +
+	"\x0fencrypt_secrets\x186 \x01(\v2\x19.slimcp.v1.EncryptSecretsH\x00R\x0eencryptSecrets\x12D\n" +
+	"\x0fimport_database\x187 \x01(\v2\x19.slimcp.v1.ImportDatabaseH\x00R\x0eimportDatabaseB\t\n" +
 	"\apayload\"\xb5\x03\n" +
 	"\fRegisterNode\x120\n" +
 	"\asession\x18\x01 \x01(\v2\x16.slimcp.v1.SessionNameR\asession\x12\x14\n" +
@@ -3390,7 +3531,15 @@ const file_proto_slimcp_v1_entry_proto_rawDesc = "" +
 	"\x0eConfirmedIndex\x12\x1d\n" +
 	"\n" +
 	"replica_id\x18\x01 \x01(\tR\treplicaId\x12\x14\n" +
-	"\x05index\x18\x02 \x01(\x04R\x05indexB5Z3github.com/slim-cp/slim-cp/proto/slimcp/v1;slimcppbb\x06proto3"
+	"\x05index\x18\x02 \x01(\x04R\x05index\"\xaa\x01\n" +
+	"\x0eImportDatabase\x12\x16\n" +
+	"\x06sha256\x18\x01 \x01(\tR\x06sha256\x12\x16\n" +
+	"\x06groups\x18\x02 \x03(\tR\x06groups\x126\n" +
+	"\bsegments\x18\x03 \x03(\v2\x1a.slimcp.v1.ImportedSegmentR\bsegments\x120\n" +
+	"\asecrets\x18\x04 \x03(\v2\x16.slimcp.v1.GroupSecretR\asecrets\"9\n" +
+	"\x0fImportedSegment\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
+	"\x04ends\x18\x02 \x03(\rR\x04endsB5Z3github.com/slim-cp/slim-cp/proto/slimcp/v1;slimcppbb\x06proto3"
 
 var (
 	file_proto_slimcp_v1_entry_proto_rawDescOnce sync.Once
@@ -3404,7 +3553,7 @@ func file_proto_slimcp_v1_entry_proto_rawDescGZIP() []byte {
 	return file_proto_slimcp_v1_entry_proto_rawDescData
 }
 
-var file_proto_slimcp_v1_entry_proto_msgTypes = make([]protoimpl.MessageInfo, 42)
+var file_proto_slimcp_v1_entry_proto_msgTypes = make([]protoimpl.MessageInfo, 44)
 var file_proto_slimcp_v1_entry_proto_goTypes = []any{
 	(*Entry)(nil),            // 0: slimcp.v1.Entry
 	(*Command)(nil),          // 1: slimcp.v1.Command
@@ -3448,18 +3597,20 @@ var file_proto_slimcp_v1_entry_proto_goTypes = []any{
 	(*MakeLinks)(nil),        // 39: slimcp.v1.MakeLinks
 	(*Note)(nil),             // 40: slimcp.v1.Note
 	(*ConfirmedIndex)(nil),   // 41: slimcp.v1.ConfirmedIndex
-	(*Caller)(nil),           // 42: slimcp.v1.Caller
-	(*RenderedSegments)(nil), // 43: slimcp.v1.RenderedSegments
-	(*SessionName)(nil),      // 44: slimcp.v1.SessionName
-	(*ConnectionDetail)(nil), // 45: slimcp.v1.ConnectionDetail
-	(LossReason)(0),          // 46: slimcp.v1.LossReason
-	(*Name)(nil),             // 47: slimcp.v1.Name
-	(*FleetConfig)(nil),      // 48: slimcp.v1.FleetConfig
-	(*GroupSecret)(nil),      // 49: slimcp.v1.GroupSecret
+	(*ImportDatabase)(nil),   // 42: slimcp.v1.ImportDatabase
+	(*ImportedSegment)(nil),  // 43: slimcp.v1.ImportedSegment
+	(*Caller)(nil),           // 44: slimcp.v1.Caller
+	(*RenderedSegments)(nil), // 45: slimcp.v1.RenderedSegments
+	(*SessionName)(nil),      // 46: slimcp.v1.SessionName
+	(*ConnectionDetail)(nil), // 47: slimcp.v1.ConnectionDetail
+	(LossReason)(0),          // 48: slimcp.v1.LossReason
+	(*Name)(nil),             // 49: slimcp.v1.Name
+	(*FleetConfig)(nil),      // 50: slimcp.v1.FleetConfig
+	(*GroupSecret)(nil),      // 51: slimcp.v1.GroupSecret
 }
 var file_proto_slimcp_v1_entry_proto_depIdxs = []int32{
 	1,  // 0: slimcp.v1.Entry.commands:type_name -> slimcp.v1.Command
-	42, // 1: slimcp.v1.Command.caller:type_name -> slimcp.v1.Caller
+	44, // 1: slimcp.v1.Command.caller:type_name -> slimcp.v1.Caller
 	2,  // 2: slimcp.v1.Command.register_node:type_name -> slimcp.v1.RegisterNode
 	4,  // 3: slimcp.v1.Command.session_lost:type_name -> slimcp.v1.SessionLost
 	5,  // 4: slimcp.v1.Command.deregister_node:type_name -> slimcp.v1.DeregisterNode
@@ -3486,46 +3637,49 @@ var file_proto_slimcp_v1_entry_proto_depIdxs = []int32{
 	35, // 25: slimcp.v1.Command.finalize_upgrade:type_name -> slimcp.v1.FinalizeUpgrade
 	36, // 26: slimcp.v1.Command.checkpoint:type_name -> slimcp.v1.Checkpoint
 	37, // 27: slimcp.v1.Command.hold_replica:type_name -> slimcp.v1.HoldReplica
-	43, // 28: slimcp.v1.Command.set_rendered_segments:type_name -> slimcp.v1.RenderedSegments
+	45, // 28: slimcp.v1.Command.set_rendered_segments:type_name -> slimcp.v1.RenderedSegments
 	38, // 29: slimcp.v1.Command.probe:type_name -> slimcp.v1.Probe
 	39, // 30: slimcp.v1.Command.make_links:type_name -> slimcp.v1.MakeLinks
 	40, // 31: slimcp.v1.Command.note:type_name -> slimcp.v1.Note
 	32, // 32: slimcp.v1.Command.allow_replica:type_name -> slimcp.v1.AllowReplica
 	33, // 33: slimcp.v1.Command.encrypt_secrets:type_name -> slimcp.v1.EncryptSecrets
-	44, // 34: slimcp.v1.RegisterNode.session:type_name -> slimcp.v1.SessionName
-	45, // 35: slimcp.v1.RegisterNode.details:type_name -> slimcp.v1.ConnectionDetail
-	3,  // 36: slimcp.v1.RegisterNode.links:type_name -> slimcp.v1.ReportedLink
-	44, // 37: slimcp.v1.SessionLost.session:type_name -> slimcp.v1.SessionName
-	46, // 38: slimcp.v1.SessionLost.reason:type_name -> slimcp.v1.LossReason
-	44, // 39: slimcp.v1.DeregisterNode.session:type_name -> slimcp.v1.SessionName
-	44, // 40: slimcp.v1.DepartNode.last_session:type_name -> slimcp.v1.SessionName
-	44, // 41: slimcp.v1.Announce.session:type_name -> slimcp.v1.SessionName
-	9,  // 42: slimcp.v1.Announce.changes:type_name -> slimcp.v1.NameChange
-	47, // 43: slimcp.v1.NameChange.name:type_name -> slimcp.v1.Name
-	44, // 44: slimcp.v1.ClaimLink.session:type_name -> slimcp.v1.SessionName
-	44, // 45: slimcp.v1.NodeReconciled.session:type_name -> slimcp.v1.SessionName
-	12, // 46: slimcp.v1.NodeReconciled.links:type_name -> slimcp.v1.LinkAck
-	13, // 47: slimcp.v1.NodeReconciled.failures:type_name -> slimcp.v1.RouteFailure
-	47, // 48: slimcp.v1.RouteFailure.name:type_name -> slimcp.v1.Name
-	44, // 49: slimcp.v1.Observed.session:type_name -> slimcp.v1.SessionName
-	16, // 50: slimcp.v1.Observed.links:type_name -> slimcp.v1.LinkObservation
-	15, // 51: slimcp.v1.Observed.audit:type_name -> slimcp.v1.Audit
-	47, // 52: slimcp.v1.Audit.present:type_name -> slimcp.v1.Name
-	47, // 53: slimcp.v1.Audit.absent:type_name -> slimcp.v1.Name
-	47, // 54: slimcp.v1.Audit.kept:type_name -> slimcp.v1.Name
-	19, // 55: slimcp.v1.PurgeTombstones.keys:type_name -> slimcp.v1.TombstoneKey
-	47, // 56: slimcp.v1.TombstoneKey.name:type_name -> slimcp.v1.Name
-	48, // 57: slimcp.v1.SetFleetConfig.config:type_name -> slimcp.v1.FleetConfig
-	43, // 58: slimcp.v1.SetFleetConfig.rendered:type_name -> slimcp.v1.RenderedSegments
-	49, // 59: slimcp.v1.AddGroup.secret:type_name -> slimcp.v1.GroupSecret
-	34, // 60: slimcp.v1.EncryptSecrets.secrets:type_name -> slimcp.v1.EncryptedSecret
-	49, // 61: slimcp.v1.EncryptedSecret.secret:type_name -> slimcp.v1.GroupSecret
-	41, // 62: slimcp.v1.Probe.confirmed:type_name -> slimcp.v1.ConfirmedIndex
-	63, // [63:63] is the sub-list for method output_type
-	63, // [63:63] is the sub-list for method input_type
-	63, // [63:63] is the sub-list for extension type_name
-	63, // [63:63] is the sub-list for extension extendee
-	0,  // [0:63] is the sub-list for field type_name
+	42, // 34: slimcp.v1.Command.import_database:type_name -> slimcp.v1.ImportDatabase
+	46, // 35: slimcp.v1.RegisterNode.session:type_name -> slimcp.v1.SessionName
+	47, // 36: slimcp.v1.RegisterNode.details:type_name -> slimcp.v1.ConnectionDetail
+	3,  // 37: slimcp.v1.RegisterNode.links:type_name -> slimcp.v1.ReportedLink
+	46, // 38: slimcp.v1.SessionLost.session:type_name -> slimcp.v1.SessionName
+	48, // 39: slimcp.v1.SessionLost.reason:type_name -> slimcp.v1.LossReason
+	46, // 40: slimcp.v1.DeregisterNode.session:type_name -> slimcp.v1.SessionName
+	46, // 41: slimcp.v1.DepartNode.last_session:type_name -> slimcp.v1.SessionName
+	46, // 42: slimcp.v1.Announce.session:type_name -> slimcp.v1.SessionName
+	9,  // 43: slimcp.v1.Announce.changes:type_name -> slimcp.v1.NameChange
+	49, // 44: slimcp.v1.NameChange.name:type_name -> slimcp.v1.Name
+	46, // 45: slimcp.v1.ClaimLink.session:type_name -> slimcp.v1.SessionName
+	46, // 46: slimcp.v1.NodeReconciled.session:type_name -> slimcp.v1.SessionName
+	12, // 47: slimcp.v1.NodeReconciled.links:type_name -> slimcp.v1.LinkAck
+	13, // 48: slimcp.v1.NodeReconciled.failures:type_name -> slimcp.v1.RouteFailure
+	49, // 49: slimcp.v1.RouteFailure.name:type_name -> slimcp.v1.Name
+	46, // 50: slimcp.v1.Observed.session:type_name -> slimcp.v1.SessionName
+	16, // 51: slimcp.v1.Observed.links:type_name -> slimcp.v1.LinkObservation
+	15, // 52: slimcp.v1.Observed.audit:type_name -> slimcp.v1.Audit
+	49, // 53: slimcp.v1.Audit.present:type_name -> slimcp.v1.Name
+	49, // 54: slimcp.v1.Audit.absent:type_name -> slimcp.v1.Name
+	49, // 55: slimcp.v1.Audit.kept:type_name -> slimcp.v1.Name
+	19, // 56: slimcp.v1.PurgeTombstones.keys:type_name -> slimcp.v1.TombstoneKey
+	49, // 57: slimcp.v1.TombstoneKey.name:type_name -> slimcp.v1.Name
+	50, // 58: slimcp.v1.SetFleetConfig.config:type_name -> slimcp.v1.FleetConfig
+	45, // 59: slimcp.v1.SetFleetConfig.rendered:type_name -> slimcp.v1.RenderedSegments
+	51, // 60: slimcp.v1.AddGroup.secret:type_name -> slimcp.v1.GroupSecret
+	34, // 61: slimcp.v1.EncryptSecrets.secrets:type_name -> slimcp.v1.EncryptedSecret
+	51, // 62: slimcp.v1.EncryptedSecret.secret:type_name -> slimcp.v1.GroupSecret
+	41, // 63: slimcp.v1.Probe.confirmed:type_name -> slimcp.v1.ConfirmedIndex
+	43, // 64: slimcp.v1.ImportDatabase.segments:type_name -> slimcp.v1.ImportedSegment
+	51, // 65: slimcp.v1.ImportDatabase.secrets:type_name -> slimcp.v1.GroupSecret
+	66, // [66:66] is the sub-list for method output_type
+	66, // [66:66] is the sub-list for method input_type
+	66, // [66:66] is the sub-list for extension type_name
+	66, // [66:66] is the sub-list for extension extendee
+	0,  // [0:66] is the sub-list for field type_name
 }
 
 func init() { file_proto_slimcp_v1_entry_proto_init() }
@@ -3567,6 +3721,7 @@ func file_proto_slimcp_v1_entry_proto_init() {
 		(*Command_Note)(nil),
 		(*Command_AllowReplica)(nil),
 		(*Command_EncryptSecrets)(nil),
+		(*Command_ImportDatabase)(nil),
 	}
 	file_proto_slimcp_v1_entry_proto_msgTypes[14].OneofWrappers = []any{}
 	file_proto_slimcp_v1_entry_proto_msgTypes[16].OneofWrappers = []any{
@@ -3579,7 +3734,7 @@ func file_proto_slimcp_v1_entry_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_slimcp_v1_entry_proto_rawDesc), len(file_proto_slimcp_v1_entry_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   42,
+			NumMessages:   44,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -453,16 +453,17 @@ func (x *SnapshotTrailer) GetSha256() []byte {
 
 // StateRecord holds the state's single values.
 type StateRecord struct {
-	state          protoimpl.MessageState `protogen:"open.v1"`
-	ClockUnixNanos int64                  `protobuf:"varint,1,opt,name=clock_unix_nanos,json=clockUnixNanos,proto3" json:"clock_unix_nanos,omitempty"`
-	LeaderTerm     uint64                 `protobuf:"varint,2,opt,name=leader_term,json=leaderTerm,proto3" json:"leader_term,omitempty"`
-	LeaderReplica  string                 `protobuf:"bytes,3,opt,name=leader_replica,json=leaderReplica,proto3" json:"leader_replica,omitempty"`
-	LeaderBoot     string                 `protobuf:"bytes,4,opt,name=leader_boot,json=leaderBoot,proto3" json:"leader_boot,omitempty"`
-	TreesRevision  uint64                 `protobuf:"varint,5,opt,name=trees_revision,json=treesRevision,proto3" json:"trees_revision,omitempty"`
-	FleetRevision  uint64                 `protobuf:"varint,6,opt,name=fleet_revision,json=fleetRevision,proto3" json:"fleet_revision,omitempty"`
-	MembershipKeys []*MembershipKey       `protobuf:"bytes,7,rep,name=membership_keys,json=membershipKeys,proto3" json:"membership_keys,omitempty"` // the oldest first. Schema 3.
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	state            protoimpl.MessageState `protogen:"open.v1"`
+	ClockUnixNanos   int64                  `protobuf:"varint,1,opt,name=clock_unix_nanos,json=clockUnixNanos,proto3" json:"clock_unix_nanos,omitempty"`
+	LeaderTerm       uint64                 `protobuf:"varint,2,opt,name=leader_term,json=leaderTerm,proto3" json:"leader_term,omitempty"`
+	LeaderReplica    string                 `protobuf:"bytes,3,opt,name=leader_replica,json=leaderReplica,proto3" json:"leader_replica,omitempty"`
+	LeaderBoot       string                 `protobuf:"bytes,4,opt,name=leader_boot,json=leaderBoot,proto3" json:"leader_boot,omitempty"`
+	TreesRevision    uint64                 `protobuf:"varint,5,opt,name=trees_revision,json=treesRevision,proto3" json:"trees_revision,omitempty"`
+	FleetRevision    uint64                 `protobuf:"varint,6,opt,name=fleet_revision,json=fleetRevision,proto3" json:"fleet_revision,omitempty"`
+	MembershipKeys   []*MembershipKey       `protobuf:"bytes,7,rep,name=membership_keys,json=membershipKeys,proto3" json:"membership_keys,omitempty"`       // the oldest first. Schema 3.
+	ImportedDatabase string                 `protobuf:"bytes,8,opt,name=imported_database,json=importedDatabase,proto3" json:"imported_database,omitempty"` // ImportDatabase.sha256. Schema 4.
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *StateRecord) Reset() {
@@ -542,6 +543,13 @@ func (x *StateRecord) GetMembershipKeys() []*MembershipKey {
 		return x.MembershipKeys
 	}
 	return nil
+}
+
+func (x *StateRecord) GetImportedDatabase() string {
+	if x != nil {
+		return x.ImportedDatabase
+	}
+	return ""
 }
 
 // MembershipKey is a random key by which replicas prove that they are members.
@@ -2080,7 +2088,7 @@ const file_proto_slimcp_v1_snapshot_proto_rawDesc = "" +
 	"\x06record\"C\n" +
 	"\x0fSnapshotTrailer\x12\x18\n" +
 	"\arecords\x18\x01 \x01(\x04R\arecords\x12\x16\n" +
-	"\x06sha256\x18\x02 \x01(\fR\x06sha256\"\xb1\x02\n" +
+	"\x06sha256\x18\x02 \x01(\fR\x06sha256\"\xde\x02\n" +
 	"\vStateRecord\x12(\n" +
 	"\x10clock_unix_nanos\x18\x01 \x01(\x03R\x0eclockUnixNanos\x12\x1f\n" +
 	"\vleader_term\x18\x02 \x01(\x04R\n" +
@@ -2090,7 +2098,8 @@ const file_proto_slimcp_v1_snapshot_proto_rawDesc = "" +
 	"leaderBoot\x12%\n" +
 	"\x0etrees_revision\x18\x05 \x01(\x04R\rtreesRevision\x12%\n" +
 	"\x0efleet_revision\x18\x06 \x01(\x04R\rfleetRevision\x12A\n" +
-	"\x0fmembership_keys\x18\a \x03(\v2\x18.slimcp.v1.MembershipKeyR\x0emembershipKeys\";\n" +
+	"\x0fmembership_keys\x18\a \x03(\v2\x18.slimcp.v1.MembershipKeyR\x0emembershipKeys\x12+\n" +
+	"\x11imported_database\x18\b \x01(\tR\x10importedDatabase\";\n" +
 	"\rMembershipKey\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\fR\x05value\"H\n" +

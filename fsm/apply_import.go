@@ -1,0 +1,120 @@
+package fsm
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
+	"slices"
+	"strings"
+	"unicode"
+
+	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+)
+
+// ImportSchema is the first with ImportDatabase.
+const ImportSchema = 4
+
+// ImportedDatabase returns the hash of the database of upstream that the cluster has
+// imported, "" if it has imported none.
+func (t *tables) ImportedDatabase() string { return t.meta.ImportedDatabase }
+
+// HasAPISecret reports whether a group's secret was set through the API, or imported.
+func (t *tables) HasAPISecret(group string) bool { return t.secrets.has(&Secret{Group: group}) }
+
+// importDatabase adds all of a database or nothing. It replaces nothing that operators
+// have set through the API, since that is newer than the file.
+func (a *applier) importDatabase(command *slimcppb.ImportDatabase) Result {
+	switch {
+	case a.meta.ActiveSchema < ImportSchema:
+		return Result{Err: ErrInactiveSchema}
+	case a.meta.ImportedDatabase != "":
+		return Result{Err: fmt.Errorf("%w: database %s was imported", ErrStale, a.meta.ImportedDatabase)}
+	case a.ConfigManaged() && len(command.GetSegments())+len(command.GetSecrets()) > 0:
+		return Result{Err: ErrConfigManaged}
+	}
+	if err := checkImport(command); err != nil {
+		return Result{Err: fmt.Errorf("%w: %w", ErrInvalid, err)}
+	}
+	a.meta.ImportedDatabase = command.GetSha256()
+	for _, secret := range command.GetSecrets() {
+		if !a.HasAPISecret(secret.GetGroup()) {
+			a.secrets.set(secretFromProto(secret, a.index()))
+		}
+	}
+	for _, segment := range command.GetSegments() {
+		a.importSegment(segment, command.GetGroups())
+	}
+	if len(command.GetSegments()) > 0 {
+		a.topologyChanged()
+	}
+	return Result{}
+}
+
+func (a *applier) importSegment(segment *slimcppb.ImportedSegment, groups []string) {
+	var edges [][2]string
+	if old, ok := a.managedSegment(segment.GetName()); ok {
+		edges = slices.Clone(old.Edges)
+	}
+	for ends := range slices.Chunk(segment.GetEnds(), 2) {
+		one, other := groups[ends[0]], groups[ends[1]]
+		edges = append(edges, [2]string{min(one, other), max(one, other)})
+	}
+	slices.SortFunc(edges, compareEdges)
+	a.segments.set(&Segment{Name: segment.GetName(), Edges: slices.Compact(edges)})
+}
+
+func checkImport(command *slimcppb.ImportDatabase) error {
+	if !isSHA256(command.GetSha256()) {
+		return fmt.Errorf("%q is not a SHA-256", shorten(command.GetSha256()))
+	}
+	for _, group := range command.GetGroups() {
+		if err := CheckGroup(group); err != nil {
+			return err
+		}
+	}
+	for _, secret := range command.GetSecrets() {
+		if err := CheckSecret(secret); err != nil {
+			return err
+		}
+	}
+	groups, seen := command.GetGroups(), map[string]bool{}
+	for _, segment := range command.GetSegments() {
+		name := segment.GetName()
+		if err := CheckSegmentName(name); err != nil {
+			return err
+		}
+		if seen[name] { // each would sort the links again
+			return fmt.Errorf("segment %q is there twice", name)
+		}
+		seen[name] = true
+		for ends := range slices.Chunk(segment.GetEnds(), 2) {
+			if len(ends) < 2 || slices.Max(ends) >= uint32(len(groups)) || groups[ends[0]] == groups[ends[1]] {
+				return fmt.Errorf("a link of segment %q does not name two groups", name)
+			}
+		}
+	}
+	return nil
+}
+
+// CheckSegmentName says what is wrong with the name of a new segment.
+func CheckSegmentName(name string) error {
+	if name == "" || len(name) > maxIDBytes || strings.ContainsFunc(name, unicode.IsControl) {
+		return fmt.Errorf("segment name %q must have 1 to %d bytes and no control characters", shorten(name), maxIDBytes)
+	}
+	return nil
+}
+
+func isSHA256(text string) bool {
+	sum, err := hex.DecodeString(text)
+	return err == nil && len(sum) == sha256.Size
+}
+
+func (j *judge) judgeImport() {
+	switch hash := j.meta.ImportedDatabase; {
+	case hash == "":
+	case j.meta.ActiveSchema < ImportSchema:
+		j.say("a database was imported, which schema %d does not know", j.meta.ActiveSchema)
+	case !isSHA256(hash):
+		j.say("the hash of the imported database, %q, is not a SHA-256", shorten(hash))
+	}
+}

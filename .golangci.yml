@@ -42,6 +42,10 @@ linters:
       - linters: [gosec]
         path: ^(cluster/membership|northbound/mutate)\.go$
         text: G118
+      # The program is slim-cp-import, beside the executable or in the operator's PATH.
+      - linters: [gosec]
+        path: ^server/migrate/reader\.go$
+        text: G204
       # 0700 is the mode of a directory.
       - linters: [gosec]
         path: ^cluster/storage\.go$
@@ -229,6 +233,10 @@ linters:
           list-mode: lax
           files: ["**/cmd/manual/*.go"]
           deny: [{pkg: github.com/slim-cp/slim-cp, desc: cmd/manual uses nothing of ours}]
+        sqlite:
+          list-mode: lax
+          files: ["$all", "!**/cmd/slim-cp-import/*.go", "!**/test/e2e/import_test.go"]
+          deny: [{pkg: modernc.org, desc: only slim-cp-import links SQLite}]
         dataplane:
           list-mode: lax
           files: ["**/dataplane/*.go", "!$test"]

@@ -32,10 +32,15 @@ version = $(shell git describe --tags --always --dirty 2>/dev/null)
 build: ## bin/slim-cp, bin/slimctl and bin/slim-node
 	go build -ldflags '-X main.version=$(version)' -o bin/ ./cmd/slim-cp ./cmd/slimctl ./cmd/slim-node
 
+.PHONY: build-import
+build-import: ## bin/slim-cp-import, which reads upstream's database; SQLite takes a minute to compile
+	go build -o bin/ ./cmd/slim-cp-import
+
 # The model test runs in full only without the race detector. "make lint" runs vet.
+# "make e2e" tests slim-cp-import, so that SQLite is not compiled here.
 test: ## all tests but those of running binaries
 	$(if $(race),,@echo "no C compiler: testing without the race detector")
-	go test -vet=off $(race) $$(go list ./... | grep -v $(timed))
+	go test -vet=off $(race) $$(go list ./... | grep -v $(timed) -e /slim-cp-import$$)
 	go test -vet=off -timeout 20m -p 2 $(race) $$(go list ./... | grep $(timed))
 	$(if $(race),go test -vet=off -run '^(TestModel|$(bounds))$$' ./reconciler ./cluster ./fsm ./segmenttemplate ./test/load)
 

@@ -129,7 +129,7 @@ func (r *Replica) enter(ctx context.Context, conn *grpc.ClientConn, clusterID st
 	err = callMember(ctx, conn, func(header grpc.CallOption) error {
 		response, err := slimcppb.NewReplicaServiceClient(conn).Join(ctx, &slimcppb.JoinRequest{
 			ReplicaId: r.ReplicaID(), BootId: r.bootID, Advertise: r.network.advertise,
-			Version: r.options.Version, Schema: fsm.SchemaVersion,
+			Version: r.options.Version, Schema: r.store.Schema(),
 		}, header)
 		if err == nil {
 			r.asked.add(response.GetLeaderId())

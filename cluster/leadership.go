@@ -288,7 +288,7 @@ func (r *Replica) initCluster(ctx context.Context) error {
 	}
 	err := accepted(r.proposer.start(ctx, &slimcppb.Command{
 		Payload: &slimcppb.Command_InitCluster{InitCluster: &slimcppb.InitCluster{
-			ClusterId: uuid.NewString(), ActiveSchema: cmp.Or(r.options.schema, fsm.SchemaVersion), MembershipKey: newMembershipKey(),
+			ClusterId: uuid.NewString(), ActiveSchema: cmp.Or(r.options.schema, r.store.Schema()), MembershipKey: newMembershipKey(),
 		}},
 	}))
 	if err != nil {

@@ -510,7 +510,7 @@ func (r *Replica) FinalizeUpgrade(ctx context.Context) (schema uint32, err error
 	if err := r.leads(); err != nil {
 		return 0, err
 	}
-	schema = fsm.SchemaVersion
+	schema = r.store.Schema()
 	members := r.describeMembers(ctx)
 	for _, status := range members {
 		if status.Problem != "" && status.Schema == 0 {

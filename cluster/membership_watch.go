@@ -288,7 +288,7 @@ func (r *Replica) record(ctx context.Context) bool {
 func (r *Replica) ownRecord() *slimcppb.Command {
 	record := &slimcppb.RecordReplica{
 		ReplicaId: r.ReplicaID(), BootId: r.bootID, Name: r.options.Name,
-		Version: r.options.Version, Schema: fsm.SchemaVersion, Boots: r.identity.boots(), EncryptionKeys: r.options.EncryptionKeys,
+		Version: r.options.Version, Schema: r.store.Schema(), Boots: r.identity.boots(), EncryptionKeys: r.options.EncryptionKeys,
 	}
 	if r.network != nil {
 		record.Address, record.MembershipKey = r.network.advertise, r.keys.Newest()

@@ -110,7 +110,7 @@ type Options struct {
 	logSizePeriod time.Duration
 	// checkpointPeriod of the comparison of states.
 	checkpointPeriod time.Duration
-	// schema of a new cluster, fsm.SchemaVersion if it is 0.
+	// schema of a new cluster, the store's newest if it is 0.
 	schema uint32
 	// failpoints that tests switch off, to see the fault that each is for.
 	without failpoints

@@ -21,7 +21,6 @@ import (
 
 	"github.com/slim-cp/slim-cp/budget"
 	"github.com/slim-cp/slim-cp/cluster/peer"
-	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -274,7 +273,7 @@ func (r *Replica) hello() *slimcppb.Hello {
 		BootId:    r.bootID,
 		Advertise: r.options.Peers.Advertise,
 		Version:   r.options.Version,
-		Schema:    fsm.SchemaVersion,
+		Schema:    r.store.Schema(),
 		Boots:     r.identity.boots(),
 
 		SendsParts: true,

@@ -10,7 +10,6 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/slim-cp/slim-cp/fsm"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -69,7 +68,7 @@ func (r *Replica) describe() *slimcppb.ReplicaDescription {
 	peers := cmp.Or(r.options.Peers, &Peers{}) // a lone replica has none
 	d := &slimcppb.ReplicaDescription{
 		ReplicaId: r.ReplicaID(), BootId: r.bootID, ClusterId: r.ClusterID(),
-		Advertise: peers.Advertise, Version: r.options.Version, Schema: fsm.SchemaVersion,
+		Advertise: peers.Advertise, Version: r.options.Version, Schema: r.store.Schema(),
 		LeaderId: r.leaderID(), Term: r.raft.CurrentTerm(),
 		LastIndex: r.raft.LastIndex(), AppliedIndex: view.Index(), Generation: view.Generation(),
 		BootstrapExpect: uint32(peers.BootstrapExpect), Draining: r.draining.Load(),

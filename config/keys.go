@@ -41,7 +41,7 @@ func Keys() []Key {
 		{"LISTENER.keepalive.timeout", "`10s`", "close the connection if a ping gets no answer for so long"},
 		{"LISTENER.max_concurrent_streams", "gRPC's", "calls on one connection"},
 		{"LISTENER.max_header_list_size", "gRPC's", "bytes in the headers of one call"},
-		{"database.type", "`in_memory`", "where the state is kept: `in_memory` or `raft`; `sqlite`, as upstream's files say, means `raft` in the directory `PATH.d`"},
+		{"database.type", "`in_memory`", "where the state is kept: `in_memory` or `raft`; `sqlite`, as upstream's files say, means `raft` in the directory `PATH.d`; a database at `PATH` is [imported once](migrate.md)"},
 		{"database.path", "required with `raft`", "the directory of the log"},
 		{"cluster.name", "the host's name", "the replica's name. Its id, the name and eight digits, is made at the first start and stays: a later name is ignored with a warning in the log"},
 		{"cluster.data_dir", "required", "the directory of the log; no `database` section is needed"},

@@ -170,7 +170,7 @@ func New(options Options) *Server {
 	}
 	s := &Server{
 		options: options, settings: options.Config, logger: options.Logger,
-		store: fsm.New(), health: northbound.NewHealth(), drain: newDrain(), reload: make(chan struct{}, 1), releaseRaft: func() {},
+		store: fsm.NewWithSchema(knownSchema), health: northbound.NewHealth(), drain: newDrain(), reload: make(chan struct{}, 1), releaseRaft: func() {},
 		certificates: &certificates{logger: options.Logger}, agents: spire.NewAgents(options.Logger.Named("spire")),
 	}
 	s.background, s.end = context.WithCancelCause(context.Background())
@@ -336,7 +336,7 @@ func (s *Server) serveNodes(ctx context.Context) error {
 		return err
 	}
 	s.caughtUp.Store(true)
-	if err := s.publisher.Present(ctx); err != nil || ctx.Err() != nil {
+	if err := s.submitFiles(ctx); err != nil || ctx.Err() != nil {
 		return err
 	}
 	s.replica.LeadWith(s.router.Run)

@@ -58,6 +58,9 @@ func (f *format) define(command *cobra.Command, shorthand string) {
 	completeFlag(command, outputFlag, cobra.FixedCompletions(formats(), cobra.ShellCompDirectiveNoFileComp))
 }
 
+// AddOutputFlag gives --output to a command of another package that uses Print.
+func AddOutputFlag(command *cobra.Command) { new(formatTable).define(command, "o") }
+
 // Print writes an answer in the format that --output asks for: as text, as a document of
 // maps, lists and scalars, or as the names of what it is about.
 func Print(command *cobra.Command, text string, document any, names ...string) error {

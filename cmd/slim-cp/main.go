@@ -64,7 +64,7 @@ func newRoot() *cobra.Command {
 	}
 	// The older control plane had no sub-commands: "-c FILE" alone serves.
 	root.Flags().StringVarP(&file, "config", "c", "", "serve with this configuration file")
-	root.AddCommand(newServe(), manual.NewCommand())
+	root.AddCommand(newServe(), newImport(), manual.NewCommand())
 	root.AddCommand(operator.NewCommands(operator.Options{
 		Dialect: operator.SlimCP,
 		Offline: []*cobra.Command{newRecover()},

@@ -4,12 +4,10 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"io/fs"
 	"os"
 	"os/signal"
-	"path/filepath"
 	"syscall"
 
 	"github.com/hashicorp/go-hclog"
@@ -73,9 +71,6 @@ func serve(ctx context.Context, file string, stdout, stderr io.Writer) error {
 	for _, warning := range settings.Warnings {
 		logger.Warn(warning)
 	}
-	if err := checkOldDatabase(settings.Database); err != nil {
-		return err
-	}
 	return withExitCode(server.Run(ctx, server.Options{
 		Config: settings, Reload: read, Hangups: hangups, Version: versionText(), Logger: logger, Log: log, Stdout: output, Stderr: stderr,
 	}))
@@ -95,22 +90,6 @@ func load(file string) (*config.Config, error) {
 		return nil, config.Errors(problems)
 	}
 	return settings, nil
-}
-
-// checkOldDatabase refuses to start empty beside the database of an older
-// control plane: its topology and secrets would seem lost.
-func checkOldDatabase(database config.Database) error {
-	if database.SQLitePath == "" {
-		return nil
-	}
-	if _, err := os.Stat(database.SQLitePath); err != nil {
-		return nil // there is none, or it cannot be read as one
-	}
-	if _, err := os.Stat(database.Path); err == nil {
-		return nil
-	}
-	return fmt.Errorf("database.path: %s holds an older control plane's database, which this version cannot read, and %s does not exist: "+
-		"move %s away to start empty", database.SQLitePath, database.Path, filepath.Base(database.SQLitePath))
 }
 
 func newLog(tracing config.Tracing, stderr io.Writer) *logging.Log {

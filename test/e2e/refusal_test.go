@@ -4,7 +4,6 @@ package e2e_test
 
 import (
 	"fmt"
-	"os"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -66,32 +65,6 @@ func TestEndpointOfAnotherProcessIsRefused(t *testing.T) {
 	lines := strings.Split(strings.TrimSpace(refuse(t, writeConfig(t, yaml))), "\n")
 	if last := lines[len(lines)-1]; !strings.Contains(last, r.Southbound) {
 		t.Errorf("no %s in: %s", r.Southbound, last)
-	}
-}
-
-// The old spelling of a durable store: the Raft store is P.d, and an old
-// database P must not be passed over in silence.
-func TestOldDatabaseIsNotPassedOver(t *testing.T) {
-	database := filepath.Join(t.TempDir(), "slim.db")
-	yaml := fmt.Sprintf("database: {type: sqlite, path: %q}\n", database)
-
-	r := process.StartReplica(t, binaries, yaml)
-	r.Stop(t)
-	if _, err := os.Stat(database + ".d"); err != nil {
-		t.Fatalf("the store is not in P.d: %v", err)
-	}
-	if err := os.WriteFile(database, []byte("SQLite format 3\x00"), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	r.Start(t) // P.d is not new: nothing is passed over
-	r.Stop(t)
-
-	if err := os.RemoveAll(database + ".d"); err != nil {
-		t.Fatal(err)
-	}
-	wantRefused(t, writeConfig(t, listeners(t)+yaml), database)
-	if _, err := os.Stat(database + ".d"); err == nil {
-		t.Error("the refused start made P.d: the next one would pass the database over")
 	}
 }
 

@@ -1,0 +1,98 @@
+package migrate
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+)
+
+const (
+	// maxFileBytes bounds the database, and its write-ahead log.
+	maxFileBytes = 1 << 30
+	// copyName is the file that the reader opens.
+	copyName = "copy.db"
+)
+
+// Absent reports whether there is surely nothing at a path. A file that cannot be reached,
+// as behind a broken symbolic link, is not absent: it may have the user's secrets.
+func Absent(path string) bool {
+	_, err := os.Lstat(path)
+	return errors.Is(err, fs.ErrNotExist)
+}
+
+// Source describes a database file.
+type Source struct {
+	// SHA256 is that of the file followed by its write-ahead log, in hex.
+	SHA256 string
+	// InUse means that another process has the database open.
+	InUse bool
+}
+
+// scan reads a database and its write-ahead log. Unless dir is empty it copies them there.
+func scan(path, dir string) (source Source, err error) {
+	if path, err = filepath.EvalSymlinks(path); err != nil { // the log is beside the target
+		return Source{}, err
+	}
+	sum := sha256.New()
+	for _, suffix := range []string{"", "-wal"} {
+		if suffix != "" && Absent(path+suffix) {
+			break
+		}
+		file, err := openRegular(path + suffix)
+		if err != nil {
+			return Source{}, err
+		}
+		source.InUse = source.InUse || locked(file)
+		content := io.LimitReader(file, maxFileBytes)
+		if dir == "" {
+			_, err = io.Copy(sum, content)
+		} else {
+			err = writeFile(filepath.Join(dir, copyName+suffix), io.TeeReader(content, sum))
+		}
+		if err := errors.Join(err, file.Close()); err != nil {
+			return Source{}, err
+		}
+	}
+	source.SHA256 = hex.EncodeToString(sum.Sum(nil))
+	return source, nil
+}
+
+func openRegular(path string) (*os.File, error) {
+	switch info, err := os.Stat(path); {
+	case err != nil:
+		return nil, err
+	case !info.Mode().IsRegular(): // opening a pipe would block
+		return nil, fmt.Errorf("%s is not a regular file", path)
+	case info.Size() > maxFileBytes:
+		return nil, fmt.Errorf("%s has %d bytes, at most %d are accepted", path, info.Size(), maxFileBytes)
+	}
+	return os.Open(path)
+}
+
+func writeFile(path string, content io.Reader) error {
+	file, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	if err != nil {
+		return err
+	}
+	_, err = io.Copy(file, content)
+	return errors.Join(err, file.Close())
+}
+
+// copyDatabase makes a consistent copy in dir. It reads twice, because the lock of a writer
+// on another machine may not be visible.
+func copyDatabase(path, dir string) (Source, error) {
+	copied, err := scan(path, dir)
+	if err != nil {
+		return Source{}, err
+	}
+	now, err := scan(path, "")
+	if err == nil && now.SHA256 != copied.SHA256 {
+		err = errors.New("it changed while it was copied: stop upstream's control plane")
+	}
+	return now, err
+}

@@ -1,0 +1,7 @@
+//go:build !unix
+
+package migrate
+
+import "os"
+
+func locked(*os.File) bool { return false }

@@ -36,8 +36,6 @@ type Member struct {
 	// Section holds the other keys of the cluster section, in YAML's flow form:
 	// "insecure: true, autopilot: {stabilization_time: 300ms}" if it is empty.
 	Section string
-	// NoAdmin leaves the admin section out: older versions know no such key.
-	NoAdmin bool
 	// Files is the limit of open files; 0: the test's own.
 	Files int
 	// YAML is the rest of the file.
@@ -65,15 +63,11 @@ func (m Member) withDefaults(tb testing.TB) Member {
 
 // Config returns the configuration file's content.
 func (m Member) Config() string {
-	admin := adminYAML(m.Admin)
-	if m.NoAdmin {
-		admin = ""
-	}
 	return fmt.Sprintf("northbound: %s\nsouthbound: %s\n"+
 		"cluster: {name: %s, data_dir: %q, endpoint: %q, advertise: %q, %s}\n%s%s",
 		listenerList(append([]string{m.Northbound}, m.Further.Northbound...), m.TLS),
 		listenerList(append([]string{m.Southbound}, m.Further.Southbound...), m.SouthboundTLS),
-		m.Name, m.DataDir, m.Cluster, cmp.Or(m.Advertise, m.Cluster), m.Section, admin, m.YAML)
+		m.Name, m.DataDir, m.Cluster, cmp.Or(m.Advertise, m.Cluster), m.Section, adminYAML(m.Admin), m.YAML)
 }
 
 // StartMember runs a replica of a cluster, and returns when operators can call it:

@@ -113,7 +113,6 @@ func (r *Replica) Start(tb testing.TB) {
 func (r *Replica) WaitRunning(tb testing.TB) {
 	tb.Helper()
 	r.WaitFor(tb, "line that says that it runs", replicaStart, func(line Line) bool {
-		// Older versions begin both with the first.
 		return line.Stream == Stdout && (strings.HasPrefix(line.Text, StartedLine) || strings.HasPrefix(line.Text, waitingLine))
 	})
 }

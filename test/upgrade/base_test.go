@@ -18,46 +18,74 @@ import (
 const (
 	// buildTimeout covers a build with a cold cache on a slow machine.
 	buildTimeout = 10 * time.Minute
-	// versionBefore is what the binaries of the commit in BASE call themselves.
-	versionBefore = "0.0.0-before"
+	// presentSchema is the newest that this version knows.
+	presentSchema = 4
+	root          = "../.."
 )
 
-// buildBefore makes the binary of the version before, in a folder of the test. It
-// skips the test where the history of the project is not at hand.
-func buildBefore(t *testing.T) process.Binaries {
+// release is a build of slim-cp.
+type release struct {
+	version  string
+	binaries process.Binaries
+}
+
+func buildPresent(t *testing.T) release { return newRelease(t, "present").build(t, root) }
+
+func buildNext(t *testing.T) release {
+	return newRelease(t, "next").build(t, root, "-tags", "nextschema")
+}
+
+// buildBefore builds the commit in BASE, once for a checkout. It skips the test where the
+// history of the project is not at hand.
+func buildBefore(t *testing.T) release {
 	t.Helper()
 	content, err := os.ReadFile("BASE")
 	if err != nil {
 		t.Fatal(err)
 	}
 	commit := strings.TrimSpace(string(content))
-	root, err := process.Root()
-	if err != nil {
-		t.Fatal(err)
-	}
-	ctx, cancel := context.WithTimeout(t.Context(), buildTimeout)
-	defer cancel()
-	run := func(dir, name string, args ...string) error {
-		command := exec.CommandContext(ctx, name, args...)
-		command.Dir = dir
-		if out, err := command.CombinedOutput(); err != nil {
-			return fmt.Errorf("%s %s: %w\n%s", name, strings.Join(args, " "), err, out)
-		}
-		return nil
-	}
-	if err := run(root, "git", "cat-file", "-e", commit+"^{commit}"); err != nil {
+	if err := run(t, root, "git", "cat-file", "-e", commit+"^{commit}"); err != nil {
 		t.Skipf("commit %s, of which test/upgrade/BASE wants the binary, is not in this checkout: %v", commit, err)
 	}
+	before := newRelease(t, fmt.Sprintf("%.7s", commit))
+	if run(t, root, before.binaries.Path("slim-cp"), "--help") == nil {
+		return before
+	}
 	source, archive := t.TempDir(), filepath.Join(t.TempDir(), "source.tar")
-	for _, err := range []error{
-		run(root, "git", "archive", "-o", archive, commit),
-		run(source, "tar", "-xf", archive),
-		// Without the folder's name in it, the next run finds its objects in Go's cache.
-		run(source, "go", "build", "-ldflags", "-X main.version="+versionBefore, "-o", "bin/", "./cmd/slim-cp"),
-	} {
+	for _, err := range []error{run(t, root, "git", "archive", "-o", archive, commit), run(t, source, "tar", "-xf", archive)} {
 		if err != nil {
 			t.Fatal(err)
 		}
 	}
-	return process.Binaries(filepath.Join(source, "bin"))
+	return before.build(t, source)
+}
+
+func newRelease(t *testing.T, name string) release {
+	t.Helper()
+	folder, err := filepath.Abs(filepath.Join(root, "bin", "upgrade", name))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return release{version: "0.0.0-" + name, binaries: process.Binaries(folder)}
+}
+
+// build leaves out the debug information to link faster.
+func (r release) build(t *testing.T, source string, flags ...string) release {
+	t.Helper()
+	args := append([]string{"build", "-ldflags", "-w -X main.version=" + r.version, "-o", r.binaries.Path("slim-cp")}, flags...)
+	if err := run(t, source, "go", append(args, "./cmd/slim-cp")...); err != nil {
+		t.Fatal(err)
+	}
+	return r
+}
+
+func run(t *testing.T, dir, name string, args ...string) error {
+	ctx, cancel := context.WithTimeout(t.Context(), buildTimeout)
+	defer cancel()
+	command := exec.CommandContext(ctx, name, args...)
+	command.Dir = dir
+	if out, err := command.CombinedOutput(); err != nil {
+		return fmt.Errorf("%s %s: %w\n%s", name, strings.Join(args, " "), err, out)
+	}
+	return nil
 }

@@ -1,4 +1,4 @@
-// Package upgrade tests that replicas of the version before and of this one form a
-// cluster, and that each may take the other's place. The file BASE names the commit of
-// the version before.
+// Package upgrade runs the documented rolling upgrade with real binaries: from the version
+// before to this one, and from this one to a build with a higher schema. The file BASE
+// names the commit of the version before.
 package upgrade

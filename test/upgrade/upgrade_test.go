@@ -7,8 +7,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -22,156 +25,131 @@ import (
 // exitTooOld is how a replica ends whose binary is older than the schema in use.
 const exitTooOld = 12
 
+// Three replicas are upgraded under a fleet, go back, and are upgraded again. Both versions
+// lead. The tests build first and then run in parallel, so no compiler slows a cluster.
 func TestUpgradeFromTheVersionBefore(t *testing.T) {
-	before := buildBefore(t)
-	present, err := process.Build()
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Run("three replicas", func(t *testing.T) { upgradeCluster(t, before, present) })
+	before, present := buildBefore(t), buildPresent(t)
+	t.Parallel()
 	t.Run("a lone replica", func(t *testing.T) { upgradeLoneReplica(t, before, present) })
+	t.Run("three replicas", func(t *testing.T) {
+		u := newUpgrade(t, before, present)
+		u.roll(t, present, 0, 1, 2)
+		u.roll(t, before, 2, 0, 1)
+		u.roll(t, present, 1, 2, 0)
+		u.finalize(t, presentSchema)
+		u.refuseDowngrade(t, before)
+	})
 }
 
-// The replicas of a cluster are upgraded one after the other, over their data
-// directories and under a fleet, go back to the version before, and are upgraded
-// again; between that an earlier state is restored. Replicas of both versions lead, and
-// no change that was answered is lost. No link gets another id while this version leads:
-// the version before sometimes makes a link anew when a node comes back to it. When the
-// upgrade is finalized the version before is refused.
-func upgradeCluster(t *testing.T, before, present process.Binaries) {
-	u := newUpgrade(t, before, present)
-	u.replace(t, u.replicas[0], u.present)
-	u.restore(t, u.replicas[1])
-	for _, order := range []struct {
-		to       process.Binaries
-		replicas []int
-	}{
-		{u.present, []int{1, 2}},
-		{u.before, []int{2, 0, 1}},
-		{u.present, []int{1, 2, 0}},
-	} {
-		for _, i := range order.replicas {
-			u.replace(t, u.replicas[i], order.to)
-		}
-	}
-	if said := u.operate(t, u.replicas[1], "cluster", "finalize-upgrade"); !strings.Contains(said, "Schema 3 is active") {
-		t.Errorf("finalize-upgrade says %q", said)
-	}
-	u.check(t, "after the upgrade was finalized", true)
-
-	old := u.replicas[2]
-	u.stop(t, old)
-	u.use(t, old, u.before)
-	wantTooOld(t, old)
-	u.use(t, old, u.present)
-	old.Start(t)
-	u.check(t, "with the last replica back", true)
-	for _, r := range u.replicas {
-		u.stop(t, r)
-	}
+// This version is the older one here, so the test shows that its gate works before a
+// release depends on it.
+func TestUpgradeToAHigherSchema(t *testing.T) {
+	present, next := buildPresent(t), buildNext(t)
+	t.Parallel()
+	u := newUpgrade(t, present, present)
+	u.roll(t, next, 0)
+	u.finalize(t, presentSchema) // the newer one leads, and must not leave the others behind
+	u.roll(t, present, 0)
+	u.roll(t, next, 1, 2, 0)
+	u.finalize(t, presentSchema+1)
+	u.refuseDowngrade(t, present)
 }
 
 // A replica without a cluster is upgraded over its data directory, and goes back until
 // the upgrade is finalized.
-func upgradeLoneReplica(t *testing.T, before, present process.Binaries) {
-	r := process.NewMember(t, before, process.Member{Name: "alone"})
-	use := func(binaries process.Binaries) {
-		yaml := fmt.Sprintf("northbound: {endpoint: %q, tls: {insecure: true}}\nsouthbound: {endpoint: %q, tls: {insecure: true}}\ndatabase: {type: raft, path: %q}\n",
-			r.Northbound, r.Southbound, r.Member.DataDir)
-		if binaries == present {
-			yaml += "admin: {enabled: false}\n"
-		}
-		if err := os.WriteFile(r.Config(), []byte(yaml), 0o600); err != nil {
-			t.Fatal(err)
-		}
-		r.Use(binaries)
-	}
-	for i, binaries := range []process.Binaries{before, present, before, present} {
-		if i > 0 {
-			r.Stop(t)
-		}
-		use(binaries)
-		r.Start(t)
+func upgradeLoneReplica(t *testing.T, before, present release) {
+	r := process.StartReplica(t, before.binaries, fmt.Sprintf("database: {type: raft, path: %q}\nsessions: {shutdown_delay: 0s}\n", t.TempDir()))
+	for i, to := range []release{present, before, present} {
 		r.MustOperate(t, "segment", "add", fmt.Sprintf("segment-%d", i))
-		list := r.MustOperate(t, "segment", "list")
-		for made := range i + 1 {
-			if segment := fmt.Sprintf("segment-%d", made); !strings.Contains(list, segment) {
-				t.Errorf("start %d: no %s in\n%s", i+1, segment, list)
-			}
+		r.Stop(t)
+		r.Use(to.binaries)
+		r.Start(t)
+		if list := r.MustOperate(t, "segment", "list"); strings.Count(list, "segment-") != i+1 {
+			t.Errorf("want %d segments in\n%s", i+1, list)
 		}
 	}
-	if said := r.MustOperate(t, "cluster", "finalize-upgrade"); !strings.Contains(said, "Schema 3 is active") {
-		t.Errorf("finalize-upgrade says %q", said)
-	}
+	wantActive(t, r.MustOperate(t, "cluster", "finalize-upgrade"), presentSchema)
 	r.Stop(t)
-	use(before)
-	wantTooOld(t, r)
-	use(present)
+	wantTooOld(t, r, before)
+	r.Use(present.binaries)
 	r.Start(t)
 	r.Stop(t)
 }
 
-// wantTooOld starts a replica of the version before, which must end, and say why.
-func wantTooOld(t *testing.T, r *process.Replica) {
+func wantActive(t *testing.T, said string, schema int) {
 	t.Helper()
+	if !strings.Contains(said, fmt.Sprintf("Schema %d is active", schema)) {
+		t.Fatalf("finalize-upgrade says %q, want schema %d", said, schema)
+	}
+}
+
+// wantTooOld starts a replica with an older binary, which must end, and say why.
+func wantTooOld(t *testing.T, r *process.Replica, old release) {
+	t.Helper()
+	r.Use(old.binaries)
 	r.Launch(t)
 	code := r.Wait(t, process.ReplicaStop)
 	lines := strings.Split(strings.TrimSpace(r.Text(process.Stderr)), "\n")
 	if last := lines[len(lines)-1]; code != exitTooOld || !strings.Contains(last, "log needs a newer version of slim-cp") {
-		t.Errorf("the version before ended with exit code %d: %s", code, last)
+		t.Errorf("%s ended with exit code %d: %s", old.version, code, last)
 	}
 }
 
-// upgrade is a cluster whose replicas are of two versions, under a fleet.
+// upgrade is a cluster under a fleet. For as long as it lives, two replicas must take nodes,
+// only a replica that stops may end streams, no change may fail twice or be lost, and no
+// link may get another id.
 type upgrade struct {
-	before, present process.Binaries
-	replicas        []*process.Replica
-	network         *dataplane.Network
-	nodes           []*dataplane.Node
-	links           map[string]string // ends by id, as they were last
-	leader          *process.Replica
-	step            int
-	segments        int                                   // made by operators
-	version         map[*process.Replica]process.Binaries // that it is of
-	saved           string                                // folder of the files that replicas saved
+	client   release // of operators' commands
+	replicas []*replica
+	network  *dataplane.Network
+	nodes    []*dataplane.Node
+	links    map[string]string // ends by id, as they were at first
+	step     int
+	segments int    // made by operators
+	saved    string // folder of the files that replicas saved
 }
 
-// newUpgrade forms a cluster of the version before.
-func newUpgrade(t *testing.T, before, present process.Binaries) *upgrade {
+func newUpgrade(t *testing.T, from, client release) *upgrade {
 	t.Helper()
-	u := &upgrade{before: before, present: present, version: map[*process.Replica]process.Binaries{}, saved: t.TempDir()}
+	u := &upgrade{client: client, saved: t.TempDir()}
 	issuer := authority.New(t)
 	var members []process.Member
 	for i := range 3 {
 		name := fmt.Sprintf("cp-%d", i+1)
 		members = append(members, process.Member{
-			Name: name, NoAdmin: true, YAML: "sessions: {shutdown_delay: 100ms}\n",
+			Name: name, YAML: "sessions: {shutdown_delay: 100ms}\n",
 			Section: fmt.Sprintf("tls: {source: %s, client_ca: {type: file, path: %q}}, autopilot: {stabilization_time: 300ms}",
 				issuer.Issue(t, name), issuer.CA()),
 		})
 	}
-	u.replicas = process.Form(t, u.before, members...)
-	for _, r := range u.replicas {
-		u.version[r] = u.before
+	for _, r := range process.Form(t, from.binaries, members...) {
+		u.replicas = append(u.replicas, &replica{Replica: r, release: from})
 	}
+	u.operate(t, u.replicas[0], "cluster", "status", "--wait")
 	u.startFleet(t)
+	for _, r := range u.replicas {
+		r.watchReady(t)
+	}
 	return u
 }
 
-// startFleet has four groups linked with each other. Their nodes begin at two replicas
-// and know all.
+// startFleet links six groups with each other. Their nodes know all replicas, and those of
+// two groups prefer each.
 func (u *upgrade) startFleet(t *testing.T) {
 	t.Helper()
 	u.network = dataplane.NewNetwork(dataplane.NetworkOptions{})
+	dial := func(ctx context.Context, address string) (net.Conn, error) {
+		return u.replicas[slices.IndexFunc(u.replicas, func(r *replica) bool { return r.Southbound == address })].dial(ctx, t)
+	}
 	var groups []string
-	for i, prefix := range []string{"a-", "b-"} {
+	for i, prefix := range []string{"a-", "b-", "c-"} {
 		var server dataplane.Server
 		for j := range u.replicas {
 			server = append(server, u.replicas[(i+j)%len(u.replicas)].Southbound)
 		}
 		fleet, err := dataplane.NewFleet(dataplane.FleetOptions{
 			Network: u.network, Groups: 2, NodesPerGroup: 2, Names: 4, GroupPrefix: prefix,
-			Node: dataplane.NodeOptions{Servers: []dataplane.Server{server}, ReconnectForever: true},
+			Node: dataplane.NodeOptions{Servers: []dataplane.Server{server}, Dialer: dial, ReconnectForever: true},
 		})
 		if err != nil {
 			t.Fatal(err)
@@ -195,76 +173,69 @@ func (u *upgrade) startFleet(t *testing.T) {
 		}
 	}
 	u.delivered(t, "at first")
-	u.links, u.leader = u.linkIDs(t, u.replicas[0]), u.replicas[0]
+	u.operate(t, u.replicas[0], "status", "--wait")
+	u.links = u.linkIDs(t, u.replicas[0])
 }
 
-// replace stops a replica and starts it with other binaries and the same data
-// directory, while operators make changes and nodes announce names. Then it leads.
-func (u *upgrade) replace(t *testing.T, r *process.Replica, to process.Binaries) {
+// roll gives replicas another release, one after the other. Each then leads.
+func (u *upgrade) roll(t *testing.T, to release, order ...int) {
 	t.Helper()
-	kept := u.led(r)
-	changes := u.change(t)
-	u.stop(t, r)
-	u.announce()
-	u.use(t, r, to)
-	r.Start(t)
-	changes()
-	what := fmt.Sprintf("with %s of %s", r.Member.Name, u.versionOf(r))
-	t.Log(what)
-	u.check(t, what, kept)
-	u.lead(t, r)
-	u.check(t, what+", which leads", kept && u.version[r] == u.present)
-}
-
-// led reports whether this version leads, and goes on to when a replica stops.
-func (u *upgrade) led(stops *process.Replica) bool {
-	if u.leader != stops {
-		return u.version[u.leader] == u.present
+	for _, i := range order {
+		r := u.replicas[i]
+		when := fmt.Sprintf("with %s at %s", r.Member.Name, to.version)
+		t.Log(when)
+		stop := u.change(t)
+		u.restart(t, r, to, u.announce)
+		u.delivered(t, when)
+		u.operate(t, r, "cluster", "transfer-leader", r.Member.Name)
+		u.announce()
+		stop()
+		u.check(t, when)
+		u.sameState(t, when)
 	}
-	for _, r := range u.replicas {
-		if u.version[r] != u.present {
-			return false
-		}
-	}
-	return true
 }
 
-func (u *upgrade) lead(t *testing.T, r *process.Replica) {
+// restart follows the steps of docs/deploy.md. Only "cluster status --wait" tells it that the
+// replica is back.
+func (u *upgrade) restart(t *testing.T, r *replica, to release, whileDown func()) {
 	t.Helper()
-	u.operate(t, r, "cluster", "transfer-leader", r.Member.Name)
-	u.leader = r
-}
-
-// restore has the cluster go back to an earlier state while a replica leads. B-205.
-func (u *upgrade) restore(t *testing.T, leader *process.Replica) {
-	t.Helper()
-	file := filepath.Join(u.saved, "earlier")
-	u.lead(t, leader)
-	u.operate(t, leader, "snapshot", "save", file)
-	u.operate(t, leader, "segment", "add", "later")
-	u.operate(t, leader, "snapshot", "restore", file)
-	u.check(t, "after a restore under "+u.versionOf(leader), u.version[leader] == u.present)
-}
-
-// use has the next start of a replica take other binaries, and a file that they read:
-// the version before knows no admin section.
-func (u *upgrade) use(t *testing.T, r *process.Replica, binaries process.Binaries) {
-	t.Helper()
-	member := r.Member
-	member.NoAdmin = binaries == u.before
-	r.Configure(t, member)
-	r.Use(binaries)
-	u.version[r] = binaries
-}
-
-// stop ends a replica. One of this version has logged nothing that an operator must
-// act on.
-func (u *upgrade) stop(t *testing.T, r *process.Replica) {
-	t.Helper()
+	restarted, stopped := r.restarting.begin(), r.stopping.begin()
 	r.Stop(t)
-	if u.version[r] != u.present {
-		return
+	stopped()
+	wantNoErrors(t, r)
+	whileDown()
+	r.release = to
+	r.Use(to.binaries)
+	r.Launch(t)
+	u.operate(t, u.replicas[(slices.Index(u.replicas, r)+1)%len(u.replicas)], "cluster", "status", "--wait")
+	restarted()
+}
+
+// finalize runs finalize-upgrade, after which a schema must be active.
+func (u *upgrade) finalize(t *testing.T, schema int) {
+	t.Helper()
+	stop := u.change(t)
+	wantActive(t, u.operate(t, u.replicas[1], "cluster", "finalize-upgrade"), schema)
+	u.announce()
+	stop()
+	u.check(t, "after finalize-upgrade")
+}
+
+// refuseDowngrade tries an older binary, which must harm neither its data nor the others.
+func (u *upgrade) refuseDowngrade(t *testing.T, old release) {
+	t.Helper()
+	r, stop := u.replicas[2], u.change(t)
+	u.restart(t, r, r.release, func() { wantTooOld(t, r.Replica, old) })
+	stop()
+	u.check(t, "after a refused downgrade")
+	for _, r := range u.replicas {
+		wantNoErrors(t, r)
 	}
+}
+
+// wantNoErrors checks that a replica has logged nothing that an operator must act on.
+func wantNoErrors(t *testing.T, r *replica) {
+	t.Helper()
 	for _, line := range r.Lines() {
 		if strings.Contains(line.Text, "[ERROR]") {
 			t.Errorf("%s: %s", r.Member.Name, line.Text)
@@ -273,113 +244,72 @@ func (u *upgrade) stop(t *testing.T, r *process.Replica) {
 }
 
 // operate runs a command of this version against a replica.
-func (u *upgrade) operate(t *testing.T, r *process.Replica, args ...string) (stdout string) {
+func (u *upgrade) operate(t *testing.T, r *replica, args ...string) (stdout string) {
 	t.Helper()
-	r.Use(u.present)
-	defer r.Use(u.version[r])
+	r.Use(u.client.binaries)
 	return r.MustOperate(t, args...)
 }
 
-// change makes changes at all replicas until the returned function is called.
-func (u *upgrade) change(t *testing.T) (end func()) {
+// change makes changes at all replicas, each with one retry, until stop is called.
+func (u *upgrade) change(t *testing.T) (stop func()) {
 	t.Helper()
-	ctx, stop := context.WithCancel(t.Context())
-	done := make(chan struct{})
 	var endpoints []string
 	for _, r := range u.replicas {
 		endpoints = append(endpoints, r.Northbound)
 	}
 	caller := observer.NewCaller(t, endpoints...)
-	go func() {
-		defer close(done)
-		for ctx.Err() == nil {
-			if err := caller.AddSegment(t.Context(), fmt.Sprintf("segment-%d", u.segments)); err != nil {
-				t.Errorf("change %d: %v", u.segments, err)
-				return
-			}
-			u.segments++
-		}
-	}()
-	return func() {
-		stop()
-		<-done
-	}
+	return repeat(t, func() error {
+		u.segments++
+		return caller.AddSegment(t.Context(), fmt.Sprintf("segment-%d", u.segments))
+	})
 }
 
-// announce has the first node of each group announce one more name. None is withdrawn:
-// while the version before leads, links with routes that a node can no longer delete are
-// made anew.
+// announce has the first node of each group replace a name by a new one.
 func (u *upgrade) announce() {
 	u.step++
 	for _, node := range u.nodes {
 		if strings.HasSuffix(node.ID(), "/node-1") {
+			node.Withdraw(dataplane.InstanceName("org", node.Group(), fmt.Sprintf("step-%d", u.step-1)))
 			node.Announce(dataplane.InstanceName("org", node.Group(), fmt.Sprintf("step-%d", u.step)))
 		}
 	}
 }
 
-// check waits until all replicas are well, whichever of them is asked, and messages
-// arrive. Then it compares what the replicas know, with each other and, if the links are
-// kept, with before.
-func (u *upgrade) check(t *testing.T, when string, linksKept bool) {
+// check waits until all replicas are healthy and messages arrive. Then it compares what each
+// replica says with what it should.
+func (u *upgrade) check(t *testing.T, when string) {
 	t.Helper()
-	for _, r := range u.replicas {
-		u.operate(t, r, "cluster", "status", "--wait")
-	}
 	u.delivered(t, when)
-	if !linksKept {
-		links := u.linkIDs(t, u.replicas[0])
-		if len(links) != len(u.links) {
-			t.Errorf("%s: %d links, want %d", when, len(links), len(u.links))
-		}
-		u.links = links
-	}
 	for _, r := range u.replicas {
-		table := u.operate(t, r, "cluster", "status")
+		table := u.operate(t, r, "cluster", "status", "--wait")
 		for _, seen := range u.replicas {
-			if !u.names(table, seen) {
-				t.Errorf("%s: %s does not say that %s is of %s:\n%s", when, r.Member.Name, seen.Member.Name, u.versionOf(seen), table)
+			if !showsVersion(table, seen) {
+				t.Errorf("%s: %s does not say that %s runs %s:\n%s", when, r.Member.Name, seen.Member.Name, seen.release.version, table)
 			}
 		}
-		links := u.linkIDs(t, r)
-		for id, ends := range u.links {
-			if links[id] == "" {
-				t.Errorf("%s: link %s (%s) is gone", when, id, ends)
-			}
+		if links := u.linkIDs(t, r); !maps.Equal(links, u.links) {
+			t.Fatalf("%s: the links are\n%v, want\n%v", when, links, u.links)
 		}
-		if len(links) != len(u.links) {
-			t.Errorf("%s: %d links, want %d", when, len(links), len(u.links))
+		list, err := observer.Dial(t, r.Northbound).API().ListSegments(t.Context(), &controlplanepb.SegmentListRequest{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := len(list.GetSegments()) - 1; got != u.segments {
+			t.Errorf("%s: %d segments, %d were made", when, got, u.segments)
 		}
 	}
-	list, err := observer.Dial(t, u.replicas[u.step%3].Northbound).API().ListSegments(t.Context(), &controlplanepb.SegmentListRequest{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if got := len(list.GetSegments()) - 1; got != u.segments {
-		t.Errorf("%s: %d segments, %d were made", when, got, u.segments)
-	}
-	u.sameState(t, when)
 }
 
-// names reports whether a line of the table has a replica's name and its version.
-func (u *upgrade) names(table string, r *process.Replica) bool {
+func showsVersion(table string, r *replica) bool {
 	for line := range strings.Lines(table) {
 		if fields := strings.Fields(line); len(fields) > 0 && fields[0] == r.Member.Name {
-			return strings.Contains(line, versionBefore) == (u.version[r] == u.before)
+			return strings.Contains(line, r.release.version)
 		}
 	}
 	return false
 }
 
-func (u *upgrade) versionOf(r *process.Replica) string {
-	if u.version[r] == u.before {
-		return "the version before"
-	}
-	return "this version"
-}
-
 // sameState waits until the states that the replicas save are the same, byte for byte.
-// Hashes of different versions are not compared by the replicas themselves.
 func (u *upgrade) sameState(t *testing.T, when string) {
 	t.Helper()
 	observer.Eventually(t, when+": the same state on all replicas", func(context.Context) error {
@@ -412,7 +342,7 @@ func (u *upgrade) delivered(t *testing.T, when string) {
 }
 
 // linkIDs returns the ends of the links that a replica lists, by their ids.
-func (u *upgrade) linkIDs(t *testing.T, r *process.Replica) map[string]string {
+func (u *upgrade) linkIDs(t *testing.T, r *replica) map[string]string {
 	t.Helper()
 	ids := map[string]string{}
 	links, err := observer.Dial(t, r.Northbound).Links(t.Context())

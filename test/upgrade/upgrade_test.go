@@ -264,12 +264,13 @@ func (u *upgrade) change(t *testing.T) (stop func()) {
 	})
 }
 
-// announce has the first node of each group replace a name by a new one.
+// announce has the first node of each group announce one more name. None is withdrawn: a node
+// that has reconnected cannot delete its older routes over incoming links, so the leader
+// would replace those links 10 s later (protocol N6).
 func (u *upgrade) announce() {
 	u.step++
 	for _, node := range u.nodes {
 		if strings.HasSuffix(node.ID(), "/node-1") {
-			node.Withdraw(dataplane.InstanceName("org", node.Group(), fmt.Sprintf("step-%d", u.step-1)))
 			node.Announce(dataplane.InstanceName("org", node.Group(), fmt.Sprintf("step-%d", u.step)))
 		}
 	}

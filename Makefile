@@ -26,8 +26,7 @@ race := $(if $(shell command -v $${CC:-gcc}),-race -gcflags=github.com/hashicorp
 # What "slim-cp version" says; without git it is what the Go tool knows.
 version = $(shell git describe --tags --always --dirty 2>/dev/null)
 
-.PHONY: console
-.PHONY: build test e2e attack kills kills-large chaos interop spire node_modules venv lint vuln verify-all bench bench-long fuzz demo up proto clean
+.PHONY: build console bench-scale test e2e attack kills kills-large chaos interop spire node_modules venv lint vuln verify-all bench bench-long fuzz demo up proto clean
 
 build: ## bin/slim-cp, bin/slimctl and bin/slim-node
 	go build -ldflags '-X main.version=$(version)' -o bin/ ./cmd/slim-cp ./cmd/slimctl ./cmd/slim-node
@@ -112,6 +111,9 @@ verify-all: ## what CI runs, and what needs SPIRE or more time
 
 bench: ## time and memory of the hot paths
 	go test -run '^$$' -bench . -benchmem -timeout 30m ./...
+
+bench-scale: ## what fleets of up to 10,000 nodes cost: FLEET=2000-nodes SCALE="-before DIR_WITH_BINARIES"
+	go test -run '^$$' -bench 'Scale/$(FLEET)' -benchtime 1x -timeout 120m -tags e2e ./test/scale -args $(SCALE)
 
 bench-long: ## ten minutes of full load with each of the timings: no election that nobody asked for
 	go test -run '^$$' -bench SteadyLeadership -benchtime 1x -timeout 40m ./test/load -steady.time 10m

@@ -57,10 +57,20 @@ func (c codec) Unmarshal(data mem.BufferSlice, v any) error {
 	}
 	buffer := data.MaterializeToBuffer(mem.DefaultBufferPool())
 	defer buffer.Free()
-	if err := check(message, buffer.ReadOnlyData(), memory); err != nil {
+	encoded := buffer.ReadOnlyData()
+	if trimmer, ok := v.(Trimmer); ok {
+		encoded = trimmer.Trim(encoded)
+	}
+	if err := check(message, encoded, memory); err != nil {
 		return err
 	}
-	return proto.Unmarshal(buffer.ReadOnlyData(), message)
+	return proto.Unmarshal(encoded, message)
+}
+
+// Trimmer is a message whose receiver needs only a part of it.
+type Trimmer interface {
+	// Trim returns the bytes to decode. It must not change or keep those that it gets.
+	Trim(encoded []byte) []byte
 }
 
 func messageOf(v any) proto.Message {

@@ -306,6 +306,9 @@ type NameRecord struct {
 func (r *NameRecord) Groups() []string { return announcingGroups(r.Announcers) }
 
 func announcingGroups(announcers []Announcer) []string {
+	if len(announcers) == 1 && announcers[0].Group != "" { // nearly every name, for each of its routes
+		return []string{announcers[0].Group}
+	}
 	groups := make([]string, 0, min(len(announcers), 16))
 	known := map[string]struct{}{}
 	for _, announcer := range announcers {

@@ -112,6 +112,7 @@ func newDriver(l *leadership, node *fsm.Node, session fsm.Session, view *fsm.Vie
 		listsWanted: true,
 		listsFirst:  true,
 		silent:      node.Silent,
+		sweeps:      spread(node.ID, routeSweeps), // a fleet that starts together is not read together
 		batch:       newBatch(),
 		failures:    map[routeKey]fsm.RouteFailure{},
 		retries:     map[string]retry{},
@@ -120,7 +121,6 @@ func newDriver(l *leadership, node *fsm.Node, session fsm.Session, view *fsm.Vie
 	}
 	if d.unlinked(view) {
 		d.listsWanted, d.connectionsWanted = false, true
-		d.sweeps = spread(d.id, routeSweeps)
 		if view.Clock().Sub(session.RegisteredAt) < recentRegistration {
 			d.readLater = time.Duration(1+spread(d.id, readLaterSpread)) * time.Second
 		}

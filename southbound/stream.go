@@ -255,8 +255,8 @@ func (st *stream) read() {
 		return
 	}
 	for {
-		message, err := st.rpc.Recv()
-		if err != nil {
+		message := &controllerpb.ControlMessage{}
+		if err := st.rpc.RecvMsg(incoming{message, st}); err != nil {
 			st.receiveFailed(err)
 			st.end(err)
 			return

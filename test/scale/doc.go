@@ -1,0 +1,4 @@
+// Package scale measures what large fleets cost the replicas, which run as processes of
+// their own. "make bench-scale" runs it; with -before it measures other binaries in the
+// same run, and prints the ratios.
+package scale

@@ -51,8 +51,8 @@ func (r *rig) from(host uint32) *rig {
 
 func (r *rig) setLimits(limits *slimcppb.Limits) {
 	r.t.Helper()
-	r.replica.as(r.t, &slimcppb.Command{Payload: &slimcppb.Command_RecordReplica{RecordReplica: &slimcppb.RecordReplica{ReplicaId: "cp-1", Schema: 3}}})
-	r.replica.as(r.t, &slimcppb.Command{Payload: &slimcppb.Command_FinalizeUpgrade{FinalizeUpgrade: &slimcppb.FinalizeUpgrade{Schema: 3}}})
+	r.replica.as(r.t, &slimcppb.Command{Payload: &slimcppb.Command_RecordReplica{RecordReplica: &slimcppb.RecordReplica{ReplicaId: "cp-1", Schema: fsm.SchemaVersion}}})
+	r.replica.as(r.t, &slimcppb.Command{Payload: &slimcppb.Command_FinalizeUpgrade{FinalizeUpgrade: &slimcppb.FinalizeUpgrade{Schema: fsm.SchemaVersion}}})
 	r.replica.as(r.t, &slimcppb.Command{Payload: &slimcppb.Command_SetFleetConfig{SetFleetConfig: &slimcppb.SetFleetConfig{
 		Config: &slimcppb.FleetConfig{Limits: limits},
 	}}})

@@ -1,14 +1,52 @@
 package server
 
-import "runtime"
+import (
+	"cmp"
+	"context"
+	"math"
+	"os"
+	"runtime"
+	"runtime/debug"
+	"sync"
+	"time"
 
-// heapFloor counts as in use for the garbage collector, which runs when the heap has
-// doubled: under load the few megabytes of a small fleet's state would double tens of
-// times a second. It is never touched, so it takes address space and no memory.
-const heapFloor = 64 << 20 // bytes
+	"github.com/slim-cp/slim-cp/budget"
+)
 
-// keepHeapFloor holds the floor until the returned function is called.
-func keepHeapFloor() (release func()) {
-	floor := make([]byte, heapFloor)
-	return func() { runtime.KeepAlive(floor) }
+const (
+	// heapFloor counts as in use for the garbage collector, which runs when the heap has
+	// doubled: under load the few megabytes of a small fleet's state would double tens of
+	// times a second. It is never touched, so it takes address space and no memory.
+	heapFloor = 64 << 20 // bytes
+	// floorsPerLimit shrinks the floor under a small memory limit. The floor counts
+	// towards the limit, and one that filled it would keep the collector running.
+	floorsPerLimit = 16
+	// memoryLimitInterval is how often the limit of the control group is read: a container
+	// can be resized while it runs.
+	memoryLimitInterval = 10 * time.Second
+)
+
+// tuneHeap holds the floor, and has the runtime follow the memory limit of the control
+// group unless GOMEMLIMIT is set, until the returned function is called. The runtime
+// follows the CPU limit by itself.
+func tuneHeap() (release func()) {
+	ctx, cancel := context.WithCancel(context.Background())
+	var running sync.WaitGroup
+	if os.Getenv("GOMEMLIMIT") == "" {
+		setMemoryLimit()
+		running.Go(func() { every(ctx, memoryLimitInterval, setMemoryLimit) })
+	}
+	limit := debug.SetMemoryLimit(-1) // reads it
+	floor := make([]byte, min(heapFloor, limit/floorsPerLimit))
+	return func() {
+		cancel()
+		running.Wait()
+		runtime.KeepAlive(floor)
+	}
+}
+
+// setMemoryLimit leaves a tenth of the control group's memory for what the runtime does
+// not count.
+func setMemoryLimit() {
+	debug.SetMemoryLimit(cmp.Or(budget.ProcessLimits().Memory/10*9, math.MaxInt64))
 }

@@ -8,7 +8,6 @@ import (
 	"net"
 	"os"
 	"regexp"
-	"runtime/debug"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -140,7 +139,7 @@ type Parts struct {
 // Run starts a server, and stops it when the context ends or the server cannot go on.
 // It is for a process that runs nothing else.
 func Run(ctx context.Context, options Options) error {
-	defer keepHeapFloor()()
+	defer tuneHeap()()
 	s := New(options)
 	switch err := s.Start(ctx); {
 	case ctx.Err() != nil && errors.Is(err, context.Canceled):
@@ -148,6 +147,7 @@ func Run(ctx context.Context, options Options) error {
 	case err != nil:
 		return err
 	}
+	s.running.Go(func() { s.reportToSystemd(s.background) })
 	select {
 	case <-ctx.Done():
 	case <-s.Done():
@@ -299,16 +299,12 @@ func (s *Server) Err() error {
 	return nil
 }
 
-// planBudget divides what the process may spend. The runtime collects sooner when
-// the limit of memory is near, unless the environment says otherwise.
+// planBudget divides what the process may spend.
 func (s *Server) planBudget() {
 	s.plan = budget.NewPlan(budget.ProcessLimits())
 	s.nodeConns = budget.NewConnections(s.plan.Nodes, s.plan.Unfinished)
 	s.operatorConns = budget.NewConnections(s.plan.Operators, 0).ShareAmongHosts()
 	s.callsMemory, s.answersMemory = budget.NewCallsMemory(s.plan.Calls), budget.NewAnswersMemory(s.plan.Answers)
-	if s.plan.Limits.Memory > 0 && os.Getenv("GOMEMLIMIT") == "" {
-		debug.SetMemoryLimit(s.plan.Limits.Memory / 10 * 9)
-	}
 	s.logger.Info("budget", "plan", s.plan.String())
 }
 

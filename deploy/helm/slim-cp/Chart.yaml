@@ -1,0 +1,7 @@
+apiVersion: v2
+name: slim-cp
+description: A highly available control plane for SLIM
+type: application
+version: 0.1.0
+appVersion: "0.1.0"
+home: https://github.com/slim-cp/slim-cp

@@ -1,0 +1,96 @@
+{{/*
+The configuration file, without the keys that depend on replicaCount. Each step takes the
+root and the configuration, and changes the latter in place.
+*/}}
+{{- define "slim-cp.config" -}}
+{{- $config := tpl (toYaml (.Values.config | default dict)) . | fromYaml }}
+{{- with $config.Error }}{{ fail (printf "config: %s" .) }}{{ end }}
+{{- range $step := list "oldKeys" "listeners" "cluster" }}
+  {{- $_ := include (print "slim-cp.config." $step) (list $ $config) }}
+{{- end }}
+{{- toYaml $config }}
+{{- end }}
+
+{{/* Translates the values of upstream's older charts. */}}
+{{- define "slim-cp.config.oldKeys" }}
+{{ $config := last . }}
+{{ range $key, $listener := pick $config "northbound" "southbound" }}
+  {{ if and $listener (kindIs "map" $listener) }}
+    {{ with $listener.httpPort }}
+      {{ $_ := set $listener "endpoint" (printf "%s:%d" ($listener.httpHost | default "0.0.0.0") (int .)) }}
+      {{ $listener = omit $listener "httpHost" "httpPort" }}
+    {{ end }}
+    {{ if ($listener.tls).useSpiffe }}
+      {{ $agent := dict "type" "spire" }}
+      {{ with ($listener.spire).socketPath }}{{ $_ := set $agent "socket_path" . }}{{ end }}
+      {{ $listener = set (omit $listener "spire") "tls" (dict "source" $agent "client_ca" $agent) }}
+    {{ else if not (omit $listener "endpoint") }}
+      {{/* Plaintext was the default. Any other key might be a misspelled "tls". */}}
+      {{ $_ := set $listener "tls" (dict "insecure" true) }}
+    {{ end }}
+    {{ $_ := set $config $key (list $listener) }}
+  {{ end }}
+{{ end }}
+{{ with ($config.logging).level }}
+  {{ $_ := merge (unset $config "logging") (dict "tracing" (dict "log_level" (lower .))) }}
+{{ end }}
+{{ with $reconciler := $config.reconciler }}
+  {{ with .maxRequeues }}{{ $_ := set $reconciler "max_requeues" . }}{{ end }}
+  {{ $_ := set $config "reconciler" (omit . "maxRequeues" "maxNumOfReconciles" "maxNumOfParallelReconciles") }}
+{{ end }}
+{{ end }}
+
+{{- define "slim-cp.config.listeners" }}
+{{ $values := (first .).Values }}
+{{ $config := last . }}
+{{ range $side, $ports := include "slim-cp.ports" (first .) | fromYaml }}
+  {{ $defaults := list }}
+  {{ range $ports }}
+    {{ $defaults = append $defaults (dict "endpoint" (printf "0.0.0.0:%d" (int .port)) "tls" (dict "insecure" true)) }}
+  {{ end }}
+  {{ $key := print $side "bound" }}
+  {{ $_ := set $config $key (get $config $key | default $defaults) }}
+{{ end }}
+{{ if $values.tls.southboundSecret }}
+  {{ $source := dict "type" "file" "cert" "/tls/southbound/tls.crt" "key" "/tls/southbound/tls.key" }}
+  {{ range $config.southbound }}
+    {{ $_ := set . "tls" (set (omit (.tls | default dict) "insecure") "source" $source) }}
+  {{ end }}
+{{ end }}
+{{ if $values.localListener.enabled }}
+  {{ $local := dict "endpoint" (printf "127.0.0.1:%d" (int $values.localListener.port)) "tls" (dict "insecure" true) }}
+  {{ $_ := set $config "northbound" (append $config.northbound $local) }}
+{{ end }}
+{{ range $key, $_ := pick ($config.admin | default dict) "enabled" "endpoint" }}
+  {{ fail (printf "config.admin.%s: the chart sets it, for the probes: remove it" $key) }}
+{{ end }}
+{{/* IPv6 needs the brackets, and IPv4 allows them. */}}
+{{ $_ := set $config "admin" (set ($config.admin | default dict) "endpoint" "[${env:POD_IP}]:50054") }}
+{{ end }}
+
+{{- define "slim-cp.config.cluster" }}
+{{ $root := first . }}
+{{ $config := last . }}
+{{ $cluster := $config.cluster | default dict }}
+{{ range $key, $_ := pick $cluster "name" "data_dir" "endpoint" "advertise" "bootstrap_expect" "join" }}
+  {{ fail (printf "config.cluster.%s: the chart sets it: remove it" $key) }}
+{{ end }}
+{{/* The state is always on the volume: by default beside the file that upstream may have left there. */}}
+{{ $raft := eq (toString ($config.database).type) "raft" }}
+{{ $path := ($config.database).path | default (ternary "/db/controlplane.db.d" "/db/controlplane.db" $raft) | clean }}
+{{ if not (hasPrefix "/db/" $path) }}
+  {{ fail "config.database.path: accepted: a path below /db, where the volume is" }}
+{{ end }}
+{{ $_ := set $config "database" (dict "type" (ternary "raft" "sqlite" $raft) "path" $path) }}
+{{ $_ = set $cluster "data_dir" (ternary $path (print $path ".d") $raft) }}
+{{ $_ = set $cluster "name" "${env:POD_NAME}" }}
+{{ $_ = set $cluster "advertise" (printf "${env:POD_NAME}.%s:50053" (include "slim-cp.domain" $root)) }}
+{{ if include "slim-cp.clusterSecret" $root }}
+  {{/* The pods share one certificate, so it does not tell them apart. */}}
+  {{ $_ = merge $cluster (dict "tls" (dict
+    "source" (dict "type" "file" "cert" "/tls/cluster/tls.crt" "key" "/tls/cluster/tls.key")
+    "client_ca" (dict "type" "file" "path" "/tls/cluster/ca.crt")
+    "peer_identity" (dict "mode" "off"))) }}
+{{ end }}
+{{ $_ = set $config "cluster" $cluster }}
+{{ end }}

@@ -1,0 +1,103 @@
+{{/* The name of the objects. Kubernetes adds 11 characters to it in a label of 63. */}}
+{{- define "slim-cp.name" -}}
+{{- .Values.fullnameOverride | default (printf "%s-%s" .Release.Name (.Values.nameOverride | default .Chart.Name)) | trunc 52 | trimSuffix "-" -}}
+{{- end }}
+
+{{/* The DNS domain of the pods. */}}
+{{- define "slim-cp.domain" -}}
+{{ include "slim-cp.name" . }}-replicas.{{ .Release.Namespace }}.svc
+{{- end }}
+
+{{- define "slim-cp.selector" -}}
+app.kubernetes.io/name: {{ .Values.nameOverride | default .Chart.Name | quote }}
+app.kubernetes.io/instance: {{ .Release.Name | quote }}
+{{- end }}
+
+{{/* The metadata of an object. Takes the root and a suffix for the name. */}}
+{{- define "slim-cp.metadata" -}}
+{{- $root := first . -}}
+name: {{ include "slim-cp.name" $root }}{{ last . }}
+{{ include "slim-cp.namespaceAndLabels" $root }}
+{{- end }}
+
+{{- define "slim-cp.namespaceAndLabels" -}}
+namespace: {{ .Release.Namespace | quote }}
+labels:
+  {{- include "slim-cp.selector" . | nindent 2 }}
+  app.kubernetes.io/version: {{ .Chart.AppVersion | quote }}
+  app.kubernetes.io/managed-by: {{ .Release.Service }}
+{{- end }}
+
+{{- define "slim-cp.serviceAccount" -}}
+{{ .Values.serviceAccount.name | default (ternary (include "slim-cp.name" .) "default" .Values.serviceAccount.create) }}
+{{- end }}
+
+{{/* Files for upstream's chart repeat its default image, which cannot run here. */}}
+{{- define "slim-cp.namesUpstreamImage" -}}
+{{ if hasSuffix "agntcy/slim/control-plane" .Values.image.repository }}true{{ end }}
+{{- end }}
+
+{{- define "slim-cp.image" -}}
+{{- if include "slim-cp.namesUpstreamImage" . -}}
+slim-cp:{{ .Chart.AppVersion }}
+{{- else -}}
+{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}
+{{- end }}
+{{- end }}
+
+{{/* The ports of the Service, as two lists. Older files have one port in place of a list. */}}
+{{- define "slim-cp.ports" -}}
+{{- range $side := list "north" "south" }}
+{{- $ports := get $.Values.service $side }}
+{{- if not $ports }}{{ fail (printf "service.%s: name at least one port" $side) }}{{ end }}
+{{- if kindIs "map" $ports }}{{ $ports = list (merge (dict) $ports (dict "name" $side)) }}{{ end }}
+{{ $side }}:
+  {{- range $i, $port := $ports }}
+  - {name: {{ $port.name | default (printf "%s-%d" $side $i) | quote }}, port: {{ int $port.port }}}
+  {{- end }}
+{{- end }}
+{{- end }}
+
+{{/* The Secret of the cluster port; empty if config.cluster needs none. */}}
+{{- define "slim-cp.clusterSecret" -}}
+{{- $cluster := (.Values.config).cluster | default dict }}
+{{- if not (or $cluster.insecure ($cluster.tls).insecure ($cluster.tls).source) }}
+{{- .Values.tls.clusterSecret | default (printf "%s-cluster-tls" (include "slim-cp.name" .)) }}
+{{- end }}
+{{- end }}
+
+{{/*
+The name of the configuration file. Takes the root and the name of a pod.
+A single replica creates its cluster alone, and so could a pod that "kubectl scale" adds.
+Therefore its file has the name of its pod, and another pod does not start.
+*/}}
+{{- define "slim-cp.configFile" -}}
+{{ ternary (last .) "slim-cp" (eq (int (first .).Values.replicaCount) 1) }}.yaml
+{{- end }}
+
+{{/* Takes a probe's values, and the path that it asks unless it has a handler. */}}
+{{- define "slim-cp.probe" -}}
+{{- $probe := first . | default dict | deepCopy }}
+{{- if not (pick $probe "exec" "grpc" "httpGet" "tcpSocket") }}
+{{- $_ := set $probe "httpGet" (dict "path" (last .) "port" "admin") }}
+{{- end }}
+{{- toYaml $probe }}
+{{- end }}
+
+{{/* Refuses values that would lose the state or the quorum. */}}
+{{- define "slim-cp.check" -}}
+{{- if (.Values.autoscaling).enabled }}
+{{- fail "autoscaling.enabled: an autoscaler would stop voters and lose the quorum: set replicaCount to 3 or 5" }}
+{{- end }}
+{{- if not (regexMatch "^[0-9]$" (toString .Values.replicaCount)) }}
+{{- fail "replicaCount: accepted: 0 to 9" }}
+{{- end }}
+{{- if gt (int .Values.replicaCount) 1 }}
+{{- if not .Values.persistence.enabled }}
+{{- fail "persistence.enabled: replicas without volumes lose the quorum when they restart: enable it, or set replicaCount to 1" }}
+{{- end }}
+{{- if .Values.persistence.existingClaim }}
+{{- fail (printf "persistence.existingClaim: replicas cannot share a volume: give the first one a claim named data-%s-0, or set replicaCount to 1" (include "slim-cp.name" .)) }}
+{{- end }}
+{{- end }}
+{{- end }}

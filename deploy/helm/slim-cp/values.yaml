@@ -1,0 +1,140 @@
+# The keys of upstream's chart mean the same here. docs/deploy.md lists the differences.
+
+# Three replicas survive one failure, five survive two.
+# Before you lower it, run "slim-cp cluster remove" for the pods that will go.
+replicaCount: 3
+
+image:
+  repository: slim-cp # where you pushed the result of "make image"
+  tag: ""             # default: the chart's appVersion
+  pullPolicy: IfNotPresent
+imagePullSecrets: []
+
+nameOverride: ""
+# The name of the Service. It is upstream's, so nodes keep their configuration.
+fullnameOverride: slim-control
+
+# The configuration file (docs/config.md). Its strings are Helm templates.
+# Without northbound or southbound, each port of the Service gets a plaintext listener.
+# The chart fills in the sections cluster, database and admin.
+config:
+  topology: {}
+
+tls:
+  # A Secret with tls.crt and tls.key for all southbound listeners. Set it in production:
+  # without TLS, a replica that is killed can lose nodes.
+  southboundSecret: ""
+  # A Secret with tls.crt, tls.key and ca.crt for the port between replicas. The certificate
+  # is for servers and clients, and names *.slim-control-replicas.NAMESPACE.svc.
+  # Default: the chart makes one at the first install, unless config.cluster names its own.
+  # Set it if you deploy with "helm template" or Argo CD, which would make a new one each time.
+  clusterSecret: ""
+
+# A northbound listener on the pod's loopback address. It gives the role admin to
+# "kubectl exec", "kubectl port-forward" and every container of the pod.
+localListener:
+  enabled: true
+  port: 50055
+
+service:
+  type: ClusterIP
+  annotations: {}
+  north: [{name: north, port: 50051}] # operators
+  south: [{name: south, port: 50052}] # nodes
+
+# A volume for each replica, at /db. Kubernetes does not let these values change later.
+persistence:
+  enabled: true     # false needs replicaCount 1
+  existingClaim: "" # needs replicaCount 1
+  accessModes: [ReadWriteOnce]
+  size: 10Gi
+  storageClass: ""
+
+# Registers the pods with SPIRE, and mounts the agent's socket. config says what uses it.
+spire:
+  enabled: false
+  className: spire-spire
+  trustedDomains: []
+  socketDir: /spiffe-workload-api # in the container
+  useCSIDriver: true              # false: mount hostSocketPath there
+  csiDriver: csi.spiffe.io
+  # If config names a socket in this directory, it is mounted from the host under its own name.
+  hostSocketPath: /run/spire/agent-sockets
+
+ingressNorth:
+  enabled: false
+  # The name or number of a port of service.north. Default: the first.
+  servicePort: ""
+  className: ""
+  annotations:
+    nginx.ingress.kubernetes.io/backend-protocol: GRPC
+    nginx.ingress.kubernetes.io/proxy-body-size: "0"
+    nginx.ingress.kubernetes.io/proxy-read-timeout: "120"
+    nginx.ingress.kubernetes.io/proxy-send-timeout: "120"
+  hosts: [] # [{host: NAME, paths: [{path: /, pathType: Prefix}]}]
+  tls: []   # [{secretName: NAME, hosts: [NAME]}]
+  basicAuth: {enabled: false, existingBasicAuthSecret: "", realm: ""}
+
+# An ingress that ends TLS can lose nodes. Prefer a Service of type LoadBalancer.
+ingressSouth:
+  enabled: false
+  # The name or number of a port of service.south. Default: the first.
+  servicePort: ""
+  className: ""
+  annotations:
+    nginx.ingress.kubernetes.io/backend-protocol: GRPC
+    nginx.ingress.kubernetes.io/proxy-body-size: "0"
+    nginx.ingress.kubernetes.io/proxy-read-timeout: "120"
+    nginx.ingress.kubernetes.io/proxy-send-timeout: "120"
+  hosts: [] # [{host: NAME, paths: [{path: /, pathType: Prefix}]}]
+  tls: []   # [{secretName: NAME, hosts: [NAME]}]
+  basicAuth: {enabled: false, existingBasicAuthSecret: "", realm: ""}
+
+# Only replicas reach the cluster port, and everybody the southbound ports.
+networkPolicy:
+  enabled: false
+  operators: [{namespaceSelector: {matchLabels: {slim-cp-operators: "yes"}}}]   # northbound
+  monitoring: [{namespaceSelector: {matchLabels: {slim-cp-monitoring: "yes"}}}] # admin port
+
+# Evictions take one replica at a time.
+podDisruptionBudget:
+  enabled: true
+
+# Default: replicas avoid each other's machines, and spread evenly over machines and, if
+# they can, over zones. A podAntiAffinity or constraints of your own replace that.
+affinity: {}
+topologySpreadConstraints: []
+nodeSelector: {}
+tolerations: []
+priorityClassName: ""
+
+# The Go runtime follows the limits. A CPU limit that throttles the leader causes elections.
+resources: {}
+
+# The probes ask /readyz and /livez, unless they name another handler.
+readinessProbe: {periodSeconds: 2, timeoutSeconds: 2, failureThreshold: 2}
+livenessProbe: {periodSeconds: 10, timeoutSeconds: 5, failureThreshold: 6}
+
+serviceAccount:
+  create: true
+  name: ""
+  annotations: {}
+  automount: false # slim-cp does not call Kubernetes
+
+podAnnotations: {}
+podLabels: {}
+podSecurityContext:
+  runAsNonRoot: true
+  runAsUser: 65532
+  runAsGroup: 65532
+  fsGroup: 65532
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile: {type: RuntimeDefault}
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities: {drop: [ALL]}
+
+env: []
+volumes: []
+volumeMounts: []

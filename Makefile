@@ -92,8 +92,37 @@ $(venv)/.installed: test/interop/requirements.txt
 	$(venv)/bin/pip install --disable-pip-version-check -r test/interop/requirements.txt
 	touch $@
 
+# Every main package in cmd/ is installed and shipped.
+commands = $(sort $(notdir $(patsubst %/,%,$(dir $(shell grep -lx 'package main' cmd/*/*.go)))))
+# $(call with_tools,SET) installs a set of programs if need be, and puts them on the PATH.
+with_tools = PATH=$$(scripts/deploy-tools.sh $(1));
+
+.PHONY: all man install uninstall release image deploy-test release-test
+
+all: man ## every command and the man pages, in bin/
+	go build -ldflags '-X main.version=$(version)' -o bin/ $(commands:%=./cmd/%)
+
+# Under sudo there may be no Go: then this installs what "make all" has built.
+install: $(if $(shell command -v go),all) ## commands, man pages and the systemd unit: PREFIX=/usr/local DESTDIR=
+	scripts/install.sh install $(commands:%=bin/%)
+
+uninstall: ## removes them; configuration and data stay
+	scripts/install.sh uninstall $(commands)
+
+release: man ## archives, .deb packages, the chart, SBOMs and checksums in dist/: VERSION=1.2.3 PLATFORMS=linux/amd64
+	$(call with_tools,release) scripts/release.sh files $(commands)
+
+image: ## a container image: IMAGE=slim-cp ARCH=amd64
+	scripts/release.sh image $(commands)
+
+deploy-test: ## "make install", the chart against a Kubernetes API server, haproxy and nginx
+	$(call with_tools,test) go test -count=1 -timeout 15m -parallel 4 -tags deploy -skip '^TestRelease' ./test/deploy
+
+release-test: ## archives, the .deb under systemd, the image, the compose file and the chart's pods; as root
+	$(call with_tools,release containers) go test -count=1 -timeout 40m -tags deploy -v -run '^TestRelease' ./test/deploy
+
 lint: $(golangci)
-	go vet -tags e2e,interop,chaos,spire ./...
+	go vet -tags e2e,interop,chaos,spire,deploy ./...
 	$(golangci) run ./...
 	go run ./scripts/maporder ./fsm ./fsm/topology ./spt
 	go run ./scripts/words
@@ -143,4 +172,4 @@ proto: ## generated code from the wire schemas
 	scripts/proto.sh
 
 clean:
-	rm -rf bin $(node_modules) $(venv)
+	rm -rf bin dist $(node_modules) $(venv)

@@ -1,0 +1,218 @@
+//go:build deploy
+
+package deploy_test
+
+import (
+	"fmt"
+	"net"
+	"net/http"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+
+	"go.yaml.in/yaml/v3"
+
+	"github.com/slim-cp/slim-cp/config"
+)
+
+// valuesFiles says what each file in testdata must render. "config" is the configuration file.
+var valuesFiles = map[string]map[string]string{
+	"default": {
+		statefulSet + " spec replicas":                                "3",
+		statefulSet + " spec podManagementPolicy":                     "Parallel",
+		statefulSet + " spec serviceName":                             "slim-control-replicas",
+		"Service/slim-control-replicas spec clusterIP":                "None",
+		"Service/slim-control-replicas spec publishNotReadyAddresses": "true",
+		"Service/slim-control spec publishNotReadyAddresses":          none,
+		"PodDisruptionBudget/slim-control spec maxUnavailable":        "1",
+		container + " readinessProbe httpGet":                         "map[path:/readyz port:admin]",
+		container + " livenessProbe httpGet":                          "map[path:/livez port:admin]",
+		podSpec + " topologySpreadConstraints 1 topologyKey":          "topology.kubernetes.io/zone",
+
+		podSpec + " affinity podAntiAffinity preferredDuringSchedulingIgnoredDuringExecution 0 podAffinityTerm topologyKey": "kubernetes.io/hostname",
+	},
+	"upstream-default": {
+		container + " image":   "slim-cp:0.1.0",
+		"config database path": "/db/controlplane.db",
+
+		statefulSet + " spec volumeClaimTemplates 0 spec resources requests storage": "1Gi",
+	},
+	"staging": {
+		"ClusterSPIFFEID/slim-control spec className":        "slim-spire",
+		"ClusterSPIFFEID/slim-control spec spiffeIDTemplate": "spiffe://{{ .TrustDomain }}/ns/control/sa/slim-control",
+		podSpec + " volumes spire csi driver":                "csi.spiffe.io",
+		container + " volumeMounts spire mountPath":          "/spiffe-workload-api",
+	},
+	"csit": {"config topology links 0 group": "*"},
+	"agentic-apps": {
+		"config tracing log_level":                         "debug",
+		"config reconciler":                                "map[max_requeues:15]",
+		container + " resources limits memory":             "512Mi",
+		"Ingress/slim-control-north spec ingressClassName": "nginx-internal",
+	},
+	"multicluster": {
+		"Service/slim-control spec type":                "LoadBalancer",
+		"config southbound 0 tls client_ca socket_path": "unix:///run/spire/agent-sockets/api.sock",
+		container + " volumeMounts spire mountPath":     "/run/spire/agent-sockets",
+		podSpec + " volumes spire hostPath path":        "/run/spire/agent-sockets",
+	},
+	"multicluster-private": {
+		"Ingress/slim-control-south spec tls 0 secretName": "slim-control-tls",
+		"ClusterSPIFFEID/slim-control":                     none,
+	},
+	"existing-claim": {
+		podSpec + " volumes data persistentVolumeClaim claimName": "slim-control-db",
+		statefulSet + " spec volumeClaimTemplates":                none,
+	},
+	"no-volume": {podSpec + " volumes data emptyDir": "map[]", "Secret/slim-control-cluster-tls": none},
+	"everything": {
+		container + " image": "registry.example.org/slim-cp:1.2.3",
+		podSpec + " volumes cluster-tls secret secretName": "for-replicas",
+		"Secret/slim-control-cluster-tls":                  none,
+		"config southbound 1 tls source type":              "file",
+		"config southbound 1 tls insecure":                 none,
+		"config northbound 2":                              none,
+		"NetworkPolicy/slim-control spec ingress 3":        none,
+		"ClusterSPIFFEID/slim-control spec federatesWith":  "[berlin.example]",
+
+		"Ingress/slim-control-north spec rules 0 http paths 0 backend service port number":        "7002",
+		"Ingress/slim-control-south spec rules 0 http paths 0 backend service port number":        "7004",
+		"Ingress/slim-control-north metadata annotations nginx.ingress.kubernetes.io/auth-secret": "operators",
+	},
+}
+
+func valuesFile(name string) string { return "test/deploy/testdata/" + name + ".yaml" }
+
+// Not parallel: it sets the environment of a pod.
+func TestChartRendersValues(t *testing.T) {
+	for name, wanted := range valuesFiles {
+		t.Run(name, func(t *testing.T) {
+			run(t, "helm", "lint", "--strict", chart, "--values", valuesFile(name))
+			rendered := render(t, "--values", valuesFile(name))
+			wantConfigFitsPod(t, rendered, "10.1.2.3")
+			wantConfigFitsPod(t, rendered, "fd00::3")
+			var file any
+			check(t, yaml.Unmarshal([]byte(rendered.configFile("slim-control-0")), &file))
+			rendered["config"] = file
+			for path, want := range wanted {
+				if got := field(rendered, path); got != want {
+					t.Errorf("%s: %s, want %s", path, got, want)
+				}
+			}
+		})
+	}
+}
+
+// wantConfigFitsPod loads the configuration as the first pod would.
+func wantConfigFitsPod(t *testing.T, rendered objects, address string) {
+	t.Helper()
+	for name, value := range rendered.environment("slim-control-0", address) {
+		t.Setenv(name, value)
+	}
+	settings, err := config.Parse("slim-cp.yaml", []byte(rendered.configFile("slim-control-0")))
+	check(t, err)
+	if len(settings.Warnings)+len(settings.Unserved()) > 0 {
+		t.Error(settings.Warnings, settings.Unserved())
+	}
+	if want := net.JoinHostPort(address, field(rendered, container+" ports admin containerPort")); settings.Admin.Endpoint.Address != want {
+		t.Errorf("the admin listener is on %s, want %s", settings.Admin.Endpoint, want)
+	}
+	cluster, replicas := settings.Cluster, at(rendered, statefulSet+" spec replicas")
+	if cluster.BootstrapExpect != replicas || len(cluster.Join) != replicas || cluster.Join[0] != cluster.Advertise {
+		t.Errorf("%v replicas: %s expects %d of %v", replicas, cluster.Advertise, cluster.BootstrapExpect, cluster.Join)
+	}
+	if !strings.HasPrefix(cluster.DataDir, field(rendered, container+" volumeMounts data mountPath")+"/") {
+		t.Errorf("%s is not on the volume", cluster.DataDir)
+	}
+	listeners := slices.Concat(settings.Northbound, settings.Southbound)
+	for _, port := range items(rendered, "Service/slim-control spec ports") {
+		target := "0.0.0.0:" + field(rendered, container+" ports "+field(port, "targetPort")+" containerPort")
+		if !slices.ContainsFunc(listeners, func(l config.Listener) bool { return l.Endpoint.Address == target }) {
+			t.Errorf("nothing listens on port %v of the Service", port)
+		}
+	}
+}
+
+func TestChartRefusesHarmfulValues(t *testing.T) {
+	t.Parallel()
+	for _, values := range []string{
+		"autoscaling.enabled=true",
+		"replicaCount=three",
+		"persistence.enabled=false",
+		"persistence.existingClaim=shared",
+		"config.database.path=/db/../tmp/state",
+		"config.cluster.bootstrap_expect=1",
+		"config.admin.enabled=false",
+		"ingressSouth.servicePort=north,ingressSouth.enabled=true",
+	} {
+		_, err := try("helm", "template", chart, "--set", values)
+		key, _, _ := strings.Cut(values, "=")
+		wantText(t, fmt.Sprint(err), key+": ")
+	}
+}
+
+func TestChartOfOneReplicaCannotFormASecondCluster(t *testing.T) {
+	t.Parallel()
+	if file := render(t, "--set", "replicaCount=1").configFile("slim-control-1"); file != none {
+		t.Errorf("a pod that kubectl scale adds would start with:\n%s", file)
+	}
+}
+
+func TestChartInKubernetes(t *testing.T) {
+	t.Parallel()
+	api := startAPIServer(t)
+	for name := range valuesFiles {
+		t.Run(name, func(t *testing.T) {
+			rendered := render(t, "--values", valuesFile(name))
+			for _, object := range rendered {
+				check(t, api.validate(namespace, object))
+			}
+			check(t, api.validate(namespace, rendered.pod()))
+		})
+	}
+	t.Run("decoding is strict", func(t *testing.T) {
+		misspelled := render(t, "--set", "resources.limit.cpu=1")[statefulSet]
+		wantText(t, fmt.Sprint(api.validate(namespace, misspelled)), "unknown field")
+	})
+	t.Run("restricted pod security", func(t *testing.T) { check(t, api.validate("restricted", render(t).pod())) })
+	t.Run("upgrades", func(t *testing.T) {
+		replaceUpstream(t, api)
+		upgradeChart(t, api)
+	})
+}
+
+// replaceUpstream upgrades a release that owns a claim, as upstream's does, to the chart.
+func replaceUpstream(t *testing.T, api apiServer) {
+	old := t.TempDir()
+	check(t, os.Mkdir(old+"/templates", 0o755))
+	write(t, old, "Chart.yaml", "{apiVersion: v2, name: slim-control-plane, version: 2.2.0}")
+	write(t, old, "templates/claim.yaml", `apiVersion: v1
+kind: PersistentVolumeClaim
+metadata: {name: slim-control-db}
+spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}}`)
+	run(t, api.helm("install", "cp", old)...)
+	_, err := try(api.helm("upgrade", "cp", chart)...)
+	wantText(t, fmt.Sprint(err), "annotate pvc slim-control-db helm.sh/resource-policy=keep")
+
+	// Without its finalizer, a claim that is deleted goes at once.
+	claim := "/api/v1/namespaces/" + namespace + "/persistentvolumeclaims/slim-control-db"
+	check(t, api.call(http.MethodPatch, claim, `{"metadata": {"finalizers": null, "annotations": {"helm.sh/resource-policy": "keep"}}}`))
+	wantText(t, run(t, api.helm("upgrade", "cp", chart)...), "slim-control.control.svc:50052", "Set tls.southboundSecret")
+	check(t, api.call(http.MethodGet, claim, ""))
+}
+
+func upgradeChart(t *testing.T, api apiServer) {
+	const secret, template = "Secret/slim-control-cluster-tls data tls.crt", statefulSet + " spec template"
+	installed := parseObjects(t, run(t, api.helm("get", "manifest", "cp")...))
+	for values, restarts := range map[string]bool{"replicaCount=5": false, "config.tracing.log_level=warn": true} {
+		run(t, api.helm("upgrade", "cp", chart, "--set", values)...)
+		upgraded := parseObjects(t, run(t, api.helm("get", "manifest", "cp")...))
+		if got := field(upgraded, secret); got == none || got != field(installed, secret) {
+			t.Errorf("%s: the certificate did not stay", values)
+		}
+		if got := field(upgraded, template) != field(installed, template); got != restarts {
+			t.Errorf("%s: pods restart: %v, want %v", values, got, restarts)
+		}
+	}
+}

@@ -1,0 +1,105 @@
+//go:build deploy
+
+package deploy_test
+
+import (
+	"debug/buildinfo"
+	"encoding/json"
+	"path/filepath"
+	"runtime"
+	"slices"
+	"strings"
+	"testing"
+)
+
+const (
+	version = "1.2.3-rc.1"
+	// artifact begins the names of the files for this machine.
+	artifact = "slim-cp_" + version + "_linux_" + runtime.GOARCH
+)
+
+// makeRelease returns the folder of a release for this machine's platform.
+func makeRelease(t *testing.T) string {
+	t.Helper()
+	dist := t.TempDir()
+	run(t, "make", "release", "VERSION=v"+version, "PLATFORMS=linux/"+runtime.GOARCH, "DIST="+dist)
+	return filepath.Join(dist, version)
+}
+
+func TestReleaseFiles(t *testing.T) {
+	release := makeRelease(t)
+	base, packagedChart := filepath.Join(release, artifact), "slim-cp-"+version+".tgz"
+	wantText(t, run(t, "env", "--chdir", release, "sha256sum", "--check", "--strict", "SHA256SUMS"),
+		artifact+".tar.gz: OK", artifact+".deb: OK", artifact+".spdx.json: OK", packagedChart+": OK")
+	wantText(t, run(t, "helm", "template", filepath.Join(release, packagedChart)), `image: "slim-cp:`+version+`"`)
+
+	archive := t.TempDir()
+	run(t, "tar", "-xf", base+".tar.gz", "-C", archive, "--strip-components=1")
+	wantInstalled(t, archive, "/usr/local", "")
+	wantText(t, run(t, archive+"/bin/slim-cp", "version"), version)
+
+	deb := t.TempDir()
+	run(t, "dpkg-deb", "--extract", base+".deb", deb)
+	wantInstalled(t, deb+"/usr", "/usr", ".gz")
+	wantText(t, run(t, "dpkg-deb", "--field", base+".deb", "Version"), "1.2.3~rc.1") // sorts before 1.2.3
+
+	t.Run("SBOM", func(t *testing.T) { wantModulesListed(t, base+".spdx.json", archive+"/bin") })
+	t.Run("reproducible", func(t *testing.T) {
+		again := filepath.Join(makeRelease(t), artifact)
+		run(t, "cmp", base+".tar.gz", again+".tar.gz")
+		run(t, "cmp", base+".deb", again+".deb")
+	})
+	t.Run("systemd", func(t *testing.T) { testPackage(t, base+".deb") })
+}
+
+// wantModulesListed compares an SBOM with what the binaries say they contain.
+func wantModulesListed(t *testing.T, file, folder string) {
+	type module struct{ Name, VersionInfo string }
+	var sbom struct{ Packages []module }
+	check(t, json.Unmarshal([]byte(read(t, file)), &sbom))
+	for _, name := range commands(t) {
+		info, err := buildinfo.ReadFile(filepath.Join(folder, name))
+		check(t, err)
+		for _, dependency := range info.Deps {
+			if !slices.Contains(sbom.Packages, module{dependency.Path, dependency.Version}) {
+				t.Errorf("%s contains %s %s, which is not listed", name, dependency.Path, dependency.Version)
+			}
+		}
+	}
+}
+
+// testPackage installs, runs, upgrades and purges the package on a Debian that systemd runs.
+func testPackage(t *testing.T, deb string) {
+	startEngine(t)
+	run(t, "docker", "import", strings.TrimSpace(run(t, "scripts/debian-root.sh")), "debian")
+	// systemd needs its own control group to be writable, and SYS_ADMIN for the unit's sandbox.
+	run(t, "docker", "run", "--detach", "--tty", "--name", "machine", "--env", "container=docker", "--cgroupns", "private",
+		"--cap-add", "SYS_ADMIN", "--security-opt", "apparmor=unconfined", "--tmpfs", "/run", "--tmpfs", "/run/lock",
+		"--volume", deb+":/slim-cp.deb:ro", "debian", "sh", "-c",
+		"mount -o remount,bind,rw /sys/fs/cgroup/systemd || mount -o remount,bind,rw /sys/fs/cgroup; exec /lib/systemd/systemd --unit=basic.target")
+	waitOutput(t, "active", "docker", "exec", "machine", "systemctl", "is-active", "basic.target")
+	shell := func(script string) string {
+		t.Helper()
+		return run(t, "docker", "exec", "machine", "sh", "-c", "("+script+") || { journalctl -n 40; exit 1; }")
+	}
+	const show = "systemctl show slim-cp -p ActiveState -p StatusText"
+
+	wantText(t, shell("dpkg -i /slim-cp.deb && "+show), "ActiveState=inactive")
+	wantText(t, shell("systemctl enable --now slim-cp && "+show), "ActiveState=active", "StatusText=serving nodes")
+	wantText(t, shell("slim-cp status && ps -o user= -C slim-cp && stat -c '%U %G %a' /etc/slim-cp /var/lib/slim-cp"),
+		"\nslim-cp\nroot slim-cp 750\nslim-cp slim-cp 700\n")
+
+	pid := shell("pgrep -x slim-cp")
+	shell("sed -i 's/^topology:.*/topology: {segments: [{name: edited, links: [{group: a, neighbors: [b]}]}]}/' /etc/slim-cp/slim-cp.yaml")
+	shell("dpkg -i /slim-cp.deb && systemctl reload slim-cp")
+	waitOutput(t, "edited", "docker", "exec", "machine", "slim-cp", "segment", "list")
+	if shell("pgrep -x slim-cp") != pid {
+		t.Error("an upgrade or a reload restarted the replica")
+	}
+
+	shell("kill -KILL " + strings.TrimSpace(pid))
+	waitOutput(t, "1", "docker", "exec", "machine", "systemctl", "show", "slim-cp", "-p", "NRestarts")
+	wantText(t, shell("systemctl restart slim-cp && "+show), "StatusText=serving nodes")
+
+	shell("dpkg --purge slim-cp && ! pgrep -x slim-cp && test ! -e /etc/slim-cp && ls /var/lib/slim-cp/*")
+}

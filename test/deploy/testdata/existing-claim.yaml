@@ -1,0 +1,3 @@
+# One replica on upstream's volume.
+replicaCount: 1
+persistence: {existingClaim: slim-control-db}

@@ -23,6 +23,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/go-jose/go-jose/v4"
@@ -449,4 +450,24 @@ func TestWrongIssuers(t *testing.T) {
 		}
 		server.Close()
 	}
+}
+
+// Otherwise a host that may guess no more would still learn when it has guessed right.
+func TestPasswordOfAnotherHostDoesNotPassTheLimit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newLogin(t, config.Auth{Type: config.AuthBasic, Users: map[string][]config.Secret{"alice": {"a"}}})
+		try := func(host, password string) error {
+			_, err := l.Caller(with(t.Context(), host, basic("alice", password)))
+			return err
+		}
+		if err := try("192.0.2.1", "a"); err != nil {
+			t.Fatal(err)
+		}
+		for i := range maxGuesses {
+			_, _ = try("192.0.2.1", fmt.Sprint(i)), try("192.0.2.2", fmt.Sprint(i))
+		}
+		if own, other := try("192.0.2.1", "a"), try("192.0.2.2", "a"); own != nil || !IsPassing(other) {
+			t.Errorf("the host that has proved it: %v; the other: %v", own, other)
+		}
+	})
 }

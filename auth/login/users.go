@@ -25,8 +25,8 @@ const (
 	// maxHosts are remembered for it.
 	maxHosts = 10_000
 	// maxVerified bounds the passwords that are known to be right. There are more than
-	// users: a hash does not look beyond 72 bytes.
-	maxVerified = 10_000
+	// users: one for each host, and a hash does not look beyond 72 bytes.
+	maxVerified = 50_000
 )
 
 // users know passwords. A hash takes some 70 ms of a core. So passwords are verified one
@@ -75,7 +75,7 @@ func (u *users) verify(ctx context.Context, credentials string) (caller.Caller, 
 	}
 	known := u.sum(user + ":" + password)
 	host := hostOf(ctx)
-	result := u.flights.DoChan(string(known[:]), func() (any, error) { return nil, u.judge(host, known, user, password) })
+	result := u.flights.DoChan(string(known[:])+host.String(), func() (any, error) { return nil, u.judge(host, known, user, password) })
 	select {
 	case judged := <-result:
 		if judged.Err != nil {
@@ -88,27 +88,32 @@ func (u *users) verify(ctx context.Context, credentials string) (caller.Caller, 
 }
 
 // judge returns nil if a password is right. A host that has guessed too often is not
-// answered: its passwords would take the time of others.
+// answered: its passwords would take the time of others. Only a password that this very host
+// has proved passes that limit, or the answer would tell it when it has guessed right.
 func (u *users) judge(host netip.Addr, known [sha256.Size]byte, user, password string) error {
-	if u.wasVerified(known) {
+	ofHost := u.sum(string(known[:]) + host.String())
+	if u.wasVerified(ofHost) {
 		return nil
 	}
 	if !u.guess(host, -1) {
 		return fmt.Errorf("%w: too many wrong passwords from this host, try again in %v", ErrLater, guessPause)
 	}
-	if !u.isRight(user, password) {
+	if !u.wasVerified(known) && !u.isRight(known, user, password) {
 		return fmt.Errorf("%w: wrong user name or password (user %.64q)", ErrRefused, user)
 	}
 	u.guess(host, 1) // it was none
-	u.remember(known)
+	u.remember(ofHost)
 	return nil
 }
 
 // isRight compares a password with those of a user, when it is its turn. What it takes does
 // not tell whether the user exists.
-func (u *users) isRight(user, password string) bool {
+func (u *users) isRight(known [sha256.Size]byte, user, password string) bool {
 	u.turn.Lock()
 	defer u.turn.Unlock()
+	if u.wasVerified(known) { // for another host, while this one waited
+		return true
+	}
 	right, hashed := false, false
 	for _, accepted := range u.byName[user] {
 		if accepted.IsHash() {
@@ -121,6 +126,9 @@ func (u *users) isRight(user, password string) bool {
 	}
 	if !hashed && u.unknown != nil {
 		_ = bcrypt.CompareHashAndPassword(u.unknown, []byte(password))
+	}
+	if right {
+		u.remember(known)
 	}
 	return right
 }

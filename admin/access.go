@@ -37,10 +37,8 @@ func (s *Server) authorized(resource Resource, next http.Handler) http.Handler {
 			http.Error(w, refusal.Text, refusal.Status)
 			return
 		}
-		// A login and a query of the console may take long. Their connections still make
-		// room for others, or many of them would keep the probes out.
-		if resource != Console {
-			s.begin(conn)
+		if resource == Profiles { // one at a time, and only for admins
+			defer s.spare(conn)()
 		}
 		next.ServeHTTP(w, r)
 	})

@@ -75,20 +75,15 @@ func TestHostWithMostConnectionsMakesRoom(t *testing.T) {
 	}
 }
 
-// While all connections have requests none makes room. As soon as one has its answer, it
-// makes room for the next one.
-func TestAnsweredConnectionsMakeRoom(t *testing.T) {
+func TestConnectionWithAProfileIsSpared(t *testing.T) {
 	const host = "127.0.0.1"
-	s, conns := connections(2, host, host, host, host)
+	s, conns := connections(2, host, host, host)
+	defer s.spare(conns[0])()
 	for _, conn := range conns {
 		s.connState(conn, http.StateNew)
-		s.begin(conn)
 	}
-	for i, want := range [][]int{nil, {0}, {0, 1}, {0, 1}} {
-		s.end(conns[i])
-		if got := closed(conns); !slices.Equal(got, want) {
-			t.Errorf("%d answers: closed are %v, want %v", i+1, got, want)
-		}
+	if got := closed(conns); !slices.Equal(got, []int{1}) {
+		t.Errorf("closed are %v", got)
 	}
 }
 

@@ -64,12 +64,10 @@ type Server struct {
 	ended     chan struct{}
 	authorize func(*http.Request, net.Addr, Resource) *Refusal
 
-	mu sync.Mutex
-	// waiting are the connections without a complete request, or whose answer is being
-	// sent, the oldest first; answered are the latter; open counts all.
-	waiting, answered []net.Conn
-	open              int
-	limit             int // of open, from which on the oldest of waiting is closed
+	mu     sync.Mutex
+	open   []net.Conn // the oldest first
+	spared []net.Conn // of open: they get a profile
+	limit  int        // of open
 }
 
 // Serve serves a listener until Close. It does not block.
@@ -96,6 +94,7 @@ func Serve(listener net.Listener, options Options) *Server {
 		// What callers do wrong is theirs to know.
 		ErrorLog: log.New(io.Discard, "", 0),
 		ConnContext: func(ctx context.Context, conn net.Conn) context.Context {
+			ctx, conn.(*dualConn).cancel = context.WithCancel(ctx)
 			return context.WithValue(ctx, connKey{}, conn)
 		},
 	}
@@ -139,16 +138,13 @@ func connOf(r *http.Request) *dualConn { return r.Context().Value(connKey{}).(*d
 // others out by not reading.
 func (s *Server) bounded(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		conn := connOf(r)
-		defer conn.Hold()()
+		defer connOf(r).Hold()()
 		if isProfile(r.URL.Path) {
-			defer s.end(conn)
 			next.ServeHTTP(w, r)
 			return
 		}
 		answer := &bufferedAnswer{header: w.Header(), status: http.StatusOK}
 		next.ServeHTTP(answer, r)
-		s.end(conn)
 		_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(answerTimeout)) // a bound beside writeTimeout
 		w.WriteHeader(answer.status)
 		_, _ = w.Write(answer.body.Bytes()) // the caller may be gone
@@ -179,25 +175,21 @@ func (a *bufferedAnswer) Write(p []byte) (int, error) {
 	return a.body.Write(p)
 }
 
-// connState follows the connections. When there are too many, one makes room that waits
-// for a request, or for its caller to read the answer: the oldest of the host that has
-// most of these. Whoever opens many, and says or reads little, cannot keep the others
-// out.
+// connState follows the connections. When there are too many, the oldest of the host that
+// has most is closed, whatever it waits for: its request, a login, a turn, or its reader. So
+// no host keeps the probes of another out.
 func (s *Server) connState(conn net.Conn, state http.ConnState) {
 	s.mu.Lock()
 	var excess net.Conn
 	switch state {
 	case http.StateNew:
-		s.open++
-		s.waiting = append(s.waiting, conn)
-		if s.open > s.limit && len(s.waiting) > 1 {
+		if s.open = append(s.open, conn); len(s.open) > s.limit {
 			excess = s.toMakeRoom()
-			s.forget(excess)
+			s.open = without(s.open, excess)
 		}
 	case http.StateClosed, http.StateHijacked:
-		s.open--
-		s.forget(conn)
-	case http.StateActive, http.StateIdle: // by the handler
+		s.open = without(s.open, conn)
+	case http.StateActive, http.StateIdle:
 	}
 	s.mu.Unlock()
 	if excess != nil {
@@ -205,21 +197,13 @@ func (s *Server) connState(conn net.Conn, state http.ConnState) {
 	}
 }
 
-// toMakeRoom chooses among the connections that wait, apart from the newest. s.mu is
-// held.
+// toMakeRoom chooses the connection to close. s.mu is held.
 func (s *Server) toMakeRoom() net.Conn {
-	older := s.waiting[:len(s.waiting)-1]
-	most := map[string]int{}
-	for _, conn := range s.waiting {
-		most[hostOf(conn)]++
+	candidates, count := without(slices.Clone(s.open), s.spared...), map[string]int{}
+	for _, conn := range candidates {
+		count[hostOf(conn)]++
 	}
-	chosen := older[0]
-	for _, conn := range older {
-		if most[hostOf(conn)] > most[hostOf(chosen)] {
-			chosen = conn
-		}
-	}
-	return chosen
+	return slices.MaxFunc(candidates, func(a, b net.Conn) int { return count[hostOf(a)] - count[hostOf(b)] })
 }
 
 // hostOf returns the host of the other end, "" on a Unix socket.
@@ -228,30 +212,18 @@ func hostOf(conn net.Conn) string {
 	return host
 }
 
-// begin notes that a connection is being served and makes no room, end that its answer is made.
-func (s *Server) begin(conn net.Conn) {
+// spare keeps a connection open until release is called.
+func (s *Server) spare(conn net.Conn) (release func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.forget(conn)
-}
-
-func (s *Server) end(conn net.Conn) {
-	s.mu.Lock()
-	s.forget(conn)
-	var excess net.Conn
-	if s.open > s.limit && len(s.answered) > 0 { // when the last ones came, all may have had requests
-		excess = s.answered[0]
-		s.forget(excess)
-	}
-	s.waiting, s.answered = append(s.waiting, conn), append(s.answered, conn)
-	s.mu.Unlock()
-	if excess != nil {
-		_ = excess.Close()
+	s.spared = append(s.spared, conn)
+	return func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.spared = without(s.spared, conn)
 	}
 }
 
-// forget takes a connection from those that wait. s.mu is held.
-func (s *Server) forget(conn net.Conn) {
-	same := func(other net.Conn) bool { return other == conn }
-	s.waiting, s.answered = slices.DeleteFunc(s.waiting, same), slices.DeleteFunc(s.answered, same)
+func without(all []net.Conn, some ...net.Conn) []net.Conn {
+	return slices.DeleteFunc(all, func(conn net.Conn) bool { return slices.Contains(some, conn) })
 }

@@ -22,8 +22,8 @@ import (
 // fixture is a server whose checks can be set.
 type fixture struct {
 	*admin.Server
-	t      *testing.T
-	logins atomic.Int64 // that never end
+	t             *testing.T
+	logins, ended atomic.Int64 // requests that needed a role
 
 	mu     sync.Mutex
 	checks []admin.Check
@@ -69,8 +69,9 @@ func serve(t *testing.T, listener net.Listener, limit int, metrics prometheus.Ga
 		Live: f.get, Ready: f.get, Metrics: metrics, Logger: hclog.NewNullLogger(), Limit: limit,
 		Console: http.NotFoundHandler(), ConsoleAPI: http.NotFoundHandler(),
 		Authorize: func(r *http.Request, _ net.Addr, _ admin.Resource) *admin.Refusal {
+			f.logins.Add(1)
+			context.AfterFunc(r.Context(), func() { f.ended.Add(1) })
 			if r.Header.Get("Authorization") == "slow" {
-				f.logins.Add(1)
 				<-r.Context().Done()
 				return &admin.Refusal{Status: http.StatusServiceUnavailable}
 			}
@@ -224,13 +225,8 @@ func TestProfilesTakeAMinuteAtMost(t *testing.T) {
 
 func TestSlowLoginsKeepNoProbeOut(t *testing.T) {
 	f := serve(t, listen(t, "tcp", "127.0.0.1"), 8, nil)
-	for i := range int64(20) {
-		fmt.Fprint(dial(t, f), "GET /metrics HTTP/1.1\r\nHost: localhost\r\nAuthorization: slow\r\n\r\n")
-		for deadline := time.Now().Add(30 * time.Second); f.logins.Load() <= i; <-time.After(time.Millisecond) {
-			if time.Now().After(deadline) {
-				t.Fatalf("request %d is not read", i)
-			}
-		}
+	for range 20 {
+		f.begin("Host: localhost\r\nAuthorization: slow\r\n\r\n")
 	}
 	if status, text := f.ask("/livez"); status != 200 {
 		t.Errorf("%d %s", status, text)
@@ -472,5 +468,40 @@ func TestScrapesShareWhatIsGathered(t *testing.T) {
 	scrapers.Wait()
 	if most := 1 + int64(time.Since(begun)/(250*time.Millisecond)); counted.collected.Load() > most {
 		t.Errorf("80 scrapes in %s gathered %d times, want at most %d", time.Since(begun), counted.collected.Load(), most)
+	}
+}
+
+// The bytes after each request keep net/http from noticing that its connection was closed.
+func TestQueuedScrapesKeepNoProbeOut(t *testing.T) {
+	stuck, registry := stuckMetrics{release: make(chan struct{})}, prometheus.NewRegistry()
+	registry.MustRegister(stuck)
+	defer close(stuck.release)
+	f := serve(t, listen(t, "tcp", "127.0.0.1"), 8, registry)
+	probe, err := (&net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, 2)}}).Dial("tcp", f.Addr().String())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer probe.Close()
+	for range 20 {
+		f.begin("Host: localhost\r\n\r\n" + strings.Repeat("x", 9000))
+		if !answered(probe, "/livez") {
+			t.Fatal("the probe has lost its connection")
+		}
+	}
+	f.until("the scrapes of closed connections end", func() bool { return f.ended.Load() >= 12 })
+}
+
+// begin asks for metrics on a new connection, and returns when the server has the request.
+func (f *fixture) begin(rest string) {
+	before := f.logins.Load()
+	fmt.Fprint(dial(f.t, f), "GET /metrics HTTP/1.1\r\n"+rest)
+	f.until("the request is read", func() bool { return f.logins.Load() > before })
+}
+
+func (f *fixture) until(what string, holds func() bool) {
+	for deadline := time.Now().Add(4 * time.Second); !holds(); <-time.After(time.Millisecond) {
+		if time.Now().After(deadline) {
+			f.t.Fatal("not in time: " + what)
+		}
 	}
 }

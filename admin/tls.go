@@ -56,6 +56,13 @@ func (l dualListener) Accept() (net.Conn, error) {
 type dualConn struct {
 	*budget.Conn
 	stream func() net.Conn
+	cancel func() // ends its requests
+}
+
+// Close also ends the request under way. net/http does not if more bytes have followed it.
+func (c *dualConn) Close() error {
+	c.cancel()
+	return c.Conn.Close()
 }
 
 func (c *dualConn) Read(p []byte) (int, error)  { return c.stream().Read(p) }

@@ -43,10 +43,20 @@ func adminReach(settings *config.Config) reach {
 	return reachOf(config.Listener{Endpoint: settings.Admin.Endpoint})
 }
 
+// isWider reports whether callers can reach the admin listener who cannot reach another one.
+func isWider(settings *config.Config, other config.Listener) bool {
+	if own := adminReach(settings); own != anyHost || reachOf(other) != anyHost {
+		return own > reachOf(other)
+	}
+	own, _, _ := net.SplitHostPort(settings.Admin.Endpoint.Address) // both were checked
+	host, _, _ := net.SplitHostPort(other.Endpoint.Address)
+	return host != own && host != "" && !net.ParseIP(host).IsUnspecified()
+}
+
 // adminFollows returns the position of the northbound listener whose TLS, auth and roles
-// the admin listener uses: the first that the same callers can reach, or else the first.
+// the admin listener uses: the first that the same callers can reach, or else the widest.
 func adminFollows(settings *config.Config) int {
-	for r := adminReach(settings); r <= anyHost; r++ {
+	for _, r := range []reach{adminReach(settings), anyHost, thisHost} {
 		if at := slices.IndexFunc(settings.Northbound, func(l config.Listener) bool { return reachOf(l) == r }); at >= 0 {
 			return at
 		}
@@ -74,9 +84,9 @@ func (s *Server) authorizeAdmin(r *http.Request, from net.Addr, resource admin.R
 	switch {
 	case !asks && resource == admin.Metrics:
 		return nil
-	case !asks && exposed > reachOf(north):
-		return forbidden("more callers can reach admin.endpoint than " + north.Key + ".endpoint: set " + north.Key + ".auth")
-	case !asks && r.TLS == nil && exposed == anyHost && mayBeRebound(r.Host):
+	case (!asks || north.TLS.Insecure) && isWider(s.settings, north):
+		return forbidden("more callers can reach admin.endpoint than " + north.Key + ".endpoint: bind both to the same address, or use TLS and auth")
+	case !asks && r.TLS == nil && exposed == anyHost && mayBeRebound(r):
 		return forbidden("without auth and TLS, the URL must hold an IP address or a host name without dots")
 	case asks && r.TLS == nil && !north.TLS.Insecure:
 		return forbidden("use https, with the credentials of " + north.Key)
@@ -99,8 +109,13 @@ func (s *Server) authorizeAdmin(r *http.Request, from net.Addr, resource admin.R
 
 // mayBeRebound reports whether the Host of a request may be a stranger's domain. His page
 // could have it resolve to this replica, and read through a browser what only the network
-// protects.
-func mayBeRebound(host string) bool {
+// protects. Browsers send Sec-Fetch-Site only to HTTPS and localhost, and no script can set it:
+// such a request has come through a proxy, like that of kubectl.
+func mayBeRebound(r *http.Request) bool {
+	if r.Header.Get("Sec-Fetch-Site") != "" {
+		return false
+	}
+	host := r.Host
 	if name, _, err := net.SplitHostPort(host); err == nil {
 		host = name
 	}

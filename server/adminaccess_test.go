@@ -20,10 +20,11 @@ func TestAdminListenerAsksAsTheNorthbound(t *testing.T) {
 		users = `auth: {type: basic, users: {ada: a, joe: j, eve: e}}, `
 		roles = `roles: {admin: {names: [ada]}, reader: {names: [joe]}}`
 		plain = `tls: {insecure: true}, `
-		open  = `proxies: [10.0.0.1], ` // so other hosts reach it
+		open  = `metadata: open, ` // stands for all addresses
 	)
 	secured := fmt.Sprintf("tls: {source: %s}, ", a.Issue(t, "cp"))
 	mutual := fmt.Sprintf("tls: {source: %s, client_ca: {type: file, path: %q}}, ", a.Issue(t, "cp2"), a.CA())
+	hosts := map[bool]string{false: "127.0.0.1", true: "0.0.0.0"}
 	type visit struct {
 		tls        *tls.Config
 		user, host string
@@ -37,8 +38,11 @@ func TestAdminListenerAsksAsTheNorthbound(t *testing.T) {
 		"nobody is asked": {[]string{plain}, false, []visit{{want: "200 200 200 200 200"}, {tls: a.Trust(), want: "0 0 0 0 0"}}},
 		"other hosts": {[]string{plain + open}, true, []visit{
 			{want: "200 200 200 200 403"}, {host: "cp-1", want: "200 200 200 200 403"}, {host: "evil.example:80", want: "200 200 200 403 403"},
+			{host: "proxy.example", want: "200 200 200 200 403"},
 		}},
-		"wider than the northbound": {[]string{plain}, true, []visit{{want: "200 200 200 403 403"}}},
+		"wider than the northbound":    {[]string{plain}, true, []visit{{want: "200 200 200 403 403"}}},
+		"wider than one address":       {[]string{plain + "proxies: [10.0.0.1]"}, true, []visit{{want: "200 200 200 403 403"}}},
+		"wider than a plaintext login": {[]string{plain + users}, true, []visit{{user: "ada:a@", want: "200 200 403 403 403"}}},
 		"passwords": {[]string{plain, plain + open + users + roles}, true, []visit{
 			{want: "200 200 401 401 401"}, {user: "ada:j@", want: "200 200 401 401 401"}, {user: "eve:e@", want: "200 200 403 403 403"},
 			{user: "joe:j@", want: "200 200 200 200 403"}, {user: "ada:a@", want: "200 200 200 200 200"},
@@ -55,11 +59,11 @@ func TestAdminListenerAsksAsTheNorthbound(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			yaml := "northbound:"
 			for _, keys := range test.north {
-				yaml += fmt.Sprintf("\n- {endpoint: \"127.0.0.1:%d\", %s}", freePort(t), keys)
+				yaml += fmt.Sprintf("\n- {endpoint: \"%s:%d\", %s}", hosts[strings.Contains(keys, open)], freePort(t), keys)
 			}
 			options, port := lone(t, yaml), freePort(t)
 			options.Config.Admin.Enabled = true
-			options.Config.Admin.Endpoint.Address = fmt.Sprintf("%s:%d", map[bool]string{false: "127.0.0.1", true: "0.0.0.0"}[test.exposed], port)
+			options.Config.Admin.Endpoint.Address = fmt.Sprintf("%s:%d", hosts[test.exposed], port)
 			serving(t, options)
 			for i, v := range test.visits {
 				var got []string
@@ -83,6 +87,9 @@ func statusOf(t *testing.T, security *tls.Config, host, url string) int {
 	}
 	if request.Host = host; security != nil {
 		request.URL.Scheme = "https"
+	}
+	if host == "proxy.example" {
+		request.Header.Set("Sec-Fetch-Site", "same-origin")
 	}
 	client := http.Client{Timeout: time.Minute, Transport: &http.Transport{TLSClientConfig: security, DisableKeepAlives: true, ForceAttemptHTTP2: true}}
 	response, err := client.Do(request)

@@ -266,7 +266,7 @@ func TestSaveEndsWithAReaderThatStandsStill(t *testing.T) {
 					<-time.After(stallTimeout + time.Second)
 				}
 				if err != nil {
-					wantStatus(t, err, codes.Unavailable, "the transfer of the snapshot stands still: the caller took nothing for 30s")
+					wantStatus(t, err, codes.Unavailable, "the transfer stands still: the caller took nothing for 30s")
 					break
 				}
 			}
@@ -289,7 +289,7 @@ func TestSaveIsBoundedAsAWhole(t *testing.T) {
 			<-time.After(stallTimeout - 5*time.Second)
 			_, err = stream.Recv()
 		}
-		wantStatus(t, err, codes.Unavailable, "the transfer of the snapshot stands still: not sent within 10m0s")
+		wantStatus(t, err, codes.Unavailable, "the transfer stands still: not sent within 10m0s")
 		if took := time.Since(started); took < saveTimeout {
 			t.Errorf("it ended after %v", took)
 		}
@@ -318,7 +318,7 @@ func TestRestoreEndsWithACallerThatStandsStill(t *testing.T) {
 					started := time.Now()
 					err = stream.RecvMsg(&slimcppb.RestoreSnapshotResponse{})
 					wantStatus(t, err, codes.Unavailable,
-						"the transfer of the snapshot stands still: no part of it came for 30s, nothing was restored")
+						"the transfer stands still: no part of it came for 30s, nothing was restored")
 					if took := time.Since(started); took < stallTimeout || took > stallTimeout+time.Second {
 						t.Errorf("it ended after %v", took)
 					}

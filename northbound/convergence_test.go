@@ -196,7 +196,7 @@ func TestConvergenceWaitsForDisputes(t *testing.T) {
 	f.register("a/2")
 	f.claim("a/2", link)
 	f.wantConvergence(t, &slimcppb.ConvergenceResponse{Nodes: 3, ConnectedNodes: 3, Links: 1, AppliedLinks: 1},
-		"link LINK of groups b and a is APPLIED: it stands since TIME, from node b/1 to node a/1; "+
+		"link LINK of groups b and a is APPLIED: it has been up since TIME, from node b/1 to node a/1; "+
 			"its end at node a/1 is disputed by node a/2; the connection list of node b/1 will tell")
 }
 

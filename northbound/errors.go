@@ -65,7 +65,7 @@ var (
 	errManySaves    = errors.New("too many snapshots are being saved")
 	errManyCalls    = errors.New("too many calls in flight")
 	errNeedsForce   = errors.New("the change has to be forced")
-	errStalled      = errors.New("the transfer of the snapshot stands still")
+	errStalled      = errors.New("the transfer stands still")
 )
 
 // refusal is an error with a text of its own.

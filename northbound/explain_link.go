@@ -85,7 +85,7 @@ func (e *explainer) sayTopology(a, b string) {
 	}
 	for _, group := range []string{a, b} {
 		if _, known := e.view.Group(group); !known && e.view.ConfigManaged() {
-			e.say("no segment links groups %s and %s; patterns of the file are read for groups that have a node", a, b)
+			e.say("no segment links groups %s and %s; wildcards match only groups that have a node", a, b)
 			return
 		}
 	}
@@ -146,7 +146,7 @@ func (e *explainer) linkState(link *fsm.Link) []string {
 		say("it was dialled at %s and failed, %d in a row: %s", e.at(link.UpdatedAt), link.Failures, link.StatusMessage)
 		say("the next try is due at %s", link.UpdatedAt.Add(redialAfter(link.Failures)).UTC().Format(time.RFC3339))
 	case fsm.LinkApplied:
-		say("it stands since %s, from node %s to node %s", e.at(link.UpdatedAt), link.SourceNode, link.DestNode)
+		say("it has been up since %s, from node %s to node %s", e.at(link.UpdatedAt), link.SourceNode, link.DestNode)
 	}
 	if len(link.Tried) > 0 {
 		say("other ways to dial it that failed before: %d", len(link.Tried))

@@ -53,7 +53,7 @@ const allowed = "the topology links groups a and b in segment default"
 // having one.
 func TestExplainLinkWithoutALink(t *testing.T) {
 	f := newFleet(t, mesh())
-	unread := "no segment links groups a and b; patterns of the file are read for groups that have a node"
+	unread := "no segment links groups a and b; wildcards match only groups that have a node"
 	f.wantLink(t, false, unread, "group a has no node", "group b has no node")
 	f.register("a/1", inner())
 	f.wantLink(t, false, unread, "group b has no node")
@@ -92,7 +92,7 @@ func TestExplainLink(t *testing.T) {
 		"node b/1 acknowledged the dial; since TIME no node of group a has claimed the connection")
 
 	f.claim("a/1", link)
-	stands := "it stands since TIME, from node b/1 to node a/1"
+	stands := "it has been up since TIME, from node b/1 to node a/1"
 	f.wantLink(t, true, allowed, dials, stands)
 
 	f.register("a/2")
@@ -426,5 +426,5 @@ func TestExplainDetourAroundADeadLink(t *testing.T) {
 	}
 	f.claim("a/1", f.link("a", "b"))
 	f.wantLink(t, true, allowed, "link LINK: node b/1 dials http://a-ext:1, which node a/1 offers",
-		"it stands since TIME, from node b/1 to node a/1")
+		"it has been up since TIME, from node b/1 to node a/1")
 }

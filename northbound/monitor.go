@@ -56,7 +56,7 @@ func (s *Service) Logs(request *slimcppb.LogsRequest, stream grpc.ServerStreamin
 		defer stop()
 		line, end := "", time.After(streamLifetime)
 		for {
-			if err := stream.Send(&slimcppb.LogsResponse{Line: line, Dropped: follower.Dropped.Swap(0)}); err != nil {
+			if err := sendInTime(stream.Context(), stream, &slimcppb.LogsResponse{Line: line, Dropped: follower.Dropped.Swap(0)}); err != nil {
 				return err
 			}
 			select {
@@ -112,7 +112,7 @@ func (s *Service) Diagnostics(request *slimcppb.DiagnosticsRequest, stream grpc.
 		files := s.monitor.Diagnostics()
 		for _, name := range slices.Sorted(maps.Keys(files)) {
 			for data := range slices.Chunk(files[name], diagnosticsPart) {
-				if err := stream.Send(&slimcppb.DiagnosticsResponse{File: name, Data: data}); err != nil {
+				if err := sendInTime(stream.Context(), stream, &slimcppb.DiagnosticsResponse{File: name, Data: data}); err != nil {
 					return err
 				}
 			}
@@ -156,19 +156,31 @@ func atMember[Request interface{ GetReplica() string }, Response any](
 		return err
 	}
 	if member == nil {
-		return local()
+		return s.transferStatus(local())
 	}
 	ctx, cancel := context.WithTimeout(onBehalf(stream.Context()), limit)
 	defer cancel()
+	go func() {
+		select {
+		case <-s.monitor.History.Stopped():
+			cancel()
+		case <-ctx.Done():
+		}
+	}()
 	remote, err := call(member, ctx, request)
 	for err == nil {
 		var response *Response
 		if response, err = remote.Recv(); err == nil {
-			err = stream.Send(response)
+			err = sendInTime(stream.Context(), stream, response)
 		}
 	}
-	if errors.Is(err, io.EOF) {
+	switch {
+	case errors.Is(err, io.EOF):
 		return nil
+	case errors.Is(err, errStalled):
+		return s.statusOf(err)
+	case errors.Is(ctx.Err(), context.Canceled): // or the caller has gone
+		return s.statusOf(watch.ErrStopped)
 	}
 	return fromMember(request.GetReplica(), err)
 }

@@ -82,11 +82,15 @@ type snapshotWriter struct {
 	stream grpc.ServerStreamingServer[slimcppb.SaveSnapshotResponse]
 }
 
-// send returns when the stream has taken a part. Nothing but the end of the call ends
-// a Send, so one that takes too long is left to it.
 func (w snapshotWriter) send(part *slimcppb.SaveSnapshotResponse) error {
+	return sendInTime(w.ctx, w.stream, part)
+}
+
+// sendInTime returns when the stream has taken a part. Nothing but the end of the call ends
+// a Send, so one that takes too long is left to it.
+func sendInTime[T any](ctx context.Context, stream grpc.ServerStreamingServer[T], part *T) error {
 	sent := make(chan error, 1)
-	go func() { sent <- w.stream.Send(part) }()
+	go func() { sent <- stream.Send(part) }()
 	timer := time.NewTimer(stallTimeout)
 	defer timer.Stop()
 	select {
@@ -94,8 +98,8 @@ func (w snapshotWriter) send(part *slimcppb.SaveSnapshotResponse) error {
 		return err
 	case <-timer.C:
 		return fmt.Errorf("%w: the caller took nothing for %v", errStalled, stallTimeout)
-	case <-w.ctx.Done():
-		return context.Cause(w.ctx)
+	case <-ctx.Done():
+		return context.Cause(ctx)
 	}
 }
 

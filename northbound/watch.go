@@ -42,8 +42,8 @@ func (s *Service) Watch(request *slimcppb.WatchRequest, stream grpc.ServerStream
 	}
 	response := watcher.Progress()
 	for begun, confirmed := time.Now(), time.Now(); time.Since(begun) < streamLifetime; {
-		if err := stream.Send(response); err != nil {
-			return err
+		if err := sendInTime(ctx, stream, response); err != nil {
+			return s.transferStatus(err)
 		}
 		if response, err = nextResponse(ctx, watcher, response.GetIndex()); err != nil {
 			return s.statusOf(err)
@@ -72,6 +72,8 @@ func (s *Service) watcher(ctx context.Context, request *slimcppb.WatchRequest) (
 		return nil, err
 	case request.GetIndex() == 0:
 		return s.monitor.History.Watch(view.Index(), view.Generation(), kinds...), nil
+	case request.GetIndex() > view.Index() && lastValue(ctx, ConsistencyKey) == Stale:
+		return nil, s.statusOf(fmt.Errorf("%w, and this replica has not reached the index", errUnconfirmed))
 	case request.GetGeneration() != view.Generation() || request.GetIndex() > view.Index():
 		return nil, s.statusOf(watch.ErrTooOld)
 	}

@@ -36,8 +36,8 @@ type part struct {
 	after, upTo uint64
 	last        bool // of its batch
 	changed     []*slimcppb.Event
-	// touched objects look the same before and after the batch. A watcher that starts within
-	// it may have seen them in between, in a list or on another replica.
+	// touched objects look the same before and after the batch. A watcher that starts later
+	// may have seen them in between, in a list or on another replica.
 	touched []*slimcppb.Event
 	bytes   int
 }
@@ -116,7 +116,7 @@ func (h *History) batch(changes fsm.Changes, before, after *fsm.View) []*part {
 			return nil
 		}
 		event := describe(after)
-		// Nobody can start within a batch of one entry.
+		// A batch of one entry has no state in between.
 		if changed := !same(describe(before), event); changed || open.upTo > open.after+1 {
 			add(event, changed)
 		}

@@ -102,8 +102,9 @@ func TestListAndWatchGiveTheState(t *testing.T) {
 				}
 			}
 			<-time.After(3 * time.Minute)
-			for _, view := range lists {
-				responses, err := drain(from(history, view))
+			for i, view := range lists {
+				// A client with several lists watches from the first.
+				responses, err := drain(from(history, lists[max(0, i-random.IntN(20))]))
 				if got, want := list(view).apply(responses...), list(w.View()); err != nil || !maps.Equal(got, want) {
 					t.Fatalf("seed %d, from index %d: %v\n%v, want\n%v", seed, view.Index(), err, got, want)
 				}

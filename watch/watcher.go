@@ -12,12 +12,13 @@ type Watcher struct {
 	history           *History
 	kinds             []slimcppb.EventKind
 	index, generation uint64
-	next              int // the number of the next part
+	begun             uint64 // the index at its start: its client may have seen any state up to there
+	next              int    // the number of the next part
 }
 
 // Watch returns a watcher of the changes after an index. Without kinds it gets all events.
 func (h *History) Watch(index, generation uint64, kinds ...slimcppb.EventKind) *Watcher {
-	return &Watcher{history: h, kinds: kinds, index: index, generation: generation}
+	return &Watcher{history: h, kinds: kinds, index: index, generation: generation, begun: h.store.View().Index()}
 }
 
 // Progress returns a response without events, from which a caller can resume.
@@ -71,7 +72,7 @@ func (w *Watcher) take() (*part, <-chan struct{}, error) {
 // pass moves the watcher over a part. Its index moves only at the end of a batch.
 func (w *Watcher) pass(p *part) *slimcppb.WatchResponse {
 	events := slices.Clone(p.changed)
-	if w.index > p.after {
+	if w.begun > p.after {
 		events = append(events, p.touched...)
 	}
 	if p.last {

@@ -30,7 +30,7 @@ const (
 	// leaves time for the others.
 	memberTimeout = 15 * time.Second
 	// Bounds of what a member sends, and of the members.
-	maxMemberBytes = 64 << 20
+	maxMemberBytes = 16 << 20
 	maxMemberFiles = 32
 	maxMembers     = 16
 )

@@ -179,7 +179,7 @@ func TestTopologyApply(t *testing.T) {
 		want string
 	}{
 		{false, "Fleet configuration applied at index 44\n"},
-		{true, "Fleet configuration is active already\n"},
+		{true, "Fleet configuration is already active\n"},
 	} {
 		server := &stub{empty: c.same}
 		got := run(t, Options{}, "topology", "apply", "-c", path, "--server", serve(t, server))
@@ -225,7 +225,7 @@ func TestTopologyApplySaysWhatChanges(t *testing.T) {
 		{lossy, []string{"--force"}, ExitDone, change + line + done, true},
 		{lossy, []string{"--dry-run"}, ExitFailed, would + line, false},
 		{lossy, []string{"--dry-run", "--force"}, ExitDone, would + line, false},
-		{&slimcppb.PreviewFleetConfigResponse{Index: 43}, []string{"--dry-run"}, ExitDone, "Fleet configuration is active already\n", false},
+		{&slimcppb.PreviewFleetConfigResponse{Index: 43}, []string{"--dry-run"}, ExitDone, "Fleet configuration is already active\n", false},
 		{nil, nil, ExitDone, done, true},
 		{nil, []string{"--dry-run"}, ExitFailed, "", false}, // an older replica would apply it
 	} {

@@ -132,7 +132,7 @@ func splitServers(text string) []string { return mapped(strings.Split(text, ",")
 // current one also yields to the environment, and does not apply to servers that are not its
 // own: its credentials must not go to whoever else is asked.
 func (c *connectionFlags) applyContext() error {
-	file, err := readContexts()
+	file, err := c.contexts()
 	name, named := c.context, c.context != ""
 	if !named {
 		name = file.Current

@@ -6,6 +6,7 @@ import (
 	"os"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/spf13/pflag"
@@ -40,6 +41,8 @@ type connectionFlags struct {
 	places map[string]string
 	// contextTLS: the context asks for TLS, whatever the values above say.
 	contextTLS bool
+	// contexts reads their file once: "context use" must not move a running watch.
+	contexts func() (contextsFile, error)
 }
 
 func (c *connectionFlags) define(flags *pflag.FlagSet, v vocabulary, defaultServer string) {
@@ -99,6 +102,9 @@ func (c *connectionFlags) applyEnvironment(flags *pflag.FlagSet, v vocabulary) (
 // resolve makes endpoints out of command line, environment, client file or context, and
 // defaults, in this order of precedence. There is one at least.
 func (c *connectionFlags) resolve(flags *pflag.FlagSet, v vocabulary, defaultServer string) ([]endpoint, error) {
+	if c.contexts == nil {
+		c.contexts = sync.OnceValues(readContexts)
+	}
 	c = new(*c) // a command may connect again, and finds the flags as they were given
 	if err := c.applyEnvironment(flags, v); err != nil {
 		return nil, err

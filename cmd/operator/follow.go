@@ -42,11 +42,14 @@ type streamReader func(ctx context.Context, client slimcppb.MonitorServiceClient
 // follow reads one stream after the other. Once one has opened, it outlasts restarts and
 // elections. It returns nil when the context ends.
 func (f *follower) follow(ctx context.Context, action string, read streamReader) error {
-	warned := false
+	warned, last := false, ""
 	for {
-		err := f.attempt(ctx, action, read, func() {
+		err := f.attempt(ctx, action, read, func(address string) {
 			f.reached.Store(true)
-			warned = false
+			if warned || last != "" && last != address {
+				f.warn("%s: continuing on %s", action, address)
+			}
+			warned, last = false, address
 		})
 		pause(ctx, reopenPause)
 		passing := slices.Contains([]codes.Code{codes.Unavailable, codes.DeadlineExceeded, codes.ResourceExhausted}, status.Code(err))
@@ -65,7 +68,7 @@ func (f *follower) follow(ctx context.Context, action string, read streamReader)
 
 // attempt reads the token and the certificates anew: they may expire before the command ends.
 // The timeout bounds the wait for the first answer.
-func (f *follower) attempt(ctx context.Context, action string, read streamReader, opened func()) error {
+func (f *follower) attempt(ctx context.Context, action string, read streamReader, opened func(address string)) error {
 	t := f.tree
 	f.mu.Lock()
 	endpoints, err := t.connection.resolve(f.command.Flags(), t.vocabulary, t.defaultServer)
@@ -81,10 +84,14 @@ func (f *follower) attempt(ctx context.Context, action string, read streamReader
 	timer := time.AfterFunc(servers.limit, func() { cancel(context.DeadlineExceeded) })
 	defer timer.Stop()
 	err = servers.call(ctx, func(ctx context.Context, connection *grpc.ClientConn) error {
-		return read(ctx, slimcppb.NewMonitorServiceClient(connection), func() {
+		err := read(ctx, slimcppb.NewMonitorServiceClient(connection), func() {
 			timer.Stop()
-			opened()
+			opened(servers.asked().address)
 		})
+		if status.Code(err) == codes.Unimplemented { // during an upgrade, another replica can
+			return status.Error(codes.Unavailable, "this version of the control plane cannot be followed")
+		}
+		return err
 	})
 	switch {
 	case err == nil || errors.Is(err, io.EOF):

@@ -84,6 +84,7 @@ type tree struct {
 	connection    connectionFlags
 	format        format
 	stale         bool
+	watch         bool
 	verbose       bool
 	group, sort   string
 }

@@ -45,7 +45,7 @@ func (t *tree) inGroup(nodeID string) bool {
 // checkGroup refuses a --group that nobody knows: a script must not take a misspelled name
 // for a group that has nothing to show.
 func (t *tree) checkGroup(command *cobra.Command) error {
-	if t.group == "" {
+	if t.group == "" || t.watch { // a watched group may come later
 		return nil
 	}
 	known, err := t.isMembership(command, "list groups", groupMethods(), t.group)

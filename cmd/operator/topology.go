@@ -67,7 +67,7 @@ func (t *tree) applyTopology(command *cobra.Command, flags topologyApply) error 
 	}
 	text := fmt.Sprintf("Fleet configuration applied at index %d\n", answer.GetIndex())
 	if !answer.GetChanged() {
-		text = "Fleet configuration is active already\n"
+		text = "Fleet configuration is already active\n"
 	}
 	return t.printMessage(command, text, answer, flags.file)
 }
@@ -87,7 +87,7 @@ func (t *tree) previewTopology(command *cobra.Command, flags topologyApply, want
 	if err != nil || older || !flags.dryRun {
 		return answer, err
 	}
-	text := "Fleet configuration is active already\n"
+	text := "Fleet configuration is already active\n"
 	if answer.GetChanged() {
 		text = indented(fmt.Sprintf("Fleet configuration would change (compared at index %d):", answer.GetIndex()), answer.GetChanges())
 	}

@@ -23,10 +23,10 @@ func (t *tree) addWatchFlags(commands []*cobra.Command) {
 			if command.Name() != "list" {
 				continue
 			}
-			watch := command.Flags().BoolP("watch", "w", false, "after the list, print what changes until Ctrl-C")
+			command.Flags().BoolVarP(&t.watch, "watch", "w", false, "after the list, print what changes until Ctrl-C")
 			list := command.RunE
 			command.RunE = func(command *cobra.Command, args []string) error {
-				if !*watch {
+				if !t.watch {
 					return list(command, args)
 				}
 				w := &listWatch{tree: t, command: command, out: command.OutOrStdout(), list: func() error { return list(command, args) }}
@@ -95,8 +95,12 @@ func (w *listWatch) print() error {
 		return nil
 	case w.tree.format == formatYAML:
 		text = "---\n" + text
+	case w.tree.format.forPeople() && w.rows(*last) == "": // the columns have no headings yet
 	case w.tree.format != formatJSON:
 		text = w.rowsOnlyIn(*last, text, "- ", false) + w.rowsOnlyIn(text, *last, "+ ", true)
+		if text != "" && w.tree.format.forPeople() {
+			text = time.Now().UTC().Format("\n"+time.RFC3339+"\n") + text
+		}
 	}
 	_, err := io.WriteString(w.out, text)
 	return err

@@ -30,9 +30,14 @@ func TestWatchesOutliveTheirReplica(t *testing.T) {
 	replicas[2].WaitStdout(t, process.StartedLine, clusterTime)
 	f := startFleet(t, replicas[2], 2, 2, 1)
 	servers := replicas[0].Northbound + "," + replicas[1].Northbound
-	nodes, routes := follow(t, servers, "node list --watch"), follow(t, servers, "route list -w -o json")
+	t.Setenv("XDG_CONFIG_HOME", t.TempDir())
+	succeed(t, "slim-cp", "context", "add", "first", "--server", servers)
+	nodes := process.Start(t, process.Spec{Name: "nodes", Path: binaries.Path("slim-cp"), Args: []string{"node", "list", "--watch"}})
+	routes := follow(t, servers, "route list -w -o json")
 	events := follow(t, servers, "monitor --no-logs --filter org/ns")
 	waitLine(t, nodes, "group-2/node-2")
+	succeed(t, "slim-cp", "context", "add", "other", "--server", "127.0.0.1:1")
+	succeed(t, "slim-cp", "context", "use", "other")
 	probes := 0
 	eventually(t, "the monitor has started", func() bool {
 		probes++
@@ -49,6 +54,7 @@ func TestWatchesOutliveTheirReplica(t *testing.T) {
 	waitLine(t, nodes, "+ group-2/node-2", "NotConnected")
 	events.Signal(t, syscall.SIGCONT)
 	waitLine(t, events, "[EVENT] name org/ns/meanwhile", "ANNOUNCED by group-1/node-1")
+	waitLine(t, events, "continuing on "+replicas[1].Northbound)
 
 	// Without a quorum the fleet is not quiet: it is unknown.
 	warnings := events.Text(process.Stderr)

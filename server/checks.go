@@ -24,7 +24,7 @@ var checks = []check{
 	{"shutdown", true, func(s *Server) string {
 		switch {
 		case s.drain.begun.Load():
-			return leavingCluster
+			return shuttingDown
 		case s.stopping.Load():
 			return "this replica is shutting down"
 		}

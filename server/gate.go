@@ -16,8 +16,8 @@ const (
 	leaderTimeout = 10 * time.Second
 )
 
-// leavingCluster is why a replica that leaves lets no nodes in.
-const leavingCluster = "this replica leaves its cluster"
+// shuttingDown is why a replica that stops or leaves lets no nodes in.
+const shuttingDown = "this replica is shutting down"
 
 // listeners are the southbound listeners.
 type listeners interface {
@@ -73,7 +73,7 @@ func (g *gate) update() error {
 	why := g.notReadyReason()
 	if why != g.why && why != "" {
 		level := hclog.Warn
-		if why == leavingCluster { // somebody asked for it
+		if why == shuttingDown { // somebody asked for it
 			level = hclog.Info
 		}
 		g.logger.Log(level, "southbound listeners are paused", "reason", why)

@@ -51,6 +51,9 @@ func main() {
 }
 
 func run(ctx context.Context, out io.Writer) error {
+	if err := limitMemory(); err != nil {
+		return fmt.Errorf("limit the memory: %w", err)
+	}
 	db, err := sql.Open("sqlite", "file:copy.db?mode=rw&_pragma=trusted_schema(0)&_pragma=cell_size_check(1)&_pragma=query_only(1)")
 	if err != nil {
 		return err

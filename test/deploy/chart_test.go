@@ -198,7 +198,11 @@ spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}}`)
 	// Without its finalizer, a claim that is deleted goes at once.
 	claim := "/api/v1/namespaces/" + namespace + "/persistentvolumeclaims/slim-control-db"
 	check(t, api.call(http.MethodPatch, claim, `{"metadata": {"finalizers": null, "annotations": {"helm.sh/resource-policy": "keep"}}}`))
-	wantText(t, run(t, api.helm("upgrade", "cp", chart)...), "slim-control.control.svc:50052", "Set tls.southboundSecret")
+	_, err = try(api.helm("upgrade", "cp", chart)...)
+	wantText(t, fmt.Sprint(err), "copy the claim slim-control-db to data-slim-control-0")
+	check(t, api.call(http.MethodPost, "/api/v1/namespaces/"+namespace+"/persistentvolumeclaims", `{"metadata": {"name": "data-slim-control-0"},
+		"spec": {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "10Gi"}}, "dataSource": {"kind": "PersistentVolumeClaim", "name": "slim-control-db"}}}`))
+	wantText(t, run(t, api.helm("upgrade", "cp", chart)...), "slim-control.control.svc:50052", "Set tls.southboundSecret", "50051 asks for no credentials")
 	check(t, api.call(http.MethodGet, claim, ""))
 }
 

@@ -258,3 +258,13 @@ func TestImportNeedsItsProgram(t *testing.T) {
 	r.Start(t)
 	wantImportedSecret(t, r, true)
 }
+
+func TestImportHasLittleMemory(t *testing.T) {
+	buildReader(t)
+	large := strings.Repeat("hex(zeroblob(id)), ", 50) // 14 MB each
+	path := stoppedUpstream(t, "CREATE TABLE topology_segments(id); INSERT INTO topology_segments VALUES (7000000);"+
+		"PRAGMA writable_schema = ON; UPDATE sqlite_schema SET sql = 'CREATE TABLE topology_segments(id, name AS (length(max("+large+"0))))' WHERE name = 'topology_segments'")
+	if code, _, stderr := run(t, "slim-cp", "import", "--dry-run", "--config", writeConfig(t, sqliteYAML(path))); code != 1 || !strings.Contains(stderr, "out of memory") {
+		t.Errorf("exit code %d: %s", code, stderr)
+	}
+}

@@ -46,6 +46,7 @@ service:
 persistence:
   enabled: true     # false needs replicaCount 1
   existingClaim: "" # needs replicaCount 1
+  startEmpty: false # true: do not take over the claim of upstream's chart
   accessModes: [ReadWriteOnce]
   size: 10Gi
   storageClass: ""

@@ -90,9 +90,9 @@ func testPackage(t *testing.T, deb string) {
 		"\nslim-cp\nroot slim-cp 750\nslim-cp slim-cp 700\n")
 
 	pid := shell("pgrep -x slim-cp")
-	shell("sed -i 's/^topology:.*/topology: {segments: [{name: edited, links: [{group: a, neighbors: [b]}]}]}/' /etc/slim-cp/slim-cp.yaml")
-	shell("dpkg -i /slim-cp.deb && systemctl reload slim-cp")
-	waitOutput(t, "edited", "docker", "exec", "machine", "slim-cp", "segment", "list")
+	shell("echo '# edited' >>/etc/slim-cp/slim-cp.yaml")
+	shell("dpkg -i /slim-cp.deb && grep edited /etc/slim-cp/slim-cp.yaml && systemctl reload slim-cp")
+	waitOutput(t, "configuration file reloaded", "docker", "exec", "machine", "journalctl", "-u", "slim-cp")
 	if shell("pgrep -x slim-cp") != pid {
 		t.Error("an upgrade or a reload restarted the replica")
 	}

@@ -39,7 +39,7 @@ func TestLinksLeadSomewhere(t *testing.T) {
 		}
 		pages = append(pages, found...)
 	}
-	links := 0
+	links, parts := 0, map[string]map[string]bool{} // by page
 	for _, page := range pages {
 		text, err := os.ReadFile(page)
 		if err != nil {
@@ -63,7 +63,10 @@ func TestLinksLeadSomewhere(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if !anchors(string(content))[anchor] {
+			if parts[target] == nil {
+				parts[target] = anchors(string(content))
+			}
+			if !parts[target][anchor] {
 				t.Errorf("%s: %s has no part %q", page, target, anchor)
 			}
 		}

@@ -185,7 +185,9 @@ func (f *faultyLogs) block() (unblock func()) {
 	f.hold = hold
 	return sync.OnceFunc(func() {
 		f.mu.Lock()
-		f.hold = nil
+		if f.hold == hold {
+			f.hold = nil
+		}
 		f.mu.Unlock()
 		close(hold)
 	})

@@ -194,7 +194,12 @@ func TestDefaultDeadline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		logs := &faultyLogs{}
 		replica := start(t, cluster.Options{}.WithLogs(logs.wrap))
+		// Two slow writes: one that took all the time would race with the disk's watchdog.
+		endFirst := logs.block()
+		go func() { _, _ = replica.Propose(t.Context(), register(2)) }()
+		synctest.Wait()
 		defer logs.block()()
+		time.AfterFunc(cluster.StoreLimit/2, endFirst)
 		began := time.Now()
 		if _, err := replica.Propose(context.Background(), register(1)); !errors.Is(err, cluster.ErrUnknownOutcome) {
 			t.Errorf("proposal: %v", err)

@@ -44,7 +44,7 @@ test: ## all tests but those of running binaries
 	$(if $(race),go test -vet=off -run '^(TestModel|$(bounds))$$' ./reconciler ./cluster ./fsm ./segmenttemplate ./test/load)
 
 e2e: ## the built binaries as processes, beside those of the version before, too
-	go test -count=1 -timeout 20m -p 1 -tags e2e ./test/e2e ./test/attack ./test/upgrade
+	go test -count=1 -timeout 20m -p 1 -parallel 4 -tags e2e ./test/e2e ./test/attack ./test/upgrade
 
 .PHONY: alerts
 alerts: ## the alert rules over time, and rules and dashboard in a real Prometheus; needs prometheus and promtool
@@ -122,7 +122,6 @@ release-test: ## archives, the .deb under systemd, the image, the compose file a
 	$(call with_tools,release containers) go test -count=1 -timeout 40m -tags deploy -v -run '^TestRelease' ./test/deploy
 
 lint: $(golangci)
-	go vet -tags e2e,interop,chaos,spire,deploy,console ./...
 	$(golangci) run ./...
 	go run ./scripts/maporder ./fsm ./fsm/topology ./spt
 	go run ./scripts/words

@@ -64,7 +64,7 @@ func (s *Server) serviceStatus() (status string, ready bool) {
 
 // notify sends one message. It connects each time, since systemd may have restarted.
 func notify(socket, message string) error {
-	conn, err := net.DialTimeout("unixgram", socket, notifyTimeout)
+	conn, err := net.DialTimeout("unixgram", socket, notifyTimeout) //nolint:gosec // systemd names the socket
 	if err != nil {
 		return err
 	}

@@ -19,6 +19,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/slim-cp/slim-cp/auth"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
@@ -47,6 +48,7 @@ func TestAttacksWithWrongCredentials(t *testing.T) {
 	process.OperateWith(t, h.ca.CA(), h.ca.Path("admin.pem"), h.ca.Path("admin.key"))
 	h.replicas = process.Form(t, binaries, h.member(t, "cp-1"), h.member(t, "cp-2"), h.member(t, "cp-3"))
 	h.victim = newVictim(t, h.replicas, h.ca.Client(t, "nobody"))
+	h.reader = h.ca.Client(t, "reader")
 	t.Run("certificates", h.certificates)
 	t.Run("roles", h.roles)
 	for _, to := range []port{h.north, h.south, h.cluster} {
@@ -123,7 +125,11 @@ func (h *hardened) roles(t *testing.T) {
 		}
 		t.Cleanup(func() { _ = conn.Close() })
 		for _, method := range adminCalls(t) {
-			stream, err := open(t.Context(), conn, "/"+slimcppb.ClusterService_ServiceDesc.ServiceName+"/"+method, []byte{0xff})
+			service := slimcppb.ClusterService_ServiceDesc.ServiceName
+			if slimcppb.File_proto_slimcp_v1_monitor_proto.Services().Get(0).Methods().ByName(protoreflect.Name(method)) != nil {
+				service = slimcppb.MonitorService_ServiceDesc.ServiceName
+			}
+			stream, err := open(t.Context(), conn, "/"+service+"/"+method, []byte{0xff})
 			if err == nil {
 				err = stream.RecvMsg(nil)
 			}

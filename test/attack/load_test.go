@@ -123,6 +123,8 @@ type victim struct {
 	north, south, cluster, admin port
 	// pauses: it may run out of descriptors, and new nodes go elsewhere then.
 	pauses bool
+	// reader is for the metrics; nil: they need no certificate.
+	reader *tls.Config
 
 	network *dataplane.Network
 	tls     *tls.Config
@@ -227,7 +229,11 @@ func (v *victim) run(t *testing.T, name string, to port, clients int, each clien
 		}
 		timed(func() {
 			http.DefaultClient.CloseIdleConnections()
-			if _, ok := scrape.Get(t, v.Admin); !ok {
+			_, ok := scrape.Get(t, v.Admin)
+			if v.reader != nil {
+				_, ok = scrape.GetTLS(t, v.Admin, v.reader)
+			}
+			if !ok {
 				t.Error("the admin listener does not answer")
 			}
 		})

@@ -55,6 +55,7 @@ func metricsAfter(t *testing.T, r *process.Replica, before scrape.Scrape, series
 // Who watches three replicas sees who leads, that another one does after a kill, and at
 // last that nobody can: the one that is left is alive and not ready.
 func TestMetricsAndProbesThroughKills(t *testing.T) {
+	t.Parallel()
 	replicas := process.FormCluster(t, binaries, 3, mesh)
 	f := startFleet(t, replicas[0], 2, 1, 2)
 	f.wantDelivery(t)

@@ -124,6 +124,7 @@ func fails(t *testing.T, r *process.Replica, code int, words []string, args ...s
 }
 
 func TestJoinIsRefused(t *testing.T) {
+	t.Parallel()
 	one, other := process.FormCluster(t, binaries, 1, ""), process.FormCluster(t, binaries, 1, "")
 	fails(t, one[0], 1, []string{"belongs to cluster", other[0].Status(t).GetClusterId()}, "cluster", "join", other[0].Cluster)
 	fails(t, one[0], 1, []string{"is this replica"}, "cluster", "join", one[0].Cluster)
@@ -148,6 +149,7 @@ func lastLine(p *process.Process) string {
 // A data directory that was copied shows as one id with two lives: the newcomer
 // goes.
 func TestClonedDataDirectoryIsRefused(t *testing.T) {
+	t.Parallel()
 	replicas := process.FormCluster(t, binaries, 3, "")
 	victim := replicas[2]
 	victim.Stop(t)
@@ -173,6 +175,7 @@ func TestClonedDataDirectoryIsRefused(t *testing.T) {
 }
 
 func TestRemovedReplicaEnds(t *testing.T) {
+	t.Parallel()
 	const exitRemoved = 10
 	replicas := process.FormCluster(t, binaries, 3, "")
 	removed := replicas[2]
@@ -223,6 +226,7 @@ func TestClusterFormsAutomatically(t *testing.T) {
 
 // Every command does the same on every replica.
 func TestCommandsWorkOnFollowers(t *testing.T) {
+	t.Parallel()
 	replicas := process.FormCluster(t, binaries, 3, "")
 	_, others := leaderOf(t, replicas)
 	for _, r := range others {
@@ -288,6 +292,7 @@ func TestLeaderIsKilled(t *testing.T) {
 
 // A lone durable replica becomes the first of three by its file alone.
 func TestLoneReplicaBecomesTheFirstOfThree(t *testing.T) {
+	t.Parallel()
 	first := process.NewMember(t, binaries, process.Member{Name: "cp-1"})
 	member := first.Member
 	alone := fmt.Sprintf("northbound: {endpoint: %q, tls: {insecure: true}}\nsouthbound: {endpoint: %q, tls: {insecure: true}}\n"+
@@ -320,6 +325,7 @@ func TestLoneReplicaBecomesTheFirstOfThree(t *testing.T) {
 
 // The last replica of a cluster makes it anew, and keeps the state.
 func TestRecoverFromALostQuorum(t *testing.T) {
+	t.Parallel()
 	replicas := process.FormCluster(t, binaries, 3, "")
 	survivor := replicas[1]
 	survivor.MustOperate(t, "segment", "add", "kept")

@@ -33,6 +33,7 @@ func encrypted(secret, letters string) string {
 // B-222: secrets from the file, from the API and from "topology apply" are nowhere in
 // plaintext, and nodes register throughout a rotation of the key.
 func TestEncryptionOfSecrets(t *testing.T) {
+	t.Parallel()
 	replicas, saved := process.FormCluster(t, binaries, 3, encrypted("first", "a")), t.TempDir()
 	asked := replicas[1]
 	restart := func(r *process.Replica, keys string) {

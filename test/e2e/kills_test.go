@@ -39,6 +39,7 @@ const (
 // Whichever replicas are killed or stand still while names are announced, every link
 // keeps its id, and every name is reached again.
 func TestKilledProcessesChangeNoLinkID(t *testing.T) {
+	t.Parallel()
 	replicas := process.FormCluster(t, binaries, 3, mesh)
 	f := startKillFleet(t, replicas)
 	f.settle(t, "at first")
@@ -61,6 +62,7 @@ func TestKilledProcessesChangeNoLinkID(t *testing.T) {
 // The leader dies again and again while another replica has all streams: no node is
 // taken for silent or departs, no link is cut, and all names are reached in time.
 func TestKilledLeaderLosesNoNode(t *testing.T) {
+	t.Parallel()
 	replicas := process.FormCluster(t, binaries, 3, star)
 	home := replicas[2] // of the streams
 	f := startKillFleet(t, []*process.Replica{home})

@@ -16,6 +16,7 @@ import (
 // though their siblings elsewhere could take their links over long before: leaving is
 // as gentle as stopping.
 func TestAReplicaThatGoesForGoodCostsNoLink(t *testing.T) {
+	t.Parallel()
 	const exitRemoved = 10
 	for name, goes := range map[string]func(t *testing.T, leader, going *process.Replica){
 		"leave": func(t *testing.T, _, going *process.Replica) {

@@ -17,6 +17,7 @@ import (
 // A replica whose log is not read any more, or whose reader is gone, works as before
 // and stops when it is told to.
 func TestAReplicaNeedsNoReaderOfItsLog(t *testing.T) {
+	t.Parallel()
 	for name, test := range map[string]struct {
 		mode   int
 		loseIt func(*testing.T, *os.File)

@@ -100,6 +100,7 @@ func wantLinks(t *testing.T, o *observer.Observer, want int) {
 // SIGHUP makes the topology of the file the active one, without a restart. A
 // restart then finds the file as it was presented.
 func TestHangupTakesTheFileOver(t *testing.T) {
+	t.Parallel()
 	e := startEditable(t, mesh)
 	o := observer.Dial(t, e.Northbound)
 	f := startFleet(t, e.Replica, 4, 1, 2)
@@ -148,6 +149,7 @@ func TestHangupWithABadFileChangesNothing(t *testing.T) {
 // A file that is being written is empty for a moment: what is active stays, at a
 // start too, until an operator says that he means it.
 func TestHangupWithAnEmptyFileTakesNothingAway(t *testing.T) {
+	t.Parallel()
 	e := startEditable(t, mesh)
 	o := observer.Dial(t, e.Northbound)
 	f := startFleet(t, e.Replica, 3, 1, 1)

@@ -58,6 +58,7 @@ func TestBareCommandPrintsHelp(t *testing.T) {
 
 // A restart with all nodes alive changes no link and loses no route.
 func TestRestartKeepsLinksAndRoutes(t *testing.T) {
+	t.Parallel()
 	r := process.StartReplica(t, binaries, settings(t))
 	o := observer.Dial(t, r.Northbound)
 	f := startFleet(t, r, 4, 2, 5)
@@ -91,6 +92,7 @@ func TestKillKeepsLinks(t *testing.T) {
 }
 
 func TestSiblingTakesOverFromAKilledGateway(t *testing.T) {
+	t.Parallel()
 	r := process.StartReplica(t, binaries, settings(t))
 	o := observer.Dial(t, r.Northbound)
 	f := startFleet(t, r, 3, 2, 3)

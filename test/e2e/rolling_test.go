@@ -16,6 +16,7 @@ import (
 // Each replica in turn is stopped and started again. No operator's call fails that
 // is tried twice, and no change is lost.
 func TestRollingRestart(t *testing.T) {
+	t.Parallel()
 	replicas := process.FormCluster(t, binaries, 3, "")
 	waitTolerance(t, replicas[0], 1)
 	var endpoints []string

@@ -15,6 +15,7 @@ import (
 
 // A saved state comes back on all replicas, while nodes stay connected.
 func TestSnapshotSaveAndRestore(t *testing.T) {
+	t.Parallel()
 	replicas := process.FormCluster(t, binaries, 3, "")
 	_, others := leaderOf(t, replicas)
 	file := filepath.Join(t.TempDir(), "state.snapshot")

@@ -18,6 +18,7 @@ import (
 // Those who watch the health of a replica never end their calls. It stops all the
 // same, without an error, long before it would be killed, and has what it was told.
 func TestAReplicaThatIsWatchedStops(t *testing.T) {
+	t.Parallel()
 	const soon = 12 * time.Second // it was told to take one, and calls under way get three
 	r := process.StartReplica(t, binaries, fmt.Sprintf("database: {type: raft, path: %q}\n", t.TempDir()))
 	r.MustOperate(t, "segment", "add", "kept")

@@ -90,6 +90,7 @@ func TestBadCertificateIsRefused(t *testing.T) {
 // A listener whose certificate is not there yet, or not any more, is closed and named;
 // it opens without a restart.
 func TestListenerOpensWhenItsCertificateAppears(t *testing.T) {
+	t.Parallel()
 	a := authority.New(t)
 	north := process.Loopback(process.FreePort(t))
 	p := process.Start(t, process.Spec{Name: "slim-cp", Path: binaries.Path("slim-cp"), Args: []string{"serve", "-c", writeConfig(t, fmt.Sprintf(

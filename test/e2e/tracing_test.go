@@ -68,6 +68,7 @@ func (c *collector) wantChild(t *testing.T, rootText, childText string) {
 
 // The streams are on a follower, so two replicas record the spans of each trace.
 func TestTraceLeadsFromOneNodeToTheOthers(t *testing.T) {
+	t.Parallel()
 	a, c := authority.New(t), &collector{spans: map[*tracepb.Span]string{}}
 	listener, err := net.Listen("tcp", process.Loopback(process.FreePort(t)))
 	if err != nil {

@@ -505,3 +505,12 @@ func (f *fixture) until(what string, holds func() bool) {
 		}
 	}
 }
+
+func TestOtherSitesMayLinkToTheConsoleButNotReadIt(t *testing.T) {
+	f := serve(t, listen(t, "tcp", "127.0.0.1"), 20, nil)
+	for path, refused := range map[string]bool{"/": false, "/console": false, "/console/": false, "/console/api/nodes": true} {
+		if status, _ := f.ask(path, "Sec-Fetch-Site", "cross-site"); (status == http.StatusForbidden) != refused {
+			t.Errorf("%s: %d", path, status)
+		}
+	}
+}

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http/httptest"
+	"strings"
 	"testing"
 	"time"
 
@@ -85,6 +86,45 @@ func TestMapShowsTrouble(t *testing.T) {
 			if first := get[struct{ Rows []struct{ State string } }](t, w, path).Rows[0]; first.State != want {
 				t.Errorf("%s begins with %v", path, first)
 			}
+		}
+	})
+}
+
+func TestAnswersAreFreshAndFitTheQuestion(t *testing.T) {
+	world.Run(t, world.Options{}, func(t *testing.T, w *world.World) {
+		api := console.NewAPI(nil, w.Store(), nil)
+		finds := func(group string) bool {
+			response := httptest.NewRecorder()
+			api.ServeHTTP(response, httptest.NewRequest("GET", "/nodes?group="+group, nil))
+			return strings.Contains(response.Body.String(), group+"/1")
+		}
+		w.Join("a", "1")
+		w.Join("b", "1")
+		w.Converge()
+		if !finds("a") || !finds("b") || finds("c") {
+			t.Error("a question got the answer to another")
+		}
+		w.Join("c", "1")
+		<-time.After(time.Second)
+		if !finds("c") {
+			t.Error("the answer is a second old")
+		}
+	})
+}
+
+func TestMapDoubtsTheLinkOfALostGateway(t *testing.T) {
+	world.Run(t, world.Options{}, func(t *testing.T, w *world.World) {
+		w.Join("a", "1")
+		gateway := w.Join("b", "1", world.NoExternal) // so it is the one that dials
+		w.Converge()
+		gateway.Kill()
+		<-time.After(100 * time.Millisecond)
+		if link := w.Link("a", "b"); link.Status != fsm.LinkApplied {
+			t.Fatalf("the link is %v already", link.Status)
+		}
+		// The link is waiting, between a good gateway and a bad one.
+		if got, want := fmt.Sprint(get[struct{ Pairs [][5]int }](t, w, "/map").Pairs), "[[0 1 1 0 3]]"; got != want {
+			t.Errorf("%s, want %s", got, want)
 		}
 	})
 }

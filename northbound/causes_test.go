@@ -114,3 +114,10 @@ func TestReplicaProblemsHaveReasons(t *testing.T) {
 		}
 	}
 }
+
+func TestCausesOfAGroupIncludeWhatConcernsEverybody(t *testing.T) {
+	findings := []finding{{text: "all"}, {text: "ours", groups: []string{"a"}}, {text: "theirs", groups: []string{"b"}}}
+	if got := causes(findings, &slimcppb.ConvergenceRequest{Group: "a"})[0].GetMessages(); !slices.Equal(got, []string{"all", "ours"}) {
+		t.Error(got)
+	}
+}

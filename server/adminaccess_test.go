@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/slim-cp/slim-cp/config"
 	"github.com/slim-cp/slim-cp/test/authority"
 )
 
@@ -101,4 +102,14 @@ func statusOf(t *testing.T, security *tls.Config, host, url string) int {
 		t.Errorf("%s: %s, and it asks for %q", url, response.Status, asks)
 	}
 	return response.StatusCode
+}
+
+func TestAdminListenerOnTheSameAddressIsNotWider(t *testing.T) {
+	var settings config.Config
+	settings.Admin.Endpoint = config.Endpoint{Network: "tcp", Address: "192.0.2.1:1"}
+	for north, want := range map[string]bool{"192.0.2.1:2": false, "0.0.0.0:2": false, "192.0.2.2:2": true} {
+		if got := isWider(&settings, config.Listener{Endpoint: config.Endpoint{Network: "tcp", Address: north}}); got != want {
+			t.Errorf("wider than %s: %v", north, got)
+		}
+	}
 }

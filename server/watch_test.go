@@ -78,3 +78,13 @@ func TestWatchesAreBounded(t *testing.T) {
 		}
 	}
 }
+
+// A replica that may be behind sends the caller to another, and not back to a new list.
+func TestStaleWatchAheadOfTheReplica(t *testing.T) {
+	s := behindProxy(t, "")
+	monitor, view := slimcppb.NewMonitorServiceClient(dialFor(t, "10.0.0.1", s.grpcServers.north)), s.store.View()
+	ctx := metadata.AppendToOutgoingContext(t.Context(), "slimcp-consistency", "stale")
+	if got := opened(monitor.Watch(ctx, &slimcppb.WatchRequest{Index: view.Index() + 1000, Generation: view.Generation()})); got != codes.Unavailable {
+		t.Error(got)
+	}
+}

@@ -41,6 +41,7 @@ func TestTrimIsForBriefListsOnly(t *testing.T) {
 // Whatever decodes gives the same brief answer when it was trimmed first.
 func FuzzTrim(f *testing.F) {
 	f.Add(encodedList(f))
+	f.Add(append(encodedList(f), "\x0a\x012"...)) // the id of the message follows the list
 	f.Add(slices.Concat(encodedList(f), encodedList(f)))
 	f.Fuzz(func(t *testing.T, encoded []byte) {
 		trimmed, id, left := withoutPeerEntries(encoded)
@@ -60,4 +61,11 @@ func FuzzTrim(f *testing.F) {
 			t.Errorf("request %q: %v, want %v", id, &got, &want)
 		}
 	})
+}
+
+func TestTrimLeavesAListThatNobodyWaitsFor(t *testing.T) {
+	m, encoded := incoming{&controllerpb.ControlMessage{}, &stream{}}, encodedList(t)
+	if !slices.Equal(m.Trim(encoded), encoded) {
+		t.Error("the list has changed")
+	}
 }

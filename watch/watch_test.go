@@ -201,3 +201,33 @@ func TestEvents(t *testing.T) {
 		}
 	})
 }
+
+func TestRefusedChangeIsNoEvent(t *testing.T) {
+	world.Run(t, world.Options{}, func(t *testing.T, w *world.World) {
+		watcher := from(follow(t, w), w.View())
+		result, err := w.Replica().Propose(t.Context(), &slimcppb.Command{
+			Caller:  &slimcppb.Caller{Action: "add link"},
+			Payload: &slimcppb.Command_AddEdge{AddEdge: &slimcppb.AddEdge{Segment: "unknown", GroupA: "a", GroupB: "b"}},
+		})
+		if err != nil || result.Err == nil || len(w.View().History()) != 1 {
+			t.Fatalf("no refusal is on record: %v, %v", result.Err, err)
+		}
+		if responses, err := drain(watcher); err != nil || len(responses) > 0 {
+			t.Errorf("%v, %v", responses, err)
+		}
+	})
+}
+
+func TestSecondAnnouncerIsAnEvent(t *testing.T) {
+	world.Run(t, world.Options{}, func(t *testing.T, w *world.World) {
+		w.Join("a", "1").Announce(world.Name("app"))
+		second := w.Join("b", "1")
+		w.Converge()
+		watcher := from(follow(t, w), w.View(), slimcppb.EventKind_EVENT_KIND_NAME)
+		second.Announce(world.Name("app"))
+		w.Converge()
+		if responses, err := drain(watcher); err != nil || !strings.Contains(fmt.Sprint(responses), "by a/1, b/1") {
+			t.Errorf("%v, %v", responses, err)
+		}
+	})
+}

@@ -86,3 +86,14 @@ func TestContextsFile(t *testing.T) {
 	}
 	runLine(t, "", "node list --server "+serve(t, &stub{}), ExitDone)
 }
+
+func TestPathsInAContextBeginAtItsFile(t *testing.T) {
+	folder, s := isolate(t), &stub{}
+	path := filepath.Join(folder, "contexts.yaml")
+	t.Setenv(contextsVariable, path)
+	writeFile(t, path, "contexts: {a: {server: '"+serve(t, s)+"', token_file: token}}")
+	writeFile(t, filepath.Join(folder, "token"), "t0ken")
+	if runLine(t, "", "node list --context a", ExitDone); s.calls() != 1 || s.lastAuthorization() != "Bearer t0ken" {
+		t.Error("the token was not sent")
+	}
+}

@@ -1,0 +1,44 @@
+package operator
+
+import (
+	"sync/atomic"
+	"testing"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+)
+
+// A watch that falls behind starts again from now. One that is denied ends.
+func TestWatchOutlastsAGapButNotADenial(t *testing.T) {
+	isolate(t)
+	for line, warning := range map[string]string{"node list --watch": "", "monitor --no-logs": "some events are missing"} {
+		var calls atomic.Int32
+		address := serve(t, &stub{}, grpc.UnknownServiceHandler(func(_ any, stream grpc.ServerStream) error {
+			var request slimcppb.WatchRequest
+			if err := stream.RecvMsg(&request); err != nil {
+				return err
+			}
+			if calls.Add(1) > 1 {
+				return status.Errorf(codes.PermissionDenied, "no watch from index %d", request.GetIndex())
+			}
+			if err := stream.SendMsg(&slimcppb.WatchResponse{Index: 7}); err != nil {
+				return err
+			}
+			return status.Error(codes.OutOfRange, "too old")
+		}))
+		wantParts(t, runLine(t, address, line+" --timeout 1m", ExitFailed).stderr, warning, "no watch from index 0")
+	}
+}
+
+func TestBundleRefusesNamesThatLeaveItsFolder(t *testing.T) {
+	isolate(t)
+	address := serve(t, &stub{empty: true}, grpc.UnknownServiceHandler(func(_ any, stream grpc.ServerStream) error {
+		return stream.SendMsg(&slimcppb.DiagnosticsResponse{File: "../../.profile", Data: []byte("x")})
+	}))
+	got := runLine(t, address, "debug bundle", ExitDone)
+	wantParts(t, got.stderr, "it sent a file with the name")
+	wantParts(t, got.stdout, "with 3 files") // two of status, and the problems
+}

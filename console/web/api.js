@@ -24,8 +24,7 @@ function askForToken() {
   }, { once: true }));
 }
 
-async function request(path, signal) {
-  const token = sessionStorage.getItem("token");
+async function request(path, token, signal) {
   try {
     const response = await fetch(`api/${path}`, {
       headers: token ? { Authorization: `Bearer ${token}` } : {},
@@ -43,12 +42,13 @@ export async function follow(name, query, signal, show) {
   signal.addEventListener("abort", () => report(key));
   for (let last; !signal.aborted; await new Promise((resolve) => setTimeout(resolve, interval))) {
     if (document.hidden && last) continue;
-    const { status, text, scheme } = await request(`${name}?${new URLSearchParams(query)}`, signal);
-    if (signal.aborted) return;
+    const token = sessionStorage.getItem("token");
+    const { status, text, scheme } = await request(`${name}?${new URLSearchParams(query)}`, token, signal);
+    if (signal.aborted || token !== sessionStorage.getItem("token")) continue;
     report(key, status !== 200 && text.trim());
     if (name === "cluster") document.body.classList.toggle("stale", status !== 200);
     if (status === 200 && text !== last) show(JSON.parse((last = text)));
-    else if (scheme?.startsWith("Bearer") || (status === 403 && sessionStorage.getItem("token"))) await askForToken();
+    else if (scheme?.startsWith("Bearer") || (status === 403 && token)) await askForToken();
     else if (status >= 400 && status < 500) return; // the next request would fail the same way
   }
 }

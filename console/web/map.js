@@ -89,7 +89,7 @@ function showStatus(answer, totals, status) {
   }));
   replace(status,
     answer.converged && note("Every node holds what it should. Select a group to see its nodes and links."),
-    answer.causes.map(({ reason, warning, count, messages }) => html("div", {},
+    answer.causes.sort((a, b) => a.warning - b.warning).map(({ reason, warning, count, messages }) => html("div", {},
       html("h2", { class: "row" }, badge(warning ? "waiting" : "bad", reason.replace("REASON_", "").replaceAll("_", " ").toLowerCase()), number(count)),
       list(messages.slice(0, examples)), count > examples && note(`and ${number(count - examples)} more`))));
 }

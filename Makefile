@@ -11,8 +11,8 @@ golangci := $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/slim-cp/golangci-lint/$(golan
 node_modules := test/interop/node_modules
 venv := test/interop/venv
 
-# Replicas with real elections. Their tests mostly wait, and run after the others.
-timed := -e /cluster$$ -e /cluster/peer$$ -e /test/ensemble$$
+# Replicas with real elections. Their tests mostly wait, so they start first and others run beside them.
+timed := ./cluster ./test/ensemble
 
 # These fill a bound. The race detector would make each take half a minute or more.
 bounds := TestCommandsAreBounded|TestRenderingIsBounded|TestNoRequestIsForgottenEarly|TestLinksOfManyGroupsAreMadeOverManyEntries
@@ -39,9 +39,9 @@ build-import: ## bin/slim-cp-import, which reads upstream's database; SQLite tak
 # "make e2e" tests slim-cp-import, so that SQLite is not compiled here.
 test: ## all tests but those of running binaries
 	$(if $(race),,@echo "no C compiler: testing without the race detector")
-	go test -vet=off $(race) $$(go list ./... | grep -v $(timed) -e /slim-cp-import$$)
-	go test -vet=off -timeout 20m -p 2 $(race) $$(go list ./... | grep $(timed))
-	$(if $(race),go test -vet=off -run '^(TestModel|$(bounds))$$' ./reconciler ./cluster ./fsm ./segmenttemplate ./test/load)
+	$(if $(race),go test -vet=off -timeout 30m -p 1 -run '^(TestModel|$(bounds))$$' ./reconciler ./cluster ./fsm ./segmenttemplate ./test/load,true) & \
+	status=0; go test -vet=off -timeout 30m -p 3 $(race) $(timed) $$(go list ./... | grep -v /slim-cp-import$$) || status=$$?; \
+	wait $$! && exit $$status
 
 e2e: ## the built binaries as processes, beside those of the version before, too
 	go test -count=1 -timeout 20m -p 1 -parallel 4 -tags e2e ./test/e2e ./test/attack ./test/upgrade

@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/slim-cp/slim-cp/cluster"
+	"github.com/slim-cp/slim-cp/fsm"
 )
 
 // Public faults around leaderships and their work.
@@ -212,8 +213,9 @@ func TestFormerLeadersDecisionsTakeNoEffect(t *testing.T) {
 	}
 	late := register(5)
 	late.Term = term
-	if _, err := old.Propose(t.Context(), late); !errors.Is(err, cluster.ErrInvalidCommand) {
-		t.Errorf("a decision of an old leadership that was forwarded: %v", err)
+	// If it has been elected again, nothing is forwarded, and Apply refuses the old term.
+	if result, err := old.Propose(t.Context(), late); !errors.Is(err, cluster.ErrInvalidCommand) && !errors.Is(result.Err, fsm.ErrStaleTerm) {
+		t.Errorf("a decision of an old leadership that was forwarded: %v, %v", err, result.Err)
 	}
 	last := propose(t, old, register(6))
 	for name, replica := range e.replicas {

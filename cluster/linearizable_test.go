@@ -26,6 +26,8 @@ type chaos struct {
 	began time.Time
 	// phase numbers what is done to the replicas.
 	phase atomic.Int64
+	// done counts what the callers of each replica have completed.
+	done map[string]*atomic.Int64
 }
 
 // hasty elections: whether a leader is lost too often does not matter here.
@@ -36,6 +38,7 @@ func hasty(o *cluster.Options) {
 func newChaos(t *testing.T) *chaos {
 	t.Helper()
 	c := &chaos{ensemble: newEnsemble(t), seats: map[string]*atomic.Pointer[cluster.Replica]{}, began: time.Now()}
+	c.done = map[string]*atomic.Int64{"a": {}, "b": {}, "c": {}}
 	for _, name := range []string{"a", "b", "c"} {
 		c.start(name, hasty)
 	}
@@ -51,14 +54,20 @@ func newChaos(t *testing.T) *chaos {
 func (c *chaos) now() int64 { return int64(time.Since(c.began)) }
 
 // wreak does something to the replicas that would disturb a bad cluster, again and
-// again. The pauses are longer than an election, some shorter than a failed call.
-func (c *chaos) wreak(rounds int) {
+// again. The pauses are longer than an election, some shorter than a failed call. On a busy
+// machine they last until the callers of each replica have completed their work of a round.
+func (c *chaos) wreak(rounds, work int) {
 	c.tb.Helper()
 	acts := []func(){c.killLeader, c.isolateLeader, c.pauseLeader, c.handOver, c.isolateFollower, c.changeMembers}
 	for round := range rounds {
 		c.phase.Add(1)
 		acts[round%len(acts)]()
 		<-time.After(200 * time.Millisecond)
+		for name, done := range c.done {
+			for n := range int64((round + 1) * work) {
+				eventually(c.tb, "the callers of "+name+" go on", func() bool { return done.Load() > n })
+			}
+		}
 	}
 }
 
@@ -139,6 +148,7 @@ func (o *operator) run(ctx context.Context) {
 			operation.Return = math.MaxInt64 // it may take effect at any time from its call on
 		}
 		o.history = append(o.history, operation)
+		o.chaos.done[o.name].Add(1)
 	}
 }
 
@@ -198,7 +208,7 @@ func TestOperatorsSeeOneCopy(t *testing.T) {
 			calling.Go(func() { o.run(ctx) })
 		}
 	}
-	c.wreak(12)
+	c.wreak(12, 6)
 	cancel()
 	calling.Wait()
 	var history []porcupine.Operation
@@ -259,6 +269,9 @@ func (k *keeper) run(ctx context.Context, group string) {
 		}
 		for link := range view.Links() {
 			k.links[link.ID] = true
+		}
+		if len(k.links) == 3 {
+			k.chaos.done[k.name].Add(1)
 		}
 		<-time.After(5 * time.Millisecond)
 	}
@@ -327,7 +340,7 @@ func TestNothingAcknowledgedIsLost(t *testing.T) {
 		keepers = append(keepers, k)
 		calling.Go(func() { k.run(ctx, groups[i]) })
 	}
-	c.wreak(6)
+	c.wreak(6, 1)
 	cancel()
 	calling.Wait()
 	c.waitVoters("a", "b", "c")

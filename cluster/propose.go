@@ -176,14 +176,6 @@ func (r *Replica) LeaderConn(bulk bool) (conn *grpc.ClientConn, leaderID string,
 	return conn, string(id), err
 }
 
-// LeaderIn returns the id of the replica that leads in a term, or "" if that term is over.
-func (r *Replica) LeaderIn(term uint64) string {
-	if _, id := r.raft.LeaderWithID(); r.raft.CurrentTerm() == term {
-		return string(id)
-	}
-	return ""
-}
-
 // MemberConn returns the bulk connection to a member's cluster port, or nil for this
 // replica. The error wraps ErrUnknownReplica if there is no such member.
 func (r *Replica) MemberConn(nameOrID string) (*grpc.ClientConn, error) {

@@ -350,6 +350,9 @@ func (t *tables) ClusterID() string { return t.meta.ClusterID }
 // LeaderTerm returns the term of the last leadership that started its work.
 func (t *tables) LeaderTerm() uint64 { return t.meta.LeaderTerm }
 
+// LeaderReplica returns the id of the replica that led in LeaderTerm.
+func (t *tables) LeaderReplica() string { return t.meta.LeaderReplica }
+
 // Clock returns the highest time that a leader stamped.
 func (t *tables) Clock() time.Time { return t.meta.Clock }
 

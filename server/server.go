@@ -261,7 +261,7 @@ func (s *Server) wire() (err error) {
 		schedule = s.settings.Cluster.Snapshots
 	}
 	s.snapshots = snapshots.NewSchedule(s.replica, schedule, s.logger.Named("snapshots"))
-	s.history = watch.New(s.store, s.replica.LeaderIn)
+	s.history = watch.New(s.store)
 	s.grpcServers, err = s.listen()
 	s.console = console.NewAPI(s.operators, s.store, s.history)
 	return err

@@ -123,9 +123,9 @@ func clusterEvent(id, state, detail string) *slimcppb.Event {
 }
 
 // clusterEvents returns the elections and the operators' changes between two views.
-func (h *History) clusterEvents(before, after *fsm.View) (events []*slimcppb.Event) {
-	if term := after.Term(); term != before.Term() {
-		leader := cmp.Or(fsm.ReplicaName(h.leaderIn(term)), "a replica")
+func clusterEvents(before, after *fsm.View) (events []*slimcppb.Event) {
+	if term := after.LeaderTerm(); term != before.LeaderTerm() {
+		leader := fsm.ReplicaName(after.LeaderReplica())
 		events = append(events, clusterEvent("leader", "ELECTED", fmt.Sprintf("%s leads in term %d", leader, term)))
 	}
 	// Readers may watch, and may not list the audit history: who asked, and for what, stays out.

@@ -44,9 +44,8 @@ type part struct {
 
 // History holds the latest events of a replica. Any goroutine may use it.
 type History struct {
-	store    *fsm.Store
-	leaderIn func(term uint64) string
-	stopped  chan struct{}
+	store   *fsm.Store
+	stopped chan struct{}
 
 	mu         sync.Mutex
 	parts      []*part
@@ -58,9 +57,9 @@ type History struct {
 	grown      chan struct{} // closed and replaced with each batch
 }
 
-// New returns a history that Run fills. leaderIn returns the id of a term's leader, or "".
-func New(store *fsm.Store, leaderIn func(term uint64) string) *History {
-	return &History{store: store, leaderIn: leaderIn, stopped: make(chan struct{}), grown: make(chan struct{})}
+// New returns a history that Run fills.
+func New(store *fsm.Store) *History {
+	return &History{store: store, stopped: make(chan struct{}), grown: make(chan struct{})}
 }
 
 // Run follows the state until the context ends. Then all watches end.
@@ -78,7 +77,7 @@ func (h *History) Run(ctx context.Context) {
 		case changes.All || view.Generation() != before.Generation():
 			h.add(nil, view)
 		case view.Index() > before.Index():
-			h.add(h.batch(changes, before, view), view)
+			h.add(batch(changes, before, view), view)
 		}
 		before = view
 		select {
@@ -92,7 +91,7 @@ func (h *History) Run(ctx context.Context) {
 func (h *History) Stopped() <-chan struct{} { return h.stopped }
 
 // batch returns the parts between two views, or nil if they do not fit into the history.
-func (h *History) batch(changes fsm.Changes, before, after *fsm.View) []*part {
+func batch(changes fsm.Changes, before, after *fsm.View) []*part {
 	open := &part{after: before.Index(), upTo: after.Index(), bytes: overhead}
 	parts := []*part{open}
 	add := func(event *slimcppb.Event, changed bool) {
@@ -108,7 +107,7 @@ func (h *History) batch(changes fsm.Changes, before, after *fsm.View) []*part {
 			open.touched = append(open.touched, event)
 		}
 	}
-	for _, event := range h.clusterEvents(before, after) {
+	for _, event := range clusterEvents(before, after) {
 		add(event, true)
 	}
 	for describe := range touched(changes, after) {

@@ -23,7 +23,7 @@ import (
 
 func follow(t *testing.T, w *world.World) *watch.History {
 	t.Helper()
-	history := watch.New(w.Store(), func(uint64) string { return "cp-1-00000001" })
+	history := watch.New(w.Store())
 	go history.Run(t.Context())
 	synctest.Wait()
 	return history

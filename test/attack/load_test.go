@@ -46,7 +46,8 @@ func TestAttacksDisturbNobody(t *testing.T) {
 	v.attack(t, "empty entries", v.south, 8, sends(entries(1_500_000), 0))
 	v.attack(t, "unfinished messages", v.south, 20, sends(entries(30_000_000), 60_000_000))
 	v.attack(t, "headers", v.south, 4, holds(500, 60<<10, nothing))
-	v.attack(t, "idle connections", v.south, 400, idles(1))
+	// To its end: a connection that finds the backlog full is tried again only after a second.
+	v.attackOnce(t, "idle connections", v.south, 4, idles(100))
 	v.WaitLog(t, "paused", "connections")
 	if table := v.MustOperate(t, "cluster", "status"); !strings.Contains(table, "REFUSED") || !strings.Contains(table, "nodes: ") {
 		t.Errorf("the status does not show what was refused:\n%s", table)

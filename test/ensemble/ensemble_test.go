@@ -127,6 +127,7 @@ func startAll(t *testing.T, settings settings) *ensemble {
 		t: t, settings: settings, links: newLinks(), dirs: map[string]string{}, replicas: map[string]*replica{},
 		datapath: dataplane.NewNetwork(dataplane.NetworkOptions{}),
 	}
+	t.TempDir() // the first call registers the removal of all, which has to follow the replicas' end
 	t.Cleanup(e.close)
 	for _, name := range names {
 		e.start(name)

@@ -221,6 +221,7 @@ func (c *controller) open(config ClientConfig) error {
 // a route that is set twice leaves one that nothing can delete.
 func (c *controller) subscribe(wait time.Time, name *dataplanepb.Name, connection uint64) error {
 	id := c.drawID()
+	name = c.node.datapath.network.names.share(name)
 	if err := c.awaitDatapath(wait); err != nil {
 		return fmt.Errorf("Failed to subscribe: %w", err) //nolint:staticcheck // a node's own words
 	}

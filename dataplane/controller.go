@@ -146,13 +146,8 @@ func (c *controller) adopt(s *session, response *controllerpb.RegisterNodeRespon
 // replay announces all names of the node's applications in one message.
 func (c *controller) replay(s *session) {
 	command := &controllerpb.ConfigurationCommand{}
-	for _, entry := range c.datapath.Table() {
-		for _, connection := range entry.Connections {
-			if connection.Type == local || connection.Type == edge {
-				command.RoutesToSet = append(command.RoutesToSet, &controllerpb.Route{Name: entry.Name})
-				break
-			}
-		}
+	for _, name := range c.datapath.Served() {
+		command.RoutesToSet = append(command.RoutesToSet, &controllerpb.Route{Name: name})
 	}
 	if len(command.RoutesToSet) > 0 {
 		s.send(commandMessage(command))

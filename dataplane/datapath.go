@@ -45,6 +45,8 @@ type Datapath interface {
 	DetachName(name *dataplanepb.Name)
 	// Connections lists the connection table, by id.
 	Connections() []Connection
+	// Served lists the names of the node's applications, in the order of Table.
+	Served() []*dataplanepb.Name
 	// Table lists the forwarding table in a fixed order.
 	Table() []TableEntry
 }

@@ -13,7 +13,8 @@ import (
 // the nodes of the group times the names of the fleet.
 type exchange struct {
 	table[*peerName]
-	listed atomic.Pointer[[]peerName] // nil: to be made
+	members map[string]*memoryDatapath // that run, by full id
+	listed  atomic.Pointer[[]peerName] // nil: to be made
 }
 
 // peerName is a name that nodes of the group reach themselves.
@@ -24,7 +25,9 @@ type peerName struct {
 
 func (t *peerName) key() nameKey { return keyOf(t.name) }
 
-func newExchange() *exchange { return &exchange{table: make(table[*peerName])} }
+func newExchange() *exchange {
+	return &exchange{table: make(table[*peerName]), members: map[string]*memoryDatapath{}}
+}
 
 // all returns all names in order. mu is held; what is returned needs no lock.
 func (x *exchange) all() []peerName {

@@ -4,6 +4,8 @@ import (
 	"slices"
 
 	"github.com/google/uuid"
+	"google.golang.org/protobuf/encoding/protowire"
+	"google.golang.org/protobuf/proto"
 
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 )
@@ -39,21 +41,46 @@ func (c *controller) listConnections(s *session, request string) {
 	})
 }
 
+// Field numbers of the wire schema.
+const (
+	entriesField     = 2 // of RouteListResponse
+	nameField        = 1 // of RouteEntry
+	connectionsField = 2
+)
+
+// listRoutes puts its entries together from encoded names and connections. A fleet lists each
+// of them thousands of times, in the process that is to load a control plane.
 func (c *controller) listRoutes(s *session, request string) {
-	var entries []*controllerpb.RouteEntry
-	for _, name := range c.datapath.Table() {
-		entry := &controllerpb.RouteEntry{Name: name.Name}
-		for _, connection := range name.Connections {
-			entry.Connections = append(entry.Connections, connection.entry())
+	connections := map[uint64][]byte{}
+	var entry []byte
+	size := 0
+	chunks(c.datapath.Table(), func(chunk []TableEntry, done bool) {
+		entries := make([]byte, 0, size+size/8)
+		for _, name := range chunk {
+			entry = appendField(entry[:0], nameField, c.node.datapath.network.names.encode(name.Name))
+			for _, connection := range name.Connections {
+				if connections[connection.ID] == nil {
+					connections[connection.ID] = encode(connection.entry())
+				}
+				entry = appendField(entry, connectionsField, connections[connection.ID])
+			}
+			entries = appendField(entries, entriesField, entry)
 		}
-		entries = append(entries, entry)
-	}
-	chunks(entries, func(chunk []*controllerpb.RouteEntry, done bool) {
+		size = len(entries)
+		list := &controllerpb.RouteListResponse{OriginalMessageId: request, Done: done}
+		list.ProtoReflect().SetUnknown(entries) // the encoder copies unknown fields
 		s.send(&controllerpb.ControlMessage{
 			MessageId: uuid.NewString(),
-			Payload: &controllerpb.ControlMessage_RouteListResponse{RouteListResponse: &controllerpb.RouteListResponse{
-				OriginalMessageId: request, Entries: chunk, Done: done,
-			}},
+			Payload:   &controllerpb.ControlMessage_RouteListResponse{RouteListResponse: list},
 		})
 	})
+}
+
+func appendField(message []byte, number protowire.Number, value []byte) []byte {
+	return protowire.AppendBytes(protowire.AppendTag(message, number, protowire.BytesType), value)
+}
+
+func encode(message proto.Message) []byte {
+	encoded, _ := proto.Marshal(message) // the receiver refuses text that is not UTF-8
+	return encoded
 }

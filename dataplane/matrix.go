@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"math/rand/v2"
 	"runtime"
 	"slices"
 	"sync"
@@ -17,6 +18,8 @@ import (
 type Matrix struct {
 	Groups []string // in order
 	Cells  []Cell   // by name, then sending group
+	// Of the Announced names, Checked have cells.
+	Announced, Checked int
 }
 
 // Cell is one sending group and one name.
@@ -59,12 +62,32 @@ func (w *Network) MatrixFrom(senders Senders) Matrix {
 
 // MatrixTo is MatrixFrom for some of the names, which are like a/b/c/UUID.
 func (w *Network) MatrixTo(senders Senders, wanted func(name string) bool) Matrix {
+	return w.matrix(senders, func(all []*announcement) []*announcement {
+		return slices.DeleteFunc(all, func(a *announcement) bool { return !wanted(a.text) })
+	})
+}
+
+// Sample is MatrixFrom for at most so many names, drawn at random.
+func (w *Network) Sample(senders Senders, names int) Matrix {
+	return w.matrix(senders, func(all []*announcement) []*announcement {
+		var drawn []*announcement
+		for i, a := range all {
+			if rand.N(len(all)-i) < names-len(drawn) {
+				drawn = append(drawn, a)
+			}
+		}
+		return drawn
+	})
+}
+
+func (w *Network) matrix(senders Senders, choose func([]*announcement) []*announcement) Matrix {
 	w.mu.RLock()
 	groups := w.senders(senders)
 	announcements := w.announced()
 	w.mu.RUnlock()
-	announcements = slices.DeleteFunc(announcements, func(a *announcement) bool { return !wanted(a.text) })
-	matrix := Matrix{Groups: slices.Sorted(maps.Keys(groups))}
+	matrix := Matrix{Groups: slices.Sorted(maps.Keys(groups)), Announced: len(announcements)}
+	announcements = choose(announcements)
+	matrix.Checked = len(announcements)
 	cells := make([][]Cell, len(announcements)) // each by one of the workers
 	var next atomic.Int64
 	var workers sync.WaitGroup

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/cespare/xxhash/v2"
@@ -102,10 +103,10 @@ func (k nameKey) hasInstance() bool {
 }
 
 func compareKeys(a, b nameKey) int {
-	return cmp.Or(
-		cmp.Compare(a.prefix[0], b.prefix[0]), cmp.Compare(a.prefix[1], b.prefix[1]), cmp.Compare(a.prefix[2], b.prefix[2]),
-		cmp.Compare(a.high, b.high), cmp.Compare(a.low, b.low),
-	)
+	if a.prefix != b.prefix {
+		return slices.Compare(a.prefix[:], b.prefix[:])
+	}
+	return cmp.Or(cmp.Compare(a.high, b.high), cmp.Compare(a.low, b.low))
 }
 
 // identity tells apart all names that differ anywhere, strings included, as the

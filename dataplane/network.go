@@ -19,6 +19,8 @@ import (
 // of one group are peers of each other without a control plane's doing.
 type Network struct {
 	teardown time.Duration
+	onRoute  func(node string, name *dataplanepb.Name)
+	names    nameCache
 
 	mu        sync.RWMutex // guards the following and all tables of the datapaths
 	listeners map[string]*memoryDatapath
@@ -33,12 +35,15 @@ type NetworkOptions struct {
 	// Teardown is how long a closed connection lives on in the tables, as those
 	// of real nodes do for moments. 0: it is gone at once.
 	Teardown time.Duration
+	// OnRoute, if not nil, is told of each route that a node sets. It must not block or call the network.
+	OnRoute func(node string, name *dataplanepb.Name)
 }
 
 // NewNetwork makes an empty network.
 func NewNetwork(options NetworkOptions) *Network {
 	return &Network{
 		teardown:  options.Teardown,
+		onRoute:   options.OnRoute,
 		listeners: make(map[string]*memoryDatapath),
 		datapaths: make(map[string]*memoryDatapath),
 		nodes:     make(map[string]*Node),
@@ -113,22 +118,12 @@ func (d *memoryDatapath) Start(observer Observer) error {
 	d.running, d.observer = true, observer
 	d.ports, d.peers, d.links, d.freeID = make(map[uint64]*port), nil, make(map[string][]*port), 1
 	d.app, d.table, d.exchange = nil, make(table[*entry]), w.exchangeOf(d.group)
-	for _, sibling := range w.siblings(d) {
+	for _, id := range slices.Sorted(maps.Keys(d.exchange.members)) {
+		sibling := d.exchange.members[id]
 		w.join(d, sibling, ClientConfig{Endpoint: sibling.internal, LinkID: uuid.NewString(), Type: peer})
 	}
+	d.exchange.members[d.fullID] = d
 	return nil
-}
-
-// siblings returns the other running nodes of a datapath's group, in order.
-func (w *Network) siblings(d *memoryDatapath) []*memoryDatapath {
-	var siblings []*memoryDatapath
-	for _, other := range w.datapaths {
-		if other != d && other.running && d.group != "" && other.group == d.group {
-			siblings = append(siblings, other)
-		}
-	}
-	slices.SortFunc(siblings, func(a, b *memoryDatapath) int { return cmp.Compare(a.fullID, b.fullID) })
-	return siblings
 }
 
 // Stop implements Datapath.
@@ -141,6 +136,7 @@ func (d *memoryDatapath) Stop() {
 	}
 	d.lastAnnounced = d.announcedNames()
 	d.running, d.observer = false, nil
+	delete(d.exchange.members, d.fullID)
 	for _, address := range []string{d.internal, d.external} {
 		if w.listeners[address] == d {
 			delete(w.listeners, address)

@@ -194,6 +194,9 @@ func (d *memoryDatapath) Subscribe(connection uint64, name *dataplanepb.Name, id
 		return fmt.Errorf("%w: %d", ErrNoConnection, connection)
 	}
 	d.record(p, name, id)
+	if d.network.onRoute != nil {
+		d.network.onRoute(d.fullID, name)
+	}
 	return nil
 }
 
@@ -273,7 +276,7 @@ func (d *memoryDatapath) Table() []TableEntry {
 	var own []TableEntry
 	for _, e := range d.table.sorted() {
 		var peers []*port
-		if t := d.exchange.find(e.key()); t != nil {
+		if t := d.exchange.find(e.key()); t != nil && (len(t.by) > 1 || t.by[0] != d) {
 			peers = peersAmong(d.peers, t.by)
 		}
 		own = append(own, TableEntry{Name: e.name, Connections: e.connections(peers)})
@@ -281,6 +284,8 @@ func (d *memoryDatapath) Table() []TableEntry {
 	peers, shared := slices.Clone(d.peers), d.exchange.all()
 	d.network.mu.RUnlock()
 	entries := make([]TableEntry, 0, len(own)+len(shared))
+	var by []*memoryDatapath
+	var connections []Connection // to these; most names share them
 	for _, t := range shared {
 		for len(own) > 0 && compareKeys(keyOf(own[0].Name), t.key()) < 0 {
 			entries, own = append(entries, own[0]), own[1:]
@@ -288,11 +293,29 @@ func (d *memoryDatapath) Table() []TableEntry {
 		if len(own) > 0 && keyOf(own[0].Name) == t.key() {
 			continue
 		}
-		if by := peersAmong(peers, t.by); len(by) > 0 {
-			entries = append(entries, TableEntry{Name: t.name, Connections: (&entry{}).connections(by)})
+		if !slices.Equal(t.by, by) {
+			by, connections = t.by, (&entry{}).connections(peersAmong(peers, t.by))
+		}
+		if len(connections) > 0 {
+			entries = append(entries, TableEntry{Name: t.name, Connections: connections})
 		}
 	}
 	return append(entries, own...)
+}
+
+// Served implements Datapath.
+func (d *memoryDatapath) Served() (names []*dataplanepb.Name) {
+	d.network.mu.RLock()
+	defer d.network.mu.RUnlock()
+	for _, instances := range d.table {
+		for _, e := range instances {
+			if e.apps() > 0 {
+				names = append(names, e.name)
+			}
+		}
+	}
+	slices.SortFunc(names, func(a, b *dataplanepb.Name) int { return compareKeys(keyOf(a), keyOf(b)) })
+	return names
 }
 
 // connections lists an entry's connections as nodes do: in-process

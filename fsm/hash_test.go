@@ -156,6 +156,9 @@ var liveOnly = map[string]bool{
 	"tombstones.Announcer.Repeated": true, "tombstones.Announcer.DoubtedAt": true,
 }
 
+// derived reports whether a field is made from another one when the state is loaded.
+func derived(path string) bool { return strings.HasPrefix(path, "names.Key.") }
+
 // expectHashed changes one field after the other of a record and expects another
 // hash of the state that build makes with it.
 func expectHashed[T any](t *testing.T, what string, build func(T) tables) {
@@ -176,7 +179,7 @@ func expectHashed[T any](t *testing.T, what string, build func(T) tables) {
 			return
 		}
 		hash := (&Snapshot{tables: build(record)}).Hash()
-		if liveOnly[changed] {
+		if liveOnly[changed] || derived(changed) {
 			continue
 		}
 		if worded[changed] {
@@ -315,7 +318,7 @@ func TestTheHashCoversNoWordsOfOurs(t *testing.T) {
 	identifier := regexp.MustCompile(`^[A-Za-z0-9._~/$*-]+$`)
 	covered := 0
 	visit := func(path, text string) {
-		if worded[path] || carried[text] || path == "tokens.hash" {
+		if worded[path] || derived(path) || carried[text] || path == "tokens.hash" {
 			return
 		}
 		if covered++; !identifier.MatchString(text) {
@@ -386,7 +389,9 @@ func TestEveryFieldIsInTheSnapshot(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	equal(t, "name", name, filled[*NameRecord](t))
+	wantName := filled[*NameRecord](t)
+	wantName.Key = wantName.Name.Key()
+	equal(t, "name", name, wantName)
 	tombstone, err := tombstoneFromProto(filled[*Tombstone](t).proto())
 	if err != nil {
 		t.Fatal(err)

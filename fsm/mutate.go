@@ -183,7 +183,8 @@ func (a *applier) setAnnouncers(name Name, announcers []Announcer) {
 	if before, ok := a.NameRecord(name); ok {
 		groupsBefore = before.Groups()
 	}
-	record := &NameRecord{Name: name, Revision: a.index(), UpdatedAt: a.now(), Announcers: announcers}
+	record := newNameRecord(name)
+	record.Revision, record.UpdatedAt, record.Announcers = a.index(), a.now(), announcers
 	if len(announcers) > 0 {
 		a.names.set(record)
 	} else {

@@ -296,6 +296,7 @@ func (p Position) Compare(other Position) int {
 // NameRecord is an announced name.
 type NameRecord struct {
 	Name      Name
+	Key       NameKey // of Name
 	Revision  uint64
 	UpdatedAt time.Time
 	// Announcers, the oldest first.

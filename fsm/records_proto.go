@@ -173,7 +173,8 @@ func nameRecordFromProto(record *slimcppb.NameRecord) (*NameRecord, error) {
 	if err != nil {
 		return nil, err
 	}
-	restored := &NameRecord{Name: name, Revision: record.GetRevision(), UpdatedAt: timeFromProto(record.GetUpdatedUnixNanos())}
+	restored := newNameRecord(name)
+	restored.Revision, restored.UpdatedAt = record.GetRevision(), timeFromProto(record.GetUpdatedUnixNanos())
 	for _, announcer := range record.GetAnnouncers() {
 		restored.Announcers = append(restored.Announcers, Announcer{
 			NodeID: announcer.GetNodeId(), Group: announcer.GetGroup(), Epoch: announcer.GetEpoch(),

@@ -59,11 +59,13 @@ func (v *View) ForwardsIfUsable(link *Link, group string, record *NameRecord) bo
 }
 
 // ForwardingLinks says where one node forwards names to. It belongs to the view that made
-// it.
+// it, and to one goroutine.
 type ForwardingLinks struct {
 	graph *topology.Graph
 	group string
 	links map[string]*Link // by peer group; looked up only
+	// towards remembers the links for names with one announcer, by its group.
+	towards map[string][]*Link
 }
 
 // ForwardingLinks returns the links over which a node has routes: those with two known ends
@@ -74,7 +76,7 @@ func (v *View) ForwardingLinks(nodeID string) ForwardingLinks {
 	if !ok || node.Group == "" {
 		return forwarding
 	}
-	forwarding.group = node.Group
+	forwarding.group, forwarding.towards = node.Group, map[string][]*Link{}
 	for link := range v.LinksOf(nodeID) {
 		if link.Live() && link.DestNode != "" && link.End(node.Group) == nodeID {
 			forwarding.links[link.PeerGroup(node.Group)] = link
@@ -89,16 +91,32 @@ func (f ForwardingLinks) Empty() bool { return len(f.links) == 0 }
 // Links yields the links over which the node should forward a name, by peer
 // group.
 func (f ForwardingLinks) Links(record *NameRecord) iter.Seq[*Link] {
-	return func(yield func(*Link) bool) {
-		if len(f.links) == 0 {
-			return
-		}
-		for _, hop := range f.graph.Forest(record.Groups()).Hops(f.group) {
-			if link, ok := f.links[hop.Peer]; ok && !yield(link) {
-				return
-			}
+	return slices.Values(f.linksOf(record))
+}
+
+func (f ForwardingLinks) linksOf(record *NameRecord) []*Link {
+	switch {
+	case f.Empty():
+		return nil
+	case len(record.Announcers) != 1:
+		return f.linksTo(record.Groups())
+	}
+	group := record.Announcers[0].Group
+	links, ok := f.towards[group]
+	if !ok {
+		links = f.linksTo(record.Groups())
+		f.towards[group] = links
+	}
+	return links
+}
+
+func (f ForwardingLinks) linksTo(groups []string) (links []*Link) {
+	for _, hop := range f.graph.Forest(groups).Hops(f.group) {
+		if link, ok := f.links[hop.Peer]; ok {
+			links = append(links, link)
 		}
 	}
+	return links
 }
 
 // ForwardingNodes yields the nodes that should forward a name, with the link each
@@ -134,7 +152,7 @@ func (v *View) NodeRoutes(nodeID string) iter.Seq2[*Link, *NameRecord] {
 			return
 		}
 		for record := range v.Names() {
-			for link := range forwarding.Links(record) {
+			for _, link := range forwarding.linksOf(record) {
 				if !yield(link, record) {
 					return
 				}

@@ -63,7 +63,8 @@ type Store struct {
 	// checkpoint takes the state at each Checkpoint; nil: nobody does.
 	checkpoint atomic.Pointer[func(*Snapshot)]
 
-	view atomic.Pointer[View]
+	view      atomic.Pointer[View]
+	inherited atomic.Pointer[inheritance]
 
 	mu      sync.Mutex
 	feeds   map[*Feed]struct{}
@@ -131,6 +132,7 @@ func (s *Store) ApplyBatch(batch []Batch) [][]Result {
 	results := make([][]Result, len(batch))
 	changes := &changeSet{}
 	for i, logged := range batch {
+		s.noteTerm(logged)
 		results[i] = s.applyEntry(logged, changes)
 	}
 	s.publish(changes)

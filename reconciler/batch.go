@@ -6,18 +6,32 @@ import (
 	"github.com/slim-cp/slim-cp/fsm"
 )
 
+// markedName is a name to compare, with its record in some view; nil: nobody
+// announces it.
+type markedName struct {
+	key    fsm.NameKey
+	record *fsm.NameRecord
+}
+
+func compareNames(a, b markedName) int { return a.key.Name().Compare(b.key.Name()) }
+
+func lookUp(view *fsm.View, key fsm.NameKey) markedName {
+	record, _ := view.NameRecord(key.Name())
+	return markedName{key, record}
+}
+
 // batch is the routes that a driver compares. What is marked while a batch is
 // worked off waits for the next one, so that a batch ends, and with it the index
 // that it confirms advances, however busy the fleet is (protocol C8).
 type batch struct {
-	next    map[fsm.Name]struct{}
+	next    map[fsm.NameKey]struct{}
 	nextAll bool
 
 	open     bool
-	index    uint64     // of the view when the batch was opened
-	names    []fsm.Name // in order
-	at       int        // names before it are done
-	relevant bool       // there is something to confirm
+	index    uint64 // of the view when the batch was opened
+	names    []markedName
+	at       int  // names before it are done
+	relevant bool // there is something to confirm
 	// blocked: a route waits for its connection, so the index is not confirmed.
 	blocked bool
 	// refused: the node refused a route of this batch.
@@ -28,9 +42,16 @@ type batch struct {
 // nothing while any number of them come and go. Beyond it all are compared.
 const maxMarked = 10_000
 
-func newBatch() batch { return batch{next: map[fsm.Name]struct{}{}} }
+const (
+	// lookUpCost is how many names a pass visits in the time that it takes to look one up.
+	lookUpCost = 20
+	// fewMarked names are always looked up.
+	fewMarked = 100
+)
 
-func (b *batch) mark(name fsm.Name) {
+func newBatch() batch { return batch{next: map[fsm.NameKey]struct{}{}} }
+
+func (b *batch) mark(name fsm.NameKey) {
 	switch {
 	case b.nextAll:
 	case len(b.next) == maxMarked:
@@ -47,21 +68,32 @@ func (b *batch) markAll() {
 
 func (b *batch) waiting() bool { return b.nextAll || len(b.next) > 0 }
 
-// start opens a batch of what is marked; if everything is, all says which names
-// differ and whether there is something to confirm.
-func (b *batch) start(index uint64, all func() (names []fsm.Name, relevant bool)) {
-	names, relevant := make([]fsm.Name, 0, len(b.next)), false
-	if b.nextAll {
+// start opens a batch of what is marked. If that is everything, or so much that one pass over
+// all names is cheaper than looking each up, all says which names differ and whether there is
+// something to confirm.
+func (b *batch) start(view *fsm.View, all func() (names []markedName, relevant bool)) {
+	var names []markedName
+	relevant := false
+	if b.nextAll || len(b.next) > max(fewMarked, view.NameCount()/lookUpCost) {
 		names, relevant = all()
 	} else {
-		for name := range b.next {
-			names = append(names, name)
+		for key := range b.next {
+			names = append(names, lookUp(view, key))
 		}
+		slices.SortFunc(names, compareNames)
 	}
-	slices.SortFunc(names, fsm.Name.Compare)
-	*b = batch{next: map[fsm.Name]struct{}{}, open: true, index: index, names: names, relevant: relevant}
+	*b = batch{next: map[fsm.NameKey]struct{}{}, open: true, index: view.Index(), names: names, relevant: relevant}
 }
 
-func (b *batch) rest() []fsm.Name { return b.names[b.at:] }
+// current returns a name of the batch as a view has it. A driver is marked before it sees a
+// view, so a name that is not marked again has not changed for its node.
+func (b *batch) current(view *fsm.View, name markedName) markedName {
+	if _, again := b.next[name.key]; view.Index() != b.index && (again || b.nextAll) {
+		return lookUp(view, name.key)
+	}
+	return name
+}
+
+func (b *batch) rest() []markedName { return b.names[b.at:] }
 
 func (b *batch) close() { b.open, b.names = false, nil }

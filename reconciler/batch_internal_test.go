@@ -10,7 +10,7 @@ import (
 // What is marked while a node answers nothing is bounded: beyond the bound all is
 // compared, and nothing that was marked is lost.
 func TestABatchIsBounded(t *testing.T) {
-	name := func(i int) fsm.Name { return fsm.Name{C0: strconv.Itoa(i)} }
+	name := func(i int) fsm.NameKey { return fsm.Name{C0: strconv.Itoa(i)}.Key() }
 	b := newBatch()
 	for i := range maxMarked {
 		b.mark(name(i))

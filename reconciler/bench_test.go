@@ -171,6 +171,12 @@ func (d *desk) Call(call southbound.Call, done func(southbound.Answer)) {
 		answer.Routes = d.table(call.NodeID)
 	default:
 		d.commands++
+		if call.Encoded != nil {
+			call.Command = &controllerpb.ConfigurationCommand{}
+			if err := proto.Unmarshal(call.Encoded, call.Command); err != nil {
+				d.tb.Fatal(err)
+			}
+		}
 		d.bytes += proto.Size(call.Command)
 		answer.Ack = d.obey(call.NodeID, call.Command)
 	}

@@ -26,6 +26,7 @@ type driver struct {
 	id      string
 	session fsm.Session
 	logger  hclog.Logger
+	created time.Time
 
 	// mu guards the following fields. The leadership's lock is never taken
 	// while it is held.
@@ -47,6 +48,10 @@ type driver struct {
 	// listsFirst: what the node holds is not known, so nothing is sent before its
 	// lists were read.
 	listsFirst bool
+	// inherited is what earlier leaders knew, until the mirror is made of it or of a list.
+	inherited *fsm.View
+	// replayed: the node's own announcements stand in for its route list, until one is read.
+	replayed bool
 	// readLater is when both lists are read of a node without links that registered
 	// just before this leadership; 0: sweeps do it.
 	readLater   time.Duration
@@ -80,7 +85,7 @@ type driver struct {
 // routeKey is a route of the node.
 type routeKey struct {
 	linkID string
-	name   nameHandle
+	name   fsm.NameKey
 }
 
 // flight is what occupies a driver's slot: a request to the node, or a proposal
@@ -106,6 +111,7 @@ func newDriver(l *leadership, node *fsm.Node, session fsm.Session, view *fsm.Vie
 		id:          node.ID,
 		session:     session,
 		logger:      l.Logger.With("node", node.ID),
+		created:     time.Now(),
 		minIndex:    view.Index(),
 		mirror:      newMirror(),
 		unread:      true,
@@ -119,38 +125,15 @@ func newDriver(l *leadership, node *fsm.Node, session fsm.Session, view *fsm.Vie
 		missing:     map[string]int{},
 		held:        map[string]hold{},
 	}
-	if d.unlinked(view) {
-		d.listsWanted, d.connectionsWanted = false, true
-		if view.Clock().Sub(session.RegisteredAt) < recentRegistration {
-			d.readLater = time.Duration(1+spread(d.id, readLaterSpread)) * time.Second
-		}
-	}
+	d.planFirstLists(view)
 	return d
 }
-
-const (
-	// recentRegistration is how old a session is at most of which a predecessor may
-	// not have read the lists yet (protocol N8). The clock is the state's.
-	recentRegistration = 2 * time.Minute
-	// readLaterSpread is over how many seconds such nodes are read, behind those with
-	// links: all of a fleet may have registered anew just before.
-	readLaterSpread = 30
-)
 
 // spread returns a number below n that is the same for the same id.
 func spread(id string, n int) int {
 	hash := fnv.New32a()
 	_, _ = hash.Write([]byte(id)) // never fails
 	return int(hash.Sum32() % uint32(n))
-}
-
-// unlinked reports whether connections are enough to know what the node holds at the
-// begin of a leadership (protocol C15): nobody made a link with it, and its names were
-// heard by a predecessor, or are read soon (readLater). Most nodes of a fleet are such, and each lists the names of
-// its whole group.
-func (d *driver) unlinked(view *fsm.View) bool {
-	_, found := d.l.found[d.session.Name]
-	return found && d.l.deletions.until.IsZero() && !d.holdsLinks(view) && !d.hasDoubts(view)
 }
 
 // hasDoubts reports whether a withdrawal waits for the node's answer about its name.
@@ -166,6 +149,7 @@ func (d *driver) hasDoubts(view *fsm.View) bool {
 func (d *driver) start() {
 	d.l.enqueue(d.id)
 	d.l.timers.AddAfter(timerKey(timerDoubts, d.id), doubtInterval) // the state may have some
+	d.l.timers.AddAfter(timerKey(timerReplay, d.id), laterAfter)
 	if d.readLater > 0 {
 		d.l.timers.AddAfter(timerKey(timerRecent, d.id), d.readLater)
 	}
@@ -191,7 +175,7 @@ func (d *driver) stop(why error) {
 }
 
 // mark makes the driver compare a name, in a view of that index or a later one.
-func (d *driver) mark(name fsm.Name, index uint64) {
+func (d *driver) mark(name fsm.NameKey, index uint64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.batch.mark(name)
@@ -207,7 +191,7 @@ func (d *driver) markAll(index uint64) {
 	d.minIndex = max(d.minIndex, index)
 }
 
-func (d *driver) forget(name nameHandle) {
+func (d *driver) forget(name fsm.NameKey) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.mirror.forget(name)
@@ -332,13 +316,13 @@ func (d *driver) begin() bool {
 	return true
 }
 
-// lookAgain makes the driver read the node's connections some time after its
+// lookAgain makes the driver read the connections of a node with links some time after its
 // registration, and its routes if these are not as they were. It returns how long it is
 // until then: the timer may be that of the session before.
 func (d *driver) lookAgain(after time.Duration) (wait time.Duration) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if wait = time.Until(d.since.Add(after)); wait <= 0 {
+	if wait = time.Until(d.since.Add(after)); wait <= 0 && (len(d.mirror.links) > 0 || d.holdsLinks(d.l.view())) {
 		d.connectionsWanted = true
 	}
 	return wait

@@ -3,7 +3,6 @@ package reconciler
 import (
 	"context"
 	"strings"
-	"unique"
 
 	"github.com/slim-cp/slim-cp/fsm"
 )
@@ -23,7 +22,7 @@ func (l *leadership) follow(ctx context.Context, feed *fsm.Feed) {
 func (l *leadership) take(changes fsm.Changes, view *fsm.View) {
 	for _, forgotten := range changes.Forgotten {
 		if d, ok := l.driver(forgotten.NodeID); ok {
-			d.forget(unique.Make(forgotten.Name))
+			d.forget(view.NameKey(forgotten.Name))
 		}
 	}
 	var marked map[string]struct{}
@@ -32,6 +31,7 @@ func (l *leadership) take(changes fsm.Changes, view *fsm.View) {
 	} else {
 		marked = l.followSome(changes, view)
 	}
+	l.inherited = nil
 	// Only now may a driver take the view for complete.
 	l.current.Store(view)
 	for id := range marked {
@@ -82,18 +82,23 @@ func (l *leadership) followSome(changes fsm.Changes, view *fsm.View) map[string]
 	}
 	marked := map[string]struct{}{}
 	if changes.Trees {
-		marked = l.markAll(view)
+		for link := range view.Links() { // other nodes have no routes
+			marked[link.SourceNode], marked[link.DestNode] = struct{}{}, struct{}{}
+		}
 	}
 	for _, change := range changes.Links {
 		for _, id := range ends(change, view) {
-			if d, ok := l.driver(id); ok {
-				d.markAll(view.Index())
-				marked[id] = struct{}{}
-			}
+			marked[id] = struct{}{}
+		}
+	}
+	for id := range marked {
+		if d, ok := l.driver(id); ok {
+			d.markAll(view.Index())
 		}
 	}
 	forwarders := newForwarderCache(view)
 	for _, change := range changes.Names {
+		key := view.NameKey(change.Name)
 		var after []string
 		if record, ok := view.NameRecord(change.Name); ok {
 			after = record.Groups()
@@ -101,7 +106,7 @@ func (l *leadership) followSome(changes fsm.Changes, view *fsm.View) map[string]
 		for _, groups := range [][]string{change.GroupsBefore, after} {
 			for _, id := range forwarders.of(groups) {
 				if d, ok := l.driver(id); ok {
-					d.mark(change.Name, view.Index())
+					d.mark(key, view.Index())
 					marked[id] = struct{}{}
 				}
 			}

@@ -1,8 +1,6 @@
 package reconciler
 
 import (
-	"unique"
-
 	"google.golang.org/protobuf/proto"
 
 	"github.com/slim-cp/slim-cp/fsm"
@@ -19,6 +17,11 @@ const maxFullState = 3_500_000
 // sendFullState pushes everything the node should hold in one command: the only
 // form in which the node dials with its own credentials (protocol C5).
 func (d *driver) sendFullState(view *fsm.View, node *fsm.Node, dial []*fsm.Link) {
+	if d.mirror.assumed { // it would repeat routes that the mirror does not know
+		d.needLists()
+		d.l.links.Add(d.id)
+		return
+	}
 	command := d.fullState(view, node, dial)
 	d.call(southbound.Call{Command: command}, func(answer southbound.Answer) {
 		// What the node kept of its links and routes its lists tell.
@@ -54,15 +57,14 @@ func (d *driver) fullState(view *fsm.View, node *fsm.Node, dial []*fsm.Link) *co
 	size, left := proto.Size(command), 0
 	for record := range view.Names() {
 		for link := range forwarding.Links(record) {
-			if link.Status != fsm.LinkApplied || !d.mirror.repeat(link.ID, unique.Make(record.Name)) {
+			if link.Status != fsm.LinkApplied || !d.mirror.repeat(link.ID, record.Key) {
 				continue
 			}
-			route := push.Route(record.Name, link.ID)
-			if size += proto.Size(route) + routeWire; size > maxFullState {
+			if size += push.RouteSize(record.Key, link.ID); size > maxFullState {
 				left++
 				continue
 			}
-			command.RoutesToSet = append(command.RoutesToSet, route)
+			command.RoutesToSet = append(command.RoutesToSet, push.Route(record.Name, link.ID))
 		}
 	}
 	if left > 0 {

@@ -287,6 +287,11 @@ func (d *driver) firstAnswered(flight *flight, first southbound.First, answer so
 			d.release() // what a new driver wants is still wanted
 			return
 		}
+		if d.inherited != nil && d.dialsRecorded(first.Links) {
+			d.release() // an earlier leader has taken the answer
+			return
+		}
+		d.inherited = nil
 		d.needLists()
 		d.linksReconciled(d.linksDialled(first.Links, connectionAcks(answer.Ack)), nil)
 	})

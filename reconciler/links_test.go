@@ -81,6 +81,7 @@ func TestListsAreReadAfterTheLastRegistration(t *testing.T) {
 	for _, between := range []time.Duration{700 * time.Millisecond, 4500 * time.Millisecond} {
 		t.Run(between.String(), func(t *testing.T) {
 			world.Run(t, noSweep(world.Options{}), func(t *testing.T, w *world.World) {
+				w.Join("b", "n") // a node without links is not asked again
 				a := w.Join("a", "n")
 				pass(between)
 				a.CloseStream()

@@ -21,6 +21,7 @@ type listPair struct {
 	asked *fsm.View
 	// connectionsOnly: the routes were not asked for.
 	connectionsOnly bool
+	seed            uint64 // of the digest
 
 	// The driver's lock guards the following fields.
 	connections, routes *southbound.Answer
@@ -59,7 +60,7 @@ func (p *listPair) got(store func()) {
 		if p.connectionsOnly {
 			d.connectionsListed(p.asked, p.connections.Connections)
 		} else {
-			d.listed(p.asked, p.connections.Connections, p.routes.Routes)
+			d.listed(p.asked, p.connections.Connections, p.routes, p.seed)
 		}
 	}
 }
@@ -105,8 +106,18 @@ func (d *driver) yieldList() {
 
 // askLists reads what the node holds.
 func (d *driver) askLists() {
+	if d.inherited != nil && d.listsWanted { // the connections first: they say what to expect
+		d.connectionsWanted = false
+		d.requestListed(true)
+		return
+	}
 	connectionsOnly := !d.listsWanted
 	d.listsWanted, d.connectionsWanted, d.listsFirst = false, false, false
+	d.requestListed(connectionsOnly)
+}
+
+// requestListed takes the slot for lists that have their turn.
+func (d *driver) requestListed(connectionsOnly bool) {
 	flight := d.occupy()
 	flight.listing = true
 	d.requestLists(flight, 0, connectionsOnly)
@@ -115,6 +126,7 @@ func (d *driver) askLists() {
 // knowledge is what a view says of the links in the node's lists.
 func (d *driver) knowledge(view *fsm.View) knowledge {
 	known := knowledge{forgotten: func(linkID string, name fsm.Name) bool { return d.forgotten(view, linkID, name) }}
+	known.key = view.NameKey
 	known.revision = func(linkID string) uint64 {
 		if link, ok := view.Link(linkID); ok {
 			return link.RevisionAt(d.id)
@@ -148,7 +160,11 @@ func (d *driver) forgotten(view *fsm.View, linkID string, name fsm.Name) bool {
 	}
 	link, linked := view.Link(linkID)
 	record, announced := view.NameRecord(name)
-	return linked && announced && max(link.RevisionAt(d.id), record.Revision) < d.session.Epoch
+	return linked && announced && d.predatesSession(link, record)
+}
+
+func (d *driver) predatesSession(link *fsm.Link, record *fsm.NameRecord) bool {
+	return max(link.RevisionAt(d.id), record.Revision) < d.session.Epoch
 }
 
 // connectionsListed takes the node's connections alone: enough to see which
@@ -156,9 +172,12 @@ func (d *driver) forgotten(view *fsm.View, linkID string, name fsm.Name) bool {
 // listed too.
 func (d *driver) connectionsListed(view *fsm.View, connections []*controllerpb.ConnectionEntry) {
 	d.linksNoted = true
-	if d.mirror.differs(connections, d.knowledge(view)) {
+	switch {
+	case d.inherited != nil:
+		d.takeOver(connections)
+	case d.mirror.differs(connections, d.knowledge(view)):
 		d.needLists()
-	} else {
+	case !d.mirror.assumed:
 		d.mirror.listed = true // without links there are no routes
 	}
 	d.release()
@@ -187,9 +206,23 @@ func (d *driver) audited(result fsm.Result, err error) {
 
 // listed takes the node's lists: they replace the mirror, and what they say of
 // the node's own links and names goes to the log.
-func (d *driver) listed(view *fsm.View, connections []*controllerpb.ConnectionEntry, routes []*controllerpb.RouteEntry) {
-	drifted := d.mirror.load(connections, routes, d.knowledge(view))
-	d.mirror.listed = true
+func (d *driver) listed(view *fsm.View, connections []*controllerpb.ConnectionEntry, list *southbound.Answer, seed uint64) {
+	fresh := d.mirror.read(connections, list.Routes, d.knowledge(view))
+	switch {
+	case list.Digest == nil:
+		d.l.counters.routeLists.WithLabelValues(resultDecoded).Inc()
+	case d.mirror.matches(fresh, list.Digest, seed):
+		d.l.counters.routeLists.WithLabelValues(resultMatched).Inc()
+		d.mirror.complete(fresh, list.Digest)
+	default:
+		d.l.counters.routeLists.WithLabelValues(resultDiffered).Inc()
+		d.mirror.mismatched = true
+		d.needLists()
+		d.release()
+		return
+	}
+	drifted := d.mirror.load(fresh)
+	d.inherited, d.replayed = nil, false
 	if d.mirror.duplicates() {
 		// The older of two connections with one id is about to end (protocol C12).
 		d.l.timers.AddAfter(timerKey(timerDuplicate, d.id), duplicateWait)
@@ -208,7 +241,7 @@ func (d *driver) listed(view *fsm.View, connections []*controllerpb.ConnectionEn
 		}
 	}
 	observed := &slimcppb.Observed{Links: d.observe(view), DriftedLinks: d.standing(view, drifted)}
-	audits := d.audit(view, routes)
+	audits := d.audit(view, list.Routes)
 	if len(observed.Links)+len(observed.DriftedLinks)+len(audits) == 0 {
 		d.release()
 		return

@@ -8,11 +8,13 @@ import (
 
 	"github.com/slim-cp/slim-cp/metrics"
 	"github.com/slim-cp/slim-cp/southbound"
+	"github.com/slim-cp/slim-cp/southbound/push"
 )
 
 // counters are what the leaderships of this replica have done.
 type counters struct {
 	requests, routesSet, routesDeleted, linksDialled, records *prometheus.CounterVec
+	routeLists, routeAcks                                     *prometheus.CounterVec
 	abandoned, undeletable                                    atomic.Uint64
 }
 
@@ -24,6 +26,9 @@ const (
 	resultError       = "error"
 	resultDone        = "done"
 	resultRefused     = "refused"
+	resultMatched     = "matched"
+	resultDiffered    = "differed"
+	resultDecoded     = "decoded"
 )
 
 const subsystem = "reconciler"
@@ -39,6 +44,12 @@ func newCounters() *counters {
 			"result", resultDone, resultRefused),
 		linksDialled: metrics.NewCounterVec(subsystem, "links_dialled_total", "Links that nodes were asked to dial, by result.",
 			"result", resultDone, resultRefused),
+		routeLists: metrics.NewCounterVec(subsystem, "route_lists_total",
+			"Route lists of nodes, by result. matched: the digest was as expected; differed: it was not; decoded: the routes over links were read one by one.",
+			"result", resultMatched, resultDiffered, resultDecoded),
+		routeAcks: metrics.NewCounterVec(subsystem, "route_acks_total",
+			"Acknowledgements of commands with routes, by result. matched: all routes were done; decoded: they were read one by one.",
+			"result", resultMatched, resultDecoded),
 		records: metrics.NewCounterVec(subsystem, "outcomes_total", "Outcomes of requests that were to be put into the log, by result.",
 			"result", resultDone, resultError),
 	}
@@ -56,6 +67,23 @@ func (c *counters) answered(err error) {
 		result = resultUnreachable
 	}
 	c.requests.WithLabelValues(result).Inc()
+}
+
+// acknowledged counts the answer to a command with routes.
+func (c *counters) acknowledged(section push.Section, routes []routeKey, of ackOf, matched bool) {
+	vec := c.routesSet
+	if section == push.RoutesToDelete {
+		vec = c.routesDeleted
+	}
+	if matched {
+		c.routeAcks.WithLabelValues(resultMatched).Inc()
+		vec.WithLabelValues(resultDone).Add(float64(len(routes)))
+		return
+	}
+	c.routeAcks.WithLabelValues(resultDecoded).Inc()
+	for _, route := range routes {
+		count(vec, of(route).GetSuccess())
+	}
 }
 
 // count counts something that was done, or refused.
@@ -80,12 +108,22 @@ func (r *Reconciler) Collectors() []prometheus.Collector {
 		}
 	}
 	list := []prometheus.Collector{
-		c.requests, c.routesSet, c.routesDeleted, c.linksDialled, c.records,
+		c.requests, c.routesSet, c.routesDeleted, c.linksDialled, c.records, c.routeLists, c.routeAcks,
 		metrics.Counter(subsystem, "abandoned_nodes_total", "Times that a node failed so often that it waits for its next event or a sweep.", nil, c.abandoned.Load),
 		metrics.Counter(subsystem, "undeletable_routes_total", "Routes that a node could not delete, so that their link is replaced.", nil, c.undeletable.Load),
 		metrics.Gauge(subsystem, "drivers", "Nodes that this leader brings to the wanted state.", nil, read((*leadership).driverCount)),
 		metrics.Gauge(subsystem, "outcomes_waiting", "Outcomes that wait to be proposed.", nil, read(func(l *leadership) int { return l.outbox.size() })),
 		metrics.Gauge(subsystem, "unread_nodes", "Nodes whose lists were not read yet in their session.", nil, read(func(l *leadership) int { return int(l.deletions.unread.Load()) })),
+	}
+	for _, cause := range []string{heldByTakeover, heldByMany} {
+		list = append(list, metrics.Gauge(subsystem, "silence_held",
+			"1 while no node is treated as silent, by cause. new_leader: the leadership has just begun; many_nodes: many nodes do not answer.",
+			metrics.Labels{"cause": cause}, read(func(l *leadership) int {
+				if l.silence.held() == cause {
+					return 1
+				}
+				return 0
+			})))
 	}
 	for name, of := range map[string]func(*leadership) queue{
 		"links":  func(l *leadership) queue { return l.links },

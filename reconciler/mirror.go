@@ -1,15 +1,9 @@
 package reconciler
 
 import (
-	"unique"
-
 	"github.com/slim-cp/slim-cp/fsm"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 )
-
-// nameHandle stands for a name in eight bytes: a hub holds as many routes as the
-// fleet has names, and a mirror holds each.
-type nameHandle = unique.Handle[fsm.Name]
 
 // mirror is what a node holds in one session, from its lists and from what it
 // acknowledged since (protocol C2).
@@ -17,6 +11,12 @@ type mirror struct {
 	// listed: the node's lists were read in this session.
 	listed bool
 	links  map[string]*heldLink
+	// assumed: the routes are those that the node confirmed to an earlier leader, and no list
+	// has shown them yet. Of the unconfirmed names nothing is known until then.
+	assumed     bool
+	unconfirmed map[fsm.NameKey]struct{}
+	// mismatched: the last digest differed, so the next list is read in full.
+	mismatched bool
 }
 
 // connection is a remote connection as the node's own list shows it.
@@ -34,7 +34,7 @@ type heldLink struct {
 	// revision of the link at this end when the routes were last known. A raised
 	// one means another connection: its routes are listed before they are set.
 	revision uint64
-	routes   map[nameHandle]heldRoute
+	routes   map[fsm.NameKey]heldRoute
 	// duplicate: the node has two connections with this link's id.
 	duplicate bool
 }
@@ -50,8 +50,8 @@ type heldRoute struct {
 	// found: it was there before the driver was, which does not know whether the
 	// node can still delete it.
 	found bool
-	// repeated: a full state set it although it was found, so there may be two, and
-	// an acknowledged deletion proves nothing.
+	// repeated: a full state set it although it was found, or it was set before any list
+	// was read. There may be two, so an acknowledged deletion proves nothing.
 	repeated bool
 }
 
@@ -61,13 +61,13 @@ func newMirror() *mirror { return &mirror{links: map[string]*heldLink{}} }
 func (m *mirror) link(id string) *heldLink {
 	held, ok := m.links[id]
 	if !ok {
-		held = &heldLink{routes: map[nameHandle]heldRoute{}}
+		held = &heldLink{routes: map[fsm.NameKey]heldRoute{}}
 		m.links[id] = held
 	}
 	return held
 }
 
-func (m *mirror) holds(linkID string, name nameHandle) bool {
+func (m *mirror) holds(linkID string, name fsm.NameKey) bool {
 	held, ok := m.links[linkID]
 	if !ok {
 		return false
@@ -79,7 +79,7 @@ func (m *mirror) holds(linkID string, name nameHandle) bool {
 // repeat notes that a full state is about to set a route, and reports whether it
 // may. A route that the node has forgotten it would set a second time, and then
 // could delete only one of the two.
-func (m *mirror) repeat(linkID string, name nameHandle) bool {
+func (m *mirror) repeat(linkID string, name fsm.NameKey) bool {
 	held, ok := m.links[linkID]
 	if !ok {
 		return true
@@ -94,7 +94,7 @@ func (m *mirror) repeat(linkID string, name nameHandle) bool {
 
 // forget notes that the node sent a withdrawal of a name: what it held of that name
 // then it can no longer delete, on any link (protocol N6).
-func (m *mirror) forget(name nameHandle) {
+func (m *mirror) forget(name fsm.NameKey) {
 	for _, held := range m.links {
 		if route, ok := held.routes[name]; ok {
 			route.doubtful = true
@@ -105,6 +105,7 @@ func (m *mirror) forget(name nameHandle) {
 
 // knowledge is what the state says of the links in a node's lists.
 type knowledge struct {
+	key func(fsm.Name) fsm.NameKey
 	// revision of a link at the node's end.
 	revision func(linkID string) uint64
 	// peer is the own id of the node that should be at the other end, empty if
@@ -115,13 +116,18 @@ type knowledge struct {
 	forgotten func(linkID string, name fsm.Name) bool
 }
 
-// load replaces the mirror by the node's own lists.
+// read returns the links in the node's own lists.
+func (m *mirror) read(connections []*controllerpb.ConnectionEntry, routes []*controllerpb.RouteEntry, known knowledge) map[string]*heldLink {
+	fresh := m.loadConnections(connections, known)
+	m.loadRoutes(fresh, routes, known)
+	return fresh
+}
+
+// load replaces the mirror by what was read.
 //
 // It returns the ids of links over which routes have gone that the mirror knew,
 // though the connection is the same.
-func (m *mirror) load(connections []*controllerpb.ConnectionEntry, routes []*controllerpb.RouteEntry, known knowledge) (drifted []string) {
-	fresh := m.loadConnections(connections, known)
-	m.loadRoutes(fresh, routes, known)
+func (m *mirror) load(fresh map[string]*heldLink) (drifted []string) {
 	for id, before := range m.links {
 		after, ok := fresh[id]
 		if !ok || after.connection != before.connection || after.revision != before.revision {
@@ -134,7 +140,7 @@ func (m *mirror) load(connections []*controllerpb.ConnectionEntry, routes []*con
 			}
 		}
 	}
-	m.links = fresh
+	*m = mirror{links: fresh, listed: true}
 	return drifted
 }
 
@@ -154,13 +160,13 @@ func (m *mirror) differs(connections []*controllerpb.ConnectionEntry, known know
 }
 
 // routed reports whether the node holds any route.
-func (m *mirror) routed() bool {
+func (m *mirror) routed() bool { return m.routeCount() > 0 }
+
+func (m *mirror) routeCount() (count int) {
 	for _, held := range m.links {
-		if len(held.routes) > 0 {
-			return true
-		}
+		count += len(held.routes)
 	}
-	return false
+	return count
 }
 
 func (m *mirror) duplicates() bool {
@@ -192,7 +198,7 @@ func (m *mirror) loadConnections(connections []*controllerpb.ConnectionEntry, kn
 			},
 			duplicate: twice,
 			revision:  known.revision(id),
-			routes:    map[nameHandle]heldRoute{},
+			routes:    map[fsm.NameKey]heldRoute{},
 		}
 	}
 	return fresh
@@ -204,7 +210,7 @@ func (m *mirror) loadRoutes(fresh map[string]*heldLink, routes []*controllerpb.R
 		if err != nil {
 			continue
 		}
-		handle := unique.Make(name)
+		key := known.key(name)
 		for _, over := range entry.GetConnections() {
 			held, ok := fresh[over.GetLinkId()]
 			if !ok || held.number != over.GetId() {
@@ -212,13 +218,13 @@ func (m *mirror) loadRoutes(fresh map[string]*heldLink, routes []*controllerpb.R
 			}
 			var route heldRoute
 			if before, ok := m.links[over.GetLinkId()]; ok {
-				route = before.routes[handle]
+				route = before.routes[key]
 			}
 			if !m.listed {
 				route.found = true
-				route.doubtful = !held.outgoing && known.forgotten(over.GetLinkId(), name)
+				route.doubtful = route.doubtful || !held.outgoing && known.forgotten(over.GetLinkId(), name)
 			}
-			held.routes[handle] = route
+			held.routes[key] = route
 		}
 	}
 }

@@ -2,7 +2,6 @@ package reconciler
 
 import (
 	"testing"
-	"unique"
 
 	"google.golang.org/protobuf/proto"
 
@@ -30,6 +29,7 @@ func dialled(number uint64, linkID, peer string) *controllerpb.ConnectionEntry {
 // knows says that each link's present source has an own id.
 func knows(peer string) knowledge {
 	return knowledge{
+		key:       fsm.Name.Key,
 		revision:  func(string) uint64 { return 1 },
 		peer:      func(string) string { return peer },
 		forgotten: func(string, fsm.Name) bool { return false },
@@ -69,7 +69,7 @@ func TestConnectionsThatAreNotAsBefore(t *testing.T) {
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
 			m := newMirror()
-			m.load(before, nil, known)
+			m.load(m.read(before, nil, known))
 			if got := m.differs(test.now, known); got != test.want {
 				t.Errorf("they differ: %v", got)
 			}
@@ -91,11 +91,11 @@ func TestOfTwoConnectionsThePresentSourcesCounts(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			m := newMirror()
-			m.load(connections, routes, knows("n2"))
+			m.load(m.read(connections, routes, knows("n2")))
 			if held := m.links["l"]; held.number != 2 || held.peer != "n2" || !held.duplicate {
 				t.Errorf("the mirror has %+v", held)
 			}
-			if m.holds("l", unique.Make(x)) || !m.holds("l", unique.Make(y)) {
+			if m.holds("l", x.Key()) || !m.holds("l", y.Key()) {
 				t.Errorf("held are %v", m.links["l"].routes)
 			}
 		})
@@ -124,8 +124,8 @@ func TestRoutesThatGoWithoutAWord(t *testing.T) {
 	} {
 		t.Run(what, func(t *testing.T) {
 			m := newMirror()
-			m.load([]*controllerpb.ConnectionEntry{first}, routes, knows("n1"))
-			if drifted := m.load(test.now, test.routes, test.known); len(drifted) != test.want {
+			m.load(m.read([]*controllerpb.ConnectionEntry{first}, routes, knows("n1")))
+			if drifted := m.load(m.read(test.now, test.routes, test.known)); len(drifted) != test.want {
 				t.Errorf("drifted: %v", drifted)
 			}
 		})

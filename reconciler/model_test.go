@@ -77,6 +77,7 @@ func playRound(t *testing.T, seed uint64, counts map[string]int) {
 		options.Teardown = 20 * time.Millisecond
 	}
 	options.Reconciler.OrphanDetection = random.IntN(2) == 0
+	options.Reconciler.LongList = int(seed % 2) // every other round is played as in a large fleet
 	world.Run(t, options, func(t *testing.T, w *world.World) {
 		m := &model{t: t, w: w, random: random, log: log, counts: counts}
 		m.populate()

@@ -57,6 +57,9 @@ type Options struct {
 	// DepartureHold is how long nobody departs after a leader change or when a
 	// replica was reached (protocol D3); default 10 s.
 	DepartureHold time.Duration
+	// LongList is from how many names on a driver begins without its node's route list
+	// where it can (protocol C15); default 1,000. A shorter list costs less than the wait.
+	LongList int
 }
 
 const (
@@ -70,7 +73,8 @@ const (
 	// DefaultDepartureHold is the default of Options.DepartureHold.
 	DefaultDepartureHold = 10 * time.Second
 
-	proposeTimeout = 10 * time.Second
+	defaultLongList = 1000
+	proposeTimeout  = 10 * time.Second
 )
 
 // ErrNotLeading is the error of a request that only a leader can serve.
@@ -96,6 +100,9 @@ func New(options Options) *Reconciler {
 	}
 	if options.DepartureHold <= 0 {
 		options.DepartureHold = DefaultDepartureHold
+	}
+	if options.LongList < 1 {
+		options.LongList = defaultLongList
 	}
 	if options.Logger == nil {
 		options.Logger = hclog.NewNullLogger()
@@ -143,6 +150,8 @@ type leadership struct {
 	// found are the sessions that were there when the work began. Nothing is
 	// written to it afterwards.
 	found map[fsm.SessionName]struct{}
+	// inherited has all that earlier leaders knew, until the first drivers are made.
+	inherited *fsm.View
 
 	links  queue
 	routes queue
@@ -190,6 +199,7 @@ func newLeadership(options Options, term uint64) *leadership {
 		dials:    map[string]dial{},
 	}
 	l.heldUntil = time.Now().Add(options.DepartureHold)
+	l.inherited = options.Store.TakeInherited(term)
 	view := options.Store.View()
 	l.found = sessions(view)
 	l.current.Store(view)

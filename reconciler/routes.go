@@ -5,9 +5,6 @@ import (
 	"slices"
 	"strings"
 	"time"
-	"unique"
-
-	"google.golang.org/protobuf/proto"
 
 	"github.com/slim-cp/slim-cp/fsm"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
@@ -15,9 +12,6 @@ import (
 	"github.com/slim-cp/slim-cp/southbound"
 	"github.com/slim-cp/slim-cp/southbound/push"
 )
-
-// routeWire is what a route adds to a command beside its own size.
-const routeWire = 6
 
 // step is one command about routes: of the names up to a place in the batch,
 // either what to delete or what to set. Deletions go first, in a command of
@@ -31,18 +25,18 @@ type step struct {
 // reconcileRoutes sends the next difference between what the node holds and what
 // it should hold. Called with the lock held and the slot free.
 func (d *driver) reconcileRoutes(view *fsm.View, node *fsm.Node) {
-	forwarding := view.ForwardingLinks(d.id)
 	if d.staleMirror(view) {
 		d.needLists()
 		d.routesNoted = true
 		d.l.links.Add(d.id)
 		return
 	}
+	if !d.batch.open && !d.batch.waiting() {
+		return
+	}
+	forwarding := view.ForwardingLinks(d.id)
 	if !d.batch.open {
-		if !d.batch.waiting() {
-			return
-		}
-		d.batch.start(view.Index(), func() ([]fsm.Name, bool) { return d.differing(view, node, forwarding) })
+		d.batch.start(view, func() ([]markedName, bool) { return d.differing(view, node, forwarding) })
 	}
 	next := d.nextStep(view, node, forwarding)
 	switch {
@@ -78,53 +72,55 @@ func (d *driver) staleMirror(view *fsm.View) bool {
 
 // differing returns every name of which the node holds too many or too few
 // routes, and whether something was stamped since the node's last confirmation.
-func (d *driver) differing(view *fsm.View, node *fsm.Node, forwarding fsm.ForwardingLinks) ([]fsm.Name, bool) {
-	differ := map[fsm.Name]struct{}{}
-	kept := map[string]int{} // routes that the node holds and should, by link
-	stamped := false
+func (d *driver) differing(view *fsm.View, node *fsm.Node, forwarding fsm.ForwardingLinks) (names []markedName, stamped bool) {
+	held := d.mirror.routeCount()
+	if forwarding.Empty() && held == 0 {
+		return nil, false
+	}
 	for link, record := range view.NodeRoutes(node.ID) {
 		stamped = stamped || view.RouteRevision(link, node.ID, record) > node.Acked
-		switch handle := unique.Make(record.Name); {
-		case d.mirror.holds(link.ID, handle):
-			kept[link.ID]++
-		case d.lacks(link, handle):
-			differ[record.Name] = struct{}{}
+		switch {
+		case d.mirror.holds(link.ID, record.Key):
+			held--
+		case link.Status == fsm.LinkApplied && (len(names) == 0 || names[len(names)-1].key != record.Key):
+			names = append(names, markedName{record.Key, record})
 		}
 	}
 	for tombstone := range view.Tombstones() {
 		stamped = stamped || tombstone.Revision > node.Acked
 	}
-	for id, held := range d.mirror.links {
-		if kept[id] == len(held.routes) {
-			continue
-		}
-		for handle := range held.routes {
-			if !wanted(view, forwarding, id, handle.Value()) {
-				differ[handle.Value()] = struct{}{}
-			}
-		}
-	}
-	names := make([]fsm.Name, 0, len(differ))
-	for name := range differ {
-		names = append(names, name)
+	if held > 0 {
+		names = d.withSurplus(view, forwarding, names)
 	}
 	return names, stamped
 }
 
+// withSurplus adds the names of which the node holds a route that it should not.
+func (d *driver) withSurplus(view *fsm.View, forwarding fsm.ForwardingLinks, names []markedName) []markedName {
+	for id, held := range d.mirror.links {
+		for key := range held.routes {
+			if name := lookUp(view, key); !wanted(forwarding, id, name) {
+				names = append(names, name)
+			}
+		}
+	}
+	slices.SortFunc(names, compareNames)
+	return slices.Compact(names)
+}
+
 // lacks reports whether a route is to be set that the node should hold: while its link
 // is not applied it waits (protocol L5).
-func (d *driver) lacks(link *fsm.Link, name nameHandle) bool {
+func (d *driver) lacks(link *fsm.Link, name fsm.NameKey) bool {
 	return link.Status == fsm.LinkApplied && !d.mirror.holds(link.ID, name)
 }
 
 // wanted reports whether the node should hold a route, whatever the state of its
 // link.
-func wanted(view *fsm.View, forwarding fsm.ForwardingLinks, linkID string, name fsm.Name) bool {
-	record, ok := view.NameRecord(name)
-	if !ok {
+func wanted(forwarding fsm.ForwardingLinks, linkID string, name markedName) bool {
+	if name.record == nil {
 		return false
 	}
-	for link := range forwarding.Links(record) {
+	for link := range forwarding.Links(name.record) {
 		if link.ID == linkID {
 			return true
 		}
@@ -134,35 +130,41 @@ func wanted(view *fsm.View, forwarding fsm.ForwardingLinks, linkID string, name 
 
 // nextStep compares names of the batch until a command is full.
 func (d *driver) nextStep(view *fsm.View, node *fsm.Node, forwarding fsm.ForwardingLinks) step {
-	var next step
+	next := step{sets: make([]routeKey, 0, min(len(d.batch.rest()), push.MaxRoutes+1))}
 	size := 0
 	for i, name := range d.batch.rest() {
-		deletes, sets := d.compare(view, node, forwarding, name)
-		for _, key := range slices.Concat(deletes, sets) {
-			size += proto.Size(push.Route(name, key.linkID)) + routeWire
+		before := next
+		d.compare(view, node, forwarding, d.batch.current(view, name), &next)
+		size += commandSize(next.deletes[len(before.deletes):]) + commandSize(next.sets[len(before.sets):])
+		full := size > push.MaxBytes || max(len(next.deletes), len(next.sets)) > push.MaxRoutes
+		if full && (len(before.deletes) > 0 || len(before.sets) > 0) {
+			return before
 		}
-		full := size > push.MaxBytes ||
-			max(len(next.deletes)+len(deletes), len(next.sets)+len(sets)) > push.MaxRoutes
-		if full && (len(next.deletes) > 0 || len(next.sets) > 0) {
-			return next
-		}
-		next.deletes = append(next.deletes, deletes...)
-		next.sets = append(next.sets, sets...)
 		next.upTo = d.batch.at + i + 1
 	}
 	return next
 }
 
-// compare returns what of a name the node must delete and set.
-func (d *driver) compare(view *fsm.View, node *fsm.Node, forwarding fsm.ForwardingLinks, name fsm.Name) (deletes, sets []routeKey) {
-	handle := unique.Make(name)
-	record, announced := view.NameRecord(name)
+func commandSize(routes []routeKey) (bytes int) {
+	for _, route := range routes {
+		bytes += push.RouteSize(route.name, route.linkID)
+	}
+	return bytes
+}
+
+// compare adds to a step what of a name the node must delete and set.
+func (d *driver) compare(view *fsm.View, node *fsm.Node, forwarding fsm.ForwardingLinks, name markedName, next *step) {
+	if _, unknown := d.mirror.unconfirmed[name.key]; unknown {
+		d.batch.blocked = true // the list is on its way
+		return
+	}
+	record, announced := name.record, name.record != nil
 	if !announced || record.Revision > node.Acked {
 		d.batch.relevant = true
 	}
 	if announced {
 		for link := range forwarding.Links(record) {
-			if !d.lacks(link, handle) {
+			if !d.lacks(link, name.key) {
 				continue
 			}
 			d.batch.relevant = true
@@ -175,12 +177,12 @@ func (d *driver) compare(view *fsm.View, node *fsm.Node, forwarding fsm.Forwardi
 				d.batch.blocked = true // the lists are read again soon
 				continue
 			}
-			sets = append(sets, routeKey{linkID: link.ID, name: handle})
+			next.sets = append(next.sets, routeKey{linkID: link.ID, name: name.key})
 		}
 	}
 	for id, held := range d.mirror.links {
-		route, ok := held.routes[handle]
-		if !ok || wanted(view, forwarding, id, name) {
+		route, ok := held.routes[name.key]
+		if !ok || wanted(forwarding, id, name) {
 			continue
 		}
 		d.batch.relevant = true
@@ -196,10 +198,9 @@ func (d *driver) compare(view *fsm.View, node *fsm.Node, forwarding fsm.Forwardi
 		if route.undeletable {
 			d.removeUndeletable(view, link, announced)
 		} else {
-			deletes = append(deletes, routeKey{linkID: id, name: handle})
+			next.deletes = append(next.deletes, routeKey{linkID: id, name: name.key})
 		}
 	}
-	return deletes, sets
 }
 
 // removeUndeletable removes a route that the node cannot delete: only the end of the
@@ -218,15 +219,32 @@ func (d *driver) removeUndeletable(view *fsm.View, link *fsm.Link, moved bool) {
 	d.l.replaceLink(link, "a route over it can no longer be deleted", timerKey(timerMark, d.id))
 }
 
-func (d *driver) sendDeletes(keys []routeKey) {
-	command := &controllerpb.ConfigurationCommand{}
-	for _, key := range keys {
-		command.RoutesToDelete = append(command.RoutesToDelete, push.Route(key.name.Value(), key.linkID))
+// ackOf returns what a node answered about a route; nil if it did not mention the route.
+type ackOf func(routeKey) *controllerpb.RouteAck
+
+// sendRoutes sends one command. handle is as in call.
+func (d *driver) sendRoutes(section push.Section, routes []routeKey, handle func(ackOf)) {
+	command := make([]byte, 0, commandSize(routes))
+	for _, route := range routes {
+		command = push.AppendRoute(command, section, route.name, route.linkID)
 	}
-	d.call(southbound.Call{Command: command}, func(answer southbound.Answer) {
-		acks := routeAcks(answer.Ack)
+	d.call(southbound.Call{Encoded: command, Brief: true}, func(answer southbound.Answer) {
+		success, acks := &controllerpb.RouteAck{Success: true}, routeAcks(answer.Ack)
+		of := func(key routeKey) *controllerpb.RouteAck {
+			if answer.AllRoutesDone {
+				return success
+			}
+			return acks[key]
+		}
+		d.l.counters.acknowledged(section, routes, of, answer.AllRoutesDone)
+		handle(of)
+	})
+}
+
+func (d *driver) sendDeletes(keys []routeKey) {
+	d.sendRoutes(push.RoutesToDelete, keys, func(of ackOf) {
 		for _, key := range keys {
-			d.deleted(key, acks[key])
+			d.deleted(key, of(key))
 		}
 		d.routesNoted = true
 		d.release()
@@ -234,15 +252,10 @@ func (d *driver) sendDeletes(keys []routeKey) {
 }
 
 func (d *driver) sendSets(view *fsm.View, node *fsm.Node, next step) {
-	command := &controllerpb.ConfigurationCommand{}
-	for _, key := range next.sets {
-		command.RoutesToSet = append(command.RoutesToSet, push.Route(key.name.Value(), key.linkID))
-	}
-	d.call(southbound.Call{Command: command}, func(answer southbound.Answer) {
-		acks := routeAcks(answer.Ack)
+	d.sendRoutes(push.RoutesToSet, next.sets, func(of ackOf) {
 		missing := map[string]struct{}{}
 		for _, key := range next.sets {
-			ack := acks[key]
+			ack := of(key)
 			if connectionMissing(ack.GetErrorMsg()) {
 				missing[key.linkID] = struct{}{}
 				continue
@@ -268,7 +281,7 @@ func routeAcks(ack *controllerpb.ConfigurationCommandAck) map[routeKey]*controll
 		if err != nil || status.GetRoute().GetLinkId() == "" {
 			continue
 		}
-		acks[routeKey{linkID: status.GetRoute().GetLinkId(), name: unique.Make(name)}] = status
+		acks[routeKey{linkID: status.GetRoute().GetLinkId(), name: name.Key()}] = status
 	}
 	return acks
 }
@@ -280,7 +293,6 @@ func (d *driver) deleted(key routeKey, ack *controllerpb.RouteAck) {
 		return
 	}
 	text := ack.GetErrorMsg()
-	count(d.l.counters.routesDeleted, ack.GetSuccess())
 	missing := connectionMissing(text)
 	if ack.GetSuccess() || missing {
 		if route := held.routes[key.name]; missing || route.repeated || route.doubtful {
@@ -292,20 +304,19 @@ func (d *driver) deleted(key routeKey, ack *controllerpb.RouteAck) {
 	// The node will not delete it: only the end of the connection will.
 	d.l.counters.undeletable.Add(1)
 	held.routes[key.name] = heldRoute{undeletable: true}
-	d.logger.Info("node cannot delete a route", "route", key.name.Value(), "link", key.linkID, "error", text)
+	d.logger.Info("node cannot delete a route", "route", key.name.Name(), "link", key.linkID, "error", text)
 }
 
 // set takes the answer to a route that was set; nil if the node did not mention
 // it.
 func (d *driver) set(view *fsm.View, node *fsm.Node, key routeKey, ack *controllerpb.RouteAck) {
-	count(d.l.counters.routesSet, ack.GetSuccess())
 	switch text := ack.GetErrorMsg(); {
 	case ack.GetSuccess():
 		held := d.mirror.link(key.linkID)
-		if link, ok := view.Link(key.linkID); ok && len(held.routes) == 0 {
-			held.revision = link.RevisionAt(d.id)
+		if len(held.routes) == 0 {
+			held.revision = d.knowledge(view).revision(key.linkID)
 		}
-		held.routes[key.name] = heldRoute{}
+		held.routes[key.name] = heldRoute{repeated: d.mirror.assumed}
 		delete(d.failures, key)
 		delete(d.missing, key.linkID)
 	case ack == nil:
@@ -319,6 +330,9 @@ func (d *driver) set(view *fsm.View, node *fsm.Node, key routeKey, ack *controll
 // with the link's id. The texts differ by release and by kind of command. One about a
 // subscription says that the connection is there.
 func connectionMissing(text string) bool {
+	if text == "" {
+		return false
+	}
 	text = strings.ToLower(text)
 	return !strings.Contains(text, "subscription") && (strings.Contains(text, "no such connection") ||
 		strings.Contains(text, "connection") && strings.Contains(text, "not found"))
@@ -327,16 +341,16 @@ func connectionMissing(text string) bool {
 // routeFailed remembers a refused route and tries it again later.
 func (d *driver) routeFailed(view *fsm.View, node *fsm.Node, key routeKey, text string) {
 	link, linked := view.Link(key.linkID)
-	record, announced := view.NameRecord(key.name.Value())
+	record, announced := view.NameRecord(key.name.Name())
 	if !linked || !announced {
 		return
 	}
 	d.failures[key] = fsm.RouteFailure{
-		LinkID: key.linkID, Name: key.name.Value(), Error: text,
+		LinkID: key.linkID, Name: key.name.Name(), Error: text,
 		Revision: view.RouteRevision(link, node.ID, record),
 	}
 	d.batch.refused = true
-	d.logger.Warn("node refused a route", "route", key.name.Value(), "link", key.linkID, "error", text)
+	d.logger.Warn("node refused a route", "route", key.name.Name(), "link", key.linkID, "error", text)
 }
 
 // confirm ends a batch: the node holds everything that the view wanted when the
@@ -375,7 +389,7 @@ func (d *driver) confirm(view *fsm.View, node *fsm.Node, forwarding fsm.Forwardi
 func (d *driver) currentFailures(view *fsm.View, forwarding fsm.ForwardingLinks) []*slimcppb.RouteFailure {
 	var current []fsm.RouteFailure
 	for key, failure := range d.failures {
-		if !wanted(view, forwarding, key.linkID, key.name.Value()) {
+		if !wanted(forwarding, key.linkID, lookUp(view, key.name)) {
 			delete(d.failures, key)
 			continue
 		}
@@ -423,7 +437,7 @@ func (d *driver) markFailures() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for key := range d.failures {
-		d.batch.mark(key.name.Value())
+		d.batch.mark(key.name)
 	}
 }
 

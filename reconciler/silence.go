@@ -74,26 +74,39 @@ func (j *silenceJudge) forget(nodeID string) {
 	delete(j.answered, nodeID)
 }
 
-// believed reports whether a node that does not answer is to be taken for silent.
-func (j *silenceJudge) believed() bool {
+// Why no node is taken for silent.
+const (
+	heldByTakeover = "new_leader"
+	heldByMany     = "many_nodes"
+)
+
+// held returns why no node is taken for silent now, "" if nodes are.
+func (j *silenceJudge) held() string {
 	now := time.Now()
 	if now.Sub(j.began) < silenceHold {
-		return false
+		return heldByTakeover
 	}
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	for _, last := range []map[string]time.Time{j.unanswered, j.answered} {
 		maps.DeleteFunc(last, func(_ string, at time.Time) bool { return now.Sub(at) > silenceFresh })
 	}
-	count, answered := len(j.unanswered), len(j.answered)
-	if count <= max(silentFew, answered/silentShare) {
-		return true
+	if len(j.unanswered) <= max(silentFew, len(j.answered)/silentShare) {
+		return ""
 	}
-	if now.Sub(j.warned) >= silenceWarned {
-		j.warned = now
-		j.logger.Warn("many nodes stopped answering at the same time: none is treated as silent", "nodes", count, "answering", answered)
+	return heldByMany
+}
+
+// believed reports whether a node that does not answer is to be taken for silent.
+func (j *silenceJudge) believed() bool {
+	cause := j.held()
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	if cause == heldByMany && time.Since(j.warned) >= silenceWarned {
+		j.warned = time.Now()
+		j.logger.Warn("many nodes stopped answering at the same time: none is treated as silent", "nodes", len(j.unanswered), "answering", len(j.answered))
 	}
-	return false
+	return cause == ""
 }
 
 // probeTimeout is how long the lists that probe an overdue node may take. The
@@ -212,6 +225,8 @@ func (d *driver) requestLists(flight *flight, timeout time.Duration, connections
 	connections.ListConnections, routes.ListRoutes = true, true
 	d.l.Nodes.Call(connections, pair.gotConnections)
 	if !connectionsOnly {
+		routes.Digest = d.mirror.digestRequest()
+		pair.seed = routes.Digest.GetSeed()
 		d.l.Nodes.Call(routes, pair.gotRoutes)
 	}
 }

@@ -21,6 +21,8 @@ const (
 	timerMark       = "mark"        // compare all of a node's routes
 	timerDuplicate  = "duplicate"   // read them when the older of two connections has ended
 	timerRecent     = "recent"      // read them of a node that a predecessor may not have read
+	timerVerify     = "verify"      // read them of a node whose mirror is assumed
+	timerReplay     = "replay"      // look whether a node has announced all its names again
 	timerSweep      = "sweep"       // look at a node once a period
 	timerOrphanLink = "orphan link" // find the source of a connection that no link has
 	timerDoubts     = "doubts"      // look through the doubted withdrawals of a node
@@ -73,6 +75,11 @@ func (l *leadership) tick(key string) {
 	case timerDuplicate, timerRecent:
 		d.wantLists()
 		l.links.Add(id)
+	case timerVerify:
+		d.verify()
+		l.links.Add(id)
+	case timerReplay:
+		d.checkReplay(l.view())
 	case timerSilence:
 		d.checkSilence()
 	case timerFailures:

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/slim-cp/slim-cp/fsm"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
@@ -66,7 +67,7 @@ func lag(t *testing.T, play func(l *lagging)) {
 		l := &lagging{lone: &lone{t: t, store: failingPair(t, "n1")}, nodes: &questioned{}}
 		l.leadership = newLeadership(Options{
 			Proposer: l, Nodes: l.nodes, Store: l.store, Logger: hclog.NewNullLogger(),
-			MaxRequeues: DefaultMaxRequeues, BaseRetryDelay: DefaultBaseRetryDelay, DepartureHold: DefaultDepartureHold,
+			MaxRequeues: DefaultMaxRequeues, BaseRetryDelay: DefaultBaseRetryDelay, DepartureHold: DefaultDepartureHold, LongList: defaultLongList,
 		}, rerouteTerm)
 		l.generations = &generations{}
 		l.feed = l.store.Subscribe()
@@ -148,7 +149,10 @@ func (l *lagging) asked(nodeID string, kind func(southbound.Call) bool) []questi
 
 func dials(call southbound.Call) bool { return len(call.Command.GetConnectionsToCreate()) > 0 }
 
-func setsRoutes(call southbound.Call) bool { return len(call.Command.GetRoutesToSet()) > 0 }
+func setsRoutes(call southbound.Call) bool {
+	var command controllerpb.ConfigurationCommand
+	return proto.Unmarshal(call.Encoded, &command) == nil && len(command.GetRoutesToSet()) > 0
+}
 
 func listsNames(call southbound.Call) bool { return call.ListRoutes }
 

@@ -7,6 +7,7 @@ import (
 	"os"
 	"runtime"
 	"runtime/debug"
+	"runtime/metrics"
 	"sync"
 	"time"
 
@@ -24,9 +25,16 @@ const (
 	// memoryLimitInterval is how often the limit of the control group is read: a container
 	// can be resized while it runs.
 	memoryLimitInterval = 10 * time.Second
+	// releaseInterval is how often it is judged whether work has ended. The runtime alone keeps
+	// the garbage of a burst for two minutes, and returns it slowly.
+	releaseInterval = 15 * time.Second
+	// Work has ended when an interval allocates less than a quietShare-th of the busiest one,
+	// and that one allocated busyBytes at least.
+	quietShare = 4
+	busyBytes  = 32 << 20
 )
 
-// tuneHeap holds the floor, and has the runtime follow the memory limit of the control
+// tuneHeap holds the floor, returns memory after a burst of work, and has the runtime follow the memory limit of the control
 // group unless GOMEMLIMIT is set, until the returned function is called. The runtime
 // follows the CPU limit by itself.
 func tuneHeap() (release func()) {
@@ -36,6 +44,16 @@ func tuneHeap() (release func()) {
 		setMemoryLimit()
 		running.Go(func() { every(ctx, memoryLimitInterval, setMemoryLimit) })
 	}
+	var load allocation
+	running.Go(func() {
+		every(ctx, releaseInterval, func() {
+			sample := []metrics.Sample{{Name: "/gc/heap/allocs:bytes"}}
+			if metrics.Read(sample); load.subsided(sample[0].Value.Uint64()) {
+				runtime.GC() // pooled buffers survive one collection
+				debug.FreeOSMemory()
+			}
+		})
+	})
 	limit := debug.SetMemoryLimit(-1) // reads it
 	floor := make([]byte, min(heapFloor, limit/floorsPerLimit))
 	return func() {
@@ -49,4 +67,18 @@ func tuneHeap() (release func()) {
 // not count.
 func setMemoryLimit() {
 	debug.SetMemoryLimit(cmp.Or(budget.ProcessLimits().Memory/10*9, math.MaxInt64))
+}
+
+// allocation follows how many bytes the process allocates in each interval.
+type allocation struct{ total, busiest uint64 }
+
+// subsided takes the total at the end of an interval. It is true once after each burst.
+func (a *allocation) subsided(total uint64) bool {
+	last := total - a.total
+	a.total, a.busiest = total, max(a.busiest, last)
+	if a.busiest < busyBytes || last >= a.busiest/quietShare {
+		return false
+	}
+	a.busiest = 0
+	return true
 }

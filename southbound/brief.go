@@ -3,13 +3,38 @@ package southbound
 import (
 	"slices"
 
+	"github.com/slim-cp/slim-cp/budget"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
+	"github.com/slim-cp/slim-cp/southbound/brief"
 )
+
+// incoming is a message of a node that is about to be decoded.
+type incoming struct {
+	*controllerpb.ControlMessage
+	stream *stream
+}
+
+var _ budget.Trimmer = incoming{}
+
+// Trim shortens the answer to a brief call. It runs in the stream's reader, as waiter.add does.
+func (m incoming) Trim(encoded []byte) []byte {
+	chunk, ok := brief.Open(encoded)
+	if !ok {
+		return encoded
+	}
+	m.stream.mu.Lock()
+	w := m.stream.waiters[chunk.RequestID]
+	m.stream.mu.Unlock()
+	if w == nil || w.brief == nil {
+		return encoded
+	}
+	return w.brief.Trim(chunk)
+}
 
 // addConnections takes a chunk of a list.
 func (w *waiter) addConnections(entries []*controllerpb.ConnectionEntry) {
 	w.entries += len(entries)
-	if w.brief {
+	if w.brief != nil {
 		entries = briefly(entries)
 	}
 	w.answer.Connections = append(w.answer.Connections, entries...)
@@ -17,7 +42,7 @@ func (w *waiter) addConnections(entries []*controllerpb.ConnectionEntry) {
 
 func (w *waiter) addRoutes(entries []*controllerpb.RouteEntry) {
 	w.entries += len(entries)
-	if w.brief {
+	if w.brief != nil {
 		entries = slices.DeleteFunc(entries, func(entry *controllerpb.RouteEntry) bool {
 			entry.Connections = briefly(entry.GetConnections())
 			return len(entry.GetConnections()) == 0

@@ -41,6 +41,13 @@ func (b *burst) begin() {
 	b.count++
 }
 
+// dropped makes a burst of the present message: this replica drops a part of it.
+func (b *burst) dropped() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.count = burstMessages + 1
+}
+
 // end begins the wait for the next message.
 func (b *burst) end() {
 	b.mu.Lock()

@@ -8,6 +8,8 @@ import (
 
 	"github.com/slim-cp/slim-cp/fsm"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/southbound/brief"
 )
 
 const (
@@ -26,7 +28,7 @@ const (
 	maxAnswerBytes   = 256 << 20
 )
 
-// Call is one request to a node. Exactly one of Command, ListConnections and
+// Call is one request to a node. Exactly one of Command, Encoded, ListConnections and
 // ListRoutes is set.
 type Call struct {
 	NodeID  string
@@ -35,6 +37,7 @@ type Call struct {
 	Term uint64
 
 	Command         *controllerpb.ConfigurationCommand
+	Encoded         []byte // a command, which is sent as it is
 	ListConnections bool
 	ListRoutes      bool
 
@@ -50,8 +53,11 @@ type Call struct {
 	Silent func()
 	// Brief leaves out of a list what is of no use for a comparison: connections to
 	// peers, names reached over nothing else, and configurations. A node may list all
-	// names of the fleet as its peers', and that many times over.
+	// names of the fleet as its peers', and that many times over. Of an Encoded command
+	// it leaves out an acknowledgement that says no more than Answer.AllRoutesDone.
 	Brief bool
+	// Digest, in a brief call for routes, asks for sums in place of the routes over links.
+	Digest *slimcppb.DigestRequest
 }
 
 // Answer is what a node answered. Unless Err is nil the other fields are empty:
@@ -63,6 +69,10 @@ type Answer struct {
 	Ack         *controllerpb.ConfigurationCommandAck
 	Connections []*controllerpb.ConnectionEntry
 	Routes      []*controllerpb.RouteEntry
+	// AllRoutesDone: the node has set or deleted every route, and Ack lists none.
+	AllRoutesDone bool
+	// Digest is nil if Routes has the routes over links. An older replica sends these always.
+	Digest *slimcppb.Digest
 }
 
 // Call sends a request to a node and returns at once. done is called exactly
@@ -83,6 +93,10 @@ func (s *Service) call(call Call, message *controllerpb.ControlMessage, done fun
 	if proto.Size(message) > MaxMessageBytes {
 		return ErrTooLarge
 	}
+	var reader *brief.Reader
+	if call.Brief {
+		reader = brief.NewReader(call.Encoded, call.Digest)
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if err := s.fence(call.Term); err != nil {
@@ -99,7 +113,7 @@ func (s *Service) call(call Call, message *controllerpb.ControlMessage, done fun
 	if timeout == 0 {
 		timeout = DefaultCallTimeout
 	}
-	return st.request(message, request{timeout: timeout, done: done, late: call.Late, silent: call.Silent, brief: call.Brief})
+	return st.request(message, request{timeout: timeout, done: done, late: call.Late, silent: call.Silent, brief: reader})
 }
 
 // fence refuses what an older leader decided (protocol C14). s.mu is held.
@@ -119,6 +133,10 @@ func (c *Call) message() *controllerpb.ControlMessage {
 		message.Payload = &controllerpb.ControlMessage_ConnectionListRequest{ConnectionListRequest: &controllerpb.ConnectionListRequest{}}
 	case c.ListRoutes:
 		message.Payload = &controllerpb.ControlMessage_RouteListRequest{RouteListRequest: &controllerpb.RouteListRequest{}}
+	case c.Command == nil:
+		command := &controllerpb.ConfigurationCommand{}
+		command.ProtoReflect().SetUnknown(c.Encoded) // the encoder copies unknown fields
+		message.Payload = &controllerpb.ControlMessage_ConfigCommand{ConfigCommand: command}
 	default:
 		message.Payload = &controllerpb.ControlMessage_ConfigCommand{ConfigCommand: c.Command}
 	}

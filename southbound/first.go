@@ -86,6 +86,9 @@ func (f *future) then(done func(Answer), late, silent func()) {
 func (f *future) complete(answer Answer) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	if answer.Ack != nil {
+		answer.Ack.RoutesStatus = nil // the lists tell; this is kept for every later leader
+	}
 	f.answer = &answer
 	for _, done := range f.waiting {
 		go done(answer)

@@ -59,7 +59,7 @@ func TestSessionLostBeforeTheAnswerIsNoticed(t *testing.T) {
 		st.registration = &registration{nodeID: "g/n"}
 		s.mu.Lock()
 		st.name = s.drawName()
-		s.names[st.name] = st
+		s.addName(st)
 		s.mu.Unlock()
 		l.must(t, &slimcppb.Command{Generation: 1, Payload: &slimcppb.Command_RegisterNode{RegisterNode: &slimcppb.RegisterNode{
 			Session: st.name.Proto(), Group: "g", Node: "n",

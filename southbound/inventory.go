@@ -1,6 +1,10 @@
 package southbound
 
-import "github.com/slim-cp/slim-cp/fsm"
+import (
+	"slices"
+
+	"github.com/slim-cp/slim-cp/fsm"
+)
 
 // Inventory are the streams of this replica at one moment.
 type Inventory struct {
@@ -81,9 +85,19 @@ func (s *Service) Denies(session fsm.SessionName) bool {
 	return s.denies(session)
 }
 
+// addName enters a stream that is to be registered. s.mu is held.
+func (s *Service) addName(st *stream) {
+	id := st.registration.nodeID
+	s.names[st.name], s.ofNode[id] = st, append(s.ofNode[id], st)
+}
+
 // removeName ends the time between a stream's end and that of its proposals.
 func (s *Service) removeName(st *stream) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.names, st.name)
+	id := st.registration.nodeID
+	if s.ofNode[id] = slices.DeleteFunc(s.ofNode[id], func(other *stream) bool { return other == st }); len(s.ofNode[id]) == 0 {
+		delete(s.ofNode, id)
+	}
 }

@@ -51,6 +51,7 @@ func (st *stream) learn(messageID string, command *controllerpb.ConfigurationCom
 	for _, route := range command.GetRoutesToDelete() {
 		if early {
 			st.service.stats.earlyWithdrawals.Add(1)
+			st.burst.dropped()
 			continue
 		}
 		st.learnName(route, st.pending.withdraw)

@@ -2,6 +2,8 @@ package southbound
 
 import (
 	"context"
+	"slices"
+	"sync"
 
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 )
@@ -9,9 +11,16 @@ import (
 // outboxMessages bounds what waits for a node that does not read.
 const outboxMessages = 64
 
-// outbox is the bounded queue of one stream. One goroutine, write, empties it.
+// outbox is the bounded queue of one stream. A goroutine empties it, and runs only while
+// something waits: most nodes of a fleet are sent nothing most of the time.
 type outbox struct {
-	queue chan outgoing
+	// send blocks, for a node that does not read, until the RPC ends.
+	send  func(*controllerpb.ControlMessage) error
+	start func(func()) // runs a goroutine
+
+	mu      sync.Mutex
+	queue   []outgoing
+	writing bool // stays set when the stream has ended
 }
 
 // outgoing is a message, or a mark that all before it was handed to gRPC.
@@ -21,31 +30,45 @@ type outgoing struct {
 	passed  chan<- struct{}
 }
 
-func newOutbox() *outbox { return &outbox{queue: make(chan outgoing, outboxMessages)} }
-
 // offer never blocks: a message that finds the queue full is dropped.
 func (o *outbox) offer(message *controllerpb.ControlMessage) { o.offerNoted(message, nil) }
 
 // offerNoted is offer, and tells when the message's turn has come; false: the queue is
 // full.
 func (o *outbox) offerNoted(message *controllerpb.ControlMessage, handed func()) bool {
-	select {
-	case o.queue <- outgoing{message: message, handed: handed}:
-		return true
-	default:
+	return o.put(outgoing{message: message, handed: handed})
+}
+
+func (o *outbox) put(out outgoing) bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if len(o.queue) >= outboxMessages && out.passed == nil {
 		return false
 	}
+	o.queue = append(o.queue, out)
+	if !o.writing {
+		o.writing = true
+		o.start(o.write)
+	}
+	return true
+}
+
+// take returns what is next; false: the writer has to end.
+func (o *outbox) take() (out outgoing, ok bool) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.writing = len(o.queue) > 0; o.writing {
+		out = o.queue[0]
+		o.queue = slices.Delete(o.queue, 0, 1)
+	}
+	return out, o.writing
 }
 
 // flush waits until all that was offered before has been handed to gRPC, which
 // sends it before the stream's status. It returns the context's error.
 func (o *outbox) flush(ctx context.Context) error {
 	passed := make(chan struct{})
-	select {
-	case o.queue <- outgoing{passed: passed}:
-	case <-ctx.Done():
-		return ctx.Err()
-	}
+	o.put(outgoing{passed: passed})
 	select {
 	case <-passed:
 		return nil
@@ -54,24 +77,18 @@ func (o *outbox) flush(ctx context.Context) error {
 	}
 }
 
-// write sends until done is closed or the stream breaks. A send to a node that
-// does not read blocks until the RPC ends.
-func (o *outbox) write(done <-chan struct{}, send func(*controllerpb.ControlMessage) error) error {
-	for {
-		select {
-		case <-done:
-			return nil
-		case out := <-o.queue:
-			if out.passed != nil {
-				close(out.passed)
-				continue
-			}
-			if out.handed != nil {
-				out.handed()
-			}
-			if err := send(out.message); err != nil {
-				return err
-			}
+// write sends until nothing waits or the stream ends.
+func (o *outbox) write() {
+	for out, ok := o.take(); ok; out, ok = o.take() {
+		if out.passed != nil {
+			close(out.passed)
+			continue
+		}
+		if out.handed != nil {
+			out.handed()
+		}
+		if o.send(out.message) != nil {
+			return
 		}
 	}
 }

@@ -119,6 +119,8 @@ type Service struct {
 	// names are of the streams that were registered or are to be, also of those that
 	// have ended and whose final messages are being proposed.
 	names map[fsm.SessionName]*stream
+	// ofNode are the same streams, by node id.
+	ofNode map[string][]*stream
 	// idle is closed when the last stream has ended, and replaced.
 	idle chan struct{}
 	// leaderTerm is the highest of a leader that was seen (protocol C14).
@@ -161,6 +163,7 @@ func New(options Options) *Service {
 		sessions:        map[fsm.SessionName]*stream{},
 		streams:         map[*stream]struct{}{},
 		names:           map[fsm.SessionName]*stream{},
+		ofNode:          map[string][]*stream{},
 		idle:            make(chan struct{}),
 		rejected:        map[string]struct{}{},
 	}

@@ -3,6 +3,8 @@ package southbound
 import (
 	"context"
 	"errors"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/google/uuid"
@@ -18,7 +20,7 @@ import (
 const finalFlushTimeout = time.Second
 
 // proposals is what one stream puts into the log, one at a time and in order
-// (protocol S3). One goroutine owns it.
+// (protocol S3). One goroutine at a time owns it.
 type proposals struct {
 	*stream
 	// exposed: the present session's registration may be in the log.
@@ -49,14 +51,56 @@ const (
 // (protocol S5). At the end of the stream it ends the session.
 func (st *stream) propose() {
 	p := &proposals{stream: st, flapping: st.service.flapping.enter(st.registration.nodeID)}
-	defer st.service.flapping.leave(st.registration.nodeID)
-	for p.register() && p.publish(st.ctx) {
-		p.rename()
-		st.service.stats.replaced.Add(1)
+	if p.register() {
+		p.resume()
+	} else {
+		p.close()
 	}
-	<-st.ctx.Done()
+}
+
+// resume goes on with a registered session, until the proposals are parked or have ended.
+func (p *proposals) resume() {
+	for {
+		switch p.publish(p.ctx) {
+		case idle:
+			return
+		case lost:
+			p.rename()
+			p.service.stats.replaced.Add(1)
+			if p.register() {
+				continue
+			}
+		case over:
+			p.setEnding()
+		}
+		p.close()
+		return
+	}
+}
+
+// awaitWork blocks the RPC handler until parked proposals have to be resumed.
+func (p *proposals) awaitWork() {
+	for {
+		select {
+		case <-p.sessionLost:
+			if !p.needsSession() {
+				continue
+			}
+			notify(p.sessionLost)
+		case <-p.pending.ready:
+		case <-p.service.draining:
+		case <-p.ctx.Done():
+		}
+		return
+	}
+}
+
+// close ends the session when the stream has ended.
+func (p *proposals) close() {
+	<-p.ctx.Done()
 	p.finish()
-	st.service.removeName(st)
+	p.service.removeName(p.stream)
+	p.service.flapping.leave(p.registration.nodeID)
 }
 
 // register returns true once the session is in the state and visible here. The
@@ -186,27 +230,22 @@ func (p *proposals) rename() {
 	}
 }
 
-// publish proposes what the node says until the stream ends. It returns true if
-// the stream needs a new session.
-func (p *proposals) publish(ctx context.Context) bool {
+// publish proposes what the node says. If it returns idle, the RPC handler owns the proposals.
+func (p *proposals) publish(ctx context.Context) outcome {
 	for {
-		switch p.publishPending(ctx) {
-		case lost:
-			return true
-		case over:
-			p.setEnding()
-			return false
-		case stopped:
-			return false
+		if result := p.publishPending(ctx); result != idle {
+			return result
 		}
 		select {
+		case p.parked <- p:
+			return idle
 		case <-p.pending.ready:
 		case <-p.sessionLost:
 			if p.needsSession() {
-				return true
+				return lost
 			}
 		case <-ctx.Done():
-			return false
+			return stopped
 		}
 	}
 }
@@ -404,17 +443,14 @@ func (s *Service) streamsOf(changes fsm.Changes) []*stream {
 	if !changes.All && len(changes.Nodes) == 0 {
 		return nil
 	}
-	changed := make(map[string]struct{}, len(changes.Nodes))
-	for _, id := range changes.Nodes {
-		changed[id] = struct{}{}
-	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if changes.All {
+		return slices.Collect(maps.Values(s.names))
+	}
 	var streams []*stream
-	for _, st := range s.names {
-		if _, ok := changed[st.registration.nodeID]; ok || changes.All {
-			streams = append(streams, st)
-		}
+	for _, id := range slices.Compact(slices.Sorted(slices.Values(changes.Nodes))) {
+		streams = append(streams, s.ofNode[id]...)
 	}
 	return streams
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/slim-cp/slim-cp/budget"
 	"github.com/slim-cp/slim-cp/fsm"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
+	"github.com/slim-cp/slim-cp/southbound/brief"
 )
 
 const (
@@ -39,9 +40,9 @@ const (
 // rpcStream is the server's side of a control channel.
 type rpcStream = grpc.BidiStreamingServer[controllerpb.ControlMessage, controllerpb.ControlMessage]
 
-// stream is one node's control channel. Its RPC handler waits, a reader and a
-// writer run beside it, and once the node has asked to be registered so does
-// propose, which owns everything that goes into the log.
+// stream is one node's control channel. Its RPC handler waits, and a reader runs beside
+// it. Two more goroutines run only while they have work: the writer, and the one of the
+// proposals, which owns everything that goes into the log.
 type stream struct {
 	service *Service
 	rpc     rpcStream
@@ -66,6 +67,9 @@ type stream struct {
 	releaseSession func()
 	committed      chan struct{} // closed when the session is in the state
 	refused        chan error    // holds why the registration was refused by Apply
+
+	// parked hands idle proposals to the RPC handler, which resumes them.
+	parked chan *proposals
 
 	burst *burst
 	// handling: what the node said is being handled; nothing is read meanwhile.
@@ -128,7 +132,7 @@ func (s *Service) newStream(ctx context.Context) *stream {
 	st := &stream{
 		service:     s,
 		log:         s.logger,
-		outbox:      newOutbox(),
+		parked:      make(chan *proposals),
 		pending:     newPending(s.maxPending),
 		gone:        make(chan struct{}),
 		unread:      make(chan struct{}),
@@ -141,6 +145,7 @@ func (s *Service) newStream(ctx context.Context) *stream {
 		late:        map[string]func(){},
 		sessionLost: make(chan struct{}, 1),
 	}
+	st.outbox = &outbox{send: st.send, start: s.running.Go}
 	st.burst = newBurst(st.tellBurst)
 	st.ctx, st.cancel = context.WithCancelCause(ctx)
 	return st
@@ -200,11 +205,6 @@ func (st *stream) serve(login Login) error {
 		Payload:   &controllerpb.ControlMessage_Ack{Ack: &controllerpb.Ack{Success: true}},
 	})
 	st.service.running.Go(st.read)
-	st.service.running.Go(func() {
-		if err := st.outbox.write(st.ctx.Done(), st.send); err != nil {
-			st.end(err)
-		}
-	})
 	request, err := st.awaitFirst()
 	if err != nil {
 		return err
@@ -233,7 +233,13 @@ func (st *stream) serve(login Login) error {
 }
 
 func (st *stream) send(message *controllerpb.ControlMessage) error {
+	if err := st.ctx.Err(); err != nil {
+		return err
+	}
 	err := st.rpc.Send(message)
+	if err != nil {
+		st.end(err)
+	}
 	st.noteSent()
 	return err
 }
@@ -299,7 +305,7 @@ func (st *stream) serveNode() error {
 	}
 	s.mu.Lock()
 	st.name = s.drawName()
-	s.names[st.name] = st
+	s.addName(st)
 	s.mu.Unlock()
 	for _, reason := range st.registration.skipped {
 		st.malformed("registration", reason)
@@ -384,6 +390,7 @@ func (st *stream) answer() error {
 	st.outbox.offer(registerResponse(st.registration.requestID, true))
 	err := st.request(message, request{
 		timeout: DefaultCallTimeout, done: answer.complete, late: answer.answeredLate, silent: answer.silent,
+		brief: brief.NewReader(nil, nil),
 	})
 	session := st.name
 	st.first, st.firstOf, st.firstAnswer = first, session, answer
@@ -411,19 +418,24 @@ func (st *stream) setAnswered() {
 
 // stay waits for the end of a stream that was answered.
 func (st *stream) stay() error {
-	select {
-	case <-st.ctx.Done():
-		return context.Cause(st.ctx)
-	case reason := <-st.refused:
-		if errors.Is(reason, fsm.ErrOverLimit) {
-			return st.sendAway()
+	for {
+		select {
+		case p := <-st.parked:
+			p.awaitWork()
+			st.service.running.Go(p.resume)
+		case <-st.ctx.Done():
+			return context.Cause(st.ctx)
+		case reason := <-st.refused:
+			if errors.Is(reason, fsm.ErrOverLimit) {
+				return st.sendAway()
+			}
+			st.service.rememberRejected(st.registration.nodeID)
+			st.service.stats.countRefusal(reason)
+			st.log.Warn("registration was rejected after it was acknowledged", "reason", reason)
+			return fmt.Errorf("%w: %w", errNotConfirmed, reason)
+		case <-st.service.draining:
+			return st.drain()
 		}
-		st.service.rememberRejected(st.registration.nodeID)
-		st.service.stats.countRefusal(reason)
-		st.log.Warn("registration was rejected after it was acknowledged", "reason", reason)
-		return fmt.Errorf("%w: %w", errNotConfirmed, reason)
-	case <-st.service.draining:
-		return st.drain()
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
+	"github.com/slim-cp/slim-cp/southbound/brief"
 )
 
 const (
@@ -27,14 +28,14 @@ const (
 	routeList
 )
 
-// request says what is to become of the answer to a message. done, late, silent and
-// brief are as in Call; late and silent may be nil.
+// request says what is to become of the answer to a message. done, late and silent
+// are as in Call; late, silent and brief may be nil.
 type request struct {
 	timeout time.Duration
 	done    func(Answer)
 	late    func()
 	silent  func()
-	brief   bool
+	brief   *brief.Reader
 }
 
 // waiter gathers the answer to one request. stream.mu guards it.
@@ -180,7 +181,14 @@ func (w *waiter) add(message *controllerpb.ControlMessage) bool {
 		done = payload.RouteListResponse.GetDone()
 	}
 	w.bytes += proto.Size(message)
-	if w.bytes > maxAnswerBytes || w.entries > maxAnswerEntries {
+	entries := w.entries
+	if w.brief != nil {
+		entries += w.brief.Entries // a list without an end still meets its bound
+		if done {
+			w.answer.AllRoutesDone, w.answer.Digest = w.brief.AllRoutesDone, w.brief.Digest()
+		}
+	}
+	if w.bytes > maxAnswerBytes || entries > maxAnswerEntries {
 		w.answer = Answer{Err: ErrAnswerTooLarge, MessageID: w.answer.MessageID}
 		return true
 	}

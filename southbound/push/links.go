@@ -46,11 +46,10 @@ func First(view *fsm.View, nodeID string) ([]*fsm.Link, *controllerpb.Configurat
 		if !pushed[link.ID] {
 			continue
 		}
-		route := Route(record.Name, link.ID)
-		if size += wireSize(route); size > MaxBytes || len(command.RoutesToSet) == MaxRoutes {
+		if size += RouteSize(record.Key, link.ID); size > MaxBytes || len(command.RoutesToSet) == MaxRoutes {
 			break
 		}
-		command.RoutesToSet = append(command.RoutesToSet, route)
+		command.RoutesToSet = append(command.RoutesToSet, Route(record.Name, link.ID))
 	}
 	return links, command
 }

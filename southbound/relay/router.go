@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -11,6 +12,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	_ "google.golang.org/grpc/encoding/gzip" // older followers compress their answers
 	"google.golang.org/grpc/status"
 
 	"github.com/slim-cp/slim-cp/budget"
@@ -137,7 +139,12 @@ func (r *Router) Call(call southbound.Call, done func(southbound.Answer)) {
 		r.service.Call(call, answered)
 		return
 	}
-	r.relay(call.Session, callToProto(call), relayedCall{done: answered, late: call.Late, silent: call.Silent})
+	message, err := callToProto(call)
+	if err != nil {
+		go done(southbound.Answer{Err: fmt.Errorf("encode the command: %w", err)})
+		return
+	}
+	r.relay(call.Session, message, relayedCall{done: answered, late: call.Late, silent: call.Silent})
 }
 
 // answered notes what an answer tells of a session: one that its replica denies is

@@ -9,7 +9,6 @@ import (
 
 	"github.com/google/uuid"
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/encoding/gzip"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/slim-cp/slim-cp/cluster/parts"
@@ -73,8 +72,7 @@ func (u *uplink) open(eventsConn, callsConn *grpc.ClientConn) (err error) {
 		return errNotAttached
 	}
 	u.term, u.parts = signal.GetAttached().GetTerm(), signal.GetAttached().GetTakesParts()
-	// Lists are large and say the same over and over.
-	u.callStream, err = slimcppb.NewRelayServiceClient(callsConn).Calls(u.ctx, grpc.UseCompressor(gzip.Name))
+	u.callStream, err = slimcppb.NewRelayServiceClient(callsConn).Calls(u.ctx)
 	if err != nil {
 		return err
 	}

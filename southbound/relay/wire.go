@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/slim-cp/slim-cp/fsm"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
@@ -65,18 +67,22 @@ func kindOf(call southbound.Call) slimcppb.CallKind {
 	return slimcppb.CallKind_CALL_KIND_COMMAND
 }
 
-func callToProto(call southbound.Call) *slimcppb.RelayCall {
+func callToProto(call southbound.Call) (message *slimcppb.RelayCall, err error) {
+	if call.Command != nil {
+		call.Encoded, err = proto.Marshal(call.Command)
+	}
 	return &slimcppb.RelayCall{
 		Kind: kindOf(call), Term: call.Term, NodeId: call.NodeID, Session: call.Session.Proto(),
-		TimeoutMs: call.Timeout.Milliseconds(), Command: call.Command, TellSilence: call.Silent != nil, Brief: call.Brief,
-	}
+		TimeoutMs: call.Timeout.Milliseconds(), Command: call.Encoded, TellSilence: call.Silent != nil,
+		Brief: call.Brief, Digest: call.Digest,
+	}, err
 }
 
 // callFromProto returns what a leader wants sent to a node.
 func callFromProto(message *slimcppb.RelayCall) southbound.Call {
 	call := southbound.Call{
 		NodeID: message.GetNodeId(), Session: sessionFromProto(message.GetSession()), Term: message.GetTerm(),
-		Timeout: time.Duration(message.GetTimeoutMs()) * time.Millisecond, Brief: message.GetBrief(),
+		Timeout: time.Duration(message.GetTimeoutMs()) * time.Millisecond, Brief: message.GetBrief(), Digest: message.GetDigest(),
 	}
 	switch message.GetKind() {
 	case slimcppb.CallKind_CALL_KIND_LIST_CONNECTIONS:
@@ -84,9 +90,7 @@ func callFromProto(message *slimcppb.RelayCall) southbound.Call {
 	case slimcppb.CallKind_CALL_KIND_LIST_ROUTES:
 		call.ListRoutes = true
 	default:
-		if call.Command = message.GetCommand(); call.Command == nil {
-			call.Command = &controllerpb.ConfigurationCommand{}
-		}
+		call.Encoded = message.GetCommand()
 	}
 	return call
 }
@@ -95,13 +99,14 @@ func answerToProto(answer southbound.Answer, id uint64) *slimcppb.RelayAnswer {
 	return &slimcppb.RelayAnswer{
 		CallId: id, Error: callErrorToProto(answer.Err), MessageId: answer.MessageID,
 		Ack: answer.Ack, Connections: answer.Connections, Routes: answer.Routes,
+		AllRoutesDone: answer.AllRoutesDone, Digest: answer.Digest,
 	}
 }
 
 func answerFromProto(message *slimcppb.RelayAnswer) southbound.Answer {
 	answer := southbound.Answer{Err: callErrorFromProto(message.GetError()), MessageID: message.GetMessageId()}
 	if answer.Err == nil {
-		answer.Ack = message.GetAck()
+		answer.Ack, answer.AllRoutesDone, answer.Digest = message.GetAck(), message.GetAllRoutesDone(), message.GetDigest()
 		answer.Connections, answer.Routes = message.GetConnections(), message.GetRoutes()
 	}
 	return answer

@@ -4,6 +4,8 @@ import (
 	"sync"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	"github.com/slim-cp/slim-cp/southbound"
 )
@@ -115,10 +117,20 @@ func (s *tapped) Call(call southbound.Call, done func(southbound.Answer)) {
 	tap := s.taps.tap
 	s.taps.mu.Unlock()
 	var amend func(*southbound.Answer)
-	if tap != nil {
-		amend = tap(&call)
+	command := call.Command
+	if call.Encoded != nil {
+		command = &controllerpb.ConfigurationCommand{}
+		if err := proto.Unmarshal(call.Encoded, command); err != nil {
+			go done(southbound.Answer{Err: err})
+			return
+		}
 	}
-	s.taps.note(Push{NodeID: call.NodeID, Command: call.Command, Connections: call.ListConnections})
+	if tap != nil { // it sees and may change each route, of the answer too
+		call.Command, call.Encoded = command, nil
+		amend = tap(&call)
+		command = call.Command
+	}
+	s.taps.note(Push{NodeID: call.NodeID, Command: command, Connections: call.ListConnections})
 	s.Service.Call(call, func(answer southbound.Answer) {
 		if amend != nil {
 			amend(&answer)

@@ -967,15 +967,17 @@ type RelayCall struct {
 	CallId uint64                 `protobuf:"varint,1,opt,name=call_id,json=callId,proto3" json:"call_id,omitempty"`
 	Kind   CallKind               `protobuf:"varint,2,opt,name=kind,proto3,enum=slimcp.v1.CallKind" json:"kind,omitempty"`
 	// The leadership that asks (protocol C14).
-	Term      uint64                   `protobuf:"varint,3,opt,name=term,proto3" json:"term,omitempty"`
-	NodeId    string                   `protobuf:"bytes,4,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
-	Session   *SessionName             `protobuf:"bytes,5,opt,name=session,proto3" json:"session,omitempty"`
-	TimeoutMs int64                    `protobuf:"varint,6,opt,name=timeout_ms,json=timeoutMs,proto3" json:"timeout_ms,omitempty"` // 0: the default
-	Command   *v1.ConfigurationCommand `protobuf:"bytes,7,opt,name=command,proto3" json:"command,omitempty"`
+	Term      uint64       `protobuf:"varint,3,opt,name=term,proto3" json:"term,omitempty"`
+	NodeId    string       `protobuf:"bytes,4,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
+	Session   *SessionName `protobuf:"bytes,5,opt,name=session,proto3" json:"session,omitempty"`
+	TimeoutMs int64        `protobuf:"varint,6,opt,name=timeout_ms,json=timeoutMs,proto3" json:"timeout_ms,omitempty"` // 0: the default
+	Command   []byte       `protobuf:"bytes,7,opt,name=command,proto3" json:"command,omitempty"`                       // an encoded ConfigurationCommand; the follower does not decode it
 	// The leader wants to know when the node is silent, and takes such answers.
 	TellSilence bool `protobuf:"varint,8,opt,name=tell_silence,json=tellSilence,proto3" json:"tell_silence,omitempty"`
-	// The list may be shortened to what a leader compares: see Call.Brief.
-	Brief         bool `protobuf:"varint,9,opt,name=brief,proto3" json:"brief,omitempty"`
+	// The answer may be shortened to what a leader compares: see Call.Brief.
+	Brief bool `protobuf:"varint,9,opt,name=brief,proto3" json:"brief,omitempty"`
+	// Of a brief route list. A replica that does not know it sends the routes.
+	Digest        *DigestRequest `protobuf:"bytes,10,opt,name=digest,proto3" json:"digest,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1052,7 +1054,7 @@ func (x *RelayCall) GetTimeoutMs() int64 {
 	return 0
 }
 
-func (x *RelayCall) GetCommand() *v1.ConfigurationCommand {
+func (x *RelayCall) GetCommand() []byte {
 	if x != nil {
 		return x.Command
 	}
@@ -1073,6 +1075,120 @@ func (x *RelayCall) GetBrief() bool {
 	return false
 }
 
+func (x *RelayCall) GetDigest() *DigestRequest {
+	if x != nil {
+		return x.Digest
+	}
+	return nil
+}
+
+// DigestRequest asks for sums in place of the routes over links (protocol C15).
+type DigestRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Seed  uint64                 `protobuf:"fixed64,1,opt,name=seed,proto3" json:"seed,omitempty"`
+	// Encoded names whose entries are sent as well.
+	Names         [][]byte `protobuf:"bytes,2,rep,name=names,proto3" json:"names,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DigestRequest) Reset() {
+	*x = DigestRequest{}
+	mi := &file_proto_slimcp_v1_relay_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DigestRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DigestRequest) ProtoMessage() {}
+
+func (x *DigestRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_slimcp_v1_relay_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DigestRequest.ProtoReflect.Descriptor instead.
+func (*DigestRequest) Descriptor() ([]byte, []int) {
+	return file_proto_slimcp_v1_relay_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *DigestRequest) GetSeed() uint64 {
+	if x != nil {
+		return x.Seed
+	}
+	return 0
+}
+
+func (x *DigestRequest) GetNames() [][]byte {
+	if x != nil {
+		return x.Names
+	}
+	return nil
+}
+
+// Digest has a sum for each connection over which a node lists routes.
+type Digest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Connections   []uint64               `protobuf:"varint,1,rep,packed,name=connections,proto3" json:"connections,omitempty"` // the node's own numbers, in order
+	Sums          []uint64               `protobuf:"fixed64,2,rep,packed,name=sums,proto3" json:"sums,omitempty"`              // none: the list has to be read in full
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Digest) Reset() {
+	*x = Digest{}
+	mi := &file_proto_slimcp_v1_relay_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Digest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Digest) ProtoMessage() {}
+
+func (x *Digest) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_slimcp_v1_relay_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Digest.ProtoReflect.Descriptor instead.
+func (*Digest) Descriptor() ([]byte, []int) {
+	return file_proto_slimcp_v1_relay_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *Digest) GetConnections() []uint64 {
+	if x != nil {
+		return x.Connections
+	}
+	return nil
+}
+
+func (x *Digest) GetSums() []uint64 {
+	if x != nil {
+		return x.Sums
+	}
+	return nil
+}
+
 type RelayAnswer struct {
 	state       protoimpl.MessageState      `protogen:"open.v1"`
 	Token       string                      `protobuf:"bytes,1,opt,name=token,proto3" json:"token,omitempty"` // in the first one only
@@ -1088,14 +1204,17 @@ type RelayAnswer struct {
 	// with tell_silence; the answer follows.
 	Silent bool `protobuf:"varint,9,opt,name=silent,proto3" json:"silent,omitempty"`
 	// Of an encoded RelayAnswer. No other field is set.
-	Part          *Part `protobuf:"bytes,10,opt,name=part,proto3" json:"part,omitempty"`
+	Part *Part `protobuf:"bytes,10,opt,name=part,proto3" json:"part,omitempty"`
+	// The node has set or deleted every route of the command. The ack lists none.
+	AllRoutesDone bool    `protobuf:"varint,11,opt,name=all_routes_done,json=allRoutesDone,proto3" json:"all_routes_done,omitempty"`
+	Digest        *Digest `protobuf:"bytes,12,opt,name=digest,proto3" json:"digest,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *RelayAnswer) Reset() {
 	*x = RelayAnswer{}
-	mi := &file_proto_slimcp_v1_relay_proto_msgTypes[13]
+	mi := &file_proto_slimcp_v1_relay_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1107,7 +1226,7 @@ func (x *RelayAnswer) String() string {
 func (*RelayAnswer) ProtoMessage() {}
 
 func (x *RelayAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_relay_proto_msgTypes[13]
+	mi := &file_proto_slimcp_v1_relay_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1120,7 +1239,7 @@ func (x *RelayAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayAnswer.ProtoReflect.Descriptor instead.
 func (*RelayAnswer) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_relay_proto_rawDescGZIP(), []int{13}
+	return file_proto_slimcp_v1_relay_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *RelayAnswer) GetToken() string {
@@ -1193,6 +1312,20 @@ func (x *RelayAnswer) GetPart() *Part {
 	return nil
 }
 
+func (x *RelayAnswer) GetAllRoutesDone() bool {
+	if x != nil {
+		return x.AllRoutesDone
+	}
+	return false
+}
+
+func (x *RelayAnswer) GetDigest() *Digest {
+	if x != nil {
+		return x.Digest
+	}
+	return nil
+}
+
 var File_proto_slimcp_v1_relay_proto protoreflect.FileDescriptor
 
 const file_proto_slimcp_v1_relay_proto_rawDesc = "" +
@@ -1247,7 +1380,7 @@ const file_proto_slimcp_v1_relay_proto_rawDesc = "" +
 	"\acounter\x18\x02 \x01(\x04R\acounter\"A\n" +
 	"\fSessionBurst\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x18\n" +
-	"\acounter\x18\x02 \x01(\x04R\acounter\"\xc9\x02\n" +
+	"\acounter\x18\x02 \x01(\x04R\acounter\"\xd0\x02\n" +
 	"\tRelayCall\x12\x17\n" +
 	"\acall_id\x18\x01 \x01(\x04R\x06callId\x12'\n" +
 	"\x04kind\x18\x02 \x01(\x0e2\x13.slimcp.v1.CallKindR\x04kind\x12\x12\n" +
@@ -1255,10 +1388,18 @@ const file_proto_slimcp_v1_relay_proto_rawDesc = "" +
 	"\anode_id\x18\x04 \x01(\tR\x06nodeId\x120\n" +
 	"\asession\x18\x05 \x01(\v2\x16.slimcp.v1.SessionNameR\asession\x12\x1d\n" +
 	"\n" +
-	"timeout_ms\x18\x06 \x01(\x03R\ttimeoutMs\x12C\n" +
-	"\acommand\x18\a \x01(\v2).controller.proto.v1.ConfigurationCommandR\acommand\x12!\n" +
+	"timeout_ms\x18\x06 \x01(\x03R\ttimeoutMs\x12\x18\n" +
+	"\acommand\x18\a \x01(\fR\acommand\x12!\n" +
 	"\ftell_silence\x18\b \x01(\bR\vtellSilence\x12\x14\n" +
-	"\x05brief\x18\t \x01(\bR\x05brief\"\x99\x03\n" +
+	"\x05brief\x18\t \x01(\bR\x05brief\x120\n" +
+	"\x06digest\x18\n" +
+	" \x01(\v2\x18.slimcp.v1.DigestRequestR\x06digest\"9\n" +
+	"\rDigestRequest\x12\x12\n" +
+	"\x04seed\x18\x01 \x01(\x06R\x04seed\x12\x14\n" +
+	"\x05names\x18\x02 \x03(\fR\x05names\">\n" +
+	"\x06Digest\x12 \n" +
+	"\vconnections\x18\x01 \x03(\x04R\vconnections\x12\x12\n" +
+	"\x04sums\x18\x02 \x03(\x06R\x04sums\"\xec\x03\n" +
 	"\vRelayAnswer\x12\x14\n" +
 	"\x05token\x18\x01 \x01(\tR\x05token\x12\x17\n" +
 	"\acall_id\x18\x02 \x01(\x04R\x06callId\x12*\n" +
@@ -1271,7 +1412,9 @@ const file_proto_slimcp_v1_relay_proto_rawDesc = "" +
 	"\x04late\x18\b \x01(\bR\x04late\x12\x16\n" +
 	"\x06silent\x18\t \x01(\bR\x06silent\x12#\n" +
 	"\x04part\x18\n" +
-	" \x01(\v2\x0f.slimcp.v1.PartR\x04part*\xb9\x01\n" +
+	" \x01(\v2\x0f.slimcp.v1.PartR\x04part\x12&\n" +
+	"\x0fall_routes_done\x18\v \x01(\bR\rallRoutesDone\x12)\n" +
+	"\x06digest\x18\f \x01(\v2\x11.slimcp.v1.DigestR\x06digest*\xb9\x01\n" +
 	"\bCallKind\x12\x19\n" +
 	"\x15CALL_KIND_UNSPECIFIED\x10\x00\x12\x15\n" +
 	"\x11CALL_KIND_COMMAND\x10\x01\x12\x1e\n" +
@@ -1308,7 +1451,7 @@ func file_proto_slimcp_v1_relay_proto_rawDescGZIP() []byte {
 }
 
 var file_proto_slimcp_v1_relay_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_proto_slimcp_v1_relay_proto_msgTypes = make([]protoimpl.MessageInfo, 14)
+var file_proto_slimcp_v1_relay_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
 var file_proto_slimcp_v1_relay_proto_goTypes = []any{
 	(CallKind)(0),                      // 0: slimcp.v1.CallKind
 	(CallError)(0),                     // 1: slimcp.v1.CallError
@@ -1325,13 +1468,14 @@ var file_proto_slimcp_v1_relay_proto_goTypes = []any{
 	(*SessionEnded)(nil),               // 12: slimcp.v1.SessionEnded
 	(*SessionBurst)(nil),               // 13: slimcp.v1.SessionBurst
 	(*RelayCall)(nil),                  // 14: slimcp.v1.RelayCall
-	(*RelayAnswer)(nil),                // 15: slimcp.v1.RelayAnswer
-	(*Part)(nil),                       // 16: slimcp.v1.Part
-	(*SessionName)(nil),                // 17: slimcp.v1.SessionName
-	(*v1.ConfigurationCommand)(nil),    // 18: controller.proto.v1.ConfigurationCommand
-	(*v1.ConfigurationCommandAck)(nil), // 19: controller.proto.v1.ConfigurationCommandAck
-	(*v1.ConnectionEntry)(nil),         // 20: controller.proto.v1.ConnectionEntry
-	(*v1.RouteEntry)(nil),              // 21: controller.proto.v1.RouteEntry
+	(*DigestRequest)(nil),              // 15: slimcp.v1.DigestRequest
+	(*Digest)(nil),                     // 16: slimcp.v1.Digest
+	(*RelayAnswer)(nil),                // 17: slimcp.v1.RelayAnswer
+	(*Part)(nil),                       // 18: slimcp.v1.Part
+	(*SessionName)(nil),                // 19: slimcp.v1.SessionName
+	(*v1.ConfigurationCommandAck)(nil), // 20: controller.proto.v1.ConfigurationCommandAck
+	(*v1.ConnectionEntry)(nil),         // 21: controller.proto.v1.ConnectionEntry
+	(*v1.RouteEntry)(nil),              // 22: controller.proto.v1.RouteEntry
 }
 var file_proto_slimcp_v1_relay_proto_depIdxs = []int32{
 	4,  // 0: slimcp.v1.RelayEvent.attach:type_name -> slimcp.v1.Attach
@@ -1340,29 +1484,30 @@ var file_proto_slimcp_v1_relay_proto_depIdxs = []int32{
 	13, // 3: slimcp.v1.RelayEvent.burst:type_name -> slimcp.v1.SessionBurst
 	7,  // 4: slimcp.v1.RelayEvent.draining:type_name -> slimcp.v1.Draining
 	6,  // 5: slimcp.v1.RelayEvent.tick:type_name -> slimcp.v1.Tick
-	16, // 6: slimcp.v1.RelayEvent.part:type_name -> slimcp.v1.Part
+	18, // 6: slimcp.v1.RelayEvent.part:type_name -> slimcp.v1.Part
 	5,  // 7: slimcp.v1.RelaySignal.attached:type_name -> slimcp.v1.Attached
 	8,  // 8: slimcp.v1.RelaySignal.draining_noted:type_name -> slimcp.v1.DrainingNoted
 	6,  // 9: slimcp.v1.RelaySignal.tick:type_name -> slimcp.v1.Tick
 	10, // 10: slimcp.v1.SessionReady.first:type_name -> slimcp.v1.FirstPush
 	11, // 11: slimcp.v1.FirstPush.links:type_name -> slimcp.v1.PushedLink
 	0,  // 12: slimcp.v1.RelayCall.kind:type_name -> slimcp.v1.CallKind
-	17, // 13: slimcp.v1.RelayCall.session:type_name -> slimcp.v1.SessionName
-	18, // 14: slimcp.v1.RelayCall.command:type_name -> controller.proto.v1.ConfigurationCommand
+	19, // 13: slimcp.v1.RelayCall.session:type_name -> slimcp.v1.SessionName
+	15, // 14: slimcp.v1.RelayCall.digest:type_name -> slimcp.v1.DigestRequest
 	1,  // 15: slimcp.v1.RelayAnswer.error:type_name -> slimcp.v1.CallError
-	19, // 16: slimcp.v1.RelayAnswer.ack:type_name -> controller.proto.v1.ConfigurationCommandAck
-	20, // 17: slimcp.v1.RelayAnswer.connections:type_name -> controller.proto.v1.ConnectionEntry
-	21, // 18: slimcp.v1.RelayAnswer.routes:type_name -> controller.proto.v1.RouteEntry
-	16, // 19: slimcp.v1.RelayAnswer.part:type_name -> slimcp.v1.Part
-	2,  // 20: slimcp.v1.RelayService.Events:input_type -> slimcp.v1.RelayEvent
-	15, // 21: slimcp.v1.RelayService.Calls:input_type -> slimcp.v1.RelayAnswer
-	3,  // 22: slimcp.v1.RelayService.Events:output_type -> slimcp.v1.RelaySignal
-	14, // 23: slimcp.v1.RelayService.Calls:output_type -> slimcp.v1.RelayCall
-	22, // [22:24] is the sub-list for method output_type
-	20, // [20:22] is the sub-list for method input_type
-	20, // [20:20] is the sub-list for extension type_name
-	20, // [20:20] is the sub-list for extension extendee
-	0,  // [0:20] is the sub-list for field type_name
+	20, // 16: slimcp.v1.RelayAnswer.ack:type_name -> controller.proto.v1.ConfigurationCommandAck
+	21, // 17: slimcp.v1.RelayAnswer.connections:type_name -> controller.proto.v1.ConnectionEntry
+	22, // 18: slimcp.v1.RelayAnswer.routes:type_name -> controller.proto.v1.RouteEntry
+	18, // 19: slimcp.v1.RelayAnswer.part:type_name -> slimcp.v1.Part
+	16, // 20: slimcp.v1.RelayAnswer.digest:type_name -> slimcp.v1.Digest
+	2,  // 21: slimcp.v1.RelayService.Events:input_type -> slimcp.v1.RelayEvent
+	17, // 22: slimcp.v1.RelayService.Calls:input_type -> slimcp.v1.RelayAnswer
+	3,  // 23: slimcp.v1.RelayService.Events:output_type -> slimcp.v1.RelaySignal
+	14, // 24: slimcp.v1.RelayService.Calls:output_type -> slimcp.v1.RelayCall
+	23, // [23:25] is the sub-list for method output_type
+	21, // [21:23] is the sub-list for method input_type
+	21, // [21:21] is the sub-list for extension type_name
+	21, // [21:21] is the sub-list for extension extendee
+	0,  // [0:21] is the sub-list for field type_name
 }
 
 func init() { file_proto_slimcp_v1_relay_proto_init() }
@@ -1391,7 +1536,7 @@ func file_proto_slimcp_v1_relay_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_slimcp_v1_relay_proto_rawDesc), len(file_proto_slimcp_v1_relay_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   14,
+			NumMessages:   16,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

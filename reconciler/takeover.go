@@ -1,0 +1,153 @@
+package reconciler
+
+import (
+	"time"
+
+	"github.com/slim-cp/slim-cp/fsm"
+	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
+)
+
+const (
+	// verifyAfter is when the first assumed mirror is compared with its node's list, and
+	// verifySpread over how many seconds the others follow. What waited for a leader goes first.
+	verifyAfter  = 2 * time.Second
+	verifySpread = 8
+	// maxUnconfirmedBytes bounds the names that a request for a digest has.
+	maxUnconfirmedBytes = 256 << 10
+	// recentRegistration is how old a session is at most of which a predecessor may
+	// not have read the lists yet (protocol N8). The clock is the state's.
+	recentRegistration = 2 * time.Minute
+	// readLaterSpread is over how many seconds such nodes are read, behind those with
+	// links: all of a fleet may have registered anew just before.
+	readLaterSpread = 30
+)
+
+// planFirstLists decides whether a new driver can begin with the node's connections alone
+// (protocol C15, N8). Every node lists every name of the fleet, so reading all route lists
+// costs nodes times names.
+func (d *driver) planFirstLists(view *fsm.View) {
+	_, found := d.l.found[d.session.Name]
+	long, linked := view.NameCount() >= d.l.LongList, d.holdsLinks(view)
+	switch {
+	case d.l.deletionsWait(view) > 0 || d.hasDoubts(view):
+		return
+	case linked && found && long && d.l.inherited != nil:
+		d.inherited = d.l.inherited
+	case !linked && long && d.l.ReconcilePeriod > 0:
+		d.replayed = true
+	case !linked && found:
+		if view.Clock().Sub(d.session.RegisteredAt) < recentRegistration {
+			d.readLater = time.Duration(1+spread(d.id, readLaterSpread)) * time.Second
+		}
+	default:
+		return
+	}
+	d.listsWanted, d.connectionsWanted = false, true
+}
+
+// checkReplay has the lists read if the state has a name of the node that it has not
+// announced again in this session. A node tells all its names when it registers, but not
+// those that ended while it had no stream.
+func (d *driver) checkReplay(view *fsm.View) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if !d.replayed {
+		return
+	}
+	if wait := time.Until(d.created.Add(laterAfter)); wait > 0 { // the timer of an earlier session
+		d.l.timers.AddAfter(timerKey(timerReplay, d.id), wait)
+		return
+	}
+	for name := range view.NamesOf(d.id) {
+		if announcer, _ := announcerOf(view, d.id, name); announcer.Epoch != d.session.Epoch {
+			d.listsWanted = true
+			d.l.links.Add(d.id)
+			return
+		}
+	}
+}
+
+// takeOver fills the mirror with what the node has confirmed to earlier leaders, so that
+// changes go on before its routes are listed. The list follows in any case. d.mu is held.
+func (d *driver) takeOver(connections []*controllerpb.ConnectionEntry) {
+	assumed, ok := d.confirmed(d.inherited, connections)
+	d.inherited = nil
+	if !ok {
+		d.needLists()
+		return
+	}
+	d.mirror = assumed
+	d.listsWanted = d.listsWanted || len(assumed.unconfirmed) > 0
+	d.l.timers.AddAfter(timerKey(timerVerify, d.id), verifyAfter+time.Duration(spread(d.id, verifySpread*1000))*time.Millisecond)
+}
+
+// verify has the lists read unless that was done since the takeover.
+func (d *driver) verify() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.listsWanted = d.listsWanted || d.mirror.assumed
+}
+
+// confirmed returns the mirror of a node by a view. It is false unless the node holds exactly
+// the links that it has confirmed, and has refused no route.
+func (d *driver) confirmed(view *fsm.View, connections []*controllerpb.ConnectionEntry) (*mirror, bool) {
+	node, ok := view.Node(d.id)
+	if !ok || len(node.Failures) > 0 {
+		return nil, false
+	}
+	m := &mirror{assumed: true, unconfirmed: map[fsm.NameKey]struct{}{}}
+	m.links = m.loadConnections(connections, d.knowledge(view))
+	if session, _ := node.CommandSession(); session.Name != d.session.Name || !d.linksConfirmed(view, node, m) {
+		return nil, false
+	}
+	room := maxUnconfirmedBytes
+	unconfirmed := func(name fsm.NameKey) (fits bool) {
+		m.unconfirmed[name] = struct{}{}
+		room -= len(name.Encoded())
+		return room >= 0
+	}
+	for tombstone := range view.Tombstones() {
+		if tombstone.Revision > node.Acked && !unconfirmed(tombstone.Name.Key()) {
+			return nil, false
+		}
+	}
+	for _, held := range m.links {
+		held.routes = make(map[fsm.NameKey]heldRoute, view.NameCount()/len(m.links))
+	}
+	for link, record := range view.NodeRoutes(d.id) {
+		if held := m.links[link.ID]; record.Revision <= node.Acked {
+			held.routes[record.Key] = heldRoute{found: true, doubtful: !held.outgoing && !d.continued && d.predatesSession(link, record)}
+		} else if !unconfirmed(record.Key) {
+			return nil, false
+		}
+	}
+	return m, true
+}
+
+// linksConfirmed reports whether the node's connections are its links in a view, and neither
+// these nor the trees have changed since it confirmed its routes.
+func (d *driver) linksConfirmed(view *fsm.View, node *fsm.Node, m *mirror) bool {
+	known, live := d.knowledge(view), 0
+	for link := range view.LinksOf(d.id) {
+		if !link.Live() {
+			continue
+		}
+		live++
+		held, ok := m.links[link.ID]
+		if !ok || held.duplicate || held.outgoing != (link.SourceNode == d.id) || held.peer != known.peer(link.ID) ||
+			link.Status != fsm.LinkApplied || view.RouteRevision(link, d.id, &fsm.NameRecord{}) > node.Acked {
+			return false
+		}
+	}
+	return live == len(m.links)
+}
+
+// dialsRecorded reports whether none of the links of a first command waits for its outcome.
+func (d *driver) dialsRecorded(links []*fsm.Link) bool {
+	for _, pushed := range links {
+		if link, ok := d.inherited.Link(pushed.ID); ok && link.Status == fsm.LinkPending {
+			return false
+		}
+	}
+	return true
+}

@@ -1,0 +1,86 @@
+package brief
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/cespare/xxhash/v2"
+
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+)
+
+// maxConnections bounds the sums of one list: a node chooses the numbers.
+const maxConnections = 1 << 14
+
+// Hash returns what one route adds to the sum of its connection. A sum does not depend on the
+// order of a list, and a route that is listed twice counts twice. Replicas of different
+// versions must agree on it, or they read every list in full.
+func Hash(seed uint64, encodedName, linkID string) uint64 {
+	var hash xxhash.Digest
+	hash.ResetWithSeed(seed)
+	_, _ = hash.WriteString(encodedName) // never fails
+	_, _ = hash.WriteString(linkID)
+	return hash.Sum64()
+}
+
+// Sum returns the sum of a connection; false: the node lists no route over it.
+func Sum(digest *slimcppb.Digest, connection uint64) (uint64, bool) {
+	at, ok := slices.BinarySearch(digest.GetConnections(), connection)
+	if !ok || at >= len(digest.GetSums()) {
+		return 0, ok
+	}
+	return digest.GetSums()[at], true
+}
+
+// digest sums the routes of one list.
+type digest struct {
+	seed    uint64
+	names   map[string]bool
+	sums    map[uint64]uint64 // by connection
+	spoiled bool
+}
+
+func newDigest(request *slimcppb.DigestRequest) *digest {
+	if request == nil {
+		return nil
+	}
+	d := &digest{seed: request.GetSeed(), names: map[string]bool{}, sums: map[uint64]uint64{}}
+	for _, name := range request.GetNames() {
+		d.names[string(name)] = true
+	}
+	return d
+}
+
+// add sums a route as Hash does, and reports whether its entry has to stay in the list.
+func (d *digest) add(name []byte, over connection) (needed bool) {
+	if len(d.sums) == maxConnections {
+		return true
+	}
+	var hash xxhash.Digest
+	hash.ResetWithSeed(d.seed)
+	_, _ = hash.Write(name) // never fails
+	_, _ = hash.Write(over.linkID)
+	d.sums[over.number] += hash.Sum64()
+	return d.names[string(name)]
+}
+
+// spoil withholds the sums: a field that is not understood may change what was summed.
+func (d *digest) spoil() {
+	if d != nil {
+		d.spoiled = true
+	}
+}
+
+// Digest returns the sums of all chunks, nil if none were asked for.
+func (r *Reader) Digest() *slimcppb.Digest {
+	if r.digest == nil {
+		return nil
+	}
+	result := &slimcppb.Digest{Connections: slices.Sorted(maps.Keys(r.digest.sums))}
+	if !r.digest.spoiled {
+		for _, connection := range result.Connections {
+			result.Sums = append(result.Sums, r.digest.sums[connection])
+		}
+	}
+	return result
+}

@@ -1,0 +1,80 @@
+package brief
+
+import "google.golang.org/protobuf/encoding/protowire"
+
+// Tags of the wire schema: a field's number and its type.
+const (
+	varint    = uint64(protowire.VarintType)
+	delimited = uint64(protowire.BytesType)
+
+	// ControlMessage.
+	messageIDTag      = 1<<3 | delimited
+	routeListTag      = 5<<3 | delimited
+	connectionListTag = 7<<3 | delimited
+	ackTag            = 20<<3 | delimited
+	// Lists and acknowledgements.
+	requestIDTag = 1<<3 | delimited
+	entryTag     = 2<<3 | delimited
+	routeAckTag  = 3<<3 | delimited
+	// ConfigurationCommand.
+	setTag    = 2<<3 | delimited
+	deleteTag = 3<<3 | delimited
+	// RouteAck.
+	routeTag   = 1<<3 | delimited
+	successTag = 2<<3 | varint
+	// RouteEntry.
+	nameTag       = 1<<3 | delimited
+	connectionTag = 2<<3 | delimited
+	// ConnectionEntry.
+	numberTag    = 1<<3 | varint
+	typeTag      = 2<<3 | varint
+	configTag    = 3<<3 | delimited
+	linkIDTag    = 4<<3 | delimited
+	directionTag = 5<<3 | varint
+	peerTag      = 6<<3 | delimited
+)
+
+// fields walks over the fields of an encoded message.
+type fields struct {
+	message []byte
+	tag     uint64
+	integer uint64 // the value of a varint
+	// Offsets of the present field.
+	start, content, end int
+}
+
+// next moves to the next field. It is false at the end, at a malformed field, and at one of a
+// type that these messages do not have.
+func (f *fields) next() bool {
+	tag, at := f.varintAt(f.end)
+	integer, content := f.varintAt(at)
+	end := content
+	switch {
+	case content > len(f.message):
+		return false
+	case tag&7 == delimited && integer <= uint64(len(f.message)-content):
+		end += int(integer)
+	case tag&7 != varint:
+		return false
+	}
+	f.tag, f.integer, f.start, f.content, f.end = tag, integer, f.end, content, end
+	return true
+}
+
+// varintAt returns a number and the offset behind it, which is beyond the message if there
+// is none.
+func (f *fields) varintAt(at int) (value uint64, end int) {
+	for shift := 0; at < len(f.message) && shift < 63; shift += 7 {
+		b := f.message[at]
+		at++
+		if value |= uint64(b&0x7f) << shift; b < 0x80 {
+			return value, at
+		}
+	}
+	return 0, len(f.message) + 1
+}
+
+func (f *fields) take(tag uint64) bool { return f.next() && f.tag == tag }
+func (f *fields) done() bool           { return f.end == len(f.message) }
+func (f *fields) value() []byte        { return f.message[f.content:f.end] }
+func (f *fields) whole() []byte        { return f.message[f.start:f.end] }

@@ -1,0 +1,43 @@
+package push
+
+import (
+	"google.golang.org/protobuf/encoding/protowire"
+
+	"github.com/slim-cp/slim-cp/fsm"
+)
+
+// Section is a list of routes in a ConfigurationCommand, by its field number.
+type Section protowire.Number
+
+// The sections.
+const (
+	RoutesToSet    Section = 2
+	RoutesToDelete Section = 3
+)
+
+// Field numbers of Route.
+const (
+	nameField   = 1
+	linkIDField = 2
+)
+
+// AppendRoute adds a route to an encoded command. It leaves out a name that has no encoding:
+// a route without both parts of its name kills a node (protocol C13).
+func AppendRoute(command []byte, section Section, name fsm.NameKey, linkID string) []byte {
+	if name.Encoded() == "" {
+		return command
+	}
+	command = protowire.AppendTag(command, protowire.Number(section), protowire.BytesType)
+	command = protowire.AppendVarint(command, uint64(routeContent(name, linkID)))
+	command = protowire.AppendString(protowire.AppendTag(command, nameField, protowire.BytesType), name.Encoded())
+	return protowire.AppendString(protowire.AppendTag(command, linkIDField, protowire.BytesType), linkID)
+}
+
+// RouteSize returns the bytes that a route adds to a command.
+func RouteSize(name fsm.NameKey, linkID string) int { return fieldSize(routeContent(name, linkID)) }
+
+func routeContent(name fsm.NameKey, linkID string) int {
+	return fieldSize(len(name.Encoded())) + fieldSize(len(linkID))
+}
+
+func fieldSize(content int) int { return 1 + protowire.SizeBytes(content) }

@@ -1,0 +1,209 @@
+//go:build e2e
+
+package scale_test
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials/insecure"
+
+	"github.com/slim-cp/slim-cp/dataplane"
+	dataplanepb "github.com/slim-cp/slim-cp/proto/dataplane/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/test/authority"
+	"github.com/slim-cp/slim-cp/test/process"
+	"github.com/slim-cp/slim-cp/test/scrape"
+)
+
+const (
+	// All nodes come from one host, whose limit would set the pace.
+	settings = "topology: {links: [{group: group-1, neighbors: ['*']}]}\nlimits: {registrations_per_second: 10000}\n"
+	deadline = 10 * time.Minute
+	// watched begins the names whose routes are timed.
+	watched            = "watched"
+	registrationsTotal = "slimcp_southbound_registrations_total"
+)
+
+type figure struct {
+	what  string
+	value float64
+}
+
+// run is one scenario with one set of binaries.
+type run struct {
+	*testing.B
+	scenario
+	members []*process.Replica
+	client  slimcppb.ClusterServiceClient
+	fleet   *dataplane.Fleet
+	routed  chan time.Time // when a node set the route of a watched name
+	added   int            // such names
+
+	emptyMemory, emptyGoroutines float64
+
+	figures []figure
+	harm    []string // that the fleet has taken
+}
+
+func (r *run) measure(b *testing.B, binaries process.Binaries) {
+	r.B = b
+	r.start(binaries)
+	r.emptyMemory, r.emptyGoroutines = r.memory("VmRSS"), r.metric("go_goroutines")
+	terms, begun := r.metric("slimcp_cluster_term"), time.Now()
+	if err := cmp.Or(r.fleet.Start(), r.fleet.WaitRegistered(b.Context())); err != nil {
+		b.Fatal(err)
+	}
+	r.note("registered after, s", time.Since(begun).Seconds())
+	r.converge()
+	r.note("converged after, s", time.Since(begun).Seconds())
+	r.quiet()
+	r.note("processor time until quiet, s", r.processorTime())
+	r.note("peak memory, MB", r.memory("VmHWM"))
+	r.noteHits("")
+	r.wantNone("repeated registrations", r.metric(registrationsTotal)-float64(r.groups*r.nodes))
+	r.wantNone("new terms", r.metric("slimcp_cluster_term")-terms)
+	if r.afterwards != nil {
+		r.afterwards(r)
+	}
+	for _, member := range r.members {
+		r.checkLog(member)
+	}
+	r.wantNone("nodes gave up", float64(len(r.fleet.GaveUp())))
+	r.wantNone("defects of delivery", float64(len(r.fleet.Network.Sample(dataplane.OneNode, 500).Complete(dataplane.Everything))))
+}
+
+// start forms the cluster, and makes the fleet.
+func (r *run) start(binaries process.Binaries) {
+	members, ca := make([]process.Member, r.replicas), authority.New(r)
+	var node dataplane.NodeOptions
+	for i := range members {
+		members[i] = process.Member{Name: fmt.Sprint("cp-", i+1), YAML: settings}
+		if r.tls {
+			source := ca.Issue(r, members[i].Name)
+			members[i].SouthboundTLS = fmt.Sprintf("{source: %s}", source)
+			members[i].Section = fmt.Sprintf("tls: {source: %s, client_ca: {type: file, path: %q}}, autopilot: {stabilization_time: 300ms}", source, ca.CA())
+			node.TLS = ca.Trust()
+		}
+	}
+	r.members = process.Form(r, binaries, members...)
+	for _, member := range r.members {
+		member.WaitStdout(r, process.StartedLine, deadline)
+	}
+	survivor := r.members[r.replicas/2]
+	conn, err := grpc.NewClient(survivor.Northbound, grpc.WithTransportCredentials(insecure.NewCredentials()))
+	if err != nil {
+		r.Fatal(err)
+	}
+	r.Cleanup(func() { _ = conn.Close() })
+	r.client, r.routed = slimcppb.NewClusterServiceClient(conn), make(chan time.Time, r.groups)
+	node.Servers = []dataplane.Server{{r.members[r.holder].Southbound, survivor.Southbound}}
+	r.fleet, err = dataplane.NewFleet(dataplane.FleetOptions{
+		Groups: r.groups, NodesPerGroup: r.nodes, Names: r.names, Node: node,
+		Network: dataplane.NewNetwork(dataplane.NetworkOptions{OnRoute: r.onRoute}),
+	})
+	if err != nil {
+		r.Fatal(err)
+	}
+	r.Cleanup(func() {
+		r.fleet.Close()
+		r.fleet = nil // the next run needs the memory
+	})
+}
+
+func (r *run) onRoute(_ string, name *dataplanepb.Name) {
+	if name.GetStrName().GetStrComponent_0() == watched {
+		select {
+		case r.routed <- time.Now():
+		default:
+		}
+	}
+}
+
+// kill kills a replica, and returns the processor time of the others.
+func (r *run) kill(i int) float64 {
+	r.checkLog(r.members[i])
+	r.members[i].Kill(r)
+	r.members = slices.Delete(r.members, i, i+1)
+	return r.processorTime()
+}
+
+func (r *run) checkLog(member *process.Replica) {
+	for _, line := range []string{"node does not answer", "node departs", "link removed", "replacing a link"} {
+		r.wantNone(fmt.Sprintf("lines %q of %s", line, member.Member.Name), float64(strings.Count(member.Text(process.Stderr), line)))
+	}
+}
+
+func (r *run) wantNone(what string, count float64) {
+	if count != 0 {
+		r.harm = append(r.harm, fmt.Sprint(count, " ", what))
+	}
+}
+
+func (r *run) note(what string, value float64) { r.figures = append(r.figures, figure{what, value}) }
+
+// noteHits notes how often the short ways were taken, by the replicas that run.
+func (r *run) noteHits(prefix string) {
+	for _, counter := range [][2]string{{"acks", "matched"}, {"acks", "decoded"}, {"lists", "matched"}, {"lists", "differed"}, {"lists", "decoded"}} {
+		r.note(prefix+counter[0]+" "+counter[1], r.metric(fmt.Sprintf("slimcp_reconciler_route_%s_total{result=%q}", counter[0], counter[1])))
+	}
+}
+
+func (r *run) until(what string, interval time.Duration, holds func() bool) {
+	for begun := time.Now(); !holds(); <-time.After(interval) {
+		if time.Since(begun) > deadline {
+			r.Fatalf("not %s after %v", what, deadline)
+		}
+	}
+}
+
+// converge waits until all routes are confirmed.
+func (r *run) converge() {
+	r.until("converged", 500*time.Millisecond, func() bool {
+		status, _ := r.client.Convergence(r.Context(), &slimcppb.ConvergenceRequest{}) // there may be no leader
+		return status.GetConverged() && status.GetAppliedRoutes() == uint64((r.groups*r.names+r.added)*(r.groups-1))
+	})
+}
+
+// quiet waits until the replicas use less than a tenth of a processor each: lists are still
+// read after the last route is confirmed, some of them 5 s after a registration.
+func (r *run) quiet() {
+	const interval = 5 * time.Second
+	last := -deadline.Seconds()
+	r.until("quiet", interval, func() bool {
+		used := r.processorTime() - last
+		last += used
+		return used < interval.Seconds()*float64(len(r.members))/10
+	})
+}
+
+func (r *run) processorTime() float64 {
+	return r.sum(func(member *process.Replica) float64 { return member.ProcessorSeconds(r) })
+}
+
+func (r *run) memory(field string) float64 {
+	return r.sum(func(member *process.Replica) float64 { return member.Megabytes(r, field) })
+}
+
+func (r *run) metric(series string) float64 {
+	return r.sum(func(member *process.Replica) float64 {
+		var metrics scrape.Scrape
+		r.until("scraped", 100*time.Millisecond, func() (ok bool) {
+			metrics, ok = scrape.Get(r, member.Admin)
+			return ok
+		})
+		return metrics.Series[series]
+	})
+}
+
+func (r *run) sum(of func(*process.Replica) float64) (total float64) {
+	for _, member := range r.members {
+		total += of(member)
+	}
+	return total
+}

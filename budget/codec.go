@@ -23,13 +23,14 @@ const (
 // codec is gRPC's own, but for messages that grow too much when they are decoded.
 type codec struct {
 	encoding.CodecV2
-	limit func(protoreflect.FullName) MessageLimit // nil: messages of any length
+	limit   func(protoreflect.FullName) MessageLimit // nil: messages of any length
+	buffers mem.BufferPool
 }
 
 // Codec returns gRPC's codec of protobuf for servers (grpc.ForceServerCodecV2) and
 // clients (grpc.ForceCodecV2). It refuses a message that would take more memory
 // than 8 times its bytes, before anything is allocated for it.
-func Codec() encoding.CodecV2 { return codec{CodecV2: encoding.GetCodecV2(grpcproto.Name)} }
+func Codec() encoding.CodecV2 { return LimitedCodec(nil) }
 
 // MessageLimit bounds a message: its bytes, and the memory that it takes when it is
 // decoded.
@@ -37,7 +38,23 @@ type MessageLimit struct{ Bytes, Memory int }
 
 // LimitedCodec is Codec for messages that have limits of their own, by their type.
 func LimitedCodec(limit func(protoreflect.FullName) MessageLimit) encoding.CodecV2 {
-	return codec{CodecV2: encoding.GetCodecV2(grpcproto.Name), limit: limit}
+	// gRPC's own pool takes and clears 1 MiB for each message above 32 KiB.
+	buffers := mem.NewTieredBufferPool(4<<10, 16<<10, 32<<10, 64<<10, 128<<10, 192<<10, 256<<10, 512<<10, 1<<20)
+	return codec{CodecV2: encoding.GetCodecV2(grpcproto.Name), limit: limit, buffers: buffers}
+}
+
+// Marshal implements encoding.CodecV2.
+func (c codec) Marshal(v any) (mem.BufferSlice, error) {
+	message := messageOf(v)
+	size := proto.Size(message)
+	if mem.IsBelowBufferPoolingThreshold(size) {
+		return c.CodecV2.Marshal(v)
+	}
+	buffer := c.buffers.Get(size)
+	if _, err := (proto.MarshalOptions{UseCachedSize: true}).MarshalAppend((*buffer)[:0], message); err != nil {
+		return nil, err
+	}
+	return mem.BufferSlice{mem.NewBuffer(buffer, c.buffers)}, nil
 }
 
 // Unmarshal implements encoding.CodecV2.
@@ -55,7 +72,7 @@ func (c codec) Unmarshal(data mem.BufferSlice, v any) error {
 		}
 		memory = min(memory, limit.Memory)
 	}
-	buffer := data.MaterializeToBuffer(mem.DefaultBufferPool())
+	buffer := data.MaterializeToBuffer(c.buffers)
 	defer buffer.Free()
 	encoded := buffer.ReadOnlyData()
 	if trimmer, ok := v.(Trimmer); ok {

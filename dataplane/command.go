@@ -13,6 +13,10 @@ import (
 	dataplanepb "github.com/slim-cp/slim-cp/proto/dataplane/v1"
 )
 
+// Nodes take turns with commands of more than manyRoutes. Hundreds that competed for the
+// network's lock at each route would all answer late.
+const manyRoutes = 100
+
 // obey carries out a command and acknowledges each of its items. The error is
 // ErrPanicked or the end of the process.
 func (c *controller) obey(s *session, messageID string, command *controllerpb.ConfigurationCommand) error {
@@ -42,6 +46,11 @@ func (c *controller) applyIncrement(command *controllerpb.ConfigurationCommand, 
 	for _, connection := range command.GetConnectionsToCreate() {
 		err := c.createLink(connection)
 		ack.ConnectionsStatus = append(ack.ConnectionsStatus, connectionAck(connection.GetLinkId(), err))
+	}
+	if len(command.GetRoutesToSet()) > manyRoutes && c.node.datapathHeld.open() {
+		turn := c.node.datapath.network.turn
+		turn <- struct{}{}
+		defer func() { <-turn }()
 	}
 	for _, r := range command.GetRoutesToSet() {
 		connection, found := c.datapath.Lookup(r.GetLinkId())

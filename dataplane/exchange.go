@@ -19,11 +19,12 @@ type exchange struct {
 
 // peerName is a name that nodes of the group reach themselves.
 type peerName struct {
+	id   nameKey
 	name *dataplanepb.Name
 	by   []*memoryDatapath // by id; never written to
 }
 
-func (t *peerName) key() nameKey { return keyOf(t.name) }
+func (t *peerName) key() nameKey { return t.id }
 
 func newExchange() *exchange {
 	return &exchange{table: make(table[*peerName]), members: map[string]*memoryDatapath{}}
@@ -59,7 +60,7 @@ func (x *exchange) tell(d *memoryDatapath, name *dataplanepb.Name, present bool)
 	key := keyOf(name)
 	x.listed.Store(nil)
 	if present {
-		t := x.ensure(key, func() *peerName { return &peerName{name: name} })
+		t := x.ensure(key, func() *peerName { return &peerName{id: key, name: name, by: d.alone} })
 		if at, found := t.search(d); !found {
 			t.by = slices.Insert(slices.Clone(t.by), at, d)
 		}
@@ -69,11 +70,10 @@ func (x *exchange) tell(d *memoryDatapath, name *dataplanepb.Name, present bool)
 	if t == nil {
 		return
 	}
-	if at, found := t.search(d); found {
-		t.by = slices.Delete(slices.Clone(t.by), at, at+1)
-	}
-	if len(t.by) == 0 {
+	if at, found := t.search(d); found && len(t.by) == 1 {
 		x.remove(key)
+	} else if found {
+		t.by = slices.Delete(slices.Clone(t.by), at, at+1)
 	}
 }
 

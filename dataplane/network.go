@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"io"
 	"maps"
 	"slices"
 	"sync"
@@ -21,6 +22,8 @@ type Network struct {
 	teardown time.Duration
 	onRoute  func(node string, name *dataplanepb.Name)
 	names    nameCache
+	turn     chan struct{} // holds a token while a node sets many routes
+	bridge   *bridge       // nil: all nodes are in this process
 
 	mu        sync.RWMutex // guards the following and all tables of the datapaths
 	listeners map[string]*memoryDatapath
@@ -44,6 +47,7 @@ func NewNetwork(options NetworkOptions) *Network {
 	return &Network{
 		teardown:  options.Teardown,
 		onRoute:   options.OnRoute,
+		turn:      make(chan struct{}, 1),
 		listeners: make(map[string]*memoryDatapath),
 		datapaths: make(map[string]*memoryDatapath),
 		nodes:     make(map[string]*Node),
@@ -72,13 +76,15 @@ type memoryDatapath struct {
 	app           *port              // the applications' connection; nil: none, or LOCAL
 	table         table[*entry]
 	exchange      *exchange           // of the group
+	alone         []*memoryDatapath   // itself, for all names that only it tells its peers
 	lastAnnounced []*dataplanepb.Name // what the peers lose while the process ends
 }
 
 // port is one node's end of a connection.
 type port struct {
 	owner    *memoryDatapath
-	other    *port // nil: an application
+	other    *port     // nil: an application, or a node of another process
+	wire     io.Closer // to that process
 	view     Connection
 	sequence uint64
 	closing  bool
@@ -115,7 +121,7 @@ func (d *memoryDatapath) Start(observer Observer) error {
 			w.listeners[address] = d
 		}
 	}
-	d.running, d.observer = true, observer
+	d.running, d.observer, d.alone = true, observer, []*memoryDatapath{d}
 	d.ports, d.peers, d.links, d.freeID = make(map[uint64]*port), nil, make(map[string][]*port), 1
 	d.app, d.table, d.exchange = nil, make(table[*entry]), w.exchangeOf(d.group)
 	for _, id := range slices.Sorted(maps.Keys(d.exchange.members)) {
@@ -152,7 +158,16 @@ func (d *memoryDatapath) Stop() {
 }
 
 // Connect implements Datapath.
-func (d *memoryDatapath) Connect(_ context.Context, config ClientConfig) error {
+func (d *memoryDatapath) Connect(ctx context.Context, config ClientConfig) error {
+	err := d.connectHere(config)
+	if err != nil && d.network.bridge != nil && d.network.bridge.dial(ctx, d, config) {
+		return nil
+	}
+	return err
+}
+
+// connectHere makes a connection to a node of this process.
+func (d *memoryDatapath) connectHere(config ClientConfig) error {
 	w := d.network
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -239,6 +254,9 @@ func (w *Network) close(p *port) {
 		return
 	}
 	p.owner.dropPort(p)
+	if p.wire != nil {
+		_ = p.wire.Close() // does not block
+	}
 	if p.other != nil {
 		p.other.owner.dropPort(p.other)
 	}
@@ -314,14 +332,14 @@ type Link struct {
 	Source, Dest string // full node ids; the source dialled
 }
 
-// Links lists the live remote connections by link id, then source.
+// Links lists the live remote connections within this process by link id, then source.
 func (w *Network) Links() []Link {
 	w.mu.RLock()
 	defer w.mu.RUnlock()
 	var links []Link
 	for _, d := range w.datapaths {
 		for _, p := range d.ports {
-			if p.view.Type == remote && p.view.Direction == outgoing {
+			if p.view.Type == remote && p.view.Direction == outgoing && p.other != nil {
 				links = append(links, Link{ID: p.view.LinkID, Source: d.fullID, Dest: p.other.owner.fullID})
 			}
 		}

@@ -1,6 +1,8 @@
 package dataplane
 
 import (
+	"slices"
+
 	"github.com/google/uuid"
 
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
@@ -37,10 +39,15 @@ func (c *controller) NameDetached(name *dataplanepb.Name) {
 // withdraw each name that went over it, also one that they announce themselves,
 // and forget that they had set it over any other connection.
 func (c *controller) ConnectionLost(names []*dataplanepb.Name) {
+	c.mu.Lock()
 	for _, name := range names {
-		c.mu.Lock()
 		delete(c.tracked, keyOf(name))
-		c.mu.Unlock()
+	}
+	if !slices.ContainsFunc(c.channels, func(ch *channel) bool { return ch.session != nil }) {
+		names = names[max(0, len(names)-queueSize):] // the queue would drop the others
+	}
+	c.mu.Unlock()
+	for _, name := range names {
 		c.NameDetached(name)
 	}
 }

@@ -24,6 +24,8 @@ const (
 	dialTimeout = 3 * time.Second
 	// bufferSize keeps a thousand nodes in one process small, in bytes.
 	bufferSize = 4 << 10
+	// windowSize is fixed: gRPC would estimate it with a ping for each message.
+	windowSize = 2 << 20
 )
 
 // session is one open stream to a control plane.
@@ -84,8 +86,9 @@ func (s *session) open(options []grpc.DialOption) error {
 		}),
 		grpc.WithDisableServiceConfig(),
 		grpc.WithDisableRetry(),
+		grpc.WithStaticStreamWindowSize(windowSize),
+		grpc.WithStaticConnWindowSize(windowSize),
 		grpc.WithReadBufferSize(bufferSize),
-		grpc.WithWriteBufferSize(bufferSize),
 	}, options...)...)
 	if err != nil {
 		return err

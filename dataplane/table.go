@@ -22,6 +22,7 @@ type keyed interface{ key() nameKey }
 // peers: what those tell is in the exchange. It exists while somebody subscribes
 // to it.
 type entry struct {
+	id      nameKey
 	name    *dataplanepb.Name
 	local   int      // subscriptions of in-process applications
 	records []record // by connection id, then oldest first
@@ -34,35 +35,37 @@ type record struct {
 	id   uint64
 }
 
-func (e *entry) key() nameKey { return keyOf(e.name) }
+func (e *entry) key() nameKey { return e.id }
 
-func (t table[E]) search(key nameKey) (at int, found bool) {
-	return slices.BinarySearchFunc(t[key.prefix], key, func(e E, key nameKey) int { return compareKeys(e.key(), key) })
+func (t table[E]) search(key nameKey) (instances []E, at int, found bool) {
+	instances = t[key.prefix]
+	at, found = slices.BinarySearchFunc(instances, key, func(e E, key nameKey) int { return compareKeys(e.key(), key) })
+	return instances, at, found
 }
 
 // find returns nil, the zero value, for a name that is not there.
 func (t table[E]) find(key nameKey) (found E) {
-	if at, ok := t.search(key); ok {
-		return t[key.prefix][at]
+	if instances, at, ok := t.search(key); ok {
+		return instances[at]
 	}
 	return found
 }
 
 // ensure returns the entry of a name, made by add if there is none.
 func (t table[E]) ensure(key nameKey, add func() E) E {
-	at, found := t.search(key)
+	instances, at, found := t.search(key)
 	if !found {
-		t[key.prefix] = slices.Insert(t[key.prefix], at, add())
+		instances = slices.Insert(instances, at, add())
+		t[key.prefix] = instances
 	}
-	return t[key.prefix][at]
+	return instances[at]
 }
 
 func (t table[E]) remove(key nameKey) {
-	if at, found := t.search(key); found {
-		t[key.prefix] = slices.Delete(t[key.prefix], at, at+1)
-	}
-	if len(t[key.prefix]) == 0 {
+	if instances, at, found := t.search(key); found && len(instances) == 1 {
 		delete(t, key.prefix)
+	} else if found {
+		t[key.prefix] = slices.Delete(instances, at, at+1)
 	}
 }
 
@@ -72,8 +75,8 @@ func (t table[E]) matches(key nameKey) []E {
 	if !key.hasInstance() {
 		return t[key.prefix]
 	}
-	if at, found := t.search(key); found {
-		return t[key.prefix][at : at+1]
+	if instances, at, found := t.search(key); found {
+		return instances[at : at+1]
 	}
 	return nil
 }
@@ -168,7 +171,7 @@ func appLinkID(fullID string) string {
 }
 
 func (d *memoryDatapath) ensure(name *dataplanepb.Name) *entry {
-	return d.table.ensure(keyOf(name), func() *entry { return &entry{name: name} })
+	return d.table.ensure(keyOf(name), func() *entry { return &entry{id: keyOf(name), name: name} })
 }
 
 // settle brings the peers up to date after a change of an entry and drops the

@@ -157,7 +157,9 @@ var liveOnly = map[string]bool{
 }
 
 // derived reports whether a field is made from another one when the state is loaded.
-func derived(path string) bool { return strings.HasPrefix(path, "names.Key.") }
+func derived(path string) bool {
+	return strings.HasPrefix(path, "names.Key.") || strings.HasPrefix(path, "names.origin.")
+}
 
 // expectHashed changes one field after the other of a record and expects another
 // hash of the state that build makes with it.
@@ -391,6 +393,7 @@ func TestEveryFieldIsInTheSnapshot(t *testing.T) {
 	}
 	wantName := filled[*NameRecord](t)
 	wantName.Key = wantName.Name.Key()
+	wantName.setAnnouncers(wantName.Announcers)
 	equal(t, "name", name, wantName)
 	tombstone, err := tombstoneFromProto(filled[*Tombstone](t).proto())
 	if err != nil {

@@ -42,9 +42,13 @@ func (a *applier) noteChange(result Result) {
 	if len(kept) >= MaxHistory {
 		// Those who prove no name, so anybody, must not push out what others did.
 		oldest := max(0, slices.IndexFunc(kept, func(change *ChangeRecord) bool { return change.Identity == "" }))
-		kept = slices.Delete(slices.Clone(kept), oldest, oldest+1)
+		if oldest == 0 {
+			kept = kept[1:]
+		} else {
+			kept = append(append(make([]*ChangeRecord, 0, len(kept)), kept[:oldest]...), kept[oldest+1:]...)
+		}
 	}
-	a.history = append(slices.Clip(kept), &ChangeRecord{
+	a.history = append(kept, &ChangeRecord{
 		Position: a.position, At: a.now(),
 		Identity: changeText(from.GetIdentity()), Proof: changeText(from.GetProof()), Address: changeText(from.GetAddress()),
 		Action: changeText(from.GetAction()), Subject: changeText(from.GetSubject()),

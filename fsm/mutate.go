@@ -184,7 +184,8 @@ func (a *applier) setAnnouncers(name Name, announcers []Announcer) {
 		groupsBefore = before.Groups()
 	}
 	record := newNameRecord(name)
-	record.Revision, record.UpdatedAt, record.Announcers = a.index(), a.now(), announcers
+	record.Revision, record.UpdatedAt = a.index(), a.now()
+	record.setAnnouncers(announcers)
 	if len(announcers) > 0 {
 		a.names.set(record)
 	} else {

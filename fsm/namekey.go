@@ -37,6 +37,14 @@ func newNameRecord(name Name) *NameRecord {
 	return &NameRecord{Name: key.Name(), Key: key}
 }
 
+// setAnnouncers sets who announces the name of a new record.
+func (r *NameRecord) setAnnouncers(announcers []Announcer) {
+	r.Announcers = announcers
+	if len(announcers) == 1 {
+		r.origin = unique.Make(announcers[0].Group)
+	}
+}
+
 // NameKey is Name.Key, and cheaper for a name that is announced.
 func (v *View) NameKey(name Name) NameKey {
 	if record, ok := v.NameRecord(name); ok {

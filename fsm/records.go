@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"strings"
 	"time"
+	"unique"
 
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
@@ -301,6 +302,9 @@ type NameRecord struct {
 	UpdatedAt time.Time
 	// Announcers, the oldest first.
 	Announcers []Announcer
+	// origin is the group of the only announcer, zero if there are several. A pass over all
+	// names would spend most of its time following the pointers to it.
+	origin unique.Handle[string]
 }
 
 // Groups returns the announcing groups, each once, by their oldest announcer.

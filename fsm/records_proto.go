@@ -186,6 +186,7 @@ func nameRecordFromProto(record *slimcppb.NameRecord) (*NameRecord, error) {
 	if len(restored.Announcers) == 0 {
 		return nil, fmt.Errorf("%w: name %s has no announcer", ErrInvalid, name)
 	}
+	restored.setAnnouncers(restored.Announcers)
 	return restored, nil
 }
 

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"time"
+	"unique"
 
 	"github.com/slim-cp/slim-cp/fsm/topology"
 )
@@ -65,7 +66,7 @@ type ForwardingLinks struct {
 	group string
 	links map[string]*Link // by peer group; looked up only
 	// towards remembers the links for names with one announcer, by its group.
-	towards map[string][]*Link
+	towards map[unique.Handle[string]][]*Link
 }
 
 // ForwardingLinks returns the links over which a node has routes: those with two known ends
@@ -76,7 +77,7 @@ func (v *View) ForwardingLinks(nodeID string) ForwardingLinks {
 	if !ok || node.Group == "" {
 		return forwarding
 	}
-	forwarding.group, forwarding.towards = node.Group, map[string][]*Link{}
+	forwarding.group, forwarding.towards = node.Group, map[unique.Handle[string]][]*Link{}
 	for link := range v.LinksOf(nodeID) {
 		if link.Live() && link.DestNode != "" && link.End(node.Group) == nodeID {
 			forwarding.links[link.PeerGroup(node.Group)] = link
@@ -98,14 +99,13 @@ func (f ForwardingLinks) linksOf(record *NameRecord) []*Link {
 	switch {
 	case f.Empty():
 		return nil
-	case len(record.Announcers) != 1:
+	case record.origin == unique.Handle[string]{}:
 		return f.linksTo(record.Groups())
 	}
-	group := record.Announcers[0].Group
-	links, ok := f.towards[group]
+	links, ok := f.towards[record.origin]
 	if !ok {
 		links = f.linksTo(record.Groups())
-		f.towards[group] = links
+		f.towards[record.origin] = links
 	}
 	return links
 }

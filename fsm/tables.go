@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"iter"
 	"math"
+	"slices"
 	"strings"
 	"time"
 
@@ -103,8 +104,8 @@ type tables struct {
 	requestOrder table[requestByAge]
 	// unlinked are groups with links that have yet to be compared with the topology.
 	unlinked table[UnlinkedGroup]
-	// history are the last changes that somebody asked for. It is replaced, never changed:
-	// a table would cost a copy with every command.
+	// history are the last changes that somebody asked for. Its elements are never
+	// overwritten, so copies share them: a table would cost a copy with every command.
 	history []*ChangeRecord
 	// membershipKeys is replaced too, never changed.
 	membershipKeys []*slimcppb.MembershipKey
@@ -180,6 +181,7 @@ func lessPair(a, b pairKey) bool {
 // them first.
 func (t *tables) copy() tables {
 	c := *t
+	c.history = slices.Clip(t.history) // only the original may append in place
 	c.nodes, c.links, c.names = copyOf(t.nodes), copyOf(t.links), copyOf(t.names)
 	c.tombstones, c.groups, c.ended, c.endedOrder = copyOf(t.tombstones), copyOf(t.groups), copyOf(t.ended), copyOf(t.endedOrder)
 	c.segments, c.secrets, c.replicas = copyOf(t.segments), copyOf(t.secrets), copyOf(t.replicas)

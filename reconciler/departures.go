@@ -11,6 +11,13 @@ import (
 // end (protocol D5).
 const leavingTimeout = 5 * time.Second
 
+const (
+	// The nodes of a lost replica do not depart while others of them have registered within
+	// returnGap, for returnLimit at most (protocol D3). Thousands need longer than any grace.
+	returnGap   = 3 * time.Second
+	returnLimit = 30 * time.Second
+)
+
 // scheduleNode starts the timer of a node that lost its session or is leaving.
 func (l *leadership) scheduleNode(node *fsm.Node) {
 	leaving := node.State == fsm.NodeLeaving
@@ -24,7 +31,10 @@ func (l *leadership) scheduleNode(node *fsm.Node) {
 	}
 	l.mu.Lock()
 	if known, ok := l.absences[node.ID]; !ok || known.session != node.LastSession.Name || known.leaving != leaving {
-		l.absences[node.ID] = absence{session: node.LastSession.Name, leaving: leaving, since: time.Now()}
+		l.absences[node.ID] = absence{
+			session: node.LastSession.Name, leaving: leaving, since: time.Now(),
+			replicaLost: !leaving && node.LastSession.Reason != slimcppb.LossReason_LOSS_REASON_ENDED,
+		}
 	}
 	l.mu.Unlock()
 	l.timers.Add(timerKey(timerNode, node.ID))
@@ -56,6 +66,9 @@ func (l *leadership) dueAt(absence absence, grace time.Duration) time.Time {
 	since := absence.since
 	if since.Before(l.heldUntil) && !absence.leaving {
 		since = l.heldUntil
+	}
+	if returned, ok := l.returned[absence.session.ReplicaID]; ok && absence.replicaLost {
+		grace = max(grace, min(returned.Sub(since)+returnGap, returnLimit))
 	}
 	return since.Add(grace)
 }
@@ -147,5 +160,7 @@ func (l *leadership) depart(node *fsm.Node) {
 type absence struct {
 	session fsm.SessionName // the last one
 	leaving bool
-	since   time.Time
+	// replicaLost: the session ended with its replica, which says nothing about the node.
+	replicaLost bool
+	since       time.Time
 }

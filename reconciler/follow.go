@@ -3,6 +3,7 @@ package reconciler
 import (
 	"context"
 	"strings"
+	"time"
 
 	"github.com/slim-cp/slim-cp/fsm"
 )
@@ -35,7 +36,10 @@ func (l *leadership) take(changes fsm.Changes, view *fsm.View) {
 	// Only now may a driver take the view for complete.
 	l.current.Store(view)
 	for id := range marked {
-		l.enqueue(id)
+		if changes.All || changes.Trees || len(changes.Links) > 0 {
+			l.links.Add(id)
+		}
+		l.routes.Add(id)
 	}
 	l.wake(changes, view)
 	l.noteUnlinked(view)
@@ -232,6 +236,13 @@ func (l *leadership) followNode(id string, view *fsm.View) {
 	if wanted && (!had || over) {
 		created = newDriver(l, node, session, view)
 		l.drivers[id] = created
+		from := node.LastSession.Name.ReplicaID
+		if had {
+			from = old.session.Name.ReplicaID
+		}
+		if from != session.Name.ReplicaID {
+			l.returned[from] = time.Now()
+		}
 	}
 	l.mu.Unlock()
 	if over {

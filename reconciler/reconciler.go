@@ -3,6 +3,7 @@ package reconciler
 import (
 	"context"
 	"errors"
+	"runtime"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -176,6 +177,8 @@ type leadership struct {
 	drivers map[string]*driver
 	// absences are of nodes without a session, and of leaving ones.
 	absences map[string]absence
+	// returned is when a node last came from a replica to another one, by the id of the first.
+	returned map[string]time.Time
 	// dials are of links that are connecting, by link id.
 	dials map[string]dial
 	// heldUntil: nobody departs before, and no absence began earlier (protocol D3).
@@ -196,6 +199,7 @@ func newLeadership(options Options, term uint64) *leadership {
 		unlinked: make(chan struct{}, 1),
 		drivers:  map[string]*driver{},
 		absences: map[string]absence{},
+		returned: map[string]time.Time{},
 		dials:    map[string]dial{},
 	}
 	l.heldUntil = time.Now().Add(options.DepartureHold)
@@ -273,6 +277,7 @@ func work(q queue, serve func(id string)) {
 		}
 		serve(id)
 		q.Done(id)
+		runtime.Gosched() // or a command waits for its writer until the queue is empty
 	}
 }
 

@@ -78,7 +78,7 @@ func (s *Server) handOver(ctx context.Context) {
 	if err := s.replica.HandOver(ctx); err != nil {
 		s.logger.Warn("could not transfer the leadership", "error", err)
 	}
-	if s.isMember() && len(s.nodes.Sessions()) > 0 {
+	if s.isMember() && s.nodes.SessionCount() > 0 {
 		ctx, cancel := whileLeaderKnown(ctx, s.replica.LeaderKnown)
 		defer cancel()
 		if err := s.relay.Drain(ctx); err != nil {

@@ -239,7 +239,7 @@ func (s *Server) wire() (err error) {
 		Service: s.nodes, Proposer: s.replica, Store: s.store, Logger: s.logger.Named("router"), Memory: s.answersMemory,
 	})
 	s.replica.RegisterPeerService(s.router.Register)
-	s.replica.CountSessions(func() int { return len(s.nodes.Sessions()) })
+	s.replica.CountSessions(s.nodes.SessionCount)
 	s.replica.ReportPorts(s.portCounters)
 	s.replica.ReportServing(s.Serving)
 	s.reconciler = reconciler.New(reconciler.Options{

@@ -165,6 +165,7 @@ func (p *pending) take(unchanged func(fsm.Name) bool) *batch {
 		delete(p.names, head.name)
 	}
 	if len(next.changes) == 0 {
+		p.arrivals, p.names = nil, map[fsm.Name]operation{} // neither shrinks by itself
 		return nil
 	}
 	return next

@@ -27,6 +27,9 @@ const (
 	maxHeaderBytes = 64 << 10
 	// maxConcurrentStreams bounds those of one connection.
 	maxConcurrentStreams = 1000
+	// windowBytes is how far a node may send ahead. Left to gRPC it grows to 16 MiB, and costs
+	// a ping for each message.
+	windowBytes = 256 << 10
 
 	keepaliveTime    = 20 * time.Second // protocol X8
 	keepaliveTimeout = 10 * time.Second
@@ -202,6 +205,13 @@ func (s *Service) Sessions() []fsm.SessionName {
 	return names
 }
 
+// SessionCount returns how many sessions can be called.
+func (s *Service) SessionCount() int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return len(s.sessions)
+}
+
 // Provisional returns the full ids, in order, of the nodes that are served here
 // and whose session is not in the state yet (protocol S6).
 func (s *Service) Provisional() []string {
@@ -234,6 +244,8 @@ func (s *Service) ServerOptions() []grpc.ServerOption {
 		// Nodes do not compress, and a compressed message says nothing of its size.
 		budget.NoCompression(),
 		budget.SmallReadBuffer(),
+		grpc.StaticStreamWindowSize(windowBytes),
+		grpc.StaticConnWindowSize(windowBytes),
 		grpc.ForceServerCodecV2(budget.Codec()),
 		grpc.InTapHandle(budget.Opened),
 	}

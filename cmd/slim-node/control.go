@@ -5,6 +5,8 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -21,6 +23,7 @@ const shownDefects = 20
 type controlServer struct {
 	fleet   *dataplane.Fleet
 	allowed func(from, to string) bool
+	bridged bool
 }
 
 // nodeReport is one node as "ctl nodes" shows it.
@@ -43,12 +46,15 @@ type pairReport struct {
 
 // matrixReport is the delivery matrix as "ctl matrix" shows it.
 type matrixReport struct {
-	Complete bool         `json:"complete"`
-	Groups   []string     `json:"groups"`
-	Pairs    []pairReport `json:"pairs"`
-	Defects  int          `json:"defects"`
-	Examples []string     `json:"examples"` // the first defects, in words
-	GaveUp   []string     `json:"gave_up"`
+	Complete  bool         `json:"complete"`
+	Groups    []string     `json:"groups"`
+	Pairs     []pairReport `json:"pairs"`
+	Defects   int          `json:"defects"`
+	Examples  []string     `json:"examples"` // the first defects, in words
+	GaveUp    []string     `json:"gave_up"`
+	Failing   []string     `json:"failing,omitempty"` // the names of the examples
+	Announced int          `json:"announced_names"`
+	Checked   int          `json:"checked_names"`
 }
 
 // errorReport is the body of every answer but 200.
@@ -81,13 +87,7 @@ func serveControl(path string, control *controlServer) (stop func(), err error) 
 func (s *controlServer) handler() http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /nodes", func(w http.ResponseWriter, _ *http.Request) { reply(w, http.StatusOK, s.nodes()) })
-	mux.HandleFunc("GET /matrix", func(w http.ResponseWriter, r *http.Request) {
-		senders := dataplane.EveryNode
-		if r.FormValue("senders") == "one" {
-			senders = dataplane.OneNode
-		}
-		reply(w, http.StatusOK, s.matrix(senders))
-	})
+	mux.HandleFunc("GET /matrix", s.serveMatrix)
 	mux.HandleFunc("POST /kill", s.act(func(node *dataplane.Node, _ *dataplanepb.Name) error { node.Kill(); return nil }, false))
 	mux.HandleFunc("POST /start", s.act(func(node *dataplane.Node, _ *dataplanepb.Name) error { return node.Start() }, false))
 	mux.HandleFunc("POST /announce", s.act(func(node *dataplane.Node, name *dataplanepb.Name) error { node.Announce(name); return nil }, true))
@@ -172,18 +172,38 @@ func (s *controlServer) nodes() []nodeReport {
 	return reports
 }
 
-func (s *controlServer) matrix(senders dataplane.Senders) matrixReport {
-	matrix := s.fleet.Network.MatrixFrom(senders)
+// serveMatrix checks the names that a request lists, or else a sample, or else all.
+func (s *controlServer) serveMatrix(w http.ResponseWriter, r *http.Request) {
+	senders, network := dataplane.EveryNode, s.fleet.Network
+	if r.FormValue("senders") == "one" {
+		senders = dataplane.OneNode
+	}
+	switch sample, _ := strconv.Atoi(r.FormValue("sample")); {
+	case s.bridged:
+		reply(w, http.StatusConflict, errorReport{`the matrix cannot follow links to other processes: use "slim-node ctl nodes" or "slim-cp status"`})
+	case r.Form.Has("name"):
+		reply(w, http.StatusOK, s.report(network.MatrixTo(senders, func(name string) bool { return slices.Contains(r.Form["name"], name) })))
+	case sample > 0:
+		reply(w, http.StatusOK, s.report(network.Sample(senders, sample)))
+	default:
+		reply(w, http.StatusOK, s.report(network.MatrixFrom(senders)))
+	}
+}
+
+func (s *controlServer) report(matrix dataplane.Matrix) matrixReport {
 	defects := matrix.Complete(s.allowed)
 	report := matrixReport{
-		Groups:   matrix.Groups,
-		Pairs:    countPairs(matrix, s.allowed),
-		Defects:  len(defects),
-		Examples: []string{},
-		GaveUp:   []string{},
+		Groups:    matrix.Groups,
+		Pairs:     countPairs(matrix, s.allowed),
+		Defects:   len(defects),
+		Examples:  []string{},
+		GaveUp:    []string{},
+		Announced: matrix.Announced,
+		Checked:   matrix.Checked,
 	}
 	for _, defect := range defects[:min(len(defects), shownDefects)] {
 		report.Examples = append(report.Examples, defect.String())
+		report.Failing = append(report.Failing, defect.Name)
 	}
 	for _, node := range s.fleet.GaveUp() {
 		report.GaveUp = append(report.GaveUp, fmt.Sprintf("%s: %v", node.ID(), node.GaveUp()))

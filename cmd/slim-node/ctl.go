@@ -18,6 +18,8 @@ import (
 const (
 	// pollInterval is the pause between two looks of "ctl matrix --wait".
 	pollInterval = 200 * time.Millisecond
+	// pauseShare times as long as a look took, the nodes have the processors to themselves.
+	pauseShare = 3
 	// requestTimeout bounds one request; the matrix of a thousand nodes takes a
 	// while.
 	requestTimeout = 2 * time.Minute
@@ -130,6 +132,7 @@ func (c *controlClient) nodesCommand() *cobra.Command {
 func (c *controlClient) matrixCommand() *cobra.Command {
 	var output, senders string
 	var wait time.Duration
+	var sample uint
 	command := &cobra.Command{
 		Use:   "matrix",
 		Short: "Show which groups reach which names; fails unless all is as it must be",
@@ -145,36 +148,47 @@ name is reached exactly once from everywhere it must be, and from nowhere else.`
 			if senders != "every" && senders != "one" {
 				return fmt.Errorf(`--senders %q: want "every" or "one"`, senders)
 			}
-			report, err := c.waitMatrix(command.Context(), senders, wait)
+			report, err := c.waitMatrix(command.Context(), url.Values{"senders": {senders}, "sample": {fmt.Sprint(sample)}}, wait)
 			if err != nil {
 				return err
 			}
 			if err := show(command.OutOrStdout(), report); err != nil {
 				return err
 			}
+			if report.Checked < report.Announced {
+				command.PrintErrf("Checked %d of %d names; --sample 0 checks all.\n", report.Checked, report.Announced)
+			}
 			return outcome(report)
 		},
 	}
 	addOutputFlag(command, &output)
 	command.Flags().StringVar(&senders, "senders", "every", `which nodes of a group send: "every" or "one"`)
+	command.Flags().UintVar(&sample, "sample", 1000, "check at most this many names, drawn at random; 0: all")
 	command.Flags().DurationVar(&wait, "wait", 0, "wait this long for the matrix to be complete")
 	return command
 }
 
 // waitMatrix asks until the matrix is complete, a node gave up, or the time is
-// over. It returns the last answer.
-func (c *controlClient) waitMatrix(ctx context.Context, senders string, wait time.Duration) (matrixReport, error) {
+// over. While names that have failed still fail, it asks about these only. It returns the
+// last answer, which is about the whole sample.
+func (c *controlClient) waitMatrix(ctx context.Context, form url.Values, wait time.Duration) (matrixReport, error) {
 	deadline := time.Now().Add(wait)
 	for {
 		var report matrixReport
-		if err := c.call(ctx, http.MethodGet, "/matrix", url.Values{"senders": {senders}}, &report); err != nil {
+		begun := time.Now()
+		if err := c.call(ctx, http.MethodGet, "/matrix", form, &report); err != nil {
 			return report, err
 		}
 		if report.Complete || len(report.GaveUp) > 0 || !time.Now().Add(pollInterval).Before(deadline) {
-			return report, nil
+			if !form.Has("name") {
+				return report, nil
+			}
+			form.Del("name")
+			continue
 		}
+		form["name"] = report.Failing
 		select {
-		case <-time.After(pollInterval):
+		case <-time.After(min(max(pollInterval, pauseShare*time.Since(begun)), time.Until(deadline))):
 		case <-ctx.Done():
 			return report, ctx.Err()
 		}

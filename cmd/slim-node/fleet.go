@@ -23,6 +23,7 @@ type fleetFlags struct {
 	servers                      []string
 	ca                           string
 	control                      string
+	bridge                       string
 	topology                     string
 	reconnect                    string
 	logLevel                     string
@@ -50,6 +51,7 @@ nodes of their group. Prints "fleet started" when all nodes are registered.`,
 		"control plane HOST:PORT[,HOST:PORT...]; addresses after a comma are tried in order; nodes register with each --server")
 	set.StringVar(&flags.ca, "tls-ca", "", "PEM file with the CA of the control plane; empty: plain TCP")
 	set.StringVar(&flags.control, "control", "", "unix socket for slim-node ctl")
+	set.StringVar(&flags.bridge, "bridge", "", "folder through which the nodes link with those of other slim-node processes; give each its own --group-prefix")
 	set.StringVar(&flags.topology, "topology", "mesh", `what the matrix allows: "mesh" or "star:HUB" (all groups reach each other), or "segments:HUB" (each group and HUB only)`)
 	set.StringVar(&flags.reconnect, "reconnect", "real", `"real": give up where a real node does; "forever": try again`)
 	set.StringVar(&flags.logLevel, "log-level", "warn", "trace, debug, info, warn or error")
@@ -71,8 +73,15 @@ func runFleet(ctx context.Context, flags fleetFlags, report func(line string)) e
 		return err
 	}
 	defer fleet.Close()
+	if flags.bridge != "" {
+		bridge, err := fleet.Network.Bridge(flags.bridge)
+		if err != nil {
+			return err
+		}
+		defer bridge.Close() //nolint:errcheck // the process ends
+	}
 	if flags.control != "" {
-		stop, err := serveControl(flags.control, &controlServer{fleet: fleet, allowed: allowed})
+		stop, err := serveControl(flags.control, &controlServer{fleet: fleet, allowed: allowed, bridged: flags.bridge != ""})
 		if err != nil {
 			return err
 		}

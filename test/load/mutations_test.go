@@ -50,10 +50,15 @@ func BenchmarkMutations(b *testing.B) {
 			b.Run(fmt.Sprintf("%s/callers=%d", system.name, callers), func(b *testing.B) {
 				members := system.start(b)
 				mutateFor(b, members, callers, time.Second) // warm
-				rate := mutateFor(b, members, callers, 5*time.Second)
+				const period = 5 * time.Second
+				own, children := process.FamilySeconds(b)
+				rate := mutateFor(b, members, callers, period)
+				ownAfter, childrenAfter := process.FamilySeconds(b)
 				for b.Loop() { //nolint:revive // the rate is measured once, over a time of its own
 				}
 				b.ReportMetric(rate, "mutations/s")
+				b.ReportMetric((childrenAfter-children)*1000/rate/period.Seconds(), "servers-cpu-ms/op")
+				b.ReportMetric((ownAfter-own)*1000/rate/period.Seconds(), "own-cpu-ms/op")
 				b.ReportMetric(0, "ns/op")
 			})
 		}

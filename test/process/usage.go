@@ -1,35 +1,48 @@
 package process
 
 import (
-	"fmt"
 	"os"
-	"strings"
 	"testing"
+
+	"github.com/prometheus/procfs"
 )
 
 // ProcessorSeconds returns the processor time that the process has used. It needs Linux.
 func (p *Process) ProcessorSeconds(tb testing.TB) float64 {
 	tb.Helper()
-	const user, system, ticksPerSecond = 11, 12, 100
-	return (p.figure(tb, "stat", ") ", user) + p.figure(tb, "stat", ") ", system)) / ticksPerSecond
+	return read(tb, p.Pid(), procfs.Proc.Stat).CPUTime()
 }
 
-// Megabytes returns a figure of /proc/PID/status, such as VmRSS.
-func (p *Process) Megabytes(tb testing.TB, field string) float64 {
+// Megabytes returns the resident memory of the process, and the most that it has had.
+func (p *Process) Megabytes(tb testing.TB) (now, peak float64) {
 	tb.Helper()
-	return p.figure(tb, "status", field+":", 0) * 1024 / 1e6
+	status := read(tb, p.Pid(), procfs.Proc.NewStatus)
+	return float64(status.VmRSS) / 1e6, float64(status.VmHWM) / 1e6
 }
 
-// figure returns the nth word after a mark in a file of /proc.
-func (p *Process) figure(tb testing.TB, file, mark string, nth int) (value float64) {
+// FamilySeconds returns the processor time of this process, and that of its running children.
+func FamilySeconds(tb testing.TB) (own, children float64) {
 	tb.Helper()
-	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/%s", p.Pid(), file))
+	all, err := procfs.AllProcs()
+	if err != nil {
+		tb.Skip(err)
+	}
+	for _, proc := range all {
+		if stat, err := proc.Stat(); err == nil && stat.PPID == os.Getpid() {
+			children += stat.CPUTime()
+		}
+	}
+	return read(tb, os.Getpid(), procfs.Proc.Stat).CPUTime(), children
+}
+
+func read[T any](tb testing.TB, pid int, file func(procfs.Proc) (T, error)) (content T) {
+	tb.Helper()
+	proc, err := procfs.NewProc(pid)
+	if err == nil {
+		content, err = file(proc)
+	}
 	if err != nil {
 		tb.Fatal(err)
 	}
-	_, rest, _ := strings.Cut(string(text), mark)
-	if _, err := fmt.Sscan(strings.Fields(rest)[nth], &value); err != nil {
-		tb.Fatal(err)
-	}
-	return value
+	return content
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -43,6 +44,7 @@ type run struct {
 	client  slimcppb.ClusterServiceClient
 	fleet   *dataplane.Fleet
 	routed  chan time.Time // when a node set the route of a watched name
+	routes  atomic.Int64   // that nodes have set
 	added   int            // such names
 
 	emptyMemory, emptyGoroutines float64
@@ -54,7 +56,7 @@ type run struct {
 func (r *run) measure(b *testing.B, binaries process.Binaries) {
 	r.B = b
 	r.start(binaries)
-	r.emptyMemory, r.emptyGoroutines = r.memory("VmRSS"), r.metric("go_goroutines")
+	r.emptyMemory, r.emptyGoroutines = r.memory(), r.metric("go_goroutines")
 	terms, begun := r.metric("slimcp_cluster_term"), time.Now()
 	if err := cmp.Or(r.fleet.Start(), r.fleet.WaitRegistered(b.Context())); err != nil {
 		b.Fatal(err)
@@ -64,7 +66,7 @@ func (r *run) measure(b *testing.B, binaries process.Binaries) {
 	r.note("converged after, s", time.Since(begun).Seconds())
 	r.quiet()
 	r.note("processor time until quiet, s", r.processorTime())
-	r.note("peak memory, MB", r.memory("VmHWM"))
+	r.note("peak memory, MB", r.sum(func(member *process.Replica) float64 { _, peak := member.Megabytes(r); return peak }))
 	r.noteHits("")
 	r.wantNone("repeated registrations", r.metric(registrationsTotal)-float64(r.groups*r.nodes))
 	r.wantNone("new terms", r.metric("slimcp_cluster_term")-terms)
@@ -117,6 +119,7 @@ func (r *run) start(binaries process.Binaries) {
 }
 
 func (r *run) onRoute(_ string, name *dataplanepb.Name) {
+	r.routes.Add(1)
 	if name.GetStrName().GetStrComponent_0() == watched {
 		select {
 		case r.routed <- time.Now():
@@ -162,11 +165,14 @@ func (r *run) until(what string, interval time.Duration, holds func() bool) {
 	}
 }
 
-// converge waits until all routes are confirmed.
+// converge waits until all routes are confirmed. It asks the replicas only when the nodes have
+// set as many, since their answer has a cost too.
 func (r *run) converge() {
+	routes := int64((r.groups*r.names + r.added) * (r.groups - 1))
+	r.until("routed", 50*time.Millisecond, func() bool { return r.routes.Load() >= routes })
 	r.until("converged", 500*time.Millisecond, func() bool {
 		status, _ := r.client.Convergence(r.Context(), &slimcppb.ConvergenceRequest{}) // there may be no leader
-		return status.GetConverged() && status.GetAppliedRoutes() == uint64((r.groups*r.names+r.added)*(r.groups-1))
+		return status.GetConverged() && status.GetAppliedRoutes() == uint64(routes)
 	})
 }
 
@@ -186,8 +192,8 @@ func (r *run) processorTime() float64 {
 	return r.sum(func(member *process.Replica) float64 { return member.ProcessorSeconds(r) })
 }
 
-func (r *run) memory(field string) float64 {
-	return r.sum(func(member *process.Replica) float64 { return member.Megabytes(r, field) })
+func (r *run) memory() float64 {
+	return r.sum(func(member *process.Replica) float64 { now, _ := member.Megabytes(r); return now })
 }
 
 func (r *run) metric(series string) float64 {

@@ -71,7 +71,7 @@ func BenchmarkScale(b *testing.B) {
 func (r *run) rest() {
 	used := r.processorTime()
 	<-time.After(min(*idle, time.Minute))
-	r.note("memory a minute later, MB", r.memory("VmRSS"))
+	r.note("memory a minute later, MB", r.memory())
 	<-time.After(*idle - time.Minute)
 	r.note("idle processor time in 100 s, s", (r.processorTime()-used)*100/idle.Seconds())
 }
@@ -80,7 +80,7 @@ func (r *run) rest() {
 func (r *run) weighSessions() {
 	<-time.After(min(*idle, 40*time.Second))
 	sessions := float64(r.groups * r.nodes)
-	r.note("resident memory of a session, KB", (r.memory("VmRSS")-r.emptyMemory)*1000/sessions)
+	r.note("resident memory of a session, KB", (r.memory()-r.emptyMemory)*1000/sessions)
 	r.note("goroutines of a session", (r.metric("go_goroutines")-r.emptyGoroutines)/sessions)
 }
 
@@ -137,6 +137,7 @@ func (r *run) killLeader() {
 }
 
 func (r *run) killHolder() {
+	r.routes.Store(0) // nodes end their links with their streams
 	used := r.kill(r.holder)
 	begun := time.Now()
 	r.until("registered", 200*time.Millisecond, func() bool { return r.metric(registrationsTotal) >= float64(r.groups*r.nodes) })

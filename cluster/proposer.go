@@ -93,13 +93,31 @@ func newProposer(r *raft.Raft, store *fsm.Store, now func() time.Time, leads fun
 // proposeEncoded puts an encoded command into the queue, when there is room, and
 // waits for its outcome.
 func (p *proposer) proposeEncoded(ctx context.Context, encoded []byte) (fsm.Result, error) {
-	if len(encoded) > MaxCommandBytes+maxFillBytes {
-		return fsm.Result{}, fmt.Errorf("%w: %d bytes", ErrTooLarge, len(encoded))
-	}
-	if err := p.limiter.acquire(ctx, len(encoded), true); err != nil {
+	waiting, err := p.admit(ctx, encoded)
+	if err != nil {
 		return fsm.Result{}, err
 	}
-	return p.await(ctx, &proposal{encoded: encoded})
+	return p.outcomeOf(ctx, waiting)
+}
+
+// admit puts an encoded command into the queue, when there is room.
+func (p *proposer) admit(ctx context.Context, encoded []byte) (*proposal, error) {
+	if len(encoded) > MaxCommandBytes+maxFillBytes {
+		return nil, fmt.Errorf("%w: %d bytes", ErrTooLarge, len(encoded))
+	}
+	if err := p.limiter.acquire(ctx, len(encoded), true); err != nil {
+		return nil, err
+	}
+	waiting := &proposal{encoded: encoded}
+	return waiting, p.enqueue(waiting)
+}
+
+func (p *proposer) enqueue(waiting *proposal) error {
+	err := p.queue.add(waiting)
+	if err != nil {
+		p.release(waiting)
+	}
+	return err
 }
 
 // start proposes a command that opens a leadership: past the queue's bounds,
@@ -169,10 +187,14 @@ func appendFields(encoded []byte, fields *slimcppb.Command) ([]byte, error) {
 
 // await queues a proposal and waits for its outcome.
 func (p *proposer) await(ctx context.Context, waiting *proposal) (fsm.Result, error) {
-	if err := p.queue.add(waiting); err != nil {
-		p.release(waiting)
+	if err := p.enqueue(waiting); err != nil {
 		return fsm.Result{}, err
 	}
+	return p.outcomeOf(ctx, waiting)
+}
+
+// outcomeOf waits for the outcome of a proposal that is queued.
+func (p *proposer) outcomeOf(ctx context.Context, waiting *proposal) (fsm.Result, error) {
 	select {
 	case out := <-waiting.done:
 		return out.result, out.err

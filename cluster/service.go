@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"sync"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -26,22 +25,25 @@ func (s service) Propose(ctx context.Context, request *slimcppb.ProposeRequest) 
 	if len(outcomes) > maxEntryCommands {
 		return nil, status.Errorf(codes.InvalidArgument, "%d commands, at most %d are accepted", len(outcomes), maxEntryCommands)
 	}
-	var waiting sync.WaitGroup
+	waiting := make([]*proposal, len(outcomes))
 	for i, encoded := range request.GetCommands() {
 		err := s.leads()
 		if err == nil {
 			err = s.proposer.checkForwarded(encoded)
 		}
+		if err == nil {
+			waiting[i], err = s.proposer.admit(ctx, encoded)
+		}
 		if err != nil {
 			outcomes[i] = outcome{err: err}.proto()
-			continue
 		}
-		waiting.Go(func() {
-			result, err := s.proposer.proposeEncoded(ctx, encoded)
-			outcomes[i] = outcome{result: result, err: err}.proto()
-		})
 	}
-	waiting.Wait()
+	for i := range outcomes {
+		if outcomes[i] == nil {
+			result, err := s.proposer.outcomeOf(ctx, waiting[i])
+			outcomes[i] = outcome{result: result, err: err}.proto()
+		}
+	}
 	return &slimcppb.ProposeResponse{Outcomes: outcomes}, nil
 }
 

@@ -19,8 +19,7 @@ var domainWords = []string{"slimctl", "tonic/"}
 
 // saysDomain reports whether the tool that asks calls groups domains.
 func saysDomain(ctx context.Context) bool {
-	incoming, _ := metadata.FromIncomingContext(ctx)
-	for _, agent := range incoming.Get("user-agent") {
+	for _, agent := range metadata.ValueFromIncomingContext(ctx, "user-agent") {
 		for _, prefix := range domainWords {
 			if strings.HasPrefix(agent, prefix) {
 				return true

@@ -18,6 +18,7 @@ func TestReconcilerMetrics(t *testing.T) {
 		s := read()
 		for _, series := range []string{
 			`slimcp_reconciler_requests_total{result="answered"}`, `slimcp_reconciler_routes_set_total{result="done"}`,
+			`slimcp_reconciler_route_acks_total{result="matched"}`,
 			`slimcp_reconciler_links_dialled_total{result="done"}`, `slimcp_reconciler_outcomes_total{result="done"}`,
 		} {
 			if s[series] == 0 {

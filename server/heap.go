@@ -15,10 +15,13 @@ import (
 )
 
 const (
-	// heapFloor counts as in use for the garbage collector, which runs when the heap has
-	// doubled: under load the few megabytes of a small fleet's state would double tens of
-	// times a second. It is never touched, so it takes address space and no memory.
-	heapFloor = 64 << 20 // bytes
+	// gcPercent is by how much the heap grows between two collections. Half of the runtime's
+	// default saves a large fleet a tenth of its memory (docs/performance.md).
+	gcPercent = 50
+	// heapFloor counts as in use for the garbage collector: under load the few megabytes of a
+	// small fleet's state would be collected tens of times a second. It is never touched, so
+	// it takes address space and no memory.
+	heapFloor = 128 << 20 // bytes
 	// floorsPerLimit shrinks the floor under a small memory limit. The floor counts
 	// towards the limit, and one that filled it would keep the collector running.
 	floorsPerLimit = 16
@@ -43,6 +46,9 @@ func tuneHeap() (release func()) {
 	if os.Getenv("GOMEMLIMIT") == "" {
 		setMemoryLimit()
 		running.Go(func() { every(ctx, memoryLimitInterval, setMemoryLimit) })
+	}
+	if os.Getenv("GOGC") == "" {
+		debug.SetGCPercent(gcPercent)
 	}
 	var load allocation
 	running.Go(func() {

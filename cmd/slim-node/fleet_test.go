@@ -143,6 +143,9 @@ func TestFleetIsDrivenOverItsSocket(t *testing.T) {
 	ctl("start", "group-1/node-1")
 	wantMatrix("FROM group-1 group-1 3/3")
 
+	if out := ctl("matrix", "--sample", "2"); !strings.Contains(out, "2/2") {
+		t.Errorf("a sample of two names:\n%s", out)
+	}
 	var report matrixReport
 	if err := json.Unmarshal([]byte(ctl("matrix", "-o", "json", "--senders", "one")), &report); err != nil || !report.Complete || len(report.Pairs) != 1 {
 		t.Errorf("JSON matrix: %v, %+v", err, report)

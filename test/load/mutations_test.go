@@ -34,14 +34,14 @@ const valueBytes = 200
 
 // BenchmarkMutations measures, in one run, durable mutations through three members
 // with the callers spread over all of them: commands as the streams of nodes propose
-// them, operators' calls over gRPC, the bare Raft library, and if it is asked for
+// them, operators' calls over gRPC, the Raft library alone and behind gRPC, and if it is asked for
 // ("-args -etcd etcd") puts of the same size of a three-member etcd.
 func BenchmarkMutations(b *testing.B) {
 	type system struct {
 		name  string
 		start func(*testing.B) []mutator
 	}
-	systems := []system{{"library", startLibrary}, {"commands", startCommands}, {"operators", startOperators}}
+	systems := []system{{"library", startLibrary}, {"commands", startCommands}, {"bare", startBare}, {"operators", startOperators}}
 	if *etcdBinary != "" {
 		systems = append(systems, system{"etcd", startEtcd})
 	}
@@ -234,36 +234,11 @@ func startLibrary(b *testing.B) []mutator {
 	b.Helper()
 	var replicas []*raft.Raft
 	var servers []raft.Server
-	for i := range 3 {
+	for range 3 {
 		address := process.Loopback(process.FreePort(b))
-		transport, err := raft.NewTCPTransport(address, nil, 3, time.Second, nil)
-		if err != nil {
-			b.Fatal(err)
-		}
-		bolt, err := raftboltdb.New(raftboltdb.Options{
-			Path:        filepath.Join(b.TempDir(), "raft.db"),
-			BoltOptions: &bbolt.Options{NoFreelistSync: true, FreelistType: bbolt.FreelistMapType},
-		})
-		if err != nil {
-			b.Fatal(err)
-		}
-		logs, err := raft.NewLogCache(256, bolt)
-		if err != nil {
-			b.Fatal(err)
-		}
-		config := raft.DefaultConfig()
-		config.LocalID, config.Logger, config.BatchApplyCh = raft.ServerID(fmt.Sprintf("n%d", i)), hclog.NewNullLogger(), true
-		config.MaxAppendEntries = 256
-		replica, err := raft.NewRaft(config, &raft.MockFSM{}, logs, bolt, raft.NewInmemSnapshotStore(), transport)
-		if err != nil {
-			b.Fatal(err)
-		}
-		b.Cleanup(func() {
-			_ = replica.Shutdown().Error()
-			_ = bolt.Close()
-		})
+		replica := openLibrary(b, address, b.TempDir())
 		replicas = append(replicas, replica)
-		servers = append(servers, raft.Server{ID: config.LocalID, Address: transport.LocalAddr()})
+		servers = append(servers, raft.Server{ID: raft.ServerID(address), Address: raft.ServerAddress(address)})
 	}
 	if err := replicas[0].BootstrapCluster(raft.Configuration{Servers: servers}).Error(); err != nil {
 		b.Fatal(err)
@@ -280,4 +255,36 @@ func startLibrary(b *testing.B) []mutator {
 	return []mutator{func(_ context.Context, _ int, value []byte) error {
 		return leader.Apply(append([]byte(nil), value...), 10*time.Second).Error()
 	}}
+}
+
+// openLibrary starts one replica of the library. Its id is its address.
+func openLibrary(b *testing.B, address, folder string) *raft.Raft {
+	b.Helper()
+	transport, err := raft.NewTCPTransport(address, nil, 3, time.Second, nil)
+	if err != nil {
+		b.Fatal(err)
+	}
+	bolt, err := raftboltdb.New(raftboltdb.Options{
+		Path:        filepath.Join(folder, "raft.db"),
+		BoltOptions: &bbolt.Options{NoFreelistSync: true, FreelistType: bbolt.FreelistMapType},
+	})
+	if err != nil {
+		b.Fatal(err)
+	}
+	logs, err := raft.NewLogCache(256, bolt)
+	if err != nil {
+		b.Fatal(err)
+	}
+	config := raft.DefaultConfig()
+	config.LocalID, config.Logger, config.BatchApplyCh = raft.ServerID(address), hclog.NewNullLogger(), true
+	config.MaxAppendEntries = 256
+	replica, err := raft.NewRaft(config, &raft.MockFSM{}, logs, bolt, raft.NewInmemSnapshotStore(), transport)
+	if err != nil {
+		b.Fatal(err)
+	}
+	b.Cleanup(func() {
+		_ = replica.Shutdown().Error()
+		_ = bolt.Close()
+	})
+	return replica
 }

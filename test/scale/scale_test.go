@@ -41,8 +41,8 @@ func BenchmarkScale(b *testing.B) {
 		{"5000-nodes-follower", 100, 50, 1, 3, 2, false, nil},
 		{"2500-nodes-alone", 100, 25, 100, 1, 0, false, nil}, // a quarter of the next one's nodes and routes
 		{"10000-nodes-alone", 200, 50, 100, 1, 0, false, nil},
-		{"sessions-plain", 100, 40, 0, 1, 0, false, (*run).weighSessions},
-		{"sessions-tls", 100, 40, 0, 1, 0, true, (*run).weighSessions},
+		{"sessions-plain", 200, 50, 0, 1, 0, false, (*run).weighSessions},
+		{"sessions-tls", 200, 50, 0, 1, 0, true, (*run).weighSessions},
 	} {
 		b.Run(s.name, func(b *testing.B) {
 			old, now := &run{scenario: s}, &run{scenario: s}

@@ -298,7 +298,7 @@ func (d *driver) requeue(what workKind, delay time.Duration) {
 func (d *driver) begin() bool {
 	first, ok := d.l.Nodes.FirstCommand(d.session.Name)
 	d.begun, d.continued = ok || first.Continued, first.Continued
-	if first.Burst {
+	if first.Burst && d.inherited == nil { // a takeover reads them anyway
 		d.needLists() // whether a predecessor has read them since is not known
 	}
 	if !ok {
@@ -363,7 +363,7 @@ func (d *driver) call(call southbound.Call, handle func(southbound.Answer)) {
 	call.NodeID, call.Session, call.Term = d.id, d.session.Name, d.l.term
 	call.Late = func() { d.lateAnswer(flight) }
 	call.Silent = func() { d.unanswered(flight) }
-	d.l.Nodes.Call(call, d.traced(call.Command, func(answer southbound.Answer) { d.answered(flight, answer, handle) }))
+	d.l.Nodes.Call(call, d.traced(call, func(answer southbound.Answer) { d.answered(flight, answer, handle) }))
 }
 
 func (d *driver) answered(flight *flight, answer southbound.Answer, handle func(southbound.Answer)) {

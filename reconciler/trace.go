@@ -7,6 +7,7 @@ import (
 	"github.com/slim-cp/slim-cp/fsm"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	"github.com/slim-cp/slim-cp/southbound"
+	"github.com/slim-cp/slim-cp/southbound/push"
 	"github.com/slim-cp/slim-cp/tracing"
 )
 
@@ -17,9 +18,13 @@ const maxTraced = 64
 type span struct{ what, subject string }
 
 // traced returns a callback that adds a command to the traces of its causes, and calls done.
-func (d *driver) traced(command *controllerpb.ConfigurationCommand, done func(southbound.Answer)) func(southbound.Answer) {
-	if d.l.Tracer == nil || command == nil {
+func (d *driver) traced(call southbound.Call, done func(southbound.Answer)) func(southbound.Answer) {
+	if d.l.Tracer == nil || call.ListConnections || call.ListRoutes {
 		return done
+	}
+	command := call.Command
+	if command == nil {
+		command = push.FirstRoutes(call.Encoded, maxTraced)
 	}
 	spans, sent := causes(d.l.view(), d.id, command), time.Now()
 	return func(answer southbound.Answer) {

@@ -41,7 +41,9 @@ func (w *waiter) addConnections(entries []*controllerpb.ConnectionEntry) {
 }
 
 func (w *waiter) addRoutes(entries []*controllerpb.RouteEntry) {
-	w.entries += len(entries)
+	for _, entry := range entries {
+		w.entries += max(1, len(entry.GetConnections())) // each takes memory, even if it is empty
+	}
 	if w.brief != nil {
 		entries = slices.DeleteFunc(entries, func(entry *controllerpb.RouteEntry) bool {
 			entry.Connections = briefly(entry.GetConnections())

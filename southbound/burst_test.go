@@ -158,3 +158,17 @@ func routeList(to string, done bool) *controllerpb.ControlMessage {
 		RouteListResponse: &controllerpb.RouteListResponse{OriginalMessageId: to, Done: done},
 	}}
 }
+
+// The leader may not read a node's lists otherwise, and the name would stay.
+func TestAnIgnoredWithdrawalCountsAsABurst(t *testing.T) {
+	run(t, func(t *testing.T, r *rig) {
+		told := r.bursts()
+		n, first := r.register(request("a", "n"))
+		n.announce("x")
+		n.withdraw("x")
+		n.answer(first)
+		if pass(2 * time.Second); len(told) != 1 {
+			t.Errorf("told of %d bursts", len(told))
+		}
+	})
+}

@@ -8,8 +8,8 @@
 // neither the state nor another node ever waits for a slow one.
 //
 // The leader reaches the streams of all replicas through package relay. What nodes
-// are sent is written by package push, and package listener accepts their
-// connections.
+// are sent is written by package push, package brief shortens their answers, and
+// package listener accepts their connections.
 //
 // A node that loses its stream cuts its own outgoing links, and one that is
 // refused or cut off while it registers never comes back. So streams are ended

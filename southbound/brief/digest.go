@@ -16,11 +16,14 @@ const maxConnections = 1 << 14
 // order of a list, and a route that is listed twice counts twice. Replicas of different
 // versions must agree on it, or they read every list in full.
 func Hash(seed uint64, encodedName, linkID string) uint64 {
-	var hash xxhash.Digest
-	hash.ResetWithSeed(seed)
-	_, _ = hash.WriteString(encodedName) // never fails
-	_, _ = hash.WriteString(linkID)
-	return hash.Sum64()
+	return hash(hash(seed, []byte(encodedName)), []byte(linkID))
+}
+
+func hash(seed uint64, content []byte) uint64 {
+	var state xxhash.Digest
+	state.ResetWithSeed(seed)
+	_, _ = state.Write(content) // never fails
+	return state.Sum64()
 }
 
 // Sum returns the sum of a connection; false: the node lists no route over it.
@@ -51,17 +54,13 @@ func newDigest(request *slimcppb.DigestRequest) *digest {
 	return d
 }
 
-// add sums a route as Hash does, and reports whether its entry has to stay in the list.
-func (d *digest) add(name []byte, over connection) (needed bool) {
+// add sums a route as Hash does, given the hash of its name; false: there is no room.
+func (d *digest) add(name uint64, over connection) bool {
 	if len(d.sums) == maxConnections {
-		return true
+		return false
 	}
-	var hash xxhash.Digest
-	hash.ResetWithSeed(d.seed)
-	_, _ = hash.Write(name) // never fails
-	_, _ = hash.Write(over.linkID)
-	d.sums[over.number] += hash.Sum64()
-	return d.names[string(name)]
+	d.sums[over.number] += hash(name, over.linkID)
+	return true
 }
 
 // spoil withholds the sums: a field that is not understood may change what was summed.

@@ -10,6 +10,10 @@ import (
 )
 
 const (
+	// maxChunkBytes bounds what is trimmed, since that copies it. Nodes put 100 entries into a
+	// chunk, and a command has 3 MiB at most.
+	maxChunkBytes = 4 << 20
+
 	remote = uint64(controllerpb.ConnectionType_CONNECTION_TYPE_REMOTE)
 	peer   = uint64(controllerpb.ConnectionType_CONNECTION_TYPE_PEER)
 )
@@ -23,11 +27,11 @@ type Chunk struct {
 	body    []byte // the payload behind the request id
 }
 
-// Open returns the chunk in an encoded ControlMessage. It is false for other messages, and
-// for one in which a later field could replace the payload or its request id.
+// Open returns the chunk in an encoded ControlMessage. It is false for other messages, for a
+// long one, and for one in which a later field could replace the payload or its request id.
 func Open(encoded []byte) (Chunk, bool) {
 	message := fields{message: encoded}
-	if !message.next() || message.tag == messageIDTag && !message.next() || !message.done() {
+	if len(encoded) > maxChunkBytes || !message.next() || message.tag == messageIDTag && !message.next() || !message.done() {
 		return Chunk{}, false
 	}
 	payload := fields{message: message.value()}
@@ -115,7 +119,10 @@ func (r *Reader) routeNeeded(encoded []byte) (needed bool) {
 	if !entry.take(nameTag) {
 		return true
 	}
-	name := entry.value()
+	var name uint64
+	if r.digest != nil { // once: a node chooses the name's length and the number of connections
+		name, needed = hash(r.digest.seed, entry.value()), r.digest.names[string(entry.value())]
+	}
 	for entry.next() {
 		if entry.tag != connectionTag {
 			r.digest.spoil()
@@ -124,7 +131,7 @@ func (r *Reader) routeNeeded(encoded []byte) (needed bool) {
 		switch over := readConnection(entry.value()); {
 		case over.kind == peer:
 		case over.kind == remote && !over.unknown && r.digest != nil:
-			needed = r.digest.add(name, over) || needed
+			needed = !r.digest.add(name, over) || needed
 		default:
 			needed = true
 		}

@@ -3,7 +3,9 @@ package brief_test
 import (
 	"maps"
 	"slices"
+	"strings"
 	"testing"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 
@@ -183,4 +185,17 @@ func withoutPeers(message *controllerpb.ControlMessage) *controllerpb.ControlMes
 	}
 	message.MessageId = ""
 	return message
+}
+
+// Hashing the name for each connection would take minutes.
+func TestALongNameWithManyConnections(t *testing.T) {
+	e := entry(strings.Repeat("x", 2<<20))
+	e.Connections = slices.Repeat([]*controllerpb.ConnectionEntry{{ConnectionType: remote}}, 500_000)
+	encoded, begun := list(e), time.Now()
+	if trim(t, brief.NewReader(nil, &slimcppb.DigestRequest{}), encoded); time.Since(begun) > 30*time.Second {
+		t.Errorf("one chunk took %v", time.Since(begun))
+	}
+	if _, ok := brief.Open(list(e, entry(strings.Repeat("y", 1<<20)))); ok {
+		t.Error("a chunk of 5 MiB would be copied")
+	}
 }

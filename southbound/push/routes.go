@@ -2,8 +2,10 @@ package push
 
 import (
 	"google.golang.org/protobuf/encoding/protowire"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/slim-cp/slim-cp/fsm"
+	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 )
 
 // Section is a list of routes in a ConfigurationCommand, by its field number.
@@ -31,6 +33,18 @@ func AppendRoute(command []byte, section Section, name fsm.NameKey, linkID strin
 	command = protowire.AppendVarint(command, uint64(routeContent(name, linkID)))
 	command = protowire.AppendString(protowire.AppendTag(command, nameField, protowire.BytesType), name.Encoded())
 	return protowire.AppendString(protowire.AppendTag(command, linkIDField, protowire.BytesType), linkID)
+}
+
+// FirstRoutes decodes up to count routes of what AppendRoute has encoded.
+func FirstRoutes(encoded []byte, count int) *controllerpb.ConfigurationCommand {
+	end := 0
+	for range count {
+		_, _, length := protowire.ConsumeField(encoded[end:])
+		end += max(0, length)
+	}
+	command := &controllerpb.ConfigurationCommand{}
+	_ = proto.Unmarshal(encoded[:end], command) // whole fields of our own
+	return command
 }
 
 // RouteSize returns the bytes that a route adds to a command.

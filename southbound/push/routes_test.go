@@ -17,7 +17,8 @@ func TestRoutesAreEncodedAsProtobufDoes(t *testing.T) {
 		routes := []*controllerpb.Route{push.Route(name, linkID)}
 		want, _ := proto.Marshal(&controllerpb.ConfigurationCommand{RoutesToSet: routes, RoutesToDelete: routes})
 		got := push.AppendRoute(push.AppendRoute(nil, push.RoutesToSet, name.Key(), linkID), push.RoutesToDelete, name.Key(), linkID)
-		return bytes.Equal(got, want) && len(got) == 2*push.RouteSize(name.Key(), linkID)
+		return bytes.Equal(got, want) && len(got) == 2*push.RouteSize(name.Key(), linkID) &&
+			proto.Size(push.FirstRoutes(got, 1)) == len(got)/2 && proto.Size(push.FirstRoutes(got, 3)) == len(got)
 	}
 	if err := quick.Check(same, nil); err != nil || !same(fsm.Name{}, "") {
 		t.Errorf("the encodings differ: %v", err)

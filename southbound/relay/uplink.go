@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/slim-cp/slim-cp/budget"
 	"github.com/slim-cp/slim-cp/cluster/parts"
 	"github.com/slim-cp/slim-cp/fsm"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
@@ -225,9 +226,10 @@ func (u *uplink) handle(message *slimcppb.RelayCall) {
 	}
 }
 
-// answer queues an answer. If there is no room for a list its caller learns so.
+// answer queues an answer. If there is no room for a list its caller learns so, and
+// likewise if the leader would not decode it: that would end the calls of all nodes.
 func (u *uplink) answer(message *slimcppb.RelayAnswer) {
-	if u.answers.put(message) {
+	if encoded, err := proto.Marshal(message); err == nil && budget.Check(message, encoded) == nil && u.answers.put(message) {
 		return
 	}
 	short := &slimcppb.RelayAnswer{

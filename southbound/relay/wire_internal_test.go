@@ -1,9 +1,12 @@
 package relay
 
 import (
+	"errors"
 	"reflect"
+	"slices"
 	"testing"
 
+	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/southbound"
 )
@@ -20,5 +23,15 @@ func TestBriefCallsAndAnswersPassUnchanged(t *testing.T) {
 	answer := southbound.Answer{AllRoutesDone: true, Digest: &slimcppb.Digest{}}
 	if got := answerFromProto(answerToProto(answer, 1)); !reflect.DeepEqual(got, answer) {
 		t.Errorf("the answer arrives as %+v", got)
+	}
+}
+
+// Chunks that pass the bound on decoded memory one by one may fail it together. The leader
+// would end the attachment, and with it the calls to all nodes of this replica.
+func TestAnAnswerThatTheLeaderWouldRefuseFailsAlone(t *testing.T) {
+	u := newUplink(t.Context(), nil, "leader")
+	u.answer(answerToProto(southbound.Answer{Connections: slices.Repeat([]*controllerpb.ConnectionEntry{{}}, 1000)}, 7))
+	if sent, _ := u.answers.take(); sent.GetCallId() != 7 || !errors.Is(answerFromProto(sent).Err, southbound.ErrAnswerTooLarge) {
+		t.Errorf("sent are %d connections and %v", len(sent.GetConnections()), sent.GetError())
 	}
 }

@@ -3,12 +3,16 @@
 package e2e_test
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"path/filepath"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
+	"github.com/slim-cp/slim-cp/test/observer"
 	"github.com/slim-cp/slim-cp/test/process"
 )
 
@@ -25,16 +29,16 @@ type fleet struct {
 	socket string
 }
 
-func startFleet(t *testing.T, r *process.Replica, groups, nodesPerGroup, names int) *fleet {
+func startFleet(t *testing.T, r *process.Replica, groups, nodesPerGroup, names int, flags ...string) *fleet {
 	t.Helper()
 	f := &fleet{socket: filepath.Join(t.TempDir(), "fleet.sock")}
 	f.Process = process.Start(t, process.Spec{
 		Name: "fleet",
 		Path: binaries.Path("slim-node"),
-		Args: []string{
+		Args: append([]string{
 			"fleet", "--server", r.Southbound, "--control", f.socket,
 			"--groups", strconv.Itoa(groups), "--nodes-per-group", strconv.Itoa(nodesPerGroup), "--names", strconv.Itoa(names),
-		},
+		}, flags...),
 	})
 	f.WaitStdout(t, "fleet started", commandTime)
 	return f
@@ -66,4 +70,28 @@ func succeed(t *testing.T, binary string, args ...string) string {
 func run(t *testing.T, binary string, args ...string) (exitCode int, stdout, stderr string) {
 	t.Helper()
 	return process.Run(t, process.Spec{Name: fmt.Sprintf("%s %v", binary, args), Path: binaries.Path(binary), Args: args, Dir: t.TempDir()}, commandTime)
+}
+
+func TestFleetOfTwoProcesses(t *testing.T) {
+	t.Parallel()
+	r := process.StartReplica(t, binaries, "topology: {links: [{group: '*', neighbors: ['*']}]}\n")
+	bridge := t.TempDir()
+	east := startFleet(t, r, 1, 1, 2, "--bridge", bridge, "--group-prefix", "east-")
+	west := startFleet(t, r, 1, 1, 3, "--bridge", bridge, "--group-prefix", "west-")
+	want := func(f *fleet, namesLinksRoutes string) {
+		observer.Eventually(t, "names, links and routes "+namesLinksRoutes, func(context.Context) error {
+			table := succeed(t, "slim-node", "ctl", "--control", f.socket, "nodes")
+			if !strings.HasSuffix(strings.Join(strings.Fields(table), " "), namesLinksRoutes) {
+				return errors.New(table)
+			}
+			return nil
+		})
+	}
+	want(east, "2 1 3")
+	want(west, "3 1 2")
+	if code, _, stderr := run(t, "slim-node", "ctl", "--control", east.socket, "matrix"); code == 0 || !strings.Contains(stderr, "other processes") {
+		t.Errorf("matrix: exit code %d: %s", code, stderr)
+	}
+	west.control(t, "kill", "west-1/node-1")
+	want(east, "2 0 0")
 }

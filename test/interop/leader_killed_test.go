@@ -3,12 +3,17 @@
 package interop_test
 
 import (
+	"context"
+	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"testing"
 
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
+	"github.com/slim-cp/slim-cp/test/observer"
 	"github.com/slim-cp/slim-cp/test/process"
+	"github.com/slim-cp/slim-cp/test/scrape"
 )
 
 // pair is two linked nodes on the followers of a cluster, with an application on
@@ -67,6 +72,44 @@ func TestScenario24LeaderIsKilled(t *testing.T) {
 			t.Errorf("%s connected to %v", n.fullID(), opened)
 		}
 	}
+}
+
+// Real nodes encode names and acknowledgements as the short ways expect: a new leader of a
+// fleet with many names decodes no list and no acknowledgement.
+func TestScenario24DigestsOfRealNodesMatch(t *testing.T) {
+	const names = 600 // of each node
+	p := startPair(t)
+	p.one.do(t, fmt.Sprintf("announce %s %d", alice, names))
+	p.other.do(t, fmt.Sprintf("announce %s %d", bob, names))
+	for _, n := range p.nodes {
+		observer.Eventually(t, "all routes at "+n.fullID(), func(ctx context.Context) error {
+			entries, err := p.NodeRoutes(ctx, n.fullID())
+			if err == nil && len(entries) < 2*(names+1) {
+				err = fmt.Errorf("it holds %d", len(entries))
+			}
+			return err
+		})
+	}
+	p.leading.MustOperate(t, "status", "--wait")
+	p.leading.Kill(t)
+	p.waitLeader(t)
+	p.one.do(t, "subscribe "+carol)
+	p.other.do(t, "subscribe "+carol)
+	observer.Eventually(t, "matches only", func(context.Context) error {
+		counts := map[string]float64{}
+		for _, r := range p.replicas {
+			metrics, _ := scrape.Get(t, r.Admin)
+			for series, count := range metrics.Series {
+				if kind, ok := strings.CutPrefix(series, "slimcp_reconciler_route_"); ok && count > 0 {
+					counts[kind] += count
+				}
+			}
+		}
+		if len(counts) != 2 || counts[`lists_total{result="matched"}`] < 2 || counts[`acks_total{result="matched"}`] < 2 {
+			return fmt.Errorf("counted are %v", counts)
+		}
+		return nil
+	})
 }
 
 // The measure of the scenarios above and below sees a link that is cut.

@@ -32,7 +32,8 @@ type batch struct {
 	names    []markedName
 	at       int  // names before it are done
 	relevant bool // there is something to confirm
-	// blocked: a route waits for its connection, so the index is not confirmed.
+	// blocked: a route waits for its connection, so the index is not confirmed. That
+	// lasts until all names are compared again.
 	blocked bool
 	// refused: the node refused a route of this batch.
 	refused bool
@@ -76,13 +77,14 @@ func (b *batch) start(view *fsm.View, all func() (names []markedName, relevant b
 	relevant := false
 	if b.nextAll || len(b.next) > max(fewMarked, view.NameCount()/lookUpCost) {
 		names, relevant = all()
+		b.blocked = false
 	} else {
 		for key := range b.next {
 			names = append(names, lookUp(view, key))
 		}
 		slices.SortFunc(names, compareNames)
 	}
-	*b = batch{next: map[fsm.NameKey]struct{}{}, open: true, index: view.Index(), names: names, relevant: relevant}
+	*b = batch{next: map[fsm.NameKey]struct{}{}, open: true, index: view.Index(), names: names, relevant: relevant, blocked: b.blocked}
 }
 
 // current returns a name of the batch as a view has it. A driver is marked before it sees a

@@ -24,3 +24,18 @@ func TestABatchIsBounded(t *testing.T) {
 		t.Fatalf("all %v, %d names", b.nextAll, len(b.next))
 	}
 }
+
+// A later batch would confirm the routes that an earlier one had to leave out.
+func TestBatchesStayBlockedUntilAllNamesAreCompared(t *testing.T) {
+	b, view := newBatch(), fsm.New().View()
+	all := func() ([]markedName, bool) { return nil, false }
+	b.blocked = true
+	b.mark(timerName.Key())
+	if b.start(view, all); !b.blocked {
+		t.Error("a batch of one name may confirm")
+	}
+	b.markAll()
+	if b.start(view, all); b.blocked {
+		t.Error("a batch of all names may not confirm")
+	}
+}

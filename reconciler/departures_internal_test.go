@@ -40,6 +40,10 @@ func TestNobodyDepartsWhileTheNodesOfALostReplicaReturn(t *testing.T) {
 			wait(time.Minute)
 			register("survivor", 0)
 			l.apply(time.Now(), &slimcppb.Command{Payload: &slimcppb.Command_SessionLost{SessionLost: &slimcppb.SessionLost{Session: lost.Proto(), Reason: test.reason}}})
+			for i := 1; i < test.returning; i++ {
+				lost.Counter = uint64(100 + i)
+				l.apply(time.Now(), &slimcppb.Command{Payload: &slimcppb.Command_SessionLost{SessionLost: &slimcppb.SessionLost{Session: lost.Proto(), Reason: test.reason}}})
+			}
 			for second := 0; second <= test.departs; second++ {
 				wait(time.Second / 2)
 				if node, _ := l.store.View().Node(gateway.ID); (node.State == fsm.NodeDeparted) != (second == test.departs) {

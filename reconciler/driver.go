@@ -301,6 +301,9 @@ func (d *driver) begin() bool {
 	if first.Burst && d.inherited == nil { // a takeover reads them anyway
 		d.needLists() // whether a predecessor has read them since is not known
 	}
+	if d.continued && d.replayed {
+		d.needLists() // the node knows of no new session, and announces nothing again (protocol S5)
+	}
 	if !ok {
 		return d.begun
 	}

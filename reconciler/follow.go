@@ -236,12 +236,10 @@ func (l *leadership) followNode(id string, view *fsm.View) {
 	if wanted && (!had || over) {
 		created = newDriver(l, node, session, view)
 		l.drivers[id] = created
-		from := node.LastSession.Name.ReplicaID
-		if had {
-			from = old.session.Name.ReplicaID
-		}
-		if from != session.Name.ReplicaID {
-			l.returned[from] = time.Now()
+		if had && old.session.Name.ReplicaID != session.Name.ReplicaID {
+			l.returned[old.session.Name.ReplicaID] = time.Now()
+		} else if absence := l.absences[id]; !had && absence.replicaLost {
+			l.returned[absence.session.ReplicaID] = time.Now()
 		}
 	}
 	l.mu.Unlock()

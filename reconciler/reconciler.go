@@ -177,7 +177,7 @@ type leadership struct {
 	drivers map[string]*driver
 	// absences are of nodes without a session, and of leaving ones.
 	absences map[string]absence
-	// returned is when a node last came from a replica to another one, by the id of the first.
+	// returned is when a node that had lost a replica last registered, by that replica's id.
 	returned map[string]time.Time
 	// dials are of links that are connecting, by link id.
 	dials map[string]dial

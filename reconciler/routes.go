@@ -357,7 +357,7 @@ func (d *driver) routeFailed(view *fsm.View, node *fsm.Node, key routeKey, text 
 // batch was opened, apart from what it refused.
 func (d *driver) confirm(view *fsm.View, node *fsm.Node, forwarding fsm.ForwardingLinks) {
 	index, relevant, refused := d.batch.index, d.batch.relevant, d.batch.refused
-	if d.batch.blocked {
+	if d.batch.blocked || len(d.mirror.unconfirmed) > 0 {
 		index = 0
 	}
 	d.batch.close()

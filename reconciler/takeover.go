@@ -1,6 +1,7 @@
 package reconciler
 
 import (
+	"slices"
 	"time"
 
 	"github.com/slim-cp/slim-cp/fsm"
@@ -58,12 +59,16 @@ func (d *driver) checkReplay(view *fsm.View) {
 		d.l.timers.AddAfter(timerKey(timerReplay, d.id), wait)
 		return
 	}
+	suspect := d.session.Resumed // its names may have gone with the session before
 	for name := range view.NamesOf(d.id) {
-		if announcer, _ := announcerOf(view, d.id, name); announcer.Epoch != d.session.Epoch {
-			d.listsWanted = true
-			d.l.links.Add(d.id)
-			return
+		announcer, _ := announcerOf(view, d.id, name)
+		if suspect = announcer.Epoch != d.session.Epoch; suspect {
+			break
 		}
+	}
+	if suspect {
+		d.listsWanted = true
+		d.l.links.Add(d.id)
 	}
 }
 
@@ -76,7 +81,7 @@ func (d *driver) takeOver(connections []*controllerpb.ConnectionEntry) {
 		d.needLists()
 		return
 	}
-	d.mirror = assumed
+	d.mirror, d.listsFirst = assumed, false
 	d.listsWanted = d.listsWanted || len(assumed.unconfirmed) > 0
 	d.l.timers.AddAfter(timerKey(timerVerify, d.id), verifyAfter+time.Duration(spread(d.id, verifySpread*1000))*time.Millisecond)
 }
@@ -89,10 +94,10 @@ func (d *driver) verify() {
 }
 
 // confirmed returns the mirror of a node by a view. It is false unless the node holds exactly
-// the links that it has confirmed, and has refused no route.
+// the links that it has confirmed, has refused no route, and was not silent.
 func (d *driver) confirmed(view *fsm.View, connections []*controllerpb.ConnectionEntry) (*mirror, bool) {
 	node, ok := view.Node(d.id)
-	if !ok || len(node.Failures) > 0 {
+	if !ok || node.Silent || len(node.Failures) > 0 {
 		return nil, false
 	}
 	m := &mirror{assumed: true, unconfirmed: map[fsm.NameKey]struct{}{}}
@@ -114,11 +119,19 @@ func (d *driver) confirmed(view *fsm.View, connections []*controllerpb.Connectio
 	for _, held := range m.links {
 		held.routes = make(map[fsm.NameKey]heldRoute, view.NameCount()/len(m.links))
 	}
-	for link, record := range view.NodeRoutes(d.id) {
-		if held := m.links[link.ID]; record.Revision <= node.Acked {
+	forwarding := view.ForwardingLinks(d.id)
+	for record := range view.Names() {
+		if record.Revision > node.Acked {
+			// A second announcer may have taken a route away. Any other loss leaves a tombstone.
+			concerned := len(record.Announcers) > 1 || len(slices.Collect(forwarding.Links(record))) > 0
+			if concerned && !unconfirmed(record.Key) {
+				return nil, false
+			}
+			continue
+		}
+		for link := range forwarding.Links(record) {
+			held := m.links[link.ID]
 			held.routes[record.Key] = heldRoute{found: true, doubtful: !held.outgoing && !d.continued && d.predatesSession(link, record)}
-		} else if !unconfirmed(record.Key) {
-			return nil, false
 		}
 	}
 	return m, true

@@ -19,6 +19,7 @@ import (
 func large(t *testing.T, play func(t *testing.T, w *world.World, a, b *dataplane.Node)) {
 	t.Helper()
 	world.Run(t, world.Options{Reconciler: reconciler.Options{LongList: 1, ReconcilePeriod: 24 * time.Hour}}, func(t *testing.T, w *world.World) {
+		pass(time.Second) // the leadership begins before any session
 		a, b := w.Join("a", "n"), w.Join("b", "n")
 		pass(10 * time.Second)
 		a.Announce(world.Name("x"))

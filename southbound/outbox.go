@@ -15,8 +15,7 @@ const outboxMessages = 64
 // something waits: most nodes of a fleet are sent nothing most of the time.
 type outbox struct {
 	// send blocks, for a node that does not read, until the RPC ends.
-	send  func(*controllerpb.ControlMessage) error
-	start func(func()) // runs a goroutine
+	send func(*controllerpb.ControlMessage) error
 
 	mu      sync.Mutex
 	queue   []outgoing
@@ -48,7 +47,7 @@ func (o *outbox) put(out outgoing) bool {
 	o.queue = append(o.queue, out)
 	if !o.writing {
 		o.writing = true
-		o.start(o.write)
+		go o.write()
 	}
 	return true
 }

@@ -97,6 +97,7 @@ func (p *proposals) awaitWork() {
 
 // close ends the session when the stream has ended.
 func (p *proposals) close() {
+	defer p.service.running.Done()
 	<-p.ctx.Done()
 	p.finish()
 	p.service.removeName(p.stream)

@@ -145,7 +145,7 @@ func (s *Service) newStream(ctx context.Context) *stream {
 		late:        map[string]func(){},
 		sessionLost: make(chan struct{}, 1),
 	}
-	st.outbox = &outbox{send: st.send, start: s.running.Go}
+	st.outbox = &outbox{send: st.send}
 	st.burst = newBurst(st.tellBurst)
 	st.ctx, st.cancel = context.WithCancelCause(ctx)
 	return st
@@ -313,7 +313,8 @@ func (st *stream) serveNode() error {
 	for _, reason := range st.registration.undialable {
 		st.log.Warn("no other node will dial this one", "reason", reason)
 	}
-	s.running.Go(st.propose)
+	s.running.Add(1) // until the proposals are closed, also while they are parked
+	go st.propose()
 	if err := st.awaitCommitted(rejected); err != nil {
 		return err
 	}
@@ -422,7 +423,7 @@ func (st *stream) stay() error {
 		select {
 		case p := <-st.parked:
 			p.awaitWork()
-			st.service.running.Go(p.resume)
+			go p.resume()
 		case <-st.ctx.Done():
 			return context.Cause(st.ctx)
 		case reason := <-st.refused:

@@ -190,7 +190,7 @@ func withoutPeers(message *controllerpb.ControlMessage) *controllerpb.ControlMes
 // Hashing the name for each connection would take minutes.
 func TestALongNameWithManyConnections(t *testing.T) {
 	e := entry(strings.Repeat("x", 2<<20))
-	e.Connections = slices.Repeat([]*controllerpb.ConnectionEntry{{ConnectionType: remote}}, 500_000)
+	e.ProtoReflect().SetUnknown(slices.Repeat([]byte("\x12\x02\x10\x01"), 500_000)) // remote connections
 	encoded, begun := list(e), time.Now()
 	if trim(t, brief.NewReader(nil, &slimcppb.DigestRequest{}), encoded); time.Since(begun) > 30*time.Second {
 		t.Errorf("one chunk took %v", time.Since(begun))

@@ -39,3 +39,17 @@ func TestBatchesStayBlockedUntilAllNamesAreCompared(t *testing.T) {
 		t.Error("a batch of all names may not confirm")
 	}
 }
+
+func TestANameThatIsMarkedAgainIsLookedUpAgain(t *testing.T) {
+	view, gone := fsm.New().View(), markedName{timerName.Key(), &fsm.NameRecord{}}
+	for what, mark := range map[string]func(*batch){
+		"alone":           func(b *batch) { b.mark(gone.key) },
+		"with all others": (*batch).markAll,
+	} {
+		b := newBatch()
+		b.index = view.Index() + 1 // of another view
+		if mark(&b); b.current(view, gone).record != nil {
+			t.Errorf("marked %s, a name that is gone counts as announced", what)
+		}
+	}
+}

@@ -16,6 +16,7 @@ func TestLogTellsTheLifeOfALink(t *testing.T) {
 		source := w.Join("a", "1", world.NoExternal)
 		destination := w.Join("b", "1")
 		w.Converge()
+		pass(time.Second) // the leader logs what it has seen
 		destination.RefuseConnections(true)
 		source.CloseStream()
 		<-time.After(3 * time.Second)
@@ -23,6 +24,7 @@ func TestLogTellsTheLifeOfALink(t *testing.T) {
 		<-time.After(3 * time.Minute) // sweeps say nothing
 		w.SetTopology(world.Segment("default", "x~y"))
 		w.Converge()
+		pass(time.Second) // the leader logs what it has seen
 	})
 	got := regexp.MustCompile(`link (is up|is down|removed):`).FindAllString(log.String(), -1)
 	if want := []string{"link is up:", "link is down:", "link is up:", "link removed:"}; !slices.Equal(got, want) {

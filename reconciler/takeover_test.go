@@ -193,3 +193,89 @@ func TestTheHoldOnSilenceIsShown(t *testing.T) {
 		}
 	})
 }
+
+func TestANewLeaderSetsARefusedRouteAtOnce(t *testing.T) {
+	large(t, func(t *testing.T, w *world.World, a, b *dataplane.Node) {
+		refuse(w, b.ID(), world.Name("new"), "datapath says no")
+		a.Announce(world.Name("new"))
+		pass(10 * time.Second)
+		w.Resign()
+		w.Taps.Set(nil)
+		w.Lead()
+		if pass(time.Second); len(world.Routes(b)) != 3 {
+			t.Errorf("node b has the routes %v", world.Routes(b))
+		}
+	})
+}
+
+func TestANewLeaderSendsAtOnceWhatNeverArrived(t *testing.T) {
+	for what, change := range map[string]func(*world.World, *dataplane.Node) (routes int){
+		"a name":               func(_ *world.World, a *dataplane.Node) int { a.Announce(world.Name("new")); return 3 },
+		"a withdrawal":         func(_ *world.World, a *dataplane.Node) int { a.Withdraw(world.Name("x")); return 1 },
+		"the routes of a link": func(w *world.World, _ *dataplane.Node) int { w.Network.Break(w.Link("a", "b").ID); return 2 },
+	} {
+		t.Run(what, func(t *testing.T) {
+			large(t, func(t *testing.T, w *world.World, a, b *dataplane.Node) {
+				w.Taps.Set(func(call *southbound.Call) func(*southbound.Answer) {
+					if len(call.Command.GetRoutesToSet())+len(call.Command.GetRoutesToDelete()) == 0 {
+						return nil
+					}
+					call.Command = nil
+					return func(answer *southbound.Answer) { *answer = southbound.Answer{Err: southbound.ErrQueueFull} }
+				})
+				want := change(w, a)
+				if pass(5 * time.Second); len(world.Routes(b)) == want {
+					t.Fatal("the change has arrived")
+				}
+				w.Resign()
+				w.Taps.Set(nil)
+				w.Lead()
+				if pass(time.Second); len(world.Routes(b)) != want {
+					t.Errorf("node b has the routes %v, want %d", world.Routes(b), want)
+				}
+			})
+		})
+	}
+}
+
+// A full state repeats routes, so the leader has to know which the node holds.
+func TestANewLeaderReadsTheRoutesBeforeAFullState(t *testing.T) {
+	large(t, func(t *testing.T, w *world.World, _, b *dataplane.Node) {
+		w.SetTopology(world.Segment("default", "a~b"))
+		w.Join("secure", "n", func(o *dataplane.NodeOptions) { o.TLSRequired = true })
+		pass(time.Minute)
+		w.Resign()
+		w.Taps.Record()
+		w.Lead()
+		pass(500 * time.Millisecond)
+		w.SetTopology(world.Segment("default", "a~b", "b~secure"))
+		pass(time.Second)
+		for _, push := range w.Taps.Pushes(b.ID()) {
+			if push.Command != nil {
+				t.Errorf("sent before the routes were read: %v", push.Command)
+			} else if !push.Connections {
+				break
+			}
+		}
+		if len(w.Network.Links()) != 2 {
+			t.Errorf("the links are %v", w.Network.Links())
+		}
+	})
+}
+
+func TestUnconfirmedNamesWaitWhileTheListsOfOthersAreRead(t *testing.T) {
+	large(t, func(t *testing.T, w *world.World, a, _ *dataplane.Node) {
+		w.SetTopology(world.Segment("star", "a~*"))
+		for i := range 20 { // more than are listed at once
+			w.Join(fmt.Sprint("g", i), "n")
+		}
+		pass(time.Minute)
+		w.Taps.Set(func(*southbound.Call) func(*southbound.Answer) {
+			return func(*southbound.Answer) { pass(time.Second) }
+		})
+		a.Announce(world.Name("new"))
+		pass(500 * time.Millisecond)
+		w.Resign()
+		w.Lead()
+	})
+}

@@ -102,3 +102,42 @@ func TestReportedLinksAreBounded(t *testing.T) {
 			len(r.listed), len(r.command.GetLinks()), len(r.unreported), len(r.skipped))
 	}
 }
+
+func TestANewStreamIsStillFollowedWhenTheOldOneEnds(t *testing.T) {
+	l := begin(t)
+	s := New(Options{Proposer: l, Store: l.store})
+	defer s.Close()
+	old, fresh := s.newStream(t.Context()), s.newStream(t.Context())
+	s.mu.Lock()
+	for _, st := range []*stream{old, fresh} {
+		st.registration, st.name = &registration{nodeID: "g/n"}, s.drawName()
+		s.addName(st)
+	}
+	s.mu.Unlock()
+	s.removeName(old)
+	for what, changes := range map[string]fsm.Changes{"its node": {Nodes: []string{"g/n"}}, "everything": {All: true}} {
+		if got := s.streamsOf(changes); len(got) != 1 || got[0] != fresh {
+			t.Errorf("a change of %s concerns the streams %v, want the new one", what, got)
+		}
+	}
+}
+
+func TestAFullOutboxRefusesMessagesButCanBeFlushed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		reads := make(chan struct{})
+		o := &outbox{send: func(*controllerpb.ControlMessage) error { <-reads; return nil }}
+		for range 1 + outboxMessages { // the writer holds one
+			o.offer(&controllerpb.ControlMessage{})
+			synctest.Wait()
+		}
+		if o.offerNoted(&controllerpb.ControlMessage{}, nil) {
+			t.Error("a full outbox took a message")
+		}
+		time.AfterFunc(time.Second, func() { close(reads) })
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		if err := o.flush(ctx); err != nil {
+			t.Errorf("flush: %v", err)
+		}
+	})
+}

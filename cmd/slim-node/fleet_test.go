@@ -228,3 +228,10 @@ func TestSocketOfADeadProcessIsReplaced(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+func TestABridgedFleetHasNoMatrix(t *testing.T) {
+	socket := startFleet(t, fleetFlags{groups: 1, nodesPerGroup: 1, names: 1, servers: []string{serve(t, true)}, topology: "mesh", bridge: t.TempDir()})
+	if _, err := runCommand(t.Context(), "ctl", "--control", socket, "matrix"); err == nil || !strings.Contains(err.Error(), "other processes") {
+		t.Errorf("error is %v", err)
+	}
+}

@@ -199,3 +199,21 @@ func TestALongNameWithManyConnections(t *testing.T) {
 		t.Error("a chunk of 5 MiB would be copied")
 	}
 }
+
+func TestARefusalThatIsSpelledOutIsNoSuccess(t *testing.T) {
+	refused, r := done("y"), brief.NewReader(command(), nil)
+	refused.Success = false
+	refused.ProtoReflect().SetUnknown([]byte("\x10\x00")) // success: false, which most encoders leave out
+	if trim(t, r, ack(done("x"), refused)); r.AllRoutesDone {
+		t.Error("all routes count as done")
+	}
+}
+
+func TestAnEntryThatIsCutShortIsLeftToTheDecoder(t *testing.T) {
+	e, r := entry("x"), brief.NewReader(nil, &slimcppb.DigestRequest{})
+	e.ProtoReflect().SetUnknown([]byte("\x12\x08")) // a connection of eight bytes, which are missing
+	chunk, ok := brief.Open(slices.Clip(list(e)))
+	if !ok || proto.Unmarshal(r.Trim(chunk), &controllerpb.ControlMessage{}) == nil {
+		t.Errorf("opened: %v, %d entries were taken out", ok, r.Entries)
+	}
+}

@@ -45,7 +45,7 @@ func newCounters() *counters {
 		linksDialled: metrics.NewCounterVec(subsystem, "links_dialled_total", "Links that nodes were asked to dial, by result.",
 			"result", resultDone, resultRefused),
 		routeLists: metrics.NewCounterVec(subsystem, "route_lists_total",
-			"Route lists of nodes, by result. matched: the digest was as expected; differed: it was not; decoded: the routes over links were read one by one.",
+			"Route lists of nodes, by result. matched: the digest was as expected; differed: it was not; decoded: the routes over links were read one by one, as after a registration or a difference.",
 			"result", resultMatched, resultDiffered, resultDecoded),
 		routeAcks: metrics.NewCounterVec(subsystem, "route_acks_total",
 			"Acknowledgements of commands with routes, by result. matched: all routes were done; decoded: they were read one by one.",
@@ -117,7 +117,7 @@ func (r *Reconciler) Collectors() []prometheus.Collector {
 	}
 	for _, cause := range []string{heldByTakeover, heldByMany} {
 		list = append(list, metrics.Gauge(subsystem, "silence_held",
-			"1 while no node is treated as silent, by cause. new_leader: the leadership has just begun; many_nodes: many nodes do not answer.",
+			"1 while the leader suspends marking nodes as silent, by cause. new_leader: the leadership has just begun; many_nodes: many nodes do not answer.",
 			metrics.Labels{"cause": cause}, read(func(l *leadership) int {
 				if l.silence.held() == cause {
 					return 1

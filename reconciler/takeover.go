@@ -116,9 +116,6 @@ func (d *driver) confirmed(view *fsm.View, connections []*controllerpb.Connectio
 			return nil, false
 		}
 	}
-	for _, held := range m.links {
-		held.routes = make(map[fsm.NameKey]heldRoute, view.NameCount()/len(m.links))
-	}
 	forwarding := view.ForwardingLinks(d.id)
 	for record := range view.Names() {
 		if record.Revision > node.Acked {

@@ -73,7 +73,9 @@ func TestChangesGoOnBeforeANewLeaderHasReadAnyRoutes(t *testing.T) {
 func TestANewLeaderFindsRoutesThatWereLost(t *testing.T) {
 	large(t, func(t *testing.T, w *world.World, _, b *dataplane.Node) {
 		w.Resign()
-		b.Forget()
+		if b.Forget(); len(world.Routes(b)) > 0 {
+			t.Fatal("the node has lost nothing")
+		}
 		w.Lead()
 	})
 }

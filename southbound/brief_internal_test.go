@@ -5,6 +5,8 @@ import (
 	"slices"
 	"testing"
 
+	"google.golang.org/protobuf/proto"
+
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	"github.com/slim-cp/slim-cp/southbound/brief"
 )
@@ -20,4 +22,20 @@ func TestTrimmedEntriesAndConnectionsCountAgainstTheBoundOfAList(t *testing.T) {
 	if !w.add(chunk) || !errors.Is(w.answer.Err, ErrAnswerTooLarge) {
 		t.Errorf("the list goes on: %v", w.answer.Err)
 	}
+}
+
+func TestOnlyTheAnswerToABriefCallIsTrimmed(t *testing.T) {
+	st := &stream{waiters: map[string]*waiter{"whole": {}, "brief": {request: request{brief: brief.NewReader(nil, nil)}}}}
+	for _, id := range []string{"whole", "brief", "unknown"} {
+		encoded, _ := proto.Marshal(connectionsOfAPeer(id))
+		if trimmed := (incoming{stream: st}).Trim(encoded); slices.Equal(trimmed, encoded) == (id == "brief") {
+			t.Errorf("%s: %q became %q", id, encoded, trimmed)
+		}
+	}
+}
+
+func connectionsOfAPeer(request string) *controllerpb.ControlMessage {
+	return &controllerpb.ControlMessage{Payload: &controllerpb.ControlMessage_ConnectionListResponse{ConnectionListResponse: &controllerpb.ConnectionListResponse{
+		OriginalMessageId: request, Entries: []*controllerpb.ConnectionEntry{{ConnectionType: controllerpb.ConnectionType_CONNECTION_TYPE_PEER}},
+	}}}
 }

@@ -170,9 +170,10 @@ name is reached exactly once from everywhere it must be, and from nowhere else.`
 
 // waitMatrix asks until the matrix is complete, a node gave up, or the time is
 // over. While names that have failed still fail, it asks about these only. It returns the
-// last answer, which is about the whole sample.
+// answer about a whole sample, unless that has missed names that still fail.
 func (c *controlClient) waitMatrix(ctx context.Context, form url.Values, wait time.Duration) (matrixReport, error) {
 	deadline := time.Now().Add(wait)
+	repeated := matrixReport{Complete: true} // the last answer about names that had failed
 	for {
 		var report matrixReport
 		begun := time.Now()
@@ -180,11 +181,15 @@ func (c *controlClient) waitMatrix(ctx context.Context, form url.Values, wait ti
 			return report, err
 		}
 		if report.Complete || len(report.GaveUp) > 0 || !time.Now().Add(pollInterval).Before(deadline) {
-			if !form.Has("name") {
-				return report, nil
+			switch {
+			case form.Has("name"):
+				repeated = report
+				form.Del("name")
+				continue
+			case report.Complete && !repeated.Complete:
+				return repeated, nil
 			}
-			form.Del("name")
-			continue
+			return report, nil
 		}
 		form["name"] = report.Failing
 		select {

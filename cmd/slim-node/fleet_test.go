@@ -6,9 +6,12 @@ import (
 	"encoding/json"
 	"errors"
 	"net"
+	"net/http"
+	"net/url"
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -233,5 +236,23 @@ func TestABridgedFleetHasNoMatrix(t *testing.T) {
 	socket := startFleet(t, fleetFlags{groups: 1, nodesPerGroup: 1, names: 1, servers: []string{serve(t, true)}, topology: "mesh", bridge: t.TempDir()})
 	if _, err := runCommand(t.Context(), "ctl", "--control", socket, "matrix"); err == nil || !strings.Contains(err.Error(), "other processes") {
 		t.Errorf("error is %v", err)
+	}
+}
+
+// Only the first sample has the name that fails.
+func TestAnotherSampleDoesNotHideADefect(t *testing.T) {
+	client := &controlClient{socket: filepath.Join(t.TempDir(), "s")}
+	listener, err := listenControl(client.socket)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var asked atomic.Bool
+	server := &http.Server{ReadHeaderTimeout: timeout, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		reply(w, http.StatusOK, matrixReport{Complete: asked.Swap(true) && r.FormValue("name") == "", Failing: []string{"x"}})
+	})}
+	go func() { _ = server.Serve(listener) }()
+	defer server.Close()
+	if report, err := client.waitMatrix(t.Context(), url.Values{}, 3*pollInterval); err != nil || report.Complete {
+		t.Errorf("complete: %v, error: %v", report.Complete, err)
 	}
 }

@@ -64,12 +64,8 @@ func (f *fields) next() bool {
 // varintAt returns a number and the offset behind it, which is beyond the message if there
 // is none.
 func (f *fields) varintAt(at int) (value uint64, end int) {
-	for shift := 0; at < len(f.message) && shift < 63; shift += 7 {
-		b := f.message[at]
-		at++
-		if value |= uint64(b&0x7f) << shift; b < 0x80 {
-			return value, at
-		}
+	if value, length := protowire.ConsumeVarint(f.message[min(at, len(f.message)):]); length > 0 {
+		return value, at + length
 	}
 	return 0, len(f.message) + 1
 }

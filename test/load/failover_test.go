@@ -15,7 +15,6 @@ import (
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/test/process"
-	"github.com/slim-cp/slim-cp/test/scrape"
 )
 
 const (
@@ -197,12 +196,9 @@ func killLeader(b *testing.B, members []*member, round int) (write, work time.Du
 		})
 	}
 	measuring.Go(func() {
-		// Not by "cluster status", which waits for the dead replica.
-		poll(b, "a leadership at work", func(context.Context) bool {
-			return slices.ContainsFunc(survivors, func(m *member) bool {
-				metrics, _ := scrape.Get(b, m.Admin)
-				return metrics.Series[`slimcp_reconciler_silence_held{cause="new_leader"}`] == 1
-			})
+		poll(b, "a leadership at work", func(ctx context.Context) bool {
+			status, err := survivors[0].status(ctx)
+			return err == nil && status.GetLeaderId() != "" && !isLeader(status, leader) && status.GetLeaderWorks()
 		})
 		work = time.Since(began)
 	})

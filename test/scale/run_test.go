@@ -45,7 +45,7 @@ type run struct {
 	fleet   *dataplane.Fleet
 	routed  chan time.Time // when a node set the route of a watched name
 	routes  atomic.Int64   // that nodes have set
-	added   int            // such names
+	added   int            // watched names
 
 	emptyMemory, emptyGoroutines float64
 

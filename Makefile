@@ -17,6 +17,7 @@ timed := ./cluster ./test/ensemble
 # These fill a bound. The race detector would make each take half a minute or more.
 bounds := TestCommandsAreBounded|TestRenderingIsBounded|TestNoRequestIsForgottenEarly|TestLinksOfManyGroupsAreMadeOverManyEntries
 bounds := $(bounds)|TestSnapshotThatTakesLong|TestReplicaThatLacksLongEntriesCatchesUp|TestLargeFleetStaysReadable
+bounds := $(bounds)|TestDamagedLogFileNeverCrashes|TestGoodLogFilePasses|TestUsedTokensAreBounded|TestFlappingNodeThatReconnectsIsSlowed
 
 # The race detector needs a C compiler. It leaves out the accesses of hashicorp/raft's own
 # code: up to 1.8.0, updateLastAppended reads a peer's id without the lock under which
@@ -39,7 +40,7 @@ build-import: ## bin/slim-cp-import, which reads upstream's database; SQLite tak
 # "make e2e" tests slim-cp-import, so that SQLite is not compiled here.
 test: ## all tests but those of running binaries
 	$(if $(race),,@echo "no C compiler: testing without the race detector")
-	$(if $(race),go test -vet=off -timeout 30m -p 1 -run '^(TestModel|$(bounds))$$' ./reconciler ./cluster ./fsm ./segmenttemplate ./test/load,true) & \
+	$(if $(race),go test -vet=off -timeout 30m -p 1 -run '^(TestModel|$(bounds))$$' ./reconciler ./cluster ./cluster/raftlog ./fsm ./segmenttemplate ./southbound ./test/load,true) & \
 	status=0; go test -vet=off -timeout 30m -p 3 $(race) $(timed) $$(go list ./... | grep -v /slim-cp-import$$) || status=$$?; \
 	wait $$! && exit $$status
 

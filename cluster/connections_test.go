@@ -60,6 +60,14 @@ func (h *held) hold(ctx context.Context, conn *grpc.ClientConn, method string) e
 	}
 }
 
+// sparing makes replicas talk rarely. Minutes of their usual calls would keep a processor from
+// the tests that run beside a bubble.
+func sparing(o *cluster.Options) {
+	steady(o)
+	o.Peers.Autopilot.StabilizationTime = 10 * time.Second
+	*o = o.WithCommitTimeout(time.Second)
+}
+
 // inBubble forms two replicas, of which b leads and serves calls that last.
 func inBubble(t *testing.T, test func(t *testing.T, e *ensemble, calls *held)) {
 	t.Helper()
@@ -69,7 +77,7 @@ func inBubble(t *testing.T, test func(t *testing.T, e *ensemble, calls *held)) {
 		calls := &held{began: make(chan struct{}, 1), ended: make(chan time.Time, 1)}
 		e.register = calls.register
 		for _, name := range []string{"a", "b"} {
-			e.start(name)
+			e.start(name, sparing)
 		}
 		e.unite("a", "b")
 		e.waitVoters("a", "b")

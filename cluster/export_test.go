@@ -158,3 +158,9 @@ func (r *Replica) DialMember(ctx context.Context, id string) error {
 	}
 	return conn.Close()
 }
+
+// WithCommitTimeout sets how often an idle leader tells followers what is committed.
+func (o Options) WithCommitTimeout(timeout time.Duration) Options {
+	o.commitTimeout = timeout
+	return o
+}

@@ -57,7 +57,7 @@ func TestFollowerThatRefusedEntriesIsLeftBehindByTheLibrary(t *testing.T) {
 
 // steady makes elections that nobody asked for unlikely, however busy the machine.
 func steady(o *cluster.Options) {
-	o.Timings = cluster.Timings{Heartbeat: time.Second, Election: time.Second, LeaderLease: 500 * time.Millisecond}
+	o.Timings = cluster.Timings{Heartbeat: time.Second, Election: time.Second, LeaderLease: time.Second}
 }
 
 // stuckFollower reports whether a follower that refuses entries for a moment again

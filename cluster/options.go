@@ -106,6 +106,7 @@ type Options struct {
 	wrapTransport func(peerTransport) peerTransport
 	trailingLogs  uint64
 	maxLogBytes   uint64 // if not 0, instead of MaxLogBytes
+	commitTimeout time.Duration
 	// logSizePeriod of the look at the log's size.
 	logSizePeriod time.Duration
 	// checkpointPeriod of the comparison of states.

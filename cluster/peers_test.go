@@ -24,9 +24,10 @@ import (
 	"github.com/slim-cp/slim-cp/test/scrape"
 )
 
-// testTimings are as short as a busy machine with two processors bears.
+// testTimings are as short as a busy machine with two processors bears. A transfer of the
+// leadership has one election timeout for several writes to two disks.
 var testTimings = cluster.Timings{
-	Heartbeat: 400 * time.Millisecond, Election: 400 * time.Millisecond, LeaderLease: 350 * time.Millisecond,
+	Heartbeat: 700 * time.Millisecond, Election: time.Second, LeaderLease: 700 * time.Millisecond,
 }
 
 // ensemble is a cluster under test.

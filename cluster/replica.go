@@ -187,7 +187,7 @@ func raftConfig(options Options, replicaID string, elections chan<- bool, logger
 	config.HeartbeatTimeout = options.Timings.Heartbeat
 	config.ElectionTimeout = options.Timings.Election
 	config.LeaderLeaseTimeout = options.Timings.LeaderLease
-	config.CommitTimeout = commitTimeout
+	config.CommitTimeout = cmp.Or(options.commitTimeout, commitTimeout)
 	config.MaxAppendEntries = maxAppendEntries
 	config.BatchApplyCh = true
 	config.ShutdownOnRemove = true

@@ -31,7 +31,7 @@ const (
 )
 
 // Everything runs on one machine, so all times are short.
-var timings = cluster.Timings{Heartbeat: 300 * time.Millisecond, Election: 300 * time.Millisecond, LeaderLease: 200 * time.Millisecond}
+var timings = cluster.Timings{Heartbeat: 300 * time.Millisecond, Election: 300 * time.Millisecond, LeaderLease: 300 * time.Millisecond}
 
 // steady are for a test in which the leader must stay: it does on a machine that
 // stands still for a second.

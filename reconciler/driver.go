@@ -27,6 +27,7 @@ type driver struct {
 	session fsm.Session
 	logger  hclog.Logger
 	created time.Time
+	slice   int // of the sweep
 
 	// mu guards the following fields. The leadership's lock is never taken
 	// while it is held.
@@ -64,6 +65,10 @@ type driver struct {
 
 	doubts   map[fsm.Name]doubt // when they were last looked through
 	settling int                // proposals under way that let withdrawals stand
+
+	// comparedAt is the index of the view in which all routes were found right; 0 if they were
+	// not, or the node was sent a command since.
+	comparedAt uint64
 
 	batch    batch
 	failures map[routeKey]fsm.RouteFailure
@@ -118,13 +123,13 @@ func newDriver(l *leadership, node *fsm.Node, session fsm.Session, view *fsm.Vie
 		listsWanted: true,
 		listsFirst:  true,
 		silent:      node.Silent,
-		sweeps:      spread(node.ID, routeSweeps), // a fleet that starts together is not read together
 		batch:       newBatch(),
 		failures:    map[routeKey]fsm.RouteFailure{},
 		retries:     map[string]retry{},
 		missing:     map[string]int{},
 		held:        map[string]hold{},
 	}
+	d.slice, d.sweeps = sweepPlace(node.ID)
 	d.planFirstLists(view)
 	return d
 }
@@ -207,21 +212,6 @@ func (d *driver) wantLists() {
 // needLists makes the driver read the node's lists before it sends anything. d.mu is
 // held.
 func (d *driver) needLists() { d.listsWanted, d.listsFirst = true, true }
-
-// routeSweeps: every tenth sweep reads the routes too (protocol C15).
-const routeSweeps = 10
-
-// swept makes the driver look at the node as a sweep does.
-func (d *driver) swept() {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	d.sweeps++
-	d.connectionsWanted = true
-	if d.sweeps%routeSweeps == 0 {
-		d.listsWanted = true
-	}
-	d.batch.markAll()
-}
 
 // reconcile does the next thing for the node, if the slot is free. It never blocks.
 func (d *driver) reconcile(what workKind) {
@@ -363,6 +353,7 @@ func (d *driver) release() {
 // a proposal.
 func (d *driver) call(call southbound.Call, handle func(southbound.Answer)) {
 	flight := d.occupy()
+	d.comparedAt = 0
 	call.NodeID, call.Session, call.Term = d.id, d.session.Name, d.l.term
 	call.Late = func() { d.lateAnswer(flight) }
 	call.Silent = func() { d.unanswered(flight) }

@@ -33,6 +33,9 @@ func (l *leadership) take(changes fsm.Changes, view *fsm.View) {
 		marked = l.followSome(changes, view)
 	}
 	l.inherited = nil
+	if changes.All || changes.Trees || len(changes.Names)+len(changes.Links) > 0 {
+		l.changedAt.Store(view.Index())
+	}
 	// Only now may a driver take the view for complete.
 	l.current.Store(view)
 	for id := range marked {

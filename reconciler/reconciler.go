@@ -170,6 +170,8 @@ type leadership struct {
 
 	// current is the view up to which every change was handed to the drivers.
 	current atomic.Pointer[fsm.View]
+	// changedAt is the index of the last view in which names, links or trees had changed.
+	changedAt atomic.Uint64
 
 	// mu guards the following fields. It is taken before a driver's own lock,
 	// never after.

@@ -36,7 +36,13 @@ func (d *driver) reconcileRoutes(view *fsm.View, node *fsm.Node) {
 	}
 	forwarding := view.ForwardingLinks(d.id)
 	if !d.batch.open {
-		d.batch.start(view, func() ([]markedName, bool) { return d.differing(view, node, forwarding) })
+		d.batch.start(view, func() ([]markedName, bool) {
+			names, stamped := d.differing(view, node, forwarding)
+			if d.comparedAt = 0; len(names) == 0 && !stamped {
+				d.comparedAt = view.Index()
+			}
+			return names, stamped
+		})
 	}
 	next := d.nextStep(view, node, forwarding)
 	switch {

@@ -1,7 +1,6 @@
 package reconciler
 
 import (
-	"context"
 	"strings"
 	"time"
 
@@ -23,7 +22,6 @@ const (
 	timerRecent     = "recent"      // read them of a node that a predecessor may not have read
 	timerVerify     = "verify"      // read them of a node whose mirror is assumed
 	timerReplay     = "replay"      // look whether a node has announced all its names again
-	timerSweep      = "sweep"       // look at a node once a period
 	timerOrphanLink = "orphan link" // find the source of a connection that no link has
 	timerDoubts     = "doubts"      // look through the doubted withdrawals of a node
 	timerSource     = "source"      // read the lists of a link's source
@@ -59,9 +57,6 @@ func (l *leadership) tick(key string) {
 		return
 	}
 	switch kind {
-	case timerSweep:
-		d.swept()
-		l.enqueue(id)
 	case timerSoon, timerLater:
 		after := soonAfter
 		if kind == timerLater {
@@ -102,28 +97,4 @@ func (l *leadership) proposeWithRetry(command *slimcppb.Command, key string) {
 			l.timers.AddAfter(key, proposeRetryDelay)
 		}
 	}})
-}
-
-// sweep looks at every connected node once a period, spread over it. It catches
-// what no event told.
-func (l *leadership) sweep(ctx context.Context) {
-	if l.ReconcilePeriod <= 0 {
-		return
-	}
-	ticker := time.NewTicker(l.ReconcilePeriod)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-ticker.C:
-		}
-		l.mu.Lock()
-		count, at := time.Duration(len(l.drivers)), time.Duration(0)
-		for id := range l.drivers {
-			l.timers.AddAfter(timerKey(timerSweep, id), l.ReconcilePeriod*at/count)
-			at++
-		}
-		l.mu.Unlock()
-	}
 }

@@ -1,0 +1,69 @@
+package reconciler
+
+import (
+	"context"
+	"time"
+)
+
+const (
+	// sweepSlices divide a period. The nodes of a slice are asked together: waking the process
+	// for each of them costs more than the request.
+	sweepSlices = 60
+	// routeSweeps: every tenth sweep reads the routes too (protocol C15).
+	routeSweeps = 10
+)
+
+// sweepPlace returns a node's slice of the period, and how many sweeps count as done at
+// its start. Both are spread, so that a fleet that starts together is not read together.
+func sweepPlace(id string) (slice, sweeps int) {
+	place := spread(id, sweepSlices*routeSweeps)
+	return place / routeSweeps, place % routeSweeps
+}
+
+// sweep looks at every connected node once a period, from the second period on. It catches
+// what no event told.
+func (l *leadership) sweep(ctx context.Context) {
+	if l.ReconcilePeriod <= 0 {
+		return
+	}
+	ticker := time.NewTicker(max(l.ReconcilePeriod/sweepSlices, time.Millisecond))
+	defer ticker.Stop()
+	for step := 1 - sweepSlices; ; step++ {
+		select {
+		case <-ctx.Done():
+			return
+		case <-ticker.C:
+		}
+		for _, d := range l.driversOf(step % sweepSlices) {
+			d.swept()
+		}
+	}
+}
+
+func (l *leadership) driversOf(slice int) (drivers []*driver) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, d := range l.drivers {
+		if d.slice == slice {
+			drivers = append(drivers, d)
+		}
+	}
+	return drivers
+}
+
+// swept has the node's connections read. It has all routes compared too, unless they were
+// found right and neither the state nor the mirror has changed since.
+func (d *driver) swept() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.sweeps++
+	d.connectionsWanted = true
+	if d.sweeps%routeSweeps == 0 {
+		d.listsWanted = true
+	}
+	d.l.links.Add(d.id)
+	if d.comparedAt == 0 || d.comparedAt < d.l.changedAt.Load() {
+		d.batch.markAll()
+		d.l.routes.Add(d.id)
+	}
+}

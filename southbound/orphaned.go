@@ -58,11 +58,15 @@ func (s *Service) EndOrphaned(ctx context.Context, options OrphanOptions) {
 		o.Logger = s.logger
 	}
 	for retry.Pause(ctx, min(time.Second, o.Timeout/4)) {
+		reason := o.Leadership.Corruption()
+		if known, _ := o.Leadership.LeaderKnown(); known && reason == "" {
+			continue // without a pass over all streams
+		}
 		streams := s.answeredStreams()
 		if len(streams) == 0 {
 			continue
 		}
-		if reason := o.Leadership.Corruption(); reason != "" {
+		if reason != "" {
 			o.Logger.Warn("ending the nodes' streams", "streams", len(streams), "within", o.Spread, "reason", reason)
 			shed(ctx, streams, o.Spread, errCorrupt)
 			continue

@@ -217,14 +217,28 @@ func TestDeniedSessionEnds(t *testing.T) {
 
 // following is a replica that follows.
 type following struct {
-	mu     sync.Mutex
-	leader *leading
+	mu      sync.Mutex
+	leader  *leading
+	changed chan struct{}
 }
 
 func (f *following) follow(l *leading) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.leader = l
+	if f.changed != nil {
+		close(f.changed)
+		f.changed = nil
+	}
+}
+
+func (f *following) LeaderChanged() <-chan struct{} {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.changed == nil {
+		f.changed = make(chan struct{})
+	}
+	return f.changed
 }
 
 func (f *following) LeaderConn(bool) (*grpc.ClientConn, string, error) {
@@ -272,6 +286,31 @@ func TestEveryLeaderIsToldThatAReplicaStops(t *testing.T) {
 		pass(time.Second)
 		if !told(next) {
 			t.Error("the next leader is not told")
+		}
+	})
+}
+
+// Until a follower has attached, the leader can tell its nodes nothing.
+func TestAFollowerAttachesAsSoonAsItKnowsTheLeader(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		own := &lone{id: "follower", store: fsm.New()}
+		service := southbound.New(southbound.Options{Proposer: own, Store: own.store})
+		defer service.Close()
+		peers := &following{}
+		relay := New(Options{Service: service, Peers: peers})
+		ctx, cancel := context.WithCancel(t.Context())
+		var running sync.WaitGroup
+		running.Go(func() { relay.Run(ctx) })
+		defer running.Wait()
+		defer cancel()
+		for _, id := range []string{"first", "second"} {
+			leader, end := lead(t, id, "follower")
+			defer end()
+			pass(time.Minute)
+			peers.follow(leader)
+			if synctest.Wait(); relay.Attached() != id {
+				t.Errorf("%s leads, and the follower is attached to %q", id, relay.Attached())
+			}
 		}
 	})
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -26,8 +25,6 @@ const (
 	relaySilence = 5 * time.Second
 	// attachTimeout bounds the attaching.
 	attachTimeout = 2 * time.Second
-	// leaderPollInterval is how often a follower looks who leads.
-	leaderPollInterval = 50 * time.Millisecond
 )
 
 // Peers is what a Relay needs of a replica. cluster.Replica is one.
@@ -35,6 +32,9 @@ type Peers interface {
 	// LeaderConn returns the connection to the leader and its id, or an error if
 	// nobody leads or this replica does.
 	LeaderConn(bulk bool) (conn *grpc.ClientConn, leaderID string, err error)
+	// LeaderChanged returns a channel that is closed when another replica may lead, or the
+	// leader has begun its work.
+	LeaderChanged() <-chan struct{}
 	southbound.Leadership
 }
 
@@ -98,25 +98,19 @@ func (r *Relay) Run(ctx context.Context) {
 	running.Go(func() { r.service.EndOrphaned(ctx, r.orphans) })
 	var tries retry.Backoff
 	for ctx.Err() == nil {
+		changed := r.peers.LeaderChanged()
 		events, leader, err := r.peers.LeaderConn(false)
-		if err != nil { // nobody leads, or this replica does
-			tries = retry.Backoff{}
-			retry.Pause(ctx, leaderPollInterval/2+rand.N(leaderPollInterval))
-			continue
+		calls, again, bulkErr := r.peers.LeaderConn(true)
+		if err == nil && bulkErr == nil && again == leader { // else nobody leads, or this replica does
+			attached, err := r.attach(ctx, leader, events, calls)
+			if attached {
+				tries = retry.Backoff{}
+			}
+			if ctx.Err() == nil {
+				r.logger.Debug("not attached to the leader", "leader", leader, "reason", err)
+			}
 		}
-		calls, again, err := r.peers.LeaderConn(true)
-		if err != nil || again != leader {
-			retry.Pause(ctx, leaderPollInterval)
-			continue
-		}
-		attached, err := r.attach(ctx, leader, events, calls)
-		if attached {
-			tries = retry.Backoff{}
-		}
-		if ctx.Err() == nil {
-			r.logger.Debug("not attached to the leader", "leader", leader, "reason", err)
-			tries.Wait(ctx)
-		}
+		tries.WaitOr(ctx, changed)
 	}
 }
 

@@ -16,7 +16,6 @@ import (
 	"github.com/slim-cp/slim-cp/fsm"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/southbound"
-	"github.com/slim-cp/slim-cp/southbound/retry"
 )
 
 var (
@@ -187,15 +186,22 @@ func (u *uplink) receiveCalls() error {
 // watch ends the attachment when another replica leads, or the leader is silent:
 // a connection that hangs tells nothing.
 func (u *uplink) watch() error {
-	for retry.Pause(u.ctx, leaderPollInterval) {
+	for {
+		changed := u.relay.peers.LeaderChanged()
 		if _, leader, err := u.relay.peers.LeaderConn(false); err == nil && leader != u.leaderID {
 			return errLeaderChanged
 		}
-		if time.Since(u.started)-time.Duration(u.heard.Load()) > relaySilence {
+		rest := relaySilence - (time.Since(u.started) - time.Duration(u.heard.Load()))
+		if rest <= 0 {
 			return errLeaderSilent
 		}
+		select {
+		case <-changed:
+		case <-time.After(rest):
+		case <-u.ctx.Done():
+			return context.Cause(u.ctx)
+		}
 	}
-	return context.Cause(u.ctx)
 }
 
 // handle does what the leader wants done. Calls of one session keep their order;

@@ -18,10 +18,21 @@ const (
 type Backoff struct{ tries int }
 
 // Wait returns false if the context ended first.
-func (b *Backoff) Wait(ctx context.Context) bool {
+func (b *Backoff) Wait(ctx context.Context) bool { return b.WaitOr(ctx, nil) }
+
+// WaitOr is Wait, and ends early when the channel is closed. The next wait is then the
+// shortest again.
+func (b *Backoff) WaitOr(ctx context.Context, changed <-chan struct{}) bool {
 	delay := min(first<<min(b.tries, 10), longest)
 	b.tries++
-	return Pause(ctx, delay/2+rand.N(delay/2))
+	select {
+	case <-time.After(delay/2 + rand.N(delay/2)):
+	case <-changed:
+		b.tries = 0
+	case <-ctx.Done():
+		return false
+	}
+	return true
 }
 
 // Pause waits for a time; false if the context ended first.

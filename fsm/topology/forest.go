@@ -71,6 +71,10 @@ func (g *Graph) buildForest(groups []string) *Forest {
 // addParts adds the hops of all parts. The edges that are usable come first: a
 // blocked pair of one segment must not leave out a path of another one.
 func (f *Forest) addParts(parts []part, blocked Pairs) {
+	if len(parts) == 1 && blocked.Len() == 0 { // one tree has no cycle
+		f.addTree(parts[0])
+		return
+	}
 	joined := newUnion()
 	whole := make([]bool, len(parts))
 	for i, p := range parts {

@@ -228,4 +228,4 @@ func headersSize(headers metadata.MD) int {
 
 // SmallReadBuffer keeps a silent connection cheap: gRPC gives each 32 KiB before its first
 // byte. Long frames bypass the buffer.
-func SmallReadBuffer() grpc.ServerOption { return grpc.ReadBufferSize(2 << 10) }
+func SmallReadBuffer() grpc.ServerOption { return grpc.ReadBufferSize(1 << 10) }

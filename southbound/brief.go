@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/slim-cp/slim-cp/budget"
+	"github.com/slim-cp/slim-cp/fsm"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	"github.com/slim-cp/slim-cp/southbound/brief"
 )
@@ -29,6 +30,20 @@ func (m incoming) Trim(encoded []byte) []byte {
 		return encoded
 	}
 	return w.brief.Trim(chunk)
+}
+
+// opening is the first message of a node, about to be decoded.
+type opening struct {
+	*controllerpb.ControlMessage
+	store *fsm.Store
+}
+
+var _ budget.Trimmer = opening{}
+
+// Trim leaves out of a registration the connections of links that are not ours.
+func (m opening) Trim(encoded []byte) []byte {
+	view := m.store.View()
+	return brief.Registration(encoded, func(linkID string) bool { return isOurs(view, linkID) })
 }
 
 // addConnections takes a chunk of a list.

@@ -105,6 +105,7 @@ type Service struct {
 	lostSessions   *LostSessions
 	quarantine     *room
 	flapping       flappingNodes
+	storm          storm
 	// unregistered are the streams that have their headers and no answer yet.
 	unregistered *room
 

@@ -109,6 +109,9 @@ func (p *proposals) close() {
 func (p *proposals) register() bool {
 	begun := time.Now()
 	s, tries := p.service, retry.Backoff{}
+	if wait := s.storm.delay(); wait > 0 && !retry.Pause(p.ctx, wait) {
+		return false
+	}
 	for {
 		result, err := s.propose(p.ctx, p.registerCommand())
 		p.exposed = p.exposed || err == nil || errors.Is(err, cluster.ErrUnknownOutcome)

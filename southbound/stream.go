@@ -248,8 +248,8 @@ func (st *stream) send(message *controllerpb.ControlMessage) error {
 // answer nothing is read.
 func (st *stream) read() {
 	defer close(st.unread)
-	request, err := st.rpc.Recv()
-	if err != nil {
+	request := &controllerpb.ControlMessage{}
+	if err := st.rpc.RecvMsg(opening{request, st.service.store}); err != nil {
 		st.receiveFailed(err)
 		st.end(err)
 		return

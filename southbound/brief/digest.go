@@ -16,7 +16,15 @@ const maxConnections = 1 << 14
 // order of a list, and a route that is listed twice counts twice. Replicas of different
 // versions must agree on it, or they read every list in full.
 func Hash(seed uint64, encodedName, linkID string) uint64 {
-	return hash(hash(seed, []byte(encodedName)), []byte(linkID))
+	return hashString(hashString(seed, encodedName), linkID)
+}
+
+// hashString is hash without a copy.
+func hashString(seed uint64, content string) uint64 {
+	var state xxhash.Digest
+	state.ResetWithSeed(seed)
+	_, _ = state.WriteString(content) // never fails
+	return state.Sum64()
 }
 
 func hash(seed uint64, content []byte) uint64 {
@@ -55,7 +63,7 @@ func newDigest(request *slimcppb.DigestRequest) *digest {
 }
 
 // add sums a route as Hash does, given the hash of its name; false: there is no room.
-func (d *digest) add(name uint64, over connection) bool {
+func (d *digest) add(name uint64, over *connection) bool {
 	if len(d.sums) == maxConnections {
 		return false
 	}

@@ -1,4 +1,4 @@
-// Package brief shortens the answers of nodes before they are decoded.
+// Package brief shortens the answers and registrations of nodes before they are decoded.
 //
 // A node lists every name of the fleet, and repeats every route in its acknowledgement.
 // Decoding these would be most of what a large fleet costs. A Reader takes out, chunk by

@@ -11,11 +11,14 @@ const (
 	messageIDTag      = 1<<3 | delimited
 	routeListTag      = 5<<3 | delimited
 	connectionListTag = 7<<3 | delimited
+	registrationTag   = 8<<3 | delimited
 	ackTag            = 20<<3 | delimited
 	// Lists and acknowledgements.
 	requestIDTag = 1<<3 | delimited
 	entryTag     = 2<<3 | delimited
 	routeAckTag  = 3<<3 | delimited
+	// RegisterNodeRequest.
+	reportedTag = 4<<3 | delimited
 	// ConfigurationCommand.
 	setTag    = 2<<3 | delimited
 	deleteTag = 3<<3 | delimited
@@ -46,8 +49,14 @@ type fields struct {
 // next moves to the next field. It is false at the end, at a malformed field, and at one of a
 // type that these messages do not have.
 func (f *fields) next() bool {
-	tag, at := f.varintAt(f.end)
-	integer, content := f.varintAt(at)
+	var tag, integer uint64
+	var content int
+	if rest := f.message[f.end:]; len(rest) > 1 && rest[0]|rest[1] < 0x80 { // most have one byte each
+		tag, integer, content = uint64(rest[0]), uint64(rest[1]), f.end+2
+	} else {
+		tag, content = f.varintAt(f.end)
+		integer, content = f.varintAt(content)
+	}
 	end := content
 	switch {
 	case content > len(f.message):

@@ -30,8 +30,8 @@ type Chunk struct {
 // Open returns the chunk in an encoded ControlMessage. It is false for other messages, for a
 // long one, and for one in which a later field could replace the payload or its request id.
 func Open(encoded []byte) (Chunk, bool) {
-	message := fields{message: encoded}
-	if len(encoded) > maxChunkBytes || !message.next() || message.tag == messageIDTag && !message.next() || !message.done() {
+	message, ok := payloadOf(encoded)
+	if !ok {
 		return Chunk{}, false
 	}
 	payload := fields{message: message.value()}
@@ -45,6 +45,14 @@ func Open(encoded []byte) (Chunk, bool) {
 		}
 	}
 	return chunk, payload.done()
+}
+
+// payloadOf stops at the payload of a ControlMessage. It is false for a long message, and if
+// there is more than an id before the payload, or anything behind it.
+func payloadOf(encoded []byte) (fields, bool) {
+	message := fields{message: encoded}
+	ok := len(encoded) <= maxChunkBytes && message.next() && (message.tag != messageIDTag || message.next()) && message.done()
+	return message, ok
 }
 
 // with encodes the chunk with another body.
@@ -62,6 +70,9 @@ type Reader struct {
 
 	command []byte
 	digest  *digest // nil: routes over links stay in the list
+	// A list repeats a few connections for all its names: last is lastEncoded, as it was read.
+	lastEncoded []byte
+	last        connection
 }
 
 // NewReader returns a reader for the answer to an encoded command, or for a list. Each
@@ -91,6 +102,7 @@ func (r *Reader) Trim(chunk Chunk) []byte {
 			r.Entries++
 		}
 	}
+	r.lastEncoded, r.last = nil, connection{} // they are the chunk's bytes
 	return chunk.with(kept)
 }
 
@@ -128,7 +140,7 @@ func (r *Reader) routeNeeded(encoded []byte) (needed bool) {
 			r.digest.spoil()
 			return true
 		}
-		switch over := readConnection(entry.value()); {
+		switch over := r.connection(entry.value()); {
 		case over.kind == peer:
 		case over.kind == remote && !over.unknown && r.digest != nil:
 			needed = !r.digest.add(name, over) || needed
@@ -137,6 +149,14 @@ func (r *Reader) routeNeeded(encoded []byte) (needed bool) {
 		}
 	}
 	return needed || !entry.done()
+}
+
+// connection reads a ConnectionEntry, unless it is the one before.
+func (r *Reader) connection(encoded []byte) *connection {
+	if !bytes.Equal(encoded, r.lastEncoded) {
+		r.lastEncoded, r.last = encoded, readConnection(encoded)
+	}
+	return &r.last
 }
 
 // connection is what counts of a ConnectionEntry.

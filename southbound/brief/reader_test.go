@@ -89,6 +89,16 @@ func TestRouteLists(t *testing.T) {
 	}
 }
 
+// gRPC reads the next chunk into the same buffer.
+func TestAChunkIsNotMistakenForTheOneBefore(t *testing.T) {
+	r, buffer := brief.NewReader(nil, nil), list(entry("x", peer))
+	trim(t, r, buffer)
+	copy(buffer, list(entry("x", edge)))
+	if left := trim(t, r, buffer).GetRouteListResponse().GetEntries(); len(left) != 1 {
+		t.Errorf("left is %v", left)
+	}
+}
+
 func TestHashDependsOnEachPart(t *testing.T) {
 	hashes := map[uint64]bool{brief.Hash(1, "a", "l"): true, brief.Hash(2, "a", "l"): true, brief.Hash(1, "b", "l"): true, brief.Hash(1, "a", "m"): true}
 	if len(hashes) != 4 {

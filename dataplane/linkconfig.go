@@ -211,12 +211,15 @@ func parseError(err error) error {
 
 // describe is the config_data that a node lists for a connection it dialled.
 func (c ClientConfig) describe() string {
-	text, err := json.Marshal(map[string]any{
-		"endpoint":        c.Endpoint,
-		"link_id":         c.LinkID,
-		"connection_type": strings.ToLower(strings.TrimPrefix(c.Type.String(), "CONNECTION_TYPE_")),
-		"tls":             map[string]any{"insecure": !c.tls()},
-	})
+	type tls struct {
+		Insecure bool `json:"insecure"`
+	}
+	text, err := json.Marshal(struct {
+		Type     string `json:"connection_type"`
+		Endpoint string `json:"endpoint"`
+		LinkID   string `json:"link_id"`
+		TLS      tls    `json:"tls"`
+	}{strings.ToLower(strings.TrimPrefix(c.Type.String(), "CONNECTION_TYPE_")), c.Endpoint, c.LinkID, tls{!c.tls()}})
 	if err != nil {
 		return "{}"
 	}

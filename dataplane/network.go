@@ -301,7 +301,7 @@ func (d *memoryDatapath) Lookup(linkID string) (Connection, bool) {
 func (d *memoryDatapath) Connections() []Connection {
 	d.network.mu.RLock()
 	defer d.network.mu.RUnlock()
-	connections := []Connection{{Type: local, Direction: incoming, Config: "{}"}}
+	connections := append(make([]Connection, 0, 1+len(d.ports)), Connection{Type: local, Direction: incoming, Config: "{}"})
 	for _, p := range d.sortedPorts() {
 		connections = append(connections, p.view)
 	}

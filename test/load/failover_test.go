@@ -12,7 +12,9 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
+	"github.com/slim-cp/slim-cp/dataplane"
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
+	dataplanepb "github.com/slim-cp/slim-cp/proto/dataplane/v1"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/test/process"
 )
@@ -32,21 +34,21 @@ const (
 )
 
 // BenchmarkFailover kills the leader of three local processes again and again. It
-// reports, in milliseconds after the kill, when a survivor answered an operator's
-// write and when the new leadership had begun its work.
+// reports, in milliseconds, how long after the kill a survivor answered an operator's write,
+// and how long after that write a node had the route of a name announced at the kill.
 func BenchmarkFailover(b *testing.B) {
 	for name, section := range map[string]string{"defaults": defaultTimings, "fast": fastTimings} {
 		b.Run("timings="+name, func(b *testing.B) {
 			replicas := formCluster(b, section, "")
-			var writes, works []time.Duration
+			var writes, routes []time.Duration
 			for b.Loop() {
 				for len(writes) < leaderKills {
-					write, work := killLeader(b, replicas, len(writes))
-					writes, works = append(writes, write), append(works, work)
+					write, route := killLeader(b, replicas, len(writes))
+					writes, routes = append(writes, write), append(routes, route-write)
 				}
 			}
 			reportTimes(b, "write", writes)
-			reportTimes(b, "work", works)
+			reportTimes(b, "route", routes)
 		})
 	}
 }
@@ -173,10 +175,56 @@ func poll(b *testing.B, what string, condition func(context.Context) bool) {
 	}
 }
 
+// linkedPair runs a node on each of two replicas, in groups that are linked. routed gets the
+// time of each route that one of them sets.
+func linkedPair(b *testing.B, members []*member, round int, routed chan<- time.Time) (pair []*dataplane.Node) {
+	b.Helper()
+	network := dataplane.NewNetwork(dataplane.NetworkOptions{OnRoute: func(string, *dataplanepb.Name) {
+		select {
+		case routed <- time.Now():
+		default:
+		}
+	}})
+	for i, m := range members {
+		fleet, err := dataplane.NewFleet(dataplane.FleetOptions{
+			Groups: 1, NodesPerGroup: 1, GroupPrefix: fmt.Sprintf("g%d-%d-", round, i), Network: network,
+			Node: dataplane.NodeOptions{Servers: []dataplane.Server{{m.Southbound}}},
+		})
+		if err == nil {
+			err = fleet.Start()
+		}
+		if err != nil {
+			b.Fatal(err)
+		}
+		pair = append(pair, fleet.Nodes()...)
+	}
+	members[0].MustOperate(b, "link", "add", pair[0].Group(), pair[1].Group())
+	return pair
+}
+
 // killLeader ends the leader with SIGKILL, and brings it back.
-func killLeader(b *testing.B, members []*member, round int) (write, work time.Duration) {
+func killLeader(b *testing.B, members []*member, round int) (write, route time.Duration) {
 	b.Helper()
 	leader, survivors := leaderOf(b, members)
+	routed := make(chan time.Time, 2)
+	pair := linkedPair(b, survivors, round, routed)
+	// spread has each node announce a name, and returns when the second route was set.
+	spread := func(name string) (last time.Time) {
+		for _, node := range pair {
+			node.Announce(dataplane.InstanceName("org", node.Group(), name))
+		}
+		for range pair {
+			select {
+			case last = <-routed:
+			case <-time.After(failoverTime):
+				b.Error("a name got no route")
+			}
+		}
+		return last
+	}
+	defer pair[0].Kill()
+	defer pair[1].Kill()
+	spread("before")
 	leader.Kill(b)
 	began := time.Now()
 	var measuring sync.WaitGroup
@@ -195,20 +243,14 @@ func killLeader(b *testing.B, members []*member, round int) (write, work time.Du
 			}
 		})
 	}
-	measuring.Go(func() {
-		poll(b, "a leadership at work", func(ctx context.Context) bool {
-			status, err := survivors[0].status(ctx)
-			return err == nil && status.GetLeaderId() != "" && !isLeader(status, leader) && status.GetLeaderWorks()
-		})
-		work = time.Since(began)
-	})
+	route = spread("after").Sub(began)
 	measuring.Wait()
 	if first.Load() == 0 {
 		b.Fatal("no survivor answered a write")
 	}
 	leader.Start(b)
 	waitTolerant(b, members)
-	return time.Duration(first.Load()), work
+	return time.Duration(first.Load()), route
 }
 
 // handOver measures how long the writes of a caller stand still while the leader

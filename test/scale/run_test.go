@@ -67,6 +67,7 @@ func (r *run) measure(b *testing.B, binaries process.Binaries) {
 	r.quiet()
 	r.note("processor time until quiet, s", r.processorTime())
 	r.note("peak memory, MB", r.sum(func(member *process.Replica) float64 { _, peak := member.Megabytes(r); return peak }))
+	r.note("log entries", r.metric("slimcp_cluster_last_index")/float64(r.replicas))
 	r.noteHits("")
 	r.wantNone("repeated registrations", r.metric(registrationsTotal)-float64(r.groups*r.nodes))
 	r.wantNone("new terms", r.metric("slimcp_cluster_term")-terms)
@@ -85,11 +86,12 @@ func (r *run) start(binaries process.Binaries) {
 	members, ca := make([]process.Member, r.replicas), authority.New(r)
 	var node dataplane.NodeOptions
 	for i := range members {
-		members[i] = process.Member{Name: fmt.Sprint("cp-", i+1), YAML: settings}
+		// With the default stabilization time: a short one makes the leader poll the members.
+		members[i] = process.Member{Name: fmt.Sprint("cp-", i+1), Section: "insecure: true", YAML: settings}
 		if r.tls {
 			source := ca.Issue(r, members[i].Name)
 			members[i].SouthboundTLS = fmt.Sprintf("{source: %s}", source)
-			members[i].Section = fmt.Sprintf("tls: {source: %s, client_ca: {type: file, path: %q}}, autopilot: {stabilization_time: 300ms}", source, ca.CA())
+			members[i].Section = fmt.Sprintf("tls: {source: %s, client_ca: {type: file, path: %q}}", source, ca.CA())
 			node.TLS = ca.Trust()
 		}
 	}
@@ -176,15 +178,16 @@ func (r *run) converge() {
 	})
 }
 
-// quiet waits until the replicas use less than a tenth of a processor each: lists are still
-// read after the last route is confirmed, some of them 5 s after a registration.
+// quiet waits until each replica uses less than a tenth of a processor, or that much for each
+// 2,500 nodes: lists are still read after the last route is confirmed, some of them 5 s after a
+// registration.
 func (r *run) quiet() {
 	const interval = 5 * time.Second
 	last := -deadline.Seconds()
 	r.until("quiet", interval, func() bool {
 		used := r.processorTime() - last
 		last += used
-		return used < interval.Seconds()*float64(len(r.members))/10
+		return used < interval.Seconds()*float64(len(r.members))*max(1, float64(r.groups*r.nodes)/2500)/10
 	})
 }
 

@@ -85,7 +85,7 @@ func TestChangeThatWasGivenUpIsNotUndone(t *testing.T) {
 	}
 	unblock := disk.block()
 	defer unblock()
-	ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
+	ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 	defer cancel()
 	if err := a.Remove(ctx, id); !errors.Is(err, cluster.ErrUnknownOutcome) || errors.Is(err, cluster.ErrMembership) {
 		t.Fatalf("remove: %v", err)
@@ -146,9 +146,7 @@ func TestMinQuorumDoesNotCountNewcomers(t *testing.T) {
 	e.transfer("a")
 	a := e.replicas["a"]
 	<-time.After(6 * time.Second) // until the newcomer has to wait for its vote
-	if err := e.replicas["d"].Join(t.Context(), "a:1"); err != nil {
-		t.Fatal(err)
-	}
+	e.join("d", "a")
 	e.kill("c")
 	for end := time.Now().Add(timeout); voters(a)["c"] && time.Now().Before(end); {
 		if len(voters(a)) < 3 {

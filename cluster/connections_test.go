@@ -60,9 +60,9 @@ func (h *held) hold(ctx context.Context, conn *grpc.ClientConn, method string) e
 	}
 }
 
-// sparing makes replicas talk rarely. Minutes of their usual calls would keep a processor from
-// the tests that run beside a bubble.
-func sparing(o *cluster.Options) {
+// lowTraffic makes replicas talk rarely. Minutes of fake time at the usual rate would starve
+// parallel tests.
+func lowTraffic(o *cluster.Options) {
 	steady(o)
 	o.Peers.Autopilot.StabilizationTime = 10 * time.Second
 	*o = o.WithCommitTimeout(time.Second)
@@ -77,7 +77,7 @@ func inBubble(t *testing.T, test func(t *testing.T, e *ensemble, calls *held)) {
 		calls := &held{began: make(chan struct{}, 1), ended: make(chan time.Time, 1)}
 		e.register = calls.register
 		for _, name := range []string{"a", "b"} {
-			e.start(name, sparing)
+			e.start(name, lowTraffic)
 		}
 		e.unite("a", "b")
 		e.waitVoters("a", "b")

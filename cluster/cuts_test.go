@@ -22,7 +22,7 @@ import (
 var cuts = flag.Int("cuts", 8, "how many cuts are drawn")
 
 // cutTime is how long the network is cut: some elections.
-const cutTime = 2 * time.Second
+var cutTime = 4 * testTimings.Election
 
 // set says which calls do not arrive from now on, by caller and callee. Connections
 // that they would take end.

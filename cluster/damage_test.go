@@ -145,9 +145,7 @@ func TestReplicaWithADamagedLogIsReplaced(t *testing.T) {
 	}
 	e.dirs["c"] = ""
 	e.start("c")
-	if err := e.replicas["c"].Join(t.Context(), "b:1"); err != nil {
-		t.Fatal(err)
-	}
+	e.join("c", "b")
 	e.waitVoters("a", "b", "c")
 	eventually(t, "it has the state", func() bool { return hasNode(e.replicas["c"].View(), 10) })
 }

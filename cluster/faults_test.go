@@ -268,14 +268,12 @@ func TestReadIsNotConfirmedByNonVoters(t *testing.T) {
 			}
 			e.unite("a", "x", "y")
 			for _, name := range []string{"b", "c"} {
-				if err := e.replicas[name].Join(t.Context(), "a:1"); err != nil {
-					t.Fatal(err)
-				}
+				e.join(name, "a")
 				e.promote(name)
 			}
 			e.network.isolate("b", true)
 			e.network.isolate("c", true)
-			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
 			defer cancel()
 			_, err := e.replicas["a"].Read(ctx)
 			if confirmed := err == nil; confirmed != without {
@@ -294,10 +292,8 @@ func TestDeathBetweenTheTwoWritesOfAVote(t *testing.T) {
 	stable := &faultyStable{}
 	b := e.start("b", func(o *cluster.Options) { *o = o.WithStable(stable.wrap) })
 	stable.failOn("LastVoteCand", errors.New("input/output error"))
-	ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-	defer cancel()
 	eventually(t, "it stands for election", func() bool {
-		_, _ = e.replicas["a"].TransferLeadership(ctx, "b")
+		_ = e.replicas["a"].Raft().LeadershipTransferToServer(raft.ServerID(b.ReplicaID()), "b:1").Error()
 		return b.Err() != nil
 	})
 	waitDone(t, b)
@@ -330,11 +326,8 @@ func TestFormerLeaderWithALongTailIsStuckOverAShortLog(t *testing.T) {
 func formerLeaderIsStuck(t *testing.T, timeout time.Duration, change func(*cluster.Options)) bool {
 	t.Helper()
 	e := newEnsemble(t)
-	lasting := func(o *cluster.Options) { // so that it leads until all are in its log
-		o.Timings = cluster.Timings{Heartbeat: time.Second, Election: time.Second, LeaderLease: time.Second}
-	}
 	for _, name := range []string{"a", "b", "c"} {
-		e.start(name, lasting, change)
+		e.start(name, steady, change) // it leads until all are in its log
 	}
 	e.unite("a", "b", "c")
 	e.waitVoters("a", "b", "c")

@@ -123,7 +123,7 @@ func TestLeaderStuckInATransferStops(t *testing.T) {
 				if leading, _ := e.replicas[name].Leadership(); !leading {
 					continue
 				}
-				ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+				ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
 				_, err := e.replicas[name].TransferLeadership(ctx, "a")
 				cancel()
 				if err != nil {

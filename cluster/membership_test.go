@@ -104,9 +104,7 @@ func TestLoneReplicaBecomesTheFirstOfThree(t *testing.T) {
 	e.start("b")
 	e.start("c")
 	for _, name := range []string{"b", "c"} {
-		if err := e.replicas[name].Join(t.Context(), "a:1"); err != nil {
-			t.Fatal(err)
-		}
+		e.join(name, "a")
 	}
 	e.waitVoters("a", "b", "c")
 	for name, replica := range e.replicas {
@@ -222,9 +220,7 @@ func TestDemotedReplicaStaysWithoutAVote(t *testing.T) {
 	}
 	// Autopilot takes in another one, and so has had its chance.
 	e.start("d")
-	if err := e.replicas["d"].Join(t.Context(), "a:1"); err != nil {
-		t.Fatal(err)
-	}
+	e.join("d", "a")
 	eventually(t, "the new one votes", func() bool {
 		for _, member := range e.replicas["a"].Members() {
 			if fsm.ReplicaName(member.ReplicaID) == "d" {
@@ -262,9 +258,7 @@ func TestDeadVoterIsReplaced(t *testing.T) {
 	dead := e.replicas["c"].ReplicaID()
 	e.kill("c")
 	e.start("d", soon)
-	if err := e.replicas["d"].Join(t.Context(), "a:1"); err != nil {
-		t.Fatal(err)
-	}
+	e.join("d", "a")
 	e.waitVoters("a", "b", "d")
 	eventually(t, "the dead replica is barred", func() bool { return e.replicas["a"].View().ReplicaRemoved(dead) })
 }

@@ -105,8 +105,8 @@ type Options struct {
 	// wrapTransport is for replicas of a cluster.
 	wrapTransport func(peerTransport) peerTransport
 	trailingLogs  uint64
-	maxLogBytes   uint64 // if not 0, instead of MaxLogBytes
-	commitTimeout time.Duration
+	maxLogBytes   uint64        // if not 0, instead of MaxLogBytes
+	commitTimeout time.Duration // if not 0, instead of the constant
 	// logSizePeriod of the look at the log's size.
 	logSizePeriod time.Duration
 	// checkpointPeriod of the comparison of states.

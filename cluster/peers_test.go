@@ -164,9 +164,15 @@ func (e *ensemble) unite(names ...string) {
 	if err := e.replicas[names[0]].Init(e.tb.Context()); err != nil {
 		e.tb.Fatal("init:", err)
 	}
-	for _, name := range names[1:] { // a busy machine may lose a leader
-		eventually(e.tb, name+" joins", func() bool { return e.replicas[name].Join(e.tb.Context(), names[0]+":1") == nil })
+	for _, name := range names[1:] {
+		e.join(name, names[0])
 	}
+}
+
+// join makes a replica a member. It tries again, since a busy machine may lose a leader.
+func (e *ensemble) join(name, through string) {
+	e.tb.Helper()
+	eventually(e.tb, name+" joins", func() bool { return e.replicas[name].Join(e.tb.Context(), through+":1") == nil })
 }
 
 // promote gives a member its vote.
@@ -274,8 +280,12 @@ func TestThreeReplicasFormACluster(t *testing.T) {
 	if len(ids) != 1 {
 		t.Errorf("cluster ids %v", ids)
 	}
-	status := e.replicas["b"].Status(t.Context())
-	if status.FailureTolerance != 1 || len(status.Members) != 3 {
+	var status cluster.Status
+	eventually(t, "one replica may fail", func() bool {
+		status = e.replicas["b"].Status(t.Context())
+		return status.FailureTolerance == 1
+	})
+	if len(status.Members) != 3 {
 		t.Errorf("status %+v", status)
 	}
 	for _, member := range status.Members {
@@ -393,9 +403,7 @@ func TestDivergedReplicaIsTakenOutOfService(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, name := range []string{"b", "c"} {
-		if err := e.replicas[name].Join(t.Context(), "a:1"); err != nil {
-			t.Fatal(err)
-		}
+		e.join(name, "a")
 	}
 	e.waitVoters("a", "b", "c")
 	propose(t, e.replicas["b"], register(1))

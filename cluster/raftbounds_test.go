@@ -30,7 +30,7 @@ func appendHeader(field string) []byte {
 // dialRaft opens a connection of Raft to a replica, in a member's name.
 func (s stranger) dialRaft(t *testing.T, target string) net.Conn {
 	t.Helper()
-	conn, err := s.layer.Dial(raft.ServerAddress(target+":1"), 2*time.Second)
+	conn, err := s.layer.Dial(raft.ServerAddress(target+":1"), timeout)
 	if err != nil {
 		t.Fatal(err)
 	}

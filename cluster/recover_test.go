@@ -65,9 +65,7 @@ func TestRecoveryFromALostQuorum(t *testing.T) {
 		t.Errorf("a former member stopped with %v", a.Err())
 	}
 	e.start("d")
-	if err := e.replicas["d"].Join(t.Context(), "b:1"); err != nil {
-		t.Fatal(err)
-	}
+	e.join("d", "b")
 	eventually(t, "the new member has the state", func() bool { return hasNode(e.replicas["d"].View(), 2) })
 
 	// The copy is what was there before.

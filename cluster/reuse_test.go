@@ -74,7 +74,7 @@ func TestReusedAddressIsNoSecondVote(t *testing.T) {
 			t.Error("b alone has acknowledged a change")
 		}
 	})
-	throughout(t, 3*time.Second, "b leads nobody", func() bool { return !leads(b) && b.Raft().CurrentTerm() == term })
+	throughout(t, 5*testTimings.Election, "b leads nobody", func() bool { return !leads(b) && b.Raft().CurrentTerm() == term })
 	asking.Wait()
 	e.network.separate("b", []string{"a", "c"}, true)
 	e.network.separate("a", []string{"c"}, false)

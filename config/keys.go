@@ -77,7 +77,7 @@ func Keys() []Key {
 		{"sessions.tombstone_retention", "`1m`", "how long a deleted link or route stays listed"},
 		{"sessions.shutdown_delay", "`1s`", "time between the pause of the listeners and the end of the streams; at most `10s` is waited"},
 		{"reconciler.workers", "`4`", "workers of each work queue"},
-		{"reconciler.reconcile_period", "`60s`", "how often all nodes are compared with the state; `0s`: never"},
+		{"reconciler.reconcile_period", "`60s`", "how often each node is checked; `0s`: never"},
 		{"reconciler.base_retry_delay", "`200ms`", "delay after a node answered with an error, doubled each time"},
 		{"reconciler.max_requeues", "`15`", "after so many failures in a row the node waits for an event or a sweep"},
 		{"reconciler.enable_orphan_detection", "`false`", "remove links from nodes that this control plane does not know"},

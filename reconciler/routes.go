@@ -38,7 +38,8 @@ func (d *driver) reconcileRoutes(view *fsm.View, node *fsm.Node) {
 	if !d.batch.open {
 		d.batch.start(view, func() ([]markedName, bool) {
 			names, stamped := d.differing(view, node, forwarding)
-			if d.comparedAt = 0; len(names) == 0 && !stamped {
+			d.comparedAt = 0
+			if len(names) == 0 && !stamped {
 				d.comparedAt = view.Index()
 			}
 			return names, stamped

@@ -20,15 +20,15 @@ func sweepPlace(id string) (slice, sweeps int) {
 	return place / routeSweeps, place % routeSweeps
 }
 
-// sweep looks at every connected node once a period, from the second period on. It catches
-// what no event told.
+// sweep checks every connected node once a period, from the second period on. It finds what
+// no event reported.
 func (l *leadership) sweep(ctx context.Context) {
 	if l.ReconcilePeriod <= 0 {
 		return
 	}
 	ticker := time.NewTicker(max(l.ReconcilePeriod/sweepSlices, time.Millisecond))
 	defer ticker.Stop()
-	for step := 1 - sweepSlices; ; step++ {
+	for step := 1 - sweepSlices; ; step++ { // a negative step matches no slice
 		select {
 		case <-ctx.Done():
 			return
@@ -52,7 +52,7 @@ func (l *leadership) driversOf(slice int) (drivers []*driver) {
 }
 
 // swept has the node's connections read. It has all routes compared too, unless they were
-// found right and neither the state nor the mirror has changed since.
+// found right and since then the state has not changed and the node was sent no command.
 func (d *driver) swept() {
 	d.mu.Lock()
 	defer d.mu.Unlock()

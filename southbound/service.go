@@ -105,7 +105,7 @@ type Service struct {
 	lostSessions   *LostSessions
 	quarantine     *room
 	flapping       flappingNodes
-	storm          storm
+	batcher        registrationBatcher
 	// unregistered are the streams that have their headers and no answer yet.
 	unregistered *room
 

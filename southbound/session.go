@@ -109,7 +109,7 @@ func (p *proposals) close() {
 func (p *proposals) register() bool {
 	begun := time.Now()
 	s, tries := p.service, retry.Backoff{}
-	if wait := s.storm.delay(); wait > 0 && !retry.Pause(p.ctx, wait) {
+	if wait := s.batcher.delay(); wait > 0 && !retry.Pause(p.ctx, wait) {
 		return false
 	}
 	for {

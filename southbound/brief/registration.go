@@ -1,6 +1,10 @@
 package brief
 
-import "google.golang.org/protobuf/encoding/protowire"
+import (
+	"slices"
+
+	"google.golang.org/protobuf/encoding/protowire"
+)
 
 // Registration returns an encoded ControlMessage without the reported connections whose link
 // id is not wanted. A node reports one for each peer, with its configuration. Connections
@@ -11,20 +15,23 @@ func Registration(encoded []byte, wanted func(linkID string) bool) []byte {
 	if !ok || message.tag != registrationTag {
 		return encoded
 	}
+	// kept has what stays of the request's bytes before from. Nothing is copied until a
+	// connection is dropped.
 	var kept []byte
-	request := fields{message: message.value()}
+	request, from := fields{message: message.value()}, 0
 	for request.next() {
-		if request.tag == reportedTag {
-			reported := readConnection(request.value())
-			if !reported.unknown && len(reported.linkID) > 0 && !wanted(string(reported.linkID)) {
-				continue
-			}
+		if request.tag != reportedTag {
+			continue
 		}
-		kept = append(kept, request.whole()...)
+		if reported := readConnection(request.value()); !reported.unknown && len(reported.linkID) > 0 && !wanted(string(reported.linkID)) {
+			kept, from = append(kept, request.message[from:request.start]...), request.end
+		}
 	}
-	if !request.done() {
+	if from == 0 || !request.done() {
 		return encoded
 	}
-	head := protowire.AppendVarint(encoded[:message.start:message.start], registrationTag) // copies
-	return protowire.AppendBytes(head, kept)
+	rest := request.message[from:]
+	head := protowire.AppendVarint(nil, registrationTag)
+	head = protowire.AppendVarint(head, uint64(len(kept)+len(rest)))
+	return slices.Concat(encoded[:message.start], head, kept, rest)
 }

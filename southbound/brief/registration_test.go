@@ -25,6 +25,9 @@ func TestARegistrationKeepsOnlyWantedConnections(t *testing.T) {
 	if got := brief.Registration(registration("peer", "link", ""), isLink); !bytes.Equal(got, registration("link", "")) {
 		t.Errorf("left is %q", got)
 	}
+	if whole := registration("link", ""); &brief.Registration(whole, isLink)[0] != &whole[0] {
+		t.Error("a registration that loses nothing is copied")
+	}
 }
 
 // Whatever decodes says the same when it was shortened first, apart from other connections.

@@ -101,7 +101,7 @@ func (r *Relay) Run(ctx context.Context) {
 		changed := r.peers.LeaderChanged()
 		events, leader, err := r.peers.LeaderConn(false)
 		calls, again, bulkErr := r.peers.LeaderConn(true)
-		if err == nil && bulkErr == nil && again == leader { // else nobody leads, or this replica does
+		if err == nil && bulkErr == nil && again == leader { // another replica leads
 			attached, err := r.attach(ctx, leader, events, calls)
 			if attached {
 				tries = retry.Backoff{}

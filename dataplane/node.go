@@ -9,6 +9,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/hashicorp/go-hclog"
 	"google.golang.org/grpc"
@@ -65,6 +66,8 @@ type NodeOptions struct {
 	// Dialer replaces TCP to Servers, with TLS still on top of it.
 	Dialer      func(ctx context.Context, address string) (net.Conn, error)
 	DialOptions []grpc.DialOption
+	// DialTimeout bounds one attempt to reach one address, TLS included; 0: 3 s.
+	DialTimeout time.Duration
 	// ReconnectForever makes the node try again where a real one gives up for good.
 	ReconnectForever bool
 

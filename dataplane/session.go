@@ -1,6 +1,7 @@
 package dataplane
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -20,7 +21,7 @@ const (
 	outboxSize = 128
 	// queueSize bounds the notices that wait for the next registration.
 	queueSize = 1000
-	// dialTimeout bounds one attempt to reach one address of the control plane.
+	// dialTimeout is the default of NodeOptions.DialTimeout.
 	dialTimeout = 3 * time.Second
 	// bufferSize keeps a thousand nodes in one process small, in bytes.
 	bufferSize = 4 << 10
@@ -125,7 +126,7 @@ func (ch *channel) dial() (net.Conn, error) {
 }
 
 func (ch *channel) dialAddress(address string) (net.Conn, error) {
-	ctx, cancel := context.WithTimeout(ch.c.ctx, dialTimeout)
+	ctx, cancel := context.WithTimeout(ch.c.ctx, cmp.Or(ch.c.node.options.DialTimeout, dialTimeout))
 	defer cancel()
 	options := ch.c.node.options
 	dialer := options.Dialer

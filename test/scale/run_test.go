@@ -84,7 +84,8 @@ func (r *run) measure(b *testing.B, binaries process.Binaries) {
 // start forms the cluster, and makes the fleet.
 func (r *run) start(binaries process.Binaries) {
 	members, ca := make([]process.Member, r.replicas), authority.New(r)
-	var node dataplane.NodeOptions
+	// Thousands of handshakes share the processors. Nodes that gave up early would repeat them.
+	node := dataplane.NodeOptions{DialTimeout: time.Minute}
 	for i := range members {
 		// With the default stabilization time: a short one makes the leader poll the members.
 		members[i] = process.Member{Name: fmt.Sprint("cp-", i+1), Section: "insecure: true", YAML: settings}

@@ -62,7 +62,7 @@ func (d *driver) swept() {
 		d.listsWanted = true
 	}
 	d.l.links.Add(d.id)
-	if d.comparedAt == 0 || d.comparedAt < d.l.changedAt.Load() {
+	if d.comparedAt < d.l.changedAt.Load() {
 		d.batch.markAll()
 		d.l.routes.Add(d.id)
 	}

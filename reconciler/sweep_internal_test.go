@@ -2,6 +2,7 @@ package reconciler
 
 import (
 	"testing"
+	"time"
 
 	"github.com/slim-cp/slim-cp/fsm"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
@@ -42,13 +43,12 @@ func (d *driver) wantConnections() {
 }
 
 // missMarks hands over changes as a leader with a bug would: no driver is marked.
-func (l *lagging) missMarks() {
-	changes, view := l.changes()
+func (l *lagging) missMarks(changes fsm.Changes, view *fsm.View) {
 	l.leadership.mu.Lock()
 	drivers := l.drivers
 	l.drivers = map[string]*driver{}
 	l.leadership.mu.Unlock()
-	l.take(fsm.Changes{Names: changes.Names, Links: changes.Links}, view)
+	l.take(changes, view)
 	rest()
 	l.leadership.mu.Lock()
 	l.drivers = drivers
@@ -71,7 +71,7 @@ func TestASweepComparesRoutesOnlyAfterAChange(t *testing.T) {
 					t.Error("a sweep compares the routes though nothing has changed")
 				}
 				steps[1](l, 2)
-				l.missMarks()
+				l.missMarks(l.changes())
 				link, _ := l.pair()
 				l.expect(0, link.SourceNode, setsRoutes, "the route is set without a mark")
 				l.sweepSource()
@@ -79,4 +79,28 @@ func TestASweepComparesRoutesOnlyAfterAChange(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestASweepComparesRoutesAfterACommandOrNewTrees(t *testing.T) {
+	lag(t, func(l *lagging) {
+		l.dialled()
+		l.claim(1)
+		l.catchUp()
+		link, _ := l.pair()
+		d, _ := l.driver(link.SourceNode)
+		l.sweepSource()
+		d.mu.Lock()
+		d.call(southbound.Call{}, func(southbound.Answer) { d.release() })
+		d.mu.Unlock()
+		l.asked(d.id, func(southbound.Call) bool { return true })[0].answer(southbound.Answer{})
+		if !l.sweepSource() {
+			t.Error("no comparison after a command")
+		}
+		l.register(time.Now(), "c", "n1") // any later index
+		_, view := l.changes()
+		l.missMarks(fsm.Changes{Trees: true}, view)
+		if !l.sweepSource() {
+			t.Error("no comparison after the trees have changed")
+		}
+	})
 }

@@ -15,7 +15,13 @@ func TestSweepsAskEachNodeOnceAPeriodInSlices(t *testing.T) {
 		for i := range nodes {
 			w.Join(fmt.Sprint("g", i%2), fmt.Sprint("n", i))
 		}
-		pass(time.Minute + time.Second/2)
+		pass(20 * time.Second)
+		w.Taps.Record()
+		pass(39 * time.Second)
+		if pushes := w.Taps.Pushes("g0/n0"); len(pushes)+len(w.Taps.Pushes("g1/n1"))+len(w.Taps.Pushes("g0/n2")) > 0 {
+			t.Error("nodes are swept in the first period")
+		}
+		pass(3 * time.Second / 2)
 		w.Taps.Record()
 		pass(periods * time.Minute)
 		slices := map[time.Time]int{}

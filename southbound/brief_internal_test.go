@@ -7,6 +7,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/slim-cp/slim-cp/fsm"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	"github.com/slim-cp/slim-cp/southbound/brief"
 )
@@ -38,4 +39,15 @@ func connectionsOfAPeer(request string) *controllerpb.ControlMessage {
 	return &controllerpb.ControlMessage{Payload: &controllerpb.ControlMessage_ConnectionListResponse{ConnectionListResponse: &controllerpb.ConnectionListResponse{
 		OriginalMessageId: request, Entries: []*controllerpb.ConnectionEntry{{ConnectionType: controllerpb.ConnectionType_CONNECTION_TYPE_PEER}},
 	}}}
+}
+
+func TestConnectionsToPeersAreDroppedFromARegistration(t *testing.T) {
+	request := &controllerpb.RegisterNodeRequest{Connections: []*controllerpb.ConnectionEntry{{LinkId: new("of a peer")}}}
+	encoded, err := proto.Marshal(&controllerpb.ControlMessage{Payload: &controllerpb.ControlMessage_RegisterNodeRequest{RegisterNodeRequest: request}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if left := (opening{store: fsm.New()}).Trim(encoded); string(left) != "\x42\x00" {
+		t.Errorf("left is %q", left)
+	}
 }

@@ -97,6 +97,10 @@ func TestAChunkIsNotMistakenForTheOneBefore(t *testing.T) {
 	if left := trim(t, r, buffer).GetRouteListResponse().GetEntries(); len(left) != 1 {
 		t.Errorf("left is %v", left)
 	}
+	trim(t, r, list(entry("x", peer)))
+	if left := trim(t, r, []byte("\x2a\x09\x0a\x01r\x12\x04\x0a\x00\x12\x00")).GetRouteListResponse().GetEntries(); len(left) != 1 {
+		t.Error("an empty connection is taken for a peer")
+	}
 }
 
 func TestHashDependsOnEachPart(t *testing.T) {

@@ -22,11 +22,28 @@ func registration(linkIDs ...string) []byte {
 }
 
 func TestARegistrationKeepsOnlyWantedConnections(t *testing.T) {
-	if got := brief.Registration(registration("peer", "link", ""), isLink); !bytes.Equal(got, registration("link", "")) {
-		t.Errorf("left is %q", got)
+	for whole, want := range map[string]string{
+		string(registration("peer", "link", "peer", "")): string(registration("link", "")),
+		"\x42\x0c\x80\x80\x01\x00\x22\x06\x22\x04peer":   "\x42\x04\x80\x80\x01\x00", // behind field 2048
+	} {
+		if got := brief.Registration([]byte(whole), isLink); string(got) != want {
+			t.Errorf("of %q is left %q", whole, got)
+		}
 	}
-	if whole := registration("link", ""); &brief.Registration(whole, isLink)[0] != &whole[0] {
-		t.Error("a registration that loses nothing is copied")
+}
+
+func TestOtherFirstMessagesAreNotCopied(t *testing.T) {
+	for what, encoded := range map[string][]byte{
+		"nothing to drop":  registration("link", ""),
+		"another message":  []byte("\x2a\x08\x22\x06\x22\x04peer"),
+		"another field":    []byte("\x42\x08\x0a\x06\x22\x04peer"),
+		"an unknown field": []byte("\x42\x0a\x22\x08\x22\x04peer\x38\x01"),
+		"cut short":        []byte("\x42\x09\x22\x06\x22\x04peer\x0a"),
+		"one byte":         []byte("\x42"),
+	} {
+		if got := brief.Registration(encoded, isLink); &got[0] != &encoded[0] {
+			t.Errorf("%s: left is %q", what, got)
+		}
 	}
 }
 

@@ -204,7 +204,8 @@ func TestAFollowerLeavesASilentLeader(t *testing.T) {
 		own := &lone{id: "other", store: fsm.New()}
 		service := southbound.New(southbound.Options{Proposer: own, Store: own.store})
 		defer service.Close()
-		relay := New(Options{Service: service, Peers: &following{leader: &leading{lone: &lone{id: "leader"}, conn: conn}}})
+		peers := &following{leader: &leading{lone: &lone{id: "leader"}, conn: conn}}
+		relay := New(Options{Service: service, Peers: peers})
 		ctx, cancel := context.WithCancel(t.Context())
 		var running sync.WaitGroup
 		running.Go(func() { _ = server.Serve(listener) })
@@ -219,6 +220,7 @@ func TestAFollowerLeavesASilentLeader(t *testing.T) {
 		if got, leaderID := leader.attached.Load(), relay.Attached(); got != 1 || leaderID != "leader" {
 			t.Errorf("after 4 s it attached %d times, and is attached to %q", got, leaderID)
 		}
+		peers.follow(peers.leader) // news of the same leader gives it no more time
 		pass(2 * time.Second)
 		if got := leader.attached.Load(); got != 2 {
 			t.Errorf("after 6 s it attached %d times", got)

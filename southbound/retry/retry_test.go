@@ -22,6 +22,11 @@ func TestBackoffGrowsUpToItsBound(t *testing.T) {
 				t.Errorf("wait %d took %s, want %s to %s", i, waited, most/2, most)
 			}
 		}
+		changed, begun := make(chan struct{}), time.Now()
+		close(changed)
+		if !tries.WaitOr(t.Context(), changed) || !tries.Wait(t.Context()) || time.Since(begun) > 50*time.Millisecond {
+			t.Errorf("two waits took %s after a change", time.Since(begun))
+		}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Millisecond)
 		defer cancel()
 		if tries.Wait(ctx) {

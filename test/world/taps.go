@@ -26,6 +26,9 @@ type Tap func(call *southbound.Call) func(*southbound.Answer)
 
 // Taps see and change what the leader sends to nodes.
 type Taps struct {
+	// answers are those that have not passed their tap yet, which may delay them.
+	answers sync.WaitGroup
+
 	mu       sync.Mutex
 	tap      Tap
 	recorded []Push
@@ -131,7 +134,9 @@ func (s *tapped) Call(call southbound.Call, done func(southbound.Answer)) {
 		command = call.Command
 	}
 	s.taps.note(Push{NodeID: call.NodeID, Command: command, Connections: call.ListConnections})
+	s.taps.answers.Add(1)
 	s.Service.Call(call, func(answer southbound.Answer) {
+		defer s.taps.answers.Done()
 		if amend != nil {
 			amend(&answer)
 		}

@@ -280,4 +280,5 @@ func (w *World) close() {
 	}
 	wait.Wait()
 	w.stop()
+	w.Taps.answers.Wait() // time stops when the bubble's test returns
 }

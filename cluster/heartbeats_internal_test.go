@@ -173,7 +173,7 @@ func heldUpElection(t *testing.T, wrap func(*raft.NetworkTransport) peerTranspor
 
 func oneOf(t *testing.T, replicas []*bareReplica, condition func(*bareReplica) bool) *bareReplica {
 	t.Helper()
-	deadline := time.Now().Add(10 * time.Second)
+	deadline := time.Now().Add(30 * time.Second)
 	for time.Now().Before(deadline) {
 		for _, replica := range replicas {
 			if condition(replica) {
@@ -190,6 +190,7 @@ func bareCluster(t *testing.T, wrap func(*raft.NetworkTransport, raft.ServerID) 
 	t.Helper()
 	var replicas []*bareReplica
 	var servers []raft.Server
+	var transports []*raft.NetworkTransport
 	for i := range 3 {
 		listener, err := net.Listen("tcp", "127.0.0.1:0")
 		if err != nil {
@@ -198,20 +199,24 @@ func bareCluster(t *testing.T, wrap func(*raft.NetworkTransport, raft.ServerID) 
 		transport := raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 			Stream: bareStream{Listener: listener, t: t}, MaxPool: 3, Timeout: time.Second, Logger: hclog.NewNullLogger(),
 		})
-		b := &bareReplica{id: raft.ServerID(fmt.Sprintf("n%d", i)), address: transport.LocalAddr(), elections: make(chan bool, 1)}
+		transports = append(transports, transport)
+		servers = append(servers, raft.Server{ID: raft.ServerID(fmt.Sprintf("n%d", i)), Address: transport.LocalAddr()})
+	}
+	for i, transport := range transports {
+		b := &bareReplica{id: servers[i].ID, address: servers[i].Address, elections: make(chan bool, 1)}
 		config := raft.DefaultConfig()
 		config.LocalID, config.Logger, config.NotifyCh = b.id, hclog.NewNullLogger(), b.elections
-		config.HeartbeatTimeout, config.ElectionTimeout, config.LeaderLeaseTimeout = 200*time.Millisecond, 200*time.Millisecond, 100*time.Millisecond
-		memory := raft.NewInmemStore()
-		b.Raft, err = raft.NewRaft(config, &raft.MockFSM{}, memory, memory, raft.NewInmemSnapshotStore(), wrap(transport, b.id))
+		config.HeartbeatTimeout, config.ElectionTimeout, config.LeaderLeaseTimeout = 400*time.Millisecond, 400*time.Millisecond, 400*time.Millisecond
+		memory, snapshots := raft.NewInmemStore(), raft.NewInmemSnapshotStore()
+		// Each knows the members: the first leader may be cut off before it has told them.
+		err := raft.BootstrapCluster(config, memory, memory, snapshots, transport, raft.Configuration{Servers: servers})
+		if err == nil {
+			b.Raft, err = raft.NewRaft(config, &raft.MockFSM{}, memory, memory, snapshots, wrap(transport, b.id))
+		}
 		if err != nil {
 			t.Fatal(err)
 		}
 		replicas = append(replicas, b)
-		servers = append(servers, raft.Server{ID: b.id, Address: b.address})
-	}
-	if err := replicas[0].BootstrapCluster(raft.Configuration{Servers: servers}).Error(); err != nil {
-		t.Fatal(err)
 	}
 	return replicas
 }

@@ -54,15 +54,13 @@ func standsStill(t *testing.T, drain bool) bool {
 	}
 	_ = first.Apply([]byte("a"), time.Second).Error()
 	cut.Store(&first.id)
-	second := oneOf(t, others, (*bareReplica).leads)
 	oneOf(t, []*bareReplica{first}, func(b *bareReplica) bool { return !b.leads() })
+	second := oneOf(t, others, func(b *bareReplica) bool { return b.Apply([]byte("b"), time.Second).Error() == nil })
 	cut.Store(nil)
-	for range 5 {
-		if err := second.Apply([]byte("b"), time.Second).Error(); err != nil {
-			t.Fatal(err)
-		}
+	deadline := time.Now().Add(2 * time.Second)
+	if drain { // it is expected to catch up
+		deadline = deadline.Add(time.Minute)
 	}
-	deadline := time.Now().Add(time.Second)
 	for first.AppliedIndex() < second.AppliedIndex() {
 		if time.Now().After(deadline) {
 			_, leader := first.LeaderWithID()

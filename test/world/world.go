@@ -274,6 +274,8 @@ func (w *World) stop() {
 }
 
 func (w *World) close() {
+	// A node that outlives its peer by a moment is asked for its lists, and cannot answer.
+	w.Taps.Set(nil)
 	var wait sync.WaitGroup
 	for _, node := range w.nodes {
 		wait.Go(node.Kill)

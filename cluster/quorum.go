@@ -96,7 +96,11 @@ func (r *Replica) WhileQuorum(ctx context.Context) (context.Context, context.Can
 	r.quorum.mu.Lock()
 	lost := r.quorum.context()
 	r.quorum.mu.Unlock()
-	stop := context.AfterFunc(lost, func() { cancel(context.Cause(lost)) })
+	end := func() { cancel(context.Cause(lost)) }
+	if lost.Err() != nil {
+		end() // AfterFunc would let the caller begin
+	}
+	stop := context.AfterFunc(lost, end)
 	return ctx, func() { stop(); cancel(nil) }
 }
 

@@ -5,42 +5,34 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
 )
 
 // A replica whose disk was put back under a living cluster is not sent again what it has
 // lost, and does not count: it may have lost votes, too. The leader knows it by what it
 // has confirmed in the same term, a later leader by what the state has of that.
 func TestAReplicaThatHasLostEntriesIsFenced(t *testing.T) {
-	t.Parallel()
 	t.Run("in the leader's term", func(t *testing.T) {
-		t.Parallel()
-		e, image := formWithImage(t, "b")
-		for attempt := 0; ; attempt++ { // a busy machine may lose the leader, and what it knows with it
-			lost := e.loseEntries("b", image, attempt, false)
+		synctest.Test(t, func(t *testing.T) {
+			e, image := formWithImage(t, "b")
+			lost := e.loseEntries("b", image, false)
 			b := e.start("b")
-			over := false
-			eventually(t, "b is fenced, or the term is over", func() bool {
-				leading, term := e.replicas["a"].Leadership()
-				over = !leading || term != lost.term
-				return b.Fenced() != "" || over
-			})
-			if b.Fenced() != "" {
-				e.checkFenced("b", lost)
-				return
+			eventually(t, "b is fenced", func() bool { return b.Fenced() != "" })
+			if leading, term := e.replicas["a"].Leadership(); !leading || term != lost.term {
+				t.Fatal("the term is over")
 			}
-			if attempt == 10 {
-				t.Fatal("no leader stays")
-			}
-		}
+			e.checkFenced("b", lost)
+		})
 	})
 	t.Run("under a later leader", func(t *testing.T) {
-		t.Parallel()
-		e, image := formWithImage(t, "b")
-		lost := e.loseEntries("b", image, 0, true)
-		e.transfer("c")
-		b := e.start("b")
-		eventually(t, "b is fenced", func() bool { return b.Fenced() != "" })
-		e.checkFenced("b", lost)
+		synctest.Test(t, func(t *testing.T) {
+			e, image := formWithImage(t, "b")
+			lost := e.loseEntries("b", image, true)
+			e.transfer("c")
+			b := e.start("b")
+			eventually(t, "b is fenced", func() bool { return b.Fenced() != "" })
+			e.checkFenced("b", lost)
+		})
 	})
 }
 
@@ -75,23 +67,24 @@ func (e *ensemble) checkFenced(name string, lost lostEntries) {
 
 // It does not vote either: together with it, one that was away could be elected.
 func TestAReplicaThatHasLostEntriesDoesNotVote(t *testing.T) {
-	t.Parallel()
-	e, image := formWithImage(t, "b")
-	e.loseEntries("b", image, 0, true)
-	e.kill("a")
-	c := e.replicas["c"]
-	eventually(t, "c hears no leader", func() bool { known, _ := c.LeaderKnown(); return !known })
-	term := c.Raft().CurrentTerm()
-	b := e.start("b")
-	eventually(t, "b is fenced", func() bool { return b.Fenced() != "" })
-	if leads(c) || c.Raft().CurrentTerm() != term {
-		t.Errorf("term %d, before it was %d", c.Raft().CurrentTerm(), term)
-	}
-	e.start("a")
-	propose(t, c, register(99))
-	if !hasNode(c.View(), 2) {
-		t.Errorf("nodes %v", nodeIDs(c.View()))
-	}
+	synctest.Test(t, func(t *testing.T) {
+		e, image := formWithImage(t, "b")
+		e.loseEntries("b", image, true)
+		e.kill("a")
+		c := e.replicas["c"]
+		eventually(t, "c hears no leader", func() bool { known, _ := c.LeaderKnown(); return !known })
+		term := c.Raft().CurrentTerm()
+		b := e.start("b")
+		eventually(t, "b is fenced", func() bool { return b.Fenced() != "" })
+		if leads(c) || c.Raft().CurrentTerm() != term {
+			t.Errorf("term %d, before it was %d", c.Raft().CurrentTerm(), term)
+		}
+		e.start("a")
+		propose(t, c, register(99))
+		if !hasNode(c.View(), 2) {
+			t.Errorf("nodes %v", nodeIDs(c.View()))
+		}
+	})
 }
 
 // formWithImage forms a cluster of three, and returns an image of the disk of one of
@@ -117,22 +110,19 @@ type lostEntries struct {
 // loseEntries has a replica confirm entries, ends it, and puts it back to an older image
 // of its disk, of the same start as far as others can tell. With inState all of them
 // know by the state what it has confirmed.
-func (e *ensemble) loseEntries(name, image string, attempt int, inState bool) lostEntries {
+func (e *ensemble) loseEntries(name, image string, inState bool) lostEntries {
 	e.tb.Helper()
 	e.transfer("a")
 	replica := e.replicas[name]
 	lost := lostEntries{id: replica.ReplicaID()}
 	_, lost.term = e.replicas["a"].Leadership()
 	for i := range 3 {
-		lost.last = propose(e.tb, e.replicas["a"], register(10*attempt+i)).Index
+		lost.last = propose(e.tb, e.replicas["a"], register(i)).Index
 	}
 	e.waitApplied(lost.last)
 	// It gets the next one when the leader has its answer to the others.
-	e.waitApplied(propose(e.tb, e.replicas["a"], register(10*attempt+3)).Index)
+	e.waitApplied(propose(e.tb, e.replicas["a"], register(3)).Index)
 	eventually(e.tb, "the state has what it has confirmed", func() bool {
-		if leading, _ := replica.Leadership(); leading { // it would confirm nothing
-			e.transfer("a")
-		}
 		for _, replica := range e.replicas {
 			if record, ok := replica.View().Replica(lost.id); inState && (!ok || record.Confirmed < lost.last) {
 				return false
@@ -145,7 +135,7 @@ func (e *ensemble) loseEntries(name, image string, attempt int, inState bool) lo
 	if err := os.CopyFS(e.dirs[name], os.DirFS(image)); err != nil {
 		e.tb.Fatal(err)
 	}
-	setBoots(e.tb, e.dirs[name], uint64(100*(attempt+1)))
+	setBoots(e.tb, e.dirs[name], 100)
 	return lost
 }
 

@@ -73,7 +73,6 @@ func inBubble(t *testing.T, test func(t *testing.T, e *ensemble, calls *held)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		e := newEnsemble(t)
-		e.network.pipes = map[string]*pipeListener{}
 		calls := &held{began: make(chan struct{}, 1), ended: make(chan time.Time, 1)}
 		e.register = calls.register
 		for _, name := range []string{"a", "b"} {

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 
 	"github.com/slim-cp/slim-cp/cluster"
 )
@@ -106,48 +107,49 @@ func flippedBitIsNoticed(t *testing.T, dir string, content []byte, at int, bit b
 // A replica with a damaged log stops, the others go on, and it comes back with an
 // empty directory.
 func TestReplicaWithADamagedLogIsReplaced(t *testing.T) {
-	t.Parallel()
-	e := newEnsemble(t)
-	e.form("a", "b", "c")
-	e.transfer("a")
-	for i := range 10 {
-		propose(t, e.replicas["a"], register(i))
-	}
-	eventually(t, "the follower has it", func() bool { return hasNode(e.replicas["c"].View(), 9) })
-	id := e.replicas["c"].ReplicaID()
-	e.kill("c")
-	path := filepath.Join(e.dirs["c"], "raft.db")
-	content, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	damaged := bytes.ReplaceAll(content, []byte("n7"), []byte("n6"))
-	if bytes.Equal(damaged, content) {
-		t.Fatal("the log does not hold what was written")
-	}
-	if err := os.WriteFile(path, damaged, 0o600); err != nil {
-		t.Fatal(err)
-	}
-	for range 2 { // nothing is deleted or repaired
-		c, err := e.open("c")
-		if err == nil {
-			waitDone(t, c)
-			err = c.Err()
-			e.kill("c")
+	synctest.Test(t, func(t *testing.T) {
+		e := newEnsemble(t)
+		e.form("a", "b", "c")
+		e.transfer("a")
+		for i := range 10 {
+			propose(t, e.replicas["a"], register(i))
 		}
-		if !errors.Is(err, cluster.ErrStoreFailed) || !strings.Contains(fmt.Sprint(err), "log entry") {
-			t.Errorf("a replica with a damaged log: %v", err)
+		eventually(t, "the follower has it", func() bool { return hasNode(e.replicas["c"].View(), 9) })
+		id := e.replicas["c"].ReplicaID()
+		e.kill("c")
+		path := filepath.Join(e.dirs["c"], "raft.db")
+		content, err := os.ReadFile(path)
+		if err != nil {
+			t.Fatal(err)
 		}
-	}
-	propose(t, e.replicas["b"], register(10))
-	if err := e.replicas["a"].Remove(t.Context(), id); err != nil {
-		t.Fatal(err)
-	}
-	e.dirs["c"] = ""
-	e.start("c")
-	e.join("c", "b")
-	e.waitVoters("a", "b", "c")
-	eventually(t, "it has the state", func() bool { return hasNode(e.replicas["c"].View(), 10) })
+		damaged := bytes.ReplaceAll(content, []byte("n7"), []byte("n6"))
+		if bytes.Equal(damaged, content) {
+			t.Fatal("the log does not hold what was written")
+		}
+		if err := os.WriteFile(path, damaged, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		for range 2 { // nothing is deleted or repaired
+			c, err := e.open("c")
+			if err == nil {
+				waitDone(t, c)
+				err = c.Err()
+				e.kill("c")
+			}
+			if !errors.Is(err, cluster.ErrStoreFailed) || !strings.Contains(fmt.Sprint(err), "log entry") {
+				t.Errorf("a replica with a damaged log: %v", err)
+			}
+		}
+		propose(t, e.replicas["b"], register(10))
+		if err := e.replicas["a"].Remove(t.Context(), id); err != nil {
+			t.Fatal(err)
+		}
+		e.dirs["c"] = ""
+		e.start("c")
+		e.join("c", "b")
+		e.waitVoters("a", "b", "c")
+		eventually(t, "it has the state", func() bool { return hasNode(e.replicas["c"].View(), 10) })
+	})
 }
 
 // What was acknowledged is in the files, not only in the process: its death at any
@@ -194,52 +196,54 @@ func memberOf(t *testing.T, status cluster.Status, replicaID string) cluster.Mem
 
 // Whatever keeps a replica from writing: in touch and behind is not healthy.
 func TestReplicaThatStandsStillIsNotHealthy(t *testing.T) {
-	t.Parallel()
-	e := newEnsemble(t)
-	logs := &faultyLogs{}
-	e.start("a")
-	e.start("b", func(o *cluster.Options) { *o = o.WithLogs(logs.wrap) })
-	e.start("c")
-	e.unite("a", "b", "c")
-	e.waitVoters("a", "b", "c")
-	e.transfer("a")
-	id := e.replicas["b"].ReplicaID()
-	logs.setFailure(errors.New("refused"))
-	propose(t, e.replicas["a"], register(0))
-	eventually(t, "the leader sees it", func() bool {
-		status := e.replicas["a"].Status(t.Context())
-		return status.FailureTolerance == 0 && strings.Contains(memberOf(t, status, id).Problem, "has written none")
+	synctest.Test(t, func(t *testing.T) {
+		e := newEnsemble(t)
+		logs := &faultyLogs{}
+		e.start("a")
+		e.start("b", func(o *cluster.Options) { *o = o.WithLogs(logs.wrap) })
+		e.start("c")
+		e.unite("a", "b", "c")
+		e.waitVoters("a", "b", "c")
+		e.transfer("a")
+		id := e.replicas["b"].ReplicaID()
+		logs.setFailure(errors.New("refused"))
+		propose(t, e.replicas["a"], register(0))
+		eventually(t, "the leader sees it", func() bool {
+			status := e.replicas["a"].Status(t.Context())
+			return status.FailureTolerance == 0 && strings.Contains(memberOf(t, status, id).Problem, "has written none")
+		})
+		logs.setFailure(nil)
+		eventually(t, "it is well again", func() bool { return e.replicas["a"].Status(t.Context()).FailureTolerance == 1 })
 	})
-	logs.setFailure(nil)
-	eventually(t, "it is well again", func() bool { return e.replicas["a"].Status(t.Context()).FailureTolerance == 1 })
 }
 
 // A replica that cannot take in a restored state stays in the generation before.
 func TestReplicaOfAnotherGenerationIsNotHealthy(t *testing.T) {
-	t.Parallel()
-	e := newEnsemble(t)
-	e.form("a", "b", "c")
-	e.transfer("a")
-	propose(t, e.replicas["a"], register(0))
-	var saved bytes.Buffer
-	if _, err := e.replicas["a"].SaveSnapshot(t.Context(), &saved); err != nil {
-		t.Fatal(err)
-	}
-	snapshots, aside := filepath.Join(e.dirs["b"], "snapshots"), filepath.Join(e.dirs["b"], "aside")
-	if err := errors.Join(os.Rename(snapshots, aside), os.WriteFile(snapshots, nil, 0o600)); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := e.replicas["a"].RestoreSnapshot(t.Context(), &saved, false); err != nil {
-		t.Fatal(err)
-	}
-	id := e.replicas["b"].ReplicaID()
-	eventually(t, "the leader sees it", func() bool {
-		return strings.Contains(memberOf(t, e.replicas["a"].Status(t.Context()), id).Problem, "of generation 1, the leader's of generation 2")
+	synctest.Test(t, func(t *testing.T) {
+		e := newEnsemble(t)
+		e.form("a", "b", "c")
+		e.transfer("a")
+		propose(t, e.replicas["a"], register(0))
+		var saved bytes.Buffer
+		if _, err := e.replicas["a"].SaveSnapshot(t.Context(), &saved); err != nil {
+			t.Fatal(err)
+		}
+		snapshots, aside := filepath.Join(e.dirs["b"], "snapshots"), filepath.Join(e.dirs["b"], "aside")
+		if err := errors.Join(os.Rename(snapshots, aside), os.WriteFile(snapshots, nil, 0o600)); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := e.replicas["a"].RestoreSnapshot(t.Context(), &saved, false); err != nil {
+			t.Fatal(err)
+		}
+		id := e.replicas["b"].ReplicaID()
+		eventually(t, "the leader sees it", func() bool {
+			return strings.Contains(memberOf(t, e.replicas["a"].Status(t.Context()), id).Problem, "of generation 1, the leader's of generation 2")
+		})
+		if err := errors.Join(os.Remove(snapshots), os.Rename(aside, snapshots)); err != nil {
+			t.Fatal(err)
+		}
+		eventually(t, "it is well again", func() bool { return memberOf(t, e.replicas["a"].Status(t.Context()), id).Healthy })
 	})
-	if err := errors.Join(os.Remove(snapshots), os.Rename(aside, snapshots)); err != nil {
-		t.Fatal(err)
-	}
-	eventually(t, "it is well again", func() bool { return memberOf(t, e.replicas["a"].Status(t.Context()), id).Healthy })
 }
 
 // A log file that was cut, or of which a part is something else, is refused in one

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -130,180 +131,187 @@ func reaches(replica *cluster.Replica, index uint64, timeout time.Duration) bool
 
 // B-03: two clusters that were formed apart look alike to Raft.
 func TestTwoClustersDoNotMerge(t *testing.T) {
-	t.Parallel()
-	e := newEnsemble(t)
-	e.start("a")
-	e.start("b")
-	for _, name := range []string{"a", "b"} {
-		if err := e.replicas[name].Init(t.Context()); err != nil {
+	synctest.Test(t, func(t *testing.T) {
+		e := newEnsemble(t)
+		e.start("a")
+		e.start("b")
+		for _, name := range []string{"a", "b"} {
+			if err := e.replicas[name].Init(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+			propose(t, e.replicas[name], registerNamed("of-"+name, 1))
+		}
+		err := e.replicas["b"].Join(t.Context(), "a:1")
+		if !errors.Is(err, cluster.ErrMembership) || !strings.Contains(err.Error(), e.replicas["a"].ClusterID()) {
+			t.Errorf("join of a member of another cluster: %v", err)
+		}
+		// Not even a leader that is told to can do it.
+		future := e.replicas["a"].Raft().AddNonvoter(raft.ServerID(e.replicas["b"].ReplicaID()), "b:1", 0, time.Second)
+		if err := future.Error(); err != nil {
 			t.Fatal(err)
 		}
-		propose(t, e.replicas[name], registerNamed("of-"+name, 1))
-	}
-	err := e.replicas["b"].Join(t.Context(), "a:1")
-	if !errors.Is(err, cluster.ErrMembership) || !strings.Contains(err.Error(), e.replicas["a"].ClusterID()) {
-		t.Errorf("join of a member of another cluster: %v", err)
-	}
-	// Not even a leader that is told to can do it.
-	future := e.replicas["a"].Raft().AddNonvoter(raft.ServerID(e.replicas["b"].ReplicaID()), "b:1", 0, time.Second)
-	if err := future.Error(); err != nil {
-		t.Fatal(err)
-	}
-	propose(t, e.replicas["a"], registerNamed("after", 2))
-	propose(t, e.replicas["b"], registerNamed("after", 2))
-	if view := e.replicas["b"].View(); view.ClusterID() == e.replicas["a"].ClusterID() {
-		t.Error("the clusters have merged")
-	}
-	if _, ok := e.replicas["b"].View().Node("g/of-a"); ok {
-		t.Error("one cluster has what the other was told")
-	}
+		propose(t, e.replicas["a"], registerNamed("after", 2))
+		propose(t, e.replicas["b"], registerNamed("after", 2))
+		if view := e.replicas["b"].View(); view.ClusterID() == e.replicas["a"].ClusterID() {
+			t.Error("the clusters have merged")
+		}
+		if _, ok := e.replicas["b"].View().Node("g/of-a"); ok {
+			t.Error("one cluster has what the other was told")
+		}
+	})
 }
 
 // B-04: with followers that answer heartbeats and cannot write, a write must not
 // hang, and nothing may call it failed.
 func TestFollowersThatCannotWriteLeaveTheOutcomeUnknown(t *testing.T) {
-	t.Parallel()
-	e := newEnsemble(t)
-	disks := map[string]*faultyLogs{}
-	for _, name := range []string{"a", "b", "c"} {
-		disks[name] = &faultyLogs{}
-		e.start(name, func(o *cluster.Options) { *o = o.WithLogs(disks[name].wrap) })
-	}
-	e.unite("a", "b", "c")
-	e.waitVoters("a", "b", "c")
-	e.transfer("a")
-	disks["b"].setFailure(errors.New("no space left on device"))
-	disks["c"].setFailure(errors.New("no space left on device"))
-	eventually(t, "a write has an unknown outcome", func() bool {
-		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-		defer cancel()
-		_, err := e.replicas["a"].Propose(ctx, register(1))
-		if err == nil {
-			t.Fatalf("a write that may still take effect: %v", err)
+	synctest.Test(t, func(t *testing.T) {
+		e := newEnsemble(t)
+		disks := map[string]*faultyLogs{}
+		for _, name := range []string{"a", "b", "c"} {
+			disks[name] = &faultyLogs{}
+			e.start(name, func(o *cluster.Options) { *o = o.WithLogs(disks[name].wrap) })
 		}
-		return errors.Is(err, cluster.ErrUnknownOutcome) // or a busy machine has lost the leader
+		e.unite("a", "b", "c")
+		e.waitVoters("a", "b", "c")
+		e.transfer("a")
+		disks["b"].setFailure(errors.New("no space left on device"))
+		disks["c"].setFailure(errors.New("no space left on device"))
+		eventually(t, "a write has an unknown outcome", func() bool {
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			defer cancel()
+			_, err := e.replicas["a"].Propose(ctx, register(1))
+			if err == nil {
+				t.Fatalf("a write that may still take effect: %v", err)
+			}
+			return errors.Is(err, cluster.ErrUnknownOutcome)
+		})
+		disks["b"].setFailure(nil)
+		eventually(t, "the write that was given up takes effect", func() bool { return hasNode(e.replicas["a"].View(), 1) })
 	})
-	disks["b"].setFailure(nil)
-	eventually(t, "the write that was given up takes effect", func() bool { return hasNode(e.replicas["a"].View(), 1) })
 }
 
 // B-08: Raft does not tell a removed follower.
 func TestRemovedReplicaStops(t *testing.T) {
-	t.Parallel()
-	e := newEnsemble(t)
-	e.form("a", "b", "c")
-	e.transfer("a")
-	removed := e.replicas["c"]
-	if err := e.replicas["a"].Remove(t.Context(), "c"); err != nil {
-		t.Fatal(err)
-	}
-	waitDone(t, removed)
-	if !errors.Is(removed.Err(), cluster.ErrRemoved) {
-		t.Errorf("a removed replica stopped with %v", removed.Err())
-	}
-	if err := e.replicas["a"].Remove(t.Context(), removed.ReplicaID()); err != nil {
-		t.Errorf("removing it again: %v", err)
-	}
-	// Its id never comes back.
-	e.kill("c")
-	again := e.start("c")
-	waitDone(t, again)
-	if !errors.Is(again.Err(), cluster.ErrRemoved) {
-		t.Errorf("it came back, and stopped with %v", again.Err())
-	}
+	synctest.Test(t, func(t *testing.T) {
+		e := newEnsemble(t)
+		e.form("a", "b", "c")
+		e.transfer("a")
+		removed := e.replicas["c"]
+		if err := e.replicas["a"].Remove(t.Context(), "c"); err != nil {
+			t.Fatal(err)
+		}
+		waitDone(t, removed)
+		if !errors.Is(removed.Err(), cluster.ErrRemoved) {
+			t.Errorf("a removed replica stopped with %v", removed.Err())
+		}
+		if err := e.replicas["a"].Remove(t.Context(), removed.ReplicaID()); err != nil {
+			t.Errorf("removing it again: %v", err)
+		}
+		// Its id never comes back.
+		e.kill("c")
+		again := e.start("c")
+		waitDone(t, again)
+		if !errors.Is(again.Err(), cluster.ErrRemoved) {
+			t.Errorf("it came back, and stopped with %v", again.Err())
+		}
+	})
 }
 
 // B-08: one that was away when it was removed finds out when it comes back.
 func TestReplicaRemovedInItsAbsenceStops(t *testing.T) {
-	t.Parallel()
-	e := newEnsemble(t)
-	e.form("a", "b", "c")
-	e.transfer("a")
-	e.kill("c")
-	if err := e.replicas["a"].Remove(t.Context(), "c"); err != nil {
-		t.Fatal(err)
-	}
-	c := e.start("c")
-	waitDone(t, c)
-	if !errors.Is(c.Err(), cluster.ErrRemoved) {
-		t.Errorf("it stopped with %v", c.Err())
-	}
+	synctest.Test(t, func(t *testing.T) {
+		e := newEnsemble(t)
+		e.form("a", "b", "c")
+		e.transfer("a")
+		e.kill("c")
+		if err := e.replicas["a"].Remove(t.Context(), "c"); err != nil {
+			t.Fatal(err)
+		}
+		c := e.start("c")
+		waitDone(t, c)
+		if !errors.Is(c.Err(), cluster.ErrRemoved) {
+			t.Errorf("it stopped with %v", c.Err())
+		}
+	})
 }
 
 // B-09: after a change of members an idle cluster refuses a snapshot, where the
 // state machine takes entries one by one.
 func TestSnapshotRightAfterAJoin(t *testing.T) {
-	t.Parallel()
-	e := newEnsemble(t)
-	a := e.start("a")
-	if err := a.Init(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	propose(t, a, register(1))
-	// What a replica says of itself would move the state past the change.
-	eventually(t, "it has introduced itself", func() bool { _, ok := a.View().Replica(a.ReplicaID()); return ok })
-	if err := a.Raft().AddNonvoter("x-00000000", "x:1", 0, time.Second).Error(); err != nil {
-		t.Fatal(err)
-	}
-	if err := a.Snapshot(t.Context()); err != nil {
-		t.Errorf("snapshot: %v", err)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		e := newEnsemble(t)
+		a := e.start("a")
+		if err := a.Init(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		propose(t, a, register(1))
+		// What a replica says of itself would move the state past the change.
+		eventually(t, "it has introduced itself", func() bool { _, ok := a.View().Replica(a.ReplicaID()); return ok })
+		if err := a.Raft().AddNonvoter("x-00000000", "x:1", 0, time.Second).Error(); err != nil {
+			t.Fatal(err)
+		}
+		if err := a.Snapshot(t.Context()); err != nil {
+			t.Errorf("snapshot: %v", err)
+		}
+	})
 }
 
 // B-10: VerifyLeader counts the answers of replicas without a vote.
 func TestReadIsNotConfirmedByNonVoters(t *testing.T) {
-	t.Parallel()
 	for name, without := range map[string]bool{"as it is": false, "with VerifyLeader": true} {
 		t.Run(name, func(t *testing.T) {
-			e := newEnsemble(t)
-			slow := func(o *cluster.Options) {
-				o.Timings = cluster.Timings{Heartbeat: 2 * time.Second, Election: 2 * time.Second, LeaderLease: 2 * time.Second}
-				o.Peers.Autopilot.StabilizationTime = time.Hour
-				if without {
-					*o = o.Without(cluster.WithoutReadConfirmation)
+			synctest.Test(t, func(t *testing.T) {
+				e := newEnsemble(t)
+				slow := func(o *cluster.Options) {
+					o.Timings = cluster.Timings{Heartbeat: 2 * time.Second, Election: 2 * time.Second, LeaderLease: 2 * time.Second}
+					o.Peers.Autopilot.StabilizationTime = time.Hour
+					if without {
+						*o = o.Without(cluster.WithoutReadConfirmation)
+					}
 				}
-			}
-			for _, name := range []string{"a", "b", "c", "x", "y"} {
-				e.start(name, slow)
-			}
-			e.unite("a", "x", "y")
-			for _, name := range []string{"b", "c"} {
-				e.join(name, "a")
-				e.promote(name)
-			}
-			e.network.isolate("b", true)
-			e.network.isolate("c", true)
-			ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
-			defer cancel()
-			_, err := e.replicas["a"].Read(ctx)
-			if confirmed := err == nil; confirmed != without {
-				t.Errorf("a read that no other voter confirms: %v", err)
-			}
+				for _, name := range []string{"a", "b", "c", "x", "y"} {
+					e.start(name, slow)
+				}
+				e.unite("a", "x", "y")
+				for _, name := range []string{"b", "c"} {
+					e.join(name, "a")
+					e.promote(name)
+				}
+				e.network.isolate("b", true)
+				e.network.isolate("c", true)
+				ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
+				defer cancel()
+				_, err := e.replicas["a"].Read(ctx)
+				if confirmed := err == nil; confirmed != without {
+					t.Errorf("a read that no other voter confirms: %v", err)
+				}
+			})
 		})
 	}
 }
 
 // B-11: term and candidate of a vote are written one after the other.
 func TestDeathBetweenTheTwoWritesOfAVote(t *testing.T) {
-	t.Parallel()
-	e := newEnsemble(t)
-	e.form("a", "b")
-	e.kill("b")
-	stable := &faultyStable{}
-	b := e.start("b", func(o *cluster.Options) { *o = o.WithStable(stable.wrap) })
-	stable.failOn("LastVoteCand", errors.New("input/output error"))
-	eventually(t, "it stands for election", func() bool {
-		_ = e.replicas["a"].Raft().LeadershipTransferToServer(raft.ServerID(b.ReplicaID()), "b:1").Error()
-		return b.Err() != nil
+	synctest.Test(t, func(t *testing.T) {
+		e := newEnsemble(t)
+		e.form("a", "b")
+		e.kill("b")
+		stable := &faultyStable{}
+		b := e.start("b", func(o *cluster.Options) { *o = o.WithStable(stable.wrap) })
+		stable.failOn("LastVoteCand", errors.New("input/output error"))
+		eventually(t, "it stands for election", func() bool {
+			_ = e.replicas["a"].Raft().LeadershipTransferToServer(raft.ServerID(b.ReplicaID()), "b:1").Error()
+			return b.Err() != nil
+		})
+		waitDone(t, b)
+		if !errors.Is(b.Err(), cluster.ErrStoreFailed) {
+			t.Fatalf("it stopped with %v", b.Err())
+		}
+		e.kill("b")
+		e.start("b")
+		e.waitVoters("a", "b")
+		propose(t, e.replicas["b"], register(1))
 	})
-	waitDone(t, b)
-	if !errors.Is(b.Err(), cluster.ErrStoreFailed) {
-		t.Fatalf("it stopped with %v", b.Err())
-	}
-	e.kill("b")
-	e.start("b")
-	e.waitVoters("a", "b")
-	propose(t, e.replicas["b"], register(1))
 }
 
 // B-12: a former leader whose log goes on where the others' snapshot begins is sent
@@ -351,150 +359,157 @@ func formerLeaderIsStuck(t *testing.T, timeout time.Duration, change func(*clust
 
 // B-18: a data directory that was copied.
 func TestCopiedDataDirectoryIsRefused(t *testing.T) {
-	t.Parallel()
-	e := newEnsemble(t)
-	e.form("a", "b", "c")
-	e.kill("c")
-	e.dirs["copy"] = t.TempDir()
-	if err := os.CopyFS(filepath.Join(e.dirs["copy"], "data"), os.DirFS(e.dirs["c"])); err != nil {
-		t.Fatal(err)
-	}
-	e.dirs["copy"] = filepath.Join(e.dirs["copy"], "data")
-	e.start("c")
-	e.waitVoters("a", "b", "c")
-	copied := e.start("copy")
-	waitDone(t, copied)
-	if !errors.Is(copied.Err(), cluster.ErrDuplicate) || strings.Count(copied.Err().Error(), cluster.ErrDuplicate.Error()) > 1 {
-		t.Errorf("the copy stopped with %v", copied.Err())
-	}
-	if err := e.replicas["c"].Err(); err != nil {
-		t.Errorf("the replica that was copied stopped with %v", err)
-	}
-	propose(t, e.replicas["c"], register(1))
+	synctest.Test(t, func(t *testing.T) {
+		e := newEnsemble(t)
+		e.form("a", "b", "c")
+		e.kill("c")
+		e.dirs["copy"] = t.TempDir()
+		if err := os.CopyFS(filepath.Join(e.dirs["copy"], "data"), os.DirFS(e.dirs["c"])); err != nil {
+			t.Fatal(err)
+		}
+		e.dirs["copy"] = filepath.Join(e.dirs["copy"], "data")
+		e.start("c")
+		e.waitVoters("a", "b", "c")
+		copied := e.start("copy")
+		waitDone(t, copied)
+		if !errors.Is(copied.Err(), cluster.ErrDuplicate) || strings.Count(copied.Err().Error(), cluster.ErrDuplicate.Error()) > 1 {
+			t.Errorf("the copy stopped with %v", copied.Err())
+		}
+		if err := e.replicas["c"].Err(); err != nil {
+			t.Errorf("the replica that was copied stopped with %v", err)
+		}
+		propose(t, e.replicas["c"], register(1))
+	})
 }
 
 // B-18: one whom only a replica that has just started knows asks through it, and would
 // take the place of the replica that was copied.
 func TestCopiedDataDirectoryTakesNobodysPlace(t *testing.T) {
-	t.Parallel()
-	e := newEnsemble(t)
-	e.form("a", "b", "c")
-	e.kill("c")
-	e.dirs["copy"] = filepath.Join(t.TempDir(), "data")
-	if err := os.CopyFS(e.dirs["copy"], os.DirFS(e.dirs["c"])); err != nil {
-		t.Fatal(err)
-	}
-	e.start("c")
-	e.waitVoters("a", "b", "c")
-	e.transfer("b")
-	e.kill("a")
-	e.start("a")
-	e.network.separate("copy", []string{"b", "c"}, true)
-	copied := e.start("copy")
-	waitDone(t, copied)
-	if !errors.Is(copied.Err(), cluster.ErrDuplicate) {
-		t.Errorf("the copy stopped with %v", copied.Err())
-	}
-	for _, member := range e.replicas["b"].Members() {
-		if member.Address == "copy:1" {
-			t.Errorf("%s is said to be at the copy's address", member.ReplicaID)
+	synctest.Test(t, func(t *testing.T) {
+		e := newEnsemble(t)
+		e.form("a", "b", "c")
+		e.kill("c")
+		e.dirs["copy"] = filepath.Join(t.TempDir(), "data")
+		if err := os.CopyFS(e.dirs["copy"], os.DirFS(e.dirs["c"])); err != nil {
+			t.Fatal(err)
 		}
-	}
-	propose(t, e.replicas["c"], register(1))
+		e.start("c")
+		e.waitVoters("a", "b", "c")
+		e.transfer("b")
+		e.kill("a")
+		e.start("a")
+		e.network.separate("copy", []string{"b", "c"}, true)
+		copied := e.start("copy")
+		waitDone(t, copied)
+		if !errors.Is(copied.Err(), cluster.ErrDuplicate) {
+			t.Errorf("the copy stopped with %v", copied.Err())
+		}
+		for _, member := range e.replicas["b"].Members() {
+			if member.Address == "copy:1" {
+				t.Errorf("%s is said to be at the copy's address", member.ReplicaID)
+			}
+		}
+		propose(t, e.replicas["c"], register(1))
+	})
 }
 
 // B-18: a replica whose place was taken, by a copy that is gone again, gets it back.
 func TestReplicaTakesItsPlaceBack(t *testing.T) {
-	t.Parallel()
-	e := newEnsemble(t)
-	e.form("a", "b", "c")
-	e.transfer("a")
-	id := raft.ServerID(e.replicas["c"].ReplicaID())
-	if err := e.replicas["a"].Raft().AddVoter(id, "copy:1", 0, timeout).Error(); err != nil {
-		t.Fatal(err)
-	}
-	last := propose(t, e.replicas["a"], register(1))
-	if !reaches(e.replicas["c"], last.Index, timeout) {
-		t.Error("it is not found again")
-	}
+	synctest.Test(t, func(t *testing.T) {
+		e := newEnsemble(t)
+		e.form("a", "b", "c")
+		e.transfer("a")
+		id := raft.ServerID(e.replicas["c"].ReplicaID())
+		if err := e.replicas["a"].Raft().AddVoter(id, "copy:1", 0, timeout).Error(); err != nil {
+			t.Fatal(err)
+		}
+		last := propose(t, e.replicas["a"], register(1))
+		if !reaches(e.replicas["c"], last.Index, timeout) {
+			t.Error("it is not found again")
+		}
+	})
 }
 
 // B-19: cleanup must not eat the quorum.
 func TestRemovalKeepsAQuorum(t *testing.T) {
-	t.Parallel()
-	e := newEnsemble(t)
-	e.form("a", "b", "c")
-	e.transfer("a")
-	e.kill("b")
-	if err := e.replicas["a"].Remove(t.Context(), "c"); !errors.Is(err, cluster.ErrMembership) {
-		t.Errorf("removing one of two that are left: %v", err)
-	}
-	if err := e.replicas["a"].Demote(t.Context(), "c"); !errors.Is(err, cluster.ErrMembership) {
-		t.Errorf("demoting one of two that are left: %v", err)
-	}
-	if err := e.replicas["a"].Remove(t.Context(), "b"); err != nil {
-		t.Errorf("removing the dead one: %v", err)
-	}
-	propose(t, e.replicas["c"], register(1))
+	synctest.Test(t, func(t *testing.T) {
+		e := newEnsemble(t)
+		e.form("a", "b", "c")
+		e.transfer("a")
+		e.kill("b")
+		if err := e.replicas["a"].Remove(t.Context(), "c"); !errors.Is(err, cluster.ErrMembership) {
+			t.Errorf("removing one of two that are left: %v", err)
+		}
+		if err := e.replicas["a"].Demote(t.Context(), "c"); !errors.Is(err, cluster.ErrMembership) {
+			t.Errorf("demoting one of two that are left: %v", err)
+		}
+		if err := e.replicas["a"].Remove(t.Context(), "b"); err != nil {
+			t.Errorf("removing the dead one: %v", err)
+		}
+		propose(t, e.replicas["c"], register(1))
+	})
 }
 
 // B-20: a joiner that cannot be reached must not count.
 func TestUnreachableJoinerIsNotTakenIn(t *testing.T) {
-	t.Parallel()
-	e := newEnsemble(t)
-	e.form("a", "b")
-	e.start("c")
-	e.network.mu.Lock()
-	for _, name := range []string{"a", "b"} {
-		e.network.cut[[2]string{name + ":1", "c:1"}] = true
-	}
-	e.network.mu.Unlock()
-	err := e.replicas["c"].Join(t.Context(), "a:1")
-	if !errors.Is(err, cluster.ErrMembership) || !strings.Contains(err.Error(), "c:1") {
-		t.Errorf("join: %v", err)
-	}
-	if members := e.replicas["a"].Members(); len(members) != 2 {
-		t.Errorf("members %v", members)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		e := newEnsemble(t)
+		e.form("a", "b")
+		e.start("c")
+		e.network.mu.Lock()
+		for _, name := range []string{"a", "b"} {
+			e.network.cut[[2]string{name + ":1", "c:1"}] = true
+		}
+		e.network.mu.Unlock()
+		err := e.replicas["c"].Join(t.Context(), "a:1")
+		if !errors.Is(err, cluster.ErrMembership) || !strings.Contains(err.Error(), "c:1") {
+			t.Errorf("join: %v", err)
+		}
+		if members := e.replicas["a"].Members(); len(members) != 2 {
+			t.Errorf("members %v", members)
+		}
+	})
 }
 
 // B-61: the leadership is not handed to a dead follower.
 func TestTransferGoesToALivingFollower(t *testing.T) {
-	t.Parallel()
-	e := newEnsemble(t)
-	e.form("a", "b", "c")
-	leader := e.leader()
-	dead, alive := e.followers()[0], e.followers()[1]
-	e.kill(dead)
-	if _, err := e.replicas[leader].TransferLeadership(t.Context(), dead); !errors.Is(err, cluster.ErrMembership) {
-		t.Errorf("transfer to a dead replica: %v", err)
-	}
-	to, err := e.replicas[leader].TransferLeadership(t.Context(), "")
-	if err != nil || fsm.ReplicaName(to) != alive {
-		t.Errorf("transferred to %s, %v", to, err)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		e := newEnsemble(t)
+		e.form("a", "b", "c")
+		leader := e.leader()
+		dead, alive := e.followers()[0], e.followers()[1]
+		e.kill(dead)
+		if _, err := e.replicas[leader].TransferLeadership(t.Context(), dead); !errors.Is(err, cluster.ErrMembership) {
+			t.Errorf("transfer to a dead replica: %v", err)
+		}
+		to, err := e.replicas[leader].TransferLeadership(t.Context(), "")
+		if err != nil || fsm.ReplicaName(to) != alive {
+			t.Errorf("transferred to %s, %v", to, err)
+		}
+	})
 }
 
 // B-62: a replica that has only restored its snapshot is not ready.
 func TestReplicaThatHasNotCaughtUpIsNotReady(t *testing.T) {
-	t.Parallel()
-	e := newEnsemble(t)
-	e.form("a", "b", "c")
-	e.transfer("a")
-	for i := range 5 {
-		propose(t, e.replicas["a"], register(i))
-	}
-	eventually(t, "the follower has it", func() bool { return hasNode(e.replicas["c"].View(), 4) })
-	if err := e.replicas["c"].Snapshot(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	last := propose(t, e.replicas["a"], register(5))
-	e.kill("c")
-	c := e.start("c")
-	waitReady(t, c)
-	if index := c.View().Index(); index < last.Index {
-		t.Errorf("ready at index %d, %d was answered before it started", index, last.Index)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		e := newEnsemble(t)
+		e.form("a", "b", "c")
+		e.transfer("a")
+		for i := range 5 {
+			propose(t, e.replicas["a"], register(i))
+		}
+		eventually(t, "the follower has it", func() bool { return hasNode(e.replicas["c"].View(), 4) })
+		if err := e.replicas["c"].Snapshot(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		last := propose(t, e.replicas["a"], register(5))
+		e.kill("c")
+		c := e.start("c")
+		waitReady(t, c)
+		if index := c.View().Index(); index < last.Index {
+			t.Errorf("ready at index %d, %d was answered before it started", index, last.Index)
+		}
+	})
 }
 
 // faultyStable fails writes of one key.
@@ -557,16 +572,17 @@ func TestFullDiskMakesNoStormOfElections(t *testing.T) {
 // B-106: the leader's address leads elsewhere: it calls the others, and they cannot call
 // it. Raft would go on for ever, without a change or a read on any other replica.
 func TestLeaderThatNobodyCanCallHandsOver(t *testing.T) {
-	t.Parallel()
-	e := newEnsemble(t)
-	e.form("a", "b", "c")
-	e.transfer("a")
-	e.network.lead("a", "b")
-	e.serves("b", nil)
-	e.serves("c", nil)
-	eventually(t, "another replica leads", func() bool { return leads(e.replicas["b"]) || leads(e.replicas["c"]) })
-	e.kill("a")
-	e.start("a") // at its address
-	e.waitVoters("a", "b", "c")
-	e.serves("a", nil)
+	synctest.Test(t, func(t *testing.T) {
+		e := newEnsemble(t)
+		e.form("a", "b", "c")
+		e.transfer("a")
+		e.network.lead("a", "b")
+		e.serves("b", nil)
+		e.serves("c", nil)
+		eventually(t, "another replica leads", func() bool { return leads(e.replicas["b"]) || leads(e.replicas["c"]) })
+		e.kill("a")
+		e.start("a") // at its address
+		e.waitVoters("a", "b", "c")
+		e.serves("a", nil)
+	})
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"testing/synctest"
 
 	"github.com/slim-cp/slim-cp/cluster"
 )
@@ -56,30 +57,31 @@ func fillDisk(t *testing.T, path string) (clean func()) {
 // A replica whose disk is full is in touch and cannot write: a voter that it has to
 // stand in for must not be taken.
 func TestReplicaWithAFullDiskIsNotHealthy(t *testing.T) {
-	t.Parallel()
-	e := newEnsemble(t)
-	e.form("a", "b", "c")
-	e.transfer("a")
-	clean := fillDisk(t, filepath.Join(e.dirs["b"], "raft.db"))
-	propose(t, e.replicas["a"], register(0))
-	id := e.replicas["b"].ReplicaID()
-	eventually(t, "the leader sees it", func() bool {
-		status := e.replicas["a"].Status(t.Context())
-		b := memberOf(t, status, id)
-		return status.FailureTolerance == 0 && !b.Healthy && strings.Contains(b.Problem, "no space left")
+	synctest.Test(t, func(t *testing.T) {
+		e := newEnsemble(t)
+		e.form("a", "b", "c")
+		e.transfer("a")
+		clean := fillDisk(t, filepath.Join(e.dirs["b"], "raft.db"))
+		propose(t, e.replicas["a"], register(0))
+		id := e.replicas["b"].ReplicaID()
+		eventually(t, "the leader sees it", func() bool {
+			status := e.replicas["a"].Status(t.Context())
+			b := memberOf(t, status, id)
+			return status.FailureTolerance == 0 && !b.Healthy && strings.Contains(b.Problem, "no space left")
+		})
+		if problem := e.replicas["b"].DiskProblem(); !strings.Contains(problem, "no space left") {
+			t.Errorf("it says of its disk: %q", problem)
+		}
+		if err := e.replicas["a"].Demote(t.Context(), "c"); !errors.Is(err, cluster.ErrMembership) {
+			t.Errorf("a voter was demoted though another one cannot write: %v", err)
+		}
+		propose(t, e.replicas["a"], register(1))
+		clean()
+		propose(t, e.replicas["a"], register(2))
+		eventually(t, "it is well again", func() bool {
+			status := e.replicas["a"].Status(t.Context())
+			return status.FailureTolerance == 1 && memberOf(t, status, id).Healthy && e.replicas["b"].DiskProblem() == ""
+		})
+		eventually(t, "it has what was written meanwhile", func() bool { return hasNode(e.replicas["b"].View(), 2) })
 	})
-	if problem := e.replicas["b"].DiskProblem(); !strings.Contains(problem, "no space left") {
-		t.Errorf("it says of its disk: %q", problem)
-	}
-	if err := e.replicas["a"].Demote(t.Context(), "c"); !errors.Is(err, cluster.ErrMembership) {
-		t.Errorf("a voter was demoted though another one cannot write: %v", err)
-	}
-	propose(t, e.replicas["a"], register(1))
-	clean()
-	propose(t, e.replicas["a"], register(2))
-	eventually(t, "it is well again", func() bool {
-		status := e.replicas["a"].Status(t.Context())
-		return status.FailureTolerance == 1 && memberOf(t, status, id).Healthy && e.replicas["b"].DiskProblem() == ""
-	})
-	eventually(t, "it has what was written meanwhile", func() bool { return hasNode(e.replicas["b"].View(), 2) })
 }

@@ -164,132 +164,138 @@ func TestRequestsAreForgottenAfterAMinute(t *testing.T) {
 // A follower that stands still in the middle of its work hears its leader as well as
 // any other.
 func TestFollowerThatAppliesNothingIsNotHealthy(t *testing.T) {
-	t.Parallel()
-	e := newEnsemble(t)
-	e.form("a", "b", "c")
-	e.transfer("a")
-	a, b := e.replicas["a"], e.replicas["b"]
-	eventually(t, "one may fail", func() bool { return a.Status(t.Context()).FailureTolerance == 1 })
-	release := holdApply(e.stores["b"])
-	defer release()
-	checkpointAsLeader(t, a)
-	eventually(t, "b says that it is not healthy", func() bool { return b.Problem() != "" })
-	eventually(t, "a says so", func() bool {
-		for _, member := range a.Status(t.Context()).Members {
-			if member.ReplicaID == b.ReplicaID() {
-				return !member.Healthy && strings.Contains(member.Problem, "the leader had applied")
+	synctest.Test(t, func(t *testing.T) {
+		e := newEnsemble(t)
+		e.form("a", "b", "c")
+		e.transfer("a")
+		a, b := e.replicas["a"], e.replicas["b"]
+		eventually(t, "one may fail", func() bool { return a.Status(t.Context()).FailureTolerance == 1 })
+		release := holdApply(e.stores["b"])
+		defer release()
+		checkpointAsLeader(t, a)
+		eventually(t, "b says that it is not healthy", func() bool { return b.Problem() != "" })
+		eventually(t, "a says so", func() bool {
+			for _, member := range a.Status(t.Context()).Members {
+				if member.ReplicaID == b.ReplicaID() {
+					return !member.Healthy && strings.Contains(member.Problem, "the leader had applied")
+				}
 			}
+			return false
+		})
+		if more := a.Status(t.Context()).FailureTolerance; more != 0 {
+			t.Errorf("%d more may fail", more)
 		}
-		return false
+		if a.Problem() != "" {
+			t.Errorf("the leader says %q", a.Problem())
+		}
+		release()
+		eventually(t, "b is well again", func() bool { return b.Problem() == "" && a.Status(t.Context()).FailureTolerance == 1 })
 	})
-	if more := a.Status(t.Context()).FailureTolerance; more != 0 {
-		t.Errorf("%d more may fail", more)
-	}
-	if a.Problem() != "" {
-		t.Errorf("the leader says %q", a.Problem())
-	}
-	release()
-	eventually(t, "b is well again", func() bool { return b.Problem() == "" && a.Status(t.Context()).FailureTolerance == 1 })
 }
 
 // A replica that is up but does not serve nodes yet takes nobody's place.
 func TestReplicaThatDoesNotServeIsNoReserve(t *testing.T) {
-	t.Parallel()
-	e := newEnsemble(t)
-	e.form("a", "b", "c")
-	a, c := e.replicas["a"], e.replicas["c"]
-	eventually(t, "one may fail", func() bool { return a.Status(t.Context()).FailureTolerance == 1 })
-	var serves atomic.Bool
-	c.ReportServing(serves.Load)
-	status := a.Status(t.Context())
-	if status.FailureTolerance != 0 {
-		t.Errorf("%d may fail while one does not serve", status.FailureTolerance)
-	}
-	for _, member := range status.Members {
-		if want := member.ReplicaID != c.ReplicaID(); !member.Healthy || member.Ready != want {
-			t.Errorf("%s: healthy %v, ready %v", member.ReplicaID, member.Healthy, member.Ready)
+	synctest.Test(t, func(t *testing.T) {
+		e := newEnsemble(t)
+		e.form("a", "b", "c")
+		a, c := e.replicas["a"], e.replicas["c"]
+		eventually(t, "one may fail", func() bool { return a.Status(t.Context()).FailureTolerance == 1 })
+		var serves atomic.Bool
+		c.ReportServing(serves.Load)
+		status := a.Status(t.Context())
+		if status.FailureTolerance != 0 {
+			t.Errorf("%d may fail while one does not serve", status.FailureTolerance)
 		}
-	}
-	serves.Store(true)
-	if more := a.Status(t.Context()).FailureTolerance; more != 1 {
-		t.Errorf("%d may fail", more)
-	}
+		for _, member := range status.Members {
+			if want := member.ReplicaID != c.ReplicaID(); !member.Healthy || member.Ready != want {
+				t.Errorf("%s: healthy %v, ready %v", member.ReplicaID, member.Healthy, member.Ready)
+			}
+		}
+		serves.Store(true)
+		if more := a.Status(t.Context()).FailureTolerance; more != 1 {
+			t.Errorf("%d may fail", more)
+		}
+	})
 }
 
 // A replica that is behind says so itself, and does not take itself for the measure.
 func TestLagIsRightWhoeverIsAsked(t *testing.T) {
-	t.Parallel()
-	e := newEnsemble(t)
-	e.form("a", "b", "c")
-	e.transfer("a")
-	before := scrape.Collect(t, e.replicas["b"].Collectors()...)
-	release := holdApply(e.stores["b"])
-	defer release()
-	checkpointAsLeader(t, e.replicas["a"])
-	var last uint64
-	eventually(t, "b stands still", func() bool {
-		last = propose(t, e.replicas["a"], registerNamed("n", last+1)).Index
-		return e.replicas["b"].View().Index()+20 < last
-	})
-	for _, asked := range []string{"a", "b", "c"} {
-		eventually(t, "b's lag is right at "+asked, func() bool {
-			for _, member := range e.replicas[asked].Status(t.Context()).Members {
-				behind := member.ReplicaID == e.replicas["b"].ReplicaID()
-				if behind != (member.Lag >= 20) {
-					return false
-				}
-			}
-			return true
+	synctest.Test(t, func(t *testing.T) {
+		e := newEnsemble(t)
+		e.form("a", "b", "c")
+		e.transfer("a")
+		before := scrape.Collect(t, e.replicas["b"].Collectors()...)
+		release := holdApply(e.stores["b"])
+		defer release()
+		checkpointAsLeader(t, e.replicas["a"])
+		var last uint64
+		eventually(t, "b stands still", func() bool {
+			last = propose(t, e.replicas["a"], registerNamed("n", last+1)).Index
+			return e.replicas["b"].View().Index()+20 < last
 		})
-	}
-	scrape.WantRise(t, "slimcp_cluster_applied_lag_entries", before, scrape.Collect(t, e.replicas["b"].Collectors()...))
+		for _, asked := range []string{"a", "b", "c"} {
+			eventually(t, "b's lag is right at "+asked, func() bool {
+				for _, member := range e.replicas[asked].Status(t.Context()).Members {
+					behind := member.ReplicaID == e.replicas["b"].ReplicaID()
+					if behind != (member.Lag >= 20) {
+						return false
+					}
+				}
+				return true
+			})
+		}
+		scrape.WantRise(t, "slimcp_cluster_applied_lag_entries", before, scrape.Collect(t, e.replicas["b"].Collectors()...))
+	})
 }
 
 // Replicas that stop at the same time wait for nobody.
 func TestQuorumThatStopsDoesNotRemain(t *testing.T) {
-	t.Parallel()
-	e := newEnsemble(t)
-	e.form("a", "b", "c")
-	a := e.replicas["a"]
-	eventually(t, "all are there", func() bool { return a.QuorumRemains(t.Context()) })
-	e.replicas["b"].SetDraining()
-	if a.QuorumRemains(t.Context()) {
-		t.Error("one of three is taken for a quorum")
-	}
+	synctest.Test(t, func(t *testing.T) {
+		e := newEnsemble(t)
+		e.form("a", "b", "c")
+		a := e.replicas["a"]
+		eventually(t, "all are there", func() bool { return a.QuorumRemains(t.Context()) })
+		e.replicas["b"].SetDraining()
+		if a.QuorumRemains(t.Context()) {
+			t.Error("one of three is taken for a quorum")
+		}
+	})
 }
 
 // A request to join that comes while there is no leader waits for the next one.
 func TestJoinWaitsForALeader(t *testing.T) {
-	t.Parallel()
-	e := newEnsemble(t)
-	e.form("a", "b", "c")
-	e.transfer("a")
-	d := e.start("d")
-	e.kill("a")
-	if err := d.Join(t.Context(), "b:1"); err != nil {
-		t.Fatal(err)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		e := newEnsemble(t)
+		e.form("a", "b", "c")
+		e.transfer("a")
+		d := e.start("d")
+		e.kill("a")
+		if err := d.Join(t.Context(), "b:1"); err != nil {
+			t.Fatal(err)
+		}
+	})
 }
 
 // What a replica counts of its listeners is in every replica's status; one that counts
 // nothing, as an older version does, has no counters.
 func TestStatusHasTheCountersOfEachReplica(t *testing.T) {
-	t.Parallel()
-	e := newEnsemble(t)
-	e.form("a", "b", "c")
-	b := e.replicas["b"]
-	b.ReportPorts(func() *slimcppb.PortCounters {
-		return &slimcppb.PortCounters{Nodes: &slimcppb.ConnectionCounters{ClosedIdle: 3}}
-	})
-	for _, asked := range []string{"a", "b"} {
-		for _, member := range e.replicas[asked].Status(t.Context()).Members {
-			counts, want := member.Ports.GetNodes().GetClosedIdle(), uint64(0)
-			if member.ReplicaID == b.ReplicaID() {
-				want = 3
-			}
-			if counts != want || (member.Ports != nil) != (want > 0) {
-				t.Errorf("%s says of %s: %v", asked, member.ReplicaID, member.Ports)
+	synctest.Test(t, func(t *testing.T) {
+		e := newEnsemble(t)
+		e.form("a", "b", "c")
+		b := e.replicas["b"]
+		b.ReportPorts(func() *slimcppb.PortCounters {
+			return &slimcppb.PortCounters{Nodes: &slimcppb.ConnectionCounters{ClosedIdle: 3}}
+		})
+		for _, asked := range []string{"a", "b"} {
+			for _, member := range e.replicas[asked].Status(t.Context()).Members {
+				counts, want := member.Ports.GetNodes().GetClosedIdle(), uint64(0)
+				if member.ReplicaID == b.ReplicaID() {
+					want = 3
+				}
+				if counts != want || (member.Ports != nil) != (want > 0) {
+					t.Errorf("%s says of %s: %v", asked, member.ReplicaID, member.Ports)
+				}
 			}
 		}
-	}
+	})
 }

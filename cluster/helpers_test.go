@@ -6,6 +6,7 @@ import (
 	"flag"
 	"fmt"
 	"io"
+	"math/rand/v2"
 	"runtime"
 	"slices"
 	"strconv"
@@ -37,6 +38,10 @@ func TestMain(m *testing.M) {
 
 // timeout bounds what a test waits for.
 const timeout = time.Minute
+
+// patience is the time for one of many tries. Some give up early, and on a busy machine some
+// still succeed.
+func patience() time.Duration { return 500 * time.Millisecond << rand.IntN(3) }
 
 // quiet swallows the log unless the test is verbose.
 func quiet(tb testing.TB) hclog.Logger {

@@ -32,7 +32,7 @@ type chaos struct {
 
 // hasty elections: whether a leader is lost too often does not matter here.
 func hasty(o *cluster.Options) {
-	o.Timings = cluster.Timings{Heartbeat: 200 * time.Millisecond, Election: 200 * time.Millisecond, LeaderLease: 150 * time.Millisecond}
+	o.Timings = cluster.Timings{Heartbeat: 450 * time.Millisecond, Election: 450 * time.Millisecond, LeaderLease: 450 * time.Millisecond}
 }
 
 func newChaos(t *testing.T) *chaos {
@@ -54,8 +54,7 @@ func newChaos(t *testing.T) *chaos {
 func (c *chaos) now() int64 { return int64(time.Since(c.began)) }
 
 // wreak does something to the replicas that would disturb a bad cluster, again and
-// again. The pauses are longer than an election, some shorter than a failed call. On a busy
-// machine they last until the callers of each replica have completed their work of a round.
+// again. A round lasts until the callers of each replica have completed their work.
 func (c *chaos) wreak(rounds, work int) {
 	c.tb.Helper()
 	acts := []func(){c.killLeader, c.isolateLeader, c.pauseLeader, c.handOver, c.isolateFollower, c.changeMembers}
@@ -85,14 +84,25 @@ func (c *chaos) killLeader() {
 func (c *chaos) isolateLeader() {
 	name := c.leader()
 	c.network.isolate(name, true)
-	<-time.After(600 * time.Millisecond)
+	c.waitSuccessor(name)
 	c.network.isolate(name, false)
 }
 
 func (c *chaos) pauseLeader() {
-	thaw := c.network.freeze(c.leader())
-	<-time.After(700 * time.Millisecond)
-	thaw()
+	name := c.leader()
+	defer c.network.freeze(name)()
+	c.waitSuccessor(name)
+}
+
+func (c *chaos) waitSuccessor(leader string) {
+	eventually(c.tb, "another replica leads", func() bool {
+		for name, replica := range c.replicas {
+			if name != leader && leads(replica) {
+				return true
+			}
+		}
+		return false
+	})
 }
 
 func (c *chaos) handOver() {
@@ -155,7 +165,7 @@ func (o *operator) run(ctx context.Context) {
 // call reports false for what surely has no effect, and no answer.
 func (o *operator) call(ctx context.Context, input segments.Call, requestID string) (segments.Answer, bool) {
 	if input.Kind == segments.Read {
-		patient, cancel := context.WithTimeout(context.Background(), 500*time.Millisecond)
+		patient, cancel := context.WithTimeout(context.Background(), patience())
 		defer cancel()
 		view, err := o.replica().Read(patient)
 		if err != nil {
@@ -171,7 +181,7 @@ func (o *operator) call(ctx context.Context, input segments.Call, requestID stri
 	}
 	sent := false
 	for {
-		patient, cancel := context.WithTimeout(context.Background(), 500*time.Millisecond)
+		patient, cancel := context.WithTimeout(context.Background(), patience())
 		result, err := o.replica().Propose(patient, command)
 		cancel()
 		switch {
@@ -261,7 +271,7 @@ func (k *keeper) run(ctx context.Context, group string) {
 			return
 		}
 		k.names[node] = fsm.Name{C0: "org", C1: group, C2: fmt.Sprint(i), ID: fsm.NoInstance}
-		patient, cancel := context.WithTimeout(ctx, 500*time.Millisecond)
+		patient, cancel := context.WithTimeout(ctx, patience())
 		view, err := k.chaos.seats[k.name].Load().Read(patient)
 		cancel()
 		if err != nil {
@@ -281,7 +291,7 @@ func (k *keeper) run(ctx context.Context, group string) {
 // first. What took effect unanswered is answered the same way when it comes again.
 func (k *keeper) acknowledged(ctx context.Context, command *slimcppb.Command) bool {
 	for ctx.Err() == nil {
-		patient, cancel := context.WithTimeout(ctx, 500*time.Millisecond)
+		patient, cancel := context.WithTimeout(ctx, patience())
 		result, err := k.chaos.seats[k.name].Load().Propose(patient, command)
 		cancel()
 		switch {

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"google.golang.org/protobuf/proto"
 
@@ -69,40 +70,41 @@ func (guessedKeys) Key(uint64) []byte { return make([]byte, fsm.MembershipKeyByt
 // B-219: a replica that has just started has no leader and no state. The ids of the cluster
 // and of its members do not get anybody in, nor does a key from before a removal.
 func TestProofOfMembership(t *testing.T) {
-	t.Parallel()
-	e := newEnsemble(t)
-	e.form("a", "b", "c")
-	e.waitKeys()
-	clusterID, member, outdated := e.replicas["a"].ClusterID(), e.replicas["b"].ReplicaID(), e.replicas["c"].Keys()
-	e.kill("c")
-	eventually(t, "c is removed", func() bool { return e.replicas[e.leader()].Remove(t.Context(), "c") == nil })
-	e.waitKeys()
-	current := e.stolenKeys()
-	e.kill("a")
-	e.kill("b")
-	e.start("a")
-	dial := func(id string, keys peer.Keys, kind slimcppb.ConnectionKind) error {
-		port := e.impostor("x", &slimcppb.Hello{ClusterId: clusterID, ReplicaId: id, BootId: "x", Boots: 1000, Advertise: "x:1"}, keys, anybody)
-		defer func() { _ = port.Close() }()
-		_, _, err := port.Dial(t.Context(), kind, "a:1")
-		return err
-	}
-	for name, keys := range map[string]peer.Keys{"no key": nil, "a guessed key": guessedKeys{current}, "an outdated key": outdated} {
-		for what, err := range map[string]error{
-			"Raft, as an unknown replica": dial("x-00000001", keys, forRaft),
-			"Raft, as a member":           dial(member, keys, forRaft),
-			"calls, as a member":          dial(member, keys, forCalls),
-		} {
-			if !errors.Is(err, peer.ErrUnproven) {
-				t.Errorf("%s, with %s: %v", what, name, err)
+	synctest.Test(t, func(t *testing.T) {
+		e := newEnsemble(t)
+		e.form("a", "b", "c")
+		e.waitKeys()
+		clusterID, member, outdated := e.replicas["a"].ClusterID(), e.replicas["b"].ReplicaID(), e.replicas["c"].Keys()
+		e.kill("c")
+		eventually(t, "c is removed", func() bool { return e.replicas[e.leader()].Remove(t.Context(), "c") == nil })
+		e.waitKeys()
+		current := e.stolenKeys()
+		e.kill("a")
+		e.kill("b")
+		e.start("a")
+		dial := func(id string, keys peer.Keys, kind slimcppb.ConnectionKind) error {
+			port := e.impostor("x", &slimcppb.Hello{ClusterId: clusterID, ReplicaId: id, BootId: "x", Boots: 1000, Advertise: "x:1"}, keys, anybody)
+			defer func() { _ = port.Close() }()
+			_, _, err := port.Dial(t.Context(), kind, "a:1")
+			return err
+		}
+		for name, keys := range map[string]peer.Keys{"no key": nil, "a guessed key": guessedKeys{current}, "an outdated key": outdated} {
+			for what, err := range map[string]error{
+				"Raft, as an unknown replica": dial("x-00000001", keys, forRaft),
+				"Raft, as a member":           dial(member, keys, forRaft),
+				"calls, as a member":          dial(member, keys, forCalls),
+			} {
+				if !errors.Is(err, peer.ErrUnproven) {
+					t.Errorf("%s, with %s: %v", what, name, err)
+				}
 			}
 		}
-	}
-	if err := dial("x-00000001", current, forRaft); err != nil {
-		t.Errorf("a replica that joined meanwhile: %v", err)
-	}
-	// Had a believed in the thousandth start of b, it would tell the real one to stop.
-	waitReady(t, e.start("b"))
+		if err := dial("x-00000001", current, forRaft); err != nil {
+			t.Errorf("a replica that joined meanwhile: %v", err)
+		}
+		// Had a believed in the thousandth start of b, it would tell the real one to stop.
+		waitReady(t, e.start("b"))
+	})
 }
 
 // B-220: whoever gets the address of a dead member cannot tell the others to stop, and gets
@@ -131,20 +133,21 @@ func TestProofOfWhoAnswers(t *testing.T) {
 // B-220: anybody may ask to join, but not under the id of a member. What answers at the new
 // address has the keys, as a forwarder to the member would seem to.
 func TestProofForANewAddress(t *testing.T) {
-	t.Parallel()
-	e := newEnsemble(t)
-	e.form("a", "b", "c")
-	e.waitKeys()
-	c := e.replicas["c"]
-	e.kill("c")
-	e.impostor("x", &slimcppb.Hello{ClusterId: c.ClusterID(), ReplicaId: c.ReplicaID(), BootId: "x"}, c.Keys(), anybody)
-	eventually(t, "the request is refused", func() bool {
-		_, err := slimcppb.NewReplicaServiceClient(e.connAs(e.leader(), "", c.ReplicaID())).Join(t.Context(),
-			&slimcppb.JoinRequest{ReplicaId: c.ReplicaID(), BootId: "x", Advertise: "x:1", Schema: fsm.SchemaVersion})
-		if err == nil {
-			t.Fatal("a stranger has moved a member")
-		}
-		return strings.Contains(err.Error(), peer.ErrUnproven.Error())
+	synctest.Test(t, func(t *testing.T) {
+		e := newEnsemble(t)
+		e.form("a", "b", "c")
+		e.waitKeys()
+		c := e.replicas["c"]
+		e.kill("c")
+		e.impostor("x", &slimcppb.Hello{ClusterId: c.ClusterID(), ReplicaId: c.ReplicaID(), BootId: "x"}, c.Keys(), anybody)
+		eventually(t, "the request is refused", func() bool {
+			_, err := slimcppb.NewReplicaServiceClient(e.connAs(e.leader(), "", c.ReplicaID())).Join(t.Context(),
+				&slimcppb.JoinRequest{ReplicaId: c.ReplicaID(), BootId: "x", Advertise: "x:1", Schema: fsm.SchemaVersion})
+			if err == nil {
+				t.Fatal("a stranger has moved a member")
+			}
+			return strings.Contains(err.Error(), peer.ErrUnproven.Error())
+		})
 	})
 }
 
@@ -166,9 +169,7 @@ func TestRemovedNameNeedsPermission(t *testing.T) {
 		t.Fatalf("join: %v", err)
 	}
 	propose(t, a, &slimcppb.Command{Payload: &slimcppb.Command_AllowReplica{AllowReplica: &slimcppb.AllowReplica{Name: "b"}}})
-	if err := b.Join(t.Context(), "a:1"); err != nil {
-		t.Error(err)
-	}
+	e.join("b", "a")
 }
 
 func TestStatusShowsCertificatesWithoutTheName(t *testing.T) {

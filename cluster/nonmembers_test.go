@@ -167,10 +167,8 @@ func TestStrangersConnectionsAreBounded(t *testing.T) {
 			t.Fatalf("%d of %d connections were closed", i, 2*cluster.MaxNonMembers)
 		}
 	}
-	c := e.start("c")
-	if err := c.Join(ctx, leader+":1"); err != nil {
-		t.Errorf("join beside them: %v", err)
-	}
+	e.start("c")
+	e.join("c", leader)
 }
 
 // All strangers together have the memory of one member, whatever ids they give themselves:

@@ -33,7 +33,6 @@ func TestReadIsNotConfirmedByAnOldAnswer(t *testing.T) {
 func readsAfterAPause(t *testing.T, without bool) (stale bool) {
 	t.Helper()
 	e := newEnsemble(t)
-	e.network.pipes = map[string]*pipeListener{}
 	answers := &heldAnswers{}
 	for _, name := range []string{"a", "b", "c"} {
 		e.start(name, func(o *cluster.Options) {
@@ -209,32 +208,33 @@ func (s *slowVotes) arm() {
 // B-13: a former leader is in the next term, and does not yet know that it leads no
 // more. The others are in that term too, and confirm nothing by it.
 func TestReadIsNotConfirmedInTheNextTerm(t *testing.T) {
-	t.Parallel()
-	e := newEnsemble(t)
-	votes := &slowVotes{begun: make(chan struct{}), finish: make(chan struct{})}
-	defer close(votes.finish)
-	patient := func(o *cluster.Options) { o.Peers.Autopilot.StabilizationTime = time.Hour }
-	e.start("a", patient, func(o *cluster.Options) { *o = o.WithStable(votes.wrap) })
-	for _, name := range []string{"b", "c", "d"} {
-		e.start(name, patient)
-	}
-	e.unite("a", "b", "c", "d")
-	e.promote("b")
-	e.promote("c")
-	e.transfer("a")
-	waitReady(t, e.replicas["d"])
-	thaw := e.network.freezeLink("b", "d") // d does not hear of the next leader
-	defer thaw()
-	votes.arm()
-	ctx, cancel := context.WithTimeout(t.Context(), timeout)
-	defer cancel()
-	go func() { _, _ = e.replicas["a"].TransferLeadership(ctx, "b") }()
-	<-votes.begun
-	eventually(t, "b leads", func() bool { leading, _ := e.replicas["b"].Leadership(); return leading })
-	propose(t, e.replicas["b"], register(7))
-	short, stop := context.WithTimeout(t.Context(), time.Second)
-	defer stop()
-	if view, err := e.replicas["d"].Read(short); err == nil && !hasNode(view, 7) {
-		t.Errorf("a read at index %d lacks what was answered", view.Index())
-	}
+	synctest.Test(t, func(t *testing.T) {
+		e := newEnsemble(t)
+		votes := &slowVotes{begun: make(chan struct{}), finish: make(chan struct{})}
+		defer close(votes.finish)
+		patient := func(o *cluster.Options) { o.Peers.Autopilot.StabilizationTime = time.Hour }
+		e.start("a", patient, func(o *cluster.Options) { *o = o.WithStable(votes.wrap) })
+		for _, name := range []string{"b", "c", "d"} {
+			e.start(name, patient)
+		}
+		e.unite("a", "b", "c", "d")
+		e.promote("b")
+		e.promote("c")
+		e.transfer("a")
+		waitReady(t, e.replicas["d"])
+		thaw := e.network.freezeLink("b", "d") // d does not hear of the next leader
+		defer thaw()
+		votes.arm()
+		ctx, cancel := context.WithTimeout(t.Context(), timeout)
+		defer cancel()
+		go func() { _, _ = e.replicas["a"].TransferLeadership(ctx, "b") }()
+		<-votes.begun
+		eventually(t, "b leads", func() bool { leading, _ := e.replicas["b"].Leadership(); return leading })
+		propose(t, e.replicas["b"], register(7))
+		short, stop := context.WithTimeout(t.Context(), time.Second)
+		defer stop()
+		if view, err := e.replicas["d"].Read(short); err == nil && !hasNode(view, 7) {
+			t.Errorf("a read at index %d lacks what was answered", view.Index())
+		}
+	})
 }

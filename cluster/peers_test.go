@@ -11,6 +11,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -42,10 +43,20 @@ type ensemble struct {
 	logger   hclog.Logger                // of the replicas; nil: quiet
 }
 
+// newEnsemble connects replicas by TCP, or by pipes in a synctest bubble.
+//
+// A test that needs a certain replica to stay the leader, or a call to end in time, belongs
+// in a bubble: there a busy machine causes no election. Such a test is not parallel, because it
+// never waits and would starve the tests that run in real time.
 func newEnsemble(tb testing.TB) *ensemble {
 	e := &ensemble{
 		tb: tb, network: newNetwork(), dirs: map[string]string{}, stores: map[string]*fsm.Store{},
 		replicas: map[string]*cluster.Replica{},
+	}
+	if inBubble := time.Now().Year() == 2000; inBubble { // its clock starts there
+		e.network.pipes = map[string]*pipeListener{}
+		// Time stops when the test ends, and the libraries close connections with timers.
+		tb.Cleanup(func() { <-time.After(timeout) })
 	}
 	tb.TempDir() // the directories are removed after the replicas have stopped
 	tb.Cleanup(func() {
@@ -327,52 +338,53 @@ func TestClusterSurvivesItsLeader(t *testing.T) {
 }
 
 func TestRestoreBringsTheSavedStateBack(t *testing.T) {
-	t.Parallel()
-	e := newEnsemble(t)
-	e.form("a", "b", "c")
-	for i := range 5 {
-		propose(t, e.replicas["a"], register(i))
-	}
-	var saved bytes.Buffer
-	info, err := e.replicas[e.followers()[0]].SaveSnapshot(t.Context(), &saved)
-	if err != nil {
-		t.Fatal(err)
-	}
-	for i := 5; i < 10; i++ {
-		propose(t, e.replicas["b"], register(i))
-	}
-	leader := e.replicas[e.leader()]
-	if _, err := leader.RestoreSnapshot(t.Context(), bytes.NewReader(saved.Bytes()[:saved.Len()-1]), false); !errors.Is(err, fsm.ErrSnapshot) {
-		t.Errorf("a cut file: %v", err)
-	}
-	before := leader.View().Index()
-	restored, err := leader.RestoreSnapshot(t.Context(), bytes.NewReader(saved.Bytes()), false)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if restored.Generation != info.Generation+1 {
-		t.Errorf("generation %d after %d", restored.Generation, info.Generation)
-	}
-	for name, replica := range e.replicas {
-		view, err := replica.Read(t.Context())
+	synctest.Test(t, func(t *testing.T) {
+		e := newEnsemble(t)
+		e.form("a", "b", "c")
+		for i := range 5 {
+			propose(t, e.replicas["a"], register(i))
+		}
+		var saved bytes.Buffer
+		info, err := e.replicas[e.followers()[0]].SaveSnapshot(t.Context(), &saved)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if !hasNode(view, 4) || hasNode(view, 5) || view.Generation() != restored.Generation {
-			t.Errorf("%s: nodes %v, generation %d", name, nodeIDs(view), view.Generation())
+		for i := 5; i < 10; i++ {
+			propose(t, e.replicas["b"], register(i))
 		}
-		if view.Index() <= before {
-			t.Errorf("%s: read at index %d, %d was read before the restore", name, view.Index(), before)
+		leader := e.replicas[e.leader()]
+		if _, err := leader.RestoreSnapshot(t.Context(), bytes.NewReader(saved.Bytes()[:saved.Len()-1]), false); !errors.Is(err, fsm.ErrSnapshot) {
+			t.Errorf("a cut file: %v", err)
 		}
-	}
-	propose(t, e.replicas[e.followers()[0]], register(6))
-	// It is the state that a restarted replica has, too.
-	follower := e.followers()[0]
-	e.kill(follower)
-	waitReady(t, e.start(follower))
-	if view := e.replicas[follower].View(); !hasNode(view, 6) || hasNode(view, 5) || view.Generation() != restored.Generation {
-		t.Errorf("after a restart: nodes %v, generation %d", nodeIDs(view), view.Generation())
-	}
+		before := leader.View().Index()
+		restored, err := leader.RestoreSnapshot(t.Context(), bytes.NewReader(saved.Bytes()), false)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if restored.Generation != info.Generation+1 {
+			t.Errorf("generation %d after %d", restored.Generation, info.Generation)
+		}
+		for name, replica := range e.replicas {
+			view, err := replica.Read(t.Context())
+			if err != nil {
+				t.Fatal(err)
+			}
+			if !hasNode(view, 4) || hasNode(view, 5) || view.Generation() != restored.Generation {
+				t.Errorf("%s: nodes %v, generation %d", name, nodeIDs(view), view.Generation())
+			}
+			if view.Index() <= before {
+				t.Errorf("%s: read at index %d, %d was read before the restore", name, view.Index(), before)
+			}
+		}
+		propose(t, e.replicas[e.followers()[0]], register(6))
+		// It is the state that a restarted replica has, too.
+		follower := e.followers()[0]
+		e.kill(follower)
+		waitReady(t, e.start(follower))
+		if view := e.replicas[follower].View(); !hasNode(view, 6) || hasNode(view, 5) || view.Generation() != restored.Generation {
+			t.Errorf("after a restart: nodes %v, generation %d", nodeIDs(view), view.Generation())
+		}
+	})
 }
 
 // corruptedLogs is a disk that changes a byte of some entries.

@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/slim-cp/slim-cp/cluster"
 )
@@ -47,69 +48,68 @@ func setBoots(tb testing.TB, image string, boots uint64) {
 // not give it up: it is fenced, says what would be lost, and keeps its log, from which
 // the state can be recovered.
 func TestAcknowledgedEntriesAreNotGivenUp(t *testing.T) {
-	t.Parallel()
 	for name, laterBoots := range map[string]uint64{"image of an earlier start": 0, "image of the same start": 100} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			e := newEnsemble(t)
-			e.fencing = true
-			e.form("a", "b", "c")
-			e.transfer("a")
-			e.kill("c")
-			e.kill("b")
-			image := e.image("b")
-			if laterBoots > 0 {
-				setBoots(t, image, laterBoots)
-			}
-			// Whoever is elected with it has a later term than a ever had, however often the
-			// leader changes on a busy machine.
-			bolt := openBolt(t, image)
-			if err := errors.Join(bolt.SetUint64([]byte("CurrentTerm"), 1000), bolt.Close()); err != nil {
-				t.Fatal(err)
-			}
-			waitReady(t, e.start("b"))
-			for i := range 3 {
-				propose(t, e.replicas["a"], register(i))
-			}
-			last := e.replicas["a"].View().Index()
-			e.kill("a")
-			e.kill("b")
-
-			e.dirs["b"] = image
-			e.start("b")
-			e.start("c")
-			propose(t, e.replicas["c"], register(9))
-			a := e.start("a")
-			eventually(t, "a is fenced", func() bool { return strings.Contains(a.Corruption(), "acknowledged") })
-			if got := a.LastLogIndex(); got < last {
-				t.Errorf("its log ends at index %d, not %d", got, last)
-			}
-			eventually(t, "the status of the others says so", func() bool {
-				for _, member := range e.replicas["c"].Status(t.Context()).Members {
-					if member.ReplicaID == a.ReplicaID() {
-						return !member.Healthy && strings.Contains(member.Problem, "acknowledged")
-					}
+			synctest.Test(t, func(t *testing.T) {
+				e := newEnsemble(t)
+				e.fencing = true
+				e.form("a", "b", "c")
+				e.transfer("a")
+				e.kill("c")
+				e.kill("b")
+				image := e.image("b")
+				if laterBoots > 0 {
+					setBoots(t, image, laterBoots)
 				}
-				return false
-			})
-			propose(t, e.replicas["c"], register(10)) // who has decided otherwise goes on
+				// Whoever is elected with it has a later term than a ever had.
+				bolt := openBolt(t, image)
+				if err := errors.Join(bolt.SetUint64([]byte("CurrentTerm"), 1000), bolt.Close()); err != nil {
+					t.Fatal(err)
+				}
+				waitReady(t, e.start("b"))
+				for i := range 3 {
+					propose(t, e.replicas["a"], register(i))
+				}
+				last := e.replicas["a"].View().Index()
+				e.kill("a")
+				e.kill("b")
 
-			e.kill("a")
-			a = e.start("a")
-			if a.Corruption() == "" {
-				t.Error("after a restart it is in service")
-			}
-			for _, name := range []string{"a", "b", "c"} {
-				e.kill(name)
-			}
-			if _, err := cluster.Recover(t.Context(), cluster.RecoverOptions{DataDir: e.dirs["a"], Advertise: "a:1"}); err != nil {
-				t.Fatal(err)
-			}
-			a = e.start("a")
-			waitReady(t, a)
-			if view := a.View(); !hasNode(view, 0) || !hasNode(view, 1) || !hasNode(view, 2) || hasNode(view, 9) {
-				t.Errorf("recovered nodes %v", nodeIDs(view))
-			}
+				e.dirs["b"] = image
+				e.start("b")
+				e.start("c")
+				propose(t, e.replicas["c"], register(9))
+				a := e.start("a")
+				eventually(t, "a is fenced", func() bool { return strings.Contains(a.Corruption(), "acknowledged") })
+				if got := a.LastLogIndex(); got < last {
+					t.Errorf("its log ends at index %d, not %d", got, last)
+				}
+				eventually(t, "the status of the others says so", func() bool {
+					for _, member := range e.replicas["c"].Status(t.Context()).Members {
+						if member.ReplicaID == a.ReplicaID() {
+							return !member.Healthy && strings.Contains(member.Problem, "acknowledged")
+						}
+					}
+					return false
+				})
+				propose(t, e.replicas["c"], register(10)) // who has decided otherwise goes on
+
+				e.kill("a")
+				a = e.start("a")
+				if a.Corruption() == "" {
+					t.Error("after a restart it is in service")
+				}
+				for _, name := range []string{"a", "b", "c"} {
+					e.kill(name)
+				}
+				if _, err := cluster.Recover(t.Context(), cluster.RecoverOptions{DataDir: e.dirs["a"], Advertise: "a:1"}); err != nil {
+					t.Fatal(err)
+				}
+				a = e.start("a")
+				waitReady(t, a)
+				if view := a.View(); !hasNode(view, 0) || !hasNode(view, 1) || !hasNode(view, 2) || hasNode(view, 9) {
+					t.Errorf("recovered nodes %v", nodeIDs(view))
+				}
+			})
 		})
 	}
 }
@@ -170,31 +170,32 @@ func TestCommittedIndexIsNotNeeded(t *testing.T) {
 // Whatever the library comes to: it does not cut off what is committed. The beginning of
 // the log, which a snapshot has, may go.
 func TestCommittedEntriesAreNotCutOff(t *testing.T) {
-	t.Parallel()
-	e := newEnsemble(t)
-	e.fencing = true
-	e.start("a", func(o *cluster.Options) { *o = o.WithTrailingLogs(2) })
-	e.unite("a")
-	a := e.replicas["a"]
-	waitReady(t, a)
-	for i := range 5 {
-		propose(t, a, register(i))
-	}
-	if err := a.Snapshot(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	if first, err := a.FirstLogIndex(); err != nil || first == 1 {
-		t.Errorf("after a snapshot the log begins at index %d, %v", first, err)
-	}
-	propose(t, a, register(6))
-	committed := a.View().Index()
-	if reason := a.Fenced(); reason != "" {
-		t.Fatalf("fenced: %s", reason)
-	}
-	if err := a.CutLog(committed, a.LastLogIndex()); err == nil || a.Fenced() == "" {
-		t.Errorf("a committed entry was cut off: %v, fenced %q", err, a.Fenced())
-	}
-	if !a.HasLogEntry(committed) {
-		t.Error("the entry is gone")
-	}
+	synctest.Test(t, func(t *testing.T) {
+		e := newEnsemble(t)
+		e.fencing = true
+		e.start("a", func(o *cluster.Options) { *o = o.WithTrailingLogs(2) })
+		e.unite("a")
+		a := e.replicas["a"]
+		waitReady(t, a)
+		for i := range 5 {
+			propose(t, a, register(i))
+		}
+		if err := a.Snapshot(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		if first, err := a.FirstLogIndex(); err != nil || first == 1 {
+			t.Errorf("after a snapshot the log begins at index %d, %v", first, err)
+		}
+		propose(t, a, register(6))
+		committed := a.View().Index()
+		if reason := a.Fenced(); reason != "" {
+			t.Fatalf("fenced: %s", reason)
+		}
+		if err := a.CutLog(committed, a.LastLogIndex()); err == nil || a.Fenced() == "" {
+			t.Errorf("a committed entry was cut off: %v, fenced %q", err, a.Fenced())
+		}
+		if !a.HasLogEntry(committed) {
+			t.Error("the entry is gone")
+		}
+	})
 }

@@ -61,9 +61,7 @@ func TestSnapshotThatTakesLong(t *testing.T) {
 	e.network.slow("d", bandwidth)
 	d := e.start("d", steady)
 	began := time.Now()
-	if err := d.Join(t.Context(), "a:1"); err != nil {
-		t.Fatal(err)
-	}
+	e.join("d", "a")
 	var slowest time.Duration
 	var last fsm.Result
 	written := uint64(0)

@@ -19,15 +19,18 @@ func TestSpreadIsShownAndKept(t *testing.T) {
 	e.converged()
 	want := map[string]uint64{full.ReplicaID(): 6}
 	for _, r := range e.running() {
-		shown := map[string]uint64{}
-		for _, member := range r.Status(t.Context()).Members {
-			if member.Sessions > 0 {
-				shown[member.ReplicaID] = member.Sessions
+		e.eventually(r.name+" shows the sessions", func() error {
+			shown := map[string]uint64{}
+			for _, member := range r.Status(t.Context()).Members {
+				if member.Sessions > 0 {
+					shown[member.ReplicaID] = member.Sessions
+				}
 			}
-		}
-		if !maps.Equal(shown, want) {
-			t.Errorf("%s shows the sessions %v, want %v", r.name, shown, want)
-		}
+			if !maps.Equal(shown, want) {
+				return fmt.Errorf("%v, want %v", shown, want)
+			}
+			return nil
+		})
 	}
 	before := sessions(e.view())
 	e.throughout(2*time.Second, "nobody moves a stream", func() error {

@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -39,8 +40,8 @@ func TestMain(m *testing.M) {
 // timeout bounds what a test waits for.
 const timeout = time.Minute
 
-// patience is the time for one of many tries. Some give up early, and on a busy machine some
-// still succeed.
+// patience returns a random timeout for one of many attempts. Short ones give up, and long ones
+// succeed on a busy machine.
 func patience() time.Duration { return 500 * time.Millisecond << rand.IntN(3) }
 
 // quiet swallows the log unless the test is verbose.
@@ -142,14 +143,29 @@ func propose(tb testing.TB, replica *cluster.Replica, command *slimcppb.Command)
 	return result
 }
 
+// read returns the first view that a leader confirms.
+func read(tb testing.TB, replica *cluster.Replica) (view *fsm.View) {
+	tb.Helper()
+	eventually(tb, "a read is answered", func() bool {
+		var err error
+		view, err = replica.Read(tb.Context())
+		return err == nil
+	})
+	return view
+}
+
+// pass lets fake time pass, and waits for all that is due by then.
+func pass(d time.Duration) {
+	<-time.After(d)
+	synctest.Wait()
+}
+
 // snapshot writes one, however slow the disk is.
 func snapshot(tb testing.TB, replica *cluster.Replica) {
 	tb.Helper()
 	ctx, cancel := context.WithTimeout(tb.Context(), timeout)
 	defer cancel()
-	if err := replica.Snapshot(ctx); err != nil {
-		tb.Fatal("snapshot:", err)
-	}
+	eventually(tb, "a snapshot is written", func() bool { return replica.Snapshot(ctx) == nil })
 }
 
 func hasNode(view *fsm.View, i int) bool {

@@ -93,12 +93,15 @@ func (q *quorum) report(now time.Time) (lost, back bool) {
 // when no leader can be elected: whoever waits for one is told at once.
 func (r *Replica) WhileQuorum(ctx context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(ctx)
+	if r.leaderID() != "" { // the next look may be half a second away
+		r.quorum.note(nil, time.Time{}, time.Time{})
+	}
 	r.quorum.mu.Lock()
 	lost := r.quorum.context()
 	r.quorum.mu.Unlock()
 	end := func() { cancel(context.Cause(lost)) }
 	if lost.Err() != nil {
-		end() // AfterFunc would let the caller begin
+		end() // AfterFunc calls it in another goroutine, which may be too late
 	}
 	stop := context.AfterFunc(lost, end)
 	return ctx, func() { stop(); cancel(nil) }

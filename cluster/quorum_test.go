@@ -5,6 +5,7 @@ import (
 	"errors"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/slim-cp/slim-cp/cluster"
 )
@@ -20,6 +21,7 @@ func TestNobodyWaitsForALeaderWithoutAQuorum(t *testing.T) {
 		defer stop()
 		e.kill("b")
 		propose(t, a, register(1)) // two of three are enough
+		pass(2 * time.Second)
 		if err := waiting.Err(); err != nil {
 			t.Fatalf("with a quorum: %v", context.Cause(waiting))
 		}
@@ -29,14 +31,23 @@ func TestNobodyWaitsForALeaderWithoutAQuorum(t *testing.T) {
 			defer stop()
 			return ctx.Err() != nil
 		}
-		eventually(t, "nobody waits any more", func() bool { return waiting.Err() != nil && ended() })
+		eventually(t, "nobody waits any more", func() bool { return waiting.Err() != nil })
+		if !ended() {
+			t.Error("a new caller waits")
+		}
+		if _, err := a.Propose(waiting, register(3)); !errors.Is(err, context.Canceled) || errors.Is(err, cluster.ErrUnknownOutcome) {
+			t.Errorf("a proposal that nobody waits for: %v", err)
+		}
 		var lost *cluster.QuorumLostError
 		if err := context.Cause(waiting); !errors.As(err, &lost) || !errors.Is(err, cluster.ErrNoLeader) ||
 			lost.Answering != 1 || lost.Voters != 3 || len(lost.Missing) != 2 {
 			t.Errorf("the reason is %v", err)
 		}
 		e.start("b")
-		eventually(t, "callers wait again", func() bool { return !ended() })
+		eventually(t, "a leader is known", func() bool { known, _ := a.LeaderKnown(); return known })
+		if ended() {
+			t.Error("a caller is turned away although there is a leader")
+		}
 		propose(t, a, register(2))
 	})
 }

@@ -106,7 +106,11 @@ func (r *Replica) RestoreSnapshot(ctx context.Context, file io.Reader, force boo
 	if !r.leadership.suspend(term) {
 		return fsm.SnapshotInfo{}, ErrNoLeader
 	}
-	defer r.leadership.resume()
+	defer func() {
+		if r.Err() == nil { // the library never answers a leader that begins while it shuts down
+			r.leadership.resume()
+		}
+	}()
 	r.proposer.settle()
 	if err := r.barrier(ctx); err != nil {
 		return fsm.SnapshotInfo{}, err

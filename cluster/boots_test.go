@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/slim-cp/slim-cp/cluster"
 )
@@ -82,7 +83,7 @@ func TestAnOlderImageOfADataDirectoryDoesNotVote(t *testing.T) {
 		if err := back.Err(); !errors.Is(err, cluster.ErrDuplicate) {
 			t.Errorf("the image stopped with %v", err)
 		}
-		if leading, _ := e.replicas["b"].Leadership(); leading {
+		if pass(time.Second); leads(e.replicas["b"]) {
 			t.Error("it has voted")
 		}
 	})

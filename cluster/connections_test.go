@@ -88,7 +88,6 @@ func inBubble(t *testing.T, test func(t *testing.T, e *ensemble, calls *held)) {
 // B-36: with everything swallowed between two replicas both ends of a call know
 // within 40 s.
 func TestHalfOpenConnectionIsNoticed(t *testing.T) {
-	t.Parallel()
 	inBubble(t, func(t *testing.T, e *ensemble, calls *held) {
 		conn, _, err := e.replicas["a"].LeaderConn(false)
 		if err != nil {
@@ -126,7 +125,6 @@ func TestHalfOpenConnectionIsNoticed(t *testing.T) {
 
 // B-37: client and server agree on pings: a connection without calls stays.
 func TestIdleConnectionsStay(t *testing.T) {
-	t.Parallel()
 	inBubble(t, func(t *testing.T, e *ensemble, _ *held) {
 		idle, _, err := e.replicas["a"].LeaderConn(true) // nobody calls over it
 		if err != nil {
@@ -144,25 +142,26 @@ func TestIdleConnectionsStay(t *testing.T) {
 
 // B-40: bulk has a connection of its own.
 func TestBulkHasItsOwnConnection(t *testing.T) {
-	t.Parallel()
-	e := newEnsemble(t)
-	e.form("a", "b")
-	e.transfer("b")
-	control, _, err := e.replicas["a"].LeaderConn(false)
-	if err != nil {
-		t.Fatal(err)
-	}
-	bulk, leader, err := e.replicas["a"].LeaderConn(true)
-	if err != nil || leader != e.replicas["b"].ReplicaID() {
-		t.Fatal(leader, err)
-	}
-	if control == bulk {
-		t.Error("bulk and calls share a connection")
-	}
-	again, _, err := e.replicas["a"].LeaderConn(true)
-	if err != nil || again != bulk {
-		t.Errorf("each transfer has another connection: %v", err)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		e := newEnsemble(t)
+		e.form("a", "b")
+		e.transfer("b")
+		control, _, err := e.replicas["a"].LeaderConn(false)
+		if err != nil {
+			t.Fatal(err)
+		}
+		bulk, leader, err := e.replicas["a"].LeaderConn(true)
+		if err != nil || leader != e.replicas["b"].ReplicaID() {
+			t.Fatal(leader, err)
+		}
+		if control == bulk {
+			t.Error("bulk and calls share a connection")
+		}
+		again, _, err := e.replicas["a"].LeaderConn(true)
+		if err != nil || again != bulk {
+			t.Errorf("each transfer has another connection: %v", err)
+		}
+	})
 }
 
 // B-32: who is a member is what Raft's configuration says, at any moment, and after

@@ -152,6 +152,7 @@ func TestTwoClustersDoNotMerge(t *testing.T) {
 		}
 		propose(t, e.replicas["a"], registerNamed("after", 2))
 		propose(t, e.replicas["b"], registerNamed("after", 2))
+		pass(2 * time.Second)
 		if view := e.replicas["b"].View(); view.ClusterID() == e.replicas["a"].ClusterID() {
 			t.Error("the clusters have merged")
 		}
@@ -348,9 +349,7 @@ func formerLeaderIsStuck(t *testing.T, timeout time.Duration, change func(*clust
 		propose(t, e.replicas["b"], register(i)) // the first may be on its way to a
 	}
 	for _, name := range []string{"b", "c"} {
-		if err := e.replicas[name].Snapshot(t.Context()); err != nil {
-			t.Fatal(err)
-		}
+		snapshot(t, e.replicas[name])
 	}
 	behind := propose(t, e.replicas["b"], register(20))
 	e.network.isolate("a", false)
@@ -502,9 +501,16 @@ func TestReplicaThatHasNotCaughtUpIsNotReady(t *testing.T) {
 		if err := e.replicas["c"].Snapshot(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		last := propose(t, e.replicas["a"], register(5))
 		e.kill("c")
-		c := e.start("c")
+		last := propose(t, e.replicas["a"], register(5))
+		disk := &faultyLogs{}
+		unblock := disk.block()
+		defer unblock()
+		c := e.start("c", func(o *cluster.Options) { *o = o.WithLogs(disk.wrap) })
+		if pass(time.Second); c.Ready() {
+			t.Error("it is ready before it has written what it lacks")
+		}
+		unblock()
 		waitReady(t, c)
 		if index := c.View().Index(); index < last.Index {
 			t.Errorf("ready at index %d, %d was answered before it started", index, last.Index)

@@ -70,7 +70,7 @@ func TestLeaderThatAppliesNothingIsNotHealthy(t *testing.T) {
 			if time.Since(began) > 17*time.Second {
 				t.Fatal("it is called healthy")
 			}
-			<-time.After(time.Second)
+			pass(time.Second)
 		}
 		if took := time.Since(began); took < 14*time.Second {
 			t.Errorf("it is called not healthy after %s", took)
@@ -95,16 +95,16 @@ func TestLeaderThatComesRoundIsHealthy(t *testing.T) {
 		defer stop(t, replica)
 		release := holdApply(store)
 		checkpointAsLeader(t, replica)
-		<-time.After(19 * time.Second)
+		pass(19 * time.Second)
 		if replica.Problem() == "" {
 			t.Fatal("it is called healthy")
 		}
 		release()
-		<-time.After(2 * time.Second)
+		pass(2 * time.Second)
 		if status := ownStatus(t, replica); !status.Healthy || replica.Problem() != "" {
 			t.Errorf("its problem is %q", status.Problem)
 		}
-		<-time.After(5 * time.Minute)
+		pass(5 * time.Minute)
 		if err := replica.Err(); err != nil {
 			t.Error(err)
 		}
@@ -118,7 +118,7 @@ func TestQuietLeaderIsHealthy(t *testing.T) {
 		replica := start(t, cluster.Options{}.WithLogs(logs.wrap))
 		before := len(logs.written())
 		for range 600 {
-			<-time.After(time.Second)
+			pass(time.Second)
 			if problem := replica.Problem(); problem != "" {
 				t.Fatal(problem)
 			}
@@ -130,7 +130,7 @@ func TestQuietLeaderIsHealthy(t *testing.T) {
 		before = len(logs.written())
 		for i := range 100 {
 			propose(t, replica, register(i))
-			<-time.After(time.Second)
+			pass(time.Second)
 		}
 		if wrote := len(logs.written()) - before; wrote > 105 {
 			t.Errorf("%d entries for 100 commands", wrote)
@@ -148,13 +148,13 @@ func TestRequestsAreForgottenAfterAMinute(t *testing.T) {
 			return &slimcppb.Command{RequestId: "once", Payload: &slimcppb.Command_AddSegment{AddSegment: &slimcppb.AddSegment{Name: "s"}}}
 		}
 		propose(t, replica, command())
-		<-time.After(10 * time.Second)
+		pass(10 * time.Second)
 		ahead.Store(int64(24 * time.Hour))
-		<-time.After(48 * time.Second)
+		pass(48 * time.Second)
 		if !propose(t, replica, command()).Repeated {
 			t.Error("it was forgotten within a minute")
 		}
-		<-time.After(30 * time.Second)
+		pass(30 * time.Second)
 		if index, remembered := replica.View().OldestRequest(); remembered {
 			t.Errorf("after 88 s that of entry %d is remembered", index)
 		}

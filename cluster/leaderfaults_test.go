@@ -61,7 +61,7 @@ func TestWorkThatDoesNotEndHoldsUpNobody(t *testing.T) {
 			}
 			return e.replicas["a"].Raft().VerifyLeader().Error() == nil
 		})
-		if leading, _ := e.replicas["a"].Leadership(); leading || leaderships.Load() != 1 {
+		if pass(time.Second); leads(e.replicas["a"]) || leaderships.Load() != 1 {
 			t.Error("two leaderships' work at once")
 		}
 		finish()

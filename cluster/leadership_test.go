@@ -25,12 +25,12 @@ func TestWorkThatNeverEndsStopsAnElectedReplica(t *testing.T) {
 		logs.setFailure(errors.New("no space left on device"))
 		_, _ = replica.Propose(t.Context(), register(0))
 		synctest.Wait()
-		<-time.After(time.Minute)
+		pass(time.Minute)
 		if err := replica.Err(); err != nil {
 			t.Fatalf("without an election it stopped: %v", err)
 		}
 		logs.setFailure(nil)
-		<-time.After(time.Minute)
+		pass(time.Minute)
 		if err := replica.Err(); !errors.Is(err, cluster.ErrWorkStuck) {
 			t.Errorf("elected, it stopped with %v", err)
 		}
@@ -124,7 +124,7 @@ func TestLeaderStartedIsFirst(t *testing.T) {
 			_, _ = replica.Propose(t.Context(), register(0))
 			unblock := logs.block()
 			logs.setFailure(nil)
-			<-time.After(time.Second)
+			pass(time.Second)
 			// Elected, and its first write hangs.
 			if _, err := replica.Propose(t.Context(), register(1)); !errors.Is(err, cluster.ErrNoLeader) {
 				t.Errorf("proposal before LeaderStarted: %v", err)
@@ -150,7 +150,7 @@ func TestLeaderWorkEndsBeforeShutdownReturns(t *testing.T) {
 		ended := false
 		replica.LeadWith(func(ctx context.Context, _ uint64) {
 			<-ctx.Done()
-			<-time.After(time.Second)
+			pass(time.Second)
 			ended = true
 		})
 		stop(t, replica)
@@ -235,7 +235,7 @@ func TestLeaderKnown(t *testing.T) {
 		_, _ = replica.Propose(t.Context(), register(0))
 		synctest.Wait()
 		lost := time.Now()
-		<-time.After(10 * time.Millisecond)
+		pass(10 * time.Millisecond)
 		known, since := replica.LeaderKnown()
 		if known || since.After(lost) || replica.Ready() {
 			t.Errorf("leader known %v since %s, lost at %s, ready %v", known, since, lost, replica.Ready())
@@ -247,7 +247,7 @@ func TestLeaderKnown(t *testing.T) {
 		if !known || !since.After(lost) {
 			t.Errorf("leader known %v since %s", known, since)
 		}
-		<-time.After(time.Minute)
+		pass(time.Minute)
 		replica.Notify()
 		synctest.Wait()
 		if _, later := replica.LeaderKnown(); later != since {

@@ -76,7 +76,7 @@ func (c *chaos) killLeader() {
 	name := c.leader()
 	c.network.isolate(name, true)
 	c.kill(name)
-	<-time.After(300 * time.Millisecond)
+	c.waitSuccessor(name)
 	c.network.isolate(name, false)
 	c.seats[name].Store(c.start(name, hasty))
 }
@@ -94,15 +94,19 @@ func (c *chaos) pauseLeader() {
 	c.waitSuccessor(name)
 }
 
+// waitSuccessor waits until another replica leads and has applied what its predecessor lacks.
 func (c *chaos) waitSuccessor(leader string) {
+	var successor *cluster.Replica
 	eventually(c.tb, "another replica leads", func() bool {
 		for name, replica := range c.replicas {
 			if name != leader && leads(replica) {
-				return true
+				successor = replica
 			}
 		}
-		return false
+		return successor != nil
 	})
+	began := successor.View().Index()
+	eventually(c.tb, "it applies changes", func() bool { return successor.View().Index() >= began+3 })
 }
 
 func (c *chaos) handOver() {
@@ -112,7 +116,7 @@ func (c *chaos) handOver() {
 func (c *chaos) isolateFollower() {
 	name := c.followers()[0]
 	c.network.isolate(name, true)
-	<-time.After(300 * time.Millisecond)
+	eventually(c.tb, "it has lost its leader", func() bool { known, _ := c.replicas[name].LeaderKnown(); return !known })
 	_ = c.replicas[c.leader()].Snapshot(c.tb.Context())
 	c.network.isolate(name, false)
 }
@@ -355,10 +359,7 @@ func TestNothingAcknowledgedIsLost(t *testing.T) {
 	calling.Wait()
 	c.waitVoters("a", "b", "c")
 	for name, replica := range c.replicas {
-		view, err := replica.Read(t.Context())
-		if err != nil {
-			t.Fatal(err)
-		}
+		view := read(t, replica)
 		for _, k := range keepers {
 			if lost := k.lost(view); len(lost) > 0 {
 				t.Errorf("%s has lost %d things that were acknowledged, among them the %s", name, len(lost), lost[0])

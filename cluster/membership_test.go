@@ -130,7 +130,7 @@ func TestAllAddressesChange(t *testing.T) {
 			e.kill(name)
 		}
 		for _, name := range []string{"a", "b", "c"} {
-			e.start(name) // on another port
+			e.start(name) // on a new listener
 		}
 		e.waitVoters("a", "b", "c")
 		if view, err := e.replicas["b"].Read(t.Context()); err != nil || !hasNode(view, 1) {
@@ -190,7 +190,9 @@ func TestLeaveHandsOverAndStops(t *testing.T) {
 		e.form("a", "b", "c")
 		leader := e.leader()
 		leaving := e.replicas[leader]
-		eventually(t, "it leaves", func() bool { return leaving.Leave(t.Context()) == nil }) // a transfer may take too long
+		if err := leaving.Leave(t.Context()); err != nil {
+			t.Fatal(err)
+		}
 		waitDone(t, leaving)
 		if !errors.Is(leaving.Err(), cluster.ErrRemoved) {
 			t.Errorf("it stopped with %v", leaving.Err())
@@ -371,29 +373,25 @@ func TestStrangersOnTheClusterPort(t *testing.T) {
 func TestLostReplyDoesNotRepeatAWrite(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e := newEnsemble(t)
-		e.form("a", "b", "c")
-		e.transfer("a")
-		add := func() *slimcppb.Command {
-			return &slimcppb.Command{RequestId: "once", Payload: &slimcppb.Command_AddSegment{AddSegment: &slimcppb.AddSegment{Name: "s"}}}
-		}
-		for range 20 {
-			var callers sync.WaitGroup
-			ctx, cancel := context.WithCancel(t.Context())
-			callers.Go(func() { _, _ = e.replicas["b"].Propose(ctx, add()) })
-			e.network.isolate("b", true)
-			cancel()
-			callers.Wait()
-			e.network.isolate("b", false)
-		}
-		var first fsm.Result
-		eventually(t, "the write is answered", func() bool {
-			result, err := e.replicas["b"].Propose(t.Context(), add())
-			first = result
-			return err == nil && result.Err == nil
+		cutOff := sync.OnceFunc(func() { e.network.isolate("b", true) })
+		e.formWatched(func(command *slimcppb.Command) {
+			if command.GetAddSegment() != nil {
+				cutOff()
+			}
 		})
-		again, err := e.replicas["c"].Propose(t.Context(), add())
-		if err != nil || again.Index != first.Index {
-			t.Errorf("sent again it took effect at index %d, %v, not %d", again.Index, err, first.Index)
+		add := &slimcppb.Command{RequestId: "once", Payload: &slimcppb.Command_AddSegment{AddSegment: &slimcppb.AddSegment{Name: "s"}}}
+		if _, err := e.replicas["b"].Propose(t.Context(), add); !errors.Is(err, cluster.ErrUnknownOutcome) {
+			t.Fatalf("a write whose reply is lost: %v", err)
+		}
+		written := read(t, e.replicas["a"])
+		if !written.HasSegment("s") {
+			t.Fatal("it has not taken effect")
+		}
+		e.network.isolate("b", false)
+		for _, name := range []string{"b", "c"} {
+			if again := propose(t, e.replicas[name], add); again.Index > written.Index() {
+				t.Errorf("sent again through %s it took effect at index %d", name, again.Index)
+			}
 		}
 	})
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -81,66 +82,68 @@ func TestRequestsOfMembersAreBounded(t *testing.T) {
 // Memory for the calls of members is taken before they are read: one member cannot have
 // all of it, and what ends gives its memory back.
 func TestCallsOfMembersTakeMemory(t *testing.T) {
-	t.Parallel()
-	e := newEnsemble(t)
-	calls := &held{began: make(chan struct{}, 100), ended: nil}
-	e.register = calls.register
-	memory := map[string]*budget.Memory{}
-	for _, name := range []string{"a", "b", "c"} {
-		memory[name] = budget.NewMemory(24<<20, 12<<20)
-		e.start(name, func(o *cluster.Options) { o.Peers.Memory = memory[name] })
-	}
-	e.unite("a", "b", "c")
-	e.waitVoters("a", "b", "c")
-	e.transfer("a")
-	conns := map[string]*grpc.ClientConn{"b": e.toLeader("b"), "c": e.toLeader("c")}
-	hold := func(ctx context.Context, name string) error { return calls.hold(ctx, conns[name], "/test.Held/Hold") }
-	ctx, cancel := context.WithTimeout(t.Context(), timeout)
-	defer cancel()
-	var err error
-	held := 0
-	for ; err == nil && held < 100; held++ {
-		err = hold(ctx, "b")
-	}
-	if status.Code(err) != codes.ResourceExhausted || held < 2 {
-		t.Errorf("%d calls are held, then: %v", held-1, err)
-	}
-	if used := memory["a"].Used(); used > 24<<20 {
-		t.Errorf("%d bytes are taken", used)
-	}
-	if err := hold(ctx, "c"); err != nil {
-		t.Errorf("another member: %v", err)
-	}
-	cancel()
-	eventually(t, "the memory is free again", func() bool { return memory["a"].Used() < 8<<20 })
+	synctest.Test(t, func(t *testing.T) {
+		e := newEnsemble(t)
+		calls := &held{began: make(chan struct{}, 100), ended: nil}
+		e.register = calls.register
+		memory := map[string]*budget.Memory{}
+		for _, name := range []string{"a", "b", "c"} {
+			memory[name] = budget.NewMemory(24<<20, 12<<20)
+			e.start(name, func(o *cluster.Options) { o.Peers.Memory = memory[name] })
+		}
+		e.unite("a", "b", "c")
+		e.waitVoters("a", "b", "c")
+		e.transfer("a")
+		conns := map[string]*grpc.ClientConn{"b": e.toLeader("b"), "c": e.toLeader("c")}
+		hold := func(ctx context.Context, name string) error { return calls.hold(ctx, conns[name], "/test.Held/Hold") }
+		ctx, cancel := context.WithTimeout(t.Context(), timeout)
+		defer cancel()
+		var err error
+		held := 0
+		for ; err == nil && held < 100; held++ {
+			err = hold(ctx, "b")
+		}
+		if status.Code(err) != codes.ResourceExhausted || held < 2 {
+			t.Errorf("%d calls are held, then: %v", held-1, err)
+		}
+		if used := memory["a"].Used(); used > 24<<20 {
+			t.Errorf("%d bytes are taken", used)
+		}
+		if err := hold(ctx, "c"); err != nil {
+			t.Errorf("another member: %v", err)
+		}
+		cancel()
+		eventually(t, "the memory is free again", func() bool { return memory["a"].Used() < 8<<20 })
+	})
 }
 
 // However many calls replicas pass on for operators, they have memory for their own: by
 // these nodes are registered.
 func TestOperatorsCallsLeaveMemoryForReplicas(t *testing.T) {
-	t.Parallel()
-	e := newEnsemble(t)
-	calls := &held{began: make(chan struct{}, 100)}
-	e.register = calls.register
-	memory := budget.NewCallsMemory(64 << 20)
-	e.start("a", func(o *cluster.Options) { o.Peers.Memory = memory })
-	e.start("b")
-	e.unite("a", "b")
-	e.waitVoters("a", "b")
-	e.transfer("a")
-	toLeader := e.toLeader("b")
-	ctx, cancel := context.WithTimeout(t.Context(), timeout)
-	defer cancel()
-	var err error
-	for passedOn := 0; err == nil && passedOn < 100; passedOn++ {
-		err = calls.hold(ctx, toLeader, slimcppb.NodeListService_NodeList_FullMethodName)
-	}
-	if status.Code(err) != codes.ResourceExhausted {
-		t.Fatalf("calls for operators: %v", err)
-	}
-	if _, err := e.replicas["b"].Propose(ctx, register(1)); err != nil {
-		t.Errorf("a node registers at the replica that passes them on: %v", err)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		e := newEnsemble(t)
+		calls := &held{began: make(chan struct{}, 100)}
+		e.register = calls.register
+		memory := budget.NewCallsMemory(64 << 20)
+		e.start("a", func(o *cluster.Options) { o.Peers.Memory = memory })
+		e.start("b")
+		e.unite("a", "b")
+		e.waitVoters("a", "b")
+		e.transfer("a")
+		toLeader := e.toLeader("b")
+		ctx, cancel := context.WithTimeout(t.Context(), timeout)
+		defer cancel()
+		var err error
+		for passedOn := 0; err == nil && passedOn < 100; passedOn++ {
+			err = calls.hold(ctx, toLeader, slimcppb.NodeListService_NodeList_FullMethodName)
+		}
+		if status.Code(err) != codes.ResourceExhausted {
+			t.Fatalf("calls for operators: %v", err)
+		}
+		if _, err := e.replicas["b"].Propose(ctx, register(1)); err != nil {
+			t.Errorf("a node registers at the replica that passes them on: %v", err)
+		}
+	})
 }
 
 // Until an upgrade is finalized there may be members of a version that sends nothing in

@@ -16,7 +16,6 @@ import (
 // B-13: an answer to a heartbeat confirms a read that began after it was sent: by a
 // process that stood still meanwhile, while another one was elected.
 func TestReadIsNotConfirmedByAnOldAnswer(t *testing.T) {
-	t.Parallel()
 	for name, without := range map[string]bool{"as it is": false, "with VerifyLeader": true} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -224,11 +223,18 @@ func TestReadIsNotConfirmedInTheNextTerm(t *testing.T) {
 		waitReady(t, e.replicas["d"])
 		thaw := e.network.freezeLink("b", "d") // d does not hear of the next leader
 		defer thaw()
+		elect := e.network.freezeLink("b", "c") // else b might lead before a has its request
+		defer elect()
 		votes.arm()
 		ctx, cancel := context.WithTimeout(t.Context(), timeout)
 		defer cancel()
 		go func() { _, _ = e.replicas["a"].TransferLeadership(ctx, "b") }()
-		<-votes.begun
+		select {
+		case <-votes.begun:
+			elect()
+		case <-ctx.Done():
+			t.Fatal("a does not vote")
+		}
 		eventually(t, "b leads", func() bool { leading, _ := e.replicas["b"].Leadership(); return leading })
 		propose(t, e.replicas["b"], register(7))
 		short, stop := context.WithTimeout(t.Context(), time.Second)

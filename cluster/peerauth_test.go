@@ -5,6 +5,7 @@ import (
 	"net"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"google.golang.org/grpc"
@@ -107,53 +108,54 @@ func TestStrangersMessagesAreBounded(t *testing.T) {
 // What no replica could apply would end all of them, at each start again: a leader
 // looks at what another replica has encoded before it is in the log.
 func TestForwardedGarbageDoesNotEnterTheLog(t *testing.T) {
-	t.Parallel()
-	e := newEnsemble(t)
-	var entered atomic.Int32
-	e.formWatched(func(command *slimcppb.Command) {
-		if command.GetPayload() == nil || command.GetRegisterNode() != nil {
-			entered.Add(1)
+	synctest.Test(t, func(t *testing.T) {
+		e := newEnsemble(t)
+		var entered atomic.Int32
+		e.formWatched(func(command *slimcppb.Command) {
+			if command.GetPayload() == nil || command.GetRegisterNode() != nil {
+				entered.Add(1)
+			}
+		})
+		encode := func(command *slimcppb.Command) []byte {
+			encoded, err := proto.Marshal(command)
+			if err != nil {
+				t.Fatal(err)
+			}
+			return encoded
 		}
-	})
-	encode := func(command *slimcppb.Command) []byte {
-		encoded, err := proto.Marshal(command)
+		good := register(3)
+		good.Schema, good.Generation = 1, e.replicas["b"].View().Generation()
+		newer, decided, unknown := register(1), register(2), encode(&slimcppb.Command{RequestId: "x"})
+		newer.Schema, decided.Term = 1000, 1
+		unknown = protowire.AppendBytes(protowire.AppendTag(unknown, 1000, protowire.BytesType), []byte("a kind of later"))
+		conn, _, err := e.replicas["b"].LeaderConn(false)
 		if err != nil {
 			t.Fatal(err)
 		}
-		return encoded
-	}
-	good := register(3)
-	good.Schema, good.Generation = 1, e.replicas["b"].View().Generation()
-	newer, decided, unknown := register(1), register(2), encode(&slimcppb.Command{RequestId: "x"})
-	newer.Schema, decided.Term = 1000, 1
-	unknown = protowire.AppendBytes(protowire.AppendTag(unknown, 1000, protowire.BytesType), []byte("a kind of later"))
-	conn, _, err := e.replicas["b"].LeaderConn(false)
-	if err != nil {
-		t.Fatal(err)
-	}
-	commands := [][]byte{[]byte("garbage"), nil, {0x0a, 0xff}, encode(newer), encode(decided), unknown, encode(good)}
-	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
-	defer cancel()
-	response, err := slimcppb.NewReplicaServiceClient(conn).Propose(ctx, &slimcppb.ProposeRequest{Commands: commands})
-	if err != nil {
-		t.Fatal(err)
-	}
-	for i, outcome := range response.GetOutcomes() {
-		want := slimcppb.ProposalError_PROPOSAL_ERROR_INVALID
-		if i == len(commands)-1 {
-			want = slimcppb.ProposalError_PROPOSAL_ERROR_NONE
+		commands := [][]byte{[]byte("garbage"), nil, {0x0a, 0xff}, encode(newer), encode(decided), unknown, encode(good)}
+		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+		defer cancel()
+		response, err := slimcppb.NewReplicaServiceClient(conn).Propose(ctx, &slimcppb.ProposeRequest{Commands: commands})
+		if err != nil {
+			t.Fatal(err)
 		}
-		if outcome.GetError() != want {
-			t.Errorf("command %d: %v", i, outcome)
+		for i, outcome := range response.GetOutcomes() {
+			want := slimcppb.ProposalError_PROPOSAL_ERROR_INVALID
+			if i == len(commands)-1 {
+				want = slimcppb.ProposalError_PROPOSAL_ERROR_NONE
+			}
+			if outcome.GetError() != want {
+				t.Errorf("command %d: %v", i, outcome)
+			}
 		}
-	}
-	if added := entered.Load(); added != 1 {
-		t.Errorf("%d commands entered the log for one good command", added)
-	}
-	for name, replica := range e.replicas {
-		view, err := replica.Read(t.Context())
-		if err != nil || !hasNode(view, 3) {
-			t.Errorf("%s: %v, %v", name, replica.Err(), err)
+		if added := entered.Load(); added != 1 {
+			t.Errorf("%d commands entered the log for one good command", added)
 		}
-	}
+		for name, replica := range e.replicas {
+			view, err := replica.Read(t.Context())
+			if err != nil || !hasNode(view, 3) {
+				t.Errorf("%s: %v, %v", name, replica.Err(), err)
+			}
+		}
+	})
 }

@@ -275,10 +275,7 @@ func TestThreeReplicasFormACluster(t *testing.T) {
 	for i, name := range []string{"a", "b", "c"} {
 		result := propose(t, e.replicas[name], register(i))
 		for _, reader := range e.replicas {
-			view, err := reader.Read(t.Context())
-			if err != nil {
-				t.Fatal(err)
-			}
+			view := read(t, reader)
 			if view.Index() < result.Index || !hasNode(view, i) {
 				t.Errorf("%s read index %d, which lacks what %s was answered at index %d", reader.ReplicaID(), view.Index(), name, result.Index)
 			}
@@ -326,7 +323,7 @@ func TestClusterSurvivesItsLeader(t *testing.T) {
 			// Unknown at first, if it was under way to the one that died; the same
 			// name takes effect once.
 			result, err := replica.Propose(t.Context(), register(1))
-			if err != nil && !errors.Is(err, cluster.ErrUnknownOutcome) {
+			if err != nil && !errors.Is(err, cluster.ErrUnknownOutcome) && !errors.Is(err, cluster.ErrNoLeader) {
 				t.Fatal(err)
 			}
 			return err == nil && result.Err == nil
@@ -401,79 +398,76 @@ func (c *corruptedLogs) StoreLogs(logs []*raft.Log) error {
 }
 
 func TestDivergedReplicaIsTakenOutOfService(t *testing.T) {
-	t.Parallel()
-	e := newEnsemble(t)
-	often := func(o *cluster.Options) { *o = o.WithCheckpoints(300 * time.Millisecond) }
-	e.start("a", often)
-	e.start("b", often)
-	e.start("c", often, func(o *cluster.Options) {
-		*o = o.WithLogs(func(logs raft.LogStore) raft.LogStore {
-			return &corruptedLogs{LogStore: logs, from: "n42", to: "n43"}
+	synctest.Test(t, func(t *testing.T) {
+		e := newEnsemble(t)
+		often := func(o *cluster.Options) { *o = o.WithCheckpoints(300 * time.Millisecond) }
+		e.start("a", often)
+		e.start("b", often)
+		e.start("c", often, func(o *cluster.Options) {
+			*o = o.WithLogs(func(logs raft.LogStore) raft.LogStore {
+				return &corruptedLogs{LogStore: logs, from: "n42", to: "n43"}
+			})
 		})
-	})
-	if err := e.replicas["a"].Init(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	for _, name := range []string{"b", "c"} {
-		e.join(name, "a")
-	}
-	e.waitVoters("a", "b", "c")
-	propose(t, e.replicas["b"], register(1))
-	waitReady(t, e.replicas["c"])
-	if reason := e.replicas["c"].Corruption(); reason != "" {
-		t.Fatalf("out of service without a reason: %s", reason)
-	}
-	before := scrape.Collect(t, e.replicas[e.leader()].Collectors()...)
-	propose(t, e.replicas["b"], register(42))
-	for deadline := time.Now().Add(timeout); e.replicas["c"].Corruption() == ""; {
-		if time.Now().After(deadline) {
-			t.Fatal("the diverged replica is not found")
+		if err := e.replicas["a"].Init(t.Context()); err != nil {
+			t.Fatal(err)
 		}
-	}
-	// Whoever sees it may restart the replica.
-	if _, err := os.Stat(filepath.Join(e.dirs["c"], "distrusted")); err != nil {
-		t.Errorf("it is shown before it is kept: %v", err)
-	}
-	for _, name := range []string{"a", "b"} {
-		if reason := e.replicas[name].Corruption(); reason != "" {
-			t.Errorf("%s: %s", name, reason)
+		for _, name := range []string{"b", "c"} {
+			e.join(name, "a")
 		}
-	}
-	status := e.replicas[e.leader()].Status(t.Context())
-	if status.Alarm == "" || status.FailureTolerance != 0 {
-		t.Errorf("status tells of %q, tolerance %d", status.Alarm, status.FailureTolerance)
-	}
-	scrape.WantRise(t, "slimcp_cluster_states_differ", before, scrape.Collect(t, e.replicas[e.leader()].Collectors()...))
-	if leader := e.leader(); leader == "c" {
-		t.Error("the diverged replica leads")
-	}
-	// A restart does not make its state right.
-	e.transfer("a")
-	e.kill("c")
-	c := e.start("c", often)
-	if c.Corruption() == "" {
-		t.Error("after a restart it is in service")
-	}
-	if view, err := c.Read(t.Context()); !errors.Is(err, cluster.ErrNoLeader) {
-		t.Errorf("it reads %v, %v", nodeIDs(view), err)
-	}
-	// Elected, it leads nobody and hands over.
-	eventually(t, "it is elected", func() bool {
-		err := e.replicas["a"].Raft().LeadershipTransferToServer(raft.ServerID(c.ReplicaID()), "c:1").Error()
-		return err == nil
-	})
-	eventually(t, "another one leads", func() bool {
-		if leading, _ := c.Leadership(); leading {
-			t.Fatal("the diverged replica leads")
+		e.waitVoters("a", "b", "c")
+		propose(t, e.replicas["b"], register(1))
+		waitReady(t, e.replicas["c"])
+		if reason := e.replicas["c"].Corruption(); reason != "" {
+			t.Fatalf("out of service without a reason: %s", reason)
+		}
+		before := scrape.Collect(t, e.replicas[e.leader()].Collectors()...)
+		propose(t, e.replicas["b"], register(42))
+		eventually(t, "the diverged replica is found", func() bool { return e.replicas["c"].Corruption() != "" })
+		// Whoever sees it may restart the replica.
+		if _, err := os.Stat(filepath.Join(e.dirs["c"], "distrusted")); err != nil {
+			t.Errorf("it is shown before it is kept: %v", err)
 		}
 		for _, name := range []string{"a", "b"} {
-			if leading, _ := e.replicas[name].Leadership(); leading {
-				return true
+			if reason := e.replicas[name].Corruption(); reason != "" {
+				t.Errorf("%s: %s", name, reason)
 			}
 		}
-		return false
+		status := e.replicas[e.leader()].Status(t.Context())
+		if status.Alarm == "" || status.FailureTolerance != 0 {
+			t.Errorf("status tells of %q, tolerance %d", status.Alarm, status.FailureTolerance)
+		}
+		scrape.WantRise(t, "slimcp_cluster_states_differ", before, scrape.Collect(t, e.replicas[e.leader()].Collectors()...))
+		if leader := e.leader(); leader == "c" {
+			t.Error("the diverged replica leads")
+		}
+		// A restart does not make its state right.
+		e.transfer("a")
+		e.kill("c")
+		c := e.start("c", often)
+		if c.Corruption() == "" {
+			t.Error("after a restart it is in service")
+		}
+		if view, err := c.Read(t.Context()); !errors.Is(err, cluster.ErrNoLeader) {
+			t.Errorf("it reads %v, %v", nodeIDs(view), err)
+		}
+		// Elected, it leads nobody and hands over.
+		eventually(t, "it is elected", func() bool {
+			err := e.replicas["a"].Raft().LeadershipTransferToServer(raft.ServerID(c.ReplicaID()), "c:1").Error()
+			return err == nil
+		})
+		eventually(t, "another one leads", func() bool {
+			if leading, _ := c.Leadership(); leading {
+				t.Fatal("the diverged replica leads")
+			}
+			for _, name := range []string{"a", "b"} {
+				if leading, _ := e.replicas[name].Leadership(); leading {
+					return true
+				}
+			}
+			return false
+		})
+		propose(t, e.replicas["b"], register(2)) // leaders may change once more
 	})
-	propose(t, e.replicas["b"], register(2)) // leaders may change once more
 }
 
 func TestStatusOfALoneReplica(t *testing.T) {

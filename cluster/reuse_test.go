@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -274,51 +275,53 @@ func TestStrangersRaftIsRefused(t *testing.T) {
 // B-103: a replica was away while the leader was replaced. It votes for, and follows,
 // one that it has never heard of: else two of three could have no leader.
 func TestReplacedWhileAway(t *testing.T) {
-	t.Parallel()
-	e := newEnsemble(t)
-	keep := func(o *cluster.Options) { o.Peers.Autopilot.DeadServerCleanup = false }
-	for _, name := range []string{"a", "b", "c", "d"} {
-		e.start(name, keep)
-	}
-	e.unite("a", "b", "c")
-	e.waitVoters("a", "b", "c")
-	e.transfer("b")
-	e.kill("c")
-	eventually(t, "d joins", func() bool { return e.replicas["d"].Join(t.Context(), "b:1") == nil })
-	eventually(t, "d votes", func() bool { return voters(e.replicas["b"])["d"] })
-	eventually(t, "a is removed", func() bool { return e.replicas["b"].Remove(t.Context(), "a") == nil })
-	waitDone(t, e.replicas["a"])
-	e.kill("a")
-	e.transfer("d")
-	propose(t, e.replicas["d"], register(1))
-	e.kill("b")
-	e.start("c", keep)
-	eventually(t, "c and d are two of three", func() bool {
-		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-		defer cancel()
-		_, err := e.replicas["c"].Propose(ctx, register(2))
-		return err == nil
+	synctest.Test(t, func(t *testing.T) {
+		e := newEnsemble(t)
+		keep := func(o *cluster.Options) { o.Peers.Autopilot.DeadServerCleanup = false }
+		for _, name := range []string{"a", "b", "c", "d"} {
+			e.start(name, keep)
+		}
+		e.unite("a", "b", "c")
+		e.waitVoters("a", "b", "c")
+		e.transfer("b")
+		e.kill("c")
+		eventually(t, "d joins", func() bool { return e.replicas["d"].Join(t.Context(), "b:1") == nil })
+		eventually(t, "d votes", func() bool { return voters(e.replicas["b"])["d"] })
+		eventually(t, "a is removed", func() bool { return e.replicas["b"].Remove(t.Context(), "a") == nil })
+		waitDone(t, e.replicas["a"])
+		e.kill("a")
+		e.transfer("d")
+		propose(t, e.replicas["d"], register(1))
+		e.kill("b")
+		e.start("c", keep)
+		eventually(t, "c and d are two of three", func() bool {
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			defer cancel()
+			_, err := e.replicas["c"].Propose(ctx, register(2))
+			return err == nil
+		})
+		if view, err := e.replicas["c"].Read(t.Context()); err != nil || !hasNode(view, 1) {
+			t.Errorf("what was acknowledged is gone: %v", err)
+		}
 	})
-	if view, err := e.replicas["c"].Read(t.Context()); err != nil || !hasNode(view, 1) {
-		t.Errorf("what was acknowledged is gone: %v", err)
-	}
 }
 
 // B-104: the library remembers whom it voted for by address, so that another replica
 // at that address gets the same vote again. It sees ids in the place of addresses.
 func TestVoteIsRememberedByID(t *testing.T) {
-	t.Parallel()
-	e := newEnsemble(t)
-	e.form("a", "b", "c")
-	e.transfer("a")
-	a := e.replicas["a"].ReplicaID()
-	for _, name := range []string{"b", "c"} {
-		replica := e.replicas[name]
-		eventually(t, name+" takes the id for the leader's address", func() bool {
-			address, id := replica.Raft().LeaderWithID()
-			return string(id) == a && string(address) == a
-		})
-	}
+	synctest.Test(t, func(t *testing.T) {
+		e := newEnsemble(t)
+		e.form("a", "b", "c")
+		e.transfer("a")
+		a := e.replicas["a"].ReplicaID()
+		for _, name := range []string{"b", "c"} {
+			replica := e.replicas[name]
+			eventually(t, name+" takes the id for the leader's address", func() bool {
+				address, id := replica.Raft().LeaderWithID()
+				return string(id) == a && string(address) == a
+			})
+		}
+	})
 }
 
 // A connection to a replica is made wherever it answers, even at an address that its

@@ -89,6 +89,14 @@ func (r *replica) corruption() string {
 // form makes three replicas one cluster of which all vote.
 func form(t *testing.T) *ensemble { return formWith(t, defaults()) }
 
+// formSteady is form for a test in which the leader must stay.
+func formSteady(t *testing.T) *ensemble {
+	t.Helper()
+	settings := defaults()
+	settings.timings = steady
+	return formWith(t, settings)
+}
+
 func formWith(t *testing.T, settings settings) *ensemble {
 	t.Helper()
 	e := startAll(t, settings)
@@ -96,9 +104,7 @@ func formWith(t *testing.T, settings settings) *ensemble {
 		t.Fatal("init:", err)
 	}
 	for _, name := range names[1:] {
-		if err := e.replicas[name].Join(t.Context(), "a"+clusterPort); err != nil {
-			t.Fatal("join:", err)
-		}
+		e.eventually(name+" joins", func() error { return e.replicas[name].Join(t.Context(), "a"+clusterPort) })
 	}
 	e.eventually("three voters", func() error {
 		for _, r := range e.running() {

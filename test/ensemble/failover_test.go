@@ -33,10 +33,13 @@ func TestNodesOnFollowersConverge(t *testing.T) {
 	})
 	// So do an operator's questions, and the end of a node.
 	node := e.nodes[0]
-	entries, err := e.leader().Reconciler.ListConnections(t.Context(), node.ID())
-	if err != nil || len(entries) == 0 {
-		t.Errorf("connections of a node on a follower: %v, %v", entries, err)
-	}
+	e.eventually("a node on a follower lists its connections", func() error {
+		entries, err := e.leader().Reconciler.ListConnections(t.Context(), node.ID())
+		if err == nil && len(entries) == 0 {
+			t.Error("the list is empty")
+		}
+		return err
+	})
 	if err := node.Deregister(t.Context()); err != nil {
 		t.Error("deregister:", err)
 	}
@@ -181,7 +184,7 @@ func TestFollowerKilled(t *testing.T) {
 
 // A call to a replica that is gone fails, and is not the node's fault.
 func TestCallToUnreachableReplica(t *testing.T) {
-	e := form(t)
+	e := formSteady(t)
 	follower := e.followers()[0]
 	node := e.join("g", "n1", follower)
 	e.converged()
@@ -322,7 +325,7 @@ func TestRestoreKeepsStreams(t *testing.T) {
 // A call that an older leadership decided is refused by the replica that holds the
 // stream (protocol C14).
 func TestOldLeadersCallIsRefused(t *testing.T) {
-	e := form(t)
+	e := formSteady(t)
 	node := e.join("g", "n1", e.followers()[0])
 	e.converged()
 	_, term := e.leader().Leadership()

@@ -72,7 +72,7 @@ func TestIsolatedReplicaKeepsItsStreams(t *testing.T) {
 // A replica that cannot follow the leader, but reaches a member that does, lets its
 // nodes go: the leader cannot reach them (protocol D4).
 func TestReplicaWithoutLeaderLetsItsNodesGo(t *testing.T) {
-	e := form(t)
+	e := formSteady(t)
 	leader, followers := e.leader(), e.followers()
 	cutOff, other := followers[0], followers[1]
 	node := e.join("g0", "n1", cutOff, other)
@@ -274,7 +274,7 @@ func TestDrainedNodeHasItsFullGrace(t *testing.T) {
 // C7).
 func TestUnreachedNodeIsNotDialledWithCredentials(t *testing.T) {
 	settings := defaults()
-	settings.graces.ReplicaMs = 60_000
+	settings.timings, settings.graces.ReplicaMs = steady, 60_000
 	e := formWith(t, settings)
 	leader, lone := e.leader(), e.followers()[0]
 	e.joinWith("secure", "n1", func(o *dataplane.NodeOptions) { o.TLSRequired = true }, lone)

@@ -143,7 +143,7 @@ func TestEveryAnnouncerIsReachedOnce(t *testing.T) {
 		}
 		for _, group := range d.groups {
 			var fanned []string
-			for link := range view.ForwardingLinks(NodeID(group, "n1")).Links(record) {
+			for _, link := range view.ForwardingLinks(NodeID(group, "n1")).Links(record) {
 				fanned = append(fanned, link.PeerGroup(group))
 			}
 			if !slices.Equal(fanned, carried[group]) {

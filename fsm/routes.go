@@ -89,13 +89,9 @@ func (v *View) ForwardingLinks(nodeID string) ForwardingLinks {
 // Empty reports whether the node has no link with routes.
 func (f ForwardingLinks) Empty() bool { return len(f.links) == 0 }
 
-// Links yields the links over which the node should forward a name, by peer
-// group.
-func (f ForwardingLinks) Links(record *NameRecord) iter.Seq[*Link] {
-	return slices.Values(f.linksOf(record))
-}
-
-func (f ForwardingLinks) linksOf(record *NameRecord) []*Link {
+// Links returns the links over which the node should forward a name, by peer group. The caller
+// must not change the slice. An iterator would cost two allocations for each route of a fleet.
+func (f ForwardingLinks) Links(record *NameRecord) []*Link {
 	switch {
 	case f.Empty():
 		return nil
@@ -152,7 +148,7 @@ func (v *View) NodeRoutes(nodeID string) iter.Seq2[*Link, *NameRecord] {
 			return
 		}
 		for record := range v.Names() {
-			for _, link := range forwarding.linksOf(record) {
+			for _, link := range forwarding.Links(record) {
 				if !yield(link, record) {
 					return
 				}

@@ -14,7 +14,7 @@ func (h *history) failing(report *slimcppb.Command, why string, names ...Name) *
 	body := report.GetNodeReconciled()
 	for _, name := range names {
 		record, _ := h.view().NameRecord(name)
-		for link := range h.view().ForwardingLinks(body.GetNodeId()).Links(record) {
+		for _, link := range h.view().ForwardingLinks(body.GetNodeId()).Links(record) {
 			body.Failures = append(body.Failures, &slimcppb.RouteFailure{
 				Name: name.Proto(), LinkId: link.ID, Error: why,
 				Revision: h.view().RouteRevision(link, body.GetNodeId(), record),

@@ -56,7 +56,7 @@ func (d *driver) fullState(view *fsm.View, node *fsm.Node, dial []*fsm.Link) *co
 	forwarding := view.ForwardingLinks(node.ID)
 	size, left := proto.Size(command), 0
 	for record := range view.Names() {
-		for link := range forwarding.Links(record) {
+		for _, link := range forwarding.Links(record) {
 			if link.Status != fsm.LinkApplied || !d.mirror.repeat(link.ID, record.Key) {
 				continue
 			}

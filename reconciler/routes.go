@@ -127,7 +127,7 @@ func wanted(forwarding fsm.ForwardingLinks, linkID string, name markedName) bool
 	if name.record == nil {
 		return false
 	}
-	for link := range forwarding.Links(name.record) {
+	for _, link := range forwarding.Links(name.record) {
 		if link.ID == linkID {
 			return true
 		}
@@ -170,7 +170,7 @@ func (d *driver) compare(view *fsm.View, node *fsm.Node, forwarding fsm.Forwardi
 		d.batch.relevant = true
 	}
 	if announced {
-		for link := range forwarding.Links(record) {
+		for _, link := range forwarding.Links(record) {
 			if !d.lacks(link, name.key) {
 				continue
 			}

@@ -1,7 +1,6 @@
 package reconciler
 
 import (
-	"slices"
 	"time"
 
 	"github.com/slim-cp/slim-cp/fsm"
@@ -120,13 +119,13 @@ func (d *driver) confirmed(view *fsm.View, connections []*controllerpb.Connectio
 	for record := range view.Names() {
 		if record.Revision > node.Acked {
 			// A second announcer may have taken a route away. Any other loss leaves a tombstone.
-			concerned := len(record.Announcers) > 1 || len(slices.Collect(forwarding.Links(record))) > 0
+			concerned := len(record.Announcers) > 1 || len(forwarding.Links(record)) > 0
 			if concerned && !unconfirmed(record.Key) {
 				return nil, false
 			}
 			continue
 		}
-		for link := range forwarding.Links(record) {
+		for _, link := range forwarding.Links(record) {
 			held := m.links[link.ID]
 			held.routes[record.Key] = heldRoute{found: true, doubtful: !held.outgoing && !d.continued && d.predatesSession(link, record)}
 		}

@@ -88,13 +88,13 @@ func (c *controller) run() {
 // forgets which routes were set. Routes over incoming links stay and can never
 // be deleted again.
 func (c *controller) dropOutgoing() {
+	c.forgetRoutes() // first: all at once is cheaper than name by name, under the network's lock
 	for _, connection := range c.datapath.Connections() {
 		if connection.Type == remote && connection.Direction == outgoing {
 			// A connection that is gone already is what was wanted.
 			_ = c.datapath.Disconnect(connection.ID)
 		}
 	}
-	c.forgetRoutes()
 }
 
 // registration builds the RegisterNodeRequest. Every connection is called

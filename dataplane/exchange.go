@@ -56,8 +56,7 @@ func (w *Network) exchangeOf(group string) *exchange {
 }
 
 // tell notes that a node reaches a name itself, or no longer.
-func (x *exchange) tell(d *memoryDatapath, name *dataplanepb.Name, present bool) {
-	key := keyOf(name)
+func (x *exchange) tell(d *memoryDatapath, key nameKey, name *dataplanepb.Name, present bool) {
 	x.listed.Store(nil)
 	if present {
 		t := x.ensure(key, func() *peerName { return &peerName{id: key, name: name, by: d.alone} })

@@ -152,7 +152,7 @@ func (d *memoryDatapath) Stop() {
 		w.close(p)
 	}
 	for _, name := range d.lastAnnounced {
-		d.exchange.tell(d, name, false)
+		d.exchange.tell(d, keyOf(name), name, false)
 	}
 	d.app, d.table, d.lastAnnounced = nil, make(table[*entry]), nil
 }

@@ -40,8 +40,8 @@ func (c *controller) NameDetached(name *dataplanepb.Name) {
 // and forget that they had set it over any other connection.
 func (c *controller) ConnectionLost(names []*dataplanepb.Name) {
 	c.mu.Lock()
-	for _, name := range names {
-		delete(c.tracked, keyOf(name))
+	for i := 0; i < len(names) && len(c.tracked) > 0; i++ {
+		delete(c.tracked, keyOf(names[i]))
 	}
 	if !slices.ContainsFunc(c.channels, func(ch *channel) bool { return ch.session != nil }) {
 		names = names[max(0, len(names)-queueSize):] // the queue would drop the others

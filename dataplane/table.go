@@ -181,7 +181,7 @@ func (d *memoryDatapath) settle(e *entry) {
 	now := e.upstream()
 	if now != e.shared && d.running {
 		e.shared = now
-		d.exchange.tell(d, e.name, now)
+		d.exchange.tell(d, e.id, e.name, now)
 	}
 	if !now {
 		d.table.remove(e.key())

@@ -5,6 +5,7 @@ package scale_test
 import (
 	"flag"
 	"fmt"
+	"runtime/debug"
 	"slices"
 	"testing"
 	"time"
@@ -31,6 +32,7 @@ func BenchmarkScale(b *testing.B) {
 	if err != nil {
 		b.Fatal(err)
 	}
+	defer debug.SetGCPercent(debug.SetGCPercent(200)) // the fleet takes the replicas' processors
 	for _, s := range []scenario{
 		{"2000-nodes-alone", 100, 20, 100, 1, 0, false, (*run).rest},
 		{"2000-nodes-follower", 100, 20, 100, 3, 2, false, (*run).announce},

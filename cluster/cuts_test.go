@@ -174,7 +174,7 @@ func (e *ensemble) cutFor(c cut, living []string, next *int) []int {
 // ask proposes changes until the context ends.
 func ask(ctx context.Context, replica *cluster.Replica, first int, acknowledged func(int)) {
 	for change := first; change < first+1000 && ctx.Err() == nil; change++ {
-		patient, cancel := context.WithTimeout(ctx, patience())
+		patient, cancel := context.WithTimeout(ctx, attemptTimeout())
 		result, err := replica.Propose(patient, register(change))
 		cancel()
 		if err == nil && result.Err == nil {
@@ -200,7 +200,7 @@ func (e *ensemble) serves(name string, changes []int) {
 	replica := e.replicas[name]
 	var view *fsm.View
 	eventually(e.tb, name+" reads", func() bool {
-		ctx, cancel := context.WithTimeout(e.tb.Context(), patience())
+		ctx, cancel := context.WithTimeout(e.tb.Context(), attemptTimeout())
 		defer cancel()
 		var err error
 		view, err = replica.Read(ctx)
@@ -213,7 +213,7 @@ func (e *ensemble) serves(name string, changes []int) {
 	}
 	segment := &slimcppb.Command{Payload: &slimcppb.Command_AddSegment{AddSegment: &slimcppb.AddSegment{Name: "by-" + name}}}
 	eventually(e.tb, name+" changes something", func() bool {
-		ctx, cancel := context.WithTimeout(e.tb.Context(), patience())
+		ctx, cancel := context.WithTimeout(e.tb.Context(), attemptTimeout())
 		defer cancel()
 		_, err := replica.Propose(ctx, segment)
 		return err == nil

@@ -40,9 +40,9 @@ func TestMain(m *testing.M) {
 // timeout bounds what a test waits for.
 const timeout = time.Minute
 
-// patience returns a random timeout for one of many attempts. Short ones give up, and long ones
+// attemptTimeout returns a random timeout for one of many attempts. Short ones give up, and long ones
 // succeed on a busy machine.
-func patience() time.Duration { return 500 * time.Millisecond << rand.IntN(3) }
+func attemptTimeout() time.Duration { return 500 * time.Millisecond << rand.IntN(3) }
 
 // quiet swallows the log unless the test is verbose.
 func quiet(tb testing.TB) hclog.Logger {

@@ -169,7 +169,7 @@ func (o *operator) run(ctx context.Context) {
 // call reports false for what surely has no effect, and no answer.
 func (o *operator) call(ctx context.Context, input segments.Call, requestID string) (segments.Answer, bool) {
 	if input.Kind == segments.Read {
-		patient, cancel := context.WithTimeout(context.Background(), patience())
+		patient, cancel := context.WithTimeout(context.Background(), attemptTimeout())
 		defer cancel()
 		view, err := o.replica().Read(patient)
 		if err != nil {
@@ -185,7 +185,7 @@ func (o *operator) call(ctx context.Context, input segments.Call, requestID stri
 	}
 	sent := false
 	for {
-		patient, cancel := context.WithTimeout(context.Background(), patience())
+		patient, cancel := context.WithTimeout(context.Background(), attemptTimeout())
 		result, err := o.replica().Propose(patient, command)
 		cancel()
 		switch {
@@ -275,7 +275,7 @@ func (k *keeper) run(ctx context.Context, group string) {
 			return
 		}
 		k.names[node] = fsm.Name{C0: "org", C1: group, C2: fmt.Sprint(i), ID: fsm.NoInstance}
-		patient, cancel := context.WithTimeout(ctx, patience())
+		patient, cancel := context.WithTimeout(ctx, attemptTimeout())
 		view, err := k.chaos.seats[k.name].Load().Read(patient)
 		cancel()
 		if err != nil {
@@ -295,7 +295,7 @@ func (k *keeper) run(ctx context.Context, group string) {
 // first. What took effect unanswered is answered the same way when it comes again.
 func (k *keeper) acknowledged(ctx context.Context, command *slimcppb.Command) bool {
 	for ctx.Err() == nil {
-		patient, cancel := context.WithTimeout(ctx, patience())
+		patient, cancel := context.WithTimeout(ctx, attemptTimeout())
 		result, err := k.chaos.seats[k.name].Load().Propose(patient, command)
 		cancel()
 		switch {

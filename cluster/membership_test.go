@@ -388,10 +388,9 @@ func TestLostReplyDoesNotRepeatAWrite(t *testing.T) {
 			t.Fatal("it has not taken effect")
 		}
 		e.network.isolate("b", false)
-		for _, name := range []string{"b", "c"} {
-			if again := propose(t, e.replicas[name], add); again.Index > written.Index() {
-				t.Errorf("sent again through %s it took effect at index %d", name, again.Index)
-			}
+		first, again := propose(t, e.replicas["b"], add), propose(t, e.replicas["c"], add)
+		if first.Index > written.Index() || again.Index != first.Index {
+			t.Errorf("sent again it took effect at index %d and %d; it was there at %d", first.Index, again.Index, written.Index())
 		}
 	})
 }

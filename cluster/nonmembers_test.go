@@ -7,6 +7,7 @@ import (
 	"net"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"google.golang.org/grpc"
@@ -136,39 +137,42 @@ func TestLongTextsOfOthersAreBounded(t *testing.T) {
 // What strangers keep open is bounded, with calls and without: a replica that wants to
 // join gets in all the same, and members are not disturbed.
 func TestStrangersConnectionsAreBounded(t *testing.T) {
-	t.Parallel()
-	e := newEnsemble(t)
-	e.form("a", "b")
-	leader := e.leader()
-	port := e.callerPort(&slimcppb.Hello{ReplicaId: "stranger-00000001", BootId: "boot", Advertise: "stranger:1"})
-	ctx, cancel := context.WithTimeout(t.Context(), timeout)
-	defer cancel()
-	closed := make(chan struct{}, 2*cluster.MaxNonMembers)
-	for range 2 * cluster.MaxNonMembers {
-		conn, _, err := port.Dial(ctx, slimcppb.ConnectionKind_CONNECTION_KIND_RPC, leader+":1")
-		if err != nil {
-			t.Fatal(err)
-		}
-		go func() {
-			defer func() { closed <- struct{}{} }()
-			buffer := make([]byte, 1024)
-			for {
-				if _, err := conn.Read(buffer); err != nil {
-					return
-				}
+	synctest.Test(t, func(t *testing.T) {
+		e := newEnsemble(t)
+		e.form("a", "b")
+		leader := e.leader()
+		port := e.callerPort(&slimcppb.Hello{ReplicaId: "stranger-00000001", BootId: "boot", Advertise: "stranger:1"})
+		ctx, cancel := context.WithTimeout(t.Context(), timeout)
+		defer cancel()
+		closed := make(chan struct{}, 2*cluster.MaxNonMembers)
+		for range 2 * cluster.MaxNonMembers {
+			conn, _, err := port.Dial(ctx, slimcppb.ConnectionKind_CONNECTION_KIND_RPC, leader+":1")
+			if err != nil {
+				t.Fatal(err)
 			}
-		}()
-	}
-	late := time.After(5 * time.Second) // before gRPC gives up on silent connections
-	for i := range cluster.MaxNonMembers {
-		select {
-		case <-closed:
-		case <-late:
-			t.Fatalf("%d of %d connections were closed", i, 2*cluster.MaxNonMembers)
+			go func() {
+				defer func() { closed <- struct{}{} }()
+				buffer := make([]byte, 1024)
+				for {
+					if _, err := conn.Read(buffer); err != nil {
+						return
+					}
+				}
+			}()
 		}
-	}
-	e.start("c")
-	e.join("c", leader)
+		late := time.After(5 * time.Second) // before gRPC gives up on silent connections
+		for i := range cluster.MaxNonMembers {
+			select {
+			case <-closed:
+			case <-late:
+				t.Fatalf("%d of %d connections were closed", i, 2*cluster.MaxNonMembers)
+			}
+		}
+		c := e.start("c")
+		if err := c.Join(ctx, leader+":1"); err != nil {
+			t.Errorf("join beside them: %v", err)
+		}
+	})
 }
 
 // All strangers together have the memory of one member, whatever ids they give themselves:

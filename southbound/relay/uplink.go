@@ -3,6 +3,7 @@ package relay
 import (
 	"context"
 	"errors"
+	"runtime"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -180,6 +181,7 @@ func (u *uplink) receiveCalls() error {
 			return err
 		}
 		u.handle(call)
+		runtime.Gosched() // or the first of many commands waits for its writer until all are read
 	}
 }
 

@@ -67,12 +67,16 @@ func (m *mirror) link(id string) *heldLink {
 	return held
 }
 
-func (m *mirror) holds(linkID string, name fsm.NameKey) bool {
-	held, ok := m.links[linkID]
-	if !ok {
-		return false
+// routesOver returns nil for a link that the node does not hold.
+func (m *mirror) routesOver(linkID string) map[fsm.NameKey]heldRoute {
+	if held, ok := m.links[linkID]; ok {
+		return held.routes
 	}
-	_, ok = held.routes[name]
+	return nil
+}
+
+func (m *mirror) holds(linkID string, name fsm.NameKey) bool {
+	_, ok := m.routesOver(linkID)[name]
 	return ok
 }
 

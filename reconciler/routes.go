@@ -84,10 +84,15 @@ func (d *driver) differing(view *fsm.View, node *fsm.Node, forwarding fsm.Forwar
 	if forwarding.Empty() && held == 0 {
 		return nil, false
 	}
+	var last *fsm.Link // most nodes have one link
+	var routes map[fsm.NameKey]heldRoute
 	for link, record := range view.NodeRoutes(node.ID) {
+		if link != last {
+			last, routes = link, d.mirror.routesOver(link.ID)
+		}
 		stamped = stamped || view.RouteRevision(link, node.ID, record) > node.Acked
-		switch {
-		case d.mirror.holds(link.ID, record.Key):
+		switch _, holds := routes[record.Key]; {
+		case holds:
 			held--
 		case link.Status == fsm.LinkApplied && (len(names) == 0 || names[len(names)-1].key != record.Key):
 			names = append(names, markedName{record.Key, record})

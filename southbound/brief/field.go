@@ -51,9 +51,14 @@ type fields struct {
 func (f *fields) next() bool {
 	var tag, integer uint64
 	var content int
-	if rest := f.message[f.end:]; len(rest) > 1 && rest[0]|rest[1] < 0x80 { // most have one byte each
+	switch rest := f.message[f.end:]; {
+	case len(rest) < 2:
+		return false
+	case rest[0]|rest[1] < 0x80: // most have one byte each
 		tag, integer, content = uint64(rest[0]), uint64(rest[1]), f.end+2
-	} else {
+	case len(rest) > 2 && rest[0]|rest[2] < 0x80: // an entry of a list has two for its length
+		tag, integer, content = uint64(rest[0]), uint64(rest[1]&0x7f)|uint64(rest[2])<<7, f.end+3
+	default:
 		tag, content = f.varintAt(f.end)
 		integer, content = f.varintAt(content)
 	}

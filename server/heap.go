@@ -55,7 +55,6 @@ func tuneHeap() (release func()) {
 		every(ctx, releaseInterval, func() {
 			sample := []metrics.Sample{{Name: "/gc/heap/allocs:bytes"}}
 			if metrics.Read(sample); load.subsided(sample[0].Value.Uint64()) {
-				runtime.GC() // pooled buffers survive one collection
 				debug.FreeOSMemory()
 			}
 		})

@@ -35,9 +35,22 @@ func TestWorkThatDoesNotEndHoldsUpNobody(t *testing.T) {
 			<-ended
 		})
 		eventually(t, "the work runs", func() bool { return leaderships.Load() == 1 })
+		elect := func() {
+			eventually(t, "it is elected", func() bool {
+				for _, name := range []string{"b", "c"} {
+					if leading, _ := e.replicas[name].Leadership(); leading {
+						ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
+						_, _ = e.replicas[name].TransferLeadership(ctx, "a")
+						cancel()
+					}
+				}
+				return e.replicas["a"].Raft().VerifyLeader().Error() == nil
+			})
+		}
 		for range 3 { // more changes than a channel would take
+			elect()
 			e.network.isolate("a", true)
-			eventually(t, "it does not lead", func() bool { leading, _ := e.replicas["a"].Leadership(); return !leading })
+			eventually(t, "it does not lead", func() bool { return e.replicas["a"].Raft().State() != raft.Leader })
 			e.network.isolate("a", false)
 			eventually(t, "it follows", func() bool {
 				if raftReplica := e.replicas["a"].Raft(); raftReplica.State() == raft.Leader {
@@ -51,16 +64,7 @@ func TestWorkThatDoesNotEndHoldsUpNobody(t *testing.T) {
 			t.Error("it does not follow")
 		}
 		// Elected once more it does not begin while the old work runs (B-54).
-		eventually(t, "it is elected", func() bool {
-			for _, name := range []string{"b", "c"} {
-				if leading, _ := e.replicas[name].Leadership(); leading {
-					ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
-					_, _ = e.replicas[name].TransferLeadership(ctx, "a")
-					cancel()
-				}
-			}
-			return e.replicas["a"].Raft().VerifyLeader().Error() == nil
-		})
+		elect()
 		if pass(time.Second); leads(e.replicas["a"]) || leaderships.Load() != 1 {
 			t.Error("two leaderships' work at once")
 		}

@@ -31,11 +31,15 @@ func newLimiter() *limiter {
 }
 
 // acquire admits a proposal of the given size. If there is no room it waits for
-// it, or returns ErrOverloaded when told not to wait. The number of callers that
-// wait is not bounded here: each is a goroutine of its caller.
+// it, or returns ErrOverloaded when told not to wait. It admits nothing whose context
+// has ended. The number of callers that wait is not bounded here: each is a goroutine of
+// its caller.
 func (a *limiter) acquire(ctx context.Context, size int, wait bool) error {
 	if a.closed.Err() != nil {
 		return context.Cause(a.closed)
+	}
+	if err := ctx.Err(); err != nil { // it would be queued, and its outcome unknown
+		return fmt.Errorf("not proposed: %w", err)
 	}
 	if !a.tryAcquire(size) {
 		if !wait {

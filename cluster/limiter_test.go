@@ -37,7 +37,7 @@ func TestAdmissionHoldsItsBounds(t *testing.T) {
 				ctx, cancel := context.WithTimeout(t.Context(), c.timeout)
 				defer cancel()
 				if err := a.acquire(ctx, c.size, true); err != nil {
-					if !errors.Is(err, ErrOverloaded) || ctx.Err() == nil {
+					if ctx.Err() == nil || !errors.Is(err, ErrOverloaded) && !errors.Is(err, ctx.Err()) {
 						t.Errorf("acquire: %v", err)
 					}
 					return

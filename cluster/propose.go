@@ -17,9 +17,6 @@ const leaderTimeout = 5 * time.Second
 
 // propose is Propose; with wait it waits for room.
 func (r *Replica) propose(ctx context.Context, command *slimcppb.Command, wait bool) (fsm.Result, error) {
-	if err := ctx.Err(); err != nil { // it would be queued, and its outcome unknown
-		return fsm.Result{}, fmt.Errorf("not proposed: %w", err)
-	}
 	ctx, cancel := withDeadline(ctx)
 	defer cancel()
 	if err := r.awaitState(ctx); err != nil {

@@ -51,3 +51,33 @@ func TestNobodyWaitsForALeaderWithoutAQuorum(t *testing.T) {
 		propose(t, a, register(2))
 	})
 }
+
+// A caller that has given up must learn that nothing happened, not that anything may have.
+func TestAnEndedContextProposesNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e := newEnsemble(t)
+		e.form("a", "b", "c")
+		e.transfer("a")
+		leader := e.replicas["a"]
+		_, term := leader.Leadership()
+		ended, cancel := context.WithCancel(t.Context())
+		cancel()
+		for i := range 300 { // the queue may also give a proposal back in time
+			var err error
+			switch i % 3 {
+			case 0:
+				_, err = leader.Propose(ended, register(i))
+			case 1:
+				_, err = leader.ProposeAsLeader(ended, term, register(i))
+			default:
+				_, err = e.replicas["b"].Propose(ended, register(i))
+			}
+			if !errors.Is(err, context.Canceled) || errors.Is(err, cluster.ErrUnknownOutcome) {
+				t.Fatalf("proposal %d: %v", i, err)
+			}
+		}
+		if pass(time.Second); leader.View().NodeCount() != 0 {
+			t.Error("a proposal took effect")
+		}
+	})
+}

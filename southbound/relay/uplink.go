@@ -3,7 +3,6 @@ package relay
 import (
 	"context"
 	"errors"
-	"runtime"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -181,7 +180,6 @@ func (u *uplink) receiveCalls() error {
 			return err
 		}
 		u.handle(call)
-		runtime.Gosched() // or the first of many commands waits for its writer until all are read
 	}
 }
 

@@ -38,7 +38,7 @@ func (a *limiter) acquire(ctx context.Context, size int, wait bool) error {
 	if a.closed.Err() != nil {
 		return context.Cause(a.closed)
 	}
-	if err := ctx.Err(); err != nil { // it would be queued, and its outcome unknown
+	if err := ctx.Err(); err != nil { // once queued, its outcome could be unknown
 		return fmt.Errorf("not proposed: %w", err)
 	}
 	if !a.tryAcquire(size) {

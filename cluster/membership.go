@@ -279,7 +279,7 @@ func (r *Replica) remove(ctx context.Context, member Member) error {
 	}
 	r.logger.Info("removed a replica", "removed", member.ReplicaID, "address", member.Address)
 	if err := r.deny(ctx, member.ReplicaID); err != nil {
-		// The next leadership does it: see denyRemoved.
+		go r.finishGivenUp(member) // or the next leadership does: see denyRemoved
 		return &UnknownOutcomeError{Cause: fmt.Errorf("%s is removed, its id is not barred yet: %w", member.ReplicaID, err)}
 	}
 	go r.sendRemovalNotice(member)

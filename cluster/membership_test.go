@@ -333,6 +333,37 @@ func TestRepeatedRemovalBarsTheID(t *testing.T) {
 	})
 }
 
+// watchedContext calls back whenever a step of a call asks for its deadline.
+type watchedContext struct {
+	context.Context
+	asked func()
+}
+
+func (c watchedContext) Deadline() (time.Time, bool) {
+	c.asked()
+	return c.Context.Deadline()
+}
+
+func TestRemovalThatIsGivenUpHalfwayBarsTheID(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e := newEnsemble(t)
+		e.form("a", "b", "c")
+		e.transfer("a")
+		a, id := e.replicas["a"], e.replicas["c"].ReplicaID()
+		ctx, cancel := context.WithCancel(t.Context())
+		defer cancel()
+		err := a.Remove(watchedContext{ctx, func() {
+			if !isMember(a, id) {
+				cancel()
+			}
+		}}, id)
+		if !errors.Is(err, cluster.ErrUnknownOutcome) {
+			t.Errorf("remove: %v", err)
+		}
+		eventually(t, "its id is barred", func() bool { return a.View().ReplicaRemoved(id) })
+	})
+}
+
 func TestJoinerOfAnotherVersionOrAddressIsRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e := newEnsemble(t)

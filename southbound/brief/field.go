@@ -56,7 +56,7 @@ func (f *fields) next() bool {
 		return false
 	case rest[0]|rest[1] < 0x80: // most have one byte each
 		tag, integer, content = uint64(rest[0]), uint64(rest[1]), f.end+2
-	case len(rest) > 2 && rest[0]|rest[2] < 0x80: // an entry of a list has two for its length
+	case len(rest) > 2 && rest[0]|rest[2] < 0x80: // an entry of a list has two bytes for its length
 		tag, integer, content = uint64(rest[0]), uint64(rest[1]&0x7f)|uint64(rest[2])<<7, f.end+3
 	default:
 		tag, content = f.varintAt(f.end)

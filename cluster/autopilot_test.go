@@ -188,3 +188,19 @@ func TestDistantReplicaGetsItsVote(t *testing.T) {
 		e.waitVoters("a", "b")
 	})
 }
+
+func TestDeadReplicaGetsNoVote(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e := newEnsemble(t)
+		e.form("a", "b", "c")
+		e.transfer("a")
+		a := e.replicas["a"]
+		if err := a.Demote(t.Context(), "c"); err != nil {
+			t.Fatal(err)
+		}
+		e.kill("c")
+		if err := a.Promote(t.Context(), "c"); !errors.Is(err, cluster.ErrMembership) {
+			t.Errorf("promoting a dead replica: %v", err)
+		}
+	})
+}

@@ -9,6 +9,7 @@ import (
 	"syscall"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/slim-cp/slim-cp/cluster"
 )
@@ -83,5 +84,19 @@ func TestReplicaWithAFullDiskIsNotHealthy(t *testing.T) {
 			return status.FailureTolerance == 1 && memberOf(t, status, id).Healthy && e.replicas["b"].DiskProblem() == ""
 		})
 		eventually(t, "it has what was written meanwhile", func() bool { return hasNode(e.replicas["b"].View(), 2) })
+	})
+}
+
+func TestLeaderStaysWhenTheOthersDisksAreFull(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e := newEnsemble(t)
+		e.form("a", "b", "c")
+		e.transfer("a")
+		for _, name := range []string{"b", "c"} {
+			defer fillDisk(t, filepath.Join(e.dirs[name], "raft.db"))()
+		}
+		if pass(time.Minute); e.replicas["a"].Err() != nil {
+			t.Errorf("the only one that can write stopped: %v", e.replicas["a"].Err())
+		}
 	})
 }

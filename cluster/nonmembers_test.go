@@ -290,3 +290,26 @@ func TestStrangersRaftConnectionsAreBounded(t *testing.T) {
 	}
 	propose(t, e.replicas["a"], register(1))
 }
+
+func TestRemovedIDCannotJoinThroughAMember(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e := newEnsemble(t)
+		e.form("a", "b", "c")
+		e.transfer("a")
+		a, id := e.replicas["a"], e.replicas["c"].ReplicaID()
+		e.kill("c")
+		if err := a.Remove(t.Context(), id); err != nil {
+			t.Fatal(err)
+		}
+		conn, err := e.replicas["b"].MemberConn("a")
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, err = slimcppb.NewReplicaServiceClient(conn).Join(t.Context(), &slimcppb.JoinRequest{
+			ReplicaId: id, BootId: "boot", Advertise: "c:1", Version: "test", Schema: a.View().ActiveSchema(),
+		})
+		if err == nil || !strings.Contains(err.Error(), "was removed from cluster") {
+			t.Errorf("join: %v", err)
+		}
+	})
+}

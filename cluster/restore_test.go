@@ -309,3 +309,25 @@ func TestReadEndsWhenTheReplicaStops(t *testing.T) {
 		}
 	})
 }
+
+func TestNoLeadershipBeginsDuringARestore(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var replica *cluster.Replica
+		replica = start(t, cluster.Options{Now: func() time.Time {
+			if strings.Contains(string(debug.Stack()), "RestoreSnapshot") { // behind the barrier
+				replica.Lead(true)
+				if pass(time.Second); leads(replica) {
+					t.Error("it leads in the middle of a restore")
+				}
+			}
+			return time.Now()
+		}})
+		var saved bytes.Buffer
+		if _, err := replica.SaveSnapshot(t.Context(), &saved); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := replica.RestoreSnapshot(t.Context(), &saved, false); err != nil {
+			t.Fatal(err)
+		}
+	})
+}

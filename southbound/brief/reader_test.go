@@ -231,3 +231,19 @@ func TestAnEntryThatIsCutShortIsLeftToTheDecoder(t *testing.T) {
 		t.Errorf("opened: %v, %d entries were taken out", ok, r.Entries)
 	}
 }
+
+func TestALengthThatIsCutShort(t *testing.T) {
+	if _, ok := brief.Open([]byte("\x2a\x80")); ok {
+		t.Error("half a length was taken for a chunk")
+	}
+}
+
+func TestLengthsOfOneTwoAndThreeBytes(t *testing.T) {
+	for _, size := range []int{1, 130, 300, 17000} {
+		e, r := entry("x", peer), brief.NewReader(nil, &slimcppb.DigestRequest{})
+		e.Connections[0].ConfigData = strings.Repeat("x", size)
+		if left := trim(t, r, list(e, e)).GetRouteListResponse().GetEntries(); len(left) != 0 || r.Entries != 2 {
+			t.Errorf("%d bytes: %d taken out, %d left", size, r.Entries, len(left))
+		}
+	}
+}

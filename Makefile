@@ -18,8 +18,8 @@ timed := ./cluster ./test/ensemble
 bounds := TestCommandsAreBounded|TestRenderingIsBounded|TestNoRequestIsForgottenEarly|TestLinksOfManyGroupsAreMadeOverManyEntries
 bounds := $(bounds)|TestSnapshotThatTakesLong|TestReplicaThatLacksLongEntriesCatchesUp|TestLargeFleetStaysReadable
 bounds := $(bounds)|TestDamagedLogFileNeverCrashes|TestGoodLogFilePasses|TestUsedTokensAreBounded|TestFlappingNodeThatReconnectsIsSlowed
-# This one passes a minute of failing writes in a bubble. The race detector of Go 1.26 has
-# crashed in it ("ThreadSanitizer: CHECK failed").
+# This one passes a minute of failing writes in a bubble. The race detector of Go 1.26
+# crashed once in a repeated run that included it ("ThreadSanitizer: CHECK failed").
 bounds := $(bounds)|TestLeaderStaysWhenTheOthersDisksAreFull
 
 # The race detector needs a C compiler. It leaves out the accesses of hashicorp/raft's own

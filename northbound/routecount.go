@@ -1,10 +1,7 @@
 package northbound
 
 import (
-	"cmp"
 	"fmt"
-	"slices"
-	"strings"
 
 	"github.com/slim-cp/slim-cp/fsm"
 )
@@ -30,56 +27,20 @@ func (c *routeCounts) node(id string) *nodeRoutes {
 	return count
 }
 
-// nameClass are the names that the same groups announce in the same order of age:
-// the same nodes forward them over the same links.
-type nameClass struct {
-	groups  []string
-	records []*fsm.NameRecord // by revision
-}
-
-// nameClasses returns the classes by their first name.
-func nameClasses(view *fsm.View) []*nameClass {
-	var classes []*nameClass
-	known := map[string]*nameClass{} // looked up only
-	for record := range view.Names() {
-		groups := record.Groups()
-		key := strings.Join(groups, "\x00")
-		class, ok := known[key]
-		if !ok {
-			class = &nameClass{groups: groups}
-			known[key] = class
-			classes = append(classes, class)
-		}
-		class.records = append(class.records, record)
-	}
-	for _, class := range classes {
-		slices.SortStableFunc(class.records, func(a, b *fsm.NameRecord) int { return cmp.Compare(a.Revision, b.Revision) })
-	}
-	return classes
-}
-
-// newer returns the names of the class whose revision is above an index.
-func (c *nameClass) newer(index uint64) []*fsm.NameRecord {
-	at, _ := slices.BinarySearchFunc(c.records, index+1, func(r *fsm.NameRecord, index uint64) int {
-		return cmp.Compare(r.Revision, index)
-	})
-	return c.records[at:]
-}
-
 // countRoutes counts a million routes of ten thousand names without looking at
 // each: of a class of names those are not applied that are newer than what their
 // node confirmed, or all.
 func (e *explainer) countRoutes() *routeCounts {
 	counts := &routeCounts{nodes: map[string]*nodeRoutes{}}
-	for _, class := range nameClasses(e.view) {
-		for id, link := range e.view.ForwardingNodes(class.groups) {
+	for _, class := range e.view.NameClasses() {
+		for id, link := range e.view.ForwardingNodes(class.Groups) {
 			node, ok := e.view.Node(id)
 			if !ok {
 				continue
 			}
 			pending := e.pendingNames(class, link, node)
-			counts.total += uint64(len(class.records))
-			counts.applied += uint64(len(class.records) - len(pending))
+			counts.total += uint64(len(class.Records))
+			counts.applied += uint64(len(class.Records) - len(pending))
 			if len(pending) == 0 {
 				continue
 			}
@@ -96,13 +57,13 @@ func (e *explainer) countRoutes() *routeCounts {
 
 // pendingNames returns the names of a class that the node has not confirmed for a
 // link. Refused ones are among them, or not.
-func (e *explainer) pendingNames(class *nameClass, link *fsm.Link, node *fsm.Node) []*fsm.NameRecord {
+func (e *explainer) pendingNames(class *fsm.NameClass, link *fsm.Link, node *fsm.Node) []*fsm.NameRecord {
 	// The revision of a name so old that only the link and the trees count.
 	floor := e.view.RouteRevision(link, node.ID, &fsm.NameRecord{})
 	if link.Status != fsm.LinkApplied || floor > node.Acked {
-		return class.records
+		return class.Records
 	}
-	return class.newer(node.Acked)
+	return class.Newer(node.Acked)
 }
 
 // firstPending describes the first route that is not refused, empty if all are.

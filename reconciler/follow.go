@@ -26,6 +26,10 @@ func (l *leadership) take(changes fsm.Changes, view *fsm.View) {
 			d.forget(view.NameKey(forgotten.Name))
 		}
 	}
+	pathsChanged := changes.All || changes.Trees || len(changes.Links) > 0
+	if pathsChanged || len(changes.Nodes) > 0 { // a group comes with its first node
+		l.forwarders = forwarderCache{}
+	}
 	var marked map[string]struct{}
 	if changes.All {
 		marked = l.followAll(view)
@@ -33,13 +37,13 @@ func (l *leadership) take(changes fsm.Changes, view *fsm.View) {
 		marked = l.followSome(changes, view)
 	}
 	l.inherited = nil
-	if changes.All || changes.Trees || len(changes.Names)+len(changes.Links) > 0 {
+	if pathsChanged || len(changes.Names) > 0 {
 		l.changedAt.Store(view.Index())
 	}
 	// Only now may a driver take the view for complete.
 	l.current.Store(view)
 	for id := range marked {
-		if changes.All || changes.Trees || len(changes.Links) > 0 {
+		if pathsChanged {
 			l.links.Add(id)
 		}
 		l.routes.Add(id)
@@ -103,7 +107,6 @@ func (l *leadership) followSome(changes fsm.Changes, view *fsm.View) map[string]
 			d.markAll(view.Index())
 		}
 	}
-	forwarders := newForwarderCache(view)
 	for _, change := range changes.Names {
 		key := view.NameKey(change.Name)
 		var after []string
@@ -111,7 +114,7 @@ func (l *leadership) followSome(changes fsm.Changes, view *fsm.View) map[string]
 			after = record.Groups()
 		}
 		for _, groups := range [][]string{change.GroupsBefore, after} {
-			for _, id := range forwarders.of(groups) {
+			for _, id := range l.forwarders.of(view, groups) {
 				if d, ok := l.driver(id); ok {
 					d.mark(key, view.Index())
 					marked[id] = struct{}{}
@@ -195,29 +198,33 @@ func ends(change fsm.LinkChange, view *fsm.View) []string {
 	return ids
 }
 
-// forwarderCache remembers who carries the names of a list of groups: a batch of
-// announcements mostly has few such lists.
+// maxCachedForwarders bounds a forwarderCache, in node ids and group names.
+const maxCachedForwarders = 100_000
+
+// forwarderCache remembers who forwards the names of a list of groups. It is valid until a
+// link, a tree or a group changes.
 type forwarderCache struct {
-	view  *fsm.View
 	known map[string][]string
+	size  int
 }
 
-func newForwarderCache(view *fsm.View) *forwarderCache {
-	return &forwarderCache{view: view, known: map[string][]string{}}
-}
-
-func (c *forwarderCache) of(groups []string) []string {
+func (c *forwarderCache) of(view *fsm.View, groups []string) []string {
 	if len(groups) == 0 {
 		return nil
 	}
 	key := strings.Join(groups, "\x00")
 	ids, ok := c.known[key]
-	if !ok {
-		for id := range c.view.ForwardingNodes(groups) {
-			ids = append(ids, id)
-		}
-		c.known[key] = ids
+	if ok {
+		return ids
 	}
+	for id := range view.ForwardingNodes(groups) {
+		ids = append(ids, id)
+	}
+	if c.known == nil || c.size >= maxCachedForwarders {
+		*c = forwarderCache{known: map[string][]string{}}
+	}
+	c.known[key] = ids
+	c.size += len(groups) + len(ids)
 	return ids
 }
 

@@ -3,6 +3,7 @@ package reconciler
 import (
 	"context"
 	"errors"
+	"hash/maphash"
 	"runtime"
 	"sync"
 	"sync/atomic"
@@ -172,6 +173,9 @@ type leadership struct {
 	current atomic.Pointer[fsm.View]
 	// changedAt is the index of the last view in which names, links or trees had changed.
 	changedAt atomic.Uint64
+	sums      nameSums
+	// forwarders is for the goroutine that follows the state.
+	forwarders forwarderCache
 
 	// mu guards the following fields. It is taken before a driver's own lock,
 	// never after.
@@ -203,6 +207,7 @@ func newLeadership(options Options, term uint64) *leadership {
 		absences: map[string]absence{},
 		returned: map[string]time.Time{},
 		dials:    map[string]dial{},
+		sums:     nameSums{seed: maphash.MakeSeed()},
 	}
 	l.heldUntil = time.Now().Add(options.DepartureHold)
 	l.inherited = options.Store.TakeInherited(term)

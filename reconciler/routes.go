@@ -84,6 +84,12 @@ func (d *driver) differing(view *fsm.View, node *fsm.Node, forwarding fsm.Forwar
 	if forwarding.Empty() && held == 0 {
 		return nil, false
 	}
+	for tombstone := range view.Tombstones() {
+		stamped = stamped || tombstone.Revision > node.Acked
+	}
+	if d.batch.routine && d.settledBySums(view, node, forwarding) {
+		return nil, stamped
+	}
 	var last *fsm.Link // most nodes have one link
 	var routes map[fsm.NameKey]heldRoute
 	for link, record := range view.NodeRoutes(node.ID) {
@@ -97,9 +103,6 @@ func (d *driver) differing(view *fsm.View, node *fsm.Node, forwarding fsm.Forwar
 		case link.Status == fsm.LinkApplied && (len(names) == 0 || names[len(names)-1].key != record.Key):
 			names = append(names, markedName{record.Key, record})
 		}
-	}
-	for tombstone := range view.Tombstones() {
-		stamped = stamped || tombstone.Revision > node.Acked
 	}
 	if held > 0 {
 		names = d.withSurplus(view, forwarding, names)

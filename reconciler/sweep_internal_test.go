@@ -1,6 +1,7 @@
 package reconciler
 
 import (
+	"cmp"
 	"testing"
 	"time"
 
@@ -101,6 +102,120 @@ func TestASweepComparesRoutesAfterACommandOrNewTrees(t *testing.T) {
 		l.missMarks(fsm.Changes{Trees: true}, view)
 		if !l.sweepSource() {
 			t.Error("no comparison after the trees have changed")
+		}
+	})
+}
+
+// setRoutes has the source acknowledge the routes that it was told to set.
+func (l *lagging) setRoutes() {
+	l.t.Helper()
+	link, _ := l.pair()
+	asked := l.asked(link.SourceNode, setsRoutes)
+	if len(asked) != 1 {
+		l.t.Fatalf("the source was sent routes %d times", len(asked))
+	}
+	asked[0].answer(southbound.Answer{AllRoutesDone: true})
+	rest()
+	l.catchUp()
+}
+
+// routed brings the source to where it holds the route of timerName, and sweeps have seen that.
+func (l *lagging) routed() (source *driver) {
+	l.t.Helper()
+	l.dialled()
+	l.claim(1)
+	l.change(2, &slimcppb.NameChange{})
+	l.catchUp()
+	l.setRoutes()
+	l.sweepSource()
+	link, _ := l.pair()
+	source, _ = l.driver(link.SourceNode)
+	return source
+}
+
+func (d *driver) isSettledBySums() bool {
+	view := d.l.view()
+	node, _ := view.Node(d.id)
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.settledBySums(view, node, view.ForwardingLinks(d.id))
+}
+
+func TestSumsTellWhetherANodeHoldsItsRoutes(t *testing.T) {
+	own, other := timerName.Key(), fsm.Name{C0: "other"}.Key()
+	for what, test := range map[string]struct {
+		routes  map[string][]fsm.NameKey // by link id; "" is the link of the pair
+		settled bool
+	}{
+		"the route":          {map[string][]fsm.NameKey{"": {own}}, true},
+		"and an unused link": {map[string][]fsm.NameKey{"": {own}, "other": {}}, true},
+		"no link":            {nil, false},
+		"no route":           {map[string][]fsm.NameKey{"": {}}, false},
+		"another name":       {map[string][]fsm.NameKey{"": {other}}, false},
+		"one more":           {map[string][]fsm.NameKey{"": {own, other}}, false},
+		"over another link":  {map[string][]fsm.NameKey{"": {}, "other": {own}}, false},
+		"over a second link": {map[string][]fsm.NameKey{"": {own}, "other": {own}}, false},
+	} {
+		lag(t, func(l *lagging) {
+			d := l.routed()
+			link, _ := l.pair()
+			d.mu.Lock()
+			d.mirror = newMirror()
+			for id, names := range test.routes {
+				held := d.mirror.link(cmp.Or(id, link.ID))
+				for _, name := range names {
+					held.routes[name] = heldRoute{}
+				}
+			}
+			d.mu.Unlock()
+			if got := d.isSettledBySums(); got != test.settled {
+				t.Errorf("%s: settled is %v", what, got)
+			}
+		})
+	}
+}
+
+// The sums of an earlier sweep must not hide what has changed since.
+func TestASweepRepairsAMissedChangeAtANodeWithRoutes(t *testing.T) {
+	t.Run("a new name", func(t *testing.T) {
+		lag(t, func(l *lagging) {
+			d := l.routed()
+			_, other := l.pair()
+			l.apply(time.Now(), &slimcppb.Command{Payload: &slimcppb.Command_Announce{Announce: &slimcppb.Announce{
+				Session: other, Sequence: 3, Changes: []*slimcppb.NameChange{{Name: fsm.Name{C0: "a", C1: "b", C2: "c"}.Proto()}},
+			}}})
+			l.missMarks(l.changes())
+			l.sweepSource()
+			l.expect(1, d.id, setsRoutes, "the sweep sets the route")
+		})
+	})
+	t.Run("a name that came back", func(t *testing.T) {
+		lag(t, func(l *lagging) {
+			d := l.routed()
+			l.change(3, &slimcppb.NameChange{Withdraw: true})
+			l.change(4, &slimcppb.NameChange{})
+			l.missMarks(l.changes())
+			l.sweepSource()
+			view := l.store.View()
+			node, _ := view.Node(d.id)
+			if record, _ := view.NameRecord(timerName); node.Acked < record.Revision {
+				t.Errorf("the node has confirmed %d, the name is of %d", node.Acked, record.Revision)
+			}
+		})
+	})
+}
+
+// A driver may compare with an older view than the one that was summed.
+func TestSumsAreThoseOfTheViewThatIsCompared(t *testing.T) {
+	lag(t, func(l *lagging) {
+		l.routed()
+		old := l.view()
+		l.change(3, &slimcppb.NameChange{Withdraw: true})
+		l.announce(time.Now(), l.register(time.Now(), "d", "n1"))
+		l.catchUp()
+		now := l.classSums(l.view())[0].newest
+		if before := l.classSums(old)[0].newest; before.Revision > old.Index() || now.Revision <= old.Index() {
+			t.Errorf("view %d has a name of %d, the next one of %d", old.Index(), before.Revision, now.Revision)
 		}
 	})
 }

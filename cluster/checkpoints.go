@@ -76,6 +76,12 @@ func (c *checkpoints) hashes() []*slimcppb.StateHash {
 	return slices.Clone(c.kept)
 }
 
+func (c *checkpoints) setAlarm(alarm string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.alarm = alarm
+}
+
 // Corruption says why this replica's state must not be served, "" if it may: a
 // majority of the voters agree on another one (protocol X4).
 func (r *Replica) Corruption() string {
@@ -169,6 +175,10 @@ func (r *Replica) runCheckpoints(ctx context.Context, term uint64) {
 		case <-ctx.Done():
 			return
 		}
+		if len(r.Members()) == 1 {
+			r.checkpoints.setAlarm("")
+			continue // there is nothing to compare with
+		}
 		err := accepted(r.ProposeAsLeader(ctx, term, &slimcppb.Command{
 			Payload: &slimcppb.Command_Checkpoint{Checkpoint: &slimcppb.Checkpoint{}},
 		}))
@@ -196,9 +206,7 @@ func (r *Replica) compareStates(ctx context.Context) {
 	members := r.describeMembers(ctx)
 	states := newestStates(members, r.checkpoints.hashes())
 	diverged, alarm := judgeStates(states, members)
-	r.checkpoints.mu.Lock()
-	r.checkpoints.alarm = alarm
-	r.checkpoints.mu.Unlock()
+	r.checkpoints.setAlarm(alarm)
 	if alarm != "" {
 		r.logger.Error("replicas have different states: replace those that cluster status names", "states", alarm)
 	}

@@ -478,3 +478,22 @@ func TestStatusOfALoneReplica(t *testing.T) {
 		t.Errorf("status %+v", status)
 	}
 }
+
+func TestALoneReplicaDoesNotHashItsState(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e := newEnsemble(t)
+		often := func(o *cluster.Options) { *o = o.WithCheckpoints(300 * time.Millisecond) }
+		a := e.start("a", often)
+		if err := a.Init(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		hashed := func() bool { return len(a.Status(t.Context()).Members[0].Hashes) > 0 }
+		pass(5 * time.Second)
+		if hashed() {
+			t.Error("it has hashed its state with nobody to compare with")
+		}
+		e.start("b", often)
+		e.join("b", "a")
+		eventually(t, "two replicas hash their states", hashed)
+	})
+}

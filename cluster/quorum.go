@@ -118,22 +118,35 @@ func (r *Replica) watchQuorum(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
-		began := time.Now()
-		lost := r.lookForQuorum(ctx)
-		if ctx.Err() != nil {
-			return
+		changed, led := r.LeaderChanged(), r.leaderID() != ""
+		r.checkQuorum(ctx)
+		if led {
+			select {
+			case <-changed:
+			case <-ctx.Done():
+				return
+			}
 		}
-		now := time.Now()
-		r.quorum.note(lost, began, now)
-		if lost != nil && r.draining.Load() {
-			continue // the others were stopped, too
-		}
-		switch lostNow, back := r.quorum.report(now); {
-		case lostNow:
-			r.logger.Error("quorum lost: no change is possible until a majority of the voters runs", "reason", lost)
-		case back:
-			r.logger.Info("quorum restored")
-		}
+	}
+}
+
+// checkQuorum notes whether there is a quorum, and logs a change.
+func (r *Replica) checkQuorum(ctx context.Context) {
+	began := time.Now()
+	lost := r.lookForQuorum(ctx)
+	if ctx.Err() != nil {
+		return
+	}
+	now := time.Now()
+	r.quorum.note(lost, began, now)
+	if lost != nil && r.draining.Load() {
+		return // the others were stopped, too
+	}
+	switch lostNow, back := r.quorum.report(now); {
+	case lostNow:
+		r.logger.Error("quorum lost: no change is possible until a majority of the voters runs", "reason", lost)
+	case back:
+		r.logger.Info("quorum restored")
 	}
 }
 

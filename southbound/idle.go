@@ -14,6 +14,9 @@ const (
 	// it the node's links, after a minute without data in one direction.
 	sendInterval    = 25 * time.Second
 	receiveInterval = 40 * time.Second
+	// idleStep is the unit of both: what is due within a step is sent at its start, for all
+	// streams together. Waking the process for each stream costs more than the message.
+	idleStep = time.Second
 )
 
 // activity knows when something last went over a stream. stream.mu guards it.
@@ -42,7 +45,7 @@ func (st *stream) beginIdle() {
 	st.mu.Lock()
 	defer st.mu.Unlock()
 	if !st.closed {
-		st.activity.timer = time.AfterFunc(sendInterval, st.endIdle)
+		st.activity.timer = time.AfterFunc(st.service.untilStep(sendInterval), st.endIdle)
 	}
 }
 
@@ -56,23 +59,27 @@ func (st *stream) endIdle() {
 		st.mu.Unlock()
 		return
 	}
-	now := time.Now()
-	ask := !st.activity.asked && st.firstAnswered && !st.ending && now.Sub(st.activity.received) >= receiveInterval
+	wait, rest := sendInterval-time.Since(st.activity.sent), receiveInterval-time.Since(st.activity.received)
+	ask := !st.activity.asked && st.firstAnswered && !st.ending && rest < idleStep
 	st.activity.asked = st.activity.asked || ask
-	wait := sendInterval - now.Sub(st.activity.sent)
-	if wait <= 0 {
+	if wait < idleStep {
 		// If the queue is full the node does not read, or is about to be sent more.
 		st.outbox.offer(&controllerpb.ControlMessage{})
 		wait = sendInterval
 	}
-	if rest := receiveInterval - now.Sub(st.activity.received); !st.activity.asked && rest > 0 {
+	if !st.activity.asked && rest >= idleStep {
 		wait = min(wait, rest)
 	}
-	st.activity.timer.Reset(wait)
+	st.activity.timer.Reset(st.service.untilStep(wait))
 	st.mu.Unlock()
 	if ask {
 		st.askToSpeak()
 	}
+}
+
+// untilStep shortens a wait of at least idleStep so that it ends with the start of a step.
+func (s *Service) untilStep(wait time.Duration) time.Duration {
+	return wait - (time.Since(s.created)+wait)%idleStep
 }
 
 func (st *stream) askToSpeak() {

@@ -104,3 +104,29 @@ func TestBusyStreamCarriesNothingMore(t *testing.T) {
 		}
 	})
 }
+
+// Nodes register at any time, and the replica wakes once a second for all of them.
+func TestIdleStreamsAreServedTogether(t *testing.T) {
+	run(t, func(t *testing.T, r *rig) {
+		const nodes = 20
+		arrivals := make(chan time.Time, nodes)
+		for _, id := range names("n", 0, nodes) {
+			n, joined := r.join("a", id), time.Now()
+			go func() {
+				<-n.inbox
+				if gap := time.Since(joined); gap < 24*time.Second || gap > 25*time.Second {
+					t.Errorf("node %s got its empty message after %v", id, gap)
+				}
+				arrivals <- time.Now()
+			}()
+			pass(90 * time.Millisecond)
+		}
+		times := map[int64]bool{}
+		for range nodes {
+			times[(<-arrivals).UnixNano()] = true
+		}
+		if len(times) > 3 {
+			t.Errorf("nodes that joined within 2 s were served at %d times", len(times))
+		}
+	})
+}

@@ -30,6 +30,9 @@ const (
 	// windowBytes is how far a node may send ahead. Left to gRPC it grows to 16 MiB, and costs
 	// a ping for each message.
 	windowBytes = 256 << 10
+	// connectionWindowBytes bounds no memory, since gRPC renews it as bytes arrive. A large
+	// one halves the window updates that a route list costs.
+	connectionWindowBytes = 16 << 20
 
 	keepaliveTime    = 20 * time.Second // protocol X8
 	keepaliveTimeout = 10 * time.Second
@@ -98,6 +101,7 @@ type Service struct {
 	maxReceiveBytes int
 	maxPending      int
 	limits          limiter
+	created         time.Time
 
 	counter        atomic.Uint64 // of session names
 	stats          stats
@@ -161,6 +165,7 @@ func New(options Options) *Service {
 		maxReceiveBytes: options.MaxReceiveBytes,
 		maxPending:      options.MaxPending,
 		limits:          newLimiter(options.Limits),
+		created:         time.Now(),
 		quarantine:      newRoom(maxQuarantined),
 		unregistered:    newRoom(maxUnregistered),
 		draining:        make(chan struct{}),
@@ -246,7 +251,7 @@ func (s *Service) ServerOptions() []grpc.ServerOption {
 		budget.NoCompression(),
 		budget.SmallReadBuffer(),
 		grpc.StaticStreamWindowSize(windowBytes),
-		grpc.StaticConnWindowSize(windowBytes),
+		grpc.StaticConnWindowSize(connectionWindowBytes),
 		grpc.ForceServerCodecV2(budget.Codec()),
 		grpc.InTapHandle(budget.Opened),
 	}

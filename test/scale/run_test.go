@@ -181,11 +181,15 @@ func (r *run) converge() {
 
 // quiet waits until each replica uses less than a tenth of a processor, or that much for each
 // 2,500 nodes: lists are still read after the last route is confirmed, some of them 5 s after a
-// registration.
+// registration. An older build may never get there; it is measured all the same.
 func (r *run) quiet() {
-	const interval = 5 * time.Second
-	last := -deadline.Seconds()
+	const interval, patience = 5 * time.Second, time.Minute
+	last, begun := -deadline.Seconds(), time.Now()
 	r.until("quiet", interval, func() bool {
+		if time.Since(begun) > patience {
+			r.harm = append(r.harm, fmt.Sprint("not quiet after ", patience))
+			return true
+		}
 		used := r.processorTime() - last
 		last += used
 		return used < interval.Seconds()*float64(len(r.members))*max(1, float64(r.groups*r.nodes)/2500)/10

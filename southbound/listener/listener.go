@@ -126,11 +126,11 @@ func (l *Listener) Accept() (net.Conn, error) {
 	for {
 		conn, err := l.wait()
 		if conn != nil || err != nil {
-			return quiet(conn), err
+			return conn, err
 		}
 		conn, err = l.socket.accept()
 		if err == nil {
-			return quiet(conn), nil
+			return conn, nil
 		}
 		if !l.interrupted(err) {
 			return nil, err

@@ -35,7 +35,7 @@ func (v *View) NameClasses() []*NameClass {
 	return classes
 }
 
-// Newer returns the names of the class whose revision is above an index.
+// Newer returns the names of the class whose revision is greater than index.
 func (c *NameClass) Newer(index uint64) []*NameRecord {
 	at, _ := slices.BinarySearchFunc(c.Records, index+1, func(r *NameRecord, index uint64) int {
 		return cmp.Compare(r.Revision, index)

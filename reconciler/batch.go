@@ -26,9 +26,9 @@ func lookUp(view *fsm.View, key fsm.NameKey) markedName {
 type batch struct {
 	next    map[fsm.NameKey]struct{}
 	nextAll bool
-	// routine: all are marked by a sweep or after a digest that matched. Most likely nothing
-	// differs.
-	routine bool
+	// trySums: a sweep or a matching digest has marked all names, so probably nothing differs.
+	// It is only a hint.
+	trySums bool
 
 	open     bool
 	index    uint64 // of the view when the batch was opened

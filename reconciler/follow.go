@@ -38,7 +38,7 @@ func (l *leadership) take(changes fsm.Changes, view *fsm.View) {
 	}
 	l.inherited = nil
 	if pathsChanged || len(changes.Names) > 0 {
-		l.changedAt.Store(view.Index())
+		l.changedAt.Store(view.Index()) // before the view is published: classSums relies on it
 	}
 	// Only now may a driver take the view for complete.
 	l.current.Store(view)
@@ -201,8 +201,8 @@ func ends(change fsm.LinkChange, view *fsm.View) []string {
 // maxCachedForwarders bounds a forwarderCache, in node ids and group names.
 const maxCachedForwarders = 100_000
 
-// forwarderCache remembers who forwards the names of a list of groups. It is valid until a
-// link, a tree or a group changes.
+// forwarderCache remembers who forwards the names of a list of groups. take resets it when
+// a link, a tree or a node changes.
 type forwarderCache struct {
 	known map[string][]string
 	size  int

@@ -3,14 +3,14 @@ package reconciler
 import (
 	"strconv"
 	"testing"
-	"time"
 
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// Nobody forwards the first name, since the link has one end. That must not be remembered.
-func TestANameIsRoutedOverALinkThatIsNewerThanTheNameBefore(t *testing.T) {
+// The link has only one end when the first name is announced, so no node forwards it. The cache
+// must not keep that result.
+func TestTheForwarderCacheIsResetWhenALinkChanges(t *testing.T) {
 	lag(t, func(l *lagging) {
 		l.dialled()
 		l.change(1, &slimcppb.NameChange{})
@@ -18,10 +18,8 @@ func TestANameIsRoutedOverALinkThatIsNewerThanTheNameBefore(t *testing.T) {
 		l.claim(2)
 		l.catchUp()
 		l.setRoutes()
-		link, other := l.pair()
-		l.apply(time.Now(), &slimcppb.Command{Payload: &slimcppb.Command_Announce{Announce: &slimcppb.Announce{
-			Session: other, Sequence: 3, Changes: []*slimcppb.NameChange{{Name: fsm.Name{C0: "a", C1: "b", C2: "c"}.Proto()}},
-		}}})
+		link, _ := l.pair()
+		l.changeSecond(3, false)
 		l.catchUp()
 		l.expect(1, link.SourceNode, setsRoutes, "the route is set")
 	})
@@ -37,5 +35,20 @@ func TestTheForwarderCacheIsBounded(t *testing.T) {
 		if held := len(cache.known) * len(groups); held == 0 || held > maxCachedForwarders+len(groups) {
 			t.Fatalf("the cache holds %d group names", held)
 		}
+	}
+}
+
+func TestTheForwarderCacheIsResetWhenNodesOrTreesChange(t *testing.T) {
+	for what, changes := range map[string]fsm.Changes{
+		"nodes": {Nodes: []string{"a/n1"}}, "trees": {Trees: true}, "all": {All: true},
+	} {
+		lag(t, func(l *lagging) {
+			l.routed()
+			l.forwarders.of(l.view(), []string{"b"})
+			l.take(changes, l.view())
+			if len(l.forwarders.known) > 0 {
+				t.Errorf("%s: the forwarders are remembered", what)
+			}
+		})
 	}
 }

@@ -230,7 +230,7 @@ func (d *driver) listed(view *fsm.View, connections []*controllerpb.ConnectionEn
 	d.forgetLinks(view)
 	d.askSources(view)
 	d.batch.markAll()
-	d.batch.routine = d.batch.routine || list.Digest != nil
+	d.batch.trySums = d.batch.trySums || list.Digest != nil
 	d.linksNoted, d.routesNoted = true, true
 	if peers := d.orphanLinks(view); len(peers) > 0 {
 		wait := time.Until(d.orphansSearched.Add(orphanSearchInterval))

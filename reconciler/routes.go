@@ -87,7 +87,7 @@ func (d *driver) differing(view *fsm.View, node *fsm.Node, forwarding fsm.Forwar
 	for tombstone := range view.Tombstones() {
 		stamped = stamped || tombstone.Revision > node.Acked
 	}
-	if d.batch.routine && d.settledBySums(view, node, forwarding) {
+	if d.batch.trySums && d.settledBySums(view, node, forwarding) {
 		return nil, stamped
 	}
 	var last *fsm.Link // most nodes have one link

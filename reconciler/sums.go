@@ -8,14 +8,14 @@ import (
 )
 
 // nameSums holds a sum of hashes for each class of names. Sweeps share them, so that the
-// names are visited once for each change and not once for each gateway.
+// names are visited once and not once for each gateway.
 type nameSums struct {
 	seed maphash.Seed // random, so that no node can choose names with equal sums
 
 	// mu guards the following fields. It may be taken while a driver's lock is held.
-	mu      sync.Mutex
-	index   uint64 // of the view that was summed
-	classes []classSum
+	mu        sync.Mutex
+	changedAt uint64     // the leadership's, when the sums were last asked for
+	classes   []classSum // nil until they are asked for twice without a change
 }
 
 // classSum stands for the names of a class.
@@ -27,14 +27,21 @@ type classSum struct {
 func (s *nameSums) hash(name fsm.NameKey) uint64 { return maphash.Comparable(s.seed, name) }
 
 // classSums returns the sums of a view that the drivers were given. Callers must not change them.
-func (l *leadership) classSums(view *fsm.View) []classSum {
+// It is false for the first caller after a change: while names keep changing, sums would cost
+// more than they save.
+func (l *leadership) classSums(view *fsm.View) ([]classSum, bool) {
 	s := &l.sums
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.classes != nil && l.changedAt.Load() <= min(s.index, view.Index()) {
-		return s.classes // no change lies between the two views
+	switch changedAt := l.changedAt.Load(); {
+	case changedAt > view.Index():
+		return nil, false
+	case changedAt != s.changedAt:
+		s.changedAt, s.classes = changedAt, nil
+		return nil, false
+	case s.classes != nil:
+		return s.classes, true
 	}
-	s.index, s.classes = view.Index(), nil
 	for _, class := range view.NameClasses() {
 		summed := classSum{newest: class.Records[len(class.Records)-1]}
 		for _, record := range class.Records {
@@ -42,14 +49,18 @@ func (l *leadership) classSums(view *fsm.View) []classSum {
 		}
 		s.classes = append(s.classes, summed)
 	}
-	return s.classes
+	return s.classes, true
 }
 
 // settledBySums reports whether the node holds exactly the routes that it should, and has
-// confirmed each of them.
+// confirmed each of them. It is false too when there are no sums.
 func (d *driver) settledBySums(view *fsm.View, node *fsm.Node, forwarding fsm.ForwardingLinks) bool {
+	classes, ok := d.l.classSums(view)
+	if !ok {
+		return false
+	}
 	balance := map[string]uint64{} // by link id
-	for _, class := range d.l.classSums(view) {
+	for _, class := range classes {
 		for _, link := range forwarding.Links(class.newest) {
 			if view.RouteRevision(link, node.ID, class.newest) > node.Acked {
 				return false

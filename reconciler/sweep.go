@@ -64,7 +64,7 @@ func (d *driver) swept() {
 	d.l.links.Add(d.id)
 	if d.comparedAt < d.l.changedAt.Load() {
 		d.batch.markAll()
-		d.batch.routine = true
+		d.batch.trySums = true
 		d.l.routes.Add(d.id)
 	}
 }

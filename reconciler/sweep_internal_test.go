@@ -130,6 +130,9 @@ func (l *lagging) routed() (source *driver) {
 	l.sweepSource()
 	link, _ := l.pair()
 	source, _ = l.driver(link.SourceNode)
+	if !source.isSettledBySums() {
+		l.t.Fatal("the sums differ")
+	}
 	return source
 }
 
@@ -138,6 +141,7 @@ func (d *driver) isSettledBySums() bool {
 	node, _ := view.Node(d.id)
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	d.l.classSums(view) // the first caller gets none
 	return d.settledBySums(view, node, view.ForwardingLinks(d.id))
 }
 
@@ -180,11 +184,9 @@ func TestASweepRepairsAMissedChangeAtANodeWithRoutes(t *testing.T) {
 	t.Run("a new name", func(t *testing.T) {
 		lag(t, func(l *lagging) {
 			d := l.routed()
-			_, other := l.pair()
-			l.apply(time.Now(), &slimcppb.Command{Payload: &slimcppb.Command_Announce{Announce: &slimcppb.Announce{
-				Session: other, Sequence: 3, Changes: []*slimcppb.NameChange{{Name: fsm.Name{C0: "a", C1: "b", C2: "c"}.Proto()}},
-			}}})
+			l.changeSecond(3, false)
 			l.missMarks(l.changes())
+			l.classSums(l.view()) // another gateway was swept first
 			l.sweepSource()
 			l.expect(1, d.id, setsRoutes, "the sweep sets the route")
 		})
@@ -195,6 +197,7 @@ func TestASweepRepairsAMissedChangeAtANodeWithRoutes(t *testing.T) {
 			l.change(3, &slimcppb.NameChange{Withdraw: true})
 			l.change(4, &slimcppb.NameChange{})
 			l.missMarks(l.changes())
+			l.classSums(l.view())
 			l.sweepSource()
 			view := l.store.View()
 			node, _ := view.Node(d.id)
@@ -205,17 +208,101 @@ func TestASweepRepairsAMissedChangeAtANodeWithRoutes(t *testing.T) {
 	})
 }
 
-// A driver may compare with an older view than the one that was summed.
-func TestSumsAreThoseOfTheViewThatIsCompared(t *testing.T) {
+func TestSumsAreNotMadeWhileNamesChange(t *testing.T) {
 	lag(t, func(l *lagging) {
 		l.routed()
 		old := l.view()
-		l.change(3, &slimcppb.NameChange{Withdraw: true})
 		l.announce(time.Now(), l.register(time.Now(), "d", "n1"))
+		l.missMarks(l.changes())
+		if _, ok := l.classSums(l.view()); ok {
+			t.Error("the first caller after a change gets sums")
+		}
+		classes, ok := l.classSums(l.view())
+		if !ok || len(classes) != 1 || classes[0].newest.Revision <= old.Index() {
+			t.Errorf("the second caller gets %v, %v", classes, ok)
+		}
+		if _, ok := l.classSums(old); ok {
+			t.Error("a driver with an older view gets the sums of the new one")
+		}
+	})
+}
+
+// changeSecond is change for another name.
+func (l *lagging) changeSecond(sequence uint64, withdraw bool) {
+	_, other := l.pair()
+	l.apply(time.Now(), &slimcppb.Command{Payload: &slimcppb.Command_Announce{Announce: &slimcppb.Announce{
+		Session: other, Sequence: sequence, Changes: []*slimcppb.NameChange{{Name: fsm.Name{C0: "a", C1: "b", C2: "c"}.Proto(), Withdraw: withdraw}},
+	}}})
+}
+
+func TestSumsGoByTheNewestNameOfAClass(t *testing.T) {
+	lag(t, func(l *lagging) {
+		d := l.routed()
+		l.changeSecond(3, false)
 		l.catchUp()
-		now := l.classSums(l.view())[0].newest
-		if before := l.classSums(old)[0].newest; before.Revision > old.Index() || now.Revision <= old.Index() {
-			t.Errorf("view %d has a name of %d, the next one of %d", old.Index(), before.Revision, now.Revision)
+		l.setRoutes()
+		l.change(4, &slimcppb.NameChange{Withdraw: true})
+		l.change(5, &slimcppb.NameChange{})
+		l.missMarks(l.changes())
+		if d.isSettledBySums() {
+			t.Error("settled, though the newer name is not confirmed")
+		}
+	})
+}
+
+func TestSumsDoNotSettleAnUnconfirmedRevision(t *testing.T) {
+	lag(t, func(l *lagging) {
+		d := l.routed()
+		view := l.view()
+		stored, _ := view.Node(d.id)
+		link, _ := l.pair()
+		record, _ := view.NameRecord(timerName)
+		node := *stored
+		node.Acked = view.RouteRevision(link, d.id, record) - 1
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		if d.settledBySums(view, &node, view.ForwardingLinks(d.id)) {
+			t.Error("settled one revision early")
+		}
+	})
+}
+
+func TestASweepConfirmsAMissedWithdrawal(t *testing.T) {
+	lag(t, func(l *lagging) {
+		d := l.routed()
+		l.changeSecond(3, false)
+		l.changeSecond(4, true)
+		want := l.store.View().Index()
+		l.missMarks(l.changes())
+		l.classSums(l.view())
+		l.sweepSource()
+		if node, _ := l.store.View().Node(d.id); node.Acked < want {
+			t.Errorf("confirmed %d, the tombstone is of %d", node.Acked, want)
+		}
+	})
+}
+
+func TestSumsCountEveryClassOfALink(t *testing.T) {
+	lag(t, func(l *lagging) {
+		d := l.routed()
+		classes, _ := l.classSums(l.view())
+		l.sums.classes = append([]classSum{{classes[0].newest, 1}}, classes...) // a class that the node lacks
+		if d.isSettledBySums() {
+			t.Error("settled, though a class is missing")
+		}
+	})
+}
+
+func TestASweepUsesSums(t *testing.T) {
+	lag(t, func(l *lagging) {
+		l.routed()
+		l.changeSecond(3, false)
+		l.catchUp()
+		l.setRoutes()
+		l.classSums(l.view())
+		l.sweepSource()
+		if l.sums.classes == nil {
+			t.Error("the sweep has compared name by name")
 		}
 	})
 }

@@ -175,9 +175,9 @@ func (r *Replica) runCheckpoints(ctx context.Context, term uint64) {
 		case <-ctx.Done():
 			return
 		}
-		if len(r.Members()) == 1 {
-			r.checkpoints.setAlarm("")
-			continue // there is nothing to compare with
+		if len(r.Members()) == 1 { // there is nothing to compare with
+			r.checkpoints.setAlarm("") // it was about members that have left
+			continue
 		}
 		err := accepted(r.ProposeAsLeader(ctx, term, &slimcppb.Command{
 			Payload: &slimcppb.Command_Checkpoint{Checkpoint: &slimcppb.Checkpoint{}},

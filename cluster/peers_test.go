@@ -497,3 +497,23 @@ func TestALoneReplicaDoesNotHashItsState(t *testing.T) {
 		eventually(t, "two replicas hash their states", hashed)
 	})
 }
+
+func TestTheAlarmEndsWhenOneReplicaIsLeft(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e := newEnsemble(t)
+		a := e.start("a")
+		e.start("b", func(o *cluster.Options) {
+			*o = o.WithLogs(func(logs raft.LogStore) raft.LogStore {
+				return &corruptedLogs{LogStore: logs, from: "n42", to: "n43"}
+			})
+		})
+		e.unite("a", "b")
+		propose(t, a, register(42))
+		pass(80 * time.Second) // between two comparisons
+		eventually(t, "the alarm", func() bool { return a.Status(t.Context()).Alarm != "" })
+		eventually(t, "b is removed", func() bool { return a.Remove(t.Context(), "b") == nil })
+		e.kill("b")
+		pass(2 * time.Minute)
+		eventually(t, "the alarm ends", func() bool { return a.Status(t.Context()).Alarm == "" })
+	})
+}

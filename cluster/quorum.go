@@ -118,6 +118,8 @@ func (r *Replica) watchQuorum(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		}
+		// While there is a leader there is nothing to check. The channel is taken first, so
+		// that no change is missed.
 		changed, led := r.LeaderChanged(), r.leaderID() != ""
 		r.checkQuorum(ctx)
 		if led {

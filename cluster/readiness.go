@@ -90,8 +90,8 @@ func (r *Replica) LeaderKnown() (known bool, since time.Time) {
 	return r.readiness.known, r.readiness.since
 }
 
-// LeaderChanged returns a channel that is closed when another replica may lead, or the
-// leader has begun its work. Call it before looking who leads.
+// LeaderChanged returns a channel that is closed when the leader is lost, another replica
+// may lead, or the leader has begun its work. Call it before looking who leads.
 func (r *Replica) LeaderChanged() <-chan struct{} { return r.readiness.watch() }
 
 // Ready reports whether a leader is known and this replica has applied the log

@@ -14,8 +14,8 @@ const (
 	// it the node's links, after a minute without data in one direction.
 	sendInterval    = 25 * time.Second
 	receiveInterval = 40 * time.Second
-	// idleStep is the unit of both: what is due within a step is sent at its start, for all
-	// streams together. Waking the process for each stream costs more than the message.
+	// idleStep aligns the timers: messages that are due within the same step are sent together
+	// at its start. Waking the process for each stream costs more than the message.
 	idleStep = time.Second
 )
 
@@ -59,16 +59,16 @@ func (st *stream) endIdle() {
 		st.mu.Unlock()
 		return
 	}
-	wait, rest := sendInterval-time.Since(st.activity.sent), receiveInterval-time.Since(st.activity.received)
-	ask := !st.activity.asked && st.firstAnswered && !st.ending && rest < idleStep
+	wait, untilAsk := sendInterval-time.Since(st.activity.sent), receiveInterval-time.Since(st.activity.received)
+	ask := !st.activity.asked && st.firstAnswered && !st.ending && untilAsk < idleStep
 	st.activity.asked = st.activity.asked || ask
 	if wait < idleStep {
 		// If the queue is full the node does not read, or is about to be sent more.
 		st.outbox.offer(&controllerpb.ControlMessage{})
 		wait = sendInterval
 	}
-	if !st.activity.asked && rest >= idleStep {
-		wait = min(wait, rest)
+	if !st.activity.asked && untilAsk >= idleStep {
+		wait = min(wait, untilAsk)
 	}
 	st.activity.timer.Reset(st.service.untilStep(wait))
 	st.mu.Unlock()
@@ -77,7 +77,7 @@ func (st *stream) endIdle() {
 	}
 }
 
-// untilStep shortens a wait of at least idleStep so that it ends with the start of a step.
+// untilStep shortens a wait of at least idleStep so that it ends at the start of a step.
 func (s *Service) untilStep(wait time.Duration) time.Duration {
 	return wait - (time.Since(s.created)+wait)%idleStep
 }

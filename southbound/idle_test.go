@@ -130,3 +130,15 @@ func TestIdleStreamsAreServedTogether(t *testing.T) {
 		}
 	})
 }
+
+func TestIdleNodeThatJoinedBetweenTwoStepsIsAskedInTime(t *testing.T) {
+	run(t, func(t *testing.T, r *rig) {
+		pass(500 * time.Millisecond)
+		n := r.join("a", "n")
+		joined := time.Now()
+		n.next() // the empty message
+		if message := n.next(); !isEmptyCommand(message) || time.Since(joined) > 40*time.Second {
+			t.Errorf("after %v the node got %v", time.Since(joined), message)
+		}
+	})
+}

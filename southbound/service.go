@@ -27,11 +27,11 @@ const (
 	maxHeaderBytes = 64 << 10
 	// maxConcurrentStreams bounds those of one connection.
 	maxConcurrentStreams = 1000
-	// windowBytes is how far a node may send ahead. Left to gRPC it grows to 16 MiB, and costs
+	// streamWindowBytes is how far a node may send ahead. Left to gRPC it grows to 16 MiB, and costs
 	// a ping for each message.
-	windowBytes = 256 << 10
-	// connectionWindowBytes bounds no memory, since gRPC renews it as bytes arrive. A large
-	// one halves the window updates that a route list costs.
+	streamWindowBytes = 256 << 10
+	// connectionWindowBytes does not limit memory: gRPC renews this window as bytes arrive.
+	// A large one halves the window updates that a route list costs.
 	connectionWindowBytes = 16 << 20
 
 	keepaliveTime    = 20 * time.Second // protocol X8
@@ -250,7 +250,7 @@ func (s *Service) ServerOptions() []grpc.ServerOption {
 		// Nodes do not compress, and a compressed message says nothing of its size.
 		budget.NoCompression(),
 		budget.SmallReadBuffer(),
-		grpc.StaticStreamWindowSize(windowBytes),
+		grpc.StaticStreamWindowSize(streamWindowBytes),
 		grpc.StaticConnWindowSize(connectionWindowBytes),
 		grpc.ForceServerCodecV2(budget.Codec()),
 		grpc.InTapHandle(budget.Opened),

@@ -181,13 +181,13 @@ func (r *run) converge() {
 
 // quiet waits until each replica uses less than a tenth of a processor, or that much for each
 // 2,500 nodes: lists are still read after the last route is confirmed, some of them 5 s after a
-// registration. An older build may never get there; it is measured all the same.
+// registration. After a minute it notes harm and returns: an older build may never get there.
 func (r *run) quiet() {
-	const interval, patience = 5 * time.Second, time.Minute
+	const interval, timeout = 5 * time.Second, time.Minute
 	last, begun := -deadline.Seconds(), time.Now()
 	r.until("quiet", interval, func() bool {
-		if time.Since(begun) > patience {
-			r.harm = append(r.harm, fmt.Sprint("not quiet after ", patience))
+		if time.Since(begun) > timeout {
+			r.harm = append(r.harm, fmt.Sprint("not quiet after ", timeout))
 			return true
 		}
 		used := r.processorTime() - last

@@ -18,9 +18,12 @@ timed := ./cluster ./test/ensemble
 bounds := TestCommandsAreBounded|TestRenderingIsBounded|TestNoRequestIsForgottenEarly|TestLinksOfManyGroupsAreMadeOverManyEntries
 bounds := $(bounds)|TestSnapshotThatTakesLong|TestReplicaThatLacksLongEntriesCatchesUp|TestLargeFleetStaysReadable
 bounds := $(bounds)|TestDamagedLogFileNeverCrashes|TestGoodLogFilePasses|TestUsedTokensAreBounded|TestFlappingNodeThatReconnectsIsSlowed
-# This one passes a minute of failing writes in a bubble. The race detector of Go 1.26
-# crashed once in a repeated run that included it ("ThreadSanitizer: CHECK failed").
-bounds := $(bounds)|TestLeaderStaysWhenTheOthersDisksAreFull
+
+# "make e2e" tests slim-cp-import, so that SQLite is not compiled for "make test".
+packages = $(timed) $(filter-out $(timed) %/slim-cp-import,$(patsubst $(shell go list -m)%,.%,$(shell go list ./...)))
+# Packages with synctest bubbles get one processor. The race detector of Go 1.26 crashes when
+# two timers of a bubble fire in parallel (golang/go#78156).
+bubbles = $(patsubst %/,%,$(sort $(dir $(shell grep -rl --include='*_test.go' --exclude-dir=node_modules --exclude-dir=venv synctest.Test .))))
 
 # The race detector needs a C compiler. It leaves out the accesses of hashicorp/raft's own
 # code: up to 1.8.0, updateLastAppended reads a peer's id without the lock under which
@@ -40,12 +43,12 @@ build-import: ## bin/slim-cp-import, which reads upstream's database; SQLite tak
 	go build -o bin/ ./cmd/slim-cp-import
 
 # The model test runs in full only without the race detector. "make lint" runs vet.
-# "make e2e" tests slim-cp-import, so that SQLite is not compiled here.
 test: ## all tests but those of running binaries
 	$(if $(race),,@echo "no C compiler: testing without the race detector")
 	$(if $(race),go test -vet=off -timeout 30m -p 1 -run '^(TestModel|$(bounds))$$' ./reconciler ./cluster ./cluster/raftlog ./fsm ./segmenttemplate ./southbound ./test/load,true) & \
-	status=0; go test -vet=off -timeout 30m -p 3 $(race) $(timed) $$(go list ./... | grep -v /slim-cp-import$$) || status=$$?; \
-	wait $$! && exit $$status
+	first=$$!; go test -vet=off -timeout 30m -p 1 $(race) $(filter-out $(bubbles),$(packages)) & \
+	second=$$!; status=0; go test -vet=off -timeout 30m -p 2 -cpu 1 -parallel 2 $(race) $(filter $(bubbles),$(packages)) || status=$$?; \
+	wait $$first || status=$$?; wait $$second && exit $$status
 
 e2e: ## the built binaries as processes, beside those of the version before, too
 	go test -count=1 -timeout 20m -p 1 -parallel 4 -tags e2e ./test/e2e ./test/attack ./test/upgrade

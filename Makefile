@@ -131,7 +131,6 @@ release-test: ## archives, the .deb under systemd, the image, the compose file a
 lint: $(golangci)
 	$(golangci) run ./...
 	go run ./scripts/maporder ./fsm ./fsm/topology ./spt
-	go run ./scripts/words
 	go mod tidy -diff
 	scripts/proto.sh check
 

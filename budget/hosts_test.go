@@ -66,7 +66,6 @@ func TestHostsBehindProxies(t *testing.T) {
 	}
 }
 
-// B-223.
 func TestHostsShareConnections(t *testing.T) {
 	conns := NewConnections(8, 0).ShareAmongHosts()
 	want := func(from string, want error) *Conn {

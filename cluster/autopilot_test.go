@@ -172,7 +172,7 @@ func (c distantConn) Write(p []byte) (int, error) {
 	return c.Conn.Write(p)
 }
 
-// B-226: a short stabilization time does not shorten the time for an answer.
+// A short stabilization time does not shorten the time for an answer.
 func TestDistantReplicaGetsItsVote(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e := newEnsemble(t)

@@ -85,8 +85,9 @@ func inBubble(t *testing.T, test func(t *testing.T, e *ensemble, calls *held)) {
 	})
 }
 
-// B-36: with everything swallowed between two replicas both ends of a call know
+// With everything swallowed between two replicas both ends of a call know
 // within 40 s.
+// See grpc/grpc-go#7542, istio/istio#38476.
 func TestHalfOpenConnectionIsNoticed(t *testing.T) {
 	inBubble(t, func(t *testing.T, e *ensemble, calls *held) {
 		conn, _, err := e.replicas["a"].LeaderConn(false)
@@ -123,7 +124,8 @@ func TestHalfOpenConnectionIsNoticed(t *testing.T) {
 	})
 }
 
-// B-37: client and server agree on pings: a connection without calls stays.
+// Client and server agree on pings: a connection without calls stays.
+// See grpc/grpc-go#2202.
 func TestIdleConnectionsStay(t *testing.T) {
 	inBubble(t, func(t *testing.T, e *ensemble, _ *held) {
 		idle, _, err := e.replicas["a"].LeaderConn(true) // nobody calls over it
@@ -140,7 +142,8 @@ func TestIdleConnectionsStay(t *testing.T) {
 	})
 }
 
-// B-40: bulk has a connection of its own.
+// Bulk has a connection of its own.
+// See etcd-io/etcd#15402.
 func TestBulkHasItsOwnConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e := newEnsemble(t)
@@ -164,8 +167,9 @@ func TestBulkHasItsOwnConnection(t *testing.T) {
 	})
 }
 
-// B-32: who is a member is what Raft's configuration says, at any moment, and after
+// Who is a member is what Raft's configuration says, at any moment, and after
 // a restart.
+// See openziti/ziti#3501.
 func TestMembershipIsRafts(t *testing.T) {
 	t.Parallel()
 	e := newEnsemble(t)

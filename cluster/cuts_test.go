@@ -248,7 +248,7 @@ func (e *ensemble) formBesideFormer(members []string) {
 	}
 }
 
-// B-113: five replicas, one of them dead, whose address leads to the leader, to a
+// Five replicas, one of them dead, whose address leads to the leader, to a
 // follower, to a former member, or to a member of another cluster. Whatever calls do
 // not arrive, each term has one leader, no side without a majority acknowledges a
 // change, and what was acknowledged is there when all calls arrive again.

@@ -17,8 +17,9 @@ import (
 	"github.com/slim-cp/slim-cp/cluster"
 )
 
-// B-28: disks that lie. TestDamagedSnapshotFallsBackToOlderOneAndLog and its
+// Disks that lie. TestDamagedSnapshotFallsBackToOlderOneAndLog and its
 // neighbours are about snapshots.
+// See Jepsen on NATS 2.12.1.
 
 // A flipped bit in any entry of the log file is noticed, or did not matter: no
 // acknowledged command is lost in silence, and nothing is deleted.

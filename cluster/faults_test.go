@@ -40,7 +40,8 @@ func load(t *testing.T, replica *cluster.Replica) (stop func()) {
 	}
 }
 
-// B-01: a follower that refused some entries is never replicated to again.
+// A follower that refused some entries is never replicated to again.
+// See hashicorp/raft#612, hashicorp/raft#666, grafana/pyroscope#5518.
 func TestFollowerThatRefusedEntriesCatchesUp(t *testing.T) {
 	t.Parallel()
 	if stuckFollower(t, 1, func(*cluster.Options) {}) {
@@ -129,7 +130,8 @@ func reaches(replica *cluster.Replica, index uint64, timeout time.Duration) bool
 	return true
 }
 
-// B-03: two clusters that were formed apart look alike to Raft.
+// Two clusters that were formed apart look alike to Raft.
+// See seaweedfs/seaweedfs#10880, openziti/ziti#4104, rqlite/rqlite#2087.
 func TestTwoClustersDoNotMerge(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e := newEnsemble(t)
@@ -162,8 +164,9 @@ func TestTwoClustersDoNotMerge(t *testing.T) {
 	})
 }
 
-// B-04: with followers that answer heartbeats and cannot write, a write must not
+// With followers that answer heartbeats and cannot write, a write must not
 // hang, and nothing may call it failed.
+// See hashicorp/raft#503, hashicorp/consul#22064, grafana/pyroscope#5307.
 func TestFollowersThatCannotWriteLeaveTheOutcomeUnknown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e := newEnsemble(t)
@@ -191,7 +194,8 @@ func TestFollowersThatCannotWriteLeaveTheOutcomeUnknown(t *testing.T) {
 	})
 }
 
-// B-08: Raft does not tell a removed follower.
+// Raft does not tell a removed follower.
+// See hashicorp/raft#524, hashicorp/consul#6113.
 func TestRemovedReplicaStops(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e := newEnsemble(t)
@@ -218,7 +222,8 @@ func TestRemovedReplicaStops(t *testing.T) {
 	})
 }
 
-// B-08: one that was away when it was removed finds out when it comes back.
+// One that was away when it was removed finds out when it comes back.
+// See hashicorp/raft#524, hashicorp/consul#6113.
 func TestReplicaRemovedInItsAbsenceStops(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e := newEnsemble(t)
@@ -236,8 +241,9 @@ func TestReplicaRemovedInItsAbsenceStops(t *testing.T) {
 	})
 }
 
-// B-09: after a change of members an idle cluster refuses a snapshot, where the
+// After a change of members an idle cluster refuses a snapshot, where the
 // state machine takes entries one by one.
+// See hashicorp/consul#3501.
 func TestSnapshotRightAfterAJoin(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e := newEnsemble(t)
@@ -257,7 +263,7 @@ func TestSnapshotRightAfterAJoin(t *testing.T) {
 	})
 }
 
-// B-10: VerifyLeader counts the answers of replicas without a vote.
+// VerifyLeader counts the answers of replicas without a vote.
 func TestReadIsNotConfirmedByNonVoters(t *testing.T) {
 	for name, without := range map[string]bool{"as it is": false, "with VerifyLeader": true} {
 		t.Run(name, func(t *testing.T) {
@@ -291,7 +297,8 @@ func TestReadIsNotConfirmedByNonVoters(t *testing.T) {
 	}
 }
 
-// B-11: term and candidate of a vote are written one after the other.
+// Term and candidate of a vote are written one after the other.
+// See hashicorp/raft#661.
 func TestDeathBetweenTheTwoWritesOfAVote(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e := newEnsemble(t)
@@ -315,8 +322,9 @@ func TestDeathBetweenTheTwoWritesOfAVote(t *testing.T) {
 	})
 }
 
-// B-12: a former leader whose log goes on where the others' snapshot begins is sent
+// A former leader whose log goes on where the others' snapshot begins is sent
 // that snapshot for ever, unless enough of the log is kept.
+// See hashicorp/raft#697.
 func TestFormerLeaderWithALongTailCatchesUp(t *testing.T) {
 	t.Parallel()
 	if formerLeaderIsStuck(t, timeout, func(*cluster.Options) {}) {
@@ -356,7 +364,8 @@ func formerLeaderIsStuck(t *testing.T, timeout time.Duration, change func(*clust
 	return !reaches(e.replicas["a"], behind.Index, timeout)
 }
 
-// B-18: a data directory that was copied.
+// A data directory that was copied.
+// See rqlite/rqlite#2778, hashicorp/vault#10620.
 func TestCopiedDataDirectoryIsRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e := newEnsemble(t)
@@ -381,8 +390,9 @@ func TestCopiedDataDirectoryIsRefused(t *testing.T) {
 	})
 }
 
-// B-18: one whom only a replica that has just started knows asks through it, and would
+// One whom only a replica that has just started knows asks through it, and would
 // take the place of the replica that was copied.
+// See rqlite/rqlite#2778, hashicorp/vault#10620.
 func TestCopiedDataDirectoryTakesNobodysPlace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e := newEnsemble(t)
@@ -412,7 +422,8 @@ func TestCopiedDataDirectoryTakesNobodysPlace(t *testing.T) {
 	})
 }
 
-// B-18: a replica whose place was taken, by a copy that is gone again, gets it back.
+// A replica whose place was taken, by a copy that is gone again, gets it back.
+// See rqlite/rqlite#2778, hashicorp/vault#10620.
 func TestReplicaTakesItsPlaceBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e := newEnsemble(t)
@@ -429,7 +440,8 @@ func TestReplicaTakesItsPlaceBack(t *testing.T) {
 	})
 }
 
-// B-19: cleanup must not eat the quorum.
+// Cleanup must not eat the quorum.
+// See hashicorp/consul#5922, hashicorp/vault#18004.
 func TestRemovalKeepsAQuorum(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e := newEnsemble(t)
@@ -449,7 +461,8 @@ func TestRemovalKeepsAQuorum(t *testing.T) {
 	})
 }
 
-// B-20: a joiner that cannot be reached must not count.
+// A joiner that cannot be reached must not count.
+// See openziti/ziti#3841.
 func TestUnreachableJoinerIsNotTakenIn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e := newEnsemble(t)
@@ -470,7 +483,7 @@ func TestUnreachableJoinerIsNotTakenIn(t *testing.T) {
 	})
 }
 
-// B-61: the leadership is not handed to a dead follower.
+// The leadership is not handed to a dead follower.
 func TestTransferGoesToALivingFollower(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e := newEnsemble(t)
@@ -488,7 +501,8 @@ func TestTransferGoesToALivingFollower(t *testing.T) {
 	})
 }
 
-// B-62: a replica that has only restored its snapshot is not ready.
+// A replica that has only restored its snapshot is not ready.
+// See rqlite/rqlite#2633.
 func TestReplicaThatHasNotCaughtUpIsNotReady(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e := newEnsemble(t)
@@ -575,7 +589,7 @@ func TestFullDiskMakesNoStormOfElections(t *testing.T) {
 	}
 }
 
-// B-106: the leader's address leads elsewhere: it calls the others, and they cannot call
+// The leader's address leads elsewhere: it calls the others, and they cannot call
 // it. Raft would go on for ever, without a change or a read on any other replica.
 func TestLeaderThatNobodyCanCallHandsOver(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

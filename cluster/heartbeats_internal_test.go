@@ -14,8 +14,9 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// B-02: a replica that was elected and is held up before it leads hears, beside its
+// A replica that was elected and is held up before it leads hears, beside its
 // main loop, the heartbeats of the next term's leader, and then leads that term too.
+// See hashicorp/raft#695.
 func TestOneLeaderInATerm(t *testing.T) {
 	t.Run("as it is", func(t *testing.T) {
 		for range 2 {

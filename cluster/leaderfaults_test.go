@@ -19,8 +19,9 @@ import (
 
 // Public faults around leaderships and their work.
 
-// B-06: work that does not end with its leadership holds up its replica's next
+// Work that does not end with its leadership holds up its replica's next
 // leadership, and nothing else.
+// See hashicorp/consul#3230, hashicorp/nomad#6977, hashicorp/vault#8547.
 func TestWorkThatDoesNotEndHoldsUpNobody(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e := newEnsemble(t)
@@ -63,7 +64,7 @@ func TestWorkThatDoesNotEndHoldsUpNobody(t *testing.T) {
 		if !reaches(e.replicas["a"], last.Index, timeout) {
 			t.Error("it does not follow")
 		}
-		// Elected once more it does not begin while the old work runs (B-54).
+		// Elected once more it does not begin while the old work runs.
 		elect()
 		if pass(time.Second); leads(e.replicas["a"]) || leaderships.Load() != 1 {
 			t.Error("two leaderships' work at once")
@@ -73,7 +74,8 @@ func TestWorkThatDoesNotEndHoldsUpNobody(t *testing.T) {
 	})
 }
 
-// B-07: after a transfer that failed the same one is not tried again in its term.
+// After a transfer that failed the same one is not tried again in its term.
+// See hashicorp/raft#696.
 func TestTransferIsTriedOnceInATerm(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e := newEnsemble(t)
@@ -105,9 +107,10 @@ func TestTransferIsTriedOnceInATerm(t *testing.T) {
 	})
 }
 
-// B-07: with two such transfers the library refuses every write once its replica
+// With two such transfers the library refuses every write once its replica
 // leads again; that replica stops. Goroutines of the library stay behind, so it is
 // done in a process of its own.
+// See hashicorp/raft#696.
 func TestLeaderStuckInATransferStops(t *testing.T) {
 	inProcess(t, func() bool {
 		synctest.Test(t, func(t *testing.T) {
@@ -148,8 +151,9 @@ func TestLeaderStuckInATransferStops(t *testing.T) {
 	})
 }
 
-// B-31: a leader whose clock is an hour off, or goes back, leads as well as any
+// A leader whose clock is an hour off, or goes back, leads as well as any
 // other, and the state's time never goes back.
+// See hashicorp/vault#11150, hashicorp/nomad#27675.
 func TestWrongClockOfALeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e := newEnsemble(t)
@@ -190,8 +194,9 @@ func TestWrongClockOfALeader(t *testing.T) {
 	})
 }
 
-// B-52: what a leader decided takes no effect once another one leads, even if it is
+// What a leader decided takes no effect once another one leads, even if it is
 // handed to the new leader.
+// See etcd-io/etcd#15247, apache/curator#1168.
 func TestFormerLeadersDecisionsTakeNoEffect(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e := newEnsemble(t)
@@ -239,8 +244,9 @@ func TestFormerLeadersDecisionsTakeNoEffect(t *testing.T) {
 	})
 }
 
-// B-53, B-54: with the leadership going round, each job is done once, the work of
+// With the leadership going round, each job is done once, the work of
 // one leadership at a time runs in the whole cluster, and followers hold none.
+// See hashicorp/nomad#4670, hashicorp/nomad#11727, hashicorp/consul#6852.
 func TestLeadershipGoesRound(t *testing.T) {
 	t.Parallel()
 	e := newEnsemble(t)
@@ -276,7 +282,8 @@ func TestLeadershipGoesRound(t *testing.T) {
 	}
 }
 
-// B-55: a leader sees in its own state what it was told has happened.
+// A leader sees in its own state what it was told has happened.
+// See kubernetes/enhancements KEP-5647.
 func TestLeaderReadsItsOwnWrites(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e := newEnsemble(t)

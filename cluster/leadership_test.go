@@ -14,8 +14,9 @@ import (
 	"github.com/slim-cp/slim-cp/fsm"
 )
 
-// B-54: an elected replica whose last leadership's work does not end would be a
+// An elected replica whose last leadership's work does not end would be a
 // leader that does nothing; it stops.
+// See hashicorp/consul#6852.
 func TestWorkThatNeverEndsStopsAnElectedReplica(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		logs := &faultyLogs{}

@@ -9,8 +9,9 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// B-06: the library stands still while nobody takes what its channel tells, in the
+// The library stands still while nobody takes what its channel tells, in the
 // looks of a good follower.
+// See hashicorp/consul#3230, hashicorp/nomad#6977, hashicorp/vault#8547.
 func TestUndrainedChannelStopsAFollower(t *testing.T) {
 	t.Parallel()
 	t.Run("as it is", func(t *testing.T) {

@@ -206,8 +206,9 @@ func (o *operator) call(ctx context.Context, input segments.Call, requestID stri
 
 func (o *operator) replica() *cluster.Replica { return o.chaos.seats[o.name].Load() }
 
-// B-13, B-29: whatever becomes of leaders, operators on all replicas are told what
+// Whatever becomes of leaders, operators on all replicas are told what
 // one copy of the state could have told them.
+// See etcd-io/etcd#20418, canonical/dqlite#258, Jepsen on Redis-Raft.
 func TestOperatorsSeeOneCopy(t *testing.T) {
 	t.Parallel()
 	c := newChaos(t)
@@ -333,8 +334,9 @@ func (k *keeper) lost(view *fsm.View) []string {
 	return lost
 }
 
-// B-28, B-29: no session, link or announcement that was acknowledged is lost, and
+// No session, link or announcement that was acknowledged is lost, and
 // the replicas end with one state.
+// See Jepsen on NATS 2.12.1, Jepsen on Redis-Raft.
 func TestNothingAcknowledgedIsLost(t *testing.T) {
 	t.Parallel()
 	c := newChaos(t)

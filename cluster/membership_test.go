@@ -120,7 +120,8 @@ func TestLoneReplicaBecomesTheFirstOfThree(t *testing.T) {
 	})
 }
 
-// B-17: everything moves, behind the same names.
+// Everything moves, behind the same names.
+// See hashicorp/consul#10653, rqlite/rqlite#695.
 func TestAllAddressesChange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e := newEnsemble(t)
@@ -400,7 +401,8 @@ func TestStrangersOnTheClusterPort(t *testing.T) {
 	propose(t, e.replicas["a"], register(1))
 }
 
-// B-05: the reply to a forwarded write is lost, and the caller sends it again.
+// The reply to a forwarded write is lost, and the caller sends it again.
+// See rqlite/rqlite#1624, hashicorp/consul#2893, hashicorp/raft#561.
 func TestLostReplyDoesNotRepeatAWrite(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e := newEnsemble(t)
@@ -426,7 +428,8 @@ func TestLostReplyDoesNotRepeatAWrite(t *testing.T) {
 	})
 }
 
-// B-15: no write of a member fails for good while another one is added.
+// No write of a member fails for good while another one is added.
+// See openziti/ziti#4160.
 func TestWritesGoOnWhileAMemberIsAdded(t *testing.T) {
 	t.Parallel()
 	// A machine that is too slow for its leader interrupts writes, too, but not each time.
@@ -473,7 +476,8 @@ func writeWhileAMemberIsAdded(t *testing.T) error {
 	return cmp.Or(<-failed, err)
 }
 
-// B-34: a member that swallows everything does not hold up the others.
+// A member that swallows everything does not hold up the others.
+// See hashicorp/consul#1674.
 func TestBlackHoleDoesNotHoldUpTheOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e := newEnsemble(t)

@@ -67,7 +67,7 @@ type guessedKeys struct{ peer.Keys }
 
 func (guessedKeys) Key(uint64) []byte { return make([]byte, fsm.MembershipKeyBytes) }
 
-// B-219: a replica that has just started has no leader and no state. The ids of the cluster
+// A replica that has just started has no leader and no state. The ids of the cluster
 // and of its members do not get anybody in, nor does a key from before a removal.
 func TestProofOfMembership(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -107,7 +107,7 @@ func TestProofOfMembership(t *testing.T) {
 	})
 }
 
-// B-220: whoever gets the address of a dead member cannot tell the others to stop, and gets
+// Whoever gets the address of a dead member cannot tell the others to stop, and gets
 // none of the log.
 func TestProofOfWhoAnswers(t *testing.T) {
 	t.Parallel()
@@ -130,7 +130,7 @@ func TestProofOfWhoAnswers(t *testing.T) {
 	}
 }
 
-// B-220: anybody may ask to join, but not under the id of a member. What answers at the new
+// Anybody may ask to join, but not under the id of a member. What answers at the new
 // address has the keys, as a forwarder to the member would seem to.
 func TestProofForANewAddress(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -151,7 +151,7 @@ func TestProofForANewAddress(t *testing.T) {
 	})
 }
 
-// B-221: the certificate of a removed replica does not join under a new id.
+// The certificate of a removed replica does not join under a new id.
 func TestRemovedNameNeedsPermission(t *testing.T) {
 	t.Parallel()
 	ca, e := authority.New(t), newEnsemble(t)

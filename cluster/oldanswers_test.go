@@ -13,8 +13,9 @@ import (
 	"github.com/slim-cp/slim-cp/cluster"
 )
 
-// B-13: an answer to a heartbeat confirms a read that began after it was sent: by a
+// An answer to a heartbeat confirms a read that began after it was sent: by a
 // process that stood still meanwhile, while another one was elected.
+// See etcd-io/etcd#20418, canonical/dqlite#258.
 func TestReadIsNotConfirmedByAnOldAnswer(t *testing.T) {
 	for name, without := range map[string]bool{"as it is": false, "with VerifyLeader": true} {
 		t.Run(name, func(t *testing.T) {
@@ -204,8 +205,9 @@ func (s *slowVotes) arm() {
 	s.armed = true
 }
 
-// B-13: a former leader is in the next term, and does not yet know that it leads no
+// A former leader is in the next term, and does not yet know that it leads no
 // more. The others are in that term too, and confirm nothing by it.
+// See etcd-io/etcd#20418, canonical/dqlite#258.
 func TestReadIsNotConfirmedInTheNextTerm(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e := newEnsemble(t)

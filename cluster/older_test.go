@@ -92,7 +92,7 @@ func (n *network) setOlder(names ...string) {
 	}
 }
 
-// B-114: the replicas are upgraded one after the other, and back: each serves and leads
+// The replicas are upgraded one after the other, and back: each serves and leads
 // beside those of the other version, also when two of them exchange their addresses.
 func TestReplicasOfAnOlderVersion(t *testing.T) {
 	t.Parallel()

@@ -118,11 +118,11 @@ type Options struct {
 }
 
 // failpoints are what keeps public faults of the library away; true switches one
-// off. docs/failures.md names the faults.
+// off.
 type failpoints struct {
-	mainLoopHeartbeats bool // B-02
-	singleFlight       bool // B-01
-	readConfirmation   bool // B-10, B-13
+	mainLoopHeartbeats bool // hashicorp/raft#695
+	singleFlight       bool // hashicorp/raft#612
+	readConfirmation   bool // VerifyLeader counts non-voters and old answers
 }
 
 var replicaName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$`)

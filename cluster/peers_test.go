@@ -397,6 +397,7 @@ func (c *corruptedLogs) StoreLogs(logs []*raft.Log) error {
 	return c.LogStore.StoreLogs(logs)
 }
 
+// This guards against the fault in etcd-io/etcd#13766, hashicorp/consul#8377.
 func TestDivergedReplicaIsTakenOutOfService(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e := newEnsemble(t)

@@ -59,7 +59,7 @@ func closes(t *testing.T, conn net.Conn, begin, piece []byte, pieces int) bool {
 	return !errors.Is(<-ended, os.ErrDeadlineExceeded)
 }
 
-// B-177: a member's request has as many entries, and as long ones, as its header says,
+// A member's request has as many entries, and as long ones, as its header says,
 // and each takes a hundred times as much memory as on the wire.
 func TestRaftRequestsAreBounded(t *testing.T) {
 	e := newEnsemble(t)
@@ -121,7 +121,7 @@ func TestStrangersRequestsAreShort(t *testing.T) {
 	}
 }
 
-// B-178: many long entries in one request are not sent, stored and answered in time, and
+// Many long entries in one request are not sent, stored and answered in time, and
 // are sent again for ever.
 func TestReplicaThatLacksLongEntriesCatchesUp(t *testing.T) {
 	t.Parallel()

@@ -96,7 +96,7 @@ func TestLoneReplicaElectsItselfQuickly(t *testing.T) {
 	})
 }
 
-// B-206: also a replica without a cluster may have been upgraded.
+// Also a replica without a cluster may have been upgraded.
 func TestALoneReplicaFinalizesItsUpgrade(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		replica := start(t, cluster.Options{Version: "1.2.3"})

@@ -51,7 +51,7 @@ func leads(replica *cluster.Replica) bool {
 	return leading
 }
 
-// B-100: a dead member's address leads to another member, which does not count twice:
+// A dead member's address leads to another member, which does not count twice:
 // cut off alone it elects nobody, keeps its term, and acknowledges nothing. The other
 // two go on as soon as they meet.
 func TestReusedAddressIsNoSecondVote(t *testing.T) {
@@ -86,7 +86,7 @@ func TestReusedAddressIsNoSecondVote(t *testing.T) {
 	e.waitVoters("a", "b", "c")
 }
 
-// B-100: five replicas, one of them dead, whose address leads to the leader. The
+// Five replicas, one of them dead, whose address leads to the leader. The
 // leader and one other are cut off: they acknowledge nothing.
 func TestReusedAddressMakesNoSecondMajority(t *testing.T) {
 	t.Parallel()
@@ -117,7 +117,7 @@ func TestReusedAddressMakesNoSecondMajority(t *testing.T) {
 	propose(t, e.replicas["d"], register(3))
 }
 
-// B-101: replicas that come back with each other's addresses are found by their ids,
+// Replicas that come back with each other's addresses are found by their ids,
 // and the members' addresses become right, while a leader lives and while none does.
 func TestReplicasExchangeTheirAddresses(t *testing.T) {
 	t.Parallel()
@@ -223,7 +223,7 @@ func (l nonMemberLayer) Dial(address raft.ServerAddress, timeout time.Duration) 
 	return conn, err
 }
 
-// B-102: whoever is no member, speaks for another one, or names a term that cannot be,
+// Whoever is no member, speaks for another one, or names a term that cannot be,
 // is not believed: the cluster goes on in its term.
 func TestStrangersRaftIsRefused(t *testing.T) {
 	t.Parallel()
@@ -272,7 +272,7 @@ func TestStrangersRaftIsRefused(t *testing.T) {
 	e.waitVoters("a", "b", "c")
 }
 
-// B-103: a replica was away while the leader was replaced. It votes for, and follows,
+// A replica was away while the leader was replaced. It votes for, and follows,
 // one that it has never heard of: else two of three could have no leader.
 func TestReplacedWhileAway(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -306,7 +306,7 @@ func TestReplacedWhileAway(t *testing.T) {
 	})
 }
 
-// B-104: the library remembers whom it voted for by address, so that another replica
+// The library remembers whom it voted for by address, so that another replica
 // at that address gets the same vote again. It sees ids in the place of addresses.
 func TestVoteIsRememberedByID(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -29,9 +29,10 @@ func fill(t *testing.T, replica *cluster.Replica, megabytes int) {
 	}
 }
 
-// B-21, B-22: a snapshot takes longer to arrive than a call may last, and more is
+// A snapshot takes longer to arrive than a call may last, and more is
 // written meanwhile than starts the next snapshot. It arrives once, the log goes on
 // behind it, and it holds nobody up.
+// See hashicorp/consul#9609, rqlite/rqlite#2687.
 func TestSnapshotThatTakesLong(t *testing.T) {
 	t.Parallel()
 	const megabytes, bandwidth = 20, 8 << 20

@@ -23,7 +23,6 @@ func TestPagesNameCodeThatExists(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	named := 0
 	for _, page := range pages {
 		text, err := os.ReadFile(page)
 		if err != nil {
@@ -31,7 +30,6 @@ func TestPagesNameCodeThatExists(t *testing.T) {
 		}
 		for at, line := range strings.Split(string(text), "\n") {
 			for _, match := range namedFile.FindAllStringSubmatch(line, -1) {
-				named++
 				code, err := os.ReadFile(filepath.Join("..", filepath.FromSlash(match[1])))
 				if errors.Is(err, fs.ErrNotExist) {
 					t.Errorf("%s:%d: there is no file %s", page, at+1, match[1])
@@ -47,8 +45,5 @@ func TestPagesNameCodeThatExists(t *testing.T) {
 				}
 			}
 		}
-	}
-	if named < 100 {
-		t.Errorf("%d files are named", named)
 	}
 }

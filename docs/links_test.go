@@ -1,3 +1,4 @@
+// Package docs_test checks what the documentation says of the code.
 package docs_test
 
 import (

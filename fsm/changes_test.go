@@ -110,6 +110,7 @@ func checkTold(named told, before, after *View) error {
 // index as its revision, so that what the node confirmed earlier does not count
 // for it; and a route comes or goes only with a change of its name, its link or
 // the trees.
+// This guards against the fault in cilium/cilium#37701.
 func TestNoChangeGoesUnnoticed(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		f := newFleet(t)

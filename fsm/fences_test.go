@@ -16,6 +16,7 @@ func initCommand(clusterID string) *slimcppb.Command {
 	return &slimcppb.Command{Payload: &slimcppb.Command_InitCluster{InitCluster: &slimcppb.InitCluster{ClusterId: clusterID}}}
 }
 
+// This guards against the fault in projectcontour/contour#6250.
 func TestACommandOfAnotherGenerationIsRefused(t *testing.T) {
 	h := meshed(t)
 	for _, generation := range []uint64{2, 7} {

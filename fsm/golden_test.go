@@ -35,6 +35,7 @@ func goldenPath(what string, schema int) string {
 
 // TestGoldenFiles replays the log of each schema version and compares the
 // snapshot, byte for byte.
+// This guards against the fault in hashicorp/raft#473, hashicorp/nomad#17047.
 func TestGoldenFiles(t *testing.T) {
 	if *update {
 		writeGoldenFiles(t)

@@ -413,6 +413,7 @@ func TestEveryFieldIsInTheSnapshot(t *testing.T) {
 
 // TestTheHashFollowsTheLog: replicas that applied the same log have the same hash,
 // whether they replayed it or began with a snapshot, and another one at each entry.
+// This guards against the fault in hashicorp/nomad#13725, rqlite/rqlite#536.
 func TestTheHashFollowsTheLog(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		f := newFleet(t)

@@ -45,7 +45,7 @@ func recordsOf(info SnapshotInfo) map[string]int {
 	return counts
 }
 
-// B-205: a version before gave a restored state the file's index and term, beside the
+// A version before gave a restored state the file's index and term, beside the
 // results of requests and the leadership of the present, which are later.
 func TestAStateThatAnOlderVersionRestoredIsRead(t *testing.T) {
 	for schema, want := range map[uint32]error{1: nil, 2: ErrSnapshot} {

@@ -20,7 +20,7 @@ import (
 	"github.com/slim-cp/slim-cp/test/scrape"
 )
 
-// B-223: calls that need no login do not count against those of operators.
+// Calls that need no login do not count against those of operators.
 func TestLimitsOfCalls(t *testing.T) {
 	for limit, limits := range map[string]Limits{limitCalls: {Calls: 1}, limitHostCalls: {CallsPerHost: 1}} {
 		t.Run(limit, func(t *testing.T) {

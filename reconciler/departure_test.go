@@ -130,6 +130,7 @@ func TestEveryAbsenceHasAGraceOfItsOwn(t *testing.T) {
 	})
 }
 
+// This guards against the fault in etcd-io/etcd#14087.
 func TestNobodyDepartsRightAfterALeaderChange(t *testing.T) {
 	world.Run(t, noSweep(world.Options{}), func(t *testing.T, w *world.World) {
 		a := w.Join("a", "n")

@@ -9,7 +9,6 @@ import (
 	"github.com/slim-cp/slim-cp/fsm"
 )
 
-// B-224.
 func TestLimitOfDepartedNodes(t *testing.T) {
 	nodes, now := []*fsm.Node{{ID: "present", State: fsm.NodePresent}}, time.Now()
 	for age := range maxDeparted + 1 {

@@ -151,6 +151,7 @@ func (c *certified) shake() {
 }
 
 // Files that cannot be used, half written perhaps, replace no certificate that is good.
+// This guards against the fault in grpc/grpc#15735.
 func TestCertificateStaysUntilItsFilesAreGood(t *testing.T) {
 	c := newCertified(t)
 	if err := c.servers.resume(); err != nil {

@@ -95,6 +95,7 @@ func TestStreamsEndFailsCallsAtOnce(t *testing.T) {
 	})
 }
 
+// This guards against the fault in envoyproxy/envoy#15767.
 func TestCallTimesOutAndLateAnswerIsTold(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		n := r.join("a", "n")

@@ -32,7 +32,8 @@ func (b blackHole) Write(p []byte) (int, error) {
 	return b.Conn.Write(p)
 }
 
-// B-36: of a node whose machine is gone without a word the session ends within 40 s.
+// Of a node whose machine is gone without a word the session ends within 40 s.
+// See grpc/grpc-go#7542, istio/istio#38476.
 func TestHalfOpenStreamIsNoticed(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		var cut atomic.Bool
@@ -73,8 +74,9 @@ func frame(kind, flags byte, content string) []byte {
 	return append(append(header, flags, 0, 0, 0, 0), content...)
 }
 
-// B-37: pings every second are answered, for as long as they come, and not taken for
+// Pings every second are answered, for as long as they come, and not taken for
 // an attack. No gRPC client of Go pings so often.
+// See grpc/grpc-go#2202.
 func TestPingsOfNodesAreWelcome(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		conn, err := r.dial(t.Context(), "")

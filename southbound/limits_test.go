@@ -129,7 +129,7 @@ func TestLimitOfRegistrationsSlowsOneHost(t *testing.T) {
 	})
 }
 
-// B-223: streams that never register hold up only their own host.
+// Streams that never register hold up only their own host.
 func TestLimitOfSilentStreamsOfAHost(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		api := controllerpb.NewControllerServiceClient(r.from(1).open(true).conn)

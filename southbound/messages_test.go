@@ -523,6 +523,7 @@ func TestMessageThatIsBeingTakenCounts(t *testing.T) {
 	})
 }
 
+// This guards against the fault in etcd-io/etcd#16839, etcd-io/etcd#18109.
 func TestSlowReaderDelaysNobody(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		slow := r.open(false)

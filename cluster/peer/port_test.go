@@ -16,7 +16,8 @@ import (
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// B-65: whoever reaches the port, and has no certificate, keeps nobody else out.
+// Whoever reaches the port, and has no certificate, keeps nobody else out.
+// See CVE-2010-5107.
 func TestStrangersKeepNoMemberOut(t *testing.T) {
 	secure := newSecurity(t)
 	for _, c := range []struct {

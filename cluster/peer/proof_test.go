@@ -35,7 +35,8 @@ func openWithKey(t *testing.T, key oneKey) (*Port, string) {
 	return port, listener.Addr().String()
 }
 
-// B-65: a caller that does not meet the challenge makes room for the next one.
+// A caller that does not meet the challenge makes room for the next one.
+// See CVE-2010-5107.
 func TestStalledProofKeepsNobodyOut(t *testing.T) {
 	port, address := openWithKey(t, "key")
 	for i := range 2 {

@@ -10,7 +10,8 @@ import (
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 )
 
-// B-24: a log file keeps the size of the longest log that it ever held.
+// A log file keeps the size of the longest log that it ever held.
+// See hashicorp/consul#5181, hashicorp/consul#21875.
 func TestLogFileIsCompacted(t *testing.T) {
 	path := filepath.Join(t.TempDir(), FileName)
 	open := func() *raftboltdb.BoltStore {

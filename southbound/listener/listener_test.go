@@ -91,6 +91,7 @@ func must(t *testing.T, err error) {
 	}
 }
 
+// This guards against the fault in istio/istio#50058.
 func TestListenerStartsPaused(t *testing.T) {
 	listeners(t, func(t *testing.T, l *listener.Listener) {
 		if _, err := dial(t, l); err == nil {

@@ -30,7 +30,7 @@ func encrypted(secret, letters string) string {
 	return yaml
 }
 
-// B-222: secrets from the file, from the API and from "topology apply" are nowhere in
+// Secrets from the file, from the API and from "topology apply" are nowhere in
 // plaintext, and nodes register throughout a rotation of the key.
 func TestEncryptionOfSecrets(t *testing.T) {
 	t.Parallel()

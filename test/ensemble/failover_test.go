@@ -287,6 +287,7 @@ func TestLoneSurvivor(t *testing.T) {
 
 // After a restore every stream is registered again, and none is closed (protocol
 // X3, S5).
+// This guards against the fault in openziti/ziti#3021, hashicorp/nomad#8217.
 func TestRestoreKeepsStreams(t *testing.T) {
 	with := defaults()
 	with.timings = steady                       // a leader that is lost meanwhile ends

@@ -71,6 +71,7 @@ func TestIsolatedReplicaKeepsItsStreams(t *testing.T) {
 
 // A replica that cannot follow the leader, but reaches a member that does, lets its
 // nodes go: the leader cannot reach them (protocol D4).
+// This guards against the fault in cilium/cilium#30797, istio/istio#31277.
 func TestReplicaWithoutLeaderLetsItsNodesGo(t *testing.T) {
 	e := formSteady(t)
 	leader, followers := e.leader(), e.followers()

@@ -12,7 +12,8 @@
 //	FILE:LINE: KEY: what stands there: accepted: what may stand there
 //
 // A key that nobody knows is only a warning, as it may belong to another
-// version, except under `tracing`, where upstream refuses it too. Keys of the
+// version. It is an error where ignoring it could remove links or protection
+// (docs/config.md), and under `tracing`, where upstream refuses it too. Keys of the
 // control plane before 1.5, which was written in Go, are an error that names
 // today's key. What a file asks for and this version does not serve is no error
 // here: Config.Unserved lists it, and the server refuses to start.

@@ -51,9 +51,9 @@ func of(rank map[string]int, name string) (int, bool) {
 	return 0, false
 }
 
-// Imports point downwards in the tables that say so.
+// Imports point downwards in the table that says so.
 func TestImportsPointDownwards(t *testing.T) {
-	for page, head := range map[string]string{"../README.md": "| Folder |", "architecture.md": "| Package |"} {
+	for page, head := range map[string]string{"architecture.md": "| Package |"} {
 		rank := ranks(t, page, head)
 		err := filepath.WalkDir("..", func(file string, entry fs.DirEntry, err error) error {
 			switch {

@@ -77,9 +77,9 @@ func TestLinksLeadSomewhere(t *testing.T) {
 	}
 }
 
-// Every page is in the list of pages.
+// Every page is in the README's table of pages.
 func TestEveryPageIsListed(t *testing.T) {
-	index, err := os.ReadFile("README.md")
+	index, err := os.ReadFile("../README.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -88,8 +88,8 @@ func TestEveryPageIsListed(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, page := range pages {
-		if page != "README.md" && !strings.Contains(string(index), "]("+page+")") {
-			t.Errorf("docs/README.md does not list %s", page)
+		if !strings.Contains(string(index), "](docs/"+page+")") {
+			t.Errorf("README.md does not list %s", page)
 		}
 	}
 }

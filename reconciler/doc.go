@@ -16,5 +16,5 @@
 // and dropped when it ends. Every proposal carries the term of the leadership,
 // so that one decided under an old leadership changes nothing (protocol C14).
 //
-// docs/reconciler.md explains the driver.
+// Section C of docs/protocol.md has the driver's rules.
 package reconciler

@@ -8,4 +8,7 @@
 // read, never an empty result later. What remains are the bounds: every step and byte
 // is counted, and the caller can stop a rendering. Nothing in a template can read a
 // file, draw a random number, call a function or go on forever.
+//
+// The existing engines for Go do not check expressions: gonja renders a mistake in a
+// condition as nothing, which here would remove the topology.
 package segmenttemplate

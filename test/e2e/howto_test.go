@@ -26,13 +26,13 @@ func TestHowTos(t *testing.T) {
 		}
 	}
 	s.follow("troubleshooting.md", nil)
-	s.follow("debug.md", nil)
+	s.follow("monitor.md", nil)
 
 	// test/upgrade has two versions; here only the steps count.
 	links := s.linkIDs()
 	s.shell(workstation, fmt.Sprintf("ln -s %q slim-cp.new", binaries.Path("slim-cp")))
 	s.follow("upgrade.md", nil)
-	for _, watcher := range s.watchers { // of debug.md; the restarts gave them something to show
+	for _, watcher := range s.watchers { // of monitor.md; the restarts gave them something to show
 		watcher.WaitFor(t, "a line about the node", commandTime, func(line process.Line) bool {
 			return line.Stream == process.Stdout && strings.Contains(line.Text, "group-1/node-1")
 		})
@@ -40,24 +40,24 @@ func TestHowTos(t *testing.T) {
 		watcher.Wait(t, commandTime)
 	}
 	eventually(t, "a scheduled snapshot", func() bool { return s.shell("cp-1", "find /var/lib/slim-cp -name '*.snapshot'") != "" })
-	s.follow("backup.md", nil)
-	s.wantServed(f, links)
-
-	s.follow("restore.md", map[string]func(){"Rebuild a lost cluster": func() {
-		s.wantServed(f, links)
-		s.kill(siteMachines...)
-		for _, name := range siteMachines {
-			s.shell(name, "rm -r /var/lib/slim-cp")
-			s.service(name, "start")
-		}
-	}})
-	s.wantServed(f, links)
-
-	s.kill("cp-2", "cp-3")
-	eventually(t, "the quorum is lost", func() bool {
-		return strings.Contains(s.shell(workstation, "slim-cp cluster status"), "quorum lost")
+	s.follow("backup.md", map[string]func(){
+		"Restore into a running cluster": func() { s.wantServed(f, links) },
+		"Rebuild a lost cluster": func() {
+			s.wantServed(f, links)
+			s.kill(siteMachines...)
+			for _, name := range siteMachines {
+				s.shell(name, "rm -r /var/lib/slim-cp")
+				s.service(name, "start")
+			}
+		},
+		"Confirm the loss": func() {
+			s.wantServed(f, links)
+			s.kill("cp-2", "cp-3")
+			eventually(t, "the quorum is lost", func() bool {
+				return strings.Contains(s.shell(workstation, "slim-cp cluster status"), "quorum lost")
+			})
+		},
 	})
-	s.follow("recover.md", nil)
 	s.wantServed(f, links)
 
 	s.kill("cp-3")

@@ -209,7 +209,7 @@ type Event struct {
 	Kind  EventKind              `protobuf:"varint,1,opt,name=kind,proto3,enum=slimcp.v1.EventKind" json:"kind,omitempty"`
 	// The id of a node, link or replica; a name as a/b/c/ID; "leader" or "configuration".
 	Id string `protobuf:"bytes,2,opt,name=id,proto3" json:"id,omitempty"`
-	// A code such as CONNECTED, FAILED or REMOVED: docs/watch.md lists them.
+	// A code such as CONNECTED, FAILED or REMOVED: docs/api.md lists them.
 	State string `protobuf:"bytes,3,opt,name=state,proto3" json:"state,omitempty"`
 	// For people.
 	Detail string `protobuf:"bytes,4,opt,name=detail,proto3" json:"detail,omitempty"`

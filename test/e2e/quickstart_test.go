@@ -14,8 +14,7 @@ import (
 	"github.com/slim-cp/slim-cp/test/process"
 )
 
-// quickStart is the section of the README about three replicas on one machine, with
-// free ports in the place of its own.
+// quickStart is docs/quickstart.md, with free ports in the place of its own.
 type quickStart struct {
 	text   string
 	ports  *strings.Replacer
@@ -25,13 +24,9 @@ type quickStart struct {
 
 func readQuickStart(t *testing.T) *quickStart {
 	t.Helper()
-	text, err := os.ReadFile(filepath.Join("..", "..", "README.md"))
+	text, err := os.ReadFile(filepath.Join("..", "..", "docs", "quickstart.md"))
 	if err != nil {
 		t.Fatal(err)
-	}
-	section := regexp.MustCompile(`(?ms)^## Three replicas.*?^## `).FindString(string(text))
-	if section == "" {
-		t.Fatal("the README has no section about three replicas")
 	}
 	var pairs []string
 	for machine := 1; machine <= 3; machine++ {
@@ -39,7 +34,7 @@ func readQuickStart(t *testing.T) *quickStart {
 			pairs = append(pairs, fmt.Sprintf("127.0.0.1:1%d0%d", machine, port), process.Loopback(process.FreePort(t)))
 		}
 	}
-	q := &quickStart{text: section, ports: strings.NewReplacer(pairs...), folder: t.TempDir()}
+	q := &quickStart{text: string(text), ports: strings.NewReplacer(pairs...), folder: t.TempDir()}
 	if err := os.Symlink(filepath.Dir(binaries.Path("slim-cp")), filepath.Join(q.folder, "bin")); err != nil {
 		t.Fatal(err)
 	}
@@ -55,7 +50,7 @@ func (q *quickStart) lines(t *testing.T, start string) (found []string) {
 		}
 	}
 	if len(found) == 0 {
-		t.Fatalf("the README has no command %q", start)
+		t.Fatalf("the quick start has no command %q", start)
 	}
 	return found
 }
@@ -84,7 +79,7 @@ func TestQuickStart(t *testing.T) {
 	q := readQuickStart(t)
 	file := regexp.MustCompile("(?ms)^```yaml\n(.*?)^```$").FindStringSubmatch(q.text)
 	if file == nil {
-		t.Fatal("the README has no configuration")
+		t.Fatal("the quick start has no configuration")
 	}
 	first := filepath.Join(q.folder, "cp-1.yaml")
 	if err := os.WriteFile(first, []byte(file[1]), 0o600); err != nil {

@@ -6,8 +6,11 @@ SHELL := bash
 .DEFAULT_GOAL := build
 
 golangci_version := v2.15.0
-# Built once for a machine, not for each checkout.
-golangci := $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/slim-cp/golangci-lint/$(golangci_version)/golangci-lint
+apidiff_version := v0.0.0-20261211212107-2c960c75c82f
+# Tools are built once for a machine, not for each checkout.
+tools := $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/slim-cp
+golangci := $(tools)/golangci-lint/$(golangci_version)/golangci-lint
+apidiff := $(tools)/apidiff/$(apidiff_version)/apidiff
 node_modules := test/interop/node_modules
 venv := test/interop/venv
 
@@ -49,6 +52,16 @@ test: ## all tests but those of running binaries
 	first=$$!; go test -vet=off -timeout 30m -p 1 $(race) $(filter-out $(bubbles),$(packages)) & \
 	second=$$!; status=0; go test -vet=off -timeout 30m -p 2 -cpu 1 -parallel 2 $(race) $(filter $(bubbles),$(packages)) || status=$$?; \
 	wait $$first || status=$$?; wait $$second && exit $$status
+
+.PHONY: compat apidiff
+compat: $(apidiff) ## what docs/api.md promises: nothing of 0.1.0 is gone, and stored data opens
+	APIDIFF=$(apidiff) go test -count=1 -vet=off -parallel 4 -tags compat -run '^TestCompat' ./test/compat ./config ./cmd/slim-cp ./cmd/slimctl ./cmd/slim-node
+
+apidiff: $(apidiff)
+	@echo $<
+
+$(apidiff):
+	GOBIN=$(@D) go install golang.org/x/exp/cmd/apidiff@$(apidiff_version)
 
 e2e: ## the built binaries as processes, beside those of the version before, too
 	go test -count=1 -timeout 20m -p 1 -parallel 4 -tags e2e ./test/e2e ./test/attack ./test/upgrade

@@ -18,15 +18,22 @@ import (
 const (
 	// buildTimeout covers a build with a cold cache on a slow machine.
 	buildTimeout = 10 * time.Minute
-	// presentSchema is the newest that this version knows.
-	presentSchema = 4
-	root          = "../.."
+	root         = "../.."
 )
 
 // release is a build of slim-cp.
 type release struct {
 	version  string
 	binaries process.Binaries
+}
+
+// schema returns the newest schema that the release knows: a new cluster starts with it.
+func (r release) schema(t *testing.T) int {
+	t.Helper()
+	replica := process.FormCluster(t, r.binaries, 1, "sessions: {shutdown_delay: 0s}\n")[0]
+	defer replica.Stop(t)
+	replica.WaitStdout(t, process.StartedLine, process.ReplicaStop)
+	return int(replica.Status(t).GetSchema())
 }
 
 func buildPresent(t *testing.T) release { return newRelease(t, "present").build(t, root) }

@@ -36,8 +36,11 @@ func TestUpgradeFromTheVersionBefore(t *testing.T) {
 		u.roll(t, present, 0, 1, 2)
 		u.roll(t, before, 2, 0, 1)
 		u.roll(t, present, 1, 2, 0)
-		u.finalize(t, presentSchema)
-		u.refuseDowngrade(t, before)
+		schema := present.schema(t)
+		u.finalize(t, schema)
+		if schema > before.schema(t) {
+			u.refuseDowngrade(t, before)
+		}
 	})
 }
 
@@ -46,6 +49,7 @@ func TestUpgradeFromTheVersionBefore(t *testing.T) {
 func TestUpgradeToAHigherSchema(t *testing.T) {
 	present, next := buildPresent(t), buildNext(t)
 	t.Parallel()
+	presentSchema := present.schema(t)
 	u := newUpgrade(t, present, present)
 	u.roll(t, next, 0)
 	u.finalize(t, presentSchema) // the newer one leads, and must not leave the others behind
@@ -68,9 +72,12 @@ func upgradeLoneReplica(t *testing.T, before, present release) {
 			t.Errorf("want %d segments in\n%s", i+1, list)
 		}
 	}
-	wantActive(t, r.MustOperate(t, "cluster", "finalize-upgrade"), presentSchema)
+	schema := present.schema(t)
+	wantActive(t, r.MustOperate(t, "cluster", "finalize-upgrade"), schema)
 	r.Stop(t)
-	wantTooOld(t, r, before)
+	if schema > before.schema(t) {
+		wantTooOld(t, r, before)
+	}
 	r.Use(present.binaries)
 	r.Start(t)
 	r.Stop(t)

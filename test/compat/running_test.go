@@ -1,0 +1,251 @@
+//go:build compat
+
+package compat_test
+
+import (
+	"encoding/json"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/prometheus/common/expfmt"
+	"github.com/prometheus/common/model"
+
+	"github.com/slim-cp/slim-cp/dataplane"
+	"github.com/slim-cp/slim-cp/metrics"
+	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
+	"github.com/slim-cp/slim-cp/test/authority"
+	"github.com/slim-cp/slim-cp/test/compat"
+	"github.com/slim-cp/slim-cp/test/observer"
+	"github.com/slim-cp/slim-cp/test/process"
+	"github.com/slim-cp/slim-cp/test/scrape"
+)
+
+const (
+	commandTime = time.Minute
+	quickStop   = "sessions: {shutdown_delay: 0s}\n"
+	withSecrets = "topology: {registration_auth: {type: shared_secret}}\n"
+)
+
+var build = sync.OnceValues(process.Build)
+
+func present(t *testing.T) process.Binaries {
+	t.Helper()
+	binaries, err := build()
+	must(t, err)
+	return binaries
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// startFleet gives a replica three groups in a row, and returns when they are linked.
+func startFleet(t *testing.T, r *process.Replica) {
+	t.Helper()
+	r.MustOperate(t, "link", "add", "group-1", "group-2")
+	r.MustOperate(t, "link", "add", "group-2", "group-3")
+	fleet, err := dataplane.NewFleet(dataplane.FleetOptions{
+		Groups: 3, NodesPerGroup: 2, Names: 2,
+		Node: dataplane.NodeOptions{Servers: []dataplane.Server{{r.Southbound}}},
+	})
+	must(t, err)
+	t.Cleanup(fleet.Close)
+	must(t, fleet.Start())
+	waitDelivery(t, r, fleet)
+}
+
+func TestCompatMetrics(t *testing.T) {
+	t.Parallel()
+	issuer := authority.New(t)
+	r := process.Form(t, present(t), process.Member{
+		Name: "cp-1", YAML: quickStop,
+		Section: fmt.Sprintf("tls: {source: %s, client_ca: {type: file, path: %q}}", issuer.Issue(t, "cp-1"), issuer.CA()),
+	})[0]
+	r.WaitStdout(t, process.StartedLine, commandTime)
+	scraped, _ := scrape.Get(t, r.Admin)
+	parser := expfmt.NewTextParser(model.LegacyValidation)
+	families, err := parser.TextToMetricFamilies(strings.NewReader(scraped.Text))
+	must(t, err)
+	surface := compat.Surface{}
+	for name, family := range families {
+		if strings.HasPrefix(name, metrics.Namespace+"_") {
+			surface.Add(name, "type="+strings.ToLower(family.GetType().String()))
+			for _, label := range family.GetMetric()[0].GetLabel() {
+				surface.Add(name, "label="+label.GetName())
+			}
+		}
+	}
+	// A scrape has some metrics of Raft only while there is a peer to send to.
+	for _, metric := range metrics.RaftMetrics {
+		surface.Add(metric.Exported(), "type="+metric.Type)
+	}
+	surface.Keeps(t, "metrics")
+}
+
+// shell runs commands with "--output json" in one folder, and notes their exit codes and the
+// shapes of what they print.
+type shell struct {
+	binaries process.Binaries
+	dir      string
+	surface  compat.Surface
+}
+
+// spec replaces each $ in a command line by the next value, which differs from run to run.
+func (s shell) spec(r *process.Replica, line string, values ...string) process.Spec {
+	for _, value := range values {
+		line = strings.Replace(line, "$", value, 1)
+	}
+	words := strings.Fields(line + " --output json")
+	return process.Spec{Name: line, Path: s.binaries.Path(words[0]), Args: words[1:], Dir: s.dir, LogLines: 1, Env: []string{
+		"HOME=" + s.dir, "XDG_CONFIG_HOME=" + s.dir, "SLIM_CP_SERVER=" + r.Northbound, "SLIMCTL_COMMON_OPTS_SERVER=" + r.Northbound,
+	}}
+}
+
+func (s shell) run(t *testing.T, r *process.Replica, line string, values ...string) {
+	t.Helper()
+	code, stdout, _ := process.Run(t, s.spec(r, line, values...), commandTime)
+	s.surface.Add(line, fmt.Sprint("exit=", code))
+	s.note(line, stdout)
+}
+
+// follow notes the first document of a command that does not end, after a change.
+func (s shell) follow(t *testing.T, r *process.Replica, line string) {
+	t.Helper()
+	p := process.Start(t, s.spec(r, line))
+	api := observer.Dial(t, r.Northbound).API()
+	eventually(t, line, func() bool {
+		_, err := api.AddSegment(t.Context(), &controlplanepb.AddSegmentRequest{Name: "followed"})
+		must(t, err)
+		_, err = api.RemoveSegment(t.Context(), &controlplanepb.RemoveSegmentRequest{Name: "followed"})
+		must(t, err)
+		return strings.Contains(p.Text(process.Stdout), "\n}")
+	})
+	p.Kill(t)
+	s.note(line, p.Text(process.Stdout))
+}
+
+// note adds nothing for an output that is not JSON, so all that was promised is reported.
+func (s shell) note(line, output string) {
+	var document any
+	if json.NewDecoder(strings.NewReader(output)).Decode(&document) == nil {
+		s.surface.Add(line, shape("", document)...)
+	}
+}
+
+var enumValue = regexp.MustCompile(`^[A-Z_]+$`)
+
+// shape returns "PATH=TYPE" for each leaf of a document. Scripts compare enum values, so
+// these stand in place of their type.
+func shape(path string, document any) (leaves []string) {
+	switch value := document.(type) {
+	case map[string]any:
+		for key, item := range value {
+			leaves = append(leaves, shape(path+"."+key, item)...)
+		}
+		return leaves
+	case []any:
+		for _, item := range value {
+			leaves = append(leaves, shape(path+"[]", item)...)
+		}
+		return append(leaves, path+"=list")
+	case float64:
+		return []string{path + "=number"}
+	case string:
+		if enumValue.MatchString(value) {
+			return []string{path + "=" + value}
+		}
+	}
+	return []string{fmt.Sprintf("%s=%T", path, document)}
+}
+
+func TestCompatJSON(t *testing.T) {
+	t.Parallel()
+	s := shell{binaries: present(t), dir: t.TempDir(), surface: compat.Surface{}}
+	// A test that fails shows the output of all its processes, which would bury the breaks.
+	if t.Run("commands", s.runAll) {
+		s.surface.Keeps(t, "json")
+	}
+}
+
+func (s shell) runAll(t *testing.T) {
+	first := process.StartMember(t, s.binaries, process.Member{Name: "cp-1", YAML: quickStop})
+	second := process.StartMember(t, s.binaries, process.Member{Name: "cp-2", YAML: quickStop})
+	third := process.StartMember(t, s.binaries, process.Member{Name: "cp-3", YAML: quickStop})
+	run := func(lines ...string) {
+		for _, line := range lines {
+			s.run(t, first, line)
+		}
+	}
+	must(t, os.WriteFile(filepath.Join(s.dir, "secrets.yaml"), []byte(quickStop+withSecrets), 0o600))
+	must(t, os.WriteFile(filepath.Join(s.dir, "wrong.yaml"), []byte("reconciler: {workers: many}\n"), 0o600))
+
+	run("slim-cp cluster init")
+	s.run(t, second, "slim-cp cluster join $", first.Cluster)
+	third.MustOperate(t, "cluster", "join", first.Cluster)
+	startFleet(t, first)
+	for _, program := range []string{"slim-cp ", "slimctl controller "} {
+		for _, line := range []string{
+			"node list", "link list", "route list", "segment list", "group list",
+			"segment add s", "link add a b -s s", "link remove a b -s s", "segment remove s",
+		} {
+			run(program + line)
+		}
+		// Either node of a group may hold its links.
+		for _, node := range []string{"group-2/node-1", "group-2/node-2"} {
+			s.run(t, first, program+"route list -n $", node)
+			s.run(t, first, program+"connection list -n $", node)
+		}
+	}
+	s.follow(t, first, "slim-cp monitor --no-logs")
+	s.follow(t, first, "slim-cp monitor --no-events")
+	s.follow(t, first, "slim-cp segment list --watch")
+	run("slim-cp status --wait", "slim-cp cluster status --wait", "slim-cp audit list", "slim-cp log-level",
+		"slim-cp explain link group-1 group-2", "slim-cp explain link group-1 group-3", "slim-cp explain route org/group-3/app-1 group-1",
+		"slim-cp debug bundle", "slim-cp snapshot save saved", "slim-cp snapshot inspect saved",
+		"slim-cp topology apply -c secrets.yaml --dry-run", "slim-cp topology apply -c secrets.yaml",
+		"slim-cp group add g "+secretOf("g"), "slim-cp group remove g",
+		"slimctl controller group add g "+secretOf("g"), "slimctl controller group remove g",
+		"slimctl controller domain add g "+secretOf("g"), "slimctl controller domain list", "slimctl controller domain remove g",
+		"slim-cp snapshot restore saved", "slim-cp cluster finalize-upgrade", "slim-cp cluster demote cp-3", "slim-cp cluster promote cp-3",
+		"slim-cp cluster transfer-leader cp-2", "slim-cp cluster remove cp-3", "slim-cp cluster allow cp-3")
+	s.run(t, second, "slim-cp cluster leave")
+	first.Stop(t)
+	s.run(t, first, "slim-cp cluster recover -c $", first.Config())
+	run("slim-cp version", "slimctl version", "slim-cp config check wrong.yaml", "slim-cp config explain admin",
+		"slim-cp node list --timeout 1s", "slim-cp node list --no-such-flag")
+	s.run(t, first, "slim-cp context add c --server $", first.Northbound)
+	run("slim-cp context use c", "slim-cp context list", "slim-cp context remove c")
+	s.previewImport(t, first)
+}
+
+// previewImport puts a script in the place of slim-cp-import, which takes a minute to compile.
+func (s shell) previewImport(t *testing.T, r *process.Replica) {
+	t.Helper()
+	program, err := os.ReadFile(s.binaries.Path("slim-cp"))
+	must(t, err)
+	s.dir = t.TempDir()
+	s.binaries = process.Binaries(s.dir)
+	for name, content := range map[string]string{
+		"slim-cp":        string(program),
+		"slim-cp-import": "#!/bin/sh\necho '[\"segment\",\"default\"]'\necho '[\"link\",\"default\",\"a\",\"b\"]'\n",
+		"upstream.db":    "",
+		"upstream.yaml":  "database: {type: sqlite, path: upstream.db}\n",
+	} {
+		// A file that is open for writing while another test forks cannot be run.
+		syscall.ForkLock.RLock()
+		err := os.WriteFile(filepath.Join(s.dir, name), []byte(content), 0o700)
+		syscall.ForkLock.RUnlock()
+		must(t, err)
+	}
+	s.run(t, r, "slim-cp import --dry-run -c upstream.yaml")
+}

@@ -1,0 +1,248 @@
+//go:build compat
+
+package compat_test
+
+import (
+	"context"
+	"crypto/hmac"
+	"crypto/rand"
+	"crypto/sha256"
+	"encoding/base64"
+	"errors"
+	"flag"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/slim-cp/slim-cp/dataplane"
+	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
+	"github.com/slim-cp/slim-cp/test/observer"
+	"github.com/slim-cp/slim-cp/test/process"
+)
+
+var (
+	writer  = flag.String("store.binaries", "", "TestStore runs the slim-cp in this folder")
+	archive = flag.String("store.archive", "", "TestStore writes this file; secrets are encrypted if its name says so")
+)
+
+// An archive in testdata/stored has these files.
+const (
+	dataDir      = "data"
+	snapshotFile = "saved.snapshot"
+	fleetFile    = "fleet.yaml" // the configuration without listeners and cluster
+	factsFile    = "facts.txt"  // what the writer listed
+	contextsFile = "contexts.yaml"
+)
+
+// timeless keeps nodes from departing, so that an archive says the same in ten years.
+const timeless = "sessions: {failover_grace: 50y, departure_grace: 50y, replica_grace: 50y, detached_grace: 50y, node_retention: 50y, shutdown_delay: 0s}\n"
+
+// The secret of the first group is in Raft's snapshot, that of the second in the log behind it.
+var secretGroups = []string{"berlin", "paris"}
+
+func secretOf(group string) string { return "secret-of-" + group + "-0123456789abcdefghijklmnop" }
+
+func TestCompatStoredData(t *testing.T) {
+	t.Parallel()
+	archives, _ := filepath.Glob("testdata/stored/*.tar.gz")
+	if len(archives) < 5 {
+		t.Fatalf("want an archive of each of four formats and one with encrypted secrets, have %v", archives)
+	}
+	for _, archive := range archives {
+		t.Run(filepath.Base(archive), func(t *testing.T) {
+			dir := t.TempDir()
+			tar(t, "-xzf", archive, "-C", dir)
+			whole := func(t *testing.T, r *process.Replica) {
+				t.Helper()
+				want, got := strings.Split(read(t, dir, factsFile), "\n"), facts(t, r)
+				for _, fact := range slices.Concat(want, got) {
+					if was, is := slices.Contains(want, fact), slices.Contains(got, fact); was != is {
+						t.Errorf("BREAK in stored data: %s: stored: %t, listed: %t", fact, was, is)
+					}
+				}
+			}
+			t.Run("data directory", func(t *testing.T) {
+				r := process.StartMember(t, present(t), process.Member{Name: "cp-1", DataDir: filepath.Join(dir, dataDir), YAML: read(t, dir, fleetFile)})
+				whole(t, r)
+				r.MustOperate(t, "cluster", "finalize-upgrade")
+				r.Stop(t)
+				r.Start(t)
+				whole(t, r)
+				wantSecrets(t, r)
+			})
+			t.Run("snapshot", func(t *testing.T) {
+				r := process.StartMember(t, present(t), process.Member{Name: "cp-1", YAML: read(t, dir, fleetFile)})
+				r.MustOperate(t, "cluster", "init")
+				r.WaitStdout(t, process.StartedLine, commandTime)
+				r.MustOperate(t, "snapshot", "restore", "--force", filepath.Join(dir, snapshotFile))
+				whole(t, r)
+				wantSecrets(t, r)
+			})
+			if _, err := os.Stat(filepath.Join(dir, contextsFile)); err == nil {
+				t.Run("contexts", func(t *testing.T) { wantContexts(t, dir) })
+			}
+		})
+	}
+}
+
+// wantContexts has the file read and written again, after which it must have all its lines.
+func wantContexts(t *testing.T, dir string) {
+	t.Helper()
+	before := read(t, dir, contextsFile)
+	contextCommand(t, present(t), dir, "use prod")
+	after := read(t, dir, contextsFile)
+	for line := range strings.Lines(before) {
+		if !strings.Contains(after, line) {
+			t.Errorf("BREAK in stored data: the contexts file has lost %q", line)
+		}
+	}
+}
+
+func contextCommand(t *testing.T, binaries process.Binaries, dir, args string) {
+	t.Helper()
+	if code, _, stderr := process.Run(t, process.Spec{
+		Name: "slim-cp context", Path: binaries.Path("slim-cp"), Args: strings.Fields("context " + args),
+		Env: []string{"SLIM_CP_CONTEXTS_FILE=" + filepath.Join(dir, contextsFile)},
+	}, commandTime); code != 0 {
+		t.Fatalf("BREAK in stored data: slim-cp context %s: %s", args, stderr)
+	}
+}
+
+// wantSecrets registers a node with each secret, and so shows that it can be decrypted.
+func wantSecrets(t *testing.T, r *process.Replica) {
+	t.Helper()
+	for _, group := range secretGroups {
+		node, err := dataplane.NewNetwork(dataplane.NetworkOptions{}).NewNode(dataplane.NodeOptions{
+			ID: "n", Group: group, Endpoint: "n.internal:46357", Servers: []dataplane.Server{{r.Southbound}}, ReconnectForever: true,
+			Credentials: func() string {
+				token := fmt.Sprintf("%s/n_AbCdEf12:%d:%s:", group, time.Now().Unix(), rand.Text())
+				mac := hmac.New(sha256.New, []byte(secretOf(group)))
+				mac.Write([]byte(token))
+				return token + ":" + base64.RawURLEncoding.EncodeToString(mac.Sum(nil))
+			},
+		})
+		must(t, err)
+		t.Cleanup(node.Kill)
+		must(t, node.Start())
+		observer.Eventually(t, "BREAK in stored data: the secret of "+group+" lets no node in", node.WaitRegistered)
+	}
+}
+
+// facts lists the state, but for what a start rightly changes: times and who is connected.
+func facts(t *testing.T, r *process.Replica) (lines []string) {
+	t.Helper()
+	o := observer.Dial(t, r.Northbound)
+	observer.Eventually(t, "the lists", func(ctx context.Context) error {
+		nodes, nodesErr := o.Nodes(ctx)
+		links, linksErr := o.Links(ctx)
+		routes, routesErr := o.Routes(ctx, "", "")
+		segments, segmentsErr := o.API().ListSegments(ctx, &controlplanepb.SegmentListRequest{})
+		groups, groupsErr := o.API().ListDomains(ctx, &controlplanepb.ListDomainsRequest{})
+		lines = nil
+		add := func(words ...any) { lines = append(lines, strings.TrimSpace(fmt.Sprintln(words...))) }
+		for _, node := range nodes {
+			for _, connection := range node.GetConnections() {
+				add("node", node.GetId(), connection.GetEndpoint(), connection.GetExternalEndpoint())
+			}
+		}
+		for _, link := range links {
+			add("link", link.GetLinkId(), link.GetSourceNodeId(), link.GetDestNodeId(), link.GetDestEndpoint())
+		}
+		for _, route := range slices.DeleteFunc(routes, observer.Deleted) {
+			add("route", observer.NameOf(route.GetName()), observer.InstanceOf(route.GetName()), route.GetSourceNodeId(), route.GetDestNodeId(), route.GetLinkId())
+		}
+		for _, segment := range segments.GetSegments() {
+			add("segment", segment.GetName())
+			for _, edge := range segment.GetEdges() {
+				add("edge", segment.GetName(), edge.GetDomainA(), edge.GetDomainB())
+			}
+		}
+		for _, group := range groups.GetDomains() {
+			add("group", group.GetDomainName())
+		}
+		return errors.Join(nodesErr, linksErr, routesErr, segmentsErr, groupsErr)
+	})
+	slices.Sort(lines)
+	return lines
+}
+
+// TestStore makes an archive with the binary of a commit.
+func TestStore(t *testing.T) {
+	if *writer == "" {
+		t.Skip("record.sh runs this")
+	}
+	binaries, dir, keys := process.Binaries(*writer), t.TempDir(), ""
+	if strings.Contains(*archive, "encrypted") {
+		keys = "encryption: {keys: [" + base64.StdEncoding.EncodeToString([]byte("a key for the stored test data..")) + "]}\n"
+		contextCommand(t, binaries, dir, "add prod --server cp-1:50051,cp-2:50051 --token-file /etc/token --tls.ca_file /etc/ca.pem --tls.cert_file /etc/cert.pem --tls.key_file /etc/key.pem")
+		contextCommand(t, binaries, dir, "add lab --server lab:50051 --basic-auth-creds user:password --tls.insecure_skip_verify")
+	}
+	fleet := timeless + withSecrets + keys
+	must(t, os.WriteFile(filepath.Join(dir, fleetFile), []byte(fleet), 0o600))
+	r := process.NewMember(t, binaries, process.Member{Name: "cp-1", DataDir: filepath.Join(dir, dataDir)})
+	configure := func(yaml string) {
+		r.Member.YAML = yaml
+		text := r.Member.Config()
+		if !strings.Contains(read(t, *writer, "slim-cp"), "/readyz") { // format 1 had no admin listener
+			text = regexp.MustCompile(`(?m)^admin:.*`).ReplaceAllString(text, "")
+		}
+		must(t, os.WriteFile(r.Config(), []byte(text), 0o600))
+	}
+	configure(timeless + keys)
+	r.Start(t)
+	r.MustOperate(t, "cluster", "init")
+	r.WaitStdout(t, process.StartedLine, commandTime)
+	r.MustOperate(t, "segment", "add", "tenant-é")
+	startFleet(t, r)
+	// The simulated nodes have no secrets, so secrets are turned on once they are registered.
+	configure(fleet)
+	r.MustOperate(t, "topology", "apply", "--config", r.Config())
+	r.MustOperate(t, "group", "add", secretGroups[0], secretOf(secretGroups[0]))
+	// A restore makes Raft write a snapshot of its own.
+	early := filepath.Join(t.TempDir(), "early")
+	r.MustOperate(t, "snapshot", "save", early)
+	r.MustOperate(t, "snapshot", "restore", early)
+	r.MustOperate(t, "group", "add", secretGroups[1], secretOf(secretGroups[1]))
+	r.MustOperate(t, "link", "add", "berlin", "paris", "--segment", "tenant-é")
+	t.Log(r.MustOperate(t, "snapshot", "save", filepath.Join(dir, snapshotFile)))
+	must(t, os.WriteFile(filepath.Join(dir, factsFile), []byte(strings.Join(facts(t, r), "\n")), 0o600))
+	r.Stop(t)
+	tar(t, "--owner=0", "--group=0", "--sort=name", "-czf", *archive, "-C", dir, ".")
+}
+
+func waitDelivery(t *testing.T, r *process.Replica, fleet *dataplane.Fleet) {
+	t.Helper()
+	eventually(t, "messages to arrive", func() bool {
+		return len(fleet.Network.MatrixFrom(dataplane.OneNode).Complete(dataplane.Everything)) == 0
+	})
+	r.MustOperate(t, "status", "--wait")
+}
+
+func eventually(t *testing.T, what string, holds func() bool) {
+	t.Helper()
+	observer.Eventually(t, what, func(context.Context) error {
+		if !holds() {
+			return errors.New("not yet")
+		}
+		return nil
+	})
+}
+
+func tar(t *testing.T, args ...string) {
+	t.Helper()
+	if code, _, stderr := process.Run(t, process.Spec{Name: "tar", Path: "tar", Args: args}, commandTime); code != 0 {
+		t.Fatalf("tar %v: %s", args, stderr)
+	}
+}
+
+func read(t *testing.T, dir, name string) string {
+	t.Helper()
+	content, err := os.ReadFile(filepath.Join(dir, name))
+	must(t, err)
+	return string(content)
+}

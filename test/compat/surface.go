@@ -1,0 +1,105 @@
+package compat
+
+import (
+	"flag"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/slim-cp/slim-cp/test/process"
+)
+
+var record = flag.Bool("record", false, "write testdata/promised instead of checking it; record.sh does that")
+
+// Surface holds what programs can depend on: for each subject, such as a command, its
+// properties, such as its flags. A property has no spaces.
+type Surface map[string][]string
+
+// Add notes that a subject exists and has these properties.
+func (s Surface) Add(subject string, properties ...string) {
+	s[subject] = append(s[subject], properties...)
+}
+
+// Keeps fails the test for each subject or property that testdata/promised/KIND.txt has and
+// the surface lacks. That file has a line "SUBJECT: PROPERTY ..." for each subject.
+func (s Surface) Keeps(tb testing.TB, kind string) {
+	tb.Helper()
+	root, err := process.Root()
+	if err != nil {
+		tb.Fatal(err)
+	}
+	path := filepath.Join(root, "test", "compat", "testdata", "promised", kind+".txt")
+	if *record {
+		if err := os.WriteFile(path, []byte(s.String()), 0o644); err != nil {
+			tb.Fatal(err)
+		}
+	}
+	promised, err := os.ReadFile(path)
+	if err != nil || len(promised) == 0 {
+		tb.Fatalf("%s promises nothing: %v", path, err)
+	}
+	for _, line := range s.lacks(string(promised)) {
+		tb.Errorf("BREAK in %s: %s", kind, line)
+	}
+}
+
+func (s Surface) lacks(promised string) (lines []string) {
+	for line := range strings.Lines(promised) {
+		subject, properties, _ := strings.Cut(line, ":")
+		present, ok := s[subject]
+		if !ok {
+			lines = append(lines, subject+" is gone")
+			continue
+		}
+		for _, property := range strings.Fields(properties) {
+			if !slices.Contains(present, property) {
+				lines = append(lines, subject+" has lost "+property)
+			}
+		}
+	}
+	return lines
+}
+
+func (s Surface) String() string {
+	var text strings.Builder
+	for _, subject := range slices.Sorted(maps.Keys(s)) {
+		properties := slices.Compact(slices.Sorted(slices.Values(s[subject])))
+		fmt.Fprintln(&text, strings.Join(append([]string{subject + ":"}, properties...), " "))
+	}
+	return text.String()
+}
+
+// Commands returns every command of a program, hidden ones too, with its aliases and flags.
+func Commands(root *cobra.Command) Surface {
+	root.InitDefaultCompletionCmd()
+	root.InitDefaultVersionFlag()
+	surface := Surface{}
+	surface.addCommand(root)
+	return surface
+}
+
+func (s Surface) addCommand(command *cobra.Command) {
+	path := command.CommandPath()
+	s.Add(path)
+	for _, alias := range command.Aliases {
+		s.Add(path, "alias="+alias)
+	}
+	for _, flags := range []*pflag.FlagSet{command.LocalFlags(), command.InheritedFlags()} {
+		flags.VisitAll(func(flag *pflag.Flag) {
+			s.Add(path, "--"+flag.Name+"="+flag.Value.Type())
+			if flag.Shorthand != "" {
+				s.Add(path, "-"+flag.Shorthand+"=--"+flag.Name)
+			}
+		})
+	}
+	for _, child := range command.Commands() {
+		s.addCommand(child)
+	}
+}

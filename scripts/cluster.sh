@@ -2,7 +2,7 @@
 # demo.sh and up.sh, which source this file. TLS is on where nodes and replicas
 # connect, plaintext where operators do. Everything lives in a directory that goes
 # at the end; only processes that were started here are ended.
-# Needs bash 5, openssl and the binaries ("make build").
+# Needs bash 5, Go and the binaries ("make build").
 
 readonly replicas=3 groups=6 nodes_per_group=2 names=3
 readonly patience=30 # seconds for each wait
@@ -65,16 +65,9 @@ choose_ports() {
 }
 
 # make_certificates makes an authority and one certificate for this machine, which
-# serves as server and as client. docs/deploy.md explains the commands.
+# serves as server and as client.
 make_certificates() {
-  command -v openssl >/dev/null || fail "openssl is not installed: it makes the certificates"
-  openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -days 2 \
-    -subj "/CN=slim-cp authority" -keyout "$dir/ca.key" -out "$dir/ca.pem" 2>"$dir/openssl.log"
-  openssl req -new -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes \
-    -subj "/CN=slim-cp" -keyout "$dir/replica.key" -out "$dir/replica.csr" 2>>"$dir/openssl.log"
-  printf 'subjectAltName=IP:127.0.0.1\nextendedKeyUsage=serverAuth,clientAuth\n' >"$dir/replica.ext"
-  openssl x509 -req -days 2 -in "$dir/replica.csr" -CA "$dir/ca.pem" -CAkey "$dir/ca.key" -CAcreateserial \
-    -extfile "$dir/replica.ext" -out "$dir/replica.pem" 2>>"$dir/openssl.log"
+  go run ./scripts/certificates "$dir"
 }
 
 # configure I writes the file of a replica.

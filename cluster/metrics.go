@@ -40,7 +40,7 @@ func newCommandMetrics() commandMetrics {
 	return commandMetrics{
 		outcomes: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Namespace: metrics.Namespace, Subsystem: "cluster", Name: "commands_total",
-			Help: "Commands proposed by this replica, by type and outcome: applied, refused by the state, surely not proposed, or unknown.",
+			Help: "Commands proposed by this replica, by type and outcome: applied, refused by the state, certainly not proposed, or unknown.",
 		}, []string{"type", "outcome"}),
 		durations: prometheus.NewHistogramVec(prometheus.HistogramOpts{
 			Namespace: metrics.Namespace, Subsystem: "cluster", Name: "command_duration_seconds",

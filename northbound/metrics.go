@@ -80,7 +80,7 @@ func (s *Service) takeRouteCensus() routeCensus {
 // applied it.
 func (s *Service) Collectors() []prometheus.Collector {
 	return []prometheus.Collector{s.stateCollector(), s.limited, metrics.Counter("northbound", "denied_total",
-		"Calls denied because their caller proved no name, or has not the role that they need.", nil, s.denials.Load)}
+		"Calls denied because their caller proved no name, or lacks the required role.", nil, s.denials.Load)}
 }
 
 func (s *Service) stateCollector() prometheus.Collector {

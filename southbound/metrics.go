@@ -68,7 +68,7 @@ func (s *Service) Collectors() []prometheus.Collector {
 		metrics.Counter(subsystem, "claims_total", "Claims of links proposed.", nil, c.claims.Load),
 		metrics.Counter(subsystem, "early_withdrawals_total", "Withdrawals that were dropped, since the node had no answer yet.", nil, c.earlyWithdrawals.Load),
 		metrics.Counter(subsystem, "slowed_nodes_total", "Times that a node whose names come and go had to wait.", nil, c.slowed.Load),
-		metrics.Counter(subsystem, "backpressure_total", "Times that a stream was not read on before its names were proposed.", nil, c.backpressure.Load),
+		metrics.Counter(subsystem, "backpressure_total", "Times that reading a stream paused until its names were proposed.", nil, c.backpressure.Load),
 		metrics.Counter(subsystem, "calls_total", "Requests sent to nodes.", nil, c.calls.Load),
 		metrics.Counter(subsystem, "failed_calls_total", "Requests that could not be sent to a node.", nil, c.callsFailed.Load),
 		metrics.Counter(subsystem, "timed_out_calls_total", "Requests that a node did not answer in time.", nil, c.callsTimedOut.Load),

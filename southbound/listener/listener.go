@@ -122,6 +122,10 @@ func (l *Listener) change(how func()) {
 
 // Accept returns the next connection. While the listener is paused and nothing
 // is queued it blocks.
+//
+// The connections keep the standard library's reads and writes. Raw system calls would
+// save wake-ups, but leave the runtime's monitor thread asleep, so that the reader of a
+// flooded connection would not be preempted until the next timer fires.
 func (l *Listener) Accept() (net.Conn, error) {
 	for {
 		conn, err := l.wait()

@@ -13,7 +13,7 @@ import (
 	"github.com/slim-cp/slim-cp/dataplane"
 )
 
-// The README's quick start: three replicas become a cluster, a fleet comes, messages
+// The quick start: three replicas become a cluster, a fleet comes, messages
 // arrive. The replica that holds all streams stops, and is brought back.
 func TestQuickStart(t *testing.T) {
 	with := defaults()

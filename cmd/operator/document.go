@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/base64"
 	"encoding/json"
+	"regexp"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
@@ -26,6 +27,26 @@ func encode(output *bytes.Buffer, f format, document any) error {
 	encoder.SetEscapeHTML(false)
 	return encoder.Encode(document)
 }
+
+// document returns what encode takes for a message in this format.
+func (f format) document(message proto.Message) any {
+	if f == formatProtoJSON {
+		return protoJSON{message}
+	}
+	return documentOf(message)
+}
+
+// protoJSON is a message that encodes itself by protojson, with the names of the wire schema.
+type protoJSON struct{ message proto.Message }
+
+// MarshalJSON names a demoted replica by the alias HELD_BACK, which scripts for this format know.
+func (p protoJSON) MarshalJSON() ([]byte, error) {
+	text, err := protojson.MarshalOptions{UseProtoNames: true, EmitDefaultValues: true}.Marshal(p.message)
+	return demotedRole.ReplaceAll(text, []byte(`"role":"REPLICA_ROLE_HELD_BACK"`)), err
+}
+
+// demotedRole cannot match inside a string, where quotes are escaped.
+var demotedRole = regexp.MustCompile(`"role":\s*"REPLICA_ROLE_DEMOTED"`)
 
 // documentOf turns a message into maps, lists and scalars, with the field names of the wire
 // schema. Unlike protojson it keeps 64-bit integers as numbers, drops the prefix of enum

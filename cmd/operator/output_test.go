@@ -189,7 +189,7 @@ func TestCompletion(t *testing.T) {
 		"cluster remove cp-1":                "cp-1",
 		"status --context ":                  "prod",
 		"context use ":                       "prod",
-		"node list -o w":                     "table wide json yaml name",
+		"node list -o w":                     "table wide json yaml name protojson",
 		"config explain sessions.f":          "sessions.failover_grace",
 		"group remove --server 127.0.0.1:1 ": "",
 		"segment remove --server " + serve(t, &hostile{name: "$(reboot)"}) + " ": "",

@@ -32,9 +32,11 @@ const (
 	formatJSON  format = "json"
 	formatYAML  format = "yaml"
 	formatName  format = "name"
+	// formatProtoJSON is the standard JSON form of Protocol Buffers.
+	formatProtoJSON format = "protojson"
 )
 
-func formats() []string { return []string{"table", "wide", "json", "yaml", "name"} }
+func formats() []string { return []string{"table", "wide", "json", "yaml", "name", "protojson"} }
 
 func (f *format) String() string { return string(*f) }
 func (f *format) Type() string   { return "format" }
@@ -43,7 +45,7 @@ func (f *format) Type() string   { return "format" }
 // is asked.
 func (f *format) Set(value string) error {
 	if !slices.Contains(formats(), value) {
-		return errors.New("accepted are table, wide, json, yaml and name")
+		return errors.New("accepted are table, wide, json, yaml, name and protojson")
 	}
 	*f = format(value)
 	return nil
@@ -54,8 +56,16 @@ func (f *format) forPeople() bool { return *f == formatTable || *f == formatWide
 
 // define gives a command and those below it the flag --output.
 func (f *format) define(command *cobra.Command, shorthand string) {
-	command.PersistentFlags().VarP(f, outputFlag, shorthand, "output format: table, wide, json, yaml or name")
+	command.PersistentFlags().VarP(f, outputFlag, shorthand, "output format: table, wide, json, yaml, name or protojson")
 	completeFlag(command, outputFlag, cobra.FixedCompletions(formats(), cobra.ShellCompDirectiveNoFileComp))
+}
+
+// formatOf returns the format that a command was asked for.
+func formatOf(command *cobra.Command) format {
+	if flag := command.Flag(outputFlag); flag != nil {
+		return format(flag.Value.String())
+	}
+	return formatTable
 }
 
 // AddOutputFlag gives --output to a command of another package that uses Print.
@@ -70,13 +80,9 @@ func Print(command *cobra.Command, text string, document any, names ...string) e
 // write is Print for a text that is printable already, and may have colours. It writes
 // once: a reader never sees half of an answer that failed.
 func write(command *cobra.Command, text string, document any, names []string) error {
-	chosen := formatTable
-	if flag := command.Flag(outputFlag); flag != nil {
-		chosen = format(flag.Value.String())
-	}
 	var output bytes.Buffer
-	switch chosen {
-	case formatJSON, formatYAML:
+	switch chosen := formatOf(command); chosen {
+	case formatJSON, formatYAML, formatProtoJSON:
 		if err := encode(&output, chosen, document); err != nil {
 			return fmt.Errorf("encode the answer as %s: %w", chosen, err)
 		}
@@ -112,7 +118,7 @@ func (t *tree) print(command *cobra.Command, list listing) error {
 	case t.format.forPeople():
 		list.writeTable(&table, t.tableStyle(command))
 	case t.format != formatName:
-		document = map[string]any{list.key: mapped(list.entries, documentOf)}
+		document = map[string]any{list.key: mapped(list.entries, t.format.document)}
 	case list.names == nil:
 		list.names = mapped(list.rows, func(row []string) string { return row[0] })
 	}
@@ -128,13 +134,13 @@ func (t *tree) tableStyle(command *cobra.Command) tableStyle {
 
 // printMessage is Print for an answer of the control plane.
 func (t *tree) printMessage(command *cobra.Command, text string, message proto.Message, names ...string) error {
-	return Print(command, text, documentOf(message), names...)
+	return Print(command, text, t.format.document(message), names...)
 }
 
 // printVerdict is printMessage for a text whose first line says whether all is well.
 func printVerdict(command *cobra.Command, good bool, text string, message proto.Message, names ...string) error {
 	heading, rest, _ := strings.Cut(printableLines(text), "\n")
-	return write(command, paletteOf(command.OutOrStdout()).paint(verdictColour(good), heading)+"\n"+rest, documentOf(message), names)
+	return write(command, paletteOf(command.OutOrStdout()).paint(verdictColour(good), heading)+"\n"+rest, formatOf(command).document(message), names)
 }
 
 // printable escapes what cannot be seen, or changes how the rest is seen: control

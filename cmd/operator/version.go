@@ -1,14 +1,16 @@
 package operator
 
 import (
+	"regexp"
 	"runtime"
 	"runtime/debug"
+	"strings"
 
 	"github.com/spf13/cobra"
 )
 
 // Release is the newest version of CHANGELOG.md.
-const Release = "0.1.0"
+const Release = "0.2.0"
 
 // Version returns the version of the program: the release, and behind it of which
 // commit it is made, as its build stamped it or as the Go tool knows it.
@@ -23,7 +25,12 @@ func Version(stamped string) string {
 	return Release + "+" + commit
 }
 
-// buildCommit is empty if the program was not built in a repository.
+// pseudoVersion matches the version of a module at a commit without a tag.
+var pseudoVersion = regexp.MustCompile(`\d{14}-([0-9a-f]{12})$`)
+
+// buildCommit returns the commit of the repository that the program was built in. "go install"
+// builds a module without its repository: then the module's version has the commit, or is its
+// tag. The result is empty if the Go tool knows neither.
 func buildCommit(build *debug.BuildInfo) string {
 	revision, suffix := "", ""
 	for _, setting := range build.Settings {
@@ -34,10 +41,13 @@ func buildCommit(build *debug.BuildInfo) string {
 			suffix = "-dirty"
 		}
 	}
-	if revision == "" {
-		return ""
+	if revision != "" {
+		return revision + suffix
 	}
-	return revision + suffix
+	if match := pseudoVersion.FindStringSubmatch(build.Main.Version); match != nil {
+		return match[1]
+	}
+	return strings.TrimPrefix(build.Main.Version, "(devel)")
 }
 
 // AddVersion adds the command "version" and the flag --version.

@@ -30,6 +30,19 @@ func TestVersions(t *testing.T) {
 	}
 }
 
+func TestVersionAfterGoInstall(t *testing.T) {
+	for module, want := range map[string]string{
+		"v0.0.0-20261226094709-269e79c01234":   "269e79c01234",
+		"v0.2.1-0.20261226094709-269e79c01234": "269e79c01234",
+		"v0.2.0":                               "v0.2.0",
+		"(devel)":                              "",
+	} {
+		if got := buildCommit(&debug.BuildInfo{Main: debug.Module{Version: module}}); got != want {
+			t.Errorf("the commit of module version %s is %q, want %q", module, got, want)
+		}
+	}
+}
+
 // The change log begins with the release that the programs say they are.
 func TestReleaseIsTheNewestOfTheChangeLog(t *testing.T) {
 	text, err := os.ReadFile("../../CHANGELOG.md")

@@ -96,7 +96,7 @@ func (w *listWatch) print() error {
 	case w.tree.format == formatYAML:
 		text = "---\n" + text
 	case w.tree.format.forPeople() && w.rows(*last) == "": // the columns have no headings yet
-	case w.tree.format != formatJSON:
+	case w.tree.format != formatJSON && w.tree.format != formatProtoJSON:
 		text = w.rowsOnlyIn(*last, text, "- ", false) + w.rowsOnlyIn(text, *last, "+ ", true)
 		if text != "" && w.tree.format.forPeople() {
 			text = time.Now().UTC().Format("\n"+time.RFC3339+"\n") + text

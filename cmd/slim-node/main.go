@@ -10,7 +10,12 @@ import (
 	"syscall"
 
 	"github.com/spf13/cobra"
+
+	"github.com/slim-cp/slim-cp/cmd/operator"
 )
+
+// version is stamped by the build (-ldflags "-X main.version=...").
+var version string
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
@@ -30,5 +35,6 @@ func newCommand() *cobra.Command {
 		SilenceErrors: true,
 	}
 	root.AddCommand(newFleetCommand(), newCtlCommand())
+	operator.AddVersion(root, operator.Version(version))
 	return root
 }

@@ -75,7 +75,7 @@ func plain(view *fsm.View, nodeID string) []*fsm.Link {
 func Select(view *fsm.View, links []*fsm.Link) []*fsm.Link {
 	var selected, unproven []*fsm.Link
 	for _, link := range links {
-		if proven(view, link) {
+		if Proven(view, link) {
 			selected = append(selected, link)
 		} else {
 			unproven = append(unproven, link)
@@ -89,9 +89,9 @@ func Select(view *fsm.View, links []*fsm.Link) []*fsm.Link {
 	}))
 }
 
-// proven reports whether a node of the link's source group reached its endpoint
+// Proven reports whether a node of the link's source group reached its endpoint
 // within the hour (protocol C7).
-func proven(view *fsm.View, link *fsm.Link) bool {
+func Proven(view *fsm.View, link *fsm.Link) bool {
 	return !link.ReachedAt.IsZero() && view.Clock().Sub(link.ReachedAt) < provenFor
 }
 

@@ -166,6 +166,10 @@ const (
 	ReplicaRole_REPLICA_ROLE_NON_VOTER   ReplicaRole = 3
 	// An operator keeps it from voting.
 	ReplicaRole_REPLICA_ROLE_DEMOTED ReplicaRole = 4
+	// Use REPLICA_ROLE_DEMOTED.
+	//
+	// Deprecated: Marked as deprecated in proto/slimcp/v1/cluster.proto.
+	ReplicaRole_REPLICA_ROLE_HELD_BACK ReplicaRole = 4
 )
 
 // Enum value maps for ReplicaRole.
@@ -176,6 +180,7 @@ var (
 		2: "REPLICA_ROLE_VOTER",
 		3: "REPLICA_ROLE_NON_VOTER",
 		4: "REPLICA_ROLE_DEMOTED",
+		// Duplicate value: 4: "REPLICA_ROLE_HELD_BACK",
 	}
 	ReplicaRole_value = map[string]int32{
 		"REPLICA_ROLE_UNSPECIFIED": 0,
@@ -183,6 +188,7 @@ var (
 		"REPLICA_ROLE_VOTER":       2,
 		"REPLICA_ROLE_NON_VOTER":   3,
 		"REPLICA_ROLE_DEMOTED":     4,
+		"REPLICA_ROLE_HELD_BACK":   4,
 	}
 )
 
@@ -2763,13 +2769,14 @@ const file_proto_slimcp_v1_cluster_proto_rawDesc = "" +
 	"\x16REASON_REPLICA_CORRUPT\x10\x1b\x12\x1b\n" +
 	"\x17REASON_REPLICA_STOPPING\x10\x1c\x12\x1e\n" +
 	"\x1aREASON_REPLICA_DISK_FAILED\x10\x1d\x12\x1c\n" +
-	"\x18REASON_REPLICA_UNHEALTHY\x10\x1e*\x92\x01\n" +
+	"\x18REASON_REPLICA_UNHEALTHY\x10\x1e*\xb6\x01\n" +
 	"\vReplicaRole\x12\x1c\n" +
 	"\x18REPLICA_ROLE_UNSPECIFIED\x10\x00\x12\x17\n" +
 	"\x13REPLICA_ROLE_LEADER\x10\x01\x12\x16\n" +
 	"\x12REPLICA_ROLE_VOTER\x10\x02\x12\x1a\n" +
 	"\x16REPLICA_ROLE_NON_VOTER\x10\x03\x12\x18\n" +
-	"\x14REPLICA_ROLE_DEMOTED\x10\x042\xc1\v\n" +
+	"\x14REPLICA_ROLE_DEMOTED\x10\x04\x12\x1e\n" +
+	"\x16REPLICA_ROLE_HELD_BACK\x10\x04\x1a\x02\b\x01\x1a\x02\x10\x012\xc1\v\n" +
 	"\x0eClusterService\x12D\n" +
 	"\vExplainLink\x12\x1d.slimcp.v1.ExplainLinkRequest\x1a\x16.slimcp.v1.Explanation\x12F\n" +
 	"\fExplainRoute\x12\x1e.slimcp.v1.ExplainRouteRequest\x1a\x16.slimcp.v1.Explanation\x12L\n" +

@@ -94,8 +94,8 @@ spire: node_modules venv ## real nodes that register with SPIRE itself, which is
 console: test/console/node_modules/.package-lock.json ## the console in Chromium: CONSOLE="-pictures DIR" saves screenshots
 	go test -count=1 -timeout 15m -tags console -v ./test/console -args $(CONSOLE)
 
-test/console/node_modules/.package-lock.json: test/console/package.json
-	cd test/console && npm install --no-progress --no-audit --no-fund --no-package-lock
+%/node_modules/.package-lock.json: %/package.json
+	cd $* && npm install --no-progress --no-audit --no-fund --no-package-lock
 	touch $@
 
 node_modules: $(node_modules)/.package-lock.json
@@ -107,9 +107,9 @@ $(node_modules)/.package-lock.json: test/interop/package.json
 
 venv: $(venv)/.installed
 
-$(venv)/.installed: test/interop/requirements.txt
-	python3 -m venv $(venv)
-	$(venv)/bin/pip install --disable-pip-version-check -r test/interop/requirements.txt
+%/venv/.installed: %/requirements.txt
+	python3 -m venv $(@D)
+	$(@D)/bin/pip install --disable-pip-version-check -r $<
 	touch $@
 
 # Every main package in cmd/ is installed and shipped.
@@ -141,11 +141,15 @@ deploy-test: ## "make install", the chart against a Kubernetes API server, hapro
 release-test: ## archives, the .deb under systemd, the image, the compose file and the chart's pods; as root
 	$(call with_tools,release containers) go test -count=1 -timeout 40m -tags deploy -v -run '^TestRelease' ./test/deploy
 
-lint: $(golangci)
+lint: $(golangci) lint-scripts
 	$(golangci) run ./...
 	go run ./scripts/maporder ./fsm ./fsm/topology ./spt
 	go mod tidy -diff
 	scripts/proto.sh check
+
+.PHONY: lint-scripts
+lint-scripts: scripts/lint/node_modules/.package-lock.json scripts/lint/venv/.installed ## shell, JavaScript and Python; needs shellcheck
+	scripts/lint/run.sh
 
 $(golangci):
 	GOBIN=$(@D) go install github.com/golangci/golangci-lint/v2/cmd/golangci-lint@$(golangci_version)
@@ -190,4 +194,4 @@ proto: ## generated code from the wire schemas
 	scripts/proto.sh
 
 clean:
-	rm -rf bin dist $(node_modules) $(venv)
+	rm -rf bin dist $(node_modules) $(venv) scripts/lint/{node_modules,venv}

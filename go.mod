@@ -2,6 +2,9 @@ module github.com/slim-cp/slim-cp
 
 go 1.26.0
 
+// Packages of npm may hold Go code.
+ignore node_modules
+
 require (
 	github.com/anishathalye/porcupine v1.3.1
 	github.com/cespare/xxhash/v2 v2.3.0

@@ -88,6 +88,13 @@ interop: node_modules venv ## real SLIM nodes and applications; those of one rep
 	go test -count=1 -timeout 10m -parallel 4 -tags interop ./test/interop -args -releases 2,3
 	go test -count=1 -timeout 10m -parallel 4 -tags interop -run '^TestScenario(0|1|2[0-2])' ./test/interop -args -followers -releases 3
 
+.PHONY: drills drills-ci
+drills: venv ## what faults cost the messages between real nodes; as root: DRILLS="-drills.rows 2,5 -drills.runs 3"
+	$(call with_tools,drills) go test -count=1 -timeout 90m -tags drills -v ./test/drills -args $(DRILLS)
+
+drills-ci: DRILLS = -drills.rows 1-acceptor-stopped/tls/unbounded,2-dialler-power/tls/default,4-link-blocked/tls/unbounded,6-transit-power/plain/default,9-link-moves/plain/default
+drills-ci: drills ## five of the worst faults
+
 spire: node_modules venv ## real nodes that register with SPIRE itself, which is built once: some eight minutes
 	go test -count=1 -timeout 10m -tags spire -v ./test/spire -args -spire "$$(scripts/spire.sh)"
 
@@ -172,7 +179,7 @@ bench-long: ## ten minutes of full load with each of the timings: no election th
 fuzz: ## every decoder of bytes from outside, 10 s each
 	scripts/fuzz.sh 10s
 
-demo: build ## three replicas and a simulated fleet: the leader is killed, a state restored
+demo: build ## three replicas and a simulated fleet: the leader and a site are killed, a state restored
 	scripts/demo.sh
 
 up: build ## such a cluster with a fleet, until Ctrl-C

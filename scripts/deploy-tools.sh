@@ -6,6 +6,7 @@
 #   release      helm, nfpm, syft
 #   test         helm, kube-apiserver, etcd, haproxy, nginx, systemd-analyze
 #   containers   a Docker engine, docker-compose, mmdebstrap
+#   drills       ip, ss, haproxy
 #
 # A program on the PATH is used as it is. The others come from conda-forge (by micromamba) or
 # from their Go module, into ~/.cache/slim-cp; or from Debian, which needs root.
@@ -56,7 +57,8 @@ for set; do
     wait $!
     ;;
   containers) debian dockerd:docker.io docker-compose:docker-compose mmdebstrap:mmdebstrap ;;
-  *) fail "unknown set $set: accepted: release, test, containers" ;;
+  drills) debian ip:iproute2 haproxy:haproxy ;;
+  *) fail "unknown set $set: accepted: release, test, containers, drills" ;;
   esac
 done >&2
 echo "$PATH"

@@ -1,0 +1,34 @@
+# The fast profile of a node: ../node/node.yaml, which explains the keys, with shorter times.
+# Use it together with slim-cp.yaml of this folder.
+services:
+  slim/0:
+    node_id: node-1
+    domain_name: berlin
+    dataplane:
+      servers:
+        - endpoint: "0.0.0.0:46357"
+          tls: {insecure: true}
+          keepalive: {time: 1s, timeout: 2s}
+        - endpoint: "0.0.0.0:46358"
+          tls: {source: {type: file, cert: /etc/slim/node.pem, key: /etc/slim/node.key}}
+          keepalive: {time: 1s, timeout: 2s}
+          metadata: {external_endpoint: "node-1.berlin.example:46358"}
+    peers:
+      discovery:
+        type: static
+        peers:
+          - node_id: node-2
+            endpoint: "http://node-2.berlin.example:46357"
+            tls: {insecure: true}
+            keepalive: {http2_keepalive: 1s, timeout: 2s, keep_alive_while_idle: true, tcp_keepalive: 10s}
+    controller:
+      clients:
+        - endpoint: "https://slim-cp.example.org:50052"
+          tls: {ca_source: {type: file, path: /etc/slim/ca.pem}}
+          connect_timeout: 3s
+          keepalive: {http2_keepalive: 2s, timeout: 2s, keep_alive_while_idle: true, tcp_keepalive: 10s}
+      outbound_clients:
+        - endpoint: ""
+          tls: {ca_source: {type: file, path: /etc/slim/ca.pem}}
+          connect_timeout: 1s
+          backoff: {type: fixed_interval, interval: 200ms, max_attempts: 1}

@@ -1,0 +1,113 @@
+"""A real SLIM 3.x application that sends numbered messages and reports what arrives.
+
+    python app.py ENDPOINT NAME [talk:NAME | call:NAME]...
+
+"talk" sends on one session without retries; "call" opens a session for each message.
+Each line of the output is "sent" or "got", a flow, a number and the time in microseconds.
+"""
+
+import asyncio
+import contextlib
+import itertools
+import sys
+import time
+from collections.abc import Coroutine
+
+import slim_bindings as slim
+
+TALK_PERIOD = 0.1
+CALL_PERIOD = 0.25
+SESSION_TIMEOUT = 3
+SECRET = "a-secret-for-drills-of-32-characters-or-more"
+
+# The event loop holds its tasks only weakly.
+tasks: set[asyncio.Task[None]] = set()
+
+
+def spawn(work: Coroutine[None, None, None]) -> None:
+    task = asyncio.create_task(work)
+    tasks.add(task)
+    task.add_done_callback(tasks.discard)
+
+
+def report(event: str, message: str) -> None:
+    print(event, message, time.time_ns() // 1000, flush=True)
+
+
+def full_name(name: str) -> slim.Name:
+    return slim.Name("org", "drills", name)
+
+
+async def receive(session: slim.Session) -> None:
+    with contextlib.suppress(slim.SlimError):  # The other side has closed the session.
+        while True:
+            report("got", (await session.get_message_async(None)).payload.decode())
+
+
+async def open_session(app: slim.App, to: str) -> slim.Session | None:
+    config = slim.SessionConfig(
+        session_type=slim.SessionType.POINT_TO_POINT,
+        max_retries=None,
+        interval=None,
+        metadata={},
+        mls_settings=None,
+    )
+    opened = await app.create_session_async(config, full_name(to))
+    try:
+        await asyncio.wait_for(opened.completion.wait_async(), SESSION_TIMEOUT)
+    except (TimeoutError, slim.SlimError):
+        await app.delete_session_async(opened.session)
+        return None
+    return opened.session
+
+
+async def post(session: slim.Session, message: str) -> None:
+    await session.publish_async(message.encode(), None, None)
+
+
+async def talk(app: slim.App, flow: str, to: str) -> None:
+    while (session := await open_session(app, to)) is None:
+        await asyncio.sleep(CALL_PERIOD)
+    for number in itertools.count():
+        report("sent", f"{flow} {number}")
+        spawn(post(session, f"{flow} {number}"))
+        await asyncio.sleep(TALK_PERIOD)
+
+
+async def call_once(app: slim.App, to: str, message: str) -> None:
+    if session := await open_session(app, to):
+        await post(session, message)
+        await asyncio.sleep(SESSION_TIMEOUT)  # Closing drops what is under way.
+        await app.delete_session_async(session)
+
+
+async def call(app: slim.App, flow: str, to: str) -> None:
+    for number in itertools.count():
+        report("sent", f"{flow} {number}")
+        spawn(call_once(app, to, f"{flow} {number}"))
+        await asyncio.sleep(CALL_PERIOD)
+
+
+async def main(endpoint: str, name: str, *orders: str) -> None:
+    slim.uniffi_set_event_loop(asyncio.get_running_loop())
+    slim.initialize_with_configs(
+        runtime_config=slim.new_runtime_config(),
+        tracing_config=slim.new_tracing_config_with("error", False, False, []),
+        service_config=[slim.new_service_config()],
+    )
+    service = slim.get_global_service()
+    connection = await service.connect_async(slim.new_insecure_client_config(endpoint))
+    app = service.create_app_with_secret(full_name(name), SECRET)
+    await app.subscribe_async(full_name(name), connection)
+    for order in orders:
+        verb, to = order.split(":")
+        await app.set_route_async(full_name(to), connection)
+        spawn({"talk": talk, "call": call}[verb](app, f"{name}>{to}", to))
+    while True:
+        # After one caller has failed, others may come.
+        with contextlib.suppress(slim.SlimError):
+            spawn(receive(await app.listen_for_session_async(None)))
+
+
+if __name__ == "__main__":
+    asyncio.run(main(*sys.argv[1:]))

@@ -1,0 +1,272 @@
+//go:build drills
+
+package drills_test
+
+import (
+	"cmp"
+	"crypto/x509"
+	"encoding/json"
+	"fmt"
+	"net/netip"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/slim-cp/slim-cp/test/authority"
+	"github.com/slim-cp/slim-cp/test/process"
+)
+
+const (
+	// setupTime bounds each step before the fault.
+	setupTime = time.Minute
+	// leaderAge is when a leader no longer grants nodes the time to find it.
+	leaderAge = 20 * time.Second
+	python    = "../interop/venv/bin/python"
+)
+
+// sharedAddress is the external endpoint of all nodes of a group behind one address.
+var sharedAddress = netip.MustParseAddr("10.77.255.1")
+
+// lab is one run of a drill. cp-1 leads, unless the replicas were restarted.
+type lab struct {
+	variant
+	t        *testing.T
+	folder   string
+	ca       *authority.Authority
+	net      *network
+	replicas []*machine
+	nodes    []*machine
+	witness  *machine // the replica that operators ask
+	traffic  traffic
+	ready    time.Time // the fault comes no earlier
+}
+
+// machine is a host with a replica or a node.
+type machine struct {
+	*host
+	*process.Process
+	name string
+	args []string
+	app  *process.Process
+}
+
+func (m *machine) group() string { return m.name[:1] }
+
+func check(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// poll reports whether a condition came to hold in time.
+func poll(within time.Duration, holds func() bool) bool {
+	tick := time.Tick(200 * time.Millisecond)
+	for end := time.Now().Add(within); !holds(); <-tick {
+		if time.Now().After(end) {
+			return false
+		}
+	}
+	return true
+}
+
+// startLab returns when the fleet has converged and its applications were started.
+func startLab(t *testing.T, v variant) *lab {
+	folder, err := os.MkdirTemp("", "drill") //nolint:usetesting // The path of a socket must be short.
+	check(t, err)
+	t.Cleanup(func() { check(t, os.RemoveAll(folder)) })
+	l := &lab{variant: v, t: t, folder: folder, ca: authority.New(t), net: newNetwork(t), traffic: traffic{flows: map[string]*flow{}}}
+	l.startReplicas()
+	for pair := range strings.FieldsSeq(l.links) {
+		l.must("link", "add", pair[:1], pair[1:])
+	}
+	l.startNodes()
+	l.await("a converged fleet", func() bool {
+		out, err := l.ask(l.witness, "status", "--wait")
+		return err == nil && strings.Contains(out, fmt.Sprintf(" %d nodes connected", len(l.nodes)))
+	})
+	l.startApps()
+	return l
+}
+
+func (l *lab) startReplicas() {
+	for site := range 3 {
+		r := &machine{host: l.net.add(site), name: fmt.Sprint("cp-", site+1)}
+		r.args = []string{binaries.Path("slim-cp"), "serve", "-c", l.write(r.name+".yaml", l.replicaConfig(r))}
+		l.replicas = append(l.replicas, r)
+		l.start(r)
+	}
+	l.witness = l.replicas[2]
+	command := []string{"cluster", "init"}
+	for _, r := range l.replicas {
+		l.await(r.name+" in the cluster", func() bool { _, err := l.ask(r, command...); return err == nil })
+		command = []string{"cluster", "join", fmt.Sprintf("%s:%d", l.replicas[0].address, clusterPort)}
+		l.ready = cmp.Or(l.ready, time.Now().Add(leaderAge))
+	}
+}
+
+func (l *lab) startNodes() {
+	var balancer *host
+	if l.haproxy {
+		balancer = l.net.add(2)
+		l.spawn("haproxy", balancer.command("haproxy", "-db", "-n", "100", "-f", l.write("haproxy.cfg", l.haproxyConfig())))
+	}
+	for word := range strings.FieldsSeq(l.fleet) {
+		name, replica, _ := strings.Cut(word, "@")
+		n := &machine{host: l.net.add(int(name[0])), name: name}
+		l.nodes = append(l.nodes, n)
+		// The node has its own /etc/hosts, with the replica that it tries first on top.
+		var hosts string
+		for i := range l.replicas {
+			r := l.replicas[(int(replica[0]-'1')+i)%len(l.replicas)]
+			hosts += fmt.Sprintln(cmp.Or(balancer, r.host).address, "slim-cp.example.org")
+		}
+		n.args = []string{"unshare", "-m", "sh", "-c", `mount --bind "$0" /etc/hosts && exec "$@"`, l.write(name+".hosts", hosts), python, "../interop/slim_node.py"}
+	}
+	l.ca.IssueWith(l.t, "node", func(c *x509.Certificate) {
+		c.IPAddresses = append(c.IPAddresses, sharedAddress.AsSlice())
+		for _, n := range l.nodes {
+			c.IPAddresses = append(c.IPAddresses, n.address.AsSlice())
+		}
+	})
+	for _, n := range slices.Backward(l.group(l.shared)) {
+		n.run(l.t, "ip", "addr", "add", sharedAddress.String(), "dev", "lo")
+		l.net.lead(sharedAddress, n.host)
+	}
+	for _, n := range l.nodes {
+		n.args = append(n.args, l.write(n.name+".yaml", l.nodeConfig(n)))
+		l.start(n)
+	}
+	for _, n := range l.nodes {
+		n.WaitStdout(l.t, "ready pid", setupTime)
+	}
+}
+
+// startApps gives an application to each group that talks, serves or calls.
+func (l *lab) startApps() {
+	args := map[string][]string{} // the application's name and orders, by group
+	for pair := range strings.FieldsSeq(l.talk) {
+		for _, ends := range [][2]string{{pair[:1], pair[1:]}, {pair[1:], pair[:1]}} {
+			if args[ends[0]] == nil {
+				args[ends[0]] = []string{ends[0]}
+			}
+			args[ends[0]] = append(args[ends[0]], "talk:"+ends[1])
+			l.traffic.flows[ends[0]+">"+ends[1]] = &flow{}
+		}
+	}
+	for _, group := range l.service {
+		args[string(group)], args["a"] = []string{"service"}, []string{"a", "call:service"}
+		l.traffic.flows["a>service"] = &flow{}
+	}
+	for group, rest := range args {
+		nodes := l.group(group)
+		n := nodes[len(nodes)-1]
+		if len(nodes) > 1 && (n == l.gateway(group)) != l.onGateway {
+			n = nodes[len(nodes)-2]
+		}
+		n.app = l.spawn("app-"+group, n.command(append([]string{python, "app.py", fmt.Sprint("http://127.0.0.1:", localPort)}, rest...)...))
+		l.traffic.apps = append(l.traffic.apps, &app{Process: n.app})
+	}
+}
+
+func (l *lab) start(m *machine) { m.Process = l.spawn(m.name, m.command(m.args...)) }
+
+func (l *lab) spawn(name string, line []string) *process.Process {
+	p := process.Start(l.t, process.Spec{Name: name, Path: line[0], Args: line[1:], LogLines: 8, Env: []string{"NO_COLOR=1", "RESOLV_MULTI=on"}})
+	if *logs != "" {
+		l.t.Cleanup(func() {
+			folder := filepath.Join(*logs, l.t.Name())
+			check(l.t, os.MkdirAll(folder, 0o755))
+			check(l.t, os.WriteFile(filepath.Join(folder, fmt.Sprintf("%s.%d.log", name, p.Pid())), []byte(p.Text(process.Stdout)+p.Text(process.Stderr)), 0o644))
+		})
+	}
+	return p
+}
+
+func (l *lab) socket(r *machine) string { return "unix://" + filepath.Join(l.folder, r.name+".sock") }
+
+// ask runs an operator's command against a replica.
+func (l *lab) ask(r *machine, args ...string) (string, error) {
+	if !slices.Contains(args, "--timeout") {
+		args = append(args, "--timeout", "10s")
+	}
+	out, err := exec.CommandContext(l.t.Context(), binaries.Path("slim-cp"), append(args, "--server", l.socket(r))...).CombinedOutput()
+	return string(out), err
+}
+
+func (l *lab) must(args ...string) string {
+	out, err := l.ask(l.witness, args...)
+	if err != nil {
+		l.t.Fatalf("slim-cp %v: %v\n%s", args, err, out)
+	}
+	return out
+}
+
+// await waits for a step of the set-up.
+func (l *lab) await(what string, holds func() bool) {
+	if !poll(setupTime, holds) {
+		l.t.Fatalf("waited %v for %s\n%s", setupTime, what, l.state())
+	}
+}
+
+// state returns what an operator would look at first.
+func (l *lab) state() string {
+	status, _ := l.ask(l.witness, "status", "--timeout", "2s") // a failure is in the output
+	links, _ := l.ask(l.witness, "link", "list", "--all", "--timeout", "2s")
+	return status + links
+}
+
+func (l *lab) group(name string) []*machine {
+	return slices.DeleteFunc(slices.Clone(l.nodes), func(n *machine) bool { return n.group() != name })
+}
+
+// gateway returns the node that holds a group's link.
+func (l *lab) gateway(group string) *machine {
+	nodes := l.group(group)
+	if len(nodes) == 1 {
+		return nodes[0]
+	}
+	var list struct{ Links []object }
+	check(l.t, json.Unmarshal([]byte(l.must("link", "list", "-o", "json")), &list))
+	for _, n := range nodes {
+		for _, link := range list.Links {
+			if id := group + "/" + n.name; link["source_node_id"] == id || link["dest_node_id"] == id {
+				return n
+			}
+		}
+	}
+	l.t.Fatalf("group %s has no link\n%s", group, l.state())
+	return nil
+}
+
+// The following functions are the ways in which a machine fails.
+
+func stop(l *lab, m *machine) { m.Signal(l.t, syscall.SIGTERM) }
+
+func kill(l *lab, m *machine) {
+	m.Kill(l.t)
+	if m.app != nil {
+		m.app.Kill(l.t)
+	}
+}
+
+func cutPower(l *lab, m *machine) {
+	l.net.block(m.host, nil)
+	kill(l, m)
+}
+
+// restartReplicas restarts one replica after the other, as an upgrade does.
+func (l *lab) restartReplicas() {
+	for _, r := range slices.Backward(l.replicas) {
+		r.Terminate(l.t, process.ReplicaStop)
+		l.start(r)
+		r.WaitStdout(l.t, process.StartedLine, setupTime)
+		l.await("a healthy cluster", func() bool { _, err := l.ask(r, "cluster", "status", "--wait"); return err == nil })
+	}
+	l.ready = time.Now().Add(leaderAge)
+}

@@ -1,0 +1,190 @@
+//go:build drills
+
+package drills_test
+
+import (
+	"errors"
+	"fmt"
+	"net/netip"
+	"os"
+	"os/exec"
+	"runtime"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// delays are the times that a packet takes from one site to another.
+var delays = [...]time.Duration{25 * time.Millisecond, 30 * time.Millisecond, 35 * time.Millisecond}
+
+// network passes IP packets between hosts, with the delay between their sites. It does
+// in the test what netem and a firewall would do, since not every kernel has those.
+type network struct {
+	t      *testing.T
+	queues [len(delays)]chan packet
+
+	mu          sync.Mutex // guards the following fields
+	hosts       map[netip.Addr]*host
+	blocked     map[[2]*host]bool   // nil stands for every other host
+	connections map[connection]bool // all that were seen; true if it is forgotten
+}
+
+// host is a network namespace whose only way out is a TUN device that the test holds.
+type host struct {
+	site              int
+	address           netip.Addr
+	namespace, device *os.File
+}
+
+// connection is one direction of a TCP connection.
+type connection struct {
+	from, to *host
+	ports    [4]byte
+}
+
+type packet struct {
+	data []byte
+	to   *host
+	due  time.Time
+}
+
+func newNetwork(t *testing.T) *network {
+	n := &network{t: t, hosts: map[netip.Addr]*host{}, blocked: map[[2]*host]bool{}, connections: map[connection]bool{}}
+	for i := range n.queues {
+		n.queues[i] = make(chan packet, 4096)
+		go func() {
+			for {
+				select {
+				case p := <-n.queues[i]:
+					<-time.After(time.Until(p.due))
+					_, _ = p.to.device.Write(p.data) // a network may lose packets
+				case <-t.Context().Done():
+					return
+				}
+			}
+		}()
+	}
+	return n
+}
+
+// add makes a host at a site.
+func (n *network) add(site int) *host {
+	n.mu.Lock()
+	h := &host{site: site, address: netip.AddrFrom4([4]byte{10, 77, byte(site), byte(len(n.hosts) + 1)})}
+	n.hosts[h.address] = h
+	n.mu.Unlock()
+	if err := h.create(); err != nil {
+		n.t.Fatalf("make a network namespace, which needs root: %v", err)
+	}
+	n.t.Cleanup(func() { check(n.t, errors.Join(h.device.Close(), h.namespace.Close())) })
+	// Without a subnet the resolver keeps the order of the addresses behind a name.
+	h.run(n.t, "sh", "-ec", fmt.Sprintf("ip link set lo up; ip addr add %s/32 dev tun0; ip link set tun0 up; ip route add default dev tun0", h.address))
+	go func() {
+		for {
+			data := make([]byte, 1500)
+			size, err := h.device.Read(data)
+			if err != nil {
+				return
+			}
+			n.forward(h, data[:size])
+		}
+	}()
+	return h
+}
+
+// create makes the namespace and its device. The thread returns to its own namespace and
+// lives on: the programs that it has started would die with it.
+func (h *host) create() (err error) {
+	runtime.LockOSThread()
+	defer runtime.UnlockOSThread()
+	own, err := os.Open("/proc/thread-self/ns/net")
+	if err != nil {
+		return err
+	}
+	defer own.Close()
+	if err := unix.Unshare(unix.CLONE_NEWNET); err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, unix.Setns(int(own.Fd()), unix.CLONE_NEWNET)) }()
+	if h.namespace, err = os.Open("/proc/thread-self/ns/net"); err != nil {
+		return err
+	}
+	request, err := unix.NewIfreq("tun0")
+	if err != nil {
+		return err
+	}
+	request.SetUint16(unix.IFF_TUN | unix.IFF_NO_PI)
+	device, err := unix.Open("/dev/net/tun", unix.O_RDWR|unix.O_CLOEXEC|unix.O_NONBLOCK, 0)
+	if err != nil {
+		return err
+	}
+	err = unix.IoctlIfreq(device, unix.TUNSETIFF, request) // Go can poll the device only afterwards
+	h.device = os.NewFile(uintptr(device), "tun0")
+	return err
+}
+
+// command returns a command line that runs a program on the host.
+func (h *host) command(args ...string) []string {
+	return append([]string{"nsenter", fmt.Sprintf("--net=/proc/%d/fd/%d", os.Getpid(), h.namespace.Fd())}, args...)
+}
+
+// run runs a short command on the host.
+func (h *host) run(t *testing.T, args ...string) {
+	line := h.command(args...)
+	if out, err := exec.CommandContext(t.Context(), line[0], line[1:]...).CombinedOutput(); err != nil {
+		t.Fatalf("%s: %v\n%s", strings.Join(args, " "), err, out)
+	}
+}
+
+// forward passes on what is TCP over IPv4 without options, unless a fault is in its way.
+func (n *network) forward(from *host, data []byte) {
+	if len(data) < 40 || data[0] != 0x45 || data[9] != unix.IPPROTO_TCP {
+		return
+	}
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	to := n.hosts[netip.AddrFrom4([4]byte(data[16:20]))]
+	c := connection{from, to, [4]byte(data[20:24])}
+	if to == nil || n.connections[c] || n.blocked[[2]*host{from, to}] || n.blocked[[2]*host{from, nil}] || n.blocked[[2]*host{nil, to}] {
+		return
+	}
+	n.connections[c] = false
+	if from.site == to.site {
+		_, _ = to.device.Write(data) // a network may lose packets
+		return
+	}
+	class := (from.site + to.site) % len(delays)
+	select {
+	case n.queues[class] <- packet{data, to, time.Now().Add(delays[class])}:
+	default:
+	}
+}
+
+// block drops all packets between two hosts, or with nil all of one host.
+func (n *network) block(a, b *host) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.blocked[[2]*host{a, b}], n.blocked[[2]*host{b, a}] = true, true
+}
+
+// forget drops the packets of the present connections between two hosts, as a NAT does
+// that has lost its table.
+func (n *network) forget(a, b *host) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for c := range n.connections {
+		if c.from == a && c.to == b || c.from == b && c.to == a {
+			n.connections[c] = true
+		}
+	}
+}
+
+// lead makes an address that several hosts share lead to one of them.
+func (n *network) lead(address netip.Addr, to *host) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.hosts[address] = to
+}

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"go.yaml.in/yaml/v3"
 
@@ -28,6 +29,12 @@ type proxied struct {
 
 func startProxied(t *testing.T, example string) proxied {
 	t.Helper()
+	return startProxiedWith(t, example, 3)
+}
+
+// startProxiedWith makes a cluster of so many replicas. The others run, and refuse nodes.
+func startProxiedWith(t *testing.T, example string, size int) proxied {
+	t.Helper()
 	ca := authority.New(t)
 	ca.Issue(t, "proxy")
 	port := process.FreePort(t)
@@ -35,22 +42,26 @@ func startProxied(t *testing.T, example string) proxied {
 	// Only addresses and paths differ from the example.
 	changes := []string{
 		"/etc/nginx/modules-enabled", "/etc/nginx/modules-enabled",
-		"/etc/nginx", ca.Path(""), "/etc/haproxy", ca.Path(""), "/etc/envoy", ca.Path(""),
+		"/etc/nginx", ca.Path(""), "/etc/envoy", ca.Path(""),
 		"bind :50052", "bind " + address, "listen 50052", "listen " + address,
 		"0.0.0.0, port_value: 50052", fmt.Sprint("127.0.0.1, port_value: ", port),
 	}
 	var members []process.Member
 	for _, name := range []string{"cp-1", "cp-2", "cp-3"} {
-		host, port := name+".example.org", process.FreePort(t)
+		host, port, admin := name+".example.org", process.FreePort(t), process.FreePort(t)
 		members = append(members, process.Member{
-			Name: name, YAML: fullMesh, Southbound: process.Loopback(port),
+			Name: name, YAML: fullMesh, Southbound: process.Loopback(port), Admin: process.Loopback(admin),
 			SouthboundTLS: "{source: " + ca.Issue(t, name, host, "slim-cp.example.org") + "}",
 		})
-		changes = append(changes, host+":50052", process.Loopback(port), host+", port_value: 50052", fmt.Sprint("127.0.0.1, port_value: ", port))
+		changes = append(changes, host+":50052 check port 50054", fmt.Sprint(process.Loopback(port), " check port ", admin),
+			host+":50052", process.Loopback(port), host+", port_value: 50052", fmt.Sprint("127.0.0.1, port_value: ", port))
 	}
-	replicas := process.Form(t, binaries, members...)
+	replicas := process.Form(t, binaries, members[:size]...)
 	for _, r := range replicas {
 		r.WaitStdout(t, process.StartedLine, waitTime)
+	}
+	for _, member := range members[size:] {
+		process.StartMember(t, binaries, member)
 	}
 	file := write(t, t.TempDir(), example, strings.NewReplacer(changes...).Replace(read(t, root, "deploy/proxy", example)))
 	switch {
@@ -151,6 +162,35 @@ func TestPassthroughLosesNoNode(t *testing.T) {
 func TestHaproxyMovesNodesOffAHungReplica(t *testing.T) {
 	t.Parallel()
 	startProxied(t, "haproxy.cfg").wantFailover(t, syscall.SIGSTOP)
+}
+
+// The nodes of a replica without a leader keep their streams, and with them their links.
+func TestHaproxyKeepsStreamsWithoutAQuorum(t *testing.T) {
+	t.Parallel()
+	p := startProxied(t, "haproxy.cfg")
+	survivor := p.replicas[0]
+	p.replicas[1].Stop(t)
+	p.replicas[2].Kill(t)
+	eventually(t, func() error {
+		if dial(survivor.Southbound) == nil {
+			return errors.New("the survivor still takes nodes")
+		}
+		return nil
+	})
+	before := sessions(t, survivor)
+	// haproxy ends the streams of a replica at most 4 s after its check has begun to fail.
+	for end, tick := time.Now().Add(6*time.Second), time.Tick(200*time.Millisecond); time.Now().Before(end); <-tick {
+		if count := sessions(t, survivor); count == 0 || count < before {
+			t.Fatalf("the survivor had %d streams, and has %d", before, count)
+		}
+	}
+}
+
+// Two replicas pass the check and refuse nodes. They have the fewest connections, too.
+func TestHaproxyFindsTheReplicaThatTakesNodes(t *testing.T) {
+	t.Parallel()
+	p := startProxiedWith(t, "haproxy.cfg", 1)
+	p.wantFleetOn(t, p.replicas)
 }
 
 // What docs/deploy.md says: a restart is harmless, and an outage loses nodes.

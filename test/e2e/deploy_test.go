@@ -31,7 +31,7 @@ func readGuide(t *testing.T) *guide {
 	g := &guide{text: string(text), addresses: map[string]string{}, folder: t.TempDir()}
 	var pairs []string
 	for machine := 1; machine <= 3; machine++ {
-		for _, port := range []string{"50051", "50052", "50053"} {
+		for _, port := range []string{"50051", "50052", "50053", "50054"} {
 			name, here := fmt.Sprintf("cp-%d.example.org:%s", machine, port), process.Loopback(process.FreePort(t))
 			g.addresses[name] = here
 			pairs = append(pairs, name, here)
@@ -71,7 +71,7 @@ func (g *guide) script(t *testing.T, start string) string {
 func (g *guide) configure(t *testing.T, name string) string {
 	t.Helper()
 	text := strings.ReplaceAll(g.block(t, "# /etc/slim-cp/slim-cp.yaml on cp-1"), "cp-1", name)
-	for _, port := range []string{"50051", "50052", "50053"} {
+	for _, port := range []string{"50051", "50052", "50053", "50054"} {
 		text = strings.ReplaceAll(text, "0.0.0.0:"+port, g.addresses[name+".example.org:"+port])
 	}
 	text = strings.NewReplacer("/etc/slim-cp", g.folder, "/var/lib/slim-cp", filepath.Join(g.folder, name),

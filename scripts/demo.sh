@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # Three replicas and a fleet of simulated nodes. The leader is killed, the fleet
-# goes on; a saved state is restored, and the fleet follows. Succeeds only if
-# everything that it checks on the way holds. Needs the binaries ("make build").
+# goes on; a site dies, and messages take a detour; a saved state is restored, and
+# the fleet follows. Succeeds only if everything that it checks on the way holds.
+# Needs the binaries ("make build").
 set -euo pipefail
 cd "$(dirname "$0")/.."
 source scripts/cluster.sh
@@ -104,19 +105,58 @@ ask "$victim" segment list | grep -q written-after-the-failure || fail "it lacks
 ok "it knows what was changed while it was away"
 matrix
 
+hubs=("group-$((groups - 1))" "group-$groups")
+heading "An operator makes ${hubs[0]} and ${hubs[1]} hubs: the other groups lose the links between them"
+for ((a = 1; a <= groups - 2; a++)); do
+  for ((b = a + 1; b <= groups - 2; b++)); do ask "$survivor" link remove "group-$a" "group-$b"; done
+done
+converged "$survivor"
+matrix
+
+# transit prints the groups to which the nodes of group-1 send what is meant for group-2.
+transit() {
+  local node
+  for ((node = 1; node <= nodes_per_group; node++)); do ask "$survivor" route list -n "group-1/node-$node"; done |
+    awk '$1 ~ "^org/group-2/" && $3 ~ /^group-/ && $3 !~ "^group-1/" { sub("/.*", "", $3); print $3 }' | sort -u
+}
+site=$(transit)
+case $site in
+"${hubs[0]}") detour=${hubs[1]} ;;
+"${hubs[1]}") detour=${hubs[0]} ;;
+*) fail "group-1 reaches group-2 through \"$site\", not through one hub" ;;
+esac
+ok "group-1 reaches group-2 through $site"
+
+heading "The site of $site dies: all its nodes are killed"
+start=$(now)
+for ((node = 1; node <= nodes_per_group; node++)); do ctl kill "$site/node-$node"; done
+matrix
+ok "between the other groups every message arrives again $(($(now) - start)) ms after the kill"
+takes_detour() { [ "$(transit)" = "$detour" ]; }
+eventually "group-1 reaches group-2 through $detour" takes_detour
+echo
+ask "$survivor" status || [ $? -eq 4 ] || fail "the status has no answer" # 4: not converged
+
+heading "The site comes back"
+for ((node = 1; node <= nodes_per_group; node++)); do ctl start "$site/node-$node"; done
+matrix
+converged "$survivor"
+
 heading "The state is saved, then an operator makes a mistake"
 ask "$survivor" snapshot save "$dir/state.snapshot"
-for ((group = 2; group <= groups; group++)); do ask "$survivor" link remove group-1 "group-$group"; done
+for hub in "${hubs[@]}"; do ask "$survivor" link remove group-1 "$hub"; done
 
 # isolated: nothing passes between group-1 and the others, and everything among them.
+# It keeps the matrix that it has judged, since the next one may differ.
 isolated() {
+  ctl matrix >"$dir/matrix" 2>/dev/null || true
   awk '$1 ~ /^group-/ {
     rows++
     for (i = 2; i <= NF; i++) { split($i, part, "/"); if (part[1] != (($1 == "group-1") == (i == 2) ? part[2] : 0)) bad = 1 }
-  } END { exit bad || !rows }' < <(ctl matrix 2>/dev/null)
+  } END { exit bad || rows != groups }' groups=$groups "$dir/matrix"
 }
-eventually "group-1 is cut off, and the others still reach each other" isolated
-ctl matrix 2>/dev/null | head -n $((groups + 1)) || true
+eventually "group-1 is cut off, and the others reach each other" isolated
+head -n $((groups + 1)) "$dir/matrix"
 
 heading "The saved state is restored, while everything runs"
 start=$(now)

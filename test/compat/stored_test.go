@@ -62,11 +62,11 @@ func TestCompatStoredData(t *testing.T) {
 				want, got := strings.Split(read(t, dir, factsFile), "\n"), facts(t, r)
 				for _, fact := range slices.Concat(want, got) {
 					if was, is := slices.Contains(want, fact), slices.Contains(got, fact); was != is {
-						t.Errorf("BREAK in stored data: %s: stored: %t, listed: %t", fact, was, is)
+						t.Errorf("%s: stored: %t, listed: %t", fact, was, is)
 					}
 				}
 			}
-			t.Run("data directory", func(t *testing.T) {
+			part(t, "data directory", func(t *testing.T) {
 				r := process.StartMember(t, present(t), process.Member{Name: "cp-1", DataDir: filepath.Join(dir, dataDir), YAML: read(t, dir, fleetFile)})
 				whole(t, r)
 				r.MustOperate(t, "cluster", "finalize-upgrade")
@@ -75,7 +75,7 @@ func TestCompatStoredData(t *testing.T) {
 				whole(t, r)
 				wantSecrets(t, r)
 			})
-			t.Run("snapshot", func(t *testing.T) {
+			part(t, "snapshot", func(t *testing.T) {
 				r := process.StartMember(t, present(t), process.Member{Name: "cp-1", YAML: read(t, dir, fleetFile)})
 				r.MustOperate(t, "cluster", "init")
 				r.WaitStdout(t, process.StartedLine, commandTime)
@@ -84,9 +84,17 @@ func TestCompatStoredData(t *testing.T) {
 				wantSecrets(t, r)
 			})
 			if _, err := os.Stat(filepath.Join(dir, contextsFile)); err == nil {
-				t.Run("contexts", func(t *testing.T) { wantContexts(t, dir) })
+				part(t, "contexts file", func(t *testing.T) { wantContexts(t, dir) })
 			}
 		})
+	}
+}
+
+// part runs a subtest, and names the break however that fails.
+func part(t *testing.T, name string, test func(*testing.T)) {
+	t.Helper()
+	if !t.Run(name, test) {
+		t.Errorf("BREAK in stored data: the %s of %s does not open whole", name, filepath.Base(t.Name()))
 	}
 }
 
@@ -98,7 +106,7 @@ func wantContexts(t *testing.T, dir string) {
 	after := read(t, dir, contextsFile)
 	for line := range strings.Lines(before) {
 		if !strings.Contains(after, line) {
-			t.Errorf("BREAK in stored data: the contexts file has lost %q", line)
+			t.Errorf("the contexts file has lost %q", line)
 		}
 	}
 }
@@ -109,7 +117,7 @@ func contextCommand(t *testing.T, binaries process.Binaries, dir, args string) {
 		Name: "slim-cp context", Path: binaries.Path("slim-cp"), Args: strings.Fields("context " + args),
 		Env: []string{"SLIM_CP_CONTEXTS_FILE=" + filepath.Join(dir, contextsFile)},
 	}, commandTime); code != 0 {
-		t.Fatalf("BREAK in stored data: slim-cp context %s: %s", args, stderr)
+		t.Fatalf("slim-cp context %s: %s", args, stderr)
 	}
 }
 
@@ -129,7 +137,8 @@ func wantSecrets(t *testing.T, r *process.Replica) {
 		must(t, err)
 		t.Cleanup(node.Kill)
 		must(t, node.Start())
-		observer.Eventually(t, "BREAK in stored data: the secret of "+group+" lets no node in", node.WaitRegistered)
+		// The node itself cannot tell: a replica that cannot judge it answers provisionally.
+		observer.Dial(t, r.Northbound).WaitConnected(t, node.ID())
 	}
 }
 

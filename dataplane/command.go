@@ -216,6 +216,9 @@ func (c *controller) open(config ClientConfig) error {
 		if err == nil {
 			return nil
 		}
+		if errors.Is(err, errRequestTimeout) {
+			return fmt.Errorf("Connection failed: %w", err) //nolint:staticcheck // a node's own words
+		}
 		pause, again := config.Backoff.wait(retry)
 		if !again || !errors.Is(err, ErrUnreachable) {
 			return errors.New("Connection failed: configuration error") //nolint:staticcheck // a node's own words

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/google/uuid"
@@ -22,6 +23,8 @@ type controller struct {
 	cancel   context.CancelFunc
 	done     chan struct{} // closed when run has returned
 	channels []*channel
+
+	powerless atomic.Bool // the machine has lost power
 
 	mu      sync.Mutex    // guards the following; never held while the datapath is called
 	changed chan struct{} // closed and replaced at each change of a channel's phase

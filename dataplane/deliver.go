@@ -13,6 +13,9 @@ const (
 	hopLimit = 64
 	// copyLimit ends one that multiplies on its way.
 	copyLimit = 4096
+	// pathLimit is how many nodes a message passes. Copies are followed beyond it, to tell a
+	// path that is too long from a circle or a missing route.
+	pathLimit = 6
 )
 
 // ErrNodeDown reports a sender whose process does not run.
@@ -46,7 +49,50 @@ type copyOfMessage struct {
 
 // deliver is Deliver for a running datapath. mu is held.
 func (d *memoryDatapath) deliver(key nameKey) Delivery {
-	return new(courier).deliver(d, key)
+	var c courier
+	delivery := c.deliver(d, key)
+	for _, id := range c.distant {
+		delete(delivery.Arrived, id)
+	}
+	return delivery
+}
+
+// Share returns which part of the messages from an application on the node arrive that are
+// meant for one application of the name, from 0 to 1. Deliver takes every route, as a message
+// to a channel does; these take one, and take turns where a node has several.
+func (w *Network) Share(from string, name *dataplanepb.Name) float64 {
+	w.mu.RLock()
+	defer w.mu.RUnlock()
+	if d := w.datapaths[from]; d != nil && d.running {
+		return d.share(keyOf(name), nil, pathLimit)
+	}
+	return 0
+}
+
+// share follows messages that came in over a port and may pass that many nodes yet. A node
+// prefers an application in its process, then links, then peers, then a connected application.
+func (d *memoryDatapath) share(key nameKey, in *port, nodes int) float64 {
+	if nodes == 0 {
+		return 0
+	}
+	if slices.ContainsFunc(d.table.matches(key), func(e *entry) bool { return e.local > 0 }) {
+		return 1
+	}
+	var c courier
+	served := c.forward(d, key, in)
+	if slices.ContainsFunc(c.next, func(p *port) bool { return p.view.Type == remote }) {
+		c.next = slices.DeleteFunc(c.next, func(p *port) bool { return p.view.Type != remote })
+	}
+	if len(c.next) == 0 && served {
+		return 1
+	}
+	sum := 0.0
+	for _, p := range c.next {
+		if !p.silent {
+			sum += p.other.owner.share(key, p.other, nodes-1)
+		}
+	}
+	return sum / float64(max(1, len(c.next)))
 }
 
 // courier carries one message after another, with the memory of the one before.
@@ -54,6 +100,8 @@ type courier struct {
 	pending []copyOfMessage
 	next    []*port
 	arrived map[string]int
+	distant []string // nodes that the message came to only after pathLimit others
+	forked  bool     // a node had more than one place for the message
 }
 
 // deliver carries one message. Its result is valid until the next call. mu of the
@@ -63,6 +111,7 @@ func (c *courier) deliver(from *memoryDatapath, key nameKey) Delivery {
 		c.arrived = make(map[string]int)
 	}
 	clear(c.arrived)
+	c.distant, c.forked = c.distant[:0], false
 	c.pending = append(c.pending[:0], copyOfMessage{at: from})
 	for handled := 0; handled < len(c.pending); handled++ {
 		message := c.pending[handled]
@@ -70,10 +119,15 @@ func (c *courier) deliver(from *memoryDatapath, key nameKey) Delivery {
 			return Delivery{Arrived: c.arrived, Looped: true}
 		}
 		if c.forward(message.at, key, message.in) {
-			c.arrived[message.at.fullID]++
+			if c.arrived[message.at.fullID]++; message.hops >= pathLimit && c.arrived[message.at.fullID] == 1 {
+				c.distant = append(c.distant, message.at.fullID)
+			}
 		}
+		c.forked = c.forked || len(c.next) > 1
 		for _, p := range c.next {
-			c.pending = append(c.pending, copyOfMessage{at: p.other.owner, in: p.other, hops: message.hops + 1})
+			if !p.silent {
+				c.pending = append(c.pending, copyOfMessage{at: p.other.owner, in: p.other, hops: message.hops + 1})
+			}
 		}
 	}
 	return Delivery{Arrived: c.arrived}

@@ -12,6 +12,7 @@
 // Faults are switches on Node and Network: kill and restart, a cut stream or link
 // (cut again and again it flaps), a stalled command loop, lost acknowledgements and
 // claims, refused connections, routes forgotten without a word,
-// subscriptions that the datapath does not answer. A node that is told
+// subscriptions that the datapath does not answer, a loss of power, a firewall, a link
+// that falls silent, a certificate that nobody trusts. A node that is told
 // to dial an endpoint that refuses, without a bound, is wedged until it answers.
 package dataplane

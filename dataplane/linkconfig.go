@@ -27,6 +27,12 @@ type ClientConfig struct {
 	LinkID   string
 	Type     controllerpb.ConnectionType
 	Backoff  Backoff
+
+	timeout   time.Duration // of one attempt; 0: none
+	keepalive time.Duration // until a silent connection is given up; 0: none
+	// hasty: the request times out before any answer can come, so no connection is made.
+	hasty bool
+	own   bool // the node's own settings apply, as in a full state
 }
 
 // Backoff is the waiting between attempts to connect. The zero value is what
@@ -61,7 +67,22 @@ type clientConfigJSON struct {
 	LinkID         string          `json:"link_id"`
 	ConnectionType string          `json:"connection_type"`
 	ConnectTimeout string          `json:"connect_timeout"`
+	RequestTimeout string          `json:"request_timeout"`
 	Backoff        json.RawMessage `json:"backoff"`
+	Keepalive      keepaliveJSON   `json:"keepalive"`
+}
+
+// keepaliveJSON is the keepalive in both forms of config_data.
+type keepaliveJSON struct {
+	Interval string `json:"http2_keepalive"`
+	Timeout  string `json:"timeout"`
+}
+
+// notice is how long a silent connection lasts; 0 without a keepalive.
+func (k keepaliveJSON) notice() time.Duration {
+	interval, _ := parseDuration(k.Interval) // days and weeks are as good as none
+	timeout, _ := parseDuration(k.Timeout)
+	return interval + timeout
 }
 
 // backoffJSON is the backoff in a clientConfigJSON.
@@ -79,6 +100,8 @@ type serverConfigJSON struct {
 	TLSRequired *bool           `json:"tls_required"`
 	AuthMethod  json.RawMessage `json:"auth_method"`
 	Backoff     *uint64         `json:"backoff"` // ms
+	Timeout     uint32          `json:"timeout"` // ms
+	Keepalive   keepaliveJSON   `json:"keepalive"`
 }
 
 // connectionTypes holds the spellings of connection_type. Absent means edge.
@@ -102,11 +125,22 @@ func parseClientConfig(text string) (ClientConfig, error) {
 	if err != nil {
 		return ClientConfig{}, err
 	}
-	if _, err := parseDuration(parsed.ConnectTimeout); err != nil {
+	timeout, err := parseDuration(parsed.ConnectTimeout)
+	if err != nil {
 		return ClientConfig{}, err
 	}
-	return ClientConfig{Endpoint: *parsed.Endpoint, LinkID: parsed.LinkID, Type: kind, Backoff: backoff}, nil
+	request, err := parseDuration(parsed.RequestTimeout)
+	if err != nil {
+		return ClientConfig{}, err
+	}
+	return ClientConfig{
+		Endpoint: *parsed.Endpoint, LinkID: parsed.LinkID, Type: kind, Backoff: backoff,
+		timeout: timeout, keepalive: parsed.Keepalive.notice(), hasty: request > 0 && request < time.Microsecond,
+	}, nil
 }
+
+// errRequestTimeout is what a node says if TCP and TLS succeed and its request times out.
+var errRequestTimeout = errors.New("grpc error")
 
 func parseBackoff(raw json.RawMessage, text string) (Backoff, error) {
 	if len(raw) == 0 || string(raw) == "null" {
@@ -165,7 +199,10 @@ func parseServerConfig(linkID, text string, withCredentials func(endpoint string
 	if err := checkAuthMethod(parsed, withCredentials); err != nil {
 		return ClientConfig{}, err
 	}
-	config := ClientConfig{Endpoint: *parsed.Endpoint, LinkID: linkID, Type: remote}
+	config := ClientConfig{
+		Endpoint: *parsed.Endpoint, LinkID: linkID, Type: remote,
+		timeout: time.Duration(parsed.Timeout) * time.Millisecond, keepalive: parsed.Keepalive.notice(), own: true,
+	}
 	if parsed.Backoff != nil {
 		config.Backoff.Interval = time.Duration(*parsed.Backoff) * time.Millisecond
 	}

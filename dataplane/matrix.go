@@ -38,6 +38,9 @@ type Arrivals struct {
 	FewestFrom  string // a sender with that many
 	Most        int
 	MostFrom    string
+	// TooFarFrom is a sender whose messages would have to pass more than six nodes. LossyFrom is
+	// one that loses some, since a node takes turns between a good route and a bad one.
+	TooFarFrom, LossyFrom string
 }
 
 // Senders says which nodes of a group send in a Matrix.
@@ -197,6 +200,11 @@ func (c *courier) measure(group string, senders []*memoryDatapath, to *announcem
 		for i := range cell.Announcers {
 			arrivals := &cell.Announcers[i]
 			count := delivery.Arrived[arrivals.Node]
+			if slices.Contains(c.distant, arrivals.Node) {
+				arrivals.TooFarFrom = sender.fullID
+			} else if len(announcers) == 1 && count > 0 && c.forked && sender.share(key, nil, hopLimit/4) < 1 {
+				arrivals.LossyFrom = sender.fullID
+			}
 			if first || count < arrivals.Fewest {
 				arrivals.Fewest, arrivals.FewestFrom = count, sender.fullID
 			}
@@ -218,6 +226,8 @@ const (
 	Duplicate DefectKind = "duplicate"
 	Leak      DefectKind = "leak"
 	Loop      DefectKind = "loop"
+	Lossy     DefectKind = "lossy"
+	TooFar    DefectKind = "too far"
 )
 
 // Defect is one delivery that is not as it must be.
@@ -238,6 +248,10 @@ func (d Defect) String() string {
 		return fmt.Sprintf("duplicate: a message from %s to %s arrives %d times at %s", d.Sender, d.Name, d.Count, d.Node)
 	case Leak:
 		return fmt.Sprintf("leak: a message from %s to %s arrives at %s, which must not get it", d.Sender, d.Name, d.Node)
+	case Lossy:
+		return fmt.Sprintf("lossy: only some messages from %s to %s arrive at %s", d.Sender, d.Name, d.Node)
+	case TooFar:
+		return fmt.Sprintf("too far: a message from %s to %s would pass more than %d nodes on its way to %s", d.Sender, d.Name, pathLimit, d.Node)
 	default:
 		return fmt.Sprintf("loop: a message from %s to %s is still under way after %d hops or %d copies", d.Sender, d.Name, hopLimit, copyLimit)
 	}
@@ -263,6 +277,10 @@ func (m Matrix) Complete(allowed func(fromGroup, toGroup string) bool) []Defect 
 				defects = append(defects, Defect{Duplicate, a.MostFrom, cell.Name, a.Node, a.Most})
 			case !reachable && a.Most > 0:
 				defects = append(defects, Defect{Leak, a.MostFrom, cell.Name, a.Node, a.Most})
+			case a.LossyFrom != "":
+				defects = append(defects, Defect{Lossy, a.LossyFrom, cell.Name, a.Node, 0})
+			case a.TooFarFrom != "":
+				defects = append(defects, Defect{TooFar, a.TooFarFrom, cell.Name, a.Node, 0})
 			}
 		}
 	}

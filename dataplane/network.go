@@ -3,6 +3,7 @@ package dataplane
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -20,6 +21,8 @@ import (
 // of one group are peers of each other without a control plane's doing.
 type Network struct {
 	teardown time.Duration
+	dialTime time.Duration
+	stale    bool // NetworkOptions.StalePeerRoutes
 	onRoute  func(node string, name *dataplanepb.Name)
 	names    nameCache
 	turn     chan struct{} // holds a token while a node sets many routes
@@ -31,6 +34,8 @@ type Network struct {
 	nodes     map[string]*Node
 	exchanges map[string]*exchange // by group
 	sequence  uint64               // connections made so far
+	blocked   map[[2]string]bool   // pairs of groups with a firewall between them, both ways
+	powerless map[string]bool      // addresses of machines without power
 }
 
 // NetworkOptions are the settings of a Network.
@@ -38,6 +43,12 @@ type NetworkOptions struct {
 	// Teardown is how long a closed connection lives on in the tables, as those
 	// of real nodes do for moments. 0: it is gone at once.
 	Teardown time.Duration
+	// DialTime is how long a dial takes that is answered.
+	DialTime time.Duration
+	// StalePeerRoutes makes a node's peers keep a route to it where real ones do: if the
+	// name's link ends while a peer offers the name, or if the name got a second link before
+	// it lost its first. Only the node's end removes such a route.
+	StalePeerRoutes bool
 	// OnRoute, if not nil, is told of each route that a node sets. It must not block or call the network.
 	OnRoute func(node string, name *dataplanepb.Name)
 }
@@ -46,6 +57,10 @@ type NetworkOptions struct {
 func NewNetwork(options NetworkOptions) *Network {
 	return &Network{
 		teardown:  options.Teardown,
+		dialTime:  options.DialTime,
+		stale:     options.StalePeerRoutes,
+		blocked:   make(map[[2]string]bool),
+		powerless: make(map[string]bool),
 		onRoute:   options.OnRoute,
 		turn:      make(chan struct{}, 1),
 		listeners: make(map[string]*memoryDatapath),
@@ -65,9 +80,13 @@ type memoryDatapath struct {
 	external  string // address that everybody can dial; may equal internal
 	tls       bool
 	appType   controllerpb.ConnectionType // EDGE or LOCAL
+	keepalive time.Duration               // of incoming links
+	proxied   bool
 
 	running       bool
 	refusing      bool
+	distrusted    bool                          // its certificate
+	stuck         map[nameKey]*dataplanepb.Name // names that its peers keep a route to it for
 	observer      Observer
 	ports         map[uint64]*port
 	peers         []*port            // those of the siblings, by id
@@ -88,21 +107,27 @@ type port struct {
 	view     Connection
 	sequence uint64
 	closing  bool
-	names    map[*entry]struct{} // with records on this port
+	// A silent connection carries nothing, its end included. keepalive is how long this end
+	// takes to notice that; 0: it has none.
+	silent    bool
+	keepalive time.Duration
+	names     map[*entry]struct{} // with records on this port
 }
 
 // newDatapath adds a node's datapath to the network.
 func (w *Network) newDatapath(options NodeOptions) *memoryDatapath {
 	return &memoryDatapath{
-		network:  w,
-		id:       options.ID,
-		group:    options.Group,
-		fullID:   options.fullID(),
-		internal: normalizeEndpoint(options.Endpoint),
-		external: normalizeEndpoint(options.ExternalEndpoint),
-		tls:      options.TLSRequired,
-		appType:  options.appType(),
-		exchange: newExchange(),
+		network:   w,
+		id:        options.ID,
+		group:     options.Group,
+		fullID:    options.fullID(),
+		internal:  normalizeEndpoint(options.Endpoint),
+		external:  normalizeEndpoint(options.ExternalEndpoint),
+		tls:       options.TLSRequired,
+		appType:   options.appType(),
+		keepalive: options.ServerKeepalive,
+		proxied:   options.Proxied,
+		exchange:  newExchange(),
 	}
 }
 
@@ -121,7 +146,8 @@ func (d *memoryDatapath) Start(observer Observer) error {
 			w.listeners[address] = d
 		}
 	}
-	d.running, d.observer, d.alone = true, observer, []*memoryDatapath{d}
+	delete(w.powerless, d.external)
+	d.running, d.observer, d.alone, d.stuck = true, observer, []*memoryDatapath{d}, map[nameKey]*dataplanepb.Name{}
 	d.ports, d.peers, d.links, d.freeID = make(map[uint64]*port), nil, make(map[string][]*port), 1
 	d.app, d.table, d.exchange = nil, make(table[*entry]), w.exchangeOf(d.group)
 	for _, id := range slices.Sorted(maps.Keys(d.exchange.members)) {
@@ -151,7 +177,7 @@ func (d *memoryDatapath) Stop() {
 	for _, p := range d.sortedPorts() {
 		w.close(p)
 	}
-	for _, name := range d.lastAnnounced {
+	for _, name := range slices.AppendSeq(d.lastAnnounced, maps.Values(d.stuck)) {
 		d.exchange.tell(d, keyOf(name), name, false)
 	}
 	d.app, d.table, d.lastAnnounced = nil, make(table[*entry]), nil
@@ -159,8 +185,15 @@ func (d *memoryDatapath) Stop() {
 
 // Connect implements Datapath.
 func (d *memoryDatapath) Connect(ctx context.Context, config ClientConfig) error {
+	if d.network.drops(d, config) {
+		sleep(ctx, cmp.Or(config.timeout, silenceTimeout))
+		return fmt.Errorf("%s: %w", config.Endpoint, ErrUnreachable)
+	}
+	if d.network.dialTime > 0 && !sleep(ctx, d.network.dialTime) {
+		return ctx.Err()
+	}
 	err := d.connectHere(config)
-	if err != nil && d.network.bridge != nil && d.network.bridge.dial(ctx, d, config) {
+	if errors.Is(err, ErrUnreachable) && d.network.bridge != nil && d.network.bridge.dial(ctx, d, config) {
 		return nil
 	}
 	return err
@@ -176,6 +209,10 @@ func (d *memoryDatapath) connectHere(config ClientConfig) error {
 	case !d.running:
 		return fmt.Errorf("node %s is stopped: %w", d.fullID, ErrUnreachable)
 	case target == nil, target.refusing, !target.reachableFrom(d, config.address()), target.tls != config.tls():
+		return fmt.Errorf("%s: %w", config.Endpoint, ErrUnreachable)
+	case config.hasty:
+		return errRequestTimeout
+	case target.distrusted:
 		return fmt.Errorf("%s: %w", config.Endpoint, ErrUnreachable)
 	}
 	w.join(d, target, config)
@@ -202,6 +239,7 @@ func (w *Network) join(source, target *memoryDatapath, config ClientConfig) {
 		Type: config.Type, Direction: incoming, LinkID: config.LinkID, Peer: source.id, Config: "{}",
 	})
 	near.other, far.other = far, near
+	near.keepalive, far.keepalive = config.keepalive, target.keepalive
 }
 
 // addPort enters a connection under the lowest free id; ids are used again.
@@ -248,7 +286,7 @@ func (d *memoryDatapath) Disconnect(connection uint64) error {
 	return nil
 }
 
-// close ends a connection at both ends. mu is held.
+// close ends a connection at both ends, a silent one only at this end. mu is held.
 func (w *Network) close(p *port) {
 	if p.owner.ports[p.view.ID] != p {
 		return
@@ -257,7 +295,7 @@ func (w *Network) close(p *port) {
 	if p.wire != nil {
 		_ = p.wire.Close() // does not block
 	}
-	if p.other != nil {
+	if p.other != nil && !p.silent {
 		p.other.owner.dropPort(p.other)
 	}
 }
@@ -279,6 +317,9 @@ func (d *memoryDatapath) dropPort(p *port) {
 	for _, e := range slices.SortedFunc(maps.Keys(p.names), compareEntries) {
 		lost = append(lost, e.name)
 		e.drop(p)
+		if t := d.exchange.find(e.id); p.view.Type == remote && t != nil && len(t.by) > 1 {
+			d.strand(e)
+		}
 		d.settle(e)
 	}
 	if d.observer != nil && len(lost) > 0 {
@@ -339,7 +380,7 @@ func (w *Network) Links() []Link {
 	var links []Link
 	for _, d := range w.datapaths {
 		for _, p := range d.ports {
-			if p.view.Type == remote && p.view.Direction == outgoing && p.other != nil {
+			if p.view.Type == remote && p.view.Direction == outgoing && p.other != nil && !p.silent {
 				links = append(links, Link{ID: p.view.LinkID, Source: d.fullID, Dest: p.other.owner.fullID})
 			}
 		}

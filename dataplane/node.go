@@ -58,6 +58,12 @@ type NodeOptions struct {
 	// OutboundCredentials are the endpoints, with scheme, that the node has
 	// credentials for when a link asks for some.
 	OutboundCredentials []string
+	// Proxied: other groups are reached only through a proxy in the node's own settings,
+	// which only the dial of a full state uses.
+	Proxied bool
+	// ServerKeepalive is how long the node takes to notice that an incoming link is silent;
+	// 0: 140 s, as without a keepalive.
+	ServerKeepalive time.Duration
 
 	// Servers are the control planes. The node registers with each of them, sends
 	// its notices to all and obeys all.

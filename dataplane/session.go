@@ -136,8 +136,11 @@ func (ch *channel) dialAddress(address string) (net.Conn, error) {
 		}
 	}
 	conn, err := dialer(ctx, address)
-	if err != nil || options.TLS == nil {
-		return conn, err
+	if err != nil {
+		return nil, err
+	}
+	if conn = (poweredConn{conn, &ch.c.powerless}); options.TLS == nil {
+		return conn, nil
 	}
 	config := options.TLS.Clone()
 	config.NextProtos = []string{"h2"}

@@ -27,6 +27,7 @@ type entry struct {
 	local   int      // subscriptions of in-process applications
 	records []record // by connection id, then oldest first
 	shared  bool     // told to the peers
+	toldID  uint64   // of the subscription that the peers were told of
 }
 
 // record is one subscription over a connection.
@@ -137,6 +138,9 @@ func (e *entry) upstream() bool { return e.local > 0 || len(e.records) > 0 }
 // record adds one subscription to a connection.
 func (d *memoryDatapath) record(p *port, name *dataplanepb.Name, id uint64) {
 	e := d.ensure(name)
+	if !e.shared {
+		e.toldID = id
+	}
 	at := len(e.records)
 	for at > 0 && e.records[at-1].port.view.ID > p.view.ID {
 		at--
@@ -160,8 +164,18 @@ func (d *memoryDatapath) erase(p *port, name *dataplanepb.Name, id uint64) error
 	if !slices.ContainsFunc(e.records, func(r record) bool { return r.port == p }) {
 		delete(p.names, e)
 	}
+	if id != 0 && e.toldID != 0 && id != e.toldID {
+		d.strand(e) // the peers know the name under another id
+	}
 	d.settle(e)
 	return nil
+}
+
+// strand leaves the peers their routes to the node for a name that it no longer reaches.
+func (d *memoryDatapath) strand(e *entry) {
+	if d.network.stale && d.running && len(d.peers) > 0 && !e.upstream() {
+		d.stuck[e.id] = e.name
+	}
 }
 
 // appLinkID is the link id of the connection of a node's applications, which
@@ -181,7 +195,7 @@ func (d *memoryDatapath) settle(e *entry) {
 	now := e.upstream()
 	if now != e.shared && d.running {
 		e.shared = now
-		d.exchange.tell(d, e.id, e.name, now)
+		d.exchange.tell(d, e.id, e.name, now || d.stuck[e.id] != nil)
 	}
 	if !now {
 		d.table.remove(e.key())

@@ -72,7 +72,7 @@ func playRound(t *testing.T, seed uint64, counts map[string]int) {
 		log = os.Stderr
 	}
 	random := rand.New(rand.NewPCG(seed, 2))
-	options := world.Options{Seed: seed, Log: log}
+	options := world.Options{Seed: seed, Log: log, TidyPeers: true}
 	if random.IntN(2) == 0 {
 		options.Teardown = 20 * time.Millisecond
 	}

@@ -232,7 +232,7 @@ func countPairs(matrix dataplane.Matrix, allowed func(from, to string) bool) []p
 			if cell.From == arrivals.Group || allowed(cell.From, arrivals.Group) {
 				report.Expected++
 			}
-			if arrivals.Fewest == 1 && arrivals.Most == 1 {
+			if arrivals.Fewest == 1 && arrivals.Most == 1 && arrivals.LossyFrom == "" && arrivals.TooFarFrom == "" {
 				report.Delivered++
 			}
 		}

@@ -23,7 +23,7 @@ func (w *World) SetTopology(segments ...*slimcppb.Segment) {
 	w.t.Helper()
 	w.segments = segments
 	w.Apply(&slimcppb.Command{Payload: &slimcppb.Command_SetFleetConfig{SetFleetConfig: &slimcppb.SetFleetConfig{
-		Config: &slimcppb.FleetConfig{Topology: &slimcppb.Topology{Segments: segments}, Graces: w.options.Graces},
+		Config: &slimcppb.FleetConfig{Topology: &slimcppb.Topology{Segments: segments}, Graces: w.options.Graces, EnforcedConnection: w.options.Enforced},
 	}}})
 }
 

@@ -1,6 +1,7 @@
 package world
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -39,6 +40,15 @@ type Options struct {
 	Reconciler reconciler.Options
 	// Teardown is how long a closed link lives on in the nodes' tables.
 	Teardown time.Duration
+	// DialTime is how long a node takes to dial a link.
+	DialTime time.Duration
+	// TidyPeers turns off that nodes keep stale routes to their peers. No control plane can
+	// prevent those when faults overlap.
+	TidyPeers bool
+	// Enforced are the settings of all links; nil: the defaults.
+	Enforced *slimcppb.EnforcedConnection
+	// Schema is the one that the cluster starts with; the newest by default.
+	Schema uint32
 	// Seed makes the log's decisions the same in every run.
 	Seed uint64
 	// Log is where the control plane logs to; nil: nowhere.
@@ -101,13 +111,15 @@ func newWorld(t *testing.T, options Options) *World {
 	}
 	w := &World{
 		t: t, options: options, log: newRaftLog(options.Seed), logger: hclog.NewNullLogger(),
-		Network: dataplane.NewNetwork(dataplane.NetworkOptions{Teardown: options.Teardown}),
-		Taps:    &Taps{},
+		Network: dataplane.NewNetwork(dataplane.NetworkOptions{
+			Teardown: options.Teardown, DialTime: options.DialTime, StalePeerRoutes: !options.TidyPeers,
+		}),
+		Taps: &Taps{},
 	}
 	if options.Log != nil {
 		w.logger = hclog.New(&hclog.LoggerOptions{Output: options.Log, Level: hclog.Debug, TimeFormat: "04:05.000"})
 	}
-	w.Apply(&slimcppb.Command{Payload: &slimcppb.Command_InitCluster{InitCluster: &slimcppb.InitCluster{ClusterId: "world", ActiveSchema: fsm.SchemaVersion}}})
+	w.Apply(&slimcppb.Command{Payload: &slimcppb.Command_InitCluster{InitCluster: &slimcppb.InitCluster{ClusterId: "world", ActiveSchema: cmp.Or(options.Schema, fsm.SchemaVersion)}}})
 	w.SetTopology(options.Topology...)
 	w.start()
 	w.Lead()

@@ -3,6 +3,7 @@ package config
 import (
 	"net/netip"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -135,9 +136,13 @@ type Adjacency struct {
 
 // EnforceNodeConnection are settings that every link gets, nil: the node's own.
 type EnforceNodeConnection struct {
-	Backoff   *uint32 // milliseconds between two attempts to connect
-	Timeout   *uint32 // milliseconds for one attempt
-	Keepalive *NodeKeepalive
+	Backoff   *uint32        // milliseconds between two attempts to connect
+	Timeout   *uint32        // milliseconds for one attempt
+	Keepalive *NodeKeepalive // nil: the default one, unless NoKeepalive is set
+	// NoKeepalive leaves the keepalive to the nodes.
+	NoKeepalive bool
+	// NoTestDials is for nodes that dial through a proxy, which a test dial does not use.
+	NoTestDials bool
 }
 
 // NodeKeepalive are a node's pings on its links.
@@ -277,11 +282,15 @@ func defaultListener(key, address string) Listener {
 		Endpoint:  Endpoint{Network: "tcp", Address: address},
 		TLS:       ServerTLS{Insecure: true, Version: TLS13},
 		Auth:      Auth{Type: AuthNone},
-		Keepalive: defaultKeepalive(),
+		Keepalive: defaultKeepalive(key),
 	}
 }
 
-// defaultKeepalive notices a dead peer within half a minute (protocol X8).
-func defaultKeepalive() Keepalive {
+// defaultKeepalive returns the pings of the listener with a key (protocol X8). Those of the
+// southbound are quick, since messages are lost until a node without power is noticed.
+func defaultKeepalive(key string) Keepalive {
+	if strings.HasPrefix(key, "southbound") {
+		return Keepalive{Time: 10 * time.Second, Timeout: 5 * time.Second}
+	}
 	return Keepalive{Time: 20 * time.Second, Timeout: 10 * time.Second}
 }

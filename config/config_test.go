@@ -36,7 +36,7 @@ func TestDefault(t *testing.T) {
 		if l.Key != api || l.Endpoint != tcp(want.endpoint) || !l.TLS.Insecure {
 			t.Errorf("%s: %+v", api, l)
 		}
-		if l.Keepalive.Time != 20*time.Second || l.Keepalive.Timeout != 10*time.Second {
+		if timeout := map[string]time.Duration{"northbound": 10 * time.Second, "southbound": 5 * time.Second}[api]; l.Keepalive.Time != 2*timeout || l.Keepalive.Timeout != timeout {
 			t.Errorf("%s: keepalive %+v", api, l.Keepalive)
 		}
 	}
@@ -165,6 +165,12 @@ func TestValues(t *testing.T) {
 				c.EnforceNodeConnection.Keepalive = &config.NodeKeepalive{
 					TCPKeepalive: 45 * time.Second, HTTP2Keepalive: time.Minute, Timeout: 10 * time.Second,
 				}
+			},
+		},
+		"no keepalive and no test dials": {
+			`enforce_node_connection: {keepalive: off, test_dials: false}`,
+			func(c *config.Config) {
+				c.EnforceNodeConnection.NoKeepalive, c.EnforceNodeConnection.NoTestDials = true, true
 			},
 		},
 		"enforced timeout": {

@@ -34,7 +34,7 @@ func (v value) listener(more func(*Listener) fields) Listener {
 		Key:       v.path,
 		TLS:       ServerTLS{Version: TLS13},
 		Auth:      Auth{Type: AuthNone},
-		Keepalive: defaultKeepalive(),
+		Keepalive: defaultKeepalive(v.path),
 	}
 	var transport object
 	table := withoutEffect()

@@ -3,7 +3,10 @@ package config
 import (
 	"fmt"
 	"math"
+	"strings"
 	"time"
+
+	"go.yaml.in/yaml/v3"
 )
 
 // config decodes the top level of a file.
@@ -83,13 +86,23 @@ func database(d *Database) decode {
 func enforcedConnection(e *EnforceNodeConnection) decode {
 	return func(v value) {
 		var backoff, timeout uint32
+		testDials := true
 		found := v.object(fields{
 			"backoff": optional(integer(&backoff, 0, math.MaxUint32)),
 			"timeout": optional(integer(&timeout, 0, math.MaxUint32)),
 			"keepalive": optional(func(v value) {
-				e.Keepalive = nodeKeepalive(v)
+				switch {
+				case v.node.Kind != yaml.ScalarNode:
+					e.Keepalive = nodeKeepalive(v)
+				case strings.EqualFold(v.node.Value, "off"), strings.EqualFold(v.node.Value, "false"): // tools rewrite off to false
+					e.NoKeepalive = true
+				default:
+					v.refuse("off, or a mapping with tcp_keepalive, http2_keepalive, timeout, keep_alive_while_idle", true)
+				}
 			}),
+			"test_dials": optional(boolean(&testDials)),
 		})
+		e.NoTestDials = !testDials
 		if found.given("backoff") {
 			e.Backoff = &backoff
 		}

@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"github.com/slim-cp/slim-cp/fsm/topology"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -23,6 +24,10 @@ type applier struct {
 	// pairsChanged: a group that came or went changed which other groups are
 	// linked.
 	pairsChanged bool
+	// graphBefore is the topology at the start of the command.
+	graphBefore *topology.Graph
+	// bystanders remembers the answers of bystander; looked up only.
+	bystanders map[string]bool
 	// blockedChanges is worked off when the command is.
 	blockedChanges blockedChanges
 	// loading: a snapshot is being read, nothing is derived yet.
@@ -90,7 +95,7 @@ func (a *applier) fenced() Result {
 		return Result{Err: ErrStaleTerm}
 	}
 	a.advanceClock()
-	a.linksLimited = a.LinksFull()
+	a.linksLimited, a.graphBefore = a.LinksFull(), a.graph
 	result := a.dispatch()
 	if a.pairsChanged {
 		a.topologyChanged()
@@ -110,7 +115,7 @@ func leadersWork(command *slimcppb.Command) bool {
 		*slimcppb.Command_NodeReconciled, *slimcppb.Command_Observed, *slimcppb.Command_ReplaceLink,
 		*slimcppb.Command_PurgeTombstones, *slimcppb.Command_SetRenderedSegments, *slimcppb.Command_RemoveReplica,
 		*slimcppb.Command_HoldReplica, *slimcppb.Command_Checkpoint, *slimcppb.Command_Probe,
-		*slimcppb.Command_MakeLinks, *slimcppb.Command_EncryptSecrets:
+		*slimcppb.Command_MakeLinks, *slimcppb.Command_EncryptSecrets, *slimcppb.Command_AvoidLinks:
 		return true
 	}
 	return false
@@ -132,6 +137,8 @@ func (a *applier) dispatch() Result {
 		return a.deregisterNode(payload.DeregisterNode)
 	case *slimcppb.Command_DepartNode:
 		return a.departNode(payload.DepartNode)
+	case *slimcppb.Command_AvoidLinks:
+		return a.avoidLinks(payload.AvoidLinks)
 	case *slimcppb.Command_NodeLeft:
 		return a.nodeLeft(payload.NodeLeft)
 	case *slimcppb.Command_Announce:

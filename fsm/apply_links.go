@@ -96,7 +96,7 @@ func (a *applier) connect(old *Link, destination, messageID string) {
 	link.DestNode = destination
 	link.Status, link.StatusMessage, link.Acked = LinkApplied, "", true
 	link.Failures, link.DisputedBy, link.Tried, link.Exhausted = 0, "", nil, false
-	link.ReachedAt = a.now()
+	link.ReachedAt, link.Avoided, link.HungAt = a.now(), false, 0
 	if messageID != "" {
 		link.ClaimMessage = messageID
 	}
@@ -113,7 +113,7 @@ func (a *applier) linkAcked(node *Node, ack *slimcppb.LinkAck) {
 		return
 	}
 	changed := *link
-	changed.UpdatedAt = a.now()
+	changed.UpdatedAt, changed.HungAt = a.now(), 0
 	if ack.GetSuccess() {
 		// The other end is not confirmed: an id that is still dying is acknowledged
 		// like one that lives (protocol L5).
@@ -121,6 +121,7 @@ func (a *applier) linkAcked(node *Node, ack *slimcppb.LinkAck) {
 	} else {
 		changed.Status, changed.StatusMessage, changed.Acked = LinkFailed, ack.GetError(), false
 		changed.Failures++
+		changed.Avoided = link.Avoided || a.Avoidable(link.SourceGroup, link.DestGroup)
 	}
 	a.setLink(&changed)
 }
@@ -268,7 +269,7 @@ func (a *applier) replace(link *Link, reason string) string {
 	}
 	if created.SourceGroup == link.SourceGroup && created.Endpoint == link.Endpoint {
 		proven := *created
-		proven.ReachedAt = link.ReachedAt // the endpoint stays proven (protocol C7)
+		proven.ReachedAt, proven.Tested = link.ReachedAt, link.Tested // the endpoint stays proven (protocol C7)
 		a.setLink(&proven)
 	}
 	return created.ID
@@ -304,6 +305,7 @@ func (a *applier) redirect(old *Link, to endpoint) {
 	link := *old
 	link.Endpoint, link.TLSRequired, link.AuthMethod, link.TrustDomain = to.address, to.tlsRequired, to.authMethod, to.trustDomain
 	link.ReachedAt, link.Failures, link.Tried, link.FullState = time.Time{}, 0, nil, false
+	link.Tested, link.HungAt = false, 0
 	a.pend(&link, endpointChanged)
 }
 
@@ -406,16 +408,55 @@ func (a *applier) moveSource(old *Link, source string) {
 	a.setLink(&link)
 }
 
-// moveUnmadeLinks gives the links that a silent node has not made to a sibling
-// (protocol C9).
-func (a *applier) moveUnmadeLinks(node *Node) {
+// moveUnmadeLinks gives the links that a silent node has not made to a sibling, apart
+// from those in whose dial it hangs: they would hang the sibling too (protocol C9).
+func (a *applier) moveUnmadeLinks(node *Node, hung []string) {
 	successor := a.sibling(node)
-	if successor == "" {
-		return
-	}
 	for _, link := range slices.Collect(a.LinksOf(node.ID)) {
-		if link.Live() && link.SourceNode == node.ID && link.Status != LinkApplied {
+		switch {
+		case !link.Live() || link.SourceNode != node.ID || link.Status == LinkApplied:
+		case a.flows() && slices.Contains(hung, link.ID):
+			changed := *link
+			changed.HungAt, changed.Avoided = a.index(), a.Avoidable(link.SourceGroup, link.DestGroup)
+			a.setLink(&changed)
+		case successor != "":
 			a.moveSource(link, successor)
 		}
 	}
+}
+
+// linksTested notes that endpoints have answered a node's test dials (protocol C7).
+func (a *applier) linksTested(node *Node, ids []string) {
+	for _, id := range ids {
+		if link, ok := a.Link(id); ok && link.Live() && link.SourceNode == node.ID && !link.Tested {
+			tested := *link
+			tested.Tested = true
+			a.setLink(&tested)
+		}
+	}
+}
+
+// answersAgain notes that a node hangs in no dial any more.
+func (a *applier) answersAgain(node *Node) {
+	for _, link := range slices.Collect(a.LinksOf(node.ID)) {
+		if link.SourceNode == node.ID && link.HungAt > 0 {
+			free := *link
+			free.HungAt = 0
+			a.setLink(&free)
+		}
+	}
+	a.ensureLinks(node.Group, node.ID)
+}
+
+// Withheld reports whether a link is not to be dialled because a node hung in its dial, and
+// neither its source nor the node that it dials has registered since (protocol C9).
+func (v *View) Withheld(link *Link) bool {
+	for _, id := range []string{link.SourceNode, link.EndpointNode} {
+		if node, ok := v.Node(id); ok {
+			if session, _ := node.CommandSession(); session.Epoch > link.HungAt {
+				return false
+			}
+		}
+	}
+	return link.HungAt > 0
 }

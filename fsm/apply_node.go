@@ -56,6 +56,7 @@ func (a *applier) registerNode(command *slimcppb.RegisterNode) Result {
 			a.refreshEndpoint(node)
 		}
 	}
+	a.trustLinks(node)
 	a.ensureLinks(node.Group, node.ID)
 	return Result{NodeID: node.ID, Epoch: session.Epoch}
 }
@@ -105,7 +106,7 @@ func (a *applier) openSession(command *slimcppb.RegisterNode, session Session) (
 func newCommandSession(node *Node, session Session) {
 	node.Details = session.Details
 	node.Acked = 0
-	node.Failures = nil
+	node.Failures, node.StaleLinks = nil, nil
 	node.Silent = false
 }
 
@@ -165,8 +166,12 @@ func (a *applier) endSession(name SessionName, reason slimcppb.LossReason) {
 	if node.State == NodePresent && !slices.Equal(old.Details, node.Details) {
 		a.refreshEndpoint(&node)
 	}
-	if old.Silent && !node.Silent {
-		a.ensureLinks(node.Group, node.ID) // it is a candidate again
+	switch {
+	case !old.Silent || node.Silent:
+	case node.Connected():
+		a.answersAgain(&node) // by an older session
+	default:
+		a.ensureLinks(node.Group, node.ID)
 	}
 }
 
@@ -200,7 +205,7 @@ func (a *applier) departNode(command *slimcppb.DepartNode) Result {
 func (a *applier) depart(old *Node, state NodeState) {
 	node := *old
 	node.State = state
-	node.Failures = nil
+	node.Failures, node.StaleLinks = nil, nil
 	a.setNode(&node)
 	a.nodeChanged(node.ID)
 	a.departLinks(&node)
@@ -234,6 +239,11 @@ func (a *applier) nodeReconciled(command *slimcppb.NodeReconciled) Result {
 		node.Acked = r
 	}
 	node.Failures = a.failures(old, command.GetFailures())
+	if a.flows() {
+		stale := command.GetStaleLinks()
+		node.StaleLinks = slices.Sorted(slices.Values(stale[:min(len(stale), MaxFailures)]))
+		a.linksTested(old, command.GetTestedLinks())
+	}
 	a.nodes.set(&node) // no index knows these fields
 	for _, id := range command.GetGoneLinks() {
 		if link, ok := a.Link(id); ok && !link.Live() && !link.Gone && link.SourceNode == node.ID {
@@ -295,9 +305,9 @@ func (a *applier) observed(command *slimcppb.Observed) Result {
 		a.setNode(&changed)
 		a.nodeChanged(changed.ID)
 		if changed.Silent {
-			a.moveUnmadeLinks(&changed)
+			a.moveUnmadeLinks(&changed, command.GetHungLinks())
 		} else {
-			a.ensureLinks(changed.Group, changed.ID)
+			a.answersAgain(&changed)
 		}
 	}
 	for _, seen := range command.GetLinks() {

@@ -49,9 +49,7 @@ func (a *applier) setFleetConfig(command *slimcppb.SetFleetConfig) Result {
 // topologyChanged ends the links that the topology no longer allows and makes
 // those that it asks for.
 func (a *applier) topologyChanged() {
-	a.graph = a.expand(a.presentGroups())
-	a.blockedChanges.all = true
-	a.treesChanged()
+	a.pathsChanged()
 	if a.meta.ActiveSchema >= 2 {
 		for _, group := range a.presentGroups() {
 			a.compareLinks(UnlinkedGroup{Group: group}, "")
@@ -70,6 +68,13 @@ func (a *applier) topologyChanged() {
 	for _, group := range a.presentGroups() {
 		a.ensureLinks(group, "")
 	}
+}
+
+// pathsChanged makes the graph and its blocked pairs anew.
+func (a *applier) pathsChanged() {
+	a.graph = a.expand(a.presentGroups())
+	a.blockedChanges.all = true
+	a.treesChanged()
 }
 
 // presentGroups returns the groups that the topology is expanded for, in order.

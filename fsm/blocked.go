@@ -3,23 +3,28 @@ package fsm
 import "github.com/slim-cp/slim-cp/fsm/topology"
 
 // A pair of groups that the topology links is blocked while no message can pass
-// between them, and for longer than a reconnect takes: nobody can be dialled on
-// either side, or every way to make their link was tried in vain. Names are led
+// between them, and for longer than a reconnect takes: they have no link and cannot get
+// one, or their link is avoided or exhausted. Names are led
 // around it where another path exists (protocol N4), for it would swallow all
 // that lies behind it. The pair stays allowed: its link goes on being tried.
 
 // Blocked reports whether names are led around two groups that the topology links.
 func (t *tables) Blocked(a, b string) bool { return t.blocked.Has(a, b) }
 
-// unusable reports whether two groups that the topology links are blocked. Nodes
-// that come and go do not change it: a group can be dialled as long as a node
-// that has not departed has an external endpoint.
+// unusable reports whether two groups that the topology links are blocked. Before FlowSchema
+// a group counts as long as a node that has not departed has an external endpoint.
 func (t *tables) unusable(a, b string) bool {
 	if link, ok := t.LinkBetween(a, b); ok {
-		return link.Exhausted
+		return link.shunned()
+	}
+	if t.flows() {
+		return !t.mayLink(a, b)
 	}
 	return !t.dialable(a) && !t.dialable(b)
 }
+
+// shunned reports whether a live link blocks its pair.
+func (l *Link) shunned() bool { return l.Avoided || l.Exhausted }
 
 func (t *tables) dialable(group string) bool {
 	record, ok := t.Group(group)
@@ -27,16 +32,16 @@ func (t *tables) dialable(group string) bool {
 }
 
 // allBlocked finds the blocked pairs of the present topology. It costs the links
-// and what is allowed to groups that nobody can dial.
+// and what is allowed to groups that nobody can dial or that have no connected node.
 func (t *tables) allBlocked() topology.Pairs {
 	found := topology.NewPairs()
 	for pair := range scan(t.pairs) {
-		if link, ok := t.Link(pair.linkID); ok && link.Exhausted && t.graph.Allowed(pair.a, pair.b) {
+		if link, ok := t.Link(pair.linkID); ok && link.shunned() && t.graph.Allowed(pair.a, pair.b) {
 			found.Put(pair.a, pair.b, true)
 		}
 	}
 	for group := range scan(t.groups) {
-		if group.Present == 0 || group.Dialable > 0 {
+		if group.Present == 0 || group.Dialable > 0 && group.Connected > 0 {
 			continue
 		}
 		for _, peer := range t.graph.Neighbors(group.Name) {
@@ -51,7 +56,7 @@ func (t *tables) allBlocked() topology.Pairs {
 // blockedChanges collects what a command did that may block pairs or free them.
 type blockedChanges struct {
 	all    bool     // the topology changed
-	groups []string // came, went, or can be dialled now or no longer
+	groups []string // came, went, or can be linked now or no longer
 	pairs  []pairKey
 	moved  []movedGroup
 }
@@ -104,7 +109,7 @@ func (a *applier) blockedBeside(changes blockedChanges) []pairKey {
 		for peer := range a.blocked.Of(group) {
 			peers = append(peers, peer)
 		}
-		if !a.dialable(group) {
+		if a.flows() || !a.dialable(group) {
 			peers = append(peers, a.graph.Neighbors(group)...)
 		}
 		for _, peer := range peers {

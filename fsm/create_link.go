@@ -119,6 +119,7 @@ func (a *applier) newLink(source, dialled *Node) *Link {
 		TrustDomain:  rendered.trustDomain,
 		Status:       LinkPending,
 		CreatedAt:    a.now(),
+		Avoided:      a.startsAvoided(source.Group, dialled.Group),
 	}
 	a.bumpRevision(link)
 	a.setLink(link)

@@ -185,6 +185,7 @@ func goldenHistory(t *testing.T) *history {
 	h.goldenDepartures()
 	h.goldenLinks()
 	h.goldenNames()
+	h.goldenFlow()
 	h.goldenTemplate()
 	h.goldenGroups()
 	h.goldenChanges()
@@ -316,6 +317,24 @@ func (h *history) goldenDepartures() {
 	old := registerCommand(SessionName{ReplicaID: "cp-1", BootID: "boot-0", Counter: 1}, "d", "old-boot", "")
 	h.must(old)
 	h.must(leaderCommand(testTerm, "cp-1", "boot-1"))
+}
+
+// goldenFlow leaves the marks of FlowSchema behind.
+func (h *history) goldenFlow() {
+	for _, group := range []string{"tested", "hung", "away"} {
+		session, id := h.register(group, "n"), NodeID(group, "n")
+		link := h.between(group, "hub")
+		reconciled := reconciledCommand(id, session, 0)
+		reconciled.GetNodeReconciled().TestedLinks, reconciled.GetNodeReconciled().StaleLinks = []string{link.ID}, []string{"former"}
+		h.must(reconciled)
+		switch group {
+		case "hung":
+			h.must(hungCommand(id, session, link))
+		case "away":
+			h.lose(session)
+			h.must(avoidCommand(id, session, link))
+		}
+	}
 }
 
 func (h *history) goldenLinks() {

@@ -130,6 +130,9 @@ func (j *judge) judgeNodes() {
 		j.at(node.CreatedAt, "the beginning of node %q", node.ID)
 		j.index(node.Acked, "what node %q confirmed", node.ID)
 		j.details(node.Details, node.ID)
+		if len(node.StaleLinks) > MaxFailures || len(node.StaleLinks) > 0 && !j.flows() {
+			j.say("node %q has %d links with stale routes under schema %d", node.ID, len(node.StaleLinks), j.meta.ActiveSchema)
+		}
 		for _, session := range node.Sessions {
 			j.session(session.Name, node.ID)
 			j.number(session.Epoch, "the epoch of a session of node %q", node.ID)
@@ -183,6 +186,10 @@ func (j *judge) judgeLinks() {
 		}
 		j.index(link.SourceRevision, "the revision of link %s at its source", link.ID)
 		j.index(link.DestRevision, "the revision of link %s at its end", link.ID)
+		j.index(link.HungAt, "the hung dial of link %s", link.ID)
+		if (link.Avoided || link.Tested || link.HungAt > 0) && !j.flows() {
+			j.say("link %s has marks that schema %d does not know", link.ID, j.meta.ActiveSchema)
+		}
 		j.at(link.CreatedAt, "the beginning of link %s", link.ID)
 		j.at(link.UpdatedAt, "the last change of link %s", link.ID)
 		j.at(link.ReachedAt, "the last contact over link %s", link.ID)

@@ -142,7 +142,9 @@ func TestAnInspectionListsAllProblems(t *testing.T) {
 func TestAFileIsJudgedByTheCluster(t *testing.T) {
 	h := wholeFleet(t)
 	fresh := &history{t: t, store: New(), clock: h.clock, spoken: map[SessionName]uint64{}}
-	fresh.must(initCommand("fresh"))
+	created := initCommand("fresh")
+	created.GetInitCluster().ActiveSchema = SchemaVersion
+	fresh.must(created)
 	fresh.must(leaderCommand(testTerm, "cp-9", "boot-9"))
 	own := fresh.view().meta
 	for name, c := range map[string]struct {
@@ -157,7 +159,7 @@ func TestAFileIsJudgedByTheCluster(t *testing.T) {
 		"clock above":        {func(m *meta) { m.Clock = fresh.clock.Add(maxClockStep + time.Hour) }, false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			file := crafted(t, h.view(), func(s *tables) { c.change(&s.meta); s.meta.ActiveSchema, s.meta.ImportedDatabase = 1, "" })
+			file := crafted(t, h.view(), func(s *tables) { c.change(&s.meta); s.meta.ImportedDatabase = "" })
 			var out bytes.Buffer
 			info, err := RewriteSnapshot(&out, bytes.NewReader(file), fresh.view(), RestoreOptions{Now: fresh.clock, Force: true})
 			if c.good != (err == nil) || !c.good && !errors.Is(err, ErrSnapshot) {

@@ -51,7 +51,7 @@ func (a *applier) countNode(old, node *Node) {
 	if existing, ok := a.Group(current.Group); ok {
 		group = *existing
 	}
-	wasPresent, wasDialable := group.Present > 0, group.Dialable > 0
+	wasPresent, wasDialable, wasConnected := group.Present > 0, group.Dialable > 0, group.Connected > 0
 	count := func(counter *int, was, is bool) {
 		if is && !was {
 			*counter++
@@ -84,7 +84,7 @@ func (a *applier) countNode(old, node *Node) {
 	}
 	if isPresent := group.Present > 0; isPresent != wasPresent {
 		a.regroup(group.Name, isPresent)
-	} else if group.Dialable > 0 != wasDialable {
+	} else if group.Dialable > 0 != wasDialable || a.flows() && group.Connected > 0 != wasConnected {
 		a.blockedChanges.groups = append(a.blockedChanges.groups, group.Name)
 	}
 }
@@ -105,9 +105,9 @@ func (a *applier) setLink(link *Link) {
 	a.indexLink(before, link)
 	pair := pairOf(link.SourceGroup, link.DestGroup)
 	switch {
-	case before == nil && link.Live() && !link.Exhausted && !a.Blocked(pair.a, pair.b):
+	case before == nil && link.Live() && !link.shunned() && !a.Blocked(pair.a, pair.b):
 		// A new link frees its pair, and it was free.
-	case before == nil, before.Live() != link.Live(), before.Exhausted != link.Exhausted:
+	case before == nil, before.Live() != link.Live(), before.shunned() != link.shunned():
 		a.blockedChanges.pairs = append(a.blockedChanges.pairs, pair)
 	}
 	a.changes.Links = append(a.changes.Links, LinkChange{LinkID: link.ID, Before: before})

@@ -36,6 +36,9 @@ func (f *fleet) draw(t *rapid.T) *slimcppb.Command {
 		return lostCommand(f.drawSession(t))
 	case 4:
 		if node, ok := f.view().Node(NodeID(group, node)); ok {
+			if rapid.Bool().Draw(t, "only avoid") {
+				return avoidCommand(node.ID, node.LastSession.Name, slices.Collect(f.view().LinksOf(node.ID))...)
+			}
 			return departCommand(node.ID, node.LastSession.Name)
 		}
 		return departCommand("nobody", SessionName{})
@@ -174,7 +177,7 @@ func (f *fleet) drawObserved(t *rapid.T) *slimcppb.Command {
 	observed.Links = append(observed.Links, seen)
 	if rapid.IntRange(0, 2).Draw(t, "silence") == 0 {
 		silent := rapid.Bool().Draw(t, "silent")
-		observed.Silent = &silent
+		observed.Silent, observed.HungLinks = &silent, []string{f.drawLink(t).ID}
 	}
 	if rapid.IntRange(0, 4).Draw(t, "drift") == 0 {
 		observed.DriftedLinks = []string{link.ID, f.drawLink(t).ID}

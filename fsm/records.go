@@ -110,6 +110,9 @@ type Node struct {
 	Failures []RouteFailure // by link, then name; at most MaxFailures
 	// Silent nodes do not answer: no candidate for new links (protocol C9).
 	Silent bool
+	// StaleLinks are the links, also former ones, over which the node keeps routes that
+	// mislead messages (protocol N6). They are in order, and at most MaxFailures.
+	StaleLinks []string
 }
 
 // Connected reports whether the node has a session.
@@ -210,6 +213,14 @@ type Link struct {
 	// Exhausted: every way to make the pair's link was tried in vain since it last
 	// stood. Its successors inherit that, until one stands.
 	Exhausted bool
+	// Avoided: names are led around the pair until the link stands, since it never stood, a
+	// dial has failed, or the node at one end is away (protocol N4).
+	Avoided bool
+	// Tested: the endpoint has answered a test dial of the source group (protocol C7).
+	Tested bool
+	// HungAt is the index at which a source was found to hang in the link's dial; 0 if none was,
+	// or if it has answered since.
+	HungAt uint64
 	// DisputedBy is a node that claims an end that another node holds; the
 	// leader asks the source (protocol L2).
 	DisputedBy string

@@ -65,6 +65,7 @@ func (n *Node) proto() *slimcppb.NodeRecord {
 		Details:          detailsToProto(n.Details),
 		Acked:            n.Acked,
 		Silent:           n.Silent,
+		StaleLinks:       n.StaleLinks,
 	}
 	for _, session := range n.Sessions {
 		record.Sessions = append(record.Sessions, &slimcppb.SessionRecord{
@@ -90,11 +91,12 @@ func (n *Node) proto() *slimcppb.NodeRecord {
 func nodeFromProto(record *slimcppb.NodeRecord) (*Node, error) {
 	node := &Node{
 		ID: record.GetNodeId(), Group: record.GetGroup(), LocalID: record.GetNode(),
-		CreatedAt: timeFromProto(record.GetCreatedUnixNanos()),
-		State:     NodeState(record.GetState()),
-		Details:   detailsFromProto(record.GetDetails()),
-		Acked:     record.GetAcked(),
-		Silent:    record.GetSilent(),
+		CreatedAt:  timeFromProto(record.GetCreatedUnixNanos()),
+		State:      NodeState(record.GetState()),
+		Details:    detailsFromProto(record.GetDetails()),
+		Acked:      record.GetAcked(),
+		Silent:     record.GetSilent(),
+		StaleLinks: record.GetStaleLinks(),
 	}
 	if node.ID != NodeID(node.Group, node.LocalID) {
 		return nil, fmt.Errorf("%w: node %q is not %q in group %q", ErrBadID, node.ID, node.LocalID, node.Group)
@@ -137,6 +139,7 @@ func (l *Link) proto() *slimcppb.LinkRecord {
 		Failures: l.Failures, ReachedUnixNanos: timeToProto(l.ReachedAt),
 		ClaimMessageId: l.ClaimMessage, DisputedBy: l.DisputedBy, Acked: l.Acked, Gone: l.Gone,
 		Tried: l.Tried, FullState: l.FullState, Exhausted: l.Exhausted,
+		Avoided: l.Avoided, Tested: l.Tested, HungIndex: l.HungAt,
 	}
 }
 
@@ -152,6 +155,7 @@ func linkFromProto(r *slimcppb.LinkRecord) *Link {
 		Failures: r.GetFailures(), ReachedAt: timeFromProto(r.GetReachedUnixNanos()),
 		ClaimMessage: r.GetClaimMessageId(), DisputedBy: r.GetDisputedBy(), Acked: r.GetAcked(), Gone: r.GetGone(),
 		Tried: r.GetTried(), FullState: r.GetFullState(), Exhausted: r.GetExhausted(),
+		Avoided: r.GetAvoided(), Tested: r.GetTested(), HungAt: r.GetHungIndex(),
 	}
 }
 

@@ -79,6 +79,9 @@ func (t *tables) ReplicaRemoved(id string) bool {
 // until an upgrade is finalized.
 func (t *tables) ActiveSchema() uint32 { return t.meta.ActiveSchema }
 
+// flows reports whether the rules of FlowSchema are in force.
+func (t *tables) flows() bool { return t.meta.ActiveSchema >= FlowSchema }
+
 // recordReplica notes what a replica says of itself when it starts.
 func (a *applier) recordReplica(command *slimcppb.RecordReplica) Result {
 	replica, err := a.replicaToChange(command.GetReplicaId())
@@ -241,7 +244,11 @@ func (a *applier) finalizeUpgrade(command *slimcppb.FinalizeUpgrade) Result {
 		// Cannot be while this replica's own record is right.
 		return Result{Err: schemaError("cluster", schema, a.known)}
 	}
+	flowed := a.flows()
 	a.meta.ActiveSchema = schema
+	if a.flows() != flowed {
+		a.pathsChanged()
+	}
 	a.addMembershipKey(command.GetMembershipKey())
 	return Result{}
 }

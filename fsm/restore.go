@@ -213,7 +213,7 @@ func withoutSessions(old *Node, now *meta) *Node {
 	}
 	node.Sessions = nil
 	node.Acked = 0
-	node.Failures = nil
+	node.Failures, node.StaleLinks = nil, nil
 	node.Silent = false
 	return &node
 }

@@ -59,6 +59,9 @@ func (v *View) ForwardsIfUsable(link *Link, group string, record *NameRecord) bo
 	return ok
 }
 
+// Forest returns the paths of the names that these groups announce, the oldest first.
+func (v *View) Forest(groups []string) *topology.Forest { return v.graph.Forest(groups) }
+
 // ForwardingLinks says where one node forwards names to. It belongs to the view that made
 // it, and to one goroutine.
 type ForwardingLinks struct {

@@ -10,7 +10,11 @@ import (
 )
 
 // SchemaVersion is the newest schema of commands that this binary knows.
-const SchemaVersion = 4
+const SchemaVersion = 5
+
+// FlowSchema is the first in which paths follow the links that stand, and in which the state
+// knows of test dials, hung dials and stale routes.
+const FlowSchema = 5
 
 // SecuritySchema is the first with membership keys, encrypted secrets and limits.
 const SecuritySchema = 3

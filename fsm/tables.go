@@ -251,6 +251,18 @@ func (t *tables) NameRecord(name Name) (*NameRecord, bool) {
 // Names yields all announced names in order.
 func (t *tables) Names() iter.Seq[*NameRecord] { return scan(t.names) }
 
+// Instances yields the announced names that differ from a name in their instance id at most.
+func (t *tables) Instances(name Name) iter.Seq[*NameRecord] {
+	name.ID = InstanceID{}
+	return func(yield func(*NameRecord) bool) {
+		for record := range scanFrom(t.names, &NameRecord{Name: name}) {
+			if record.Name.C0 != name.C0 || record.Name.C1 != name.C1 || record.Name.C2 != name.C2 || !yield(record) {
+				return
+			}
+		}
+	}
+}
+
 // NameCount returns how many names are announced.
 func (t *tables) NameCount() int { return t.names.len() }
 

@@ -32,14 +32,18 @@ func (t *tables) fileSegments(groups []string) []*slimcppb.Segment {
 // expand builds the graph of the active topology over groups, which must be in
 // order.
 func (t *tables) expand(groups []string) *topology.Graph {
-	if t.ConfigManaged() {
-		return topology.New(topology.FromFile(t.fileSegments(groups), groups), t.blocked)
-	}
 	var segments []topology.Segment
-	for segment := range scan(t.segments) {
-		if len(segment.Edges) > 0 { // others link nobody
-			segments = append(segments, topology.FromEdges(segment.Name, segment.Edges, groups))
+	if t.ConfigManaged() {
+		segments = topology.FromFile(t.fileSegments(groups), groups)
+	} else {
+		for segment := range scan(t.segments) {
+			if len(segment.Edges) > 0 { // others link nobody
+				segments = append(segments, topology.FromEdges(segment.Name, segment.Edges, groups))
+			}
 		}
+	}
+	if t.flows() {
+		return topology.NewKeepingRoots(segments, t.blocked)
 	}
 	return topology.New(segments, t.blocked)
 }

@@ -107,8 +107,8 @@ func nextPeer(wanted, linked []string) string {
 
 // mayLink reports whether createLink may make a link of two groups, without a look at
 // their nodes.
-func (a *applier) mayLink(group, peer string) bool {
-	ours, known := a.Group(group)
-	theirs, peerKnown := a.Group(peer)
+func (t *tables) mayLink(group, peer string) bool {
+	ours, known := t.Group(group)
+	theirs, peerKnown := t.Group(peer)
 	return known && peerKnown && ours.Connected > 0 && theirs.Connected > 0 && ours.Dialable+theirs.Dialable > 0
 }

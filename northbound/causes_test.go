@@ -87,7 +87,7 @@ func TestCausesCountEveryFinding(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := answer.GetCauses(); len(got) != 1 || got[0].GetCount() != c.count || len(got[0].GetMessages()) != c.messages {
+		if got := answer.GetCauses(); len(got) != 2 || !got[1].GetWarning() || got[0].GetCount() != c.count || len(got[0].GetMessages()) != c.messages {
 			t.Errorf("%v: %v", c.request, got)
 		}
 	}

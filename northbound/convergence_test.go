@@ -135,6 +135,7 @@ func TestConvergenceOfNodes(t *testing.T) {
 	f.apply(&slimcppb.Command{Payload: &slimcppb.Command_DeregisterNode{DeregisterNode: &slimcppb.DeregisterNode{
 		Session: f.sessions["a/2"].name,
 	}}})
+	gone = append([]string{"group a has no connected node"}, gone...)
 	f.wantConvergence(t, &slimcppb.ConvergenceResponse{Nodes: 1, ConnectedNodes: 1, DepartedNodes: 1, Warnings: gone},
 		"node a/2 is leaving: it deregistered or was evicted")
 }
@@ -153,7 +154,8 @@ func TestConvergenceNamesNodesThatAreGone(t *testing.T) {
 		t.Errorf("%v", got)
 	}
 	warnings := plain(got.GetWarnings())
-	if len(warnings) != 6 || warnings[0] != "node a/0 is gone: it has not been connected since TIME" || warnings[5] != "more nodes that are gone: 1" {
+	if len(warnings) != 7 || warnings[0] != "group a has no connected node" ||
+		warnings[1] != "node a/0 is gone: it has not been connected since TIME" || warnings[6] != "more nodes that are gone: 1" {
 		t.Errorf("warnings are\n%s", strings.Join(warnings, "\n"))
 	}
 	f.register("a/5")
@@ -299,10 +301,15 @@ func TestExplainRouteAgreesWithTheList(t *testing.T) {
 // delivers follows the listed routes of a star around group a.
 func (f *fleet) delivers(group, app string) bool {
 	view := f.view()
+	connected := func(id string) bool {
+		node, ok := view.Node(id)
+		return ok && node.Connected()
+	}
 	var steps []string // group>group, over applied routes
 	for _, row := range f.rows(fsm.RouteFilter{}) {
 		link, ok := view.Link(row.GetLinkId())
-		if ok && row.GetStatus() == controlplanepb.RouteStatus_ROUTE_STATUS_APPLIED && row.GetName().GetStrName().GetStrComponent_2() == app {
+		if ok && row.GetStatus() == controlplanepb.RouteStatus_ROUTE_STATUS_APPLIED && row.GetName().GetStrName().GetStrComponent_2() == app &&
+			connected(link.SourceNode) && connected(link.DestNode) {
 			source, _, _ := strings.Cut(row.GetSourceNodeId(), "/")
 			steps = append(steps, source+">"+link.PeerGroup(source))
 		}

@@ -58,8 +58,15 @@ func (e *explainer) explainPair(a, b string) bool {
 
 // blockedBy says why names are led around two groups that the topology links.
 func (e *explainer) blockedBy(a, b string) string {
-	if link, linked := e.view.LinkBetween(a, b); linked {
+	switch link, linked := e.view.LinkBetween(a, b); {
+	case linked && link.Exhausted:
 		return fmt.Sprintf("every way to make link %s was tried in vain, and it goes on being tried", link.ID)
+	case linked && link.Status == fsm.LinkApplied:
+		return fmt.Sprintf("a node at an end of link %s is not connected", link.ID)
+	case linked:
+		return fmt.Sprintf("link %s does not stand", link.ID)
+	case !push.GroupConnected(e.view, a) || !push.GroupConnected(e.view, b):
+		return "one of them has no connected node, so there is no link"
 	}
 	return "neither of them has a node with an external endpoint, so there is no link"
 }
@@ -122,7 +129,29 @@ func (e *explainer) explainLink(link *fsm.Link) bool {
 	if !works {
 		e.fail(linkReason(link))
 	}
-	return works
+	return e.explainRisks(link) && works
+}
+
+// explainRisks says what loses messages at the ends of a link, and reports whether nothing does.
+func (e *explainer) explainRisks(link *fsm.Link) (none bool) {
+	none = true
+	say := func(reason slimcppb.Reason, text string) {
+		if text == "" {
+			return
+		}
+		if none = false; !slices.Contains(e.lines, text) {
+			e.fail(reason)
+			e.say("%s", text)
+		}
+	}
+	say(slimcppb.Reason_REASON_LINK_END_GONE, e.endGone(link))
+	say(slimcppb.Reason_REASON_NODE_HUNG, e.hungDial(link))
+	for _, id := range []string{link.SourceNode, link.DestNode} {
+		if node, ok := e.view.Node(id); ok {
+			say(slimcppb.Reason_REASON_ROUTE_STALE, e.staleRoutes(node))
+		}
+	}
+	return none
 }
 
 // linkState says where a live link stands, one fact a line.
@@ -172,6 +201,8 @@ func (e *explainer) notDialledReason(link *fsm.Link) string {
 		return "the node is not connected"
 	case source.Silent:
 		return "the node does not answer"
+	case e.view.Withheld(link):
+		return "a sibling hung in that dial"
 	case group == nil || group.Connected == 0:
 		return fmt.Sprintf("group %s has no connected node", link.DestGroup)
 	}

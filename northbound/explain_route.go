@@ -199,6 +199,14 @@ func (e *explainer) explainPath(path []string, record *fsm.NameRecord) bool {
 		status, text := e.hop(path[i], path[i+1], record)
 		e.say("%s → %s: %s", path[i], path[i+1], text)
 		works = works && status == fsm.RouteApplied
+		if link, linked := e.view.LinkBetween(path[i], path[i+1]); linked {
+			works = e.explainRisks(link) && works
+		}
+	}
+	if text := e.tooLong(path, []*fsm.NameRecord{record}); text != "" {
+		e.fail(slimcppb.Reason_REASON_PATH_TOO_LONG)
+		e.say("%s", text)
+		return false
 	}
 	return works
 }

@@ -103,7 +103,8 @@ func TestExplainLink(t *testing.T) {
 	f.lose("b/1")
 	away := "node b/1 has not been connected since TIME: its stream ended"
 	f.claim("a/1", f.link("a", "b")) // said again by the node that holds the end
-	f.wantLink(t, true, allowed, "group b has no connected node", away, dials, stands)
+	f.wantLink(t, false, allowed, "group b has no connected node", away, dials, stands,
+		"link LINK of groups b and a is probably down: node b/1 at its end is not connected")
 	f.register("b/1")
 	f.lose("b/1")
 	f.wantLink(t, false, allowed, "group b has no connected node", away, dials,
@@ -281,6 +282,7 @@ func TestExplainRoute(t *testing.T) {
 		"org/ns/other/NULL_COMPONENT is announced in group a, which is in segment chain, by a/1",
 		"messages for org/ns/other/NULL_COMPONENT go b → a",
 		"b → a: node b/1 over link LINK is PENDING: node b/1 has not been connected since TIME: its stream ended",
+		"link LINK of groups b and a is probably down: node b/1 at its end is not connected",
 	)
 	f.withdraw("a/1", "app")
 	f.wantRoute(t, "org/ns/app", "c", false, "nobody announces org/ns/app", "node a/1 no longer announces "+app+" since TIME")
@@ -388,14 +390,16 @@ func TestExplainDetour(t *testing.T) {
 	f.register("b/1", inner())
 	f.announce("a/1", "app")
 	f.register("c/1", gateway("c-ext:1"))
+	f.claim("c/1", f.link("a", "c"))
+	f.claim("c/1", f.link("b", "c"))
 	around := "names are led around groups a and b: neither of them has a node with an external endpoint, so there is no link"
 	f.wantLink(t, false, allowed, around, "neither group a nor group b has a connected node with an external endpoint")
 	announced := app + " is announced in group a, which is in segment default, by a/1"
 	f.wantRoute(t, app, "b", false, announced,
 		"the path is led around groups b and a: neither of them has a node with an external endpoint, so there is no link",
 		"messages for "+app+" go b → c → a",
-		"b → c: node b/1 over link LINK is PENDING: node b/1 has been dialling since TIME",
-		"c → a: PENDING: no node of group c holds link LINK: node a/1 has been dialling since TIME",
+		"b → c: node b/1 over link LINK is PENDING: the node has confirmed index 0, the route is of index 9",
+		"c → a: node c/1 over link LINK is PENDING: the node has confirmed index 0, the route is of index 9",
 	)
 }
 

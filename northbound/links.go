@@ -64,7 +64,7 @@ func linkEntry(link *fsm.Link, view *fsm.View) *controlplanepb.LinkEntry {
 		SourceNodeId:   link.SourceNode,
 		DestNodeId:     link.DestNode,
 		DestEndpoint:   endpoint,
-		ConnConfigData: push.ServerConfig(link, view.Fleet().GetEnforcedConnection()),
+		ConnConfigData: push.ServerConfig(link, push.Enforced(view, link)),
 		Status:         linkStatus(link.Status),
 		StatusMsg:      link.StatusMessage,
 		Deleted:        !link.Live(),

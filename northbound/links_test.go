@@ -22,6 +22,7 @@ const (
 // plainConfig is what the source of a link without credentials is sent.
 func plainConfig(endpoint, linkID string) string {
 	return `{"endpoint":"http://` + endpoint + `","tls_required":false,"auth_method":"none",` +
+		`"keepalive":{"tcp_keepalive":"10s","http2_keepalive":"3s","timeout":"5s","keep_alive_while_idle":true},` +
 		`"link_id":"` + linkID + `","connection_type":"remote","tls":{"insecure":true}}`
 }
 

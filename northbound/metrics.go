@@ -1,12 +1,14 @@
 package northbound
 
 import (
+	"strings"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/metrics"
+	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 const (
@@ -62,12 +64,17 @@ func takeCensus(view *fsm.View) census {
 // routeCensus are the routes of a view by status.
 type routeCensus struct {
 	applied, pending, failed uint64
+	risks                    map[slimcppb.Reason]int
 	counted                  time.Time
 }
 
 func (s *Service) takeRouteCensus() routeCensus {
-	c := routeCensus{counted: s.now()}
-	routes := s.explainer(s.reader.View()).countRoutes()
+	c := routeCensus{counted: s.now(), risks: map[slimcppb.Reason]int{}}
+	e := s.explainer(s.reader.View())
+	for _, risk := range e.risks() {
+		c.risks[risk.reason]++
+	}
+	routes := e.countRoutes()
 	c.applied = routes.applied
 	for _, node := range routes.nodes {
 		c.pending += node.pending
@@ -96,6 +103,7 @@ func (s *Service) stateCollector() prometheus.Collector {
 		links:       desc("links", "Links by status.", "status"),
 		unlinked:    desc("unlinked_pairs", "Pairs of groups with nodes that the topology links and that have no link."),
 		routes:      desc("routes", "Routes that nodes should hold, by status: applied, pending, or refused by the node (failed).", "status"),
+		risks:       desc("delivery_risks", "Findings by which messages are lost, by the reason that status gives.", "reason"),
 		counted:     desc("routes_counted_timestamp_seconds", "When the routes were counted: some 10 s ago, of a large fleet up to a minute."),
 		limits:      desc("limit_reached", "Nodes or groups that have reached a limit; 1 if the fleet has.", "limit"),
 		names:       desc("names", "Names that nodes announce."),
@@ -109,12 +117,12 @@ type stateCollector struct {
 	routeCensus                         *metrics.Cached[routeCensus]
 	nodes, connected, groups, links     *prometheus.Desc
 	unlinked, routes, names, tombstones *prometheus.Desc
-	counted, limits                     *prometheus.Desc
+	counted, limits, risks              *prometheus.Desc
 }
 
 // Describe implements prometheus.Collector.
 func (s *stateCollector) Describe(ch chan<- *prometheus.Desc) {
-	for _, desc := range []*prometheus.Desc{s.nodes, s.connected, s.groups, s.links, s.unlinked, s.routes, s.counted, s.names, s.tombstones, s.limits} {
+	for _, desc := range []*prometheus.Desc{s.nodes, s.connected, s.groups, s.links, s.unlinked, s.routes, s.counted, s.names, s.tombstones, s.limits, s.risks} {
 		ch <- desc
 	}
 }
@@ -149,6 +157,9 @@ func (s *stateCollector) Collect(ch chan<- prometheus.Metric) {
 		show(s.routes, float64(c.applied), "applied")
 		show(s.routes, float64(c.pending), "pending")
 		show(s.routes, float64(c.failed), "failed")
+		for _, reason := range riskReasons {
+			show(s.risks, float64(c.risks[reason]), strings.ToLower(strings.TrimPrefix(reason.String(), "REASON_")))
+		}
 		show(s.counted, float64(c.counted.UnixMilli())/1000)
 	}
 }

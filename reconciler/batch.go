@@ -38,6 +38,9 @@ type batch struct {
 	// blocked: a route waits for its connection, so the index is not confirmed. That
 	// lasts until all names are compared again.
 	blocked bool
+	// stale are the links over which a route that misleads messages has to stay, by id. That lasts
+	// as long as blocked does.
+	stale map[string]bool
 	// refused: the node refused a route of this batch.
 	refused bool
 }
@@ -53,7 +56,7 @@ const (
 	fewMarked = 100
 )
 
-func newBatch() batch { return batch{next: map[fsm.NameKey]struct{}{}} }
+func newBatch() batch { return batch{next: map[fsm.NameKey]struct{}{}, stale: map[string]bool{}} }
 
 func (b *batch) mark(name fsm.NameKey) {
 	switch {
@@ -81,13 +84,14 @@ func (b *batch) start(view *fsm.View, all func() (names []markedName, relevant b
 	if b.nextAll || len(b.next) > max(fewMarked, view.NameCount()/lookUpCost) {
 		names, relevant = all()
 		b.blocked = false
+		clear(b.stale)
 	} else {
 		for key := range b.next {
 			names = append(names, lookUp(view, key))
 		}
 		slices.SortFunc(names, compareNames)
 	}
-	*b = batch{next: map[fsm.NameKey]struct{}{}, open: true, index: view.Index(), names: names, relevant: relevant, blocked: b.blocked}
+	*b = batch{next: map[fsm.NameKey]struct{}{}, open: true, index: view.Index(), names: names, relevant: relevant, blocked: b.blocked, stale: b.stale}
 }
 
 // current returns a name of the batch as a view has it. A driver is marked before it sees a

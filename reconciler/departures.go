@@ -89,7 +89,7 @@ func (l *leadership) grace(node *fsm.Node) time.Duration {
 			return milliseconds(graces.GetFailoverMs())
 		}
 	case slimcppb.LossReason_LOSS_REASON_UNREACHABLE:
-		if l.canTakeOver(node) {
+		if l.canTakeOver(node) && !l.vouchedFor(node) {
 			return 0
 		}
 		return milliseconds(graces.GetDetachedMs())
@@ -139,6 +139,9 @@ func (l *leadership) checkNode(id string) {
 	l.mu.Unlock()
 	if wait := time.Until(due); wait > 0 {
 		l.timers.AddAfter(timerKey(timerNode, id), wait)
+		if absent {
+			l.avoidAbsent(node, absence)
+		}
 		return
 	}
 	if absent {

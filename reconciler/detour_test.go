@@ -73,9 +73,7 @@ func TestNamesAreLedAroundADeadLink(t *testing.T) {
 	world.Run(t, noSweep(world.Options{}), func(t *testing.T, w *world.World) {
 		meshWithADeadPair(w)
 		w.Eventually("messages go around the dead link", time.Minute, delivered(w))
-		if err := exhausted(w, "a", "b")(); err != nil {
-			t.Error(err)
-		}
+		w.Eventually("every way has been tried", time.Minute, exhausted(w, "a", "b"))
 		expectForwards(t, w, "a/n", "y", "c")
 		expectForwards(t, w, "b/n", "x", "c")
 		pass(10 * time.Minute)

@@ -200,6 +200,7 @@ func TestALeaderChangeSettlesADoubtByTheNodesAnswer(t *testing.T) {
 			}
 			return func(*southbound.Answer) { pass(3 * time.Second) }
 		})
+		w.Network.Break(w.Link("a", "b").ID)
 		w.SetTopology()
 		pass(time.Second) // the links end, the ends withdraw, and no list has come
 		record, _ := w.View().NameRecord(world.Key(x))

@@ -1,9 +1,11 @@
 package reconciler
 
 import (
+	"cmp"
 	"errors"
 	"hash/fnv"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -24,6 +26,7 @@ const viewDelay = 2 * time.Millisecond
 type driver struct {
 	l       *leadership
 	id      string
+	group   string
 	session fsm.Session
 	logger  hclog.Logger
 	created time.Time
@@ -55,8 +58,11 @@ type driver struct {
 	replayed bool
 	// readLater is when both lists are read of a node without links that registered
 	// just before this leadership; 0: sweeps do it.
-	readLater   time.Duration
-	sweeps      int
+	readLater time.Duration
+	sweeps    int
+	// sweeping: the node was at rest at the last sweep and no event has concerned it since, so
+	// what is repaired now the sweep has found.
+	sweeping    bool
 	linksNoted  bool // looked at while the slot was taken
 	routesNoted bool
 
@@ -72,9 +78,10 @@ type driver struct {
 
 	batch    batch
 	failures map[routeKey]fsm.RouteFailure
-	retries  map[string]retry // dials of failed links, by link id
-	missing  map[string]int   // "connection not found" in a row, by link id
-	held     map[string]hold  // links whose routes wait
+	retries  map[string]retry  // dials of failed links, by link id
+	missing  map[string]int    // "connection not found" in a row, by link id
+	held     map[string]hold   // links whose routes wait
+	tests    map[string]string // by link id, the endpoint that answered a test dial; empty: none did
 	// attempts and routeAttempts count failures in a row, for the back-off.
 	attempts        int
 	pausedUntil     time.Time // nothing but operators' requests before
@@ -107,6 +114,8 @@ type flight struct {
 	listing bool
 	// unanswered: the node has said nothing about it for long.
 	unanswered bool
+	// unbounded is the id of the link that the request dials without a bound, if it does.
+	unbounded string
 }
 
 func newDriver(l *leadership, node *fsm.Node, session fsm.Session, view *fsm.View) *driver {
@@ -114,6 +123,7 @@ func newDriver(l *leadership, node *fsm.Node, session fsm.Session, view *fsm.Vie
 	d := &driver{
 		l:           l,
 		id:          node.ID,
+		group:       node.Group,
 		session:     session,
 		logger:      l.Logger.With("node", node.ID),
 		created:     time.Now(),
@@ -128,6 +138,7 @@ func newDriver(l *leadership, node *fsm.Node, session fsm.Session, view *fsm.Vie
 		retries:     map[string]retry{},
 		missing:     map[string]int{},
 		held:        map[string]hold{},
+		tests:       map[string]string{},
 	}
 	d.slice, d.sweeps = sweepPlace(node.ID)
 	d.planFirstLists(view)
@@ -170,6 +181,7 @@ func (d *driver) stop(why error) {
 	d.stopped = why
 	d.l.lists.leave(d)
 	d.l.silence.forget(d.id)
+	d.l.handovers.endAll(d)
 	if d.flight != nil && d.flight.request != nil {
 		d.flight.request.finish(why)
 	}
@@ -184,7 +196,7 @@ func (d *driver) mark(name fsm.NameKey, index uint64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.batch.mark(name)
-	d.minIndex = max(d.minIndex, index)
+	d.minIndex, d.sweeping = max(d.minIndex, index), false
 }
 
 // markAll makes the driver compare every name, in a view of that index or a
@@ -193,20 +205,21 @@ func (d *driver) markAll(index uint64) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.batch.markAll()
-	d.minIndex = max(d.minIndex, index)
+	d.minIndex, d.sweeping = max(d.minIndex, index), false
 }
 
 func (d *driver) forget(name fsm.NameKey) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.mirror.forget(name)
+	d.l.handovers.reported(d, name)
 }
 
 // wantLists makes the driver read the node's lists as soon as they have their turn.
 func (d *driver) wantLists() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.listsWanted = true
+	d.listsWanted, d.sweeping = true, false
 }
 
 // needLists makes the driver read the node's lists before it sends anything. d.mu is
@@ -259,7 +272,7 @@ func (d *driver) next(view *fsm.View, node *fsm.Node, what workKind) {
 	case d.listsFirst:
 		d.markPending(what) // the turn of the lists wakes us
 	case what == linkWork:
-		d.reconcileLinks(view, node)
+		d.reconcileLinks(view)
 	default:
 		d.reconcileRoutes(view, node)
 	}
@@ -352,12 +365,31 @@ func (d *driver) release() {
 // handle runs with the driver's lock held and frees the slot, itself or through
 // a proposal.
 func (d *driver) call(call southbound.Call, handle func(southbound.Answer)) {
+	d.callAll([]southbound.Call{call}, func(answers []southbound.Answer) { handle(answers[0]) })
+}
+
+// callAll is call for requests that go out one right behind the other. If one fails, all have.
+func (d *driver) callAll(calls []southbound.Call, handle func([]southbound.Answer)) {
 	flight := d.occupy()
 	d.comparedAt = 0
-	call.NodeID, call.Session, call.Term = d.id, d.session.Name, d.l.term
-	call.Late = func() { d.lateAnswer(flight) }
-	call.Silent = func() { d.unanswered(flight) }
-	d.l.Nodes.Call(call, d.traced(call, func(answer southbound.Answer) { d.answered(flight, answer, handle) }))
+	answers := make([]southbound.Answer, len(calls))
+	var answered atomic.Int32
+	for i, call := range calls {
+		call.NodeID, call.Session, call.Term = d.id, d.session.Name, d.l.term
+		if i == len(calls)-1 { // a node answers in order
+			call.Late = func() { d.lateAnswer(flight) }
+			call.Silent = func() { d.unanswered(flight) }
+		}
+		d.l.Nodes.Call(call, d.traced(call, func(answer southbound.Answer) {
+			if answers[i] = answer; int(answered.Add(1)) < len(answers) {
+				return
+			}
+			for _, other := range answers {
+				answer.Err = cmp.Or(answer.Err, other.Err)
+			}
+			d.answered(flight, answer, func(southbound.Answer) { handle(answers) })
+		}))
+	}
 }
 
 func (d *driver) answered(flight *flight, answer southbound.Answer, handle func(southbound.Answer)) {

@@ -27,14 +27,16 @@ func (l *leadership) take(changes fsm.Changes, view *fsm.View) {
 		}
 	}
 	pathsChanged := changes.All || changes.Trees || len(changes.Links) > 0
+	former := l.forwarders
 	if pathsChanged || len(changes.Nodes) > 0 { // a group comes with its first node
-		l.forwarders = forwarderCache{}
+		l.forwarders = &forwarderCache{}
 	}
+	l.moves.note(changes, view)
 	var marked map[string]struct{}
 	if changes.All {
 		marked = l.followAll(view)
 	} else {
-		marked = l.followSome(changes, view)
+		marked = l.followSome(changes, view, former)
 	}
 	l.inherited = nil
 	if pathsChanged || len(changes.Names) > 0 {
@@ -86,8 +88,8 @@ func (l *leadership) markAll(view *fsm.View) map[string]struct{} {
 
 // followSome makes the drivers that changes concern compare what changed. It
 // costs the change, not the fleet, and returns the ids of the nodes to be looked
-// at.
-func (l *leadership) followSome(changes fsm.Changes, view *fsm.View) map[string]struct{} {
+// at. former is the cache for the view before.
+func (l *leadership) followSome(changes fsm.Changes, view *fsm.View, former *forwarderCache) map[string]struct{} {
 	for _, id := range changes.Nodes {
 		l.followNode(id, view)
 	}
@@ -98,6 +100,7 @@ func (l *leadership) followSome(changes fsm.Changes, view *fsm.View) map[string]
 		}
 	}
 	for _, change := range changes.Links {
+		l.followEnds(change, view)
 		for _, id := range ends(change, view) {
 			marked[id] = struct{}{}
 		}
@@ -113,8 +116,9 @@ func (l *leadership) followSome(changes fsm.Changes, view *fsm.View) map[string]
 		if record, ok := view.NameRecord(change.Name); ok {
 			after = record.Groups()
 		}
-		for _, groups := range [][]string{change.GroupsBefore, after} {
-			for _, id := range l.forwarders.of(view, groups) {
+		// Only the view before knows who forwarded the name to a group that has left since.
+		for _, ids := range [][]string{former.of(l.view(), change.GroupsBefore), l.forwarders.of(view, after)} {
+			for _, id := range ids {
 				if d, ok := l.driver(id); ok {
 					d.mark(key, view.Index())
 					marked[id] = struct{}{}
@@ -129,6 +133,11 @@ func (l *leadership) followSome(changes fsm.Changes, view *fsm.View) map[string]
 // place.
 func (l *leadership) wake(changes fsm.Changes, view *fsm.View) {
 	l.wakeNodes(changes, view)
+	if changes.Fleet { // it says how links are dialled and tested
+		for link := range view.Links() {
+			l.links.Add(link.SourceNode)
+		}
+	}
 	for _, id := range changes.Resync {
 		if d, ok := l.driver(id); ok {
 			d.wantLists()
@@ -168,6 +177,13 @@ func (l *leadership) wakeNodes(changes fsm.Changes, view *fsm.View) {
 			l.scheduleAbsent(node.Group, view)
 		}
 	}
+	for _, change := range changes.Links { // what becomes of an absent node depends on its links
+		for _, id := range ends(change, view) {
+			if node, ok := view.Node(id); ok && !node.Connected() {
+				l.timers.Add(timerKey(timerNode, id))
+			}
+		}
+	}
 }
 
 // listSource asks for the lists of a link's source: they are the truth about
@@ -176,6 +192,8 @@ func (l *leadership) listSource(link *fsm.Link) {
 	if d, ok := l.driver(link.SourceNode); ok {
 		d.wantLists()
 		l.links.Add(link.SourceNode)
+	} else {
+		l.timers.Add(timerKey(timerNode, link.SourceNode)) // the other end's word has to do
 	}
 }
 

@@ -1,6 +1,8 @@
 package reconciler
 
 import (
+	"slices"
+
 	"google.golang.org/protobuf/proto"
 
 	"github.com/slim-cp/slim-cp/fsm"
@@ -14,61 +16,48 @@ import (
 // increments that follow (protocol C5).
 const maxFullState = 3_500_000
 
-// sendFullState pushes everything the node should hold in one command: the only
-// form in which the node dials with its own credentials (protocol C5).
-func (d *driver) sendFullState(view *fsm.View, node *fsm.Node, dial []*fsm.Link) {
-	if d.mirror.assumed { // it would repeat routes that the mirror does not know
-		d.needLists()
-		d.l.links.Add(d.id)
-		return
-	}
-	command := d.fullState(view, node, dial)
-	d.call(southbound.Call{Command: command}, func(answer southbound.Answer) {
+// sendFullState dials a link in the only form in which the node uses its own credentials
+// (protocol C5). That dial has no bound.
+func (d *driver) sendFullState(view *fsm.View, link *fsm.Link) {
+	d.call(southbound.Call{Command: d.fullState(view, link)}, func(answer southbound.Answer) {
 		// What the node kept of its links and routes its lists tell.
 		d.needLists()
-		d.linksReconciled(d.linksDialled(dial, connectionAcks(answer.Ack)), nil)
+		d.linksReconciled(d.linksDialled([]*fsm.Link{link}, connectionAcks(answer.Ack)), nil)
 	})
+	d.flight.unbounded = link.ID
 }
 
-// fullState names links that are only kept without a configuration, so that a
-// dead one is refused at once instead of dialled (protocol C6).
-func (d *driver) fullState(view *fsm.View, node *fsm.Node, dial []*fsm.Link) *controllerpb.ConfigurationCommand {
+// fullState is what the node holds, and one more link with its routes. It moves no route,
+// since only increments do that in order. It names links that are only kept without a
+// configuration, so that a dead one is refused at once instead of dialled (protocol C6).
+func (d *driver) fullState(view *fsm.View, dial *fsm.Link) *controllerpb.ConfigurationCommand {
 	command := &controllerpb.ConfigurationCommand{Reconcile: true}
-	named := map[string]bool{}
-	for _, link := range dial {
-		named[link.ID] = true
-		config := push.ServerConfig(link, view.Fleet().GetEnforcedConnection())
-		command.ConnectionsToCreate = append(command.ConnectionsToCreate, push.Connection(link, config))
-	}
-	var kept []*controllerpb.Connection
+	var routes []routeKey
 	for id, held := range d.mirror.links {
-		if !held.outgoing || named[id] {
+		if id == dial.ID || held.outgoing && !d.keeps(view, id) {
 			continue
 		}
-		link, ok := view.Link(id)
-		wanted := ok && link.Live() && link.SourceNode == node.ID
-		foreign := !view.OwnLinkID(id) && !d.l.OrphanDetection
-		if wanted || foreign {
-			kept = append(kept, &controllerpb.Connection{LinkId: id, ConfigData: push.KeepConfig})
+		if held.outgoing {
+			command.ConnectionsToCreate = append(command.ConnectionsToCreate, &controllerpb.Connection{LinkId: id, ConfigData: push.KeepConfig})
+		}
+		for name := range held.routes {
+			routes = append(routes, routeKey{linkID: id, name: name})
 		}
 	}
-	command.ConnectionsToCreate = append(kept, command.ConnectionsToCreate...)
-	forwarding := view.ForwardingLinks(node.ID)
-	size, left := proto.Size(command), 0
-	for record := range view.Names() {
-		for _, link := range forwarding.Links(record) {
-			if link.Status != fsm.LinkApplied || !d.mirror.repeat(link.ID, record.Key) {
-				continue
-			}
-			if size += push.RouteSize(record.Key, link.ID); size > maxFullState {
-				left++
-				continue
-			}
-			command.RoutesToSet = append(command.RoutesToSet, push.Route(record.Name, link.ID))
+	command.ConnectionsToCreate = append(command.ConnectionsToCreate, push.Connection(dial, push.ServerConfig(dial, push.Enforced(view, dial))))
+	for link, record := range view.NodeRoutes(d.id) {
+		if link.ID == dial.ID {
+			routes = append(routes, routeKey{linkID: link.ID, name: record.Key})
 		}
 	}
-	if left > 0 {
-		d.logger.Warn("full state is too large: some routes are missing until increments set them", "routes", left)
+	routes = slices.DeleteFunc(routes, func(route routeKey) bool { return !d.mirror.repeat(route.linkID, route.name) })
+	size := proto.Size(command)
+	for i, route := range routes {
+		if size += push.RouteSize(route.name, route.linkID); size > maxFullState {
+			d.logger.Warn("full state is too large: some routes are missing until increments set them", "routes", len(routes)-i)
+			break
+		}
+		command.RoutesToSet = append(command.RoutesToSet, push.Route(route.name.Name(), route.linkID))
 	}
 	return command
 }

@@ -24,28 +24,28 @@ type linkPlan struct {
 	creates []*fsm.Link
 	// gone are deleted links that the node does not hold.
 	gone []string
+	// untested is a link that stands and whose endpoint is to be tested; nil if there is none.
+	untested *fsm.Link
 }
 
 // reconcileLinks sends the next difference between the links that the node dialled
 // and those that it should have dialled. Called with the lock held and the slot
 // free.
-func (d *driver) reconcileLinks(view *fsm.View, node *fsm.Node) {
+func (d *driver) reconcileLinks(view *fsm.View) {
 	plan := d.planLinks(view)
 	// Only in an increment can a dial be bounded, so what fits into one goes first
 	// and what needs credentials follows alone.
 	var secure []*fsm.Link
 	plan.creates, secure = splitLinks(plan.creates)
-	if wait := d.l.deletionsWait(view); wait > 0 && len(secure) > 0 && d.mirror.routed() {
-		secure = nil // a full state takes from the node what it does not name
-		d.l.links.AddAfter(d.id, wait)
-	}
 	switch {
 	case len(plan.deletes)+len(plan.creates) > 0:
 		d.sendLinks(view, plan)
 	case len(secure) > 0:
-		d.sendFullState(view, node, secure)
-	case len(plan.gone) > 0:
+		d.dialUnbounded(view, secure[0])
+	case len(plan.gone)+len(d.newlyTested(view)) > 0:
 		d.linksReconciled(nil, plan.gone)
+	case plan.untested != nil:
+		d.testDial(view, plan.untested, func(*controllerpb.ConnectionAck) { d.linksReconciled(nil, nil) })
 	}
 }
 
@@ -67,6 +67,8 @@ func (d *driver) planLinks(view *fsm.View) linkPlan {
 			d.l.links.Add(d.id)
 		} else if d.scheduleDial(view, link) {
 			due = append(due, link)
+		} else if d.untested(view, link) {
+			plan.untested = link
 		}
 	}
 	plan.creates = push.Select(view, due)
@@ -88,7 +90,7 @@ func (d *driver) scheduleDial(view *fsm.View, link *fsm.Link) bool {
 		return false // protocol C7; the group's next registration wakes us
 	}
 	if link.NeedsCredentials() {
-		if d.l.replaceWithoutEndpoint(view, link) || !endpointConnected(view, link) {
+		if d.l.replaceWithoutEndpoint(view, link) || !endpointConnected(view, link) || view.Withheld(link) {
 			return false // its next registration wakes us
 		}
 		if !d.l.nodeReached(view, link.EndpointNode) {
@@ -158,18 +160,23 @@ func dialDelay(failures uint32) time.Duration {
 	return min(time.Second<<min(max(failures, 1)-1, 6), time.Minute)
 }
 
-// superfluous returns the outgoing connections that the node should not have:
-// ours that are no longer wanted, and with orphan detection also those of others.
+// keeps reports whether the node is to keep an outgoing connection: one of its links, and
+// without orphan detection also one of others.
+func (d *driver) keeps(view *fsm.View, id string) bool {
+	if link, ok := view.Link(id); ok && link.Live() && link.SourceNode == d.id {
+		return true
+	}
+	return !push.IsOurs(view, id) && !d.l.OrphanDetection
+}
+
+// superfluous returns the outgoing connections that the node is not to keep.
 func (d *driver) superfluous(view *fsm.View) []string {
 	var ids []string
 	for id, held := range d.mirror.links {
 		if !held.outgoing {
 			continue // the accepting end cannot end a connection (protocol C12)
 		}
-		if link, ok := view.Link(id); ok && link.Live() && link.SourceNode == d.id {
-			continue
-		}
-		if !view.OwnLinkID(id) && !d.l.OrphanDetection {
+		if d.keeps(view, id) {
 			continue
 		}
 		if wait := time.Until(d.retries[id].due); wait > 0 {
@@ -198,8 +205,11 @@ func splitLinks(links []*fsm.Link) (plain, secure []*fsm.Link) {
 func (d *driver) sendLinks(view *fsm.View, plan linkPlan) {
 	command := &controllerpb.ConfigurationCommand{ConnectionsToDelete: plan.deletes}
 	for _, link := range plan.creates {
-		config := push.ClientConfig(link, view.Fleet().GetEnforcedConnection())
+		config := push.ClientConfig(link, push.Enforced(view, link))
 		command.ConnectionsToCreate = append(command.ConnectionsToCreate, push.Connection(link, config))
+	}
+	if len(plan.deletes) > 0 {
+		d.repairs()
 	}
 	d.call(southbound.Call{Command: command}, func(answer southbound.Answer) {
 		acks := connectionAcks(answer.Ack)
@@ -227,6 +237,7 @@ func (d *driver) linksDeleted(ids []string, acks map[string]*controllerpb.Connec
 			d.retries[id] = again // the next plan waits for it
 			continue
 		}
+		d.handOver(d.l.view(), id)
 		delete(d.mirror.links, id) // the next plan finds the link gone
 	}
 }
@@ -265,12 +276,15 @@ func (d *driver) linkHeld(link *fsm.Link) {
 // linksReconciled reports the outcome of a push of links.
 func (d *driver) linksReconciled(acks []*slimcppb.LinkAck, gone []string) {
 	d.linksNoted = true
-	if len(acks)+len(gone) == 0 {
+	view := d.l.view()
+	tested := d.newlyTested(view)
+	if len(acks)+len(gone)+len(tested) == 0 {
 		d.release()
 		return
 	}
-	view := d.l.view()
-	command := &slimcppb.NodeReconciled{NodeId: d.id, Session: d.session.Name.Proto(), Links: acks, GoneLinks: gone}
+	command := &slimcppb.NodeReconciled{
+		NodeId: d.id, Session: d.session.Name.Proto(), Links: acks, GoneLinks: gone, TestedLinks: tested, StaleLinks: d.staleLinks(view),
+	}
 	command.Failures = d.currentFailures(view, view.ForwardingLinks(d.id))
 	if len(command.Failures) > fsm.MaxFailures {
 		command.Failures = command.Failures[:fsm.MaxFailures]
@@ -321,13 +335,15 @@ func (d *driver) connectionMissing(sent *fsm.View, linkID string) {
 		d.holdRoutes(linkID, time.Second, dialled)
 		return
 	}
+	asked := d.held[linkID].since
 	d.missing[linkID]++
 	d.holdRoutes(linkID, min(time.Second<<(min(d.missing[linkID], 6)-1), 30*time.Second), dialled)
 	if !ok {
 		return
 	}
 	d.logger.Info("node has no connection for a link", "link", linkID, "times", d.missing[linkID])
-	if d.missing[linkID] >= disagreeAfter {
+	// A source that has said nothing since it was asked does not disagree: it may have lost power.
+	if d.missing[linkID] >= disagreeAfter && d.l.silence.answeredSince(link.SourceNode, asked) {
 		d.l.replaceLink(link, fmt.Sprintf("ends disagree: %s lists no connection, %s does", d.id, link.PeerOf(d.id)), timerKey(timerMark, d.id))
 		return
 	}
@@ -340,8 +356,8 @@ func (d *driver) connectionMissing(sent *fsm.View, linkID string) {
 // dialled by another session of its source, or by another node. After the end of
 // a replica that would be the longest part of the outage.
 type hold struct {
-	until   time.Time
-	dialled fsm.SessionName
+	since, until time.Time
+	dialled      fsm.SessionName
 }
 
 // sourceSession returns the session that a link was dialled on, by a view; none if
@@ -359,16 +375,21 @@ func sourceSession(view *fsm.View, linkID string) fsm.SessionName {
 	return session.Name
 }
 
-// waits reports whether routes over a link are held back after the node said
-// that it has no such connection (protocol C10).
-func (d *driver) waits(view *fsm.View, linkID string) bool {
-	held, ok := d.held[linkID]
-	return ok && time.Now().Before(held.until) && held.dialled == sourceSession(view, linkID)
+// connectionWait returns how long routes over a link are held back because the node said that
+// it has no such connection (protocol C10), or has two (protocol C12).
+func (d *driver) connectionWait(view *fsm.View, linkID string) time.Duration {
+	if held, ok := d.mirror.links[linkID]; ok && held.duplicate {
+		return duplicateWait
+	}
+	if held, ok := d.held[linkID]; ok && held.dialled == sourceSession(view, linkID) {
+		return time.Until(held.until)
+	}
+	return 0
 }
 
 // holdRoutes keeps routes over a link back for a while. The lists come first.
 func (d *driver) holdRoutes(linkID string, delay time.Duration, dialled fsm.SessionName) {
-	d.held[linkID] = hold{until: time.Now().Add(delay), dialled: dialled}
+	d.held[linkID] = hold{since: time.Now(), until: time.Now().Add(delay), dialled: dialled}
 	d.l.timers.AddAfter(timerKey(timerMark, d.id), delay)
 	d.needLists()
 }

@@ -198,8 +198,10 @@ func (d *driver) audited(result fsm.Result, err error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.auditing--
-	if d.stopped == nil && err == nil { // a sweep reads again what the log did not take
+	if d.stopped == nil && err == nil {
 		d.minIndex = max(d.minIndex, result.Index)
+	} else {
+		d.l.timers.AddAfter(timerKey(timerRecent, d.id), proposeRetryDelay)
 	}
 	d.l.links.Add(d.id)
 }
@@ -221,12 +223,10 @@ func (d *driver) listed(view *fsm.View, connections []*controllerpb.ConnectionEn
 		d.release()
 		return
 	}
+	d.watchDuplicates(view, fresh)
+	d.handOverEnded(view, fresh)
 	drifted := d.mirror.load(fresh)
 	d.inherited, d.replayed = nil, false
-	if d.mirror.duplicates() {
-		// The older of two connections with one id is about to end (protocol C12).
-		d.l.timers.AddAfter(timerKey(timerDuplicate, d.id), duplicateWait)
-	}
 	d.forgetLinks(view)
 	d.askSources(view)
 	d.batch.markAll()
@@ -247,6 +247,7 @@ func (d *driver) listed(view *fsm.View, connections []*controllerpb.ConnectionEn
 		d.release()
 		return
 	}
+	d.repairs()
 	for _, audit := range audits[min(1, len(audits)):] {
 		d.auditing++
 		d.l.outbox.send(outgoing{command: d.observed(&slimcppb.Observed{Audit: audit}), done: d.audited})
@@ -279,6 +280,7 @@ func (d *driver) forgetLinks(view *fsm.View) {
 	}
 	maps.DeleteFunc(d.retries, func(id string, _ retry) bool { return gone(id) })
 	maps.DeleteFunc(d.missing, func(id string, _ int) bool { return gone(id) })
+	maps.DeleteFunc(d.tests, func(id, _ string) bool { return gone(id) })
 	maps.DeleteFunc(d.held, func(id string, _ hold) bool { return gone(id) })
 }
 
@@ -339,8 +341,35 @@ func (d *driver) orphanLinks(view *fsm.View) []string {
 	return peers
 }
 
-// duplicateWait is how long routes wait for the older of two connections to end.
-const duplicateWait = time.Second
+const (
+	// duplicateWait is the time between two looks whether the older of two connections has ended.
+	duplicateWait = time.Second
+	// duplicateLimit is how long it may take to end. One that was closed goes in moments; one that
+	// fell silent stays for minutes.
+	duplicateLimit = 2 * time.Second
+)
+
+// watchDuplicates gives a link a new id if the node goes on listing its old connection beside
+// the new one. Every route that it set under that id would go to the old one (protocol C12).
+func (d *driver) watchDuplicates(view *fsm.View, fresh map[string]*heldLink) {
+	for id, held := range fresh {
+		if !held.duplicate {
+			continue
+		}
+		link, ok := view.Link(id)
+		if !ok || !link.Live() {
+			continue
+		}
+		held.duplicateSince = time.Now()
+		if before, ok := d.mirror.links[id]; ok && before.duplicate {
+			held.duplicateSince = before.duplicateSince
+		}
+		if time.Since(held.duplicateSince) >= duplicateLimit {
+			d.l.replaceLink(link, "node "+d.id+" still holds a dead connection with its id", timerKey(timerDuplicate, d.id))
+		}
+		d.l.timers.AddAfter(timerKey(timerDuplicate, d.id), duplicateWait)
+	}
+}
 
 // standing returns those of the links over which routes are wanted. Routes that
 // went without a word are pending until they are set again (protocol C15).

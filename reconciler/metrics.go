@@ -15,7 +15,7 @@ import (
 type counters struct {
 	requests, routesSet, routesDeleted, linksDialled, records *prometheus.CounterVec
 	routeLists, routeAcks                                     *prometheus.CounterVec
-	abandoned, undeletable                                    atomic.Uint64
+	abandoned, undeletable, sweepRepairs                      atomic.Uint64
 }
 
 // Results for the metrics.
@@ -111,6 +111,7 @@ func (r *Reconciler) Collectors() []prometheus.Collector {
 		c.requests, c.routesSet, c.routesDeleted, c.linksDialled, c.records, c.routeLists, c.routeAcks,
 		metrics.Counter(subsystem, "abandoned_nodes_total", "Times that a node failed so often that it waits for its next event or a sweep.", nil, c.abandoned.Load),
 		metrics.Counter(subsystem, "undeletable_routes_total", "Routes that a node could not delete, so that their link is replaced.", nil, c.undeletable.Load),
+		metrics.Counter(subsystem, "sweep_repairs_total", "Times that a sweep found a node to differ from the state although no event had said so.", nil, c.sweepRepairs.Load),
 		metrics.Gauge(subsystem, "drivers", "Nodes that this leader brings to the wanted state.", nil, read((*leadership).driverCount)),
 		metrics.Gauge(subsystem, "outcomes_waiting", "Outcomes that wait to be proposed.", nil, read(func(l *leadership) int { return l.outbox.size() })),
 		metrics.Gauge(subsystem, "unread_nodes", "Nodes whose lists were not read yet in their session.", nil, read(func(l *leadership) int { return int(l.deletions.unread.Load()) })),

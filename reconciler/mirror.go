@@ -1,6 +1,8 @@
 package reconciler
 
 import (
+	"time"
+
 	"github.com/slim-cp/slim-cp/fsm"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 )
@@ -35,8 +37,13 @@ type heldLink struct {
 	// one means another connection: its routes are listed before they are set.
 	revision uint64
 	routes   map[fsm.NameKey]heldRoute
-	// duplicate: the node has two connections with this link's id.
+	// duplicate: the node has two connections with this link's id. routes are those over
+	// both, and none of them counts as held (protocol C12).
 	duplicate bool
+	// duplicateSince is when a list first showed both.
+	duplicateSince time.Time
+	// reported: since the last list the node has withdrawn a name that it routed over the link.
+	reported bool
 }
 
 // heldRoute is a route that the node holds.
@@ -67,9 +74,9 @@ func (m *mirror) link(id string) *heldLink {
 	return held
 }
 
-// routesOver returns nil for a link that the node does not hold.
+// routesOver returns nil for a link that the node does not hold, or holds twice.
 func (m *mirror) routesOver(linkID string) map[fsm.NameKey]heldRoute {
-	if held, ok := m.links[linkID]; ok {
+	if held, ok := m.links[linkID]; ok && !held.duplicate {
 		return held.routes
 	}
 	return nil
@@ -101,7 +108,7 @@ func (m *mirror) repeat(linkID string, name fsm.NameKey) bool {
 func (m *mirror) forget(name fsm.NameKey) {
 	for _, held := range m.links {
 		if route, ok := held.routes[name]; ok {
-			route.doubtful = true
+			route.doubtful, held.reported = true, true
 			held.routes[name] = route
 		}
 	}
@@ -134,7 +141,7 @@ func (m *mirror) read(connections []*controllerpb.ConnectionEntry, routes []*con
 func (m *mirror) load(fresh map[string]*heldLink) (drifted []string) {
 	for id, before := range m.links {
 		after, ok := fresh[id]
-		if !ok || after.connection != before.connection || after.revision != before.revision {
+		if !ok || before.duplicate || after.connection != before.connection || after.revision != before.revision {
 			continue
 		}
 		for name := range before.routes {
@@ -156,7 +163,7 @@ func (m *mirror) differs(connections []*controllerpb.ConnectionEntry, known know
 	}
 	for id, held := range fresh {
 		before, ok := m.links[id]
-		if !ok || before.connection != held.connection || held.duplicate {
+		if !ok || before.connection != held.connection || before.duplicate != held.duplicate {
 			return true
 		}
 	}
@@ -171,15 +178,6 @@ func (m *mirror) routeCount() (count int) {
 		count += len(held.routes)
 	}
 	return count
-}
-
-func (m *mirror) duplicates() bool {
-	for _, held := range m.links {
-		if held.duplicate {
-			return true
-		}
-	}
-	return false
 }
 
 func (m *mirror) loadConnections(connections []*controllerpb.ConnectionEntry, known knowledge) map[string]*heldLink {
@@ -217,7 +215,7 @@ func (m *mirror) loadRoutes(fresh map[string]*heldLink, routes []*controllerpb.R
 		key := known.key(name)
 		for _, over := range entry.GetConnections() {
 			held, ok := fresh[over.GetLinkId()]
-			if !ok || held.number != over.GetId() {
+			if !ok || held.number != over.GetId() && !held.duplicate {
 				continue
 			}
 			var route heldRoute

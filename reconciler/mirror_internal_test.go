@@ -78,7 +78,7 @@ func TestConnectionsThatAreNotAsBefore(t *testing.T) {
 }
 
 // Of two connections with one link id the present source's counts (protocol C12),
-// whatever their order. Routes over the other one are not held.
+// whatever their order. No route counts as held, and all are known, so that they can be deleted.
 func TestOfTwoConnectionsThePresentSourcesCounts(t *testing.T) {
 	x, y := fsm.Name{C0: "org", C1: "ns", C2: "x", ID: fsm.NoInstance}, fsm.Name{C0: "org", C1: "ns", C2: "y", ID: fsm.NoInstance}
 	over := func(name fsm.Name, number uint64) *controllerpb.RouteEntry {
@@ -95,7 +95,7 @@ func TestOfTwoConnectionsThePresentSourcesCounts(t *testing.T) {
 			if held := m.links["l"]; held.number != 2 || held.peer != "n2" || !held.duplicate {
 				t.Errorf("the mirror has %+v", held)
 			}
-			if m.holds("l", x.Key()) || !m.holds("l", y.Key()) {
+			if m.holds("l", x.Key()) || m.holds("l", y.Key()) || m.routeCount() != 2 {
 				t.Errorf("held are %v", m.links["l"].routes)
 			}
 		})

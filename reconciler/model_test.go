@@ -22,7 +22,7 @@ import (
 var (
 	modelSeed = flag.Uint64("model.seed", 0, "replay the round of the model test with this seed; 0: the default rounds")
 	modelLong = flag.Int("model.rounds", 0, "number of rounds of the model test, of random seeds; 0: the default rounds")
-	modelLog  = flag.Bool("model.log", false, "print the events of the model test and the control plane's log")
+	modelLog  = flag.Bool("model.log", false, "print the events of the model test, and the control plane's log there and in tests with sites")
 )
 
 const (
@@ -38,19 +38,7 @@ const (
 // come to rest, that everything is as topology and applications ask. A round
 // that fails names its seed; -model.seed replays it.
 func TestModel(t *testing.T) {
-	seeds := make([]uint64, defaultRounds)
-	for i := range seeds {
-		seeds[i] = uint64(i + 1)
-	}
-	switch {
-	case *modelSeed != 0:
-		seeds = []uint64{*modelSeed}
-	case *modelLong > 0:
-		seeds = make([]uint64, *modelLong)
-		for i := range seeds {
-			seeds[i] = rand.Uint64()
-		}
-	}
+	seeds := modelSeeds()
 	counts := map[string]int{}
 	for _, seed := range seeds {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) { playRound(t, seed, counts) })
@@ -66,11 +54,34 @@ func TestModel(t *testing.T) {
 	}
 }
 
-func playRound(t *testing.T, seed uint64, counts map[string]int) {
-	var log io.Writer
-	if *modelLog {
-		log = os.Stderr
+// modelSeeds returns the seeds of the rounds that the flags ask for.
+func modelSeeds() []uint64 {
+	seeds := make([]uint64, defaultRounds)
+	for i := range seeds {
+		seeds[i] = uint64(i + 1)
 	}
+	switch {
+	case *modelSeed != 0:
+		seeds = []uint64{*modelSeed}
+	case *modelLong > 0:
+		seeds = make([]uint64, *modelLong)
+		for i := range seeds {
+			seeds[i] = rand.Uint64()
+		}
+	}
+	return seeds
+}
+
+// modelOutput is where a round logs to; nil: nowhere.
+func modelOutput() io.Writer {
+	if *modelLog {
+		return os.Stderr
+	}
+	return nil
+}
+
+func playRound(t *testing.T, seed uint64, counts map[string]int) {
+	log := modelOutput()
 	random := rand.New(rand.NewPCG(seed, 2))
 	options := world.Options{Seed: seed, Log: log, TidyPeers: true}
 	if random.IntN(2) == 0 {
@@ -79,7 +90,7 @@ func playRound(t *testing.T, seed uint64, counts map[string]int) {
 	options.Reconciler.OrphanDetection = random.IntN(2) == 0
 	options.Reconciler.LongList = int(seed % 2) // every other round is played as in a large fleet
 	world.Run(t, options, func(t *testing.T, w *world.World) {
-		m := &model{t: t, w: w, random: random, log: log, counts: counts}
+		m := &model{t: t, w: w, random: random, log: log, counts: counts, events: events}
 		m.populate()
 		for range modelQuiesces {
 			m.chooseTopologies()
@@ -100,6 +111,7 @@ type model struct {
 	log     io.Writer
 	counts  map[string]int
 	members []*member
+	events  []event
 	// topologies to choose from until the next rest. Names that several groups
 	// announce occur only with topologies of one segment: what a message to one
 	// reaches through several segments is not for the model to say.
@@ -129,10 +141,10 @@ func (m *model) note(format string, args ...any) {
 	}
 }
 
-func (m *model) populate() {
+func (m *model) populate(common ...func(*dataplane.NodeOptions)) {
 	for g := range modelGroups {
 		for i := range modelMembers {
-			var changes []func(*dataplane.NodeOptions)
+			changes := slices.Clone(common)
 			if i == 2 && g == 1 {
 				changes = append(changes, world.NoExternal)
 			}
@@ -204,12 +216,12 @@ var events = []event{
 
 func (m *model) step() {
 	total := 0
-	for _, e := range events {
+	for _, e := range m.events {
 		total += e.weight
 	}
 	for {
 		at := m.random.IntN(total)
-		for _, e := range events {
+		for _, e := range m.events {
 			if at -= e.weight; at < 0 {
 				if e.do(m) {
 					m.counts[e.kind]++

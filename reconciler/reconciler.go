@@ -165,6 +165,8 @@ type leadership struct {
 	undeletable *undeletableLog
 	lists       *listLimiter
 	silence     *silenceJudge
+	handovers   *handovers
+	moves       moveClock
 
 	generations *generations
 	deletions   deletionHold
@@ -175,7 +177,7 @@ type leadership struct {
 	changedAt atomic.Uint64
 	sums      nameSums
 	// forwarders is for the goroutine that follows the state.
-	forwarders forwarderCache
+	forwarders *forwarderCache
 
 	// mu guards the following fields. It is taken before a driver's own lock,
 	// never after.
@@ -196,18 +198,19 @@ func newLeadership(options Options, term uint64) *leadership {
 		return workqueue.NewTypedDelayingQueueWithConfig(workqueue.TypedDelayingQueueConfig[string]{Name: name})
 	}
 	l := &leadership{
-		Options:  options,
-		counters: newCounters(),
-		term:     term,
-		links:    newQueue("links"),
-		routes:   newQueue("routes"),
-		timers:   newQueue("timers"),
-		unlinked: make(chan struct{}, 1),
-		drivers:  map[string]*driver{},
-		absences: map[string]absence{},
-		returned: map[string]time.Time{},
-		dials:    map[string]dial{},
-		sums:     nameSums{seed: maphash.MakeSeed()},
+		Options:    options,
+		counters:   newCounters(),
+		term:       term,
+		links:      newQueue("links"),
+		routes:     newQueue("routes"),
+		timers:     newQueue("timers"),
+		unlinked:   make(chan struct{}, 1),
+		drivers:    map[string]*driver{},
+		absences:   map[string]absence{},
+		returned:   map[string]time.Time{},
+		dials:      map[string]dial{},
+		forwarders: &forwarderCache{},
+		sums:       nameSums{seed: maphash.MakeSeed()},
 	}
 	l.heldUntil = time.Now().Add(options.DepartureHold)
 	l.inherited = options.Store.TakeInherited(term)
@@ -217,6 +220,7 @@ func newLeadership(options Options, term uint64) *leadership {
 	l.outbox = newOutbox(l)
 	l.undeletable = newUndeletableLog()
 	l.lists = newListLimiter(func(nodeID string) { l.links.Add(nodeID) })
+	l.handovers = newHandovers(func(nodeID string) { l.timers.Add(timerKey(timerMark, nodeID)) })
 	l.silence = newSilenceJudge(options.Logger)
 	return l
 }

@@ -13,15 +13,6 @@ import (
 	"github.com/slim-cp/slim-cp/southbound/push"
 )
 
-// step is one command about routes: of the names up to a place in the batch,
-// either what to delete or what to set. Deletions go first, in a command of
-// their own, so that no route is in both (protocol C4).
-type step struct {
-	deletes []routeKey
-	sets    []routeKey
-	upTo    int // the batch is done up to here once the sets are answered
-}
-
 // reconcileRoutes sends the next difference between what the node holds and what
 // it should hold. Called with the lock held and the slot free.
 func (d *driver) reconcileRoutes(view *fsm.View, node *fsm.Node) {
@@ -46,19 +37,20 @@ func (d *driver) reconcileRoutes(view *fsm.View, node *fsm.Node) {
 		})
 	}
 	next := d.nextStep(view, node, forwarding)
-	switch {
-	case len(next.deletes) > 0:
-		d.sendDeletes(next.deletes)
-	case len(next.sets) > 0:
-		d.sendSets(view, node, next)
-	default:
+	if next.wait > 0 {
+		d.batch.blocked = true
+		d.l.timers.AddAfter(timerKey(timerMark, d.id), next.wait)
+	}
+	if len(next.deletes)+len(next.sets) > 0 {
+		d.sendStep(view, node, next)
+	} else {
 		d.confirm(view, node, forwarding)
 	}
 }
 
 // staleMirror reports whether a link over which the node holds routes was made again
-// since they were known: then they must be listed before they are set (protocol
-// L1). It brings the others up to date.
+// since they were known, or one whose old connection it may still have: then its lists must be
+// read before a route is set (protocol L1, C12). It brings the others up to date.
 func (d *driver) staleMirror(view *fsm.View) bool {
 	for id, held := range d.mirror.links {
 		link, ok := view.Link(id)
@@ -69,7 +61,7 @@ func (d *driver) staleMirror(view *fsm.View) bool {
 		if revision == held.revision {
 			continue
 		}
-		if len(held.routes) > 0 {
+		if len(held.routes) > 0 || !held.outgoing {
 			return true
 		}
 		held.revision = revision
@@ -143,134 +135,18 @@ func wanted(forwarding fsm.ForwardingLinks, linkID string, name markedName) bool
 	return false
 }
 
-// nextStep compares names of the batch until a command is full.
-func (d *driver) nextStep(view *fsm.View, node *fsm.Node, forwarding fsm.ForwardingLinks) step {
-	next := step{sets: make([]routeKey, 0, min(len(d.batch.rest()), push.MaxRoutes+1))}
-	size := 0
-	for i, name := range d.batch.rest() {
-		before := next
-		d.compare(view, node, forwarding, d.batch.current(view, name), &next)
-		size += commandSize(next.deletes[len(before.deletes):]) + commandSize(next.sets[len(before.sets):])
-		full := size > push.MaxBytes || max(len(next.deletes), len(next.sets)) > push.MaxRoutes
-		if full && (len(before.deletes) > 0 || len(before.sets) > 0) {
-			return before
-		}
-		next.upTo = d.batch.at + i + 1
-	}
-	return next
-}
-
-func commandSize(routes []routeKey) (bytes int) {
-	for _, route := range routes {
-		bytes += push.RouteSize(route.name, route.linkID)
-	}
-	return bytes
-}
-
-// compare adds to a step what of a name the node must delete and set.
-func (d *driver) compare(view *fsm.View, node *fsm.Node, forwarding fsm.ForwardingLinks, name markedName, next *step) {
-	if _, unknown := d.mirror.unconfirmed[name.key]; unknown {
-		d.batch.blocked = true // the list is on its way
-		return
-	}
-	record, announced := name.record, name.record != nil
-	if !announced || record.Revision > node.Acked {
-		d.batch.relevant = true
-	}
-	if announced {
-		for _, link := range forwarding.Links(record) {
-			if !d.lacks(link, name.key) {
-				continue
-			}
-			d.batch.relevant = true
-			if d.waits(view, link.ID) {
-				d.batch.blocked = true
-				d.l.timers.AddAfter(timerKey(timerMark, d.id), time.Until(d.held[link.ID].until))
-				continue
-			}
-			if held, ok := d.mirror.links[link.ID]; ok && held.duplicate {
-				d.batch.blocked = true // the lists are read again soon
-				continue
-			}
-			next.sets = append(next.sets, routeKey{linkID: link.ID, name: name.key})
-		}
-	}
-	for id, held := range d.mirror.links {
-		route, ok := held.routes[name.key]
-		if !ok || wanted(forwarding, id, name) {
-			continue
-		}
-		d.batch.relevant = true
-		link, live := view.Link(id)
-		if !live || !link.Live() || (link.SourceNode != node.ID && link.DestNode != node.ID) {
-			continue // it goes with its connection
-		}
-		if wait := d.l.deletionsWait(view); wait > 0 {
-			d.batch.blocked = true // the name may be one that the state has yet to learn of
-			d.l.timers.AddAfter(timerKey(timerMark, d.id), wait)
-			continue
-		}
-		if route.undeletable {
-			d.removeUndeletable(view, link, announced)
-		} else {
-			next.deletes = append(next.deletes, routeKey{linkID: id, name: name.key})
-		}
-	}
-}
-
-// removeUndeletable removes a route that the node cannot delete: only the end of the
-// connection does. If the name lives elsewhere the route misleads messages and
-// must go now; if it is gone it does little harm. A source that is not reached ends
-// the connection when it comes back, or when it departs.
-func (d *driver) removeUndeletable(view *fsm.View, link *fsm.Link, moved bool) {
-	wait := reachPause
-	if d.l.nodeReached(view, link.SourceNode) {
-		wait = d.l.undeletable.allow(link, moved)
-	}
-	if wait > 0 {
-		d.l.timers.AddAfter(timerKey(timerMark, d.id), wait)
-		return
-	}
-	d.l.replaceLink(link, "a route over it can no longer be deleted", timerKey(timerMark, d.id))
-}
-
-// ackOf returns what a node answered about a route; nil if it did not mention the route.
-type ackOf func(routeKey) *controllerpb.RouteAck
-
-// sendRoutes sends one command. handle is as in call.
-func (d *driver) sendRoutes(section push.Section, routes []routeKey, handle func(ackOf)) {
-	command := make([]byte, 0, commandSize(routes))
-	for _, route := range routes {
-		command = push.AppendRoute(command, section, route.name, route.linkID)
-	}
-	d.call(southbound.Call{Encoded: command, Brief: true}, func(answer southbound.Answer) {
-		success, acks := &controllerpb.RouteAck{Success: true}, routeAcks(answer.Ack)
-		of := func(key routeKey) *controllerpb.RouteAck {
-			if answer.AllRoutesDone {
-				return success
-			}
-			return acks[key]
-		}
-		d.l.counters.acknowledged(section, routes, of, answer.AllRoutesDone)
-		handle(of)
-	})
-}
-
-func (d *driver) sendDeletes(keys []routeKey) {
-	d.sendRoutes(push.RoutesToDelete, keys, func(of ackOf) {
-		for _, key := range keys {
-			d.deleted(key, of(key))
-		}
-		d.routesNoted = true
-		d.release()
-	})
-}
-
-func (d *driver) sendSets(view *fsm.View, node *fsm.Node, next step) {
-	d.sendRoutes(push.RoutesToSet, next.sets, func(of ackOf) {
+// sendStep sends the deletions and the sets of a step, as two commands with no wait between
+// them, and then deletes the routes that the new ones have replaced (protocol C4).
+func (d *driver) sendStep(view *fsm.View, node *fsm.Node, next step) {
+	d.repairs()
+	d.sendRoutes(next.deletes, next.sets, func(of ackOf) {
 		missing := map[string]struct{}{}
+		unset := map[fsm.NameKey]bool{}
 		for _, key := range next.sets {
 			ack := of(key)
+			if !ack.GetSuccess() {
+				unset[key.name] = true
+			}
 			if connectionMissing(ack.GetErrorMsg()) {
 				missing[key.linkID] = struct{}{}
 				continue
@@ -281,10 +157,64 @@ func (d *driver) sendSets(view *fsm.View, node *fsm.Node, next step) {
 			d.connectionMissing(view, linkID)
 			d.batch.blocked = true
 		}
-		d.batch.at = next.upTo
-		d.routesNoted = true
-		d.release()
+		d.batch.at, d.routesNoted = next.upTo, true
+		if replaced := slices.DeleteFunc(next.replaced, func(key routeKey) bool { return unset[key.name] }); len(replaced) > 0 {
+			d.sendRoutes(replaced, nil, func(ackOf) { d.release() })
+		} else {
+			d.release()
+		}
 	})
+}
+
+// ackOf returns what a node answered about a route; nil if it did not mention the route.
+type ackOf func(routeKey) *controllerpb.RouteAck
+
+// sendRoutes sends a command for each list that is not empty, and takes the answers to the
+// deletions. handle is as in call, and gets the answers to the sets.
+func (d *driver) sendRoutes(deletes, sets []routeKey, handle func(ackOf)) {
+	var calls []southbound.Call
+	if len(deletes) > 0 {
+		calls = append(calls, routeCall(push.RoutesToDelete, deletes))
+	}
+	if len(sets) > 0 {
+		calls = append(calls, routeCall(push.RoutesToSet, sets))
+	}
+	d.callAll(calls, func(answers []southbound.Answer) {
+		var of ackOf
+		if len(deletes) > 0 {
+			of = d.readAcks(push.RoutesToDelete, deletes, answers[0])
+			for _, key := range deletes {
+				d.deleted(key, of(key))
+			}
+			// A route that went with its connection may not have left the peers yet.
+			d.l.handovers.deleted(d, slices.DeleteFunc(deletes, func(key routeKey) bool { return !of(key).GetSuccess() }))
+		}
+		if len(sets) > 0 {
+			of = d.readAcks(push.RoutesToSet, sets, answers[len(answers)-1])
+		}
+		handle(of)
+	})
+}
+
+func routeCall(section push.Section, routes []routeKey) southbound.Call {
+	command := make([]byte, 0, commandSize(routes))
+	for _, route := range routes {
+		command = push.AppendRoute(command, section, route.name, route.linkID)
+	}
+	return southbound.Call{Encoded: command, Brief: true}
+}
+
+// readAcks counts the answer to a command with routes, and returns what it says of each.
+func (d *driver) readAcks(section push.Section, routes []routeKey, answer southbound.Answer) ackOf {
+	success, acks := &controllerpb.RouteAck{Success: true}, routeAcks(answer.Ack)
+	of := func(key routeKey) *controllerpb.RouteAck {
+		if answer.AllRoutesDone {
+			return success
+		}
+		return acks[key]
+	}
+	d.l.counters.acknowledged(section, routes, of, answer.AllRoutesDone)
+	return of
 }
 
 // routeAcks reads an answer. Acks without a link are of routes that the node
@@ -316,7 +246,10 @@ func (d *driver) deleted(key routeKey, ack *controllerpb.RouteAck) {
 		delete(held.routes, key.name)
 		return
 	}
-	// The node will not delete it: only the end of the connection will.
+	// The node will not delete it: only the end of the connection will. The lists tell
+	// whether that has come already.
+	d.needLists()
+	d.batch.blocked = true
 	d.l.counters.undeletable.Add(1)
 	held.routes[key.name] = heldRoute{undeletable: true}
 	d.logger.Info("node cannot delete a route", "route", key.name.Name(), "link", key.linkID, "error", text)
@@ -387,7 +320,8 @@ func (d *driver) confirm(view *fsm.View, node *fsm.Node, forwarding fsm.Forwardi
 	if len(failed) > fsm.MaxFailures {
 		index, failed = 0, failed[:fsm.MaxFailures] // too many to tell one by one
 	}
-	if (index == 0 || !relevant) && sameFailures(node.Failures, failed) {
+	stale := d.staleLinks(view)
+	if (index == 0 || !relevant) && sameFailures(node.Failures, failed) && slices.Equal(node.StaleLinks, stale) {
 		if d.routesNoted {
 			d.routesNoted = false
 			d.l.routes.Add(d.id)
@@ -395,7 +329,7 @@ func (d *driver) confirm(view *fsm.View, node *fsm.Node, forwarding fsm.Forwardi
 		return // a write that changes nothing would only wake others
 	}
 	d.propose(&slimcppb.Command{Payload: &slimcppb.Command_NodeReconciled{NodeReconciled: &slimcppb.NodeReconciled{
-		NodeId: d.id, Session: d.session.Name.Proto(), Index: index, Failures: failed,
+		NodeId: d.id, Session: d.session.Name.Proto(), Index: index, Failures: failed, StaleLinks: stale,
 	}}})
 }
 
@@ -451,6 +385,7 @@ func (d *driver) retryFailures() {
 func (d *driver) markFailures() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	d.sweeping = false
 	for key := range d.failures {
 		d.batch.mark(key.name)
 	}

@@ -66,6 +66,13 @@ func (j *silenceJudge) answers(nodeID string) {
 	j.answered[nodeID] = time.Now()
 }
 
+// answeredSince reports whether a node has answered a request at a time or later.
+func (j *silenceJudge) answeredSince(nodeID string, since time.Time) bool {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	return !j.answered[nodeID].Before(since)
+}
+
 // forget: the node has no session any more.
 func (j *silenceJudge) forget(nodeID string) {
 	j.mu.Lock()
@@ -172,7 +179,11 @@ func (d *driver) reportSilence() {
 	}
 	d.reportingSilence, d.silenceUnreported = true, false
 	silent := d.silent
-	d.l.outbox.send(outgoing{command: d.observed(&slimcppb.Observed{Silent: &silent}), done: func(result fsm.Result, err error) {
+	observed := &slimcppb.Observed{Silent: &silent}
+	if silent {
+		observed.HungLinks = d.hungLinks()
+	}
+	d.l.outbox.send(outgoing{command: d.observed(observed), done: func(result fsm.Result, err error) {
 		d.mu.Lock()
 		defer d.mu.Unlock()
 		d.reportingSilence = false

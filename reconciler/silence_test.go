@@ -199,13 +199,13 @@ func TestAnOperatorsRequestIsNotStarved(t *testing.T) {
 	})
 }
 
-// A node that was told to dial with its own settings dials until it is accepted. If the
+// Without test dials, a node that was told to dial with its own settings dials until it is accepted. If the
 // endpoint goes away before the node has read the command, or before its next attempt, it
 // is lost until the endpoint is back, which looks as if it were silent for no reason.
 func TestNodeThatDialsAnEndpointThatHasGone(t *testing.T) {
 	for _, stalled := range []bool{false, true} {
 		t.Run(fmt.Sprintf("stalled %v", stalled), func(t *testing.T) {
-			world.Run(t, world.Options{}, func(t *testing.T, w *world.World) {
+			world.Run(t, world.Options{Enforced: noTestDials()}, func(t *testing.T, w *world.World) {
 				b := w.Join("b", "n")
 				b.Announce(world.Name("y"))
 				b.RefuseConnections(true)

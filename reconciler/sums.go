@@ -69,6 +69,9 @@ func (d *driver) settledBySums(view *fsm.View, node *fsm.Node, forwarding fsm.Fo
 		}
 	}
 	for id, held := range d.mirror.links {
+		if held.duplicate {
+			return false
+		}
 		var sum uint64
 		for name := range held.routes {
 			sum += d.l.sums.hash(name)

@@ -57,6 +57,7 @@ func (d *driver) swept() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.sweeps++
+	d.sweeping = d.flight == nil && !d.listsWanted && !d.connectionsWanted && !d.batch.open && !d.batch.waiting() && !d.batch.blocked && len(d.failures) == 0
 	d.connectionsWanted = true
 	if d.sweeps%routeSweeps == 0 {
 		d.listsWanted = true
@@ -66,5 +67,15 @@ func (d *driver) swept() {
 		d.batch.markAll()
 		d.batch.trySums = true
 		d.l.routes.Add(d.id)
+	}
+}
+
+// repairs notes that the driver is about to mend something. If no event has led to that, the
+// node has drifted, or an event was missed. d.mu is held.
+func (d *driver) repairs() {
+	if d.sweeping {
+		d.sweeping = false
+		d.l.counters.sweepRepairs.Add(1)
+		d.logger.Info("a sweep found that the node differs from the state")
 	}
 }

@@ -1,6 +1,8 @@
 package reconciler
 
 import (
+	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -60,4 +62,49 @@ func (g *undeletableLog) allow(link *fsm.Link, moved bool) time.Duration {
 	}
 	g.pairs[key] = pair
 	return max(wait, 0)
+}
+
+// removeUndeletable removes a route that the node cannot delete: only the end of the
+// connection does. If the route misleads messages it
+// must go now; otherwise it does little harm. A source that is not reached ends
+// the connection when it comes back, or when it departs.
+func (d *driver) removeUndeletable(view *fsm.View, link *fsm.Link, misleads bool) {
+	wait := reachPause
+	if d.l.nodeReached(view, link.SourceNode) {
+		wait = d.l.undeletable.allow(link, misleads)
+	}
+	if wait > 0 {
+		d.l.timers.AddAfter(timerKey(timerMark, d.id), wait)
+		return
+	}
+	d.l.replaceLink(link, "a route over it can no longer be deleted", timerKey(timerMark, d.id))
+}
+
+// maxInstances bounds how many instances of a service are looked at for one route.
+const maxInstances = 100
+
+// noteStale takes down a route that is not wanted and has to stay, if it misleads messages, and
+// reports whether it does. A session's first message names no instance, so the route of an instance
+// that has ended misleads too, if another instance is somewhere else.
+func (d *driver) noteStale(with *comparison, route routeKey) bool {
+	_, misleads := with.view.NameRecord(route.name.Name())
+	seen := 0
+	for record := range with.view.Instances(route.name.Name()) {
+		if seen++; misleads || seen > maxInstances {
+			break
+		}
+		misleads = !wanted(with.forwarding, route.linkID, markedName{record.Key, record})
+	}
+	if misleads {
+		d.batch.stale[route.linkID] = true
+	}
+	return misleads
+}
+
+// staleLinks returns the links with routes that mislead messages, as the state keeps them.
+func (d *driver) staleLinks(view *fsm.View) []string {
+	if view.ActiveSchema() < fsm.FlowSchema || len(d.batch.stale) == 0 {
+		return nil
+	}
+	return slices.Sorted(maps.Keys(d.batch.stale))[:min(len(d.batch.stale), fsm.MaxFailures)]
 }

@@ -112,7 +112,7 @@ func (l *lagging) catchUp() {
 func (l *lagging) catchUpSlowly() {
 	l.t.Helper()
 	changes, view := l.changes()
-	marked := l.followSome(changes, view)
+	marked := l.followSome(changes, view, l.forwarders)
 	for id := range marked {
 		l.enqueue(id)
 	}

@@ -52,8 +52,19 @@ func TestFirstCommandDialsProvenLinksFirst(t *testing.T) {
 		gone.hangUp()
 		synctest.Wait()
 
-		_, first := r.register(request("a", "n"))
-		ids := dialled(first)
+		// Each link has a command of its own, and none waits for the answer to the one before.
+		firstDials := func(count int) []string {
+			node, first := r.register(request("a", "n"))
+			ids := dialled(first)
+			for range count - 1 {
+				ids = append(ids, dialled(node.next())...)
+			}
+			if message := node.next(); message.GetAck() == nil {
+				t.Fatalf("after %d commands the node got %v", count, message)
+			}
+			return ids
+		}
+		ids := firstDials(4)
 		if len(ids) != 4 {
 			t.Fatalf("dialled %d links, expected 3 proven ones and 1 other", len(ids))
 		}
@@ -69,8 +80,7 @@ func TestFirstCommandDialsProvenLinksFirst(t *testing.T) {
 		pass(2 * time.Hour)
 		r.join("late", "n", external("late:1")).claim(r.linkTo("late"))
 		synctest.Wait()
-		_, first = r.register(request("a", "n"))
-		if ids := dialled(first); len(ids) != 2 || ids[0] != r.linkTo("late") {
+		if ids := firstDials(2); len(ids) != 2 || ids[0] != r.linkTo("late") {
 			t.Errorf("two hours later dialled %v, proven is %s", ids, r.linkTo("late"))
 		}
 	})

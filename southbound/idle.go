@@ -50,7 +50,7 @@ func (st *stream) beginIdle() {
 }
 
 // endIdle sends something if nothing went over the stream for a while: to the node
-// an empty message, which nodes ignore, and for the other direction an empty
+// an empty Ack, which nodes ignore without a line in their log, and for the other direction an empty
 // command, which they acknowledge. One of these is unanswered at most, and none is
 // sent before the first command was answered (protocol C3).
 func (st *stream) endIdle() {
@@ -64,7 +64,7 @@ func (st *stream) endIdle() {
 	st.activity.asked = st.activity.asked || ask
 	if wait < idleStep {
 		// If the queue is full the node does not read, or is about to be sent more.
-		st.outbox.offer(&controllerpb.ControlMessage{})
+		st.outbox.offer(&controllerpb.ControlMessage{Payload: &controllerpb.ControlMessage_Ack{Ack: &controllerpb.Ack{}}})
 		wait = sendInterval
 	}
 	if !st.activity.asked && untilAsk >= idleStep {

@@ -29,7 +29,7 @@ func TestIdleStreamIsKeptOpen(t *testing.T) {
 			}
 			sent = time.Now()
 			switch {
-			case message.GetPayload() == nil:
+			case message.GetAck() != nil:
 				empty++
 			case isEmptyCommand(message):
 				if gap := time.Since(received); gap > most {
@@ -56,7 +56,7 @@ func TestIdleNodeOwesOneAnswer(t *testing.T) {
 		empty := 0
 		watch := func(how time.Duration) {
 			for begin := time.Now(); time.Since(begin) < how; {
-				if message := n.next(); message.GetPayload() == nil {
+				if message := n.next(); message.GetAck() != nil {
 					empty++
 				} else {
 					asked = append(asked, message)
@@ -84,7 +84,7 @@ func TestBusyStreamCarriesNothingMore(t *testing.T) {
 	run(t, func(t *testing.T, r *rig) {
 		n, first := r.register(request("a", "n"))
 		for range 4 {
-			if message := n.next(); message.GetPayload() != nil {
+			if message := n.next(); message.GetAck() == nil {
 				t.Fatalf("before its first answer the node got %v", message)
 			}
 		}
@@ -94,7 +94,7 @@ func TestBusyStreamCarriesNothingMore(t *testing.T) {
 			pass(20 * time.Second)
 			answers := r.call(call("a/n", session, &controllerpb.ConfigurationCommand{}))
 			message := n.next()
-			if message.GetPayload() == nil {
+			if message.GetAck() != nil {
 				t.Fatal("an empty message behind a command of 20 s before")
 			}
 			n.answer(message)

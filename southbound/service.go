@@ -34,8 +34,8 @@ const (
 	// A large one halves the window updates that a route list costs.
 	connectionWindowBytes = 16 << 20
 
-	keepaliveTime    = 20 * time.Second // protocol X8
-	keepaliveTimeout = 10 * time.Second
+	keepaliveTime    = 10 * time.Second // protocol X8
+	keepaliveTimeout = 5 * time.Second
 )
 
 // Proposer is what southbound needs of a replica.

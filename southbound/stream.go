@@ -20,7 +20,6 @@ import (
 	"github.com/slim-cp/slim-cp/budget"
 	"github.com/slim-cp/slim-cp/fsm"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
-	"github.com/slim-cp/slim-cp/southbound/brief"
 )
 
 const (
@@ -335,9 +334,8 @@ func (st *stream) answer() error {
 	s := st.service
 	answer := &future{}
 	first := buildFirst(s.store.View(), st.registration.nodeID, answer)
-	call := Call{Command: first.Command, ListConnections: first.Command == nil}
-	message := call.message()
-	first.MessageID = message.GetMessageId()
+	messages := firstMessages(first.Command)
+	first.MessageID = messages[0].GetMessageId()
 
 	s.mu.Lock()
 	st.mu.Lock()
@@ -357,10 +355,7 @@ func (st *stream) answer() error {
 	provisional := st.provisional
 	st.mu.Unlock()
 	st.outbox.offer(registerResponse(st.registration.requestID, true))
-	err := st.request(message, request{
-		timeout: DefaultCallTimeout, done: answer.complete, late: answer.answeredLate, silent: answer.silent,
-		brief: brief.NewReader(nil, nil),
-	})
+	err := st.requestFirst(messages, answer)
 	session := st.name
 	st.first, st.firstOf, st.firstAnswer = first, session, answer
 	if err == nil {

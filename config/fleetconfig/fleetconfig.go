@@ -67,10 +67,12 @@ func FromSettings(settings *config.Config) *slimcppb.FleetConfig {
 }
 
 func enforcedConnection(settings config.EnforceNodeConnection) *slimcppb.EnforcedConnection {
-	if settings.Backoff == nil && settings.Timeout == nil && settings.Keepalive == nil {
-		return nil
+	if settings == (config.EnforceNodeConnection{}) {
+		return nil // the defaults are not written out, or the fingerprint of a file would change with them
 	}
-	enforced := &slimcppb.EnforcedConnection{TimeoutMs: settings.Timeout, BackoffMs: settings.Backoff}
+	enforced := &slimcppb.EnforcedConnection{
+		TimeoutMs: settings.Timeout, BackoffMs: settings.Backoff, NoKeepalive: settings.NoKeepalive, NoTestDials: settings.NoTestDials,
+	}
 	if keepalive := settings.Keepalive; keepalive != nil {
 		enforced.Keepalive = &slimcppb.Keepalive{
 			TcpKeepaliveMs:     inMilliseconds(keepalive.TCPKeepalive),

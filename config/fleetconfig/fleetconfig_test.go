@@ -27,3 +27,14 @@ func TestFromSettingsIsTheSameEachTime(t *testing.T) {
 		}
 	}
 }
+
+func TestWhatIsTurnedOffForLinksReachesTheFleet(t *testing.T) {
+	for _, off := range []config.EnforceNodeConnection{{NoKeepalive: true}, {NoTestDials: true}} {
+		settings := config.Default()
+		settings.EnforceNodeConnection = off
+		got := FromSettings(settings).GetEnforcedConnection()
+		if got.GetNoKeepalive() != off.NoKeepalive || got.GetNoTestDials() != off.NoTestDials {
+			t.Errorf("%+v is converted to %v", off, got)
+		}
+	}
+}

@@ -79,16 +79,20 @@ function nearest(points, from, [dx, dy]) {
   return lowest === Infinity ? from : costs.indexOf(lowest);
 }
 
+// These are the reasons for which messages are lost although every node holds what it should.
+const risks = ["GROUP_DISCONNECTED", "LINK_END_GONE", "NODE_HUNG", "ROUTE_STALE", "PATH_TOO_LONG"];
+
 function showStatus(answer, totals, status) {
+  const atRisk = answer.causes.some(({ reason }) => risks.includes(reason.replace("REASON_", "")));
   const share = (part, whole) => [number(part), html("small", {}, ` of ${number(whole)}`)];
   replace(totals, figures({
-    Fleet: answer.converged ? badge("good", "converged") : badge("waiting", "not converged"),
+    Fleet: atRisk ? badge("bad", "messages at risk") : answer.converged ? badge("good", "converged") : badge("waiting", "not converged"),
     "Nodes connected": share(answer.connectedNodes, answer.nodes),
     "Links applied": share(answer.appliedLinks, answer.links),
     "Routes applied": share(answer.appliedRoutes, answer.routes),
   }));
   replace(status,
-    answer.converged && note("Every node holds what it should. Select a group to see its nodes and links."),
+    answer.converged && !atRisk && note("Every node holds what it should. Select a group to see its nodes and links."),
     answer.causes.sort((a, b) => a.warning - b.warning).map(({ reason, warning, count, messages }) => html("div", {},
       html("h2", { class: "row" }, badge(warning ? "waiting" : "bad", reason.replace("REASON_", "").replaceAll("_", " ").toLowerCase()), number(count)),
       list(messages.slice(0, examples)), count > examples && note(`and ${number(count - examples)} more`))));

@@ -173,6 +173,19 @@ groups:
           runbook_url: https://github.com/slim-cp/slim-cp/blob/main/docs/troubleshooting.md#a-node-is-refused
 
       # These rules read the leader's state: that of a replica that is cut off is stale.
+      - alert: SlimCPMessagesAtRisk
+        expr: |
+          max by (namespace, job, reason) (
+            slimcp_state_delivery_risks
+            and ignoring (reason) slimcp_cluster_is_leader == 1
+          ) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: Messages between applications are being lost.
+          description: "Findings with the reason {{ $labels.reason }}: {{ $value }}. slim-cp status names them."
+          runbook_url: https://github.com/slim-cp/slim-cp/blob/main/docs/troubleshooting.md#messages-do-not-arrive
+
       - alert: SlimCPGroupsUnlinked
         expr: max by (namespace, job) (slimcp_state_unlinked_pairs and slimcp_cluster_is_leader == 1) > 0
         for: 5m

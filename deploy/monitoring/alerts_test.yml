@@ -316,6 +316,26 @@ tests:
               runbook_url: https://github.com/slim-cp/slim-cp/blob/main/docs/troubleshooting.md#two-groups-are-not-linked
       - {alertname: SlimCPGroupsUnlinked, eval_time: 30m}
 
+  # A site is down. The follower's count, which lags, is not looked at.
+  - interval: 1m
+    input_series:
+      - {series: 'slimcp_state_delivery_risks{job="slim-cp", instance="cp-1", reason="group_disconnected"}', values: 0x9 1x9 0x40}
+      - {series: 'slimcp_state_delivery_risks{job="slim-cp", instance="cp-1", reason="route_stale"}', values: 0x60}
+      - {series: 'slimcp_state_delivery_risks{job="slim-cp", instance="cp-2", reason="route_stale"}', values: 3x60}
+      - {series: 'slimcp_cluster_is_leader{job="slim-cp", instance="cp-1"}', values: 1x60}
+      - {series: 'slimcp_cluster_is_leader{job="slim-cp", instance="cp-2"}', values: 0x60}
+    alert_rule_test:
+      - {alertname: SlimCPMessagesAtRisk, eval_time: 10m}
+      - alertname: SlimCPMessagesAtRisk
+        eval_time: 11m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: slim-cp, reason: group_disconnected}
+            exp_annotations:
+              summary: Messages between applications are being lost.
+              description: "Findings with the reason group_disconnected: 1. slim-cp status names them."
+              runbook_url: https://github.com/slim-cp/slim-cp/blob/main/docs/troubleshooting.md#messages-do-not-arrive
+      - {alertname: SlimCPMessagesAtRisk, eval_time: 20m}
+
   # The link is first pending, then failed.
   - interval: 1m
     input_series:

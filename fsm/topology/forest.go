@@ -57,7 +57,7 @@ func (g *Graph) buildForest(groups []string) *Forest {
 		// part has a tree of its own.
 		for len(members) > 0 {
 			var p part
-			p, members = partOf(segment, members)
+			p, members = g.partOf(segment, members)
 			parts = append(parts, p)
 		}
 	}
@@ -106,8 +106,12 @@ type part struct {
 
 // partOf returns the part in which the first member is, and the members of the
 // other parts.
-func partOf(segment Segment, members []string) (part, []string) {
-	tree, ok := usableTree(segment.Graph, segment.Usable(), members[0])
+func (g *Graph) partOf(segment Segment, members []string) (part, []string) {
+	usable := segment.Usable()
+	if g.keepsRoots && len(members) == 1 { // two members must not meet at a root that is cut off
+		usable = usableTowards(segment, g.blocked, members[0])
+	}
+	tree, ok := usableTree(segment.Graph, usable, members[0])
 	if !ok {
 		return part{}, nil
 	}
@@ -184,6 +188,21 @@ func (f *Forest) Hop(group, peer string) (Hop, bool) {
 		return Hop{}, false
 	}
 	return hops[i], true
+}
+
+// Path returns the groups that a message passes from one group to an announcing one, both
+// included; nil if no way leads there.
+func (f *Forest) Path(from, goal string) []string {
+	path := []string{from}
+	for from != goal {
+		at := slices.IndexFunc(f.hops[from], func(hop Hop) bool { return slices.Contains(hop.Groups, goal) })
+		if at < 0 || len(path) > len(f.hops) {
+			return nil
+		}
+		from = f.hops[from][at].Peer
+		path = append(path, from)
+	}
+	return path
 }
 
 // union keeps the edges of one name a forest over all its segments: an edge

@@ -14,6 +14,7 @@ type Graph struct {
 	segments   []Segment     // by name
 	blocked    Pairs         // avoided by forests
 	configured func() *Graph // what Configured returns
+	keepsRoots bool          // see NewKeepingRoots
 
 	mu      sync.Mutex
 	forests map[string]*Forest // by announcing groups; bounded by maxForests
@@ -43,9 +44,19 @@ func New(segments []Segment, blocked Pairs) *Graph {
 	return g
 }
 
+// NewKeepingRoots is New, but a name that only blocked pairs of its own group lead to keeps
+// all of these pairs. It does not move to one of them, which may be the one that is dead.
+func NewKeepingRoots(segments []Segment, blocked Pairs) *Graph {
+	g := New(segments, blocked)
+	g.keepsRoots = true
+	return g
+}
+
 // Avoiding returns the same topology with other blocked pairs.
 func (g *Graph) Avoiding(blocked Pairs) *Graph {
-	return New(slices.Clone(g.segments), blocked)
+	avoiding := New(slices.Clone(g.segments), blocked)
+	avoiding.keepsRoots = g.keepsRoots
+	return avoiding
 }
 
 // Configured returns the same topology with no blocked pairs.
@@ -78,6 +89,18 @@ func (g *Graph) Neighbors(group string) []string {
 	}
 	slices.Sort(all)
 	return slices.Compact(all)
+}
+
+// Branches reports whether more than one edge ends at a group. No path can lead around
+// the edge of a group that has only one.
+func (g *Graph) Branches(group string) bool {
+	edges := 0
+	for _, segment := range g.segments {
+		if edges += segment.Graph.Degree(group); edges > 1 {
+			return true
+		}
+	}
+	return false
 }
 
 // EdgesWithout counts the edges of all segments that do not touch a group.

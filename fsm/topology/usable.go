@@ -2,6 +2,7 @@ package topology
 
 import (
 	"iter"
+	"slices"
 
 	"github.com/slim-cp/slim-cp/spt"
 )
@@ -41,6 +42,30 @@ func usableGraph(graph *spt.Graph, blocked Pairs) *spt.Graph {
 		}
 	}
 	return builder.Build()
+}
+
+// usableTowards returns a segment's usable graph with those blocked pairs of a root that lead
+// to groups which no usable path joins with it.
+func usableTowards(segment Segment, blocked Pairs, root string) *spt.Graph {
+	usable := segment.Usable()
+	cut := slices.Collect(blocked.Of(root))
+	if len(cut) < 2 {
+		return usable // a single pair is taken where it is needed in any case
+	}
+	if tree, ok := usable.Tree(root); ok {
+		cut = slices.DeleteFunc(cut, tree.Reached)
+	}
+	if len(cut) < 2 {
+		return usable
+	}
+	rest := NewPairs() // readers share the original, and even a copy would write to it
+	for a, b := range blocked.All() {
+		rest.Put(a, b, true)
+	}
+	for _, peer := range cut {
+		rest.Put(root, peer, false)
+	}
+	return usableGraph(segment.Graph, rest)
 }
 
 // pathTree is a tree of paths to one root.

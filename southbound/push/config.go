@@ -8,6 +8,8 @@ import (
 	"strings"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/slim-cp/slim-cp/fsm"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
@@ -25,7 +27,8 @@ const (
 	// stream that the answer begins.
 	requestTimeout  = 3 * time.Second
 	connectInterval = 500 * time.Millisecond
-	connectAttempts = 2
+	// testLinkPrefix begins the id of a test dial. No link has such an id.
+	testLinkPrefix = "test-"
 	// connectionType must be said: without it a node makes a connection of
 	// another kind, under an id of its own.
 	connectionType = "remote"
@@ -33,7 +36,8 @@ const (
 
 // tlsConfig is the part of a node's TLS settings that we set.
 type tlsConfig struct {
-	Insecure bool `json:"insecure"`
+	Insecure   bool `json:"insecure"`
+	SkipVerify bool `json:"insecure_skip_verify,omitempty"`
 }
 
 // backoffConfig bounds a dial. A node works off nothing else while it dials, for
@@ -90,6 +94,10 @@ type spireTrust struct {
 // ClientConfig renders a link for an increment: self-contained, with bounded
 // dialling. The settings that the fleet enforces may be nil.
 func ClientConfig(link *fsm.Link, enforced *slimcppb.EnforcedConnection) string {
+	return marshal(boundedConfig(link, enforced))
+}
+
+func boundedConfig(link *fsm.Link, enforced *slimcppb.EnforcedConnection) clientConfig {
 	config := clientConfig{
 		Endpoint:       EndpointURL(link),
 		LinkID:         link.ID,
@@ -97,10 +105,13 @@ func ClientConfig(link *fsm.Link, enforced *slimcppb.EnforcedConnection) string 
 		TLS:            tlsConfig{Insecure: !link.TLSRequired},
 		ConnectTimeout: durationString(connectTimeout),
 		RequestTimeout: durationString(requestTimeout),
-		Backoff: backoffConfig{
-			Type: "fixed_interval", Interval: durationString(connectInterval), MaxAttempts: connectAttempts,
-		},
-		Keepalive: keepaliveOf(enforced),
+		Backoff:        backoffConfig{Type: "fixed_interval", Interval: durationString(connectInterval)},
+		Keepalive:      keepaliveOf(enforced),
+	}
+	// A node takes no routes while it dials, those of a detour included. So it tries once more
+	// by itself only where a failure would be news.
+	if link.Failures == 0 {
+		config.Backoff.MaxAttempts = 1
 	}
 	if enforced.GetTimeoutMs() > 0 {
 		config.ConnectTimeout = durationString(milliseconds(uint64(enforced.GetTimeoutMs())))
@@ -108,7 +119,43 @@ func ClientConfig(link *fsm.Link, enforced *slimcppb.EnforcedConnection) string 
 	if enforced.GetBackoffMs() > 0 {
 		config.Backoff.Interval = durationString(milliseconds(uint64(enforced.GetBackoffMs())))
 	}
-	return marshal(config)
+	return config
+}
+
+// TestDial renders a dial that only finds out whether a link's endpoint answers (protocol C7).
+// Its request times out at once, so it carries no message and needs no trust in the certificate.
+func TestDial(link *fsm.Link, enforced *slimcppb.EnforcedConnection) *controllerpb.Connection {
+	config := boundedConfig(link, enforced)
+	config.LinkID, config.TLS.SkipVerify, config.Keepalive = testLinkPrefix+link.ID, link.TLSRequired, nil
+	config.RequestTimeout, config.Backoff.MaxAttempts = durationString(time.Nanosecond), 0
+	return &controllerpb.Connection{LinkId: config.LinkID, ConfigData: marshal(config)}
+}
+
+// TestFailed reports whether a node's answer to a test dial says that TCP or TLS failed. An
+// answer in unknown words is no failure, so that a new release of the nodes still gets its links.
+func TestFailed(ack *controllerpb.ConnectionAck) bool {
+	return strings.Contains(ack.GetErrorMsg(), "configuration error")
+}
+
+// IsOurs reports whether this cluster had a connection made, as a link or by a test dial that
+// was answered before its request timed out.
+func IsOurs(view *fsm.View, linkID string) bool {
+	return view.OwnLinkID(strings.TrimPrefix(linkID, testLinkPrefix))
+}
+
+// Enforced returns the settings with which a link is dialled: the fleet's, and by default a
+// keepalive. A keepalive leads to more dials, so a link whose dial has no bound gets it only
+// where the state can remember its test dials.
+func Enforced(view *fsm.View, link *fsm.Link) *slimcppb.EnforcedConnection {
+	fleet := view.Fleet().GetEnforcedConnection()
+	if fleet.GetKeepalive() != nil || fleet.GetNoKeepalive() || link.NeedsCredentials() && view.ActiveSchema() < fsm.FlowSchema {
+		return fleet
+	}
+	enforced := &slimcppb.EnforcedConnection{
+		Keepalive: &slimcppb.Keepalive{TcpKeepaliveMs: 10_000, Http2KeepaliveMs: 3000, TimeoutMs: 5000, KeepAliveWhileIdle: true},
+	}
+	proto.Merge(enforced, fleet)
+	return enforced
 }
 
 // ServerConfig renders a link for a full state, and for listings. The settings

@@ -31,7 +31,7 @@ func First(view *fsm.View, nodeID string) ([]*fsm.Link, *controllerpb.Configurat
 	size := 0
 	pushed := map[string]bool{}
 	for _, link := range Select(view, plain(view, nodeID)) {
-		connection := Connection(link, ClientConfig(link, view.Fleet().GetEnforcedConnection()))
+		connection := Connection(link, ClientConfig(link, Enforced(view, link)))
 		if size += wireSize(connection); size > MaxBytes {
 			break
 		}
@@ -81,6 +81,7 @@ func Select(view *fsm.View, links []*fsm.Link) []*fsm.Link {
 			unproven = append(unproven, link)
 		}
 	}
+	slices.SortStableFunc(selected, func(a, b *fsm.Link) int { return cmp.Compare(a.Failures, b.Failures) })
 	if len(unproven) == 0 {
 		return selected
 	}

@@ -493,3 +493,6 @@ func (e *ensemble) drain(r *replica) {
 		e.t.Error("stop:", err)
 	}
 }
+
+// onlyDials leaves a node without incoming links, whose sources would vouch for it (protocol D2).
+func onlyDials(options *dataplane.NodeOptions) { options.ExternalEndpoint = "" }

@@ -103,7 +103,7 @@ func TestReplicaUnreachable(t *testing.T) {
 	e := form(t)
 	dead := e.leader()
 	survivors := e.followers()
-	e.join("pair", "goes", dead) // the first of its group holds the links
+	e.joinWith("pair", "goes", onlyDials, dead) // the first of its group holds the links
 	alone := e.join("alone", "n1", dead)
 	e.join("other", "n1", survivors[1])
 	e.converged()

@@ -159,7 +159,7 @@ func TestNobodyDepartsRightAfterALeaderChange(t *testing.T) {
 	e := formWith(t, settings)
 	dead := e.leader()
 	survivors := e.followers()
-	e.join("pair", "goes", dead) // the first of its group holds the links
+	e.joinWith("pair", "goes", onlyDials, dead) // the first of its group holds the links
 	e.join("other", "n1", survivors[1])
 	e.converged()
 	e.join("pair", "stays", survivors[0])

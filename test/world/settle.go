@@ -107,14 +107,18 @@ func (w *World) Defects() []string {
 	return defects
 }
 
-func (w *World) converging() []string {
-	var defects []string
-	reach := w.reach()
-	for _, defect := range w.Network.Matrix().Complete(reach.Reaches) {
+// DeliveryDefects returns the messages that do not arrive as they should.
+func (w *World) DeliveryDefects() (defects []string) {
+	for _, defect := range w.Network.Matrix().Complete(w.reach().Reaches) {
 		if defect.Kind != dataplane.TooFar { // the topology asks for such a path
 			defects = append(defects, defect.String())
 		}
 	}
+	return defects
+}
+
+func (w *World) converging() []string {
+	defects, reach := w.DeliveryDefects(), w.reach()
 	for _, leftover := range w.Network.Leftovers() {
 		defects = append(defects, fmt.Sprintf("node %s still forwards %s, which nobody announces", leftover.Node, leftover.Name))
 	}

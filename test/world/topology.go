@@ -27,6 +27,13 @@ func (w *World) SetTopology(segments ...*slimcppb.Segment) {
 	}}})
 }
 
+// Enforce replaces the settings of all links.
+func (w *World) Enforce(enforced *slimcppb.EnforcedConnection) {
+	w.t.Helper()
+	w.options.Enforced = enforced
+	w.SetTopology(w.segments...)
+}
+
 // SetTemplate makes the topology from a template. Segments are what it is to come to.
 func (w *World) SetTemplate(template string, segments ...*slimcppb.Segment) {
 	w.t.Helper()

@@ -58,6 +58,10 @@ const (
 	Reason_REASON_REPLICA_STOPPING    Reason = 28 // a replica is shutting down
 	Reason_REASON_REPLICA_DISK_FAILED Reason = 29 // a replica cannot write its log
 	Reason_REASON_REPLICA_UNHEALTHY   Reason = 30 // a replica has another problem, such as lag or no leader
+	Reason_REASON_LINK_END_GONE       Reason = 31 // the node at an end of a link has lost its stream
+	Reason_REASON_PATH_TOO_LONG       Reason = 32 // messages would have to pass more than six nodes
+	Reason_REASON_ROUTE_STALE         Reason = 33 // a node keeps routes that mislead messages
+	Reason_REASON_NODE_HUNG           Reason = 34 // a node hangs in a dial that has no bound
 )
 
 // Enum value maps for Reason.
@@ -94,6 +98,10 @@ var (
 		28: "REASON_REPLICA_STOPPING",
 		29: "REASON_REPLICA_DISK_FAILED",
 		30: "REASON_REPLICA_UNHEALTHY",
+		31: "REASON_LINK_END_GONE",
+		32: "REASON_PATH_TOO_LONG",
+		33: "REASON_ROUTE_STALE",
+		34: "REASON_NODE_HUNG",
 	}
 	Reason_value = map[string]int32{
 		"REASON_UNSPECIFIED":         0,
@@ -127,6 +135,10 @@ var (
 		"REASON_REPLICA_STOPPING":    28,
 		"REASON_REPLICA_DISK_FAILED": 29,
 		"REASON_REPLICA_UNHEALTHY":   30,
+		"REASON_LINK_END_GONE":       31,
+		"REASON_PATH_TOO_LONG":       32,
+		"REASON_ROUTE_STALE":         33,
+		"REASON_NODE_HUNG":           34,
 	}
 )
 
@@ -2736,7 +2748,7 @@ const file_proto_slimcp_v1_cluster_proto_rawDesc = "" +
 	"\x04info\x18\x01 \x01(\v2\x17.slimcp.v1.SnapshotInfoR\x04info\"\x14\n" +
 	"\x12ListChangesRequest\"H\n" +
 	"\x13ListChangesResponse\x121\n" +
-	"\achanges\x18\x01 \x03(\v2\x17.slimcp.v1.ChangeRecordR\achanges*\xd8\x06\n" +
+	"\achanges\x18\x01 \x03(\v2\x17.slimcp.v1.ChangeRecordR\achanges*\xba\a\n" +
 	"\x06Reason\x12\x16\n" +
 	"\x12REASON_UNSPECIFIED\x10\x00\x12\x1c\n" +
 	"\x18REASON_NODE_DISCONNECTED\x10\x01\x12\x16\n" +
@@ -2769,7 +2781,11 @@ const file_proto_slimcp_v1_cluster_proto_rawDesc = "" +
 	"\x16REASON_REPLICA_CORRUPT\x10\x1b\x12\x1b\n" +
 	"\x17REASON_REPLICA_STOPPING\x10\x1c\x12\x1e\n" +
 	"\x1aREASON_REPLICA_DISK_FAILED\x10\x1d\x12\x1c\n" +
-	"\x18REASON_REPLICA_UNHEALTHY\x10\x1e*\xb6\x01\n" +
+	"\x18REASON_REPLICA_UNHEALTHY\x10\x1e\x12\x18\n" +
+	"\x14REASON_LINK_END_GONE\x10\x1f\x12\x18\n" +
+	"\x14REASON_PATH_TOO_LONG\x10 \x12\x16\n" +
+	"\x12REASON_ROUTE_STALE\x10!\x12\x14\n" +
+	"\x10REASON_NODE_HUNG\x10\"*\xb6\x01\n" +
 	"\vReplicaRole\x12\x1c\n" +
 	"\x18REPLICA_ROLE_UNSPECIFIED\x10\x00\x12\x17\n" +
 	"\x13REPLICA_ROLE_LEADER\x10\x01\x12\x16\n" +

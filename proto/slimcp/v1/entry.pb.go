@@ -119,6 +119,7 @@ type Command struct {
 	//	*Command_AllowReplica
 	//	*Command_EncryptSecrets
 	//	*Command_ImportDatabase
+	//	*Command_AvoidLinks
 	Payload       isCommand_Payload `protobuf_oneof:"payload"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -507,6 +508,15 @@ func (x *Command) GetImportDatabase() *ImportDatabase {
 	return nil
 }
 
+func (x *Command) GetAvoidLinks() *AvoidLinks {
+	if x != nil {
+		if x, ok := x.Payload.(*Command_AvoidLinks); ok {
+			return x.AvoidLinks
+		}
+	}
+	return nil
+}
+
 type isCommand_Payload interface {
 	isCommand_Payload()
 }
@@ -643,6 +653,10 @@ type Command_ImportDatabase struct {
 	ImportDatabase *ImportDatabase `protobuf:"bytes,55,opt,name=import_database,json=importDatabase,proto3,oneof"`
 }
 
+type Command_AvoidLinks struct {
+	AvoidLinks *AvoidLinks `protobuf:"bytes,56,opt,name=avoid_links,json=avoidLinks,proto3,oneof"`
+}
+
 func (*Command_RegisterNode) isCommand_Payload() {}
 
 func (*Command_SessionLost) isCommand_Payload() {}
@@ -708,6 +722,8 @@ func (*Command_AllowReplica) isCommand_Payload() {}
 func (*Command_EncryptSecrets) isCommand_Payload() {}
 
 func (*Command_ImportDatabase) isCommand_Payload() {}
+
+func (*Command_AvoidLinks) isCommand_Payload() {}
 
 // RegisterNode opens a session (protocol S1, S2, A9).
 type RegisterNode struct {
@@ -1044,6 +1060,68 @@ func (x *DepartNode) GetLastSession() *SessionName {
 	return nil
 }
 
+// AvoidLinks leads names around links of a node that has no session and has not departed
+// (protocol N4). It has no effect if the node has returned. Schema 5.
+type AvoidLinks struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	NodeId        string                 `protobuf:"bytes,1,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
+	LastSession   *SessionName           `protobuf:"bytes,2,opt,name=last_session,json=lastSession,proto3" json:"last_session,omitempty"`
+	LinkIds       []string               `protobuf:"bytes,3,rep,name=link_ids,json=linkIds,proto3" json:"link_ids,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *AvoidLinks) Reset() {
+	*x = AvoidLinks{}
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *AvoidLinks) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*AvoidLinks) ProtoMessage() {}
+
+func (x *AvoidLinks) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use AvoidLinks.ProtoReflect.Descriptor instead.
+func (*AvoidLinks) Descriptor() ([]byte, []int) {
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *AvoidLinks) GetNodeId() string {
+	if x != nil {
+		return x.NodeId
+	}
+	return ""
+}
+
+func (x *AvoidLinks) GetLastSession() *SessionName {
+	if x != nil {
+		return x.LastSession
+	}
+	return nil
+}
+
+func (x *AvoidLinks) GetLinkIds() []string {
+	if x != nil {
+		return x.LinkIds
+	}
+	return nil
+}
+
 // NodeLeft removes a node that is leaving and whose streams have ended.
 type NodeLeft struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1054,7 +1132,7 @@ type NodeLeft struct {
 
 func (x *NodeLeft) Reset() {
 	*x = NodeLeft{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[7]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1066,7 +1144,7 @@ func (x *NodeLeft) String() string {
 func (*NodeLeft) ProtoMessage() {}
 
 func (x *NodeLeft) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[7]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1079,7 +1157,7 @@ func (x *NodeLeft) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeLeft.ProtoReflect.Descriptor instead.
 func (*NodeLeft) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{7}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *NodeLeft) GetNodeId() string {
@@ -1101,7 +1179,7 @@ type Announce struct {
 
 func (x *Announce) Reset() {
 	*x = Announce{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[8]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1113,7 +1191,7 @@ func (x *Announce) String() string {
 func (*Announce) ProtoMessage() {}
 
 func (x *Announce) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[8]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1126,7 +1204,7 @@ func (x *Announce) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Announce.ProtoReflect.Descriptor instead.
 func (*Announce) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{8}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Announce) GetSession() *SessionName {
@@ -1165,7 +1243,7 @@ type NameChange struct {
 
 func (x *NameChange) Reset() {
 	*x = NameChange{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[9]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1177,7 +1255,7 @@ func (x *NameChange) String() string {
 func (*NameChange) ProtoMessage() {}
 
 func (x *NameChange) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[9]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1190,7 +1268,7 @@ func (x *NameChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NameChange.ProtoReflect.Descriptor instead.
 func (*NameChange) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{9}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *NameChange) GetName() *Name {
@@ -1235,7 +1313,7 @@ type ClaimLink struct {
 
 func (x *ClaimLink) Reset() {
 	*x = ClaimLink{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[10]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1247,7 +1325,7 @@ func (x *ClaimLink) String() string {
 func (*ClaimLink) ProtoMessage() {}
 
 func (x *ClaimLink) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[10]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1260,7 +1338,7 @@ func (x *ClaimLink) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClaimLink.ProtoReflect.Descriptor instead.
 func (*ClaimLink) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{10}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *ClaimLink) GetSession() *SessionName {
@@ -1303,14 +1381,18 @@ type NodeReconciled struct {
 	// All routes of the node that are failed now, at most 100.
 	Failures []*RouteFailure `protobuf:"bytes,5,rep,name=failures,proto3" json:"failures,omitempty"`
 	// Deleted links that the node does not hold any more.
-	GoneLinks     []string `protobuf:"bytes,6,rep,name=gone_links,json=goneLinks,proto3" json:"gone_links,omitempty"`
+	GoneLinks []string `protobuf:"bytes,6,rep,name=gone_links,json=goneLinks,proto3" json:"gone_links,omitempty"`
+	// All links over which the node now keeps routes that mislead messages, at most 100. Schema 5.
+	StaleLinks []string `protobuf:"bytes,7,rep,name=stale_links,json=staleLinks,proto3" json:"stale_links,omitempty"`
+	// Links whose endpoint has answered a test dial of the node (protocol C7). Schema 5.
+	TestedLinks   []string `protobuf:"bytes,8,rep,name=tested_links,json=testedLinks,proto3" json:"tested_links,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *NodeReconciled) Reset() {
 	*x = NodeReconciled{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[11]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1322,7 +1404,7 @@ func (x *NodeReconciled) String() string {
 func (*NodeReconciled) ProtoMessage() {}
 
 func (x *NodeReconciled) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[11]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1335,7 +1417,7 @@ func (x *NodeReconciled) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeReconciled.ProtoReflect.Descriptor instead.
 func (*NodeReconciled) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{11}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *NodeReconciled) GetNodeId() string {
@@ -1380,6 +1462,20 @@ func (x *NodeReconciled) GetGoneLinks() []string {
 	return nil
 }
 
+func (x *NodeReconciled) GetStaleLinks() []string {
+	if x != nil {
+		return x.StaleLinks
+	}
+	return nil
+}
+
+func (x *NodeReconciled) GetTestedLinks() []string {
+	if x != nil {
+		return x.TestedLinks
+	}
+	return nil
+}
+
 type LinkAck struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	LinkId        string                 `protobuf:"bytes,1,opt,name=link_id,json=linkId,proto3" json:"link_id,omitempty"`
@@ -1392,7 +1488,7 @@ type LinkAck struct {
 
 func (x *LinkAck) Reset() {
 	*x = LinkAck{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[12]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1404,7 +1500,7 @@ func (x *LinkAck) String() string {
 func (*LinkAck) ProtoMessage() {}
 
 func (x *LinkAck) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[12]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1417,7 +1513,7 @@ func (x *LinkAck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LinkAck.ProtoReflect.Descriptor instead.
 func (*LinkAck) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{12}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *LinkAck) GetLinkId() string {
@@ -1460,7 +1556,7 @@ type RouteFailure struct {
 
 func (x *RouteFailure) Reset() {
 	*x = RouteFailure{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[13]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1472,7 +1568,7 @@ func (x *RouteFailure) String() string {
 func (*RouteFailure) ProtoMessage() {}
 
 func (x *RouteFailure) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[13]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1485,7 +1581,7 @@ func (x *RouteFailure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RouteFailure.ProtoReflect.Descriptor instead.
 func (*RouteFailure) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{13}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *RouteFailure) GetName() *Name {
@@ -1525,15 +1621,17 @@ type Observed struct {
 	// Set: the node stopped or resumed answering (protocol C9).
 	Silent *bool `protobuf:"varint,4,opt,name=silent,proto3,oneof" json:"silent,omitempty"`
 	// Links over which the node's routes differ from what it confirmed.
-	DriftedLinks  []string `protobuf:"bytes,5,rep,name=drifted_links,json=driftedLinks,proto3" json:"drifted_links,omitempty"`
-	Audit         *Audit   `protobuf:"bytes,6,opt,name=audit,proto3" json:"audit,omitempty"`
+	DriftedLinks []string `protobuf:"bytes,5,rep,name=drifted_links,json=driftedLinks,proto3" json:"drifted_links,omitempty"`
+	Audit        *Audit   `protobuf:"bytes,6,opt,name=audit,proto3" json:"audit,omitempty"`
+	// With silent: the links in whose dial the node may hang. Schema 5.
+	HungLinks     []string `protobuf:"bytes,7,rep,name=hung_links,json=hungLinks,proto3" json:"hung_links,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Observed) Reset() {
 	*x = Observed{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[14]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1545,7 +1643,7 @@ func (x *Observed) String() string {
 func (*Observed) ProtoMessage() {}
 
 func (x *Observed) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[14]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1558,7 +1656,7 @@ func (x *Observed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Observed.ProtoReflect.Descriptor instead.
 func (*Observed) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{14}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Observed) GetNodeId() string {
@@ -1603,6 +1701,13 @@ func (x *Observed) GetAudit() *Audit {
 	return nil
 }
 
+func (x *Observed) GetHungLinks() []string {
+	if x != nil {
+		return x.HungLinks
+	}
+	return nil
+}
+
 // Audit is the outcome of comparing a node's announcements with the local names
 // in its route list (protocol N8).
 type Audit struct {
@@ -1619,7 +1724,7 @@ type Audit struct {
 
 func (x *Audit) Reset() {
 	*x = Audit{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[15]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1631,7 +1736,7 @@ func (x *Audit) String() string {
 func (*Audit) ProtoMessage() {}
 
 func (x *Audit) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[15]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1644,7 +1749,7 @@ func (x *Audit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Audit.ProtoReflect.Descriptor instead.
 func (*Audit) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{15}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Audit) GetAsked() uint64 {
@@ -1691,7 +1796,7 @@ type LinkObservation struct {
 
 func (x *LinkObservation) Reset() {
 	*x = LinkObservation{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[16]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1703,7 +1808,7 @@ func (x *LinkObservation) String() string {
 func (*LinkObservation) ProtoMessage() {}
 
 func (x *LinkObservation) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[16]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1716,7 +1821,7 @@ func (x *LinkObservation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LinkObservation.ProtoReflect.Descriptor instead.
 func (*LinkObservation) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{16}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *LinkObservation) GetLinkId() string {
@@ -1796,7 +1901,7 @@ type ReplaceLink struct {
 
 func (x *ReplaceLink) Reset() {
 	*x = ReplaceLink{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[17]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1808,7 +1913,7 @@ func (x *ReplaceLink) String() string {
 func (*ReplaceLink) ProtoMessage() {}
 
 func (x *ReplaceLink) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[17]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1821,7 +1926,7 @@ func (x *ReplaceLink) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceLink.ProtoReflect.Descriptor instead.
 func (*ReplaceLink) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{17}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ReplaceLink) GetLinkId() string {
@@ -1884,7 +1989,7 @@ type PurgeTombstones struct {
 
 func (x *PurgeTombstones) Reset() {
 	*x = PurgeTombstones{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[18]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1896,7 +2001,7 @@ func (x *PurgeTombstones) String() string {
 func (*PurgeTombstones) ProtoMessage() {}
 
 func (x *PurgeTombstones) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[18]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1909,7 +2014,7 @@ func (x *PurgeTombstones) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeTombstones.ProtoReflect.Descriptor instead.
 func (*PurgeTombstones) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{18}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *PurgeTombstones) GetKeys() []*TombstoneKey {
@@ -1937,7 +2042,7 @@ type TombstoneKey struct {
 
 func (x *TombstoneKey) Reset() {
 	*x = TombstoneKey{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[19]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1949,7 +2054,7 @@ func (x *TombstoneKey) String() string {
 func (*TombstoneKey) ProtoMessage() {}
 
 func (x *TombstoneKey) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[19]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1962,7 +2067,7 @@ func (x *TombstoneKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TombstoneKey.ProtoReflect.Descriptor instead.
 func (*TombstoneKey) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{19}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *TombstoneKey) GetName() *Name {
@@ -1999,7 +2104,7 @@ type LeaderStarted struct {
 
 func (x *LeaderStarted) Reset() {
 	*x = LeaderStarted{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[20]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2011,7 +2116,7 @@ func (x *LeaderStarted) String() string {
 func (*LeaderStarted) ProtoMessage() {}
 
 func (x *LeaderStarted) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[20]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2024,7 +2129,7 @@ func (x *LeaderStarted) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaderStarted.ProtoReflect.Descriptor instead.
 func (*LeaderStarted) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{20}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *LeaderStarted) GetTerm() uint64 {
@@ -2064,7 +2169,7 @@ type SetFleetConfig struct {
 
 func (x *SetFleetConfig) Reset() {
 	*x = SetFleetConfig{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[21]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2076,7 +2181,7 @@ func (x *SetFleetConfig) String() string {
 func (*SetFleetConfig) ProtoMessage() {}
 
 func (x *SetFleetConfig) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[21]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2089,7 +2194,7 @@ func (x *SetFleetConfig) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetFleetConfig.ProtoReflect.Descriptor instead.
 func (*SetFleetConfig) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{21}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *SetFleetConfig) GetConfig() *FleetConfig {
@@ -2133,7 +2238,7 @@ type InitCluster struct {
 
 func (x *InitCluster) Reset() {
 	*x = InitCluster{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[22]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2145,7 +2250,7 @@ func (x *InitCluster) String() string {
 func (*InitCluster) ProtoMessage() {}
 
 func (x *InitCluster) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[22]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2158,7 +2263,7 @@ func (x *InitCluster) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InitCluster.ProtoReflect.Descriptor instead.
 func (*InitCluster) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{22}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *InitCluster) GetClusterId() string {
@@ -2192,7 +2297,7 @@ type AddSegment struct {
 
 func (x *AddSegment) Reset() {
 	*x = AddSegment{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[23]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2204,7 +2309,7 @@ func (x *AddSegment) String() string {
 func (*AddSegment) ProtoMessage() {}
 
 func (x *AddSegment) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[23]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2217,7 +2322,7 @@ func (x *AddSegment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddSegment.ProtoReflect.Descriptor instead.
 func (*AddSegment) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{23}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *AddSegment) GetName() string {
@@ -2236,7 +2341,7 @@ type RemoveSegment struct {
 
 func (x *RemoveSegment) Reset() {
 	*x = RemoveSegment{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[24]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2248,7 +2353,7 @@ func (x *RemoveSegment) String() string {
 func (*RemoveSegment) ProtoMessage() {}
 
 func (x *RemoveSegment) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[24]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2261,7 +2366,7 @@ func (x *RemoveSegment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveSegment.ProtoReflect.Descriptor instead.
 func (*RemoveSegment) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{24}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *RemoveSegment) GetName() string {
@@ -2283,7 +2388,7 @@ type AddEdge struct {
 
 func (x *AddEdge) Reset() {
 	*x = AddEdge{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[25]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2295,7 +2400,7 @@ func (x *AddEdge) String() string {
 func (*AddEdge) ProtoMessage() {}
 
 func (x *AddEdge) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[25]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2308,7 +2413,7 @@ func (x *AddEdge) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddEdge.ProtoReflect.Descriptor instead.
 func (*AddEdge) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{25}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *AddEdge) GetSegment() string {
@@ -2343,7 +2448,7 @@ type RemoveEdge struct {
 
 func (x *RemoveEdge) Reset() {
 	*x = RemoveEdge{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[26]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2355,7 +2460,7 @@ func (x *RemoveEdge) String() string {
 func (*RemoveEdge) ProtoMessage() {}
 
 func (x *RemoveEdge) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[26]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2368,7 +2473,7 @@ func (x *RemoveEdge) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveEdge.ProtoReflect.Descriptor instead.
 func (*RemoveEdge) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{26}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *RemoveEdge) GetSegment() string {
@@ -2402,7 +2507,7 @@ type AddGroup struct {
 
 func (x *AddGroup) Reset() {
 	*x = AddGroup{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[27]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2414,7 +2519,7 @@ func (x *AddGroup) String() string {
 func (*AddGroup) ProtoMessage() {}
 
 func (x *AddGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[27]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2427,7 +2532,7 @@ func (x *AddGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddGroup.ProtoReflect.Descriptor instead.
 func (*AddGroup) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{27}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *AddGroup) GetSecret() *GroupSecret {
@@ -2447,7 +2552,7 @@ type RemoveGroup struct {
 
 func (x *RemoveGroup) Reset() {
 	*x = RemoveGroup{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[28]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2459,7 +2564,7 @@ func (x *RemoveGroup) String() string {
 func (*RemoveGroup) ProtoMessage() {}
 
 func (x *RemoveGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[28]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2472,7 +2577,7 @@ func (x *RemoveGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveGroup.ProtoReflect.Descriptor instead.
 func (*RemoveGroup) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{28}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *RemoveGroup) GetGroup() string {
@@ -2492,7 +2597,7 @@ type ExpireNodes struct {
 
 func (x *ExpireNodes) Reset() {
 	*x = ExpireNodes{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[29]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2504,7 +2609,7 @@ func (x *ExpireNodes) String() string {
 func (*ExpireNodes) ProtoMessage() {}
 
 func (x *ExpireNodes) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[29]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2517,7 +2622,7 @@ func (x *ExpireNodes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExpireNodes.ProtoReflect.Descriptor instead.
 func (*ExpireNodes) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{29}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ExpireNodes) GetNodeIds() []string {
@@ -2549,7 +2654,7 @@ type RecordReplica struct {
 
 func (x *RecordReplica) Reset() {
 	*x = RecordReplica{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[30]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2561,7 +2666,7 @@ func (x *RecordReplica) String() string {
 func (*RecordReplica) ProtoMessage() {}
 
 func (x *RecordReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[30]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2574,7 +2679,7 @@ func (x *RecordReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordReplica.ProtoReflect.Descriptor instead.
 func (*RecordReplica) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{30}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *RecordReplica) GetReplicaId() string {
@@ -2651,7 +2756,7 @@ type RemoveReplica struct {
 
 func (x *RemoveReplica) Reset() {
 	*x = RemoveReplica{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[31]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2663,7 +2768,7 @@ func (x *RemoveReplica) String() string {
 func (*RemoveReplica) ProtoMessage() {}
 
 func (x *RemoveReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[31]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2676,7 +2781,7 @@ func (x *RemoveReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveReplica.ProtoReflect.Descriptor instead.
 func (*RemoveReplica) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{31}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *RemoveReplica) GetReplicaId() string {
@@ -2703,7 +2808,7 @@ type AllowReplica struct {
 
 func (x *AllowReplica) Reset() {
 	*x = AllowReplica{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[32]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2715,7 +2820,7 @@ func (x *AllowReplica) String() string {
 func (*AllowReplica) ProtoMessage() {}
 
 func (x *AllowReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[32]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2728,7 +2833,7 @@ func (x *AllowReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AllowReplica.ProtoReflect.Descriptor instead.
 func (*AllowReplica) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{32}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *AllowReplica) GetName() string {
@@ -2748,7 +2853,7 @@ type EncryptSecrets struct {
 
 func (x *EncryptSecrets) Reset() {
 	*x = EncryptSecrets{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[33]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2760,7 +2865,7 @@ func (x *EncryptSecrets) String() string {
 func (*EncryptSecrets) ProtoMessage() {}
 
 func (x *EncryptSecrets) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[33]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2773,7 +2878,7 @@ func (x *EncryptSecrets) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EncryptSecrets.ProtoReflect.Descriptor instead.
 func (*EncryptSecrets) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{33}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *EncryptSecrets) GetSecrets() []*EncryptedSecret {
@@ -2795,7 +2900,7 @@ type EncryptedSecret struct {
 
 func (x *EncryptedSecret) Reset() {
 	*x = EncryptedSecret{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[34]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2807,7 +2912,7 @@ func (x *EncryptedSecret) String() string {
 func (*EncryptedSecret) ProtoMessage() {}
 
 func (x *EncryptedSecret) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[34]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2820,7 +2925,7 @@ func (x *EncryptedSecret) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EncryptedSecret.ProtoReflect.Descriptor instead.
 func (*EncryptedSecret) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{34}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *EncryptedSecret) GetSecret() *GroupSecret {
@@ -2855,7 +2960,7 @@ type FinalizeUpgrade struct {
 
 func (x *FinalizeUpgrade) Reset() {
 	*x = FinalizeUpgrade{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[35]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2867,7 +2972,7 @@ func (x *FinalizeUpgrade) String() string {
 func (*FinalizeUpgrade) ProtoMessage() {}
 
 func (x *FinalizeUpgrade) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[35]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2880,7 +2985,7 @@ func (x *FinalizeUpgrade) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinalizeUpgrade.ProtoReflect.Descriptor instead.
 func (*FinalizeUpgrade) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{35}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *FinalizeUpgrade) GetSchema() uint32 {
@@ -2907,7 +3012,7 @@ type Checkpoint struct {
 
 func (x *Checkpoint) Reset() {
 	*x = Checkpoint{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[36]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2919,7 +3024,7 @@ func (x *Checkpoint) String() string {
 func (*Checkpoint) ProtoMessage() {}
 
 func (x *Checkpoint) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[36]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2932,7 +3037,7 @@ func (x *Checkpoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Checkpoint.ProtoReflect.Descriptor instead.
 func (*Checkpoint) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{36}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{37}
 }
 
 // HoldReplica notes whether an operator keeps a replica from voting, so that
@@ -2947,7 +3052,7 @@ type HoldReplica struct {
 
 func (x *HoldReplica) Reset() {
 	*x = HoldReplica{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[37]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2959,7 +3064,7 @@ func (x *HoldReplica) String() string {
 func (*HoldReplica) ProtoMessage() {}
 
 func (x *HoldReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[37]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2972,7 +3077,7 @@ func (x *HoldReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldReplica.ProtoReflect.Descriptor instead.
 func (*HoldReplica) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{37}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *HoldReplica) GetReplicaId() string {
@@ -3004,7 +3109,7 @@ type Probe struct {
 
 func (x *Probe) Reset() {
 	*x = Probe{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[38]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3016,7 +3121,7 @@ func (x *Probe) String() string {
 func (*Probe) ProtoMessage() {}
 
 func (x *Probe) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[38]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3029,7 +3134,7 @@ func (x *Probe) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Probe.ProtoReflect.Descriptor instead.
 func (*Probe) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{38}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *Probe) GetConfirmed() []*ConfirmedIndex {
@@ -3056,7 +3161,7 @@ type MakeLinks struct {
 
 func (x *MakeLinks) Reset() {
 	*x = MakeLinks{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[39]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3068,7 +3173,7 @@ func (x *MakeLinks) String() string {
 func (*MakeLinks) ProtoMessage() {}
 
 func (x *MakeLinks) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[39]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3081,7 +3186,7 @@ func (x *MakeLinks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MakeLinks.ProtoReflect.Descriptor instead.
 func (*MakeLinks) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{39}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{40}
 }
 
 // Note has no effect but that its caller is in the history: of a change that no command
@@ -3094,7 +3199,7 @@ type Note struct {
 
 func (x *Note) Reset() {
 	*x = Note{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[40]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3106,7 +3211,7 @@ func (x *Note) String() string {
 func (*Note) ProtoMessage() {}
 
 func (x *Note) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[40]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3119,7 +3224,7 @@ func (x *Note) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Note.ProtoReflect.Descriptor instead.
 func (*Note) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{40}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{41}
 }
 
 // ConfirmedIndex is how far a replica's log reached.
@@ -3133,7 +3238,7 @@ type ConfirmedIndex struct {
 
 func (x *ConfirmedIndex) Reset() {
 	*x = ConfirmedIndex{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[41]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3145,7 +3250,7 @@ func (x *ConfirmedIndex) String() string {
 func (*ConfirmedIndex) ProtoMessage() {}
 
 func (x *ConfirmedIndex) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[41]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3158,7 +3263,7 @@ func (x *ConfirmedIndex) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmedIndex.ProtoReflect.Descriptor instead.
 func (*ConfirmedIndex) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{41}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *ConfirmedIndex) GetReplicaId() string {
@@ -3189,7 +3294,7 @@ type ImportDatabase struct {
 
 func (x *ImportDatabase) Reset() {
 	*x = ImportDatabase{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[42]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3201,7 +3306,7 @@ func (x *ImportDatabase) String() string {
 func (*ImportDatabase) ProtoMessage() {}
 
 func (x *ImportDatabase) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[42]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3214,7 +3319,7 @@ func (x *ImportDatabase) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportDatabase.ProtoReflect.Descriptor instead.
 func (*ImportDatabase) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{42}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *ImportDatabase) GetSha256() string {
@@ -3257,7 +3362,7 @@ type ImportedSegment struct {
 
 func (x *ImportedSegment) Reset() {
 	*x = ImportedSegment{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[43]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3269,7 +3374,7 @@ func (x *ImportedSegment) String() string {
 func (*ImportedSegment) ProtoMessage() {}
 
 func (x *ImportedSegment) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[43]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3282,7 +3387,7 @@ func (x *ImportedSegment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportedSegment.ProtoReflect.Descriptor instead.
 func (*ImportedSegment) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{43}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *ImportedSegment) GetName() string {
@@ -3305,7 +3410,7 @@ const file_proto_slimcp_v1_entry_proto_rawDesc = "" +
 	"\n" +
 	"\x1bproto/slimcp/v1/entry.proto\x12\tslimcp.v1\x1a\x1bproto/slimcp/v1/types.proto\"7\n" +
 	"\x05Entry\x12.\n" +
-	"\bcommands\x18\x01 \x03(\v2\x12.slimcp.v1.CommandR\bcommands\"\xc9\x11\n" +
+	"\bcommands\x18\x01 \x03(\v2\x12.slimcp.v1.CommandR\bcommands\"\x83\x12\n" +
 	"\aCommand\x12\x16\n" +
 	"\x06schema\x18\x01 \x01(\rR\x06schema\x12\x1e\n" +
 	"\n" +
@@ -3356,7 +3461,9 @@ const file_proto_slimcp_v1_entry_proto_rawDesc = "" +
 	"\x04note\x184 \x01(\v2\x0f.slimcp.v1.NoteH\x00R\x04note\x12>\n" +
 	"\rallow_replica\x185 \x01(\v2\x17.slimcp.v1.AllowReplicaH\x00R\fallowReplica\x12D\n" +
 	"\x0fencrypt_secrets\x186 \x01(\v2\x19.slimcp.v1.EncryptSecretsH\x00R\x0eencryptSecrets\x12D\n" +
-	"\x0fimport_database\x187 \x01(\v2\x19.slimcp.v1.ImportDatabaseH\x00R\x0eimportDatabaseB\t\n" +
+	"\x0fimport_database\x187 \x01(\v2\x19.slimcp.v1.ImportDatabaseH\x00R\x0eimportDatabase\x128\n" +
+	"\vavoid_links\x188 \x01(\v2\x15.slimcp.v1.AvoidLinksH\x00R\n" +
+	"avoidLinksB\t\n" +
 	"\apayload\"\xb5\x03\n" +
 	"\fRegisterNode\x120\n" +
 	"\asession\x18\x01 \x01(\v2\x16.slimcp.v1.SessionNameR\asession\x12\x14\n" +
@@ -3383,7 +3490,12 @@ const file_proto_slimcp_v1_entry_proto_rawDesc = "" +
 	"\n" +
 	"DepartNode\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x129\n" +
-	"\flast_session\x18\x02 \x01(\v2\x16.slimcp.v1.SessionNameR\vlastSession\"#\n" +
+	"\flast_session\x18\x02 \x01(\v2\x16.slimcp.v1.SessionNameR\vlastSession\"{\n" +
+	"\n" +
+	"AvoidLinks\x12\x17\n" +
+	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x129\n" +
+	"\flast_session\x18\x02 \x01(\v2\x16.slimcp.v1.SessionNameR\vlastSession\x12\x19\n" +
+	"\blink_ids\x18\x03 \x03(\tR\alinkIds\"#\n" +
 	"\bNodeLeft\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\"\x89\x01\n" +
 	"\bAnnounce\x120\n" +
@@ -3401,7 +3513,7 @@ const file_proto_slimcp_v1_entry_proto_rawDesc = "" +
 	"\bsequence\x18\x02 \x01(\x04R\bsequence\x12\x17\n" +
 	"\alink_id\x18\x03 \x01(\tR\x06linkId\x12\x1d\n" +
 	"\n" +
-	"message_id\x18\x04 \x01(\tR\tmessageId\"\xef\x01\n" +
+	"message_id\x18\x04 \x01(\tR\tmessageId\"\xb3\x02\n" +
 	"\x0eNodeReconciled\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x120\n" +
 	"\asession\x18\x02 \x01(\v2\x16.slimcp.v1.SessionNameR\asession\x12\x14\n" +
@@ -3409,7 +3521,10 @@ const file_proto_slimcp_v1_entry_proto_rawDesc = "" +
 	"\x05links\x18\x04 \x03(\v2\x12.slimcp.v1.LinkAckR\x05links\x123\n" +
 	"\bfailures\x18\x05 \x03(\v2\x17.slimcp.v1.RouteFailureR\bfailures\x12\x1d\n" +
 	"\n" +
-	"gone_links\x18\x06 \x03(\tR\tgoneLinks\"n\n" +
+	"gone_links\x18\x06 \x03(\tR\tgoneLinks\x12\x1f\n" +
+	"\vstale_links\x18\a \x03(\tR\n" +
+	"staleLinks\x12!\n" +
+	"\ftested_links\x18\b \x03(\tR\vtestedLinks\"n\n" +
 	"\aLinkAck\x12\x17\n" +
 	"\alink_id\x18\x01 \x01(\tR\x06linkId\x12\x1a\n" +
 	"\brevision\x18\x02 \x01(\x04R\brevision\x12\x18\n" +
@@ -3419,14 +3534,16 @@ const file_proto_slimcp_v1_entry_proto_rawDesc = "" +
 	"\x04name\x18\x01 \x01(\v2\x0f.slimcp.v1.NameR\x04name\x12\x17\n" +
 	"\alink_id\x18\x02 \x01(\tR\x06linkId\x12\x1a\n" +
 	"\brevision\x18\x03 \x01(\x04R\brevision\x12\x14\n" +
-	"\x05error\x18\x04 \x01(\tR\x05error\"\xfc\x01\n" +
+	"\x05error\x18\x04 \x01(\tR\x05error\"\x9b\x02\n" +
 	"\bObserved\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x120\n" +
 	"\asession\x18\x02 \x01(\v2\x16.slimcp.v1.SessionNameR\asession\x120\n" +
 	"\x05links\x18\x03 \x03(\v2\x1a.slimcp.v1.LinkObservationR\x05links\x12\x1b\n" +
 	"\x06silent\x18\x04 \x01(\bH\x00R\x06silent\x88\x01\x01\x12#\n" +
 	"\rdrifted_links\x18\x05 \x03(\tR\fdriftedLinks\x12&\n" +
-	"\x05audit\x18\x06 \x01(\v2\x10.slimcp.v1.AuditR\x05auditB\t\n" +
+	"\x05audit\x18\x06 \x01(\v2\x10.slimcp.v1.AuditR\x05audit\x12\x1d\n" +
+	"\n" +
+	"hung_links\x18\a \x03(\tR\thungLinksB\t\n" +
 	"\a_silent\"\x96\x01\n" +
 	"\x05Audit\x12\x14\n" +
 	"\x05asked\x18\x01 \x01(\x04R\x05asked\x12)\n" +
@@ -3553,7 +3670,7 @@ func file_proto_slimcp_v1_entry_proto_rawDescGZIP() []byte {
 	return file_proto_slimcp_v1_entry_proto_rawDescData
 }
 
-var file_proto_slimcp_v1_entry_proto_msgTypes = make([]protoimpl.MessageInfo, 44)
+var file_proto_slimcp_v1_entry_proto_msgTypes = make([]protoimpl.MessageInfo, 45)
 var file_proto_slimcp_v1_entry_proto_goTypes = []any{
 	(*Entry)(nil),            // 0: slimcp.v1.Entry
 	(*Command)(nil),          // 1: slimcp.v1.Command
@@ -3562,124 +3679,127 @@ var file_proto_slimcp_v1_entry_proto_goTypes = []any{
 	(*SessionLost)(nil),      // 4: slimcp.v1.SessionLost
 	(*DeregisterNode)(nil),   // 5: slimcp.v1.DeregisterNode
 	(*DepartNode)(nil),       // 6: slimcp.v1.DepartNode
-	(*NodeLeft)(nil),         // 7: slimcp.v1.NodeLeft
-	(*Announce)(nil),         // 8: slimcp.v1.Announce
-	(*NameChange)(nil),       // 9: slimcp.v1.NameChange
-	(*ClaimLink)(nil),        // 10: slimcp.v1.ClaimLink
-	(*NodeReconciled)(nil),   // 11: slimcp.v1.NodeReconciled
-	(*LinkAck)(nil),          // 12: slimcp.v1.LinkAck
-	(*RouteFailure)(nil),     // 13: slimcp.v1.RouteFailure
-	(*Observed)(nil),         // 14: slimcp.v1.Observed
-	(*Audit)(nil),            // 15: slimcp.v1.Audit
-	(*LinkObservation)(nil),  // 16: slimcp.v1.LinkObservation
-	(*ReplaceLink)(nil),      // 17: slimcp.v1.ReplaceLink
-	(*PurgeTombstones)(nil),  // 18: slimcp.v1.PurgeTombstones
-	(*TombstoneKey)(nil),     // 19: slimcp.v1.TombstoneKey
-	(*LeaderStarted)(nil),    // 20: slimcp.v1.LeaderStarted
-	(*SetFleetConfig)(nil),   // 21: slimcp.v1.SetFleetConfig
-	(*InitCluster)(nil),      // 22: slimcp.v1.InitCluster
-	(*AddSegment)(nil),       // 23: slimcp.v1.AddSegment
-	(*RemoveSegment)(nil),    // 24: slimcp.v1.RemoveSegment
-	(*AddEdge)(nil),          // 25: slimcp.v1.AddEdge
-	(*RemoveEdge)(nil),       // 26: slimcp.v1.RemoveEdge
-	(*AddGroup)(nil),         // 27: slimcp.v1.AddGroup
-	(*RemoveGroup)(nil),      // 28: slimcp.v1.RemoveGroup
-	(*ExpireNodes)(nil),      // 29: slimcp.v1.ExpireNodes
-	(*RecordReplica)(nil),    // 30: slimcp.v1.RecordReplica
-	(*RemoveReplica)(nil),    // 31: slimcp.v1.RemoveReplica
-	(*AllowReplica)(nil),     // 32: slimcp.v1.AllowReplica
-	(*EncryptSecrets)(nil),   // 33: slimcp.v1.EncryptSecrets
-	(*EncryptedSecret)(nil),  // 34: slimcp.v1.EncryptedSecret
-	(*FinalizeUpgrade)(nil),  // 35: slimcp.v1.FinalizeUpgrade
-	(*Checkpoint)(nil),       // 36: slimcp.v1.Checkpoint
-	(*HoldReplica)(nil),      // 37: slimcp.v1.HoldReplica
-	(*Probe)(nil),            // 38: slimcp.v1.Probe
-	(*MakeLinks)(nil),        // 39: slimcp.v1.MakeLinks
-	(*Note)(nil),             // 40: slimcp.v1.Note
-	(*ConfirmedIndex)(nil),   // 41: slimcp.v1.ConfirmedIndex
-	(*ImportDatabase)(nil),   // 42: slimcp.v1.ImportDatabase
-	(*ImportedSegment)(nil),  // 43: slimcp.v1.ImportedSegment
-	(*Caller)(nil),           // 44: slimcp.v1.Caller
-	(*RenderedSegments)(nil), // 45: slimcp.v1.RenderedSegments
-	(*SessionName)(nil),      // 46: slimcp.v1.SessionName
-	(*ConnectionDetail)(nil), // 47: slimcp.v1.ConnectionDetail
-	(LossReason)(0),          // 48: slimcp.v1.LossReason
-	(*Name)(nil),             // 49: slimcp.v1.Name
-	(*FleetConfig)(nil),      // 50: slimcp.v1.FleetConfig
-	(*GroupSecret)(nil),      // 51: slimcp.v1.GroupSecret
+	(*AvoidLinks)(nil),       // 7: slimcp.v1.AvoidLinks
+	(*NodeLeft)(nil),         // 8: slimcp.v1.NodeLeft
+	(*Announce)(nil),         // 9: slimcp.v1.Announce
+	(*NameChange)(nil),       // 10: slimcp.v1.NameChange
+	(*ClaimLink)(nil),        // 11: slimcp.v1.ClaimLink
+	(*NodeReconciled)(nil),   // 12: slimcp.v1.NodeReconciled
+	(*LinkAck)(nil),          // 13: slimcp.v1.LinkAck
+	(*RouteFailure)(nil),     // 14: slimcp.v1.RouteFailure
+	(*Observed)(nil),         // 15: slimcp.v1.Observed
+	(*Audit)(nil),            // 16: slimcp.v1.Audit
+	(*LinkObservation)(nil),  // 17: slimcp.v1.LinkObservation
+	(*ReplaceLink)(nil),      // 18: slimcp.v1.ReplaceLink
+	(*PurgeTombstones)(nil),  // 19: slimcp.v1.PurgeTombstones
+	(*TombstoneKey)(nil),     // 20: slimcp.v1.TombstoneKey
+	(*LeaderStarted)(nil),    // 21: slimcp.v1.LeaderStarted
+	(*SetFleetConfig)(nil),   // 22: slimcp.v1.SetFleetConfig
+	(*InitCluster)(nil),      // 23: slimcp.v1.InitCluster
+	(*AddSegment)(nil),       // 24: slimcp.v1.AddSegment
+	(*RemoveSegment)(nil),    // 25: slimcp.v1.RemoveSegment
+	(*AddEdge)(nil),          // 26: slimcp.v1.AddEdge
+	(*RemoveEdge)(nil),       // 27: slimcp.v1.RemoveEdge
+	(*AddGroup)(nil),         // 28: slimcp.v1.AddGroup
+	(*RemoveGroup)(nil),      // 29: slimcp.v1.RemoveGroup
+	(*ExpireNodes)(nil),      // 30: slimcp.v1.ExpireNodes
+	(*RecordReplica)(nil),    // 31: slimcp.v1.RecordReplica
+	(*RemoveReplica)(nil),    // 32: slimcp.v1.RemoveReplica
+	(*AllowReplica)(nil),     // 33: slimcp.v1.AllowReplica
+	(*EncryptSecrets)(nil),   // 34: slimcp.v1.EncryptSecrets
+	(*EncryptedSecret)(nil),  // 35: slimcp.v1.EncryptedSecret
+	(*FinalizeUpgrade)(nil),  // 36: slimcp.v1.FinalizeUpgrade
+	(*Checkpoint)(nil),       // 37: slimcp.v1.Checkpoint
+	(*HoldReplica)(nil),      // 38: slimcp.v1.HoldReplica
+	(*Probe)(nil),            // 39: slimcp.v1.Probe
+	(*MakeLinks)(nil),        // 40: slimcp.v1.MakeLinks
+	(*Note)(nil),             // 41: slimcp.v1.Note
+	(*ConfirmedIndex)(nil),   // 42: slimcp.v1.ConfirmedIndex
+	(*ImportDatabase)(nil),   // 43: slimcp.v1.ImportDatabase
+	(*ImportedSegment)(nil),  // 44: slimcp.v1.ImportedSegment
+	(*Caller)(nil),           // 45: slimcp.v1.Caller
+	(*RenderedSegments)(nil), // 46: slimcp.v1.RenderedSegments
+	(*SessionName)(nil),      // 47: slimcp.v1.SessionName
+	(*ConnectionDetail)(nil), // 48: slimcp.v1.ConnectionDetail
+	(LossReason)(0),          // 49: slimcp.v1.LossReason
+	(*Name)(nil),             // 50: slimcp.v1.Name
+	(*FleetConfig)(nil),      // 51: slimcp.v1.FleetConfig
+	(*GroupSecret)(nil),      // 52: slimcp.v1.GroupSecret
 }
 var file_proto_slimcp_v1_entry_proto_depIdxs = []int32{
 	1,  // 0: slimcp.v1.Entry.commands:type_name -> slimcp.v1.Command
-	44, // 1: slimcp.v1.Command.caller:type_name -> slimcp.v1.Caller
+	45, // 1: slimcp.v1.Command.caller:type_name -> slimcp.v1.Caller
 	2,  // 2: slimcp.v1.Command.register_node:type_name -> slimcp.v1.RegisterNode
 	4,  // 3: slimcp.v1.Command.session_lost:type_name -> slimcp.v1.SessionLost
 	5,  // 4: slimcp.v1.Command.deregister_node:type_name -> slimcp.v1.DeregisterNode
 	6,  // 5: slimcp.v1.Command.depart_node:type_name -> slimcp.v1.DepartNode
-	7,  // 6: slimcp.v1.Command.node_left:type_name -> slimcp.v1.NodeLeft
-	8,  // 7: slimcp.v1.Command.announce:type_name -> slimcp.v1.Announce
-	10, // 8: slimcp.v1.Command.claim_link:type_name -> slimcp.v1.ClaimLink
-	11, // 9: slimcp.v1.Command.node_reconciled:type_name -> slimcp.v1.NodeReconciled
-	14, // 10: slimcp.v1.Command.observed:type_name -> slimcp.v1.Observed
-	17, // 11: slimcp.v1.Command.replace_link:type_name -> slimcp.v1.ReplaceLink
-	18, // 12: slimcp.v1.Command.purge_tombstones:type_name -> slimcp.v1.PurgeTombstones
-	20, // 13: slimcp.v1.Command.leader_started:type_name -> slimcp.v1.LeaderStarted
-	21, // 14: slimcp.v1.Command.set_fleet_config:type_name -> slimcp.v1.SetFleetConfig
-	22, // 15: slimcp.v1.Command.init_cluster:type_name -> slimcp.v1.InitCluster
-	23, // 16: slimcp.v1.Command.add_segment:type_name -> slimcp.v1.AddSegment
-	24, // 17: slimcp.v1.Command.remove_segment:type_name -> slimcp.v1.RemoveSegment
-	25, // 18: slimcp.v1.Command.add_edge:type_name -> slimcp.v1.AddEdge
-	26, // 19: slimcp.v1.Command.remove_edge:type_name -> slimcp.v1.RemoveEdge
-	27, // 20: slimcp.v1.Command.add_group:type_name -> slimcp.v1.AddGroup
-	28, // 21: slimcp.v1.Command.remove_group:type_name -> slimcp.v1.RemoveGroup
-	29, // 22: slimcp.v1.Command.expire_nodes:type_name -> slimcp.v1.ExpireNodes
-	30, // 23: slimcp.v1.Command.record_replica:type_name -> slimcp.v1.RecordReplica
-	31, // 24: slimcp.v1.Command.remove_replica:type_name -> slimcp.v1.RemoveReplica
-	35, // 25: slimcp.v1.Command.finalize_upgrade:type_name -> slimcp.v1.FinalizeUpgrade
-	36, // 26: slimcp.v1.Command.checkpoint:type_name -> slimcp.v1.Checkpoint
-	37, // 27: slimcp.v1.Command.hold_replica:type_name -> slimcp.v1.HoldReplica
-	45, // 28: slimcp.v1.Command.set_rendered_segments:type_name -> slimcp.v1.RenderedSegments
-	38, // 29: slimcp.v1.Command.probe:type_name -> slimcp.v1.Probe
-	39, // 30: slimcp.v1.Command.make_links:type_name -> slimcp.v1.MakeLinks
-	40, // 31: slimcp.v1.Command.note:type_name -> slimcp.v1.Note
-	32, // 32: slimcp.v1.Command.allow_replica:type_name -> slimcp.v1.AllowReplica
-	33, // 33: slimcp.v1.Command.encrypt_secrets:type_name -> slimcp.v1.EncryptSecrets
-	42, // 34: slimcp.v1.Command.import_database:type_name -> slimcp.v1.ImportDatabase
-	46, // 35: slimcp.v1.RegisterNode.session:type_name -> slimcp.v1.SessionName
-	47, // 36: slimcp.v1.RegisterNode.details:type_name -> slimcp.v1.ConnectionDetail
-	3,  // 37: slimcp.v1.RegisterNode.links:type_name -> slimcp.v1.ReportedLink
-	46, // 38: slimcp.v1.SessionLost.session:type_name -> slimcp.v1.SessionName
-	48, // 39: slimcp.v1.SessionLost.reason:type_name -> slimcp.v1.LossReason
-	46, // 40: slimcp.v1.DeregisterNode.session:type_name -> slimcp.v1.SessionName
-	46, // 41: slimcp.v1.DepartNode.last_session:type_name -> slimcp.v1.SessionName
-	46, // 42: slimcp.v1.Announce.session:type_name -> slimcp.v1.SessionName
-	9,  // 43: slimcp.v1.Announce.changes:type_name -> slimcp.v1.NameChange
-	49, // 44: slimcp.v1.NameChange.name:type_name -> slimcp.v1.Name
-	46, // 45: slimcp.v1.ClaimLink.session:type_name -> slimcp.v1.SessionName
-	46, // 46: slimcp.v1.NodeReconciled.session:type_name -> slimcp.v1.SessionName
-	12, // 47: slimcp.v1.NodeReconciled.links:type_name -> slimcp.v1.LinkAck
-	13, // 48: slimcp.v1.NodeReconciled.failures:type_name -> slimcp.v1.RouteFailure
-	49, // 49: slimcp.v1.RouteFailure.name:type_name -> slimcp.v1.Name
-	46, // 50: slimcp.v1.Observed.session:type_name -> slimcp.v1.SessionName
-	16, // 51: slimcp.v1.Observed.links:type_name -> slimcp.v1.LinkObservation
-	15, // 52: slimcp.v1.Observed.audit:type_name -> slimcp.v1.Audit
-	49, // 53: slimcp.v1.Audit.present:type_name -> slimcp.v1.Name
-	49, // 54: slimcp.v1.Audit.absent:type_name -> slimcp.v1.Name
-	49, // 55: slimcp.v1.Audit.kept:type_name -> slimcp.v1.Name
-	19, // 56: slimcp.v1.PurgeTombstones.keys:type_name -> slimcp.v1.TombstoneKey
-	49, // 57: slimcp.v1.TombstoneKey.name:type_name -> slimcp.v1.Name
-	50, // 58: slimcp.v1.SetFleetConfig.config:type_name -> slimcp.v1.FleetConfig
-	45, // 59: slimcp.v1.SetFleetConfig.rendered:type_name -> slimcp.v1.RenderedSegments
-	51, // 60: slimcp.v1.AddGroup.secret:type_name -> slimcp.v1.GroupSecret
-	34, // 61: slimcp.v1.EncryptSecrets.secrets:type_name -> slimcp.v1.EncryptedSecret
-	51, // 62: slimcp.v1.EncryptedSecret.secret:type_name -> slimcp.v1.GroupSecret
-	41, // 63: slimcp.v1.Probe.confirmed:type_name -> slimcp.v1.ConfirmedIndex
-	43, // 64: slimcp.v1.ImportDatabase.segments:type_name -> slimcp.v1.ImportedSegment
-	51, // 65: slimcp.v1.ImportDatabase.secrets:type_name -> slimcp.v1.GroupSecret
-	66, // [66:66] is the sub-list for method output_type
-	66, // [66:66] is the sub-list for method input_type
-	66, // [66:66] is the sub-list for extension type_name
-	66, // [66:66] is the sub-list for extension extendee
-	0,  // [0:66] is the sub-list for field type_name
+	8,  // 6: slimcp.v1.Command.node_left:type_name -> slimcp.v1.NodeLeft
+	9,  // 7: slimcp.v1.Command.announce:type_name -> slimcp.v1.Announce
+	11, // 8: slimcp.v1.Command.claim_link:type_name -> slimcp.v1.ClaimLink
+	12, // 9: slimcp.v1.Command.node_reconciled:type_name -> slimcp.v1.NodeReconciled
+	15, // 10: slimcp.v1.Command.observed:type_name -> slimcp.v1.Observed
+	18, // 11: slimcp.v1.Command.replace_link:type_name -> slimcp.v1.ReplaceLink
+	19, // 12: slimcp.v1.Command.purge_tombstones:type_name -> slimcp.v1.PurgeTombstones
+	21, // 13: slimcp.v1.Command.leader_started:type_name -> slimcp.v1.LeaderStarted
+	22, // 14: slimcp.v1.Command.set_fleet_config:type_name -> slimcp.v1.SetFleetConfig
+	23, // 15: slimcp.v1.Command.init_cluster:type_name -> slimcp.v1.InitCluster
+	24, // 16: slimcp.v1.Command.add_segment:type_name -> slimcp.v1.AddSegment
+	25, // 17: slimcp.v1.Command.remove_segment:type_name -> slimcp.v1.RemoveSegment
+	26, // 18: slimcp.v1.Command.add_edge:type_name -> slimcp.v1.AddEdge
+	27, // 19: slimcp.v1.Command.remove_edge:type_name -> slimcp.v1.RemoveEdge
+	28, // 20: slimcp.v1.Command.add_group:type_name -> slimcp.v1.AddGroup
+	29, // 21: slimcp.v1.Command.remove_group:type_name -> slimcp.v1.RemoveGroup
+	30, // 22: slimcp.v1.Command.expire_nodes:type_name -> slimcp.v1.ExpireNodes
+	31, // 23: slimcp.v1.Command.record_replica:type_name -> slimcp.v1.RecordReplica
+	32, // 24: slimcp.v1.Command.remove_replica:type_name -> slimcp.v1.RemoveReplica
+	36, // 25: slimcp.v1.Command.finalize_upgrade:type_name -> slimcp.v1.FinalizeUpgrade
+	37, // 26: slimcp.v1.Command.checkpoint:type_name -> slimcp.v1.Checkpoint
+	38, // 27: slimcp.v1.Command.hold_replica:type_name -> slimcp.v1.HoldReplica
+	46, // 28: slimcp.v1.Command.set_rendered_segments:type_name -> slimcp.v1.RenderedSegments
+	39, // 29: slimcp.v1.Command.probe:type_name -> slimcp.v1.Probe
+	40, // 30: slimcp.v1.Command.make_links:type_name -> slimcp.v1.MakeLinks
+	41, // 31: slimcp.v1.Command.note:type_name -> slimcp.v1.Note
+	33, // 32: slimcp.v1.Command.allow_replica:type_name -> slimcp.v1.AllowReplica
+	34, // 33: slimcp.v1.Command.encrypt_secrets:type_name -> slimcp.v1.EncryptSecrets
+	43, // 34: slimcp.v1.Command.import_database:type_name -> slimcp.v1.ImportDatabase
+	7,  // 35: slimcp.v1.Command.avoid_links:type_name -> slimcp.v1.AvoidLinks
+	47, // 36: slimcp.v1.RegisterNode.session:type_name -> slimcp.v1.SessionName
+	48, // 37: slimcp.v1.RegisterNode.details:type_name -> slimcp.v1.ConnectionDetail
+	3,  // 38: slimcp.v1.RegisterNode.links:type_name -> slimcp.v1.ReportedLink
+	47, // 39: slimcp.v1.SessionLost.session:type_name -> slimcp.v1.SessionName
+	49, // 40: slimcp.v1.SessionLost.reason:type_name -> slimcp.v1.LossReason
+	47, // 41: slimcp.v1.DeregisterNode.session:type_name -> slimcp.v1.SessionName
+	47, // 42: slimcp.v1.DepartNode.last_session:type_name -> slimcp.v1.SessionName
+	47, // 43: slimcp.v1.AvoidLinks.last_session:type_name -> slimcp.v1.SessionName
+	47, // 44: slimcp.v1.Announce.session:type_name -> slimcp.v1.SessionName
+	10, // 45: slimcp.v1.Announce.changes:type_name -> slimcp.v1.NameChange
+	50, // 46: slimcp.v1.NameChange.name:type_name -> slimcp.v1.Name
+	47, // 47: slimcp.v1.ClaimLink.session:type_name -> slimcp.v1.SessionName
+	47, // 48: slimcp.v1.NodeReconciled.session:type_name -> slimcp.v1.SessionName
+	13, // 49: slimcp.v1.NodeReconciled.links:type_name -> slimcp.v1.LinkAck
+	14, // 50: slimcp.v1.NodeReconciled.failures:type_name -> slimcp.v1.RouteFailure
+	50, // 51: slimcp.v1.RouteFailure.name:type_name -> slimcp.v1.Name
+	47, // 52: slimcp.v1.Observed.session:type_name -> slimcp.v1.SessionName
+	17, // 53: slimcp.v1.Observed.links:type_name -> slimcp.v1.LinkObservation
+	16, // 54: slimcp.v1.Observed.audit:type_name -> slimcp.v1.Audit
+	50, // 55: slimcp.v1.Audit.present:type_name -> slimcp.v1.Name
+	50, // 56: slimcp.v1.Audit.absent:type_name -> slimcp.v1.Name
+	50, // 57: slimcp.v1.Audit.kept:type_name -> slimcp.v1.Name
+	20, // 58: slimcp.v1.PurgeTombstones.keys:type_name -> slimcp.v1.TombstoneKey
+	50, // 59: slimcp.v1.TombstoneKey.name:type_name -> slimcp.v1.Name
+	51, // 60: slimcp.v1.SetFleetConfig.config:type_name -> slimcp.v1.FleetConfig
+	46, // 61: slimcp.v1.SetFleetConfig.rendered:type_name -> slimcp.v1.RenderedSegments
+	52, // 62: slimcp.v1.AddGroup.secret:type_name -> slimcp.v1.GroupSecret
+	35, // 63: slimcp.v1.EncryptSecrets.secrets:type_name -> slimcp.v1.EncryptedSecret
+	52, // 64: slimcp.v1.EncryptedSecret.secret:type_name -> slimcp.v1.GroupSecret
+	42, // 65: slimcp.v1.Probe.confirmed:type_name -> slimcp.v1.ConfirmedIndex
+	44, // 66: slimcp.v1.ImportDatabase.segments:type_name -> slimcp.v1.ImportedSegment
+	52, // 67: slimcp.v1.ImportDatabase.secrets:type_name -> slimcp.v1.GroupSecret
+	68, // [68:68] is the sub-list for method output_type
+	68, // [68:68] is the sub-list for method input_type
+	68, // [68:68] is the sub-list for extension type_name
+	68, // [68:68] is the sub-list for extension extendee
+	0,  // [0:68] is the sub-list for field type_name
 }
 
 func init() { file_proto_slimcp_v1_entry_proto_init() }
@@ -3722,9 +3842,10 @@ func file_proto_slimcp_v1_entry_proto_init() {
 		(*Command_AllowReplica)(nil),
 		(*Command_EncryptSecrets)(nil),
 		(*Command_ImportDatabase)(nil),
+		(*Command_AvoidLinks)(nil),
 	}
-	file_proto_slimcp_v1_entry_proto_msgTypes[14].OneofWrappers = []any{}
-	file_proto_slimcp_v1_entry_proto_msgTypes[16].OneofWrappers = []any{
+	file_proto_slimcp_v1_entry_proto_msgTypes[15].OneofWrappers = []any{}
+	file_proto_slimcp_v1_entry_proto_msgTypes[17].OneofWrappers = []any{
 		(*LinkObservation_Up)(nil),
 		(*LinkObservation_Down)(nil),
 	}
@@ -3734,7 +3855,7 @@ func file_proto_slimcp_v1_entry_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_slimcp_v1_entry_proto_rawDesc), len(file_proto_slimcp_v1_entry_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   44,
+			NumMessages:   45,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -672,6 +672,7 @@ type NodeRecord struct {
 	Acked            uint64                 `protobuf:"varint,9,opt,name=acked,proto3" json:"acked,omitempty"`
 	Failures         []*FailureRecord       `protobuf:"bytes,10,rep,name=failures,proto3" json:"failures,omitempty"`
 	Silent           bool                   `protobuf:"varint,11,opt,name=silent,proto3" json:"silent,omitempty"`
+	StaleLinks       []string               `protobuf:"bytes,12,rep,name=stale_links,json=staleLinks,proto3" json:"stale_links,omitempty"` // Schema 5.
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
@@ -781,6 +782,13 @@ func (x *NodeRecord) GetSilent() bool {
 		return x.Silent
 	}
 	return false
+}
+
+func (x *NodeRecord) GetStaleLinks() []string {
+	if x != nil {
+		return x.StaleLinks
+	}
+	return nil
 }
 
 type SessionRecord struct {
@@ -1046,6 +1054,9 @@ type LinkRecord struct {
 	Tried            []string               `protobuf:"bytes,23,rep,name=tried,proto3" json:"tried,omitempty"`
 	FullState        bool                   `protobuf:"varint,24,opt,name=full_state,json=fullState,proto3" json:"full_state,omitempty"`
 	Exhausted        bool                   `protobuf:"varint,25,opt,name=exhausted,proto3" json:"exhausted,omitempty"`
+	Avoided          bool                   `protobuf:"varint,26,opt,name=avoided,proto3" json:"avoided,omitempty"`                      // Schema 5.
+	Tested           bool                   `protobuf:"varint,27,opt,name=tested,proto3" json:"tested,omitempty"`                        // Schema 5.
+	HungIndex        uint64                 `protobuf:"varint,28,opt,name=hung_index,json=hungIndex,proto3" json:"hung_index,omitempty"` // Schema 5.
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
@@ -1253,6 +1264,27 @@ func (x *LinkRecord) GetExhausted() bool {
 		return x.Exhausted
 	}
 	return false
+}
+
+func (x *LinkRecord) GetAvoided() bool {
+	if x != nil {
+		return x.Avoided
+	}
+	return false
+}
+
+func (x *LinkRecord) GetTested() bool {
+	if x != nil {
+		return x.Tested
+	}
+	return false
+}
+
+func (x *LinkRecord) GetHungIndex() uint64 {
+	if x != nil {
+		return x.HungIndex
+	}
+	return 0
 }
 
 type NameRecord struct {
@@ -2105,7 +2137,7 @@ const file_proto_slimcp_v1_snapshot_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\fR\x05value\"H\n" +
 	"\x13UnlinkedGroupRecord\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x1b\n" +
-	"\tnext_peer\x18\x02 \x01(\tR\bnextPeer\"\x9f\x03\n" +
+	"\tnext_peer\x18\x02 \x01(\tR\bnextPeer\"\xc0\x03\n" +
 	"\n" +
 	"NodeRecord\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x14\n" +
@@ -2119,7 +2151,9 @@ const file_proto_slimcp_v1_snapshot_proto_rawDesc = "" +
 	"\x05acked\x18\t \x01(\x04R\x05acked\x124\n" +
 	"\bfailures\x18\n" +
 	" \x03(\v2\x18.slimcp.v1.FailureRecordR\bfailures\x12\x16\n" +
-	"\x06silent\x18\v \x01(\bR\x06silent\"\x9b\x02\n" +
+	"\x06silent\x18\v \x01(\bR\x06silent\x12\x1f\n" +
+	"\vstale_links\x18\f \x03(\tR\n" +
+	"staleLinks\"\x9b\x02\n" +
 	"\rSessionRecord\x120\n" +
 	"\asession\x18\x01 \x01(\v2\x16.slimcp.v1.SessionNameR\asession\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x1a\n" +
@@ -2138,7 +2172,7 @@ const file_proto_slimcp_v1_snapshot_proto_rawDesc = "" +
 	"\x04name\x18\x02 \x01(\v2\x0f.slimcp.v1.NameR\x04name\x12\x1a\n" +
 	"\brevision\x18\x03 \x01(\x04R\brevision\x12\x14\n" +
 	"\x05error\x18\x04 \x01(\tR\x05error\x12,\n" +
-	"\x12updated_unix_nanos\x18\x05 \x01(\x03R\x10updatedUnixNanos\"\xee\x06\n" +
+	"\x12updated_unix_nanos\x18\x05 \x01(\x03R\x10updatedUnixNanos\"\xbf\a\n" +
 	"\n" +
 	"LinkRecord\x12\x17\n" +
 	"\alink_id\x18\x01 \x01(\tR\x06linkId\x12$\n" +
@@ -2171,7 +2205,11 @@ const file_proto_slimcp_v1_snapshot_proto_rawDesc = "" +
 	"\x05tried\x18\x17 \x03(\tR\x05tried\x12\x1d\n" +
 	"\n" +
 	"full_state\x18\x18 \x01(\bR\tfullState\x12\x1c\n" +
-	"\texhausted\x18\x19 \x01(\bR\texhausted\"\xb7\x01\n" +
+	"\texhausted\x18\x19 \x01(\bR\texhausted\x12\x18\n" +
+	"\aavoided\x18\x1a \x01(\bR\aavoided\x12\x16\n" +
+	"\x06tested\x18\x1b \x01(\bR\x06tested\x12\x1d\n" +
+	"\n" +
+	"hung_index\x18\x1c \x01(\x04R\thungIndex\"\xb7\x01\n" +
 	"\n" +
 	"NameRecord\x12#\n" +
 	"\x04name\x18\x01 \x01(\v2\x0f.slimcp.v1.NameR\x04name\x12\x1a\n" +

@@ -812,12 +812,14 @@ func (x *Adjacency) GetNeighbors() []string {
 	return nil
 }
 
-// EnforcedConnection is stamped on every link. Absent: the nodes' own settings.
+// EnforcedConnection is stamped on every link. Absent: the defaults.
 type EnforcedConnection struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	TimeoutMs     *uint32                `protobuf:"varint,1,opt,name=timeout_ms,json=timeoutMs,proto3,oneof" json:"timeout_ms,omitempty"`
 	BackoffMs     *uint32                `protobuf:"varint,2,opt,name=backoff_ms,json=backoffMs,proto3,oneof" json:"backoff_ms,omitempty"`
 	Keepalive     *Keepalive             `protobuf:"bytes,3,opt,name=keepalive,proto3" json:"keepalive,omitempty"`
+	NoKeepalive   bool                   `protobuf:"varint,4,opt,name=no_keepalive,json=noKeepalive,proto3" json:"no_keepalive,omitempty"` // not even the default one
+	NoTestDials   bool                   `protobuf:"varint,5,opt,name=no_test_dials,json=noTestDials,proto3" json:"no_test_dials,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -871,6 +873,20 @@ func (x *EnforcedConnection) GetKeepalive() *Keepalive {
 		return x.Keepalive
 	}
 	return nil
+}
+
+func (x *EnforcedConnection) GetNoKeepalive() bool {
+	if x != nil {
+		return x.NoKeepalive
+	}
+	return false
+}
+
+func (x *EnforcedConnection) GetNoTestDials() bool {
+	if x != nil {
+		return x.NoTestDials
+	}
+	return false
 }
 
 type Keepalive struct {
@@ -1443,13 +1459,15 @@ const file_proto_slimcp_v1_types_proto_rawDesc = "" +
 	"\x05links\x18\x02 \x03(\v2\x14.slimcp.v1.AdjacencyR\x05links\"?\n" +
 	"\tAdjacency\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x1c\n" +
-	"\tneighbors\x18\x02 \x03(\tR\tneighbors\"\xae\x01\n" +
+	"\tneighbors\x18\x02 \x03(\tR\tneighbors\"\xf5\x01\n" +
 	"\x12EnforcedConnection\x12\"\n" +
 	"\n" +
 	"timeout_ms\x18\x01 \x01(\rH\x00R\ttimeoutMs\x88\x01\x01\x12\"\n" +
 	"\n" +
 	"backoff_ms\x18\x02 \x01(\rH\x01R\tbackoffMs\x88\x01\x01\x122\n" +
-	"\tkeepalive\x18\x03 \x01(\v2\x14.slimcp.v1.KeepaliveR\tkeepaliveB\r\n" +
+	"\tkeepalive\x18\x03 \x01(\v2\x14.slimcp.v1.KeepaliveR\tkeepalive\x12!\n" +
+	"\fno_keepalive\x18\x04 \x01(\bR\vnoKeepalive\x12\"\n" +
+	"\rno_test_dials\x18\x05 \x01(\bR\vnoTestDialsB\r\n" +
 	"\v_timeout_msB\r\n" +
 	"\v_backoff_ms\"\xb5\x01\n" +
 	"\tKeepalive\x12(\n" +

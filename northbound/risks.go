@@ -1,0 +1,169 @@
+package northbound
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/southbound/push"
+)
+
+const (
+	// maxPathNodes is how many nodes a message passes before its time to live runs out.
+	maxPathNodes = 6
+	// maxGoals bounds how many groups of one channel are checked for paths that are too long.
+	maxGoals = 4
+)
+
+// riskReasons are the reasons for which messages can be lost although every node holds what it
+// should. The console's headline has the same list.
+var riskReasons = []slimcppb.Reason{
+	slimcppb.Reason_REASON_GROUP_DISCONNECTED, slimcppb.Reason_REASON_LINK_END_GONE, slimcppb.Reason_REASON_NODE_HUNG,
+	slimcppb.Reason_REASON_ROUTE_STALE, slimcppb.Reason_REASON_PATH_TOO_LONG,
+}
+
+// risks returns what is known to lose messages, as warnings.
+func (e *explainer) risks() []finding {
+	var found []finding
+	add := func(reason slimcppb.Reason, text string, groups ...string) {
+		if text != "" {
+			found = append(found, finding{reason: reason, warning: true, text: text, groups: groups})
+		}
+	}
+	for group := range e.view.Groups() {
+		if group.Name != "" && group.Connected == 0 {
+			add(slimcppb.Reason_REASON_GROUP_DISCONNECTED, fmt.Sprintf("group %s has no connected node", group.Name), group.Name)
+		}
+	}
+	for link := range e.view.Links() {
+		add(slimcppb.Reason_REASON_LINK_END_GONE, e.endGone(link), link.SourceGroup, link.DestGroup)
+		add(slimcppb.Reason_REASON_NODE_HUNG, e.hungDial(link), link.SourceGroup, link.DestGroup)
+	}
+	for node := range e.view.Nodes() {
+		add(slimcppb.Reason_REASON_ROUTE_STALE, e.staleRoutes(node), node.Group)
+	}
+	for _, class := range e.view.NameClasses() {
+		if path, text := e.longPath(class); path != nil {
+			add(slimcppb.Reason_REASON_PATH_TOO_LONG, text, path...)
+		}
+	}
+	return found
+}
+
+// riskWarnings records the risks and returns their texts. A group that other findings already
+// name as not connected is left out.
+func (e *explainer) riskWarnings() []string {
+	named := map[string]bool{}
+	for _, f := range e.findings {
+		if f.reason == slimcppb.Reason_REASON_GROUP_DISCONNECTED && f.warning {
+			for _, group := range f.groups {
+				record, known := e.view.Group(group)
+				named[group] = !known || record.Present == 0
+			}
+		}
+	}
+	var lines []string
+	for _, risk := range e.risks() {
+		if risk.reason != slimcppb.Reason_REASON_GROUP_DISCONNECTED || !named[risk.groups[0]] {
+			lines = append(lines, e.warning(risk.reason, risk.text, risk.groups...))
+		}
+	}
+	return lines
+}
+
+// endGone says that a link which the state has as standing has lost an end; empty if it has not.
+// An accepting node that has only lost its replica keeps its links, and their sources watch them.
+func (e *explainer) endGone(link *fsm.Link) string {
+	if link.Status != fsm.LinkApplied {
+		return ""
+	}
+	for _, id := range []string{link.SourceNode, link.DestNode} {
+		node, ok := e.view.Node(id)
+		if ok && !node.Connected() && (id == link.SourceNode || node.LastSession.Reason == slimcppb.LossReason_LOSS_REASON_ENDED) {
+			return fmt.Sprintf("link %s of groups %s and %s is probably down: node %s at its end is not connected",
+				link.ID, link.SourceGroup, link.DestGroup, id)
+		}
+	}
+	return ""
+}
+
+// hungDial says that a node hangs, or hung, in the dial of a link, and what to do; empty if none did.
+func (e *explainer) hungDial(link *fsm.Link) string {
+	if !link.Live() || link.HungAt == 0 {
+		return ""
+	}
+	const mend = "make that endpoint answer with a certificate that the node trusts"
+	switch source, ok := e.view.Node(link.SourceNode); {
+	case ok && source.Silent:
+		return fmt.Sprintf("node %s hangs in a dial to %s and takes no routes: %s, or restart the node with a bounded backoff in its outbound_clients",
+			source.ID, shown(push.EndpointURL(link)), mend)
+	case e.view.Withheld(link):
+		return fmt.Sprintf("node %s does not dial %s, since a sibling hung in that dial: %s, then restart this node or node %s",
+			link.SourceNode, shown(push.EndpointURL(link)), mend, link.EndpointNode)
+	}
+	return ""
+}
+
+// staleRoutes says that a node keeps routes which mislead messages, and what ends them; empty if
+// it keeps none.
+func (e *explainer) staleRoutes(node *fsm.Node) string {
+	for _, id := range node.StaleLinks {
+		if link, ok := e.view.Link(id); !ok || !link.Live() || link.End(node.Group) != node.ID {
+			return fmt.Sprintf("node %s keeps routes over the former link %s, and loses messages until that connection ends: "+
+				"it notices a dead one in seconds only with a keepalive on its server, such as keepalive: {time: 3s, timeout: 5s}", node.ID, shown(id))
+		}
+	}
+	if len(node.StaleLinks) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("node %s keeps routes over link %s that are no longer wanted: messages can be lost or arrive twice "+
+		"until the link is made anew or, after a restore, until all nodes have been read", node.ID, node.StaleLinks[0])
+}
+
+// longPath returns one path of a class of names that is too long, with its text; nil if none is.
+func (e *explainer) longPath(class *fsm.NameClass) ([]string, string) {
+	forest := e.view.Forest(class.Groups)
+	for _, goal := range class.Groups[:min(len(class.Groups), maxGoals)] {
+		for group := range e.view.Groups() {
+			path := forest.Path(group.Name, goal)
+			if text := e.tooLong(path, class.Records); text != "" {
+				return path, text
+			}
+		}
+	}
+	return nil, ""
+}
+
+// tooLong says that messages over a path of groups would pass too many nodes on their way to
+// one of the names; empty if they would not.
+func (e *explainer) tooLong(path []string, records []*fsm.NameRecord) string {
+	if 2*len(path) <= maxPathNodes { // a group takes two nodes at most
+		return ""
+	}
+	var nodes []string
+	for i := range len(path) - 1 {
+		link, ok := e.view.LinkBetween(path[i], path[i+1])
+		if !ok || link.DestNode == "" {
+			return "" // the link is the trouble
+		}
+		nodes = append(nodes, link.End(path[i]), link.End(path[i+1]))
+	}
+	nodes = slices.Compact(nodes)
+	count, gateway, record := len(nodes), nodes[len(nodes)-1], records[0]
+	if at := slices.IndexFunc(records, func(record *fsm.NameRecord) bool {
+		return !slices.ContainsFunc(record.Announcers, func(a fsm.Announcer) bool { return a.NodeID == gateway })
+	}); at >= 0 {
+		count, record = count+1, records[at]
+	}
+	from := "group " + path[0]
+	if group, ok := e.view.Group(path[0]); ok && group.Present > 1 && count <= maxPathNodes {
+		count, from = count+1, "the siblings of node "+nodes[0]
+	}
+	if count <= maxPathNodes {
+		return ""
+	}
+	return fmt.Sprintf("messages from %s to %v would pass %d nodes (%s), and a message passes %d at most: link the groups more directly",
+		from, record.Name, count, strings.Join(path, " → "), maxPathNodes)
+}

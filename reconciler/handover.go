@@ -1,0 +1,207 @@
+package reconciler
+
+import (
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/slim-cp/slim-cp/fsm"
+)
+
+// When a connection ends, its node tells its peers name by name, but not if a peer offers the
+// name by then. A third node would then keep its route to the old gateway for good, and lose half
+// of the messages. So in a group of three or more, a name waits for the node that last routed
+// it over a lost link: until the route is deleted, its loss is reported, or the node has left
+// (protocol C16).
+
+const (
+	// handoverNodes is the size of group from which on there is a third node.
+	handoverNodes = 3
+	// handoverLimit bounds the wait. A node without a keepalive gives a silent connection up after
+	// 140 s, and a busy one waits up to 5 s for its peers at each name before it reports.
+	handoverLimit = 150 * time.Second
+)
+
+// handover is the names that a node routed over a link that it has lost, or is about to.
+type handover struct {
+	from    *driver
+	linkID  string
+	until   time.Time
+	timer   *time.Timer // ends it then
+	names   []fsm.NameKey
+	waiting map[string]struct{} // ids of the siblings that hold a route back
+}
+
+type groupName struct {
+	group string
+	name  fsm.NameKey
+}
+
+// handovers are those of a leadership. Its lock may be taken while a driver's is held.
+type handovers struct {
+	wake func(nodeID string)
+	open atomic.Int64 // how many there are; mostly none
+
+	mu     sync.Mutex
+	byLink map[*driver]map[string]*handover
+	byName map[groupName]*handover
+}
+
+func newHandovers(wake func(nodeID string)) *handovers {
+	return &handovers{wake: wake, byLink: map[*driver]map[string]*handover{}, byName: map[groupName]*handover{}}
+}
+
+// followEnds tells the nodes at the ends of a changed link what has become of it. It runs
+// before any driver sees the view.
+func (l *leadership) followEnds(change fsm.LinkChange, view *fsm.View) {
+	before := change.Before
+	if before == nil || !before.Live() || before.DestNode == "" {
+		return
+	}
+	link, known := view.Link(change.LinkID)
+	for _, id := range []string{before.SourceNode, before.DestNode} {
+		d, ok := l.driver(id)
+		if !ok {
+			continue
+		}
+		stays := known && link.Live() && link.End(d.group) == id
+		d.mu.Lock()
+		if id == before.DestNode && before.Status == fsm.LinkApplied && (!stays || link.DestRevision != before.DestRevision) {
+			d.connectionsWanted = true // its source has let go of the connection, and it may not have
+		}
+		switch {
+		case stays && link.Status == fsm.LinkApplied:
+			l.handovers.end(d, before.ID)
+		case !stays || before.Status == fsm.LinkApplied:
+			d.handOver(view, before.ID)
+		}
+		d.mu.Unlock()
+	}
+}
+
+// handOverEnded begins a handover for each connection of the mirror that a list no longer shows.
+func (d *driver) handOverEnded(view *fsm.View, fresh map[string]*heldLink) {
+	for id := range d.mirror.links {
+		if _, held := fresh[id]; !held {
+			d.handOver(view, id)
+		}
+	}
+}
+
+// handOver makes the node's siblings wait for the names that it routes over a link. d.mu is held.
+func (d *driver) handOver(view *fsm.View, linkID string) {
+	held, ok := d.mirror.links[linkID]
+	if !ok || held.reported || len(held.routes) == 0 || d.stopped != nil {
+		return
+	}
+	if group, ok := view.Group(d.group); !ok || group.Present < handoverNodes {
+		return
+	}
+	h := d.l.handovers
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.byLink[d][linkID] != nil {
+		return
+	}
+	begun := &handover{from: d, linkID: linkID, until: time.Now().Add(handoverLimit), waiting: map[string]struct{}{}}
+	for name := range held.routes {
+		begun.names = append(begun.names, name)
+		h.byName[groupName{d.group, name}] = begun
+	}
+	if h.byLink[d] == nil {
+		h.byLink[d] = map[string]*handover{}
+	}
+	h.byLink[d][linkID] = begun
+	h.open.Add(1)
+	begun.timer = time.AfterFunc(handoverLimit, func() {
+		h.locked(func() {
+			if len(begun.waiting) > 0 {
+				d.logger.Warn("node has not given up the routes of a lost link; its siblings get theirs all the same", "link", linkID)
+			}
+			h.remove(begun)
+		})
+	})
+}
+
+// locked runs a function under the lock, unless there is no handover at all.
+func (h *handovers) locked(run func()) {
+	if h.open.Load() > 0 {
+		h.mu.Lock()
+		defer h.mu.Unlock()
+		run()
+	}
+}
+
+// wait returns how long at most a node has to hold its route of a name back; 0 if it need not.
+// The node is woken when that changes.
+func (h *handovers) wait(d *driver, name fsm.NameKey) (wait time.Duration) {
+	h.locked(func() {
+		if other := h.byName[groupName{d.group, name}]; other != nil && other.from != d {
+			other.waiting[d.id] = struct{}{}
+			wait = time.Until(other.until)
+		}
+	})
+	return wait
+}
+
+// reported takes a node's withdrawal of a name. A node reports a lost link only after it has
+// told its peers of all its names, so one withdrawal ends the handover.
+func (h *handovers) reported(d *driver, name fsm.NameKey) {
+	h.locked(func() {
+		if own := h.byName[groupName{d.group, name}]; own != nil && own.from == d {
+			h.remove(own)
+		}
+	})
+}
+
+// deleted frees the names whose routes a node has deleted.
+func (h *handovers) deleted(d *driver, routes []routeKey) {
+	h.locked(func() {
+		for _, route := range routes {
+			key := groupName{d.group, route.name}
+			if own := h.byName[key]; own != nil && own.from == d && own.linkID == route.linkID {
+				delete(h.byName, key)
+				h.wakeWaiting(own)
+			}
+		}
+	})
+}
+
+// end ends the handover of a link that stands again at the same node.
+func (h *handovers) end(d *driver, linkID string) {
+	h.locked(func() { h.remove(h.byLink[d][linkID]) })
+}
+
+// endAll ends the handovers of a node whose session is over.
+func (h *handovers) endAll(d *driver) {
+	h.locked(func() {
+		for _, own := range h.byLink[d] {
+			h.remove(own)
+		}
+	})
+}
+
+// remove takes nil, and a handover that has ended already. h.mu is held.
+func (h *handovers) remove(over *handover) {
+	if over == nil || h.byLink[over.from][over.linkID] != over {
+		return
+	}
+	for _, name := range over.names {
+		if key := (groupName{over.from.group, name}); h.byName[key] == over {
+			delete(h.byName, key)
+		}
+	}
+	if delete(h.byLink[over.from], over.linkID); len(h.byLink[over.from]) == 0 {
+		delete(h.byLink, over.from)
+	}
+	over.timer.Stop()
+	h.open.Add(-1)
+	h.wakeWaiting(over)
+}
+
+func (h *handovers) wakeWaiting(of *handover) {
+	for id := range of.waiting {
+		h.wake(id)
+	}
+	clear(of.waiting)
+}

@@ -1,0 +1,173 @@
+package reconciler
+
+import (
+	"time"
+
+	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/southbound/push"
+)
+
+// maxSwaps bounds the working routes that one step deletes before it sets their successors.
+// Each of them is missing for as long as the node takes for all deletions.
+const maxSwaps = 100
+
+// step is what is sent next about the names up to a place in the batch (protocol C4).
+type step struct {
+	deletes  []routeKey
+	sets     []routeKey
+	replaced []routeKey // deleted once the set of their name is acknowledged
+	swaps    int        // how many of the deletes still carry messages
+	upTo     int        // the batch is done up to here once the sets are answered
+	// wait is the time until the first route that is held back may go; 0 if none is.
+	wait time.Duration
+}
+
+// holdBack notes that a route waits.
+func (s *step) holdBack(wait time.Duration) {
+	if s.wait == 0 || wait < s.wait {
+		s.wait = wait
+	}
+}
+
+// comparison is what all names of one step are compared with.
+type comparison struct {
+	view       *fsm.View
+	node       *fsm.Node
+	forwarding fsm.ForwardingLinks
+	turns      turns
+	hasPeers   bool
+	// otherGateways: names may move between this node and others of its group.
+	otherGateways bool
+}
+
+// nextStep compares names of the batch until a command is full.
+func (d *driver) nextStep(view *fsm.View, node *fsm.Node, forwarding fsm.ForwardingLinks) step {
+	with := comparison{view: view, node: node, forwarding: forwarding, turns: d.l.moves.turns()}
+	if group, ok := view.Group(d.group); ok && group.Present > 1 {
+		with.hasPeers, with.otherGateways = true, with.turns.planned && otherGateways(view, node)
+	}
+	next := step{sets: make([]routeKey, 0, min(len(d.batch.rest()), push.MaxRoutes+1))}
+	size := 0
+	for i, name := range d.batch.rest() {
+		before := next
+		d.compare(&with, d.batch.current(view, name), &next)
+		size += commandSize(next.deletes[len(before.deletes):]) + commandSize(next.sets[len(before.sets):])
+		full := size > push.MaxBytes || max(len(next.deletes), len(next.sets), len(next.replaced)) > push.MaxRoutes || next.swaps > maxSwaps
+		if full && (len(before.deletes) > 0 || len(before.sets) > 0) {
+			return before
+		}
+		next.upTo = d.batch.at + i + 1
+	}
+	return next
+}
+
+func commandSize(routes []routeKey) (bytes int) {
+	for _, route := range routes {
+		bytes += push.RouteSize(route.name, route.linkID)
+	}
+	return bytes
+}
+
+// otherGateways reports whether another node of a node's group holds a link that stands.
+func otherGateways(view *fsm.View, node *fsm.Node) bool {
+	for peer := range view.LinkedGroups(node.Group) {
+		if link, ok := view.LinkBetween(node.Group, peer); ok && link.Status == fsm.LinkApplied && link.End(node.Group) != node.ID {
+			return true
+		}
+	}
+	return false
+}
+
+// compare adds to a step what of a name the node must delete and set.
+func (d *driver) compare(with *comparison, name markedName, next *step) {
+	if _, unknown := d.mirror.unconfirmed[name.key]; unknown {
+		d.batch.blocked = true // the list is on its way
+		return
+	}
+	if name.record == nil || name.record.Revision > with.node.Acked {
+		d.batch.relevant = true
+	}
+	working := d.compareHeld(with, name, next)
+	if name.record == nil {
+		return
+	}
+	first := len(next.sets)
+	heldBack := d.compareWanted(with, name, next)
+	setting := len(next.sets) > first
+	if fromSibling := setting && with.otherGateways && name.record.Revision < with.turns.index; len(working) == 0 && !fromSibling {
+		return
+	}
+	if wait := with.turns.ofMove(with.view, d.group, name.record, setting || heldBack); wait > 0 {
+		next.sets = next.sets[:first]
+		next.holdBack(wait)
+		return
+	}
+	switch {
+	case heldBack: // the old route serves until the new one can be set
+	case setting && !with.hasPeers:
+		next.replaced = append(next.replaced, working...)
+	default:
+		// A node offers its peers a name under the id of its first route, and withdraws it
+		// under that of its last. With both routes at once the peers would keep theirs for good.
+		next.deletes = append(next.deletes, working...)
+		if setting {
+			next.swaps += len(working)
+		}
+	}
+}
+
+// compareWanted adds the routes of an announced name that the node lacks, and reports whether
+// one of them is held back.
+func (d *driver) compareWanted(with *comparison, name markedName, next *step) (heldBack bool) {
+	for _, link := range with.forwarding.Links(name.record) {
+		if !d.lacks(link, name.key) {
+			continue
+		}
+		d.batch.relevant = true
+		wait := max(d.connectionWait(with.view, link.ID), d.l.handovers.wait(d, name.key), with.turns.ofChannel(name.record))
+		if wait > 0 {
+			heldBack = true
+			next.holdBack(wait)
+		} else {
+			next.sets = append(next.sets, routeKey{linkID: link.ID, name: name.key})
+		}
+	}
+	return heldBack
+}
+
+// compareHeld adds the deletions of a name's routes that are of no use. It returns the routes
+// that are no longer wanted but still carry the name's messages.
+func (d *driver) compareHeld(with *comparison, name markedName, next *step) (working []routeKey) {
+	for id, held := range d.mirror.links {
+		route, ok := held.routes[name.key]
+		if !ok || wanted(with.forwarding, id, name) {
+			continue
+		}
+		d.batch.relevant = true
+		link, known := with.view.Link(id)
+		isEnd := known && link.Live() && link.End(d.group) == d.id
+		if !isEnd && (held.outgoing || !with.view.OwnLinkID(id)) {
+			continue // it goes with its connection, which this node ends, or which is not ours
+		}
+		key, restoring := routeKey{linkID: id, name: name.key}, d.l.deletionsWait(with.view)
+		switch {
+		case restoring > 0: // the name may be one that the state has yet to learn of
+			d.noteStale(with, key)
+			next.holdBack(restoring)
+		case route.undeletable:
+			if misleads := d.noteStale(with, key); isEnd {
+				d.removeUndeletable(with.view, link, misleads)
+			}
+		case isEnd && link.Status == fsm.LinkApplied && !link.Avoided && !held.duplicate && name.record != nil && !isChannel(name.record):
+			working = append(working, key)
+		default:
+			next.deletes = append(next.deletes, key)
+		}
+	}
+	return working
+}
+
+// isChannel reports whether several groups announce a name.
+func isChannel(record *fsm.NameRecord) bool {
+	return len(record.Announcers) > 1 && len(record.Groups()) > 1
+}

@@ -1,0 +1,104 @@
+package reconciler
+
+import (
+	"fmt"
+
+	"github.com/slim-cp/slim-cp/fsm"
+	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
+	"github.com/slim-cp/slim-cp/southbound"
+	"github.com/slim-cp/slim-cp/southbound/push"
+)
+
+// The dial of a full state has no bound, and a node that waits in it takes no other command. So
+// the node is first sent a bounded test dial, and the full state only if the endpoint has just
+// answered that (protocol C7).
+
+// dialUnbounded makes a link that needs the node's own settings.
+func (d *driver) dialUnbounded(view *fsm.View, link *fsm.Link) {
+	if d.mirror.assumed { // a full state would repeat routes that the mirror does not know
+		d.needLists()
+		d.l.links.Add(d.id)
+		return
+	}
+	if view.Fleet().GetEnforcedConnection().GetNoTestDials() {
+		d.sendFullState(view, link)
+		return
+	}
+	// A link that has stood and never passed a test may go through the node's proxy. One in its
+	// last attempt has stood only without the node's settings.
+	lastAttempt := link.FullState && link.Exhausted
+	excused := !link.ReachedAt.IsZero() && !lastAttempt && !link.Tested && !d.passed(link)
+	d.testDial(view, link, func(ack *controllerpb.ConnectionAck) {
+		view := d.l.view()
+		switch now, ok := view.Link(link.ID); {
+		case push.TestFailed(ack) && !excused:
+			failure := &controllerpb.ConnectionAck{ErrorMsg: fmt.Sprintf(
+				"the endpoint did not answer a test dial (%s); if nodes reach it only through a proxy, set enforce_node_connection.test_dials to false",
+				ack.GetErrorMsg())}
+			d.linksReconciled(d.linksDialled([]*fsm.Link{link}, map[string]*controllerpb.ConnectionAck{link.ID: failure}), nil)
+		case ok && now.SourceRevision == link.SourceRevision && endpointConnected(view, link):
+			d.sendFullState(view, link)
+		default:
+			d.linksReconciled(nil, nil)
+		}
+	})
+}
+
+// testDial has the node try a link's endpoint. handle is as in call.
+func (d *driver) testDial(view *fsm.View, link *fsm.Link, handle func(*controllerpb.ConnectionAck)) {
+	test := push.TestDial(link, push.Enforced(view, link))
+	command := &controllerpb.ConfigurationCommand{ConnectionsToCreate: []*controllerpb.Connection{test}}
+	d.call(southbound.Call{Command: command}, func(answer southbound.Answer) {
+		ack := connectionAcks(answer.Ack)[test.GetLinkId()]
+		if !push.TestFailed(ack) {
+			d.tests[link.ID] = link.Endpoint
+		} else if !d.passed(link) {
+			d.tests[link.ID] = ""
+		}
+		if ack.GetSuccess() {
+			d.mirror.link(test.GetLinkId()).outgoing = true // so that it is ended
+		}
+		handle(ack)
+	})
+}
+
+// passed reports whether a link's endpoint has answered a test dial of this session.
+func (d *driver) passed(link *fsm.Link) bool { return d.tests[link.ID] == link.Endpoint }
+
+// untested reports whether a link that stands is to be tested now. One from before the upgrade
+// would otherwise be excused from the test when its endpoint has died.
+func (d *driver) untested(view *fsm.View, link *fsm.Link) bool {
+	_, tried := d.tests[link.ID]
+	return link.Status == fsm.LinkApplied && link.NeedsCredentials() && !link.Tested && !tried &&
+		view.ActiveSchema() >= fsm.FlowSchema && !view.Fleet().GetEnforcedConnection().GetNoTestDials()
+}
+
+// newlyTested returns the links that have passed a test of which the state does not know.
+func (d *driver) newlyTested(view *fsm.View) (ids []string) {
+	if view.ActiveSchema() < fsm.FlowSchema {
+		return nil
+	}
+	for id := range d.tests {
+		if link, ok := view.Link(id); ok && link.Live() && link.SourceNode == d.id && !link.Tested && d.passed(link) {
+			ids = append(ids, id)
+		}
+	}
+	return ids
+}
+
+// hungLinks returns the links in whose dial a silent node may hang (protocol C9). If it has
+// been silent since before this leadership, that may be any that it has yet to dial.
+func (d *driver) hungLinks() (ids []string) {
+	if d.flight != nil && d.flight.unbounded != "" {
+		return []string{d.flight.unbounded}
+	}
+	if _, found := d.l.found[d.session.Name]; !found || d.mirror.listed {
+		return nil
+	}
+	for link := range d.l.view().LinksOf(d.id) {
+		if link.NeedsCredentials() && (link.Status == fsm.LinkPending || link.Status == fsm.LinkFailed) {
+			ids = append(ids, link.ID)
+		}
+	}
+	return ids
+}

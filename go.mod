@@ -57,8 +57,8 @@ require (
 )
 
 require (
-	github.com/Microsoft/go-winio v0.6.2 // indirect
-	github.com/spiffe/go-spiffe/v2 v2.9.0
+	github.com/Microsoft/go-winio v0.6.4 // indirect
+	github.com/spiffe/go-spiffe/v2 v2.10.0
 )
 
 require (
@@ -86,7 +86,7 @@ require (
 	go.yaml.in/yaml/v2 v2.4.4 // indirect
 	golang.org/x/net v0.60.0 // indirect
 	golang.org/x/sync v0.23.0
-	golang.org/x/sys v0.48.0
+	golang.org/x/sys v0.49.0
 	golang.org/x/text v0.42.0 // indirect
 	golang.org/x/time v0.15.0
 	k8s.io/apimachinery v0.37.2 // indirect

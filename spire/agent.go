@@ -101,6 +101,8 @@ type Agent struct {
 	documents atomic.Pointer[workloadapi.X509Context]
 	keys      atomic.Pointer[jwtbundle.Set]
 	problem   atomic.Pointer[string] // why it does not answer, nil if it does
+	// keysStale: the watch of the keys has failed since they were told, so there may be newer ones.
+	keysStale atomic.Bool
 }
 
 // watch takes over what the agent says, until the context ends.
@@ -147,11 +149,15 @@ func (w watcher) OnX509ContextWatchError(err error) { w.agent.failed(err) }
 // OnJWTBundlesUpdate implements workloadapi.JWTBundleWatcher.
 func (w watcher) OnJWTBundlesUpdate(keys *jwtbundle.Set) {
 	w.agent.keys.Store(keys)
+	w.agent.keysStale.Store(false)
 	w.agent.answered()
 }
 
 // OnJWTBundlesWatchError implements workloadapi.JWTBundleWatcher.
-func (w watcher) OnJWTBundlesWatchError(err error) { w.agent.failed(err) }
+func (w watcher) OnJWTBundlesWatchError(err error) {
+	w.agent.keysStale.Store(true)
+	w.agent.failed(err)
+}
 
 // describe names the SVIDs of this process, and the trust domains that it can verify.
 func describe(answer *workloadapi.X509Context) (ids, domains string) {

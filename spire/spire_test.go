@@ -166,3 +166,25 @@ func TestSilentAgent(t *testing.T) {
 	r := &rig{T: t}
 	r.until("the agent is asked again", func() bool { return nodes.Problem() == "" })
 }
+
+// A key may be newer than what the agent told last, so it is no reason to refuse a node.
+func TestUnknownKeyWhileTheAgentIsDown(t *testing.T) {
+	r := newRig(t)
+	nodes := spire.NewNodes(r.agent, false)
+	r.until("the keys are known", func() bool { return nodes.Problem() == "" })
+	r.server.Stop()
+	r.until("it is known that the agent is gone", func() bool { return r.agent.Problem() != "" })
+	for _, c := range []struct {
+		group, token string
+		want         error
+	}{
+		{"own", r.own.Token("/node", time.Minute, "slim"), nil},
+		{"stranger", r.stranger.Token("/node", time.Minute, "slim"), spire.ErrUnavailable},
+		{"own", r.own.Token("/node", time.Minute, "other"), spire.ErrRefused},
+		{"own", r.own.Token("/node", -time.Hour, "slim"), spire.ErrExpired},
+	} {
+		if _, err := nodes.Prove(c.group, "node", c.token); !errors.Is(err, c.want) {
+			t.Errorf("%v, want %v", err, c.want)
+		}
+	}
+}

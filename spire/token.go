@@ -9,6 +9,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/go-jose/go-jose/v4"
+	"github.com/go-jose/go-jose/v4/jwt"
 	"github.com/spiffe/go-spiffe/v2/bundle/jwtbundle"
 	"github.com/spiffe/go-spiffe/v2/spiffeid"
 	"github.com/spiffe/go-spiffe/v2/svid/jwtsvid"
@@ -26,6 +28,14 @@ const (
 
 // ErrRefused is wrapped by errors about a token that proves nothing here.
 var ErrRefused = errors.New("JWT-SVID was not accepted")
+
+// ErrExpired is wrapped beside ErrRefused if the time of a token is over.
+var ErrExpired = errors.New("it has expired")
+
+// algorithms are those that JWT-SVIDs may have.
+var algorithms = []jose.SignatureAlgorithm{
+	jose.RS256, jose.RS384, jose.RS512, jose.PS256, jose.PS384, jose.PS512, jose.ES256, jose.ES384, jose.ES512,
+}
 
 // verifier checks JWT-SVIDs of every trust domain that the agent has a bundle of. A
 // signature is verified once: nodes send the same token at every registration, callers
@@ -46,6 +56,7 @@ type document struct {
 }
 
 func (v *verifier) verify(token string) (spiffeid.ID, error) {
+	stale := v.agent.keysStale.Load() || v.agent.Problem() != "" // before the keys, which are stored first
 	keys := v.agent.keys.Load()
 	switch {
 	case keys == nil:
@@ -61,10 +72,27 @@ func (v *verifier) verify(token string) (spiffeid.ID, error) {
 	}
 	svid, err := jwtsvid.ParseAndValidate(token, keys, v.audiences)
 	if err != nil {
-		return spiffeid.ID{}, fmt.Errorf("%w: %.300s", ErrRefused, err.Error()) // it quotes the token's audiences
+		return spiffeid.ID{}, v.explain(token, keys, stale, err)
 	}
 	v.remember(keys, hash, document{svid.ID, svid.Expiry})
 	return svid.ID, nil
+}
+
+// explain says why the library did not accept a token. That a key is not among stale ones says
+// nothing: the agent would have told a new key by now.
+func (v *verifier) explain(token string, keys *jwtbundle.Set, stale bool, cause error) error {
+	var claims jwt.Claims
+	if parsed, err := jwt.ParseSigned(token, algorithms); err == nil && parsed.UnsafeClaimsWithoutVerification(&claims) == nil {
+		if id, err := spiffeid.FromString(claims.Subject); err == nil && stale {
+			if bundle, ok := keys.Get(id.TrustDomain()); !ok || !bundle.HasJWTAuthority(parsed.Headers[0].KeyID) {
+				return v.agent.unavailable(fmt.Sprintf("key %.100q of trust domain %.100q", parsed.Headers[0].KeyID, id.TrustDomain()))
+			}
+		}
+		if claims.Expiry != nil && claims.Expiry.Time().Before(time.Now()) {
+			return fmt.Errorf("%w: %w", ErrRefused, ErrExpired)
+		}
+	}
+	return fmt.Errorf("%w: %.300s", ErrRefused, cause.Error()) // it quotes the token's audiences
 }
 
 func (v *verifier) known(keys *jwtbundle.Set, hash [sha256.Size]byte) (spiffeid.ID, bool) {

@@ -75,7 +75,7 @@ type Caller struct {
 	// Names are all that were proved, Name among them: a certificate may have several.
 	// They and Claims are for the roles of the listener, and do not travel.
 	Names []string
-	// Claims are those of a token that are texts or lists of texts.
+	// Claims are the values of those of a token, nested ones by their dotted paths.
 	Claims map[string][]string
 }
 

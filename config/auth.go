@@ -39,6 +39,7 @@ func auth(a *Auth) decode {
 			if a.JWT.Key.Type == keyOfIssuer && !found.failedBelow("claims") {
 				found.checkIssuer(a.JWT)
 			}
+			found.warnAboutJWT(a.JWT)
 		case AuthOIDC:
 			if !found.has("jwks_ttl") {
 				a.OIDC.JWKSTTL = time.Hour
@@ -60,6 +61,22 @@ func jwtFields(a *Auth) fields {
 		"duration": duration(&a.JWT.Duration),
 		"key":      jwtKey(&a.JWT.Key),
 		"policy":   optional(policy(&a.Policy)),
+		"ca_file":  optional(str(&a.JWT.CAFile, acceptedFile)),
+
+		"subject_binding": optional(choice(&a.JWT.SubjectBinding, map[string]SubjectBinding{"off": BindingOff, "warn": BindingWarn, "enforce": BindingEnforce})),
+	}
+}
+
+// warnAboutJWT names what does less than it seems to.
+func (o object) warnAboutJWT(j JWT) {
+	if j.Key.Type == keyOfFile && len(j.Audience) == 0 && !o.failedBelow("claims") {
+		o.warn("no claims.audience: tokens that name an audience are not accepted, and nodes with such tokens wait: write claims: {audience: [NAME]}")
+	}
+	if j.SubjectBinding != BindingOff && j.Key.Format != "jwks" {
+		o.keys["subject_binding"].warn("no effect: only the keys of a file of the format jwks have owners")
+	}
+	if j.CAFile != "" && j.Key.Type == keyOfFile {
+		o.keys["ca_file"].warn("no effect: the issuer is asked only with a key of the type " + keyOfIssuer)
 	}
 }
 
@@ -121,6 +138,7 @@ func oidcFields(a *Auth) fields {
 	table := fields{
 		"issuer_url":      issuerURL(&a.OIDC.IssuerURL),
 		"audience":        str(&a.OIDC.Audience, "a string"),
+		"ca_file":         optional(str(&a.OIDC.CAFile, acceptedFile)),
 		"jwks_ttl":        duration(&a.OIDC.JWKSTTL),
 		"claim_cache_ttl": optional(duration(&a.OIDC.ClaimCacheTTL)),
 		"policy":          optional(policy(&a.Policy)),

@@ -27,6 +27,8 @@ type decoder struct {
 
 	endpoints map[string]Problem // where each endpoint was seen first
 
+	misplaced []misplaced // judged when the whole file is decoded
+
 	// visit, if set, gets each table of known keys. That is how a test finds all keys.
 	visit func(path string, known fields)
 }
@@ -141,10 +143,8 @@ func (v value) decodeObject(known fields, strict bool) object {
 		case ok:
 			decodeKey(child)
 		case child.reportOld():
-		case strict || v.unknownKeyIsFatal(key, known):
-			child.fail("unknown key: accepted: " + strings.Join(slices.Sorted(maps.Keys(known)), ", ") + didYouMean(key, known))
 		default:
-			child.warn("unknown key, ignored" + didYouMean(key, known))
+			v.reportUnknown(key, child, known, strict)
 		}
 	}
 	return o

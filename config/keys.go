@@ -26,6 +26,8 @@ func Keys() []Key {
 		{"LISTENER.auth.password", "none", "with `basic`: the password of `username`"},
 		{"LISTENER.auth.claims", "none", "with `jwt`: what a token must say: `issuer` (or `iss`), `subject` (or `sub`), and one of the list `audience` (or `audiences`, `aud`)"},
 		{"LISTENER.auth.key", "required with `jwt`", "what verifies tokens: `{type: decoding, algorithm: ES256, format: pem, key: {file: FILE}}`, the same with `key: {data: TEXT}`, or `{type: autoresolve}` for the keys that the issuer publishes"},
+		{"LISTENER.auth.subject_binding", "no check", "with `jwt` and `format: jwks`: `enforce` refuses a token whose subject is not the `kid` or the did:key of the key that signed it; `warn` logs it"},
+		{"LISTENER.auth.ca_file", "the system's authorities", "with `oidc` or `autoresolve`: a PEM file of the authorities that vouch for the issuer"},
 		{"LISTENER.auth.issuer_url", "required with `oidc`", "the URL of the provider"},
 		{"LISTENER.auth.audience", "required with `oidc`", "the audience that a token must name"},
 		{"LISTENER.auth.jwks_ttl", "`1h`", "with `oidc`: how long the provider's keys are used before they are fetched again"},

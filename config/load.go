@@ -95,6 +95,7 @@ func (d *decoder) parse(data []byte, sources map[string]source) (*Config, error)
 	if !(value{d, root, ""}).isNull() {
 		value{d, root, ""}.config(config)
 	}
+	d.judgeMisplaced(config)
 	if d.refused {
 		d.problems = append(d.problems, d.oldLogging...)
 	} else {

@@ -67,8 +67,11 @@ func (o object) checkRoles(l Listener) {
 	proves := l.Auth.Type != AuthNone || l.TLS.ClientCA.Type != SourceNone && !l.TLS.Insecure || l.Endpoint.Network == "unix"
 	for _, name := range slices.Sorted(maps.Keys(l.Roles)) {
 		role := l.Roles[name]
+		if len(role.Claims) > 0 && proves && (l.Auth.Type == AuthNone || l.Auth.Type == AuthSPIRE) {
+			o.keys["roles"].warn("the claims of " + name + " never match: only callers by jwt or oidc have claims")
+		}
 		if l.Auth.Type != AuthBasic {
-			break
+			continue
 		}
 		if len(role.Claims) > 0 {
 			o.failAt("roles."+name+".claims", "users have no claims: accepted: names")

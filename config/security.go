@@ -104,7 +104,21 @@ type JWT struct {
 	Subject  string
 	Duration time.Duration
 	Key      JWTKey
+	// SubjectBinding has an effect only with a key of the format jwks.
+	SubjectBinding SubjectBinding
+	CAFile         string // vouches for the issuer, with autoresolve; empty: the system's authorities do
 }
+
+// SubjectBinding says what becomes of a token whose subject is neither the id nor the did:key
+// of the key that signed it.
+type SubjectBinding string
+
+// Modes of SubjectBinding. The zero value is BindingOff.
+const (
+	BindingOff     SubjectBinding = ""        // it is accepted
+	BindingWarn    SubjectBinding = "warn"    // the log names it
+	BindingEnforce SubjectBinding = "enforce" // it is refused
+)
 
 // JWTKey verifies tokens. Type is decoding or autoresolve (the issuer's published
 // keys); the rest is unset with autoresolve.
@@ -122,6 +136,7 @@ type OIDC struct {
 	Audience      string
 	JWKSTTL       time.Duration
 	ClaimCacheTTL time.Duration // 0: no cache
+	CAFile        string        // vouches for the provider; empty: the system's authorities do
 }
 
 // Policy decides by a token's claims; at most one field is set.

@@ -6,13 +6,6 @@ import (
 	"strings"
 )
 
-// restrictions are the keys of auth without which a listener would accept callers
-// that its file means to refuse.
-var restrictions = []string{
-	"aud", "audience", "audiences", "cel", "claims", "iss", "issuer", "issuer_url", "jwt_audiences", "key", "password", "policy", "rego",
-	"rego_file", "sub", "subject", "target_spiffe_id", "trust_domains", "username", "users",
-}
-
 // essential are the keys of the top level in whose place a default would be another
 // control plane: other ports or plaintext, a state that vanishes, a replica that is
 // alone, secrets in plaintext, no topology.
@@ -24,17 +17,26 @@ var essential = []string{"cluster", "database", "encryption", "northbound", "sou
 // its operator believes, and so would a misspelled listener.
 func (v value) unknownKeyIsFatal(key string, known fields) bool {
 	parts := strings.Split(listIndex.ReplaceAllString(v.path, ""), ".")
-	switch at := slices.Index(parts, "auth"); {
-	case v.path == "":
+	if v.path == "" {
 		return slices.Contains(essential, similar(key, known))
-	case parts[0] == "topology" || slices.Contains(parts, "tls"):
-		return true
-	case at < 0:
-		return false
-	case slices.Contains(parts[at:], "claims") || slices.Contains(parts[at:], "policy"):
-		return true
+	}
+	return parts[0] == "topology" || slices.Contains(parts, "tls") || slices.Contains(parts, "auth")
+}
+
+// reportUnknown says what there is to say about a key that this map does not have.
+func (v value) reportUnknown(key string, child value, known fields, strict bool) {
+	hint := didYouMean(key, known)
+	p, protects := v.protectionIn(key, child.node)
+	switch {
+	case strict || v.unknownKeyIsFatal(key, known):
+		if protects && hint == "" {
+			hint = p.hint(child.path)
+		}
+		child.fail("unknown key: accepted: " + strings.Join(slices.Sorted(maps.Keys(known)), ", ") + hint)
+	case protects:
+		v.misplaced = append(v.misplaced, misplaced{child, p})
 	default:
-		return slices.Contains(restrictions, key) || slices.Contains(restrictions, similar(key, known))
+		child.warn("unknown key, ignored" + hint)
 	}
 }
 
@@ -50,9 +52,6 @@ func didYouMean(key string, known fields) string {
 // if none is close.
 func similar(key string, known fields) string {
 	const longest = 64 // no known key comes near it
-	plain := func(key string) string {
-		return strings.ToLower(strings.NewReplacer("_", "", "-", "").Replace(key))
-	}
 	best, least := "", 3
 	for _, candidate := range slices.Sorted(maps.Keys(known)) {
 		if len(key) > longest {
@@ -62,11 +61,16 @@ func similar(key string, known fields) string {
 		if len(candidate) <= 5 {
 			limit = 1
 		}
-		if distance := editDistance(plain(key), plain(candidate)); distance <= limit && distance < least {
+		if distance := editDistance(plainKey(key), plainKey(candidate)); distance <= limit && distance < least {
 			best, least = candidate, distance
 		}
 	}
 	return best
+}
+
+// plainKey returns what all spellings of a key share.
+func plainKey(key string) string {
+	return strings.ToLower(strings.ReplaceAll(strings.ReplaceAll(key, "_", ""), "-", ""))
 }
 
 // editDistance counts the characters to insert, delete, replace or swap with their

@@ -49,3 +49,40 @@ func TestMisspelledSectionsAreErrors(t *testing.T) {
 		}
 	}
 }
+
+func TestMisplacedProtections(t *testing.T) {
+	const (
+		basic = "{type: basic, username: a, password: b}"
+		north = `northbound: {endpoint: "127.0.0.1:1", tls: {insecure: true}, `
+		south = `southbound: {endpoint: "127.0.0.1:2", tls: {insecure: true}, `
+		both  = "northbound.auth or southbound.auth"
+	)
+	for file, place := range map[string]string{ // An empty place means that the file is accepted.
+		north + "Auth: " + basic + "}":                        "northbound.auth",
+		south + "authentication: {type: spire}}":              "southbound.auth",
+		north + "login: " + basic + "}":                       "northbound.auth",
+		north + "username: a, password: b}":                   "northbound.auth",
+		north + "keepalive: {auth: " + basic + "}}":           "northbound.auth",
+		north + "auth: " + basic + ", role: {admin: {a: b}}}": "northbound.roles",
+		north + "auth: {type: none, roles: {admin: {a: b}}}}": "northbound.roles",
+		north + "client_ca: {type: file, path: a}}":           "northbound.tls.client_ca",
+		south + "registration_auth: {type: spire}}":           "topology.registration_auth",
+		"auth: " + basic:                                        both,
+		"northbound.auth: " + basic:                             "northbound.auth",
+		"security: {listeners: [{auth: " + basic + "}]}":        both,
+		"topology: {auth: {type: spire}}":                       both,
+		"registrationAuth: {type: shared_secret}":               "topology.registration_auth",
+		"tls: {source: {type: file, cert: a, key: b}}":          "northbound.tls or southbound.tls",
+		"labels: {role: cp, auth: later}":                       "",
+		north + "auht: {type: spire}}":                          "northbound.auth",
+		"auth: {type: none}":                                    "",
+		"services: {slim/0: {auth: {type: shared_secret}}}":     "",
+		"users: &a " + basic + "\n" + north + "auth: *a}":       "",
+		north + "auth: " + basic + ", old_auth: " + basic + "}": "",
+	} {
+		_, err := config.Parse("x.yaml", []byte(file))
+		if (err == nil) != (place == "") || err != nil && !strings.HasSuffix(err.Error(), "it belongs at "+place) {
+			t.Errorf("%s: %v, want %q", file, err, place)
+		}
+	}
+}

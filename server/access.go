@@ -25,8 +25,12 @@ func access(settings config.Listener, users *login.Login) northbound.Access {
 		}
 	}
 	if users != nil {
+		identify := users.Anybody
+		if slices.ContainsFunc(a.Grants, givesByName) {
+			identify = users.Caller
+		}
 		a.Login = func(ctx context.Context) (caller.Caller, error) {
-			c, err := users.Caller(ctx)
+			c, err := identify(ctx)
 			if err != nil {
 				return c, login.Status(err)
 			}
@@ -34,6 +38,10 @@ func access(settings config.Listener, users *login.Login) northbound.Access {
 		}
 	}
 	return a
+}
+
+func givesByName(grant caller.Grant) bool {
+	return slices.ContainsFunc(grant.Names, func(name string) bool { return name != caller.Everybody })
 }
 
 // onlyLocal reports whether all callers of a listener are on this host. Those of a proxy are not.
@@ -78,9 +86,12 @@ func nodesLogin(users *login.Login) southbound.Login {
 		return nil
 	}
 	return func(ctx context.Context) error {
-		_, err := users.Caller(ctx)
-		if errors.Is(err, login.ErrLater) {
+		_, err := users.Anybody(ctx)
+		switch {
+		case errors.Is(err, login.ErrLater), errors.Is(err, login.ErrHeldBack):
 			return fmt.Errorf("%w: %w", southbound.ErrAuthUnavailable, err)
+		case errors.Is(err, login.ErrExpired):
+			return fmt.Errorf("%w: %w", southbound.ErrLoginExpired, err)
 		}
 		return err
 	}

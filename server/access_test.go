@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/go-jose/go-jose/v4"
+	"github.com/go-jose/go-jose/v4/jwt"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials/insecure"
@@ -163,5 +165,65 @@ func TestNodesThatWaitForTheirLoginAreNotLost(t *testing.T) {
 	}
 	if err := <-stopped; err != nil {
 		t.Error(err)
+	}
+}
+
+// A node is refused only for what 0.1.0 refused too. One that is held back comes again when its
+// token has expired.
+func TestTokensOfNodes(t *testing.T) {
+	const secret = "0123456789abcdef0123456789abcdef"
+	socket := filepath.Join(t.TempDir(), "s")
+	s := New(lone(t, fmt.Sprintf(`southbound: {endpoint: "unix://%s", tls: {insecure: true},
+  auth: {type: jwt, key: {type: decoding, algorithm: HS256, key: {data: %s}}}}`, socket, secret)))
+	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+	defer cancel()
+	if err := s.Start(ctx); err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = s.Stop(ctx) }()
+	conn, err := grpc.NewClient("unix://"+socket, grpc.WithTransportCredentials(insecure.NewCredentials()))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = conn.Close() }()
+	signer, err := jose.NewSigner(jose.SigningKey{Algorithm: jose.HS256, Key: []byte(secret + "\n")}, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	// register returns the answer to a registration. The left time of a token includes the leeway.
+	register := func(node string, left time.Duration, audience ...string) (controllerpb.ControllerService_OpenControlChannelClient, error) {
+		token, err := jwt.Signed(signer).Claims(jwt.Claims{Audience: audience, Expiry: jwt.NewNumericDate(time.Now().Add(left - time.Minute))}).Serialize()
+		if err != nil {
+			t.Fatal(err)
+		}
+		stream, err := controllerpb.NewControllerServiceClient(conn).OpenControlChannel(
+			metadata.AppendToOutgoingContext(ctx, "authorization", "Bearer "+token), grpc.WaitForReady(true))
+		if err != nil {
+			t.Fatal(err)
+		}
+		_ = stream.Send(&controllerpb.ControlMessage{MessageId: "1", Payload: &controllerpb.ControlMessage_RegisterNodeRequest{
+			RegisterNodeRequest: &controllerpb.RegisterNodeRequest{NodeId: node},
+		}}) // Recv has the reason of a failure.
+		for {
+			if answer, err := stream.Recv(); err != nil || answer.GetRegisterNodeResponse().GetSuccess() {
+				return stream, err
+			}
+		}
+	}
+	if _, err := register("nameless", time.Hour); err != nil {
+		t.Errorf("without a subject: %v", err)
+	}
+	stream, err := register("foreign", 3*time.Second, "wiki")
+	if err != nil {
+		t.Fatalf("with an audience: %v", err)
+	}
+	if _, err := stream.Recv(); status.Code(err) != codes.Unavailable || s.nodes.Stats().Refusals != 0 {
+		t.Errorf("after its token has expired: %v", err)
+	}
+	if _, known := s.store.View().Node("foreign"); known {
+		t.Error("a node with the token of another application is registered")
+	}
+	if _, err := register("late", -time.Hour); status.Code(err) != codes.Unauthenticated {
+		t.Errorf("with a token that had expired before: %v", err)
 	}
 }

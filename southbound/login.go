@@ -16,6 +16,9 @@ import (
 // waits: it would not come back after a refusal.
 var ErrAuthUnavailable = errors.New("credentials cannot be judged yet")
 
+// ErrLoginExpired is wrapped by errors of a Login about a token whose time is over.
+var ErrLoginExpired = errors.New("the login has expired")
+
 // Login judges the headers of a stream, before the node gets any. It may block for some
 // seconds. An error that wraps ErrAuthUnavailable is no refusal: the login is asked again. An error
 // due to the end of the context has to wrap it, too.
@@ -50,19 +53,22 @@ func (st *stream) host() string {
 	return st.peer.String()
 }
 
-// awaitLogin returns nil when the login accepts the node. A replica that drains lets a node
-// through that was not judged: judged is false then, and the node must be answered before
-// the replica goes.
+// awaitLogin returns nil when the login accepts the node. It lets a node through that was not
+// judged if the replica drains, or if the token expired while the node waited. Judged is false
+// then: the node must be answered before its stream ends, so that it comes back.
 func (st *stream) awaitLogin(login Login) (judged bool, err error) {
 	if login == nil {
 		return true, nil
 	}
 	ctx, cancel := st.untilDrain()
 	defer cancel()
-	for {
+	for waited := false; ; waited = true {
 		err := login(ctx)
 		if err == nil {
 			return true, nil
+		}
+		if waited && errors.Is(err, ErrLoginExpired) {
+			return false, nil
 		}
 		if !errors.Is(err, ErrAuthUnavailable) {
 			if st.ctx.Err() != nil {
@@ -73,6 +79,9 @@ func (st *stream) awaitLogin(login Login) (judged bool, err error) {
 			st.log.Warn("node refused: it does not come back before it is restarted", "address", st.host(), "reason", err)
 			st.service.stats.countRefusal(err)
 			return false, err
+		}
+		if !waited && ctx.Err() == nil {
+			st.log.Warn("node held back: it waits until its login is accepted", "address", st.host(), "reason", err)
 		}
 		select {
 		case <-time.After(loginPause):

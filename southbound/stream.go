@@ -219,6 +219,10 @@ func (st *stream) serve(login Login) error {
 	}
 	if !judged {
 		defer st.enterQuarantine(ErrAuthUnavailable)()
+		if !st.service.isDraining() {
+			st.flush()
+			return errUndecided
+		}
 		return st.drain()
 	}
 	if full {

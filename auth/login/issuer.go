@@ -1,13 +1,17 @@
 package login
 
 import (
+	"cmp"
 	"context"
+	"crypto/tls"
+	"crypto/x509"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"net/http"
 	"net/url"
+	"os"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -26,6 +30,9 @@ const (
 	fetchPause = 5 * time.Second
 	// fetchTimeout bounds one request.
 	fetchTimeout = 5 * time.Second
+	// failingPatience is how long a call with an old key waits for an issuer that failed last
+	// time. It is also the least age at which keys are old.
+	failingPatience = time.Second
 	// maxAnswerBytes bounds the answer.
 	maxAnswerBytes = 1 << 20
 )
@@ -38,43 +45,58 @@ type issuer struct {
 	url    string
 	maxAge time.Duration
 	logger hclog.Logger
-	client *http.Client
+	caFile string // vouches for the issuer; "": the system's authorities do
 	pause  time.Duration
 
 	current atomic.Pointer[published]
-	// turn holds the one who fetches. Attempted and problem are his.
-	turn      chan struct{}
-	attempted time.Time
-	problem   error
+	// failed is when the issuer last failed to answer in time, nil if it has answered since.
+	failed atomic.Pointer[time.Time]
+	// turn holds the one who fetches, who owns the fields below it.
+	turn       chan struct{}
+	attempted  time.Time
+	problem    error
+	discovered bool // the issuer has had a discovery document
 }
 
 // published are the keys of an issuer at a time.
 type published struct {
-	keys    []jose.JSONWebKey
+	keySet
 	fetched time.Time
 }
 
 func newIssuer(key, address string, maxAge time.Duration, logger hclog.Logger) *issuer {
 	return &issuer{
 		url: address, maxAge: maxAge, logger: logger.With("listener", key, "issuer", address), pause: fetchPause, turn: make(chan struct{}, 1),
-		client: &http.Client{Timeout: fetchTimeout, CheckRedirect: func(to *http.Request, via []*http.Request) error {
-			if !config.SafeForKeys(to.URL) || len(via) > 3 {
-				return fmt.Errorf("%w: it redirects to %s", errIssuer, to.URL.Redacted())
-			}
-			return nil
-		}},
 	}
+}
+
+// transportFor returns a transport that trusts the authorities in a file, or those of the
+// system if none is named.
+func transportFor(caFile string) (*http.Transport, error) {
+	transport := &http.Transport{Proxy: http.ProxyFromEnvironment, ForceAttemptHTTP2: true, DisableKeepAlives: true}
+	if caFile == "" {
+		return transport, nil
+	}
+	content, err := os.ReadFile(caFile) //nolint:gosec // the configuration names it
+	if err != nil {
+		return nil, fmt.Errorf("ca_file: %w", err)
+	}
+	transport.TLSClientConfig = &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: x509.NewCertPool()}
+	if !transport.TLSClientConfig.RootCAs.AppendCertsFromPEM(content) {
+		return nil, fmt.Errorf("ca_file: %s: no PEM certificate in it", caFile)
+	}
+	return transport, nil
 }
 
 // find implements keys. A key that is not known may be newer than the last answer: before
 // a token is refused for it the issuer is asked once more.
 func (i *issuer) find(ctx context.Context, id string) ([]jose.JSONWebKey, error) {
 	if now := i.current.Load(); now != nil {
-		if found, err := withID(now.keys, id); err == nil {
-			if time.Since(now.fetched) > i.maxAge {
-				i.refreshAside()
+		if _, err := withID(now.keys, id); err == nil {
+			if err := i.renew(ctx); err != nil {
+				return nil, i.later(err)
 			}
-			return found, nil
+			return withID(i.current.Load().keys, id)
 		}
 	}
 	return i.newest(ctx, id)
@@ -116,19 +138,43 @@ func wait(ctx context.Context, pause time.Duration) error {
 	}
 }
 
-// refreshAside fetches keys that have become old, and nobody waits for it.
-func (i *issuer) refreshAside() {
-	select {
-	case i.turn <- struct{}{}:
-	default:
-		return // somebody does
+// due reports whether the keys are old and the issuer has not just failed.
+func (i *issuer) due() bool {
+	failed := i.failed.Load()
+	return time.Since(i.current.Load().fetched) > max(i.maxAge, min(i.pause, failingPatience)) &&
+		(failed == nil || time.Since(*failed) > i.pause)
+}
+
+// renew fetches keys that have become old, and waits for that: one of them may have been
+// withdrawn. The error is that of the context.
+func (i *issuer) renew(ctx context.Context) error {
+	if !i.due() {
+		return nil
 	}
-	go func() {
-		defer func() { <-i.turn }()
-		if time.Since(i.attempted) > i.pause {
-			i.fetch(context.Background())
+	var impatient <-chan time.Time
+	if i.failed.Load() != nil {
+		impatient = time.After(failingPatience)
+	}
+	turn, fetched := i.turn, make(chan struct{})
+	for {
+		select {
+		case turn <- struct{}{}:
+			turn = nil
+			go func() {
+				defer func() { <-i.turn; close(fetched) }()
+				if i.due() {
+					i.fetch(ctx)
+				}
+			}()
+		case <-fetched:
+			return nil
+		case <-impatient:
+			i.failed.Store(new(time.Now()))
+			return nil
+		case <-ctx.Done():
+			return ctx.Err()
 		}
-	}()
+	}
 }
 
 // fetch asks the issuer. The caller has the turn.
@@ -139,41 +185,60 @@ func (i *issuer) fetch(ctx context.Context) {
 	found, err := i.ask(ctx)
 	before := i.problem
 	i.problem = err
-	switch {
-	case err != nil && before == nil:
-		i.logger.Warn("cannot fetch the keys of an issuer: callers with new tokens have to wait", "error", err)
-	case err == nil:
-		i.current.Store(&published{found, i.attempted})
-		if before != nil {
-			i.logger.Info("issuer answers again")
+	if err != nil {
+		i.failed.Store(new(time.Now()))
+		if before == nil {
+			i.logger.Warn("cannot fetch the keys of an issuer: callers with new tokens have to wait", "error", err)
 		}
+		return
+	}
+	logSkipped(i.logger, cmp.Or(i.current.Swap(&published{found, time.Now()}), &published{}).keySet, found)
+	i.failed.Store(nil)
+	if before != nil {
+		i.logger.Info("issuer answers again")
 	}
 }
 
-func (i *issuer) ask(ctx context.Context) ([]jose.JSONWebKey, error) {
-	content, err := i.get(ctx, strings.TrimSuffix(i.url, "/")+"/.well-known/openid-configuration")
+func (i *issuer) ask(ctx context.Context) (keySet, error) {
+	address, undiscovered, err := i.discover(ctx)
 	if err != nil {
-		return nil, err
+		return keySet{}, err
 	}
+	content, err := i.get(ctx, address)
+	if err != nil {
+		return keySet{}, errors.Join(undiscovered, err)
+	}
+	found, err := parseSet(content)
+	if err != nil {
+		return keySet{}, errors.Join(undiscovered, fmt.Errorf("%w: %s: %w", errIssuer, address, err))
+	}
+	return found, nil
+}
+
+// discover returns where the keys are. An issuer that has never had a discovery document has
+// them at a known path, and undiscovered says what it answered instead.
+func (i *issuer) discover(ctx context.Context) (keys string, undiscovered, err error) {
+	wellKnown := strings.TrimSuffix(i.url, "/") + "/.well-known/"
 	var discovery struct {
 		Issuer string `json:"issuer"`
 		Keys   string `json:"jwks_uri"`
 	}
-	if err := json.Unmarshal(content, &discovery); err != nil {
-		return nil, fmt.Errorf("%w: %w", errIssuer, err)
+	content, err := i.get(ctx, wellKnown+"openid-configuration")
+	if err == nil && (json.Unmarshal(content, &discovery) != nil || discovery.Keys == "") {
+		err = fmt.Errorf("%w: its discovery document has no jwks_uri", errIssuer)
+	}
+	if errors.Is(err, errIssuer) && !i.discovered {
+		return wellKnown + "jwks.json", err, nil
+	}
+	if err != nil {
+		return "", nil, err
 	}
 	address, err := url.Parse(discovery.Keys)
-	if discovery.Issuer != i.url || err != nil || !config.SafeForKeys(address) {
-		return nil, fmt.Errorf("%w: it calls itself %.200q, with keys at %.200q", errIssuer, discovery.Issuer, discovery.Keys)
+	if cmp.Or(discovery.Issuer, i.url) != i.url || err != nil || !config.SafeForKeys(address) {
+		return "", nil, fmt.Errorf("%w: it calls itself %.200q, with keys at %.200q", errIssuer, discovery.Issuer, discovery.Keys)
 	}
-	if content, err = i.get(ctx, discovery.Keys); err != nil {
-		return nil, err
-	}
-	found, err := parseSet(content)
-	if err != nil {
-		return nil, fmt.Errorf("%w: %w", errIssuer, err)
-	}
-	return found, nil
+	i.discovered = true
+	return discovery.Keys, nil, nil
 }
 
 func (i *issuer) get(ctx context.Context, address string) ([]byte, error) {
@@ -181,7 +246,17 @@ func (i *issuer) get(ctx context.Context, address string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	response, err := i.client.Do(request)
+	transport, err := transportFor(i.caFile) // The file may have been renewed.
+	if err != nil {
+		return nil, err
+	}
+	client := http.Client{Transport: transport, CheckRedirect: func(to *http.Request, via []*http.Request) error {
+		if !config.SafeForKeys(to.URL) || len(via) > 3 {
+			return fmt.Errorf("%w: it redirects to %s", errIssuer, to.URL.Redacted())
+		}
+		return nil
+	}}
+	response, err := client.Do(request)
 	if err != nil {
 		return nil, err
 	}

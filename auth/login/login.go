@@ -1,6 +1,7 @@
 package login
 
 import (
+	"cmp"
 	"context"
 	"encoding/base64"
 	"errors"
@@ -22,7 +23,20 @@ var (
 	ErrRefused = errors.New("login refused")
 	// ErrLater is wrapped by errors about credentials that cannot be judged now.
 	ErrLater = errors.New("login is not possible now")
+	// ErrHeldBack is wrapped beside ErrRefused if a node should wait instead of being lost:
+	// an earlier version accepted its token, or time will make the token valid.
+	ErrHeldBack = errors.New("held back")
+	// ErrExpired is wrapped beside ErrRefused if the time of a token is over.
+	ErrExpired = errors.New("the token expired")
 )
+
+// heldBack returns a refusal that wraps ErrHeldBack without saying so.
+func heldBack(format string, args ...any) error {
+	return fmt.Errorf("%w: %s%.0w", ErrRefused, fmt.Sprintf(format, args...), ErrHeldBack)
+}
+
+// noName stands for the name of a caller whose token has no subject.
+const noName = "(no subject)"
 
 // Login checks the callers of one listener. Any number of goroutines may use it.
 type Login struct {
@@ -33,6 +47,9 @@ type Login struct {
 // New returns the login of a listener, nil if its callers need none. The error is about
 // a key that cannot be read.
 func New(key string, settings config.Auth, agents *spire.Agents, logger hclog.Logger) (*Login, error) {
+	if _, err := transportFor(cmp.Or(settings.JWT.CAFile, settings.OIDC.CAFile)); err != nil {
+		return nil, fmt.Errorf("%s.%w", key, err)
+	}
 	switch settings.Type {
 	case config.AuthBasic:
 		users := newUsers(settings.Users)
@@ -56,6 +73,15 @@ var wanted = map[string]string{"Basic": "a user name and a password", "Bearer": 
 // Caller returns who proves a name by the authorization header of a call: the name, all
 // names, the proof and the claims. It blocks while keys are fetched, some seconds at most.
 func (l *Login) Caller(ctx context.Context) (caller.Caller, error) {
+	c, err := l.Anybody(ctx)
+	if err == nil && len(c.Names) == 0 {
+		return caller.Caller{}, fmt.Errorf("%w: this listener needs a name: the token must have a subject of 1 to %d bytes", ErrRefused, caller.MaxNameBytes)
+	}
+	return c, err
+}
+
+// Anybody is Caller where no name is needed: it also accepts a token without a subject.
+func (l *Login) Anybody(ctx context.Context) (caller.Caller, error) {
 	headers := metadata.ValueFromIncomingContext(ctx, "authorization")
 	if len(headers) != 1 {
 		return caller.Caller{}, fmt.Errorf("%w: this listener requires %s", ErrRefused, wanted[l.scheme])
@@ -64,7 +90,11 @@ func (l *Login) Caller(ctx context.Context) (caller.Caller, error) {
 	if !strings.EqualFold(scheme, l.scheme) {
 		return caller.Caller{}, fmt.Errorf("%w: this listener requires %s", ErrRefused, wanted[l.scheme])
 	}
-	return l.verify(ctx, strings.TrimSpace(credentials))
+	c, err := l.verify(ctx, strings.TrimSpace(credentials))
+	if err == nil {
+		c.Name = cmp.Or(c.Name, noName)
+	}
+	return c, err
 }
 
 // IsPassing reports whether the same credentials may be accepted later.

@@ -84,6 +84,9 @@ func TestUsers(t *testing.T) {
 		{[]string{basic("alice", "old:er")}, "alice"},
 		{[]string{basic("alice", "newer")}, "alice"},
 		{[]string{"bAsIc  " + strings.TrimPrefix(basic("bob", "b"), "Basic ")}, "bob"},
+		{[]string{basic("alice", "newer\n")}, "alice"},
+		{[]string{basic("bob", "b\r\n")}, "bob"},
+		{[]string{basic("bob", "\n")}, ""},
 		{[]string{basic("alice", "b")}, ""},
 		{[]string{basic("alice", "")}, ""},
 		{[]string{basic("", "")}, ""},
@@ -284,7 +287,7 @@ func TestKeysOfTokens(t *testing.T) {
 		{config.JWTKey{Algorithm: "ES256", Format: "jwks", Data: config.Secret(set)}, token(t, key, jose.ES256, "k", nil)},
 		{config.JWTKey{Algorithm: "ES256", Format: "jwks", Data: config.Secret(set)}, token(t, key, jose.ES256, "", nil)},
 	} {
-		l := newLogin(t, config.Auth{Type: config.AuthJWT, JWT: config.JWT{Key: c.settings}})
+		l := newLogin(t, config.Auth{Type: config.AuthJWT, JWT: config.JWT{Key: c.settings, Audience: []string{"slim-cp"}}})
 		if _, err := l.Caller(with(t.Context(), "192.0.2.1", c.header)); err != nil {
 			t.Errorf("%s %s: %v", c.settings.Algorithm, c.settings.Format, err)
 		}
@@ -402,7 +405,7 @@ func TestNewKeysWithoutAnID(t *testing.T) {
 		}
 	}
 	write(key)
-	ofFile := newLogin(t, config.Auth{Type: config.AuthJWT, JWT: config.JWT{Key: fixed}})
+	ofFile := newLogin(t, config.Auth{Type: config.AuthJWT, JWT: config.JWT{Key: fixed, Audience: []string{"slim-cp"}}})
 	for _, signer := range []*ecdsa.PrivateKey{key, newer} {
 		write(signer)
 		header := token(t, signer, jose.ES256, "", map[string]any{"iss": p.URL})

@@ -26,6 +26,8 @@ func (s svids) verify(_ context.Context, token string) (caller.Caller, error) {
 	switch {
 	case errors.Is(err, spire.ErrUnavailable):
 		return caller.Caller{}, fmt.Errorf("%w: %w", ErrLater, err)
+	case errors.Is(err, spire.ErrExpired):
+		return caller.Caller{}, fmt.Errorf("%w: %w", ErrRefused, ErrExpired)
 	case err != nil:
 		return caller.Caller{}, fmt.Errorf("%w: %w", ErrRefused, err)
 	}

@@ -2,7 +2,7 @@ package login
 
 import (
 	"context"
-	"encoding/json"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -14,6 +14,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/caller"
 	"github.com/slim-cp/slim-cp/config"
+	"github.com/slim-cp/slim-cp/logging"
 )
 
 const (
@@ -21,6 +22,8 @@ const (
 	maxTokenBytes = 16 << 10
 	// leeway is how far the clocks of issuers may be off.
 	leeway = time.Minute
+	// maxTriedKeys bounds the signatures that one token has verified.
+	maxTriedKeys = 64
 )
 
 // asymmetric are the algorithms whose keys an issuer publishes. Those that use a secret
@@ -44,32 +47,40 @@ type tokens struct {
 	algorithms []jose.SignatureAlgorithm
 	keys       keys
 	expected   jwt.Expected
+	binding    config.SubjectBinding
 	proof      caller.Proof
+	logger     hclog.Logger // for lines that callers cause
 }
 
 func newJWT(key string, settings config.JWT, logger hclog.Logger) (*tokens, error) {
 	t := &tokens{
-		algorithms: asymmetric, proof: caller.JWT,
+		algorithms: asymmetric, proof: caller.JWT, logger: logging.Limit(logger, hclog.Warn).With("listener", key),
 		expected: jwt.Expected{Issuer: settings.Issuer, Subject: settings.Subject, AnyAudience: settings.Audience},
 	}
 	if settings.Key.Algorithm == "" {
-		t.keys = newIssuer(key, settings.Issuer, defaultKeyAge, logger)
+		issuer := newIssuer(key, settings.Issuer, defaultKeyAge, logger)
+		t.keys, issuer.caFile = issuer, settings.CAFile
 		return t, nil
 	}
+	if settings.Key.Format == "jwks" { // Any other key signs for many subjects.
+		t.binding = settings.SubjectBinding
+	}
 	t.algorithms = []jose.SignatureAlgorithm{jose.SignatureAlgorithm(settings.Key.Algorithm)}
-	fixed, err := newFixedKeys(key+".key", settings.Key)
+	fixed, err := newFixedKeys(key+".key", settings.Key, logger.With("listener", key))
 	t.keys = fixed
 	return t, err
 }
 
 func newOIDC(key string, settings config.OIDC, logger hclog.Logger) *tokens {
+	issuer := newIssuer(key, settings.IssuerURL, settings.JWKSTTL, logger)
+	issuer.caFile = settings.CAFile
 	return &tokens{
-		algorithms: asymmetric, proof: caller.OIDC,
+		algorithms: asymmetric, proof: caller.OIDC, keys: issuer,
 		expected: jwt.Expected{Issuer: settings.IssuerURL, AnyAudience: jwt.Audience{settings.Audience}},
-		keys:     newIssuer(key, settings.IssuerURL, settings.JWKSTTL, logger),
 	}
 }
 
+// verify returns a caller without a name for a token without a subject that can be one.
 func (t *tokens) verify(ctx context.Context, text string) (caller.Caller, error) {
 	if len(text) > maxTokenBytes {
 		return caller.Caller{}, fmt.Errorf("%w: the token has %d bytes, at most %d are accepted", ErrRefused, len(text), maxTokenBytes)
@@ -78,59 +89,87 @@ func (t *tokens) verify(ctx context.Context, text string) (caller.Caller, error)
 	if err != nil || len(token.Headers) != 1 {
 		return caller.Caller{}, fmt.Errorf("%w: no JWT, or one with another algorithm than %v", ErrRefused, t.algorithms)
 	}
-	id := token.Headers[0].KeyID
-	found, err := t.keys.find(ctx, id)
+	signers, err := t.signersOf(ctx, token)
 	if err != nil {
 		return caller.Caller{}, err
 	}
-	claims, all, signed := claimsOf(token, found)
-	if !signed && !allHave(found, id) { // a new key may have signed it
-		if found, err = t.keys.newest(ctx, id); err != nil {
-			return caller.Caller{}, err
-		}
-		claims, all, signed = claimsOf(token, found)
+	var claims jwt.Claims
+	var all map[string]any
+	if err := token.UnsafeClaimsWithoutVerification(&claims, &all); err != nil { // The signers have verified them.
+		return caller.Caller{}, fmt.Errorf("%w: the claims of the token cannot be read: %.200s", ErrRefused, err.Error())
 	}
-	if !signed {
-		return caller.Caller{}, fmt.Errorf("%w: the signature of the token is wrong", ErrRefused)
+	if err := t.checkClaims(claims); err != nil {
+		return caller.Caller{}, err
 	}
-	if claims.Expiry == nil {
-		return caller.Caller{}, fmt.Errorf("%w: the token never expires", ErrRefused)
+	if err := t.checkSigners(signers, claims.Subject); err != nil {
+		return caller.Caller{}, err
 	}
-	if err := claims.ValidateWithLeeway(t.expected.WithTime(time.Now()), leeway); err != nil {
-		return caller.Caller{}, fmt.Errorf("%w: the token has an %s", ErrRefused, strings.TrimPrefix(err.Error(), "go-jose/go-jose/jwt: validation failed, "))
+	c := caller.Caller{Proof: t.proof, Claims: texts(all)}
+	if claims.Subject != "" && len(claims.Subject) <= caller.MaxNameBytes {
+		c.Name, c.Names = claims.Subject, []string{claims.Subject}
 	}
-	if claims.Subject == "" || len(claims.Subject) > caller.MaxNameBytes {
-		return caller.Caller{}, fmt.Errorf("%w: the subject of the token has %d bytes: accepted are 1 to %d", ErrRefused, len(claims.Subject), caller.MaxNameBytes)
-	}
-	return caller.Caller{Name: claims.Subject, Names: []string{claims.Subject}, Proof: t.proof, Claims: texts(all)}, nil
+	return c, nil
 }
 
-// claimsOf returns what a token says, false if none of the keys has signed it.
-func claimsOf(token *jwt.JSONWebToken, by []jose.JSONWebKey) (claims jwt.Claims, all map[string]json.RawMessage, signed bool) {
-	for _, key := range by {
-		if err := token.Claims(key, &claims, &all); err == nil {
-			return claims, all, true
-		}
+// signersOf returns the keys that verify a token. A set may have one key under several ids.
+func (t *tokens) signersOf(ctx context.Context, token *jwt.JSONWebToken) ([]jose.JSONWebKey, error) {
+	id := token.Headers[0].KeyID
+	verifying := func(keys []jose.JSONWebKey) []jose.JSONWebKey {
+		return slices.DeleteFunc(slices.Clone(keys[:min(len(keys), maxTriedKeys)]), func(key jose.JSONWebKey) bool { return token.Claims(key.Key) != nil })
 	}
-	return claims, nil, false
+	found, err := t.keys.find(ctx, id)
+	if err != nil {
+		return nil, err
+	}
+	signers := verifying(found)
+	if len(signers) == 0 && !allHave(found, id) { // a new key may have signed it
+		if found, err = t.keys.newest(ctx, id); err != nil {
+			return nil, err
+		}
+		signers = verifying(found)
+	}
+	switch {
+	case len(signers) > 0:
+		return signers, nil
+	case len(found) > maxTriedKeys:
+		return nil, heldBack("the token does not name its key by kid, and only %d of %d keys are tried", maxTriedKeys, len(found))
+	}
+	return nil, fmt.Errorf("%w: the signature of the token is wrong", ErrRefused)
+}
+
+func (t *tokens) checkClaims(claims jwt.Claims) error {
+	if claims.Expiry == nil {
+		return fmt.Errorf("%w: the token never expires", ErrRefused)
+	}
+	switch err := claims.ValidateWithLeeway(t.expected.WithTime(time.Now()), leeway); {
+	case errors.Is(err, jwt.ErrExpired):
+		return fmt.Errorf("%w: %w at %s", ErrRefused, ErrExpired, claims.Expiry.Time().UTC().Format(time.RFC3339))
+	case errors.Is(err, jwt.ErrNotValidYet), errors.Is(err, jwt.ErrIssuedInTheFuture):
+		return heldBack("the token of %.100q is not valid yet: check the clocks", claims.Subject)
+	case err != nil:
+		return fmt.Errorf("%w: the token has an %s", ErrRefused, strings.TrimPrefix(err.Error(), "go-jose/go-jose/jwt: validation failed, "))
+	case len(t.expected.AnyAudience) == 0 && len(claims.Audience) > 0: // RFC 7519, section 4.1.3
+		return heldBack("the token of %.100q is for the audience %.100q, and auth.claims.audience names none", claims.Subject, strings.Join(claims.Audience, ", "))
+	}
+	return nil
+}
+
+// checkSigners returns nil if one of the keys may sign for a subject.
+func (t *tokens) checkSigners(signers []jose.JSONWebKey, subject string) error {
+	signers = slices.DeleteFunc(signers, func(key jose.JSONWebKey) bool { return key.Use == forEncryption })
+	switch {
+	case len(signers) == 0:
+		return heldBack("the token of %.100q is signed by a key for encryption", subject)
+	case t.binding == config.BindingOff || slices.ContainsFunc(signers, func(key jose.JSONWebKey) bool { return owns(key, subject) }):
+		return nil
+	case t.binding == config.BindingEnforce:
+		return heldBack("the subject %.100q does not own the key %.100q that signed the token (auth.subject_binding)", subject, signers[0].KeyID)
+	}
+	t.logger.Warn("the subject of a token does not own the key that signed it", "subject", fmt.Sprintf("%.100s", subject), "kid", signers[0].KeyID)
+	return nil
 }
 
 // allHave reports whether the keys are those that an id names.
 func allHave(keys []jose.JSONWebKey, id string) bool {
 	return id != "" && !slices.ContainsFunc(keys, func(key jose.JSONWebKey) bool { return key.KeyID != id })
-}
-
-// texts returns the claims that are texts or lists of texts.
-func texts(all map[string]json.RawMessage) map[string][]string {
-	found := make(map[string][]string, len(all))
-	for name, value := range all {
-		var one string
-		var several []string
-		if json.Unmarshal(value, &one) == nil {
-			found[name] = []string{one}
-		} else if json.Unmarshal(value, &several) == nil {
-			found[name] = several
-		}
-	}
-	return found
 }

@@ -1,12 +1,14 @@
 package login
 
 import (
+	"cmp"
 	"context"
 	"crypto/hmac"
 	"crypto/rand"
 	"crypto/sha256"
 	"fmt"
 	"net/netip"
+	"strings"
 	"sync"
 	"time"
 
@@ -114,18 +116,24 @@ func (u *users) isRight(known [sha256.Size]byte, user, password string) bool {
 	if u.wasVerified(known) { // for another host, while this one waited
 		return true
 	}
+	// A node sends a password from a file with the end of its line.
+	bare := func(text string) string { return cmp.Or(strings.TrimRight(text, "\r\n"), text) }
+	hashes := func(hash []byte) bool {
+		return bcrypt.CompareHashAndPassword(hash, []byte(password)) == nil ||
+			bare(password) != password && bcrypt.CompareHashAndPassword(hash, []byte(bare(password))) == nil
+	}
 	right, hashed := false, false
 	for _, accepted := range u.byName[user] {
 		if accepted.IsHash() {
 			hashed = true
-			right = bcrypt.CompareHashAndPassword([]byte(accepted.Reveal()), []byte(password)) == nil || right
+			right = hashes([]byte(accepted.Reveal())) || right
 			continue
 		}
-		own, given := u.sum(accepted.Reveal()), u.sum(password)
+		own, given := u.sum(bare(accepted.Reveal())), u.sum(bare(password))
 		right = hmac.Equal(own[:], given[:]) || right
 	}
 	if !hashed && u.unknown != nil {
-		_ = bcrypt.CompareHashAndPassword(u.unknown, []byte(password))
+		hashes(u.unknown)
 	}
 	if right {
 		u.remember(known)

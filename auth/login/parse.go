@@ -1,0 +1,160 @@
+package login
+
+import (
+	"bytes"
+	"crypto/x509"
+	"encoding/json"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/go-jose/go-jose/v4"
+
+	"github.com/slim-cp/slim-cp/config"
+)
+
+const (
+	// minSecretBytes is the shortest secret that signs tokens, that of SHA-256.
+	minSecretBytes = 32
+	// hmacBlockBytes is the shortest block of the hashes that sign tokens.
+	hmacBlockBytes = 64
+	// forEncryption is the use of a key that must not verify tokens.
+	forEncryption = "enc"
+)
+
+var (
+	errNoKey       = errors.New("no public key in PEM form")
+	errNoSet       = errors.New(`no list "keys" in it`)
+	errShortSecret = fmt.Errorf("a secret of less than %d bytes", minSecretBytes)
+)
+
+// keySet is what a file or an issuer offers. It may have no key at all.
+type keySet struct {
+	keys []jose.JSONWebKey
+	// skipped says which keys could not be read and why, "" if all could.
+	skipped string
+}
+
+// skip notes a key that cannot be read. The first few are enough for a log line.
+func (s *keySet) skip(number int, why error) {
+	if len(s.skipped) < 500 {
+		s.skipped = strings.TrimPrefix(fmt.Sprintf("%s; key %d: %.200s", s.skipped, number, why), "; ")
+	}
+}
+
+func parseKeys(content []byte, settings config.JWTKey) (keySet, error) {
+	switch {
+	case settings.Format == "jwks":
+		return parseSet(content)
+	case settings.Format == "jwk":
+		key, err := parseJWK(content)
+		return keySet{keys: []jose.JSONWebKey{key}}, err
+	case strings.HasPrefix(settings.Algorithm, "HS"):
+		return parseSecret(content)
+	}
+	return parsePEM(content)
+}
+
+// parseSecret returns a secret with and without the end of its line: nodes sign with all
+// bytes of a file, and most other programs drop the newline.
+func parseSecret(content []byte) (keySet, error) {
+	if len(content) < minSecretBytes {
+		return keySet{}, errShortSecret
+	}
+	forms := [][]byte{content}
+	if bare := bytes.TrimRight(content, "\r\n"); len(bare) >= minSecretBytes {
+		forms = append(forms, bare, slices.Concat(bare, []byte("\n")), slices.Concat(bare, []byte("\r\n")))
+	}
+	var set keySet
+	for _, form := range forms {
+		set.keys = append(set.keys, jose.JSONWebKey{Key: padded(form)})
+	}
+	return set, nil
+}
+
+// padded fills a secret with zeros, as HMAC does anyway. The library wants 48 bytes for HS384
+// and 64 for HS512, while nodes sign with any secret.
+func padded(secret []byte) []byte {
+	return slices.Concat(secret, make([]byte, max(0, hmacBlockBytes-len(secret))))
+}
+
+// parsePEM returns the keys of all blocks. The authorities behind a certificate only vouch for
+// it, so their keys are left out.
+func parsePEM(content []byte) (keySet, error) {
+	var set keySet
+	var certificates []*x509.Certificate
+	for number := 1; ; number++ {
+		var block *pem.Block
+		if block, content = pem.Decode(content); block == nil {
+			break
+		}
+		if certificate, err := x509.ParseCertificate(block.Bytes); err == nil {
+			if !slices.ContainsFunc(certificates, func(c *x509.Certificate) bool { return c.CheckSignatureFrom(certificate) == nil }) {
+				set.keys = append(set.keys, jose.JSONWebKey{Key: certificate.PublicKey})
+			}
+			certificates = append(certificates, certificate)
+		} else if key, err := x509.ParsePKCS1PublicKey(block.Bytes); err == nil {
+			set.keys = append(set.keys, jose.JSONWebKey{Key: key})
+		} else if key, err := x509.ParsePKIXPublicKey(block.Bytes); err == nil {
+			set.keys = append(set.keys, jose.JSONWebKey{Key: key})
+		} else {
+			set.skip(number, fmt.Errorf("a block %.40q that is no public key of a known type", block.Type))
+		}
+	}
+	if len(set.keys) == 0 {
+		return set, fmt.Errorf("%w%s", errNoKey, strings.TrimSuffix(": "+set.skipped, ": "))
+	}
+	return set, nil
+}
+
+// parseSet skips the keys that it cannot read (RFC 7517, section 5).
+func parseSet(content []byte) (keySet, error) {
+	var document struct {
+		Keys []json.RawMessage `json:"keys"`
+	}
+	if err := json.Unmarshal(content, &document); err != nil {
+		return keySet{}, err
+	}
+	if document.Keys == nil {
+		return keySet{}, errNoSet
+	}
+	var set keySet
+	for i, text := range document.Keys {
+		if key, err := parseJWK(text); err != nil {
+			set.skip(i+1, err)
+		} else {
+			set.keys = append(set.keys, key)
+		}
+	}
+	return set, nil
+}
+
+func parseJWK(content []byte) (key jose.JSONWebKey, err error) {
+	var members map[string]any
+	if err := json.Unmarshal(content, &members); err != nil {
+		return key, err
+	}
+	// Only the public key counts. The library refuses a key for a fault in any other member.
+	for _, unused := range []string{"x5c", "x5t", "x5t#S256", "x5u", "d", "p", "q", "dp", "dq", "qi"} {
+		delete(members, unused)
+	}
+	for _, name := range []string{"n", "e", "x", "y", "k"} {
+		if text, ok := members[name].(string); ok {
+			members[name] = strings.TrimRight(text, "=")
+		}
+	}
+	if content, err = json.Marshal(members); err == nil {
+		err = key.UnmarshalJSON(content)
+	}
+	if secret, ok := key.Key.([]byte); ok && len(secret) >= minSecretBytes {
+		key.Key = padded(secret)
+	}
+	operations, _ := members["key_ops"].([]any)
+	if len(operations) > 0 && !slices.Contains(operations, "verify") && !slices.Contains(operations, "sign") ||
+		strings.HasPrefix(key.Algorithm, "RSA") || strings.HasPrefix(key.Algorithm, "ECDH") {
+		key.Use = forEncryption
+	}
+	return key, err
+}

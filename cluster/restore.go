@@ -2,11 +2,8 @@ package cluster
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
-	"os"
-	"path/filepath"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -170,16 +167,6 @@ func (r *Replica) stage(ctx context.Context, from io.Reader) (stagedFile, error)
 		return nil, err
 	}
 	return staged, nil
-}
-
-// removeTemporary removes what a restore left behind that was cut off by the end of
-// its process.
-func removeTemporary(dataDir string) error {
-	left, err := filepath.Glob(filepath.Join(dataDir, temporaryFiles))
-	for _, path := range left {
-		err = errors.Join(err, os.Remove(path))
-	}
-	return err
 }
 
 // install hands a rewritten snapshot to Raft. It goes on when its caller is gone:

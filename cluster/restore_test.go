@@ -77,16 +77,18 @@ func TestRestoreThatIsNeverSentHoldsUpNothing(t *testing.T) {
 }
 
 // What a restore has left behind when its process died does not stay.
-func TestStartRemovesWhatARestoreLeftBehind(t *testing.T) {
+func TestStartRemovesWhatAKilledProcessLeftBehind(t *testing.T) {
 	t.Parallel()
-	dir := t.TempDir()
-	left := filepath.Join(dir, "restore-123.tmp")
-	if err := os.WriteFile(left, []byte("half a snapshot"), 0o600); err != nil {
+	dir := filepath.Join(t.TempDir(), "data[1")
+	restore, snapshot := filepath.Join(dir, "restore-123.tmp"), filepath.Join(dir, "snapshots", "2-5-1.tmp")
+	if err := errors.Join(os.MkdirAll(snapshot, 0o700), os.WriteFile(snapshot+"/state.bin", nil, 0o600), os.WriteFile(restore, nil, 0o600)); err != nil {
 		t.Fatal(err)
 	}
 	start(t, cluster.Options{DataDir: dir})
-	if _, err := os.Stat(left); !errors.Is(err, fs.ErrNotExist) {
-		t.Errorf("it is still there: %v", err)
+	for _, left := range []string{restore, snapshot} {
+		if _, err := os.Stat(left); !errors.Is(err, fs.ErrNotExist) {
+			t.Errorf("%s is still there: %v", left, err)
+		}
 	}
 }
 

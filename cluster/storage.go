@@ -12,6 +12,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/cluster/raftlog"
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/leftovers"
 )
 
 // keyCurrentTerm is raft's key of the current term in its stable store.
@@ -62,7 +63,11 @@ func (s *storage) openDir(options Options, logger, raftLogger hclog.Logger) erro
 	if err != nil {
 		return err
 	}
-	if err := removeTemporary(options.DataDir); err != nil {
+	// The library passes over a snapshot that was not finished, and never removes it.
+	if err := leftovers.Remove(filepath.Join(options.DataDir, snapshotsDir), "*.tmp"); err != nil {
+		logger.Warn("cannot remove an unfinished snapshot", "error", err)
+	}
+	if err := leftovers.Remove(options.DataDir, temporaryFiles); err != nil {
 		return fmt.Errorf("%w: %w", ErrDataDir, err)
 	}
 	if s.log, err = raftlog.Open(path, size, logger); err != nil {

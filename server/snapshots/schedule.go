@@ -20,6 +20,7 @@ import (
 	"github.com/slim-cp/slim-cp/cluster/snapshotfile"
 	"github.com/slim-cp/slim-cp/config"
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/leftovers"
 )
 
 const (
@@ -63,6 +64,7 @@ func (s *Schedule) Run(ctx context.Context) {
 	if s.settings.Interval <= 0 {
 		return
 	}
+	s.removeLeftovers()
 	s.counters.saved(s.newest())
 	ticker := time.NewTicker(s.settings.Interval)
 	defer ticker.Stop()
@@ -138,14 +140,13 @@ func (s *Schedule) prune(written string) error {
 	return nil
 }
 
+// removeLeftovers ignores a failure: the files of a process that was killed cost only space.
+func (s *Schedule) removeLeftovers() { _ = leftovers.Remove(s.settings.Path, "scheduled.*.tmp") }
+
 // write saves the state under a name that tells when and what.
 func (s *Schedule) write(ctx context.Context) (string, error) {
 	temporary := filepath.Join(s.settings.Path, "scheduled")
-	if left, err := filepath.Glob(temporary + ".*.tmp"); err == nil { // by a process that was killed
-		for _, file := range left {
-			_ = os.Remove(file)
-		}
-	}
+	s.removeLeftovers()
 	info, err := snapshotfile.Write(temporary, func(w io.Writer) error {
 		_, err := s.save(ctx, w)
 		return err

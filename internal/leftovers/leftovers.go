@@ -1,0 +1,19 @@
+package leftovers
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+)
+
+// Remove deletes the files and folders in a directory whose names match a pattern. Unlike
+// with filepath.Glob, the directory's own path may have any characters.
+func Remove(dir, pattern string) error {
+	entries, err := os.ReadDir(dir)
+	for _, entry := range entries {
+		if matches, _ := filepath.Match(pattern, entry.Name()); matches { // The patterns are constants.
+			err = errors.Join(err, os.RemoveAll(filepath.Join(dir, entry.Name())))
+		}
+	}
+	return err
+}

@@ -210,6 +210,7 @@ func (l *Listener) Close() error {
 // tcpSocket is one file descriptor that lives as long as the listener.
 type tcpSocket struct {
 	*net.TCPListener
+	bound   *net.TCPAddr // with the wildcard as it was written
 	backlog atomic.Int32 // 0: as many as may be
 }
 
@@ -238,6 +239,14 @@ func newTCPSocket(network, address string) (*tcpSocket, error) {
 }
 
 func bindTCP(network string, address *net.TCPAddr) (*tcpSocket, error) {
+	socket, err := bindFamilies(network, address)
+	if errors.Is(err, syscall.EADDRINUSE) && network == "tcp" && address.IP.Equal(net.IPv4zero) {
+		return bindFamilies("tcp4", address) // Somebody may have the port for IPv6 alone.
+	}
+	return socket, err
+}
+
+func bindFamilies(network string, address *net.TCPAddr) (*tcpSocket, error) {
 	family, sockaddr := tcpSockaddr(network, address)
 	fd, err := openSocket(family)
 	if err != nil {
@@ -251,20 +260,27 @@ func bindTCP(network string, address *net.TCPAddr) (*tcpSocket, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &tcpSocket{TCPListener: listener.(*net.TCPListener)}, nil
+	bound := *listener.Addr().(*net.TCPAddr)
+	if address.IP.Equal(net.IPv4zero) {
+		bound.IP = net.IPv4zero
+	}
+	return &tcpSocket{TCPListener: listener.(*net.TCPListener), bound: &bound}, nil
 }
 
-// tcpSockaddr chooses one socket for both families where the address allows it.
+// tcpSockaddr chooses one socket for both families where the address allows it. As in
+// net.Listen, 0.0.0.0 does.
 func tcpSockaddr(network string, address *net.TCPAddr) (int, syscall.Sockaddr) {
 	ip4 := address.IP.To4()
-	wildcard := len(address.IP) == 0 || address.IP.IsUnspecified() && ip4 == nil
-	if network == "tcp4" || (ip4 != nil && network != "tcp6") || (wildcard && !hasIPv6()) {
+	wildcard := len(address.IP) == 0 || address.IP.IsUnspecified()
+	if network == "tcp4" || (ip4 != nil && !wildcard && network != "tcp6") || (wildcard && !hasIPv6()) {
 		sockaddr := &syscall.SockaddrInet4{Port: address.Port}
 		copy(sockaddr.Addr[:], ip4)
 		return syscall.AF_INET, sockaddr
 	}
 	sockaddr := &syscall.SockaddrInet6{Port: address.Port}
-	copy(sockaddr.Addr[:], address.IP.To16())
+	if !wildcard {
+		copy(sockaddr.Addr[:], address.IP.To16())
+	}
 	if zone, err := net.InterfaceByName(address.Zone); err == nil {
 		sockaddr.ZoneId = uint32(zone.Index)
 	}
@@ -332,7 +348,7 @@ func adopt(fd int) (net.Listener, error) {
 }
 
 func (t *tcpSocket) accept() (net.Conn, error) { return t.Accept() }
-func (t *tcpSocket) addr() net.Addr            { return t.Addr() }
+func (t *tcpSocket) addr() net.Addr            { return t.bound }
 func (t *tcpSocket) close() error              { return t.Close() }
 
 // pause shrinks the backlog so that the queue cannot fill again while it is

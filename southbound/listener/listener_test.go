@@ -217,3 +217,25 @@ func TestListenOnATakenAddress(t *testing.T) {
 		}
 	})
 }
+
+// As with net.Listen, 0.0.0.0 is every address of both families.
+func TestWildcardIsOfBothFamilies(t *testing.T) {
+	if probe, err := net.Listen("tcp", "[::1]:0"); err != nil {
+		t.Skip("this machine has no IPv6")
+	} else {
+		_ = probe.Close()
+	}
+	l, err := listener.Listen("tcp", "0.0.0.0:0")
+	must(t, err)
+	defer l.Close()
+	host, port, err := net.SplitHostPort(l.Addr().String())
+	if err != nil || host != "0.0.0.0" {
+		t.Fatalf("%s, %v", l.Addr(), err)
+	}
+	must(t, l.Resume())
+	for _, host := range []string{"127.0.0.1", "::1"} {
+		conn, err := net.Dial("tcp", net.JoinHostPort(host, port))
+		must(t, err)
+		must(t, conn.Close())
+	}
+}

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"net"
 	"sync/atomic"
 	"time"
 
@@ -32,6 +33,8 @@ type Security struct {
 	settings config.ServerTLS
 	mutual   bool     // the port is one between replicas
 	peers    []string // the names that their certificates hold
+	host     string   // by which they reach this one
+	named    atomic.Pointer[func(leaf *x509.Certificate) error]
 	agents   *spire.Agents
 	current  atomic.Pointer[credentials] // nil: there are none that are valid
 }
@@ -40,6 +43,11 @@ type Security struct {
 type credentials struct {
 	server, client *tls.Config
 	leaf           *x509.Certificate
+	chain          []*x509.Certificate // as it is shown, the leaf first
+	// first is the one that expires first on the way to an authority.
+	first *x509.Certificate
+	// doubt says why the other side would not accept them, nil if it would.
+	doubt error
 	// authority is the one of those for clients that expires last, nil if there are none.
 	authority *x509.Certificate
 	// trouble says why a SPIRE agent renews nothing, "" if it does.
@@ -57,7 +65,8 @@ func NewSecurity(key string, settings config.ServerTLS, agents *spire.Agents) (*
 // NewPeerSecurity is NewSecurity for the port between replicas, each of which is server
 // and client.
 func NewPeerSecurity(cluster *config.Cluster, agents *spire.Agents) (*Security, error) {
-	return newSecurity(&Security{key: "cluster.tls", settings: cluster.TLS, mutual: true, peers: cluster.PeerIdentity.Names, agents: agents})
+	host, _, _ := net.SplitHostPort(cluster.Advertise) // The file was checked.
+	return newSecurity(&Security{key: "cluster.tls", settings: cluster.TLS, mutual: true, host: host, peers: cluster.PeerIdentity.Names, agents: agents})
 }
 
 func newSecurity(s *Security) (*Security, error) {
@@ -71,8 +80,11 @@ func newSecurity(s *Security) (*Security, error) {
 	return s, nil
 }
 
+// RequireName adds a check of the names in a certificate to those of Refresh.
+func (s *Security) RequireName(check func(leaf *x509.Certificate) error) { s.named.Store(&check) }
+
 // Refresh reads the files again, or takes what a SPIRE agent said last. The error says
-// why there is no valid certificate. While the earlier one is valid it stays in use, and
+// why there is no valid certificate. While the earlier one is better it stays in use, and
 // unused says why the files are not; what an agent takes back is not used any more.
 func (s *Security) Refresh(now time.Time) (unused, err error) {
 	next, err := s.load()
@@ -80,27 +92,48 @@ func (s *Security) Refresh(now time.Time) (unused, err error) {
 		err = next.check(s.key, now)
 	}
 	if err == nil {
-		s.current.Store(next)
-		return nil, nil
+		if next.first, next.doubt = s.judge(next, now); next.doubt == nil {
+			s.current.Store(next)
+			return nil, nil
+		}
 	}
-	if earlier := s.current.Load(); earlier != nil && !errors.Is(err, spire.ErrUnavailable) && earlier.check(s.key, now) == nil {
-		return err, nil
+	if current := s.current.Load(); current != nil && !errors.Is(err, spire.ErrUnavailable) && current.check(s.key, now) == nil {
+		earlier := *current
+		earlier.first, earlier.doubt = s.judge(&earlier, now)
+		if err != nil || earlier.doubt == nil && s.settings.ClientCA.Type != config.SourceSPIRE {
+			s.current.Store(&earlier)
+			if err == nil {
+				err = next.doubt
+			}
+			return err, nil
+		}
 	}
-	s.current.Store(nil)
+	if err != nil {
+		next = nil
+	}
+	s.current.Store(next) // A doubtful one is better than none: others may trust more than this replica.
 	return nil, err
 }
 
-// Expires returns when the certificate, or the last of the clients' authorities, is
+// Doubt says why the other side would not accept the certificate that is in use, nil if it would.
+func (s *Security) Doubt() error {
+	if current := s.current.Load(); current != nil {
+		return current.doubt
+	}
+	return nil
+}
+
+// Expires returns when a certificate of the chain, or the last of the clients' authorities, is
 // not valid any more; zero if there is none.
 func (s *Security) Expires() time.Time {
 	current := s.current.Load()
 	switch {
 	case current == nil:
 		return time.Time{}
-	case current.authority != nil && current.authority.NotAfter.Before(current.leaf.NotAfter):
+	case current.authority != nil && current.authority.NotAfter.Before(current.first.NotAfter):
 		return current.authority.NotAfter
 	}
-	return current.leaf.NotAfter
+	return current.first.NotAfter
 }
 
 // ExpiresSoon reports whether somebody should see to the renewal of what Expires is of.
@@ -116,7 +149,12 @@ func (s *Security) ExpiresSoon(now time.Time) bool {
 		}
 		return left <= expiryWarning
 	}
-	return soon(current.leaf, s.settings.Source.Type) ||
+	// SPIRE replaces its authorities late in their lives, and the leaves by itself.
+	first := current.first
+	if s.settings.Source.Type == config.SourceSPIRE || s.settings.ClientCA.Type == config.SourceSPIRE {
+		first = current.leaf
+	}
+	return soon(first, s.settings.Source.Type) ||
 		current.authority != nil && soon(current.authority, s.settings.ClientCA.Type)
 }
 
@@ -157,6 +195,12 @@ func (s *Security) load() (*credentials, error) {
 		return nil, err
 	}
 	c.leaf = c.server.Certificates[0].Leaf
+	c.chain = []*x509.Certificate{c.leaf}
+	for _, der := range c.server.Certificates[0].Certificate[1:] {
+		if parsed, err := x509.ParseCertificate(der); err == nil { // What is missing then is judged later.
+			c.chain = append(c.chain, parsed)
+		}
+	}
 	if s.settings.Source.Type == config.SourceSPIRE {
 		if agent, err := s.agents.Agent(s.settings.Source.SPIRE.SocketPath); err == nil && agent.Problem() != "" {
 			c.trouble = ": " + agent.Problem()

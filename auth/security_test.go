@@ -1,6 +1,8 @@
 package auth
 
 import (
+	"crypto/x509"
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
@@ -80,5 +82,65 @@ func TestSecurityOfPeers(t *testing.T) {
 	}
 	if err := shake(t, security.Server(), client); err == nil {
 		t.Error("an expired certificate is used")
+	}
+}
+
+// A renewal that other replicas would refuse is not used. Without a better certificate it is.
+func TestRenewalsAreJudgedAsByAPeer(t *testing.T) {
+	ca := issue(t, nil)
+	only := func(usage x509.ExtKeyUsage) *pair {
+		return issue(t, ca, func(c *x509.Certificate) { c.ExtKeyUsage = []x509.ExtKeyUsage{usage} })
+	}
+	soon := time.Now().Add(10 * time.Minute).Truncate(time.Second)
+	behind := func(until time.Time) *pair {
+		intermediate := issue(t, ca, func(c *x509.Certificate) { c.IsCA, c.Subject.CommonName, c.NotAfter = true, "intermediate", until })
+		leaf := issue(t, intermediate)
+		return &pair{leaf.cert + intermediate.cert, leaf.key}
+	}
+	for problem, renewed := range map[string]*pair{
+		"lacks clientAuth":  only(x509.ExtKeyUsageServerAuth),
+		"lacks serverAuth":  only(x509.ExtKeyUsageClientAuth),
+		"unknown authority": issue(t, issue(t, nil)),
+		"127.0.0.1":         issue(t, ca, func(c *x509.Certificate) { c.IPAddresses = nil }),
+		"CN=intermediate":   behind(time.Now().Add(-time.Minute)),
+		"not its name":      issue(t, ca, func(c *x509.Certificate) { c.DNSNames = []string{"other"} }),
+	} {
+		file := filepath.Join(t.TempDir(), "both.pem")
+		install := func(s *Security, p *pair) error {
+			if err := os.WriteFile(file, []byte(p.cert+p.key), 0o600); err != nil {
+				t.Fatal(err)
+			}
+			unused, err := s.Refresh(time.Now())
+			if err != nil {
+				t.Fatal(err)
+			}
+			return unused
+		}
+		security, err := NewPeerSecurity(&config.Cluster{Advertise: "127.0.0.1:1", TLS: config.ServerTLS{
+			Source: config.CertificateSource{Type: config.SourceFile, CertFile: file, KeyFile: file}, ClientCA: ca.authority(),
+		}}, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		security.RequireName(func(leaf *x509.Certificate) error {
+			if len(leaf.DNSNames) > 0 {
+				return errors.New("not its name")
+			}
+			return nil
+		})
+		if unused := install(security, renewed); unused != nil || !said(security.Doubt(), problem) {
+			t.Errorf("%s, at the start: %v, %v", problem, unused, security.Doubt())
+		}
+		if unused := install(security, behind(soon)); unused != nil || security.Doubt() != nil || !security.Expires().Equal(soon) {
+			t.Errorf("a good one: %v, %v, until %v", unused, security.Doubt(), security.Expires())
+		}
+		if unused := install(security, renewed); !said(unused, problem) || security.Doubt() != nil {
+			t.Errorf("%s, as a renewal: %v, %v", problem, unused, security.Doubt())
+		}
+		client := security.Client().Clone()
+		client.ServerName = "127.0.0.1"
+		if err := shake(t, security.Server(), client); err != nil {
+			t.Errorf("%s: %v", problem, err)
+		}
 	}
 }

@@ -26,7 +26,7 @@ type pair struct{ cert, key string }
 
 // issue makes a certificate for 127.0.0.1, signed by the parent, or by itself for
 // an authority.
-func issue(t *testing.T, parent *pair) *pair {
+func issue(t *testing.T, parent *pair, changes ...func(*x509.Certificate)) *pair {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
@@ -36,6 +36,9 @@ func issue(t *testing.T, parent *pair) *pair {
 		SerialNumber: big.NewInt(time.Now().UnixNano()), Subject: pkix.Name{CommonName: "test"},
 		NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().Add(time.Hour),
 		IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)}, BasicConstraintsValid: true, IsCA: parent == nil,
+	}
+	for _, change := range changes {
+		change(template)
 	}
 	signer, signerKey := template, key
 	if parent != nil {

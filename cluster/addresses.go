@@ -85,6 +85,9 @@ func (r *Replica) addressesOf(id string) []string {
 func (r *Replica) dial(ctx context.Context, kind slimcppb.ConnectionKind, id string) (net.Conn, error) {
 	must := r.gate.inState(id) // before it is asked
 	conn, answer, err := r.network.port.DialReplica(ctx, kind, id, r.addressesOf(id))
+	if err == nil || r.dials.reason(id) == "" { // Only watchDials counts failures: Raft dials in bursts.
+		r.dials.note(id, err)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("%s cannot be reached: %w", id, err)
 	}

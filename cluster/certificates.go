@@ -133,6 +133,15 @@ func (c *certificates) checkOwn(peers *Peers) error {
 	return nil
 }
 
+// CheckCertificate says why the others would refuse this replica for the names in a
+// certificate, nil if they would not.
+func (r *Replica) CheckCertificate(leaf *x509.Certificate) error {
+	if r.certificates.identity.Mode != IdentityRequire {
+		return nil
+	}
+	return r.certificates.identity.bears(leaf, r.ReplicaID())
+}
+
 func (c *certificates) setUnnamed(replicaID string, unnamed bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

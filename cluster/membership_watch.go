@@ -37,6 +37,7 @@ func (r *Replica) startNetwork(ctx context.Context) {
 	r.watch.Go(func() { r.watchProgress(ctx) })
 	r.watch.Go(func() { r.watchQuorum(ctx) })
 	r.watch.Go(func() { r.watchCalls(ctx) })
+	r.watch.Go(func() { r.watchDials(ctx) })
 	r.LeadWith(r.denyRemoved)
 	r.LeadWith(r.runAutopilot)
 	r.LeadWith(r.keepAddress)
@@ -70,6 +71,9 @@ func (r *Replica) ReportServing(serves func() bool) { r.serving.Store(&serves) }
 // ReportPorts sets what counts the connections of nodes and operators, for the status of
 // this replica.
 func (r *Replica) ReportPorts(count func() *slimcppb.PortCounters) { r.ports.Store(&count) }
+
+// ReportNotes sets what the status of every member tells about this replica.
+func (r *Replica) ReportNotes(notes func() []string) { r.notes.Store(&notes) }
 
 // serves reports whether this replica has caught up and serves nodes.
 func (r *Replica) serves() bool {

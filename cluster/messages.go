@@ -176,10 +176,20 @@ func shortenStatus(err error) error {
 // maxHashBytes bounds the hash of a state.
 const maxHashBytes = 64
 
+// maxRemarks bounds the notes of a replica, and its failed dials.
+const maxRemarks = 16
+
 // shortenDescription bounds what a replica says of itself, where it is sent and where it
 // is received: it is kept and shown.
 func shortenDescription(d *slimcppb.ReplicaDescription) {
 	d.Corruption, d.DiskProblem, d.Problem = peer.Shorten(d.GetCorruption()), peer.Shorten(d.GetDiskProblem()), peer.Shorten(d.GetProblem())
+	d.Notes, d.DialFailures = d.GetNotes()[:min(len(d.GetNotes()), maxRemarks)], d.GetDialFailures()[:min(len(d.GetDialFailures()), maxRemarks)]
+	for i, note := range d.GetNotes() {
+		d.Notes[i] = peer.Shorten(note)
+	}
+	for _, failure := range d.GetDialFailures() {
+		failure.ReplicaId, failure.Reason = peer.Shorten(failure.GetReplicaId()), peer.Shorten(failure.GetReason())
+	}
 	if excess := len(d.GetHashes()) - keptCheckpoints; excess > 0 {
 		d.Hashes = d.GetHashes()[excess:]
 	}

@@ -51,6 +51,8 @@ type Replica struct {
 	asked        askedReplicas
 	certificates certificates
 	addresses    addresses
+	dials        dials
+	notes        atomic.Pointer[func() []string]
 	gate         *gate
 	members      members
 	restoring    sync.Mutex // held while a snapshot is received and installed

@@ -75,7 +75,10 @@ func (r *Replica) describe() *slimcppb.ReplicaDescription {
 		LastIndex: r.raft.LastIndex(), AppliedIndex: view.Index(), Generation: view.Generation(),
 		BootstrapExpect: uint32(peers.BootstrapExpect), Draining: r.draining.Load(),
 		Hashes: r.checkpoints.hashes(), Corruption: r.Corruption(), Problem: r.Problem(), Ready: new(r.serves()),
-		MissesLeader: r.misses(r.leaderID()),
+		MissesLeader: r.misses(r.leaderID()), DialFailures: r.dials.failures(),
+	}
+	if notes := r.notes.Load(); notes != nil {
+		d.Notes = (*notes)()
 	}
 	if term, err := r.lastLogTerm(); err == nil {
 		d.LastTerm = term

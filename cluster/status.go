@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 	"google.golang.org/grpc/status"
 
+	"github.com/slim-cp/slim-cp/cluster/peer"
 	"github.com/slim-cp/slim-cp/fsm"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
@@ -65,7 +66,10 @@ type MemberStatus struct {
 	Hashes []*slimcppb.StateHash
 	// Corruption says why its state is not to be used.
 	Corruption string
+	// Notes are what it wants an operator to know; they leave it healthy.
+	Notes []string
 
+	dialFailures []*slimcppb.DialFailure
 	reported     string // why it is not healthy, by itself
 	follows      string // the leader that it knows
 	missesLeader bool   // it hears that one, and cannot call it
@@ -118,6 +122,7 @@ func (r *Replica) Status(ctx context.Context) Status {
 	r.checkpoints.mu.Lock()
 	s.Alarm = r.checkpoints.alarm
 	r.checkpoints.mu.Unlock()
+	blameDials(s.Members)
 	s.FailureTolerance, s.QuorumLost = tolerance(s.Members, s.LeaderID)
 	return s
 }
@@ -212,7 +217,7 @@ func (r *Replica) askDescription(ctx context.Context, member Member) (*slimcppb.
 		return nil, err
 	}
 	if err := WaitConnected(ctx, conn); err != nil {
-		return nil, fmt.Errorf("no connection to %s, last known at %s", member.ReplicaID, member.Address)
+		return nil, fmt.Errorf("no connection to %s, last known at %s%s", member.ReplicaID, member.Address, peer.Shorten(r.dials.reason(member.ReplicaID)))
 	}
 	description, err := slimcppb.NewReplicaServiceClient(conn).Describe(ctx, &slimcppb.DescribeRequest{})
 	if err == nil {
@@ -234,7 +239,7 @@ func memberStatus(member Member, d *slimcppb.ReplicaDescription) MemberStatus {
 		Leader:    d.GetReplicaId() != "" && d.GetLeaderId() == d.GetReplicaId(),
 		LastIndex: d.GetLastIndex(), LastTerm: d.GetLastTerm(), Applied: d.GetAppliedIndex(),
 		Generation: d.GetGeneration(), LastContact: -1, LastWrite: -1, DiskProblem: d.GetDiskProblem(), Sessions: d.GetSessions(), Draining: d.GetDraining(),
-		Ports: d.GetPorts(), Hashes: d.GetHashes(), Corruption: d.GetCorruption(),
+		Ports: d.GetPorts(), Hashes: d.GetHashes(), Corruption: d.GetCorruption(), Notes: d.GetNotes(), dialFailures: d.GetDialFailures(),
 	}
 	// An older version does not say whether it is ready.
 	status.Ready = d != nil && (d.Ready == nil || d.GetReady())

@@ -68,6 +68,11 @@ func (s *Service) ClusterStatus(ctx context.Context, _ *slimcppb.ClusterStatusRe
 	}
 	for _, member := range seen.Members {
 		response.Replicas = append(response.Replicas, replicaStatus(member, seen.LeaderID))
+		if member.ReplicaID != seen.ReplicaID { // Its own are among the notes already.
+			for _, note := range member.Notes {
+				response.Notes = append(response.Notes, member.ReplicaID+": "+note)
+			}
+		}
 	}
 	return response, nil
 }

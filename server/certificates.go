@@ -41,21 +41,27 @@ type certificate struct {
 	listener string
 	security *auth.Security
 	open     func(valid bool) error // opens or closes the listener
+	clients  *clients
 
-	settled bool   // the listener is as it has to be
-	closed  string // why there is no valid one
-	unused  string // why the newest files are not used
-	warned  time.Time
+	settled  bool   // the listener is as it has to be
+	closed   string // why there is no valid one
+	unused   string // why the newest files are not used
+	doubt    string // why the other side would not accept the one in use
+	stranded string // which clients could not connect again
+	warned   time.Time
 }
 
-// add has a listener watched; plaintext needs no certificate.
-func (c *certificates) add(listener string, security *auth.Security, open func(valid bool) error) {
+// add has a listener watched, and returns where it notes its clients. Plaintext needs no
+// certificate.
+func (c *certificates) add(listener string, security *auth.Security, open func(valid bool) error) *clients {
 	if security == nil {
-		return
+		return nil
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.list = append(c.list, &certificate{listener: listener, security: security, open: open})
+	each := &certificate{listener: listener, security: security, open: open, clients: &clients{}}
+	c.list = append(c.list, each)
+	return each.clients
 }
 
 // followCertificates keeps the certificates up to date until the context ends. It takes
@@ -86,9 +92,10 @@ func (c *certificates) update(now time.Time) {
 	c.mu.Unlock()
 	for _, each := range list {
 		unused, err := each.security.Refresh(now)
+		stranded := each.clients.stranded(each.security, now)
 		c.mu.Lock()
 		was := *each
-		each.closed, each.unused = text(err), text(unused)
+		each.closed, each.unused, each.doubt, each.stranded = text(err), text(unused), text(each.security.Doubt()), stranded
 		c.mu.Unlock()
 		switch {
 		case err != nil && each.closed != was.closed:
@@ -97,6 +104,12 @@ func (c *certificates) update(now time.Time) {
 			c.logger.Info("listener has a valid certificate again", "listener", each.listener)
 		case unused != nil && each.unused != was.unused:
 			c.logger.Warn("cannot use the certificate files: the previous certificate stays in use", "listener", each.listener, "error", unused)
+		}
+		if each.doubt != "" && each.doubt != was.doubt {
+			c.logger.Warn("new connections will probably fail: install another certificate", "listener", each.listener, "error", each.doubt)
+		}
+		if each.stranded != "" && was.stranded == "" {
+			c.logger.Warn("connected clients need new certificates before a replica restarts", "listener", each.listener, "reason", each.stranded)
 		}
 		if !each.settled || (err == nil) != (was.closed == "") {
 			err := each.open(err == nil)
@@ -117,14 +130,18 @@ func (c *certificates) warn(each *certificate, now time.Time) {
 	c.logger.Warn("certificate expires soon", "listener", each.listener, "expires", each.security.Expires().Format(time.RFC3339))
 }
 
-// notes say which listeners are closed.
+// notes say what is wrong with the certificates of listeners.
 func (c *certificates) notes() []string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	var notes []string
 	for _, each := range c.list {
-		if each.closed != "" {
-			notes = append(notes, "listener "+each.listener+" is closed: "+each.closed)
+		for _, note := range [][2]string{
+			{" is closed: ", each.closed}, {" keeps its previous certificate: ", each.unused}, {": ", each.doubt}, {": ", each.stranded},
+		} {
+			if note[1] != "" {
+				notes = append(notes, "listener "+each.listener+note[0]+note[1])
+			}
 		}
 	}
 	return notes
@@ -146,10 +163,12 @@ func (c *certificates) Collect(ch chan<- prometheus.Metric) {
 	}
 }
 
-// loggedHandshakes says why a client's TLS handshake failed, which gRPC keeps to itself.
+// loggedHandshakes says why a client's TLS handshake failed, which gRPC keeps to itself, and
+// notes the clients that have a certificate.
 type loggedHandshakes struct {
 	credentials.TransportCredentials
-	logger hclog.Logger
+	logger  hclog.Logger
+	clients *clients
 }
 
 // ServerHandshake implements credentials.TransportCredentials.
@@ -158,6 +177,9 @@ func (l loggedHandshakes) ServerHandshake(conn net.Conn) (net.Conn, credentials.
 	// The checks of load balancers connect and hang up.
 	if err != nil && !errors.Is(err, io.EOF) && !errors.Is(err, syscall.ECONNRESET) && !errors.Is(err, net.ErrClosed) {
 		l.logger.Warn("TLS handshake failed", "address", peer.HostOf(conn.RemoteAddr().String()), "reason", peer.Shorten(err.Error()))
+	}
+	if state, ok := info.(credentials.TLSInfo); ok && len(state.State.PeerCertificates) > 0 {
+		secured = l.clients.track(secured, state.State.PeerCertificates)
 	}
 	return secured, info, err
 }

@@ -3,6 +3,7 @@ package server
 import (
 	"bytes"
 	"crypto/tls"
+	"io"
 	"net"
 	"os"
 	"strings"
@@ -10,6 +11,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+	"google.golang.org/grpc/credentials"
 
 	"github.com/slim-cp/slim-cp/auth"
 	"github.com/slim-cp/slim-cp/config"
@@ -199,4 +201,43 @@ func TestCertificateThatExpiresSoonIsNamedOnceADay(t *testing.T) {
 	if lines := c.lines("[WARN]"); len(lines) != 2 {
 		t.Errorf("when it was renewed: %q", lines)
 	}
+}
+
+func TestClientsThatCouldNotConnectAgainAreNamed(t *testing.T) {
+	ca, next := authority.New(t), authority.New(t)
+	ca.Issue(t, "south")
+	ca.IssueUntil(t, time.Now().Add(10*time.Minute), "node")
+	security, err := auth.NewSecurity("southbound.tls", config.ServerTLS{
+		Source:   config.CertificateSource{Type: config.SourceFile, CertFile: ca.Path("south.pem"), KeyFile: ca.Path("south.key")},
+		ClientCA: config.CASource{Type: config.SourceFile, File: ca.CA()},
+	}, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	all := &certificates{logger: hclog.NewNullLogger()}
+	clients := all.add("southbound", security, func(bool) error { return nil })
+	want := func(later time.Duration, text string) {
+		t.Helper()
+		all.update(time.Now().Add(later))
+		if notes := strings.Join(all.notes(), "\n"); !strings.Contains(notes, text) || text == "" && notes != "" {
+			t.Errorf("notes %q, want %q", notes, text)
+		}
+	}
+	want(0, "")
+	here, there := net.Pipe()
+	settings := ca.Client(t, "node")
+	settings.ServerName = "127.0.0.1"
+	go func() { _, _ = io.Copy(io.Discard, tls.Client(there, settings)) }()
+	conn, _, err := loggedHandshakes{credentials.NewTLS(security.Server()), hclog.NewNullLogger(), clients}.ServerHandshake(here)
+	if err != nil {
+		t.Fatal(err)
+	}
+	want(0, "")
+	want(20*time.Minute, `1 of its clients could not connect again: the certificate "CN=node" from pipe has expired`)
+	if err := os.Rename(next.CA(), ca.CA()); err != nil {
+		t.Fatal(err)
+	}
+	want(0, "no longer vouches for")
+	_ = conn.Close()
+	want(0, "")
 }

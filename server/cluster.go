@@ -63,6 +63,7 @@ func (s *Server) listenPeers(peers *cluster.Peers, section *config.Cluster) erro
 		var port *listener.Listener
 		if port, err = listener.Listen(section.Endpoint.Network, section.Endpoint.Address); err == nil {
 			peers.Listener, peers.ServerTLS, peers.ClientTLS = port, security.Server(), security.Client
+			s.peerSecurity = security
 			s.certificates.add("cluster", security, func(valid bool) error {
 				if valid {
 					return port.Resume()
@@ -109,6 +110,9 @@ func (s *Server) openReplica(ctx context.Context) error {
 		if closeErr := options.Peers.Listener.Close(); !errors.Is(closeErr, net.ErrClosed) {
 			err = errors.Join(err, closeErr)
 		}
+	}
+	if err == nil && s.peerSecurity != nil {
+		s.peerSecurity.RequireName(s.replica.CheckCertificate)
 	}
 	return err
 }

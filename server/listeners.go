@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"slices"
 	"sync"
 	"time"
 
@@ -79,22 +80,22 @@ func (s *Server) listen() (*grpcServers, error) {
 			return nil, errors.Join(err, all.close())
 		}
 		each := &grpcServer{settings: settings, security: security, users: users}
-		port, err := each.listenNorth(security != nil)
+		port, err := each.listenNorth(s.networkOf(settings.Endpoint), security != nil)
 		if err != nil {
 			return nil, errors.Join(fmt.Errorf("%s.endpoint: %w", settings.Key, err), all.close())
 		}
-		each.grpc = northbound.NewServer(service, s.health, access(settings, users), s.listenerOptions(settings, security)...)
+		clients := s.certificates.add(settings.Key, security, func(valid bool) error { return all.certify(each, valid) })
+		each.grpc = northbound.NewServer(service, s.health, access(settings, users), s.listenerOptions(settings, security, clients)...)
 		each.listener = s.operatorConns.ListenBehind(s.proxies(settings), port)
 		s.logger.Info("operators' listener", "listener", settings.Key, "address", port.Addr().String(), "admin", admins(settings))
 		all.north = append(all.north, each)
-		s.certificates.add(settings.Key, security, func(valid bool) error { return all.certify(each, valid) })
 	}
 	for _, settings := range s.settings.Southbound {
 		security, err := auth.NewSecurity(settings.Key+".tls", settings.TLS, s.agents)
 		if err != nil {
 			return nil, errors.Join(err, all.close())
 		}
-		port, err := listener.Listen(settings.Endpoint.Network, settings.Endpoint.Address)
+		port, err := listener.Listen(s.networkOf(settings.Endpoint), settings.Endpoint.Address)
 		if err != nil {
 			return nil, errors.Join(fmt.Errorf("%s.endpoint: %w", settings.Key, err), all.close())
 		}
@@ -102,18 +103,29 @@ func (s *Server) listen() (*grpcServers, error) {
 		if err != nil {
 			return nil, errors.Join(err, port.Close(), all.close())
 		}
-		south := grpc.NewServer(append(s.nodes.ServerOptions(), s.listenerOptions(settings, security)...)...)
-		s.nodes.Register(south, nodesLogin(users))
-		northbound.RegisterIntrospection(south, s.health)
 		port.LimitBacklog(s.nodeConns.Reserve())
-		each := &grpcServer{
-			grpc: south, listener: s.nodeConns.ListenBehind(s.proxies(settings), port), pausable: port, settings: settings, forNodes: true,
-		}
+		each := &grpcServer{listener: s.nodeConns.ListenBehind(s.proxies(settings), port), pausable: port, settings: settings, forNodes: true}
+		clients := s.certificates.add(settings.Key, security, func(valid bool) error { return all.certify(each, valid) })
+		each.grpc = grpc.NewServer(append(s.nodes.ServerOptions(), s.listenerOptions(settings, security, clients)...)...)
+		s.nodes.Register(each.grpc, nodesLogin(users))
+		northbound.RegisterIntrospection(each.grpc, s.health)
 		all.south = append(all.south, each)
-		s.certificates.add(settings.Key, security, func(valid bool) error { return all.certify(each, valid) })
 	}
 	s.certificates.update(time.Now())
 	return all, nil
+}
+
+// networkOf returns the network in which an endpoint is bound. 0.0.0.0 stands for both families,
+// unless another listener has its port for an IPv6 address.
+func (s *Server) networkOf(endpoint config.Endpoint) string {
+	own, _ := netip.ParseAddrPort(endpoint.Address) // A name or a path is no wildcard.
+	for _, l := range slices.Concat(s.settings.Northbound, s.settings.Southbound) {
+		other, _ := netip.ParseAddrPort(l.Endpoint.Address)
+		if own.Addr() == netip.IPv4Unspecified() && other.Addr().Is6() && own.Port() == other.Port() && own.Port() != 0 {
+			return "tcp4"
+		}
+	}
+	return endpoint.Network
 }
 
 func (s *Server) proxies(settings config.Listener) budget.Proxies {
@@ -125,12 +137,12 @@ func (s *Server) proxies(settings config.Listener) budget.Proxies {
 
 // listenNorth binds the listener of a northbound server. With TLS it is paused until
 // there is a valid certificate.
-func (s *grpcServer) listenNorth(secured bool) (net.Listener, error) {
+func (s *grpcServer) listenNorth(network string, secured bool) (net.Listener, error) {
 	if !secured {
-		return listenNorth(s.settings.Endpoint.Network, s.settings.Endpoint.Address)
+		return listenNorth(network, s.settings.Endpoint.Address)
 	}
 	var err error
-	s.pausable, err = listener.Listen(s.settings.Endpoint.Network, s.settings.Endpoint.Address)
+	s.pausable, err = listener.Listen(network, s.settings.Endpoint.Address)
 	return s.pausable, err
 }
 
@@ -178,7 +190,7 @@ func (s *Server) notes() []string {
 	return append(notes, s.certificates.notes()...)
 }
 
-func (s *Server) listenerOptions(settings config.Listener, security *auth.Security) []grpc.ServerOption {
+func (s *Server) listenerOptions(settings config.Listener, security *auth.Security, clients *clients) []grpc.ServerOption {
 	options := []grpc.ServerOption{grpc.KeepaliveParams(keepalive.ServerParameters{
 		Time:    settings.Keepalive.Time,
 		Timeout: settings.Keepalive.Timeout,
@@ -190,7 +202,7 @@ func (s *Server) listenerOptions(settings config.Listener, security *auth.Securi
 		options = append(options, grpc.MaxHeaderListSize(settings.MaxHeaderListSize))
 	}
 	if security != nil {
-		options = append(options, grpc.Creds(loggedHandshakes{credentials.NewTLS(security.Server()), s.logger.With("listener", settings.Key)}))
+		options = append(options, grpc.Creds(loggedHandshakes{credentials.NewTLS(security.Server()), s.logger.With("listener", settings.Key), clients}))
 	}
 	return options
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/slim-cp/slim-cp/admin"
+	"github.com/slim-cp/slim-cp/auth"
 	"github.com/slim-cp/slim-cp/budget"
 	"github.com/slim-cp/slim-cp/cluster"
 	"github.com/slim-cp/slim-cp/config"
@@ -98,6 +99,7 @@ type Server struct {
 	reload      chan struct{} // holds a token when the file is to be read again
 	// certificates of the listeners.
 	certificates *certificates
+	peerSecurity *auth.Security // of the cluster port; nil: plaintext, or none
 	agents       *spire.Agents
 	svids        southbound.SVIDs // nil: nodes do not register with SPIRE by this replica's file
 	admin        *admin.Server    // nil: there is none
@@ -241,6 +243,7 @@ func (s *Server) wire() (err error) {
 	s.replica.RegisterPeerService(s.router.Register)
 	s.replica.CountSessions(s.nodes.SessionCount)
 	s.replica.ReportPorts(s.portCounters)
+	s.replica.ReportNotes(s.certificates.notes)
 	s.replica.ReportServing(s.Serving)
 	s.reconciler = reconciler.New(reconciler.Options{
 		Proposer:        s.replica,

@@ -82,6 +82,7 @@ type Port struct {
 	raft       *incoming
 	rpc        *incoming
 	handshakes *handshakes
+	resolved   resolved
 
 	closing context.Context // ends with Close
 	close   context.CancelFunc
@@ -372,7 +373,7 @@ func (p *Port) judgeCertificate(conn net.Conn, replicaID string) error {
 // why there is no connection; one of this package's errors if it was refused. Names
 // are resolved each time.
 func (p *Port) Dial(ctx context.Context, kind slimcppb.ConnectionKind, address string) (net.Conn, *slimcppb.HelloAnswer, error) {
-	return p.dial(ctx, address, p.hello(kind, ""))
+	return p.dial(ctx, target{address, address}, p.hello(kind, ""))
 }
 
 // Ask returns who is at an address. It asks as one who belongs to no cluster, of whom
@@ -381,7 +382,7 @@ func (p *Port) Dial(ctx context.Context, kind slimcppb.ConnectionKind, address s
 func (p *Port) Ask(ctx context.Context, address string) *slimcppb.HelloAnswer {
 	hello := p.hello(slimcppb.ConnectionKind_CONNECTION_KIND_RPC, "")
 	hello.ClusterId = ""
-	conn, answer, err := p.dial(ctx, address, hello)
+	conn, answer, err := p.dial(ctx, target{address, address}, hello)
 	if err == nil {
 		_ = conn.Close()
 	}
@@ -411,12 +412,13 @@ func (p *Port) DialReplica(ctx context.Context, kind slimcppb.ConnectionKind, wa
 		err    error
 	}
 	attempts := make(chan attempt)
-	for i, address := range addresses {
+	targets := p.resolved.targets(wanted, addresses)
+	for i, to := range targets {
 		go func() {
 			var a attempt
 			select {
 			case <-time.After(time.Duration(i) * dialStagger):
-				a.conn, a.answer, a.err = p.dial(ctx, address, p.hello(kind, wanted))
+				a.conn, a.answer, a.err = p.dial(ctx, to, p.hello(kind, wanted))
 			case <-ctx.Done():
 				a.err = ctx.Err()
 			}
@@ -430,7 +432,7 @@ func (p *Port) DialReplica(ctx context.Context, kind slimcppb.ConnectionKind, wa
 		}()
 	}
 	var failed error
-	for range addresses {
+	for range targets {
 		select {
 		case a := <-attempts:
 			if a.err == nil {
@@ -438,7 +440,7 @@ func (p *Port) DialReplica(ctx context.Context, kind slimcppb.ConnectionKind, wa
 			}
 			failed = alsoFailed(failed, a.err)
 		case <-ctx.Done():
-			return nil, nil, alsoFailed(failed, ctx.Err())
+			return nil, nil, alsoFailed(failed, fmt.Errorf("no answer from %s or its name server: %w", addresses[0], ctx.Err()))
 		}
 	}
 	return nil, nil, failed
@@ -452,13 +454,16 @@ func alsoFailed(before, err error) error {
 	return fmt.Errorf("%w; %w", before, err)
 }
 
-func (p *Port) dial(ctx context.Context, address string, hello *slimcppb.Hello) (net.Conn, *slimcppb.HelloAnswer, error) {
+func (p *Port) dial(ctx context.Context, to target, hello *slimcppb.Hello) (net.Conn, *slimcppb.HelloAnswer, error) {
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
 	defer context.AfterFunc(p.closing, cancel)()
-	conn, answer, err := p.reach(ctx, address, hello)
+	conn, answer, err := p.reach(ctx, to, hello)
 	switch {
 	case err == nil:
+		if wanted := hello.GetWantedReplicaId(); wanted != "" {
+			p.resolved.note(wanted, to.address, conn)
+		}
 		tracked, err := p.track(conn, nil, answer)
 		if err != nil {
 			return nil, nil, err
@@ -471,28 +476,29 @@ func (p *Port) dial(ctx context.Context, address string, hello *slimcppb.Hello) 
 }
 
 // reach opens a connection and says hello.
-func (p *Port) reach(ctx context.Context, address string, hello *slimcppb.Hello) (net.Conn, *slimcppb.HelloAnswer, error) {
-	conn, err := p.options.Dial(ctx, "tcp", address)
+func (p *Port) reach(ctx context.Context, to target, hello *slimcppb.Hello) (net.Conn, *slimcppb.HelloAnswer, error) {
+	conn, err := p.options.Dial(ctx, "tcp", to.via)
 	if err != nil {
 		return nil, nil, err
 	}
 	var secured net.Conn
 	var answer *slimcppb.HelloAnswer
 	err = within(ctx, dialTimeout, conn, func(ctx context.Context) (err error) {
-		secured, answer, err = p.introduce(ctx, conn, address, hello)
+		secured, answer, err = p.introduce(ctx, conn, to, hello)
 		return err
 	})
 	if err != nil {
 		_ = conn.Close()
 		if ctx.Err() != nil {
-			err = fmt.Errorf("%s did not answer: %w", address, ctx.Err())
+			err = fmt.Errorf("%s did not answer: %w", to.via, ctx.Err())
 		}
 		return nil, answer, err
 	}
 	return secured, answer, nil
 }
 
-func (p *Port) introduce(ctx context.Context, conn net.Conn, address string, hello *slimcppb.Hello) (net.Conn, *slimcppb.HelloAnswer, error) {
+func (p *Port) introduce(ctx context.Context, conn net.Conn, to target, hello *slimcppb.Hello) (net.Conn, *slimcppb.HelloAnswer, error) {
+	address := to.address
 	if p.options.ClientTLS != nil {
 		config := p.options.ClientTLS()
 		if config == nil {
@@ -529,7 +535,8 @@ func (p *Port) introduce(ctx context.Context, conn net.Conn, address string, hel
 		return conn, answer, err
 	}
 	var met error
-	if p.options.Met != nil {
+	// Whoever has taken over an old IP address is not where the name leads.
+	if p.options.Met != nil && (to.via == address || answer.GetReplicaId() == hello.GetWantedReplicaId()) {
 		met = p.options.Met(answer, address)
 	}
 	if err = refused(answer, address); err != nil {

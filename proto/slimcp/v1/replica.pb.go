@@ -714,7 +714,11 @@ type ReplicaDescription struct {
 	// It hears its leader, and cannot call it.
 	MissesLeader bool `protobuf:"varint,34,opt,name=misses_leader,json=missesLeader,proto3" json:"misses_leader,omitempty"`
 	// Of its listeners; absent: an older version does not say.
-	Ports         *PortCounters `protobuf:"bytes,35,opt,name=ports,proto3" json:"ports,omitempty"`
+	Ports *PortCounters `protobuf:"bytes,35,opt,name=ports,proto3" json:"ports,omitempty"`
+	// The voters to which it cannot open a new connection.
+	DialFailures []*DialFailure `protobuf:"bytes,36,rep,name=dial_failures,json=dialFailures,proto3" json:"dial_failures,omitempty"`
+	// What is wrong with the certificates of its listeners.
+	Notes         []string `protobuf:"bytes,37,rep,name=notes,proto3" json:"notes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -917,6 +921,72 @@ func (x *ReplicaDescription) GetPorts() *PortCounters {
 	return nil
 }
 
+func (x *ReplicaDescription) GetDialFailures() []*DialFailure {
+	if x != nil {
+		return x.DialFailures
+	}
+	return nil
+}
+
+func (x *ReplicaDescription) GetNotes() []string {
+	if x != nil {
+		return x.Notes
+	}
+	return nil
+}
+
+type DialFailure struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	ReplicaId     string                 `protobuf:"bytes,1,opt,name=replica_id,json=replicaId,proto3" json:"replica_id,omitempty"`
+	Reason        string                 `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DialFailure) Reset() {
+	*x = DialFailure{}
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DialFailure) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DialFailure) ProtoMessage() {}
+
+func (x *DialFailure) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DialFailure.ProtoReflect.Descriptor instead.
+func (*DialFailure) Descriptor() ([]byte, []int) {
+	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *DialFailure) GetReplicaId() string {
+	if x != nil {
+		return x.ReplicaId
+	}
+	return ""
+}
+
+func (x *DialFailure) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
 // StateHash is a state at a checkpoint.
 type StateHash struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -930,7 +1000,7 @@ type StateHash struct {
 
 func (x *StateHash) Reset() {
 	*x = StateHash{}
-	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[7]
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -942,7 +1012,7 @@ func (x *StateHash) String() string {
 func (*StateHash) ProtoMessage() {}
 
 func (x *StateHash) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[7]
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -955,7 +1025,7 @@ func (x *StateHash) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StateHash.ProtoReflect.Descriptor instead.
 func (*StateHash) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{7}
+	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *StateHash) GetGeneration() uint64 {
@@ -999,7 +1069,7 @@ type JoinRequest struct {
 
 func (x *JoinRequest) Reset() {
 	*x = JoinRequest{}
-	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[8]
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1011,7 +1081,7 @@ func (x *JoinRequest) String() string {
 func (*JoinRequest) ProtoMessage() {}
 
 func (x *JoinRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[8]
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1024,7 +1094,7 @@ func (x *JoinRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinRequest.ProtoReflect.Descriptor instead.
 func (*JoinRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{8}
+	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *JoinRequest) GetReplicaId() string {
@@ -1072,7 +1142,7 @@ type JoinResponse struct {
 
 func (x *JoinResponse) Reset() {
 	*x = JoinResponse{}
-	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[9]
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1084,7 +1154,7 @@ func (x *JoinResponse) String() string {
 func (*JoinResponse) ProtoMessage() {}
 
 func (x *JoinResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[9]
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1097,7 +1167,7 @@ func (x *JoinResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinResponse.ProtoReflect.Descriptor instead.
 func (*JoinResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{9}
+	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *JoinResponse) GetClusterId() string {
@@ -1124,7 +1194,7 @@ type BootstrapPromiseRequest struct {
 
 func (x *BootstrapPromiseRequest) Reset() {
 	*x = BootstrapPromiseRequest{}
-	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[10]
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1136,7 +1206,7 @@ func (x *BootstrapPromiseRequest) String() string {
 func (*BootstrapPromiseRequest) ProtoMessage() {}
 
 func (x *BootstrapPromiseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[10]
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1149,7 +1219,7 @@ func (x *BootstrapPromiseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BootstrapPromiseRequest.ProtoReflect.Descriptor instead.
 func (*BootstrapPromiseRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{10}
+	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *BootstrapPromiseRequest) GetReplicaId() string {
@@ -1176,7 +1246,7 @@ type BootstrapPromiseResponse struct {
 
 func (x *BootstrapPromiseResponse) Reset() {
 	*x = BootstrapPromiseResponse{}
-	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[11]
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1188,7 +1258,7 @@ func (x *BootstrapPromiseResponse) String() string {
 func (*BootstrapPromiseResponse) ProtoMessage() {}
 
 func (x *BootstrapPromiseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[11]
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1201,7 +1271,7 @@ func (x *BootstrapPromiseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BootstrapPromiseResponse.ProtoReflect.Descriptor instead.
 func (*BootstrapPromiseResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{11}
+	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *BootstrapPromiseResponse) GetGranted() bool {
@@ -1228,7 +1298,7 @@ type ProposeRequest struct {
 
 func (x *ProposeRequest) Reset() {
 	*x = ProposeRequest{}
-	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[12]
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1240,7 +1310,7 @@ func (x *ProposeRequest) String() string {
 func (*ProposeRequest) ProtoMessage() {}
 
 func (x *ProposeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[12]
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1253,7 +1323,7 @@ func (x *ProposeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProposeRequest.ProtoReflect.Descriptor instead.
 func (*ProposeRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{12}
+	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ProposeRequest) GetCommands() [][]byte {
@@ -1273,7 +1343,7 @@ type ProposeResponse struct {
 
 func (x *ProposeResponse) Reset() {
 	*x = ProposeResponse{}
-	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[13]
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1285,7 +1355,7 @@ func (x *ProposeResponse) String() string {
 func (*ProposeResponse) ProtoMessage() {}
 
 func (x *ProposeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[13]
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1298,7 +1368,7 @@ func (x *ProposeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ProposeResponse.ProtoReflect.Descriptor instead.
 func (*ProposeResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{13}
+	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ProposeResponse) GetOutcomes() []*Outcome {
@@ -1328,7 +1398,7 @@ type Outcome struct {
 
 func (x *Outcome) Reset() {
 	*x = Outcome{}
-	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[14]
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1340,7 +1410,7 @@ func (x *Outcome) String() string {
 func (*Outcome) ProtoMessage() {}
 
 func (x *Outcome) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[14]
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1353,7 +1423,7 @@ func (x *Outcome) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Outcome.ProtoReflect.Descriptor instead.
 func (*Outcome) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{14}
+	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Outcome) GetError() ProposalError {
@@ -1420,7 +1490,7 @@ type ReadIndexRequest struct {
 
 func (x *ReadIndexRequest) Reset() {
 	*x = ReadIndexRequest{}
-	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[15]
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1432,7 +1502,7 @@ func (x *ReadIndexRequest) String() string {
 func (*ReadIndexRequest) ProtoMessage() {}
 
 func (x *ReadIndexRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[15]
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1445,7 +1515,7 @@ func (x *ReadIndexRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadIndexRequest.ProtoReflect.Descriptor instead.
 func (*ReadIndexRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{15}
+	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{16}
 }
 
 type ReadIndexResponse struct {
@@ -1458,7 +1528,7 @@ type ReadIndexResponse struct {
 
 func (x *ReadIndexResponse) Reset() {
 	*x = ReadIndexResponse{}
-	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[16]
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1470,7 +1540,7 @@ func (x *ReadIndexResponse) String() string {
 func (*ReadIndexResponse) ProtoMessage() {}
 
 func (x *ReadIndexResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[16]
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1483,7 +1553,7 @@ func (x *ReadIndexResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadIndexResponse.ProtoReflect.Descriptor instead.
 func (*ReadIndexResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{16}
+	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ReadIndexResponse) GetIndex() uint64 {
@@ -1508,7 +1578,7 @@ type ConfirmRequest struct {
 
 func (x *ConfirmRequest) Reset() {
 	*x = ConfirmRequest{}
-	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[17]
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1520,7 +1590,7 @@ func (x *ConfirmRequest) String() string {
 func (*ConfirmRequest) ProtoMessage() {}
 
 func (x *ConfirmRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[17]
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1533,7 +1603,7 @@ func (x *ConfirmRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmRequest.ProtoReflect.Descriptor instead.
 func (*ConfirmRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{17}
+	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{18}
 }
 
 type ConfirmResponse struct {
@@ -1546,7 +1616,7 @@ type ConfirmResponse struct {
 
 func (x *ConfirmResponse) Reset() {
 	*x = ConfirmResponse{}
-	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[18]
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1558,7 +1628,7 @@ func (x *ConfirmResponse) String() string {
 func (*ConfirmResponse) ProtoMessage() {}
 
 func (x *ConfirmResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[18]
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1571,7 +1641,7 @@ func (x *ConfirmResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmResponse.ProtoReflect.Descriptor instead.
 func (*ConfirmResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{18}
+	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ConfirmResponse) GetReplicaId() string {
@@ -1597,7 +1667,7 @@ type RemovalNoticeRequest struct {
 
 func (x *RemovalNoticeRequest) Reset() {
 	*x = RemovalNoticeRequest{}
-	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[19]
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1609,7 +1679,7 @@ func (x *RemovalNoticeRequest) String() string {
 func (*RemovalNoticeRequest) ProtoMessage() {}
 
 func (x *RemovalNoticeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[19]
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1622,7 +1692,7 @@ func (x *RemovalNoticeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemovalNoticeRequest.ProtoReflect.Descriptor instead.
 func (*RemovalNoticeRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{19}
+	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *RemovalNoticeRequest) GetReplicaId() string {
@@ -1640,7 +1710,7 @@ type RemovalNoticeResponse struct {
 
 func (x *RemovalNoticeResponse) Reset() {
 	*x = RemovalNoticeResponse{}
-	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[20]
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1652,7 +1722,7 @@ func (x *RemovalNoticeResponse) String() string {
 func (*RemovalNoticeResponse) ProtoMessage() {}
 
 func (x *RemovalNoticeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[20]
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1665,7 +1735,7 @@ func (x *RemovalNoticeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemovalNoticeResponse.ProtoReflect.Descriptor instead.
 func (*RemovalNoticeResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{20}
+	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{21}
 }
 
 type ReleaseRequest struct {
@@ -1677,7 +1747,7 @@ type ReleaseRequest struct {
 
 func (x *ReleaseRequest) Reset() {
 	*x = ReleaseRequest{}
-	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[21]
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1689,7 +1759,7 @@ func (x *ReleaseRequest) String() string {
 func (*ReleaseRequest) ProtoMessage() {}
 
 func (x *ReleaseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[21]
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1702,7 +1772,7 @@ func (x *ReleaseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseRequest.ProtoReflect.Descriptor instead.
 func (*ReleaseRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{21}
+	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ReleaseRequest) GetReplicaId() string {
@@ -1720,7 +1790,7 @@ type ReleaseResponse struct {
 
 func (x *ReleaseResponse) Reset() {
 	*x = ReleaseResponse{}
-	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[22]
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1732,7 +1802,7 @@ func (x *ReleaseResponse) String() string {
 func (*ReleaseResponse) ProtoMessage() {}
 
 func (x *ReleaseResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[22]
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1745,7 +1815,7 @@ func (x *ReleaseResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReleaseResponse.ProtoReflect.Descriptor instead.
 func (*ReleaseResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{22}
+	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{23}
 }
 
 type CorruptionNoticeRequest struct {
@@ -1760,7 +1830,7 @@ type CorruptionNoticeRequest struct {
 
 func (x *CorruptionNoticeRequest) Reset() {
 	*x = CorruptionNoticeRequest{}
-	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[23]
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1772,7 +1842,7 @@ func (x *CorruptionNoticeRequest) String() string {
 func (*CorruptionNoticeRequest) ProtoMessage() {}
 
 func (x *CorruptionNoticeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[23]
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1785,7 +1855,7 @@ func (x *CorruptionNoticeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CorruptionNoticeRequest.ProtoReflect.Descriptor instead.
 func (*CorruptionNoticeRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{23}
+	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *CorruptionNoticeRequest) GetReason() string {
@@ -1810,7 +1880,7 @@ type CorruptionNoticeResponse struct {
 
 func (x *CorruptionNoticeResponse) Reset() {
 	*x = CorruptionNoticeResponse{}
-	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[24]
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1822,7 +1892,7 @@ func (x *CorruptionNoticeResponse) String() string {
 func (*CorruptionNoticeResponse) ProtoMessage() {}
 
 func (x *CorruptionNoticeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[24]
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1835,7 +1905,7 @@ func (x *CorruptionNoticeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CorruptionNoticeResponse.ProtoReflect.Descriptor instead.
 func (*CorruptionNoticeResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{24}
+	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{25}
 }
 
 var File_proto_slimcp_v1_replica_proto protoreflect.FileDescriptor
@@ -1886,7 +1956,7 @@ const file_proto_slimcp_v1_replica_proto_rawDesc = "" +
 	"\x0fNodeListRequest\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x16\n" +
 	"\x06routes\x18\x02 \x01(\bR\x06routes\"\x11\n" +
-	"\x0fDescribeRequest\"\xd0\x06\n" +
+	"\x0fDescribeRequest\"\xa3\a\n" +
 	"\x12ReplicaDescription\x12\x1d\n" +
 	"\n" +
 	"replica_id\x18\x01 \x01(\tR\treplicaId\x12\x17\n" +
@@ -1919,10 +1989,16 @@ const file_proto_slimcp_v1_replica_proto_rawDesc = "" +
 	"\aproblem\x18\x1e \x01(\tR\aproblem\x12\x19\n" +
 	"\x05ready\x18\x1f \x01(\bH\x02R\x05ready\x88\x01\x01\x12#\n" +
 	"\rmisses_leader\x18\" \x01(\bR\fmissesLeader\x12-\n" +
-	"\x05ports\x18# \x01(\v2\x17.slimcp.v1.PortCountersR\x05portsB\x12\n" +
+	"\x05ports\x18# \x01(\v2\x17.slimcp.v1.PortCountersR\x05ports\x12;\n" +
+	"\rdial_failures\x18$ \x03(\v2\x16.slimcp.v1.DialFailureR\fdialFailures\x12\x14\n" +
+	"\x05notes\x18% \x03(\tR\x05notesB\x12\n" +
 	"\x10_last_contact_msB\x10\n" +
 	"\x0e_last_write_msB\b\n" +
-	"\x06_ready\"o\n" +
+	"\x06_ready\"D\n" +
+	"\vDialFailure\x12\x1d\n" +
+	"\n" +
+	"replica_id\x18\x01 \x01(\tR\treplicaId\x12\x16\n" +
+	"\x06reason\x18\x02 \x01(\tR\x06reason\"o\n" +
 	"\tStateHash\x12\x1e\n" +
 	"\n" +
 	"generation\x18\x01 \x01(\x04R\n" +
@@ -2031,7 +2107,7 @@ func file_proto_slimcp_v1_replica_proto_rawDescGZIP() []byte {
 }
 
 var file_proto_slimcp_v1_replica_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_proto_slimcp_v1_replica_proto_msgTypes = make([]protoimpl.MessageInfo, 25)
+var file_proto_slimcp_v1_replica_proto_msgTypes = make([]protoimpl.MessageInfo, 26)
 var file_proto_slimcp_v1_replica_proto_goTypes = []any{
 	(ConnectionKind)(0),              // 0: slimcp.v1.ConnectionKind
 	(Refusal)(0),                     // 1: slimcp.v1.Refusal
@@ -2043,61 +2119,63 @@ var file_proto_slimcp_v1_replica_proto_goTypes = []any{
 	(*NodeListRequest)(nil),          // 7: slimcp.v1.NodeListRequest
 	(*DescribeRequest)(nil),          // 8: slimcp.v1.DescribeRequest
 	(*ReplicaDescription)(nil),       // 9: slimcp.v1.ReplicaDescription
-	(*StateHash)(nil),                // 10: slimcp.v1.StateHash
-	(*JoinRequest)(nil),              // 11: slimcp.v1.JoinRequest
-	(*JoinResponse)(nil),             // 12: slimcp.v1.JoinResponse
-	(*BootstrapPromiseRequest)(nil),  // 13: slimcp.v1.BootstrapPromiseRequest
-	(*BootstrapPromiseResponse)(nil), // 14: slimcp.v1.BootstrapPromiseResponse
-	(*ProposeRequest)(nil),           // 15: slimcp.v1.ProposeRequest
-	(*ProposeResponse)(nil),          // 16: slimcp.v1.ProposeResponse
-	(*Outcome)(nil),                  // 17: slimcp.v1.Outcome
-	(*ReadIndexRequest)(nil),         // 18: slimcp.v1.ReadIndexRequest
-	(*ReadIndexResponse)(nil),        // 19: slimcp.v1.ReadIndexResponse
-	(*ConfirmRequest)(nil),           // 20: slimcp.v1.ConfirmRequest
-	(*ConfirmResponse)(nil),          // 21: slimcp.v1.ConfirmResponse
-	(*RemovalNoticeRequest)(nil),     // 22: slimcp.v1.RemovalNoticeRequest
-	(*RemovalNoticeResponse)(nil),    // 23: slimcp.v1.RemovalNoticeResponse
-	(*ReleaseRequest)(nil),           // 24: slimcp.v1.ReleaseRequest
-	(*ReleaseResponse)(nil),          // 25: slimcp.v1.ReleaseResponse
-	(*CorruptionNoticeRequest)(nil),  // 26: slimcp.v1.CorruptionNoticeRequest
-	(*CorruptionNoticeResponse)(nil), // 27: slimcp.v1.CorruptionNoticeResponse
-	(*PortCounters)(nil),             // 28: slimcp.v1.PortCounters
-	(*Part)(nil),                     // 29: slimcp.v1.Part
+	(*DialFailure)(nil),              // 10: slimcp.v1.DialFailure
+	(*StateHash)(nil),                // 11: slimcp.v1.StateHash
+	(*JoinRequest)(nil),              // 12: slimcp.v1.JoinRequest
+	(*JoinResponse)(nil),             // 13: slimcp.v1.JoinResponse
+	(*BootstrapPromiseRequest)(nil),  // 14: slimcp.v1.BootstrapPromiseRequest
+	(*BootstrapPromiseResponse)(nil), // 15: slimcp.v1.BootstrapPromiseResponse
+	(*ProposeRequest)(nil),           // 16: slimcp.v1.ProposeRequest
+	(*ProposeResponse)(nil),          // 17: slimcp.v1.ProposeResponse
+	(*Outcome)(nil),                  // 18: slimcp.v1.Outcome
+	(*ReadIndexRequest)(nil),         // 19: slimcp.v1.ReadIndexRequest
+	(*ReadIndexResponse)(nil),        // 20: slimcp.v1.ReadIndexResponse
+	(*ConfirmRequest)(nil),           // 21: slimcp.v1.ConfirmRequest
+	(*ConfirmResponse)(nil),          // 22: slimcp.v1.ConfirmResponse
+	(*RemovalNoticeRequest)(nil),     // 23: slimcp.v1.RemovalNoticeRequest
+	(*RemovalNoticeResponse)(nil),    // 24: slimcp.v1.RemovalNoticeResponse
+	(*ReleaseRequest)(nil),           // 25: slimcp.v1.ReleaseRequest
+	(*ReleaseResponse)(nil),          // 26: slimcp.v1.ReleaseResponse
+	(*CorruptionNoticeRequest)(nil),  // 27: slimcp.v1.CorruptionNoticeRequest
+	(*CorruptionNoticeResponse)(nil), // 28: slimcp.v1.CorruptionNoticeResponse
+	(*PortCounters)(nil),             // 29: slimcp.v1.PortCounters
+	(*Part)(nil),                     // 30: slimcp.v1.Part
 }
 var file_proto_slimcp_v1_replica_proto_depIdxs = []int32{
 	0,  // 0: slimcp.v1.Hello.kind:type_name -> slimcp.v1.ConnectionKind
 	4,  // 1: slimcp.v1.Hello.challenge:type_name -> slimcp.v1.Challenge
 	1,  // 2: slimcp.v1.HelloAnswer.refusal:type_name -> slimcp.v1.Refusal
 	4,  // 3: slimcp.v1.HelloAnswer.challenge:type_name -> slimcp.v1.Challenge
-	10, // 4: slimcp.v1.ReplicaDescription.hashes:type_name -> slimcp.v1.StateHash
-	28, // 5: slimcp.v1.ReplicaDescription.ports:type_name -> slimcp.v1.PortCounters
-	17, // 6: slimcp.v1.ProposeResponse.outcomes:type_name -> slimcp.v1.Outcome
-	2,  // 7: slimcp.v1.Outcome.error:type_name -> slimcp.v1.ProposalError
-	8,  // 8: slimcp.v1.ReplicaService.Describe:input_type -> slimcp.v1.DescribeRequest
-	11, // 9: slimcp.v1.ReplicaService.Join:input_type -> slimcp.v1.JoinRequest
-	13, // 10: slimcp.v1.ReplicaService.Pledge:input_type -> slimcp.v1.BootstrapPromiseRequest
-	15, // 11: slimcp.v1.ReplicaService.Propose:input_type -> slimcp.v1.ProposeRequest
-	18, // 12: slimcp.v1.ReplicaService.ReadIndex:input_type -> slimcp.v1.ReadIndexRequest
-	20, // 13: slimcp.v1.ReplicaService.Confirm:input_type -> slimcp.v1.ConfirmRequest
-	22, // 14: slimcp.v1.ReplicaService.Farewell:input_type -> slimcp.v1.RemovalNoticeRequest
-	24, // 15: slimcp.v1.ReplicaService.Release:input_type -> slimcp.v1.ReleaseRequest
-	26, // 16: slimcp.v1.ReplicaService.Distrust:input_type -> slimcp.v1.CorruptionNoticeRequest
-	7,  // 17: slimcp.v1.NodeListService.NodeList:input_type -> slimcp.v1.NodeListRequest
-	9,  // 18: slimcp.v1.ReplicaService.Describe:output_type -> slimcp.v1.ReplicaDescription
-	12, // 19: slimcp.v1.ReplicaService.Join:output_type -> slimcp.v1.JoinResponse
-	14, // 20: slimcp.v1.ReplicaService.Pledge:output_type -> slimcp.v1.BootstrapPromiseResponse
-	16, // 21: slimcp.v1.ReplicaService.Propose:output_type -> slimcp.v1.ProposeResponse
-	19, // 22: slimcp.v1.ReplicaService.ReadIndex:output_type -> slimcp.v1.ReadIndexResponse
-	21, // 23: slimcp.v1.ReplicaService.Confirm:output_type -> slimcp.v1.ConfirmResponse
-	23, // 24: slimcp.v1.ReplicaService.Farewell:output_type -> slimcp.v1.RemovalNoticeResponse
-	25, // 25: slimcp.v1.ReplicaService.Release:output_type -> slimcp.v1.ReleaseResponse
-	27, // 26: slimcp.v1.ReplicaService.Distrust:output_type -> slimcp.v1.CorruptionNoticeResponse
-	29, // 27: slimcp.v1.NodeListService.NodeList:output_type -> slimcp.v1.Part
-	18, // [18:28] is the sub-list for method output_type
-	8,  // [8:18] is the sub-list for method input_type
-	8,  // [8:8] is the sub-list for extension type_name
-	8,  // [8:8] is the sub-list for extension extendee
-	0,  // [0:8] is the sub-list for field type_name
+	11, // 4: slimcp.v1.ReplicaDescription.hashes:type_name -> slimcp.v1.StateHash
+	29, // 5: slimcp.v1.ReplicaDescription.ports:type_name -> slimcp.v1.PortCounters
+	10, // 6: slimcp.v1.ReplicaDescription.dial_failures:type_name -> slimcp.v1.DialFailure
+	18, // 7: slimcp.v1.ProposeResponse.outcomes:type_name -> slimcp.v1.Outcome
+	2,  // 8: slimcp.v1.Outcome.error:type_name -> slimcp.v1.ProposalError
+	8,  // 9: slimcp.v1.ReplicaService.Describe:input_type -> slimcp.v1.DescribeRequest
+	12, // 10: slimcp.v1.ReplicaService.Join:input_type -> slimcp.v1.JoinRequest
+	14, // 11: slimcp.v1.ReplicaService.Pledge:input_type -> slimcp.v1.BootstrapPromiseRequest
+	16, // 12: slimcp.v1.ReplicaService.Propose:input_type -> slimcp.v1.ProposeRequest
+	19, // 13: slimcp.v1.ReplicaService.ReadIndex:input_type -> slimcp.v1.ReadIndexRequest
+	21, // 14: slimcp.v1.ReplicaService.Confirm:input_type -> slimcp.v1.ConfirmRequest
+	23, // 15: slimcp.v1.ReplicaService.Farewell:input_type -> slimcp.v1.RemovalNoticeRequest
+	25, // 16: slimcp.v1.ReplicaService.Release:input_type -> slimcp.v1.ReleaseRequest
+	27, // 17: slimcp.v1.ReplicaService.Distrust:input_type -> slimcp.v1.CorruptionNoticeRequest
+	7,  // 18: slimcp.v1.NodeListService.NodeList:input_type -> slimcp.v1.NodeListRequest
+	9,  // 19: slimcp.v1.ReplicaService.Describe:output_type -> slimcp.v1.ReplicaDescription
+	13, // 20: slimcp.v1.ReplicaService.Join:output_type -> slimcp.v1.JoinResponse
+	15, // 21: slimcp.v1.ReplicaService.Pledge:output_type -> slimcp.v1.BootstrapPromiseResponse
+	17, // 22: slimcp.v1.ReplicaService.Propose:output_type -> slimcp.v1.ProposeResponse
+	20, // 23: slimcp.v1.ReplicaService.ReadIndex:output_type -> slimcp.v1.ReadIndexResponse
+	22, // 24: slimcp.v1.ReplicaService.Confirm:output_type -> slimcp.v1.ConfirmResponse
+	24, // 25: slimcp.v1.ReplicaService.Farewell:output_type -> slimcp.v1.RemovalNoticeResponse
+	26, // 26: slimcp.v1.ReplicaService.Release:output_type -> slimcp.v1.ReleaseResponse
+	28, // 27: slimcp.v1.ReplicaService.Distrust:output_type -> slimcp.v1.CorruptionNoticeResponse
+	30, // 28: slimcp.v1.NodeListService.NodeList:output_type -> slimcp.v1.Part
+	19, // [19:29] is the sub-list for method output_type
+	9,  // [9:19] is the sub-list for method input_type
+	9,  // [9:9] is the sub-list for extension type_name
+	9,  // [9:9] is the sub-list for extension extendee
+	0,  // [0:9] is the sub-list for field type_name
 }
 
 func init() { file_proto_slimcp_v1_replica_proto_init() }
@@ -2114,7 +2192,7 @@ func file_proto_slimcp_v1_replica_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_slimcp_v1_replica_proto_rawDesc), len(file_proto_slimcp_v1_replica_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   25,
+			NumMessages:   26,
 			NumExtensions: 0,
 			NumServices:   2,
 		},

@@ -4,7 +4,7 @@
 # Installs the programs of these sets that are missing, and prints a PATH that has them.
 #
 #   release      helm, nfpm, syft
-#   test         helm, kube-apiserver, etcd, haproxy, nginx, systemd-analyze
+#   test         helm, kube-apiserver and its controllers, etcd, haproxy, nginx, systemd-analyze, ip
 #   containers   a Docker engine, docker-compose, mmdebstrap
 #   drills       ip, ss, haproxy
 #
@@ -52,7 +52,7 @@ for set; do
     have nfpm || GOBIN=$cache/nfpm/$nfpm_version go install "github.com/goreleaser/nfpm/v2/cmd/nfpm@$nfpm_version"
     ;;
   test)
-    debian haproxy:haproxy nginx:nginx /usr/lib/nginx/modules/ngx_stream_module.so:libnginx-mod-stream systemd-analyze:systemd &
+    debian haproxy:haproxy nginx:nginx /usr/lib/nginx/modules/ngx_stream_module.so:libnginx-mod-stream systemd-analyze:systemd ip:iproute2 &
     conda $helm kube-apiserver:kubernetes-server=1.34.3 etcd:etcd=3.4.16
     wait $!
     ;;

@@ -61,6 +61,15 @@ var valuesFiles = map[string]map[string]string{
 		"Ingress/slim-control-south spec tls 0 secretName": "slim-control-tls",
 		"ClusterSPIFFEID/slim-control":                     none,
 	},
+	"root-and-numbers": {
+		container + " image":                                      "slim-cp:20260101",
+		container + " securityContext runAsNonRoot":               "false",
+		container + " volumeMounts spire mountPath":               "/run/spire/agent-sockets",
+		podSpec + " volumes spire csi driver":                     "csi.spiffe.io",
+		statefulSet + " spec updateStrategy type":                 "OnDelete",
+		statefulSet + " spec template metadata annotations build": "20260101",
+		statefulSet + " spec template metadata labels canary":     "false",
+	},
 	"existing-claim": {
 		podSpec + " volumes data persistentVolumeClaim claimName": "slim-control-db",
 		statefulSet + " spec volumeClaimTemplates":                none,
@@ -139,6 +148,7 @@ func TestChartRefusesHarmfulValues(t *testing.T) {
 	for _, values := range []string{
 		"autoscaling.enabled=true",
 		"replicaCount=three",
+		"securityContext.runAsNonRoot=true,podSecurityContext.runAsUser=0",
 		"persistence.enabled=false",
 		"persistence.existingClaim=shared",
 		"config.database.path=/db/../tmp/state",
@@ -180,6 +190,7 @@ func TestChartInKubernetes(t *testing.T) {
 		replaceUpstream(t, api)
 		upgradeChart(t, api)
 	})
+	t.Run("upgrade with a pod down", func(t *testing.T) { upgradeWithAPodDown(t, api) })
 }
 
 // replaceUpstream upgrades a release that owns a claim, as upstream's does, to the chart.

@@ -137,9 +137,15 @@ current-context: test`, api.url, ca.CA(), ca.Path("admin.pem"), ca.Path("admin.k
 }
 
 func (a apiServer) call(method, path, body string) error {
+	_, err := a.ask(method, path, body)
+	return err
+}
+
+// ask returns the decoded answer.
+func (a apiServer) ask(method, path, body string) (object any, err error) {
 	request, err := http.NewRequest(method, a.url+path, strings.NewReader(body))
 	if err != nil {
-		return err
+		return nil, err
 	}
 	request.Header.Set("Content-Type", "application/yaml")
 	if method == http.MethodPatch {
@@ -147,14 +153,15 @@ func (a apiServer) call(method, path, body string) error {
 	}
 	response, err := a.client.Do(request)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	defer response.Body.Close()
 	answer, err := io.ReadAll(response.Body)
-	if response.StatusCode >= http.StatusMultipleChoices {
-		return fmt.Errorf("%s %s: %s", method, path, answer)
+	if err != nil || response.StatusCode >= http.StatusMultipleChoices {
+		return nil, errors.Join(err, fmt.Errorf("%s %s: %s", method, path, answer))
 	}
-	return err
+	err = yaml.Unmarshal(answer, &object)
+	return object, err
 }
 
 // validate has the server decode an object strictly and validate it. Nothing is stored.

@@ -4,6 +4,12 @@
 # Before you lower it, run "slim-cp cluster remove" for the pods that will go.
 replicaCount: 3
 
+# An upgrade is refused while some pods are not ready, because the rollout would stop a healthy
+# one too. true: upgrade anyway.
+upgradeWithPodsDown: false
+# Of the StatefulSet. With {type: OnDelete} you restart the pods yourself.
+updateStrategy: {type: RollingUpdate}
+
 image:
   repository: slim-cp # where you pushed the result of "make image"
   tag: ""             # default: the chart's appVersion
@@ -57,9 +63,10 @@ spire:
   className: spire-spire
   trustedDomains: []
   socketDir: /spiffe-workload-api # in the container
-  useCSIDriver: true              # false: mount hostSocketPath there
+  useCSIDriver: null              # true: the CSI driver; false: hostSocketPath; default: see below
   csiDriver: csi.spiffe.io
-  # If config names a socket in this directory, it is mounted from the host under its own name.
+  # If config names a socket in this directory, the volume is mounted under this name, and by
+  # default from the host. Otherwise the default is the CSI driver.
   hostSocketPath: /run/spire/agent-sockets
 
 ingressNorth:

@@ -41,7 +41,7 @@ labels:
 {{- if include "slim-cp.namesUpstreamImage" . -}}
 slim-cp:{{ .Chart.AppVersion }}
 {{- else -}}
-{{ .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}
+{{ .Values.image.repository }}:{{ include "slim-cp.text" (.Values.image.tag | default .Chart.AppVersion) }}
 {{- end }}
 {{- end }}
 
@@ -82,6 +82,30 @@ Therefore its file has the name of its pod, and another pod does not start.
 {{- $_ := set $probe "httpGet" (dict "path" (last .) "port" "admin") }}
 {{- end }}
 {{- toYaml $probe }}
+{{- end }}
+
+{{/* A scalar as text. Helm would print a long number with an exponent. */}}
+{{- define "slim-cp.text" -}}
+{{ if kindIs "string" . }}{{ . }}{{ else }}{{ toJson . }}{{ end }}
+{{- end }}
+
+{{/* A map of annotations or labels. Kubernetes takes only text there. */}}
+{{- define "slim-cp.texts" -}}
+{{- $texts := dict }}
+{{- range $key, $value := . }}
+{{- if not (kindIs "invalid" $value) }}{{ $_ := set $texts $key (include "slim-cp.text" $value) }}{{ end }}
+{{- end }}
+{{- toJson $texts }}
+{{- end }}
+
+{{/* The container's context. A kubelet does not start the user 0 with runAsNonRoot, the pod's default. */}}
+{{- define "slim-cp.securityContext" -}}
+{{- $context := .Values.securityContext | default dict | deepCopy }}
+{{- if eq (toString (ternary $context.runAsUser (.Values.podSecurityContext).runAsUser (not (kindIs "invalid" $context.runAsUser)))) "0" }}
+{{- if $context.runAsNonRoot }}{{ fail "securityContext.runAsNonRoot: no pod starts with it and runAsUser 0: remove one of them" }}{{ end }}
+{{- $_ := set $context "runAsNonRoot" false }}
+{{- end }}
+{{- toYaml $context }}
 {{- end }}
 
 {{/* Refuses values that would lose the state or the quorum. */}}

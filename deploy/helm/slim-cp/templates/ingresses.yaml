@@ -21,7 +21,7 @@ apiVersion: networking.k8s.io/v1
 kind: Ingress
 metadata:
   {{- include "slim-cp.metadata" (list $ (print "-" $side)) | nindent 2 }}
-  annotations: {{- toYaml $annotations | nindent 4 }}
+  annotations: {{ include "slim-cp.texts" $annotations }}
 spec:
   {{- with $ingress.className }}
   ingressClassName: {{ quote . }}

@@ -5,6 +5,6 @@ metadata:
   name: {{ include "slim-cp.serviceAccount" . }}
   {{- include "slim-cp.namespaceAndLabels" . | nindent 2 }}
   {{- with .Values.serviceAccount.annotations }}
-  annotations: {{- toYaml . | nindent 4 }}
+  annotations: {{ include "slim-cp.texts" . }}
   {{- end }}
 {{- end }}

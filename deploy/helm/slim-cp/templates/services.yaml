@@ -4,7 +4,7 @@ kind: Service
 metadata:
   {{- include "slim-cp.metadata" (list . "") | nindent 2 }}
   {{- with .Values.service.annotations }}
-  annotations: {{- toYaml . | nindent 4 }}
+  annotations: {{ include "slim-cp.texts" . }}
   {{- end }}
 spec:
   type: {{ .Values.service.type }}

@@ -5,6 +5,8 @@
 {{- $secrets := dict "cluster" (include "slim-cp.clusterSecret" .) "southbound" .Values.tls.southboundSecret }}
 {{- $persistence := .Values.persistence }}
 {{- $spire := .Values.spire }}
+{{- $env := .Values.env | default list | deepCopy }}
+{{- range $env }}{{ if not (kindIs "invalid" .value) }}{{ $_ := set . "value" (include "slim-cp.text" .value) }}{{ end }}{{ end }}
 {{- /* Upstream's older charts mounted the agent's directory under the name that it has on the host. */}}
 {{- $hostSocket := and (contains $spire.hostSocketPath $config) (not (contains $spire.socketDir $config)) -}}
 apiVersion: apps/v1
@@ -16,19 +18,25 @@ spec:
   replicas: {{ .Values.replicaCount }}
   podManagementPolicy: Parallel # no replica is ready before there is a cluster
   minReadySeconds: 15           # a new replica is ready 10 s before it votes
+  {{- with .Values.updateStrategy }}
+  updateStrategy: {{ toJson . }}
+  {{- end }}
   selector:
     matchLabels: {{- toYaml $selector | nindent 6 }}
   template:
     metadata:
-      labels: {{- merge (dict) $selector (.Values.podLabels | default dict) | toYaml | nindent 8 }}
-      annotations: {{- merge (dict "checksum/config" (sha256sum $config)) (.Values.podAnnotations | default dict) | toYaml | nindent 8 }}
+      labels: {{ merge (dict) $selector (.Values.podLabels | default dict) | include "slim-cp.texts" }}
+      annotations: {{ merge (dict "checksum/config" (sha256sum $config)) (.Values.podAnnotations | default dict) | include "slim-cp.texts" }}
     spec:
       serviceAccountName: {{ include "slim-cp.serviceAccount" . }}
       automountServiceAccountToken: {{ .Values.serviceAccount.automount }}
       enableServiceLinks: false
       terminationGracePeriodSeconds: 35 # a replica stops within 30 s
       securityContext: {{- toYaml .Values.podSecurityContext | nindent 8 }}
-      {{- range $key := list "imagePullSecrets" "nodeSelector" "tolerations" "priorityClassName" }}
+      {{- with .Values.nodeSelector }}
+      nodeSelector: {{ include "slim-cp.texts" . }}
+      {{- end }}
+      {{- range $key := list "imagePullSecrets" "tolerations" "priorityClassName" }}
       {{- with get $.Values $key }}
       {{ $key }}: {{ toJson . }}
       {{- end }}
@@ -68,7 +76,7 @@ spec:
             {{- if .Values.localListener.enabled }}
             - {name: SLIM_CP_SERVER, value: "127.0.0.1:{{ .Values.localListener.port }}"}
             {{- end }}
-            {{- with .Values.env }}
+            {{- with $env }}
             {{- toYaml . | nindent 12 }}
             {{- end }}
           ports:
@@ -80,7 +88,7 @@ spec:
           readinessProbe: {{- include "slim-cp.probe" (list .Values.readinessProbe "/readyz") | nindent 12 }}
           livenessProbe: {{- include "slim-cp.probe" (list .Values.livenessProbe "/livez") | nindent 12 }}
           terminationMessagePolicy: FallbackToLogsOnError
-          securityContext: {{- toYaml .Values.securityContext | nindent 12 }}
+          securityContext: {{- include "slim-cp.securityContext" . | nindent 12 }}
           resources: {{- toYaml .Values.resources | nindent 12 }}
           volumeMounts:
             - {name: data, mountPath: /db}
@@ -110,7 +118,7 @@ spec:
         - {name: {{ $port }}-tls, secret: {secretName: {{ quote $secret }}}}
         {{- end }}
         {{- end }}
-        {{- if and $spire.enabled $spire.useCSIDriver (not $hostSocket) }}
+        {{- if and $spire.enabled (ternary (not $hostSocket) $spire.useCSIDriver (kindIs "invalid" $spire.useCSIDriver)) }}
         - {name: spire, csi: {driver: {{ quote $spire.csiDriver }}, readOnly: true}}
         {{- else if $spire.enabled }}
         - {name: spire, hostPath: {path: {{ quote $spire.hostSocketPath }}, type: Directory}}

@@ -128,8 +128,8 @@ linters:
         auth:
           list-mode: lax
           files: ["**/auth/*.go", "**/auth/login/*.go", "!$test"]
-          allow: [github.com/slim-cp/slim-cp/config, github.com/slim-cp/slim-cp/caller, github.com/slim-cp/slim-cp/spire]
-          deny: [{pkg: github.com/slim-cp/slim-cp, desc: "auth uses config, caller and spire only"}]
+          allow: [github.com/slim-cp/slim-cp/config, github.com/slim-cp/slim-cp/caller, github.com/slim-cp/slim-cp/spire, github.com/slim-cp/slim-cp/logging]
+          deny: [{pkg: github.com/slim-cp/slim-cp, desc: "auth uses config, caller, logging and spire only"}]
         caller:
           list-mode: lax
           files: ["**/caller/*.go", "!$test"]
@@ -179,8 +179,8 @@ linters:
         cluster:
           list-mode: lax
           files: ["**/cluster/*.go", "!$test"]
-          allow: [github.com/slim-cp/slim-cp/proto, github.com/slim-cp/slim-cp/fsm, github.com/slim-cp/slim-cp/budget, github.com/slim-cp/slim-cp/logging, github.com/slim-cp/slim-cp/metrics, github.com/slim-cp/slim-cp/cluster/peer, github.com/slim-cp/slim-cp/cluster/parts, github.com/slim-cp/slim-cp/cluster/raftlog, github.com/slim-cp/slim-cp/cluster/durable]
-          deny: [{pkg: github.com/slim-cp/slim-cp, desc: "cluster uses fsm, budget, logging, metrics, proto and its own parts only"}]
+          allow: [github.com/slim-cp/slim-cp/proto, github.com/slim-cp/slim-cp/fsm, github.com/slim-cp/slim-cp/budget, github.com/slim-cp/slim-cp/logging, github.com/slim-cp/slim-cp/metrics, github.com/slim-cp/slim-cp/cluster/peer, github.com/slim-cp/slim-cp/cluster/parts, github.com/slim-cp/slim-cp/cluster/raftlog, github.com/slim-cp/slim-cp/cluster/durable, github.com/slim-cp/slim-cp/internal/leftovers]
+          deny: [{pkg: github.com/slim-cp/slim-cp, desc: "cluster uses fsm, budget, logging, metrics, leftovers, proto and its own parts only"}]
         southbound:
           list-mode: lax
           files: ["**/southbound/*.go", "!$test"]

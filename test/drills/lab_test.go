@@ -232,7 +232,10 @@ func (l *lab) gateway(group string) *machine {
 		return nodes[0]
 	}
 	var list struct{ Links []object }
-	check(l.t, json.Unmarshal([]byte(l.must("link", "list", "-o", "json")), &list))
+	l.await("the links", func() bool { // a busy machine may cause an election
+		out, err := l.ask(l.witness, "link", "list", "-o", "json")
+		return err == nil && json.Unmarshal([]byte(out), &list) == nil
+	})
 	for _, n := range nodes {
 		for _, link := range list.Links {
 			if id := group + "/" + n.name; link["source_node_id"] == id || link["dest_node_id"] == id {

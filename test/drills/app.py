@@ -18,6 +18,9 @@ import slim_bindings as slim
 TALK_PERIOD = 0.1
 CALL_PERIOD = 0.25
 SESSION_TIMEOUT = 3
+# Every tenth message gets a reply. A sender that hears only heartbeats takes the receiver
+# for offline when two of them are lost, and drops messages long after the outage.
+REPLY = "alive"
 SECRET = "a-secret-for-drills-of-32-characters-or-more"
 
 # The event loop holds its tasks only weakly.
@@ -41,7 +44,11 @@ def full_name(name: str) -> slim.Name:
 async def receive(session: slim.Session) -> None:
     with contextlib.suppress(slim.SlimError):  # The other side has closed the session.
         while True:
-            report("got", (await session.get_message_async(None)).payload.decode())
+            message = (await session.get_message_async(None)).payload.decode()
+            if message != REPLY:
+                report("got", message)
+                if message.endswith("9"):
+                    spawn(post(session, REPLY))
 
 
 async def open_session(app: slim.App, to: str) -> slim.Session | None:
@@ -68,6 +75,7 @@ async def post(session: slim.Session, message: str) -> None:
 async def talk(app: slim.App, flow: str, to: str) -> None:
     while (session := await open_session(app, to)) is None:
         await asyncio.sleep(CALL_PERIOD)
+    spawn(receive(session))
     for number in itertools.count():
         report("sent", f"{flow} {number}")
         spawn(post(session, f"{flow} {number}"))

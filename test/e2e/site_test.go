@@ -49,7 +49,6 @@ func newSite(t *testing.T) *site {
 	s.shell(workstation, "cat > certificates.sh <<'END'\n"+certificates+"END\nbash certificates.sh\nopenssl rand -base64 32 > key-1")
 
 	settings := strings.Replace(g.block(t, "# /etc/slim-cp/slim-cp.yaml on cp-1"), "\ncluster:", `
-admin: {endpoint: "127.0.0.1:50054"}
 sessions: {shutdown_delay: 0s}
 encryption: {keys: ["${file:/etc/slim-cp/key-1}"]}
 cluster:

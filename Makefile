@@ -1,5 +1,4 @@
-# Needs Go, make and git; a C compiler for the race detector; openssl for "demo",
-# "up" and "e2e"; protoc for "proto" and "lint"; Node.js and Python for "interop".
+# Needs Go, make and git. CONTRIBUTING.md says what else some targets need.
 
 SHELL := bash
 .SHELLFLAGS := -eu -o pipefail -c
@@ -14,25 +13,6 @@ apidiff := $(tools)/apidiff/$(apidiff_version)/apidiff
 node_modules := test/interop/node_modules
 venv := test/interop/venv
 
-# Replicas with real elections. Their tests mostly wait, so they start first and others run beside them.
-timed := ./cluster ./test/ensemble
-
-# These fill a bound. The race detector would make each take half a minute or more.
-bounds := TestCommandsAreBounded|TestRenderingIsBounded|TestNoRequestIsForgottenEarly|TestLinksOfManyGroupsAreMadeOverManyEntries
-bounds := $(bounds)|TestSnapshotThatTakesLong|TestReplicaThatLacksLongEntriesCatchesUp|TestLargeFleetStaysReadable
-bounds := $(bounds)|TestDamagedLogFileNeverCrashes|TestGoodLogFilePasses|TestUsedTokensAreBounded|TestFlappingNodeThatReconnectsIsSlowed
-
-# "make e2e" tests slim-cp-import, so that SQLite is not compiled for "make test".
-packages = $(timed) $(filter-out $(timed) %/slim-cp-import,$(patsubst $(shell go list -m)%,.%,$(shell go list ./...)))
-# Packages with synctest bubbles get one processor. The race detector of Go 1.26 crashes when
-# two timers of a bubble fire in parallel (golang/go#78156).
-bubbles = $(patsubst %/,%,$(sort $(dir $(shell grep -rl --include='*_test.go' --exclude-dir=node_modules --exclude-dir=venv synctest.Test .))))
-
-# The race detector needs a C compiler. It leaves out the accesses of hashicorp/raft's own
-# code: up to 1.8.0, updateLastAppended reads a peer's id without the lock under which
-# startStopReplication writes the same id again when the peer's address changes.
-race := $(if $(shell command -v $${CC:-gcc}),-race -gcflags=github.com/hashicorp/raft=-race=false -skip '^($(bounds))$$')
-
 # What "slim-cp version" says; without git it is what the Go tool knows.
 version = $(shell git describe --tags --always --dirty 2>/dev/null)
 
@@ -45,13 +25,15 @@ build: ## bin/slim-cp, bin/slimctl and bin/slim-node
 build-import: ## bin/slim-cp-import, which reads upstream's database; SQLite takes a minute to compile
 	go build -o bin/ ./cmd/slim-cp-import
 
-# The model test runs in full only without the race detector. "make lint" runs vet.
-test: ## all tests but those of running binaries
-	$(if $(race),,@echo "no C compiler: testing without the race detector")
-	$(if $(race),go test -vet=off -timeout 30m -p 1 -run '^(TestModel|$(bounds))$$' ./reconciler ./cluster ./cluster/raftlog ./fsm ./segmenttemplate ./southbound ./test/load,true) & \
-	first=$$!; go test -vet=off -timeout 30m -p 1 $(race) $(filter-out $(bubbles),$(packages)) & \
-	second=$$!; status=0; go test -vet=off -timeout 30m -p 2 -cpu 1 -parallel 2 $(race) $(filter $(bubbles),$(packages)) || status=$$?; \
-	wait $$first || status=$$?; wait $$second && exit $$status
+.PHONY: test-short library-faults
+test: ## all tests but those of running binaries: TEST="-count=1"
+	scripts/test.sh $(TEST)
+
+test-short: ## the quick ones among them, without the race detector
+	go test -vet=off -short -p 4 $(TEST) $$(go list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./...)
+
+library-faults: ## hashicorp/raft still has the faults that package cluster works around
+	LIBRARY_FAULTS=1 go test -count=1 -timeout 20m ./cluster
 
 .PHONY: compat apidiff
 compat: $(apidiff) ## what docs/api.md promises: nothing of 0.1.0 is gone, and stored data opens

@@ -16,10 +16,11 @@ import (
 
 	"github.com/slim-cp/slim-cp/cluster"
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/test/suite"
 )
 
 // The public faults of the Raft library, one test each. Where the library still
-// has the fault the test also runs without the remedy, and must see it.
+// has the fault "make library-faults" also runs the test without the remedy, and must see it.
 
 // load keeps Raft busy with many entries at a time until it is stopped. They are
 // empty: what is in them does not matter.
@@ -52,6 +53,7 @@ func TestFollowerThatRefusedEntriesCatchesUp(t *testing.T) {
 // The library still has the fault with its own setting, and cannot shut down after
 // it: so it is looked for in a process of its own.
 func TestFollowerThatRefusedEntriesIsLeftBehindByTheLibrary(t *testing.T) {
+	suite.LibraryFault(t)
 	inProcess(t, func() bool {
 		return stuckFollower(t, 120, func(o *cluster.Options) { *o = o.Without(cluster.WithoutSingleFlight) })
 	})
@@ -267,6 +269,9 @@ func TestSnapshotRightAfterAJoin(t *testing.T) {
 func TestReadIsNotConfirmedByNonVoters(t *testing.T) {
 	for name, without := range map[string]bool{"as it is": false, "with VerifyLeader": true} {
 		t.Run(name, func(t *testing.T) {
+			if without {
+				suite.LibraryFault(t)
+			}
 			synctest.Test(t, func(t *testing.T) {
 				e := newEnsemble(t)
 				slow := func(o *cluster.Options) {
@@ -333,6 +338,7 @@ func TestFormerLeaderWithALongTailCatchesUp(t *testing.T) {
 }
 
 func TestFormerLeaderWithALongTailIsStuckOverAShortLog(t *testing.T) {
+	suite.LibraryFault(t)
 	inProcess(t, func() bool {
 		return formerLeaderIsStuck(t, 2*time.Second, func(o *cluster.Options) { *o = o.WithTrailingLogs(1) })
 	})

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/cluster"
+	"github.com/slim-cp/slim-cp/test/suite"
 )
 
 // fillDisk makes every write to an open file of this process fail, for want of space,
@@ -88,6 +89,7 @@ func TestReplicaWithAFullDiskIsNotHealthy(t *testing.T) {
 }
 
 func TestLeaderStaysWhenTheOthersDisksAreFull(t *testing.T) {
+	suite.Heavy(t)
 	synctest.Test(t, func(t *testing.T) {
 		e := newEnsemble(t)
 		e.form("a", "b", "c")

@@ -12,6 +12,8 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
+
+	"github.com/slim-cp/slim-cp/test/suite"
 )
 
 // A replica that was elected and is held up before it leads hears, beside its
@@ -26,6 +28,7 @@ func TestOneLeaderInATerm(t *testing.T) {
 		}
 	})
 	t.Run("with heartbeats beside the main loop", func(t *testing.T) {
+		suite.LibraryFault(t)
 		for range 20 {
 			if heldUpElection(t, func(n *raft.NetworkTransport) peerTransport { return n }) {
 				return

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/slim-cp/slim-cp/test/suite"
 )
 
 // The library stands still while nobody takes what its channel tells, in the
@@ -20,6 +22,7 @@ func TestUndrainedChannelStopsAFollower(t *testing.T) {
 		}
 	})
 	t.Run("with a channel that is not drained", func(t *testing.T) {
+		suite.LibraryFault(t)
 		for range 4 {
 			if standsStill(t, false) {
 				return

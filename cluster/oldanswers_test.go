@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/slim-cp/slim-cp/cluster"
+	"github.com/slim-cp/slim-cp/test/suite"
 )
 
 // An answer to a heartbeat confirms a read that began after it was sent: by a
@@ -19,6 +20,9 @@ import (
 func TestReadIsNotConfirmedByAnOldAnswer(t *testing.T) {
 	for name, without := range map[string]bool{"as it is": false, "with VerifyLeader": true} {
 		t.Run(name, func(t *testing.T) {
+			if without {
+				suite.LibraryFault(t)
+			}
 			synctest.Test(t, func(t *testing.T) {
 				if stale := readsAfterAPause(t, without); stale != without {
 					t.Errorf("what was answered elsewhere is missing in a read: %t", stale)

@@ -23,6 +23,7 @@ import (
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/test/scrape"
+	"github.com/slim-cp/slim-cp/test/suite"
 )
 
 // testTimings are as short as a busy machine with two processors bears. A transfer of the
@@ -57,6 +58,8 @@ func newEnsemble(tb testing.TB) *ensemble {
 		e.network.pipes = map[string]*pipeListener{}
 		// Time stops when the test ends, and the libraries close connections with timers.
 		tb.Cleanup(func() { <-time.After(timeout) })
+	} else {
+		suite.Slow(tb) // it waits for real elections
 	}
 	tb.TempDir() // the directories are removed after the replicas have stopped
 	tb.Cleanup(func() {

@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 	"github.com/slim-cp/slim-cp/cluster/raftlog"
+	"github.com/slim-cp/slim-cp/test/suite"
 )
 
 // all measures what was read as one who does not care where a request ends.
@@ -118,6 +119,7 @@ func requests() []any {
 
 // What the library sends is within the bounds, and its end is found, however it is cut.
 func TestRaftMessagesEndWhereTheLibraryEndsThem(t *testing.T) {
+	suite.Heavy(t)
 	random := rand.New(rand.NewPCG(1, 2))
 	for range 10 {
 		for _, request := range requests() {

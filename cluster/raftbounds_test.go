@@ -16,6 +16,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/cluster"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/test/suite"
 )
 
 // appendHeader is the beginning of a request to append entries: a map of two fields of
@@ -124,6 +125,7 @@ func TestStrangersRequestsAreShort(t *testing.T) {
 // Many long entries in one request are not sent, stored and answered in time, and
 // are sent again for ever.
 func TestReplicaThatLacksLongEntriesCatchesUp(t *testing.T) {
+	suite.Heavy(t)
 	t.Parallel()
 	e := newEnsemble(t)
 	e.form("a", "b", "c")

@@ -9,6 +9,7 @@ import (
 	"github.com/slim-cp/slim-cp/cluster"
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/test/suite"
 )
 
 // fill makes the state large: in steps of about 390 kB.
@@ -34,6 +35,7 @@ func fill(t *testing.T, replica *cluster.Replica, megabytes int) {
 // behind it, and it holds nobody up.
 // See hashicorp/consul#9609, rqlite/rqlite#2687.
 func TestSnapshotThatTakesLong(t *testing.T) {
+	suite.Heavy(t)
 	t.Parallel()
 	const megabytes, bandwidth = 20, 8 << 20
 	e := newEnsemble(t)

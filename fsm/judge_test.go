@@ -12,6 +12,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/fsm/topology"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/test/suite"
 )
 
 // crafted returns a snapshot with good checksums in which something was changed.
@@ -46,6 +47,7 @@ func wholeFleet(t *testing.T) *history {
 // What a file says is judged whole before anything changes, however good its checksums
 // are: by a restore, which writes nothing, and by an inspection.
 func TestAFileThatCannotBeAStateIsRefused(t *testing.T) {
+	suite.Heavy(t)
 	h := wholeFleet(t)
 	view := h.view()
 	for name, c := range map[string]struct {

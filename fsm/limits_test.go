@@ -11,6 +11,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/test/suite"
 )
 
 func limitedMesh(limits *slimcppb.Limits) *slimcppb.Command {
@@ -22,6 +23,7 @@ func limitedMesh(limits *slimcppb.Limits) *slimcppb.Command {
 // A name gets in exactly if its node and its group have room, whatever others announce. The
 // ids are neighbours in the order of the index.
 func TestLimitsOfNames(t *testing.T) {
+	suite.Heavy(t)
 	rapid.Check(t, func(t *rapid.T) {
 		const perNode, perGroup = 2, 3
 		h := newHistoryOf(t, SchemaVersion)

@@ -11,6 +11,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/test/suite"
 )
 
 func segmentCommand(name string) *slimcppb.Command {
@@ -188,6 +189,7 @@ func (h *history) fillRequests(prefix string, count int) Result {
 // However many requests others make, a request that is delivered again is known until
 // the leader has it forgotten, and where there is no room for it one is refused.
 func TestNoRequestIsForgottenEarly(t *testing.T) {
+	suite.Heavy(t)
 	h := ofSchema2(t)
 	add := requested(segmentCommand("s"), "mine")
 	h.must(add)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/fsm/topology"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/test/suite"
 )
 
 const testTemplate = "a template"
@@ -223,6 +224,7 @@ func TestRenderedSegmentsAreBounded(t *testing.T) {
 // TestSegmentsOfBeforeAreRestored: what is kept after a failure may link more groups
 // than it was made for, and the file is one that a cluster wrote.
 func TestSegmentsOfBeforeAreRestored(t *testing.T) {
+	suite.Heavy(t)
 	h := newHistoryOf(t, SchemaVersion)
 	h.register("a", "n")
 	all := segmentOf(&slimcppb.Adjacency{Group: topology.Wildcard, Neighbors: slices.Repeat([]string{topology.Wildcard}, 80_000)})
@@ -267,6 +269,7 @@ func TestATemplateThatRendersNothingLosesTheTopology(t *testing.T) {
 // What a file's segments cost is bounded for the groups that there are: "*" stands for
 // all of them, and "$group" makes a segment of each.
 func TestTheCostOfATopologyIsBounded(t *testing.T) {
+	suite.Heavy(t)
 	h := newHistoryOf(t, 2)
 	all := []*slimcppb.Segment{linksSegment("s-$group", [2]string{topology.GroupPlaceholder, topology.Wildcard})}
 	cubes := []*slimcppb.Segment{linksSegment("s-$group", [2]string{topology.Wildcard, topology.Wildcard})}

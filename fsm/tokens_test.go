@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/test/suite"
 )
 
 // requireSecret has the nodes of a group prove it.
@@ -76,6 +77,7 @@ func TestAUsedTokenIsForgottenWhenItExpires(t *testing.T) {
 // The used tokens that are remembered are bounded: of too many, those go that expire
 // first.
 func TestUsedTokensAreBounded(t *testing.T) {
+	suite.Heavy(t)
 	h := newHistory(t)
 	h.requireSecret("a")
 	first, second := h.sessionName(), h.sessionName()

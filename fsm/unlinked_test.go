@@ -7,6 +7,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/fsm/topology"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/test/suite"
 )
 
 func makeLinksCommand() *slimcppb.Command {
@@ -47,6 +48,7 @@ func (h *history) registrations(n int) []*slimcppb.Command {
 // Four hundred groups that come at once are 80,000 links: each entry makes a bounded
 // number of them, and in the end all are there.
 func TestLinksOfManyGroupsAreMadeOverManyEntries(t *testing.T) {
+	suite.Heavy(t)
 	const groups, shared, most = 400, 256, entryLinkBudget/linkCost + 1
 	h := newHistoryOf(t, 2)
 	h.must(mesh())
@@ -123,6 +125,7 @@ func TestLinksOfAChangedTopologyEndOverManyEntries(t *testing.T) {
 // A fleet of usual size has its links with the registration, so that the first message to
 // a node can name them.
 func TestLinksOfFewGroupsAreMadeAtOnce(t *testing.T) {
+	suite.Heavy(t)
 	h := newHistoryOf(t, 2)
 	h.must(mesh())
 	for i, command := range h.registrations(100) {

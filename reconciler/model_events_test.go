@@ -12,6 +12,7 @@ import (
 	"github.com/slim-cp/slim-cp/dataplane"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/reconciler"
+	"github.com/slim-cp/slim-cp/test/suite"
 	"github.com/slim-cp/slim-cp/test/world"
 )
 
@@ -41,6 +42,7 @@ func repairDeadline() time.Duration {
 // TestModelWithoutSweeps is TestModel with a deadline: after the last of some events, every
 // message arrives in the time that the graces allow, and no sweep helps.
 func TestModelWithoutSweeps(t *testing.T) {
+	suite.Heavy(t)
 	for _, seed := range modelSeeds() {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
 			options := noSweep(world.Options{Seed: seed, Log: modelOutput(), TidyPeers: true})

@@ -16,6 +16,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/dataplane"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/test/suite"
 	"github.com/slim-cp/slim-cp/test/world"
 )
 
@@ -38,6 +39,7 @@ const (
 // come to rest, that everything is as topology and applications ask. A round
 // that fails names its seed; -model.seed replays it.
 func TestModel(t *testing.T) {
+	suite.Heavy(t)
 	seeds := modelSeeds()
 	counts := map[string]int{}
 	for _, seed := range seeds {
@@ -56,7 +58,7 @@ func TestModel(t *testing.T) {
 
 // modelSeeds returns the seeds of the rounds that the flags ask for.
 func modelSeeds() []uint64 {
-	seeds := make([]uint64, defaultRounds)
+	seeds := make([]uint64, modelRounds)
 	for i := range seeds {
 		seeds[i] = uint64(i + 1)
 	}

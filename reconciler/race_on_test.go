@@ -2,8 +2,8 @@
 
 package reconciler_test
 
-// defaultRounds is small under the race detector: it remembers every stack that
-// it sees, and after some hundred thousand goroutines in bubbles its runtime
-// crashes (a fault of its own, in its depot of stacks). "make test" runs all
-// rounds without it.
-const defaultRounds = 1
+import "testing"
+
+// TestModel cannot run under the race detector, which remembers every stack that it sees and
+// crashes after some hundred thousand goroutines in bubbles. One round can.
+func TestOneRoundOfTheModel(t *testing.T) { playRound(t, 1, map[string]int{}) }

@@ -18,6 +18,7 @@ import (
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/southbound"
 	"github.com/slim-cp/slim-cp/southbound/push"
+	"github.com/slim-cp/slim-cp/test/suite"
 	"github.com/slim-cp/slim-cp/test/world"
 )
 
@@ -469,6 +470,7 @@ func TestBackOffAfterRequestsThatFail(t *testing.T) {
 }
 
 func TestCommandsAreBounded(t *testing.T) {
+	suite.Heavy(t)
 	longName := func(i int) *dataplanepb.Name {
 		return dataplane.InstanceName(strings.Repeat("o", 1024), strings.Repeat("n", 1024), fmt.Sprintf("%01024d", i))
 	}

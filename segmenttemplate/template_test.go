@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/slim-cp/slim-cp/test/suite"
 )
 
 func render(source string, groups ...string) (string, error) {
@@ -116,6 +118,7 @@ func manyGroups(n int) []string {
 
 // TestRenderingIsBounded: in steps, in output, and in what it makes on the way.
 func TestRenderingIsBounded(t *testing.T) {
+	suite.Heavy(t)
 	const open, end = "{% for g in groups %}", "{% endfor %}"
 	nested := strings.Repeat(open, 4) + "%s" + strings.Repeat(end, 4)
 	joined := "groups"

@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/test/suite"
 )
 
 // A node that announces and withdraws the same names without end has little of it
@@ -107,6 +108,7 @@ func TestFinalFlushOfAFlappingNodeCount(t *testing.T) {
 
 // Many names, and their end, are no flapping.
 func TestNodeWithManyNamesIsNotSlowed(t *testing.T) {
+	suite.Heavy(t)
 	run(t, func(t *testing.T, r *rig) {
 		n, long := r.join("a", "n"), strings.Repeat("n", 700)
 		for from := 0; from < 5000; from += 1000 { // 3.5 MB
@@ -126,6 +128,7 @@ func TestNodeWithManyNamesIsNotSlowed(t *testing.T) {
 // Another stream does not begin anew: a node that flaps and connects again in a loop
 // has no more of it proposed than one that stays.
 func TestFlappingNodeThatReconnectsIsSlowed(t *testing.T) {
+	suite.Heavy(t)
 	run(t, func(t *testing.T, r *rig) {
 		flapping := names(strings.Repeat("x", 1000), 0, 200)
 		began := time.Now()

@@ -10,6 +10,8 @@ import (
 
 	"github.com/hashicorp/raft"
 	"pgregory.net/rapid"
+
+	"github.com/slim-cp/slim-cp/test/suite"
 )
 
 // writeLogFile makes a log file as a replica leaves it: with deeper trees, free pages
@@ -38,6 +40,7 @@ func writeLogFile(tb testing.TB, entries, bytesEach int) string {
 }
 
 func TestGoodLogFilePasses(t *testing.T) {
+	suite.Heavy(t)
 	for _, entries := range []int{0, 1, 30, 3000, 30000} {
 		path := writeLogFile(t, entries, 100)
 		if _, err := Check(path); err != nil {
@@ -56,6 +59,7 @@ func TestGoodLogFilePasses(t *testing.T) {
 // Whatever happened to a log file, a start gets an error or a log that it can read:
 // what bbolt does over a bad page cannot be caught.
 func TestDamagedLogFileNeverCrashes(t *testing.T) {
+	suite.Heavy(t)
 	content, err := os.ReadFile(writeLogFile(t, 3000, 100))
 	if err != nil {
 		t.Fatal(err)

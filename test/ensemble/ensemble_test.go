@@ -22,6 +22,7 @@ import (
 	"github.com/slim-cp/slim-cp/fsm"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/server"
+	"github.com/slim-cp/slim-cp/test/suite"
 )
 
 const (
@@ -129,6 +130,8 @@ var names = []string{"a", "b", "c"}
 // startAll starts three replicas that are no cluster yet.
 func startAll(t *testing.T, settings settings) *ensemble {
 	t.Helper()
+	suite.Slow(t)
+	t.Parallel() // an ensemble mostly waits
 	e := &ensemble{
 		t: t, settings: settings, links: newLinks(), dirs: map[string]string{}, replicas: map[string]*replica{},
 		datapath: dataplane.NewNetwork(dataplane.NetworkOptions{}),

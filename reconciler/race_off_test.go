@@ -1,6 +1,0 @@
-//go:build !race
-
-package reconciler_test
-
-// defaultRounds of the model test.
-const defaultRounds = modelRounds

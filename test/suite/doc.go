@@ -1,0 +1,3 @@
+// Package suite lets a test say in which runs it takes part. A test without such a call
+// takes part in all: "make test-short", and "make test" with the race detector.
+package suite

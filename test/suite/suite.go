@@ -1,0 +1,35 @@
+package suite
+
+import (
+	"os"
+	"testing"
+)
+
+// Slow keeps a test that takes seconds out of "make test-short".
+func Slow(tb testing.TB) {
+	tb.Helper()
+	if testing.Short() {
+		tb.Skip("slow")
+	}
+}
+
+// Heavy is for a test that fills a bound, which takes ten times as long with the race
+// detector. "make test" runs it without. Call it in the test function itself: that is how
+// scripts/test.sh finds the test.
+func Heavy(tb testing.TB) {
+	tb.Helper()
+	Slow(tb)
+	if race {
+		tb.Skip("too heavy for the race detector")
+	}
+}
+
+// LibraryFault is for a test which shows that hashicorp/raft still has a fault, and so that
+// our remedy is still needed. Only a new version of the library can change its result, so
+// only "make library-faults" runs it.
+func LibraryFault(tb testing.TB) {
+	tb.Helper()
+	if os.Getenv("LIBRARY_FAULTS") == "" {
+		tb.Skip(`"make library-faults" runs this`)
+	}
+}

@@ -45,6 +45,22 @@ func TestGatewayWithASiblingFails(t *testing.T) {
 	}
 }
 
+func TestFailedLinkIsNotDialledWhileItsEndpointHasNoSession(t *testing.T) {
+	graces := world.DefaultGraces()
+	graces.FailoverMs = 60_000
+	withSites(t, world.Options{Graces: graces}, []string{"a~b"}, func(t *testing.T, s *sites) {
+		twoByTwo(s)
+		victim := s.gateway("b", "a")
+		victim.Kill()
+		pass(30 * time.Second)
+		if failures := s.Link("a", "b").Failures; failures != 1 {
+			t.Errorf("%d dials have failed", failures)
+		}
+		s.Start(victim)
+		s.expectGap(3*time.Second, s.gateway("a", "b").ID(), victim.ID())
+	})
+}
+
 func TestSiblingKeepsTheLinkIDIfTheOldConnectionHasEnded(t *testing.T) {
 	onBothKinds(t, []string{"a~b"}, func(t *testing.T, s *sites) {
 		twoByTwo(s, withServerKeepalive)

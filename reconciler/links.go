@@ -102,6 +102,9 @@ func (d *driver) scheduleDial(view *fsm.View, link *fsm.Link) bool {
 	case fsm.LinkPending:
 		return true
 	case fsm.LinkFailed:
+		if node, ok := view.Node(link.EndpointNode); ok && node.State == fsm.NodePresent && !node.Connected() {
+			return false // it returns or departs soon, and a dial would hold up the link to its sibling
+		}
 		waiting, ok := d.retries[link.ID]
 		if !ok || waiting.failures != link.Failures {
 			waiting = retry{failures: link.Failures, due: time.Now().Add(dialDelay(link.Failures))}

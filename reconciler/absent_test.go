@@ -168,3 +168,50 @@ func TestSweepsCountOnlyWhatNoEventReported(t *testing.T) {
 		}
 	})
 }
+
+func TestUndeletableRouteGoesWhenItBeginsToMislead(t *testing.T) {
+	withSites(t, world.Options{}, []string{"hub~*"}, func(t *testing.T, s *sites) {
+		hub := s.add("hub", "n")
+		s.addGroups("a", "b")
+		ended, other := world.Name("service"), world.Name("service")
+		other.Name.NameId.Id_1++
+		s.Network.Node("a/n").Announce(ended)
+		s.Settle()
+		s.reconnect(hub)
+		s.Network.Node("a/n").Withdraw(ended)
+		pass(2 * time.Second)
+		s.Network.Node("b/n").Announce(other)
+		pass(3 * time.Second)
+		if left := s.Network.Leftovers(); len(left) > 0 {
+			t.Errorf("routes to the ended instance: %v", left)
+		}
+	})
+}
+
+// In a mesh no path leads through the dead group until a link of two others fails.
+func TestDetourDoesNotLeadThroughAGroupThatIsAway(t *testing.T) {
+	withSites(t, world.Options{}, []string{"*~*"}, func(_ *testing.T, s *sites) {
+		s.addGroups("c", "d", "b", "a")
+		c := s.Network.Node("c/n")
+		s.cutOff(c)
+		c.PowerOff()
+		pass(30 * time.Second)
+		s.Network.Block("a", "b", true)
+		s.expectGap(15*time.Second, "a/n", "b/n", "d/n")
+	})
+}
+
+// The link loses its accepting end when it moves to another source, so the node that it dials
+// holds nothing for which it would have to depart.
+func TestBothGatewaysFailAndOneOfThemWithItsReplica(t *testing.T) {
+	onBothKinds(t, []string{"a~b"}, func(_ *testing.T, s *sites) {
+		twoByTwo(s)
+		source, gateway := s.gateway("a", "b"), s.gateway("b", "a")
+		siblings := []string{s.other(source), s.other(gateway)}
+		gateway.PowerOff()
+		source.Kill()
+		pass(3 * time.Second)
+		s.cutOff(gateway)
+		s.expectGap(10*time.Second, siblings...)
+	})
+}

@@ -68,6 +68,8 @@ type driver struct {
 
 	auditing int  // parts of an audit that are on their way to the log
 	unread   bool // the state does not have yet what the node's lists say
+	// unreadStale: the state says that the node keeps stale routes, and no list has shown them yet.
+	unreadStale bool
 
 	doubts   map[fsm.Name]doubt // when they were last looked through
 	settling int                // proposals under way that let withdrawals stand
@@ -141,6 +143,7 @@ func newDriver(l *leadership, node *fsm.Node, session fsm.Session, view *fsm.Vie
 		tests:       map[string]string{},
 	}
 	d.slice, d.sweeps = sweepPlace(node.ID)
+	d.holdForStale(view, node)
 	d.planFirstLists(view)
 	return d
 }

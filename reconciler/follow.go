@@ -133,6 +133,9 @@ func (l *leadership) followSome(changes fsm.Changes, view *fsm.View, former *for
 // place.
 func (l *leadership) wake(changes fsm.Changes, view *fsm.View) {
 	l.wakeNodes(changes, view)
+	if len(changes.Names) > 0 {
+		l.reviewHarmless()
+	}
 	if changes.Fleet { // it says how links are dialled and tested
 		for link := range view.Links() {
 			l.links.Add(link.SourceNode)
@@ -176,6 +179,13 @@ func (l *leadership) wakeNodes(changes fsm.Changes, view *fsm.View) {
 		if node.Connected() {
 			l.scheduleAbsent(node.Group, view)
 		}
+	}
+	if changes.Trees { // a path may now lead through an absent node
+		l.mu.Lock()
+		for id := range l.absences {
+			l.timers.Add(timerKey(timerNode, id))
+		}
+		l.mu.Unlock()
 	}
 	for _, change := range changes.Links { // what becomes of an absent node depends on its links
 		for _, id := range ends(change, view) {

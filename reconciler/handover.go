@@ -1,6 +1,9 @@
 package reconciler
 
 import (
+	"cmp"
+	"maps"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -20,6 +23,8 @@ const (
 	// handoverLimit bounds the wait. A node without a keepalive gives a silent connection up after
 	// 140 s, and a busy one waits up to 5 s for its peers at each name before it reports.
 	handoverLimit = 150 * time.Second
+	// anyLink stands for the links of a node whose routes are not known yet.
+	anyLink = ""
 )
 
 // handover is the names that a node routed over a link that it has lost, or is about to.
@@ -70,13 +75,35 @@ func (l *leadership) followEnds(change fsm.LinkChange, view *fsm.View) {
 			d.connectionsWanted = true // its source has let go of the connection, and it may not have
 		}
 		switch {
-		case stays && link.Status == fsm.LinkApplied:
+		case stays && link.Status == fsm.LinkApplied && !link.Avoided:
 			l.handovers.end(d, before.ID)
 		case !stays || before.Status == fsm.LinkApplied:
 			d.handOver(view, before.ID)
 		}
 		d.mu.Unlock()
 	}
+}
+
+// holdForStale makes all names of the group wait for a node that kept stale routes under an earlier
+// leader, until its list tells which these are. The zero key stands for every name.
+func (d *driver) holdForStale(view *fsm.View, node *fsm.Node) {
+	if d.unreadStale = len(node.StaleLinks) > 0 && hasThirdNode(view, d.group); d.unreadStale {
+		d.l.handovers.begin(d, anyLink, []fsm.NameKey{{}})
+	}
+}
+
+// resumeHandovers ends that hold, and begins again what the earlier leader had begun. d.mu is held.
+func (d *driver) resumeHandovers(view *fsm.View) {
+	if !d.unreadStale {
+		return
+	}
+	for id := range d.mirror.links {
+		if link, ok := view.Link(id); !ok && view.OwnLinkID(id) || ok && (link.Status != fsm.LinkApplied || link.Avoided || link.End(d.group) != d.id) {
+			d.handOver(view, id)
+		}
+	}
+	d.unreadStale = false
+	d.l.handovers.end(d, anyLink)
 }
 
 // handOverEnded begins a handover for each connection of the mirror that a list no longer shows.
@@ -94,18 +121,25 @@ func (d *driver) handOver(view *fsm.View, linkID string) {
 	if !ok || held.reported || len(held.routes) == 0 || d.stopped != nil {
 		return
 	}
-	if group, ok := view.Group(d.group); !ok || group.Present < handoverNodes {
-		return
+	if hasThirdNode(view, d.group) {
+		d.l.handovers.begin(d, linkID, slices.Collect(maps.Keys(held.routes)))
 	}
-	h := d.l.handovers
+}
+
+func hasThirdNode(view *fsm.View, name string) bool {
+	group, ok := view.Group(name)
+	return ok && group.Present >= handoverNodes
+}
+
+// begin opens a handover, unless the node has one of that link.
+func (h *handovers) begin(d *driver, linkID string, names []fsm.NameKey) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.byLink[d][linkID] != nil {
 		return
 	}
-	begun := &handover{from: d, linkID: linkID, until: time.Now().Add(handoverLimit), waiting: map[string]struct{}{}}
-	for name := range held.routes {
-		begun.names = append(begun.names, name)
+	begun := &handover{from: d, linkID: linkID, until: time.Now().Add(handoverLimit), names: names, waiting: map[string]struct{}{}}
+	for _, name := range names {
 		h.byName[groupName{d.group, name}] = begun
 	}
 	if h.byLink[d] == nil {
@@ -136,7 +170,7 @@ func (h *handovers) locked(run func()) {
 // The node is woken when that changes.
 func (h *handovers) wait(d *driver, name fsm.NameKey) (wait time.Duration) {
 	h.locked(func() {
-		if other := h.byName[groupName{d.group, name}]; other != nil && other.from != d {
+		if other := cmp.Or(h.byName[groupName{d.group, name}], h.byName[groupName{group: d.group}]); other != nil && other.from != d {
 			other.waiting[d.id] = struct{}{}
 			wait = time.Until(other.until)
 		}

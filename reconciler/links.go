@@ -89,6 +89,9 @@ func (d *driver) scheduleDial(view *fsm.View, link *fsm.Link) bool {
 	if !push.GroupConnected(view, link.DestGroup) {
 		return false // protocol C7; the group's next registration wakes us
 	}
+	if (link.NeedsCredentials() || link.Status == fsm.LinkFailed) && d.l.replaceWithAbsentEndpoint(view, link) {
+		return false
+	}
 	if link.NeedsCredentials() {
 		if d.l.replaceWithoutEndpoint(view, link) || !endpointConnected(view, link) || view.Withheld(link) {
 			return false // its next registration wakes us
@@ -139,6 +142,18 @@ func (l *leadership) replaceWithoutEndpoint(view *fsm.View, link *fsm.Link) bool
 	if link.Status == fsm.LinkPending || link.Status == fsm.LinkFailed {
 		l.replaceLink(link, "the node that it dials has left", timerKey(timerSource, link.ID))
 	}
+	return true
+}
+
+// replaceWithAbsentEndpoint makes a link anew that waits for a node without a session while a
+// sibling could be dialled, and reports whether it does. A node that holds the link departs for
+// it; any other may keep its grace for minutes (protocol D2).
+func (l *leadership) replaceWithAbsentEndpoint(view *fsm.View, link *fsm.Link) bool {
+	if link.Status != fsm.LinkPending && link.Status != fsm.LinkFailed || link.DestNode == link.EndpointNode ||
+		endpointConnected(view, link) || len(fsm.Dialable(view.LinkCandidates(link.DestGroup))) == 0 {
+		return false
+	}
+	l.replaceLink(link, "the node that it dials is not connected", timerKey(timerSource, link.ID))
 	return true
 }
 

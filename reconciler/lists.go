@@ -226,6 +226,7 @@ func (d *driver) listed(view *fsm.View, connections []*controllerpb.ConnectionEn
 	d.watchDuplicates(view, fresh)
 	d.handOverEnded(view, fresh)
 	drifted := d.mirror.load(fresh)
+	d.resumeHandovers(view)
 	d.inherited, d.replayed = nil, false
 	d.forgetLinks(view)
 	d.askSources(view)

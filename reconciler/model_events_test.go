@@ -49,7 +49,8 @@ func TestModelWithoutSweeps(t *testing.T) {
 			options.Reconciler.LongList = int(seed % 2)
 			world.Run(t, options, func(t *testing.T, w *world.World) {
 				m := &model{
-					t: t, w: w, random: rand.New(rand.NewPCG(seed, 3)), log: options.Log, counts: map[string]int{}, events: reportedEvents, shared: true,
+					t: t, w: w, random: rand.New(rand.NewPCG(seed, 3)), log: options.Log, counts: map[string]int{}, events: reportedEvents,
+					shared: true, unswept: true,
 					topologies: [][]*slimcppb.Segment{
 						{world.Segment("star", "g1~*")},
 						{world.Segment("chain", "g1~g2", "g2~g3", "g3~g4", "g4~g5")},

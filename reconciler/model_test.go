@@ -120,6 +120,7 @@ type model struct {
 	topologies [][]*slimcppb.Segment
 	shared     bool
 	stalled    bool // the log
+	unswept    bool // no sweep finds what nodes do not report
 }
 
 type member struct {
@@ -133,6 +134,7 @@ type member struct {
 	// secure: other groups need their own credentials to dial it. Such a dial
 	// cannot be bounded, so it has to end well before the world can rest.
 	secure bool
+	local  bool // its applications live in its process
 	names  map[string]bool
 	port   int
 }
@@ -154,11 +156,12 @@ func (m *model) populate(common ...func(*dataplane.NodeOptions)) {
 			if secure {
 				changes = append(changes, func(o *dataplane.NodeOptions) { o.TLSRequired = true })
 			}
-			if g == 3 {
+			local := g == 3
+			if local {
 				changes = append(changes, func(o *dataplane.NodeOptions) { o.LocalApplications = true })
 			}
 			node := m.w.AddNode(fmt.Sprintf("g%d", g+1), fmt.Sprintf("n%d", i+1), changes...)
-			m.members = append(m.members, &member{node: node, secure: secure, names: map[string]bool{}})
+			m.members = append(m.members, &member{node: node, secure: secure, local: local, names: map[string]bool{}})
 		}
 	}
 }
@@ -374,7 +377,8 @@ func (m *model) announce() bool {
 	case 0:
 		text = "group-" + member.node.Group()
 	case 1:
-		if m.shared {
+		// A node does not report an application in its process whose name it routes already.
+		if m.shared && (!m.unswept || !member.local) {
 			text = fmt.Sprintf("shared-%d", m.random.IntN(2))
 		}
 	}

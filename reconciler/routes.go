@@ -41,9 +41,14 @@ func (d *driver) reconcileRoutes(view *fsm.View, node *fsm.Node) {
 		d.batch.blocked = true
 		d.l.timers.AddAfter(timerKey(timerMark, d.id), next.wait)
 	}
-	if len(next.deletes)+len(next.sets) > 0 {
+	switch {
+	case len(next.sets) > 0 && len(d.superfluous(view)) > 0:
+		// The routes over those connections go only with them, and no name may have two (E15).
+		d.routesNoted = true
+		d.reconcileLinks(view)
+	case len(next.deletes)+len(next.sets) > 0:
 		d.sendStep(view, node, next)
-	} else {
+	default:
 		d.confirm(view, node, forwarding)
 	}
 }

@@ -29,7 +29,7 @@ func (d *driver) planFirstLists(view *fsm.View) {
 	_, found := d.l.found[d.session.Name]
 	long, linked := view.NameCount() >= d.l.LongList, d.holdsLinks(view)
 	switch {
-	case d.l.deletionsWait(view) > 0 || d.hasDoubts(view):
+	case d.l.deletionsWait(view) > 0 || d.hasDoubts(view) || d.unreadStale:
 		return
 	case linked && found && long && d.l.inherited != nil:
 		d.inherited = d.l.inherited

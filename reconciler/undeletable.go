@@ -28,6 +28,8 @@ const (
 type undeletableLog struct {
 	mu    sync.Mutex
 	pairs map[[2]string]undeletablePair
+	// harmless are the ids of nodes that keep a route which misleads nothing so far.
+	harmless map[string]struct{}
 }
 
 type undeletablePair struct {
@@ -40,7 +42,7 @@ type undeletablePair struct {
 }
 
 func newUndeletableLog() *undeletableLog {
-	return &undeletableLog{pairs: map[[2]string]undeletablePair{}}
+	return &undeletableLog{pairs: map[[2]string]undeletablePair{}, harmless: map[string]struct{}{}}
 }
 
 // allow returns how long it is until the link may be made anew; 0 is now, and is
@@ -97,8 +99,28 @@ func (d *driver) noteStale(with *comparison, route routeKey) bool {
 	}
 	if misleads {
 		d.batch.stale[route.linkID] = true
+		return true
 	}
-	return misleads
+	g := d.l.undeletable
+	g.mu.Lock()
+	g.harmless[d.id] = struct{}{}
+	g.mu.Unlock()
+	if d.l.changedAt.Load() > with.view.Index() { // that change may have found the node not yet noted
+		d.l.reviewHarmless()
+	}
+	return false
+}
+
+// reviewHarmless has the nodes look again at the routes that they could not delete. Any new name
+// may be one that such a route misleads, and the node need not be among its forwarders.
+func (l *leadership) reviewHarmless() {
+	g := l.undeletable
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	for id := range g.harmless {
+		l.timers.AddAfter(timerKey(timerMark, id), undeletableMovedInterval)
+	}
+	clear(g.harmless)
 }
 
 // staleLinks returns the links with routes that mislead messages, as the state keeps them.

@@ -36,11 +36,22 @@ func (l *leadership) avoidAbsent(node *fsm.Node, absence absence) {
 			avoid.LinkIds = append(avoid.LinkIds, link.ID)
 		}
 	}
-	if len(avoid.LinkIds) == 0 || !view.Transit(node.Group) {
+	if len(avoid.LinkIds) == 0 || !view.Transit(node.Group) && !rootsChannel(view, node) {
 		return
 	}
 	l.Logger.Info("routes avoid a node that is not connected where they can", "node", node.ID, "links", len(avoid.LinkIds))
 	l.proposeWithRetry(&slimcppb.Command{Schema: fsm.FlowSchema, Payload: &slimcppb.Command_AvoidLinks{AvoidLinks: avoid}}, key)
+}
+
+// rootsChannel reports whether the messages of a channel between other groups pass a node's
+// group because it announced the channel first (protocol N3).
+func rootsChannel(view *fsm.View, node *fsm.Node) bool {
+	for name := range view.NamesOf(node.ID) {
+		if record, ok := view.NameRecord(name); ok && len(record.Groups()) > 2 && record.Groups()[0] == node.Group {
+			return true
+		}
+	}
+	return false
 }
 
 // vouchedFor reports whether a node without a session is known to be at work (protocol D2): none

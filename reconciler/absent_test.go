@@ -215,3 +215,21 @@ func TestBothGatewaysFailAndOneOfThemWithItsReplica(t *testing.T) {
 		s.expectGap(10*time.Second, siblings...)
 	})
 }
+
+// In a mesh, a channel's messages pass the group that announced it first.
+func TestChannelGoesOnWhenItsRootIsKilled(t *testing.T) {
+	withSites(t, world.Options{}, []string{"*~*"}, func(t *testing.T, s *sites) {
+		groups, channel := []string{"a", "b", "c"}, world.Name("channel")
+		s.addGroups(groups...)
+		for _, group := range groups {
+			s.Network.Node(group + "/n").Announce(channel)
+			pass(time.Second)
+		}
+		s.Network.Node("a/n").Kill()
+		pass(3 * time.Second)
+		if delivery, err := s.Network.Deliver("b/n", channel); err != nil || delivery.Looped || delivery.Arrived["c/n"] != 1 {
+			t.Errorf("%+v, %v", delivery, err)
+		}
+		s.Settle()
+	})
+}

@@ -17,6 +17,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/slim-cp/slim-cp/admin"
+	"github.com/slim-cp/slim-cp/test/suite"
 )
 
 // fixture is a server whose checks can be set.
@@ -236,6 +237,7 @@ func TestSlowLoginsKeepNoProbeOut(t *testing.T) {
 // Profiles that are asked for one after the other, or for which the process stands
 // still, do not hold up what else it does.
 func TestProfilesAreBounded(t *testing.T) {
+	suite.Slow(t)
 	f := serve(t, listen(t, "tcp", "127.0.0.1"), 20, nil)
 	begun := time.Now()
 	made, refused := 0, 0
@@ -420,6 +422,7 @@ func (stuckMetrics) Describe(ch chan<- *prometheus.Desc) {
 func (s stuckMetrics) Collect(chan<- prometheus.Metric) { <-s.release }
 
 func TestScrapesBehindAStuckOneEnd(t *testing.T) {
+	suite.Slow(t)
 	stuck := stuckMetrics{release: make(chan struct{})}
 	registry := prometheus.NewRegistry()
 	registry.MustRegister(stuck)

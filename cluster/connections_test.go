@@ -14,6 +14,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/cluster"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/test/suite"
 )
 
 // Public faults of the connections between replicas.
@@ -127,6 +128,7 @@ func TestHalfOpenConnectionIsNoticed(t *testing.T) {
 // Client and server agree on pings: a connection without calls stays.
 // See grpc/grpc-go#2202.
 func TestIdleConnectionsStay(t *testing.T) {
+	suite.Slow(t)
 	inBubble(t, func(t *testing.T, e *ensemble, _ *held) {
 		idle, _, err := e.replicas["a"].LeaderConn(true) // nobody calls over it
 		if err != nil {

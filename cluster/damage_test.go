@@ -15,6 +15,7 @@ import (
 	"testing/synctest"
 
 	"github.com/slim-cp/slim-cp/cluster"
+	"github.com/slim-cp/slim-cp/test/suite"
 )
 
 // Disks that lie. TestDamagedSnapshotFallsBackToOlderOneAndLog and its
@@ -24,6 +25,7 @@ import (
 // A flipped bit in any entry of the log file is noticed, or did not matter: no
 // acknowledged command is lost in silence, and nothing is deleted.
 func TestFlippedBitsOfTheLogAreNoticed(t *testing.T) {
+	suite.Slow(t)
 	t.Parallel()
 	const nodes, attempts = 20, 64
 	options := cluster.Options{DataDir: t.TempDir()}
@@ -197,6 +199,7 @@ func memberOf(t *testing.T, status cluster.Status, replicaID string) cluster.Mem
 
 // Whatever keeps a replica from writing: in touch and behind is not healthy.
 func TestReplicaThatStandsStillIsNotHealthy(t *testing.T) {
+	suite.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
 		e := newEnsemble(t)
 		logs := &faultyLogs{}
@@ -220,6 +223,7 @@ func TestReplicaThatStandsStillIsNotHealthy(t *testing.T) {
 
 // A replica that cannot take in a restored state stays in the generation before.
 func TestReplicaOfAnotherGenerationIsNotHealthy(t *testing.T) {
+	suite.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
 		e := newEnsemble(t)
 		e.form("a", "b", "c")
@@ -250,6 +254,7 @@ func TestReplicaOfAnotherGenerationIsNotHealthy(t *testing.T) {
 // A log file that was cut, or of which a part is something else, is refused in one
 // line by a start and by a recovery, and stays as it is.
 func TestDamagedLogFileIsRefused(t *testing.T) {
+	suite.Slow(t)
 	t.Parallel()
 	options := cluster.Options{DataDir: t.TempDir()}
 	replica := start(t, options)

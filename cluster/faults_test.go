@@ -569,6 +569,7 @@ func (f *faultyStable) Set(key, value []byte) error {
 // A replica alone on a full disk does not get itself elected again and again, to lose
 // its leadership at the first write: it leads when there is room again.
 func TestFullDiskMakesNoStormOfElections(t *testing.T) {
+	suite.Slow(t)
 	t.Parallel()
 	disk := &faultyLogs{}
 	r := start(t, cluster.Options{DataDir: t.TempDir()}.WithLogs(disk.wrap))
@@ -598,6 +599,7 @@ func TestFullDiskMakesNoStormOfElections(t *testing.T) {
 // The leader's address leads elsewhere: it calls the others, and they cannot call
 // it. Raft would go on for ever, without a change or a read on any other replica.
 func TestLeaderThatNobodyCanCallHandsOver(t *testing.T) {
+	suite.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
 		e := newEnsemble(t)
 		e.form("a", "b", "c")

@@ -20,6 +20,7 @@ import (
 // main loop, the heartbeats of the next term's leader, and then leads that term too.
 // See hashicorp/raft#695.
 func TestOneLeaderInATerm(t *testing.T) {
+	suite.Slow(t)
 	t.Run("as it is", func(t *testing.T) {
 		for range 2 {
 			if heldUpElection(t, func(n *raft.NetworkTransport) peerTransport { return mainLoopTransport{n} }) {

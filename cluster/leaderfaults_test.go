@@ -15,6 +15,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/cluster"
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/test/suite"
 )
 
 // Public faults around leaderships and their work.
@@ -155,6 +156,7 @@ func TestLeaderStuckInATransferStops(t *testing.T) {
 // other, and the state's time never goes back.
 // See hashicorp/vault#11150, hashicorp/nomad#27675.
 func TestWrongClockOfALeader(t *testing.T) {
+	suite.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
 		e := newEnsemble(t)
 		offsets := map[string]*atomic.Int64{}

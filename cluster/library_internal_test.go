@@ -15,6 +15,7 @@ import (
 // looks of a good follower.
 // See hashicorp/consul#3230, hashicorp/nomad#6977, hashicorp/vault#8547.
 func TestUndrainedChannelStopsAFollower(t *testing.T) {
+	suite.Slow(t)
 	t.Parallel()
 	t.Run("as it is", func(t *testing.T) {
 		if standsStill(t, true) {

@@ -9,11 +9,13 @@ import (
 
 	"github.com/slim-cp/slim-cp/cluster"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/test/suite"
 )
 
 // A log of large entries is shortened long before it has many of them: the number of
 // entries alone would let it grow to tens of GB on every replica at once.
 func TestLogIsKeptByBytes(t *testing.T) {
+	suite.Slow(t)
 	const limit, large = 2 << 20, 32 << 10
 	options := cluster.Options{DataDir: t.TempDir()}.WithMaxLogBytes(limit)
 	replica := start(t, options)

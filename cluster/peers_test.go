@@ -503,6 +503,7 @@ func TestALoneReplicaDoesNotHashItsState(t *testing.T) {
 }
 
 func TestTheAlarmEndsWhenOneReplicaIsLeft(t *testing.T) {
+	suite.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
 		e := newEnsemble(t)
 		a := e.start("a")

@@ -20,6 +20,7 @@ import (
 	"github.com/slim-cp/slim-cp/cluster"
 	"github.com/slim-cp/slim-cp/fsm"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/test/suite"
 )
 
 func TestRestartKeepsStateAndIdentity(t *testing.T) {
@@ -112,6 +113,7 @@ func TestALoneReplicaFinalizesItsUpgrade(t *testing.T) {
 }
 
 func TestInMemory(t *testing.T) {
+	suite.Slow(t)
 	synctest.Test(t, func(t *testing.T) {
 		replica := start(t, cluster.Options{SnapshotThreshold: 100})
 		for i := range 3000 {

@@ -17,6 +17,7 @@ import (
 	"github.com/slim-cp/slim-cp/config"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/test/authority"
+	"github.com/slim-cp/slim-cp/test/suite"
 )
 
 // watched is a replica with an admin listener, run as "serve" does it.
@@ -165,6 +166,7 @@ func TestLivenessOfAStuckProcess(t *testing.T) {
 
 // What takes a replica out of service is a check of its own, after a restart, too.
 func TestReadinessOfAReplicaOutOfService(t *testing.T) {
+	suite.Slow(t)
 	for file, line := range map[string]string{
 		"fenced":     "[-]fence failed: entries would be lost\n",
 		"distrusted": "[-]corrupt failed: entries would be lost\n",

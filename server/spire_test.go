@@ -17,12 +17,14 @@ import (
 
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/test/suite"
 	"github.com/slim-cp/slim-cp/test/workloadapi"
 )
 
 // Replicas prove themselves to each other by their SVIDs. A node has one of the same trust
 // domain, and is no replica.
 func TestClusterPortWithSPIRE(t *testing.T) {
+	suite.Slow(t)
 	own := workloadapi.NewDomain(t, "own")
 	start := func(name, path string) (slimcppb.ClusterServiceClient, string) {
 		socket, port := filepath.Join(t.TempDir(), "agent.sock"), fmt.Sprintf("127.0.0.1:%d", freePort(t))
@@ -68,6 +70,7 @@ func TestClusterPortWithSPIRE(t *testing.T) {
 
 // Nodes register by their SVIDs, and wait while there is nobody who could judge them.
 func TestRegistrationWithSPIRE(t *testing.T) {
+	suite.Slow(t)
 	folder := t.TempDir()
 	socket, south := filepath.Join(folder, "agent.sock"), fmt.Sprintf("127.0.0.1:%d", freePort(t))
 	startProcess(t, &printed{}, fmt.Sprintf(`

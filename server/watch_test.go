@@ -14,6 +14,7 @@ import (
 
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/test/suite"
 )
 
 // opened returns the code with which a stream starts.
@@ -67,6 +68,7 @@ func TestWatchContinuesAList(t *testing.T) {
 }
 
 func TestWatchesAreBounded(t *testing.T) {
+	suite.Slow(t)
 	s := behindProxy(t, "")
 	for host := range 9 {
 		monitor := slimcppb.NewMonitorServiceClient(dialFor(t, "10.0.0."+strconv.Itoa(host), s.grpcServers.north))

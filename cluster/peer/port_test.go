@@ -14,11 +14,13 @@ import (
 
 	"github.com/slim-cp/slim-cp/cluster/peer"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/test/suite"
 )
 
 // Whoever reaches the port, and has no certificate, keeps nobody else out.
 // See CVE-2010-5107.
 func TestStrangersKeepNoMemberOut(t *testing.T) {
+	suite.Slow(t)
 	secure := newSecurity(t)
 	for _, c := range []struct {
 		name  string

@@ -18,6 +18,7 @@ import (
 
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/test/suite"
 )
 
 // deadAddress is an address that nobody listens on.
@@ -66,6 +67,7 @@ func serveUnix(t *testing.T, s services) string {
 
 // TestServersAreAskedInTurn: the first one that is available answers.
 func TestServersAreAskedInTurn(t *testing.T) {
+	suite.Slow(t)
 	const silent = "it says nothing"
 	for name, first := range map[string]func(*testing.T) string{
 		"nobody listens":      deadAddress,

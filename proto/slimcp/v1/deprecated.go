@@ -1,16 +1,34 @@
 package slimcppb
 
-// These messages belong to the RPCs of the same names.
+// DistrustRequest is the request of the RPC Distrust.
 //
-// Deprecated: Use the types that they are aliases of.
-type (
-	DistrustRequest  = CorruptionNoticeRequest
-	DistrustResponse = CorruptionNoticeResponse
-	FarewellRequest  = RemovalNoticeRequest
-	FarewellResponse = RemovalNoticeResponse
-	PledgeRequest    = BootstrapPromiseRequest
-	PledgeResponse   = BootstrapPromiseResponse
-)
+// Deprecated: Use [CorruptionNoticeRequest].
+type DistrustRequest = CorruptionNoticeRequest
+
+// DistrustResponse is the response of the RPC Distrust.
+//
+// Deprecated: Use [CorruptionNoticeResponse].
+type DistrustResponse = CorruptionNoticeResponse
+
+// FarewellRequest is the request of the RPC Farewell.
+//
+// Deprecated: Use [RemovalNoticeRequest].
+type FarewellRequest = RemovalNoticeRequest
+
+// FarewellResponse is the response of the RPC Farewell.
+//
+// Deprecated: Use [RemovalNoticeResponse].
+type FarewellResponse = RemovalNoticeResponse
+
+// PledgeRequest is the request of the RPC Pledge.
+//
+// Deprecated: Use [BootstrapPromiseRequest].
+type PledgeRequest = BootstrapPromiseRequest
+
+// PledgeResponse is the response of the RPC Pledge.
+//
+// Deprecated: Use [BootstrapPromiseResponse].
+type PledgeResponse = BootstrapPromiseResponse
 
 // GetDistrusted says why the replica's state is not to be used.
 //

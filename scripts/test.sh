@@ -14,7 +14,7 @@ read -ra others <<<"$(awk '!/ testing\/synctest / {print $1}' <<<"$tests" | xarg
 
 if ! command -v "${CC:-gcc}" >/dev/null; then
   echo "no C compiler: testing without the race detector"
-  exec "${go_test[@]}" -p 4 "${bubbles[@]}" "${others[@]}"
+  CGO_ENABLED=0 exec "${go_test[@]}" -p 4 "${bubbles[@]}" "${others[@]}"
 fi
 
 # The detector leaves out the accesses of hashicorp/raft's own code: up to 1.8.0,

@@ -103,7 +103,7 @@ func (s *Service) stateCollector() prometheus.Collector {
 		links:       desc("links", "Links by status.", "status"),
 		unlinked:    desc("unlinked_pairs", "Pairs of groups with nodes that the topology links and that have no link."),
 		routes:      desc("routes", "Routes that nodes should hold, by status: applied, pending, or refused by the node (failed).", "status"),
-		risks:       desc("delivery_risks", "Findings by which messages are lost, by the reason that status gives.", "reason"),
+		risks:       desc("delivery_risks", "Findings of status that mean lost messages, by reason.", "reason"),
 		counted:     desc("routes_counted_timestamp_seconds", "When the routes were counted: some 10 s ago, of a large fleet up to a minute."),
 		limits:      desc("limit_reached", "Nodes or groups that have reached a limit; 1 if the fleet has.", "limit"),
 		names:       desc("names", "Names that nodes announce."),

@@ -20,10 +20,16 @@ func (l *leadership) avoidAbsent(node *fsm.Node, absence absence) {
 		return
 	}
 	key := timerKey(timerNode, node.ID)
-	l.mu.Lock()
-	wait := time.Until(l.dueAt(absence, milliseconds(view.Fleet().GetGraces().GetFailoverMs())))
-	l.mu.Unlock()
-	if wait > 0 {
+	grace := milliseconds(view.Fleet().GetGraces().GetFailoverMs())
+	due := absence.since.Add(grace)
+	// A detour takes nothing from a node that returns. So the hold of protocol D3 is only for
+	// nodes that may all be away for the same reason.
+	if absence.replicaLost || absence.inherited {
+		l.mu.Lock()
+		due = l.dueAt(absence, grace)
+		l.mu.Unlock()
+	}
+	if wait := time.Until(due); wait > 0 {
 		l.timers.AddAfter(key, wait)
 		return
 	}

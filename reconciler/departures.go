@@ -19,7 +19,7 @@ const (
 )
 
 // scheduleNode starts the timer of a node that lost its session or is leaving.
-func (l *leadership) scheduleNode(node *fsm.Node) {
+func (l *leadership) scheduleNode(node *fsm.Node, inherited bool) {
 	leaving := node.State == fsm.NodeLeaving
 	if !leaving && (node.Connected() || node.State != fsm.NodePresent) {
 		return
@@ -32,7 +32,7 @@ func (l *leadership) scheduleNode(node *fsm.Node) {
 	l.mu.Lock()
 	if known, ok := l.absences[node.ID]; !ok || known.session != node.LastSession.Name || known.leaving != leaving {
 		l.absences[node.ID] = absence{
-			session: node.LastSession.Name, leaving: leaving, since: time.Now(),
+			session: node.LastSession.Name, leaving: leaving, inherited: inherited, since: time.Now(),
 			replicaLost: !leaving && node.LastSession.Reason != slimcppb.LossReason_LOSS_REASON_ENDED,
 		}
 	}
@@ -165,5 +165,7 @@ type absence struct {
 	leaving bool
 	// replicaLost: the session ended with its replica, which says nothing about the node.
 	replicaLost bool
-	since       time.Time
+	// inherited: the leadership found the node so, and did not see its session end.
+	inherited bool
+	since     time.Time
 }

@@ -5,7 +5,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/slim-cp/slim-cp/cluster"
 	"github.com/slim-cp/slim-cp/dataplane"
+	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/test/world"
 )
 
@@ -139,6 +141,36 @@ func TestTransitGroupIsKilled(t *testing.T) {
 		s.expectGap(0, "a/n", "c/n")
 		s.Settle()
 	})
+}
+
+func TestDetourWaitsForTheHoldOnlyIfTheLeaderFoundTheGroupAway(t *testing.T) {
+	for _, found := range []bool{false, true} {
+		withSites(t, world.Options{}, ring, func(t *testing.T, s *sites) {
+			b := transitRing(s)
+			s.Resign()
+			if found {
+				s.Lead()
+				s.Replica().Refuse(func(command *slimcppb.Command) error {
+					if command.GetAvoidLinks() != nil {
+						return cluster.ErrNoLeader
+					}
+					return nil
+				})
+				b.Kill()
+				pass(time.Second)
+				s.Resign()
+				s.Replica().Refuse(nil)
+			}
+			s.Lead()
+			pass(time.Second)
+			b.Kill()
+			pass(3 * time.Second)
+			if flows := s.arrive("a/n", "c/n") == nil; flows == found {
+				t.Errorf("the leader found the group away: %v; messages flow: %v", found, flows)
+			}
+			s.expectGap(9*time.Second, "a/n", "c/n")
+		})
+	}
 }
 
 func TestTransitGroupLosesPower(t *testing.T) {

@@ -166,7 +166,7 @@ func (l *leadership) wake(changes fsm.Changes, view *fsm.View) {
 func (l *leadership) wakeNodes(changes fsm.Changes, view *fsm.View) {
 	if changes.All {
 		for node := range view.Nodes() {
-			l.scheduleNode(node)
+			l.scheduleNode(node, true)
 		}
 		return
 	}
@@ -175,7 +175,7 @@ func (l *leadership) wakeNodes(changes fsm.Changes, view *fsm.View) {
 		if !ok {
 			continue
 		}
-		l.scheduleNode(node)
+		l.scheduleNode(node, false)
 		if node.Connected() {
 			l.scheduleAbsent(node.Group, view)
 		}

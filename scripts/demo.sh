@@ -135,7 +135,7 @@ ok "between the other groups every message arrives again $(($(now) - start)) ms 
 takes_detour() { [ "$(transit)" = "$detour" ]; }
 eventually "group-1 reaches group-2 through $detour" takes_detour
 echo
-ask "$survivor" status || [ $? -eq 4 ] || fail "the status has no answer" # 4: not converged
+ask "$survivor" status 2>/dev/null || [ $? -eq 4 ] || fail "the status has no answer" # 4: not converged
 
 heading "The site comes back"
 for ((node = 1; node <= nodes_per_group; node++)); do ctl start "$site/node-$node"; done

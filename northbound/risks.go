@@ -97,7 +97,7 @@ func (e *explainer) hungDial(link *fsm.Link) string {
 	const mend = "make that endpoint answer with a certificate that the node trusts"
 	switch source, ok := e.view.Node(link.SourceNode); {
 	case ok && source.Silent:
-		return fmt.Sprintf("node %s hangs in a dial to %s and takes no routes: %s, or restart the node with a bounded backoff in its outbound_clients",
+		return fmt.Sprintf("node %s hangs in a dial to %s and takes no routes: %s, or restart all nodes of its group with a bounded backoff in their outbound_clients",
 			source.ID, shown(push.EndpointURL(link)), mend)
 	case e.view.Withheld(link):
 		return fmt.Sprintf("node %s does not dial %s, since a sibling hung in that dial: %s, then restart this node or node %s",

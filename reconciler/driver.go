@@ -118,6 +118,8 @@ type flight struct {
 	unanswered bool
 	// unbounded is the id of the link that the request dials without a bound, if it does.
 	unbounded string
+	// sets are the routes that the request sets. The mirror has them only after the answer.
+	sets []routeKey
 }
 
 func newDriver(l *leadership, node *fsm.Node, session fsm.Session, view *fsm.View) *driver {

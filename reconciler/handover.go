@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/southbound/push"
 )
 
 // When a connection ends, its node tells its peers name by name, but not if a peer offers the
@@ -118,12 +119,48 @@ func (d *driver) handOverEnded(view *fsm.View, fresh map[string]*heldLink) {
 // handOver makes the node's siblings wait for the names that it routes over a link. d.mu is held.
 func (d *driver) handOver(view *fsm.View, linkID string) {
 	held, ok := d.mirror.links[linkID]
-	if !ok || held.reported || len(held.routes) == 0 || d.stopped != nil {
+	if !ok || held.reported || d.stopped != nil || !hasThirdNode(view, d.group) {
 		return
 	}
-	if hasThirdNode(view, d.group) {
-		d.l.handovers.begin(d, linkID, slices.Collect(maps.Keys(held.routes)))
+	names := slices.Collect(maps.Keys(held.routes))
+	if d.flight != nil {
+		for _, route := range d.flight.sets {
+			if route.linkID == linkID {
+				names = append(names, route.name)
+			}
+		}
 	}
+	if len(names) > 0 {
+		d.l.handovers.begin(d, linkID, names)
+	}
+}
+
+// withdrawFirst deletes routes over connections that the node is about to end, and reports whether
+// there were any. A sibling may have got their names before the handover began.
+func (d *driver) withdrawFirst(view *fsm.View, linkIDs []string) bool {
+	if len(linkIDs) == 0 || !hasThirdNode(view, d.group) {
+		return false
+	}
+	var routes []routeKey
+	size := 0
+	for _, id := range linkIDs {
+		for name, route := range d.mirror.routesOver(id) {
+			if size += push.RouteSize(name, id); size > push.MaxBytes || len(routes) == push.MaxRoutes {
+				break
+			}
+			if !route.undeletable {
+				routes = append(routes, routeKey{linkID: id, name: name})
+			}
+		}
+	}
+	if len(routes) == 0 {
+		return false
+	}
+	d.sendRoutes(routes, nil, func(ackOf) {
+		d.l.links.Add(d.id)
+		d.release()
+	})
+	return true
 }
 
 func hasThirdNode(view *fsm.View, name string) bool {

@@ -1,10 +1,13 @@
 package reconciler_test
 
 import (
+	"fmt"
+	"math/rand/v2"
 	"testing"
 	"time"
 
 	"github.com/slim-cp/slim-cp/dataplane"
+	"github.com/slim-cp/slim-cp/southbound"
 	"github.com/slim-cp/slim-cp/test/world"
 )
 
@@ -66,6 +69,35 @@ func TestRemovedLinkEndsBeforeItsNamesGetOtherRoutes(t *testing.T) {
 					t.Errorf("group %s got routes before it ended its links", group)
 				}
 			}
+		})
+	}
+}
+
+// A link may be removed while its routes are being set, or while a sibling of its end gets the same names.
+// The group of three dials, since only a source can delete its routes before the link ends.
+func TestTopologyChangesAgainWhileRoutesMove(t *testing.T) {
+	choices := [][]string{{"a~b", "d~a"}, {"a~b", "a~c", "d~a"}, {"d~a"}, {"a~b"}}
+	for seed := range uint64(40) {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			withSites(t, world.Options{}, ring, func(t *testing.T, s *sites) {
+				ids := []string{"b/n", "c/n", "d/n"}
+				for _, id := range []string{"n1", "n2", "n3"} {
+					ids = append(ids, s.add("a", id, world.NoExternal).ID())
+				}
+				s.addGroups("b", "c", "d")
+				s.Taps.Set(func(*southbound.Call) func(*southbound.Answer) {
+					return func(*southbound.Answer) { pass(3 * roundTrip) }
+				})
+				random := rand.New(rand.NewPCG(seed, 0))
+				for range 12 {
+					s.SetTopology(world.Segment("all", append(choices[random.IntN(len(choices))], "b~c", "c~d")...))
+					pass(time.Duration(random.IntN(1500)) * time.Millisecond)
+				}
+				pass(10 * time.Second)
+				if err := s.arrive(ids...); err != nil {
+					t.Error(err)
+				}
+			})
 		})
 	}
 }

@@ -33,6 +33,9 @@ type linkPlan struct {
 // free.
 func (d *driver) reconcileLinks(view *fsm.View) {
 	plan := d.planLinks(view)
+	if d.withdrawFirst(view, plan.deletes) {
+		return
+	}
 	// Only in an increment can a dial be bounded, so what fits into one goes first
 	// and what needs credentials follows alone.
 	var secure []*fsm.Link

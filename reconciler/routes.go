@@ -196,9 +196,15 @@ func (d *driver) sendRoutes(deletes, sets []routeKey, handle func(ackOf)) {
 		}
 		if len(sets) > 0 {
 			of = d.readAcks(push.RoutesToSet, sets, answers[len(answers)-1])
+			for i, key := range sets {
+				if !of(key).GetSuccess() { // the loss of a route that was never set is never reported
+					d.l.handovers.deleted(d, sets[i:i+1])
+				}
+			}
 		}
 		handle(of)
 	})
+	d.flight.sets = sets
 }
 
 func routeCall(section push.Section, routes []routeKey) southbound.Call {

@@ -149,6 +149,9 @@ func (v variant) run(t *testing.T) (r result) {
 		return time.Since(over) > watch && l.traffic.flowing(ended.Add(-2*recovered), ended)
 	})
 	r.status = status()
+	if v.sporadic {
+		over = over.Add(v.wanted - recovered)
+	}
 	r.cost = l.traffic.measure(began, over, ended)
 	switch {
 	case !r.flows:

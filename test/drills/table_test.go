@@ -18,7 +18,10 @@ type drill struct {
 	// wantedFirst is the gap of the flow that returns first; wanted is then the median's.
 	wantedFirst time.Duration
 	// watch is how long the drill goes on after the fault at least, if not minWatch.
-	watch    time.Duration
+	watch time.Duration
+	// sporadic marks a fault that hits only some messages for as long as it lasts, so that
+	// messages flow between two losses. Its losses count as late only after wanted.
+	sporadic bool
 	only     transport
 	profiles []profile // beside the default one
 	before   func(*lab)
@@ -111,7 +114,7 @@ var drills = []drill{
 	{
 		// The caller has no link with the site, so only slim-cp can take its route away.
 		name: "8-site-killed", layout: layout{fleet: "a1@1 b1@2 c1@3 h1@1", links: "ah bh ac", service: "bc"},
-		wanted: 12 * s, fault: onGateway("b", kill), // departure_grace and 2 s
+		wanted: 12 * s, sporadic: true, fault: onGateway("b", kill), // departure_grace and 2 s
 	},
 	{
 		name: "9-link-moves", layout: layout{fleet: "a1@1 h1@1 h2@2 h3@3", links: "ah", talk: "ah", diallers: "a", shared: "h"},

@@ -24,6 +24,8 @@ const (
 	// handoverLimit bounds the wait. A node without a keepalive gives a silent connection up after
 	// 140 s, and a busy one waits up to 5 s for its peers at each name before it reports.
 	handoverLimit = 150 * time.Second
+	// recallTime is what the siblings get to delete recalled routes, a few round trips.
+	recallTime = 400 * time.Millisecond
 	// anyLink stands for the links of a node whose routes are not known yet.
 	anyLink = ""
 )
@@ -36,6 +38,8 @@ type handover struct {
 	timer   *time.Timer // ends it then
 	names   []fsm.NameKey
 	waiting map[string]struct{} // ids of the siblings that hold a route back
+	// recalled: the link still stands, and siblings that have one of the names delete it first.
+	recalled bool
 }
 
 type groupName struct {
@@ -161,6 +165,58 @@ func (d *driver) withdrawFirst(view *fsm.View, linkIDs []string) bool {
 		d.release()
 	})
 	return true
+}
+
+// recall makes the node's siblings give up the names that have moved to them from a link which is
+// about to end, and reports whether they may have any. d.mu is held.
+func (d *driver) recall(view *fsm.View, node *fsm.Node, linkID string) bool {
+	if !hasThirdNode(view, d.group) || !otherGateways(view, node) {
+		return false
+	}
+	d.handOver(view, linkID)
+	h := d.l.handovers
+	h.locked(func() {
+		if own := h.byLink[d][linkID]; own != nil {
+			own.recalled = true
+		}
+	})
+	for id := range view.ConnectedMembers(d.group) {
+		if id != d.id {
+			h.wake(id)
+		}
+	}
+	return true
+}
+
+// withRecalled adds the names that a sibling has recalled.
+func (d *driver) withRecalled(view *fsm.View, names []markedName) []markedName {
+	h, before := d.l.handovers, len(names)
+	h.locked(func() {
+		for from, links := range h.byLink {
+			for _, other := range links {
+				if other.recalled && from != d && from.group == d.group {
+					for _, key := range other.names {
+						names = append(names, lookUp(view, key))
+					}
+				}
+			}
+		}
+	})
+	if len(names) == before {
+		return names
+	}
+	slices.SortFunc(names, compareNames)
+	return slices.Compact(names)
+}
+
+// isRecalled reports whether a node has to give a name up for now. Several gateways hold a channel
+// by right, so channels stay.
+func (h *handovers) isRecalled(d *driver, record *fsm.NameRecord) (recalled bool) {
+	h.locked(func() {
+		other := h.byName[groupName{d.group, record.Key}]
+		recalled = other != nil && other.recalled && other.from != d && !isChannel(record)
+	})
+	return recalled
 }
 
 func hasThirdNode(view *fsm.View, name string) bool {

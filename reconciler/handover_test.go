@@ -101,3 +101,29 @@ func TestTopologyChangesAgainWhileRoutesMove(t *testing.T) {
 		})
 	}
 }
+
+// A name moves between two gateways of a group of three, and the old one cannot delete its route.
+// Its link is replaced (N6) when the new one offers the name already.
+func TestReplacedLinkLeavesNoRouteAtAThirdNode(t *testing.T) {
+	links := []string{"a~b", "b~x", "x~c", "a~d"}
+	withSites(t, world.Options{}, links, func(t *testing.T, s *sites) {
+		ids := []string{s.add("a", "n1").ID(), s.add("a", "n2").ID(), s.add("a", "n3").ID(), "c/n"}
+		s.add("b", "n", world.NoExternal)
+		s.addGroups("x", "c")
+		old, before := s.gateway("a", "b"), s.Link("a", "b").ID
+		old.RefuseConnections(true)
+		s.add("d", "n", world.NoExternal)
+		s.Settle()
+		old.RefuseConnections(false)
+		if old == s.gateway("a", "d") {
+			t.Fatal("one node has both links")
+		}
+		s.reconnect(old)
+		pass(10 * time.Second)
+		s.SetTopology(world.Segment("all", append(links, "d~c")...))
+		s.expectGap(4*time.Second, ids...)
+		if s.Link("a", "b").ID == before {
+			t.Error("the link was not replaced")
+		}
+	})
+}

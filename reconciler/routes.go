@@ -29,6 +29,7 @@ func (d *driver) reconcileRoutes(view *fsm.View, node *fsm.Node) {
 	if !d.batch.open {
 		d.batch.start(view, func() ([]markedName, bool) {
 			names, stamped := d.differing(view, node, forwarding)
+			names = d.withRecalled(view, names)
 			d.comparedAt = 0
 			if len(names) == 0 && !stamped {
 				d.comparedAt = view.Index()

@@ -116,11 +116,13 @@ func (d *driver) compare(with *comparison, name markedName, next *step) {
 	}
 }
 
-// compareWanted adds the routes of an announced name that the node lacks, and reports whether
-// one of them is held back.
+// compareWanted adds the routes of an announced name that the node lacks or a sibling has recalled,
+// and reports whether one of them is held back.
 func (d *driver) compareWanted(with *comparison, name markedName, next *step) (heldBack bool) {
 	for _, link := range with.forwarding.Links(name.record) {
-		if !d.lacks(link, name.key) {
+		if route, held := d.mirror.routesOver(link.ID)[name.key]; held && !route.undeletable && d.l.handovers.isRecalled(d, name.record) {
+			next.deletes = append(next.deletes, routeKey{linkID: link.ID, name: name.key})
+		} else if !d.lacks(link, name.key) {
 			continue
 		}
 		d.batch.relevant = true
@@ -156,7 +158,7 @@ func (d *driver) compareHeld(with *comparison, name markedName, next *step) (wor
 			next.holdBack(restoring)
 		case route.undeletable:
 			if misleads := d.noteStale(with, key); isEnd {
-				d.removeUndeletable(with.view, link, misleads)
+				d.removeUndeletable(with, link, misleads)
 			}
 		case isEnd && link.Status == fsm.LinkApplied && !link.Avoided && !held.duplicate && name.record != nil && !isChannel(name.record):
 			working = append(working, key)

@@ -217,6 +217,13 @@ func (d *driver) forget(name fsm.NameKey) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.mirror.forget(name)
+	if d.flight != nil {
+		for _, route := range d.flight.sets {
+			if route.name == name {
+				d.mirror.link(route.linkID).reported = time.Now()
+			}
+		}
+	}
 	d.l.handovers.reported(d, name)
 }
 

@@ -24,8 +24,6 @@ const (
 	// handoverLimit bounds the wait. A node without a keepalive gives a silent connection up after
 	// 140 s, and a busy one waits up to 5 s for its peers at each name before it reports.
 	handoverLimit = 150 * time.Second
-	// recallTime is what the siblings get to delete recalled routes, a few round trips.
-	recallTime = 400 * time.Millisecond
 	// anyLink stands for the links of a node whose routes are not known yet.
 	anyLink = ""
 )
@@ -38,8 +36,10 @@ type handover struct {
 	timer   *time.Timer // ends it then
 	names   []fsm.NameKey
 	waiting map[string]struct{} // ids of the siblings that hold a route back
-	// recalled: the link still stands, and siblings that have one of the names delete it first.
-	recalled bool
+	// holders are the ids of the siblings that have yet to answer a recall, which lasts until
+	// recallEnds. It is nil if the names were not recalled.
+	holders    map[string]struct{}
+	recallEnds time.Time
 }
 
 type groupName struct {
@@ -55,10 +55,14 @@ type handovers struct {
 	mu     sync.Mutex
 	byLink map[*driver]map[string]*handover
 	byName map[groupName]*handover
+	// recalls are the handovers whose source has to wait, by link.
+	recalls map[string]*handover
 }
 
 func newHandovers(wake func(nodeID string)) *handovers {
-	return &handovers{wake: wake, byLink: map[*driver]map[string]*handover{}, byName: map[groupName]*handover{}}
+	return &handovers{
+		wake: wake, byLink: map[*driver]map[string]*handover{}, byName: map[groupName]*handover{}, recalls: map[string]*handover{},
+	}
 }
 
 // followEnds tells the nodes at the ends of a changed link what has become of it. It runs
@@ -84,6 +88,9 @@ func (l *leadership) followEnds(change fsm.LinkChange, view *fsm.View) {
 			l.handovers.end(d, before.ID)
 		case !stays || before.Status == fsm.LinkApplied:
 			d.handOver(view, before.ID)
+		}
+		if id == before.DestNode && (!known || !link.Live()) {
+			d.recall(view, before.ID)
 		}
 		d.mu.Unlock()
 	}
@@ -112,10 +119,13 @@ func (d *driver) resumeHandovers(view *fsm.View) {
 }
 
 // handOverEnded begins a handover for each connection of the mirror that a list no longer shows.
+// A loss that was reported while the list was on its way is not reported again, so it is kept.
 func (d *driver) handOverEnded(view *fsm.View, fresh map[string]*heldLink) {
-	for id := range d.mirror.links {
-		if _, held := fresh[id]; !held {
+	for id, before := range d.mirror.links {
+		if after, held := fresh[id]; !held {
 			d.handOver(view, id)
+		} else if d.flight != nil && !before.reported.Before(d.flight.since) {
+			after.reported = before.reported
 		}
 	}
 }
@@ -123,10 +133,13 @@ func (d *driver) handOverEnded(view *fsm.View, fresh map[string]*heldLink) {
 // handOver makes the node's siblings wait for the names that it routes over a link. d.mu is held.
 func (d *driver) handOver(view *fsm.View, linkID string) {
 	held, ok := d.mirror.links[linkID]
-	if !ok || held.reported || d.stopped != nil || !hasThirdNode(view, d.group) {
+	if ok && !held.reported.IsZero() || d.stopped != nil || !hasThirdNode(view, d.group) {
 		return
 	}
-	names := slices.Collect(maps.Keys(held.routes))
+	var names []fsm.NameKey
+	if ok { // the mirror learns of an incoming link with its first route
+		names = slices.Collect(maps.Keys(held.routes))
+	}
 	if d.flight != nil {
 		for _, route := range d.flight.sets {
 			if route.linkID == linkID {
@@ -165,58 +178,6 @@ func (d *driver) withdrawFirst(view *fsm.View, linkIDs []string) bool {
 		d.release()
 	})
 	return true
-}
-
-// recall makes the node's siblings give up the names that have moved to them from a link which is
-// about to end, and reports whether they may have any. d.mu is held.
-func (d *driver) recall(view *fsm.View, node *fsm.Node, linkID string) bool {
-	if !hasThirdNode(view, d.group) || !otherGateways(view, node) {
-		return false
-	}
-	d.handOver(view, linkID)
-	h := d.l.handovers
-	h.locked(func() {
-		if own := h.byLink[d][linkID]; own != nil {
-			own.recalled = true
-		}
-	})
-	for id := range view.ConnectedMembers(d.group) {
-		if id != d.id {
-			h.wake(id)
-		}
-	}
-	return true
-}
-
-// withRecalled adds the names that a sibling has recalled.
-func (d *driver) withRecalled(view *fsm.View, names []markedName) []markedName {
-	h, before := d.l.handovers, len(names)
-	h.locked(func() {
-		for from, links := range h.byLink {
-			for _, other := range links {
-				if other.recalled && from != d && from.group == d.group {
-					for _, key := range other.names {
-						names = append(names, lookUp(view, key))
-					}
-				}
-			}
-		}
-	})
-	if len(names) == before {
-		return names
-	}
-	slices.SortFunc(names, compareNames)
-	return slices.Compact(names)
-}
-
-// isRecalled reports whether a node has to give a name up for now. Several gateways hold a channel
-// by right, so channels stay.
-func (h *handovers) isRecalled(d *driver, record *fsm.NameRecord) (recalled bool) {
-	h.locked(func() {
-		other := h.byName[groupName{d.group, record.Key}]
-		recalled = other != nil && other.recalled && other.from != d && !isChannel(record)
-	})
-	return recalled
 }
 
 func hasThirdNode(view *fsm.View, name string) bool {
@@ -317,6 +278,9 @@ func (h *handovers) remove(over *handover) {
 		if key := (groupName{over.from.group, name}); h.byName[key] == over {
 			delete(h.byName, key)
 		}
+	}
+	if h.recalls[over.linkID] == over {
+		delete(h.recalls, over.linkID)
 	}
 	if delete(h.byLink[over.from], over.linkID); len(h.byLink[over.from]) == 0 {
 		delete(h.byLink, over.from)

@@ -3,6 +3,7 @@ package reconciler_test
 import (
 	"fmt"
 	"math/rand/v2"
+	"strings"
 	"testing"
 	"time"
 
@@ -74,17 +75,23 @@ func TestRemovedLinkEndsBeforeItsNamesGetOtherRoutes(t *testing.T) {
 }
 
 // A link may be removed while its routes are being set, or while a sibling of its end gets the same names.
-// The group of three dials, since only a source can delete its routes before the link ends.
+// The group of three dials with even seeds, and accepts with odd ones.
 func TestTopologyChangesAgainWhileRoutesMove(t *testing.T) {
 	choices := [][]string{{"a~b", "d~a"}, {"a~b", "a~c", "d~a"}, {"d~a"}, {"a~b"}}
-	for seed := range uint64(40) {
+	for seed := range uint64(70) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			withSites(t, world.Options{}, ring, func(t *testing.T, s *sites) {
-				ids := []string{"b/n", "c/n", "d/n"}
-				for _, id := range []string{"n1", "n2", "n3"} {
-					ids = append(ids, s.add("a", id, world.NoExternal).ID())
+				var ids []string
+				for _, id := range []string{"a/n1", "a/n2", "a/n3", "b/n", "c/n", "d/n"} {
+					group, node, _ := strings.Cut(id, "/")
+					if seed%2 == 0 && group == "a" || seed%2 == 1 && (group == "b" || group == "d") {
+						s.add(group, node, world.NoExternal)
+					} else {
+						s.add(group, node)
+					}
+					ids = append(ids, id)
 				}
-				s.addGroups("b", "c", "d")
+				s.Settle()
 				s.Taps.Set(func(*southbound.Call) func(*southbound.Answer) {
 					return func(*southbound.Answer) { pass(3 * roundTrip) }
 				})

@@ -36,6 +36,10 @@ func (d *driver) reconcileLinks(view *fsm.View) {
 	if d.withdrawFirst(view, plan.deletes) {
 		return
 	}
+	if d.l.handovers.recalling(plan.deletes) {
+		d.l.links.AddAfter(d.id, recallPause)
+		return
+	}
 	// Only in an increment can a dial be bounded, so what fits into one goes first
 	// and what needs credentials follows alone.
 	var secure []*fsm.Link

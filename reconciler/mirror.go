@@ -42,8 +42,9 @@ type heldLink struct {
 	duplicate bool
 	// duplicateSince is when a list first showed both.
 	duplicateSince time.Time
-	// reported: since the last list the node has withdrawn a name that it routed over the link.
-	reported bool
+	// reported is when the node last withdrew a name that it routed over the link; zero if it has
+	// not since its last list was asked for.
+	reported time.Time
 }
 
 // heldRoute is a route that the node holds.
@@ -87,6 +88,16 @@ func (m *mirror) holds(linkID string, name fsm.NameKey) bool {
 	return ok
 }
 
+// canDelete reports whether the node holds a route of a name that it has not refused to delete.
+func (m *mirror) canDelete(name fsm.NameKey) bool {
+	for _, held := range m.links {
+		if route, ok := held.routes[name]; ok && !route.undeletable {
+			return true
+		}
+	}
+	return false
+}
+
 // repeat notes that a full state is about to set a route, and reports whether it
 // may. A route that the node has forgotten it would set a second time, and then
 // could delete only one of the two.
@@ -108,7 +119,7 @@ func (m *mirror) repeat(linkID string, name fsm.NameKey) bool {
 func (m *mirror) forget(name fsm.NameKey) {
 	for _, held := range m.links {
 		if route, ok := held.routes[name]; ok {
-			route.doubtful, held.reported = true, true
+			route.doubtful, held.reported = true, time.Now()
 			held.routes[name] = route
 		}
 	}

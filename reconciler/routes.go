@@ -22,6 +22,7 @@ func (d *driver) reconcileRoutes(view *fsm.View, node *fsm.Node) {
 		d.l.links.Add(d.id)
 		return
 	}
+	d.answerRecalls(view)
 	if !d.batch.open && !d.batch.waiting() {
 		return
 	}

@@ -120,7 +120,7 @@ func (d *driver) compare(with *comparison, name markedName, next *step) {
 // and reports whether one of them is held back.
 func (d *driver) compareWanted(with *comparison, name markedName, next *step) (heldBack bool) {
 	for _, link := range with.forwarding.Links(name.record) {
-		if route, held := d.mirror.routesOver(link.ID)[name.key]; held && !route.undeletable && d.l.handovers.isRecalled(d, name.record) {
+		if route, held := d.mirror.routesOver(link.ID)[name.key]; held && !route.undeletable && d.l.handovers.isRecalled(d, name) {
 			next.deletes = append(next.deletes, routeKey{linkID: link.ID, name: name.key})
 		} else if !d.lacks(link, name.key) {
 			continue
@@ -158,7 +158,7 @@ func (d *driver) compareHeld(with *comparison, name markedName, next *step) (wor
 			next.holdBack(restoring)
 		case route.undeletable:
 			if misleads := d.noteStale(with, key); isEnd {
-				d.removeUndeletable(with, link, misleads)
+				d.removeUndeletable(with.view, link, misleads)
 			}
 		case isEnd && link.Status == fsm.LinkApplied && !link.Avoided && !held.duplicate && name.record != nil && !isChannel(name.record):
 			working = append(working, key)

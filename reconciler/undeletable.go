@@ -70,21 +70,16 @@ func (g *undeletableLog) allow(link *fsm.Link, moved bool) time.Duration {
 // connection does. If the route misleads messages it
 // must go now; otherwise it does little harm. A source that is not reached ends
 // the connection when it comes back, or when it departs.
-func (d *driver) removeUndeletable(with *comparison, link *fsm.Link, misleads bool) {
+func (d *driver) removeUndeletable(view *fsm.View, link *fsm.Link, misleads bool) {
 	wait := reachPause
-	if d.l.nodeReached(with.view, link.SourceNode) {
+	if d.l.nodeReached(view, link.SourceNode) {
 		wait = d.l.undeletable.allow(link, misleads)
 	}
 	if wait > 0 {
 		d.l.timers.AddAfter(timerKey(timerMark, d.id), wait)
 		return
 	}
-	replace := func() { d.l.replaceLink(link, "a route over it can no longer be deleted", timerKey(timerMark, d.id)) }
-	if misleads && d.recall(with.view, with.node, link.ID) {
-		time.AfterFunc(recallTime, replace)
-	} else {
-		replace()
-	}
+	d.l.replaceLink(link, "a route over it can no longer be deleted", timerKey(timerMark, d.id))
 }
 
 // maxInstances bounds how many instances of a service are looked at for one route.

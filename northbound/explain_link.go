@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/slim-cp/slim-cp/fsm"
@@ -43,6 +44,9 @@ func (e *explainer) explainPair(a, b string) bool {
 	if linked {
 		return e.explainLink(link)
 	}
+	if way := e.view.Forest([]string{b}).Path(a, b); len(way) > 2 && !e.view.Allowed(a, b) {
+		return e.explainWay(way) && firstConnected && secondConnected
+	}
 	if e.view.Allowed(a, b) && firstConnected && secondConnected {
 		reason, text := newPairs(e.view).reason(a, b)
 		e.fail(reason)
@@ -54,6 +58,36 @@ func (e *explainer) explainPair(a, b string) bool {
 		e.sayFormer(former)
 	}
 	return false
+}
+
+// explainWay reports whether messages pass between two groups that the topology joins only
+// through others, such as the spokes of a hub.
+func (e *explainer) explainWay(way []string) bool {
+	e.say("they need no link of their own: messages go %s", strings.Join(way, " → "))
+	works := true
+	for i, to := range way[1:] {
+		link, linked := e.view.LinkBetween(way[i], to)
+		if !linked {
+			reason, text := newPairs(e.view).reason(way[i], to)
+			e.fail(reason)
+			e.say("%s → %s: there is no link yet: %s", way[i], to, cmp.Or(text, "it will be made"))
+			works = false
+			continue
+		}
+		e.say("%s → %s: link %s: %s", way[i], to, link.ID, strings.Join(e.linkState(link), "; "))
+		works = e.judgeLink(link) && works
+	}
+	for _, class := range e.view.NameClasses() {
+		if !slices.Equal(class.Groups, way[len(way)-1:]) {
+			continue
+		}
+		if text := e.tooLong(way, class.Records); text != "" {
+			e.fail(slimcppb.Reason_REASON_PATH_TOO_LONG)
+			e.say("%s", text)
+			return false
+		}
+	}
+	return works
 }
 
 // blockedBy says why names are led around two groups that the topology links.
@@ -125,6 +159,11 @@ func (e *explainer) explainLink(link *fsm.Link) bool {
 	for _, line := range e.linkState(link) {
 		e.say("%s", line)
 	}
+	return e.judgeLink(link)
+}
+
+// judgeLink reports whether a live link carries messages, and records why not.
+func (e *explainer) judgeLink(link *fsm.Link) bool {
 	works := link.Status == fsm.LinkApplied && link.DisputedBy == ""
 	if !works {
 		e.fail(linkReason(link))

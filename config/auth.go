@@ -10,6 +10,8 @@ import (
 	"strings"
 	"time"
 	"unicode"
+
+	"github.com/slim-cp/slim-cp/internal/input"
 )
 
 // auth decodes how the callers of a listener prove who they are.
@@ -61,7 +63,7 @@ func jwtFields(a *Auth) fields {
 		"duration": duration(&a.JWT.Duration),
 		"key":      jwtKey(&a.JWT.Key),
 		"policy":   optional(policy(&a.Policy)),
-		"ca_file":  optional(str(&a.JWT.CAFile, acceptedFile)),
+		"ca_file":  optional(filePath(&a.JWT.CAFile, acceptedFile)),
 
 		"subject_binding": optional(choice(&a.JWT.SubjectBinding, map[string]SubjectBinding{"off": BindingOff, "warn": BindingWarn, "enforce": BindingEnforce})),
 	}
@@ -112,7 +114,7 @@ var algorithms = map[string]string{
 func jwtKey(k *JWTKey) decode {
 	return func(v value) {
 		material := func(v value) {
-			v.object(fields{"data": secret(&k.Data), "file": str(&k.File, acceptedFile)})
+			v.object(fields{"data": secret(&k.Data), "file": filePath(&k.File, acceptedFile)})
 			if (k.Data == "") == (k.File == "") {
 				v.fail("accepted: one of data, file")
 			}
@@ -138,7 +140,7 @@ func oidcFields(a *Auth) fields {
 	table := fields{
 		"issuer_url":      issuerURL(&a.OIDC.IssuerURL),
 		"audience":        str(&a.OIDC.Audience, "a string"),
-		"ca_file":         optional(str(&a.OIDC.CAFile, acceptedFile)),
+		"ca_file":         optional(filePath(&a.OIDC.CAFile, acceptedFile)),
 		"jwks_ttl":        duration(&a.OIDC.JWKSTTL),
 		"claim_cache_ttl": optional(duration(&a.OIDC.ClaimCacheTTL)),
 		"policy":          optional(policy(&a.Policy)),
@@ -193,7 +195,7 @@ func policy(p *Policy) decode {
 	return func(v value) {
 		found := v.object(fields{
 			"rego":      str(&p.Rego, "the text of a policy"),
-			"rego_file": str(&p.RegoFile, acceptedFile),
+			"rego_file": filePath(&p.RegoFile, acceptedFile),
 			"cel":       str(&p.CEL, "an expression"),
 		})
 		if found.valid && len(found.keys) != 1 {
@@ -274,6 +276,9 @@ func groupSecrets(to *map[string]Secret) decode {
 				item.fail(fmt.Sprintf("value %s: accepted: a string of at least %d bytes", hidden, minSecretLength))
 			default:
 				secrets[group] = Secret(text)
+				if strings.HasPrefix(text, input.Mark) && len(input.Bare(text)) >= minSecretLength {
+					item.warn("the secret begins with a byte order mark: tokens made with it and without it are accepted")
+				}
 				if bare := strings.TrimRight(text, "\r\n"); len(bare) < len(text) && len(bare) >= minSecretLength {
 					item.warn("the secret ends in a newline: tokens made with it and without it are accepted")
 				}

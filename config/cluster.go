@@ -18,7 +18,7 @@ func cluster(to **Cluster) decode {
 		c := defaultCluster()
 		found := v.object(fields{
 			"name":             replicaName(&c.Name),
-			"data_dir":         str(&c.DataDir, "the path of a directory"),
+			"data_dir":         filePath(&c.DataDir, "the path of a directory"),
 			"endpoint":         endpoint(&c.Endpoint),
 			"advertise":        hostPort(&c.Advertise),
 			"insecure":         boolean(&c.Insecure),
@@ -39,9 +39,26 @@ func cluster(to **Cluster) decode {
 		if c.BootstrapExpect > 0 && len(c.Join) == 0 && !found.failedBelow("join") {
 			found.failAt("bootstrap_expect", "no join list: accepted: 0, or the number of replicas with their addresses in join")
 		}
+		found.warnAboutBootstrap(c)
 		if c.Snapshots.Path == "" && c.DataDir != "" {
 			c.Snapshots.Path = filepath.Join(c.DataDir, "saved")
 		}
+	}
+}
+
+// warnAboutBootstrap names a number of replicas that can never be found. It is no error,
+// since a replica that is a member already does not look at it.
+func (o object) warnAboutBootstrap(c *Cluster) {
+	replicas := map[string]bool{c.Advertise: true}
+	for _, address := range c.Join {
+		if _, err := netip.ParseAddrPort(address); err != nil {
+			return // A DNS name may stand for several replicas.
+		}
+		replicas[address] = true
+	}
+	if len(c.Join) > 0 && c.BootstrapExpect > len(replicas) {
+		o.keys["bootstrap_expect"].warn(fmt.Sprintf("value %d: join leads to at most %d replicas with this one, so no cluster will form: "+
+			"list every replica in join, or lower the number", c.BootstrapExpect, len(replicas)))
 	}
 }
 
@@ -207,7 +224,7 @@ func raftTimes(r *RaftTimes) decode {
 			"election_timeout":     duration(&r.ElectionTimeout),
 			"leader_lease_timeout": duration(&r.LeaderLeaseTimeout),
 			"snapshot_threshold":   integer(&r.SnapshotThreshold, 1, math.MaxInt32),
-			"max_log_bytes":        integer(&r.MaxLogBytes, 32<<20, 1<<40),
+			"max_log_bytes":        byteSize(&r.MaxLogBytes, 32<<20, 1<<40),
 		})
 		if !found.has("election_timeout") {
 			r.ElectionTimeout = max(r.ElectionTimeout, r.HeartbeatTimeout)
@@ -238,7 +255,7 @@ func snapshots(s *Snapshots) decode {
 		v.object(fields{
 			"interval": duration(&s.Interval),
 			"retain":   integer(&s.Retain, 1, math.MaxInt32),
-			"path":     str(&s.Path, "the path of a directory"),
+			"path":     filePath(&s.Path, "the path of a directory"),
 		})
 	}
 }

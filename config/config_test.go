@@ -464,8 +464,6 @@ func TestSegmentsTemplateProblems(t *testing.T) {
 		"topology: {segment-template: '[]'}":                                              `did you mean`,
 		"topology: {segments-template: '[]', segments-template: '[]'}":                    "segments-template",
 		"topology: {segments-template: '[]', registration_auth: {type: shared_secret}}":   "no secrets",
-		"topology: {links: [{name: a, domain: b, neighbors: [c]}]}":                       "name, group and domain are the same key",
-		"topology: {segments: [{name: s, links: [{name: a, group: b, neighbors: [c]}]}]}": "name, group and domain are the same key",
 		"topology: {segments: [{name: s, links: [{names: a, neighbors: [c]}]}]}":          "topology.segments[0].links[0]",
 	} {
 		_, err := config.Parse("x.yaml", []byte(text))

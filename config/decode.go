@@ -12,6 +12,13 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
+const (
+	// maxProblems is where the reading of a file's lists and maps ends: nobody reads more.
+	maxProblems = 1000
+	// maxShownKey bounds a key in a message, in bytes.
+	maxShownKey = 256
+)
+
 // decoder collects what there is to say about one file.
 type decoder struct {
 	file     string
@@ -47,6 +54,9 @@ type decode func(value)
 type fields map[string]decode
 
 func keyPath(path, key string) string {
+	if len(key) > maxShownKey {
+		key = strings.ToValidUTF8(key[:maxShownKey], "") + "…"
+	}
 	if key == "" || strings.ContainsFunc(key, func(r rune) bool { return !unicode.IsGraphic(r) || unicode.IsSpace(r) }) {
 		key = strconv.Quote(key)
 	}
@@ -142,7 +152,7 @@ func (v value) decodeObject(known fields, strict bool) object {
 		switch {
 		case ok:
 			decodeKey(child)
-		case child.reportOld():
+		case len(v.problems) >= maxProblems, child.reportOld():
 		default:
 			v.reportUnknown(key, child, known, strict)
 		}

@@ -1,8 +1,11 @@
 package config
 
 import (
+	"fmt"
 	"math"
 	"net/netip"
+	"strconv"
+	"strings"
 )
 
 // Limits bound what a client may cost.
@@ -64,13 +67,40 @@ func limits(l *Limits) decode {
 	}
 }
 
-// mebibytes decodes a size in MiB into bytes.
+// mebibytes decodes a size into bytes. A number without a unit is in MiB.
 func mebibytes(to *int, low, high int64) decode {
 	return func(v value) {
-		size := *to / mebibyte
-		integer(&size, low, high)(v)
-		*to = size * mebibyte
+		size, ok := parseSize(v.node.Value, mebibyte)
+		if !ok || size < low*mebibyte || size > high*mebibyte {
+			v.refuse(fmt.Sprintf("a whole number of MiB from %d to %d, such as %d or %[3]dMiB", low, high, *to/mebibyte), true)
+			return
+		}
+		*to = int(size)
 	}
+}
+
+// byteSize decodes a size. A number without a unit is in bytes.
+func byteSize(to *uint64, low, high int64) decode {
+	return func(v value) {
+		size, ok := parseSize(v.node.Value, 1)
+		if !ok || size < low || size > high {
+			v.refuse(fmt.Sprintf("a whole number from %d to %d, or a size such as %dMiB", low, high, *to/mebibyte), true)
+			return
+		}
+		*to = uint64(size) //nolint:gosec // It is not negative.
+	}
+}
+
+// parseSize reads a number with a binary unit, or in the given one. MB and the like mean
+// different sizes to different people.
+func parseSize(text string, unit int64) (int64, bool) {
+	for suffix, bytes := range map[string]int64{"Ki": 1 << 10, "Mi": 1 << 20, "Gi": 1 << 30} {
+		if number, ok := strings.CutSuffix(strings.TrimSuffix(text, "B"), suffix); ok {
+			text, unit = strings.TrimSpace(number), bytes
+		}
+	}
+	count, err := strconv.ParseInt(text, 10, 64)
+	return count * unit, err == nil && count >= 0 && count <= math.MaxInt64/unit
 }
 
 // networks decodes a list of IP addresses and CIDR ranges.

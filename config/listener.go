@@ -123,7 +123,7 @@ func certificateSource(s *CertificateSource) decode {
 	return func(v value) {
 		kind, found := v.variant(map[string]fields{
 			"none":  {},
-			"file":  {"cert": str(&s.CertFile, acceptedFile), "key": str(&s.KeyFile, acceptedFile)},
+			"file":  {"cert": filePath(&s.CertFile, acceptedFile), "key": filePath(&s.KeyFile, acceptedFile)},
 			"pem":   {"cert": str(&s.CertPEM, acceptedPEM), "key": secret(&s.KeyPEM)},
 			"spire": spireFields(&s.SPIRE),
 		})
@@ -145,7 +145,7 @@ func caSource(s *CASource) decode {
 	return func(v value) {
 		kind, found := v.variant(map[string]fields{
 			"none":  {},
-			"file":  {"path": str(&s.File, acceptedFile)},
+			"file":  {"path": filePath(&s.File, acceptedFile)},
 			"pem":   {"data": str(&s.PEM, acceptedPEM)},
 			"spire": spireFields(&s.SPIRE),
 		})

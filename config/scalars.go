@@ -20,6 +20,9 @@ func (v value) list(accepted string, each decode) {
 		v.refuse(accepted, false)
 	default:
 		for i, node := range v.node.Content {
+			if i > 0 && len(v.problems) >= maxProblems {
+				return
+			}
 			each(value{v.decoder, node, itemPath(v.path, i)})
 		}
 	}
@@ -45,6 +48,27 @@ func str(to *string, accepted string) decode {
 			return
 		}
 		v.refuse(accepted, true)
+	}
+}
+
+// filePath decodes the path of a file or a directory.
+func filePath(to *string, accepted string) decode {
+	return func(v value) {
+		if str(to, accepted)(v); strings.HasPrefix(*to, "~") || strings.HasPrefix(*to, "$") {
+			v.warn(fmt.Sprintf("value %s: only a shell expands ~ and $NAME, so this is below the working directory: "+
+				"write the whole path, or ${env:HOME}", v.show()))
+		}
+	}
+}
+
+// anyName decodes a name as it is written, also if it looks like a number or a boolean.
+func anyName(to *string) decode {
+	return func(v value) {
+		if v.node.Kind != yaml.ScalarNode || v.isNull() {
+			v.refuse("a string; put it into quotes", true)
+			return
+		}
+		*to = v.node.Value
 	}
 }
 

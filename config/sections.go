@@ -48,16 +48,22 @@ func (v value) claimDefault(key string, e Endpoint) {
 	}
 }
 
+// maxWorkers bounds the goroutines of each work queue.
+const maxWorkers = 1024
+
 func reconciler(r *Reconciler) decode {
 	return func(v value) {
-		v.object(fields{
+		found := v.object(fields{
 			"max_requeues":            integer(&r.MaxRequeues, 0, math.MaxInt32),
 			"base_retry_delay":        duration(&r.BaseRetryDelay),
 			"reconcile_period":        duration(&r.ReconcilePeriod),
 			"enable_orphan_detection": boolean(&r.EnableOrphanDetection),
 			"workers":                 integer(&r.Workers, 0, math.MaxInt32),
 		})
-		r.Workers = max(r.Workers, 1)
+		if r.Workers > maxWorkers {
+			found.keys["workers"].warn(fmt.Sprintf("value %d: accepted: at most %d; %[2]d are used", r.Workers, maxWorkers))
+		}
+		r.Workers = min(max(r.Workers, 1), maxWorkers)
 	}
 }
 
@@ -69,8 +75,8 @@ func database(d *Database) decode {
 		kind, found := v.variant(map[string]fields{
 			"in_memory": {},
 			"inmemory":  {}, // what upstream's chart documents
-			"raft":      {"path": str(&path, "the path of a directory")},
-			"sqlite":    {"path": str(&path, "the path of a file")},
+			"raft":      {"path": filePath(&path, "the path of a directory")},
+			"sqlite":    {"path": filePath(&path, "the path of a file")},
 		})
 		switch kind {
 		case "raft":

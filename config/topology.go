@@ -49,6 +49,9 @@ func segmentsTemplate(to *string) decode {
 			v.fail(strings.ReplaceAll(err.Error(), "\n", " "))
 			return
 		}
+		if strings.ContainsAny(text, "“”„‘’") {
+			v.warn(`the template has curly quotes, which are read as a part of a name: write " or '`)
+		}
 		*to = text
 	}
 }
@@ -59,7 +62,7 @@ func segments(to *[]Segment) decode {
 		v.list("a list of segments {name: …, links: …}", func(item value) {
 			var s Segment
 			found := item.object(fields{
-				"name":  anyStr(&s.Name),
+				"name":  anyName(&s.Name),
 				"links": optional(adjacencies(&s.Links, true)),
 			})
 			found.require("name", "a string")
@@ -92,17 +95,14 @@ func adjacencies(to *[]Adjacency, inSegment bool) decode {
 		v.list(acceptedLinks, func(item value) {
 			var a Adjacency
 			group := groupName(&a.Group, inSegment)
-			found := item.object(fields{
-				"group":     group,
-				"domain":    group,
-				"name":      group,
-				"neighbors": neighbors(&a.Neighbors, inSegment),
-			})
+			table := fields{"group": group, "domain": group, "name": group, "neighbors": neighbors(&a.Neighbors, inSegment)}
+			if head := item.readObject(); head.has("group") || head.has("domain") {
+				table["name"] = func(v value) { v.warn("ignored, as there is a group beside it") }
+			}
+			found := item.object(table)
 			switch {
 			case found.has("group") && found.has("domain"):
 				item.fail("group and domain are the same key: accepted: one of them")
-			case found.has("name") && (found.has("group") || found.has("domain")):
-				item.fail("name, group and domain are the same key: accepted: one of them")
 			case !found.has("domain") && !found.has("name"):
 				found.require("group", `the name of a group, or "*" for every group`)
 			}
@@ -127,8 +127,15 @@ func neighbors(to *[]string, inSegment bool) decode {
 func groupName(to *string, inSegment bool) decode {
 	return func(v value) {
 		before := len(v.problems)
-		anyStr(to)(v)
+		anyName(to)(v)
 		name := template(*to)
+		switch {
+		case name == "*" || !validGroup(name):
+		case strings.ContainsAny(name, "*?"):
+			v.warn(fmt.Sprintf(`value %s: no pattern, but the name of one group: accepted: "*" alone, or a segments-template`, v.show()))
+		case strings.Contains(name, ",") || name != strings.Trim(name, " "):
+			v.warn(fmt.Sprintf("value %s: read as one name, with its commas and spaces: write a list of names", v.show()))
+		}
 		switch {
 		case len(v.problems) > before:
 		case name != "*" && !validGroup(name):

@@ -1,9 +1,11 @@
 package config
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"net"
+	"os"
 	"strings"
 )
 
@@ -72,7 +74,7 @@ func logLevel(to *string) decode {
 
 func openTelemetry(to **OpenTelemetry) decode {
 	return func(v value) {
-		o := &OpenTelemetry{Address: "localhost:4317", Insecure: true, ServiceName: "slim-cp", SamplePercent: 100}
+		o := &OpenTelemetry{Address: "localhost:4317", Insecure: true, ServiceName: cmp.Or(os.Getenv("OTEL_SERVICE_NAME"), "slim-cp"), SamplePercent: 100}
 		var enabled bool
 		var seconds int
 		known := fields{
@@ -87,7 +89,8 @@ func openTelemetry(to **OpenTelemetry) decode {
 		if found := v.readObject(); found.has("grpc") && (!found.given("enabled") || strings.EqualFold(found.keys["enabled"].node.Value, "false")) {
 			known["grpc"] = ignore // what is not used keeps no replica from starting
 		}
-		if v.strictObject(known); enabled {
+		if found := v.strictObject(known); enabled {
+			found.completeCollector(o)
 			*to = o
 		}
 	}
@@ -96,26 +99,74 @@ func openTelemetry(to **OpenTelemetry) decode {
 // collector decodes upstream's settings of a gRPC client. A scheme decides about TLS;
 // without one, tls.insecure does.
 func (v value) collector(o *OpenTelemetry) {
-	const accepted = "http://HOST:PORT, https://HOST:PORT or HOST:PORT"
 	endpoint, insecure := "http://"+o.Address, false
 	found := v.object(fields{
-		"endpoint": str(&endpoint, accepted),
+		"endpoint": str(&endpoint, acceptedCollector),
 		"headers":  optional(headers(&o.Headers)),
 		"tls": optional(func(v value) {
 			v.object(fields{"insecure": boolean(&insecure), "ca_source": caSource(&o.CA), "source": certificateSource(&o.Source)})
 		}),
 	})
-	address, plain := strings.CutPrefix(strings.TrimSuffix(endpoint, "/"), "http://")
-	address, secure := strings.CutPrefix(address, "https://")
-	o.Address, o.Insecure = address, plain || insecure && !secure
-	if host, port, err := net.SplitHostPort(address); err != nil || host == "" || port == "" || strings.ContainsAny(address, "/@ ") {
-		found.failAt("endpoint", "not an address: accepted: "+accepted)
+	if !o.setEndpoint(endpoint, insecure) {
+		found.failAt("endpoint", "not an address: accepted: "+acceptedCollector)
+	}
+	if !found.has("endpoint") {
+		v.endpointFromEnvironment(o, insecure)
 	}
 	switch {
 	case o.CA.Type == SourceSPIRE || o.Source.Type == SourceSPIRE:
 		found.failAt("tls", "SPIRE is not supported for the collector: accepted: file, pem")
 	case o.Insecure && (o.CA.Type != SourceNone || o.Source.Type != SourceNone):
 		found.failAt("tls", "certificates for a plaintext endpoint: accepted: an endpoint with https://")
+	}
+}
+
+const acceptedCollector = "http://HOST[:PORT], https://HOST[:PORT] or HOST:PORT"
+
+// setEndpoint takes an endpoint, if it is one.
+func (o *OpenTelemetry) setEndpoint(endpoint string, insecure bool) bool {
+	address, plain := strings.CutPrefix(strings.TrimSuffix(endpoint, "/"), "http://")
+	address, secure := strings.CutPrefix(address, "https://")
+	switch {
+	case strings.LastIndex(address, ":") > strings.LastIndex(address, "]"):
+	case secure:
+		address += ":443"
+	case plain:
+		address += ":80"
+	}
+	if host, port, err := net.SplitHostPort(address); err != nil || host == "" || port == "" || strings.ContainsAny(address, "/@ ") {
+		return false
+	}
+	o.Address, o.Insecure = address, plain || insecure && !secure
+	return true
+}
+
+// exporterVariable returns a setting that OpenTelemetry defines in the environment.
+func exporterVariable(name string) string {
+	return strings.TrimSpace(cmp.Or(os.Getenv("OTEL_EXPORTER_OTLP_TRACES_"+name), os.Getenv("OTEL_EXPORTER_OTLP_"+name)))
+}
+
+func (v value) endpointFromEnvironment(o *OpenTelemetry, insecure bool) {
+	endpoint := exporterVariable("ENDPOINT")
+	if endpoint != "" && !o.setEndpoint(endpoint, insecure || strings.EqualFold(exporterVariable("INSECURE"), "true")) {
+		v.warn("OTEL_EXPORTER_OTLP_ENDPOINT or OTEL_EXPORTER_OTLP_TRACES_ENDPOINT is ignored: accepted: " + acceptedCollector)
+	}
+}
+
+// completeCollector takes from the environment what the file leaves out. The exporter itself
+// reads headers, compression and timeout there.
+func (o object) completeCollector(to *OpenTelemetry) {
+	if !o.given("grpc") {
+		o.endpointFromEnvironment(to, false)
+	}
+	if to.Insecure {
+		return
+	}
+	if file := exporterVariable("CERTIFICATE"); file != "" && to.CA.Type == SourceNone {
+		to.CA = CASource{Type: SourceFile, File: file}
+	}
+	if cert, key := exporterVariable("CLIENT_CERTIFICATE"), exporterVariable("CLIENT_KEY"); cert != "" && key != "" && to.Source.Type == SourceNone {
+		to.Source = CertificateSource{Type: SourceFile, CertFile: cert, KeyFile: key}
 	}
 }
 

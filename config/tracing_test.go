@@ -15,7 +15,7 @@ func TestCollectorEndpoint(t *testing.T) {
 		`{endpoint: "c:1"}`:         "c:1 plaintext=false",
 		`{endpoint: "c:1", tls: {insecure: true}}`:         "c:1 plaintext=true",
 		`{endpoint: "https://c:1", tls: {insecure: true}}`: "c:1 plaintext=false",
-		`{endpoint: "https://c"}`:                          "endpoint: not an address",
+		`{endpoint: "https://c"}`:                          "c:443 plaintext=false",
 		`{tls: {ca_source: {type: file, path: ca.pem}}}`:   "certificates for a plaintext endpoint",
 		`{endpoint: "c:1", tls: {source: {type: spire}}}`:  "SPIRE is not supported",
 		`{headers: [a]}`: "a map",

@@ -11,16 +11,27 @@ import (
 // alone, secrets in plaintext, no topology.
 var essential = []string{"cluster", "database", "encryption", "northbound", "southbound", "topology"}
 
+// ofTopology are keys that stand in some map of the topology. In another one they are misplaced.
+var ofTopology = fields{
+	"links": ignore, "segments": ignore, "segments-template": ignore, "group": ignore, "domain": ignore, "neighbors": ignore,
+	"registration_auth": ignore, "secrets": ignore,
+}
+
 // unknownKeyIsFatal reports whether a file is refused for an unknown key of this
 // map. Ignored, a misspelled key of the topology or of the registration would take
 // links or authentication away, one of TLS or auth would leave a listener weaker than
-// its operator believes, and so would a misspelled listener.
+// its operator believes, and so would a misspelled listener. A remark does no harm anywhere.
 func (v value) unknownKeyIsFatal(key string, known fields) bool {
 	parts := strings.Split(listIndex.ReplaceAllString(v.path, ""), ".")
-	if v.path == "" {
+	switch {
+	case v.path == "":
 		return slices.Contains(essential, similar(key, known))
+	case slices.Contains([]string{"description", "comment", "note"}, key):
+		return false
+	case slices.Contains(parts, "tls"), slices.Contains(parts, "auth"), slices.Contains(parts, "registration_auth"):
+		return true
 	}
-	return parts[0] == "topology" || slices.Contains(parts, "tls") || slices.Contains(parts, "auth")
+	return parts[0] == "topology" && (similar(key, known) != "" || similar(key, ofTopology) != "")
 }
 
 // reportUnknown says what there is to say about a key that this map does not have.
@@ -28,7 +39,7 @@ func (v value) reportUnknown(key string, child value, known fields, strict bool)
 	hint := didYouMean(key, known)
 	p, protects := v.protectionIn(key, child.node)
 	switch {
-	case strict || v.unknownKeyIsFatal(key, known):
+	case strict || v.unknownKeyIsFatal(key, known) || protects && strings.HasPrefix(v.path, "topology"):
 		if protects && hint == "" {
 			hint = p.hint(child.path)
 		}

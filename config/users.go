@@ -2,6 +2,7 @@ package config
 
 import (
 	"fmt"
+	"regexp"
 	"strings"
 	"unicode"
 
@@ -17,6 +18,11 @@ const (
 
 	acceptedUserName = `1 to 253 bytes without ":" or control characters`
 )
+
+// otherHash matches what tools write for a password, except a bcrypt hash alone. Taken for a
+// plain password, it would lock its user out and let in whoever reads the file.
+var otherHash = regexp.MustCompile(`^(?:[^:\s]+:)?(?:\$(?:apr1|1|2x?|5|6|7|g?y|sha1|argon2\w*|scrypt|pbkdf2[\w-]*)\$\S+\$\S{20,}|` +
+	`\{(?:S?SHA\d*|S?MD5|CRYPT|bcrypt)\}\S{13,})$|^[^:\s]+:\$2[aby]\$\d\d\$\S{53}$`)
 
 // IsHash reports whether a password is given by its bcrypt hash.
 func (s Secret) IsHash() bool {
@@ -98,6 +104,11 @@ func password(to *[]Secret) decode {
 	return func(v value) {
 		var text Secret
 		secret(&text)(v)
+		if otherHash.MatchString(text.Reveal()) {
+			v.fail(fmt.Sprintf(`value %s: a hash that cannot be verified, or a whole line of htpasswd: accepted: a password, `+
+				`or a bcrypt hash, as "htpasswd -B" writes it behind the colon`, hidden))
+			return
+		}
 		if text.IsHash() {
 			cost, err := bcrypt.Cost([]byte(text))
 			if err != nil || cost > maxHashCost {

@@ -1,6 +1,7 @@
 package fleetconfig
 
 import (
+	"context"
 	"errors"
 	"maps"
 	"slices"
@@ -15,7 +16,12 @@ import (
 // the file says in vain. It refuses a file with which no replica would start. The
 // error may have several lines.
 func Load(path string) (fleet *slimcppb.FleetConfig, warnings []string, err error) {
-	settings, err := config.Load(path)
+	return LoadContext(context.Background(), path)
+}
+
+// LoadContext is Load that waits for a pipe only until the context ends.
+func LoadContext(ctx context.Context, path string) (fleet *slimcppb.FleetConfig, warnings []string, err error) {
+	settings, err := config.LoadContext(ctx, path)
 	if err != nil {
 		return nil, nil, err
 	}

@@ -1,0 +1,146 @@
+package input_test
+
+import (
+	"bytes"
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"unicode/utf16"
+
+	"github.com/slim-cp/slim-cp/internal/input"
+	"github.com/slim-cp/slim-cp/test/authority"
+)
+
+func inUTF16(order binary.AppendByteOrder, text string) (wide []byte) {
+	for _, unit := range utf16.Encode([]rune(text)) {
+		wide = order.AppendUint16(wide, unit)
+	}
+	return wide
+}
+
+func TestTextConvertsOnlyText(t *testing.T) {
+	const text = "name: münchen 🚀\r\n"
+	var utf32 []byte
+	for _, r := range input.Mark + text {
+		utf32 = binary.LittleEndian.AppendUint32(utf32, uint32(r))
+	}
+	for _, saved := range [][]byte{
+		[]byte(text), []byte(input.Mark + text), utf32, inUTF16(binary.LittleEndian, text), inUTF16(binary.BigEndian, text),
+		inUTF16(binary.LittleEndian, input.Mark+text), inUTF16(binary.BigEndian, input.Mark+text),
+	} {
+		if got := input.Text(saved); string(got) != text {
+			t.Errorf("%q: %q", saved, got)
+		}
+	}
+	for _, other := range []string{"M\xfcnchen!", "\xff\xfe\x01\x00", "\xff\xfe\x00\xd8a\x00", "\xff\xfea", "\x00\x00\x00\x00", "\x9c\x41\x00\x77"} {
+		if got := input.Text([]byte(other)); string(got) != other {
+			t.Errorf("%q became %q", other, got)
+		}
+	}
+}
+
+func TestAPipeIsOpenedOnce(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "pipe")
+	if err := syscall.Mkfifo(path, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	ctx := input.WithStdin(t.Context(), strings.NewReader("typed"))
+	ended, cancel := context.WithCancel(ctx)
+	cancel()
+	if _, err := input.Read(ended, path, input.Token); !errors.Is(err, context.Canceled) {
+		t.Errorf("without a writer: %v", err)
+	}
+	if err := os.WriteFile(path, []byte("piped"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for name, want := range map[string]string{path: "piped", input.Stdin: "typed"} {
+		for range 2 {
+			if got, err := input.Read(ctx, name, input.Token); string(got) != want || err != nil {
+				t.Errorf("%s: %q, %v", name, got, err)
+			}
+		}
+		if got, err := input.Read(ctx, name, input.Secret); err == nil {
+			t.Errorf("the token %q became a secret", got)
+		}
+	}
+}
+
+func TestFilesBeyondTheirLimitAreRefused(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "sparse")
+	if err := errors.Join(os.WriteFile(path, nil, 0o600), os.Truncate(path, 64<<10)); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := input.Read(t.Context(), path, input.Token); err != nil {
+		t.Errorf("at the limit: %v", err)
+	}
+	if err := os.Truncate(path, 8<<30); err != nil {
+		t.Fatal(err)
+	}
+	for _, name := range []string{path, "/dev/zero"} {
+		if _, err := input.Read(t.Context(), name, input.Token); !strings.Contains(fmt.Sprint(err), name+": larger than 64 KiB") {
+			t.Error(err)
+		}
+	}
+	if _, err := input.Read(t.Context(), path+"-not", input.Token); !errors.Is(err, fs.ErrNotExist) {
+		t.Error(err)
+	}
+}
+
+func TestNoCertificateIsSkipped(t *testing.T) {
+	ca := authority.New(t)
+	content, err := os.ReadFile(ca.CA())
+	if err != nil {
+		t.Fatal(err)
+	}
+	one := string(content)
+	for name, two := range map[string]string{
+		"marks":        input.Mark + one + input.Mark + one,
+		"UTF-16":       string(inUTF16(binary.LittleEndian, input.Mark+one+one)),
+		"no line end":  strings.TrimSpace(one) + one,
+		"indented":     strings.ReplaceAll("\n"+one+one, "\n", "\r\n \u00a0"),
+		"returns only": strings.ReplaceAll(one+one, "\n", "\r"),
+		"comments":     "# M\xfcnchen\n" + one + "subject=x\n" + one,
+	} {
+		if got, err := input.Certificates([]byte(two)); len(got) != 2 || err != nil {
+			t.Errorf("%s: %d, %v", name, len(got), err)
+		}
+	}
+	lines := slices.Collect(strings.Lines(one))
+	for name, bad := range map[string]string{
+		"cut off":      strings.Join(lines[:3], ""),
+		"a lost line":  lines[0] + strings.Join(lines[2:], ""),
+		"not base64":   strings.Replace(one, "MI", "M!", 1),
+		"no beginning": lines[len(lines)-1],
+		"trusted":      strings.ReplaceAll(one, "CERT", "TRUSTED CERT"),
+	} {
+		for _, behind := range []string{"", one} {
+			if _, err := input.Certificates([]byte(one + bad + behind)); !strings.HasPrefix(fmt.Sprint(err), fmt.Sprintf("line %d: ", len(lines)+1)) {
+				t.Errorf("%s: %v", name, err)
+			}
+		}
+	}
+}
+
+func FuzzSavedFiles(f *testing.F) {
+	for _, seed := range []string{"", "a: [*, b]\n---\n", "\xff\xfea\x00", "-----BEGIN A-----\n-----END A-----"} {
+		f.Add([]byte(seed))
+	}
+	f.Fuzz(func(t *testing.T, content []byte) {
+		before := bytes.Clone(content)
+		_, _ = input.KeyPair(content, content)
+		if _, err := input.YAML(content, input.Settings); err != nil && !errors.As(err, new(*input.LineError)) {
+			t.Errorf("%T", err)
+		}
+		if !bytes.Equal(input.Spellings(content, 1)[0], before) {
+			t.Error("a secret is not accepted as it is")
+		}
+	})
+}

@@ -1,0 +1,165 @@
+package input
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"strings"
+	"unicode"
+)
+
+const (
+	pemBegin, pemEnd = "-----BEGIN ", "-----END "
+	certificateBlock = "CERTIFICATE"
+)
+
+// Block is a block of a PEM file, and the line on which it begins.
+type Block struct {
+	*pem.Block
+	Line int
+}
+
+// PEM returns all blocks of a file. They may be indented, and joined from files with a mark
+// or without a last line end. A damaged block is an error, where pem.Decode would skip it.
+func PEM(content []byte) ([]Block, error) {
+	text := strings.Map(func(r rune) rune {
+		switch {
+		case !invisible(r):
+			return r
+		case unicode.IsSpace(r):
+			return ' '
+		}
+		return -1
+	}, withLineFeeds(Text(content)))
+	var blocks []Block
+	var open strings.Builder
+	number, began := 0, 0
+	damaged := func(line int) error {
+		return &LineError{line, "a PEM block is damaged or cut off: copy it again, or remove it"}
+	}
+	for whole := range strings.Lines(text) {
+		number++
+		for line := range strings.Lines(strings.ReplaceAll(whole, "-----"+pemBegin, "-----\n"+pemBegin)) {
+			line = strings.TrimSpace(line)
+			begins, ends := strings.HasPrefix(line, pemBegin), strings.HasPrefix(line, pemEnd)
+			switch {
+			case begins && began != 0:
+				return nil, damaged(began)
+			case begins:
+				began = number
+			case began == 0 && ends:
+				return nil, damaged(number)
+			case began == 0 || line == "":
+				continue // Text between blocks is a comment.
+			}
+			if open.WriteString(line + "\n"); ends {
+				block, _ := pem.Decode([]byte(open.String()))
+				if block == nil {
+					return nil, damaged(began)
+				}
+				blocks, began = append(blocks, Block{block, began}), 0
+				open.Reset()
+			}
+		}
+	}
+	if began != 0 {
+		return nil, damaged(began)
+	}
+	return blocks, nil
+}
+
+// Certificates returns those of a PEM file, at least one. Keys and other blocks may stand
+// between them.
+func Certificates(content []byte) ([]*x509.Certificate, error) {
+	blocks, err := PEM(content)
+	if err != nil {
+		return nil, err
+	}
+	var all []*x509.Certificate
+	for _, block := range blocks {
+		switch block.Type {
+		case certificateBlock, "X509 CERTIFICATE":
+			certificate, err := x509.ParseCertificate(block.Bytes)
+			if err != nil {
+				return nil, &LineError{block.Line, fmt.Sprintf("a certificate cannot be read (%v): copy it again, or remove it", err)}
+			}
+			all = append(all, certificate)
+		case "TRUSTED CERTIFICATE", "PKCS7":
+			return nil, &LineError{block.Line, fmt.Sprintf("a block of the type %s cannot be read: convert it to %s with openssl", block.Type, certificateBlock)}
+		}
+	}
+	if len(all) > 0 {
+		return all, nil
+	}
+	if _, err := x509.ParseCertificate(content); err == nil {
+		return nil, errors.New(`no PEM certificate in it, but one in DER: convert it with "openssl x509 -inform der"`)
+	}
+	return nil, errors.New("no PEM certificate in it")
+}
+
+// ReadCertificates is Read followed by Certificates. The error names the file.
+func ReadCertificates(ctx context.Context, path string) ([]*x509.Certificate, error) {
+	content, err := Read(ctx, path, Keys)
+	if err != nil {
+		return nil, err
+	}
+	all, err := Certificates(content)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", path, err)
+	}
+	return all, nil
+}
+
+// Pool returns a pool of certificates.
+func Pool(certificates []*x509.Certificate) *x509.CertPool {
+	pool := x509.NewCertPool()
+	for _, certificate := range certificates {
+		pool.AddCert(certificate)
+	}
+	return pool
+}
+
+// KeyPair returns a chain of certificates with its key, both in PEM.
+func KeyPair(chain, key []byte) (tls.Certificate, error) {
+	certificates, err := Certificates(chain)
+	if err != nil {
+		return tls.Certificate{}, fmt.Errorf("the certificate: %w", err)
+	}
+	blocks, err := PEM(key)
+	if err != nil {
+		return tls.Certificate{}, fmt.Errorf("the key: %w", err)
+	}
+	var cleanChain, cleanKey []byte
+	for _, certificate := range certificates {
+		cleanChain = append(cleanChain, pem.EncodeToMemory(&pem.Block{Type: certificateBlock, Bytes: certificate.Raw})...)
+	}
+	encrypted := false
+	for _, block := range blocks {
+		encrypted = encrypted || strings.Contains(block.Type+block.Headers["Proc-Type"], "ENCRYPTED")
+		cleanKey = append(cleanKey, pem.EncodeToMemory(block.Block)...)
+	}
+	pair, err := tls.X509KeyPair(cleanChain, cleanKey)
+	if err != nil && encrypted {
+		err = errors.New(`the key has a passphrase: remove that with "openssl pkey"`)
+	}
+	return pair, err
+}
+
+// ReadKeyPair is KeyPair for two files, which may be the same.
+func ReadKeyPair(ctx context.Context, chainFile, keyFile string) (pair tls.Certificate, err error) {
+	var key []byte
+	chain, err := Read(ctx, chainFile, Keys)
+	if err == nil {
+		key, err = Read(ctx, keyFile, Keys)
+	}
+	if err == nil {
+		pair, err = KeyPair(chain, key)
+	}
+	if err != nil {
+		err = fmt.Errorf("certificate %s with key %s: %w", chainFile, keyFile, err)
+	}
+	return pair, err
+}

@@ -1,0 +1,179 @@
+package input
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"regexp"
+	"strconv"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+
+	"go.yaml.in/yaml/v3"
+)
+
+const (
+	// maxDepth bounds how deep maps and lists are nested. Real files need ten levels.
+	maxDepth = 200
+	// curlyQuotes are what word processors make of quotes.
+	curlyQuotes = "“”„‟‘’‚‛«»"
+)
+
+// LineError says what is wrong with a line of a file. Its text shows no value.
+type LineError struct {
+	Line int // from 1; 0 if it is about no line
+	Text string
+}
+
+func (e *LineError) Error() string {
+	if e.Line == 0 {
+		return e.Text
+	}
+	return fmt.Sprintf("line %d: %s", e.Line, e.Text)
+}
+
+// version12 is the directive that the library refuses, although it reads such files.
+var version12 = regexp.MustCompile(`\A((?:[ \t]*(?:#.*)?\n)*%YAML[ \t]+1\.)2\b`)
+
+// YAML returns the root of the one document in a file, nil if there is none. The error is a
+// *LineError.
+func YAML(content []byte, kind Kind) (*yaml.Node, error) {
+	text := version12.ReplaceAllString(withLineFeeds(Text(content)), "${1}1")
+	if err := checkCharacters(text); err != nil {
+		return nil, err
+	}
+	entries := 0
+	for _, separator := range []string{"\n", "\u0085", "\u2028", "\u2029", ",", "[", "{"} {
+		entries += strings.Count(text, separator)
+	}
+	// Only the first dash of a line is paid for by that line.
+	if entries+strings.Count(text, "- -")+strings.Count(text, "? ") > kind.entries {
+		return nil, &LineError{Text: fmt.Sprintf("more than %d lines and entries, the limit for %s", kind.entries, kind.name)}
+	}
+	root, err := Document(strings.NewReader(text))
+	if _, ours := errors.AsType[*LineError](err); err != nil && !ours {
+		return nil, explain(err, text)
+	}
+	return root, err
+}
+
+// Document returns the root of the one document in a stream of YAML, nil if there is none.
+// Empty documents do not count: tools write "---" before and behind theirs.
+func Document(from io.Reader) (root *yaml.Node, err error) {
+	for stream := yaml.NewDecoder(from); ; {
+		var document yaml.Node
+		switch err := stream.Decode(&document); {
+		case errors.Is(err, io.EOF):
+			return root, nil
+		case err != nil:
+			return nil, err
+		case document.Content[0].ShortTag() == "!!null":
+			continue
+		case root != nil:
+			return nil, &LineError{document.Line, "a second document: accepted: one document in a file"}
+		}
+		root = document.Content[0]
+		if line := tooDeep(root, maxDepth); line != 0 {
+			return nil, &LineError{line, fmt.Sprintf("nested more than %d levels deep: accepted: fewer levels", maxDepth)}
+		}
+		root.HeadComment = strings.TrimSpace(document.HeadComment + "\n\n" + root.HeadComment)
+		root.FootComment = strings.TrimSpace(root.FootComment + "\n\n" + document.FootComment)
+	}
+}
+
+// tooDeep returns the line of the first node below so many levels, 0 if there is none.
+func tooDeep(node *yaml.Node, levels int) int {
+	if levels < 0 {
+		return node.Line
+	}
+	for _, child := range node.Content {
+		if line := tooDeep(child, levels-1); line != 0 {
+			return line
+		}
+	}
+	return 0
+}
+
+// checkCharacters finds what the library refuses without naming a line.
+func checkCharacters(text string) error {
+	line := 1
+	for at, r := range text {
+		switch {
+		case r == '\n':
+			line++
+		case r == utf8.RuneError && !strings.HasPrefix(text[at:], string(utf8.RuneError)):
+			return &LineError{line, "not YAML: a byte that is not UTF-8, as from Windows-1252: save the file as UTF-8"}
+		case unicode.IsControl(r) && r != '\t' && r != '\u0085':
+			return &LineError{line, fmt.Sprintf("not YAML: the control character %U: remove it, and check that this is a text file", r)}
+		}
+	}
+	return nil
+}
+
+var (
+	// libraryError is the only form in which the library tells a line.
+	libraryError = regexp.MustCompile(`(?s)^(?:yaml: )?(?:line (\d+): )?(.*)$`)
+
+	// causes are the usual reasons why a line is not YAML.
+	causes = []struct {
+		pattern *regexp.Regexp
+		hint    string
+	}{
+		{regexp.MustCompile(`^[ -]*\t\s*[^\s#]`), "a tab in the indentation: indent with spaces"},
+		{regexp.MustCompile(`(?:^\s*-\s|:\s|[\[,])\s*\*(?:$|[^\w"'*])`), `a * without quotes: write "*"`},
+		{regexp.MustCompile(`[` + curlyQuotes + `]`), `curly quotes: write " or '`},
+		{regexp.MustCompile(`[\x{a0}\x{2000}-\x{200f}\x{202f}\x{2060}\x{3000}\x{feff}]`), "a no-break space or another invisible character: type the line again"},
+		{regexp.MustCompile(`^\s*[–—]\s`), "a long dash: write -"},
+		{regexp.MustCompile(`"[A-Za-z]:\\[^\\]`), "backslashes in double quotes: use single quotes"},
+		{regexp.MustCompile(`[\[{,]\s*(?:[\w-]+:\s+)?\$\{`), "a reference within [ ] or { }: put it into quotes"},
+	}
+)
+
+// explain adds the likely cause to an error of the library. The line that it names may be one
+// before or behind the fault, and in its first line it names none.
+func explain(err error, text string) error {
+	parts := libraryError.FindStringSubmatch(err.Error())
+	named, _ := strconv.Atoi(parts[1]) // It is 0 without a line.
+	lines := strings.Split(text, "\n")
+	for _, line := range []int{named, named + 1, named - 1, named + 2} {
+		for _, cause := range causes {
+			if line >= 1 && line <= len(lines) && cause.pattern.MatchString(withoutComment(lines[line-1])) {
+				return &LineError{line, fmt.Sprintf("not YAML: %s; the line has %s", parts[2], cause.hint)}
+			}
+		}
+	}
+	return &LineError{named, "not YAML: " + parts[2]}
+}
+
+func withoutComment(line string) string {
+	line, _, _ = strings.Cut(" "+line, " #")
+	return strings.TrimPrefix(line, " ")
+}
+
+// Doubt says why a key or a value is probably not meant as it is read, "" if it is.
+func Doubt(node *yaml.Node) string {
+	first, _ := utf8.DecodeRuneInString(node.Value)
+	if node.Kind == yaml.ScalarNode && node.Style == 0 && strings.ContainsRune(curlyQuotes, first) {
+		return `curly quotes, which are read as a part of the text: write " or '`
+	}
+	if at := strings.IndexFunc(node.Value, invisible); at >= 0 {
+		r, _ := utf8.DecodeRuneInString(node.Value[at:])
+		return fmt.Sprintf("the invisible character %U, which is read as a part of the text: type the line again", r)
+	}
+	return ""
+}
+
+// Doubts returns those about a node and all below it.
+func Doubts(node *yaml.Node) (all []error) {
+	if node == nil {
+		return nil
+	}
+	if doubt := Doubt(node); doubt != "" {
+		all = append(all, &LineError{node.Line, doubt})
+	}
+	for _, child := range node.Content {
+		all = append(all, Doubts(child)...)
+	}
+	return all
+}

@@ -30,7 +30,15 @@ func (s *Service) ExplainLink(ctx context.Context, request *slimcppb.ExplainLink
 		return nil, err
 	}
 	e := s.explainer(view)
-	return e.explanation(e.explainPair(a, b)), nil
+	explanation := e.explanation(e.explainPair(a, b))
+	// The verdict is about the link itself, for scripts that wait for one.
+	if way := view.Forest([]string{b}).Path(a, b); len(way) > 2 && !view.Allowed(a, b) {
+		if e.explainWay(way) {
+			explanation.Through = new(strings.Join(way[1:len(way)-1], ", "))
+		}
+		explanation.Lines = e.lines
+	}
+	return explanation, nil
 }
 
 // explainPair reports whether the link of two groups works.
@@ -43,9 +51,6 @@ func (e *explainer) explainPair(a, b string) bool {
 	link, linked := e.view.LinkBetween(a, b)
 	if linked {
 		return e.explainLink(link)
-	}
-	if way := e.view.Forest([]string{b}).Path(a, b); len(way) > 2 && !e.view.Allowed(a, b) {
-		return e.explainWay(way) && firstConnected && secondConnected
 	}
 	if e.view.Allowed(a, b) && firstConnected && secondConnected {
 		reason, text := newPairs(e.view).reason(a, b)
@@ -68,8 +73,7 @@ func (e *explainer) explainWay(way []string) bool {
 	for i, to := range way[1:] {
 		link, linked := e.view.LinkBetween(way[i], to)
 		if !linked {
-			reason, text := newPairs(e.view).reason(way[i], to)
-			e.fail(reason)
+			_, text := newPairs(e.view).reason(way[i], to)
 			e.say("%s → %s: there is no link yet: %s", way[i], to, cmp.Or(text, "it will be made"))
 			works = false
 			continue
@@ -82,7 +86,6 @@ func (e *explainer) explainWay(way []string) bool {
 			continue
 		}
 		if text := e.tooLong(way, class.Records); text != "" {
-			e.fail(slimcppb.Reason_REASON_PATH_TOO_LONG)
 			e.say("%s", text)
 			return false
 		}

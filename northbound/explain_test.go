@@ -76,18 +76,27 @@ func TestExplainLinkWithoutALink(t *testing.T) {
 		"node b/1 is connected but does not answer: it gets no new links")
 }
 
-// Two spokes have no link, and work as well as their links to the hub do.
+// Two spokes have no link, and reach each other once their links to the hub stand.
 func TestExplainLinkOfTwoSpokes(t *testing.T) {
 	f := newFleet(t, star("hub"))
 	f.register("hub/1", gateway("hub-ext:1"))
 	f.register("a/1", inner())
 	f.register("b/1", inner())
 	unlinked, way := "no segment of the topology links groups a and b", "they need no link of their own: messages go a → hub → b"
+	wantThrough := func(want string) {
+		t.Helper()
+		answer, err := f.operator(t).ExplainLink(t.Context(), &slimcppb.ExplainLinkRequest{GroupA: "a", GroupB: "b"})
+		if err != nil || answer.GetThrough() != want {
+			t.Errorf("through %v, want %v: %v", answer.GetThrough(), want, err)
+		}
+	}
 	f.claim("hub/1", f.link("a", "hub"))
 	f.wantLink(t, false, unlinked, way, "a → hub: link LINK: it has been up since TIME, from node a/1 to node hub/1",
 		"hub → b: link LINK: node b/1 has been dialling since TIME")
+	wantThrough("")
 	f.claim("hub/1", f.link("b", "hub"))
-	f.wantLink(t, true, unlinked, way, "a → hub: link LINK: it has been up since TIME, from node a/1 to node hub/1",
+	wantThrough("hub")
+	f.wantLink(t, false, unlinked, way, "a → hub: link LINK: it has been up since TIME, from node a/1 to node hub/1",
 		"hub → b: link LINK: it has been up since TIME, from node b/1 to node hub/1")
 }
 

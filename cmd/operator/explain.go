@@ -39,7 +39,7 @@ func (t *tree) explainCommand() *cobra.Command {
 	route.ValidArgsFunction = positions(cobra.NoFileCompletions, t.groupNames)
 	return nounCommand(&cobra.Command{
 		Use: "explain", Short: "Why a link or a route exists, or does not",
-		Long: "Why a link or a route exists, or does not.\n\nExit codes: 0 it works, 1 no answer, 2 usage, 4 it does not work.",
+		Long: "Why a link or a route exists, or does not.\n\nExit codes: 0 it works, 1 no answer, 2 usage, 4 it does not work, or two groups have no link of their own.",
 	}, link, route)
 }
 
@@ -60,11 +60,15 @@ func (t *tree) explain(
 	if !answer.GetWorks() {
 		verdict = " does not work"
 	}
+	through := answer.GetThrough()
+	if through != "" {
+		verdict = " does not exist and is not needed: messages go through " + through
+	}
 	heading, code := subject+verdict, reasonText(answer.GetReason())
 	if code != "" {
 		heading += " [" + code + "]"
 	}
-	err = printVerdict(command, answer.GetWorks(), indented(heading, answer.GetLines()), answer, code)
+	err = printVerdict(command, answer.GetWorks() || through != "", indented(heading, answer.GetLines()), answer, code)
 	if err == nil && !answer.GetWorks() {
 		return &notConvergedError{subject + verdict}
 	}

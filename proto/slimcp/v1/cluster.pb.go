@@ -345,7 +345,10 @@ type Explanation struct {
 	Lines []string `protobuf:"bytes,2,rep,name=lines,proto3" json:"lines,omitempty"`
 	Index uint64   `protobuf:"varint,3,opt,name=index,proto3" json:"index,omitempty"` // of the view that was explained
 	// The first thing that is in the way. Absent: it works, or an older version answers.
-	Reason        *Reason `protobuf:"varint,4,opt,name=reason,proto3,enum=slimcp.v1.Reason,oneof" json:"reason,omitempty"`
+	Reason *Reason `protobuf:"varint,4,opt,name=reason,proto3,enum=slimcp.v1.Reason,oneof" json:"reason,omitempty"`
+	// Of two groups that have no link of their own and reach each other all the same: the
+	// groups that their messages pass, for people.
+	Through       *string `protobuf:"bytes,10,opt,name=through,proto3,oneof" json:"through,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -406,6 +409,13 @@ func (x *Explanation) GetReason() Reason {
 		return *x.Reason
 	}
 	return Reason_REASON_UNSPECIFIED
+}
+
+func (x *Explanation) GetThrough() string {
+	if x != nil && x.Through != nil {
+		return *x.Through
+	}
+	return ""
 }
 
 // Cause holds the findings that have the same reason.
@@ -2587,13 +2597,17 @@ const file_proto_slimcp_v1_cluster_proto_rawDesc = "" +
 	"\agroup_b\x18\x02 \x01(\tR\x06groupB\"?\n" +
 	"\x13ExplainRouteRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
-	"\x05group\x18\x02 \x01(\tR\x05group\"\x8a\x01\n" +
+	"\x05group\x18\x02 \x01(\tR\x05group\"\xb5\x01\n" +
 	"\vExplanation\x12\x14\n" +
 	"\x05works\x18\x01 \x01(\bR\x05works\x12\x14\n" +
 	"\x05lines\x18\x02 \x03(\tR\x05lines\x12\x14\n" +
 	"\x05index\x18\x03 \x01(\x04R\x05index\x12.\n" +
-	"\x06reason\x18\x04 \x01(\x0e2\x11.slimcp.v1.ReasonH\x00R\x06reason\x88\x01\x01B\t\n" +
-	"\a_reason\"~\n" +
+	"\x06reason\x18\x04 \x01(\x0e2\x11.slimcp.v1.ReasonH\x00R\x06reason\x88\x01\x01\x12\x1d\n" +
+	"\athrough\x18\n" +
+	" \x01(\tH\x01R\athrough\x88\x01\x01B\t\n" +
+	"\a_reasonB\n" +
+	"\n" +
+	"\b_through\"~\n" +
 	"\x05Cause\x12)\n" +
 	"\x06reason\x18\x01 \x01(\x0e2\x11.slimcp.v1.ReasonR\x06reason\x12\x18\n" +
 	"\awarning\x18\x02 \x01(\bR\awarning\x12\x14\n" +

@@ -62,6 +62,9 @@ const (
 	Reason_REASON_PATH_TOO_LONG       Reason = 32 // messages would have to pass more than six nodes
 	Reason_REASON_ROUTE_STALE         Reason = 33 // a node keeps routes that mislead messages
 	Reason_REASON_NODE_HUNG           Reason = 34 // a node hangs in a dial that has no bound
+	Reason_REASON_NAME_REFUSED        Reason = 35 // a rule does not let a group announce a name
+	Reason_REASON_NAME_NOT_EXPORTED   Reason = 36 // a rule gives a group no route to a name
+	Reason_REASON_RULES_UNPROTECTED   Reason = 37 // there are rules for names, but a node names its own group
 )
 
 // Enum value maps for Reason.
@@ -102,6 +105,9 @@ var (
 		32: "REASON_PATH_TOO_LONG",
 		33: "REASON_ROUTE_STALE",
 		34: "REASON_NODE_HUNG",
+		35: "REASON_NAME_REFUSED",
+		36: "REASON_NAME_NOT_EXPORTED",
+		37: "REASON_RULES_UNPROTECTED",
 	}
 	Reason_value = map[string]int32{
 		"REASON_UNSPECIFIED":         0,
@@ -139,6 +145,9 @@ var (
 		"REASON_PATH_TOO_LONG":       32,
 		"REASON_ROUTE_STALE":         33,
 		"REASON_NODE_HUNG":           34,
+		"REASON_NAME_REFUSED":        35,
+		"REASON_NAME_NOT_EXPORTED":   36,
+		"REASON_RULES_UNPROTECTED":   37,
 	}
 )
 
@@ -2762,7 +2771,7 @@ const file_proto_slimcp_v1_cluster_proto_rawDesc = "" +
 	"\x04info\x18\x01 \x01(\v2\x17.slimcp.v1.SnapshotInfoR\x04info\"\x14\n" +
 	"\x12ListChangesRequest\"H\n" +
 	"\x13ListChangesResponse\x121\n" +
-	"\achanges\x18\x01 \x03(\v2\x17.slimcp.v1.ChangeRecordR\achanges*\xba\a\n" +
+	"\achanges\x18\x01 \x03(\v2\x17.slimcp.v1.ChangeRecordR\achanges*\x8f\b\n" +
 	"\x06Reason\x12\x16\n" +
 	"\x12REASON_UNSPECIFIED\x10\x00\x12\x1c\n" +
 	"\x18REASON_NODE_DISCONNECTED\x10\x01\x12\x16\n" +
@@ -2799,7 +2808,10 @@ const file_proto_slimcp_v1_cluster_proto_rawDesc = "" +
 	"\x14REASON_LINK_END_GONE\x10\x1f\x12\x18\n" +
 	"\x14REASON_PATH_TOO_LONG\x10 \x12\x16\n" +
 	"\x12REASON_ROUTE_STALE\x10!\x12\x14\n" +
-	"\x10REASON_NODE_HUNG\x10\"*\xb6\x01\n" +
+	"\x10REASON_NODE_HUNG\x10\"\x12\x17\n" +
+	"\x13REASON_NAME_REFUSED\x10#\x12\x1c\n" +
+	"\x18REASON_NAME_NOT_EXPORTED\x10$\x12\x1c\n" +
+	"\x18REASON_RULES_UNPROTECTED\x10%*\xb6\x01\n" +
 	"\vReplicaRole\x12\x1c\n" +
 	"\x18REPLICA_ROLE_UNSPECIFIED\x10\x00\x12\x17\n" +
 	"\x13REPLICA_ROLE_LEADER\x10\x01\x12\x16\n" +

@@ -1293,8 +1293,11 @@ type NameRecord struct {
 	Revision         uint64                 `protobuf:"varint,2,opt,name=revision,proto3" json:"revision,omitempty"`
 	UpdatedUnixNanos int64                  `protobuf:"varint,3,opt,name=updated_unix_nanos,json=updatedUnixNanos,proto3" json:"updated_unix_nanos,omitempty"`
 	Announcers       []*AnnouncerRecord     `protobuf:"bytes,4,rep,name=announcers,proto3" json:"announcers,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// These two belong to the name's service, and stand at its first instance.
+	ServiceRevision uint64 `protobuf:"varint,5,opt,name=service_revision,json=serviceRevision,proto3" json:"service_revision,omitempty"`
+	ServiceRoot     string `protobuf:"bytes,6,opt,name=service_root,json=serviceRoot,proto3" json:"service_root,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *NameRecord) Reset() {
@@ -1353,6 +1356,20 @@ func (x *NameRecord) GetAnnouncers() []*AnnouncerRecord {
 		return x.Announcers
 	}
 	return nil
+}
+
+func (x *NameRecord) GetServiceRevision() uint64 {
+	if x != nil {
+		return x.ServiceRevision
+	}
+	return 0
+}
+
+func (x *NameRecord) GetServiceRoot() string {
+	if x != nil {
+		return x.ServiceRoot
+	}
+	return ""
 }
 
 type AnnouncerRecord struct {
@@ -2209,7 +2226,7 @@ const file_proto_slimcp_v1_snapshot_proto_rawDesc = "" +
 	"\aavoided\x18\x1a \x01(\bR\aavoided\x12\x16\n" +
 	"\x06tested\x18\x1b \x01(\bR\x06tested\x12\x1d\n" +
 	"\n" +
-	"hung_index\x18\x1c \x01(\x04R\thungIndex\"\xb7\x01\n" +
+	"hung_index\x18\x1c \x01(\x04R\thungIndex\"\x85\x02\n" +
 	"\n" +
 	"NameRecord\x12#\n" +
 	"\x04name\x18\x01 \x01(\v2\x0f.slimcp.v1.NameR\x04name\x12\x1a\n" +
@@ -2217,7 +2234,9 @@ const file_proto_slimcp_v1_snapshot_proto_rawDesc = "" +
 	"\x12updated_unix_nanos\x18\x03 \x01(\x03R\x10updatedUnixNanos\x12:\n" +
 	"\n" +
 	"announcers\x18\x04 \x03(\v2\x1a.slimcp.v1.AnnouncerRecordR\n" +
-	"announcers\"\x9a\x02\n" +
+	"announcers\x12)\n" +
+	"\x10service_revision\x18\x05 \x01(\x04R\x0fserviceRevision\x12!\n" +
+	"\fservice_root\x18\x06 \x01(\tR\vserviceRoot\"\x9a\x02\n" +
 	"\x0fAnnouncerRecord\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\tR\x05group\x12\x1f\n" +

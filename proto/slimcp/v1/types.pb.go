@@ -360,6 +360,7 @@ type FleetConfig struct {
 	// Registration secrets that a file gives, by group, with shared_secret.
 	Secrets       []*GroupSecret `protobuf:"bytes,5,rep,name=secrets,proto3" json:"secrets,omitempty"`
 	Limits        *Limits        `protobuf:"bytes,6,opt,name=limits,proto3" json:"limits,omitempty"` // enforced from schema 3 on
+	Names         *NameRules     `protobuf:"bytes,7,opt,name=names,proto3" json:"names,omitempty"`   // needs schema 5
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -436,6 +437,183 @@ func (x *FleetConfig) GetLimits() *Limits {
 	return nil
 }
 
+func (x *FleetConfig) GetNames() *NameRules {
+	if x != nil {
+		return x.Names
+	}
+	return nil
+}
+
+// NameRules say who may announce which names, and who gets routes to them.
+type NameRules struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Rules []*NameRule            `protobuf:"bytes,1,rep,name=rules,proto3" json:"rules,omitempty"`
+	// Refusals are only shown, and no route changes.
+	Report        bool `protobuf:"varint,2,opt,name=report,proto3" json:"report,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *NameRules) Reset() {
+	*x = NameRules{}
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *NameRules) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*NameRules) ProtoMessage() {}
+
+func (x *NameRules) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use NameRules.ProtoReflect.Descriptor instead.
+func (*NameRules) Descriptor() ([]byte, []int) {
+	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *NameRules) GetRules() []*NameRule {
+	if x != nil {
+		return x.Rules
+	}
+	return nil
+}
+
+func (x *NameRules) GetReport() bool {
+	if x != nil {
+		return x.Report
+	}
+	return false
+}
+
+type NameRule struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Three parts, of which trailing ones may be "*" and the first "$group".
+	Match    string     `protobuf:"bytes,1,opt,name=match,proto3" json:"match,omitempty"`
+	Announce *GroupList `protobuf:"bytes,2,opt,name=announce,proto3" json:"announce,omitempty"` // absent: every group
+	Export   *GroupList `protobuf:"bytes,3,opt,name=export,proto3" json:"export,omitempty"`     // absent: every group
+	// A group uses only the instances that are fewest links away.
+	Nearest       bool `protobuf:"varint,4,opt,name=nearest,proto3" json:"nearest,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *NameRule) Reset() {
+	*x = NameRule{}
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *NameRule) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*NameRule) ProtoMessage() {}
+
+func (x *NameRule) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use NameRule.ProtoReflect.Descriptor instead.
+func (*NameRule) Descriptor() ([]byte, []int) {
+	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *NameRule) GetMatch() string {
+	if x != nil {
+		return x.Match
+	}
+	return ""
+}
+
+func (x *NameRule) GetAnnounce() *GroupList {
+	if x != nil {
+		return x.Announce
+	}
+	return nil
+}
+
+func (x *NameRule) GetExport() *GroupList {
+	if x != nil {
+		return x.Export
+	}
+	return nil
+}
+
+func (x *NameRule) GetNearest() bool {
+	if x != nil {
+		return x.Nearest
+	}
+	return false
+}
+
+// GroupList tells an empty list from none. "*" is every group, and "$group" the first
+// part of the name.
+type GroupList struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Groups        []string               `protobuf:"bytes,1,rep,name=groups,proto3" json:"groups,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GroupList) Reset() {
+	*x = GroupList{}
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GroupList) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GroupList) ProtoMessage() {}
+
+func (x *GroupList) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GroupList.ProtoReflect.Descriptor instead.
+func (*GroupList) Descriptor() ([]byte, []int) {
+	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *GroupList) GetGroups() []string {
+	if x != nil {
+		return x.Groups
+	}
+	return nil
+}
+
 // Limits bound what nodes can put into the state. Zero stands for the default.
 type Limits struct {
 	state            protoimpl.MessageState `protogen:"open.v1"`
@@ -451,7 +629,7 @@ type Limits struct {
 
 func (x *Limits) Reset() {
 	*x = Limits{}
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[4]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -463,7 +641,7 @@ func (x *Limits) String() string {
 func (*Limits) ProtoMessage() {}
 
 func (x *Limits) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[4]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -476,7 +654,7 @@ func (x *Limits) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Limits.ProtoReflect.Descriptor instead.
 func (*Limits) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{4}
+	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Limits) GetGroups() uint32 {
@@ -534,7 +712,7 @@ type GroupSecret struct {
 
 func (x *GroupSecret) Reset() {
 	*x = GroupSecret{}
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[5]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -546,7 +724,7 @@ func (x *GroupSecret) String() string {
 func (*GroupSecret) ProtoMessage() {}
 
 func (x *GroupSecret) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[5]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -559,7 +737,7 @@ func (x *GroupSecret) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupSecret.ProtoReflect.Descriptor instead.
 func (*GroupSecret) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{5}
+	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *GroupSecret) GetGroup() string {
@@ -596,7 +774,7 @@ type Topology struct {
 
 func (x *Topology) Reset() {
 	*x = Topology{}
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[6]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -608,7 +786,7 @@ func (x *Topology) String() string {
 func (*Topology) ProtoMessage() {}
 
 func (x *Topology) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[6]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -621,7 +799,7 @@ func (x *Topology) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Topology.ProtoReflect.Descriptor instead.
 func (*Topology) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{6}
+	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Topology) GetSegments() []*Segment {
@@ -652,7 +830,7 @@ type RenderedSegments struct {
 
 func (x *RenderedSegments) Reset() {
 	*x = RenderedSegments{}
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[7]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -664,7 +842,7 @@ func (x *RenderedSegments) String() string {
 func (*RenderedSegments) ProtoMessage() {}
 
 func (x *RenderedSegments) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[7]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -677,7 +855,7 @@ func (x *RenderedSegments) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenderedSegments.ProtoReflect.Descriptor instead.
 func (*RenderedSegments) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{7}
+	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *RenderedSegments) GetTemplate() []byte {
@@ -718,7 +896,7 @@ type Segment struct {
 
 func (x *Segment) Reset() {
 	*x = Segment{}
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[8]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -730,7 +908,7 @@ func (x *Segment) String() string {
 func (*Segment) ProtoMessage() {}
 
 func (x *Segment) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[8]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -743,7 +921,7 @@ func (x *Segment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Segment.ProtoReflect.Descriptor instead.
 func (*Segment) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{8}
+	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Segment) GetName() string {
@@ -770,7 +948,7 @@ type Adjacency struct {
 
 func (x *Adjacency) Reset() {
 	*x = Adjacency{}
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[9]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -782,7 +960,7 @@ func (x *Adjacency) String() string {
 func (*Adjacency) ProtoMessage() {}
 
 func (x *Adjacency) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[9]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -795,7 +973,7 @@ func (x *Adjacency) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Adjacency.ProtoReflect.Descriptor instead.
 func (*Adjacency) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{9}
+	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Adjacency) GetGroup() string {
@@ -826,7 +1004,7 @@ type EnforcedConnection struct {
 
 func (x *EnforcedConnection) Reset() {
 	*x = EnforcedConnection{}
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[10]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -838,7 +1016,7 @@ func (x *EnforcedConnection) String() string {
 func (*EnforcedConnection) ProtoMessage() {}
 
 func (x *EnforcedConnection) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[10]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -851,7 +1029,7 @@ func (x *EnforcedConnection) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EnforcedConnection.ProtoReflect.Descriptor instead.
 func (*EnforcedConnection) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{10}
+	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *EnforcedConnection) GetTimeoutMs() uint32 {
@@ -901,7 +1079,7 @@ type Keepalive struct {
 
 func (x *Keepalive) Reset() {
 	*x = Keepalive{}
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[11]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -913,7 +1091,7 @@ func (x *Keepalive) String() string {
 func (*Keepalive) ProtoMessage() {}
 
 func (x *Keepalive) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[11]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -926,7 +1104,7 @@ func (x *Keepalive) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Keepalive.ProtoReflect.Descriptor instead.
 func (*Keepalive) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{11}
+	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Keepalive) GetTcpKeepaliveMs() uint64 {
@@ -972,7 +1150,7 @@ type Graces struct {
 
 func (x *Graces) Reset() {
 	*x = Graces{}
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[12]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -984,7 +1162,7 @@ func (x *Graces) String() string {
 func (*Graces) ProtoMessage() {}
 
 func (x *Graces) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[12]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -997,7 +1175,7 @@ func (x *Graces) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Graces.ProtoReflect.Descriptor instead.
 func (*Graces) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{12}
+	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Graces) GetFailoverMs() uint64 {
@@ -1058,7 +1236,7 @@ type ConnectionCounters struct {
 
 func (x *ConnectionCounters) Reset() {
 	*x = ConnectionCounters{}
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[13]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1070,7 +1248,7 @@ func (x *ConnectionCounters) String() string {
 func (*ConnectionCounters) ProtoMessage() {}
 
 func (x *ConnectionCounters) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[13]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1083,7 +1261,7 @@ func (x *ConnectionCounters) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectionCounters.ProtoReflect.Descriptor instead.
 func (*ConnectionCounters) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{13}
+	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ConnectionCounters) GetOpen() uint64 {
@@ -1140,7 +1318,7 @@ type Part struct {
 
 func (x *Part) Reset() {
 	*x = Part{}
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[14]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1152,7 +1330,7 @@ func (x *Part) String() string {
 func (*Part) ProtoMessage() {}
 
 func (x *Part) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[14]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1165,7 +1343,7 @@ func (x *Part) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Part.ProtoReflect.Descriptor instead.
 func (*Part) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{14}
+	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Part) GetSize() uint64 {
@@ -1193,7 +1371,7 @@ type PortCounters struct {
 
 func (x *PortCounters) Reset() {
 	*x = PortCounters{}
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[15]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1205,7 +1383,7 @@ func (x *PortCounters) String() string {
 func (*PortCounters) ProtoMessage() {}
 
 func (x *PortCounters) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[15]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1218,7 +1396,7 @@ func (x *PortCounters) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PortCounters.ProtoReflect.Descriptor instead.
 func (*PortCounters) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{15}
+	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *PortCounters) GetNodes() *ConnectionCounters {
@@ -1249,7 +1427,7 @@ type Caller struct {
 
 func (x *Caller) Reset() {
 	*x = Caller{}
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[16]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1261,7 +1439,7 @@ func (x *Caller) String() string {
 func (*Caller) ProtoMessage() {}
 
 func (x *Caller) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[16]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1274,7 +1452,7 @@ func (x *Caller) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Caller.ProtoReflect.Descriptor instead.
 func (*Caller) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{16}
+	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Caller) GetIdentity() string {
@@ -1327,7 +1505,7 @@ type ChangeRecord struct {
 
 func (x *ChangeRecord) Reset() {
 	*x = ChangeRecord{}
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[17]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1339,7 +1517,7 @@ func (x *ChangeRecord) String() string {
 func (*ChangeRecord) ProtoMessage() {}
 
 func (x *ChangeRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[17]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1352,7 +1530,7 @@ func (x *ChangeRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeRecord.ProtoReflect.Descriptor instead.
 func (*ChangeRecord) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{17}
+	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ChangeRecord) GetIndex() uint64 {
@@ -1427,14 +1605,25 @@ const file_proto_slimcp_v1_types_proto_rawDesc = "" +
 	"authMethod\x12!\n" +
 	"\ftrust_domain\x18\x05 \x01(\tR\vtrustDomain\x12>\n" +
 	"\x1bexternal_endpoint_malformed\x18\x06 \x01(\bR\x19externalEndpointMalformedB\x14\n" +
-	"\x12_external_endpoint\"\xc3\x02\n" +
+	"\x12_external_endpoint\"\xef\x02\n" +
 	"\vFleetConfig\x12/\n" +
 	"\btopology\x18\x01 \x01(\v2\x13.slimcp.v1.TopologyR\btopology\x12N\n" +
 	"\x13enforced_connection\x18\x02 \x01(\v2\x1d.slimcp.v1.EnforcedConnectionR\x12enforcedConnection\x12+\n" +
 	"\x11registration_auth\x18\x03 \x01(\tR\x10registrationAuth\x12)\n" +
 	"\x06graces\x18\x04 \x01(\v2\x11.slimcp.v1.GracesR\x06graces\x120\n" +
 	"\asecrets\x18\x05 \x03(\v2\x16.slimcp.v1.GroupSecretR\asecrets\x12)\n" +
-	"\x06limits\x18\x06 \x01(\v2\x11.slimcp.v1.LimitsR\x06limits\"\xde\x01\n" +
+	"\x06limits\x18\x06 \x01(\v2\x11.slimcp.v1.LimitsR\x06limits\x12*\n" +
+	"\x05names\x18\a \x01(\v2\x14.slimcp.v1.NameRulesR\x05names\"N\n" +
+	"\tNameRules\x12)\n" +
+	"\x05rules\x18\x01 \x03(\v2\x13.slimcp.v1.NameRuleR\x05rules\x12\x16\n" +
+	"\x06report\x18\x02 \x01(\bR\x06report\"\x9a\x01\n" +
+	"\bNameRule\x12\x14\n" +
+	"\x05match\x18\x01 \x01(\tR\x05match\x120\n" +
+	"\bannounce\x18\x02 \x01(\v2\x14.slimcp.v1.GroupListR\bannounce\x12,\n" +
+	"\x06export\x18\x03 \x01(\v2\x14.slimcp.v1.GroupListR\x06export\x12\x18\n" +
+	"\anearest\x18\x04 \x01(\bR\anearest\"#\n" +
+	"\tGroupList\x12\x16\n" +
+	"\x06groups\x18\x01 \x03(\tR\x06groups\"\xde\x01\n" +
 	"\x06Limits\x12\x16\n" +
 	"\x06groups\x18\x01 \x01(\rR\x06groups\x12\x14\n" +
 	"\x05links\x18\x02 \x01(\rR\x05links\x12,\n" +
@@ -1542,7 +1731,7 @@ func file_proto_slimcp_v1_types_proto_rawDescGZIP() []byte {
 }
 
 var file_proto_slimcp_v1_types_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_proto_slimcp_v1_types_proto_msgTypes = make([]protoimpl.MessageInfo, 18)
+var file_proto_slimcp_v1_types_proto_msgTypes = make([]protoimpl.MessageInfo, 21)
 var file_proto_slimcp_v1_types_proto_goTypes = []any{
 	(AuthMethod)(0),            // 0: slimcp.v1.AuthMethod
 	(LossReason)(0),            // 1: slimcp.v1.LossReason
@@ -1550,40 +1739,47 @@ var file_proto_slimcp_v1_types_proto_goTypes = []any{
 	(*Name)(nil),               // 3: slimcp.v1.Name
 	(*ConnectionDetail)(nil),   // 4: slimcp.v1.ConnectionDetail
 	(*FleetConfig)(nil),        // 5: slimcp.v1.FleetConfig
-	(*Limits)(nil),             // 6: slimcp.v1.Limits
-	(*GroupSecret)(nil),        // 7: slimcp.v1.GroupSecret
-	(*Topology)(nil),           // 8: slimcp.v1.Topology
-	(*RenderedSegments)(nil),   // 9: slimcp.v1.RenderedSegments
-	(*Segment)(nil),            // 10: slimcp.v1.Segment
-	(*Adjacency)(nil),          // 11: slimcp.v1.Adjacency
-	(*EnforcedConnection)(nil), // 12: slimcp.v1.EnforcedConnection
-	(*Keepalive)(nil),          // 13: slimcp.v1.Keepalive
-	(*Graces)(nil),             // 14: slimcp.v1.Graces
-	(*ConnectionCounters)(nil), // 15: slimcp.v1.ConnectionCounters
-	(*Part)(nil),               // 16: slimcp.v1.Part
-	(*PortCounters)(nil),       // 17: slimcp.v1.PortCounters
-	(*Caller)(nil),             // 18: slimcp.v1.Caller
-	(*ChangeRecord)(nil),       // 19: slimcp.v1.ChangeRecord
+	(*NameRules)(nil),          // 6: slimcp.v1.NameRules
+	(*NameRule)(nil),           // 7: slimcp.v1.NameRule
+	(*GroupList)(nil),          // 8: slimcp.v1.GroupList
+	(*Limits)(nil),             // 9: slimcp.v1.Limits
+	(*GroupSecret)(nil),        // 10: slimcp.v1.GroupSecret
+	(*Topology)(nil),           // 11: slimcp.v1.Topology
+	(*RenderedSegments)(nil),   // 12: slimcp.v1.RenderedSegments
+	(*Segment)(nil),            // 13: slimcp.v1.Segment
+	(*Adjacency)(nil),          // 14: slimcp.v1.Adjacency
+	(*EnforcedConnection)(nil), // 15: slimcp.v1.EnforcedConnection
+	(*Keepalive)(nil),          // 16: slimcp.v1.Keepalive
+	(*Graces)(nil),             // 17: slimcp.v1.Graces
+	(*ConnectionCounters)(nil), // 18: slimcp.v1.ConnectionCounters
+	(*Part)(nil),               // 19: slimcp.v1.Part
+	(*PortCounters)(nil),       // 20: slimcp.v1.PortCounters
+	(*Caller)(nil),             // 21: slimcp.v1.Caller
+	(*ChangeRecord)(nil),       // 22: slimcp.v1.ChangeRecord
 }
 var file_proto_slimcp_v1_types_proto_depIdxs = []int32{
 	0,  // 0: slimcp.v1.ConnectionDetail.auth_method:type_name -> slimcp.v1.AuthMethod
-	8,  // 1: slimcp.v1.FleetConfig.topology:type_name -> slimcp.v1.Topology
-	12, // 2: slimcp.v1.FleetConfig.enforced_connection:type_name -> slimcp.v1.EnforcedConnection
-	14, // 3: slimcp.v1.FleetConfig.graces:type_name -> slimcp.v1.Graces
-	7,  // 4: slimcp.v1.FleetConfig.secrets:type_name -> slimcp.v1.GroupSecret
-	6,  // 5: slimcp.v1.FleetConfig.limits:type_name -> slimcp.v1.Limits
-	10, // 6: slimcp.v1.Topology.segments:type_name -> slimcp.v1.Segment
-	10, // 7: slimcp.v1.RenderedSegments.segments:type_name -> slimcp.v1.Segment
-	11, // 8: slimcp.v1.Segment.links:type_name -> slimcp.v1.Adjacency
-	13, // 9: slimcp.v1.EnforcedConnection.keepalive:type_name -> slimcp.v1.Keepalive
-	15, // 10: slimcp.v1.PortCounters.nodes:type_name -> slimcp.v1.ConnectionCounters
-	15, // 11: slimcp.v1.PortCounters.operators:type_name -> slimcp.v1.ConnectionCounters
-	18, // 12: slimcp.v1.ChangeRecord.caller:type_name -> slimcp.v1.Caller
-	13, // [13:13] is the sub-list for method output_type
-	13, // [13:13] is the sub-list for method input_type
-	13, // [13:13] is the sub-list for extension type_name
-	13, // [13:13] is the sub-list for extension extendee
-	0,  // [0:13] is the sub-list for field type_name
+	11, // 1: slimcp.v1.FleetConfig.topology:type_name -> slimcp.v1.Topology
+	15, // 2: slimcp.v1.FleetConfig.enforced_connection:type_name -> slimcp.v1.EnforcedConnection
+	17, // 3: slimcp.v1.FleetConfig.graces:type_name -> slimcp.v1.Graces
+	10, // 4: slimcp.v1.FleetConfig.secrets:type_name -> slimcp.v1.GroupSecret
+	9,  // 5: slimcp.v1.FleetConfig.limits:type_name -> slimcp.v1.Limits
+	6,  // 6: slimcp.v1.FleetConfig.names:type_name -> slimcp.v1.NameRules
+	7,  // 7: slimcp.v1.NameRules.rules:type_name -> slimcp.v1.NameRule
+	8,  // 8: slimcp.v1.NameRule.announce:type_name -> slimcp.v1.GroupList
+	8,  // 9: slimcp.v1.NameRule.export:type_name -> slimcp.v1.GroupList
+	13, // 10: slimcp.v1.Topology.segments:type_name -> slimcp.v1.Segment
+	13, // 11: slimcp.v1.RenderedSegments.segments:type_name -> slimcp.v1.Segment
+	14, // 12: slimcp.v1.Segment.links:type_name -> slimcp.v1.Adjacency
+	16, // 13: slimcp.v1.EnforcedConnection.keepalive:type_name -> slimcp.v1.Keepalive
+	18, // 14: slimcp.v1.PortCounters.nodes:type_name -> slimcp.v1.ConnectionCounters
+	18, // 15: slimcp.v1.PortCounters.operators:type_name -> slimcp.v1.ConnectionCounters
+	21, // 16: slimcp.v1.ChangeRecord.caller:type_name -> slimcp.v1.Caller
+	17, // [17:17] is the sub-list for method output_type
+	17, // [17:17] is the sub-list for method input_type
+	17, // [17:17] is the sub-list for extension type_name
+	17, // [17:17] is the sub-list for extension extendee
+	0,  // [0:17] is the sub-list for field type_name
 }
 
 func init() { file_proto_slimcp_v1_types_proto_init() }
@@ -1592,14 +1788,14 @@ func file_proto_slimcp_v1_types_proto_init() {
 		return
 	}
 	file_proto_slimcp_v1_types_proto_msgTypes[2].OneofWrappers = []any{}
-	file_proto_slimcp_v1_types_proto_msgTypes[10].OneofWrappers = []any{}
+	file_proto_slimcp_v1_types_proto_msgTypes[13].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_slimcp_v1_types_proto_rawDesc), len(file_proto_slimcp_v1_types_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   18,
+			NumMessages:   21,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -127,7 +127,7 @@ image: ## a container image: IMAGE=slim-cp ARCH=amd64
 deploy-test: ## "make install", the chart against a Kubernetes API server, haproxy and nginx
 	$(call with_tools,test) go test -count=1 -timeout 15m -parallel 4 -tags deploy -skip '^TestRelease' ./test/deploy
 
-release-test: ## archives, the .deb under systemd, the image, the compose file and the chart's pods; as root
+release-test: ## "go install", archives, the .deb under systemd, the image, the compose file and the chart's pods; as root
 	$(call with_tools,release containers) go test -count=1 -timeout 40m -tags deploy -v -run '^TestRelease' ./test/deploy
 
 lint: $(golangci) lint-scripts
@@ -164,8 +164,8 @@ fuzz: ## every decoder of bytes from outside, 10 s each
 demo: build ## three replicas and a simulated fleet: the leader and a site are killed, a state restored
 	scripts/demo.sh
 
-up: build ## such a cluster with a fleet, until Ctrl-C
-	scripts/up.sh
+up: build ## "slim-cp dev" until Ctrl-C: DEV="--groups 20"
+	@exec bin/slim-cp dev $(DEV)
 
 .PHONY: man docs
 

@@ -42,6 +42,12 @@ func Commands(command *cobra.Command) []*cobra.Command {
 	return all
 }
 
+// HoldsOthers reports whether a command is the root, or does nothing but hold others. The usage
+// line of such a one has no flags.
+func HoldsOthers(command *cobra.Command) bool {
+	return command.HasSubCommands() && (!command.HasParent() || !command.Runnable() || command.DisableFlagsInUseLine)
+}
+
 func writeManPages(root *cobra.Command, folder string) error {
 	for _, command := range Commands(root) {
 		command.DisableAutoGenTag = true
@@ -61,7 +67,7 @@ func markdown(root *cobra.Command) string {
 	var page strings.Builder
 	fmt.Fprintf(&page, "# %s reference\n\n<!-- \"make docs\" writes this page from the help texts. -->\n\n| Command | Purpose |\n|---|---|\n", root.Name())
 	for _, command := range commands {
-		if path := command.CommandPath(); !command.HasSubCommands() {
+		if path := command.CommandPath(); !HoldsOthers(command) {
 			fmt.Fprintf(&page, "| [%s](#%s) | %s |\n", path, strings.ReplaceAll(path, " ", "-"), command.Short)
 		}
 	}
@@ -77,7 +83,7 @@ func writeSection(page *strings.Builder, command *cobra.Command, common *pflag.F
 	if len(command.Aliases) > 0 {
 		fmt.Fprintf(page, "\nAliases: `%s`.\n", strings.Join(command.Aliases, "`, `"))
 	}
-	if command.HasSubCommands() {
+	if HoldsOthers(command) {
 		return
 	}
 	own := pflag.NewFlagSet("", pflag.ContinueOnError)

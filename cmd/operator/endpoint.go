@@ -35,6 +35,8 @@ type endpoint struct {
 	timeout time.Duration
 	// timeoutGiven: a flag or a variable says so, and it holds for long calls too.
 	timeoutGiven bool
+	// unnamed: no flag, variable, file or context names a server, so this is the default one.
+	unnamed bool
 }
 
 // dial prepares a connection; it does not block, the first call connects.

@@ -150,6 +150,7 @@ func (c *connectionFlags) resolveServers(common endpoint, file clientFile, defau
 	var resolved []endpoint
 	for each := range strings.SplitSeq(text, ",") {
 		server := common
+		server.unnamed = c.server == "" && !fromFile
 		var s scheme
 		if server.address, s, err = parseEndpoint(strings.TrimSpace(each)); err != nil {
 			return nil, usageErrorf("%s %q: %w", source, text, err)

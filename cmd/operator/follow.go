@@ -71,7 +71,7 @@ func (f *follower) follow(ctx context.Context, action string, read streamReader)
 func (f *follower) attempt(ctx context.Context, action string, read streamReader, opened func(address string)) error {
 	t := f.tree
 	f.mu.Lock()
-	endpoints, err := t.connection.resolve(f.command.Flags(), t.vocabulary, t.defaultServer)
+	endpoints, err := t.endpoints(f.command)
 	f.mu.Unlock()
 	if err != nil {
 		return err

@@ -82,6 +82,7 @@ type tree struct {
 	vocabulary    vocabulary
 	defaultServer string
 	connection    connectionFlags
+	dev           devFallback
 	format        format
 	stale         bool
 	watch         bool
@@ -150,7 +151,7 @@ func (t *tree) connectServers(
 	ask func(context.Context, *servers) error,
 	options ...grpc.DialOption,
 ) error {
-	endpoints, err := t.connection.resolve(command.Flags(), t.vocabulary, t.defaultServer)
+	endpoints, err := t.endpoints(command)
 	if err != nil {
 		return err
 	}

@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+
+	"github.com/slim-cp/slim-cp/internal/fleetcontrol"
 )
 
 const (
@@ -46,7 +48,7 @@ func newCtlCommand() *cobra.Command {
 	return command
 }
 
-// controlClient talks to a controlServer.
+// controlClient talks to the socket of a fleet.
 type controlClient struct {
 	socket string
 }
@@ -75,7 +77,7 @@ func (c *controlClient) call(ctx context.Context, method, path string, form url.
 	}
 	defer response.Body.Close() //nolint:errcheck // all of it was read
 	if response.StatusCode != http.StatusOK {
-		var failure errorReport
+		var failure fleetcontrol.ErrorReport
 		if err := json.NewDecoder(response.Body).Decode(&failure); err != nil || failure.Error == "" {
 			return fmt.Errorf("--control %s: %s", c.socket, response.Status)
 		}
@@ -110,7 +112,7 @@ func (c *controlClient) nodesCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			var nodes []nodeReport
+			var nodes []fleetcontrol.NodeReport
 			if err := c.call(command.Context(), http.MethodGet, "/nodes", nil, &nodes); err != nil {
 				return err
 			}
@@ -171,11 +173,11 @@ name is reached exactly once from everywhere it must be, and from nowhere else.`
 // waitMatrix asks until the matrix is complete, a node gave up, or the time is
 // over. While names that have failed still fail, it asks about these only. It returns the
 // answer about a whole sample, unless that has missed names that still fail.
-func (c *controlClient) waitMatrix(ctx context.Context, form url.Values, wait time.Duration) (matrixReport, error) {
+func (c *controlClient) waitMatrix(ctx context.Context, form url.Values, wait time.Duration) (fleetcontrol.MatrixReport, error) {
 	deadline := time.Now().Add(wait)
-	repeated := matrixReport{Complete: true} // the last answer about names that had failed
+	repeated := fleetcontrol.MatrixReport{Complete: true} // the last answer about names that had failed
 	for {
-		var report matrixReport
+		var report fleetcontrol.MatrixReport
 		begun := time.Now()
 		if err := c.call(ctx, http.MethodGet, "/matrix", form, &report); err != nil {
 			return report, err
@@ -200,7 +202,7 @@ func (c *controlClient) waitMatrix(ctx context.Context, form url.Values, wait ti
 	}
 }
 
-func outcome(report matrixReport) error {
+func outcome(report fleetcontrol.MatrixReport) error {
 	switch {
 	case len(report.GaveUp) > 0:
 		return fmt.Errorf("%d nodes gave up: %s", len(report.GaveUp), report.GaveUp[0])
@@ -229,7 +231,7 @@ func chooseOutput[T any](output string, table func(io.Writer, T) error) (func(io
 	return nil, fmt.Errorf("--output %q: want table or json", output)
 }
 
-func printNodes(w io.Writer, nodes []nodeReport) error {
+func printNodes(w io.Writer, nodes []fleetcontrol.NodeReport) error {
 	table := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(table, "NODE\tPHASE\tNAMES\tLINKS\tROUTES")
 	for _, node := range nodes {
@@ -238,7 +240,7 @@ func printNodes(w io.Writer, nodes []nodeReport) error {
 	return table.Flush()
 }
 
-func printMatrix(w io.Writer, report matrixReport) error {
+func printMatrix(w io.Writer, report fleetcontrol.MatrixReport) error {
 	table := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	fmt.Fprint(table, "FROM")
 	for _, group := range report.Groups {

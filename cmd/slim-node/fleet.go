@@ -8,12 +8,12 @@ import (
 	"net"
 	"os"
 	"strings"
-	"time"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/spf13/cobra"
 
 	"github.com/slim-cp/slim-cp/dataplane"
+	"github.com/slim-cp/slim-cp/internal/fleetcontrol"
 )
 
 // fleetFlags are the flags of "slim-node fleet".
@@ -81,7 +81,7 @@ func runFleet(ctx context.Context, flags fleetFlags, report func(line string)) e
 		defer bridge.Close() //nolint:errcheck // the process ends
 	}
 	if flags.control != "" {
-		stop, err := serveControl(flags.control, &controlServer{fleet: fleet, allowed: allowed, bridged: flags.bridge != ""})
+		stop, err := fleetcontrol.Serve(flags.control, fleet, allowed, flags.bridge != "")
 		if err != nil {
 			return err
 		}
@@ -171,24 +171,4 @@ func parseTopology(text string) (func(from, to string) bool, error) {
 		return func(from, to string) bool { return from == hub || to == hub }, nil
 	}
 	return nil, fmt.Errorf(`--topology %q: want "mesh", "star:HUB" or "segments:HUB"`, text)
-}
-
-// listenControl listens on a unix socket. The file of a process that is gone is
-// replaced.
-func listenControl(path string) (net.Listener, error) {
-	listener, err := net.Listen("unix", path)
-	if err == nil {
-		return listener, nil
-	}
-	if conn, dialErr := net.DialTimeout("unix", path, time.Second); dialErr == nil {
-		conn.Close() //nolint:errcheck // it only proved that somebody listens
-		return nil, fmt.Errorf("--control %s: another process listens there", path)
-	}
-	if info, statErr := os.Stat(path); statErr != nil || info.Mode()&os.ModeSocket == 0 {
-		return nil, fmt.Errorf("--control %s: %w", path, err)
-	}
-	if err := os.Remove(path); err != nil {
-		return nil, fmt.Errorf("--control: %w", err)
-	}
-	return net.Listen("unix", path)
 }

@@ -17,6 +17,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/slim-cp/slim-cp/internal/fleetcontrol"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	"github.com/slim-cp/slim-cp/test/process"
 )
@@ -149,7 +150,7 @@ func TestFleetIsDrivenOverItsSocket(t *testing.T) {
 	if out := ctl("matrix", "--sample", "2"); !strings.Contains(out, "2/2") {
 		t.Errorf("a sample of two names:\n%s", out)
 	}
-	var report matrixReport
+	var report fleetcontrol.MatrixReport
 	if err := json.Unmarshal([]byte(ctl("matrix", "-o", "json", "--senders", "one")), &report); err != nil || !report.Complete || len(report.Pairs) != 1 {
 		t.Errorf("JSON matrix: %v, %+v", err, report)
 	}
@@ -162,7 +163,7 @@ func TestIncompleteMatrixFails(t *testing.T) {
 		t.Errorf("error is %v", err)
 	}
 	lines := strings.Split(strings.TrimSpace(out), "\n")
-	if len(lines) != 4+shownDefects+1 || lines[len(lines)-1] != "... and 24 more" {
+	if len(lines) != 4+fleetcontrol.ShownDefects+1 || lines[len(lines)-1] != "... and 24 more" {
 		t.Errorf("printed %d lines:\n%s", len(lines), out)
 	}
 	// Spokes owe each other nothing.
@@ -223,7 +224,7 @@ func TestSocketOfADeadProcessIsReplaced(t *testing.T) {
 	if err := old.Close(); err != nil {
 		t.Fatal(err)
 	}
-	listener, err := listenControl(path)
+	listener, err := fleetcontrol.Listen(path)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -242,13 +243,13 @@ func TestABridgedFleetHasNoMatrix(t *testing.T) {
 // Only the first sample has the name that fails.
 func TestAnotherSampleDoesNotHideADefect(t *testing.T) {
 	client := &controlClient{socket: filepath.Join(t.TempDir(), "s")}
-	listener, err := listenControl(client.socket)
+	listener, err := fleetcontrol.Listen(client.socket)
 	if err != nil {
 		t.Fatal(err)
 	}
 	var asked atomic.Bool
 	server := &http.Server{ReadHeaderTimeout: timeout, Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		reply(w, http.StatusOK, matrixReport{Complete: asked.Swap(true) && r.FormValue("name") == "", Failing: []string{"x"}})
+		_ = json.NewEncoder(w).Encode(fleetcontrol.MatrixReport{Complete: asked.Swap(true) && r.FormValue("name") == "", Failing: []string{"x"}})
 	})}
 	go func() { _ = server.Serve(listener) }()
 	defer server.Close()

@@ -43,6 +43,7 @@ func TestReleaseFiles(t *testing.T) {
 	wantInstalled(t, deb+"/usr", "/usr", ".gz")
 	wantText(t, run(t, "dpkg-deb", "--field", base+".deb", "Version"), "1.2.3~rc.1") // sorts before 1.2.3
 
+	t.Run("dev", func(t *testing.T) { process.TryDev(t, archive+"/bin/slim-cp") })
 	t.Run("SBOM", func(t *testing.T) { wantModulesListed(t, base+".spdx.json", archive+"/bin") })
 	t.Run("reproducible", func(t *testing.T) {
 		again := filepath.Join(makeRelease(t), artifact)
@@ -50,6 +51,22 @@ func TestReleaseFiles(t *testing.T) {
 		run(t, "cmp", base+".deb", again+".deb")
 	})
 	t.Run("systemd", func(t *testing.T) { testPackage(t, base+".deb") })
+}
+
+// The README's first command works, with a git repository of this checkout in the place of the
+// published one. Other modules come from this machine's module cache.
+func TestReleaseByGoInstall(t *testing.T) {
+	const module = "github.com/slim-cp/slim-cp"
+	repository, folder := t.TempDir(), t.TempDir()
+	run(t, "go", "mod", "download")
+	run(t, "bash", "-euo", "pipefail", "-c", `git ls-files -z --cached --others --exclude-standard | tar -c --null --ignore-failed-read -T - | tar -x -C "$0"
+		cd "$0" && git init -q && git add -A && git -c user.name=test -c user.email=test@example.org commit -qm test`, repository)
+	run(t, "env", "--chdir", folder, "GOBIN="+folder, "GOMODCACHE="+filepath.Join(folder, "modules"),
+		"GOPROXY=file://"+strings.TrimSpace(run(t, "go", "env", "GOMODCACHE"))+"/cache/download", "GONOPROXY="+module, "GOSUMDB=off",
+		"GIT_CONFIG_COUNT=1", "GIT_CONFIG_KEY_0=url.file://"+repository+".insteadOf", "GIT_CONFIG_VALUE_0=https://"+module, "GIT_ALLOW_PROTOCOL=file",
+		"CGO_ENABLED=0", "GOFLAGS=-modcacherw -trimpath", // as for a release, whose compiled packages it then shares
+		"go", "install", module+"/cmd/slim-cp@latest")
+	process.TryDev(t, filepath.Join(folder, "slim-cp"))
 }
 
 // wantModulesListed compares an SBOM with what the binaries say they contain.

@@ -60,7 +60,7 @@ func parse(root *cobra.Command, path string, words []string) error {
 	if err != nil {
 		return err
 	}
-	if words[0] != root.Name() || called.HasSubCommands() || !strings.HasPrefix(called.CommandPath(), path) {
+	if words[0] != root.Name() || manual.HoldsOthers(called) || !strings.HasPrefix(called.CommandPath(), path) {
 		return fmt.Errorf("it calls %q", called.CommandPath())
 	}
 	if err := called.ParseFlags(args); err != nil {

@@ -3,9 +3,9 @@
 package interop_test
 
 import (
-	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -15,17 +15,15 @@ import (
 )
 
 const (
-	// isolate continues with the script $1 in namespaces: it gets its own ports and
-	// /etc/hosts, and all of its processes end with it.
+	// isolate continues with the script $1 in namespaces: it gets its own ports,
+	// and all of its processes end with it.
 	isolate = `exec unshare --map-root-user --mount --net --pid --mount-proc --kill-child bash -euo pipefail -c "$1"`
 	// prelude begins that script.
 	prelude = `exec 2>&1
 trap '[ $? = 0 ] || tail -n 15 ./*.log' EXIT
 PATH=$PATH:/usr/sbin ip link set lo up
-echo '127.0.0.1 localhost' > "$TMPDIR/hosts"
-mount --bind "$TMPDIR/hosts" /etc/hosts
 unset {http,https,all}_proxy {HTTP,HTTPS,ALL}_PROXY
-sudo() { "$@"; }
+sudo() { echo "the tutorial must not need sudo"; false; }
 `
 	endOfBlock = "=== end of block"
 )
@@ -43,12 +41,15 @@ func TestTutorial(t *testing.T) {
 			shown[len(commands)-1] = block
 		}
 	}
-	// The first block installs from PyPI, so it needs the machine's network. The final
-	// wait returns only if the tutorial has stopped all that it started.
+	// The block that installs from PyPI needs the machine's network, so it runs ahead, and leaves
+	// a link in its place. The final wait returns only if the tutorial has stopped all that it started.
 	folder := t.TempDir()
+	at := slices.IndexFunc(commands, func(block string) bool { return strings.Contains(block, "pip install") })
+	install := `(cd "$TMPDIR"` + "\n" + commands[at] + ") >&2\n"
+	commands[at] = `ln -s "$TMPDIR/venv" venv; echo ` + endOfBlock + "\n"
 	code, output, _ := process.Run(t, process.Spec{
 		Name: "the tutorial", Path: "bash", Dir: filepath.Join("..", ".."), Env: []string{"TMPDIR=" + folder}, LogLines: 250,
-		Args: []string{"-euc", commands[0] + isolate, "tutorial", prelude + strings.Join(commands[1:], "") + "wait"},
+		Args: []string{"-euc", install + isolate, "tutorial", prelude + strings.Join(commands, "") + "wait"},
 	}, 5*time.Minute)
 	if code != 0 {
 		t.Fatalf("exit code %d", code)
@@ -65,8 +66,5 @@ func TestTutorial(t *testing.T) {
 	links := regexp.MustCompile(`(?m)^\s*([0-9a-f-]{8,}) .*APPLIED`).FindAllStringSubmatch(output, -1)
 	if len(links) != 2 || links[0][1] != links[1][1] {
 		t.Errorf("want one link id before and after the kill, got %q", links)
-	}
-	if hosts, err := os.ReadFile(filepath.Join(folder, "hosts")); err != nil || string(hosts) != "127.0.0.1 localhost\n" {
-		t.Errorf("/etc/hosts after the cleanup: %q, %v", hosts, err)
 	}
 }

@@ -1,10 +1,12 @@
-package main
+package fleetcontrol
 
 import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"net"
 	"net/http"
+	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -15,8 +17,8 @@ import (
 	dataplanepb "github.com/slim-cp/slim-cp/proto/dataplane/v1"
 )
 
-// shownDefects is how many defects of a matrix are put into words.
-const shownDefects = 20
+// ShownDefects is how many defects of a matrix are put into words.
+const ShownDefects = 20
 
 // controlServer lets slim-node ctl drive a fleet: HTTP and JSON over a unix
 // socket.
@@ -26,8 +28,8 @@ type controlServer struct {
 	bridged bool
 }
 
-// nodeReport is one node as "ctl nodes" shows it.
-type nodeReport struct {
+// NodeReport is one node as "ctl nodes" shows it.
+type NodeReport struct {
 	Node   string `json:"node"`
 	Phase  string `json:"phase"`
 	Names  int    `json:"names"`
@@ -36,19 +38,19 @@ type nodeReport struct {
 	GaveUp string `json:"gave_up,omitempty"`
 }
 
-// pairReport counts the deliveries from one group to the names of another.
-type pairReport struct {
+// PairReport counts the deliveries from one group to the names of another.
+type PairReport struct {
 	From      string `json:"from"`
 	To        string `json:"to"`
 	Delivered int    `json:"delivered"`
 	Expected  int    `json:"expected"`
 }
 
-// matrixReport is the delivery matrix as "ctl matrix" shows it.
-type matrixReport struct {
+// MatrixReport is the delivery matrix as "ctl matrix" shows it.
+type MatrixReport struct {
 	Complete  bool         `json:"complete"`
 	Groups    []string     `json:"groups"`
-	Pairs     []pairReport `json:"pairs"`
+	Pairs     []PairReport `json:"pairs"`
 	Defects   int          `json:"defects"`
 	Examples  []string     `json:"examples"` // the first defects, in words
 	GaveUp    []string     `json:"gave_up"`
@@ -57,14 +59,16 @@ type matrixReport struct {
 	Checked   int          `json:"checked_names"`
 }
 
-// errorReport is the body of every answer but 200.
-type errorReport struct {
+// ErrorReport is the body of every answer but 200.
+type ErrorReport struct {
 	Error string `json:"error"`
 }
 
-// serveControl serves the socket until the returned function is called.
-func serveControl(path string, control *controlServer) (stop func(), err error) {
-	listener, err := listenControl(path)
+// Serve serves the socket until the returned function is called. allowed says which groups
+// must reach which; a bridged fleet has links to other processes.
+func Serve(path string, fleet *dataplane.Fleet, allowed func(from, to string) bool, bridged bool) (stop func(), err error) {
+	control := &controlServer{fleet: fleet, allowed: allowed, bridged: bridged}
+	listener, err := Listen(path)
 	if err != nil {
 		return nil, err
 	}
@@ -108,19 +112,19 @@ func (s *controlServer) act(do func(*dataplane.Node, *dataplanepb.Name) error, n
 		id := r.FormValue("node")
 		node := s.fleet.Node(id)
 		if node == nil {
-			reply(w, http.StatusNotFound, errorReport{fmt.Sprintf("no node %q: want GROUP/NODE, such as %s", id, s.fleet.Nodes()[0].ID())})
+			reply(w, http.StatusNotFound, ErrorReport{fmt.Sprintf("no node %q: want GROUP/NODE, such as %s", id, s.fleet.Nodes()[0].ID())})
 			return
 		}
 		var name *dataplanepb.Name
 		if named {
 			var err error
 			if name, err = parseName(r.FormValue("name")); err != nil {
-				reply(w, http.StatusBadRequest, errorReport{err.Error()})
+				reply(w, http.StatusBadRequest, ErrorReport{err.Error()})
 				return
 			}
 		}
 		if err := do(node, name); err != nil {
-			reply(w, http.StatusConflict, errorReport{err.Error()})
+			reply(w, http.StatusConflict, ErrorReport{err.Error()})
 			return
 		}
 		reply(w, http.StatusOK, struct{}{})
@@ -147,10 +151,10 @@ func reply(w http.ResponseWriter, code int, body any) {
 	_ = json.NewEncoder(w).Encode(body) // the client may be gone
 }
 
-func (s *controlServer) nodes() []nodeReport {
-	reports := []nodeReport{}
+func (s *controlServer) nodes() []NodeReport {
+	reports := []NodeReport{}
 	for _, node := range s.fleet.Nodes() {
-		report := nodeReport{Node: node.ID(), Phase: string(node.Phase()), Names: len(node.Names())}
+		report := NodeReport{Node: node.ID(), Phase: string(node.Phase()), Names: len(node.Names())}
 		if err := node.GaveUp(); err != nil {
 			report.GaveUp = err.Error()
 		}
@@ -180,7 +184,7 @@ func (s *controlServer) serveMatrix(w http.ResponseWriter, r *http.Request) {
 	}
 	switch sample, _ := strconv.Atoi(r.FormValue("sample")); {
 	case s.bridged:
-		reply(w, http.StatusConflict, errorReport{`the matrix cannot follow links to other processes: use "slim-node ctl nodes" or "slim-cp status"`})
+		reply(w, http.StatusConflict, ErrorReport{`the matrix cannot follow links to other processes: use "slim-node ctl nodes" or "slim-cp status"`})
 	case r.Form.Has("name"):
 		reply(w, http.StatusOK, s.report(network.MatrixTo(senders, func(name string) bool { return slices.Contains(r.Form["name"], name) })))
 	case sample > 0:
@@ -190,9 +194,9 @@ func (s *controlServer) serveMatrix(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-func (s *controlServer) report(matrix dataplane.Matrix) matrixReport {
+func (s *controlServer) report(matrix dataplane.Matrix) MatrixReport {
 	defects := matrix.Complete(s.allowed)
-	report := matrixReport{
+	report := MatrixReport{
 		Groups:    matrix.Groups,
 		Pairs:     countPairs(matrix, s.allowed),
 		Defects:   len(defects),
@@ -201,7 +205,7 @@ func (s *controlServer) report(matrix dataplane.Matrix) matrixReport {
 		Announced: matrix.Announced,
 		Checked:   matrix.Checked,
 	}
-	for _, defect := range defects[:min(len(defects), shownDefects)] {
+	for _, defect := range defects[:min(len(defects), ShownDefects)] {
 		report.Examples = append(report.Examples, defect.String())
 		report.Failing = append(report.Failing, defect.Name)
 	}
@@ -214,13 +218,13 @@ func (s *controlServer) report(matrix dataplane.Matrix) matrixReport {
 
 // countPairs counts, per pair of groups, the announced names that are due and
 // those that arrive exactly once.
-func countPairs(matrix dataplane.Matrix, allowed func(from, to string) bool) []pairReport {
+func countPairs(matrix dataplane.Matrix, allowed func(from, to string) bool) []PairReport {
 	type pair struct{ from, to string }
-	counts := make(map[pair]*pairReport)
-	pairs := []pairReport{}
+	counts := make(map[pair]*PairReport)
+	pairs := []PairReport{}
 	for _, from := range matrix.Groups {
 		for _, to := range matrix.Groups {
-			counts[pair{from, to}] = &pairReport{From: from, To: to}
+			counts[pair{from, to}] = &PairReport{From: from, To: to}
 		}
 	}
 	for _, cell := range matrix.Cells {
@@ -243,4 +247,24 @@ func countPairs(matrix dataplane.Matrix, allowed func(from, to string) bool) []p
 		}
 	}
 	return pairs
+}
+
+// Listen listens on a unix socket. The file of a process that is gone is
+// replaced.
+func Listen(path string) (net.Listener, error) {
+	listener, err := net.Listen("unix", path)
+	if err == nil {
+		return listener, nil
+	}
+	if conn, dialErr := net.DialTimeout("unix", path, time.Second); dialErr == nil {
+		conn.Close() //nolint:errcheck // it only proved that somebody listens
+		return nil, fmt.Errorf("--control %s: another process listens there", path)
+	}
+	if info, statErr := os.Stat(path); statErr != nil || info.Mode()&os.ModeSocket == 0 {
+		return nil, fmt.Errorf("--control %s: %w", path, err)
+	}
+	if err := os.Remove(path); err != nil {
+		return nil, fmt.Errorf("--control: %w", err)
+	}
+	return net.Listen("unix", path)
 }

@@ -1,0 +1,233 @@
+package dev
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/slim-cp/slim-cp/dataplane"
+	"github.com/slim-cp/slim-cp/internal/dev/devsocket"
+	"github.com/slim-cp/slim-cp/internal/fleetcontrol"
+)
+
+const (
+	// DefaultGroups is the size of the fleet where none is asked for or remembered.
+	DefaultGroups = 4
+	// NodesPerGroup gives each gateway a sibling.
+	NodesPerGroup = 2
+	namesPerGroup = 3
+
+	// patience bounds each wait.
+	patience     = 45 * time.Second
+	pollInterval = 50 * time.Millisecond
+)
+
+// Options say what to run. What is left zero is as in the last run on DataDir, or the default.
+type Options struct {
+	// DataDir keeps the state; without one, nothing is kept.
+	DataDir string
+	Port    int
+	Groups  int
+	NoFleet bool
+	// Topology is one of Topologies, or the path of a file for "topology apply".
+	Topology string
+	// Ended is told of each replica that ends while the cluster runs.
+	Ended func(replica, how string)
+}
+
+// Cluster is a running dev cluster.
+type Cluster struct {
+	options Options
+	program string
+	started time.Time
+	// private is the folder of the sockets. Without a data directory, folder is the same.
+	private, folder string
+	ports           ports
+	kept            kept
+	processes       [3]atomic.Pointer[process]
+	ready           atomic.Bool
+	running         sync.WaitGroup
+}
+
+// Run runs a cluster until the context ends, and calls ready once it can be used. When Run
+// returns, all processes have ended, and only the data directory is left.
+func Run(ctx context.Context, options Options, ready func(*Cluster) error) (err error) {
+	c := &Cluster{options: options, started: time.Now()}
+	if c.program, err = os.Executable(); err != nil {
+		return fmt.Errorf("find this program: %w", err)
+	}
+	if options.DataDir != "" {
+		if c.folder, err = filepath.Abs(options.DataDir); err != nil {
+			return fmt.Errorf("--data-dir: %w", err)
+		}
+		if c.kept, err = readKept(c.folder); err != nil {
+			return err
+		}
+	}
+	life, end := context.WithCancel(ctx)
+	defer func() {
+		end()
+		c.running.Wait()
+		if ctx.Err() != nil {
+			err = nil // Ctrl-C during the start is no failure
+		}
+		err = errors.Join(err, os.RemoveAll(c.private))
+	}()
+	if err := c.start(life); err != nil {
+		return err
+	}
+	if !options.NoFleet {
+		stop, err := c.startFleet(life)
+		if err != nil {
+			return fmt.Errorf("start the fleet: %w", err)
+		}
+		defer stop()
+	}
+	if life.Err() != nil {
+		return nil
+	}
+	c.ready.Store(true)
+	if err := ready(c); err != nil {
+		return err
+	}
+	<-life.Done()
+	return nil
+}
+
+// start returns when three replicas vote and have the topology.
+func (c *Cluster) start(life context.Context) error {
+	taken, held, err := takePorts(c.options.Port, c.kept.Port)
+	if err != nil {
+		return err
+	}
+	c.ports, c.kept.Port, c.kept.Groups = taken, int(taken), cmp.Or(c.options.Groups, c.kept.Groups, DefaultGroups)
+	c.running.Go(func() { balance(life, held[0], taken.of(admin), false) })
+	c.running.Go(func() { balance(life, held[1], taken.of(southbound), true) })
+	private, socket, err := devsocket.Listen()
+	if err != nil {
+		return err
+	}
+	c.private, c.folder = private, cmp.Or(c.folder, private)
+	c.serveControl(life, socket)
+	if err := c.writeFiles(); err != nil {
+		return fmt.Errorf("write the cluster's files: %w", err)
+	}
+	if _, err := c.revive(life, ""); err != nil {
+		return err
+	}
+	if c.options.Topology == "" && c.kept.Topology != "" {
+		return nil // the state has it, with what was changed since
+	}
+	return c.applyTopology(life, cmp.Or(c.options.Topology, "mesh"))
+}
+
+func (c *Cluster) applyTopology(ctx context.Context, topology string) error {
+	file := filepath.Join(c.folder, topologyFile)
+	var err error
+	if text, builtIn := Topologies[topology]; builtIn {
+		err = c.write(topologyFile, text+"\n")
+	} else {
+		file, err = filepath.Abs(topology)
+	}
+	if err == nil {
+		err = c.operate(ctx, "topology", "apply", "--force", "--config", file)
+	}
+	if err != nil {
+		return fmt.Errorf("--topology %s: %w", topology, err)
+	}
+	c.kept.Topology = topology
+	return c.kept.write(c.folder)
+}
+
+// operate runs an operator's command against the cluster.
+func (c *Cluster) operate(ctx context.Context, args ...string) error {
+	var complaint strings.Builder
+	command := c.command(ctx, append(args, "--server", strings.Join(c.ports.of(northbound), ","))...)
+	command.Dir, command.Stderr = "", &complaint // a user's file may refer to others by relative paths
+	if err := command.Run(); err != nil {
+		return errors.New(cmp.Or(strings.TrimPrefix(strings.TrimSpace(complaint.String()), "Error: "), err.Error()))
+	}
+	return nil
+}
+
+// startFleet returns when the simulated nodes are registered and, unless something keeps them
+// from it, hold their links and routes.
+func (c *Cluster) startFleet(ctx context.Context) (stop func(), err error) {
+	authority, err := os.ReadFile(filepath.Join(c.folder, caFile))
+	if err != nil {
+		return nil, err
+	}
+	trusted := x509.NewCertPool()
+	trusted.AppendCertsFromPEM(authority)
+	fleet, err := dataplane.NewFleet(dataplane.FleetOptions{
+		Groups: c.kept.Groups, NodesPerGroup: NodesPerGroup, Names: namesPerGroup,
+		Node: dataplane.NodeOptions{
+			Servers: []dataplane.Server{{c.ports.nodes()}}, TLS: &tls.Config{RootCAs: trusted, MinVersion: tls.VersionTLS13},
+		},
+	})
+	if err != nil {
+		return nil, err
+	}
+	stopControl, err := fleetcontrol.Serve(c.Describe().Fleet, fleet, dataplane.Everything, false)
+	if err != nil {
+		return nil, err
+	}
+	stop = func() { stopControl(); fleet.Close() }
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	if err := cmp.Or(fleet.Start(), fleet.WaitRegistered(ctx)); err != nil {
+		stop()
+		return nil, err
+	}
+	// A fleet that does not converge, as with the nodes of an earlier run missing, is still one
+	// to look at. A node announces its names after it has registered.
+	ctx, cancel = context.WithTimeout(ctx, patience/3)
+	defer cancel()
+	for ctx.Err() == nil && c.Linked() && len(fleet.Network.Sample(dataplane.OneNode, DefaultGroups*namesPerGroup).Complete(dataplane.Everything)) > 0 {
+		pause(ctx, 4*pollInterval)
+	}
+	_ = c.operate(ctx, "status", "--wait")
+	return stop, nil
+}
+
+// Groups returns the number of simulated groups.
+func (c *Cluster) Groups() int {
+	if c.options.NoFleet {
+		return 0
+	}
+	return c.kept.Groups
+}
+
+// Linked reports whether the cluster was given a topology in which all simulated groups reach
+// each other.
+func (c *Cluster) Linked() bool {
+	return c.Groups() > 1 && (c.kept.Topology == "mesh" || c.kept.Topology == "star")
+}
+
+// Describe says where the cluster is, and which replicas run.
+func (c *Cluster) Describe() devsocket.Cluster {
+	described := devsocket.Cluster{
+		Started: c.started, Port: int(c.ports), Console: "http://" + c.ports.console() + "/console/",
+		Nodes: c.ports.nodes(), CAFile: filepath.Join(c.folder, caFile), Folder: c.folder,
+	}
+	if !c.options.NoFleet {
+		described.Fleet = filepath.Join(c.private, "fleet.sock")
+	}
+	for i, name := range replicaNames {
+		replica := devsocket.Replica{Name: name, Server: c.ports.of(northbound)[i]}
+		if process := c.processes[i].Load(); process.runs() {
+			replica.PID = process.Pid
+		}
+		described.Replicas = append(described.Replicas, replica)
+	}
+	return described
+}

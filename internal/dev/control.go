@@ -1,0 +1,92 @@
+package dev
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/slim-cp/slim-cp/internal/dev/devsocket"
+)
+
+// serveControl answers other commands until the cluster's life ends.
+func (c *Cluster) serveControl(life context.Context, listener net.Listener) {
+	var acting sync.Mutex // one action at a time
+	act := func(do func(context.Context, string) (devsocket.Outcome, error)) http.HandlerFunc {
+		return func(w http.ResponseWriter, r *http.Request) {
+			acting.Lock()
+			defer acting.Unlock()
+			name := r.FormValue("replica")
+			switch {
+			case !c.ready.Load():
+				http.Error(w, "the dev cluster is still starting", http.StatusServiceUnavailable)
+			case name != "" && !slices.Contains(replicaNames, name):
+				http.Error(w, fmt.Sprintf("replica %.64q not found; there are %s", name, strings.Join(replicaNames, ", ")), http.StatusNotFound)
+			default:
+				outcome, err := do(life, name)
+				if err != nil {
+					http.Error(w, err.Error(), http.StatusConflict)
+					return
+				}
+				_ = json.NewEncoder(w).Encode(outcome) // the caller may be gone
+			}
+		}
+	}
+	mux := http.NewServeMux()
+	mux.HandleFunc("GET /", func(w http.ResponseWriter, _ *http.Request) { _ = json.NewEncoder(w).Encode(c.Describe()) })
+	mux.HandleFunc("POST /kill", act(c.kill))
+	mux.HandleFunc("POST /start", act(c.revive))
+	server := &http.Server{Handler: mux, ReadHeaderTimeout: patience}
+	c.running.Go(func() { _ = server.Serve(listener) })
+	c.running.Go(func() {
+		<-life.Done()
+		_ = server.Close()
+		acting.Lock() // an action under way may still be starting a process
+		defer acting.Unlock()
+		c.ready.Store(false)
+	})
+}
+
+// kill ends a replica, by default the leader, and waits until the others have one.
+func (c *Cluster) kill(ctx context.Context, name string) (outcome devsocket.Outcome, err error) {
+	if name == "" {
+		if name, err = c.settle(ctx); err != nil {
+			return outcome, fmt.Errorf("find the leader: %w", err)
+		}
+		if name == "" {
+			return outcome, errors.New("nobody leads, since too few replicas run: name the one to kill")
+		}
+	}
+	victim := c.processes[slices.Index(replicaNames, name)].Load()
+	if !victim.runs() {
+		return outcome, fmt.Errorf("%s does not run", name)
+	}
+	victim.kill()
+	outcome.Replicas = []string{name}
+	if outcome.Leader, err = c.settle(ctx); err != nil {
+		return outcome, fmt.Errorf("%s was killed, and the others have not settled: %w", name, err)
+	}
+	return outcome, nil
+}
+
+// revive starts a replica, by default all that do not run, and waits until they have caught up.
+func (c *Cluster) revive(life context.Context, name string) (outcome devsocket.Outcome, err error) {
+	outcome.Replicas = []string{}
+	var started []int
+	for i, each := range replicaNames {
+		if c.processes[i].Load().runs() || name != "" && name != each {
+			continue
+		}
+		if err := c.launch(life, i); err != nil {
+			return outcome, err
+		}
+		started, outcome.Replicas = append(started, i), append(outcome.Replicas, each)
+	}
+	outcome.Leader, err = c.settle(life, started...)
+	return outcome, err
+}

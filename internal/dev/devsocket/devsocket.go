@@ -1,0 +1,148 @@
+package devsocket
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/url"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+)
+
+const (
+	folderPrefix = "slim-cp-dev-"
+	socketName   = "dev.sock"
+	// findTimeout bounds the wait for a cluster whose process is suspended.
+	findTimeout = 2 * time.Second
+	// actTimeout is above the time after which a cluster itself gives up an action.
+	actTimeout = 2 * time.Minute
+	maxAnswer  = 64 << 10
+)
+
+// Cluster describes a running cluster.
+type Cluster struct {
+	Started  time.Time `json:"started" yaml:"started"`
+	Port     int       `json:"port" yaml:"port"` // the first one, by which a user names the cluster
+	Console  string    `json:"console" yaml:"console"`
+	Nodes    string    `json:"nodes_endpoint" yaml:"nodes_endpoint"`
+	CAFile   string    `json:"ca_file" yaml:"ca_file"`
+	Folder   string    `json:"data_dir" yaml:"data_dir"`
+	Fleet    string    `json:"fleet_socket" yaml:"fleet_socket"` // for "slim-node ctl"; empty without a fleet
+	Replicas []Replica `json:"replicas" yaml:"replicas"`
+
+	socket string
+}
+
+// Replica describes one of its replicas.
+type Replica struct {
+	Name   string `json:"name" yaml:"name"`
+	Server string `json:"server" yaml:"server"`
+	PID    int    `json:"pid" yaml:"pid"` // 0 while it does not run
+}
+
+// Servers returns the replicas' addresses for operators.
+func (c Cluster) Servers() []string {
+	var servers []string
+	for _, replica := range c.Replicas {
+		servers = append(servers, replica.Server)
+	}
+	return servers
+}
+
+// Outcome says what an action did.
+type Outcome struct {
+	Replicas []string `json:"replicas" yaml:"replicas"` // that were killed or started
+	Leader   string   `json:"leader" yaml:"leader"`     // afterwards; empty without a quorum
+}
+
+// Listen makes the folder of a new cluster, which the caller removes, and listens in it. It also
+// removes the folders of clusters that were killed.
+func Listen() (folder string, listener net.Listener, err error) {
+	for _, old := range ownFolders() {
+		conn, err := net.DialTimeout("unix", filepath.Join(old, socketName), findTimeout)
+		if err == nil {
+			_ = conn.Close()
+		} else if errors.Is(err, syscall.ECONNREFUSED) {
+			_ = os.RemoveAll(old) // the next start tries again
+		}
+	}
+	if folder, err = os.MkdirTemp("", folderPrefix); err != nil {
+		return "", nil, err
+	}
+	if listener, err = net.Listen("unix", filepath.Join(folder, socketName)); err != nil {
+		return "", nil, errors.Join(fmt.Errorf("%w (if the path is too long for a socket, set TMPDIR to a shorter one)", err), os.Remove(folder))
+	}
+	return folder, listener, nil
+}
+
+// ownFolders leaves out every folder that another user owns or can enter: such a user must not
+// be able to name the servers that get this one's commands.
+func ownFolders() (folders []string) {
+	entries, _ := os.ReadDir(os.TempDir()) // what cannot be read holds no cluster
+	for _, entry := range entries {
+		if !entry.IsDir() || !strings.HasPrefix(entry.Name(), folderPrefix) {
+			continue
+		}
+		info, err := entry.Info()
+		if err != nil || info.Mode().Perm() != 0o700 {
+			continue
+		}
+		if stat, ok := info.Sys().(*syscall.Stat_t); ok && int(stat.Uid) == os.Geteuid() {
+			folders = append(folders, filepath.Join(os.TempDir(), entry.Name()))
+		}
+	}
+	return folders
+}
+
+// Find returns the user's running clusters, the oldest first.
+func Find(ctx context.Context) (clusters []Cluster) {
+	for _, folder := range ownFolders() {
+		cluster := Cluster{socket: filepath.Join(folder, socketName)}
+		if cluster.call(ctx, findTimeout, http.MethodGet, "/", &cluster) == nil && len(cluster.Replicas) > 0 {
+			clusters = append(clusters, cluster)
+		}
+	}
+	slices.SortFunc(clusters, func(a, b Cluster) int { return a.Started.Compare(b.Started) })
+	return clusters
+}
+
+// Act asks for the action "kill" or "start". Without the name of a replica, the first is about
+// the leader, and the second about all that do not run.
+func (c Cluster) Act(ctx context.Context, action, replica string) (outcome Outcome, err error) {
+	err = c.call(ctx, actTimeout, http.MethodPost, "/"+action+"?replica="+url.QueryEscape(replica), &outcome)
+	return outcome, err
+}
+
+func (c Cluster) call(ctx context.Context, limit time.Duration, method, path string, into any) error {
+	client := &http.Client{Timeout: limit, Transport: &http.Transport{
+		DisableKeepAlives: true,
+		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
+			return new(net.Dialer).DialContext(ctx, "unix", c.socket)
+		},
+	}}
+	request, err := http.NewRequestWithContext(ctx, method, "http://dev"+path, nil)
+	if err != nil {
+		return err
+	}
+	response, err := client.Do(request)
+	if err != nil {
+		return fmt.Errorf("the dev cluster does not answer: %w", errors.Unwrap(err))
+	}
+	defer func() { _ = response.Body.Close() }()
+	body, err := io.ReadAll(io.LimitReader(response.Body, maxAnswer))
+	switch {
+	case err != nil:
+		return fmt.Errorf("read the answer of the dev cluster: %w", err)
+	case response.StatusCode != http.StatusOK:
+		return errors.New(strings.TrimSpace(string(body)))
+	}
+	return json.Unmarshal(body, into)
+}

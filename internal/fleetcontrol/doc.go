@@ -1,0 +1,3 @@
+// Package fleetcontrol serves the socket through which "slim-node ctl" drives and checks a
+// simulated fleet.
+package fleetcontrol

@@ -10,6 +10,7 @@ import (
 	autopilot "github.com/hashicorp/raft-autopilot"
 
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 const (
@@ -42,6 +43,7 @@ type pilot struct {
 	seen     map[raft.ServerID]time.Time // when it was last heard of
 	checked  time.Time                   // when all were last asked
 	removing bool
+	marking  bool // a MarkReplica is on its way
 	// handingOver: somebody else is being asked to lead.
 	handingOver bool
 }
@@ -117,7 +119,37 @@ func (p *pilot) check(ctx context.Context) {
 		if _, ok := p.seen[id]; !ok || status.BootID != "" {
 			p.seen[id] = now
 		}
+		p.markFailure(status, now.Sub(p.seen[id]))
 	}
+}
+
+// markFailure puts the failure of a member and its end into the log, from which every replica
+// has its events. Lag and a single missed answer are no failures. The caller holds mu.
+func (p *pilot) markFailure(status MemberStatus, unheard time.Duration) {
+	view := p.store.View()
+	record, known := view.Replica(status.ReplicaID)
+	if !known || view.ActiveSchema() < fsm.FlowSchema || p.marking || status.BootID == "" && unheard <= maxHealthyContact {
+		return
+	}
+	mark := &slimcppb.MarkReplica{ReplicaId: status.ReplicaID}
+	if status.BootID == "" || status.Corruption != "" || status.DiskProblem != "" {
+		mark.Failure = status.Problem
+	}
+	if record.Removed || (mark.Failure == "") == (record.Failure == "") {
+		return
+	}
+	p.marking = p.calls.run(func() {
+		ctx, cancel := context.WithTimeout(p.ctx, changeTimeout)
+		defer cancel()
+		_, term := p.Leadership()
+		command := &slimcppb.Command{Schema: fsm.FlowSchema, Payload: &slimcppb.Command_MarkReplica{MarkReplica: mark}}
+		if err := accepted(p.ProposeAsLeader(ctx, term, command)); err != nil {
+			p.logger.Debug("could not note the health of a replica yet", "replica", status.ReplicaID, "error", err)
+		}
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		p.marking = false
+	})
 }
 
 // KnownServers implements autopilot.ApplicationIntegration.

@@ -204,3 +204,27 @@ func TestDeadReplicaGetsNoVote(t *testing.T) {
 		}
 	})
 }
+
+// The leader's failure is noted too, by its successor.
+func TestFailureOfAReplicaIsInEveryState(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e := newEnsemble(t)
+		e.form("a", "b", "c")
+		e.transfer("a")
+		id := e.replicas["a"].ReplicaID()
+		expect := func(failed bool) {
+			t.Helper()
+			<-time.After(15 * time.Second)
+			for _, name := range []string{"b", "c"} {
+				if record, _ := e.replicas[name].View().Replica(id); (record.Failure != "") != failed {
+					t.Fatalf("%s has the failure %q", name, record.Failure)
+				}
+			}
+		}
+		expect(false)
+		e.kill("a")
+		expect(true)
+		e.start("a")
+		expect(false)
+	})
+}

@@ -115,7 +115,8 @@ func leadersWork(command *slimcppb.Command) bool {
 		*slimcppb.Command_NodeReconciled, *slimcppb.Command_Observed, *slimcppb.Command_ReplaceLink,
 		*slimcppb.Command_PurgeTombstones, *slimcppb.Command_SetRenderedSegments, *slimcppb.Command_RemoveReplica,
 		*slimcppb.Command_HoldReplica, *slimcppb.Command_Checkpoint, *slimcppb.Command_Probe,
-		*slimcppb.Command_MakeLinks, *slimcppb.Command_EncryptSecrets, *slimcppb.Command_AvoidLinks:
+		*slimcppb.Command_MakeLinks, *slimcppb.Command_EncryptSecrets, *slimcppb.Command_AvoidLinks,
+		*slimcppb.Command_MoveLink, *slimcppb.Command_MarkReplica:
 		return true
 	}
 	return false
@@ -139,6 +140,16 @@ func (a *applier) dispatch() Result {
 		return a.departNode(payload.DepartNode)
 	case *slimcppb.Command_AvoidLinks:
 		return a.avoidLinks(payload.AvoidLinks)
+	case *slimcppb.Command_DrainNode:
+		return a.drainNode(payload.DrainNode)
+	case *slimcppb.Command_MoveLink:
+		return a.moveLink(payload.MoveLink)
+	case *slimcppb.Command_ForgetNode:
+		return a.forgetNode(payload.ForgetNode)
+	case *slimcppb.Command_ForgetGroup:
+		return a.forgetGroup(payload.ForgetGroup)
+	case *slimcppb.Command_MarkReplica:
+		return a.markReplica(payload.MarkReplica)
 	case *slimcppb.Command_NodeLeft:
 		return a.nodeLeft(payload.NodeLeft)
 	case *slimcppb.Command_Announce:

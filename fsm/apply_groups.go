@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 
@@ -75,11 +76,12 @@ func (a *applier) removeGroup(command *slimcppb.RemoveGroup) Result {
 		if !ok {
 			continue
 		}
+		node = a.setDrained(node, time.Time{}) // or its record would stay
 		if node.State != NodeLeaving {
 			a.depart(node, NodeLeaving)
 		}
 		if node, ok := a.Node(id); ok && !node.Connected() {
-			a.forgetNode(node)
+			a.dropNode(node)
 		}
 	}
 	return Result{}

@@ -97,6 +97,9 @@ func (a *applier) connect(old *Link, destination, messageID string) {
 	link.Status, link.StatusMessage, link.Acked = LinkApplied, "", true
 	link.Failures, link.DisputedBy, link.Tried, link.Exhausted = 0, "", nil, false
 	link.ReachedAt, link.Avoided, link.HungAt = a.now(), false, 0
+	if node, ok := a.Node(destination); ok && node.Drained() && destination != link.EndpointNode && link.MovedFrom != "" {
+		link.LastResort = true // the sibling's address leads to the drained node, too
+	}
 	if messageID != "" {
 		link.ClaimMessage = messageID
 	}
@@ -202,13 +205,17 @@ func (a *applier) exhaust(old *Link) Result {
 }
 
 // inherit gives a link that was made instead of another one what its pair went
-// through: names are led around the pair until a link of it stands.
+// through: until a link of it stands, names are led around the pair, and a drain waits.
 func (a *applier) inherit(created, former *Link) *Link {
-	if created == nil || !former.Exhausted {
+	moving := former.MovedFrom != "" && former.Status != LinkApplied
+	if created == nil || !former.Exhausted && !moving {
 		return created
 	}
 	link := *created
-	link.Exhausted = true
+	link.Exhausted = former.Exhausted
+	if moving {
+		link.MovedFrom = former.MovedFrom
+	}
 	a.setLink(&link)
 	return &link
 }
@@ -232,9 +239,10 @@ func (a *applier) reroute(link *Link, command *slimcppb.ReplaceLink) Result {
 		return Result{Err: ErrStale}
 	}
 	tried := append(slices.Clone(link.Tried), Attempt(link.SourceNode, link.EndpointNode))
+	lastResort := source.Drained() || dialled.Drained()
 	if source.Group == link.SourceGroup && rendered == link.endpoint() {
 		moved := *link
-		moved.EndpointNode, moved.Tried, moved.FullState = dialled.ID, tried, false
+		moved.EndpointNode, moved.Tried, moved.FullState, moved.LastResort = dialled.ID, tried, false, lastResort
 		a.moveSource(&moved, source.ID)
 		a.keepFailures(link.ID, link.Failures)
 		return Result{LinkID: link.ID}
@@ -245,7 +253,7 @@ func (a *applier) reroute(link *Link, command *slimcppb.ReplaceLink) Result {
 		return Result{}
 	}
 	trying := *created
-	trying.Tried = tried
+	trying.Tried, trying.LastResort = tried, lastResort
 	a.setLink(&trying)
 	a.keepFailures(created.ID, link.Failures)
 	return Result{LinkID: created.ID}
@@ -267,12 +275,18 @@ func (a *applier) replace(link *Link, reason string) string {
 	if created == nil {
 		return ""
 	}
-	if created.SourceGroup == link.SourceGroup && created.Endpoint == link.Endpoint {
-		proven := *created
-		proven.ReachedAt, proven.Tested = link.ReachedAt, link.Tested // the endpoint stays proven (protocol C7)
-		a.setLink(&proven)
+	return a.keepProof(created, link).ID
+}
+
+// keepProof lets an endpoint stay proven that a link's successor dials again (protocol C7).
+func (a *applier) keepProof(created, former *Link) *Link {
+	if created.SourceGroup != former.SourceGroup || created.Endpoint != former.Endpoint {
+		return created
 	}
-	return created.ID
+	proven := *created
+	proven.ReachedAt, proven.Tested = former.ReachedAt, former.Tested
+	a.setLink(&proven)
+	return &proven
 }
 
 // refreshEndpoint looks after the links that were made for an endpoint which the
@@ -390,7 +404,7 @@ func (a *applier) remake(link *Link, group string) {
 // sibling draws a node of the same group that can take links over.
 func (a *applier) sibling(node *Node) string {
 	candidates := a.LinkCandidates(node.Group)
-	candidates = slices.DeleteFunc(candidates, func(n *Node) bool { return n.ID == node.ID })
+	candidates = preferUndrained(slices.DeleteFunc(candidates, func(n *Node) bool { return n.ID == node.ID }))
 	if len(candidates) == 0 {
 		return ""
 	}

@@ -75,13 +75,13 @@ func (a *applier) details(command *slimcppb.RegisterNode) []ConnectionDetail {
 func (a *applier) openSession(command *slimcppb.RegisterNode, session Session) (*Node, []ConnectionDetail) {
 	id := NodeID(command.GetGroup(), command.GetNode())
 	old, known := a.Node(id)
+	node := &Node{ID: id, Group: command.GetGroup(), LocalID: command.GetNode(), CreatedAt: a.now()}
 	if known && old.State == NodeLeaving {
 		// The node is back before its old streams have ended: it is judged afresh
 		// (protocol D5).
 		a.removeNode(old)
-		known = false
+		known, node.DrainedAt = false, old.DrainedAt
 	}
-	node := &Node{ID: id, Group: command.GetGroup(), LocalID: command.GetNode(), CreatedAt: a.now()}
 	var detailsBefore []ConnectionDetail
 	if known {
 		*node = *old
@@ -221,7 +221,11 @@ func (a *applier) nodeLeft(command *slimcppb.NodeLeft) Result {
 	if node.State != NodeLeaving {
 		return Result{Err: ErrStale}
 	}
-	a.forgetNode(node)
+	if node.Drained() {
+		a.keepDeparted(node)
+	} else {
+		a.dropNode(node)
+	}
 	return Result{}
 }
 
@@ -327,8 +331,8 @@ func (a *applier) observed(command *slimcppb.Observed) Result {
 	return Result{NodeID: node.ID}
 }
 
-// forgetNode removes a node's record.
-func (a *applier) forgetNode(node *Node) {
+// dropNode removes a node's record.
+func (a *applier) dropNode(node *Node) {
 	a.removeNode(node)
 	a.nodeChanged(node.ID)
 	a.confirmDeleted(node.ID)
@@ -338,8 +342,8 @@ func (a *applier) forgetNode(node *Node) {
 // retention.
 func (a *applier) expireNodes(command *slimcppb.ExpireNodes) Result {
 	for _, id := range command.GetNodeIds() {
-		if node, ok := a.Node(id); ok && node.State == NodeDeparted && !node.Connected() {
-			a.forgetNode(node)
+		if node, ok := a.Node(id); ok && node.State == NodeDeparted && !node.Connected() && !node.Drained() {
+			a.dropNode(node)
 		}
 	}
 	return Result{}

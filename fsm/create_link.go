@@ -52,27 +52,55 @@ func (a *applier) ensureLinks(group, prefer string) {
 }
 
 // createLink makes the link of a pair, or none if neither side can be dialled.
-// The group dials the peer; if no node of the peer has an external endpoint, the
-// peer dials the group.
 func (a *applier) createLink(group, peer, prefer string) *Link {
-	ours, theirs := a.LinkCandidates(group), a.LinkCandidates(peer)
-	if len(ours) == 0 || len(theirs) == 0 {
+	way := a.bestWay(group, peer)
+	if !way.exists() {
 		return nil
 	}
-	if dialled := Dialable(theirs); len(dialled) > 0 {
-		return a.newLink(a.choose(ours, prefer), a.choose(dialled, prefer))
+	return a.newLink(a.choose(way.sources, prefer), a.choose(way.dialled, prefer))
+}
+
+// way is a direction in which a pair can be linked: any of the sources may dial any of the others.
+type way struct {
+	sources, dialled []*Node
+	// drained counts the ends, 0 to 2, at which a drained node cannot be avoided.
+	drained int
+}
+
+func (w way) exists() bool { return len(w.sources) > 0 && len(w.dialled) > 0 }
+
+// bestWay lets the group dial the peer. The peer dials if no node of it has an external
+// endpoint, or if that spares a drained node (protocol D7).
+func (t *tables) bestWay(group, peer string) way {
+	ours, theirs := t.LinkCandidates(group), t.LinkCandidates(peer)
+	forward := newWay(ours, theirs)
+	if forward.exists() && forward.drained == 0 {
+		return forward
 	}
-	if dialled := Dialable(ours); len(dialled) > 0 {
-		return a.newLink(a.choose(theirs, prefer), a.choose(dialled, prefer))
+	if back := newWay(theirs, ours); !forward.exists() || back.exists() && back.drained < forward.drained {
+		return back
 	}
-	return nil
+	return forward
+}
+
+func newWay(dialling, accepting []*Node) way {
+	w := way{sources: dialling, dialled: Dialable(accepting)}
+	if others := Undrained(w.sources); len(others) > 0 {
+		w.sources = others
+	} else {
+		w.drained++
+	}
+	if others := apartFromDrained(w.dialled); len(others) > 0 {
+		w.dialled = others
+	} else {
+		w.drained++
+		w.dialled = preferUndrained(w.dialled)
+	}
+	return w
 }
 
 // canLink reports whether createLink would make a link.
-func (a *applier) canLink(group, peer string) bool {
-	ours, theirs := a.LinkCandidates(group), a.LinkCandidates(peer)
-	return len(ours) > 0 && len(theirs) > 0 && len(Dialable(ours))+len(Dialable(theirs)) > 0
-}
+func (a *applier) canLink(group, peer string) bool { return a.bestWay(group, peer).exists() }
 
 // LinkCandidates returns the nodes of a group that may be given new links, by id.
 func (t *tables) LinkCandidates(group string) []*Node {

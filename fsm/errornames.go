@@ -53,6 +53,8 @@ func errorNames() []errorName {
 		{"groups_changed", ErrGroupsChanged},
 		{"over_limit", ErrOverLimit},
 		{"secret_unusable", ErrSecretUnusable},
+		{"connected", ErrConnected},
+		{"unknown_group", ErrUnknownGroup},
 	}
 }
 

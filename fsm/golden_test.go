@@ -186,6 +186,7 @@ func goldenHistory(t *testing.T) *history {
 	h.goldenLinks()
 	h.goldenNames()
 	h.goldenFlow()
+	h.goldenMaintenance()
 	h.goldenTemplate()
 	h.goldenGroups()
 	h.goldenChanges()
@@ -335,6 +336,21 @@ func (h *history) goldenFlow() {
 			h.must(avoidCommand(id, session, link))
 		}
 	}
+}
+
+// goldenMaintenance drains a node whose link comes back to it, and forgets others.
+func (h *history) goldenMaintenance() {
+	h.register("drained", "n1")
+	h.register("drained", "n2")
+	h.must(drainCommand("drained/n1", true))
+	back := replaceCommand(h.link(h.must(moveCommand("drained/n1", h.between("drained", "hub"))).LinkID))
+	back.GetReplaceLink().SourceNodeId, back.GetReplaceLink().DialledNodeId = "drained/n1", "hub/n1"
+	h.must(back)
+	h.lose(h.register("forgotten", "n1"))
+	h.lose(h.register("forgotten", "n2"))
+	h.must(forgetNodeCommand("forgotten/n1"))
+	h.must(forgetGroupCommand("forgotten"))
+	h.must(markCommand("cp-4", "cannot be reached"))
 }
 
 func (h *history) goldenLinks() {

@@ -130,6 +130,10 @@ func (j *judge) judgeNodes() {
 		j.at(node.CreatedAt, "the beginning of node %q", node.ID)
 		j.index(node.Acked, "what node %q confirmed", node.ID)
 		j.details(node.Details, node.ID)
+		j.at(node.DrainedAt, "the drain of node %q", node.ID)
+		if node.Drained() && !j.flows() {
+			j.say("node %q is drained, which schema %d does not know", node.ID, j.meta.ActiveSchema)
+		}
 		if len(node.StaleLinks) > MaxFailures || len(node.StaleLinks) > 0 && !j.flows() {
 			j.say("node %q has %d links with stale routes under schema %d", node.ID, len(node.StaleLinks), j.meta.ActiveSchema)
 		}
@@ -187,7 +191,7 @@ func (j *judge) judgeLinks() {
 		j.index(link.SourceRevision, "the revision of link %s at its source", link.ID)
 		j.index(link.DestRevision, "the revision of link %s at its end", link.ID)
 		j.index(link.HungAt, "the hung dial of link %s", link.ID)
-		if (link.Avoided || link.Tested || link.HungAt > 0) && !j.flows() {
+		if (link.Avoided || link.Tested || link.HungAt > 0 || link.MovedFrom != "" || link.LastResort) && !j.flows() {
 			j.say("link %s has marks that schema %d does not know", link.ID, j.meta.ActiveSchema)
 		}
 		j.at(link.CreatedAt, "the beginning of link %s", link.ID)
@@ -251,6 +255,9 @@ func (j *judge) judgeOthers() {
 			j.say("a replica has no id")
 		}
 		j.index(replica.Confirmed, "the end of the log of replica %q", replica.ID)
+		if len(replica.Failure) > maxChangeText || replica.Failure != "" && !j.flows() {
+			j.say("replica %q has a failure of %d bytes under schema %d", replica.ID, len(replica.Failure), j.meta.ActiveSchema)
+		}
 	}
 	for unlinked := range scan(j.unlinked) {
 		j.group(unlinked.Group, "links that are to be made")

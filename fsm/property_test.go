@@ -29,7 +29,7 @@ var (
 func (f *fleet) draw(t *rapid.T) *slimcppb.Command {
 	group := rapid.SampledFrom(testGroups).Draw(t, "group")
 	node := rapid.SampledFrom(testNodes).Draw(t, "node")
-	switch rapid.IntRange(0, 19).Draw(t, "command") {
+	switch rapid.IntRange(0, 22).Draw(t, "command") {
 	case 0, 1, 2:
 		return f.drawRegister(t, group, node)
 	case 3:
@@ -64,9 +64,20 @@ func (f *fleet) draw(t *rapid.T) *slimcppb.Command {
 		return f.drawMembership(t, group, node)
 	case 18:
 		return f.drawReplica(t)
+	case 20, 21, 22:
+		return f.drawMaintenance(t, group, NodeID(group, node))
 	default:
 		return f.drawTopology(t)
 	}
+}
+
+func (f *fleet) drawMaintenance(t *rapid.T, group, id string) *slimcppb.Command {
+	link := f.drawLink(t)
+	end := rapid.SampledFrom([]string{link.SourceNode, link.EndpointNode, id}).Draw(t, "end")
+	return rapid.SampledFrom([]*slimcppb.Command{
+		drainCommand(end, true), moveCommand(end, link), drainCommand(link.SourceNode, true), moveCommand(link.SourceNode, link),
+		drainCommand(end, false), forgetNodeCommand(end), forgetGroupCommand(group), markCommand("cp-2", link.StatusMessage),
+	}).Draw(t, "maintenance")
 }
 
 func (f *fleet) drawRegister(t *rapid.T, group, node string) *slimcppb.Command {

@@ -113,7 +113,12 @@ type Node struct {
 	// StaleLinks are the links, also former ones, over which the node keeps routes that
 	// mislead messages (protocol N6). They are in order, and at most MaxFailures.
 	StaleLinks []string
+	// DrainedAt is when an operator drained the node; zero if it is not drained (protocol D7).
+	DrainedAt time.Time
 }
+
+// Drained reports whether links are kept away from the node.
+func (n *Node) Drained() bool { return !n.DrainedAt.IsZero() }
 
 // Connected reports whether the node has a session.
 func (n *Node) Connected() bool { return len(n.Sessions) > 0 }
@@ -126,6 +131,9 @@ func (n *Node) CommandSession() (Session, bool) {
 	}
 	return n.Sessions[len(n.Sessions)-1], true
 }
+
+// Endpoints returns the node's details as operators get them.
+func (n *Node) Endpoints() []*slimcppb.ConnectionDetail { return detailsToProto(n.Details) }
 
 // ExternalDetail returns the first detail with an external endpoint that can be
 // dialled (protocol L3).
@@ -224,6 +232,11 @@ type Link struct {
 	// DisputedBy is a node that claims an end that another node holds; the
 	// leader asks the source (protocol L2).
 	DisputedBy string
+	// MovedFrom is the drained node whose link this one replaces (protocol D7).
+	MovedFrom string
+	// LastResort: a drained node holds an end because another way has failed, so the link is
+	// not moved again.
+	LastResort bool
 }
 
 // Live reports whether the link is wanted.

@@ -66,6 +66,7 @@ func (n *Node) proto() *slimcppb.NodeRecord {
 		Acked:            n.Acked,
 		Silent:           n.Silent,
 		StaleLinks:       n.StaleLinks,
+		DrainedUnixNanos: timeToProto(n.DrainedAt),
 	}
 	for _, session := range n.Sessions {
 		record.Sessions = append(record.Sessions, &slimcppb.SessionRecord{
@@ -97,6 +98,7 @@ func nodeFromProto(record *slimcppb.NodeRecord) (*Node, error) {
 		Acked:      record.GetAcked(),
 		Silent:     record.GetSilent(),
 		StaleLinks: record.GetStaleLinks(),
+		DrainedAt:  timeFromProto(record.GetDrainedUnixNanos()),
 	}
 	if node.ID != NodeID(node.Group, node.LocalID) {
 		return nil, fmt.Errorf("%w: node %q is not %q in group %q", ErrBadID, node.ID, node.LocalID, node.Group)
@@ -139,7 +141,7 @@ func (l *Link) proto() *slimcppb.LinkRecord {
 		Failures: l.Failures, ReachedUnixNanos: timeToProto(l.ReachedAt),
 		ClaimMessageId: l.ClaimMessage, DisputedBy: l.DisputedBy, Acked: l.Acked, Gone: l.Gone,
 		Tried: l.Tried, FullState: l.FullState, Exhausted: l.Exhausted,
-		Avoided: l.Avoided, Tested: l.Tested, HungIndex: l.HungAt,
+		Avoided: l.Avoided, Tested: l.Tested, HungIndex: l.HungAt, MovedFrom: l.MovedFrom, LastResort: l.LastResort,
 	}
 }
 
@@ -155,7 +157,7 @@ func linkFromProto(r *slimcppb.LinkRecord) *Link {
 		Failures: r.GetFailures(), ReachedAt: timeFromProto(r.GetReachedUnixNanos()),
 		ClaimMessage: r.GetClaimMessageId(), DisputedBy: r.GetDisputedBy(), Acked: r.GetAcked(), Gone: r.GetGone(),
 		Tried: r.GetTried(), FullState: r.GetFullState(), Exhausted: r.GetExhausted(),
-		Avoided: r.GetAvoided(), Tested: r.GetTested(), HungAt: r.GetHungIndex(),
+		Avoided: r.GetAvoided(), Tested: r.GetTested(), HungAt: r.GetHungIndex(), MovedFrom: r.GetMovedFrom(), LastResort: r.GetLastResort(),
 	}
 }
 

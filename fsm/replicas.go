@@ -51,6 +51,9 @@ type Replica struct {
 	// EncryptionKeys are the ids of the keys with which it can decrypt secrets.
 	EncryptionKeys []string
 
+	// Failure is why the leader takes it for failed; empty if it does not.
+	Failure string
+
 	// Demoted: an operator keeps it from voting.
 	Demoted bool
 	// Removed replicas are kept, so that their id stays barred.
@@ -174,6 +177,20 @@ func (a *applier) holdReplica(command *slimcppb.HoldReplica) Result {
 	return Result{}
 }
 
+// markReplica notes a failure or its end, so that every replica has it among its events.
+func (a *applier) markReplica(command *slimcppb.MarkReplica) Result {
+	if !a.flows() {
+		return Result{Err: ErrInactiveSchema}
+	}
+	replica, err := a.replicaToChange(command.GetReplicaId())
+	if err != nil {
+		return Result{Err: err}
+	}
+	replica.Failure = changeText(command.GetFailure())
+	a.setReplica(replica)
+	return Result{}
+}
+
 // removeReplica bars the id of a replica and ends its sessions: nobody else would.
 // Its process may live, and has yet to send its nodes elsewhere: they get the time of
 // those of a replica that drains (protocol D2).
@@ -269,7 +286,7 @@ func (r *Replica) proto() *slimcppb.ReplicaRecord {
 	return &slimcppb.ReplicaRecord{
 		ReplicaId: r.ID, Fingerprint: r.Fingerprint, Name: r.Name, Address: r.Address,
 		Version: r.Version, Schema: r.Schema, BootId: r.BootID, Removed: r.Removed,
-		Demoted: r.Demoted, Boots: r.Boots, Confirmed: r.Confirmed,
+		Demoted: r.Demoted, Boots: r.Boots, Confirmed: r.Confirmed, Failure: r.Failure,
 		MembershipKey: r.MembershipKey, EncryptionKeys: r.EncryptionKeys, NameAllowed: r.NameAllowed,
 	}
 }
@@ -279,7 +296,7 @@ func replicaFromProto(record *slimcppb.ReplicaRecord) *Replica {
 		ID: record.GetReplicaId(), Fingerprint: slices.Clone(record.GetFingerprint()),
 		Name: record.GetName(), Address: record.GetAddress(), Version: record.GetVersion(),
 		Schema: record.GetSchema(), BootID: record.GetBootId(), Removed: record.GetRemoved(),
-		Demoted: record.GetDemoted(), Boots: record.GetBoots(), Confirmed: record.GetConfirmed(),
+		Demoted: record.GetDemoted(), Boots: record.GetBoots(), Confirmed: record.GetConfirmed(), Failure: record.GetFailure(),
 		MembershipKey: record.GetMembershipKey(), EncryptionKeys: record.GetEncryptionKeys(), NameAllowed: record.GetNameAllowed(),
 	}
 }

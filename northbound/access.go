@@ -30,6 +30,9 @@ var neededRoles = map[string]caller.Role{
 	slimcppb.ClusterService_ExplainRoute_FullMethodName:               caller.Reader,
 	slimcppb.ClusterService_Convergence_FullMethodName:                caller.Reader,
 	slimcppb.ClusterService_ClusterStatus_FullMethodName:              caller.Reader,
+	slimcppb.FleetService_GetNode_FullMethodName:                      caller.Reader,
+	slimcppb.FleetService_ListNames_FullMethodName:                    caller.Reader,
+	slimcppb.FleetService_ListEvents_FullMethodName:                   caller.Reader,
 	slimcppb.MonitorService_Watch_FullMethodName:                      caller.Reader,
 
 	controlplanepb.ControlPlaneService_AddSegment_FullMethodName:         caller.Operator,
@@ -41,6 +44,10 @@ var neededRoles = map[string]caller.Role{
 	controlplanepb.ControlPlaneService_AddGroup_FullMethodName:           caller.Operator,
 	controlplanepb.ControlPlaneService_RemoveGroup_FullMethodName:        caller.Operator,
 	slimcppb.ClusterService_PreviewFleetConfig_FullMethodName:            caller.Operator,
+	slimcppb.FleetService_DrainNode_FullMethodName:                       caller.Operator,
+	slimcppb.FleetService_UndrainNode_FullMethodName:                     caller.Operator,
+	slimcppb.FleetService_ForgetNode_FullMethodName:                      caller.Operator,
+	slimcppb.FleetService_ForgetGroup_FullMethodName:                     caller.Operator,
 	slimcppb.ClusterService_ListChanges_FullMethodName:                   caller.Operator,
 
 	slimcppb.ClusterService_ApplyFleetConfig_FullMethodName:   caller.Admin,

@@ -26,6 +26,7 @@ func (s *Service) Convergence(ctx context.Context, request *slimcppb.Convergence
 	response := &slimcppb.ConvergenceResponse{Index: view.Index()}
 	notes := e.warnings(slimcppb.Reason_REASON_REPLICA_NOTE, s.notes())
 	notable := e.nodesConverge(response)
+	notable = append(notable, e.drainsConverge()...)
 	waiting := e.pairsConverge(response)
 	e.linksConverge(response)
 	e.routesConverge(response)

@@ -55,7 +55,7 @@ func statusText(text string) string {
 // Errors of this package. The caller sees their text.
 var (
 	errArgument     = errors.New("wrong argument")
-	errNodeNotFound = errors.New("not found")
+	errNotFound     = errors.New("not found")
 	errNotConnected = errors.New("is not connected")
 	errNoAnswer     = errors.New("did not answer")
 	errUnconfirmed  = errors.New("no leader confirmed the read")
@@ -101,7 +101,10 @@ func codeOf(err error) codes.Code {
 		// ended the wait for it.
 		{cluster.ErrUnknownOutcome, codes.Aborted},
 		{errArgument, codes.InvalidArgument},
-		{errNodeNotFound, codes.NotFound},
+		{errNotFound, codes.NotFound},
+		{fsm.ErrUnknownNode, codes.NotFound},
+		{fsm.ErrUnknownGroup, codes.NotFound},
+		{fsm.ErrConnected, codes.FailedPrecondition},
 		{errNotConnected, codes.Unavailable},
 		{errNoAnswer, codes.Unavailable},
 		{errUnconfirmed, codes.Unavailable},

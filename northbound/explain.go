@@ -1,12 +1,14 @@
 package northbound
 
 import (
+	"cmp"
 	"fmt"
 	"iter"
 	"strings"
 	"time"
 
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/nearest"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -58,7 +60,7 @@ func (e *explainer) sayGroup(group string) bool {
 	record, known := e.view.Group(group)
 	if !known {
 		e.fail(slimcppb.Reason_REASON_GROUP_DISCONNECTED)
-		e.say("group %s has no node%s", group, newPairs(e.view).hint(group))
+		e.say("group %s has no node%s", group, cmp.Or(newPairs(e.view).hint(group), e.misspelt(group)))
 		e.lines = append(e.lines, e.limitLines(fsm.LimitGroups)...)
 		return false
 	}
@@ -69,6 +71,14 @@ func (e *explainer) sayGroup(group string) bool {
 	e.sayTroubles(e.view.Members(group))
 	e.sayUndialable(group)
 	return record.Connected > 0
+}
+
+// misspelt is what to add about a group that nothing names.
+func (e *explainer) misspelt(group string) string {
+	if hint := nearest.Hint(group, groupNames(e.view)); hint != "" && !namedGroup(e.view, group) {
+		return ": not found" + hint
+	}
+	return ""
 }
 
 // sayTroubles says of some nodes why they do no work now, once of each.

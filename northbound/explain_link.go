@@ -36,9 +36,50 @@ func (s *Service) ExplainLink(ctx context.Context, request *slimcppb.ExplainLink
 		if e.explainWay(way) {
 			explanation.Through = new(strings.Join(way[1:len(way)-1], ", "))
 		}
-		explanation.Lines = e.lines
 	}
+	if history := s.history(ctx, view); history != nil {
+		explanation.Losses = history.Losses(a, b, e.now)
+		if _, linked := view.LinkBetween(a, b); linked || explanation.Losses.GetCount() > 0 {
+			e.sayLosses(explanation.Losses)
+		}
+	}
+	explanation.Lines = e.lines
 	return explanation, nil
+}
+
+// sayLosses says how often a link went down, and why, the latest reason first.
+func (e *explainer) sayLosses(losses *slimcppb.LinkLosses) {
+	period := "in the last hour"
+	if since := time.Unix(0, losses.GetSinceUnixNanos()); e.now.Sub(since) < time.Hour {
+		period += ", as far as this replica knows: it counts since " + e.at(since)
+	}
+	if losses.GetCount() == 0 {
+		e.say("the link was not lost %s", period)
+		return
+	}
+	e.say("the link was lost %s %s", times(losses.GetCount()), period)
+	var latest []*slimcppb.LinkLoss
+	counts := map[string]uint64{}
+	for _, loss := range slices.Backward(losses.GetLatest()) {
+		if counts[loss.GetReason()]++; counts[loss.GetReason()] == 1 {
+			latest = append(latest, loss)
+		}
+	}
+	told := uint64(0)
+	for _, loss := range atMost(latest, maxNamed) {
+		told += counts[loss.GetReason()]
+		e.say("lost %s, last at %s: %s", times(counts[loss.GetReason()]), e.at(time.Unix(0, loss.GetTimeUnixNanos())), loss.GetReason())
+	}
+	if told < losses.GetCount() {
+		e.say("lost %s more, earlier or for other reasons", times(losses.GetCount()-told))
+	}
+}
+
+func times(count uint64) string {
+	if count == 1 {
+		return "once"
+	}
+	return fmt.Sprintf("%d times", count)
 }
 
 // explainPair reports whether the link of two groups works.

@@ -10,6 +10,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/nearest"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -103,6 +104,9 @@ func (e *explainer) explainNames(wanted namePattern, group string) bool {
 	if found == 0 {
 		e.fail(slimcppb.Reason_REASON_NAME_NOT_ANNOUNCED)
 		e.say("nobody announces %v", wanted)
+		if hint := nearest.Hint(wanted.String(), namesLike(e.view, wanted.String())); hint != "" {
+			e.say("the name is not found%s", hint)
+		}
 		e.sayWithdrawn(wanted)
 		e.lines = append(e.lines, e.limitLines(fsm.LimitGroups, fsm.LimitSessionsPerGroup, fsm.LimitNamesPerGroup, fsm.LimitNamesPerNode)...)
 	}

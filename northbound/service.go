@@ -73,12 +73,14 @@ type Options struct {
 	Now func() time.Time
 }
 
-// Service implements controlplanepb.ControlPlaneServiceServer, slimcppb.ClusterServiceServer and
-// slimcppb.MonitorServiceServer. It may be used by any number of goroutines.
+// Service implements controlplanepb.ControlPlaneServiceServer, slimcppb.ClusterServiceServer,
+// slimcppb.FleetServiceServer and slimcppb.MonitorServiceServer.
+// It may be used by any number of goroutines.
 type Service struct {
 	controlplanepb.UnimplementedControlPlaneServiceServer
 	slimcppb.UnimplementedClusterServiceServer
 	slimcppb.UnimplementedMonitorServiceServer
+	slimcppb.UnimplementedFleetServiceServer
 
 	reader        Reader
 	proposer      Proposer
@@ -163,6 +165,7 @@ func (s *Service) RegisterPeerServices(registrar grpc.ServiceRegistrar) {
 func (s *Service) register(registrar grpc.ServiceRegistrar) {
 	controlplanepb.RegisterControlPlaneServiceServer(registrar, s)
 	slimcppb.RegisterClusterServiceServer(registrar, s)
+	slimcppb.RegisterFleetServiceServer(registrar, s)
 	if s.monitor != nil {
 		slimcppb.RegisterMonitorServiceServer(registrar, s)
 	} else {
@@ -176,4 +179,12 @@ func unixSeconds(at time.Time) int64 {
 		return 0
 	}
 	return at.Unix()
+}
+
+// unixNanos is unixSeconds in nanoseconds.
+func unixNanos(at time.Time) int64 {
+	if at.IsZero() {
+		return 0
+	}
+	return at.UnixNano()
 }

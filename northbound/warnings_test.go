@@ -98,7 +98,7 @@ func TestWarningsAboutLimits(t *testing.T) {
 		t.Fatal(err)
 	}
 	wantLines(t, explained.GetLines(), append([]string{
-		"nobody announces org/ns/z",
+		"nobody announces org/ns/z", "the name is not found; did you mean org/ns/u?",
 		"the fleet has reached limits.groups (3): nodes of further groups wait",
 		"group a has reached limits.sessions_per_group (2): further nodes wait",
 	}, names...)...)

@@ -61,10 +61,8 @@ func (s *Service) Watch(request *slimcppb.WatchRequest, stream grpc.ServerStream
 // watcher checks a request. Errors carry a gRPC status.
 func (s *Service) watcher(ctx context.Context, request *slimcppb.WatchRequest) (*watch.Watcher, error) {
 	kinds := request.GetKinds()
-	for i, kind := range kinds {
-		if _, known := slimcppb.EventKind_name[int32(kind)]; !known || kind == 0 || i >= len(slimcppb.EventKind_name) {
-			return nil, s.statusOf(argumentError("kinds: accepted are NODE, LINK, NAME and CLUSTER, each once"))
-		}
+	if err := checkKinds(kinds); err != nil {
+		return nil, s.statusOf(err)
 	}
 	view, err := s.view(ctx)
 	switch {
@@ -78,6 +76,15 @@ func (s *Service) watcher(ctx context.Context, request *slimcppb.WatchRequest) (
 		return nil, s.statusOf(watch.ErrTooOld)
 	}
 	return s.monitor.History.Watch(request.GetIndex(), request.GetGeneration(), kinds...), nil
+}
+
+func checkKinds(kinds []slimcppb.EventKind) error {
+	for i, kind := range kinds {
+		if _, known := slimcppb.EventKind_name[int32(kind)]; !known || kind == 0 || i >= len(slimcppb.EventKind_name) {
+			return argumentError("kinds: accepted are NODE, LINK, NAME and CLUSTER, each once")
+		}
+	}
+	return nil
 }
 
 // nextResponse waits for events, for an index beyond the one that was sent, or for

@@ -18,8 +18,11 @@ const (
 	returnLimit = 30 * time.Second
 )
 
-// scheduleNode starts the timer of a node that lost its session or is leaving.
+// scheduleNode starts the timer of a node that lost its session, is leaving or is drained.
 func (l *leadership) scheduleNode(node *fsm.Node, inherited bool) {
+	if node.Drained() {
+		l.timers.Add(timerKey(timerDrain, node.ID))
+	}
 	leaving := node.State == fsm.NodeLeaving
 	if !leaving && (node.Connected() || node.State != fsm.NodePresent) {
 		return

@@ -110,7 +110,7 @@ func (d *driver) scheduleDial(view *fsm.View, link *fsm.Link) bool {
 	}
 	switch link.Status {
 	case fsm.LinkPending:
-		return true
+		return !d.awaitsClose(view, link)
 	case fsm.LinkFailed:
 		if node, ok := view.Node(link.EndpointNode); ok && node.State == fsm.NodePresent && !node.Connected() {
 			return false // it returns or departs soon, and a dial would hold up the link to its sibling

@@ -124,11 +124,12 @@ func (l *leadership) expire(ctx context.Context) {
 	}
 }
 
-// expiredNodes returns the ids of the nodes to forget. A retention of 0 is for ever.
+// expiredNodes returns the ids of the nodes to forget. A retention of 0 is for ever, and
+// a drained node is kept for its mark.
 func expiredNodes(nodes iter.Seq[*fsm.Node], retention time.Duration) []string {
 	var departed []*fsm.Node
 	for node := range nodes {
-		if node.State == fsm.NodeDeparted && !node.Connected() {
+		if node.State == fsm.NodeDeparted && !node.Connected() && !node.Drained() {
 			departed = append(departed, node)
 		}
 	}

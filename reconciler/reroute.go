@@ -54,6 +54,25 @@ func nextAttempt(view *fsm.View, link *fsm.Link) (source, dialled string, found 
 		return "", "", false
 	}
 	ours, theirs := view.LinkCandidates(link.SourceGroup), view.LinkCandidates(link.DestGroup)
+	if len(link.Tried) < triesUndrained {
+		if source, dialled, found = nextAmong(link, fsm.Undrained(ours), fsm.Undrained(theirs)); found {
+			return source, dialled, true
+		}
+	}
+	return nextAmong(link, drainedFirst(ours), drainedFirst(theirs))
+}
+
+// triesUndrained is how many other ways are tried before a drained node may hold a link again
+// (protocol D7). It goes first then, since it may be the only one that can make the link.
+const triesUndrained = 2
+
+func drainedFirst(nodes []*fsm.Node) []*fsm.Node {
+	drained := slices.DeleteFunc(slices.Clone(nodes), func(node *fsm.Node) bool { return !node.Drained() })
+	return append(drained, fsm.Undrained(nodes)...)
+}
+
+// nextAmong is nextAttempt for some nodes of the link's source group, and some of the other.
+func nextAmong(link *fsm.Link, ours, theirs []*fsm.Node) (source, dialled string, found bool) {
 	kinds := []func() (string, string, bool){
 		func() (string, string, bool) { // another node of the dialling group
 			return firstUntried(link, ours, slices.DeleteFunc(fsm.Dialable(theirs), func(node *fsm.Node) bool { return node.ID != link.EndpointNode }))

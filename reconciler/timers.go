@@ -27,6 +27,7 @@ const (
 	timerSource     = "source"      // read the lists of a link's source
 	timerLink       = "link"        // look at a link that nobody has claimed
 	timerNode       = "node"        // look at a node without a session, or leaving
+	timerDrain      = "drain"       // move the next link of a drained node
 )
 
 // proposeRetryDelay is the wait before what must happen is proposed again.
@@ -42,6 +43,9 @@ func (l *leadership) tick(key string) {
 		return
 	case timerNode:
 		l.checkNode(id)
+		return
+	case timerDrain:
+		l.checkDrain(id)
 		return
 	case timerOrphanLink:
 		l.dropOrphanLinks(id)

@@ -16,6 +16,8 @@ const (
 	removed = "REMOVED"
 	// maxAnnouncers bounds the nodes in the event of a name.
 	maxAnnouncers = 8
+	// maxGroups bounds its groups.
+	maxGroups = 100
 )
 
 // NodeState returns the code of a node's state.
@@ -63,8 +65,14 @@ func nodeEvent(view *fsm.View, id string) *slimcppb.Event {
 	event := &slimcppb.Event{Kind: slimcppb.EventKind_EVENT_KIND_NODE, Id: id, State: removed}
 	if node, ok := view.Node(id); ok {
 		event.State = NodeState(node)
+		if node.Group != "" {
+			event.Groups = []string{node.Group}
+		}
 		if session, ok := node.CommandSession(); ok {
 			event.Detail = fmt.Sprintf("on %s, from %s", fsm.ReplicaName(session.Name.ReplicaID), session.PeerAddress)
+		}
+		if node.Drained() {
+			event.Detail = strings.TrimPrefix(event.Detail+", drained", ", ")
 		}
 	}
 	return event
@@ -74,6 +82,7 @@ func linkEvent(view *fsm.View, id string) *slimcppb.Event {
 	event := &slimcppb.Event{Kind: slimcppb.EventKind_EVENT_KIND_LINK, Id: id, State: removed}
 	if link, ok := view.Link(id); ok {
 		event.State, event.Nodes = link.Status.String(), []string{link.SourceNode, link.DestNode}
+		event.Groups = []string{link.SourceGroup, link.DestGroup}
 		event.Detail = link.SourceNode + " to " + cmp.Or(link.DestNode, link.DestGroup)
 		if link.StatusMessage != "" {
 			event.Detail += ": " + link.StatusMessage
@@ -87,6 +96,8 @@ func nameEvent(view *fsm.View, name fsm.Name) *slimcppb.Event {
 	if record, ok := view.NameRecord(name); ok {
 		nodes, text := Announcers(record)
 		event.State, event.Nodes, event.Detail = "ANNOUNCED", nodes, "by "+text
+		groups := record.Groups()
+		event.Groups = groups[:min(len(groups), maxGroups)]
 	}
 	return event
 }
@@ -107,6 +118,9 @@ func replicaEvent(view *fsm.View, id string) *slimcppb.Event {
 	replica, ok := view.Replica(id)
 	if !ok || replica.Removed {
 		return clusterEvent(id, removed, "")
+	}
+	if replica.Failure != "" {
+		return clusterEvent(id, "FAILED", replica.Failure)
 	}
 	event := clusterEvent(id, "MEMBER", "")
 	if replica.Demoted {
@@ -142,6 +156,21 @@ func clusterEvents(before, after *fsm.View) (events []*slimcppb.Event) {
 		events = append(events, clusterEvent("configuration", "CHANGED", strings.Join(actions, ", ")))
 	}
 	return events
+}
+
+// addFormer tells an event whom its object concerned before the change, so that a filter finds
+// a link that has left a node, and a name that is gone.
+func addFormer(event, before *slimcppb.Event) {
+	for _, id := range before.Nodes {
+		if id != "" && !slices.Contains(event.Nodes, id) {
+			event.FormerNodes = append(event.FormerNodes, id)
+		}
+	}
+	for _, group := range before.Groups {
+		if !slices.Contains(event.Groups, group) {
+			event.Groups = append(event.Groups, group)
+		}
+	}
 }
 
 func same(a, b *slimcppb.Event) bool { return a.State == b.State && a.Detail == b.Detail }

@@ -34,7 +34,8 @@ var (
 // part holds events of the batch of log entries after one index, up to another.
 type part struct {
 	after, upTo uint64
-	last        bool // of its batch
+	at          time.Time // by the state's clock
+	last        bool      // of its batch
 	changed     []*slimcppb.Event
 	// touched objects look the same before and after the batch. A watcher that starts later
 	// may have seen them in between, in a list or on another replica.
@@ -55,6 +56,10 @@ type History struct {
 	index      uint64 // of the newest batch
 	generation uint64
 	grown      chan struct{} // closed and replaced with each batch
+	since      time.Time     // there are no events from before
+
+	losses      []loss    // the oldest first
+	lossesSince time.Time // those from before are not known
 }
 
 // New returns a history that Run fills.
@@ -75,8 +80,12 @@ func (h *History) Run(ctx context.Context) {
 		}
 		switch {
 		case changes.All || view.Generation() != before.Generation():
+			h.mu.Lock()
+			h.losses, h.lossesSince = nil, view.Clock()
+			h.mu.Unlock()
 			h.add(nil, view)
 		case view.Index() > before.Index():
+			h.addLosses(lossesIn(changes.Links, view), view.Clock())
 			h.add(batch(changes, before, view), view)
 		}
 		before = view
@@ -92,11 +101,11 @@ func (h *History) Stopped() <-chan struct{} { return h.stopped }
 
 // batch returns the parts between two views, or nil if they do not fit into the history.
 func batch(changes fsm.Changes, before, after *fsm.View) []*part {
-	open := &part{after: before.Index(), upTo: after.Index(), bytes: overhead}
+	open := &part{after: before.Index(), upTo: after.Index(), at: after.Clock(), bytes: overhead}
 	parts := []*part{open}
 	add := func(event *slimcppb.Event, changed bool) {
 		if open.bytes >= partBytes {
-			open = &part{after: open.after, upTo: open.upTo}
+			open = &part{after: open.after, upTo: open.upTo, at: open.at}
 			parts = append(parts, open)
 		}
 		event.TimeUnixNanos = after.Clock().UnixNano()
@@ -114,9 +123,10 @@ func batch(changes fsm.Changes, before, after *fsm.View) []*part {
 		if len(parts) > maxBytes/partBytes {
 			return nil
 		}
-		event := describe(after)
+		former, event := describe(before), describe(after)
+		addFormer(event, former)
 		// A batch of one entry has no state in between.
-		if changed := !same(describe(before), event); changed || open.upTo > open.after+1 {
+		if changed := !same(former, event); changed || open.upTo > open.after+1 {
 			add(event, changed)
 		}
 	}
@@ -133,11 +143,11 @@ func (h *History) add(parts []*part, view *fsm.View) {
 	}
 	for len(h.parts) > 0 && (h.bytes > maxBytes || parts == nil) {
 		h.oldest, h.bytes = h.parts[0].upTo, h.bytes-h.parts[0].bytes
-		h.parts[0] = nil
+		h.since, h.parts[0] = h.parts[0].at, nil
 		h.parts, h.first = h.parts[1:], h.first+1
 	}
 	if parts == nil {
-		h.oldest = view.Index()
+		h.oldest, h.since = view.Index(), view.Clock()
 	}
 	h.index, h.generation = view.Index(), view.Generation()
 	close(h.grown)
@@ -154,4 +164,30 @@ func (h *History) Recent() (events []*slimcppb.Event) {
 	}
 	slices.Reverse(events)
 	return events
+}
+
+// Since returns the time before which the history has no events; zero if it has all.
+func (h *History) Since() time.Time {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.since
+}
+
+// Await blocks until the history has the changes up to an index, stops, or the context ends.
+func (h *History) Await(ctx context.Context, index uint64) {
+	for {
+		h.mu.Lock()
+		reached, grown := h.index >= index, h.grown
+		h.mu.Unlock()
+		if reached {
+			return
+		}
+		select {
+		case <-grown:
+		case <-h.stopped:
+			return
+		case <-ctx.Done():
+			return
+		}
+	}
 }

@@ -65,6 +65,7 @@ const (
 	Reason_REASON_NAME_REFUSED        Reason = 35 // a rule does not let a group announce a name
 	Reason_REASON_NAME_NOT_EXPORTED   Reason = 36 // a rule gives a group no route to a name
 	Reason_REASON_RULES_UNPROTECTED   Reason = 37 // there are rules for names, but a node names its own group
+	Reason_REASON_NODE_DRAINED        Reason = 38 // an operator keeps links away from a node
 )
 
 // Enum value maps for Reason.
@@ -108,6 +109,7 @@ var (
 		35: "REASON_NAME_REFUSED",
 		36: "REASON_NAME_NOT_EXPORTED",
 		37: "REASON_RULES_UNPROTECTED",
+		38: "REASON_NODE_DRAINED",
 	}
 	Reason_value = map[string]int32{
 		"REASON_UNSPECIFIED":         0,
@@ -148,6 +150,7 @@ var (
 		"REASON_NAME_REFUSED":        35,
 		"REASON_NAME_NOT_EXPORTED":   36,
 		"REASON_RULES_UNPROTECTED":   37,
+		"REASON_NODE_DRAINED":        38,
 	}
 )
 
@@ -357,7 +360,9 @@ type Explanation struct {
 	Reason *Reason `protobuf:"varint,4,opt,name=reason,proto3,enum=slimcp.v1.Reason,oneof" json:"reason,omitempty"`
 	// Of two groups that have no link of their own and reach each other all the same: the
 	// groups that their messages pass, for people.
-	Through       *string `protobuf:"bytes,10,opt,name=through,proto3,oneof" json:"through,omitempty"`
+	Through *string `protobuf:"bytes,10,opt,name=through,proto3,oneof" json:"through,omitempty"`
+	// Of ExplainLink. Absent: an older version answers.
+	Losses        *LinkLosses `protobuf:"bytes,11,opt,name=losses,proto3" json:"losses,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -427,6 +432,135 @@ func (x *Explanation) GetThrough() string {
 	return ""
 }
 
+func (x *Explanation) GetLosses() *LinkLosses {
+	if x != nil {
+		return x.Losses
+	}
+	return nil
+}
+
+// LinkLosses are the times that the link of two groups went down in the last hour.
+type LinkLosses struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Count  uint64                 `protobuf:"varint,1,opt,name=count,proto3" json:"count,omitempty"`
+	Latest []*LinkLoss            `protobuf:"bytes,2,rep,name=latest,proto3" json:"latest,omitempty"` // up to 100, the oldest first
+	// The count begins here: an hour ago, or later if the replica knows no more.
+	SinceUnixNanos int64 `protobuf:"varint,3,opt,name=since_unix_nanos,json=sinceUnixNanos,proto3" json:"since_unix_nanos,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
+}
+
+func (x *LinkLosses) Reset() {
+	*x = LinkLosses{}
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LinkLosses) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LinkLosses) ProtoMessage() {}
+
+func (x *LinkLosses) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LinkLosses.ProtoReflect.Descriptor instead.
+func (*LinkLosses) Descriptor() ([]byte, []int) {
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *LinkLosses) GetCount() uint64 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
+}
+
+func (x *LinkLosses) GetLatest() []*LinkLoss {
+	if x != nil {
+		return x.Latest
+	}
+	return nil
+}
+
+func (x *LinkLosses) GetSinceUnixNanos() int64 {
+	if x != nil {
+		return x.SinceUnixNanos
+	}
+	return 0
+}
+
+type LinkLoss struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	TimeUnixNanos int64                  `protobuf:"varint,1,opt,name=time_unix_nanos,json=timeUnixNanos,proto3" json:"time_unix_nanos,omitempty"`
+	LinkId        string                 `protobuf:"bytes,2,opt,name=link_id,json=linkId,proto3" json:"link_id,omitempty"`
+	Reason        string                 `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LinkLoss) Reset() {
+	*x = LinkLoss{}
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LinkLoss) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LinkLoss) ProtoMessage() {}
+
+func (x *LinkLoss) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LinkLoss.ProtoReflect.Descriptor instead.
+func (*LinkLoss) Descriptor() ([]byte, []int) {
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *LinkLoss) GetTimeUnixNanos() int64 {
+	if x != nil {
+		return x.TimeUnixNanos
+	}
+	return 0
+}
+
+func (x *LinkLoss) GetLinkId() string {
+	if x != nil {
+		return x.LinkId
+	}
+	return ""
+}
+
+func (x *LinkLoss) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
 // Cause holds the findings that have the same reason.
 type Cause struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
@@ -442,7 +576,7 @@ type Cause struct {
 
 func (x *Cause) Reset() {
 	*x = Cause{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[3]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -454,7 +588,7 @@ func (x *Cause) String() string {
 func (*Cause) ProtoMessage() {}
 
 func (x *Cause) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[3]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -467,7 +601,7 @@ func (x *Cause) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cause.ProtoReflect.Descriptor instead.
 func (*Cause) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{3}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Cause) GetReason() Reason {
@@ -511,7 +645,7 @@ type ConvergenceRequest struct {
 
 func (x *ConvergenceRequest) Reset() {
 	*x = ConvergenceRequest{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[4]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -523,7 +657,7 @@ func (x *ConvergenceRequest) String() string {
 func (*ConvergenceRequest) ProtoMessage() {}
 
 func (x *ConvergenceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[4]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -536,7 +670,7 @@ func (x *ConvergenceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConvergenceRequest.ProtoReflect.Descriptor instead.
 func (*ConvergenceRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{4}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *ConvergenceRequest) GetVerbose() bool {
@@ -581,7 +715,7 @@ type ConvergenceResponse struct {
 
 func (x *ConvergenceResponse) Reset() {
 	*x = ConvergenceResponse{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[5]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -593,7 +727,7 @@ func (x *ConvergenceResponse) String() string {
 func (*ConvergenceResponse) ProtoMessage() {}
 
 func (x *ConvergenceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[5]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -606,7 +740,7 @@ func (x *ConvergenceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConvergenceResponse.ProtoReflect.Descriptor instead.
 func (*ConvergenceResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{5}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *ConvergenceResponse) GetConverged() bool {
@@ -712,7 +846,7 @@ type ApplyFleetConfigRequest struct {
 
 func (x *ApplyFleetConfigRequest) Reset() {
 	*x = ApplyFleetConfigRequest{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[6]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -724,7 +858,7 @@ func (x *ApplyFleetConfigRequest) String() string {
 func (*ApplyFleetConfigRequest) ProtoMessage() {}
 
 func (x *ApplyFleetConfigRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[6]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -737,7 +871,7 @@ func (x *ApplyFleetConfigRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApplyFleetConfigRequest.ProtoReflect.Descriptor instead.
 func (*ApplyFleetConfigRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{6}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *ApplyFleetConfigRequest) GetConfig() *FleetConfig {
@@ -767,7 +901,7 @@ type ApplyFleetConfigResponse struct {
 
 func (x *ApplyFleetConfigResponse) Reset() {
 	*x = ApplyFleetConfigResponse{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[7]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -779,7 +913,7 @@ func (x *ApplyFleetConfigResponse) String() string {
 func (*ApplyFleetConfigResponse) ProtoMessage() {}
 
 func (x *ApplyFleetConfigResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[7]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -792,7 +926,7 @@ func (x *ApplyFleetConfigResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApplyFleetConfigResponse.ProtoReflect.Descriptor instead.
 func (*ApplyFleetConfigResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{7}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *ApplyFleetConfigResponse) GetChanged() bool {
@@ -825,7 +959,7 @@ type PreviewFleetConfigRequest struct {
 
 func (x *PreviewFleetConfigRequest) Reset() {
 	*x = PreviewFleetConfigRequest{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[8]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -837,7 +971,7 @@ func (x *PreviewFleetConfigRequest) String() string {
 func (*PreviewFleetConfigRequest) ProtoMessage() {}
 
 func (x *PreviewFleetConfigRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[8]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -850,7 +984,7 @@ func (x *PreviewFleetConfigRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreviewFleetConfigRequest.ProtoReflect.Descriptor instead.
 func (*PreviewFleetConfigRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{8}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *PreviewFleetConfigRequest) GetConfig() *FleetConfig {
@@ -875,7 +1009,7 @@ type PreviewFleetConfigResponse struct {
 
 func (x *PreviewFleetConfigResponse) Reset() {
 	*x = PreviewFleetConfigResponse{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[9]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -887,7 +1021,7 @@ func (x *PreviewFleetConfigResponse) String() string {
 func (*PreviewFleetConfigResponse) ProtoMessage() {}
 
 func (x *PreviewFleetConfigResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[9]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -900,7 +1034,7 @@ func (x *PreviewFleetConfigResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreviewFleetConfigResponse.ProtoReflect.Descriptor instead.
 func (*PreviewFleetConfigResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{9}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *PreviewFleetConfigResponse) GetChanged() bool {
@@ -939,7 +1073,7 @@ type ClusterStatusRequest struct {
 
 func (x *ClusterStatusRequest) Reset() {
 	*x = ClusterStatusRequest{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[10]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -951,7 +1085,7 @@ func (x *ClusterStatusRequest) String() string {
 func (*ClusterStatusRequest) ProtoMessage() {}
 
 func (x *ClusterStatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[10]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -964,7 +1098,7 @@ func (x *ClusterStatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterStatusRequest.ProtoReflect.Descriptor instead.
 func (*ClusterStatusRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{10}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{12}
 }
 
 type ClusterStatusResponse struct {
@@ -993,7 +1127,7 @@ type ClusterStatusResponse struct {
 
 func (x *ClusterStatusResponse) Reset() {
 	*x = ClusterStatusResponse{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[11]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1005,7 +1139,7 @@ func (x *ClusterStatusResponse) String() string {
 func (*ClusterStatusResponse) ProtoMessage() {}
 
 func (x *ClusterStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[11]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1018,7 +1152,7 @@ func (x *ClusterStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterStatusResponse.ProtoReflect.Descriptor instead.
 func (*ClusterStatusResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{11}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ClusterStatusResponse) GetClusterId() string {
@@ -1137,7 +1271,7 @@ type ReplicaStatus struct {
 
 func (x *ReplicaStatus) Reset() {
 	*x = ReplicaStatus{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[12]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1149,7 +1283,7 @@ func (x *ReplicaStatus) String() string {
 func (*ReplicaStatus) ProtoMessage() {}
 
 func (x *ReplicaStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[12]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1162,7 +1296,7 @@ func (x *ReplicaStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaStatus.ProtoReflect.Descriptor instead.
 func (*ReplicaStatus) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{12}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ReplicaStatus) GetReplicaId() string {
@@ -1292,7 +1426,7 @@ type InitRequest struct {
 
 func (x *InitRequest) Reset() {
 	*x = InitRequest{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[13]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1304,7 +1438,7 @@ func (x *InitRequest) String() string {
 func (*InitRequest) ProtoMessage() {}
 
 func (x *InitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[13]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1317,7 +1451,7 @@ func (x *InitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InitRequest.ProtoReflect.Descriptor instead.
 func (*InitRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{13}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{15}
 }
 
 type InitResponse struct {
@@ -1330,7 +1464,7 @@ type InitResponse struct {
 
 func (x *InitResponse) Reset() {
 	*x = InitResponse{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[14]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1342,7 +1476,7 @@ func (x *InitResponse) String() string {
 func (*InitResponse) ProtoMessage() {}
 
 func (x *InitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[14]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1355,7 +1489,7 @@ func (x *InitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InitResponse.ProtoReflect.Descriptor instead.
 func (*InitResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{14}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *InitResponse) GetClusterId() string {
@@ -1382,7 +1516,7 @@ type JoinClusterRequest struct {
 
 func (x *JoinClusterRequest) Reset() {
 	*x = JoinClusterRequest{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[15]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1394,7 +1528,7 @@ func (x *JoinClusterRequest) String() string {
 func (*JoinClusterRequest) ProtoMessage() {}
 
 func (x *JoinClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[15]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1407,7 +1541,7 @@ func (x *JoinClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinClusterRequest.ProtoReflect.Descriptor instead.
 func (*JoinClusterRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{15}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *JoinClusterRequest) GetAddress() string {
@@ -1434,7 +1568,7 @@ type JoinProgress struct {
 
 func (x *JoinProgress) Reset() {
 	*x = JoinProgress{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[16]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1446,7 +1580,7 @@ func (x *JoinProgress) String() string {
 func (*JoinProgress) ProtoMessage() {}
 
 func (x *JoinProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[16]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1459,7 +1593,7 @@ func (x *JoinProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinProgress.ProtoReflect.Descriptor instead.
 func (*JoinProgress) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{16}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *JoinProgress) GetLine() string {
@@ -1512,7 +1646,7 @@ type LeaveRequest struct {
 
 func (x *LeaveRequest) Reset() {
 	*x = LeaveRequest{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[17]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1524,7 +1658,7 @@ func (x *LeaveRequest) String() string {
 func (*LeaveRequest) ProtoMessage() {}
 
 func (x *LeaveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[17]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1537,7 +1671,7 @@ func (x *LeaveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveRequest.ProtoReflect.Descriptor instead.
 func (*LeaveRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{17}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{19}
 }
 
 type LeaveResponse struct {
@@ -1549,7 +1683,7 @@ type LeaveResponse struct {
 
 func (x *LeaveResponse) Reset() {
 	*x = LeaveResponse{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[18]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1561,7 +1695,7 @@ func (x *LeaveResponse) String() string {
 func (*LeaveResponse) ProtoMessage() {}
 
 func (x *LeaveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[18]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1574,7 +1708,7 @@ func (x *LeaveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveResponse.ProtoReflect.Descriptor instead.
 func (*LeaveResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{18}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *LeaveResponse) GetReplicaId() string {
@@ -1593,7 +1727,7 @@ type RemoveReplicaRequest struct {
 
 func (x *RemoveReplicaRequest) Reset() {
 	*x = RemoveReplicaRequest{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[19]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1605,7 +1739,7 @@ func (x *RemoveReplicaRequest) String() string {
 func (*RemoveReplicaRequest) ProtoMessage() {}
 
 func (x *RemoveReplicaRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[19]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1618,7 +1752,7 @@ func (x *RemoveReplicaRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveReplicaRequest.ProtoReflect.Descriptor instead.
 func (*RemoveReplicaRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{19}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *RemoveReplicaRequest) GetReplica() string {
@@ -1636,7 +1770,7 @@ type RemoveReplicaResponse struct {
 
 func (x *RemoveReplicaResponse) Reset() {
 	*x = RemoveReplicaResponse{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[20]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1648,7 +1782,7 @@ func (x *RemoveReplicaResponse) String() string {
 func (*RemoveReplicaResponse) ProtoMessage() {}
 
 func (x *RemoveReplicaResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[20]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1661,7 +1795,7 @@ func (x *RemoveReplicaResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveReplicaResponse.ProtoReflect.Descriptor instead.
 func (*RemoveReplicaResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{20}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{22}
 }
 
 type AllowReplicaRequest struct {
@@ -1673,7 +1807,7 @@ type AllowReplicaRequest struct {
 
 func (x *AllowReplicaRequest) Reset() {
 	*x = AllowReplicaRequest{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[21]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1685,7 +1819,7 @@ func (x *AllowReplicaRequest) String() string {
 func (*AllowReplicaRequest) ProtoMessage() {}
 
 func (x *AllowReplicaRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[21]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1698,7 +1832,7 @@ func (x *AllowReplicaRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AllowReplicaRequest.ProtoReflect.Descriptor instead.
 func (*AllowReplicaRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{21}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *AllowReplicaRequest) GetName() string {
@@ -1716,7 +1850,7 @@ type AllowReplicaResponse struct {
 
 func (x *AllowReplicaResponse) Reset() {
 	*x = AllowReplicaResponse{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[22]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1728,7 +1862,7 @@ func (x *AllowReplicaResponse) String() string {
 func (*AllowReplicaResponse) ProtoMessage() {}
 
 func (x *AllowReplicaResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[22]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1741,7 +1875,7 @@ func (x *AllowReplicaResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AllowReplicaResponse.ProtoReflect.Descriptor instead.
 func (*AllowReplicaResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{22}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{24}
 }
 
 type PromoteReplicaRequest struct {
@@ -1753,7 +1887,7 @@ type PromoteReplicaRequest struct {
 
 func (x *PromoteReplicaRequest) Reset() {
 	*x = PromoteReplicaRequest{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[23]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1765,7 +1899,7 @@ func (x *PromoteReplicaRequest) String() string {
 func (*PromoteReplicaRequest) ProtoMessage() {}
 
 func (x *PromoteReplicaRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[23]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1778,7 +1912,7 @@ func (x *PromoteReplicaRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PromoteReplicaRequest.ProtoReflect.Descriptor instead.
 func (*PromoteReplicaRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{23}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *PromoteReplicaRequest) GetReplica() string {
@@ -1796,7 +1930,7 @@ type PromoteReplicaResponse struct {
 
 func (x *PromoteReplicaResponse) Reset() {
 	*x = PromoteReplicaResponse{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[24]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1808,7 +1942,7 @@ func (x *PromoteReplicaResponse) String() string {
 func (*PromoteReplicaResponse) ProtoMessage() {}
 
 func (x *PromoteReplicaResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[24]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1821,7 +1955,7 @@ func (x *PromoteReplicaResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PromoteReplicaResponse.ProtoReflect.Descriptor instead.
 func (*PromoteReplicaResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{24}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{26}
 }
 
 type DemoteReplicaRequest struct {
@@ -1833,7 +1967,7 @@ type DemoteReplicaRequest struct {
 
 func (x *DemoteReplicaRequest) Reset() {
 	*x = DemoteReplicaRequest{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[25]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1845,7 +1979,7 @@ func (x *DemoteReplicaRequest) String() string {
 func (*DemoteReplicaRequest) ProtoMessage() {}
 
 func (x *DemoteReplicaRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[25]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1858,7 +1992,7 @@ func (x *DemoteReplicaRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DemoteReplicaRequest.ProtoReflect.Descriptor instead.
 func (*DemoteReplicaRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{25}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *DemoteReplicaRequest) GetReplica() string {
@@ -1876,7 +2010,7 @@ type DemoteReplicaResponse struct {
 
 func (x *DemoteReplicaResponse) Reset() {
 	*x = DemoteReplicaResponse{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[26]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1888,7 +2022,7 @@ func (x *DemoteReplicaResponse) String() string {
 func (*DemoteReplicaResponse) ProtoMessage() {}
 
 func (x *DemoteReplicaResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[26]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1901,7 +2035,7 @@ func (x *DemoteReplicaResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DemoteReplicaResponse.ProtoReflect.Descriptor instead.
 func (*DemoteReplicaResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{26}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{28}
 }
 
 type TransferLeadershipRequest struct {
@@ -1914,7 +2048,7 @@ type TransferLeadershipRequest struct {
 
 func (x *TransferLeadershipRequest) Reset() {
 	*x = TransferLeadershipRequest{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[27]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1926,7 +2060,7 @@ func (x *TransferLeadershipRequest) String() string {
 func (*TransferLeadershipRequest) ProtoMessage() {}
 
 func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[27]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1939,7 +2073,7 @@ func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeadershipRequest.ProtoReflect.Descriptor instead.
 func (*TransferLeadershipRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{27}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *TransferLeadershipRequest) GetTo() string {
@@ -1958,7 +2092,7 @@ type TransferLeadershipResponse struct {
 
 func (x *TransferLeadershipResponse) Reset() {
 	*x = TransferLeadershipResponse{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[28]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1970,7 +2104,7 @@ func (x *TransferLeadershipResponse) String() string {
 func (*TransferLeadershipResponse) ProtoMessage() {}
 
 func (x *TransferLeadershipResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[28]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1983,7 +2117,7 @@ func (x *TransferLeadershipResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeadershipResponse.ProtoReflect.Descriptor instead.
 func (*TransferLeadershipResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{28}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *TransferLeadershipResponse) GetLeaderId() string {
@@ -2001,7 +2135,7 @@ type FinalizeUpgradeRequest struct {
 
 func (x *FinalizeUpgradeRequest) Reset() {
 	*x = FinalizeUpgradeRequest{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[29]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2013,7 +2147,7 @@ func (x *FinalizeUpgradeRequest) String() string {
 func (*FinalizeUpgradeRequest) ProtoMessage() {}
 
 func (x *FinalizeUpgradeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[29]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2026,7 +2160,7 @@ func (x *FinalizeUpgradeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinalizeUpgradeRequest.ProtoReflect.Descriptor instead.
 func (*FinalizeUpgradeRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{29}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{31}
 }
 
 type FinalizeUpgradeResponse struct {
@@ -2038,7 +2172,7 @@ type FinalizeUpgradeResponse struct {
 
 func (x *FinalizeUpgradeResponse) Reset() {
 	*x = FinalizeUpgradeResponse{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[30]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2050,7 +2184,7 @@ func (x *FinalizeUpgradeResponse) String() string {
 func (*FinalizeUpgradeResponse) ProtoMessage() {}
 
 func (x *FinalizeUpgradeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[30]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2063,7 +2197,7 @@ func (x *FinalizeUpgradeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinalizeUpgradeResponse.ProtoReflect.Descriptor instead.
 func (*FinalizeUpgradeResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{30}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *FinalizeUpgradeResponse) GetSchema() uint32 {
@@ -2088,7 +2222,7 @@ type SnapshotInfo struct {
 
 func (x *SnapshotInfo) Reset() {
 	*x = SnapshotInfo{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[31]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2100,7 +2234,7 @@ func (x *SnapshotInfo) String() string {
 func (*SnapshotInfo) ProtoMessage() {}
 
 func (x *SnapshotInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[31]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2113,7 +2247,7 @@ func (x *SnapshotInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotInfo.ProtoReflect.Descriptor instead.
 func (*SnapshotInfo) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{31}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *SnapshotInfo) GetClusterId() string {
@@ -2176,7 +2310,7 @@ type SnapshotRecords struct {
 
 func (x *SnapshotRecords) Reset() {
 	*x = SnapshotRecords{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[32]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2188,7 +2322,7 @@ func (x *SnapshotRecords) String() string {
 func (*SnapshotRecords) ProtoMessage() {}
 
 func (x *SnapshotRecords) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[32]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2201,7 +2335,7 @@ func (x *SnapshotRecords) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotRecords.ProtoReflect.Descriptor instead.
 func (*SnapshotRecords) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{32}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *SnapshotRecords) GetKind() string {
@@ -2228,7 +2362,7 @@ type SaveSnapshotRequest struct {
 
 func (x *SaveSnapshotRequest) Reset() {
 	*x = SaveSnapshotRequest{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[33]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2240,7 +2374,7 @@ func (x *SaveSnapshotRequest) String() string {
 func (*SaveSnapshotRequest) ProtoMessage() {}
 
 func (x *SaveSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[33]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2253,7 +2387,7 @@ func (x *SaveSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*SaveSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{33}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *SaveSnapshotRequest) GetStale() bool {
@@ -2276,7 +2410,7 @@ type SaveSnapshotResponse struct {
 
 func (x *SaveSnapshotResponse) Reset() {
 	*x = SaveSnapshotResponse{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[34]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2288,7 +2422,7 @@ func (x *SaveSnapshotResponse) String() string {
 func (*SaveSnapshotResponse) ProtoMessage() {}
 
 func (x *SaveSnapshotResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[34]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2301,7 +2435,7 @@ func (x *SaveSnapshotResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveSnapshotResponse.ProtoReflect.Descriptor instead.
 func (*SaveSnapshotResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{34}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *SaveSnapshotResponse) GetPart() isSaveSnapshotResponse_Part {
@@ -2358,7 +2492,7 @@ type RestoreSnapshotRequest struct {
 
 func (x *RestoreSnapshotRequest) Reset() {
 	*x = RestoreSnapshotRequest{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[35]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2370,7 +2504,7 @@ func (x *RestoreSnapshotRequest) String() string {
 func (*RestoreSnapshotRequest) ProtoMessage() {}
 
 func (x *RestoreSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[35]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2383,7 +2517,7 @@ func (x *RestoreSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*RestoreSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{35}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *RestoreSnapshotRequest) GetPart() isRestoreSnapshotRequest_Part {
@@ -2437,7 +2571,7 @@ type RestoreOptions struct {
 
 func (x *RestoreOptions) Reset() {
 	*x = RestoreOptions{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[36]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2449,7 +2583,7 @@ func (x *RestoreOptions) String() string {
 func (*RestoreOptions) ProtoMessage() {}
 
 func (x *RestoreOptions) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[36]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2462,7 +2596,7 @@ func (x *RestoreOptions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreOptions.ProtoReflect.Descriptor instead.
 func (*RestoreOptions) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{36}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *RestoreOptions) GetForce() bool {
@@ -2481,7 +2615,7 @@ type RestoreSnapshotResponse struct {
 
 func (x *RestoreSnapshotResponse) Reset() {
 	*x = RestoreSnapshotResponse{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[37]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2493,7 +2627,7 @@ func (x *RestoreSnapshotResponse) String() string {
 func (*RestoreSnapshotResponse) ProtoMessage() {}
 
 func (x *RestoreSnapshotResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[37]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2506,7 +2640,7 @@ func (x *RestoreSnapshotResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreSnapshotResponse.ProtoReflect.Descriptor instead.
 func (*RestoreSnapshotResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{37}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *RestoreSnapshotResponse) GetInfo() *SnapshotInfo {
@@ -2524,7 +2658,7 @@ type ListChangesRequest struct {
 
 func (x *ListChangesRequest) Reset() {
 	*x = ListChangesRequest{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[38]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2536,7 +2670,7 @@ func (x *ListChangesRequest) String() string {
 func (*ListChangesRequest) ProtoMessage() {}
 
 func (x *ListChangesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[38]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2549,7 +2683,7 @@ func (x *ListChangesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListChangesRequest.ProtoReflect.Descriptor instead.
 func (*ListChangesRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{38}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{40}
 }
 
 type ListChangesResponse struct {
@@ -2561,7 +2695,7 @@ type ListChangesResponse struct {
 
 func (x *ListChangesResponse) Reset() {
 	*x = ListChangesResponse{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[39]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2573,7 +2707,7 @@ func (x *ListChangesResponse) String() string {
 func (*ListChangesResponse) ProtoMessage() {}
 
 func (x *ListChangesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[39]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2586,7 +2720,7 @@ func (x *ListChangesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListChangesResponse.ProtoReflect.Descriptor instead.
 func (*ListChangesResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{39}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *ListChangesResponse) GetChanges() []*ChangeRecord {
@@ -2606,17 +2740,27 @@ const file_proto_slimcp_v1_cluster_proto_rawDesc = "" +
 	"\agroup_b\x18\x02 \x01(\tR\x06groupB\"?\n" +
 	"\x13ExplainRouteRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
-	"\x05group\x18\x02 \x01(\tR\x05group\"\xb5\x01\n" +
+	"\x05group\x18\x02 \x01(\tR\x05group\"\xe4\x01\n" +
 	"\vExplanation\x12\x14\n" +
 	"\x05works\x18\x01 \x01(\bR\x05works\x12\x14\n" +
 	"\x05lines\x18\x02 \x03(\tR\x05lines\x12\x14\n" +
 	"\x05index\x18\x03 \x01(\x04R\x05index\x12.\n" +
 	"\x06reason\x18\x04 \x01(\x0e2\x11.slimcp.v1.ReasonH\x00R\x06reason\x88\x01\x01\x12\x1d\n" +
 	"\athrough\x18\n" +
-	" \x01(\tH\x01R\athrough\x88\x01\x01B\t\n" +
+	" \x01(\tH\x01R\athrough\x88\x01\x01\x12-\n" +
+	"\x06losses\x18\v \x01(\v2\x15.slimcp.v1.LinkLossesR\x06lossesB\t\n" +
 	"\a_reasonB\n" +
 	"\n" +
-	"\b_through\"~\n" +
+	"\b_through\"y\n" +
+	"\n" +
+	"LinkLosses\x12\x14\n" +
+	"\x05count\x18\x01 \x01(\x04R\x05count\x12+\n" +
+	"\x06latest\x18\x02 \x03(\v2\x13.slimcp.v1.LinkLossR\x06latest\x12(\n" +
+	"\x10since_unix_nanos\x18\x03 \x01(\x03R\x0esinceUnixNanos\"c\n" +
+	"\bLinkLoss\x12&\n" +
+	"\x0ftime_unix_nanos\x18\x01 \x01(\x03R\rtimeUnixNanos\x12\x17\n" +
+	"\alink_id\x18\x02 \x01(\tR\x06linkId\x12\x16\n" +
+	"\x06reason\x18\x03 \x01(\tR\x06reason\"~\n" +
 	"\x05Cause\x12)\n" +
 	"\x06reason\x18\x01 \x01(\x0e2\x11.slimcp.v1.ReasonR\x06reason\x12\x18\n" +
 	"\awarning\x18\x02 \x01(\bR\awarning\x12\x14\n" +
@@ -2771,7 +2915,7 @@ const file_proto_slimcp_v1_cluster_proto_rawDesc = "" +
 	"\x04info\x18\x01 \x01(\v2\x17.slimcp.v1.SnapshotInfoR\x04info\"\x14\n" +
 	"\x12ListChangesRequest\"H\n" +
 	"\x13ListChangesResponse\x121\n" +
-	"\achanges\x18\x01 \x03(\v2\x17.slimcp.v1.ChangeRecordR\achanges*\x8f\b\n" +
+	"\achanges\x18\x01 \x03(\v2\x17.slimcp.v1.ChangeRecordR\achanges*\xa8\b\n" +
 	"\x06Reason\x12\x16\n" +
 	"\x12REASON_UNSPECIFIED\x10\x00\x12\x1c\n" +
 	"\x18REASON_NODE_DISCONNECTED\x10\x01\x12\x16\n" +
@@ -2811,7 +2955,8 @@ const file_proto_slimcp_v1_cluster_proto_rawDesc = "" +
 	"\x10REASON_NODE_HUNG\x10\"\x12\x17\n" +
 	"\x13REASON_NAME_REFUSED\x10#\x12\x1c\n" +
 	"\x18REASON_NAME_NOT_EXPORTED\x10$\x12\x1c\n" +
-	"\x18REASON_RULES_UNPROTECTED\x10%*\xb6\x01\n" +
+	"\x18REASON_RULES_UNPROTECTED\x10%\x12\x17\n" +
+	"\x13REASON_NODE_DRAINED\x10&*\xb6\x01\n" +
 	"\vReplicaRole\x12\x1c\n" +
 	"\x18REPLICA_ROLE_UNSPECIFIED\x10\x00\x12\x17\n" +
 	"\x13REPLICA_ROLE_LEADER\x10\x01\x12\x16\n" +
@@ -2852,111 +2997,115 @@ func file_proto_slimcp_v1_cluster_proto_rawDescGZIP() []byte {
 }
 
 var file_proto_slimcp_v1_cluster_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_proto_slimcp_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 40)
+var file_proto_slimcp_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 42)
 var file_proto_slimcp_v1_cluster_proto_goTypes = []any{
 	(Reason)(0),                        // 0: slimcp.v1.Reason
 	(ReplicaRole)(0),                   // 1: slimcp.v1.ReplicaRole
 	(*ExplainLinkRequest)(nil),         // 2: slimcp.v1.ExplainLinkRequest
 	(*ExplainRouteRequest)(nil),        // 3: slimcp.v1.ExplainRouteRequest
 	(*Explanation)(nil),                // 4: slimcp.v1.Explanation
-	(*Cause)(nil),                      // 5: slimcp.v1.Cause
-	(*ConvergenceRequest)(nil),         // 6: slimcp.v1.ConvergenceRequest
-	(*ConvergenceResponse)(nil),        // 7: slimcp.v1.ConvergenceResponse
-	(*ApplyFleetConfigRequest)(nil),    // 8: slimcp.v1.ApplyFleetConfigRequest
-	(*ApplyFleetConfigResponse)(nil),   // 9: slimcp.v1.ApplyFleetConfigResponse
-	(*PreviewFleetConfigRequest)(nil),  // 10: slimcp.v1.PreviewFleetConfigRequest
-	(*PreviewFleetConfigResponse)(nil), // 11: slimcp.v1.PreviewFleetConfigResponse
-	(*ClusterStatusRequest)(nil),       // 12: slimcp.v1.ClusterStatusRequest
-	(*ClusterStatusResponse)(nil),      // 13: slimcp.v1.ClusterStatusResponse
-	(*ReplicaStatus)(nil),              // 14: slimcp.v1.ReplicaStatus
-	(*InitRequest)(nil),                // 15: slimcp.v1.InitRequest
-	(*InitResponse)(nil),               // 16: slimcp.v1.InitResponse
-	(*JoinClusterRequest)(nil),         // 17: slimcp.v1.JoinClusterRequest
-	(*JoinProgress)(nil),               // 18: slimcp.v1.JoinProgress
-	(*LeaveRequest)(nil),               // 19: slimcp.v1.LeaveRequest
-	(*LeaveResponse)(nil),              // 20: slimcp.v1.LeaveResponse
-	(*RemoveReplicaRequest)(nil),       // 21: slimcp.v1.RemoveReplicaRequest
-	(*RemoveReplicaResponse)(nil),      // 22: slimcp.v1.RemoveReplicaResponse
-	(*AllowReplicaRequest)(nil),        // 23: slimcp.v1.AllowReplicaRequest
-	(*AllowReplicaResponse)(nil),       // 24: slimcp.v1.AllowReplicaResponse
-	(*PromoteReplicaRequest)(nil),      // 25: slimcp.v1.PromoteReplicaRequest
-	(*PromoteReplicaResponse)(nil),     // 26: slimcp.v1.PromoteReplicaResponse
-	(*DemoteReplicaRequest)(nil),       // 27: slimcp.v1.DemoteReplicaRequest
-	(*DemoteReplicaResponse)(nil),      // 28: slimcp.v1.DemoteReplicaResponse
-	(*TransferLeadershipRequest)(nil),  // 29: slimcp.v1.TransferLeadershipRequest
-	(*TransferLeadershipResponse)(nil), // 30: slimcp.v1.TransferLeadershipResponse
-	(*FinalizeUpgradeRequest)(nil),     // 31: slimcp.v1.FinalizeUpgradeRequest
-	(*FinalizeUpgradeResponse)(nil),    // 32: slimcp.v1.FinalizeUpgradeResponse
-	(*SnapshotInfo)(nil),               // 33: slimcp.v1.SnapshotInfo
-	(*SnapshotRecords)(nil),            // 34: slimcp.v1.SnapshotRecords
-	(*SaveSnapshotRequest)(nil),        // 35: slimcp.v1.SaveSnapshotRequest
-	(*SaveSnapshotResponse)(nil),       // 36: slimcp.v1.SaveSnapshotResponse
-	(*RestoreSnapshotRequest)(nil),     // 37: slimcp.v1.RestoreSnapshotRequest
-	(*RestoreOptions)(nil),             // 38: slimcp.v1.RestoreOptions
-	(*RestoreSnapshotResponse)(nil),    // 39: slimcp.v1.RestoreSnapshotResponse
-	(*ListChangesRequest)(nil),         // 40: slimcp.v1.ListChangesRequest
-	(*ListChangesResponse)(nil),        // 41: slimcp.v1.ListChangesResponse
-	(*FleetConfig)(nil),                // 42: slimcp.v1.FleetConfig
-	(*PortCounters)(nil),               // 43: slimcp.v1.PortCounters
-	(*ChangeRecord)(nil),               // 44: slimcp.v1.ChangeRecord
+	(*LinkLosses)(nil),                 // 5: slimcp.v1.LinkLosses
+	(*LinkLoss)(nil),                   // 6: slimcp.v1.LinkLoss
+	(*Cause)(nil),                      // 7: slimcp.v1.Cause
+	(*ConvergenceRequest)(nil),         // 8: slimcp.v1.ConvergenceRequest
+	(*ConvergenceResponse)(nil),        // 9: slimcp.v1.ConvergenceResponse
+	(*ApplyFleetConfigRequest)(nil),    // 10: slimcp.v1.ApplyFleetConfigRequest
+	(*ApplyFleetConfigResponse)(nil),   // 11: slimcp.v1.ApplyFleetConfigResponse
+	(*PreviewFleetConfigRequest)(nil),  // 12: slimcp.v1.PreviewFleetConfigRequest
+	(*PreviewFleetConfigResponse)(nil), // 13: slimcp.v1.PreviewFleetConfigResponse
+	(*ClusterStatusRequest)(nil),       // 14: slimcp.v1.ClusterStatusRequest
+	(*ClusterStatusResponse)(nil),      // 15: slimcp.v1.ClusterStatusResponse
+	(*ReplicaStatus)(nil),              // 16: slimcp.v1.ReplicaStatus
+	(*InitRequest)(nil),                // 17: slimcp.v1.InitRequest
+	(*InitResponse)(nil),               // 18: slimcp.v1.InitResponse
+	(*JoinClusterRequest)(nil),         // 19: slimcp.v1.JoinClusterRequest
+	(*JoinProgress)(nil),               // 20: slimcp.v1.JoinProgress
+	(*LeaveRequest)(nil),               // 21: slimcp.v1.LeaveRequest
+	(*LeaveResponse)(nil),              // 22: slimcp.v1.LeaveResponse
+	(*RemoveReplicaRequest)(nil),       // 23: slimcp.v1.RemoveReplicaRequest
+	(*RemoveReplicaResponse)(nil),      // 24: slimcp.v1.RemoveReplicaResponse
+	(*AllowReplicaRequest)(nil),        // 25: slimcp.v1.AllowReplicaRequest
+	(*AllowReplicaResponse)(nil),       // 26: slimcp.v1.AllowReplicaResponse
+	(*PromoteReplicaRequest)(nil),      // 27: slimcp.v1.PromoteReplicaRequest
+	(*PromoteReplicaResponse)(nil),     // 28: slimcp.v1.PromoteReplicaResponse
+	(*DemoteReplicaRequest)(nil),       // 29: slimcp.v1.DemoteReplicaRequest
+	(*DemoteReplicaResponse)(nil),      // 30: slimcp.v1.DemoteReplicaResponse
+	(*TransferLeadershipRequest)(nil),  // 31: slimcp.v1.TransferLeadershipRequest
+	(*TransferLeadershipResponse)(nil), // 32: slimcp.v1.TransferLeadershipResponse
+	(*FinalizeUpgradeRequest)(nil),     // 33: slimcp.v1.FinalizeUpgradeRequest
+	(*FinalizeUpgradeResponse)(nil),    // 34: slimcp.v1.FinalizeUpgradeResponse
+	(*SnapshotInfo)(nil),               // 35: slimcp.v1.SnapshotInfo
+	(*SnapshotRecords)(nil),            // 36: slimcp.v1.SnapshotRecords
+	(*SaveSnapshotRequest)(nil),        // 37: slimcp.v1.SaveSnapshotRequest
+	(*SaveSnapshotResponse)(nil),       // 38: slimcp.v1.SaveSnapshotResponse
+	(*RestoreSnapshotRequest)(nil),     // 39: slimcp.v1.RestoreSnapshotRequest
+	(*RestoreOptions)(nil),             // 40: slimcp.v1.RestoreOptions
+	(*RestoreSnapshotResponse)(nil),    // 41: slimcp.v1.RestoreSnapshotResponse
+	(*ListChangesRequest)(nil),         // 42: slimcp.v1.ListChangesRequest
+	(*ListChangesResponse)(nil),        // 43: slimcp.v1.ListChangesResponse
+	(*FleetConfig)(nil),                // 44: slimcp.v1.FleetConfig
+	(*PortCounters)(nil),               // 45: slimcp.v1.PortCounters
+	(*ChangeRecord)(nil),               // 46: slimcp.v1.ChangeRecord
 }
 var file_proto_slimcp_v1_cluster_proto_depIdxs = []int32{
 	0,  // 0: slimcp.v1.Explanation.reason:type_name -> slimcp.v1.Reason
-	0,  // 1: slimcp.v1.Cause.reason:type_name -> slimcp.v1.Reason
-	5,  // 2: slimcp.v1.ConvergenceResponse.causes:type_name -> slimcp.v1.Cause
-	42, // 3: slimcp.v1.ApplyFleetConfigRequest.config:type_name -> slimcp.v1.FleetConfig
-	42, // 4: slimcp.v1.PreviewFleetConfigRequest.config:type_name -> slimcp.v1.FleetConfig
-	14, // 5: slimcp.v1.ClusterStatusResponse.replicas:type_name -> slimcp.v1.ReplicaStatus
-	1,  // 6: slimcp.v1.ReplicaStatus.role:type_name -> slimcp.v1.ReplicaRole
-	43, // 7: slimcp.v1.ReplicaStatus.ports:type_name -> slimcp.v1.PortCounters
-	0,  // 8: slimcp.v1.ReplicaStatus.reason:type_name -> slimcp.v1.Reason
-	1,  // 9: slimcp.v1.JoinProgress.role:type_name -> slimcp.v1.ReplicaRole
-	34, // 10: slimcp.v1.SnapshotInfo.records:type_name -> slimcp.v1.SnapshotRecords
-	33, // 11: slimcp.v1.SaveSnapshotResponse.info:type_name -> slimcp.v1.SnapshotInfo
-	38, // 12: slimcp.v1.RestoreSnapshotRequest.options:type_name -> slimcp.v1.RestoreOptions
-	33, // 13: slimcp.v1.RestoreSnapshotResponse.info:type_name -> slimcp.v1.SnapshotInfo
-	44, // 14: slimcp.v1.ListChangesResponse.changes:type_name -> slimcp.v1.ChangeRecord
-	2,  // 15: slimcp.v1.ClusterService.ExplainLink:input_type -> slimcp.v1.ExplainLinkRequest
-	3,  // 16: slimcp.v1.ClusterService.ExplainRoute:input_type -> slimcp.v1.ExplainRouteRequest
-	6,  // 17: slimcp.v1.ClusterService.Convergence:input_type -> slimcp.v1.ConvergenceRequest
-	8,  // 18: slimcp.v1.ClusterService.ApplyFleetConfig:input_type -> slimcp.v1.ApplyFleetConfigRequest
-	10, // 19: slimcp.v1.ClusterService.PreviewFleetConfig:input_type -> slimcp.v1.PreviewFleetConfigRequest
-	12, // 20: slimcp.v1.ClusterService.ClusterStatus:input_type -> slimcp.v1.ClusterStatusRequest
-	15, // 21: slimcp.v1.ClusterService.Init:input_type -> slimcp.v1.InitRequest
-	17, // 22: slimcp.v1.ClusterService.Join:input_type -> slimcp.v1.JoinClusterRequest
-	19, // 23: slimcp.v1.ClusterService.Leave:input_type -> slimcp.v1.LeaveRequest
-	21, // 24: slimcp.v1.ClusterService.RemoveReplica:input_type -> slimcp.v1.RemoveReplicaRequest
-	23, // 25: slimcp.v1.ClusterService.AllowReplica:input_type -> slimcp.v1.AllowReplicaRequest
-	25, // 26: slimcp.v1.ClusterService.PromoteReplica:input_type -> slimcp.v1.PromoteReplicaRequest
-	27, // 27: slimcp.v1.ClusterService.DemoteReplica:input_type -> slimcp.v1.DemoteReplicaRequest
-	29, // 28: slimcp.v1.ClusterService.TransferLeadership:input_type -> slimcp.v1.TransferLeadershipRequest
-	31, // 29: slimcp.v1.ClusterService.FinalizeUpgrade:input_type -> slimcp.v1.FinalizeUpgradeRequest
-	40, // 30: slimcp.v1.ClusterService.ListChanges:input_type -> slimcp.v1.ListChangesRequest
-	35, // 31: slimcp.v1.ClusterService.SaveSnapshot:input_type -> slimcp.v1.SaveSnapshotRequest
-	37, // 32: slimcp.v1.ClusterService.RestoreSnapshot:input_type -> slimcp.v1.RestoreSnapshotRequest
-	4,  // 33: slimcp.v1.ClusterService.ExplainLink:output_type -> slimcp.v1.Explanation
-	4,  // 34: slimcp.v1.ClusterService.ExplainRoute:output_type -> slimcp.v1.Explanation
-	7,  // 35: slimcp.v1.ClusterService.Convergence:output_type -> slimcp.v1.ConvergenceResponse
-	9,  // 36: slimcp.v1.ClusterService.ApplyFleetConfig:output_type -> slimcp.v1.ApplyFleetConfigResponse
-	11, // 37: slimcp.v1.ClusterService.PreviewFleetConfig:output_type -> slimcp.v1.PreviewFleetConfigResponse
-	13, // 38: slimcp.v1.ClusterService.ClusterStatus:output_type -> slimcp.v1.ClusterStatusResponse
-	16, // 39: slimcp.v1.ClusterService.Init:output_type -> slimcp.v1.InitResponse
-	18, // 40: slimcp.v1.ClusterService.Join:output_type -> slimcp.v1.JoinProgress
-	20, // 41: slimcp.v1.ClusterService.Leave:output_type -> slimcp.v1.LeaveResponse
-	22, // 42: slimcp.v1.ClusterService.RemoveReplica:output_type -> slimcp.v1.RemoveReplicaResponse
-	24, // 43: slimcp.v1.ClusterService.AllowReplica:output_type -> slimcp.v1.AllowReplicaResponse
-	26, // 44: slimcp.v1.ClusterService.PromoteReplica:output_type -> slimcp.v1.PromoteReplicaResponse
-	28, // 45: slimcp.v1.ClusterService.DemoteReplica:output_type -> slimcp.v1.DemoteReplicaResponse
-	30, // 46: slimcp.v1.ClusterService.TransferLeadership:output_type -> slimcp.v1.TransferLeadershipResponse
-	32, // 47: slimcp.v1.ClusterService.FinalizeUpgrade:output_type -> slimcp.v1.FinalizeUpgradeResponse
-	41, // 48: slimcp.v1.ClusterService.ListChanges:output_type -> slimcp.v1.ListChangesResponse
-	36, // 49: slimcp.v1.ClusterService.SaveSnapshot:output_type -> slimcp.v1.SaveSnapshotResponse
-	39, // 50: slimcp.v1.ClusterService.RestoreSnapshot:output_type -> slimcp.v1.RestoreSnapshotResponse
-	33, // [33:51] is the sub-list for method output_type
-	15, // [15:33] is the sub-list for method input_type
-	15, // [15:15] is the sub-list for extension type_name
-	15, // [15:15] is the sub-list for extension extendee
-	0,  // [0:15] is the sub-list for field type_name
+	5,  // 1: slimcp.v1.Explanation.losses:type_name -> slimcp.v1.LinkLosses
+	6,  // 2: slimcp.v1.LinkLosses.latest:type_name -> slimcp.v1.LinkLoss
+	0,  // 3: slimcp.v1.Cause.reason:type_name -> slimcp.v1.Reason
+	7,  // 4: slimcp.v1.ConvergenceResponse.causes:type_name -> slimcp.v1.Cause
+	44, // 5: slimcp.v1.ApplyFleetConfigRequest.config:type_name -> slimcp.v1.FleetConfig
+	44, // 6: slimcp.v1.PreviewFleetConfigRequest.config:type_name -> slimcp.v1.FleetConfig
+	16, // 7: slimcp.v1.ClusterStatusResponse.replicas:type_name -> slimcp.v1.ReplicaStatus
+	1,  // 8: slimcp.v1.ReplicaStatus.role:type_name -> slimcp.v1.ReplicaRole
+	45, // 9: slimcp.v1.ReplicaStatus.ports:type_name -> slimcp.v1.PortCounters
+	0,  // 10: slimcp.v1.ReplicaStatus.reason:type_name -> slimcp.v1.Reason
+	1,  // 11: slimcp.v1.JoinProgress.role:type_name -> slimcp.v1.ReplicaRole
+	36, // 12: slimcp.v1.SnapshotInfo.records:type_name -> slimcp.v1.SnapshotRecords
+	35, // 13: slimcp.v1.SaveSnapshotResponse.info:type_name -> slimcp.v1.SnapshotInfo
+	40, // 14: slimcp.v1.RestoreSnapshotRequest.options:type_name -> slimcp.v1.RestoreOptions
+	35, // 15: slimcp.v1.RestoreSnapshotResponse.info:type_name -> slimcp.v1.SnapshotInfo
+	46, // 16: slimcp.v1.ListChangesResponse.changes:type_name -> slimcp.v1.ChangeRecord
+	2,  // 17: slimcp.v1.ClusterService.ExplainLink:input_type -> slimcp.v1.ExplainLinkRequest
+	3,  // 18: slimcp.v1.ClusterService.ExplainRoute:input_type -> slimcp.v1.ExplainRouteRequest
+	8,  // 19: slimcp.v1.ClusterService.Convergence:input_type -> slimcp.v1.ConvergenceRequest
+	10, // 20: slimcp.v1.ClusterService.ApplyFleetConfig:input_type -> slimcp.v1.ApplyFleetConfigRequest
+	12, // 21: slimcp.v1.ClusterService.PreviewFleetConfig:input_type -> slimcp.v1.PreviewFleetConfigRequest
+	14, // 22: slimcp.v1.ClusterService.ClusterStatus:input_type -> slimcp.v1.ClusterStatusRequest
+	17, // 23: slimcp.v1.ClusterService.Init:input_type -> slimcp.v1.InitRequest
+	19, // 24: slimcp.v1.ClusterService.Join:input_type -> slimcp.v1.JoinClusterRequest
+	21, // 25: slimcp.v1.ClusterService.Leave:input_type -> slimcp.v1.LeaveRequest
+	23, // 26: slimcp.v1.ClusterService.RemoveReplica:input_type -> slimcp.v1.RemoveReplicaRequest
+	25, // 27: slimcp.v1.ClusterService.AllowReplica:input_type -> slimcp.v1.AllowReplicaRequest
+	27, // 28: slimcp.v1.ClusterService.PromoteReplica:input_type -> slimcp.v1.PromoteReplicaRequest
+	29, // 29: slimcp.v1.ClusterService.DemoteReplica:input_type -> slimcp.v1.DemoteReplicaRequest
+	31, // 30: slimcp.v1.ClusterService.TransferLeadership:input_type -> slimcp.v1.TransferLeadershipRequest
+	33, // 31: slimcp.v1.ClusterService.FinalizeUpgrade:input_type -> slimcp.v1.FinalizeUpgradeRequest
+	42, // 32: slimcp.v1.ClusterService.ListChanges:input_type -> slimcp.v1.ListChangesRequest
+	37, // 33: slimcp.v1.ClusterService.SaveSnapshot:input_type -> slimcp.v1.SaveSnapshotRequest
+	39, // 34: slimcp.v1.ClusterService.RestoreSnapshot:input_type -> slimcp.v1.RestoreSnapshotRequest
+	4,  // 35: slimcp.v1.ClusterService.ExplainLink:output_type -> slimcp.v1.Explanation
+	4,  // 36: slimcp.v1.ClusterService.ExplainRoute:output_type -> slimcp.v1.Explanation
+	9,  // 37: slimcp.v1.ClusterService.Convergence:output_type -> slimcp.v1.ConvergenceResponse
+	11, // 38: slimcp.v1.ClusterService.ApplyFleetConfig:output_type -> slimcp.v1.ApplyFleetConfigResponse
+	13, // 39: slimcp.v1.ClusterService.PreviewFleetConfig:output_type -> slimcp.v1.PreviewFleetConfigResponse
+	15, // 40: slimcp.v1.ClusterService.ClusterStatus:output_type -> slimcp.v1.ClusterStatusResponse
+	18, // 41: slimcp.v1.ClusterService.Init:output_type -> slimcp.v1.InitResponse
+	20, // 42: slimcp.v1.ClusterService.Join:output_type -> slimcp.v1.JoinProgress
+	22, // 43: slimcp.v1.ClusterService.Leave:output_type -> slimcp.v1.LeaveResponse
+	24, // 44: slimcp.v1.ClusterService.RemoveReplica:output_type -> slimcp.v1.RemoveReplicaResponse
+	26, // 45: slimcp.v1.ClusterService.AllowReplica:output_type -> slimcp.v1.AllowReplicaResponse
+	28, // 46: slimcp.v1.ClusterService.PromoteReplica:output_type -> slimcp.v1.PromoteReplicaResponse
+	30, // 47: slimcp.v1.ClusterService.DemoteReplica:output_type -> slimcp.v1.DemoteReplicaResponse
+	32, // 48: slimcp.v1.ClusterService.TransferLeadership:output_type -> slimcp.v1.TransferLeadershipResponse
+	34, // 49: slimcp.v1.ClusterService.FinalizeUpgrade:output_type -> slimcp.v1.FinalizeUpgradeResponse
+	43, // 50: slimcp.v1.ClusterService.ListChanges:output_type -> slimcp.v1.ListChangesResponse
+	38, // 51: slimcp.v1.ClusterService.SaveSnapshot:output_type -> slimcp.v1.SaveSnapshotResponse
+	41, // 52: slimcp.v1.ClusterService.RestoreSnapshot:output_type -> slimcp.v1.RestoreSnapshotResponse
+	35, // [35:53] is the sub-list for method output_type
+	17, // [17:35] is the sub-list for method input_type
+	17, // [17:17] is the sub-list for extension type_name
+	17, // [17:17] is the sub-list for extension extendee
+	0,  // [0:17] is the sub-list for field type_name
 }
 
 func init() { file_proto_slimcp_v1_cluster_proto_init() }
@@ -2966,14 +3115,14 @@ func file_proto_slimcp_v1_cluster_proto_init() {
 	}
 	file_proto_slimcp_v1_types_proto_init()
 	file_proto_slimcp_v1_cluster_proto_msgTypes[2].OneofWrappers = []any{}
-	file_proto_slimcp_v1_cluster_proto_msgTypes[5].OneofWrappers = []any{}
-	file_proto_slimcp_v1_cluster_proto_msgTypes[12].OneofWrappers = []any{}
-	file_proto_slimcp_v1_cluster_proto_msgTypes[16].OneofWrappers = []any{}
-	file_proto_slimcp_v1_cluster_proto_msgTypes[34].OneofWrappers = []any{
+	file_proto_slimcp_v1_cluster_proto_msgTypes[7].OneofWrappers = []any{}
+	file_proto_slimcp_v1_cluster_proto_msgTypes[14].OneofWrappers = []any{}
+	file_proto_slimcp_v1_cluster_proto_msgTypes[18].OneofWrappers = []any{}
+	file_proto_slimcp_v1_cluster_proto_msgTypes[36].OneofWrappers = []any{
 		(*SaveSnapshotResponse_Data)(nil),
 		(*SaveSnapshotResponse_Info)(nil),
 	}
-	file_proto_slimcp_v1_cluster_proto_msgTypes[35].OneofWrappers = []any{
+	file_proto_slimcp_v1_cluster_proto_msgTypes[37].OneofWrappers = []any{
 		(*RestoreSnapshotRequest_Options)(nil),
 		(*RestoreSnapshotRequest_Data)(nil),
 	}
@@ -2983,7 +3132,7 @@ func file_proto_slimcp_v1_cluster_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_slimcp_v1_cluster_proto_rawDesc), len(file_proto_slimcp_v1_cluster_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   40,
+			NumMessages:   42,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -216,6 +216,10 @@ type Event struct {
 	// Of a link: source and destination. Of a name: its oldest announcers, at most eight.
 	Nodes         []string `protobuf:"bytes,5,rep,name=nodes,proto3" json:"nodes,omitempty"`
 	TimeUnixNanos int64    `protobuf:"varint,6,opt,name=time_unix_nanos,json=timeUnixNanos,proto3" json:"time_unix_nanos,omitempty"` // by the leader's clock
+	// The nodes that the object had before the change, and has no longer.
+	FormerNodes []string `protobuf:"bytes,7,rep,name=former_nodes,json=formerNodes,proto3" json:"former_nodes,omitempty"`
+	// The groups that it concerns, before or after the change.
+	Groups        []string `protobuf:"bytes,8,rep,name=groups,proto3" json:"groups,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -290,6 +294,20 @@ func (x *Event) GetTimeUnixNanos() int64 {
 		return x.TimeUnixNanos
 	}
 	return 0
+}
+
+func (x *Event) GetFormerNodes() []string {
+	if x != nil {
+		return x.FormerNodes
+	}
+	return nil
+}
+
+func (x *Event) GetGroups() []string {
+	if x != nil {
+		return x.Groups
+	}
+	return nil
 }
 
 type LogsRequest struct {
@@ -624,14 +642,16 @@ const file_proto_slimcp_v1_monitor_proto_rawDesc = "" +
 	"\n" +
 	"generation\x18\x02 \x01(\x04R\n" +
 	"generation\x12(\n" +
-	"\x06events\x18\x03 \x03(\v2\x10.slimcp.v1.EventR\x06events\"\xad\x01\n" +
+	"\x06events\x18\x03 \x03(\v2\x10.slimcp.v1.EventR\x06events\"\xe8\x01\n" +
 	"\x05Event\x12(\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x14.slimcp.v1.EventKindR\x04kind\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12\x14\n" +
 	"\x05state\x18\x03 \x01(\tR\x05state\x12\x16\n" +
 	"\x06detail\x18\x04 \x01(\tR\x06detail\x12\x14\n" +
 	"\x05nodes\x18\x05 \x03(\tR\x05nodes\x12&\n" +
-	"\x0ftime_unix_nanos\x18\x06 \x01(\x03R\rtimeUnixNanos\"U\n" +
+	"\x0ftime_unix_nanos\x18\x06 \x01(\x03R\rtimeUnixNanos\x12!\n" +
+	"\fformer_nodes\x18\a \x03(\tR\vformerNodes\x12\x16\n" +
+	"\x06groups\x18\b \x03(\tR\x06groups\"U\n" +
 	"\vLogsRequest\x12\x18\n" +
 	"\areplica\x18\x01 \x01(\tR\areplica\x12\x14\n" +
 	"\x05level\x18\x02 \x01(\tR\x05level\x12\x16\n" +

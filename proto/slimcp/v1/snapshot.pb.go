@@ -672,7 +672,8 @@ type NodeRecord struct {
 	Acked            uint64                 `protobuf:"varint,9,opt,name=acked,proto3" json:"acked,omitempty"`
 	Failures         []*FailureRecord       `protobuf:"bytes,10,rep,name=failures,proto3" json:"failures,omitempty"`
 	Silent           bool                   `protobuf:"varint,11,opt,name=silent,proto3" json:"silent,omitempty"`
-	StaleLinks       []string               `protobuf:"bytes,12,rep,name=stale_links,json=staleLinks,proto3" json:"stale_links,omitempty"` // Schema 5.
+	StaleLinks       []string               `protobuf:"bytes,12,rep,name=stale_links,json=staleLinks,proto3" json:"stale_links,omitempty"`                      // Schema 5.
+	DrainedUnixNanos int64                  `protobuf:"varint,13,opt,name=drained_unix_nanos,json=drainedUnixNanos,proto3" json:"drained_unix_nanos,omitempty"` // Schema 5.
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
@@ -789,6 +790,13 @@ func (x *NodeRecord) GetStaleLinks() []string {
 		return x.StaleLinks
 	}
 	return nil
+}
+
+func (x *NodeRecord) GetDrainedUnixNanos() int64 {
+	if x != nil {
+		return x.DrainedUnixNanos
+	}
+	return 0
 }
 
 type SessionRecord struct {
@@ -1054,9 +1062,11 @@ type LinkRecord struct {
 	Tried            []string               `protobuf:"bytes,23,rep,name=tried,proto3" json:"tried,omitempty"`
 	FullState        bool                   `protobuf:"varint,24,opt,name=full_state,json=fullState,proto3" json:"full_state,omitempty"`
 	Exhausted        bool                   `protobuf:"varint,25,opt,name=exhausted,proto3" json:"exhausted,omitempty"`
-	Avoided          bool                   `protobuf:"varint,26,opt,name=avoided,proto3" json:"avoided,omitempty"`                      // Schema 5.
-	Tested           bool                   `protobuf:"varint,27,opt,name=tested,proto3" json:"tested,omitempty"`                        // Schema 5.
-	HungIndex        uint64                 `protobuf:"varint,28,opt,name=hung_index,json=hungIndex,proto3" json:"hung_index,omitempty"` // Schema 5.
+	Avoided          bool                   `protobuf:"varint,26,opt,name=avoided,proto3" json:"avoided,omitempty"`                         // Schema 5.
+	Tested           bool                   `protobuf:"varint,27,opt,name=tested,proto3" json:"tested,omitempty"`                           // Schema 5.
+	HungIndex        uint64                 `protobuf:"varint,28,opt,name=hung_index,json=hungIndex,proto3" json:"hung_index,omitempty"`    // Schema 5.
+	MovedFrom        string                 `protobuf:"bytes,29,opt,name=moved_from,json=movedFrom,proto3" json:"moved_from,omitempty"`     // Schema 5.
+	LastResort       bool                   `protobuf:"varint,30,opt,name=last_resort,json=lastResort,proto3" json:"last_resort,omitempty"` // Schema 5.
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
@@ -1285,6 +1295,20 @@ func (x *LinkRecord) GetHungIndex() uint64 {
 		return x.HungIndex
 	}
 	return 0
+}
+
+func (x *LinkRecord) GetMovedFrom() string {
+	if x != nil {
+		return x.MovedFrom
+	}
+	return ""
+}
+
+func (x *LinkRecord) GetLastResort() bool {
+	if x != nil {
+		return x.LastResort
+	}
+	return false
 }
 
 type NameRecord struct {
@@ -1868,6 +1892,7 @@ type ReplicaRecord struct {
 	MembershipKey  uint64                 `protobuf:"varint,12,opt,name=membership_key,json=membershipKey,proto3" json:"membership_key,omitempty"`
 	EncryptionKeys []string               `protobuf:"bytes,13,rep,name=encryption_keys,json=encryptionKeys,proto3" json:"encryption_keys,omitempty"`
 	NameAllowed    bool                   `protobuf:"varint,14,opt,name=name_allowed,json=nameAllowed,proto3" json:"name_allowed,omitempty"`
+	Failure        string                 `protobuf:"bytes,15,opt,name=failure,proto3" json:"failure,omitempty"` // Schema 5.
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -1998,6 +2023,13 @@ func (x *ReplicaRecord) GetNameAllowed() bool {
 		return x.NameAllowed
 	}
 	return false
+}
+
+func (x *ReplicaRecord) GetFailure() string {
+	if x != nil {
+		return x.Failure
+	}
+	return ""
 }
 
 // RequestRecord is the result of an operator's command (protocol X1).
@@ -2154,7 +2186,7 @@ const file_proto_slimcp_v1_snapshot_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\fR\x05value\"H\n" +
 	"\x13UnlinkedGroupRecord\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x1b\n" +
-	"\tnext_peer\x18\x02 \x01(\tR\bnextPeer\"\xc0\x03\n" +
+	"\tnext_peer\x18\x02 \x01(\tR\bnextPeer\"\xee\x03\n" +
 	"\n" +
 	"NodeRecord\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x14\n" +
@@ -2170,7 +2202,8 @@ const file_proto_slimcp_v1_snapshot_proto_rawDesc = "" +
 	" \x03(\v2\x18.slimcp.v1.FailureRecordR\bfailures\x12\x16\n" +
 	"\x06silent\x18\v \x01(\bR\x06silent\x12\x1f\n" +
 	"\vstale_links\x18\f \x03(\tR\n" +
-	"staleLinks\"\x9b\x02\n" +
+	"staleLinks\x12,\n" +
+	"\x12drained_unix_nanos\x18\r \x01(\x03R\x10drainedUnixNanos\"\x9b\x02\n" +
 	"\rSessionRecord\x120\n" +
 	"\asession\x18\x01 \x01(\v2\x16.slimcp.v1.SessionNameR\asession\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x1a\n" +
@@ -2189,7 +2222,7 @@ const file_proto_slimcp_v1_snapshot_proto_rawDesc = "" +
 	"\x04name\x18\x02 \x01(\v2\x0f.slimcp.v1.NameR\x04name\x12\x1a\n" +
 	"\brevision\x18\x03 \x01(\x04R\brevision\x12\x14\n" +
 	"\x05error\x18\x04 \x01(\tR\x05error\x12,\n" +
-	"\x12updated_unix_nanos\x18\x05 \x01(\x03R\x10updatedUnixNanos\"\xbf\a\n" +
+	"\x12updated_unix_nanos\x18\x05 \x01(\x03R\x10updatedUnixNanos\"\xff\a\n" +
 	"\n" +
 	"LinkRecord\x12\x17\n" +
 	"\alink_id\x18\x01 \x01(\tR\x06linkId\x12$\n" +
@@ -2226,7 +2259,11 @@ const file_proto_slimcp_v1_snapshot_proto_rawDesc = "" +
 	"\aavoided\x18\x1a \x01(\bR\aavoided\x12\x16\n" +
 	"\x06tested\x18\x1b \x01(\bR\x06tested\x12\x1d\n" +
 	"\n" +
-	"hung_index\x18\x1c \x01(\x04R\thungIndex\"\x85\x02\n" +
+	"hung_index\x18\x1c \x01(\x04R\thungIndex\x12\x1d\n" +
+	"\n" +
+	"moved_from\x18\x1d \x01(\tR\tmovedFrom\x12\x1f\n" +
+	"\vlast_resort\x18\x1e \x01(\bR\n" +
+	"lastResort\"\x85\x02\n" +
 	"\n" +
 	"NameRecord\x12#\n" +
 	"\x04name\x18\x01 \x01(\v2\x0f.slimcp.v1.NameR\x04name\x12\x1a\n" +
@@ -2275,7 +2312,7 @@ const file_proto_slimcp_v1_snapshot_proto_rawDesc = "" +
 	"\vTokenRecord\x12\x12\n" +
 	"\x04hash\x18\x01 \x01(\fR\x04hash\x120\n" +
 	"\asession\x18\x02 \x01(\v2\x16.slimcp.v1.SessionNameR\asession\x12,\n" +
-	"\x12expires_unix_nanos\x18\x03 \x01(\x03R\x10expiresUnixNanos\"\xa4\x03\n" +
+	"\x12expires_unix_nanos\x18\x03 \x01(\x03R\x10expiresUnixNanos\"\xbe\x03\n" +
 	"\rReplicaRecord\x12\x1d\n" +
 	"\n" +
 	"replica_id\x18\x01 \x01(\tR\treplicaId\x12 \n" +
@@ -2292,7 +2329,8 @@ const file_proto_slimcp_v1_snapshot_proto_rawDesc = "" +
 	"\tconfirmed\x18\v \x01(\x04R\tconfirmed\x12%\n" +
 	"\x0emembership_key\x18\f \x01(\x04R\rmembershipKey\x12'\n" +
 	"\x0fencryption_keys\x18\r \x03(\tR\x0eencryptionKeys\x12!\n" +
-	"\fname_allowed\x18\x0e \x01(\bR\vnameAllowed\"\xe4\x01\n" +
+	"\fname_allowed\x18\x0e \x01(\bR\vnameAllowed\x12\x18\n" +
+	"\afailure\x18\x0f \x01(\tR\afailure\"\xe4\x01\n" +
 	"\rRequestRecord\x12\x1d\n" +
 	"\n" +
 	"request_id\x18\x01 \x01(\tR\trequestId\x12\x14\n" +

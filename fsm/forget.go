@@ -1,0 +1,100 @@
+package fsm
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+)
+
+// Errors of the commands by which operators drop what is gone for good.
+var (
+	ErrConnected    = errors.New("is connected")
+	ErrUnknownGroup = errors.New("no such group")
+)
+
+// MayForgetNode returns the error with which ForgetNode would be refused.
+func (t *tables) MayForgetNode(id string) error {
+	node, ok := t.Node(id)
+	switch {
+	case !t.flows():
+		return ErrInactiveSchema
+	case !ok:
+		return ErrUnknownNode
+	case node.Connected():
+		return fmt.Errorf("node %s %w: stop it first", id, ErrConnected)
+	}
+	return nil
+}
+
+// MayForgetGroup returns the error with which ForgetGroup would be refused.
+func (t *tables) MayForgetGroup(group string) error {
+	if !t.flows() {
+		return ErrInactiveSchema
+	}
+	if _, known := t.Group(group); group == "" || !known && t.ManagedEdges(group) == 0 {
+		return ErrUnknownGroup
+	}
+	for id := range t.Members(group) {
+		if err := t.MayForgetNode(id); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// ManagedEdges counts a group's edges in the topology that commands manage.
+func (t *tables) ManagedEdges(group string) (count int) {
+	if t.ConfigManaged() {
+		return 0
+	}
+	for segment := range scan(t.segments) {
+		count += len(segment.Edges) - len(edgesWithout(segment, group))
+	}
+	return count
+}
+
+func edgesWithout(segment *Segment, group string) (kept [][2]string) {
+	for _, edge := range segment.Edges {
+		if edge[0] != group && edge[1] != group {
+			kept = append(kept, edge)
+		}
+	}
+	return kept
+}
+
+func (a *applier) forgetNode(command *slimcppb.ForgetNode) Result {
+	if err := a.MayForgetNode(command.GetNodeId()); err != nil {
+		return Result{Err: err}
+	}
+	a.forget(command.GetNodeId())
+	return Result{}
+}
+
+// forget removes a node without a session, and does not wait for its grace to end.
+func (a *applier) forget(id string) {
+	if node, _ := a.Node(id); node.State == NodePresent {
+		a.depart(node, NodeDeparted)
+	}
+	node, _ := a.Node(id)
+	a.dropNode(node)
+}
+
+// forgetGroup also removes the group's edges, or its neighbours would wait for it for ever.
+func (a *applier) forgetGroup(command *slimcppb.ForgetGroup) Result {
+	group := command.GetGroup()
+	if err := a.MayForgetGroup(group); err != nil {
+		return Result{Err: err}
+	}
+	for _, id := range slices.Collect(a.Members(group)) {
+		a.forget(id)
+	}
+	if a.ManagedEdges(group) > 0 {
+		for _, segment := range slices.Collect(scan(a.segments)) {
+			a.segments.set(&Segment{Name: segment.Name, Edges: edgesWithout(segment, group)})
+		}
+		a.topologyChanged()
+	}
+	return Result{}
+}

@@ -1,0 +1,2 @@
+// Package nearest finds what somebody may have meant by a name that is not known.
+package nearest

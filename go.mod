@@ -2,6 +2,9 @@ module github.com/slim-cp/slim-cp
 
 go 1.26.0
 
+// Bundles of authorities hold such certificates, and one that cannot be read is an error.
+godebug x509negativeserial=1
+
 // Packages of npm may hold Go code.
 ignore node_modules
 

@@ -88,7 +88,7 @@ func Serve(listener net.Listener, options Options) *Server {
 	mux.Handle("GET "+consolePath, http.StripPrefix("/console", options.Console))
 	mux.Handle("GET "+consolePath+"api/", s.authorized(Console, http.StripPrefix(consolePath+"api", options.ConsoleAPI)))
 	s.http = &http.Server{
-		Handler:           guard(s.bounded(mux), local && listener.Addr().Network() != "unix"),
+		Handler:           guard(s.bounded(relativeRedirects(mux)), local && listener.Addr().Network() != "unix"),
 		ReadHeaderTimeout: headerTimeout, ReadTimeout: headerTimeout, WriteTimeout: writeTimeout, IdleTimeout: idleTimeout,
 		MaxHeaderBytes: maxHeaderBytes, ConnState: s.connState,
 		// What callers do wrong is theirs to know.

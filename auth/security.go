@@ -3,7 +3,6 @@ package auth
 import (
 	"crypto/tls"
 	"crypto/x509"
-	"encoding/pem"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -244,15 +243,9 @@ func (s *Security) lastAuthority() (last *x509.Certificate, err error) {
 		}
 		return last, nil
 	}
-	rest, err := authorityPEM(key, source)
-	for err == nil {
-		var block *pem.Block
-		if block, rest = pem.Decode(rest); block == nil {
-			break
-		}
-		if parsed, err := x509.ParseCertificate(block.Bytes); err == nil {
-			later(parsed)
-		}
+	all, err := readAuthorities(key, source)
+	for _, authority := range all {
+		later(authority)
 	}
 	return last, err
 }

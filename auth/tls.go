@@ -1,14 +1,15 @@
 package auth
 
 import (
+	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"fmt"
-	"os"
 	"regexp"
 	"strings"
 
 	"github.com/slim-cp/slim-cp/config"
+	"github.com/slim-cp/slim-cp/internal/input"
 	"github.com/slim-cp/slim-cp/spire"
 )
 
@@ -108,25 +109,19 @@ func certificate(key string, source config.CertificateSource, agents *spire.Agen
 	)
 	switch source.Type {
 	case config.SourceFile:
-		pair, err = tls.LoadX509KeyPair(source.CertFile, source.KeyFile)
-		if err != nil {
-			err = fmt.Errorf("%s: certificate %s with key %s: %w", key, source.CertFile, source.KeyFile, err)
-		}
+		pair, err = input.ReadKeyPair(context.Background(), source.CertFile, source.KeyFile)
 	case config.SourcePEM:
-		pair, err = tls.X509KeyPair([]byte(source.CertPEM), []byte(source.KeyPEM.Reveal()))
-		if err != nil {
-			err = fmt.Errorf("%s: %w", key, err)
-		}
+		pair, err = input.KeyPair([]byte(source.CertPEM), []byte(source.KeyPEM.Reveal()))
 	case config.SourceSPIRE:
 		var agent *spire.Agent
 		if agent, err = agents.Agent(source.SPIRE.SocketPath); err == nil {
 			pair, err = agent.Certificate(source.SPIRE.TargetSPIFFEID)
 		}
-		if err != nil {
-			err = fmt.Errorf("%s: %w", key, err)
-		}
 	default:
-		err = fmt.Errorf("%s.type %q: accepted: %s, %s, %s", key, source.Type, config.SourceFile, config.SourcePEM, config.SourceSPIRE)
+		return pair, fmt.Errorf("%s.type %q: accepted: %s, %s, %s", key, source.Type, config.SourceFile, config.SourcePEM, config.SourceSPIRE)
+	}
+	if err != nil {
+		err = fmt.Errorf("%s: %w", key, err)
 	}
 	return pair, err
 }
@@ -144,30 +139,21 @@ func trustDomains(key string, source config.SPIRE, agents *spire.Agents) (*spire
 }
 
 func authorities(key string, source config.CASource) (*x509.CertPool, error) {
-	content, err := authorityPEM(key, source)
-	if err != nil {
-		return nil, err
-	}
-	if source.Type == config.SourceFile {
-		key += ": " + source.File
-	}
-	pool := x509.NewCertPool()
-	if !pool.AppendCertsFromPEM(content) {
-		return nil, fmt.Errorf("%s: no PEM certificate in it", key)
-	}
-	return pool, nil
+	all, err := readAuthorities(key, source)
+	return input.Pool(all), err
 }
 
-func authorityPEM(key string, source config.CASource) ([]byte, error) {
+func readAuthorities(key string, source config.CASource) (all []*x509.Certificate, err error) {
 	switch source.Type {
 	case config.SourceFile:
-		content, err := os.ReadFile(source.File)
-		if err != nil {
-			return nil, fmt.Errorf("%s: %s: %w", key, source.File, err)
-		}
-		return content, nil
+		all, err = input.ReadCertificates(context.Background(), source.File)
 	case config.SourcePEM:
-		return []byte(source.PEM), nil
+		all, err = input.Certificates([]byte(source.PEM))
+	default:
+		return nil, fmt.Errorf("%s.type %q: accepted: %s, %s, %s", key, source.Type, config.SourceFile, config.SourcePEM, config.SourceSPIRE)
 	}
-	return nil, fmt.Errorf("%s.type %q: accepted: %s, %s, %s", key, source.Type, config.SourceFile, config.SourcePEM, config.SourceSPIRE)
+	if err != nil {
+		err = fmt.Errorf("%s: %w", key, err)
+	}
+	return all, err
 }

@@ -174,7 +174,7 @@ func TestTLSErrors(t *testing.T) {
 		{config.ServerTLS{Source: config.CertificateSource{Type: config.SourceFile, CertFile: "/no/c", KeyFile: "/no/k"}}, []string{"x.tls.source: ", "/no/c", "no such file"}},
 		{config.ServerTLS{Source: config.CertificateSource{Type: config.SourcePEM, CertPEM: good.cert, KeyPEM: config.Secret(other.key)}}, []string{"x.tls.source: ", "match"}},
 		{config.ServerTLS{}, []string{`x.tls.source.type ""`, "file, pem"}},
-		{config.ServerTLS{Source: good.source(), ClientCA: config.CASource{Type: config.SourceFile, File: "/no/ca"}}, []string{"x.tls.client_ca: /no/ca", "no such file"}},
+		{config.ServerTLS{Source: good.source(), ClientCA: config.CASource{Type: config.SourceFile, File: "/no/ca"}}, []string{"x.tls.client_ca: open /no/ca", "no such file"}},
 		{config.ServerTLS{Source: good.source(), ClientCA: config.CASource{Type: config.SourceFile, File: empty}}, []string{"x.tls.client_ca: " + empty, "no PEM certificate"}},
 		{config.ServerTLS{Source: good.source(), ClientCA: config.CASource{Type: "vault"}}, []string{`x.tls.client_ca.type "vault"`, "file, pem, spire"}},
 		{config.ServerTLS{Source: good.source()}, []string{"x.tls.client_ca: missing"}},

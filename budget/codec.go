@@ -18,6 +18,11 @@ const (
 	maxExpansion = 8
 	// expansionFloor is what any message may take.
 	expansionFloor = 64 << 10
+	// A fleet configuration is a list of lists of short names, and takes up to 25 times its
+	// bytes. So it has a rule of its own, with a ceiling that the largest one stays below.
+	fleetConfig    = "slimcp.v1.FleetConfig"
+	fleetExpansion = 32
+	fleetCeiling   = 16 << 20
 )
 
 // codec is gRPC's own, but for messages that grow too much when they are decoded.
@@ -29,7 +34,7 @@ type codec struct {
 
 // Codec returns gRPC's codec of protobuf for servers (grpc.ForceServerCodecV2) and
 // clients (grpc.ForceCodecV2). It refuses a message that would take more memory
-// than 8 times its bytes, before anything is allocated for it.
+// than 8 times its bytes (32 with a fleet configuration), before anything is allocated for it.
 func Codec() encoding.CodecV2 { return LimitedCodec(nil) }
 
 // MessageLimit bounds a message: its bytes, and the memory that it takes when it is
@@ -64,7 +69,7 @@ func (c codec) Unmarshal(data mem.BufferSlice, v any) error {
 		return c.CodecV2.Unmarshal(data, v)
 	}
 	name := message.ProtoReflect().Descriptor().FullName()
-	memory := maxExpansion*data.Len() + expansionFloor
+	memory := allowance(message, data.Len())
 	if c.limit != nil {
 		limit := c.limit(name)
 		if data.Len() > limit.Bytes {
@@ -103,7 +108,16 @@ func messageOf(v any) proto.Message {
 // Check returns an error if a message of this type would take too much memory when
 // it is decoded from these bytes. It allocates nothing.
 func Check(message proto.Message, encoded []byte) error {
-	return check(message, encoded, maxExpansion*len(encoded)+expansionFloor)
+	return check(message, encoded, allowance(message, len(encoded)))
+}
+
+// allowance returns the memory that a message of so many bytes may take.
+func allowance(message proto.Message, bytes int) int {
+	memory := maxExpansion * bytes
+	if shapeOf(message.ProtoReflect().Descriptor()).holdsFleetConfig {
+		memory = max(memory, min(fleetExpansion*bytes, fleetCeiling))
+	}
+	return memory + expansionFloor
 }
 
 func check(message proto.Message, encoded []byte, limit int) error {

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math"
 	"runtime"
+	"slices"
 	"strings"
 	"testing"
 
@@ -16,6 +17,7 @@ import (
 	"github.com/slim-cp/slim-cp/budget"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	dataplanepb "github.com/slim-cp/slim-cp/proto/dataplane/v1"
+	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 func decode(encoded []byte, message proto.Message) error {
@@ -174,4 +176,28 @@ func FuzzCheck(f *testing.F) {
 		_ = budget.Check(&controllerpb.ControlMessage{}, encoded)
 		_ = budget.Check(&structpb.Struct{}, encoded)
 	})
+}
+
+func TestFleetConfigurationOfSmallSegmentsIsTaken(t *testing.T) {
+	topology := &slimcppb.Topology{}
+	for i := range 20_000 {
+		name := fmt.Sprint("t", i)
+		topology.Segments = append(topology.Segments, &slimcppb.Segment{Name: name, Links: []*slimcppb.Adjacency{{Group: name, Neighbors: []string{"h"}}}})
+	}
+	encoded, err := proto.Marshal(&slimcppb.ApplyFleetConfigRequest{Config: &slimcppb.FleetConfig{Topology: topology}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, request := range []proto.Message{&slimcppb.ApplyFleetConfigRequest{}, &slimcppb.PreviewFleetConfigRequest{}} {
+		if err := decode(encoded, request); err != nil {
+			t.Error(err)
+		}
+	}
+	topology.Segments = slices.Repeat([]*slimcppb.Segment{{}}, 400_000)
+	if encoded, err = proto.Marshal(&slimcppb.ApplyFleetConfigRequest{Config: &slimcppb.FleetConfig{Topology: topology}}); err != nil {
+		t.Fatal(err)
+	}
+	if decode(encoded, &slimcppb.ApplyFleetConfigRequest{}) == nil {
+		t.Error("400,000 empty segments were decoded")
+	}
 }

@@ -35,6 +35,8 @@ var (
 type shape struct {
 	size   int // of the Go struct
 	fields map[protowire.Number]field
+	// holdsFleetConfig says that one of its own fields is a fleet configuration.
+	holdsFleetConfig bool
 }
 
 type field struct {
@@ -76,6 +78,9 @@ func compile(descriptor protoreflect.MessageDescriptor, made map[protoreflect.Fu
 	fields := descriptor.Fields()
 	for i := range fields.Len() {
 		s.fields[fields.Get(i).Number()] = compileField(fields.Get(i), made)
+		if inner := fields.Get(i).Message(); inner != nil && inner.FullName() == fleetConfig {
+			s.holdsFleetConfig = true
+		}
 	}
 	return s
 }

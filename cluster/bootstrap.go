@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"fmt"
+	"net"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -65,23 +66,24 @@ func (u *automaticBootstrap) try(ctx context.Context) {
 	if len(u.options.Peers.Join) == 0 {
 		return
 	}
-	others := map[string]string{} // addresses by replica id
-	met := false                  // a member of a cluster
-	for _, address := range u.options.Peers.Join {
-		description, err := u.describeAddress(ctx, address)
+	others := map[string]joinTarget{} // by replica id
+	met := false                      // a member of a cluster
+	for _, to := range u.targets(ctx) {
+		address := to.via
+		description, err := u.describeAddress(ctx, to.address, to.via)
 		switch {
 		case err != nil:
 			u.waits.Info("waiting for a cluster: no answer", "address", address, "error", err)
 		case description.GetReplicaId() == u.ReplicaID():
 		case description.GetClusterId() != "":
 			met = true
-			if err := u.Join(ctx, address); err != nil {
+			if err := u.joinVia(ctx, to.address, to.via); err != nil {
 				u.waits.Info("waiting for a cluster: cannot join", "address", address, "error", err)
 				continue
 			}
 			return
 		default:
-			others[description.GetReplicaId()] = address
+			others[description.GetReplicaId()] = to
 		}
 	}
 	expect := u.options.Peers.BootstrapExpect
@@ -95,9 +97,39 @@ func (u *automaticBootstrap) try(ctx context.Context) {
 	u.form(ctx, others)
 }
 
+// joinTarget is an address of the join list, and what is dialled for it.
+type joinTarget struct{ address, via string }
+
+// targets returns where replicas may be. If the join list is shorter than bootstrap_expect, a
+// name has to stand for several of them, so each of its IP addresses is asked.
+func (u *automaticBootstrap) targets(ctx context.Context) (all []joinTarget) {
+	const maxAddresses = 32 // of one name
+	peers, lookup := u.options.Peers, u.options.lookup
+	if lookup == nil && peers.Dial == nil {
+		lookup = net.DefaultResolver.LookupHost
+	}
+	for _, address := range peers.Join {
+		var found []string
+		host, port, err := net.SplitHostPort(address)
+		if err == nil && lookup != nil && len(peers.Join) < peers.BootstrapExpect {
+			ctx, cancel := context.WithTimeout(ctx, reachTimeout)
+			found, _ = lookup(ctx, host) // The dial says what is wrong with the name.
+			cancel()
+		}
+		if len(found) < 2 {
+			all = append(all, joinTarget{address, address})
+			continue
+		}
+		for _, ip := range found[:min(len(found), maxAddresses)] {
+			all = append(all, joinTarget{address, net.JoinHostPort(ip, port)})
+		}
+	}
+	return all
+}
+
 // first reports whether this replica's id is the smallest: only that one forms
 // the cluster, so that the others need not give way.
-func (u *automaticBootstrap) first(others map[string]string) bool {
+func (u *automaticBootstrap) first(others map[string]joinTarget) bool {
 	for id := range others {
 		if id < u.ReplicaID() {
 			return false
@@ -108,15 +140,15 @@ func (u *automaticBootstrap) first(others map[string]string) bool {
 
 // form makes this replica the first member once all the others have promised to
 // wait for it. They join it then.
-func (u *automaticBootstrap) form(ctx context.Context, others map[string]string) {
+func (u *automaticBootstrap) form(ctx context.Context, others map[string]joinTarget) {
 	request := &slimcppb.BootstrapPromiseRequest{ReplicaId: u.ReplicaID(), BootstrapExpect: uint32(u.options.Peers.BootstrapExpect)}
 	if granted, reason := u.promise(ctx, request); !granted {
 		u.waits.Info("waiting for a cluster: this replica does not form one", "reason", reason)
 		return
 	}
-	for id, address := range others {
+	for id, to := range others {
 		ctx, cancel := context.WithTimeout(ctx, reachTimeout)
-		conn, err := u.connAt(address)
+		conn, err := u.connVia(to.address, to.via)
 		var response *slimcppb.BootstrapPromiseResponse
 		if err == nil {
 			response, err = slimcppb.NewReplicaServiceClient(conn).Pledge(ctx, request)

@@ -164,3 +164,9 @@ func (o Options) WithCommitTimeout(timeout time.Duration) Options {
 	o.commitTimeout = timeout
 	return o
 }
+
+// WithLookup replaces the name server for the join list.
+func (o Options) WithLookup(lookup func(context.Context, string) ([]string, error)) Options {
+	o.lookup = lookup
+	return o
+}

@@ -30,7 +30,7 @@ func (r *Replica) Init(ctx context.Context) error {
 		return nil // a lone replica has made itself one
 	}
 	for _, address := range r.options.Peers.Join {
-		description, err := r.describeAddress(ctx, address)
+		description, err := r.describeAddress(ctx, address, address)
 		if err == nil && description.GetReplicaId() != r.ReplicaID() && description.GetClusterId() != "" && r.ClusterID() == "" {
 			return fmt.Errorf("%w: %s is a member of cluster %s: join it instead", ErrMembership, address, description.GetClusterId())
 		}
@@ -70,12 +70,17 @@ func (r *Replica) bootstrap(ctx context.Context) error {
 // arrives after that. On a member of that cluster it does nothing. After an error
 // that is ErrUnknownOutcome it may be a member, after any other it is none.
 func (r *Replica) Join(ctx context.Context, address string) error {
+	return r.joinVia(ctx, address, address)
+}
+
+// joinVia is Join through one IP:PORT of those that the name in an address stands for.
+func (r *Replica) joinVia(ctx context.Context, address, via string) error {
 	if r.network == nil {
 		return fmt.Errorf("%w: this replica has no cluster section", ErrMembership)
 	}
 	ctx, cancel := withDeadline(ctx)
 	defer cancel()
-	description, err := r.describeAddress(ctx, address)
+	description, err := r.describeAddress(ctx, address, via)
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrMembership, err)
 	}
@@ -89,7 +94,7 @@ func (r *Replica) Join(ctx context.Context, address string) error {
 		return fmt.Errorf("%w: this replica belongs to cluster %s, %s to %s; set its data directory aside to let it join",
 			ErrMembership, own, address, clusterID)
 	}
-	conn, err := r.connAt(address)
+	conn, err := r.connVia(address, via)
 	if err == nil {
 		r.asked.add(description.GetReplicaId())
 		err = r.enterSoon(ctx, conn, clusterID)
@@ -355,10 +360,10 @@ func (r *Replica) addMember(ctx context.Context, request *slimcppb.JoinRequest) 
 }
 
 // describeAddress asks the replica at an address what it is.
-func (r *Replica) describeAddress(ctx context.Context, address string) (*slimcppb.ReplicaDescription, error) {
+func (r *Replica) describeAddress(ctx context.Context, address, via string) (*slimcppb.ReplicaDescription, error) {
 	ctx, cancel := context.WithTimeout(ctx, reachTimeout)
 	defer cancel()
-	conn, answer, err := r.network.port.Dial(ctx, slimcppb.ConnectionKind_CONNECTION_KIND_RPC, address)
+	conn, answer, err := r.network.port.DialVia(ctx, slimcppb.ConnectionKind_CONNECTION_KIND_RPC, address, via)
 	switch {
 	case errors.Is(err, peer.ErrWrongCluster), errors.Is(err, peer.ErrNoCluster):
 		// It told what it is with its refusal.

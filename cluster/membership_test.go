@@ -54,6 +54,19 @@ func TestInitIsRefusedBesideACluster(t *testing.T) {
 	})
 }
 
+func TestOneNameStandsForSeveralReplicas(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e := newEnsemble(t)
+		for _, name := range []string{"c", "a", "b"} {
+			e.start(name, func(o *cluster.Options) {
+				o.Peers.Join, o.Peers.BootstrapExpect = []string{"all:1"}, 3
+				*o = o.WithLookup(func(context.Context, string) ([]string, error) { return []string{"a", "b", "c"}, nil })
+			})
+		}
+		e.waitVoters("a", "b", "c")
+	})
+}
+
 func TestAutomaticBootstrap(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e := newEnsemble(t)

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"net"
@@ -107,6 +108,8 @@ type Options struct {
 	trailingLogs  uint64
 	maxLogBytes   uint64        // if not 0, instead of MaxLogBytes
 	commitTimeout time.Duration // if not 0, instead of the constant
+	// lookup returns the IP addresses of a name; nil: the system does, unless Peers.Dial is set.
+	lookup func(ctx context.Context, host string) ([]string, error)
 	// logSizePeriod of the look at the log's size.
 	logSizePeriod time.Duration
 	// checkpointPeriod of the comparison of states.

@@ -93,6 +93,7 @@ type network struct {
 type connKey struct {
 	replica string
 	address string
+	via     string
 	bulk    bool
 }
 
@@ -193,8 +194,13 @@ func (r *Replica) connTo(id string, bulk bool) (*grpc.ClientConn, error) {
 // connAt returns the connection to whoever is at an address: for a replica that knows
 // nobody by id yet.
 func (r *Replica) connAt(address string) (*grpc.ClientConn, error) {
-	return r.network.conn(connKey{address: address}, address, func(ctx context.Context, address string) (net.Conn, error) {
-		conn, _, err := r.network.port.Dial(ctx, slimcppb.ConnectionKind_CONNECTION_KIND_RPC, address)
+	return r.connVia(address, address)
+}
+
+// connVia is connAt to one IP:PORT of those that the name in an address stands for.
+func (r *Replica) connVia(address, via string) (*grpc.ClientConn, error) {
+	return r.network.conn(connKey{address: address, via: via}, address, func(ctx context.Context, address string) (net.Conn, error) {
+		conn, _, err := r.network.port.DialVia(ctx, slimcppb.ConnectionKind_CONNECTION_KIND_RPC, address, via)
 		return conn, err
 	})
 }

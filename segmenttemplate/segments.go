@@ -2,7 +2,6 @@ package segmenttemplate
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -11,6 +10,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/slim-cp/slim-cp/internal/input"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -82,21 +82,11 @@ func parseSegments(ctx context.Context, text string) ([]*slimcppb.Segment, error
 	if strings.Count(text, ",")+strings.Count(text, "\n")+strings.Count(text, "- ") > maxEntries {
 		return nil, fmt.Errorf("more than %d entries", maxEntries)
 	}
-	stream := yaml.NewDecoder(contextReader{ctx, strings.NewReader(text)})
-	var document, second yaml.Node
-	switch err := stream.Decode(&document); {
-	case errors.Is(err, io.EOF): // nothing but white space and comments
-		return nil, nil
-	case err != nil:
+	root, err := input.Document(contextReader{ctx, strings.NewReader(text)})
+	if root == nil {
 		return nil, err
 	}
-	if err := stream.Decode(&second); !errors.Is(err, io.EOF) {
-		return nil, errors.New("more than one document")
-	}
-	if root := document.Content[0]; root.ShortTag() != "!!null" {
-		return list(root, "segments", parseSegment)
-	}
-	return nil, nil
+	return list(root, "segments", parseSegment)
 }
 
 func wrong(node *yaml.Node, format string, args ...any) error {
@@ -123,9 +113,9 @@ func list[T any](node *yaml.Node, what string, item func(*yaml.Node) (T, error))
 	return items, nil
 }
 
-// name reads a string. What looks like a date is one, too.
+// name reads a scalar as it is written: a group may be called 2021, true or null.
 func name(node *yaml.Node) (string, error) {
-	if tag := node.ShortTag(); node.Kind != yaml.ScalarNode || tag != "!!str" && tag != "!!timestamp" {
+	if node.Kind != yaml.ScalarNode {
 		return "", wrong(node, "expected a string: names like this one need quotes, as the filter tojson writes them")
 	}
 	return node.Value, nil

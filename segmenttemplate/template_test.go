@@ -195,13 +195,13 @@ func TestParseSegments(t *testing.T) {
 		"x: 1":                            "line 1: expected a list of segments",
 		"- {name: s}":                     "line 1: missing field 'links'",
 		"- {name: s, links: [], more: 1}": `unknown field "more", expected name and links`,
-		"- {name: 1, links: []}":          "expected a string",
+		"- {name: [1], links: []}":        "expected a string",
 		"- {name: s, links: [{domain: a, name: b, neighbors: []}]}": "duplicate field 'domain'",
 		"- {name: s, links: [{domain: a, neighbors: b}]}":           "expected a list of neighbors",
-		"- {name: s, links: [{domain: 7, neighbors: [b]}]}":         "expected a string",
+		"- {name: s, links: [{domain: {}, neighbors: [b]}]}":        "expected a string",
 		"- &a {name: s, links: []}\n- *a":                           "expected a map",
 		"a: b: c":                                                   "yaml:",
-		"[]\n---\n[]":                                               "more than one document",
+		"[]\n---\n[]":                                               "a second document",
 		"[{% for g in [" + strings.Repeat("'',", 400) + "''] %}" + strings.Repeat("a,", 300) + "{% endfor %}]": "more than 100000 entries",
 		strings.Repeat("[", 20_000): "exceeded max depth",
 	} {
@@ -232,4 +232,17 @@ func FuzzRender(f *testing.F) {
 			t.Errorf("%q: %q", source, err)
 		}
 	})
+}
+
+func TestAnyScalarIsAName(t *testing.T) {
+	groups := []string{"0x1F", "1.10", "2021", "2021-01-01", "null", "true", "~"}
+	segments, err := Segments(t.Context(), "{% for g in groups %}\n- {name: {{ g }}, links: [{domain: {{ g }}, neighbors: [{{ g }}]}]}\n{% endfor %}\n---\n", groups)
+	if err != nil || len(segments) != len(groups) {
+		t.Fatal(segments, err)
+	}
+	for i, group := range groups {
+		if link := segments[i].GetLinks()[0]; segments[i].GetName() != group || link.GetGroup() != group || link.GetNeighbors()[0] != group {
+			t.Errorf("%s: %v", group, segments[i])
+		}
+	}
 }

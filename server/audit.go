@@ -1,8 +1,11 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"io"
+	"os"
 	"path/filepath"
 	"time"
 
@@ -29,7 +32,7 @@ type auditFiles struct {
 func (s *Server) openAudit() error {
 	settings, dataDir := s.settings.Audit, s.settings.Database.Path
 	for key, path := range map[string]string{"changes_file": settings.ChangesFile, "denials_file": settings.DenialsFile} {
-		if path == "" {
+		if path == "" || s.streamAt(path) != nil {
 			continue
 		}
 		if _, err := (logging.File{Path: path, MaxSize: settings.MaxSize}).Write(nil); err != nil {
@@ -42,19 +45,56 @@ func (s *Server) openAudit() error {
 	if settings.DenialsFile == "" && dataDir != "" {
 		settings.DenialsFile = filepath.Join(dataDir, denialsFile)
 	}
-	s.audit.changes = s.audit.open(settings.ChangesFile, s.settings)
-	s.audit.denials = s.audit.open(settings.DenialsFile, s.settings)
+	s.audit.changes = s.openAuditFile(settings.ChangesFile)
+	s.audit.denials = s.openAuditFile(settings.DenialsFile)
 	s.metrics.MustRegister(droppedLines("audit", s.audit.dropped))
 	return nil
 }
 
-func (a *auditFiles) open(path string, settings *config.Config) hclog.Logger {
+// streamAt returns the output of the process that a path stands for, nil if it is a file.
+func (s *Server) streamAt(path string) io.Writer {
+	switch filepath.Clean(path) {
+	case "-", "/dev/stdout", "/dev/fd/1", "/proc/self/fd/1":
+		return s.options.Stdout
+	case "/dev/stderr", "/dev/fd/2", "/proc/self/fd/2":
+		return cmp.Or(s.options.Stderr, io.Discard)
+	case os.DevNull:
+		return io.Discard
+	}
+	return nil
+}
+
+func (s *Server) openAuditFile(path string) hclog.Logger {
 	if path == "" {
 		return nil
 	}
-	writer := logging.NewWriter(logging.File{Path: path, MaxSize: settings.Audit.MaxSize})
-	a.writers = append(a.writers, writer)
-	return logging.Format(writer, settings.Tracing.Format == config.LogJSON)
+	out := s.streamAt(path)
+	if out == nil {
+		out = &reportedFile{File: logging.File{Path: path, MaxSize: s.settings.Audit.MaxSize}, logger: s.logger}
+	}
+	writer := logging.NewWriter(out)
+	s.audit.writers = append(s.audit.writers, writer)
+	return logging.Format(writer, s.settings.Tracing.Format == config.LogJSON)
+}
+
+// reportedFile says in the log when writes begin to fail, and when they succeed again. One
+// goroutine writes to it.
+type reportedFile struct {
+	logging.File
+	logger  hclog.Logger
+	failing bool
+}
+
+func (f *reportedFile) Write(line []byte) (int, error) {
+	n, err := f.File.Write(line)
+	switch {
+	case err != nil && !f.failing:
+		f.logger.Error("cannot write an audit file, so its lines are lost: make it writable for this process", "file", f.Path, "error", err)
+	case err == nil && f.failing:
+		f.logger.Info("an audit file is written again", "file", f.Path)
+	}
+	f.failing = err != nil
+	return n, err
 }
 
 func (a *auditFiles) dropped() (lines uint64) {

@@ -6,6 +6,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -141,7 +142,7 @@ func TestAuditFilesNameTheClientOfAProxy(t *testing.T) {
 	for file, want := range map[string]string{changes: "outcome=committed", denials: "requires the role admin"} {
 		until(t, "one line in "+file, func() bool {
 			content, _ := os.ReadFile(file)
-			line := string(content)
+			line := regexp.MustCompile(".*proof=replica.*\n").ReplaceAllString(string(content), "") // That one is about the file.
 			return strings.Count(line, "\n") == 1 && strings.Contains(line, want) && strings.Contains(line, "192.0.2.7") && strings.Contains(line, "request-1")
 		})
 	}

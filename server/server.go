@@ -259,6 +259,7 @@ func (s *Server) wire() (err error) {
 		DepartureHold:   s.options.Overrides.DepartureHold,
 	})
 	s.publisher = fleetfile.New(s.replica, s.keyring, s.settings, s.reloadFile, s.logger.Named("fleet"))
+	s.publisher.Audit = s.audit.changes
 	var schedule config.Snapshots // of a lone replica: none
 	if s.settings.Cluster != nil {
 		schedule = s.settings.Cluster.Snapshots

@@ -24,9 +24,9 @@ const (
 
 // Options say where spans go.
 type Options struct {
-	Address string      // host:port of a collector's OTLP/gRPC port
-	TLS     *tls.Config // nil: plaintext
-	Headers map[string]string
+	Address string            // host:port of a collector's OTLP/gRPC port
+	TLS     *tls.Config       // nil: plaintext
+	Headers map[string]string // none: those of OTEL_EXPORTER_OTLP_HEADERS
 	// Resource describes this replica; empty values are left out.
 	Resource map[string]string
 	// Ratio is the share of changes that are traced. Replicas with the same ratio choose
@@ -41,8 +41,11 @@ func New(ctx context.Context, options Options) (*Tracer, error) {
 	if options.TLS != nil {
 		transport = credentials.NewTLS(options.TLS)
 	}
-	exporter, err := otlptracegrpc.New(ctx,
-		otlptracegrpc.WithEndpoint(options.Address), otlptracegrpc.WithTLSCredentials(transport), otlptracegrpc.WithHeaders(options.Headers))
+	settings := []otlptracegrpc.Option{otlptracegrpc.WithEndpoint(options.Address), otlptracegrpc.WithTLSCredentials(transport)}
+	if len(options.Headers) > 0 { // Even none would replace those of the environment.
+		settings = append(settings, otlptracegrpc.WithHeaders(options.Headers))
+	}
+	exporter, err := otlptracegrpc.New(ctx, settings...)
 	if err != nil {
 		return nil, fmt.Errorf("export traces to %s: %w", options.Address, err)
 	}

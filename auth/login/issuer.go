@@ -4,14 +4,12 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
-	"crypto/x509"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"net/http"
 	"net/url"
-	"os"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -20,6 +18,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/slim-cp/slim-cp/config"
+	"github.com/slim-cp/slim-cp/internal/input"
 )
 
 const (
@@ -77,14 +76,11 @@ func transportFor(caFile string) (*http.Transport, error) {
 	if caFile == "" {
 		return transport, nil
 	}
-	content, err := os.ReadFile(caFile) //nolint:gosec // the configuration names it
+	authorities, err := input.ReadCertificates(context.Background(), caFile)
 	if err != nil {
 		return nil, fmt.Errorf("ca_file: %w", err)
 	}
-	transport.TLSClientConfig = &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: x509.NewCertPool()}
-	if !transport.TLSClientConfig.RootCAs.AppendCertsFromPEM(content) {
-		return nil, fmt.Errorf("ca_file: %s: no PEM certificate in it", caFile)
-	}
+	transport.TLSClientConfig = &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: input.Pool(authorities)}
 	return transport, nil
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/slim-cp/slim-cp/config"
+	"github.com/slim-cp/slim-cp/internal/input"
 )
 
 // fixedKeys are those of the configuration, or of a file that it names.
@@ -68,13 +69,13 @@ func (f *fixedKeys) newest(context.Context, string) ([]jose.JSONWebKey, error) {
 // refresh reads the file, if that has changed.
 func (f *fixedKeys) refresh() error {
 	info, err := os.Stat(f.settings.File)
-	if err != nil {
+	if err != nil && f.settings.File != input.Stdin {
 		return err
 	}
-	if f.read != nil && os.SameFile(info, f.read) && info.ModTime().Equal(f.read.ModTime()) && info.Size() == f.read.Size() {
+	if f.read != nil && info != nil && os.SameFile(info, f.read) && info.ModTime().Equal(f.read.ModTime()) && info.Size() == f.read.Size() {
 		return nil
 	}
-	content, err := os.ReadFile(f.settings.File)
+	content, err := input.Read(context.Background(), f.settings.File, input.Keys)
 	if err == nil {
 		err = f.take(content)
 	}

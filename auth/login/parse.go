@@ -1,10 +1,8 @@
 package login
 
 import (
-	"bytes"
 	"crypto/x509"
 	"encoding/json"
-	"encoding/pem"
 	"errors"
 	"fmt"
 	"slices"
@@ -13,6 +11,7 @@ import (
 	"github.com/go-jose/go-jose/v4"
 
 	"github.com/slim-cp/slim-cp/config"
+	"github.com/slim-cp/slim-cp/internal/input"
 )
 
 const (
@@ -47,9 +46,9 @@ func (s *keySet) skip(number int, why error) {
 func parseKeys(content []byte, settings config.JWTKey) (keySet, error) {
 	switch {
 	case settings.Format == "jwks":
-		return parseSet(content)
+		return parseSet(input.Text(content))
 	case settings.Format == "jwk":
-		key, err := parseJWK(content)
+		key, err := parseJWK(input.Text(content))
 		return keySet{keys: []jose.JSONWebKey{key}}, err
 	case strings.HasPrefix(settings.Algorithm, "HS"):
 		return parseSecret(content)
@@ -57,18 +56,13 @@ func parseKeys(content []byte, settings config.JWTKey) (keySet, error) {
 	return parsePEM(content)
 }
 
-// parseSecret returns a secret with and without the end of its line: nodes sign with all
-// bytes of a file, and most other programs drop the newline.
+// parseSecret returns a secret in each form that those who sign may have read.
 func parseSecret(content []byte) (keySet, error) {
 	if len(content) < minSecretBytes {
 		return keySet{}, errShortSecret
 	}
-	forms := [][]byte{content}
-	if bare := bytes.TrimRight(content, "\r\n"); len(bare) >= minSecretBytes {
-		forms = append(forms, bare, slices.Concat(bare, []byte("\n")), slices.Concat(bare, []byte("\r\n")))
-	}
 	var set keySet
-	for _, form := range forms {
+	for _, form := range input.Spellings(content, minSecretBytes) {
 		set.keys = append(set.keys, jose.JSONWebKey{Key: padded(form)})
 	}
 	return set, nil
@@ -85,11 +79,11 @@ func padded(secret []byte) []byte {
 func parsePEM(content []byte) (keySet, error) {
 	var set keySet
 	var certificates []*x509.Certificate
-	for number := 1; ; number++ {
-		var block *pem.Block
-		if block, content = pem.Decode(content); block == nil {
-			break
-		}
+	blocks, err := input.PEM(content)
+	if err != nil {
+		return set, err
+	}
+	for i, block := range blocks {
 		if certificate, err := x509.ParseCertificate(block.Bytes); err == nil {
 			if !slices.ContainsFunc(certificates, func(c *x509.Certificate) bool { return c.CheckSignatureFrom(certificate) == nil }) {
 				set.keys = append(set.keys, jose.JSONWebKey{Key: certificate.PublicKey})
@@ -100,7 +94,7 @@ func parsePEM(content []byte) (keySet, error) {
 		} else if key, err := x509.ParsePKIXPublicKey(block.Bytes); err == nil {
 			set.keys = append(set.keys, jose.JSONWebKey{Key: key})
 		} else {
-			set.skip(number, fmt.Errorf("a block %.40q that is no public key of a known type", block.Type))
+			set.skip(i+1, fmt.Errorf("a block %.40q that is no public key of a known type", block.Type))
 		}
 	}
 	if len(set.keys) == 0 {

@@ -8,7 +8,6 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"net/netip"
-	"strings"
 	"sync"
 	"time"
 
@@ -17,6 +16,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/caller"
 	"github.com/slim-cp/slim-cp/config"
+	"github.com/slim-cp/slim-cp/internal/input"
 )
 
 const (
@@ -116,8 +116,8 @@ func (u *users) isRight(known [sha256.Size]byte, user, password string) bool {
 	if u.wasVerified(known) { // for another host, while this one waited
 		return true
 	}
-	// A node sends a password from a file with the end of its line.
-	bare := func(text string) string { return cmp.Or(strings.TrimRight(text, "\r\n"), text) }
+	// A node sends a password from a file with all that an editor has added.
+	bare := func(text string) string { return cmp.Or(input.Bare(text), text) }
 	hashes := func(hash []byte) bool {
 		return bcrypt.CompareHashAndPassword(hash, []byte(password)) == nil ||
 			bare(password) != password && bcrypt.CompareHashAndPassword(hash, []byte(bare(password))) == nil

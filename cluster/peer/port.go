@@ -373,7 +373,12 @@ func (p *Port) judgeCertificate(conn net.Conn, replicaID string) error {
 // why there is no connection; one of this package's errors if it was refused. Names
 // are resolved each time.
 func (p *Port) Dial(ctx context.Context, kind slimcppb.ConnectionKind, address string) (net.Conn, *slimcppb.HelloAnswer, error) {
-	return p.dial(ctx, target{address, address}, p.hello(kind, ""))
+	return p.DialVia(ctx, kind, address, address)
+}
+
+// DialVia is Dial to one IP:PORT of those that the name in an address stands for.
+func (p *Port) DialVia(ctx context.Context, kind slimcppb.ConnectionKind, address, via string) (net.Conn, *slimcppb.HelloAnswer, error) {
+	return p.dial(ctx, target{address, via}, p.hello(kind, ""))
 }
 
 // Ask returns who is at an address. It asks as one who belongs to no cluster, of whom

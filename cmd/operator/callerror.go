@@ -125,6 +125,8 @@ func (e endpoint) connectionHint(problem string) string {
 		return ""
 	case containsAny(problem, "first record does not look like a TLS handshake", "handshake failed: EOF"):
 		return "the server may not speak TLS: ask http://" + e.address
+	case containsAny(problem, "certificate is valid for", "not valid for any names", "any IP SANs"):
+		return fmt.Sprintf("--%s names what the certificate has to hold, if that is not the host", serverNameFlag)
 	case strings.Contains(problem, "unknown authority"):
 		return fmt.Sprintf("--%s names the file with the authority to trust", caFileFlag)
 	case hungUp && len(e.tls.Certificates) == 0:

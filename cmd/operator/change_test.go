@@ -150,8 +150,8 @@ func TestSecretFile(t *testing.T) {
 		t.Errorf("exit code %d, want %d", got.code, ExitFailed)
 	}
 	checkErrorLine(t, got.stderr, "read secret", "nowhere")
-	got = runWith(t, strings.Repeat("x", maxSecretFile+1), Options{}, "group", "add", "x", "--secret-file", "-", "--server", "127.0.0.1:1")
-	if got.code != ExitFailed || !strings.Contains(got.stderr, "more than") {
+	got = runWith(t, strings.Repeat("x", 64<<10+1), Options{}, "group", "add", "x", "--secret-file", "-", "--server", "127.0.0.1:1")
+	if got.code != ExitFailed || !strings.Contains(got.stderr, "larger than 64 KiB") {
 		t.Errorf("a huge secret: exit code %d, %s", got.code, got.stderr)
 	}
 }

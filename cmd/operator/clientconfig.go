@@ -12,6 +12,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"go.yaml.in/yaml/v3"
+
+	"github.com/slim-cp/slim-cp/internal/input"
 )
 
 // redacted is shown in place of a secret.
@@ -114,21 +116,19 @@ func settingsPath(command *cobra.Command) (path string, named bool) {
 // Without a file it is empty.
 func readSettings(command *cobra.Command) (path string, document *yaml.Node, err error) {
 	path, named := settingsPath(command)
-	text, err := os.ReadFile(path)
-	if err != nil && (!errors.Is(err, fs.ErrNotExist) || named && command.Name() == "list") {
+	document, err = readYAML(command.Context(), path)
+	switch {
+	case err != nil && (!errors.Is(err, fs.ErrNotExist) || named && command.Name() == "list"):
 		return "", nil, fmt.Errorf("configuration file: %w", err)
-	}
-	var root yaml.Node
-	if err := yaml.Unmarshal(text, &root); err != nil {
-		return "", nil, fmt.Errorf("%s: %w", path, err)
-	}
-	if root.IsZero() || root.Content[0].ShortTag() == "!!null" {
+	case document == nil:
 		return path, &yaml.Node{Kind: yaml.MappingNode, Tag: "!!map"}, nil
-	}
-	if root.Content[0].Kind != yaml.MappingNode {
+	case document.Kind != yaml.MappingNode:
 		return "", nil, fmt.Errorf("%s: expected a map of settings", path)
 	}
-	return path, root.Content[0], nil
+	for _, doubt := range doubtsAbout(path, document) {
+		fmt.Fprintln(command.ErrOrStderr(), "Warning: "+oneLine(doubt))
+	}
+	return path, document, nil
 }
 
 func change(command *cobra.Command, set func(*yaml.Node, []string) error, values []string) error {
@@ -153,6 +153,9 @@ func change(command *cobra.Command, set func(*yaml.Node, []string) error, values
 func writePrivate(path string, text []byte) (err error) {
 	if target, err := filepath.EvalSymlinks(path); err == nil {
 		path = target
+	}
+	if info, err := os.Stat(path); path == input.Stdin || err == nil && !info.Mode().IsRegular() {
+		return fmt.Errorf("%s is no regular file, so it cannot be changed", path)
 	}
 	folder := filepath.Dir(path)
 	if err := os.MkdirAll(folder, 0o700); err != nil {
@@ -239,6 +242,10 @@ func redact(node *yaml.Node, parent string) {
 		switch key.Value {
 		case "password", "client_secret", "refresh_token", "headers":
 			hide(value)
+		case "url": // That of a proxy may hold a password.
+			if strings.Contains(value.Value, "@") {
+				hide(value)
+			}
 		case "key":
 			if pem {
 				hide(value)

@@ -1,28 +1,40 @@
 package operator
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
+	"net/url"
 	"os"
 	"path/filepath"
 	"strings"
 	"time"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/slim-cp/slim-cp/internal/input"
 )
+
+// maxReferred bounds what all references of a client file stand for, in bytes.
+const maxReferred = 64 << 20
 
 // clientFile is slimctl's configuration file: upstream's client settings, of
 // which the keys for reaching a control plane are read and the others ignored.
 type clientFile struct {
-	Endpoint       string       `yaml:"endpoint"`
-	Server         string       `yaml:"server"`
-	RequestTimeout string       `yaml:"request_timeout"`
-	TLS            tlsSettings  `yaml:"tls"`
-	Auth           authSettings `yaml:"auth"`
+	Endpoint       string            `yaml:"endpoint"`
+	Server         string            `yaml:"server"`
+	RequestTimeout string            `yaml:"request_timeout"`
+	TLS            tlsSettings       `yaml:"tls"`
+	Auth           authSettings      `yaml:"auth"`
+	ServerName     string            `yaml:"server_name"`
+	Origin         string            `yaml:"origin"`
+	Headers        map[string]string `yaml:"headers"`
+	Proxy          *proxySettings    `yaml:"proxy"`
 
 	path           string
 	requestTimeout time.Duration
+	doubts         []string
 }
 
 // authSettings says how calls are authorized; Type selects which fields count.
@@ -45,16 +57,16 @@ func usualClientFiles() []string {
 
 // findClientFile reads the named file or, if none is named, the first of the
 // usual places that exists. Without any the result is empty.
-func findClientFile(named string) (clientFile, error) {
+func findClientFile(ctx context.Context, named string) (clientFile, error) {
 	places := []string{named}
 	if named == "" {
 		places = usualClientFiles()
 	}
 	for _, place := range places {
-		text, err := os.ReadFile(place)
+		document, err := readYAML(ctx, place)
 		switch {
 		case err == nil:
-			return parseClientFile(place, text)
+			return parseClientFile(ctx, place, document)
 		case named != "" || !errors.Is(err, fs.ErrNotExist):
 			return clientFile{}, fmt.Errorf("configuration file: %w", err)
 		}
@@ -62,16 +74,29 @@ func findClientFile(named string) (clientFile, error) {
 	return clientFile{}, nil
 }
 
-func parseClientFile(path string, text []byte) (clientFile, error) {
-	file := clientFile{path: path}
-	var document yaml.Node
-	if err := yaml.Unmarshal(text, &document); err != nil {
-		return file, fmt.Errorf("%s: %w", path, err)
+// readYAML returns the document of a client's file, nil if it is empty. The error names the file.
+func readYAML(ctx context.Context, path string) (*yaml.Node, error) {
+	text, err := input.Read(ctx, path, input.Settings)
+	if err != nil {
+		return nil, err
 	}
-	if document.IsZero() {
+	document, err := input.YAML(text, input.Settings)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", path, err)
+	}
+	return document, nil
+}
+
+func doubtsAbout(path string, document *yaml.Node) []string {
+	return mapped(input.Doubts(document), func(doubt error) string { return path + ": " + doubt.Error() })
+}
+
+func parseClientFile(ctx context.Context, path string, document *yaml.Node) (clientFile, error) {
+	file := clientFile{path: path, doubts: doubtsAbout(path, document)}
+	if document == nil {
 		return file, nil
 	}
-	if err := substitute(&document); err != nil {
+	if err := substitute(ctx, document, new(maxReferred)); err != nil {
 		return file, fmt.Errorf("%s: %w", path, err)
 	}
 	if err := document.Decode(&file); err != nil {
@@ -89,9 +114,21 @@ func parseClientFile(path string, text []byte) (clientFile, error) {
 	return file, nil
 }
 
+// authority returns the host that calls name, "" for that of the endpoint.
+func (f clientFile) authority() (string, error) {
+	if !strings.Contains(f.Origin, "://") {
+		return f.Origin, nil
+	}
+	origin, err := url.Parse(f.Origin)
+	if err != nil {
+		return "", fmt.Errorf("%s: origin: %w", f.path, err)
+	}
+	return origin.Host, nil
+}
+
 // authorization returns the header's value that the file asks for. Without an
 // auth block it is the token that a login left in ~/.slimctl/token, if any.
-func (f clientFile) authorization() (string, error) {
+func (f clientFile) authorization(ctx context.Context) (string, error) {
 	switch f.Auth.Type {
 	case "basic":
 		return basicAuthorization(f.Auth.Username, f.Auth.Password), nil
@@ -103,13 +140,13 @@ func (f clientFile) authorization() (string, error) {
 		if path == "" {
 			return "", fmt.Errorf("%s: auth: type static_jwt needs the key file", f.path)
 		}
-		return bearerAuthorization(path)
+		return bearerAuthorization(ctx, path)
 	case "", "none":
 		home, err := os.UserHomeDir()
 		if err != nil {
 			return "", nil
 		}
-		value, err := bearerAuthorization(filepath.Join(home, ".slimctl", "token"))
+		value, err := bearerAuthorization(ctx, filepath.Join(home, ".slimctl", "token"))
 		if errors.Is(err, fs.ErrNotExist) {
 			return "", nil
 		}
@@ -121,19 +158,22 @@ func (f clientFile) authorization() (string, error) {
 
 // substitute replaces every value that as a whole is ${env:NAME} or
 // ${file:PATH}. Keys, and references inside a longer text, stay as they are.
-func substitute(node *yaml.Node) error {
+func substitute(ctx context.Context, node *yaml.Node, room *int) error {
 	for i, child := range node.Content {
 		if node.Kind == yaml.MappingNode && i%2 == 0 {
 			continue
 		}
-		if err := substitute(child); err != nil {
+		if err := substitute(ctx, child, room); err != nil {
 			return err
 		}
 	}
 	if node.Kind != yaml.ScalarNode || !strings.HasPrefix(node.Value, "${") || !strings.HasSuffix(node.Value, "}") {
 		return nil
 	}
-	value, err := lookUp(node.Value)
+	value, err := lookUp(ctx, node.Value)
+	if *room -= len(value); *room < 0 {
+		err = fmt.Errorf("references stand for more than %d MiB", maxReferred>>20)
+	}
 	if err != nil {
 		return fmt.Errorf("line %d: %w", node.Line, err)
 	}
@@ -141,7 +181,7 @@ func substitute(node *yaml.Node) error {
 	return nil
 }
 
-func lookUp(reference string) (string, error) {
+func lookUp(ctx context.Context, reference string) (string, error) {
 	provider, argument, _ := strings.Cut(strings.TrimSuffix(strings.TrimPrefix(reference, "${"), "}"), ":")
 	switch provider {
 	case "env":
@@ -149,13 +189,13 @@ func lookUp(reference string) (string, error) {
 		if !found {
 			return "", fmt.Errorf("%s: the variable is not set", reference)
 		}
-		return strings.TrimRight(value, "\r\n"), nil
+		return input.Bare(value), nil
 	case "file":
-		content, err := os.ReadFile(argument)
+		content, err := input.ReadText(ctx, argument, input.Reference)
 		if err != nil {
 			return "", fmt.Errorf("%s: %w", reference, err)
 		}
-		return strings.TrimRight(string(content), "\r\n"), nil
+		return input.Bare(string(content)), nil
 	default:
 		return "", fmt.Errorf("%s: accepted are ${env:NAME} and ${file:PATH}", reference)
 	}

@@ -125,7 +125,7 @@ func TestWrongUsage(t *testing.T) {
 		{SlimCP, "cluster leave --server a:1,b:1", []string{"cluster leave", "name one"}},
 		{Slimctl, "c node list --server nowhere", []string{"--server", `"nowhere"`, "HOST:PORT"}},
 		{Slimctl, "c node list --timeout soon", []string{"--timeout", `"soon"`, "15s"}},
-		{Slimctl, "c node list --timeout 0s", []string{"--timeout", `"0s"`}},
+		{SlimCP, "node list --timeout 0s", []string{"--timeout", `"0s"`}},
 		{Slimctl, "c node list --timeout -1s", []string{"--timeout", `"-1s"`}},
 		{Slimctl, "c node list --tls.cert_file x", []string{"--tls.cert_file", "--tls.key_file"}},
 		{Slimctl, "c node list --tls.key_file x", []string{"--tls.cert_file", "--tls.key_file"}},

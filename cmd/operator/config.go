@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/slim-cp/slim-cp/config"
+	"github.com/slim-cp/slim-cp/internal/preflight"
 )
 
 // replicaConfigCommand is slim-cp's "config". That of slimctl is about the client's own file.
@@ -18,7 +19,7 @@ func replicaConfigCommand() *cobra.Command {
 		Short: "Report all errors and warnings of a configuration file",
 		Long: "Report all errors and warnings of a configuration file, as a replica does when it starts. " +
 			"The variables and files that ${env:NAME} and ${file:PATH} name must exist. " +
-			"It does not open certificates, ports or the data directory.\n\n" +
+			"It does not open files of certificates or keys, ports or the data directory.\n\n" +
 			"Exit codes: 0 the file is valid, 1 it has errors (with --strict: or warnings), 2 usage.",
 		Args: exactly("FILE"),
 		RunE: func(command *cobra.Command, args []string) error { return checkConfig(command, args[0], strict) },
@@ -39,7 +40,10 @@ func keyNames(command *cobra.Command, _ []string, prefix string) ([]string, cobr
 }
 
 func checkConfig(command *cobra.Command, path string, strict bool) error {
-	problems := config.Check(path)
+	settings, problems := config.Inspect(command.Context(), path)
+	if settings != nil {
+		problems = append(problems, preflight.Check(path, settings)...)
+	}
 	colours := paletteOf(command.OutOrStdout())
 	var text strings.Builder
 	documents, warnings := []any{}, 0

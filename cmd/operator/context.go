@@ -5,9 +5,12 @@ import (
 	"fmt"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
+
+	"github.com/slim-cp/slim-cp/internal/input"
 )
 
 func (t *tree) contextCommand() *cobra.Command {
@@ -40,6 +43,7 @@ func addContextCommand() *cobra.Command {
 	flags.StringVar(&saved.TLS.CAFile, caFileFlag, "", "use TLS and trust the certificate authorities in this `file`")
 	flags.StringVar(&saved.TLS.CertFile, certFileFlag, "", "use TLS with the client certificate in this `file`")
 	flags.StringVar(&saved.TLS.KeyFile, keyFileFlag, "", "`file` with the client certificate's key")
+	flags.StringVar(&saved.TLS.ServerName, serverNameFlag, "", "use TLS and expect this `name` in the server's certificate, instead of its host")
 	flags.BoolVar(&saved.TLS.SkipVerify, skipVerifyFlag, false, "use TLS without verifying the server")
 	// The flag was defined just above; the only error is that it does not exist.
 	_ = add.MarkFlagRequired(serverFlag)
@@ -56,6 +60,9 @@ func checkContext(name string, saved savedContext) error {
 	}
 	if saved.BasicAuth != "" && !strings.Contains(saved.BasicAuth, ":") {
 		return usageErrorf("--%s: accepted is USERNAME:PASSWORD", basicAuthFlag)
+	}
+	if slices.Contains([]string{saved.TokenFile, saved.TLS.CAFile, saved.TLS.CertFile, saved.TLS.KeyFile}, input.Stdin) {
+		return usageErrorf("a context saves the paths of files, so it cannot name standard input")
 	}
 	for _, server := range splitServers(saved.Server) {
 		if _, _, err := parseEndpoint(server); err != nil {

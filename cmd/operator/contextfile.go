@@ -2,32 +2,30 @@ package operator
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"maps"
 	"os"
 	"path/filepath"
+	"reflect"
 	"slices"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
 )
 
-const (
-	// contextsVariable names the file of contexts in the environment.
-	contextsVariable = "SLIM_CP_CONTEXTS_FILE"
-	// maxContextsFile bounds that file, in bytes.
-	maxContextsFile = 1 << 20
-)
+// contextsVariable names the file of contexts in the environment.
+const contextsVariable = "SLIM_CP_CONTEXTS_FILE"
 
 // contextsFile holds the clusters that a user works with.
 type contextsFile struct {
 	Current  string                  `yaml:"current_context,omitempty"`
 	Contexts map[string]savedContext `yaml:"contexts"`
 
-	path string // empty: the user has no home
+	path   string // empty: the user has no home
+	doubts []string
 }
 
 // savedContext says how to reach one cluster.
@@ -39,6 +37,7 @@ type savedContext struct {
 		CAFile     string `yaml:"ca_file,omitempty"`
 		CertFile   string `yaml:"cert_file,omitempty"`
 		KeyFile    string `yaml:"key_file,omitempty"`
+		ServerName string `yaml:"server_name,omitempty"`
 		SkipVerify bool   `yaml:"insecure_skip_verify,omitempty"`
 	} `yaml:"tls,omitempty"`
 }
@@ -49,27 +48,54 @@ func readContexts() (contextsFile, error) {
 	if folder, err := os.UserConfigDir(); err == nil && contexts.path == "" {
 		contexts.path = filepath.Join(folder, "slim-cp", "contexts.yaml")
 	}
-	file, err := os.Open(contexts.path)
-	if errors.Is(err, fs.ErrNotExist) {
+	document, err := readYAML(context.Background(), contexts.path)
+	switch {
+	case err != nil && !errors.Is(err, fs.ErrNotExist):
+		return contextsFile{}, fmt.Errorf("read contexts: %w", err)
+	case document == nil:
 		return contexts, nil
 	}
-	if err != nil {
-		return contextsFile{}, fmt.Errorf("read contexts: %w", err)
-	}
-	defer file.Close() // nothing was written
-	text, err := io.ReadAll(io.LimitReader(file, maxContextsFile+1))
-	switch {
-	case err != nil:
-		return contextsFile{}, fmt.Errorf("read contexts: %w", err)
-	case len(text) > maxContextsFile:
-		return contextsFile{}, fmt.Errorf("read contexts: %s has more than %d bytes", contexts.path, maxContextsFile)
-	}
-	decoder := yaml.NewDecoder(bytes.NewReader(text))
-	decoder.KnownFields(true) // a misspelled tls would mean plaintext
-	if err := decoder.Decode(&contexts); err != nil && !errors.Is(err, io.EOF) {
+	contexts.doubts = doubtsAbout(contexts.path, document)
+	if err := decodeStrictly(document, &contexts); err != nil { // A misspelled tls would mean plaintext.
 		return contextsFile{}, fmt.Errorf("read contexts: %s: %w", contexts.path, err)
 	}
 	return contexts, nil
+}
+
+// decodeStrictly refuses unknown keys, which the library does only when it reads text.
+func decodeStrictly(document *yaml.Node, to *contextsFile) error {
+	if err := document.Decode(to); err != nil {
+		return err
+	}
+	return checkKeys(document, reflect.TypeOf(*to))
+}
+
+// checkKeys returns an error for the first key of a decoded node that its type lacks.
+func checkKeys(node *yaml.Node, of reflect.Type) error {
+	if node.Alias != nil {
+		node = node.Alias
+	}
+	for i := 0; node.Kind == yaml.MappingNode && i+1 < len(node.Content); i += 2 {
+		key, below := node.Content[i], of
+		switch {
+		case key.ShortTag() == "!!merge":
+		case of.Kind() == reflect.Map:
+			below = of.Elem()
+		default:
+			fields := reflect.VisibleFields(of)
+			at := slices.IndexFunc(fields, func(field reflect.StructField) bool {
+				return field.IsExported() && strings.TrimSuffix(field.Tag.Get("yaml"), ",omitempty") == key.Value
+			})
+			if at < 0 {
+				return fmt.Errorf("line %d: field %.64s not found: correct or remove it", key.Line, key.Value)
+			}
+			below = fields[at].Type
+		}
+		if err := checkKeys(node.Content[i+1], below); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // changeContexts reads the file, and replaces it by what change makes of it.
@@ -173,6 +199,9 @@ func (c *connectionFlags) applyContext() error {
 		c.caFile = saved.TLS.CAFile
 	}
 	c.contextTLS = saved.TLS.SkipVerify
+	if saved.TLS.ServerName != "" && takes(serverNameFlag) {
+		c.serverName = saved.TLS.ServerName
+	}
 	if saved.TLS.CertFile+saved.TLS.KeyFile != "" && takes(certFileFlag, keyFileFlag) {
 		c.certFile, c.keyFile = saved.TLS.CertFile, saved.TLS.KeyFile
 	}

@@ -23,9 +23,15 @@ type devFallback struct {
 
 // endpoints returns the control planes that a command asks.
 func (t *tree) endpoints(command *cobra.Command) ([]endpoint, error) {
-	endpoints, err := t.connection.resolve(command.Flags(), t.vocabulary, t.defaultServer)
+	endpoints, err := t.connection.resolve(command.Context(), command.Flags(), t.vocabulary, t.defaultServer)
 	if err != nil {
 		return nil, err
+	}
+	if !t.warned {
+		t.warned = true
+		for _, doubt := range endpoints[0].doubts {
+			fmt.Fprintln(command.ErrOrStderr(), "Warning: "+oneLine(doubt))
+		}
 	}
 	t.dev.once.Do(func() {
 		if cluster, found := devCluster(command.Context(), endpoints[0]); found {
@@ -66,7 +72,7 @@ func DevPort(ctx context.Context) int {
 	var connection connectionFlags
 	flags, v := pflag.NewFlagSet("", pflag.ContinueOnError), SlimCP.vocabulary()
 	connection.define(flags, v, DefaultServer)
-	if endpoints, err := connection.resolve(flags, v, DefaultServer); err == nil {
+	if endpoints, err := connection.resolve(ctx, flags, v, DefaultServer); err == nil {
 		if cluster, found := devCluster(ctx, endpoints[0]); found {
 			return cluster.Port
 		}

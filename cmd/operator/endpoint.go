@@ -1,6 +1,7 @@
 package operator
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -27,6 +28,15 @@ type endpoint struct {
 	address string
 	// tls is nil for plain text.
 	tls *tls.Config
+	// serverName is what the certificate has to hold, and authority is the host that calls
+	// name. Empty, each is that of the address.
+	serverName, authority string
+	// proxy is nil for a direct connection.
+	proxy *proxy
+	// headers are sent with each call.
+	headers map[string]string
+	// doubts are warnings about the file that describes the endpoint.
+	doubts []string
 	// authorization is the value of the header, or empty.
 	authorization string
 	// userAgent is that of the tool.
@@ -45,6 +55,9 @@ func (e endpoint) dial(more ...grpc.DialOption) (*grpc.ClientConn, error) {
 	transport := insecure.NewCredentials()
 	if e.tls != nil {
 		transport = credentials.NewTLS(e.tls)
+		if e.serverName != "" || e.authority != "" {
+			transport = namedTLS{transport, cmp.Or(e.serverName, e.address)}
+		}
 	}
 	options := append([]grpc.DialOption{
 		grpc.WithTransportCredentials(transport),
@@ -55,11 +68,18 @@ func (e endpoint) dial(more ...grpc.DialOption) (*grpc.ClientConn, error) {
 		// Replicas are reached directly: a proxy of the environment is for other things.
 		grpc.WithNoProxy(),
 	}, more...)
-	if e.authorization != "" {
-		options = append(options, grpc.WithPerRPCCredentials(authorization(e.authorization)))
+	sent := headers{}
+	for name, value := range e.headers {
+		sent[strings.ToLower(name)] = value
 	}
+	if e.authorization != "" {
+		sent["authorization"] = e.authorization
+	}
+	options = append(options, grpc.WithPerRPCCredentials(sent), grpc.WithAuthority(e.authority))
 	target := e.address
-	if !strings.HasPrefix(target, unixScheme) {
+	if e.proxy != nil { // It resolves the name.
+		target, options = "passthrough:///"+target, append(options, grpc.WithContextDialer(e.proxy.dial))
+	} else if !strings.HasPrefix(target, unixScheme) {
 		target = "dns:///" + target
 	}
 	connection, err := grpc.NewClient(target, options...)
@@ -69,15 +89,25 @@ func (e endpoint) dial(more ...grpc.DialOption) (*grpc.ClientConn, error) {
 	return connection, nil
 }
 
-// authorization is sent with every call, also in plain text: whether the network
-// between is trusted is for whoever chose the endpoint to say.
-type authorization string
-
-func (a authorization) GetRequestMetadata(context.Context, ...string) (map[string]string, error) {
-	return map[string]string{"authorization": string(a)}, nil
+// namedTLS verifies a name of its own, where gRPC would verify the authority of the calls.
+type namedTLS struct {
+	credentials.TransportCredentials
+	name string
 }
 
-func (a authorization) RequireTransportSecurity() bool { return false }
+func (n namedTLS) ClientHandshake(ctx context.Context, _ string, conn net.Conn) (net.Conn, credentials.AuthInfo, error) {
+	return n.TransportCredentials.ClientHandshake(ctx, n.name, conn)
+}
+
+// headers are sent with every call, also in plain text: whether the network
+// between is trusted is for whoever chose the endpoint to say.
+type headers map[string]string
+
+func (h headers) GetRequestMetadata(context.Context, ...string) (map[string]string, error) {
+	return h, nil
+}
+
+func (h headers) RequireTransportSecurity() bool { return false }
 
 // scheme is what an endpoint's text says about TLS.
 type scheme int

@@ -45,7 +45,7 @@ func resolveAll(t *testing.T, line string) ([]endpoint, error) {
 	if err := flags.Parse(strings.Fields(line)); err != nil {
 		t.Fatal(err)
 	}
-	return connection.resolve(flags, v, DefaultServer)
+	return connection.resolve(t.Context(), flags, v, DefaultServer)
 }
 
 func writeFile(t *testing.T, path, text string) {

@@ -54,6 +54,7 @@ slim-cp snapshot save backup.snap
 slim-cp snapshot save --redact report.snap   # without secrets
 slim-cp snapshot inspect backup.snap
 slim-cp snapshot restore backup.snap
+slim-cp snapshot restore --dry-run backup.snap
 slim-cp audit list
 slim-cp audit list --sort -time -o json
 slim-cp node list --watch

@@ -8,6 +8,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"github.com/slim-cp/slim-cp/internal/input"
 )
 
 // The exit codes of every command. A command with more of them returns errors
@@ -32,7 +34,7 @@ func Execute(ctx context.Context, root *cobra.Command) int {
 	started := false
 	prepare(root, &started)
 
-	err := root.ExecuteContext(ctx)
+	err := root.ExecuteContext(input.WithStdin(ctx, root.InOrStdin()))
 	if err == nil {
 		return ExitDone
 	}
@@ -120,6 +122,12 @@ func checkValues(command *cobra.Command) error {
 }
 
 func childMissing(command *cobra.Command, args []string) error {
+	if len(args) > 0 && args[0] == "help" {
+		if below, rest, err := command.Find(args[1:]); err == nil && len(rest) == 0 {
+			below.InitDefaultHelpFlag()
+			return below.Help()
+		}
+	}
 	var names []string
 	for _, child := range command.Commands() {
 		names = append(names, child.Name())

@@ -1,6 +1,8 @@
 package operator
 
 import (
+	"cmp"
+	"context"
 	"encoding/base64"
 	"fmt"
 	"os"
@@ -9,11 +11,17 @@ import (
 	"sync"
 	"time"
 
+	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"github.com/slim-cp/slim-cp/internal/input"
 )
 
 // defaultTimeout is used where neither flag, environment nor file gives one.
 const defaultTimeout = 15 * time.Second
+
+// endlessTimeout stands for 0s, by which upstream's slimctl waits without a limit.
+const endlessTimeout = 365 * 24 * time.Hour
 
 // The flags that say which control plane to ask and how.
 const (
@@ -27,6 +35,7 @@ const (
 	caFileFlag     = "tls.ca_file"
 	certFileFlag   = "tls.cert_file"
 	keyFileFlag    = "tls.key_file"
+	serverNameFlag = "tls.server_name"
 )
 
 // connectionFlags holds the values of the flags above.
@@ -36,6 +45,7 @@ type connectionFlags struct {
 	basicAuth, tokenFile      string
 	skipVerify                bool
 	caFile, certFile, keyFile string
+	serverName                string
 
 	// places says by flag where its value came from.
 	places map[string]string
@@ -65,6 +75,7 @@ func (c *connectionFlags) define(flags *pflag.FlagSet, v vocabulary, defaultServ
 	flags.StringVar(&c.caFile, caFileFlag, "", usage(caFileFlag, "use TLS and trust the certificate authorities in this `file`"))
 	flags.StringVar(&c.certFile, certFileFlag, "", usage(certFileFlag, "use TLS with the client certificate in this `file`"))
 	flags.StringVar(&c.keyFile, keyFileFlag, "", usage(keyFileFlag, "`file` with the client certificate's key"))
+	flags.StringVar(&c.serverName, serverNameFlag, "", usage(serverNameFlag, "use TLS and expect this `name` in the server's certificate, instead of its host"))
 }
 
 // variable names the environment variable of a flag.
@@ -84,6 +95,7 @@ func (c *connectionFlags) applyEnvironment(flags *pflag.FlagSet, v vocabulary) (
 		configFlag: &c.config, contextFlag: &c.context, serverFlag: &c.server, timeoutFlag: &c.timeout,
 		basicAuthFlag: &c.basicAuth, tokenFileFlag: &c.tokenFile,
 		skipVerifyFlag: &skipVerify, caFileFlag: &c.caFile, certFileFlag: &c.certFile, keyFileFlag: &c.keyFile,
+		serverNameFlag: &c.serverName,
 	} {
 		switch flag, value := flags.Lookup(name), os.Getenv(variable(v, name)); {
 		case flag == nil:
@@ -101,7 +113,7 @@ func (c *connectionFlags) applyEnvironment(flags *pflag.FlagSet, v vocabulary) (
 
 // resolve makes endpoints out of command line, environment, client file or context, and
 // defaults, in this order of precedence. There is one at least.
-func (c *connectionFlags) resolve(flags *pflag.FlagSet, v vocabulary, defaultServer string) ([]endpoint, error) {
+func (c *connectionFlags) resolve(ctx context.Context, flags *pflag.FlagSet, v vocabulary, defaultServer string) ([]endpoint, error) {
 	if c.contexts == nil {
 		c.contexts = sync.OnceValues(readContexts)
 	}
@@ -109,31 +121,54 @@ func (c *connectionFlags) resolve(flags *pflag.FlagSet, v vocabulary, defaultSer
 	if err := c.applyEnvironment(flags, v); err != nil {
 		return nil, err
 	}
+	ctx, cancel := c.reading(ctx)
+	defer cancel()
 	var file clientFile
 	var err error
 	if v.configVariable != "" {
-		file, err = findClientFile(c.config)
+		file, err = findClientFile(ctx, c.config)
 	} else {
 		err = c.applyContext()
+		contexts, _ := c.contexts() // The error counts only if a context is used.
+		file.doubts = contexts.doubts
 	}
 	if err != nil {
 		return nil, err
 	}
-	common := endpoint{userAgent: v.userAgent, timeoutGiven: c.timeout != ""}
-	if common.timeout, err = c.resolveTimeout(file); err != nil {
+	common := endpoint{userAgent: v.userAgent, timeoutGiven: c.timeout != "", headers: file.Headers, doubts: file.doubts}
+	if common.timeout, err = c.resolveTimeout(file, v); err != nil {
 		return nil, err
 	}
-	if common.authorization, err = c.resolveAuthorization(file, v); err != nil {
+	if common.authorization, err = c.resolveAuthorization(ctx, file, v); err != nil {
 		return nil, err
 	}
-	return c.resolveServers(common, file, defaultServer)
+	if common.authority, err = file.authority(); err != nil {
+		return nil, err
+	}
+	return c.resolveServers(ctx, common, file, defaultServer)
+}
+
+// reading returns the context in which files are read: a timeout that is given also ends the
+// wait for a pipe.
+func (c *connectionFlags) reading(ctx context.Context) (context.Context, context.CancelFunc) {
+	if limit, err := parseDuration(c.timeout); err == nil && limit > 0 {
+		return context.WithTimeout(ctx, limit)
+	}
+	return context.WithCancel(ctx)
+}
+
+// reading returns the context in which a command reads its file before it connects.
+func (t *tree) reading(command *cobra.Command) (context.Context, context.CancelFunc) {
+	given := t.connection
+	_ = given.applyEnvironment(command.Flags(), t.vocabulary) // Connecting reports the error.
+	return given.reading(command.Context())
 }
 
 // resolveServers adds the addresses and the TLS settings. A scheme decides whether it
 // is TLS. Without one, a TLS flag means TLS, and so does an endpoint in the file
 // unless the file says insecure; an endpoint from elsewhere is plain text unless the
 // file has TLS settings.
-func (c *connectionFlags) resolveServers(common endpoint, file clientFile, defaultServer string) ([]endpoint, error) {
+func (c *connectionFlags) resolveServers(ctx context.Context, common endpoint, file clientFile, defaultServer string) ([]endpoint, error) {
 	text, source, fromFile := defaultServer, "default server", false
 	switch {
 	case c.server != "":
@@ -145,7 +180,8 @@ func (c *connectionFlags) resolveServers(common endpoint, file clientFile, defau
 	if err != nil {
 		return nil, err
 	}
-	given := c.contextTLS || c.skipVerify || c.caFile != "" || c.certFile != ""
+	given := c.contextTLS || c.skipVerify || c.caFile != "" || c.certFile != "" || c.serverName != ""
+	common.serverName = cmp.Or(c.serverName, file.ServerName)
 	byDefault := given || !file.TLS.Insecure && (fromFile || file.TLS != tlsSettings{})
 	var resolved []endpoint
 	for each := range strings.SplitSeq(text, ",") {
@@ -156,9 +192,12 @@ func (c *connectionFlags) resolveServers(common endpoint, file clientFile, defau
 			return nil, usageErrorf("%s %q: %w", source, text, err)
 		}
 		if s == schemeTLS || s == schemeNone && byDefault {
-			if server.tls, err = security.clientConfig(); err != nil {
+			if server.tls, err = security.clientConfig(ctx); err != nil {
 				return nil, err
 			}
+		}
+		if server.proxy, err = file.Proxy.proxyFor(ctx, server); err != nil {
+			return nil, fmt.Errorf("%s: %w", file.path, err)
 		}
 		resolved = append(resolved, server)
 	}
@@ -182,9 +221,12 @@ func (c *connectionFlags) overlayTLS(security tlsSettings) (tlsSettings, error) 
 	return security, nil
 }
 
-func (c *connectionFlags) resolveTimeout(file clientFile) (time.Duration, error) {
+func (c *connectionFlags) resolveTimeout(file clientFile, v vocabulary) (time.Duration, error) {
 	if c.timeout != "" {
 		limit, err := parseDuration(c.timeout)
+		if err == nil && limit == 0 && v.configVariable != "" {
+			return endlessTimeout, nil
+		}
 		if err != nil || limit <= 0 {
 			return 0, usageErrorf("%s %q: accepted are positive durations like 15s, 1m or 1m30s", c.places[timeoutFlag], c.timeout)
 		}
@@ -198,12 +240,12 @@ func (c *connectionFlags) resolveTimeout(file clientFile) (time.Duration, error)
 
 // resolveAuthorization returns the header's value: from the flag, else from the
 // file, else the token that a login left behind.
-func (c *connectionFlags) resolveAuthorization(file clientFile, v vocabulary) (string, error) {
+func (c *connectionFlags) resolveAuthorization(ctx context.Context, file clientFile, v vocabulary) (string, error) {
 	if c.basicAuth != "" && c.tokenFile != "" {
 		return "", usageErrorf("%s and %s: give one of them", c.places[basicAuthFlag], c.places[tokenFileFlag])
 	}
 	if c.tokenFile != "" {
-		return bearerAuthorization(c.tokenFile)
+		return bearerAuthorization(ctx, c.tokenFile)
 	}
 	if c.basicAuth != "" {
 		username, password, found := strings.Cut(c.basicAuth, ":")
@@ -216,17 +258,23 @@ func (c *connectionFlags) resolveAuthorization(file clientFile, v vocabulary) (s
 	if v.configVariable == "" {
 		return "", nil
 	}
-	return file.authorization()
+	return file.authorization(ctx)
 }
 
 func basicAuthorization(username, password string) string {
 	return "Basic " + base64.StdEncoding.EncodeToString([]byte(username+":"+password))
 }
 
-func bearerAuthorization(path string) (string, error) {
-	token, err := os.ReadFile(path)
+func bearerAuthorization(ctx context.Context, path string) (string, error) {
+	text, err := input.ReadText(ctx, path, input.Token)
 	if err != nil {
 		return "", fmt.Errorf("read token: %w", err)
 	}
-	return "Bearer " + strings.TrimSpace(string(token)), nil
+	token := strings.TrimSpace(string(text))
+	for _, r := range token {
+		if r < ' ' || r > '~' {
+			return "", fmt.Errorf("read token: %s has the character %U: accepted is a token alone, on one line and without quotes", path, r)
+		}
+	}
+	return "Bearer " + token, nil
 }

@@ -3,15 +3,15 @@ package operator
 import (
 	"context"
 	"fmt"
-	"io"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
+	"unicode/utf8"
 
 	"github.com/spf13/cobra"
 	"google.golang.org/grpc"
 
+	"github.com/slim-cp/slim-cp/internal/input"
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
 )
 
@@ -79,7 +79,7 @@ const secretFileFlag = "secret-file"
 func (t *tree) addMembershipCommand(word noun, methods membershipMethods) *cobra.Command {
 	var file string
 	add := addCommand("NAME [SECRET]", "Set the registration secret of a "+word.singular, func(command *cobra.Command, args []string) error {
-		secret, err := readSecret(command, args[1:], file)
+		secret, err := t.readSecret(command, args[1:], file)
 		if err != nil {
 			return err
 		}
@@ -90,32 +90,22 @@ func (t *tree) addMembershipCommand(word noun, methods membershipMethods) *cobra
 	return add
 }
 
-// maxSecretFile bounds a secret's file, in bytes.
-const maxSecretFile = 64 << 10
-
 // readSecret returns the secret of the argument or the file. No error shows it.
-func readSecret(command *cobra.Command, args []string, path string) (string, error) {
+func (t *tree) readSecret(command *cobra.Command, args []string, path string) (string, error) {
 	switch {
 	case len(args) > 0 && path == "":
 		return args[0], nil
 	case (len(args) > 0) == (path != ""):
 		return "", usageErrorf("give either SECRET or --%s", secretFileFlag)
 	}
-	source := command.InOrStdin()
-	if path != "-" {
-		file, err := os.Open(path)
-		if err != nil {
-			return "", fmt.Errorf("read secret: %w", err)
-		}
-		defer file.Close() // nothing was written
-		source = file
-	}
-	content, err := io.ReadAll(io.LimitReader(source, maxSecretFile+1))
-	switch {
-	case err != nil:
+	ctx, cancel := t.reading(command)
+	defer cancel()
+	content, err := input.ReadText(ctx, path, input.Secret)
+	if err != nil {
 		return "", fmt.Errorf("read secret: %w", err)
-	case len(content) > maxSecretFile:
-		return "", fmt.Errorf("read secret: %s has more than %d bytes", path, maxSecretFile)
+	}
+	if !utf8.Valid(content) {
+		return "", fmt.Errorf("read secret: %s is not text: save it as UTF-8", path)
 	}
 	return strings.TrimSuffix(strings.TrimSuffix(string(content), "\n"), "\r"), nil
 }

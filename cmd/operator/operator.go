@@ -87,6 +87,7 @@ type tree struct {
 	stale         bool
 	watch         bool
 	verbose       bool
+	warned        bool // about the client's files
 	group, sort   string
 }
 

@@ -11,12 +11,14 @@ import (
 	"strings"
 	"time"
 
+	"github.com/mattn/go-isatty"
 	"github.com/spf13/cobra"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/status"
 
 	"github.com/slim-cp/slim-cp/cluster/snapshotfile"
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/input"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -27,7 +29,7 @@ const standardOutput = "-"
 const snapshotPart = 256 << 10
 
 func (t *tree) snapshotCommand() *cobra.Command {
-	var force, stale, redact bool
+	var force, dryRun, stale, redact bool
 	save := &cobra.Command{
 		Use:   "save FILE",
 		Short: "Save the state of the cluster to a file",
@@ -47,10 +49,13 @@ func (t *tree) snapshotCommand() *cobra.Command {
 		Use:   "inspect FILE",
 		Short: "Check a saved state and say what it holds",
 		Long: "Check a saved state as a restore does, and say what it holds, or all that is wrong with it. " +
-			"It asks no control plane, so it does not check what a restore compares with the cluster.",
+			"It asks no control plane, so it does not check what a restore compares with the cluster. FILE may be a pipe, or \"-\" for standard input.",
 		Args: exactly("FILE"),
 		RunE: func(command *cobra.Command, args []string) error {
-			info, err := snapshotfile.Inspect(args[0])
+			file, err := t.openSnapshot(command, args[0])
+			if err == nil {
+				defer file.close()
+			}
 			if wrong := (*fsm.StateError)(nil); errors.As(err, &wrong) {
 				for _, problem := range wrong.Problems {
 					fmt.Fprintln(command.ErrOrStderr(), printable(problem))
@@ -60,7 +65,7 @@ func (t *tree) snapshotCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return t.printSnapshot(command, args[0], "Snapshot "+args[0], messageOf(info))
+			return t.printSnapshot(command, args[0], "Snapshot "+args[0], messageOf(file.info))
 		},
 	}
 	restore := &cobra.Command{
@@ -68,17 +73,31 @@ func (t *tree) snapshotCommand() *cobra.Command {
 		Short: "Replace the state of the cluster by a saved one",
 		Long: "Replace the state of the cluster by a saved one, while it runs. Nodes stay connected and are brought to the restored state. " +
 			"Changes in flight have an unknown outcome. A damaged file changes nothing; " +
-			"a file of another cluster needs --force. " + longLimit,
+			"a file of another cluster needs --force. FILE may be a pipe, or \"-\" for standard input. " + longLimit,
 		Args: exactly("FILE"),
-		RunE: func(command *cobra.Command, args []string) error { return t.restoreSnapshot(command, args[0], force) },
+		RunE: func(command *cobra.Command, args []string) error {
+			file, err := t.openSnapshot(command, args[0])
+			if err != nil {
+				return err
+			}
+			defer file.close()
+			if dryRun {
+				return t.previewRestore(command, args[0], file.info, force)
+			}
+			return t.restoreSnapshot(command, args[0], file, force)
+		},
 	}
 	restore.Flags().BoolVar(&force, "force", false, "accept the saved state of another cluster")
+	restore.Flags().BoolVar(&dryRun, "dry-run", false, "only check the file, its cluster and its schema, and print what it holds; keys of secrets are not checked")
 	return nounCommand(&cobra.Command{Use: "snapshot", Short: "The state of the cluster as a file"}, save, inspect, restore)
 }
 
 func (t *tree) saveSnapshot(command *cobra.Command, path string, stale, redact bool) error {
 	var info fsm.SnapshotInfo
 	toOutput := isStandardOutput(path, command.OutOrStdout())
+	if toOutput && isTerminal(command.OutOrStdout()) {
+		return usageErrorf("a snapshot is binary and holds secrets, so it is not written to a terminal: name a file, or redirect the output")
+	}
 	err := t.connectFor(command, defaultLongWait, "save snapshot", func(ctx context.Context, connection *grpc.ClientConn) error {
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
@@ -139,6 +158,12 @@ func isStandardOutput(path string, out io.Writer) bool {
 	return err == nil && os.SameFile(named, opened)
 }
 
+// isTerminal is terminalOf for any terminal, also one without colours.
+func isTerminal(w io.Writer) bool {
+	file, ok := w.(*os.File)
+	return ok && isatty.IsTerminal(file.Fd())
+}
+
 var errCutSnapshot = errors.New("the snapshot was cut off on its way")
 
 // receiveSnapshot writes what a stream brings, to its last part.
@@ -163,27 +188,73 @@ func receiveSnapshot(w io.Writer, stream grpc.ServerStreamingClient[slimcppb.Sav
 	}
 }
 
-func (t *tree) restoreSnapshot(command *cobra.Command, path string, force bool) error {
-	if _, err := snapshotfile.Inspect(path); err != nil {
-		return err
+// savedFile is a snapshot that was checked, and can be read again.
+type savedFile struct {
+	content io.ReaderAt
+	size    int64
+	info    fsm.SnapshotInfo
+	close   func()
+}
+
+func (f savedFile) reader() io.Reader { return io.NewSectionReader(f.content, 0, f.size) }
+
+// openSnapshot opens a file once, and checks it. What comes from a pipe is kept in memory.
+func (t *tree) openSnapshot(command *cobra.Command, path string) (file savedFile, err error) {
+	if stat, err := os.Stat(path); err == nil && stat.Mode().IsRegular() && path != input.Stdin {
+		opened, err := os.Open(path)
+		if err != nil {
+			return file, err
+		}
+		file = savedFile{content: opened, size: stat.Size(), close: func() { _ = opened.Close() }}
+	} else {
+		ctx, cancel := t.reading(command)
+		defer cancel()
+		if _, given := ctx.Deadline(); !given {
+			ctx, cancel = context.WithTimeout(ctx, defaultLongWait)
+			defer cancel()
+		}
+		content, err := input.Read(ctx, path, input.Snapshot)
+		if err != nil {
+			return file, err
+		}
+		file = savedFile{content: bytes.NewReader(content), size: int64(len(content)), close: func() {}}
 	}
-	file, err := os.Open(path)
-	if err != nil {
-		return err
+	if file.info, err = fsm.InspectSnapshot(file.reader()); err != nil {
+		file.close()
+		return file, fmt.Errorf("%s: %w", path, err)
 	}
-	defer file.Close() // nothing was written
-	stat, err := file.Stat()
-	if err != nil {
+	return file, nil
+}
+
+// previewRestore compares a file with the cluster's status. The file is not sent: an older
+// replica would ignore the wish for a dry run, and restore it.
+func (t *tree) previewRestore(command *cobra.Command, path string, info fsm.SnapshotInfo, force bool) error {
+	now, err := t.clusterStatus(command, "compare "+path)
+	switch {
+	case err != nil:
 		return err
+	case now.GetClusterId() == "":
+		return fmt.Errorf(`%s: the replica is not a member of a cluster: run "slim-cp cluster init" first`, path)
+	case info.ClusterID != now.GetClusterId() && !force:
+		return fmt.Errorf("%s: %w: it is of %q, this cluster is %q; --force restores it all the same", path, fsm.ErrOtherCluster, info.ClusterID, now.GetClusterId())
+	case info.Schema > now.GetSchema():
+		return fmt.Errorf("%s needs schema %d, the cluster uses %d: finalize its upgrade first", path, info.Schema, now.GetSchema())
+	case now.GetLeaderId() == "":
+		return fmt.Errorf("%s: the cluster has no leader, which a restore needs", path)
 	}
+	return t.printSnapshot(command, path, fmt.Sprintf("Nothing was changed. Would replace the state at generation %d, index %d by %s",
+		now.GetGeneration(), now.GetIndex(), path), messageOf(info))
+}
+
+func (t *tree) restoreSnapshot(command *cobra.Command, path string, file savedFile, force bool) error {
 	var answer *slimcppb.RestoreSnapshotResponse
 	progress := &callProgress{}
-	err = t.connectFor(command, defaultLongWait, "restore "+path, func(ctx context.Context, connection *grpc.ClientConn) (err error) {
+	err := t.connectFor(command, defaultLongWait, "restore "+path, func(ctx context.Context, connection *grpc.ClientConn) (err error) {
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
 		var sent byteCount
-		defer showProgress(command, func() string { return "Restoring: " + sent.String() + " of " + bytesText(stat.Size()) + " sent" })()
-		if answer, err = sendSnapshot(ctx, connection, io.TeeReader(file, &sent), force); err != nil && progress.sent.Load() {
+		defer showProgress(command, func() string { return "Restoring: " + sent.String() + " of " + bytesText(file.size) + " sent" })()
+		if answer, err = sendSnapshot(ctx, connection, io.TeeReader(file.reader(), &sent), force); err != nil && progress.sent.Load() {
 			return &finalError{err}
 		}
 		return err

@@ -84,3 +84,10 @@ func TestProgressIsForTerminals(t *testing.T) {
 		}
 	}
 }
+
+func TestSnapshotIsNotWrittenToATerminal(t *testing.T) {
+	isolate(t)
+	t.Setenv("TERM", "dumb")
+	server := serve(t, &stub{snapshot: savedState(t)})
+	wantParts(t, onTerminal(t, Options{}, "snapshot save - --server "+server), "Error: ", "terminal")
+}

@@ -1,10 +1,12 @@
 package operator
 
 import (
+	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"fmt"
-	"os"
+
+	"github.com/slim-cp/slim-cp/internal/input"
 )
 
 // tlsSettings is the tls block of the client file. Certificates can be named in
@@ -34,17 +36,17 @@ type keyPairSource struct {
 }
 
 // clientConfig reads the certificates. Errors name the setting and the file.
-func (s tlsSettings) clientConfig() (*tls.Config, error) {
+func (s tlsSettings) clientConfig(ctx context.Context) (*tls.Config, error) {
 	config := &tls.Config{
 		MinVersion: tls.VersionTLS12,
 		// Only where the operator asked for it by name.
 		InsecureSkipVerify: s.InsecureSkipVerify,
 	}
 	var err error
-	if config.RootCAs, err = s.roots(); err != nil {
+	if config.RootCAs, err = s.roots(ctx); err != nil {
 		return nil, err
 	}
-	certificate, err := s.certificate()
+	certificate, err := s.certificate(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -55,25 +57,25 @@ func (s tlsSettings) clientConfig() (*tls.Config, error) {
 }
 
 // roots returns nil for the system's certificate authorities alone.
-func (s tlsSettings) roots() (*x509.CertPool, error) {
+func (s tlsSettings) roots(ctx context.Context) (*x509.CertPool, error) {
 	source, where := s.CASource, "tls.ca_source"
 	if s.CAFile != "" {
 		source, where = caSource{Type: "file", Path: s.CAFile}, "tls.ca_file"
 	}
-	var authorities []byte
+	var authorities []*x509.Certificate
+	var err error
 	switch source.Type {
 	case "", "none":
 		return nil, nil
 	case "file":
-		content, err := os.ReadFile(source.Path)
-		if err != nil {
-			return nil, fmt.Errorf("%s: %w", where, err)
-		}
-		authorities, where = content, where+" "+source.Path
+		authorities, err = input.ReadCertificates(ctx, source.Path)
 	case "pem":
-		authorities = []byte(source.Data)
+		authorities, err = input.Certificates([]byte(source.Data))
 	default:
 		return nil, fmt.Errorf("tls.ca_source.type %q: accepted are none, file and pem", source.Type)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", where, err)
 	}
 	pool := x509.NewCertPool()
 	if s.IncludeSystemCAPool == nil || *s.IncludeSystemCAPool {
@@ -82,14 +84,14 @@ func (s tlsSettings) roots() (*x509.CertPool, error) {
 			pool = system
 		}
 	}
-	if !pool.AppendCertsFromPEM(authorities) {
-		return nil, fmt.Errorf("%s: no PEM certificate in it", where)
+	for _, authority := range authorities {
+		pool.AddCert(authority)
 	}
 	return pool, nil
 }
 
 // certificate returns nil if there is no client certificate.
-func (s tlsSettings) certificate() (*tls.Certificate, error) {
+func (s tlsSettings) certificate(ctx context.Context) (*tls.Certificate, error) {
 	source := s.Source
 	if s.CertFile != "" || s.KeyFile != "" {
 		source = keyPairSource{Type: "file", Cert: s.CertFile, Key: s.KeyFile}
@@ -102,9 +104,9 @@ func (s tlsSettings) certificate() (*tls.Certificate, error) {
 	case "", "none":
 		return nil, nil
 	case "file":
-		pair, err = tls.LoadX509KeyPair(source.Cert, source.Key)
+		pair, err = input.ReadKeyPair(ctx, source.Cert, source.Key)
 	case "pem":
-		pair, err = tls.X509KeyPair([]byte(source.Cert), []byte(source.Key))
+		pair, err = input.KeyPair([]byte(source.Cert), []byte(source.Key))
 	default:
 		return nil, fmt.Errorf("tls.source.type %q: accepted are none, file and pem", source.Type)
 	}

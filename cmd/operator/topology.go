@@ -42,7 +42,9 @@ func (t *tree) topologyCommand() *cobra.Command {
 }
 
 func (t *tree) applyTopology(command *cobra.Command, flags topologyApply) error {
-	wanted, warnings, err := fleetconfig.Load(flags.file)
+	ctx, cancel := t.reading(command)
+	defer cancel()
+	wanted, warnings, err := fleetconfig.LoadContext(ctx, flags.file)
 	if err != nil {
 		return err
 	}

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -28,7 +29,7 @@ func newRecover() *cobra.Command {
 			"The data directory is copied first.",
 		Args: cobra.NoArgs,
 		RunE: func(command *cobra.Command, _ []string) error {
-			options, err := recoverOptions(file)
+			options, err := recoverOptions(command.Context(), file)
 			if err != nil {
 				return err
 			}
@@ -49,8 +50,8 @@ func newRecover() *cobra.Command {
 	return command
 }
 
-func recoverOptions(file string) (cluster.RecoverOptions, error) {
-	settings, err := load(file)
+func recoverOptions(ctx context.Context, file string) (cluster.RecoverOptions, error) {
+	settings, err := load(ctx, file)
 	if err != nil {
 		return cluster.RecoverOptions{}, err
 	}

@@ -53,7 +53,7 @@ func withExitCode(err error) error {
 // serve runs a replica until the context ends. What is written to stderr must not
 // wait for its reader.
 func serve(ctx context.Context, file string, stdout, stderr io.Writer) error {
-	read := func() (*config.Config, error) { return load(file) }
+	read := func() (*config.Config, error) { return load(ctx, file) }
 	settings, err := read()
 	if err != nil {
 		return err
@@ -78,8 +78,8 @@ func serve(ctx context.Context, file string, stdout, stderr io.Writer) error {
 
 // load reads a configuration file, "" being the default one, and refuses one that
 // asks for what this version does not serve.
-func load(file string) (*config.Config, error) {
-	settings, err := config.Load(cmp.Or(file, defaultFile))
+func load(ctx context.Context, file string) (*config.Config, error) {
+	settings, err := config.LoadContext(ctx, cmp.Or(file, defaultFile))
 	if file == "" && errors.Is(err, fs.ErrNotExist) {
 		return config.Default(), nil
 	}

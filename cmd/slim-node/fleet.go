@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"crypto/tls"
-	"crypto/x509"
 	"fmt"
 	"net"
 	"os"
@@ -14,6 +13,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/dataplane"
 	"github.com/slim-cp/slim-cp/internal/fleetcontrol"
+	"github.com/slim-cp/slim-cp/internal/input"
 )
 
 // fleetFlags are the flags of "slim-node fleet".
@@ -60,7 +60,7 @@ nodes of their group. Prints "fleet started" when all nodes are registered.`,
 
 // runFleet runs a fleet until the context ends. Its lines go to report.
 func runFleet(ctx context.Context, flags fleetFlags, report func(line string)) error {
-	options, err := flags.options()
+	options, err := flags.options(ctx)
 	if err != nil {
 		return err
 	}
@@ -101,7 +101,7 @@ func runFleet(ctx context.Context, flags fleetFlags, report func(line string)) e
 	return nil
 }
 
-func (f fleetFlags) options() (dataplane.FleetOptions, error) {
+func (f fleetFlags) options(ctx context.Context) (dataplane.FleetOptions, error) {
 	level := hclog.LevelFromString(f.logLevel)
 	if level == hclog.NoLevel {
 		return dataplane.FleetOptions{}, fmt.Errorf("--log-level %q: want trace, debug, info, warn or error", f.logLevel)
@@ -113,7 +113,7 @@ func (f fleetFlags) options() (dataplane.FleetOptions, error) {
 	if err != nil {
 		return dataplane.FleetOptions{}, err
 	}
-	security, err := loadCA(f.ca)
+	security, err := loadCA(ctx, f.ca)
 	if err != nil {
 		return dataplane.FleetOptions{}, err
 	}
@@ -146,19 +146,15 @@ func parseServers(texts []string) ([]dataplane.Server, error) {
 	return servers, nil
 }
 
-func loadCA(file string) (*tls.Config, error) {
+func loadCA(ctx context.Context, file string) (*tls.Config, error) {
 	if file == "" {
 		return nil, nil //nolint:nilnil // no file, no TLS
 	}
-	text, err := os.ReadFile(file)
+	authorities, err := input.ReadCertificates(ctx, file)
 	if err != nil {
 		return nil, fmt.Errorf("--tls-ca: %w", err)
 	}
-	pool := x509.NewCertPool()
-	if !pool.AppendCertsFromPEM(text) {
-		return nil, fmt.Errorf("--tls-ca %s: no certificate in it: want PEM", file)
-	}
-	return &tls.Config{RootCAs: pool, MinVersion: tls.VersionTLS12}, nil
+	return &tls.Config{RootCAs: input.Pool(authorities), MinVersion: tls.VersionTLS12}, nil
 }
 
 // parseTopology returns which groups must reach which.

@@ -196,7 +196,7 @@ func TestUsageErrors(t *testing.T) {
 		{`--reconnect "never": want "real" or "forever"`, []string{"fleet", "--reconnect", "never"}},
 		{`--log-level "loud": want trace, debug, info, warn or error`, []string{"fleet", "--log-level", "loud"}},
 		{"a fleet of 0 groups", []string{"fleet", "--groups", "0"}},
-		{"--tls-ca " + plain + ": no certificate in it", []string{"fleet", "--tls-ca", plain}},
+		{"--tls-ca: " + plain + ": no PEM certificate in it", []string{"fleet", "--tls-ca", plain}},
 		{"another process listens there", []string{"fleet", "--control", socket}},
 		{"--control " + plain + ": listen unix", []string{"fleet", "--control", plain}},
 		{"--control is empty", []string{"ctl", "nodes"}},

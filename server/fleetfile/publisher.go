@@ -2,11 +2,11 @@ package fleetfile
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -40,8 +40,11 @@ type Replica interface {
 
 // Publisher keeps what this replica's file says of the fleet and what is active
 // in the cluster apart (protocol T2). The file is presented only when it has
-// changed: a restart must not undo what was applied since.
+// changed: neither a restart nor SIGHUP must undo what was applied since.
 type Publisher struct {
+	// Audit is the file of changes, nil if there is none. Set it before the first call.
+	Audit hclog.Logger
+
 	state  Replica
 	keys   keyring.Keyring
 	logger hclog.Logger
@@ -77,10 +80,10 @@ func (p *Publisher) start(ctx context.Context) error {
 	// The record alone says only that the replica has started.
 	presented := known && record.Presented()
 	switch {
-	case presented && bytes.Equal(record.Fingerprint, fingerprint(wanted)):
+	case p.unchanged(view, wanted):
 		return nil
 	case presented || view.FleetRevision() == 0:
-		err := p.activate(ctx, view, wanted)
+		err := p.activate(ctx, view, wanted, "start")
 		// Without any active configuration nodes would register without authentication.
 		if errors.Is(err, errPending) && (view.FleetRevision() > 0 || wanted.GetRegistrationAuth() == fsm.NoAuth) {
 			p.logger.Error("the changed configuration file is not active: confirm it, or restore the file", "reason", err)
@@ -88,7 +91,13 @@ func (p *Publisher) start(ctx context.Context) error {
 		}
 		return err
 	}
-	return p.propose(ctx, &slimcppb.SetFleetConfig{Fingerprint: fingerprint(wanted)})
+	return p.propose(ctx, &slimcppb.SetFleetConfig{Fingerprint: fingerprint(wanted)}, "start")
+}
+
+// unchanged reports whether a file is the one that this replica presented last.
+func (p *Publisher) unchanged(view *fsm.View, wanted *slimcppb.FleetConfig) bool {
+	record, known := view.Replica(p.state.ReplicaID())
+	return known && record.Presented() && bytes.Equal(record.Fingerprint, fingerprint(wanted))
 }
 
 // Present presents the file if it is not the one that this replica presented last. A
@@ -125,8 +134,8 @@ func passes(err error) bool {
 	return false
 }
 
-// Reload reads the file again and makes what it says of the fleet the active
-// configuration. A file with mistakes changes nothing. It never fails: what went
+// Reload reads the file again and, if what it says of the fleet has changed, makes that
+// the active configuration. A file with mistakes changes nothing. It never fails: what went
 // wrong is in the log.
 func (p *Publisher) Reload(ctx context.Context) {
 	settings, err := p.load()
@@ -147,6 +156,9 @@ func (p *Publisher) Reload(ctx context.Context) {
 	}
 	err = p.replace(ctx, fleetconfig.FromSettings(settings))
 	switch {
+	case errors.Is(err, errUnchanged):
+		p.logger.Info("configuration file reloaded; its fleet configuration has not changed, so the active one stays; the log level is active now; all else takes effect at the next start")
+		return
 	case errors.Is(err, errPending):
 		p.logger.Error("configuration file loaded but not active: confirm it, or restore the file", "reason", err)
 		return
@@ -173,31 +185,24 @@ func (p *Publisher) replace(ctx context.Context, wanted *slimcppb.FleetConfig) e
 		if err != nil {
 			return err
 		}
-		if err = p.activate(ctx, view, wanted); attempt == attempts || !errors.Is(err, fsm.ErrGroupsChanged) {
+		if p.unchanged(view, wanted) {
+			return cmp.Or(p.wait(view, ""), errUnchanged) // A file that was pending may have been restored.
+		}
+		if err = p.activate(ctx, view, wanted, "SIGHUP"); attempt == attempts || !errors.Is(err, fsm.ErrGroupsChanged) {
 			return err
 		}
 	}
 }
 
 // activate makes the file's fleet configuration the active one, and notes that it
-// was presented. What is active or noted already is not proposed.
-func (p *Publisher) activate(ctx context.Context, view *fsm.View, wanted *slimcppb.FleetConfig) error {
+// was presented. What is active already is only noted. The occasion is for the audit.
+func (p *Publisher) activate(ctx context.Context, view *fsm.View, wanted *slimcppb.FleetConfig, occasion string) error {
 	command := &slimcppb.SetFleetConfig{Fingerprint: fingerprint(wanted)}
-	record, known := view.Replica(p.state.ReplicaID())
-	presented := known && bytes.Equal(record.Fingerprint, command.Fingerprint)
-	if presented {
-		var removed []string
-		if wanted, removed = withoutRemoved(view.Fleet(), wanted); len(removed) > 0 {
-			p.logger.Warn("groups of the file were removed since it was presented and stay so: add them again, change their secrets in the file, or apply it",
-				"groups", removed)
-		}
-	}
 	wanted, err := p.keys.EncryptFleet(view, wanted)
 	if err != nil {
 		return p.wait(view, "its secrets can be encrypted", err.Error())
 	}
-	same := view.FleetRevision() > 0 && proto.Equal(view.Fleet(), wanted)
-	if !same {
+	if view.FleetRevision() == 0 || !proto.Equal(view.Fleet(), wanted) {
 		command.Config = wanted
 	}
 	if command.Rendered, err = northbound.RenderSegments(ctx, view, command.GetConfig()); err != nil {
@@ -206,11 +211,14 @@ func (p *Publisher) activate(ctx context.Context, view *fsm.View, wanted *slimcp
 	if fsm.UsesTemplate(command.GetConfig()) && view.ActiveSchema() < fsm.TemplateSchema {
 		return p.wait(view, "the upgrade is finalized", fmt.Sprintf("segments-template needs schema %d", fsm.TemplateSchema))
 	}
-	if err := p.judge(view, command); err != nil || same && presented {
+	if err := p.judge(view, command); err != nil {
 		return err
 	}
-	return p.propose(ctx, command)
+	return p.propose(ctx, command, occasion)
 }
+
+// errUnchanged says that a file was not presented, since it is the same as the last time.
+var errUnchanged = errors.New("unchanged")
 
 // errPending is wrapped by errors about a file that waits until an operator confirms it
 // on it.
@@ -239,32 +247,7 @@ func (p *Publisher) wait(view *fsm.View, until string, reasons ...string) error 
 	return fmt.Errorf("%w until %s: %s", errPending, until, strings.Join(reasons, "; "))
 }
 
-// withoutRemoved returns what a file that was presented before still asks for:
-// without the secrets of groups that an operator removed since, and these groups.
-// A removal evicts nodes, so nothing but a word about the groups may undo it
-// (protocol T2). Only where the API manages the topology can groups be removed.
-func withoutRemoved(active, wanted *slimcppb.FleetConfig) (kept *slimcppb.FleetConfig, removed []string) {
-	for _, fleet := range []*slimcppb.FleetConfig{active, wanted} {
-		if fleet.GetRegistrationAuth() != fsm.SharedSecret || fsm.FileTopology(fleet) {
-			return wanted, nil
-		}
-	}
-	admitted := make(map[string]struct{}, len(active.GetSecrets()))
-	for _, secret := range active.GetSecrets() {
-		admitted[secret.GetGroup()] = struct{}{}
-	}
-	kept = proto.CloneOf(wanted)
-	kept.Secrets = slices.DeleteFunc(kept.GetSecrets(), func(secret *slimcppb.GroupSecret) bool {
-		_, ok := admitted[secret.GetGroup()]
-		if !ok {
-			removed = append(removed, secret.GetGroup())
-		}
-		return !ok
-	})
-	return kept, removed
-}
-
-func (p *Publisher) propose(ctx context.Context, command *slimcppb.SetFleetConfig) error {
+func (p *Publisher) propose(ctx context.Context, command *slimcppb.SetFleetConfig, occasion string) error {
 	ctx, cancel := context.WithTimeout(ctx, presentTimeout)
 	defer cancel()
 	command.ReplicaId = p.state.ReplicaID()
@@ -272,12 +255,23 @@ func (p *Publisher) propose(ctx context.Context, command *slimcppb.SetFleetConfi
 	if fsm.UsesTemplate(command.GetConfig()) {
 		proposal.Schema = fsm.TemplateSchema
 	}
+	if fleet := command.GetConfig(); fleet != nil {
+		proposal.Caller = &slimcppb.Caller{
+			Identity: command.GetReplicaId(), Proof: "replica", Action: "apply fleet configuration",
+			Subject: fmt.Sprintf("segments=%d registration_auth=%s secrets=%d on=%s",
+				len(fleet.GetTopology().GetSegments()), fleet.GetRegistrationAuth(), len(fleet.GetSecrets()), occasion),
+		}
+	}
 	result, err := p.state.Propose(ctx, proposal)
 	if err := errors.Join(err, result.Err); err != nil {
 		return fmt.Errorf("present the fleet configuration: %w", err)
 	}
 	if command.GetConfig() != nil {
 		p.logger.Info("the file's fleet configuration is active", "index", result.Index)
+	}
+	if from := proposal.GetCaller(); from != nil && p.Audit != nil {
+		p.Audit.Info("operator's change", "action", from.GetAction(), "subject", hclog.Quote(from.GetSubject()),
+			"identity", hclog.Quote(from.GetIdentity()), "proof", from.GetProof(), "outcome", "committed")
 	}
 	return nil
 }

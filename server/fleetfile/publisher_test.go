@@ -222,10 +222,13 @@ func TestReloadPresentsTheFile(t *testing.T) {
 	s.wantActive(shared)
 	r.wantLog("file reloaded")
 	s.topologyApply(other)
-	r.Reload(t.Context()) // the file has not changed, and is asked for
-	s.wantProposals(1)
-	s.wantActive(shared)
-	s.topologyApply(other)
+	r.Reload(t.Context()) // as for a certificate: the file has not changed
+	s.wantProposals(0)
+	s.wantActive(other)
+	r.wantLog("has not changed")
+	if history := s.store.View().History(); len(history) != 2 || history[1].Identity != "one" || !strings.Contains(history[1].Subject, "SIGHUP") {
+		t.Errorf("the start and the reload are not audited: %v", history)
+	}
 	r.file = other
 	r.Reload(t.Context()) // active already: only noted
 	if len(s.proposals) != 1 || s.proposals[0].GetConfig() != nil {

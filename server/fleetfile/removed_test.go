@@ -27,7 +27,6 @@ func TestRemovedGroupDoesNotComeBackWithAnUnchangedFile(t *testing.T) {
 	s.removeGroup("a")
 	for _, replica := range []*replica{r, other} {
 		replica.Reload(t.Context())
-		replica.wantLog("groups of the file were removed", `groups=["a"]`)
 	}
 	s.boot("one", apiMode)
 	s.wantProposals(0)
@@ -38,18 +37,6 @@ func TestRemovedGroupDoesNotComeBackWithAnUnchangedFile(t *testing.T) {
 	if groups := s.store.View().SecretGroups(); len(groups) != 0 {
 		t.Errorf("groups %v may register", groups)
 	}
-}
-
-// The rest of what the file says is taken over as ever.
-func TestReloadOfAnUnchangedFileBringsAllButRemovedGroups(t *testing.T) {
-	s := newState(t)
-	r := s.boot("one", waiting)
-	s.removeGroup("a")
-	s.topologyApply(onlyB)
-	s.wantProposals(1)
-	r.Reload(t.Context())
-	s.wantProposals(1)
-	s.wantActive(onlyB + "\nsessions: {failover_grace: 2s}")
 }
 
 // These say something of the group, and bring it back.

@@ -104,6 +104,11 @@ func (i *Importer) attempt(ctx context.Context) error {
 	if i.plan.InUse {
 		return errors.New("another process has it open: stop upstream's control plane")
 	}
+	if i.plan.empty() && !fsm.FileTopology(i.Fleet) { // A complete copy may follow.
+		i.Logger.Warn("upstream's database has no links and no secrets, and does not count as imported: if it is a copy, copy its -wal file too and restart",
+			"file", i.Path, "skipped", strings.Join(i.plan.Skipped[:min(len(i.plan.Skipped), maxLogged)], "; "))
+		return nil
+	}
 	if err := i.propose(ctx, view); err != nil {
 		return err
 	}

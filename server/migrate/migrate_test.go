@@ -16,7 +16,8 @@ import (
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-const someRows = `["link","s","a","b"]
+const someRows = `["segment","default"]
+["link","s","a","b"]
 ["link","s","b","c"]
 ["link","s","a","*"]
 ["secret","d","0123456789abcdef0123456789abcdef"]
@@ -49,8 +50,9 @@ func TestReadRefusesWithOneLine(t *testing.T) {
 		`"y\ny\n`:             {script: "exec yes >&2"},
 		"exit status 3":       {script: printCopy + "; echo $PASSWORD >&2; exit 3", rows: someRows},
 		"unexpected output":   {script: printCopy, rows: someRows[:len(someRows)-3]},
+		"copy its -wal file":  {script: printCopy},
 		"too many rows":       {script: printCopy, rows: strings.Repeat(someRows, maxSkipped)},
-		"remove some rows":    {script: printCopy, rows: fmt.Sprintf(`["secret","a","%0*d"]`, maxImportBytes, 0)},
+		"remove some rows":    {script: printCopy, rows: fmt.Sprintf(someRows+`["secret","a","%0*d"]`, maxImportBytes, 0)},
 		"raise limits.groups": {printCopy, someRows, &slimcppb.Limits{Groups: 3, Links: 2}},
 		"raise limits.links":  {printCopy, someRows, &slimcppb.Limits{Groups: 4, Links: 1}},
 	} {
@@ -150,6 +152,19 @@ func TestImporterSaysWhatHappened(t *testing.T) {
 		if !Absent(leftByACrash) {
 			t.Errorf("%s: the copy is still there", want)
 		}
+	}
+}
+
+func TestEmptyImportIsNotTheOneImport(t *testing.T) {
+	s := newState(fsm.SchemaVersion)
+	for _, rows := range []string{`["segment","default"]`, `["missing","topology_segments"]`, someRows} {
+		importer := Importer{Path: database(t, printCopy, rows), DataDir: t.TempDir(), Replica: s, Logger: hclog.NewNullLogger()}
+		if err := importer.Run(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if !s.View().HasSegment("s") {
+		t.Error("the complete copy was ignored")
 	}
 }
 

@@ -35,6 +35,8 @@ type Plan struct {
 
 	segments map[string]map[[2]string]bool // the links of each, with their groups in order
 	secrets  map[string]string             // by group
+	// beforeSegments says that the file is older than the table of segments.
+	beforeSegments bool
 }
 
 // Read plans the import of the database at path under a fleet configuration. It leaves a
@@ -56,6 +58,10 @@ func Read(ctx context.Context, path, dir string, fleet *slimcppb.FleetConfig) (p
 	}
 	if err := plan.addRows(rows); err != nil {
 		return nil, err
+	}
+	// Upstream makes this segment at each start, and never removes it.
+	if _, ok := plan.segments[fsm.DefaultSegment]; !ok && !plan.beforeSegments {
+		return nil, fmt.Errorf("it lacks the segment %q, so rows are missing: if it is a copy, copy its -wal file too", fsm.DefaultSegment)
 	}
 	return plan, plan.checkLimits(fleet.GetLimits())
 }
@@ -82,6 +88,7 @@ func (p *Plan) addRows(rows []byte) error {
 		case "secret":
 			unusable = p.addSecret(row[1], row[2])
 		case "missing":
+			p.beforeSegments = p.beforeSegments || row[1] == "topology_segments"
 			p.Notes = append(p.Notes, fmt.Sprintf("table %.64q: the file is older than this table", row[1]))
 		default:
 			return errors.New("unexpected output of " + readerName + ": install the same version as slim-cp")
@@ -145,6 +152,12 @@ func (p *Plan) checkLimits(limits *slimcppb.Limits) error {
 		return fmt.Errorf("its topology and secrets need %d bytes, at most %d are accepted: remove some rows and add them after the import", size, maxImportBytes)
 	}
 	return cmp.Or(within(fsm.LimitGroups, len(slices.Compact(groups))), within(fsm.LimitLinks, len(pairs)))
+}
+
+// empty reports whether there is nothing in it that a new cluster lacks.
+func (p *Plan) empty() bool {
+	others := slices.DeleteFunc(p.Segments(), func(name string) bool { return name == fsm.DefaultSegment })
+	return len(others)+p.Links(fsm.DefaultSegment)+len(p.secrets) == 0
 }
 
 // Segments returns the names of the segments, in order.

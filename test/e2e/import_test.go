@@ -155,6 +155,7 @@ func TestImportDryRun(t *testing.T) {
 		"not UTF-8":         {stoppedUpstream(t, upstreamSQL+"update registration_secrets set secret = secret || x'ff'"), 1, "UTF-8"},
 		"endless view":      {stoppedUpstream(t, endless), 1, "its type is view"},
 		"log left behind":   {withoutLog, 1, "-wal"},
+		"rows left behind":  {stoppedUpstream(t, upstreamSQL+"delete from topology_segments"), 1, "-wal"},
 		"truncated":         {truncated, 1, "malformed"},
 		"no database":       {text, 1, "not a database"},
 		"no file":           {text + ".absent", 1, "start empty"},

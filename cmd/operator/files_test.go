@@ -1,0 +1,222 @@
+package operator
+
+import (
+	"bufio"
+	"context"
+	"crypto/tls"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"os"
+	"strings"
+	"syscall"
+	"testing"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/tap"
+
+	testca "github.com/slim-cp/slim-cp/test/authority"
+)
+
+func wantOutcome(t *testing.T, got outcome, code int, parts ...string) {
+	t.Helper()
+	if got.code != code {
+		t.Errorf("exit code %d, want %d:\n%s%s", got.code, code, got.stdout, got.stderr)
+	}
+	wantParts(t, got.stdout+got.stderr, parts...)
+}
+
+func TestEveryFileArgumentMayBeStandardInput(t *testing.T) {
+	isolate(t)
+	s := &stub{}
+	server := " --server " + serve(t, s)
+	for line, given := range map[string]string{
+		"config check -":                    "{}",
+		"topology apply -c -" + server:      "{}",
+		"snapshot inspect -":                string(savedState(t)),
+		"snapshot restore -" + server:       string(savedState(t)),
+		"node list --token-file -" + server: "token",
+	} {
+		wantOutcome(t, runWith(t, given, Options{}, strings.Fields(line)...), ExitDone)
+	}
+	if string(s.snapshot) != string(savedState(t)) {
+		t.Error("the snapshot did not arrive")
+	}
+	wantOutcome(t, runWith(t, "token", Options{}, strings.Fields("group add a --secret-file - --token-file -"+server)...), ExitFailed, "cannot be a token too")
+	wantOutcome(t, run(t, Options{}, strings.Fields("context add a --token-file -"+server)...), ExitUsage, "standard input")
+}
+
+func TestWaitForAPipeEndsAtTheTimeout(t *testing.T) {
+	isolate(t)
+	server := serve(t, &stub{})
+	for i, line := range []string{"snapshot restore", "topology apply -c", "group add a --secret-file", "node list --token-file", "node list --tls.ca_file"} {
+		pipe := fmt.Sprint("silent-", i)
+		if err := syscall.Mkfifo(pipe, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		wantOutcome(t, run(t, Options{}, strings.Fields(line+" "+pipe+" --timeout 10ms --server "+server)...), ExitFailed, pipe, "has not closed it")
+		writeFile(t, pipe, "") // This ends the reader that was left behind.
+	}
+}
+
+func TestClientFilesAsPeopleSaveThem(t *testing.T) {
+	isolate(t)
+	s := &stub{}
+	server := serve(t, s)
+	writeFile(t, "token", "\xff\xfet\x00o\x00k\x00\r\x00\n\x00")
+	runLine(t, server, "node list --token-file token", ExitDone)
+	if got := s.lastAuthorization(); got != "Bearer tok" {
+		t.Errorf("%q", got)
+	}
+	writeFile(t, "secret", "\ufeffplain\r\n")
+	runLine(t, server, "group add a --secret-file secret", ExitDone)
+	if got := s.lastRequest().(interface{ GetSecret() string }).GetSecret(); got != "plain" {
+		t.Errorf("%q", got)
+	}
+	writeFile(t, "token", "“tok”")
+	wantParts(t, runLine(t, server, "node list --token-file token", ExitFailed).stderr, "U+201C")
+
+	writeFile(t, "config.yaml", "---\n---\nauth: {type: basic, username: a, password: “b”}\n---\n")
+	wantOutcome(t, run(t, Options{Dialect: Slimctl}, "c", "node", "list", "--server", server), ExitDone, "config.yaml: line 3: curly quotes")
+
+	if err := os.Truncate("config.yaml", 32<<20); err != nil {
+		t.Fatal(err)
+	}
+	wantOutcome(t, run(t, Options{Dialect: Slimctl}, "c", "node", "list", "--server", server), ExitFailed, "larger than 1 MiB")
+	wantParts(t, runLine(t, server, "node list --token-file config.yaml", ExitFailed).stderr, "larger than 64 KiB")
+	wantParts(t, runLine(t, server, "node list --tls.ca_file config.yaml", ExitFailed).stderr, "larger than 16 MiB")
+}
+
+func TestSecondDocumentIsNotLost(t *testing.T) {
+	isolate(t)
+	const two = "contexts: {a: {server: 'a:1'}}\n---\ncontexts: {b: {server: 'b:1'}}\n"
+	writeFile(t, "two.yaml", two)
+	t.Setenv(contextsVariable, "two.yaml")
+	wantOutcome(t, run(t, Options{}, "context", "use", "a"), ExitFailed, "line 2: a second document")
+	if output, code := runConfig(t, "two.yaml", "set", "server", "c:1"); code != ExitFailed {
+		t.Errorf("%d: %s", code, output)
+	}
+	if content, _ := os.ReadFile("two.yaml"); string(content) != two {
+		t.Errorf("the file is now:\n%s", content)
+	}
+}
+
+// servingAs starts a control plane whose certificate has one name, and passes on the headers of calls.
+func servingAs(t *testing.T, name string) (address, caFile string, headers chan metadata.MD) {
+	t.Helper()
+	ca := testca.New(t)
+	ca.Issue(t, "s", name)
+	pair, err := tls.LoadX509KeyPair(ca.Path("s.pem"), ca.Path("s.key"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	headers = make(chan metadata.MD, 10)
+	return serve(t, &stub{}, grpc.Creds(credentials.NewServerTLSFromCert(&pair)), grpc.InTapHandle(func(ctx context.Context, info *tap.Info) (context.Context, error) {
+		headers <- info.Header
+		return ctx, nil
+	})), ca.CA(), headers
+}
+
+func TestServerNameIsAFlag(t *testing.T) {
+	isolate(t)
+	address, ca, _ := servingAs(t, "cp.test")
+	line := "node list --tls.ca_file " + ca + " --tls.server_name "
+	wantParts(t, runLine(t, address, line+"other.test", ExitFailed).stderr, "valid for", "(--tls.server_name")
+	runLine(t, address, line+"cp.test", ExitDone)
+	wantOutcome(t, run(t, Options{}, "context", "add", "a", "--server", address, "--tls.server_name", "other.test", "--tls.ca_file", ca), ExitDone)
+	wantOutcome(t, run(t, Options{}, "node", "list", "--context", "a"), ExitFailed, "other.test")
+}
+
+func TestUpstreamsNameHeadersAndProxy(t *testing.T) {
+	isolate(t)
+	address, ca, headers := servingAs(t, "cp.test")
+	proxy, asked := listen(t), make(chan *http.Request, 1)
+	defer proxy.Close()
+	go func() {
+		conn, err := proxy.Accept()
+		if err != nil {
+			return
+		}
+		defer conn.Close()
+		request, _ := http.ReadRequest(bufio.NewReader(conn))
+		asked <- request
+		server, err := net.Dial("tcp", address)
+		if err != nil {
+			return
+		}
+		fmt.Fprint(conn, "HTTP/1.1 200 OK\r\n\r\n")
+		go func() {
+			_, _ = io.Copy(server, conn)
+			_ = server.Close()
+		}()
+		_, _ = io.Copy(conn, server)
+	}()
+	writeFile(t, "config.yaml", fmt.Sprintf("endpoint: https://127.0.0.9:1\nserver_name: cp.test\norigin: https://front.test\nheaders: {X-Tenant: ours}\n"+
+		"tls: {ca_file: %s}\nproxy: {url: 'http://%s', username: u, password: p, headers: {X-Via: yes}}", ca, proxy.Addr()))
+	if got := run(t, Options{Dialect: Slimctl}, "c", "node", "list"); got.code != ExitDone {
+		t.Fatal(got.stderr)
+	}
+	if r := <-asked; r.Method != http.MethodConnect || r.Host != "127.0.0.9:1" || r.Header.Get("Proxy-Authorization") != "Basic dTpw" || r.Header.Get("X-Via") != "yes" {
+		t.Errorf("%+v", r)
+	}
+	if got := <-headers; fmt.Sprint(got["x-tenant"], got[":authority"]) != "[ours] [front.test]" {
+		t.Error(got)
+	}
+}
+
+func TestUpstreamsHelpAndEndlessTimeout(t *testing.T) {
+	isolate(t)
+	wantOutcome(t, run(t, Options{Dialect: Slimctl}, "controller", "help"), ExitDone, "Available Commands")
+	wantOutcome(t, run(t, Options{Dialect: Slimctl}, "controller", "help", "route", "list"), ExitDone, "--origin-node-id")
+	wantOutcome(t, run(t, Options{Dialect: Slimctl}, "c", "node", "list", "--timeout", "0s", "--server", serve(t, &stub{})), ExitDone)
+}
+
+func TestRestoreDryRunSendsNothing(t *testing.T) {
+	isolate(t)
+	s := &stub{}
+	server := serve(t, s)
+	writeFile(t, "saved", string(savedState(t)))
+	wantParts(t, runLine(t, server, "snapshot restore saved --dry-run", ExitFailed).stderr, "another cluster", "--force")
+	wantParts(t, runLine(t, server, "snapshot restore saved --dry-run --force", ExitDone).stdout, "Would replace", "Nothing was changed")
+	if s.snapshot != nil || s.lastMethod() != "ClusterStatus" {
+		t.Errorf("%s was called", s.lastMethod())
+	}
+}
+
+func TestConfigCheckFindsWhatServeWould(t *testing.T) {
+	isolate(t)
+	secrets := func(count int) string {
+		var text strings.Builder
+		for i := range count {
+			fmt.Fprintf(&text, "group-%d: s%043d, ", i, i)
+		}
+		return "topology: {registration_auth: {type: shared_secret, secrets: {" + text.String() + "}}}"
+	}
+	north := func(keys string) string { return "northbound: {endpoint: '127.0.0.1:1', " + keys + "}" }
+	const plain = "tls: {insecure: true}, "
+	for _, test := range [][2]string{
+		{secrets(8000), ""},
+		{secrets(10_000), "topology: the fleet configuration has"},
+		{secrets(8000) + "\nencryption: {keys: [" + strings.Repeat("A", 43) + "=]}", "512 KiB"},
+		{north("tls: {source: {type: pem, cert: x, key: y}}"), "northbound.tls.source: the certificate: no PEM"},
+		{north("tls: {source: {type: file, cert: x, key: y}}"), ""},
+		{north("tls: {source: {type: file, cert: x, key: y}, client_ca: {type: pem, data: z}}"), "northbound.tls.client_ca: no PEM"},
+		{north(plain + "auth: {type: jwt, key: {type: decoding, algorithm: HS256, key: {data: short}}}"), "northbound.auth.key: a secret of less"},
+		{north(plain + "auth: {type: spire, socket_path: agent.sock}"), "northbound.auth.socket_path"},
+		{north("tls: {source: {type: file, cert: x, key: y}, client_ca: {type: spire, socket_path: /s, trust_domains: [A B]}}"), "client_ca.trust_domains"},
+		{"topology: {registration_auth: {type: spire, socket_path: agent.sock}}", "registration_auth.socket_path"},
+		{"tracing: {opentelemetry: {enabled: true, grpc: {endpoint: 'https://c', tls: {ca_source: {type: pem, data: z}}}}}", "ca_source: no PEM"},
+		{"northbound: {endpoint: '127.0.0.1:50052', " + plain + "}", "the port of northbound"},
+		{"admin: {endpoint: 'unix:///" + strings.Repeat("x", 120) + "'}", "admin.endpoint: the path of a socket"},
+	} {
+		writeFile(t, "x.yaml", test[0])
+		code := ExitFailed
+		if test[1] == "" {
+			code = ExitDone
+		}
+		wantOutcome(t, run(t, Options{}, "config", "check", "x.yaml"), code, test[1])
+	}
+}

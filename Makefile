@@ -112,7 +112,7 @@ all: man ## every command and the man pages, in bin/
 	go build -ldflags '-X main.version=$(version)' -o bin/ $(commands:%=./cmd/%)
 
 # Under sudo there may be no Go: then this installs what "make all" has built.
-install: $(if $(shell command -v go),all) ## commands, man pages and the systemd unit: PREFIX=/usr/local DESTDIR=
+install: $(if $(shell command -v go),all) ## commands, docs, man pages and the systemd unit: PREFIX=/usr/local DESTDIR=
 	scripts/install.sh install $(commands:%=bin/%)
 
 uninstall: ## removes them; configuration and data stay

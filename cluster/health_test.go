@@ -259,6 +259,11 @@ func TestQuorumThatStopsDoesNotRemain(t *testing.T) {
 		if a.QuorumRemains(t.Context()) {
 			t.Error("one of three is taken for a quorum")
 		}
+		for _, member := range a.Status(t.Context()).Members {
+			if member.Draining && member.Ready {
+				t.Errorf("%s is ready while it stops", member.ReplicaID)
+			}
+		}
 	})
 }
 

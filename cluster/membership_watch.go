@@ -278,7 +278,13 @@ func (r *Replica) record(ctx context.Context) bool {
 	}
 	ctx, cancel := context.WithTimeout(ctx, leaderTimeout)
 	defer cancel()
-	result, err := r.Propose(ctx, r.ownRecord())
+	command := r.ownRecord()
+	if !ok && r.network != nil && len(r.options.Peers.Join) > 0 { // no operator's command puts this join into the history
+		command.Caller = &slimcppb.Caller{
+			Identity: r.ReplicaID(), Proof: "replica", Address: r.network.advertise, Action: "join cluster", Subject: "replica=" + r.ReplicaID(),
+		}
+	}
+	result, err := r.Propose(ctx, command)
 	switch {
 	case errors.Is(result.Err, fsm.ErrReplicaRemoved):
 		r.failRemoved(fmt.Errorf("%w: %w", ErrRemoved, result.Err))

@@ -10,6 +10,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -313,18 +314,31 @@ func (m *recoveredMachine) Snapshot() (raft.FSMSnapshot, error) {
 	return &writtenSnapshot{content: rewritten.Bytes()}, nil
 }
 
-// denyOthers removes the other members from the state, as the last entry of the
-// old generation: at the index and in the term of the last one.
+// denyOthers removes the other members from the state, and notes the recovery in the
+// history, as the last entry of the old generation:
+// at the index and in the term of the last one.
 func (m *recoveredMachine) denyOthers() {
 	view := m.store.View()
 	entry := &slimcppb.Entry{}
+	var removed []string
 	for _, member := range m.members {
 		if member.ReplicaID == m.survivor {
 			continue
 		}
+		removed = append(removed, member.ReplicaID)
 		entry.Commands = append(entry.Commands, &slimcppb.Command{
 			Schema: 1, Generation: view.Generation(), Term: view.Term(), TimeUnixNanos: view.Clock().UnixNano(),
 			Payload: &slimcppb.Command_RemoveReplica{RemoveReplica: &slimcppb.RemoveReplica{ReplicaId: member.ReplicaID, MembershipKey: newMembershipKey()}},
+		})
+	}
+	if view.ActiveSchema() >= fsm.HistorySchema {
+		entry.Commands = append(entry.Commands, &slimcppb.Command{
+			Schema: fsm.HistorySchema, Generation: view.Generation(), Term: view.Term(), TimeUnixNanos: time.Now().UnixNano(),
+			Caller: &slimcppb.Caller{
+				Identity: m.survivor, Proof: "replica", Action: "recover cluster",
+				Subject: "replica=" + m.survivor + " removed=" + strings.Join(removed, ","),
+			},
+			Payload: &slimcppb.Command_Note{Note: &slimcppb.Note{}},
 		})
 	}
 	if len(entry.GetCommands()) > 0 {

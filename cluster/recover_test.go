@@ -54,6 +54,10 @@ func TestRecoveryFromALostQuorum(t *testing.T) {
 		if view := b.View(); !hasNode(view, 1) || view.Generation() != 2 || b.ClusterID() != clusterID {
 			t.Errorf("nodes %v, generation %d, cluster %s", nodeIDs(view), view.Generation(), b.ClusterID())
 		}
+		if history := b.View().History(); len(history) != 1 || history[0].Action != "recover cluster" ||
+			!strings.Contains(history[0].Subject, "removed=a-") {
+			t.Errorf("the history is %v", history)
+		}
 		propose(t, b, register(2))
 		if members := b.Members(); len(members) != 1 {
 			t.Errorf("members %v", members)

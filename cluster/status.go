@@ -241,8 +241,8 @@ func memberStatus(member Member, d *slimcppb.ReplicaDescription) MemberStatus {
 		Generation: d.GetGeneration(), LastContact: -1, LastWrite: -1, DiskProblem: d.GetDiskProblem(), Sessions: d.GetSessions(), Draining: d.GetDraining(),
 		Ports: d.GetPorts(), Hashes: d.GetHashes(), Corruption: d.GetCorruption(), Notes: d.GetNotes(), dialFailures: d.GetDialFailures(),
 	}
-	// An older version does not say whether it is ready.
-	status.Ready = d != nil && (d.Ready == nil || d.GetReady())
+	// An older version does not say whether it is ready. One that is stopping takes no nodes.
+	status.Ready = d != nil && !d.GetDraining() && (d.Ready == nil || d.GetReady())
 	status.reported, status.follows, status.missesLeader = d.GetProblem(), d.GetLeaderId(), d.GetMissesLeader()
 	if d != nil && d.LastContactMs != nil {
 		status.LastContact = time.Duration(d.GetLastContactMs()) * time.Millisecond

@@ -124,7 +124,7 @@ func (s *Service) own(ctx context.Context, action string, subject []any, change 
 		return err
 	}
 	err := s.membershipStatus(change(ctx))
-	s.auditOf(ctx, action, subject, err)
+	s.auditOf(ctx, action, append([]any{"replica", s.cluster.ReplicaID()}, subject...), err)
 	return err
 }
 

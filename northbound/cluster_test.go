@@ -428,6 +428,9 @@ func TestJoinTellsItsProgress(t *testing.T) {
 	if !slices.Equal(lines, want) || !slices.Equal(p.follower.changes, []string{"join cp-1:1"}) {
 		t.Errorf("told %q", lines)
 	}
+	if !strings.Contains(p.log.String(), "replica="+p.follower.id+" member=cp-1:1") {
+		t.Errorf("the audit does not say who joined:\n%s", &p.log)
+	}
 
 	stream, err = p.Join(t.Context(), &slimcppb.JoinClusterRequest{Address: "cp-1"})
 	if err == nil {

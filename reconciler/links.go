@@ -272,7 +272,7 @@ func (d *driver) linksDialled(links []*fsm.Link, acks map[string]*controllerpb.C
 	var outcome []*slimcppb.LinkAck
 	for _, link := range links {
 		ack := acks[link.ID]
-		result := &slimcppb.LinkAck{LinkId: link.ID, Revision: link.SourceRevision, Success: ack.GetSuccess(), Error: ack.GetErrorMsg()}
+		result := &slimcppb.LinkAck{LinkId: link.ID, Revision: link.SourceRevision, Success: ack.GetSuccess(), Error: push.DialError(link, ack)}
 		count(d.l.counters.linksDialled, result.Success)
 		if ack == nil {
 			result.Error = "the node's answer does not mention the link"

@@ -210,7 +210,7 @@ func TestFailedLinkIsDialledAgain(t *testing.T) {
 			}
 			return nil
 		})
-		if link := w.Link("a", "b"); !strings.Contains(link.StatusMessage, "Connection failed") {
+		if link := w.Link("a", "b"); !strings.Contains(link.StatusMessage, "Connection failed") || !strings.Contains(link.StatusMessage, "external_endpoint") {
 			t.Errorf("status is %q, expected the node's own words", link.StatusMessage)
 		}
 		pass(10 * time.Second)

@@ -30,7 +30,10 @@ install)
   while read -r page; do
     put 644 "share/man/man${page##*.}" "$page"
   done < <(find bin/man -type f -name '*.[1-8]' 2>/dev/null)
-  put 644 share/doc/slim-cp LICENSE README.md CHANGELOG.md
+  put 644 share/doc/slim-cp LICENSE README.md CHANGELOG.md CONTRIBUTING.md SECURITY.md
+  put 644 share/doc/slim-cp/docs docs/*.{md,svg}
+  put 644 share/doc/slim-cp/docs/cli docs/cli/*.md
+  put 644 share/doc/slim-cp/docs/images docs/images/*
   put 644 share/doc/slim-cp/examples deploy/systemd/slim-cp.yaml deploy/proxy/*
   put 644 lib/sysusers.d deploy/systemd/slim-cp.conf
   mkdir -p "${unit%/*}"

@@ -443,7 +443,10 @@ func (p *Port) DialReplica(ctx context.Context, kind slimcppb.ConnectionKind, wa
 			if a.err == nil {
 				return a.conn, a.answer, nil
 			}
-			failed = alsoFailed(failed, a.err)
+			// That others answer at their own addresses says nothing about why this one is away.
+			if failed == nil || !errors.Is(a.err, ErrOtherReplica) {
+				failed = alsoFailed(failed, a.err)
+			}
 		case <-ctx.Done():
 			return nil, nil, alsoFailed(failed, fmt.Errorf("no answer from %s or its name server: %w", addresses[0], ctx.Err()))
 		}

@@ -164,8 +164,12 @@ func clusterListing(answer *slimcppb.ClusterStatusResponse) listing {
 	for _, note := range answer.GetNotes() {
 		list.heading += "\n" + printable(note)
 	}
+	slices.SortStableFunc(answer.GetReplicas(), func(a, b *slimcppb.ReplicaStatus) int { return cmp.Compare(a.GetName(), b.GetName()) })
 	for _, replica := range answer.GetReplicas() {
 		list.rows = append(list.rows, replicaRow(replica))
+		if !replica.GetHealthy() && replica.GetProblem() != "" {
+			list.footer += wrapped(replica.GetName() + ": " + replica.GetProblem())
+		}
 	}
 	if slices.ContainsFunc(answer.GetReplicas(), func(r *slimcppb.ReplicaStatus) bool { return refusedText(r.GetPorts()) != "" }) {
 		list.columns = append(list.columns, "REFUSED")
@@ -213,10 +217,6 @@ func refusedText(ports *slimcppb.PortCounters) string {
 }
 
 func replicaRow(replica *slimcppb.ReplicaStatus) []string {
-	health := "healthy"
-	if !replica.GetHealthy() {
-		health = orAbsent(replica.GetProblem())
-	}
 	contact := absent
 	if replica.LastContactMs != nil {
 		contact = (time.Duration(replica.GetLastContactMs()) * time.Millisecond).String()
@@ -232,11 +232,43 @@ func replicaRow(replica *slimcppb.ReplicaStatus) []string {
 		return strconv.FormatUint(n, 10)
 	}
 	return []string{
-		replica.GetName(), replica.GetReplicaId(), roleText(replica.GetRole()), health, ready,
+		replica.GetName(), replica.GetReplicaId(), roleText(replica.GetRole()), healthText(replica), ready,
 		number(replica.GetAppliedIndex()), number(replica.GetLag()), contact,
 		orAbsent(replica.GetVersion()), number(uint64(replica.GetSchema())),
 		number(replica.GetSessions()), replica.GetAddress(),
 	}
+}
+
+// healthText is one word; the reason stands below the table.
+func healthText(replica *slimcppb.ReplicaStatus) string {
+	switch {
+	case replica.GetHealthy():
+		return "healthy"
+	case !answers(replica):
+		return "unreachable"
+	case replica.GetDraining():
+		return "stopping"
+	}
+	return "unhealthy"
+}
+
+// wrapped breaks a text into lines that fit a terminal, and indents all but the first.
+func wrapped(text string) string {
+	const width = 100
+	var lines strings.Builder
+	line := ""
+	for word := range strings.FieldsSeq(printable(text)) {
+		switch {
+		case line == "":
+			line = word
+		case len(line)+len(word) < width:
+			line += " " + word
+		default:
+			lines.WriteString(line + "\n")
+			line = gap + word
+		}
+	}
+	return lines.String() + line + "\n"
 }
 
 func roleText(role slimcppb.ReplicaRole) string {

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"unicode/utf8"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -146,5 +147,27 @@ func TestClusterStatusShowsWhatWasRefused(t *testing.T) {
 	}
 	if parsed.Replicas[0].Ports == nil || parsed.Replicas[0].Ports.Nodes["closed_idle"] != 7.0 || parsed.Replicas[2].Ports != nil {
 		t.Errorf("document %s", document)
+	}
+}
+
+func TestClusterStatusPutsReasonsBelowTheTable(t *testing.T) {
+	isolate(t)
+	reason := "cannot be reached: " + strings.Repeat("connection refused; ", 12) + "\x1b[2J"
+	address := serve(t, &clusterServer{answer: func(int32) (*slimcppb.ClusterStatusResponse, error) {
+		return threeReplicas(func(a *slimcppb.ClusterStatusResponse) {
+			a.Replicas[2] = &slimcppb.ReplicaStatus{ReplicaId: "cp-3-1", Name: "cp-3", Problem: reason, Reason: slimcppb.Reason_REASON_REPLICA_UNREACHABLE.Enum()}
+			a.Replicas[0], a.Replicas[2] = a.Replicas[2], a.Replicas[0]
+		}), nil
+	}})
+	got := run(t, Options{}, "cluster", "status", "--server", address).stdout
+	table, below, _ := strings.Cut(got, "\n\ncp-3: ")
+	if strings.Join(strings.Fields(below), " ") != printable(reason) || !strings.Contains(table, " unreachable ") ||
+		strings.Index(table, "  cp-3 ") < strings.Index(table, "  cp-2 ") {
+		t.Errorf("got\n%s", got)
+	}
+	for line := range strings.Lines(got) {
+		if utf8.RuneCountInString(line) > 120 {
+			t.Errorf("too wide: %s", line)
+		}
 	}
 }

@@ -58,9 +58,9 @@ func TestListsCountAsStatusDoes(t *testing.T) {
 	isolate(t)
 	address := serve(t, &announced{})
 	for line, want := range map[string][2]string{
-		"route list":       {"Routes: 7 (applied only), rows: 19, one for each announcer; SOURCE * is the announcement itself", "Routes: 19 (applied only)"},
-		"route list --all": {"Routes: 7 (all statuses), deleted: 1, rows: 20, one for each announcer; SOURCE * is the announcement itself", "Routes: 20 (all statuses)"},
-		"link list":        {"Links: 1 (applied only)", "Links: 1 (applied only)"},
+		"route list":       {"Routes: 7 applied; --all also shows 1 deleted", "Routes: 19 (applied only)"},
+		"route list --all": {"Routes: 7 (all statuses), deleted: 1", "Routes: 20 (all statuses)"},
+		"link list":        {"Links: 1 applied; --all also shows 1 deleted, 3 pending", "Links: 1 (applied only)"},
 		"link list --all":  {"Links: 2 (all statuses), deleted: 1, pairs of groups without a link: 2", "Links: 5 (all statuses)"},
 		"node list":        {"4 node(s) registered, 1 connected", "4 node(s) registered"},
 	} {

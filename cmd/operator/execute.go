@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -91,6 +92,8 @@ func prepare(command *cobra.Command, started *bool) {
 		command.RunE = childMissing
 		command.Args = cobra.ArbitraryArgs
 		command.DisableFlagsInUseLine = true
+	} else if command.HasSubCommands() && command.Runnable() && !command.DisableFlagsInUseLine {
+		command.Args = noUnknownChild
 	}
 	if run := command.RunE; run != nil {
 		command.RunE = func(command *cobra.Command, args []string) error {
@@ -134,9 +137,26 @@ func childMissing(command *cobra.Command, args []string) error {
 	}
 	accepted := strings.Join(names, ", ")
 	if len(args) > 0 {
-		return usageErrorf("unknown command %q for %q; accepted: %s", args[0], command.CommandPath(), accepted)
+		return unknownChild(command, args[0], "accepted: "+accepted)
 	}
 	return usageErrorf("%q needs one of the commands: %s", command.CommandPath(), accepted)
+}
+
+// noUnknownChild checks the arguments of a command that both runs and holds others.
+func noUnknownChild(command *cobra.Command, args []string) error {
+	if len(args) > 0 {
+		return unknownChild(command, args[0], "--help lists the commands")
+	}
+	return nil
+}
+
+// unknownChild suggests the commands that are spelled like a word, and gives a hint.
+func unknownChild(command *cobra.Command, word, hint string) error {
+	command.SuggestionsMinimumDistance = 2
+	if similar := command.SuggestionsFor(word); len(similar) > 0 {
+		hint = "did you mean " + strings.Join(mapped(similar, strconv.Quote), " or ") + "? (" + hint + ")"
+	}
+	return usageErrorf("unknown command %q for %q; %s", word, command.CommandPath(), hint)
 }
 
 // oneLine joins the lines of a text; servers and parsers may send several.

@@ -3,6 +3,8 @@ package operator
 import (
 	"context"
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -100,11 +102,7 @@ func (t *tree) listLinks(command *cobra.Command, filter filterFlags) error {
 	if links, err = t.linksOfGroup(command, links); err != nil {
 		return err
 	}
-	if !filter.all {
-		links = keep(links, func(link *controlplanepb.LinkEntry) bool {
-			return link.GetStatus() == controlplanepb.LinkStatus_LINK_STATUS_APPLIED
-		})
-	}
+	links, hidden := shownOf(links, filter, t.linkStatus)
 	rows := make([][]string, len(links))
 	for i, link := range links {
 		rows[i] = []string{
@@ -118,13 +116,28 @@ func (t *tree) listLinks(command *cobra.Command, filter filterFlags) error {
 		}
 	}
 	return t.print(command, listing{
-		heading: t.linksHeading(links, filter),
+		heading: t.linksHeading(links, filter, hidden),
 		columns: linkColumns(),
 		wide:    2,
 		rows:    rows,
 		key:     "links",
 		entries: messages(links),
 	})
+}
+
+// shownOf applies --all, and counts by status what is left out, as in "1 failed, 2 pending".
+func shownOf[T any](entries []T, filter filterFlags, status func(T) string) (shown []T, hidden string) {
+	counts := map[string]int{}
+	for _, entry := range entries {
+		if word := status(entry); filter.all || word == "APPLIED" {
+			shown = append(shown, entry)
+		} else {
+			counts[word]++
+		}
+	}
+	return shown, strings.Join(mapped(slices.Sorted(maps.Keys(counts)), func(word string) string {
+		return fmt.Sprintf("%d %s", counts[word], strings.ToLower(word))
+	}), ", ")
 }
 
 // linksOfGroup applies --group. A link that no node has claimed shows its destination only
@@ -156,7 +169,10 @@ func (t *tree) linksOfGroup(command *cobra.Command, links []*controlplanepb.Link
 }
 
 // linksHeading counts links as status does. Upstream's counts rows.
-func (t *tree) linksHeading(links []*controlplanepb.LinkEntry, filter filterFlags) string {
+func (t *tree) linksHeading(links []*controlplanepb.LinkEntry, filter filterFlags, hidden string) string {
+	if t.vocabulary.ownTables && hidden != "" {
+		return fmt.Sprintf("Links: %d applied; --all also shows %s", len(links), hidden)
+	}
 	deleted, pairs := 0, 0
 	for _, link := range links {
 		switch {

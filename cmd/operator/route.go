@@ -65,11 +65,7 @@ func (t *tree) listRoutes(command *cobra.Command, filter filterFlags) error {
 	routes = keep(routes, func(route *controlplanepb.RouteEntry) bool {
 		return t.inGroup(route.GetSourceNodeId()) || route.GetSourceNodeId() == everyNode && t.inGroup(route.GetDestNodeId())
 	})
-	if !filter.all {
-		routes = keep(routes, func(route *controlplanepb.RouteEntry) bool {
-			return route.GetStatus() == controlplanepb.RouteStatus_ROUTE_STATUS_APPLIED
-		})
-	}
+	routes, hidden := shownOf(routes, filter, func(route *controlplanepb.RouteEntry) string { return routeStatus(route.GetStatus()) })
 	rows := make([][]string, len(routes))
 	for i, route := range routes {
 		rows[i] = []string{
@@ -83,7 +79,8 @@ func (t *tree) listRoutes(command *cobra.Command, filter filterFlags) error {
 		}
 	}
 	return t.print(command, listing{
-		heading: t.routesHeading(routes, filter),
+		heading: t.routesHeading(routes, filter, hidden),
+		footer:  t.routesLegend(),
 		columns: routeColumns(),
 		wide:    2,
 		rows:    rows,
@@ -95,7 +92,7 @@ func (t *tree) listRoutes(command *cobra.Command, filter filterFlags) error {
 
 // routesHeading counts routes as status does: a name over a link at a node, however many
 // announce it. Upstream's counts rows, of which each announcer has one.
-func (t *tree) routesHeading(routes []*controlplanepb.RouteEntry, filter filterFlags) string {
+func (t *tree) routesHeading(routes []*controlplanepb.RouteEntry, filter filterFlags, hidden string) string {
 	rows := fmt.Sprintf("Routes: %d (%s)", len(routes), filter.statuses())
 	if !t.vocabulary.ownTables {
 		return rows
@@ -111,14 +108,23 @@ func (t *tree) routesHeading(routes []*controlplanepb.RouteEntry, filter filterF
 			found[key{route.GetSourceNodeId(), route.GetLinkId(), nameText(route.GetName(), "")}] = true
 		}
 	}
-	if len(found) == len(routes) {
-		return rows
+	if hidden != "" {
+		return fmt.Sprintf("Routes: %d applied; --all also shows %s", len(found), hidden)
 	}
 	heading := fmt.Sprintf("Routes: %d (%s)", len(found), filter.statuses())
 	if deleted > 0 {
 		heading += fmt.Sprintf(", deleted: %d", deleted)
 	}
-	return heading + fmt.Sprintf(", rows: %d, one for each announcer; SOURCE * is the announcement itself", len(routes))
+	return heading
+}
+
+// routesLegend says how to read a row, and so why there are more rows than routes.
+func (t *tree) routesLegend() string {
+	if !t.vocabulary.ownTables {
+		return ""
+	}
+	return "Node SOURCE sends messages for the name ROUTE towards DEST_NODE, where an application has that name.\n" +
+		"A route has a row for each such node. A row with SOURCE * is no route: it only says where a name is.\n"
 }
 
 // listNodeRoutes prints one row per route and connection; the heading counts

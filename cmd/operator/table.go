@@ -23,6 +23,8 @@ const (
 // entries have one item for each thing listed.
 type listing struct {
 	heading string
+	// footer is lines that explain the rows, below them.
+	footer  string
 	columns []string
 	// wide is how many of the last columns only -o wide shows.
 	wide int
@@ -103,6 +105,9 @@ func (l listing) writeTable(output *bytes.Buffer, style tableStyle) {
 		if at == 0 {
 			output.WriteString(gap + strings.Repeat("-", rowWidth(widths)) + "\n")
 		}
+	}
+	if l.footer != "" {
+		output.WriteString("\n" + printableLines(l.footer))
 	}
 }
 

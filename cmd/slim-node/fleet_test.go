@@ -257,3 +257,9 @@ func TestAnotherSampleDoesNotHideADefect(t *testing.T) {
 		t.Errorf("complete: %v, error: %v", report.Complete, err)
 	}
 }
+
+func TestVersion(t *testing.T) {
+	if got, err := runCommand(t.Context(), "version"); err != nil || !strings.HasPrefix(got, "slim-node 0.") {
+		t.Errorf("%q, %v", got, err)
+	}
+}

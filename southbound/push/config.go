@@ -131,10 +131,19 @@ func TestDial(link *fsm.Link, enforced *slimcppb.EnforcedConnection) *controller
 	return &controllerpb.Connection{LinkId: config.LinkID, ConfigData: marshal(config)}
 }
 
+// unreachable is a node's word for every failure of TCP or TLS.
+const unreachable = "configuration error"
+
 // TestFailed reports whether a node's answer to a test dial says that TCP or TLS failed. An
 // answer in unknown words is no failure, so that a new release of the nodes still gets its links.
 func TestFailed(ack *controllerpb.ConnectionAck) bool {
-	return strings.Contains(ack.GetErrorMsg(), "configuration error")
+	return strings.Contains(ack.GetErrorMsg(), unreachable)
+}
+
+// DialError is a node's answer to a dial, for people.
+func DialError(link *fsm.Link, ack *controllerpb.ConnectionAck) string {
+	return strings.Replace(ack.GetErrorMsg(), unreachable,
+		`unreachable, or TLS failed (the node's "`+unreachable+`"): check the external_endpoint of node `+link.EndpointNode, 1)
 }
 
 // IsOurs reports whether this cluster had a connection made, as a link or by a test dial that

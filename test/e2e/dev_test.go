@@ -33,6 +33,7 @@ func TestDevIsFoundOnlyIfNothingElseIsMeant(t *testing.T) {
 		stderr != "Using the dev cluster on port 14050, since no server is set and 127.0.0.1:50051 refuses\n" {
 		t.Errorf("exit code %d\n%s%s", code, stdout, stderr)
 	}
+	wantAtDesk(t, d, `"$CP" audit list`, 0, "join cluster replica=cp-3-")
 	wantAtDesk(t, d, `"$CP" explain link group-2 group-3`, 4, "is not needed: messages go through group-1")
 	wantAtDesk(t, d, `"${CP%-cp}ctl" controller node list`, 0, "6 node(s)")
 	wantAtDesk(t, d, `"$CP" status --server 127.0.0.1:50051`, 1, "at 127.0.0.1:50051: UNAVAILABLE")

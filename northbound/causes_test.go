@@ -19,7 +19,7 @@ func fits(reason slimcppb.Reason, text string) bool {
 		slimcppb.Reason_REASON_NODE_DISCONNECTED:   `node \S+ has not been connected`,
 		slimcppb.Reason_REASON_NODE_SILENT:         "does not answer",
 		slimcppb.Reason_REASON_NODE_LEAVING:        "is leaving",
-		slimcppb.Reason_REASON_NODE_GONE:           "is gone",
+		slimcppb.Reason_REASON_NODE_GONE:           "has departed",
 		slimcppb.Reason_REASON_GROUP_DISCONNECTED:  "ha(s|ve) no (connected )?node",
 		slimcppb.Reason_REASON_GROUP_SILENT:        "no connected node of group",
 		slimcppb.Reason_REASON_GROUP_CASE_MISMATCH: "only by case",

@@ -72,7 +72,7 @@ func (e *explainer) nodesConverge(response *slimcppb.ConvergenceResponse) (notab
 		}
 	}
 	if more := response.DepartedNodes; more > maxNamed {
-		notable = append(notable, fmt.Sprintf("more nodes that are gone: %d", more-maxNamed))
+		notable = append(notable, fmt.Sprintf("more nodes that have departed: %d", more-maxNamed))
 	}
 	return notable
 }

@@ -130,7 +130,7 @@ func TestConvergenceOfNodes(t *testing.T) {
 	f.wantConvergence(t, &slimcppb.ConvergenceResponse{Nodes: 2, ConnectedNodes: 1},
 		"node a/1 has not been connected since TIME: its stream ended", silent)
 	f.depart("a/1")
-	gone := []string{"node a/1 is gone: it has not been connected since TIME"}
+	gone := []string{"node a/1 has departed: it has not been connected since TIME"}
 	f.wantConvergence(t, &slimcppb.ConvergenceResponse{Nodes: 1, ConnectedNodes: 1, DepartedNodes: 1, Warnings: gone}, silent)
 	f.apply(&slimcppb.Command{Payload: &slimcppb.Command_DeregisterNode{DeregisterNode: &slimcppb.DeregisterNode{
 		Session: f.sessions["a/2"].name,
@@ -155,7 +155,7 @@ func TestConvergenceNamesNodesThatAreGone(t *testing.T) {
 	}
 	warnings := plain(got.GetWarnings())
 	if len(warnings) != 7 || warnings[0] != "group a has no connected node" ||
-		warnings[1] != "node a/0 is gone: it has not been connected since TIME" || warnings[6] != "more nodes that are gone: 1" {
+		warnings[1] != "node a/0 has departed: it has not been connected since TIME" || warnings[6] != "more nodes that have departed: 1" {
 		t.Errorf("warnings are\n%s", strings.Join(warnings, "\n"))
 	}
 	f.register("a/5")

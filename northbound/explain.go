@@ -134,7 +134,7 @@ func (e *explainer) nodeTrouble(node *fsm.Node) string {
 	case node.State == fsm.NodeLeaving:
 		return fmt.Sprintf("node %s is leaving: it deregistered or was evicted", node.ID)
 	case node.State == fsm.NodeDeparted:
-		return fmt.Sprintf("node %s is gone: it has not been connected since %s", node.ID, e.at(node.LastSession.At))
+		return fmt.Sprintf("node %s has departed: it has not been connected since %s", node.ID, e.at(node.LastSession.At))
 	case !node.Connected():
 		return fmt.Sprintf("node %s has not been connected since %s: %s",
 			node.ID, e.at(node.LastSession.At), lossReason(node.LastSession.Reason))

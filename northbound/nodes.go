@@ -1,6 +1,7 @@
 package northbound
 
 import (
+	"math/big"
 	"slices"
 	"strings"
 
@@ -19,6 +20,10 @@ const DuplicateKey = "slimcp-duplicate-bin"
 // maxDuplicates of the longest ids fit into the 8 KiB that clients accept as a trailer.
 const maxDuplicates = 10
 
+// departedKey is in the trailer of ListNodes if nodes have departed. Its value is a big-endian
+// number in which bit N stands for the Nth entry, for the first maxMarked of them.
+const departedKey, maxMarked = "slimcp-departed-bin", 1 << 14
+
 // ListNodes streams all nodes by id.
 func (s *Service) ListNodes(_ *controlplanepb.NodeListRequest, stream grpc.ServerStreamingServer[controlplanepb.NodeEntry]) error {
 	view, err := s.view(stream.Context())
@@ -26,6 +31,8 @@ func (s *Service) ListNodes(_ *controlplanepb.NodeListRequest, stream grpc.Serve
 		return err
 	}
 	provisional, duplicates := s.provisionalNodes(stream), 0
+	var departed big.Int
+	sent := 0
 	for node := range view.Nodes() {
 		if _, _, duplicate := node.Duplicate(view.Clock()); duplicate && duplicates < maxDuplicates {
 			duplicates++
@@ -35,8 +42,12 @@ func (s *Service) ListNodes(_ *controlplanepb.NodeListRequest, stream grpc.Serve
 			if err := stream.Send(provisionalEntry(provisional[0])); err != nil {
 				return err
 			}
-			provisional = provisional[1:]
+			provisional, sent = provisional[1:], sent+1
 		}
+		if node.State == fsm.NodeDeparted && sent < maxMarked {
+			departed.SetBit(&departed, sent, 1)
+		}
+		sent++
 		entry := nodeEntry(node)
 		if len(provisional) > 0 && provisional[0] == node.ID {
 			entry.Status = controlplanepb.NodeStatus_NODE_STATUS_CONNECTED
@@ -45,6 +56,9 @@ func (s *Service) ListNodes(_ *controlplanepb.NodeListRequest, stream grpc.Serve
 		if err := stream.Send(entry); err != nil {
 			return err
 		}
+	}
+	if departed.Sign() > 0 && duplicates <= maxDuplicates/2 { // both must fit into the trailer
+		stream.SetTrailer(metadata.Pairs(departedKey, string(departed.Bytes())))
 	}
 	for _, id := range provisional {
 		if err := stream.Send(provisionalEntry(id)); err != nil {

@@ -69,6 +69,9 @@ func (t *tree) explain(
 		heading += " [" + code + "]"
 	}
 	err = printVerdict(command, answer.GetWorks() || through != "", indented(heading, answer.GetLines()), answer, code)
+	if through != "" {
+		verdict = " does not exist"
+	}
 	if err == nil && !answer.GetWorks() {
 		return &notConvergedError{subject + verdict}
 	}

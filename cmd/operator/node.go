@@ -3,9 +3,12 @@ package operator
 import (
 	"context"
 	"fmt"
+	"math/big"
 	"strconv"
+	"strings"
 
 	"github.com/spf13/cobra"
+	"google.golang.org/grpc/metadata"
 
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
 )
@@ -28,27 +31,28 @@ func (t *tree) nodeColumns() []string {
 	return []string{"NODE_ID", t.vocabulary.membership.heading, "STATUS", "ENDPOINT", "PUBLIC_ENDPOINT", "TLS", "AUTH"}
 }
 
-// fetchNodes returns all nodes, and the ids that two processes use.
-func (t *tree) fetchNodes(command *cobra.Command, action string) (nodes []*controlplanepb.NodeEntry, duplicates []string, err error) {
+// fetchNodes returns all nodes, and the trailer, which says more of them.
+func (t *tree) fetchNodes(command *cobra.Command, action string) (nodes []*controlplanepb.NodeEntry, trailer metadata.MD, err error) {
 	err = t.ask(command, action, func(ctx context.Context, client controlplanepb.ControlPlaneServiceClient) error {
 		stream, err := client.ListNodes(ctx, &controlplanepb.NodeListRequest{})
 		if err != nil {
 			return err
 		}
 		nodes, err = collect(stream)
-		duplicates = stream.Trailer().Get(duplicateKey)
+		trailer = stream.Trailer()
 		return err
 	})
-	return nodes, duplicates, err
+	return nodes, trailer, err
 }
 
 func (t *tree) listNodes(command *cobra.Command) error {
-	nodes, duplicates, err := t.fetchNodes(command, "list nodes")
+	nodes, trailer, err := t.fetchNodes(command, "list nodes")
 	if err != nil {
 		return err
 	}
+	departed := departedOf(nodes, trailer)
 	nodes = keep(nodes, func(node *controlplanepb.NodeEntry) bool { return t.inGroup(node.GetId()) })
-	for _, id := range keep(duplicates, t.inGroup) {
+	for _, id := range keep(trailer.Get(duplicateKey), t.inGroup) {
 		fmt.Fprintf(command.ErrOrStderr(), "Warning: two processes use the id %s; \"slim-cp status\" shows their addresses\n", printable(id))
 	}
 	rows := make([][]string, len(nodes))
@@ -62,7 +66,11 @@ func (t *tree) listNodes(command *cobra.Command) error {
 		if details := node.GetConnections(); len(details) > 0 {
 			tls, auth = strconv.FormatBool(details[0].GetTlsRequired()), enumText(details[0].GetAuthMethod())
 		}
-		rows[i] = []string{node.GetId(), t.orAbsent(node.GetDomain()), nodeStatus(node.GetStatus()), t.orAbsent(endpoint), t.orAbsent(public), tls, auth}
+		status := nodeStatus(node.GetStatus())
+		if t.vocabulary.ownTables && departed[node.GetId()] {
+			status = "Departed"
+		}
+		rows[i] = []string{node.GetId(), t.orAbsent(node.GetDomain()), status, t.orAbsent(endpoint), t.orAbsent(public), tls, auth}
 	}
 	heading := counted(len(nodes), "node") + " registered"
 	if t.vocabulary.ownTables && connected < len(nodes) {
@@ -76,6 +84,17 @@ func (t *tree) listNodes(command *cobra.Command) error {
 		key:     "nodes",
 		entries: messages(nodes),
 	})
+}
+
+// departedOf reads the number in the trailer whose bit N says that the Nth node has departed.
+// Upstream's entries only say that it is not connected.
+func departedOf(nodes []*controlplanepb.NodeEntry, trailer metadata.MD) map[string]bool {
+	marks := new(big.Int).SetBytes([]byte(strings.Join(trailer.Get("slimcp-departed-bin"), "")))
+	departed := map[string]bool{}
+	for i, node := range nodes {
+		departed[node.GetId()] = marks.Bit(i) == 1 && node.GetStatus() != controlplanepb.NodeStatus_NODE_STATUS_CONNECTED
+	}
+	return departed
 }
 
 // nodeEndpoints returns the endpoints of a node's first connection detail. A

@@ -33,13 +33,13 @@ func (t *tree) statusCommand() *cobra.Command {
 		Short: "Say whether every node holds what it should, or what is missing",
 		Long: "Say whether every node holds what it should, or what is missing.\n\n" +
 			"With --wait it returns as soon as that is so; --" + timeoutFlag + " then limits the whole wait (1m if it is not given).\n\n" +
-			"Nodes that departed are listed as gone for sessions.node_retention; with --expect-all the fleet is not converged while there are any.\n\n" +
+			"Nodes that departed are listed for sessions.node_retention; with --expect-all the fleet is not converged while there are any.\n\n" +
 			"Exit codes: 0 all is converged, 1 no answer, 2 usage, 4 not converged.",
 		Args: cobra.NoArgs,
 		RunE: func(command *cobra.Command, _ []string) error { return t.status(command, wait, expectAll) },
 	}
 	command.Flags().BoolVar(&wait, "wait", false, "wait until all is converged")
-	command.Flags().BoolVar(&expectAll, "expect-all", false, "also wait for nodes that are gone")
+	command.Flags().BoolVar(&expectAll, "expect-all", false, "also wait for nodes that have departed")
 	t.addGroupFlag(command, "leave out the findings about others than this `group`; the verdict is still that of the fleet")
 	t.addVerboseFlag(command, "list every finding, not one example of many with the same reason")
 	return command
@@ -80,7 +80,7 @@ func (t *tree) status(command *cobra.Command, wait, expectAll bool) error {
 	case converged(answer):
 		return nil
 	case answer.GetConverged():
-		problem = fmt.Sprintf("not all nodes are there: %d gone", answer.GetDepartedNodes())
+		problem = fmt.Sprintf("not all nodes are there: %d departed", answer.GetDepartedNodes())
 	}
 	if wait {
 		problem += fmt.Sprintf(" within %v", limit)
@@ -160,7 +160,7 @@ func statusHeading(answer *slimcppb.ConvergenceResponse) string {
 	}
 	gone := ""
 	if departed := answer.GetDepartedNodes(); departed > 0 {
-		gone = fmt.Sprintf(", %d gone", departed)
+		gone = fmt.Sprintf(", %d departed", departed)
 	}
 	heading := fmt.Sprintf("%s at index %d: %d of %d nodes connected%s, %d of %d links applied, %d of %d routes applied",
 		verdict, answer.GetIndex(),

@@ -45,13 +45,13 @@ func TestStatusWarns(t *testing.T) {
 // Nodes that are gone keep nothing from converging unless all are expected.
 func TestStatusExpectsAll(t *testing.T) {
 	isolate(t)
-	const text = "Converged at index 43: 3 of 3 nodes connected, 2 gone, 2 of 2 links applied, 9 of 9 routes applied\n"
+	const text = "Converged at index 43: 3 of 3 nodes connected, 2 departed, 2 of 2 links applied, 9 of 9 routes applied\n"
 	for line, c := range map[string]struct {
 		code   int
 		stderr string
 	}{
 		"status":              {ExitDone, ""},
-		"status --expect-all": {ExitNotConverged, "Error: not all nodes are there: 2 gone\n"},
+		"status --expect-all": {ExitNotConverged, "Error: not all nodes are there: 2 departed\n"},
 	} {
 		got := run(t, Options{}, append(strings.Fields(line), "--server", serve(t, &stub{departed: 2}))...)
 		if got.code != c.code || got.stdout != text || got.stderr != c.stderr {
@@ -64,7 +64,7 @@ func TestStatusExpectsAll(t *testing.T) {
 		t.Errorf("waiting: exit code %d after %d calls, stdout\n%s", got.code, server.calls(), got.stdout)
 	}
 	got = run(t, Options{}, "status", "--expect-all", "--wait", "--timeout", "1s", "--server", serve(t, &stub{departed: 1 << 40}))
-	if got.code != ExitNotConverged || !strings.HasSuffix(got.stderr, " gone within 1s\n") {
+	if got.code != ExitNotConverged || !strings.HasSuffix(got.stderr, " departed within 1s\n") {
 		t.Errorf("waiting in vain: exit code %d, stderr %q", got.code, got.stderr)
 	}
 }

@@ -51,7 +51,7 @@ func TestWatchesOutliveTheirReplica(t *testing.T) {
 	waitLine(t, routes, "org/ns/meanwhile")
 	f.control(t, "kill", "group-2/node-2")
 	waitLine(t, nodes, "- group-2/node-2", " Connected")
-	waitLine(t, nodes, "+ group-2/node-2", "NotConnected")
+	waitLine(t, nodes, "+ group-2/node-2", "Departed")
 	events.Signal(t, syscall.SIGCONT)
 	waitLine(t, events, "[EVENT] name org/ns/meanwhile", "ANNOUNCED by group-1/node-1")
 	waitLine(t, events, "continuing on "+replicas[1].Northbound)

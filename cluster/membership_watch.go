@@ -279,7 +279,9 @@ func (r *Replica) record(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, leaderTimeout)
 	defer cancel()
 	command := r.ownRecord()
-	if !ok && r.network != nil && len(r.options.Peers.Join) > 0 { // no operator's command puts this join into the history
+	// No operator's command puts a join by the configuration into the history. The leader may have
+	// begun the record, without an address.
+	if (!ok || known.Address == "") && r.network != nil && len(r.options.Peers.Join) > 0 {
 		command.Caller = &slimcppb.Caller{
 			Identity: r.ReplicaID(), Proof: "replica", Address: r.network.advertise, Action: "join cluster", Subject: "replica=" + r.ReplicaID(),
 		}

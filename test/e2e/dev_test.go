@@ -33,7 +33,6 @@ func TestDevIsFoundOnlyIfNothingElseIsMeant(t *testing.T) {
 		stderr != "Using the dev cluster on port 14050, since no server is set and 127.0.0.1:50051 refuses\n" {
 		t.Errorf("exit code %d\n%s%s", code, stdout, stderr)
 	}
-	wantAtDesk(t, d, `"$CP" audit list`, 0, "join cluster replica=cp-3-")
 	wantAtDesk(t, d, `"$CP" explain link group-2 group-3`, 4, "is not needed: messages go through group-1")
 	wantAtDesk(t, d, `"${CP%-cp}ctl" controller node list`, 0, "6 node(s)")
 	wantAtDesk(t, d, `"$CP" status --server 127.0.0.1:50051`, 1, "at 127.0.0.1:50051: UNAVAILABLE")
@@ -53,6 +52,7 @@ func TestDevIsFoundOnlyIfNothingElseIsMeant(t *testing.T) {
 		t.Errorf("the commands of the second cluster have left %d replicas of the first", running)
 	}
 	second.Terminate(t, commandTime)
+	wantAtDesk(t, d, `"$CP" audit list`, 0, "join cluster replica=cp-3-")
 
 	d.Start(t, `"$CP" serve`).WaitStdout(t, process.StartedLine, commandTime)
 	if _, stdout, stderr := d.Try(t, `"$CP" node list`); !strings.HasPrefix(stdout, "0 node(s)") || stderr != "" {

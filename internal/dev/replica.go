@@ -46,7 +46,7 @@ func (p *process) kill() {
 // command prepares a run of this program that the user's settings do not reach. It has its own
 // process group, so that Ctrl-C goes to the parent alone.
 func (c *Cluster) command(ctx context.Context, args ...string) *exec.Cmd {
-	command := exec.CommandContext(ctx, c.program, args...)
+	command := exec.CommandContext(ctx, c.program, args...) //nolint:gosec // it is this program, and no shell reads the arguments
 	command.Dir = c.folder
 	command.Env = append(slices.DeleteFunc(os.Environ(), func(variable string) bool {
 		return strings.HasPrefix(variable, "SLIM_CP_") || strings.HasPrefix(variable, "NOTIFY_SOCKET=")

@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/slim-cp/slim-cp/test/process"
 )
 
 const (

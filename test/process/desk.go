@@ -25,7 +25,7 @@ type Desk struct {
 // NewDesk makes a desk for a binary of slim-cp, which is not on the PATH. Scripts have it as $CP.
 func NewDesk(tb testing.TB, program string) *Desk {
 	tb.Helper()
-	temp, err := os.MkdirTemp("", "desk") // a test's own directory is too deep for sockets
+	temp, err := os.MkdirTemp("", "desk") //nolint:usetesting // a test's own directory is too deep for sockets
 	if err != nil {
 		tb.Fatal(err)
 	}

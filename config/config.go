@@ -15,6 +15,7 @@ type Config struct {
 	Database              Database
 	Tracing               Tracing
 	Topology              Topology
+	Names                 Names
 	RegistrationAuth      RegistrationAuth
 	EnforceNodeConnection EnforceNodeConnection
 	Sessions              Sessions

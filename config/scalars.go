@@ -139,7 +139,7 @@ func integer[T int | uint32 | uint64](to *T, low, high int64) decode {
 }
 
 // choice decodes one of some words.
-func choice[T ~string | uint16](to *T, words map[string]T) decode {
+func choice[T ~string | uint16 | bool](to *T, words map[string]T) decode {
 	return func(v value) {
 		text, _ := v.text()
 		if chosen, ok := words[text]; ok {

@@ -18,6 +18,7 @@ func (v value) config(c *Config) {
 		"database":                database(&c.Database),
 		"tracing":                 optional(tracing(&c.Tracing)),
 		"topology":                optional(topology(&c.Topology, &c.RegistrationAuth)),
+		"names":                   optional(names(&c.Names)),
 		"enforce_node_connection": optional(enforcedConnection(&c.EnforceNodeConnection)),
 		"sessions":                optional(sessions(&c.Sessions)),
 		"limits":                  optional(limits(&c.Limits)),
@@ -27,6 +28,9 @@ func (v value) config(c *Config) {
 		"admin":                   optional(admin(&c.Admin)),
 	})
 	found.checkDatabase(c.Cluster, c.Database)
+	if found.has("names") && len(c.Names.Rules) > 0 && c.RegistrationAuth.Type == RegistrationNone {
+		found.keys["names"].warn("rules without topology.registration_auth: a node names its own group, so it can pass for the owner")
+	}
 	v.settleAdmin(c)
 	for _, api := range []struct {
 		key       string

@@ -20,6 +20,8 @@ type Matrix struct {
 	Cells  []Cell   // by name, then sending group
 	// Of the Announced names, Checked have cells.
 	Announced, Checked int
+	// Services is what is wrong with messages without an instance id, which begin every session.
+	Services []Defect
 }
 
 // Cell is one sending group and one name.
@@ -89,7 +91,9 @@ func (w *Network) matrix(senders Senders, choose func([]*announcement) []*announ
 	announcements := w.announced()
 	w.mu.RUnlock()
 	matrix := Matrix{Groups: slices.Sorted(maps.Keys(groups)), Announced: len(announcements)}
+	all := slices.Clone(announcements)
 	announcements = choose(announcements)
+	matrix.Services = w.serviceDefects(announcements, all, matrix.Groups, groups)
 	matrix.Checked = len(announcements)
 	cells := make([][]Cell, len(announcements)) // each by one of the workers
 	var next atomic.Int64
@@ -261,7 +265,7 @@ func (d Defect) String() string {
 // exactly once from each group that is allowed to reach the announcer's group,
 // never from another one. A group always reaches itself.
 func (m Matrix) Complete(allowed func(fromGroup, toGroup string) bool) []Defect {
-	var defects []Defect
+	defects := slices.Clone(m.Services)
 	for _, cell := range m.Cells {
 		for _, sender := range cell.Looped {
 			defects = append(defects, Defect{Kind: Loop, Sender: sender, Name: cell.Name})

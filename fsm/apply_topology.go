@@ -40,10 +40,22 @@ func (a *applier) setFleetConfig(command *slimcppb.SetFleetConfig) Result {
 	a.fleet, a.rendered = command.GetConfig(), command.GetRendered()
 	a.meta.FleetRevision = a.index()
 	a.changes.Fleet = true
+	if !proto.Equal(before.GetNames(), a.fleet.GetNames()) {
+		a.rulesChanged()
+	}
 	if !proto.Equal(before.GetTopology(), a.fleet.GetTopology()) || !sameSegments(rendered, a.rendered) {
 		a.topologyChanged() // anything else leaves the paths as they are
 	}
 	return Result{}
+}
+
+// rulesChanged gives the trees a new revision if routes may follow other rules now.
+func (a *applier) rulesChanged() {
+	enforced := a.rules.Enforced()
+	a.compileRules()
+	if enforced || a.rules.Enforced() {
+		a.treesChanged()
+	}
 }
 
 // topologyChanged ends the links that the topology no longer allows and makes
@@ -107,6 +119,9 @@ func (a *applier) regroup(group string, came bool) {
 	}
 	a.blockedChanges.groups = append(a.blockedChanges.groups, group)
 	a.blockedChanges.moved = append(a.blockedChanges.moved, moved)
+	if a.exportedTo(group) {
+		a.treesChanged()
+	}
 	// An instance of a template may link groups other than the one it is for.
 	if len(bigger.Segments()) != len(smaller.Segments()) && bigger.EdgesWithout(group) != smaller.EdgesWithout(group) {
 		a.pairsChanged = true

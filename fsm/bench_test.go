@@ -44,9 +44,21 @@ func starFleet(b *testing.B, nodes int) (*history, []SessionName) {
 // BenchmarkApplyAnnounce applies announcements of new names one by one, each with
 // the publication of the view. The cost must not follow the size of the fleet.
 func BenchmarkApplyAnnounce(b *testing.B) {
-	for _, nodes := range []int{100, 1_000, 10_000} {
-		b.Run(fmt.Sprintf("nodes=%d", nodes), func(b *testing.B) {
-			h, sessions := starFleet(b, nodes)
+	for _, size := range []struct{ nodes, rules int }{{100, 0}, {1_000, 0}, {10_000, 0}, {100, 10}, {100, 1_000}} {
+		name := fmt.Sprintf("nodes=%d", size.nodes)
+		if size.rules > 0 {
+			name = fmt.Sprintf("rules=%d", size.rules)
+		}
+		b.Run(name, func(b *testing.B) {
+			h, sessions := starFleet(b, size.nodes)
+			if size.rules > 0 {
+				config := &slimcppb.FleetConfig{Topology: h.view().Fleet().GetTopology(), Names: &slimcppb.NameRules{}}
+				for i := range size.rules {
+					config.Names.Rules = append(config.Names.Rules, &slimcppb.NameRule{Match: fmt.Sprintf("org/bench/app-%04d", i), Announce: only("hub")})
+				}
+				h.store.state.meta.ActiveSchema = FlowSchema
+				h.must(&slimcppb.Command{Payload: &slimcppb.Command_SetFleetConfig{SetFleetConfig: &slimcppb.SetFleetConfig{Config: config}}})
+			}
 			const round = 10_000
 			entries := make([]*slimcppb.Entry, round)
 			for i := range entries {

@@ -23,7 +23,7 @@ func (v *View) Check() error {
 			return err
 		}
 	}
-	return nil
+	return v.checkServices()
 }
 
 func (j *judge) checkLinks() {
@@ -149,6 +149,24 @@ func (j *judge) checkNames() {
 	if j.namesOfNode.len() != announcers {
 		j.say("%d announcements, but %d in the index", announcers, j.namesOfNode.len())
 	}
+}
+
+// checkServices compares the services with the names that they follow from.
+func (v *View) checkServices() error {
+	counted := newTables()
+	for record := range v.Names() {
+		counted.loadInstance(record)
+		counted.names.set(record)
+	}
+	for want := range scan(counted.services) {
+		if got, ok := v.services.get(want); !ok || got.instances != want.instances || !slices.Equal(got.sites, want.sites) {
+			return fmt.Errorf("the sites of service %s/%s/%s are not those of its instances", want.c0, want.c1, want.c2)
+		}
+	}
+	if v.services.len() != counted.services.len() {
+		return fmt.Errorf("%d names have several instances, but %d are in the index", counted.services.len(), v.services.len())
+	}
+	return nil
 }
 
 // checkBlocked compares the blocked pairs with what they follow from, and with

@@ -16,6 +16,8 @@ type Changes struct {
 	// Names whose announcers changed, each with its announcing groups before
 	// the change.
 	Names []NameChange
+	// Services are names whose change may have moved the routes of all their instances.
+	Services []Name
 	// Links that were made, changed or removed, with the nodes that held their
 	// ends before.
 	Links []LinkChange
@@ -134,6 +136,7 @@ func (c *Changes) merge(more *changeSet) {
 		return
 	}
 	c.Names = append(c.Names, more.Names...)
+	c.Services = append(c.Services, more.Services...)
 	c.Links = append(c.Links, more.Links...)
 	c.Nodes = append(c.Nodes, more.Nodes...)
 	c.Trees = c.Trees || more.Trees

@@ -42,6 +42,8 @@ type FleetChange struct {
 	// pairs of groups with nodes that would be linked.
 	LinksRemoved, LinksAdded [][2]string
 	Links                    int
+	// Rules is nil if the rules for names stay.
+	Rules *RulesChange
 	// Other are further parts of the document that differ.
 	Other []string
 }
@@ -70,6 +72,9 @@ func (t *tables) FleetChange(wanted *slimcppb.FleetConfig, rendered *slimcppb.Re
 	}
 	if !proto.Equal(t.fleet.GetTopology(), wanted.GetTopology()) || !sameSegments(t.rendered, rendered) {
 		c.compareLinks(t, &after)
+	}
+	if !proto.Equal(t.fleet.GetNames(), wanted.GetNames()) {
+		c.Rules = t.compareRules(wanted)
 	}
 	if !proto.Equal(t.fleet.GetEnforcedConnection(), wanted.GetEnforcedConnection()) {
 		c.Other = append(c.Other, "enforced connection settings")
@@ -161,7 +166,7 @@ func (c FleetChange) Losses() []string {
 	if removed := len(c.LinksRemoved); removed >= manyLinks && 2*removed > c.Links {
 		lines = append(lines, fmt.Sprintf("it removes %d of %d links: %s", removed, c.Links, pairNames(c.LinksRemoved)))
 	}
-	return lines
+	return append(lines, c.Rules.losses()...)
 }
 
 // Lines describes the change, a fact a line. No secret is told.
@@ -188,6 +193,7 @@ func (c FleetChange) Lines() []string {
 	if len(c.LinksAdded) > 0 {
 		say("links added: %d: %s", len(c.LinksAdded), pairNames(c.LinksAdded))
 	}
+	lines = append(lines, c.Rules.lines()...)
 	for _, part := range c.Other {
 		say("changed: %s", part)
 	}

@@ -239,6 +239,18 @@ func TestEveryFieldIsHashed(t *testing.T) {
 		"tokens":     func() { expectTableHashed(t, "tokens", func(s *tables) table[usedToken] { return s.tokens }) },
 		"replicas":   func() { expectTableHashed(t, "replicas", func(s *tables) table[*Replica] { return s.replicas }) },
 		"unlinked":   func() { expectTableHashed(t, "unlinked", func(s *tables) table[UnlinkedGroup] { return s.unlinked }) },
+		"services": func() {
+			hashes := map[[32]byte]bool{}
+			for _, s := range []*service{{}, {revision: 1}, {root: "a"}} { // the rest follows from the names
+				state := newTables()
+				state.names.set(&NameRecord{})
+				state.services.set(serviceEntry{service: s})
+				hashes[(&Snapshot{tables: state}).Hash()] = true
+			}
+			if len(hashes) != 3 {
+				t.Error("the revision or the root of a service is not in the hash")
+			}
+		},
 		"history": func() {
 			expectHashed(t, "history", func(record *ChangeRecord) tables {
 				state := newTables()
@@ -263,7 +275,7 @@ func TestEveryFieldIsHashed(t *testing.T) {
 	}
 	// These follow from the others.
 	derived := strings.Fields(`graph groups endedOrder tokenExpires requests
-		sessions members connected pairs former groupLinks linksOfNode namesOfNode present blocked`)
+		sessions members connected pairs former groupLinks linksOfNode namesOfNode present blocked rules`)
 	for i := range reflect.TypeFor[tables]().NumField() {
 		name := reflect.TypeFor[tables]().Field(i).Name
 		check, ok := hashed[name]

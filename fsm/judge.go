@@ -10,6 +10,7 @@ import (
 	"time"
 	"unicode"
 
+	"github.com/slim-cp/slim-cp/internal/namerules"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -351,6 +352,10 @@ func FleetProblems(config *slimcppb.FleetConfig) []string {
 		if err := CheckSecret(secret); err != nil {
 			say("%v", err)
 		}
+	}
+	_, faults := namerules.Compile(config.GetNames(), CheckGroup)
+	for _, fault := range faults {
+		say("%v", fault)
 	}
 	graces := config.GetGraces()
 	for _, ms := range []uint64{

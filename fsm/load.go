@@ -14,7 +14,9 @@ type loader struct {
 	applier *applier
 	state   *slimcppb.StateRecord
 	judge   judge
-	counts  [len(recordKinds)]int // of records that were read, by kind
+	// services are the records of names that also describe their service.
+	services []*slimcppb.NameRecord
+	counts   [len(recordKinds)]int // of records that were read, by kind
 }
 
 // recordKinds are the kinds of records of which a state has many, for people.
@@ -86,6 +88,9 @@ func (l *loader) add(record *slimcppb.SnapshotRecord) error {
 			return err
 		}
 		l.loadName(name)
+		if r.Name.GetServiceRevision() > 0 || r.Name.GetServiceRoot() != "" {
+			l.services = append(l.services, r.Name)
+		}
 	case *slimcppb.SnapshotRecord_Tombstone:
 		tombstone, err := tombstoneFromProto(r.Tombstone)
 		if err != nil {
@@ -129,9 +134,30 @@ func kindOf(record *slimcppb.SnapshotRecord) int {
 }
 
 func (l *loader) loadName(name *NameRecord) {
+	l.tables.loadInstance(name)
 	l.tables.names.set(name)
 	for _, announcer := range name.Announcers {
 		l.tables.namesOfNode.set(nodeNameKey{node: announcer.NodeID, name: name.Name})
+	}
+}
+
+// finishServices completes the services, once their instances are counted.
+func (l *loader) finishServices() {
+	for _, record := range l.services {
+		name, _ := nameFromProto(record.GetName()) // it was read before
+		s := l.tables.serviceOf(&name)
+		if s == nil {
+			l.judge.say("name %s describes a service, and has no other instance", name)
+			continue
+		}
+		s.revision, s.root = record.GetServiceRevision(), record.GetServiceRoot()
+		l.judge.index(s.revision, "the revision of the service of name %s", name)
+		if err := checkGroup(s.root); err != nil {
+			l.judge.say("the root of the service of name %s: %v", name, err)
+		}
+	}
+	for entry := range scan(l.tables.services) {
+		entry.reshape()
 	}
 }
 
@@ -150,6 +176,8 @@ func (l *loader) finish(outside bool) error {
 	l.tables.graph = l.tables.expand(l.applier.presentGroups())
 	l.tables.blocked = l.tables.allBlocked()
 	l.tables.graph = l.tables.graph.Avoiding(l.tables.blocked)
+	l.tables.compileRules()
+	l.finishServices()
 	m := &l.tables.meta
 	m.Clock = timeFromProto(l.state.GetClockUnixNanos())
 	m.LeaderTerm, m.LeaderReplica, m.LeaderBoot = l.state.GetLeaderTerm(), l.state.GetLeaderReplica(), l.state.GetLeaderBoot()

@@ -180,12 +180,14 @@ func (a *applier) dropAnnouncer(record *NameRecord, at int) {
 // setAnnouncers stores who announces a name now; the record goes with the last.
 func (a *applier) setAnnouncers(name Name, announcers []Announcer) {
 	var groupsBefore []string
+	var originBefore groupsKey
 	if before, ok := a.NameRecord(name); ok {
-		groupsBefore = before.Groups()
+		groupsBefore, originBefore = before.Groups(), before.origin
 	}
 	record := newNameRecord(name)
 	record.Revision, record.UpdatedAt = a.index(), a.now()
 	record.setAnnouncers(announcers)
+	a.moveInstance(name, originBefore, record.origin)
 	if len(announcers) > 0 {
 		a.names.set(record)
 	} else {

@@ -40,8 +40,8 @@ func newNameRecord(name Name) *NameRecord {
 // setAnnouncers sets who announces the name of a new record.
 func (r *NameRecord) setAnnouncers(announcers []Announcer) {
 	r.Announcers = announcers
-	if len(announcers) == 1 {
-		r.origin = unique.Make(announcers[0].Group)
+	if len(announcers) > 0 {
+		r.origin = keyOfGroups(r.Groups())
 	}
 }
 

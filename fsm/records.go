@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"strings"
 	"time"
-	"unique"
 
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
@@ -326,9 +325,9 @@ type NameRecord struct {
 	UpdatedAt time.Time
 	// Announcers, the oldest first.
 	Announcers []Announcer
-	// origin is the group of the only announcer, zero if there are several. A pass over all
-	// names would spend most of its time following the pointers to it.
-	origin unique.Handle[string]
+	// origin stands for the announcing groups. A pass over all names would spend most of its time
+	// following the pointers to them.
+	origin groupsKey
 }
 
 // Groups returns the announcing groups, each once, by their oldest announcer.

@@ -265,6 +265,7 @@ func (a *applier) finalizeUpgrade(command *slimcppb.FinalizeUpgrade) Result {
 	a.meta.ActiveSchema = schema
 	if a.flows() != flowed {
 		a.pathsChanged()
+		a.rulesChanged()
 	}
 	a.addMembershipKey(command.GetMembershipKey())
 	return Result{}

@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 	"time"
-	"unique"
 
 	"github.com/slim-cp/slim-cp/fsm/topology"
 )
@@ -48,39 +47,40 @@ type RouteFilter struct {
 // Forwards reports whether the node at the group's end of a link should forward
 // a name over it, whatever the state of the link.
 func (v *View) Forwards(link *Link, group string, record *NameRecord) bool {
-	_, ok := v.graph.Forest(record.Groups()).Hop(group, link.PeerGroup(group))
+	_, ok := v.Paths(v.ClassOf(record)).Hop(group, link.PeerGroup(group))
 	return ok
 }
 
 // ForwardsIfUsable is Forwards without regard to blocked pairs: what it would be
 // if names were not led around them.
 func (v *View) ForwardsIfUsable(link *Link, group string, record *NameRecord) bool {
-	_, ok := v.graph.Configured().Forest(record.Groups()).Hop(group, link.PeerGroup(group))
+	_, ok := v.ClassOf(record).forest(v.graph.Configured()).Hop(group, link.PeerGroup(group))
 	return ok
 }
 
-// Forest returns the paths of the names that these groups announce, the oldest first.
+// Forest returns the paths of the names that these groups announce, the oldest first, as they are
+// without rules and other instances. Paths returns those that nodes get.
 func (v *View) Forest(groups []string) *topology.Forest { return v.graph.Forest(groups) }
 
 // ForwardingLinks says where one node forwards names to. It belongs to the view that made
 // it, and to one goroutine.
 type ForwardingLinks struct {
-	graph *topology.Graph
+	view  *View
 	group string
 	links map[string]*Link // by peer group; looked up only
-	// towards remembers the links for names with one announcer, by its group.
-	towards map[unique.Handle[string]][]*Link
+	// towards remembers the links of each class of names.
+	towards map[Class][]*Link
 }
 
 // ForwardingLinks returns the links over which a node has routes: those with two known ends
 // (protocol L5), whatever their status.
 func (v *View) ForwardingLinks(nodeID string) ForwardingLinks {
-	forwarding := ForwardingLinks{graph: v.graph, links: map[string]*Link{}}
+	forwarding := ForwardingLinks{view: v, links: map[string]*Link{}}
 	node, ok := v.Node(nodeID)
 	if !ok || node.Group == "" {
 		return forwarding
 	}
-	forwarding.group, forwarding.towards = node.Group, map[unique.Handle[string]][]*Link{}
+	forwarding.group, forwarding.towards = node.Group, map[Class][]*Link{}
 	for link := range v.LinksOf(nodeID) {
 		if link.Live() && link.DestNode != "" && link.End(node.Group) == nodeID {
 			forwarding.links[link.PeerGroup(node.Group)] = link
@@ -95,22 +95,20 @@ func (f ForwardingLinks) Empty() bool { return len(f.links) == 0 }
 // Links returns the links over which the node should forward a name, by peer group. The caller
 // must not change the slice. An iterator would cost two allocations for each route of a fleet.
 func (f ForwardingLinks) Links(record *NameRecord) []*Link {
-	switch {
-	case f.Empty():
+	if f.Empty() {
 		return nil
-	case record.origin == unique.Handle[string]{}:
-		return f.linksTo(record.Groups())
 	}
-	links, ok := f.towards[record.origin]
+	class := f.view.ClassOf(record)
+	links, ok := f.towards[class]
 	if !ok {
-		links = f.linksTo(record.Groups())
-		f.towards[record.origin] = links
+		links = f.linksTo(class)
+		f.towards[class] = links
 	}
 	return links
 }
 
-func (f ForwardingLinks) linksTo(groups []string) (links []*Link) {
-	for _, hop := range f.graph.Forest(groups).Hops(f.group) {
+func (f ForwardingLinks) linksTo(class Class) (links []*Link) {
+	for _, hop := range f.view.Paths(class).Hops(f.group) {
 		if link, ok := f.links[hop.Peer]; ok {
 			links = append(links, link)
 		}
@@ -120,14 +118,15 @@ func (f ForwardingLinks) linksTo(groups []string) (links []*Link) {
 
 // ForwardingNodes yields the nodes that should forward a name, with the link each
 // forwards it over, for the announcing groups given. The order is that of the
-// groups.
+// groups. Like Forest, it knows no rules and no other instances.
 func (v *View) ForwardingNodes(groups []string) iter.Seq2[string, *Link] {
-	return v.forwardingNodes(v.graph, groups)
+	return v.Forwarders(v.Forest(groups))
 }
 
-func (v *View) forwardingNodes(graph *topology.Graph, groups []string) iter.Seq2[string, *Link] {
+// Forwarders yields the nodes that forward names along paths, with the link each forwards them
+// over, in order of their groups.
+func (v *View) Forwarders(f *topology.Forest) iter.Seq2[string, *Link] {
 	return func(yield func(string, *Link) bool) {
-		f := graph.Forest(groups)
 		for group := range v.Groups() {
 			for _, hop := range f.Hops(group.Name) {
 				link, ok := v.LinkBetween(group.Name, hop.Peer)
@@ -163,7 +162,7 @@ func (v *View) NodeRoutes(nodeID string) iter.Seq2[*Link, *NameRecord] {
 // RouteRevision is the revision of a route at a node: the newest of its name's,
 // its trees' and its link's (protocol L1).
 func (v *View) RouteRevision(link *Link, nodeID string, record *NameRecord) uint64 {
-	return max(record.Revision, v.meta.TreesRevision, link.RevisionAt(nodeID))
+	return max(v.NameRevision(record), v.meta.TreesRevision, link.RevisionAt(nodeID))
 }
 
 // Routes yields what listings show: templates first, then the routes of each
@@ -191,7 +190,13 @@ func (v *View) templates(dest string, yield func(Route) bool) bool {
 		if dest != "" && dest != announcer.NodeID {
 			return true
 		}
-		return yield(Route{NodeID: TemplateSource, Name: name, Announcer: announcer, Status: status, UpdatedAt: at})
+		route := Route{NodeID: TemplateSource, Name: name, Announcer: announcer, Status: status, UpdatedAt: at}
+		if refusal, refused := v.RefusalOf(name, announcer); refused && status == RouteApplied {
+			if route.Message = "the announcement " + refusal.Reason(); refusal.Enforced {
+				route.Status = RouteFailed
+			}
+		}
+		return yield(route)
 	}
 	for record := range v.namesTowards(dest) {
 		for _, announcer := range record.Announcers {
@@ -247,7 +252,7 @@ func (v *View) routesFrom(node *Node, dest string, yield func(Route) bool) bool 
 		return true
 	}
 	for record := range v.namesTowards(dest) {
-		f := v.graph.Forest(record.Groups())
+		f := v.Paths(v.ClassOf(record))
 		for _, link := range links {
 			step, ok := f.Hop(node.Group, link.PeerGroup(node.Group))
 			if !ok || !link.Live() {
@@ -278,7 +283,7 @@ func (v *View) deletedRoutesFrom(node *Node, links []*Link, dest string, yield f
 		if dest != "" && tombstone.Announcer.NodeID != dest {
 			continue
 		}
-		f := v.formerGraph().Forest(v.groupsWith(tombstone))
+		f := v.formerPaths(tombstone)
 		for _, link := range links {
 			step, ok := f.Hop(node.Group, link.PeerGroup(node.Group))
 			if !ok || !slices.Contains(step.Groups, tombstone.Announcer.Group) {
@@ -300,12 +305,18 @@ func (v *View) deletedRoutesFrom(node *Node, links []*Link, dest string, yield f
 // announcer has confirmed that it no longer does. A removed link and an absent
 // session confirm as well (protocol N9).
 func (v *View) RemovalConfirmed(tombstone *Tombstone) bool {
-	for id := range v.forwardingNodes(v.formerGraph(), v.groupsWith(tombstone)) {
+	for id := range v.Forwarders(v.formerPaths(tombstone)) {
 		if node, ok := v.Node(id); ok && node.Connected() && node.Acked < tombstone.Revision {
 			return false
 		}
 	}
 	return true
+}
+
+// formerPaths returns the paths of a name while a withdrawn announcer announced it. Where the other
+// instances of its service were then is not known.
+func (v *View) formerPaths(tombstone *Tombstone) *topology.Forest {
+	return v.ClassAlone(tombstone.Name, v.groupsWith(tombstone)).forest(v.formerGraph())
 }
 
 // groupsWith returns the groups that announced a name while a withdrawn

@@ -82,6 +82,7 @@ func (t *tables) records() iter.Seq[*slimcppb.SnapshotRecord] {
 			TreesRevision: t.meta.TreesRevision, FleetRevision: t.meta.FleetRevision, MembershipKeys: t.membershipKeys,
 			ImportedDatabase: t.meta.ImportedDatabase,
 		}
+		var described *service // at its first instance
 		_ = yield(&slimcppb.SnapshotRecord{Record: &slimcppb.SnapshotRecord_State{State: state}}) &&
 			yield(&slimcppb.SnapshotRecord{Record: &slimcppb.SnapshotRecord_Fleet{Fleet: t.fleet}}) &&
 			(t.rendered == nil ||
@@ -93,7 +94,11 @@ func (t *tables) records() iter.Seq[*slimcppb.SnapshotRecord] {
 				return &slimcppb.SnapshotRecord{Record: &slimcppb.SnapshotRecord_Link{Link: l.proto()}}
 			}) &&
 			each(t.names, yield, func(r *NameRecord) *slimcppb.SnapshotRecord {
-				return &slimcppb.SnapshotRecord{Record: &slimcppb.SnapshotRecord_Name{Name: r.proto()}}
+				name := r.proto()
+				if s := t.serviceOf(&r.Name); s != nil && s != described {
+					name.ServiceRevision, name.ServiceRoot, described = s.revision, s.root, s
+				}
+				return &slimcppb.SnapshotRecord{Record: &slimcppb.SnapshotRecord_Name{Name: name}}
 			}) &&
 			each(t.tombstones, yield, func(t *Tombstone) *slimcppb.SnapshotRecord {
 				return &slimcppb.SnapshotRecord{Record: &slimcppb.SnapshotRecord_Tombstone{Tombstone: t.proto()}}

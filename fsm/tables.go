@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/fsm/topology"
+	"github.com/slim-cp/slim-cp/internal/namerules"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -82,10 +83,12 @@ type tables struct {
 	// rendered is what the template of the fleet configuration was rendered to.
 	rendered *slimcppb.RenderedSegments
 	graph    *topology.Graph
+	rules    *namerules.Set // of the fleet configuration
 
 	nodes      table[*Node]
 	links      table[*Link]
 	names      table[*NameRecord]
+	services   table[serviceEntry]
 	tombstones table[*Tombstone]
 	groups     table[*Group]
 	// ended holds names of sessions that were lost, so that a registration under
@@ -131,6 +134,7 @@ func newTables() tables {
 		nodes:      newTable(func(a, b *Node) bool { return a.ID < b.ID }),
 		links:      newTable(func(a, b *Link) bool { return a.ID < b.ID }),
 		names:      newTable(func(a, b *NameRecord) bool { return a.Name.Compare(b.Name) < 0 }),
+		services:   newTable(lessService),
 		tombstones: newTable(func(a, b *Tombstone) bool { return a.Compare(b) < 0 }),
 		groups:     newTable(func(a, b *Group) bool { return a.Name < b.Name }),
 		ended:      newTable(func(a, b endedSession) bool { return a.name.Compare(b.name) < 0 }),
@@ -189,7 +193,7 @@ func (t *tables) copy() tables {
 	c.requests, c.requestOrder, c.unlinked = copyOf(t.requests), copyOf(t.requestOrder), copyOf(t.unlinked)
 	c.sessions, c.members, c.connected = copyOf(t.sessions), copyOf(t.members), copyOf(t.connected)
 	c.pairs, c.former, c.groupLinks = copyOf(t.pairs), copyOf(t.former), copyOf(t.groupLinks)
-	c.linksOfNode, c.namesOfNode = copyOf(t.linksOfNode), copyOf(t.namesOfNode)
+	c.linksOfNode, c.namesOfNode, c.services = copyOf(t.linksOfNode), copyOf(t.namesOfNode), copyOf(t.services)
 	return c
 }
 

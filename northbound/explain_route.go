@@ -89,17 +89,31 @@ func parseName(text string) (namePattern, error) {
 // explainNames reports whether messages get from the group to every name that
 // fits.
 func (e *explainer) explainNames(wanted namePattern, group string) bool {
-	found, works := 0, true
-	for record := range e.view.Names() {
+	e.sayRule(wanted)
+	// An instance that a rule keeps from the group is no fault as long as another one serves it.
+	found, explained, works, withheld := 0, 0, true, slimcppb.Reason_REASON_UNSPECIFIED
+	for record := range e.view.Instances(wanted.name) {
 		if !wanted.matches(record.Name) {
 			continue
 		}
-		if found++; found <= maxInstances {
+		found++
+		said := len(e.lines)
+		if reason := e.withheld(record, group); reason != slimcppb.Reason_REASON_UNSPECIFIED {
+			if withheld = max(withheld, reason); found > maxInstances {
+				e.lines = e.lines[:said]
+			}
+		} else if explained++; explained <= maxInstances {
 			works = e.explainName(record, group) && works
 		}
 	}
-	if found > maxInstances {
-		e.say("more instances that are announced: %d; name one to have it explained", found-maxInstances)
+	if explained == 0 && found > 0 {
+		e.fail(withheld)
+	}
+	if wanted.any {
+		works = e.explainService(wanted, group) && works
+	}
+	if explained > maxInstances {
+		e.say("more instances that are announced: %d; name one to have it explained", explained-maxInstances)
 	}
 	if found == 0 {
 		e.fail(slimcppb.Reason_REASON_NAME_NOT_ANNOUNCED)
@@ -110,7 +124,7 @@ func (e *explainer) explainNames(wanted namePattern, group string) bool {
 		e.sayWithdrawn(wanted)
 		e.lines = append(e.lines, e.limitLines(fsm.LimitGroups, fsm.LimitSessionsPerGroup, fsm.LimitNamesPerGroup, fsm.LimitNamesPerNode)...)
 	}
-	return works && found > 0
+	return works && explained > 0
 }
 
 func (e *explainer) sayWithdrawn(wanted namePattern) {
@@ -129,13 +143,17 @@ func (e *explainer) explainName(record *fsm.NameRecord, group string) bool {
 	e.sayAnnouncers(record)
 	paths, configured := e.pathsFrom(group, record, e.view.Forwards), e.pathsFrom(group, record, e.view.ForwardsIfUsable)
 	reached, works := 0, true
-	for _, goal := range record.Groups() {
+	for _, goal := range e.view.ClassOf(record).Groups() {
 		if goal == group {
 			reached++
 			e.say("group %s announces %v itself: its nodes pass the messages on among themselves", group, record.Name)
 			continue
 		}
 		path := paths.to(goal)
+		if path == nil && e.view.Forest([]string{goal}).Path(group, goal) != nil {
+			e.say("group %s has no route to %v in group %s: a rule keeps it away, or messages would circle", group, record.Name, goal)
+			continue
+		}
 		if path == nil {
 			e.sayIsolated(group, goal)
 			continue

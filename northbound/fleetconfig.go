@@ -2,6 +2,8 @@ package northbound
 
 import (
 	"context"
+	"fmt"
+	"slices"
 	"strings"
 
 	"google.golang.org/protobuf/proto"
@@ -23,6 +25,9 @@ func (s *Service) ApplyFleetConfig(ctx context.Context, request *slimcppb.ApplyF
 		"registration_auth", wanted.GetRegistrationAuth(),
 		"secrets", len(wanted.GetSecrets()),
 	}
+	if rules := wanted.GetNames().GetRules(); len(rules) > 0 {
+		subject = append(subject, "name_rules", len(rules))
+	}
 	if request.GetForce() {
 		subject = append(subject, "force", true)
 	}
@@ -34,6 +39,9 @@ func (s *Service) ApplyFleetConfig(ctx context.Context, request *slimcppb.ApplyF
 		refused: checkFleetConfig(wanted),
 		fresh:   true, // an older view may lack the nodes and links that would be lost
 		judge: func(view *fsm.View) error {
+			if err := checkRulesSchema(view, wanted); err != nil {
+				return err
+			}
 			wanted, err := s.keyring.EncryptFleet(view, wanted)
 			if err != nil {
 				return err
@@ -47,12 +55,11 @@ func (s *Service) ApplyFleetConfig(ctx context.Context, request *slimcppb.ApplyF
 			if err != nil {
 				return argumentError("%v", err)
 			}
-			if set.Rendered = rendered; fsm.UsesTemplate(wanted) {
-				command.Schema = fsm.TemplateSchema
-			}
+			set.Rendered = rendered
+			command.Schema, _ = fsm.FleetSchema(wanted)
 			change := view.FleetChange(wanted, rendered)
 			response.Changed = true
-			response.Changes = append(change.Lines(), caseHints(view, wanted)...)
+			response.Changes = slices.Concat(change.Lines(), caseHints(view, wanted), unprotectedRules(wanted))
 			if losses := change.Losses(); len(losses) > 0 && view.FleetRevision() > 0 && !request.GetForce() {
 				return &refusal{text: "it needs --force: " + strings.Join(losses, "; "), cause: errNeedsForce}
 			}
@@ -77,6 +84,9 @@ func (s *Service) PreviewFleetConfig(ctx context.Context, request *slimcppb.Prev
 	if wanted, err = s.keyring.EncryptFleet(view, wanted); err != nil {
 		return nil, s.statusOf(err)
 	}
+	if err := checkRulesSchema(view, wanted); err != nil {
+		return nil, s.statusOf(err)
+	}
 	response := &slimcppb.PreviewFleetConfigResponse{Index: view.Index()}
 	if !proto.Equal(view.Fleet(), wanted) {
 		rendered, err := RenderSegments(ctx, view, wanted)
@@ -85,7 +95,7 @@ func (s *Service) PreviewFleetConfig(ctx context.Context, request *slimcppb.Prev
 		}
 		change := view.FleetChange(wanted, rendered)
 		response.Changed = true
-		response.Changes = append(change.Lines(), caseHints(view, wanted)...)
+		response.Changes = slices.Concat(change.Lines(), caseHints(view, wanted), unprotectedRules(wanted))
 		if view.FleetRevision() > 0 {
 			response.Losses = change.Losses()
 		}
@@ -131,6 +141,14 @@ func checkFleetConfig(config *slimcppb.FleetConfig) error {
 		if _, err := segmenttemplate.Parse(config.GetTopology().GetSegmentsTemplate()); err != nil {
 			return argumentError("%v", err)
 		}
+	}
+	return nil
+}
+
+// checkRulesSchema refuses rules for names that the cluster would not enforce yet.
+func checkRulesSchema(view *fsm.View, config *slimcppb.FleetConfig) error {
+	if config.GetNames() != nil && view.ActiveSchema() < fsm.FlowSchema {
+		return &refusal{text: fmt.Sprintf("names needs schema %d: run slim-cp cluster finalize-upgrade first", fsm.FlowSchema), cause: fsm.ErrInactiveSchema}
 	}
 	return nil
 }

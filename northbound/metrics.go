@@ -25,6 +25,7 @@ type census struct {
 	groups, names, tombstones             int
 	links                                 map[fsm.LinkStatus]int
 	unlinkedPairs                         int
+	refused, reported                     int // announcements
 	limits                                map[fsm.Limit][]string
 }
 
@@ -49,6 +50,13 @@ func takeCensus(view *fsm.View) census {
 	}
 	for range view.Tombstones() {
 		c.tombstones++
+	}
+	for refusal := range view.Refusals() {
+		if refusal.Enforced {
+			c.refused++
+		} else {
+			c.reported++
+		}
 	}
 	for link := range view.Links() {
 		c.links[link.Status]++
@@ -107,6 +115,7 @@ func (s *Service) stateCollector() prometheus.Collector {
 		counted:     desc("routes_counted_timestamp_seconds", "When the routes were counted: some 10 s ago, of a large fleet up to a minute."),
 		limits:      desc("limit_reached", "Nodes or groups that have reached a limit; 1 if the fleet has.", "limit"),
 		names:       desc("names", "Names that nodes announce."),
+		refusals:    desc("refused_announcements", "Announcements that a rule for names does not allow, by the mode of the rules.", "mode"),
 		tombstones:  desc("tombstones", "Withdrawn names whose routes nodes may still hold, or that are still listed."),
 	}
 }
@@ -117,12 +126,12 @@ type stateCollector struct {
 	routeCensus                         *metrics.Cached[routeCensus]
 	nodes, connected, groups, links     *prometheus.Desc
 	unlinked, routes, names, tombstones *prometheus.Desc
-	counted, limits, risks              *prometheus.Desc
+	counted, limits, risks, refusals    *prometheus.Desc
 }
 
 // Describe implements prometheus.Collector.
 func (s *stateCollector) Describe(ch chan<- *prometheus.Desc) {
-	for _, desc := range []*prometheus.Desc{s.nodes, s.connected, s.groups, s.links, s.unlinked, s.routes, s.counted, s.names, s.tombstones, s.limits, s.risks} {
+	for _, desc := range []*prometheus.Desc{s.nodes, s.connected, s.groups, s.links, s.unlinked, s.routes, s.counted, s.names, s.tombstones, s.limits, s.risks, s.refusals} {
 		ch <- desc
 	}
 }
@@ -144,6 +153,8 @@ func (s *stateCollector) Collect(ch chan<- prometheus.Metric) {
 		show(s.connected, float64(c.connected))
 		show(s.groups, float64(c.groups))
 		show(s.names, float64(c.names))
+		show(s.refusals, float64(c.refused), "enforce")
+		show(s.refusals, float64(c.reported), "report")
 		show(s.tombstones, float64(c.tombstones))
 		show(s.unlinked, float64(c.unlinkedPairs))
 		for _, limit := range fleetLimits() {

@@ -42,7 +42,7 @@ func (s *Service) ListNames(ctx context.Context, request *slimcppb.ListNamesRequ
 		}
 		response.Total++
 		if limit := uint64(request.GetLimit()); size < maxPageBytes && (limit == 0 || response.Total <= limit) {
-			info := nameInfo(record)
+			info := nameInfo(view, record)
 			response.Names, last, size = append(response.Names, info), record.Name, size+proto.Size(info)
 		}
 	}
@@ -72,7 +72,7 @@ func pageStart(after *slimcppb.Name) *fsm.Name {
 	return name
 }
 
-func nameInfo(record *fsm.NameRecord) *slimcppb.NameInfo {
+func nameInfo(view *fsm.View, record *fsm.NameRecord) *slimcppb.NameInfo {
 	info := &slimcppb.NameInfo{
 		Name: record.Name.String(), NodeCount: uint64(len(record.Announcers)),
 		Groups: atMost(record.Groups(), maxListed), ChangedUnixNanos: unixNanos(record.UpdatedAt),
@@ -80,6 +80,11 @@ func nameInfo(record *fsm.NameRecord) *slimcppb.NameInfo {
 	for _, announcer := range atMost(record.Announcers, maxListed) {
 		info.Nodes = append(info.Nodes, announcer.NodeID)
 	}
+	if refusal, refused := view.FirstRefusal(record); refused {
+		info.Refusal = refusal.Announcer.NodeID + " " + refusal.Reason()
+	}
+	rule, _ := view.RuleOf(record.Name)
+	info.Rule = rule.Match
 	return info
 }
 

@@ -124,7 +124,7 @@ func (e *explainer) staleRoutes(node *fsm.Node) string {
 
 // longPath returns one path of a class of names that is too long, with its text; nil if none is.
 func (e *explainer) longPath(class *fsm.NameClass) ([]string, string) {
-	forest := e.view.Forest(class.Groups)
+	forest := e.view.Paths(class.Class)
 	for _, goal := range class.Groups[:min(len(class.Groups), maxGoals)] {
 		for group := range e.view.Groups() {
 			path := forest.Path(group.Name, goal)

@@ -33,7 +33,7 @@ func (c *routeCounts) node(id string) *nodeRoutes {
 func (e *explainer) countRoutes() *routeCounts {
 	counts := &routeCounts{nodes: map[string]*nodeRoutes{}}
 	for _, class := range e.view.NameClasses() {
-		for id, link := range e.view.ForwardingNodes(class.Groups) {
+		for id, link := range e.view.Forwarders(e.view.Paths(class.Class)) {
 			node, ok := e.view.Node(id)
 			if !ok {
 				continue
@@ -58,8 +58,7 @@ func (e *explainer) countRoutes() *routeCounts {
 // pendingNames returns the names of a class that the node has not confirmed for a
 // link. Refused ones are among them, or not.
 func (e *explainer) pendingNames(class *fsm.NameClass, link *fsm.Link, node *fsm.Node) []*fsm.NameRecord {
-	// The revision of a name so old that only the link and the trees count.
-	floor := e.view.RouteRevision(link, node.ID, &fsm.NameRecord{})
+	floor := e.view.RouteRevision(link, node.ID, class.Records[0]) // the oldest route
 	if link.Status != fsm.LinkApplied || floor > node.Acked {
 		return class.Records
 	}

@@ -42,18 +42,18 @@ func (l *leadership) avoidAbsent(node *fsm.Node, absence absence) {
 			avoid.LinkIds = append(avoid.LinkIds, link.ID)
 		}
 	}
-	if len(avoid.LinkIds) == 0 || !view.Transit(node.Group) && !rootsChannel(view, node) {
+	if len(avoid.LinkIds) == 0 || !view.Transit(node.Group) && !anchorsName(view, node) {
 		return
 	}
 	l.Logger.Info("routes avoid a node that is not connected where they can", "node", node.ID, "links", len(avoid.LinkIds))
 	l.proposeWithRetry(&slimcppb.Command{Schema: fsm.FlowSchema, Payload: &slimcppb.Command_AvoidLinks{AvoidLinks: avoid}}, key)
 }
 
-// rootsChannel reports whether the messages of a channel between other groups pass a node's
-// group because it announced the channel first (protocol N3).
-func rootsChannel(view *fsm.View, node *fsm.Node) bool {
+// anchorsName reports whether messages that could go elsewhere come to a node's group because of
+// one of the node's names (protocol N3, N10).
+func anchorsName(view *fsm.View, node *fsm.Node) bool {
 	for name := range view.NamesOf(node.ID) {
-		if record, ok := view.NameRecord(name); ok && len(record.Groups()) > 2 && record.Groups()[0] == node.Group {
+		if record, ok := view.NameRecord(name); ok && view.Anchors(node.Group, record) {
 			return true
 		}
 	}

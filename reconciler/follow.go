@@ -2,7 +2,6 @@ package reconciler
 
 import (
 	"context"
-	"strings"
 	"time"
 
 	"github.com/slim-cp/slim-cp/fsm"
@@ -110,23 +109,49 @@ func (l *leadership) followSome(changes fsm.Changes, view *fsm.View, former *for
 			d.markAll(view.Index())
 		}
 	}
-	for _, change := range changes.Names {
-		key := view.NameKey(change.Name)
-		var after []string
-		if record, ok := view.NameRecord(change.Name); ok {
-			after = record.Groups()
-		}
-		// Only the view before knows who forwarded the name to a group that has left since.
-		for _, ids := range [][]string{former.of(l.view(), change.GroupsBefore), l.forwarders.of(view, after)} {
-			for _, id := range ids {
-				if d, ok := l.driver(id); ok {
-					d.mark(key, view.Index())
-					marked[id] = struct{}{}
-				}
+	l.followNames(changes, view, former, marked)
+	return marked
+}
+
+// followNames marks each changed name in the drivers that forwarded it or are to forward it, and
+// adds their nodes to marked.
+func (l *leadership) followNames(changes fsm.Changes, view *fsm.View, former *forwarderCache, marked map[string]struct{}) {
+	// Only the view before knows who forwarded a name to a group that has left since.
+	before := l.view()
+	mark := func(key fsm.NameKey, ids []string) {
+		for _, id := range ids {
+			if d, ok := l.driver(id); ok {
+				d.mark(key, view.Index())
+				marked[id] = struct{}{}
 			}
 		}
 	}
-	return marked
+	follow := func(name fsm.Name, except fsm.Class) {
+		if record, ok := before.NameRecord(name); ok && before.ClassOf(record) != except {
+			mark(record.Key, former.of(before, before.ClassOf(record)))
+		}
+		if record, ok := view.NameRecord(name); ok {
+			mark(record.Key, l.forwarders.of(view, view.ClassOf(record)))
+		}
+	}
+	for _, change := range changes.Names {
+		var alone fsm.Class
+		if len(change.GroupsBefore) > 0 {
+			alone = before.ClassAlone(change.Name, change.GroupsBefore)
+			mark(view.NameKey(change.Name), former.of(before, alone))
+		}
+		follow(change.Name, alone)
+	}
+	followed := map[fsm.Name]bool{}
+	for _, service := range changes.Services {
+		if service.ID = fsm.NoInstance; followed[service] {
+			continue
+		}
+		followed[service] = true
+		for record := range view.Instances(service) {
+			follow(record.Name, fsm.Class{})
+		}
+	}
 }
 
 // wake starts what the changes ask for beside a comparison, once the view is in
@@ -229,30 +254,26 @@ func ends(change fsm.LinkChange, view *fsm.View) []string {
 // maxCachedForwarders bounds a forwarderCache, in node ids and group names.
 const maxCachedForwarders = 100_000
 
-// forwarderCache remembers who forwards the names of a list of groups. take resets it when
-// a link, a tree or a node changes.
+// forwarderCache remembers who forwards the names of a class. take resets it when a link, a tree
+// or a node changes.
 type forwarderCache struct {
-	known map[string][]string
+	known map[fsm.Class][]string
 	size  int
 }
 
-func (c *forwarderCache) of(view *fsm.View, groups []string) []string {
-	if len(groups) == 0 {
-		return nil
-	}
-	key := strings.Join(groups, "\x00")
-	ids, ok := c.known[key]
+func (c *forwarderCache) of(view *fsm.View, class fsm.Class) []string {
+	ids, ok := c.known[class]
 	if ok {
 		return ids
 	}
-	for id := range view.ForwardingNodes(groups) {
+	for id := range view.Forwarders(view.Paths(class)) {
 		ids = append(ids, id)
 	}
 	if c.known == nil || c.size >= maxCachedForwarders {
-		*c = forwarderCache{known: map[string][]string{}}
+		*c = forwarderCache{known: map[fsm.Class][]string{}}
 	}
-	c.known[key] = ids
-	c.size += len(groups) + len(ids)
+	c.known[class] = ids
+	c.size += 1 + len(class.Groups()) + len(ids)
 	return ids
 }
 

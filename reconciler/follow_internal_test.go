@@ -31,7 +31,7 @@ func TestTheForwarderCacheIsBounded(t *testing.T) {
 	groups := make([]string, 1000)
 	for i := range 3 * maxCachedForwarders / len(groups) {
 		groups[0] = strconv.Itoa(i)
-		cache.of(view, groups)
+		cache.of(view, view.ClassAlone(fsm.Name{}, groups))
 		if held := len(cache.known) * len(groups); held == 0 || held > maxCachedForwarders+len(groups) {
 			t.Fatalf("the cache holds %d group names", held)
 		}
@@ -44,7 +44,7 @@ func TestTheForwarderCacheIsResetWhenNodesOrTreesChange(t *testing.T) {
 	} {
 		lag(t, func(l *lagging) {
 			l.routed()
-			l.forwarders.of(l.view(), []string{"b"})
+			l.forwarders.of(l.view(), l.view().ClassAlone(fsm.Name{}, []string{"b"}))
 			l.take(changes, l.view())
 			if len(l.forwarders.known) > 0 {
 				t.Errorf("%s: the forwarders are remembered", what)

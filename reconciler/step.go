@@ -84,7 +84,7 @@ func (d *driver) compare(with *comparison, name markedName, next *step) {
 		d.batch.blocked = true // the list is on its way
 		return
 	}
-	if name.record == nil || name.record.Revision > with.node.Acked {
+	if name.record == nil || with.view.NameRevision(name.record) > with.node.Acked {
 		d.batch.relevant = true
 	}
 	working := d.compareHeld(with, name, next)

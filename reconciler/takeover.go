@@ -117,9 +117,10 @@ func (d *driver) confirmed(view *fsm.View, connections []*controllerpb.Connectio
 	}
 	forwarding := view.ForwardingLinks(d.id)
 	for record := range view.Names() {
-		if record.Revision > node.Acked {
-			// A second announcer may have taken a route away. Any other loss leaves a tombstone.
-			concerned := len(record.Announcers) > 1 || len(forwarding.Links(record)) > 0
+		if revision := view.NameRevision(record); revision > node.Acked {
+			// A second announcer or another instance may have taken a route away. Any other loss
+			// leaves a tombstone.
+			concerned := len(record.Announcers) > 1 || revision != record.Announcers[0].First.Index || len(forwarding.Links(record)) > 0
 			if concerned && !unconfirmed(record.Key) {
 				return nil, false
 			}

@@ -72,11 +72,12 @@ func (c *moveClock) turns() turns {
 // ofMove returns the wait until a node of a group may move a name. A node that sets no route
 // itself gives its sibling one turn to do so.
 func (t turns) ofMove(view *fsm.View, group string, record *fsm.NameRecord, sets bool) time.Duration {
-	groups := record.Groups()
+	class := view.ClassOf(record)
+	groups := class.Groups()
 	if !t.planned || len(groups) != 1 {
 		return 0
 	}
-	ahead := len(view.Forest(groups).Path(group, groups[0])) - 1
+	ahead := len(view.Paths(class).Path(group, groups[0])) - 1
 	if sets {
 		ahead--
 	}

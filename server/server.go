@@ -380,14 +380,19 @@ func (s *Server) waitReady(ctx context.Context) error {
 	return err
 }
 
-// followHangups reads the file again whenever it is asked for.
+// followHangups reads the file again whenever it is asked for, and activates one that has waited
+// for an upgrade.
 func (s *Server) followHangups(ctx context.Context) {
+	upgraded := time.NewTicker(time.Second)
+	defer upgraded.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-s.reload:
 			s.publisher.Reload(ctx)
+		case <-upgraded.C:
+			s.publisher.Resume(ctx)
 		}
 	}
 }

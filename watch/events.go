@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/slim-cp/slim-cp/fsm"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
@@ -40,12 +42,34 @@ type describer func(*fsm.View) *slimcppb.Event
 
 // touched yields each object that the changes may have touched, once. The feed does not
 // name replicas, but there are few.
-func touched(changes fsm.Changes, view *fsm.View) iter.Seq[describer] {
+func touched(changes fsm.Changes, before, view *fsm.View) iter.Seq[describer] {
 	return func(yield func(describer) bool) {
 		_ = each(yield, slices.Values(changes.Nodes), func(id string) string { return id }, nodeEvent) &&
 			each(yield, slices.Values(changes.Links), func(c fsm.LinkChange) string { return c.LinkID }, linkEvent) &&
-			each(yield, slices.Values(changes.Names), func(c fsm.NameChange) fsm.Name { return c.Name }, nameEvent) &&
+			each(yield, touchedNames(changes, before, view), func(name fsm.Name) fsm.Name { return name }, nameEvent) &&
 			each(yield, view.Replicas(), func(r *fsm.Replica) string { return r.ID }, replicaEvent)
+	}
+}
+
+// touchedNames yields the names whose announcers changed and, if the rules did, those that are or
+// were refused.
+func touchedNames(changes fsm.Changes, before, view *fsm.View) iter.Seq[fsm.Name] {
+	return func(yield func(fsm.Name) bool) {
+		for _, change := range changes.Names {
+			if !yield(change.Name) {
+				return
+			}
+		}
+		if !changes.Fleet || proto.Equal(before.Fleet().GetNames(), view.Fleet().GetNames()) {
+			return
+		}
+		for _, v := range []*fsm.View{before, view} {
+			for refusal := range v.Refusals() {
+				if !yield(refusal.Name) {
+					return
+				}
+			}
+		}
 	}
 }
 
@@ -98,6 +122,12 @@ func nameEvent(view *fsm.View, name fsm.Name) *slimcppb.Event {
 		event.State, event.Nodes, event.Detail = "ANNOUNCED", nodes, "by "+text
 		groups := record.Groups()
 		event.Groups = groups[:min(len(groups), maxGroups)]
+		if refusal, refused := view.FirstRefusal(record); refused {
+			event.Detail += "; " + refusal.Announcer.NodeID + " " + refusal.Reason()
+			if len(view.ClassOf(record).Groups()) == 0 {
+				event.State = "REFUSED"
+			}
+		}
 	}
 	return event
 }

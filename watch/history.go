@@ -119,7 +119,7 @@ func batch(changes fsm.Changes, before, after *fsm.View) []*part {
 	for _, event := range clusterEvents(before, after) {
 		add(event, true)
 	}
-	for describe := range touched(changes, after) {
+	for describe := range touched(changes, before, after) {
 		if len(parts) > maxBytes/partBytes {
 			return nil
 		}

@@ -50,6 +50,7 @@ func FromSettings(settings *config.Config) *slimcppb.FleetConfig {
 			NodeRetentionMs: inMilliseconds(settings.Sessions.NodeRetention),
 		},
 		EnforcedConnection: enforcedConnection(settings.EnforceNodeConnection),
+		Names:              settings.Names.Proto(),
 	}
 	if l := settings.Limits.Fleet; l != (config.FleetLimits{}) {
 		fleet.Limits = &slimcppb.Limits{

@@ -186,6 +186,19 @@ groups:
           description: "Findings with the reason {{ $labels.reason }}: {{ $value }}. slim-cp status names them."
           runbook_url: https://github.com/slim-cp/slim-cp/blob/main/docs/troubleshooting.md#messages-do-not-arrive
 
+      - alert: SlimCPNamesRefused
+        expr: |
+          max by (namespace, job) (
+            slimcp_state_refused_announcements{mode="enforce"}
+            and ignoring (mode) slimcp_cluster_is_leader == 1
+          ) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Applications announce names that a rule gives to other groups.
+          description: "Announcements without routes: {{ $value }}. slim-cp status names them."
+          runbook_url: https://github.com/slim-cp/slim-cp/blob/main/docs/troubleshooting.md#messages-do-not-arrive
+
       - alert: SlimCPGroupsUnlinked
         expr: max by (namespace, job) (slimcp_state_unlinked_pairs and slimcp_cluster_is_leader == 1) > 0
         for: 5m

@@ -316,6 +316,24 @@ tests:
               runbook_url: https://github.com/slim-cp/slim-cp/blob/main/docs/troubleshooting.md#two-groups-are-not-linked
       - {alertname: SlimCPGroupsUnlinked, eval_time: 30m}
 
+  # Rules that only report raise no alert.
+  - interval: 1m
+    input_series:
+      - {series: 'slimcp_state_refused_announcements{job="slim-cp", instance="cp-1", mode="report"}', values: 2x9 0x30}
+      - {series: 'slimcp_state_refused_announcements{job="slim-cp", instance="cp-1", mode="enforce"}', values: 0x9 2x9 0x20}
+      - {series: 'slimcp_cluster_is_leader{job="slim-cp", instance="cp-1"}', values: 1x40}
+    alert_rule_test:
+      - {alertname: SlimCPNamesRefused, eval_time: 14m}
+      - alertname: SlimCPNamesRefused
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: slim-cp}
+            exp_annotations:
+              summary: Applications announce names that a rule gives to other groups.
+              description: "Announcements without routes: 2. slim-cp status names them."
+              runbook_url: https://github.com/slim-cp/slim-cp/blob/main/docs/troubleshooting.md#messages-do-not-arrive
+      - {alertname: SlimCPNamesRefused, eval_time: 20m}
+
   # A site is down. The follower's count, which lags, is not looked at.
   - interval: 1m
     input_series:

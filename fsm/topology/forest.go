@@ -62,10 +62,14 @@ func (g *Graph) buildForest(groups []string) *Forest {
 		}
 	}
 	f.addParts(parts, g.blocked)
+	f.sortHops()
+	return f
+}
+
+func (f *Forest) sortHops() {
 	for _, hops := range f.hops { // any order: each list is sorted by itself
 		slices.SortFunc(hops, func(a, b Hop) int { return strings.Compare(a.Peer, b.Peer) })
 	}
-	return f
 }
 
 // addParts adds the hops of all parts. The edges that are usable come first: a
@@ -188,6 +192,18 @@ func (f *Forest) Hop(group, peer string) (Hop, bool) {
 		return Hop{}, false
 	}
 	return hops[i], true
+}
+
+// HopsBeyond counts the steps that another forest lacks.
+func (f *Forest) HopsBeyond(other *Forest) (count int) {
+	for group, hops := range f.hops { // any order: it is a sum
+		for _, hop := range hops {
+			if _, ok := other.Hop(group, hop.Peer); !ok {
+				count++
+			}
+		}
+	}
+	return count
 }
 
 // Path returns the groups that a message passes from one group to an announcing one, both

@@ -14,10 +14,16 @@ type Graph struct {
 	segments   []Segment     // by name
 	blocked    Pairs         // avoided by forests
 	configured func() *Graph // what Configured returns
+	hasRing    func() bool   // what HasRing returns
 	keepsRoots bool          // see NewKeepingRoots
 
 	mu      sync.Mutex
 	forests map[string]*Forest // by announcing groups; bounded by maxForests
+
+	// layoutMu is taken before mu.
+	layoutMu   sync.Mutex
+	layouts    map[any]*Layout
+	layoutHops int // bounded by maxLayoutHops
 }
 
 // Segment is a part of the topology with paths of its own.
@@ -40,6 +46,7 @@ func New(segments []Segment, blocked Pairs) *Graph {
 		graph := segments[i].Graph
 		segments[i].usable = sync.OnceValue(func() *spt.Graph { return usableGraph(graph, blocked) })
 	}
+	g.hasRing = sync.OnceValue(func() bool { return hasRing(segments) })
 	g.configured = sync.OnceValue(func() *Graph { return g.Avoiding(NewPairs()) })
 	return g
 }
@@ -55,7 +62,7 @@ func NewKeepingRoots(segments []Segment, blocked Pairs) *Graph {
 // Avoiding returns the same topology with other blocked pairs.
 func (g *Graph) Avoiding(blocked Pairs) *Graph {
 	avoiding := New(slices.Clone(g.segments), blocked)
-	avoiding.keepsRoots = g.keepsRoots
+	avoiding.keepsRoots, avoiding.hasRing = g.keepsRoots, g.hasRing
 	return avoiding
 }
 
@@ -69,10 +76,33 @@ func (g *Graph) Blocked() Pairs { return g.blocked }
 func (g *Graph) Segments() []Segment { return g.segments }
 
 // Allowed reports whether some segment links the two groups.
-func (g *Graph) Allowed(a, b string) bool {
+func (g *Graph) Allowed(a, b string) bool { return adjacent(g.segments, a, b) }
+
+func adjacent(segments []Segment, a, b string) bool {
+	return slices.ContainsFunc(segments, func(segment Segment) bool { return segment.Graph.Adjacent(a, b) })
+}
+
+// segmentsOf returns the segments in which one of some groups has an edge, by name.
+func (g *Graph) segmentsOf(groups []string) (found []Segment) {
 	for _, segment := range g.segments {
-		if segment.Graph.Adjacent(a, b) {
-			return true
+		if slices.ContainsFunc(groups, segment.Graph.HasEdges) {
+			found = append(found, segment)
+		}
+	}
+	return found
+}
+
+// HasRing reports whether the edges of all segments together form a ring. Without one, no message
+// can circle.
+func (g *Graph) HasRing() bool { return g.hasRing() }
+
+func hasRing(segments []Segment) bool {
+	joined := newUnion()
+	for _, segment := range segments {
+		for a, b := range segment.Graph.Edges() {
+			if !joined.add(a, b) {
+				return true
+			}
 		}
 	}
 	return false

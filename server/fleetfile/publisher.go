@@ -60,6 +60,8 @@ type Publisher struct {
 	pending      []string
 	pendingUntil string
 	pendingAuth  string
+	// waitsForSchema: Resume is to present the file.
+	waitsForSchema bool
 }
 
 // New returns a publisher that has presented nothing. load reads the file again.
@@ -208,13 +210,41 @@ func (p *Publisher) activate(ctx context.Context, view *fsm.View, wanted *slimcp
 	if command.Rendered, err = northbound.RenderSegments(ctx, view, command.GetConfig()); err != nil {
 		return p.wait(view, "the topology is corrected", err.Error())
 	}
-	if fsm.UsesTemplate(command.GetConfig()) && view.ActiveSchema() < fsm.TemplateSchema {
-		return p.wait(view, "the upgrade is finalized", fmt.Sprintf("segments-template needs schema %d", fsm.TemplateSchema))
+	if schema, key := fsm.FleetSchema(command.GetConfig()); view.ActiveSchema() < schema {
+		reason := fmt.Sprintf("%s needs schema %d", key, schema)
+		if wanted.GetNames() != nil {
+			reason += ", so no rule is enforced"
+		}
+		return p.wait(view, untilFinalized, reason)
 	}
 	if err := p.judge(view, command); err != nil {
 		return err
 	}
 	return p.propose(ctx, command, occasion)
+}
+
+// untilFinalized is what a file waits for that needs a newer schema.
+const untilFinalized = "the upgrade is finalized"
+
+// Resume activates a file that has waited for an upgrade, if that is finalized now. After a failure
+// that may pass, the next call tries again.
+func (p *Publisher) Resume(ctx context.Context) {
+	p.mu.Lock()
+	wanted, waits := p.wanted, p.waitsForSchema
+	p.mu.Unlock()
+	if schema, _ := fsm.FleetSchema(wanted); !waits || p.state.View().ActiveSchema() < schema {
+		return
+	}
+	view, err := p.read(ctx)
+	if err == nil {
+		err = p.activate(ctx, view, wanted, "finalize-upgrade")
+	}
+	p.mu.Lock()
+	p.waitsForSchema = passes(err)
+	p.mu.Unlock()
+	if err != nil && !passes(err) && ctx.Err() == nil {
+		p.logger.Error("the configuration file is not active although the upgrade is finalized: confirm it, or restore the file", "reason", err)
+	}
 }
 
 // errUnchanged says that a file was not presented, since it is the same as the last time.
@@ -239,7 +269,7 @@ func (p *Publisher) judge(view *fsm.View, command *slimcppb.SetFleetConfig) erro
 func (p *Publisher) wait(view *fsm.View, until string, reasons ...string) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.pending, p.pendingUntil = reasons, until
+	p.pending, p.pendingUntil, p.waitsForSchema = reasons, until, until == untilFinalized
 	p.pendingAuth, p.compared = view.Fleet().GetRegistrationAuth(), 0
 	if len(reasons) == 0 {
 		return nil
@@ -252,9 +282,7 @@ func (p *Publisher) propose(ctx context.Context, command *slimcppb.SetFleetConfi
 	defer cancel()
 	command.ReplicaId = p.state.ReplicaID()
 	proposal := &slimcppb.Command{Payload: &slimcppb.Command_SetFleetConfig{SetFleetConfig: command}}
-	if fsm.UsesTemplate(command.GetConfig()) {
-		proposal.Schema = fsm.TemplateSchema
-	}
+	proposal.Schema, _ = fsm.FleetSchema(command.GetConfig())
 	if fleet := command.GetConfig(); fleet != nil {
 		proposal.Caller = &slimcppb.Caller{
 			Identity: command.GetReplicaId(), Proof: "replica", Action: "apply fleet configuration",

@@ -40,6 +40,7 @@ type figure struct {
 type run struct {
 	*testing.B
 	scenario
+	yaml    string // in place of the settings
 	members []*process.Replica
 	client  slimcppb.ClusterServiceClient
 	fleet   *dataplane.Fleet
@@ -88,7 +89,7 @@ func (r *run) start(binaries process.Binaries) {
 	node := dataplane.NodeOptions{DialTimeout: time.Minute}
 	for i := range members {
 		// With the default stabilization time: a short one makes the leader poll the members.
-		members[i] = process.Member{Name: fmt.Sprint("cp-", i+1), Section: "insecure: true", YAML: settings}
+		members[i] = process.Member{Name: fmt.Sprint("cp-", i+1), Section: "insecure: true", YAML: cmp.Or(r.yaml, settings)}
 		if r.tls {
 			source := ca.Issue(r, members[i].Name)
 			members[i].SouthboundTLS = fmt.Sprintf("{source: %s}", source)

@@ -23,8 +23,15 @@ func (w *World) SetTopology(segments ...*slimcppb.Segment) {
 	w.t.Helper()
 	w.segments = segments
 	w.Apply(&slimcppb.Command{Payload: &slimcppb.Command_SetFleetConfig{SetFleetConfig: &slimcppb.SetFleetConfig{
-		Config: &slimcppb.FleetConfig{Topology: &slimcppb.Topology{Segments: segments}, Graces: w.options.Graces, EnforcedConnection: w.options.Enforced},
+		Config: &slimcppb.FleetConfig{Topology: &slimcppb.Topology{Segments: segments}, Graces: w.options.Graces, EnforcedConnection: w.options.Enforced, Names: w.rules},
 	}}})
+}
+
+// SetRules replaces the rules for names. The delivery matrix knows nothing of them.
+func (w *World) SetRules(rules ...*slimcppb.NameRule) {
+	w.t.Helper()
+	w.rules = &slimcppb.NameRules{Rules: rules}
+	w.SetTopology(w.segments...)
 }
 
 // Enforce replaces the settings of all links.

@@ -67,6 +67,7 @@ type World struct {
 	Taps *Taps
 
 	segments []*slimcppb.Segment
+	rules    *slimcppb.NameRules
 	nodes    []*dataplane.Node
 	boots    int
 	boot     *boot

@@ -1,0 +1,105 @@
+package config
+
+import (
+	"fmt"
+	"strings"
+	"unicode"
+
+	"github.com/slim-cp/slim-cp/internal/namerules"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+)
+
+// Names are the rules for who may announce a name, and who gets routes to it.
+type Names struct {
+	// Report shows what the rules would refuse, and changes no route.
+	Report bool
+	Rules  []NameRule
+}
+
+// NameRule is one rule for names. A nil list stands for every group.
+type NameRule struct {
+	Match            string
+	Announce, Export []string
+	Nearest          bool
+}
+
+// Proto returns the rules as the fleet configuration has them; nil if there are none.
+func (n Names) Proto() *slimcppb.NameRules {
+	if len(n.Rules) == 0 {
+		return nil
+	}
+	list := func(groups []string) *slimcppb.GroupList {
+		if groups == nil {
+			return nil
+		}
+		return &slimcppb.GroupList{Groups: groups}
+	}
+	rules := &slimcppb.NameRules{Report: n.Report}
+	for _, rule := range n.Rules {
+		rules.Rules = append(rules.Rules, &slimcppb.NameRule{
+			Match: rule.Match, Announce: list(rule.Announce), Export: list(rule.Export), Nearest: rule.Nearest,
+		})
+	}
+	return rules
+}
+
+// names decodes the rules. An unknown key is an error: ignored, it would let every group in.
+func names(n *Names) decode {
+	return func(v value) {
+		var items []object
+		before := len(v.problems)
+		v.strictObject(fields{
+			"mode": choice(&n.Report, map[string]bool{"enforce": false, "report": true}),
+			"rules": func(v value) {
+				v.list("a list of rules {match: …, announce: […]}", func(item value) {
+					var rule NameRule
+					items = append(items, item.nameRule(&rule))
+					n.Rules = append(n.Rules, rule)
+				})
+			},
+		})
+		if len(v.problems) > before {
+			return
+		}
+		_, problems := namerules.Compile(n.Proto(), checkRuleGroup)
+		for _, problem := range problems[:min(len(problems), maxProblems)] {
+			items[problem.Rule].failAt(problem.Key, problem.Err.Error())
+		}
+	}
+}
+
+func (v value) nameRule(rule *NameRule) object {
+	found := v.strictObject(fields{
+		"match":    anyStr(&rule.Match),
+		"announce": ruleGroups(&rule.Announce),
+		"export":   ruleGroups(&rule.Export),
+		"prefer":   choice(&rule.Nearest, map[string]bool{"any": false, "nearest": true}),
+	})
+	found.require("match", `three parts, such as "acme/pay/*"`)
+	rule.Match = template(rule.Match)
+	return found
+}
+
+func ruleGroups(to *[]string) decode {
+	const accepted = `a list of groups, [] for none, or ["*"] for every group`
+	return func(v value) {
+		if v.isNull() { // nobody can tell whether none or all were meant
+			v.refuse(accepted, false)
+			return
+		}
+		*to = []string{}
+		v.list(accepted, func(item value) {
+			var name string
+			anyName(&name)(item)
+			*to = append(*to, template(name))
+		})
+	}
+}
+
+func checkRuleGroup(name string) error {
+	unseen := func(r rune) bool { return !unicode.IsPrint(r) || strings.ContainsRune("“”‘’", r) }
+	if !validGroup(name) || strings.ContainsFunc(name, unseen) || strings.TrimSpace(name) != name {
+		return fmt.Errorf("no group has the name %+.80q: accepted: %s, without curly quotes or characters that cannot be seen", name, acceptedGroup)
+	}
+	return nil
+}

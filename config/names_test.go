@@ -1,0 +1,49 @@
+package config_test
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/slim-cp/slim-cp/config"
+)
+
+func TestRulesForNames(t *testing.T) {
+	settings, err := config.Parse("cp.yaml", []byte(`names:
+  mode: report
+  rules:
+    - {match: "$domain/*/*", announce: [$domain, 2021], export: [], prefer: nearest}
+    - match: a/b/c
+`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	got := settings.Names.Proto()
+	first, second := got.GetRules()[0], got.GetRules()[1]
+	if !got.GetReport() || first.GetMatch() != "$group/*/*" || strings.Join(first.GetAnnounce().GetGroups(), " ") != "$group 2021" ||
+		first.GetExport() == nil || !first.GetNearest() || second.GetAnnounce() != nil || second.GetExport() != nil {
+		t.Errorf("the rules are %v", got)
+	}
+	if warnings := strings.Join(settings.Warnings, "\n"); !strings.Contains(warnings, "without topology.registration_auth") {
+		t.Errorf("the warnings are %q", warnings)
+	}
+}
+
+func TestABadRuleIsNamedWithFileAndLine(t *testing.T) {
+	for rule, want := range map[string]string{
+		`{match: "a/*/c"}`:                   "names.rules[1].match: only trailing parts",
+		`{match: "a/*/*"}`:                   `the rule for "a/*/*" matches the same names`,
+		`{announce: [a]}`:                    "match: missing",
+		`{match: b/c/d, anounce: [a]}`:       "did you mean announce?",
+		`{match: b/c/d, announce: a}`:        "a list of groups",
+		`{match: b/c/d, export: }`:           "[] for none",
+		`{match: b/c/d, announce: [a/b]}`:    "names.rules[1].announce: no group has the name",
+		`{match: b/c/d, announce: [“a”]}`:    "curly quotes",
+		`{match: b/c/d, announce: [$group]}`: "whose match begins with it",
+		`{match: b/c/d, prefer: local}`:      "any, nearest",
+	} {
+		_, err := config.Parse("cp.yaml", []byte("names:\n  rules:\n    - {match: \"a/*/*\"}\n    - "+rule+"\n"))
+		if err == nil || !strings.Contains(err.Error(), want) || !strings.Contains(err.Error(), "cp.yaml:4") {
+			t.Errorf("%s: %v, want %q in line 4", rule, err, want)
+		}
+	}
+}

@@ -1,0 +1,171 @@
+package northbound
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/slim-cp/slim-cp/fsm"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+)
+
+// sayRule names the rule that counts for a name, and each announcer that it refuses.
+func (e *explainer) sayRule(wanted namePattern) {
+	rule, ok := e.view.RuleOf(wanted.name)
+	if !ok {
+		if len(e.view.Fleet().GetNames().GetRules()) > 0 {
+			e.say("no rule matches %v: every group may announce it", wanted)
+		}
+		return
+	}
+	groups := func(list []string) string {
+		switch {
+		case len(list) == 0:
+			return "no group"
+		case list[0] == "*":
+			return "every group"
+		}
+		return groupsText(list)
+	}
+	text := fmt.Sprintf("rule %s: %s may announce it, and it is exported to %s", rule.Match, groups(rule.Announce), groups(rule.Export))
+	if rule.Nearest {
+		text += "; a group uses the nearest instances"
+	}
+	if !rule.Enforced {
+		text += "; the rules are only reported, and change no route"
+	}
+	e.say("%s", text)
+	var refused []string
+	for record := range e.view.Instances(wanted.name) {
+		for _, announcer := range record.Announcers {
+			if refusal, ok := e.view.RefusalOf(record.Name, announcer); ok && wanted.matches(record.Name) {
+				refused = append(refused, refusal.String())
+			}
+		}
+	}
+	e.lines = append(e.lines, bounded(refused, maxConvergenceLines)...)
+}
+
+func groupsText(groups []string) string {
+	if len(groups) == 1 {
+		return "group " + groups[0]
+	}
+	return "groups " + some(groups)
+}
+
+// withheld says why a rule gives a group no route to a name, if it does that.
+func (e *explainer) withheld(record *fsm.NameRecord, group string) slimcppb.Reason {
+	rule, ok := e.view.RuleOf(record.Name)
+	class := e.view.ClassOf(record)
+	switch groups := class.Groups(); {
+	case !ok || !rule.Enforced || slices.Contains(groups, group) || len(e.view.Paths(class).Hops(group)) > 0:
+	case len(groups) == 0 && len(record.Groups()) > 0:
+		return slimcppb.Reason_REASON_NAME_REFUSED
+	case !slices.Contains(rule.Export, "*") && !slices.Contains(rule.Export, group):
+		e.say("group %s has no route to %v: rule %s does not export it there", group, record.Name, rule.Match)
+		return slimcppb.Reason_REASON_NAME_NOT_EXPORTED
+	case rule.Nearest && len(e.view.Forest(groups).Hops(group)) > 0:
+		e.say("group %s has no route to %v in %s: another instance is nearer", group, record.Name, groupsText(groups))
+		return slimcppb.Reason_REASON_NAME_NOT_EXPORTED
+	}
+	return slimcppb.Reason_REASON_UNSPECIFIED
+}
+
+// serviceWalk follows the first message of a session, which names no instance: a node passes it
+// over any route of the service, except back, and delivers it only if there is none (protocol N10).
+type serviceWalk struct {
+	onwards map[string][]string          // by group, each peer once
+	hosts   map[string][]*fsm.NameRecord // one name for each class, by announcing group
+	longest map[[2]string][]string       // by the link that a message has come over
+	servers map[string]bool
+}
+
+// follow returns the longest way on from a group.
+func (w *serviceWalk) follow(previous, group string) []string {
+	step := [2]string{previous, group}
+	if known, ok := w.longest[step]; ok {
+		return known
+	}
+	w.longest[step] = nil // before schema 5 a message may come here again
+	var rest []string
+	ends := true
+	for _, peer := range w.onwards[group] {
+		if peer == previous {
+			continue
+		}
+		ends = false
+		if way := w.follow(group, peer); len(way) > len(rest) {
+			rest = way
+		}
+	}
+	if ends && len(w.hosts[group]) > 0 {
+		w.servers[group] = true
+	}
+	w.longest[step] = append([]string{group}, rest...)
+	return w.longest[step]
+}
+
+// explainService says which groups serve the sessions that a group opens, if a rule or several
+// instances make that a question. It reports whether the sessions' first messages arrive.
+func (e *explainer) explainService(wanted namePattern, group string) bool {
+	w := serviceWalk{
+		onwards: map[string][]string{}, hosts: map[string][]*fsm.NameRecord{}, longest: map[[2]string][]string{}, servers: map[string]bool{},
+	}
+	classes, steps, root := map[fsm.Class]bool{}, map[[2]string]bool{}, ""
+	for record := range e.view.Instances(wanted.name) {
+		class := e.view.ClassOf(record)
+		if classes[class] {
+			continue
+		}
+		classes[class], root = true, e.view.SharedRoot(class)
+		for _, host := range class.Groups() {
+			w.hosts[host] = append(w.hosts[host], record)
+		}
+		paths := e.view.Paths(class)
+		for from := range e.view.Groups() {
+			for _, hop := range paths.Hops(from.Name) {
+				if step := [2]string{from.Name, hop.Peer}; !steps[step] {
+					steps[step], w.onwards[from.Name] = true, append(w.onwards[from.Name], hop.Peer)
+				}
+			}
+		}
+	}
+	if _, ruled := e.view.RuleOf(wanted.name); !ruled && len(classes) < 2 {
+		return true
+	}
+	if root != "" {
+		e.say("the instances of %v share one tree, from group %s: with a tree each, messages would circle", wanted, root)
+	}
+	way := w.follow("", group)
+	if len(w.servers) > 0 {
+		e.say("sessions from group %s are served by %s", group, groupsText(slices.Sorted(maps.Keys(w.servers))))
+	}
+	last := w.hosts[way[len(way)-1]]
+	if len(classes) < 2 || len(last) == 0 {
+		return true
+	}
+	if text := e.tooLong(way, last); text != "" {
+		e.fail(slimcppb.Reason_REASON_PATH_TOO_LONG)
+		e.say("%s, or use prefer: nearest", strings.Replace(text, "messages", "first messages of sessions", 1))
+		return false
+	}
+	return true
+}
+
+// ruleWarnings names the announcements that the rules refuse, and says if a node can evade them.
+func (e *explainer) ruleWarnings() []string {
+	var lines []string
+	for refusal := range e.view.Refusals() {
+		lines = append(lines, e.warning(slimcppb.Reason_REASON_NAME_REFUSED, refusal.String(), refusal.Announcer.Group))
+	}
+	return append(bounded(lines, maxNamed), e.warnings(slimcppb.Reason_REASON_RULES_UNPROTECTED, unprotectedRules(e.view.Fleet()))...)
+}
+
+// unprotectedRules has a line if there are rules for names, and nodes need not prove their group.
+func unprotectedRules(config *slimcppb.FleetConfig) []string {
+	if auth := config.GetRegistrationAuth(); len(config.GetNames().GetRules()) == 0 || auth != "" && auth != fsm.NoAuth {
+		return nil
+	}
+	return []string{"there are rules for names but no topology.registration_auth: a node names its own group, so it can pass for the owner"}
+}

@@ -4,6 +4,8 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"github.com/slim-cp/slim-cp/internal/nearest"
 )
 
 // essential are the keys of the top level in whose place a default would be another
@@ -72,7 +74,7 @@ func similar(key string, known fields) string {
 		if len(candidate) <= 5 {
 			limit = 1
 		}
-		if distance := editDistance(plainKey(key), plainKey(candidate)); distance <= limit && distance < least {
+		if distance := nearest.Distance(plainKey(key), plainKey(candidate)); distance <= limit && distance < least {
 			best, least = candidate, distance
 		}
 	}
@@ -82,30 +84,4 @@ func similar(key string, known fields) string {
 // plainKey returns what all spellings of a key share.
 func plainKey(key string) string {
 	return strings.ToLower(strings.ReplaceAll(strings.ReplaceAll(key, "_", ""), "-", ""))
-}
-
-// editDistance counts the characters to insert, delete, replace or swap with their
-// neighbour to make one text of another.
-func editDistance(a, b string) int {
-	var beforeLast []int
-	last := make([]int, len(b)+1)
-	for j := range last {
-		last[j] = j
-	}
-	for i := range len(a) {
-		row := make([]int, len(b)+1)
-		row[0] = i + 1
-		for j := range len(b) {
-			cost := 1
-			if a[i] == b[j] {
-				cost = 0
-			}
-			row[j+1] = min(last[j+1]+1, row[j]+1, last[j]+cost)
-			if i > 0 && j > 0 && a[i] == b[j-1] && a[i-1] == b[j] {
-				row[j+1] = min(row[j+1], beforeLast[j-1]+1)
-			}
-		}
-		beforeLast, last = last, row
-	}
-	return last[len(b)]
 }

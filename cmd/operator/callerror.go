@@ -91,6 +91,9 @@ func (e *callError) hint() string {
 		}
 		return e.credentialsHint
 	case codes.Unimplemented:
+		if strings.Contains(answer.Message(), "unknown service slimcp.v1.FleetService") {
+			return "that replica is older than this command, or this is not its northbound port"
+		}
 		if strings.Contains(answer.Message(), "unknown service") {
 			return "that is not the northbound port of a slim-cp"
 		}

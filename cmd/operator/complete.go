@@ -15,6 +15,9 @@ import (
 // completionTimeout is how long a shell waits after the tab key at most.
 const completionTimeout = 3 * time.Second
 
+// maxOffered bounds the names that are fetched for a completion.
+const maxOffered = 1000
+
 // completeFlag says how the values of a flag are completed.
 func completeFlag(command *cobra.Command, flag string, complete cobra.CompletionFunc) {
 	// It fails only for a flag that is not there or has its completion already.
@@ -57,6 +60,16 @@ func (t *tree) groupNames(command *cobra.Command, _ []string, prefix string) ([]
 	return offer(command, prefix, func() []string {
 		groups, _ := t.fetchMembers(command, "list groups", domainMethods())
 		return mapped(groups, (*controlplanepb.DomainEntry).GetDomainName)
+	})
+}
+
+// serviceNames offers the announced names without their instance ids.
+func (t *tree) serviceNames(command *cobra.Command, _ []string, prefix string) ([]string, cobra.ShellCompDirective) {
+	return offer(command, prefix, func() []string {
+		names, _ := t.fetchNames(command, &slimcppb.ListNamesRequest{Prefix: prefix, Limit: maxOffered})
+		return mapped(names, func(name *slimcppb.NameInfo) string {
+			return name.GetName()[:max(0, strings.LastIndexByte(name.GetName(), '/'))]
+		})
 	})
 }
 

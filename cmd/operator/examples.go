@@ -12,9 +12,20 @@ const (
 slim-cp status
 slim-cp status --wait --timeout 2m        # in a script, after a change
 slim-cp status --group berlin --verbose   # every finding about one group
+slim-cp status --wait --expect-groups berlin,paris --expect-nodes 4
+slim-cp status --stale   # without a leader
 slim-cp node list
 slim-cp node list --sort -status          # those that are not connected first
 slim-cp node list --group berlin -o name
+slim-cp node show berlin/node-1
+slim-cp node drain berlin/node-1   # before you stop it
+slim-cp node undrain berlin/node-1
+slim-cp node forget berlin/node-1
+slim-cp name list
+slim-cp name list --prefix acme/shop/ --group berlin
+slim-cp events --since 1h --kind node,link
+slim-cp events --group berlin --group paris   # their link
+slim-cp events --kind cluster --state failed
 slim-cp connection list -n berlin/node-1
 slim-cp route list --group berlin
 slim-cp route list --all -o wide      # also pending and failed ones, and why
@@ -32,6 +43,7 @@ slim-cp group list
 slim-cp group list --sort -node_count   # the largest first
 slim-cp group add berlin --secret-file berlin.secret
 slim-cp group remove berlin
+slim-cp group forget berlin
 slim-cp topology apply --config slim-cp.yaml --dry-run
 slim-cp topology apply --config slim-cp.yaml
 slim-cp explain link berlin paris

@@ -36,7 +36,9 @@ func (t *tree) explainCommand() *cobra.Command {
 		},
 	}
 	link.ValidArgsFunction = positions(t.groupNames, t.groupNames)
-	route.ValidArgsFunction = positions(cobra.NoFileCompletions, t.groupNames)
+	route.ValidArgsFunction = positions(t.serviceNames, t.groupNames)
+	t.addStaleFlag(link)
+	t.addStaleFlag(route)
 	return nounCommand(&cobra.Command{
 		Use: "explain", Short: "Why a link or a route exists, or does not",
 		Long: "Why a link or a route exists, or does not.\n\nExit codes: 0 it works, 1 no answer, 2 usage, 4 it does not work, or two groups have no link of their own.",
@@ -49,7 +51,7 @@ func (t *tree) explain(
 	call func(context.Context, slimcppb.ClusterServiceClient) (*slimcppb.Explanation, error),
 ) error {
 	var answer *slimcppb.Explanation
-	err := t.connect(command, "explain", func(ctx context.Context, connection *grpc.ClientConn) (err error) {
+	err := t.read(command, "explain", func(ctx context.Context, connection *grpc.ClientConn) (err error) {
 		answer, err = call(ctx, slimcppb.NewClusterServiceClient(connection))
 		return err
 	})

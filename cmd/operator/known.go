@@ -1,10 +1,21 @@
 package operator
 
 import (
+	"cmp"
 	"fmt"
+	"iter"
+	"maps"
+	"slices"
 
 	"github.com/spf13/cobra"
+
+	"github.com/slim-cp/slim-cp/internal/nearest"
 )
+
+// notFound says that there is no such node or group, and what may have been meant.
+func notFound(noun, name string, known iter.Seq[string]) error {
+	return fmt.Errorf("%s %s not found%s", noun, name, cmp.Or(nearest.Hint(name, known), `: see "`+noun+` list"`))
+}
 
 // checkFilter says whether a list is empty because a filter names what nobody knows. It
 // is an error, for a script must not take a misspelled name for a node without links;
@@ -26,7 +37,7 @@ func (t *tree) checkFilter(command *cobra.Command, action string, filter filterF
 		if known[id] {
 			continue
 		}
-		unknown := fmt.Errorf("%s: node %s is not known: see \"node list\"", action, id)
+		unknown := fmt.Errorf("%s: %w", action, notFound("node", id, slices.Values(slices.Sorted(maps.Keys(known)))))
 		if t.vocabulary.ownTables {
 			return unknown
 		}

@@ -48,11 +48,11 @@ func TestFiltersOfUnknownNodes(t *testing.T) {
 		if got.code != ExitFailed || got.stdout != "" {
 			t.Errorf("%s: exit code %d, stdout %q", c.line, got.code, got.stdout)
 		}
-		checkErrorLine(t, got.stderr, "node "+c.unknown+" is not known")
+		checkErrorLine(t, got.stderr, "node "+c.unknown+" not found")
 	}
 	// Scripts that use upstream's tool know an empty list.
 	got := run(t, Options{Dialect: Slimctl}, "c", "link", "list", "-o", "nobody", "--server", address)
-	if got.code != ExitDone || got.stdout != "Links: 0 (applied only)\n\n" || !strings.HasPrefix(got.stderr, "Warning: list links: node nobody is not known") {
+	if got.code != ExitDone || got.stdout != "Links: 0 (applied only)\n\n" || !strings.HasPrefix(got.stderr, "Warning: list links: node nobody not found") {
 		t.Errorf("slimctl: exit code %d, stdout %q, stderr %q", got.code, got.stdout, got.stderr)
 	}
 }

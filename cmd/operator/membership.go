@@ -49,6 +49,7 @@ func domainMethods() membershipMethods {
 func (t *tree) membershipCommands() []*cobra.Command {
 	group := t.membershipCommand(groupNoun(), groupMethods())
 	if t.vocabulary.membership == groupNoun() {
+		group.AddCommand(t.forgetGroupCommand())
 		return []*cobra.Command{group}
 	}
 	return []*cobra.Command{t.membershipCommand(domainNoun(), domainMethods()), group}

@@ -1,13 +1,67 @@
 package operator
 
 import (
+	"context"
 	"encoding/binary"
 	"math"
+	"strconv"
 
 	"github.com/google/uuid"
+	"github.com/spf13/cobra"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	dataplanepb "github.com/slim-cp/slim-cp/proto/dataplane/v1"
+	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
+
+func (t *tree) nameCommand() *cobra.Command {
+	var prefix, nodeID string
+	list := listCommand("List the names that applications announce", func(command *cobra.Command) error {
+		return t.listNames(command, &slimcppb.ListNamesRequest{Prefix: prefix, Group: t.group, NodeId: nodeID})
+	})
+	list.Flags().StringVarP(&prefix, "prefix", "p", "", "only names that begin with this `text`, such as acme/shop/")
+	list.Flags().StringVarP(&nodeID, "node", "n", "", "only names that this `node` announces")
+	completeFlag(list, "prefix", t.serviceNames)
+	completeFlag(list, "node", t.nodeNames)
+	t.addGroupFlag(list, "only names that a node of this `group` announces")
+	t.addSortFlag(list, nameColumns())
+	t.addVerboseFlag(list, "list all groups and nodes of each name")
+	return nounCommand(&cobra.Command{Use: "name", Aliases: []string{"names"}, Short: "Names of applications"}, list)
+}
+
+func nameColumns() []string { return []string{"NAME", "GROUPS", "NODES", "CHANGED", "NODE_COUNT"} }
+
+// fetchNames returns all pages, or with a limit the first.
+func (t *tree) fetchNames(command *cobra.Command, request *slimcppb.ListNamesRequest) (names []*slimcppb.NameInfo, err error) {
+	err = t.read(command, "list names", func(ctx context.Context, connection *grpc.ClientConn) error {
+		for {
+			page, err := slimcppb.NewFleetServiceClient(connection).ListNames(ctx, request)
+			if err != nil {
+				return err
+			}
+			names, request.After = append(names, page.GetNames()...), page.GetNext()
+			if request.After == nil || request.GetLimit() > 0 {
+				return nil
+			}
+		}
+	})
+	return names, err
+}
+
+func (t *tree) listNames(command *cobra.Command, request *slimcppb.ListNamesRequest) error {
+	names, err := t.fetchNames(command, request)
+	if err != nil && (!t.watch || status.Code(err) != codes.NotFound) { // what is watched may come later
+		return err
+	}
+	list := listing{heading: counted(len(names), "name"), columns: nameColumns(), wide: 1, key: "names", entries: messages(names)}
+	for _, name := range names {
+		list.add([]string{name.GetName()}, t.wordsCell(name.GetGroups(), absent), t.wordsCell(name.GetNodes(), absent),
+			[]string{nanosText(name.GetChangedUnixNanos())}, []string{strconv.FormatUint(name.GetNodeCount(), 10)})
+	}
+	return t.print(command, list)
+}
 
 // nameText writes a name as c0/c1/c2/ID. ID is a UUID, or NULL_COMPONENT for a
 // name that means no particular instance. A name that is missing altogether

@@ -20,11 +20,15 @@ func (t *tree) nodeCommand() *cobra.Command {
 	list := listCommand("List the nodes", t.listNodes)
 	t.addGroupFlag(list, "only the nodes of this `group`")
 	t.addSortFlag(list, t.nodeColumns())
+	verbs := []*cobra.Command{list}
+	if t.vocabulary.ownTables {
+		verbs = append(verbs, t.showNodeCommand(), t.drainCommand(), t.undrainCommand(), t.forgetNodeCommand())
+	}
 	return nounCommand(&cobra.Command{
 		Use:     "node",
 		Aliases: []string{"n", "nodes", "instance"},
 		Short:   "Data-plane nodes known to the control plane",
-	}, list)
+	}, verbs...)
 }
 
 func (t *tree) nodeColumns() []string {

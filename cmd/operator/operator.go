@@ -55,7 +55,7 @@ func NewCommands(options Options) []*cobra.Command {
 	}
 	commands = append(commands, t.membershipCommands()...)
 	if options.Dialect == SlimCP {
-		commands = append(commands, t.topologyCommand(), t.explainCommand(), t.statusCommand(),
+		commands = append(commands, t.nameCommand(), t.topologyCommand(), t.explainCommand(), t.statusCommand(), t.eventsCommand(),
 			t.clusterCommand(options.Offline...), t.snapshotCommand(), t.auditCommand(),
 			t.monitorCommand(), t.logLevelCommand(), t.debugCommand())
 		t.addWatchFlags(commands)
@@ -104,12 +104,17 @@ func (t *tree) ask(
 
 // read is connect for calls to which --stale applies.
 func (t *tree) read(command *cobra.Command, action string, ask func(context.Context, *grpc.ClientConn) error) error {
+	return t.readServers(command, 0, action, func(ctx context.Context, servers *servers) error { return servers.call(ctx, ask) })
+}
+
+// readServers is connectServers for calls to which --stale applies.
+func (t *tree) readServers(command *cobra.Command, limit time.Duration, action string, ask func(context.Context, *servers) error) error {
 	if !t.stale {
-		return t.connect(command, action, ask)
+		return t.connectServers(command, limit, action, ask)
 	}
 	fresh := &freshness{}
-	err := t.connect(command, action, func(ctx context.Context, connection *grpc.ClientConn) error {
-		return ask(staleContext(ctx), connection)
+	err := t.connectServers(command, limit, action, func(ctx context.Context, servers *servers) error {
+		return ask(staleContext(ctx), servers)
 	}, grpc.WithStatsHandler(fresh))
 	if err == nil {
 		fresh.say(command.ErrOrStderr())

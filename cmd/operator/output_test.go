@@ -62,7 +62,7 @@ func TestNamesAreSelectedAndSorted(t *testing.T) {
 		}
 	}
 	for _, line := range []string{"node list", "link list", "route list", "group list", "segment list", "status"} {
-		checkErrorLine(t, runLine(t, address, line+" -g alph", ExitFailed).stderr, "group alph is not known")
+		checkErrorLine(t, runLine(t, address, line+" -g alph", ExitFailed).stderr, "group alph not found; did you mean alpha?")
 	}
 	checkErrorLine(t, runLine(t, address, "node list --sort age", ExitUsage).stderr, `"age"`, "node_id, group")
 	if got := runLine(t, address, "group list --sort -group -o json", ExitDone).stdout; strings.Index(got, "delta") > strings.Index(got, "alpha") {

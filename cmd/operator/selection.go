@@ -2,11 +2,12 @@ package operator
 
 import (
 	"cmp"
-	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
+
+	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
 )
 
 // The flags that say what a list of slim-cp shows. slimctl keeps upstream's flags.
@@ -48,9 +49,10 @@ func (t *tree) checkGroup(command *cobra.Command) error {
 	if t.group == "" || t.watch { // a watched group may come later
 		return nil
 	}
-	known, err := t.isMembership(command, "list groups", groupMethods(), t.group)
-	if err == nil && !known {
-		return fmt.Errorf("group %s is not known: see \"group list\"", t.group)
+	groups, err := t.fetchMembers(command, "list groups", groupMethods())
+	names := mapped(groups, (*controlplanepb.DomainEntry).GetDomainName)
+	if err == nil && !slices.Contains(names, t.group) {
+		return notFound("group", t.group, slices.Values(names))
 	}
 	return err
 }

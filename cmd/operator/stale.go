@@ -26,11 +26,15 @@ func (t *tree) addStaleFlags(commands []*cobra.Command) {
 	for _, noun := range commands {
 		for _, command := range noun.Commands() {
 			if command.Name() == "list" && noun.Name() != "connection" {
-				command.Flags().BoolVar(&t.stale, "stale", false,
-					"show the replica's own copy, which may be old and needs no leader; its age goes to standard error")
+				t.addStaleFlag(command)
 			}
 		}
 	}
+}
+
+func (t *tree) addStaleFlag(command *cobra.Command) {
+	command.Flags().BoolVar(&t.stale, "stale", false,
+		"show the replica's own copy, which may be old and needs no leader; its age goes to standard error")
 }
 
 // freshness asks for a stale answer and notes how old it is.

@@ -3,7 +3,9 @@ package operator
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -11,6 +13,8 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/slim-cp/slim-cp/internal/nearest"
+	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -27,60 +31,122 @@ const (
 )
 
 func (t *tree) statusCommand() *cobra.Command {
-	var wait, expectAll bool
+	var wait bool
+	var expected expectation
 	command := &cobra.Command{
 		Use:   "status",
 		Short: "Say whether every node holds what it should, or what is missing",
 		Long: "Say whether every node holds what it should, or what is missing.\n\n" +
 			"With --wait it returns as soon as that is so; --" + timeoutFlag + " then limits the whole wait (1m if it is not given).\n\n" +
-			"Nodes that departed are listed for sessions.node_retention; with --expect-all the fleet is not converged while there are any.\n\n" +
+			"Nodes that departed are listed for sessions.node_retention; with --expect-all the fleet is not converged while there are any. " +
+			"An empty fleet is converged, so a script that has just started nodes names them by --expect-nodes or --expect-groups.\n\n" +
 			"Exit codes: 0 all is converged, 1 no answer, 2 usage, 4 not converged.",
 		Args: cobra.NoArgs,
-		RunE: func(command *cobra.Command, _ []string) error { return t.status(command, wait, expectAll) },
+		RunE: func(command *cobra.Command, _ []string) error { return t.status(command, wait, &expected) },
 	}
 	command.Flags().BoolVar(&wait, "wait", false, "wait until all is converged")
-	command.Flags().BoolVar(&expectAll, "expect-all", false, "also wait for nodes that have departed")
+	command.Flags().BoolVar(&expected.all, "expect-all", false, "also wait for nodes that have departed")
+	command.Flags().Uint64Var(&expected.nodes, "expect-nodes", 0, "also wait until this `number` of nodes is connected")
+	command.Flags().StringSliceVar(&expected.groups, "expect-groups", nil, "also wait until each of these `groups` has a connected node")
+	completeFlag(command, "expect-groups", t.groupNames)
+	t.addStaleFlag(command)
 	t.addGroupFlag(command, "leave out the findings about others than this `group`; the verdict is still that of the fleet")
 	t.addVerboseFlag(command, "list every finding, not one example of many with the same reason")
 	return command
 }
 
-func (t *tree) status(command *cobra.Command, wait, expectAll bool) error {
+// expectation is which nodes have to be there, beside what the control plane waits for itself.
+type expectation struct {
+	all    bool
+	nodes  uint64
+	groups []string
+}
+
+// verdict is one look at the fleet.
+type verdict struct {
+	answer *slimcppb.ConvergenceResponse
+	// missing says which of the expected nodes are not there.
+	missing []string
+}
+
+func (v *verdict) converged() bool { return v != nil && v.answer.GetConverged() && len(v.missing) == 0 }
+
+// look asks for the groups first, so that the answer about convergence includes their nodes.
+func (e *expectation) look(ctx context.Context, connection *grpc.ClientConn, request *slimcppb.ConvergenceRequest) (*verdict, error) {
+	missing, err := e.missingGroups(ctx, connection)
+	if err != nil {
+		return nil, err
+	}
+	answer, err := slimcppb.NewClusterServiceClient(connection).Convergence(ctx, request)
+	if err != nil {
+		return nil, err
+	}
+	if connected := answer.GetConnectedNodes(); connected < e.nodes {
+		missing = append(missing, fmt.Sprintf("%d of %d expected nodes connected", connected, e.nodes))
+	}
+	if departed := answer.GetDepartedNodes(); e.all && departed > 0 {
+		missing = append(missing, fmt.Sprintf("%d departed", departed))
+	}
+	return &verdict{answer: answer, missing: missing}, nil
+}
+
+func (e *expectation) missingGroups(ctx context.Context, connection *grpc.ClientConn) (missing []string, err error) {
+	if len(e.groups) == 0 {
+		return nil, nil
+	}
+	stream, err := controlplanepb.NewControlPlaneServiceClient(connection).ListNodes(ctx, &controlplanepb.NodeListRequest{})
+	if err != nil {
+		return nil, err
+	}
+	nodes, err := collect(stream)
+	connected := map[string]bool{}
+	for _, node := range nodes {
+		connected[node.GetDomain()] = connected[node.GetDomain()] || node.GetStatus() == controlplanepb.NodeStatus_NODE_STATUS_CONNECTED
+	}
+	for _, group := range e.groups {
+		if is, known := connected[group]; !known {
+			text := "group " + group + " not found"
+			if match := nearest.Match(group, slices.Values(slices.Sorted(maps.Keys(connected)))); match != "" {
+				text += " (did you mean " + match + "?)"
+			}
+			missing = append(missing, text)
+		} else if !is {
+			missing = append(missing, "group "+group+" has no connected node")
+		}
+	}
+	return missing, err
+}
+
+func (t *tree) status(command *cobra.Command, wait bool, expected *expectation) error {
 	limit := time.Duration(0)
 	if wait {
 		limit = defaultWait
 	}
-	converged := func(answer *slimcppb.ConvergenceResponse) bool {
-		return answer.GetConverged() && (!expectAll || answer.GetDepartedNodes() == 0)
-	}
-	var answer *slimcppb.ConvergenceResponse
-	err := t.connectServers(command, limit, "status", func(ctx context.Context, servers *servers) (err error) {
+	var last *verdict
+	err := t.readServers(command, limit, "status", func(ctx context.Context, servers *servers) (err error) {
 		limit = servers.limit
-		poll := func(ctx context.Context) (answer *slimcppb.ConvergenceResponse, err error) {
+		poll := func(ctx context.Context) (seen *verdict, err error) {
 			err = servers.call(ctx, func(ctx context.Context, connection *grpc.ClientConn) (err error) {
-				answer, err = slimcppb.NewClusterServiceClient(connection).Convergence(ctx, &slimcppb.ConvergenceRequest{Verbose: t.showsAll(), Group: t.group})
+				seen, err = expected.look(ctx, connection, &slimcppb.ConvergenceRequest{Verbose: t.showsAll(), Group: t.group})
 				return err
 			})
-			return answer, err
+			return seen, err
 		}
 		if wait {
-			poll = waiting(poll, converged)
+			poll = waiting(poll, (*verdict).converged)
 		}
-		answer, err = poll(ctx)
+		last, err = poll(ctx)
 		return err
 	})
 	if err != nil {
 		return err
 	}
-	if err := t.printStatus(command, answer, converged(answer)); err != nil {
+	if err := t.printStatus(command, last.answer, last.converged()); err != nil || last.converged() {
 		return err
 	}
 	problem := "not converged"
-	switch {
-	case converged(answer):
-		return nil
-	case answer.GetConverged():
-		problem = fmt.Sprintf("not all nodes are there: %d departed", answer.GetDepartedNodes())
+	if len(last.missing) > 0 {
+		problem = "not all nodes are there: " + strings.Join(last.missing, ", ")
 	}
 	if wait {
 		problem += fmt.Sprintf(" within %v", limit)

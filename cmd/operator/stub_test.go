@@ -358,6 +358,9 @@ func serveUntil(t *testing.T, s services, options ...grpc.ServerOption) (string,
 	server := grpc.NewServer(options...)
 	controlplanepb.RegisterControlPlaneServiceServer(server, s)
 	slimcppb.RegisterClusterServiceServer(server, s)
+	if fleet, ok := s.(slimcppb.FleetServiceServer); ok {
+		slimcppb.RegisterFleetServiceServer(server, fleet)
+	}
 	stopped := make(chan struct{})
 	go func() {
 		defer close(stopped)

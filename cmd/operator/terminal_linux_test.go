@@ -70,10 +70,11 @@ func TestProgressIsForTerminals(t *testing.T) {
 	isolate(t)
 	t.Setenv("TERM", "xterm")
 	state := savedState(t)
-	options := Options{Server: serve(t, &stub{snapshot: state})}
+	options := Options{Server: serve(t, &fleetStub{stub: stub{snapshot: state}, moving: 3})}
 	for _, c := range [][2]string{
 		{"snapshot save s", fmt.Sprintf(`\rSaving: %d B\r +\rSaved s`, len(state))},
 		{"snapshot restore s", fmt.Sprintf(`\rRestoring: %d B of %[1]d B sent\r +\rRestored s`, len(state))},
+		{"node drain a/1", `\rDraining: 2 of 2 links moved\r +\r.*Node a/1 is drained`},
 		{"cluster join a:1", `\rVotes in about \d+s *\r +\rcp-2-00000002 votes`},
 	} {
 		if shown := onTerminal(t, options, c[0]); !regexp.MustCompile(c[1]).MatchString(shown) {

@@ -139,6 +139,9 @@ func (v variant) run(t *testing.T) (r result) {
 	status := l.watchStatus()
 	v.fault(l)
 	over, within := time.Now(), *limit
+	if v.then != nil {
+		v.then(l)
+	}
 	if v.profile == bare {
 		within *= 3
 	}
@@ -153,6 +156,9 @@ func (v variant) run(t *testing.T) (r result) {
 		over = over.Add(v.wanted - recovered)
 	}
 	r.cost = l.traffic.measure(began, over, ended)
+	if v.then != nil {
+		r.losing, r.late = 0, l.traffic.measure(over, over, ended).lost
+	}
 	switch {
 	case !r.flows:
 		t.Errorf("messages are still lost %v after the fault\n%s", ended.Sub(over).Round(time.Second), l.state())

@@ -26,6 +26,9 @@ type drill struct {
 	profiles []profile // beside the default one
 	before   func(*lab)
 	fault    func(*lab)
+	// then follows a planned change that has ended, and must cost no message. The change takes
+	// one link after the other, so only its gaps are held against wanted.
+	then func(*lab)
 }
 
 type layout struct {
@@ -141,6 +144,11 @@ var drills = []drill{
 			l.net.block(l.replicas[1].host, l.replicas[2].host)
 		},
 	},
+	drainDrill("drain-dialler", hub("a1@2 a2@3", "a"), 2*s, transferLeader),
+	drainDrill("drain-acceptor", hub("a1@2 a2@3 a3@3", spokes), 2*s, transferLeader),
+	drainDrill("drain-dialler-of-three", hub("a1@2 a2@3 a3@3", "a"), 2*s, transferLeader),
+	reconnected(drainDrill("drain-reconnected", hub("a1@2 a2@3 a3@3", spokes), 15*s, transferLeader)),
+	drainDrill("drain-leader-killed", hub("a1@2 a2@3", "a"), 0, onReplica(1, kill)),
 	// The dialling node has its stream on the leader.
 	{name: "replica-killed", layout: pair, fault: onReplica(1, kill)},
 	{name: "replica-stopped", layout: pair, fault: onReplica(1, stop)},

@@ -1,0 +1,151 @@
+package operator
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"github.com/spf13/cobra"
+	"google.golang.org/grpc"
+
+	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+)
+
+// drainWait bounds the wait of "node drain" where no limit is given.
+const drainWait = 10 * time.Minute
+
+// changeFleet makes a change through the FleetService.
+func changeFleet[Request, Response any](
+	t *tree, command *cobra.Command, action string, request *Request,
+	call func(slimcppb.FleetServiceClient, context.Context, *Request, ...grpc.CallOption) (*Response, error),
+) (answer *Response, err error) {
+	err = t.changeOn(command, action, func(ctx context.Context, connection *grpc.ClientConn) (err error) {
+		answer, err = call(slimcppb.NewFleetServiceClient(connection), ctx, request)
+		return err
+	})
+	return answer, err
+}
+
+func (t *tree) drainCommand() *cobra.Command {
+	var detach bool
+	command := t.nodeVerb("drain", "Move a node's links to its siblings, so that it can be stopped", func(command *cobra.Command, id string) error {
+		answer, err := changeFleet(t, command, "drain node", &slimcppb.DrainNodeRequest{NodeId: id}, slimcppb.FleetServiceClient.DrainNode)
+		switch {
+		case err != nil:
+			return err
+		case detach:
+			return t.printMessage(command, fmt.Sprintf("Node %s is being drained; \"node show\" tells how far\n", printable(id)), answer, id)
+		}
+		info, err := t.awaitDrain(command, id)
+		if err != nil {
+			return fmt.Errorf("%w (the drain goes on)", err)
+		}
+		return t.printDrain(command, info)
+	})
+	command.Long = command.Short + ".\n\n" +
+		"The links move one at a time, and the node gets no new ones while a sibling can take them. Its applications keep their names. " +
+		"The mark stays until \"node undrain\", also if the node or the cluster restarts.\n\n" +
+		"The command returns when no link is left, or says why one must stay. --" + timeoutFlag + " limits the wait (10m if it is not given); " +
+		"neither its end nor Ctrl-C stops the drain.\n\n" +
+		"Exit codes: 0 no link is left, 1 failed or no answer, 2 usage, 3 the outcome is not known, 4 links are left."
+	command.Flags().BoolVar(&detach, "detach", false, "return at once, without waiting for the links")
+	return command
+}
+
+// awaitDrain returns the node when its links have stopped moving, or when the time is up.
+func (t *tree) awaitDrain(command *cobra.Command, id string) (info *slimcppb.NodeInfo, err error) {
+	var left, most atomic.Uint64
+	defer showProgress(command, func() string {
+		return fmt.Sprintf("Draining: %d of %d links moved", most.Load()-min(left.Load(), most.Load()), most.Load())
+	})()
+	err = t.connectServers(command, drainWait, "wait for the drain", func(ctx context.Context, servers *servers) (err error) {
+		look := func(ctx context.Context) (info *slimcppb.NodeInfo, err error) {
+			err = servers.call(ctx, func(ctx context.Context, connection *grpc.ClientConn) (err error) {
+				info, err = slimcppb.NewFleetServiceClient(connection).GetNode(ctx, &slimcppb.GetNodeRequest{NodeId: id})
+				return err
+			})
+			if err == nil {
+				left.Store(info.GetDrain().GetMoving())
+				most.Store(max(most.Load(), left.Load()))
+			}
+			return info, err
+		}
+		info, err = waiting(look, func(info *slimcppb.NodeInfo) bool { return info != nil && info.GetDrain().GetMoving() == 0 })(ctx)
+		return err
+	})
+	return info, err
+}
+
+func (t *tree) printDrain(command *cobra.Command, info *slimcppb.NodeInfo) error {
+	drain, id := info.GetDrain(), info.GetNodeId()
+	var lines []string
+	for _, link := range info.GetLinks() {
+		if why := link.GetStays(); why != "" {
+			lines = append(lines, fmt.Sprintf("the link with group %s stays: %s", link.GetPeerGroup(), why))
+		}
+	}
+	var problem string
+	switch {
+	case drain == nil:
+		return errors.New("node " + id + " was undrained meanwhile")
+	case drain.GetMoving() > 0:
+		problem = counted(int(drain.GetMoving()), "link") + " not moved yet; the drain goes on"
+		lines = append(lines, keep([]string{drain.GetWaitsFor(), info.GetProblem()}, func(line string) bool { return line != "" })...)
+	case drain.GetStaying() > 0:
+		problem = counted(int(drain.GetStaying()), "link") + " must stay"
+	default:
+		if names := info.GetNameCount(); names > 0 {
+			lines = append(lines, "its applications still announce "+counted(int(names), "name")+", which go when it stops")
+		}
+		return printVerdict(command, true, indented("Node "+id+" is drained: no link is left", lines), info, id)
+	}
+	if err := printVerdict(command, false, indented("Node "+id+" is still a gateway", lines), info, id); err != nil {
+		return err
+	}
+	return &notConvergedError{problem}
+}
+
+func (t *tree) undrainCommand() *cobra.Command {
+	return t.nodeVerb("undrain", "Let a drained node get new links again; none moves back", func(command *cobra.Command, id string) error {
+		answer, err := changeFleet(t, command, "undrain node", &slimcppb.UndrainNodeRequest{NodeId: id}, slimcppb.FleetServiceClient.UndrainNode)
+		if err != nil {
+			return err
+		}
+		result := " can be a gateway again"
+		if !answer.GetChanged() {
+			result = " is not drained"
+		}
+		return t.printMessage(command, indented("Node "+id+result, nil), answer, id)
+	})
+}
+
+func (t *tree) forgetNodeCommand() *cobra.Command {
+	return t.nodeVerb("forget", "Drop the record of a node that is gone for good", func(command *cobra.Command, id string) error {
+		answer, err := changeFleet(t, command, "forget node", &slimcppb.ForgetNodeRequest{NodeId: id}, slimcppb.FleetServiceClient.ForgetNode)
+		if err != nil {
+			return err
+		}
+		return t.printMessage(command, indented("Node "+id+" forgotten", nil), answer, id)
+	})
+}
+
+func (t *tree) forgetGroupCommand() *cobra.Command {
+	return &cobra.Command{
+		Use:   "forget NAME",
+		Short: "Drop the records of a group that is gone for good",
+		Long: "Drop the records of a group that is gone for good: its nodes, and its links in a topology that commands manage. " +
+			"No node of it may be connected. Its secret stays; \"group remove\" drops that.",
+		Args: exactly("NAME"), ValidArgsFunction: positions(t.groupNames),
+		RunE: func(command *cobra.Command, args []string) error {
+			answer, err := changeFleet(t, command, "forget group", &slimcppb.ForgetGroupRequest{Group: args[0]}, slimcppb.FleetServiceClient.ForgetGroup)
+			if err != nil {
+				return err
+			}
+			heading := fmt.Sprintf("Group %s forgotten, with %s and %s of the topology",
+				args[0], counted(int(answer.GetNodes()), "node"), counted(int(answer.GetTopologyLinks()), "link"))
+			return t.printMessage(command, indented(heading, answer.GetNotes()), answer, args[0])
+		},
+	}
+}

@@ -1,0 +1,125 @@
+package operator
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"google.golang.org/grpc"
+
+	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+)
+
+// defaultEvents is how many events are shown without --limit and --since.
+const defaultEvents = 100
+
+func eventKinds() []string { return []string{"node", "link", "name", "cluster"} }
+
+func eventStates() []string {
+	return strings.Fields("CONNECTED SILENT DISCONNECTED DEPARTED LEAVING REMOVED PENDING CONNECTING APPLIED FAILED DELETED ANNOUNCED MEMBER DEMOTED ELECTED CHANGED")
+}
+
+func (t *tree) eventsCommand() *cobra.Command {
+	request := &slimcppb.ListEventsRequest{}
+	var since string
+	var kinds []string
+	command := &cobra.Command{
+		Use:   "events",
+		Short: "List what has happened to nodes, links, names and replicas",
+		Long: "List what has happened to nodes, links, names and replicas, the oldest first. An event must pass every filter.\n\n" +
+			"Each replica keeps some 25,000 events in memory. \"monitor\" follows new ones.",
+		Args: cobra.NoArgs,
+		RunE: func(command *cobra.Command, _ []string) error {
+			if err := parseEventFilters(request, since, kinds); err != nil {
+				return err
+			}
+			if since == "" && !command.Flags().Changed("limit") {
+				request.Limit = defaultEvents
+			}
+			return t.listEvents(command, request)
+		},
+	}
+	flags := command.Flags()
+	flags.StringVar(&since, "since", "", "only those since this `time`: an age such as 10m, or 2026-01-02T15:04:05Z")
+	flags.StringSliceVar(&kinds, "kind", nil, "only these `kinds`: "+strings.Join(eventKinds(), ", "))
+	flags.StringArrayVarP(&request.Groups, groupFlag, "g", nil, "only those of this `group`; given twice, those that concern both, such as their link")
+	flags.StringVarP(&request.NodeId, "node", "n", "", "only those of this `node`, its links and its names")
+	flags.StringVar(&request.Name, "name", "", "only those of names with this `prefix`")
+	flags.StringVar(&request.State, "state", "", "only those with this `state`, such as FAILED")
+	flags.Uint32Var(&request.Limit, "limit", 0, fmt.Sprintf("the newest so many, 0 for as many as fit into 2 MiB; without --since the default is %d", defaultEvents))
+	completeFlag(command, "since", cobra.FixedCompletions([]string{"10m", "1h", "1d"}, cobra.ShellCompDirectiveNoFileComp))
+	completeFlag(command, "kind", cobra.FixedCompletions(eventKinds(), cobra.ShellCompDirectiveNoFileComp))
+	completeFlag(command, "state", cobra.FixedCompletions(eventStates(), cobra.ShellCompDirectiveNoFileComp))
+	completeFlag(command, groupFlag, t.groupNames)
+	completeFlag(command, "node", t.nodeNames)
+	completeFlag(command, "name", t.serviceNames)
+	t.addSortFlag(command, eventColumns())
+	t.addStaleFlag(command)
+	return command
+}
+
+// parseEventFilters puts the flags into a request that are no fields of it, and checks the state.
+func parseEventFilters(request *slimcppb.ListEventsRequest, since string, kinds []string) error {
+	if state := request.GetState(); state != "" && !slices.Contains(eventStates(), strings.ToUpper(state)) {
+		return usageErrorf("--state %q: accepted are %s", state, strings.Join(eventStates(), ", "))
+	}
+	for _, kind := range slices.Compact(slices.Sorted(slices.Values(lowered(kinds)))) {
+		if !slices.Contains(eventKinds(), kind) {
+			return usageErrorf("--kind %q: accepted are %s", kind, strings.Join(eventKinds(), ", "))
+		}
+		request.Kinds = append(request.Kinds, slimcppb.EventKind(slimcppb.EventKind_value["EVENT_KIND_"+strings.ToUpper(kind)]))
+	}
+	if since == "" {
+		return nil
+	}
+	at, err := time.Parse(time.RFC3339, since)
+	if age, ageErr := parseDuration(since); ageErr == nil {
+		at, err = time.Now().Add(-age), nil
+	}
+	if err != nil {
+		return usageErrorf("--since %q: accepted are an age such as 10m or 1h30m, and a time such as 2026-01-02T15:04:05Z", since)
+	}
+	request.SinceUnixNanos = max(0, int64(at.Sub(time.Unix(0, 0)))) // which, unlike UnixNano, does not overflow
+	return nil
+}
+
+func eventColumns() []string { return []string{"TIME", "KIND", "ID", "STATE", "DETAIL"} }
+
+func eventRow(event *slimcppb.Event) []string {
+	return []string{nanosText(event.GetTimeUnixNanos()), strings.ToLower(enumText(event.GetKind())), event.GetId(), event.GetState(), event.GetDetail()}
+}
+
+func eventText(event *slimcppb.Event) string {
+	return strings.TrimSpace(strings.Join(eventRow(event), " "))
+}
+
+func (t *tree) listEvents(command *cobra.Command, request *slimcppb.ListEventsRequest) error {
+	var answer *slimcppb.ListEventsResponse
+	err := t.read(command, "list events", func(ctx context.Context, connection *grpc.ClientConn) (err error) {
+		answer, err = slimcppb.NewFleetServiceClient(connection).ListEvents(ctx, request)
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	events := answer.GetEvents()
+	asked := command.Flags().Changed("limit") && len(events) == int(request.GetLimit())
+	if total := answer.GetTotal(); total > uint64(len(events)) && !asked {
+		fmt.Fprintf(command.ErrOrStderr(), "Warning: these are the newest %d of %d events; see --limit and the filters\n", len(events), total)
+	}
+	heading := counted(len(events), "event")
+	if kept := answer.GetKeptSinceUnixNanos(); kept > request.GetSinceUnixNanos() {
+		heading += "; this replica has none from before " + nanosText(kept)
+	}
+	return t.print(command, listing{
+		heading: heading,
+		columns: eventColumns(),
+		rows:    mapped(events, eventRow),
+		names:   mapped(events, (*slimcppb.Event).GetId),
+		key:     "events",
+		entries: messages(events),
+	})
+}

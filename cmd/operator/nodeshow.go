@@ -1,0 +1,120 @@
+package operator
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+	"google.golang.org/grpc"
+
+	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+)
+
+// briefItems is how many links and names of a node are shown without --verbose.
+const briefItems = 20
+
+// nodeVerb makes a command that takes the id of a node.
+func (t *tree) nodeVerb(verb, short string, run func(*cobra.Command, string) error) *cobra.Command {
+	return &cobra.Command{
+		Use: verb + " ID", Short: short, Args: exactly("ID"), ValidArgsFunction: positions(t.nodeNames),
+		RunE: func(command *cobra.Command, args []string) error { return run(command, args[0]) },
+	}
+}
+
+func (t *tree) showNodeCommand() *cobra.Command {
+	command := t.nodeVerb("show", "Show a node's replica, endpoints, links, names and last events", func(command *cobra.Command, id string) error {
+		var info *slimcppb.NodeInfo
+		err := t.read(command, "show node", func(ctx context.Context, connection *grpc.ClientConn) (err error) {
+			info, err = slimcppb.NewFleetServiceClient(connection).GetNode(ctx, &slimcppb.GetNodeRequest{NodeId: id})
+			return err
+		})
+		if err != nil {
+			return err
+		}
+		return t.printMessage(command, t.nodeText(info), info, info.GetNodeId())
+	})
+	t.addVerboseFlag(command, fmt.Sprintf("list more than %d links and names", briefItems))
+	t.addStaleFlag(command)
+	return command
+}
+
+func (t *tree) nodeText(info *slimcppb.NodeInfo) string {
+	var facts []string
+	fact := func(label, value string) {
+		if value != "" {
+			facts = append(facts, fmt.Sprintf("%-11s %s", label+":", value))
+		}
+	}
+	fact("Group", info.GetGroup())
+	fact("State", info.GetState()+" since "+agoText(info.GetSinceUnixNanos()))
+	fact("Problem", info.GetProblem())
+	if info.GetAddress() != "" {
+		fact("Replica", info.GetReplica()+", from "+info.GetAddress())
+	} else {
+		fact("Replica", info.GetReplica())
+	}
+	fact("First seen", agoText(info.GetFirstSeenUnixNanos()))
+	if drain := info.GetDrain(); drain != nil {
+		fact("Drained", fmt.Sprintf("since %s; %s to move, %d must stay", agoText(drain.GetSinceUnixNanos()), counted(int(drain.GetMoving()), "link"), drain.GetStaying()))
+		fact("Waits for", drain.GetWaitsFor())
+	}
+	return indented("Node "+info.GetNodeId(), facts) +
+		t.section("Endpoints", mapped(info.GetEndpoints(), endpointText), uint64(len(info.GetEndpoints()))) +
+		t.section("Links", mapped(info.GetLinks(), nodeLinkText), info.GetLinkCount()) +
+		t.section("Names", info.GetNames(), info.GetNameCount()) +
+		t.section("Last events", mapped(info.GetEvents(), eventText), uint64(len(info.GetEvents())))
+}
+
+// section lists some of a number of things under a heading.
+func (t *tree) section(heading string, lines []string, total uint64) string {
+	if !t.showsAll() {
+		lines = lines[:min(len(lines), briefItems)]
+	}
+	if shown := uint64(len(lines)); total > shown {
+		lines = append(lines[:shown:shown], fmt.Sprintf("and %d more", total-shown))
+	}
+	return "\n" + indented(fmt.Sprintf("%s: %d", heading, total), lines)
+}
+
+func endpointText(detail *slimcppb.ConnectionDetail) string {
+	words := []string{detail.GetEndpoint(), "not for other groups"}
+	if external := detail.GetExternalEndpoint(); external != "" {
+		words[1] = "for other groups " + external
+	}
+	if detail.GetTlsRequired() {
+		words = append(words, "TLS")
+	}
+	if method := detail.GetAuthMethod(); method != slimcppb.AuthMethod_AUTH_METHOD_NONE {
+		words = append(words, "authentication "+enumText(method))
+	}
+	return strings.Join(words, ", ")
+}
+
+func nodeLinkText(link *slimcppb.NodeLink) string {
+	peer := cmp.Or(link.GetPeerNodeId(), "group "+link.GetPeerGroup())
+	way := "from " + peer
+	if link.GetOutgoing() {
+		way = "to " + peer + " at " + link.GetEndpoint()
+	}
+	text := fmt.Sprintf("%s %s %s", link.GetLinkId(), link.GetStatus(), way)
+	if detail := link.GetDetail(); detail != "" {
+		text += ": " + detail
+	}
+	if why := link.GetStays(); why != "" {
+		text += "; stays: " + why
+	}
+	return text
+}
+
+func nanosText(nanos int64) string { return secondsText(nanos / int64(time.Second)) }
+
+// agoText is a time with its age.
+func agoText(nanos int64) string {
+	if nanos == 0 {
+		return "an unknown time"
+	}
+	return fmt.Sprintf("%s (%v ago)", nanosText(nanos), max(time.Since(time.Unix(0, nanos)), 0).Round(time.Second))
+}

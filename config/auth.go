@@ -276,6 +276,9 @@ func groupSecrets(to *map[string]Secret) decode {
 				item.fail(fmt.Sprintf("value %s: accepted: a string of at least %d bytes", hidden, minSecretLength))
 			default:
 				secrets[group] = Secret(text)
+				if doubt := input.DoubtAboutValue(input.Bare(text)); doubt != "" {
+					item.warn("the secret " + doubt)
+				}
 				if strings.HasPrefix(text, input.Mark) && len(input.Bare(text)) >= minSecretLength {
 					item.warn("the secret begins with a byte order mark: tokens made with it and without it are accepted")
 				}

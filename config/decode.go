@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// maxProblems is where the reading of a file's lists and maps ends: nobody reads more.
+	// maxProblems bounds the errors about a file, and the warnings: nobody reads more.
 	maxProblems = 1000
 	// maxShownKey bounds a key in a message, in bytes.
 	maxShownKey = 256
@@ -73,7 +73,15 @@ func (v value) problem(text string) Problem {
 }
 
 func (v value) fail(text string) { v.problems = append(v.problems, v.problem(text)) }
-func (v value) warn(text string) { v.warnings = append(v.warnings, v.problem(text)) }
+
+func (v value) warn(text string) {
+	switch {
+	case len(v.warnings) < maxProblems:
+		v.warnings = append(v.warnings, v.problem(text))
+	case len(v.warnings) == maxProblems:
+		v.warnings = append(v.warnings, v.problem("further warnings are not shown"))
+	}
+}
 
 // refuse says what stands there and what may. Text that is not a single word or
 // number may be a secret in the wrong place and is shown only if shown is set.

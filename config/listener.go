@@ -10,6 +10,9 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
+// maxListeners bounds those of one API.
+const maxListeners = 1000
+
 // listeners decodes one listener or a list of them; null keeps the default. More are keys
 // that only these have.
 func listeners(to *[]Listener, more func(*Listener) fields) decode {
@@ -18,6 +21,8 @@ func listeners(to *[]Listener, more func(*Listener) fields) decode {
 		case v.isNull():
 		case v.node.Kind == yaml.SequenceNode && len(v.node.Content) == 0:
 			v.fail("an empty list: accepted: at least one listener; without the key there is one on " + (*to)[0].Endpoint.String())
+		case v.node.Kind == yaml.SequenceNode && len(v.node.Content) > maxListeners:
+			v.refuse(fmt.Sprintf("at most %d listeners", maxListeners), false)
 		case v.node.Kind == yaml.SequenceNode:
 			*to = nil
 			v.list("", func(item value) { *to = append(*to, item.listener(more)) })

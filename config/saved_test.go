@@ -81,9 +81,11 @@ func TestMessagesNameTheCause(t *testing.T) {
 		{withUsers(`{a: "{SHA}W6ph5Mm5Pz8GgiULbPgzG37mj9g="}`), "htpasswd -B", refusal},
 		{withUsers(`{a: "a:$2y$05$` + strings.Repeat("x", 53) + `"}`), "htpasswd -B", refusal},
 		{"x: " + strings.Repeat("{k: ", 9000) + strings.Repeat("}", 9000), "nested more than 200 levels", refusal},
-		{"x: [" + strings.Repeat("1,", 1<<20) + "]", "more than 1000000 lines and entries", refusal},
+		{"x: [" + strings.Repeat("1,", 1<<20) + "]", "more than 500000 lines and entries", refusal},
 		{"x: [" + strings.Repeat("'${file:"+large+"}',", 20) + "]", "more than 64 MiB", refusal},
 		{"x: &a " + strings.Repeat("x", 1<<20) + "\ny: [" + strings.Repeat("*a,", 100) + "]", "more than 64 MiB", refusal},
+		{"```yaml\nlimits: {}\n```", ":1: not YAML: found character that cannot start any token; the line has a fence", refusal},
+		{"northbound: [" + strings.Repeat("{},", 1001) + "]", "at most 1000 listeners", refusal},
 		{"x: '${file:~/password}'", "only a shell expands ~", refusal},
 		{link("group: a, neighbours: [b]"), "did you mean neighbors?", refusal},
 		{"topology: {segments: [{name: s, links: [], neighbors: [b]}]}", "unknown key: accepted", refusal},
@@ -97,6 +99,8 @@ func TestMessagesNameTheCause(t *testing.T) {
 		{link("group: 'a ', neighbors: [b]"), "one name", warning},
 		{link("group: a\u00a0, neighbors: [b]"), "U+00A0", warning},
 		{withUsers("{\u200ba: pass}"), "U+200B", warning},
+		{link("group: mu\u0308nchen, neighbors: [b]"), "accent", warning},
+		{withUsers("{a: '${file:" + savedFile(t, "pass \n") + "}'}"), "begins or ends with white space", warning},
 		{"database: {type: raft, path: ~/data}", "only a shell expands", warning},
 		{"audit: {changes_file: $HOME/audit}", "only a shell expands", warning},
 		{"topology: {description: ours}", "description: unknown key, ignored", warning},
@@ -135,8 +139,11 @@ func TestNameBesideGroupIsALabel(t *testing.T) {
 }
 
 func TestMessagesAboutAFileAreBounded(t *testing.T) {
-	if problems := config.Check(savedFile(t, "northbound: ["+strings.Repeat("{},", 5000)+"]")); len(problems) > 1100 {
-		t.Errorf("%d problems", len(problems))
+	for _, neighbor := range []string{"{},", "a*,"} {
+		text := "topology: {links: [{group: a, neighbors: [" + strings.Repeat(neighbor, 5000) + "]}]}"
+		if problems := config.Check(savedFile(t, text)); len(problems) > 1100 {
+			t.Errorf("%d problems", len(problems))
+		}
 	}
 }
 

@@ -175,6 +175,9 @@ func (r *resolver) replace(node *yaml.Node, path string) string {
 		// has added to a file has no place.
 		if !isGroupSecret(path) || before != "" || tail != "" || b.Len() > 0 {
 			content = input.Bare(string(input.Text([]byte(content))))
+			if doubt := input.DoubtAboutValue(content); doubt != "" && strings.HasPrefix(reference, "file:") {
+				r.warn(node.Line, path, fmt.Sprintf("reference %q: the file %s", "${"+reference+"}", doubt))
+			}
 		} else if !strings.HasPrefix(content, input.Mark) {
 			content = string(input.Text([]byte(content)))
 		}

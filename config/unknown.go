@@ -46,6 +46,8 @@ func (v value) reportUnknown(key string, child value, known fields, strict bool)
 			hint = p.hint(child.path)
 		}
 		child.fail("unknown key: accepted: " + strings.Join(slices.Sorted(maps.Keys(known)), ", ") + hint)
+	case protects && len(v.misplaced) >= maxProblems:
+		child.fail("unknown key" + p.hint(child.path))
 	case protects:
 		v.misplaced = append(v.misplaced, misplaced{child, p})
 	default:

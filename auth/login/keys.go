@@ -4,7 +4,9 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"strings"
 	"sync"
+	"unicode/utf8"
 
 	"github.com/go-jose/go-jose/v4"
 	"github.com/hashicorp/go-hclog"
@@ -89,6 +91,11 @@ func (f *fixedKeys) take(content []byte) error {
 	found, err := parseKeys(content, f.settings)
 	if err == nil {
 		logSkipped(f.logger, f.last, found)
+		text := string(input.Text(content))
+		secret := strings.HasPrefix(f.settings.Algorithm, "HS") && !strings.HasPrefix(f.settings.Format, "jwk")
+		if doubt := input.DoubtAboutValue(input.Bare(text)); doubt != "" && secret && utf8.ValidString(text) {
+			f.logger.Warn("tokens may be refused: the secret that verifies them "+doubt, "file", f.settings.File)
+		}
 		f.last = found
 	}
 	return err

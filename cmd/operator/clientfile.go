@@ -96,7 +96,7 @@ func parseClientFile(ctx context.Context, path string, document *yaml.Node) (cli
 	if document == nil {
 		return file, nil
 	}
-	if err := substitute(ctx, document, new(maxReferred)); err != nil {
+	if err := file.substitute(ctx, document, new(maxReferred)); err != nil {
 		return file, fmt.Errorf("%s: %w", path, err)
 	}
 	if err := document.Decode(&file); err != nil {
@@ -158,12 +158,12 @@ func (f clientFile) authorization(ctx context.Context) (string, error) {
 
 // substitute replaces every value that as a whole is ${env:NAME} or
 // ${file:PATH}. Keys, and references inside a longer text, stay as they are.
-func substitute(ctx context.Context, node *yaml.Node, room *int) error {
+func (f *clientFile) substitute(ctx context.Context, node *yaml.Node, room *int) error {
 	for i, child := range node.Content {
 		if node.Kind == yaml.MappingNode && i%2 == 0 {
 			continue
 		}
-		if err := substitute(ctx, child, room); err != nil {
+		if err := f.substitute(ctx, child, room); err != nil {
 			return err
 		}
 	}
@@ -176,6 +176,9 @@ func substitute(ctx context.Context, node *yaml.Node, room *int) error {
 	}
 	if err != nil {
 		return fmt.Errorf("line %d: %w", node.Line, err)
+	}
+	if doubt := input.DoubtAboutValue(value); doubt != "" && strings.HasPrefix(node.Value, "${file:") {
+		f.doubts = append(f.doubts, fmt.Sprintf("%s: line %d: %s %s", f.path, node.Line, node.Value, doubt))
 	}
 	node.SetString(value)
 	return nil

@@ -76,6 +76,10 @@ func TestClientFilesAsPeopleSaveThem(t *testing.T) {
 	if got := s.lastRequest().(interface{ GetSecret() string }).GetSecret(); got != "plain" {
 		t.Errorf("%q", got)
 	}
+	writeFile(t, "secret", "plain \n")
+	wantParts(t, runLine(t, server, "group add a --secret-file secret", ExitDone).stderr, "white space")
+	writeFile(t, "token", "\n")
+	wantParts(t, runLine(t, server, "node list --token-file token", ExitDone).stderr, "token is empty")
 	writeFile(t, "token", "“tok”")
 	wantParts(t, runLine(t, server, "node list --token-file token", ExitFailed).stderr, "U+201C")
 

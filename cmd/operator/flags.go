@@ -6,6 +6,7 @@ import (
 	"encoding/base64"
 	"fmt"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -141,6 +142,9 @@ func (c *connectionFlags) resolve(ctx context.Context, flags *pflag.FlagSet, v v
 	}
 	if common.authorization, err = c.resolveAuthorization(ctx, file, v); err != nil {
 		return nil, err
+	}
+	if common.authorization == "Bearer " {
+		common.doubts = append(slices.Clip(common.doubts), "the file of the token is empty")
 	}
 	if common.authority, err = file.authority(); err != nil {
 		return nil, err

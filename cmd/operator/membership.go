@@ -105,6 +105,9 @@ func (t *tree) readSecret(command *cobra.Command, args []string, path string) (s
 	if err != nil {
 		return "", fmt.Errorf("read secret: %w", err)
 	}
+	if doubt := input.DoubtAboutValue(input.Bare(string(content))); doubt != "" {
+		fmt.Fprintln(command.ErrOrStderr(), "Warning: the secret "+doubt)
+	}
 	if !utf8.Valid(content) {
 		return "", fmt.Errorf("read secret: %s is not text: save it as UTF-8", path)
 	}

@@ -28,7 +28,7 @@ type Kind struct {
 
 // The kinds of files.
 var (
-	Configuration = Kind{name: "a configuration file", bytes: 16 << 20, entries: 1_000_000}
+	Configuration = Kind{name: "a configuration file", bytes: 16 << 20, entries: 500_000}
 	Reference     = Kind{name: "the file of a reference", bytes: 16 << 20}
 	Settings      = Kind{name: "a client's settings", bytes: 1 << 20, entries: 20_000}
 	Keys          = Kind{name: "a file of certificates or keys", bytes: 16 << 20}

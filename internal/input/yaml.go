@@ -11,6 +11,7 @@ import (
 	"unicode/utf8"
 
 	"go.yaml.in/yaml/v3"
+	"golang.org/x/text/unicode/norm"
 )
 
 const (
@@ -124,6 +125,7 @@ var (
 		{regexp.MustCompile(`(?:^\s*-\s|:\s|[\[,])\s*\*(?:$|[^\w"'*])`), `a * without quotes: write "*"`},
 		{regexp.MustCompile(`[` + curlyQuotes + `]`), `curly quotes: write " or '`},
 		{regexp.MustCompile(`[\x{a0}\x{2000}-\x{200f}\x{202f}\x{2060}\x{3000}\x{feff}]`), "a no-break space or another invisible character: type the line again"},
+		{regexp.MustCompile("^```"), "a fence of Markdown: remove it"},
 		{regexp.MustCompile(`^\s*[–—]\s`), "a long dash: write -"},
 		{regexp.MustCompile(`"[A-Za-z]:\\[^\\]`), "backslashes in double quotes: use single quotes"},
 		{regexp.MustCompile(`[\[{,]\s*(?:[\w-]+:\s+)?\$\{`), "a reference within [ ] or { }: put it into quotes"},
@@ -160,6 +162,20 @@ func Doubt(node *yaml.Node) string {
 	if at := strings.IndexFunc(node.Value, invisible); at >= 0 {
 		r, _ := utf8.DecodeRuneInString(node.Value[at:])
 		return fmt.Sprintf("the invisible character %U, which is read as a part of the text: type the line again", r)
+	}
+	if !norm.NFC.IsNormalString(node.Value) {
+		return "an accent that is a character of its own, so the text differs from the same one typed elsewhere: type it again"
+	}
+	return ""
+}
+
+// DoubtAboutValue says why the content of a file is probably not meant as a value, "" if it is.
+func DoubtAboutValue(bare string) string {
+	switch trimmed := strings.TrimSpace(bare); {
+	case trimmed == "":
+		return "is empty"
+	case trimmed != bare && !strings.Contains(trimmed, "\n"):
+		return "begins or ends with white space, which is read as a part of the value"
 	}
 	return ""
 }

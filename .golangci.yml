@@ -113,13 +113,13 @@ linters:
         segmenttemplate:
           list-mode: lax
           files: ["**/segmenttemplate/*.go", "!$test"]
-          allow: [github.com/slim-cp/slim-cp/proto]
-          deny: [{pkg: github.com/slim-cp/slim-cp, desc: segmenttemplate uses proto only}]
+          allow: [github.com/slim-cp/slim-cp/proto, github.com/slim-cp/slim-cp/internal/input]
+          deny: [{pkg: github.com/slim-cp/slim-cp, desc: segmenttemplate uses proto and internal/input only}]
         config:
           list-mode: lax
           files: ["**/config/*.go", "!$test"]
-          allow: [github.com/slim-cp/slim-cp/segmenttemplate]
-          deny: [{pkg: github.com/slim-cp/slim-cp, desc: config uses segmenttemplate only}]
+          allow: [github.com/slim-cp/slim-cp/segmenttemplate, github.com/slim-cp/slim-cp/proto, github.com/slim-cp/slim-cp/internal/input, github.com/slim-cp/slim-cp/internal/namerules, github.com/slim-cp/slim-cp/internal/nearest]
+          deny: [{pkg: github.com/slim-cp/slim-cp, desc: "config uses segmenttemplate, proto and small internal packages only"}]
         fleetconfig:
           list-mode: lax
           files: ["**/config/fleetconfig/*.go", "!$test"]
@@ -128,8 +128,8 @@ linters:
         auth:
           list-mode: lax
           files: ["**/auth/*.go", "**/auth/login/*.go", "!$test"]
-          allow: [github.com/slim-cp/slim-cp/config, github.com/slim-cp/slim-cp/caller, github.com/slim-cp/slim-cp/spire, github.com/slim-cp/slim-cp/logging]
-          deny: [{pkg: github.com/slim-cp/slim-cp, desc: "auth uses config, caller, logging and spire only"}]
+          allow: [github.com/slim-cp/slim-cp/config, github.com/slim-cp/slim-cp/caller, github.com/slim-cp/slim-cp/spire, github.com/slim-cp/slim-cp/logging, github.com/slim-cp/slim-cp/internal/input]
+          deny: [{pkg: github.com/slim-cp/slim-cp, desc: "auth uses config, caller, logging, spire and internal/input only"}]
         caller:
           list-mode: lax
           files: ["**/caller/*.go", "!$test"]

@@ -59,7 +59,7 @@ func (l *leadership) moveLink(link *fsm.Link, nodeID string) {
 // holds the connection that it replaces. The driver's own goes in the command that dials.
 func (d *driver) awaitsClose(view *fsm.View, link *fsm.Link) bool {
 	former, closing := view.Closing(link)
-	if !closing || former.SourceNode == d.id {
+	if !closing || former.SourceNode == d.id || d.l.lastClosed.Load() == former.ID {
 		return false
 	}
 	if _, waiting := d.retries[link.ID]; !waiting {

@@ -96,7 +96,7 @@ func TestDrainOfANodeThatHasReconnected(t *testing.T) {
 }
 
 func TestMovedLinkWaitsForTheEndOfTheOldConnection(t *testing.T) {
-	withSites(t, world.Options{}, []string{"a~b"}, func(t *testing.T, s *sites) {
+	onBothKinds(t, []string{"a~b"}, func(t *testing.T, s *sites) {
 		twoByTwo(s)
 		old := s.gateway("a", "b")
 		old.Stall(true)

@@ -110,7 +110,8 @@ func (d *driver) scheduleDial(view *fsm.View, link *fsm.Link) bool {
 	}
 	switch link.Status {
 	case fsm.LinkPending:
-		return !d.awaitsClose(view, link)
+		// A test dial makes no connection, so it need not wait for the end of another.
+		return link.NeedsCredentials() && !view.Fleet().GetEnforcedConnection().GetNoTestDials() || !d.awaitsClose(view, link)
 	case fsm.LinkFailed:
 		if node, ok := view.Node(link.EndpointNode); ok && node.State == fsm.NodePresent && !node.Connected() {
 			return false // it returns or departs soon, and a dial would hold up the link to its sibling
@@ -263,6 +264,7 @@ func (d *driver) linksDeleted(ids []string, acks map[string]*controllerpb.Connec
 			continue
 		}
 		d.handOver(d.l.view(), id)
+		d.l.lastClosed.Store(id)
 		delete(d.mirror.links, id) // the next plan finds the link gone
 	}
 }

@@ -175,7 +175,10 @@ type leadership struct {
 	current atomic.Pointer[fsm.View]
 	// changedAt is the index of the last view in which names, links or trees had changed.
 	changedAt atomic.Uint64
-	sums      nameSums
+	// lastClosed is the id of the link that a node has ended last. It tells a moved link to go
+	// on a commit earlier than the state does.
+	lastClosed atomic.Value
+	sums       nameSums
 	// forwarders is for the goroutine that follows the state.
 	forwarders *forwarderCache
 

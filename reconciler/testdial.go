@@ -36,7 +36,7 @@ func (d *driver) dialUnbounded(view *fsm.View, link *fsm.Link) {
 				"the endpoint did not answer a test dial (%s); if nodes reach it only through a proxy, set enforce_node_connection.test_dials to false",
 				ack.GetErrorMsg())}
 			d.linksReconciled(d.linksDialled([]*fsm.Link{link}, map[string]*controllerpb.ConnectionAck{link.ID: failure}), nil)
-		case ok && now.SourceRevision == link.SourceRevision && endpointConnected(view, link):
+		case ok && now.SourceRevision == link.SourceRevision && endpointConnected(view, link) && !d.awaitsClose(view, link):
 			d.sendFullState(view, link)
 		default:
 			d.linksReconciled(nil, nil)

@@ -216,7 +216,8 @@ linters:
             - github.com/slim-cp/slim-cp/keyring
             - github.com/slim-cp/slim-cp/watch
             - github.com/slim-cp/slim-cp/tracing
-          deny: [{pkg: github.com/slim-cp/slim-cp, desc: "reconciler and northbound use southbound, cluster, keyring, watch, tracing, fsm, segmenttemplate, caller, budget, metrics, logging and proto only"}]
+            - github.com/slim-cp/slim-cp/internal/nearest
+          deny: [{pkg: github.com/slim-cp/slim-cp, desc: "reconciler and northbound use southbound, cluster, keyring, watch, tracing, fsm, segmenttemplate, caller, budget, metrics, logging, internal/nearest and proto only"}]
         console:
           list-mode: lax
           files: ["**/console/*.go", "!$test"]

@@ -329,7 +329,7 @@ func TestTheHashCoversNoWordsOfOurs(t *testing.T) {
 			message(command.ProtoReflect(), func(text string) { carried[text] = true })
 		}
 	}
-	identifier := regexp.MustCompile(`^[A-Za-z0-9._~/$*-]+$`)
+	identifier := regexp.MustCompile(`^[A-Za-z0-9._~/$*|-]+$`) // Link.Tried joins two with "|"
 	covered := 0
 	visit := func(path, text string) {
 		if worded[path] || derived(path) || carried[text] || path == "tokens.hash" {

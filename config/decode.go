@@ -15,6 +15,8 @@ import (
 const (
 	// maxProblems bounds the errors about a file, and the warnings: nobody reads more.
 	maxProblems = 1000
+	// maxUnknown bounds the unknown keys of a file, since each is compared with the known ones.
+	maxUnknown = 50_000
 	// maxShownKey bounds a key in a message, in bytes.
 	maxShownKey = 256
 )
@@ -35,6 +37,7 @@ type decoder struct {
 	endpoints map[string]Problem // where each endpoint was seen first
 
 	misplaced []misplaced // judged when the whole file is decoded
+	unknown   int         // keys so far
 
 	// visit, if set, gets each table of known keys. That is how a test finds all keys.
 	visit func(path string, known fields)
@@ -160,7 +163,7 @@ func (v value) decodeObject(known fields, strict bool) object {
 		switch {
 		case ok:
 			decodeKey(child)
-		case len(v.problems) >= maxProblems, child.reportOld():
+		case len(v.problems) >= maxProblems, v.unknown > maxUnknown, child.reportOld():
 		default:
 			v.reportUnknown(key, child, known, strict)
 		}

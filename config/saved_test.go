@@ -147,6 +147,16 @@ func TestMessagesAboutAFileAreBounded(t *testing.T) {
 	}
 }
 
+func TestUnknownKeysAreBounded(t *testing.T) {
+	var text strings.Builder
+	for i := range 50_001 {
+		fmt.Fprintf(&text, "k%d: 1\n", i)
+	}
+	if _, err := config.Parse("x.yaml", []byte(text.String())); !strings.Contains(fmt.Sprint(err), "more than 50000 unknown keys") {
+		t.Error(err)
+	}
+}
+
 func TestCollectorAsTheExporterDocumentsIt(t *testing.T) {
 	collector := func(keys string) config.OpenTelemetry {
 		t.Helper()

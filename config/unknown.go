@@ -1,6 +1,7 @@
 package config
 
 import (
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -38,6 +39,10 @@ func (v value) unknownKeyIsFatal(key string, known fields) bool {
 
 // reportUnknown says what there is to say about a key that this map does not have.
 func (v value) reportUnknown(key string, child value, known fields, strict bool) {
+	if v.unknown++; v.unknown > maxUnknown {
+		child.fail(fmt.Sprintf("more than %d unknown keys: check that this is a configuration file", maxUnknown))
+		return
+	}
 	hint := didYouMean(key, known)
 	p, protects := v.protectionIn(key, child.node)
 	switch {

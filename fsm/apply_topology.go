@@ -7,6 +7,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/slim-cp/slim-cp/fsm/topology"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -61,6 +62,11 @@ func (a *applier) rulesChanged() {
 // topologyChanged ends the links that the topology no longer allows and makes
 // those that it asks for.
 func (a *applier) topologyChanged() {
+	before := a.graph
+	a.graph = a.expand(a.presentGroups())
+	if a.flows() && !a.pairsChanged && a.attachLeaves(before) {
+		return
+	}
 	a.pathsChanged()
 	if a.meta.ActiveSchema >= 2 {
 		for _, group := range a.presentGroups() {
@@ -82,9 +88,55 @@ func (a *applier) topologyChanged() {
 	}
 }
 
-// pathsChanged makes the graph and its blocked pairs anew.
+// attachLeaves follows a topology that only gives some groups their first edge, as when a hub gets
+// a tenant, and reports whether the new one is such. The other groups keep their links and paths, so
+// their nodes need not confirm all routes again.
+func (a *applier) attachLeaves(before *topology.Graph) bool {
+	leaves, ok := a.graph.NewLeaves(before)
+	if !ok || slices.ContainsFunc(leaves, a.exportedTo) {
+		return false
+	}
+	var records []*NameRecord
+	for _, group := range leaves {
+		for id := range a.Members(group) {
+			for name := range a.NamesOf(id) {
+				record, _ := a.NameRecord(name)
+				if records = append(records, record); a.serviceOf(&name) != nil && (a.prefersNearest(name) || a.graph.HasRing()) {
+					return false // the paths of its other instances may change
+				}
+			}
+		}
+	}
+	for tombstone := range a.Tombstones() {
+		if slices.Contains(leaves, tombstone.Announcer.Group) {
+			return false // further nodes have to confirm the withdrawal now
+		}
+	}
+	for _, record := range records {
+		a.setAnnouncers(record.Name, record.Announcers) // with a new revision
+	}
+	ends := slices.Clone(leaves)
+	for _, group := range leaves {
+		a.blockedChanges.groups = append(a.blockedChanges.groups, group)
+		a.blockedChanges.moved = append(a.blockedChanges.moved, movedGroup{group: group})
+		// After any other change of the topology the first group by name dials. A template links
+		// a group because it has come, so that one dials.
+		if a.command.GetSetRenderedSegments() == nil {
+			ends = append(ends, a.graph.Neighbors(group)...)
+		}
+		for id := range a.Members(group) {
+			a.nodeChanged(id) // for the leader it is as if the group had just come
+		}
+	}
+	slices.Sort(ends)
+	for _, group := range slices.Compact(ends) {
+		a.compareLinks(UnlinkedGroup{Group: group}, "")
+	}
+	return true
+}
+
+// pathsChanged has all blocked pairs found anew, and gives the trees a new revision.
 func (a *applier) pathsChanged() {
-	a.graph = a.expand(a.presentGroups())
 	a.blockedChanges.all = true
 	a.treesChanged()
 }
@@ -111,20 +163,16 @@ func (a *applier) regroup(group string, came bool) {
 	if group == "" || a.loading {
 		return
 	}
-	before := a.graph
-	a.graph = a.expand(a.presentGroups())
-	bigger, smaller, moved := a.graph, before, movedGroup{group: group}
+	moved := movedGroup{group: group}
 	if !came {
-		bigger, smaller, moved.before = before, a.graph, before
+		moved.before = a.graph
 	}
+	after, othersChanged := a.graph.Regroup(group, came)
+	a.graph, a.pairsChanged = after, a.pairsChanged || othersChanged
 	a.blockedChanges.groups = append(a.blockedChanges.groups, group)
 	a.blockedChanges.moved = append(a.blockedChanges.moved, moved)
 	if a.exportedTo(group) {
 		a.treesChanged()
-	}
-	// An instance of a template may link groups other than the one it is for.
-	if len(bigger.Segments()) != len(smaller.Segments()) && bigger.EdgesWithout(group) != smaller.EdgesWithout(group) {
-		a.pairsChanged = true
 	}
 }
 

@@ -1,6 +1,8 @@
 package fsm
 
 import (
+	"cmp"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -15,7 +17,7 @@ func (v *View) Check() error {
 	if err := j.err(); err != nil {
 		return err
 	}
-	if err := v.checkBlocked(); err != nil {
+	if err := cmp.Or(v.checkGraph(), v.checkBlocked()); err != nil {
 		return err
 	}
 	for record := range v.Names() {
@@ -149,6 +151,22 @@ func (j *judge) checkNames() {
 	if j.namesOfNode.len() != announcers {
 		j.say("%d announcements, but %d in the index", announcers, j.namesOfNode.len())
 	}
+}
+
+// checkGraph compares the graph, which follows each group that comes or goes, with a new one.
+func (v *View) checkGraph() error {
+	same := func(a, b topology.Segment) bool {
+		for x, y := range a.Graph.Edges() {
+			if !b.Graph.Adjacent(x, y) {
+				return false
+			}
+		}
+		return a.Name == b.Name && a.Graph.EdgeCount() == b.Graph.EdgeCount()
+	}
+	if !slices.EqualFunc(v.graph.Segments(), v.expand(v.presentGroups()).Segments(), same) {
+		return errors.New("the graph is not that of the present groups")
+	}
+	return nil
 }
 
 // checkServices compares the services with the names that they follow from.

@@ -63,7 +63,7 @@ func (t *tables) FleetChange(wanted *slimcppb.FleetConfig, rendered *slimcppb.Re
 	}
 	c.NoTopology = t.ConfigManaged() && !after.ConfigManaged()
 	c.NoSegments = len(t.presentGroups()) > 0 && wanted.GetTopology().GetSegmentsTemplate() != "" &&
-		len(t.graph.Segments()) > 0 && t.ConfigManaged() && len(rendered.GetSegments()) == 0
+		t.graph.SegmentCount() > 0 && t.ConfigManaged() && len(rendered.GetSegments()) == 0
 	switch {
 	case c.NoTopology:
 		c.TopologyTo = "operators"

@@ -264,6 +264,7 @@ func (a *applier) finalizeUpgrade(command *slimcppb.FinalizeUpgrade) Result {
 	flowed := a.flows()
 	a.meta.ActiveSchema = schema
 	if a.flows() != flowed {
+		a.graph = a.expand(a.presentGroups())
 		a.pathsChanged()
 		a.rulesChanged()
 	}

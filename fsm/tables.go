@@ -129,7 +129,7 @@ func newTables() tables {
 	return tables{
 		meta:  meta{ActiveSchema: 1},
 		fleet: &slimcppb.FleetConfig{},
-		graph: topology.New(nil, topology.NewPairs()),
+		graph: topology.Build(nil, nil, topology.NewPairs(), topology.Options{}),
 
 		nodes:      newTable(func(a, b *Node) bool { return a.ID < b.ID }),
 		links:      newTable(func(a, b *Link) bool { return a.ID < b.ID }),

@@ -32,20 +32,33 @@ func (t *tables) fileSegments(groups []string) []*slimcppb.Segment {
 // expand builds the graph of the active topology over groups, which must be in
 // order.
 func (t *tables) expand(groups []string) *topology.Graph {
-	var segments []topology.Segment
-	if t.ConfigManaged() {
-		segments = topology.FromFile(t.fileSegments(groups), groups)
-	} else {
+	options := topology.Options{KeepsRoots: t.flows()}
+	var segments []*slimcppb.Segment
+	switch {
+	case UsesTemplate(t.fleet):
+		segments = t.rendered.GetSegments()
+	case t.ConfigManaged():
+		segments, options.Templates = t.fleet.GetTopology().GetSegments(), true
+	default:
 		for segment := range scan(t.segments) {
 			if len(segment.Edges) > 0 { // others link nobody
-				segments = append(segments, topology.FromEdges(segment.Name, segment.Edges, groups))
+				segments = append(segments, segment.asInFile())
 			}
 		}
 	}
-	if t.flows() {
-		return topology.NewKeepingRoots(segments, t.blocked)
+	return topology.Build(segments, groups, t.blocked, options)
+}
+
+// asInFile returns a segment of the API-managed topology as a file would give it. Its names are
+// groups whatever they look like, and no group has the wildcard's name.
+func (s *Segment) asInFile() *slimcppb.Segment {
+	given := &slimcppb.Segment{Name: s.Name}
+	for i, edge := range s.Edges {
+		if !slices.Contains(edge[:], topology.Wildcard) {
+			given.Links = append(given.Links, &slimcppb.Adjacency{Group: edge[0], Neighbors: s.Edges[i][1:]})
+		}
 	}
-	return topology.New(segments, t.blocked)
+	return given
 }
 
 // SegmentInfo is a segment as listings show it.

@@ -53,9 +53,13 @@ func (a *applier) compareLinks(rest UnlinkedGroup, prefer string) {
 		a.unlinked.set(rest)
 		return
 	}
-	// Every segment is asked for the group's neighbours. This comes afterwards, so that
-	// each entry gets on.
-	defer func() { *a.linkBudget -= max(0, len(a.graph.Segments())-1) }()
+	// The group's segments are asked for its neighbours; versions before FlowSchema charge all
+	// segments. This comes afterwards, so that each entry gets on.
+	segments := a.graph.SegmentCount()
+	if a.flows() {
+		segments = a.graph.SegmentCount(group)
+	}
+	defer func() { *a.linkBudget -= max(0, segments-1) }()
 	wanted := a.graph.Neighbors(group)
 	at, _ := slices.BinarySearch(wanted, rest.NextPeer)
 	wanted = wanted[at:]

@@ -87,6 +87,7 @@ type driver struct {
 	// attempts and routeAttempts count failures in a row, for the back-off.
 	attempts        int
 	pausedUntil     time.Time // nothing but operators' requests before
+	pace            pace
 	routeAttempts   int
 	silent          bool
 	orphansSearched time.Time // sources of orphan connections were looked for
@@ -283,10 +284,16 @@ func (d *driver) next(view *fsm.View, node *fsm.Node, what workKind) {
 		d.askLists()
 	case d.listsFirst:
 		d.markPending(what) // the turn of the lists wakes us
-	case what == linkWork:
-		d.reconcileLinks(view)
-	default:
+	case what != linkWork && (d.batch.open || !d.batch.waiting()): // no pass begins
 		d.reconcileRoutes(view, node)
+	default:
+		if wait := d.pace.wait(what); wait > 0 {
+			d.requeue(what, wait)
+		} else if what == linkWork {
+			d.reconcileLinks(view)
+		} else {
+			d.reconcileRoutes(view, node)
+		}
 	}
 }
 

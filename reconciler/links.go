@@ -59,8 +59,9 @@ func (d *driver) reconcileLinks(view *fsm.View) {
 func (d *driver) planLinks(view *fsm.View) linkPlan {
 	var plan linkPlan
 	var due []*fsm.Link
+	d.pace.links = 0
 	for link := range view.LinksOf(d.id) {
-		if link.SourceNode != d.id {
+		if d.pace.links++; link.SourceNode != d.id {
 			continue
 		}
 		if !link.Live() {
@@ -80,6 +81,9 @@ func (d *driver) planLinks(view *fsm.View) linkPlan {
 	}
 	plan.creates = push.Select(view, due)
 	plan.deletes = d.superfluous(view)
+	if len(plan.creates)+len(plan.deletes) > 0 || plan.untested != nil {
+		d.pace.hurry(linkWork) // a node dials one new link in each command
+	}
 	return plan
 }
 

@@ -14,6 +14,10 @@ const (
 	// renderInterval is the least time between two renderings: groups that come in a
 	// burst are rendered together.
 	renderInterval = 100 * time.Millisecond
+	// A rendering costs all groups. So the wait after it is renderShare times as long as it took, up
+	// to maxRenderInterval, or a burst would cost the square of its groups.
+	renderShare       = 20
+	maxRenderInterval = 2 * time.Second
 	// renderRetryInterval is the wait before another attempt where the next one may
 	// succeed with the same groups.
 	renderRetryInterval = 5 * time.Second
@@ -31,9 +35,11 @@ func (l *leadership) renderSegments(ctx context.Context) {
 	for {
 		_, view, err := feed.Next(ctx)
 		for err == nil && fsm.UsesTemplate(view.Fleet()) {
-			wait := renderInterval
+			begun := time.Now()
 			due := view.TemplateOutdated() || retry && view.Rendered().GetError() != ""
-			if retry = due && !l.render(ctx, view); retry {
+			retry = due && !l.render(ctx, view)
+			wait := min(max(renderInterval, renderShare*time.Since(begun)), maxRenderInterval)
+			if retry {
 				wait = renderRetryInterval
 			}
 			select {

@@ -60,14 +60,14 @@ func TestTemplateThatFailsKeepsTheTopology(t *testing.T) {
 				t.Error("the topology did not stay")
 			}
 		}
-		number := w.Join("7", "n") // no string in YAML
+		odd := w.Join("[7", "n") // it opens a list in YAML
 		wantError("segments-template rendered invalid YAML")
 		index := w.View().Index()
 		pass(time.Minute)
 		if now := w.View().Index(); now-index > 3 {
 			t.Errorf("%d commands while nothing changed", now-index)
 		}
-		if err := number.Deregister(t.Context()); err != nil {
+		if err := odd.Deregister(t.Context()); err != nil {
 			t.Error(err)
 		}
 		wantError("")

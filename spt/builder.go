@@ -206,3 +206,35 @@ func (g *Graph) pack(explicit [][]int32) {
 		g.offsets = append(g.offsets, len(g.targets))
 	}
 }
+
+// Induced returns the part of the graph between those of its vertices that are among some names,
+// which must be in order. It costs the graph, not the names.
+func (g *Graph) Induced(names []string) *Graph {
+	kept := &Vertices{index: make(map[string]int32, min(len(names), len(g.names)))}
+	rank := make([]int32, len(g.names))
+	for v, name := range g.names {
+		if len(names) > 0 && names[0] < name {
+			at, _ := slices.BinarySearch(names, name)
+			names = names[at:]
+		}
+		if rank[v] = unreached; len(names) > 0 && names[0] == name {
+			rank[v], names = int32(len(kept.names)), names[1:]
+			kept.index[name], kept.names = rank[v], append(kept.names, name)
+		}
+	}
+	b := NewBuilderWith(kept)
+	for v, id := range rank {
+		if id == unreached {
+			continue
+		}
+		if g.isUniversal[v] {
+			b.universal[id] = struct{}{}
+		}
+		for _, w := range g.explicit(int32(v)) {
+			if rank[w] > id {
+				b.edges = append(b.edges, edge{id, rank[w]})
+			}
+		}
+	}
+	return b.Build()
+}

@@ -46,7 +46,7 @@ func (g *Graph) Forest(groups []string) *Forest {
 func (g *Graph) buildForest(groups []string) *Forest {
 	f := &Forest{hops: map[string][]Hop{}}
 	var parts []part
-	for _, segment := range g.segments {
+	for _, segment := range g.segmentsOf(groups...) {
 		var members []string
 		for _, group := range groups {
 			if segment.Graph.HasEdges(group) {

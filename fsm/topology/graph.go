@@ -2,7 +2,6 @@ package topology
 
 import (
 	"slices"
-	"strings"
 	"sync"
 
 	"github.com/slim-cp/slim-cp/spt"
@@ -11,11 +10,12 @@ import (
 // Graph is the topology, expanded for the groups that are present. It is
 // immutable, apart from its cache, and replaced when either changes.
 type Graph struct {
-	segments   []Segment     // by name
-	blocked    Pairs         // avoided by forests
-	configured func() *Graph // what Configured returns
-	hasRing    func() bool   // what HasRing returns
-	keepsRoots bool          // see NewKeepingRoots
+	expansion
+	blocked    Pairs            // avoided by forests
+	segments   func() []Segment // what Segments returns
+	configured func() *Graph    // what Configured returns
+	hasRing    func() bool      // what HasRing returns
+	usable     sync.Map         // a segment's graph without the blocked pairs, by that with them
 
 	mu      sync.Mutex
 	forests map[string]*Forest // by announcing groups; bounded by maxForests
@@ -26,45 +26,60 @@ type Graph struct {
 	layoutHops int // bounded by maxLayoutHops
 }
 
+// expansion is what graphs share that differ only in their blocked pairs.
+type expansion struct {
+	index
+	groups     []string  // that are present, in order
+	templates  []*source // segments that have an instance for each group
+	keepsRoots bool      // see Options
+}
+
 // Segment is a part of the topology with paths of its own.
 type Segment struct {
 	Name  string
 	Graph *spt.Graph
-	// usable returns the graph without the blocked pairs; set by New.
-	usable func() *spt.Graph
+	of    *Graph
 }
 
 // Usable returns the segment's graph without the blocked pairs.
-func (s Segment) Usable() *spt.Graph { return s.usable() }
+func (s Segment) Usable() *spt.Graph {
+	if s.of.blocked.Len() == 0 {
+		return s.Graph
+	}
+	usable, known := s.of.usable.Load(s.Graph)
+	if !known {
+		usable, _ = s.of.usable.LoadOrStore(s.Graph, usableGraph(s.Graph, s.of.blocked))
+	}
+	graph, _ := usable.(*spt.Graph)
+	return graph
+}
 
 // New returns the graph of segments, which become its own. What blocked pairs ask for
 // is made when it is first needed, mostly by a reader.
 func New(segments []Segment, blocked Pairs) *Graph {
-	slices.SortStableFunc(segments, func(a, b Segment) int { return strings.Compare(a.Name, b.Name) })
-	g := &Graph{segments: segments, blocked: blocked, forests: map[string]*Forest{}}
-	for i := range segments {
-		graph := segments[i].Graph
-		segments[i].usable = sync.OnceValue(func() *spt.Graph { return usableGraph(graph, blocked) })
+	e := expansion{index: newIndex()}
+	for order, segment := range segments {
+		e.add(&source{name: segment.Name, order: order}, segment.Graph)
 	}
-	g.hasRing = sync.OnceValue(func() bool { return hasRing(segments) })
+	return newGraph(e, blocked)
+}
+
+func newGraph(e expansion, blocked Pairs) *Graph {
+	g := &Graph{expansion: e, blocked: blocked, forests: map[string]*Forest{}}
+	g.segments = sync.OnceValue(func() []Segment {
+		segments := make([]Segment, 0, e.segments)
+		for r := range e.of("") {
+			segments = append(segments, Segment{Name: r.name, Graph: r.graph, of: g})
+		}
+		return segments
+	})
+	g.hasRing = sync.OnceValue(func() bool { return hasRing(g.Segments()) })
 	g.configured = sync.OnceValue(func() *Graph { return g.Avoiding(NewPairs()) })
 	return g
 }
 
-// NewKeepingRoots is New, but a name that only blocked pairs of its own group lead to keeps
-// all of these pairs. It does not move to one of them, which may be the one that is dead.
-func NewKeepingRoots(segments []Segment, blocked Pairs) *Graph {
-	g := New(segments, blocked)
-	g.keepsRoots = true
-	return g
-}
-
 // Avoiding returns the same topology with other blocked pairs.
-func (g *Graph) Avoiding(blocked Pairs) *Graph {
-	avoiding := New(slices.Clone(g.segments), blocked)
-	avoiding.keepsRoots, avoiding.hasRing = g.keepsRoots, g.hasRing
-	return avoiding
-}
+func (g *Graph) Avoiding(blocked Pairs) *Graph { return newGraph(g.expansion, blocked) }
 
 // Configured returns the same topology with no blocked pairs.
 func (g *Graph) Configured() *Graph { return g.configured() }
@@ -73,23 +88,52 @@ func (g *Graph) Configured() *Graph { return g.configured() }
 func (g *Graph) Blocked() Pairs { return g.blocked }
 
 // Segments returns the segments by name. They belong to the graph.
-func (g *Graph) Segments() []Segment { return g.segments }
+func (g *Graph) Segments() []Segment { return g.segments() }
 
-// Allowed reports whether some segment links the two groups.
-func (g *Graph) Allowed(a, b string) bool { return adjacent(g.segments, a, b) }
-
-func adjacent(segments []Segment, a, b string) bool {
-	return slices.ContainsFunc(segments, func(segment Segment) bool { return segment.Graph.Adjacent(a, b) })
+// SegmentCount returns the number of segments, or of those that name one of some groups.
+func (g *Graph) SegmentCount(groups ...string) int {
+	if len(groups) == 0 {
+		return g.index.segments
+	}
+	return len(g.naming(groups...))
 }
 
 // segmentsOf returns the segments in which one of some groups has an edge, by name.
-func (g *Graph) segmentsOf(groups []string) (found []Segment) {
-	for _, segment := range g.segments {
-		if slices.ContainsFunc(groups, segment.Graph.HasEdges) {
-			found = append(found, segment)
+func (g *Graph) segmentsOf(groups ...string) (found []Segment) {
+	for _, s := range g.naming(groups...) {
+		if graph := g.graphOf(s); slices.ContainsFunc(groups, graph.HasEdges) {
+			found = append(found, Segment{Name: s.name, Graph: graph, of: g})
 		}
 	}
 	return found
+}
+
+// degree counts the edges of a group in all segments, and stops when there are enough.
+func (g *Graph) degree(group string, enough int) (edges int) {
+	for _, key := range []string{Wildcard, group} {
+		for r := range g.of(key) {
+			if edges += g.graphOf(r.source).Degree(group); edges >= enough {
+				return edges
+			}
+		}
+	}
+	return edges
+}
+
+// Allowed reports whether some segment links the two groups.
+func (g *Graph) Allowed(a, b string) bool {
+	if g.index.segments == 1 {
+		return g.Segments()[0].Graph.Adjacent(a, b)
+	}
+	const many = 4
+	if g.degree(a, many) >= many { // a hub has many segments to look at
+		a, b = b, a
+	}
+	return adjacent(g.segmentsOf(a), a, b)
+}
+
+func adjacent(segments []Segment, a, b string) bool {
+	return slices.ContainsFunc(segments, func(segment Segment) bool { return segment.Graph.Adjacent(a, b) })
 }
 
 // HasRing reports whether the edges of all segments together form a ring. Without one, no message
@@ -110,11 +154,8 @@ func hasRing(segments []Segment) bool {
 
 // Neighbors returns the groups that some segment links with the group, in order.
 func (g *Graph) Neighbors(group string) []string {
-	if len(g.segments) == 1 {
-		return slices.Collect(g.segments[0].Graph.Neighbors(group))
-	}
 	var all []string
-	for _, segment := range g.segments {
+	for _, segment := range g.segmentsOf(group) {
 		all = slices.AppendSeq(all, segment.Graph.Neighbors(group))
 	}
 	slices.Sort(all)
@@ -123,20 +164,12 @@ func (g *Graph) Neighbors(group string) []string {
 
 // Branches reports whether more than one edge ends at a group. No path can lead around
 // the edge of a group that has only one.
-func (g *Graph) Branches(group string) bool {
-	edges := 0
-	for _, segment := range g.segments {
-		if edges += segment.Graph.Degree(group); edges > 1 {
-			return true
-		}
-	}
-	return false
-}
+func (g *Graph) Branches(group string) bool { return g.degree(group, 2) > 1 }
 
 // EdgesWithout counts the edges of all segments that do not touch a group.
 func (g *Graph) EdgesWithout(group string) int {
 	count := 0
-	for _, segment := range g.segments {
+	for _, segment := range g.Segments() {
 		count += segment.Graph.EdgeCount() - segment.Graph.Degree(group)
 	}
 	return count
@@ -146,15 +179,9 @@ func (g *Graph) EdgesWithout(group string) int {
 // paths between the others. It is cautious: false is always right.
 func (g *Graph) KeepsPaths(group string) bool {
 	found := false
-	for _, segment := range g.segments {
-		switch segment.Graph.Degree(group) {
-		case 0:
-			continue
-		case 1:
-		default:
-			if found || !segment.Graph.Simplicial(group) || !segment.keepsUsablePaths(group) {
-				return false
-			}
+	for _, segment := range g.segmentsOf(group) {
+		if segment.Graph.Degree(group) > 1 && (found || !segment.Graph.Simplicial(group) || !segment.keepsUsablePaths(group)) {
+			return false
 		}
 		if found && len(g.Neighbors(group)) > 1 {
 			return false
@@ -192,7 +219,7 @@ func reach(graph *spt.Graph, group string) int {
 // other pairs joins them of which none is blocked.
 func (g *Graph) WayAround(a, b string) bool {
 	found := false
-	for _, segment := range g.segments {
+	for _, segment := range g.segmentsOf(a) {
 		if !segment.Graph.Adjacent(a, b) {
 			continue
 		}

@@ -167,7 +167,7 @@ func (g *Graph) share(groups []string, sites [][]string, own []instance) []insta
 	tree := g.Forest(groups).ways()
 	shared := make([]instance, len(sites))
 	for i, site := range sites {
-		segments := g.segmentsOf(site)
+		segments := g.segmentsOf(site...)
 		shared[i] = instance{}
 		for _, goal := range site {
 			kept := way{}

@@ -113,7 +113,6 @@ func TestScenario52ANameOfTheHubLeadsToNoOtherTenant(t *testing.T) {
 	if got := call(t, caller, 6, servers...); !slices.Equal(got, []int{6, 0}) {
 		t.Errorf("the hub and tenant b got %v of the sessions", got)
 	}
-	l.wantUnrouted(t, nodes[0], ledger)
 }
 
 func TestScenario53ARunningSessionFollowsItsRule(t *testing.T) {

@@ -1,0 +1,24 @@
+package reconciler
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+func TestOnlyTheDriverOfAHubPausesBetweenPasses(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		for links, want := range map[int]time.Duration{pacedLinks - 1: 0, 1500: 150 * time.Millisecond, 100_000: maxPause} {
+			p := pace{links: links}
+			if first, other, second := p.wait(linkWork), p.wait(routeWork), p.wait(linkWork); first != 0 || other != 0 || second != want {
+				t.Errorf("%d links: waits of %v, %v and %v", links, first, other, second)
+			}
+			if <-time.After(want); p.wait(linkWork) != 0 {
+				t.Errorf("%d links: the pause does not end", links)
+			}
+			if p.hurry(linkWork); p.wait(linkWork) != 0 {
+				t.Errorf("%d links: the next dial waits", links)
+			}
+		}
+	})
+}

@@ -272,6 +272,8 @@ func groupSecrets(to *map[string]Secret) decode {
 			switch {
 			case !validGroup(group) || strings.Contains(group, ":") || strings.ContainsFunc(group, unicode.IsSpace):
 				item.fail("no token can name this group: accepted: " + acceptedSecretGroup)
+			case text == Keep && item.spelled[item.node] == "": // What a reference stands for is no marker.
+				secrets[group] = Keep
 			case !ok || len(text) < minSecretLength:
 				item.fail(fmt.Sprintf("value %s: accepted: a string of at least %d bytes", hidden, minSecretLength))
 			default:

@@ -165,5 +165,9 @@ type RegistrationAuth struct {
 	MatchNodeID bool
 }
 
+// Keep stands in a file for the secret that a group has already; no secret is that short.
+// As the socket of a SPIRE agent, it stands for the one in each replica's own file.
+const Keep = "keep"
+
 // minSecretLength is the shortest key that the nodes' HMAC accepts, in bytes.
 const minSecretLength = 32

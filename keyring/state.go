@@ -1,6 +1,7 @@
 package keyring
 
 import (
+	"cmp"
 	"crypto/hmac"
 	"fmt"
 	"slices"
@@ -66,7 +67,9 @@ func (k Keyring) Import(view *fsm.View, secret *slimcppb.GroupSecret) (*slimcppb
 }
 
 // EncryptFleet returns a fleet configuration as it is proposed. A secret that is active
-// already keeps its stored form, so the result can be compared with the active one.
+// already keeps its stored form, so the result can be compared with the active one. One that
+// is to be kept needs no key: it is that of the active configuration, or else the one that a
+// command has set.
 func (k Keyring) EncryptFleet(view *fsm.View, plain *slimcppb.FleetConfig) (*slimcppb.FleetConfig, error) {
 	active := map[string]*slimcppb.GroupSecret{}
 	for _, secret := range view.Fleet().GetSecrets() {
@@ -75,7 +78,13 @@ func (k Keyring) EncryptFleet(view *fsm.View, plain *slimcppb.FleetConfig) (*sli
 	fleet := proto.CloneOf(plain)
 	for i, secret := range plain.GetSecrets() {
 		stored := active[secret.GetGroup()]
-		if value, err := k.Decrypt(stored); stored == nil || err != nil || !hmac.Equal(value, secret.GetSecret()) {
+		if secret.GetKeep() {
+			set, ok := view.Secret(secret.GetGroup())
+			if !ok {
+				return nil, fmt.Errorf("%w: group %q has no secret to keep: write its secret in place of \"keep\"", fsm.ErrInvalid, secret.GetGroup())
+			}
+			stored = cmp.Or(stored, set.Proto())
+		} else if value, err := k.Decrypt(stored); stored == nil || err != nil || !hmac.Equal(value, secret.GetSecret()) {
 			if stored, err = k.Import(view, secret); err != nil {
 				return nil, err
 			}

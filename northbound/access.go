@@ -30,6 +30,7 @@ var neededRoles = map[string]caller.Role{
 	slimcppb.ClusterService_ExplainRoute_FullMethodName:               caller.Reader,
 	slimcppb.ClusterService_Convergence_FullMethodName:                caller.Reader,
 	slimcppb.ClusterService_ClusterStatus_FullMethodName:              caller.Reader,
+	slimcppb.ClusterService_GetFleetConfig_FullMethodName:             caller.Reader,
 	slimcppb.FleetService_GetNode_FullMethodName:                      caller.Reader,
 	slimcppb.FleetService_ListNames_FullMethodName:                    caller.Reader,
 	slimcppb.FleetService_ListEvents_FullMethodName:                   caller.Reader,

@@ -6,9 +6,11 @@ import (
 	"slices"
 	"strings"
 
-	"google.golang.org/protobuf/proto"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/fleetdoc"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/segmenttemplate"
 )
@@ -34,7 +36,7 @@ func (s *Service) ApplyFleetConfig(ctx context.Context, request *slimcppb.ApplyF
 	set := &slimcppb.SetFleetConfig{}
 	command := &slimcppb.Command{Payload: &slimcppb.Command_SetFleetConfig{SetFleetConfig: set}}
 	result, err := s.mutate(ctx, mutation{
-		action:  "apply fleet configuration",
+		action:  fleetdoc.Action,
 		subject: subject,
 		refused: checkFleetConfig(wanted),
 		fresh:   true, // an older view may lack the nodes and links that would be lost
@@ -48,7 +50,7 @@ func (s *Service) ApplyFleetConfig(ctx context.Context, request *slimcppb.ApplyF
 			}
 			set.Config = wanted
 			again := request.GetForce() && view.Rendered().GetError() != ""
-			if proto.Equal(view.Fleet(), wanted) && !again {
+			if fleetdoc.Equal(view.Fleet(), wanted) && !again {
 				return errUnchanged
 			}
 			rendered, err := RenderSegments(ctx, view, wanted)
@@ -58,7 +60,8 @@ func (s *Service) ApplyFleetConfig(ctx context.Context, request *slimcppb.ApplyF
 			set.Rendered = rendered
 			command.Schema, _ = fsm.FleetSchema(wanted)
 			change := view.FleetChange(wanted, rendered)
-			response.Changed = true
+			response.Changed, response.Keys = true, fleetdoc.Compare(view.Fleet(), wanted)
+			command.Caller.Subject = subjectText(subject) + fleetdoc.Summary(response.GetKeys())
 			response.Changes = slices.Concat(change.Lines(), caseHints(view, wanted), unprotectedRules(wanted))
 			if losses := change.Losses(); len(losses) > 0 && view.FleetRevision() > 0 && !request.GetForce() {
 				return &refusal{text: "it needs --force: " + strings.Join(losses, "; "), cause: errNeedsForce}
@@ -88,19 +91,33 @@ func (s *Service) PreviewFleetConfig(ctx context.Context, request *slimcppb.Prev
 		return nil, s.statusOf(err)
 	}
 	response := &slimcppb.PreviewFleetConfigResponse{Index: view.Index()}
-	if !proto.Equal(view.Fleet(), wanted) {
-		rendered, err := RenderSegments(ctx, view, wanted)
-		if err != nil {
+	rendered := view.Rendered()
+	if !fleetdoc.Equal(view.Fleet(), wanted) {
+		if rendered, err = RenderSegments(ctx, view, wanted); err != nil {
 			return nil, s.statusOf(argumentError("%v", err))
 		}
 		change := view.FleetChange(wanted, rendered)
-		response.Changed = true
+		response.Changed, response.Keys = true, fleetdoc.Compare(view.Fleet(), wanted)
 		response.Changes = slices.Concat(change.Lines(), caseHints(view, wanted), unprotectedRules(wanted))
 		if view.FleetRevision() > 0 {
 			response.Losses = change.Losses()
 		}
 	}
+	response.Warnings = fleetdoc.Warnings(view, wanted, rendered)
 	return response, nil
+}
+
+// GetFleetConfig returns the active fleet configuration as ApplyFleetConfig takes it unchanged.
+// Of a secret it tells only that there is one.
+func (s *Service) GetFleetConfig(ctx context.Context, _ *slimcppb.GetFleetConfigRequest) (*slimcppb.GetFleetConfigResponse, error) {
+	view, err := s.view(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if view.FleetRevision() == 0 {
+		return nil, status.Error(codes.Unavailable, "no replica has submitted a fleet configuration yet")
+	}
+	return fleetdoc.Show(view), nil
 }
 
 // RenderSegments renders the template of a document, if it has one, for the groups that
@@ -133,8 +150,11 @@ func checkFleetConfig(config *slimcppb.FleetConfig) error {
 		if secret.GetKeyId() != "" {
 			return argumentError("secrets: key_id must be empty: the replica encrypts secrets itself")
 		}
+		if secret.GetKeep() && len(secret.GetSecret()) > 0 {
+			return argumentError("secrets: keep and secret exclude each other")
+		}
 	}
-	if problems := fsm.FleetProblems(config); len(problems) > 0 {
+	if problems := fsm.FleetProblems(fleetdoc.WithStandIns(config)); len(problems) > 0 {
 		return argumentError("%s", problems[0])
 	}
 	if fsm.UsesTemplate(config) {

@@ -16,6 +16,9 @@ func (s *Server) useSPIRE() error {
 	if registration.Type != config.RegistrationSPIRE {
 		return nil
 	}
+	if registration.SocketPath == config.Keep {
+		return errors.New(`topology.registration_auth.socket_path: "keep" is for topology apply: a replica's own file names the socket`)
+	}
 	agent, err := s.agents.Agent(registration.SocketPath)
 	if err != nil {
 		return fmt.Errorf("topology.registration_auth: %w", err)
@@ -44,7 +47,7 @@ func (s *Server) withoutSPIRE() string {
 	}
 	nodes, ok := s.svids.(nodeSVIDs)
 	if !ok {
-		return "nodes register with SPIRE since this replica was started: restart it"
+		return "nodes register with SPIRE since this replica was started: restart it with topology.registration_auth in its file"
 	}
 	return nodes.Problem()
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 	"google.golang.org/grpc"
 
+	"github.com/slim-cp/slim-cp/internal/fleetdoc"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -33,24 +34,31 @@ func (t *tree) listChanges(command *cobra.Command) error {
 		return err
 	}
 	changes := answer.GetChanges()
-	rows := make([][]string, len(changes))
-	for i, change := range changes {
-		from := change.GetCaller()
-		rows[i] = []string{
-			time.Unix(0, change.GetTimeUnixNanos()).UTC().Format(time.RFC3339),
-			orAbsent(from.GetIdentity()), orAbsent(from.GetProof()), orAbsent(from.GetAddress()),
-			strings.TrimSpace(from.GetAction() + " " + from.GetSubject()),
-			cmp.Or(change.GetErrorName(), "done"),
-			strconv.FormatUint(change.GetIndex(), 10), orAbsent(change.GetRequestId()),
-		}
-	}
-	return t.print(command, listing{
+	list := listing{
 		heading: counted(len(changes), "change"),
 		columns: changeColumns(),
 		wide:    2,
-		rows:    rows,
 		names:   mapped(changes, (*slimcppb.ChangeRecord).GetRequestId),
 		key:     "changes",
 		entries: messages(changes),
-	})
+	}
+	for _, change := range changes {
+		from := change.GetCaller()
+		subject, keys := from.GetSubject(), []string(nil)
+		if from.GetAction() == fleetdoc.Action {
+			subject, keys = fleetdoc.CutSummary(subject)
+		}
+		rows := [][]string{{
+			time.Unix(0, change.GetTimeUnixNanos()).UTC().Format(time.RFC3339),
+			orAbsent(from.GetIdentity()), orAbsent(from.GetProof()), orAbsent(from.GetAddress()),
+			strings.TrimSpace(from.GetAction() + " " + subject),
+			cmp.Or(change.GetErrorName(), "done"),
+			strconv.FormatUint(change.GetIndex(), 10), orAbsent(change.GetRequestId()),
+		}}
+		for _, key := range keys {
+			rows = append(rows, []string{"", "", "", "", "  " + key, "", "", ""})
+		}
+		list.addRows(rows)
+	}
+	return t.print(command, list)
 }

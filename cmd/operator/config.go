@@ -14,6 +14,7 @@ import (
 // replicaConfigCommand is slim-cp's "config". That of slimctl is about the client's own file.
 func replicaConfigCommand() *cobra.Command {
 	var strict bool
+	var file string
 	check := &cobra.Command{
 		Use:   "check FILE",
 		Short: "Report all errors and warnings of a configuration file",
@@ -21,9 +22,9 @@ func replicaConfigCommand() *cobra.Command {
 			"The variables and files that ${env:NAME} and ${file:PATH} name must exist. " +
 			"It does not open files of certificates or keys, ports or the data directory.\n\n" +
 			"Exit codes: 0 the file is valid, 1 it has errors (with --strict: or warnings), 2 usage.",
-		Args: exactly("FILE"),
-		RunE: func(command *cobra.Command, args []string) error { return checkConfig(command, args[0], strict) },
+		RunE: func(command *cobra.Command, _ []string) error { return checkConfig(command, file, strict) },
 	}
+	takeFile(check, &file)
 	check.Flags().BoolVar(&strict, "strict", false, "fail on warnings too")
 	explain := &cobra.Command{
 		Use:               "explain [KEY]",
@@ -33,6 +34,24 @@ func replicaConfigCommand() *cobra.Command {
 		RunE:              func(command *cobra.Command, args []string) error { return explainKey(command, strings.Join(args, "")) },
 	}
 	return nounCommand(&cobra.Command{Use: "config", Short: "The configuration file of a replica"}, check, explain)
+}
+
+// takeFile lets a command take a configuration file as its argument or by --config.
+func takeFile(command *cobra.Command, file *string) {
+	command.Flags().StringVarP(file, configFlag, "c", "", "the configuration `file`, in place of FILE; - is standard input")
+	command.ValidArgsFunction = positions(cobra.FixedCompletions(nil, cobra.ShellCompDirectiveDefault))
+	command.Args = func(command *cobra.Command, args []string) error {
+		switch byFlag := command.Flags().Changed(configFlag); {
+		case byFlag && len(args) > 0:
+			return fmt.Errorf("FILE and --%s exclude each other", configFlag)
+		case byFlag:
+			return nil
+		case len(args) == 0 || args[0] == "":
+			return fmt.Errorf("FILE is missing: %s FILE, or --%s FILE", command.CommandPath(), configFlag)
+		}
+		*file = args[0]
+		return exactly("FILE")(command, args)
+	}
 }
 
 func keyNames(command *cobra.Command, _ []string, prefix string) ([]string, cobra.ShellCompDirective) {

@@ -44,8 +44,9 @@ slim-cp group list --sort -node_count   # the largest first
 slim-cp group add berlin --secret-file berlin.secret
 slim-cp group remove berlin
 slim-cp group forget berlin
-slim-cp topology apply --config slim-cp.yaml --dry-run
-slim-cp topology apply --config slim-cp.yaml
+slim-cp topology show > fleet.yaml
+slim-cp topology apply fleet.yaml --dry-run --exit-code   # in CI
+slim-cp topology apply fleet.yaml
 slim-cp explain link berlin paris
 slim-cp explain link berlin paris -o name   # only the reason, such as LINK_FAILED
 slim-cp explain route acme/shop/cart berlin

@@ -1,8 +1,11 @@
 package operator
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -11,34 +14,73 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/slim-cp/slim-cp/config/fleetconfig"
+	"github.com/slim-cp/slim-cp/internal/fleetdoc"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 // topologyApply are the flags of "topology apply".
 type topologyApply struct {
-	file          string
-	force, dryRun bool
+	file                    string
+	force, dryRun, exitCode bool
 }
 
 func (t *tree) topologyCommand() *cobra.Command {
 	var flags topologyApply
 	apply := &cobra.Command{
-		Use:   "apply",
+		Use:   "apply FILE",
 		Short: "Activate the fleet configuration of a file",
-		Long: "Activate the fleet configuration of a replica's configuration file, for all replicas and without a restart: " +
-			"topology, enforced connection settings, registration authentication and the timers of sessions. " +
-			"The rest of the file is checked and not used.\n\n" +
-			"It prints what will change first. Without --force it refuses a file that would end the authentication of a group with nodes, " +
+		Long: "Activate the fleet configuration of a file, for all replicas and without a restart: " +
+			"topology, rules for names, enforced connection settings, registration authentication, limits and the timers of sessions. " +
+			"What the file leaves out falls back to its default. The rest of a replica's file is checked and not used.\n\n" +
+			"It prints each key that will change first. Without --force it refuses a file that would end the authentication of a group with nodes, " +
 			"remove the whole topology, or remove ten links or more and more than half of them.",
-		Args: cobra.NoArgs,
-		RunE: func(command *cobra.Command, _ []string) error { return t.applyTopology(command, flags) },
+		RunE: func(command *cobra.Command, _ []string) error {
+			if flags.exitCode && !flags.dryRun {
+				return usageErrorf("--exit-code needs --dry-run")
+			}
+			return t.applyTopology(command, flags)
+		},
 	}
-	apply.Flags().StringVarP(&flags.file, configFlag, "c", "", "configuration `file`")
+	takeFile(apply, &flags.file)
 	apply.Flags().BoolVar(&flags.force, "force", false, "also end authentication and remove the topology or most links")
 	apply.Flags().BoolVar(&flags.dryRun, "dry-run", false, "only print what would change; exit code 1 if that needs --force")
-	// The flag was defined just above; the only error is that it does not exist.
-	_ = apply.MarkFlagRequired(configFlag)
-	return nounCommand(&cobra.Command{Use: "topology", Short: "The topology of a configuration file"}, apply)
+	apply.Flags().BoolVar(&flags.exitCode, "exit-code", false, "with --dry-run: exit code 4 if anything would change")
+	show := &cobra.Command{
+		Use:   "show",
+		Short: "Print the active fleet configuration as a file",
+		Long: "Print the active fleet configuration as a file that \"topology apply\" takes unchanged. " +
+			"Each secret appears as the word keep. Links that commands manage appear as comments.",
+		Args: cobra.NoArgs,
+		RunE: func(command *cobra.Command, _ []string) error { return t.showTopology(command) },
+	}
+	return nounCommand(&cobra.Command{Use: "topology", Short: "The topology of a configuration file"}, apply, show)
+}
+
+func (t *tree) showTopology(command *cobra.Command) error {
+	var answer *slimcppb.GetFleetConfigResponse
+	err := t.read(command, "show the fleet configuration", func(ctx context.Context, connection *grpc.ClientConn) (err error) {
+		answer, err = slimcppb.NewClusterServiceClient(connection).GetFleetConfig(ctx, &slimcppb.GetFleetConfigRequest{})
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	segments := slices.Concat(answer.GetConfig().GetTopology().GetSegments(), answer.GetCommandSegments())
+	return t.printMessage(command, answer.GetFile(), answer, mapped(segments, (*slimcppb.Segment).GetName)...)
+}
+
+// changeLines are the keys that differ, and then what follows from them.
+func changeLines(preview *slimcppb.PreviewFleetConfigResponse) []string {
+	lines := mapped(preview.GetKeys(), fleetdoc.Line)
+	return append(lines, keep(slices.Clone(preview.GetChanges()), func(line string) bool {
+		return len(lines) == 0 || !strings.HasPrefix(line, "changed: ") // The keys say which sections have changed.
+	})...)
+}
+
+func warn(command *cobra.Command, warnings []string) {
+	for _, warning := range warnings {
+		fmt.Fprintln(command.ErrOrStderr(), "Warning: "+oneLine(warning))
+	}
 }
 
 func (t *tree) applyTopology(command *cobra.Command, flags topologyApply) error {
@@ -48,14 +90,12 @@ func (t *tree) applyTopology(command *cobra.Command, flags topologyApply) error 
 	if err != nil {
 		return err
 	}
-	for _, warning := range warnings {
-		fmt.Fprintln(command.ErrOrStderr(), "Warning: "+oneLine(warning))
-	}
+	warn(command, warnings)
 	preview, err := t.previewTopology(command, flags, wanted)
 	if err != nil || flags.dryRun {
 		return err
 	}
-	if changes := preview.GetChanges(); t.format.forPeople() && len(changes) > 0 {
+	if changes := changeLines(preview); t.format.forPeople() && len(changes) > 0 {
 		fmt.Fprint(command.OutOrStdout(), indented("Fleet configuration changes:", changes))
 	}
 	var answer *slimcppb.ApplyFleetConfigResponse
@@ -86,18 +126,27 @@ func (t *tree) previewTopology(command *cobra.Command, flags topologyApply, want
 		}
 		return err
 	})
+	warn(command, answer.GetWarnings())
 	if err != nil || older || !flags.dryRun {
 		return answer, err
 	}
 	text := "Fleet configuration is already active\n"
 	if answer.GetChanged() {
-		text = indented(fmt.Sprintf("Fleet configuration would change (compared at index %d):", answer.GetIndex()), answer.GetChanges())
+		text = indented(fmt.Sprintf("Fleet configuration would change (compared at index %d):", answer.GetIndex()), changeLines(answer))
 	}
 	if err := t.printMessage(command, text, answer, flags.file); err != nil {
 		return nil, err
 	}
 	if losses := answer.GetLosses(); len(losses) > 0 && !flags.force {
-		return nil, fmt.Errorf("%s needs --force: %s", flags.file, strings.Join(losses, "; "))
+		err = fmt.Errorf("%s needs --force: %s", flags.file, strings.Join(losses, "; "))
 	}
-	return answer, nil
+	if flags.exitCode && answer.GetChanged() {
+		err = differsError{cmp.Or(err, errors.New("the file differs from the active fleet configuration"))}
+	}
+	return answer, err
 }
+
+// differsError is a dry run that has found a difference.
+type differsError struct{ error }
+
+func (differsError) ExitCode() int { return ExitNotConverged }

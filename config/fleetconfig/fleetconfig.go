@@ -67,8 +67,11 @@ func FromSettings(settings *config.Config) *slimcppb.FleetConfig {
 	}
 	// In order, so that the same file always makes the same document.
 	for _, group := range slices.Sorted(maps.Keys(settings.RegistrationAuth.Secrets)) {
-		secret := settings.RegistrationAuth.Secrets[group]
-		fleet.Secrets = append(fleet.Secrets, &slimcppb.GroupSecret{Group: group, Secret: []byte(secret.Reveal())})
+		secret := &slimcppb.GroupSecret{Group: group, Keep: true}
+		if value := settings.RegistrationAuth.Secrets[group]; value != config.Keep {
+			secret.Secret, secret.Keep = []byte(value.Reveal()), false
+		}
+		fleet.Secrets = append(fleet.Secrets, secret)
 	}
 	return fleet
 }

@@ -1,12 +1,14 @@
 package dev
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"strings"
@@ -14,6 +16,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/slim-cp/slim-cp/config"
+	"github.com/slim-cp/slim-cp/config/fleetconfig"
 	"github.com/slim-cp/slim-cp/dataplane"
 	"github.com/slim-cp/slim-cp/internal/dev/devsocket"
 	"github.com/slim-cp/slim-cp/internal/fleetcontrol"
@@ -125,7 +129,7 @@ func (c *Cluster) start(life context.Context) error {
 		return err
 	}
 	if c.options.Topology == "" && c.kept.Topology != "" {
-		return nil // the state has it, with what was changed since
+		return c.checkActiveAuth(life) // the state has it, with what was changed since
 	}
 	return c.applyTopology(life, cmp.Or(c.options.Topology, "mesh"))
 }
@@ -137,9 +141,15 @@ func (c *Cluster) applyTopology(ctx context.Context, topology string) error {
 		err = c.write(topologyFile, text+"\n")
 	} else {
 		file, err = filepath.Abs(topology)
+		// Apply says what is wrong with a file. A pipe can be read only once.
+		if info, failed := os.Stat(file); failed == nil && info.Mode().IsRegular() {
+			if fleet, _, failed := fleetconfig.LoadContext(ctx, file); failed == nil {
+				err = c.checkAuth(fleet.GetRegistrationAuth())
+			}
+		}
 	}
 	if err == nil {
-		err = c.operate(ctx, "topology", "apply", "--force", "--config", file)
+		err = c.operate(ctx, nil, "topology", "apply", "--force", "--config", file)
 	}
 	if err != nil {
 		return fmt.Errorf("--topology %s: %w", topology, err)
@@ -148,11 +158,38 @@ func (c *Cluster) applyTopology(ctx context.Context, topology string) error {
 	return c.kept.write(c.folder)
 }
 
-// operate runs an operator's command against the cluster.
-func (c *Cluster) operate(ctx context.Context, args ...string) error {
+// checkAuth refuses a kind of registration with which no node would get in.
+func (c *Cluster) checkAuth(kind string) error {
+	switch {
+	case kind == string(config.RegistrationSPIRE):
+		return errors.New("registration_auth is spire, and the replicas of a dev cluster have no SPIRE agent")
+	case kind == string(config.RegistrationSharedSecret) && !c.options.NoFleet:
+		return errors.New("registration_auth is shared_secret, and the simulated nodes have no secrets: add --no-fleet, and start nodes that have them")
+	}
+	return nil
+}
+
+func (c *Cluster) checkActiveAuth(ctx context.Context) error {
+	var shown bytes.Buffer
+	if err := c.operate(ctx, &shown, "topology", "show"); err != nil {
+		return err
+	}
+	active, err := config.Parse("the active fleet configuration", shown.Bytes())
+	if err == nil {
+		err = c.checkAuth(string(active.RegistrationAuth.Type))
+	}
+	if err != nil {
+		return fmt.Errorf("--data-dir: %w; or name another --topology", err)
+	}
+	return nil
+}
+
+// operate runs an operator's command against the cluster. Its output may be nil.
+func (c *Cluster) operate(ctx context.Context, output io.Writer, args ...string) error {
 	var complaint strings.Builder
 	command := c.command(ctx, append(args, "--server", strings.Join(c.ports.of(northbound), ","))...)
 	command.Dir, command.Stderr = "", &complaint // a user's file may refer to others by relative paths
+	command.Stdout = output
 	if err := command.Run(); err != nil {
 		return errors.New(cmp.Or(strings.TrimPrefix(strings.TrimSpace(complaint.String()), "Error: "), err.Error()))
 	}
@@ -195,7 +232,7 @@ func (c *Cluster) startFleet(ctx context.Context) (stop func(), err error) {
 	for ctx.Err() == nil && c.Linked() && len(fleet.Network.Sample(dataplane.OneNode, DefaultGroups*namesPerGroup).Complete(dataplane.Everything)) > 0 {
 		pause(ctx, 4*pollInterval)
 	}
-	_ = c.operate(ctx, "status", "--wait")
+	_ = c.operate(ctx, nil, "status", "--wait")
 	return stop, nil
 }
 

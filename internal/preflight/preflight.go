@@ -17,6 +17,7 @@ import (
 	"github.com/slim-cp/slim-cp/config"
 	"github.com/slim-cp/slim-cp/config/fleetconfig"
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/fleetdoc"
 	"github.com/slim-cp/slim-cp/internal/input"
 )
 
@@ -60,7 +61,9 @@ func Check(file string, settings *config.Config) []config.Problem {
 	if collector := settings.Tracing.OpenTelemetry; collector != nil {
 		c.authorities("tracing.opentelemetry.grpc.tls.ca_source", collector.CA)
 	}
-	c.socket("topology.registration_auth", settings.RegistrationAuth.SocketPath)
+	if socket := settings.RegistrationAuth.SocketPath; socket != config.Keep {
+		c.socket("topology.registration_auth", socket)
+	}
 	c.fleet(settings)
 	return c.problems
 }
@@ -140,7 +143,7 @@ func (c *checker) socket(key, address string) {
 
 // fleet measures the fleet configuration as it would enter the log.
 func (c *checker) fleet(settings *config.Config) {
-	fleet := fleetconfig.FromSettings(settings)
+	fleet := fleetdoc.WithStandIns(fleetconfig.FromSettings(settings))
 	for _, problem := range fsm.FleetProblems(fleet) {
 		c.fail("topology", fmt.Errorf("%s", problem))
 	}

@@ -18,6 +18,7 @@ import (
 	"github.com/slim-cp/slim-cp/config"
 	"github.com/slim-cp/slim-cp/config/fleetconfig"
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/fleetdoc"
 	"github.com/slim-cp/slim-cp/keyring"
 	"github.com/slim-cp/slim-cp/northbound"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
@@ -93,7 +94,7 @@ func (p *Publisher) start(ctx context.Context) error {
 		}
 		return err
 	}
-	return p.propose(ctx, &slimcppb.SetFleetConfig{Fingerprint: fingerprint(wanted)}, "start")
+	return p.propose(ctx, view, &slimcppb.SetFleetConfig{Fingerprint: fingerprint(wanted)}, "start")
 }
 
 // unchanged reports whether a file is the one that this replica presented last.
@@ -200,11 +201,17 @@ func (p *Publisher) replace(ctx context.Context, wanted *slimcppb.FleetConfig) e
 // was presented. What is active already is only noted. The occasion is for the audit.
 func (p *Publisher) activate(ctx context.Context, view *fsm.View, wanted *slimcppb.FleetConfig, occasion string) error {
 	command := &slimcppb.SetFleetConfig{Fingerprint: fingerprint(wanted)}
-	wanted, err := p.keys.EncryptFleet(view, wanted)
-	if err != nil {
+	wanted, err := p.keys.EncryptFleet(view, p.completed(view, wanted))
+	switch {
+	case errors.Is(err, fsm.ErrInvalid):
+		return p.wait(view, "its secrets are corrected", err.Error())
+	case err != nil:
 		return p.wait(view, "its secrets can be encrypted", err.Error())
 	}
-	if view.FleetRevision() == 0 || !proto.Equal(view.Fleet(), wanted) {
+	if problems := fsm.FleetProblems(wanted); len(problems) > 0 {
+		return p.wait(view, "it is corrected", problems...)
+	}
+	if view.FleetRevision() == 0 || !fleetdoc.Equal(view.Fleet(), wanted) {
 		command.Config = wanted
 	}
 	if command.Rendered, err = northbound.RenderSegments(ctx, view, command.GetConfig()); err != nil {
@@ -220,7 +227,7 @@ func (p *Publisher) activate(ctx context.Context, view *fsm.View, wanted *slimcp
 	if err := p.judge(view, command); err != nil {
 		return err
 	}
-	return p.propose(ctx, command, occasion)
+	return p.propose(ctx, view, command, occasion)
 }
 
 // untilFinalized is what a file waits for that needs a newer schema.
@@ -277,7 +284,7 @@ func (p *Publisher) wait(view *fsm.View, until string, reasons ...string) error 
 	return fmt.Errorf("%w until %s: %s", errPending, until, strings.Join(reasons, "; "))
 }
 
-func (p *Publisher) propose(ctx context.Context, command *slimcppb.SetFleetConfig, occasion string) error {
+func (p *Publisher) propose(ctx context.Context, view *fsm.View, command *slimcppb.SetFleetConfig, occasion string) error {
 	ctx, cancel := context.WithTimeout(ctx, presentTimeout)
 	defer cancel()
 	command.ReplicaId = p.state.ReplicaID()
@@ -285,9 +292,10 @@ func (p *Publisher) propose(ctx context.Context, command *slimcppb.SetFleetConfi
 	proposal.Schema, _ = fsm.FleetSchema(command.GetConfig())
 	if fleet := command.GetConfig(); fleet != nil {
 		proposal.Caller = &slimcppb.Caller{
-			Identity: command.GetReplicaId(), Proof: "replica", Action: "apply fleet configuration",
-			Subject: fmt.Sprintf("segments=%d registration_auth=%s secrets=%d on=%s",
-				len(fleet.GetTopology().GetSegments()), fleet.GetRegistrationAuth(), len(fleet.GetSecrets()), occasion),
+			Identity: command.GetReplicaId(), Proof: "replica", Action: fleetdoc.Action,
+			Subject: fmt.Sprintf("segments=%d registration_auth=%s secrets=%d on=%s%s",
+				len(fleet.GetTopology().GetSegments()), fleet.GetRegistrationAuth(), len(fleet.GetSecrets()), occasion,
+				fleetdoc.Summary(fleetdoc.Compare(view.Fleet(), fleet))),
 		}
 	}
 	result, err := p.state.Propose(ctx, proposal)
@@ -333,7 +341,7 @@ func (p *Publisher) OtherAuth() bool {
 	active := view.Fleet()
 	p.compared = view.FleetRevision()
 	waits := len(p.pending) > 0 && active.GetRegistrationAuth() == p.pendingAuth // as before
-	p.differs = active.GetRegistrationAuth() != p.wanted.GetRegistrationAuth() && !waits
+	p.differs = active.GetRegistrationAuth() != p.completed(view, p.wanted).GetRegistrationAuth() && !waits
 	if differing := p.differences(view, p.wanted); len(differing) > 0 {
 		p.logger.Warn("the active fleet configuration differs from this replica's file",
 			"differing", differing, "active_since_index", p.compared)
@@ -365,6 +373,7 @@ func (p *Publisher) Note() string {
 // differences names the parts in which a file differs from the active document. Values
 // are not told: there are secrets among them.
 func (p *Publisher) differences(view *fsm.View, file *slimcppb.FleetConfig) []string {
+	file = p.completed(view, file)
 	if encrypted, err := p.keys.EncryptFleet(view, file); err == nil {
 		file = encrypted
 	}

@@ -894,7 +894,8 @@ type ApplyFleetConfigResponse struct {
 	Changed bool   `protobuf:"varint,1,opt,name=changed,proto3" json:"changed,omitempty"`
 	Index   uint64 `protobuf:"varint,2,opt,name=index,proto3" json:"index,omitempty"`
 	// What changed, in plain words, a fact a line.
-	Changes       []string `protobuf:"bytes,3,rep,name=changes,proto3" json:"changes,omitempty"`
+	Changes       []string     `protobuf:"bytes,3,rep,name=changes,proto3" json:"changes,omitempty"`
+	Keys          []*KeyChange `protobuf:"bytes,4,rep,name=keys,proto3" json:"keys,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -950,6 +951,191 @@ func (x *ApplyFleetConfigResponse) GetChanges() []string {
 	return nil
 }
 
+func (x *ApplyFleetConfigResponse) GetKeys() []*KeyChange {
+	if x != nil {
+		return x.Keys
+	}
+	return nil
+}
+
+// KeyChange is a key of the configuration file whose value differs. Values are YAML, and
+// empty where the key is not set. A secret is only named, in parentheses.
+type KeyChange struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Key           string                 `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
+	OldValue      string                 `protobuf:"bytes,2,opt,name=old_value,json=oldValue,proto3" json:"old_value,omitempty"`
+	NewValue      string                 `protobuf:"bytes,3,opt,name=new_value,json=newValue,proto3" json:"new_value,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *KeyChange) Reset() {
+	*x = KeyChange{}
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *KeyChange) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*KeyChange) ProtoMessage() {}
+
+func (x *KeyChange) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use KeyChange.ProtoReflect.Descriptor instead.
+func (*KeyChange) Descriptor() ([]byte, []int) {
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *KeyChange) GetKey() string {
+	if x != nil {
+		return x.Key
+	}
+	return ""
+}
+
+func (x *KeyChange) GetOldValue() string {
+	if x != nil {
+		return x.OldValue
+	}
+	return ""
+}
+
+func (x *KeyChange) GetNewValue() string {
+	if x != nil {
+		return x.NewValue
+	}
+	return ""
+}
+
+type GetFleetConfigRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GetFleetConfigRequest) Reset() {
+	*x = GetFleetConfigRequest{}
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GetFleetConfigRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GetFleetConfigRequest) ProtoMessage() {}
+
+func (x *GetFleetConfigRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GetFleetConfigRequest.ProtoReflect.Descriptor instead.
+func (*GetFleetConfigRequest) Descriptor() ([]byte, []int) {
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{11}
+}
+
+type GetFleetConfigResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Each secret has only its group and keep.
+	Config *FleetConfig `protobuf:"bytes,1,opt,name=config,proto3" json:"config,omitempty"`
+	Index  uint64       `protobuf:"varint,2,opt,name=index,proto3" json:"index,omitempty"` // at which it became active
+	// The same as a configuration file, with what follows as comments.
+	File string `protobuf:"bytes,3,opt,name=file,proto3" json:"file,omitempty"`
+	// The segments that commands manage; none if the configuration has a topology.
+	CommandSegments []*Segment `protobuf:"bytes,4,rep,name=command_segments,json=commandSegments,proto3" json:"command_segments,omitempty"`
+	// The groups whose secret a command has set.
+	CommandSecrets []string `protobuf:"bytes,5,rep,name=command_secrets,json=commandSecrets,proto3" json:"command_secrets,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
+}
+
+func (x *GetFleetConfigResponse) Reset() {
+	*x = GetFleetConfigResponse{}
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GetFleetConfigResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GetFleetConfigResponse) ProtoMessage() {}
+
+func (x *GetFleetConfigResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GetFleetConfigResponse.ProtoReflect.Descriptor instead.
+func (*GetFleetConfigResponse) Descriptor() ([]byte, []int) {
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *GetFleetConfigResponse) GetConfig() *FleetConfig {
+	if x != nil {
+		return x.Config
+	}
+	return nil
+}
+
+func (x *GetFleetConfigResponse) GetIndex() uint64 {
+	if x != nil {
+		return x.Index
+	}
+	return 0
+}
+
+func (x *GetFleetConfigResponse) GetFile() string {
+	if x != nil {
+		return x.File
+	}
+	return ""
+}
+
+func (x *GetFleetConfigResponse) GetCommandSegments() []*Segment {
+	if x != nil {
+		return x.CommandSegments
+	}
+	return nil
+}
+
+func (x *GetFleetConfigResponse) GetCommandSecrets() []string {
+	if x != nil {
+		return x.CommandSecrets
+	}
+	return nil
+}
+
 type PreviewFleetConfigRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Config        *FleetConfig           `protobuf:"bytes,1,opt,name=config,proto3" json:"config,omitempty"`
@@ -959,7 +1145,7 @@ type PreviewFleetConfigRequest struct {
 
 func (x *PreviewFleetConfigRequest) Reset() {
 	*x = PreviewFleetConfigRequest{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[10]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -971,7 +1157,7 @@ func (x *PreviewFleetConfigRequest) String() string {
 func (*PreviewFleetConfigRequest) ProtoMessage() {}
 
 func (x *PreviewFleetConfigRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[10]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -984,7 +1170,7 @@ func (x *PreviewFleetConfigRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreviewFleetConfigRequest.ProtoReflect.Descriptor instead.
 func (*PreviewFleetConfigRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{10}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *PreviewFleetConfigRequest) GetConfig() *FleetConfig {
@@ -1002,14 +1188,17 @@ type PreviewFleetConfigResponse struct {
 	// What would change, in plain words, a fact a line.
 	Changes []string `protobuf:"bytes,3,rep,name=changes,proto3" json:"changes,omitempty"`
 	// What of it needs force, in the same form.
-	Losses        []string `protobuf:"bytes,4,rep,name=losses,proto3" json:"losses,omitempty"`
+	Losses []string     `protobuf:"bytes,4,rep,name=losses,proto3" json:"losses,omitempty"`
+	Keys   []*KeyChange `protobuf:"bytes,5,rep,name=keys,proto3" json:"keys,omitempty"`
+	// What may be a mistake, a line each. There may be some although nothing would change.
+	Warnings      []string `protobuf:"bytes,6,rep,name=warnings,proto3" json:"warnings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *PreviewFleetConfigResponse) Reset() {
 	*x = PreviewFleetConfigResponse{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[11]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1021,7 +1210,7 @@ func (x *PreviewFleetConfigResponse) String() string {
 func (*PreviewFleetConfigResponse) ProtoMessage() {}
 
 func (x *PreviewFleetConfigResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[11]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1034,7 +1223,7 @@ func (x *PreviewFleetConfigResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreviewFleetConfigResponse.ProtoReflect.Descriptor instead.
 func (*PreviewFleetConfigResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{11}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *PreviewFleetConfigResponse) GetChanged() bool {
@@ -1065,6 +1254,20 @@ func (x *PreviewFleetConfigResponse) GetLosses() []string {
 	return nil
 }
 
+func (x *PreviewFleetConfigResponse) GetKeys() []*KeyChange {
+	if x != nil {
+		return x.Keys
+	}
+	return nil
+}
+
+func (x *PreviewFleetConfigResponse) GetWarnings() []string {
+	if x != nil {
+		return x.Warnings
+	}
+	return nil
+}
+
 type ClusterStatusRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -1073,7 +1276,7 @@ type ClusterStatusRequest struct {
 
 func (x *ClusterStatusRequest) Reset() {
 	*x = ClusterStatusRequest{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[12]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1085,7 +1288,7 @@ func (x *ClusterStatusRequest) String() string {
 func (*ClusterStatusRequest) ProtoMessage() {}
 
 func (x *ClusterStatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[12]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1098,7 +1301,7 @@ func (x *ClusterStatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterStatusRequest.ProtoReflect.Descriptor instead.
 func (*ClusterStatusRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{12}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{15}
 }
 
 type ClusterStatusResponse struct {
@@ -1127,7 +1330,7 @@ type ClusterStatusResponse struct {
 
 func (x *ClusterStatusResponse) Reset() {
 	*x = ClusterStatusResponse{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[13]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1139,7 +1342,7 @@ func (x *ClusterStatusResponse) String() string {
 func (*ClusterStatusResponse) ProtoMessage() {}
 
 func (x *ClusterStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[13]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1152,7 +1355,7 @@ func (x *ClusterStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterStatusResponse.ProtoReflect.Descriptor instead.
 func (*ClusterStatusResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{13}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ClusterStatusResponse) GetClusterId() string {
@@ -1271,7 +1474,7 @@ type ReplicaStatus struct {
 
 func (x *ReplicaStatus) Reset() {
 	*x = ReplicaStatus{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[14]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1283,7 +1486,7 @@ func (x *ReplicaStatus) String() string {
 func (*ReplicaStatus) ProtoMessage() {}
 
 func (x *ReplicaStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[14]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1296,7 +1499,7 @@ func (x *ReplicaStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaStatus.ProtoReflect.Descriptor instead.
 func (*ReplicaStatus) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{14}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ReplicaStatus) GetReplicaId() string {
@@ -1426,7 +1629,7 @@ type InitRequest struct {
 
 func (x *InitRequest) Reset() {
 	*x = InitRequest{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[15]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1438,7 +1641,7 @@ func (x *InitRequest) String() string {
 func (*InitRequest) ProtoMessage() {}
 
 func (x *InitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[15]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1451,7 +1654,7 @@ func (x *InitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InitRequest.ProtoReflect.Descriptor instead.
 func (*InitRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{15}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{18}
 }
 
 type InitResponse struct {
@@ -1464,7 +1667,7 @@ type InitResponse struct {
 
 func (x *InitResponse) Reset() {
 	*x = InitResponse{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[16]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1476,7 +1679,7 @@ func (x *InitResponse) String() string {
 func (*InitResponse) ProtoMessage() {}
 
 func (x *InitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[16]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1489,7 +1692,7 @@ func (x *InitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InitResponse.ProtoReflect.Descriptor instead.
 func (*InitResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{16}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *InitResponse) GetClusterId() string {
@@ -1516,7 +1719,7 @@ type JoinClusterRequest struct {
 
 func (x *JoinClusterRequest) Reset() {
 	*x = JoinClusterRequest{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[17]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1528,7 +1731,7 @@ func (x *JoinClusterRequest) String() string {
 func (*JoinClusterRequest) ProtoMessage() {}
 
 func (x *JoinClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[17]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1541,7 +1744,7 @@ func (x *JoinClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinClusterRequest.ProtoReflect.Descriptor instead.
 func (*JoinClusterRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{17}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *JoinClusterRequest) GetAddress() string {
@@ -1568,7 +1771,7 @@ type JoinProgress struct {
 
 func (x *JoinProgress) Reset() {
 	*x = JoinProgress{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[18]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1580,7 +1783,7 @@ func (x *JoinProgress) String() string {
 func (*JoinProgress) ProtoMessage() {}
 
 func (x *JoinProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[18]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1593,7 +1796,7 @@ func (x *JoinProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinProgress.ProtoReflect.Descriptor instead.
 func (*JoinProgress) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{18}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *JoinProgress) GetLine() string {
@@ -1646,7 +1849,7 @@ type LeaveRequest struct {
 
 func (x *LeaveRequest) Reset() {
 	*x = LeaveRequest{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[19]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1658,7 +1861,7 @@ func (x *LeaveRequest) String() string {
 func (*LeaveRequest) ProtoMessage() {}
 
 func (x *LeaveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[19]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1671,7 +1874,7 @@ func (x *LeaveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveRequest.ProtoReflect.Descriptor instead.
 func (*LeaveRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{19}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{22}
 }
 
 type LeaveResponse struct {
@@ -1683,7 +1886,7 @@ type LeaveResponse struct {
 
 func (x *LeaveResponse) Reset() {
 	*x = LeaveResponse{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[20]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1695,7 +1898,7 @@ func (x *LeaveResponse) String() string {
 func (*LeaveResponse) ProtoMessage() {}
 
 func (x *LeaveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[20]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1708,7 +1911,7 @@ func (x *LeaveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveResponse.ProtoReflect.Descriptor instead.
 func (*LeaveResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{20}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *LeaveResponse) GetReplicaId() string {
@@ -1727,7 +1930,7 @@ type RemoveReplicaRequest struct {
 
 func (x *RemoveReplicaRequest) Reset() {
 	*x = RemoveReplicaRequest{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[21]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1739,7 +1942,7 @@ func (x *RemoveReplicaRequest) String() string {
 func (*RemoveReplicaRequest) ProtoMessage() {}
 
 func (x *RemoveReplicaRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[21]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1752,7 +1955,7 @@ func (x *RemoveReplicaRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveReplicaRequest.ProtoReflect.Descriptor instead.
 func (*RemoveReplicaRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{21}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *RemoveReplicaRequest) GetReplica() string {
@@ -1770,7 +1973,7 @@ type RemoveReplicaResponse struct {
 
 func (x *RemoveReplicaResponse) Reset() {
 	*x = RemoveReplicaResponse{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[22]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1782,7 +1985,7 @@ func (x *RemoveReplicaResponse) String() string {
 func (*RemoveReplicaResponse) ProtoMessage() {}
 
 func (x *RemoveReplicaResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[22]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1795,7 +1998,7 @@ func (x *RemoveReplicaResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveReplicaResponse.ProtoReflect.Descriptor instead.
 func (*RemoveReplicaResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{22}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{25}
 }
 
 type AllowReplicaRequest struct {
@@ -1807,7 +2010,7 @@ type AllowReplicaRequest struct {
 
 func (x *AllowReplicaRequest) Reset() {
 	*x = AllowReplicaRequest{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[23]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1819,7 +2022,7 @@ func (x *AllowReplicaRequest) String() string {
 func (*AllowReplicaRequest) ProtoMessage() {}
 
 func (x *AllowReplicaRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[23]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1832,7 +2035,7 @@ func (x *AllowReplicaRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AllowReplicaRequest.ProtoReflect.Descriptor instead.
 func (*AllowReplicaRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{23}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *AllowReplicaRequest) GetName() string {
@@ -1850,7 +2053,7 @@ type AllowReplicaResponse struct {
 
 func (x *AllowReplicaResponse) Reset() {
 	*x = AllowReplicaResponse{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[24]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1862,7 +2065,7 @@ func (x *AllowReplicaResponse) String() string {
 func (*AllowReplicaResponse) ProtoMessage() {}
 
 func (x *AllowReplicaResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[24]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1875,7 +2078,7 @@ func (x *AllowReplicaResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AllowReplicaResponse.ProtoReflect.Descriptor instead.
 func (*AllowReplicaResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{24}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{27}
 }
 
 type PromoteReplicaRequest struct {
@@ -1887,7 +2090,7 @@ type PromoteReplicaRequest struct {
 
 func (x *PromoteReplicaRequest) Reset() {
 	*x = PromoteReplicaRequest{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[25]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1899,7 +2102,7 @@ func (x *PromoteReplicaRequest) String() string {
 func (*PromoteReplicaRequest) ProtoMessage() {}
 
 func (x *PromoteReplicaRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[25]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1912,7 +2115,7 @@ func (x *PromoteReplicaRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PromoteReplicaRequest.ProtoReflect.Descriptor instead.
 func (*PromoteReplicaRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{25}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *PromoteReplicaRequest) GetReplica() string {
@@ -1930,7 +2133,7 @@ type PromoteReplicaResponse struct {
 
 func (x *PromoteReplicaResponse) Reset() {
 	*x = PromoteReplicaResponse{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[26]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1942,7 +2145,7 @@ func (x *PromoteReplicaResponse) String() string {
 func (*PromoteReplicaResponse) ProtoMessage() {}
 
 func (x *PromoteReplicaResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[26]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1955,7 +2158,7 @@ func (x *PromoteReplicaResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PromoteReplicaResponse.ProtoReflect.Descriptor instead.
 func (*PromoteReplicaResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{26}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{29}
 }
 
 type DemoteReplicaRequest struct {
@@ -1967,7 +2170,7 @@ type DemoteReplicaRequest struct {
 
 func (x *DemoteReplicaRequest) Reset() {
 	*x = DemoteReplicaRequest{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[27]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1979,7 +2182,7 @@ func (x *DemoteReplicaRequest) String() string {
 func (*DemoteReplicaRequest) ProtoMessage() {}
 
 func (x *DemoteReplicaRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[27]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1992,7 +2195,7 @@ func (x *DemoteReplicaRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DemoteReplicaRequest.ProtoReflect.Descriptor instead.
 func (*DemoteReplicaRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{27}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *DemoteReplicaRequest) GetReplica() string {
@@ -2010,7 +2213,7 @@ type DemoteReplicaResponse struct {
 
 func (x *DemoteReplicaResponse) Reset() {
 	*x = DemoteReplicaResponse{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[28]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2022,7 +2225,7 @@ func (x *DemoteReplicaResponse) String() string {
 func (*DemoteReplicaResponse) ProtoMessage() {}
 
 func (x *DemoteReplicaResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[28]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2035,7 +2238,7 @@ func (x *DemoteReplicaResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DemoteReplicaResponse.ProtoReflect.Descriptor instead.
 func (*DemoteReplicaResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{28}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{31}
 }
 
 type TransferLeadershipRequest struct {
@@ -2048,7 +2251,7 @@ type TransferLeadershipRequest struct {
 
 func (x *TransferLeadershipRequest) Reset() {
 	*x = TransferLeadershipRequest{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[29]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2060,7 +2263,7 @@ func (x *TransferLeadershipRequest) String() string {
 func (*TransferLeadershipRequest) ProtoMessage() {}
 
 func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[29]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2073,7 +2276,7 @@ func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeadershipRequest.ProtoReflect.Descriptor instead.
 func (*TransferLeadershipRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{29}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *TransferLeadershipRequest) GetTo() string {
@@ -2092,7 +2295,7 @@ type TransferLeadershipResponse struct {
 
 func (x *TransferLeadershipResponse) Reset() {
 	*x = TransferLeadershipResponse{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[30]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2104,7 +2307,7 @@ func (x *TransferLeadershipResponse) String() string {
 func (*TransferLeadershipResponse) ProtoMessage() {}
 
 func (x *TransferLeadershipResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[30]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2117,7 +2320,7 @@ func (x *TransferLeadershipResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeadershipResponse.ProtoReflect.Descriptor instead.
 func (*TransferLeadershipResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{30}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *TransferLeadershipResponse) GetLeaderId() string {
@@ -2135,7 +2338,7 @@ type FinalizeUpgradeRequest struct {
 
 func (x *FinalizeUpgradeRequest) Reset() {
 	*x = FinalizeUpgradeRequest{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[31]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2147,7 +2350,7 @@ func (x *FinalizeUpgradeRequest) String() string {
 func (*FinalizeUpgradeRequest) ProtoMessage() {}
 
 func (x *FinalizeUpgradeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[31]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2160,7 +2363,7 @@ func (x *FinalizeUpgradeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinalizeUpgradeRequest.ProtoReflect.Descriptor instead.
 func (*FinalizeUpgradeRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{31}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{34}
 }
 
 type FinalizeUpgradeResponse struct {
@@ -2172,7 +2375,7 @@ type FinalizeUpgradeResponse struct {
 
 func (x *FinalizeUpgradeResponse) Reset() {
 	*x = FinalizeUpgradeResponse{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[32]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2184,7 +2387,7 @@ func (x *FinalizeUpgradeResponse) String() string {
 func (*FinalizeUpgradeResponse) ProtoMessage() {}
 
 func (x *FinalizeUpgradeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[32]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2197,7 +2400,7 @@ func (x *FinalizeUpgradeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinalizeUpgradeResponse.ProtoReflect.Descriptor instead.
 func (*FinalizeUpgradeResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{32}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *FinalizeUpgradeResponse) GetSchema() uint32 {
@@ -2222,7 +2425,7 @@ type SnapshotInfo struct {
 
 func (x *SnapshotInfo) Reset() {
 	*x = SnapshotInfo{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[33]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2234,7 +2437,7 @@ func (x *SnapshotInfo) String() string {
 func (*SnapshotInfo) ProtoMessage() {}
 
 func (x *SnapshotInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[33]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2247,7 +2450,7 @@ func (x *SnapshotInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotInfo.ProtoReflect.Descriptor instead.
 func (*SnapshotInfo) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{33}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *SnapshotInfo) GetClusterId() string {
@@ -2310,7 +2513,7 @@ type SnapshotRecords struct {
 
 func (x *SnapshotRecords) Reset() {
 	*x = SnapshotRecords{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[34]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2322,7 +2525,7 @@ func (x *SnapshotRecords) String() string {
 func (*SnapshotRecords) ProtoMessage() {}
 
 func (x *SnapshotRecords) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[34]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2335,7 +2538,7 @@ func (x *SnapshotRecords) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotRecords.ProtoReflect.Descriptor instead.
 func (*SnapshotRecords) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{34}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *SnapshotRecords) GetKind() string {
@@ -2362,7 +2565,7 @@ type SaveSnapshotRequest struct {
 
 func (x *SaveSnapshotRequest) Reset() {
 	*x = SaveSnapshotRequest{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[35]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2374,7 +2577,7 @@ func (x *SaveSnapshotRequest) String() string {
 func (*SaveSnapshotRequest) ProtoMessage() {}
 
 func (x *SaveSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[35]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2387,7 +2590,7 @@ func (x *SaveSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*SaveSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{35}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *SaveSnapshotRequest) GetStale() bool {
@@ -2410,7 +2613,7 @@ type SaveSnapshotResponse struct {
 
 func (x *SaveSnapshotResponse) Reset() {
 	*x = SaveSnapshotResponse{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[36]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2422,7 +2625,7 @@ func (x *SaveSnapshotResponse) String() string {
 func (*SaveSnapshotResponse) ProtoMessage() {}
 
 func (x *SaveSnapshotResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[36]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2435,7 +2638,7 @@ func (x *SaveSnapshotResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveSnapshotResponse.ProtoReflect.Descriptor instead.
 func (*SaveSnapshotResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{36}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *SaveSnapshotResponse) GetPart() isSaveSnapshotResponse_Part {
@@ -2492,7 +2695,7 @@ type RestoreSnapshotRequest struct {
 
 func (x *RestoreSnapshotRequest) Reset() {
 	*x = RestoreSnapshotRequest{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[37]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2504,7 +2707,7 @@ func (x *RestoreSnapshotRequest) String() string {
 func (*RestoreSnapshotRequest) ProtoMessage() {}
 
 func (x *RestoreSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[37]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2517,7 +2720,7 @@ func (x *RestoreSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*RestoreSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{37}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *RestoreSnapshotRequest) GetPart() isRestoreSnapshotRequest_Part {
@@ -2571,7 +2774,7 @@ type RestoreOptions struct {
 
 func (x *RestoreOptions) Reset() {
 	*x = RestoreOptions{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[38]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2583,7 +2786,7 @@ func (x *RestoreOptions) String() string {
 func (*RestoreOptions) ProtoMessage() {}
 
 func (x *RestoreOptions) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[38]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2596,7 +2799,7 @@ func (x *RestoreOptions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreOptions.ProtoReflect.Descriptor instead.
 func (*RestoreOptions) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{38}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *RestoreOptions) GetForce() bool {
@@ -2615,7 +2818,7 @@ type RestoreSnapshotResponse struct {
 
 func (x *RestoreSnapshotResponse) Reset() {
 	*x = RestoreSnapshotResponse{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[39]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2627,7 +2830,7 @@ func (x *RestoreSnapshotResponse) String() string {
 func (*RestoreSnapshotResponse) ProtoMessage() {}
 
 func (x *RestoreSnapshotResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[39]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2640,7 +2843,7 @@ func (x *RestoreSnapshotResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreSnapshotResponse.ProtoReflect.Descriptor instead.
 func (*RestoreSnapshotResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{39}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *RestoreSnapshotResponse) GetInfo() *SnapshotInfo {
@@ -2658,7 +2861,7 @@ type ListChangesRequest struct {
 
 func (x *ListChangesRequest) Reset() {
 	*x = ListChangesRequest{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[40]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2670,7 +2873,7 @@ func (x *ListChangesRequest) String() string {
 func (*ListChangesRequest) ProtoMessage() {}
 
 func (x *ListChangesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[40]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2683,7 +2886,7 @@ func (x *ListChangesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListChangesRequest.ProtoReflect.Descriptor instead.
 func (*ListChangesRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{40}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{43}
 }
 
 type ListChangesResponse struct {
@@ -2695,7 +2898,7 @@ type ListChangesResponse struct {
 
 func (x *ListChangesResponse) Reset() {
 	*x = ListChangesResponse{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[41]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2707,7 +2910,7 @@ func (x *ListChangesResponse) String() string {
 func (*ListChangesResponse) ProtoMessage() {}
 
 func (x *ListChangesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[41]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2720,7 +2923,7 @@ func (x *ListChangesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListChangesResponse.ProtoReflect.Descriptor instead.
 func (*ListChangesResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{41}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *ListChangesResponse) GetChanges() []*ChangeRecord {
@@ -2787,18 +2990,32 @@ const file_proto_slimcp_v1_cluster_proto_rawDesc = "" +
 	"\x0e_waiting_pairs\"_\n" +
 	"\x17ApplyFleetConfigRequest\x12.\n" +
 	"\x06config\x18\x01 \x01(\v2\x16.slimcp.v1.FleetConfigR\x06config\x12\x14\n" +
-	"\x05force\x18\x02 \x01(\bR\x05force\"d\n" +
+	"\x05force\x18\x02 \x01(\bR\x05force\"\x8e\x01\n" +
 	"\x18ApplyFleetConfigResponse\x12\x18\n" +
 	"\achanged\x18\x01 \x01(\bR\achanged\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\x12\x18\n" +
-	"\achanges\x18\x03 \x03(\tR\achanges\"K\n" +
+	"\achanges\x18\x03 \x03(\tR\achanges\x12(\n" +
+	"\x04keys\x18\x04 \x03(\v2\x14.slimcp.v1.KeyChangeR\x04keys\"W\n" +
+	"\tKeyChange\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x1b\n" +
+	"\told_value\x18\x02 \x01(\tR\boldValue\x12\x1b\n" +
+	"\tnew_value\x18\x03 \x01(\tR\bnewValue\"\x17\n" +
+	"\x15GetFleetConfigRequest\"\xda\x01\n" +
+	"\x16GetFleetConfigResponse\x12.\n" +
+	"\x06config\x18\x01 \x01(\v2\x16.slimcp.v1.FleetConfigR\x06config\x12\x14\n" +
+	"\x05index\x18\x02 \x01(\x04R\x05index\x12\x12\n" +
+	"\x04file\x18\x03 \x01(\tR\x04file\x12=\n" +
+	"\x10command_segments\x18\x04 \x03(\v2\x12.slimcp.v1.SegmentR\x0fcommandSegments\x12'\n" +
+	"\x0fcommand_secrets\x18\x05 \x03(\tR\x0ecommandSecrets\"K\n" +
 	"\x19PreviewFleetConfigRequest\x12.\n" +
-	"\x06config\x18\x01 \x01(\v2\x16.slimcp.v1.FleetConfigR\x06config\"~\n" +
+	"\x06config\x18\x01 \x01(\v2\x16.slimcp.v1.FleetConfigR\x06config\"\xc4\x01\n" +
 	"\x1aPreviewFleetConfigResponse\x12\x18\n" +
 	"\achanged\x18\x01 \x01(\bR\achanged\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\x12\x18\n" +
 	"\achanges\x18\x03 \x03(\tR\achanges\x12\x16\n" +
-	"\x06losses\x18\x04 \x03(\tR\x06losses\"\x16\n" +
+	"\x06losses\x18\x04 \x03(\tR\x06losses\x12(\n" +
+	"\x04keys\x18\x05 \x03(\v2\x14.slimcp.v1.KeyChangeR\x04keys\x12\x1a\n" +
+	"\bwarnings\x18\x06 \x03(\tR\bwarnings\"\x16\n" +
 	"\x14ClusterStatusRequest\"\x91\x03\n" +
 	"\x15ClusterStatusResponse\x12\x1d\n" +
 	"\n" +
@@ -2963,13 +3180,14 @@ const file_proto_slimcp_v1_cluster_proto_rawDesc = "" +
 	"\x12REPLICA_ROLE_VOTER\x10\x02\x12\x1a\n" +
 	"\x16REPLICA_ROLE_NON_VOTER\x10\x03\x12\x18\n" +
 	"\x14REPLICA_ROLE_DEMOTED\x10\x04\x12\x1e\n" +
-	"\x16REPLICA_ROLE_HELD_BACK\x10\x04\x1a\x02\b\x01\x1a\x02\x10\x012\xc1\v\n" +
+	"\x16REPLICA_ROLE_HELD_BACK\x10\x04\x1a\x02\b\x01\x1a\x02\x10\x012\x98\f\n" +
 	"\x0eClusterService\x12D\n" +
 	"\vExplainLink\x12\x1d.slimcp.v1.ExplainLinkRequest\x1a\x16.slimcp.v1.Explanation\x12F\n" +
 	"\fExplainRoute\x12\x1e.slimcp.v1.ExplainRouteRequest\x1a\x16.slimcp.v1.Explanation\x12L\n" +
 	"\vConvergence\x12\x1d.slimcp.v1.ConvergenceRequest\x1a\x1e.slimcp.v1.ConvergenceResponse\x12[\n" +
 	"\x10ApplyFleetConfig\x12\".slimcp.v1.ApplyFleetConfigRequest\x1a#.slimcp.v1.ApplyFleetConfigResponse\x12a\n" +
-	"\x12PreviewFleetConfig\x12$.slimcp.v1.PreviewFleetConfigRequest\x1a%.slimcp.v1.PreviewFleetConfigResponse\x12R\n" +
+	"\x12PreviewFleetConfig\x12$.slimcp.v1.PreviewFleetConfigRequest\x1a%.slimcp.v1.PreviewFleetConfigResponse\x12U\n" +
+	"\x0eGetFleetConfig\x12 .slimcp.v1.GetFleetConfigRequest\x1a!.slimcp.v1.GetFleetConfigResponse\x12R\n" +
 	"\rClusterStatus\x12\x1f.slimcp.v1.ClusterStatusRequest\x1a .slimcp.v1.ClusterStatusResponse\x127\n" +
 	"\x04Init\x12\x16.slimcp.v1.InitRequest\x1a\x17.slimcp.v1.InitResponse\x12@\n" +
 	"\x04Join\x12\x1d.slimcp.v1.JoinClusterRequest\x1a\x17.slimcp.v1.JoinProgress0\x01\x12:\n" +
@@ -2997,7 +3215,7 @@ func file_proto_slimcp_v1_cluster_proto_rawDescGZIP() []byte {
 }
 
 var file_proto_slimcp_v1_cluster_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_proto_slimcp_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 42)
+var file_proto_slimcp_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 45)
 var file_proto_slimcp_v1_cluster_proto_goTypes = []any{
 	(Reason)(0),                        // 0: slimcp.v1.Reason
 	(ReplicaRole)(0),                   // 1: slimcp.v1.ReplicaRole
@@ -3011,41 +3229,45 @@ var file_proto_slimcp_v1_cluster_proto_goTypes = []any{
 	(*ConvergenceResponse)(nil),        // 9: slimcp.v1.ConvergenceResponse
 	(*ApplyFleetConfigRequest)(nil),    // 10: slimcp.v1.ApplyFleetConfigRequest
 	(*ApplyFleetConfigResponse)(nil),   // 11: slimcp.v1.ApplyFleetConfigResponse
-	(*PreviewFleetConfigRequest)(nil),  // 12: slimcp.v1.PreviewFleetConfigRequest
-	(*PreviewFleetConfigResponse)(nil), // 13: slimcp.v1.PreviewFleetConfigResponse
-	(*ClusterStatusRequest)(nil),       // 14: slimcp.v1.ClusterStatusRequest
-	(*ClusterStatusResponse)(nil),      // 15: slimcp.v1.ClusterStatusResponse
-	(*ReplicaStatus)(nil),              // 16: slimcp.v1.ReplicaStatus
-	(*InitRequest)(nil),                // 17: slimcp.v1.InitRequest
-	(*InitResponse)(nil),               // 18: slimcp.v1.InitResponse
-	(*JoinClusterRequest)(nil),         // 19: slimcp.v1.JoinClusterRequest
-	(*JoinProgress)(nil),               // 20: slimcp.v1.JoinProgress
-	(*LeaveRequest)(nil),               // 21: slimcp.v1.LeaveRequest
-	(*LeaveResponse)(nil),              // 22: slimcp.v1.LeaveResponse
-	(*RemoveReplicaRequest)(nil),       // 23: slimcp.v1.RemoveReplicaRequest
-	(*RemoveReplicaResponse)(nil),      // 24: slimcp.v1.RemoveReplicaResponse
-	(*AllowReplicaRequest)(nil),        // 25: slimcp.v1.AllowReplicaRequest
-	(*AllowReplicaResponse)(nil),       // 26: slimcp.v1.AllowReplicaResponse
-	(*PromoteReplicaRequest)(nil),      // 27: slimcp.v1.PromoteReplicaRequest
-	(*PromoteReplicaResponse)(nil),     // 28: slimcp.v1.PromoteReplicaResponse
-	(*DemoteReplicaRequest)(nil),       // 29: slimcp.v1.DemoteReplicaRequest
-	(*DemoteReplicaResponse)(nil),      // 30: slimcp.v1.DemoteReplicaResponse
-	(*TransferLeadershipRequest)(nil),  // 31: slimcp.v1.TransferLeadershipRequest
-	(*TransferLeadershipResponse)(nil), // 32: slimcp.v1.TransferLeadershipResponse
-	(*FinalizeUpgradeRequest)(nil),     // 33: slimcp.v1.FinalizeUpgradeRequest
-	(*FinalizeUpgradeResponse)(nil),    // 34: slimcp.v1.FinalizeUpgradeResponse
-	(*SnapshotInfo)(nil),               // 35: slimcp.v1.SnapshotInfo
-	(*SnapshotRecords)(nil),            // 36: slimcp.v1.SnapshotRecords
-	(*SaveSnapshotRequest)(nil),        // 37: slimcp.v1.SaveSnapshotRequest
-	(*SaveSnapshotResponse)(nil),       // 38: slimcp.v1.SaveSnapshotResponse
-	(*RestoreSnapshotRequest)(nil),     // 39: slimcp.v1.RestoreSnapshotRequest
-	(*RestoreOptions)(nil),             // 40: slimcp.v1.RestoreOptions
-	(*RestoreSnapshotResponse)(nil),    // 41: slimcp.v1.RestoreSnapshotResponse
-	(*ListChangesRequest)(nil),         // 42: slimcp.v1.ListChangesRequest
-	(*ListChangesResponse)(nil),        // 43: slimcp.v1.ListChangesResponse
-	(*FleetConfig)(nil),                // 44: slimcp.v1.FleetConfig
-	(*PortCounters)(nil),               // 45: slimcp.v1.PortCounters
-	(*ChangeRecord)(nil),               // 46: slimcp.v1.ChangeRecord
+	(*KeyChange)(nil),                  // 12: slimcp.v1.KeyChange
+	(*GetFleetConfigRequest)(nil),      // 13: slimcp.v1.GetFleetConfigRequest
+	(*GetFleetConfigResponse)(nil),     // 14: slimcp.v1.GetFleetConfigResponse
+	(*PreviewFleetConfigRequest)(nil),  // 15: slimcp.v1.PreviewFleetConfigRequest
+	(*PreviewFleetConfigResponse)(nil), // 16: slimcp.v1.PreviewFleetConfigResponse
+	(*ClusterStatusRequest)(nil),       // 17: slimcp.v1.ClusterStatusRequest
+	(*ClusterStatusResponse)(nil),      // 18: slimcp.v1.ClusterStatusResponse
+	(*ReplicaStatus)(nil),              // 19: slimcp.v1.ReplicaStatus
+	(*InitRequest)(nil),                // 20: slimcp.v1.InitRequest
+	(*InitResponse)(nil),               // 21: slimcp.v1.InitResponse
+	(*JoinClusterRequest)(nil),         // 22: slimcp.v1.JoinClusterRequest
+	(*JoinProgress)(nil),               // 23: slimcp.v1.JoinProgress
+	(*LeaveRequest)(nil),               // 24: slimcp.v1.LeaveRequest
+	(*LeaveResponse)(nil),              // 25: slimcp.v1.LeaveResponse
+	(*RemoveReplicaRequest)(nil),       // 26: slimcp.v1.RemoveReplicaRequest
+	(*RemoveReplicaResponse)(nil),      // 27: slimcp.v1.RemoveReplicaResponse
+	(*AllowReplicaRequest)(nil),        // 28: slimcp.v1.AllowReplicaRequest
+	(*AllowReplicaResponse)(nil),       // 29: slimcp.v1.AllowReplicaResponse
+	(*PromoteReplicaRequest)(nil),      // 30: slimcp.v1.PromoteReplicaRequest
+	(*PromoteReplicaResponse)(nil),     // 31: slimcp.v1.PromoteReplicaResponse
+	(*DemoteReplicaRequest)(nil),       // 32: slimcp.v1.DemoteReplicaRequest
+	(*DemoteReplicaResponse)(nil),      // 33: slimcp.v1.DemoteReplicaResponse
+	(*TransferLeadershipRequest)(nil),  // 34: slimcp.v1.TransferLeadershipRequest
+	(*TransferLeadershipResponse)(nil), // 35: slimcp.v1.TransferLeadershipResponse
+	(*FinalizeUpgradeRequest)(nil),     // 36: slimcp.v1.FinalizeUpgradeRequest
+	(*FinalizeUpgradeResponse)(nil),    // 37: slimcp.v1.FinalizeUpgradeResponse
+	(*SnapshotInfo)(nil),               // 38: slimcp.v1.SnapshotInfo
+	(*SnapshotRecords)(nil),            // 39: slimcp.v1.SnapshotRecords
+	(*SaveSnapshotRequest)(nil),        // 40: slimcp.v1.SaveSnapshotRequest
+	(*SaveSnapshotResponse)(nil),       // 41: slimcp.v1.SaveSnapshotResponse
+	(*RestoreSnapshotRequest)(nil),     // 42: slimcp.v1.RestoreSnapshotRequest
+	(*RestoreOptions)(nil),             // 43: slimcp.v1.RestoreOptions
+	(*RestoreSnapshotResponse)(nil),    // 44: slimcp.v1.RestoreSnapshotResponse
+	(*ListChangesRequest)(nil),         // 45: slimcp.v1.ListChangesRequest
+	(*ListChangesResponse)(nil),        // 46: slimcp.v1.ListChangesResponse
+	(*FleetConfig)(nil),                // 47: slimcp.v1.FleetConfig
+	(*Segment)(nil),                    // 48: slimcp.v1.Segment
+	(*PortCounters)(nil),               // 49: slimcp.v1.PortCounters
+	(*ChangeRecord)(nil),               // 50: slimcp.v1.ChangeRecord
 }
 var file_proto_slimcp_v1_cluster_proto_depIdxs = []int32{
 	0,  // 0: slimcp.v1.Explanation.reason:type_name -> slimcp.v1.Reason
@@ -3053,59 +3275,65 @@ var file_proto_slimcp_v1_cluster_proto_depIdxs = []int32{
 	6,  // 2: slimcp.v1.LinkLosses.latest:type_name -> slimcp.v1.LinkLoss
 	0,  // 3: slimcp.v1.Cause.reason:type_name -> slimcp.v1.Reason
 	7,  // 4: slimcp.v1.ConvergenceResponse.causes:type_name -> slimcp.v1.Cause
-	44, // 5: slimcp.v1.ApplyFleetConfigRequest.config:type_name -> slimcp.v1.FleetConfig
-	44, // 6: slimcp.v1.PreviewFleetConfigRequest.config:type_name -> slimcp.v1.FleetConfig
-	16, // 7: slimcp.v1.ClusterStatusResponse.replicas:type_name -> slimcp.v1.ReplicaStatus
-	1,  // 8: slimcp.v1.ReplicaStatus.role:type_name -> slimcp.v1.ReplicaRole
-	45, // 9: slimcp.v1.ReplicaStatus.ports:type_name -> slimcp.v1.PortCounters
-	0,  // 10: slimcp.v1.ReplicaStatus.reason:type_name -> slimcp.v1.Reason
-	1,  // 11: slimcp.v1.JoinProgress.role:type_name -> slimcp.v1.ReplicaRole
-	36, // 12: slimcp.v1.SnapshotInfo.records:type_name -> slimcp.v1.SnapshotRecords
-	35, // 13: slimcp.v1.SaveSnapshotResponse.info:type_name -> slimcp.v1.SnapshotInfo
-	40, // 14: slimcp.v1.RestoreSnapshotRequest.options:type_name -> slimcp.v1.RestoreOptions
-	35, // 15: slimcp.v1.RestoreSnapshotResponse.info:type_name -> slimcp.v1.SnapshotInfo
-	46, // 16: slimcp.v1.ListChangesResponse.changes:type_name -> slimcp.v1.ChangeRecord
-	2,  // 17: slimcp.v1.ClusterService.ExplainLink:input_type -> slimcp.v1.ExplainLinkRequest
-	3,  // 18: slimcp.v1.ClusterService.ExplainRoute:input_type -> slimcp.v1.ExplainRouteRequest
-	8,  // 19: slimcp.v1.ClusterService.Convergence:input_type -> slimcp.v1.ConvergenceRequest
-	10, // 20: slimcp.v1.ClusterService.ApplyFleetConfig:input_type -> slimcp.v1.ApplyFleetConfigRequest
-	12, // 21: slimcp.v1.ClusterService.PreviewFleetConfig:input_type -> slimcp.v1.PreviewFleetConfigRequest
-	14, // 22: slimcp.v1.ClusterService.ClusterStatus:input_type -> slimcp.v1.ClusterStatusRequest
-	17, // 23: slimcp.v1.ClusterService.Init:input_type -> slimcp.v1.InitRequest
-	19, // 24: slimcp.v1.ClusterService.Join:input_type -> slimcp.v1.JoinClusterRequest
-	21, // 25: slimcp.v1.ClusterService.Leave:input_type -> slimcp.v1.LeaveRequest
-	23, // 26: slimcp.v1.ClusterService.RemoveReplica:input_type -> slimcp.v1.RemoveReplicaRequest
-	25, // 27: slimcp.v1.ClusterService.AllowReplica:input_type -> slimcp.v1.AllowReplicaRequest
-	27, // 28: slimcp.v1.ClusterService.PromoteReplica:input_type -> slimcp.v1.PromoteReplicaRequest
-	29, // 29: slimcp.v1.ClusterService.DemoteReplica:input_type -> slimcp.v1.DemoteReplicaRequest
-	31, // 30: slimcp.v1.ClusterService.TransferLeadership:input_type -> slimcp.v1.TransferLeadershipRequest
-	33, // 31: slimcp.v1.ClusterService.FinalizeUpgrade:input_type -> slimcp.v1.FinalizeUpgradeRequest
-	42, // 32: slimcp.v1.ClusterService.ListChanges:input_type -> slimcp.v1.ListChangesRequest
-	37, // 33: slimcp.v1.ClusterService.SaveSnapshot:input_type -> slimcp.v1.SaveSnapshotRequest
-	39, // 34: slimcp.v1.ClusterService.RestoreSnapshot:input_type -> slimcp.v1.RestoreSnapshotRequest
-	4,  // 35: slimcp.v1.ClusterService.ExplainLink:output_type -> slimcp.v1.Explanation
-	4,  // 36: slimcp.v1.ClusterService.ExplainRoute:output_type -> slimcp.v1.Explanation
-	9,  // 37: slimcp.v1.ClusterService.Convergence:output_type -> slimcp.v1.ConvergenceResponse
-	11, // 38: slimcp.v1.ClusterService.ApplyFleetConfig:output_type -> slimcp.v1.ApplyFleetConfigResponse
-	13, // 39: slimcp.v1.ClusterService.PreviewFleetConfig:output_type -> slimcp.v1.PreviewFleetConfigResponse
-	15, // 40: slimcp.v1.ClusterService.ClusterStatus:output_type -> slimcp.v1.ClusterStatusResponse
-	18, // 41: slimcp.v1.ClusterService.Init:output_type -> slimcp.v1.InitResponse
-	20, // 42: slimcp.v1.ClusterService.Join:output_type -> slimcp.v1.JoinProgress
-	22, // 43: slimcp.v1.ClusterService.Leave:output_type -> slimcp.v1.LeaveResponse
-	24, // 44: slimcp.v1.ClusterService.RemoveReplica:output_type -> slimcp.v1.RemoveReplicaResponse
-	26, // 45: slimcp.v1.ClusterService.AllowReplica:output_type -> slimcp.v1.AllowReplicaResponse
-	28, // 46: slimcp.v1.ClusterService.PromoteReplica:output_type -> slimcp.v1.PromoteReplicaResponse
-	30, // 47: slimcp.v1.ClusterService.DemoteReplica:output_type -> slimcp.v1.DemoteReplicaResponse
-	32, // 48: slimcp.v1.ClusterService.TransferLeadership:output_type -> slimcp.v1.TransferLeadershipResponse
-	34, // 49: slimcp.v1.ClusterService.FinalizeUpgrade:output_type -> slimcp.v1.FinalizeUpgradeResponse
-	43, // 50: slimcp.v1.ClusterService.ListChanges:output_type -> slimcp.v1.ListChangesResponse
-	38, // 51: slimcp.v1.ClusterService.SaveSnapshot:output_type -> slimcp.v1.SaveSnapshotResponse
-	41, // 52: slimcp.v1.ClusterService.RestoreSnapshot:output_type -> slimcp.v1.RestoreSnapshotResponse
-	35, // [35:53] is the sub-list for method output_type
-	17, // [17:35] is the sub-list for method input_type
-	17, // [17:17] is the sub-list for extension type_name
-	17, // [17:17] is the sub-list for extension extendee
-	0,  // [0:17] is the sub-list for field type_name
+	47, // 5: slimcp.v1.ApplyFleetConfigRequest.config:type_name -> slimcp.v1.FleetConfig
+	12, // 6: slimcp.v1.ApplyFleetConfigResponse.keys:type_name -> slimcp.v1.KeyChange
+	47, // 7: slimcp.v1.GetFleetConfigResponse.config:type_name -> slimcp.v1.FleetConfig
+	48, // 8: slimcp.v1.GetFleetConfigResponse.command_segments:type_name -> slimcp.v1.Segment
+	47, // 9: slimcp.v1.PreviewFleetConfigRequest.config:type_name -> slimcp.v1.FleetConfig
+	12, // 10: slimcp.v1.PreviewFleetConfigResponse.keys:type_name -> slimcp.v1.KeyChange
+	19, // 11: slimcp.v1.ClusterStatusResponse.replicas:type_name -> slimcp.v1.ReplicaStatus
+	1,  // 12: slimcp.v1.ReplicaStatus.role:type_name -> slimcp.v1.ReplicaRole
+	49, // 13: slimcp.v1.ReplicaStatus.ports:type_name -> slimcp.v1.PortCounters
+	0,  // 14: slimcp.v1.ReplicaStatus.reason:type_name -> slimcp.v1.Reason
+	1,  // 15: slimcp.v1.JoinProgress.role:type_name -> slimcp.v1.ReplicaRole
+	39, // 16: slimcp.v1.SnapshotInfo.records:type_name -> slimcp.v1.SnapshotRecords
+	38, // 17: slimcp.v1.SaveSnapshotResponse.info:type_name -> slimcp.v1.SnapshotInfo
+	43, // 18: slimcp.v1.RestoreSnapshotRequest.options:type_name -> slimcp.v1.RestoreOptions
+	38, // 19: slimcp.v1.RestoreSnapshotResponse.info:type_name -> slimcp.v1.SnapshotInfo
+	50, // 20: slimcp.v1.ListChangesResponse.changes:type_name -> slimcp.v1.ChangeRecord
+	2,  // 21: slimcp.v1.ClusterService.ExplainLink:input_type -> slimcp.v1.ExplainLinkRequest
+	3,  // 22: slimcp.v1.ClusterService.ExplainRoute:input_type -> slimcp.v1.ExplainRouteRequest
+	8,  // 23: slimcp.v1.ClusterService.Convergence:input_type -> slimcp.v1.ConvergenceRequest
+	10, // 24: slimcp.v1.ClusterService.ApplyFleetConfig:input_type -> slimcp.v1.ApplyFleetConfigRequest
+	15, // 25: slimcp.v1.ClusterService.PreviewFleetConfig:input_type -> slimcp.v1.PreviewFleetConfigRequest
+	13, // 26: slimcp.v1.ClusterService.GetFleetConfig:input_type -> slimcp.v1.GetFleetConfigRequest
+	17, // 27: slimcp.v1.ClusterService.ClusterStatus:input_type -> slimcp.v1.ClusterStatusRequest
+	20, // 28: slimcp.v1.ClusterService.Init:input_type -> slimcp.v1.InitRequest
+	22, // 29: slimcp.v1.ClusterService.Join:input_type -> slimcp.v1.JoinClusterRequest
+	24, // 30: slimcp.v1.ClusterService.Leave:input_type -> slimcp.v1.LeaveRequest
+	26, // 31: slimcp.v1.ClusterService.RemoveReplica:input_type -> slimcp.v1.RemoveReplicaRequest
+	28, // 32: slimcp.v1.ClusterService.AllowReplica:input_type -> slimcp.v1.AllowReplicaRequest
+	30, // 33: slimcp.v1.ClusterService.PromoteReplica:input_type -> slimcp.v1.PromoteReplicaRequest
+	32, // 34: slimcp.v1.ClusterService.DemoteReplica:input_type -> slimcp.v1.DemoteReplicaRequest
+	34, // 35: slimcp.v1.ClusterService.TransferLeadership:input_type -> slimcp.v1.TransferLeadershipRequest
+	36, // 36: slimcp.v1.ClusterService.FinalizeUpgrade:input_type -> slimcp.v1.FinalizeUpgradeRequest
+	45, // 37: slimcp.v1.ClusterService.ListChanges:input_type -> slimcp.v1.ListChangesRequest
+	40, // 38: slimcp.v1.ClusterService.SaveSnapshot:input_type -> slimcp.v1.SaveSnapshotRequest
+	42, // 39: slimcp.v1.ClusterService.RestoreSnapshot:input_type -> slimcp.v1.RestoreSnapshotRequest
+	4,  // 40: slimcp.v1.ClusterService.ExplainLink:output_type -> slimcp.v1.Explanation
+	4,  // 41: slimcp.v1.ClusterService.ExplainRoute:output_type -> slimcp.v1.Explanation
+	9,  // 42: slimcp.v1.ClusterService.Convergence:output_type -> slimcp.v1.ConvergenceResponse
+	11, // 43: slimcp.v1.ClusterService.ApplyFleetConfig:output_type -> slimcp.v1.ApplyFleetConfigResponse
+	16, // 44: slimcp.v1.ClusterService.PreviewFleetConfig:output_type -> slimcp.v1.PreviewFleetConfigResponse
+	14, // 45: slimcp.v1.ClusterService.GetFleetConfig:output_type -> slimcp.v1.GetFleetConfigResponse
+	18, // 46: slimcp.v1.ClusterService.ClusterStatus:output_type -> slimcp.v1.ClusterStatusResponse
+	21, // 47: slimcp.v1.ClusterService.Init:output_type -> slimcp.v1.InitResponse
+	23, // 48: slimcp.v1.ClusterService.Join:output_type -> slimcp.v1.JoinProgress
+	25, // 49: slimcp.v1.ClusterService.Leave:output_type -> slimcp.v1.LeaveResponse
+	27, // 50: slimcp.v1.ClusterService.RemoveReplica:output_type -> slimcp.v1.RemoveReplicaResponse
+	29, // 51: slimcp.v1.ClusterService.AllowReplica:output_type -> slimcp.v1.AllowReplicaResponse
+	31, // 52: slimcp.v1.ClusterService.PromoteReplica:output_type -> slimcp.v1.PromoteReplicaResponse
+	33, // 53: slimcp.v1.ClusterService.DemoteReplica:output_type -> slimcp.v1.DemoteReplicaResponse
+	35, // 54: slimcp.v1.ClusterService.TransferLeadership:output_type -> slimcp.v1.TransferLeadershipResponse
+	37, // 55: slimcp.v1.ClusterService.FinalizeUpgrade:output_type -> slimcp.v1.FinalizeUpgradeResponse
+	46, // 56: slimcp.v1.ClusterService.ListChanges:output_type -> slimcp.v1.ListChangesResponse
+	41, // 57: slimcp.v1.ClusterService.SaveSnapshot:output_type -> slimcp.v1.SaveSnapshotResponse
+	44, // 58: slimcp.v1.ClusterService.RestoreSnapshot:output_type -> slimcp.v1.RestoreSnapshotResponse
+	40, // [40:59] is the sub-list for method output_type
+	21, // [21:40] is the sub-list for method input_type
+	21, // [21:21] is the sub-list for extension type_name
+	21, // [21:21] is the sub-list for extension extendee
+	0,  // [0:21] is the sub-list for field type_name
 }
 
 func init() { file_proto_slimcp_v1_cluster_proto_init() }
@@ -3116,13 +3344,13 @@ func file_proto_slimcp_v1_cluster_proto_init() {
 	file_proto_slimcp_v1_types_proto_init()
 	file_proto_slimcp_v1_cluster_proto_msgTypes[2].OneofWrappers = []any{}
 	file_proto_slimcp_v1_cluster_proto_msgTypes[7].OneofWrappers = []any{}
-	file_proto_slimcp_v1_cluster_proto_msgTypes[14].OneofWrappers = []any{}
-	file_proto_slimcp_v1_cluster_proto_msgTypes[18].OneofWrappers = []any{}
-	file_proto_slimcp_v1_cluster_proto_msgTypes[36].OneofWrappers = []any{
+	file_proto_slimcp_v1_cluster_proto_msgTypes[17].OneofWrappers = []any{}
+	file_proto_slimcp_v1_cluster_proto_msgTypes[21].OneofWrappers = []any{}
+	file_proto_slimcp_v1_cluster_proto_msgTypes[39].OneofWrappers = []any{
 		(*SaveSnapshotResponse_Data)(nil),
 		(*SaveSnapshotResponse_Info)(nil),
 	}
-	file_proto_slimcp_v1_cluster_proto_msgTypes[37].OneofWrappers = []any{
+	file_proto_slimcp_v1_cluster_proto_msgTypes[40].OneofWrappers = []any{
 		(*RestoreSnapshotRequest_Options)(nil),
 		(*RestoreSnapshotRequest_Data)(nil),
 	}
@@ -3132,7 +3360,7 @@ func file_proto_slimcp_v1_cluster_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_slimcp_v1_cluster_proto_rawDesc), len(file_proto_slimcp_v1_cluster_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   42,
+			NumMessages:   45,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -26,6 +26,7 @@ const (
 	ClusterService_Convergence_FullMethodName        = "/slimcp.v1.ClusterService/Convergence"
 	ClusterService_ApplyFleetConfig_FullMethodName   = "/slimcp.v1.ClusterService/ApplyFleetConfig"
 	ClusterService_PreviewFleetConfig_FullMethodName = "/slimcp.v1.ClusterService/PreviewFleetConfig"
+	ClusterService_GetFleetConfig_FullMethodName     = "/slimcp.v1.ClusterService/GetFleetConfig"
 	ClusterService_ClusterStatus_FullMethodName      = "/slimcp.v1.ClusterService/ClusterStatus"
 	ClusterService_Init_FullMethodName               = "/slimcp.v1.ClusterService/Init"
 	ClusterService_Join_FullMethodName               = "/slimcp.v1.ClusterService/Join"
@@ -57,6 +58,8 @@ type ClusterServiceClient interface {
 	// PreviewFleetConfig says what a fleet configuration would change, and changes
 	// nothing.
 	PreviewFleetConfig(ctx context.Context, in *PreviewFleetConfigRequest, opts ...grpc.CallOption) (*PreviewFleetConfigResponse, error)
+	// GetFleetConfig returns the active fleet configuration, without its secrets.
+	GetFleetConfig(ctx context.Context, in *GetFleetConfigRequest, opts ...grpc.CallOption) (*GetFleetConfigResponse, error)
 	// ClusterStatus says how the cluster is doing, as the replica asked sees it.
 	ClusterStatus(ctx context.Context, in *ClusterStatusRequest, opts ...grpc.CallOption) (*ClusterStatusResponse, error)
 	// Init makes the replica asked the first member of a new cluster.
@@ -140,6 +143,16 @@ func (c *clusterServiceClient) PreviewFleetConfig(ctx context.Context, in *Previ
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(PreviewFleetConfigResponse)
 	err := c.cc.Invoke(ctx, ClusterService_PreviewFleetConfig_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *clusterServiceClient) GetFleetConfig(ctx context.Context, in *GetFleetConfigRequest, opts ...grpc.CallOption) (*GetFleetConfigResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(GetFleetConfigResponse)
+	err := c.cc.Invoke(ctx, ClusterService_GetFleetConfig_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -313,6 +326,8 @@ type ClusterServiceServer interface {
 	// PreviewFleetConfig says what a fleet configuration would change, and changes
 	// nothing.
 	PreviewFleetConfig(context.Context, *PreviewFleetConfigRequest) (*PreviewFleetConfigResponse, error)
+	// GetFleetConfig returns the active fleet configuration, without its secrets.
+	GetFleetConfig(context.Context, *GetFleetConfigRequest) (*GetFleetConfigResponse, error)
 	// ClusterStatus says how the cluster is doing, as the replica asked sees it.
 	ClusterStatus(context.Context, *ClusterStatusRequest) (*ClusterStatusResponse, error)
 	// Init makes the replica asked the first member of a new cluster.
@@ -366,6 +381,9 @@ func (UnimplementedClusterServiceServer) ApplyFleetConfig(context.Context, *Appl
 }
 func (UnimplementedClusterServiceServer) PreviewFleetConfig(context.Context, *PreviewFleetConfigRequest) (*PreviewFleetConfigResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method PreviewFleetConfig not implemented")
+}
+func (UnimplementedClusterServiceServer) GetFleetConfig(context.Context, *GetFleetConfigRequest) (*GetFleetConfigResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method GetFleetConfig not implemented")
 }
 func (UnimplementedClusterServiceServer) ClusterStatus(context.Context, *ClusterStatusRequest) (*ClusterStatusResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ClusterStatus not implemented")
@@ -513,6 +531,24 @@ func _ClusterService_PreviewFleetConfig_Handler(srv interface{}, ctx context.Con
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(ClusterServiceServer).PreviewFleetConfig(ctx, req.(*PreviewFleetConfigRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _ClusterService_GetFleetConfig_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(GetFleetConfigRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ClusterServiceServer).GetFleetConfig(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: ClusterService_GetFleetConfig_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ClusterServiceServer).GetFleetConfig(ctx, req.(*GetFleetConfigRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -752,6 +788,10 @@ var ClusterService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "PreviewFleetConfig",
 			Handler:    _ClusterService_PreviewFleetConfig_Handler,
+		},
+		{
+			MethodName: "GetFleetConfig",
+			Handler:    _ClusterService_GetFleetConfig_Handler,
 		},
 		{
 			MethodName: "ClusterStatus",

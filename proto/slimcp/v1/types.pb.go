@@ -705,7 +705,9 @@ type GroupSecret struct {
 	Group  string                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
 	Secret []byte                 `protobuf:"bytes,2,opt,name=secret,proto3" json:"secret,omitempty"`
 	// Names the key that the secret is encrypted with; empty: it is plain.
-	KeyId         string `protobuf:"bytes,3,opt,name=key_id,json=keyId,proto3" json:"key_id,omitempty"`
+	KeyId string `protobuf:"bytes,3,opt,name=key_id,json=keyId,proto3" json:"key_id,omitempty"`
+	// In place of a secret: the one that the group has. It is never in the log.
+	Keep          bool `protobuf:"varint,4,opt,name=keep,proto3" json:"keep,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -759,6 +761,13 @@ func (x *GroupSecret) GetKeyId() string {
 		return x.KeyId
 	}
 	return ""
+}
+
+func (x *GroupSecret) GetKeep() bool {
+	if x != nil {
+		return x.Keep
+	}
+	return false
 }
 
 type Topology struct {
@@ -1630,11 +1639,12 @@ const file_proto_slimcp_v1_types_proto_rawDesc = "" +
 	"\x12sessions_per_group\x18\x03 \x01(\rR\x10sessionsPerGroup\x12$\n" +
 	"\x0enames_per_node\x18\x04 \x01(\rR\fnamesPerNode\x12&\n" +
 	"\x0fnames_per_group\x18\x05 \x01(\rR\rnamesPerGroup\x12*\n" +
-	"\x11sessions_per_node\x18\x06 \x01(\rR\x0fsessionsPerNode\"R\n" +
+	"\x11sessions_per_node\x18\x06 \x01(\rR\x0fsessionsPerNode\"f\n" +
 	"\vGroupSecret\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x16\n" +
 	"\x06secret\x18\x02 \x01(\fR\x06secret\x12\x15\n" +
-	"\x06key_id\x18\x03 \x01(\tR\x05keyId\"g\n" +
+	"\x06key_id\x18\x03 \x01(\tR\x05keyId\x12\x12\n" +
+	"\x04keep\x18\x04 \x01(\bR\x04keep\"g\n" +
 	"\bTopology\x12.\n" +
 	"\bsegments\x18\x01 \x03(\v2\x12.slimcp.v1.SegmentR\bsegments\x12+\n" +
 	"\x11segments_template\x18\x02 \x01(\tR\x10segmentsTemplate\"\x8c\x01\n" +

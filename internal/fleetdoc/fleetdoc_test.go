@@ -1,0 +1,202 @@
+package fleetdoc
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+	"unicode"
+
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
+
+	"github.com/slim-cp/slim-cp/config"
+	"github.com/slim-cp/slim-cp/config/fleetconfig"
+	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+)
+
+const secretText = "nobody may see this secret, number "
+
+var (
+	tokenGroups = []string{"a", "hub", "2021", "true", "null", "~", "<<", "keep", "off", "1e3", "2021-01-02", "${x}", "$${x}", "${", "#", "é", "'", `"\`, "[a]", "&a", "-"}
+	ruleGroups  = append([]string{"a: b", "a #b", "${env:HOME}"}, tokenGroups...)
+	anyNames    = append([]string{"*", "$group", "default", "", " a ", "a\nb: c", "\x1b[2J", "\u2028\u0085\u202e\ufeff"}, ruleGroups...)
+	templates   = []string{
+		"- name: a\n  links: []\n", "- name: \"${env:HOME}\"\n\n  links: [] # $${", "  - name: a\n\n\n", "\n[]", "[] \n", "# é\t\r\n[]", "---\n[]\n...\n",
+	}
+)
+
+// generator makes the fleet configurations that a file can give.
+type generator struct{ *rand.Rand }
+
+func pick[T any](g generator, from []T) T { return from[g.IntN(len(from))] }
+func (g generator) maybe() bool           { return g.IntN(2) == 0 }
+
+func (g generator) some(from []string) (names []string) {
+	for _, i := range g.Perm(len(from))[:g.IntN(4)] {
+		names = append(names, from[i])
+	}
+	return names
+}
+
+func (g generator) ms() uint64 {
+	return g.Uint64N(100) * pick(g, []uint64{0, 1, 1000, 60_000, 3_600_000})
+}
+
+func (g generator) fleet() *slimcppb.FleetConfig {
+	f := &slimcppb.FleetConfig{
+		Topology: g.topology(), RegistrationAuth: pick(g, []string{fsm.NoAuth, fsm.SharedSecret, fsm.SPIREAuth}), Names: g.names(),
+		Graces: &slimcppb.Graces{FailoverMs: g.ms(), DepartureMs: g.ms(), ReplicaMs: g.ms(), DetachedMs: g.ms(), TombstoneMs: g.ms(), NodeRetentionMs: g.ms()},
+	}
+	if f.RegistrationAuth == fsm.SharedSecret {
+		for _, group := range slices.Sorted(slices.Values(append(g.some(tokenGroups), "z"))) {
+			f.Secrets = append(f.Secrets, &slimcppb.GroupSecret{Group: group, Secret: fmt.Append(nil, secretText, g.IntN(2)), KeyId: pick(g, []string{"", secretText})})
+		}
+	}
+	if limit := func() uint32 { return 2 * g.Uint32N(3) }; g.maybe() {
+		f.Limits = &slimcppb.Limits{Groups: 1 + limit(), Links: limit(), SessionsPerGroup: limit(), SessionsPerNode: limit(), NamesPerNode: limit(), NamesPerGroup: limit()}
+	}
+	optional := func() *uint32 { return pick(g, []*uint32{nil, new(uint32(0)), new(g.Uint32())}) }
+	c := &slimcppb.EnforcedConnection{TimeoutMs: optional(), BackoffMs: optional(), NoKeepalive: g.maybe(), NoTestDials: g.maybe()}
+	if !c.NoKeepalive && g.maybe() {
+		c.Keepalive = &slimcppb.Keepalive{TcpKeepaliveMs: g.ms(), Http2KeepaliveMs: g.ms(), TimeoutMs: g.ms(), KeepAliveWhileIdle: g.maybe()}
+	}
+	if !proto.Equal(c, &slimcppb.EnforcedConnection{}) {
+		f.EnforcedConnection = c
+	}
+	return f
+}
+
+func (g generator) topology() *slimcppb.Topology {
+	if g.IntN(4) == 0 {
+		return &slimcppb.Topology{SegmentsTemplate: pick(g, templates)}
+	}
+	t := &slimcppb.Topology{}
+	for range g.IntN(3) {
+		segment := &slimcppb.Segment{Name: pick(g, []string{"default", pick(g, anyNames)})}
+		for range g.IntN(4) {
+			segment.Links = append(segment.Links, &slimcppb.Adjacency{Group: pick(g, anyNames), Neighbors: g.some(anyNames)})
+		}
+		t.Segments = append(t.Segments, segment)
+	}
+	return t
+}
+
+func (g generator) names() *slimcppb.NameRules {
+	list := func() *slimcppb.GroupList {
+		return pick(g, []*slimcppb.GroupList{nil, {}, {Groups: []string{"*"}}, {Groups: g.some(ruleGroups)}})
+	}
+	names := &slimcppb.NameRules{Report: g.maybe()}
+	for _, match := range g.some([]string{"a/b/c", "a/b/*", "2021/*/*", "*/*/*", "${x}/b/*", "$group/x/*"}) {
+		names.Rules = append(names.Rules, &slimcppb.NameRule{Match: match, Announce: list(), Export: list(), Nearest: g.maybe()})
+	}
+	if len(names.Rules) == 0 {
+		return nil
+	}
+	return names
+}
+
+// eachField visits the fields that are set in a message and below it.
+func eachField(m protoreflect.Message, visit func(protoreflect.Message, protoreflect.FieldDescriptor)) {
+	for i := range m.Descriptor().Fields().Len() {
+		field := m.Descriptor().Fields().Get(i)
+		switch visit(m, field); {
+		case field.Message() == nil || !m.Has(field):
+		case field.IsList():
+			for j := range m.Get(field).List().Len() {
+				eachField(m.Get(field).List().Get(j).Message(), visit)
+			}
+		default:
+			eachField(m.Get(field).Message(), visit)
+		}
+	}
+}
+
+func parse(t *testing.T, text string) *slimcppb.FleetConfig {
+	t.Helper()
+	settings, err := config.Parse("x.yaml", []byte(text))
+	if err != nil {
+		t.Fatalf("%v in\n%s", err, text)
+	}
+	return fleetconfig.FromSettings(settings)
+}
+
+func TestFileGivesTheSameFleetConfiguration(t *testing.T) {
+	g, used := generator{rand.New(rand.NewPCG(1, 2))}, map[protoreflect.FullName]bool{}
+	for range 1000 {
+		fleet := g.fleet()
+		text := file(&slimcppb.GetFleetConfigResponse{Config: fleet, CommandSegments: g.topology().GetSegments(), CommandSecrets: g.some(anyNames)})
+		read := parse(t, text)
+		if !proto.Equal(read, WithMarkers(fleet)) {
+			t.Fatalf("%v\nis written as\n%s\nand read as %v", fleet, text, read)
+		}
+		if strings.Contains(text, secretText) || strings.ContainsFunc(text, func(r rune) bool { return r != '\n' && !unicode.IsPrint(r) }) {
+			t.Fatalf("a secret or a control character is in %q", text)
+		}
+		for _, each := range []*slimcppb.FleetConfig{fleet, read} {
+			eachField(each.ProtoReflect(), func(m protoreflect.Message, field protoreflect.FieldDescriptor) {
+				used[field.FullName()] = used[field.FullName()] || m.Has(field)
+			})
+		}
+	}
+	for field, set := range used {
+		if !set {
+			t.Errorf("no fleet configuration had %s: add it to the generator and to keysOf", field)
+		}
+	}
+}
+
+func TestEveryFieldThatDiffersIsAKey(t *testing.T) {
+	g := generator{rand.New(rand.NewPCG(3, 4))}
+	for range 100 {
+		before := g.fleet()
+		after := proto.CloneOf(before)
+		eachField(after.ProtoReflect(), func(m protoreflect.Message, field protoreflect.FieldDescriptor) {
+			if !m.Has(field) || field.Name() == "topology" { // An empty one is as good as none.
+				return
+			}
+			kept := proto.Clone(m.Interface()).ProtoReflect().Get(field)
+			m.Clear(field)
+			changes := Compare(before, after)
+			if summary := Summary(changes); Equal(before, after) || len(changes) == 0 || strings.Contains(fmt.Sprint(changes), secretText) || len(summary) > 1900 {
+				t.Fatalf("without %s in %v: %v", field.FullName(), before, changes)
+			}
+			m.Set(field, kept)
+		})
+		if changes := Compare(before, after); len(changes) > 0 || !Equal(before, after) {
+			t.Fatalf("%v differs from itself: %v", before, changes)
+		}
+	}
+}
+
+func TestCompare(t *testing.T) {
+	const a, b = "{group: a, neighbors: [x]}", "{group: b, neighbors: [x]}"
+	for _, c := range [][3]string{
+		{"topology: {links: [" + b + "]}", "topology: {links: [" + a + "," + b + "]}", "topology.links[a].neighbors: (not set) -> [x]"},
+		{"topology: {links: [" + b + "," + a + "]}", "topology: {links: [" + a + "," + b + "]}", "topology.links[a].neighbors: (after topology.links[b].neighbors) -> (before it)"},
+		{"names: {rules: [{match: a/b/c, export: [x]}]}", "names: {rules: [{match: a/b/c, export: []}]}", "names.rules[a/b/c].export: [x] -> []"},
+		{"sessions: {replica_grace: 1500ms}", "", "sessions.replica_grace: 1500ms -> 5s"},
+	} {
+		head, lines := CutSummary("secrets=0" + Summary(Compare(parse(t, c[0]), parse(t, c[1]))))
+		if head != "secrets=0" || !slices.Equal(lines, c[2:]) {
+			t.Errorf("from %s to %s: %s %q", c[0], c[1], head, lines)
+		}
+	}
+}
+
+func TestSummaryIsBounded(t *testing.T) {
+	long := strings.Repeat("é", 500)
+	summary := Summary(slices.Repeat([]*slimcppb.KeyChange{{Key: long, OldValue: long, NewValue: long}}, 1000))
+	if _, lines := CutSummary(summary); len(summary) > 1900 || lines[len(lines)-1] != fmt.Sprintf("and %d more", 1001-len(lines)) {
+		t.Errorf("%d bytes: %s", len(summary), summary)
+	}
+}
+
+func TestReferenceIsNoMarker(t *testing.T) {
+	t.Setenv("SECRET", config.Keep)
+	if _, err := config.Parse("x.yaml", []byte(`topology: {registration_auth: {type: shared_secret, secrets: {a: "${env:SECRET}"}}}`)); err == nil {
+		t.Error("the variable's value counts as the marker")
+	}
+}

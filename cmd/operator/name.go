@@ -31,7 +31,9 @@ func (t *tree) nameCommand() *cobra.Command {
 	return nounCommand(&cobra.Command{Use: "name", Aliases: []string{"names"}, Short: "Names of applications"}, list)
 }
 
-func nameColumns() []string { return []string{"NAME", "GROUPS", "NODES", "CHANGED", "NODE_COUNT"} }
+func nameColumns() []string {
+	return []string{"NAME", "GROUPS", "NODES", "CHANGED", "RULE", "REFUSAL", "NODE_COUNT"}
+}
 
 // fetchNames returns all pages, or with a limit the first.
 func (t *tree) fetchNames(command *cobra.Command, request *slimcppb.ListNamesRequest) (names []*slimcppb.NameInfo, err error) {
@@ -58,7 +60,8 @@ func (t *tree) listNames(command *cobra.Command, request *slimcppb.ListNamesRequ
 	list := listing{heading: counted(len(names), "name"), columns: nameColumns(), wide: 1, key: "names", entries: messages(names)}
 	for _, name := range names {
 		list.add([]string{name.GetName()}, t.wordsCell(name.GetGroups(), absent), t.wordsCell(name.GetNodes(), absent),
-			[]string{nanosText(name.GetChangedUnixNanos())}, []string{strconv.FormatUint(name.GetNodeCount(), 10)})
+			[]string{nanosText(name.GetChangedUnixNanos())}, []string{orAbsent(name.GetRule())}, []string{orAbsent(name.GetRefusal())},
+			[]string{strconv.FormatUint(name.GetNodeCount(), 10)})
 	}
 	return t.print(command, list)
 }

@@ -65,7 +65,12 @@ func (t *tree) listRoutes(command *cobra.Command, filter filterFlags) error {
 	routes = keep(routes, func(route *controlplanepb.RouteEntry) bool {
 		return t.inGroup(route.GetSourceNodeId()) || route.GetSourceNodeId() == everyNode && t.inGroup(route.GetDestNodeId())
 	})
-	routes, hidden := shownOf(routes, filter, func(route *controlplanepb.RouteEntry) string { return routeStatus(route.GetStatus()) })
+	routes, hidden := shownOf(routes, filter, func(route *controlplanepb.RouteEntry) string {
+		if t.vocabulary.ownTables && isRefused(route) {
+			return "APPLIED" // It is shown like one: an application waits for it in vain.
+		}
+		return routeStatus(route.GetStatus())
+	})
 	rows := make([][]string, len(routes))
 	for i, route := range routes {
 		rows[i] = []string{
@@ -90,6 +95,11 @@ func (t *tree) listRoutes(command *cobra.Command, filter filterFlags) error {
 	})
 }
 
+// isRefused reports whether a row is an announcement that a rule for names refuses.
+func isRefused(route *controlplanepb.RouteEntry) bool {
+	return route.GetSourceNodeId() == everyNode && route.GetStatus() == controlplanepb.RouteStatus_ROUTE_STATUS_FAILED
+}
+
 // routesHeading counts routes as status does: a name over a link at a node, however many
 // announce it. Upstream's counts rows, of which each announcer has one.
 func (t *tree) routesHeading(routes []*controlplanepb.RouteEntry, filter filterFlags, hidden string) string {
@@ -98,9 +108,11 @@ func (t *tree) routesHeading(routes []*controlplanepb.RouteEntry, filter filterF
 		return rows
 	}
 	type key struct{ node, link, name string }
-	found, deleted := map[key]bool{}, 0
+	found, deleted, refused := map[key]bool{}, 0, 0
 	for _, route := range routes {
 		switch {
+		case isRefused(route):
+			refused++
 		case route.GetSourceNodeId() == everyNode:
 		case route.GetStatus() == controlplanepb.RouteStatus_ROUTE_STATUS_DELETED:
 			deleted++
@@ -108,10 +120,16 @@ func (t *tree) routesHeading(routes []*controlplanepb.RouteEntry, filter filterF
 			found[key{route.GetSourceNodeId(), route.GetLinkId(), nameText(route.GetName(), "")}] = true
 		}
 	}
-	if hidden != "" {
-		return fmt.Sprintf("Routes: %d applied; --all also shows %s", len(found), hidden)
-	}
 	heading := fmt.Sprintf("Routes: %d (%s)", len(found), filter.statuses())
+	if !filter.all && (hidden != "" || refused > 0) {
+		heading = fmt.Sprintf("Routes: %d applied", len(found))
+	}
+	if refused > 0 {
+		heading += ", and " + counted(refused, "refused announcement")
+	}
+	if hidden != "" {
+		heading += "; --all also shows " + hidden
+	}
 	if deleted > 0 {
 		heading += fmt.Sprintf(", deleted: %d", deleted)
 	}

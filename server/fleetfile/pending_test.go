@@ -100,11 +100,11 @@ func TestFileThatTakesNothingAwayByAccidentIsActive(t *testing.T) {
 // A pending file keeps the listener open only while nodes register as before.
 func TestPendingFileAndAnotherAuthentication(t *testing.T) {
 	s := newState(t)
-	r := s.boot("one", none)
+	r := s.boot("one", shared)
 	s.register("a")
-	r.file = empty
+	r.file = none
 	r.Reload(t.Context())
-	s.topologyApply(shared)
+	s.topologyApply("topology: {registration_auth: {type: spire, socket_path: keep}}")
 	if !r.OtherAuth() {
 		t.Error("nodes are let in as neither file nor an earlier state says")
 	}

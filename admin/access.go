@@ -15,6 +15,7 @@ type Resource string
 const (
 	Metrics  Resource = "metrics"
 	Console  Resource = "console"
+	Audit    Resource = "audit"
 	Profiles Resource = "pprof"
 )
 

@@ -53,6 +53,8 @@ type Options struct {
 	TLS func(*tls.ClientHelloInfo) (*tls.Config, error)
 	// Console serves the files of the console, and ConsoleAPI its data.
 	Console, ConsoleAPI http.Handler
+	// ConsoleAudit serves its audit list, which needs a role of its own. It may be nil.
+	ConsoleAudit http.Handler
 }
 
 // Server serves one listener.
@@ -87,6 +89,9 @@ func Serve(listener net.Listener, options Options) *Server {
 	mux.Handle("GET /{$}", http.RedirectHandler(consolePath, http.StatusFound))
 	mux.Handle("GET "+consolePath, http.StripPrefix("/console", options.Console))
 	mux.Handle("GET "+consolePath+"api/", s.authorized(Console, http.StripPrefix(consolePath+"api", options.ConsoleAPI)))
+	if options.ConsoleAudit != nil {
+		mux.Handle("GET "+consolePath+"api/audit", s.authorized(Audit, options.ConsoleAudit))
+	}
 	s.http = &http.Server{
 		Handler:           guard(s.bounded(relativeRedirects(mux)), local && listener.Addr().Network() != "unix"),
 		ReadHeaderTimeout: headerTimeout, ReadTimeout: headerTimeout, WriteTimeout: writeTimeout, IdleTimeout: idleTimeout,

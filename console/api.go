@@ -3,6 +3,7 @@ package console
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"net/http"
 	"net/url"
 	"time"
@@ -28,38 +29,85 @@ const (
 // query makes one answer.
 type query func(ctx context.Context, arguments url.Values) (any, error)
 
-// API serves the data of the console.
-type API struct{ http.ServeMux }
+// API serves the data of the console that needs the role reader.
+type API struct {
+	http.ServeMux
 
-// NewAPI returns the API of one replica.
-func NewAPI(service slimcppb.ClusterServiceServer, store *fsm.Store, history *watch.History) *API {
-	api := &API{}
-	// The members are asked over the network, and a dead one must not hold up the map.
-	api.serve("/cluster", make(turns, 1), func(ctx context.Context, _ url.Values) (any, error) {
-		return service.ClusterStatus(ctx, &slimcppb.ClusterStatusRequest{})
-	})
-	state := make(turns, 1)
-	api.serve("/status", state, func(ctx context.Context, _ url.Values) (any, error) {
-		return service.Convergence(ctx, &slimcppb.ConvergenceRequest{})
-	})
-	api.serve("/explain", state, func(ctx context.Context, a url.Values) (any, error) {
-		if a.Has("name") {
-			return service.ExplainRoute(ctx, &slimcppb.ExplainRouteRequest{Name: a.Get("name"), Group: a.Get("group")})
-		}
-		return service.ExplainLink(ctx, &slimcppb.ExplainLinkRequest{GroupA: a.Get("a"), GroupB: a.Get("b")})
-	})
-	api.serve("/map", state, func(context.Context, url.Values) (any, error) { return newMap(store.View()), nil })
-	for path, fill := range map[string]func(*table, *fsm.View){
-		"/nodes": (*table).nodes, "/links": (*table).links, "/names": (*table).names, "/routes": (*table).routes,
-		"/events": func(t *table, _ *fsm.View) { t.events(history) },
-	} {
-		api.serve(path, state, func(ctx context.Context, a url.Values) (any, error) {
-			t := newTable(ctx, a)
-			fill(t, store.View())
-			return t, nil
-		})
+	service slimcppb.ClusterServiceServer
+	fleet   slimcppb.FleetServiceServer
+	store   *fsm.Store
+	audit   http.Handler
+}
+
+// NewAPI returns the API of one replica. The pages of nodes and the events need a service that
+// is a slimcppb.FleetServiceServer too, as northbound.Service is. The history is not used.
+func NewAPI(service slimcppb.ClusterServiceServer, store *fsm.Store, _ *watch.History) *API {
+	api := &API{service: service, store: store, fleet: slimcppb.UnimplementedFleetServiceServer{}}
+	if fleet, ok := service.(slimcppb.FleetServiceServer); ok {
+		api.fleet = fleet
 	}
+	// The members are asked over the network, and a dead one must not hold up the map.
+	api.Handle("/cluster", serve(make(turns, 1), func(ctx context.Context, _ url.Values) (any, error) {
+		return service.ClusterStatus(ctx, &slimcppb.ClusterStatusRequest{})
+	}))
+	state := make(turns, 1)
+	for path, ask := range map[string]query{
+		"/status": api.status, "/explain": api.explain,
+		"/map":   func(context.Context, url.Values) (any, error) { return newMap(store.View()), nil },
+		"/group": api.group, "/node": api.node, "/link": api.link, "/name": api.name,
+		"/groups": api.table((*table).groups), "/nodes": api.table((*table).nodes), "/links": api.table((*table).links),
+		"/names": api.table((*table).names), "/instances": api.table((*table).instances), "/routes": api.table((*table).routes),
+		"/segments": api.table((*table).segments), "/rules": api.table((*table).rules), "/events": api.events,
+	} {
+		api.Handle(path, serve(state, ask))
+	}
+	api.audit = serve(state, api.table((*table).audit))
 	return api
+}
+
+// Audit serves the audit list. It needs a higher role, so no path of the API leads to it.
+func (api *API) Audit() http.Handler { return api.audit }
+
+func (api *API) table(fill func(*table)) query {
+	return func(ctx context.Context, arguments url.Values) (any, error) {
+		t := newTable(ctx, api.store.View(), arguments)
+		fill(t)
+		t.close()
+		return t, nil
+	}
+}
+
+func (api *API) events(ctx context.Context, arguments url.Values) (any, error) {
+	t := newTable(ctx, api.store.View(), arguments)
+	err := t.events(api.fleet)
+	t.close()
+	return t, err
+}
+
+func (api *API) status(ctx context.Context, arguments url.Values) (any, error) {
+	response, err := api.service.Convergence(ctx, &slimcppb.ConvergenceRequest{Group: arguments.Get("group")})
+	if err != nil {
+		return nil, err
+	}
+	var messages []string
+	for _, cause := range response.GetCauses() {
+		messages = append(messages, cause.GetMessages()...)
+	}
+	return withMentions(api.store.View(), response, messages)
+}
+
+func (api *API) explain(ctx context.Context, a url.Values) (any, error) {
+	var explanation *slimcppb.Explanation
+	var err error
+	if a.Has("name") {
+		explanation, err = api.service.ExplainRoute(ctx, &slimcppb.ExplainRouteRequest{Name: a.Get("name"), Group: a.Get("group")})
+	} else {
+		explanation, err = api.service.ExplainLink(ctx, &slimcppb.ExplainLinkRequest{GroupA: a.Get("a"), GroupB: a.Get("b")})
+	}
+	if err != nil {
+		return nil, err
+	}
+	return withMentions(api.store.View(), explanation, explanation.GetLines())
 }
 
 // turns lets one query run at a time.
@@ -89,9 +137,9 @@ type answer struct {
 	err   error
 }
 
-func (api *API) serve(path string, turn turns, ask query) {
+func serve(turn turns, ask query) http.Handler {
 	var last answer // guarded by turn
-	api.HandleFunc(path, func(w http.ResponseWriter, r *http.Request) {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		var got answer
 		arrived := time.Now()
 		served := turn.run(r.Context(), func() {
@@ -104,18 +152,27 @@ func (api *API) serve(path string, turn turns, ask query) {
 			}
 			got = last
 		})
+		var missing *notFoundError
 		switch {
 		case !served:
 			http.Error(w, "the console is busy", http.StatusServiceUnavailable)
+		case errors.As(got.err, &missing):
+			body, _ := json.Marshal(missing) // it holds only strings
+			writeJSON(w, http.StatusNotFound, body)
 		case got.err != nil:
 			http.Error(w, status.Convert(got.err).Message(), http.StatusBadRequest)
 		default:
-			w.Header().Set("Content-Type", "application/json")
-			w.Header().Set("X-Content-Type-Options", "nosniff")
-			w.Header().Set("Cache-Control", "no-store")
-			_, _ = w.Write(got.body) // the caller may be gone
+			writeJSON(w, http.StatusOK, got.body)
 		}
 	})
+}
+
+func writeJSON(w http.ResponseWriter, code int, body []byte) {
+	w.Header().Set("Content-Type", "application/json")
+	w.Header().Set("X-Content-Type-Options", "nosniff")
+	w.Header().Set("Cache-Control", "no-store")
+	w.WriteHeader(code)
+	_, _ = w.Write(body) // the caller may be gone
 }
 
 func encode(result any, err error) ([]byte, error) {

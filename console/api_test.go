@@ -10,6 +10,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/console"
 	"github.com/slim-cp/slim-cp/fsm"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/test/world"
 )
 
@@ -23,6 +24,69 @@ func get[T any](t *testing.T, w *world.World, path string) (answer T) {
 	return answer
 }
 
+type page struct {
+	Rows   []map[string]any
+	Total  int
+	States map[string]int
+}
+
+// cells returns some cells of each row.
+func (p page) cells(keys ...string) (rows []string) {
+	for _, row := range p.Rows {
+		var cells []string
+		for _, key := range keys {
+			cells = append(cells, fmt.Sprint(row[key]))
+		}
+		rows = append(rows, strings.Join(cells, " "))
+	}
+	return rows
+}
+
+func TestRefusalsShowInEveryTable(t *testing.T) {
+	world.Run(t, world.Options{}, func(t *testing.T, w *world.World) {
+		only := &slimcppb.GroupList{Groups: []string{"a"}}
+		w.SetRules(&slimcppb.NameRule{Match: "org/ns/*", Announce: only}, &slimcppb.NameRule{Match: "other/*/*"})
+		a, b := w.Join("a", "1"), w.Join("b", "1")
+		a.Announce(world.Name("own"))
+		a.Announce(world.Name("shared"))
+		b.Announce(world.Name("shared"))
+		b.Announce(world.Name("taken"))
+		w.Eventually("all is announced", time.Minute, func() error {
+			if total := get[page](t, w, "/instances").Total; total != 4 {
+				return fmt.Errorf("%d announcements", total)
+			}
+			return nil
+		})
+		for path, want := range map[string][2]string{
+			"/names":                        {"state count", "REFUSED 1, PARTLY_REFUSED 2, ANNOUNCED 1"},
+			"/rules":                        {"rule mode names refused", "org/ns/* ENFORCED 3 2, other/*/* ENFORCED 0 0"},
+			"/instances?name=org/ns/shared": {"node state", "b/1 REFUSED, a/1 ANNOUNCED"},
+		} {
+			if got := strings.Join(get[page](t, w, path).cells(strings.Fields(want[0])...), ", "); got != want[1] {
+				t.Errorf("%s: %s, want %s", path, got, want[1])
+			}
+		}
+	})
+}
+
+func TestUnknownThingsGetTheNearestMatch(t *testing.T) {
+	world.Run(t, world.Options{}, func(t *testing.T, w *world.World) {
+		name := world.Name("billing")
+		w.Join("berlin", "gateway").Announce(name)
+		w.Converge()
+		for path, want := range map[string]string{
+			"/group?group=brelin": "{group berlin}", "/group?group=tokyo": "{group }", "/group": "{group }",
+			"/node?node=gateway": "{node berlin/gateway}", "/link?a=berlin&b=berlim": "{group berlin}",
+			"/name?name=org/ns/biling": "{name org/ns/billing}", "/name?name=org/ns/billing/1": "{name org/ns/billing}",
+			"/name?name=org/ns/billing": "{ }", "/name?name=" + world.Key(name).String(): "{ }", "/group?group=berlin": "{ }",
+		} {
+			if got := fmt.Sprint(get[struct{ Kind, Nearest string }](t, w, path)); got != want {
+				t.Errorf("%s: %s, want %s", path, got, want)
+			}
+		}
+	})
+}
+
 func TestSearch(t *testing.T) {
 	world.Run(t, world.Options{}, func(t *testing.T, w *world.World) {
 		node := w.Join("Berlin", "1")
@@ -33,16 +97,16 @@ func TestSearch(t *testing.T) {
 		}
 		w.Converge()
 		for path, want := range map[string]string{
-			"/names": "200 true", "/names?q=APP-2": "1 false", "/names?q=nodes": "0 false",
-			"/routes?q=app-007": "2 false", "/routes?q=app-007+rome+applied": "1 false", "/routes?q=failed": "0 false",
-			"/nodes?q=berlin": "1 false", "/nodes?group=lima": "1 false", "/links": "3 false", "/links?group=rome": "2 false",
+			"/names": "50 201", "/names?page=5": "1 201", "/names?page=99999": "1 201", "/names?page=-1": "50 201", "/names?page=x&sort=x": "50 201",
+			"/names?q=APP-2": "1 1", "/names?q=nodes": "0 0", "/names?group=lima": "0 0", "/names?node=Berlin/1": "50 201",
+			"/routes": "50 402", "/routes?q=app-007": "2 2", "/routes?q=app-007+rome+applied": "1 1", "/routes?state=FAILED": "0 0",
+			"/routes?name=org/ns/app-007": "2 2", "/routes?node=lima/1": "50 201", "/routes?a=lima&b=rome": "0 0", "/routes?a=lima&b=Berlin": "50 201",
+			"/nodes?q=berlin": "1 1", "/nodes?group=lima": "1 1", "/links": "3 3", "/links?group=rome": "2 2", "/links?node=rome/1": "2 2",
+			"/groups": "3 3", "/groups?segment=none": "0 0", "/instances?name=org/ns/app-007": "1 1",
 		} {
-			table := get[struct {
-				Rows []any
-				More bool
-			}](t, w, path)
-			if got := fmt.Sprint(len(table.Rows), table.More); got != want {
-				t.Errorf("%s: rows and more: %s, want %s", path, got, want)
+			table := get[page](t, w, path)
+			if got := fmt.Sprint(len(table.Rows), table.Total); got != want {
+				t.Errorf("%s: rows and total: %s, want %s", path, got, want)
 			}
 		}
 	})

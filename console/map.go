@@ -44,18 +44,15 @@ type pair [5]int
 
 func newMap(view *fsm.View) *fleetMap {
 	m := &fleetMap{Groups: []group{}, Pairs: []pair{}, positions: map[string]int{}}
-	for record := range view.Groups() {
-		if record.Name != "" {
-			m.position(view, record.Name)
+	for _, name := range slices.SortedFunc(texts(view.Groups(), func(g *fsm.Group) string { return g.Name }), natural) {
+		if name != "" {
+			m.position(view, name)
 		}
 	}
 	for a, b := range view.WantedPairs() {
 		p := pair{m.position(view, a), m.position(view, b), absent, absent, absent}
 		if link, ok := view.LinkBetween(a, b); ok {
-			p[2], p[3], p[4] = linkHealth(link), nodeHealth(view, link.End(a)), nodeHealth(view, link.End(b))
-			if p[3] == bad || p[4] == bad {
-				p[2] = max(p[2], waiting) // it stays applied until its gateway is given up
-			}
+			p[2], p[3], p[4] = pairHealth(view, link), nodeHealth(view, link.End(a)), nodeHealth(view, link.End(b))
 		}
 		if min(p[0], p[1]) >= 0 {
 			m.Pairs = append(m.Pairs, p)
@@ -77,6 +74,12 @@ func (m *fleetMap) position(view *fsm.View, name string) int {
 		m.More = true
 		return -1
 	}
+	m.positions[name] = len(m.Groups)
+	m.Groups = append(m.Groups, newGroup(view, name))
+	return m.positions[name]
+}
+
+func newGroup(view *fsm.View, name string) group {
 	g := group{Name: name, Health: absent}
 	if record, ok := view.Group(name); ok {
 		g.Nodes, g.Connected, g.Health = record.Nodes, record.Connected, good
@@ -89,17 +92,16 @@ func (m *fleetMap) position(view *fsm.View, name string) int {
 			g.Health = bad
 		}
 	}
-	m.positions[name] = len(m.Groups)
-	m.Groups = append(m.Groups, g)
-	return m.positions[name]
+	return g
 }
 
-func linkHealth(link *fsm.Link) health {
-	switch link.Status {
-	case fsm.LinkApplied:
-		return good
-	case fsm.LinkFailed:
+// pairHealth doubts a link whose gateway is lost: it stays applied until that node is given up.
+func pairHealth(view *fsm.View, link *fsm.Link) health {
+	switch {
+	case link.Status == fsm.LinkFailed:
 		return bad
+	case link.Status == fsm.LinkApplied && nodeHealth(view, link.SourceNode) != bad && nodeHealth(view, link.DestNode) != bad:
+		return good
 	}
 	return waiting
 }

@@ -1,152 +1,191 @@
 package console
 
 import (
-	"context"
-	"net/url"
+	"cmp"
+	"iter"
 	"slices"
 	"strconv"
-	"strings"
-	"time"
 
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/watch"
 )
 
-// Bounds of a table. A search finds the rest.
-const (
-	maxRows  = 200
-	maxBytes = 256 << 10
-	maxWords = 8
-)
+// The tables of this file list groups, nodes, links and segments.
 
-// row holds the cells by the keys of their columns.
-type row map[string]string
+// maxListed bounds a list within one cell.
+const maxListed = 8
 
-// table collects the rows that match a search.
-type table struct {
-	Rows []row `json:"rows"`
-	// More: the search ended early.
-	More bool `json:"more"`
+func listed(items []string) []string { return items[:min(len(items), maxListed)] }
 
-	ctx   context.Context
-	words []string // in lower case; each must be in some cell
-	group string   // only this one; "": all
-	bytes int
-}
+var groupStates = [...]string{good: "HEALTHY", waiting: "DEGRADED", absent: "MISSING", bad: "DOWN"}
 
-func newTable(ctx context.Context, arguments url.Values) *table {
-	words := strings.Fields(strings.ToLower(arguments.Get("q")))
-	return &table{Rows: []row{}, ctx: ctx, words: words[:min(len(words), maxWords)], group: arguments.Get("group")}
-}
+// tally counts what a group has beside its nodes.
+type tally struct{ links, applied, names int }
 
-// add takes a row, as pairs of key and cell, if it matches. It reports whether to go on.
-func (t *table) add(pairs ...string) bool {
-	if t.More = t.ctx.Err() != nil; t.More || !t.matches(pairs) {
-		return !t.More
-	}
-	if t.More = len(t.Rows) == maxRows || t.bytes > maxBytes; t.More {
-		return false
-	}
-	cells := row{}
-	for pair := range slices.Chunk(pairs, 2) {
-		cells[pair[0]] = pair[1]
-		t.bytes += len(pair[1])
-	}
-	t.Rows = append(t.Rows, cells)
-	return true
-}
-
-func (t *table) matches(pairs []string) bool {
-	return !slices.ContainsFunc(t.words, func(word string) bool {
-		for i := 1; i < len(pairs); i += 2 {
-			if strings.Contains(strings.ToLower(pairs[i]), word) {
-				return false
-			}
+// tallies has every group that has a node, or that the topology links.
+func tallies(view *fsm.View) map[string]*tally {
+	all := map[string]*tally{}
+	of := func(group string) *tally {
+		if all[group] == nil {
+			all[group] = &tally{}
 		}
-		return true
-	})
-}
-
-func (t *table) shows(groups ...string) bool {
-	return t.group == "" || slices.Contains(groups, t.group)
-}
-
-// nodes lists those in trouble first.
-func (t *table) nodes(view *fsm.View) {
-	for _, healthy := range []bool{false, true} {
-		for node := range view.Nodes() {
-			if t.shows(node.Group) && (nodeHealth(view, node.ID) == good) == healthy && !t.node(view, node) {
-				return
+		return all[group]
+	}
+	for record := range view.Groups() {
+		of(record.Name)
+	}
+	for a, b := range view.WantedPairs() {
+		for _, count := range []*tally{of(a), of(b)} {
+			if count.links++; applied(view, a, b) {
+				count.applied++
 			}
 		}
 	}
-}
-
-func (t *table) node(view *fsm.View, node *fsm.Node) bool {
-	session, _ := node.CommandSession()
-	detail, _ := node.ExternalDetail()
-	links := 0
-	for link := range view.LinksOf(node.ID) {
-		if link.Live() && link.End(node.Group) == node.ID {
-			links++
-		}
-	}
-	return t.add("node", node.ID, "group", node.Group, "state", watch.NodeState(node), "links", strconv.Itoa(links),
-		"replica", fsm.ReplicaName(session.Name.ReplicaID), "endpoint", detail.ExternalEndpoint)
-}
-
-// links lists those in trouble first.
-func (t *table) links(view *fsm.View) {
-	for _, healthy := range []bool{false, true} {
-		for link := range view.Links() {
-			if !link.Live() || !t.shows(link.SourceGroup, link.DestGroup) || (linkHealth(link) == good) != healthy {
-				continue
-			}
-			if !t.add("a", link.SourceGroup, "b", link.DestGroup, "state", link.Status.String(),
-				"source", link.SourceNode, "dest", link.DestNode, "id", link.ID, "detail", link.StatusMessage) {
-				return
-			}
-		}
-	}
-}
-
-func (t *table) names(view *fsm.View) {
 	for record := range view.Names() {
-		if _, nodes := watch.Announcers(record); !t.add("name", record.Name.String(), "nodes", nodes) {
+		for _, group := range record.Groups() {
+			of(group).names++
+		}
+	}
+	delete(all, "")
+	return all
+}
+
+func applied(view *fsm.View, a, b string) bool {
+	link, ok := view.LinkBetween(a, b)
+	return ok && link.Status == fsm.LinkApplied
+}
+
+// segment returns the segment that the arguments ask for, and whether they ask for one.
+func (t *table) segment() (segment fsm.SegmentInfo, asked bool) {
+	name := t.arguments.Get("segment")
+	if name == "" {
+		return segment, false
+	}
+	segments := t.view.Segments()
+	if at := slices.IndexFunc(segments, func(s fsm.SegmentInfo) bool { return s.Name == name }); at >= 0 {
+		segment = segments[at]
+	}
+	return segment, true
+}
+
+func (t *table) groups() {
+	segment, asked := t.segment()
+	for name, count := range tallies(t.view) {
+		if _, found := slices.BinarySearch(segment.Groups, name); asked && !found {
+			continue
+		}
+		g := newGroup(t.view, name)
+		finish := func(r row) { r["connected"], r["applied"] = g.Connected, count.applied }
+		if !t.add(g.Health, finish, "group", name, "state", groupStates[g.Health],
+			"nodes", strconv.Itoa(g.Nodes), "links", strconv.Itoa(count.links), "names", strconv.Itoa(count.names)) {
 			return
 		}
 	}
 }
 
-var routeStates = map[fsm.RouteStatus]string{fsm.RoutePending: "PENDING", fsm.RouteApplied: "APPLIED", fsm.RouteFailed: "FAILED"}
-
-func (t *table) routes(view *fsm.View) {
-	texts := map[fsm.Name]string{} // there are far fewer names than routes
-	for route := range view.Routes(fsm.RouteFilter{}) {
-		if route.NodeID == fsm.TemplateSource || route.Status == fsm.RouteDeleted {
+func (t *table) nodes() {
+	for node := range t.view.Nodes() {
+		if !t.passes("group", node.Group) {
 			continue
 		}
-		name, ok := texts[route.Name]
-		if !ok {
-			name = route.Name.String()
-			texts[route.Name] = name
+		session, _ := node.CommandSession()
+		detail, _ := node.ExternalDetail()
+		links, names, mark := 0, 0, ""
+		for link := range t.view.LinksOf(node.ID) {
+			if link.Live() && link.End(node.Group) == node.ID {
+				links++
+			}
 		}
-		if !t.add("name", name, "node", route.NodeID, "to", route.Announcer.NodeID, "state", routeStates[route.Status], "detail", route.Message) {
-			break
+		for range t.view.NamesOf(node.ID) {
+			names++
 		}
-	}
-	for _, cells := range t.Rows {
-		if node, ok := view.Node(cells["node"]); ok {
-			cells["group"] = node.Group
+		if node.Drained() {
+			mark = "drained"
+		}
+		if !t.add(nodeHealth(t.view, node.ID), nil, "node", node.ID, "group", node.Group, "state", watch.NodeState(node), "mark", mark,
+			"links", strconv.Itoa(links), "names", strconv.Itoa(names),
+			"replica", fsm.ReplicaName(session.Name.ReplicaID), "endpoint", detail.ExternalEndpoint) {
+			return
 		}
 	}
 }
 
-func (t *table) events(history *watch.History) {
-	for _, event := range history.Recent() {
-		kind := strings.ToLower(strings.TrimPrefix(event.GetKind().String(), "EVENT_KIND_"))
-		at := time.Unix(0, event.GetTimeUnixNanos()).UTC().Format(time.DateTime)
-		if !t.add("time", at, "kind", kind, "id", event.GetId(), "state", event.GetState(), "detail", event.GetDetail()) {
+// links has a row for each pair of groups that has a link, or should have one.
+func (t *table) links() {
+	for a, b := range t.pairs() {
+		if !t.passes("group", a, b) {
+			continue
+		}
+		// The group that is asked for comes first, so that its rows are in the order of the others.
+		if natural(a, b) > 0 && t.arguments.Get("group") != a || t.arguments.Get("group") == b {
+			a, b = b, a
+		}
+		h, state := absent, "MISSING"
+		link, ok := t.view.LinkBetween(a, b)
+		if ok {
+			h, state = pairHealth(t.view, link), link.Status.String()
+		} else {
+			link = &fsm.Link{}
+		}
+		detail := link.StatusMessage
+		if link.Status == fsm.LinkApplied && h != good {
+			detail = cmp.Or(detail, "a gateway is not connected")
+		}
+		if !t.add(h, nil, "a", a, "b", b, "state", state, "source", link.SourceNode, "dest", link.DestNode, "detail", detail, "id", link.ID) {
+			return
+		}
+	}
+}
+
+// pairs yields the pairs of the node or the segment that is asked for, or else all.
+func (t *table) pairs() iter.Seq2[string, string] {
+	edges := func(pairs [][2]string) iter.Seq2[string, string] {
+		return func(yield func(string, string) bool) {
+			for _, pair := range pairs {
+				if !yield(pair[0], pair[1]) {
+					return
+				}
+			}
+		}
+	}
+	if segment, asked := t.segment(); asked {
+		return edges(segment.Edges)
+	}
+	id := t.arguments.Get("node")
+	if id == "" {
+		return t.view.WantedPairs()
+	}
+	var own [][2]string
+	if node, ok := t.view.Node(id); ok {
+		for _, link := range t.view.GatewayLinks(node) {
+			own = append(own, [2]string{link.SourceGroup, link.DestGroup})
+		}
+	}
+	return edges(own)
+}
+
+func (t *table) segments() {
+	t.Note = "Commands manage the topology."
+	if t.view.ConfigManaged() {
+		t.Note = "The fleet configuration gives the topology."
+	}
+	for _, segment := range t.view.Segments() {
+		if group := t.arguments.Get("group"); group != "" && !slices.Contains(segment.Groups, group) {
+			continue
+		}
+		h, working := good, 0
+		for _, edge := range segment.Edges {
+			if applied(t.view, edge[0], edge[1]) {
+				working++
+			} else {
+				h = waiting
+			}
+		}
+		finish := func(r row) {
+			r["applied"], r["members"] = working, listed(slices.SortedFunc(slices.Values(segment.Groups), natural))
+		}
+		if !t.add(h, finish, "segment", segment.Name, "state", groupStates[h],
+			"groups", strconv.Itoa(len(segment.Groups)), "links", strconv.Itoa(len(segment.Edges))) {
 			return
 		}
 	}

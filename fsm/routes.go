@@ -258,7 +258,7 @@ func (v *View) routesFrom(node *Node, dest string, yield func(Route) bool) bool 
 			if !ok || !link.Live() {
 				continue
 			}
-			status, message := v.routeStatus(link, node, record)
+			status, message := v.StatusOfRoute(link, node, record)
 			for _, announcer := range record.Announcers {
 				if (dest != "" && announcer.NodeID != dest) || !slices.Contains(step.Groups, announcer.Group) {
 					continue
@@ -367,7 +367,8 @@ func (v *View) formerGraph() *topology.Graph {
 	return v.recentGraph
 }
 
-func (v *View) routeStatus(link *Link, node *Node, record *NameRecord) (RouteStatus, string) {
+// StatusOfRoute returns the status of a name's route over a link at a node, and what stands in its way.
+func (v *View) StatusOfRoute(link *Link, node *Node, record *NameRecord) (RouteStatus, string) {
 	revision := v.RouteRevision(link, node.ID, record)
 	for _, failure := range node.Failures {
 		if failure.LinkID == link.ID && failure.Name == record.Name && failure.Revision >= revision {

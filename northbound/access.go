@@ -137,11 +137,15 @@ func (g guarded) serve(ctx context.Context, method string, receive receiver, han
 // admit returns the context of a call whose caller has the role that it needs.
 func (g guarded) admit(ctx context.Context, method string) (context.Context, error) {
 	g.service.sayWhoAnswers(ctx)
-	needed, ok := neededRoles[method]
-	if !ok {
-		needed = caller.Admin
+	return g.require(ctx, method, NeededRole(method))
+}
+
+// NeededRole returns the role that a call needs, by its full method name.
+func NeededRole(method string) caller.Role {
+	if needed, ok := neededRoles[method]; ok {
+		return needed
 	}
-	return g.require(ctx, method, needed)
+	return caller.Admin
 }
 
 // Authorize judges a request that came over another port as it would a call on a listener,

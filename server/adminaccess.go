@@ -18,6 +18,8 @@ import (
 	"github.com/slim-cp/slim-cp/admin"
 	"github.com/slim-cp/slim-cp/caller"
 	"github.com/slim-cp/slim-cp/config"
+	"github.com/slim-cp/slim-cp/northbound"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 // reach orders listeners by who can connect to them.
@@ -101,7 +103,10 @@ func (s *Server) authorizeAdmin(r *http.Request, from net.Addr, resource admin.R
 	rules := access(north, s.grpcServers.north[at].users)
 	rules.Loopback = exposed != anyHost
 	role := caller.Reader
-	if resource == admin.Profiles {
+	switch resource {
+	case admin.Audit:
+		role = northbound.NeededRole(slimcppb.ClusterService_ListChanges_FullMethodName)
+	case admin.Profiles:
 		role = caller.Admin
 	}
 	return refusalOf(s.operators.Authorize(ctx, rules, "admin/"+string(resource), role), north.Auth.Type)

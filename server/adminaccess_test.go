@@ -79,6 +79,25 @@ func TestAdminListenerAsksAsTheNorthbound(t *testing.T) {
 	}
 }
 
+func TestConsoleShowsTheAuditListToOperatorsOnly(t *testing.T) {
+	options, port := lone(t, fmt.Sprintf(`northbound: {endpoint: "127.0.0.1:%d", tls: {insecure: true}, auth: {type: basic, users: {ada: a, joe: j}},
+  roles: {operator: {names: [ada]}, reader: {names: [joe]}}}`, freePort(t))), freePort(t)
+	options.Config.Admin.Enabled = true
+	options.Config.Admin.Endpoint.Address = fmt.Sprintf("127.0.0.1:%d", port)
+	serving(t, options)
+	for _, visit := range []struct {
+		user, path string
+		want       int
+	}{
+		{"", "audit", 401}, {"ada:a@", "audit", 200}, {"joe:j@", "events", 200}, {"joe:j@", "audit", 403},
+		{"joe:j@", "%61udit", 403}, {"joe:j@", "audit/", 404},
+	} {
+		if got := statusOf(t, nil, "", fmt.Sprintf("%s127.0.0.1:%d/console/api/%s", visit.user, port, visit.path)); got != visit.want {
+			t.Errorf("%+v: %d", visit, got)
+		}
+	}
+}
+
 // statusOf returns 0 if there is no answer.
 func statusOf(t *testing.T, security *tls.Config, host, url string) int {
 	t.Helper()

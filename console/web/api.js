@@ -14,7 +14,7 @@ export function report(key, text) {
   replace(document.querySelector("#alert"), [...new Set(problems.values())].map((line) => html("p", {}, line)));
 }
 
-function askForToken() {
+export function askForToken() {
   const dialog = document.querySelector("dialog");
   if (!dialog.open) dialog.showModal();
   return new Promise((resolve) => dialog.addEventListener("close", () => {
@@ -36,19 +36,31 @@ async function request(path, token, signal) {
   }
 }
 
-// follow calls show with each new answer, until the signal aborts. A hidden tab asks nothing.
-export async function follow(name, query, signal, show) {
+/**
+ * follow calls show with each new answer, until the signal aborts. A hidden tab asks nothing, and
+ * an answer that took long is asked for less often.
+ * @param {string} name
+ * @param {Record<string, string>} query
+ * @param {AbortSignal} signal
+ * @param {(answer: any) => void} show
+ * @param {Record<number, (text: string) => void>} [refusals] show an answer of their status in place of the red bar
+ */
+export async function follow(name, query, signal, show, refusals = {}) {
   const key = Symbol();
   signal.addEventListener("abort", () => report(key));
-  for (let last; !signal.aborted; await new Promise((resolve) => setTimeout(resolve, interval))) {
+  for (let last, took = 0; !signal.aborted; await new Promise((resolve) => setTimeout(resolve, Math.max(interval, 3 * took)))) {
     if (document.hidden && last) continue;
-    const token = sessionStorage.getItem("token");
+    const token = sessionStorage.getItem("token"), begun = performance.now();
     const { status, text, scheme } = await request(`${name}?${new URLSearchParams(query)}`, token, signal);
+    took = status === 200 ? performance.now() - begun : 0;
     if (signal.aborted || token !== sessionStorage.getItem("token")) continue;
-    report(key, status !== 200 && text.trim());
+    report(key, status !== 200 && !refusals[status] && text.trim());
     if (name === "cluster") document.body.classList.toggle("stale", status !== 200);
-    if (status === 200 && text !== last) show(JSON.parse((last = text)));
-    else if (scheme?.startsWith("Bearer") || (status === 403 && token)) await askForToken();
+    if (status === 200 || refusals[status]) {
+      if (text !== last) status === 200 ? show(JSON.parse(text)) : refusals[status](text);
+      last = text;
+      if (status === 403) return; // each refusal is a line in the replica's list of denials
+    } else if (scheme?.startsWith("Bearer") || (status === 403 && token)) await askForToken();
     else if (status >= 400 && status < 500) return; // the next request would fail the same way
   }
 }

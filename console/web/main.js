@@ -1,41 +1,55 @@
 // The frame of the page. The address holds the view and its search, so every view can be linked.
 
 import { follow, report } from "./api.js";
-import { badge, html, link, replace } from "./dom.js";
+import { badge, escaped, html, link, replace } from "./dom.js";
+import * as lists from "./lists.js";
 import { map } from "./map.js";
-import { cluster, events, explain, links, names, nodes, routes } from "./views.js";
+import * as pages from "./pages.js";
+import { cluster, explain } from "./views.js";
 
 // A view takes the query of the address and a signal that ends it, and returns its elements.
-const views = { map, cluster, nodes, links, names, routes, explain, events };
+const { groups, nodes, links, names, routes, segments, rules, events, audit } = lists.views;
+const sections = {
+  Fleet: { map, groups, nodes, links, names, routes },
+  Configuration: { segments, rules },
+  Operations: { explain, events, audit, cluster },
+};
+const views = Object.assign({}, ...Object.values(sections));
 const title = (name) => name[0].toUpperCase() + name.slice(1);
-const main = document.querySelector("main");
-const tabs = Object.keys(views).map((name) => link(name, {}, title(name)));
+const main = document.querySelector("main"), nav = document.querySelector("nav");
 let shown;
 
 function show() {
-  const [wanted, query] = location.hash.slice(1).split("?");
-  const name = Object.hasOwn(views, wanted) ? wanted : "map";
+  const [wanted, search] = location.hash.replace(/^#\/?/, "").split("?"), query = Object.fromEntries(new URLSearchParams(search));
+  const page = Object.hasOwn(pages.views, wanted) && pages.views[wanted];
+  const name = page ? `${wanted}s` : Object.hasOwn(views, wanted) ? wanted : "map";
+  const heading = page ? page.title(query) : title(name);
   shown?.abort();
   shown = new AbortController();
-  document.title = `${title(name)} · slim-cp`;
-  for (const tab of tabs) tab.ariaCurrent = tab.hash === `#${name}` ? "page" : null;
-  main.replaceChildren(html("h1", {}, title(name)), ...views[name](Object.fromEntries(new URLSearchParams(query)), shown.signal));
+  document.title = `${escaped(heading)} · slim-cp`;
+  for (const tab of nav.querySelectorAll("a")) tab.ariaCurrent = tab.hash !== `#/${name}` ? null : page ? "true" : "page";
+  main.replaceChildren(
+    html("div", { class: name === "map" ? "heading overview" : "heading" }, page && html("p", {}, link(name, {}, title(name))), html("h1", {}, heading)),
+    ...(page ? page.view : views[name])(query, shown.signal));
 }
 
 function showHealth(status) {
   const leader = status.replicas.find((replica) => replica.replicaId === status.leaderId);
   const healthy = status.replicas.filter((replica) => replica.healthy).length;
-  replace(document.querySelector("#health"), leader
+  replace(document.querySelector("#health"), link("cluster", {}, leader
     ? badge(healthy === status.replicas.length ? "good" : "waiting", `${healthy} of ${status.replicas.length} replicas healthy`)
-    : badge("bad", status.quorumLost ? "quorum lost" : "no leader"));
+    : badge("bad", status.quorumLost ? "quorum lost" : "no leader")));
   report("leader", !leader && (status.clusterId
     ? "This replica knows no leader. What it shows may be out of date."
     : "This replica is not a member of a cluster. Run “slim-cp cluster init” or “slim-cp cluster join”."));
 }
 
-document.querySelector("nav").append(...tabs);
+nav.append(...Object.entries(sections).map(([section, some]) =>
+  html("div", {}, html("p", {}, section), Object.keys(some).map((name) => link(name, {}, title(name))))));
+document.querySelector(".skip").addEventListener("click", () => main.focus());
 addEventListener("hashchange", () => {
   show();
+  scrollTo(0, 0);
   main.focus({ preventScroll: true });
 });
 addEventListener("keydown", (event) => {

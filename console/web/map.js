@@ -3,31 +3,52 @@
 import { follow } from "./api.js";
 import { address, badge, figures, html, link, list, note, number, replace, state } from "./dom.js";
 import { layout } from "./layout.js";
+import { isDense, matrix } from "./matrix.js";
+import { causes, counted, groupLink, nodeLink, share } from "./parts.js";
 import { picture } from "./picture.js";
+import { zoomable } from "./zoom.js";
 
-const examples = 3; // of each cause
 const directions = { ArrowLeft: [-1, 0], ArrowRight: [1, 0], ArrowUp: [0, -1], ArrowDown: [0, 1] };
 
 export function map(query, signal) {
   const totals = html("div"), status = html("div"), details = html("div"), names = html("datalist", { id: "groups" });
-  const canvas = html("div", { class: "canvas", onclick, onkeydown }), cut = html("div");
+  const canvas = html("div", { class: "canvas", onclick, onkeydown }), cut = html("div"), forms = html("div", { class: "buttons" });
+  const hint = html("span", { "aria-live": "polite" }), zoom = zoomable(canvas, draw), cells = matrix(canvas, hint);
   const search = html("input", {
     type: "search", list: "groups", "aria-label": "Find a group", placeholder: "Find a group", autocapitalize: "off",
-    oninput: () => select(position(search.value) < 0 ? "" : search.value),
+    oninput() {
+      select(position(search.value) < 0 ? "" : search.value);
+      canvas.querySelector("[aria-current=true]")?.scrollIntoView({ block: "nearest", inline: "nearest" });
+    },
   });
-  let fleet, points, shape, selected, selection;
+  let fleet, points, shape, selected, selection, chosen = query.as;
   const position = (name) => fleet?.groups.findIndex((group) => group.name === name) ?? -1;
+  const form = () => (["graph", "matrix"].includes(chosen) ? chosen : isDense(fleet) ? "matrix" : "graph");
+  const remember = () => history.replaceState(null, "", address("map", { ...(selected && { group: selected }), ...(chosen && { as: chosen }) }));
 
   function draw() {
     if (!fleet || !canvas.isConnected) return;
-    replace(canvas, fleet.groups.length > 0
-      ? picture(fleet, points, position(selected), canvas.clientWidth, canvas.clientHeight)
-      : note("No node has registered yet."));
+    replace(forms, [["graph", "Graph"], ["matrix", "Matrix"]].map(([name, label]) => html("button", {
+      "aria-pressed": name === form(), "data-key": name,
+      onclick() {
+        chosen = name;
+        remember();
+        zoom.reset();
+      },
+    }, label)));
+    const width = canvas.offsetWidth, height = canvas.offsetHeight;
+    if (fleet.groups.length === 0) replace(canvas, note("No node has registered yet."));
+    else if (form() === "matrix") cells.draw(fleet, position(selected), width, height, zoom.factor());
+    else {
+      points ??= layout(fleet.groups.length, fleet.pairs);
+      replace(hint, "Circles are groups, squares are gateways.");
+      replace(canvas, picture(fleet, points, position(selected), Math.floor(width * zoom.factor()), Math.floor(height * zoom.factor())));
+    }
   }
 
   function select(group) {
     selected = group;
-    history.replaceState(null, "", address("map", group ? { group } : {}));
+    remember();
     selection?.abort();
     selection = new AbortController();
     details.replaceChildren(...(group ? describe(group, AbortSignal.any([signal, selection.signal])) : []));
@@ -36,13 +57,14 @@ export function map(query, signal) {
   }
 
   function onclick(event) {
+    if (event.target.closest(".cells")) return;
     event.preventDefault();
-    select(event.target.closest(".group")?.dataset.name);
+    select(event.target.closest("[data-name]")?.dataset.name);
   }
 
   function onkeydown(event) {
     if (event.key === "Escape") select("");
-    if (!directions[event.key] || !event.target.dataset.name) return;
+    if (!directions[event.key] || !event.target.matches(".group")) return;
     event.preventDefault();
     select(fleet.groups[nearest(points, position(event.target.dataset.name), directions[event.key])].name);
     canvas.querySelector("[aria-current=true]").focus();
@@ -52,20 +74,20 @@ export function map(query, signal) {
     fleet = answer;
     // Groups keep their places while only states change.
     const next = `${fleet.groups.length} ${fleet.pairs.map(([a, b]) => [a, b])}`;
-    if (next !== shape) [shape, points] = [next, layout(fleet.groups.length, fleet.pairs)];
+    if (next !== shape) [shape, points] = [next, undefined];
     replace(names, fleet.groups.map((group) => html("option", { value: group.name })));
     replace(cut, fleet.more && note("The fleet is too large to draw in full."));
     draw();
   });
-  follow("status", {}, signal, (answer) => showStatus(answer, totals, status));
+  follow("status", {}, signal, (found) => showStatus(found, totals, status));
   addEventListener("resize", draw, { signal });
   select(query.group);
 
   const legend = html("p", { class: "legend" },
     badge("good", "working"), badge("waiting", "pending or degraded"), badge("bad", "failed"), badge("absent", "missing"),
-    html("span", {}, "Circles are groups, squares are gateways."));
+    hint);
   return [totals, html("div", { class: "map" },
-    html("div", { class: "card" }, canvas, legend, cut),
+    html("div", { class: "card" }, html("div", { class: "tools" }, forms, zoom.buttons), canvas, legend, cut),
     html("section", { class: "card side", "aria-label": "Details" }, search, names, status, details))];
 }
 
@@ -82,20 +104,21 @@ function nearest(points, from, [dx, dy]) {
 // These are the reasons for which messages are lost although every node holds what it should.
 const risks = ["GROUP_DISCONNECTED", "LINK_END_GONE", "NODE_HUNG", "ROUTE_STALE", "PATH_TOO_LONG"];
 
-function showStatus(answer, totals, status) {
+function showStatus({ answer, mentions }, totals, status) {
   const atRisk = answer.causes.some(({ reason }) => risks.includes(reason.replace("REASON_", "")));
-  const share = (part, whole) => [number(part), html("small", {}, ` of ${number(whole)}`)];
+  const warnings = answer.causes.reduce((sum, cause) => sum + (cause.warning ? Number(cause.count) : 0), 0);
+  const aside = (text) => html("small", { class: "aside waiting" }, text);
   replace(totals, figures({
-    Fleet: atRisk ? badge("bad", "messages at risk") : answer.converged ? badge("good", "converged") : badge("waiting", "not converged"),
-    "Nodes connected": share(answer.connectedNodes, answer.nodes),
-    "Links applied": share(answer.appliedLinks, answer.links),
-    "Routes applied": share(answer.appliedRoutes, answer.routes),
+    Fleet: [atRisk ? badge("bad", "messages at risk") : answer.converged ? badge("good", "converged") : badge("waiting", "not converged"),
+      warnings > 0 && !atRisk && aside(counted(warnings, "warning"))],
+    "Nodes connected": [link("nodes", {}, share(answer.connectedNodes, answer.nodes)),
+      answer.departedNodes > 0 && aside(`${number(answer.departedNodes)} departed`)],
+    "Links applied": link("links", {}, share(answer.appliedLinks, answer.links)),
+    "Routes applied": link("routes", {}, share(answer.appliedRoutes, answer.routes)),
   }));
   replace(status,
     answer.converged && !atRisk && note("Every node holds what it should. Select a group to see its nodes and links."),
-    answer.causes.sort((a, b) => a.warning - b.warning).map(({ reason, warning, count, messages }) => html("div", {},
-      html("h2", { class: "row" }, badge(warning ? "waiting" : "bad", reason.replace("REASON_", "").replaceAll("_", " ").toLowerCase()), number(count)),
-      list(messages.slice(0, examples)), count > examples && note(`and ${number(count - examples)} more`))));
+    causes(answer.causes, mentions));
 }
 
 function describe(group, signal) {
@@ -103,14 +126,14 @@ function describe(group, signal) {
     const element = html("div");
     follow(name, { group }, signal, (answer) => replace(element,
       answer.rows.length > 0 ? list(answer.rows.map((row) => html("div", { class: "row" }, html("span", {}, line(row)), state(row)))) : note("None"),
-      answer.more && note(`The first ${answer.rows.length}.`)));
+      answer.total > answer.rows.length && html("p", {}, link("group", { group, tab: name }, `All ${number(answer.total)} ${name}`))));
     return element;
   }
   return [
-    html("h2", {}, group),
-    html("h3", {}, "Nodes"), rows("nodes", (row) => [row.node, row.links !== "0" && html("small", {}, " gateway")]),
+    html("h2", {}, groupLink(group)),
+    html("h3", {}, "Nodes"), rows("nodes", (row) => [nodeLink(row.node), html("small", {}, row.links !== "0" && " gateway", row.mark && ` ${row.mark}`)]),
     html("h3", {}, "Links"), rows("links", ({ a, b, source, dest }) => [
-      link("explain", { a, b }, a === group ? b : a), html("br"), html("small", {}, `${source} → ${dest || b}`),
+      link("link", { a, b }, b), source && [html("br"), html("small", {}, nodeLink(source), " → ", nodeLink(dest) || "unclaimed")],
     ]),
   ];
 }

@@ -6,11 +6,13 @@ import { address, svg } from "./dom.js";
 export const healths = ["good", "waiting", "absent", "bad"];
 const signs = ["", "!", "?", "×"]; // so that colour is never the only signal
 const few = 40; // up to so many groups have labels, and so many links show their gateways
+const labelRoom = 6000; // with so many square pixels for each group, all have labels
 
 // picture returns the drawing of a fleet. selected is the position of a group, or -1.
 export function picture({ groups, pairs }, points, selected, width, height) {
   const radius = Math.max(2, Math.min(24, Math.sqrt((width * height) / groups.length) / 7));
-  const margin = groups.length <= few ? 56 : 24;
+  const roomy = groups.length <= few || (width * height) / groups.length > labelRoom;
+  const margin = roomy ? 56 : 24;
   const inner = { x: Math.min(width - 2 * margin, 1.4 * height), y: height - 2 * margin };
   const at = points.map(({ x, y }) => ({ x: Math.round(width / 2 + (x - 0.5) * inner.x), y: Math.round(margin + y * inner.y) }));
   const degree = groups.map(() => 0);
@@ -19,12 +21,12 @@ export function picture({ groups, pairs }, points, selected, width, height) {
   const backbone = pairs.filter(([a, b]) => isHub(a) && isHub(b));
   const own = pairs.filter(([a, b]) => a === selected || b === selected);
   const withGateways = [pairs, own].find((some) => some.length <= few) ?? [];
-  return svg("svg", { viewBox: `0 0 ${width} ${height}`, role: "group", "aria-label": "Groups and their links. The arrow keys move between groups." },
+  return svg("svg", { width, height, role: "group", "aria-label": "Groups and their links. The arrow keys move between groups." },
     lines(pairs, at), lines(backbone, at), own.length <= few && lines(own, at, 1),
     withGateways.map(([a, b, , ofA, ofB]) => [gateway(at[a], at[b], ofA, radius), gateway(at[b], at[a], ofB, radius)]),
     [...groups.keys()].sort((a, b) => groups[a].health - groups[b].health) // trouble on top
       .map((i) => dot(groups[i], at[i], isHub(i) ? Math.min(24, 1.8 * radius) : radius, i === selected, i === Math.max(selected, 0))),
-    labels(groups, isHub, at, selected, radius, width));
+    labels(groups, isHub, at, selected, radius, width, roomy));
 }
 
 // lines makes one path for each state: a mesh has too many links for an element each. The
@@ -58,13 +60,13 @@ function dot(group, { x, y }, radius, selected, tabStop) {
   svg("text", { x, y }, radius >= 18 ? `${group.connected}/${group.nodes}` : signs[group.health]));
 }
 
-// labels names the selected group, those in trouble, the hubs, and in a small fleet the
+// labels names the selected group, those in trouble, the hubs, and where there is room the
 // rest. A label that would cover an earlier one, or a group in trouble, is left out.
-function labels(groups, isHub, at, selected, radius, width) {
+function labels(groups, isHub, at, selected, radius, width, roomy) {
   const taken = at.filter((_, i) => groups[i].health).map((point) => ({ ...point, half: 8 }));
-  const rank = (i) => 8 * (i === selected) + groups[i].health + isHub(i) + (groups.length <= few);
+  const rank = (i) => 8 * (i === selected) + groups[i].health + isHub(i) + roomy;
   const middle = at.reduce((sum, point) => sum + point.y, 0) / at.length;
-  return [...groups.keys()].filter(rank).sort((a, b) => rank(b) - rank(a)).slice(0, few).map((i) => {
+  return [...groups.keys()].filter(rank).sort((a, b) => rank(b) - rank(a)).slice(0, roomy ? undefined : few).map((i) => {
     const text = groups[i].name.replace(/^(.{23})..+/u, "$1…"), half = 4 * text.length;
     const x = Math.max(half, Math.min(width - half, at[i].x)), y = at[i].y + (at[i].y < middle ? -1 : 1) * (Math.max(radius, 6) + 11);
     if (taken.some((other) => Math.abs(other.x - x) < other.half + half && Math.abs(other.y - y) < 15)) return null;

@@ -23,6 +23,11 @@ const count = async (selector, n) => {
   await page.locator(selector).nth(n - 1).waitFor({ state: "attached" });
   await page.locator(selector).nth(n).waitFor({ state: "detached" });
 };
+const follow = (name) => page.locator("main").getByRole("link", { name, exact: true }).first().click();
+const press = (name) => page.getByRole("button", { name, exact: true }).click();
+const turn = (name) => page.locator(".tabs").getByRole("button", { name }).click();
+const visit = (view, query) => page.goto(`${origin}/console/#${view}?${new URLSearchParams(query)}`);
+const firstRow = (text) => see("tbody tr:first-child", text);
 
 // inspect checks the view in the dark, on a phone and in the light.
 async function inspect(name) {
@@ -45,21 +50,23 @@ async function small() {
   cause("a node dies");
   await see(".group.waiting", "group-3: 1 of 2 nodes connected");
 
-  // By keyboard alone: past the tabs into the map, to another group, to one of its links.
-  for (let i = 0; i < 9; i++) await page.keyboard.press("Tab");
-  await page.keyboard.press("ArrowLeft");
+  // By keyboard alone: past the figures and the tools into the map, to another group, to one of its links.
+  for (const key of ["Tab", "Enter", ...Array(9).fill("Tab"), "ArrowLeft"]) await page.keyboard.press(key);
   await see(".side", /group-3\/node-2\s*departed/);
-  await count(".side a", 2);
+  await see(".figures", "5 of 51 departed");
+  await count(".side [href^='#/link']", 2);
   await inspect("map");
-  for (const key of ["/", "Tab", "Enter"]) await page.keyboard.press(key);
+  for (const key of ["/", ...Array(4).fill("Tab"), "Enter"]) await page.keyboard.press(key);
+  await see("h1", "group-3 – group-1");
   await see("main", "It works");
-  await inspect("explain");
+  await open("Explain");
   await page.getByLabel("Name").fill("org/none/app");
   await page.getByLabel("From group").fill("group-1");
   await page.keyboard.press("Enter");
   await see("main", "It does not work");
+  await inspect("explain");
 
-  for (const [view, rows] of [["Nodes", 6], ["Links", 3], ["Routes", 10], ["Names", 5]]) {
+  for (const [view, rows] of [["Groups", 3], ["Nodes", 6], ["Links", 3], ["Routes", 10], ["Names", 5]]) {
     await open(view);
     await see("h1", view);
     await count("tbody tr", rows);
@@ -69,9 +76,10 @@ async function small() {
   await see("td", "<img src=x>/\\u202e/app");
   await page.getByRole("searchbox").fill("group-2 app-1");
   await count("tbody tr", 1);
-  await page.locator("tbody a").click();
-  await count("tbody tr", 2);
   await page.locator("tbody a").first().click();
+  await turn("Routes");
+  await count("tbody tr", 2);
+  await page.locator("tbody [href^='#/link']").first().click();
   await see("main", "It works");
 
   await open("Cluster");
@@ -82,6 +90,7 @@ async function small() {
   await inspect("cluster");
   await open("Events");
   await see("tr", /cp-[23] leads in term/);
+  await see("tr", /replica\s*cp-1\s*failed/);
   await inspect("events");
   cause("the quorum is lost");
   await see("#alert", "no leader");
@@ -110,7 +119,150 @@ async function large() {
   await page.getByLabel("Find a group").fill("group-77");
   await see(".side", "group-77/node-7");
   await open("Nodes");
-  await see("main", "The first 200");
+  await see(".count", "2,100 nodes");
+  await firstRow("group-42/node-1");
+  await press("Node");
+  await firstRow("group-1/node-1");
+  await see("tbody tr:nth-child(8)", "group-2/node-1");
+  await press("Next");
+  await see(".pager", "51–100 of 2,100");
+  await page.reload();
+  await firstRow("group-8/node-2");
+  await press("Last");
+  await see("tbody tr:last-child", "group-300/node-7");
+  await press("Node");
+  await firstRow("group-300/node-7");
+  await page.locator(".chip", { hasText: "departed 8" }).click();
+  await see(".count", "8 of 2,100 nodes");
+}
+
+async function pages() {
+  await page.goto(origin);
+  await see(".side", "name refused");
+  await see(".figures", /\d warnings/);
+  await inspect("refusals");
+  await page.locator(".side [href^='#/name']", { hasText: "acme/pay/api" }).first().click();
+  await see(".figures", "Refused1Ruleacme/pay/*");
+  await firstRow(/group-3\/node-1\s*refused/);
+  await page.getByLabel("Who serves a group?").fill("group-4");
+  await page.keyboard.press("Enter");
+  await see("main", "sessions from group group-4 are served by group group-1");
+  await inspect("name");
+  await follow("acme/pay/*");
+  await count("tbody tr", 1);
+  await open("Rules");
+  await count("tbody tr", 3);
+  await firstRow(/acme\/pay\/\*enforcedgroup-1, group-2every groupnearest11/);
+  await inspect("rules");
+  await follow("acme/pay/*");
+  await see(".count", /^1 name$/);
+  await open("Names");
+  await firstRow(/partly refused/);
+  await inspect("names-refused");
+
+  await open("Segments");
+  await count("tbody tr", 2);
+  await inspect("segments");
+  await follow("west");
+  await count("tbody tr", 2);
+  await follow("group-1 – group-3");
+  await see("main", /the link was (not )?lost/);
+  await firstRow("applied");
+  await inspect("link");
+  await follow("group-1");
+  await see("h1", /^group-1$/);
+  await see("tr", /group-1\/node-2\s*connected drained/);
+  await inspect("group");
+  for (const [tab, text] of [["Links", "3 links"], ["Names", "5 names"], ["Routes", /\d routes/], ["Segments", "2 segments"], ["Events", /\d events/]]) {
+    await turn(tab);
+    await see(".count", text);
+  }
+  await follow("group-1/node-2");
+  await see("h2", "Drained since");
+  await inspect("drained");
+  await visit("node", { node: "group-1/node-1" });
+  await count("tbody tr", 3);
+  await inspect("node");
+
+  await turn("Names");
+  await page.locator("tbody a", { hasText: "<img src=x>" }).click();
+  await see("h1", "<img src=x>/\\u202e\\u001b/a?b#c&d");
+  await firstRow("group-1/node-1");
+  assert.match(await page.title(), /^<img src=x>\/\\u202e/);
+  await visit("node", { node: "<img src=x>\u0007" });
+  await see("main", "knows no node <img src=x>\\u0007");
+  assert.equal(await page.locator("main img").count(), 0);
+
+  for (const [view, query, nearest, heading] of [
+    ["node", { node: "group-1/nod-1" }, "group-1/node-1"], ["name", { name: "acme/pay/apo" }, "acme/pay/api"],
+    ["link", { a: "group-1", b: "gruop-2" }, "group-2", "group-1 – group-2"], ["group", { group: "Group-4" }, "group-4"],
+  ]) {
+    await visit(view, query);
+    await see("main", `not foundDid you mean ${nearest}?`);
+    if (view === "node") await inspect("not-found");
+    await follow(nearest);
+    await see("h1", heading ?? nearest);
+    await see(".figures");
+  }
+  await open("Audit");
+  await firstRow(/drain.*group-1\/node-2.*done/);
+  await inspect("audit");
+}
+
+async function mesh() {
+  await page.goto(origin);
+  await see(".figures", "780 of 780");
+  await count(".rows text", 40);
+  cause("a group dies, and a node of another");
+  await see(".rows .bad", "group-17");
+  await see(".cell.absent");
+  await inspect("mesh");
+  await press("Zoom in");
+  await press("Zoom in");
+  await inspect("mesh-zoom");
+  await press("Graph");
+  await count(".group", 40);
+  await press("Matrix");
+  await page.locator(".rows text", { hasText: "group-10" }).click();
+  await see(".side h2", "group-10");
+  await page.locator(".cells").focus();
+  for (const key of ["ArrowDown", "ArrowRight", "ArrowRight"]) await page.keyboard.press(key);
+  await see(".legend", "group-2 – group-3: working");
+  const { width, height } = await page.locator(".cells").boundingBox();
+  await page.locator(".cells").click({ position: { x: (16.5 * width) / 40, y: (9.5 * height) / 40 } });
+  await see("h1", "group-10 – group-17");
+  await see("main", "It does not work");
+  await inspect("link-missing");
+  await follow("group-17");
+  await see(".causes");
+  await inspect("group-down");
+  await open("Links");
+  await see(".count", "780 links");
+  await see(".chip", "missing 39");
+  await inspect("mesh-links");
+}
+
+async function star() {
+  await page.goto(origin);
+  await count(".group", 300);
+  cause("a group dies");
+  await see(".group.bad", "group-42:");
+  await inspect("star");
+  const labels = await page.locator(".label").count();
+  for (let i = 0; i < 3; i++) await press("Zoom in");
+  assert.ok((await page.locator(".label").count()) > 100 + labels, "zoom shows no more labels");
+  const scrolled = () => page.locator(".canvas").evaluate((canvas) => canvas.scrollLeft), before = await scrolled();
+  await page.mouse.move(600, 400);
+  await page.mouse.down();
+  await page.mouse.move(500, 400, { steps: 4 });
+  await page.mouse.up();
+  assert.equal(Math.round((await scrolled()) - before), 100);
+  await inspect("star-zoom");
+  await press("338%");
+  assert.equal(await page.locator(".label").count(), labels);
+  await visit("group", { group: "group-1", tab: "links" });
+  await see(".pager", "1–50 of 299");
+  await inspect("hub");
 }
 
 async function token() {
@@ -124,12 +276,19 @@ async function token() {
   }
   await page.reload();
   await see("main", "No node has registered");
+  await open("Audit");
+  await see("main", 'requires the role operator, and "ada" has the role reader');
+  await inspect("audit-refused");
+  await press("Use another token");
+  await page.getByLabel("Token", { exact: true }).fill(process.env.OPERATOR_TOKEN);
+  await page.keyboard.press("Enter");
+  await see("main", "There are no changes");
 }
 
 try {
-  await { small, large, token }[scenario]();
+  await { small, pages, mesh, star, large, token }[scenario]();
 } catch (error) {
-  faults.push(error.stack, await page.locator("body").innerText());
+  faults.push((await page.locator("body").innerText()).replace(/\s+/g, " "), error.stack);
 }
 await browser.close();
 assert.deepEqual(faults, []);

@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -88,21 +89,62 @@ func TestConsoleOfThreeHundredGroups(t *testing.T) {
 		node.Announce(dataplane.FleetName(node.Group(), 1))
 	}
 	r.MustOperate(t, "status", "--wait", "--timeout", "55s")
-	browse(t, r, "large", func() {
+	browse(t, r, "large", kill(fleet, "group-42", "group-118/node-7"))
+}
+
+func kill(fleet *dataplane.Fleet, groupsOrNodes ...string) func() {
+	return func() {
 		for _, node := range fleet.Nodes() {
-			if node.Group() == "group-42" || node.ID() == "group-118/node-7" {
+			if slices.Contains(groupsOrNodes, node.Group()) || slices.Contains(groupsOrNodes, node.ID()) {
 				node.Kill()
 			}
 		}
-	})
+	}
+}
+
+func TestConsolePages(t *testing.T) {
+	r := process.StartReplica(t, build(t), `topology:
+  segments:
+    - {name: east, links: [{group: group-1, neighbors: [group-2]}]}
+    - {name: west, links: [{group: group-1, neighbors: [group-3, group-4]}]}
+names:
+  rules:
+    - {match: "acme/pay/*", announce: [group-1, group-2], prefer: nearest}
+    - {match: "acme/internal/*", announce: [group-1], export: []}
+    - {match: "platform/*/*", announce: ["*"]}`)
+	fleet := startFleet(t, r, dataplane.FleetOptions{Groups: 4, NodesPerGroup: 2, Names: 2})
+	for _, id := range []string{"group-1/node-1", "group-2/node-2", "group-3/node-1"} {
+		fleet.Node(id).Announce(dataplane.InstanceName("acme", "pay", "api"))
+	}
+	fleet.Node("group-1/node-1").Announce(dataplane.InstanceName("acme", "internal", "db"))
+	fleet.Node("group-1/node-1").Announce(dataplane.InstanceName("<img src=x>", "\u202e\x1b", "a?b#c&d"))
+	r.MustOperate(t, "status", "--wait")
+	r.MustOperate(t, "node", "drain", "group-1/node-2")
+	browse(t, r, "pages")
+}
+
+func TestConsoleOfAMeshOfForty(t *testing.T) {
+	r := process.StartReplica(t, build(t), `topology: {links: [{group: "*", neighbors: ["*"]}]}`)
+	fleet := startFleet(t, r, dataplane.FleetOptions{Groups: 40, NodesPerGroup: 2, Names: 1})
+	browse(t, r, "mesh", kill(fleet, "group-17", "group-31/node-2"))
+}
+
+func TestConsoleOfAStarOfThreeHundred(t *testing.T) {
+	r := process.StartReplica(t, build(t), `topology: {links: [{group: group-1, neighbors: ["*"]}]}`)
+	fleet := startFleet(t, r, dataplane.FleetOptions{Groups: 300, NodesPerGroup: 1})
+	r.MustOperate(t, "status", "--wait", "--timeout", "55s")
+	browse(t, r, "star", kill(fleet, "group-42"))
 }
 
 func TestConsoleAsksForAToken(t *testing.T) {
 	key, encode := strings.Repeat("k", 32), base64.RawURLEncoding.EncodeToString
-	token := encode([]byte(`{"alg":"HS256"}`)) + "." + encode(fmt.Appendf(nil, `{"sub":"ada","aud":"cp","iss":"id","exp":%d}`, time.Now().Unix()+600))
-	mac := hmac.New(sha256.New, []byte(key))
-	mac.Write([]byte(token))
-	t.Setenv("TOKEN", token+"."+encode(mac.Sum(nil)))
+	for variable, subject := range map[string]string{"TOKEN": "ada", "OPERATOR_TOKEN": "joe"} {
+		token := encode([]byte(`{"alg":"HS256"}`)) + "." + encode(fmt.Appendf(nil, `{"sub":%q,"aud":"cp","iss":"id","exp":%d}`, subject, time.Now().Unix()+600))
+		mac := hmac.New(sha256.New, []byte(key))
+		mac.Write([]byte(token))
+		t.Setenv(variable, token+"."+encode(mac.Sum(nil)))
+	}
 	auth := "auth: {type: jwt, claims: {audience: [cp], issuer: id}, key: {type: decoding, algorithm: HS256, key: {data: " + key + "}}}"
-	browse(t, process.StartMember(t, build(t), process.Member{Name: "cp-1", TLS: "{insecure: true}, " + auth}), "token")
+	roles := ", roles: {reader: {names: [ada]}, operator: {names: [joe]}}"
+	browse(t, process.StartMember(t, build(t), process.Member{Name: "cp-1", TLS: "{insecure: true}, " + auth + roles}), "token")
 }

@@ -1,0 +1,193 @@
+// The pages of one group, node, link or name: what is known of it, above tabs with its tables.
+
+import { follow } from "./api.js";
+import { address, badge, figures, html, link, list, note, number, replace, state } from "./dom.js";
+import { listings } from "./lists.js";
+import { causes, counted, groupChoices, groupLink, groupList, nodeLink, prose, ruleLink, share, verdict } from "./parts.js";
+import { listing } from "./table.js";
+
+/** @import { Query } from "./parts.js" */
+/**
+ * @typedef {object} Kind
+ * @property {string[]} keys the arguments that name one of its kind
+ * @property {string[]} tabs
+ * @property {(answer: any, subject: Query) => unknown} head
+ * @property {(subject: Query, signal: AbortSignal) => HTMLElement} [more] is made once, and follows the replica by itself
+ */
+
+/** @param {string} nanos since 1970 */
+const time = (nanos) => Number(nanos) > 0 && html("time", {}, `${new Date(Number(nanos) / 1e6).toISOString().slice(0, 19).replace("T", " ")} UTC`);
+
+/** @param {Record<string, unknown>} entries those without a value are left out */
+const facts = (entries) => html("dl", { class: "facts" },
+  Object.entries(entries).filter(([, value]) => value).map(([name, value]) => html("div", {}, html("dt", {}, name), html("dd", {}, value))));
+
+/** @param {unknown[]} children */
+const card = (...children) => html("div", { class: "card" }, children);
+
+/** @type {Kind} */
+const group = {
+  keys: ["group"],
+  tabs: ["nodes", "links", "names", "routes", "segments", "events"],
+  head: (answer, subject) => figures({
+    State: [state(answer), html("small", { class: "aside" }, link("map", subject, "on the map"))],
+    "Nodes connected": share(answer.connected, answer.nodes), "Links applied": share(answer.applied, answer.links), Names: number(answer.names),
+  }),
+  more(subject, signal) {
+    const element = html("div");
+    follow("status", subject, signal, ({ answer, mentions }) =>
+      replace(element, answer.causes.length > 0 && html("div", { class: "card causes" }, causes(answer.causes, mentions))));
+    return element;
+  },
+};
+
+/** @param {{endpoint: string, externalEndpoint?: string, tlsRequired: boolean}} detail */
+const endpoint = ({ endpoint, externalEndpoint, tlsRequired }) =>
+  html("div", {}, externalEndpoint || endpoint, html("small", {}, externalEndpoint ? " external" : " internal", tlsRequired && ", TLS"),
+    externalEndpoint && endpoint && endpoint !== externalEndpoint && html("div", {}, endpoint, html("small", {}, " internal")));
+
+/** @type {Kind} */
+const node = {
+  keys: ["node"],
+  tabs: ["links", "names", "routes", "events"],
+  head: ({ answer, mentions }) => [
+    figures({
+      State: [state(answer), answer.drain && [" ", html("span", { class: "tag" }, "drained")]],
+      Group: groupLink(answer.group) || "none", Links: number(answer.linkCount), Names: number(answer.nameCount),
+    }),
+    answer.problem && html("p", { class: "notice bad" }, answer.problem),
+    card(facts({
+      [answer.address ? "Connected since" : "Since"]: time(answer.sinceUnixNanos), "First seen": time(answer.firstSeenUnixNanos),
+      Replica: answer.replica && link("cluster", {}, answer.replica), "Connected from": answer.address,
+      Endpoints: answer.endpoints.length > 0 && answer.endpoints.map(endpoint),
+    })),
+    answer.drain && card(html("h2", {}, "Drained since ", time(answer.drain.sinceUnixNanos)), list([
+      `It is no gateway while a sibling can be one. ${counted(answer.drain.moving, "link")} still to move, ${number(answer.drain.staying)} that must stay.`,
+      answer.drain.waitsFor && ["The drain waits: ", prose(answer.drain.waitsFor, mentions)],
+      ...answer.links.slice(0, 10).map((/** @type {{peerGroup: string, stays: string}} */ { peerGroup, stays }) =>
+        [link("link", { a: answer.group, b: peerGroup }, `The link to ${peerGroup}`), ` stays: ${stays}`]),
+    ].filter(Boolean))),
+  ],
+};
+
+/** @type {Kind} */
+const pair = {
+  keys: ["a", "b"],
+  tabs: ["events", "routes"],
+  head: (answer, { a, b }) => [
+    figures({
+      State: state(answer), Between: [groupLink(a), html("small", {}, " and "), groupLink(b)],
+      "Dialled by": nodeLink(answer.source) || "–", "Accepted by": nodeLink(answer.dest) || "–",
+    }),
+    answer.id && card(facts({
+      Endpoint: [answer.endpoint, answer.tls && html("small", {}, " TLS")], "Last change": html("time", {}, `${answer.changed} UTC`), Id: html("code", {}, answer.id),
+    })),
+  ],
+  more(subject, signal) {
+    const element = html("div");
+    follow("explain", subject, signal, (explanation) => replace(element, card(verdict(explanation))));
+    return element;
+  },
+};
+
+/** @type {Kind} */
+const name = {
+  keys: ["name"],
+  tabs: ["instances", "routes", "events"],
+  head: ({ rule, ...answer }) => [
+    figures({
+      Instances: number(answer.instances), Announcements: number(answer.announcements),
+      [rule?.enforced === false ? "Would be refused" : "Refused"]: answer.refused > 0 ? badge(rule.enforced ? "bad" : "waiting", number(answer.refused)) : "0",
+      Rule: rule ? ruleLink(rule.match) : "none",
+    }),
+    card(facts({
+      "Served by": groupList(answer.groups), "Who may announce": rule ? groupList(rule.announce) : "every group",
+      "Exported to": rule && groupList(rule.export), Prefer: rule?.nearest && "the nearest instances", Mode: rule && state({ state: rule.enforced ? "ENFORCED" : "REPORTED" }),
+    })),
+  ],
+  more(subject, signal) {
+    const result = html("div"), input = html("input", { list: "groups", required: "", autocapitalize: "off", placeholder: "Group of the caller", id: "caller" });
+    let asking = new AbortController();
+    /** @param {Event} event */
+    function onsubmit(event) {
+      event.preventDefault();
+      asking.abort();
+      asking = new AbortController();
+      follow("explain", { ...subject, group: input.value }, AbortSignal.any([signal, asking.signal]), (explanation) => replace(result, verdict(explanation)));
+    }
+    return card(html("form", { class: "bar question", onsubmit },
+      html("label", { for: "caller" }, "Who serves a group?"), input, html("button", { class: "primary" }, "Explain"), groupChoices(signal)), result);
+  },
+};
+
+/**
+ * missing says that something is not found, and links the nearest match.
+ * @param {string} view
+ * @param {Query} subject
+ * @param {{kind: string, asked: string, nearest: string}} answer
+ */
+function missing(view, subject, { kind, asked, nearest }) {
+  const corrected = Object.fromEntries(Object.entries(subject).map(([key, value]) => [key, value === asked ? nearest : value]));
+  return html("div", { class: "card empty" },
+    html("h2", {}, `${kind[0].toUpperCase()}${kind.slice(1)} not found`),
+    nearest ? html("p", {}, "Did you mean ", link(view, corrected, nearest), "?") : html("p", {}, `This replica knows no ${kind} `, html("code", {}, asked), "."),
+    note(["If it was here before, ", link("events", { q: asked }, "the events"), " may say what became of it."]));
+}
+
+/**
+ * tabbed shows one of several tables about a subject.
+ * @param {string} view
+ * @param {string[]} tabs
+ * @param {Query} subject
+ * @param {Query} query
+ * @param {AbortSignal} signal
+ */
+function tabbed(view, tabs, subject, query, signal) {
+  const bar = html("div", { class: "tabs" }), panel = html("div");
+  let shown = new AbortController();
+  /** @type {(tab: string, settings: Query) => void} */
+  function open(tab, settings) {
+    shown.abort();
+    shown = new AbortController();
+    replace(bar, tabs.map((other) =>
+      html("button", { "data-key": other, "aria-pressed": other === tab, onclick: () => open(other, {}) }, other[0].toUpperCase() + other.slice(1))));
+    const what = listings[tab], columns = what.columns.filter(({ key }) => tab === "links" || !key || !(key in subject));
+    panel.replaceChildren(...listing({ ...what, columns }, subject, settings, AbortSignal.any([signal, shown.signal]),
+      (changed) => history.replaceState(null, "", address(view, { ...subject, ...(tab !== tabs[0] && { tab }), ...changed }))));
+  }
+  open(tabs.includes(query.tab) ? query.tab : tabs[0], query);
+  return [bar, panel];
+}
+
+/**
+ * @param {string} view
+ * @param {Kind} kind
+ */
+const page = (view, { keys, tabs, head, more }) => ({
+  /** @param {Query} query */
+  title: (query) => keys.map((key) => query[key] || "?").join(" – "),
+  /** @type {(query: Query, signal: AbortSignal) => HTMLElement[]} */
+  view(query, signal) {
+    const top = html("div"), rest = html("div"), subject = Object.fromEntries(keys.map((key) => [key, query[key] ?? ""]));
+    /** @type {AbortController | undefined} */
+    let found;
+    follow(view, subject, signal, (answer) => {
+      replace(top, head(answer, subject));
+      if (found) return;
+      found = new AbortController();
+      // The page of an instance is that of its service.
+      const own = view === "name" ? { name: answer.name } : subject, until = AbortSignal.any([signal, found.signal]);
+      replace(rest, more?.(own, until), tabbed(view, tabs, own, query, until));
+    }, {
+      404(text) {
+        found?.abort();
+        found = undefined;
+        rest.replaceChildren();
+        replace(top, missing(view, subject, JSON.parse(text)));
+      },
+    });
+    return [top, rest];
+  },
+});
+
+export const views = { group: page("group", group), node: page("node", node), link: page("link", pair), name: page("name", name) };

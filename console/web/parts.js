@@ -1,0 +1,96 @@
+// Pieces that several views share: links to the pages of things, and texts that have such links.
+
+import { follow } from "./api.js";
+import { badge, html, link, list, note, number, replace } from "./dom.js";
+
+/** @typedef {Record<string, string>} Query */
+/** @typedef {Record<string, Query>} Mentions the view and the arguments of a page, by the word that names it */
+/** @typedef {{groups: string[], count: number}} GroupList */
+/** @typedef {{reason: string, warning: boolean, count: string, messages: string[]}} Cause */
+
+const examples = 3; // of each cause
+const uuid = /([0-9a-f]{8})(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/;
+
+/** @param {string} group */
+export const groupLink = (group) => group && link("group", { group }, group);
+/** @param {string} node */
+export const nodeLink = (node) => node && link("node", { node }, node);
+/** @param {{a: string, b: string}} pair */
+export const pairLink = ({ a, b }) => link("link", { a, b }, `${a} – ${b}`);
+/** @param {string} match */
+export const ruleLink = (match) => match && link("rules", { q: match }, html("code", {}, match));
+
+/**
+ * The instance id is long, and seldom what the eye looks for.
+ * @param {string} name with an instance id
+ */
+export function nameLink(name) {
+  const cut = name.lastIndexOf("/"), id = name.slice(cut + 1);
+  return link("name", { name: name.slice(0, cut) }, name.slice(0, cut), id !== "NULL_COMPONENT" && html("small", { title: id }, `/${id.slice(0, 8)}…`));
+}
+
+/** @type {(count: number | string, noun: string) => string} */
+export const counted = (count, noun) => `${number(count)} ${noun}${Number(count) === 1 ? "" : "s"}`;
+/** @type {(part: number | string, whole: number | string) => unknown} */
+export const share = (part, whole) => [number(part), html("small", {}, ` of ${number(whole)}`)];
+
+/**
+ * some joins the first of several things, and counts the rest.
+ * @param {unknown[]} items
+ * @param {number} count of all
+ */
+export const some = (items, count) => [items.map((item, i) => [i > 0 && ", ", item]), count > items.length && ` and ${number(count - items.length)} more`];
+
+/** @param {GroupList} list */
+export function groupList({ groups, count }) {
+  if (groups.includes("*")) return "every group";
+  return count === 0 ? "no group" : some(groups.map((group) => (group === "$group" ? html("code", {}, group) : groupLink(group))), count);
+}
+
+/**
+ * prose links the words of a text that name something. A group may be called like any word, so it
+ * is linked only where a group is expected.
+ * @param {string} text
+ * @param {Mentions} mentions
+ */
+export function prose(text, mentions) {
+  const pieces = text.split(/([ ,:;()="]+)/);
+  return pieces.map((word, i) => {
+    if (!Object.hasOwn(mentions, word)) return word;
+    const { view, ...query } = mentions[word], before = pieces.slice(Math.max(0, i - 2), i).join("");
+    const expected = view !== "group" || /^(groups?|and|to|from|through|→) $|, $|[="]$/.test(before) || pieces[i + 2] === "→";
+    return expected ? link(view, query, view === "name" || view === "link" ? word.replace(uuid, "$1…") : word) : word;
+  });
+}
+
+/**
+ * causes lists what is wrong, the warnings last.
+ * @param {Cause[]} all
+ * @param {Mentions} mentions
+ */
+export const causes = (all, mentions) => all.toSorted((a, b) => Number(a.warning) - Number(b.warning)).map(({ reason, warning, count, messages }) => {
+  const title = reason.replace("REASON_", "").replace("NODE_GONE", "NODE_DEPARTED").replaceAll("_", " ").toLowerCase();
+  return html("div", {},
+    html("h2", { class: "row" }, badge(warning ? "waiting" : "bad", title), number(count)),
+    list(messages.slice(0, examples).map((text) => prose(text, mentions))),
+    Number(count) > examples && note(`and ${number(Number(count) - examples)} more`));
+});
+
+/** @param {{answer: {works: boolean, lines: string[]}, mentions: Mentions}} explanation */
+export const verdict = ({ answer, mentions }) => [
+  html("h2", {}, answer.works ? badge("good", "It works") : badge("bad", "It does not work")),
+  list(answer.lines.map((line) => prose(line, mentions))),
+];
+
+/**
+ * groupChoices offers the groups to the inputs whose list is "groups".
+ * @param {AbortSignal} signal
+ */
+export function groupChoices(signal) {
+  const choices = html("datalist", { id: "groups" }), once = new AbortController();
+  follow("map", {}, AbortSignal.any([signal, once.signal]), (/** @type {{groups: {name: string}[]}} */ fleet) => {
+    replace(choices, fleet.groups.map((group) => html("option", { value: group.name })));
+    once.abort();
+  });
+  return choices;
+}

@@ -14,6 +14,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/slim-cp/slim-cp/cluster"
+	"github.com/slim-cp/slim-cp/config"
+	"github.com/slim-cp/slim-cp/config/fleetconfig"
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/fsm/topology"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
@@ -239,5 +241,32 @@ func (f *fleet) wantLinkPrefix(t *testing.T, first string) {
 	answer, err := f.operator(t).ExplainLink(t.Context(), &slimcppb.ExplainLinkRequest{GroupA: "a", GroupB: "b"})
 	if err != nil || len(answer.GetLines()) == 0 || answer.GetLines()[0] != first {
 		t.Errorf("%v, %v, want %s", answer.GetLines(), err, first)
+	}
+}
+
+// TestGetFleetConfig: of a secret, only its group leaves the replica.
+func TestGetFleetConfig(t *testing.T) {
+	f := newFleet(t)
+	operator := f.operator(t)
+	// No file spells it so: the secrets are not in order, and sections are missing or empty.
+	applied := &slimcppb.FleetConfig{
+		RegistrationAuth: fsm.SharedSecret, Limits: &slimcppb.Limits{},
+		Secrets: []*slimcppb.GroupSecret{secretOf("b", goodSecret), secretOf("a", goodSecret)},
+	}
+	if _, err := operator.ApplyFleetConfig(t.Context(), &slimcppb.ApplyFleetConfigRequest{Config: applied, Force: true}); err != nil {
+		t.Fatal(err)
+	}
+	shown, err := operator.GetFleetConfig(t.Context(), &slimcppb.GetFleetConfigRequest{})
+	applied.Secrets = []*slimcppb.GroupSecret{{Group: "b", Keep: true}, {Group: "a", Keep: true}}
+	if err != nil || !proto.Equal(shown.GetConfig(), applied) || strings.Contains(shown.String(), goodSecret) {
+		t.Fatalf("%v, %v", shown, err)
+	}
+	settings, err := config.Parse("x.yaml", []byte(shown.GetFile()))
+	if err != nil {
+		t.Fatal(err)
+	}
+	preview, err := operator.PreviewFleetConfig(t.Context(), &slimcppb.PreviewFleetConfigRequest{Config: fleetconfig.FromSettings(settings)})
+	if err != nil || preview.GetChanged() || !slices.Equal(preview.GetWarnings(), []string{`no node has group "a"`, `no node has group "b"`}) {
+		t.Errorf("%v, %v", preview, err)
 	}
 }

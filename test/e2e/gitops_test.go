@@ -43,9 +43,8 @@ func TestKeepOfEncryptedSecrets(t *testing.T) {
 	replicas := process.FormCluster(t, binaries, 3, encrypted("file", "a"))
 	replicas[0].MustOperate(t, "group", "add", "api", secretPrefix+"api")
 	shown := replicas[1].MustOperate(t, "topology", "show")
-	if all := shown + replicas[1].MustOperate(t, "topology", "show", "-o", "protojson"); strings.Contains(all, secretPrefix) ||
-		strings.Contains(all, "keyId\": \"") && !strings.Contains(all, "keyId\": \"\"") || !strings.Contains(shown, "secrets of [api]") {
-		t.Errorf("shown:\n%s", all)
+	if strings.Contains(shown, secretPrefix) || !strings.Contains(shown, "secrets of [api]") {
+		t.Errorf("shown:\n%s", shown)
 	}
 	asked := replicas[2]
 	asked.MustOperate(t, "topology", "apply", writeConfig(t, shown), "--dry-run", "--exit-code")

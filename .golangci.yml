@@ -206,6 +206,7 @@ linters:
           allow:
             - github.com/slim-cp/slim-cp/proto
             - github.com/slim-cp/slim-cp/fsm
+            - github.com/slim-cp/slim-cp/internal/fleetdoc
             - github.com/slim-cp/slim-cp/cluster
             - github.com/slim-cp/slim-cp/southbound
             - github.com/slim-cp/slim-cp/budget
@@ -217,7 +218,7 @@ linters:
             - github.com/slim-cp/slim-cp/watch
             - github.com/slim-cp/slim-cp/tracing
             - github.com/slim-cp/slim-cp/internal/nearest
-          deny: [{pkg: github.com/slim-cp/slim-cp, desc: "reconciler and northbound use southbound, cluster, keyring, watch, tracing, fsm, segmenttemplate, caller, budget, metrics, logging, internal/nearest and proto only"}]
+          deny: [{pkg: github.com/slim-cp/slim-cp, desc: "reconciler and northbound use southbound, cluster, keyring, watch, tracing, fsm, segmenttemplate, caller, budget, metrics, logging, internal/fleetdoc, internal/nearest and proto only"}]
         console:
           list-mode: lax
           files: ["**/console/*.go", "!$test"]

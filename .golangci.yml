@@ -161,9 +161,9 @@ linters:
         fsm:
           list-mode: lax
           files: ["**/fsm/*.go", "!$test"]
-          allow: [github.com/slim-cp/slim-cp/proto, github.com/slim-cp/slim-cp/spt, github.com/slim-cp/slim-cp/fsm/topology]
+          allow: [github.com/slim-cp/slim-cp/proto, github.com/slim-cp/slim-cp/spt, github.com/slim-cp/slim-cp/fsm/topology, github.com/slim-cp/slim-cp/internal/namerules]
           deny:
-            - {pkg: github.com/slim-cp/slim-cp, desc: "fsm uses proto, spt and fsm/topology only"}
+            - {pkg: github.com/slim-cp/slim-cp, desc: "fsm uses proto, spt, fsm/topology and internal/namerules only"}
             - {pkg: crypto/rand, desc: Apply must be deterministic}
             - {pkg: net, desc: Apply must not leave the process}
         keyring:

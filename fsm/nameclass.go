@@ -52,13 +52,28 @@ type specialClass struct {
 // Groups returns the announcing groups that get routes, the oldest first.
 func (c Class) Groups() []string { return c.groups.list() }
 
-// ClassOf returns the class of a name.
+// ruledClass is the class of a name without other instances under some rules.
+type ruledClass struct {
+	rules *namerules.Set
+	class Class
+}
+
+// ClassOf returns the class of a name. It is asked for each route of a fleet, so a rule is looked
+// up only once for a record.
 func (t *tables) ClassOf(record *NameRecord) Class {
-	groups := record.origin
-	if groups == (groupsKey{}) { // the record was made outside this package
-		groups = keyOfGroups(record.Groups())
+	s := t.serviceOf(&record.Name)
+	switch {
+	case record.ruled == nil: // the record was made outside this package
+		return t.classOf(&record.Name, keyOfGroups(record.Groups()), s)
+	case s != nil && len(s.sites) > 1 || !t.rules.Enforced():
+		return t.classOf(&record.Name, record.origin, s)
 	}
-	return t.classOf(&record.Name, groups, t.serviceOf(&record.Name))
+	known := record.ruled.Load()
+	if known == nil || known.rules != t.rules {
+		known = &ruledClass{rules: t.rules, class: t.classOf(&record.Name, record.origin, nil)}
+		record.ruled.Store(known)
+	}
+	return known.class
 }
 
 // ClassAlone returns the class that a name would have if these groups announced it, and there were

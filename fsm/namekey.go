@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"sync/atomic"
 	"unique"
 
 	"google.golang.org/protobuf/proto"
@@ -34,7 +35,7 @@ func (k NameKey) Encoded() string { return k.handle.Value().encoded }
 // newNameRecord returns a record that shares its strings with its key.
 func newNameRecord(name Name) *NameRecord {
 	key := name.Key()
-	return &NameRecord{Name: key.Name(), Key: key}
+	return &NameRecord{Name: key.Name(), Key: key, ruled: new(atomic.Pointer[ruledClass])}
 }
 
 // setAnnouncers sets who announces the name of a new record.

@@ -3,6 +3,7 @@ package fsm
 import (
 	"cmp"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
@@ -328,6 +329,8 @@ type NameRecord struct {
 	// origin stands for the announcing groups. A pass over all names would spend most of its time
 	// following the pointers to them.
 	origin groupsKey
+	// ruled remembers the name's class under the rules that a reader used last.
+	ruled *atomic.Pointer[ruledClass]
 }
 
 // Groups returns the announcing groups, each once, by their oldest announcer.

@@ -397,3 +397,15 @@ func checkCaller(t *rapid.T, d *drawnTopology, caller string, hosts map[string]b
 		}
 	}
 }
+
+func TestARestoreBringsRulesAndSharedTreesBack(t *testing.T) {
+	s := meshOf(t, FlowSchema, "abcd")
+	s.start("cbad")
+	s.setRules(false, &slimcppb.NameRule{Match: "org/*/*", Announce: only("a", "b", "c")})
+	hops, file := s.hops(), snapshotBytes(t, s.store)
+	s.setRules(false)
+	s.withdraw(s.sessions["c"], instanceIn("c"))
+	if s.restore(file); !maps.EqualFunc(s.hops(), hops, slices.Equal) {
+		t.Errorf("the routes are %v, and were %v", s.hops(), hops)
+	}
+}

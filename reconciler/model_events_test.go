@@ -28,6 +28,7 @@ var reportedEvents = []event{
 	{"announce", 18, (*model).announce},
 	{"withdraw", 8, (*model).withdrawOne},
 	{"topology", 3, func(m *model) bool { m.changeTopology(); return true }},
+	{"rules", 3, (*model).changeRules},
 	{"endpoint", 3, (*model).changeEndpoint},
 	{"leader", 2, (*model).changeLeader},
 	{"restart", 1, (*model).restart},
@@ -71,9 +72,27 @@ func TestModelWithoutSweeps(t *testing.T) {
 					}
 				}
 				w.Settle()
+				w.SetRules()
+				w.Settle()
 			})
 		})
 	}
+}
+
+// changeRules gives the service a rule, or takes it away.
+func (m *model) changeRules() bool {
+	some := func() *slimcppb.GroupList {
+		if m.random.IntN(2) == 0 {
+			return nil
+		}
+		groups := []string{"g1", "g2", "g3", "g4", "g5"}
+		return &slimcppb.GroupList{Groups: slices.DeleteFunc(groups, func(string) bool { return m.random.IntN(3) == 0 })}
+	}
+	rules := []*slimcppb.NameRule{{Match: "org/ns/service", Announce: some(), Export: some(), Nearest: m.random.IntN(2) == 0}}
+	rules = rules[:m.random.IntN(2)]
+	m.note("rules %v", rules)
+	m.w.SetRules(rules...)
+	return true
 }
 
 func (m *model) powerOff() bool {

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/dataplane"
+	dataplanepb "github.com/slim-cp/slim-cp/proto/dataplane/v1"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/test/suite"
 	"github.com/slim-cp/slim-cp/test/world"
@@ -370,6 +371,18 @@ func (m *model) breakLink() bool {
 	return true
 }
 
+// instancePrefix begins the texts of the instances of one service.
+const instancePrefix = "instance-"
+
+func modelName(text string) *dataplanepb.Name {
+	name := world.Name(text)
+	if !strings.HasPrefix(text, instancePrefix) {
+		return name
+	}
+	id := name.GetName().GetNameId()
+	return dataplane.NewName("org", "ns", "service", id.GetId_0(), id.GetId_1())
+}
+
 func (m *model) announce() bool {
 	member := m.members[m.random.IntN(len(m.members))]
 	text := fmt.Sprintf("%s-%d", member.node.ID(), m.random.IntN(4))
@@ -381,13 +394,17 @@ func (m *model) announce() bool {
 		if m.shared && (!m.unswept || !member.local) {
 			text = fmt.Sprintf("shared-%d", m.random.IntN(2))
 		}
+	case 2:
+		if m.shared {
+			text = instancePrefix + text
+		}
 	}
 	if member.names[text] {
 		return false
 	}
 	m.note("announce %s at %s", text, member.node.ID())
 	member.names[text] = true
-	member.node.Announce(world.Name(text))
+	member.node.Announce(modelName(text))
 	return true
 }
 
@@ -404,7 +421,7 @@ func (m *model) withdrawOne() bool {
 func (m *model) withdraw(member *member, text string) {
 	m.note("withdraw %s at %s", text, member.node.ID())
 	delete(member.names, text)
-	member.node.Withdraw(world.Name(text))
+	member.node.Withdraw(modelName(text))
 }
 
 func (m *model) changeTopology() {

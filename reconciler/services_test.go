@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/dataplane"
+	"github.com/slim-cp/slim-cp/fsm"
 	dataplanepb "github.com/slim-cp/slim-cp/proto/dataplane/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/test/world"
@@ -113,5 +114,18 @@ func TestAChangedRuleNeedsNothingFromTheNodes(t *testing.T) {
 		m.soon("")
 		m.nodes["b"].Withdraw(instanceIn("b"))
 		m.soon("")
+	})
+}
+
+func TestTheMatrixFindsAServiceThatCircles(t *testing.T) {
+	world.Run(t, world.Options{Schema: fsm.FlowSchema - 1}, func(t *testing.T, w *world.World) {
+		m := newServiceMesh(w, "abc")
+		for group, node := range m.nodes {
+			node.Announce(instanceIn(group))
+		}
+		m.soon("ab ac ba bc ca cb")
+		if defects := w.DeliveryDefects(); len(defects) != 3 || !strings.HasPrefix(defects[0], "loop: a message from a/n to org/ns/svc ") {
+			t.Errorf("the defects are %q", defects)
+		}
 	})
 }

@@ -110,7 +110,8 @@ func (w *World) Defects() []string {
 // DeliveryDefects returns the messages that do not arrive as they should.
 func (w *World) DeliveryDefects() (defects []string) {
 	for _, defect := range w.Network.Matrix().Complete(w.reach().Reaches) {
-		if defect.Kind != dataplane.TooFar { // the topology asks for such a path
+		// The topology asks for a path that is too long, and a rule for one that is missing.
+		if defect.Kind != dataplane.TooFar && (defect.Kind != dataplane.Missing || len(w.rules.GetRules()) == 0) {
 			defects = append(defects, defect.String())
 		}
 	}
@@ -212,6 +213,9 @@ func (w *World) linkDefects(view *fsm.View, reach *reachability) []string {
 func (w *World) routeDefects(view *fsm.View, _ *reachability) []string {
 	var defects []string
 	for route := range view.Routes(fsm.RouteFilter{}) {
+		if _, refused := view.RefusalOf(route.Name, route.Announcer); refused && route.NodeID == fsm.TemplateSource {
+			continue
+		}
 		if route.Status != fsm.RouteApplied && route.Status != fsm.RouteDeleted {
 			defects = append(defects, fmt.Sprintf("route %s at %s over %s has status %d (%s)",
 				route.Name, route.NodeID, route.LinkID, route.Status, route.Message))

@@ -27,7 +27,8 @@ func (w *World) SetTopology(segments ...*slimcppb.Segment) {
 	}}})
 }
 
-// SetRules replaces the rules for names. The delivery matrix knows nothing of them.
+// SetRules replaces the rules for names. While there are any, a message that does not arrive is no
+// defect, but a node must still hold exactly the routes of the state.
 func (w *World) SetRules(rules ...*slimcppb.NameRule) {
 	w.t.Helper()
 	w.rules = &slimcppb.NameRules{Rules: rules}

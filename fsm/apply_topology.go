@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -93,7 +94,7 @@ func (a *applier) topologyChanged() {
 // their nodes need not confirm all routes again.
 func (a *applier) attachLeaves(before *topology.Graph) bool {
 	leaves, ok := a.graph.NewLeaves(before)
-	if !ok || slices.ContainsFunc(leaves, a.exportedTo) {
+	if !ok || slices.ContainsFunc(leaves, func(group string) bool { return a.drawsRoutes(a.graph, group) }) {
 		return false
 	}
 	var records []*NameRecord
@@ -171,7 +172,7 @@ func (a *applier) regroup(group string, came bool) {
 	a.graph, a.pairsChanged = after, a.pairsChanged || othersChanged
 	a.blockedChanges.groups = append(a.blockedChanges.groups, group)
 	a.blockedChanges.moved = append(a.blockedChanges.moved, moved)
-	if a.exportedTo(group) {
+	if a.drawsRoutes(cmp.Or(moved.before, after), group) {
 		a.treesChanged()
 	}
 }

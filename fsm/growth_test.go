@@ -22,13 +22,13 @@ func TestATenantsFirstEdgeLeavesTheRoutesOfOthersApplied(t *testing.T) {
 	}
 }
 
-// routeRevisions returns the revision of each route, whether or not its link stands.
+// routeRevisions returns the revision of each route over a link with two ends.
 func routeRevisions(v *View) map[string]uint64 {
 	routes := map[string]uint64{}
 	for record := range v.Names() {
 		for group := range v.Groups() {
 			for _, hop := range v.Paths(v.ClassOf(record)).Hops(group.Name) {
-				if link, linked := v.LinkBetween(group.Name, hop.Peer); linked {
+				if link, linked := v.LinkBetween(group.Name, hop.Peer); linked && link.DestNode != "" {
 					routes[fmt.Sprint(record.Name, group.Name, link.ID)] = v.RouteRevision(link, group.Name+"/n", record)
 				}
 			}
@@ -71,7 +71,7 @@ func TestANewRouteHasANewRevision(t *testing.T) {
 			old := routeRevisions(before)
 			for route, revision := range routeRevisions(s.view()) {
 				if _, known := old[route]; !known && revision != s.view().Index() {
-					t.Fatalf("route %s is new at index %d, and has revision %d", route, s.view().Index(), revision)
+					t.Fatalf("route %s is new at index %d, and has revision %d; segments %v, rules %v", route, s.view().Index(), revision, s.segments, rules)
 				}
 			}
 			if s.stand(); s.view().Check() != nil {
@@ -79,4 +79,17 @@ func TestANewRouteHasANewRevision(t *testing.T) {
 			}
 		}
 	})
+}
+
+// Group h has a nearer instance than that in c, which is the only one that f can reach.
+func TestACallerOfTheNearestInstanceGivesOthersRoutes(t *testing.T) {
+	s := linked(t, "bcdh", "fh hd dc", "bh")
+	s.setRules(false, &slimcppb.NameRule{Match: "org/*/*", Nearest: true})
+	s.start("bc")
+	s.want("c", "dc")
+	if s.register("f", "n"); s.view().meta.TreesRevision != s.view().Index() {
+		t.Error("group h is not asked for its new route")
+	}
+	s.stand()
+	s.want("c", "dc fh hd")
 }

@@ -6,6 +6,7 @@ import (
 	"reflect"
 	"regexp"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 	"unsafe"
@@ -41,6 +42,7 @@ var timeType = reflect.TypeFor[time.Time]()
 func fill(t *testing.T, v reflect.Value) {
 	t.Helper()
 	switch {
+	case v.Type() == reflect.TypeFor[atomic.Pointer[ruledClass]](): // a cache, which is empty
 	case v.Type() == timeType:
 		v.Set(reflect.ValueOf(time.Unix(1000, 7).UTC()))
 	case v.Kind() == reflect.Struct:
@@ -83,6 +85,7 @@ func filled[T any](t *testing.T) T {
 func change(v reflect.Value, path string, n *int) (string, bool) {
 	mine := func() bool { *n--; return *n < 0 }
 	switch {
+	case v.Type() == reflect.TypeFor[atomic.Pointer[ruledClass]]():
 	case v.Type() == timeType:
 		if mine() {
 			v.Set(reflect.ValueOf(v.Interface().(time.Time).Add(1)))
@@ -158,7 +161,7 @@ var liveOnly = map[string]bool{
 
 // derived reports whether a field is made from another one when the state is loaded.
 func derived(path string) bool {
-	return strings.HasPrefix(path, "names.Key.") || strings.HasPrefix(path, "names.origin.")
+	return strings.HasPrefix(path, "names.Key.") || strings.HasPrefix(path, "names.origin.") || strings.HasPrefix(path, "names.ruled")
 }
 
 // expectHashed changes one field after the other of a record and expects another

@@ -5,6 +5,7 @@ import (
 	"iter"
 	"slices"
 
+	"github.com/slim-cp/slim-cp/fsm/topology"
 	"github.com/slim-cp/slim-cp/internal/namerules"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
@@ -43,9 +44,13 @@ func (t *tables) prefersNearest(name Name) bool {
 	return rule != nil && rule.Nearest
 }
 
-// exportedTo reports whether a rule may lead an announced name to a group through others that have
-// no route to it otherwise. Their routes then come and go with the group.
-func (t *tables) exportedTo(group string) bool {
+// drawsRoutes reports whether a rule may lead an announced name to a group of a graph through others
+// that have no route to it otherwise. Their routes then come and go with the group.
+func (t *tables) drawsRoutes(graph *topology.Graph, group string) bool {
+	// A group on the way may have a nearer instance in another segment.
+	if t.rules.PrefersNearest() && graph.SegmentCount() > 1 && graph.ReachesFar(group) {
+		return true
+	}
 	return slices.ContainsFunc(t.rules.ExportedTo(group), func(first string) bool {
 		if first == namerules.Any {
 			return t.names.len() > 0

@@ -166,6 +166,11 @@ func (g *Graph) Neighbors(group string) []string {
 // the edge of a group that has only one.
 func (g *Graph) Branches(group string) bool { return g.degree(group, 2) > 1 }
 
+// ReachesFar reports whether a segment of a group has an edge that does not end at the group.
+func (g *Graph) ReachesFar(group string) bool {
+	return slices.ContainsFunc(g.segmentsOf(group), func(s Segment) bool { return s.Graph.EdgeCount() > s.Graph.Degree(group) })
+}
+
 // EdgesWithout counts the edges of all segments that do not touch a group.
 func (g *Graph) EdgesWithout(group string) int {
 	count := 0

@@ -68,8 +68,9 @@ func (r *Rule) UsesOwner() bool { return r.announce.owner || r.export.owner }
 
 // Set holds the rules of a fleet. It never changes. A nil Set has no rules.
 type Set struct {
-	report bool
-	root   branch
+	report  bool
+	nearest bool // some rule prefers the nearest
+	root    branch
 	// exported has, for each group that an export list names, the first parts of these rules.
 	exported map[string][]string
 }
@@ -114,6 +115,9 @@ func (s *Set) Find(first, second, third string) *Rule {
 
 // Enforced reports whether there are rules that change routes.
 func (s *Set) Enforced() bool { return s != nil && !s.report }
+
+// PrefersNearest reports whether some rule that changes routes prefers the nearest instances.
+func (s *Set) PrefersNearest() bool { return s.Enforced() && s.nearest }
 
 // ExportedTo returns the first parts of the rules whose export lists name a group. Any stands for
 // every first part.
@@ -183,7 +187,7 @@ func (s *Set) add(given *slimcppb.NameRule, checkGroup func(string) error) (key 
 	if twin != nil {
 		return "match", fmt.Errorf("the rule for %q matches the same names: keep one of them", twin.Match)
 	}
-	at.rule = rule
+	at.rule, s.nearest = rule, s.nearest || rule.Nearest
 	first := Any
 	if len(fixed) > 0 && !owned {
 		first = fixed[0]

@@ -129,11 +129,7 @@ func (g *Graph) Allowed(a, b string) bool {
 	if g.degree(a, many) >= many { // a hub has many segments to look at
 		a, b = b, a
 	}
-	return adjacent(g.segmentsOf(a), a, b)
-}
-
-func adjacent(segments []Segment, a, b string) bool {
-	return slices.ContainsFunc(segments, func(segment Segment) bool { return segment.Graph.Adjacent(a, b) })
+	return slices.ContainsFunc(g.segmentsOf(a), func(s Segment) bool { return s.Graph.Adjacent(a, b) })
 }
 
 // HasRing reports whether the edges of all segments together form a ring. Without one, no message

@@ -5,6 +5,8 @@ import (
 	"math"
 	"slices"
 	"strings"
+
+	"github.com/slim-cp/slim-cp/spt"
 )
 
 // The first message of a session names no instance. A node passes it over any route of the
@@ -167,13 +169,13 @@ func (g *Graph) share(groups []string, sites [][]string, own []instance) []insta
 	tree := g.Forest(groups).ways()
 	shared := make([]instance, len(sites))
 	for i, site := range sites {
-		segments := g.segmentsOf(site...)
+		inside := g.edgesOf(site)
 		shared[i] = instance{}
 		for _, goal := range site {
 			kept := way{}
 			for caller := range own[i][goal] { // any order: each adds a path of the same tree
 				at := caller
-				for own[i][goal][at] != "" && adjacent(segments, at, tree[goal][at]) {
+				for own[i][goal][at] != "" && inside(at, tree[goal][at]) {
 					at = tree[goal][at]
 				}
 				if at == goal {
@@ -199,6 +201,30 @@ func (g *Graph) share(groups []string, sites [][]string, own []instance) []insta
 		}
 	}
 	return shared
+}
+
+// edgesOf returns a test for the edges that a segment joins with one of some groups. A segment may
+// fall apart, and its other parts do not count.
+func (g *Graph) edgesOf(groups []string) func(a, b string) bool {
+	var graphs []*spt.Graph
+	var trees []*spt.Tree
+	for _, segment := range g.segmentsOf(groups...) {
+		first := len(trees)
+		for _, group := range groups {
+			if segment.Graph.HasEdges(group) && !slices.ContainsFunc(trees[first:], func(t *spt.Tree) bool { return t.Reached(group) }) {
+				tree, _ := segment.Graph.Tree(group)
+				graphs, trees = append(graphs, segment.Graph), append(trees, tree)
+			}
+		}
+	}
+	return func(a, b string) bool {
+		for i, tree := range trees {
+			if tree.Reached(a) && graphs[i].Adjacent(a, b) {
+				return true
+			}
+		}
+		return false
+	}
 }
 
 // circles reports whether a message that may take the route of any instance, but never goes

@@ -222,8 +222,8 @@ linters:
         console:
           list-mode: lax
           files: ["**/console/*.go", "!$test"]
-          allow: [github.com/slim-cp/slim-cp/northbound, github.com/slim-cp/slim-cp/watch, github.com/slim-cp/slim-cp/fsm, github.com/slim-cp/slim-cp/proto]
-          deny: [{pkg: github.com/slim-cp/slim-cp, desc: "console uses northbound, watch, fsm and proto only"}]
+          allow: [github.com/slim-cp/slim-cp/northbound, github.com/slim-cp/slim-cp/watch, github.com/slim-cp/slim-cp/fsm, github.com/slim-cp/slim-cp/internal/nearest, github.com/slim-cp/slim-cp/proto]
+          deny: [{pkg: github.com/slim-cp/slim-cp, desc: "console uses northbound, watch, fsm, internal/nearest and proto only"}]
         server:
           list-mode: lax
           files: ["**/server/*.go", "**/server/*/*.go", "!$test"]

@@ -62,7 +62,9 @@ const node = {
       Endpoints: answer.endpoints.length > 0 && answer.endpoints.map(endpoint),
     })),
     answer.drain && card(html("h2", {}, "Drained since ", time(answer.drain.sinceUnixNanos)), list([
-      `It is no gateway while a sibling can be one. ${counted(answer.drain.moving, "link")} still to move, ${number(answer.drain.staying)} that must stay.`,
+      ["It is no gateway while a sibling can be one.",
+        answer.drain.moving > 0 && ` ${counted(answer.drain.moving, "link")} must still move.`,
+        answer.drain.staying > 0 && ` ${counted(answer.drain.staying, "link")} cannot move.`],
       answer.drain.waitsFor && ["The drain waits: ", prose(answer.drain.waitsFor, mentions)],
       ...answer.links.slice(0, 10).map((/** @type {{peerGroup: string, stays: string}} */ { peerGroup, stays }) =>
         [link("link", { a: answer.group, b: peerGroup }, `The link to ${peerGroup}`), ` stays: ${stays}`]),

@@ -76,3 +76,28 @@ func TestHistorySaysWhatAFileChanged(t *testing.T) {
 		}
 	}
 }
+
+// Neither "keep" nor the removal of a group makes the file's document one of "topology apply".
+func TestFileResetsWhatItDropsWhateverBecameOfItsSecrets(t *testing.T) {
+	const limited = "\nlimits: {groups: 7}"
+	s := newState(t)
+	s.boot("one", apiMode+limited)
+	s.removeGroup("a")
+	s.boot("one", apiMode)
+	s.wantActive(apiMode)
+
+	kept := strings.ReplaceAll(apiMode, secret, "keep")
+	s.boot("one", kept+limited)
+	s.boot("one", kept)
+	s.wantActive(apiMode)
+}
+
+func TestFileThatDropsASectionInVainSaysSo(t *testing.T) {
+	s := newState(t)
+	r := s.boot("one", apiMode+"\nlimits: {groups: 7}")
+	s.topologyApply(shared + "\nlimits: {groups: 7}")
+	r.file = "topology: {registration_auth: {type: shared_secret}}"
+	r.Reload(t.Context())
+	s.wantActive(shared + "\nlimits: {groups: 7}")
+	r.wantLog("[WARN]", "topology apply", `"secrets"`, `"limits"`)
+}

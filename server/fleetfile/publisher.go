@@ -201,7 +201,9 @@ func (p *Publisher) replace(ctx context.Context, wanted *slimcppb.FleetConfig) e
 // was presented. What is active already is only noted. The occasion is for the audit.
 func (p *Publisher) activate(ctx context.Context, view *fsm.View, wanted *slimcppb.FleetConfig, occasion string) error {
 	command := &slimcppb.SetFleetConfig{Fingerprint: fingerprint(wanted)}
-	wanted, err := p.keys.EncryptFleet(view, p.completed(view, wanted))
+	whole := p.completed(view, wanted)
+	kept := differences(wanted, whole)
+	wanted, err := p.keys.EncryptFleet(view, whole)
 	switch {
 	case errors.Is(err, fsm.ErrInvalid):
 		return p.wait(view, "its secrets are corrected", err.Error())
@@ -227,6 +229,7 @@ func (p *Publisher) activate(ctx context.Context, view *fsm.View, wanted *slimcp
 	if err := p.judge(view, command); err != nil {
 		return err
 	}
+	p.logKept(kept, command.GetConfig() != nil)
 	return p.propose(ctx, view, command, occasion)
 }
 

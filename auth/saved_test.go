@@ -59,3 +59,36 @@ func TestDamagedFileDoesNotReplaceAGoodOne(t *testing.T) {
 		t.Error(unused, err)
 	}
 }
+
+// Version 0.1.0 started with such files, and the rest of them did its work.
+func TestDamagedBlockIsNamedAndKeepsNoReplicaFromStarting(t *testing.T) {
+	for _, name := range []string{"ca", "s.pem", "s.key"} {
+		ca := authority.New(t)
+		ca.Issue(t, "s")
+		path := ca.Path(name)
+		if name == "ca" {
+			path = ca.CA()
+		}
+		content, err := os.ReadFile(path)
+		if err == nil {
+			err = os.WriteFile(path, append([]byte("-----BEGIN CERTIFICATE-----\nMIIB\n"), content...), 0o600)
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		security, err := auth.NewSecurity("tls", config.ServerTLS{
+			Source:   config.CertificateSource{Type: config.SourceFile, CertFile: ca.Path("s.pem"), KeyFile: ca.Path("s.key")},
+			ClientCA: config.CASource{Type: config.SourceFile, File: ca.CA()},
+		}, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		// Renewals go on, since the files in use are no better.
+		if unused, err := security.Refresh(time.Now()); unused != nil || err != nil {
+			t.Error(name, unused, err)
+		}
+		if doubt := security.Doubt(); doubt == nil || !strings.Contains(doubt.Error(), path) || !strings.Contains(doubt.Error(), "line 1: ") {
+			t.Error(name, doubt)
+		}
+	}
+}

@@ -1,6 +1,7 @@
 package auth
 
 import (
+	"cmp"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
@@ -46,7 +47,8 @@ type credentials struct {
 	// first is the one that expires first on the way to an authority.
 	first *x509.Certificate
 	// doubt says why the other side would not accept them, nil if it would.
-	doubt error
+	doubt  error
+	damage damage
 	// authority is the one of those for clients that expires last, nil if there are none.
 	authority *x509.Certificate
 	// trouble says why a SPIRE agent renews nothing, "" if it does.
@@ -91,7 +93,7 @@ func (s *Security) Refresh(now time.Time) (unused, err error) {
 		err = next.check(s.key, now)
 	}
 	if err == nil {
-		if next.first, next.doubt = s.judge(next, now); next.doubt == nil {
+		if next.first, next.doubt = s.judge(next, now); next.flaws() == 0 {
 			s.current.Store(next)
 			return nil, nil
 		}
@@ -99,10 +101,10 @@ func (s *Security) Refresh(now time.Time) (unused, err error) {
 	if current := s.current.Load(); current != nil && !errors.Is(err, spire.ErrUnavailable) && current.check(s.key, now) == nil {
 		earlier := *current
 		earlier.first, earlier.doubt = s.judge(&earlier, now)
-		if err != nil || earlier.doubt == nil && s.settings.ClientCA.Type != config.SourceSPIRE {
+		if err != nil || earlier.flaws() < next.flaws() && s.settings.ClientCA.Type != config.SourceSPIRE {
 			s.current.Store(&earlier)
 			if err == nil {
-				err = next.doubt
+				err = cmp.Or(next.doubt, next.damage.first)
 			}
 			return err, nil
 		}
@@ -114,10 +116,11 @@ func (s *Security) Refresh(now time.Time) (unused, err error) {
 	return nil, err
 }
 
-// Doubt says why the other side would not accept the certificate that is in use, nil if it would.
+// Doubt says why the other side would not accept the certificate that is in use, or which block
+// of its files was left out; nil if all is well.
 func (s *Security) Doubt() error {
 	if current := s.current.Load(); current != nil {
-		return current.doubt
+		return cmp.Or(current.doubt, current.damage.first)
 	}
 	return nil
 }
@@ -186,8 +189,8 @@ func (s *Security) load() (*credentials, error) {
 	c := &credentials{}
 	var err error
 	if s.mutual {
-		c.server, c.client, err = PeerTLS(s.key, s.settings, s.peers, s.agents)
-	} else if c.server, err = ServerTLS(s.key, s.settings, s.agents); err == nil {
+		c.server, c.client, err = c.damage.peerTLS(s.key, s.settings, s.peers, s.agents)
+	} else if c.server, err = c.damage.serverTLS(s.key, s.settings, s.agents); err == nil {
 		c.server.NextProtos = []string{"h2"} // a server that chooses its settings late says it itself
 	}
 	if err != nil {
@@ -208,7 +211,18 @@ func (s *Security) load() (*credentials, error) {
 	if s.settings.ClientCA.Type != config.SourceNone {
 		c.authority, err = s.lastAuthority()
 	}
-	return c, err
+	return c, c.damage.tolerate(err)
+}
+
+// flaws ranks credentials: a block that was left out counts less than a refusal by the other side.
+func (c *credentials) flaws() int {
+	switch {
+	case c.doubt != nil:
+		return 2
+	case c.damage.first != nil:
+		return 1
+	}
+	return 0
 }
 
 // check says why the credentials are not valid at a time, nil if they are.

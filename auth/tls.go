@@ -1,6 +1,7 @@
 package auth
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -16,13 +17,29 @@ import (
 // ServerTLS makes the transport security of a listener, nil for plaintext. With
 // authorities for clients it asks each one for a certificate. Key is where the
 // file describes the settings; errors name it and what is wrong. Agents may be nil
-// without a source of type spire.
+// without a source of type spire. A PEM block that cannot be read is left out.
 func ServerTLS(key string, settings config.ServerTLS, agents *spire.Agents) (*tls.Config, error) {
+	return new(damage).serverTLS(key, settings, agents)
+}
+
+// damage remembers the first PEM block that was left out of files whose rest can be used.
+type damage struct{ first error }
+
+// tolerate returns an error unless it only names such a block.
+func (d *damage) tolerate(err error) error {
+	if !input.Skipped(err) {
+		return err
+	}
+	d.first = cmp.Or(d.first, err)
+	return nil
+}
+
+func (d *damage) serverTLS(key string, settings config.ServerTLS, agents *spire.Agents) (*tls.Config, error) {
 	if settings.Insecure {
 		return nil, nil
 	}
 	certificate, err := certificate(key+".source", settings.Source, agents)
-	if err != nil {
+	if d.tolerate(err) != nil {
 		return nil, err
 	}
 	server := &tls.Config{MinVersion: minVersion(settings), Certificates: []tls.Certificate{certificate}}
@@ -43,7 +60,7 @@ func ServerTLS(key string, settings config.ServerTLS, agents *spire.Agents) (*tl
 		server.ClientCAs, err = authorities(key+".client_ca", settings.ClientCA)
 	}
 	server.ClientAuth = tls.RequireAndVerifyClientCert
-	return server, err
+	return server, d.tolerate(err)
 }
 
 // PeerTLS makes both sides of the mutual TLS between replicas, nil for plaintext.
@@ -53,7 +70,11 @@ func ServerTLS(key string, settings config.ServerTLS, agents *spire.Agents) (*tl
 // trust domain, and its certificates need not hold that name: a SPIFFE id that a replica
 // may have by the names, where {name} is any name, takes its place.
 func PeerTLS(key string, settings config.ServerTLS, names []string, agents *spire.Agents) (server, client *tls.Config, err error) {
-	if server, err = ServerTLS(key, settings, agents); err != nil || server == nil {
+	return new(damage).peerTLS(key, settings, names, agents)
+}
+
+func (d *damage) peerTLS(key string, settings config.ServerTLS, names []string, agents *spire.Agents) (server, client *tls.Config, err error) {
+	if server, err = d.serverTLS(key, settings, agents); err != nil || server == nil {
 		return nil, nil, err
 	}
 	if server.ClientCAs == nil {
@@ -72,11 +93,11 @@ func PeerTLS(key string, settings config.ServerTLS, names []string, agents *spir
 }
 
 // ClientTLS makes the transport security of a client, from files or PEM text. Without
-// authorities it trusts those of the system.
+// authorities it trusts those of the system. A PEM block that cannot be read is left out.
 func ClientTLS(key string, ca config.CASource, source config.CertificateSource) (client *tls.Config, err error) {
 	client = &tls.Config{MinVersion: tls.VersionTLS12}
 	if ca.Type != config.SourceNone {
-		if client.RootCAs, err = authorities(key+".ca_source", ca); err != nil {
+		if client.RootCAs, err = authorities(key+".ca_source", ca); err != nil && !input.Skipped(err) {
 			return nil, err
 		}
 	}
@@ -84,7 +105,7 @@ func ClientTLS(key string, ca config.CASource, source config.CertificateSource) 
 		// Read for each connection, so that a renewed certificate is used.
 		client.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
 			pair, err := certificate(key+".source", source, nil)
-			return &pair, err
+			return &pair, new(damage).tolerate(err)
 		}
 	}
 	return client, nil

@@ -106,7 +106,7 @@ func (c *certificates) update(now time.Time) {
 			c.logger.Warn("cannot use the certificate files: the previous certificate stays in use", "listener", each.listener, "error", unused)
 		}
 		if each.doubt != "" && each.doubt != was.doubt {
-			c.logger.Warn("new connections will probably fail: install another certificate", "listener", each.listener, "error", each.doubt)
+			c.logger.Warn("new connections may fail: correct the certificate files", "listener", each.listener, "error", each.doubt)
 		}
 		if each.stranded != "" && was.stranded == "" {
 			c.logger.Warn("connected clients need new certificates before a replica restarts", "listener", each.listener, "reason", each.stranded)

@@ -4,6 +4,8 @@ import (
 	"cmp"
 
 	"github.com/slim-cp/slim-cp/auth"
+	"github.com/slim-cp/slim-cp/config"
+	"github.com/slim-cp/slim-cp/internal/input"
 	"github.com/slim-cp/slim-cp/tracing"
 )
 
@@ -28,6 +30,11 @@ func (s *Server) beginTracing() (err error) {
 	if !settings.Insecure {
 		if options.TLS, err = auth.ClientTLS("tracing.opentelemetry.grpc.tls", settings.CA, settings.Source); err != nil {
 			return err
+		}
+		if settings.CA.Type == config.SourceFile {
+			if _, err := input.ReadCertificates(s.background, settings.CA.File); err != nil {
+				s.logger.Warn("an authority of the tracing collector is left out", "error", err)
+			}
 		}
 	}
 	s.tracer, err = tracing.New(s.background, options)

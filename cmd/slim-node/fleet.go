@@ -151,7 +151,9 @@ func loadCA(ctx context.Context, file string) (*tls.Config, error) {
 		return nil, nil //nolint:nilnil // no file, no TLS
 	}
 	authorities, err := input.ReadCertificates(ctx, file)
-	if err != nil {
+	if input.Skipped(err) {
+		fmt.Fprintln(os.Stderr, "Warning: --tls-ca:", err)
+	} else if err != nil {
 		return nil, fmt.Errorf("--tls-ca: %w", err)
 	}
 	return &tls.Config{RootCAs: input.Pool(authorities), MinVersion: tls.VersionTLS12}, nil

@@ -1,6 +1,7 @@
 package input
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -22,8 +23,18 @@ type Block struct {
 	Line int
 }
 
+// skippedError names a block that cannot be read, beside others that can.
+type skippedError struct{ error }
+
+func (e skippedError) Unwrap() error { return e.error }
+
+// Skipped reports whether an error only names a block that was left out. The result that came
+// with it can be used, and the error is then a warning.
+func Skipped(err error) bool { return errors.As(err, new(skippedError)) }
+
 // PEM returns all blocks of a file. They may be indented, and joined from files with a mark
-// or without a last line end. A damaged block is an error, where pem.Decode would skip it.
+// or without a last line end. The error names the first damaged block, which pem.Decode
+// would skip in silence; the others are returned with it.
 func PEM(content []byte) ([]Block, error) {
 	text := strings.Map(func(r rune) rune {
 		switch {
@@ -37,8 +48,9 @@ func PEM(content []byte) ([]Block, error) {
 	var blocks []Block
 	var open strings.Builder
 	number, began := 0, 0
-	damaged := func(line int) error {
-		return &LineError{line, "a PEM block is damaged or cut off: copy it again, or remove it"}
+	var err error
+	damaged := func(line int) {
+		err = cmp.Or[error](err, &LineError{line, "a PEM block is damaged or cut off: copy it again, or remove it"})
 	}
 	for whole := range strings.Lines(text) {
 		number++
@@ -46,53 +58,57 @@ func PEM(content []byte) ([]Block, error) {
 			line = strings.TrimSpace(line)
 			begins, ends := strings.HasPrefix(line, pemBegin), strings.HasPrefix(line, pemEnd)
 			switch {
-			case begins && began != 0:
-				return nil, damaged(began)
 			case begins:
+				if began != 0 {
+					damaged(began)
+				}
 				began = number
+				open.Reset()
 			case began == 0 && ends:
-				return nil, damaged(number)
+				damaged(number)
+				continue
 			case began == 0 || line == "":
 				continue // Text between blocks is a comment.
 			}
 			if open.WriteString(line + "\n"); ends {
-				block, _ := pem.Decode([]byte(open.String()))
-				if block == nil {
-					return nil, damaged(began)
+				if block, _ := pem.Decode([]byte(open.String())); block != nil {
+					blocks = append(blocks, Block{block, began})
+				} else {
+					damaged(began)
 				}
-				blocks, began = append(blocks, Block{block, began}), 0
-				open.Reset()
+				began = 0
 			}
 		}
 	}
 	if began != 0 {
-		return nil, damaged(began)
+		damaged(began)
 	}
-	return blocks, nil
+	return blocks, err
 }
 
 // Certificates returns those of a PEM file, at least one. Keys and other blocks may stand
-// between them.
+// between them. The error may be one that Skipped reports.
 func Certificates(content []byte) ([]*x509.Certificate, error) {
-	blocks, err := PEM(content)
-	if err != nil {
-		return nil, err
-	}
+	blocks, damage := PEM(content)
 	var all []*x509.Certificate
 	for _, block := range blocks {
 		switch block.Type {
 		case certificateBlock, "X509 CERTIFICATE":
 			certificate, err := x509.ParseCertificate(block.Bytes)
 			if err != nil {
-				return nil, &LineError{block.Line, fmt.Sprintf("a certificate cannot be read (%v): copy it again, or remove it", err)}
+				damage = cmp.Or[error](damage, &LineError{block.Line, fmt.Sprintf("a certificate cannot be read (%v): copy it again, or remove it", err)})
+				continue
 			}
 			all = append(all, certificate)
 		case "TRUSTED CERTIFICATE", "PKCS7":
-			return nil, &LineError{block.Line, fmt.Sprintf("a block of the type %s cannot be read: convert it to %s with openssl", block.Type, certificateBlock)}
+			damage = cmp.Or[error](damage, &LineError{block.Line, fmt.Sprintf("a block of the type %s cannot be read: convert it to %s with openssl", block.Type, certificateBlock)})
 		}
 	}
-	if len(all) > 0 {
-		return all, nil
+	switch {
+	case len(all) > 0 && damage != nil:
+		return all, skippedError{damage}
+	case len(all) > 0 || damage != nil:
+		return all, damage
 	}
 	if _, err := x509.ParseCertificate(content); err == nil {
 		return nil, errors.New(`no PEM certificate in it, but one in DER: convert it with "openssl x509 -inform der"`)
@@ -108,9 +124,9 @@ func ReadCertificates(ctx context.Context, path string) ([]*x509.Certificate, er
 	}
 	all, err := Certificates(content)
 	if err != nil {
-		return nil, fmt.Errorf("%s: %w", path, err)
+		err = fmt.Errorf("%s: %w", path, err)
 	}
-	return all, nil
+	return all, err
 }
 
 // Pool returns a pool of certificates.
@@ -122,15 +138,16 @@ func Pool(certificates []*x509.Certificate) *x509.CertPool {
 	return pool
 }
 
-// KeyPair returns a chain of certificates with its key, both in PEM.
+// KeyPair returns a chain of certificates with its key, both in PEM. The error may be one that
+// Skipped reports.
 func KeyPair(chain, key []byte) (tls.Certificate, error) {
 	certificates, err := Certificates(chain)
-	if err != nil {
-		return tls.Certificate{}, fmt.Errorf("the certificate: %w", err)
-	}
-	blocks, err := PEM(key)
-	if err != nil {
-		return tls.Certificate{}, fmt.Errorf("the key: %w", err)
+	blocks, damage := PEM(key)
+	switch {
+	case err != nil: // Without a key that fits, it is no Skipped one any more.
+		damage = errors.New("the certificate: " + err.Error())
+	case damage != nil:
+		damage = fmt.Errorf("the key: %w", damage)
 	}
 	var cleanChain, cleanKey []byte
 	for _, certificate := range certificates {
@@ -142,7 +159,12 @@ func KeyPair(chain, key []byte) (tls.Certificate, error) {
 		cleanKey = append(cleanKey, pem.EncodeToMemory(block.Block)...)
 	}
 	pair, err := tls.X509KeyPair(cleanChain, cleanKey)
-	if err != nil && encrypted {
+	switch {
+	case damage != nil && err == nil:
+		err = skippedError{damage}
+	case damage != nil:
+		err = damage
+	case err != nil && encrypted:
 		err = errors.New(`the key has a passphrase: remove that with "openssl pkey"`)
 	}
 	return pair, err

@@ -70,7 +70,7 @@ func Check(file string, settings *config.Config) []config.Problem {
 
 func (c *checker) fail(key string, err error) {
 	if err != nil {
-		c.problems = append(c.problems, config.Problem{File: c.file, Key: key, Text: strings.TrimPrefix(err.Error(), key+": ")})
+		c.problems = append(c.problems, config.Problem{File: c.file, Key: key, Text: strings.TrimPrefix(err.Error(), key+": "), Warning: input.Skipped(err)})
 	}
 }
 

@@ -65,6 +65,14 @@ func upgradeWithAPodDown(t *testing.T, api apiServer) {
 		}
 		return upgrade("config.tracing.log_level=warn")
 	})
+
+	// A replica that was removed from the cluster is not ready, and its pod is to go.
+	eventually(t, func() error {
+		report(0, "True")
+		report(1, "True")
+		report(2, "False")
+		return upgrade("config.tracing.log_level=warn,replicaCount=1")
+	})
 }
 
 // podsOnIPv6 gives each of three pods a network namespace whose only address outside loopback

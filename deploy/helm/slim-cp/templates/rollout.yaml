@@ -1,11 +1,12 @@
 {{- /*
 The StatefulSet controller replaces pods from the last to the first, and with parallel pods it
 does so while an earlier one is down. No disruption budget holds it back, so the upgrade must
-not begin. If no pod is ready, there is no quorum to lose.
+not begin. If no pod is ready, there is no quorum to lose. Pods beyond replicaCount do not
+count: they have been removed from the cluster, and are not ready for that reason.
 */}}
 {{- $name := include "slim-cp.name" . }}
 {{- if and .Release.IsUpgrade (not .Values.upgradeWithPodsDown) (ne (toString (.Values.updateStrategy).type) "OnDelete") }}
-{{- $replicas := int ((lookup "apps/v1" "StatefulSet" .Release.Namespace $name).spec).replicas }}
+{{- $replicas := int (min (int ((lookup "apps/v1" "StatefulSet" .Release.Namespace $name).spec).replicas) (int .Values.replicaCount)) }}
 {{- $down := list }}
 {{- range until $replicas }}
   {{- $podName := printf "%s-%d" $name . }}

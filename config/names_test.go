@@ -47,3 +47,16 @@ func TestABadRuleIsNamedWithFileAndLine(t *testing.T) {
 		}
 	}
 }
+
+// Ignored, such a section would let every group announce every name.
+func TestMisplacedRulesAreRefused(t *testing.T) {
+	const rules = `{rules: [{match: "a/*/*", announce: [a]}]}`
+	for file, refused := range map[string]bool{
+		"name: " + rules: true, "topology: {names: " + rules + "}": true,
+		"name: mine": false, "x-names: " + rules: false, "topology: {names: [a]}": false,
+	} {
+		if _, err := config.Parse("x.yaml", []byte(file)); refused != (err != nil) || refused && !strings.Contains(err.Error(), "belong") {
+			t.Errorf("%s: %v", file, err)
+		}
+	}
+}

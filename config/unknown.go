@@ -46,6 +46,8 @@ func (v value) reportUnknown(key string, child value, known fields, strict bool)
 	hint := didYouMean(key, known)
 	p, protects := v.protectionIn(key, child.node)
 	switch {
+	case similar(key, fields{"names": ignore}) != "" && !strings.HasPrefix(key, "x-") && child.readObject().has("rules"):
+		child.fail("unknown key, without which no rule is enforced; the rules belong at names.rules")
 	case strict || v.unknownKeyIsFatal(key, known) || protects && strings.HasPrefix(v.path, "topology"):
 		if protects && hint == "" {
 			hint = p.hint(child.path)

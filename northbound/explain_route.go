@@ -151,7 +151,7 @@ func (e *explainer) explainName(record *fsm.NameRecord, group string) bool {
 		}
 		path := paths.to(goal)
 		if path == nil && e.view.Forest([]string{goal}).Path(group, goal) != nil {
-			e.say("group %s has no route to %v in group %s: a rule keeps it away, or messages would circle", group, record.Name, goal)
+			works = e.explainNoRoute(record, group, goal) && works
 			continue
 		}
 		if path == nil {

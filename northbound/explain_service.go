@@ -62,7 +62,7 @@ func (e *explainer) withheld(record *fsm.NameRecord, group string) slimcppb.Reas
 	case !ok || !rule.Enforced || slices.Contains(groups, group) || len(e.view.Paths(class).Hops(group)) > 0:
 	case len(groups) == 0 && len(record.Groups()) > 0:
 		return slimcppb.Reason_REASON_NAME_REFUSED
-	case !slices.Contains(rule.Export, "*") && !slices.Contains(rule.Export, group):
+	case !exports(rule.Export, group):
 		e.say("group %s has no route to %v: rule %s does not export it there", group, record.Name, rule.Match)
 		return slimcppb.Reason_REASON_NAME_NOT_EXPORTED
 	case rule.Nearest && len(e.view.Forest(groups).Hops(group)) > 0:
@@ -72,6 +72,27 @@ func (e *explainer) withheld(record *fsm.NameRecord, group string) slimcppb.Reas
 	return slimcppb.Reason_REASON_UNSPECIFIED
 }
 
+func exports(list []string, group string) bool {
+	return slices.Contains(list, "*") || slices.Contains(list, group)
+}
+
+// explainNoRoute says why a group has no route to a name in a goal that its segments reach. It
+// reports whether that is harmless: a channel does not work if its messages go only one way.
+func (e *explainer) explainNoRoute(record *fsm.NameRecord, group, goal string) bool {
+	rule, ok := e.view.RuleOf(record.Name)
+	if !ok || !rule.Enforced || exports(rule.Export, group) {
+		e.say("group %s has no route to %v in group %s: a rule keeps it away, or messages would circle", group, record.Name, goal)
+		return true
+	}
+	e.say("group %s has no route to %v in group %s: rule %s does not export it there", group, record.Name, goal, rule.Match)
+	if !exports(rule.Export, goal) || !slices.Contains(e.view.ClassOf(record).Groups(), group) {
+		return true
+	}
+	e.fail(slimcppb.Reason_REASON_NAME_NOT_EXPORTED)
+	e.say("group %s still gets the messages of group %s, because the rule lets it announce the name", group, goal)
+	return false
+}
+
 // serviceWalk follows the first message of a session, which names no instance: a node passes it
 // over any route of the service, except back, and delivers it only if there is none (protocol N10).
 type serviceWalk struct {
@@ -79,15 +100,17 @@ type serviceWalk struct {
 	hosts   map[string][]*fsm.NameRecord // one name for each class, by announcing group
 	longest map[[2]string][]string       // by the link that a message has come over
 	servers map[string]bool
+	circles bool // a message can come over a link twice, as it may before schema 5
 }
 
 // follow returns the longest way on from a group.
 func (w *serviceWalk) follow(previous, group string) []string {
 	step := [2]string{previous, group}
 	if known, ok := w.longest[step]; ok {
+		w.circles = w.circles || known == nil
 		return known
 	}
-	w.longest[step] = nil // before schema 5 a message may come here again
+	w.longest[step] = nil // until the ways on from here are known
 	var rest []string
 	ends := true
 	for _, peer := range w.onwards[group] {
@@ -138,6 +161,11 @@ func (e *explainer) explainService(wanted namePattern, group string) bool {
 		e.say("the instances of %v share one tree, from group %s: with a tree each, messages would circle", wanted, root)
 	}
 	way := w.follow("", group)
+	if w.circles {
+		e.fail(slimcppb.Reason_REASON_NO_PATH)
+		e.say(`first messages of sessions from group %s can go round in a circle between the instances: they share one tree after "slim-cp cluster finalize-upgrade"`, group)
+		return false
+	}
 	if len(w.servers) > 0 {
 		e.say("sessions from group %s are served by %s", group, groupsText(slices.Sorted(maps.Keys(w.servers))))
 	}

@@ -35,7 +35,10 @@ func (f *fleet) confirmAll() {
 // serviceFleet has a node in each group, and an instance of org/ns/svc in the hosts.
 func serviceFleet(t *testing.T, groups, hosts string, segment *slimcppb.Segment) *fleet {
 	t.Helper()
-	f := newFleet(t, segment)
+	return newFleet(t, segment).withService(groups, hosts)
+}
+
+func (f *fleet) withService(groups, hosts string) *fleet {
 	for _, group := range strings.Split(groups, "") {
 		f.register(group+"/1", gateway(group+"-ext:1"))
 	}
@@ -97,6 +100,29 @@ func TestExplainAFirstMessageThatGoesTooFar(t *testing.T) {
 	}
 	f := serviceFleet(t, "abcdefg", "bg", chain)
 	f.wantSaid(t, "svc", "a", "first messages of sessions from group a", "prefer: nearest")
+}
+
+func TestExplainAServiceThatCirclesUntilTheUpgradeIsFinalized(t *testing.T) {
+	f := newFleetOfSchema(t, fsm.FlowSchema-1, mesh()).withService("abcd", "abc")
+	f.wantVerdict(t, "svc", "d", slimcppb.Reason_REASON_NO_PATH)
+	f.wantSaid(t, "svc", "d", "go round in a circle", "finalize-upgrade")
+	f = newFleetOfSchema(t, fsm.FlowSchema-1, mesh()).withService("abcd", "ab")
+	f.wantVerdict(t, "svc", "d", slimcppb.Reason_REASON_UNSPECIFIED)
+}
+
+func TestExplainAChannelWithAMemberOutsideItsExport(t *testing.T) {
+	f := serviceFleet(t, "abc", "", mesh())
+	for _, member := range []string{"a/1", "b/1", "c/1"} {
+		f.announce(member, "room")
+	}
+	f.setRules(false, &slimcppb.NameRule{Match: "org/*/*", Export: groupList("a", "b")})
+	f.wantVerdict(t, "room", "a", slimcppb.Reason_REASON_UNSPECIFIED)
+	f.wantVerdict(t, "room", "c", slimcppb.Reason_REASON_NAME_NOT_EXPORTED)
+	f.wantSaid(t, "room", "c", "in group a: rule org/*/* does not export it there", "still gets the messages of group a")
+
+	// Each group has the channel to itself.
+	f.setRules(false, &slimcppb.NameRule{Match: "org/*/*", Export: groupList()})
+	f.wantVerdict(t, "room", "c", slimcppb.Reason_REASON_UNSPECIFIED)
 }
 
 func TestStatusWaitsForAllInstancesOfAChangedService(t *testing.T) {

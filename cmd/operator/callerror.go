@@ -65,12 +65,16 @@ func (e *callError) Unwrap() error { return e.cause }
 // statusPrefix is what gRPC puts before a status that became a text.
 var statusPrefix = regexp.MustCompile(`rpc error: code = \w+ desc = `)
 
+// failedDial matches gRPC's wrapping of a failed dial, which repeats the address. Its group is the cause.
+var failedDial = regexp.MustCompile(`^connection error: desc = "transport: Error while dialing: dial \w+ \S+: connect: ([^"]+)"$`)
+
 // reason is the status, with its code as documentation and logs name it, in
 // capitals. The words of gRPC's own about time and streams say nothing to people:
 // the end of our time has many of them, depending on which side noticed it first.
 func (e *callError) reason() string {
 	answer := status.Convert(e.cause)
 	text := statusPrefix.ReplaceAllString(answer.Message(), "")
+	text = failedDial.ReplaceAllString(text, "$1")
 	reset := strings.Contains(text, "RST_STREAM")
 	if answer.Code() == codes.DeadlineExceeded && (reset || strings.Contains(text, context.DeadlineExceeded.Error())) {
 		return "no answer within " + limitText(e.limit)

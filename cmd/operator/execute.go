@@ -35,7 +35,7 @@ func Execute(ctx context.Context, root *cobra.Command) int {
 	started := false
 	prepare(root, &started)
 
-	err := root.ExecuteContext(input.WithStdin(ctx, root.InOrStdin()))
+	command, err := root.ExecuteContextC(input.WithStdin(ctx, root.InOrStdin()))
 	if err == nil {
 		return ExitDone
 	}
@@ -44,6 +44,7 @@ func Execute(ctx context.Context, root *cobra.Command) int {
 		// come before the command runs and have no type to tell them by.
 		err = &usageError{err}
 	}
+	err = withStaleHint(command, err)
 	for _, line := range warningLines(err) {
 		fmt.Fprintln(root.ErrOrStderr(), "Warning: "+oneLine(line))
 	}
@@ -94,6 +95,14 @@ func prepare(command *cobra.Command, started *bool) {
 		command.DisableFlagsInUseLine = true
 	} else if command.HasSubCommands() && command.Runnable() && !command.DisableFlagsInUseLine {
 		command.Args = noUnknownChild
+	} else if check := command.Args; check != nil && !command.HasSubCommands() {
+		command.Args = func(command *cobra.Command, args []string) error {
+			err := check(command, args)
+			if err != nil && strings.HasPrefix(err.Error(), "unknown command") { // These are the words of cobra.NoArgs.
+				return fmt.Errorf("unexpected %q: %q takes no arguments; --help lists its flags", args[0], command.CommandPath())
+			}
+			return err
+		}
 	}
 	if run := command.RunE; run != nil {
 		command.RunE = func(command *cobra.Command, args []string) error {

@@ -174,7 +174,7 @@ func TestNoServerIsAvailable(t *testing.T) {
 	if got.code != ExitFailed {
 		t.Errorf("exit code %d", got.code)
 	}
-	checkErrorLine(t, got.stderr, "list nodes at "+dead+": UNAVAILABLE", "refused", " at "+leaderless+": UNAVAILABLE: no leader\n")
+	checkErrorLine(t, got.stderr, "list nodes at "+dead+": UNAVAILABLE", "refused", " at "+leaderless+": UNAVAILABLE: no leader; with --stale this command needs no leader\n")
 }
 
 // A change that the first one may have made goes to the next one under the same id, so

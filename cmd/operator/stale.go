@@ -2,9 +2,11 @@ package operator
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
 
@@ -35,6 +37,15 @@ func (t *tree) addStaleFlags(commands []*cobra.Command) {
 func (t *tree) addStaleFlag(command *cobra.Command) {
 	command.Flags().BoolVar(&t.stale, "stale", false,
 		"show the replica's own copy, which may be old and needs no leader; its age goes to standard error")
+}
+
+// withStaleHint points to --stale if a command that has the flag has failed for lack of a leader.
+func withStaleHint(command *cobra.Command, err error) error {
+	var call *callError
+	if flag := command.Flags().Lookup("stale"); flag == nil || flag.Changed || !errors.As(err, &call) || !strings.Contains(call.Error(), "no leader") {
+		return err
+	}
+	return fmt.Errorf("%w; with --stale this command needs no leader", err)
 }
 
 // freshness asks for a stale answer and notes how old it is.

@@ -33,7 +33,7 @@ func (t *tree) topologyCommand() *cobra.Command {
 			"topology, rules for names, enforced connection settings, registration authentication, limits and the timers of sessions. " +
 			"What the file leaves out falls back to its default. The rest of a replica's file is checked and not used.\n\n" +
 			"It prints each key that will change first. Without --force it refuses a file that would end the authentication of a group with nodes, " +
-			"remove the whole topology, or remove ten links or more and more than half of them.",
+			"remove the whole topology, remove ten links or more and more than half of them, drop all rules for names, or refuse more than half of the announcements.",
 		RunE: func(command *cobra.Command, _ []string) error {
 			if flags.exitCode && !flags.dryRun {
 				return usageErrorf("--exit-code needs --dry-run")
@@ -42,7 +42,7 @@ func (t *tree) topologyCommand() *cobra.Command {
 		},
 	}
 	takeFile(apply, &flags.file)
-	apply.Flags().BoolVar(&flags.force, "force", false, "also end authentication and remove the topology or most links")
+	apply.Flags().BoolVar(&flags.force, "force", false, "also end authentication, remove the topology, most links or all rules, and refuse most announcements")
 	apply.Flags().BoolVar(&flags.dryRun, "dry-run", false, "only print what would change; exit code 1 if that needs --force")
 	apply.Flags().BoolVar(&flags.exitCode, "exit-code", false, "with --dry-run: exit code 4 if anything would change")
 	show := &cobra.Command{
@@ -53,7 +53,7 @@ func (t *tree) topologyCommand() *cobra.Command {
 		Args: cobra.NoArgs,
 		RunE: func(command *cobra.Command, _ []string) error { return t.showTopology(command) },
 	}
-	return nounCommand(&cobra.Command{Use: "topology", Short: "The topology of a configuration file"}, apply, show)
+	return nounCommand(&cobra.Command{Use: "topology", Short: "The fleet configuration as a file: topology, rules for names, limits"}, apply, show)
 }
 
 func (t *tree) showTopology(command *cobra.Command) error {

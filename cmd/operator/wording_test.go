@@ -1,0 +1,58 @@
+package operator
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/spf13/cobra"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+)
+
+func TestEventsCanBeFilteredByRefusal(t *testing.T) {
+	isolate(t)
+	runLine(t, serve(t, &fleetStub{text: "x"}), "events --state refused", ExitDone)
+}
+
+func TestAFailedDialIsSaidOnce(t *testing.T) {
+	isolate(t)
+	listener := listen(t)
+	address := listener.Addr().String()
+	_ = listener.Close()
+	got := runLine(t, address, "node list", ExitFailed).stderr
+	if want := "Error: list nodes at " + address + ": UNAVAILABLE: connection refused\n"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestAnArgumentOfAListIsNoUnknownCommand(t *testing.T) {
+	isolate(t)
+	checkErrorLine(t, runLine(t, serve(t, &fleetStub{}), "name list acme", ExitUsage).stderr, `name list" takes no arguments`)
+}
+
+func TestNoLeaderPointsToStale(t *testing.T) {
+	for _, c := range []struct {
+		hasFlag bool
+		args    []string
+		message string
+		want    bool
+	}{
+		{true, nil, "no leader", true},
+		{true, []string{"--stale"}, "no leader", false},
+		{false, nil, "no leader", false},
+		{true, nil, "shutting down", false},
+	} {
+		var stderr strings.Builder
+		command := &cobra.Command{Use: "list", RunE: func(*cobra.Command, []string) error {
+			return &callError{action: "list", cause: status.Error(codes.Unavailable, c.message)}
+		}}
+		if c.hasFlag {
+			(&tree{}).addStaleFlag(command)
+		}
+		command.SetArgs(append([]string{}, c.args...))
+		command.SetErr(&stderr)
+		if code := Execute(t.Context(), command); code != ExitFailed || strings.Contains(stderr.String(), "--stale") != c.want {
+			t.Errorf("%+v: exit code %d, %q", c, code, stderr.String())
+		}
+	}
+}

@@ -45,7 +45,6 @@ func newDev() *cobra.Command {
 	flags.BoolVar(&options.NoFleet, "no-fleet", false, "simulate no nodes, and print the configuration for a real one")
 	flags.StringVar(&options.DataDir, "data-dir", "", "`directory` that keeps the state, the ports and the number of groups for the next run")
 	flags.IntVar(&options.Port, "port", 0, fmt.Sprintf("the first of %d ports (default %d, or the next free ones)", dev.Ports, dev.DefaultPort))
-	command.MarkFlagsMutuallyExclusive("groups", "no-fleet")
 	// The flags were defined just above; the only error is that they do not exist.
 	_ = command.MarkFlagDirname("data-dir")
 	_ = command.RegisterFlagCompletionFunc("topology", cobra.FixedCompletions([]string{"mesh", "star", "none"}, cobra.ShellCompDirectiveDefault))
@@ -61,6 +60,8 @@ func newDev() *cobra.Command {
 func checkDev(command *cobra.Command, options dev.Options) error {
 	const firstPort, lastPort = 1, math.MaxUint16 - dev.Ports + 1
 	switch given := command.Flags().Changed; {
+	case given("groups") && options.NoFleet:
+		return errors.New("--groups counts simulated groups, and --no-fleet simulates none: leave one of them out")
 	case given("groups") && (options.Groups < 1 || options.Groups > maxDevGroups):
 		return fmt.Errorf("--groups %d: accepted are 1 to %d", options.Groups, maxDevGroups)
 	case given("port") && (options.Port < firstPort || options.Port > lastPort):

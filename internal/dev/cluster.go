@@ -141,11 +141,13 @@ func (c *Cluster) applyTopology(ctx context.Context, topology string) error {
 		err = c.write(topologyFile, text+"\n")
 	} else {
 		file, err = filepath.Abs(topology)
-		// Apply says what is wrong with a file. A pipe can be read only once.
+		// A pipe can be read only once, so apply says what is wrong with it.
 		if info, failed := os.Stat(file); failed == nil && info.Mode().IsRegular() {
-			if fleet, _, failed := fleetconfig.LoadContext(ctx, file); failed == nil {
-				err = c.checkAuth(fleet.GetRegistrationAuth())
+			fleet, _, failed := fleetconfig.LoadContext(ctx, file)
+			if failed != nil {
+				return failed // It names the file.
 			}
+			err = c.checkAuth(fleet.GetRegistrationAuth())
 		}
 	}
 	if err == nil {

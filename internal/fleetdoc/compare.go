@@ -13,6 +13,7 @@ import (
 	"github.com/slim-cp/slim-cp/config"
 	"github.com/slim-cp/slim-cp/config/fleetconfig"
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/nearest"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -174,14 +175,16 @@ func Warnings(view *fsm.View, wanted *slimcppb.FleetConfig, rendered *slimcppb.R
 		}
 	}
 	groups := namedGroups(wanted, rendered)
+	var known []string
 	for group := range view.Groups() {
 		delete(groups, group.Name)
+		known = append(known, group.Name)
 	}
 	for i, group := range slices.Sorted(maps.Keys(groups)) {
 		if i == maxWarned {
 			return append(warnings, fmt.Sprintf("no node has %d more groups of the file", len(groups)-i))
 		}
-		warnings = append(warnings, fmt.Sprintf("no node has group %.253q", group))
+		warnings = append(warnings, fmt.Sprintf("no node has group %.253q%s", group, nearest.Hint(group, slices.Values(known))))
 	}
 	return warnings
 }

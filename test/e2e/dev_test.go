@@ -93,9 +93,10 @@ func TestDevRefusesBadInput(t *testing.T) {
 	d.Run(t, `echo 'topology: {links: 7}' > bad.yaml`)
 	wantAtDesk(t, d, `"$CP" dev --groups 0`, 2, "accepted are 1 to")
 	wantAtDesk(t, d, `"$CP" dev --port 65535`, 2, "accepted are 1 to")
-	wantAtDesk(t, d, `"$CP" dev --groups 2 --no-fleet`, 2, "no-fleet")
+	wantAtDesk(t, d, `"$CP" dev --groups 2 --no-fleet`, 2, "--no-fleet simulates none")
 	wantAtDesk(t, d, `"$CP" dev --topology msh`, 2, "mesh, star, none")
 	wantAtDesk(t, d, `"$CP" dev --topology bad.yaml`, 1, "topology.links")
+	wantAtDesk(t, d, `"$CP" dev --topology bad.yaml`, 1, "Error: /") // Each problem has its own line, which names the file.
 	wantAtDesk(t, d, `"$CP" dev --data-dir .`, 1, "holds other files")
 	if left := d.Run(t, `ls -A "$TMPDIR"; ls -A`); left != "bad.yaml\n" {
 		t.Errorf("there is %s", left)

@@ -22,7 +22,7 @@ func TestTopologyInGit(t *testing.T) {
 	d.Run(t, `sed -i '/Commands manage/d; s/^  # /  /; s/\[group-2\]/[group-2, grop-3]/; s/failover_grace: 1s/failover_grace: 2s/' fleet.yaml`)
 	wantAtDesk(t, d, `"$CP" config check -c - < fleet.yaml`, 0, "is valid")
 	wantAtDesk(t, d, `"$CP" topology apply fleet.yaml --dry-run --exit-code`, 4, "sessions.failover_grace: 1s -> 2s")
-	wantAtDesk(t, d, `"$CP" topology apply -c fleet.yaml --dry-run`, 0, `Warning: no node has group "grop-3"`)
+	wantAtDesk(t, d, `"$CP" topology apply -c fleet.yaml --dry-run`, 0, `Warning: no node has group "grop-3"; did you mean group-1?`)
 	wantAtDesk(t, d, `"$CP" topology apply fleet.yaml --exit-code`, 2, "needs --dry-run")
 	wantAtDesk(t, d, `"$CP" topology apply fleet.yaml -c fleet.yaml`, 2, "exclude each other")
 	d.Run(t, `"$CP" topology apply fleet.yaml`)

@@ -8,7 +8,6 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/slim-cp/slim-cp/fsm/topology"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -65,9 +64,16 @@ func (a *applier) rulesChanged() {
 func (a *applier) topologyChanged() {
 	before := a.graph
 	a.graph = a.expand(a.presentGroups())
-	if a.flows() && !a.pairsChanged && a.attachLeaves(before) {
-		return
+	if a.flows() && !a.pairsChanged {
+		if leaves, ok := a.graph.NewLeaves(before); ok && a.attachLeaves(leaves) {
+			return
+		}
 	}
+	a.compareAllLinks()
+}
+
+// compareAllLinks follows a new graph, whatever has changed in it.
+func (a *applier) compareAllLinks() {
 	a.pathsChanged()
 	if a.meta.ActiveSchema >= 2 {
 		for _, group := range a.presentGroups() {
@@ -90,11 +96,10 @@ func (a *applier) topologyChanged() {
 }
 
 // attachLeaves follows a topology that only gives some groups their first edge, as when a hub gets
-// a tenant, and reports whether the new one is such. The other groups keep their links and paths, so
-// their nodes need not confirm all routes again.
-func (a *applier) attachLeaves(before *topology.Graph) bool {
-	leaves, ok := a.graph.NewLeaves(before)
-	if !ok || slices.ContainsFunc(leaves, func(group string) bool { return a.drawsRoutes(a.graph, group) }) {
+// a tenant. The other groups keep their links and paths, so their nodes need not confirm all routes
+// again. It returns false, and does nothing, if other routes may change after all.
+func (a *applier) attachLeaves(leaves []string) bool {
+	if slices.ContainsFunc(leaves, func(group string) bool { return a.drawsRoutes(a.graph, group) }) {
 		return false
 	}
 	var records []*NameRecord
@@ -239,8 +244,15 @@ func (a *applier) addEdge(command *slimcppb.AddEdge) Result {
 	if found {
 		return Result{}
 	}
-	a.segments.set(&Segment{Name: segment.Name, Edges: slices.Insert(slices.Clone(segment.Edges), at, edge)})
-	a.topologyChanged()
+	segment = &Segment{Name: segment.Name, Edges: slices.Insert(slices.Clone(segment.Edges), at, edge)}
+	a.segments.set(segment)
+	before := a.graph
+	a.graph = before.WithEdge(segment.asInFile(), edge[0], edge[1])
+	leaves := a.graph.NewEnds(before, edge[:]...)
+	// An edge to a group that is not there changes nothing yet.
+	if !a.flows() || len(leaves) == 0 && a.graph.Allowed(edge[0], edge[1]) || !a.attachLeaves(leaves) {
+		a.compareAllLinks()
+	}
 	return Result{}
 }
 

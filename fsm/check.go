@@ -163,7 +163,8 @@ func (v *View) checkGraph() error {
 		}
 		return a.Name == b.Name && a.Graph.EdgeCount() == b.Graph.EdgeCount()
 	}
-	if !slices.EqualFunc(v.graph.Segments(), v.expand(v.presentGroups()).Segments(), same) {
+	fresh := v.expand(v.presentGroups())
+	if !slices.EqualFunc(v.graph.Segments(), fresh.Segments(), same) || v.graph.HasRing() != fresh.HasRing() {
 		return errors.New("the graph is not that of the present groups")
 	}
 	return nil

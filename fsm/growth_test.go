@@ -44,6 +44,12 @@ func TestANewRouteHasANewRevision(t *testing.T) {
 		d := drawTopology(t)
 		s := newSites(t, FlowSchema, d.groups[:1], d.segments[:rapid.IntRange(1, len(d.segments)).Draw(t, "first segments")]...)
 		var rules []*slimcppb.NameRule
+		managed := rapid.Bool().Draw(t, "managed by commands")
+		if managed {
+			s.segments = nil
+			s.setRules(false)
+			s.must(&slimcppb.Command{Payload: &slimcppb.Command_AddSegment{AddSegment: &slimcppb.AddSegment{Name: "other"}}})
+		}
 		for range 30 {
 			before, group := s.view(), rapid.SampledFrom(d.groups).Draw(t, "group")
 			name := appName("svc", rapid.ByteRange(1, 4).Draw(t, "instance"))
@@ -63,6 +69,10 @@ func TestANewRouteHasANewRevision(t *testing.T) {
 			case step < 7:
 				rules = []*slimcppb.NameRule{drawRule(t, d.groups).NameRule}
 				s.setRules(false, rules...)
+			case managed:
+				s.apply(&slimcppb.Command{Payload: &slimcppb.Command_AddEdge{AddEdge: &slimcppb.AddEdge{
+					Segment: []string{DefaultSegment, "other"}[step%2], GroupA: group, GroupB: rapid.SampledFrom(d.groups).Draw(t, "peer"),
+				}}})
 			default:
 				pair := [2]string{group, rapid.SampledFrom(d.groups).Draw(t, "peer")}
 				s.segments = append(slices.Clone(s.segments), linksSegment(fmt.Sprint("more-", len(s.segments)), pair))

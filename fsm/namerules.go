@@ -44,6 +44,15 @@ func (t *tables) prefersNearest(name Name) bool {
 	return rule != nil && rule.Nearest
 }
 
+// RulesRevision is the index that a gateway confirms when it holds no route that a rule forbids; 0 if
+// no rule is enforced. Such a route leaves no tombstone by which its removal could be told.
+func (t *tables) RulesRevision() uint64 {
+	if !t.rules.Enforced() {
+		return 0
+	}
+	return t.meta.TreesRevision
+}
+
 // drawsRoutes reports whether a rule may lead an announced name to a group of a graph through others
 // that have no route to it otherwise. Their routes then come and go with the group.
 func (t *tables) drawsRoutes(graph *topology.Graph, group string) bool {

@@ -53,10 +53,16 @@ func (t *tables) expand(groups []string) *topology.Graph {
 // groups whatever they look like, and no group has the wildcard's name.
 func (s *Segment) asInFile() *slimcppb.Segment {
 	given := &slimcppb.Segment{Name: s.Name}
-	for i, edge := range s.Edges {
-		if !slices.Contains(edge[:], topology.Wildcard) {
-			given.Links = append(given.Links, &slimcppb.Adjacency{Group: edge[0], Neighbors: s.Edges[i][1:]})
+	var last *slimcppb.Adjacency
+	for _, edge := range s.Edges {
+		if slices.Contains(edge[:], topology.Wildcard) {
+			continue
 		}
+		if last == nil || last.GetGroup() != edge[0] {
+			last = &slimcppb.Adjacency{Group: edge[0]}
+			given.Links = append(given.Links, last)
+		}
+		last.Neighbors = append(last.Neighbors, edge[1])
 	}
 	return given
 }

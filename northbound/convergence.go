@@ -159,6 +159,11 @@ func (e *explainer) removalsConverge() {
 				fmt.Sprintf("node %s still holds the deleted link %s: %s", link.SourceNode, link.ID, link.StatusMessage), link.SourceGroup, link.DestGroup)
 		}
 	}
+	for node := range e.view.Nodes() {
+		if node.Connected() && node.Acked < e.view.RulesRevision() && !e.view.ForwardingLinks(node.ID).Empty() {
+			e.problem(slimcppb.Reason_REASON_REMOVAL_PENDING, fmt.Sprintf("node %s may still hold routes that a rule forbids", node.ID), node.Group)
+		}
+	}
 	unconfirmed, first := 0, ""
 	for tombstone := range e.view.Tombstones() {
 		if e.view.RemovalConfirmed(tombstone) {

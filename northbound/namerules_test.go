@@ -176,3 +176,15 @@ func TestBadOrSweepingRulesLeaveTheActiveOnes(t *testing.T) {
 		}
 	}
 }
+
+func TestStatusWaitsForTheLastRouteThatARuleTakesAway(t *testing.T) {
+	f := serviceFleet(t, "ab", "a", mesh())
+	config := ruled(false, &slimcppb.NameRule{Match: "org/*/*", Export: groupList()})
+	f.apply(&slimcppb.Command{Payload: &slimcppb.Command_SetFleetConfig{SetFleetConfig: &slimcppb.SetFleetConfig{Config: config}}})
+	if got := f.convergence(); got.GetConverged() || got.GetRoutes() != 0 {
+		t.Errorf("before any node has answered: %v", got)
+	}
+	if f.confirmAll(); !f.convergence().GetConverged() {
+		t.Error(f.convergence())
+	}
+}

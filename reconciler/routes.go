@@ -83,6 +83,7 @@ func (d *driver) differing(view *fsm.View, node *fsm.Node, forwarding fsm.Forwar
 	if forwarding.Empty() && held == 0 {
 		return nil, false
 	}
+	stamped = view.RulesRevision() > node.Acked
 	for tombstone := range view.Tombstones() {
 		stamped = stamped || tombstone.Revision > node.Acked
 	}

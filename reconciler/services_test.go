@@ -48,6 +48,9 @@ func (m serviceMesh) soon(routes string) {
 					}
 				}
 			}
+			if m.Record(node.ID()).Acked < view.RulesRevision() {
+				return fmt.Errorf("%s has not confirmed the rules", node.ID())
+			}
 			for link, record := range view.NodeRoutes(node.ID()) {
 				if view.RouteRevision(link, node.ID(), record) > m.Record(node.ID()).Acked {
 					return fmt.Errorf("%s has not confirmed %v", node.ID(), record.Name)

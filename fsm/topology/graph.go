@@ -3,6 +3,7 @@ package topology
 import (
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/slim-cp/slim-cp/spt"
 )
@@ -14,7 +15,6 @@ type Graph struct {
 	blocked    Pairs            // avoided by forests
 	segments   func() []Segment // what Segments returns
 	configured func() *Graph    // what Configured returns
-	hasRing    func() bool      // what HasRing returns
 	usable     sync.Map         // a segment's graph without the blocked pairs, by that with them
 
 	mu      sync.Mutex
@@ -32,6 +32,8 @@ type expansion struct {
 	groups     []string  // that are present, in order
 	templates  []*source // segments that have an instance for each group
 	keepsRoots bool      // see Options
+	// ring is what HasRing returns, once that is known.
+	ring *atomic.Pointer[bool]
 }
 
 // Segment is a part of the topology with paths of its own.
@@ -73,7 +75,9 @@ func newGraph(e expansion, blocked Pairs) *Graph {
 		}
 		return segments
 	})
-	g.hasRing = sync.OnceValue(func() bool { return hasRing(g.Segments()) })
+	if g.ring == nil {
+		g.ring = new(atomic.Pointer[bool])
+	}
 	g.configured = sync.OnceValue(func() *Graph { return g.Avoiding(NewPairs()) })
 	return g
 }
@@ -90,12 +94,12 @@ func (g *Graph) Blocked() Pairs { return g.blocked }
 // Segments returns the segments by name. They belong to the graph.
 func (g *Graph) Segments() []Segment { return g.segments() }
 
-// SegmentCount returns the number of segments, or of those that name one of some groups.
+// SegmentCount returns the number of segments, or of those in which one of some groups has an edge.
 func (g *Graph) SegmentCount(groups ...string) int {
 	if len(groups) == 0 {
 		return g.index.segments
 	}
-	return len(g.naming(groups...))
+	return len(g.segmentsOf(groups...))
 }
 
 // segmentsOf returns the segments in which one of some groups has an edge, by name.
@@ -134,7 +138,12 @@ func (g *Graph) Allowed(a, b string) bool {
 
 // HasRing reports whether the edges of all segments together form a ring. Without one, no message
 // can circle.
-func (g *Graph) HasRing() bool { return g.hasRing() }
+func (g *Graph) HasRing() bool {
+	if g.ring.Load() == nil {
+		g.ring.Store(new(hasRing(g.Segments())))
+	}
+	return *g.ring.Load()
+}
 
 func hasRing(segments []Segment) bool {
 	joined := newUnion()

@@ -21,6 +21,7 @@ type source struct {
 	name  string
 	order int    // in the topology; it tells segments of one name apart
 	owner string // the group that an instance of a template is for
+	alone bool   // there is no other segment, so it needs no row for each group
 
 	given *slimcppb.Segment // nil if only the graph is known
 	// whole is the graph of all groups that the segment names; nil if it has a wildcard.
@@ -71,7 +72,7 @@ func (s *source) named(graph *spt.Graph) []string {
 	switch {
 	case s.given == nil:
 		return graph.Vertices()
-	case slices.ContainsFunc(s.given.GetLinks(), namesEverybody):
+	case s.alone, slices.ContainsFunc(s.given.GetLinks(), namesEverybody):
 		return []string{Wildcard}
 	}
 	return slices.DeleteFunc(slices.Collect(segmentGroups(s.given)), func(group string) bool { return group == "" })
@@ -128,7 +129,7 @@ func Build(segments []*slimcppb.Segment, groups []string, blocked Pairs, options
 	exists := spt.NewVertices(groups)
 	add := func(s *source) { e.add(s, fileGraph(s.given, groups, exists)) }
 	for order, segment := range segments {
-		s := &source{name: segment.GetName(), order: order, given: segment}
+		s := &source{name: segment.GetName(), order: order, given: segment, alone: len(segments) == 1}
 		if !options.Templates || !isTemplate(segment) {
 			add(s)
 			continue
@@ -152,7 +153,7 @@ func (s *source) instance(group string) *source {
 // parts other groups, as an instance of a template may. The graph must be one that Build made.
 func (g *Graph) Regroup(group string, came bool) (after *Graph, othersChanged bool) {
 	e := g.expansion
-	e.rows, e.groups = e.rows.IsoCopy(), slices.Clone(e.groups)
+	e.rows, e.groups, e.ring = e.rows.IsoCopy(), slices.Clone(e.groups), nil
 	if at, _ := slices.BinarySearch(e.groups, group); came {
 		e.groups = slices.Insert(e.groups, at, group)
 	} else {
@@ -181,7 +182,34 @@ func (g *Graph) Regroup(group string, came bool) (after *Graph, othersChanged bo
 			e.add(s, instances[len(instances)-1])
 		}
 	}
-	return newGraph(e, g.blocked), slices.ContainsFunc(instances, func(graph *spt.Graph) bool { return graph.EdgeCount() > graph.Degree(group) })
+	after = newGraph(e, g.blocked)
+	othersChanged = slices.ContainsFunc(instances, func(graph *spt.Graph) bool { return graph.EdgeCount() > graph.Degree(group) })
+	if !othersChanged && !g.Branches(group) && !after.Branches(group) { // a leaf is part of no ring
+		after.ring = g.ring
+	}
+	return after, othersChanged
+}
+
+// WithEdge returns the graph with a segment that has one more edge than that of the same name, or is
+// new. It costs that segment. Build must have made the graph of segments that have different names
+// and no templates.
+func (g *Graph) WithEdge(segment *slimcppb.Segment, a, b string) *Graph {
+	e, s := g.expansion, &source{name: segment.GetName(), given: segment}
+	e.rows, e.ring = e.rows.IsoCopy(), nil
+	var graph *spt.Graph
+	g.rows.Ascend(row{source: s}, func(old row) bool {
+		if old.group == "" && old.name == s.name {
+			graph = e.remove(old.source)
+		}
+		return false
+	})
+	_, hasA := slices.BinarySearch(e.groups, a)
+	if _, hasB := slices.BinarySearch(e.groups, b); graph == nil || hasA && hasB {
+		graph = s.wholeGraph().Induced(e.groups)
+	}
+	s.alone = e.segments == 0
+	e.add(s, graph)
+	return newGraph(e, g.blocked)
 }
 
 func (s *source) wholeGraph() *spt.Graph {
@@ -217,17 +245,18 @@ func (g *Graph) NewLeaves(before *Graph) (leaves []string, ok bool) {
 			old = old[1:]
 			continue
 		}
-		known := len(leaves)
-		for _, group := range edge[1:] {
-			if before.degree(group, 1) == 0 && !g.Branches(group) {
-				leaves = append(leaves, group)
-			}
-		}
-		if len(leaves) == known {
+		ends := g.NewEnds(before, edge[1], edge[2])
+		if len(ends) == 0 {
 			return nil, false
 		}
+		leaves = append(leaves, ends...)
 	}
 	return leaves, len(old) == 0
+}
+
+// NewEnds returns those of some groups that had no edge in an earlier graph, and have one now.
+func (g *Graph) NewEnds(before *Graph, groups ...string) []string {
+	return slices.DeleteFunc(slices.Clone(groups), func(group string) bool { return before.degree(group, 1) > 0 || g.degree(group, 2) != 1 })
 }
 
 // edges lists segment and ends of each edge; false if they are too many, or two segments have one name.

@@ -212,6 +212,11 @@ func (w *World) linkDefects(view *fsm.View, reach *reachability) []string {
 // routeDefects compares the routes of the state with the nodes' own tables.
 func (w *World) routeDefects(view *fsm.View, _ *reachability) []string {
 	var defects []string
+	for node := range view.Nodes() {
+		if node.Connected() && node.Acked < view.RulesRevision() && !view.ForwardingLinks(node.ID).Empty() {
+			defects = append(defects, fmt.Sprintf("node %s has not confirmed the rules", node.ID))
+		}
+	}
 	for route := range view.Routes(fsm.RouteFilter{}) {
 		if _, refused := view.RefusalOf(route.Name, route.Announcer); refused && route.NodeID == fsm.TemplateSource {
 			continue

@@ -96,7 +96,7 @@ func (t *tables) classOf(name *Name, groups groupsKey, s *service) Class {
 	}
 	switch {
 	case s != nil && len(s.sites) > 1 && t.flows() && (nearest || t.graph.HasRing()):
-		special.shape = s.shape
+		special.shape = s.shape()
 	case limited, nearest && strings.Contains(class.groups.Value(), groupSeparator):
 		special.shape = unique.Make(siteSeparator + class.groups.Value())
 	default:

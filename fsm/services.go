@@ -3,6 +3,7 @@ package fsm
 import (
 	"slices"
 	"strings"
+	"sync"
 	"unique"
 )
 
@@ -16,8 +17,9 @@ type service struct {
 	root string
 	// revision is the index at which one instance last changed the routes of the others.
 	revision uint64
-	// shape stands for the root and the groups of the sites.
-	shape unique.Handle[string]
+	// shape stands for the root and the groups of the sites. Only a reader makes it, and only where
+	// the instances depend on each other.
+	shape func() unique.Handle[string]
 }
 
 // site counts the instances that the same groups announce, in the same order of age.
@@ -78,18 +80,22 @@ const siteSeparator = "\x01"
 
 // reshape sets the shape from the root and the sites.
 func (s *service) reshape() {
-	parts := append(make([]string, 0, len(s.sites)+1), s.root)
-	for _, site := range s.sites {
-		parts = append(parts, site.groups.Value())
-	}
-	s.shape = unique.Make(strings.Join(parts, siteSeparator))
+	s.shape = sync.OnceValue(func() unique.Handle[string] {
+		parts := append(make([]string, 0, len(s.sites)+1), s.root)
+		for _, site := range s.sites {
+			parts = append(parts, site.groups.Value())
+		}
+		return unique.Make(strings.Join(parts, siteSeparator))
+	})
 }
 
 // keptRoot returns the root of a service that was another before: the same one if it still has an
 // instance, otherwise a group that had one already.
 func (s *service) keptRoot(before *service) string {
 	has := func(group string) bool {
-		return slices.ContainsFunc(s.sites, func(s site) bool { return slices.Contains(s.groups.list(), group) })
+		return slices.ContainsFunc(s.sites, func(s site) bool {
+			return strings.Contains(s.groups.Value(), group) && slices.Contains(s.groups.list(), group)
+		})
 	}
 	if has(before.root) {
 		return before.root

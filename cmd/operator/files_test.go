@@ -224,3 +224,18 @@ func TestConfigCheckFindsWhatServeWould(t *testing.T) {
 		wantOutcome(t, run(t, Options{}, "config", "check", "x.yaml"), code, test[1])
 	}
 }
+
+func TestABlockThatCannotBeReadInAClientsBundleIsAWarning(t *testing.T) {
+	isolate(t)
+	address, ca, _ := servingAs(t, "cp.test")
+	good, err := os.ReadFile(ca)
+	if err != nil {
+		t.Fatal(err)
+	}
+	const damaged = "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n"
+	const line = "node list --tls.ca_file bundle.pem --tls.server_name cp.test"
+	writeFile(t, "bundle.pem", damaged+string(good))
+	wantParts(t, runLine(t, address, line, ExitDone).stderr, "Warning: tls.ca_file", "bundle.pem")
+	writeFile(t, "bundle.pem", damaged)
+	wantParts(t, runLine(t, address, line, ExitFailed).stderr, "bundle.pem")
+}

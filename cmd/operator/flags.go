@@ -196,11 +196,11 @@ func (c *connectionFlags) resolveServers(ctx context.Context, common endpoint, f
 			return nil, usageErrorf("%s %q: %w", source, text, err)
 		}
 		if s == schemeTLS || s == schemeNone && byDefault {
-			if server.tls, err = security.clientConfig(ctx); err != nil {
+			if server.tls, err = security.clientConfig(ctx, &server.doubts); err != nil {
 				return nil, err
 			}
 		}
-		if server.proxy, err = file.Proxy.proxyFor(ctx, server); err != nil {
+		if server.proxy, err = file.Proxy.proxyFor(ctx, server, &server.doubts); err != nil {
 			return nil, fmt.Errorf("%s: %w", file.path, err)
 		}
 		resolved = append(resolved, server)

@@ -35,7 +35,7 @@ type proxy struct {
 }
 
 // proxyFor returns the proxy through which an endpoint is reached, nil if there is none.
-func (s *proxySettings) proxyFor(ctx context.Context, to endpoint) (*proxy, error) {
+func (s *proxySettings) proxyFor(ctx context.Context, to endpoint, doubts *[]string) (*proxy, error) {
 	if s == nil || strings.HasPrefix(to.address, unixScheme) {
 		return nil, nil
 	}
@@ -48,7 +48,7 @@ func (s *proxySettings) proxyFor(ctx context.Context, to endpoint) (*proxy, erro
 	}
 	p, port := &proxy{headers: http.Header{}}, "80"
 	if at.Scheme == "https" {
-		if p.tls, err = s.TLS.clientConfig(ctx); err != nil {
+		if p.tls, err = s.TLS.clientConfig(ctx, doubts); err != nil {
 			return nil, fmt.Errorf("proxy: %w", err)
 		}
 		p.tls.ServerName, port = at.Hostname(), "443"

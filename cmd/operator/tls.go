@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"fmt"
+	"slices"
 
 	"github.com/slim-cp/slim-cp/internal/input"
 )
@@ -35,18 +36,19 @@ type keyPairSource struct {
 	Key  string `yaml:"key"`
 }
 
-// clientConfig reads the certificates. Errors name the setting and the file.
-func (s tlsSettings) clientConfig(ctx context.Context) (*tls.Config, error) {
+// clientConfig reads the certificates. Errors name the setting and the file, and so do the doubts
+// that it adds about blocks which it has left out.
+func (s tlsSettings) clientConfig(ctx context.Context, doubts *[]string) (*tls.Config, error) {
 	config := &tls.Config{
 		MinVersion: tls.VersionTLS12,
 		// Only where the operator asked for it by name.
 		InsecureSkipVerify: s.InsecureSkipVerify,
 	}
 	var err error
-	if config.RootCAs, err = s.roots(ctx); err != nil {
+	if config.RootCAs, err = s.roots(ctx, doubts); err != nil {
 		return nil, err
 	}
-	certificate, err := s.certificate(ctx)
+	certificate, err := s.certificate(ctx, doubts)
 	if err != nil {
 		return nil, err
 	}
@@ -57,7 +59,7 @@ func (s tlsSettings) clientConfig(ctx context.Context) (*tls.Config, error) {
 }
 
 // roots returns nil for the system's certificate authorities alone.
-func (s tlsSettings) roots(ctx context.Context) (*x509.CertPool, error) {
+func (s tlsSettings) roots(ctx context.Context, doubts *[]string) (*x509.CertPool, error) {
 	source, where := s.CASource, "tls.ca_source"
 	if s.CAFile != "" {
 		source, where = caSource{Type: "file", Path: s.CAFile}, "tls.ca_file"
@@ -74,8 +76,8 @@ func (s tlsSettings) roots(ctx context.Context) (*x509.CertPool, error) {
 	default:
 		return nil, fmt.Errorf("tls.ca_source.type %q: accepted are none, file and pem", source.Type)
 	}
-	if err != nil {
-		return nil, fmt.Errorf("%s: %w", where, err)
+	if err := unlessSkipped(where, err, doubts); err != nil {
+		return nil, err
 	}
 	pool := x509.NewCertPool()
 	if s.IncludeSystemCAPool == nil || *s.IncludeSystemCAPool {
@@ -91,7 +93,7 @@ func (s tlsSettings) roots(ctx context.Context) (*x509.CertPool, error) {
 }
 
 // certificate returns nil if there is no client certificate.
-func (s tlsSettings) certificate(ctx context.Context) (*tls.Certificate, error) {
+func (s tlsSettings) certificate(ctx context.Context, doubts *[]string) (*tls.Certificate, error) {
 	source := s.Source
 	if s.CertFile != "" || s.KeyFile != "" {
 		source = keyPairSource{Type: "file", Cert: s.CertFile, Key: s.KeyFile}
@@ -110,8 +112,17 @@ func (s tlsSettings) certificate(ctx context.Context) (*tls.Certificate, error) 
 	default:
 		return nil, fmt.Errorf("tls.source.type %q: accepted are none, file and pem", source.Type)
 	}
-	if err != nil {
-		return nil, fmt.Errorf("tls client certificate: %w", err)
+	return &pair, unlessSkipped("tls client certificate", err, doubts)
+}
+
+// unlessSkipped names the setting in an error. One that only names a block which was left out
+// becomes a doubt.
+func unlessSkipped(setting string, err error, doubts *[]string) error {
+	switch {
+	case input.Skipped(err):
+		*doubts = append(slices.Clip(*doubts), setting+": "+err.Error())
+	case err != nil:
+		return fmt.Errorf("%s: %w", setting, err)
 	}
-	return &pair, nil
+	return nil
 }

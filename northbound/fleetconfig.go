@@ -3,7 +3,6 @@ package northbound
 import (
 	"context"
 	"fmt"
-	"slices"
 	"strings"
 
 	"google.golang.org/grpc/codes"
@@ -62,7 +61,7 @@ func (s *Service) ApplyFleetConfig(ctx context.Context, request *slimcppb.ApplyF
 			change := view.FleetChange(wanted, rendered)
 			response.Changed, response.Keys = true, fleetdoc.Compare(view.Fleet(), wanted)
 			command.Caller.Subject = subjectText(subject) + fleetdoc.Summary(response.GetKeys())
-			response.Changes = slices.Concat(change.Lines(), caseHints(view, wanted), unprotectedRules(wanted))
+			response.Changes = append(change.Lines(), caseHints(view, wanted)...)
 			if losses := change.Losses(); len(losses) > 0 && view.FleetRevision() > 0 && !request.GetForce() {
 				return &refusal{text: "it needs --force: " + strings.Join(losses, "; "), cause: errNeedsForce}
 			}
@@ -98,7 +97,7 @@ func (s *Service) PreviewFleetConfig(ctx context.Context, request *slimcppb.Prev
 		}
 		change := view.FleetChange(wanted, rendered)
 		response.Changed, response.Keys = true, fleetdoc.Compare(view.Fleet(), wanted)
-		response.Changes = slices.Concat(change.Lines(), caseHints(view, wanted), unprotectedRules(wanted))
+		response.Changes = append(change.Lines(), caseHints(view, wanted)...)
 		if view.FleetRevision() > 0 {
 			response.Losses = change.Losses()
 		}

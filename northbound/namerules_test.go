@@ -153,6 +153,10 @@ func TestRefusalsAreShown(t *testing.T) {
 		if err != nil || names.GetNames()[0].GetRule() != "org/*/*" || !strings.Contains(names.GetNames()[0].GetRefusal(), "refused") {
 			t.Errorf("the names are listed as %v, %v", names, err)
 		}
+		node, err := NewService(f.options()).GetNode(handlerContext(), &slimcppb.GetNodeRequest{NodeId: "b/1"})
+		if err != nil || node.GetRefusalCount() != 1 || !strings.Contains(node.GetRefusals()[0], "refused: rule org/*/*") {
+			t.Errorf("the node is shown as %v, %v", node, err)
+		}
 		rows := f.operator(t).routes(t, "*", "b/1")
 		failed := rows[0].GetStatus() == controlplanepb.RouteStatus_ROUTE_STATUS_FAILED
 		if failed == report || !strings.Contains(rows[0].GetStatusMsg(), "refused: rule org/*/*") {

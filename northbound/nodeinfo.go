@@ -45,6 +45,11 @@ func (s *Service) GetNode(ctx context.Context, request *slimcppb.GetNodeRequest)
 		if info.NameCount++; info.NameCount <= maxNodeNames {
 			info.Names = append(info.Names, name.String())
 		}
+		if refusal, refused := view.RefusalOf(name, fsm.Announcer{NodeID: node.ID, Group: node.Group}); refused {
+			if info.RefusalCount++; info.RefusalCount <= maxConvergenceLines {
+				info.Refusals = append(info.Refusals, name.String()+" "+refusal.Reason())
+			}
+		}
 	}
 	if history := s.history(ctx, view); history != nil {
 		info.Events = selectEvents(history.Recent(), &slimcppb.ListEventsRequest{

@@ -24,6 +24,9 @@ const maxDuplicates = 10
 // number in which bit N stands for the Nth entry, for the first maxMarked of them.
 const departedKey, maxMarked = "slimcp-departed-bin", 1 << 14
 
+// drainedKey marks the drained nodes in the same way.
+const drainedKey = "slimcp-drained-bin"
+
 // ListNodes streams all nodes by id.
 func (s *Service) ListNodes(_ *controlplanepb.NodeListRequest, stream grpc.ServerStreamingServer[controlplanepb.NodeEntry]) error {
 	view, err := s.view(stream.Context())
@@ -31,7 +34,7 @@ func (s *Service) ListNodes(_ *controlplanepb.NodeListRequest, stream grpc.Serve
 		return err
 	}
 	provisional, duplicates := s.provisionalNodes(stream), 0
-	var departed big.Int
+	var departed, drained big.Int
 	sent := 0
 	for node := range view.Nodes() {
 		if _, _, duplicate := node.Duplicate(view.Clock()); duplicate && duplicates < maxDuplicates {
@@ -47,6 +50,9 @@ func (s *Service) ListNodes(_ *controlplanepb.NodeListRequest, stream grpc.Serve
 		if node.State == fsm.NodeDeparted && sent < maxMarked {
 			departed.SetBit(&departed, sent, 1)
 		}
+		if node.Drained() && sent < maxMarked {
+			drained.SetBit(&drained, sent, 1)
+		}
 		sent++
 		entry := nodeEntry(node)
 		if len(provisional) > 0 && provisional[0] == node.ID {
@@ -59,6 +65,9 @@ func (s *Service) ListNodes(_ *controlplanepb.NodeListRequest, stream grpc.Serve
 	}
 	if departed.Sign() > 0 && duplicates <= maxDuplicates/2 { // both must fit into the trailer
 		stream.SetTrailer(metadata.Pairs(departedKey, string(departed.Bytes())))
+	}
+	if drained.Sign() > 0 && duplicates == 0 {
+		stream.SetTrailer(metadata.Pairs(drainedKey, string(drained.Bytes())))
 	}
 	for _, id := range provisional {
 		if err := stream.Send(provisionalEntry(id)); err != nil {

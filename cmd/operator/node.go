@@ -54,7 +54,7 @@ func (t *tree) listNodes(command *cobra.Command) error {
 	if err != nil {
 		return err
 	}
-	departed := departedOf(nodes, trailer)
+	departed, drained := departedOf(nodes, trailer), marked(nodes, trailer, "slimcp-drained-bin")
 	nodes = keep(nodes, func(node *controlplanepb.NodeEntry) bool { return t.inGroup(node.GetId()) })
 	for _, id := range keep(trailer.Get(duplicateKey), t.inGroup) {
 		fmt.Fprintf(command.ErrOrStderr(), "Warning: two processes use the id %s; \"slim-cp status\" shows their addresses\n", printable(id))
@@ -73,6 +73,9 @@ func (t *tree) listNodes(command *cobra.Command) error {
 		status := nodeStatus(node.GetStatus())
 		if t.vocabulary.ownTables && departed[node.GetId()] {
 			status = "Departed"
+		}
+		if t.vocabulary.ownTables && drained[node.GetId()] {
+			status += ",Drained"
 		}
 		rows[i] = []string{node.GetId(), t.orAbsent(node.GetDomain()), status, t.orAbsent(endpoint), t.orAbsent(public), tls, auth}
 	}
@@ -93,12 +96,20 @@ func (t *tree) listNodes(command *cobra.Command) error {
 // departedOf reads the number in the trailer whose bit N says that the Nth node has departed.
 // Upstream's entries only say that it is not connected.
 func departedOf(nodes []*controlplanepb.NodeEntry, trailer metadata.MD) map[string]bool {
-	marks := new(big.Int).SetBytes([]byte(strings.Join(trailer.Get("slimcp-departed-bin"), "")))
-	departed := map[string]bool{}
-	for i, node := range nodes {
-		departed[node.GetId()] = marks.Bit(i) == 1 && node.GetStatus() != controlplanepb.NodeStatus_NODE_STATUS_CONNECTED
+	departed := marked(nodes, trailer, "slimcp-departed-bin")
+	for _, node := range nodes {
+		departed[node.GetId()] = departed[node.GetId()] && node.GetStatus() != controlplanepb.NodeStatus_NODE_STATUS_CONNECTED
 	}
 	return departed
+}
+
+// marked reads a key of the trailer that has one bit for each node of a list.
+func marked(nodes []*controlplanepb.NodeEntry, trailer metadata.MD, key string) map[string]bool {
+	bits, marks := new(big.Int).SetBytes([]byte(strings.Join(trailer.Get(key), ""))), map[string]bool{}
+	for i, node := range nodes {
+		marks[node.GetId()] = bits.Bit(i) == 1
+	}
+	return marks
 }
 
 // nodeEndpoints returns the endpoints of a node's first connection detail. A

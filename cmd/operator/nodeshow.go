@@ -61,10 +61,14 @@ func (t *tree) nodeText(info *slimcppb.NodeInfo) string {
 		fact("Drained", fmt.Sprintf("since %s; %s to move, %d must stay", agoText(drain.GetSinceUnixNanos()), counted(int(drain.GetMoving()), "link"), drain.GetStaying()))
 		fact("Waits for", drain.GetWaitsFor())
 	}
+	refusals := ""
+	if info.GetRefusalCount() > 0 {
+		refusals = t.section("Refusals", info.GetRefusals(), info.GetRefusalCount())
+	}
 	return indented("Node "+info.GetNodeId(), facts) +
 		t.section("Endpoints", mapped(info.GetEndpoints(), endpointText), uint64(len(info.GetEndpoints()))) +
 		t.section("Links", mapped(info.GetLinks(), nodeLinkText), info.GetLinkCount()) +
-		t.section("Names", info.GetNames(), info.GetNameCount()) +
+		t.section("Names", info.GetNames(), info.GetNameCount()) + refusals +
 		t.section("Last events", mapped(info.GetEvents(), eventText), uint64(len(info.GetEvents())))
 }
 

@@ -53,6 +53,7 @@ func (t *tree) topologyCommand() *cobra.Command {
 		Args: cobra.NoArgs,
 		RunE: func(command *cobra.Command, _ []string) error { return t.showTopology(command) },
 	}
+	t.addStaleFlag(show)
 	return nounCommand(&cobra.Command{Use: "topology", Short: "The fleet configuration as a file: topology, rules for names, limits"}, apply, show)
 }
 

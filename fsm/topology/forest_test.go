@@ -35,8 +35,15 @@ func drawGraph(t *rapid.T) ([]string, *topology.Graph) {
 			blocked.Put(a, b, true)
 		}
 	}
-	expanded := topology.Expand(&slimcppb.Topology{Segments: segments}, groups)
-	return groups, topology.New(topology.FromFile(expanded, groups), blocked)
+	graph := topology.Build(segments, slices.Clone(groups), blocked, topology.Options{Templates: true})
+	// The older way to make a graph gives the same one.
+	older := topology.New(topology.FromFile(topology.Expand(&slimcppb.Topology{Segments: segments}, groups), groups), blocked)
+	for _, group := range groups {
+		if !slices.Equal(graph.Neighbors(group), older.Neighbors(group)) || graph.EdgesWithout(group) != older.EdgesWithout(group) {
+			t.Fatalf("the graphs differ at group %s", group)
+		}
+	}
+	return groups, graph
 }
 
 func joined(graph *spt.Graph, a, b string) bool {

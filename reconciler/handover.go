@@ -232,6 +232,12 @@ func (h *handovers) wait(d *driver, name fsm.NameKey) (wait time.Duration) {
 	return wait
 }
 
+// linksOf returns the ids of the links of which a node has a handover.
+func (h *handovers) linksOf(d *driver) (ids []string) {
+	h.locked(func() { ids = slices.Collect(maps.Keys(h.byLink[d])) })
+	return ids
+}
+
 // reported takes a node's withdrawal of a name. A node reports a lost link only after it has
 // told its peers of all its names, so one withdrawal ends the handover.
 func (h *handovers) reported(d *driver, name fsm.NameKey) {

@@ -187,6 +187,7 @@ func (d *driver) sendRoutes(deletes, sets []routeKey, handle func(ackOf)) {
 	if len(sets) > 0 {
 		calls = append(calls, routeCall(push.RoutesToSet, sets))
 	}
+	lost := d.l.handovers.linksOf(d)
 	d.callAll(calls, func(answers []southbound.Answer) {
 		var of ackOf
 		if len(deletes) > 0 {
@@ -200,7 +201,9 @@ func (d *driver) sendRoutes(deletes, sets []routeKey, handle func(ackOf)) {
 		if len(sets) > 0 {
 			of = d.readAcks(push.RoutesToSet, sets, answers[len(answers)-1])
 			for i, key := range sets {
-				if !of(key).GetSuccess() { // the loss of a route that was never set is never reported
+				// The loss of a route that was never set is never reported. But a handover that is
+				// older than this command has its names from routes that the node did hold.
+				if !of(key).GetSuccess() && !slices.Contains(lost, key.linkID) {
 					d.l.handovers.deleted(d, sets[i:i+1])
 				}
 			}

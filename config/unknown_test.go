@@ -76,6 +76,7 @@ func TestMisplacedProtections(t *testing.T) {
 		"labels: {role: cp, auth: later}":                       "",
 		north + "auht: {type: spire}}":                          "northbound.auth",
 		"auth: {type: none}":                                    "",
+		"tls: {enabled: false}":                                 "",
 		"services: {slim/0: {auth: {type: shared_secret}}}":     "",
 		"users: &a " + basic + "\n" + north + "auth: *a}":       "",
 		north + "auth: " + basic + ", old_auth: " + basic + "}": "",

@@ -79,6 +79,12 @@ func TestSubjectBinding(t *testing.T) {
 	}
 }
 
+func TestASingleKeySignsForEverySubject(t *testing.T) {
+	key := newKey(t)
+	l, _ := loginOf(t, "{type: jwt, subject_binding: enforce, "+keyOfFile+"}", "ES256", "pem", publicPEM(t, key))
+	wantLogin(t, "a key without an id", l, token(t, key, jose.ES256, "", map[string]any{"sub": "alice"}), nil)
+}
+
 func TestTokensThatNodesWaitWith(t *testing.T) {
 	key := newKey(t)
 	l, _ := loginOf(t, "{type: jwt, key: {type: decoding, algorithm: ES256, key: {data: %q}}}", publicPEM(t, key))

@@ -186,6 +186,13 @@ func TestCompare(t *testing.T) {
 	}
 }
 
+func TestGroupsOfRulesThatNoNodeHasAreNamed(t *testing.T) {
+	wanted := parse(t, "names: {rules: [{match: $group/*/*, announce: [$group, a], export: [b]}, {match: x/*/*, export: ['*']}]}")
+	if got := Warnings(fsm.New().View(), wanted, nil); !slices.Equal(got, []string{`no node has group "a"`, `no node has group "b"`}) {
+		t.Errorf("the warnings are %q", got)
+	}
+}
+
 func TestSummaryIsBounded(t *testing.T) {
 	long := strings.Repeat("é", 500)
 	summary := Summary(slices.Repeat([]*slimcppb.KeyChange{{Key: long, OldValue: long, NewValue: long}}, 1000))

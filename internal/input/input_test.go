@@ -73,6 +73,17 @@ func TestAPipeIsOpenedOnce(t *testing.T) {
 	}
 }
 
+func TestAReaderOfAPipeMayChangeItsBytes(t *testing.T) {
+	ctx := input.WithStdin(t.Context(), strings.NewReader("typed"))
+	for range 2 {
+		got, err := input.Read(ctx, input.Stdin, input.Secret)
+		if string(got) != "typed" || err != nil {
+			t.Errorf("%q, %v", got, err)
+		}
+		clear(got)
+	}
+}
+
 func TestFilesBeyondTheirLimitAreRefused(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "sparse")
 	if err := errors.Join(os.WriteFile(path, nil, 0o600), os.Truncate(path, 64<<10)); err != nil {

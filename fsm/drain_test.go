@@ -117,6 +117,35 @@ func TestLinkStaysIfTheSiblingsAddressLeadsBack(t *testing.T) {
 	equal(t, "obstacle", h.view().Obstacle(h.link(moved), h.node("a/1")), SharedAddress)
 }
 
+// moveOfALink drains a/1, whose link to group b a sibling can take.
+func moveOfALink(t *testing.T) (*history, *slimcppb.Command) {
+	t.Helper()
+	h := drainable(t)
+	h.offer("a", "1", "")
+	h.offer("b", "1", "b:1")
+	h.offer("a", "2", "")
+	h.stand()
+	h.must(drainCommand("a/1", true))
+	return h, moveCommand("a/1", h.between("a", "b"))
+}
+
+func TestMoveOfAnEarlierRevisionIsStale(t *testing.T) {
+	h, move := moveOfALink(t)
+	h.offer("a", "1", "") // the node dials its link anew
+	h.refuse(move, ErrStale)
+	h.must(moveCommand("a/1", h.between("a", "b")))
+}
+
+func TestDrainDoesNotWaitForALinkThatNobodyCanMake(t *testing.T) {
+	h, move := moveOfALink(t)
+	moved := h.link(h.must(move).LinkID)
+	_, waits := h.view().Moving(h.node("a/1"))
+	equal(t, "waits for a pending link", waits, true)
+	h.exhaust(moved)
+	_, waits = h.view().Moving(h.node("a/1"))
+	equal(t, "waits for an exhausted link", waits, false)
+}
+
 func TestDrainMarkOutlivesTheNode(t *testing.T) {
 	expire := &slimcppb.Command{Term: testTerm, Payload: &slimcppb.Command_ExpireNodes{ExpireNodes: &slimcppb.ExpireNodes{NodeIds: []string{"a/1"}}}}
 	for name, end := range map[string]func(*history, SessionName){

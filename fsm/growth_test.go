@@ -22,6 +22,15 @@ func TestATenantsFirstEdgeLeavesTheRoutesOfOthersApplied(t *testing.T) {
 	}
 }
 
+// The edge makes the other groups forwarders of the withdrawn name, so its removal waits for them.
+func TestAFirstEdgeOfAGroupWithATombstoneAsksEveryNode(t *testing.T) {
+	s := linked(t, "abh", "ha")
+	s.start("b")
+	s.withdraw(s.sessions["b"], instanceIn("b"))
+	s.must(topologyCommand(linksSegment("segment-0", [2]string{"h", "a"}, [2]string{"h", "b"})))
+	equal(t, "revision of the trees", s.view().meta.TreesRevision, s.view().Index())
+}
+
 // routeRevisions returns the revision of each route over a link with two ends.
 func routeRevisions(v *View) map[string]uint64 {
 	routes := map[string]uint64{}

@@ -208,6 +208,26 @@ func TestNearestInstances(t *testing.T) {
 	s.want("e", "ab bc cd de")
 }
 
+func TestANameFollowsARuleThatReplacesAnother(t *testing.T) {
+	s := meshOf(t, FlowSchema, "abc")
+	s.start("a")
+	for _, group := range []string{"b", "c"} {
+		s.setRules(false, &slimcppb.NameRule{Match: "org/*/*", Export: only(group)})
+		s.want("a", group+"a")
+	}
+}
+
+// With two groups no message passes through the first on its way to another.
+func TestTheFirstGroupOfAChannelAnchorsItFromThreeGroupsOn(t *testing.T) {
+	s, channel := meshOf(t, FlowSchema, "abc"), appName("room", 1)
+	for i, group := range []string{"b", "a", "c"} {
+		s.announce(s.sessions[group], channel)
+		record, _ := s.view().NameRecord(channel)
+		equal(t, fmt.Sprintf("the first of %d groups", i+1), s.view().Anchors("b", record), i == 2)
+		equal(t, "a later group", s.view().Anchors("a", record), false)
+	}
+}
+
 func TestAnInstanceBehindAnAvoidedLinkIsNotTheNearest(t *testing.T) {
 	s := linked(t, "abcd", "ab bc cd da")
 	s.setRules(false, &slimcppb.NameRule{Match: "org/*/*", Nearest: true})

@@ -11,6 +11,8 @@ import (
 	"github.com/slim-cp/slim-cp/fsm"
 	dataplanepb "github.com/slim-cp/slim-cp/proto/dataplane/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/reconciler"
+	"github.com/slim-cp/slim-cp/southbound"
 	"github.com/slim-cp/slim-cp/test/world"
 )
 
@@ -98,6 +100,31 @@ func TestTheNextNearestInstanceTakesOver(t *testing.T) {
 		m.soon("ca cb")
 		m.nodes["a"].Withdraw(instanceIn("a"))
 		m.soon("ab cb")
+	})
+}
+
+// A nearer instance takes a route away, and leaves no tombstone that a new leader could go by.
+func TestANewLeaderRemovesTheRouteToAFartherInstanceAtOnce(t *testing.T) {
+	options := world.Options{Reconciler: reconciler.Options{LongList: 1, ReconcilePeriod: 24 * time.Hour}}
+	world.Run(t, options, func(_ *testing.T, w *world.World) {
+		pass(time.Second) // the leadership begins before any session
+		m := newServiceMesh(w, "ab")
+		w.SetRules(&slimcppb.NameRule{Match: "org/ns/*", Nearest: true})
+		m.nodes["a"].Announce(instanceIn("a"))
+		m.soon("ba")
+		pass(10 * time.Second)
+		w.Taps.Set(func(call *southbound.Call) func(*southbound.Answer) {
+			call.Command = nil
+			return func(*southbound.Answer) { pass(2 * time.Second) }
+		})
+		m.nodes["b"].Announce(instanceIn("b"))
+		pass(500 * time.Millisecond)
+		w.Resign()
+		w.Taps.Set(nil)
+		w.Lead()
+		pass(time.Second)
+		m.soon("")
+		w.Settle()
 	})
 }
 

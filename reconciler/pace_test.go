@@ -1,0 +1,35 @@
+package reconciler_test
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/slim-cp/slim-cp/dataplane"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/test/world"
+)
+
+func TestAChangeDuringThePauseOfAHubIsNotLost(t *testing.T) {
+	const tenants = 200 // from so many links on a driver pauses
+	options := world.Options{Topology: []*slimcppb.Segment{world.Segment("all", "hub~*")}}
+	world.Run(t, noSweep(options), func(t *testing.T, w *world.World) {
+		hub := w.Join("hub", "n")
+		var tenant *dataplane.Node
+		for i := range tenants {
+			tenant = w.Join(fmt.Sprint("t", i), "n", world.NoExternal)
+		}
+		pass(20 * time.Second)
+		if links := len(w.Network.Links()); links != tenants {
+			t.Fatalf("the hub has %d links", links)
+		}
+		const names = 4
+		for i := range names {
+			tenant.Announce(world.Name(fmt.Sprint("x", i)))
+			pass(5 * time.Millisecond)
+		}
+		if pass(300 * time.Millisecond); len(world.Routes(hub)) != names {
+			t.Errorf("the hub has the routes %v", world.Routes(hub))
+		}
+	})
+}

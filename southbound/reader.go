@@ -17,9 +17,14 @@ func (st *stream) read(receive func() bool) {
 // receiveFirst receives the registration request and waits for its answer. It is false when
 // the stream has ended.
 func (st *stream) receiveFirst() bool {
-	request := &controllerpb.ControlMessage{}
-	if !st.receive(opening{request, st.service.store}) {
-		return false
+	// A node that reconnects may send notices of names and links ahead of its registration
+	// (protocol A6). They are dropped: it repeats its names, and its lists tell the rest.
+	var request *controllerpb.ControlMessage
+	for notices := 0; notices == 0 || request.GetConfigCommand() != nil && notices <= maxEarlyNotices; notices++ {
+		request = &controllerpb.ControlMessage{}
+		if !st.receive(opening{request, st.service.store}) {
+			return false
+		}
 	}
 	st.opening <- request
 	select {

@@ -389,3 +389,17 @@ func TestRegistrationIsBarredByAnEarlierLoss(t *testing.T) {
 		eventually(t, "the node is served", func() bool { return r.announced("a/n") == "x" })
 	})
 }
+
+// A node that reconnects closes its links, and the notices of that can overtake its registration.
+func TestNoticesAheadOfTheRegistrationDoNotCostTheNode(t *testing.T) {
+	run(t, func(t *testing.T, r *rig) {
+		n := r.open(true)
+		n.ack()
+		n.withdraw("routed")
+		n.announce("early")
+		n.registered(n.send(registerMessage(request("a", "n"))))
+		if _, announced := r.replica.store.View().NameRecord(name("early")); announced {
+			t.Error("a node that had not said who it is announced a name")
+		}
+	})
+}

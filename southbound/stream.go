@@ -26,6 +26,9 @@ const (
 	// firstMessageTimeout is long: a node may look for its credentials after it
 	// opened the stream (protocol A6).
 	firstMessageTimeout = 60 * time.Second
+	// maxEarlyNotices bounds the notices ahead of a registration. A node sends one for each name
+	// that it routed over a link.
+	maxEarlyNotices = 100_000
 	// answerTimeout bounds the wait for a registration to be committed; a node
 	// gives up for good after 10 s (protocol A5).
 	answerTimeout = 2 * time.Second

@@ -288,7 +288,9 @@ func (d *driver) next(view *fsm.View, node *fsm.Node, what workKind) {
 		d.reconcileRoutes(view, node)
 	default:
 		if wait := d.pace.wait(what); wait > 0 {
-			d.requeue(what, wait)
+			if d.requeue(what, wait); what == linkWork {
+				d.dialDuringPause(view)
+			}
 		} else if what == linkWork {
 			d.reconcileLinks(view)
 		} else {

@@ -81,9 +81,7 @@ func (d *driver) planLinks(view *fsm.View) linkPlan {
 	}
 	plan.creates = push.Select(view, due)
 	plan.deletes = d.superfluous(view)
-	if len(plan.creates)+len(plan.deletes) > 0 || plan.untested != nil {
-		d.pace.hurry(linkWork) // a node dials one new link in each command
-	}
+	d.pace.planned(plan, due)
 	return plan
 }
 
@@ -316,7 +314,9 @@ func (d *driver) linksReconciled(acks []*slimcppb.LinkAck, gone []string) {
 	command := &slimcppb.NodeReconciled{
 		NodeId: d.id, Session: d.session.Name.Proto(), Links: acks, GoneLinks: gone, TestedLinks: tested, StaleLinks: d.staleLinks(view),
 	}
-	command.Failures = d.currentFailures(view, view.ForwardingLinks(d.id))
+	if len(d.failures) > 0 { // finding the forwarding links costs a hub all its links
+		command.Failures = d.currentFailures(view, view.ForwardingLinks(d.id))
+	}
 	if len(command.Failures) > fsm.MaxFailures {
 		command.Failures = command.Failures[:fsm.MaxFailures]
 	}

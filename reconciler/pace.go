@@ -1,6 +1,11 @@
 package reconciler
 
-import "time"
+import (
+	"slices"
+	"time"
+
+	"github.com/slim-cp/slim-cp/fsm"
+)
 
 const (
 	// pacedLinks is the number of links from which a node's driver pauses between its passes.
@@ -17,6 +22,7 @@ const (
 type pace struct {
 	links int                    // of the node, at the last pass over them
 	next  map[workKind]time.Time // when the next pass may begin
+	dials []*fsm.Link            // that were due at the last pass
 }
 
 // wait returns the time until a pass may begin. If that is now, the pass counts as begun.
@@ -34,5 +40,31 @@ func (p *pace) wait(what workKind) time.Duration {
 	return 0
 }
 
-// hurry lets the next pass begin at once.
-func (p *pace) hurry(what workKind) { delete(p.next, what) }
+// planned notes what a pass over the links has found. A node dials one new link in each command, so
+// plain dials go on during the pause without a pass, and any other work ends the pause.
+func (p *pace) planned(plan linkPlan, due []*fsm.Link) {
+	p.dials = nil
+	switch {
+	case len(plan.deletes) > 0, plan.untested != nil, slices.ContainsFunc(due, func(link *fsm.Link) bool { return !isFirstPlainDial(link) }):
+		delete(p.next, linkWork)
+	case p.links >= pacedLinks:
+		p.dials = due
+	}
+}
+
+func isFirstPlainDial(link *fsm.Link) bool {
+	return link.Status == fsm.LinkPending && link.Failures == 0 && !link.NeedsCredentials()
+}
+
+// dialDuringPause sends the next dial that the last pass has left, if it is still due. That pass
+// found no connection to end, so none of the same pair can stand in its way.
+func (d *driver) dialDuringPause(view *fsm.View) {
+	for len(d.pace.dials) > 0 {
+		link, ok := view.Link(d.pace.dials[0].ID)
+		d.pace.dials = d.pace.dials[1:]
+		if ok && link.SourceNode == d.id && isFirstPlainDial(link) && !d.seemsToStand(link) && d.scheduleDial(view, link) {
+			d.sendLinks(view, linkPlan{creates: []*fsm.Link{link}})
+			return
+		}
+	}
+}

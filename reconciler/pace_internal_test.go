@@ -16,8 +16,8 @@ func TestOnlyTheDriverOfAHubPausesBetweenPasses(t *testing.T) {
 			if <-time.After(want); p.wait(linkWork) != 0 {
 				t.Errorf("%d links: the pause does not end", links)
 			}
-			if p.hurry(linkWork); p.wait(linkWork) != 0 {
-				t.Errorf("%d links: the next dial waits", links)
+			if p.planned(linkPlan{deletes: []string{"old"}}, nil); p.wait(linkWork) != 0 {
+				t.Errorf("%d links: work beside plain dials waits", links)
 			}
 		}
 	})

@@ -33,3 +33,18 @@ func TestAChangeDuringThePauseOfAHubIsNotLost(t *testing.T) {
 		}
 	})
 }
+
+// One dial after each pause would take five seconds.
+func TestAHubThatComesLastDialsItsTenantsWithoutPauses(t *testing.T) {
+	const tenants = 220
+	options := world.Options{Topology: []*slimcppb.Segment{world.Segment("all", "hub~*")}, DialTime: time.Millisecond}
+	world.Run(t, noSweep(options), func(t *testing.T, w *world.World) {
+		for i := range tenants {
+			w.Join(fmt.Sprint("t", i), "n")
+		}
+		w.Join("hub", "n", world.NoExternal)
+		if pass(3500 * time.Millisecond); len(w.Network.Links()) != tenants {
+			t.Errorf("the hub has %d links", len(w.Network.Links()))
+		}
+	})
+}

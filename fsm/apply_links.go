@@ -302,7 +302,7 @@ func (a *applier) refreshEndpoint(node *Node) {
 		}
 		switch {
 		case offered && rendered == link.endpoint():
-		case offered && a.meta.ActiveSchema >= 2 && (link.Status == LinkPending || link.Status == LinkFailed):
+		case offered && a.meta.ActiveSchema >= HistorySchema && (link.Status == LinkPending || link.Status == LinkFailed):
 			a.redirect(link, rendered)
 		default:
 			a.replace(link, endpointChanged)
@@ -377,7 +377,7 @@ func (a *applier) departLinks(node *Node) {
 			continue
 		}
 		// One that stands ends at a sibling, which keeps it also while it is away.
-		if link.Status != LinkApplied || successor == "" && a.meta.ActiveSchema < 2 {
+		if link.Status != LinkApplied || successor == "" && a.meta.ActiveSchema < HistorySchema {
 			a.remake(link, node.Group)
 		}
 	}

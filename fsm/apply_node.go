@@ -65,7 +65,7 @@ func (a *applier) registerNode(command *slimcppb.RegisterNode) Result {
 func (a *applier) details(command *slimcppb.RegisterNode) []ConnectionDetail {
 	details := detailsFromProto(command.GetDetails())
 	for i := range details {
-		details[i].Malformed = details[i].Malformed && a.meta.ActiveSchema >= 2
+		details[i].Malformed = details[i].Malformed && a.meta.ActiveSchema >= HistorySchema
 	}
 	return details
 }

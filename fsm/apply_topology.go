@@ -75,7 +75,7 @@ func (a *applier) topologyChanged() {
 // compareAllLinks follows a new graph, whatever has changed in it.
 func (a *applier) compareAllLinks() {
 	a.pathsChanged()
-	if a.meta.ActiveSchema >= 2 {
+	if a.meta.ActiveSchema >= HistorySchema {
 		for _, group := range a.presentGroups() {
 			a.compareLinks(UnlinkedGroup{Group: group}, "")
 		}
@@ -206,7 +206,7 @@ func (a *applier) removeSegment(command *slimcppb.RemoveSegment) Result {
 	}
 	removed, _ := a.managedSegment(name)
 	a.segments.delete(removed)
-	if len(removed.Edges) > 0 || a.meta.ActiveSchema < 2 {
+	if len(removed.Edges) > 0 || a.meta.ActiveSchema < HistorySchema {
 		a.topologyChanged()
 	}
 	return Result{}

@@ -40,7 +40,7 @@ func (a *applier) ensureLinks(group, prefer string) {
 	if record, ok := a.Group(group); group == "" || !ok || record.Connected == 0 {
 		return
 	}
-	if a.meta.ActiveSchema >= 2 {
+	if a.meta.ActiveSchema >= HistorySchema {
 		a.compareLinks(UnlinkedGroup{Group: group}, prefer)
 		return
 	}

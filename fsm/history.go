@@ -9,8 +9,6 @@ import (
 )
 
 const (
-	// HistorySchema is the first with a history.
-	HistorySchema = 2
 	// MaxHistory is how many changes are remembered.
 	MaxHistory = 1000
 	// maxChangeText bounds each text of one, in bytes.

@@ -79,7 +79,7 @@ func checkGroup(group string) error {
 // checkGroup also refuses what was refused before schema 2: white space, colons and
 // bars.
 func (a *applier) checkGroup(group string) error {
-	if err := checkGroup(group); err != nil || a.meta.ActiveSchema >= 2 {
+	if err := checkGroup(group); err != nil || a.meta.ActiveSchema >= HistorySchema {
 		return err
 	}
 	for _, r := range group {
@@ -92,7 +92,7 @@ func (a *applier) checkGroup(group string) error {
 
 // checkNodeID also refuses what was refused before schema 2.
 func (a *applier) checkNodeID(group, node string) error {
-	if err := CheckNodeID(group, node); err != nil || a.meta.ActiveSchema >= 2 {
+	if err := CheckNodeID(group, node); err != nil || a.meta.ActiveSchema >= HistorySchema {
 		return err
 	}
 	if strings.Contains(node, "|") {

@@ -262,7 +262,7 @@ func (j *judge) judgeOthers() {
 	}
 	for unlinked := range scan(j.unlinked) {
 		j.group(unlinked.Group, "links that are to be made")
-		if j.meta.ActiveSchema < 2 {
+		if j.meta.ActiveSchema < HistorySchema {
 			j.say("group %q has links that are to be made, which schema %d does not know", unlinked.Group, j.meta.ActiveSchema)
 		}
 	}

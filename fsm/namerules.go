@@ -17,7 +17,7 @@ func FleetSchema(config *slimcppb.FleetConfig) (schema uint32, key string) {
 	case config.GetNames() != nil:
 		return FlowSchema, "names"
 	case UsesTemplate(config):
-		return TemplateSchema, "segments-template"
+		return HistorySchema, "segments-template"
 	}
 	return 0, ""
 }

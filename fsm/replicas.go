@@ -94,7 +94,7 @@ func (a *applier) recordReplica(command *slimcppb.RecordReplica) Result {
 	if schema := command.GetSchema(); schema < a.meta.ActiveSchema {
 		return Result{Err: fmt.Errorf("%w: it knows schema %d, the cluster uses schema %d", ErrOldSchema, schema, a.meta.ActiveSchema)}
 	}
-	if a.meta.ActiveSchema >= 2 {
+	if a.meta.ActiveSchema >= HistorySchema {
 		if replica.startedAfter(command.GetBoots(), command.GetBootId()) {
 			return Result{Err: fmt.Errorf("%w: start %d of %q, %d is known", ErrEarlierStart, command.GetBoots(), replica.ID, replica.Boots)}
 		}

@@ -149,7 +149,7 @@ func errorText(err error) string {
 
 // keepsRequests reports whether results are kept until a leader has them forgotten
 // (Probe), and not only until others take their place.
-func (a *applier) keepsRequests() bool { return a.meta.ActiveSchema >= 2 }
+func (a *applier) keepsRequests() bool { return a.meta.ActiveSchema >= HistorySchema }
 
 // setRequest keeps a result. Under schema 1 the oldest goes if there are too many.
 func (a *applier) setRequest(added *request) {
@@ -168,7 +168,7 @@ func (a *applier) setRequest(added *request) {
 // probe notes how far logs reach, and forgets the results of requests that the leader
 // found old enough.
 func (a *applier) probe(command *slimcppb.Probe) Result {
-	if a.meta.ActiveSchema >= 2 {
+	if a.meta.ActiveSchema >= HistorySchema {
 		a.confirmLogs(command.GetConfirmed())
 	}
 	for range maxForgotten {

@@ -19,6 +19,9 @@ const FlowSchema = 5
 // SecuritySchema is the first with membership keys, encrypted secrets and limits.
 const SecuritySchema = 3
 
+// HistorySchema is the first with a history, templates, probes and messages in parts.
+const HistorySchema = 2
+
 // Errors that Apply answers a command with. They are results like any other:
 // every replica computes the same one.
 var (

@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	// TemplateSchema is the schema that commands with a template of the topology need.
-	TemplateSchema = 2
+	// TemplateSchema is another name of HistorySchema, which commands with a template need.
+	TemplateSchema = HistorySchema
 	// MaxRenderedSegments bounds the segments that a template is rendered to.
 	MaxRenderedSegments = 10_000
 	// maxRenderedBytes bounds them encoded: they have to fit into a command, together
@@ -134,8 +134,8 @@ func (a *applier) acceptRendered(config *slimcppb.FleetConfig, rendered *slimcpp
 	switch {
 	case source == "" && rendered == nil:
 		return nil
-	case a.command.GetSchema() < TemplateSchema:
-		return fmt.Errorf("%w: a segments-template needs schema %d", ErrInvalid, TemplateSchema)
+	case a.command.GetSchema() < HistorySchema:
+		return fmt.Errorf("%w: a segments-template needs schema %d", ErrInvalid, HistorySchema)
 	case source == "" || len(config.GetTopology().GetSegments()) > 0:
 		return fmt.Errorf("%w: segments and a segments-template exclude each other", ErrInvalid)
 	case len(groups) == 0 && rendered == nil:
@@ -153,8 +153,8 @@ func (a *applier) acceptRendered(config *slimcppb.FleetConfig, rendered *slimcpp
 func (a *applier) setRenderedSegments(command *slimcppb.RenderedSegments) Result {
 	source := a.fleet.GetTopology().GetSegmentsTemplate()
 	switch {
-	case a.command.GetSchema() < TemplateSchema:
-		return Result{Err: fmt.Errorf("%w: rendered segments need schema %d", ErrInvalid, TemplateSchema)}
+	case a.command.GetSchema() < HistorySchema:
+		return Result{Err: fmt.Errorf("%w: rendered segments need schema %d", ErrInvalid, HistorySchema)}
 	case source == "" || !bytes.Equal(command.GetTemplate(), templateHash(source)):
 		return Result{Err: ErrStale}
 	case !bytes.Equal(command.GetGroups(), groupsHash(a.TemplateGroups())):

@@ -81,7 +81,7 @@ func (l *leadership) render(ctx context.Context, view *fsm.View) (done bool) {
 		l.Logger.Error("cannot render topology.segments-template: the last segments stay active; correct the template and apply it", "error", err)
 	}
 	_, err = l.propose(ctx, &slimcppb.Command{
-		Schema: fsm.TemplateSchema, Generation: view.Generation(),
+		Schema: fsm.HistorySchema, Generation: view.Generation(),
 		Payload: &slimcppb.Command_SetRenderedSegments{SetRenderedSegments: rendered},
 	})
 	if err != nil && !errors.Is(err, fsm.ErrGroupsChanged) && !errors.Is(err, fsm.ErrStale) {

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/slim-cp/slim-cp/internal/input"
 )
 
 // list decodes the elements of a list; null is an empty one.
@@ -150,6 +152,8 @@ func choice[T ~string | uint16 | bool](to *T, words map[string]T) decode {
 	}
 }
 
+const acceptedDuration = `a duration such as "200ms", "60s" or "1h30m" (units ns, us, ms, s, m, h, d, w, y), or {secs: 60, nanos: 0}`
+
 // duration decodes a duration in upstream's grammar or as seconds and
 // nanoseconds. Negative ones do not exist in either.
 func duration(to *time.Duration) decode {
@@ -159,7 +163,7 @@ func duration(to *time.Duration) decode {
 			return
 		}
 		text, ok := v.text()
-		if d, valid := parseDuration(text); ok && valid {
+		if d, valid := input.Duration(text); ok && valid {
 			*to = d
 			return
 		}

@@ -282,3 +282,11 @@ func bearerAuthorization(ctx context.Context, path string) (string, error) {
 	}
 	return "Bearer " + token, nil
 }
+
+func parseDuration(text string) (time.Duration, error) {
+	length, ok := input.Duration(text)
+	if !ok {
+		return 0, fmt.Errorf("duration %q: accepted are texts like 15s, 200ms or 1m30s", text)
+	}
+	return length, nil
+}

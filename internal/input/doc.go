@@ -1,4 +1,4 @@
-// Package input reads the files that people give to the programs.
+// Package input reads the files and the durations that people give to the programs.
 //
 // Every file has a limit by its Kind, and may be a pipe or, as "-", standard input. Text is
 // taken as editors save it: with a byte order mark, in UTF-16, with any line ends. What

@@ -28,7 +28,7 @@ linters:
     rules:
       # Only what Apply runs must not see the clock, chance or the environment.
       - linters: [forbidigo]
-        path-except: ^(fsm|spt)/
+        path-except: ^(fsm|spt|internal/shorten)/
       - linters: [forbidigo, unparam]
         path: _test\.go$
       # Tests and development tools run programs and write files of their own choice.
@@ -98,8 +98,8 @@ linters:
           deny: [{pkg: github.com/slim-cp/slim-cp, desc: proto is the ground floor}]
         ground:
           list-mode: lax
-          files: ["**/spt/*.go", "**/metrics/*.go", "**/logging/*.go", "**/spire/*.go", "**/tracing/*.go", "!$test"]
-          deny: [{pkg: github.com/slim-cp/slim-cp, desc: "spt, metrics, logging, tracing and spire use nothing of ours"}]
+          files: ["**/spt/*.go", "**/metrics/*.go", "**/logging/*.go", "**/spire/*.go", "**/tracing/*.go", "**/internal/shorten/*.go", "!$test"]
+          deny: [{pkg: github.com/slim-cp/slim-cp, desc: "spt, metrics, logging, tracing, spire and internal/shorten use nothing of ours"}]
         budget:
           list-mode: lax
           files: ["**/budget/*.go", "!$test"]
@@ -113,12 +113,12 @@ linters:
         segmenttemplate:
           list-mode: lax
           files: ["**/segmenttemplate/*.go", "!$test"]
-          allow: [github.com/slim-cp/slim-cp/proto, github.com/slim-cp/slim-cp/internal/input]
-          deny: [{pkg: github.com/slim-cp/slim-cp, desc: segmenttemplate uses proto and internal/input only}]
+          allow: [github.com/slim-cp/slim-cp/proto, github.com/slim-cp/slim-cp/internal/input, github.com/slim-cp/slim-cp/internal/shorten]
+          deny: [{pkg: github.com/slim-cp/slim-cp, desc: "segmenttemplate uses proto, internal/input and internal/shorten only"}]
         config:
           list-mode: lax
           files: ["**/config/*.go", "!$test"]
-          allow: [github.com/slim-cp/slim-cp/segmenttemplate, github.com/slim-cp/slim-cp/proto, github.com/slim-cp/slim-cp/internal/input, github.com/slim-cp/slim-cp/internal/namerules, github.com/slim-cp/slim-cp/internal/nearest]
+          allow: [github.com/slim-cp/slim-cp/segmenttemplate, github.com/slim-cp/slim-cp/proto, github.com/slim-cp/slim-cp/internal/input, github.com/slim-cp/slim-cp/internal/namerules, github.com/slim-cp/slim-cp/internal/nearest, github.com/slim-cp/slim-cp/internal/shorten]
           deny: [{pkg: github.com/slim-cp/slim-cp, desc: "config uses segmenttemplate, proto and small internal packages only"}]
         fleetconfig:
           list-mode: lax
@@ -161,9 +161,9 @@ linters:
         fsm:
           list-mode: lax
           files: ["**/fsm/*.go", "!$test"]
-          allow: [github.com/slim-cp/slim-cp/proto, github.com/slim-cp/slim-cp/spt, github.com/slim-cp/slim-cp/fsm/topology, github.com/slim-cp/slim-cp/internal/namerules]
+          allow: [github.com/slim-cp/slim-cp/proto, github.com/slim-cp/slim-cp/spt, github.com/slim-cp/slim-cp/fsm/topology, github.com/slim-cp/slim-cp/internal/namerules, github.com/slim-cp/slim-cp/internal/shorten]
           deny:
-            - {pkg: github.com/slim-cp/slim-cp, desc: "fsm uses proto, spt, fsm/topology and internal/namerules only"}
+            - {pkg: github.com/slim-cp/slim-cp, desc: "fsm uses proto, spt, fsm/topology, internal/namerules and internal/shorten only"}
             - {pkg: crypto/rand, desc: Apply must be deterministic}
             - {pkg: net, desc: Apply must not leave the process}
         keyring:
@@ -184,8 +184,8 @@ linters:
         southbound:
           list-mode: lax
           files: ["**/southbound/*.go", "!$test"]
-          allow: [github.com/slim-cp/slim-cp/proto, github.com/slim-cp/slim-cp/fsm, github.com/slim-cp/slim-cp/cluster, github.com/slim-cp/slim-cp/auth, github.com/slim-cp/slim-cp/keyring, github.com/slim-cp/slim-cp/budget, github.com/slim-cp/slim-cp/metrics, github.com/slim-cp/slim-cp/tracing, github.com/slim-cp/slim-cp/southbound/brief, github.com/slim-cp/slim-cp/southbound/listener, github.com/slim-cp/slim-cp/southbound/push, github.com/slim-cp/slim-cp/southbound/retry]
-          deny: [{pkg: github.com/slim-cp/slim-cp, desc: "southbound uses its brief, listener, push and retry, cluster, auth, keyring, fsm, budget, metrics, tracing and proto only"}]
+          allow: [github.com/slim-cp/slim-cp/proto, github.com/slim-cp/slim-cp/fsm, github.com/slim-cp/slim-cp/cluster, github.com/slim-cp/slim-cp/auth, github.com/slim-cp/slim-cp/keyring, github.com/slim-cp/slim-cp/budget, github.com/slim-cp/slim-cp/metrics, github.com/slim-cp/slim-cp/tracing, github.com/slim-cp/slim-cp/southbound/brief, github.com/slim-cp/slim-cp/southbound/listener, github.com/slim-cp/slim-cp/southbound/push, github.com/slim-cp/slim-cp/southbound/retry, github.com/slim-cp/slim-cp/internal/shorten]
+          deny: [{pkg: github.com/slim-cp/slim-cp, desc: "southbound uses its brief, listener, push and retry, cluster, auth, keyring, fsm, budget, metrics, tracing, small internal packages and proto only"}]
         relay:
           list-mode: lax
           files: ["**/southbound/relay/*.go", "!$test"]
@@ -218,7 +218,8 @@ linters:
             - github.com/slim-cp/slim-cp/watch
             - github.com/slim-cp/slim-cp/tracing
             - github.com/slim-cp/slim-cp/internal/nearest
-          deny: [{pkg: github.com/slim-cp/slim-cp, desc: "reconciler and northbound use southbound, cluster, keyring, watch, tracing, fsm, segmenttemplate, caller, budget, metrics, logging, internal/fleetdoc, internal/nearest and proto only"}]
+            - github.com/slim-cp/slim-cp/internal/shorten
+          deny: [{pkg: github.com/slim-cp/slim-cp, desc: "reconciler and northbound use southbound, cluster, keyring, watch, tracing, fsm, segmenttemplate, caller, budget, metrics, logging, internal/fleetdoc, internal/nearest, internal/shorten and proto only"}]
         console:
           list-mode: lax
           files: ["**/console/*.go", "!$test"]

@@ -132,7 +132,7 @@ release-test: ## "go install", archives, the .deb under systemd, the image, the 
 
 lint: $(golangci) lint-scripts
 	$(golangci) run ./...
-	go run ./scripts/maporder ./fsm ./fsm/topology ./spt ./internal/namerules
+	go run ./scripts/maporder ./fsm ./fsm/topology ./spt ./internal/namerules ./internal/shorten
 	go mod tidy -diff
 	scripts/proto.sh check
 

@@ -7,9 +7,10 @@ import (
 	"strconv"
 	"strings"
 	"unicode"
-	"unicode/utf8"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/slim-cp/slim-cp/internal/shorten"
 )
 
 const (
@@ -57,9 +58,7 @@ type decode func(value)
 type fields map[string]decode
 
 func keyPath(path, key string) string {
-	if len(key) > maxShownKey {
-		key = strings.ToValidUTF8(key[:maxShownKey], "") + "…"
-	}
+	key = shorten.Text(key, maxShownKey, "…")
 	if key == "" || strings.ContainsFunc(key, func(r rune) bool { return !unicode.IsGraphic(r) || unicode.IsSpace(r) }) {
 		key = strconv.Quote(key)
 	}
@@ -114,14 +113,7 @@ func (v value) show() string {
 		text = v.node.Value
 	}
 	const enough = 80
-	if len(text) > enough {
-		end := enough
-		for !utf8.RuneStart(text[end]) {
-			end--
-		}
-		text = text[:end] + "…"
-	}
-	return strconv.Quote(text)
+	return strconv.Quote(shorten.Text(text, enough, "…"))
 }
 
 func (v value) isNull() bool {

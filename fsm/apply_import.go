@@ -65,7 +65,7 @@ func (a *applier) importSegment(segment *slimcppb.ImportedSegment, groups []stri
 
 func checkImport(command *slimcppb.ImportDatabase) error {
 	if !isSHA256(command.GetSha256()) {
-		return fmt.Errorf("%q is not a SHA-256", shorten(command.GetSha256()))
+		return fmt.Errorf("%q is not a SHA-256", shown(command.GetSha256()))
 	}
 	for _, group := range command.GetGroups() {
 		if err := CheckGroup(group); err != nil {
@@ -99,7 +99,7 @@ func checkImport(command *slimcppb.ImportDatabase) error {
 // CheckSegmentName says what is wrong with the name of a new segment.
 func CheckSegmentName(name string) error {
 	if name == "" || len(name) > maxIDBytes || strings.ContainsFunc(name, unicode.IsControl) {
-		return fmt.Errorf("segment name %q must have 1 to %d bytes and no control characters", shorten(name), maxIDBytes)
+		return fmt.Errorf("segment name %q must have 1 to %d bytes and no control characters", shown(name), maxIDBytes)
 	}
 	return nil
 }
@@ -115,6 +115,6 @@ func (j *judge) judgeImport() {
 	case j.meta.ActiveSchema < ImportSchema:
 		j.say("a database was imported, which schema %d does not know", j.meta.ActiveSchema)
 	case !isSHA256(hash):
-		j.say("the hash of the imported database, %q, is not a SHA-256", shorten(hash))
+		j.say("the hash of the imported database, %q, is not a SHA-256", shown(hash))
 	}
 }

@@ -2,9 +2,9 @@ package fsm
 
 import (
 	"slices"
-	"strings"
 	"time"
 
+	"github.com/slim-cp/slim-cp/internal/shorten"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -54,12 +54,7 @@ func (a *applier) noteChange(result Result) {
 	})
 }
 
-func changeText(text string) string {
-	if len(text) > maxChangeText {
-		text = strings.ToValidUTF8(text[:maxChangeText], "")
-	}
-	return text
-}
+func changeText(text string) string { return shorten.Text(text, maxChangeText, "") }
 
 // Proto returns the record as snapshots and operators get it.
 func (r *ChangeRecord) Proto() *slimcppb.ChangeRecord {

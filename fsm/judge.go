@@ -11,6 +11,7 @@ import (
 	"unicode"
 
 	"github.com/slim-cp/slim-cp/internal/namerules"
+	"github.com/slim-cp/slim-cp/internal/shorten"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -339,7 +340,7 @@ func FleetProblems(config *slimcppb.FleetConfig) []string {
 	auth := config.GetRegistrationAuth()
 	switch {
 	case auth != "" && auth != NoAuth && auth != SharedSecret && auth != SPIREAuth: // "" is none, too
-		say("registration_auth %q: accepted are %q, %q and %q", shorten(auth), NoAuth, SharedSecret, SPIREAuth)
+		say("registration_auth %q: accepted are %q, %q and %q", shown(auth), NoAuth, SharedSecret, SPIREAuth)
 	case auth != SharedSecret && len(config.GetSecrets()) > 0:
 		say("secrets: accepted only with registration_auth %q", SharedSecret)
 	case auth == SharedSecret && len(config.GetSecrets()) == 0 && FileTopology(config):
@@ -376,7 +377,7 @@ func CheckSecret(secret *slimcppb.GroupSecret) error {
 	case group == "":
 		return errors.New("secrets: group must not be empty")
 	case strings.Contains(group, ":") || strings.ContainsFunc(group, unicode.IsSpace):
-		return fmt.Errorf("no token can name group %q: ':' and white space are not accepted beside shared secrets", shorten(group))
+		return fmt.Errorf("no token can name group %q: ':' and white space are not accepted beside shared secrets", shown(group))
 	case err != nil:
 		return fmt.Errorf("secrets: %w", err)
 	case secret.GetKeyId() == "" && len(secret.GetSecret()) < MinSecretBytes:
@@ -385,13 +386,8 @@ func CheckSecret(secret *slimcppb.GroupSecret) error {
 	return nil
 }
 
-// shorten cuts a value that is told to people, and says so.
-func shorten(value string) string {
-	if len(value) <= maxShownBytes {
-		return value
-	}
-	return fmt.Sprintf("%s... (%d bytes)", strings.ToValidUTF8(value[:maxShownBytes], ""), len(value))
-}
+// shown cuts a value that is told to people, and says so.
+func shown(value string) string { return shorten.Value(value, maxShownBytes) }
 
 // configuration judges the fleet configuration of a file from outside.
 func (j *judge) configuration() {

@@ -70,7 +70,7 @@ func (t *tables) NameDenied(name string) bool {
 func (a *applier) allowReplica(command *slimcppb.AllowReplica) Result {
 	removed := a.removedAs(command.GetName())
 	if len(removed) == 0 {
-		return Result{Err: fmt.Errorf("%w: no replica named %q was removed", ErrInvalid, shorten(command.GetName()))}
+		return Result{Err: fmt.Errorf("%w: no replica named %q was removed", ErrInvalid, shown(command.GetName()))}
 	}
 	for _, replica := range removed {
 		allowed := *replica

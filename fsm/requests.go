@@ -3,11 +3,11 @@ package fsm
 import (
 	"errors"
 	"fmt"
-	"strings"
 
 	"github.com/cespare/xxhash/v2"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/slim-cp/slim-cp/internal/shorten"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -140,11 +140,7 @@ func errorText(err error) string {
 	if err == nil {
 		return ""
 	}
-	text := err.Error()
-	if len(text) > maxRequestError {
-		text = text[:maxRequestError]
-	}
-	return strings.ToValidUTF8(text, "")
+	return shorten.Beginning(err.Error(), maxRequestError)
 }
 
 // keepsRequests reports whether results are kept until a leader has them forgotten

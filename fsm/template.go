@@ -6,11 +6,11 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"strings"
 
 	"google.golang.org/protobuf/proto"
 
 	"github.com/slim-cp/slim-cp/fsm/topology"
+	"github.com/slim-cp/slim-cp/internal/shorten"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -42,10 +42,8 @@ func NewRenderedSegments(source string, groups []string, segments []*slimcppb.Se
 
 // FailedSegments says that a template could not be rendered for groups.
 func FailedSegments(source string, groups []string, err error) *slimcppb.RenderedSegments {
-	text := err.Error()
-	text = strings.ToValidUTF8(text[:min(len(text), maxRenderedError)], "")
 	return &slimcppb.RenderedSegments{
-		Template: templateHash(source), Groups: groupsHash(groups), Error: text,
+		Template: templateHash(source), Groups: groupsHash(groups), Error: shorten.Beginning(err.Error(), maxRenderedError),
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/cluster"
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/shorten"
 	"github.com/slim-cp/slim-cp/keyring"
 	"github.com/slim-cp/slim-cp/watch"
 )
@@ -19,29 +20,13 @@ const (
 	// maxShown is up to which length a caller's value stands whole in texts and logs,
 	// in bytes: that of the longest group or segment.
 	maxShown = 253
-	// shownPart is what is shown of a longer one.
-	shownPart = 64
 	// maxStatusBytes bounds the message of a status. It travels as a header, and one
 	// that a client cannot take ends the connection with all its calls.
 	maxStatusBytes = 4 << 10
 )
 
 // shown is a caller's value as texts and logs show it.
-func shown(value string) string {
-	if len(value) <= maxShown {
-		return value
-	}
-	return fmt.Sprintf("%s... (%d bytes)", beginning(value, shownPart), len(value))
-}
-
-// beginning is what fits into a number of bytes, without half a character at its
-// end.
-func beginning(text string, limit int) string {
-	if len(text) <= limit {
-		return text
-	}
-	return strings.ToValidUTF8(text[:limit], "")
-}
+func shown(value string) string { return shorten.Value(value, maxShown) }
 
 // statusText is an error's text as it goes into a status.
 func statusText(text string) string {
@@ -49,7 +34,7 @@ func statusText(text string) string {
 	if len(text) <= maxStatusBytes {
 		return text
 	}
-	return beginning(text, maxStatusBytes-len(cut)) + cut
+	return shorten.Beginning(text, maxStatusBytes-len(cut)) + cut
 }
 
 // Errors of this package. The caller sees their text.

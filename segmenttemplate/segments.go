@@ -11,6 +11,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/slim-cp/slim-cp/internal/input"
+	"github.com/slim-cp/slim-cp/internal/shorten"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -48,10 +49,7 @@ func Segments(ctx context.Context, source string, groups []string) ([]*slimcppb.
 
 // oneLine puts what an error belongs to in front, in one line of bounded length.
 func oneLine(prefix string, err error) error {
-	text := strings.Join(strings.Fields(err.Error()), " ")
-	if len(text) > maxErrorBytes {
-		text = strings.ToValidUTF8(text[:maxErrorBytes], "") + "..."
-	}
+	text := shorten.Text(strings.Join(strings.Fields(err.Error()), " "), maxErrorBytes, "...")
 	return &renderError{text: prefix + ": " + text, cause: err}
 }
 

@@ -7,6 +7,8 @@ import (
 	"os"
 	"strings"
 	"time"
+
+	"github.com/slim-cp/slim-cp/internal/shorten"
 )
 
 const (
@@ -56,7 +58,7 @@ func (s *Server) serviceStatus() (status string, ready bool) {
 		if check.Problem != "" {
 			// A problem may quote another replica, and a new line would be a command to systemd.
 			line, _, _ := strings.Cut(check.Problem, "\n")
-			return "not ready: " + strings.ToValidUTF8(line[:min(len(line), maxStatus)], ""), false
+			return "not ready: " + shorten.Beginning(line, maxStatus), false
 		}
 	}
 	return "serving nodes", true

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/shorten"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/southbound/push"
@@ -27,9 +28,8 @@ const (
 	maxListedLinks = 100_000
 	linkIDBytes    = 36
 	// maxLogged is up to which length a node's value stands whole in a log line, in
-	// bytes; a good node id is no longer. Of a longer one loggedPart is there.
-	maxLogged  = 512
-	loggedPart = 64
+	// bytes; a good node id is no longer.
+	maxLogged = 512
 )
 
 // registration is what a node asked for with its first message.
@@ -116,12 +116,7 @@ func convertDetail(detail *controllerpb.ConnectionDetails, peer net.Addr) (*slim
 }
 
 // logged is a node's value as it stands in a log line: a node may send megabytes.
-func logged(value string) string {
-	if len(value) <= maxLogged {
-		return value
-	}
-	return fmt.Sprintf("%s... (%d bytes)", strings.ToValidUTF8(value[:loggedPart], ""), len(value))
-}
+func logged(value string) string { return shorten.Value(value, maxLogged) }
 
 // compareDetails makes the order of a node's details its own, not that of its
 // configuration file.

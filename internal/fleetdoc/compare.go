@@ -14,6 +14,7 @@ import (
 	"github.com/slim-cp/slim-cp/config/fleetconfig"
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/internal/nearest"
+	"github.com/slim-cp/slim-cp/internal/shorten"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -136,10 +137,7 @@ func Summary(changes []*slimcppb.KeyChange) string {
 	var summary string
 	for i, change := range changes {
 		next := summaryKey + strconv.Quote(line(change, func(value string) string {
-			if len(value) <= maxSummaryValue {
-				return value
-			}
-			return strings.ToValidUTF8(value[:maxSummaryValue], "") + "…"
+			return shorten.Text(value, maxSummaryValue, "…")
 		}))
 		if len(summary)+len(next) > maxSummary {
 			return summary + summaryKey + strconv.Quote(fmt.Sprintf("and %d more", len(changes)-i))

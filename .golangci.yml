@@ -98,8 +98,8 @@ linters:
           deny: [{pkg: github.com/slim-cp/slim-cp, desc: proto is the ground floor}]
         ground:
           list-mode: lax
-          files: ["**/spt/*.go", "**/metrics/*.go", "**/logging/*.go", "**/spire/*.go", "**/tracing/*.go", "**/internal/shorten/*.go", "!$test"]
-          deny: [{pkg: github.com/slim-cp/slim-cp, desc: "spt, metrics, logging, tracing, spire and internal/shorten use nothing of ours"}]
+          files: ["**/spt/*.go", "**/metrics/*.go", "**/logging/*.go", "**/spire/*.go", "**/tracing/*.go", "**/internal/shorten/*.go", "**/internal/sleep/*.go", "!$test"]
+          deny: [{pkg: github.com/slim-cp/slim-cp, desc: "spt, metrics, logging, tracing, spire, internal/shorten and internal/sleep use nothing of ours"}]
         budget:
           list-mode: lax
           files: ["**/budget/*.go", "!$test"]
@@ -128,8 +128,8 @@ linters:
         auth:
           list-mode: lax
           files: ["**/auth/*.go", "**/auth/login/*.go", "!$test"]
-          allow: [github.com/slim-cp/slim-cp/config, github.com/slim-cp/slim-cp/caller, github.com/slim-cp/slim-cp/spire, github.com/slim-cp/slim-cp/logging, github.com/slim-cp/slim-cp/internal/input]
-          deny: [{pkg: github.com/slim-cp/slim-cp, desc: "auth uses config, caller, logging, spire and internal/input only"}]
+          allow: [github.com/slim-cp/slim-cp/config, github.com/slim-cp/slim-cp/caller, github.com/slim-cp/slim-cp/spire, github.com/slim-cp/slim-cp/logging, github.com/slim-cp/slim-cp/internal/input, github.com/slim-cp/slim-cp/internal/sleep]
+          deny: [{pkg: github.com/slim-cp/slim-cp, desc: "auth uses config, caller, logging, spire, internal/input and internal/sleep only"}]
         caller:
           list-mode: lax
           files: ["**/caller/*.go", "!$test"]
@@ -199,7 +199,8 @@ linters:
         listener:
           list-mode: lax
           files: ["**/southbound/listener/*.go", "**/southbound/retry/*.go", "!$test"]
-          deny: [{pkg: github.com/slim-cp/slim-cp, desc: southbound/listener and southbound/retry use nothing of ours}]
+          allow: [github.com/slim-cp/slim-cp/internal/sleep]
+          deny: [{pkg: github.com/slim-cp/slim-cp, desc: southbound/listener and southbound/retry use internal/sleep only}]
         upper:
           list-mode: lax
           files: ["**/reconciler/*.go", "**/northbound/*.go", "!$test"]

@@ -4,6 +4,8 @@ import (
 	"context"
 	"sync"
 	"time"
+
+	"github.com/slim-cp/slim-cp/southbound/retry"
 )
 
 const (
@@ -141,12 +143,5 @@ func (p *proposals) slow(ctx context.Context) bool {
 	if p.flapping.tell() {
 		p.log.Warn("node flaps names: slowing it down; further flaps are only counted")
 	}
-	timer := time.NewTimer(delay)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
+	return retry.Pause(ctx, delay)
 }

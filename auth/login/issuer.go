@@ -19,6 +19,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/config"
 	"github.com/slim-cp/slim-cp/internal/input"
+	"github.com/slim-cp/slim-cp/internal/sleep"
 )
 
 const (
@@ -108,8 +109,8 @@ func (i *issuer) newest(ctx context.Context, id string) ([]jose.JSONWebKey, erro
 		return nil, i.later(ctx.Err())
 	}
 	if !i.attempted.After(arrived) {
-		if err := wait(ctx, i.pause-time.Since(i.attempted)); err != nil {
-			return nil, i.later(err)
+		if !sleep.For(ctx, i.pause-time.Since(i.attempted)) {
+			return nil, i.later(ctx.Err())
 		}
 		i.fetch(ctx)
 	}
@@ -121,17 +122,6 @@ func (i *issuer) newest(ctx context.Context, id string) ([]jose.JSONWebKey, erro
 
 func (i *issuer) later(cause error) error {
 	return fmt.Errorf("%w: no keys of issuer %s: %w", ErrLater, i.url, cause)
-}
-
-func wait(ctx context.Context, pause time.Duration) error {
-	timer := time.NewTimer(pause)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
 }
 
 // due reports whether the keys are old and the issuer has not just failed.

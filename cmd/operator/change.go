@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/stats"
 	"google.golang.org/grpc/status"
 
+	"github.com/slim-cp/slim-cp/internal/sleep"
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
 )
 
@@ -46,7 +47,7 @@ func (t *tree) changeOn(command *cobra.Command, action string, call func(context
 			return err
 		}
 		err := attempt()
-		if status.Code(err) != codes.Unavailable || !timeFor(ctx, retryLeast) || !sleep(ctx, retryPause) {
+		if status.Code(err) != codes.Unavailable || !timeFor(ctx, retryLeast) || !sleep.For(ctx, retryPause) {
 			return err
 		}
 		return attempt()

@@ -16,6 +16,7 @@ import (
 	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/status"
 
+	"github.com/slim-cp/slim-cp/internal/sleep"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -51,7 +52,7 @@ func (f *follower) follow(ctx context.Context, action string, read streamReader)
 			}
 			warned, last = false, address
 		})
-		pause(ctx, reopenPause)
+		sleep.For(ctx, reopenPause)
 		passing := slices.Contains([]codes.Code{codes.Unavailable, codes.DeadlineExceeded, codes.ResourceExhausted}, status.Code(err))
 		switch {
 		case ctx.Err() != nil:
@@ -120,12 +121,5 @@ func receive[T any](stream grpc.ServerStreamingClient[T], take func(*T) error) e
 		if err != nil {
 			return err
 		}
-	}
-}
-
-func pause(ctx context.Context, length time.Duration) {
-	select {
-	case <-ctx.Done():
-	case <-time.After(length):
 	}
 }

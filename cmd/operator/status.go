@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/slim-cp/slim-cp/internal/nearest"
+	"github.com/slim-cp/slim-cp/internal/sleep"
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
@@ -188,7 +189,7 @@ func waiting[Answer any](once func(context.Context) (*Answer, error), good func(
 				problem = err
 			}
 			switch {
-			case !good(last) && sleep(ctx, pause):
+			case !good(last) && sleep.For(ctx, pause):
 			case last == nil:
 				return nil, problem
 			default:
@@ -205,18 +206,6 @@ func passing(err error) bool {
 		return true
 	}
 	return false
-}
-
-// sleep reports whether the context outlived the pause.
-func sleep(ctx context.Context, pause time.Duration) bool {
-	timer := time.NewTimer(pause)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }
 
 func statusHeading(answer *slimcppb.ConvergenceResponse) string {

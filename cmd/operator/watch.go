@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/slim-cp/slim-cp/internal/sleep"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -65,7 +66,7 @@ func (w *listWatch) read(ctx context.Context, client slimcppb.MonitorServiceClie
 		return err
 	}
 	opened()
-	pause(ctx, restShare*time.Since(begun))
+	sleep.For(ctx, restShare*time.Since(begun))
 	err = receive(stream, func(response *slimcppb.WatchResponse) error {
 		// A node's own tables also change without the log.
 		if response.GetIndex() != start.GetIndex() || w.command.Flags().Changed(nodeIDFlag) {

@@ -6,6 +6,8 @@ import (
 	"net"
 	"sync"
 	"time"
+
+	"github.com/slim-cp/slim-cp/internal/sleep"
 )
 
 const (
@@ -24,7 +26,7 @@ func balance(ctx context.Context, listener net.Listener, replicas []string, spre
 	for first := 0; ctx.Err() == nil; {
 		client, err := listener.Accept()
 		if err != nil {
-			pause(ctx, acceptPause)
+			sleep.For(ctx, acceptPause)
 			continue
 		}
 		order := append(append([]string{}, replicas[first:]...), replicas[:first]...)
@@ -51,15 +53,5 @@ func forward(ctx context.Context, client net.Conn, replicas []string) {
 		_, _ = replica.Close(), client.Close()
 		copies.Wait()
 		return
-	}
-}
-
-// pause reports whether the context outlasted the time.
-func pause(ctx context.Context, duration time.Duration) bool {
-	select {
-	case <-time.After(duration):
-		return true
-	case <-ctx.Done():
-		return false
 	}
 }

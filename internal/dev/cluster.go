@@ -21,6 +21,7 @@ import (
 	"github.com/slim-cp/slim-cp/dataplane"
 	"github.com/slim-cp/slim-cp/internal/dev/devsocket"
 	"github.com/slim-cp/slim-cp/internal/fleetcontrol"
+	"github.com/slim-cp/slim-cp/internal/sleep"
 )
 
 const (
@@ -232,7 +233,7 @@ func (c *Cluster) startFleet(ctx context.Context) (stop func(), err error) {
 	ctx, cancel = context.WithTimeout(ctx, patience/3)
 	defer cancel()
 	for ctx.Err() == nil && c.Linked() && len(fleet.Network.Sample(dataplane.OneNode, DefaultGroups*namesPerGroup).Complete(dataplane.Everything)) > 0 {
-		pause(ctx, 4*pollInterval)
+		sleep.For(ctx, 4*pollInterval)
 	}
 	_ = c.operate(ctx, nil, "status", "--wait")
 	return stop, nil

@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
+	"github.com/slim-cp/slim-cp/internal/sleep"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -173,7 +174,7 @@ func poll(ctx context.Context, check func(context.Context) (done bool, err error
 		if done {
 			return err
 		}
-		if !pause(ctx, pollInterval) {
+		if !sleep.For(ctx, pollInterval) {
 			return fmt.Errorf("gave up after %v: %w", patience, err)
 		}
 	}

@@ -19,6 +19,7 @@ import (
 	"github.com/slim-cp/slim-cp/config/fleetconfig"
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/internal/fleetdoc"
+	"github.com/slim-cp/slim-cp/internal/sleep"
 	"github.com/slim-cp/slim-cp/keyring"
 	"github.com/slim-cp/slim-cp/northbound"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
@@ -115,9 +116,7 @@ func (p *Publisher) Present(ctx context.Context) error {
 			return err
 		}
 		p.logger.Warn("could not submit the configuration file yet, retrying", "error", err)
-		select {
-		case <-time.After(presentPause):
-		case <-ctx.Done():
+		if !sleep.For(ctx, presentPause) {
 			return nil
 		}
 	}

@@ -15,6 +15,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/cluster"
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/sleep"
 	"github.com/slim-cp/slim-cp/keyring"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
@@ -73,9 +74,7 @@ func (i *Importer) Run(ctx context.Context) error {
 			return fmt.Errorf("database.path: cannot import %s: %w; to start without its topology and secrets, move the file away", i.Path, err)
 		}
 		i.Logger.Warn("could not import upstream's database yet, retrying", "error", err)
-		select {
-		case <-time.After(retryInterval):
-		case <-ctx.Done():
+		if !sleep.For(ctx, retryInterval) {
 			return ctx.Err()
 		}
 	}

@@ -5,6 +5,8 @@ import (
 	"context"
 	"math/rand/v2"
 	"time"
+
+	"github.com/slim-cp/slim-cp/internal/sleep"
 )
 
 const (
@@ -36,13 +38,4 @@ func (b *Backoff) WaitOr(ctx context.Context, changed <-chan struct{}) bool {
 }
 
 // Pause waits for a time; false if the context ended first.
-func Pause(ctx context.Context, d time.Duration) bool {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
-}
+func Pause(ctx context.Context, d time.Duration) bool { return sleep.For(ctx, d) }

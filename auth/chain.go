@@ -8,6 +8,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"github.com/slim-cp/slim-cp/internal/input"
 )
 
 // usages are what a certificate may be needed for, by the names that openssl gives them.
@@ -18,7 +20,7 @@ var usages = map[x509.ExtKeyUsage]string{x509.ExtKeyUsageServerAuth: "serverAuth
 // taken to trust the authorities that this one does; those of clients are not known here.
 func (s *Security) judge(c *credentials, now time.Time) (first *x509.Certificate, err error) {
 	path, needed := pathOf(c.chain), []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}
-	options := x509.VerifyOptions{Roots: poolOf(path[len(path)-1:]), Intermediates: poolOf(c.chain[1:]), CurrentTime: now}
+	options := x509.VerifyOptions{Roots: input.Pool(path[len(path)-1:]), Intermediates: input.Pool(c.chain[1:]), CurrentTime: now}
 	if s.mutual {
 		options.Roots, needed = c.server.ClientCAs, append(needed, x509.ExtKeyUsageClientAuth)
 		if c.client.VerifyConnection == nil { // SPIFFE ids take the place of names.
@@ -82,14 +84,6 @@ func firstToExpire(chain []*x509.Certificate) *x509.Certificate {
 	return slices.MinFunc(chain, byExpiry)
 }
 
-func poolOf(certificates []*x509.Certificate) *x509.CertPool {
-	pool := x509.NewCertPool()
-	for _, certificate := range certificates {
-		pool.AddCert(certificate)
-	}
-	return pool
-}
-
 // VouchesFor reports whether the authorities in use would accept a client that shows a chain.
 func (s *Security) VouchesFor(chain []*x509.Certificate, now time.Time) bool {
 	current := s.current.Load()
@@ -97,7 +91,7 @@ func (s *Security) VouchesFor(chain []*x509.Certificate, now time.Time) bool {
 		return true // The listener is closed, which is said elsewhere.
 	}
 	_, err := chain[0].Verify(x509.VerifyOptions{
-		Roots: current.server.ClientCAs, Intermediates: poolOf(chain[1:]), CurrentTime: now, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
+		Roots: current.server.ClientCAs, Intermediates: input.Pool(chain[1:]), CurrentTime: now, KeyUsages: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
 	})
 	return err == nil
 }

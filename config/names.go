@@ -3,7 +3,6 @@ package config
 import (
 	"fmt"
 	"strings"
-	"unicode"
 
 	"github.com/slim-cp/slim-cp/internal/namerules"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
@@ -97,8 +96,7 @@ func ruleGroups(to *[]string) decode {
 }
 
 func checkRuleGroup(name string) error {
-	unseen := func(r rune) bool { return !unicode.IsPrint(r) || strings.ContainsRune("“”‘’", r) }
-	if !validGroup(name) || strings.ContainsFunc(name, unseen) || strings.TrimSpace(name) != name {
+	if !validGroup(name) || strings.ContainsFunc(name, namerules.Unseen) || strings.TrimSpace(name) != name {
 		return fmt.Errorf("no group has the name %+.80q: accepted: %s, without curly quotes or characters that cannot be seen", name, acceptedGroup)
 	}
 	return nil

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/nearest"
 )
 
 // Bounds of the map. Beyond them a picture shows nothing that a list does not.
@@ -44,7 +45,7 @@ type pair [5]int
 
 func newMap(view *fsm.View) *fleetMap {
 	m := &fleetMap{Groups: []group{}, Pairs: []pair{}, positions: map[string]int{}}
-	for _, name := range slices.SortedFunc(texts(view.Groups(), func(g *fsm.Group) string { return g.Name }), natural) {
+	for _, name := range slices.SortedFunc(nearest.Names(view.Groups(), func(g *fsm.Group) string { return g.Name }), natural) {
 		if name != "" {
 			m.position(view, name)
 		}

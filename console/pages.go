@@ -29,16 +29,6 @@ func notFound(kind, asked string, known iter.Seq[string]) error {
 	return &notFoundError{Kind: kind, Asked: asked, Nearest: nearest.Match(asked, known)}
 }
 
-func texts[T any](items iter.Seq[T], text func(T) string) iter.Seq[string] {
-	return func(yield func(string) bool) {
-		for item := range items {
-			if !yield(text(item)) {
-				return
-			}
-		}
-	}
-}
-
 // checkGroups refuses a group that has no node, and that the topology does not link.
 func checkGroups(view *fsm.View, names ...string) error {
 	for _, name := range names {
@@ -67,7 +57,7 @@ func (api *API) group(_ context.Context, arguments url.Values) (any, error) {
 func (api *API) node(ctx context.Context, arguments url.Values) (any, error) {
 	view, id := api.store.View(), arguments.Get("node")
 	if _, ok := view.Node(id); !ok {
-		return nil, notFound("node", id, texts(view.Nodes(), func(node *fsm.Node) string { return node.ID }))
+		return nil, notFound("node", id, nearest.Names(view.Nodes(), func(node *fsm.Node) string { return node.ID }))
 	}
 	info, err := api.fleet.GetNode(ctx, &slimcppb.GetNodeRequest{NodeId: id})
 	if err != nil {
@@ -107,7 +97,7 @@ func (api *API) name(_ context.Context, arguments url.Values) (any, error) {
 		service = strings.Join(parts[:3], "/")
 	}
 	return nil, &notFoundError{Kind: "name", Asked: asked, Nearest: nearest.Match(service,
-		texts(view.Names(), func(record *fsm.NameRecord) string { return serviceOf(record.Name) }))}
+		nearest.Names(view.Names(), func(record *fsm.NameRecord) string { return serviceOf(record.Name) }))}
 }
 
 func describeService(view *fsm.View, name fsm.Name) row {

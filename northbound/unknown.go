@@ -13,7 +13,7 @@ import (
 // The errors of this file say that something is not found, and what may have been meant.
 
 func unknownNode(view *fsm.View, id string) error {
-	ids := texts(view.Nodes(), func(node *fsm.Node) string { return node.ID })
+	ids := nearest.Names(view.Nodes(), func(node *fsm.Node) string { return node.ID })
 	return fmt.Errorf("node %s %w%s", shown(id), errNotFound, nearest.Hint(id, ids))
 }
 
@@ -22,7 +22,7 @@ func unknownGroup(view *fsm.View, group string) error {
 }
 
 func groupNames(view *fsm.View) iter.Seq[string] {
-	return texts(view.Groups(), func(group *fsm.Group) string { return group.Name })
+	return nearest.Names(view.Groups(), func(group *fsm.Group) string { return group.Name })
 }
 
 // unknownName takes a name or the beginning of one.
@@ -33,7 +33,7 @@ func unknownName(view *fsm.View, text string) error {
 // namesLike yields the announced names with as many parts as a text has.
 func namesLike(view *fsm.View, text string) iter.Seq[string] {
 	count := strings.Count(strings.TrimSuffix(text, "/"), "/") + 1
-	return texts(view.Names(), func(record *fsm.NameRecord) string {
+	return nearest.Names(view.Names(), func(record *fsm.NameRecord) string {
 		if name := record.Name; count <= 3 {
 			return strings.Join([]string{name.C0, name.C1, name.C2}[:count], "/")
 		}
@@ -66,14 +66,4 @@ func inTopology(view *fsm.View, group string) bool {
 		}
 	}
 	return false
-}
-
-func texts[T any](items iter.Seq[T], text func(T) string) iter.Seq[string] {
-	return func(yield func(string) bool) {
-		for item := range items {
-			if !yield(text(item)) {
-				return
-			}
-		}
-	}
 }

@@ -229,16 +229,16 @@ func fixedParts(match string) ([]string, error) {
 			return nil, errors.New(`"*" stands for a whole part, not for some of its characters`)
 		case strings.Contains(part, Owner) && (i > 0 || part != Owner):
 			return nil, errors.New(Owner + " stands only for the whole first part")
-		case strings.ContainsFunc(part, unseen) || strings.TrimSpace(part) != part:
+		case strings.ContainsFunc(part, Unseen) || strings.TrimSpace(part) != part:
 			return nil, fmt.Errorf("part %+q has curly quotes, or characters that cannot be seen", part)
 		}
 	}
 	return parts[:fixed], nil
 }
 
-// unseen reports whether a character gets into a pattern only by a mistake, and would make the rule
+// Unseen reports whether a character gets into a rule only by a mistake, and would make the rule
 // match nothing without a sign of it.
-func unseen(r rune) bool { return !unicode.IsPrint(r) || strings.ContainsRune("“”‘’", r) }
+func Unseen(r rune) bool { return !unicode.IsPrint(r) || strings.ContainsRune("“”‘’", r) }
 
 func newGroupList(given *slimcppb.GroupList, owned bool, checkGroup func(string) error) (groupList, error) {
 	list := groupList{limited: given != nil}

@@ -43,6 +43,17 @@ func Hint(text string, candidates iter.Seq[string]) string {
 	return ""
 }
 
+// Names yields the name of each item, as Match and Hint take their candidates.
+func Names[T any](items iter.Seq[T], name func(T) string) iter.Seq[string] {
+	return func(yield func(string) bool) {
+		for item := range items {
+			if !yield(name(item)) {
+				return
+			}
+		}
+	}
+}
+
 // differing returns two texts without their common beginning and end.
 func differing(a, b string) (string, string) {
 	for a != "" && b != "" && a[0] == b[0] {

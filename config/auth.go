@@ -21,7 +21,7 @@ func auth(a *Auth) decode {
 		var passwords []Secret
 		kind, found := v.variant(map[string]fields{
 			"none":  {},
-			"basic": {"username": userName(&user), "password": passwordList(&passwords), "users": optional(users(&a.Users))},
+			"basic": {"username": validStr(&user, validUserName, acceptedUserName), "password": passwordList(&passwords), "users": optional(users(&a.Users))},
 			"jwt":   jwtFields(a),
 			"oidc":  oidcFields(a),
 			"spire": spireFields(&a.SPIRE),
@@ -138,7 +138,7 @@ func jwtKey(k *JWTKey) decode {
 
 func oidcFields(a *Auth) fields {
 	table := fields{
-		"issuer_url":      issuerURL(&a.OIDC.IssuerURL),
+		"issuer_url":      validStr(&a.OIDC.IssuerURL, validIssuer, acceptedIssuer),
 		"audience":        str(&a.OIDC.Audience, "a string"),
 		"ca_file":         optional(filePath(&a.OIDC.CAFile, acceptedFile)),
 		"jwks_ttl":        duration(&a.OIDC.JWKSTTL),
@@ -154,17 +154,6 @@ func oidcFields(a *Auth) fields {
 }
 
 const acceptedIssuer = "a URL like https://HOST/PATH; http only for a loopback address"
-
-// issuerURL decodes the URL below which an issuer publishes its keys.
-func issuerURL(to *string) decode {
-	return func(v value) {
-		if text, ok := v.text(); ok && validIssuer(text) {
-			*to = text
-			return
-		}
-		v.refuse(acceptedIssuer, true)
-	}
-}
 
 func validIssuer(text string) bool {
 	issuer, err := url.Parse(text)

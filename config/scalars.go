@@ -44,8 +44,13 @@ func optional(inner decode) decode {
 
 // str decodes a string that is not empty.
 func str(to *string, accepted string) decode {
+	return validStr(to, func(text string) bool { return text != "" }, accepted)
+}
+
+// validStr decodes a string that passes a check.
+func validStr(to *string, valid func(string) bool, accepted string) decode {
 	return func(v value) {
-		if text, ok := v.text(); ok && text != "" {
+		if text, ok := v.text(); ok && valid(text) {
 			*to = text
 			return
 		}
@@ -76,14 +81,7 @@ func anyName(to *string) decode {
 
 // anyStr decodes a string, also an empty one.
 func anyStr(to *string) decode {
-	return func(v value) {
-		text, ok := v.text()
-		if !ok {
-			v.refuse("a string; put it into quotes", true)
-			return
-		}
-		*to = text
-	}
+	return validStr(to, func(string) bool { return true }, "a string; put it into quotes")
 }
 
 // secret decodes a string that no message shows.

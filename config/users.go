@@ -69,16 +69,6 @@ func users(to *map[string][]Secret) decode {
 	}
 }
 
-func userName(to *string) decode {
-	return func(v value) {
-		if text, ok := v.text(); ok && validUserName(text) {
-			*to = text
-			return
-		}
-		v.refuse(acceptedUserName, true)
-	}
-}
-
 func validUserName(name string) bool {
 	return name != "" && len(name) <= maxUserName && !strings.Contains(name, ":") && !strings.ContainsFunc(name, unicode.IsControl)
 }

@@ -2,13 +2,11 @@ package operator
 
 import (
 	"cmp"
-	"context"
 	"strconv"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
-	"google.golang.org/grpc"
 
 	"github.com/slim-cp/slim-cp/internal/fleetdoc"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
@@ -25,11 +23,7 @@ func changeColumns() []string {
 }
 
 func (t *tree) listChanges(command *cobra.Command) error {
-	var answer *slimcppb.ListChangesResponse
-	err := t.read(command, "list changes", func(ctx context.Context, connection *grpc.ClientConn) (err error) {
-		answer, err = slimcppb.NewClusterServiceClient(connection).ListChanges(ctx, &slimcppb.ListChangesRequest{})
-		return err
-	})
+	answer, err := fetch(t, command, "list changes", &slimcppb.ListChangesRequest{}, client.ListChanges)
 	if err != nil {
 		return err
 	}

@@ -14,25 +14,15 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/slim-cp/slim-cp/internal/sleep"
-	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
 )
 
-// change is ask for a call that changes something. It tells a change that was
+// change is connect for a call that changes something. It tells a change that was
 // surely not made from one that may have been: the latter has an exit code of
 // its own, since a script must not take it for a failure.
-func (t *tree) change(
-	command *cobra.Command,
-	action string,
-	call func(context.Context, controlplanepb.ControlPlaneServiceClient) error,
-) error {
-	return t.changeOn(command, action, func(ctx context.Context, connection *grpc.ClientConn) error {
-		return call(ctx, controlplanepb.NewControlPlaneServiceClient(connection))
-	})
-}
-
-// changeOn gives the change an id, under which the control plane makes it once: it
+//
+// It gives the change an id, under which the control plane makes it once: it
 // is sent again when the replica asked was not available, as while leaders change.
-func (t *tree) changeOn(command *cobra.Command, action string, call func(context.Context, *grpc.ClientConn) error) error {
+func (t *tree) change(command *cobra.Command, action string, call func(context.Context, *grpc.ClientConn) error) error {
 	progress := &callProgress{}
 	unknown := false
 	id := uuid.NewString()

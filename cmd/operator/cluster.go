@@ -39,29 +39,13 @@ func (t *tree) initCommand() *cobra.Command {
 			"On a member it changes nothing.",
 		Args: cobra.NoArgs,
 		RunE: func(command *cobra.Command, _ []string) error {
-			answer, err := changeCluster(t, command, "init", &slimcppb.InitRequest{}, slimcppb.ClusterServiceClient.Init)
+			answer, err := submit(t, command, "init", &slimcppb.InitRequest{}, client.Init)
 			if err != nil {
 				return err
 			}
 			return t.printMessage(command, fmt.Sprintf("Replica %s is a member of cluster %s\n", answer.GetReplicaId(), answer.GetClusterId()), answer, answer.GetReplicaId())
 		},
 	}
-}
-
-// clusterMethod is a method of the cluster service.
-type clusterMethod[Request, Response any] func(
-	slimcppb.ClusterServiceClient, context.Context, *Request, ...grpc.CallOption,
-) (*Response, error)
-
-// changeCluster calls a method that changes the cluster.
-func changeCluster[Request, Response any](
-	t *tree, command *cobra.Command, action string, request *Request, method clusterMethod[Request, Response],
-) (answer *Response, err error) {
-	err = t.changeOn(command, action, func(ctx context.Context, connection *grpc.ClientConn) (err error) {
-		answer, err = method(slimcppb.NewClusterServiceClient(connection), ctx, request)
-		return err
-	})
-	return answer, err
 }
 
 func (t *tree) joinCommand() *cobra.Command {
@@ -82,7 +66,7 @@ func (t *tree) join(command *cobra.Command, address string) error {
 	var last *slimcppb.JoinProgress
 	reached := &callProgress{}
 	err := t.connectFor(command, defaultLongWait, "join "+address, func(ctx context.Context, connection *grpc.ClientConn) error {
-		stream, err := slimcppb.NewClusterServiceClient(connection).Join(ctx, &slimcppb.JoinClusterRequest{Address: address})
+		stream, err := newClient(connection).Join(ctx, &slimcppb.JoinClusterRequest{Address: address})
 		if err != nil {
 			return err
 		}
@@ -155,7 +139,7 @@ func (t *tree) leaveCommand() *cobra.Command {
 			"A leader transfers the leadership first.",
 		Args: cobra.NoArgs,
 		RunE: func(command *cobra.Command, _ []string) error {
-			answer, err := changeCluster(t, command, "leave", &slimcppb.LeaveRequest{}, slimcppb.ClusterServiceClient.Leave)
+			answer, err := submit(t, command, "leave", &slimcppb.LeaveRequest{}, client.Leave)
 			if err != nil {
 				return err
 			}
@@ -190,8 +174,8 @@ func (t *tree) removeReplica(command *cobra.Command, replica string) error {
 	if err != nil {
 		return err
 	}
-	answer, err := changeCluster(t, command, "remove "+id, &slimcppb.RemoveReplicaRequest{Replica: id},
-		slimcppb.ClusterServiceClient.RemoveReplica)
+	answer, err := submit(t, command, "remove "+id, &slimcppb.RemoveReplicaRequest{Replica: id},
+		client.RemoveReplica)
 	if err != nil {
 		return err
 	}
@@ -222,7 +206,7 @@ func (t *tree) replicaID(command *cobra.Command, nameOrID string) (string, error
 
 func (t *tree) clusterStatus(command *cobra.Command, action string) (answer *slimcppb.ClusterStatusResponse, err error) {
 	err = t.connect(command, action, func(ctx context.Context, connection *grpc.ClientConn) (err error) {
-		answer, err = slimcppb.NewClusterServiceClient(connection).ClusterStatus(ctx, &slimcppb.ClusterStatusRequest{})
+		answer, err = newClient(connection).ClusterStatus(ctx, &slimcppb.ClusterStatusRequest{})
 		return err
 	})
 	return answer, err
@@ -236,8 +220,8 @@ func (t *tree) allowCommand() *cobra.Command {
 			"a removed name cannot join, because the old certificate may still be valid. You may repeat the command.",
 		Args: exactly("NAME"),
 		RunE: func(command *cobra.Command, args []string) error {
-			answer, err := changeCluster(t, command, "allow "+args[0], &slimcppb.AllowReplicaRequest{Name: args[0]},
-				slimcppb.ClusterServiceClient.AllowReplica)
+			answer, err := submit(t, command, "allow "+args[0], &slimcppb.AllowReplicaRequest{Name: args[0]},
+				client.AllowReplica)
 			if err != nil {
 				return err
 			}
@@ -249,8 +233,8 @@ func (t *tree) allowCommand() *cobra.Command {
 func (t *tree) promoteCommand() *cobra.Command {
 	return t.replicaCommand("promote", "Give a member a vote", "It must be healthy. You may repeat the command.",
 		func(command *cobra.Command, replica string) error {
-			answer, err := changeCluster(t, command, "promote "+replica, &slimcppb.PromoteReplicaRequest{Replica: replica},
-				slimcppb.ClusterServiceClient.PromoteReplica)
+			answer, err := submit(t, command, "promote "+replica, &slimcppb.PromoteReplicaRequest{Replica: replica},
+				client.PromoteReplica)
 			if err != nil {
 				return err
 			}
@@ -261,8 +245,8 @@ func (t *tree) promoteCommand() *cobra.Command {
 func (t *tree) demoteCommand() *cobra.Command {
 	return t.replicaCommand("demote", "Take the vote of a member", "It keeps replicating, and gets no vote until it is promoted. A leader transfers the leadership first.",
 		func(command *cobra.Command, replica string) error {
-			answer, err := changeCluster(t, command, "demote "+replica, &slimcppb.DemoteReplicaRequest{Replica: replica},
-				slimcppb.ClusterServiceClient.DemoteReplica)
+			answer, err := submit(t, command, "demote "+replica, &slimcppb.DemoteReplicaRequest{Replica: replica},
+				client.DemoteReplica)
 			if err != nil {
 				return err
 			}
@@ -283,7 +267,7 @@ func (t *tree) transferCommand() *cobra.Command {
 			if len(args) > 0 {
 				request.To = args[0]
 			}
-			answer, err := changeCluster(t, command, "transfer-leader", request, slimcppb.ClusterServiceClient.TransferLeadership)
+			answer, err := submit(t, command, "transfer-leader", request, client.TransferLeadership)
 			if err != nil {
 				return err
 			}
@@ -300,7 +284,7 @@ func (t *tree) finalizeCommand() *cobra.Command {
 			"Until then you can return to the previous version; afterwards you cannot.",
 		Args: cobra.NoArgs,
 		RunE: func(command *cobra.Command, _ []string) error {
-			answer, err := changeCluster(t, command, "finalize-upgrade", &slimcppb.FinalizeUpgradeRequest{}, slimcppb.ClusterServiceClient.FinalizeUpgrade)
+			answer, err := submit(t, command, "finalize-upgrade", &slimcppb.FinalizeUpgradeRequest{}, client.FinalizeUpgrade)
 			if err != nil {
 				return err
 			}

@@ -44,7 +44,7 @@ func (t *tree) showClusterStatus(command *cobra.Command, wait, judged bool) erro
 	err := t.connectServers(command, limit, "cluster status", func(ctx context.Context, servers *servers) (err error) {
 		poll := func(ctx context.Context) (answer *slimcppb.ClusterStatusResponse, err error) {
 			err = servers.call(ctx, func(ctx context.Context, connection *grpc.ClientConn) (err error) {
-				answer, err = slimcppb.NewClusterServiceClient(connection).ClusterStatus(ctx, &slimcppb.ClusterStatusRequest{})
+				answer, err = newClient(connection).ClusterStatus(ctx, &slimcppb.ClusterStatusRequest{})
 				return err
 			})
 			return answer, err

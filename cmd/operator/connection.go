@@ -1,7 +1,6 @@
 package operator
 
 import (
-	"context"
 	"strconv"
 
 	"github.com/spf13/cobra"
@@ -32,11 +31,7 @@ func connectionColumns() []string {
 }
 
 func (t *tree) listConnections(command *cobra.Command, nodeID string) error {
-	var answer *controllerpb.ConnectionListResponse
-	err := t.ask(command, "list connections of "+nodeID, func(ctx context.Context, client controlplanepb.ControlPlaneServiceClient) (err error) {
-		answer, err = client.ListConnections(ctx, &controlplanepb.Node{Id: nodeID})
-		return err
-	})
+	answer, err := fetch(t, command, "list connections of "+nodeID, &controlplanepb.Node{Id: nodeID}, client.ListConnections)
 	if err != nil {
 		return err
 	}

@@ -16,22 +16,10 @@ import (
 // drainWait bounds the wait of "node drain" where no limit is given.
 const drainWait = 10 * time.Minute
 
-// changeFleet makes a change through the FleetService.
-func changeFleet[Request, Response any](
-	t *tree, command *cobra.Command, action string, request *Request,
-	call func(slimcppb.FleetServiceClient, context.Context, *Request, ...grpc.CallOption) (*Response, error),
-) (answer *Response, err error) {
-	err = t.changeOn(command, action, func(ctx context.Context, connection *grpc.ClientConn) (err error) {
-		answer, err = call(slimcppb.NewFleetServiceClient(connection), ctx, request)
-		return err
-	})
-	return answer, err
-}
-
 func (t *tree) drainCommand() *cobra.Command {
 	var detach bool
 	command := t.nodeVerb("drain", "Move a node's links to its siblings, so that it can be stopped", func(command *cobra.Command, id string) error {
-		answer, err := changeFleet(t, command, "drain node", &slimcppb.DrainNodeRequest{NodeId: id}, slimcppb.FleetServiceClient.DrainNode)
+		answer, err := submit(t, command, "drain node", &slimcppb.DrainNodeRequest{NodeId: id}, client.DrainNode)
 		switch {
 		case err != nil:
 			return err
@@ -63,7 +51,7 @@ func (t *tree) awaitDrain(command *cobra.Command, id string) (info *slimcppb.Nod
 	err = t.connectServers(command, drainWait, "wait for the drain", func(ctx context.Context, servers *servers) (err error) {
 		look := func(ctx context.Context) (info *slimcppb.NodeInfo, err error) {
 			err = servers.call(ctx, func(ctx context.Context, connection *grpc.ClientConn) (err error) {
-				info, err = slimcppb.NewFleetServiceClient(connection).GetNode(ctx, &slimcppb.GetNodeRequest{NodeId: id})
+				info, err = newClient(connection).GetNode(ctx, &slimcppb.GetNodeRequest{NodeId: id})
 				return err
 			})
 			if err == nil {
@@ -109,7 +97,7 @@ func (t *tree) printDrain(command *cobra.Command, info *slimcppb.NodeInfo) error
 
 func (t *tree) undrainCommand() *cobra.Command {
 	return t.nodeVerb("undrain", "Let a drained node get new links again; none moves back", func(command *cobra.Command, id string) error {
-		answer, err := changeFleet(t, command, "undrain node", &slimcppb.UndrainNodeRequest{NodeId: id}, slimcppb.FleetServiceClient.UndrainNode)
+		answer, err := submit(t, command, "undrain node", &slimcppb.UndrainNodeRequest{NodeId: id}, client.UndrainNode)
 		if err != nil {
 			return err
 		}
@@ -123,7 +111,7 @@ func (t *tree) undrainCommand() *cobra.Command {
 
 func (t *tree) forgetNodeCommand() *cobra.Command {
 	return t.nodeVerb("forget", "Drop the record of a node that is gone for good", func(command *cobra.Command, id string) error {
-		answer, err := changeFleet(t, command, "forget node", &slimcppb.ForgetNodeRequest{NodeId: id}, slimcppb.FleetServiceClient.ForgetNode)
+		answer, err := submit(t, command, "forget node", &slimcppb.ForgetNodeRequest{NodeId: id}, client.ForgetNode)
 		if err != nil {
 			return err
 		}
@@ -139,7 +127,7 @@ func (t *tree) forgetGroupCommand() *cobra.Command {
 			"No node of it may be connected. Its secret stays; \"group remove\" drops that.",
 		Args: exactly("NAME"), ValidArgsFunction: positions(t.groupNames),
 		RunE: func(command *cobra.Command, args []string) error {
-			answer, err := changeFleet(t, command, "forget group", &slimcppb.ForgetGroupRequest{Group: args[0]}, slimcppb.FleetServiceClient.ForgetGroup)
+			answer, err := submit(t, command, "forget group", &slimcppb.ForgetGroupRequest{Group: args[0]}, client.ForgetGroup)
 			if err != nil {
 				return err
 			}

@@ -1,14 +1,12 @@
 package operator
 
 import (
-	"context"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
-	"google.golang.org/grpc"
 
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
@@ -97,11 +95,7 @@ func eventText(event *slimcppb.Event) string {
 }
 
 func (t *tree) listEvents(command *cobra.Command, request *slimcppb.ListEventsRequest) error {
-	var answer *slimcppb.ListEventsResponse
-	err := t.read(command, "list events", func(ctx context.Context, connection *grpc.ClientConn) (err error) {
-		answer, err = slimcppb.NewFleetServiceClient(connection).ListEvents(ctx, request)
-		return err
-	})
+	answer, err := fetch(t, command, "list events", request, client.ListEvents)
 	if err != nil {
 		return err
 	}

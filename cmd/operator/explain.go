@@ -1,11 +1,9 @@
 package operator
 
 import (
-	"context"
 	"strings"
 
 	"github.com/spf13/cobra"
-	"google.golang.org/grpc"
 
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
@@ -17,9 +15,7 @@ func (t *tree) explainCommand() *cobra.Command {
 		Args:  exactly("GROUP_A GROUP_B"),
 		RunE: func(command *cobra.Command, args []string) error {
 			subject := "Link " + pairText(args[0], args[1])
-			return t.explain(command, subject, func(ctx context.Context, client slimcppb.ClusterServiceClient) (*slimcppb.Explanation, error) {
-				return client.ExplainLink(ctx, &slimcppb.ExplainLinkRequest{GroupA: args[0], GroupB: args[1]})
-			})
+			return explain(t, command, subject, &slimcppb.ExplainLinkRequest{GroupA: args[0], GroupB: args[1]}, client.ExplainLink)
 		},
 	}
 	route := &cobra.Command{
@@ -30,9 +26,7 @@ func (t *tree) explainCommand() *cobra.Command {
 		Args: exactly("NAME GROUP"),
 		RunE: func(command *cobra.Command, args []string) error {
 			subject := "Route to " + args[0] + " from group " + args[1]
-			return t.explain(command, subject, func(ctx context.Context, client slimcppb.ClusterServiceClient) (*slimcppb.Explanation, error) {
-				return client.ExplainRoute(ctx, &slimcppb.ExplainRouteRequest{Name: args[0], Group: args[1]})
-			})
+			return explain(t, command, subject, &slimcppb.ExplainRouteRequest{Name: args[0], Group: args[1]}, client.ExplainRoute)
 		},
 	}
 	link.ValidArgsFunction = positions(t.groupNames, t.groupNames)
@@ -45,16 +39,8 @@ func (t *tree) explainCommand() *cobra.Command {
 	}, link, route)
 }
 
-func (t *tree) explain(
-	command *cobra.Command,
-	subject string,
-	call func(context.Context, slimcppb.ClusterServiceClient) (*slimcppb.Explanation, error),
-) error {
-	var answer *slimcppb.Explanation
-	err := t.read(command, "explain", func(ctx context.Context, connection *grpc.ClientConn) (err error) {
-		answer, err = call(ctx, slimcppb.NewClusterServiceClient(connection))
-		return err
-	})
+func explain[Request any](t *tree, command *cobra.Command, subject string, request *Request, call method[Request, slimcppb.Explanation]) error {
+	answer, err := fetch(t, command, "explain", request, call)
 	if err != nil {
 		return err
 	}

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+	"google.golang.org/grpc"
 
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
 )
@@ -43,11 +44,7 @@ func (t *tree) linkCommand() *cobra.Command {
 const defaultSegment = "default"
 
 func (t *tree) addLink(command *cobra.Command, a, b, segment string) error {
-	var answer *controlplanepb.AddTopologyLinkResponse
-	err := t.change(command, "add link "+pairText(a, b), func(ctx context.Context, client controlplanepb.ControlPlaneServiceClient) (err error) {
-		answer, err = client.AddTopologyLink(ctx, &controlplanepb.AddTopologyLinkRequest{DomainA: a, DomainB: b, Segment: segment})
-		return err
-	})
+	answer, err := submit(t, command, "add link "+pairText(a, b), &controlplanepb.AddTopologyLinkRequest{DomainA: a, DomainB: b, Segment: segment}, client.AddTopologyLink)
 	if err != nil {
 		return err
 	}
@@ -62,11 +59,7 @@ func (t *tree) addLink(command *cobra.Command, a, b, segment string) error {
 }
 
 func (t *tree) removeLink(command *cobra.Command, a, b, segment string) error {
-	var answer *controlplanepb.RemoveTopologyLinkResponse
-	err := t.change(command, "remove link "+pairText(a, b), func(ctx context.Context, client controlplanepb.ControlPlaneServiceClient) (err error) {
-		answer, err = client.RemoveTopologyLink(ctx, &controlplanepb.RemoveTopologyLinkRequest{DomainA: a, DomainB: b, Segment: segment})
-		return err
-	})
+	answer, err := submit(t, command, "remove link "+pairText(a, b), &controlplanepb.RemoveTopologyLinkRequest{DomainA: a, DomainB: b, Segment: segment}, client.RemoveTopologyLink)
 	if err != nil {
 		return err
 	}
@@ -83,8 +76,8 @@ func linkColumns() []string {
 
 func (t *tree) listLinks(command *cobra.Command, filter filterFlags) error {
 	var links []*controlplanepb.LinkEntry
-	err := t.ask(command, "list links", func(ctx context.Context, client controlplanepb.ControlPlaneServiceClient) error {
-		stream, err := client.ListLinks(ctx, &controlplanepb.LinkListRequest{SrcNodeId: filter.origin, DestNodeId: filter.target})
+	err := t.read(command, "list links", func(ctx context.Context, connection *grpc.ClientConn) error {
+		stream, err := newClient(connection).ListLinks(ctx, &controlplanepb.LinkListRequest{SrcNodeId: filter.origin, DestNodeId: filter.target})
 		if err != nil {
 			return err
 		}

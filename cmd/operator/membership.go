@@ -1,7 +1,6 @@
 package operator
 
 import (
-	"context"
 	"fmt"
 	"slices"
 	"strconv"
@@ -9,7 +8,6 @@ import (
 	"unicode/utf8"
 
 	"github.com/spf13/cobra"
-	"google.golang.org/grpc"
 
 	"github.com/slim-cp/slim-cp/internal/input"
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
@@ -23,23 +21,19 @@ type membershipMethods struct {
 	remove method[controlplanepb.RemoveDomainRequest, controlplanepb.RemoveDomainResponse]
 }
 
-type method[Request, Response any] func(
-	controlplanepb.ControlPlaneServiceClient, context.Context, *Request, ...grpc.CallOption,
-) (*Response, error)
-
 func groupMethods() membershipMethods {
 	return membershipMethods{
-		list:   controlplanepb.ControlPlaneServiceClient.ListGroups,
-		add:    controlplanepb.ControlPlaneServiceClient.AddGroup,
-		remove: controlplanepb.ControlPlaneServiceClient.RemoveGroup,
+		list:   client.ListGroups,
+		add:    client.AddGroup,
+		remove: client.RemoveGroup,
 	}
 }
 
 func domainMethods() membershipMethods {
 	return membershipMethods{
-		list:   controlplanepb.ControlPlaneServiceClient.ListDomains,
-		add:    controlplanepb.ControlPlaneServiceClient.AddDomain,
-		remove: controlplanepb.ControlPlaneServiceClient.RemoveDomain,
+		list:   client.ListDomains,
+		add:    client.AddDomain,
+		remove: client.RemoveDomain,
 	}
 }
 
@@ -115,11 +109,7 @@ func (t *tree) readSecret(command *cobra.Command, args []string, path string) (s
 }
 
 func (t *tree) addMembership(command *cobra.Command, word noun, methods membershipMethods, name, secret string) error {
-	var answer *controlplanepb.AddDomainResponse
-	err := t.change(command, "add "+word.singular+" "+name, func(ctx context.Context, client controlplanepb.ControlPlaneServiceClient) (err error) {
-		answer, err = methods.add(client, ctx, &controlplanepb.AddDomainRequest{DomainName: name, Secret: secret})
-		return err
-	})
+	answer, err := submit(t, command, "add "+word.singular+" "+name, &controlplanepb.AddDomainRequest{DomainName: name, Secret: secret}, methods.add)
 	if err != nil {
 		return err
 	}
@@ -135,11 +125,7 @@ func (t *tree) removeMembership(command *cobra.Command, word noun, methods membe
 	if err != nil {
 		return err
 	}
-	var answer *controlplanepb.RemoveDomainResponse
-	err = t.change(command, "remove "+word.singular+" "+name, func(ctx context.Context, client controlplanepb.ControlPlaneServiceClient) (err error) {
-		answer, err = methods.remove(client, ctx, &controlplanepb.RemoveDomainRequest{DomainName: name})
-		return err
-	})
+	answer, err := submit(t, command, "remove "+word.singular+" "+name, &controlplanepb.RemoveDomainRequest{DomainName: name}, methods.remove)
 	if err != nil {
 		return err
 	}
@@ -156,11 +142,7 @@ func (t *tree) isMembership(command *cobra.Command, action string, methods membe
 }
 
 func (t *tree) fetchMembers(command *cobra.Command, action string, methods membershipMethods) ([]*controlplanepb.DomainEntry, error) {
-	var answer *controlplanepb.ListDomainsResponse
-	err := t.ask(command, action, func(ctx context.Context, client controlplanepb.ControlPlaneServiceClient) (err error) {
-		answer, err = methods.list(client, ctx, &controlplanepb.ListDomainsRequest{})
-		return err
-	})
+	answer, err := fetch(t, command, action, &controlplanepb.ListDomainsRequest{}, methods.list)
 	return answer.GetDomains(), err
 }
 

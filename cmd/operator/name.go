@@ -39,7 +39,7 @@ func nameColumns() []string {
 func (t *tree) fetchNames(command *cobra.Command, request *slimcppb.ListNamesRequest) (names []*slimcppb.NameInfo, err error) {
 	err = t.read(command, "list names", func(ctx context.Context, connection *grpc.ClientConn) error {
 		for {
-			page, err := slimcppb.NewFleetServiceClient(connection).ListNames(ctx, request)
+			page, err := newClient(connection).ListNames(ctx, request)
 			if err != nil {
 				return err
 			}

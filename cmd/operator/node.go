@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/metadata"
 
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
@@ -37,8 +38,8 @@ func (t *tree) nodeColumns() []string {
 
 // fetchNodes returns all nodes, and the trailer, which says more of them.
 func (t *tree) fetchNodes(command *cobra.Command, action string) (nodes []*controlplanepb.NodeEntry, trailer metadata.MD, err error) {
-	err = t.ask(command, action, func(ctx context.Context, client controlplanepb.ControlPlaneServiceClient) error {
-		stream, err := client.ListNodes(ctx, &controlplanepb.NodeListRequest{})
+	err = t.read(command, action, func(ctx context.Context, connection *grpc.ClientConn) error {
+		stream, err := newClient(connection).ListNodes(ctx, &controlplanepb.NodeListRequest{})
 		if err != nil {
 			return err
 		}

@@ -2,13 +2,11 @@ package operator
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
-	"google.golang.org/grpc"
 
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
@@ -26,11 +24,7 @@ func (t *tree) nodeVerb(verb, short string, run func(*cobra.Command, string) err
 
 func (t *tree) showNodeCommand() *cobra.Command {
 	command := t.nodeVerb("show", "Show a node's replica, endpoints, links, names and last events", func(command *cobra.Command, id string) error {
-		var info *slimcppb.NodeInfo
-		err := t.read(command, "show node", func(ctx context.Context, connection *grpc.ClientConn) (err error) {
-			info, err = slimcppb.NewFleetServiceClient(connection).GetNode(ctx, &slimcppb.GetNodeRequest{NodeId: id})
-			return err
-		})
+		info, err := fetch(t, command, "show node", &slimcppb.GetNodeRequest{NodeId: id}, client.GetNode)
 		if err != nil {
 			return err
 		}

@@ -8,8 +8,6 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 	"google.golang.org/grpc"
-
-	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
 )
 
 // DefaultServer is the northbound address that is asked when none is given.
@@ -89,17 +87,6 @@ type tree struct {
 	verbose       bool
 	warned        bool // about the client's files
 	group, sort   string
-}
-
-// ask is connect for calls of upstream's service.
-func (t *tree) ask(
-	command *cobra.Command,
-	action string,
-	call func(context.Context, controlplanepb.ControlPlaneServiceClient) error,
-) error {
-	return t.read(command, action, func(ctx context.Context, connection *grpc.ClientConn) error {
-		return call(ctx, controlplanepb.NewControlPlaneServiceClient(connection))
-	})
 }
 
 // read is connect for calls to which --stale applies.

@@ -5,8 +5,8 @@ import (
 	"fmt"
 
 	"github.com/spf13/cobra"
+	"google.golang.org/grpc"
 
-	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
 )
 
@@ -46,8 +46,8 @@ func routeColumns() []string {
 
 func (t *tree) listRoutes(command *cobra.Command, filter filterFlags) error {
 	var routes []*controlplanepb.RouteEntry
-	err := t.ask(command, "list routes", func(ctx context.Context, client controlplanepb.ControlPlaneServiceClient) error {
-		stream, err := client.ListRoutes(ctx, &controlplanepb.RouteListRequest{SrcNodeId: filter.origin, DestNodeId: filter.target})
+	err := t.read(command, "list routes", func(ctx context.Context, connection *grpc.ClientConn) error {
+		stream, err := newClient(connection).ListRoutes(ctx, &controlplanepb.RouteListRequest{SrcNodeId: filter.origin, DestNodeId: filter.target})
 		if err != nil {
 			return err
 		}
@@ -148,11 +148,7 @@ func (t *tree) routesLegend() string {
 // listNodeRoutes prints one row per route and connection; the heading counts
 // routes.
 func (t *tree) listNodeRoutes(command *cobra.Command, nodeID string) error {
-	var answer *controllerpb.RouteListResponse
-	err := t.ask(command, "list routes of "+nodeID, func(ctx context.Context, client controlplanepb.ControlPlaneServiceClient) (err error) {
-		answer, err = client.ListNodeRoutes(ctx, &controlplanepb.Node{Id: nodeID})
-		return err
-	})
+	answer, err := fetch(t, command, "list routes of "+nodeID, &controlplanepb.Node{Id: nodeID}, client.ListNodeRoutes)
 	if err != nil {
 		return err
 	}

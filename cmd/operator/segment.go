@@ -1,7 +1,6 @@
 package operator
 
 import (
-	"context"
 	"fmt"
 	"slices"
 	"strconv"
@@ -25,11 +24,7 @@ func (t *tree) segmentCommand() *cobra.Command {
 }
 
 func (t *tree) addSegment(command *cobra.Command, args []string) error {
-	var answer *controlplanepb.AddSegmentResponse
-	err := t.change(command, "add segment "+args[0], func(ctx context.Context, client controlplanepb.ControlPlaneServiceClient) (err error) {
-		answer, err = client.AddSegment(ctx, &controlplanepb.AddSegmentRequest{Name: args[0]})
-		return err
-	})
+	answer, err := submit(t, command, "add segment "+args[0], &controlplanepb.AddSegmentRequest{Name: args[0]}, client.AddSegment)
 	if err != nil {
 		return err
 	}
@@ -37,11 +32,7 @@ func (t *tree) addSegment(command *cobra.Command, args []string) error {
 }
 
 func (t *tree) removeSegment(command *cobra.Command, args []string) error {
-	var answer *controlplanepb.RemoveSegmentResponse
-	err := t.change(command, "remove segment "+args[0], func(ctx context.Context, client controlplanepb.ControlPlaneServiceClient) (err error) {
-		answer, err = client.RemoveSegment(ctx, &controlplanepb.RemoveSegmentRequest{Name: args[0]})
-		return err
-	})
+	answer, err := submit(t, command, "remove segment "+args[0], &controlplanepb.RemoveSegmentRequest{Name: args[0]}, client.RemoveSegment)
 	if err != nil {
 		return err
 	}
@@ -49,11 +40,7 @@ func (t *tree) removeSegment(command *cobra.Command, args []string) error {
 }
 
 func (t *tree) fetchSegments(command *cobra.Command) ([]*controlplanepb.SegmentEntry, error) {
-	var answer *controlplanepb.SegmentListResponse
-	err := t.ask(command, "list segments", func(ctx context.Context, client controlplanepb.ControlPlaneServiceClient) (err error) {
-		answer, err = client.ListSegments(ctx, &controlplanepb.SegmentListRequest{})
-		return err
-	})
+	answer, err := fetch(t, command, "list segments", &controlplanepb.SegmentListRequest{}, client.ListSegments)
 	return answer.GetSegments(), err
 }
 

@@ -101,7 +101,7 @@ func (t *tree) saveSnapshot(command *cobra.Command, path string, stale, redact b
 	err := t.connectFor(command, defaultLongWait, "save snapshot", func(ctx context.Context, connection *grpc.ClientConn) error {
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
-		stream, err := slimcppb.NewClusterServiceClient(connection).SaveSnapshot(ctx, &slimcppb.SaveSnapshotRequest{Stale: stale})
+		stream, err := newClient(connection).SaveSnapshot(ctx, &slimcppb.SaveSnapshotRequest{Stale: stale})
 		if err != nil {
 			return err
 		}
@@ -270,7 +270,7 @@ func (t *tree) restoreSnapshot(command *cobra.Command, path string, file savedFi
 }
 
 func sendSnapshot(ctx context.Context, connection *grpc.ClientConn, file io.Reader, force bool) (*slimcppb.RestoreSnapshotResponse, error) {
-	stream, err := slimcppb.NewClusterServiceClient(connection).RestoreSnapshot(ctx)
+	stream, err := newClient(connection).RestoreSnapshot(ctx)
 	if err != nil {
 		return nil, err
 	}

@@ -78,7 +78,7 @@ func (e *expectation) look(ctx context.Context, connection *grpc.ClientConn, req
 	if err != nil {
 		return nil, err
 	}
-	answer, err := slimcppb.NewClusterServiceClient(connection).Convergence(ctx, request)
+	answer, err := newClient(connection).Convergence(ctx, request)
 	if err != nil {
 		return nil, err
 	}
@@ -95,7 +95,7 @@ func (e *expectation) missingGroups(ctx context.Context, connection *grpc.Client
 	if len(e.groups) == 0 {
 		return nil, nil
 	}
-	stream, err := controlplanepb.NewControlPlaneServiceClient(connection).ListNodes(ctx, &controlplanepb.NodeListRequest{})
+	stream, err := newClient(connection).ListNodes(ctx, &controlplanepb.NodeListRequest{})
 	if err != nil {
 		return nil, err
 	}

@@ -58,11 +58,7 @@ func (t *tree) topologyCommand() *cobra.Command {
 }
 
 func (t *tree) showTopology(command *cobra.Command) error {
-	var answer *slimcppb.GetFleetConfigResponse
-	err := t.read(command, "show the fleet configuration", func(ctx context.Context, connection *grpc.ClientConn) (err error) {
-		answer, err = slimcppb.NewClusterServiceClient(connection).GetFleetConfig(ctx, &slimcppb.GetFleetConfigRequest{})
-		return err
-	})
+	answer, err := fetch(t, command, "show the fleet configuration", &slimcppb.GetFleetConfigRequest{}, client.GetFleetConfig)
 	if err != nil {
 		return err
 	}
@@ -99,12 +95,7 @@ func (t *tree) applyTopology(command *cobra.Command, flags topologyApply) error 
 	if changes := changeLines(preview); t.format.forPeople() && len(changes) > 0 {
 		fmt.Fprint(command.OutOrStdout(), indented("Fleet configuration changes:", changes))
 	}
-	var answer *slimcppb.ApplyFleetConfigResponse
-	err = t.changeOn(command, "apply "+flags.file, func(ctx context.Context, connection *grpc.ClientConn) (err error) {
-		answer, err = slimcppb.NewClusterServiceClient(connection).ApplyFleetConfig(ctx,
-			&slimcppb.ApplyFleetConfigRequest{Config: wanted, Force: flags.force})
-		return err
-	})
+	answer, err := submit(t, command, "apply "+flags.file, &slimcppb.ApplyFleetConfigRequest{Config: wanted, Force: flags.force}, client.ApplyFleetConfig)
 	if err != nil {
 		return err
 	}
@@ -121,7 +112,7 @@ func (t *tree) previewTopology(command *cobra.Command, flags topologyApply, want
 	var answer *slimcppb.PreviewFleetConfigResponse
 	older := false
 	err := t.connect(command, "compare "+flags.file, func(ctx context.Context, connection *grpc.ClientConn) (err error) {
-		answer, err = slimcppb.NewClusterServiceClient(connection).PreviewFleetConfig(ctx, &slimcppb.PreviewFleetConfigRequest{Config: wanted})
+		answer, err = newClient(connection).PreviewFleetConfig(ctx, &slimcppb.PreviewFleetConfigRequest{Config: wanted})
 		if older = status.Code(err) == codes.Unimplemented && !flags.dryRun; older {
 			return nil
 		}

@@ -2,6 +2,7 @@ package operator
 
 import (
 	"context"
+	"fmt"
 	"sync/atomic"
 	"time"
 
@@ -43,7 +44,7 @@ func (t *tree) change(command *cobra.Command, action string, call func(context.C
 		return attempt()
 	}, grpc.WithStatsHandler(progress))
 	if err != nil && unknown {
-		return &unknownOutcomeError{err}
+		return unknownOutcome(err)
 	}
 	return err
 }
@@ -107,12 +108,7 @@ func (p *callProgress) TagConn(ctx context.Context, _ *stats.ConnTagInfo) contex
 // HandleConn is called by gRPC.
 func (p *callProgress) HandleConn(context.Context, stats.ConnStats) {}
 
-// unknownOutcomeError is a change that may or may not have been made.
-type unknownOutcomeError struct{ cause error }
-
-func (e *unknownOutcomeError) Error() string {
-	return e.cause.Error() + " (the change may or may not have been made: look before trying again)"
+// unknownOutcome says that a change may or may not have been made.
+func unknownOutcome(cause error) error {
+	return &exitError{ExitUnknownOutcome, fmt.Errorf("%w (the change may or may not have been made: look before trying again)", cause)}
 }
-
-func (e *unknownOutcomeError) Unwrap() error { return e.cause }
-func (e *unknownOutcomeError) ExitCode() int { return ExitUnknownOutcome }

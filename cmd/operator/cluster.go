@@ -74,9 +74,10 @@ func (t *tree) join(command *cobra.Command, address string) error {
 	}, grpc.WithStatsHandler(reached))
 	switch {
 	case err != nil && last != nil && !last.GetDone():
-		return &incompleteJoinError{last.GetReplicaId(), err}
+		// Progress comes only from a replica that was taken in, so the wait for its vote has ended.
+		return &exitError{ExitUnknownOutcome, fmt.Errorf("%s joined, does not vote yet; repeat the command to wait for it: %w", last.GetReplicaId(), err)}
 	case err != nil && reached.unknown(err):
-		return &unknownOutcomeError{err}
+		return unknownOutcome(err)
 	case err != nil || t.format.forPeople():
 		return err
 	}
@@ -115,20 +116,6 @@ func countdown(wait time.Duration) func() string {
 		return "Waiting for the leader to give it a vote"
 	}
 }
-
-// incompleteJoinError is a join whose wait for the vote ended. Progress comes only
-// from a replica that was taken in.
-type incompleteJoinError struct {
-	replica string
-	cause   error
-}
-
-func (e *incompleteJoinError) Error() string {
-	return fmt.Sprintf("%s joined, does not vote yet; repeat the command to wait for it: %v", e.replica, e.cause)
-}
-
-func (e *incompleteJoinError) Unwrap() error { return e.cause }
-func (e *incompleteJoinError) ExitCode() int { return ExitUnknownOutcome }
 
 func (t *tree) leaveCommand() *cobra.Command {
 	return &cobra.Command{

@@ -65,7 +65,7 @@ func (t *tree) showClusterStatus(command *cobra.Command, wait, judged bool) erro
 		err = t.printMessage(command, "", answer)
 	}
 	if problem := clusterProblem(answer); err == nil && judged && problem != "" {
-		return &notConvergedError{problem}
+		return notConverged(problem)
 	}
 	return err
 }

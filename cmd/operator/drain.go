@@ -92,7 +92,7 @@ func (t *tree) printDrain(command *cobra.Command, info *slimcppb.NodeInfo) error
 	if err := printVerdict(command, false, indented("Node "+id+" is still a gateway", lines), info, id); err != nil {
 		return err
 	}
-	return &notConvergedError{problem}
+	return notConverged(problem)
 }
 
 func (t *tree) undrainCommand() *cobra.Command {

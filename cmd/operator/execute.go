@@ -42,7 +42,7 @@ func Execute(ctx context.Context, root *cobra.Command) int {
 	if !started {
 		// cobra's own complaints (unknown command or flag, wrong arguments) all
 		// come before the command runs and have no type to tell them by.
-		err = &usageError{err}
+		err = &exitError{ExitUsage, err}
 	}
 	err = withStaleHint(command, err)
 	for _, line := range warningLines(err) {
@@ -177,11 +177,20 @@ func oneLine(text string) string {
 	return strings.Join(lines, " ")
 }
 
-// usageError is a command that was called wrongly: nothing was attempted.
-type usageError struct{ cause error }
+// exitError is an error with an exit code other than ExitFailed.
+type exitError struct {
+	code  int
+	cause error
+}
 
-func usageErrorf(text string, args ...any) error { return &usageError{fmt.Errorf(text, args...)} }
+func (e *exitError) Error() string { return e.cause.Error() }
+func (e *exitError) Unwrap() error { return e.cause }
+func (e *exitError) ExitCode() int { return e.code }
 
-func (e *usageError) Error() string { return e.cause.Error() }
-func (e *usageError) Unwrap() error { return e.cause }
-func (e *usageError) ExitCode() int { return ExitUsage }
+// usageErrorf says that a command was called wrongly: nothing was attempted.
+func usageErrorf(text string, args ...any) error {
+	return &exitError{ExitUsage, fmt.Errorf(text, args...)}
+}
+
+// notConverged says that an answer is not the one hoped for.
+func notConverged(text string) error { return &exitError{ExitNotConverged, errors.New(text)} }

@@ -61,7 +61,7 @@ func explain[Request any](t *tree, command *cobra.Command, subject string, reque
 		verdict = " does not exist"
 	}
 	if err == nil && !answer.GetWorks() {
-		return &notConvergedError{subject + verdict}
+		return notConverged(subject + verdict)
 	}
 	return err
 }

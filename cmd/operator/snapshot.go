@@ -262,7 +262,7 @@ func (t *tree) restoreSnapshot(command *cobra.Command, path string, file savedFi
 	if err != nil {
 		// A file that cannot be read to its end was not restored.
 		if _, answered := status.FromError(err); answered && progress.unknown(err) {
-			return &unknownOutcomeError{err}
+			return unknownOutcome(err)
 		}
 		return err
 	}

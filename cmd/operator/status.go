@@ -152,7 +152,7 @@ func (t *tree) status(command *cobra.Command, wait bool, expected *expectation) 
 	if wait {
 		problem += fmt.Sprintf(" within %v", limit)
 	}
-	return &notConvergedError{problem}
+	return notConverged(problem)
 }
 
 func (t *tree) printStatus(command *cobra.Command, answer *slimcppb.ConvergenceResponse, converged bool) error {
@@ -231,9 +231,3 @@ func statusHeading(answer *slimcppb.ConvergenceResponse) string {
 		return fmt.Sprintf("%s, %d pairs of groups wait for a node", heading, waiting)
 	}
 }
-
-// notConvergedError is an answer that is not the one hoped for.
-type notConvergedError struct{ text string }
-
-func (e *notConvergedError) Error() string { return e.text }
-func (e *notConvergedError) ExitCode() int { return ExitNotConverged }

@@ -133,12 +133,7 @@ func (t *tree) previewTopology(command *cobra.Command, flags topologyApply, want
 		err = fmt.Errorf("%s needs --force: %s", flags.file, strings.Join(losses, "; "))
 	}
 	if flags.exitCode && answer.GetChanged() {
-		err = differsError{cmp.Or(err, errors.New("the file differs from the active fleet configuration"))}
+		err = &exitError{ExitNotConverged, cmp.Or(err, errors.New("the file differs from the active fleet configuration"))}
 	}
 	return answer, err
 }
-
-// differsError is a dry run that has found a difference.
-type differsError struct{ error }
-
-func (differsError) ExitCode() int { return ExitNotConverged }

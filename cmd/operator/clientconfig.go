@@ -22,25 +22,19 @@ const redacted = "(redacted)"
 // NewConfigCommand builds slimctl's command about its own configuration file.
 func NewConfigCommand() *cobra.Command {
 	command := &cobra.Command{Use: "config", Short: "Show and change the client configuration file"}
-	command.AddCommand(&cobra.Command{
-		Use:     "list",
-		Aliases: []string{"ls"},
-		Short:   "Show the file, without its secrets",
-		Args:    cobra.NoArgs,
-		RunE: func(command *cobra.Command, _ []string) error {
-			_, document, err := readSettings(command)
-			if err != nil {
-				return err
-			}
-			redact(document, "")
-			text, err := yaml.Marshal(document)
-			if err != nil {
-				return err
-			}
-			_, err = command.OutOrStdout().Write(text)
+	command.AddCommand(listCommand("Show the file, without its secrets", func(command *cobra.Command) error {
+		_, document, err := readSettings(command)
+		if err != nil {
 			return err
-		},
-	})
+		}
+		redact(document, "")
+		text, err := yaml.Marshal(document)
+		if err != nil {
+			return err
+		}
+		_, err = command.OutOrStdout().Write(text)
+		return err
+	}))
 	set := &cobra.Command{Use: "set", Short: "Change a setting of the file, and leave the others as they are"}
 	for _, s := range clientSettings() {
 		set.AddCommand(&cobra.Command{
@@ -125,9 +119,7 @@ func readSettings(command *cobra.Command) (path string, document *yaml.Node, err
 	case document.Kind != yaml.MappingNode:
 		return "", nil, fmt.Errorf("%s: expected a map of settings", path)
 	}
-	for _, doubt := range doubtsAbout(path, document) {
-		fmt.Fprintln(command.ErrOrStderr(), "Warning: "+oneLine(doubt))
-	}
+	warn(command, doubtsAbout(path, document)...)
 	return path, document, nil
 }
 

@@ -1,6 +1,7 @@
 package operator
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -102,9 +103,7 @@ func parseClientFile(ctx context.Context, path string, document *yaml.Node) (cli
 	if err := document.Decode(&file); err != nil {
 		return file, fmt.Errorf("%s: %w", path, err)
 	}
-	if file.Endpoint == "" {
-		file.Endpoint = file.Server
-	}
+	file.Endpoint = cmp.Or(file.Endpoint, file.Server)
 	if file.RequestTimeout != "" {
 		var err error
 		if file.requestTimeout, err = parseDuration(file.RequestTimeout); err != nil {
@@ -133,10 +132,7 @@ func (f clientFile) authorization(ctx context.Context) (string, error) {
 	case "basic":
 		return basicAuthorization(f.Auth.Username, f.Auth.Password), nil
 	case "static_jwt":
-		path := f.Auth.File
-		if path == "" {
-			path = f.Auth.TokenFile
-		}
+		path := cmp.Or(f.Auth.File, f.Auth.TokenFile)
 		if path == "" {
 			return "", fmt.Errorf("%s: auth: type static_jwt needs the key file", f.path)
 		}

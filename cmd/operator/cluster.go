@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -250,10 +251,7 @@ func (t *tree) transferCommand() *cobra.Command {
 		Args:              exactly("[REPLICA]"),
 		ValidArgsFunction: positions(t.replicaNames),
 		RunE: func(command *cobra.Command, args []string) error {
-			request := &slimcppb.TransferLeadershipRequest{}
-			if len(args) > 0 {
-				request.To = args[0]
-			}
+			request := &slimcppb.TransferLeadershipRequest{To: strings.Join(args, "")}
 			answer, err := submit(t, command, "transfer-leader", request, client.TransferLeadership)
 			if err != nil {
 				return err

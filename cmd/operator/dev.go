@@ -29,9 +29,7 @@ func (t *tree) endpoints(command *cobra.Command) ([]endpoint, error) {
 	}
 	if !t.warned {
 		t.warned = true
-		for _, doubt := range endpoints[0].doubts {
-			fmt.Fprintln(command.ErrOrStderr(), "Warning: "+oneLine(doubt))
-		}
+		warn(command, endpoints[0].doubts...)
 	}
 	t.dev.once.Do(func() {
 		if cluster, found := devCluster(command.Context(), endpoints[0]); found {

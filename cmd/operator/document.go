@@ -107,6 +107,14 @@ func valueDocument(field protoreflect.FieldDescriptor, value protoreflect.Value)
 // enumText returns the short name of an enum value.
 func enumText(value protoreflect.Enum) string { return shortName(value.Descriptor(), value.Number()) }
 
+// statusText is enumText for the status of a link or a route. Upstream's tool calls none UNKNOWN.
+func statusText(status protoreflect.Enum) string {
+	if status.Number() == 0 {
+		return "UNKNOWN"
+	}
+	return enumText(status)
+}
+
 // shortName makes FAILED of LinkStatus's LINK_STATUS_FAILED. A value of a newer version is
 // UNKNOWN.
 func shortName(enum protoreflect.EnumDescriptor, number protoreflect.EnumNumber) string {

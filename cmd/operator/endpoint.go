@@ -139,18 +139,11 @@ func parseEndpoint(text string) (string, scheme, error) {
 	if err != nil || parsed.Hostname() == "" || strings.Trim(parsed.Path, "/") != "" || parsed.RawQuery != "" || parsed.User != nil {
 		return "", schemeNone, errEndpoint
 	}
-	port := parsed.Port()
 	switch parsed.Scheme {
 	case "http":
-		if port == "" {
-			port = "80"
-		}
-		return checkAddress(net.JoinHostPort(parsed.Hostname(), port), schemePlain)
+		return checkAddress(net.JoinHostPort(parsed.Hostname(), cmp.Or(parsed.Port(), "80")), schemePlain)
 	case "https":
-		if port == "" {
-			port = "443"
-		}
-		return checkAddress(net.JoinHostPort(parsed.Hostname(), port), schemeTLS)
+		return checkAddress(net.JoinHostPort(parsed.Hostname(), cmp.Or(parsed.Port(), "443")), schemeTLS)
 	default:
 		return "", schemeNone, errEndpoint
 	}

@@ -45,9 +45,7 @@ func Execute(ctx context.Context, root *cobra.Command) int {
 		err = &exitError{ExitUsage, err}
 	}
 	err = withStaleHint(command, err)
-	for _, line := range warningLines(err) {
-		fmt.Fprintln(root.ErrOrStderr(), "Warning: "+oneLine(line))
-	}
+	warn(root, warningLines(err)...)
 	for _, line := range errorLines(err) {
 		fmt.Fprintln(root.ErrOrStderr(), "Error: "+oneLine(line))
 	}
@@ -140,11 +138,7 @@ func childMissing(command *cobra.Command, args []string) error {
 			return below.Help()
 		}
 	}
-	var names []string
-	for _, child := range command.Commands() {
-		names = append(names, child.Name())
-	}
-	accepted := strings.Join(names, ", ")
+	accepted := strings.Join(mapped(command.Commands(), (*cobra.Command).Name), ", ")
 	if len(args) > 0 {
 		return unknownChild(command, args[0], "accepted: "+accepted)
 	}
@@ -166,6 +160,13 @@ func unknownChild(command *cobra.Command, word, hint string) error {
 		hint = "did you mean " + strings.Join(mapped(similar, strconv.Quote), " or ") + "? (" + hint + ")"
 	}
 	return usageErrorf("unknown command %q for %q; %s", word, command.CommandPath(), hint)
+}
+
+// warn writes each warning as one line to the error stream.
+func warn(command *cobra.Command, warnings ...string) {
+	for _, warning := range warnings {
+		fmt.Fprintln(command.ErrOrStderr(), "Warning: "+oneLine(warning))
+	}
 }
 
 // oneLine joins the lines of a text; servers and parsers may send several.

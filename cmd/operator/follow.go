@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -53,12 +52,11 @@ func (f *follower) follow(ctx context.Context, action string, read streamReader)
 			warned, last = false, address
 		})
 		sleep.For(ctx, reopenPause)
-		passing := slices.Contains([]codes.Code{codes.Unavailable, codes.DeadlineExceeded, codes.ResourceExhausted}, status.Code(err))
 		switch {
 		case ctx.Err() != nil:
 			return nil
 		case err == nil:
-		case !f.reached.Load() || !passing:
+		case !f.reached.Load() || !passing(err):
 			return err
 		case !warned:
 			warned = true
@@ -108,7 +106,7 @@ func (f *follower) attempt(ctx context.Context, action string, read streamReader
 func (f *follower) warn(text string, args ...any) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	fmt.Fprintln(f.command.ErrOrStderr(), "Warning: "+oneLine(fmt.Sprintf(text, args...)))
+	warn(f.command, fmt.Sprintf(text, args...))
 }
 
 // receive hands over each message of a stream, until the stream or take fails.

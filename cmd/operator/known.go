@@ -41,7 +41,7 @@ func (t *tree) checkFilter(command *cobra.Command, action string, filter filterF
 		if t.vocabulary.ownTables {
 			return unknown
 		}
-		fmt.Fprintln(command.ErrOrStderr(), "Warning: "+oneLine(unknown.Error()))
+		warn(command, unknown.Error())
 	}
 	return nil
 }

@@ -194,14 +194,5 @@ func (t *tree) linkStatus(link *controlplanepb.LinkEntry) string {
 	if link.GetDeleted() && t.vocabulary.ownTables {
 		return "DELETED"
 	}
-	switch link.GetStatus() {
-	case controlplanepb.LinkStatus_LINK_STATUS_PENDING:
-		return "PENDING"
-	case controlplanepb.LinkStatus_LINK_STATUS_APPLIED:
-		return "APPLIED"
-	case controlplanepb.LinkStatus_LINK_STATUS_FAILED:
-		return "FAILED"
-	default:
-		return "UNKNOWN"
-	}
+	return statusText(link.GetStatus())
 }

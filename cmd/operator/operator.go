@@ -1,6 +1,7 @@
 package operator
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -33,9 +34,7 @@ type Options struct {
 // NewCommands builds the tree: one command per noun, to be added below a
 // program's root or below a command like "controller".
 func NewCommands(options Options) []*cobra.Command {
-	if options.Server == "" {
-		options.Server = DefaultServer
-	}
+	options.Server = cmp.Or(options.Server, DefaultServer)
 	t := &tree{
 		vocabulary:    options.Dialect.vocabulary(),
 		defaultServer: options.Server,

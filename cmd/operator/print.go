@@ -2,6 +2,7 @@ package operator
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -168,11 +169,7 @@ func isHidden(r rune) bool {
 
 // printableLines is printable for a text of several lines.
 func printableLines(text string) string {
-	lines := strings.Split(text, "\n")
-	for i, line := range lines {
-		lines[i] = printable(line)
-	}
-	return strings.Join(lines, "\n")
+	return strings.Join(mapped(strings.Split(text, "\n"), printable), "\n")
 }
 
 // collect reads a stream to its end; it blocks until then.
@@ -237,9 +234,4 @@ func (t *tree) orAbsent(value string) string {
 	return orAbsent(value)
 }
 
-func orAbsent(value string) string {
-	if value == "" {
-		return absent
-	}
-	return value
-}
+func orAbsent(value string) string { return cmp.Or(value, absent) }

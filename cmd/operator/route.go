@@ -69,7 +69,7 @@ func (t *tree) listRoutes(command *cobra.Command, filter filterFlags) error {
 		if t.vocabulary.ownTables && isRefused(route) {
 			return "APPLIED" // It is shown like one: an application waits for it in vain.
 		}
-		return routeStatus(route.GetStatus())
+		return statusText(route.GetStatus())
 	})
 	rows := make([][]string, len(routes))
 	for i, route := range routes {
@@ -77,7 +77,7 @@ func (t *tree) listRoutes(command *cobra.Command, filter filterFlags) error {
 			route.GetSourceNodeId(),
 			orAbsent(route.GetDestNodeId()),
 			nameText(route.GetName(), "None"),
-			routeStatus(route.GetStatus()),
+			statusText(route.GetStatus()),
 			orAbsent(route.GetLinkId()),
 			secondsText(route.GetLastUpdated()),
 			orAbsent(route.GetStatusMsg()),
@@ -176,19 +176,4 @@ func (t *tree) listNodeRoutes(command *cobra.Command, nodeID string) error {
 		list.addRows(rows)
 	}
 	return t.print(command, list)
-}
-
-func routeStatus(status controlplanepb.RouteStatus) string {
-	switch status {
-	case controlplanepb.RouteStatus_ROUTE_STATUS_APPLIED:
-		return "APPLIED"
-	case controlplanepb.RouteStatus_ROUTE_STATUS_FAILED:
-		return "FAILED"
-	case controlplanepb.RouteStatus_ROUTE_STATUS_DELETED:
-		return "DELETED"
-	case controlplanepb.RouteStatus_ROUTE_STATUS_PENDING:
-		return "PENDING"
-	default:
-		return "UNKNOWN"
-	}
 }

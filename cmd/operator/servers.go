@@ -103,9 +103,6 @@ func checkOne(command *cobra.Command, endpoints []endpoint) error {
 	if _, one := command.Annotations[aboutTheReplica]; !one || len(endpoints) == 1 {
 		return nil
 	}
-	var addresses []string
-	for _, each := range endpoints {
-		addresses = append(addresses, each.address)
-	}
+	addresses := mapped(endpoints, func(each endpoint) string { return each.address })
 	return usageErrorf("%q is about the replica that is asked: name one instead of %s", command.CommandPath(), strings.Join(addresses, ","))
 }

@@ -74,12 +74,6 @@ func changeLines(preview *slimcppb.PreviewFleetConfigResponse) []string {
 	})...)
 }
 
-func warn(command *cobra.Command, warnings []string) {
-	for _, warning := range warnings {
-		fmt.Fprintln(command.ErrOrStderr(), "Warning: "+oneLine(warning))
-	}
-}
-
 func (t *tree) applyTopology(command *cobra.Command, flags topologyApply) error {
 	ctx, cancel := t.reading(command)
 	defer cancel()
@@ -87,7 +81,7 @@ func (t *tree) applyTopology(command *cobra.Command, flags topologyApply) error 
 	if err != nil {
 		return err
 	}
-	warn(command, warnings)
+	warn(command, warnings...)
 	preview, err := t.previewTopology(command, flags, wanted)
 	if err != nil || flags.dryRun {
 		return err
@@ -118,7 +112,7 @@ func (t *tree) previewTopology(command *cobra.Command, flags topologyApply, want
 		}
 		return err
 	})
-	warn(command, answer.GetWarnings())
+	warn(command, answer.GetWarnings()...)
 	if err != nil || older || !flags.dryRun {
 		return answer, err
 	}

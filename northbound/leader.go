@@ -39,12 +39,9 @@ type Leader interface {
 
 // atLeader answers a call that only the leader can answer: here, or by one hop to
 // the leader under the same method name. Errors carry a gRPC status.
-func atLeader[Response any, Pointer interface {
-	*Response
-	proto.Message
-}](
-	ctx context.Context, s *Service, method string, request proto.Message, local func(context.Context) (Pointer, error),
-) (Pointer, error) {
+func atLeader[Response any](
+	ctx context.Context, s *Service, method string, request proto.Message, local func(context.Context) (*Response, error),
+) (*Response, error) {
 	conn, err := s.leaderConn(ctx, false)
 	if err != nil {
 		return nil, s.statusOf(err)
@@ -53,10 +50,14 @@ func atLeader[Response any, Pointer interface {
 		s.sayWhoAnswers(ctx)
 		return local(ctx)
 	}
-	response := Pointer(new(Response))
+	return invokeLeader[Response](ctx, conn, method, request)
+}
+
+// invokeLeader passes a call on whose answer is one message.
+func invokeLeader[Response any](ctx context.Context, conn *grpc.ClientConn, method string, request proto.Message) (*Response, error) {
+	response := new(Response)
 	var headers metadata.MD
-	err = conn.Invoke(onBehalf(ctx), method, request, response, grpc.Header(&headers))
-	if err != nil {
+	if err := conn.Invoke(onBehalf(ctx), method, request, response, grpc.Header(&headers)); err != nil {
 		return nil, fromLeader(err, headers)
 	}
 	passIndexOn(ctx, headers)
@@ -144,13 +145,10 @@ func unknownAtLeader(broken error) error {
 // changeAtLeader is atLeader for a change, of which it leaves one line in the log
 // of the replica that was asked. A change that broke on the way has an unknown
 // outcome.
-func changeAtLeader[Response any, Pointer interface {
-	*Response
-	proto.Message
-}](
+func changeAtLeader[Response any](
 	ctx context.Context, s *Service, action string, subject []any, method string, request proto.Message,
-	local func(context.Context) (Pointer, error),
-) (Pointer, error) {
+	local func(context.Context) (*Response, error),
+) (*Response, error) {
 	response, err := atLeader(ctx, s, method, request, local)
 	var broken *unansweredByLeader
 	if errors.As(err, &broken) {

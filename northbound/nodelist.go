@@ -67,10 +67,11 @@ func listAtLeader[Response any, Pointer interface {
 	*Response
 	proto.Message
 }](
-	ctx context.Context, s *Service, method string, node *controlplanepb.Node, routes bool, local func(context.Context) (Pointer, error),
+	ctx context.Context, s *Service, method string, node *controlplanepb.Node, routes bool,
+	local func(context.Context, *controlplanepb.Node) (Pointer, error),
 ) (Pointer, error) {
 	if len(node.GetId()) > maxNodeIDBytes { // no node has it, and the leader does not take it
-		return local(ctx)
+		return local(ctx, node)
 	}
 	conn, err := s.leaderConn(ctx, true)
 	if err != nil {
@@ -78,14 +79,14 @@ func listAtLeader[Response any, Pointer interface {
 	}
 	if conn == nil {
 		s.sayWhoAnswers(ctx)
-		return local(ctx)
+		return local(ctx, node)
 	}
 	ctx, cancel := context.WithTimeout(ctx, remoteListTimeout)
 	defer cancel()
 	response := Pointer(new(Response))
 	headers, err := s.receiveList(ctx, conn, &slimcppb.NodeListRequest{NodeId: node.GetId(), Routes: routes}, response)
 	if status.Code(err) == codes.Unimplemented { // an older leader answers in one message
-		return wholeFromLeader[Response, Pointer](ctx, s, conn, method, node)
+		return wholeFromLeader[Response](ctx, s, conn, method, node)
 	}
 	if err != nil {
 		return nil, fromLeader(err, headers)
@@ -124,20 +125,11 @@ func (s *Service) receiveList(ctx context.Context, conn *grpc.ClientConn, reques
 
 // wholeFromLeader asks a leader of an older version. Memory for the longest answer is
 // taken.
-func wholeFromLeader[Response any, Pointer interface {
-	*Response
-	proto.Message
-}](ctx context.Context, s *Service, conn *grpc.ClientConn, method string, node *controlplanepb.Node) (Pointer, error) {
+func wholeFromLeader[Response any](ctx context.Context, s *Service, conn *grpc.ClientConn, method string, node *controlplanepb.Node) (*Response, error) {
 	release, err := s.memory.Acquire(ctx, maxAnswerBytes)
 	if err != nil {
 		return nil, s.statusOf(err)
 	}
 	defer release()
-	response := Pointer(new(Response))
-	var headers metadata.MD
-	if err := conn.Invoke(onBehalf(ctx), method, node, response, grpc.Header(&headers)); err != nil {
-		return nil, fromLeader(err, headers)
-	}
-	passIndexOn(ctx, headers)
-	return response, nil
+	return invokeLeader[Response](ctx, conn, method, node)
 }

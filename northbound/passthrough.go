@@ -20,10 +20,7 @@ const listTimeout = 10 * time.Second
 // ListConnections answers with the connections that a node reports now. Only
 // the leader asks nodes.
 func (s *Service) ListConnections(ctx context.Context, request *controlplanepb.Node) (*controllerpb.ConnectionListResponse, error) {
-	return listAtLeader(ctx, s, controlplanepb.ControlPlaneService_ListConnections_FullMethodName, request, false,
-		func(ctx context.Context) (*controllerpb.ConnectionListResponse, error) {
-			return s.listConnections(ctx, request)
-		})
+	return listAtLeader(ctx, s, controlplanepb.ControlPlaneService_ListConnections_FullMethodName, request, false, s.listConnections)
 }
 
 func (s *Service) listConnections(ctx context.Context, request *controlplanepb.Node) (*controllerpb.ConnectionListResponse, error) {
@@ -42,10 +39,7 @@ func (s *Service) listConnections(ctx context.Context, request *controlplanepb.N
 // ListNodeRoutes answers with the routes that a node reports now. Only
 // the leader asks nodes.
 func (s *Service) ListNodeRoutes(ctx context.Context, request *controlplanepb.Node) (*controllerpb.RouteListResponse, error) {
-	return listAtLeader(ctx, s, controlplanepb.ControlPlaneService_ListNodeRoutes_FullMethodName, request, true,
-		func(ctx context.Context) (*controllerpb.RouteListResponse, error) {
-			return s.listNodeRoutes(ctx, request)
-		})
+	return listAtLeader(ctx, s, controlplanepb.ControlPlaneService_ListNodeRoutes_FullMethodName, request, true, s.listNodeRoutes)
 }
 
 func (s *Service) listNodeRoutes(ctx context.Context, request *controlplanepb.Node) (*controllerpb.RouteListResponse, error) {

@@ -91,8 +91,7 @@ func replicaStatus(member cluster.MemberStatus, leaderID string) *slimcppb.Repli
 		shown.CertificateUnnamed = new(true)
 	}
 	if member.LastContact >= 0 {
-		ms := member.LastContact.Milliseconds()
-		shown.LastContactMs = &ms
+		shown.LastContactMs = new(member.LastContact.Milliseconds())
 	}
 	return shown
 }
@@ -134,15 +133,8 @@ func (s *Service) membershipStatus(err error) error {
 	if err == nil {
 		return nil
 	}
-	return s.statusOf(&changeError{cause: err})
+	return s.statusOf(withKind(err, errChangeFailed))
 }
-
-// changeError is an error of a change of the cluster.
-type changeError struct{ cause error }
-
-func (e *changeError) Error() string        { return e.cause.Error() }
-func (e *changeError) Is(target error) bool { return target == errChangeFailed }
-func (e *changeError) Unwrap() error        { return e.cause }
 
 // Init makes this replica the first member of a new cluster. On a member it does
 // nothing.

@@ -6,8 +6,6 @@ import (
 	"slices"
 	"strings"
 
-	"google.golang.org/protobuf/proto"
-
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
@@ -110,7 +108,7 @@ func (e *explainer) pairsConverge(response *slimcppb.ConvergenceResponse) (waiti
 			e.problem(reason, line, a, b)
 		} else {
 			waiting = append(waiting, e.warning(reason, line, a, b))
-			response.WaitingPairs = proto.Uint64(uint64(len(waiting)))
+			response.WaitingPairs = new(uint64(len(waiting)))
 		}
 	}
 	return waiting

@@ -67,13 +67,10 @@ func argumentError(text string, args ...any) error {
 	return &refusal{text: fmt.Sprintf(text, args...), cause: errArgument}
 }
 
-// unansweredError is an error of a NodeLister. Whatever kept the node from
-// answering, the caller may try again.
-type unansweredError struct{ cause error }
-
-func (e *unansweredError) Error() string        { return e.cause.Error() }
-func (e *unansweredError) Is(target error) bool { return target == errNoAnswer }
-func (e *unansweredError) Unwrap() error        { return e.cause }
+// withKind makes an error count as one of the table's too, and leaves its text as it is.
+func withKind(err, kind error) error {
+	return &refusal{text: err.Error(), cause: errors.Join(err, kind)}
+}
 
 // codeOf is the one table from errors to gRPC codes; the first row that fits
 // counts. Internal stands for an error that the caller can do nothing about.

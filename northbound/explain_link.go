@@ -159,9 +159,7 @@ func (e *explainer) templateProblem() []string {
 }
 
 func (e *explainer) sayTopology(a, b string) {
-	for _, line := range e.templateProblem() {
-		e.say("%s", line)
-	}
+	e.lines = append(e.lines, e.templateProblem()...)
 	edge := [2]string{min(a, b), max(a, b)}
 	segments := e.segmentsWith(func(s fsm.SegmentInfo) bool { return slices.Contains(s.Edges, edge) })
 	if len(segments) > 0 {
@@ -200,9 +198,7 @@ func (e *explainer) sayFormer(link *fsm.Link) {
 // explainLink reports whether a live link works.
 func (e *explainer) explainLink(link *fsm.Link) bool {
 	e.say("link %s: node %s dials %s, which node %s offers", link.ID, link.SourceNode, push.EndpointURL(link), link.EndpointNode)
-	for _, line := range e.linkState(link) {
-		e.say("%s", line)
-	}
+	e.lines = append(e.lines, e.linkState(link)...)
 	return e.judgeLink(link)
 }
 

@@ -22,15 +22,15 @@ func (s *Service) ListLinks(request *controlplanepb.LinkListRequest, stream grpc
 	pairs := newPairs(view)
 	for link := range view.Links() {
 		pairs.note(link)
-		if !filter.matches(link) {
+		if !filter.matches(link.SourceNode, link.DestNode) {
 			continue
 		}
 		if err := stream.Send(linkEntry(link, view)); err != nil {
 			return err
 		}
 	}
-	for a, b := range pairs.unlinked() {
-		if !filter.matchesPair(a, b) {
+	for a, b := range view.WantedPairs() {
+		if !pairs.unlinked(a, b) || !filter.matchesPair(a, b) {
 			continue
 		}
 		if err := stream.Send(pairs.entry(a, b)); err != nil {
@@ -43,18 +43,13 @@ func (s *Service) ListLinks(request *controlplanepb.LinkListRequest, stream grpc
 // linkFilter selects by exact ids; an empty field selects all.
 type linkFilter struct{ source, dest string }
 
-func (f linkFilter) matches(link *fsm.Link) bool {
-	return (f.source == "" || f.source == link.SourceNode) && (f.dest == "" || f.dest == link.DestNode)
+func (f linkFilter) matches(source, dest string) bool {
+	return passes(f.source, source) && passes(f.dest, dest)
 }
 
 // matchesPair selects pairs of groups by their names. Which group will dial is
 // open, so either may be the source.
-func (f linkFilter) matchesPair(a, b string) bool {
-	matches := func(source, dest string) bool {
-		return (f.source == "" || f.source == source) && (f.dest == "" || f.dest == dest)
-	}
-	return matches(a, b) || matches(b, a)
-}
+func (f linkFilter) matchesPair(a, b string) bool { return f.matches(a, b) || f.matches(b, a) }
 
 func linkEntry(link *fsm.Link, view *fsm.View) *controlplanepb.LinkEntry {
 	endpoint := push.EndpointURL(link)

@@ -2,7 +2,6 @@ package northbound
 
 import (
 	"fmt"
-	"iter"
 	"slices"
 	"strings"
 
@@ -43,22 +42,11 @@ func (p *pairs) note(link *fsm.Link) {
 	}
 }
 
-// unlinked yields the pairs without a link, each ordered and once, in order, also
-// those of a group that has no node. All links must have been noted.
-func (p *pairs) unlinked() iter.Seq2[string, string] {
-	return func(yield func(string, string) bool) {
-		for a, b := range p.view.WantedPairs() {
-			if _, linked := p.view.LinkBetween(a, b); linked {
-				continue
-			}
-			if _, dropping := p.dropping[[2]string{a, b}]; dropping {
-				continue
-			}
-			if !yield(a, b) {
-				return
-			}
-		}
-	}
+// unlinked reports whether a pair, in order, has no link. All links must have been noted.
+func (p *pairs) unlinked(a, b string) bool {
+	_, linked := p.view.LinkBetween(a, b)
+	_, dropping := p.dropping[[2]string{a, b}]
+	return !linked && !dropping
 }
 
 func (p *pairs) entry(a, b string) *controlplanepb.LinkEntry {

@@ -96,7 +96,8 @@ func askNode[Entry any](
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, southbound.ErrTimeout):
 		return nil, s.statusOf(fmt.Errorf("node %s %w within %v", nodeID, errNoAnswer, listTimeout))
 	}
-	return nil, s.statusOf(&unansweredError{cause: err})
+	// Whatever kept the node from answering, the caller may try again.
+	return nil, s.statusOf(withKind(err, errNoAnswer))
 }
 
 // namePeers fills in full node ids where a node knows bare ones, or none.
@@ -117,8 +118,7 @@ func (a askedNode) namePeer(connection *controllerpb.ConnectionEntry) {
 	if connection.PeerNodeId == nil || a.node.Group == "" || strings.HasPrefix(connection.GetPeerNodeId(), prefix) {
 		return
 	}
-	named := prefix + connection.GetPeerNodeId()
-	connection.PeerNodeId = &named
+	connection.PeerNodeId = new(prefix + connection.GetPeerNodeId())
 }
 
 // nameLinkEnd names the node at the other end of a link. While nobody has

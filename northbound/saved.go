@@ -118,9 +118,7 @@ func (w snapshotWriter) Write(p []byte) (int, error) {
 func snapshotInfo(info fsm.SnapshotInfo) *slimcppb.SnapshotInfo {
 	shown := &slimcppb.SnapshotInfo{
 		ClusterId: info.ClusterID, Generation: info.Generation, Index: info.Index, Term: info.Term, Schema: info.Schema,
-	}
-	if !info.Clock.IsZero() {
-		shown.TimeUnixNanos = info.Clock.UnixNano()
+		TimeUnixNanos: unixNanos(info.Clock),
 	}
 	for _, kind := range info.Records {
 		shown.Records = append(shown.Records, &slimcppb.SnapshotRecords{Kind: kind.Kind, Count: uint64(kind.Count)})

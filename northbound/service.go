@@ -118,9 +118,9 @@ func NewService(options Options) *Service {
 		provisional:   options.Provisional,
 		trustReplicas: options.TrustReplicas,
 		memory:        cmp.Or(options.Memory, budget.NewAnswersMemory(0)),
-		logger:        options.Logger,
+		logger:        cmp.Or(options.Logger, hclog.NewNullLogger()),
 		now:           options.Now,
-		denialLog:     options.Denials,
+		denialLog:     cmp.Or(options.Denials, hclog.NewNullLogger()),
 		audit:         options.Changes,
 		keyring:       options.Keyring,
 		limits:        options.Limits,
@@ -140,14 +140,8 @@ func NewService(options Options) *Service {
 	if s.notes == nil {
 		s.notes = func() []string { return nil }
 	}
-	if s.logger == nil {
-		s.logger = hclog.NewNullLogger()
-	}
 	if s.audit == nil {
 		s.audit = s.logger.Named("audit")
-	}
-	if s.denialLog == nil {
-		s.denialLog = hclog.NewNullLogger()
 	}
 	if s.now == nil {
 		s.now = time.Now

@@ -143,12 +143,7 @@ func checkNewEdge(a, b string) error {
 	if a == b {
 		return argumentError("domain_a and domain_b are both '%s': a domain cannot be linked with itself", a)
 	}
-	for _, group := range []string{a, b} {
-		if err := checkGroup(group); err != nil {
-			return err
-		}
-	}
-	return nil
+	return cmp.Or(checkGroup(a), checkGroup(b))
 }
 
 // checkGroup refuses a group that no node could register with (protocol A8).

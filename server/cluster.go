@@ -11,6 +11,7 @@ import (
 	"github.com/slim-cp/slim-cp/auth"
 	"github.com/slim-cp/slim-cp/cluster"
 	"github.com/slim-cp/slim-cp/config"
+	"github.com/slim-cp/slim-cp/internal/sleep"
 	"github.com/slim-cp/slim-cp/southbound/listener"
 )
 
@@ -134,12 +135,8 @@ func (s *Server) waitMember(ctx context.Context) {
 		return
 	}
 	fmt.Fprintln(s.options.Stdout, waitingLine+s.howToGoOn())
-	ticker := time.NewTicker(membershipInterval)
-	defer ticker.Stop()
 	for !s.isMember() {
-		select {
-		case <-ticker.C:
-		case <-ctx.Done():
+		if !sleep.For(ctx, membershipInterval) {
 			return
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/slim-cp/slim-cp/budget"
+	"github.com/slim-cp/slim-cp/internal/sleep"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -43,20 +44,15 @@ func connectionCounters(conns *budget.Connections) *slimcppb.ConnectionCounters 
 
 // logCounters leaves the counters in the log while they change, and at the end.
 func (s *Server) logCounters(ctx context.Context) {
-	ticker := time.NewTicker(countersInterval)
-	defer ticker.Stop()
 	last := s.counters()
-	for ended := false; !ended; {
-		select {
-		case <-ticker.C:
-		case <-ctx.Done():
-			ended = true
-		}
+	logChange := func() {
 		if now := s.counters(); now != last {
 			last = now
 			s.logger.Info("counters", "nodes", now.nodes, "operators", now.operators, "southbound", now.southbound)
 		}
 	}
+	sleep.Every(ctx, countersInterval, logChange)
+	logChange()
 }
 
 // watchOperators says when operators use up their connections: those beyond the limit

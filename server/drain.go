@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"sync/atomic"
 	"time"
+
+	"github.com/slim-cp/slim-cp/internal/sleep"
 )
 
 const (
@@ -52,10 +54,7 @@ func (s *Server) Drain(ctx context.Context) error {
 	s.drain.begun.Store(true)
 	s.replica.SetDraining() // others that stop at the same time see it
 	err := s.grpcServers.pause()
-	select {
-	case <-time.After(min(s.settings.Sessions.ShutdownDelay, maxShutdownDelay)):
-	case <-ctx.Done():
-	}
+	sleep.For(ctx, min(s.settings.Sessions.ShutdownDelay, maxShutdownDelay))
 	s.handOver(ctx)
 	err = errors.Join(err, s.nodes.Drain(ctx))
 	s.relay.stop()
@@ -91,20 +90,10 @@ func (s *Server) handOver(ctx context.Context) {
 // leaderlessLimit: the others may be stopping, too, and then there will be none.
 func whileLeaderKnown(ctx context.Context, known func() (bool, time.Time)) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(ctx)
-	go func() {
-		ticker := time.NewTicker(leaderlessLimit / 10)
-		defer ticker.Stop()
-		for {
-			select {
-			case <-ctx.Done():
-				return
-			case <-ticker.C:
-			}
-			if now, since := known(); !now && time.Since(since) > leaderlessLimit {
-				cancel()
-				return
-			}
+	go sleep.Every(ctx, leaderlessLimit/10, func() {
+		if now, since := known(); !now && time.Since(since) > leaderlessLimit {
+			cancel()
 		}
-	}()
+	})
 	return ctx, cancel
 }

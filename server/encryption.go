@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/slim-cp/slim-cp/internal/sleep"
 	"github.com/slim-cp/slim-cp/keyring"
 )
 
@@ -21,7 +22,7 @@ func (s *Server) newKeyring() keyring.Keyring {
 
 // rotateSecrets keeps all secrets encrypted with the preferred key, for one leadership.
 func (s *Server) rotateSecrets(ctx context.Context, term uint64) {
-	every(ctx, rotationInterval, func() {
+	sleep.Every(ctx, rotationInterval, func() {
 		command := s.keyring.Rotation(s.store.View())
 		if command == nil {
 			return

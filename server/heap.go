@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/budget"
+	"github.com/slim-cp/slim-cp/internal/sleep"
 )
 
 const (
@@ -45,14 +46,14 @@ func tuneHeap() (release func()) {
 	var running sync.WaitGroup
 	if os.Getenv("GOMEMLIMIT") == "" {
 		setMemoryLimit()
-		running.Go(func() { every(ctx, memoryLimitInterval, setMemoryLimit) })
+		running.Go(func() { sleep.Every(ctx, memoryLimitInterval, setMemoryLimit) })
 	}
 	if os.Getenv("GOGC") == "" {
 		debug.SetGCPercent(gcPercent)
 	}
 	var load allocation
 	running.Go(func() {
-		every(ctx, releaseInterval, func() {
+		sleep.Every(ctx, releaseInterval, func() {
 			sample := []metrics.Sample{{Name: "/gc/heap/allocs:bytes"}}
 			if metrics.Read(sample); load.subsided(sample[0].Value.Uint64()) {
 				debug.FreeOSMemory()

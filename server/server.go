@@ -23,6 +23,7 @@ import (
 	"github.com/slim-cp/slim-cp/config"
 	"github.com/slim-cp/slim-cp/console"
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/sleep"
 	"github.com/slim-cp/slim-cp/keyring"
 	"github.com/slim-cp/slim-cp/logging"
 	"github.com/slim-cp/slim-cp/northbound"
@@ -342,7 +343,7 @@ func (s *Server) serveNodes(ctx context.Context) error {
 	s.replica.LeadWith(s.router.Run)
 	s.replica.LeadWith(s.reconciler.Run)
 	s.replica.LeadWith(s.rotateSecrets)
-	s.replica.LeadWith(func(ctx context.Context, _ uint64) { every(ctx, warningInterval, s.operators.LogWarnings) })
+	s.replica.LeadWith(func(ctx context.Context, _ uint64) { sleep.Every(ctx, warningInterval, s.operators.LogWarnings) })
 	gate := &gate{
 		listeners: s.grpcServers, logger: s.logger, setReady: s.health.SetReady, notReadyReason: s.notReadyReason, problem: s.problem,
 		changed: s.nodeConns.Changed(),
@@ -393,20 +394,6 @@ func (s *Server) followHangups(ctx context.Context) {
 			s.publisher.Reload(ctx)
 		case <-upgraded.C:
 			s.publisher.Resume(ctx)
-		}
-	}
-}
-
-// every calls a function at an interval until the context ends.
-func every(ctx context.Context, interval time.Duration, do func()) {
-	ticker := time.NewTicker(interval)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-ticker.C:
-			do()
 		}
 	}
 }

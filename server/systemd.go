@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/internal/shorten"
+	"github.com/slim-cp/slim-cp/internal/sleep"
 )
 
 const (
@@ -41,7 +42,7 @@ func (s *Server) reportToSystemd(ctx context.Context) {
 		sent = message
 	}
 	began := time.Now()
-	every(ctx, gateInterval, func() {
+	sleep.Every(ctx, gateInterval, func() {
 		status, ready := s.serviceStatus()
 		message := "STATUS=" + status
 		if ready || !s.isMember() || time.Since(began) > readyTimeout {

@@ -14,3 +14,17 @@ func For(ctx context.Context, pause time.Duration) bool {
 		return false
 	}
 }
+
+// Every calls a function at an interval until the context ends.
+func Every(ctx context.Context, interval time.Duration, do func()) {
+	ticker := time.NewTicker(interval)
+	defer ticker.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-ticker.C:
+			do()
+		}
+	}
+}

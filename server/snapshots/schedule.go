@@ -21,6 +21,7 @@ import (
 	"github.com/slim-cp/slim-cp/config"
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/internal/leftovers"
+	"github.com/slim-cp/slim-cp/internal/sleep"
 )
 
 const (
@@ -66,14 +67,7 @@ func (s *Schedule) Run(ctx context.Context) {
 	}
 	s.removeLeftovers()
 	s.counters.saved(s.newest())
-	ticker := time.NewTicker(s.settings.Interval)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-ticker.C:
-		case <-ctx.Done():
-			return
-		}
+	sleep.Every(ctx, s.settings.Interval, func() {
 		err := s.once(ctx)
 		if ctx.Err() == nil {
 			s.counters.note(err, s.now())
@@ -85,7 +79,7 @@ func (s *Schedule) Run(ctx context.Context) {
 		default:
 			s.logger.Error("scheduled snapshot failed: check the directory and its disk", "path", s.settings.Path, "error", err)
 		}
-	}
+	})
 }
 
 // once saves the state if it says anything else than the file that was saved last, and

@@ -22,11 +22,8 @@ type check struct {
 
 var checks = []check{
 	{"shutdown", true, func(s *Server) string {
-		switch {
-		case s.drain.begun.Load():
+		if s.drain.begun.Load() || s.stopping.Load() {
 			return shuttingDown
-		case s.stopping.Load():
-			return "this replica is shutting down"
 		}
 		return ""
 	}},

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -22,12 +23,8 @@ func (s *Server) clusterOptions() (cluster.Options, error) {
 	if section == nil {
 		return cluster.Options{Name: replicaName(), Version: s.options.Version, DataDir: settings.Database.Path}, nil
 	}
-	name := section.Name
-	if name == "" {
-		name = replicaName()
-	}
 	options := cluster.Options{
-		Name: name, Version: s.options.Version, DataDir: section.DataDir, SnapshotThreshold: section.Raft.SnapshotThreshold,
+		Name: cmp.Or(section.Name, replicaName()), Version: s.options.Version, DataDir: section.DataDir, SnapshotThreshold: section.Raft.SnapshotThreshold,
 		MaxLogBytes: section.Raft.MaxLogBytes,
 		Timings: cluster.Timings{
 			Heartbeat:   section.Raft.HeartbeatTimeout,

@@ -170,12 +170,7 @@ func (s *grpcServers) turn(each *grpcServer) error {
 func (s *grpcServers) uncertified() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, each := range s.south {
-		if !each.uncertified {
-			return false
-		}
-	}
-	return true
+	return !slices.ContainsFunc(s.south, func(each *grpcServer) bool { return !each.uncertified })
 }
 
 // notes are what an operator should know of this replica beside the status of the
@@ -221,9 +216,7 @@ func (s *grpcServers) start(logger hclog.Logger) <-chan error {
 	return failed
 }
 
-func (s *grpcServers) all() []*grpcServer {
-	return append(append([]*grpcServer(nil), s.north...), s.south...)
-}
+func (s *grpcServers) all() []*grpcServer { return slices.Concat(s.north, s.south) }
 
 func (s *grpcServers) addresses(side []*grpcServer) []string {
 	var addresses []string

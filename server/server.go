@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -162,15 +163,11 @@ func Run(ctx context.Context, options Options) error {
 
 // New returns a server that has not started.
 func New(options Options) *Server {
-	if options.Logger == nil {
-		options.Logger = hclog.NewNullLogger()
-	}
+	options.Logger = cmp.Or(options.Logger, hclog.NewNullLogger())
 	if options.Log == nil {
 		options.Log = logging.New(io.Discard, hclog.Info, false)
 	}
-	if options.Stdout == nil {
-		options.Stdout = io.Discard
-	}
+	options.Stdout = cmp.Or(options.Stdout, io.Discard)
 	s := &Server{
 		options: options, settings: options.Config, logger: options.Logger,
 		store: fsm.NewWithSchema(knownSchema), health: northbound.NewHealth(), drain: newDrain(), reload: make(chan struct{}, 1), releaseRaft: func() {},
@@ -316,17 +313,11 @@ func (s *Server) planBudget() {
 // replicaName is the host's name, as far as it may be one.
 func replicaName() string {
 	host, err := os.Hostname()
-	if err != nil || host == "" {
+	if err != nil {
 		return "slim-cp"
 	}
 	name := strings.Trim(regexp.MustCompile(`[^A-Za-z0-9._-]+`).ReplaceAllString(host, "-"), "-._")
-	if len(name) > 63 {
-		name = name[:63]
-	}
-	if name == "" {
-		return "slim-cp"
-	}
-	return name
+	return cmp.Or(name[:min(len(name), 63)], "slim-cp")
 }
 
 // serveNodes lets nodes in once they can be registered, and returns when the

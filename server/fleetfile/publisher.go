@@ -7,6 +7,7 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -125,15 +126,10 @@ func (p *Publisher) Present(ctx context.Context) error {
 // passes reports whether an error may be gone at the next attempt. The file may be
 // presented again when it is not known whether it was.
 func passes(err error) bool {
-	for _, passing := range []error{
+	return slices.ContainsFunc([]error{
 		cluster.ErrNoLeader, cluster.ErrNotLeader, cluster.ErrOverloaded, cluster.ErrUnknownOutcome,
 		fsm.ErrStaleGeneration, fsm.ErrGroupsChanged, context.DeadlineExceeded,
-	} {
-		if errors.Is(err, passing) {
-			return true
-		}
-	}
-	return false
+	}, func(target error) bool { return errors.Is(err, target) })
 }
 
 // Reload reads the file again and, if what it says of the fleet has changed, makes that
@@ -142,8 +138,7 @@ func passes(err error) bool {
 func (p *Publisher) Reload(ctx context.Context) {
 	settings, err := p.load()
 	if err != nil {
-		var refused config.Errors
-		if errors.As(err, &refused) {
+		if refused, ok := errors.AsType[config.Errors](err); ok {
 			for _, warning := range refused.Warnings() {
 				p.logger.Warn(warning)
 			}

@@ -24,7 +24,7 @@ func cluster(to **Cluster) decode {
 			"insecure":         boolean(&c.Insecure),
 			"tls":              optional(func(v value) { serverTLS(&c.TLS, v, fields{"peer_identity": optional(peerIdentity(&c.PeerIdentity))}) }),
 			"bootstrap_expect": integer(&c.BootstrapExpect, 0, math.MaxInt32),
-			"join":             hostPorts(&c.Join),
+			"join":             listOf(&c.Join, "a list of "+acceptedHostPort, hostPort),
 			"raft":             optional(raftTimes(&c.Raft)),
 			"autopilot":        optional(autopilot(&c.Autopilot)),
 			"snapshots":        optional(snapshots(&c.Snapshots)),
@@ -116,18 +116,6 @@ func hostPort(to *string) decode {
 			return
 		}
 		*to = text
-	}
-}
-
-func hostPorts(to *[]string) decode {
-	return func(v value) {
-		list := []string{}
-		v.list("a list of "+acceptedHostPort, func(item value) {
-			var address string
-			hostPort(&address)(item)
-			list = append(list, address)
-		})
-		*to = list
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"math"
+	"slices"
 	"strings"
 	"time"
 
@@ -199,12 +200,7 @@ func (o object) checkTransport(l Listener) {
 // failedBelow reports whether the value at a key has problems of its own.
 func (o object) failedBelow(key string) bool {
 	prefix := keyPath(o.path, key)
-	for _, p := range o.problems {
-		if p.Key == prefix || strings.HasPrefix(p.Key, prefix+".") {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(o.problems, func(p Problem) bool { return p.Key == prefix || strings.HasPrefix(p.Key, prefix+".") })
 }
 
 // refuseToServe notes that the value asks for what this version does not serve.

@@ -30,6 +30,18 @@ func (v value) list(accepted string, each decode) {
 	}
 }
 
+// listOf decodes a list, each of its elements into a place of its own. The result is never nil.
+func listOf[T any](to *[]T, accepted string, element func(*T) decode) decode {
+	return func(v value) {
+		*to = []T{}
+		v.list(accepted, func(item value) {
+			var decoded T
+			element(&decoded)(item)
+			*to = append(*to, decoded)
+		})
+	}
+}
+
 // ignore accepts anything.
 func ignore(value) {}
 
@@ -97,17 +109,7 @@ func secret(to *Secret) decode {
 }
 
 // strs decodes a list of strings.
-func strs(to *[]string) decode {
-	return func(v value) {
-		list := []string{}
-		v.list("a list of strings", func(item value) {
-			var text string
-			anyStr(&text)(item)
-			list = append(list, text)
-		})
-		*to = list
-	}
-}
+func strs(to *[]string) decode { return listOf(to, "a list of strings", anyStr) }
 
 // boolean decodes true or false.
 func boolean(to *bool) decode {

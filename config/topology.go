@@ -2,6 +2,7 @@ package config
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/slim-cp/slim-cp/segmenttemplate"
@@ -152,15 +153,8 @@ func groupName(to *string, inSegment bool) decode {
 func template(text string) string { return strings.ReplaceAll(text, "$domain", GroupTemplate) }
 
 func isTemplate(links []Adjacency) bool {
-	for _, link := range links {
-		if strings.Contains(link.Group, GroupTemplate) {
-			return true
-		}
-		for _, neighbor := range link.Neighbors {
-			if strings.Contains(neighbor, GroupTemplate) {
-				return true
-			}
-		}
-	}
-	return false
+	templated := func(group string) bool { return strings.Contains(group, GroupTemplate) }
+	return slices.ContainsFunc(links, func(link Adjacency) bool {
+		return templated(link.Group) || slices.ContainsFunc(link.Neighbors, templated)
+	})
 }

@@ -54,7 +54,7 @@ func (ch *channel) run() {
 	for first := true; ch.c.ctx.Err() == nil; first = false {
 		err := ch.live(first)
 		switch {
-		case ch.c.ctx.Err() != nil, ch.hasLeft():
+		case ch.c.ctx.Err() != nil, ch.c.isLeaving(): // a leaving node does not reconnect
 			return
 		case err == nil:
 			continue // real nodes reconnect at once, without any back-off
@@ -241,13 +241,4 @@ func (ch *channel) awaitGoodbye(ctx context.Context) error {
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-}
-
-// hasLeft reports that the stream of a leaving node ended: it does not reconnect.
-func (ch *channel) hasLeft() bool {
-	if !ch.c.isLeaving() {
-		return false
-	}
-	ch.closeSession()
-	return true
 }

@@ -1,6 +1,7 @@
 package dataplane
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -52,7 +53,15 @@ func (c *controller) applyIncrement(command *controllerpb.ConfigurationCommand, 
 		turn <- struct{}{}
 		defer func() { <-turn }()
 	}
-	for _, r := range command.GetRoutesToSet() {
+	if err := c.changeRoutes(command.GetRoutesToSet(), c.subscribe, ack); err != nil {
+		return err
+	}
+	return cmp.Or(c.changeRoutes(command.GetRoutesToDelete(), c.unsubscribe, ack), c.ctx.Err())
+}
+
+// changeRoutes sets or deletes routes one after the other. The error is ErrPanicked.
+func (c *controller) changeRoutes(routes []*controllerpb.Route, change func(time.Time, *dataplanepb.Name, uint64) error, ack *controllerpb.ConfigurationCommandAck) error {
+	for _, r := range routes {
 		connection, found := c.datapath.Lookup(r.GetLinkId())
 		if !found {
 			ack.RoutesStatus = append(ack.RoutesStatus, routeAck(r, linkNotFound(r)))
@@ -61,20 +70,9 @@ func (c *controller) applyIncrement(command *controllerpb.ConfigurationCommand, 
 		if !complete(r.GetName()) {
 			return fmt.Errorf("%w: route without the parts of a name", ErrPanicked)
 		}
-		ack.RoutesStatus = append(ack.RoutesStatus, routeAck(r, c.subscribe(c.subscriptionWait(), r.GetName(), connection.ID)))
+		ack.RoutesStatus = append(ack.RoutesStatus, routeAck(r, change(c.subscriptionWait(), r.GetName(), connection.ID)))
 	}
-	for _, r := range command.GetRoutesToDelete() {
-		connection, found := c.datapath.Lookup(r.GetLinkId())
-		if !found {
-			ack.RoutesStatus = append(ack.RoutesStatus, routeAck(r, linkNotFound(r)))
-			continue
-		}
-		if !complete(r.GetName()) {
-			return fmt.Errorf("%w: route without the parts of a name", ErrPanicked)
-		}
-		ack.RoutesStatus = append(ack.RoutesStatus, routeAck(r, c.unsubscribe(c.subscriptionWait(), r.GetName(), connection.ID)))
-	}
-	return c.ctx.Err()
+	return nil
 }
 
 // applyState makes links and routes equal to the command, which states them all.
@@ -154,7 +152,7 @@ func (c *controller) removeUnlistedRoutes(wanted map[route]bool, ack *controller
 	}
 	c.mu.Unlock()
 	wait := c.subscriptionWait() // all wait at the same time
-	for _, key := range sortedKeys(stale) {
+	for _, key := range slices.SortedFunc(maps.Keys(stale), compareKeys) {
 		for _, connection := range slices.Sorted(maps.Keys(stale[key])) {
 			name := stale[key][connection]
 			ack.RoutesStatus = append(ack.RoutesStatus, routeAck(&controllerpb.Route{Name: name}, c.unsubscribe(wait, name, connection)))

@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
-	"slices"
 	"time"
 )
 
@@ -113,15 +111,11 @@ func (w *Network) Duplicates() []Leftover {
 	w.mu.RLock()
 	defer w.mu.RUnlock()
 	var doubled []Leftover
-	for _, id := range slices.Sorted(maps.Keys(w.datapaths)) {
-		d := w.datapaths[id]
-		if !d.running {
-			continue
-		}
+	for _, d := range w.running() {
 		for _, e := range d.table.sorted() {
 			for i, r := range e.records { // those of one connection are neighbours
 				if r.port.view.Type == remote && i > 0 && e.records[i-1].port == r.port {
-					doubled = append(doubled, Leftover{Node: id, Name: FormatName(e.name)})
+					doubled = append(doubled, Leftover{Node: d.fullID, Name: FormatName(e.name)})
 				}
 			}
 		}

@@ -1,6 +1,7 @@
 package dataplane
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"encoding/binary"
@@ -36,9 +37,7 @@ func NewFleet(options FleetOptions) (*Fleet, error) {
 		return nil, fmt.Errorf("a fleet of %d groups with %d nodes and %d names each: want at least 1, 1 and 0",
 			options.Groups, options.NodesPerGroup, options.Names)
 	}
-	if options.GroupPrefix == "" {
-		options.GroupPrefix = "group-"
-	}
+	options.GroupPrefix = cmp.Or(options.GroupPrefix, "group-")
 	fleet := &Fleet{Network: options.Network}
 	if fleet.Network == nil {
 		fleet.Network = NewNetwork(NetworkOptions{})

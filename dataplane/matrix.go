@@ -126,12 +126,17 @@ func (w *Network) measureAll(c *courier, to *announcement, groups []string, send
 	return cells
 }
 
+// running returns the datapaths that run, in the order of their ids. mu is held.
+func (w *Network) running() []*memoryDatapath {
+	all := slices.SortedFunc(maps.Values(w.datapaths), func(a, b *memoryDatapath) int { return cmp.Compare(a.fullID, b.fullID) })
+	return slices.DeleteFunc(all, func(d *memoryDatapath) bool { return !d.running })
+}
+
 // senders returns the running nodes by group, each in order. mu is held.
 func (w *Network) senders(choice Senders) map[string][]*memoryDatapath {
 	groups := make(map[string][]*memoryDatapath)
-	for _, id := range slices.Sorted(maps.Keys(w.datapaths)) {
-		d := w.datapaths[id]
-		if !d.running || choice == OneNode && len(groups[d.group]) > 0 {
+	for _, d := range w.running() {
+		if choice == OneNode && len(groups[d.group]) > 0 {
 			continue
 		}
 		groups[d.group] = append(groups[d.group], d)
@@ -150,11 +155,7 @@ type announcement struct {
 // their text. mu is held.
 func (w *Network) announced() []*announcement {
 	names := make(map[nameKey]*announcement)
-	for _, id := range slices.Sorted(maps.Keys(w.datapaths)) {
-		d := w.datapaths[id]
-		if !d.running {
-			continue
-		}
+	for _, d := range w.running() {
 		for _, instances := range d.table {
 			for _, e := range instances {
 				if e.apps() == 0 {
@@ -309,14 +310,10 @@ func (w *Network) Leftovers() []Leftover {
 		alive[keyOf(announcement.name)] = true
 	}
 	var left []Leftover
-	for _, id := range slices.Sorted(maps.Keys(w.datapaths)) {
-		d := w.datapaths[id]
-		if !d.running {
-			continue
-		}
+	for _, d := range w.running() {
 		for _, e := range d.table.sorted() {
 			if e.reachedOver(remote) && !alive[keyOf(e.name)] {
-				left = append(left, Leftover{Node: id, Name: FormatName(e.name)})
+				left = append(left, Leftover{Node: d.fullID, Name: FormatName(e.name)})
 			}
 		}
 	}

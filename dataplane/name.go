@@ -41,10 +41,8 @@ func ParseName(text string) (*dataplanepb.Name, error) {
 	if len(parts) != 3 && len(parts) != 4 {
 		return nil, fmt.Errorf("%w: %q: want a/b/c or a/b/c/UUID", ErrName, text)
 	}
-	for _, part := range parts {
-		if part == "" {
-			return nil, fmt.Errorf("%w: %q: a component is empty", ErrName, text)
-		}
+	if slices.Contains(parts, "") {
+		return nil, fmt.Errorf("%w: %q: a component is empty", ErrName, text)
 	}
 	if len(parts) == 3 {
 		return NewName(parts[0], parts[1], parts[2], noInstance, noInstance), nil

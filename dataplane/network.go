@@ -350,12 +350,7 @@ func (d *memoryDatapath) Connections() []Connection {
 }
 
 func (d *memoryDatapath) sortedPorts() []*port {
-	ports := make([]*port, 0, len(d.ports))
-	for _, p := range d.ports {
-		ports = append(ports, p)
-	}
-	slices.SortFunc(ports, comparePorts)
-	return ports
+	return slices.SortedFunc(maps.Values(d.ports), comparePorts)
 }
 
 func comparePorts(a, b *port) int { return cmp.Compare(a.view.ID, b.view.ID) }

@@ -1,6 +1,7 @@
 package dataplane
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -124,9 +125,7 @@ func (w *Network) NewNode(options NodeOptions) (*Node, error) {
 	if slices.ContainsFunc(options.Servers, func(s Server) bool { return len(s) == 0 }) {
 		return nil, fmt.Errorf("node %s: a control plane without an address: want at least one, \"host:port\"", options.fullID())
 	}
-	if options.Logger == nil {
-		options.Logger = hclog.NewNullLogger()
-	}
+	options.Logger = cmp.Or(options.Logger, hclog.NewNullLogger())
 	node := &Node{
 		options:  options,
 		datapath: w.newDatapath(options),

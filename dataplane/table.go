@@ -93,10 +93,6 @@ func (t table[E]) sorted() []E {
 
 func compareEntries(a, b *entry) int { return compareKeys(a.key(), b.key()) }
 
-func sortedKeys[V any](m map[nameKey]V) []nameKey {
-	return slices.SortedFunc(maps.Keys(m), compareKeys)
-}
-
 // apps is the number of subscriptions of the node's own applications.
 func (e *entry) apps() int {
 	count := e.local

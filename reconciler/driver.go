@@ -228,11 +228,12 @@ func (d *driver) forget(name fsm.NameKey) {
 	d.l.handovers.reported(d, name)
 }
 
-// wantLists makes the driver read the node's lists as soon as they have their turn.
+// wantLists wakes the driver to read the node's lists as soon as they have their turn.
 func (d *driver) wantLists() {
 	d.mu.Lock()
-	defer d.mu.Unlock()
 	d.listsWanted, d.sweeping = true, false
+	d.mu.Unlock()
+	d.l.links.Add(d.id)
 }
 
 // needLists makes the driver read the node's lists before it sends anything. d.mu is
@@ -408,46 +409,49 @@ func (d *driver) callAll(calls []southbound.Call, handle func([]southbound.Answe
 			for _, other := range answers {
 				answer.Err = cmp.Or(answer.Err, other.Err)
 			}
-			d.answered(flight, answer, func(southbound.Answer) { handle(answers) })
+			d.answered(flight, answer.Err, func() { handle(answers) })
 		}))
 	}
 }
 
-func (d *driver) answered(flight *flight, answer southbound.Answer, handle func(southbound.Answer)) {
+func (d *driver) answered(flight *flight, err error, handle func()) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.stopped != nil || d.flight != flight {
-		return
+	if d.stopped == nil && d.flight == flight && d.succeeded(err) {
+		handle()
 	}
-	d.l.counters.answered(answer.Err)
-	if flight.request != nil && answer.Err != nil {
-		flight.request.finish(answer.Err)
+}
+
+// succeeded takes the outcome of the request that is out, and deals with a failure. d.mu is held.
+func (d *driver) succeeded(err error) bool {
+	d.l.counters.answered(err)
+	if d.flight.request != nil && err != nil {
+		d.flight.request.finish(err)
 	}
 	switch {
-	case errors.Is(answer.Err, southbound.ErrTimeout):
-		d.overdue(flight)
-	case answer.Err != nil:
-		d.failed(answer.Err)
+	case errors.Is(err, southbound.ErrTimeout):
+		d.overdue(d.flight)
+	case err != nil:
+		d.failed(err)
 	default:
 		d.heard()
-		handle(answer)
 	}
+	return err == nil
 }
 
 // failed frees the slot after a request that did not reach the node, or whose
 // stream ended. What the node holds now is not known.
 func (d *driver) failed(err error) {
 	d.needLists()
+	d.flight = nil
 	if isUnreached(err) {
 		// Not the node's failure: no attempt is counted (protocol C9). The end of
 		// the session is on its way; if it is not, the next look will tell.
-		d.flight = nil
 		d.l.links.AddAfter(d.id, time.Second)
 		return
 	}
 	d.logger.Warn("request to the node failed", "session", d.session.Name, "error", err)
-	d.flight = nil
-	d.backOff(linkWork)
+	d.backOff()
 }
 
 // isUnreached reports whether an error is of the way to the node, not of the node.
@@ -457,7 +461,7 @@ func isUnreached(err error) bool {
 
 // backOff looks again after the next delay of the table, until the attempts are
 // used up; then the next event, session or sweep does.
-func (d *driver) backOff(what workKind) {
+func (d *driver) backOff() {
 	d.attempts++
 	if d.attempts > d.l.MaxRequeues {
 		d.l.counters.abandoned.Add(1)
@@ -467,7 +471,7 @@ func (d *driver) backOff(what workKind) {
 	}
 	delay := retryDelay(d.l.BaseRetryDelay, d.attempts)
 	d.pausedUntil = time.Now().Add(delay)
-	d.requeue(what, delay)
+	d.l.links.AddAfter(d.id, delay)
 }
 
 // retryDelay is base x 2^(attempt-1), and 30 s from the eighth attempt on.

@@ -169,13 +169,11 @@ func (l *leadership) wake(changes fsm.Changes, view *fsm.View) {
 	for _, id := range changes.Resync {
 		if d, ok := l.driver(id); ok {
 			d.wantLists()
-			l.links.Add(id)
 		}
 	}
 	for _, id := range changes.Doubts {
 		if d, ok := l.driver(id); ok {
 			d.wantLists()
-			l.links.Add(id)
 			l.timers.AddAfter(timerKey(timerDoubts, id), doubtInterval)
 		}
 	}
@@ -226,7 +224,6 @@ func (l *leadership) wakeNodes(changes fsm.Changes, view *fsm.View) {
 func (l *leadership) listSource(link *fsm.Link) {
 	if d, ok := l.driver(link.SourceNode); ok {
 		d.wantLists()
-		l.links.Add(link.SourceNode)
 	} else {
 		l.timers.Add(timerKey(timerNode, link.SourceNode)) // the other end's word has to do
 	}

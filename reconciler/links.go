@@ -326,7 +326,7 @@ func (d *driver) linksReconciled(acks []*slimcppb.LinkAck, gone []string) {
 // firstAnswered takes the answer to the first command. Whatever it was, the lists
 // are read next (protocol C3).
 func (d *driver) firstAnswered(flight *flight, first southbound.First, answer southbound.Answer) {
-	d.answered(flight, answer, func(answer southbound.Answer) {
+	d.answered(flight, answer.Err, func() {
 		d.linksNoted, d.routesNoted = true, true
 		if first.Command == nil {
 			d.release() // what a new driver wants is still wanted

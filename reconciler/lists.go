@@ -14,7 +14,6 @@ import (
 
 // listPair gathers the two answers to a pair of list requests.
 type listPair struct {
-	driver *driver
 	flight *flight
 	// asked is the view when the lists were asked for: what changed since is not
 	// in them.
@@ -27,19 +26,11 @@ type listPair struct {
 	connections, routes *southbound.Answer
 }
 
-func (p *listPair) gotConnections(answer southbound.Answer) {
-	p.got(func() { p.connections = &answer })
-}
-
-func (p *listPair) gotRoutes(answer southbound.Answer) {
-	p.got(func() { p.routes = &answer })
-}
-
-func (p *listPair) got(store func()) {
-	d := p.driver
+// gotList keeps one answer in its field of a pair, and takes the lists once all have come.
+func (d *driver) gotList(p *listPair, field **southbound.Answer, answer southbound.Answer) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	store()
+	*field = &answer
 	if d.stopped != nil || d.flight != p.flight || p.connections == nil ||
 		p.routes == nil && !p.connectionsOnly {
 		return
@@ -49,19 +40,12 @@ func (p *listPair) got(store func()) {
 	if p.routes != nil {
 		err = errors.Join(err, p.routes.Err)
 	}
-	d.l.counters.answered(err)
 	switch {
-	case errors.Is(err, southbound.ErrTimeout):
-		d.overdue(p.flight)
-	case err != nil:
-		d.failed(err)
+	case !d.succeeded(err):
+	case p.connectionsOnly:
+		d.connectionsListed(p.asked, p.connections.Connections)
 	default:
-		d.heard()
-		if p.connectionsOnly {
-			d.connectionsListed(p.asked, p.connections.Connections)
-		} else {
-			d.listed(p.asked, p.connections.Connections, p.routes, p.seed)
-		}
+		d.listed(p.asked, p.connections.Connections, p.routes, p.seed)
 	}
 }
 

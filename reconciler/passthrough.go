@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
@@ -107,12 +108,7 @@ func (d *driver) ask(request *listRequest) error {
 func (d *driver) withdraw(request *listRequest) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	for i, waiting := range d.requests {
-		if waiting == request {
-			d.requests = append(d.requests[:i:i], d.requests[i+1:]...)
-			break
-		}
-	}
+	d.requests = slices.DeleteFunc(d.requests, func(waiting *listRequest) bool { return waiting == request })
 	if d.flight == nil {
 		return &BusyError{NodeID: d.id}
 	}

@@ -248,7 +248,6 @@ func (l *leadership) run(ctx context.Context) {
 		Burst: func(nodeID string, _ fsm.SessionName) {
 			if d, ok := l.driver(nodeID); ok {
 				d.wantLists()
-				l.links.Add(nodeID)
 			}
 		},
 		Attached: func(string) { l.holdDepartures() },

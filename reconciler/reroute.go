@@ -120,6 +120,5 @@ func (l *leadership) dropOrphanLinks(peer string) {
 	l.mu.Unlock()
 	for _, d := range sources {
 		d.wantLists()
-		l.links.Add(d.id)
 	}
 }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/slim-cp/slim-cp/fsm"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
@@ -412,7 +411,7 @@ func (d *driver) markFailures() {
 // here, so that the next look sees its effect (protocol C1).
 func (d *driver) propose(command *slimcppb.Command) {
 	if d.flight == nil {
-		d.flight = &flight{since: time.Now()}
+		d.occupy()
 	}
 	flight := d.flight
 	flight.proposing = true

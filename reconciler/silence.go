@@ -228,16 +228,16 @@ func (d *driver) lateAnswer(flight *flight) {
 // requestLists asks for both lists, or for the connections alone, on behalf of a
 // flight.
 func (d *driver) requestLists(flight *flight, timeout time.Duration, connectionsOnly bool) {
-	pair := &listPair{driver: d, flight: flight, asked: d.l.view(), connectionsOnly: connectionsOnly}
+	pair := &listPair{flight: flight, asked: d.l.view(), connectionsOnly: connectionsOnly}
 	call := southbound.Call{NodeID: d.id, Session: d.session.Name, Term: d.l.term, Timeout: timeout, Brief: true}
 	call.Late = func() { d.lateAnswer(flight) }
 	call.Silent = func() { d.unanswered(flight) }
 	connections, routes := call, call
 	connections.ListConnections, routes.ListRoutes = true, true
-	d.l.Nodes.Call(connections, pair.gotConnections)
+	d.l.Nodes.Call(connections, func(answer southbound.Answer) { d.gotList(pair, &pair.connections, answer) })
 	if !connectionsOnly {
 		routes.Digest = d.mirror.digestRequest()
 		pair.seed = routes.Digest.GetSeed()
-		d.l.Nodes.Call(routes, pair.gotRoutes)
+		d.l.Nodes.Call(routes, func(answer southbound.Answer) { d.gotList(pair, &pair.routes, answer) })
 	}
 }

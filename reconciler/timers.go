@@ -73,7 +73,6 @@ func (l *leadership) tick(key string) {
 		l.links.Add(id)
 	case timerDuplicate, timerRecent:
 		d.wantLists()
-		l.links.Add(id)
 	case timerVerify:
 		d.verify()
 		l.links.Add(id)

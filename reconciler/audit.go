@@ -172,7 +172,7 @@ func (d *driver) settled(result fsm.Result, err error) {
 func (d *driver) listWithdrawn(view *fsm.View) {
 	for name, known := range d.doubts {
 		if _, announced := announcerOf(view, d.id, name); !announced && known.over() {
-			d.listsWanted = true
+			d.reading.wantBoth()
 			d.l.links.Add(d.id)
 			return
 		}

@@ -47,11 +47,7 @@ type driver struct {
 	flight    *flight
 	mirror    *mirror
 
-	listsWanted       bool // both lists
-	connectionsWanted bool // the connections at least
-	// listsFirst: what the node holds is not known, so nothing is sent before its
-	// lists were read.
-	listsFirst bool
+	reading reading
 	// inherited is what earlier leaders knew, until the mirror is made of it or of a list.
 	inherited *fsm.View
 	// replayed: the node's own announcements stand in for its route list, until one is read.
@@ -126,24 +122,23 @@ type flight struct {
 func newDriver(l *leadership, node *fsm.Node, session fsm.Session, view *fsm.View) *driver {
 	l.deletions.unread.Add(1)
 	d := &driver{
-		l:           l,
-		id:          node.ID,
-		group:       node.Group,
-		session:     session,
-		logger:      l.Logger.With("node", node.ID),
-		created:     time.Now(),
-		minIndex:    view.Index(),
-		mirror:      newMirror(),
-		unread:      true,
-		listsWanted: true,
-		listsFirst:  true,
-		silent:      node.Silent,
-		batch:       newBatch(),
-		failures:    map[routeKey]fsm.RouteFailure{},
-		retries:     map[string]retry{},
-		missing:     map[string]int{},
-		held:        map[string]hold{},
-		tests:       map[string]string{},
+		l:        l,
+		id:       node.ID,
+		group:    node.Group,
+		session:  session,
+		logger:   l.Logger.With("node", node.ID),
+		created:  time.Now(),
+		minIndex: view.Index(),
+		mirror:   newMirror(),
+		unread:   true,
+		reading:  readBothFirst,
+		silent:   node.Silent,
+		batch:    newBatch(),
+		failures: map[routeKey]fsm.RouteFailure{},
+		retries:  map[string]retry{},
+		missing:  map[string]int{},
+		held:     map[string]hold{},
+		tests:    map[string]string{},
 	}
 	d.slice, d.sweeps = sweepPlace(node.ID)
 	d.holdForStale(view, node)
@@ -231,14 +226,15 @@ func (d *driver) forget(name fsm.NameKey) {
 // wantLists wakes the driver to read the node's lists as soon as they have their turn.
 func (d *driver) wantLists() {
 	d.mu.Lock()
-	d.listsWanted, d.sweeping = true, false
+	d.reading.wantBoth()
+	d.sweeping = false
 	d.mu.Unlock()
 	d.l.links.Add(d.id)
 }
 
 // needLists makes the driver read the node's lists before it sends anything. d.mu is
 // held.
-func (d *driver) needLists() { d.listsWanted, d.listsFirst = true, true }
+func (d *driver) needLists() { d.reading = readBothFirst }
 
 // reconcile does the next thing for the node, if the slot is free. It never blocks.
 func (d *driver) reconcile(what workKind) {
@@ -283,7 +279,7 @@ func (d *driver) next(view *fsm.View, node *fsm.Node, what workKind) {
 	case d.listsTurn(view):
 		d.markPending(what)
 		d.askLists()
-	case d.listsFirst:
+	case d.reading.first():
 		d.markPending(what) // the turn of the lists wakes us
 	case what != linkWork && (d.batch.open || !d.batch.waiting()): // no pass begins
 		d.reconcileRoutes(view, node)
@@ -351,7 +347,7 @@ func (d *driver) lookAgain(after time.Duration) (wait time.Duration) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if wait = time.Until(d.since.Add(after)); wait <= 0 && (len(d.mirror.links) > 0 || d.holdsLinks(d.l.view())) {
-		d.connectionsWanted = true
+		d.reading.wantConnections()
 	}
 	return wait
 }
@@ -373,7 +369,7 @@ func (d *driver) occupy() *flight {
 // release frees the slot and looks at what was noted meanwhile.
 func (d *driver) release() {
 	d.flight = nil
-	if d.linksNoted || d.listsWanted || d.connectionsWanted || len(d.requests) > 0 {
+	if d.linksNoted || d.reading != readNothing || len(d.requests) > 0 {
 		d.linksNoted = false
 		d.l.links.Add(d.id)
 	}

@@ -81,7 +81,7 @@ func (l *leadership) followEnds(change fsm.LinkChange, view *fsm.View) {
 		stays := known && link.Live() && link.End(d.group) == id
 		d.mu.Lock()
 		if id == before.DestNode && before.Status == fsm.LinkApplied && (!stays || link.DestRevision != before.DestRevision) {
-			d.connectionsWanted = true // its source has let go of the connection, and it may not have
+			d.reading.wantConnections() // its source has let go of the connection, and it may not have
 		}
 		switch {
 		case stays && link.Status == fsm.LinkApplied && !link.Avoided:

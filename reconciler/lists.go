@@ -52,11 +52,11 @@ func (d *driver) gotList(p *listPair, field **southbound.Answer, answer southbou
 // listsTurn reports whether lists are wanted and have their turn: those under way are
 // bounded over the whole fleet.
 func (d *driver) listsTurn(view *fsm.View) bool {
-	if !d.listsWanted && !d.connectionsWanted {
+	if d.reading == readNothing {
 		return false
 	}
 	bytes := connectionListBytes
-	if d.listsWanted {
+	if d.reading.both() {
 		bytes += view.NameCount() * nameBytes
 	}
 	return d.l.lists.acquire(d, d.holdsLinks(view), bytes)
@@ -90,21 +90,9 @@ func (d *driver) yieldList() {
 
 // askLists reads what the node holds.
 func (d *driver) askLists() {
-	if d.inherited != nil && d.listsWanted { // the connections first: they say what to expect
-		d.connectionsWanted = false
-		d.requestListed(true)
-		return
-	}
-	connectionsOnly := !d.listsWanted
-	d.listsWanted, d.connectionsWanted, d.listsFirst = false, false, false
-	d.requestListed(connectionsOnly)
-}
-
-// requestListed takes the slot for lists that have their turn.
-func (d *driver) requestListed(connectionsOnly bool) {
 	flight := d.occupy()
 	flight.listing = true
-	d.requestLists(flight, 0, connectionsOnly)
+	d.requestLists(flight, 0, d.reading.ask(d.inherited != nil))
 }
 
 // knowledge is what a view says of the links in the node's lists.
@@ -171,7 +159,7 @@ func (d *driver) connectionsListed(view *fsm.View, connections []*controllerpb.C
 // look and in all later ones. Until then names that are newer than a backup may look as
 // if nobody announced them.
 func (d *driver) noteRead() {
-	if d.unread && d.mirror.listed && !d.listsFirst && d.auditing == 0 {
+	if d.unread && d.mirror.listed && !d.reading.first() && d.auditing == 0 {
 		d.unread = false
 		d.l.deletions.unread.Add(-1)
 	}

@@ -57,10 +57,10 @@ func (d *driver) swept() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.sweeps++
-	d.sweeping = d.flight == nil && !d.listsWanted && !d.connectionsWanted && !d.batch.open && !d.batch.waiting() && !d.batch.blocked && len(d.failures) == 0
-	d.connectionsWanted = true
+	d.sweeping = d.flight == nil && d.reading == readNothing && !d.batch.open && !d.batch.waiting() && !d.batch.blocked && len(d.failures) == 0
+	d.reading.wantConnections()
 	if d.sweeps%routeSweeps == 0 {
-		d.listsWanted = true
+		d.reading.wantBoth()
 	}
 	d.l.links.Add(d.id)
 	if d.comparedAt < d.l.changedAt.Load() {

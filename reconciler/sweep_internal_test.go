@@ -20,7 +20,7 @@ func (l *lagging) sweepSource() (compared bool) {
 	rest()
 	d.swept()
 	d.mu.Lock()
-	compared, d.sweeps, d.listsWanted, d.connectionsWanted = d.batch.waiting(), 0, false, false
+	compared, d.sweeps, d.reading = d.batch.waiting(), 0, readNothing
 	var connections []*controllerpb.ConnectionEntry
 	for id := range d.mirror.links {
 		connections = append(connections, &controllerpb.ConnectionEntry{
@@ -39,7 +39,7 @@ func (l *lagging) sweepSource() (compared bool) {
 func (d *driver) wantConnections() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.connectionsWanted = true
+	d.reading.wantConnections()
 	d.l.links.Add(d.id)
 }
 

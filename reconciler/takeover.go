@@ -42,7 +42,7 @@ func (d *driver) planFirstLists(view *fsm.View) {
 	default:
 		return
 	}
-	d.listsWanted, d.connectionsWanted = false, true
+	d.reading = readConnectionsFirst
 }
 
 // checkReplay has the lists read if the state has a name of the node that it has not
@@ -66,7 +66,7 @@ func (d *driver) checkReplay(view *fsm.View) {
 		}
 	}
 	if suspect {
-		d.listsWanted = true
+		d.reading.wantBoth()
 		d.l.links.Add(d.id)
 	}
 }
@@ -80,8 +80,11 @@ func (d *driver) takeOver(connections []*controllerpb.ConnectionEntry) {
 		d.needLists()
 		return
 	}
-	d.mirror, d.listsFirst = assumed, false
-	d.listsWanted = d.listsWanted || len(assumed.unconfirmed) > 0
+	d.mirror = assumed
+	d.reading.assume()
+	if len(assumed.unconfirmed) > 0 {
+		d.reading.wantBoth()
+	}
 	d.l.timers.AddAfter(timerKey(timerVerify, d.id), verifyAfter+time.Duration(spread(d.id, verifySpread*1000))*time.Millisecond)
 }
 
@@ -89,7 +92,9 @@ func (d *driver) takeOver(connections []*controllerpb.ConnectionEntry) {
 func (d *driver) verify() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.listsWanted = d.listsWanted || d.mirror.assumed
+	if d.mirror.assumed {
+		d.reading.wantBoth()
+	}
 }
 
 // confirmed returns the mirror of a node by a view. It is false unless the node holds exactly

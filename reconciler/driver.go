@@ -40,14 +40,12 @@ type driver struct {
 	// one that has the effect of its own proposals, and the changes that it was
 	// marked for. A mark that is used up with an older view is lost.
 	minIndex uint64
-	begun    bool      // the first command was taken over, or there is none
-	since    time.Time // when it was taken over; zero if there is none
-	// continued: the stream was another session's before.
-	continued bool
-	flight    *flight
-	mirror    *mirror
+	stage    stage
+	since    time.Time // when the first command was taken over
+	flight   *flight
+	mirror   *mirror
 
-	reading reading
+	reading reading // planFirstLists sets it, and at most one of the next three fields
 	// inherited is what earlier leaders knew, until the mirror is made of it or of a list.
 	inherited *fsm.View
 	// replayed: the node's own announcements stand in for its route list, until one is read.
@@ -62,10 +60,8 @@ type driver struct {
 	linksNoted  bool // looked at while the slot was taken
 	routesNoted bool
 
-	auditing int  // parts of an audit that are on their way to the log
-	unread   bool // the state does not have yet what the node's lists say
-	// unreadStale: the state says that the node keeps stale routes, and no list has shown them yet.
-	unreadStale bool
+	auditing int // parts of an audit that are on their way to the log
+	learning learning
 
 	doubts   map[fsm.Name]doubt // when they were last looked through
 	settling int                // proposals under way that let withdrawals stand
@@ -86,11 +82,9 @@ type driver struct {
 	pace            pace
 	routeAttempts   int
 	silent          bool
+	report          silenceReport
 	orphansSearched time.Time // sources of orphan connections were looked for
-	// silenceUnreported: the log did not take it yet; reportingSilence: it is under way.
-	silenceUnreported bool
-	reportingSilence  bool
-	requests          []*listRequest
+	requests        []*listRequest
 }
 
 // routeKey is a route of the node.
@@ -130,7 +124,7 @@ func newDriver(l *leadership, node *fsm.Node, session fsm.Session, view *fsm.Vie
 		created:  time.Now(),
 		minIndex: view.Index(),
 		mirror:   newMirror(),
-		unread:   true,
+		learning: unread,
 		reading:  readBothFirst,
 		silent:   node.Silent,
 		batch:    newBatch(),
@@ -176,7 +170,7 @@ func (d *driver) start() {
 func (d *driver) stop(why error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.stopped == nil && d.unread {
+	if d.stopped == nil && d.learning != learned {
 		d.l.deletions.unread.Add(-1)
 	}
 	d.stopped = why
@@ -258,7 +252,7 @@ func (d *driver) reconcile(what workKind) {
 	if !ok {
 		return
 	}
-	if !d.begun && !d.begin() {
+	if d.stage == stageWaiting && !d.begin() {
 		return // southbound tells when the stream is ready
 	}
 	d.noteRead()
@@ -318,15 +312,17 @@ func (d *driver) requeue(what workKind, delay time.Duration) {
 // not, says nothing about that.
 func (d *driver) begin() bool {
 	first, ok := d.l.Nodes.FirstCommand(d.session.Name)
-	d.begun, d.continued = ok || first.Continued, first.Continued
 	if first.Burst && d.inherited == nil { // a takeover reads them anyway
 		d.needLists() // whether a predecessor has read them since is not known
 	}
-	if d.continued && d.replayed {
+	if first.Continued && d.replayed {
 		d.needLists() // the node knows of no new session, and announces nothing again (protocol S5)
 	}
 	if !ok {
-		return d.begun
+		if first.Continued {
+			d.stage = stageContinued
+		}
+		return first.Continued
 	}
 	flight := d.occupy()
 	first.OnAnswer(
@@ -334,7 +330,7 @@ func (d *driver) begin() bool {
 		func() { d.lateAnswer(flight) },
 		func() { d.unanswered(flight) },
 	)
-	d.since = time.Now()
+	d.stage, d.since = stageBegun, time.Now()
 	d.l.timers.AddAfter(timerKey(timerSoon, d.id), soonAfter)
 	d.l.timers.AddAfter(timerKey(timerLater, d.id), laterAfter)
 	return true

@@ -99,14 +99,15 @@ func (l *leadership) followEnds(change fsm.LinkChange, view *fsm.View) {
 // holdForStale makes all names of the group wait for a node that kept stale routes under an earlier
 // leader, until its list tells which these are. The zero key stands for every name.
 func (d *driver) holdForStale(view *fsm.View, node *fsm.Node) {
-	if d.unreadStale = len(node.StaleLinks) > 0 && hasThirdNode(view, d.group); d.unreadStale {
+	if len(node.StaleLinks) > 0 && hasThirdNode(view, d.group) {
+		d.learning = unreadStale
 		d.l.handovers.begin(d, anyLink, []fsm.NameKey{{}})
 	}
 }
 
 // resumeHandovers ends that hold, and begins again what the earlier leader had begun. d.mu is held.
 func (d *driver) resumeHandovers(view *fsm.View) {
-	if !d.unreadStale {
+	if d.learning != unreadStale {
 		return
 	}
 	for id := range d.mirror.links {
@@ -114,7 +115,7 @@ func (d *driver) resumeHandovers(view *fsm.View) {
 			d.handOver(view, id)
 		}
 	}
-	d.unreadStale = false
+	d.learning = unread
 	d.l.handovers.end(d, anyLink)
 }
 

@@ -122,7 +122,7 @@ func (d *driver) knowledge(view *fsm.View) knowledge {
 // those that were not wanted before it began. Where this errs the node tells when
 // it is asked to delete the route.
 func (d *driver) forgotten(view *fsm.View, linkID string, name fsm.Name) bool {
-	if d.continued {
+	if d.stage == stageContinued {
 		return false
 	}
 	// Stamps of the state do not tell: they may be of a clock that runs ahead of
@@ -159,8 +159,8 @@ func (d *driver) connectionsListed(view *fsm.View, connections []*controllerpb.C
 // look and in all later ones. Until then names that are newer than a backup may look as
 // if nobody announced them.
 func (d *driver) noteRead() {
-	if d.unread && d.mirror.listed && !d.reading.first() && d.auditing == 0 {
-		d.unread = false
+	if d.learning != learned && d.mirror.listed && !d.reading.first() && d.auditing == 0 {
+		d.learning = learned
 		d.l.deletions.unread.Add(-1)
 	}
 }

@@ -139,7 +139,7 @@ func (d *driver) unanswered(flight *flight) {
 func (d *driver) checkSilence() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.stopped == nil && d.silenceUnreported {
+	if d.stopped == nil && d.report == reportDue {
 		d.reportSilence()
 	}
 	if d.stopped != nil || d.flight == nil || !d.flight.unanswered || d.flight.proposing || d.silent {
@@ -174,10 +174,10 @@ func (d *driver) setSilent(silent bool) {
 // reportSilence puts into the log whether the node answers, as it is now. One such
 // proposal is out at a time: two could be applied in the wrong order.
 func (d *driver) reportSilence() {
-	if d.reportingSilence {
+	if d.report == reportOut {
 		return
 	}
-	d.reportingSilence, d.silenceUnreported = true, false
+	d.report = reportOut
 	silent := d.silent
 	observed := &slimcppb.Observed{Silent: &silent}
 	if silent {
@@ -186,11 +186,11 @@ func (d *driver) reportSilence() {
 	d.l.outbox.send(outgoing{command: d.observed(observed), done: func(result fsm.Result, err error) {
 		d.mu.Lock()
 		defer d.mu.Unlock()
-		d.reportingSilence = false
+		d.report = reportSettled
 		switch {
 		case d.stopped != nil:
 		case err != nil && result.Err == nil:
-			d.silenceUnreported = true
+			d.report = reportDue
 			d.l.timers.AddAfter(timerKey(timerSilence, d.id), proposeRetryDelay)
 		case d.silent != silent:
 			d.reportSilence()

@@ -37,3 +37,31 @@ func (r *reading) ask(inherited bool) (connectionsOnly bool) {
 
 // assume lets commands go on with a mirror that was made of the inherited view.
 func (r *reading) assume() { *r = min(*r, readBoth) }
+
+// stage says what became of the first command of a driver's stream (protocol C3). It changes once.
+type stage uint8
+
+const (
+	stageWaiting   stage = iota // The stream cannot be called yet, and the driver has sent nothing.
+	stageBegun                  // The driver took the first command over, at driver.since.
+	stageContinued              // The stream answered it in an earlier session; driver.since is zero.
+)
+
+// learning says how much is known of what the node held when its driver was made. It only advances,
+// and deletionHold.unread counts the running drivers that are not at its end.
+type learning uint8
+
+const (
+	unreadStale learning = iota // No list has shown the node's stale routes yet; its group's names wait.
+	unread                      // The state does not have yet what the node's lists say.
+	learned                     // The state has it (see noteRead).
+)
+
+// silenceReport says whether the log knows of driver.silent.
+type silenceReport uint8
+
+const (
+	reportSettled silenceReport = iota // No proposal is out, and none is due.
+	reportOut                          // One proposal is out; a change of driver.silent waits for it.
+	reportDue                          // The log did not take the proposal, and timerSilence repeats it.
+)

@@ -29,7 +29,7 @@ func (d *driver) planFirstLists(view *fsm.View) {
 	_, found := d.l.found[d.session.Name]
 	long, linked := view.NameCount() >= d.l.LongList, d.holdsLinks(view)
 	switch {
-	case d.l.deletionsWait(view) > 0 || d.hasDoubts(view) || d.unreadStale:
+	case d.l.deletionsWait(view) > 0 || d.hasDoubts(view) || d.learning == unreadStale:
 		return
 	case linked && found && long && d.l.inherited != nil:
 		d.inherited = d.l.inherited
@@ -133,7 +133,7 @@ func (d *driver) confirmed(view *fsm.View, connections []*controllerpb.Connectio
 		}
 		for _, link := range forwarding.Links(record) {
 			held := m.links[link.ID]
-			held.routes[record.Key] = heldRoute{found: true, doubtful: !held.outgoing && !d.continued && d.predatesSession(link, record)}
+			held.routes[record.Key] = heldRoute{found: true, doubtful: !held.outgoing && d.stage != stageContinued && d.predatesSession(link, record)}
 		}
 	}
 	return m, true

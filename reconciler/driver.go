@@ -99,14 +99,9 @@ type flight struct {
 	since time.Time
 	// request is the operator's that is out, if one is.
 	request *listRequest
-	// proposing: the node has answered, the outcome is on its way to the log.
-	proposing bool
+	phase   flightPhase
 	// overdue: the node did not answer in time, and the slot is not free.
 	overdue bool
-	// listing: it has a place among the lists that are read.
-	listing bool
-	// unanswered: the node has said nothing about it for long.
-	unanswered bool
 	// unbounded is the id of the link that the request dials without a bound, if it does.
 	unbounded string
 	// sets are the routes that the request sets. The mirror has them only after the answer.

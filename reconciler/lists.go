@@ -75,15 +75,15 @@ func (d *driver) holdsLinks(view *fsm.View) bool {
 // endList gives the place of a list back that was read, or is not waited for. d.mu is
 // held.
 func (d *driver) endList() {
-	if d.flight != nil && d.flight.listing {
-		d.flight.listing = false
+	if d.flight != nil && d.flight.phase == flightListing {
+		d.flight.phase = flightAsking
 		d.l.lists.leave(d)
 	}
 }
 
 // yieldList gives a turn back that the driver cannot use now. d.mu is held.
 func (d *driver) yieldList() {
-	if d.flight == nil || !d.flight.listing {
+	if d.flight == nil || d.flight.phase != flightListing {
 		d.l.lists.yield(d)
 	}
 }
@@ -91,7 +91,7 @@ func (d *driver) yieldList() {
 // askLists reads what the node holds.
 func (d *driver) askLists() {
 	flight := d.occupy()
-	flight.listing = true
+	flight.phase = flightListing
 	d.requestLists(flight, 0, d.reading.ask(d.inherited != nil))
 }
 

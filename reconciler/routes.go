@@ -414,7 +414,7 @@ func (d *driver) propose(command *slimcppb.Command) {
 		d.occupy()
 	}
 	flight := d.flight
-	flight.proposing = true
+	flight.phase = flightProposing
 	d.l.outbox.send(outgoing{command: command, done: func(result fsm.Result, err error) {
 		d.proposed(flight, result, err)
 	}})

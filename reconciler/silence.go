@@ -125,11 +125,11 @@ const probeTimeout = 24 * time.Hour
 func (d *driver) unanswered(flight *flight) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.stopped != nil || d.flight != flight || flight.proposing {
+	if d.stopped != nil || d.flight != flight || flight.phase == flightProposing {
 		return
 	}
-	flight.unanswered = true
 	d.endList()
+	flight.phase = flightUnanswered
 	d.l.silence.note(d.id)
 	// Its answer may be under way, and so may be the same word about others.
 	d.l.timers.AddAfter(timerKey(timerSilence, d.id), silenceSettle)
@@ -142,11 +142,11 @@ func (d *driver) checkSilence() {
 	if d.stopped == nil && d.report == reportDue {
 		d.reportSilence()
 	}
-	if d.stopped != nil || d.flight == nil || !d.flight.unanswered || d.flight.proposing || d.silent {
+	if d.stopped != nil || d.flight == nil || d.flight.phase != flightUnanswered || d.silent {
 		return
 	}
 	// If it is not believed now, southbound says it again.
-	d.flight.unanswered = false
+	d.flight.phase = flightAsking
 	if d.l.silence.believed() {
 		d.setSilent(true)
 	}

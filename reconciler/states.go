@@ -65,3 +65,13 @@ const (
 	reportOut                          // One proposal is out; a change of driver.silent waits for it.
 	reportDue                          // The log did not take the proposal, and timerSilence repeats it.
 )
+
+// flightPhase says what the flight in a driver's slot waits for.
+type flightPhase uint8
+
+const (
+	flightAsking     flightPhase = iota // The node owes an answer.
+	flightListing                       // The node owes lists, which hold a place of the listLimiter.
+	flightUnanswered                    // The node has said nothing for long, which checkSilence judges.
+	flightProposing                     // The outcome is on its way to the log; no phase follows.
+)

@@ -61,7 +61,7 @@ func FuzzNodeMessage(f *testing.F) {
 		log.apply(good.build(st.name, false, 0))
 
 		st.handle(message) // early
-		st.firstAnswered = true
+		st.phase.advance(phaseServing)
 		st.handle(message)
 		p := &proposals{stream: st}
 		for p.inFlight = st.pending.take(p.announces); p.inFlight != nil; p.inFlight = st.pending.take(p.announces) {

@@ -60,7 +60,7 @@ func (st *stream) endIdle() {
 		return
 	}
 	wait, untilAsk := sendInterval-time.Since(st.activity.sent), receiveInterval-time.Since(st.activity.received)
-	ask := !st.activity.asked && st.firstAnswered && !st.ending && untilAsk < idleStep
+	ask := !st.activity.asked && st.phase == phaseServing && untilAsk < idleStep
 	st.activity.asked = st.activity.asked || ask
 	if wait < idleStep {
 		// If the queue is full the node does not read, or is about to be sent more.

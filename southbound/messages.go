@@ -39,8 +39,9 @@ func (st *stream) handle(message *controllerpb.ControlMessage) {
 // withdrawal may be about a link that it lost long ago and does not count, and
 // an announcement may be the repetition of all its names (protocol N7).
 func (st *stream) learn(messageID string, command *controllerpb.ConfigurationCommand) {
-	early, ending := st.messagePhase()
-	if ending {
+	now := st.current().phase
+	early := now == phaseEarly
+	if now == phaseLeaving {
 		return // a node that is leaving announces nothing any more
 	}
 	for _, route := range command.GetRoutesToSet() {

@@ -44,7 +44,7 @@ func (st *stream) receiveNext() bool {
 			return false
 		}
 		st.noteReceived()
-		if !st.isDiscarded() {
+		if st.current().phase != phaseDiscarding {
 			st.handling.Store(true)
 			st.handle(message)
 			st.handling.Store(false)

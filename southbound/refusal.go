@@ -131,7 +131,7 @@ func (st *stream) enterQuarantine(reason error) (leave func()) {
 // on counts.
 func (st *stream) answerAndDiscard() {
 	st.mu.Lock()
-	st.discard = true
+	st.phase.advance(phaseDiscarding)
 	st.mu.Unlock()
 	st.outbox.offer(registerResponse(st.registration.requestID, true))
 	st.setAnswered()

@@ -225,7 +225,7 @@ func (s *Service) Provisional() []string {
 	defer s.mu.Unlock()
 	var ids []string
 	for _, st := range s.sessions {
-		if st.isUnregistered() {
+		if now := st.current(); now.goesOn() && now.admission != sessionRegistered {
 			ids = append(ids, st.registration.nodeID)
 		}
 	}

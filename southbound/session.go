@@ -169,12 +169,12 @@ func (p *proposals) registerCommand() *slimcppb.Command {
 	name := p.sessionName()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	judged := p.everCommitted || p.admitted
+	provisional, judged := p.admission == sessionProvisional, p.admission.everCommitted() || p.admitted
 	var epoch uint64
-	if p.provisional && !judged {
+	if provisional && !judged {
 		epoch = p.registration.appliedIndex
 	}
-	return p.registration.build(name, p.provisional || judged, epoch)
+	return p.registration.build(name, provisional || judged, epoch)
 }
 
 // wasAdmitted reports whether the node's token opened the session that was lost:
@@ -196,11 +196,11 @@ func (st *stream) claimRemaining() {
 func (p *proposals) setCommitted() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.registered = true
+	again := p.admission.everCommitted()
+	p.admission = sessionRegistered
 	notify(p.sessionLost) // it may be lost again: whoever follows the state did not expect it yet
 	p.service.stats.registrations.Add(1)
-	if !p.everCommitted {
-		p.everCommitted = true
+	if !again {
 		close(p.committed)
 	}
 }
@@ -224,7 +224,7 @@ func (p *proposals) rename() {
 	}
 	s.mu.Unlock()
 	p.mu.Lock()
-	p.registered = false
+	p.admission.rename()
 	p.mu.Unlock()
 	p.exposed, p.numbered = false, false
 	if callable {
@@ -360,7 +360,7 @@ func (p *proposals) finish() {
 		return
 	}
 	<-p.unread // gRPC has ended the reader; what it read still counts
-	if p.isRegistered() {
+	if p.current().admission == sessionRegistered {
 		ctx, cancel := context.WithTimeout(p.service.background, finalFlushTimeout)
 		p.publishPending(ctx)
 		cancel()
@@ -401,23 +401,14 @@ func (st *stream) sessionName() fsm.SessionName {
 	return st.name
 }
 
-func (st *stream) isRegistered() bool {
-	st.mu.Lock()
-	defer st.mu.Unlock()
-	return st.registered
-}
-
 // needsSession reports whether the state lost the session of a stream that lives
 // on (protocol S5). It may be called by any goroutine.
 func (st *stream) needsSession() bool {
 	name := st.sessionName()
-	st.mu.Lock()
-	wanted := st.registered && !st.ending && !st.closed
-	st.mu.Unlock()
-	if !wanted {
+	if now := st.current(); !now.goesOn() || now.admission != sessionRegistered {
 		return false
 	}
-	// Read after registered: the view holds the registration.
+	// Read after the admission: the view holds the registration.
 	view := st.service.store.View()
 	if _, ok := view.SessionNode(name); ok {
 		return false

@@ -88,22 +88,15 @@ type stream struct {
 	firstAnswer *future
 
 	mu sync.Mutex // taken after Service.mu
-	// closed: the stream takes no more calls.
-	closed        bool
-	ending        bool          // on purpose: no new session for it
-	deregistered  chan struct{} // of a node that said goodbye: closed when it was answered
-	discard       bool          // quarantined: nothing that it says counts
-	registered    bool          // the session was in the state
-	provisional   bool
-	everCommitted bool
-	firstID       string
-	firstAnswered bool
-	listed        map[string]struct{} // links whose early claims count (protocol L2)
-	waiters       map[string]*waiter
-	late          map[string]func()
-	lateIDs       []string
-	routeLists    int       // requests that are not answered yet
-	routesListed  time.Time // when the last one was
+	streamState
+	deregistered chan struct{} // of a node that said goodbye: closed when it was answered
+	firstID      string
+	listed       map[string]struct{} // links whose early claims count (protocol L2)
+	waiters      map[string]*waiter
+	late         map[string]func()
+	lateIDs      []string
+	routeLists   int       // requests that are not answered yet
+	routesListed time.Time // when the last one was
 	// sessionLost holds a token when the state no longer has the session.
 	sessionLost chan struct{}
 	activity    activity
@@ -346,10 +339,9 @@ func (st *stream) answer() error {
 
 	s.mu.Lock()
 	st.mu.Lock()
-	select {
-	case <-st.committed:
-	default:
-		st.provisional = true
+	st.admission.answer()
+	provisional := st.admission == sessionProvisional
+	if provisional {
 		s.stats.provisional.Add(1)
 	}
 	st.firstID = first.MessageID
@@ -359,7 +351,6 @@ func (st *stream) answer() error {
 	for _, link := range first.Links {
 		st.listed[link.ID] = struct{}{}
 	}
-	provisional := st.provisional
 	st.mu.Unlock()
 	st.outbox.offer(registerResponse(st.registration.requestID, true))
 	err := st.requestFirst(messages, answer)
@@ -429,7 +420,8 @@ func (st *stream) drain() error {
 func (st *stream) beginDeregister(answered chan struct{}) {
 	st.mu.Lock()
 	defer st.mu.Unlock()
-	st.ending, st.deregistered = true, answered
+	st.phase.advance(phaseLeaving)
+	st.deregistered = answered
 }
 
 // deregister ends a node that says goodbye: the state first, then the answer,
@@ -506,30 +498,8 @@ func registerResponse(requestID string, success bool) *controllerpb.ControlMessa
 func (st *stream) setEnding() (deregistered <-chan struct{}) {
 	st.mu.Lock()
 	defer st.mu.Unlock()
-	st.ending = true
+	st.phase.advance(phaseLeaving)
 	return st.deregistered
-}
-
-func (st *stream) isDiscarded() bool {
-	st.mu.Lock()
-	defer st.mu.Unlock()
-	return st.discard
-}
-
-// messagePhase says how to take what the node says now: early, since it has yet to
-// answer our first message, or not at all, since the stream is being ended.
-func (st *stream) messagePhase() (early, ending bool) {
-	st.mu.Lock()
-	defer st.mu.Unlock()
-	return !st.firstAnswered, st.ending
-}
-
-// isUnregistered reports whether the state does not have the session of a stream
-// that goes on.
-func (st *stream) isUnregistered() bool {
-	st.mu.Lock()
-	defer st.mu.Unlock()
-	return !st.registered && !st.ending && !st.closed
 }
 
 func (st *stream) isListed(linkID string) bool {

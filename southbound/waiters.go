@@ -100,7 +100,7 @@ func (st *stream) deliver(message *controllerpb.ControlMessage) {
 	st.mu.Lock()
 	defer st.mu.Unlock()
 	if id != "" && id == st.firstID {
-		st.firstAnswered = true
+		st.phase.advance(phaseServing)
 	}
 	w, waiting := st.waiters[id]
 	if !waiting || w.kind != kind {

@@ -38,13 +38,10 @@ type First struct {
 // is none: before the stream is ready for calls (see Hooks), and for a stream that
 // can be called and has answered its first message before (see First.Continued).
 func (s *Service) FirstCommand(session fsm.SessionName) (First, bool) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	st, ok := s.sessions[session]
-	if !ok {
-		return First{}, false
+	if described, ok := s.Session(session); ok {
+		return described.FirstCommand()
 	}
-	return st.describe(session).FirstCommand()
+	return First{}, false
 }
 
 // buildFirst builds the first message for a node from a view.

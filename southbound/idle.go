@@ -27,17 +27,11 @@ type activity struct {
 	asked bool
 }
 
-// noteSent and noteReceived keep the time of the last message.
-func (st *stream) noteSent() {
+// noteMessage keeps the time of the last message in activity.sent or activity.received.
+func (st *stream) noteMessage(last *time.Time) {
 	st.mu.Lock()
 	defer st.mu.Unlock()
-	st.activity.sent = time.Now()
-}
-
-func (st *stream) noteReceived() {
-	st.mu.Lock()
-	defer st.mu.Unlock()
-	st.activity.received = time.Now()
+	*last = time.Now()
 }
 
 // beginIdle watches a stream from the registration's answer on.

@@ -23,11 +23,7 @@ func (st *stream) handle(message *controllerpb.ControlMessage) {
 		*controllerpb.ControlMessage_RouteListResponse:
 		st.deliver(message)
 	case *controllerpb.ControlMessage_DeregisterNodeRequest:
-		st.deregisterOnce.Do(func() {
-			answered := make(chan struct{})
-			st.beginDeregister(answered)
-			st.service.running.Go(func() { st.deregister(message.GetMessageId(), answered) })
-		})
+		st.beginDeregister(message.GetMessageId())
 	default:
 		st.service.stats.ignored.Add(1)
 		st.log.Debug("ignored a message", "payload", payloadName(message))
@@ -77,7 +73,7 @@ func (st *stream) learnName(route *controllerpb.Route, add func(fsm.Name) bool) 
 // send it; that of the source says nothing (protocol L2).
 func (st *stream) learnClaim(linkID, messageID string, early bool) {
 	view := st.service.store.View()
-	if !isOurs(view, linkID) || (early && !st.isListed(linkID)) {
+	if _, listed := st.registration.listed[linkID]; !isOurs(view, linkID) || (early && !listed) {
 		return
 	}
 	if link, known := view.Link(linkID); known && link.DestGroup != st.registration.command.GetGroup() {

@@ -16,7 +16,7 @@ func (st *stream) read(receive func() bool) {
 
 // receiveFirst receives the registration request and waits for its answer. It is false when
 // the stream has ended.
-func (st *stream) receiveFirst() bool {
+func (st *stream) receiveFirst(first chan<- *controllerpb.ControlMessage) bool {
 	// A node that reconnects may send notices of names and links ahead of its registration
 	// (protocol A6). They are dropped: it repeats its names, and its lists tell the rest.
 	var request *controllerpb.ControlMessage
@@ -26,7 +26,7 @@ func (st *stream) receiveFirst() bool {
 			return false
 		}
 	}
-	st.opening <- request
+	first <- request
 	select {
 	case <-st.answered:
 		return true
@@ -43,7 +43,7 @@ func (st *stream) receiveNext() bool {
 		if !st.receive(incoming{message, st}) {
 			return false
 		}
-		st.noteReceived()
+		st.noteMessage(&st.activity.received)
 		if st.current().phase != phaseDiscarding {
 			st.handling.Store(true)
 			st.handle(message)

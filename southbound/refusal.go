@@ -48,20 +48,17 @@ func (st *stream) leadersView() (*fsm.View, bool) {
 
 // sayRefused answers a registration with failure.
 func (st *stream) sayRefused(reason error) error {
-	st.noteRefused(reason)
+	err := st.noteRefused(reason)
 	st.service.forgetRejected(st.registration.nodeID)
 	st.outbox.offer(registerResponse(st.registration.requestID, false))
 	st.flush()
-	return refusal(reason)
+	return err
 }
 
-func (st *stream) noteRefused(reason error) {
+// noteRefused logs and counts a refusal, and returns what ends the node's stream.
+func (st *stream) noteRefused(reason error) error {
 	st.log.Warn("registration refused", "reason", reason)
 	st.service.stats.countRefusal(reason)
-}
-
-// refusal is what ends the stream of a node that was refused.
-func refusal(reason error) error {
 	for _, denied := range []error{errDenied, fsm.ErrNoSecret, fsm.ErrReplayed} {
 		if errors.Is(reason, denied) {
 			return fmt.Errorf("%w: %w", errDenied, reason)
@@ -93,8 +90,7 @@ func (st *stream) waitInQuarantine(reason error) error {
 	if reason == nil {
 		return errUndecided
 	}
-	st.noteRefused(reason)
-	return refusal(reason)
+	return st.noteRefused(reason)
 }
 
 // holdUndecided keeps a node in quarantine whose registration was proposed and
@@ -110,8 +106,7 @@ func (st *stream) holdUndecided() error {
 		if errors.Is(reason, fsm.ErrOverLimit) {
 			return st.sendAway()
 		}
-		st.noteRefused(reason)
-		return refusal(reason)
+		return st.noteRefused(reason)
 	case <-st.service.draining:
 		return st.drain()
 	case <-st.ctx.Done():

@@ -39,7 +39,8 @@ type registration struct {
 	fault       error  // why it is refused whatever the state is
 	credentials Credentials
 	command     *slimcppb.RegisterNode
-	// listed are the ids of our links that the node reported.
+	// listed are the links whose early claims count (protocol L2): ours that the node reported, and
+	// those of the first command. The set does not change once the stream is answered.
 	listed map[string]struct{}
 	// unreported are links for which the command had no room.
 	unreported []string

@@ -209,9 +209,8 @@ func (p *proposals) setCommitted() {
 func (p *proposals) rename() {
 	s := p.service
 	s.mu.Lock()
-	old := p.name
-	p.name = s.drawName()
-	name := p.name
+	old, name := p.name, s.drawName()
+	p.name = name
 	delete(s.names, old)
 	s.names[name] = p.stream
 	_, callable := s.sessions[old]

@@ -20,6 +20,7 @@ import (
 	"github.com/slim-cp/slim-cp/budget"
 	"github.com/slim-cp/slim-cp/fsm"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
+	"github.com/slim-cp/slim-cp/southbound/retry"
 )
 
 const (
@@ -53,11 +54,10 @@ type stream struct {
 	outbox  *outbox
 	pending *pending
 
-	ctx     context.Context // ends with the stream; its cause says why
-	cancel  context.CancelCauseFunc
-	gone    chan struct{}                     // closed when the stream is out of the tables
-	unread  chan struct{}                     // closed when the reader has ended
-	opening chan *controllerpb.ControlMessage // holds the first message
+	ctx    context.Context // ends with the stream; its cause says why
+	cancel context.CancelCauseFunc
+	gone   chan struct{} // closed when the stream is out of the tables
+	unread chan struct{} // closed when the reader has ended
 
 	// registration is set before the stream is in Service.sessions.
 	registration *registration
@@ -75,10 +75,8 @@ type stream struct {
 
 	burst *burst
 	// handling: what the node said is being handled; nothing is read meanwhile.
-	handling atomic.Bool
-
-	deregisterOnce sync.Once
-	malformedOnce  sync.Once
+	handling      atomic.Bool
+	malformedOnce sync.Once
 
 	// Guarded by Service.mu.
 	name    fsm.SessionName
@@ -91,7 +89,6 @@ type stream struct {
 	streamState
 	deregistered chan struct{} // of a node that said goodbye: closed when it was answered
 	firstID      string
-	listed       map[string]struct{} // links whose early claims count (protocol L2)
 	waiters      map[string]*waiter
 	late         map[string]func()
 	lateIDs      []string
@@ -131,11 +128,9 @@ func (s *Service) newStream(ctx context.Context) *stream {
 		pending:     newPending(s.maxPending),
 		gone:        make(chan struct{}),
 		unread:      make(chan struct{}),
-		opening:     make(chan *controllerpb.ControlMessage, 1),
 		answered:    make(chan struct{}),
 		committed:   make(chan struct{}),
 		refused:     make(chan error, 1),
-		listed:      map[string]struct{}{},
 		waiters:     map[string]*waiter{},
 		late:        map[string]func(){},
 		sessionLost: make(chan struct{}, 1),
@@ -199,7 +194,6 @@ func (st *stream) serve(login Login) error {
 		MessageId: uuid.NewString(),
 		Payload:   &controllerpb.ControlMessage_Ack{Ack: &controllerpb.Ack{Success: true}},
 	})
-	st.read(st.receiveFirst)
 	request, err := st.awaitFirst()
 	if err != nil {
 		return err
@@ -239,17 +233,18 @@ func (st *stream) send(message *controllerpb.ControlMessage) error {
 	if err != nil {
 		st.end(err)
 	}
-	st.noteSent()
+	st.noteMessage(&st.activity.sent)
 	return err
 }
 
+// awaitFirst starts the reader and returns the node's first message.
 func (st *stream) awaitFirst() (*controllerpb.ControlMessage, error) {
-	timer := time.NewTimer(firstMessageTimeout)
-	defer timer.Stop()
+	first := make(chan *controllerpb.ControlMessage, 1)
+	st.read(func() bool { return st.receiveFirst(first) })
 	select {
-	case request := <-st.opening:
+	case request := <-first:
 		return request, nil
-	case <-timer.C:
+	case <-time.After(firstMessageTimeout):
 		st.log.Warn("no registration in time", "waited", firstMessageTimeout)
 		return nil, errNotRegistered
 	case <-st.ctx.Done():
@@ -300,14 +295,6 @@ func (st *stream) awaitCommitted(rejected bool) error {
 	} else if known, _ := st.service.proposer.LeaderKnown(); !known {
 		return nil
 	}
-	timer := time.NewTimer(timeout)
-	defer timer.Stop()
-	undecided := func() error {
-		if rejected {
-			return st.holdUndecided()
-		}
-		return nil
-	}
 	select {
 	case <-st.committed:
 		st.service.forgetRejected(st.registration.nodeID)
@@ -318,13 +305,15 @@ func (st *stream) awaitCommitted(rejected bool) error {
 			return st.awaitRoom()
 		}
 		return st.sayRefused(reason)
-	case <-timer.C:
-		return undecided()
+	case <-time.After(timeout):
 	case <-st.service.draining:
-		return undecided()
 	case <-st.ctx.Done():
 		return context.Cause(st.ctx)
 	}
+	if rejected {
+		return st.holdUndecided()
+	}
+	return nil
 }
 
 // answer sends the registration's response, which is always empty, and right
@@ -345,11 +334,8 @@ func (st *stream) answer() error {
 		s.stats.provisional.Add(1)
 	}
 	st.firstID = first.MessageID
-	for id := range st.registration.listed {
-		st.listed[id] = struct{}{}
-	}
 	for _, link := range first.Links {
-		st.listed[link.ID] = struct{}{}
+		st.registration.listed[link.ID] = struct{}{}
 	}
 	st.mu.Unlock()
 	st.outbox.offer(registerResponse(st.registration.requestID, true))
@@ -404,30 +390,28 @@ func (st *stream) stay() error {
 // drain ends the stream at some moment of the next second. The answer to a registration may
 // just have been offered: a node that does not get it never comes back.
 func (st *stream) drain() error {
-	timer := time.NewTimer(rand.N(drainSpread))
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		st.flushWithin(drainSpread) // one that reads nothing must not hold the replica up
-		return errDraining
-	case <-st.ctx.Done():
+	if !retry.Pause(st.ctx, rand.N(drainSpread)) {
 		return context.Cause(st.ctx)
+	}
+	st.flushWithin(drainSpread) // one that reads nothing must not hold the replica up
+	return errDraining
+}
+
+// beginDeregister takes the first goodbye of a node, and ignores any other.
+func (st *stream) beginDeregister(requestID string) {
+	st.mu.Lock()
+	defer st.mu.Unlock()
+	if st.deregistered == nil {
+		st.phase.advance(phaseLeaving)
+		st.deregistered = make(chan struct{})
+		st.service.running.Go(func() { st.deregister(requestID) })
 	}
 }
 
-// beginDeregister: the node said goodbye, and answered is closed when it has its
-// answer.
-func (st *stream) beginDeregister(answered chan struct{}) {
-	st.mu.Lock()
-	defer st.mu.Unlock()
-	st.phase.advance(phaseLeaving)
-	st.deregistered = answered
-}
-
 // deregister ends a node that says goodbye: the state first, then the answer,
-// then the stream (protocol D5). It closes answered at its end.
-func (st *stream) deregister(requestID string, answered chan<- struct{}) {
-	defer close(answered)
+// then the stream (protocol D5). It closes st.deregistered at its end.
+func (st *stream) deregister(requestID string) {
+	defer close(st.deregistered)
 	success, ok := st.proposeDeregister()
 	if !ok {
 		return
@@ -448,7 +432,11 @@ func (st *stream) deregister(requestID string, answered chan<- struct{}) {
 func (st *stream) evict(notifyNode bool) {
 	switch deregistered := st.setEnding(); {
 	case deregistered != nil:
-		st.awaitDeregistered(deregistered)
+		select {
+		case <-deregistered:
+		case <-st.ctx.Done():
+		case <-time.After(partingTimeout):
+		}
 	case notifyNode:
 		call := Call{Command: &controllerpb.ConfigurationCommand{Reconcile: true}}
 		answered := make(chan struct{})
@@ -459,18 +447,6 @@ func (st *stream) evict(notifyNode bool) {
 	}
 	st.end(errEvicted)
 	<-st.gone
-}
-
-// awaitDeregistered waits for the answer to a node that said goodbye, as long as for
-// whatever else is said on a stream that is being ended.
-func (st *stream) awaitDeregistered(answered <-chan struct{}) {
-	timer := time.NewTimer(partingTimeout)
-	defer timer.Stop()
-	select {
-	case <-answered:
-	case <-st.ctx.Done():
-	case <-timer.C:
-	}
 }
 
 // flush waits, for a bounded time, until what was offered is on its way.
@@ -500,13 +476,6 @@ func (st *stream) setEnding() (deregistered <-chan struct{}) {
 	defer st.mu.Unlock()
 	st.phase.advance(phaseLeaving)
 	return st.deregistered
-}
-
-func (st *stream) isListed(linkID string) bool {
-	st.mu.Lock()
-	defer st.mu.Unlock()
-	_, ok := st.listed[linkID]
-	return ok
 }
 
 // drawName names the next session (protocol S1). s.mu is held, so that an attach

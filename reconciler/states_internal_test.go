@@ -1,6 +1,12 @@
 package reconciler
 
-import "testing"
+import (
+	"errors"
+	"testing"
+
+	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+)
 
 func TestTransitionsOfReading(t *testing.T) {
 	const (
@@ -41,5 +47,48 @@ func TestWhatEachReadingAsksFor(t *testing.T) {
 		if !inheriting.ask(true) {
 			t.Errorf("state %d asks for the routes ahead of a takeover", state)
 		}
+	}
+}
+
+// Each row begins with a driver that has asked for its first lists, on a continued stream.
+func TestTransitionsOfADriver(t *testing.T) {
+	type states struct {
+		learning learning
+		report   silenceReport
+		flight   flightPhase
+	}
+	// report has the driver report its node's silence, and the log answer.
+	report := func(d *driver, err error) {
+		d.reportSilence()
+		d.l.outbox.waiting[0].done(fsm.Result{}, err)
+	}
+	propose := func(d *driver) {
+		d.endList()
+		d.propose(d.observed(&slimcppb.Observed{}))
+	}
+	for name, test := range map[string]struct {
+		play func(*driver)
+		want states
+	}{
+		"nothing happens":          {func(*driver) {}, states{unread, reportSettled, flightListing}},
+		"the lists come":           {(*driver).endList, states{unread, reportSettled, flightAsking}},
+		"the node says nothing":    {func(d *driver) { d.unanswered(d.flight) }, states{unread, reportSettled, flightUnanswered}},
+		"that is judged":           {func(d *driver) { d.unanswered(d.flight); d.checkSilence() }, states{unread, reportSettled, flightAsking}},
+		"that is told too late":    {func(d *driver) { propose(d); d.unanswered(d.flight) }, states{unread, reportSettled, flightProposing}},
+		"stale routes are shown":   {func(d *driver) { d.learning = unreadStale; d.resumeHandovers(d.l.view()) }, states{unread, reportSettled, flightListing}},
+		"the log takes a report":   {func(d *driver) { report(d, nil) }, states{unread, reportSettled, flightListing}},
+		"the log does not take it": {func(d *driver) { report(d, errors.New("no quorum")) }, states{unread, reportDue, flightListing}},
+		"the report is repeated":   {func(d *driver) { report(d, errors.New("no quorum")); d.checkSilence() }, states{unread, reportOut, flightListing}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			lag(t, func(l *lagging) {
+				l.catchUp()
+				d, _ := l.driver("a/n1")
+				test.play(d) // No time passes, so no worker looks at the driver meanwhile.
+				if got := (states{d.learning, d.report, d.flight.phase}); got != test.want || d.stage != stageContinued {
+					t.Errorf("got %+v in stage %d, want %+v", got, d.stage, test.want)
+				}
+			})
+		})
 	}
 }

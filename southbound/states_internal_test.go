@@ -47,3 +47,32 @@ func TestTransitionsOfAdmission(t *testing.T) {
 		}
 	}
 }
+
+func TestTransitionsOfAStream(t *testing.T) {
+	commit := func(st *stream) { (&proposals{stream: st}).setCommitted() }
+	lose := func(st *stream) { commit(st); (&proposals{stream: st}).rename() }
+	for name, test := range map[string]struct {
+		play func(*stream)
+		want streamState
+	}{
+		"quarantine":       {(*stream).answerAndDiscard, streamState{phase: phaseDiscarding}},
+		"goodbye":          {func(st *stream) { st.beginDeregister("1") }, streamState{phase: phaseLeaving}},
+		"goodbye, twice":   {func(st *stream) { st.beginDeregister("1"); st.beginDeregister("2") }, streamState{phase: phaseLeaving}},
+		"eviction":         {func(st *stream) { st.setEnding() }, streamState{phase: phaseLeaving}},
+		"end":              {(*stream).failCalls, streamState{closed: true}},
+		"commit":           {commit, streamState{admission: sessionRegistered}},
+		"lost session":     {lose, streamState{admission: sessionReplaced}},
+		"replaced session": {func(st *stream) { lose(st); commit(st) }, streamState{admission: sessionRegistered}},
+	} {
+		l := begin(t)
+		s := New(Options{Proposer: l, Store: l.store})
+		st := s.newStream(t.Context())
+		st.registration, st.leaveUnregistered = &registration{}, func() {}
+		st.cancel(nil) // The stream has no RPC to send on.
+		test.play(st)
+		s.Close()
+		if got := st.current(); got != test.want {
+			t.Errorf("%s: got %+v, want %+v", name, got, test.want)
+		}
+	}
+}

@@ -2,8 +2,8 @@ package cluster
 
 import (
 	"errors"
-	"fmt"
 
+	"github.com/slim-cp/slim-cp/cluster/internal/errs"
 	"github.com/slim-cp/slim-cp/cluster/raftlog"
 )
 
@@ -13,20 +13,20 @@ var (
 	// ErrUnknownOutcome: the command was handed to Raft, and whether it takes
 	// effect is not known. It must only be sent again under the same session
 	// name, sequence number or request id.
-	ErrUnknownOutcome = errors.New("outcome unknown")
+	ErrUnknownOutcome = errs.ErrUnknownOutcome
 	// ErrNotLeader: another replica leads.
-	ErrNotLeader = errors.New("this replica does not lead")
+	ErrNotLeader = errs.ErrNotLeader
 	// ErrNoLeader: nobody leads, or the leader has not started its work yet.
-	ErrNoLeader = errors.New("no leader")
+	ErrNoLeader = errs.ErrNoLeader
 	// ErrOverloaded: too many proposals are in flight.
-	ErrOverloaded = errors.New("too many proposals in flight")
+	ErrOverloaded = errs.ErrOverloaded
 	// ErrTooLarge: the command is larger than MaxCommandBytes.
-	ErrTooLarge = errors.New("command is too large")
+	ErrTooLarge = errs.ErrTooLarge
 	// ErrInvalidCommand: the command cannot be encoded, or no replica of this
 	// version could apply it.
-	ErrInvalidCommand = errors.New("command cannot be proposed")
+	ErrInvalidCommand = errs.ErrInvalidCommand
 	// ErrShutdown: the replica is shutting down.
-	ErrShutdown = errors.New("replica is shutting down")
+	ErrShutdown = errs.ErrShutdown
 )
 
 // Errors that stop a replica; see Replica.Err. Open returns them too.
@@ -36,12 +36,12 @@ var (
 	// ErrUnknownSchema: the log holds a command that this binary is too old for.
 	ErrUnknownSchema = errors.New("log needs a newer version of slim-cp")
 	// ErrWrongCluster: state and data directory belong to different clusters.
-	ErrWrongCluster = errors.New("wrong cluster")
+	ErrWrongCluster = errs.ErrWrongCluster
 	// ErrRemoved: the replica was removed from its cluster. Its id never joins
 	// again.
-	ErrRemoved = errors.New("replica was removed from the cluster")
+	ErrRemoved = errs.ErrRemoved
 	// ErrDuplicate: another process runs with a copy of the data directory.
-	ErrDuplicate = errors.New("another process runs with a copy of this data directory")
+	ErrDuplicate = errs.ErrDuplicate
 	// ErrTransferStuck: the Raft library refuses every write. The process has to
 	// start again.
 	ErrTransferStuck = errors.New("the leader is stuck in a transfer of its leadership")
@@ -64,9 +64,7 @@ type UnknownOutcomeError struct {
 	Cause error
 }
 
-func (e *UnknownOutcomeError) Error() string {
-	return fmt.Sprintf("%v, the command may or may not take effect: %v", ErrUnknownOutcome, e.Cause)
-}
+func (e *UnknownOutcomeError) Error() string { return (*errs.UnknownOutcomeError)(e).Error() }
 
 // Is makes errors.Is(err, ErrUnknownOutcome) true.
 func (e *UnknownOutcomeError) Is(target error) bool { return target == ErrUnknownOutcome }

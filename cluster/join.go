@@ -15,6 +15,7 @@ import (
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 
+	"github.com/slim-cp/slim-cp/cluster/internal/errs"
 	"github.com/slim-cp/slim-cp/cluster/peer"
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
@@ -221,17 +222,17 @@ func membershipError(err error, answered bool) error {
 	text := status.Convert(err).Message()
 	switch code := status.Code(err); {
 	case code == codes.FailedPrecondition:
-		return &remoteError{text: text, kind: ErrMembership}
+		return errs.Remote(text, ErrMembership)
 	case code == codes.PermissionDenied, code == codes.Unimplemented, code == codes.InvalidArgument: // it never came to the change
 		return fmt.Errorf("%w: %s", ErrMembership, text)
 	case code == codes.AlreadyExists:
-		return &remoteError{text: text, kind: ErrDuplicate}
+		return errs.Remote(text, ErrDuplicate)
 	case code == codes.NotFound:
-		return &remoteError{text: text, kind: ErrUnknownReplica}
+		return errs.Remote(text, ErrUnknownReplica)
 	case code == codes.Unavailable && answered:
-		return &remoteError{text: text, kind: ErrNoLeader}
+		return errs.Remote(text, ErrNoLeader)
 	case code == codes.Aborted && answered:
-		return &remoteError{text: text, kind: ErrUnknownOutcome}
+		return errs.Remote(text, ErrUnknownOutcome)
 	}
 	return &UnknownOutcomeError{Cause: err}
 }

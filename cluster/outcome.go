@@ -3,6 +3,7 @@ package cluster
 import (
 	"errors"
 
+	"github.com/slim-cp/slim-cp/cluster/internal/errs"
 	"github.com/slim-cp/slim-cp/cluster/peer"
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
@@ -22,16 +23,6 @@ var proposalErrors = []struct {
 	{ErrInvalidCommand, slimcppb.ProposalError_PROPOSAL_ERROR_INVALID},
 	{ErrShutdown, slimcppb.ProposalError_PROPOSAL_ERROR_SHUTDOWN},
 }
-
-// remoteError is an error that another replica told: its text, and its kind for
-// errors.Is.
-type remoteError struct {
-	text string
-	kind error
-}
-
-func (e *remoteError) Error() string { return e.text }
-func (e *remoteError) Unwrap() error { return e.kind }
 
 func (o outcome) proto() *slimcppb.Outcome {
 	if o.err == nil {
@@ -66,7 +57,7 @@ func outcomeFromProto(message *slimcppb.Outcome) outcome {
 	}
 	for _, known := range proposalErrors {
 		if known.code == message.GetError() && known.code != slimcppb.ProposalError_PROPOSAL_ERROR_UNKNOWN {
-			return outcome{err: &remoteError{text: text, kind: known.err}}
+			return outcome{err: errs.Remote(text, known.err)}
 		}
 	}
 	return outcome{err: &UnknownOutcomeError{Cause: errors.New(text)}}

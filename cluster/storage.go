@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
@@ -218,10 +219,10 @@ func (s *storage) finishBootstrap(configuration raft.Configuration) error {
 
 // close closes in the reverse order of opening.
 func (s *storage) close() error {
-	var errs []error
-	for i := len(s.closers) - 1; i >= 0; i-- {
-		errs = append(errs, s.closers[i]())
+	var failures []error
+	for _, closer := range slices.Backward(s.closers) {
+		failures = append(failures, closer())
 	}
 	s.closers = nil
-	return errors.Join(errs...)
+	return errors.Join(failures...)
 }

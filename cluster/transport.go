@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
+	"github.com/slim-cp/slim-cp/cluster/internal/errs"
 	"github.com/slim-cp/slim-cp/cluster/peer"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
@@ -310,7 +311,7 @@ func ofPeer(err error) error {
 		return nil
 	}
 	if text := peer.Shorten(err.Error()); text != err.Error() {
-		return &remoteError{text: text, kind: err}
+		return errs.Remote(text, err)
 	}
 	return err
 }

@@ -1,0 +1,48 @@
+package errs
+
+import (
+	"errors"
+	"fmt"
+)
+
+// Errors of a proposal, and reasons for which a replica stops.
+var (
+	ErrUnknownOutcome = errors.New("outcome unknown")
+	ErrNotLeader      = errors.New("this replica does not lead")
+	ErrNoLeader       = errors.New("no leader")
+	ErrOverloaded     = errors.New("too many proposals in flight")
+	ErrTooLarge       = errors.New("command is too large")
+	ErrInvalidCommand = errors.New("command cannot be proposed")
+	ErrShutdown       = errors.New("replica is shutting down")
+	ErrWrongCluster   = errors.New("wrong cluster")
+	ErrRemoved        = errors.New("replica was removed from the cluster")
+	ErrDuplicate      = errors.New("another process runs with a copy of this data directory")
+)
+
+// UnknownOutcomeError says why the outcome of a command is not known. It is an
+// ErrUnknownOutcome and wraps the cause.
+type UnknownOutcomeError struct {
+	Cause error
+}
+
+func (e *UnknownOutcomeError) Error() string {
+	return fmt.Sprintf("%v, the command may or may not take effect: %v", ErrUnknownOutcome, e.Cause)
+}
+
+// Is makes errors.Is(err, ErrUnknownOutcome) true.
+func (e *UnknownOutcomeError) Is(target error) bool { return target == ErrUnknownOutcome }
+
+// Unwrap returns the cause, for instance a context's error.
+func (e *UnknownOutcomeError) Unwrap() error { return e.Cause }
+
+// Remote returns an error that another replica told: it has that replica's text, and
+// its kind for errors.Is.
+func Remote(text string, kind error) error { return &remoteError{text: text, kind: kind} }
+
+type remoteError struct {
+	text string
+	kind error
+}
+
+func (e *remoteError) Error() string { return e.text }
+func (e *remoteError) Unwrap() error { return e.kind }

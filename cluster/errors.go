@@ -5,6 +5,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/cluster/internal/errs"
 	"github.com/slim-cp/slim-cp/cluster/raftlog"
+	"github.com/slim-cp/slim-cp/fsm"
 )
 
 // Errors of Propose and Read. Each but ErrUnknownOutcome means that the command
@@ -71,6 +72,14 @@ func (e *UnknownOutcomeError) Is(target error) bool { return target == ErrUnknow
 
 // Unwrap returns the cause, for instance a context's error.
 func (e *UnknownOutcomeError) Unwrap() error { return e.Cause }
+
+// exported gives the error of a proposal the type that callers of this package know.
+func exported(result fsm.Result, err error) (fsm.Result, error) {
+	if unknown, ok := errors.AsType[*errs.UnknownOutcomeError](err); ok {
+		err = (*UnknownOutcomeError)(unknown)
+	}
+	return result, err
+}
 
 // Errors of changes of the membership.
 var (

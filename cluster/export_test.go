@@ -7,16 +7,17 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/slim-cp/slim-cp/cluster/internal/propose"
 	"github.com/slim-cp/slim-cp/cluster/peer"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 // Limits that tests fill up.
 const (
-	MaxProposals       = maxProposals
-	MaxProposalBytes   = maxProposalBytes
-	MaxEntryCommands   = maxEntryCommands
-	MaxEntriesInFlight = maxEntriesInFlight
+	MaxProposals       = propose.MaxProposals
+	MaxProposalBytes   = propose.MaxProposalBytes
+	MaxEntryCommands   = propose.MaxEntryCommands
+	MaxEntriesInFlight = propose.MaxEntriesInFlight
 	StoreLimit         = storeLimit
 	MaxNonMembers      = maxNonMembers
 )

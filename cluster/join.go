@@ -16,6 +16,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/slim-cp/slim-cp/cluster/internal/errs"
+	"github.com/slim-cp/slim-cp/cluster/internal/propose"
 	"github.com/slim-cp/slim-cp/cluster/peer"
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
@@ -108,7 +109,7 @@ func (r *Replica) joinVia(ctx context.Context, address, via string) error {
 
 // enterSoon is enter that waits for a leader, as other changes do.
 func (r *Replica) enterSoon(ctx context.Context, conn *grpc.ClientConn, clusterID string) error {
-	waiting, cancel := context.WithTimeout(ctx, leaderTimeout)
+	waiting, cancel := context.WithTimeout(ctx, propose.LeaderTimeout)
 	defer cancel()
 	for {
 		changed := r.readiness.watch()

@@ -272,7 +272,7 @@ func (r *Replica) tryOpenLeadership(ctx context.Context) (uint64, error) {
 	if err := r.initCluster(ctx); err != nil {
 		return 0, err
 	}
-	return term, accepted(r.proposer.start(ctx, &slimcppb.Command{
+	return term, accepted(r.proposer.Start(ctx, &slimcppb.Command{
 		Term: term,
 		Payload: &slimcppb.Command_LeaderStarted{LeaderStarted: &slimcppb.LeaderStarted{
 			Term: term, ReplicaId: r.ReplicaID(), BootId: r.bootID,
@@ -286,7 +286,7 @@ func (r *Replica) initCluster(ctx context.Context) error {
 	if id := r.store.View().ClusterID(); id != "" || r.ClusterID() != "" {
 		return r.identity.adopt(id)
 	}
-	err := accepted(r.proposer.start(ctx, &slimcppb.Command{
+	err := accepted(r.proposer.Start(ctx, &slimcppb.Command{
 		Payload: &slimcppb.Command_InitCluster{InitCluster: &slimcppb.InitCluster{
 			ClusterId: uuid.NewString(), ActiveSchema: cmp.Or(r.options.schema, r.store.Schema()), MembershipKey: newMembershipKey(),
 		}},

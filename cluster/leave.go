@@ -7,6 +7,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/slim-cp/slim-cp/cluster/internal/errs"
 	"github.com/slim-cp/slim-cp/cluster/peer"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
@@ -89,7 +90,7 @@ func (r *Replica) Leave(ctx context.Context) error {
 		}
 		again := errors.Is(err, ErrNoLeader) || errors.Is(err, ErrNotLeader) || errors.Is(err, ErrUnknownOutcome)
 		if !again || !r.waitLeaderChange(ctx, changed) {
-			return stillOpen(open, err)
+			return errs.StillOpen(open, err)
 		}
 	}
 }

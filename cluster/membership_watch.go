@@ -9,6 +9,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/slim-cp/slim-cp/cluster/internal/propose"
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
@@ -28,7 +29,7 @@ const (
 
 // startNetwork serves the cluster port and keeps the replica's membership.
 func (r *Replica) startNetwork(ctx context.Context) {
-	r.forwarder = newForwarder(r.withLeader)
+	r.proposals = propose.NewRouter(r.proposer, toLeader{r})
 	for _, server := range []*grpc.Server{r.network.server, r.network.older, r.network.nonMembers} {
 		slimcppb.RegisterReplicaServiceServer(server, service{Replica: r})
 	}
@@ -276,7 +277,7 @@ func (r *Replica) record(ctx context.Context) bool {
 		(known.Boots == r.identity.boots() || r.store.View().ActiveSchema() < 2) {
 		return true
 	}
-	ctx, cancel := context.WithTimeout(ctx, leaderTimeout)
+	ctx, cancel := context.WithTimeout(ctx, propose.LeaderTimeout)
 	defer cancel()
 	command := r.ownRecord()
 	// No operator's command puts a join by the configuration into the history. The leader may have

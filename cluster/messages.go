@@ -16,6 +16,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoregistry"
 
 	"github.com/slim-cp/slim-cp/budget"
+	"github.com/slim-cp/slim-cp/cluster/internal/propose"
 	"github.com/slim-cp/slim-cp/cluster/parts"
 	"github.com/slim-cp/slim-cp/cluster/peer"
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
@@ -36,7 +37,7 @@ const (
 	// maxSmall bounds a message that has no list.
 	maxSmall = 64 << 10
 	// maxBatch bounds a batch of proposals: as much as shares an entry, or one command.
-	maxBatch = maxEntryBytes + maxFillBytes + maxEntryCommands*8
+	maxBatch = propose.MaxEntryBytes + propose.MaxFillBytes + propose.MaxEntryCommands*8
 	// maxWhole bounds a message that would come in parts if it were longer.
 	maxWhole = parts.Bytes + 1<<10
 	// maxAttached bounds the first event of a relay, which counts all streams of a
@@ -65,7 +66,7 @@ var small = budget.MessageLimit{Bytes: maxSmall, Memory: 2 * maxSmall}
 // otherCalls says.
 var peerCalls = map[string]peerCall{
 	slimcppb.ReplicaService_Propose_FullMethodName: {
-		request:  budget.MessageLimit{Bytes: maxBatch, Memory: maxBatch + maxEntryCommands*64 + maxSmall},
+		request:  budget.MessageLimit{Bytes: maxBatch, Memory: maxBatch + propose.MaxEntryCommands*64 + maxSmall},
 		response: 1 << 20, // each outcome may have a text
 	},
 	slimcppb.RelayService_Events_FullMethodName: {

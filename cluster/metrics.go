@@ -119,11 +119,11 @@ func (r *Replica) Collectors() []prometheus.Collector {
 		metrics.Gauge(subsystem, "active_schema", "Schema of the commands in use.", nil, func() uint32 { return r.store.View().ActiveSchema() }),
 		metrics.Gauge(subsystem, "leader_contact_age_seconds", "Time since this replica heard from its leader; 0 if it leads, NaN if it never did.", nil, r.contactAge),
 		metrics.Gauge(subsystem, "proposals_in_flight", "Proposals of this replica whose outcome is not known yet.", nil, func() int {
-			proposals, _ := r.proposer.limiter.inFlight()
+			proposals, _ := r.proposer.InFlight()
 			return proposals
 		}),
 		metrics.Gauge(subsystem, "proposals_in_flight_bytes", "Their bytes.", nil, func() int {
-			_, bytes := r.proposer.limiter.inFlight()
+			_, bytes := r.proposer.InFlight()
 			return bytes
 		}),
 		metrics.Gauge(subsystem, "log_entries_bytes", "Bytes of the entries of the log.", nil, r.storage.log.Size.Bytes),

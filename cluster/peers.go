@@ -15,6 +15,7 @@ import (
 	"github.com/hashicorp/raft"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/backoff"
+	"google.golang.org/grpc/connectivity"
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/tap"
@@ -283,5 +284,43 @@ func (r *Replica) hello() *slimcppb.Hello {
 		Boots:     r.identity.boots(),
 
 		SendsParts: true,
+	}
+}
+
+// refusalTime is how long a new attempt to connect may take to fail unseen.
+const refusalTime = 200 * time.Millisecond
+
+// WaitConnected waits until a connection stands, for at most one attempt: what is
+// called on one that does not stand surely did not arrive. The error is ErrNoLeader, or
+// ErrShutdown if the connection was closed.
+func WaitConnected(ctx context.Context, conn *grpc.ClientConn) error {
+	ctx, cancel := context.WithTimeout(ctx, transportTimeout)
+	defer cancel()
+	attempted := false
+	for {
+		state := conn.GetState()
+		switch state {
+		case connectivity.Ready:
+			return nil
+		case connectivity.Shutdown:
+			return ErrShutdown
+		case connectivity.Connecting:
+			attempted = true
+		case connectivity.TransientFailure:
+			if attempted {
+				return fmt.Errorf("%w: the leader cannot be reached", ErrNoLeader)
+			}
+			conn.ResetConnectBackoff()
+			// The attempt may be over before it is seen.
+			var stop context.CancelFunc
+			ctx, stop = context.WithTimeout(ctx, refusalTime)
+			defer stop()
+			attempted = true
+		case connectivity.Idle:
+			conn.Connect()
+		}
+		if !conn.WaitForStateChange(ctx, state) {
+			return fmt.Errorf("%w: the leader cannot be reached", ErrNoLeader)
+		}
 	}
 }

@@ -2,100 +2,63 @@ package cluster
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"time"
 
 	"google.golang.org/grpc"
 
+	"github.com/slim-cp/slim-cp/cluster/internal/propose"
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// leaderTimeout is how long a proposal waits for a leader.
-const leaderTimeout = 5 * time.Second
+// MaxCommandBytes bounds an encoded command. Longer lists are proposed in pieces.
+const MaxCommandBytes = propose.MaxCommandBytes
+
+// proposals is where commands go: a propose.Proposer or a propose.Router.
+type proposals interface {
+	Propose(ctx context.Context, command *slimcppb.Command, wait bool) (fsm.Result, error)
+	Stop(cause error)
+}
 
 // propose is Propose; with wait it waits for room.
-func (r *Replica) propose(ctx context.Context, command *slimcppb.Command, wait bool) (fsm.Result, error) {
+func (r *Replica) propose(ctx context.Context, command *slimcppb.Command, wait bool) (result fsm.Result, err error) {
+	begun := time.Now()
+	defer func() { r.commands.count(command, begun, result, err) }()
 	ctx, cancel := withDeadline(ctx)
 	defer cancel()
-	if err := r.awaitState(ctx); err != nil {
-		return fsm.Result{}, err
-	}
-	encoded, err := r.proposer.encode(command)
-	if err != nil {
-		return fsm.Result{}, err
-	}
-	if err := r.proposer.limiter.acquire(ctx, len(encoded), wait); err != nil {
-		return fsm.Result{}, err
-	}
-	if r.options.Peers == nil {
-		return r.proposer.await(ctx, &proposal{encoded: encoded})
-	}
-	patient, cancel := context.WithTimeout(ctx, leaderTimeout)
-	defer cancel()
-	var open error // of an attempt whose outcome is not known
+	return exported(r.proposals.Propose(ctx, command, wait))
+}
+
+// toLeader implements propose.Leader.
+type toLeader struct{ r *Replica }
+
+func (l toLeader) Elsewhere() bool {
+	leader := l.r.leaderID()
+	return leader != "" && leader != l.r.ReplicaID()
+}
+
+func (l toLeader) Call(ctx context.Context, call func(context.Context, *grpc.ClientConn) error) error {
+	return l.r.withLeader(ctx, call)
+}
+
+func (l toLeader) Until(ctx context.Context, done func() bool) bool {
 	for {
-		changed := r.readiness.watch()
-		out := r.proposeOnce(ctx, encoded)
-		if errors.Is(out.err, ErrUnknownOutcome) {
-			open = out.err
+		changed := l.r.readiness.watch()
+		if done() {
+			return true
 		}
-		// What was surely not proposed may be sent again, and so may what has a
-		// request id: it takes effect once (protocol X1).
-		again := errors.Is(out.err, ErrNoLeader) || errors.Is(out.err, ErrNotLeader) ||
-			errors.Is(out.err, ErrUnknownOutcome) && command.GetRequestId() != ""
-		if !again || !r.waitLeaderChange(patient, changed) {
-			return out.result, stillOpen(open, out.err)
-		}
-		if err := r.proposer.limiter.acquire(ctx, len(encoded), true); err != nil {
-			return fsm.Result{}, stillOpen(open, err)
+		if !l.r.waitLeaderChange(ctx, changed) {
+			return false
 		}
 	}
 }
 
-// stillOpen returns the error of a proposal: that an attempt surely had no effect
-// says nothing about one before it.
-func stillOpen(open, err error) error {
-	if err == nil || open == nil {
-		return err
+func (l toLeader) Missing() error {
+	if l.r.isOutside() {
+		return errOutside
 	}
-	return open
-}
-
-// awaitState waits, as long as for a leader, until one of several replicas has a
-// state to decide under: what it proposes before would be refused for its
-// generation (protocol X3).
-func (r *Replica) awaitState(ctx context.Context) error {
-	if r.options.Peers == nil || r.store.View().Generation() != 0 {
-		return nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, leaderTimeout)
-	defer cancel()
-	for {
-		changed := r.readiness.watch()
-		if r.store.View().Generation() != 0 {
-			return nil
-		}
-		if !r.waitLeaderChange(ctx, changed) {
-			if r.isOutside() {
-				return errOutside
-			}
-			return fmt.Errorf("%w: this replica has no state yet", ErrNoLeader)
-		}
-	}
-}
-
-// proposeOnce proposes an admitted command here, or at the leader. The admission
-// is used up.
-func (r *Replica) proposeOnce(ctx context.Context, encoded []byte) outcome {
-	waiting := &proposal{encoded: encoded}
-	if leader := r.leaderID(); leader == "" || leader == r.ReplicaID() {
-		result, err := r.proposer.await(ctx, waiting)
-		return outcome{result: result, err: err}
-	}
-	defer r.proposer.release(waiting)
-	return r.forwarder.await(ctx, waiting)
+	return fmt.Errorf("%w: this replica has no state yet", ErrNoLeader)
 }
 
 // routePause is how long a proposal waits at most until it looks again where to

@@ -10,6 +10,8 @@ import (
 	"sync"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/slim-cp/slim-cp/cluster/internal/propose"
 	"github.com/slim-cp/slim-cp/cluster/raftlog"
 )
 
@@ -21,7 +23,7 @@ const (
 	// length in the entry.
 	maxStampBytes = 64
 	// maxEntryData is the longest data of an entry of the log.
-	maxEntryData = maxEntryBytes + maxFillBytes + maxEntryCommands*maxStampBytes
+	maxEntryData = propose.MaxEntryBytes + propose.MaxFillBytes + propose.MaxEntryCommands*maxStampBytes
 	// maxAppendBytes bounds a request to append entries. Replicas send at most
 	// sentAppendBytes and one entry; earlier versions sent maxAppendEntries of any
 	// length.

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/status"
 
+	"github.com/slim-cp/slim-cp/cluster/internal/propose"
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
@@ -79,7 +80,7 @@ func (r *Replica) indexToWaitFor(ctx context.Context) (uint64, error) {
 func (r *Replica) askReadIndex() (uint64, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), defaultDeadline)
 	defer cancel()
-	defer context.AfterFunc(r.forwarder.ctx, cancel)()
+	defer context.AfterFunc(r.life, cancel)()
 	var index uint64
 	err := r.withLeader(ctx, func(ctx context.Context, conn *grpc.ClientConn) error {
 		response, err := slimcppb.NewReplicaServiceClient(conn).ReadIndex(ctx, &slimcppb.ReadIndexRequest{})
@@ -127,7 +128,7 @@ func (r *Replica) verifyLeader() (term uint64, err error) {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), confirmTimeout)
 	defer cancel()
-	defer context.AfterFunc(r.forwarder.ctx, cancel)()
+	defer context.AfterFunc(r.life, cancel)()
 	return term, r.confirmTerm(ctx, term)
 }
 
@@ -261,7 +262,7 @@ func (v *verification) loop() {
 // barrier returns when all entries before it are applied here. Only a leader
 // can do it.
 func (r *Replica) barrier(ctx context.Context) error {
-	err := r.calls.await(ctx, func() error { return r.raft.Barrier(enqueueTimeout).Error() })
+	err := r.calls.await(ctx, func() error { return r.raft.Barrier(propose.EnqueueTimeout).Error() })
 	if errors.Is(err, raft.ErrNotLeader) || errors.Is(err, raft.ErrLeadershipLost) {
 		return fmt.Errorf("%w: %w", ErrNoLeader, err)
 	}

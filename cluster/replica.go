@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
+	"github.com/slim-cp/slim-cp/cluster/internal/propose"
 	"github.com/slim-cp/slim-cp/cluster/raftlog"
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/logging"
@@ -36,7 +37,8 @@ type Replica struct {
 	leaderChanges atomic.Uint64
 	reloading     sync.Mutex // held while the library's settings change
 	raft          *raft.Raft
-	proposer      *proposer
+	proposer      *propose.Proposer
+	proposals     proposals
 	leadership    *leadership
 	readiness     *readiness
 	calls         calls
@@ -46,7 +48,6 @@ type Replica struct {
 
 	// Of one of several replicas only.
 	network      *network
-	forwarder    *forwarder
 	seenPeers    seenPeers
 	asked        askedReplicas
 	certificates certificates
@@ -303,7 +304,8 @@ func (r *Replica) newRaft(config *raft.Config, machine raft.FSM, logs raft.LogSt
 }
 
 func (r *Replica) startWork(elections <-chan bool) {
-	r.proposer = newProposer(r.raft, r.store, r.options.Now, r.leads)
+	r.proposer = propose.NewProposer(r.raft, r.store, r.options.Now, r.leads)
+	r.proposals = r.proposer
 	var work, watch context.Context
 	work, r.stopWork = context.WithCancel(context.Background())
 	watch, r.stopWatch = context.WithCancel(context.Background())
@@ -338,7 +340,7 @@ func (r *Replica) supervise(ctx context.Context) {
 	select {
 	case <-r.failure.happened:
 		r.endWork()
-		r.proposer.abandon(r.Err())
+		r.proposer.Abandon(r.Err())
 		r.stopRaft()
 		r.finish()
 	case <-ctx.Done():
@@ -391,17 +393,13 @@ func (r *Replica) leads() error {
 // context's deadline, or 10 s, bounds all of it. An error that is
 // ErrUnknownOutcome leaves open whether the command takes effect; any other error
 // means that it was not proposed.
-func (r *Replica) Propose(ctx context.Context, command *slimcppb.Command) (result fsm.Result, err error) {
-	begun := time.Now()
-	defer func() { r.commands.count(command, begun, result, err) }()
+func (r *Replica) Propose(ctx context.Context, command *slimcppb.Command) (fsm.Result, error) {
 	return r.propose(ctx, command, true)
 }
 
 // ProposeNow is Propose for callers that can be told to come back later: it
 // returns ErrOverloaded when too much is in flight (protocol X1).
-func (r *Replica) ProposeNow(ctx context.Context, command *slimcppb.Command) (result fsm.Result, err error) {
-	begun := time.Now()
-	defer func() { r.commands.count(command, begun, result, err) }()
+func (r *Replica) ProposeNow(ctx context.Context, command *slimcppb.Command) (fsm.Result, error) {
 	return r.propose(ctx, command, false)
 }
 
@@ -419,11 +417,7 @@ func (r *Replica) ProposeAsLeader(ctx context.Context, term uint64, command *sli
 	command.Term = term
 	ctx, cancel := withDeadline(ctx)
 	defer cancel()
-	encoded, err := r.proposer.encode(command)
-	if err != nil {
-		return fsm.Result{}, err
-	}
-	return r.proposer.proposeEncoded(ctx, encoded)
+	return exported(r.proposer.Propose(ctx, command, true))
 }
 
 // Shutdown ends the leader's work, then Raft, then closes the files, and
@@ -449,14 +443,11 @@ func (r *Replica) shutDown() {
 	r.finish()
 
 	r.shutdownStep.Store("answers from raft")
-	if r.forwarder != nil {
-		r.forwarder.stop(ErrShutdown)
-	}
-	r.proposer.stop(ErrShutdown)
+	r.proposals.Stop(ErrShutdown)
 	if r.Err() == nil {
 		// Futures that are with Raft when it shuts down are never answered. A
 		// failed replica has shut it down already.
-		r.proposer.drain()
+		r.proposer.Drain()
 		r.calls.close()
 	}
 	r.shutdownStep.Store("raft")

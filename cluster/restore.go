@@ -8,6 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/slim-cp/slim-cp/cluster/internal/propose"
 	"github.com/slim-cp/slim-cp/cluster/raftlog"
 	"github.com/slim-cp/slim-cp/fsm"
 )
@@ -60,7 +61,7 @@ func writeSnapshot(view *fsm.View, w io.Writer) (fsm.SnapshotInfo, error) {
 // readSoon is Read for a caller who has timeout for what follows, not for a leader,
 // and who is told before its own time is over.
 func (r *Replica) readSoon(ctx context.Context) (*fsm.View, error) {
-	limit := leaderTimeout
+	limit := propose.LeaderTimeout
 	if deadline, ok := ctx.Deadline(); ok {
 		limit = min(limit, time.Until(deadline)*4/5)
 	}
@@ -108,7 +109,7 @@ func (r *Replica) RestoreSnapshot(ctx context.Context, file io.Reader, force boo
 			r.leadership.resume()
 		}
 	}()
-	r.proposer.settle()
+	r.proposer.Settle()
 	if err := r.barrier(ctx); err != nil {
 		return fsm.SnapshotInfo{}, err
 	}

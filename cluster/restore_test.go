@@ -237,7 +237,7 @@ func (c *heldClock) now() time.Time {
 		return time.Now()
 	}
 	switch stack := string(debug.Stack()); {
-	case strings.Contains(stack, "(*proposer).stamp") && c.armed.CompareAndSwap(true, false):
+	case strings.Contains(stack, "(*Proposer).stamp") && c.armed.CompareAndSwap(true, false):
 		close(c.stamping)
 		c.armed.Store(true) // for the restore
 		select {
@@ -275,7 +275,11 @@ func TestNothingSlipsInBehindTheBarrierOfARestore(t *testing.T) {
 		result, err := replica.Propose(t.Context(), command())
 		outcome <- errors.Join(err, result.Err)
 	}()
-	<-clock.stamping
+	select {
+	case <-clock.stamping:
+	case <-time.After(timeout):
+		t.Fatal("the clock was not asked by the function that heldClock looks for")
+	}
 	if _, err := replica.RestoreSnapshot(t.Context(), bytes.NewReader(saved.Bytes()), false); err != nil {
 		t.Fatal(err)
 	}

@@ -18,33 +18,8 @@ type service struct {
 	*Replica
 }
 
-// Propose puts forwarded commands into the log. Only a leader does it: a command
-// travels one hop at most.
 func (s service) Propose(ctx context.Context, request *slimcppb.ProposeRequest) (*slimcppb.ProposeResponse, error) {
-	outcomes := make([]*slimcppb.Outcome, len(request.GetCommands()))
-	if len(outcomes) > maxEntryCommands {
-		return nil, status.Errorf(codes.InvalidArgument, "%d commands, at most %d are accepted", len(outcomes), maxEntryCommands)
-	}
-	waiting := make([]*proposal, len(outcomes))
-	for i, encoded := range request.GetCommands() {
-		err := s.leads()
-		if err == nil {
-			err = s.proposer.checkForwarded(encoded)
-		}
-		if err == nil {
-			waiting[i], err = s.proposer.admit(ctx, encoded)
-		}
-		if err != nil {
-			outcomes[i] = outcome{err: err}.proto()
-		}
-	}
-	for i := range outcomes {
-		if outcomes[i] == nil {
-			result, err := s.proposer.outcomeOf(ctx, waiting[i])
-			outcomes[i] = outcome{result: result, err: err}.proto()
-		}
-	}
-	return &slimcppb.ProposeResponse{Outcomes: outcomes}, nil
+	return s.proposer.Answer(ctx, request)
 }
 
 func (s service) ReadIndex(ctx context.Context, _ *slimcppb.ReadIndexRequest) (*slimcppb.ReadIndexResponse, error) {

@@ -6,6 +6,8 @@ import (
 	"fmt"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/slim-cp/slim-cp/cluster/internal/propose"
 )
 
 // Snapshot writes the state to the snapshot store and shortens the log. It is
@@ -35,7 +37,7 @@ func (r *Replica) snapshot() error {
 	if leading, _ := r.Leadership(); leading {
 		// Raft refuses a snapshot while its last change of members is newer than
 		// what the state has applied; a barrier moves the state past it.
-		if err := r.raft.Barrier(enqueueTimeout).Error(); err != nil {
+		if err := r.raft.Barrier(propose.EnqueueTimeout).Error(); err != nil {
 			return err
 		}
 	}

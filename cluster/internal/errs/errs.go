@@ -46,3 +46,12 @@ type remoteError struct {
 
 func (e *remoteError) Error() string { return e.text }
 func (e *remoteError) Unwrap() error { return e.kind }
+
+// StillOpen returns the error of a proposal: that an attempt surely had no effect
+// says nothing about one before it.
+func StillOpen(open, err error) error {
+	if err == nil || open == nil {
+		return err
+	}
+	return open
+}

@@ -1,4 +1,4 @@
-package cluster
+package propose
 
 import (
 	"context"
@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"pgregory.net/rapid"
+
+	"github.com/slim-cp/slim-cp/cluster/internal/errs"
 )
 
 // Callers come, wait, give up and go in any order: the bounds hold, nobody who
@@ -38,12 +40,12 @@ func TestAdmissionHoldsItsBounds(t *testing.T) {
 				ctx, cancel := context.WithTimeout(t.Context(), c.timeout)
 				defer cancel()
 				if err := a.acquire(ctx, c.size, true); err != nil {
-					if ctx.Err() == nil || !errors.Is(err, ErrOverloaded) && !errors.Is(err, ctx.Err()) {
+					if ctx.Err() == nil || !errors.Is(err, errs.ErrOverloaded) && !errors.Is(err, ctx.Err()) {
 						t.Errorf("acquire: %v", err)
 					}
 					return
 				}
-				if _, bytes := a.inFlight(); bytes > maxProposalBytes {
+				if _, bytes := a.inFlight(); bytes > MaxProposalBytes {
 					t.Errorf("%d bytes in flight", bytes)
 				}
 				<-time.After(c.holds)
@@ -54,7 +56,7 @@ func TestAdmissionHoldsItsBounds(t *testing.T) {
 		if proposals, bytes := a.inFlight(); proposals != 0 || bytes != 0 {
 			rt.Fatalf("%d proposals and %d bytes are left", proposals, bytes)
 		}
-		if !a.number.TryAcquire(maxProposals) || !a.size.TryAcquire(maxProposalBytes) {
+		if !a.number.TryAcquire(MaxProposals) || !a.size.TryAcquire(MaxProposalBytes) {
 			rt.Fatal("room is lost")
 		}
 	})
@@ -63,25 +65,25 @@ func TestAdmissionHoldsItsBounds(t *testing.T) {
 func TestClosedAdmissionSendsEverybodyAway(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := newLimiter()
-		if err := a.acquire(t.Context(), maxProposalBytes, false); err != nil {
+		if err := a.acquire(t.Context(), MaxProposalBytes, false); err != nil {
 			t.Fatal(err)
 		}
 		var waiting sync.WaitGroup
 		for range 3 {
 			waiting.Go(func() {
-				if err := a.acquire(t.Context(), 1, true); !errors.Is(err, ErrShutdown) {
+				if err := a.acquire(t.Context(), 1, true); !errors.Is(err, errs.ErrShutdown) {
 					t.Errorf("waiting: %v", err)
 				}
 			})
 		}
 		synctest.Wait()
-		a.close(ErrShutdown)
+		a.close(errs.ErrShutdown)
 		waiting.Wait()
-		if err := a.acquire(t.Context(), 1, true); !errors.Is(err, ErrShutdown) {
+		if err := a.acquire(t.Context(), 1, true); !errors.Is(err, errs.ErrShutdown) {
 			t.Errorf("late: %v", err)
 		}
-		a.release(maxProposalBytes)
-		if err := a.acquire(t.Context(), 1, false); !errors.Is(err, ErrShutdown) {
+		a.release(MaxProposalBytes)
+		if err := a.acquire(t.Context(), 1, false); !errors.Is(err, errs.ErrShutdown) {
 			t.Errorf("late, with room: %v", err)
 		}
 	})

@@ -1,4 +1,4 @@
-package cluster
+package propose
 
 import (
 	"context"
@@ -6,12 +6,14 @@ import (
 	"sync/atomic"
 
 	"golang.org/x/sync/semaphore"
+
+	"github.com/slim-cp/slim-cp/cluster/internal/errs"
 )
 
 // Bounds of what is in flight on one replica (protocol X1).
 const (
-	maxProposals     = 1024
-	maxProposalBytes = 8 << 20
+	MaxProposals     = 1024
+	MaxProposalBytes = 8 << 20
 )
 
 // limiter bounds the number and the bytes of proposals in flight, first come first
@@ -25,7 +27,7 @@ type limiter struct {
 }
 
 func newLimiter() *limiter {
-	a := &limiter{number: semaphore.NewWeighted(maxProposals), size: semaphore.NewWeighted(maxProposalBytes)}
+	a := &limiter{number: semaphore.NewWeighted(MaxProposals), size: semaphore.NewWeighted(MaxProposalBytes)}
 	a.closed, a.close = context.WithCancelCause(context.Background())
 	return a
 }
@@ -44,7 +46,7 @@ func (a *limiter) acquire(ctx context.Context, size int, wait bool) error {
 	if !a.tryAcquire(size) {
 		if !wait {
 			proposals, bytes := a.inFlight()
-			return fmt.Errorf("%w: %d proposals, %d bytes", ErrOverloaded, proposals, bytes)
+			return fmt.Errorf("%w: %d proposals, %d bytes", errs.ErrOverloaded, proposals, bytes)
 		}
 		if err := a.wait(ctx, size); err != nil {
 			return err
@@ -83,7 +85,7 @@ func (a *limiter) wait(ctx context.Context, size int) error {
 	case a.closed.Err() != nil:
 		return context.Cause(a.closed)
 	default:
-		return fmt.Errorf("%w: waited for room: %w", ErrOverloaded, ctx.Err())
+		return fmt.Errorf("%w: waited for room: %w", errs.ErrOverloaded, ctx.Err())
 	}
 }
 

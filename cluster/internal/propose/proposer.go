@@ -1,4 +1,4 @@
-package cluster
+package propose
 
 import (
 	"container/list"
@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"time"
 
@@ -13,6 +14,7 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/slim-cp/slim-cp/cluster/internal/errs"
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
@@ -22,19 +24,19 @@ const (
 	// it sends an entry, so entries must stay small; longer lists are proposed
 	// in pieces.
 	MaxCommandBytes = 512 << 10
-	// maxEntryCommands and maxEntryBytes bound what shares one log entry. An
+	// MaxEntryCommands and MaxEntryBytes bound what shares one log entry. An
 	// entry of one command may be longer by its stamp.
-	maxEntryCommands = 256
-	maxEntryBytes    = MaxCommandBytes
-	// maxFillBytes is what encode may add to a command.
-	maxFillBytes = 32
-	// maxEntriesInFlight entries are with Raft at a time; what comes meanwhile
+	MaxEntryCommands = 256
+	MaxEntryBytes    = MaxCommandBytes
+	// MaxFillBytes is what encode may add to a command.
+	MaxFillBytes = 32
+	// MaxEntriesInFlight entries are with Raft at a time; what comes meanwhile
 	// gathers for the next one. More of them are smaller, and each costs a write to
 	// three disks: with 64 callers on one machine two were 9 % slower.
-	maxEntriesInFlight = 1
-	// enqueueTimeout bounds the hand-over to Raft. Its queue holds more than
-	// maxEntriesInFlight, so it is never reached.
-	enqueueTimeout = 5 * time.Second
+	MaxEntriesInFlight = 1
+	// EnqueueTimeout bounds the hand-over to Raft. Its queue holds more than
+	// MaxEntriesInFlight, so it is never reached.
+	EnqueueTimeout = 5 * time.Second
 
 	// entryCommands is the field of slimcp.v1.Entry that holds its commands.
 	entryCommands protowire.Number = 1
@@ -55,9 +57,9 @@ type proposal struct {
 	done        chan outcome  // holds one value
 }
 
-// proposer puts commands that wait together into one log entry. One goroutine,
+// Proposer puts commands that wait together into one log entry. One goroutine,
 // run, stamps them and hands them to Raft.
-type proposer struct {
+type Proposer struct {
 	raft  *raft.Raft
 	store *fsm.Store
 	now   func() time.Time
@@ -67,7 +69,7 @@ type proposer struct {
 	limiter   *limiter
 	slots     chan struct{} // one token for each entry with Raft
 	queue     *queue
-	abandoned chan struct{} // closed by abandon
+	abandoned chan struct{} // closed by Abandon
 	running   sync.WaitGroup
 
 	stamped time.Time // the last time given out; owned by run
@@ -78,10 +80,11 @@ type proposer struct {
 	abandonCause error // set before abandoned is closed
 }
 
-func newProposer(r *raft.Raft, store *fsm.Store, now func() time.Time, leads func() error) *proposer {
-	p := &proposer{
+// NewProposer starts a proposer, which runs until Stop.
+func NewProposer(r *raft.Raft, store *fsm.Store, now func() time.Time, leads func() error) *Proposer {
+	p := &Proposer{
 		raft: r, store: store, now: now, leads: leads,
-		slots:     make(chan struct{}, maxEntriesInFlight),
+		slots:     make(chan struct{}, MaxEntriesInFlight),
 		limiter:   newLimiter(),
 		queue:     newQueue(),
 		abandoned: make(chan struct{}),
@@ -90,29 +93,23 @@ func newProposer(r *raft.Raft, store *fsm.Store, now func() time.Time, leads fun
 	return p
 }
 
-// proposeEncoded puts an encoded command into the queue, when there is room, and
-// waits for its outcome.
-func (p *proposer) proposeEncoded(ctx context.Context, encoded []byte) (fsm.Result, error) {
-	waiting, err := p.admit(ctx, encoded)
+// Propose puts a command into this replica's log and waits for its outcome. With wait it
+// waits for room, too.
+func (p *Proposer) Propose(ctx context.Context, command *slimcppb.Command, wait bool) (fsm.Result, error) {
+	encoded, err := p.encode(command)
+	if err == nil {
+		err = p.limiter.acquire(ctx, len(encoded), wait)
+	}
 	if err != nil {
 		return fsm.Result{}, err
 	}
-	return p.outcomeOf(ctx, waiting)
+	return p.await(ctx, &proposal{encoded: encoded})
 }
 
-// admit puts an encoded command into the queue, when there is room.
-func (p *proposer) admit(ctx context.Context, encoded []byte) (*proposal, error) {
-	if len(encoded) > MaxCommandBytes+maxFillBytes {
-		return nil, fmt.Errorf("%w: %d bytes", ErrTooLarge, len(encoded))
-	}
-	if err := p.limiter.acquire(ctx, len(encoded), true); err != nil {
-		return nil, err
-	}
-	waiting := &proposal{encoded: encoded}
-	return waiting, p.enqueue(waiting)
-}
+// InFlight returns how many proposals have no outcome yet, and their bytes.
+func (p *Proposer) InFlight() (proposals, bytes int) { return p.limiter.inFlight() }
 
-func (p *proposer) enqueue(waiting *proposal) error {
+func (p *Proposer) enqueue(waiting *proposal) error {
 	err := p.queue.add(waiting)
 	if err != nil {
 		p.release(waiting)
@@ -120,9 +117,9 @@ func (p *proposer) enqueue(waiting *proposal) error {
 	return err
 }
 
-// start proposes a command that opens a leadership: past the queue's bounds,
+// Start proposes a command that opens a leadership: past the queue's bounds,
 // which what waits for a leader may have filled.
-func (p *proposer) start(ctx context.Context, command *slimcppb.Command) (fsm.Result, error) {
+func (p *Proposer) Start(ctx context.Context, command *slimcppb.Command) (fsm.Result, error) {
 	encoded, err := p.encode(command)
 	if err != nil {
 		return fsm.Result{}, err
@@ -132,41 +129,28 @@ func (p *proposer) start(ctx context.Context, command *slimcppb.Command) (fsm.Re
 
 // checkCommand refuses what must not enter the log: applied, it would stop every
 // replica that does not know it, at each start again.
-func (p *proposer) checkCommand(command *slimcppb.Command) error {
+func (p *Proposer) checkCommand(command *slimcppb.Command) error {
 	if command.GetPayload() == nil {
-		return fmt.Errorf("%w: it has no payload that this version knows", ErrInvalidCommand)
+		return fmt.Errorf("%w: it has no payload that this version knows", errs.ErrInvalidCommand)
 	}
 	if usable := max(1, p.store.View().ActiveSchema()); command.GetSchema() > usable {
-		return fmt.Errorf("%w: it needs schema %d, the cluster uses %d", ErrInvalidCommand, command.GetSchema(), usable)
+		return fmt.Errorf("%w: it needs schema %d, the cluster uses %d", errs.ErrInvalidCommand, command.GetSchema(), usable)
 	}
 	return nil
 }
 
-// checkForwarded is checkCommand for what another replica has encoded. What only a
-// leader proposes is never forwarded (protocol X1).
-func (p *proposer) checkForwarded(encoded []byte) error {
-	command := &slimcppb.Command{}
-	if err := proto.Unmarshal(encoded, command); err != nil {
-		return fmt.Errorf("%w: it cannot be read", ErrInvalidCommand)
-	}
-	if command.GetTerm() != 0 {
-		return fmt.Errorf("%w: it was decided by the leader of term %d and forwarded", ErrInvalidCommand, command.GetTerm())
-	}
-	return p.checkCommand(command)
-}
-
 // encode checks and encodes a command. Generation and schema are filled in if
 // they are missing.
-func (p *proposer) encode(command *slimcppb.Command) ([]byte, error) {
+func (p *Proposer) encode(command *slimcppb.Command) ([]byte, error) {
 	if err := p.checkCommand(command); err != nil {
 		return nil, err
 	}
 	encoded, err := proto.Marshal(command)
 	if err != nil {
-		return nil, fmt.Errorf("%w: %w", ErrInvalidCommand, err)
+		return nil, fmt.Errorf("%w: %w", errs.ErrInvalidCommand, err)
 	}
 	if len(encoded) > MaxCommandBytes {
-		return nil, fmt.Errorf("%w: %d bytes, at most %d are accepted", ErrTooLarge, len(encoded), MaxCommandBytes)
+		return nil, fmt.Errorf("%w: %d bytes, at most %d are accepted", errs.ErrTooLarge, len(encoded), MaxCommandBytes)
 	}
 	missing := &slimcppb.Command{}
 	if command.GetSchema() == 0 {
@@ -186,7 +170,7 @@ func appendFields(encoded []byte, fields *slimcppb.Command) ([]byte, error) {
 }
 
 // await queues a proposal and waits for its outcome.
-func (p *proposer) await(ctx context.Context, waiting *proposal) (fsm.Result, error) {
+func (p *Proposer) await(ctx context.Context, waiting *proposal) (fsm.Result, error) {
 	if err := p.enqueue(waiting); err != nil {
 		return fsm.Result{}, err
 	}
@@ -194,7 +178,7 @@ func (p *proposer) await(ctx context.Context, waiting *proposal) (fsm.Result, er
 }
 
 // outcomeOf waits for the outcome of a proposal that is queued.
-func (p *proposer) outcomeOf(ctx context.Context, waiting *proposal) (fsm.Result, error) {
+func (p *Proposer) outcomeOf(ctx context.Context, waiting *proposal) (fsm.Result, error) {
 	select {
 	case out := <-waiting.done:
 		return out.result, out.err
@@ -205,48 +189,41 @@ func (p *proposer) outcomeOf(ctx context.Context, waiting *proposal) (fsm.Result
 	}
 }
 
-// giveUp ends the wait for a proposal. One that is still in the queue is taken
-// out, so that it is surely not proposed.
-func (p *proposer) giveUp(waiting *proposal, cause error) (fsm.Result, error) {
-	if p.queue.remove(waiting) {
+func (p *Proposer) giveUp(waiting *proposal, cause error) (fsm.Result, error) {
+	out, unsent := p.queue.giveUp(waiting, cause)
+	if unsent {
 		p.release(waiting)
-		return fsm.Result{}, fmt.Errorf("not proposed: %w", cause)
 	}
-	select {
-	case out := <-waiting.done:
-		return out.result, out.err
-	default:
-		return fsm.Result{}, &UnknownOutcomeError{Cause: cause}
-	}
+	return out.result, out.err
 }
 
-func (p *proposer) release(done *proposal) {
+func (p *Proposer) release(done *proposal) {
 	if !done.leaderStart {
 		p.limiter.release(len(done.encoded))
 	}
 }
 
-// stop refuses further proposals and those in the queue, with the cause. Entries
-// that are with Raft are answered; drain waits for them.
-func (p *proposer) stop(cause error) {
+// Stop refuses further proposals and those in the queue, with the cause. Entries
+// that are with Raft are answered; Drain waits for them.
+func (p *Proposer) Stop(cause error) {
 	p.limiter.close(cause)
 	for _, waiting := range p.queue.close(cause) {
 		p.release(waiting)
 	}
 }
 
-// abandon is stop for a Raft that will not answer: whoever waits for an entry
+// Abandon is Stop for a Raft that will not answer: whoever waits for an entry
 // learns that its outcome is unknown. It is called at most once.
-func (p *proposer) abandon(cause error) {
-	p.stop(cause)
+func (p *Proposer) Abandon(cause error) {
+	p.Stop(cause)
 	p.abandonCause = cause
 	close(p.abandoned)
 }
 
-// drain waits for the entries that are with Raft. The proposer was stopped.
-func (p *proposer) drain() { p.running.Wait() }
+// Drain waits for the entries that are with Raft. The proposer was stopped.
+func (p *Proposer) Drain() { p.running.Wait() }
 
-func (p *proposer) run() {
+func (p *Proposer) run() {
 	for {
 		select {
 		case p.slots <- struct{}{}:
@@ -263,7 +240,7 @@ func (p *proposer) run() {
 
 // handOver gives a batch to Raft as one entry. The slot is freed when the
 // outcome is known.
-func (p *proposer) handOver(batch []*proposal) {
+func (p *Proposer) handOver(batch []*proposal) {
 	p.handing.Lock()
 	defer p.handing.Unlock()
 	batch = p.refuseEarly(batch)
@@ -272,7 +249,7 @@ func (p *proposer) handOver(batch []*proposal) {
 		p.finish(batch, nil, err)
 		return
 	}
-	future := p.raft.ApplyLog(raft.Log{Data: entry}, enqueueTimeout)
+	future := p.raft.ApplyLog(raft.Log{Data: entry}, EnqueueTimeout)
 	p.running.Go(func() {
 		err := future.Error()
 		if err != nil {
@@ -284,16 +261,16 @@ func (p *proposer) handOver(batch []*proposal) {
 	})
 }
 
-// settle returns when every proposal that was found to be of a leadership before the
+// Settle returns when every proposal that was found to be of a leadership before the
 // call is with Raft, so that a barrier behind it is behind them all.
-func (p *proposer) settle() {
+func (p *Proposer) Settle() {
 	p.handing.Lock()
 	defer p.handing.Unlock()
 }
 
 // refuseEarly refuses what comes while no leadership has started its work:
 // LeaderStarted is the first command of a leadership (protocol X2).
-func (p *proposer) refuseEarly(batch []*proposal) []*proposal {
+func (p *Proposer) refuseEarly(batch []*proposal) []*proposal {
 	err := p.leads()
 	if err == nil {
 		return batch
@@ -312,8 +289,8 @@ func (p *proposer) refuseEarly(batch []*proposal) []*proposal {
 
 // stamp encodes the log entry: each command with the leader's time and a seed
 // (protocol D6). The time never goes back.
-func (p *proposer) stamp(batch []*proposal) ([]byte, error) {
-	p.stamped = latest(p.now(), p.stamped, p.store.View().Clock())
+func (p *Proposer) stamp(batch []*proposal) ([]byte, error) {
+	p.stamped = slices.MaxFunc([]time.Time{p.now(), p.stamped, p.store.View().Clock()}, time.Time.Compare)
 	var entry []byte
 	for _, waiting := range batch {
 		command, err := appendFields(waiting.encoded, &slimcppb.Command{
@@ -321,7 +298,7 @@ func (p *proposer) stamp(batch []*proposal) ([]byte, error) {
 			Seed:          rand.Uint64(),
 		})
 		if err != nil {
-			return nil, fmt.Errorf("%w: %w", ErrInvalidCommand, err)
+			return nil, fmt.Errorf("%w: %w", errs.ErrInvalidCommand, err)
 		}
 		entry = protowire.AppendTag(entry, entryCommands, protowire.BytesType)
 		entry = protowire.AppendBytes(entry, command)
@@ -329,22 +306,12 @@ func (p *proposer) stamp(batch []*proposal) ([]byte, error) {
 	return entry, nil
 }
 
-func latest(times ...time.Time) time.Time {
-	newest := times[0]
-	for _, t := range times[1:] {
-		if t.After(newest) {
-			newest = t
-		}
-	}
-	return newest
-}
-
 // finish hands out the outcome of a batch and frees its slot. Without an error
 // there is a result for each proposal, or the entry was not applied here.
-func (p *proposer) finish(batch []*proposal, results []fsm.Result, err error) {
+func (p *Proposer) finish(batch []*proposal, results []fsm.Result, err error) {
 	<-p.slots
 	if err == nil && len(results) != len(batch) {
-		err = &UnknownOutcomeError{Cause: errors.New("the entry was not applied by this replica")}
+		err = &errs.UnknownOutcomeError{Cause: errors.New("the entry was not applied by this replica")}
 	}
 	for i, waiting := range batch {
 		out := outcome{err: err}
@@ -357,17 +324,17 @@ func (p *proposer) finish(batch []*proposal, results []fsm.Result, err error) {
 }
 
 // classify tells what surely did not enter the log from what may have.
-func (p *proposer) classify(err error) error {
+func (p *Proposer) classify(err error) error {
 	switch {
 	case errors.Is(err, raft.ErrNotLeader), errors.Is(err, raft.ErrLeadershipTransferInProgress):
 		if err := p.leads(); err != nil {
 			return err
 		}
-		return ErrNoLeader
+		return errs.ErrNoLeader
 	case errors.Is(err, raft.ErrEnqueueTimeout):
-		return ErrOverloaded
+		return errs.ErrOverloaded
 	default:
 		// Leadership lost, shut down, or the disk failed in the middle.
-		return &UnknownOutcomeError{Cause: err}
+		return &errs.UnknownOutcomeError{Cause: err}
 	}
 }

@@ -1,8 +1,11 @@
-package cluster
+package propose
 
 import (
 	"container/list"
+	"fmt"
 	"sync"
+
+	"github.com/slim-cp/slim-cp/cluster/internal/errs"
 )
 
 // queue holds the proposals that wait to be sent, and hands them out in batches.
@@ -47,6 +50,20 @@ func (q *queue) remove(waiting *proposal) bool {
 	return true
 }
 
+// giveUp ends the wait for a proposal. One that is still in the queue is taken out, so
+// that it is surely not proposed.
+func (q *queue) giveUp(waiting *proposal, cause error) (out outcome, unsent bool) {
+	if q.remove(waiting) {
+		return outcome{err: fmt.Errorf("not proposed: %w", cause)}, true
+	}
+	select {
+	case out := <-waiting.done:
+		return out, false
+	default:
+		return outcome{err: &errs.UnknownOutcomeError{Cause: cause}}, false
+	}
+}
+
 // next waits for proposals and takes out as many as fit into one entry; nil once the
 // queue was closed.
 func (q *queue) next() []*proposal {
@@ -67,9 +84,9 @@ func (q *queue) take() []*proposal {
 	defer q.mu.Unlock()
 	var batch []*proposal
 	size := 0
-	for e := q.waiting.Front(); e != nil && len(batch) < maxEntryCommands; e = q.waiting.Front() {
+	for e := q.waiting.Front(); e != nil && len(batch) < MaxEntryCommands; e = q.waiting.Front() {
 		waiting := e.Value.(*proposal)
-		if size += len(waiting.encoded); size > maxEntryBytes && len(batch) > 0 {
+		if size += len(waiting.encoded); size > MaxEntryBytes && len(batch) > 0 {
 			break
 		}
 		q.waiting.Remove(e)

@@ -1,4 +1,4 @@
-package cluster
+package propose
 
 import (
 	"context"
@@ -8,16 +8,17 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/connectivity"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
 
+	"github.com/slim-cp/slim-cp/cluster/internal/errs"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 const (
 	// forwardTimeout bounds one batch on its way to the leader and back.
 	forwardTimeout = 10 * time.Second
-	// refusalTime is how long a new attempt to connect may take to fail unseen.
-	refusalTime = 200 * time.Millisecond
 	// maxForwards batches are with the leader at a time; what comes meanwhile
 	// gathers for the next one.
 	maxForwards = 2
@@ -27,10 +28,7 @@ const (
 // that wait together in one call. Each is sent at most once: whether a call that
 // failed on the way had its effect is not known (rqlite/rqlite#1624).
 type forwarder struct {
-	// withLeader calls with a connection to the leader that stands, and with a
-	// context that ends when another replica leads. It returns ErrNoLeader or
-	// ErrNotLeader if it could not call.
-	withLeader func(ctx context.Context, call func(context.Context, *grpc.ClientConn) error) error
+	withLeader func(ctx context.Context, call func(context.Context, *grpc.ClientConn) error) error // Leader.Call
 
 	slots   chan struct{}
 	queue   *queue
@@ -55,15 +53,8 @@ func (f *forwarder) await(ctx context.Context, waiting *proposal) outcome {
 	case out := <-waiting.done:
 		return out
 	case <-ctx.Done():
-	}
-	if f.queue.remove(waiting) {
-		return outcome{err: fmt.Errorf("not proposed: no answer in time: %w", ctx.Err())}
-	}
-	select {
-	case out := <-waiting.done:
+		out, _ := f.queue.giveUp(waiting, fmt.Errorf("no answer in time: %w", ctx.Err()))
 		return out
-	default:
-		return outcome{err: &UnknownOutcomeError{Cause: fmt.Errorf("no answer in time: %w", ctx.Err())}}
 	}
 }
 
@@ -108,7 +99,7 @@ func (f *forwarder) send(batch []*proposal) {
 			err = errors.New("the leader answered in part")
 		}
 		if err != nil {
-			err = &UnknownOutcomeError{Cause: err}
+			err = &errs.UnknownOutcomeError{Cause: err}
 		}
 		return err
 	})
@@ -127,37 +118,56 @@ func (f *forwarder) finish(batch []*proposal, out outcome) {
 	}
 }
 
-// WaitConnected waits until a connection stands, for at most one attempt: what is
-// called on one that does not stand surely did not arrive. The error is ErrNoLeader, or
-// ErrShutdown if the connection was closed.
-func WaitConnected(ctx context.Context, conn *grpc.ClientConn) error {
-	ctx, cancel := context.WithTimeout(ctx, transportTimeout)
-	defer cancel()
-	attempted := false
-	for {
-		state := conn.GetState()
-		switch state {
-		case connectivity.Ready:
-			return nil
-		case connectivity.Shutdown:
-			return ErrShutdown
-		case connectivity.Connecting:
-			attempted = true
-		case connectivity.TransientFailure:
-			if attempted {
-				return fmt.Errorf("%w: the leader cannot be reached", ErrNoLeader)
-			}
-			conn.ResetConnectBackoff()
-			// The attempt may be over before it is seen.
-			var stop context.CancelFunc
-			ctx, stop = context.WithTimeout(ctx, refusalTime)
-			defer stop()
-			attempted = true
-		case connectivity.Idle:
-			conn.Connect()
+// Answer puts forwarded commands into the log. Only a leader does it: a command
+// travels one hop at most.
+func (p *Proposer) Answer(ctx context.Context, request *slimcppb.ProposeRequest) (*slimcppb.ProposeResponse, error) {
+	outcomes := make([]*slimcppb.Outcome, len(request.GetCommands()))
+	if len(outcomes) > MaxEntryCommands {
+		return nil, status.Errorf(codes.InvalidArgument, "%d commands, at most %d are accepted", len(outcomes), MaxEntryCommands)
+	}
+	waiting := make([]*proposal, len(outcomes))
+	for i, encoded := range request.GetCommands() {
+		err := p.leads()
+		if err == nil {
+			err = p.checkForwarded(encoded)
 		}
-		if !conn.WaitForStateChange(ctx, state) {
-			return fmt.Errorf("%w: the leader cannot be reached", ErrNoLeader)
+		if err == nil {
+			waiting[i], err = p.admit(ctx, encoded)
+		}
+		if err != nil {
+			outcomes[i] = outcome{err: err}.proto()
 		}
 	}
+	for i := range outcomes {
+		if outcomes[i] == nil {
+			result, err := p.outcomeOf(ctx, waiting[i])
+			outcomes[i] = outcome{result: result, err: err}.proto()
+		}
+	}
+	return &slimcppb.ProposeResponse{Outcomes: outcomes}, nil
+}
+
+// checkForwarded is checkCommand for what another replica has encoded. What only a
+// leader proposes is never forwarded (protocol X1).
+func (p *Proposer) checkForwarded(encoded []byte) error {
+	command := &slimcppb.Command{}
+	if err := proto.Unmarshal(encoded, command); err != nil {
+		return fmt.Errorf("%w: it cannot be read", errs.ErrInvalidCommand)
+	}
+	if command.GetTerm() != 0 {
+		return fmt.Errorf("%w: it was decided by the leader of term %d and forwarded", errs.ErrInvalidCommand, command.GetTerm())
+	}
+	return p.checkCommand(command)
+}
+
+// admit puts an encoded command into the queue, when there is room.
+func (p *Proposer) admit(ctx context.Context, encoded []byte) (*proposal, error) {
+	if len(encoded) > MaxCommandBytes+MaxFillBytes {
+		return nil, fmt.Errorf("%w: %d bytes", errs.ErrTooLarge, len(encoded))
+	}
+	if err := p.limiter.acquire(ctx, len(encoded), true); err != nil {
+		return nil, err
+	}
+	waiting := &proposal{encoded: encoded}
+	return waiting, p.enqueue(waiting)
 }

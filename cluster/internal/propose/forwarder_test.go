@@ -1,4 +1,4 @@
-package cluster
+package propose
 
 import (
 	"context"
@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
+
+	"github.com/slim-cp/slim-cp/cluster/internal/errs"
 )
 
 // When a replica stops, all who wait for a leader that does not answer are told at
@@ -16,16 +18,16 @@ func TestForwarderAnswersAllWhenItStops(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		forwarder := newForwarder(func(ctx context.Context, _ func(context.Context, *grpc.ClientConn) error) error {
 			<-ctx.Done()
-			return &UnknownOutcomeError{Cause: ctx.Err()}
+			return &errs.UnknownOutcomeError{Cause: ctx.Err()}
 		})
-		const waiting = (maxForwards + 2) * maxEntryCommands
+		const waiting = (maxForwards + 2) * MaxEntryCommands
 		outcomes := make(chan outcome, waiting)
 		for range waiting {
 			go func() { outcomes <- forwarder.await(context.Background(), &proposal{encoded: []byte("command")}) }()
 		}
 		synctest.Wait()
 		began := time.Now()
-		forwarder.stop(ErrShutdown)
+		forwarder.stop(errs.ErrShutdown)
 		synctest.Wait()
 		if len(outcomes) != waiting || time.Since(began) > 0 {
 			t.Fatalf("%d of %d were answered, after %s", len(outcomes), waiting, time.Since(began))
@@ -33,14 +35,14 @@ func TestForwarderAnswersAllWhenItStops(t *testing.T) {
 		sent := 0
 		for range waiting {
 			switch out := <-outcomes; {
-			case errors.Is(out.err, ErrUnknownOutcome):
+			case errors.Is(out.err, errs.ErrUnknownOutcome):
 				sent++
-			case !errors.Is(out.err, ErrShutdown):
+			case !errors.Is(out.err, errs.ErrShutdown):
 				t.Fatalf("told %v", out.err)
 			}
 		}
-		if sent > maxForwards*maxEntryCommands {
-			t.Errorf("the outcome of %d is called unknown, at most %d were sent", sent, maxForwards*maxEntryCommands)
+		if sent > maxForwards*MaxEntryCommands {
+			t.Errorf("the outcome of %d is called unknown, at most %d were sent", sent, maxForwards*MaxEntryCommands)
 		}
 	})
 }

@@ -1,4 +1,4 @@
-package cluster
+package propose
 
 import (
 	"errors"
@@ -15,13 +15,13 @@ var proposalErrors = []struct {
 	err  error
 	code slimcppb.ProposalError
 }{
-	{ErrUnknownOutcome, slimcppb.ProposalError_PROPOSAL_ERROR_UNKNOWN},
-	{ErrNotLeader, slimcppb.ProposalError_PROPOSAL_ERROR_NOT_LEADER},
-	{ErrNoLeader, slimcppb.ProposalError_PROPOSAL_ERROR_NO_LEADER},
-	{ErrOverloaded, slimcppb.ProposalError_PROPOSAL_ERROR_OVERLOADED},
-	{ErrTooLarge, slimcppb.ProposalError_PROPOSAL_ERROR_TOO_LARGE},
-	{ErrInvalidCommand, slimcppb.ProposalError_PROPOSAL_ERROR_INVALID},
-	{ErrShutdown, slimcppb.ProposalError_PROPOSAL_ERROR_SHUTDOWN},
+	{errs.ErrUnknownOutcome, slimcppb.ProposalError_PROPOSAL_ERROR_UNKNOWN},
+	{errs.ErrNotLeader, slimcppb.ProposalError_PROPOSAL_ERROR_NOT_LEADER},
+	{errs.ErrNoLeader, slimcppb.ProposalError_PROPOSAL_ERROR_NO_LEADER},
+	{errs.ErrOverloaded, slimcppb.ProposalError_PROPOSAL_ERROR_OVERLOADED},
+	{errs.ErrTooLarge, slimcppb.ProposalError_PROPOSAL_ERROR_TOO_LARGE},
+	{errs.ErrInvalidCommand, slimcppb.ProposalError_PROPOSAL_ERROR_INVALID},
+	{errs.ErrShutdown, slimcppb.ProposalError_PROPOSAL_ERROR_SHUTDOWN},
 }
 
 func (o outcome) proto() *slimcppb.Outcome {
@@ -60,5 +60,5 @@ func outcomeFromProto(message *slimcppb.Outcome) outcome {
 			return outcome{err: errs.Remote(text, known.err)}
 		}
 	}
-	return outcome{err: &UnknownOutcomeError{Cause: errors.New(text)}}
+	return outcome{err: &errs.UnknownOutcomeError{Cause: errors.New(text)}}
 }

@@ -43,7 +43,7 @@ func (a *addresses) met(id, address string) {
 // met takes which replica answered at an address, be it the wanted one or not:
 // replicas that exchanged their addresses find each other that way.
 func (r *Replica) met(answer *slimcppb.HelloAnswer, address string) error {
-	if own := r.identity.ownCluster(); own == "" || answer.GetClusterId() != own || answer.GetReplicaId() == "" {
+	if own := r.dir.OwnCluster(); own == "" || answer.GetClusterId() != own || answer.GetReplicaId() == "" {
 		return nil
 	}
 	if err := r.checkBoots(answer.GetReplicaId(), answer.GetBoots(), answer.GetBootId()); err != nil {

@@ -36,7 +36,7 @@ func (r *Replica) promise(ctx context.Context, request *slimcppb.BootstrapPromis
 	}
 	now := time.Now()
 	switch held := r.members.promised; {
-	case r.identity.ownCluster() != "" || len(r.Members()) > 0:
+	case r.dir.OwnCluster() != "" || len(r.Members()) > 0:
 		return false, fmt.Sprintf("%s is a member of a cluster", r.ReplicaID())
 	case int(request.GetBootstrapExpect()) != r.options.Peers.BootstrapExpect:
 		return false, fmt.Sprintf("%s expects %d replicas", r.ReplicaID(), r.options.Peers.BootstrapExpect)
@@ -87,7 +87,7 @@ func (u *automaticBootstrap) try(ctx context.Context) {
 		}
 	}
 	expect := u.options.Peers.BootstrapExpect
-	if met || u.identity.ownCluster() != "" || expect == 0 || !u.first(others) {
+	if met || u.dir.OwnCluster() != "" || expect == 0 || !u.first(others) {
 		return
 	}
 	if len(others)+1 < expect {

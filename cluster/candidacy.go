@@ -2,9 +2,6 @@ package cluster
 
 import (
 	"context"
-	"errors"
-	"os"
-	"path/filepath"
 	"sync"
 	"time"
 
@@ -19,9 +16,6 @@ const (
 	maxCandidacyBackoff = time.Minute
 	// withdrawn is in the place of Raft's timeouts meanwhile.
 	withdrawn = time.Hour
-	// trialBytes are written to find out whether the disk takes something again.
-	trialBytes = 256 << 10
-	trialFile  = "write-test.tmp"
 )
 
 // logWrites counts the writes to the log that failed.
@@ -75,7 +69,7 @@ func (r *Replica) watchCandidacy(ctx context.Context) {
 			stands, seen = false, failures
 			retry = time.After(backoff)
 			backoff = min(2*backoff, maxCandidacyBackoff)
-		case r.trialWrite() == nil:
+		case r.dir.TrialWrite() == nil:
 			stands = true
 		default:
 			retry = time.After(candidacyBackoff)
@@ -115,21 +109,4 @@ func (r *Replica) reloadRaft(change func(*raft.ReloadableConfig)) error {
 	config := r.raft.ReloadableConfig()
 	change(&config)
 	return r.raft.ReloadConfig(config)
-}
-
-// trialWrite reports whether the disk takes something.
-func (r *Replica) trialWrite() error {
-	if r.options.DataDir == "" {
-		return nil
-	}
-	path := filepath.Join(r.options.DataDir, trialFile)
-	file, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
-	if err != nil {
-		return err
-	}
-	_, err = file.Write(make([]byte, trialBytes))
-	if err == nil {
-		err = file.Sync()
-	}
-	return errors.Join(err, file.Close(), os.Remove(path))
 }

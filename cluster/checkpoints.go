@@ -4,17 +4,11 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
-	"io/fs"
-	"os"
-	"path/filepath"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
-	"github.com/slim-cp/slim-cp/cluster/durable"
 	"github.com/slim-cp/slim-cp/cluster/peer"
 	"github.com/slim-cp/slim-cp/fsm"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
@@ -41,11 +35,7 @@ type checkpoints struct {
 	mu      sync.Mutex
 	hashing bool
 	kept    []*slimcppb.StateHash // oldest first
-	// judged runs once, when a verdict comes; the others wait until it is kept.
-	judged sync.Once
-	// distrusted says why this replica's state is not to be used; "" if it is.
-	corruption string
-	alarm      string // for the leader's status: states differ, and no majority says which is right
+	alarm   string                // for the leader's status: states differ, and no majority says which is right
 }
 
 // take hashes a state beside Apply; a state that comes while one is being hashed
@@ -84,52 +74,10 @@ func (c *checkpoints) setAlarm(alarm string) {
 
 // Corruption says why this replica's state must not be served, "" if it may: a
 // majority of the voters agree on another one (protocol X4).
-func (r *Replica) Corruption() string {
-	r.checkpoints.mu.Lock()
-	defer r.checkpoints.mu.Unlock()
-	return r.checkpoints.corruption
-}
+func (r *Replica) Corruption() string { return r.dir.Corruption() }
 
-// corruptFile keeps the verdict in the data directory: a restart does not make a
-// state right.
-const corruptFile = "distrusted"
-
-// markCorrupt takes this replica out of service, for as long as it has this data
-// directory. The first reason counts.
-func (r *Replica) markCorrupt(reason string) {
-	if r.Corruption() != "" {
-		return
-	}
-	r.checkpoints.judged.Do(func() {
-		r.logger.Error("this replica is out of service: remove it, set its data directory aside and let it join anew", "reason", reason)
-		if r.options.DataDir != "" {
-			if err := durable.WriteFile(filepath.Join(r.options.DataDir, corruptFile), []byte(reason+"\n")); err != nil {
-				r.logger.Error("could not persist that this replica is out of service: do not restart it, remove it", "error", err)
-			}
-		}
-		// Who is shown it may restart the replica: by then it is on the disk.
-		r.checkpoints.mu.Lock()
-		r.checkpoints.corruption = cmp.Or(r.checkpoints.corruption, reason)
-		r.checkpoints.mu.Unlock()
-		r.readiness.notify()
-	})
-}
-
-// loadVerdict reads what distrust kept.
-func (c *checkpoints) loadVerdict(dataDir string) error {
-	if dataDir == "" {
-		return nil
-	}
-	reason, err := os.ReadFile(filepath.Join(dataDir, corruptFile))
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
-	if err != nil {
-		return fmt.Errorf("%w: %w", ErrDataDir, err)
-	}
-	c.corruption = cmp.Or(strings.TrimSpace(string(reason)), "its verdict is empty")
-	return nil
-}
+// Fenced says why this replica takes no part in Raft any more, "" if it does.
+func (r *Replica) Fenced() string { return r.dir.Fenced() }
 
 // stepAside has a leader whose state is not to be used hand over, as often as it is
 // elected.
@@ -157,11 +105,11 @@ func (s service) Distrust(_ context.Context, request *slimcppb.CorruptionNoticeR
 	reason := peer.Shorten(cmp.Or(request.GetReason(), "the leader gave no reason"))
 	if confirmed := request.GetConfirmedIndex(); confirmed != 0 {
 		if s.lastIndex() < confirmed {
-			s.fenceOff(reason)
+			s.dir.Fence(reason)
 		}
 		return &slimcppb.CorruptionNoticeResponse{}, nil
 	}
-	s.markCorrupt(reason)
+	s.dir.Distrust(reason)
 	return &slimcppb.CorruptionNoticeResponse{}, nil
 }
 
@@ -277,7 +225,7 @@ func judgeStates(states []stateOf, members []MemberStatus) (diverged []stateOf, 
 func (r *Replica) expose(ctx context.Context, state stateOf) {
 	reason := fmt.Sprintf("the state of %s differs from that of a majority", state.member.ReplicaID)
 	if state.member.ReplicaID == r.ReplicaID() {
-		r.markCorrupt(reason)
+		r.dir.Distrust(reason)
 		if _, term := r.Leadership(); term != 0 {
 			r.leadership.suspend(term)
 			r.leadership.resume() // openLeadership steps aside

@@ -143,5 +143,5 @@ func (r *Replica) lastIndex() uint64 {
 	if r.gate.isStarted() {
 		return r.raft.LastIndex()
 	}
-	return r.startIndex // nothing is appended before the gate is open
+	return r.dir.StartIndex // nothing is appended before the gate is open
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
+	"github.com/slim-cp/slim-cp/cluster/internal/datadir"
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
@@ -66,7 +67,11 @@ func gateWith(t *testing.T, confirmed uint64) *gate {
 			t.Fatal(result.Err)
 		}
 	}
-	replica := &Replica{store: store, logger: hclog.NewNullLogger(), done: make(chan struct{})}
+	dir, err := datadir.Open(datadir.Options{Name: "a", Judged: func() {}, Logger: hclog.NewNullLogger()})
+	if err != nil {
+		t.Fatal(err)
+	}
+	replica := &Replica{store: store, dir: dir, logger: hclog.NewNullLogger(), done: make(chan struct{})}
 	replica.gate = newGate(replica)
 	replica.calls.close() // nobody is called
 	close(replica.gate.started)
@@ -124,11 +129,10 @@ func TestWhatAnAnswerConfirms(t *testing.T) {
 // A replica that is fenced neither answers nor asks.
 func TestAFencedReplicaTakesNoPart(t *testing.T) {
 	g := gateWith(t, 1)
-	reason := "a test"
 	if err := g.mayCall(); err != nil {
 		t.Errorf("before: %v", err)
 	}
-	g.replica.fence.reason.Store(&reason)
+	g.replica.dir.Fence("a test")
 	if err := g.mayCall(); !errors.Is(err, errFenced) {
 		t.Errorf("it asks: %v", err)
 	}

@@ -56,9 +56,6 @@ var (
 	ErrDataDir = raftlog.ErrOpen
 )
 
-// setAside is what to do about a data directory that cannot be used any more.
-const setAside = "set the data directory aside and let the replica join anew"
-
 // UnknownOutcomeError says why the outcome of a command is not known. It is an
 // ErrUnknownOutcome and wraps the cause.
 type UnknownOutcomeError struct {

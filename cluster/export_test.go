@@ -85,13 +85,13 @@ func (o Options) WithMaxLogBytes(n uint64) Options {
 }
 
 // LogBytes returns the bytes of the log's entries.
-func (r *Replica) LogBytes() uint64 { return r.storage.log.Size.Bytes() }
+func (r *Replica) LogBytes() uint64 { return r.dir.Log.Size.Bytes() }
 
 // LastLogIndex returns the index of the last entry of raft's log.
 func (r *Replica) LastLogIndex() uint64 { return r.raft.LastIndex() }
 
 // FirstLogIndex returns the index of the first entry that is still in the log.
-func (r *Replica) FirstLogIndex() (uint64, error) { return r.storage.log.Logs.FirstIndex() }
+func (r *Replica) FirstLogIndex() (uint64, error) { return r.dir.Log.Logs.FirstIndex() }
 
 // Notify makes the replica look again who leads.
 func (r *Replica) Notify() { r.readiness.notify() }
@@ -126,14 +126,13 @@ func (r *Replica) RestoreMark() []byte {
 
 // CutLog deletes the end of the log as the library does it.
 func (r *Replica) CutLog(first, last uint64) error {
-	logs := guardedLogs{LogStore: r.storage.log.Logs, storage: r.storage, fence: r.fenceOff}
-	return logs.DeleteRange(first, last)
+	return r.dir.Guard(r.dir.Log.Logs).DeleteRange(first, last)
 }
 
 // HasLogEntry reports whether an entry is in raft's log.
 func (r *Replica) HasLogEntry(index uint64) bool {
 	var entry raft.Log
-	return r.storage.log.Logs.GetLog(index, &entry) == nil
+	return r.dir.Log.Logs.GetLog(index, &entry) == nil
 }
 
 // Raft returns the library's replica.
@@ -141,12 +140,16 @@ func (r *Replica) Raft() *raft.Raft { return r.raft }
 
 // Keys returns the membership keys as they are now, for a caller that requires no proof itself.
 func (r *Replica) Keys() peer.Keys {
-	record := *r.keys.record.Load()
-	record.Reported = nil
-	keys := &membershipKeys{isMember: func(string) bool { return true }}
-	keys.record.Store(&record)
-	return keys
+	keys, err := r.dir.LoadKeys(nil)
+	if err != nil {
+		panic(err)
+	}
+	return requiringNone{keys}
 }
+
+type requiringNone struct{ peer.Keys }
+
+func (requiringNone) Required(string) uint64 { return 0 }
 
 // RequiredKey returns the oldest membership key that is accepted from a replica.
 func (r *Replica) RequiredKey(id string) uint64 { return r.keys.Required(id) }

@@ -27,6 +27,8 @@ const (
 )
 
 var (
+	// errFenced: this replica takes no part in Raft any more.
+	errFenced = errors.New("replica is fenced: it takes no part in Raft")
 	// errNotMember: who speaks Raft is no member, and this replica has a leader.
 	errNotMember = errors.New("caller is not a member of this cluster")
 	// errOutOfRange: a term or an index that cannot be.
@@ -85,7 +87,7 @@ func (g *gate) judgeRequest(caller string, command any) (answer any, err error) 
 	case <-g.replica.done:
 		return nil, ErrShutdown
 	}
-	if g.replica.fence.get() != "" {
+	if g.replica.dir.Fenced() != "" {
 		return nil, errFenced
 	}
 	if g.replica.store.View().ReplicaRemoved(caller) {

@@ -4,11 +4,13 @@ import (
 	"fmt"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/slim-cp/slim-cp/cluster/internal/datadir"
 )
 
 // mayCall refuses to ask others for a replica that is fenced.
 func (g *gate) mayCall() error {
-	if g.replica.fence.get() != "" {
+	if g.replica.dir.Fenced() != "" {
 		return errFenced
 	}
 	return nil
@@ -21,49 +23,49 @@ func (g *gate) mayCall() error {
 func (g *gate) keepsCommitted(caller string, command any) error {
 	// The order matters: what is known to be committed now was committed in the term that
 	// is read behind it, or earlier, and a request of an earlier term says nothing.
-	known := g.replica.storage.committed.position()
+	known := g.replica.dir.Committed()
 	own := g.replica.raft.CurrentTerm()
 	var term uint64
-	var claimed logPosition
+	var claimed datadir.Position
 	switch request := command.(type) {
 	case *raft.AppendEntriesRequest:
-		term, claimed = request.Term, lastClaim(request, known.index)
+		term, claimed = request.Term, lastClaim(request, known.Index)
 	case *raft.InstallSnapshotRequest:
-		term, claimed = request.Term, logPosition{index: request.LastLogIndex, term: request.LastLogTerm}
+		term, claimed = request.Term, datadir.Position{Index: request.LastLogIndex, Term: request.LastLogTerm}
 	}
-	if term < own || claimed.index == 0 || claimed.index > known.index {
+	if term < own || claimed.Index == 0 || claimed.Index > known.Index {
 		return nil
 	}
-	if here, ok := g.termAt(known, claimed.index); !ok || here == claimed.term {
+	if here, ok := g.termAt(known, claimed.Index); !ok || here == claimed.Term {
 		return nil
 	}
 	reason := fmt.Sprintf("%s leads in term %d and has another entry at index %d, of term %d; the entries here are committed up to index %d: "+
 		"changes that were acknowledged are lost on the other replicas, and are in this one's log",
-		caller, term, claimed.index, claimed.term, known.index)
-	g.replica.fenceOff(reason)
-	return fmt.Errorf("%w: index %d", errDropsCommitted, claimed.index)
+		caller, term, claimed.Index, claimed.Term, known.Index)
+	g.replica.dir.Fence(reason)
+	return fmt.Errorf("%w: index %d", datadir.ErrDropsCommitted, claimed.Index)
 }
 
 // lastClaim is the last place up to an index at which a request says what the leader's
 // log has. Two logs that have the same term there are the same up to there, so it is
 // enough to look at one place.
-func lastClaim(request *raft.AppendEntriesRequest, until uint64) logPosition {
+func lastClaim(request *raft.AppendEntriesRequest, until uint64) datadir.Position {
 	for i := len(request.Entries) - 1; i >= 0; i-- {
 		if entry := request.Entries[i]; entry.Index <= until {
-			return logPosition{index: entry.Index, term: entry.Term}
+			return datadir.Position{Index: entry.Index, Term: entry.Term}
 		}
 	}
-	return logPosition{index: request.PrevLogEntry, term: request.PrevLogTerm}
+	return datadir.Position{Index: request.PrevLogEntry, Term: request.PrevLogTerm}
 }
 
 // termAt returns the term of a committed entry of this replica; false if it is not in
 // the log any more.
-func (g *gate) termAt(known logPosition, index uint64) (term uint64, ok bool) {
-	if index == known.index && known.term != 0 {
-		return known.term, true
+func (g *gate) termAt(known datadir.Position, index uint64) (term uint64, ok bool) {
+	if index == known.Index && known.Term != 0 {
+		return known.Term, true
 	}
 	var entry raft.Log
-	if err := g.replica.storage.log.Logs.GetLog(index, &entry); err == nil {
+	if err := g.replica.dir.Log.Logs.GetLog(index, &entry); err == nil {
 		return entry.Term, true
 	}
 	if stats := g.replica.raft.Stats(); number(stats, "last_snapshot_index") == index {

@@ -8,6 +8,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
+	"github.com/slim-cp/slim-cp/cluster/internal/datadir"
 	"github.com/slim-cp/slim-cp/fsm"
 )
 
@@ -23,24 +24,24 @@ func TestRequestsOfEarlierTermsFenceNobody(t *testing.T) {
 		t.Fatal(err)
 	}
 	g := newGate(replica)
-	known, term := replica.storage.committed.position(), replica.raft.CurrentTerm()
-	other := &raft.AppendEntriesRequest{PrevLogEntry: known.index, PrevLogTerm: known.term + 1}
-	for name, c := range map[string]struct {
+	known, term := replica.dir.Committed(), replica.raft.CurrentTerm()
+	other := &raft.AppendEntriesRequest{PrevLogEntry: known.Index, PrevLogTerm: known.Term + 1}
+	for _, c := range []struct {
+		name string
 		term uint64
 		want error
 	}{
-		"an earlier term": {term - 1, nil},
-		"the same term":   {term, errDropsCommitted},
-		"a later term":    {term + 1, errDropsCommitted},
+		{"an earlier term", term - 1, nil},
+		{"the same term", term, datadir.ErrDropsCommitted},
+		{"a later term", term + 1, datadir.ErrDropsCommitted},
 	} {
 		request := *other
 		request.Term = c.term
 		if err := g.keepsCommitted("b", &request); !errors.Is(err, c.want) {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: %v", c.name, err)
 		}
 		if fenced := replica.Fenced() != ""; fenced != (c.want != nil) {
-			t.Errorf("%s: fenced is %t", name, fenced)
+			t.Errorf("%s: fenced is %t", c.name, fenced)
 		}
-		replica.fence.reason.Store(nil)
 	}
 }

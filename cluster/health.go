@@ -138,7 +138,7 @@ func (r *Replica) runProbes(ctx context.Context, term uint64) {
 // check measures, and proposes a probe if one is due and none is under way.
 func (p *prober) check(ctx context.Context) {
 	view := p.store.View()
-	still := p.progress.tick(view.Index(), p.storage.log.Disk.SinceSnapshotBytes() < probePeriod)
+	still := p.progress.tick(view.Index(), p.dir.Log.Disk.SinceSnapshotBytes() < probePeriod)
 	if still <= unhealthyAfter {
 		p.health.set("")
 	} else {
@@ -262,7 +262,7 @@ func (r *Replica) watchProgress(ctx context.Context) {
 			}
 			continue
 		}
-		if still := p.tick(target, r.storage.log.Disk.SinceSnapshotBytes() < probePeriod); still > probePeriod {
+		if still := p.tick(target, r.dir.Log.Disk.SinceSnapshotBytes() < probePeriod); still > probePeriod {
 			r.health.set(fmt.Sprintf("it has applied entry %d, and the leader had applied %d %s ago", applied, target, still.Round(time.Second)))
 		}
 	}
@@ -285,6 +285,6 @@ var ErrNotApplying = errors.New("the leader applied no command")
 
 // DiskProblem says why this replica's last write to its log failed, "" if it did not.
 func (r *Replica) DiskProblem() string {
-	problem, _ := r.storage.log.Disk.Report()
+	problem, _ := r.dir.Log.Disk.Report()
 	return problem
 }

@@ -47,7 +47,7 @@ func (r *Replica) bootstrap(ctx context.Context) error {
 	}
 	defer r.members.unlock()
 	if len(r.Members()) == 0 {
-		if joining := r.identity.ownCluster(); joining != "" {
+		if joining := r.dir.OwnCluster(); joining != "" {
 			return fmt.Errorf("%w: this replica is joining cluster %s: let it join that, or set its data directory aside", ErrMembership, joining)
 		}
 		configuration := raft.Configuration{Servers: []raft.Server{{
@@ -170,8 +170,8 @@ func (r *Replica) noteJoining(ctx context.Context, clusterID string) error {
 	joins := &r.members.joins
 	joins.mu.Lock()
 	defer joins.mu.Unlock()
-	before := r.identity.joining()
-	if err := r.identity.join(clusterID); err != nil {
+	before := r.dir.Joining()
+	if err := r.dir.Join(clusterID); err != nil {
 		return err
 	}
 	if joins.open == 0 {
@@ -192,7 +192,7 @@ func (r *Replica) settleOwnCluster(outcome error) error {
 	if joins.open > 0 || joins.kept || r.ClusterID() != "" || len(r.Members()) > 0 {
 		return nil
 	}
-	return r.identity.join(joins.before)
+	return r.dir.Join(joins.before)
 }
 
 // answeredKey is in the headers of a member's answer to a call about the

@@ -284,7 +284,7 @@ func (r *Replica) tryOpenLeadership(ctx context.Context) (uint64, error) {
 // be in it yet. It is called behind a barrier, so that the state is complete.
 func (r *Replica) initCluster(ctx context.Context) error {
 	if id := r.store.View().ClusterID(); id != "" || r.ClusterID() != "" {
-		return r.identity.adopt(id)
+		return r.dir.Adopt(id)
 	}
 	err := accepted(r.proposer.Start(ctx, &slimcppb.Command{
 		Payload: &slimcppb.Command_InitCluster{InitCluster: &slimcppb.InitCluster{
@@ -294,7 +294,7 @@ func (r *Replica) initCluster(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return r.identity.adopt(r.store.View().ClusterID())
+	return r.dir.Adopt(r.store.View().ClusterID())
 }
 
 // accepted returns the error of a proposal, or that of Apply.

@@ -39,8 +39,8 @@ func (r *Replica) boundLog(ctx context.Context) {
 		}
 		pause = r.options.logSizePeriod
 		// The library writes snapshots of its own too, by the number of entries.
-		wanted := min(r.options.trailingLogs, r.storage.log.Size.Fitting(limit/2))
-		if r.storage.log.Size.Bytes() <= limit/2 {
+		wanted := min(r.options.trailingLogs, r.dir.Log.Size.Fitting(limit/2))
+		if r.dir.Log.Size.Bytes() <= limit/2 {
 			wanted = r.options.trailingLogs
 		}
 		if wanted != trailing {
@@ -49,10 +49,10 @@ func (r *Replica) boundLog(ctx context.Context) {
 			}
 			trailing = wanted
 		}
-		if r.storage.log.Size.Bytes() <= limit/4*3 {
+		if r.dir.Log.Size.Bytes() <= limit/4*3 {
 			continue
 		}
-		if r.shortenLog(ctx); r.storage.log.Size.Bytes() > limit/4*3 {
+		if r.shortenLog(ctx); r.dir.Log.Size.Bytes() > limit/4*3 {
 			pause *= logSizePauses
 		}
 	}
@@ -62,6 +62,6 @@ func (r *Replica) shortenLog(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, logSnapshotTimeout)
 	defer cancel()
 	if err := r.Snapshot(ctx); err != nil && ctx.Err() == nil {
-		r.repeated.Warn("the log is long, and no snapshot could be written to truncate it", "log_bytes", r.storage.log.Size.Bytes(), "error", err)
+		r.repeated.Warn("the log is long, and no snapshot could be written to truncate it", "log_bytes", r.dir.Log.Size.Bytes(), "error", err)
 	}
 }

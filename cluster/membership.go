@@ -2,15 +2,14 @@ package cluster
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
-	"path/filepath"
 	"slices"
 	"time"
 
 	"github.com/hashicorp/raft"
 
-	"github.com/slim-cp/slim-cp/cluster/durable"
 	"github.com/slim-cp/slim-cp/fsm"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
@@ -308,23 +307,15 @@ func (r *Replica) sendRemovalNotice(member Member) {
 	r.changed()
 }
 
-// removedFile says in the data directory that its replica was removed: its log need
-// not hold the entry that did it.
-const removedFile = "removed"
-
 // failRemoved stops a replica that was removed.
 func (r *Replica) failRemoved(err error) {
 	if r.Err() != nil {
 		return
 	}
-	r.noteRemoval.Do(func() {
-		noted := r.calls.await(context.Background(), func() error { // not behind the end of a shutdown
-			return durable.WriteFile(filepath.Join(r.options.DataDir, removedFile), []byte(err.Error()+"\n"))
-		})
-		if noted != nil {
-			r.logger.Warn("could not persist the removal marker", "error", noted)
-		}
-	})
+	noted := r.calls.await(context.Background(), func() error { return r.dir.MarkRemoved(err.Error()) }) // not behind the end of a shutdown
+	if noted != nil {
+		r.logger.Warn("could not persist the removal marker", "error", noted)
+	}
 	r.fail(err)
 }
 
@@ -551,4 +542,10 @@ func (r *Replica) awaitRecords(ctx context.Context, members []MemberStatus, sche
 			return
 		}
 	}
+}
+
+func newMembershipKey() []byte {
+	key := make([]byte, fsm.MembershipKeyBytes)
+	_, _ = rand.Read(key) // it never fails
+	return key
 }

@@ -93,7 +93,7 @@ func (r *Replica) closeNetwork() error {
 // adoptCluster keeps the id of the cluster whose state has arrived.
 func (r *Replica) adoptCluster() {
 	if id := r.store.View().ClusterID(); id != "" && r.ClusterID() != id {
-		if err := r.identity.adopt(id); err != nil {
+		if err := r.dir.Adopt(id); err != nil {
 			r.fail(err)
 		}
 	}
@@ -274,7 +274,7 @@ func (r *Replica) recordsUnder() recordedUnder {
 func (r *Replica) record(ctx context.Context) bool {
 	known, ok := r.store.View().Replica(r.ReplicaID())
 	if ok && known.BootID == r.bootID && known.Address == r.network.advertise && known.MembershipKey >= r.keys.Newest() &&
-		(known.Boots == r.identity.boots() || r.store.View().ActiveSchema() < 2) {
+		(known.Boots == r.dir.Boots() || r.store.View().ActiveSchema() < 2) {
 		return true
 	}
 	ctx, cancel := context.WithTimeout(ctx, propose.LeaderTimeout)
@@ -301,7 +301,7 @@ func (r *Replica) record(ctx context.Context) bool {
 func (r *Replica) ownRecord() *slimcppb.Command {
 	record := &slimcppb.RecordReplica{
 		ReplicaId: r.ReplicaID(), BootId: r.bootID, Name: r.options.Name,
-		Version: r.options.Version, Schema: r.store.Schema(), Boots: r.identity.boots(), EncryptionKeys: r.options.EncryptionKeys,
+		Version: r.options.Version, Schema: r.store.Schema(), Boots: r.dir.Boots(), EncryptionKeys: r.options.EncryptionKeys,
 	}
 	if r.network != nil {
 		record.Address, record.MembershipKey = r.network.advertise, r.keys.Newest()

@@ -81,7 +81,7 @@ func commandType(command *slimcppb.Command) string {
 
 // runLogMetrics has the log file tell how it is doing until the context ends.
 func (r *Replica) runLogMetrics(ctx context.Context) {
-	if bolt, ok := r.storage.log.Stable.(*raftboltdb.BoltStore); ok {
+	if bolt, ok := r.dir.Log.Stable.(*raftboltdb.BoltStore); ok {
 		bolt.RunMetrics(ctx, logStatsInterval)
 	}
 }
@@ -126,9 +126,9 @@ func (r *Replica) Collectors() []prometheus.Collector {
 			_, bytes := r.proposer.InFlight()
 			return bytes
 		}),
-		metrics.Gauge(subsystem, "log_entries_bytes", "Bytes of the entries of the log.", nil, r.storage.log.Size.Bytes),
+		metrics.Gauge(subsystem, "log_entries_bytes", "Bytes of the entries of the log.", nil, r.dir.Log.Size.Bytes),
 		metrics.Gauge(subsystem, "raft_snapshot_timestamp_seconds", "When Raft's newest snapshot on this replica was written; 0: there is none.", nil, func() float64 {
-			return unixSeconds(r.storage.log.Disk.SnapshotWritten())
+			return unixSeconds(r.dir.Log.Disk.SnapshotWritten())
 		}),
 	}
 	for role, voter := range map[string]bool{"voter": true, "non_voter": false} {

@@ -28,8 +28,6 @@ const (
 	// trailingLogsInMemory entries stay in an in-memory log: nobody will ever
 	// read them.
 	trailingLogsInMemory = 1024
-	// retainedSnapshots are kept in the data directory.
-	retainedSnapshots = 2
 	// maxAppendEntries bounds entries in one group commit.
 	maxAppendEntries = 256
 	// cachedEntries of the log are kept in memory for the other replicas.

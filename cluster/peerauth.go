@@ -81,7 +81,7 @@ func (r *Replica) admitUnproven(hello *slimcppb.Hello, unproven error) error {
 
 // checkCluster refuses a caller that belongs to another cluster, or no longer to this one.
 func (r *Replica) checkCluster(hello *slimcppb.Hello) error {
-	own, theirs := r.identity.ownCluster(), hello.GetClusterId()
+	own, theirs := r.dir.OwnCluster(), hello.GetClusterId()
 	nonMember := theirs == "" && hello.GetKind() == slimcppb.ConnectionKind_CONNECTION_KIND_RPC
 	switch {
 	case hello.GetReplicaId() == r.ReplicaID() && hello.GetBootId() != r.bootID:
@@ -166,7 +166,7 @@ func (r *Replica) checkBoots(id string, boots uint64, bootID string) error {
 // replica of the same cluster can give it. One that knows a leader is a member: who
 // says that it was removed was itself made a cluster of its own by a recovery.
 func (r *Replica) refused(answer *slimcppb.HelloAnswer, err error) {
-	if answer.GetClusterId() == "" || answer.GetClusterId() != r.identity.ownCluster() {
+	if answer.GetClusterId() == "" || answer.GetClusterId() != r.dir.OwnCluster() {
 		return
 	}
 	known, _ := r.LeaderKnown() // Raft may be starting yet
@@ -223,7 +223,7 @@ func (r *Replica) guard(ctx context.Context, call *tap.Info) (context.Context, e
 	if openToNonMembers[call.FullMethodName] || r.isMember(hello) {
 		return ctx, nil
 	}
-	return nil, status.Errorf(codes.PermissionDenied, "%s is not a member of cluster %s", hello.GetReplicaId(), r.identity.ownCluster())
+	return nil, status.Errorf(codes.PermissionDenied, "%s is not a member of cluster %s", hello.GetReplicaId(), r.dir.OwnCluster())
 }
 
 // guardNonMembers is guard for connections of callers that were no members when they
@@ -255,7 +255,7 @@ func disconnectNonMember(ctx context.Context, delay time.Duration) bool {
 // that has just joined does not know the members yet, and takes those for members that
 // it asked itself.
 func (r *Replica) isMember(hello *slimcppb.Hello) bool {
-	if hello.GetClusterId() == "" || hello.GetClusterId() != r.identity.ownCluster() {
+	if hello.GetClusterId() == "" || hello.GetClusterId() != r.dir.OwnCluster() {
 		return false
 	}
 	members := r.Members()
@@ -308,3 +308,23 @@ func callerHello(ctx context.Context) *slimcppb.Hello {
 // CallerReplica returns the id of the replica that made a call on the cluster
 // port.
 func CallerReplica(ctx context.Context) string { return callerHello(ctx).GetReplicaId() }
+
+// followKeys keeps the membership keys up to date. On a full disk the replica goes on with
+// those that it has reported, and tries again with the next entry.
+func (r *Replica) followKeys() {
+	if r.keys == nil {
+		return
+	}
+	if err := r.keys.Follow(r.store.View()); err != nil {
+		r.repeated.Warn("could not save the membership keys", "error", err)
+	}
+}
+
+// inConfiguration reports whether Raft runs and has a member of that id.
+func (r *Replica) inConfiguration(replicaID string) bool {
+	if !r.gate.isStarted() {
+		return false
+	}
+	_, ok := r.member(replicaID)
+	return ok
+}

@@ -275,13 +275,13 @@ func (n *network) close() error {
 // hello is what this replica says at the start of a connection.
 func (r *Replica) hello() *slimcppb.Hello {
 	return &slimcppb.Hello{
-		ClusterId: r.identity.ownCluster(),
+		ClusterId: r.dir.OwnCluster(),
 		ReplicaId: r.ReplicaID(),
 		BootId:    r.bootID,
 		Advertise: r.options.Peers.Advertise,
 		Version:   r.options.Version,
 		Schema:    r.store.Schema(),
-		Boots:     r.identity.boots(),
+		Boots:     r.dir.Boots(),
 
 		SendsParts: true,
 	}

@@ -6,9 +6,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
-	"io/fs"
-	"os"
 	"path/filepath"
 	"strings"
 	"time"
@@ -16,8 +13,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
-	"github.com/slim-cp/slim-cp/cluster/durable"
-	"github.com/slim-cp/slim-cp/cluster/raftlog"
+	"github.com/slim-cp/slim-cp/cluster/internal/datadir"
 	"github.com/slim-cp/slim-cp/fsm"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
@@ -62,67 +58,47 @@ func Recover(ctx context.Context, options RecoverOptions) (recovery Recovery, er
 	if options.Logger == nil {
 		options.Logger = hclog.NewNullLogger()
 	}
-	path := filepath.Join(options.DataDir, raftlog.FileName)
-	if info, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) || err == nil && info.Size() == 0 {
-		return Recovery{}, fmt.Errorf("%w: %s holds no log", ErrDataDir, options.DataDir)
-	}
-	lock, err := lockDir(options.DataDir)
+	stopped, err := datadir.Take(options.DataDir)
 	if err != nil {
 		return Recovery{}, err
 	}
-	defer func() { _ = lock.Close() }()
-	owner, err := os.Stat(options.DataDir)
-	if err != nil {
-		return Recovery{}, fmt.Errorf("%w: %w", ErrDataDir, err)
-	}
-	defer func() { err = errors.Join(err, chownTo(options.DataDir, owner)) }()
-	if _, err := raftlog.Check(path); err != nil {
-		return Recovery{}, err
-	}
-	recovery, err = planRecovery(options)
+	defer func() { err = errors.Join(err, stopped.Release()) }()
+	recovery, err = planRecovery(stopped, options.Logger)
 	if err != nil || options.DryRun || ctx.Err() != nil {
 		return recovery, cmp.Or(err, ctx.Err())
 	}
 	recovery.Backup = fmt.Sprintf("%s.before-recovery-%s", filepath.Clean(options.DataDir), time.Now().UTC().Format("20060102T150405Z"))
-	if err := errors.Join(copyDir(recovery.Backup, options.DataDir), chownTo(recovery.Backup, owner)); err != nil {
+	if err := stopped.Copy(recovery.Backup); err != nil {
 		return recovery, fmt.Errorf("copy the data directory: %w", err)
 	}
-	if err := carryOut(&recovery, options); err != nil {
+	if err := carryOut(stopped, &recovery, options); err != nil {
 		return recovery, fmt.Errorf("%w (a copy is in %s)", err, recovery.Backup)
 	}
 	return recovery, nil
 }
 
 // planRecovery reads the data directory, and writes nothing.
-func planRecovery(options RecoverOptions) (Recovery, error) {
-	identity, err := loadIdentity(options.DataDir)
-	if errors.Is(err, fs.ErrNotExist) {
-		return Recovery{}, fmt.Errorf("%w: %s holds no %s", ErrDataDir, options.DataDir, identityFile)
-	}
+func planRecovery(stopped *datadir.Stopped, logger hclog.Logger) (Recovery, error) {
+	identity, err := stopped.Identity()
 	if err != nil {
 		return Recovery{}, err
 	}
-	recovery := Recovery{ReplicaID: identity.replicaID(), ClusterID: identity.clusterID()}
+	recovery := Recovery{ReplicaID: identity.ReplicaID(), ClusterID: identity.ClusterID()}
 	if recovery.ClusterID == "" {
 		return recovery, fmt.Errorf("%w: %s is not a member of a cluster", ErrDataDir, recovery.ReplicaID)
 	}
-	if _, err := os.Stat(filepath.Join(options.DataDir, removedFile)); err == nil {
+	if stopped.Removed() {
 		return recovery, errNotToBeRecovered(recovery)
 	}
-	for file, reason := range map[string]string{
-		corruptFile: "its state differs from that of a majority: recover from another replica, or remove the file to use this state all the same",
-		restoreFile: "a restore was under way: start the replica once, which settles it, and stop it again",
-	} {
-		if _, err := os.Stat(filepath.Join(options.DataDir, file)); err == nil {
-			return recovery, fmt.Errorf("%w: %s: %s", ErrDataDir, filepath.Join(options.DataDir, file), reason)
-		}
+	if err := stopped.CheckState(); err != nil {
+		return recovery, err
 	}
-	storage, err := openToRecover(options, true)
+	dir, err := stopped.Open(true, logger)
 	if err != nil {
 		return recovery, err
 	}
-	found, err := survey(storage)
-	if err := errors.Join(err, storage.close()); err != nil {
+	found, err := survey(dir)
+	if err := errors.Join(err, dir.Close()); err != nil {
 		return recovery, storeFailed(err)
 	}
 	recovery.LastIndex, recovery.Cut, recovery.CutReason = found.last, found.cut, found.cutReason
@@ -143,24 +119,6 @@ func errNotToBeRecovered(found Recovery) error {
 	return fmt.Errorf("%w %s: set the data directory of %s aside and let it join anew", ErrRemoved, found.ClusterID, found.ReplicaID)
 }
 
-// openToRecover opens what a replica has stored, as it is: nothing is compacted, and
-// no identity drawn. The directory is locked and its log file checked.
-func openToRecover(options RecoverOptions, readOnly bool) (*storage, error) {
-	s := &storage{snapshots: raft.NewDiscardSnapshotStore()}
-	var err error
-	if s.log, err = raftlog.OpenChecked(filepath.Join(options.DataDir, raftlog.FileName), readOnly); err != nil {
-		return nil, err
-	}
-	s.closers = append(s.closers, s.log.Close)
-	if _, err := os.Stat(filepath.Join(options.DataDir, snapshotsDir)); readOnly && errors.Is(err, fs.ErrNotExist) {
-		return s, nil // opening them would make the directory
-	}
-	if err := s.openSnapshots(options.DataDir, options.Logger); err != nil {
-		return nil, errors.Join(err, s.close())
-	}
-	return s, nil
-}
-
 // surveyed is what the files of a replica come to.
 type surveyed struct {
 	store         *fsm.Store
@@ -171,7 +129,7 @@ type surveyed struct {
 }
 
 // survey replays the files as raft.RecoverCluster will do it.
-func survey(storage *storage) (found surveyed, err error) {
+func survey(dir *datadir.Dir) (found surveyed, err error) {
 	defer func() {
 		if reason := recover(); reason != nil { // the libraries', over what no checksum covers
 			err = fmt.Errorf("the log cannot be read: %v", reason)
@@ -179,14 +137,14 @@ func survey(storage *storage) (found surveyed, err error) {
 	}()
 	found.store = fsm.New()
 	machine := &stateMachine{store: found.store, fail: func(error) {}, leaderStarted: func() {}}
-	if err := found.restore(storage, machine); err != nil {
+	if err := found.restore(dir, machine); err != nil {
 		return found, err
 	}
-	first, err := storage.log.Logs.FirstIndex()
+	first, err := dir.Log.Logs.FirstIndex()
 	if err != nil {
 		return found, err
 	}
-	end, err := storage.log.Logs.LastIndex()
+	end, err := dir.Log.Logs.LastIndex()
 	if err != nil {
 		return found, err
 	}
@@ -195,7 +153,7 @@ func survey(storage *storage) (found surveyed, err error) {
 	}
 	for index := found.last + 1; index <= end; index++ {
 		var entry raft.Log
-		if err := storage.log.Logs.GetLog(index, &entry); err != nil {
+		if err := dir.Log.Logs.GetLog(index, &entry); err != nil {
 			found.cut, found.cutReason = end-index+1, fmt.Sprintf("entry %d cannot be read: %v", index, err)
 			return found, nil
 		}
@@ -214,13 +172,13 @@ func survey(storage *storage) (found surveyed, err error) {
 }
 
 // restore begins with the newest snapshot that is whole.
-func (s *surveyed) restore(storage *storage, machine *stateMachine) error {
-	snapshots, err := storage.snapshots.List()
+func (s *surveyed) restore(dir *datadir.Dir, machine *stateMachine) error {
+	snapshots, err := dir.Snapshots.List()
 	if err != nil {
 		return err
 	}
 	for _, snapshot := range snapshots {
-		_, content, err := storage.snapshots.Open(snapshot.ID)
+		_, content, err := dir.Snapshots.Open(snapshot.ID)
 		if err != nil {
 			continue
 		}
@@ -240,17 +198,17 @@ func (s *surveyed) restore(storage *storage, machine *stateMachine) error {
 }
 
 // carryOut does what was planned.
-func carryOut(recovery *Recovery, options RecoverOptions) (err error) {
-	storage, err := openToRecover(options, false)
+func carryOut(stopped *datadir.Stopped, recovery *Recovery, options RecoverOptions) (err error) {
+	dir, err := stopped.Open(false, options.Logger)
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, storage.close()) }()
-	if err := errors.Join(lowerCommitted(options.DataDir, recovery.LastIndex), removeFence(options.DataDir)); err != nil {
+	defer func() { err = errors.Join(err, dir.Close()) }()
+	if err := stopped.Accept(recovery.LastIndex); err != nil {
 		return storeFailed(err)
 	}
 	if recovery.Cut > 0 {
-		if err := storage.log.Logs.DeleteRange(recovery.LastIndex+1, recovery.LastIndex+recovery.Cut); err != nil {
+		if err := dir.Log.Logs.DeleteRange(recovery.LastIndex+1, recovery.LastIndex+recovery.Cut); err != nil {
 			return storeFailed(err)
 		}
 	}
@@ -261,7 +219,7 @@ func carryOut(recovery *Recovery, options RecoverOptions) (err error) {
 		stateMachine: stateMachine{store: fsm.New(), fail: func(error) {}, leaderStarted: func() {}},
 		members:      recovery.Members, survivor: recovery.ReplicaID,
 	}
-	err = raft.RecoverCluster(config, machine, storage.log.Logs, storage.log.Stable, storage.snapshots, transport, raft.Configuration{
+	err = raft.RecoverCluster(config, machine, dir.Log.Logs, dir.Log.Stable, dir.Snapshots, transport, raft.Configuration{
 		Servers: []raft.Server{{Suffrage: raft.Voter, ID: config.LocalID, Address: raft.ServerAddress(options.Advertise)}},
 	})
 	if err := cmp.Or(machine.stopped, err); err != nil {
@@ -269,7 +227,7 @@ func carryOut(recovery *Recovery, options RecoverOptions) (err error) {
 	}
 	// The next start takes the keys from the recovered state. After a failure the replica
 	// needs the old ones to rejoin.
-	if err := os.RemoveAll(filepath.Join(options.DataDir, keysFile)); err != nil {
+	if err := stopped.ForgetKeys(); err != nil {
 		return storeFailed(err)
 	}
 	recovery.State = machine.info
@@ -357,38 +315,3 @@ func (s *writtenSnapshot) Persist(sink raft.SnapshotSink) error {
 }
 
 func (s *writtenSnapshot) Release() {}
-
-// copyDir copies a directory and makes the copy durable.
-func copyDir(to, from string) error {
-	return filepath.WalkDir(from, func(path string, entry fs.DirEntry, err error) error {
-		if err != nil {
-			return err
-		}
-		relative, err := filepath.Rel(from, path)
-		if err != nil {
-			return err
-		}
-		target := filepath.Join(to, relative)
-		switch {
-		case entry.IsDir():
-			return os.MkdirAll(target, 0o700)
-		case !entry.Type().IsRegular() || relative == lockFile:
-			return nil
-		}
-		return copyFile(target, path)
-	})
-}
-
-func copyFile(to, from string) error {
-	source, err := os.Open(from)
-	if err != nil {
-		return err
-	}
-	defer func() { _ = source.Close() }()
-	target, err := os.OpenFile(to, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
-	if err != nil {
-		return err
-	}
-	_, err = io.Copy(target, source)
-	return errors.Join(err, target.Sync(), target.Close(), durable.SyncDir(filepath.Dir(to)))
-}

@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
+	"github.com/slim-cp/slim-cp/cluster/internal/datadir"
 	"github.com/slim-cp/slim-cp/cluster/internal/propose"
 	"github.com/slim-cp/slim-cp/cluster/raftlog"
 	"github.com/slim-cp/slim-cp/fsm"
@@ -26,11 +27,10 @@ type Replica struct {
 	logger   hclog.Logger
 	repeated hclog.Logger // for what loops say each time: one line of a kind in a minute
 	store    *fsm.Store
-	identity *identity
 	bootID   string
-	keys     *membershipKeys // nil on a lone replica
+	keys     *datadir.Keys // nil on a lone replica
 
-	storage   *storage
+	dir       *datadir.Dir
 	logWrites logWrites
 	commands  commandMetrics
 	// leaderChanges counts the leaders that began.
@@ -57,13 +57,10 @@ type Replica struct {
 	gate         *gate
 	members      members
 	restoring    sync.Mutex // held while a snapshot is received and installed
-	noteRemoval  sync.Once  // that this replica was removed
 	checkpoints  checkpoints
 	health       health
-	fence        fence
 	quorum       quorum
 	removals     removals
-	startIndex   uint64 // of the log's last entry at the start
 	draining     atomic.Bool
 	missed       atomic.Pointer[string] // the leader that it hears and cannot call; nil: none
 	caughtUp     atomic.Bool
@@ -126,22 +123,13 @@ func Open(ctx context.Context, options Options, store *fsm.Store, logger hclog.L
 		return nil, err
 	}
 	raftLogger := libraryLogger(logger.Named("raft"))
-	storage, err := openStorage(options, logger, raftLogger)
+	readiness := newReadiness(options.Now())
+	dir, err := datadir.Open(datadir.Options{Path: options.DataDir, Name: options.Name, Judged: readiness.notify, Logger: logger, RaftLogger: raftLogger})
 	if err != nil {
 		return nil, err
 	}
-	if err := storage.settleRestore(options.DataDir, logger); err != nil {
-		return nil, errors.Join(err, storage.close())
-	}
-	last, err := storage.checkCommitted(options.DataDir)
-	if err != nil {
-		return nil, errors.Join(err, storage.close())
-	}
-	r := newReplica(options, store, storage, logger)
-	r.startIndex = last
-	if err := errors.Join(r.checkpoints.loadVerdict(options.DataDir), r.loadFence()); err != nil {
-		return nil, errors.Join(err, storage.close())
-	}
+	r := newReplica(options, store, dir, logger)
+	r.readiness = readiness
 	elections := make(chan bool, 1)
 	config := raftConfig(options, r.ReplicaID(), elections, raftLogger)
 	if err = ctx.Err(); err == nil {
@@ -149,21 +137,19 @@ func Open(ctx context.Context, options Options, store *fsm.Store, logger hclog.L
 	}
 	if err != nil {
 		r.finish() // requests of peers may be waiting for Raft to start
-		return nil, errors.Join(err, r.closeNetwork(), storage.close())
+		return nil, errors.Join(err, r.closeNetwork(), dir.Close())
 	}
 	r.startWork(elections)
 	return r, nil
 }
 
-func newReplica(options Options, store *fsm.Store, storage *storage, logger hclog.Logger) *Replica {
+func newReplica(options Options, store *fsm.Store, dir *datadir.Dir, logger hclog.Logger) *Replica {
 	r := &Replica{
-		options: options, logger: logger, store: store, storage: storage,
+		options: options, logger: logger, store: store, dir: dir,
 		repeated:     logging.LimitTo(logger, hclog.Warn, 1),
 		commands:     newCommandMetrics(),
-		identity:     storage.identity,
 		bootID:       uuid.NewString(),
 		leadership:   newLeadership(),
-		readiness:    newReadiness(options.Now()),
 		members:      members{changing: make(chan struct{}, 1)},
 		snapshotting: make(chan struct{}, 1),
 		raftEnded:    make(chan struct{}),
@@ -210,7 +196,7 @@ func (r *Replica) startRaft(config *raft.Config) error {
 		return err
 	}
 	dog := raftlog.Watchdog{Limit: storeLimit, Fail: r.fail}
-	logs, stable := r.storage.log.Logs, r.storage.log.Stable
+	logs, stable := r.dir.Log.Logs, r.dir.Log.Stable
 	if wrap := r.options.wrapLogs; wrap != nil {
 		logs = wrap(logs)
 	}
@@ -219,12 +205,9 @@ func (r *Replica) startRaft(config *raft.Config) error {
 	}
 	machine := &stateMachine{
 		store: r.store, fail: r.fail, leaderStarted: r.readiness.notify,
-		snapshotMoved: r.storage.log.Disk.SnapshotMoved, applied: r.storage.committed.raise, changed: r.followKeys,
+		snapshotMoved: r.dir.Log.Disk.SnapshotMoved, applied: r.dir.Applied, changed: r.followKeys,
 	}
-	if r.options.DataDir != "" {
-		logs = &guardedLogs{LogStore: logs, storage: r.storage, fence: r.fenceOff}
-	}
-	logs = dog.Logs(logs, r.logWrites.note, r.logger)
+	logs = dog.Logs(r.dir.Guard(logs), r.logWrites.note, r.logger)
 	if r.network != nil {
 		// What was just written is about to be sent to the others.
 		if logs, err = raft.NewLogCache(cachedEntries, logs); err != nil {
@@ -255,7 +238,7 @@ func (r *Replica) openTransport(config *raft.Config) (raft.Transport, error) {
 			return nil, err
 		}
 		var err error
-		if r.keys, err = loadMembershipKeys(r.options.DataDir, r.inConfiguration); err != nil {
+		if r.keys, err = r.dir.LoadKeys(r.inConfiguration); err != nil {
 			return nil, err
 		}
 		r.gate = newGate(r)
@@ -268,7 +251,7 @@ func (r *Replica) openTransport(config *raft.Config) (raft.Transport, error) {
 		return transport, nil
 	}
 	transport := loneTransport(r.ReplicaID())
-	return transport, r.storage.bootstrap(config, transport)
+	return transport, r.dir.Bootstrap(config, transport)
 }
 
 // checkRestored looks at the state that the library restored from a snapshot.
@@ -277,7 +260,7 @@ func (r *Replica) checkRestored() error {
 		return err
 	}
 	if id := r.store.View().ClusterID(); id != "" {
-		return r.identity.adopt(id)
+		return r.dir.Adopt(id)
 	}
 	return nil
 }
@@ -291,12 +274,12 @@ func (r *Replica) newRaft(config *raft.Config, machine raft.FSM, logs raft.LogSt
 		defer close(done)
 		defer func() {
 			if reason := recover(); reason != nil {
-				err = fmt.Errorf("%w: log and snapshots do not fit together: %v; %s", ErrStoreFailed, reason, setAside)
+				err = fmt.Errorf("%w: log and snapshots do not fit together: %v; %s", ErrStoreFailed, reason, datadir.SetAside)
 			}
 		}()
-		r.raft, err = raft.NewRaft(config, machine, logs, stable, r.storage.snapshots, transport)
+		r.raft, err = raft.NewRaft(config, machine, logs, stable, r.dir.Snapshots, transport)
 		if err != nil {
-			err = fmt.Errorf("%w: the state cannot be read: %w; if the log above names a damaged file, %s", ErrStoreFailed, err, setAside)
+			err = fmt.Errorf("%w: the state cannot be read: %w; if the log above names a damaged file, %s", ErrStoreFailed, err, datadir.SetAside)
 		}
 	}()
 	<-done
@@ -365,13 +348,13 @@ func (r *Replica) stopCause() error {
 
 // ReplicaID returns the id that was drawn with the data directory: the name and
 // eight hexadecimal digits.
-func (r *Replica) ReplicaID() string { return r.identity.replicaID() }
+func (r *Replica) ReplicaID() string { return r.dir.ReplicaID() }
 
 // BootID returns the id of this run of the process (protocol S1).
 func (r *Replica) BootID() string { return r.bootID }
 
 // ClusterID returns the id of the cluster, empty until it is initialised.
-func (r *Replica) ClusterID() string { return r.identity.clusterID() }
+func (r *Replica) ClusterID() string { return r.dir.ClusterID() }
 
 // leads returns nil while this replica leads and has started its work, else
 // ErrNotLeader if another replica leads or ErrNoLeader.
@@ -460,7 +443,7 @@ func (r *Replica) shutDown() {
 	r.watch.Wait()
 
 	r.shutdownStep.Store("the files")
-	if err := errors.Join(r.closeNetwork(), r.storage.close()); err != nil {
+	if err := errors.Join(r.closeNetwork(), r.dir.Close()); err != nil {
 		r.closeErr = fmt.Errorf("%w: %w", ErrStoreFailed, err)
 	}
 }

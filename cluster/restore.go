@@ -8,6 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/slim-cp/slim-cp/cluster/internal/datadir"
 	"github.com/slim-cp/slim-cp/cluster/internal/propose"
 	"github.com/slim-cp/slim-cp/cluster/raftlog"
 	"github.com/slim-cp/slim-cp/fsm"
@@ -26,8 +27,6 @@ const (
 	// maxRestoreBytesInMemory bounds it where there is no disk. The memory holds it
 	// three times.
 	maxRestoreBytesInMemory = 256 << 20
-	// temporaryFiles are those of a restore, left behind by one that was cut off.
-	temporaryFiles = "restore-*.tmp"
 )
 
 // SaveSnapshot writes the state to w, with everything that was answered before
@@ -89,12 +88,12 @@ func (r *Replica) RestoreSnapshot(ctx context.Context, file io.Reader, force boo
 	if err != nil {
 		return fsm.SnapshotInfo{}, err
 	}
-	defer discard(received)
-	rewritten, err := r.newStagedFile()
+	defer datadir.Discard(received)
+	rewritten, err := r.dir.Stage()
 	if err != nil {
 		return fsm.SnapshotInfo{}, err
 	}
-	defer discard(rewritten)
+	defer datadir.Discard(rewritten)
 	if err := r.members.lock(ctx); err != nil {
 		return fsm.SnapshotInfo{}, err
 	}
@@ -121,14 +120,14 @@ func (r *Replica) RestoreSnapshot(ctx context.Context, file io.Reader, force boo
 }
 
 // receive is stage for a reader that may block for ever.
-func (r *Replica) receive(ctx context.Context, from io.Reader) (stagedFile, error) {
+func (r *Replica) receive(ctx context.Context, from io.Reader) (datadir.Staged, error) {
 	ctx, cancel := context.WithTimeout(ctx, receiveTimeout)
 	defer cancel()
-	var file stagedFile
+	var file datadir.Staged
 	err := r.calls.await(ctx, func() (err error) {
 		file, err = r.stage(ctx, from)
 		if err == nil && ctx.Err() != nil { // nobody waits for it any more
-			discard(file)
+			datadir.Discard(file)
 			err = ctx.Err()
 		}
 		return err
@@ -141,8 +140,8 @@ func (r *Replica) receive(ctx context.Context, from io.Reader) (stagedFile, erro
 
 // stage copies what an operator sends to a file, since Raft's main loop reads it
 // (hashicorp/raft holds writes up meanwhile), and verifies it.
-func (r *Replica) stage(ctx context.Context, from io.Reader) (stagedFile, error) {
-	staged, err := r.newStagedFile()
+func (r *Replica) stage(ctx context.Context, from io.Reader) (datadir.Staged, error) {
+	staged, err := r.dir.Stage()
 	if err != nil {
 		return nil, err
 	}
@@ -164,7 +163,7 @@ func (r *Replica) stage(ctx context.Context, from io.Reader) (stagedFile, error)
 		_, err = staged.Seek(0, io.SeekStart)
 	}
 	if err != nil {
-		discard(staged)
+		datadir.Discard(staged)
 		return nil, err
 	}
 	return staged, nil
@@ -173,7 +172,7 @@ func (r *Replica) stage(ctx context.Context, from io.Reader) (stagedFile, error)
 // install hands a rewritten snapshot to Raft. It goes on when its caller is gone:
 // work must not begin again before it is known whether the restore is the state. It
 // ends when the library has it on a majority or leads no more.
-func (r *Replica) install(file stagedFile, info fsm.SnapshotInfo) error {
+func (r *Replica) install(file datadir.Staged, info fsm.SnapshotInfo) error {
 	size, err := file.Seek(0, io.SeekEnd)
 	if err != nil {
 		return err
@@ -191,12 +190,12 @@ func (r *Replica) install(file stagedFile, info fsm.SnapshotInfo) error {
 
 // installMarked returns when a quorum has the restored state. When this replica has
 // it and whether the others get it is open, it stops: at its next start the restore
-// is dropped, unless the others have it (see openRestore).
+// is dropped, unless the others have it (see package datadir).
 func (r *Replica) installMarked(meta *raft.SnapshotMeta, file io.Reader, generation uint64) error {
-	if err := r.markRestore(); err != nil {
+	if err := r.dir.BeginRestore(r.raft.CurrentTerm(), r.raft.LastIndex()); err != nil {
 		return err
 	}
-	if memory, ok := r.storage.snapshots.(*raftlog.MemorySnapshots); ok {
+	if memory, ok := r.dir.Snapshots.(*raftlog.MemorySnapshots); ok {
 		memory.KeepRestored(true)
 		defer memory.KeepRestored(false)
 	}
@@ -205,8 +204,8 @@ func (r *Replica) installMarked(meta *raft.SnapshotMeta, file io.Reader, generat
 		r.fail(fmt.Errorf("%w: %w", ErrRestoreOpen, err))
 		return &UnknownOutcomeError{Cause: fmt.Errorf("restore: %w", err)}
 	}
-	if unmarked := unmarkRestore(r.options.DataDir); unmarked != nil {
-		r.fail(fmt.Errorf("%w: %w", ErrStoreFailed, unmarked))
+	if unmarked := r.dir.EndRestore(); unmarked != nil {
+		r.fail(unmarked)
 	}
 	if err != nil {
 		return fmt.Errorf("%w: nothing was restored: %w", ErrNoLeader, err)

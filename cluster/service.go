@@ -68,7 +68,7 @@ func (r *Replica) describe() *slimcppb.ReplicaDescription {
 		ms := time.Since(contact).Milliseconds()
 		d.LastContactMs = &ms
 	}
-	problem, idle := r.storage.log.Disk.Report()
+	problem, idle := r.dir.Log.Disk.Report()
 	d.DiskProblem = problem
 	if idle >= 0 {
 		ms := idle.Milliseconds()

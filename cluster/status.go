@@ -289,7 +289,7 @@ func (s *MemberStatus) problem(r *Replica) string {
 // is not the moment that a restore takes to reach all.
 func (s *MemberStatus) ofOtherGeneration(r *Replica) bool {
 	return r.raft.State() == raft.Leader && s.Generation != r.store.View().Generation() &&
-		r.storage.log.Disk.SinceSnapshot() > maxStandstill
+		r.dir.Log.Disk.SinceSnapshot() > maxStandstill
 }
 
 // standsStill reports whether a member writes nothing though there is something to
@@ -304,7 +304,7 @@ func (s *MemberStatus) standsStill(r *Replica) bool {
 // it: very long if it is not in the log any more.
 func (r *Replica) entryAge(index uint64) time.Duration {
 	var entry raft.Log
-	err := r.storage.log.Logs.GetLog(index, &entry)
+	err := r.dir.Log.Logs.GetLog(index, &entry)
 	switch {
 	case errors.Is(err, raft.ErrLogNotFound):
 		return math.MaxInt64
@@ -332,7 +332,7 @@ func (s *MemberStatus) transferProblem(last uint64) string {
 // lastLogTerm returns the term of the last entry of the log.
 func (r *Replica) lastLogTerm() (uint64, error) {
 	var entry raft.Log
-	if err := r.storage.log.Logs.GetLog(r.raft.LastIndex(), &entry); err != nil {
+	if err := r.dir.Log.Logs.GetLog(r.raft.LastIndex(), &entry); err != nil {
 		return 0, err
 	}
 	return entry.Term, nil

@@ -1,4 +1,4 @@
-package cluster
+package datadir
 
 import (
 	"errors"
@@ -6,20 +6,25 @@ import (
 	"os"
 )
 
-// stagedFile holds a snapshot on its way into the state: a file in the data
+// temporaryFiles are those of a restore, left behind by one that was cut off.
+const temporaryFiles = "restore-*.tmp"
+
+// Staged holds a snapshot on its way into the state: a file in the data
 // directory, or memory for a replica that has none.
-type stagedFile interface {
+type Staged interface {
 	io.ReadWriteSeeker
 }
 
-func (r *Replica) newStagedFile() (stagedFile, error) {
-	if r.options.DataDir == "" {
+// Stage returns an empty file, which its caller discards.
+func (d *Dir) Stage() (Staged, error) {
+	if d.files == "" {
 		return &memoryFile{}, nil
 	}
-	return os.CreateTemp(r.options.DataDir, temporaryFiles)
+	return os.CreateTemp(string(d.files), temporaryFiles)
 }
 
-func discard(staged stagedFile) {
+// Discard removes a staged file.
+func Discard(staged Staged) {
 	if file, ok := staged.(*os.File); ok {
 		_ = file.Close()
 		_ = os.Remove(file.Name())

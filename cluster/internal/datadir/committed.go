@@ -1,4 +1,4 @@
-package cluster
+package datadir
 
 import (
 	"encoding/binary"
@@ -15,7 +15,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
-	"github.com/slim-cp/slim-cp/cluster/durable"
+	"github.com/slim-cp/slim-cp/cluster/raftlog"
 )
 
 const (
@@ -28,8 +28,8 @@ const (
 	committedSync = time.Second
 )
 
-// logPosition is a place in a log.
-type logPosition struct{ index, term uint64 }
+// Position is a place in a log.
+type Position struct{ Index, Term uint64 }
 
 // committed remembers up to where this replica's log is known to be committed. Raft
 // keeps that in memory only, so after a start it would let a leader that lacks such
@@ -38,7 +38,7 @@ type logPosition struct{ index, term uint64 }
 type committed struct {
 	logger hclog.Logger
 	file   *os.File // nil: in memory only
-	known  atomic.Pointer[logPosition]
+	known  atomic.Pointer[Position]
 
 	changed chan struct{} // holds a token when known is newer than the file
 	closing chan struct{}
@@ -47,7 +47,7 @@ type committed struct {
 
 func newCommitted() *committed {
 	c := &committed{changed: make(chan struct{}, 1), closing: make(chan struct{}), ended: make(chan struct{})}
-	c.known.Store(&logPosition{})
+	c.known.Store(&Position{})
 	return c
 }
 
@@ -61,11 +61,11 @@ func openCommitted(dir string, logger hclog.Logger) (*committed, error) {
 	if errors.Is(err, errCommittedDamaged) {
 		logger.Warn("cannot read the index of the last committed entry, writing it again", "file", path)
 	} else if err != nil {
-		return nil, fmt.Errorf("%w: %w", ErrDataDir, err)
+		return nil, fmt.Errorf("%w: %w", raftlog.ErrOpen, err)
 	}
-	c.known.Store(&logPosition{index: index})
+	c.known.Store(&Position{Index: index})
 	if c.file, err = os.OpenFile(path, os.O_WRONLY|os.O_CREATE, 0o600); err != nil {
-		return nil, fmt.Errorf("%w: %w", ErrDataDir, err)
+		return nil, fmt.Errorf("%w: %w", raftlog.ErrOpen, err)
 	}
 	go c.keep()
 	return c, nil
@@ -100,17 +100,20 @@ func encodeCommitted(index uint64) []byte {
 	return binary.BigEndian.AppendUint64(content, xxhash.Sum64(content))
 }
 
-// position returns the last entry that is known to be committed. The term is 0 if it
-// has to be looked up in the log.
-func (c *committed) position() logPosition { return *c.known.Load() }
+func (c *committed) position() Position { return *c.known.Load() }
 
-// raise notes that an entry was applied. It is called by the goroutine that applies,
+// Committed returns the last entry that is known to be committed. The term is 0 if it
+// has to be looked up in the log.
+func (d *Dir) Committed() Position { return d.committed.position() }
+
+// Applied notes that an entry was applied. It is called by the goroutine that applies,
 // and never blocks.
-func (c *committed) raise(index, term uint64) {
-	if index <= c.position().index {
+func (d *Dir) Applied(index, term uint64) {
+	c := d.committed
+	if index <= c.position().Index {
 		return
 	}
-	c.known.Store(&logPosition{index: index, term: term})
+	c.known.Store(&Position{Index: index, Term: term})
 	select {
 	case c.changed <- struct{}{}:
 	default:
@@ -120,25 +123,15 @@ func (c *committed) raise(index, term uint64) {
 // lower forgets what is behind an index, durably: entries that are given up on purpose.
 // It is called before anything is applied.
 func (c *committed) lower(index uint64) error {
-	if c.position().index <= index {
+	if c.position().Index <= index {
 		return nil
 	}
-	c.known.Store(&logPosition{index: index})
+	c.known.Store(&Position{Index: index})
 	if c.file == nil {
 		return nil
 	}
 	_, err := c.file.WriteAt(encodeCommitted(index), 0)
 	return errors.Join(err, c.file.Sync())
-}
-
-// lowerCommitted is lower for a replica that does not run.
-func lowerCommitted(dir string, index uint64) error {
-	path := filepath.Join(dir, committedFile)
-	known, err := readCommitted(path)
-	if known <= index && !errors.Is(err, errCommittedDamaged) {
-		return err
-	}
-	return durable.WriteFile(path, encodeCommitted(index))
 }
 
 // keep writes to the file beside Apply: at once, for the case that the process dies,
@@ -151,7 +144,7 @@ func (c *committed) keep() {
 		var err error
 		select {
 		case <-c.changed:
-			_, err = c.file.WriteAt(encodeCommitted(c.position().index), 0)
+			_, err = c.file.WriteAt(encodeCommitted(c.position().Index), 0)
 			if unsynced == nil {
 				unsynced = time.After(committedSync)
 			}
@@ -172,24 +165,24 @@ func (c *committed) keep() {
 func (c *committed) close() error {
 	close(c.closing)
 	<-c.ended
-	_, err := c.file.WriteAt(encodeCommitted(c.position().index), 0)
+	_, err := c.file.WriteAt(encodeCommitted(c.position().Index), 0)
 	return errors.Join(err, c.file.Sync(), c.file.Close())
 }
 
 // lastIndex is the index of the last entry, or of the newest snapshot if there is none
 // behind it.
-func (s *storage) lastIndex() (uint64, error) {
-	last, err := s.log.Logs.LastIndex()
+func (d *Dir) lastIndex() (uint64, error) {
+	last, err := d.Log.Logs.LastIndex()
 	if err != nil {
 		return 0, err
 	}
-	snapshot, err := s.snapshotIndex()
+	snapshot, err := d.snapshotIndex()
 	return max(last, snapshot), err
 }
 
 // snapshotIndex is the index of the newest snapshot, 0 if there is none.
-func (s *storage) snapshotIndex() (uint64, error) {
-	snapshots, err := s.snapshots.List()
+func (d *Dir) snapshotIndex() (uint64, error) {
+	snapshots, err := d.Snapshots.List()
 	if err != nil || len(snapshots) == 0 {
 		return 0, err
 	}
@@ -197,41 +190,49 @@ func (s *storage) snapshotIndex() (uint64, error) {
 }
 
 // checkCommitted refuses a data directory whose log ends before what is known to be
-// committed: a part of it is older than the rest. It returns where the log ends.
-func (s *storage) checkCommitted(dataDir string) (last uint64, err error) {
-	last, err = s.lastIndex()
-	if err != nil {
-		return 0, fmt.Errorf("%w: %w", ErrStoreFailed, err)
+// committed: a part of it is older than the rest.
+func (d *Dir) checkCommitted() (err error) {
+	if d.StartIndex, err = d.lastIndex(); err != nil {
+		return fmt.Errorf("%w: %w", raftlog.ErrFailed, err)
 	}
-	if known := s.committed.position().index; known > last {
-		return 0, fmt.Errorf("%w: the log in %s ends at index %d, and entries up to index %d were committed: it has lost them, or is older than the rest of the directory; "+
-			setAside, ErrStoreFailed, dataDir, last, known)
+	if known := d.Committed().Index; known > d.StartIndex {
+		return fmt.Errorf("%w: the log in %s ends at index %d, and entries up to index %d were committed: it has lost them, or is older than the rest of the directory; "+
+			SetAside, raftlog.ErrFailed, d.files, d.StartIndex, known)
 	}
-	return last, nil
+	return nil
 }
 
-// guardedLogs is a log store that keeps committed entries. The gate refuses what would
-// drop them before the library sees it; this is for what the gate has missed.
+// ErrDropsCommitted means that a leader lacks entries that are committed here.
+var ErrDropsCommitted = errors.New("committed entries would be lost")
+
+// Guard makes a log store keep committed entries, if there is a disk. The gate refuses
+// what would drop them before the library sees it; this is for what the gate has missed.
+func (d *Dir) Guard(logs raft.LogStore) raft.LogStore {
+	if d.files == "" {
+		return logs
+	}
+	return &guardedLogs{LogStore: logs, dir: d}
+}
+
 type guardedLogs struct {
 	raft.LogStore
-	storage *storage
-	fence   func(reason string)
+	dir *Dir
 }
 
 // DeleteRange refuses to cut off committed entries at the end of the log. The
 // beginning, which a snapshot has, may go.
 func (s *guardedLogs) DeleteRange(first, last uint64) error {
-	known := s.storage.committed.position()
-	if first > known.index {
+	known := s.dir.Committed()
+	if first > known.Index {
 		return s.LogStore.DeleteRange(first, last)
 	}
-	snapshot, err := s.storage.snapshotIndex()
+	snapshot, err := s.dir.snapshotIndex()
 	if err != nil {
 		return err
 	}
 	if last <= snapshot {
 		return s.LogStore.DeleteRange(first, last)
 	}
-	s.fence(fmt.Sprintf("its log was to be cut off from index %d on, and is committed up to index %d", first, known.index))
-	return fmt.Errorf("%w: entries from index %d on are committed up to index %d", errDropsCommitted, first, known.index)
+	s.dir.Fence(fmt.Sprintf("its log was to be cut off from index %d on, and is committed up to index %d", first, known.Index))
+	return fmt.Errorf("%w: entries from index %d on are committed up to index %d", ErrDropsCommitted, first, known.Index)
 }

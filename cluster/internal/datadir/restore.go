@@ -1,4 +1,4 @@
-package cluster
+package datadir
 
 import (
 	"encoding/json"
@@ -8,10 +8,10 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
 	"github.com/slim-cp/slim-cp/cluster/durable"
+	"github.com/slim-cp/slim-cp/cluster/raftlog"
 )
 
 // restoreFile stands in the data directory while it is not known whether a restore
@@ -28,41 +28,31 @@ type openRestore struct {
 	LastIndex uint64 `json:"last_index"`
 }
 
-// markRestore notes on the disk that a restore begins.
-func (r *Replica) markRestore() error {
-	if r.options.DataDir == "" {
-		return nil
-	}
-	content, err := json.Marshal(openRestore{Term: r.raft.CurrentTerm(), LastIndex: r.raft.LastIndex()})
+// BeginRestore notes on the disk that a restore begins, in a term and behind an index.
+func (d *Dir) BeginRestore(term, lastIndex uint64) error {
+	content, err := json.Marshal(openRestore{Term: term, LastIndex: lastIndex})
 	if err == nil {
-		err = durable.WriteFile(filepath.Join(r.options.DataDir, restoreFile), content)
+		err = d.files.write(restoreFile, content)
 	}
 	if err != nil {
-		return fmt.Errorf("%w: %w", ErrStoreFailed, err)
+		return fmt.Errorf("%w: %w", raftlog.ErrFailed, err)
 	}
 	return nil
 }
 
-// unmarkRestore notes that a restore is over, for good or ill.
-func unmarkRestore(dataDir string) error {
-	if dataDir == "" {
-		return nil
+// EndRestore notes that a restore is over, for good or ill.
+func (d *Dir) EndRestore() error {
+	if err := d.files.remove(restoreFile); err != nil {
+		return fmt.Errorf("%w: %w", raftlog.ErrFailed, err)
 	}
-	err := os.Remove(filepath.Join(dataDir, restoreFile))
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
-	return errors.Join(err, durable.SyncDir(dataDir))
+	return nil
 }
 
 // settleRestore drops the snapshot of a restore that was open when this replica
 // stopped, and what it wrote behind it: nobody was told that it is the state. One
 // that a later leader has written behind stays: that leader has it too.
-func (s *storage) settleRestore(dataDir string, logger hclog.Logger) error {
-	if dataDir == "" {
-		return nil
-	}
-	content, err := os.ReadFile(filepath.Join(dataDir, restoreFile))
+func (d *Dir) settleRestore() error {
+	content, err := os.ReadFile(d.files.path(restoreFile))
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
@@ -71,53 +61,50 @@ func (s *storage) settleRestore(dataDir string, logger hclog.Logger) error {
 		err = json.Unmarshal(content, &begun)
 	}
 	if err != nil {
-		return fmt.Errorf("%w: %s: %w", ErrDataDir, restoreFile, err)
+		return fmt.Errorf("%w: %s: %w", raftlog.ErrOpen, restoreFile, err)
 	}
-	snapshots, err := s.snapshots.List()
+	snapshots, err := d.Snapshots.List()
 	if err != nil {
-		return fmt.Errorf("%w: %w", ErrStoreFailed, err)
+		return fmt.Errorf("%w: %w", raftlog.ErrFailed, err)
 	}
 	for _, snapshot := range snapshots {
 		if snapshot.Term != begun.Term || snapshot.Index <= begun.LastIndex {
 			continue
 		}
-		followed, err := s.followedByTerm(snapshot.Index, begun.Term)
+		followed, err := d.followedByTerm(snapshot.Index, begun.Term)
 		if err == nil && !followed {
-			logger.Warn("dropping a restore that did not reach the other replicas", "index", snapshot.Index, "term", snapshot.Term)
-			err = errors.Join(s.committed.lower(begun.LastIndex), s.dropSnapshot(dataDir, snapshot))
+			d.logger.Warn("dropping a restore that did not reach the other replicas", "index", snapshot.Index, "term", snapshot.Term)
+			err = errors.Join(d.committed.lower(begun.LastIndex), d.dropSnapshot(snapshot))
 		}
 		if err != nil {
-			return fmt.Errorf("%w: %w", ErrStoreFailed, err)
+			return fmt.Errorf("%w: %w", raftlog.ErrFailed, err)
 		}
 	}
-	if err := unmarkRestore(dataDir); err != nil {
-		return fmt.Errorf("%w: %w", ErrStoreFailed, err)
-	}
-	return nil
+	return d.EndRestore()
 }
 
 // followedByTerm reports whether the log holds an entry of a later term behind an
 // index.
-func (s *storage) followedByTerm(index, term uint64) (bool, error) {
-	last, err := s.log.Logs.LastIndex()
+func (d *Dir) followedByTerm(index, term uint64) (bool, error) {
+	last, err := d.Log.Logs.LastIndex()
 	if err != nil || last <= index {
 		return false, err
 	}
 	var entry raft.Log
-	err = s.log.Logs.GetLog(last, &entry)
+	err = d.Log.Logs.GetLog(last, &entry)
 	return entry.Term > term, err
 }
 
 // dropSnapshot removes a snapshot and the log from its index on.
-func (s *storage) dropSnapshot(dataDir string, snapshot *raft.SnapshotMeta) error {
-	last, err := s.log.Logs.LastIndex()
+func (d *Dir) dropSnapshot(snapshot *raft.SnapshotMeta) error {
+	last, err := d.Log.Logs.LastIndex()
 	if err == nil && last >= snapshot.Index {
-		err = s.log.Logs.DeleteRange(snapshot.Index, last)
+		err = d.Log.Logs.DeleteRange(snapshot.Index, last)
 	}
 	if err != nil {
 		return err
 	}
-	dir := filepath.Join(dataDir, snapshotsDir)
+	dir := d.files.path(snapshotsDir)
 	if err := os.RemoveAll(filepath.Join(dir, snapshot.ID)); err != nil {
 		return err
 	}

@@ -1,0 +1,168 @@
+package datadir
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+
+	"github.com/hashicorp/go-hclog"
+	"github.com/hashicorp/raft"
+
+	"github.com/slim-cp/slim-cp/cluster/durable"
+	"github.com/slim-cp/slim-cp/cluster/raftlog"
+)
+
+const (
+	lockFile = "lock"
+	// trialBytes are written to find out whether the disk takes something again.
+	trialBytes = 256 << 10
+	trialFile  = "write-test.tmp"
+)
+
+// files is the path of a data directory. If it is empty there is no disk, and writes and
+// removals do nothing.
+type files string
+
+func (f files) path(name string) string { return filepath.Join(string(f), name) }
+
+func (f files) has(name string) bool {
+	_, err := os.Stat(f.path(name))
+	return err == nil
+}
+
+// write replaces a file, durably.
+func (f files) write(name string, content []byte) error {
+	if f == "" {
+		return nil
+	}
+	return durable.WriteFile(f.path(name), content)
+}
+
+// remove removes a file if it is there, durably.
+func (f files) remove(name string) error {
+	if f == "" {
+		return nil
+	}
+	err := os.Remove(f.path(name))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	return errors.Join(err, durable.SyncDir(string(f)))
+}
+
+// TrialWrite reports whether the disk takes something.
+func (d *Dir) TrialWrite() error {
+	if d.files == "" {
+		return nil
+	}
+	path := d.files.path(trialFile)
+	file, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+	if err != nil {
+		return err
+	}
+	_, err = file.Write(make([]byte, trialBytes))
+	if err == nil {
+		err = file.Sync()
+	}
+	return errors.Join(err, file.Close(), os.Remove(path))
+}
+
+// lockDir keeps other processes out of the data directory until the returned
+// file is closed or the process ends.
+func lockDir(dir string) (*os.File, error) {
+	path := filepath.Join(dir, lockFile)
+	file, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE, 0o600)
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", raftlog.ErrOpen, err)
+	}
+	err = syscall.Flock(int(file.Fd()), syscall.LOCK_EX|syscall.LOCK_NB)
+	if errors.Is(err, syscall.EWOULDBLOCK) {
+		holder, _ := io.ReadAll(io.LimitReader(file, 32))
+		_ = file.Close()
+		return nil, fmt.Errorf("%w: %s is in use by another slim-cp (process %s): stop that one first, or name another directory",
+			raftlog.ErrOpen, dir, strings.TrimSpace(string(holder)))
+	}
+	if err == nil {
+		err = errors.Join(file.Truncate(0), writeProcessID(file))
+	}
+	if err != nil {
+		_ = file.Close()
+		return nil, fmt.Errorf("%w: lock %s: %w", raftlog.ErrOpen, path, err)
+	}
+	return file, nil
+}
+
+func writeProcessID(file *os.File) error {
+	_, err := file.WriteAt(fmt.Appendf(nil, "%d\n", os.Getpid()), 0)
+	return err
+}
+
+// makeDir creates the data directory and makes its entry durable.
+func makeDir(dir string) error {
+	info, err := os.Stat(dir)
+	if err == nil && !info.IsDir() {
+		return fmt.Errorf("%w: %s is not a directory", raftlog.ErrOpen, dir)
+	}
+	if errors.Is(err, fs.ErrNotExist) {
+		if err = os.MkdirAll(dir, 0o700); err == nil {
+			err = durable.SyncDir(filepath.Dir(filepath.Clean(dir)))
+		}
+	}
+	if err != nil {
+		return fmt.Errorf("%w: %w", raftlog.ErrOpen, err)
+	}
+	return nil
+}
+
+// privateSnapshots gives the library's files the modes 0700 and 0600, which a copy of
+// them keeps.
+type privateSnapshots struct {
+	raft.SnapshotStore
+	dir string
+}
+
+// Create implements raft.SnapshotStore.
+func (p privateSnapshots) Create(
+	version raft.SnapshotVersion, index, term uint64, members raft.Configuration, membersIndex uint64, transport raft.Transport,
+) (raft.SnapshotSink, error) {
+	sink, err := p.SnapshotStore.Create(version, index, term, members, membersIndex, transport)
+	if err != nil {
+		return nil, err
+	}
+	for name, mode := range map[string]os.FileMode{".": 0o700, "meta.json": 0o600, "state.bin": 0o600} {
+		_ = os.Chmod(filepath.Join(p.dir, sink.ID()+".tmp", name), mode) // keepPrivate warns of a file system without modes
+	}
+	return sink, nil
+}
+
+// keepPrivate keeps other users of the machine from reading the state, the groups'
+// secrets among it. The library would let everybody read the snapshots. The mode of
+// the data directory itself is the operator's, who may have made it.
+func keepPrivate(dataDir string, logger hclog.Logger) error {
+	const others = 0o077
+	info, err := os.Stat(dataDir)
+	if err != nil {
+		return fmt.Errorf("%w: %w", raftlog.ErrOpen, err)
+	}
+	if mode := info.Mode().Perm(); mode&others != 0 {
+		logger.Warn("other users of this machine may enter the data directory: its mode should be 0700",
+			"path", dataDir, "mode", fmt.Sprintf("%#o", mode))
+	}
+	dir := filepath.Join(dataDir, snapshotsDir)
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return fmt.Errorf("%w: %w", raftlog.ErrOpen, err)
+	}
+	if info, err = os.Stat(dir); err == nil && info.Mode().Perm()&others != 0 {
+		err = os.Chmod(dir, 0o700)
+	}
+	if err != nil { // it is somebody else's
+		logger.Warn("other users of this machine may read the snapshots: the mode of their directory should be 0700",
+			"path", dir, "error", err)
+	}
+	return nil
+}

@@ -3,42 +3,14 @@ package cluster
 import (
 	"context"
 	"fmt"
+	"maps"
 	"net"
 	"strings"
-	"sync"
 
 	"github.com/hashicorp/raft"
 
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
-
-// addresses remembers where replicas answered. An address is a hint, never an
-// identity: it may lead to another replica tomorrow.
-type addresses struct {
-	mu       sync.Mutex
-	answered map[string]string // HOST:PORT by replica id
-}
-
-func (a *addresses) of(id string) string {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	return a.answered[id]
-}
-
-// met notes who answered at an address. Whoever did before is not there any more.
-func (a *addresses) met(id, address string) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if a.answered == nil || len(a.answered) >= maxSeenPeers {
-		a.answered = map[string]string{}
-	}
-	for other, at := range a.answered {
-		if at == address && other != id {
-			delete(a.answered, other)
-		}
-	}
-	a.answered[id] = address
-}
 
 // met takes which replica answered at an address, be it the wanted one or not:
 // replicas that exchanged their addresses find each other that way.
@@ -49,7 +21,10 @@ func (r *Replica) met(answer *slimcppb.HelloAnswer, address string) error {
 	if err := r.checkBoots(answer.GetReplicaId(), answer.GetBoots(), answer.GetBootId()); err != nil {
 		return err
 	}
-	r.addresses.met(answer.GetReplicaId(), address)
+	r.addresses.Update(func(answered map[string]string) { // whoever answered there before is not there any more
+		maps.DeleteFunc(answered, func(_, at string) bool { return at == address })
+		answered[answer.GetReplicaId()] = address
+	})
 	return nil
 }
 
@@ -57,8 +32,9 @@ func (r *Replica) met(answer *slimcppb.HelloAnswer, address string) error {
 // last, where it said that it is, what Raft's configuration and the state have, and
 // the join list of the configuration file.
 func (r *Replica) addressesOf(id string) []string {
-	candidates := []string{r.addresses.of(id)}
-	if known, ok := r.seenPeers.get(id); ok {
+	answered, _ := r.addresses.Get(id)
+	candidates := []string{answered}
+	if known, ok := r.seenPeers.Get(id); ok {
 		candidates = append(candidates, known.advertise)
 	}
 	if r.gate.isStarted() {

@@ -4,10 +4,10 @@ import (
 	"crypto/x509"
 	"fmt"
 	"strings"
-	"sync"
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/slim-cp/slim-cp/cluster/internal/callers"
 	"github.com/slim-cp/slim-cp/cluster/peer"
 	"github.com/slim-cp/slim-cp/fsm"
 )
@@ -74,9 +74,8 @@ type certificates struct {
 	ownID    string
 	logger   hclog.Logger
 
-	mu      sync.Mutex
-	logged  map[string]bool // what was logged, by replica
-	unnamed map[string]bool // replicas whose last certificate did not bear their name
+	logged  callers.ByID[bool] // the replicas that were named in the log
+	unnamed callers.ByID[bool] // whether a replica was let in with a certificate that does not bear its name
 }
 
 // judge is asked on each new connection. A replica is named in the log once.
@@ -85,32 +84,19 @@ func (c *certificates) judge(leaf *x509.Certificate, replicaID string) error {
 		return nil
 	}
 	err := c.identity.bears(leaf, replicaID)
-	c.setUnnamed(replicaID, err != nil && c.identity.Mode == IdentityWarn)
+	c.unnamed.Set(replicaID, err != nil && c.identity.Mode == IdentityWarn)
 	switch {
 	case err == nil && replicaID != c.ownID && c.identity.bears(leaf, c.ownID) == nil:
-		if c.first(replicaID) {
+		if c.logged.Set(replicaID, true) {
 			c.logger.Warn("several replicas share one certificate: it does not tell them apart", "replica", replicaID, "also_names", c.ownID)
 		}
 	case err != nil && c.identity.Mode == IdentityRequire:
 		return err
-	case err != nil && c.first(replicaID):
+	case err != nil && c.logged.Set(replicaID, true):
 		c.logger.Warn("anybody with a certificate of the cluster's authority may speak for a replica whose certificate does not bear its name (cluster.tls.peer_identity)",
 			"replica", replicaID, "reason", err)
 	}
 	return nil
-}
-
-func (c *certificates) first(replicaID string) bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.logged[replicaID] {
-		return false
-	}
-	if c.logged == nil || len(c.logged) >= maxSeenPeers {
-		c.logged = map[string]bool{}
-	}
-	c.logged[replicaID] = true
-	return true
 }
 
 // checkOwn looks at this replica's own certificate before the others do. It may not
@@ -140,20 +126,4 @@ func (r *Replica) CheckCertificate(leaf *x509.Certificate) error {
 		return nil
 	}
 	return r.certificates.identity.bears(leaf, r.ReplicaID())
-}
-
-func (c *certificates) setUnnamed(replicaID string, unnamed bool) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.unnamed == nil || len(c.unnamed) >= maxSeenPeers {
-		c.unnamed = map[string]bool{}
-	}
-	c.unnamed[replicaID] = unnamed
-}
-
-// isUnnamed reports whether a replica was let in with a certificate that does not bear its name.
-func (c *certificates) isUnnamed(replicaID string) bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.unnamed[replicaID]
 }

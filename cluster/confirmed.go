@@ -11,6 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/slim-cp/slim-cp/cluster/internal/callers"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -72,7 +73,7 @@ func (c *confirmedLogs) mayTell(id string) bool {
 	if time.Since(c.warned[id]) < wentBackInterval {
 		return false
 	}
-	if c.warned == nil || len(c.warned) >= maxSeenPeers {
+	if c.warned == nil || len(c.warned) >= callers.MaxIDs {
 		c.warned = map[string]time.Time{}
 	}
 	c.warned[id] = time.Now()

@@ -7,6 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/slim-cp/slim-cp/cluster/internal/callers"
 	"github.com/slim-cp/slim-cp/cluster/internal/propose"
 	"github.com/slim-cp/slim-cp/cluster/peer"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
@@ -19,25 +20,18 @@ const (
 	MaxEntryCommands   = propose.MaxEntryCommands
 	MaxEntriesInFlight = propose.MaxEntriesInFlight
 	StoreLimit         = storeLimit
-	MaxNonMembers      = maxNonMembers
+	MaxNonMembers      = callers.MaxNonMembers
 )
 
 // NonMembers returns how many connections for calls the callers have that are no members.
 func (r *Replica) NonMembers() int {
-	t := r.network.ofNonMembers
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return len(t.open[""])
+	conns, _ := r.network.ofNonMembers.Open("")
+	return conns
 }
 
 // NonMembersCalls returns how many calls they have under way.
-func (r *Replica) NonMembersCalls() (calls int) {
-	t := r.network.ofNonMembers
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	for _, conn := range t.open[""] {
-		calls += conn.calls
-	}
+func (r *Replica) NonMembersCalls() int {
+	_, calls := r.network.ofNonMembers.Open("")
 	return calls
 }
 

@@ -98,7 +98,7 @@ func (r *Replica) joinVia(ctx context.Context, address, via string) error {
 	}
 	conn, err := r.connVia(address, via)
 	if err == nil {
-		r.asked.add(description.GetReplicaId())
+		r.ask(description.GetReplicaId())
 		err = r.enterSoon(ctx, conn, clusterID)
 	}
 	if err == nil {
@@ -139,7 +139,7 @@ func (r *Replica) enter(ctx context.Context, conn *grpc.ClientConn, clusterID st
 			Version: r.options.Version, Schema: r.store.Schema(),
 		}, header)
 		if err == nil {
-			r.asked.add(response.GetLeaderId())
+			r.ask(response.GetLeaderId())
 		}
 		return err
 	})

@@ -3,8 +3,6 @@ package cluster
 import (
 	"context"
 	"net"
-	"slices"
-	"sync"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -15,6 +13,7 @@ import (
 	"google.golang.org/grpc/tap"
 
 	"github.com/slim-cp/slim-cp/budget"
+	"github.com/slim-cp/slim-cp/cluster/internal/callers"
 	"github.com/slim-cp/slim-cp/cluster/peer"
 	"github.com/slim-cp/slim-cp/logging"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
@@ -28,10 +27,6 @@ const (
 	maxNonMemberStreams = 16
 	// nonMembersQueue is how many connections of such callers wait to be served.
 	nonMembersQueue = 16
-	// maxNonMembers bounds their connections, and apart from these their connections
-	// for Raft. Where there are few descriptors it is less.
-	maxNonMembers = 32
-	minNonMembers = 4
 	// nonMemberIdle is after how long without a call one of their connections ends, and
 	// nonMemberSetup how long it may take to begin HTTP/2.
 	nonMemberIdle  = time.Minute
@@ -40,14 +35,6 @@ const (
 	// earlier ones the end may not be known yet.
 	maxMemberConns = 8
 )
-
-// nonMembersLimit is maxNonMembers where so many connections may be before their hello.
-func nonMembersLimit(handshakes int) int {
-	if handshakes == 0 {
-		return maxNonMembers
-	}
-	return max(minNonMembers, min(maxNonMembers, handshakes/2))
-}
 
 // divide hands the connections of members to one gRPC server, those of members of an
 // older version, which send very long messages, to a second one, and those of all others
@@ -62,7 +49,8 @@ func (n *network) divide(member func(*slimcppb.Hello) bool, logger hclog.Logger)
 			_ = toOlder.Close()
 			_ = toNonMembers.Close()
 		}()
-		ofMembers, log := newConnTable(maxMemberConns), logging.Limit(logger, hclog.Warn)
+		limit := n.maxNonMembers
+		ofMembers, log := callers.NewTable(maxMemberConns), logging.Limit(logger, hclog.Warn)
 		for {
 			conn, err := in.Accept()
 			if err != nil {
@@ -70,7 +58,7 @@ func (n *network) divide(member func(*slimcppb.Hello) bool, logger hclog.Logger)
 			}
 			address, ok := conn.RemoteAddr().(peer.Addr)
 			if ok && member(address.Hello) {
-				kept, excess := ofMembers.add(conn, address.Hello.GetReplicaId())
+				kept, excess := ofMembers.Add(conn, address.Hello.GetReplicaId())
 				n.closeExcess(excess)
 				if n.sendsLong(address.Hello) {
 					toOlder.put(kept)
@@ -79,9 +67,9 @@ func (n *network) divide(member func(*slimcppb.Hello) bool, logger hclog.Logger)
 				}
 				continue
 			}
-			kept, excess := n.ofNonMembers.add(conn, "")
+			kept, excess := n.ofNonMembers.Add(conn, "")
 			if excess != nil {
-				log.Warn("too many connections from non-members: closing the oldest", "limit", n.ofNonMembers.limit)
+				log.Warn("too many connections from non-members: closing the oldest", "limit", limit)
 			}
 			n.closeExcess(excess)
 			toNonMembers.offer(&nonMemberConn{kept})
@@ -120,18 +108,18 @@ func (n *network) closeExcess(conn net.Conn) {
 }
 
 // nonMemberConn is the connection of a caller that was no member when it connected.
-type nonMemberConn struct{ *countedConn }
+type nonMemberConn struct{ *callers.Conn }
 
 // RemoteAddr returns a nonMemberAddr.
 func (c *nonMemberConn) RemoteAddr() net.Addr {
 	address, _ := c.Conn.RemoteAddr().(peer.Addr)
-	return nonMemberAddr{Addr: address, conn: c.countedConn}
+	return nonMemberAddr{Addr: address, conn: c.Conn}
 }
 
 // nonMemberAddr also leads to the connection, which gRPC shows to nobody.
 type nonMemberAddr struct {
 	peer.Addr
-	conn *countedConn
+	conn *callers.Conn
 }
 
 // nonMembersCalls counts the calls on the connections of strangers.
@@ -152,9 +140,9 @@ func (nonMembersCalls) HandleRPC(ctx context.Context, event stats.RPCStats) {
 	}
 	switch event.(type) {
 	case *stats.Begin:
-		address.conn.countCall(1)
+		address.conn.CountCall(1)
 	case *stats.End:
-		address.conn.countCall(-1)
+		address.conn.CountCall(-1)
 	}
 }
 
@@ -163,85 +151,6 @@ func (nonMembersCalls) TagConn(ctx context.Context, _ *stats.ConnTagInfo) contex
 
 // HandleConn implements stats.Handler.
 func (nonMembersCalls) HandleConn(context.Context, stats.ConnStats) {}
-
-// connTable bounds the connections that somebody has open.
-type connTable struct {
-	limit int // of each owner
-
-	mu   sync.Mutex
-	open map[string][]*countedConn // by owner, the oldest first
-}
-
-// countedConn is a connection in a connTable, until it is closed.
-type countedConn struct {
-	net.Conn
-	of    *connTable
-	owner string
-	host  string
-	calls int // under way; guarded by of.mu
-}
-
-func newConnTable(limit int) *connTable {
-	return &connTable{limit: limit, open: map[string][]*countedConn{}}
-}
-
-// add counts a connection. If its owner has too many it takes one out, which has to be
-// closed: the oldest without a call, or the oldest if all have one, of the host that
-// has most.
-func (t *connTable) add(conn net.Conn, owner string) (added *countedConn, excess net.Conn) {
-	added = &countedConn{Conn: conn, of: t, owner: owner, host: peer.HostOf(conn.RemoteAddr().String())}
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if open := t.open[owner]; len(open) >= t.limit {
-		victim := toMakeRoom(open)
-		t.remove(victim)
-		excess = victim
-	}
-	t.open[owner] = append(t.open[owner], added)
-	return added, excess
-}
-
-func toMakeRoom(open []*countedConn) *countedConn {
-	idle := slices.DeleteFunc(slices.Clone(open), func(c *countedConn) bool { return c.calls > 0 })
-	if len(idle) == 0 {
-		idle = open
-	}
-	hosts := map[string]int{}
-	for _, conn := range idle {
-		hosts[conn.host]++
-	}
-	victim := idle[0]
-	for _, conn := range idle {
-		if hosts[conn.host] > hosts[victim.host] {
-			victim = conn
-		}
-	}
-	return victim
-}
-
-// remove ends the counting of a connection. t.mu is held.
-func (t *connTable) remove(conn *countedConn) {
-	open := slices.DeleteFunc(t.open[conn.owner], func(other *countedConn) bool { return other == conn })
-	if len(open) == 0 {
-		delete(t.open, conn.owner)
-		return
-	}
-	t.open[conn.owner] = open
-}
-
-func (c *countedConn) countCall(calls int) {
-	c.of.mu.Lock()
-	defer c.of.mu.Unlock()
-	c.calls += calls
-}
-
-// Close implements net.Conn.
-func (c *countedConn) Close() error {
-	c.of.mu.Lock()
-	c.of.remove(c)
-	c.of.mu.Unlock()
-	return c.Conn.Close()
-}
 
 // queuedListener hands out connections that were accepted elsewhere.
 type queuedListener struct {

@@ -21,36 +21,9 @@ import (
 // cloneProbe bounds the look whether a replica still lives at its last address.
 const cloneProbe = time.Second
 
-// maxSeenPeers are remembered. More ids than a cluster can have are made up: with
-// the cluster's id anybody may name any.
-const maxSeenPeers = 8 * maxReplicas
-
-// seenPeers are the replicas that said hello, by id: a data directory that
-// was copied shows as one id with two lives.
-type seenPeers struct {
-	mu    sync.Mutex
-	known map[string]seenPeer
-}
-
 type seenPeer struct {
 	bootID, advertise string
 	boots             uint64 // 0: its binary does not count starts
-}
-
-func (a *seenPeers) get(id string) (seenPeer, bool) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	known, ok := a.known[id]
-	return known, ok
-}
-
-func (a *seenPeers) set(id string, now seenPeer) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if a.known == nil || len(a.known) >= maxSeenPeers {
-		a.known = map[string]seenPeer{}
-	}
-	a.known[id] = now
 }
 
 // admit judges who connects to the cluster port. Two clusters' logs look alike to
@@ -110,12 +83,12 @@ func (r *Replica) checkStart(ctx context.Context, hello *slimcppb.Hello) error {
 	if err := r.checkBoots(id, now.boots, now.bootID); err != nil {
 		return err
 	}
-	before, _ := r.seenPeers.get(id)
+	before, _ := r.seenPeers.Get(id)
 	if address := r.formerAddress(id, now, before); address != "" && r.livesAt(ctx, address, id, now.bootID) {
 		return fmt.Errorf("%w: %s", peer.ErrDuplicate, copiedDirectory(id, now.advertise, address))
 	}
 	now.boots = max(now.boots, before.boots) // an older binary does not count, and takes none back
-	r.seenPeers.set(id, now)
+	r.seenPeers.Set(id, now)
 	if before.bootID != now.bootID && r.gate.isStarted() { // it may have been called before it calls
 		r.network.port.CutEarlier(id, now.bootID)
 	}
@@ -149,7 +122,7 @@ func (r *Replica) checkBoots(id string, boots uint64, bootID string) error {
 		return boots < known || boots == known && bootID != knownBoot
 	}
 	last := uint64(0)
-	if before, ok := r.seenPeers.get(id); ok && earlier(before.boots, before.bootID) {
+	if before, ok := r.seenPeers.Get(id); ok && earlier(before.boots, before.bootID) {
 		last = before.boots
 	}
 	if record, ok := r.store.View().Replica(id); ok && earlier(record.Boots, record.BootID) {
@@ -260,35 +233,17 @@ func (r *Replica) isMember(hello *slimcppb.Hello) bool {
 	}
 	members := r.Members()
 	if len(members) == 0 {
-		return r.asked.has(hello.GetReplicaId())
+		asked, _ := r.asked.Get(hello.GetReplicaId())
+		return asked
 	}
 	return slices.ContainsFunc(members, func(m Member) bool { return m.ReplicaID == hello.GetReplicaId() })
 }
 
-// askedReplicas are the ids of those that this replica asked to let it join, and of
-// the leaders that did.
-type askedReplicas struct {
-	mu  sync.Mutex
-	ids map[string]struct{}
-}
-
-func (a *askedReplicas) add(id string) {
-	if !replicaID.MatchString(id) {
-		return
+// ask notes a replica that this one asked to let it join, or the leader that did.
+func (r *Replica) ask(id string) {
+	if replicaID.MatchString(id) {
+		r.asked.Set(id, true)
 	}
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	if a.ids == nil || len(a.ids) >= maxSeenPeers {
-		a.ids = map[string]struct{}{}
-	}
-	a.ids[id] = struct{}{}
-}
-
-func (a *askedReplicas) has(id string) bool {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	_, ok := a.ids[id]
-	return ok
 }
 
 // callerHello returns what the caller of an RPC on the cluster port said of

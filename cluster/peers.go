@@ -21,6 +21,7 @@ import (
 	"google.golang.org/grpc/tap"
 
 	"github.com/slim-cp/slim-cp/budget"
+	"github.com/slim-cp/slim-cp/cluster/internal/callers"
 	"github.com/slim-cp/slim-cp/cluster/peer"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
@@ -79,9 +80,10 @@ type network struct {
 	nonMembers *grpc.Server // for callers that are no members
 	older      *grpc.Server // for members that send nothing in parts
 	// ofNonMembers are the connections of these.
-	ofNonMembers *connTable
-	sendsLong    func(*slimcppb.Hello) bool
-	serving      sync.WaitGroup
+	ofNonMembers  *callers.Table
+	maxNonMembers int
+	sendsLong     func(*slimcppb.Hello) bool
+	serving       sync.WaitGroup
 
 	mu     sync.Mutex
 	closed bool
@@ -100,7 +102,7 @@ type connKey struct {
 
 // openNetwork starts the cluster port. Its gRPC server begins with serve.
 func (r *Replica) openNetwork(peers *Peers) *network {
-	n := &network{advertise: peers.Advertise, conns: map[connKey]*grpc.ClientConn{}, ofNonMembers: newConnTable(nonMembersLimit(peers.MaxHandshakes)), sendsLong: r.sendsLong}
+	n := &network{advertise: peers.Advertise, conns: map[connKey]*grpc.ClientConn{}, ofNonMembers: callers.NewTable(callers.NonMembersLimit(peers.MaxHandshakes)), maxNonMembers: callers.NonMembersLimit(peers.MaxHandshakes), sendsLong: r.sendsLong}
 	n.port = peer.NewPort(peer.Options{
 		Listener:      peers.Listener,
 		ServerTLS:     peers.ServerTLS,

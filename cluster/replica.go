@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
+	"github.com/slim-cp/slim-cp/cluster/internal/callers"
 	"github.com/slim-cp/slim-cp/cluster/internal/datadir"
 	"github.com/slim-cp/slim-cp/cluster/internal/propose"
 	"github.com/slim-cp/slim-cp/cluster/raftlog"
@@ -48,10 +49,10 @@ type Replica struct {
 
 	// Of one of several replicas only.
 	network      *network
-	seenPeers    seenPeers
-	asked        askedReplicas
+	seenPeers    callers.ByID[seenPeer]
+	asked        callers.ByID[bool]
 	certificates certificates
-	addresses    addresses
+	addresses    callers.ByID[string]
 	dials        dials
 	notes        atomic.Pointer[func() []string]
 	gate         *gate

@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
+	"github.com/slim-cp/slim-cp/cluster/internal/callers"
 	"github.com/slim-cp/slim-cp/cluster/internal/errs"
 	"github.com/slim-cp/slim-cp/cluster/peer"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
@@ -73,7 +74,7 @@ type memberTransport struct {
 	callers   map[string]*callerConns // by id
 	// strangers are the connections of callers that were no members when they
 	// connected: who follows its cluster again after a long time may know no other.
-	nonMembers *connTable
+	nonMembers *callers.Table
 }
 
 // callerConns are the connections that were accepted of one replica.
@@ -98,7 +99,7 @@ func newMemberTransport(config raft.NetworkTransportConfig, port *peer.Port, adv
 		NetworkTransport: raft.NewNetworkTransportWithConfig(&config),
 		gate:             gate, advertise: advertise, logger: config.Logger,
 		requests: make(chan raft.RPC), closed: make(chan struct{}), callers: map[string]*callerConns{},
-		nonMembers: newConnTable(nonMembersLimit(handshakes)),
+		nonMembers: callers.NewTable(callers.NonMembersLimit(handshakes)),
 	}
 	t.serving.Go(func() { t.accept(port.Raft()) })
 	return t
@@ -182,7 +183,7 @@ func (t *memberTransport) count(conn *peer.Conn) net.Conn {
 	if t.gate.replica.inConfiguration(conn.Caller()) {
 		return conn
 	}
-	kept, excess := t.nonMembers.add(conn, "")
+	kept, excess := t.nonMembers.Add(conn, "")
 	if excess != nil {
 		t.serving.Go(func() { _ = excess.Close() })
 	}
@@ -192,7 +193,7 @@ func (t *memberTransport) count(conn *peer.Conn) net.Conn {
 // serve passes on what comes over one connection. It has a transport of the library
 // of its own, since a request does not tell by which connection it came.
 func (t *memberTransport) serve(caller string, conn net.Conn, held *callerBytes) {
-	_, nonMember := conn.(*countedConn)
+	_, nonMember := conn.(*callers.Conn)
 	bounded := boundRequests(conn, nonMember, held, func(err error) { t.gate.note(caller, err) })
 	single := newSingleListener(bounded)
 	transport := raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{

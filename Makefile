@@ -33,7 +33,7 @@ test-short: ## the quick ones among them, without the race detector
 	go test -vet=off -short -p 4 $(TEST) $$(go list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./...)
 
 library-faults: ## hashicorp/raft still has the faults that package cluster works around
-	LIBRARY_FAULTS=1 go test -count=1 -timeout 20m ./cluster
+	LIBRARY_FAULTS=1 go test -count=1 -timeout 20m ./cluster/...
 
 .PHONY: compat apidiff
 compat: $(apidiff) ## what docs/api.md promises: nothing of 0.1.0 is gone, and stored data opens

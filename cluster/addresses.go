@@ -9,6 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/slim-cp/slim-cp/cluster/internal/raftnet"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -37,8 +38,8 @@ func (r *Replica) addressesOf(id string) []string {
 	if known, ok := r.seenPeers.Get(id); ok {
 		candidates = append(candidates, known.advertise)
 	}
-	if r.gate.isStarted() {
-		if server, ok := serverOf(r.raft.GetConfiguration().Configuration().Servers, id); ok {
+	if r.gate.Started() {
+		if server, ok := raftnet.ServerOf(r.raft.GetConfiguration().Configuration().Servers, id); ok {
 			candidates = append(candidates, hostPort(server.Address))
 		}
 	}
@@ -59,7 +60,7 @@ func (r *Replica) addressesOf(id string) []string {
 
 // dial opens a connection to a replica, wherever it is.
 func (r *Replica) dial(ctx context.Context, kind slimcppb.ConnectionKind, id string) (net.Conn, error) {
-	must := r.gate.inState(id) // before it is asked
+	must := r.gate.InState(id) // before it is asked
 	conn, answer, err := r.network.port.DialReplica(ctx, kind, id, r.addressesOf(id))
 	if err == nil || r.dials.reason(id) == "" { // Only watchDials counts failures: Raft dials in bursts.
 		r.dials.note(id, err)
@@ -69,7 +70,7 @@ func (r *Replica) dial(ctx context.Context, kind slimcppb.ConnectionKind, id str
 	}
 	if kind == slimcppb.ConnectionKind_CONNECTION_KIND_RAFT && answer.LastIndex != nil && answer.GetLastIndex() < must {
 		_ = conn.Close() // it would vote, and count as one who has the entries
-		return nil, r.gate.wentBack(id, must, answer.GetLastIndex())
+		return nil, r.gate.WentBack(id, must, answer.GetLastIndex())
 	}
 	return conn, nil
 }

@@ -104,7 +104,7 @@ func (r *Replica) stepAside(ctx context.Context) {
 func (s service) Distrust(_ context.Context, request *slimcppb.CorruptionNoticeRequest) (*slimcppb.CorruptionNoticeResponse, error) {
 	reason := peer.Shorten(cmp.Or(request.GetReason(), "the leader gave no reason"))
 	if confirmed := request.GetConfirmedIndex(); confirmed != 0 {
-		if s.lastIndex() < confirmed {
+		if s.gate.LastIndex() < confirmed {
 			s.dir.Fence(reason)
 		}
 		return &slimcppb.CorruptionNoticeResponse{}, nil
@@ -240,5 +240,18 @@ func (r *Replica) expose(ctx context.Context, state stateOf) {
 	}
 	if err != nil {
 		r.logger.Warn("could not notify a replica whose state differs", "replica", state.member.ReplicaID, "error", err)
+	}
+}
+
+// tellWentBack has a replica that has lost entries leave Raft.
+func (r *Replica) tellWentBack(id, reason string, must uint64) {
+	ctx, cancel := context.WithTimeout(r.life, describeTimeout)
+	defer cancel()
+	conn, err := r.connTo(id, false)
+	if err == nil {
+		_, err = slimcppb.NewReplicaServiceClient(conn).Distrust(ctx, &slimcppb.CorruptionNoticeRequest{Reason: reason, ConfirmedIndex: must})
+	}
+	if err != nil {
+		r.logger.Warn("could not notify a replica that has lost entries", "replica", id, "error", err)
 	}
 }

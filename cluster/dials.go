@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/slim-cp/slim-cp/cluster/internal/raftnet"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -43,7 +44,7 @@ func (r *Replica) watchDials(ctx context.Context) {
 		var dialling sync.WaitGroup
 		for _, id := range r.dials.due(r.ReplicaID(), r.Members()) {
 			dialling.Go(func() {
-				ctx, cancel := context.WithTimeout(ctx, transportTimeout) // as long as a vote may take
+				ctx, cancel := context.WithTimeout(ctx, raftnet.Timeout) // as long as a vote may take
 				defer cancel()
 				conn, _, err := r.network.port.DialReplica(ctx, slimcppb.ConnectionKind_CONNECTION_KIND_RPC, id, r.addressesOf(id))
 				if err == nil {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/cluster/internal/callers"
 	"github.com/slim-cp/slim-cp/cluster/internal/propose"
+	"github.com/slim-cp/slim-cp/cluster/internal/raftnet"
 	"github.com/slim-cp/slim-cp/cluster/peer"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
@@ -51,7 +52,7 @@ func (o Options) WithStable(wrap func(raft.StableStore) raft.StableStore) Option
 }
 
 // PeerTransport is what a replica needs of a transport.
-type PeerTransport = peerTransport
+type PeerTransport = raftnet.Transport
 
 // WithTransport puts a fault between the library and its transport.
 func (o Options) WithTransport(wrap func(PeerTransport) PeerTransport) Options {

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/slim-cp/slim-cp/cluster/internal/raftnet"
 	"github.com/slim-cp/slim-cp/fsm"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
@@ -181,7 +182,7 @@ func (p *prober) confirmedLogs(view *fsm.View) []*slimcppb.ConfirmedIndex {
 	if p.gate == nil || view.ActiveSchema() < 2 || time.Since(p.noted) < probePeriod {
 		return nil
 	}
-	return slices.DeleteFunc(p.gate.confirmed.all(p.term), func(log *slimcppb.ConfirmedIndex) bool {
+	return slices.DeleteFunc(p.gate.Confirmed(p.term), func(log *slimcppb.ConfirmedIndex) bool {
 		record, ok := view.Replica(log.GetReplicaId())
 		return !ok || record.Confirmed >= log.GetIndex()
 	})
@@ -270,7 +271,7 @@ func (r *Replica) watchProgress(ctx context.Context) {
 
 // askTarget asks the leader for an index; 0 if it does not answer, which others notice.
 func (r *Replica) askTarget(ctx context.Context) uint64 {
-	ctx, cancel := context.WithTimeout(ctx, transportTimeout)
+	ctx, cancel := context.WithTimeout(ctx, raftnet.Timeout)
 	defer cancel()
 	index, err := r.remoteIndex.join(ctx)
 	if err != nil {

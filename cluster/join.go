@@ -326,7 +326,7 @@ func (r *Replica) provesReachable(ctx context.Context, request *slimcppb.JoinReq
 	ctx, cancel := context.WithTimeout(ctx, reachTimeout)
 	defer cancel()
 	wanted := ""
-	if r.inConfiguration(request.GetReplicaId()) {
+	if r.gate.InConfiguration(request.GetReplicaId()) {
 		wanted = request.GetReplicaId() // only the member itself can change its address
 	}
 	conn, answer, err := r.network.port.DialReplica(ctx, slimcppb.ConnectionKind_CONNECTION_KIND_RPC, wanted, []string{request.GetAdvertise()})

@@ -10,6 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/slim-cp/slim-cp/cluster/internal/raftnet"
 	"github.com/slim-cp/slim-cp/fsm"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
@@ -295,7 +296,7 @@ func (r *Replica) deny(ctx context.Context, replicaID string) error {
 
 // sendRemovalNotice tells a removed replica, which Raft does not. It may be dead.
 func (r *Replica) sendRemovalNotice(member Member) {
-	ctx, cancel := context.WithTimeout(context.Background(), transportTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), raftnet.Timeout)
 	defer cancel()
 	conn, err := r.connAt(member.Address) // by its id it would have to prove the new key
 	if err == nil {

@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"net"
+	"sync"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -154,13 +155,14 @@ func (nonMembersCalls) HandleConn(context.Context, stats.ConnStats) {}
 
 // queuedListener hands out connections that were accepted elsewhere.
 type queuedListener struct {
-	closable
-	conns chan net.Conn
-	addr  net.Addr
+	closed chan struct{}
+	once   sync.Once
+	conns  chan net.Conn
+	addr   net.Addr
 }
 
 func newQueuedListener(addr net.Addr) *queuedListener {
-	return &queuedListener{closable: newClosable(), conns: make(chan net.Conn, nonMembersQueue), addr: addr}
+	return &queuedListener{closed: make(chan struct{}), conns: make(chan net.Conn, nonMembersQueue), addr: addr}
 }
 
 // put waits for room.
@@ -193,3 +195,9 @@ func (l *queuedListener) Accept() (net.Conn, error) {
 
 // Addr implements net.Listener.
 func (l *queuedListener) Addr() net.Addr { return l.addr }
+
+// Close implements net.Listener.
+func (l *queuedListener) Close() error {
+	l.once.Do(func() { close(l.closed) })
+	return nil
+}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/slim-cp/slim-cp/cluster/internal/raftnet"
 	"github.com/slim-cp/slim-cp/fsm"
 )
 
@@ -28,8 +29,6 @@ const (
 	// trailingLogsInMemory entries stay in an in-memory log: nobody will ever
 	// read them.
 	trailingLogsInMemory = 1024
-	// maxAppendEntries bounds entries in one group commit.
-	maxAppendEntries = 256
 	// cachedEntries of the log are kept in memory for the other replicas.
 	cachedEntries = 256
 	// commitTimeout bounds how late followers learn of the last commit when
@@ -102,7 +101,7 @@ type Options struct {
 	wrapLogs   func(raft.LogStore) raft.LogStore
 	wrapStable func(raft.StableStore) raft.StableStore
 	// wrapTransport is for replicas of a cluster.
-	wrapTransport func(peerTransport) peerTransport
+	wrapTransport func(raftnet.Transport) raftnet.Transport
 	trailingLogs  uint64
 	maxLogBytes   uint64        // if not 0, instead of MaxLogBytes
 	commitTimeout time.Duration // if not 0, instead of the constant

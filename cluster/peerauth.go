@@ -43,7 +43,7 @@ func (r *Replica) admitUnproven(hello *slimcppb.Hello, unproven error) error {
 		return err
 	}
 	id := hello.GetReplicaId()
-	if hello.GetKind() == slimcppb.ConnectionKind_CONNECTION_KIND_RPC && r.gate.isStarted() && !r.isMember(hello) {
+	if hello.GetKind() == slimcppb.ConnectionKind_CONNECTION_KIND_RPC && r.gate.Started() && !r.isMember(hello) {
 		return nil // a replica that has asked to join before knows the cluster's id
 	}
 	if known, active := hello.GetSchema(), r.store.View().ActiveSchema(); known != 0 && known < active {
@@ -89,7 +89,7 @@ func (r *Replica) checkStart(ctx context.Context, hello *slimcppb.Hello) error {
 	}
 	now.boots = max(now.boots, before.boots) // an older binary does not count, and takes none back
 	r.seenPeers.Set(id, now)
-	if before.bootID != now.bootID && r.gate.isStarted() { // it may have been called before it calls
+	if before.bootID != now.bootID && r.gate.Started() { // it may have been called before it calls
 		r.network.port.CutEarlier(id, now.bootID)
 	}
 	return nil
@@ -99,7 +99,7 @@ func (r *Replica) checkStart(ctx context.Context, hello *slimcppb.Hello) error {
 // as it said itself, or, if it never called this replica, as Raft's configuration has
 // it. It is empty if there is nothing to ask.
 func (r *Replica) formerAddress(id string, now, before seenPeer) string {
-	if before.bootID == now.bootID || !r.gate.isStarted() {
+	if before.bootID == now.bootID || !r.gate.Started() {
 		return ""
 	}
 	if before.bootID != "" {
@@ -273,13 +273,4 @@ func (r *Replica) followKeys() {
 	if err := r.keys.Follow(r.store.View()); err != nil {
 		r.repeated.Warn("could not save the membership keys", "error", err)
 	}
-}
-
-// inConfiguration reports whether Raft runs and has a member of that id.
-func (r *Replica) inConfiguration(replicaID string) bool {
-	if !r.gate.isStarted() {
-		return false
-	}
-	_, ok := r.member(replicaID)
-	return ok
 }

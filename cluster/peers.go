@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
-	"github.com/hashicorp/raft"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/backoff"
 	"google.golang.org/grpc/connectivity"
@@ -22,20 +21,12 @@ import (
 
 	"github.com/slim-cp/slim-cp/budget"
 	"github.com/slim-cp/slim-cp/cluster/internal/callers"
+	"github.com/slim-cp/slim-cp/cluster/internal/raftnet"
 	"github.com/slim-cp/slim-cp/cluster/peer"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 const (
-	// transportTimeout bounds each of Raft's calls to another replica. A black
-	// hole holds up that replica's heartbeats for so long.
-	transportTimeout = time.Second
-	// maxPool connections of the transport to another replica are kept.
-	maxPool = 3
-	// maxInFlight Raft calls to a replica at a time. With more the library parks a
-	// follower that refused some entries for ever (hashicorp/raft#612).
-	maxInFlight = 1
-
 	// Pings on the cluster port (protocol X8). The client's own are raised to
 	// 10 s by gRPC; the server's are not.
 	peerPing        = 5 * time.Second
@@ -109,7 +100,7 @@ func (r *Replica) openNetwork(peers *Peers) *network {
 		ClientTLS:     peers.ClientTLS,
 		Dial:          peers.Dial,
 		Hello:         r.hello,
-		LastIndex:     r.lastIndex,
+		LastIndex:     r.gate.LastIndex,
 		Admit:         r.admit,
 		Keys:          r.keys,
 		AdmitUnproven: r.admitUnproven,
@@ -154,24 +145,6 @@ func newMembersServer(guard tap.ServerInHandle, memory *budget.Memory, options .
 		}),
 		grpc.StatsHandler(calls),
 	)...)
-}
-
-// transport returns Raft's transport over the port.
-func (r *Replica) transport(without failpoints, logger hclog.Logger) peerTransport {
-	config := raft.NetworkTransportConfig{
-		MaxPool:         maxPool,
-		MaxRPCsInFlight: maxInFlight,
-		Timeout:         transportTimeout,
-		Logger:          logger,
-	}
-	if without.singleFlight {
-		config.MaxRPCsInFlight = raft.DefaultMaxRPCsInFlight
-	}
-	transport := newMemberTransport(config, r.network.port, r.network.advertise, r.dial, r.gate, r.options.Peers.MaxHandshakes)
-	if without.mainLoopHeartbeats {
-		return transport
-	}
-	return mainLoopTransport{peerTransport: transport}
 }
 
 // serve begins to answer members, and all others apart from them.
@@ -223,7 +196,7 @@ func (n *network) conn(key connKey, target string, dial func(context.Context, st
 		grpc.WithContextDialer(dial),
 		grpc.WithConnectParams(grpc.ConnectParams{
 			Backoff:           backoff.Config{BaseDelay: 50 * time.Millisecond, Multiplier: 2, Jitter: 0.2, MaxDelay: reconnectPause},
-			MinConnectTimeout: transportTimeout,
+			MinConnectTimeout: raftnet.Timeout,
 		}),
 		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: peerPing, Timeout: peerPingTimeout, PermitWithoutStream: true}),
 		grpc.WithDefaultCallOptions(grpc.ForceCodecV2(budget.Codec())),
@@ -296,7 +269,7 @@ const refusalTime = 200 * time.Millisecond
 // called on one that does not stand surely did not arrive. The error is ErrNoLeader, or
 // ErrShutdown if the connection was closed.
 func WaitConnected(ctx context.Context, conn *grpc.ClientConn) error {
-	ctx, cancel := context.WithTimeout(ctx, transportTimeout)
+	ctx, cancel := context.WithTimeout(ctx, raftnet.Timeout)
 	defer cancel()
 	attempted := false
 	for {

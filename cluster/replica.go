@@ -16,6 +16,7 @@ import (
 	"github.com/slim-cp/slim-cp/cluster/internal/callers"
 	"github.com/slim-cp/slim-cp/cluster/internal/datadir"
 	"github.com/slim-cp/slim-cp/cluster/internal/propose"
+	"github.com/slim-cp/slim-cp/cluster/internal/raftnet"
 	"github.com/slim-cp/slim-cp/cluster/raftlog"
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/logging"
@@ -55,7 +56,7 @@ type Replica struct {
 	addresses    callers.ByID[string]
 	dials        dials
 	notes        atomic.Pointer[func() []string]
-	gate         *gate
+	gate         *raftnet.Gate
 	members      members
 	restoring    sync.Mutex // held while a snapshot is received and installed
 	checkpoints  checkpoints
@@ -178,7 +179,7 @@ func raftConfig(options Options, replicaID string, elections chan<- bool, logger
 	config.ElectionTimeout = options.Timings.Election
 	config.LeaderLeaseTimeout = options.Timings.LeaderLease
 	config.CommitTimeout = cmp.Or(options.commitTimeout, commitTimeout)
-	config.MaxAppendEntries = maxAppendEntries
+	config.MaxAppendEntries = raftnet.MaxAppendEntries
 	config.BatchApplyCh = true
 	config.ShutdownOnRemove = true
 	config.TrailingLogs = options.trailingLogs
@@ -218,10 +219,10 @@ func (r *Replica) startRaft(config *raft.Config) error {
 	err = r.newRaft(config, machine, logs, dog.Stable(stable), transport)
 	if err != nil {
 		// What failed says more than the library's error.
-		return errors.Join(cmp.Or(r.Err(), err), closeTransport(transport))
+		return errors.Join(cmp.Or(r.Err(), err), transport.Close())
 	}
 	if r.gate != nil {
-		close(r.gate.started)
+		r.gate.Start(r.raft)
 	}
 	r.stopRaft = sync.OnceValue(func() raft.Future { return r.raft.Shutdown() })
 	if err := r.checkRestored(); err != nil {
@@ -232,26 +233,32 @@ func (r *Replica) startRaft(config *raft.Config) error {
 
 // openTransport returns Raft's transport. A lone replica that is new makes itself
 // the only voter; one of several waits to be told what it is part of.
-func (r *Replica) openTransport(config *raft.Config) (raft.Transport, error) {
+func (r *Replica) openTransport(config *raft.Config) (raftnet.Transport, error) {
 	if r.options.Peers != nil {
 		r.certificates = certificates{identity: r.options.Peers.Identity, ownID: r.ReplicaID(), logger: r.logger}
 		if err := r.certificates.checkOwn(r.options.Peers); err != nil {
 			return nil, err
 		}
+		r.gate = raftnet.NewGate(raftnet.GateOptions{
+			Advertise: r.options.Peers.Advertise, Heartbeat: r.options.Timings.Heartbeat, Store: r.store, Dir: r.dir, Done: r.done, Logger: r.logger.Named("gate"),
+			TellWentBack: func(id, reason string, must uint64) { r.calls.run(func() { r.tellWentBack(id, reason, must) }) },
+		})
 		var err error
-		if r.keys, err = r.dir.LoadKeys(r.inConfiguration); err != nil {
+		if r.keys, err = r.dir.LoadKeys(r.gate.InConfiguration); err != nil {
 			return nil, err
 		}
-		r.gate = newGate(r)
 		r.network = r.openNetwork(r.options.Peers)
 		r.store.SetCheckpointHandler(func(state *fsm.Snapshot) { r.checkpoints.take(state, &r.calls) })
-		transport := r.transport(r.options.without, config.Logger)
+		transport := raftnet.New(raftnet.Options{
+			Listener: r.network.port.Raft(), Dial: r.dial, Gate: r.gate, MaxHandshakes: r.options.Peers.MaxHandshakes, Logger: config.Logger,
+			FastHeartbeats: r.options.without.mainLoopHeartbeats, Pipeline: r.options.without.singleFlight,
+		})
 		if wrap := r.options.wrapTransport; wrap != nil {
 			transport = wrap(transport)
 		}
 		return transport, nil
 	}
-	transport := loneTransport(r.ReplicaID())
+	transport := raftnet.Lone(r.ReplicaID())
 	return transport, r.dir.Bootstrap(config, transport)
 }
 

@@ -337,3 +337,12 @@ func (r *Replica) lastLogTerm() (uint64, error) {
 	}
 	return entry.Term, nil
 }
+
+// Alarm says what this replica was sent within the hour that no replica of its cluster
+// can send; empty: nothing.
+func (r *Replica) Alarm() string {
+	if r.gate == nil {
+		return ""
+	}
+	return r.gate.Alarm()
+}

@@ -1,4 +1,4 @@
-package cluster
+package raftnet
 
 import (
 	"fmt"
@@ -9,8 +9,8 @@ import (
 )
 
 // mayCall refuses to ask others for a replica that is fenced.
-func (g *gate) mayCall() error {
-	if g.replica.dir.Fenced() != "" {
+func (g *Gate) mayCall() error {
+	if g.Dir.Fenced() != "" {
 		return errFenced
 	}
 	return nil
@@ -20,11 +20,11 @@ func (g *gate) mayCall() error {
 // committed ones. It is no true leader then: the leader of a term has all entries that
 // were committed in earlier terms. One that was elected by a replica that lost a part of
 // its log (its disk was put back to an older image) may lack some.
-func (g *gate) keepsCommitted(caller string, command any) error {
+func (g *Gate) keepsCommitted(caller string, command any) error {
 	// The order matters: what is known to be committed now was committed in the term that
 	// is read behind it, or earlier, and a request of an earlier term says nothing.
-	known := g.replica.dir.Committed()
-	own := g.replica.raft.CurrentTerm()
+	known := g.Dir.Committed()
+	own := g.raft.CurrentTerm()
 	var term uint64
 	var claimed datadir.Position
 	switch request := command.(type) {
@@ -42,7 +42,7 @@ func (g *gate) keepsCommitted(caller string, command any) error {
 	reason := fmt.Sprintf("%s leads in term %d and has another entry at index %d, of term %d; the entries here are committed up to index %d: "+
 		"changes that were acknowledged are lost on the other replicas, and are in this one's log",
 		caller, term, claimed.Index, claimed.Term, known.Index)
-	g.replica.dir.Fence(reason)
+	g.Dir.Fence(reason)
 	return fmt.Errorf("%w: index %d", datadir.ErrDropsCommitted, claimed.Index)
 }
 
@@ -60,15 +60,15 @@ func lastClaim(request *raft.AppendEntriesRequest, until uint64) datadir.Positio
 
 // termAt returns the term of a committed entry of this replica; false if it is not in
 // the log any more.
-func (g *gate) termAt(known datadir.Position, index uint64) (term uint64, ok bool) {
+func (g *Gate) termAt(known datadir.Position, index uint64) (term uint64, ok bool) {
 	if index == known.Index && known.Term != 0 {
 		return known.Term, true
 	}
 	var entry raft.Log
-	if err := g.replica.dir.Log.Logs.GetLog(index, &entry); err == nil {
+	if err := g.Dir.Log.Logs.GetLog(index, &entry); err == nil {
 		return entry.Term, true
 	}
-	if stats := g.replica.raft.Stats(); number(stats, "last_snapshot_index") == index {
+	if stats := g.raft.Stats(); number(stats, "last_snapshot_index") == index {
 		return number(stats, "last_snapshot_term"), true
 	}
 	return 0, false

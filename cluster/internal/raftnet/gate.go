@@ -1,4 +1,4 @@
-package cluster
+package raftnet
 
 import (
 	"errors"
@@ -10,7 +10,10 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
+	"github.com/slim-cp/slim-cp/cluster/internal/datadir"
+	"github.com/slim-cp/slim-cp/cluster/internal/errs"
 	"github.com/slim-cp/slim-cp/cluster/peer"
+	"github.com/slim-cp/slim-cp/fsm"
 )
 
 const (
@@ -37,18 +40,30 @@ var (
 	errMisnamed = errors.New("replica speaks in the name of another one")
 )
 
-// gate stands between the port and the Raft library. It says which requests and
+// GateOptions are what a gate needs of its replica.
+type GateOptions struct {
+	Advertise string
+	Heartbeat time.Duration // how long a leader counts as heard
+	Store     *fsm.Store
+	Dir       *datadir.Dir
+	Done      <-chan struct{} // closed when the replica stops
+	// TellWentBack has a replica that has lost entries leave Raft. It must not block.
+	TellWentBack func(id, reason string, must uint64)
+	Logger       hclog.Logger
+}
+
+// Gate stands between the port and the Raft library. It says which requests and
 // answers the library gets to see: the library itself believes whoever connects.
 //
 // Every request of every caller passes judgeRequest, and every answer judgeAnswer, on
 // the goroutine of its connection, before the library has seen any of it. What else
 // has to be judged before that belongs there, too.
-type gate struct {
-	replica *Replica
-	logger  hclog.Logger
+type Gate struct {
+	GateOptions
 	// started is closed when the library runs: before that there is nothing to
 	// compare with.
 	started chan struct{}
+	raft    *raft.Raft // set before started is closed
 
 	confirmed confirmedLogs
 
@@ -63,13 +78,20 @@ type refusal struct {
 	count uint64
 }
 
-func newGate(r *Replica) *gate {
-	return &gate{replica: r, logger: r.logger.Named("gate"), started: make(chan struct{})}
+// NewGate returns a gate that holds everything back until Start: the library is made with its transport.
+func NewGate(options GateOptions) *Gate {
+	return &Gate{GateOptions: options, started: make(chan struct{})}
 }
 
-// isStarted reports whether the library runs, so that there is a configuration and a
+// Start says that the library runs.
+func (g *Gate) Start(library *raft.Raft) {
+	g.raft = library
+	close(g.started)
+}
+
+// Started reports whether the library runs, so that there is a configuration and a
 // network to look into.
-func (g *gate) isStarted() bool {
+func (g *Gate) Started() bool {
 	select {
 	case <-g.started:
 		return true
@@ -78,19 +100,41 @@ func (g *gate) isStarted() bool {
 	}
 }
 
+// Servers returns Raft's latest configuration, nothing before the library runs.
+func (g *Gate) Servers() []raft.Server {
+	if !g.Started() {
+		return nil
+	}
+	return g.raft.GetConfiguration().Configuration().Servers
+}
+
+// InConfiguration reports whether the library runs and has a member of that id.
+func (g *Gate) InConfiguration(id string) bool {
+	_, ok := ServerOf(g.Servers(), id)
+	return ok
+}
+
+// LastIndex is the index of the last entry of this replica's log.
+func (g *Gate) LastIndex() uint64 {
+	if g.Started() {
+		return g.raft.LastIndex()
+	}
+	return g.Dir.StartIndex // nothing is appended before the gate is open
+}
+
 // judgeRequest decides on a request by the id that its caller said in its hello. It
 // may change the request. An error refuses it; an answer that is not nil is sent
 // instead of the library's.
-func (g *gate) judgeRequest(caller string, command any) (answer any, err error) {
+func (g *Gate) judgeRequest(caller string, command any) (answer any, err error) {
 	select {
 	case <-g.started:
-	case <-g.replica.done:
-		return nil, ErrShutdown
+	case <-g.Done:
+		return nil, errs.ErrShutdown
 	}
-	if g.replica.dir.Fenced() != "" {
+	if g.Dir.Fenced() != "" {
 		return nil, errFenced
 	}
-	if g.replica.store.View().ReplicaRemoved(caller) {
+	if g.Store.View().ReplicaRemoved(caller) {
 		return nil, fmt.Errorf("%w: %s", peer.ErrRemoved, caller)
 	}
 	if err := named(caller, command); err != nil {
@@ -136,7 +180,7 @@ func headerOf(command any) *raft.RPCHeader {
 }
 
 // inRange refuses terms and indexes that no replica of this cluster can have.
-func (g *gate) inRange(command any) error {
+func (g *Gate) inRange(command any) error {
 	terms, indexes := []uint64{}, []uint64{}
 	switch request := command.(type) {
 	case *raft.AppendEntriesRequest:
@@ -169,7 +213,7 @@ func (g *gate) inRange(command any) error {
 			return err
 		}
 	}
-	last := g.replica.raft.LastIndex()
+	last := g.raft.LastIndex()
 	for _, index := range indexes {
 		if index > last+maxIndexAhead {
 			return fmt.Errorf("%w: index %d, the last one here is %d", errOutOfRange, index, last)
@@ -178,8 +222,8 @@ func (g *gate) inRange(command any) error {
 	return nil
 }
 
-func (g *gate) termInRange(term uint64) error {
-	if own := g.replica.raft.CurrentTerm(); term > own+maxTermAhead {
+func (g *Gate) termInRange(term uint64) error {
+	if own := g.raft.CurrentTerm(); term > own+maxTermAhead {
 		return fmt.Errorf("%w: term %d, the one here is %d", errOutOfRange, term, own)
 	}
 	return nil
@@ -209,10 +253,10 @@ func ordered(request *raft.AppendEntriesRequest) error {
 // that is no member is followed, and voted for, by a replica that neither leads nor
 // hears a leader: it may have been away while the members changed. Raft's safety does
 // not rest on the receiver's configuration.
-func (g *gate) maySend(caller string, command any) (answer any, err error) {
-	servers := g.replica.raft.GetConfiguration().Configuration().Servers
-	_, known := serverOf(servers, caller)
-	_, leader := g.replica.raft.LeaderWithID()
+func (g *Gate) maySend(caller string, command any) (answer any, err error) {
+	servers := g.raft.GetConfiguration().Configuration().Servers
+	_, known := ServerOf(servers, caller)
+	_, leader := g.raft.LeaderWithID()
 	switch request := command.(type) {
 	case *raft.TimeoutNowRequest:
 		if !known || string(leader) != caller {
@@ -245,29 +289,28 @@ func (g *gate) maySend(caller string, command any) (answer any, err error) {
 // led reports whether this replica leads, or has heard of late from a leader other
 // than the caller. That it gave its vote is no contact with a leader, though the
 // library counts it as one.
-func (g *gate) led(caller string) bool {
-	r := g.replica.raft
+func (g *Gate) led(caller string) bool {
+	r := g.raft
 	if r.State() == raft.Leader {
 		return true
 	}
 	_, leader := r.LeaderWithID()
-	return leader != "" && string(leader) != caller && time.Since(r.LastContact()) < g.replica.options.Timings.Heartbeat
+	return leader != "" && string(leader) != caller && time.Since(r.LastContact()) < g.Heartbeat
 }
 
 // preVote answers a candidate that is not in this replica's configuration, as the
 // library answers one that is.
-func (g *gate) preVote(request *raft.RequestPreVoteRequest) *raft.RequestPreVoteResponse {
-	r := g.replica
-	stats := r.raft.Stats()
+func (g *Gate) preVote(request *raft.RequestPreVoteRequest) *raft.RequestPreVoteResponse {
+	stats := g.raft.Stats()
 	lastIndex, lastTerm := number(stats, "last_log_index"), number(stats, "last_log_term")
 	if snapshot := number(stats, "last_snapshot_index"); snapshot > lastIndex {
 		lastIndex, lastTerm = snapshot, number(stats, "last_snapshot_term")
 	}
-	term := r.raft.CurrentTerm()
+	term := g.raft.CurrentTerm()
 	newer := request.LastLogTerm > lastTerm || request.LastLogTerm == lastTerm && request.LastLogIndex >= lastIndex
 	return &raft.RequestPreVoteResponse{
 		RPCHeader: raft.RPCHeader{
-			ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(r.ReplicaID()), Addr: []byte(r.network.advertise),
+			ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(g.Dir.ReplicaID()), Addr: []byte(g.Advertise),
 		},
 		Term: max(term, request.Term), Granted: request.Term >= term && newer,
 	}
@@ -281,11 +324,11 @@ func number(stats map[string]string, key string) uint64 {
 
 // judgeAnswer decides whether the library may believe the answer of a replica that
 // it asked.
-func (g *gate) judgeAnswer(id raft.ServerID, answer any, term uint64) error {
+func (g *Gate) judgeAnswer(id raft.ServerID, answer any, term uint64) error {
 	select {
 	case <-g.started:
-	case <-g.replica.done:
-		return ErrShutdown
+	case <-g.Done:
+		return errs.ErrShutdown
 	}
 	if header, ok := answer.(raft.WithRPCHeader); ok {
 		if said := header.GetRPCHeader().ID; len(said) > 0 && raft.ServerID(said) != id {
@@ -300,15 +343,15 @@ func (g *gate) judgeAnswer(id raft.ServerID, answer any, term uint64) error {
 }
 
 // note keeps what was out of range for the cluster's status.
-func (g *gate) note(caller string, err error) {
+func (g *Gate) note(caller string, err error) {
 	if fresh, count := g.setAlarm(fmt.Sprintf("refused a message of %s: %v", caller, err)); fresh {
-		g.logger.Error("refused a message that no member can send: check who can reach the cluster port", "caller", caller, "reason", err, "refused", count)
+		g.Logger.Error("refused a message that no member can send: check who can reach the cluster port", "caller", caller, "reason", err, "refused", count)
 	}
 }
 
 // setAlarm keeps a text for the cluster's status. It is fresh if there was none within a
 // minute.
-func (g *gate) setAlarm(text string) (fresh bool, count uint64) {
+func (g *Gate) setAlarm(text string) (fresh bool, count uint64) {
 	now := time.Now()
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -317,21 +360,18 @@ func (g *gate) setAlarm(text string) (fresh bool, count uint64) {
 	return fresh, g.refused.count
 }
 
-// Alarm says what this replica was sent within the hour that no replica of its cluster
-// can send; empty: nothing.
-func (r *Replica) Alarm() string {
-	if r.gate == nil {
-		return ""
-	}
-	r.gate.mu.Lock()
-	defer r.gate.mu.Unlock()
-	if refused := r.gate.refused; refused.count > 0 && time.Since(refused.at) < refusalShown {
-		return refused.text
+// Alarm says what was refused within the hour that no replica can send; empty: nothing.
+func (g *Gate) Alarm() string {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.refused.count > 0 && time.Since(g.refused.at) < refusalShown {
+		return g.refused.text
 	}
 	return ""
 }
 
-func serverOf(servers []raft.Server, id string) (raft.Server, bool) {
+// ServerOf finds a member in a configuration.
+func ServerOf(servers []raft.Server, id string) (raft.Server, bool) {
 	for _, server := range servers {
 		if string(server.ID) == id {
 			return server, true

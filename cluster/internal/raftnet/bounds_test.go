@@ -1,4 +1,4 @@
-package cluster
+package raftnet
 
 import (
 	"bytes"
@@ -12,6 +12,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
+
 	"github.com/slim-cp/slim-cp/cluster/raftlog"
 	"github.com/slim-cp/slim-cp/test/suite"
 )
@@ -107,7 +108,7 @@ func requests() []any {
 	return []any{
 		&raft.AppendEntriesRequest{RPCHeader: header, Term: 1 << 60},
 		&raft.AppendEntriesRequest{RPCHeader: header, Term: 7, PrevLogEntry: 1, Leader: header.Addr, Entries: entries[:1]}, //nolint:staticcheck // older versions send it
-		&raft.AppendEntriesRequest{RPCHeader: header, Term: 7, Entries: entries[:maxAppendEntries]},
+		&raft.AppendEntriesRequest{RPCHeader: header, Term: 7, Entries: entries[:MaxAppendEntries]},
 		&raft.RequestVoteRequest{RPCHeader: header, Term: 1 << 33, Candidate: header.Addr, LastLogIndex: 5}, //nolint:staticcheck // older versions send it
 		&raft.RequestPreVoteRequest{RPCHeader: header, Term: 3},
 		&raft.TimeoutNowRequest{RPCHeader: header},
@@ -132,7 +133,7 @@ func TestRaftMessagesEndWhereTheLibraryEndsThem(t *testing.T) {
 func TestTheLongestRequestToAppendIsAccepted(t *testing.T) {
 	entry := &raft.Log{Index: 1 << 50, Term: 1 << 50, AppendedAt: time.Unix(1e9, 1), Data: make([]byte, maxEntryData)}
 	request := &raft.AppendEntriesRequest{Term: 1 << 50}
-	for range maxAppendEntries {
+	for range MaxAppendEntries {
 		request.Entries = append(request.Entries, entry)
 	}
 	sends(t, &measured{}, request)

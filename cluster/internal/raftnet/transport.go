@@ -1,4 +1,4 @@
-package cluster
+package raftnet
 
 import (
 	"context"
@@ -17,13 +17,25 @@ import (
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// maxRaftConns bounds the accepted Raft connections of one replica. The library keeps
-// maxPool, and a few more while it replicates.
-const maxRaftConns = 16
+const (
+	// Timeout bounds each of Raft's calls to another replica. A black
+	// hole holds up that replica's heartbeats for so long.
+	Timeout = time.Second
+	// maxPool connections of the transport to another replica are kept.
+	maxPool = 3
+	// maxInFlight Raft calls to a replica at a time. With more the library parks a
+	// follower that refused some entries for ever (hashicorp/raft#612).
+	maxInFlight = 1
+	// MaxAppendEntries bounds entries in one group commit.
+	MaxAppendEntries = 256
+	// maxRaftConns bounds the accepted Raft connections of one replica. The library keeps
+	// maxPool, and a few more while it replicates.
+	maxRaftConns = 16
+)
 
-// peerTransport is what a replica needs of a transport. Both of the library's
+// Transport is what a replica needs of a transport. Both of the library's
 // transports have it.
-type peerTransport interface {
+type Transport interface {
 	raft.Transport
 	raft.WithPreVote
 	raft.WithClose
@@ -33,25 +45,16 @@ type peerTransport interface {
 // transport's goroutine, beside the main loop, they can put two leaders into
 // one term (hashicorp/raft#695).
 type mainLoopTransport struct {
-	peerTransport
+	Transport
 }
 
 // SetHeartbeatHandler does nothing, on purpose.
 func (mainLoopTransport) SetHeartbeatHandler(func(raft.RPC)) {}
 
-// loneTransport is the transport of a replica without peers. It opens no port.
-func loneTransport(replicaID string) mainLoopTransport {
+// Lone is the transport of a replica without peers. It opens no port.
+func Lone(replicaID string) Transport {
 	_, transport := raft.NewInmemTransport(raft.ServerAddress(replicaID))
-	return mainLoopTransport{peerTransport: transport}
-}
-
-// closeTransport ends a transport that the library did not take over: it would go
-// on accepting for ever.
-func closeTransport(transport raft.Transport) error {
-	if closing, ok := transport.(raft.WithClose); ok {
-		return closing.Close()
-	}
-	return nil
+	return mainLoopTransport{Transport: transport}
 }
 
 // memberTransport is Raft's transport between members. The library takes an address
@@ -60,8 +63,7 @@ func closeTransport(transport raft.Transport) error {
 // is bound to an id on both sides, and each request comes with the id of its caller.
 type memberTransport struct {
 	*raft.NetworkTransport // calls others; it accepts nothing
-	gate                   *gate
-	advertise              string
+	gate                   *Gate
 	logger                 hclog.Logger
 	requests               chan raft.RPC
 	serving                sync.WaitGroup
@@ -86,10 +88,35 @@ type callerConns struct {
 // dialMember opens a connection of Raft to a replica, wherever it is.
 type dialMember func(ctx context.Context, kind slimcppb.ConnectionKind, id string) (net.Conn, error)
 
-func newMemberTransport(config raft.NetworkTransportConfig, port *peer.Port, advertise string, dial dialMember, gate *gate, handshakes int) *memberTransport {
+// Options configure the transport of one of several replicas.
+type Options struct {
+	Listener      net.Listener // of the cluster port's connections for Raft
+	Dial          dialMember
+	Gate          *Gate
+	MaxHandshakes int // of the cluster port
+	Logger        hclog.Logger
+	// Tests set these to see the library's faults that the settings keep away.
+	FastHeartbeats, Pipeline bool
+}
+
+// New returns Raft's transport over the cluster port.
+func New(options Options) Transport {
+	config := raft.NetworkTransportConfig{MaxPool: maxPool, MaxRPCsInFlight: maxInFlight, Timeout: Timeout, Logger: options.Logger}
+	if options.Pipeline {
+		config.MaxRPCsInFlight = raft.DefaultMaxRPCsInFlight
+	}
+	transport := newMemberTransport(config, options)
+	if options.FastHeartbeats {
+		return transport
+	}
+	return mainLoopTransport{Transport: transport}
+}
+
+func newMemberTransport(config raft.NetworkTransportConfig, options Options) *memberTransport {
+	gate := options.Gate
 	config.ServerAddressProvider = addressIsID{}
-	config.Stream = newDialer(advertise, func(ctx context.Context, kind slimcppb.ConnectionKind, id string) (net.Conn, error) {
-		conn, err := dial(ctx, kind, id)
+	config.Stream = newDialer(gate.Advertise, func(ctx context.Context, kind slimcppb.ConnectionKind, id string) (net.Conn, error) {
+		conn, err := options.Dial(ctx, kind, id)
 		if err != nil {
 			return nil, err
 		}
@@ -97,11 +124,11 @@ func newMemberTransport(config raft.NetworkTransportConfig, port *peer.Port, adv
 	})
 	t := &memberTransport{
 		NetworkTransport: raft.NewNetworkTransportWithConfig(&config),
-		gate:             gate, advertise: advertise, logger: config.Logger,
+		gate:             gate, logger: config.Logger,
 		requests: make(chan raft.RPC), closed: make(chan struct{}), callers: map[string]*callerConns{},
-		nonMembers: callers.NewTable(callers.NonMembersLimit(handshakes)),
+		nonMembers: callers.NewTable(callers.NonMembersLimit(options.MaxHandshakes)),
 	}
-	t.serving.Go(func() { t.accept(port.Raft()) })
+	t.serving.Go(func() { t.accept(options.Listener) })
 	return t
 }
 
@@ -180,7 +207,7 @@ func (t *memberTransport) leave(caller string) {
 // count bounds the connections of all callers together that are no members: each may
 // have many ids.
 func (t *memberTransport) count(conn *peer.Conn) net.Conn {
-	if t.gate.replica.inConfiguration(conn.Caller()) {
+	if t.gate.InConfiguration(conn.Caller()) {
 		return conn
 	}
 	kept, excess := t.nonMembers.Add(conn, "")
@@ -197,7 +224,7 @@ func (t *memberTransport) serve(caller string, conn net.Conn, held *callerBytes)
 	bounded := boundRequests(conn, nonMember, held, func(err error) { t.gate.note(caller, err) })
 	single := newSingleListener(bounded)
 	transport := raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
-		Stream: single, Timeout: transportTimeout, Logger: t.logger,
+		Stream: single, Timeout: Timeout, Logger: t.logger,
 	})
 	defer func() {
 		_ = transport.Close()

@@ -1,4 +1,4 @@
-package cluster
+package raftnet
 
 import (
 	"bytes"
@@ -25,14 +25,14 @@ const (
 	// maxEntryData is the longest data of an entry of the log.
 	maxEntryData = propose.MaxEntryBytes + propose.MaxFillBytes + propose.MaxEntryCommands*maxStampBytes
 	// maxAppendBytes bounds a request to append entries. Replicas send at most
-	// sentAppendBytes and one entry; earlier versions sent maxAppendEntries of any
+	// sentAppendBytes and one entry; earlier versions sent MaxAppendEntries of any
 	// length.
-	maxAppendBytes = maxAppendEntries*(maxEntryData+raftlog.EntryOverheadBytes) + maxRaftBytes
+	maxAppendBytes = MaxAppendEntries*(maxEntryData+raftlog.EntryOverheadBytes) + maxRaftBytes
 	// maxNonMemberAppendBytes bounds one of a caller that was no member when it connected.
 	// Each of its connections may hold so much, and it may give itself any number of ids.
 	maxNonMemberAppendBytes = 16 << 20
 	// maxAppendValues bounds its values: an entry is a map of six fields.
-	maxAppendValues = maxAppendEntries*16 + maxRaftValues
+	maxAppendValues = MaxAppendEntries*16 + maxRaftValues
 	// maxRaftBytes and maxRaftValues bound all other requests: what is long in them
 	// is the list of members.
 	maxRaftBytes  = 1 << 20
@@ -48,7 +48,7 @@ const (
 	maxCallerBytes = 2 * maxAppendBytes
 
 	// sentAppendBytes of entries are sent in one request, or one entry: a request has
-	// to be sent, stored and answered within transportTimeout.
+	// to be sent, stored and answered within Timeout.
 	sentAppendBytes = 4 << 20
 )
 

@@ -1,4 +1,4 @@
-package cluster
+package raftnet
 
 import (
 	"errors"
@@ -53,7 +53,7 @@ func TestWhoHasLostEntriesIsToldNowAndThen(t *testing.T) {
 }
 
 // gateWith is that of a leader whose state knows how far the log of b reaches.
-func gateWith(t *testing.T, confirmed uint64) *gate {
+func gateWith(t *testing.T, confirmed uint64) *Gate {
 	t.Helper()
 	store := fsm.New()
 	for i, command := range []*slimcppb.Command{
@@ -71,11 +71,9 @@ func gateWith(t *testing.T, confirmed uint64) *gate {
 	if err != nil {
 		t.Fatal(err)
 	}
-	replica := &Replica{store: store, dir: dir, logger: hclog.NewNullLogger(), done: make(chan struct{})}
-	replica.gate = newGate(replica)
-	replica.calls.close() // nobody is called
-	close(replica.gate.started)
-	return replica.gate
+	g := NewGate(GateOptions{Store: store, Dir: dir, Logger: hclog.NewNullLogger(), TellWentBack: func(string, string, uint64) {}})
+	g.Start(nil)
+	return g
 }
 
 // What a log must reach is known by what was confirmed in the term, and by the state.
@@ -132,7 +130,7 @@ func TestAFencedReplicaTakesNoPart(t *testing.T) {
 	if err := g.mayCall(); err != nil {
 		t.Errorf("before: %v", err)
 	}
-	g.replica.dir.Fence("a test")
+	g.Dir.Fence("a test")
 	if err := g.mayCall(); !errors.Is(err, errFenced) {
 		t.Errorf("it asks: %v", err)
 	}

@@ -1,4 +1,4 @@
-package cluster
+package raftnet
 
 import (
 	"slices"
@@ -40,7 +40,7 @@ func standsStill(t *testing.T, drain bool) bool {
 	seen, cut := &senders{terms: map[uint64][]raft.ServerID{}}, &atomic.Pointer[raft.ServerID]{}
 	until := make(chan struct{})
 	replicas := bareCluster(t, func(n *raft.NetworkTransport, id raft.ServerID) raft.Transport {
-		return observedTransport{peerTransport: n, id: id, senders: seen, cut: cut}
+		return observedTransport{Transport: n, id: id, senders: seen, cut: cut}
 	})
 	defer func() {
 		for _, replica := range replicas {

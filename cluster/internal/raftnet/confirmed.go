@@ -1,7 +1,6 @@
-package cluster
+package raftnet
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -80,16 +79,19 @@ func (c *confirmedLogs) mayTell(id string) bool {
 	return true
 }
 
+// Confirmed returns how far followers' logs reach, as they confirmed it in a term.
+func (g *Gate) Confirmed(term uint64) []*slimcppb.ConfirmedIndex { return g.confirmed.all(term) }
+
 // mustHave returns an index up to which the log of a replica must reach that is asked
 // from now on: it confirmed that to this leader, or to an earlier one, who had the state
 // keep it.
-func (g *gate) mustHave(id string, term uint64) uint64 {
-	return max(g.confirmed.of(id, term), g.inState(id))
+func (g *Gate) mustHave(id string, term uint64) uint64 {
+	return max(g.confirmed.of(id, term), g.InState(id))
 }
 
-// inState is what the state knows of the end of a replica's log. It is committed.
-func (g *gate) inState(id string) uint64 {
-	record, ok := g.replica.store.View().Replica(id)
+// InState is what the state knows of the end of a replica's log. It is committed.
+func (g *Gate) InState(id string) uint64 {
+	record, ok := g.Store.View().Replica(id)
 	if !ok {
 		return 0
 	}
@@ -100,12 +102,12 @@ func (g *gate) inState(id string) uint64 {
 // notes what it confirms. An error keeps the library from sending the lost entries again,
 // and a heartbeat from counting for the leader's lease: a replica that has lost entries
 // may have lost votes too.
-func (g *gate) judgeLog(id raft.ServerID, request *raft.AppendEntriesRequest, response *raft.AppendEntriesResponse, must uint64) error {
+func (g *Gate) judgeLog(id raft.ServerID, request *raft.AppendEntriesRequest, response *raft.AppendEntriesResponse, must uint64) error {
 	if response.Term > request.Term {
 		return nil // a later leader may have had it cut off what this one sent
 	}
 	if response.LastLog < must {
-		return g.wentBack(string(id), must, response.LastLog)
+		return g.WentBack(string(id), must, response.LastLog)
 	}
 	if response.Success { // a heartbeat names no entry
 		g.confirmed.note(string(id), request.Term, request.PrevLogEntry+uint64(len(request.Entries)))
@@ -113,36 +115,15 @@ func (g *gate) judgeLog(id raft.ServerID, request *raft.AppendEntriesRequest, re
 	return nil
 }
 
-// wentBack shows that a replica has lost entries, and has it told.
-func (g *gate) wentBack(id string, must, last uint64) error {
+// WentBack shows that a replica has lost entries, and has it told.
+func (g *Gate) WentBack(id string, must, last uint64) error {
 	reason := fmt.Sprintf("%s has confirmed entries up to index %d, and its log ends at index %d: it has lost entries and votes, "+
 		"as after its disk was put back to an older image; set its data directory aside and let it join anew", id, must, last)
 	if g.confirmed.mayTell(id) {
 		if fresh, _ := g.setAlarm(reason); fresh {
-			g.logger.Error("a replica has lost entries that it confirmed: remove it, set its data directory aside and let it join anew", "replica", id, "confirmed", must, "last", last)
+			g.Logger.Error("a replica has lost entries that it confirmed: remove it, set its data directory aside and let it join anew", "replica", id, "confirmed", must, "last", last)
 		}
-		g.replica.calls.run(func() { g.replica.tellWentBack(id, reason, must) })
+		g.TellWentBack(id, reason, must)
 	}
 	return fmt.Errorf("%w: up to index %d, and its log ends at index %d", errWentBack, must, last)
-}
-
-// tellWentBack has a replica that has lost entries leave Raft.
-func (r *Replica) tellWentBack(id, reason string, must uint64) {
-	ctx, cancel := context.WithTimeout(r.life, describeTimeout)
-	defer cancel()
-	conn, err := r.connTo(id, false)
-	if err == nil {
-		_, err = slimcppb.NewReplicaServiceClient(conn).Distrust(ctx, &slimcppb.CorruptionNoticeRequest{Reason: reason, ConfirmedIndex: must})
-	}
-	if err != nil {
-		r.logger.Warn("could not notify a replica that has lost entries", "replica", id, "error", err)
-	}
-}
-
-// lastIndex is the index of the last entry of this replica's log.
-func (r *Replica) lastIndex() uint64 {
-	if r.gate.isStarted() {
-		return r.raft.LastIndex()
-	}
-	return r.dir.StartIndex // nothing is appended before the gate is open
 }

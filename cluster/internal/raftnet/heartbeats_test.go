@@ -1,4 +1,4 @@
-package cluster
+package raftnet
 
 import (
 	"errors"
@@ -23,7 +23,7 @@ func TestOneLeaderInATerm(t *testing.T) {
 	suite.Slow(t)
 	t.Run("as it is", func(t *testing.T) {
 		for range 2 {
-			if heldUpElection(t, func(n *raft.NetworkTransport) peerTransport { return mainLoopTransport{n} }) {
+			if heldUpElection(t, func(n *raft.NetworkTransport) Transport { return mainLoopTransport{n} }) {
 				t.Fatal("two leaders in one term")
 			}
 		}
@@ -31,7 +31,7 @@ func TestOneLeaderInATerm(t *testing.T) {
 	t.Run("with heartbeats beside the main loop", func(t *testing.T) {
 		suite.LibraryFault(t)
 		for range 20 {
-			if heldUpElection(t, func(n *raft.NetworkTransport) peerTransport { return n }) {
+			if heldUpElection(t, func(n *raft.NetworkTransport) Transport { return n }) {
 				return
 			}
 		}
@@ -66,7 +66,7 @@ func (s *senders) twice() bool {
 
 // observedTransport can be cut off.
 type observedTransport struct {
-	peerTransport
+	Transport
 	id      raft.ServerID
 	senders *senders
 	cut     *atomic.Pointer[raft.ServerID] // who is cut off, if anybody
@@ -84,7 +84,7 @@ func (o observedTransport) AppendEntries(id raft.ServerID, address raft.ServerAd
 		return errCut
 	}
 	o.senders.note(request.Term, o.id)
-	return o.peerTransport.AppendEntries(id, address, request, response)
+	return o.Transport.AppendEntries(id, address, request, response)
 }
 
 func (o observedTransport) AppendEntriesPipeline(raft.ServerID, raft.ServerAddress) (raft.AppendPipeline, error) {
@@ -95,14 +95,14 @@ func (o observedTransport) RequestVote(id raft.ServerID, address raft.ServerAddr
 	if o.isCut(id) {
 		return errCut
 	}
-	return o.peerTransport.RequestVote(id, address, request, response)
+	return o.Transport.RequestVote(id, address, request, response)
 }
 
 func (o observedTransport) RequestPreVote(id raft.ServerID, address raft.ServerAddress, request *raft.RequestPreVoteRequest, response *raft.RequestPreVoteResponse) error {
 	if o.isCut(id) {
 		return errCut
 	}
-	return o.peerTransport.RequestPreVote(id, address, request, response)
+	return o.Transport.RequestPreVote(id, address, request, response)
 }
 
 // bareReplica is the library alone.
@@ -132,12 +132,12 @@ func (b *bareReplica) leads() bool { return b.State() == raft.Leader }
 
 // heldUpElection elects a replica whose election nobody takes notice of, lets
 // another one win the next term, and reports whether two have led one term.
-func heldUpElection(t *testing.T, wrap func(*raft.NetworkTransport) peerTransport) bool {
+func heldUpElection(t *testing.T, wrap func(*raft.NetworkTransport) Transport) bool {
 	t.Helper()
 	seen, cut := &senders{terms: map[uint64][]raft.ServerID{}}, &atomic.Pointer[raft.ServerID]{}
 	until := make(chan struct{})
 	replicas := bareCluster(t, func(n *raft.NetworkTransport, id raft.ServerID) raft.Transport {
-		return observedTransport{peerTransport: wrap(n), id: id, senders: seen, cut: cut}
+		return observedTransport{Transport: wrap(n), id: id, senders: seen, cut: cut}
 	})
 	defer func() {
 		close(until)

@@ -48,7 +48,7 @@ func (r *Replica) addressesOf(id string) []string {
 	}
 	candidates = append(candidates, r.options.Peers.Join...)
 	var found []string
-	seen := map[string]bool{"": true, r.network.advertise: id != r.ReplicaID()} // here is this replica
+	seen := map[string]bool{"": true, r.options.Peers.Advertise: id != r.ReplicaID()} // here is this replica
 	for _, candidate := range candidates {
 		if !seen[candidate] {
 			seen[candidate] = true
@@ -61,7 +61,7 @@ func (r *Replica) addressesOf(id string) []string {
 // dial opens a connection to a replica, wherever it is.
 func (r *Replica) dial(ctx context.Context, kind slimcppb.ConnectionKind, id string) (net.Conn, error) {
 	must := r.gate.InState(id) // before it is asked
-	conn, answer, err := r.network.port.DialReplica(ctx, kind, id, r.addressesOf(id))
+	conn, answer, err := r.port.DialReplica(ctx, kind, id, r.addressesOf(id))
 	if err == nil || r.dials.reason(id) == "" { // Only watchDials counts failures: Raft dials in bursts.
 		r.dials.note(id, err)
 	}

@@ -148,7 +148,7 @@ func (u *automaticBootstrap) form(ctx context.Context, others map[string]joinTar
 	}
 	for id, to := range others {
 		ctx, cancel := context.WithTimeout(ctx, reachTimeout)
-		conn, err := u.connVia(to.address, to.via)
+		conn, err := u.network.ConnVia(to.address, to.via)
 		var response *slimcppb.BootstrapPromiseResponse
 		if err == nil {
 			response, err = slimcppb.NewReplicaServiceClient(conn).Pledge(ctx, request)

@@ -234,7 +234,7 @@ func (r *Replica) expose(ctx context.Context, state stateOf) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, describeTimeout)
 	defer cancel()
-	conn, err := r.connTo(state.member.ReplicaID, false)
+	conn, err := r.network.ConnTo(state.member.ReplicaID, false)
 	if err == nil {
 		_, err = slimcppb.NewReplicaServiceClient(conn).Distrust(ctx, &slimcppb.CorruptionNoticeRequest{Reason: reason})
 	}
@@ -247,7 +247,7 @@ func (r *Replica) expose(ctx context.Context, state stateOf) {
 func (r *Replica) tellWentBack(id, reason string, must uint64) {
 	ctx, cancel := context.WithTimeout(r.life, describeTimeout)
 	defer cancel()
-	conn, err := r.connTo(id, false)
+	conn, err := r.network.ConnTo(id, false)
 	if err == nil {
 		_, err = slimcppb.NewReplicaServiceClient(conn).Distrust(ctx, &slimcppb.CorruptionNoticeRequest{Reason: reason, ConfirmedIndex: must})
 	}

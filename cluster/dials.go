@@ -46,7 +46,7 @@ func (r *Replica) watchDials(ctx context.Context) {
 			dialling.Go(func() {
 				ctx, cancel := context.WithTimeout(ctx, raftnet.Timeout) // as long as a vote may take
 				defer cancel()
-				conn, _, err := r.network.port.DialReplica(ctx, slimcppb.ConnectionKind_CONNECTION_KIND_RPC, id, r.addressesOf(id))
+				conn, _, err := r.port.DialReplica(ctx, slimcppb.ConnectionKind_CONNECTION_KIND_RPC, id, r.addressesOf(id))
 				if err == nil {
 					_ = conn.Close()
 				}

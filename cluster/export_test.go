@@ -26,13 +26,13 @@ const (
 
 // NonMembers returns how many connections for calls the callers have that are no members.
 func (r *Replica) NonMembers() int {
-	conns, _ := r.network.ofNonMembers.Open("")
+	conns, _ := r.network.OfNonMembers.Open("")
 	return conns
 }
 
 // NonMembersCalls returns how many calls they have under way.
 func (r *Replica) NonMembersCalls() int {
-	_, calls := r.network.ofNonMembers.Open("")
+	_, calls := r.network.OfNonMembers.Open("")
 	return calls
 }
 

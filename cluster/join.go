@@ -17,6 +17,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/cluster/internal/errs"
 	"github.com/slim-cp/slim-cp/cluster/internal/propose"
+	"github.com/slim-cp/slim-cp/cluster/internal/rpcnet"
 	"github.com/slim-cp/slim-cp/cluster/peer"
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
@@ -51,7 +52,7 @@ func (r *Replica) bootstrap(ctx context.Context) error {
 			return fmt.Errorf("%w: this replica is joining cluster %s: let it join that, or set its data directory aside", ErrMembership, joining)
 		}
 		configuration := raft.Configuration{Servers: []raft.Server{{
-			Suffrage: raft.Voter, ID: raft.ServerID(r.ReplicaID()), Address: raft.ServerAddress(r.network.advertise),
+			Suffrage: raft.Voter, ID: raft.ServerID(r.ReplicaID()), Address: raft.ServerAddress(r.options.Peers.Advertise),
 		}}}
 		err := r.calls.await(ctx, func() error { return r.raft.BootstrapCluster(configuration).Error() })
 		if err != nil && !errors.Is(err, raft.ErrCantBootstrap) {
@@ -96,7 +97,7 @@ func (r *Replica) joinVia(ctx context.Context, address, via string) error {
 		return fmt.Errorf("%w: this replica belongs to cluster %s, %s to %s; set its data directory aside to let it join",
 			ErrMembership, own, address, clusterID)
 	}
-	conn, err := r.connVia(address, via)
+	conn, err := r.network.ConnVia(address, via)
 	if err == nil {
 		r.ask(description.GetReplicaId())
 		err = r.enterSoon(ctx, conn, clusterID)
@@ -135,7 +136,7 @@ func (r *Replica) enter(ctx context.Context, conn *grpc.ClientConn, clusterID st
 	}
 	err = callMember(ctx, conn, func(header grpc.CallOption) error {
 		response, err := slimcppb.NewReplicaServiceClient(conn).Join(ctx, &slimcppb.JoinRequest{
-			ReplicaId: r.ReplicaID(), BootId: r.bootID, Advertise: r.network.advertise,
+			ReplicaId: r.ReplicaID(), BootId: r.bootID, Advertise: r.options.Peers.Advertise,
 			Version: r.options.Version, Schema: r.store.Schema(),
 		}, header)
 		if err == nil {
@@ -242,7 +243,7 @@ func membershipError(err error, answered bool) error {
 func (r *Replica) admitMember(ctx context.Context, request *slimcppb.JoinRequest) (*slimcppb.JoinResponse, error) {
 	r.sayAnswered(ctx)
 	// A proof at the new address is not enough: a stranger may forward it to the member.
-	if member, ok := r.member(request.GetReplicaId()); ok && member.Address != request.GetAdvertise() && disconnectNonMember(ctx, time.Second) {
+	if member, ok := r.member(request.GetReplicaId()); ok && member.Address != request.GetAdvertise() && rpcnet.DisconnectNonMember(ctx, time.Second) {
 		return nil, fmt.Errorf("%w: %w: only %s can change its address", ErrMembership, peer.ErrUnproven, member.ReplicaID)
 	}
 	if leading, _ := r.Leadership(); !leading {
@@ -316,7 +317,7 @@ func copiedDirectory(id, at, running string) string {
 func (r *Replica) livesAt(ctx context.Context, address, id, bootID string) bool {
 	ctx, cancel := context.WithTimeout(ctx, cloneProbe)
 	defer cancel()
-	answer := r.network.port.Ask(ctx, address)
+	answer := r.port.Ask(ctx, address)
 	return answer.GetReplicaId() == id && answer.GetBootId() != bootID
 }
 
@@ -329,7 +330,7 @@ func (r *Replica) provesReachable(ctx context.Context, request *slimcppb.JoinReq
 	if r.gate.InConfiguration(request.GetReplicaId()) {
 		wanted = request.GetReplicaId() // only the member itself can change its address
 	}
-	conn, answer, err := r.network.port.DialReplica(ctx, slimcppb.ConnectionKind_CONNECTION_KIND_RPC, wanted, []string{request.GetAdvertise()})
+	conn, answer, err := r.port.DialReplica(ctx, slimcppb.ConnectionKind_CONNECTION_KIND_RPC, wanted, []string{request.GetAdvertise()})
 	if err != nil {
 		return fmt.Errorf("%w: the leader %s cannot reach %s at %s, which it advertises: %w",
 			ErrMembership, r.ReplicaID(), request.GetReplicaId(), request.GetAdvertise(), err)
@@ -365,7 +366,7 @@ func (r *Replica) addMember(ctx context.Context, request *slimcppb.JoinRequest) 
 func (r *Replica) describeAddress(ctx context.Context, address, via string) (*slimcppb.ReplicaDescription, error) {
 	ctx, cancel := context.WithTimeout(ctx, reachTimeout)
 	defer cancel()
-	conn, answer, err := r.network.port.DialVia(ctx, slimcppb.ConnectionKind_CONNECTION_KIND_RPC, address, via)
+	conn, answer, err := r.port.DialVia(ctx, slimcppb.ConnectionKind_CONNECTION_KIND_RPC, address, via)
 	switch {
 	case errors.Is(err, peer.ErrWrongCluster), errors.Is(err, peer.ErrNoCluster):
 		// It told what it is with its refusal.

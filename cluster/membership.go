@@ -147,7 +147,7 @@ func (r *Replica) changed() {
 	for _, member := range r.Members() {
 		members[member.ReplicaID] = true
 	}
-	r.network.forget(func(id string) bool { return members[id] })
+	r.network.Forget(func(id string) bool { return members[id] })
 }
 
 // requireLeader returns nil on a leader that has started its work.
@@ -298,7 +298,7 @@ func (r *Replica) deny(ctx context.Context, replicaID string) error {
 func (r *Replica) sendRemovalNotice(member Member) {
 	ctx, cancel := context.WithTimeout(context.Background(), raftnet.Timeout)
 	defer cancel()
-	conn, err := r.connAt(member.Address) // by its id it would have to prove the new key
+	conn, err := r.network.ConnVia(member.Address, member.Address) // by its id it would have to prove the new key
 	if err == nil {
 		_, err = slimcppb.NewReplicaServiceClient(conn).Farewell(ctx, &slimcppb.RemovalNoticeRequest{ReplicaId: member.ReplicaID})
 	}

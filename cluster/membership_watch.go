@@ -30,9 +30,7 @@ const (
 // startNetwork serves the cluster port and keeps the replica's membership.
 func (r *Replica) startNetwork(ctx context.Context) {
 	r.proposals = propose.NewRouter(r.proposer, toLeader{r})
-	for _, server := range []*grpc.Server{r.network.server, r.network.older, r.network.nonMembers} {
-		slimcppb.RegisterReplicaServiceServer(server, service{Replica: r})
-	}
+	r.network.RegisterReplica(service{Replica: r})
 	r.watch.Go(func() { r.keepMembership(ctx) })
 	r.watch.Go(func() { r.catchUp(ctx) })
 	r.watch.Go(func() { r.watchProgress(ctx) })
@@ -49,7 +47,7 @@ func (r *Replica) startNetwork(ctx context.Context) {
 // registered with RegisterPeerService before. A lone replica does nothing.
 func (r *Replica) ServePeers() {
 	if r.network != nil {
-		r.network.serve(r.isMember, r.logger)
+		r.network.Serve()
 	}
 }
 
@@ -57,8 +55,7 @@ func (r *Replica) ServePeers() {
 // only. It must come before ServePeers. A lone replica does nothing.
 func (r *Replica) RegisterPeerService(register func(grpc.ServiceRegistrar)) {
 	if r.network != nil {
-		register(r.network.server)
-		register(r.network.older)
+		r.network.Register(register)
 	}
 }
 
@@ -86,8 +83,8 @@ func (r *Replica) closeNetwork() error {
 	if r.network == nil {
 		return nil
 	}
-	r.network.stopServing()
-	return r.network.close()
+	r.network.StopServing()
+	return r.network.Close()
 }
 
 // adoptCluster keeps the id of the cluster whose state has arrived.
@@ -114,7 +111,7 @@ func (r *Replica) keepMembership(ctx context.Context) {
 			return
 		}
 		r.adoptCluster()
-		r.network.port.Cut(r.store.View().ReplicaRemoved)
+		r.port.Cut(r.store.View().ReplicaRemoved)
 		members := r.Members()
 		if len(members) == 0 {
 			automaticBootstrap.try(ctx)
@@ -125,7 +122,7 @@ func (r *Replica) keepMembership(ctx context.Context) {
 		case !isMember && r.ClusterID() != "":
 			// The entry that removed it has come.
 			r.askMembership(ctx, members)
-		case isMember && own.Address != r.network.advertise:
+		case isMember && own.Address != r.options.Peers.Advertise:
 			r.tellAddress(ctx, members)
 		case r.isLost():
 			r.askMembership(ctx, members)
@@ -187,7 +184,7 @@ func (r *Replica) greet(ctx context.Context, id string) {
 
 // enterAgain tells a member where this replica, which is one too, can be reached.
 func (r *Replica) enterAgain(ctx context.Context, id string) error {
-	conn, err := r.connTo(id, false)
+	conn, err := r.network.ConnTo(id, false)
 	if err != nil {
 		return err
 	}
@@ -228,7 +225,7 @@ func (r *Replica) tellAddress(ctx context.Context, members []Member) {
 			return
 		}
 		r.repeated.Warn("the other replicas do not know this replica's new address yet",
-			"advertise", r.network.advertise, "asked", member.Address, "error", err)
+			"advertise", r.options.Peers.Advertise, "asked", member.Address, "error", err)
 	}
 }
 
@@ -237,18 +234,18 @@ func (r *Replica) tellAddress(ctx context.Context, members []Member) {
 func (r *Replica) keepAddress(ctx context.Context, _ uint64) {
 	for {
 		own, ok := r.member(r.ReplicaID())
-		if !ok || own.Address == r.network.advertise {
+		if !ok || own.Address == r.options.Peers.Advertise {
 			return
 		}
 		err := r.members.lock(ctx)
 		if err == nil {
-			err = r.addMember(ctx, &slimcppb.JoinRequest{ReplicaId: r.ReplicaID(), Advertise: r.network.advertise})
+			err = r.addMember(ctx, &slimcppb.JoinRequest{ReplicaId: r.ReplicaID(), Advertise: r.options.Peers.Advertise})
 			r.members.unlock()
 		}
 		if err == nil {
 			return
 		}
-		r.repeated.Warn("could not save this replica's address", "advertise", r.network.advertise, "error", err)
+		r.repeated.Warn("could not save this replica's address", "advertise", r.options.Peers.Advertise, "error", err)
 		select {
 		case <-time.After(membershipInterval):
 		case <-ctx.Done():
@@ -273,7 +270,7 @@ func (r *Replica) recordsUnder() recordedUnder {
 // record notes in the state what this replica is.
 func (r *Replica) record(ctx context.Context) bool {
 	known, ok := r.store.View().Replica(r.ReplicaID())
-	if ok && known.BootID == r.bootID && known.Address == r.network.advertise && known.MembershipKey >= r.keys.Newest() &&
+	if ok && known.BootID == r.bootID && known.Address == r.options.Peers.Advertise && known.MembershipKey >= r.keys.Newest() &&
 		(known.Boots == r.dir.Boots() || r.store.View().ActiveSchema() < 2) {
 		return true
 	}
@@ -284,7 +281,7 @@ func (r *Replica) record(ctx context.Context) bool {
 	// begun the record, without an address.
 	if (!ok || known.Address == "") && r.network != nil && len(r.options.Peers.Join) > 0 {
 		command.Caller = &slimcppb.Caller{
-			Identity: r.ReplicaID(), Proof: "replica", Address: r.network.advertise, Action: "join cluster", Subject: "replica=" + r.ReplicaID(),
+			Identity: r.ReplicaID(), Proof: "replica", Address: r.options.Peers.Advertise, Action: "join cluster", Subject: "replica=" + r.ReplicaID(),
 		}
 	}
 	result, err := r.Propose(ctx, command)
@@ -304,7 +301,7 @@ func (r *Replica) ownRecord() *slimcppb.Command {
 		Version: r.options.Version, Schema: r.store.Schema(), Boots: r.dir.Boots(), EncryptionKeys: r.options.EncryptionKeys,
 	}
 	if r.network != nil {
-		record.Address, record.MembershipKey = r.network.advertise, r.keys.Newest()
+		record.Address, record.MembershipKey = r.options.Peers.Advertise, r.keys.Newest()
 	}
 	return &slimcppb.Command{Payload: &slimcppb.Command_RecordReplica{RecordReplica: record}}
 }

@@ -65,7 +65,7 @@ func (r *Replica) misses(leader string) bool {
 // connected reports whether the connection for calls to a replica stands. If it does
 // not, it is made.
 func (r *Replica) connected(id string) bool {
-	conn, err := r.connTo(id, false)
+	conn, err := r.network.ConnTo(id, false)
 	if err != nil {
 		return false
 	}

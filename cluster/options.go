@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"net"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/slim-cp/slim-cp/budget"
 	"github.com/slim-cp/slim-cp/cluster/internal/raftnet"
 	"github.com/slim-cp/slim-cp/fsm"
 )
@@ -202,4 +204,32 @@ func (o Options) withPeers() error {
 		return errors.New("a replica of a cluster needs a listener for the cluster port")
 	}
 	return nil
+}
+
+// Peers connect a replica with the others of its cluster.
+type Peers struct {
+	// Listener is that of the cluster port. The replica closes it.
+	Listener net.Listener
+	// Advertise is the HOST:PORT at which the others reach this replica: a name
+	// rather than an address, since it is resolved for each connection.
+	Advertise string
+	// ServerTLS and ClientTLS are mutual; both nil: plaintext. ClientTLS returns the
+	// settings of the next connection, nil while there is no certificate to show.
+	ServerTLS *tls.Config
+	ClientTLS func() *tls.Config
+	// Identity binds the certificates to the replicas that use them.
+	Identity PeerIdentity
+	// BootstrapExpect replicas, found through Join, form a cluster on their own.
+	// 0: the replica waits for Init or Join.
+	BootstrapExpect int
+	// Join are HOST:PORT of members or members to be.
+	Join      []string
+	Autopilot Autopilot
+	// Dial opens a TCP connection; nil: the system's.
+	Dial func(ctx context.Context, network, address string) (net.Conn, error)
+	// Memory is for the calls of other replicas; nil: as much as without a limit of memory.
+	Memory *budget.Memory
+	// MaxHandshakes bounds the connections that nobody has been recognised on yet; 0:
+	// 1024.
+	MaxHandshakes int
 }

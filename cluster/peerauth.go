@@ -9,11 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"google.golang.org/grpc/codes"
-	grpcpeer "google.golang.org/grpc/peer"
-	"google.golang.org/grpc/status"
-	"google.golang.org/grpc/tap"
-
+	"github.com/slim-cp/slim-cp/cluster/internal/rpcnet"
 	"github.com/slim-cp/slim-cp/cluster/peer"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
@@ -90,7 +86,7 @@ func (r *Replica) checkStart(ctx context.Context, hello *slimcppb.Hello) error {
 	now.boots = max(now.boots, before.boots) // an older binary does not count, and takes none back
 	r.seenPeers.Set(id, now)
 	if before.bootID != now.bootID && r.gate.Started() { // it may have been called before it calls
-		r.network.port.CutEarlier(id, now.bootID)
+		r.port.CutEarlier(id, now.bootID)
 	}
 	return nil
 }
@@ -182,48 +178,6 @@ func (d *removals) stay(replicaID string, now time.Time) bool {
 	return now.Sub(d.first) >= removalDoubt
 }
 
-// openToNonMembers are the calls that a replica without a cluster may make.
-var openToNonMembers = map[string]bool{
-	slimcppb.ReplicaService_Describe_FullMethodName: true,
-	slimcppb.ReplicaService_Join_FullMethodName:     true,
-	slimcppb.ReplicaService_Pledge_FullMethodName:   true,
-}
-
-// guard refuses calls of replicas that are not members, before anything of a request
-// is read. The cluster's id alone proves nothing: whoever connects is told it.
-func (r *Replica) guard(ctx context.Context, call *tap.Info) (context.Context, error) {
-	hello := callerHello(ctx)
-	if openToNonMembers[call.FullMethodName] || r.isMember(hello) {
-		return ctx, nil
-	}
-	return nil, status.Errorf(codes.PermissionDenied, "%s is not a member of cluster %s", hello.GetReplicaId(), r.dir.OwnCluster())
-}
-
-// guardNonMembers is guard for connections of callers that were no members when they
-// connected. One that has become one since has to connect again: what it may send is
-// bounded on this one.
-func (r *Replica) guardNonMembers(ctx context.Context, call *tap.Info) (context.Context, error) {
-	if _, err := r.guard(ctx, call); err != nil || openToNonMembers[call.FullMethodName] {
-		return ctx, err
-	}
-	disconnectNonMember(ctx, 0)
-	return nil, status.Errorf(codes.Unavailable, "%s has become a member: it has to connect again", callerHello(ctx).GetReplicaId())
-}
-
-// disconnectNonMember reports whether the caller was no member when it connected. If so, it
-// closes the connection after a delay: a member proves itself on the next one.
-func disconnectNonMember(ctx context.Context, delay time.Duration) bool {
-	from, ok := grpcpeer.FromContext(ctx)
-	if !ok {
-		return false
-	}
-	address, ok := from.Addr.(nonMemberAddr)
-	if ok {
-		time.AfterFunc(delay, func() { _ = address.conn.Close() })
-	}
-	return ok
-}
-
 // isMember reports whether a caller is a member of this replica's cluster. A replica
 // that has just joined does not know the members yet, and takes those for members that
 // it asked itself.
@@ -246,24 +200,6 @@ func (r *Replica) ask(id string) {
 	}
 }
 
-// callerHello returns what the caller of an RPC on the cluster port said of
-// itself.
-func callerHello(ctx context.Context) *slimcppb.Hello {
-	if p, ok := grpcpeer.FromContext(ctx); ok {
-		switch address := p.Addr.(type) {
-		case peer.Addr:
-			return address.Hello
-		case nonMemberAddr:
-			return address.Hello
-		}
-	}
-	return nil
-}
-
-// CallerReplica returns the id of the replica that made a call on the cluster
-// port.
-func CallerReplica(ctx context.Context) string { return callerHello(ctx).GetReplicaId() }
-
 // followKeys keeps the membership keys up to date. On a full disk the replica goes on with
 // those that it has reported, and tries again with the next entry.
 func (r *Replica) followKeys() {
@@ -273,4 +209,24 @@ func (r *Replica) followKeys() {
 	if err := r.keys.Follow(r.store.View()); err != nil {
 		r.repeated.Warn("could not save the membership keys", "error", err)
 	}
+}
+
+// hello is what this replica says at the start of a connection.
+func (r *Replica) hello() *slimcppb.Hello {
+	return &slimcppb.Hello{
+		ClusterId: r.dir.OwnCluster(),
+		ReplicaId: r.ReplicaID(),
+		BootId:    r.bootID,
+		Advertise: r.options.Peers.Advertise,
+		Version:   r.options.Version,
+		Schema:    r.store.Schema(),
+		Boots:     r.dir.Boots(),
+
+		SendsParts: true,
+	}
+}
+
+// sendsLong reports whether a member may be of a version that sends nothing in parts.
+func (r *Replica) sendsLong(hello *slimcppb.Hello) bool {
+	return !hello.GetSendsParts() && r.store.View().ActiveSchema() < rpcnet.PartsSchema
 }

@@ -124,7 +124,7 @@ func (r *Replica) leaderConn() (*grpc.ClientConn, error) {
 	case r.network == nil:
 		return nil, fmt.Errorf("%w: %s does", ErrNotLeader, id)
 	}
-	return r.connTo(string(id), false)
+	return r.network.ConnTo(string(id), false)
 }
 
 // LeaderConn returns the connection to the leader's cluster port, for services
@@ -135,7 +135,7 @@ func (r *Replica) LeaderConn(bulk bool) (conn *grpc.ClientConn, leaderID string,
 	if conn, err = r.leaderConn(); err != nil || !bulk {
 		return conn, string(id), err
 	}
-	conn, err = r.connTo(string(id), true)
+	conn, err = r.network.ConnTo(string(id), true)
 	return conn, string(id), err
 }
 
@@ -148,7 +148,7 @@ func (r *Replica) MemberConn(nameOrID string) (*grpc.ClientConn, error) {
 	}
 	for _, member := range r.Members() {
 		if is(member.ReplicaID) {
-			return r.connTo(member.ReplicaID, true)
+			return r.network.ConnTo(member.ReplicaID, true)
 		}
 	}
 	return nil, fmt.Errorf("%w: %.100q", ErrUnknownReplica, nameOrID)

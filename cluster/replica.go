@@ -17,6 +17,8 @@ import (
 	"github.com/slim-cp/slim-cp/cluster/internal/datadir"
 	"github.com/slim-cp/slim-cp/cluster/internal/propose"
 	"github.com/slim-cp/slim-cp/cluster/internal/raftnet"
+	"github.com/slim-cp/slim-cp/cluster/internal/rpcnet"
+	"github.com/slim-cp/slim-cp/cluster/peer"
 	"github.com/slim-cp/slim-cp/cluster/raftlog"
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/logging"
@@ -49,7 +51,8 @@ type Replica struct {
 	snapshotting  chan struct{} // holds a token while a snapshot is being written
 
 	// Of one of several replicas only.
-	network      *network
+	network      *rpcnet.Network
+	port         *peer.Port
 	seenPeers    callers.ByID[seenPeer]
 	asked        callers.ByID[bool]
 	certificates certificates
@@ -250,7 +253,7 @@ func (r *Replica) openTransport(config *raft.Config) (raftnet.Transport, error) 
 		r.network = r.openNetwork(r.options.Peers)
 		r.store.SetCheckpointHandler(func(state *fsm.Snapshot) { r.checkpoints.take(state, &r.calls) })
 		transport := raftnet.New(raftnet.Options{
-			Listener: r.network.port.Raft(), Dial: r.dial, Gate: r.gate, MaxHandshakes: r.options.Peers.MaxHandshakes, Logger: config.Logger,
+			Listener: r.port.Raft(), Dial: r.dial, Gate: r.gate, MaxHandshakes: r.options.Peers.MaxHandshakes, Logger: config.Logger,
 			FastHeartbeats: r.options.without.mainLoopHeartbeats, Pipeline: r.options.without.singleFlight,
 		})
 		if wrap := r.options.wrapTransport; wrap != nil {
@@ -446,7 +449,7 @@ func (r *Replica) shutDown() {
 	close(r.raftEnded)
 	r.stopWatch()
 	if r.network != nil {
-		r.network.stopServing()
+		r.network.StopServing()
 	}
 	r.watch.Wait()
 

@@ -1,10 +1,8 @@
 package cluster
 
 import (
-	"cmp"
 	"context"
 	"errors"
-	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -37,45 +35,6 @@ func (s service) Confirm(context.Context, *slimcppb.ConfirmRequest) (*slimcppb.C
 
 func (s service) Describe(context.Context, *slimcppb.DescribeRequest) (*slimcppb.ReplicaDescription, error) {
 	return s.describe(), nil
-}
-
-// describe says how this replica is doing, as it sees itself.
-func (r *Replica) describe() *slimcppb.ReplicaDescription {
-	view := r.store.View()
-	peers := cmp.Or(r.options.Peers, &Peers{}) // a lone replica has none
-	d := &slimcppb.ReplicaDescription{
-		ReplicaId: r.ReplicaID(), BootId: r.bootID, ClusterId: r.ClusterID(),
-		Advertise: peers.Advertise, Version: r.options.Version, Schema: r.store.Schema(),
-		LeaderId: r.leaderID(), Term: r.raft.CurrentTerm(),
-		LastIndex: r.raft.LastIndex(), AppliedIndex: view.Index(), Generation: view.Generation(),
-		BootstrapExpect: uint32(peers.BootstrapExpect), Draining: r.draining.Load(),
-		Hashes: r.checkpoints.hashes(), Corruption: r.Corruption(), Problem: r.Problem(), Ready: new(r.serves()),
-		MissesLeader: r.misses(r.leaderID()), DialFailures: r.dials.failures(),
-	}
-	if notes := r.notes.Load(); notes != nil {
-		d.Notes = (*notes)()
-	}
-	if term, err := r.lastLogTerm(); err == nil {
-		d.LastTerm = term
-	}
-	if count := r.sessions.Load(); count != nil {
-		d.Sessions = uint64((*count)())
-	}
-	if count := r.ports.Load(); count != nil {
-		d.Ports = (*count)()
-	}
-	if contact := r.raft.LastContact(); !contact.IsZero() && d.LeaderId != d.ReplicaId {
-		ms := time.Since(contact).Milliseconds()
-		d.LastContactMs = &ms
-	}
-	problem, idle := r.dir.Log.Disk.Report()
-	d.DiskProblem = problem
-	if idle >= 0 {
-		ms := idle.Milliseconds()
-		d.LastWriteMs = &ms
-	}
-	shortenDescription(d)
-	return d
 }
 
 func (s service) Join(ctx context.Context, request *slimcppb.JoinRequest) (*slimcppb.JoinResponse, error) {

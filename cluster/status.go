@@ -212,7 +212,7 @@ func (r *Replica) askDescription(ctx context.Context, member Member) (*slimcppb.
 	if r.network == nil {
 		return nil, fmt.Errorf("this replica has no cluster section")
 	}
-	conn, err := r.connTo(member.ReplicaID, false)
+	conn, err := r.network.ConnTo(member.ReplicaID, false)
 	if err != nil {
 		return nil, err
 	}

@@ -1,4 +1,4 @@
-package cluster
+package rpcnet
 
 import (
 	"context"
@@ -49,9 +49,9 @@ const (
 	// maxWholeList bounds a node's list that an older leader answers with.
 	maxWholeList = 64 << 20
 	// maxOlderMessage bounds a message of a member of a version that sends nothing in
-	// parts. From partsSchema on there is none.
+	// parts. From PartsSchema on there is none.
 	maxOlderMessage = parts.MaxBytes
-	partsSchema     = 2
+	PartsSchema     = 2
 )
 
 // peerCall bounds the messages of a call between replicas.
@@ -172,34 +172,6 @@ func shortenStatus(err error) error {
 		return err
 	}
 	return status.Error(said.Code(), text)
-}
-
-// maxHashBytes bounds the hash of a state.
-const maxHashBytes = 64
-
-// maxRemarks bounds the notes of a replica, and its failed dials.
-const maxRemarks = 16
-
-// shortenDescription bounds what a replica says of itself, where it is sent and where it
-// is received: it is kept and shown.
-func shortenDescription(d *slimcppb.ReplicaDescription) {
-	d.Corruption, d.DiskProblem, d.Problem = peer.Shorten(d.GetCorruption()), peer.Shorten(d.GetDiskProblem()), peer.Shorten(d.GetProblem())
-	d.Notes, d.DialFailures = d.GetNotes()[:min(len(d.GetNotes()), maxRemarks)], d.GetDialFailures()[:min(len(d.GetDialFailures()), maxRemarks)]
-	for i, note := range d.GetNotes() {
-		d.Notes[i] = peer.Shorten(note)
-	}
-	for _, failure := range d.GetDialFailures() {
-		failure.ReplicaId, failure.Reason = peer.Shorten(failure.GetReplicaId()), peer.Shorten(failure.GetReason())
-	}
-	if excess := len(d.GetHashes()) - keptCheckpoints; excess > 0 {
-		d.Hashes = d.GetHashes()[excess:]
-	}
-	d.Hashes = slices.DeleteFunc(d.GetHashes(), func(hash *slimcppb.StateHash) bool { return len(hash.GetHash()) > maxHashBytes })
-}
-
-// checkDescription returns an error if a replica names something that no replica has.
-func checkDescription(d *slimcppb.ReplicaDescription) error {
-	return peer.CheckNames(d.GetReplicaId(), d.GetBootId(), d.GetClusterId(), d.GetAdvertise(), d.GetVersion(), d.GetLeaderId())
 }
 
 // callMemory takes the memory for each call before anything of it is read, and gives it

@@ -1,4 +1,4 @@
-package cluster
+package rpcnet
 
 import (
 	"context"
@@ -17,7 +17,6 @@ import (
 	"github.com/slim-cp/slim-cp/cluster/internal/callers"
 	"github.com/slim-cp/slim-cp/cluster/peer"
 	"github.com/slim-cp/slim-cp/logging"
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 const (
@@ -41,8 +40,8 @@ const (
 // older version, which send very long messages, to a second one, and those of all others
 // to a third one with narrow bounds. gRPC decompresses a request and keeps it before
 // anything is asked about its caller.
-func (n *network) divide(member func(*slimcppb.Hello) bool, logger hclog.Logger) (members, older, nonMembers net.Listener) {
-	in := n.port.RPC()
+func (n *Network) divide() (members, older, nonMembers net.Listener) {
+	in := n.options.Port.RPC()
 	toMembers, toOlder, toNonMembers := newQueuedListener(in.Addr()), newQueuedListener(in.Addr()), newQueuedListener(in.Addr())
 	n.serving.Go(func() {
 		defer func() {
@@ -50,27 +49,26 @@ func (n *network) divide(member func(*slimcppb.Hello) bool, logger hclog.Logger)
 			_ = toOlder.Close()
 			_ = toNonMembers.Close()
 		}()
-		limit := n.maxNonMembers
-		ofMembers, log := callers.NewTable(maxMemberConns), logging.Limit(logger, hclog.Warn)
+		ofMembers, log := callers.NewTable(maxMemberConns), logging.Limit(n.options.Logger, hclog.Warn)
 		for {
 			conn, err := in.Accept()
 			if err != nil {
 				return // the port is closed
 			}
 			address, ok := conn.RemoteAddr().(peer.Addr)
-			if ok && member(address.Hello) {
+			if ok && n.options.Trust.IsMember(address.Hello) {
 				kept, excess := ofMembers.Add(conn, address.Hello.GetReplicaId())
 				n.closeExcess(excess)
-				if n.sendsLong(address.Hello) {
+				if n.options.Trust.SendsLong(address.Hello) {
 					toOlder.put(kept)
 				} else {
 					toMembers.put(kept)
 				}
 				continue
 			}
-			kept, excess := n.ofNonMembers.Add(conn, "")
+			kept, excess := n.OfNonMembers.Add(conn, "")
 			if excess != nil {
-				log.Warn("too many connections from non-members: closing the oldest", "limit", limit)
+				log.Warn("too many connections from non-members: closing the oldest", "limit", callers.NonMembersLimit(n.options.MaxHandshakes))
 			}
 			n.closeExcess(excess)
 			toNonMembers.offer(&nonMemberConn{kept})
@@ -81,7 +79,7 @@ func (n *network) divide(member func(*slimcppb.Hello) bool, logger hclog.Logger)
 
 // newNonMembersServer returns the gRPC server for callers that are no members. Beside
 // its bounds it is as the members' one.
-func (r *Replica) newNonMembersServer(memory *budget.Memory, options ...grpc.ServerOption) *grpc.Server {
+func (n *Network) newNonMembersServer(memory *budget.Memory, options ...grpc.ServerOption) *grpc.Server {
 	calls := callMemory{memory: memory, message: maxNonMemberMessage}
 	return grpc.NewServer(append(options,
 		grpc.ForceServerCodecV2(budget.LimitedCodec(requestLimit)),
@@ -89,7 +87,7 @@ func (r *Replica) newNonMembersServer(memory *budget.Memory, options ...grpc.Ser
 		grpc.MaxConcurrentStreams(maxNonMemberStreams),
 		budget.NoCompression(),
 		grpc.InTapHandle(func(ctx context.Context, call *tap.Info) (context.Context, error) {
-			if _, err := r.guardNonMembers(ctx, call); err != nil {
+			if _, err := n.guardNonMembers(ctx, call); err != nil {
 				return nil, err
 			}
 			return calls.takeFor(ctx, call, "") // its id may be any
@@ -102,7 +100,7 @@ func (r *Replica) newNonMembersServer(memory *budget.Memory, options ...grpc.Ser
 }
 
 // closeExcess closes a connection that made room, which may take a while with TLS.
-func (n *network) closeExcess(conn net.Conn) {
+func (n *Network) closeExcess(conn net.Conn) {
 	if conn != nil {
 		n.serving.Go(func() { _ = conn.Close() })
 	}

@@ -1,10 +1,9 @@
-package cluster
+package rpcnet
 
 import (
 	"context"
 	"fmt"
 	"net"
-	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -20,50 +19,6 @@ import (
 	"github.com/slim-cp/slim-cp/budget"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
-
-// What a replica says of itself is bounded in length and number before it is kept or
-// shown.
-func TestDescriptionsAreBounded(t *testing.T) {
-	long := "\x1b[2J" + strings.Repeat("x", 1<<20)
-	description := &slimcppb.ReplicaDescription{ReplicaId: "b-00000001", Problem: long, Corruption: long, DiskProblem: long}
-	for range 1000 {
-		description.Hashes = append(description.Hashes, &slimcppb.StateHash{Hash: make([]byte, 32)})
-	}
-	description.Hashes = append(description.Hashes, &slimcppb.StateHash{Hash: make([]byte, 1<<20)})
-	shortenDescription(description)
-	member := memberStatus(Member{ReplicaID: "b-00000001"}, description)
-	for _, text := range []string{member.reported, member.Corruption, member.DiskProblem} {
-		if len(text) > 3000 || strings.Contains(text, "\x1b") {
-			t.Errorf("%d bytes are kept: %.20q", len(text), text)
-		}
-	}
-	if len(member.Hashes) != keptCheckpoints-1 {
-		t.Errorf("%d hashes are kept", len(member.Hashes))
-	}
-	for _, d := range []*slimcppb.ReplicaDescription{{Version: long}, {Advertise: "a:1\n"}, {LeaderId: long}, {ClusterId: "\x1b"}, {BootId: long}, {ReplicaId: long}} {
-		if err := checkDescription(d); err == nil || len(err.Error()) > 3000 {
-			t.Errorf("taken, or refused with a long text: %.100v", err)
-		}
-	}
-	if err := checkDescription(&slimcppb.ReplicaDescription{ReplicaId: "b-00000001", Version: "v1", Advertise: "b:1"}); err != nil {
-		t.Error(err)
-	}
-}
-
-// Of too many hashes the newest are kept, of as many as are kept all.
-func TestNewestHashesAreKept(t *testing.T) {
-	for _, sent := range []int{0, keptCheckpoints - 1, keptCheckpoints, keptCheckpoints + 1, 2 * keptCheckpoints} {
-		description := &slimcppb.ReplicaDescription{}
-		for i := range sent {
-			description.Hashes = append(description.Hashes, &slimcppb.StateHash{Index: uint64(i), Hash: make([]byte, maxHashBytes)})
-		}
-		want := description.GetHashes()[max(0, sent-keptCheckpoints):]
-		shortenDescription(description)
-		if !slices.Equal(description.GetHashes(), want) {
-			t.Errorf("of %d hashes %d are kept, or not the newest", sent, len(description.GetHashes()))
-		}
-	}
-}
 
 // A call's memory is for its request, as it came, decompressed and decoded. It is given
 // back once: when a call that began has ended, or with the context of one that did not
@@ -120,7 +75,7 @@ func answering(t *testing.T, answer func() (*slimcppb.ConfirmResponse, error)) *
 	}))
 	go func() { _ = server.Serve(listener) }()
 	t.Cleanup(server.Stop)
-	n := &network{conns: map[connKey]*grpc.ClientConn{}}
+	n := &Network{conns: map[connKey]*grpc.ClientConn{}}
 	conn, err := n.conn(connKey{address: "b"}, "b", func(ctx context.Context, _ string) (net.Conn, error) { return listener.DialContext(ctx) })
 	if err != nil {
 		t.Fatal(err)

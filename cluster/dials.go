@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"net"
 	"slices"
 	"sync"
 	"time"
@@ -46,7 +47,7 @@ func (r *Replica) watchDials(ctx context.Context) {
 			dialling.Go(func() {
 				ctx, cancel := context.WithTimeout(ctx, raftnet.Timeout) // as long as a vote may take
 				defer cancel()
-				conn, _, err := r.port.DialReplica(ctx, slimcppb.ConnectionKind_CONNECTION_KIND_RPC, id, r.addressesOf(id))
+				conn, _, err := r.trust.Dial(ctx, slimcppb.ConnectionKind_CONNECTION_KIND_RPC, id)
 				if err == nil {
 					_ = conn.Close()
 				}
@@ -136,4 +137,21 @@ func blameDials(members []MemberStatus) {
 		worst := slices.Index(counts, slices.Max(counts))
 		members[worst].Healthy, members[worst].Problem = false, problems[worst]
 	}
+}
+
+// dial opens a connection to a replica, wherever it is.
+func (r *Replica) dial(ctx context.Context, kind slimcppb.ConnectionKind, id string) (net.Conn, error) {
+	must := r.gate.InState(id) // before it is asked
+	conn, answer, err := r.trust.Dial(ctx, kind, id)
+	if err == nil || r.dials.reason(id) == "" { // Only watchDials counts failures: Raft dials in bursts.
+		r.dials.note(id, err)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%s cannot be reached: %w", id, err)
+	}
+	if kind == slimcppb.ConnectionKind_CONNECTION_KIND_RAFT && answer.LastIndex != nil && answer.GetLastIndex() < must {
+		_ = conn.Close() // it would vote, and count as one who has the entries
+		return nil, r.gate.WentBack(id, must, answer.GetLastIndex())
+	}
+	return conn, nil
 }

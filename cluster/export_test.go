@@ -147,7 +147,7 @@ type requiringNone struct{ peer.Keys }
 func (requiringNone) Required(string) uint64 { return 0 }
 
 // RequiredKey returns the oldest membership key that is accepted from a replica.
-func (r *Replica) RequiredKey(id string) uint64 { return r.keys.Required(id) }
+func (r *Replica) RequiredKey(id string) uint64 { return r.trust.Keys.Required(id) }
 
 // DialMember says why Raft cannot connect to a replica, nil if it can.
 func (r *Replica) DialMember(ctx context.Context, id string) error {

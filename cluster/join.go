@@ -18,6 +18,7 @@ import (
 	"github.com/slim-cp/slim-cp/cluster/internal/errs"
 	"github.com/slim-cp/slim-cp/cluster/internal/propose"
 	"github.com/slim-cp/slim-cp/cluster/internal/rpcnet"
+	"github.com/slim-cp/slim-cp/cluster/internal/trust"
 	"github.com/slim-cp/slim-cp/cluster/peer"
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
@@ -293,8 +294,8 @@ func (r *Replica) acceptable(ctx context.Context, request *slimcppb.JoinRequest)
 			ErrMembership, id, request.GetVersion(), request.GetSchema(), view.ActiveSchema())
 	}
 	present, known := r.member(id)
-	if known && present.Address != request.GetAdvertise() && r.livesAt(ctx, present.Address, id, request.GetBootId()) {
-		return fmt.Errorf("%w: %s", ErrDuplicate, copiedDirectory(id, request.GetAdvertise(), present.Address))
+	if known && present.Address != request.GetAdvertise() && r.trust.LivesAt(ctx, present.Address, id, request.GetBootId()) {
+		return fmt.Errorf("%w: %s", ErrDuplicate, trust.CopiedDirectory(id, request.GetAdvertise(), present.Address))
 	}
 	// Only where certificates bind names does a name stand for a credential.
 	if name := fsm.ReplicaName(id); !known && r.options.Peers.Identity.Mode == IdentityRequire && view.NameDenied(name) {
@@ -308,19 +309,6 @@ func (r *Replica) acceptable(ctx context.Context, request *slimcppb.JoinRequest)
 	return r.provesReachable(ctx, request)
 }
 
-// copiedDirectory says what an operator can do about two processes with one id.
-func copiedDirectory(id, at, running string) string {
-	return fmt.Sprintf("%s, at %s, runs already at %s: its data directory was copied; start the copy with an empty one", id, at, running)
-}
-
-// livesAt reports whether another process with a replica's id runs at an address.
-func (r *Replica) livesAt(ctx context.Context, address, id, bootID string) bool {
-	ctx, cancel := context.WithTimeout(ctx, cloneProbe)
-	defer cancel()
-	answer := r.port.Ask(ctx, address)
-	return answer.GetReplicaId() == id && answer.GetBootId() != bootID
-}
-
 // provesReachable connects back to a joiner: one that cannot be reached would
 // count for the quorum and never answer (openziti/ziti#3841).
 func (r *Replica) provesReachable(ctx context.Context, request *slimcppb.JoinRequest) error {
@@ -330,7 +318,7 @@ func (r *Replica) provesReachable(ctx context.Context, request *slimcppb.JoinReq
 	if r.gate.InConfiguration(request.GetReplicaId()) {
 		wanted = request.GetReplicaId() // only the member itself can change its address
 	}
-	conn, answer, err := r.port.DialReplica(ctx, slimcppb.ConnectionKind_CONNECTION_KIND_RPC, wanted, []string{request.GetAdvertise()})
+	conn, answer, err := r.trust.Port.DialReplica(ctx, slimcppb.ConnectionKind_CONNECTION_KIND_RPC, wanted, []string{request.GetAdvertise()})
 	if err != nil {
 		return fmt.Errorf("%w: the leader %s cannot reach %s at %s, which it advertises: %w",
 			ErrMembership, r.ReplicaID(), request.GetReplicaId(), request.GetAdvertise(), err)
@@ -366,7 +354,7 @@ func (r *Replica) addMember(ctx context.Context, request *slimcppb.JoinRequest) 
 func (r *Replica) describeAddress(ctx context.Context, address, via string) (*slimcppb.ReplicaDescription, error) {
 	ctx, cancel := context.WithTimeout(ctx, reachTimeout)
 	defer cancel()
-	conn, answer, err := r.port.DialVia(ctx, slimcppb.ConnectionKind_CONNECTION_KIND_RPC, address, via)
+	conn, answer, err := r.trust.Port.DialVia(ctx, slimcppb.ConnectionKind_CONNECTION_KIND_RPC, address, via)
 	switch {
 	case errors.Is(err, peer.ErrWrongCluster), errors.Is(err, peer.ErrNoCluster):
 		// It told what it is with its refusal.
@@ -379,4 +367,11 @@ func (r *Replica) describeAddress(ctx context.Context, address, via string) (*sl
 		ReplicaId: answer.GetReplicaId(), BootId: answer.GetBootId(), ClusterId: answer.GetClusterId(),
 		Version: answer.GetVersion(), Schema: answer.GetSchema(),
 	}, nil
+}
+
+// ask notes a replica that this one asked to let it join, or the leader that did.
+func (r *Replica) ask(id string) {
+	if replicaID.MatchString(id) {
+		r.trust.Asked(id)
+	}
 }

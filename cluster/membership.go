@@ -83,7 +83,7 @@ func (r *Replica) Members() []Member {
 	var members []Member
 	for _, server := range r.raft.GetConfiguration().Configuration().Servers {
 		members = append(members, Member{
-			ReplicaID: string(server.ID), Address: hostPort(server.Address), Voter: server.Suffrage == raft.Voter,
+			ReplicaID: string(server.ID), Address: raftnet.HostPort(server.Address), Voter: server.Suffrage == raft.Voter,
 		})
 	}
 	return members
@@ -308,14 +308,13 @@ func (r *Replica) sendRemovalNotice(member Member) {
 	r.changed()
 }
 
-// failRemoved stops a replica that was removed.
-func (r *Replica) failRemoved(err error) {
-	if r.Err() != nil {
-		return
-	}
-	noted := r.calls.await(context.Background(), func() error { return r.dir.MarkRemoved(err.Error()) }) // not behind the end of a shutdown
-	if noted != nil {
-		r.logger.Warn("could not persist the removal marker", "error", noted)
+// dismiss stops a replica that was removed, or is a duplicate. A removal is noted first.
+func (r *Replica) dismiss(err error) {
+	if errors.Is(err, ErrRemoved) && r.Err() == nil {
+		// The write is not left behind by the end of a shutdown.
+		if noted := r.calls.await(context.Background(), func() error { return r.dir.MarkRemoved(err.Error()) }); noted != nil {
+			r.logger.Warn("could not persist the removal marker", "error", noted)
+		}
 	}
 	r.fail(err)
 }
@@ -323,7 +322,7 @@ func (r *Replica) failRemoved(err error) {
 // Farewell handles a removal notice: it stops this replica. Older versions call it by this name.
 func (s service) Farewell(_ context.Context, request *slimcppb.RemovalNoticeRequest) (*slimcppb.RemovalNoticeResponse, error) {
 	if request.GetReplicaId() == s.ReplicaID() {
-		s.failRemoved(fmt.Errorf("%w %s", ErrRemoved, s.ClusterID()))
+		s.dismiss(fmt.Errorf("%w %s", ErrRemoved, s.ClusterID()))
 	}
 	return &slimcppb.RemovalNoticeResponse{}, nil
 }
@@ -549,4 +548,9 @@ func newMembershipKey() []byte {
 	key := make([]byte, fsm.MembershipKeyBytes)
 	_, _ = rand.Read(key) // it never fails
 	return key
+}
+
+// addressInRaft is raftnet.Address for the present configuration.
+func (r *Replica) addressInRaft(id, advertise string) raft.ServerAddress {
+	return raftnet.Address(id, advertise, r.raft.GetConfiguration().Configuration().Servers)
 }

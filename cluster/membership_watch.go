@@ -111,7 +111,7 @@ func (r *Replica) keepMembership(ctx context.Context) {
 			return
 		}
 		r.adoptCluster()
-		r.port.Cut(r.store.View().ReplicaRemoved)
+		r.trust.Port.Cut(r.store.View().ReplicaRemoved)
 		members := r.Members()
 		if len(members) == 0 {
 			automaticBootstrap.try(ctx)
@@ -264,13 +264,13 @@ type recordedUnder struct {
 
 func (r *Replica) recordsUnder() recordedUnder {
 	view := r.store.View()
-	return recordedUnder{generation: view.Generation(), schema: view.ActiveSchema(), key: r.keys.Newest()}
+	return recordedUnder{generation: view.Generation(), schema: view.ActiveSchema(), key: r.trust.Keys.Newest()}
 }
 
 // record notes in the state what this replica is.
 func (r *Replica) record(ctx context.Context) bool {
 	known, ok := r.store.View().Replica(r.ReplicaID())
-	if ok && known.BootID == r.bootID && known.Address == r.options.Peers.Advertise && known.MembershipKey >= r.keys.Newest() &&
+	if ok && known.BootID == r.bootID && known.Address == r.options.Peers.Advertise && known.MembershipKey >= r.trust.Keys.Newest() &&
 		(known.Boots == r.dir.Boots() || r.store.View().ActiveSchema() < 2) {
 		return true
 	}
@@ -287,7 +287,7 @@ func (r *Replica) record(ctx context.Context) bool {
 	result, err := r.Propose(ctx, command)
 	switch {
 	case errors.Is(result.Err, fsm.ErrReplicaRemoved):
-		r.failRemoved(fmt.Errorf("%w: %w", ErrRemoved, result.Err))
+		r.dismiss(fmt.Errorf("%w: %w", ErrRemoved, result.Err))
 	case errors.Is(result.Err, fsm.ErrEarlierStart):
 		r.fail(fmt.Errorf("%w: %w", ErrDuplicate, result.Err))
 	}
@@ -301,7 +301,7 @@ func (r *Replica) ownRecord() *slimcppb.Command {
 		Version: r.options.Version, Schema: r.store.Schema(), Boots: r.dir.Boots(), EncryptionKeys: r.options.EncryptionKeys,
 	}
 	if r.network != nil {
-		record.Address, record.MembershipKey = r.options.Peers.Advertise, r.keys.Newest()
+		record.Address, record.MembershipKey = r.options.Peers.Advertise, r.trust.Keys.Newest()
 	}
 	return &slimcppb.Command{Payload: &slimcppb.Command_RecordReplica{RecordReplica: record}}
 }

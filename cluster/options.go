@@ -233,3 +233,23 @@ type Peers struct {
 	// 1024.
 	MaxHandshakes int
 }
+
+// PeerIdentity binds a replica's certificate to the name in its id. Without it
+// whoever has a certificate of the cluster's authority may speak for any replica.
+type PeerIdentity struct {
+	Mode IdentityMode
+	// Names are DNS names or URIs of which a certificate has to hold one. {name} is
+	// the name in the replica's id. They are compared as a whole, without regard to
+	// case; the certificate's common name and wildcards do not count.
+	Names []string
+}
+
+// IdentityMode says what becomes of a replica whose certificate does not bear its name.
+type IdentityMode string
+
+// Modes. The zero value is IdentityOff.
+const (
+	IdentityOff     IdentityMode = ""        // its certificate is not looked at
+	IdentityWarn    IdentityMode = "warn"    // the log names it
+	IdentityRequire IdentityMode = "require" // it is refused
+)

@@ -2,12 +2,13 @@ package cluster
 
 import (
 	"context"
+	"crypto/x509"
 
 	"google.golang.org/grpc"
 
 	"github.com/slim-cp/slim-cp/cluster/internal/rpcnet"
+	"github.com/slim-cp/slim-cp/cluster/internal/trust"
 	"github.com/slim-cp/slim-cp/cluster/peer"
-	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 // WaitConnected waits until a connection stands, for at most one attempt: what is
@@ -20,29 +21,36 @@ func WaitConnected(ctx context.Context, conn *grpc.ClientConn) error {
 // CallerReplica returns the id of the replica that made a call on the cluster port.
 func CallerReplica(ctx context.Context) string { return rpcnet.CallerReplica(ctx) }
 
-func (r *Replica) openNetwork(peers *Peers) *rpcnet.Network {
-	r.port = peer.NewPort(peer.Options{
-		Listener:      peers.Listener,
-		ServerTLS:     peers.ServerTLS,
-		ClientTLS:     peers.ClientTLS,
-		Dial:          peers.Dial,
-		Hello:         r.hello,
-		LastIndex:     r.gate.LastIndex,
-		Admit:         r.admit,
-		Keys:          r.keys,
-		AdmitUnproven: r.admitUnproven,
-		Refused:       r.refused,
-		Certificate:   r.certificates.judge,
-		Met:           r.met,
-		MaxHandshakes: peers.MaxHandshakes,
-		Logger:        r.logger.Named("port"),
+func (r *Replica) openNetwork(peers *Peers) (err error) {
+	r.trust, err = trust.Open(trust.Options{
+		BootID: r.bootID, Advertise: peers.Advertise, Version: r.options.Version, Join: peers.Join,
+		Dir: r.dir, Store: r.store, Gate: r.gate, LeaderKnown: r.LeaderKnown, Stop: r.dismiss, Logger: r.logger,
+	}, peer.Options{
+		Listener: peers.Listener, ServerTLS: peers.ServerTLS, ClientTLS: peers.ClientTLS, Dial: peers.Dial,
+		Certificate: r.certificates.Judge, MaxHandshakes: peers.MaxHandshakes, Logger: r.logger.Named("port"),
 	})
-	return rpcnet.New(rpcnet.Options{
-		Port: r.port, Trust: trusting{r}, Cluster: r.dir.OwnCluster, Dial: r.dial, Memory: peers.Memory, MaxHandshakes: peers.MaxHandshakes, Logger: r.logger,
+	if err != nil {
+		return err
+	}
+	r.network = rpcnet.New(rpcnet.Options{
+		Port: r.trust.Port, Trust: r.trust, Cluster: r.dir.OwnCluster, Dial: r.dial, Memory: peers.Memory, MaxHandshakes: peers.MaxHandshakes, Logger: r.logger,
 	})
+	return nil
 }
 
-type trusting struct{ r *Replica }
+// CheckCertificate says why the others would refuse this replica for the names in a
+// certificate, nil if they would not.
+func (r *Replica) CheckCertificate(leaf *x509.Certificate) error {
+	return r.certificates.Check(leaf)
+}
 
-func (t trusting) IsMember(hello *slimcppb.Hello) bool  { return t.r.isMember(hello) }
-func (t trusting) SendsLong(hello *slimcppb.Hello) bool { return t.r.sendsLong(hello) }
+// followKeys keeps the membership keys up to date. On a full disk the replica goes on with
+// those that it has reported, and tries again with the next entry.
+func (r *Replica) followKeys() {
+	if r.trust == nil {
+		return
+	}
+	if err := r.trust.Keys.Follow(r.store.View()); err != nil {
+		r.repeated.Warn("could not save the membership keys", "error", err)
+	}
+}

@@ -14,6 +14,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/slim-cp/slim-cp/cluster/internal/datadir"
+	"github.com/slim-cp/slim-cp/cluster/internal/raftnet"
 	"github.com/slim-cp/slim-cp/fsm"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
@@ -106,7 +107,7 @@ func planRecovery(stopped *datadir.Stopped, logger hclog.Logger) (Recovery, erro
 	for _, server := range found.configuration.Servers {
 		member = member || string(server.ID) == recovery.ReplicaID
 		recovery.Members = append(recovery.Members, Member{
-			ReplicaID: string(server.ID), Address: hostPort(server.Address), Voter: server.Suffrage == raft.Voter,
+			ReplicaID: string(server.ID), Address: raftnet.HostPort(server.Address), Voter: server.Suffrage == raft.Voter,
 		})
 	}
 	if !member || found.store.View().ReplicaRemoved(recovery.ReplicaID) {

@@ -13,12 +13,11 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
-	"github.com/slim-cp/slim-cp/cluster/internal/callers"
 	"github.com/slim-cp/slim-cp/cluster/internal/datadir"
 	"github.com/slim-cp/slim-cp/cluster/internal/propose"
 	"github.com/slim-cp/slim-cp/cluster/internal/raftnet"
 	"github.com/slim-cp/slim-cp/cluster/internal/rpcnet"
-	"github.com/slim-cp/slim-cp/cluster/peer"
+	"github.com/slim-cp/slim-cp/cluster/internal/trust"
 	"github.com/slim-cp/slim-cp/cluster/raftlog"
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/logging"
@@ -32,7 +31,6 @@ type Replica struct {
 	repeated hclog.Logger // for what loops say each time: one line of a kind in a minute
 	store    *fsm.Store
 	bootID   string
-	keys     *datadir.Keys // nil on a lone replica
 
 	dir       *datadir.Dir
 	logWrites logWrites
@@ -52,11 +50,8 @@ type Replica struct {
 
 	// Of one of several replicas only.
 	network      *rpcnet.Network
-	port         *peer.Port
-	seenPeers    callers.ByID[seenPeer]
-	asked        callers.ByID[bool]
-	certificates certificates
-	addresses    callers.ByID[string]
+	trust        *trust.Trust
+	certificates trust.Certificates
 	dials        dials
 	notes        atomic.Pointer[func() []string]
 	gate         *raftnet.Gate
@@ -65,7 +60,6 @@ type Replica struct {
 	checkpoints  checkpoints
 	health       health
 	quorum       quorum
-	removals     removals
 	draining     atomic.Bool
 	missed       atomic.Pointer[string] // the leader that it hears and cannot call; nil: none
 	caughtUp     atomic.Bool
@@ -238,22 +232,23 @@ func (r *Replica) startRaft(config *raft.Config) error {
 // the only voter; one of several waits to be told what it is part of.
 func (r *Replica) openTransport(config *raft.Config) (raftnet.Transport, error) {
 	if r.options.Peers != nil {
-		r.certificates = certificates{identity: r.options.Peers.Identity, ownID: r.ReplicaID(), logger: r.logger}
-		if err := r.certificates.checkOwn(r.options.Peers); err != nil {
+		r.certificates = trust.Certificates{
+			Names: r.options.Peers.Identity.Names, Off: r.options.Peers.Identity.Mode == IdentityOff, Require: r.options.Peers.Identity.Mode == IdentityRequire,
+			OwnID: r.ReplicaID(), Logger: r.logger,
+		}
+		if err := r.certificates.CheckOwn(r.options.Peers.ClientTLS); err != nil {
 			return nil, err
 		}
 		r.gate = raftnet.NewGate(raftnet.GateOptions{
 			Advertise: r.options.Peers.Advertise, Heartbeat: r.options.Timings.Heartbeat, Store: r.store, Dir: r.dir, Done: r.done, Logger: r.logger.Named("gate"),
 			TellWentBack: func(id, reason string, must uint64) { r.calls.run(func() { r.tellWentBack(id, reason, must) }) },
 		})
-		var err error
-		if r.keys, err = r.dir.LoadKeys(r.gate.InConfiguration); err != nil {
+		if err := r.openNetwork(r.options.Peers); err != nil {
 			return nil, err
 		}
-		r.network = r.openNetwork(r.options.Peers)
 		r.store.SetCheckpointHandler(func(state *fsm.Snapshot) { r.checkpoints.take(state, &r.calls) })
 		transport := raftnet.New(raftnet.Options{
-			Listener: r.port.Raft(), Dial: r.dial, Gate: r.gate, MaxHandshakes: r.options.Peers.MaxHandshakes, Logger: config.Logger,
+			Listener: r.trust.Port.Raft(), Dial: r.dial, Gate: r.gate, MaxHandshakes: r.options.Peers.MaxHandshakes, Logger: config.Logger,
 			FastHeartbeats: r.options.without.mainLoopHeartbeats, Pipeline: r.options.without.singleFlight,
 		})
 		if wrap := r.options.wrapTransport; wrap != nil {

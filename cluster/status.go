@@ -114,7 +114,7 @@ func (r *Replica) Status(ctx context.Context) Status {
 	}
 	s.Members = r.describeMembers(ctx)
 	for i, member := range s.Members {
-		s.Members[i].CertificateUnnamed, _ = r.certificates.unnamed.Get(member.ReplicaID)
+		s.Members[i].CertificateUnnamed = r.certificates.Unnamed(member.ReplicaID)
 	}
 	if r.leaderID() == "" {
 		s.LeaderID = "" // it was lost while the members were asked

@@ -56,7 +56,7 @@ const demotedNode autopilot.NodeType = "demoted"
 func (r *Replica) runAutopilot(ctx context.Context, _ uint64) {
 	p := &pilot{Replica: r, ctx: ctx, statuses: map[raft.ServerID]MemberStatus{}, seen: map[raft.ServerID]time.Time{}}
 	period := max(minAutopilotInterval, min(autopilotInterval, r.options.Peers.Autopilot.StabilizationTime/stabilisationLooks))
-	runner := autopilot.New(guardedRaft{Raft: r.raft, pilot: p}, p,
+	runner := autopilot.New(guardedRaft{Raft: r.raft.Raft, pilot: p}, p,
 		autopilot.WithLogger(libraryLogger(r.logger)), // which names itself,
 		autopilot.WithUpdateInterval(period),
 		autopilot.WithReconcileInterval(period),
@@ -138,12 +138,11 @@ func (p *pilot) markFailure(status MemberStatus, unheard time.Duration) {
 	if record.Removed || (mark.Failure == "") == (record.Failure == "") {
 		return
 	}
-	p.marking = p.calls.run(func() {
+	p.marking = p.life.calls.run(func() {
 		ctx, cancel := context.WithTimeout(p.ctx, changeTimeout)
 		defer cancel()
-		_, term := p.Leadership()
 		command := &slimcppb.Command{Schema: fsm.FlowSchema, Payload: &slimcppb.Command_MarkReplica{MarkReplica: mark}}
-		if err := accepted(p.ProposeAsLeader(ctx, term, command)); err != nil {
+		if err := p.leader.decide(ctx, command); err != nil {
 			p.logger.Debug("could not note the health of a replica yet", "replica", status.ReplicaID, "error", err)
 		}
 		p.mu.Lock()
@@ -158,7 +157,7 @@ func (p *pilot) KnownServers() map[raft.ServerID]*autopilot.Server {
 	leader := p.ReplicaID()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for _, member := range p.Members() {
+	for _, member := range p.raft.members() {
 		id := raft.ServerID(member.ReplicaID)
 		status, kind := autopilot.NodeAlive, autopilot.NodeVoter
 		if p.isDead(id) {
@@ -199,7 +198,7 @@ func (p *pilot) RemoveFailedServer(server *autopilot.Server) {
 	if p.removing {
 		return
 	}
-	p.removing = p.calls.run(func() {
+	p.removing = p.life.calls.run(func() {
 		defer func() {
 			p.mu.Lock()
 			defer p.mu.Unlock()
@@ -240,12 +239,7 @@ func (p *pilot) keepsMinQuorum(leaving Member) error {
 	if !leaving.Voter {
 		return nil
 	}
-	remaining, least := -1, p.options.Peers.Autopilot.MinQuorum
-	for _, member := range p.Members() {
-		if member.Voter {
-			remaining++
-		}
-	}
+	remaining, least := len(p.raft.voters())-1, p.options.Peers.Autopilot.MinQuorum
 	if remaining < least {
 		return fmt.Errorf("%w: without %s %d voters remain, and min_quorum is %d", ErrMembership, leaving.ReplicaID, remaining, least)
 	}
@@ -265,7 +259,7 @@ func (p *pilot) changeNow(id raft.ServerID, change func(Member) error) error {
 		return err
 	}
 	defer p.members.unlock()
-	member, ok := p.member(string(id))
+	member, ok := p.raft.member(string(id))
 	switch {
 	case !ok:
 		return fmt.Errorf("%w: %s is no member any more", ErrUnknownReplica, id)

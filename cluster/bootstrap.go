@@ -36,7 +36,7 @@ func (r *Replica) promise(ctx context.Context, request *slimcppb.BootstrapPromis
 	}
 	now := time.Now()
 	switch held := r.members.promised; {
-	case r.dir.OwnCluster() != "" || len(r.Members()) > 0:
+	case r.dir.OwnCluster() != "" || len(r.raft.members()) > 0:
 		return false, fmt.Sprintf("%s is a member of a cluster", r.ReplicaID())
 	case int(request.GetBootstrapExpect()) != r.options.Peers.BootstrapExpect:
 		return false, fmt.Sprintf("%s expects %d replicas", r.ReplicaID(), r.options.Peers.BootstrapExpect)

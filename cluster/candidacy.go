@@ -56,10 +56,10 @@ func (w *logWrites) failing() (failing bool, failures int, changed <-chan struct
 // watchCandidacy keeps a replica that cannot write its log from standing for election
 // again and again: it would win, lose its leadership at the first write, and raise the
 // term each time. As a follower it goes on, and its next successful write ends this.
-func (r *Replica) watchCandidacy(ctx context.Context) {
+func (k *logKeeper) watchCandidacy(ctx context.Context) {
 	stands, seen, backoff := true, 0, candidacyBackoff
 	for {
-		failing, failures, changed := r.logWrites.failing()
+		failing, failures, changed := k.writes.failing()
 		stood := stands
 		var retry <-chan time.Time
 		switch {
@@ -69,13 +69,13 @@ func (r *Replica) watchCandidacy(ctx context.Context) {
 			stands, seen = false, failures
 			retry = time.After(backoff)
 			backoff = min(2*backoff, maxCandidacyBackoff)
-		case r.dir.TrialWrite() == nil:
+		case k.dir.TrialWrite() == nil:
 			stands = true
 		default:
 			retry = time.After(candidacyBackoff)
 		}
 		if stands != stood {
-			r.setCandidacy(stands)
+			k.setCandidacy(stands)
 		}
 		select {
 		case <-changed:
@@ -86,27 +86,27 @@ func (r *Replica) watchCandidacy(ctx context.Context) {
 	}
 }
 
-func (r *Replica) setCandidacy(stands bool) {
+func (k *logKeeper) setCandidacy(stands bool) {
 	heartbeat, election := withdrawn, withdrawn
 	if stands {
-		heartbeat, election = r.options.Timings.Heartbeat, r.options.Timings.Election
-		r.logger.Info("the log can be written again: this replica stands for election")
+		heartbeat, election = k.options.Timings.Heartbeat, k.options.Timings.Election
+		k.logger.Info("the log can be written again: this replica stands for election")
 	} else {
-		r.logger.Error("cannot write the log: free or replace the disk; until then this replica does not stand for election", "data_dir", r.options.DataDir)
+		k.logger.Error("cannot write the log: free or replace the disk; until then this replica does not stand for election", "data_dir", k.options.DataDir)
 	}
-	err := r.reloadRaft(func(config *raft.ReloadableConfig) {
+	err := k.reloadRaft(func(config *raft.ReloadableConfig) {
 		config.HeartbeatTimeout, config.ElectionTimeout = heartbeat, election
 	})
 	if err != nil {
-		r.logger.Warn("could not change the election timeouts", "error", err)
+		k.logger.Warn("could not change the election timeouts", "error", err)
 	}
 }
 
 // reloadRaft changes some of the library's settings, and keeps the others.
-func (r *Replica) reloadRaft(change func(*raft.ReloadableConfig)) error {
-	r.reloading.Lock()
-	defer r.reloading.Unlock()
-	config := r.raft.ReloadableConfig()
+func (k *logKeeper) reloadRaft(change func(*raft.ReloadableConfig)) error {
+	k.reloading.Lock()
+	defer k.reloading.Unlock()
+	config := k.raft.ReloadableConfig()
 	change(&config)
-	return r.raft.ReloadConfig(config)
+	return k.raft.ReloadConfig(config)
 }

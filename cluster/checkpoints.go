@@ -20,11 +20,6 @@ const (
 	// checkpointSettle is how long after a checkpoint the leader asks for the
 	// hashes.
 	checkpointSettle = 2 * time.Second
-	// stepAsidePause is the wait before a replica that must not lead tries again to
-	// hand over.
-	stepAsidePause = time.Second
-	// stepAsideTries are all it makes; then it stops, and the others elect.
-	stepAsideTries = 5
 	// keptCheckpoints are remembered.
 	keptCheckpoints = 4
 )
@@ -79,26 +74,6 @@ func (r *Replica) Corruption() string { return r.dir.Corruption() }
 // Fenced says why this replica takes no part in Raft any more, "" if it does.
 func (r *Replica) Fenced() string { return r.dir.Fenced() }
 
-// stepAside has a leader whose state is not to be used hand over, as often as it is
-// elected.
-func (r *Replica) stepAside(ctx context.Context) {
-	for range stepAsideTries {
-		err := r.calls.await(ctx, func() error { return r.raft.LeadershipTransfer().Error() })
-		if ctx.Err() != nil {
-			return
-		}
-		if err != nil {
-			r.logger.Warn("a leader whose state differs could not transfer the leadership", "error", err)
-		}
-		select {
-		case <-time.After(stepAsidePause):
-		case <-ctx.Done():
-			return
-		}
-	}
-	r.fail(fmt.Errorf("%w: it must not lead", ErrTransferStuck))
-}
-
 // Distrust is told to a replica whose state differs from that of the majority, or which
 // has lost entries. The latter it sees itself.
 func (s service) Distrust(_ context.Context, request *slimcppb.CorruptionNoticeRequest) (*slimcppb.CorruptionNoticeResponse, error) {
@@ -115,28 +90,19 @@ func (s service) Distrust(_ context.Context, request *slimcppb.CorruptionNoticeR
 
 // runCheckpoints compares the replicas' states while this one leads.
 func (r *Replica) runCheckpoints(ctx context.Context, term uint64) {
-	ticker := time.NewTicker(r.options.checkpointPeriod)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-ticker.C:
-		case <-ctx.Done():
-			return
-		}
-		if len(r.Members()) == 1 { // there is nothing to compare with
+	for range ticks(ctx, r.options.checkpointPeriod) {
+		if len(r.raft.members()) == 1 { // there is nothing to compare with
 			r.checkpoints.setAlarm("") // it was about members that have left
 			continue
 		}
-		err := accepted(r.ProposeAsLeader(ctx, term, &slimcppb.Command{
+		err := accepted(r.leader.propose(ctx, term, &slimcppb.Command{
 			Payload: &slimcppb.Command_Checkpoint{Checkpoint: &slimcppb.Checkpoint{}},
 		}))
 		if err != nil {
 			r.repeated.Warn("could not propose a checkpoint", "error", err)
 			continue
 		}
-		select {
-		case <-time.After(min(checkpointSettle, r.options.checkpointPeriod)):
-		case <-ctx.Done():
+		if !sleep(ctx, min(checkpointSettle, r.options.checkpointPeriod)) {
 			return
 		}
 		r.compareStates(ctx)
@@ -226,9 +192,9 @@ func (r *Replica) expose(ctx context.Context, state stateOf) {
 	reason := fmt.Sprintf("the state of %s differs from that of a majority", state.member.ReplicaID)
 	if state.member.ReplicaID == r.ReplicaID() {
 		r.dir.Distrust(reason)
-		if _, term := r.Leadership(); term != 0 {
-			r.leadership.suspend(term)
-			r.leadership.resume() // openLeadership steps aside
+		if _, term := r.leader.current(); term != 0 {
+			r.leader.suspend(term)
+			r.leader.resume() // openLeadership steps aside
 		}
 		return
 	}
@@ -245,7 +211,7 @@ func (r *Replica) expose(ctx context.Context, state stateOf) {
 
 // tellWentBack has a replica that has lost entries leave Raft.
 func (r *Replica) tellWentBack(id, reason string, must uint64) {
-	ctx, cancel := context.WithTimeout(r.life, describeTimeout)
+	ctx, cancel := context.WithTimeout(r.life.ctx, describeTimeout)
 	defer cancel()
 	conn, err := r.network.ConnTo(id, false)
 	if err == nil {

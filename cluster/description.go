@@ -16,11 +16,11 @@ func (r *Replica) describe() *slimcppb.ReplicaDescription {
 	d := &slimcppb.ReplicaDescription{
 		ReplicaId: r.ReplicaID(), BootId: r.bootID, ClusterId: r.ClusterID(),
 		Advertise: peers.Advertise, Version: r.options.Version, Schema: r.store.Schema(),
-		LeaderId: r.leaderID(), Term: r.raft.CurrentTerm(),
+		LeaderId: r.raft.leaderID(), Term: r.raft.CurrentTerm(),
 		LastIndex: r.raft.LastIndex(), AppliedIndex: view.Index(), Generation: view.Generation(),
 		BootstrapExpect: uint32(peers.BootstrapExpect), Draining: r.draining.Load(),
 		Hashes: r.checkpoints.hashes(), Corruption: r.Corruption(), Problem: r.Problem(), Ready: new(r.serves()),
-		MissesLeader: r.misses(r.leaderID()), DialFailures: r.dials.failures(),
+		MissesLeader: r.misses(r.raft.leaderID()), DialFailures: r.dials.failures(),
 	}
 	if notes := r.notes.Load(); notes != nil {
 		d.Notes = (*notes)()

@@ -34,16 +34,9 @@ type dialResult struct {
 // watchDials opens a new connection to every other voter once in a probePeriod, and with every
 // tick while that fails.
 func (r *Replica) watchDials(ctx context.Context) {
-	ticker := time.NewTicker(probeTick)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-ticker.C:
-		case <-ctx.Done():
-			return
-		}
+	for range ticks(ctx, probeTick) {
 		var dialling sync.WaitGroup
-		for _, id := range r.dials.due(r.ReplicaID(), r.Members()) {
+		for _, id := range r.dials.due(r.ReplicaID(), r.raft.members()) {
 			dialling.Go(func() {
 				ctx, cancel := context.WithTimeout(ctx, raftnet.Timeout) // as long as a vote may take
 				defer cancel()

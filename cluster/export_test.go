@@ -37,7 +37,7 @@ func (r *Replica) NonMembersCalls() int {
 }
 
 // TellAddress has the leader note this replica's address, once.
-func (r *Replica) TellAddress(ctx context.Context) { r.tellAddress(ctx, r.Members()) }
+func (r *Replica) TellAddress(ctx context.Context) { r.tellAddress(ctx, r.raft.members()) }
 
 // WithLogs puts a fault between the library and the log store.
 func (o Options) WithLogs(wrap func(raft.LogStore) raft.LogStore) Options {
@@ -89,10 +89,10 @@ func (r *Replica) LastLogIndex() uint64 { return r.raft.LastIndex() }
 func (r *Replica) FirstLogIndex() (uint64, error) { return r.dir.Log.Logs.FirstIndex() }
 
 // Notify makes the replica look again who leads.
-func (r *Replica) Notify() { r.readiness.notify() }
+func (r *Replica) Notify() { r.leaders.notify() }
 
 // Lead tells the replica that it was elected, or is not any more, as raft does.
-func (r *Replica) Lead(elected bool) { r.leadership.set(elected) }
+func (r *Replica) Lead(elected bool) { r.leader.set(elected) }
 
 // WithCheckpoints compares the replicas' states more often.
 func (o Options) WithCheckpoints(period time.Duration) Options {
@@ -131,7 +131,7 @@ func (r *Replica) HasLogEntry(index uint64) bool {
 }
 
 // Raft returns the library's replica.
-func (r *Replica) Raft() *raft.Raft { return r.raft }
+func (r *Replica) Raft() *raft.Raft { return r.raft.Raft }
 
 // Keys returns the membership keys as they are now, for a caller that requires no proof itself.
 func (r *Replica) Keys() peer.Keys {

@@ -159,9 +159,9 @@ func (p *prober) check(ctx context.Context) {
 	}
 	command := probeCommand(view.ActiveSchema(), &slimcppb.Probe{ForgetRequests: forget, Confirmed: confirmed})
 	ctx, cancel := context.WithTimeout(ctx, unhealthyAfter)
-	if !p.calls.run(func() {
+	if !p.life.calls.run(func() {
 		defer cancel()
-		answers <- accepted(p.ProposeAsLeader(ctx, p.term, command))
+		answers <- accepted(p.leader.propose(ctx, p.term, command))
 	}) {
 		cancel()
 	}
@@ -204,7 +204,7 @@ func (p *prober) settle(ctx context.Context, err error) {
 	if _, err := p.TransferLeadership(ctx, ""); err == nil || ctx.Err() != nil {
 		return
 	}
-	p.fail(fmt.Errorf("%w for %s", ErrNotApplying, (maxProbeFailures * unhealthyAfter).Round(time.Second)))
+	p.life.fail(fmt.Errorf("%w for %s", ErrNotApplying, (maxProbeFailures * unhealthyAfter).Round(time.Second)))
 }
 
 // mayStop reports whether somebody else would lead better: a majority of the voters
@@ -233,18 +233,11 @@ func (p *prober) mayStop(ctx context.Context) bool {
 // watchProgress measures while this replica does not lead: what the leader had applied
 // when it was asked has to be applied here a period later.
 func (r *Replica) watchProgress(ctx context.Context) {
-	ticker := time.NewTicker(probeTick)
-	defer ticker.Stop()
 	p := newProgress(0)
 	var target uint64 // that the leader answered; 0: it was not asked
 	var asked time.Time
-	for {
-		select {
-		case <-ticker.C:
-		case <-ctx.Done():
-			return
-		}
-		leader := r.leaderID()
+	for range ticks(ctx, probeTick) {
+		leader := r.raft.leaderID()
 		if leader == "" || leader == r.ReplicaID() {
 			if target != 0 {
 				r.health.set("")

@@ -48,14 +48,14 @@ func (r *Replica) bootstrap(ctx context.Context) error {
 		return err
 	}
 	defer r.members.unlock()
-	if len(r.Members()) == 0 {
+	if len(r.raft.members()) == 0 {
 		if joining := r.dir.OwnCluster(); joining != "" {
 			return fmt.Errorf("%w: this replica is joining cluster %s: let it join that, or set its data directory aside", ErrMembership, joining)
 		}
 		configuration := raft.Configuration{Servers: []raft.Server{{
 			Suffrage: raft.Voter, ID: raft.ServerID(r.ReplicaID()), Address: raft.ServerAddress(r.options.Peers.Advertise),
 		}}}
-		err := r.calls.await(ctx, func() error { return r.raft.BootstrapCluster(configuration).Error() })
+		err := r.life.calls.await(ctx, func() error { return r.raft.BootstrapCluster(configuration).Error() })
 		if err != nil && !errors.Is(err, raft.ErrCantBootstrap) {
 			return fmt.Errorf("init: %w", err)
 		}
@@ -114,10 +114,10 @@ func (r *Replica) enterSoon(ctx context.Context, conn *grpc.ClientConn, clusterI
 	waiting, cancel := context.WithTimeout(ctx, propose.LeaderTimeout)
 	defer cancel()
 	for {
-		changed := r.readiness.watch()
+		changed := r.leaders.watch()
 		err := r.enter(ctx, conn, clusterID)
 		again := errors.Is(err, ErrNoLeader) || errors.Is(err, ErrNotLeader)
-		if !again || !r.waitLeaderChange(waiting, changed) {
+		if !again || !r.leaders.waitChange(waiting, changed) {
 			return err
 		}
 	}
@@ -146,7 +146,7 @@ func (r *Replica) enter(ctx context.Context, conn *grpc.ClientConn, clusterID st
 		return err
 	})
 	if errors.Is(err, ErrDuplicate) { // the other one lives, so this one must not
-		r.fail(err)
+		r.life.fail(err)
 	}
 	return err
 }
@@ -166,7 +166,7 @@ func (r *Replica) noteJoining(ctx context.Context, clusterID string) error {
 		return err
 	}
 	defer r.members.unlock()
-	if len(r.Members()) > 0 {
+	if len(r.raft.members()) > 0 {
 		return fmt.Errorf("%w: this replica has initialised a cluster of its own", ErrMembership)
 	}
 	joins := &r.members.joins
@@ -191,7 +191,7 @@ func (r *Replica) settleOwnCluster(outcome error) error {
 	defer joins.mu.Unlock()
 	joins.open--
 	joins.kept = joins.kept || outcome == nil || errors.Is(outcome, ErrUnknownOutcome)
-	if joins.open > 0 || joins.kept || r.ClusterID() != "" || len(r.Members()) > 0 {
+	if joins.open > 0 || joins.kept || r.ClusterID() != "" || len(r.raft.members()) > 0 {
 		return nil
 	}
 	return r.dir.Join(joins.before)
@@ -244,10 +244,10 @@ func membershipError(err error, answered bool) error {
 func (r *Replica) admitMember(ctx context.Context, request *slimcppb.JoinRequest) (*slimcppb.JoinResponse, error) {
 	r.sayAnswered(ctx)
 	// A proof at the new address is not enough: a stranger may forward it to the member.
-	if member, ok := r.member(request.GetReplicaId()); ok && member.Address != request.GetAdvertise() && rpcnet.DisconnectNonMember(ctx, time.Second) {
+	if member, ok := r.raft.member(request.GetReplicaId()); ok && member.Address != request.GetAdvertise() && rpcnet.DisconnectNonMember(ctx, time.Second) {
 		return nil, fmt.Errorf("%w: %w: only %s can change its address", ErrMembership, peer.ErrUnproven, member.ReplicaID)
 	}
-	if leading, _ := r.Leadership(); !leading {
+	if leading, _ := r.leader.current(); !leading {
 		return r.passJoinOn(ctx, request)
 	}
 	if err := r.members.lock(ctx); err != nil {
@@ -293,7 +293,7 @@ func (r *Replica) acceptable(ctx context.Context, request *slimcppb.JoinRequest)
 		return fmt.Errorf("%w: %s (version %s) knows schema %d, the cluster uses %d: upgrade it first",
 			ErrMembership, id, request.GetVersion(), request.GetSchema(), view.ActiveSchema())
 	}
-	present, known := r.member(id)
+	present, known := r.raft.member(id)
 	if known && present.Address != request.GetAdvertise() && r.trust.LivesAt(ctx, present.Address, id, request.GetBootId()) {
 		return fmt.Errorf("%w: %s", ErrDuplicate, trust.CopiedDirectory(id, request.GetAdvertise(), present.Address))
 	}
@@ -302,8 +302,8 @@ func (r *Replica) acceptable(ctx context.Context, request *slimcppb.JoinRequest)
 		return fmt.Errorf("%w: a replica named %s was removed, and its certificate may still be valid: run \"slim-cp cluster allow %s\" on a member, then join again",
 			ErrMembership, name, name)
 	}
-	if !known && len(r.Members()) >= maxReplicas {
-		return fmt.Errorf("%w: the cluster has %d replicas, at most %d are accepted", ErrMembership, len(r.Members()), maxReplicas)
+	if !known && len(r.raft.members()) >= maxReplicas {
+		return fmt.Errorf("%w: the cluster has %d replicas, at most %d are accepted", ErrMembership, len(r.raft.members()), maxReplicas)
 	}
 	// Another member may have had the address: that this one answers there is proof.
 	return r.provesReachable(ctx, request)
@@ -333,8 +333,8 @@ func (r *Replica) provesReachable(ctx context.Context, request *slimcppb.JoinReq
 
 // addMember adds a joiner without a vote, or notes the new address of a member.
 func (r *Replica) addMember(ctx context.Context, request *slimcppb.JoinRequest) error {
-	id, address := raft.ServerID(request.GetReplicaId()), r.addressInRaft(request.GetReplicaId(), request.GetAdvertise())
-	member, known := r.member(request.GetReplicaId())
+	id, address := raft.ServerID(request.GetReplicaId()), r.raft.addressInRaft(request.GetReplicaId(), request.GetAdvertise())
+	member, known := r.raft.member(request.GetReplicaId())
 	if known && member.Address == request.GetAdvertise() {
 		return nil
 	}

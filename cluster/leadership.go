@@ -1,26 +1,12 @@
 package cluster
 
 import (
-	"cmp"
 	"context"
-	"errors"
-	"fmt"
 	"sync"
 	"time"
-
-	"github.com/google/uuid"
-	"github.com/hashicorp/raft"
-
-	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 const (
-	// startTimeout bounds one try to open a leadership.
-	startTimeout = 5 * time.Second
-	// stuckTransfer is how long a new leader may be told that it is just handing
-	// over.
-	stuckTransfer = 2 * time.Second
 	// startPause is the wait before the next try.
 	startPause = 100 * time.Millisecond
 	// workTimeout is how long an elected replica waits for the work of its last
@@ -183,124 +169,11 @@ func (l *leadership) current() (bool, uint64) {
 // does not start before it has returned. Registered while this replica leads, it
 // starts at once.
 func (r *Replica) LeadWith(work func(ctx context.Context, term uint64)) {
-	r.leadership.leadWith(work)
+	r.leader.leadWith(work)
 }
 
 // Leadership reports whether this replica leads and its leadership has started
 // its work (LeaderStarted applied), and in which term.
 func (r *Replica) Leadership() (leading bool, term uint64) {
-	return r.leadership.current()
-}
-
-// drainElections reads raft's channel and nothing else, until raft has ended.
-func (r *Replica) drainElections(elections <-chan bool) {
-	for {
-		select {
-		case elected := <-elections:
-			r.leadership.set(elected)
-			r.readiness.notify()
-		case <-r.raftEnded:
-			return
-		}
-	}
-}
-
-// lead runs one leadership after the other until the context ends. Two never
-// overlap.
-func (r *Replica) lead(ctx context.Context) {
-	for {
-		select {
-		case <-r.leadership.changed:
-		case <-ctx.Done():
-			return
-		}
-		round := r.leadership.begin(ctx)
-		if round == nil {
-			continue
-		}
-		if term, ok := r.openLeadership(round); ok {
-			r.leadership.run(round, term, r.readiness.notify, func() { r.fail(ErrWorkStuck) })
-		}
-	}
-}
-
-// openLeadership tries until LeaderStarted is applied, or gives up when the
-// leadership was lost.
-func (r *Replica) openLeadership(ctx context.Context) (term uint64, ok bool) {
-	began := time.Now()
-	for {
-		if r.Corruption() != "" {
-			r.stepAside(ctx)
-			return 0, false
-		}
-		term, err := r.tryOpenLeadership(ctx)
-		if err == nil {
-			r.logger.Info("leading", "term", term)
-			return term, true
-		}
-		if ctx.Err() != nil {
-			return 0, false
-		}
-		if errors.Is(err, ErrWrongCluster) || errors.Is(err, ErrStoreFailed) {
-			r.fail(err)
-			return 0, false
-		}
-		if errors.Is(err, raft.ErrLeadershipTransferInProgress) && time.Since(began) > max(stuckTransfer, 2*r.options.Timings.Election) {
-			// The library's flag is never cleared; only a restart does it
-			// (hashicorp/raft#696).
-			r.fail(fmt.Errorf("%w for %s", ErrTransferStuck, time.Since(began).Round(time.Second)))
-			return 0, false
-		}
-		r.repeated.Warn("leadership could not start yet", "error", err)
-		select {
-		case <-time.After(startPause):
-		case <-ctx.Done():
-			return 0, false
-		}
-	}
-}
-
-func (r *Replica) tryOpenLeadership(ctx context.Context) (uint64, error) {
-	ctx, cancel := context.WithTimeout(ctx, startTimeout)
-	defer cancel()
-	if err := r.barrier(ctx); err != nil {
-		return 0, err
-	}
-	// Should the leadership be lost and won again from here on, the command's
-	// term is not its entry's and the command does nothing.
-	term := r.raft.CurrentTerm()
-	if err := r.initCluster(ctx); err != nil {
-		return 0, err
-	}
-	return term, accepted(r.proposer.Start(ctx, &slimcppb.Command{
-		Term: term,
-		Payload: &slimcppb.Command_LeaderStarted{LeaderStarted: &slimcppb.LeaderStarted{
-			Term: term, ReplicaId: r.ReplicaID(), BootId: r.bootID,
-		}},
-	}))
-}
-
-// initCluster gives a new cluster its id and the newest schema: no older replica can
-// be in it yet. It is called behind a barrier, so that the state is complete.
-func (r *Replica) initCluster(ctx context.Context) error {
-	if id := r.store.View().ClusterID(); id != "" || r.ClusterID() != "" {
-		return r.dir.Adopt(id)
-	}
-	err := accepted(r.proposer.Start(ctx, &slimcppb.Command{
-		Payload: &slimcppb.Command_InitCluster{InitCluster: &slimcppb.InitCluster{
-			ClusterId: uuid.NewString(), ActiveSchema: cmp.Or(r.options.schema, r.store.Schema()), MembershipKey: newMembershipKey(),
-		}},
-	}))
-	if err != nil {
-		return err
-	}
-	return r.dir.Adopt(r.store.View().ClusterID())
-}
-
-// accepted returns the error of a proposal, or that of Apply.
-func accepted(result fsm.Result, err error) error {
-	if err == nil && result.Err != nil {
-		err = fmt.Errorf("command refused: %w", result.Err)
-	}
-	return err
+	return r.leader.current()
 }

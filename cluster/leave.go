@@ -19,16 +19,7 @@ func (r *Replica) SetDraining() { r.draining.Store(true) }
 // It does nothing on a replica that does not lead or is the only voter. An error
 // means that the others will have to elect somebody.
 func (r *Replica) HandOver(ctx context.Context) error {
-	if leading, _ := r.Leadership(); !leading || r.network == nil {
-		return nil
-	}
-	voters := 0
-	for _, member := range r.Members() {
-		if member.Voter {
-			voters++
-		}
-	}
-	if voters < 2 {
+	if leading, _ := r.leader.current(); !leading || len(r.raft.voters()) < 2 {
 		return nil
 	}
 	_, err := r.TransferLeadership(ctx, "")
@@ -54,7 +45,7 @@ func (r *Replica) QuorumRemains(ctx context.Context) bool {
 // LeaderElsewhere reports whether this replica, which knows no leader, can reach a
 // member that has one (protocol D4).
 func (r *Replica) LeaderElsewhere(ctx context.Context) bool {
-	if r.leaderID() != "" || r.network == nil {
+	if r.raft.leaderID() != "" || r.network == nil {
 		return false
 	}
 	for _, status := range r.describeMembers(ctx) {
@@ -73,23 +64,23 @@ func (r *Replica) Leave(ctx context.Context) error {
 	}
 	ctx, cancel := withDeadline(ctx)
 	defer cancel()
-	if leading, _ := r.Leadership(); leading {
+	if leading, _ := r.leader.current(); leading {
 		if _, err := r.TransferLeadership(ctx, ""); err != nil {
 			return err
 		}
 	}
 	var open error // of a request whose outcome is not known; it may be repeated
 	for {
-		changed := r.readiness.watch()
+		changed := r.leaders.watch()
 		err := r.askRelease(ctx)
-		if errors.Is(r.Err(), ErrRemoved) {
+		if errors.Is(r.life.err(), ErrRemoved) {
 			return nil // it was told before the answer came
 		}
 		if errors.Is(err, ErrUnknownOutcome) {
 			open = err
 		}
 		again := errors.Is(err, ErrNoLeader) || errors.Is(err, ErrNotLeader) || errors.Is(err, ErrUnknownOutcome)
-		if !again || !r.waitLeaderChange(ctx, changed) {
+		if !again || !r.leaders.waitChange(ctx, changed) {
 			return errs.StillOpen(open, err)
 		}
 	}

@@ -9,7 +9,7 @@ func (r *Replica) MayLeave(ctx context.Context) error {
 	if _, err := r.Read(ctx); err != nil {
 		return err
 	}
-	own, ok := r.member(r.ReplicaID())
+	own, ok := r.raft.member(r.ReplicaID())
 	if !ok {
 		return nil // it has left already
 	}

@@ -20,13 +20,10 @@ func TestARemovalIsNoError(t *testing.T) {
 		{fmt.Errorf("%w: the disk is gone", ErrStoreFailed), "[ERROR]"},
 	} {
 		var log bytes.Buffer
-		r := &Replica{
-			logger:  hclog.New(&hclog.LoggerOptions{Output: &log}),
-			failure: failure{happened: make(chan struct{})},
-		}
+		r := newLifetime(hclog.New(&hclog.LoggerOptions{Output: &log}), nil)
 		r.fail(c.err)
 		r.fail(errors.New("another reason"))
-		if text := log.String(); strings.Count(text, "\n") != 1 || !strings.Contains(text, c.level) || !errors.Is(r.Err(), c.err) {
+		if text := log.String(); strings.Count(text, "\n") != 1 || !strings.Contains(text, c.level) || !errors.Is(r.err(), c.err) {
 			t.Errorf("%v: the log is %q", c.err, text)
 		}
 	}

@@ -27,41 +27,39 @@ const (
 
 // boundLog keeps the entries of the log within their bound: when three quarters of it
 // are in use it has a snapshot written, behind which half of it stays.
-func (r *Replica) boundLog(ctx context.Context) {
-	limit := r.options.MaxLogBytes
-	trailing := r.options.trailingLogs
-	pause := r.options.logSizePeriod
+func (k *logKeeper) boundLog(ctx context.Context) {
+	limit := k.options.MaxLogBytes
+	trailing := k.options.trailingLogs
+	pause := k.options.logSizePeriod
 	for {
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
+		if !sleep(ctx, pause) {
 			return
 		}
-		pause = r.options.logSizePeriod
+		pause = k.options.logSizePeriod
 		// The library writes snapshots of its own too, by the number of entries.
-		wanted := min(r.options.trailingLogs, r.dir.Log.Size.Fitting(limit/2))
-		if r.dir.Log.Size.Bytes() <= limit/2 {
-			wanted = r.options.trailingLogs
+		wanted := min(k.options.trailingLogs, k.dir.Log.Size.Fitting(limit/2))
+		if k.dir.Log.Size.Bytes() <= limit/2 {
+			wanted = k.options.trailingLogs
 		}
 		if wanted != trailing {
-			if err := r.reloadRaft(func(config *raft.ReloadableConfig) { config.TrailingLogs = wanted }); err != nil {
-				r.logger.Warn("could not truncate the log", "error", err)
+			if err := k.reloadRaft(func(config *raft.ReloadableConfig) { config.TrailingLogs = wanted }); err != nil {
+				k.logger.Warn("could not truncate the log", "error", err)
 			}
 			trailing = wanted
 		}
-		if r.dir.Log.Size.Bytes() <= limit/4*3 {
+		if k.dir.Log.Size.Bytes() <= limit/4*3 {
 			continue
 		}
-		if r.shortenLog(ctx); r.dir.Log.Size.Bytes() > limit/4*3 {
+		if k.shortenLog(ctx); k.dir.Log.Size.Bytes() > limit/4*3 {
 			pause *= logSizePauses
 		}
 	}
 }
 
-func (r *Replica) shortenLog(ctx context.Context) {
+func (k *logKeeper) shortenLog(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, logSnapshotTimeout)
 	defer cancel()
-	if err := r.Snapshot(ctx); err != nil && ctx.Err() == nil {
-		r.repeated.Warn("the log is long, and no snapshot could be written to truncate it", "log_bytes", r.dir.Log.Size.Bytes(), "error", err)
+	if err := k.snapshot(ctx); err != nil && ctx.Err() == nil {
+		k.repeated.Warn("the log is long, and no snapshot could be written to truncate it", "log_bytes", k.dir.Log.Size.Bytes(), "error", err)
 	}
 }

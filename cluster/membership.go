@@ -70,54 +70,6 @@ func changeUnderWay(ctx context.Context) error {
 
 func (m *members) unlock() { <-m.changing }
 
-// Member is a replica in Raft's configuration.
-type Member struct {
-	ReplicaID string
-	Address   string
-	Voter     bool
-}
-
-// Members returns Raft's configuration as this replica knows it, never a copy of
-// our own (openziti/ziti#3501).
-func (r *Replica) Members() []Member {
-	var members []Member
-	for _, server := range r.raft.GetConfiguration().Configuration().Servers {
-		members = append(members, Member{
-			ReplicaID: string(server.ID), Address: raftnet.HostPort(server.Address), Voter: server.Suffrage == raft.Voter,
-		})
-	}
-	return members
-}
-
-func (r *Replica) member(id string) (Member, bool) {
-	for _, member := range r.Members() {
-		if member.ReplicaID == id {
-			return member, true
-		}
-	}
-	return Member{}, false
-}
-
-// findMember finds a member by its id, or by its name if only one has it.
-func (r *Replica) findMember(nameOrID string) (Member, error) {
-	var found []Member
-	for _, member := range r.Members() {
-		if member.ReplicaID == nameOrID {
-			return member, nil
-		}
-		if fsm.ReplicaName(member.ReplicaID) == nameOrID {
-			found = append(found, member)
-		}
-	}
-	switch len(found) {
-	case 1:
-		return found[0], nil
-	case 0:
-		return Member{}, fmt.Errorf("%w: %q is neither the name nor the id of a member", ErrUnknownReplica, nameOrID)
-	}
-	return Member{}, fmt.Errorf("%w: %d members are called %q, give the id of one", ErrMembership, len(found), nameOrID)
-}
-
 // change makes one change of Raft's configuration, with a deadline that the
 // library does not have. The caller holds the lock.
 func (r *Replica) change(ctx context.Context, what string, apply func() raft.IndexFuture) error {
@@ -125,7 +77,7 @@ func (r *Replica) change(ctx context.Context, what string, apply func() raft.Ind
 	defer cancel()
 	made := make(chan struct{})
 	r.members.made = made
-	err := r.calls.await(ctx, func() error {
+	err := r.life.calls.await(ctx, func() error {
 		defer close(made)
 		return apply().Error()
 	})
@@ -144,7 +96,7 @@ func (r *Replica) change(ctx context.Context, what string, apply func() raft.Ind
 // changed finishes a change: connections to former members are closed.
 func (r *Replica) changed() {
 	members := map[string]bool{}
-	for _, member := range r.Members() {
+	for _, member := range r.raft.members() {
 		members[member.ReplicaID] = true
 	}
 	r.network.Forget(func(id string) bool { return members[id] })
@@ -155,7 +107,7 @@ func (r *Replica) requireLeader() error {
 	if r.network == nil {
 		return fmt.Errorf("%w: this replica has no cluster section", ErrMembership)
 	}
-	return r.leads()
+	return r.leader.leads()
 }
 
 // changeMember makes a change of one member, the only one at a time. It is the
@@ -168,7 +120,7 @@ func (r *Replica) changeMember(ctx context.Context, nameOrID string, change func
 		return err
 	}
 	defer r.members.unlock()
-	member, err := r.findMember(nameOrID)
+	member, err := r.raft.findMember(nameOrID)
 	if err != nil {
 		return err
 	}
@@ -180,22 +132,13 @@ func (r *Replica) changeMember(ctx context.Context, nameOrID string, change func
 func (r *Replica) changeFollower(ctx context.Context, nameOrID string, change func(Member) error) error {
 	return r.changeMember(ctx, nameOrID, func(member Member) error {
 		if member.ReplicaID == r.ReplicaID() {
-			if err := r.onlyMember(); err != nil {
+			if err := r.raft.onlyMember(); err != nil {
 				return err
 			}
 			return fmt.Errorf("%w: %s leads: transfer the leadership first", ErrMembership, member.ReplicaID)
 		}
 		return change(member)
 	})
-}
-
-// onlyMember says that nobody can take over from this replica, nil if there are others.
-func (r *Replica) onlyMember() error {
-	if len(r.Members()) > 1 {
-		return nil
-	}
-	return fmt.Errorf("%w: %s is the only member of its cluster: have another replica join first "+
-		"(to give up the cluster, stop this replica and set its data directory aside)", ErrMembership, r.ReplicaID())
 }
 
 // Remove removes a member for good: its id never joins again. It is the leader's;
@@ -221,7 +164,7 @@ func (r *Replica) finishRemoval(ctx context.Context, nameOrID string) bool {
 		return false
 	}
 	defer r.members.unlock()
-	if _, err := r.findMember(nameOrID); err == nil {
+	if _, err := r.raft.findMember(nameOrID); err == nil {
 		return false // it has joined in between
 	}
 	removed := false
@@ -247,7 +190,7 @@ func (r *Replica) finishGivenUp(member Member) {
 	defer cancel()
 	go func() {
 		select {
-		case <-r.done:
+		case <-r.life.ctx.Done():
 			cancel()
 		case <-ctx.Done():
 		}
@@ -256,7 +199,7 @@ func (r *Replica) finishGivenUp(member Member) {
 		return
 	}
 	defer r.members.unlock()
-	if _, stays := r.member(member.ReplicaID); stays {
+	if _, stays := r.raft.member(member.ReplicaID); stays {
 		return
 	}
 	if err := r.deny(ctx, member.ReplicaID); err != nil {
@@ -288,10 +231,9 @@ func (r *Replica) remove(ctx context.Context, member Member) error {
 
 // deny notes in the state that an id never joins again, and rotates the membership key.
 func (r *Replica) deny(ctx context.Context, replicaID string) error {
-	_, term := r.Leadership()
-	return accepted(r.ProposeAsLeader(ctx, term, &slimcppb.Command{
+	return r.leader.decide(ctx, &slimcppb.Command{
 		Payload: &slimcppb.Command_RemoveReplica{RemoveReplica: &slimcppb.RemoveReplica{ReplicaId: replicaID, MembershipKey: newMembershipKey()}},
-	}))
+	})
 }
 
 // sendRemovalNotice tells a removed replica, which Raft does not. It may be dead.
@@ -308,21 +250,10 @@ func (r *Replica) sendRemovalNotice(member Member) {
 	r.changed()
 }
 
-// dismiss stops a replica that was removed, or is a duplicate. A removal is noted first.
-func (r *Replica) dismiss(err error) {
-	if errors.Is(err, ErrRemoved) && r.Err() == nil {
-		// The write is not left behind by the end of a shutdown.
-		if noted := r.calls.await(context.Background(), func() error { return r.dir.MarkRemoved(err.Error()) }); noted != nil {
-			r.logger.Warn("could not persist the removal marker", "error", noted)
-		}
-	}
-	r.fail(err)
-}
-
 // Farewell handles a removal notice: it stops this replica. Older versions call it by this name.
 func (s service) Farewell(_ context.Context, request *slimcppb.RemovalNoticeRequest) (*slimcppb.RemovalNoticeResponse, error) {
 	if request.GetReplicaId() == s.ReplicaID() {
-		s.dismiss(fmt.Errorf("%w %s", ErrRemoved, s.ClusterID()))
+		s.life.dismiss(fmt.Errorf("%w %s", ErrRemoved, s.ClusterID()))
 	}
 	return &slimcppb.RemovalNoticeResponse{}, nil
 }
@@ -376,7 +307,7 @@ func (r *Replica) giveVote(ctx context.Context, member Member) error {
 		return fmt.Errorf("%w: %s cannot vote yet: %s", ErrMembership, member.ReplicaID, status.Problem)
 	}
 	return r.change(ctx, "promote "+member.ReplicaID, func() raft.IndexFuture {
-		return r.raft.AddVoter(raft.ServerID(member.ReplicaID), r.addressInRaft(member.ReplicaID, member.Address), 0, changeTimeout)
+		return r.raft.AddVoter(raft.ServerID(member.ReplicaID), r.raft.addressInRaft(member.ReplicaID, member.Address), 0, changeTimeout)
 	})
 }
 
@@ -409,10 +340,9 @@ func (r *Replica) setDemoted(ctx context.Context, replicaID string, held bool) e
 	if record, ok := r.store.View().Replica(replicaID); ok && record.Demoted == held || !ok && !held {
 		return nil
 	}
-	_, term := r.Leadership()
-	return accepted(r.ProposeAsLeader(ctx, term, &slimcppb.Command{
+	return r.leader.decide(ctx, &slimcppb.Command{
 		Payload: &slimcppb.Command_HoldReplica{HoldReplica: &slimcppb.HoldReplica{ReplicaId: replicaID, Held: held}},
-	}))
+	})
 }
 
 // TransferLeadership hands over to a member, or to the one that is most up to
@@ -435,8 +365,8 @@ func (r *Replica) TransferLeadership(ctx context.Context, nameOrID string) (to s
 	}
 	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
 	defer cancel()
-	changed := r.readiness.watch()
-	err = r.calls.await(ctx, func() error {
+	changed := r.leaders.watch()
+	err = r.life.calls.await(ctx, func() error {
 		return r.raft.LeadershipTransferToServer(raft.ServerID(target.ReplicaID), raft.ServerAddress(target.Address)).Error()
 	})
 	if err != nil {
@@ -446,11 +376,11 @@ func (r *Replica) TransferLeadership(ctx context.Context, nameOrID string) (to s
 		r.members.refused[target.ReplicaID] = term
 		return "", fmt.Errorf("transfer of the leadership to %s: %w", target.ReplicaID, err)
 	}
-	for r.leaderID() != target.ReplicaID {
-		if !r.waitLeaderChange(ctx, changed) {
+	for r.raft.leaderID() != target.ReplicaID {
+		if !r.leaders.waitChange(ctx, changed) {
 			return "", &UnknownOutcomeError{Cause: fmt.Errorf("%s was told to lead", target.ReplicaID)}
 		}
-		changed = r.readiness.watch()
+		changed = r.leaders.watch()
 	}
 	return target.ReplicaID, nil
 }
@@ -486,10 +416,10 @@ func (r *Replica) transferTarget(ctx context.Context, nameOrID string) (Member, 
 	case best != nil:
 		return best.Member, nil
 	case nameOrID != "":
-		_, err := r.findMember(nameOrID)
+		_, err := r.raft.findMember(nameOrID)
 		return Member{}, err
 	}
-	if err := r.onlyMember(); err != nil {
+	if err := r.raft.onlyMember(); err != nil {
 		return Member{}, err
 	}
 	return Member{}, fmt.Errorf("%w: no other voter is healthy and up to date%s", ErrMembership, failed)
@@ -498,7 +428,7 @@ func (r *Replica) transferTarget(ctx context.Context, nameOrID string) (Member, 
 // FinalizeUpgrade lets the cluster use what the newest schema has that all
 // members can apply (protocol X5), of a lone replica what it can apply itself.
 func (r *Replica) FinalizeUpgrade(ctx context.Context) (schema uint32, err error) {
-	if err := r.leads(); err != nil {
+	if err := r.leader.leads(); err != nil {
 		return 0, err
 	}
 	schema = r.store.Schema()
@@ -510,13 +440,13 @@ func (r *Replica) FinalizeUpgrade(ctx context.Context) (schema uint32, err error
 		schema = min(schema, status.Schema)
 	}
 	r.awaitRecords(ctx, members, schema)
-	_, term := r.Leadership()
+	_, term := r.leader.current()
 	if r.network == nil { // a lone replica records itself only for this
-		if err := accepted(r.ProposeAsLeader(ctx, term, r.ownRecord())); err != nil {
+		if err := accepted(r.leader.propose(ctx, term, r.ownRecord())); err != nil {
 			return 0, err
 		}
 	}
-	err = accepted(r.ProposeAsLeader(ctx, term, &slimcppb.Command{
+	err = accepted(r.leader.propose(ctx, term, &slimcppb.Command{
 		Payload: &slimcppb.Command_FinalizeUpgrade{FinalizeUpgrade: &slimcppb.FinalizeUpgrade{Schema: schema, MembershipKey: newMembershipKey()}},
 	}))
 	return schema, err
@@ -536,9 +466,7 @@ func (r *Replica) awaitRecords(ctx context.Context, members []MemberStatus, sche
 		return ok && record.Schema < schema && status.Schema >= schema && r.network != nil
 	}
 	for slices.ContainsFunc(members, lags) {
-		select {
-		case <-time.After(membershipInterval / 5):
-		case <-ctx.Done():
+		if !sleep(ctx, membershipInterval/5) {
 			return
 		}
 	}
@@ -548,9 +476,4 @@ func newMembershipKey() []byte {
 	key := make([]byte, fsm.MembershipKeyBytes)
 	_, _ = rand.Read(key) // it never fails
 	return key
-}
-
-// addressInRaft is raftnet.Address for the present configuration.
-func (r *Replica) addressInRaft(id, advertise string) raft.ServerAddress {
-	return raftnet.Address(id, advertise, r.raft.GetConfiguration().Configuration().Servers)
 }

@@ -29,7 +29,7 @@ const (
 
 // startNetwork serves the cluster port and keeps the replica's membership.
 func (r *Replica) startNetwork(ctx context.Context) {
-	r.proposals = propose.NewRouter(r.proposer, toLeader{r})
+	r.proposals = propose.NewRouter(r.leader.proposer, toLeader{r})
 	r.network.RegisterReplica(service{Replica: r})
 	r.watch.Go(func() { r.keepMembership(ctx) })
 	r.watch.Go(func() { r.catchUp(ctx) })
@@ -37,10 +37,10 @@ func (r *Replica) startNetwork(ctx context.Context) {
 	r.watch.Go(func() { r.watchQuorum(ctx) })
 	r.watch.Go(func() { r.watchCalls(ctx) })
 	r.watch.Go(func() { r.watchDials(ctx) })
-	r.LeadWith(r.denyRemoved)
-	r.LeadWith(r.runAutopilot)
-	r.LeadWith(r.keepAddress)
-	r.LeadWith(r.runCheckpoints)
+	r.leader.leadWith(r.denyRemoved)
+	r.leader.leadWith(r.runAutopilot)
+	r.leader.leadWith(r.keepAddress)
+	r.leader.leadWith(r.runCheckpoints)
 }
 
 // ServePeers begins to answer the other replicas. Services for them were
@@ -91,7 +91,7 @@ func (r *Replica) closeNetwork() error {
 func (r *Replica) adoptCluster() {
 	if id := r.store.View().ClusterID(); id != "" && r.ClusterID() != id {
 		if err := r.dir.Adopt(id); err != nil {
-			r.fail(err)
+			r.life.fail(err)
 		}
 	}
 }
@@ -99,25 +99,18 @@ func (r *Replica) adoptCluster() {
 // keepMembership watches this replica's place in the cluster until the context
 // ends.
 func (r *Replica) keepMembership(ctx context.Context) {
-	ticker := time.NewTicker(membershipInterval)
-	defer ticker.Stop()
 	automaticBootstrap := newAutomaticBootstrap(r)
 	var recorded recordedUnder
 	var retaken time.Time
-	for {
-		select {
-		case <-ticker.C:
-		case <-ctx.Done():
-			return
-		}
+	for range ticks(ctx, membershipInterval) {
 		r.adoptCluster()
 		r.trust.Port.Cut(r.store.View().ReplicaRemoved)
-		members := r.Members()
+		members := r.raft.members()
 		if len(members) == 0 {
 			automaticBootstrap.try(ctx)
 			continue
 		}
-		own, isMember := r.member(r.ReplicaID())
+		own, isMember := r.raft.member(r.ReplicaID())
 		switch {
 		case !isMember && r.ClusterID() != "":
 			// The entry that removed it has come.
@@ -126,7 +119,7 @@ func (r *Replica) keepMembership(ctx context.Context) {
 			r.tellAddress(ctx, members)
 		case r.isLost():
 			r.askMembership(ctx, members)
-			if r.Err() == nil && time.Since(retaken) > retakePause {
+			if r.life.err() == nil && time.Since(retaken) > retakePause {
 				r.retakePlace(ctx, members)
 				retaken = time.Now()
 			}
@@ -152,7 +145,7 @@ func (r *Replica) snapshotUpgrade(ctx context.Context) {
 
 // isLost reports whether this replica has not heard from a leader for a while.
 func (r *Replica) isLost() bool {
-	if leading, _ := r.Leadership(); leading {
+	if leading, _ := r.leader.current(); leading {
 		return false
 	}
 	contact := r.raft.LastContact()
@@ -167,7 +160,7 @@ func (r *Replica) askMembership(ctx context.Context, members []Member) {
 			continue
 		}
 		r.greet(ctx, member.ReplicaID)
-		if ctx.Err() != nil || r.Err() != nil {
+		if ctx.Err() != nil || r.life.err() != nil {
 			return
 		}
 	}
@@ -211,7 +204,7 @@ func (r *Replica) retakePlace(ctx context.Context, members []Member) {
 // tellAddress has the leader note the address at which this replica can be
 // reached now.
 func (r *Replica) tellAddress(ctx context.Context, members []Member) {
-	if leading, _ := r.Leadership(); leading {
+	if leading, _ := r.leader.current(); leading {
 		return // keepAddress does it
 	}
 	for _, member := range members {
@@ -233,7 +226,7 @@ func (r *Replica) tellAddress(ctx context.Context, members []Member) {
 // a cluster section, or of one that moved.
 func (r *Replica) keepAddress(ctx context.Context, _ uint64) {
 	for {
-		own, ok := r.member(r.ReplicaID())
+		own, ok := r.raft.member(r.ReplicaID())
 		if !ok || own.Address == r.options.Peers.Advertise {
 			return
 		}
@@ -246,9 +239,7 @@ func (r *Replica) keepAddress(ctx context.Context, _ uint64) {
 			return
 		}
 		r.repeated.Warn("could not save this replica's address", "advertise", r.options.Peers.Advertise, "error", err)
-		select {
-		case <-time.After(membershipInterval):
-		case <-ctx.Done():
+		if !sleep(ctx, membershipInterval) {
 			return
 		}
 	}
@@ -287,9 +278,9 @@ func (r *Replica) record(ctx context.Context) bool {
 	result, err := r.Propose(ctx, command)
 	switch {
 	case errors.Is(result.Err, fsm.ErrReplicaRemoved):
-		r.dismiss(fmt.Errorf("%w: %w", ErrRemoved, result.Err))
+		r.life.dismiss(fmt.Errorf("%w: %w", ErrRemoved, result.Err))
 	case errors.Is(result.Err, fsm.ErrEarlierStart):
-		r.fail(fmt.Errorf("%w: %w", ErrDuplicate, result.Err))
+		r.life.fail(fmt.Errorf("%w: %w", ErrDuplicate, result.Err))
 	}
 	return err == nil && result.Err == nil
 }
@@ -310,7 +301,7 @@ func (r *Replica) ownRecord() *slimcppb.Command {
 // more: a leader died between the two steps of their removal.
 func (r *Replica) denyRemoved(ctx context.Context, _ uint64) {
 	var gone []string
-	members := r.Members()
+	members := r.raft.members()
 	for record := range r.store.View().Replicas() {
 		isMember := slices.ContainsFunc(members, func(m Member) bool { return m.ReplicaID == record.ID })
 		if !record.Removed && record.BootID != "" && !isMember {

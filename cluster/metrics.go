@@ -92,7 +92,7 @@ func (r *Replica) Collectors() []prometheus.Collector {
 	members := func(voter bool) func() int {
 		return func() int {
 			count := 0
-			for _, member := range r.Members() {
+			for _, member := range r.raft.members() {
 				if member.Voter == voter {
 					count++
 				}
@@ -101,16 +101,16 @@ func (r *Replica) Collectors() []prometheus.Collector {
 		}
 	}
 	list := []prometheus.Collector{
-		r.commands.outcomes, r.commands.durations, newStatusCollector(r),
+		r.leader.commands.outcomes, r.leader.commands.durations, newStatusCollector(r),
 		metrics.Gauge(subsystem, "is_leader", "1 if this replica leads and has begun its work.", nil, func() int {
-			leading, _ := r.Leadership()
+			leading, _ := r.leader.current()
 			return metrics.Flag(leading)
 		}),
 		metrics.Gauge(subsystem, "has_leader", "1 if this replica knows a leader.", nil, func() int {
 			known, _ := r.LeaderKnown()
 			return metrics.Flag(known)
 		}),
-		metrics.Counter(subsystem, "leader_changes_total", "Leaders that this replica has seen begin.", nil, r.leaderChanges.Load),
+		metrics.Counter(subsystem, "leader_changes_total", "Leaders that this replica has seen begin.", nil, r.leaders.begun.Load),
 		metrics.Gauge(subsystem, "term", "Raft's term.", nil, r.raft.CurrentTerm),
 		metrics.Gauge(subsystem, "last_index", "Index of the last entry of this replica's log.", nil, r.raft.LastIndex),
 		metrics.Gauge(subsystem, "commit_index", "Index of the last entry that this replica knows to be committed.", nil, r.raft.CommitIndex),
@@ -119,11 +119,11 @@ func (r *Replica) Collectors() []prometheus.Collector {
 		metrics.Gauge(subsystem, "active_schema", "Schema of the commands in use.", nil, func() uint32 { return r.store.View().ActiveSchema() }),
 		metrics.Gauge(subsystem, "leader_contact_age_seconds", "Time since this replica heard from its leader; 0 if it leads, NaN if it never did.", nil, r.contactAge),
 		metrics.Gauge(subsystem, "proposals_in_flight", "Proposals of this replica whose outcome is not known yet.", nil, func() int {
-			proposals, _ := r.proposer.InFlight()
+			proposals, _ := r.leader.proposer.InFlight()
 			return proposals
 		}),
 		metrics.Gauge(subsystem, "proposals_in_flight_bytes", "Their bytes.", nil, func() int {
-			_, bytes := r.proposer.InFlight()
+			_, bytes := r.leader.proposer.InFlight()
 			return bytes
 		}),
 		metrics.Gauge(subsystem, "log_entries_bytes", "Bytes of the entries of the log.", nil, r.dir.Log.Size.Bytes),
@@ -169,7 +169,7 @@ func newStatusCollector(r *Replica) *statusCollector {
 		return prometheus.NewDesc(prometheus.BuildFQName(metrics.Namespace, "cluster", name), help, nil, nil)
 	}
 	return &statusCollector{
-		status: metrics.NewCached(statusInterval, func() Status { return r.Status(r.life) }), ownID: r.ReplicaID,
+		status: metrics.NewCached(statusInterval, func() Status { return r.Status(r.life.ctx) }), ownID: r.ReplicaID,
 		tolerance: desc("failure_tolerance", "How many more voters may fail before writes stop, as this replica sees it."),
 		unhealthy: desc("unhealthy_members", "Members that are not healthy, as this replica sees it."),
 		differ:    desc("states_differ", "1 if this replica, when it led last, found that the states of members differ."),

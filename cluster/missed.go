@@ -18,16 +18,9 @@ const problemMissesLeader = "it hears the leader, and cannot call it"
 // only the leader's calls, and goes on. Proposals, reads and all that nodes need go the
 // other way. The leader's address may lead elsewhere.
 func (r *Replica) watchCalls(ctx context.Context) {
-	ticker := time.NewTicker(probeTick)
-	defer ticker.Stop()
 	watch := newCallWatch(r.ReplicaID(), time.Now())
-	for {
-		select {
-		case <-ticker.C:
-		case <-ctx.Done():
-			return
-		}
-		r.missed.Store(watch.missed(time.Now(), r.leaderID(), r.raft.LastContact(), r.connected))
+	for range ticks(ctx, probeTick) {
+		r.missed.Store(watch.missed(time.Now(), r.raft.leaderID(), r.raft.LastContact(), r.connected))
 	}
 }
 
@@ -95,7 +88,7 @@ func (p *pilot) handOverIfMissed(members []MemberStatus) {
 	if p.handingOver || !missed(members, p.ReplicaID()) {
 		return
 	}
-	p.handingOver = p.calls.run(func() {
+	p.handingOver = p.life.calls.run(func() {
 		defer func() {
 			p.mu.Lock()
 			defer p.mu.Unlock()

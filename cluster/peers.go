@@ -24,7 +24,7 @@ func CallerReplica(ctx context.Context) string { return rpcnet.CallerReplica(ctx
 func (r *Replica) openNetwork(peers *Peers) (err error) {
 	r.trust, err = trust.Open(trust.Options{
 		BootID: r.bootID, Advertise: peers.Advertise, Version: r.options.Version, Join: peers.Join,
-		Dir: r.dir, Store: r.store, Gate: r.gate, LeaderKnown: r.LeaderKnown, Stop: r.dismiss, Logger: r.logger,
+		Dir: r.dir, Store: r.store, Gate: r.gate, LeaderKnown: r.LeaderKnown, Stop: r.life.dismiss, Logger: r.logger,
 	}, peer.Options{
 		Listener: peers.Listener, ServerTLS: peers.ServerTLS, ClientTLS: peers.ClientTLS, Dial: peers.Dial,
 		Certificate: r.certificates.Judge, MaxHandshakes: peers.MaxHandshakes, Logger: r.logger.Named("port"),

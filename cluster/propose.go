@@ -24,7 +24,7 @@ type proposals interface {
 // propose is Propose; with wait it waits for room.
 func (r *Replica) propose(ctx context.Context, command *slimcppb.Command, wait bool) (result fsm.Result, err error) {
 	begun := time.Now()
-	defer func() { r.commands.count(command, begun, result, err) }()
+	defer func() { r.leader.commands.count(command, begun, result, err) }()
 	ctx, cancel := withDeadline(ctx)
 	defer cancel()
 	return exported(r.proposals.Propose(ctx, command, wait))
@@ -34,7 +34,7 @@ func (r *Replica) propose(ctx context.Context, command *slimcppb.Command, wait b
 type toLeader struct{ r *Replica }
 
 func (l toLeader) Elsewhere() bool {
-	leader := l.r.leaderID()
+	leader := l.r.raft.leaderID()
 	return leader != "" && leader != l.r.ReplicaID()
 }
 
@@ -43,49 +43,21 @@ func (l toLeader) Call(ctx context.Context, call func(context.Context, *grpc.Cli
 }
 
 func (l toLeader) Until(ctx context.Context, done func() bool) bool {
-	for {
-		changed := l.r.readiness.watch()
-		if done() {
-			return true
-		}
-		if !l.r.waitLeaderChange(ctx, changed) {
-			return false
-		}
-	}
+	return l.r.leaders.until(ctx, done)
 }
 
 func (l toLeader) Missing() error {
-	if l.r.isOutside() {
+	if l.r.raft.isOutside() {
 		return errOutside
 	}
 	return fmt.Errorf("%w: this replica has no state yet", ErrNoLeader)
-}
-
-// routePause is how long a proposal waits at most until it looks again where to
-// go: not everything that helps is announced.
-const routePause = 100 * time.Millisecond
-
-// waitLeaderChange waits until something changed about who leads, or for a
-// moment; false when the context has ended or the replica stops.
-func (r *Replica) waitLeaderChange(ctx context.Context, changed <-chan struct{}) bool {
-	timer := time.NewTimer(routePause)
-	defer timer.Stop()
-	select {
-	case <-changed:
-	case <-timer.C:
-	case <-r.done:
-		return false
-	case <-ctx.Done():
-		return false
-	}
-	return ctx.Err() == nil
 }
 
 // withLeader calls with a connection to the leader that stands. The call's context
 // ends when another replica leads: the old leader may be one that is stopped and
 // never answers.
 func (r *Replica) withLeader(ctx context.Context, call func(context.Context, *grpc.ClientConn) error) error {
-	leader := r.leaderID()
+	leader := r.raft.leaderID()
 	conn, err := r.leaderConn()
 	if err != nil {
 		return err
@@ -94,8 +66,8 @@ func (r *Replica) withLeader(ctx context.Context, call func(context.Context, *gr
 	defer cancel()
 	go func() {
 		for {
-			changed := r.readiness.watch()
-			if now := r.leaderID(); now != leader && now != "" {
+			changed := r.leaders.watch()
+			if now := r.raft.leaderID(); now != leader && now != "" {
 				cancel()
 				return
 			}
@@ -146,7 +118,7 @@ func (r *Replica) MemberConn(nameOrID string) (*grpc.ClientConn, error) {
 	if is(r.ReplicaID()) {
 		return nil, nil
 	}
-	for _, member := range r.Members() {
+	for _, member := range r.raft.members() {
 		if is(member.ReplicaID) {
 			return r.network.ConnTo(member.ReplicaID, true)
 		}

@@ -93,7 +93,7 @@ func (q *quorum) report(now time.Time) (lost, back bool) {
 // when no leader can be elected: whoever waits for one is told at once.
 func (r *Replica) WhileQuorum(ctx context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(ctx)
-	if r.leaderID() != "" { // the next look may be half a second away
+	if r.raft.leaderID() != "" { // the next look may be half a second away
 		r.quorum.note(nil, time.Time{}, time.Time{})
 	}
 	r.quorum.mu.Lock()
@@ -110,17 +110,10 @@ func (r *Replica) WhileQuorum(ctx context.Context) (context.Context, context.Can
 // watchQuorum asks the other voters whether they are there while this replica has no
 // leader.
 func (r *Replica) watchQuorum(ctx context.Context) {
-	ticker := time.NewTicker(quorumInterval)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-ticker.C:
-		case <-ctx.Done():
-			return
-		}
+	for range ticks(ctx, quorumInterval) {
 		// While there is a leader there is nothing to check. The channel is taken first, so
 		// that no change is missed.
-		changed, led := r.LeaderChanged(), r.leaderID() != ""
+		changed, led := r.leaders.watch(), r.raft.leaderID() != ""
 		r.checkQuorum(ctx)
 		if led {
 			select {
@@ -154,15 +147,10 @@ func (r *Replica) checkQuorum(ctx context.Context) {
 
 // lookForQuorum says why no leader can be elected, nil if one leads or can be.
 func (r *Replica) lookForQuorum(ctx context.Context) *QuorumLostError {
-	if r.leaderID() != "" {
+	if r.raft.leaderID() != "" {
 		return nil
 	}
-	var voters []Member
-	for _, member := range r.Members() {
-		if member.Voter {
-			voters = append(voters, member)
-		}
-	}
+	voters := r.raft.voters()
 	ctx, cancel := context.WithTimeout(ctx, quorumAskTimeout)
 	defer cancel()
 	lost := &QuorumLostError{Voters: len(voters)}
@@ -172,7 +160,7 @@ func (r *Replica) lookForQuorum(ctx context.Context) *QuorumLostError {
 		}
 	}
 	lost.Answering = lost.Voters - len(lost.Missing)
-	if lost.Voters == 0 || lost.Answering > lost.Voters/2 || r.leaderID() != "" {
+	if lost.Voters == 0 || lost.Answering > lost.Voters/2 || r.raft.leaderID() != "" {
 		return nil
 	}
 	return lost

@@ -1,98 +1,6 @@
 package cluster
 
-import (
-	"context"
-	"sync"
-	"time"
-
-	"github.com/hashicorp/raft"
-)
-
-// readiness watches who leads.
-type readiness struct {
-	notified chan struct{} // holds a token when something may have changed
-
-	mu      sync.Mutex
-	known   bool
-	since   time.Time
-	changed chan struct{} // closed and replaced after each look
-}
-
-func newReadiness(now time.Time) *readiness {
-	return &readiness{notified: make(chan struct{}, 1), since: now, changed: make(chan struct{})}
-}
-
-// notify says that something may have changed. It never blocks.
-func (d *readiness) notify() {
-	select {
-	case d.notified <- struct{}{}:
-	default:
-	}
-}
-
-func (d *readiness) update(known bool, now time.Time) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if known != d.known {
-		d.known, d.since = known, now
-	}
-	close(d.changed)
-	d.changed = make(chan struct{})
-}
-
-func (d *readiness) watch() <-chan struct{} {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	return d.changed
-}
-
-// watchLeader looks again whenever raft says that the leader changed, this
-// replica's leadership changed, or a LeaderStarted was applied.
-func (r *Replica) watchLeader(ctx context.Context) {
-	// An observation only says that there is something to look at. One that
-	// finds the channel full is dropped, and nothing is lost.
-	observations := make(chan raft.Observation, 1)
-	observer := raft.NewObserver(observations, false, func(o *raft.Observation) bool {
-		_, ok := o.Data.(raft.LeaderObservation)
-		return ok
-	})
-	r.raft.RegisterObserver(observer)
-	defer r.raft.DeregisterObserver(observer)
-	last := ""
-	for {
-		r.adoptCluster()
-		leader := r.leaderID()
-		if leader != "" && leader != last {
-			last = leader
-			r.leaderChanges.Add(1)
-		}
-		r.readiness.update(leader != "", r.options.Now())
-		select {
-		case <-observations:
-		case <-r.readiness.notified:
-		case <-ctx.Done():
-			return
-		}
-	}
-}
-
-// leaderID returns the id of the leader, empty if none is known.
-func (r *Replica) leaderID() string {
-	_, id := r.raft.LeaderWithID()
-	return string(id)
-}
-
-// LeaderKnown reports whether some replica is known to lead, and since when
-// that is so or not so (protocol A2).
-func (r *Replica) LeaderKnown() (known bool, since time.Time) {
-	r.readiness.mu.Lock()
-	defer r.readiness.mu.Unlock()
-	return r.readiness.known, r.readiness.since
-}
-
-// LeaderChanged returns a channel that is closed when the leader is lost, another replica
-// may lead, or the leader has begun its work. Call it before looking who leads.
-func (r *Replica) LeaderChanged() <-chan struct{} { return r.readiness.watch() }
+import "context"
 
 // Ready reports whether a leader is known and this replica has applied the log
 // up to that leader's LeaderStarted, and once since it started all that a leader
@@ -101,11 +9,11 @@ func (r *Replica) Ready() bool {
 	if r.Corruption() != "" {
 		return false
 	}
-	switch r.leaderID() {
+	switch r.raft.leaderID() {
 	case "":
 		return false
 	case r.ReplicaID():
-		leading, _ := r.Leadership()
+		leading, _ := r.leader.current()
 		return leading
 	default:
 		return r.caughtUp.Load() && r.store.View().LeaderTerm() == r.raft.CurrentTerm()
@@ -118,8 +26,8 @@ func (r *Replica) Ready() bool {
 // (rqlite/rqlite#2633, istio/istio#50058).
 func (r *Replica) catchUp(ctx context.Context) {
 	for {
-		changed := r.readiness.watch()
-		if leading, _ := r.Leadership(); leading {
+		changed := r.leaders.watch()
+		if leading, _ := r.leader.current(); leading {
 			break
 		}
 		patient, cancel := context.WithTimeout(ctx, defaultDeadline)
@@ -131,19 +39,19 @@ func (r *Replica) catchUp(ctx context.Context) {
 		if err == nil {
 			break
 		}
-		if !r.waitLeaderChange(ctx, changed) {
+		if !r.leaders.waitChange(ctx, changed) {
 			return
 		}
 	}
 	r.caughtUp.Store(true)
-	r.readiness.notify()
+	r.leaders.notify()
 }
 
 // WaitReady returns nil once the replica is ready. It returns the context's
 // error, or why the replica has stopped.
 func (r *Replica) WaitReady(ctx context.Context) error {
 	for {
-		changed := r.readiness.watch()
+		changed := r.leaders.watch()
 		if r.Ready() {
 			return nil
 		}
@@ -151,8 +59,8 @@ func (r *Replica) WaitReady(ctx context.Context) error {
 		case <-changed:
 		case <-ctx.Done():
 			return ctx.Err()
-		case <-r.done:
-			return r.stopCause()
+		case <-r.life.ctx.Done():
+			return r.life.stopCause()
 		}
 	}
 }

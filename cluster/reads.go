@@ -11,7 +11,6 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/status"
 
-	"github.com/slim-cp/slim-cp/cluster/internal/propose"
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
@@ -31,23 +30,23 @@ func (r *Replica) View() *fsm.View { return r.store.View() }
 func (r *Replica) Read(ctx context.Context) (*fsm.View, error) {
 	ctx, cancel := withDeadline(ctx)
 	defer cancel()
-	defer context.AfterFunc(r.life, cancel)()
+	defer context.AfterFunc(r.life.ctx, cancel)()
 	for {
-		if r.life.Err() != nil {
-			return nil, r.stopCause()
+		if r.life.ctx.Err() != nil {
+			return nil, r.life.stopCause()
 		}
 		if reason := r.Corruption(); reason != "" {
 			return nil, fmt.Errorf("%w here: this replica is out of service: %s", ErrNoLeader, reason)
 		}
 		if err := r.WaitReady(ctx); err != nil {
-			if ctx.Err() != nil && r.isOutside() {
+			if ctx.Err() != nil && r.raft.isOutside() {
 				err = errOutside
 			} else if ctx.Err() != nil {
 				err = fmt.Errorf("%w: %w", ErrNoLeader, err)
 			}
 			return nil, err
 		}
-		changed := r.readiness.watch()
+		changed := r.leaders.watch()
 		index, err := r.indexToWaitFor(ctx)
 		if err == nil {
 			err = r.store.WaitApplied(ctx, index)
@@ -55,7 +54,7 @@ func (r *Replica) Read(ctx context.Context) (*fsm.View, error) {
 		if err == nil {
 			return r.store.View(), nil
 		}
-		if r.life.Err() == nil && (r.options.Peers == nil || !r.waitLeaderChange(ctx, changed)) {
+		if r.life.ctx.Err() == nil && (r.options.Peers == nil || !r.leaders.waitChange(ctx, changed)) {
 			return nil, err
 		}
 	}
@@ -64,11 +63,8 @@ func (r *Replica) Read(ctx context.Context) (*fsm.View, error) {
 // errOutside is an ErrNoLeader that says why there is none.
 var errOutside = fmt.Errorf("%w: this replica is not a member of a cluster, it waits for init or join", ErrNoLeader)
 
-// isOutside reports whether this replica is not a member of a cluster yet.
-func (r *Replica) isOutside() bool { return r.options.Peers != nil && len(r.Members()) == 0 }
-
 func (r *Replica) indexToWaitFor(ctx context.Context) (uint64, error) {
-	if leading, _ := r.Leadership(); leading || r.options.Peers == nil {
+	if leading, _ := r.leader.current(); leading || r.options.Peers == nil {
 		index, _, err := r.readIndex(ctx)
 		return index, err
 	}
@@ -80,7 +76,7 @@ func (r *Replica) indexToWaitFor(ctx context.Context) (uint64, error) {
 func (r *Replica) askReadIndex() (uint64, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), defaultDeadline)
 	defer cancel()
-	defer context.AfterFunc(r.life, cancel)()
+	defer context.AfterFunc(r.life.ctx, cancel)()
 	var index uint64
 	err := r.withLeader(ctx, func(ctx context.Context, conn *grpc.ClientConn) error {
 		response, err := slimcppb.NewReplicaServiceClient(conn).ReadIndex(ctx, &slimcppb.ReadIndexRequest{})
@@ -96,9 +92,9 @@ func (r *Replica) askReadIndex() (uint64, error) {
 // readIndex returns, on a leader, the index of a state that holds all that was
 // answered before the call.
 func (r *Replica) readIndex(ctx context.Context) (index, term uint64, err error) {
-	leading, term := r.Leadership()
-	if !leading {
-		return 0, 0, r.leads()
+	term, err = r.leader.working()
+	if err != nil {
+		return 0, 0, err
 	}
 	// The index of the state itself: raft's applied index counts entries that
 	// are only queued for it.
@@ -107,7 +103,7 @@ func (r *Replica) readIndex(ctx context.Context) (index, term uint64, err error)
 	if err != nil {
 		return 0, 0, err
 	}
-	if leading, now := r.Leadership(); !leading || now != term || confirmed != term {
+	if leading, now := r.leader.current(); !leading || now != term || confirmed != term {
 		return 0, 0, ErrNoLeader
 	}
 	return index, term, nil
@@ -116,9 +112,9 @@ func (r *Replica) readIndex(ctx context.Context) (index, term uint64, err error)
 // verifyLeader returns the term in which this replica surely led after the call
 // began.
 func (r *Replica) verifyLeader() (term uint64, err error) {
-	leading, term := r.Leadership()
-	if !leading {
-		return 0, r.leads()
+	term, err = r.leader.working()
+	if err != nil {
+		return 0, err
 	}
 	if r.options.Peers == nil || r.options.without.readConfirmation {
 		if err := r.raft.VerifyLeader().Error(); err != nil {
@@ -128,7 +124,7 @@ func (r *Replica) verifyLeader() (term uint64, err error) {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), confirmTimeout)
 	defer cancel()
-	defer context.AfterFunc(r.life, cancel)()
+	defer context.AfterFunc(r.life.ctx, cancel)()
 	return term, r.confirmTerm(ctx, term)
 }
 
@@ -257,14 +253,4 @@ func (v *verification) loop() {
 		mine.answer, mine.err = v.verify()
 		close(mine.done)
 	}
-}
-
-// barrier returns when all entries before it are applied here. Only a leader
-// can do it.
-func (r *Replica) barrier(ctx context.Context) error {
-	err := r.calls.await(ctx, func() error { return r.raft.Barrier(propose.EnqueueTimeout).Error() })
-	if errors.Is(err, raft.ErrNotLeader) || errors.Is(err, raft.ErrLeadershipLost) {
-		return fmt.Errorf("%w: %w", ErrNoLeader, err)
-	}
-	return err
 }

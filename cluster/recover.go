@@ -103,13 +103,8 @@ func planRecovery(stopped *datadir.Stopped, logger hclog.Logger) (Recovery, erro
 		return recovery, storeFailed(err)
 	}
 	recovery.LastIndex, recovery.Cut, recovery.CutReason = found.last, found.cut, found.cutReason
-	member := false
-	for _, server := range found.configuration.Servers {
-		member = member || string(server.ID) == recovery.ReplicaID
-		recovery.Members = append(recovery.Members, Member{
-			ReplicaID: string(server.ID), Address: raftnet.HostPort(server.Address), Voter: server.Suffrage == raft.Voter,
-		})
-	}
+	recovery.Members = membersOf(found.configuration)
+	_, member := raftnet.ServerOf(found.configuration.Servers, recovery.ReplicaID)
 	if !member || found.store.View().ReplicaRemoved(recovery.ReplicaID) {
 		return recovery, errNotToBeRecovered(recovery)
 	}

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/google/uuid"
 	"github.com/hashicorp/go-hclog"
@@ -26,27 +25,20 @@ import (
 
 // Replica is one Raft replica, alone or one of several. All methods may be called by any goroutine.
 type Replica struct {
-	options  Options
-	logger   hclog.Logger
-	repeated hclog.Logger // for what loops say each time: one line of a kind in a minute
-	store    *fsm.Store
-	bootID   string
-
-	dir       *datadir.Dir
-	logWrites logWrites
-	commands  commandMetrics
-	// leaderChanges counts the leaders that began.
-	leaderChanges atomic.Uint64
-	reloading     sync.Mutex // held while the library's settings change
-	raft          *raft.Raft
-	proposer      *propose.Proposer
-	proposals     proposals
-	leadership    *leadership
-	readiness     *readiness
-	calls         calls
-	verification  verification
-	remoteIndex   verification  // of the leader's read index
-	snapshotting  chan struct{} // holds a token while a snapshot is being written
+	options      Options
+	logger       hclog.Logger
+	repeated     hclog.Logger // for what loops say each time: one line of a kind in a minute
+	store        *fsm.Store
+	dir          *datadir.Dir
+	bootID       string
+	life         *lifetime
+	raft         consensus
+	leaders      *leaderWatch
+	leader       *leader
+	log          *logKeeper
+	proposals    proposals
+	verification verification
+	remoteIndex  verification // of the leader's read index
 
 	// Of one of several replicas only.
 	network      *rpcnet.Network
@@ -74,40 +66,10 @@ type Replica struct {
 	raftEnded chan struct{}      // closed when raft has shut down
 	stopRaft  func() raft.Future
 
-	done    chan struct{} // closed when the replica has failed or shuts down
-	finish  func()        // closes done and ends life
-	life    context.Context
-	failure failure
-
-	beginShutdown func()       // starts shutDown once
-	shutdownStep  atomic.Value // string: what shutDown waits for
-	closed        chan struct{}
-	closeErr      error // set before closed is closed
-}
-
-// failure holds why a replica cannot go on; the first reason stays.
-type failure struct {
-	happened chan struct{} // closed once err is set
-
-	mu  sync.Mutex
-	err error
-}
-
-func (f *failure) set(err error) bool {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if f.err != nil {
-		return false
-	}
-	f.err = err
-	close(f.happened)
-	return true
-}
-
-func (f *failure) get() error {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return f.err
+	closing      sync.Once    // starts shutDown
+	shutdownStep atomic.Value // string: what shutDown waits for
+	closed       chan struct{}
+	closeErr     error // set before closed is closed
 }
 
 // Open starts a replica. A data directory that is new becomes a cluster of this
@@ -121,51 +83,30 @@ func Open(ctx context.Context, options Options, store *fsm.Store, logger hclog.L
 	if err != nil {
 		return nil, err
 	}
+	r := &Replica{
+		options: options, logger: logger, repeated: logging.LimitTo(logger, hclog.Warn, 1), store: store, bootID: uuid.NewString(),
+		members: members{changing: make(chan struct{}, 1)}, raftEnded: make(chan struct{}), closed: make(chan struct{}),
+	}
+	r.life = newLifetime(logger, func(reason string) error { return r.dir.MarkRemoved(reason) })
+	r.leaders = newLeaderWatch(options.Now(), r.life.ctx.Done())
 	raftLogger := libraryLogger(logger.Named("raft"))
-	readiness := newReadiness(options.Now())
-	dir, err := datadir.Open(datadir.Options{Path: options.DataDir, Name: options.Name, Judged: readiness.notify, Logger: logger, RaftLogger: raftLogger})
+	r.dir, err = datadir.Open(datadir.Options{Path: options.DataDir, Name: options.Name, Judged: r.leaders.notify, Logger: logger, RaftLogger: raftLogger})
 	if err != nil {
 		return nil, err
 	}
-	r := newReplica(options, store, dir, logger)
-	r.readiness = readiness
+	r.verification = verification{calls: &r.life.calls, verify: r.verifyLeader}
+	r.remoteIndex = verification{calls: &r.life.calls, verify: r.askReadIndex}
 	elections := make(chan bool, 1)
 	config := raftConfig(options, r.ReplicaID(), elections, raftLogger)
 	if err = ctx.Err(); err == nil {
 		err = r.startRaft(config)
 	}
 	if err != nil {
-		r.finish() // requests of peers may be waiting for Raft to start
-		return nil, errors.Join(err, r.closeNetwork(), dir.Close())
+		r.life.end() // requests of peers may be waiting for Raft to start
+		return nil, errors.Join(err, r.closeNetwork(), r.dir.Close())
 	}
 	r.startWork(elections)
 	return r, nil
-}
-
-func newReplica(options Options, store *fsm.Store, dir *datadir.Dir, logger hclog.Logger) *Replica {
-	r := &Replica{
-		options: options, logger: logger, store: store, dir: dir,
-		repeated:     logging.LimitTo(logger, hclog.Warn, 1),
-		commands:     newCommandMetrics(),
-		bootID:       uuid.NewString(),
-		leadership:   newLeadership(),
-		members:      members{changing: make(chan struct{}, 1)},
-		snapshotting: make(chan struct{}, 1),
-		raftEnded:    make(chan struct{}),
-		done:         make(chan struct{}),
-		closed:       make(chan struct{}),
-		failure:      failure{happened: make(chan struct{})},
-	}
-	life, end := context.WithCancel(context.Background())
-	r.life = life
-	r.finish = sync.OnceFunc(func() { close(r.done); end() })
-	r.verification = verification{calls: &r.calls, verify: r.verifyLeader}
-	r.remoteIndex = verification{calls: &r.calls, verify: r.askReadIndex}
-	r.beginShutdown = sync.OnceFunc(func() {
-		r.shutdownStep.Store("the leader's work")
-		go r.shutDown()
-	})
-	return r
 }
 
 // raftConfig assembles the library's settings; docs/cluster.md says why.
@@ -194,7 +135,7 @@ func (r *Replica) startRaft(config *raft.Config) error {
 	if err != nil {
 		return err
 	}
-	dog := raftlog.Watchdog{Limit: storeLimit, Fail: r.fail}
+	dog, writes := raftlog.Watchdog{Limit: storeLimit, Fail: r.life.fail}, &logWrites{}
 	logs, stable := r.dir.Log.Logs, r.dir.Log.Stable
 	if wrap := r.options.wrapLogs; wrap != nil {
 		logs = wrap(logs)
@@ -203,10 +144,10 @@ func (r *Replica) startRaft(config *raft.Config) error {
 		stable = wrap(stable)
 	}
 	machine := &stateMachine{
-		store: r.store, fail: r.fail, leaderStarted: r.readiness.notify,
+		store: r.store, fail: r.life.fail, leaderStarted: r.leaders.notify,
 		snapshotMoved: r.dir.Log.Disk.SnapshotMoved, applied: r.dir.Applied, changed: r.followKeys,
 	}
-	logs = dog.Logs(r.dir.Guard(logs), r.logWrites.note, r.logger)
+	logs = dog.Logs(r.dir.Guard(logs), writes.note, r.logger)
 	if r.network != nil {
 		// What was just written is about to be sent to the others.
 		if logs, err = raft.NewLogCache(cachedEntries, logs); err != nil {
@@ -216,14 +157,23 @@ func (r *Replica) startRaft(config *raft.Config) error {
 	err = r.newRaft(config, machine, logs, dog.Stable(stable), transport)
 	if err != nil {
 		// What failed says more than the library's error.
-		return errors.Join(cmp.Or(r.Err(), err), transport.Close())
+		return errors.Join(cmp.Or(r.life.err(), err), transport.Close())
 	}
 	if r.gate != nil {
-		r.gate.Start(r.raft)
+		r.gate.Start(r.raft.Raft)
 	}
 	r.stopRaft = sync.OnceValue(func() raft.Future { return r.raft.Shutdown() })
 	if err := r.checkRestored(); err != nil {
 		return errors.Join(err, r.stopRaft().Error())
+	}
+	r.leader = &leader{
+		leadership: newLeadership(), raft: r.raft, store: r.store, dir: r.dir, life: r.life, leaders: r.leaders, commands: newCommandMetrics(),
+		bootID: r.bootID, schema: cmp.Or(r.options.schema, r.store.Schema()), election: r.options.Timings.Election, logger: r.logger, repeated: r.repeated,
+	}
+	r.leader.proposer = propose.NewProposer(r.raft.Raft, r.store, r.options.Now, r.leader.leads)
+	r.log = &logKeeper{
+		raft: r.raft, dir: r.dir, leader: r.leader, life: r.life, writes: writes, options: r.options,
+		logger: r.logger, repeated: r.repeated, snapshotting: make(chan struct{}, 1),
 	}
 	return nil
 }
@@ -240,13 +190,13 @@ func (r *Replica) openTransport(config *raft.Config) (raftnet.Transport, error) 
 			return nil, err
 		}
 		r.gate = raftnet.NewGate(raftnet.GateOptions{
-			Advertise: r.options.Peers.Advertise, Heartbeat: r.options.Timings.Heartbeat, Store: r.store, Dir: r.dir, Done: r.done, Logger: r.logger.Named("gate"),
-			TellWentBack: func(id, reason string, must uint64) { r.calls.run(func() { r.tellWentBack(id, reason, must) }) },
+			Advertise: r.options.Peers.Advertise, Heartbeat: r.options.Timings.Heartbeat, Store: r.store, Dir: r.dir, Done: r.life.ctx.Done(), Logger: r.logger.Named("gate"),
+			TellWentBack: func(id, reason string, must uint64) { r.life.calls.run(func() { r.tellWentBack(id, reason, must) }) },
 		})
 		if err := r.openNetwork(r.options.Peers); err != nil {
 			return nil, err
 		}
-		r.store.SetCheckpointHandler(func(state *fsm.Snapshot) { r.checkpoints.take(state, &r.calls) })
+		r.store.SetCheckpointHandler(func(state *fsm.Snapshot) { r.checkpoints.take(state, &r.life.calls) })
 		transport := raftnet.New(raftnet.Options{
 			Listener: r.trust.Port.Raft(), Dial: r.dial, Gate: r.gate, MaxHandshakes: r.options.Peers.MaxHandshakes, Logger: config.Logger,
 			FastHeartbeats: r.options.without.mainLoopHeartbeats, Pipeline: r.options.without.singleFlight,
@@ -262,7 +212,7 @@ func (r *Replica) openTransport(config *raft.Config) (raftnet.Transport, error) 
 
 // checkRestored looks at the state that the library restored from a snapshot.
 func (r *Replica) checkRestored() error {
-	if err := r.Err(); err != nil {
+	if err := r.life.err(); err != nil {
 		return err
 	}
 	if id := r.store.View().ClusterID(); id != "" {
@@ -283,7 +233,8 @@ func (r *Replica) newRaft(config *raft.Config, machine raft.FSM, logs raft.LogSt
 				err = fmt.Errorf("%w: log and snapshots do not fit together: %v; %s", ErrStoreFailed, reason, datadir.SetAside)
 			}
 		}()
-		r.raft, err = raft.NewRaft(config, machine, logs, stable, r.dir.Snapshots, transport)
+		r.raft.ownID = r.dir.ReplicaID()
+		r.raft.Raft, err = raft.NewRaft(config, machine, logs, stable, r.dir.Snapshots, transport)
 		if err != nil {
 			err = fmt.Errorf("%w: the state cannot be read: %w; if the log above names a damaged file, %s", ErrStoreFailed, err, datadir.SetAside)
 		}
@@ -293,33 +244,20 @@ func (r *Replica) newRaft(config *raft.Config, machine raft.FSM, logs raft.LogSt
 }
 
 func (r *Replica) startWork(elections <-chan bool) {
-	r.proposer = propose.NewProposer(r.raft, r.store, r.options.Now, r.leads)
-	r.proposals = r.proposer
+	r.proposals = r.leader.proposer
 	var work, watch context.Context
 	work, r.stopWork = context.WithCancel(context.Background())
 	watch, r.stopWatch = context.WithCancel(context.Background())
-	r.watch.Go(func() { r.drainElections(elections) })
-	r.watch.Go(func() { r.watchLeader(watch) })
+	r.watch.Go(func() { r.leader.drainElections(elections, r.raftEnded) })
+	r.watch.Go(func() { r.leaders.run(watch, r.raft, r.options.Now, r.adoptCluster) })
 	r.watch.Go(func() { r.supervise(watch) })
-	r.watch.Go(func() { r.boundLog(watch) })
+	r.watch.Go(func() { r.log.boundLog(watch) })
 	r.watch.Go(func() { r.runLogMetrics(watch) })
-	r.watch.Go(func() { r.watchCandidacy(watch) })
-	r.work.Go(func() { r.lead(work) })
-	r.LeadWith(r.runProbes)
+	r.watch.Go(func() { r.log.watchCandidacy(watch) })
+	r.work.Go(func() { r.leader.lead(work) })
+	r.leader.leadWith(r.runProbes)
 	if r.options.Peers != nil {
 		r.startNetwork(watch)
-	}
-}
-
-// fail stops the replica for good. It does not block, and may be called from
-// inside the library.
-func (r *Replica) fail(err error) {
-	switch {
-	case !r.failure.set(err):
-	case errors.Is(err, ErrRemoved): // somebody asked for it
-		r.logger.Info("this replica stops: it was removed from its cluster", "reason", err)
-	default:
-		r.logger.Error("this replica failed and stops", "error", err)
 	}
 }
 
@@ -327,30 +265,22 @@ func (r *Replica) fail(err error) {
 // are answered, Raft is told to stop. What hangs is not waited for.
 func (r *Replica) supervise(ctx context.Context) {
 	select {
-	case <-r.failure.happened:
+	case <-r.life.failed.Done():
 		r.endWork()
-		r.proposer.Abandon(r.Err())
+		r.leader.proposer.Abandon(r.life.err())
 		r.stopRaft()
-		r.finish()
+		r.life.end()
 	case <-ctx.Done():
 	}
 }
 
 // Done is closed when the replica has failed or shuts down.
-func (r *Replica) Done() <-chan struct{} { return r.done }
+func (r *Replica) Done() <-chan struct{} { return r.life.ctx.Done() }
 
 // Err returns why the replica cannot go on. The error wraps one of ErrUnknownSchema,
 // ErrStoreFailed, ErrWrongCluster, ErrRemoved, ErrDuplicate, ErrTransferStuck,
 // ErrRestoreOpen, ErrWorkStuck and ErrNotApplying. It is nil for a replica that runs or was shut down.
-func (r *Replica) Err() error { return r.failure.get() }
-
-// stopCause says why a replica has stopped.
-func (r *Replica) stopCause() error {
-	if err := r.Err(); err != nil {
-		return err
-	}
-	return ErrShutdown
-}
+func (r *Replica) Err() error { return r.life.err() }
 
 // ReplicaID returns the id that was drawn with the data directory: the name and
 // eight hexadecimal digits.
@@ -361,18 +291,6 @@ func (r *Replica) BootID() string { return r.bootID }
 
 // ClusterID returns the id of the cluster, empty until it is initialised.
 func (r *Replica) ClusterID() string { return r.dir.ClusterID() }
-
-// leads returns nil while this replica leads and has started its work, else
-// ErrNotLeader if another replica leads or ErrNoLeader.
-func (r *Replica) leads() error {
-	if leading, _ := r.Leadership(); leading {
-		return nil
-	}
-	if id := r.leaderID(); id != "" && id != r.ReplicaID() {
-		return fmt.Errorf("%w: %s does", ErrNotLeader, id)
-	}
-	return ErrNoLeader
-}
 
 // Propose puts a command into the log and returns what Apply answered; an error
 // of the command itself is in the result. It fills in generation (protocol X3)
@@ -396,17 +314,8 @@ func (r *Replica) ProposeNow(ctx context.Context, command *slimcppb.Command) (fs
 // It sets the command's term, and returns ErrNotLeader at once if that
 // leadership is over. Should it end later, Apply drops the command with
 // fsm.ErrStaleTerm (protocol C14). It is never forwarded.
-func (r *Replica) ProposeAsLeader(ctx context.Context, term uint64, command *slimcppb.Command) (result fsm.Result, err error) {
-	begun := time.Now()
-	defer func() { r.commands.count(command, begun, result, err) }()
-	leading, current := r.Leadership()
-	if !leading || current != term {
-		return fsm.Result{}, fmt.Errorf("%w: the leadership of term %d is over", ErrNotLeader, term)
-	}
-	command.Term = term
-	ctx, cancel := withDeadline(ctx)
-	defer cancel()
-	return exported(r.proposer.Propose(ctx, command, true))
+func (r *Replica) ProposeAsLeader(ctx context.Context, term uint64, command *slimcppb.Command) (fsm.Result, error) {
+	return r.leader.propose(ctx, term, command)
 }
 
 // Shutdown ends the leader's work, then Raft, then closes the files, and
@@ -415,7 +324,10 @@ func (r *Replica) ProposeAsLeader(ctx context.Context, term uint64, command *sli
 // ErrUnknownOutcome. When the context has ended something hangs, which the error
 // names, and the process should exit.
 func (r *Replica) Shutdown(ctx context.Context) error {
-	r.beginShutdown()
+	r.closing.Do(func() {
+		r.shutdownStep.Store("the leader's work")
+		go r.shutDown()
+	})
 	select {
 	case <-r.closed:
 		return r.closeErr
@@ -429,15 +341,15 @@ func (r *Replica) shutDown() {
 	defer close(r.closed)
 	r.endWork()
 	r.work.Wait()
-	r.finish()
+	r.life.end()
 
 	r.shutdownStep.Store("answers from raft")
 	r.proposals.Stop(ErrShutdown)
-	if r.Err() == nil {
+	if r.life.err() == nil {
 		// Futures that are with Raft when it shuts down are never answered. A
 		// failed replica has shut it down already.
-		r.proposer.Drain()
-		r.calls.close()
+		r.leader.proposer.Drain()
+		r.life.calls.close()
 	}
 	r.shutdownStep.Store("raft")
 	_ = r.stopRaft().Error()
@@ -456,6 +368,6 @@ func (r *Replica) shutDown() {
 
 // endWork ends this replica's leadership and every later one.
 func (r *Replica) endWork() {
-	r.leadership.resign()
+	r.leader.resign()
 	r.stopWork()
 }

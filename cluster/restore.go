@@ -75,9 +75,9 @@ func (r *Replica) readSoon(ctx context.Context) (*fsm.View, error) {
 // registered again by the replicas that hold their streams. With force the
 // snapshot may be another cluster's. One restore is received at a time.
 func (r *Replica) RestoreSnapshot(ctx context.Context, file io.Reader, force bool) (fsm.SnapshotInfo, error) {
-	leading, term := r.Leadership()
-	if !leading {
-		return fsm.SnapshotInfo{}, r.leads()
+	term, err := r.leader.working()
+	if err != nil {
+		return fsm.SnapshotInfo{}, err
 	}
 	if !r.restoring.TryLock() {
 		return fsm.SnapshotInfo{}, fmt.Errorf("%w: another restore is under way", ErrMembership)
@@ -100,16 +100,16 @@ func (r *Replica) RestoreSnapshot(ctx context.Context, file io.Reader, force boo
 	defer r.members.unlock()
 	// From here on nothing of this leadership is proposed: what is read for the
 	// present must be the last word of its generation.
-	if !r.leadership.suspend(term) {
+	if !r.leader.suspend(term) {
 		return fsm.SnapshotInfo{}, ErrNoLeader
 	}
 	defer func() {
-		if r.Err() == nil { // the library never answers a leader that begins while it shuts down
-			r.leadership.resume()
+		if r.life.err() == nil { // the library never answers a leader that begins while it shuts down
+			r.leader.resume()
 		}
 	}()
-	r.proposer.Settle()
-	if err := r.barrier(ctx); err != nil {
+	r.leader.proposer.Settle()
+	if err := r.leader.barrier(ctx); err != nil {
 		return fsm.SnapshotInfo{}, err
 	}
 	info, err := fsm.RewriteSnapshot(rewritten, received, r.store.View(), fsm.RestoreOptions{Now: r.options.Now(), Force: force, Secrets: r.options.ImportSecret})
@@ -124,7 +124,7 @@ func (r *Replica) receive(ctx context.Context, from io.Reader) (datadir.Staged, 
 	ctx, cancel := context.WithTimeout(ctx, receiveTimeout)
 	defer cancel()
 	var file datadir.Staged
-	err := r.calls.await(ctx, func() (err error) {
+	err := r.life.calls.await(ctx, func() (err error) {
 		file, err = r.stage(ctx, from)
 		if err == nil && ctx.Err() != nil { // nobody waits for it any more
 			datadir.Discard(file)
@@ -181,7 +181,7 @@ func (r *Replica) install(file datadir.Staged, info fsm.SnapshotInfo) error {
 		return err
 	}
 	r.logger.Info("restoring a snapshot", "generation", info.Generation, "index", info.Index, "bytes", size)
-	return r.calls.await(context.Background(), func() error {
+	return r.life.calls.await(context.Background(), func() error {
 		return r.installMarked(&raft.SnapshotMeta{
 			Version: raft.SnapshotVersionMax, Index: info.Index, Term: info.Term, Size: size,
 		}, file, info.Generation)
@@ -201,11 +201,11 @@ func (r *Replica) installMarked(meta *raft.SnapshotMeta, file io.Reader, generat
 	}
 	err := r.raft.Restore(meta, file, restoreTimeout)
 	if err != nil && r.store.View().Generation() == generation {
-		r.fail(fmt.Errorf("%w: %w", ErrRestoreOpen, err))
+		r.life.fail(fmt.Errorf("%w: %w", ErrRestoreOpen, err))
 		return &UnknownOutcomeError{Cause: fmt.Errorf("restore: %w", err)}
 	}
 	if unmarked := r.dir.EndRestore(); unmarked != nil {
-		r.fail(unmarked)
+		r.life.fail(unmarked)
 	}
 	if err != nil {
 		return fmt.Errorf("%w: nothing was restored: %w", ErrNoLeader, err)

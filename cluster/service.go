@@ -17,7 +17,7 @@ type service struct {
 }
 
 func (s service) Propose(ctx context.Context, request *slimcppb.ProposeRequest) (*slimcppb.ProposeResponse, error) {
-	return s.proposer.Answer(ctx, request)
+	return s.leader.proposer.Answer(ctx, request)
 }
 
 func (s service) ReadIndex(ctx context.Context, _ *slimcppb.ReadIndexRequest) (*slimcppb.ReadIndexResponse, error) {

@@ -105,7 +105,7 @@ type Status struct {
 func (r *Replica) Status(ctx context.Context) Status {
 	view := r.store.View()
 	s := Status{
-		ClusterID: r.ClusterID(), ReplicaID: r.ReplicaID(), LeaderID: r.leaderID(), Term: r.raft.CurrentTerm(),
+		ClusterID: r.ClusterID(), ReplicaID: r.ReplicaID(), LeaderID: r.raft.leaderID(), Term: r.raft.CurrentTerm(),
 		Generation: view.Generation(), Index: view.Index(), Schema: view.ActiveSchema(),
 	}
 	s.LeaderWorks = r.Ready()
@@ -116,7 +116,7 @@ func (r *Replica) Status(ctx context.Context) Status {
 	for i, member := range s.Members {
 		s.Members[i].CertificateUnnamed = r.certificates.Unnamed(member.ReplicaID)
 	}
-	if r.leaderID() == "" {
+	if r.raft.leaderID() == "" {
 		s.LeaderID = "" // it was lost while the members were asked
 	}
 	r.checkpoints.mu.Lock()
@@ -153,7 +153,7 @@ func tolerance(members []MemberStatus, leaderID string) (more int, lost bool) {
 
 // describeMembers asks all members at once.
 func (r *Replica) describeMembers(ctx context.Context) []MemberStatus {
-	return r.describeThese(ctx, r.Members())
+	return r.describeThese(ctx, r.raft.members())
 }
 
 func (r *Replica) describeMember(ctx context.Context, member Member) MemberStatus {

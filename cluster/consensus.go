@@ -1,0 +1,101 @@
+package cluster
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/slim-cp/slim-cp/cluster/internal/raftnet"
+	"github.com/slim-cp/slim-cp/fsm"
+)
+
+// consensus is the library's replica, with the questions that all parts ask of it: who
+// is a member, and who leads.
+type consensus struct {
+	*raft.Raft
+	ownID string
+}
+
+// Member is a replica in Raft's configuration.
+type Member struct {
+	ReplicaID string
+	Address   string
+	Voter     bool
+}
+
+func (c consensus) members() []Member { return membersOf(c.GetConfiguration().Configuration()) }
+
+func membersOf(configuration raft.Configuration) (members []Member) {
+	for _, server := range configuration.Servers {
+		members = append(members, Member{
+			ReplicaID: string(server.ID), Address: raftnet.HostPort(server.Address), Voter: server.Suffrage == raft.Voter,
+		})
+	}
+	return members
+}
+
+func (c consensus) voters() []Member {
+	return slices.DeleteFunc(c.members(), func(member Member) bool { return !member.Voter })
+}
+
+// others returns the members but this replica.
+func (c consensus) others() []Member {
+	return slices.DeleteFunc(c.members(), func(member Member) bool { return member.ReplicaID == c.ownID })
+}
+
+func (c consensus) member(id string) (Member, bool) {
+	for _, member := range c.members() {
+		if member.ReplicaID == id {
+			return member, true
+		}
+	}
+	return Member{}, false
+}
+
+// findMember finds a member by its id, or by its name if only one has it.
+func (c consensus) findMember(nameOrID string) (Member, error) {
+	var found []Member
+	for _, member := range c.members() {
+		if member.ReplicaID == nameOrID {
+			return member, nil
+		}
+		if fsm.ReplicaName(member.ReplicaID) == nameOrID {
+			found = append(found, member)
+		}
+	}
+	switch len(found) {
+	case 1:
+		return found[0], nil
+	case 0:
+		return Member{}, fmt.Errorf("%w: %q is neither the name nor the id of a member", ErrUnknownReplica, nameOrID)
+	}
+	return Member{}, fmt.Errorf("%w: %d members are called %q, give the id of one", ErrMembership, len(found), nameOrID)
+}
+
+// onlyMember says that nobody can take over from this replica, nil if there are others.
+func (c consensus) onlyMember() error {
+	if len(c.members()) > 1 {
+		return nil
+	}
+	return fmt.Errorf("%w: %s is the only member of its cluster: have another replica join first "+
+		"(to give up the cluster, stop this replica and set its data directory aside)", ErrMembership, c.ownID)
+}
+
+// addressInRaft is raftnet.Address for the present configuration.
+func (c consensus) addressInRaft(id, advertise string) raft.ServerAddress {
+	return raftnet.Address(id, advertise, c.GetConfiguration().Configuration().Servers)
+}
+
+// leaderID returns the id of the leader, empty if none is known.
+func (c consensus) leaderID() string {
+	_, id := c.LeaderWithID()
+	return string(id)
+}
+
+// isOutside reports whether this replica is not a member of a cluster yet.
+func (c consensus) isOutside() bool { return len(c.members()) == 0 }
+
+// Members returns Raft's configuration as this replica knows it, never a copy of
+// our own (openziti/ziti#3501).
+func (r *Replica) Members() []Member { return r.raft.members() }

@@ -87,6 +87,14 @@ func (c consensus) addressInRaft(id, advertise string) raft.ServerAddress {
 	return raftnet.Address(id, advertise, c.GetConfiguration().Configuration().Servers)
 }
 
+// verify is the library's own check that this replica leads.
+func (c consensus) verify() error {
+	if err := c.VerifyLeader().Error(); err != nil {
+		return fmt.Errorf("%w: %w", ErrNoLeader, err)
+	}
+	return nil
+}
+
 // leaderID returns the id of the leader, empty if none is known.
 func (c consensus) leaderID() string {
 	_, id := c.LeaderWithID()

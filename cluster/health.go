@@ -214,7 +214,7 @@ func (p *prober) mayStop(ctx context.Context) bool {
 	if p.options.Peers == nil {
 		return true
 	}
-	if _, err := p.verification.join(ctx); err != nil {
+	if _, err := p.reads.verification.join(ctx); err != nil {
 		return false
 	}
 	voters, able := 0, 0
@@ -266,7 +266,7 @@ func (r *Replica) watchProgress(ctx context.Context) {
 func (r *Replica) askTarget(ctx context.Context) uint64 {
 	ctx, cancel := context.WithTimeout(ctx, raftnet.Timeout)
 	defer cancel()
-	index, err := r.remoteIndex.join(ctx)
+	index, err := r.reads.peers.leaderIndex(ctx)
 	if err != nil {
 		return 0
 	}

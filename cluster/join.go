@@ -264,7 +264,7 @@ func (r *Replica) admitMember(ctx context.Context, request *slimcppb.JoinRequest
 }
 
 func (r *Replica) passJoinOn(ctx context.Context, request *slimcppb.JoinRequest) (response *slimcppb.JoinResponse, err error) {
-	conn, err := r.leaderConn()
+	conn, err := r.toLeader.conn()
 	if err != nil {
 		return nil, err
 	}

@@ -87,7 +87,7 @@ func (r *Replica) Leave(ctx context.Context) error {
 }
 
 func (r *Replica) askRelease(ctx context.Context) error {
-	conn, err := r.leaderConn()
+	conn, err := r.toLeader.conn()
 	if err != nil {
 		return err
 	}

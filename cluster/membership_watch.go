@@ -29,10 +29,10 @@ const (
 
 // startNetwork serves the cluster port and keeps the replica's membership.
 func (r *Replica) startNetwork(ctx context.Context) {
-	r.proposals = propose.NewRouter(r.leader.proposer, toLeader{r})
+	r.proposals = propose.NewRouter(r.leader.proposer, r.toLeader)
 	r.network.RegisterReplica(service{Replica: r})
 	r.watch.Go(func() { r.keepMembership(ctx) })
-	r.watch.Go(func() { r.catchUp(ctx) })
+	r.watch.Go(func() { r.readiness.catchUp(ctx, r.reads.indexToWaitFor) })
 	r.watch.Go(func() { r.watchProgress(ctx) })
 	r.watch.Go(func() { r.watchQuorum(ctx) })
 	r.watch.Go(func() { r.watchCalls(ctx) })

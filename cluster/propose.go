@@ -2,10 +2,7 @@ package cluster
 
 import (
 	"context"
-	"fmt"
 	"time"
-
-	"google.golang.org/grpc"
 
 	"github.com/slim-cp/slim-cp/cluster/internal/propose"
 	"github.com/slim-cp/slim-cp/fsm"
@@ -30,98 +27,28 @@ func (r *Replica) propose(ctx context.Context, command *slimcppb.Command, wait b
 	return exported(r.proposals.Propose(ctx, command, wait))
 }
 
-// toLeader implements propose.Leader.
-type toLeader struct{ r *Replica }
-
-func (l toLeader) Elsewhere() bool {
-	leader := l.r.raft.leaderID()
-	return leader != "" && leader != l.r.ReplicaID()
+// Propose puts a command into the log and returns what Apply answered; an error
+// of the command itself is in the result. It fills in generation (protocol X3)
+// and schema if they are 0; the leader stamps time and seed (protocol D6). A
+// replica that does not lead sends it to the leader. When too much is in flight
+// it waits; one of several replicas waits for a leader too, at most 5 s. The
+// context's deadline, or 10 s, bounds all of it. An error that is
+// ErrUnknownOutcome leaves open whether the command takes effect; any other error
+// means that it was not proposed.
+func (r *Replica) Propose(ctx context.Context, command *slimcppb.Command) (fsm.Result, error) {
+	return r.propose(ctx, command, true)
 }
 
-func (l toLeader) Call(ctx context.Context, call func(context.Context, *grpc.ClientConn) error) error {
-	return l.r.withLeader(ctx, call)
+// ProposeNow is Propose for callers that can be told to come back later: it
+// returns ErrOverloaded when too much is in flight (protocol X1).
+func (r *Replica) ProposeNow(ctx context.Context, command *slimcppb.Command) (fsm.Result, error) {
+	return r.propose(ctx, command, false)
 }
 
-func (l toLeader) Until(ctx context.Context, done func() bool) bool {
-	return l.r.leaders.until(ctx, done)
-}
-
-func (l toLeader) Missing() error {
-	if l.r.raft.isOutside() {
-		return errOutside
-	}
-	return fmt.Errorf("%w: this replica has no state yet", ErrNoLeader)
-}
-
-// withLeader calls with a connection to the leader that stands. The call's context
-// ends when another replica leads: the old leader may be one that is stopped and
-// never answers.
-func (r *Replica) withLeader(ctx context.Context, call func(context.Context, *grpc.ClientConn) error) error {
-	leader := r.raft.leaderID()
-	conn, err := r.leaderConn()
-	if err != nil {
-		return err
-	}
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	go func() {
-		for {
-			changed := r.leaders.watch()
-			if now := r.raft.leaderID(); now != leader && now != "" {
-				cancel()
-				return
-			}
-			select {
-			case <-changed:
-			case <-ctx.Done():
-				return
-			}
-		}
-	}()
-	if err := WaitConnected(ctx, conn); err != nil {
-		return err
-	}
-	return call(ctx, conn)
-}
-
-// leaderConn returns the connection to the leader. It returns ErrNoLeader if
-// nobody leads or this replica does.
-func (r *Replica) leaderConn() (*grpc.ClientConn, error) {
-	_, id := r.raft.LeaderWithID()
-	switch {
-	case id == "":
-		return nil, ErrNoLeader
-	case string(id) == r.ReplicaID():
-		return nil, fmt.Errorf("%w: this replica is about to lead", ErrNoLeader)
-	case r.network == nil:
-		return nil, fmt.Errorf("%w: %s does", ErrNotLeader, id)
-	}
-	return r.network.ConnTo(string(id), false)
-}
-
-// LeaderConn returns the connection to the leader's cluster port, for services
-// that were registered with RegisterPeerService, and its id. It returns
-// ErrNoLeader if nobody leads or this replica does.
-func (r *Replica) LeaderConn(bulk bool) (conn *grpc.ClientConn, leaderID string, err error) {
-	_, id := r.raft.LeaderWithID()
-	if conn, err = r.leaderConn(); err != nil || !bulk {
-		return conn, string(id), err
-	}
-	conn, err = r.network.ConnTo(string(id), true)
-	return conn, string(id), err
-}
-
-// MemberConn returns the bulk connection to a member's cluster port, or nil for this
-// replica. The error wraps ErrUnknownReplica if there is no such member.
-func (r *Replica) MemberConn(nameOrID string) (*grpc.ClientConn, error) {
-	is := func(id string) bool { return id == nameOrID || fsm.ReplicaName(id) == nameOrID }
-	if is(r.ReplicaID()) {
-		return nil, nil
-	}
-	for _, member := range r.raft.members() {
-		if is(member.ReplicaID) {
-			return r.network.ConnTo(member.ReplicaID, true)
-		}
-	}
-	return nil, fmt.Errorf("%w: %.100q", ErrUnknownReplica, nameOrID)
+// ProposeAsLeader proposes what was decided by the leadership of the given term.
+// It sets the command's term, and returns ErrNotLeader at once if that
+// leadership is over. Should it end later, Apply drops the command with
+// fsm.ErrStaleTerm (protocol C14). It is never forwarded.
+func (r *Replica) ProposeAsLeader(ctx context.Context, term uint64, command *slimcppb.Command) (fsm.Result, error) {
+	return r.leader.propose(ctx, term, command)
 }

@@ -1,22 +1,46 @@
 package cluster
 
-import "context"
+import (
+	"context"
+	"sync/atomic"
+
+	"github.com/slim-cp/slim-cp/cluster/internal/datadir"
+	"github.com/slim-cp/slim-cp/fsm"
+)
 
 // Ready reports whether a leader is known and this replica has applied the log
 // up to that leader's LeaderStarted, and once since it started all that a leader
 // had. One whose state is not to be used never is.
-func (r *Replica) Ready() bool {
-	if r.Corruption() != "" {
+func (r *Replica) Ready() bool { return r.readiness.ready() }
+
+// WaitReady returns nil once the replica is ready. It returns the context's
+// error, or why the replica has stopped.
+func (r *Replica) WaitReady(ctx context.Context) error { return r.readiness.wait(ctx) }
+
+// readiness decides whether this replica's state may be served.
+type readiness struct {
+	raft    consensus
+	store   *fsm.Store
+	dir     *datadir.Dir
+	leader  *leader
+	leaders *leaderWatch
+	life    *lifetime
+
+	caughtUp atomic.Bool // catchUp has returned
+}
+
+func (d *readiness) ready() bool {
+	if d.dir.Corruption() != "" {
 		return false
 	}
-	switch r.raft.leaderID() {
+	switch d.raft.leaderID() {
 	case "":
 		return false
-	case r.ReplicaID():
-		leading, _ := r.leader.current()
+	case d.raft.ownID:
+		leading, _ := d.leader.current()
 		return leading
 	default:
-		return r.caughtUp.Load() && r.store.View().LeaderTerm() == r.raft.CurrentTerm()
+		return d.caughtUp.Load() && d.store.View().LeaderTerm() == d.raft.CurrentTerm()
 	}
 }
 
@@ -24,43 +48,34 @@ func (r *Replica) Ready() bool {
 // asked, or leads itself. Before that the state may be that of the newest
 // snapshot, whose leader may still lead: a replica that looks ready, and is not
 // (rqlite/rqlite#2633, istio/istio#50058).
-func (r *Replica) catchUp(ctx context.Context) {
-	for {
-		changed := r.leaders.watch()
-		if leading, _ := r.leader.current(); leading {
-			break
+func (d *readiness) catchUp(ctx context.Context, leaderIndex func(context.Context) (uint64, error)) {
+	if !d.leaders.until(ctx, func() bool {
+		if leading, _ := d.leader.current(); leading {
+			return true
 		}
 		patient, cancel := context.WithTimeout(ctx, defaultDeadline)
-		index, err := r.indexToWaitFor(patient)
-		if err == nil {
-			err = r.store.WaitApplied(patient, index)
-		}
-		cancel()
-		if err == nil {
-			break
-		}
-		if !r.leaders.waitChange(ctx, changed) {
-			return
-		}
+		defer cancel()
+		index, err := leaderIndex(patient)
+		return err == nil && d.store.WaitApplied(patient, index) == nil
+	}) {
+		return
 	}
-	r.caughtUp.Store(true)
-	r.leaders.notify()
+	d.caughtUp.Store(true)
+	d.leaders.notify()
 }
 
-// WaitReady returns nil once the replica is ready. It returns the context's
-// error, or why the replica has stopped.
-func (r *Replica) WaitReady(ctx context.Context) error {
+func (d *readiness) wait(ctx context.Context) error {
 	for {
-		changed := r.leaders.watch()
-		if r.Ready() {
+		changed := d.leaders.watch()
+		if d.ready() {
 			return nil
 		}
 		select {
 		case <-changed:
 		case <-ctx.Done():
 			return ctx.Err()
-		case <-r.life.ctx.Done():
-			return r.life.stopCause()
+		case <-d.life.ctx.Done():
+			return d.life.stopCause()
 		}
 	}
 }

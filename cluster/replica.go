@@ -25,20 +25,21 @@ import (
 
 // Replica is one Raft replica, alone or one of several. All methods may be called by any goroutine.
 type Replica struct {
-	options      Options
-	logger       hclog.Logger
-	repeated     hclog.Logger // for what loops say each time: one line of a kind in a minute
-	store        *fsm.Store
-	dir          *datadir.Dir
-	bootID       string
-	life         *lifetime
-	raft         consensus
-	leaders      *leaderWatch
-	leader       *leader
-	log          *logKeeper
-	proposals    proposals
-	verification verification
-	remoteIndex  verification // of the leader's read index
+	options   Options
+	logger    hclog.Logger
+	repeated  hclog.Logger // for what loops say each time: one line of a kind in a minute
+	store     *fsm.Store
+	dir       *datadir.Dir
+	bootID    string
+	life      *lifetime
+	raft      consensus
+	leaders   *leaderWatch
+	leader    *leader
+	log       *logKeeper
+	proposals proposals
+	readiness *readiness
+	reads     *reads
+	toLeader  toLeader
 
 	// Of one of several replicas only.
 	network      *rpcnet.Network
@@ -54,7 +55,6 @@ type Replica struct {
 	quorum       quorum
 	draining     atomic.Bool
 	missed       atomic.Pointer[string] // the leader that it hears and cannot call; nil: none
-	caughtUp     atomic.Bool
 	sessions     atomic.Pointer[func() int]
 	serving      atomic.Pointer[func() bool]
 	ports        atomic.Pointer[func() *slimcppb.PortCounters]
@@ -94,8 +94,6 @@ func Open(ctx context.Context, options Options, store *fsm.Store, logger hclog.L
 	if err != nil {
 		return nil, err
 	}
-	r.verification = verification{calls: &r.life.calls, verify: r.verifyLeader}
-	r.remoteIndex = verification{calls: &r.life.calls, verify: r.askReadIndex}
 	elections := make(chan bool, 1)
 	config := raftConfig(options, r.ReplicaID(), elections, raftLogger)
 	if err = ctx.Err(); err == nil {
@@ -245,6 +243,17 @@ func (r *Replica) newRaft(config *raft.Config, machine raft.FSM, logs raft.LogSt
 
 func (r *Replica) startWork(elections <-chan bool) {
 	r.proposals = r.leader.proposer
+	r.readiness = &readiness{raft: r.raft, store: r.store, dir: r.dir, leader: r.leader, leaders: r.leaders, life: r.life}
+	r.toLeader = toLeader{raft: r.raft, leaders: r.leaders, network: alone{}}
+	var peers readPeers = alone{raft: r.raft}
+	if r.network != nil {
+		r.toLeader.network = r.network
+		voters := &majority{toLeader: r.toLeader, life: r.life, byLibrary: r.options.without.readConfirmation}
+		voters.index = verification{calls: &r.life.calls, verify: voters.askReadIndex}
+		peers = voters
+	}
+	r.reads = &reads{raft: r.raft, store: r.store, dir: r.dir, leader: r.leader, leaders: r.leaders, readiness: r.readiness, life: r.life, peers: peers}
+	r.reads.verification = verification{calls: &r.life.calls, verify: r.reads.verifyLeader}
 	var work, watch context.Context
 	work, r.stopWork = context.WithCancel(context.Background())
 	watch, r.stopWatch = context.WithCancel(context.Background())
@@ -291,32 +300,6 @@ func (r *Replica) BootID() string { return r.bootID }
 
 // ClusterID returns the id of the cluster, empty until it is initialised.
 func (r *Replica) ClusterID() string { return r.dir.ClusterID() }
-
-// Propose puts a command into the log and returns what Apply answered; an error
-// of the command itself is in the result. It fills in generation (protocol X3)
-// and schema if they are 0; the leader stamps time and seed (protocol D6). A
-// replica that does not lead sends it to the leader. When too much is in flight
-// it waits; one of several replicas waits for a leader too, at most 5 s. The
-// context's deadline, or 10 s, bounds all of it. An error that is
-// ErrUnknownOutcome leaves open whether the command takes effect; any other error
-// means that it was not proposed.
-func (r *Replica) Propose(ctx context.Context, command *slimcppb.Command) (fsm.Result, error) {
-	return r.propose(ctx, command, true)
-}
-
-// ProposeNow is Propose for callers that can be told to come back later: it
-// returns ErrOverloaded when too much is in flight (protocol X1).
-func (r *Replica) ProposeNow(ctx context.Context, command *slimcppb.Command) (fsm.Result, error) {
-	return r.propose(ctx, command, false)
-}
-
-// ProposeAsLeader proposes what was decided by the leadership of the given term.
-// It sets the command's term, and returns ErrNotLeader at once if that
-// leadership is over. Should it end later, Apply drops the command with
-// fsm.ErrStaleTerm (protocol C14). It is never forwarded.
-func (r *Replica) ProposeAsLeader(ctx context.Context, term uint64, command *slimcppb.Command) (fsm.Result, error) {
-	return r.leader.propose(ctx, term, command)
-}
 
 // Shutdown ends the leader's work, then Raft, then closes the files, and
 // returns when all that is done or with the context's error. It may be called

@@ -21,7 +21,7 @@ func (s service) Propose(ctx context.Context, request *slimcppb.ProposeRequest) 
 }
 
 func (s service) ReadIndex(ctx context.Context, _ *slimcppb.ReadIndexRequest) (*slimcppb.ReadIndexResponse, error) {
-	index, term, err := s.readIndex(ctx)
+	index, term, err := s.reads.readIndex(ctx)
 	if err != nil {
 		return nil, status.Error(codes.Unavailable, err.Error())
 	}

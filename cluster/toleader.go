@@ -1,0 +1,109 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+
+	"google.golang.org/grpc"
+
+	"github.com/slim-cp/slim-cp/fsm"
+)
+
+// connector gives connections for calls to other replicas.
+type connector interface {
+	ConnTo(id string, bulk bool) (*grpc.ClientConn, error)
+}
+
+// toLeader is the way to whichever replica leads. It implements propose.Leader.
+type toLeader struct {
+	raft    consensus
+	leaders *leaderWatch
+	network connector
+}
+
+func (t toLeader) Elsewhere() bool {
+	leader := t.raft.leaderID()
+	return leader != "" && leader != t.raft.ownID
+}
+
+func (t toLeader) Until(ctx context.Context, done func() bool) bool {
+	return t.leaders.until(ctx, done)
+}
+
+func (t toLeader) Missing() error {
+	if t.raft.isOutside() {
+		return errOutside
+	}
+	return fmt.Errorf("%w: this replica has no state yet", ErrNoLeader)
+}
+
+// Call calls with a connection to the leader that stands. The call's context
+// ends when another replica leads: the old leader may be one that is stopped and
+// never answers.
+func (t toLeader) Call(ctx context.Context, call func(context.Context, *grpc.ClientConn) error) error {
+	leader := t.raft.leaderID()
+	conn, err := t.conn()
+	if err != nil {
+		return err
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	go func() {
+		for {
+			changed := t.leaders.watch()
+			if now := t.raft.leaderID(); now != leader && now != "" {
+				cancel()
+				return
+			}
+			select {
+			case <-changed:
+			case <-ctx.Done():
+				return
+			}
+		}
+	}()
+	if err := WaitConnected(ctx, conn); err != nil {
+		return err
+	}
+	return call(ctx, conn)
+}
+
+// conn returns the connection to the leader. It returns ErrNoLeader if
+// nobody leads or this replica does.
+func (t toLeader) conn() (*grpc.ClientConn, error) {
+	_, id := t.raft.LeaderWithID()
+	switch {
+	case id == "":
+		return nil, ErrNoLeader
+	case string(id) == t.raft.ownID:
+		return nil, fmt.Errorf("%w: this replica is about to lead", ErrNoLeader)
+	}
+	return t.network.ConnTo(string(id), false)
+}
+
+// LeaderConn returns the connection to the leader's cluster port, for services
+// that were registered with RegisterPeerService, and its id. It returns
+// ErrNoLeader if nobody leads or this replica does.
+func (r *Replica) LeaderConn(bulk bool) (conn *grpc.ClientConn, leaderID string, err error) {
+	_, id := r.raft.LeaderWithID()
+	if conn, err = r.toLeader.conn(); err != nil || !bulk {
+		return conn, string(id), err
+	}
+	conn, err = r.network.ConnTo(string(id), true)
+	return conn, string(id), err
+}
+
+// MemberConn returns the bulk connection to a member's cluster port, or nil for this
+// replica. The error wraps ErrUnknownReplica if there is no such member.
+func (r *Replica) MemberConn(nameOrID string) (*grpc.ClientConn, error) {
+	is := func(id string) bool { return id == nameOrID || fsm.ReplicaName(id) == nameOrID }
+	if is(r.ReplicaID()) {
+		return nil, nil
+	}
+	for _, member := range r.raft.members() {
+		if is(member.ReplicaID) {
+			return r.network.ConnTo(member.ReplicaID, true)
+		}
+	}
+	return nil, fmt.Errorf("%w: %.100q", ErrUnknownReplica, nameOrID)
+}

@@ -5,6 +5,8 @@ import (
 	"errors"
 
 	"google.golang.org/grpc"
+
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 // errAlone refuses what only one of several replicas can do.
@@ -26,6 +28,9 @@ func (alone) Close() error                                  { return nil }
 
 // It is its own majority, and no other leader will come.
 
-func (a alone) confirm(uint64) error                         { return a.raft.verify() }
-func (alone) leaderIndex(context.Context) (uint64, error)    { return 0, ErrNoLeader }
-func (alone) mayRetry(context.Context, <-chan struct{}) bool { return false }
+func (a alone) confirm(uint64) error                           { return a.raft.verify() }
+func (alone) leaderIndex(context.Context) (uint64, error)      { return 0, ErrNoLeader }
+func (alone) mayRetry(context.Context, <-chan struct{}) bool   { return false }
+func (alone) confirmed(uint64) []*slimcppb.ConfirmedIndex      { return nil }
+func (alone) mayStop(context.Context) bool                     { return true }
+func (alone) transfer(context.Context, string) (string, error) { return "", errAlone }

@@ -106,7 +106,7 @@ func (p *pilot) FetchServerStats(_ context.Context, servers map[raft.ServerID]*a
 
 // check asks all members how they are.
 func (p *pilot) check(ctx context.Context) {
-	statuses := p.describeMembers(ctx)
+	statuses := p.survey.all(ctx)
 	p.handOverIfMissed(statuses)
 	now := time.Now()
 	p.mu.Lock()

@@ -7,8 +7,12 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/slim-cp/slim-cp/cluster/internal/datadir"
 	"github.com/slim-cp/slim-cp/cluster/peer"
 	"github.com/slim-cp/slim-cp/fsm"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
@@ -24,47 +28,54 @@ const (
 	keptCheckpoints = 4
 )
 
-// checkpoints hash the state at places in the log that all replicas share. State
-// machines that differ go unnoticed for years otherwise (hashicorp/consul#8377).
-type checkpoints struct {
+// stateHashes are those of the state at places in the log that all replicas share.
+type stateHashes struct {
 	mu      sync.Mutex
 	hashing bool
 	kept    []*slimcppb.StateHash // oldest first
-	alarm   string                // for the leader's status: states differ, and no majority says which is right
 }
 
 // take hashes a state beside Apply; a state that comes while one is being hashed
 // is skipped. It is called by the goroutine that applies.
-func (c *checkpoints) take(snapshot *fsm.Snapshot, calls *calls) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.hashing {
+func (h *stateHashes) take(snapshot *fsm.Snapshot, calls *calls) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if h.hashing {
 		return
 	}
-	c.hashing = calls.run(func() {
+	h.hashing = calls.run(func() {
 		hash, info := snapshot.Hash(), snapshot.Info()
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		c.hashing = false
-		if len(c.kept) == keptCheckpoints {
-			c.kept = c.kept[1:]
+		h.mu.Lock()
+		defer h.mu.Unlock()
+		h.hashing = false
+		if len(h.kept) == keptCheckpoints {
+			h.kept = h.kept[1:]
 		}
-		c.kept = append(c.kept, &slimcppb.StateHash{
+		h.kept = append(h.kept, &slimcppb.StateHash{
 			Generation: info.Generation, Index: info.Index, Version: fsm.HashVersion, Hash: hash[:],
 		})
 	})
 }
 
-func (c *checkpoints) hashes() []*slimcppb.StateHash {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return slices.Clone(c.kept)
+func (h *stateHashes) list() []*slimcppb.StateHash {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return slices.Clone(h.kept)
 }
 
-func (c *checkpoints) setAlarm(alarm string) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.alarm = alarm
+// checkpoints compare the replicas' states. State machines that differ go unnoticed for
+// years otherwise (hashicorp/consul#8377).
+type checkpoints struct {
+	raft             consensus
+	dir              *datadir.Dir
+	leader           *leader
+	survey           *survey
+	network          connector
+	hashes           *stateHashes
+	period           time.Duration
+	logger, repeated hclog.Logger
+
+	alarm atomic.Value // string, for the leader's status: which states differ
 }
 
 // Corruption says why this replica's state must not be served, "" if it may: a
@@ -88,24 +99,24 @@ func (s service) Distrust(_ context.Context, request *slimcppb.CorruptionNoticeR
 	return &slimcppb.CorruptionNoticeResponse{}, nil
 }
 
-// runCheckpoints compares the replicas' states while this one leads.
-func (r *Replica) runCheckpoints(ctx context.Context, term uint64) {
-	for range ticks(ctx, r.options.checkpointPeriod) {
-		if len(r.raft.members()) == 1 { // there is nothing to compare with
-			r.checkpoints.setAlarm("") // it was about members that have left
+// run compares the replicas' states while this one leads.
+func (c *checkpoints) run(ctx context.Context, term uint64) {
+	for range ticks(ctx, c.period) {
+		if len(c.raft.members()) == 1 { // there is nothing to compare with
+			c.alarm.Store("") // it was about members that have left
 			continue
 		}
-		err := accepted(r.leader.propose(ctx, term, &slimcppb.Command{
+		err := accepted(c.leader.propose(ctx, term, &slimcppb.Command{
 			Payload: &slimcppb.Command_Checkpoint{Checkpoint: &slimcppb.Checkpoint{}},
 		}))
 		if err != nil {
-			r.repeated.Warn("could not propose a checkpoint", "error", err)
+			c.repeated.Warn("could not propose a checkpoint", "error", err)
 			continue
 		}
-		if !sleep(ctx, min(checkpointSettle, r.options.checkpointPeriod)) {
+		if !sleep(ctx, min(checkpointSettle, c.period)) {
 			return
 		}
-		r.compareStates(ctx)
+		c.compare(ctx)
 	}
 }
 
@@ -115,17 +126,17 @@ type stateOf struct {
 	hash   []byte
 }
 
-// compareStates looks at the newest checkpoint that most members report.
-func (r *Replica) compareStates(ctx context.Context) {
-	members := r.describeMembers(ctx)
-	states := newestStates(members, r.checkpoints.hashes())
+// compare looks at the newest checkpoint that most members report.
+func (c *checkpoints) compare(ctx context.Context) {
+	members := c.survey.all(ctx)
+	states := newestStates(members, c.hashes.list())
 	diverged, alarm := judgeStates(states, members)
-	r.checkpoints.setAlarm(alarm)
+	c.alarm.Store(alarm)
 	if alarm != "" {
-		r.logger.Error("replicas have different states: replace those that cluster status names", "states", alarm)
+		c.logger.Error("replicas have different states: replace those that cluster status names", "states", alarm)
 	}
 	for _, state := range diverged {
-		r.expose(ctx, state)
+		c.takeOut(ctx, state)
 	}
 }
 
@@ -186,38 +197,30 @@ func judgeStates(states []stateOf, members []MemberStatus) (diverged []stateOf, 
 	return diverged, alarm[:len(alarm)-2]
 }
 
-// expose takes a member with a wrong state out of service. A leader that is the
+// takeOut takes a member with a wrong state out of service. A leader that is the
 // diverged one hands over.
-func (r *Replica) expose(ctx context.Context, state stateOf) {
+func (c *checkpoints) takeOut(ctx context.Context, state stateOf) {
 	reason := fmt.Sprintf("the state of %s differs from that of a majority", state.member.ReplicaID)
-	if state.member.ReplicaID == r.ReplicaID() {
-		r.dir.Distrust(reason)
-		if _, term := r.leader.current(); term != 0 {
-			r.leader.suspend(term)
-			r.leader.resume() // openLeadership steps aside
+	if state.member.ReplicaID == c.raft.ownID {
+		c.dir.Distrust(reason)
+		if _, term := c.leader.current(); term != 0 {
+			c.leader.suspend(term)
+			c.leader.resume() // leader.open steps aside
 		}
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, describeTimeout)
-	defer cancel()
-	conn, err := r.network.ConnTo(state.member.ReplicaID, false)
-	if err == nil {
-		_, err = slimcppb.NewReplicaServiceClient(conn).Distrust(ctx, &slimcppb.CorruptionNoticeRequest{Reason: reason})
-	}
-	if err != nil {
-		r.logger.Warn("could not notify a replica whose state differs", "replica", state.member.ReplicaID, "error", err)
+	if err := sendVerdict(ctx, c.network, state.member.ReplicaID, &slimcppb.CorruptionNoticeRequest{Reason: reason}); err != nil {
+		c.logger.Warn("could not notify a replica whose state differs", "replica", state.member.ReplicaID, "error", err)
 	}
 }
 
-// tellWentBack has a replica that has lost entries leave Raft.
-func (r *Replica) tellWentBack(id, reason string, must uint64) {
-	ctx, cancel := context.WithTimeout(r.life.ctx, describeTimeout)
+// sendVerdict tells a replica that its state differs, or that it has lost entries.
+func sendVerdict(ctx context.Context, network connector, id string, verdict *slimcppb.CorruptionNoticeRequest) error {
+	ctx, cancel := context.WithTimeout(ctx, describeTimeout)
 	defer cancel()
-	conn, err := r.network.ConnTo(id, false)
+	conn, err := network.ConnTo(id, false)
 	if err == nil {
-		_, err = slimcppb.NewReplicaServiceClient(conn).Distrust(ctx, &slimcppb.CorruptionNoticeRequest{Reason: reason, ConfirmedIndex: must})
+		_, err = slimcppb.NewReplicaServiceClient(conn).Distrust(ctx, verdict)
 	}
-	if err != nil {
-		r.logger.Warn("could not notify a replica that has lost entries", "replica", id, "error", err)
-	}
+	return err
 }

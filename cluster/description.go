@@ -3,11 +3,46 @@ package cluster
 import (
 	"cmp"
 	"slices"
+	"sync/atomic"
 	"time"
+
+	"github.com/hashicorp/raft"
 
 	"github.com/slim-cp/slim-cp/cluster/peer"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
+
+// reports are what the rest of the process tells about this replica, for its status.
+type reports struct {
+	draining atomic.Bool
+	sessions atomic.Pointer[func() int]
+	serving  atomic.Pointer[func() bool]
+	ports    atomic.Pointer[func() *slimcppb.PortCounters]
+	notes    atomic.Pointer[func() []string]
+}
+
+// CountSessions sets what counts the sessions on this replica, for its status.
+func (r *Replica) CountSessions(count func() int) { r.reports.sessions.Store(&count) }
+
+// ReportServing sets what says whether this replica serves nodes, for its status.
+// Without it a replica serves when it is ready.
+func (r *Replica) ReportServing(serves func() bool) { r.reports.serving.Store(&serves) }
+
+// ReportPorts sets what counts the connections of nodes and operators, for the status of
+// this replica.
+func (r *Replica) ReportPorts(count func() *slimcppb.PortCounters) { r.reports.ports.Store(&count) }
+
+// ReportNotes sets what the status of every member tells about this replica.
+func (r *Replica) ReportNotes(notes func() []string) { r.reports.notes.Store(&notes) }
+
+// serves reports whether this replica has caught up and serves nodes.
+func (r *Replica) serves() bool {
+	serving := r.reports.serving.Load()
+	return r.Ready() && (serving == nil || (*serving)())
+}
+
+// SetDraining has this replica say that it is shutting down.
+func (r *Replica) SetDraining() { r.reports.draining.Store(true) }
 
 // describe says how this replica is doing, as it sees itself.
 func (r *Replica) describe() *slimcppb.ReplicaDescription {
@@ -18,20 +53,21 @@ func (r *Replica) describe() *slimcppb.ReplicaDescription {
 		Advertise: peers.Advertise, Version: r.options.Version, Schema: r.store.Schema(),
 		LeaderId: r.raft.leaderID(), Term: r.raft.CurrentTerm(),
 		LastIndex: r.raft.LastIndex(), AppliedIndex: view.Index(), Generation: view.Generation(),
-		BootstrapExpect: uint32(peers.BootstrapExpect), Draining: r.draining.Load(),
-		Hashes: r.checkpoints.hashes(), Corruption: r.Corruption(), Problem: r.Problem(), Ready: new(r.serves()),
-		MissesLeader: r.misses(r.raft.leaderID()), DialFailures: r.dials.failures(),
+		BootstrapExpect: uint32(peers.BootstrapExpect), Draining: r.reports.draining.Load(),
+		Hashes: r.hashes.list(), Corruption: r.Corruption(), Problem: r.Problem(), Ready: new(r.serves()),
+		MissesLeader: r.health.misses(r.raft.leaderID()), DialFailures: r.dials.failures(),
 	}
-	if notes := r.notes.Load(); notes != nil {
+	if notes := r.reports.notes.Load(); notes != nil {
 		d.Notes = (*notes)()
 	}
-	if term, err := r.lastLogTerm(); err == nil {
-		d.LastTerm = term
+	var last raft.Log
+	if err := r.dir.Log.Logs.GetLog(r.raft.LastIndex(), &last); err == nil {
+		d.LastTerm = last.Term
 	}
-	if count := r.sessions.Load(); count != nil {
+	if count := r.reports.sessions.Load(); count != nil {
 		d.Sessions = uint64((*count)())
 	}
-	if count := r.ports.Load(); count != nil {
+	if count := r.reports.ports.Load(); count != nil {
 		d.Ports = (*count)()
 	}
 	if contact := r.raft.LastContact(); !contact.IsZero() && d.LeaderId != d.ReplicaId {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/cluster/internal/raftnet"
+	"github.com/slim-cp/slim-cp/cluster/internal/trust"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -21,6 +22,9 @@ const dialsUntilReported = 3
 // nothing about that: they outlive a name server, a certificate and a firewall's rule, while
 // an election needs new ones between the followers.
 type dials struct {
+	trust *trust.Trust
+	gate  *raftnet.Gate
+
 	mu   sync.Mutex
 	last map[string]dialResult // by replica id
 }
@@ -31,20 +35,20 @@ type dialResult struct {
 	reason   string
 }
 
-// watchDials opens a new connection to every other voter once in a probePeriod, and with every
+// watch opens a new connection to every other voter once in a probePeriod, and with every
 // tick while that fails.
-func (r *Replica) watchDials(ctx context.Context) {
+func (d *dials) watch(ctx context.Context, library consensus) {
 	for range ticks(ctx, probeTick) {
 		var dialling sync.WaitGroup
-		for _, id := range r.dials.due(r.ReplicaID(), r.raft.members()) {
+		for _, id := range d.due(library.ownID, library.members()) {
 			dialling.Go(func() {
 				ctx, cancel := context.WithTimeout(ctx, raftnet.Timeout) // as long as a vote may take
 				defer cancel()
-				conn, _, err := r.trust.Dial(ctx, slimcppb.ConnectionKind_CONNECTION_KIND_RPC, id)
+				conn, _, err := d.trust.Dial(ctx, slimcppb.ConnectionKind_CONNECTION_KIND_RPC, id)
 				if err == nil {
 					_ = conn.Close()
 				}
-				r.dials.note(id, err)
+				d.note(id, err)
 			})
 		}
 		dialling.Wait()
@@ -133,18 +137,18 @@ func blameDials(members []MemberStatus) {
 }
 
 // dial opens a connection to a replica, wherever it is.
-func (r *Replica) dial(ctx context.Context, kind slimcppb.ConnectionKind, id string) (net.Conn, error) {
-	must := r.gate.InState(id) // before it is asked
-	conn, answer, err := r.trust.Dial(ctx, kind, id)
-	if err == nil || r.dials.reason(id) == "" { // Only watchDials counts failures: Raft dials in bursts.
-		r.dials.note(id, err)
+func (d *dials) dial(ctx context.Context, kind slimcppb.ConnectionKind, id string) (net.Conn, error) {
+	must := d.gate.InState(id) // before it is asked
+	conn, answer, err := d.trust.Dial(ctx, kind, id)
+	if err == nil || d.reason(id) == "" { // Only watch counts failures: Raft dials in bursts.
+		d.note(id, err)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%s cannot be reached: %w", id, err)
 	}
 	if kind == slimcppb.ConnectionKind_CONNECTION_KIND_RAFT && answer.LastIndex != nil && answer.GetLastIndex() < must {
 		_ = conn.Close() // it would vote, and count as one who has the entries
-		return nil, r.gate.WentBack(id, must, answer.GetLastIndex())
+		return nil, d.gate.WentBack(id, must, answer.GetLastIndex())
 	}
 	return conn, nil
 }

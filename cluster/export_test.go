@@ -151,7 +151,7 @@ func (r *Replica) RequiredKey(id string) uint64 { return r.trust.Keys.Required(i
 
 // DialMember says why Raft cannot connect to a replica, nil if it can.
 func (r *Replica) DialMember(ctx context.Context, id string) error {
-	conn, err := r.dial(ctx, slimcppb.ConnectionKind_CONNECTION_KIND_RAFT, id)
+	conn, err := r.dials.dial(ctx, slimcppb.ConnectionKind_CONNECTION_KIND_RAFT, id)
 	if err != nil {
 		return err
 	}

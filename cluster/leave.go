@@ -12,9 +12,6 @@ import (
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// SetDraining has this replica say that it is shutting down.
-func (r *Replica) SetDraining() { r.draining.Store(true) }
-
 // HandOver has a stopping leader hand over to the member that is most up to date.
 // It does nothing on a replica that does not lead or is the only voter. An error
 // means that the others will have to elect somebody.
@@ -30,7 +27,7 @@ func (r *Replica) HandOver(ctx context.Context) error {
 // down. If not, there will be no leader to tell that this one goes.
 func (r *Replica) QuorumRemains(ctx context.Context) bool {
 	voters, remaining := 0, 0
-	for _, status := range r.describeMembers(ctx) {
+	for _, status := range r.survey.all(ctx) {
 		if !status.Voter {
 			continue
 		}
@@ -45,10 +42,10 @@ func (r *Replica) QuorumRemains(ctx context.Context) bool {
 // LeaderElsewhere reports whether this replica, which knows no leader, can reach a
 // member that has one (protocol D4).
 func (r *Replica) LeaderElsewhere(ctx context.Context) bool {
-	if r.raft.leaderID() != "" || r.network == nil {
+	if r.raft.leaderID() != "" {
 		return false
 	}
-	for _, status := range r.describeMembers(ctx) {
+	for _, status := range r.survey.all(ctx) {
 		if status.ReplicaID != r.ReplicaID() && status.Healthy {
 			return true
 		}

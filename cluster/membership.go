@@ -265,7 +265,7 @@ func (r *Replica) keepsQuorum(ctx context.Context, leaving Member) error {
 		return nil
 	}
 	voters, healthy := 0, 0
-	for _, status := range r.describeMembers(ctx) {
+	for _, status := range r.survey.all(ctx) {
 		if !status.Voter || status.ReplicaID == leaving.ReplicaID {
 			continue
 		}
@@ -303,7 +303,7 @@ func (r *Replica) giveVote(ctx context.Context, member Member) error {
 	if r.store.View().ReplicaRemoved(member.ReplicaID) {
 		return fmt.Errorf("%w: %s was removed from the cluster", ErrMembership, member.ReplicaID)
 	}
-	if status := r.describeMember(ctx, member); !status.Healthy {
+	if status := r.survey.one(ctx, member); !status.Healthy {
 		return fmt.Errorf("%w: %s cannot vote yet: %s", ErrMembership, member.ReplicaID, status.Problem)
 	}
 	return r.change(ctx, "promote "+member.ReplicaID, func() raft.IndexFuture {
@@ -390,7 +390,7 @@ func (r *Replica) TransferLeadership(ctx context.Context, nameOrID string) (to s
 func (r *Replica) transferTarget(ctx context.Context, nameOrID string) (Member, error) {
 	var best *MemberStatus
 	failed, term := "", r.raft.CurrentTerm()
-	for _, status := range r.describeMembers(ctx) {
+	for _, status := range r.survey.all(ctx) {
 		named := nameOrID == status.ReplicaID || nameOrID == fsm.ReplicaName(status.ReplicaID)
 		if nameOrID != "" && !named {
 			continue
@@ -432,7 +432,7 @@ func (r *Replica) FinalizeUpgrade(ctx context.Context) (schema uint32, err error
 		return 0, err
 	}
 	schema = r.store.Schema()
-	members := r.describeMembers(ctx)
+	members := r.survey.all(ctx)
 	for _, status := range members {
 		if status.Problem != "" && status.Schema == 0 {
 			return 0, fmt.Errorf("%w: %s cannot be asked for its version: %s", ErrMembership, status.ReplicaID, status.Problem)
@@ -476,4 +476,12 @@ func newMembershipKey() []byte {
 	key := make([]byte, fsm.MembershipKeyBytes)
 	_, _ = rand.Read(key) // it never fails
 	return key
+}
+
+type memberChanges interface {
+	transfer(ctx context.Context, nameOrID string) (to string, err error)
+}
+
+func (r *Replica) transfer(ctx context.Context, nameOrID string) (string, error) {
+	return r.TransferLeadership(ctx, nameOrID)
 }

@@ -33,14 +33,14 @@ func (r *Replica) startNetwork(ctx context.Context) {
 	r.network.RegisterReplica(service{Replica: r})
 	r.watch.Go(func() { r.keepMembership(ctx) })
 	r.watch.Go(func() { r.readiness.catchUp(ctx, r.reads.indexToWaitFor) })
-	r.watch.Go(func() { r.watchProgress(ctx) })
-	r.watch.Go(func() { r.watchQuorum(ctx) })
-	r.watch.Go(func() { r.watchCalls(ctx) })
-	r.watch.Go(func() { r.watchDials(ctx) })
+	r.watch.Go(func() { r.health.watchProgress(ctx) })
+	r.watch.Go(func() { r.quorum.watch(ctx) })
+	r.watch.Go(func() { r.health.watchCalls(ctx) })
+	r.watch.Go(func() { r.dials.watch(ctx, r.raft) })
 	r.leader.leadWith(r.denyRemoved)
 	r.leader.leadWith(r.runAutopilot)
 	r.leader.leadWith(r.keepAddress)
-	r.leader.leadWith(r.runCheckpoints)
+	r.leader.leadWith(r.checkpoints.run)
 }
 
 // ServePeers begins to answer the other replicas. Services for them were
@@ -57,26 +57,6 @@ func (r *Replica) RegisterPeerService(register func(grpc.ServiceRegistrar)) {
 	if r.network != nil {
 		r.network.Register(register)
 	}
-}
-
-// CountSessions sets what counts the sessions on this replica, for its status.
-func (r *Replica) CountSessions(count func() int) { r.sessions.Store(&count) }
-
-// ReportServing sets what says whether this replica serves nodes, for its status.
-// Without it a replica serves when it is ready.
-func (r *Replica) ReportServing(serves func() bool) { r.serving.Store(&serves) }
-
-// ReportPorts sets what counts the connections of nodes and operators, for the status of
-// this replica.
-func (r *Replica) ReportPorts(count func() *slimcppb.PortCounters) { r.ports.Store(&count) }
-
-// ReportNotes sets what the status of every member tells about this replica.
-func (r *Replica) ReportNotes(notes func() []string) { r.notes.Store(&notes) }
-
-// serves reports whether this replica has caught up and serves nodes.
-func (r *Replica) serves() bool {
-	serving := r.serving.Load()
-	return r.Ready() && (serving == nil || (*serving)())
 }
 
 func (r *Replica) closeNetwork() error {
@@ -170,7 +150,7 @@ func (r *Replica) askMembership(ctx context.Context, members []Member) {
 func (r *Replica) greet(ctx context.Context, id string) {
 	ctx, cancel := context.WithTimeout(ctx, reachTimeout)
 	defer cancel()
-	if conn, err := r.dial(ctx, slimcppb.ConnectionKind_CONNECTION_KIND_RPC, id); err == nil {
+	if conn, err := r.dials.dial(ctx, slimcppb.ConnectionKind_CONNECTION_KIND_RPC, id); err == nil {
 		_ = conn.Close()
 	}
 }

@@ -17,10 +17,10 @@ const problemMissesLeader = "it hears the leader, and cannot call it"
 // watchCalls notices that this replica cannot call the leader that it hears: Raft needs
 // only the leader's calls, and goes on. Proposals, reads and all that nodes need go the
 // other way. The leader's address may lead elsewhere.
-func (r *Replica) watchCalls(ctx context.Context) {
-	watch := newCallWatch(r.ReplicaID(), time.Now())
+func (h *health) watchCalls(ctx context.Context) {
+	watch := newCallWatch(h.raft.ownID, time.Now())
 	for range ticks(ctx, probeTick) {
-		r.missed.Store(watch.missed(time.Now(), r.raft.leaderID(), r.raft.LastContact(), r.connected))
+		h.missed.Store(watch.missed(time.Now(), h.raft.leaderID(), h.raft.LastContact(), h.connected))
 	}
 }
 
@@ -50,15 +50,15 @@ func (w *callWatch) missed(now time.Time, leader string, heard time.Time, callab
 }
 
 // misses reports whether this replica hears a leader and cannot call it.
-func (r *Replica) misses(leader string) bool {
-	missed := r.missed.Load()
+func (h *health) misses(leader string) bool {
+	missed := h.missed.Load()
 	return missed != nil && *missed == leader
 }
 
 // connected reports whether the connection for calls to a replica stands. If it does
 // not, it is made.
-func (r *Replica) connected(id string) bool {
-	conn, err := r.network.ConnTo(id, false)
+func (h *health) connected(id string) bool {
+	conn, err := h.network.ConnTo(id, false)
 	if err != nil {
 		return false
 	}

@@ -60,7 +60,7 @@ func TestMissedLeader(t *testing.T) {
 
 // A replica misses one leader, and no other.
 func TestMissesIsOfOneLeader(t *testing.T) {
-	replica, leader := &Replica{}, "a"
+	replica, leader := &health{}, "a"
 	if replica.misses("a") {
 		t.Error("missed before anything is known")
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/slim-cp/slim-cp/cluster/internal/rpcnet"
 	"github.com/slim-cp/slim-cp/cluster/internal/trust"
 	"github.com/slim-cp/slim-cp/cluster/peer"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 // WaitConnected waits until a connection stands, for at most one attempt: what is
@@ -32,8 +33,9 @@ func (r *Replica) openNetwork(peers *Peers) (err error) {
 	if err != nil {
 		return err
 	}
+	r.dials.trust, r.dials.gate = r.trust, r.gate
 	r.network = rpcnet.New(rpcnet.Options{
-		Port: r.trust.Port, Trust: r.trust, Cluster: r.dir.OwnCluster, Dial: r.dial, Memory: peers.Memory, MaxHandshakes: peers.MaxHandshakes, Logger: r.logger,
+		Port: r.trust.Port, Trust: r.trust, Cluster: r.dir.OwnCluster, Dial: r.dials.dial, Memory: peers.Memory, MaxHandshakes: peers.MaxHandshakes, Logger: r.logger,
 	})
 	return nil
 }
@@ -53,4 +55,13 @@ func (r *Replica) followKeys() {
 	if err := r.trust.Keys.Follow(r.store.View()); err != nil {
 		r.repeated.Warn("could not save the membership keys", "error", err)
 	}
+}
+
+// tellWentBack has a replica that has lost entries leave Raft.
+func (r *Replica) tellWentBack(id, reason string, must uint64) {
+	r.life.calls.run(func() {
+		if err := sendVerdict(r.life.ctx, r.network, id, &slimcppb.CorruptionNoticeRequest{Reason: reason, ConfirmedIndex: must}); err != nil {
+			r.logger.Warn("could not notify a replica that has lost entries", "replica", id, "error", err)
+		}
+	})
 }

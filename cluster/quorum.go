@@ -5,7 +5,10 @@ import (
 	"fmt"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
+
+	"github.com/hashicorp/go-hclog"
 )
 
 const (
@@ -38,6 +41,12 @@ func (e *QuorumLostError) Is(target error) bool { return target == ErrNoLeader }
 
 // quorum is what a replica knows of the quorum while it has no leader.
 type quorum struct {
+	raft     consensus
+	leaders  *leaderWatch
+	survey   *survey
+	draining *atomic.Bool // this replica is shutting down
+	logger   hclog.Logger
+
 	mu     sync.Mutex
 	since  time.Time // when it was found lost; zero: it is not
 	logged bool
@@ -92,13 +101,17 @@ func (q *quorum) report(now time.Time) (lost, back bool) {
 // WhileQuorum returns a context that also ends, with a QuorumLostError as its cause,
 // when no leader can be elected: whoever waits for one is told at once.
 func (r *Replica) WhileQuorum(ctx context.Context) (context.Context, context.CancelFunc) {
+	return r.quorum.while(ctx)
+}
+
+func (q *quorum) while(ctx context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(ctx)
-	if r.raft.leaderID() != "" { // the next look may be half a second away
-		r.quorum.note(nil, time.Time{}, time.Time{})
+	if q.raft.leaderID() != "" { // the next look may be half a second away
+		q.note(nil, time.Time{}, time.Time{})
 	}
-	r.quorum.mu.Lock()
-	lost := r.quorum.context()
-	r.quorum.mu.Unlock()
+	q.mu.Lock()
+	lost := q.context()
+	q.mu.Unlock()
 	end := func() { cancel(context.Cause(lost)) }
 	if lost.Err() != nil {
 		end() // AfterFunc calls it in another goroutine, which may be too late
@@ -107,14 +120,14 @@ func (r *Replica) WhileQuorum(ctx context.Context) (context.Context, context.Can
 	return ctx, func() { stop(); cancel(nil) }
 }
 
-// watchQuorum asks the other voters whether they are there while this replica has no
+// watch asks the other voters whether they are there while this replica has no
 // leader.
-func (r *Replica) watchQuorum(ctx context.Context) {
+func (q *quorum) watch(ctx context.Context) {
 	for range ticks(ctx, quorumInterval) {
 		// While there is a leader there is nothing to check. The channel is taken first, so
 		// that no change is missed.
-		changed, led := r.leaders.watch(), r.raft.leaderID() != ""
-		r.checkQuorum(ctx)
+		changed, led := q.leaders.watch(), q.raft.leaderID() != ""
+		q.check(ctx)
 		if led {
 			select {
 			case <-changed:
@@ -125,42 +138,42 @@ func (r *Replica) watchQuorum(ctx context.Context) {
 	}
 }
 
-// checkQuorum notes whether there is a quorum, and logs a change.
-func (r *Replica) checkQuorum(ctx context.Context) {
+// check notes whether there is a quorum, and logs a change.
+func (q *quorum) check(ctx context.Context) {
 	began := time.Now()
-	lost := r.lookForQuorum(ctx)
+	lost := q.look(ctx)
 	if ctx.Err() != nil {
 		return
 	}
 	now := time.Now()
-	r.quorum.note(lost, began, now)
-	if lost != nil && r.draining.Load() {
+	q.note(lost, began, now)
+	if lost != nil && q.draining.Load() {
 		return // the others were stopped, too
 	}
-	switch lostNow, back := r.quorum.report(now); {
+	switch lostNow, back := q.report(now); {
 	case lostNow:
-		r.logger.Error("quorum lost: no change is possible until a majority of the voters runs", "reason", lost)
+		q.logger.Error("quorum lost: no change is possible until a majority of the voters runs", "reason", lost)
 	case back:
-		r.logger.Info("quorum restored")
+		q.logger.Info("quorum restored")
 	}
 }
 
-// lookForQuorum says why no leader can be elected, nil if one leads or can be.
-func (r *Replica) lookForQuorum(ctx context.Context) *QuorumLostError {
-	if r.raft.leaderID() != "" {
+// look says why no leader can be elected, nil if one leads or can be.
+func (q *quorum) look(ctx context.Context) *QuorumLostError {
+	if q.raft.leaderID() != "" {
 		return nil
 	}
-	voters := r.raft.voters()
+	voters := q.raft.voters()
 	ctx, cancel := context.WithTimeout(ctx, quorumAskTimeout)
 	defer cancel()
 	lost := &QuorumLostError{Voters: len(voters)}
-	for _, status := range r.describeThese(ctx, voters) {
+	for _, status := range q.survey.these(ctx, voters) {
 		if status.BootID == "" {
 			lost.Missing = append(lost.Missing, status.ReplicaID)
 		}
 	}
 	lost.Answering = lost.Voters - len(lost.Missing)
-	if lost.Voters == 0 || lost.Answering > lost.Voters/2 || r.raft.leaderID() != "" {
+	if lost.Voters == 0 || lost.Answering > lost.Voters/2 || q.raft.leaderID() != "" {
 		return nil
 	}
 	return lost

@@ -98,7 +98,7 @@ func planRecovery(stopped *datadir.Stopped, logger hclog.Logger) (Recovery, erro
 	if err != nil {
 		return recovery, err
 	}
-	found, err := survey(dir)
+	found, err := replay(dir)
 	if err := errors.Join(err, dir.Close()); err != nil {
 		return recovery, storeFailed(err)
 	}
@@ -115,8 +115,8 @@ func errNotToBeRecovered(found Recovery) error {
 	return fmt.Errorf("%w %s: set the data directory of %s aside and let it join anew", ErrRemoved, found.ClusterID, found.ReplicaID)
 }
 
-// surveyed is what the files of a replica come to.
-type surveyed struct {
+// replayed is what the files of a replica come to.
+type replayed struct {
 	store         *fsm.Store
 	configuration raft.Configuration
 	last          uint64 // index of the last entry that can be read
@@ -124,8 +124,8 @@ type surveyed struct {
 	cutReason     string
 }
 
-// survey replays the files as raft.RecoverCluster will do it.
-func survey(dir *datadir.Dir) (found surveyed, err error) {
+// replay goes through the files as raft.RecoverCluster will do it.
+func replay(dir *datadir.Dir) (found replayed, err error) {
 	defer func() {
 		if reason := recover(); reason != nil { // the libraries', over what no checksum covers
 			err = fmt.Errorf("the log cannot be read: %v", reason)
@@ -168,7 +168,7 @@ func survey(dir *datadir.Dir) (found surveyed, err error) {
 }
 
 // restore begins with the newest snapshot that is whole.
-func (s *surveyed) restore(dir *datadir.Dir, machine *stateMachine) error {
+func (s *replayed) restore(dir *datadir.Dir, machine *stateMachine) error {
 	snapshots, err := dir.Snapshots.List()
 	if err != nil {
 		return err

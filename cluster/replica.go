@@ -20,7 +20,6 @@ import (
 	"github.com/slim-cp/slim-cp/cluster/raftlog"
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/logging"
-	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 // Replica is one Raft replica, alone or one of several. All methods may be called by any goroutine.
@@ -46,18 +45,15 @@ type Replica struct {
 	trust        *trust.Trust
 	certificates trust.Certificates
 	dials        dials
-	notes        atomic.Pointer[func() []string]
+	hashes       stateHashes
+	reports      reports
+	survey       *survey
 	gate         *raftnet.Gate
 	members      members
 	restoring    sync.Mutex // held while a snapshot is received and installed
-	checkpoints  checkpoints
-	health       health
-	quorum       quorum
-	draining     atomic.Bool
-	missed       atomic.Pointer[string] // the leader that it hears and cannot call; nil: none
-	sessions     atomic.Pointer[func() int]
-	serving      atomic.Pointer[func() bool]
-	ports        atomic.Pointer[func() *slimcppb.PortCounters]
+	checkpoints  *checkpoints
+	health       *health
+	quorum       *quorum
 
 	stopWork  context.CancelFunc // ends lead
 	work      sync.WaitGroup     // lead
@@ -189,14 +185,14 @@ func (r *Replica) openTransport(config *raft.Config) (raftnet.Transport, error) 
 		}
 		r.gate = raftnet.NewGate(raftnet.GateOptions{
 			Advertise: r.options.Peers.Advertise, Heartbeat: r.options.Timings.Heartbeat, Store: r.store, Dir: r.dir, Done: r.life.ctx.Done(), Logger: r.logger.Named("gate"),
-			TellWentBack: func(id, reason string, must uint64) { r.life.calls.run(func() { r.tellWentBack(id, reason, must) }) },
+			TellWentBack: r.tellWentBack,
 		})
 		if err := r.openNetwork(r.options.Peers); err != nil {
 			return nil, err
 		}
-		r.store.SetCheckpointHandler(func(state *fsm.Snapshot) { r.checkpoints.take(state, &r.life.calls) })
+		r.store.SetCheckpointHandler(func(state *fsm.Snapshot) { r.hashes.take(state, &r.life.calls) })
 		transport := raftnet.New(raftnet.Options{
-			Listener: r.trust.Port.Raft(), Dial: r.dial, Gate: r.gate, MaxHandshakes: r.options.Peers.MaxHandshakes, Logger: config.Logger,
+			Listener: r.trust.Port.Raft(), Dial: r.dials.dial, Gate: r.gate, MaxHandshakes: r.options.Peers.MaxHandshakes, Logger: config.Logger,
 			FastHeartbeats: r.options.without.mainLoopHeartbeats, Pipeline: r.options.without.singleFlight,
 		})
 		if wrap := r.options.wrapTransport; wrap != nil {
@@ -254,6 +250,18 @@ func (r *Replica) startWork(elections <-chan bool) {
 	}
 	r.reads = &reads{raft: r.raft, store: r.store, dir: r.dir, leader: r.leader, leaders: r.leaders, readiness: r.readiness, life: r.life, peers: peers}
 	r.reads.verification = verification{calls: &r.life.calls, verify: r.reads.verifyLeader}
+	network := r.toLeader.network
+	r.survey = &survey{raft: r.raft, store: r.store, log: r.dir.Log, network: network, dials: &r.dials, own: r.describe}
+	r.quorum = &quorum{raft: r.raft, leaders: r.leaders, survey: r.survey, draining: &r.reports.draining, logger: r.logger}
+	r.health = &health{raft: r.raft, store: r.store, disk: &r.dir.Log.Disk, leader: r.leader, life: r.life, reads: r.reads, network: network, logger: r.logger}
+	r.checkpoints = &checkpoints{
+		raft: r.raft, dir: r.dir, leader: r.leader, survey: r.survey, network: network, hashes: &r.hashes,
+		period: r.options.checkpointPeriod, logger: r.logger, repeated: r.repeated,
+	}
+	var probed probePeers = alone{}
+	if r.network != nil {
+		probed = followers{memberChanges: r, gate: r.gate, verification: &r.reads.verification, survey: r.survey}
+	}
 	var work, watch context.Context
 	work, r.stopWork = context.WithCancel(context.Background())
 	watch, r.stopWatch = context.WithCancel(context.Background())
@@ -264,7 +272,7 @@ func (r *Replica) startWork(elections <-chan bool) {
 	r.watch.Go(func() { r.runLogMetrics(watch) })
 	r.watch.Go(func() { r.log.watchCandidacy(watch) })
 	r.work.Go(func() { r.leader.lead(work) })
-	r.leader.leadWith(r.runProbes)
+	r.leader.leadWith(func(ctx context.Context, term uint64) { r.health.runProbes(ctx, term, probed) })
 	if r.options.Peers != nil {
 		r.startNetwork(watch)
 	}

@@ -35,7 +35,7 @@ type Autopilot struct {
 
 // pilot is what autopilot knows of this cluster. It is made for one leadership.
 type pilot struct {
-	*Replica
+	*membership
 	ctx context.Context
 
 	mu       sync.Mutex
@@ -53,14 +53,14 @@ type pilot struct {
 const demotedNode autopilot.NodeType = "demoted"
 
 // runAutopilot looks after the members while this replica leads.
-func (r *Replica) runAutopilot(ctx context.Context, _ uint64) {
-	p := &pilot{Replica: r, ctx: ctx, statuses: map[raft.ServerID]MemberStatus{}, seen: map[raft.ServerID]time.Time{}}
-	period := max(minAutopilotInterval, min(autopilotInterval, r.options.Peers.Autopilot.StabilizationTime/stabilisationLooks))
-	runner := autopilot.New(guardedRaft{Raft: r.raft.Raft, pilot: p}, p,
-		autopilot.WithLogger(libraryLogger(r.logger)), // which names itself,
+func (m *membership) runAutopilot(ctx context.Context, _ uint64) {
+	p := &pilot{membership: m, ctx: ctx, statuses: map[raft.ServerID]MemberStatus{}, seen: map[raft.ServerID]time.Time{}}
+	period := max(minAutopilotInterval, min(autopilotInterval, m.options.Peers.Autopilot.StabilizationTime/stabilisationLooks))
+	runner := autopilot.New(guardedRaft{Raft: m.raft.Raft, pilot: p}, p,
+		autopilot.WithLogger(libraryLogger(m.logger)), // which names itself,
 		autopilot.WithUpdateInterval(period),
 		autopilot.WithReconcileInterval(period),
-		autopilot.WithPromoter(demotedPromoter{Promoter: autopilot.DefaultPromoter(), replica: r}),
+		autopilot.WithPromoter(demotedPromoter{Promoter: autopilot.DefaultPromoter(), members: m}),
 	)
 	runner.Start(ctx)
 	<-ctx.Done()
@@ -154,7 +154,7 @@ func (p *pilot) markFailure(status MemberStatus, unheard time.Duration) {
 // KnownServers implements autopilot.ApplicationIntegration.
 func (p *pilot) KnownServers() map[raft.ServerID]*autopilot.Server {
 	servers := map[raft.ServerID]*autopilot.Server{}
-	leader := p.ReplicaID()
+	leader := p.raft.ownID
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, member := range p.raft.members() {
@@ -185,8 +185,8 @@ func (p *pilot) isDead(id raft.ServerID) bool {
 
 // mayVote reports whether autopilot may give a replica a vote: not if an operator
 // keeps it from voting, or its id is barred.
-func (r *Replica) mayVote(replicaID string) bool {
-	record, ok := r.store.View().Replica(replicaID)
+func (m *membership) mayVote(replicaID string) bool {
+	record, ok := m.store.View().Replica(replicaID)
 	return !ok || !record.Demoted && !record.Removed
 }
 
@@ -226,10 +226,10 @@ func (p *pilot) removeDead(id raft.ServerID) error {
 		if err := p.keepsMinQuorum(member); err != nil {
 			return err
 		}
-		if err := p.keepsQuorum(p.ctx, member); err != nil {
+		if err := p.survey.keepsQuorum(p.ctx, member); err != nil {
 			return err
 		}
-		return p.remove(p.ctx, member)
+		return p.takeOut(p.ctx, member)
 	})
 }
 
@@ -250,20 +250,20 @@ func (p *pilot) keepsMinQuorum(leaving Member) error {
 // a look old: since then an operator may have removed the member, which a change by
 // Raft itself would bring back.
 func (p *pilot) changeNow(id raft.ServerID, change func(Member) error) error {
-	if err := p.requireLeader(); err != nil {
+	if err := p.leader.leads(); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(p.ctx, changeTimeout)
 	defer cancel()
-	if err := p.members.lock(ctx); err != nil {
+	if err := p.changes.lock(ctx); err != nil {
 		return err
 	}
-	defer p.members.unlock()
+	defer p.changes.unlock()
 	member, ok := p.raft.member(string(id))
 	switch {
 	case !ok:
 		return fmt.Errorf("%w: %s is no member any more", ErrUnknownReplica, id)
-	case member.ReplicaID == p.ReplicaID():
+	case member.ReplicaID == p.raft.ownID:
 		return fmt.Errorf("%w: %s leads", ErrMembership, id)
 	}
 	return change(member)
@@ -273,14 +273,14 @@ func (p *pilot) changeNow(id raft.ServerID, change func(Member) error) error {
 // that an operator has demoted or removed.
 type demotedPromoter struct {
 	autopilot.Promoter
-	replica *Replica
+	members *membership
 }
 
 func (p demotedPromoter) CalculatePromotionsAndDemotions(config *autopilot.Config, state *autopilot.State) autopilot.RaftChanges {
 	changes := p.Promoter.CalculatePromotionsAndDemotions(config, state)
 	var promoted []raft.ServerID
 	for _, id := range changes.Promotions {
-		if p.replica.mayVote(string(id)) {
+		if p.members.mayVote(string(id)) {
 			promoted = append(promoted, id)
 		}
 	}
@@ -317,7 +317,7 @@ func (g guardedRaft) DemoteVoter(id raft.ServerID, _ uint64, _ time.Duration) ra
 		if err := g.pilot.keepsMinQuorum(member); err != nil {
 			return err
 		}
-		if err := g.pilot.keepsQuorum(g.pilot.ctx, member); err != nil {
+		if err := g.pilot.survey.keepsQuorum(g.pilot.ctx, member); err != nil {
 			return err
 		}
 		return g.pilot.takeVote(g.pilot.ctx, member)

@@ -9,7 +9,6 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/slim-cp/slim-cp/cluster/peer"
-	"github.com/slim-cp/slim-cp/logging"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -26,36 +25,32 @@ type promise struct {
 
 // promise grants the request of another replica to form the cluster, unless this
 // one is in one or has promised that to somebody else.
-func (r *Replica) promise(ctx context.Context, request *slimcppb.BootstrapPromiseRequest) (granted bool, reason string) {
-	if err := r.members.lock(ctx); err != nil {
+func (m *membership) promise(ctx context.Context, request *slimcppb.BootstrapPromiseRequest) (granted bool, reason string) {
+	if err := m.changes.lock(ctx); err != nil {
 		return false, err.Error()
 	}
-	defer r.members.unlock()
+	defer m.changes.unlock()
 	if !replicaID.MatchString(request.GetReplicaId()) {
 		return false, fmt.Sprintf("%.100q is not a replica id", request.GetReplicaId())
 	}
 	now := time.Now()
-	switch held := r.members.promised; {
-	case r.dir.OwnCluster() != "" || len(r.raft.members()) > 0:
-		return false, fmt.Sprintf("%s is a member of a cluster", r.ReplicaID())
-	case int(request.GetBootstrapExpect()) != r.options.Peers.BootstrapExpect:
-		return false, fmt.Sprintf("%s expects %d replicas", r.ReplicaID(), r.options.Peers.BootstrapExpect)
+	switch held := m.promised; {
+	case m.dir.OwnCluster() != "" || len(m.raft.members()) > 0:
+		return false, fmt.Sprintf("%s is a member of a cluster", m.raft.ownID)
+	case int(request.GetBootstrapExpect()) != m.options.Peers.BootstrapExpect:
+		return false, fmt.Sprintf("%s expects %d replicas", m.raft.ownID, m.options.Peers.BootstrapExpect)
 	case held.replicaID != "" && held.replicaID != request.GetReplicaId() && now.Before(held.until):
-		return false, fmt.Sprintf("%s waits for %s", r.ReplicaID(), held.replicaID)
+		return false, fmt.Sprintf("%s waits for %s", m.raft.ownID, held.replicaID)
 	}
-	r.members.promised = promise{replicaID: request.GetReplicaId(), until: now.Add(promiseTimeout)}
+	m.promised = promise{replicaID: request.GetReplicaId(), until: now.Add(promiseTimeout)}
 	return true, ""
 }
 
 // automaticBootstrap forms or joins a cluster by what the configuration says. One
 // goroutine uses it.
 type automaticBootstrap struct {
-	*Replica
+	*membership
 	waits hclog.Logger // limited: it tries every few seconds, for hours if need be
-}
-
-func newAutomaticBootstrap(r *Replica) *automaticBootstrap {
-	return &automaticBootstrap{Replica: r, waits: logging.Limit(r.logger, hclog.Info)}
 }
 
 // try looks for a cluster to join, else, with bootstrap_expect, for enough
@@ -74,7 +69,7 @@ func (u *automaticBootstrap) try(ctx context.Context) {
 		switch {
 		case err != nil:
 			u.waits.Info("waiting for a cluster: no answer", "address", address, "error", err)
-		case description.GetReplicaId() == u.ReplicaID():
+		case description.GetReplicaId() == u.raft.ownID:
 		case description.GetClusterId() != "":
 			met = true
 			if err := u.joinVia(ctx, to.address, to.via); err != nil {
@@ -131,7 +126,7 @@ func (u *automaticBootstrap) targets(ctx context.Context) (all []joinTarget) {
 // the cluster, so that the others need not give way.
 func (u *automaticBootstrap) first(others map[string]joinTarget) bool {
 	for id := range others {
-		if id < u.ReplicaID() {
+		if id < u.raft.ownID {
 			return false
 		}
 	}
@@ -141,7 +136,7 @@ func (u *automaticBootstrap) first(others map[string]joinTarget) bool {
 // form makes this replica the first member once all the others have promised to
 // wait for it. They join it then.
 func (u *automaticBootstrap) form(ctx context.Context, others map[string]joinTarget) {
-	request := &slimcppb.BootstrapPromiseRequest{ReplicaId: u.ReplicaID(), BootstrapExpect: uint32(u.options.Peers.BootstrapExpect)}
+	request := &slimcppb.BootstrapPromiseRequest{ReplicaId: u.raft.ownID, BootstrapExpect: uint32(u.options.Peers.BootstrapExpect)}
 	if granted, reason := u.promise(ctx, request); !granted {
 		u.waits.Info("waiting for a cluster: this replica does not form one", "reason", reason)
 		return

@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -13,7 +12,6 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/slim-cp/slim-cp/cluster/internal/datadir"
-	"github.com/slim-cp/slim-cp/cluster/peer"
 	"github.com/slim-cp/slim-cp/fsm"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
@@ -84,20 +82,6 @@ func (r *Replica) Corruption() string { return r.dir.Corruption() }
 
 // Fenced says why this replica takes no part in Raft any more, "" if it does.
 func (r *Replica) Fenced() string { return r.dir.Fenced() }
-
-// Distrust is told to a replica whose state differs from that of the majority, or which
-// has lost entries. The latter it sees itself.
-func (s service) Distrust(_ context.Context, request *slimcppb.CorruptionNoticeRequest) (*slimcppb.CorruptionNoticeResponse, error) {
-	reason := peer.Shorten(cmp.Or(request.GetReason(), "the leader gave no reason"))
-	if confirmed := request.GetConfirmedIndex(); confirmed != 0 {
-		if s.gate.LastIndex() < confirmed {
-			s.dir.Fence(reason)
-		}
-		return &slimcppb.CorruptionNoticeResponse{}, nil
-	}
-	s.dir.Distrust(reason)
-	return &slimcppb.CorruptionNoticeResponse{}, nil
-}
 
 // run compares the replicas' states while this one leads.
 func (c *checkpoints) run(ctx context.Context, term uint64) {

@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"cmp"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -47,13 +46,12 @@ func (r *Replica) SetDraining() { r.reports.draining.Store(true) }
 // describe says how this replica is doing, as it sees itself.
 func (r *Replica) describe() *slimcppb.ReplicaDescription {
 	view := r.store.View()
-	peers := cmp.Or(r.options.Peers, &Peers{}) // a lone replica has none
 	d := &slimcppb.ReplicaDescription{
 		ReplicaId: r.ReplicaID(), BootId: r.bootID, ClusterId: r.ClusterID(),
-		Advertise: peers.Advertise, Version: r.options.Version, Schema: r.store.Schema(),
+		Advertise: r.peers.Advertise, Version: r.options.Version, Schema: r.store.Schema(),
 		LeaderId: r.raft.leaderID(), Term: r.raft.CurrentTerm(),
 		LastIndex: r.raft.LastIndex(), AppliedIndex: view.Index(), Generation: view.Generation(),
-		BootstrapExpect: uint32(peers.BootstrapExpect), Draining: r.reports.draining.Load(),
+		BootstrapExpect: uint32(r.peers.BootstrapExpect), Draining: r.reports.draining.Load(),
 		Hashes: r.hashes.list(), Corruption: r.Corruption(), Problem: r.Problem(), Ready: new(r.serves()),
 		MissesLeader: r.health.misses(r.raft.leaderID()), DialFailures: r.dials.failures(),
 	}
@@ -110,4 +108,12 @@ func shortenDescription(d *slimcppb.ReplicaDescription) {
 // checkDescription returns an error if a replica names something that no replica has.
 func checkDescription(d *slimcppb.ReplicaDescription) error {
 	return peer.CheckNames(d.GetReplicaId(), d.GetBootId(), d.GetClusterId(), d.GetAdvertise(), d.GetVersion(), d.GetLeaderId())
+}
+
+// ownRecord is what the state has to know of any replica, alone or not.
+func (r *Replica) ownRecord() *slimcppb.RecordReplica {
+	return &slimcppb.RecordReplica{
+		ReplicaId: r.ReplicaID(), BootId: r.bootID, Name: r.options.Name,
+		Version: r.options.Version, Schema: r.store.Schema(), Boots: r.dir.Boots(), EncryptionKeys: r.options.EncryptionKeys,
+	}
 }

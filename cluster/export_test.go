@@ -26,18 +26,18 @@ const (
 
 // NonMembers returns how many connections for calls the callers have that are no members.
 func (r *Replica) NonMembers() int {
-	conns, _ := r.network.OfNonMembers.Open("")
+	conns, _ := r.network.(*port).OfNonMembers.Open("")
 	return conns
 }
 
 // NonMembersCalls returns how many calls they have under way.
 func (r *Replica) NonMembersCalls() int {
-	_, calls := r.network.OfNonMembers.Open("")
+	_, calls := r.network.(*port).OfNonMembers.Open("")
 	return calls
 }
 
 // TellAddress has the leader note this replica's address, once.
-func (r *Replica) TellAddress(ctx context.Context) { r.tellAddress(ctx, r.raft.members()) }
+func (r *Replica) TellAddress(ctx context.Context) { r.members.(*membership).tellAddress(ctx) }
 
 // WithLogs puts a fault between the library and the log store.
 func (o Options) WithLogs(wrap func(raft.LogStore) raft.LogStore) Options {
@@ -147,7 +147,7 @@ type requiringNone struct{ peer.Keys }
 func (requiringNone) Required(string) uint64 { return 0 }
 
 // RequiredKey returns the oldest membership key that is accepted from a replica.
-func (r *Replica) RequiredKey(id string) uint64 { return r.trust.Keys.Required(id) }
+func (r *Replica) RequiredKey(id string) uint64 { return r.network.(*port).trust.Keys.Required(id) }
 
 // DialMember says why Raft cannot connect to a replica, nil if it can.
 func (r *Replica) DialMember(ctx context.Context, id string) error {

@@ -40,6 +40,7 @@ type leader struct {
 	dir              *datadir.Dir
 	life             *lifetime
 	leaders          *leaderWatch
+	elections        <-chan bool // raft's channel
 	commands         commandMetrics
 	bootID           string
 	schema           uint32 // of a new cluster
@@ -103,10 +104,10 @@ func (l *leader) barrier(ctx context.Context) error {
 }
 
 // drainElections reads raft's channel and nothing else, until raft has ended.
-func (l *leader) drainElections(elections <-chan bool, raftEnded <-chan struct{}) {
+func (l *leader) drainElections(raftEnded <-chan struct{}) {
 	for {
 		select {
-		case elected := <-elections:
+		case elected := <-l.elections:
 			l.set(elected)
 			l.leaders.notify()
 		case <-raftEnded:

@@ -85,7 +85,7 @@ func missed(members []MemberStatus, leader string) bool {
 func (p *pilot) handOverIfMissed(members []MemberStatus) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.handingOver || !missed(members, p.ReplicaID()) {
+	if p.handingOver || !missed(members, p.raft.ownID) {
 		return
 	}
 	p.handingOver = p.life.calls.run(func() {
@@ -95,7 +95,7 @@ func (p *pilot) handOverIfMissed(members []MemberStatus) {
 			p.handingOver = false
 		}()
 		p.logger.Warn("most voters hear this leader but cannot connect to it: transferring the leadership", "address", p.options.Peers.Advertise)
-		if _, err := p.TransferLeadership(p.ctx, ""); err != nil && p.ctx.Err() == nil {
+		if _, err := p.transfer(p.ctx, ""); err != nil && p.ctx.Err() == nil {
 			p.logger.Warn("could not transfer the leadership", "error", err)
 		}
 	})

@@ -115,14 +115,14 @@ func TestMissedLeaderHandsOverOnceAtATime(t *testing.T) {
 	if err := replica.Init(ctx); err != nil {
 		t.Fatal(err)
 	}
-	if err := replica.members.lock(ctx); err != nil { // so that a transfer takes a while
+	if err := replica.changes.lock(ctx); err != nil { // so that a transfer takes a while
 		t.Fatal(err)
 	}
-	p := &pilot{Replica: replica, ctx: ctx}
+	p := &pilot{membership: replica.members.(*membership), ctx: ctx}
 	missing := MemberStatus{Member: Member{ReplicaID: "b", Voter: true}, follows: replica.ReplicaID(), missesLeader: true}
 	p.handOverIfMissed([]MemberStatus{missing})
 	p.handOverIfMissed([]MemberStatus{missing})
-	replica.members.unlock()
+	replica.changes.unlock()
 	for busy := true; busy && ctx.Err() == nil; {
 		p.mu.Lock()
 		busy = p.handingOver

@@ -94,10 +94,10 @@ func (r *Replica) RestoreSnapshot(ctx context.Context, file io.Reader, force boo
 		return fsm.SnapshotInfo{}, err
 	}
 	defer datadir.Discard(rewritten)
-	if err := r.members.lock(ctx); err != nil {
+	if err := r.changes.lock(ctx); err != nil {
 		return fsm.SnapshotInfo{}, err
 	}
-	defer r.members.unlock()
+	defer r.changes.unlock()
 	// From here on nothing of this leadership is proposed: what is read for the
 	// present must be the last word of its generation.
 	if !r.leader.suspend(term) {

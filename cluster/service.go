@@ -1,23 +1,35 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
-	"errors"
+	"fmt"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/slim-cp/slim-cp/cluster/internal/datadir"
+	"github.com/slim-cp/slim-cp/cluster/internal/propose"
+	"github.com/slim-cp/slim-cp/cluster/internal/raftnet"
+	"github.com/slim-cp/slim-cp/cluster/peer"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 // service answers the other replicas.
 type service struct {
 	slimcppb.UnimplementedReplicaServiceServer
-	*Replica
+	raft     consensus
+	proposer *propose.Proposer
+	reads    *reads
+	members  *membership
+	gate     *raftnet.Gate
+	dir      *datadir.Dir
+	life     *lifetime
+	describe func() *slimcppb.ReplicaDescription
 }
 
 func (s service) Propose(ctx context.Context, request *slimcppb.ProposeRequest) (*slimcppb.ProposeResponse, error) {
-	return s.leader.proposer.Answer(ctx, request)
+	return s.proposer.Answer(ctx, request)
 }
 
 func (s service) ReadIndex(ctx context.Context, _ *slimcppb.ReadIndexRequest) (*slimcppb.ReadIndexResponse, error) {
@@ -30,7 +42,7 @@ func (s service) ReadIndex(ctx context.Context, _ *slimcppb.ReadIndexRequest) (*
 
 // Confirm never waits: not for the disk, nor for raft's main loop.
 func (s service) Confirm(context.Context, *slimcppb.ConfirmRequest) (*slimcppb.ConfirmResponse, error) {
-	return &slimcppb.ConfirmResponse{ReplicaId: s.ReplicaID(), Term: s.raft.CurrentTerm()}, nil
+	return &slimcppb.ConfirmResponse{ReplicaId: s.raft.ownID, Term: s.raft.CurrentTerm()}, nil
 }
 
 func (s service) Describe(context.Context, *slimcppb.DescribeRequest) (*slimcppb.ReplicaDescription, error) {
@@ -38,7 +50,8 @@ func (s service) Describe(context.Context, *slimcppb.DescribeRequest) (*slimcppb
 }
 
 func (s service) Join(ctx context.Context, request *slimcppb.JoinRequest) (*slimcppb.JoinResponse, error) {
-	response, err := s.admitMember(ctx, request)
+	s.sayAnswered(ctx)
+	response, err := s.members.admitMember(ctx, request)
 	if err != nil {
 		return nil, membershipStatus(err)
 	}
@@ -46,32 +59,40 @@ func (s service) Join(ctx context.Context, request *slimcppb.JoinRequest) (*slim
 }
 
 func (s service) Pledge(ctx context.Context, request *slimcppb.BootstrapPromiseRequest) (*slimcppb.BootstrapPromiseResponse, error) {
-	granted, reason := s.promise(ctx, request)
+	granted, reason := s.members.promise(ctx, request)
 	return &slimcppb.BootstrapPromiseResponse{Granted: granted, Reason: reason}, nil
 }
 
-// membershipErrors maps the errors of membership changes to the wire. The first
-// match counts.
-var membershipErrors = []struct {
-	err  error
-	code codes.Code
-}{
-	{ErrDuplicate, codes.AlreadyExists},
-	{ErrMembership, codes.FailedPrecondition},
-	{ErrUnknownReplica, codes.NotFound},
-	{ErrUnknownOutcome, codes.Aborted},
-	{ErrNoLeader, codes.Unavailable},
-	{ErrNotLeader, codes.Unavailable},
-	{ErrShutdown, codes.Unavailable},
-	{context.DeadlineExceeded, codes.DeadlineExceeded},
-	{context.Canceled, codes.Canceled},
+// Release removes the member that asks for it.
+func (s service) Release(ctx context.Context, request *slimcppb.ReleaseRequest) (*slimcppb.ReleaseResponse, error) {
+	s.sayAnswered(ctx)
+	if caller := CallerReplica(ctx); caller != request.GetReplicaId() {
+		return nil, membershipStatus(fmt.Errorf("%w: %s asks to remove %s", ErrMembership, caller, peer.Shorten(request.GetReplicaId())))
+	}
+	if err := s.members.remove(ctx, request.GetReplicaId()); err != nil {
+		return nil, membershipStatus(err)
+	}
+	return &slimcppb.ReleaseResponse{}, nil
 }
 
-func membershipStatus(err error) error {
-	for _, known := range membershipErrors {
-		if errors.Is(err, known.err) {
-			return status.Error(known.code, err.Error())
-		}
+// Farewell handles a removal notice: it stops this replica. Older versions call it by this name.
+func (s service) Farewell(_ context.Context, request *slimcppb.RemovalNoticeRequest) (*slimcppb.RemovalNoticeResponse, error) {
+	if request.GetReplicaId() == s.raft.ownID {
+		s.life.dismiss(fmt.Errorf("%w %s", ErrRemoved, s.dir.ClusterID()))
 	}
-	return status.Error(codes.Internal, err.Error())
+	return &slimcppb.RemovalNoticeResponse{}, nil
+}
+
+// Distrust is told to a replica whose state differs from that of the majority, or which
+// has lost entries. The latter it sees itself.
+func (s service) Distrust(_ context.Context, request *slimcppb.CorruptionNoticeRequest) (*slimcppb.CorruptionNoticeResponse, error) {
+	reason := peer.Shorten(cmp.Or(request.GetReason(), "the leader gave no reason"))
+	if confirmed := request.GetConfirmedIndex(); confirmed != 0 {
+		if s.gate.LastIndex() < confirmed {
+			s.dir.Fence(reason)
+		}
+		return &slimcppb.CorruptionNoticeResponse{}, nil
+	}
+	s.dir.Distrust(reason)
+	return &slimcppb.CorruptionNoticeResponse{}, nil
 }

@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"context"
-	"fmt"
 	"time"
 
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
@@ -88,9 +87,7 @@ func (r *Replica) Status(ctx context.Context) Status {
 		Generation: view.Generation(), Index: view.Index(), Schema: view.ActiveSchema(),
 	}
 	s.LeaderWorks = r.Ready()
-	if r.options.Peers != nil {
-		s.StabilizationTime = r.options.Peers.Autopilot.StabilizationTime
-	}
+	s.StabilizationTime = r.peers.Autopilot.StabilizationTime
 	s.Members = r.survey.all(ctx)
 	for i, member := range s.Members {
 		s.Members[i].CertificateUnnamed = r.certificates.Unnamed(member.ReplicaID)
@@ -128,26 +125,6 @@ func tolerance(members []MemberStatus, leaderID string) (more int, lost bool) {
 	return more, voters > 0 && leaderID == "" && answering < needed
 }
 
-// transferProblem says why a member cannot lead, "" if it can.
-func (s *MemberStatus) transferProblem(last uint64) string {
-	switch {
-	case !s.Voter:
-		return "it has no vote"
-	case s.Problem != "" && s.Problem != problemMissesLeader: // that is the present leader's
-		return s.Problem
-	case s.LastContact > maxTransferContact:
-		return fmt.Sprintf("it last heard from the leader %s ago", s.LastContact)
-	case s.LastIndex+maxTransferLag < last:
-		return fmt.Sprintf("it is %d entries behind", last-s.LastIndex)
-	}
-	return ""
-}
-
 // Alarm says what this replica was sent within the hour that no replica of its cluster
 // can send; empty: nothing.
-func (r *Replica) Alarm() string {
-	if r.gate == nil {
-		return ""
-	}
-	return r.gate.Alarm()
-}
+func (r *Replica) Alarm() string { return r.network.Alarm() }

@@ -199,3 +199,29 @@ func (s *survey) entryAge(index uint64) time.Duration {
 	}
 	return time.Since(entry.AppendedAt)
 }
+
+// keepsQuorum refuses to remove or demote a voter if those that remain and answer
+// are fewer than a quorum of them (hashicorp/consul#5922).
+func (s *survey) keepsQuorum(ctx context.Context, leaving Member) error {
+	if !leaving.Voter {
+		return nil
+	}
+	voters, healthy := 0, 0
+	for _, status := range s.all(ctx) {
+		if !status.Voter || status.ReplicaID == leaving.ReplicaID {
+			continue
+		}
+		voters++
+		if status.Healthy {
+			healthy++
+		}
+	}
+	switch {
+	case voters == 0:
+		return fmt.Errorf("%w: %s is the last voter", ErrMembership, leaving.ReplicaID)
+	case healthy < voters/2+1:
+		return fmt.Errorf("%w: without %s only %d of %d voters are healthy, and %d are needed: bring another replica back first",
+			ErrMembership, leaving.ReplicaID, healthy, voters, voters/2+1)
+	}
+	return nil
+}

@@ -179,8 +179,13 @@ linters:
         cluster:
           list-mode: lax
           files: ["**/cluster/*.go", "!$test"]
-          allow: [github.com/slim-cp/slim-cp/proto, github.com/slim-cp/slim-cp/fsm, github.com/slim-cp/slim-cp/budget, github.com/slim-cp/slim-cp/logging, github.com/slim-cp/slim-cp/metrics, github.com/slim-cp/slim-cp/cluster/peer, github.com/slim-cp/slim-cp/cluster/parts, github.com/slim-cp/slim-cp/cluster/raftlog, github.com/slim-cp/slim-cp/cluster/durable, github.com/slim-cp/slim-cp/cluster/internal, github.com/slim-cp/slim-cp/internal/leftovers]
-          deny: [{pkg: github.com/slim-cp/slim-cp, desc: "cluster uses fsm, budget, logging, metrics, leftovers, proto and its own parts only"}]
+          allow: [github.com/slim-cp/slim-cp/proto, github.com/slim-cp/slim-cp/fsm, github.com/slim-cp/slim-cp/budget, github.com/slim-cp/slim-cp/logging, github.com/slim-cp/slim-cp/metrics, github.com/slim-cp/slim-cp/cluster/peer, github.com/slim-cp/slim-cp/cluster/parts, github.com/slim-cp/slim-cp/cluster/raftlog, github.com/slim-cp/slim-cp/cluster/durable, github.com/slim-cp/slim-cp/cluster/internal, github.com/slim-cp/slim-cp/internal/sleep]
+          deny: [{pkg: github.com/slim-cp/slim-cp, desc: "cluster uses fsm, budget, logging, metrics, sleep, proto and its own parts only"}]
+        cluster-parts:
+          list-mode: lax
+          files: ["**/cluster/internal/*/*.go", "!$test"]
+          allow: [github.com/slim-cp/slim-cp/proto, github.com/slim-cp/slim-cp/fsm, github.com/slim-cp/slim-cp/budget, github.com/slim-cp/slim-cp/logging, github.com/slim-cp/slim-cp/cluster/, github.com/slim-cp/slim-cp/internal/leftovers]
+          deny: [{pkg: github.com/slim-cp/slim-cp, desc: "the parts of cluster use each other, fsm, budget, logging, leftovers and proto only"}]
         southbound:
           list-mode: lax
           files: ["**/southbound/*.go", "!$test"]

@@ -13,6 +13,7 @@ import (
 	"github.com/slim-cp/slim-cp/cluster/internal/trust"
 	"github.com/slim-cp/slim-cp/cluster/peer"
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/sleep"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -142,7 +143,7 @@ func (m *membership) keepAddress(ctx context.Context, _ uint64) {
 			return
 		}
 		m.repeated.Warn("could not save this replica's address", "advertise", m.options.Peers.Advertise, "error", err)
-		if !sleep(ctx, membershipInterval) {
+		if !sleep.For(ctx, membershipInterval) {
 			return
 		}
 	}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/cluster/internal/datadir"
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/sleep"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -97,7 +98,7 @@ func (c *checkpoints) run(ctx context.Context, term uint64) {
 			c.repeated.Warn("could not propose a checkpoint", "error", err)
 			continue
 		}
-		if !sleep(ctx, min(checkpointSettle, c.period)) {
+		if !sleep.For(ctx, min(checkpointSettle, c.period)) {
 			return
 		}
 		c.compare(ctx)

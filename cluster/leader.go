@@ -13,6 +13,7 @@ import (
 	"github.com/slim-cp/slim-cp/cluster/internal/datadir"
 	"github.com/slim-cp/slim-cp/cluster/internal/propose"
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/sleep"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -163,7 +164,7 @@ func (l *leader) open(ctx context.Context) (term uint64, ok bool) {
 			return 0, false
 		}
 		l.repeated.Warn("leadership could not start yet", "error", err)
-		if !sleep(ctx, startPause) {
+		if !sleep.For(ctx, startPause) {
 			return 0, false
 		}
 	}
@@ -217,7 +218,7 @@ func (l *leader) stepAside(ctx context.Context) {
 		if err != nil {
 			l.logger.Warn("a leader whose state differs could not transfer the leadership", "error", err)
 		}
-		if !sleep(ctx, stepAsidePause) {
+		if !sleep.For(ctx, stepAsidePause) {
 			return
 		}
 	}

@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/slim-cp/slim-cp/internal/sleep"
 )
 
 const (
@@ -32,7 +34,7 @@ func (k *logKeeper) boundLog(ctx context.Context) {
 	trailing := k.options.trailingLogs
 	pause := k.options.logSizePeriod
 	for {
-		if !sleep(ctx, pause) {
+		if !sleep.For(ctx, pause) {
 			return
 		}
 		pause = k.options.logSizePeriod

@@ -16,6 +16,7 @@ import (
 	"github.com/slim-cp/slim-cp/cluster/internal/rpcnet"
 	"github.com/slim-cp/slim-cp/cluster/internal/trust"
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/sleep"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -290,7 +291,7 @@ func (m *membership) updateRecords(ctx context.Context, members []MemberStatus, 
 		return ok && record.Schema < schema && status.Schema >= schema
 	}
 	for slices.ContainsFunc(members, lags) {
-		if !sleep(ctx, membershipInterval/5) {
+		if !sleep.For(ctx, membershipInterval/5) {
 			break // Apply says who lags
 		}
 	}

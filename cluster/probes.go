@@ -107,7 +107,7 @@ func (p *prober) check(ctx context.Context) {
 // probeCommand is a command that changes nothing but what is forgotten. Before the
 // upgrade to schema 2 is finalized it is one of schema 1 that has no effect.
 func probeCommand(schema uint32, probe *slimcppb.Probe) *slimcppb.Command {
-	if schema < 2 {
+	if schema < fsm.HistorySchema {
 		return &slimcppb.Command{Payload: &slimcppb.Command_PurgeTombstones{PurgeTombstones: &slimcppb.PurgeTombstones{}}}
 	}
 	return &slimcppb.Command{Payload: &slimcppb.Command_Probe{Probe: probe}}
@@ -116,7 +116,7 @@ func probeCommand(schema uint32, probe *slimcppb.Probe) *slimcppb.Command {
 // confirmedLogs returns how far followers' logs reach, where it is farther than the state
 // knows; once in a period.
 func (p *prober) confirmedLogs(view *fsm.View) []*slimcppb.ConfirmedIndex {
-	if view.ActiveSchema() < 2 || time.Since(p.noted) < probePeriod {
+	if view.ActiveSchema() < fsm.HistorySchema || time.Since(p.noted) < probePeriod {
 		return nil
 	}
 	return slices.DeleteFunc(p.peers.confirmed(p.term), func(log *slimcppb.ConfirmedIndex) bool {

@@ -61,7 +61,7 @@ func (c *recorder) record(ctx context.Context) bool {
 	own.Address, own.MembershipKey = c.peers.Advertise, c.keys.Newest()
 	known, ok := c.store.View().Replica(own.GetReplicaId())
 	if ok && known.BootID == own.GetBootId() && known.Address == own.GetAddress() && known.MembershipKey >= own.GetMembershipKey() &&
-		(known.Boots == c.dir.Boots() || c.store.View().ActiveSchema() < 2) {
+		(known.Boots == c.dir.Boots() || c.store.View().ActiveSchema() < fsm.HistorySchema) {
 		return true
 	}
 	ctx, cancel := context.WithTimeout(ctx, propose.LeaderTimeout)

@@ -49,9 +49,8 @@ const (
 	// maxWholeList bounds a node's list that an older leader answers with.
 	maxWholeList = 64 << 20
 	// maxOlderMessage bounds a message of a member of a version that sends nothing in
-	// parts. From PartsSchema on there is none.
+	// parts. From fsm.HistorySchema on there is none.
 	maxOlderMessage = parts.MaxBytes
-	PartsSchema     = 2
 )
 
 // peerCall bounds the messages of a call between replicas.

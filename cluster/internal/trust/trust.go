@@ -11,7 +11,6 @@ import (
 	"github.com/slim-cp/slim-cp/cluster/internal/callers"
 	"github.com/slim-cp/slim-cp/cluster/internal/datadir"
 	"github.com/slim-cp/slim-cp/cluster/internal/raftnet"
-	"github.com/slim-cp/slim-cp/cluster/internal/rpcnet"
 	"github.com/slim-cp/slim-cp/cluster/peer"
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
@@ -212,7 +211,7 @@ func (t *Trust) hello() *slimcppb.Hello {
 
 // SendsLong reports whether a member may be of a version that sends nothing in parts.
 func (t *Trust) SendsLong(hello *slimcppb.Hello) bool {
-	return !hello.GetSendsParts() && t.Store.View().ActiveSchema() < rpcnet.PartsSchema
+	return !hello.GetSendsParts() && t.Store.View().ActiveSchema() < fsm.HistorySchema
 }
 
 // CopiedDirectory says what an operator can do about two processes with one id.

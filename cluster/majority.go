@@ -48,7 +48,7 @@ func (m *majority) askReadIndex() (uint64, error) {
 	ctx, cancel := context.WithTimeout(m.life.ctx, defaultDeadline)
 	defer cancel()
 	var index uint64
-	err := m.toLeader.Call(ctx, func(ctx context.Context, conn *grpc.ClientConn) error {
+	err := m.Call(ctx, func(ctx context.Context, conn *grpc.ClientConn) error {
 		response, err := slimcppb.NewReplicaServiceClient(conn).ReadIndex(ctx, &slimcppb.ReadIndexRequest{})
 		if err != nil {
 			return fmt.Errorf("%w: %s", ErrNoLeader, status.Convert(err).Message())

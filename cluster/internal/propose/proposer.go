@@ -24,10 +24,10 @@ const (
 	// it sends an entry, so entries must stay small; longer lists are proposed
 	// in pieces.
 	MaxCommandBytes = 512 << 10
-	// MaxEntryCommands and MaxEntryBytes bound what shares one log entry. An
-	// entry of one command may be longer by its stamp.
+	// MaxEntryCommands may share one log entry.
 	MaxEntryCommands = 256
-	MaxEntryBytes    = MaxCommandBytes
+	// MaxEntryBytes bounds them together. An entry of one command may be longer by its stamp.
+	MaxEntryBytes = MaxCommandBytes
 	// MaxFillBytes is what encode may add to a command.
 	MaxFillBytes = 32
 	// MaxEntriesInFlight entries are with Raft at a time; what comes meanwhile

@@ -1,0 +1,160 @@
+package datadir
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/hashicorp/go-hclog"
+	"github.com/hashicorp/raft"
+
+	"github.com/slim-cp/slim-cp/cluster/internal/errs"
+	"github.com/slim-cp/slim-cp/cluster/raftlog"
+)
+
+// open opens a directory until the test ends. judged counts the verdicts.
+func open(t *testing.T, path string) (dir *Dir, judged *int, err error) {
+	t.Helper()
+	judged = new(0)
+	dir, err = Open(Options{Path: path, Name: "a", Judged: func() { *judged++ }, Logger: hclog.NewNullLogger(), RaftLogger: hclog.NewNullLogger()})
+	if err == nil {
+		t.Cleanup(func() { _ = dir.Close() })
+	}
+	return dir, judged, err
+}
+
+// filled returns an open directory whose log has so many entries.
+func filled(t *testing.T, path string, entries uint64) (*Dir, *int) {
+	t.Helper()
+	dir, judged, err := open(t, path)
+	must(t, err)
+	for index := range entries {
+		must(t, dir.Log.Logs.StoreLog(&raft.Log{Index: index + 1, Term: 1}))
+	}
+	return dir, judged
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// The first reason of a verdict counts, a fence says more than a state that differs, and a
+// restart changes neither.
+func TestVerdictsStay(t *testing.T) {
+	type step struct {
+		give   func(*Dir, string)
+		reason string
+	}
+	fence, distrust := (*Dir).Fence, (*Dir).Distrust
+	for name, c := range map[string]struct {
+		steps              []step
+		fenced, corruption string
+		judged             int
+	}{
+		"none":                    {},
+		"fenced twice":            {[]step{{fence, "1"}, {fence, "2"}}, "1", "1", 1},
+		"distrusted twice":        {[]step{{distrust, "1"}, {distrust, "2"}}, "", "1", 1},
+		"distrusted, then fenced": {[]step{{distrust, "1"}, {fence, "2"}}, "2", "2", 2},
+		"fenced, then distrusted": {[]step{{fence, "1"}, {distrust, "2"}}, "1", "1", 1},
+	} {
+		path := t.TempDir()
+		dir, judged := filled(t, path, 1)
+		for _, step := range c.steps {
+			step.give(dir, step.reason)
+		}
+		if *judged != c.judged {
+			t.Errorf("%s: %d verdicts were announced", name, *judged)
+		}
+		must(t, dir.Close())
+		again, _ := filled(t, path, 0)
+		for when, d := range map[string]*Dir{"before": dir, "after": again} {
+			if d.Fenced() != c.fenced || d.Corruption() != c.corruption {
+				t.Errorf("%s, %s a restart: fenced %q, corruption %q", name, when, d.Fenced(), d.Corruption())
+			}
+		}
+	}
+}
+
+// The gate heeds a fence at once. An operator, who may restart the replica, is shown it
+// when it is on the disk.
+func TestAVerdictIsShownWhenItIsKept(t *testing.T) {
+	d := &Dir{}
+	d.fenced.set("why", func(content []byte) {
+		if string(content) != "why\n" || d.Fenced() != "why" || d.Corruption() != "" {
+			t.Errorf("while %q is written: fenced %q, corruption %q", content, d.Fenced(), d.Corruption())
+		}
+	})
+	if d.Corruption() != "why" {
+		t.Errorf("afterwards: %q", d.Corruption())
+	}
+}
+
+func TestAnEmptyMarkerCounts(t *testing.T) {
+	for _, name := range []string{fencedFile, distrustedFile} {
+		path := t.TempDir()
+		must(t, os.WriteFile(filepath.Join(path, name), nil, 0o600))
+		if dir, _ := filled(t, path, 0); dir.Corruption() == "" {
+			t.Errorf("%s says nothing", name)
+		}
+	}
+}
+
+func TestAnIdentityKeepsItsCluster(t *testing.T) {
+	path := t.TempDir()
+	dir, _ := filled(t, path, 1)
+	must(t, dir.Join("x"))
+	if err := dir.Adopt("y"); !errors.Is(err, errs.ErrWrongCluster) || dir.OwnCluster() != "x" || dir.ClusterID() != "" {
+		t.Errorf("another state while it joins: %v, cluster %q", err, dir.OwnCluster())
+	}
+	must(t, dir.Adopt("x"))
+	must(t, dir.Close())
+	again, _ := filled(t, path, 0)
+	if again.ReplicaID() != dir.ReplicaID() || again.Boots() != 2 || again.ClusterID() != "x" || again.Joining() != "" {
+		t.Errorf("after a restart: %+v", again.get())
+	}
+	if err := again.Adopt("y"); !errors.Is(err, errs.ErrWrongCluster) {
+		t.Errorf("another state later: %v", err)
+	}
+}
+
+// A log that ends before what was committed is refused, until an operator accepts it.
+func TestCommittedEntriesAreGivenUpOnlyByARecovery(t *testing.T) {
+	path := t.TempDir()
+	dir, _ := filled(t, path, 5)
+	dir.Applied(4, 1)
+	must(t, dir.Guard(dir.Log.Logs).DeleteRange(5, 5))
+	if err := dir.Guard(dir.Log.Logs).DeleteRange(4, 4); !errors.Is(err, ErrDropsCommitted) || dir.Fenced() == "" {
+		t.Errorf("cutting off a committed entry: %v, fenced %q", err, dir.Fenced())
+	}
+	if _, err := Take(path); !errors.Is(err, raftlog.ErrOpen) {
+		t.Errorf("taken while it is open: %v", err)
+	}
+	must(t, errors.Join(dir.Log.Logs.DeleteRange(4, 4), dir.Close()))
+	if _, _, err := open(t, path); !errors.Is(err, raftlog.ErrFailed) {
+		t.Errorf("a log that has lost it: %v", err)
+	}
+	stopped, err := Take(path)
+	must(t, err)
+	must(t, errors.Join(stopped.Accept(3), stopped.Release()))
+	if again, _ := filled(t, path, 0); again.StartIndex != 3 || again.Committed().Index != 3 || again.Fenced() != "" {
+		t.Errorf("accepted: the log ends at %d, committed is %d, fenced %q", again.StartIndex, again.Committed().Index, again.Fenced())
+	}
+}
+
+// Without a path nothing is written, not in the working directory either.
+func TestMemoryLeavesNoFile(t *testing.T) {
+	t.Chdir(t.TempDir())
+	dir, _ := filled(t, "", 1)
+	dir.Distrust("1")
+	dir.Fence("2")
+	must(t, errors.Join(dir.Adopt("x"), dir.MarkRemoved("3"), dir.BeginRestore(1, 1), dir.TrialWrite()))
+	_, err := dir.Stage()
+	must(t, err)
+	if entries, err := os.ReadDir("."); err != nil || len(entries) > 0 {
+		t.Errorf("files: %v, %v", entries, err)
+	}
+}

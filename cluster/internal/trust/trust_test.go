@@ -1,0 +1,88 @@
+package trust
+
+import (
+	"errors"
+	"slices"
+	"testing"
+
+	"github.com/slim-cp/slim-cp/cluster/internal/datadir"
+	"github.com/slim-cp/slim-cp/cluster/internal/raftnet"
+	"github.com/slim-cp/slim-cp/cluster/peer"
+	"github.com/slim-cp/slim-cp/fsm"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+)
+
+// starting returns the Trust of a replica of cluster c whose Raft does not run yet.
+func starting(t *testing.T) *Trust {
+	t.Helper()
+	dir, err := datadir.Open(datadir.Options{Name: "a"})
+	if err == nil {
+		err = dir.Adopt("c")
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return &Trust{Options: Options{
+		BootID: "boot", Advertise: "a:1", Join: []string{"a:1", "join:1"},
+		Dir: dir, Store: fsm.New(), Gate: raftnet.NewGate(raftnet.GateOptions{Dir: dir}),
+	}}
+}
+
+func TestWhoMayConnect(t *testing.T) {
+	const raft, rpc = slimcppb.ConnectionKind_CONNECTION_KIND_RAFT, slimcppb.ConnectionKind_CONNECTION_KIND_RPC
+	trust := starting(t)
+	for _, c := range []struct {
+		name  string
+		hello *slimcppb.Hello
+		want  error
+	}{
+		{"a stranger, to ask", &slimcppb.Hello{Kind: rpc, ReplicaId: "b"}, nil},
+		{"a stranger, for Raft", &slimcppb.Hello{Kind: raft, ReplicaId: "b"}, peer.ErrWrongCluster},
+		{"another cluster", &slimcppb.Hello{Kind: rpc, ReplicaId: "b", ClusterId: "other"}, peer.ErrWrongCluster},
+		{"a copy of this replica", &slimcppb.Hello{Kind: raft, ReplicaId: trust.Dir.ReplicaID(), ClusterId: "c", BootId: "other"}, peer.ErrDuplicate},
+		{"a start", &slimcppb.Hello{Kind: raft, ReplicaId: "b", ClusterId: "c", Boots: 2, BootId: "2"}, nil},
+		{"that start again", &slimcppb.Hello{Kind: raft, ReplicaId: "b", ClusterId: "c", Boots: 2, BootId: "2"}, nil},
+		{"a copy of that start", &slimcppb.Hello{Kind: raft, ReplicaId: "b", ClusterId: "c", Boots: 2, BootId: "copy"}, peer.ErrDuplicate},
+		{"an earlier start", &slimcppb.Hello{Kind: raft, ReplicaId: "b", ClusterId: "c", Boots: 1, BootId: "1"}, peer.ErrDuplicate},
+		{"a later start", &slimcppb.Hello{Kind: raft, ReplicaId: "b", ClusterId: "c", Boots: 3, BootId: "3"}, nil},
+	} {
+		if err := trust.admit(t.Context(), c.hello); !errors.Is(err, c.want) {
+			t.Errorf("%s: %v", c.name, err)
+		}
+	}
+}
+
+// Before it knows the members, a replica takes those for members that it asked itself.
+func TestWhoIsAMemberForAJoiner(t *testing.T) {
+	trust := starting(t)
+	trust.Asked("b")
+	for hello, want := range map[*slimcppb.Hello]bool{
+		{ReplicaId: "b", ClusterId: "c"}:     true,
+		{ReplicaId: "b", ClusterId: "other"}: false,
+		{ReplicaId: "d", ClusterId: "c"}:     false,
+	} {
+		if trust.IsMember(hello) != want {
+			t.Errorf("%v: not %t", hello, want)
+		}
+	}
+}
+
+// An address belongs to whoever of this cluster answered there last.
+func TestWhereAReplicaIsLookedFor(t *testing.T) {
+	trust := starting(t)
+	for _, step := range []struct {
+		answers, cluster string
+		want             []string // for b
+	}{
+		{"b", "other", []string{"join:1"}},
+		{"b", "c", []string{"x:1", "join:1"}},
+		{"d", "c", []string{"join:1"}},
+	} {
+		if err := trust.met(&slimcppb.HelloAnswer{ReplicaId: step.answers, ClusterId: step.cluster}, "x:1"); err != nil {
+			t.Fatal(err)
+		}
+		if got := trust.addressesOf("b"); !slices.Equal(got, step.want) {
+			t.Errorf("after %s of cluster %s answered: %v", step.answers, step.cluster, got)
+		}
+	}
+}

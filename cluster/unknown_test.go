@@ -45,7 +45,7 @@ func TestUnknownOutcomeIsNotProposedAgain(t *testing.T) {
 		e.network.isolate("a", false)
 		select {
 		case err := <-ended:
-			if !errors.Is(err, cluster.ErrUnknownOutcome) {
+			if _, typed := errors.AsType[*cluster.UnknownOutcomeError](err); !typed || !errors.Is(err, cluster.ErrUnknownOutcome) {
 				t.Errorf("a proposal of a leader that was cut off: %v, want an unknown outcome", err)
 			}
 		case <-time.After(2 * timeout):

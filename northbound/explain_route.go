@@ -265,31 +265,17 @@ func (e *explainer) hop(from, to string, record *fsm.NameRecord) (fsm.RouteStatu
 
 // routeStatus says where a route stands at the node that should hold it, and why.
 func (e *explainer) routeStatus(link *fsm.Link, node *fsm.Node, record *fsm.NameRecord) (fsm.RouteStatus, string) {
-	revision := e.view.RouteRevision(link, node.ID, record)
-	if failure := failureOf(node, link, record.Name, revision); failure != nil {
-		return fsm.RouteFailed, failure.Error
+	if status, reason := e.view.StatusOfRoute(link, node, record); status != fsm.RoutePending {
+		return status, reason
 	}
-	trouble := e.nodeTrouble(node)
-	switch {
-	case link.Status != fsm.LinkApplied:
+	if link.Status != fsm.LinkApplied {
 		return fsm.RoutePending, strings.Join(e.linkState(link), "; ")
-	case revision <= node.Acked:
-		return fsm.RouteApplied, ""
-	case trouble != "":
+	}
+	if trouble := e.nodeTrouble(node); trouble != "" {
 		return fsm.RoutePending, trouble
 	}
+	revision := e.view.RouteRevision(link, node.ID, record)
 	return fsm.RoutePending, fmt.Sprintf("the node has confirmed index %d, the route is of index %d", node.Acked, revision)
-}
-
-// failureOf returns the node's refusal of a route in its present revision, nil if
-// there is none.
-func failureOf(node *fsm.Node, link *fsm.Link, name fsm.Name, revision uint64) *fsm.RouteFailure {
-	for i, failure := range node.Failures {
-		if failure.LinkID == link.ID && failure.Name == name && failure.Revision >= revision {
-			return &node.Failures[i]
-		}
-	}
-	return nil
 }
 
 func routeStatusText(status fsm.RouteStatus) string {

@@ -237,7 +237,7 @@ func (a *applier) leaderStarted(command *slimcppb.LeaderStarted) Result {
 	}
 	replica, boot := command.GetReplicaId(), command.GetBootId()
 	a.meta.LeaderTerm, a.meta.LeaderReplica, a.meta.LeaderBoot = command.GetTerm(), replica, boot
-	a.endSessions(replica, func(other string) bool { return other != boot })
+	a.endSessionsFor(replica, slimcppb.LossReason_LOSS_REASON_ENDED, func(other string) bool { return other != boot })
 	return Result{}
 }
 

@@ -239,9 +239,7 @@ func (a *applier) nodeReconciled(command *slimcppb.NodeReconciled) Result {
 		a.linkAcked(old, ack)
 	}
 	node := *old
-	if r := min(command.GetIndex(), a.index()); r > node.Acked {
-		node.Acked = r
-	}
+	node.Acked = max(node.Acked, min(command.GetIndex(), a.index()))
 	node.Failures = a.failures(old, command.GetFailures())
 	if a.flows() {
 		stale := command.GetStaleLinks()

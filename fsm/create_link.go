@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
@@ -26,10 +27,7 @@ func renderEndpoint(node *Node) (endpoint, bool) {
 	}
 	rendered := endpoint{address: detail.ExternalEndpoint, tlsRequired: detail.TLSRequired, authMethod: detail.AuthMethod}
 	if detail.AuthMethod == slimcppb.AuthMethod_AUTH_METHOD_SPIRE {
-		rendered.trustDomain = detail.TrustDomain
-		if rendered.trustDomain == "" {
-			rendered.trustDomain = node.Group
-		}
+		rendered.trustDomain = cmp.Or(detail.TrustDomain, node.Group)
 	}
 	return rendered, true
 }

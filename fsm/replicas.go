@@ -209,12 +209,6 @@ func (a *applier) removeReplica(command *slimcppb.RemoveReplica) Result {
 	return Result{}
 }
 
-// endSessions ends the sessions of those boots of a replica that are over: their
-// streams have ended.
-func (a *applier) endSessions(replica string, over func(boot string) bool) {
-	a.endSessionsFor(replica, slimcppb.LossReason_LOSS_REASON_ENDED, over)
-}
-
 // endSessionsFor ends the sessions of those boots of a replica that are over, and
 // forgets which of theirs ended before.
 func (a *applier) endSessionsFor(replica string, reason slimcppb.LossReason, over func(boot string) bool) {

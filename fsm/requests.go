@@ -3,6 +3,7 @@ package fsm
 import (
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/cespare/xxhash/v2"
 	"google.golang.org/protobuf/proto"
@@ -127,12 +128,8 @@ func (a *applier) once(id string, run func() Result) Result {
 // keeps tells results that are final from those after which the caller sends the
 // same command again, with the same id.
 func keeps(err error) bool {
-	for _, passing := range []error{ErrSchema, ErrNotInitialised, ErrStaleGeneration, ErrStaleTerm, ErrGroupsChanged} {
-		if errors.Is(err, passing) {
-			return false
-		}
-	}
-	return true
+	passing := []error{ErrSchema, ErrNotInitialised, ErrStaleGeneration, ErrStaleTerm, ErrGroupsChanged}
+	return !slices.ContainsFunc(passing, func(target error) bool { return errors.Is(err, target) })
 }
 
 // errorText is what is kept of an error's text: it may quote what the command said.

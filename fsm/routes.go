@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"cmp"
 	"iter"
 	"slices"
 	"strings"
@@ -332,10 +333,7 @@ func (v *View) groupsWith(tombstone *Tombstone) []string {
 		}
 	}
 	slices.SortFunc(announcers, func(a, b Announcer) int {
-		if order := a.First.Compare(b.First); order != 0 {
-			return order
-		}
-		return strings.Compare(a.NodeID, b.NodeID)
+		return cmp.Or(a.First.Compare(b.First), strings.Compare(a.NodeID, b.NodeID))
 	})
 	return announcingGroups(announcers)
 }

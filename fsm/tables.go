@@ -286,10 +286,7 @@ func (t *tables) Tombstones() iter.Seq[*Tombstone] { return scan(t.tombstones) }
 
 // LastTombstone returns the newest withdrawal of a name that is still remembered.
 func (t *tables) LastTombstone(name Name) (last *Tombstone, ok bool) {
-	for tombstone := range scanFrom(t.tombstones, &Tombstone{Name: name}) {
-		if tombstone.Name != name {
-			break
-		}
+	for tombstone := range t.tombstonesOf(name) {
 		if !ok || tombstone.Revision > last.Revision {
 			last, ok = tombstone, true
 		}

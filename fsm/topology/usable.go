@@ -129,13 +129,7 @@ func (t *joinedTree) add(group, parent string) {
 
 // Reach implements pathTree.
 func (t *joinedTree) Reach() iter.Seq[string] {
-	return func(yield func(string) bool) {
-		for _, group := range t.order {
-			if !yield(group) {
-				return
-			}
-		}
-	}
+	return slices.Values(t.order)
 }
 
 // Parent implements pathTree.

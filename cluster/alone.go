@@ -19,7 +19,7 @@ var (
 )
 
 // alone stands in for the other replicas where there are none. All in which a lone replica
-// differs is here and in startAlone.
+// differs is here and in startAlone, but for its default timings.
 type alone struct {
 	leader *leader
 	record func() *slimcppb.RecordReplica

@@ -60,7 +60,7 @@ func (m *membership) join(ctx context.Context, address string) error {
 	return m.joinVia(ctx, address, address)
 }
 
-// joinVia is Join through one IP:PORT of those that the name in an address stands for.
+// joinVia is join through one IP:PORT of those that the name in an address stands for.
 func (m *membership) joinVia(ctx context.Context, address, via string) error {
 	ctx, cancel := withDeadline(ctx)
 	defer cancel()

@@ -65,7 +65,7 @@ func (m *membership) isLost() bool {
 }
 
 // askMembership connects to the other members: one that knows that this replica
-// was removed refuses, see refused.
+// was removed refuses, and package trust then stops this replica.
 func (m *membership) askMembership(ctx context.Context) {
 	for _, member := range m.raft.others() {
 		m.greet(ctx, member.ReplicaID)

@@ -74,7 +74,7 @@ type memberTransport struct {
 	// heartbeat handles heartbeats beside the library's main loop; nil: nobody does.
 	heartbeat func(raft.RPC)
 	callers   map[string]*callerConns // by id
-	// strangers are the connections of callers that were no members when they
+	// nonMembers are the connections of callers that were no members when they
 	// connected: who follows its cluster again after a long time may know no other.
 	nonMembers *callers.Table
 }

@@ -86,23 +86,23 @@ func (r *Replica) Fenced() string { return r.dir.Fenced() }
 
 // run compares the replicas' states while this one leads.
 func (c *checkpoints) run(ctx context.Context, term uint64) {
-	for range ticks(ctx, c.period) {
+	sleep.Every(ctx, c.period, func() {
 		if len(c.raft.members()) == 1 { // there is nothing to compare with
 			c.alarm.Store("") // it was about members that have left
-			continue
+			return
 		}
 		err := accepted(c.leader.propose(ctx, term, &slimcppb.Command{
 			Payload: &slimcppb.Command_Checkpoint{Checkpoint: &slimcppb.Checkpoint{}},
 		}))
 		if err != nil {
 			c.repeated.Warn("could not propose a checkpoint", "error", err)
-			continue
+			return
 		}
 		if !sleep.For(ctx, min(checkpointSettle, c.period)) {
 			return
 		}
 		c.compare(ctx)
-	}
+	})
 }
 
 // stateOf is what a member's state was at a checkpoint.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/cluster/internal/raftnet"
 	"github.com/slim-cp/slim-cp/cluster/internal/trust"
+	"github.com/slim-cp/slim-cp/internal/sleep"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -38,7 +39,7 @@ type dialResult struct {
 // watch opens a new connection to every other voter once in a probePeriod, and with every
 // tick while that fails.
 func (d *dials) watch(ctx context.Context, library consensus) {
-	for range ticks(ctx, probeTick) {
+	sleep.Every(ctx, probeTick, func() {
 		var dialling sync.WaitGroup
 		for _, id := range d.due(library.ownID, library.members()) {
 			dialling.Go(func() {
@@ -52,7 +53,7 @@ func (d *dials) watch(ctx context.Context, library consensus) {
 			})
 		}
 		dialling.Wait()
-	}
+	})
 }
 
 // due returns the voters to dial now, and forgets those that are none any more.

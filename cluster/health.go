@@ -11,6 +11,7 @@ import (
 	"github.com/slim-cp/slim-cp/cluster/internal/raftnet"
 	"github.com/slim-cp/slim-cp/cluster/raftlog"
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/sleep"
 )
 
 const (
@@ -86,14 +87,14 @@ func (h *health) watchProgress(ctx context.Context) {
 	p := newProgress(0)
 	var target uint64 // that the leader answered; 0: it was not asked
 	var asked time.Time
-	for range ticks(ctx, probeTick) {
+	sleep.Every(ctx, probeTick, func() {
 		leader := h.raft.leaderID()
 		if leader == "" || leader == h.raft.ownID {
 			if target != 0 {
 				h.set("")
 			}
 			target, p = 0, newProgress(0)
-			continue
+			return
 		}
 		applied := h.store.View().Index()
 		if applied >= target { // it is where it should be
@@ -104,12 +105,12 @@ func (h *health) watchProgress(ctx context.Context) {
 				asked, target = time.Now(), h.askTarget(ctx)
 				p = newProgress(target)
 			}
-			continue
+			return
 		}
 		if still := p.tick(target, h.disk.SinceSnapshotBytes() < probePeriod); still > probePeriod {
 			h.set(fmt.Sprintf("it has applied entry %d, and the leader had applied %d %s ago", applied, target, still.Round(time.Second)))
 		}
-	}
+	})
 }
 
 // askTarget asks the leader for an index; 0 if it does not answer, which others notice.

@@ -4,9 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"iter"
 	"sync"
-	"time"
 
 	"github.com/hashicorp/go-hclog"
 )
@@ -110,22 +108,4 @@ func withDeadline(ctx context.Context) (context.Context, context.CancelFunc) {
 		return context.WithCancel(ctx)
 	}
 	return context.WithTimeout(ctx, defaultDeadline)
-}
-
-// ticks yields once in a period until the context ends.
-func ticks(ctx context.Context, period time.Duration) iter.Seq[time.Time] {
-	return func(yield func(time.Time) bool) {
-		ticker := time.NewTicker(period)
-		defer ticker.Stop()
-		for {
-			select {
-			case now := <-ticker.C:
-				if !yield(now) {
-					return
-				}
-			case <-ctx.Done():
-				return
-			}
-		}
-	}
 }

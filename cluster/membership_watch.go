@@ -7,6 +7,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/slim-cp/slim-cp/internal/sleep"
 	"github.com/slim-cp/slim-cp/logging"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
@@ -29,12 +30,12 @@ const (
 func (m *membership) keepMembership(ctx context.Context, recorder *recorder, adoptCluster func()) {
 	automaticBootstrap := &automaticBootstrap{membership: m, waits: logging.Limit(m.logger, hclog.Info)}
 	var retaken time.Time
-	for range ticks(ctx, membershipInterval) {
+	sleep.Every(ctx, membershipInterval, func() {
 		adoptCluster()
 		m.trust.Port.Cut(m.store.View().ReplicaRemoved)
 		if m.raft.isOutside() {
 			automaticBootstrap.try(ctx)
-			continue
+			return
 		}
 		own, isMember := m.raft.member(m.raft.ownID)
 		switch {
@@ -52,7 +53,7 @@ func (m *membership) keepMembership(ctx context.Context, recorder *recorder, ado
 		case m.readiness.ready():
 			recorder.update(ctx)
 		}
-	}
+	})
 }
 
 // isLost reports whether this replica has not heard from a leader for a while.

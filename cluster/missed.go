@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"google.golang.org/grpc/connectivity"
+
+	"github.com/slim-cp/slim-cp/internal/sleep"
 )
 
 // missesLeaderAfter is for how long a follower hears a leader that it cannot call,
@@ -19,9 +21,9 @@ const problemMissesLeader = "it hears the leader, and cannot call it"
 // other way. The leader's address may lead elsewhere.
 func (h *health) watchCalls(ctx context.Context) {
 	watch := newCallWatch(h.raft.ownID, time.Now())
-	for range ticks(ctx, probeTick) {
+	sleep.Every(ctx, probeTick, func() {
 		h.missed.Store(watch.missed(time.Now(), h.raft.leaderID(), h.raft.LastContact(), h.connected))
-	}
+	})
 }
 
 // callWatch knows since when a replica has heard a leader that it cannot call.

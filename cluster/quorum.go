@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+
+	"github.com/slim-cp/slim-cp/internal/sleep"
 )
 
 const (
@@ -123,7 +125,7 @@ func (q *quorum) while(ctx context.Context) (context.Context, context.CancelFunc
 // watch asks the other voters whether they are there while this replica has no
 // leader.
 func (q *quorum) watch(ctx context.Context) {
-	for range ticks(ctx, quorumInterval) {
+	sleep.Every(ctx, quorumInterval, func() {
 		// While there is a leader there is nothing to check. The channel is taken first, so
 		// that no change is missed.
 		changed, led := q.leaders.watch(), q.raft.leaderID() != ""
@@ -132,10 +134,9 @@ func (q *quorum) watch(ctx context.Context) {
 			select {
 			case <-changed:
 			case <-ctx.Done():
-				return
 			}
 		}
-	}
+	})
 }
 
 // check notes whether there is a quorum, and logs a change.

@@ -40,7 +40,7 @@ func (m *membership) admitMember(ctx context.Context, request *slimcppb.JoinRequ
 }
 
 func (m *membership) passJoinOn(ctx context.Context, request *slimcppb.JoinRequest) (response *slimcppb.JoinResponse, err error) {
-	conn, err := m.toLeader.conn()
+	conn, _, err := m.toLeader.conn(false)
 	if err != nil {
 		return nil, err
 	}

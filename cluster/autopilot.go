@@ -33,7 +33,8 @@ type Autopilot struct {
 	MinQuorum         int
 }
 
-// pilot is what autopilot knows of this cluster. It is made for one leadership.
+// pilot is what autopilot knows of this cluster. It is made for one leadership. It changes
+// the members as an operator does, and needs most of membership for that.
 type pilot struct {
 	*membership
 	ctx context.Context

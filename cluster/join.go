@@ -223,7 +223,7 @@ func (m *membership) leave(ctx context.Context) error {
 }
 
 func (m *membership) askRelease(ctx context.Context) error {
-	conn, err := m.toLeader.conn()
+	conn, _, err := m.toLeader.conn(false)
 	if err != nil {
 		return err
 	}

@@ -41,8 +41,7 @@ func (t toLeader) Missing() error {
 // ends when another replica leads: the old leader may be one that is stopped and
 // never answers.
 func (t toLeader) Call(ctx context.Context, call func(context.Context, *grpc.ClientConn) error) error {
-	leader := t.raft.leaderID()
-	conn, err := t.conn()
+	conn, leader, err := t.conn(false)
 	if err != nil {
 		return err
 	}
@@ -68,29 +67,25 @@ func (t toLeader) Call(ctx context.Context, call func(context.Context, *grpc.Cli
 	return call(ctx, conn)
 }
 
-// conn returns the connection to the leader. It returns ErrNoLeader if
+// conn returns a connection to the leader, and whose it is. It returns ErrNoLeader if
 // nobody leads or this replica does.
-func (t toLeader) conn() (*grpc.ClientConn, error) {
-	_, id := t.raft.LeaderWithID()
-	switch {
-	case id == "":
-		return nil, ErrNoLeader
-	case string(id) == t.raft.ownID:
-		return nil, fmt.Errorf("%w: this replica is about to lead", ErrNoLeader)
+func (t toLeader) conn(bulk bool) (conn *grpc.ClientConn, leader string, err error) {
+	switch leader = t.raft.leaderID(); leader {
+	case "":
+		err = ErrNoLeader
+	case t.raft.ownID:
+		err = fmt.Errorf("%w: this replica is about to lead", ErrNoLeader)
+	default:
+		conn, err = t.network.ConnTo(leader, bulk)
 	}
-	return t.network.ConnTo(string(id), false)
+	return conn, leader, err
 }
 
 // LeaderConn returns the connection to the leader's cluster port, for services
 // that were registered with RegisterPeerService, and its id. It returns
 // ErrNoLeader if nobody leads or this replica does.
 func (r *Replica) LeaderConn(bulk bool) (conn *grpc.ClientConn, leaderID string, err error) {
-	_, id := r.raft.LeaderWithID()
-	if conn, err = r.toLeader.conn(); err != nil || !bulk {
-		return conn, string(id), err
-	}
-	conn, err = r.network.ConnTo(string(id), true)
-	return conn, string(id), err
+	return r.toLeader.conn(bulk)
 }
 
 // MemberConn returns the bulk connection to a member's cluster port, or nil for this

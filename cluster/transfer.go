@@ -75,11 +75,10 @@ func (m *membership) transferTarget(ctx context.Context, nameOrID string) (Membe
 			best = &status
 		}
 	}
-	switch {
-	case best != nil:
+	if best != nil {
 		return best.Member, nil
-	case nameOrID != "":
-		_, err := m.raft.findMember(nameOrID)
+	}
+	if _, err := m.raft.findMember(nameOrID); nameOrID != "" && err != nil {
 		return Member{}, err
 	}
 	if err := m.raft.onlyMember(); err != nil {

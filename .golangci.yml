@@ -48,7 +48,7 @@ linters:
         text: G204
       # 0700 is the mode of a directory.
       - linters: [gosec]
-        path: ^cluster/internal/datadir/files\.go$
+        path: ^cluster/internal/datadir/disk\.go$
         text: G302
       # The user has asked not to verify the server.
       - linters: [gosec]

@@ -12,8 +12,8 @@
 // LeadWith and proposes with ProposeAsLeader, so that nothing decided under one
 // leadership takes effect under another.
 //
-// Replica only holds parts together, which Open makes. Those that stand alone are
-// packages under internal; docs/architecture.md shows all of them.
+// Replica holds parts together, which Open makes. Those that stand alone are
+// packages under internal; docs/architecture.md shows them.
 //
 // The library underneath, hashicorp/raft, has public faults. Each one that this
 // package steers around is named where it does so; docs/cluster.md lists them.

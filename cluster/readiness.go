@@ -17,7 +17,8 @@ func (r *Replica) Ready() bool { return r.readiness.ready() }
 // error, or why the replica has stopped.
 func (r *Replica) WaitReady(ctx context.Context) error { return r.readiness.wait(ctx) }
 
-// readiness decides whether this replica's state may be served.
+// readiness decides whether this replica's state may be served. Package server has more
+// conditions for /readyz, and gives the reasons.
 type readiness struct {
 	raft    consensus
 	store   *fsm.Store

@@ -1,4 +1,4 @@
-// Package datadir is a replica's data directory, and the only code that knows its files:
+// Package datadir is a replica's data directory:
 //
 //	identity.json     who the replica is (Identity)
 //	membership.json   the membership keys (Keys)
@@ -9,6 +9,8 @@
 //	fenced, distrusted, removed   verdicts on the replica (marker)
 //	restoring.json    a restore whose outcome the next start settles
 //	*.tmp             a snapshot on its way in (Staged), a test of the disk
+//
+// Package server adds saved/, denials.log and import.tmp/.
 //
 // A Dir without a path keeps all of it in memory. Stopped is the directory of a replica
 // that does not run.

@@ -2,12 +2,14 @@ package cluster_test
 
 import (
 	"errors"
+	"io"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/slim-cp/slim-cp/cluster"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 // waitRecorded waits until all know of a replica's present start.
@@ -128,6 +130,27 @@ func TestARestartedReplicaIsNoCopy(t *testing.T) {
 			if err := replica.Err(); err != nil {
 				t.Errorf("%s: %v", name, err)
 			}
+		}
+	})
+}
+
+// A replica whose machine died has closed nothing. Its next start ends those connections.
+func TestANewStartEndsTheConnectionsOfTheLast(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e := newEnsemble(t)
+		e.form("a", "b", "c")
+		e.transfer("a")
+		c := e.replicas["c"]
+		last := e.impostor("last", &slimcppb.Hello{ClusterId: c.ClusterID(), ReplicaId: c.ReplicaID(), BootId: c.BootID()}, e.stolenKeys(), anybody)
+		conn, _, err := last.DialVia(t.Context(), slimcppb.ConnectionKind_CONNECTION_KIND_RAFT, "a:1", "a:1")
+		if err != nil {
+			t.Fatal(err)
+		}
+		e.kill("c")
+		waitReady(t, e.start("c"))
+		_ = conn.SetReadDeadline(time.Now().Add(time.Second)) // It fails on a pipe that is closed.
+		if _, err := conn.Read(make([]byte, 1)); !errors.Is(err, io.EOF) {
+			t.Errorf("the connection of the last start: %v", err)
 		}
 	})
 }

@@ -169,3 +169,12 @@ func (o Options) WithLookup(lookup func(context.Context, string) ([]string, erro
 	o.lookup = lookup
 	return o
 }
+
+// Distrust takes the replica's state out of service, as a leader's notice does.
+func (r *Replica) Distrust(reason string) { r.dir.Distrust(reason) }
+
+// SinceSnapshotBytes returns how long ago a part of a snapshot was written or read.
+func (r *Replica) SinceSnapshotBytes() time.Duration { return r.dir.Log.Disk.SinceSnapshotBytes() }
+
+// Confirm returns nil if this replica surely still leads a term.
+func (r *Replica) Confirm(term uint64) error { return r.reads.peers.confirm(term) }

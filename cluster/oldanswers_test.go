@@ -250,3 +250,16 @@ func TestReadIsNotConfirmedInTheNextTerm(t *testing.T) {
 		}
 	})
 }
+
+// A replica counts itself for the majority of a term only while it is in that term.
+func TestAReplicaDoesNotConfirmATermThatItHasLeft(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e := newEnsemble(t)
+		e.form("a")
+		a := e.replicas["a"]
+		_, term := a.Leadership()
+		if now, before := a.Confirm(term), a.Confirm(term-1); now != nil || !errors.Is(before, cluster.ErrNoLeader) {
+			t.Errorf("its term: %v; the one before: %v", now, before)
+		}
+	})
+}

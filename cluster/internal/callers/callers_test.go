@@ -68,3 +68,12 @@ func TestMadeUpIDsAreForgotten(t *testing.T) {
 		t.Errorf("with one more: %d, of %d values", value, len(seen.values))
 	}
 }
+
+// Where descriptors are few, non-members get fewer, and always enough to join.
+func TestTheLimitOfNonMembersFollowsTheDescriptors(t *testing.T) {
+	for handshakes, want := range map[int]int{0: MaxNonMembers, 1: minNonMembers, 20: 10, 1000: MaxNonMembers} {
+		if got := NonMembersLimit(handshakes); got != want {
+			t.Errorf("with %d handshakes: %d, want %d", handshakes, got, want)
+		}
+	}
+}

@@ -158,3 +158,40 @@ func TestMemoryLeavesNoFile(t *testing.T) {
 		t.Errorf("files: %v, %v", entries, err)
 	}
 }
+
+// A verdict that cannot be read is not the same as none.
+func TestAnUnreadableMarkerStopsTheStart(t *testing.T) {
+	for _, name := range []string{fencedFile, distrustedFile} {
+		path := t.TempDir()
+		must(t, os.Mkdir(filepath.Join(path, name), 0o700))
+		if _, _, err := open(t, path); !errors.Is(err, raftlog.ErrOpen) {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}
+
+// A change that did not reach the disk is not seen, and is written by the next try.
+func TestAnIdentityChangesOnlyOnTheDisk(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "missing")
+	identity := newIdentity(files(path), "a")
+	if err := identity.Adopt("x"); !errors.Is(err, raftlog.ErrFailed) || identity.ClusterID() != "" {
+		t.Errorf("without a disk: %v, cluster %q", err, identity.ClusterID())
+	}
+	must(t, os.Mkdir(path, 0o700))
+	must(t, identity.Adopt("x"))
+	if again, err := loadIdentity(files(path)); err != nil || again.ClusterID() != "x" {
+		t.Errorf("the next try is not on the disk: %v", err)
+	}
+}
+
+func TestARecoveryMendsTheCommittedIndex(t *testing.T) {
+	path := t.TempDir()
+	dir, _ := filled(t, path, 3)
+	must(t, errors.Join(dir.Close(), os.WriteFile(filepath.Join(path, committedFile), []byte("damaged"), 0o600)))
+	stopped, err := Take(path)
+	must(t, err)
+	must(t, errors.Join(stopped.Accept(3), stopped.Release()))
+	if again, _ := filled(t, path, 0); again.Committed().Index != 3 {
+		t.Errorf("committed is %d", again.Committed().Index)
+	}
+}

@@ -4,8 +4,10 @@ import (
 	"errors"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/slim-cp/slim-cp/cluster/internal/datadir"
+	"github.com/slim-cp/slim-cp/cluster/internal/errs"
 	"github.com/slim-cp/slim-cp/cluster/internal/raftnet"
 	"github.com/slim-cp/slim-cp/cluster/peer"
 	"github.com/slim-cp/slim-cp/fsm"
@@ -83,6 +85,30 @@ func TestWhereAReplicaIsLookedFor(t *testing.T) {
 		}
 		if got := trust.addressesOf("b"); !slices.Equal(got, step.want) {
 			t.Errorf("after %s of cluster %s answered: %v", step.answers, step.cluster, got)
+		}
+	}
+}
+
+// Only a replica of its own cluster can stop a replica: an address may lead to any other.
+func TestWhoseRefusalStopsAReplica(t *testing.T) {
+	for _, c := range []struct {
+		cluster       string
+		refusal, want error
+	}{
+		{"c", peer.ErrRemoved, errs.ErrRemoved},
+		{"c", peer.ErrDuplicate, errs.ErrDuplicate},
+		{"c", peer.ErrUnproven, nil},
+		{"other", peer.ErrRemoved, nil},
+		{"other", peer.ErrDuplicate, nil},
+		{"", peer.ErrDuplicate, nil},
+	} {
+		var stopped error
+		trust := starting(t)
+		trust.LeaderKnown = func() (bool, time.Time) { return false, time.Time{} }
+		trust.Stop = func(err error) { stopped = err }
+		trust.refused(&slimcppb.HelloAnswer{ReplicaId: "b", ClusterId: c.cluster}, c.refusal)
+		if !errors.Is(stopped, c.want) {
+			t.Errorf("%v from cluster %q: stopped with %v", c.refusal, c.cluster, stopped)
 		}
 	}
 }

@@ -43,12 +43,13 @@ func TestNodesAreDrainedAndForgotten(t *testing.T) {
 	shows("status --stale", "8 of 8 nodes", "has been drained since")
 	shows("topology show --stale", "neighbors")
 	shows("explain link group-1 group-2 --stale", "works")
-	r.Kill(t)
+	r.Stop(t) // A kill could cost nodes that speak plaintext (docs/deploy.md).
 	f.control(t, "kill", node)
 	for _, r := range replicas {
 		r.Launch(t)
 	}
-	shows("status", "7 of ")
+	r.WaitLog(t, "node registered", "group-4/node-1") // The state has the earlier sessions for a moment.
+	shows("status", ": 7 of ")
 	f.control(t, "start", node)
 	shows("node show "+node, "CONNECTED since", "Drained:", "Links: 0")
 

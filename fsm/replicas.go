@@ -85,6 +85,9 @@ func (t *tables) ActiveSchema() uint32 { return t.meta.ActiveSchema }
 // flows reports whether the rules of FlowSchema are in force.
 func (t *tables) flows() bool { return t.meta.ActiveSchema >= FlowSchema }
 
+// witnesses reports whether the rules of WitnessSchema are in force.
+func (t *tables) witnesses() bool { return t.meta.ActiveSchema >= WitnessSchema }
+
 // recordReplica notes what a replica says of itself when it starts.
 func (a *applier) recordReplica(command *slimcppb.RecordReplica) Result {
 	replica, err := a.replicaToChange(command.GetReplicaId())

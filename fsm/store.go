@@ -10,7 +10,11 @@ import (
 )
 
 // SchemaVersion is the newest schema of commands that this binary knows.
-const SchemaVersion = 5
+const SchemaVersion = 6
+
+// WitnessSchema is the first in which the state knows what a node has yet to release to its
+// siblings, and what the nodes' own tables show of their group.
+const WitnessSchema = 6
 
 // FlowSchema is the first in which paths follow the links that stand, and in which the state
 // knows of test dials, hung dials and stale routes.

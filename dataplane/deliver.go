@@ -152,9 +152,14 @@ func (c *courier) forward(d *memoryDatapath, key nameKey, in *port) (arrived boo
 	}
 	for _, t := range d.exchange.matches(key) {
 		for _, p := range d.peers {
-			if slices.Contains(t.by, p.other.owner) && !slices.Contains(c.next, p) {
+			if p.heard(t) && !slices.Contains(c.next, p) {
 				c.next = append(c.next, p)
 			}
+		}
+	}
+	for _, p := range d.peers {
+		if len(p.kept) > 0 && len(p.kept.matches(key)) > 0 && !slices.Contains(c.next, p) {
+			c.next = append(c.next, p)
 		}
 	}
 	return arrived

@@ -13,6 +13,6 @@
 // (cut again and again it flaps), a stalled command loop, lost acknowledgements and
 // claims, refused connections, routes forgotten without a word,
 // subscriptions that the datapath does not answer, a loss of power, a firewall, a link
-// that falls silent, a certificate that nobody trusts. A node that is told
-// to dial an endpoint that refuses, without a bound, is wedged until it answers.
+// that falls silent, a certificate that nobody trusts, a cut between siblings.
+// A node that is told to dial an endpoint that refuses, without a bound, is wedged until it answers.
 package dataplane

@@ -98,7 +98,7 @@ func (d *memoryDatapath) announcedNames() []*dataplanepb.Name {
 func peersAmong(peers []*port, nodes []*memoryDatapath) []*port {
 	var ports []*port
 	for _, p := range peers {
-		if slices.Contains(nodes, p.other.owner) {
+		if slices.Contains(nodes, p.sibling) {
 			ports = append(ports, p)
 		}
 	}

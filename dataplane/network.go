@@ -11,8 +11,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/google/uuid"
-
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	dataplanepb "github.com/slim-cp/slim-cp/proto/dataplane/v1"
 )
@@ -32,10 +30,11 @@ type Network struct {
 	listeners map[string]*memoryDatapath
 	datapaths map[string]*memoryDatapath // by full node id, running or not
 	nodes     map[string]*Node
-	exchanges map[string]*exchange // by group
-	sequence  uint64               // connections made so far
-	blocked   map[[2]string]bool   // pairs of groups with a firewall between them, both ways
-	powerless map[string]bool      // addresses of machines without power
+	exchanges map[string]*exchange        // by group
+	sequence  uint64                      // connections made so far
+	blocked   map[[2]string]bool          // pairs of groups with a firewall between them, both ways
+	cutPeers  map[[2]*memoryDatapath]bool // pairs of siblings that cannot reach each other, lower id first
+	powerless map[string]bool             // addresses of machines without power
 }
 
 // NetworkOptions are the settings of a Network.
@@ -47,7 +46,7 @@ type NetworkOptions struct {
 	DialTime time.Duration
 	// StalePeerRoutes makes a node's peers keep a route to it where real ones do: if the
 	// name's link ends while a peer offers the name, or if the name got a second link before
-	// it lost its first. Only the node's end removes such a route.
+	// it lost its first. Only the end of their connection removes such a route.
 	StalePeerRoutes bool
 	// OnRoute, if not nil, is told of each route that a node sets. It must not block or call the network.
 	OnRoute func(node string, name *dataplanepb.Name)
@@ -60,6 +59,7 @@ func NewNetwork(options NetworkOptions) *Network {
 		dialTime:  options.DialTime,
 		stale:     options.StalePeerRoutes,
 		blocked:   make(map[[2]string]bool),
+		cutPeers:  make(map[[2]*memoryDatapath]bool),
 		powerless: make(map[string]bool),
 		onRoute:   options.OnRoute,
 		turn:      make(chan struct{}, 1),
@@ -73,20 +73,21 @@ func NewNetwork(options NetworkOptions) *Network {
 // memoryDatapath is the Datapath of one node of a Network. The network's mu
 // guards everything below the options.
 type memoryDatapath struct {
-	network   *Network
-	id, group string
-	fullID    string
-	internal  string // address that only the group's own nodes can dial
-	external  string // address that everybody can dial; may equal internal
-	tls       bool
-	appType   controllerpb.ConnectionType // EDGE or LOCAL
-	keepalive time.Duration               // of incoming links
-	proxied   bool
+	network     *Network
+	id, group   string
+	fullID      string
+	internal    string // address that only the group's own nodes can dial
+	external    string // address that everybody can dial; may equal internal
+	tls         bool
+	appType     controllerpb.ConnectionType // EDGE or LOCAL
+	keepalive   time.Duration               // of incoming links
+	proxied     bool
+	staticPeers bool
 
 	running       bool
 	refusing      bool
-	distrusted    bool                          // its certificate
-	stuck         map[nameKey]*dataplanepb.Name // names that its peers keep a route to it for
+	distrusted    bool                     // its certificate
+	met           map[*memoryDatapath]bool // siblings that have dialled this process
 	observer      Observer
 	ports         map[uint64]*port
 	peers         []*port            // those of the siblings, by id
@@ -112,22 +113,28 @@ type port struct {
 	silent    bool
 	keepalive time.Duration
 	names     map[*entry]struct{} // with records on this port
+	// The routes over a connection to a peer are those that the exchange has from that peer, unless
+	// this end is deaf, and the kept ones, which no withdrawal removes.
+	sibling *memoryDatapath // never changes, unlike other
+	deaf    bool
+	kept    table[*peerName]
 }
 
 // newDatapath adds a node's datapath to the network.
 func (w *Network) newDatapath(options NodeOptions) *memoryDatapath {
 	return &memoryDatapath{
-		network:   w,
-		id:        options.ID,
-		group:     options.Group,
-		fullID:    options.fullID(),
-		internal:  normalizeEndpoint(options.Endpoint),
-		external:  normalizeEndpoint(options.ExternalEndpoint),
-		tls:       options.TLSRequired,
-		appType:   options.appType(),
-		keepalive: options.ServerKeepalive,
-		proxied:   options.Proxied,
-		exchange:  newExchange(),
+		network:     w,
+		id:          options.ID,
+		group:       options.Group,
+		fullID:      options.fullID(),
+		internal:    normalizeEndpoint(options.Endpoint),
+		external:    normalizeEndpoint(options.ExternalEndpoint),
+		tls:         options.TLSRequired,
+		appType:     options.appType(),
+		keepalive:   options.ServerKeepalive,
+		proxied:     options.Proxied,
+		staticPeers: options.StaticPeers,
+		exchange:    newExchange(),
 	}
 }
 
@@ -147,12 +154,11 @@ func (d *memoryDatapath) Start(observer Observer) error {
 		}
 	}
 	delete(w.powerless, d.external)
-	d.running, d.observer, d.alone, d.stuck = true, observer, []*memoryDatapath{d}, map[nameKey]*dataplanepb.Name{}
+	d.running, d.observer, d.alone, d.met = true, observer, []*memoryDatapath{d}, map[*memoryDatapath]bool{}
 	d.ports, d.peers, d.links, d.freeID = make(map[uint64]*port), nil, make(map[string][]*port), 1
 	d.app, d.table, d.exchange = nil, make(table[*entry]), w.exchangeOf(d.group)
 	for _, id := range slices.Sorted(maps.Keys(d.exchange.members)) {
-		sibling := d.exchange.members[id]
-		w.join(d, sibling, ClientConfig{Endpoint: sibling.internal, LinkID: uuid.NewString(), Type: peer})
+		w.joinPeers(d, d.exchange.members[id])
 	}
 	d.exchange.members[d.fullID] = d
 	return nil
@@ -169,6 +175,7 @@ func (d *memoryDatapath) Stop() {
 	d.lastAnnounced = d.announcedNames()
 	d.running, d.observer = false, nil
 	delete(d.exchange.members, d.fullID)
+	d.leavePeers()
 	for _, address := range []string{d.internal, d.external} {
 		if w.listeners[address] == d {
 			delete(w.listeners, address)
@@ -177,7 +184,7 @@ func (d *memoryDatapath) Stop() {
 	for _, p := range d.sortedPorts() {
 		w.close(p)
 	}
-	for _, name := range slices.AppendSeq(d.lastAnnounced, maps.Values(d.stuck)) {
+	for _, name := range d.lastAnnounced {
 		d.exchange.tell(d, keyOf(name), name, false)
 	}
 	d.app, d.table, d.lastAnnounced = nil, make(table[*entry]), nil
@@ -238,7 +245,7 @@ func (w *Network) join(source, target *memoryDatapath, config ClientConfig) {
 	far := target.addPort(Connection{
 		Type: config.Type, Direction: incoming, LinkID: config.LinkID, Peer: source.id, Config: "{}",
 	})
-	near.other, far.other = far, near
+	near.other, far.other, near.sibling, far.sibling = far, near, target, source
 	near.keepalive, far.keepalive = config.keepalive, target.keepalive
 }
 
@@ -312,12 +319,12 @@ func (d *memoryDatapath) dropPort(p *port) {
 	}
 	var lost []*dataplanepb.Name
 	if p.view.Type == peer && d.observer != nil {
-		lost = p.other.owner.announcedNames()
+		lost = p.peerNames()
 	}
 	for _, e := range slices.SortedFunc(maps.Keys(p.names), compareEntries) {
 		lost = append(lost, e.name)
 		e.drop(p)
-		if t := d.exchange.find(e.id); p.view.Type == remote && t != nil && len(t.by) > 1 {
+		if p.view.Type == remote && d.network.stale && len(d.peersFor(e.id)) > 0 {
 			d.strand(e)
 		}
 		d.settle(e)

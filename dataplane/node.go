@@ -65,6 +65,9 @@ type NodeOptions struct {
 	// ServerKeepalive is how long the node takes to notice that an incoming link is silent;
 	// 0: 140 s, as without a keepalive.
 	ServerKeepalive time.Duration
+	// StaticPeers: the node has a fixed list of its siblings, and not Kubernetes discovery. It keeps
+	// its routes to one with a larger id that dies, and tells one with a lower id that returns no name.
+	StaticPeers bool
 
 	// Servers are the control planes. The node registers with each of them, sends
 	// its notices to all and obeys all.

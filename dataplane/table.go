@@ -169,8 +169,13 @@ func (d *memoryDatapath) erase(p *port, name *dataplanepb.Name, id uint64) error
 
 // strand leaves the peers their routes to the node for a name that it no longer reaches.
 func (d *memoryDatapath) strand(e *entry) {
-	if d.network.stale && d.running && len(d.peers) > 0 && !e.upstream() {
-		d.stuck[e.id] = e.name
+	if !d.network.stale || !d.running || e.upstream() {
+		return
+	}
+	for _, p := range d.peers {
+		if !p.other.deaf && !p.silent {
+			p.other.keep(e.name)
+		}
 	}
 }
 
@@ -191,7 +196,7 @@ func (d *memoryDatapath) settle(e *entry) {
 	now := e.upstream()
 	if now != e.shared && d.running {
 		e.shared = now
-		d.exchange.tell(d, e.id, e.name, now || d.stuck[e.id] != nil)
+		d.exchange.tell(d, e.id, e.name, now)
 	}
 	if !now {
 		d.table.remove(e.key())
@@ -286,6 +291,10 @@ func (d *memoryDatapath) DetachName(name *dataplanepb.Name) {
 // entries are read: nodes that are listed do not wait for each other.
 func (d *memoryDatapath) Table() []TableEntry {
 	d.network.mu.RLock()
+	if slices.ContainsFunc(d.peers, func(p *port) bool { return p.deaf || len(p.kept) > 0 }) {
+		defer d.network.mu.RUnlock()
+		return d.tableWithFaults()
+	}
 	var own []TableEntry
 	for _, e := range d.table.sorted() {
 		var peers []*port

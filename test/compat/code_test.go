@@ -6,11 +6,13 @@ import (
 	"cmp"
 	"fmt"
 	"os"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
 	"time"
 
+	"go.yaml.in/yaml/v3"
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/reflect/protoregistry"
 
@@ -25,16 +27,36 @@ var harmless = regexp.MustCompile(`^- \./(proto/\S+ServiceClient\.\w+: added|` +
 
 func TestCompatGoAPI(t *testing.T) {
 	t.Parallel()
-	code, stdout, stderr := process.Run(t, process.Spec{
-		Name: "apidiff", Path: cmp.Or(os.Getenv("APIDIFF"), "apidiff"), Dir: "../..", LogLines: 1,
-		Args: []string{"-m", "-incompatible", "test/compat/testdata/promised/go.zip", "github.com/slim-cp/slim-cp"},
-	}, 10*time.Minute)
-	if code != 0 {
-		t.Fatalf("apidiff: exit code %d: %s", code, stderr)
+	for _, folder := range compat.Promised(t) {
+		code, stdout, stderr := process.Run(t, process.Spec{
+			Name: "apidiff", Path: cmp.Or(os.Getenv("APIDIFF"), "apidiff"), Dir: "../..", LogLines: 1,
+			Args: []string{"-m", "-incompatible", filepath.Join(folder, "go.zip"), "github.com/slim-cp/slim-cp"},
+		}, 10*time.Minute)
+		if code != 0 {
+			t.Fatalf("apidiff: exit code %d: %s", code, stderr)
+		}
+		for line := range strings.Lines(stdout) {
+			if !harmless.MatchString(line) {
+				t.Errorf("BREAK in the Go API of %s: %s", filepath.Base(folder), strings.Trim(line, "- \n"))
+			}
+		}
 	}
-	for line := range strings.Lines(stdout) {
-		if !harmless.MatchString(line) {
-			t.Errorf("BREAK in the Go API: %s", strings.Trim(line, "- \n"))
+}
+
+// Helm ignores a value that the chart does not know, so a removed one would fail silently.
+func TestCompatChartValues(t *testing.T) {
+	var values map[string]any
+	must(t, yaml.Unmarshal([]byte(read(t, "../../deploy/helm/slim-cp", "values.yaml")), &values))
+	surface := compat.Surface{}
+	addValues(surface, "values", values)
+	surface.Keeps(t, "chart")
+}
+
+func addValues(surface compat.Surface, path string, values map[string]any) {
+	for key, value := range values {
+		surface.Add(path, key)
+		if section, ok := value.(map[string]any); ok {
+			addValues(surface, path+"."+key, section)
 		}
 	}
 }

@@ -1,34 +1,43 @@
 #!/usr/bin/env bash
 # Writes the files in testdata from a commit. It needs the history of the project.
 #
-#   record.sh promised COMMIT       what COMMIT offers is promised from now on
-#   record.sh stored COMMIT NAME    testdata/stored/NAME.tar.gz, written by COMMIT's slim-cp;
-#                                   with "encrypted" in NAME: encrypted secrets, and contexts
+#   record.sh promised COMMIT VERSION      what COMMIT offers is promised from now on
+#   record.sh stored COMMIT NAME [FROM]    testdata/stored/NAME.tar.gz, written by COMMIT's slim-cp;
+#                                          with "encrypted" in NAME: encrypted secrets, and contexts;
+#                                          with FROM: the data of that archive, which COMMIT wrote
 set -euo pipefail
+from=${4:+$(realpath "$4")}
 cd "$(dirname "$0")/../.."
-usage="usage: record.sh promised COMMIT | record.sh stored COMMIT NAME"
-kind=${1:?$usage} commit=${2:?$usage} testdata=$PWD/test/compat/testdata
+usage="usage: record.sh promised COMMIT VERSION | record.sh stored COMMIT NAME [FROM]"
+kind=${1:?$usage} commit=${2:?$usage} name=${3:?$usage} testdata=$PWD/test/compat/testdata
 source=$(mktemp -d)
 trap 'rm -rf "$source"' EXIT
 git archive "$commit" | tar -x -C "$source"
 
 case $kind in
 promised)
+  promised=$testdata/promised/$name
+  if [[ -e $promised ]]; then
+    echo "$promised exists, and a promise does not change" >&2
+    exit 1
+  fi
   apidiff=$(make -s apidiff)
   # The tests of today describe the code of that commit.
   cp --parents test/compat/*.go config/compat_test.go cmd/*/compat_test.go "$source"
   cd "$source"
-  mkdir -p test/compat/testdata/promised
-  go test -tags compat -run '^TestCompat' -skip 'GoAPI|StoredData' ./test/compat ./config ./cmd/slim-{cp,node} ./cmd/slimctl -args -record
-  cp test/compat/testdata/promised/*.txt "$testdata/promised"
+  recorded=$source/test/compat/testdata/promised/$name
+  mkdir -p "$recorded"
+  # Only what each of three runs sees is recorded.
+  go test -count=3 -vet=off -tags compat -run '^TestCompat' -skip 'GoAPI|StoredData' ./test/compat ./config ./cmd/slim-{cp,node} ./cmd/slimctl -args -record "$name"
+  mv "$recorded" "$source/.recorded"
   rm -r test scripts docs deploy
-  GOFLAGS=-trimpath "$apidiff" -m -w "$testdata/promised/go.zip" "$(go list -m)"
+  GOFLAGS=-trimpath "$apidiff" -m -w .recorded/go.zip "$(go list -m)"
+  mv .recorded "$promised"
   ;;
 stored)
-  name=${3:?$usage}
   go build -C "$source" -o bin/ ./cmd/slim-cp
   go test -count=1 -v -tags compat -run '^TestStore$' ./test/compat \
-    -args -store.binaries "$source/bin" -store.archive "$testdata/stored/$name.tar.gz"
+    -args -store.binaries "$source/bin" -store.archive "$testdata/stored/$name.tar.gz" -store.from "$from"
   ;;
 *)
   echo "$usage" >&2

@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -50,7 +51,7 @@ func must(t *testing.T, err error) {
 }
 
 // startFleet gives a replica three groups in a row, and returns when they are linked.
-func startFleet(t *testing.T, r *process.Replica) {
+func startFleet(t *testing.T, r *process.Replica) *dataplane.Fleet {
 	t.Helper()
 	r.MustOperate(t, "link", "add", "group-1", "group-2")
 	r.MustOperate(t, "link", "add", "group-2", "group-3")
@@ -62,6 +63,7 @@ func startFleet(t *testing.T, r *process.Replica) {
 	t.Cleanup(fleet.Close)
 	must(t, fleet.Start())
 	waitDelivery(t, r, fleet)
+	return fleet
 }
 
 func TestCompatMetrics(t *testing.T) {
@@ -172,7 +174,7 @@ func TestCompatJSON(t *testing.T) {
 	t.Parallel()
 	s := shell{binaries: present(t), dir: t.TempDir(), surface: compat.Surface{}}
 	// A test that fails shows the output of all its processes, which would bury the breaks.
-	if t.Run("commands", s.runAll) {
+	if t.Run("commands", s.runAll) && t.Run("nodes and names", s.runNodesAndNames) {
 		s.surface.Keeps(t, "json")
 	}
 }
@@ -226,6 +228,38 @@ func (s shell) runAll(t *testing.T) {
 	s.run(t, first, "slim-cp context add c --server $", first.Northbound)
 	run("slim-cp context use c", "slim-cp context list", "slim-cp context remove c")
 	s.previewImport(t, first)
+}
+
+// runNodesAndNames has a replica of its own, because rules and a drain would change what the
+// other commands print.
+func (s shell) runNodesAndNames(t *testing.T) {
+	const rules = `names: {rules: [{match: "org/group-1/*", announce: [group-1], export: [group-2, group-3], prefer: nearest}]}` + "\n"
+	r := process.Form(t, s.binaries, process.Member{Name: "cp-1", YAML: quickStop + rules})[0]
+	r.WaitStdout(t, process.StartedLine, commandTime)
+	fleet := startFleet(t, r)
+	for _, line := range []string{
+		"name list", "events --kind node", "events --kind name", "events --kind link --state APPLIED", "topology show",
+		"status --stale", "status --expect-nodes 7 --expect-groups group-4", "explain route org/group-1/app-1 group-3",
+		"snapshot save with-rules", "snapshot restore with-rules --dry-run",
+		"topology apply secrets.yaml --dry-run --exit-code", "node show nobody",
+	} {
+		s.run(t, r, "slim-cp "+line)
+	}
+	// Either node of a group may hold its links, so each takes its turn.
+	for _, node := range []string{"group-2/node-1", "group-2/node-2"} {
+		for _, verb := range []string{"show", "drain", "show", "undrain"} {
+			s.run(t, r, "slim-cp node "+verb+" $", node)
+		}
+	}
+	fleet.Close()
+	eventually(t, "the nodes to be gone", func() bool {
+		nodes, err := observer.Dial(t, r.Northbound).Nodes(t.Context())
+		return err == nil && !slices.ContainsFunc(nodes, func(node *controlplanepb.NodeEntry) bool {
+			return node.GetStatus() == controlplanepb.NodeStatus_NODE_STATUS_CONNECTED
+		})
+	})
+	s.run(t, r, "slim-cp node forget group-1/node-1")
+	s.run(t, r, "slim-cp group forget group-3")
 }
 
 // previewImport puts a script in the place of slim-cp-import, which takes a minute to compile.

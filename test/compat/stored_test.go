@@ -8,6 +8,7 @@ import (
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/base64"
+	"encoding/json"
 	"errors"
 	"flag"
 	"fmt"
@@ -28,6 +29,7 @@ import (
 var (
 	writer  = flag.String("store.binaries", "", "TestStore runs the slim-cp in this folder")
 	archive = flag.String("store.archive", "", "TestStore writes this file; secrets are encrypted if its name says so")
+	given   = flag.String("store.from", "", "TestStore takes the data from this archive, which the same slim-cp wrote")
 )
 
 // An archive in testdata/stored has these files.
@@ -36,6 +38,7 @@ const (
 	snapshotFile = "saved.snapshot"
 	fleetFile    = "fleet.yaml" // the configuration without listeners and cluster
 	factsFile    = "facts.txt"  // what the writer listed
+	namesFile    = "names.txt"  // names, their rules and drained nodes, which writers list from schema 5 on
 	contextsFile = "contexts.yaml"
 )
 
@@ -50,8 +53,8 @@ func secretOf(group string) string { return "secret-of-" + group + "-0123456789a
 func TestCompatStoredData(t *testing.T) {
 	t.Parallel()
 	archives, _ := filepath.Glob("testdata/stored/*.tar.gz")
-	if len(archives) < 5 {
-		t.Fatalf("want an archive of each of four formats and one with encrypted secrets, have %v", archives)
+	if len(archives) < 6 {
+		t.Fatalf("want an archive of each of five formats and one with encrypted secrets, have %v", archives)
 	}
 	for _, archive := range archives {
 		t.Run(filepath.Base(archive), func(t *testing.T) {
@@ -59,12 +62,24 @@ func TestCompatStoredData(t *testing.T) {
 			tar(t, "-xzf", archive, "-C", dir)
 			whole := func(t *testing.T, r *process.Replica) {
 				t.Helper()
-				want, got := strings.Split(read(t, dir, factsFile), "\n"), facts(t, r)
-				for _, fact := range slices.Concat(want, got) {
-					if was, is := slices.Contains(want, fact), slices.Contains(got, fact); was != is {
-						t.Errorf("%s: stored: %t, listed: %t", fact, was, is)
-					}
+				wantListed(t, read(t, dir, factsFile), facts(t, r))
+				if _, err := os.Stat(filepath.Join(dir, namesFile)); err == nil {
+					wantListed(t, read(t, dir, namesFile), nameFacts(t, r))
 				}
+			}
+			restores := func(file string) func(*testing.T) {
+				return func(t *testing.T) {
+					r := process.StartMember(t, present(t), process.Member{Name: "cp-1", YAML: read(t, dir, fleetFile)})
+					r.MustOperate(t, "cluster", "init")
+					r.WaitStdout(t, process.StartedLine, commandTime)
+					r.MustOperate(t, "snapshot", "restore", "--force", file)
+					whole(t, r)
+					wantSecrets(t, r)
+				}
+			}
+			// This comes first, since a replica on the data directory may replace these files.
+			if scheduled, _ := filepath.Glob(filepath.Join(dir, dataDir, "saved", "*.snapshot")); len(scheduled) > 0 {
+				part(t, "scheduled snapshot", restores(slices.Max(scheduled)))
 			}
 			part(t, "data directory", func(t *testing.T) {
 				r := process.StartMember(t, present(t), process.Member{Name: "cp-1", DataDir: filepath.Join(dir, dataDir), YAML: read(t, dir, fleetFile)})
@@ -75,18 +90,21 @@ func TestCompatStoredData(t *testing.T) {
 				whole(t, r)
 				wantSecrets(t, r)
 			})
-			part(t, "snapshot", func(t *testing.T) {
-				r := process.StartMember(t, present(t), process.Member{Name: "cp-1", YAML: read(t, dir, fleetFile)})
-				r.MustOperate(t, "cluster", "init")
-				r.WaitStdout(t, process.StartedLine, commandTime)
-				r.MustOperate(t, "snapshot", "restore", "--force", filepath.Join(dir, snapshotFile))
-				whole(t, r)
-				wantSecrets(t, r)
-			})
+			part(t, "snapshot", restores(filepath.Join(dir, snapshotFile)))
 			if _, err := os.Stat(filepath.Join(dir, contextsFile)); err == nil {
 				part(t, "contexts file", func(t *testing.T) { wantContexts(t, dir) })
 			}
 		})
+	}
+}
+
+func wantListed(t *testing.T, stored string, got []string) {
+	t.Helper()
+	want := strings.Split(stored, "\n")
+	for _, fact := range slices.Concat(want, got) {
+		if was, is := slices.Contains(want, fact), slices.Contains(got, fact); was != is {
+			t.Errorf("%s: stored: %t, listed: %t", fact, was, is)
+		}
 	}
 }
 
@@ -180,10 +198,79 @@ func facts(t *testing.T, r *process.Replica) (lines []string) {
 	return lines
 }
 
+// nameFacts lists what schema 5 adds to the state. It reads the commands' JSON, so that this
+// file also compiles in a commit that lacks the calls.
+func nameFacts(t *testing.T, r *process.Replica) (lines []string) {
+	t.Helper()
+	type groups struct{ Groups []string }
+	var printed struct {
+		Names []struct {
+			Name, Rule, Refusal string
+			Nodes               []string
+		}
+		Nodes  []struct{ ID string }
+		Config struct {
+			Names struct {
+				Rules []struct {
+					Match            string
+					Announce, Export *groups
+					Nearest          bool
+				}
+			}
+		}
+	}
+	ask := func(into any, args ...string) {
+		must(t, json.Unmarshal([]byte(r.MustOperate(t, append(args, "-o", "json")...)), into))
+	}
+	ask(&printed, "name", "list")
+	ask(&printed, "node", "list")
+	ask(&printed, "topology", "show")
+	for _, name := range printed.Names {
+		slices.Sort(name.Nodes)
+		lines = append(lines, fmt.Sprintf("name %s %v rule=%s refused=%t", name.Name, name.Nodes, name.Rule, name.Refusal != ""))
+	}
+	for _, rule := range printed.Config.Names.Rules {
+		lines = append(lines, fmt.Sprintf("rule %s announce=%v export=%v nearest=%t", rule.Match, rule.Announce, rule.Export, rule.Nearest))
+	}
+	for _, node := range printed.Nodes {
+		var shown struct{ Drain map[string]any }
+		if ask(&shown, "node", "show", node.ID); len(shown.Drain) > 0 {
+			lines = append(lines, "drained "+node.ID)
+		}
+	}
+	slices.Sort(lines)
+	return lines
+}
+
+// writeFacts notes what the writer of an archive lists.
+func writeFacts(t *testing.T, r *process.Replica, dir string) {
+	t.Helper()
+	must(t, os.WriteFile(filepath.Join(dir, factsFile), []byte(strings.Join(facts(t, r), "\n")), 0o600))
+	if r.Status(t).GetSchema() >= 5 {
+		must(t, os.WriteFile(filepath.Join(dir, namesFile), []byte(strings.Join(nameFacts(t, r), "\n")), 0o600))
+	}
+}
+
+// storeGiven adds the facts to data that was made by other steps than those of TestStore.
+// The writer lists them from a copy, so that the data stays as it was.
+func storeGiven(t *testing.T) {
+	t.Helper()
+	dir, copied := t.TempDir(), t.TempDir()
+	tar(t, "-xzf", *given, "-C", dir)
+	tar(t, "-xzf", *given, "-C", copied)
+	r := process.StartMember(t, process.Binaries(*writer), process.Member{Name: "cp-1", DataDir: filepath.Join(copied, dataDir), YAML: read(t, dir, fleetFile)})
+	writeFacts(t, r, dir)
+	tar(t, "--owner=0", "--group=0", "--sort=name", "-czf", *archive, "-C", dir, dataDir, snapshotFile, fleetFile, factsFile, namesFile, contextsFile)
+}
+
 // TestStore makes an archive with the binary of a commit.
 func TestStore(t *testing.T) {
 	if *writer == "" {
 		t.Skip("record.sh runs this")
+	}
+	if *given != "" {
+		storeGiven(t)
+		return
 	}
 	binaries, dir, keys := process.Binaries(*writer), t.TempDir(), ""
 	if strings.Contains(*archive, "encrypted") {
@@ -219,7 +306,7 @@ func TestStore(t *testing.T) {
 	r.MustOperate(t, "group", "add", secretGroups[1], secretOf(secretGroups[1]))
 	r.MustOperate(t, "link", "add", "berlin", "paris", "--segment", "tenant-é")
 	t.Log(r.MustOperate(t, "snapshot", "save", filepath.Join(dir, snapshotFile)))
-	must(t, os.WriteFile(filepath.Join(dir, factsFile), []byte(strings.Join(facts(t, r), "\n")), 0o600))
+	writeFacts(t, r, dir)
 	r.Stop(t)
 	tar(t, "--owner=0", "--group=0", "--sort=name", "-czf", *archive, "-C", dir, ".")
 }

@@ -1,8 +1,10 @@
 package compat
 
 import (
+	"errors"
 	"flag"
 	"fmt"
+	"io/fs"
 	"maps"
 	"os"
 	"path/filepath"
@@ -16,7 +18,7 @@ import (
 	"github.com/slim-cp/slim-cp/test/process"
 )
 
-var record = flag.Bool("record", false, "write testdata/promised instead of checking it; record.sh does that")
+var record = flag.String("record", "", "write testdata/promised/VERSION instead of checking; record.sh does that")
 
 // Surface holds what programs can depend on: for each subject, such as a command, its
 // properties, such as its flags. A property has no spaces.
@@ -27,27 +29,67 @@ func (s Surface) Add(subject string, properties ...string) {
 	s[subject] = append(s[subject], properties...)
 }
 
-// Keeps fails the test for each subject or property that testdata/promised/KIND.txt has and
-// the surface lacks. That file has a line "SUBJECT: PROPERTY ..." for each subject.
-func (s Surface) Keeps(tb testing.TB, kind string) {
+// Promised returns the folder of each version whose offer is promised. A folder is named after
+// its version.
+func Promised(tb testing.TB) []string {
+	tb.Helper()
+	folders, err := filepath.Glob(filepath.Join(promises(tb), "*"))
+	if err != nil || len(folders) == 0 {
+		tb.Fatalf("%s promises nothing: %v", promises(tb), err)
+	}
+	return folders
+}
+
+func promises(tb testing.TB) string {
 	tb.Helper()
 	root, err := process.Root()
 	if err != nil {
 		tb.Fatal(err)
 	}
-	path := filepath.Join(root, "test", "compat", "testdata", "promised", kind+".txt")
-	if *record {
-		if err := os.WriteFile(path, []byte(s.String()), 0o644); err != nil {
+	return filepath.Join(root, "test", "compat", "testdata", "promised")
+}
+
+// Keeps fails the test for each subject or property that testdata/promised/VERSION/KIND.txt has
+// and the surface lacks. That file has a line "SUBJECT: PROPERTY ..." for each subject.
+func (s Surface) Keeps(tb testing.TB, kind string) {
+	tb.Helper()
+	if *record != "" {
+		if err := s.recordIn(filepath.Join(promises(tb), *record, kind+".txt")); err != nil {
 			tb.Fatal(err)
 		}
+		return
 	}
-	promised, err := os.ReadFile(path)
-	if err != nil || len(promised) == 0 {
-		tb.Fatalf("%s promises nothing: %v", path, err)
+	for _, folder := range Promised(tb) {
+		path := filepath.Join(folder, kind+".txt")
+		promised, err := os.ReadFile(path)
+		if err != nil || len(promised) == 0 {
+			tb.Fatalf("%s promises nothing: %v", path, err)
+		}
+		for _, line := range s.lacks(string(promised)) {
+			tb.Errorf("BREAK in %s of %s: %s", kind, filepath.Base(folder), line)
+		}
 	}
-	for _, line := range s.lacks(string(promised)) {
-		tb.Errorf("BREAK in %s: %s", kind, line)
+}
+
+// recordIn writes the surface to a file. If an earlier run wrote that file, only what both runs
+// saw stays, because a value that depends on timing is no promise.
+func (s Surface) recordIn(path string) error {
+	earlier, err := os.ReadFile(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return os.WriteFile(path, []byte(s.String()), 0o644)
+	} else if err != nil {
+		return err
 	}
+	both := Surface{}
+	for line := range strings.Lines(string(earlier)) {
+		subject, properties, _ := strings.Cut(line, ":")
+		if present, ok := s[subject]; ok {
+			both[subject] = slices.DeleteFunc(strings.Fields(properties), func(property string) bool {
+				return !slices.Contains(present, property)
+			})
+		}
+	}
+	return os.WriteFile(path, []byte(both.String()), 0o644)
 }
 
 func (s Surface) lacks(promised string) (lines []string) {

@@ -10,13 +10,13 @@ apidiff_version := v0.0.0-20261211212107-2c960c75c82f
 tools := $(or $(XDG_CACHE_HOME),$(HOME)/.cache)/slim-cp
 golangci := $(tools)/golangci-lint/$(golangci_version)/golangci-lint
 apidiff := $(tools)/apidiff/$(apidiff_version)/apidiff
-node_modules := test/interop/node_modules
 venv := test/interop/venv
+venv2 := test/interop/v2/venv
 
 # What "slim-cp version" says; without git it is what the Go tool knows.
 version = $(shell git describe --tags --always --dirty 2>/dev/null)
 
-.PHONY: build console bench-scale test e2e attack kills kills-large chaos interop spire node_modules venv lint vuln verify-all bench bench-long fuzz demo up proto clean
+.PHONY: build console bench-scale test e2e attack kills kills-large chaos interop spire venv venv2 lint vuln verify-all bench bench-long fuzz demo up proto clean
 
 build: ## bin/slim-cp, bin/slimctl and bin/slim-node
 	go build -ldflags '-X main.version=$(version)' -o bin/ ./cmd/slim-cp ./cmd/slimctl ./cmd/slim-node
@@ -36,7 +36,7 @@ library-faults: ## hashicorp/raft still has the faults that package cluster work
 	LIBRARY_FAULTS=1 go test -count=1 -timeout 20m ./cluster/...
 
 .PHONY: compat apidiff
-compat: $(apidiff) ## what docs/api.md promises: nothing of 0.1.0 is gone, and stored data opens
+compat: $(apidiff) ## what docs/api.md promises: nothing of a released version is gone, and stored data opens
 	APIDIFF=$(apidiff) go test -count=1 -vet=off -parallel 4 -tags compat -run '^TestCompat' ./test/compat ./config ./cmd/slim-cp ./cmd/slimctl ./cmd/slim-node
 
 apidiff: $(apidiff)
@@ -66,7 +66,7 @@ attack: ## what strangers may do to a replica's ports, 10 s each: ATTACK="-attac
 	go test -count=1 -timeout 60m -tags e2e -v ./test/attack -args -attack.time 10s $(ATTACK)
 
 # Nodes and applications are of both releases in turn, then of the newer one alone.
-interop: node_modules venv ## real SLIM nodes and applications; those of one replica again on followers
+interop: venv venv2 ## real SLIM nodes and applications; those of one replica again on followers
 	go test -count=1 -timeout 10m -parallel 4 -tags interop ./test/interop -args -releases 2,3
 	go test -count=1 -timeout 10m -parallel 4 -tags interop -run '^TestScenario(0|1|2[0-2])' ./test/interop -args -followers -releases 3
 
@@ -77,7 +77,7 @@ drills: venv ## what faults cost the messages between real nodes; as root: DRILL
 drills-ci: DRILLS = -drills.rows 1-acceptor-stopped/tls/unbounded,2-dialler-power/tls/default,4-link-blocked/tls/unbounded,6-transit-power/plain/default,9-link-moves/plain/default
 drills-ci: drills ## five of the worst faults
 
-spire: node_modules venv ## real nodes that register with SPIRE itself, which is built once: some eight minutes
+spire: venv venv2 ## real nodes that register with SPIRE itself, which is built once: some eight minutes
 	go test -count=1 -timeout 10m -tags spire -v ./test/spire -args -spire "$$(scripts/spire.sh)"
 
 console: test/console/node_modules/.package-lock.json ## the console in Chromium: CONSOLE="-pictures DIR" saves screenshots
@@ -87,14 +87,8 @@ console: test/console/node_modules/.package-lock.json ## the console in Chromium
 	cd $* && npm install --no-progress --no-audit --no-fund --no-package-lock
 	touch $@
 
-node_modules: $(node_modules)/.package-lock.json
-
-# "npm ci" does not work: upstream lists optional packages that are not published.
-$(node_modules)/.package-lock.json: test/interop/package.json
-	cd test/interop && npm install --no-progress
-	touch $@
-
 venv: $(venv)/.installed
+venv2: $(venv2)/.installed
 
 %/venv/.installed: %/requirements.txt
 	python3 -m venv $(@D)
@@ -183,4 +177,4 @@ proto: ## generated code from the wire schemas
 	scripts/proto.sh
 
 clean:
-	rm -rf bin dist $(node_modules) $(venv) scripts/lint/{node_modules,venv}
+	rm -rf bin dist $(venv) $(venv2) scripts/lint/{node_modules,venv}

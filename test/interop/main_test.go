@@ -6,7 +6,6 @@ import (
 	"flag"
 	"fmt"
 	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 
@@ -28,11 +27,7 @@ func TestMain(m *testing.M) {
 func prepare() (err error) {
 	flag.Parse()
 	for release := range strings.SplitSeq(*releases, ",") {
-		places := map[string]string{
-			"2": filepath.Join("node_modules", "@agntcy", "slim-bindings"),
-			"3": filepath.Join("venv", "bin", "python"),
-		}
-		place, ok := places[release]
+		place, ok := map[string]string{"2": python(2), "3": python(3)}[release]
 		if !ok {
 			return fmt.Errorf("-releases %q: want 2, 3 or 2,3", *releases)
 		}

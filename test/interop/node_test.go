@@ -73,26 +73,19 @@ services:
 	if len(s.peers) == 0 {
 		return text
 	}
-	text += "    peers:\n"
-	if s.release == 2 {
-		// Without this key that release drops the whole services section, and the
-		// other one with it.
-		text += fmt.Sprintf("      deployment_name: %s\n", s.group)
-	}
-	text += "      discovery:\n        type: static\n        peers:\n"
+	text += "    peers:\n      discovery:\n        type: static\n        peers:\n"
 	for _, peer := range s.peers {
 		text += fmt.Sprintf("          - {node_id: %s, endpoint: \"http://%s\", tls: {insecure: true}}\n", peer.id, peer.endpoint())
 	}
 	return text
 }
 
-// program returns how a program of the node's release is run, which has a script for
-// each release.
-func (s nodeSpec) program(second, third string) (path string, args []string) {
-	if s.release == 3 {
-		return filepath.Join("venv", "bin", "python"), []string{"-u", third}
+// python returns the interpreter that has the bindings of a release of SLIM, 2 or 3.
+func python(release int) string {
+	if release == 2 {
+		return filepath.Join("v2", "venv", "bin", "python")
 	}
-	return "node", []string{second}
+	return filepath.Join("venv", "bin", "python")
 }
 
 // node is a running real node.
@@ -117,11 +110,10 @@ func launchNode(t *testing.T, spec nodeSpec) *node {
 	if err := os.WriteFile(file, []byte(spec.yaml()), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	path, args := spec.program("slim-node.mjs", "slim_node.py")
 	return &node{spec, process.Start(t, process.Spec{
 		Name: fmt.Sprintf("%d.x node %s", spec.release, spec.fullID()),
-		Path: path,
-		Args: append(args, file),
+		Path: python(spec.release),
+		Args: []string{"-u", "slim_node.py", file},
 		Env:  []string{"NO_COLOR=1"},
 	})}
 }

@@ -1,8 +1,41 @@
-"""A real SLIM 3.x application on a node, driven by lines on its standard input.
+"""A real SLIM application on a node, driven by lines on its standard input.
 
     python slim_app.py --endpoint URL --name ORG/NS/APP [--quiet] [--secret S] [--timeout 5000]
 
-Commands and events are those of slim-app.mjs.
+It subscribes to the name, answers each message that it gets with "echo:" and
+the message unless it is to be quiet, and obeys, one after the other:
+
+  ID send ORG/NS/APP TEXT   open a session to the name, send the text, wait
+                            for its echo, close the session
+  ID subscribe ORG/NS/APP   announce a further name; unsubscribe takes it back
+  ID announce ORG/NS/APP N  announce the further names ORG/NS/APP-0 to N-1, as
+                            fast as the node takes them
+  ID group ORG/NS/CHANNEL N INVITED...
+                            open a Group session as its moderator, invite each
+                            ORG/NS/APP/INSTANCE, send "CHANNEL 1" to "CHANNEL N",
+                            each until all have acknowledged it. The invited
+                            must be quiet: each would get the echoes of the
+                            others, and echo those
+  ID disband                close that session
+  ID talk ORG/NS/APP MS WORD
+                            open a session without retransmission to the name,
+                            and send "tick WORD N AT" every MS milliseconds by
+                            the clock, whatever comes back; N counts from 0, AT
+                            is the Unix time in milliseconds. A "sent" event
+                            with "WORD N" goes with each
+  ID hush                   send no more, let the last arrive, close that
+                            session; "done" tells how many were sent
+
+It is of no use once its node was killed: the library tries to reconnect at
+once, may reach the dying process, and then gives up for good.
+
+ID is anything without a space; "done" or "failed" answer with it.
+It ends at SIGTERM or at the end of its input. URL is the data-plane endpoint
+of the node, such as http://127.0.0.1:14601. Applications that talk to each
+other need the same secret, of 32 characters or more. Each event is one JSON
+object on a line of standard output: {"event": "ready" | "message" |
+"failed" | "done" ...}, a message with the Unix time of its arrival in
+milliseconds; other lines are the library's log.
 """
 import argparse
 import asyncio

@@ -1,10 +1,11 @@
-"""Runs a real SLIM 3.x data-plane node from a YAML config until SIGTERM or SIGINT.
+"""Runs a real SLIM data-plane node from a YAML config until SIGTERM or SIGINT.
 
     python slim_node.py CONFIG.yaml
 
-The same as slim-node.mjs: prints "ready pid=N" once the node's servers listen and it
-has opened a stream to every control plane. Exit status: 0 after a signal, 1 if the
-node did not start.
+Prints "ready pid=N" once the node's servers listen and it has opened a stream to every
+control plane, which is before it is registered. Until then upstream's initialization
+blocks, for ever while a control plane refuses connections. Exit status: 0 after a signal,
+1 if the node did not start.
 """
 import os
 import signal

@@ -110,7 +110,7 @@ func startNode(t *testing.T, id string, d *domain, on *process.Replica) {
 `, name, group, d.path("agent.sock"), process.Loopback(process.FreePort(t)), strings.Replace(on.Southbound, "127.0.0.1", "localhost", 1)))
 	spec := process.Spec{Name: id, Path: "../interop/venv/bin/python", Args: []string{"-u", "../interop/slim_node.py", file}, Env: []string{"NO_COLOR=1"}}
 	if name == "v2" {
-		spec.Path, spec.Args = "node", []string{"../interop/slim-node.mjs", file}
+		spec.Path = "../interop/v2/venv/bin/python"
 	}
 	process.Start(t, spec)
 }

@@ -70,7 +70,11 @@ func (c *controller) changeRoutes(routes []*controllerpb.Route, change func(time
 		if !complete(r.GetName()) {
 			return fmt.Errorf("%w: route without the parts of a name", ErrPanicked)
 		}
-		ack.RoutesStatus = append(ack.RoutesStatus, routeAck(r, change(c.subscriptionWait(), r.GetName(), connection.ID)))
+		err := change(c.subscriptionWait(), r.GetName(), connection.ID)
+		ack.RoutesStatus = append(ack.RoutesStatus, routeAck(r, err))
+		if err == nil {
+			c.awaitPeers()
+		}
 	}
 	return nil
 }
@@ -102,7 +106,7 @@ func (c *controller) applyState(command *controllerpb.ConfigurationCommand, ack 
 		set = append(set, &controllerpb.RouteAck{Route: r})
 	}
 	c.removeUnlistedRoutes(wanted, ack)
-	wait := c.subscriptionWait() // all wait at the same time
+	wait, added := c.subscriptionWait(), false // all wait at the same time
 	for _, pending := range set {
 		connection, found := c.datapath.Lookup(pending.GetRoute().GetLinkId())
 		if !found {
@@ -111,9 +115,12 @@ func (c *controller) applyState(command *controllerpb.ConfigurationCommand, ack 
 		}
 		var err error
 		if !c.isTracked(pending.GetRoute().GetName(), connection.ID) {
-			err = c.subscribe(wait, pending.GetRoute().GetName(), connection.ID)
+			err, added = c.subscribe(wait, pending.GetRoute().GetName(), connection.ID), true
 		}
 		ack.RoutesStatus = append(ack.RoutesStatus, routeAck(pending.GetRoute(), err))
+	}
+	if added {
+		c.awaitPeers()
 	}
 	return c.ctx.Err()
 }
@@ -157,6 +164,9 @@ func (c *controller) removeUnlistedRoutes(wanted map[route]bool, ack *controller
 			name := stale[key][connection]
 			ack.RoutesStatus = append(ack.RoutesStatus, routeAck(&controllerpb.Route{Name: name}, c.unsubscribe(wait, name, connection)))
 		}
+	}
+	if len(stale) > 0 {
+		c.awaitPeers()
 	}
 }
 
@@ -210,7 +220,7 @@ func (c *controller) hasCredentials(endpoint string) bool {
 // node does nothing else meanwhile.
 func (c *controller) open(config ClientConfig) error {
 	for retry := uint64(1); ; retry++ {
-		err := c.datapath.Connect(c.ctx, config)
+		err := c.dial(config)
 		if err == nil {
 			return nil
 		}
@@ -225,6 +235,33 @@ func (c *controller) open(config ClientConfig) error {
 			return c.ctx.Err()
 		}
 	}
+}
+
+// dial is one attempt to connect. It begins with the lookup of the endpoint's name.
+func (c *controller) dial(config ClientConfig) error {
+	lookup := c.node.options.LookupTime
+	if 0 < config.timeout && config.timeout < lookup {
+		sleep(c.ctx, config.timeout)
+		return fmt.Errorf("%s: %w", config.Endpoint, ErrUnreachable)
+	}
+	if lookup > 0 && !sleep(c.ctx, lookup) {
+		return c.ctx.Err()
+	}
+	if config.own {
+		config.tls12 = c.node.options.TLS12
+	}
+	if !c.node.datapath.network.agreesOnTLS(config) {
+		return fmt.Errorf("%s: %w", config.Endpoint, ErrUnreachable)
+	}
+	return c.datapath.Connect(c.ctx, config)
+}
+
+// agreesOnTLS reports whether a dial speaks the one version of TLS that its endpoint speaks.
+func (w *Network) agreesOnTLS(config ClientConfig) bool {
+	w.mu.RLock()
+	defer w.mu.RUnlock()
+	target := w.listeners[config.address()]
+	return target == nil || !config.tls() || w.nodes[target.fullID].options.TLS12 == config.tls12
 }
 
 // subscribe adds a record under a new id. It does not look for an older one, so

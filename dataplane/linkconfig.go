@@ -33,6 +33,7 @@ type ClientConfig struct {
 	// hasty: the request times out before any answer can come, so no connection is made.
 	hasty bool
 	own   bool // the node's own settings apply, as in a full state
+	tls12 bool // the dial speaks TLS 1.2, and not 1.3
 }
 
 // Backoff is the waiting between attempts to connect. The zero value is what
@@ -70,6 +71,9 @@ type clientConfigJSON struct {
 	RequestTimeout string          `json:"request_timeout"`
 	Backoff        json.RawMessage `json:"backoff"`
 	Keepalive      keepaliveJSON   `json:"keepalive"`
+	TLS            struct {
+		Version string `json:"tls_version"`
+	} `json:"tls"`
 }
 
 // keepaliveJSON is the keepalive in both forms of config_data.
@@ -136,6 +140,7 @@ func parseClientConfig(text string) (ClientConfig, error) {
 	return ClientConfig{
 		Endpoint: *parsed.Endpoint, LinkID: parsed.LinkID, Type: kind, Backoff: backoff,
 		timeout: timeout, keepalive: parsed.Keepalive.notice(), hasty: request > 0 && request < time.Microsecond,
+		tls12: parsed.TLS.Version == "tls1.2",
 	}, nil
 }
 

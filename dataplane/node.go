@@ -65,6 +65,14 @@ type NodeOptions struct {
 	// ServerKeepalive is how long the node takes to notice that an incoming link is silent;
 	// 0: 140 s, as without a keepalive.
 	ServerKeepalive time.Duration
+	// LookupTime is how long the node's name server takes to answer before each dial. It counts
+	// against the dial's timeout.
+	LookupTime time.Duration
+	// TLS12: the node's server and its own settings for dials speak TLS 1.2, and not 1.3.
+	TLS12 bool
+	// NoPeerKeepalive: as under Kubernetes discovery, each change of routes waits 5 s for a sibling
+	// that has lost power, until that is started again or 50 s have passed.
+	NoPeerKeepalive bool
 	// StaticPeers: the node has a fixed list of its siblings, and not Kubernetes discovery. It keeps
 	// its routes to one with a larger id that dies, and tells one with a lower id that returns no name.
 	StaticPeers bool
@@ -108,6 +116,8 @@ type Node struct {
 	options  NodeOptions
 	datapath *memoryDatapath
 	logger   hclog.Logger
+
+	poweredOff time.Time // when it last lost power; the network's mu guards it
 
 	dropAcks   atomic.Bool
 	loseClaims atomic.Bool

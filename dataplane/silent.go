@@ -10,6 +10,13 @@ import (
 // silenceTimeout is how long a node without a keepalive takes to give a silent connection up.
 const silenceTimeout = 140 * time.Second
 
+const (
+	// podRemoval is how long Kubernetes takes to remove a pod whose machine has lost power.
+	podRemoval = 50 * time.Second
+	// peerAckTimeout is how long a node waits for its peers to acknowledge a changed route.
+	peerAckTimeout = 5 * time.Second
+)
+
 // Silence makes the connections with a link id carry nothing from now on, as a NAT does that
 // forgets them, and reports whether there was one. Each end finds that out by itself.
 func (w *Network) Silence(linkID string) bool {
@@ -56,10 +63,29 @@ func (n *Node) PowerOff() {
 	}
 	d, w := n.datapath, n.datapath.network
 	w.mu.Lock()
-	w.powerless[d.external] = true
+	w.powerless[d.external], n.poweredOff = true, time.Now()
 	w.silence(func(p *port) bool { return p.owner == d })
 	w.mu.Unlock()
 	n.Kill()
+}
+
+// awaitPeers follows a change of routes, which is in effect already. It waits in vain if the node
+// still takes a dead sibling for its peer.
+func (c *controller) awaitPeers() {
+	if c.node.options.NoPeerKeepalive && c.node.datapath.network.hasDeadPod(c.node.Group()) {
+		sleep(c.ctx, peerAckTimeout)
+	}
+}
+
+func (w *Network) hasDeadPod(group string) bool {
+	w.mu.RLock()
+	defer w.mu.RUnlock()
+	for _, n := range w.nodes {
+		if n.Group() == group && !n.datapath.running && time.Since(n.poweredOff) < podRemoval {
+			return true
+		}
+	}
+	return false
 }
 
 // SpoilCertificate makes the node show, or no longer, a certificate that no other node trusts.

@@ -94,7 +94,7 @@ func (e *explainer) hungDial(link *fsm.Link) string {
 	if !link.Live() || link.HungAt == 0 {
 		return ""
 	}
-	const mend = "make that endpoint answer with a certificate that the node trusts"
+	const mend = "make that endpoint answer with a certificate that the node trusts, and with the tls_version of the node's outbound_clients"
 	switch source, ok := e.view.Node(link.SourceNode); {
 	case ok && source.Silent:
 		return fmt.Sprintf("node %s hangs in a dial to %s and takes no routes: %s, or restart all nodes of its group with a bounded backoff in their outbound_clients",

@@ -80,6 +80,7 @@ type driver struct {
 	attempts        int
 	pausedUntil     time.Time // nothing but operators' requests before
 	pace            pace
+	redialBy        time.Time // A redial leaves the slot to routes until then; zero if none waits.
 	routeAttempts   int
 	silent          bool
 	report          silenceReport

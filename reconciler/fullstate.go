@@ -19,7 +19,19 @@ const maxFullState = 3_500_000
 // sendFullState dials a link in the only form in which the node uses its own credentials
 // (protocol C5). That dial has no bound.
 func (d *driver) sendFullState(view *fsm.View, link *fsm.Link) {
-	d.call(southbound.Call{Command: d.fullState(view, link)}, func(answer southbound.Answer) {
+	var routes []routeKey
+	for over, record := range view.NodeRoutes(d.id) {
+		if over.ID == link.ID {
+			routes = append(routes, routeKey{linkID: link.ID, name: record.Key})
+		}
+	}
+	kept := func(id string, held *heldLink) bool { return id != link.ID && (!held.outgoing || d.keeps(view, id)) }
+	dial := push.Connection(link, push.ServerConfig(link, push.Enforced(view, link)))
+	command, cut := d.fullState(kept, nil, routes, dial)
+	if cut > 0 {
+		d.logger.Warn("full state is too large: some routes are missing until increments set them", "routes", cut)
+	}
+	d.call(southbound.Call{Command: command}, func(answer southbound.Answer) {
 		// What the node kept of its links and routes its lists tell.
 		d.needLists()
 		d.linksReconciled(d.linksDialled([]*fsm.Link{link}, connectionAcks(answer.Ack)), nil)
@@ -27,37 +39,39 @@ func (d *driver) sendFullState(view *fsm.View, link *fsm.Link) {
 	d.flight.unbounded = link.ID
 }
 
-// fullState is what the node holds, and one more link with its routes. It moves no route,
-// since only increments do that in order. It names links that are only kept without a
-// configuration, so that a dead one is refused at once instead of dialled (protocol C6).
-func (d *driver) fullState(view *fsm.View, dial *fsm.Link) *controllerpb.ConfigurationCommand {
-	command := &controllerpb.ConfigurationCommand{Reconcile: true}
+// fullState is what the node holds over the links that are kept, less some routes and with others,
+// and the links to dial. It names links that are only kept without a configuration, so that a dead
+// one is refused at once instead of dialled (protocol C6). cut counts the routes that do not fit.
+func (d *driver) fullState(kept func(id string, held *heldLink) bool, deletes, sets []routeKey, dials ...*controllerpb.Connection) (
+	command *controllerpb.ConfigurationCommand, cut int,
+) {
+	command = &controllerpb.ConfigurationCommand{Reconcile: true}
+	deleted := make(map[routeKey]bool, len(deletes))
+	for _, route := range deletes {
+		deleted[route] = true
+	}
 	var routes []routeKey
 	for id, held := range d.mirror.links {
-		if id == dial.ID || held.outgoing && !d.keeps(view, id) {
+		if !kept(id, held) {
 			continue
 		}
 		if held.outgoing {
 			command.ConnectionsToCreate = append(command.ConnectionsToCreate, &controllerpb.Connection{LinkId: id, ConfigData: push.KeepConfig})
 		}
 		for name := range held.routes {
-			routes = append(routes, routeKey{linkID: id, name: name})
+			if route := (routeKey{linkID: id, name: name}); !deleted[route] {
+				routes = append(routes, route)
+			}
 		}
 	}
-	command.ConnectionsToCreate = append(command.ConnectionsToCreate, push.Connection(dial, push.ServerConfig(dial, push.Enforced(view, dial))))
-	for link, record := range view.NodeRoutes(d.id) {
-		if link.ID == dial.ID {
-			routes = append(routes, routeKey{linkID: link.ID, name: record.Key})
-		}
-	}
-	routes = slices.DeleteFunc(routes, func(route routeKey) bool { return !d.mirror.repeat(route.linkID, route.name) })
+	command.ConnectionsToCreate = append(command.ConnectionsToCreate, dials...)
+	routes = slices.DeleteFunc(append(routes, sets...), func(route routeKey) bool { return !d.mirror.repeat(route.linkID, route.name) })
 	size := proto.Size(command)
 	for i, route := range routes {
 		if size += push.RouteSize(route.name, route.linkID); size > maxFullState {
-			d.logger.Warn("full state is too large: some routes are missing until increments set them", "routes", len(routes)-i)
-			break
+			return command, len(routes) - i
 		}
 		command.RoutesToSet = append(command.RoutesToSet, push.Route(route.name.Name(), route.linkID))
 	}
-	return command
+	return command, 0
 }

@@ -79,7 +79,7 @@ func (d *driver) planLinks(view *fsm.View) linkPlan {
 			plan.untested = link
 		}
 	}
-	plan.creates = push.Select(view, due)
+	plan.creates = d.selectDials(view, due)
 	plan.deletes = d.superfluous(view)
 	d.pace.planned(plan, due)
 	return plan
@@ -113,7 +113,7 @@ func (d *driver) scheduleDial(view *fsm.View, link *fsm.Link) bool {
 	switch link.Status {
 	case fsm.LinkPending:
 		// A test dial makes no connection, so it need not wait for the end of another.
-		return link.NeedsCredentials() && !view.Fleet().GetEnforcedConnection().GetNoTestDials() || !d.awaitsClose(view, link)
+		return link.NeedsCredentials() && !push.Enforced(view, link).GetNoTestDials() || !d.awaitsClose(view, link)
 	case fsm.LinkFailed:
 		if node, ok := view.Node(link.EndpointNode); ok && node.State == fsm.NodePresent && !node.Connected() {
 			return false // it returns or departs soon, and a dial would hold up the link to its sibling

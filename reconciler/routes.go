@@ -145,6 +145,9 @@ func wanted(forwarding fsm.ForwardingLinks, linkID string, name markedName) bool
 // sendStep sends the deletions and the sets of a step, as two commands with no wait between
 // them, and then deletes the routes that the new ones have replaced (protocol C4).
 func (d *driver) sendStep(view *fsm.View, node *fsm.Node, next step) {
+	if d.listsBeforeFullState(view) {
+		return
+	}
 	d.repairs()
 	d.sendRoutes(next.deletes, next.sets, func(of ackOf) {
 		missing := map[string]struct{}{}
@@ -187,7 +190,7 @@ func (d *driver) sendRoutes(deletes, sets []routeKey, handle func(ackOf)) {
 		calls = append(calls, routeCall(push.RoutesToSet, sets))
 	}
 	lost := d.l.handovers.linksOf(d)
-	d.callAll(calls, func(answers []southbound.Answer) {
+	d.callRoutes(calls, deletes, sets, func(answers []southbound.Answer) {
 		var of ackOf
 		if len(deletes) > 0 {
 			of = d.readAcks(push.RoutesToDelete, deletes, answers[0])

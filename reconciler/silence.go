@@ -147,7 +147,7 @@ func (d *driver) checkSilence() {
 	}
 	// If it is not believed now, southbound says it again.
 	d.flight.phase = flightAsking
-	if d.l.silence.believed() {
+	if !d.mayStillDial() && d.l.silence.believed() {
 		d.setSilent(true)
 	}
 }

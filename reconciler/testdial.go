@@ -20,7 +20,7 @@ func (d *driver) dialUnbounded(view *fsm.View, link *fsm.Link) {
 		d.l.links.Add(d.id)
 		return
 	}
-	if view.Fleet().GetEnforcedConnection().GetNoTestDials() {
+	if push.Enforced(view, link).GetNoTestDials() {
 		d.sendFullState(view, link)
 		return
 	}
@@ -33,7 +33,8 @@ func (d *driver) dialUnbounded(view *fsm.View, link *fsm.Link) {
 		switch now, ok := view.Link(link.ID); {
 		case push.TestFailed(ack) && !excused:
 			failure := &controllerpb.ConnectionAck{ErrorMsg: fmt.Sprintf(
-				"the endpoint did not answer a test dial (%s); if nodes reach it only through a proxy, set enforce_node_connection.test_dials to false",
+				"the endpoint did not answer a test dial (%s); if nodes reach it only through a proxy, set enforce_node_connection.test_dials to false; "+
+					"if its name takes more than 8 s to look up, set enforce_node_connection.timeout",
 				ack.GetErrorMsg())}
 			d.linksReconciled(d.linksDialled([]*fsm.Link{link}, map[string]*controllerpb.ConnectionAck{link.ID: failure}), nil)
 		case ok && now.SourceRevision == link.SourceRevision && endpointConnected(view, link) && !d.awaitsClose(view, link):
@@ -70,7 +71,7 @@ func (d *driver) passed(link *fsm.Link) bool { return d.tests[link.ID] == link.E
 func (d *driver) untested(view *fsm.View, link *fsm.Link) bool {
 	_, tried := d.tests[link.ID]
 	return link.Status == fsm.LinkApplied && link.NeedsCredentials() && !link.Tested && !tried &&
-		view.ActiveSchema() >= fsm.FlowSchema && !view.Fleet().GetEnforcedConnection().GetNoTestDials()
+		view.ActiveSchema() >= fsm.FlowSchema && !push.Enforced(view, link).GetNoTestDials()
 }
 
 // newlyTested returns the links that have passed a test of which the state does not know.

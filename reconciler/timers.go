@@ -24,6 +24,7 @@ const (
 	timerReplay     = "replay"      // look whether a node has announced all its names again
 	timerOrphanLink = "orphan link" // find the source of a connection that no link has
 	timerDoubts     = "doubts"      // look through the doubted withdrawals of a node
+	timerAlive      = "alive"       // ask a node whose endpoint has failed for a sign of life
 	timerSource     = "source"      // read the lists of a link's source
 	timerLink       = "link"        // look at a link that nobody has claimed
 	timerNode       = "node"        // look at a node without a session, or leaving
@@ -73,6 +74,8 @@ func (l *leadership) tick(key string) {
 		l.links.Add(id)
 	case timerDuplicate, timerRecent:
 		d.wantLists()
+	case timerAlive:
+		d.askForSignOfLife()
 	case timerVerify:
 		d.verify()
 		l.links.Add(id)

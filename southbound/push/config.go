@@ -21,7 +21,11 @@ import (
 const KeepConfig = "{}"
 
 const (
+	// connectTimeout bounds the first dial of a link, whose failure the detour waits for.
 	connectTimeout = 2 * time.Second
+	// redialTimeout bounds the later ones. It outlasts a lookup that first waits 5 s for a dead name
+	// server, and ends before the node counts as silent (protocol C9).
+	redialTimeout = 8 * time.Second
 	// requestTimeout bounds the wait for the first answer on a new connection: the
 	// kernel of a process that hangs takes connections on. It does not end the
 	// stream that the answer begins.
@@ -36,8 +40,9 @@ const (
 
 // tlsConfig is the part of a node's TLS settings that we set.
 type tlsConfig struct {
-	Insecure   bool `json:"insecure"`
-	SkipVerify bool `json:"insecure_skip_verify,omitempty"`
+	Insecure   bool   `json:"insecure"`
+	SkipVerify bool   `json:"insecure_skip_verify,omitempty"`
+	Version    string `json:"tls_version,omitempty"` // A node speaks only this one, and 1.3 if it is empty.
 }
 
 // backoffConfig bounds a dial. A node works off nothing else while it dials, for
@@ -112,6 +117,8 @@ func boundedConfig(link *fsm.Link, enforced *slimcppb.EnforcedConnection) client
 	// by itself only where a failure would be news.
 	if link.Failures == 0 {
 		config.Backoff.MaxAttempts = 1
+	} else {
+		config.ConnectTimeout = durationString(redialTimeout)
 	}
 	if enforced.GetTimeoutMs() > 0 {
 		config.ConnectTimeout = durationString(milliseconds(uint64(enforced.GetTimeoutMs())))
@@ -124,10 +131,17 @@ func boundedConfig(link *fsm.Link, enforced *slimcppb.EnforcedConnection) client
 
 // TestDial renders a dial that only finds out whether a link's endpoint answers (protocol C7).
 // Its request times out at once, so it carries no message and needs no trust in the certificate.
+//
+// Which test is next follows from the link's failures, so a new leader goes on where the last one
+// stopped: 2 s with TLS 1.3, then 8 s with 1.3, 1.2, 1.3, 1.2 and so on. Each way to make a link is
+// tried three times (protocol C11), so each gets both versions with the longer time.
 func TestDial(link *fsm.Link, enforced *slimcppb.EnforcedConnection) *controllerpb.Connection {
 	config := boundedConfig(link, enforced)
 	config.LinkID, config.TLS.SkipVerify, config.Keepalive = testLinkPrefix+link.ID, link.TLSRequired, nil
 	config.RequestTimeout, config.Backoff.MaxAttempts = durationString(time.Nanosecond), 0
+	if link.TLSRequired && link.Failures > 0 && link.Failures%2 == 0 {
+		config.TLS.Version = "tls1.2"
+	}
 	return &controllerpb.Connection{LinkId: config.LinkID, ConfigData: marshal(config)}
 }
 

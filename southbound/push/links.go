@@ -42,6 +42,9 @@ func First(view *fsm.View, nodeID string) ([]*fsm.Link, *controllerpb.Configurat
 	if len(pushed) == 0 {
 		return nil, nil
 	}
+	if SiblingMayBeDead(view, nodeID) {
+		return links, command // The driver sets the routes together (protocol C5).
+	}
 	for link, record := range view.NodeRoutes(nodeID) {
 		if !pushed[link.ID] {
 			continue
@@ -70,24 +73,21 @@ func plain(view *fsm.View, nodeID string) []*fsm.Link {
 }
 
 // Select returns the links that one command may dial, in its order: proven ones,
-// then at most one that is not, since a dead endpoint delays all behind it
-// (protocol C4, C7).
+// then at most one that is not, since a dead endpoint delays all behind it.
+// A link that has failed goes alone, and after all others (protocol C4, C7).
 func Select(view *fsm.View, links []*fsm.Link) []*fsm.Link {
 	var selected, unproven []*fsm.Link
-	for _, link := range links {
+	for _, link := range firstDialsOrOneRedial(links) {
 		if Proven(view, link) {
 			selected = append(selected, link)
 		} else {
 			unproven = append(unproven, link)
 		}
 	}
-	slices.SortStableFunc(selected, func(a, b *fsm.Link) int { return cmp.Compare(a.Failures, b.Failures) })
 	if len(unproven) == 0 {
 		return selected
 	}
-	return append(selected, slices.MinFunc(unproven, func(a, b *fsm.Link) int {
-		return cmp.Or(cmp.Compare(a.Failures, b.Failures), cmp.Compare(a.ID, b.ID))
-	}))
+	return append(selected, slices.MinFunc(unproven, func(a, b *fsm.Link) int { return cmp.Compare(a.ID, b.ID) }))
 }
 
 // Proven reports whether a node of the link's source group reached its endpoint

@@ -1,0 +1,75 @@
+package reconciler
+
+import (
+	"github.com/slim-cp/slim-cp/fsm"
+	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
+	"github.com/slim-cp/slim-cp/southbound"
+	"github.com/slim-cp/slim-cp/southbound/push"
+)
+
+// A node tells its peers of each route, and waits 5 s for one that has lost power. Under Kubernetes
+// discovery that lasts until the pod is removed. With 20 names an increment takes 100 s, one route
+// after the other. A full state deletes all its routes at once and then sets all at once, so it waits
+// twice at most, and keeps the order of a step (protocol C5).
+
+// listsBeforeFullState has the lists read if routes are to go out as a full state and the mirror is
+// only assumed, and reports whether it does. A full state removes what it does not name.
+func (d *driver) listsBeforeFullState(view *fsm.View) bool {
+	if !d.mirror.assumed || !push.SiblingMayBeDead(view, d.id) {
+		return false
+	}
+	d.needLists()
+	d.routesNoted = true
+	d.l.links.Add(d.id)
+	return true
+}
+
+// callRoutes is callAll for the increments that delete and set routes. While a sibling may be dead it
+// sends one full state in their place, and handle gets an answer for each increment all the same.
+func (d *driver) callRoutes(increments []southbound.Call, deletes, sets []routeKey, handle func([]southbound.Answer)) {
+	command, ok := d.routesAsFullState(deletes, sets)
+	if !ok {
+		d.callAll(increments, handle)
+		return
+	}
+	d.call(southbound.Call{Command: command}, func(answer southbound.Answer) {
+		d.needLists() // They show a route that the mirror took for forgotten, and that has now gone.
+		answers := []southbound.Answer{{Ack: deletionAcks(answer.Ack, deletes)}, answer}
+		if len(sets) == 0 {
+			answers = answers[:1]
+		}
+		handle(answers[len(answers)-len(increments):])
+	})
+}
+
+// routesAsFullState returns false if increments are to be sent.
+func (d *driver) routesAsFullState(deletes, sets []routeKey) (*controllerpb.ConfigurationCommand, bool) {
+	if len(deletes) <= 1 && len(sets) <= 1 || d.mirror.assumed || !push.SiblingMayBeDead(d.l.view(), d.id) {
+		return nil, false
+	}
+	for _, route := range sets {
+		if d.mirror.holds(route.linkID, route.name) {
+			return nil, false // A full state cannot delete a route and set it again.
+		}
+	}
+	command, cut := d.fullState(func(string, *heldLink) bool { return true }, deletes, sets)
+	return command, cut == 0
+}
+
+// deletionAcks returns what a full state's answer says of deleted routes, in the form of an
+// increment's. The node names no link there, and does not mention a route that it has forgotten.
+func deletionAcks(ack *controllerpb.ConfigurationCommandAck, deletes []routeKey) *controllerpb.ConfigurationCommandAck {
+	removed := map[fsm.NameKey]int{}
+	for _, status := range ack.GetRoutesStatus() {
+		if name, err := fsm.ParseName(status.GetRoute().GetName()); err == nil && status.GetSuccess() && status.GetRoute().GetLinkId() == "" {
+			removed[name.Key()]++
+		}
+	}
+	acks := &controllerpb.ConfigurationCommandAck{}
+	for _, route := range deletes {
+		if removed[route.name]--; removed[route.name] >= 0 {
+			acks.RoutesStatus = append(acks.RoutesStatus, &controllerpb.RouteAck{Route: push.Route(route.name.Name(), route.linkID), Success: true})
+		}
+	}
+	return acks
+}

@@ -8,6 +8,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/slim-cp/slim-cp/internal/unicode15"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -50,7 +51,7 @@ func (a *applier) addGroup(command *slimcppb.AddGroup) Result {
 		return Result{Err: err}
 	}
 	if err := a.checkGroup(secret.Group); err != nil || secret.Group == "" {
-		return Result{Err: fmt.Errorf("%w: group %q", ErrInvalid, secret.Group)}
+		return Result{Err: fmt.Errorf("%w: group %s", ErrInvalid, unicode15.Quote(secret.Group))}
 	}
 	if secret.KeyID == "" && len(secret.Value) < MinSecretBytes {
 		return Result{Err: ErrShortSecret}

@@ -6,8 +6,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"unicode"
 
+	"github.com/slim-cp/slim-cp/internal/unicode15"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -65,7 +65,7 @@ func (a *applier) importSegment(segment *slimcppb.ImportedSegment, groups []stri
 
 func checkImport(command *slimcppb.ImportDatabase) error {
 	if !isSHA256(command.GetSha256()) {
-		return fmt.Errorf("%q is not a SHA-256", shown(command.GetSha256()))
+		return fmt.Errorf("%s is not a SHA-256", unicode15.Quote(shown(command.GetSha256())))
 	}
 	for _, group := range command.GetGroups() {
 		if err := CheckGroup(group); err != nil {
@@ -84,12 +84,12 @@ func checkImport(command *slimcppb.ImportDatabase) error {
 			return err
 		}
 		if seen[name] { // each would sort the links again
-			return fmt.Errorf("segment %q is there twice", name)
+			return fmt.Errorf("segment %s is there twice", unicode15.Quote(name))
 		}
 		seen[name] = true
 		for ends := range slices.Chunk(segment.GetEnds(), 2) {
 			if len(ends) < 2 || slices.Max(ends) >= uint32(len(groups)) || groups[ends[0]] == groups[ends[1]] {
-				return fmt.Errorf("a link of segment %q does not name two groups", name)
+				return fmt.Errorf("a link of segment %s does not name two groups", unicode15.Quote(name))
 			}
 		}
 	}
@@ -98,8 +98,8 @@ func checkImport(command *slimcppb.ImportDatabase) error {
 
 // CheckSegmentName says what is wrong with the name of a new segment.
 func CheckSegmentName(name string) error {
-	if name == "" || len(name) > maxIDBytes || strings.ContainsFunc(name, unicode.IsControl) {
-		return fmt.Errorf("segment name %q must have 1 to %d bytes and no control characters", shown(name), maxIDBytes)
+	if name == "" || len(name) > maxIDBytes || strings.ContainsFunc(name, unicode15.IsControl) {
+		return fmt.Errorf("segment name %s must have 1 to %d bytes and no control characters", unicode15.Quote(shown(name)), maxIDBytes)
 	}
 	return nil
 }

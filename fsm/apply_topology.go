@@ -8,6 +8,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/slim-cp/slim-cp/internal/unicode15"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -234,11 +235,11 @@ func (a *applier) addEdge(command *slimcppb.AddEdge) Result {
 	}
 	for _, group := range edge {
 		if err := a.checkGroup(group); err != nil || group == "" {
-			return Result{Err: fmt.Errorf("%w: group %q", ErrInvalid, group)}
+			return Result{Err: fmt.Errorf("%w: group %s", ErrInvalid, unicode15.Quote(group))}
 		}
 	}
 	if edge[0] == edge[1] {
-		return Result{Err: fmt.Errorf("%w: group %q cannot be linked with itself", ErrInvalid, edge[0])}
+		return Result{Err: fmt.Errorf("%w: group %s cannot be linked with itself", ErrInvalid, unicode15.Quote(edge[0]))}
 	}
 	at, found := slices.BinarySearchFunc(segment.Edges, edge, compareEdges)
 	if found {

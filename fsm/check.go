@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/slim-cp/slim-cp/fsm/topology"
+	"github.com/slim-cp/slim-cp/internal/unicode15"
 )
 
 // Check verifies the invariants of the state, for tests and for files that come
@@ -225,12 +226,12 @@ func (v *View) checkPaths(record *NameRecord) error {
 			for _, announcing := range groups {
 				_, connected := v.reachable(segment, group.Name, announcing)
 				if connected && announcing != group.Name && reached[announcing].times != 1 {
-					return fmt.Errorf("name %s from group %q reaches group %q %d times",
-						record.Name, group.Name, announcing, reached[announcing].times)
+					return fmt.Errorf("name %s from group %s reaches group %s %d times",
+						record.Name, unicode15.Quote(group.Name), unicode15.Quote(announcing), reached[announcing].times)
 				}
 				if tree, ok := segment.Usable().Tree(announcing); ok && tree.Reached(group.Name) && reached[announcing].blocked {
-					return fmt.Errorf("name %s from group %q comes to group %q over a blocked pair, and another path exists",
-						record.Name, group.Name, announcing)
+					return fmt.Errorf("name %s from group %s comes to group %s over a blocked pair, and another path exists",
+						record.Name, unicode15.Quote(group.Name), unicode15.Quote(announcing))
 				}
 			}
 		}
@@ -250,7 +251,7 @@ func (v *View) reachable(segment topology.Segment, from, to string) (int, bool) 
 func (v *View) follow(f *topology.Forest, name Name, at [2]string, reached map[string]arrival, depth int) error {
 	group, from := at[0], at[1]
 	if depth > v.groups.len() {
-		return fmt.Errorf("name %s loops at group %q", name, group)
+		return fmt.Errorf("name %s loops at group %s", name, unicode15.Quote(group))
 	}
 	blocked := depth > 0 && (reached[from].blocked || v.graph.Blocked().Has(from, group))
 	reached[group] = arrival{times: reached[group].times + 1, blocked: blocked}

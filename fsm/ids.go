@@ -5,10 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"strings"
-	"unicode"
 	"unicode/utf8"
 
 	"github.com/google/uuid"
+
+	"github.com/slim-cp/slim-cp/internal/unicode15"
 )
 
 const maxIDBytes = 253
@@ -35,15 +36,15 @@ func CheckNodeID(group, node string) error {
 	case node == "":
 		return fmt.Errorf("%w: node id is empty", ErrBadID)
 	case node == "*":
-		return fmt.Errorf("%w: node id %q is reserved", ErrBadID, node)
+		return fmt.Errorf("%w: node id %s is reserved", ErrBadID, unicode15.Quote(node))
 	case len(node) > maxIDBytes:
 		return fmt.Errorf("%w: node id of %d bytes, at most %d are accepted", ErrBadID, len(node), maxIDBytes)
 	case !utf8.ValidString(node):
-		return fmt.Errorf("%w: node id %q is not UTF-8", ErrBadID, node)
-	case strings.ContainsFunc(node, unicode.IsControl):
-		return fmt.Errorf("%w: node id %q has a control character", ErrBadID, node)
+		return fmt.Errorf("%w: node id %s is not UTF-8", ErrBadID, unicode15.Quote(node))
+	case strings.ContainsFunc(node, unicode15.IsControl):
+		return fmt.Errorf("%w: node id %s has a control character", ErrBadID, unicode15.Quote(node))
 	case group == "" && strings.Contains(node, "/"):
-		return fmt.Errorf("%w: node id %q has a /, which is accepted only beside a group", ErrBadID, node)
+		return fmt.Errorf("%w: node id %s has a /, which is accepted only beside a group", ErrBadID, unicode15.Quote(node))
 	}
 	return nil
 }
@@ -62,15 +63,15 @@ func checkGroup(group string) error {
 	case group == "":
 		return nil
 	case group == "*":
-		return fmt.Errorf("%w: group %q is reserved", ErrBadID, group)
+		return fmt.Errorf("%w: group %s is reserved", ErrBadID, unicode15.Quote(group))
 	case len(group) > maxIDBytes:
 		return fmt.Errorf("%w: group of %d bytes, at most %d are accepted", ErrBadID, len(group), maxIDBytes)
 	case !utf8.ValidString(group):
-		return fmt.Errorf("%w: group %q is not UTF-8", ErrBadID, group)
+		return fmt.Errorf("%w: group %s is not UTF-8", ErrBadID, unicode15.Quote(group))
 	}
 	for _, r := range group {
-		if unicode.IsControl(r) || r == '/' {
-			return fmt.Errorf("%w: group %q has %q, which is not accepted", ErrBadID, group, r)
+		if unicode15.IsControl(r) || r == '/' {
+			return fmt.Errorf("%w: group %s has %+q, which is not accepted", ErrBadID, unicode15.Quote(group), r)
 		}
 	}
 	return nil
@@ -83,8 +84,8 @@ func (a *applier) checkGroup(group string) error {
 		return err
 	}
 	for _, r := range group {
-		if unicode.IsSpace(r) || r == ':' || r == '|' {
-			return fmt.Errorf("%w: group %q has %q, which is not accepted", ErrBadID, group, r)
+		if unicode15.IsSpace(r) || r == ':' || r == '|' {
+			return fmt.Errorf("%w: group %s has %+q, which is not accepted", ErrBadID, unicode15.Quote(group), r)
 		}
 	}
 	return nil
@@ -96,7 +97,7 @@ func (a *applier) checkNodeID(group, node string) error {
 		return err
 	}
 	if strings.Contains(node, "|") {
-		return fmt.Errorf("%w: node id %q has a |", ErrBadID, node)
+		return fmt.Errorf("%w: node id %s has a |", ErrBadID, unicode15.Quote(node))
 	}
 	return a.checkGroup(group)
 }

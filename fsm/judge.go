@@ -8,10 +8,10 @@ import (
 	"math"
 	"strings"
 	"time"
-	"unicode"
 
 	"github.com/slim-cp/slim-cp/internal/namerules"
 	"github.com/slim-cp/slim-cp/internal/shorten"
+	"github.com/slim-cp/slim-cp/internal/unicode15"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -376,8 +376,8 @@ func CheckSecret(secret *slimcppb.GroupSecret) error {
 	switch err := checkGroup(group); {
 	case group == "":
 		return errors.New("secrets: group must not be empty")
-	case strings.Contains(group, ":") || strings.ContainsFunc(group, unicode.IsSpace):
-		return fmt.Errorf("no token can name group %q: ':' and white space are not accepted beside shared secrets", shown(group))
+	case strings.Contains(group, ":") || strings.ContainsFunc(group, unicode15.IsSpace):
+		return fmt.Errorf("no token can name group %s: ':' and white space are not accepted beside shared secrets", unicode15.Quote(shown(group)))
 	case err != nil:
 		return fmt.Errorf("secrets: %w", err)
 	case secret.GetKeyId() == "" && len(secret.GetSecret()) < MinSecretBytes:

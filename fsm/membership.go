@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/slim-cp/slim-cp/internal/unicode15"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -56,7 +57,7 @@ func ReplicaName(replicaID string) string {
 // removedAs returns the removed replicas of a name. Case does not count, as in certificates.
 func (t *tables) removedAs(name string) []*Replica {
 	return slices.DeleteFunc(slices.Collect(t.Replicas()), func(r *Replica) bool {
-		return !r.Removed || !strings.EqualFold(ReplicaName(r.ID), name)
+		return !r.Removed || !unicode15.EqualFold(ReplicaName(r.ID), name)
 	})
 }
 
@@ -70,7 +71,7 @@ func (t *tables) NameDenied(name string) bool {
 func (a *applier) allowReplica(command *slimcppb.AllowReplica) Result {
 	removed := a.removedAs(command.GetName())
 	if len(removed) == 0 {
-		return Result{Err: fmt.Errorf("%w: no replica named %q was removed", ErrInvalid, shown(command.GetName()))}
+		return Result{Err: fmt.Errorf("%w: no replica named %s was removed", ErrInvalid, unicode15.Quote(shown(command.GetName())))}
 	}
 	for _, replica := range removed {
 		allowed := *replica

@@ -12,6 +12,7 @@ import (
 	"github.com/cespare/xxhash/v2"
 	"github.com/google/uuid"
 
+	"github.com/slim-cp/slim-cp/internal/unicode15"
 	dataplanepb "github.com/slim-cp/slim-cp/proto/dataplane/v1"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
@@ -78,7 +79,7 @@ func (n Name) validate() error {
 			return fmt.Errorf("%w: component of %d bytes, at most %d are accepted", ErrBadName, len(component), maxComponentBytes)
 		}
 		if !utf8.ValidString(component) {
-			return fmt.Errorf("%w: component %q is not UTF-8", ErrBadName, component)
+			return fmt.Errorf("%w: component %s is not UTF-8", ErrBadName, unicode15.Quote(component))
 		}
 	}
 	return nil

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/slim-cp/slim-cp/internal/unicode15"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -101,7 +102,7 @@ func nodeFromProto(record *slimcppb.NodeRecord) (*Node, error) {
 		DrainedAt:  timeFromProto(record.GetDrainedUnixNanos()),
 	}
 	if node.ID != NodeID(node.Group, node.LocalID) {
-		return nil, fmt.Errorf("%w: node %q is not %q in group %q", ErrBadID, node.ID, node.LocalID, node.Group)
+		return nil, fmt.Errorf("%w: node %s is not %s in group %s", ErrBadID, unicode15.Quote(node.ID), unicode15.Quote(node.LocalID), unicode15.Quote(node.Group))
 	}
 	for _, session := range record.GetSessions() {
 		node.Sessions = append(node.Sessions, Session{

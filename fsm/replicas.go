@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/slim-cp/slim-cp/internal/unicode15"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -99,7 +100,7 @@ func (a *applier) recordReplica(command *slimcppb.RecordReplica) Result {
 	}
 	if a.meta.ActiveSchema >= HistorySchema {
 		if replica.startedAfter(command.GetBoots(), command.GetBootId()) {
-			return Result{Err: fmt.Errorf("%w: start %d of %q, %d is known", ErrEarlierStart, command.GetBoots(), replica.ID, replica.Boots)}
+			return Result{Err: fmt.Errorf("%w: start %d of %s, %d is known", ErrEarlierStart, command.GetBoots(), unicode15.Quote(replica.ID), replica.Boots)}
 		}
 		replica.Boots = max(replica.Boots, command.GetBoots())
 	}
@@ -161,7 +162,7 @@ func (a *applier) replicaToChange(id string) (Replica, error) {
 	case !ok:
 		return Replica{ID: id}, nil
 	case replica.Removed:
-		return Replica{}, fmt.Errorf("%w: %q", ErrReplicaRemoved, id)
+		return Replica{}, fmt.Errorf("%w: %s", ErrReplicaRemoved, unicode15.Quote(id))
 	}
 	return *replica, nil
 }

@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/slim-cp/slim-cp/internal/shorten"
+	"github.com/slim-cp/slim-cp/internal/unicode15"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -108,7 +109,7 @@ func (a *applier) once(id string, run func() Result) Result {
 	payload := payloadHash(a.command)
 	if known, ok := a.requests.get((&request{id: id}).byID()); ok {
 		if known.payload != 0 && known.payload != payload {
-			return Result{Err: fmt.Errorf("%w: request id %q was used for another change", ErrInvalid, id)}
+			return Result{Err: fmt.Errorf("%w: request id %s was used for another change", ErrInvalid, unicode15.Quote(id))}
 		}
 		return known.result()
 	}

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/slim-cp/slim-cp/internal/unicode15"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -149,7 +150,8 @@ func fits(file *tables, present *View, options RestoreOptions) error {
 
 func fitsCluster(file *meta, present *View, options RestoreOptions) error {
 	if file.ClusterID != present.ClusterID() && !options.Force {
-		return fmt.Errorf("%w: it is of %q, this cluster is %q; --force restores it all the same", ErrOtherCluster, file.ClusterID, present.ClusterID())
+		return fmt.Errorf("%w: it is of %s, this cluster is %s; --force restores it all the same",
+			ErrOtherCluster, unicode15.Quote(file.ClusterID), unicode15.Quote(present.ClusterID()))
 	}
 	if file.ActiveSchema > present.ActiveSchema() {
 		return fmt.Errorf("%w: snapshot needs schema %d, the cluster uses %d", ErrInactiveSchema, file.ActiveSchema, present.ActiveSchema())

@@ -8,6 +8,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/slim-cp/slim-cp/internal/unicode15"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -153,7 +154,7 @@ func (t *tables) importSecrets(present *View, convert SecretImporter) (first err
 			if kept, ok := present.Secret(secret.GetGroup()); ok {
 				return kept.Proto()
 			}
-			err = fmt.Errorf("the secret of group %q is redacted: give the group a secret, then restore again", secret.GetGroup())
+			err = fmt.Errorf("the secret of group %s is redacted: give the group a secret, then restore again", unicode15.Quote(secret.GetGroup()))
 		} else if convert != nil {
 			secret, err = convert(present, secret)
 		}

@@ -5,9 +5,10 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"unicode"
 
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+
+	"github.com/slim-cp/slim-cp/internal/unicode15"
 )
 
 const (
@@ -185,7 +186,7 @@ func (s *Set) add(given *slimcppb.NameRule, checkGroup func(string) error) (key 
 		twin = s.root.rule
 	}
 	if twin != nil {
-		return "match", fmt.Errorf("the rule for %q matches the same names: keep one of them", twin.Match)
+		return "match", fmt.Errorf("the rule for %s matches the same names: keep one of them", unicode15.Quote(twin.Match))
 	}
 	at.rule, s.nearest = rule, s.nearest || rule.Nearest
 	first := Any
@@ -229,7 +230,7 @@ func fixedParts(match string) ([]string, error) {
 			return nil, errors.New(`"*" stands for a whole part, not for some of its characters`)
 		case strings.Contains(part, Owner) && (i > 0 || part != Owner):
 			return nil, errors.New(Owner + " stands only for the whole first part")
-		case strings.ContainsFunc(part, Unseen) || strings.TrimSpace(part) != part:
+		case strings.ContainsFunc(part, Unseen) || strings.Trim(part, " ") != part:
 			return nil, fmt.Errorf("part %+q has curly quotes, or characters that cannot be seen", part)
 		}
 	}
@@ -238,7 +239,7 @@ func fixedParts(match string) ([]string, error) {
 
 // Unseen reports whether a character gets into a rule only by a mistake, and would make the rule
 // match nothing without a sign of it.
-func Unseen(r rune) bool { return !unicode.IsPrint(r) || strings.ContainsRune("“”‘’", r) }
+func Unseen(r rune) bool { return !unicode15.IsPrint(r) || strings.ContainsRune("“”‘’", r) }
 
 func newGroupList(given *slimcppb.GroupList, owned bool, checkGroup func(string) error) (groupList, error) {
 	list := groupList{limited: given != nil}

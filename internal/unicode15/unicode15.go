@@ -1,0 +1,53 @@
+package unicode15
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+	"unicode/utf8"
+)
+
+// IsPrint is unicode.IsPrint.
+func IsPrint(r rune) bool {
+	passed, _ := slices.BinarySearch(printEdges, r+1)
+	return passed%2 == 1
+}
+
+// IsControl is unicode.IsControl.
+func IsControl(r rune) bool { return 0 <= r && r < 0x20 || 0x7f <= r && r < 0xa0 }
+
+// IsSpace is unicode.IsSpace.
+func IsSpace(r rune) bool {
+	return 0x2000 <= r && r <= 0x200a || strings.ContainsRune("\t\n\v\f\r \u0085\u00a0\u1680\u2028\u2029\u202f\u205f\u3000", r)
+}
+
+// EqualFold is strings.EqualFold if one of the texts is ASCII, as the name of a replica is.
+func EqualFold(a, b string) bool { return strings.Map(fold, a) == strings.Map(fold, b) }
+
+func fold(r rune) rune {
+	switch {
+	case 'A' <= r && r <= 'Z':
+		return r + 'a' - 'A'
+	case r == '\u017f': // the long s
+		return 's'
+	case r == '\u212a': // the Kelvin sign
+		return 'k'
+	}
+	return r
+}
+
+// Quote is strconv.Quote, and what the verb %q writes.
+func Quote(text string) string {
+	quoted := []byte{'"'}
+	for text != "" {
+		r, size := utf8.DecodeRuneInString(text)
+		if size > 1 && IsPrint(r) {
+			quoted = append(quoted, text[:size]...)
+		} else {
+			escaped := strconv.QuoteToASCII(text[:size])
+			quoted = append(quoted, escaped[1:len(escaped)-1]...)
+		}
+		text = text[size:]
+	}
+	return string(append(quoted, '"'))
+}

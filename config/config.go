@@ -18,11 +18,13 @@ type Config struct {
 	Names                 Names
 	RegistrationAuth      RegistrationAuth
 	EnforceNodeConnection EnforceNodeConnection
-	Sessions              Sessions
-	Limits                Limits
-	Cluster               *Cluster // nil without a cluster section
-	Admin                 Admin
-	Audit                 Audit
+	// GroupConnections are enforce_node_connection.groups, by group.
+	GroupConnections map[string]EnforceNodeConnection
+	Sessions         Sessions
+	Limits           Limits
+	Cluster          *Cluster // nil without a cluster section
+	Admin            Admin
+	Audit            Audit
 	// EncryptionKeys encrypt the secrets of groups: 32 bytes each, the preferred one first.
 	EncryptionKeys []Secret
 

@@ -3,10 +3,6 @@ package config
 import (
 	"fmt"
 	"math"
-	"strings"
-	"time"
-
-	"go.yaml.in/yaml/v3"
 )
 
 // config decodes the top level of a file.
@@ -19,7 +15,7 @@ func (v value) config(c *Config) {
 		"tracing":                 optional(tracing(&c.Tracing)),
 		"topology":                optional(topology(&c.Topology, &c.RegistrationAuth)),
 		"names":                   optional(names(&c.Names)),
-		"enforce_node_connection": optional(enforcedConnection(&c.EnforceNodeConnection)),
+		"enforce_node_connection": optional(enforcedConnection(&c.EnforceNodeConnection, &c.GroupConnections)),
 		"sessions":                optional(sessions(&c.Sessions)),
 		"limits":                  optional(limits(&c.Limits)),
 		"cluster":                 optional(cluster(&c.Cluster)),
@@ -91,46 +87,6 @@ func database(d *Database) decode {
 			*d = Database{Type: Raft, Path: path + ".d", SQLitePath: path}
 		}
 	}
-}
-
-func enforcedConnection(e *EnforceNodeConnection) decode {
-	return func(v value) {
-		var backoff, timeout uint32
-		testDials := true
-		found := v.object(fields{
-			"backoff": optional(integer(&backoff, 0, math.MaxUint32)),
-			"timeout": optional(integer(&timeout, 0, math.MaxUint32)),
-			"keepalive": optional(func(v value) {
-				switch {
-				case v.node.Kind != yaml.ScalarNode:
-					e.Keepalive = nodeKeepalive(v)
-				case strings.EqualFold(v.node.Value, "off"), strings.EqualFold(v.node.Value, "false"): // tools rewrite off to false
-					e.NoKeepalive = true
-				default:
-					v.refuse("off, or a mapping with tcp_keepalive, http2_keepalive, timeout, keep_alive_while_idle", true)
-				}
-			}),
-			"test_dials": optional(boolean(&testDials)),
-		})
-		e.NoTestDials = !testDials
-		if found.given("backoff") {
-			e.Backoff = &backoff
-		}
-		if found.given("timeout") {
-			e.Timeout = &timeout
-		}
-	}
-}
-
-func nodeKeepalive(v value) *NodeKeepalive {
-	k := &NodeKeepalive{TCPKeepalive: time.Minute, HTTP2Keepalive: time.Minute, Timeout: 10 * time.Second}
-	v.object(fields{
-		"tcp_keepalive":         duration(&k.TCPKeepalive),
-		"http2_keepalive":       duration(&k.HTTP2Keepalive),
-		"timeout":               duration(&k.Timeout),
-		"keep_alive_while_idle": boolean(&k.KeepAliveWhileIdle),
-	})
-	return k
 }
 
 func sessions(s *Sessions) decode {

@@ -138,7 +138,7 @@ func (a *applier) linkObserved(node *Node, seen *slimcppb.LinkObservation) {
 	switch what := seen.GetSeen().(type) {
 	case *slimcppb.LinkObservation_Down:
 		if link.Status == LinkApplied || link.Status == LinkConnecting {
-			a.pend(link, what.Down)
+			a.pend(a.withLoss(link), what.Down)
 		}
 	case *slimcppb.LinkObservation_Up:
 		a.linkSeenUp(link, NodeID(link.DestGroup, what.Up))
@@ -208,11 +208,11 @@ func (a *applier) exhaust(old *Link) Result {
 // through: until a link of it stands, names are led around the pair, and a drain waits.
 func (a *applier) inherit(created, former *Link) *Link {
 	moving := former.MovedFrom != "" && former.Status != LinkApplied
-	if created == nil || !former.Exhausted && !moving {
+	if created == nil || !former.Exhausted && !moving && former.Losses.Count == 0 {
 		return created
 	}
 	link := *created
-	link.Exhausted = former.Exhausted
+	link.Exhausted, link.Losses = former.Exhausted, former.Losses
 	if moving {
 		link.MovedFrom = former.MovedFrom
 	}

@@ -76,7 +76,8 @@ func (t *tables) FleetChange(wanted *slimcppb.FleetConfig, rendered *slimcppb.Re
 	if !proto.Equal(t.fleet.GetNames(), wanted.GetNames()) {
 		c.Rules = t.compareRules(wanted)
 	}
-	if !proto.Equal(t.fleet.GetEnforcedConnection(), wanted.GetEnforcedConnection()) {
+	if !proto.Equal(t.fleet.GetEnforcedConnection(), wanted.GetEnforcedConnection()) ||
+		!slices.EqualFunc(t.fleet.GetGroupConnections(), wanted.GetGroupConnections(), func(a, b *slimcppb.GroupConnection) bool { return proto.Equal(a, b) }) {
 		c.Other = append(c.Other, "enforced connection settings")
 	}
 	if !proto.Equal(t.fleet.GetGraces(), wanted.GetGraces()) {

@@ -196,6 +196,7 @@ func (j *judge) judgeLinks() {
 		if (link.Avoided || link.Tested || link.HungAt > 0 || link.MovedFrom != "" || link.LastResort) && !j.flows() {
 			j.say("link %s has marks that schema %d does not know", link.ID, j.meta.ActiveSchema)
 		}
+		j.judgeLosses(link)
 		j.at(link.CreatedAt, "the beginning of link %s", link.ID)
 		j.at(link.UpdatedAt, "the last change of link %s", link.ID)
 		j.at(link.ReachedAt, "the last contact over link %s", link.ID)
@@ -358,6 +359,7 @@ func FleetProblems(config *slimcppb.FleetConfig) []string {
 	for _, fault := range faults {
 		say("%v", fault)
 	}
+	problems = append(problems, groupConnectionProblems(config.GetGroupConnections())...)
 	graces := config.GetGraces()
 	for _, ms := range []uint64{
 		graces.GetFailoverMs(), graces.GetDepartureMs(), graces.GetReplicaMs(),

@@ -14,6 +14,8 @@ import (
 // needs it; 0 if any will do.
 func FleetSchema(config *slimcppb.FleetConfig) (schema uint32, key string) {
 	switch {
+	case len(config.GetGroupConnections()) > 0:
+		return WitnessSchema, "enforce_node_connection.groups"
 	case config.GetNames() != nil:
 		return FlowSchema, "names"
 	case UsesTemplate(config):

@@ -237,6 +237,8 @@ type Link struct {
 	// LastResort: a drained node holds an end because another way has failed, so the link is
 	// not moved again.
 	LastResort bool
+	// Losses are those of the pair's link in close succession. Its successors inherit them.
+	Losses Losses
 }
 
 // Live reports whether the link is wanted.

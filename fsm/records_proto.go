@@ -143,6 +143,7 @@ func (l *Link) proto() *slimcppb.LinkRecord {
 		ClaimMessageId: l.ClaimMessage, DisputedBy: l.DisputedBy, Acked: l.Acked, Gone: l.Gone,
 		Tried: l.Tried, FullState: l.FullState, Exhausted: l.Exhausted,
 		Avoided: l.Avoided, Tested: l.Tested, HungIndex: l.HungAt, MovedFrom: l.MovedFrom, LastResort: l.LastResort,
+		Losses: l.Losses.Count, LostUnixNanos: timeToProto(l.Losses.Last), LostNodeId: l.Losses.Node,
 	}
 }
 
@@ -159,6 +160,7 @@ func linkFromProto(r *slimcppb.LinkRecord) *Link {
 		ClaimMessage: r.GetClaimMessageId(), DisputedBy: r.GetDisputedBy(), Acked: r.GetAcked(), Gone: r.GetGone(),
 		Tried: r.GetTried(), FullState: r.GetFullState(), Exhausted: r.GetExhausted(),
 		Avoided: r.GetAvoided(), Tested: r.GetTested(), HungAt: r.GetHungIndex(), MovedFrom: r.GetMovedFrom(), LastResort: r.GetLastResort(),
+		Losses: Losses{Count: r.GetLosses(), Last: timeFromProto(r.GetLostUnixNanos()), Node: r.GetLostNodeId()},
 	}
 }
 

@@ -31,7 +31,7 @@ func (s *Service) Convergence(ctx context.Context, request *slimcppb.Convergence
 	e.removalsConverge()
 	response.Converged = len(e.lines) == 0
 	response.Lines = bounded(e.lines, maxConvergenceLines)
-	response.Warnings = bounded(slices.Concat(notes, e.riskWarnings(), e.ruleWarnings(), e.limitLines(fleetLimits()...), e.endpointWarnings(),
+	response.Warnings = bounded(slices.Concat(notes, e.riskWarnings(), e.unstableWarnings(), e.ruleWarnings(), e.limitLines(fleetLimits()...), e.endpointWarnings(),
 		notable, e.warnings(slimcppb.Reason_REASON_TEMPLATE_FAILED, e.templateProblem()), e.duplicateIDs(),
 		e.warnings(slimcppb.Reason_REASON_GROUP_CASE_MISMATCH, caseHints(view, view.Fleet())), waiting), maxConvergenceLines)
 	response.Causes = causes(e.findings, request)

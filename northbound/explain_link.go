@@ -208,6 +208,9 @@ func (e *explainer) judgeLink(link *fsm.Link) bool {
 	if !works {
 		e.fail(linkReason(link))
 	}
+	if text := e.unstable(link); text != "" && !slices.Contains(e.lines, text) {
+		e.say("%s", text)
+	}
 	return e.explainRisks(link) && works
 }
 

@@ -121,6 +121,9 @@ func caseHints(view *fsm.View, config *slimcppb.FleetConfig) []string {
 	for _, secret := range config.GetSecrets() {
 		names = append(names, secret.GetGroup())
 	}
+	for _, own := range config.GetGroupConnections() {
+		names = append(names, own.GetGroup())
+	}
 	slices.Sort(names)
 	p := newPairs(view)
 	var hints []string

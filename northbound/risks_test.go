@@ -90,6 +90,7 @@ func TestRiskOfAHungNode(t *testing.T) {
 		NodeId: "b/1", Session: f.sessions["b/1"].name, Silent: proto.Bool(true), HungLinks: []string{link.ID},
 	}}})
 	f.wantRisk(t, slimcppb.Reason_REASON_NODE_HUNG, "node b/1 hangs in a dial to http://a-ext:1")
+	f.wantRisk(t, slimcppb.Reason_REASON_NODE_HUNG, "tls_version")
 	f.lose("b/1")
 	f.depart("b/1")
 	f.wantRisk(t, slimcppb.Reason_REASON_NODE_HUNG, "node b/2 does not dial")

@@ -73,6 +73,10 @@ func FromSettings(settings *config.Config) *slimcppb.FleetConfig {
 		}
 		fleet.Secrets = append(fleet.Secrets, secret)
 	}
+	for _, group := range slices.Sorted(maps.Keys(settings.GroupConnections)) {
+		own := &slimcppb.GroupConnection{Group: group, Settings: enforcedConnection(settings.GroupConnections[group])}
+		fleet.GroupConnections = append(fleet.GroupConnections, own)
+	}
 	return fleet
 }
 

@@ -58,15 +58,25 @@ func (g generator) fleet() *slimcppb.FleetConfig {
 	if limit := func() uint32 { return 2 * g.Uint32N(3) }; g.maybe() {
 		f.Limits = &slimcppb.Limits{Groups: 1 + limit(), Links: limit(), SessionsPerGroup: limit(), SessionsPerNode: limit(), NamesPerNode: limit(), NamesPerGroup: limit()}
 	}
+	c := g.connection()
+	for _, group := range slices.Sorted(slices.Values(g.some(ruleGroups))) {
+		if settings := g.connection(); proto.Size(settings) > 0 {
+			f.GroupConnections = append(f.GroupConnections, &slimcppb.GroupConnection{Group: group, Settings: settings})
+		}
+	}
+	if proto.Size(c) > 0 {
+		f.EnforcedConnection = c
+	}
+	return f
+}
+
+func (g generator) connection() *slimcppb.EnforcedConnection {
 	optional := func() *uint32 { return pick(g, []*uint32{nil, new(uint32(0)), new(g.Uint32())}) }
 	c := &slimcppb.EnforcedConnection{TimeoutMs: optional(), BackoffMs: optional(), NoKeepalive: g.maybe(), NoTestDials: g.maybe()}
 	if !c.NoKeepalive && g.maybe() {
 		c.Keepalive = &slimcppb.Keepalive{TcpKeepaliveMs: g.ms(), Http2KeepaliveMs: g.ms(), TimeoutMs: g.ms(), KeepAliveWhileIdle: g.maybe()}
 	}
-	if !proto.Equal(c, &slimcppb.EnforcedConnection{}) {
-		f.EnforcedConnection = c
-	}
-	return f
+	return c
 }
 
 func (g generator) topology() *slimcppb.Topology {

@@ -43,7 +43,7 @@ func keysOf(fleet *slimcppb.FleetConfig) []key {
 	return section("",
 		section("topology", segmentsKey(fleet.GetTopology().GetSegments()), templateKey(fleet.GetTopology().GetSegmentsTemplate()), authKey(fleet)),
 		namesKey(fleet.GetNames()),
-		connectionKey(fleet.GetEnforcedConnection()),
+		section("enforce_node_connection", append(connectionKeys(fleet.GetEnforcedConnection()), groupsKey(fleet.GetGroupConnections()))...),
 		section("sessions",
 			duration("failover_grace", graces.GetFailoverMs()), duration("departure_grace", graces.GetDepartureMs()),
 			duration("replica_grace", graces.GetReplicaMs()), duration("detached_grace", graces.GetDetachedMs()),
@@ -105,19 +105,28 @@ func namesKey(names *slimcppb.NameRules) key {
 	return section("names", scalar("mode", when(names.GetReport(), "report")), rules)
 }
 
-func connectionKey(c *slimcppb.EnforcedConnection) key {
+func groupsKey(all []*slimcppb.GroupConnection) key {
+	groups := key{name: "groups"}
+	for _, own := range all {
+		groups.below = append(groups.below, section(quoted(own.GetGroup()), connectionKeys(own.GetSettings())...))
+	}
+	return groups
+}
+
+func connectionKeys(c *slimcppb.EnforcedConnection) []key {
 	if c == nil {
-		return key{}
+		return nil
 	}
 	keepalive := scalar("keepalive", when(c.GetNoKeepalive(), "off"))
 	if k := c.GetKeepalive(); k != nil && !c.GetNoKeepalive() {
 		keepalive = section("keepalive", duration("tcp_keepalive", k.GetTcpKeepaliveMs()), duration("http2_keepalive", k.GetHttp2KeepaliveMs()),
 			duration("timeout", k.GetTimeoutMs()), scalar("keep_alive_while_idle", strconv.FormatBool(k.GetKeepAliveWhileIdle())))
 	}
-	return section("enforce_node_connection",
+	return []key{
 		scalar("timeout", when(c.TimeoutMs != nil, fmt.Sprint(c.GetTimeoutMs()))),
 		scalar("backoff", when(c.BackoffMs != nil, fmt.Sprint(c.GetBackoffMs()))),
-		keepalive, scalar("test_dials", when(c.GetNoTestDials(), "false")))
+		keepalive, scalar("test_dials", when(c.GetNoTestDials(), "false")),
+	}
 }
 
 func when(condition bool, value string) string {

@@ -166,18 +166,18 @@ func IsOurs(view *fsm.View, linkID string) bool {
 	return view.OwnLinkID(strings.TrimPrefix(linkID, testLinkPrefix))
 }
 
-// Enforced returns the settings with which a link is dialled: the fleet's, and by default a
-// keepalive. A keepalive leads to more dials, so a link whose dial has no bound gets it only
-// where the state can remember its test dials.
+// Enforced returns the settings with which a link is dialled: those of its groups, else the fleet's,
+// and by default a keepalive. A keepalive leads to more dials, so a link whose dial has no bound gets
+// it only where the state can remember its test dials.
 func Enforced(view *fsm.View, link *fsm.Link) *slimcppb.EnforcedConnection {
-	fleet := view.Fleet().GetEnforcedConnection()
-	if fleet.GetKeepalive() != nil || fleet.GetNoKeepalive() || link.NeedsCredentials() && view.ActiveSchema() < fsm.FlowSchema {
-		return fleet
+	configured := view.ConnectionSettings(link.SourceGroup, link.DestGroup)
+	if configured.GetKeepalive() != nil || configured.GetNoKeepalive() || link.NeedsCredentials() && view.ActiveSchema() < fsm.FlowSchema {
+		return configured
 	}
 	enforced := &slimcppb.EnforcedConnection{
 		Keepalive: &slimcppb.Keepalive{TcpKeepaliveMs: 10_000, Http2KeepaliveMs: 3000, TimeoutMs: 5000, KeepAliveWhileIdle: true},
 	}
-	proto.Merge(enforced, fleet)
+	proto.Merge(enforced, configured)
 	return enforced
 }
 

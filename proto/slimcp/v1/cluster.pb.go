@@ -66,6 +66,7 @@ const (
 	Reason_REASON_NAME_NOT_EXPORTED   Reason = 36 // a rule gives a group no route to a name
 	Reason_REASON_RULES_UNPROTECTED   Reason = 37 // there are rules for names, but a node names its own group
 	Reason_REASON_NODE_DRAINED        Reason = 38 // an operator keeps links away from a node
+	Reason_REASON_LINK_UNSTABLE       Reason = 39 // a link is lost again and again while both its nodes are well
 )
 
 // Enum value maps for Reason.
@@ -110,6 +111,7 @@ var (
 		36: "REASON_NAME_NOT_EXPORTED",
 		37: "REASON_RULES_UNPROTECTED",
 		38: "REASON_NODE_DRAINED",
+		39: "REASON_LINK_UNSTABLE",
 	}
 	Reason_value = map[string]int32{
 		"REASON_UNSPECIFIED":         0,
@@ -151,6 +153,7 @@ var (
 		"REASON_NAME_NOT_EXPORTED":   36,
 		"REASON_RULES_UNPROTECTED":   37,
 		"REASON_NODE_DRAINED":        38,
+		"REASON_LINK_UNSTABLE":       39,
 	}
 )
 
@@ -3132,7 +3135,7 @@ const file_proto_slimcp_v1_cluster_proto_rawDesc = "" +
 	"\x04info\x18\x01 \x01(\v2\x17.slimcp.v1.SnapshotInfoR\x04info\"\x14\n" +
 	"\x12ListChangesRequest\"H\n" +
 	"\x13ListChangesResponse\x121\n" +
-	"\achanges\x18\x01 \x03(\v2\x17.slimcp.v1.ChangeRecordR\achanges*\xa8\b\n" +
+	"\achanges\x18\x01 \x03(\v2\x17.slimcp.v1.ChangeRecordR\achanges*\xc2\b\n" +
 	"\x06Reason\x12\x16\n" +
 	"\x12REASON_UNSPECIFIED\x10\x00\x12\x1c\n" +
 	"\x18REASON_NODE_DISCONNECTED\x10\x01\x12\x16\n" +
@@ -3173,7 +3176,8 @@ const file_proto_slimcp_v1_cluster_proto_rawDesc = "" +
 	"\x13REASON_NAME_REFUSED\x10#\x12\x1c\n" +
 	"\x18REASON_NAME_NOT_EXPORTED\x10$\x12\x1c\n" +
 	"\x18REASON_RULES_UNPROTECTED\x10%\x12\x17\n" +
-	"\x13REASON_NODE_DRAINED\x10&*\xb6\x01\n" +
+	"\x13REASON_NODE_DRAINED\x10&\x12\x18\n" +
+	"\x14REASON_LINK_UNSTABLE\x10'*\xb6\x01\n" +
 	"\vReplicaRole\x12\x1c\n" +
 	"\x18REPLICA_ROLE_UNSPECIFIED\x10\x00\x12\x17\n" +
 	"\x13REPLICA_ROLE_LEADER\x10\x01\x12\x16\n" +

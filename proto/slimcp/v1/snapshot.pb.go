@@ -1062,11 +1062,14 @@ type LinkRecord struct {
 	Tried            []string               `protobuf:"bytes,23,rep,name=tried,proto3" json:"tried,omitempty"`
 	FullState        bool                   `protobuf:"varint,24,opt,name=full_state,json=fullState,proto3" json:"full_state,omitempty"`
 	Exhausted        bool                   `protobuf:"varint,25,opt,name=exhausted,proto3" json:"exhausted,omitempty"`
-	Avoided          bool                   `protobuf:"varint,26,opt,name=avoided,proto3" json:"avoided,omitempty"`                         // Schema 5.
-	Tested           bool                   `protobuf:"varint,27,opt,name=tested,proto3" json:"tested,omitempty"`                           // Schema 5.
-	HungIndex        uint64                 `protobuf:"varint,28,opt,name=hung_index,json=hungIndex,proto3" json:"hung_index,omitempty"`    // Schema 5.
-	MovedFrom        string                 `protobuf:"bytes,29,opt,name=moved_from,json=movedFrom,proto3" json:"moved_from,omitempty"`     // Schema 5.
-	LastResort       bool                   `protobuf:"varint,30,opt,name=last_resort,json=lastResort,proto3" json:"last_resort,omitempty"` // Schema 5.
+	Avoided          bool                   `protobuf:"varint,26,opt,name=avoided,proto3" json:"avoided,omitempty"`                                    // Schema 5.
+	Tested           bool                   `protobuf:"varint,27,opt,name=tested,proto3" json:"tested,omitempty"`                                      // Schema 5.
+	HungIndex        uint64                 `protobuf:"varint,28,opt,name=hung_index,json=hungIndex,proto3" json:"hung_index,omitempty"`               // Schema 5.
+	MovedFrom        string                 `protobuf:"bytes,29,opt,name=moved_from,json=movedFrom,proto3" json:"moved_from,omitempty"`                // Schema 5.
+	LastResort       bool                   `protobuf:"varint,30,opt,name=last_resort,json=lastResort,proto3" json:"last_resort,omitempty"`            // Schema 5.
+	Losses           uint32                 `protobuf:"varint,35,opt,name=losses,proto3" json:"losses,omitempty"`                                      // Schema 6.
+	LostUnixNanos    int64                  `protobuf:"varint,36,opt,name=lost_unix_nanos,json=lostUnixNanos,proto3" json:"lost_unix_nanos,omitempty"` // Schema 6.
+	LostNodeId       string                 `protobuf:"bytes,37,opt,name=lost_node_id,json=lostNodeId,proto3" json:"lost_node_id,omitempty"`           // Schema 6.
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
@@ -1309,6 +1312,27 @@ func (x *LinkRecord) GetLastResort() bool {
 		return x.LastResort
 	}
 	return false
+}
+
+func (x *LinkRecord) GetLosses() uint32 {
+	if x != nil {
+		return x.Losses
+	}
+	return 0
+}
+
+func (x *LinkRecord) GetLostUnixNanos() int64 {
+	if x != nil {
+		return x.LostUnixNanos
+	}
+	return 0
+}
+
+func (x *LinkRecord) GetLostNodeId() string {
+	if x != nil {
+		return x.LostNodeId
+	}
+	return ""
 }
 
 type NameRecord struct {
@@ -2222,7 +2246,7 @@ const file_proto_slimcp_v1_snapshot_proto_rawDesc = "" +
 	"\x04name\x18\x02 \x01(\v2\x0f.slimcp.v1.NameR\x04name\x12\x1a\n" +
 	"\brevision\x18\x03 \x01(\x04R\brevision\x12\x14\n" +
 	"\x05error\x18\x04 \x01(\tR\x05error\x12,\n" +
-	"\x12updated_unix_nanos\x18\x05 \x01(\x03R\x10updatedUnixNanos\"\xff\a\n" +
+	"\x12updated_unix_nanos\x18\x05 \x01(\x03R\x10updatedUnixNanos\"\xe1\b\n" +
 	"\n" +
 	"LinkRecord\x12\x17\n" +
 	"\alink_id\x18\x01 \x01(\tR\x06linkId\x12$\n" +
@@ -2263,7 +2287,11 @@ const file_proto_slimcp_v1_snapshot_proto_rawDesc = "" +
 	"\n" +
 	"moved_from\x18\x1d \x01(\tR\tmovedFrom\x12\x1f\n" +
 	"\vlast_resort\x18\x1e \x01(\bR\n" +
-	"lastResort\"\x85\x02\n" +
+	"lastResort\x12\x16\n" +
+	"\x06losses\x18# \x01(\rR\x06losses\x12&\n" +
+	"\x0flost_unix_nanos\x18$ \x01(\x03R\rlostUnixNanos\x12 \n" +
+	"\flost_node_id\x18% \x01(\tR\n" +
+	"lostNodeId\"\x85\x02\n" +
 	"\n" +
 	"NameRecord\x12#\n" +
 	"\x04name\x18\x01 \x01(\v2\x0f.slimcp.v1.NameR\x04name\x12\x1a\n" +

@@ -358,11 +358,12 @@ type FleetConfig struct {
 	RegistrationAuth   string                 `protobuf:"bytes,3,opt,name=registration_auth,json=registrationAuth,proto3" json:"registration_auth,omitempty"` // none, shared_secret, spire
 	Graces             *Graces                `protobuf:"bytes,4,opt,name=graces,proto3" json:"graces,omitempty"`
 	// Registration secrets that a file gives, by group, with shared_secret.
-	Secrets       []*GroupSecret `protobuf:"bytes,5,rep,name=secrets,proto3" json:"secrets,omitempty"`
-	Limits        *Limits        `protobuf:"bytes,6,opt,name=limits,proto3" json:"limits,omitempty"` // enforced from schema 3 on
-	Names         *NameRules     `protobuf:"bytes,7,opt,name=names,proto3" json:"names,omitempty"`   // needs schema 5
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Secrets          []*GroupSecret     `protobuf:"bytes,5,rep,name=secrets,proto3" json:"secrets,omitempty"`
+	Limits           *Limits            `protobuf:"bytes,6,opt,name=limits,proto3" json:"limits,omitempty"`                                             // enforced from schema 3 on
+	Names            *NameRules         `protobuf:"bytes,7,opt,name=names,proto3" json:"names,omitempty"`                                               // needs schema 5
+	GroupConnections []*GroupConnection `protobuf:"bytes,8,rep,name=group_connections,json=groupConnections,proto3" json:"group_connections,omitempty"` // in order of group; needs schema 6
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *FleetConfig) Reset() {
@@ -440,6 +441,13 @@ func (x *FleetConfig) GetLimits() *Limits {
 func (x *FleetConfig) GetNames() *NameRules {
 	if x != nil {
 		return x.Names
+	}
+	return nil
+}
+
+func (x *FleetConfig) GetGroupConnections() []*GroupConnection {
+	if x != nil {
+		return x.GroupConnections
 	}
 	return nil
 }
@@ -1076,6 +1084,59 @@ func (x *EnforcedConnection) GetNoTestDials() bool {
 	return false
 }
 
+// GroupConnection replaces, for the links of one group, those settings of the fleet that it gives.
+type GroupConnection struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Group         string                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
+	Settings      *EnforcedConnection    `protobuf:"bytes,2,opt,name=settings,proto3" json:"settings,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *GroupConnection) Reset() {
+	*x = GroupConnection{}
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *GroupConnection) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*GroupConnection) ProtoMessage() {}
+
+func (x *GroupConnection) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use GroupConnection.ProtoReflect.Descriptor instead.
+func (*GroupConnection) Descriptor() ([]byte, []int) {
+	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *GroupConnection) GetGroup() string {
+	if x != nil {
+		return x.Group
+	}
+	return ""
+}
+
+func (x *GroupConnection) GetSettings() *EnforcedConnection {
+	if x != nil {
+		return x.Settings
+	}
+	return nil
+}
+
 type Keepalive struct {
 	state              protoimpl.MessageState `protogen:"open.v1"`
 	TcpKeepaliveMs     uint64                 `protobuf:"varint,1,opt,name=tcp_keepalive_ms,json=tcpKeepaliveMs,proto3" json:"tcp_keepalive_ms,omitempty"`
@@ -1088,7 +1149,7 @@ type Keepalive struct {
 
 func (x *Keepalive) Reset() {
 	*x = Keepalive{}
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[14]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1100,7 +1161,7 @@ func (x *Keepalive) String() string {
 func (*Keepalive) ProtoMessage() {}
 
 func (x *Keepalive) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[14]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1113,7 +1174,7 @@ func (x *Keepalive) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Keepalive.ProtoReflect.Descriptor instead.
 func (*Keepalive) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{14}
+	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Keepalive) GetTcpKeepaliveMs() uint64 {
@@ -1159,7 +1220,7 @@ type Graces struct {
 
 func (x *Graces) Reset() {
 	*x = Graces{}
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[15]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1171,7 +1232,7 @@ func (x *Graces) String() string {
 func (*Graces) ProtoMessage() {}
 
 func (x *Graces) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[15]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1184,7 +1245,7 @@ func (x *Graces) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Graces.ProtoReflect.Descriptor instead.
 func (*Graces) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{15}
+	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Graces) GetFailoverMs() uint64 {
@@ -1245,7 +1306,7 @@ type ConnectionCounters struct {
 
 func (x *ConnectionCounters) Reset() {
 	*x = ConnectionCounters{}
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[16]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1257,7 +1318,7 @@ func (x *ConnectionCounters) String() string {
 func (*ConnectionCounters) ProtoMessage() {}
 
 func (x *ConnectionCounters) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[16]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1270,7 +1331,7 @@ func (x *ConnectionCounters) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectionCounters.ProtoReflect.Descriptor instead.
 func (*ConnectionCounters) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{16}
+	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ConnectionCounters) GetOpen() uint64 {
@@ -1327,7 +1388,7 @@ type Part struct {
 
 func (x *Part) Reset() {
 	*x = Part{}
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[17]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1339,7 +1400,7 @@ func (x *Part) String() string {
 func (*Part) ProtoMessage() {}
 
 func (x *Part) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[17]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1352,7 +1413,7 @@ func (x *Part) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Part.ProtoReflect.Descriptor instead.
 func (*Part) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{17}
+	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Part) GetSize() uint64 {
@@ -1380,7 +1441,7 @@ type PortCounters struct {
 
 func (x *PortCounters) Reset() {
 	*x = PortCounters{}
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[18]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1392,7 +1453,7 @@ func (x *PortCounters) String() string {
 func (*PortCounters) ProtoMessage() {}
 
 func (x *PortCounters) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[18]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1405,7 +1466,7 @@ func (x *PortCounters) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PortCounters.ProtoReflect.Descriptor instead.
 func (*PortCounters) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{18}
+	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *PortCounters) GetNodes() *ConnectionCounters {
@@ -1436,7 +1497,7 @@ type Caller struct {
 
 func (x *Caller) Reset() {
 	*x = Caller{}
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[19]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1448,7 +1509,7 @@ func (x *Caller) String() string {
 func (*Caller) ProtoMessage() {}
 
 func (x *Caller) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[19]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1461,7 +1522,7 @@ func (x *Caller) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Caller.ProtoReflect.Descriptor instead.
 func (*Caller) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{19}
+	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Caller) GetIdentity() string {
@@ -1514,7 +1575,7 @@ type ChangeRecord struct {
 
 func (x *ChangeRecord) Reset() {
 	*x = ChangeRecord{}
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[20]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1526,7 +1587,7 @@ func (x *ChangeRecord) String() string {
 func (*ChangeRecord) ProtoMessage() {}
 
 func (x *ChangeRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[20]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1539,7 +1600,7 @@ func (x *ChangeRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeRecord.ProtoReflect.Descriptor instead.
 func (*ChangeRecord) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{20}
+	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ChangeRecord) GetIndex() uint64 {
@@ -1614,7 +1675,7 @@ const file_proto_slimcp_v1_types_proto_rawDesc = "" +
 	"authMethod\x12!\n" +
 	"\ftrust_domain\x18\x05 \x01(\tR\vtrustDomain\x12>\n" +
 	"\x1bexternal_endpoint_malformed\x18\x06 \x01(\bR\x19externalEndpointMalformedB\x14\n" +
-	"\x12_external_endpoint\"\xef\x02\n" +
+	"\x12_external_endpoint\"\xb8\x03\n" +
 	"\vFleetConfig\x12/\n" +
 	"\btopology\x18\x01 \x01(\v2\x13.slimcp.v1.TopologyR\btopology\x12N\n" +
 	"\x13enforced_connection\x18\x02 \x01(\v2\x1d.slimcp.v1.EnforcedConnectionR\x12enforcedConnection\x12+\n" +
@@ -1622,7 +1683,8 @@ const file_proto_slimcp_v1_types_proto_rawDesc = "" +
 	"\x06graces\x18\x04 \x01(\v2\x11.slimcp.v1.GracesR\x06graces\x120\n" +
 	"\asecrets\x18\x05 \x03(\v2\x16.slimcp.v1.GroupSecretR\asecrets\x12)\n" +
 	"\x06limits\x18\x06 \x01(\v2\x11.slimcp.v1.LimitsR\x06limits\x12*\n" +
-	"\x05names\x18\a \x01(\v2\x14.slimcp.v1.NameRulesR\x05names\"N\n" +
+	"\x05names\x18\a \x01(\v2\x14.slimcp.v1.NameRulesR\x05names\x12G\n" +
+	"\x11group_connections\x18\b \x03(\v2\x1a.slimcp.v1.GroupConnectionR\x10groupConnections\"N\n" +
 	"\tNameRules\x12)\n" +
 	"\x05rules\x18\x01 \x03(\v2\x13.slimcp.v1.NameRuleR\x05rules\x12\x16\n" +
 	"\x06report\x18\x02 \x01(\bR\x06report\"\x9a\x01\n" +
@@ -1668,7 +1730,10 @@ const file_proto_slimcp_v1_types_proto_rawDesc = "" +
 	"\fno_keepalive\x18\x04 \x01(\bR\vnoKeepalive\x12\"\n" +
 	"\rno_test_dials\x18\x05 \x01(\bR\vnoTestDialsB\r\n" +
 	"\v_timeout_msB\r\n" +
-	"\v_backoff_ms\"\xb5\x01\n" +
+	"\v_backoff_ms\"b\n" +
+	"\x0fGroupConnection\x12\x14\n" +
+	"\x05group\x18\x01 \x01(\tR\x05group\x129\n" +
+	"\bsettings\x18\x02 \x01(\v2\x1d.slimcp.v1.EnforcedConnectionR\bsettings\"\xb5\x01\n" +
 	"\tKeepalive\x12(\n" +
 	"\x10tcp_keepalive_ms\x18\x01 \x01(\x04R\x0etcpKeepaliveMs\x12,\n" +
 	"\x12http2_keepalive_ms\x18\x02 \x01(\x04R\x10http2KeepaliveMs\x12\x1d\n" +
@@ -1741,7 +1806,7 @@ func file_proto_slimcp_v1_types_proto_rawDescGZIP() []byte {
 }
 
 var file_proto_slimcp_v1_types_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_proto_slimcp_v1_types_proto_msgTypes = make([]protoimpl.MessageInfo, 21)
+var file_proto_slimcp_v1_types_proto_msgTypes = make([]protoimpl.MessageInfo, 22)
 var file_proto_slimcp_v1_types_proto_goTypes = []any{
 	(AuthMethod)(0),            // 0: slimcp.v1.AuthMethod
 	(LossReason)(0),            // 1: slimcp.v1.LossReason
@@ -1759,37 +1824,40 @@ var file_proto_slimcp_v1_types_proto_goTypes = []any{
 	(*Segment)(nil),            // 13: slimcp.v1.Segment
 	(*Adjacency)(nil),          // 14: slimcp.v1.Adjacency
 	(*EnforcedConnection)(nil), // 15: slimcp.v1.EnforcedConnection
-	(*Keepalive)(nil),          // 16: slimcp.v1.Keepalive
-	(*Graces)(nil),             // 17: slimcp.v1.Graces
-	(*ConnectionCounters)(nil), // 18: slimcp.v1.ConnectionCounters
-	(*Part)(nil),               // 19: slimcp.v1.Part
-	(*PortCounters)(nil),       // 20: slimcp.v1.PortCounters
-	(*Caller)(nil),             // 21: slimcp.v1.Caller
-	(*ChangeRecord)(nil),       // 22: slimcp.v1.ChangeRecord
+	(*GroupConnection)(nil),    // 16: slimcp.v1.GroupConnection
+	(*Keepalive)(nil),          // 17: slimcp.v1.Keepalive
+	(*Graces)(nil),             // 18: slimcp.v1.Graces
+	(*ConnectionCounters)(nil), // 19: slimcp.v1.ConnectionCounters
+	(*Part)(nil),               // 20: slimcp.v1.Part
+	(*PortCounters)(nil),       // 21: slimcp.v1.PortCounters
+	(*Caller)(nil),             // 22: slimcp.v1.Caller
+	(*ChangeRecord)(nil),       // 23: slimcp.v1.ChangeRecord
 }
 var file_proto_slimcp_v1_types_proto_depIdxs = []int32{
 	0,  // 0: slimcp.v1.ConnectionDetail.auth_method:type_name -> slimcp.v1.AuthMethod
 	11, // 1: slimcp.v1.FleetConfig.topology:type_name -> slimcp.v1.Topology
 	15, // 2: slimcp.v1.FleetConfig.enforced_connection:type_name -> slimcp.v1.EnforcedConnection
-	17, // 3: slimcp.v1.FleetConfig.graces:type_name -> slimcp.v1.Graces
+	18, // 3: slimcp.v1.FleetConfig.graces:type_name -> slimcp.v1.Graces
 	10, // 4: slimcp.v1.FleetConfig.secrets:type_name -> slimcp.v1.GroupSecret
 	9,  // 5: slimcp.v1.FleetConfig.limits:type_name -> slimcp.v1.Limits
 	6,  // 6: slimcp.v1.FleetConfig.names:type_name -> slimcp.v1.NameRules
-	7,  // 7: slimcp.v1.NameRules.rules:type_name -> slimcp.v1.NameRule
-	8,  // 8: slimcp.v1.NameRule.announce:type_name -> slimcp.v1.GroupList
-	8,  // 9: slimcp.v1.NameRule.export:type_name -> slimcp.v1.GroupList
-	13, // 10: slimcp.v1.Topology.segments:type_name -> slimcp.v1.Segment
-	13, // 11: slimcp.v1.RenderedSegments.segments:type_name -> slimcp.v1.Segment
-	14, // 12: slimcp.v1.Segment.links:type_name -> slimcp.v1.Adjacency
-	16, // 13: slimcp.v1.EnforcedConnection.keepalive:type_name -> slimcp.v1.Keepalive
-	18, // 14: slimcp.v1.PortCounters.nodes:type_name -> slimcp.v1.ConnectionCounters
-	18, // 15: slimcp.v1.PortCounters.operators:type_name -> slimcp.v1.ConnectionCounters
-	21, // 16: slimcp.v1.ChangeRecord.caller:type_name -> slimcp.v1.Caller
-	17, // [17:17] is the sub-list for method output_type
-	17, // [17:17] is the sub-list for method input_type
-	17, // [17:17] is the sub-list for extension type_name
-	17, // [17:17] is the sub-list for extension extendee
-	0,  // [0:17] is the sub-list for field type_name
+	16, // 7: slimcp.v1.FleetConfig.group_connections:type_name -> slimcp.v1.GroupConnection
+	7,  // 8: slimcp.v1.NameRules.rules:type_name -> slimcp.v1.NameRule
+	8,  // 9: slimcp.v1.NameRule.announce:type_name -> slimcp.v1.GroupList
+	8,  // 10: slimcp.v1.NameRule.export:type_name -> slimcp.v1.GroupList
+	13, // 11: slimcp.v1.Topology.segments:type_name -> slimcp.v1.Segment
+	13, // 12: slimcp.v1.RenderedSegments.segments:type_name -> slimcp.v1.Segment
+	14, // 13: slimcp.v1.Segment.links:type_name -> slimcp.v1.Adjacency
+	17, // 14: slimcp.v1.EnforcedConnection.keepalive:type_name -> slimcp.v1.Keepalive
+	15, // 15: slimcp.v1.GroupConnection.settings:type_name -> slimcp.v1.EnforcedConnection
+	19, // 16: slimcp.v1.PortCounters.nodes:type_name -> slimcp.v1.ConnectionCounters
+	19, // 17: slimcp.v1.PortCounters.operators:type_name -> slimcp.v1.ConnectionCounters
+	22, // 18: slimcp.v1.ChangeRecord.caller:type_name -> slimcp.v1.Caller
+	19, // [19:19] is the sub-list for method output_type
+	19, // [19:19] is the sub-list for method input_type
+	19, // [19:19] is the sub-list for extension type_name
+	19, // [19:19] is the sub-list for extension extendee
+	0,  // [0:19] is the sub-list for field type_name
 }
 
 func init() { file_proto_slimcp_v1_types_proto_init() }
@@ -1805,7 +1873,7 @@ func file_proto_slimcp_v1_types_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_slimcp_v1_types_proto_rawDesc), len(file_proto_slimcp_v1_types_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   21,
+			NumMessages:   22,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

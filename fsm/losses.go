@@ -1,0 +1,59 @@
+package fsm
+
+import "time"
+
+const (
+	// lossWindow is the time without a loss that ends a series of them.
+	lossWindow = 10 * time.Minute
+	// unstableAfter is the length of a series that is no coincidence.
+	unstableAfter = 3
+)
+
+// Losses is a series of losses of a link that stood (protocol L6).
+type Losses struct {
+	Count uint32
+	Last  time.Time
+	Node  string // It held the accepting end at the last loss.
+}
+
+// Unstable reports whether the link is being lost again and again.
+func (l Losses) Unstable(now time.Time) bool {
+	return l.Count >= unstableAfter && now.Sub(l.Last) < lossWindow
+}
+
+// withLoss returns a copy of a link that counts the loss which its source reports.
+//
+// Whether a node caused a loss shows only later: b1 is killed, a1 reports the link as lost, and then
+// b1's session ends. So each loss first judges the one before it, and takes its place if a node was at
+// fault. However often b1 restarts, the count stays at one.
+func (a *applier) withLoss(old *Link) *Link {
+	if !a.witnesses() || old.Status != LinkApplied {
+		return old
+	}
+	link, before := *old, old.Losses
+	link.Losses = Losses{Count: before.Count, Last: a.now(), Node: old.DestNode}
+	switch {
+	case before.Count == 0 || a.now().Sub(before.Last) >= lossWindow:
+		link.Losses.Count = 1
+	case a.connectedSince(old.SourceNode, before.Last) && a.connectedSince(before.Node, before.Last):
+		link.Losses.Count++
+	}
+	return &link
+}
+
+// connectedSince reports whether a node has had its present session since before a time.
+func (t *tables) connectedSince(nodeID string, since time.Time) bool {
+	node, ok := t.Node(nodeID)
+	if !ok {
+		return false
+	}
+	session, connected := node.CommandSession()
+	return connected && session.RegisteredAt.Before(since)
+}
+
+func (j *judge) judgeLosses(link *Link) {
+	if link.Losses != (Losses{}) && !j.witnesses() {
+		j.say("link %s has losses, which schema %d does not know", link.ID, j.meta.ActiveSchema)
+	}
+	j.at(link.Losses.Last, "the last loss of link %s", link.ID)
+}

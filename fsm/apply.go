@@ -116,7 +116,7 @@ func leadersWork(command *slimcppb.Command) bool {
 		*slimcppb.Command_PurgeTombstones, *slimcppb.Command_SetRenderedSegments, *slimcppb.Command_RemoveReplica,
 		*slimcppb.Command_HoldReplica, *slimcppb.Command_Checkpoint, *slimcppb.Command_Probe,
 		*slimcppb.Command_MakeLinks, *slimcppb.Command_EncryptSecrets, *slimcppb.Command_AvoidLinks,
-		*slimcppb.Command_MoveLink, *slimcppb.Command_MarkReplica:
+		*slimcppb.Command_MoveLink, *slimcppb.Command_MarkAway, *slimcppb.Command_MarkReplica:
 		return true
 	}
 	return false
@@ -140,6 +140,8 @@ func (a *applier) dispatch() Result {
 		return a.departNode(payload.DepartNode)
 	case *slimcppb.Command_AvoidLinks:
 		return a.avoidLinks(payload.AvoidLinks)
+	case *slimcppb.Command_MarkAway:
+		return a.markAway(payload.MarkAway)
 	case *slimcppb.Command_DrainNode:
 		return a.drainNode(payload.DrainNode)
 	case *slimcppb.Command_MoveLink:

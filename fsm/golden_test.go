@@ -334,6 +334,7 @@ func (h *history) goldenFlow() {
 		case "away":
 			h.lose(session)
 			h.must(avoidCommand(id, session, link))
+			h.must(awayCommand(id, session))
 		}
 	}
 }

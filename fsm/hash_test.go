@@ -161,7 +161,8 @@ var liveOnly = map[string]bool{
 
 // derived reports whether a field is made from another one when the state is loaded.
 func derived(path string) bool {
-	return strings.HasPrefix(path, "names.Key.") || strings.HasPrefix(path, "names.origin.") || strings.HasPrefix(path, "names.ruled")
+	return strings.HasPrefix(path, "names.Key.") || strings.HasPrefix(path, "names.origin.") || strings.HasPrefix(path, "names.ruled") ||
+		path == "names.away"
 }
 
 // expectHashed changes one field after the other of a record and expects another
@@ -407,7 +408,7 @@ func TestEveryFieldIsInTheSnapshot(t *testing.T) {
 		t.Fatal(err)
 	}
 	wantName := filled[*NameRecord](t)
-	wantName.Key = wantName.Name.Key()
+	wantName.Key, wantName.away = wantName.Name.Key(), false
 	wantName.setAnnouncers(wantName.Announcers)
 	equal(t, "name", name, wantName)
 	tombstone, err := tombstoneFromProto(filled[*Tombstone](t).proto())

@@ -136,6 +136,9 @@ func (j *judge) judgeNodes() {
 		if node.Drained() && !j.flows() {
 			j.say("node %q is drained, which schema %d does not know", node.ID, j.meta.ActiveSchema)
 		}
+		if node.LastSession.Away && (node.Connected() || !j.witnesses()) {
+			j.say("node %q is away with %d sessions under schema %d", node.ID, len(node.Sessions), j.meta.ActiveSchema)
+		}
 		if len(node.StaleLinks) > MaxFailures || len(node.StaleLinks) > 0 && !j.flows() {
 			j.say("node %q has %d links with stale routes under schema %d", node.ID, len(node.StaleLinks), j.meta.ActiveSchema)
 		}

@@ -134,6 +134,7 @@ func kindOf(record *slimcppb.SnapshotRecord) int {
 }
 
 func (l *loader) loadName(name *NameRecord) {
+	name.away = l.tables.allAway(name.Announcers) // the nodes come before the names
 	l.tables.loadInstance(name)
 	l.tables.names.set(name)
 	for _, announcer := range name.Announcers {

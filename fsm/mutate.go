@@ -11,6 +11,9 @@ func (a *applier) setNode(node *Node) {
 	a.indexSessions(old, node)
 	a.nodes.set(node)
 	a.countNode(old, node)
+	if old != nil && old.LastSession.Away != node.LastSession.Away {
+		a.recountAway(node.ID)
+	}
 }
 
 func (a *applier) removeNode(node *Node) {
@@ -180,14 +183,15 @@ func (a *applier) dropAnnouncer(record *NameRecord, at int) {
 // setAnnouncers stores who announces a name now; the record goes with the last.
 func (a *applier) setAnnouncers(name Name, announcers []Announcer) {
 	var groupsBefore []string
-	var originBefore groupsKey
+	var placeBefore place
 	if before, ok := a.NameRecord(name); ok {
-		groupsBefore, originBefore = before.Groups(), before.origin
+		groupsBefore, placeBefore = before.Groups(), before.place()
 	}
 	record := newNameRecord(name)
 	record.Revision, record.UpdatedAt = a.index(), a.now()
 	record.setAnnouncers(announcers)
-	a.moveInstance(name, originBefore, record.origin)
+	record.away = a.allAway(announcers)
+	a.moveInstance(name, placeBefore, record.place())
 	if len(announcers) > 0 {
 		a.names.set(record)
 	} else {

@@ -116,10 +116,15 @@ func mayAnnounce(rule *namerules.Rule, first string, groups []string) []string {
 
 func (c specialClass) describe() topology.Service {
 	parts := strings.Split(c.shape.Value(), siteSeparator)
-	described := topology.Service{Root: parts[0]}
+	described := topology.Service{Root: parts[0], Away: map[string]bool{}}
 	for _, joined := range parts[1:] {
+		joined, away := strings.CutSuffix(joined, awayMark)
 		if groups := mayAnnounce(c.rule, c.first, splitGroups(joined)); len(groups) > 0 {
 			described.Sites = append(described.Sites, groups)
+			for _, group := range groups {
+				all, known := described.Away[group]
+				described.Away[group] = away && (all || !known)
+			}
 		}
 	}
 	// Without their refused groups two sites may be the same.

@@ -39,6 +39,9 @@ func (f *fleet) draw(t *rapid.T) *slimcppb.Command {
 			if rapid.Bool().Draw(t, "only avoid") {
 				return avoidCommand(node.ID, node.LastSession.Name, slices.Collect(f.view().LinksOf(node.ID))...)
 			}
+			if rapid.Bool().Draw(t, "only mark") {
+				return awayCommand(node.ID, node.LastSession.Name)
+			}
 			return departCommand(node.ID, node.LastSession.Name)
 		}
 		return departCommand("nobody", SessionName{})

@@ -82,6 +82,8 @@ type LostSession struct {
 	Reason slimcppb.LossReason
 	At     time.Time
 	Index  uint64
+	// Away says that the absence has outlasted departure_grace (protocol N11).
+	Away bool
 }
 
 // RouteFailure is a route that the node refused.
@@ -331,6 +333,8 @@ type NameRecord struct {
 	// origin stands for the announcing groups. A pass over all names would spend most of its time
 	// following the pointers to them.
 	origin groupsKey
+	// away says that all announcers are away. It follows from their nodes, and is in no snapshot.
+	away bool
 	// ruled remembers the name's class under the rules that a reader used last.
 	ruled *atomic.Pointer[ruledClass]
 }

@@ -78,7 +78,7 @@ func (n *Node) proto() *slimcppb.NodeRecord {
 	}
 	if last := n.LastSession; !last.Name.IsZero() {
 		record.LastSession = &slimcppb.LostSession{
-			Session: last.Name.Proto(), Reason: last.Reason, LostUnixNanos: timeToProto(last.At), Index: last.Index,
+			Session: last.Name.Proto(), Reason: last.Reason, LostUnixNanos: timeToProto(last.At), Index: last.Index, Away: last.Away,
 		}
 	}
 	for _, failure := range n.Failures {
@@ -114,7 +114,7 @@ func nodeFromProto(record *slimcppb.NodeRecord) (*Node, error) {
 	if last := record.GetLastSession(); last != nil {
 		node.LastSession = LostSession{
 			Name: sessionNameFromProto(last.GetSession()), Reason: last.GetReason(),
-			At: timeFromProto(last.GetLostUnixNanos()), Index: last.GetIndex(),
+			At: timeFromProto(last.GetLostUnixNanos()), Index: last.GetIndex(), Away: last.GetAway(),
 		}
 	}
 	for _, failure := range record.GetFailures() {

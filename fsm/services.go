@@ -26,7 +26,18 @@ type service struct {
 type site struct {
 	groups    groupsKey
 	instances int
+	away      int // of the instances
 }
+
+func (s site) allAway() bool { return s.away == s.instances }
+
+// place is what a service knows of one instance. It is zero for a name that nobody announces.
+type place struct {
+	groups groupsKey
+	away   bool
+}
+
+func (r *NameRecord) place() place { return place{groups: r.origin, away: r.away} }
 
 // serviceEntry is a row of the table of services. It is a value, so a lookup allocates nothing.
 type serviceEntry struct {
@@ -55,35 +66,46 @@ func (t *tables) serviceOf(name *Name) *service {
 	return entry.service
 }
 
-// count adds instances to a site, or takes them away, and reports whether the site came or went.
-func (s *service) count(groups groupsKey, more int) bool {
-	if groups == (groupsKey{}) {
-		return false
+// count adds instances to a site, or takes them away.
+func (s *service) count(p place, more int) {
+	if p.groups == (groupsKey{}) {
+		return
 	}
 	s.instances += more
-	at, found := slices.BinarySearchFunc(s.sites, groups, func(s site, groups groupsKey) int {
+	at, found := slices.BinarySearchFunc(s.sites, p.groups, func(s site, groups groupsKey) int {
 		return strings.Compare(s.groups.Value(), groups.Value())
 	})
 	if !found {
-		s.sites = slices.Insert(s.sites, at, site{groups: groups, instances: more})
-		return true
+		s.sites = slices.Insert(s.sites, at, site{groups: p.groups})
+	}
+	if p.away {
+		s.sites[at].away += more
 	}
 	if s.sites[at].instances += more; s.sites[at].instances == 0 {
 		s.sites = slices.Delete(s.sites, at, at+1)
-		return true
 	}
-	return false
 }
 
-// siteSeparator cannot be part of a group's name.
-const siteSeparator = "\x01"
+// sameShape reports whether two sites are the same to a layout.
+func sameShape(a, b site) bool { return a.groups == b.groups && a.allAway() == b.allAway() }
+
+// These cannot be part of a group's name. In a shape, awayMark follows a site whose instances are
+// all away.
+const (
+	siteSeparator = "\x01"
+	awayMark      = "\x02"
+)
 
 // reshape sets the shape from the root and the sites.
 func (s *service) reshape() {
 	s.shape = sync.OnceValue(func() unique.Handle[string] {
 		parts := append(make([]string, 0, len(s.sites)+1), s.root)
 		for _, site := range s.sites {
-			parts = append(parts, site.groups.Value())
+			part := site.groups.Value()
+			if site.allAway() {
+				part += awayMark
+			}
+			parts = append(parts, part)
 		}
 		return unique.Make(strings.Join(parts, siteSeparator))
 	})
@@ -116,15 +138,17 @@ func (t *tables) serviceBefore(name Name) *service {
 	}
 	for record := range t.Instances(name) { // there is one at most
 		if record.Name != name {
-			return &service{sites: []site{{groups: record.origin, instances: 1}}, instances: 1}
+			alone := &service{}
+			alone.count(record.place(), 1)
+			return alone
 		}
 	}
 	return nil
 }
 
-// moveInstance notes that the groups of an instance are about to change. A zero key stands for a
-// name that nobody announces. It costs the sites of the service, not its instances.
-func (a *applier) moveInstance(name Name, from, to groupsKey) {
+// moveInstance notes that the place of an instance is about to change. It costs the sites of the
+// service, not its instances.
+func (a *applier) moveInstance(name Name, from, to place) {
 	if from == to {
 		return
 	}
@@ -134,7 +158,9 @@ func (a *applier) moveInstance(name Name, from, to groupsKey) {
 	}
 	after := *before
 	after.sites = slices.Clone(before.sites)
-	if left, came := after.count(from, -1), after.count(to, 1); left || came {
+	after.count(from, -1)
+	after.count(to, 1)
+	if !slices.EqualFunc(before.sites, after.sites, sameShape) {
 		if a.flows() {
 			after.root = after.keptRoot(before)
 		}
@@ -163,7 +189,7 @@ func (a *applier) moveInstance(name Name, from, to groupsKey) {
 // when all are counted.
 func (t *tables) loadInstance(record *NameRecord) {
 	if known := t.serviceBefore(record.Name); known != nil {
-		known.count(record.origin, 1) // no view has the service yet
+		known.count(record.place(), 1) // no view has the service yet
 		entry := serviceKey(record.Name)
 		entry.service = known
 		t.services.set(entry)

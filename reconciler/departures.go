@@ -144,6 +144,7 @@ func (l *leadership) checkNode(id string) {
 		l.timers.AddAfter(timerKey(timerNode, id), wait)
 		if absent {
 			l.avoidAbsent(node, absence)
+			l.markAway(node, absence)
 		}
 		return
 	}

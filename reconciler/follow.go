@@ -38,7 +38,7 @@ func (l *leadership) take(changes fsm.Changes, view *fsm.View) {
 		marked = l.followSome(changes, view, former)
 	}
 	l.inherited = nil
-	if pathsChanged || len(changes.Names) > 0 {
+	if pathsChanged || len(changes.Names)+len(changes.Services) > 0 {
 		l.changedAt.Store(view.Index()) // before the view is published: classSums relies on it
 	}
 	// Only now may a driver take the view for complete.

@@ -2,7 +2,6 @@ package topology
 
 import (
 	"maps"
-	"math"
 	"slices"
 	"strings"
 
@@ -19,6 +18,8 @@ const (
 	// maxRepairs bounds how many instances of a service are tried with routes beside the shared
 	// tree. Each attempt costs all routes of the service.
 	maxRepairs = 16
+	// farAway and unreachable are bits of a distance, above any number of links.
+	farAway, unreachable = 1 << 29, 1 << 30
 )
 
 // Service says where the instances of a service are, and who is to reach them.
@@ -29,6 +30,8 @@ type Service struct {
 	Root string
 	// Nearest gives a group routes only to the instances that are fewest links away.
 	Nearest bool
+	// Away says of a group that the nodes of all its instances have long been without a stream.
+	Away map[string]bool
 	// Limited gives routes only to the groups of the Audience, and to those on their way.
 	Limited  bool
 	Audience []string
@@ -114,15 +117,16 @@ func (g *Graph) choose(service Service, groups []string, all []instance) []insta
 	}
 	nearest := map[string]int{} // by caller; looked up only
 	if service.Nearest {
+		for _, group := range groups {
+			nearest[group] = g.rank(service, nil, group, group)
+		}
 		for i, goal := range groups {
 			for caller := range all[i][goal] { // any order: it is a minimum
-				if known, ok := nearest[caller]; !ok || g.distance(all[i][goal], caller) < known {
-					nearest[caller] = g.distance(all[i][goal], caller)
+				rank := g.rank(service, all[i][goal], caller, goal)
+				if known, ok := nearest[caller]; !ok || rank < known {
+					nearest[caller] = rank
 				}
 			}
-		}
-		for _, group := range groups {
-			nearest[group] = 0
 		}
 	}
 	chosen := make([]instance, len(all))
@@ -135,7 +139,7 @@ func (g *Graph) choose(service Service, groups []string, all []instance) []insta
 			}
 			kept := way{}
 			for _, caller := range callers {
-				if !service.Nearest || g.distance(whole, caller) == nearest[caller] {
+				if !service.Nearest || g.rank(service, whole, caller, goal) == nearest[caller] {
 					kept.copyPath(whole, caller)
 				}
 			}
@@ -145,12 +149,22 @@ func (g *Graph) choose(service Service, groups []string, all []instance) []insta
 	return chosen
 }
 
+// rank says how far the instances of a group are for a caller. One that is away may still work, so
+// it comes after all that are well, and before those that cannot be reached.
+func (g *Graph) rank(service Service, w way, caller, goal string) int {
+	rank := g.distance(w, caller)
+	if service.Away[goal] {
+		rank |= farAway
+	}
+	return rank
+}
+
 // distance counts the links of a path. A blocked pair counts as more than any number of links, so
 // that an instance which can be reached is nearer than one which cannot.
 func (g *Graph) distance(w way, from string) (links int) {
 	for ; w[from] != ""; from = w[from] {
 		if links++; g.blocked.Has(from, w[from]) {
-			links |= math.MaxInt32/2 + 1
+			links |= unreachable
 		}
 	}
 	return links

@@ -120,6 +120,7 @@ type Command struct {
 	//	*Command_EncryptSecrets
 	//	*Command_ImportDatabase
 	//	*Command_AvoidLinks
+	//	*Command_MarkAway
 	//	*Command_DrainNode
 	//	*Command_MoveLink
 	//	*Command_ForgetNode
@@ -522,6 +523,15 @@ func (x *Command) GetAvoidLinks() *AvoidLinks {
 	return nil
 }
 
+func (x *Command) GetMarkAway() *MarkAway {
+	if x != nil {
+		if x, ok := x.Payload.(*Command_MarkAway); ok {
+			return x.MarkAway
+		}
+	}
+	return nil
+}
+
 func (x *Command) GetDrainNode() *DrainNode {
 	if x != nil {
 		if x, ok := x.Payload.(*Command_DrainNode); ok {
@@ -707,6 +717,10 @@ type Command_AvoidLinks struct {
 	AvoidLinks *AvoidLinks `protobuf:"bytes,56,opt,name=avoid_links,json=avoidLinks,proto3,oneof"`
 }
 
+type Command_MarkAway struct {
+	MarkAway *MarkAway `protobuf:"bytes,57,opt,name=mark_away,json=markAway,proto3,oneof"`
+}
+
 type Command_DrainNode struct {
 	DrainNode *DrainNode `protobuf:"bytes,60,opt,name=drain_node,json=drainNode,proto3,oneof"`
 }
@@ -794,6 +808,8 @@ func (*Command_EncryptSecrets) isCommand_Payload() {}
 func (*Command_ImportDatabase) isCommand_Payload() {}
 
 func (*Command_AvoidLinks) isCommand_Payload() {}
+
+func (*Command_MarkAway) isCommand_Payload() {}
 
 func (*Command_DrainNode) isCommand_Payload() {}
 
@@ -1140,6 +1156,60 @@ func (x *DepartNode) GetLastSession() *SessionName {
 	return nil
 }
 
+// MarkAway notes that a node has had no session for departure_grace (protocol N11). It has no
+// effect if the node has returned. Schema 6.
+type MarkAway struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	NodeId        string                 `protobuf:"bytes,1,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
+	LastSession   *SessionName           `protobuf:"bytes,2,opt,name=last_session,json=lastSession,proto3" json:"last_session,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MarkAway) Reset() {
+	*x = MarkAway{}
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MarkAway) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MarkAway) ProtoMessage() {}
+
+func (x *MarkAway) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MarkAway.ProtoReflect.Descriptor instead.
+func (*MarkAway) Descriptor() ([]byte, []int) {
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *MarkAway) GetNodeId() string {
+	if x != nil {
+		return x.NodeId
+	}
+	return ""
+}
+
+func (x *MarkAway) GetLastSession() *SessionName {
+	if x != nil {
+		return x.LastSession
+	}
+	return nil
+}
+
 // AvoidLinks leads names around links of a node that has no session and has not departed
 // (protocol N4). It has no effect if the node has returned. Schema 5.
 type AvoidLinks struct {
@@ -1153,7 +1223,7 @@ type AvoidLinks struct {
 
 func (x *AvoidLinks) Reset() {
 	*x = AvoidLinks{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[7]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1165,7 +1235,7 @@ func (x *AvoidLinks) String() string {
 func (*AvoidLinks) ProtoMessage() {}
 
 func (x *AvoidLinks) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[7]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1178,7 +1248,7 @@ func (x *AvoidLinks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AvoidLinks.ProtoReflect.Descriptor instead.
 func (*AvoidLinks) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{7}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *AvoidLinks) GetNodeId() string {
@@ -1213,7 +1283,7 @@ type DrainNode struct {
 
 func (x *DrainNode) Reset() {
 	*x = DrainNode{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[8]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1225,7 +1295,7 @@ func (x *DrainNode) String() string {
 func (*DrainNode) ProtoMessage() {}
 
 func (x *DrainNode) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[8]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1238,7 +1308,7 @@ func (x *DrainNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainNode.ProtoReflect.Descriptor instead.
 func (*DrainNode) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{8}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *DrainNode) GetNodeId() string {
@@ -1267,7 +1337,7 @@ type MoveLink struct {
 
 func (x *MoveLink) Reset() {
 	*x = MoveLink{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[9]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1279,7 +1349,7 @@ func (x *MoveLink) String() string {
 func (*MoveLink) ProtoMessage() {}
 
 func (x *MoveLink) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[9]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1292,7 +1362,7 @@ func (x *MoveLink) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveLink.ProtoReflect.Descriptor instead.
 func (*MoveLink) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{9}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *MoveLink) GetNodeId() string {
@@ -1326,7 +1396,7 @@ type ForgetNode struct {
 
 func (x *ForgetNode) Reset() {
 	*x = ForgetNode{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[10]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1338,7 +1408,7 @@ func (x *ForgetNode) String() string {
 func (*ForgetNode) ProtoMessage() {}
 
 func (x *ForgetNode) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[10]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1351,7 +1421,7 @@ func (x *ForgetNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetNode.ProtoReflect.Descriptor instead.
 func (*ForgetNode) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{10}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *ForgetNode) GetNodeId() string {
@@ -1372,7 +1442,7 @@ type ForgetGroup struct {
 
 func (x *ForgetGroup) Reset() {
 	*x = ForgetGroup{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[11]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1384,7 +1454,7 @@ func (x *ForgetGroup) String() string {
 func (*ForgetGroup) ProtoMessage() {}
 
 func (x *ForgetGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[11]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1397,7 +1467,7 @@ func (x *ForgetGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetGroup.ProtoReflect.Descriptor instead.
 func (*ForgetGroup) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{11}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ForgetGroup) GetGroup() string {
@@ -1418,7 +1488,7 @@ type MarkReplica struct {
 
 func (x *MarkReplica) Reset() {
 	*x = MarkReplica{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[12]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1430,7 +1500,7 @@ func (x *MarkReplica) String() string {
 func (*MarkReplica) ProtoMessage() {}
 
 func (x *MarkReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[12]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1443,7 +1513,7 @@ func (x *MarkReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MarkReplica.ProtoReflect.Descriptor instead.
 func (*MarkReplica) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{12}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *MarkReplica) GetReplicaId() string {
@@ -1470,7 +1540,7 @@ type NodeLeft struct {
 
 func (x *NodeLeft) Reset() {
 	*x = NodeLeft{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[13]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1482,7 +1552,7 @@ func (x *NodeLeft) String() string {
 func (*NodeLeft) ProtoMessage() {}
 
 func (x *NodeLeft) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[13]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1495,7 +1565,7 @@ func (x *NodeLeft) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeLeft.ProtoReflect.Descriptor instead.
 func (*NodeLeft) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{13}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *NodeLeft) GetNodeId() string {
@@ -1517,7 +1587,7 @@ type Announce struct {
 
 func (x *Announce) Reset() {
 	*x = Announce{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[14]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1529,7 +1599,7 @@ func (x *Announce) String() string {
 func (*Announce) ProtoMessage() {}
 
 func (x *Announce) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[14]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1542,7 +1612,7 @@ func (x *Announce) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Announce.ProtoReflect.Descriptor instead.
 func (*Announce) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{14}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Announce) GetSession() *SessionName {
@@ -1581,7 +1651,7 @@ type NameChange struct {
 
 func (x *NameChange) Reset() {
 	*x = NameChange{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[15]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1593,7 +1663,7 @@ func (x *NameChange) String() string {
 func (*NameChange) ProtoMessage() {}
 
 func (x *NameChange) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[15]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1606,7 +1676,7 @@ func (x *NameChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NameChange.ProtoReflect.Descriptor instead.
 func (*NameChange) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{15}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *NameChange) GetName() *Name {
@@ -1651,7 +1721,7 @@ type ClaimLink struct {
 
 func (x *ClaimLink) Reset() {
 	*x = ClaimLink{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[16]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1663,7 +1733,7 @@ func (x *ClaimLink) String() string {
 func (*ClaimLink) ProtoMessage() {}
 
 func (x *ClaimLink) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[16]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1676,7 +1746,7 @@ func (x *ClaimLink) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClaimLink.ProtoReflect.Descriptor instead.
 func (*ClaimLink) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{16}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ClaimLink) GetSession() *SessionName {
@@ -1730,7 +1800,7 @@ type NodeReconciled struct {
 
 func (x *NodeReconciled) Reset() {
 	*x = NodeReconciled{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[17]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1742,7 +1812,7 @@ func (x *NodeReconciled) String() string {
 func (*NodeReconciled) ProtoMessage() {}
 
 func (x *NodeReconciled) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[17]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1755,7 +1825,7 @@ func (x *NodeReconciled) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeReconciled.ProtoReflect.Descriptor instead.
 func (*NodeReconciled) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{17}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *NodeReconciled) GetNodeId() string {
@@ -1826,7 +1896,7 @@ type LinkAck struct {
 
 func (x *LinkAck) Reset() {
 	*x = LinkAck{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[18]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1838,7 +1908,7 @@ func (x *LinkAck) String() string {
 func (*LinkAck) ProtoMessage() {}
 
 func (x *LinkAck) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[18]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1851,7 +1921,7 @@ func (x *LinkAck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LinkAck.ProtoReflect.Descriptor instead.
 func (*LinkAck) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{18}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *LinkAck) GetLinkId() string {
@@ -1894,7 +1964,7 @@ type RouteFailure struct {
 
 func (x *RouteFailure) Reset() {
 	*x = RouteFailure{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[19]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1906,7 +1976,7 @@ func (x *RouteFailure) String() string {
 func (*RouteFailure) ProtoMessage() {}
 
 func (x *RouteFailure) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[19]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1919,7 +1989,7 @@ func (x *RouteFailure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RouteFailure.ProtoReflect.Descriptor instead.
 func (*RouteFailure) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{19}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *RouteFailure) GetName() *Name {
@@ -1969,7 +2039,7 @@ type Observed struct {
 
 func (x *Observed) Reset() {
 	*x = Observed{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[20]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1981,7 +2051,7 @@ func (x *Observed) String() string {
 func (*Observed) ProtoMessage() {}
 
 func (x *Observed) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[20]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1994,7 +2064,7 @@ func (x *Observed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Observed.ProtoReflect.Descriptor instead.
 func (*Observed) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{20}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Observed) GetNodeId() string {
@@ -2062,7 +2132,7 @@ type Audit struct {
 
 func (x *Audit) Reset() {
 	*x = Audit{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[21]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2074,7 +2144,7 @@ func (x *Audit) String() string {
 func (*Audit) ProtoMessage() {}
 
 func (x *Audit) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[21]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2087,7 +2157,7 @@ func (x *Audit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Audit.ProtoReflect.Descriptor instead.
 func (*Audit) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{21}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Audit) GetAsked() uint64 {
@@ -2134,7 +2204,7 @@ type LinkObservation struct {
 
 func (x *LinkObservation) Reset() {
 	*x = LinkObservation{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[22]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2146,7 +2216,7 @@ func (x *LinkObservation) String() string {
 func (*LinkObservation) ProtoMessage() {}
 
 func (x *LinkObservation) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[22]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2159,7 +2229,7 @@ func (x *LinkObservation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LinkObservation.ProtoReflect.Descriptor instead.
 func (*LinkObservation) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{22}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *LinkObservation) GetLinkId() string {
@@ -2239,7 +2309,7 @@ type ReplaceLink struct {
 
 func (x *ReplaceLink) Reset() {
 	*x = ReplaceLink{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[23]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2251,7 +2321,7 @@ func (x *ReplaceLink) String() string {
 func (*ReplaceLink) ProtoMessage() {}
 
 func (x *ReplaceLink) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[23]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2264,7 +2334,7 @@ func (x *ReplaceLink) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceLink.ProtoReflect.Descriptor instead.
 func (*ReplaceLink) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{23}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *ReplaceLink) GetLinkId() string {
@@ -2327,7 +2397,7 @@ type PurgeTombstones struct {
 
 func (x *PurgeTombstones) Reset() {
 	*x = PurgeTombstones{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[24]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2339,7 +2409,7 @@ func (x *PurgeTombstones) String() string {
 func (*PurgeTombstones) ProtoMessage() {}
 
 func (x *PurgeTombstones) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[24]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2352,7 +2422,7 @@ func (x *PurgeTombstones) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeTombstones.ProtoReflect.Descriptor instead.
 func (*PurgeTombstones) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{24}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *PurgeTombstones) GetKeys() []*TombstoneKey {
@@ -2380,7 +2450,7 @@ type TombstoneKey struct {
 
 func (x *TombstoneKey) Reset() {
 	*x = TombstoneKey{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[25]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2392,7 +2462,7 @@ func (x *TombstoneKey) String() string {
 func (*TombstoneKey) ProtoMessage() {}
 
 func (x *TombstoneKey) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[25]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2405,7 +2475,7 @@ func (x *TombstoneKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TombstoneKey.ProtoReflect.Descriptor instead.
 func (*TombstoneKey) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{25}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *TombstoneKey) GetName() *Name {
@@ -2442,7 +2512,7 @@ type LeaderStarted struct {
 
 func (x *LeaderStarted) Reset() {
 	*x = LeaderStarted{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[26]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2454,7 +2524,7 @@ func (x *LeaderStarted) String() string {
 func (*LeaderStarted) ProtoMessage() {}
 
 func (x *LeaderStarted) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[26]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2467,7 +2537,7 @@ func (x *LeaderStarted) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaderStarted.ProtoReflect.Descriptor instead.
 func (*LeaderStarted) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{26}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *LeaderStarted) GetTerm() uint64 {
@@ -2507,7 +2577,7 @@ type SetFleetConfig struct {
 
 func (x *SetFleetConfig) Reset() {
 	*x = SetFleetConfig{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[27]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2519,7 +2589,7 @@ func (x *SetFleetConfig) String() string {
 func (*SetFleetConfig) ProtoMessage() {}
 
 func (x *SetFleetConfig) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[27]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2532,7 +2602,7 @@ func (x *SetFleetConfig) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetFleetConfig.ProtoReflect.Descriptor instead.
 func (*SetFleetConfig) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{27}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *SetFleetConfig) GetConfig() *FleetConfig {
@@ -2576,7 +2646,7 @@ type InitCluster struct {
 
 func (x *InitCluster) Reset() {
 	*x = InitCluster{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[28]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2588,7 +2658,7 @@ func (x *InitCluster) String() string {
 func (*InitCluster) ProtoMessage() {}
 
 func (x *InitCluster) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[28]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2601,7 +2671,7 @@ func (x *InitCluster) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InitCluster.ProtoReflect.Descriptor instead.
 func (*InitCluster) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{28}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *InitCluster) GetClusterId() string {
@@ -2635,7 +2705,7 @@ type AddSegment struct {
 
 func (x *AddSegment) Reset() {
 	*x = AddSegment{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[29]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2647,7 +2717,7 @@ func (x *AddSegment) String() string {
 func (*AddSegment) ProtoMessage() {}
 
 func (x *AddSegment) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[29]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2660,7 +2730,7 @@ func (x *AddSegment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddSegment.ProtoReflect.Descriptor instead.
 func (*AddSegment) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{29}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *AddSegment) GetName() string {
@@ -2679,7 +2749,7 @@ type RemoveSegment struct {
 
 func (x *RemoveSegment) Reset() {
 	*x = RemoveSegment{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[30]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2691,7 +2761,7 @@ func (x *RemoveSegment) String() string {
 func (*RemoveSegment) ProtoMessage() {}
 
 func (x *RemoveSegment) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[30]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2704,7 +2774,7 @@ func (x *RemoveSegment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveSegment.ProtoReflect.Descriptor instead.
 func (*RemoveSegment) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{30}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *RemoveSegment) GetName() string {
@@ -2726,7 +2796,7 @@ type AddEdge struct {
 
 func (x *AddEdge) Reset() {
 	*x = AddEdge{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[31]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2738,7 +2808,7 @@ func (x *AddEdge) String() string {
 func (*AddEdge) ProtoMessage() {}
 
 func (x *AddEdge) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[31]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2751,7 +2821,7 @@ func (x *AddEdge) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddEdge.ProtoReflect.Descriptor instead.
 func (*AddEdge) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{31}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *AddEdge) GetSegment() string {
@@ -2786,7 +2856,7 @@ type RemoveEdge struct {
 
 func (x *RemoveEdge) Reset() {
 	*x = RemoveEdge{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[32]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2798,7 +2868,7 @@ func (x *RemoveEdge) String() string {
 func (*RemoveEdge) ProtoMessage() {}
 
 func (x *RemoveEdge) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[32]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2811,7 +2881,7 @@ func (x *RemoveEdge) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveEdge.ProtoReflect.Descriptor instead.
 func (*RemoveEdge) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{32}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *RemoveEdge) GetSegment() string {
@@ -2845,7 +2915,7 @@ type AddGroup struct {
 
 func (x *AddGroup) Reset() {
 	*x = AddGroup{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[33]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2857,7 +2927,7 @@ func (x *AddGroup) String() string {
 func (*AddGroup) ProtoMessage() {}
 
 func (x *AddGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[33]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2870,7 +2940,7 @@ func (x *AddGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddGroup.ProtoReflect.Descriptor instead.
 func (*AddGroup) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{33}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *AddGroup) GetSecret() *GroupSecret {
@@ -2890,7 +2960,7 @@ type RemoveGroup struct {
 
 func (x *RemoveGroup) Reset() {
 	*x = RemoveGroup{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[34]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2902,7 +2972,7 @@ func (x *RemoveGroup) String() string {
 func (*RemoveGroup) ProtoMessage() {}
 
 func (x *RemoveGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[34]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2915,7 +2985,7 @@ func (x *RemoveGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveGroup.ProtoReflect.Descriptor instead.
 func (*RemoveGroup) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{34}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *RemoveGroup) GetGroup() string {
@@ -2935,7 +3005,7 @@ type ExpireNodes struct {
 
 func (x *ExpireNodes) Reset() {
 	*x = ExpireNodes{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[35]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2947,7 +3017,7 @@ func (x *ExpireNodes) String() string {
 func (*ExpireNodes) ProtoMessage() {}
 
 func (x *ExpireNodes) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[35]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2960,7 +3030,7 @@ func (x *ExpireNodes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExpireNodes.ProtoReflect.Descriptor instead.
 func (*ExpireNodes) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{35}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *ExpireNodes) GetNodeIds() []string {
@@ -2992,7 +3062,7 @@ type RecordReplica struct {
 
 func (x *RecordReplica) Reset() {
 	*x = RecordReplica{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[36]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3004,7 +3074,7 @@ func (x *RecordReplica) String() string {
 func (*RecordReplica) ProtoMessage() {}
 
 func (x *RecordReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[36]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3017,7 +3087,7 @@ func (x *RecordReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordReplica.ProtoReflect.Descriptor instead.
 func (*RecordReplica) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{36}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *RecordReplica) GetReplicaId() string {
@@ -3094,7 +3164,7 @@ type RemoveReplica struct {
 
 func (x *RemoveReplica) Reset() {
 	*x = RemoveReplica{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[37]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3106,7 +3176,7 @@ func (x *RemoveReplica) String() string {
 func (*RemoveReplica) ProtoMessage() {}
 
 func (x *RemoveReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[37]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3119,7 +3189,7 @@ func (x *RemoveReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveReplica.ProtoReflect.Descriptor instead.
 func (*RemoveReplica) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{37}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *RemoveReplica) GetReplicaId() string {
@@ -3146,7 +3216,7 @@ type AllowReplica struct {
 
 func (x *AllowReplica) Reset() {
 	*x = AllowReplica{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[38]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3158,7 +3228,7 @@ func (x *AllowReplica) String() string {
 func (*AllowReplica) ProtoMessage() {}
 
 func (x *AllowReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[38]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3171,7 +3241,7 @@ func (x *AllowReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AllowReplica.ProtoReflect.Descriptor instead.
 func (*AllowReplica) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{38}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *AllowReplica) GetName() string {
@@ -3191,7 +3261,7 @@ type EncryptSecrets struct {
 
 func (x *EncryptSecrets) Reset() {
 	*x = EncryptSecrets{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[39]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3203,7 +3273,7 @@ func (x *EncryptSecrets) String() string {
 func (*EncryptSecrets) ProtoMessage() {}
 
 func (x *EncryptSecrets) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[39]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3216,7 +3286,7 @@ func (x *EncryptSecrets) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EncryptSecrets.ProtoReflect.Descriptor instead.
 func (*EncryptSecrets) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{39}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *EncryptSecrets) GetSecrets() []*EncryptedSecret {
@@ -3238,7 +3308,7 @@ type EncryptedSecret struct {
 
 func (x *EncryptedSecret) Reset() {
 	*x = EncryptedSecret{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[40]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3250,7 +3320,7 @@ func (x *EncryptedSecret) String() string {
 func (*EncryptedSecret) ProtoMessage() {}
 
 func (x *EncryptedSecret) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[40]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3263,7 +3333,7 @@ func (x *EncryptedSecret) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EncryptedSecret.ProtoReflect.Descriptor instead.
 func (*EncryptedSecret) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{40}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *EncryptedSecret) GetSecret() *GroupSecret {
@@ -3298,7 +3368,7 @@ type FinalizeUpgrade struct {
 
 func (x *FinalizeUpgrade) Reset() {
 	*x = FinalizeUpgrade{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[41]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3310,7 +3380,7 @@ func (x *FinalizeUpgrade) String() string {
 func (*FinalizeUpgrade) ProtoMessage() {}
 
 func (x *FinalizeUpgrade) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[41]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3323,7 +3393,7 @@ func (x *FinalizeUpgrade) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinalizeUpgrade.ProtoReflect.Descriptor instead.
 func (*FinalizeUpgrade) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{41}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *FinalizeUpgrade) GetSchema() uint32 {
@@ -3350,7 +3420,7 @@ type Checkpoint struct {
 
 func (x *Checkpoint) Reset() {
 	*x = Checkpoint{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[42]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3362,7 +3432,7 @@ func (x *Checkpoint) String() string {
 func (*Checkpoint) ProtoMessage() {}
 
 func (x *Checkpoint) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[42]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3375,7 +3445,7 @@ func (x *Checkpoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Checkpoint.ProtoReflect.Descriptor instead.
 func (*Checkpoint) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{42}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{43}
 }
 
 // HoldReplica notes whether an operator keeps a replica from voting, so that
@@ -3390,7 +3460,7 @@ type HoldReplica struct {
 
 func (x *HoldReplica) Reset() {
 	*x = HoldReplica{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[43]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3402,7 +3472,7 @@ func (x *HoldReplica) String() string {
 func (*HoldReplica) ProtoMessage() {}
 
 func (x *HoldReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[43]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3415,7 +3485,7 @@ func (x *HoldReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldReplica.ProtoReflect.Descriptor instead.
 func (*HoldReplica) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{43}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *HoldReplica) GetReplicaId() string {
@@ -3447,7 +3517,7 @@ type Probe struct {
 
 func (x *Probe) Reset() {
 	*x = Probe{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[44]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3459,7 +3529,7 @@ func (x *Probe) String() string {
 func (*Probe) ProtoMessage() {}
 
 func (x *Probe) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[44]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3472,7 +3542,7 @@ func (x *Probe) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Probe.ProtoReflect.Descriptor instead.
 func (*Probe) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{44}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *Probe) GetConfirmed() []*ConfirmedIndex {
@@ -3499,7 +3569,7 @@ type MakeLinks struct {
 
 func (x *MakeLinks) Reset() {
 	*x = MakeLinks{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[45]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3511,7 +3581,7 @@ func (x *MakeLinks) String() string {
 func (*MakeLinks) ProtoMessage() {}
 
 func (x *MakeLinks) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[45]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3524,7 +3594,7 @@ func (x *MakeLinks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MakeLinks.ProtoReflect.Descriptor instead.
 func (*MakeLinks) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{45}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{46}
 }
 
 // Note has no effect but that its caller is in the history: of a change that no command
@@ -3537,7 +3607,7 @@ type Note struct {
 
 func (x *Note) Reset() {
 	*x = Note{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[46]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3549,7 +3619,7 @@ func (x *Note) String() string {
 func (*Note) ProtoMessage() {}
 
 func (x *Note) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[46]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3562,7 +3632,7 @@ func (x *Note) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Note.ProtoReflect.Descriptor instead.
 func (*Note) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{46}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{47}
 }
 
 // ConfirmedIndex is how far a replica's log reached.
@@ -3576,7 +3646,7 @@ type ConfirmedIndex struct {
 
 func (x *ConfirmedIndex) Reset() {
 	*x = ConfirmedIndex{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[47]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3588,7 +3658,7 @@ func (x *ConfirmedIndex) String() string {
 func (*ConfirmedIndex) ProtoMessage() {}
 
 func (x *ConfirmedIndex) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[47]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3601,7 +3671,7 @@ func (x *ConfirmedIndex) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmedIndex.ProtoReflect.Descriptor instead.
 func (*ConfirmedIndex) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{47}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *ConfirmedIndex) GetReplicaId() string {
@@ -3632,7 +3702,7 @@ type ImportDatabase struct {
 
 func (x *ImportDatabase) Reset() {
 	*x = ImportDatabase{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[48]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3644,7 +3714,7 @@ func (x *ImportDatabase) String() string {
 func (*ImportDatabase) ProtoMessage() {}
 
 func (x *ImportDatabase) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[48]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3657,7 +3727,7 @@ func (x *ImportDatabase) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportDatabase.ProtoReflect.Descriptor instead.
 func (*ImportDatabase) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{48}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *ImportDatabase) GetSha256() string {
@@ -3700,7 +3770,7 @@ type ImportedSegment struct {
 
 func (x *ImportedSegment) Reset() {
 	*x = ImportedSegment{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[49]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3712,7 +3782,7 @@ func (x *ImportedSegment) String() string {
 func (*ImportedSegment) ProtoMessage() {}
 
 func (x *ImportedSegment) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[49]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3725,7 +3795,7 @@ func (x *ImportedSegment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportedSegment.ProtoReflect.Descriptor instead.
 func (*ImportedSegment) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{49}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *ImportedSegment) GetName() string {
@@ -3748,7 +3818,7 @@ const file_proto_slimcp_v1_entry_proto_rawDesc = "" +
 	"\n" +
 	"\x1bproto/slimcp/v1/entry.proto\x12\tslimcp.v1\x1a\x1bproto/slimcp/v1/types.proto\"7\n" +
 	"\x05Entry\x12.\n" +
-	"\bcommands\x18\x01 \x03(\v2\x12.slimcp.v1.CommandR\bcommands\"\xa2\x14\n" +
+	"\bcommands\x18\x01 \x03(\v2\x12.slimcp.v1.CommandR\bcommands\"\xd6\x14\n" +
 	"\aCommand\x12\x16\n" +
 	"\x06schema\x18\x01 \x01(\rR\x06schema\x12\x1e\n" +
 	"\n" +
@@ -3801,7 +3871,8 @@ const file_proto_slimcp_v1_entry_proto_rawDesc = "" +
 	"\x0fencrypt_secrets\x186 \x01(\v2\x19.slimcp.v1.EncryptSecretsH\x00R\x0eencryptSecrets\x12D\n" +
 	"\x0fimport_database\x187 \x01(\v2\x19.slimcp.v1.ImportDatabaseH\x00R\x0eimportDatabase\x128\n" +
 	"\vavoid_links\x188 \x01(\v2\x15.slimcp.v1.AvoidLinksH\x00R\n" +
-	"avoidLinks\x125\n" +
+	"avoidLinks\x122\n" +
+	"\tmark_away\x189 \x01(\v2\x13.slimcp.v1.MarkAwayH\x00R\bmarkAway\x125\n" +
 	"\n" +
 	"drain_node\x18< \x01(\v2\x14.slimcp.v1.DrainNodeH\x00R\tdrainNode\x122\n" +
 	"\tmove_link\x18= \x01(\v2\x13.slimcp.v1.MoveLinkH\x00R\bmoveLink\x128\n" +
@@ -3834,6 +3905,9 @@ const file_proto_slimcp_v1_entry_proto_rawDesc = "" +
 	"\asession\x18\x01 \x01(\v2\x16.slimcp.v1.SessionNameR\asession\"`\n" +
 	"\n" +
 	"DepartNode\x12\x17\n" +
+	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x129\n" +
+	"\flast_session\x18\x02 \x01(\v2\x16.slimcp.v1.SessionNameR\vlastSession\"^\n" +
+	"\bMarkAway\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x129\n" +
 	"\flast_session\x18\x02 \x01(\v2\x16.slimcp.v1.SessionNameR\vlastSession\"{\n" +
 	"\n" +
@@ -4031,7 +4105,7 @@ func file_proto_slimcp_v1_entry_proto_rawDescGZIP() []byte {
 	return file_proto_slimcp_v1_entry_proto_rawDescData
 }
 
-var file_proto_slimcp_v1_entry_proto_msgTypes = make([]protoimpl.MessageInfo, 50)
+var file_proto_slimcp_v1_entry_proto_msgTypes = make([]protoimpl.MessageInfo, 51)
 var file_proto_slimcp_v1_entry_proto_goTypes = []any{
 	(*Entry)(nil),            // 0: slimcp.v1.Entry
 	(*Command)(nil),          // 1: slimcp.v1.Command
@@ -4040,137 +4114,140 @@ var file_proto_slimcp_v1_entry_proto_goTypes = []any{
 	(*SessionLost)(nil),      // 4: slimcp.v1.SessionLost
 	(*DeregisterNode)(nil),   // 5: slimcp.v1.DeregisterNode
 	(*DepartNode)(nil),       // 6: slimcp.v1.DepartNode
-	(*AvoidLinks)(nil),       // 7: slimcp.v1.AvoidLinks
-	(*DrainNode)(nil),        // 8: slimcp.v1.DrainNode
-	(*MoveLink)(nil),         // 9: slimcp.v1.MoveLink
-	(*ForgetNode)(nil),       // 10: slimcp.v1.ForgetNode
-	(*ForgetGroup)(nil),      // 11: slimcp.v1.ForgetGroup
-	(*MarkReplica)(nil),      // 12: slimcp.v1.MarkReplica
-	(*NodeLeft)(nil),         // 13: slimcp.v1.NodeLeft
-	(*Announce)(nil),         // 14: slimcp.v1.Announce
-	(*NameChange)(nil),       // 15: slimcp.v1.NameChange
-	(*ClaimLink)(nil),        // 16: slimcp.v1.ClaimLink
-	(*NodeReconciled)(nil),   // 17: slimcp.v1.NodeReconciled
-	(*LinkAck)(nil),          // 18: slimcp.v1.LinkAck
-	(*RouteFailure)(nil),     // 19: slimcp.v1.RouteFailure
-	(*Observed)(nil),         // 20: slimcp.v1.Observed
-	(*Audit)(nil),            // 21: slimcp.v1.Audit
-	(*LinkObservation)(nil),  // 22: slimcp.v1.LinkObservation
-	(*ReplaceLink)(nil),      // 23: slimcp.v1.ReplaceLink
-	(*PurgeTombstones)(nil),  // 24: slimcp.v1.PurgeTombstones
-	(*TombstoneKey)(nil),     // 25: slimcp.v1.TombstoneKey
-	(*LeaderStarted)(nil),    // 26: slimcp.v1.LeaderStarted
-	(*SetFleetConfig)(nil),   // 27: slimcp.v1.SetFleetConfig
-	(*InitCluster)(nil),      // 28: slimcp.v1.InitCluster
-	(*AddSegment)(nil),       // 29: slimcp.v1.AddSegment
-	(*RemoveSegment)(nil),    // 30: slimcp.v1.RemoveSegment
-	(*AddEdge)(nil),          // 31: slimcp.v1.AddEdge
-	(*RemoveEdge)(nil),       // 32: slimcp.v1.RemoveEdge
-	(*AddGroup)(nil),         // 33: slimcp.v1.AddGroup
-	(*RemoveGroup)(nil),      // 34: slimcp.v1.RemoveGroup
-	(*ExpireNodes)(nil),      // 35: slimcp.v1.ExpireNodes
-	(*RecordReplica)(nil),    // 36: slimcp.v1.RecordReplica
-	(*RemoveReplica)(nil),    // 37: slimcp.v1.RemoveReplica
-	(*AllowReplica)(nil),     // 38: slimcp.v1.AllowReplica
-	(*EncryptSecrets)(nil),   // 39: slimcp.v1.EncryptSecrets
-	(*EncryptedSecret)(nil),  // 40: slimcp.v1.EncryptedSecret
-	(*FinalizeUpgrade)(nil),  // 41: slimcp.v1.FinalizeUpgrade
-	(*Checkpoint)(nil),       // 42: slimcp.v1.Checkpoint
-	(*HoldReplica)(nil),      // 43: slimcp.v1.HoldReplica
-	(*Probe)(nil),            // 44: slimcp.v1.Probe
-	(*MakeLinks)(nil),        // 45: slimcp.v1.MakeLinks
-	(*Note)(nil),             // 46: slimcp.v1.Note
-	(*ConfirmedIndex)(nil),   // 47: slimcp.v1.ConfirmedIndex
-	(*ImportDatabase)(nil),   // 48: slimcp.v1.ImportDatabase
-	(*ImportedSegment)(nil),  // 49: slimcp.v1.ImportedSegment
-	(*Caller)(nil),           // 50: slimcp.v1.Caller
-	(*RenderedSegments)(nil), // 51: slimcp.v1.RenderedSegments
-	(*SessionName)(nil),      // 52: slimcp.v1.SessionName
-	(*ConnectionDetail)(nil), // 53: slimcp.v1.ConnectionDetail
-	(LossReason)(0),          // 54: slimcp.v1.LossReason
-	(*Name)(nil),             // 55: slimcp.v1.Name
-	(*FleetConfig)(nil),      // 56: slimcp.v1.FleetConfig
-	(*GroupSecret)(nil),      // 57: slimcp.v1.GroupSecret
+	(*MarkAway)(nil),         // 7: slimcp.v1.MarkAway
+	(*AvoidLinks)(nil),       // 8: slimcp.v1.AvoidLinks
+	(*DrainNode)(nil),        // 9: slimcp.v1.DrainNode
+	(*MoveLink)(nil),         // 10: slimcp.v1.MoveLink
+	(*ForgetNode)(nil),       // 11: slimcp.v1.ForgetNode
+	(*ForgetGroup)(nil),      // 12: slimcp.v1.ForgetGroup
+	(*MarkReplica)(nil),      // 13: slimcp.v1.MarkReplica
+	(*NodeLeft)(nil),         // 14: slimcp.v1.NodeLeft
+	(*Announce)(nil),         // 15: slimcp.v1.Announce
+	(*NameChange)(nil),       // 16: slimcp.v1.NameChange
+	(*ClaimLink)(nil),        // 17: slimcp.v1.ClaimLink
+	(*NodeReconciled)(nil),   // 18: slimcp.v1.NodeReconciled
+	(*LinkAck)(nil),          // 19: slimcp.v1.LinkAck
+	(*RouteFailure)(nil),     // 20: slimcp.v1.RouteFailure
+	(*Observed)(nil),         // 21: slimcp.v1.Observed
+	(*Audit)(nil),            // 22: slimcp.v1.Audit
+	(*LinkObservation)(nil),  // 23: slimcp.v1.LinkObservation
+	(*ReplaceLink)(nil),      // 24: slimcp.v1.ReplaceLink
+	(*PurgeTombstones)(nil),  // 25: slimcp.v1.PurgeTombstones
+	(*TombstoneKey)(nil),     // 26: slimcp.v1.TombstoneKey
+	(*LeaderStarted)(nil),    // 27: slimcp.v1.LeaderStarted
+	(*SetFleetConfig)(nil),   // 28: slimcp.v1.SetFleetConfig
+	(*InitCluster)(nil),      // 29: slimcp.v1.InitCluster
+	(*AddSegment)(nil),       // 30: slimcp.v1.AddSegment
+	(*RemoveSegment)(nil),    // 31: slimcp.v1.RemoveSegment
+	(*AddEdge)(nil),          // 32: slimcp.v1.AddEdge
+	(*RemoveEdge)(nil),       // 33: slimcp.v1.RemoveEdge
+	(*AddGroup)(nil),         // 34: slimcp.v1.AddGroup
+	(*RemoveGroup)(nil),      // 35: slimcp.v1.RemoveGroup
+	(*ExpireNodes)(nil),      // 36: slimcp.v1.ExpireNodes
+	(*RecordReplica)(nil),    // 37: slimcp.v1.RecordReplica
+	(*RemoveReplica)(nil),    // 38: slimcp.v1.RemoveReplica
+	(*AllowReplica)(nil),     // 39: slimcp.v1.AllowReplica
+	(*EncryptSecrets)(nil),   // 40: slimcp.v1.EncryptSecrets
+	(*EncryptedSecret)(nil),  // 41: slimcp.v1.EncryptedSecret
+	(*FinalizeUpgrade)(nil),  // 42: slimcp.v1.FinalizeUpgrade
+	(*Checkpoint)(nil),       // 43: slimcp.v1.Checkpoint
+	(*HoldReplica)(nil),      // 44: slimcp.v1.HoldReplica
+	(*Probe)(nil),            // 45: slimcp.v1.Probe
+	(*MakeLinks)(nil),        // 46: slimcp.v1.MakeLinks
+	(*Note)(nil),             // 47: slimcp.v1.Note
+	(*ConfirmedIndex)(nil),   // 48: slimcp.v1.ConfirmedIndex
+	(*ImportDatabase)(nil),   // 49: slimcp.v1.ImportDatabase
+	(*ImportedSegment)(nil),  // 50: slimcp.v1.ImportedSegment
+	(*Caller)(nil),           // 51: slimcp.v1.Caller
+	(*RenderedSegments)(nil), // 52: slimcp.v1.RenderedSegments
+	(*SessionName)(nil),      // 53: slimcp.v1.SessionName
+	(*ConnectionDetail)(nil), // 54: slimcp.v1.ConnectionDetail
+	(LossReason)(0),          // 55: slimcp.v1.LossReason
+	(*Name)(nil),             // 56: slimcp.v1.Name
+	(*FleetConfig)(nil),      // 57: slimcp.v1.FleetConfig
+	(*GroupSecret)(nil),      // 58: slimcp.v1.GroupSecret
 }
 var file_proto_slimcp_v1_entry_proto_depIdxs = []int32{
 	1,  // 0: slimcp.v1.Entry.commands:type_name -> slimcp.v1.Command
-	50, // 1: slimcp.v1.Command.caller:type_name -> slimcp.v1.Caller
+	51, // 1: slimcp.v1.Command.caller:type_name -> slimcp.v1.Caller
 	2,  // 2: slimcp.v1.Command.register_node:type_name -> slimcp.v1.RegisterNode
 	4,  // 3: slimcp.v1.Command.session_lost:type_name -> slimcp.v1.SessionLost
 	5,  // 4: slimcp.v1.Command.deregister_node:type_name -> slimcp.v1.DeregisterNode
 	6,  // 5: slimcp.v1.Command.depart_node:type_name -> slimcp.v1.DepartNode
-	13, // 6: slimcp.v1.Command.node_left:type_name -> slimcp.v1.NodeLeft
-	14, // 7: slimcp.v1.Command.announce:type_name -> slimcp.v1.Announce
-	16, // 8: slimcp.v1.Command.claim_link:type_name -> slimcp.v1.ClaimLink
-	17, // 9: slimcp.v1.Command.node_reconciled:type_name -> slimcp.v1.NodeReconciled
-	20, // 10: slimcp.v1.Command.observed:type_name -> slimcp.v1.Observed
-	23, // 11: slimcp.v1.Command.replace_link:type_name -> slimcp.v1.ReplaceLink
-	24, // 12: slimcp.v1.Command.purge_tombstones:type_name -> slimcp.v1.PurgeTombstones
-	26, // 13: slimcp.v1.Command.leader_started:type_name -> slimcp.v1.LeaderStarted
-	27, // 14: slimcp.v1.Command.set_fleet_config:type_name -> slimcp.v1.SetFleetConfig
-	28, // 15: slimcp.v1.Command.init_cluster:type_name -> slimcp.v1.InitCluster
-	29, // 16: slimcp.v1.Command.add_segment:type_name -> slimcp.v1.AddSegment
-	30, // 17: slimcp.v1.Command.remove_segment:type_name -> slimcp.v1.RemoveSegment
-	31, // 18: slimcp.v1.Command.add_edge:type_name -> slimcp.v1.AddEdge
-	32, // 19: slimcp.v1.Command.remove_edge:type_name -> slimcp.v1.RemoveEdge
-	33, // 20: slimcp.v1.Command.add_group:type_name -> slimcp.v1.AddGroup
-	34, // 21: slimcp.v1.Command.remove_group:type_name -> slimcp.v1.RemoveGroup
-	35, // 22: slimcp.v1.Command.expire_nodes:type_name -> slimcp.v1.ExpireNodes
-	36, // 23: slimcp.v1.Command.record_replica:type_name -> slimcp.v1.RecordReplica
-	37, // 24: slimcp.v1.Command.remove_replica:type_name -> slimcp.v1.RemoveReplica
-	41, // 25: slimcp.v1.Command.finalize_upgrade:type_name -> slimcp.v1.FinalizeUpgrade
-	42, // 26: slimcp.v1.Command.checkpoint:type_name -> slimcp.v1.Checkpoint
-	43, // 27: slimcp.v1.Command.hold_replica:type_name -> slimcp.v1.HoldReplica
-	51, // 28: slimcp.v1.Command.set_rendered_segments:type_name -> slimcp.v1.RenderedSegments
-	44, // 29: slimcp.v1.Command.probe:type_name -> slimcp.v1.Probe
-	45, // 30: slimcp.v1.Command.make_links:type_name -> slimcp.v1.MakeLinks
-	46, // 31: slimcp.v1.Command.note:type_name -> slimcp.v1.Note
-	38, // 32: slimcp.v1.Command.allow_replica:type_name -> slimcp.v1.AllowReplica
-	39, // 33: slimcp.v1.Command.encrypt_secrets:type_name -> slimcp.v1.EncryptSecrets
-	48, // 34: slimcp.v1.Command.import_database:type_name -> slimcp.v1.ImportDatabase
-	7,  // 35: slimcp.v1.Command.avoid_links:type_name -> slimcp.v1.AvoidLinks
-	8,  // 36: slimcp.v1.Command.drain_node:type_name -> slimcp.v1.DrainNode
-	9,  // 37: slimcp.v1.Command.move_link:type_name -> slimcp.v1.MoveLink
-	10, // 38: slimcp.v1.Command.forget_node:type_name -> slimcp.v1.ForgetNode
-	11, // 39: slimcp.v1.Command.forget_group:type_name -> slimcp.v1.ForgetGroup
-	12, // 40: slimcp.v1.Command.mark_replica:type_name -> slimcp.v1.MarkReplica
-	52, // 41: slimcp.v1.RegisterNode.session:type_name -> slimcp.v1.SessionName
-	53, // 42: slimcp.v1.RegisterNode.details:type_name -> slimcp.v1.ConnectionDetail
-	3,  // 43: slimcp.v1.RegisterNode.links:type_name -> slimcp.v1.ReportedLink
-	52, // 44: slimcp.v1.SessionLost.session:type_name -> slimcp.v1.SessionName
-	54, // 45: slimcp.v1.SessionLost.reason:type_name -> slimcp.v1.LossReason
-	52, // 46: slimcp.v1.DeregisterNode.session:type_name -> slimcp.v1.SessionName
-	52, // 47: slimcp.v1.DepartNode.last_session:type_name -> slimcp.v1.SessionName
-	52, // 48: slimcp.v1.AvoidLinks.last_session:type_name -> slimcp.v1.SessionName
-	52, // 49: slimcp.v1.Announce.session:type_name -> slimcp.v1.SessionName
-	15, // 50: slimcp.v1.Announce.changes:type_name -> slimcp.v1.NameChange
-	55, // 51: slimcp.v1.NameChange.name:type_name -> slimcp.v1.Name
-	52, // 52: slimcp.v1.ClaimLink.session:type_name -> slimcp.v1.SessionName
-	52, // 53: slimcp.v1.NodeReconciled.session:type_name -> slimcp.v1.SessionName
-	18, // 54: slimcp.v1.NodeReconciled.links:type_name -> slimcp.v1.LinkAck
-	19, // 55: slimcp.v1.NodeReconciled.failures:type_name -> slimcp.v1.RouteFailure
-	55, // 56: slimcp.v1.RouteFailure.name:type_name -> slimcp.v1.Name
-	52, // 57: slimcp.v1.Observed.session:type_name -> slimcp.v1.SessionName
-	22, // 58: slimcp.v1.Observed.links:type_name -> slimcp.v1.LinkObservation
-	21, // 59: slimcp.v1.Observed.audit:type_name -> slimcp.v1.Audit
-	55, // 60: slimcp.v1.Audit.present:type_name -> slimcp.v1.Name
-	55, // 61: slimcp.v1.Audit.absent:type_name -> slimcp.v1.Name
-	55, // 62: slimcp.v1.Audit.kept:type_name -> slimcp.v1.Name
-	25, // 63: slimcp.v1.PurgeTombstones.keys:type_name -> slimcp.v1.TombstoneKey
-	55, // 64: slimcp.v1.TombstoneKey.name:type_name -> slimcp.v1.Name
-	56, // 65: slimcp.v1.SetFleetConfig.config:type_name -> slimcp.v1.FleetConfig
-	51, // 66: slimcp.v1.SetFleetConfig.rendered:type_name -> slimcp.v1.RenderedSegments
-	57, // 67: slimcp.v1.AddGroup.secret:type_name -> slimcp.v1.GroupSecret
-	40, // 68: slimcp.v1.EncryptSecrets.secrets:type_name -> slimcp.v1.EncryptedSecret
-	57, // 69: slimcp.v1.EncryptedSecret.secret:type_name -> slimcp.v1.GroupSecret
-	47, // 70: slimcp.v1.Probe.confirmed:type_name -> slimcp.v1.ConfirmedIndex
-	49, // 71: slimcp.v1.ImportDatabase.segments:type_name -> slimcp.v1.ImportedSegment
-	57, // 72: slimcp.v1.ImportDatabase.secrets:type_name -> slimcp.v1.GroupSecret
-	73, // [73:73] is the sub-list for method output_type
-	73, // [73:73] is the sub-list for method input_type
-	73, // [73:73] is the sub-list for extension type_name
-	73, // [73:73] is the sub-list for extension extendee
-	0,  // [0:73] is the sub-list for field type_name
+	14, // 6: slimcp.v1.Command.node_left:type_name -> slimcp.v1.NodeLeft
+	15, // 7: slimcp.v1.Command.announce:type_name -> slimcp.v1.Announce
+	17, // 8: slimcp.v1.Command.claim_link:type_name -> slimcp.v1.ClaimLink
+	18, // 9: slimcp.v1.Command.node_reconciled:type_name -> slimcp.v1.NodeReconciled
+	21, // 10: slimcp.v1.Command.observed:type_name -> slimcp.v1.Observed
+	24, // 11: slimcp.v1.Command.replace_link:type_name -> slimcp.v1.ReplaceLink
+	25, // 12: slimcp.v1.Command.purge_tombstones:type_name -> slimcp.v1.PurgeTombstones
+	27, // 13: slimcp.v1.Command.leader_started:type_name -> slimcp.v1.LeaderStarted
+	28, // 14: slimcp.v1.Command.set_fleet_config:type_name -> slimcp.v1.SetFleetConfig
+	29, // 15: slimcp.v1.Command.init_cluster:type_name -> slimcp.v1.InitCluster
+	30, // 16: slimcp.v1.Command.add_segment:type_name -> slimcp.v1.AddSegment
+	31, // 17: slimcp.v1.Command.remove_segment:type_name -> slimcp.v1.RemoveSegment
+	32, // 18: slimcp.v1.Command.add_edge:type_name -> slimcp.v1.AddEdge
+	33, // 19: slimcp.v1.Command.remove_edge:type_name -> slimcp.v1.RemoveEdge
+	34, // 20: slimcp.v1.Command.add_group:type_name -> slimcp.v1.AddGroup
+	35, // 21: slimcp.v1.Command.remove_group:type_name -> slimcp.v1.RemoveGroup
+	36, // 22: slimcp.v1.Command.expire_nodes:type_name -> slimcp.v1.ExpireNodes
+	37, // 23: slimcp.v1.Command.record_replica:type_name -> slimcp.v1.RecordReplica
+	38, // 24: slimcp.v1.Command.remove_replica:type_name -> slimcp.v1.RemoveReplica
+	42, // 25: slimcp.v1.Command.finalize_upgrade:type_name -> slimcp.v1.FinalizeUpgrade
+	43, // 26: slimcp.v1.Command.checkpoint:type_name -> slimcp.v1.Checkpoint
+	44, // 27: slimcp.v1.Command.hold_replica:type_name -> slimcp.v1.HoldReplica
+	52, // 28: slimcp.v1.Command.set_rendered_segments:type_name -> slimcp.v1.RenderedSegments
+	45, // 29: slimcp.v1.Command.probe:type_name -> slimcp.v1.Probe
+	46, // 30: slimcp.v1.Command.make_links:type_name -> slimcp.v1.MakeLinks
+	47, // 31: slimcp.v1.Command.note:type_name -> slimcp.v1.Note
+	39, // 32: slimcp.v1.Command.allow_replica:type_name -> slimcp.v1.AllowReplica
+	40, // 33: slimcp.v1.Command.encrypt_secrets:type_name -> slimcp.v1.EncryptSecrets
+	49, // 34: slimcp.v1.Command.import_database:type_name -> slimcp.v1.ImportDatabase
+	8,  // 35: slimcp.v1.Command.avoid_links:type_name -> slimcp.v1.AvoidLinks
+	7,  // 36: slimcp.v1.Command.mark_away:type_name -> slimcp.v1.MarkAway
+	9,  // 37: slimcp.v1.Command.drain_node:type_name -> slimcp.v1.DrainNode
+	10, // 38: slimcp.v1.Command.move_link:type_name -> slimcp.v1.MoveLink
+	11, // 39: slimcp.v1.Command.forget_node:type_name -> slimcp.v1.ForgetNode
+	12, // 40: slimcp.v1.Command.forget_group:type_name -> slimcp.v1.ForgetGroup
+	13, // 41: slimcp.v1.Command.mark_replica:type_name -> slimcp.v1.MarkReplica
+	53, // 42: slimcp.v1.RegisterNode.session:type_name -> slimcp.v1.SessionName
+	54, // 43: slimcp.v1.RegisterNode.details:type_name -> slimcp.v1.ConnectionDetail
+	3,  // 44: slimcp.v1.RegisterNode.links:type_name -> slimcp.v1.ReportedLink
+	53, // 45: slimcp.v1.SessionLost.session:type_name -> slimcp.v1.SessionName
+	55, // 46: slimcp.v1.SessionLost.reason:type_name -> slimcp.v1.LossReason
+	53, // 47: slimcp.v1.DeregisterNode.session:type_name -> slimcp.v1.SessionName
+	53, // 48: slimcp.v1.DepartNode.last_session:type_name -> slimcp.v1.SessionName
+	53, // 49: slimcp.v1.MarkAway.last_session:type_name -> slimcp.v1.SessionName
+	53, // 50: slimcp.v1.AvoidLinks.last_session:type_name -> slimcp.v1.SessionName
+	53, // 51: slimcp.v1.Announce.session:type_name -> slimcp.v1.SessionName
+	16, // 52: slimcp.v1.Announce.changes:type_name -> slimcp.v1.NameChange
+	56, // 53: slimcp.v1.NameChange.name:type_name -> slimcp.v1.Name
+	53, // 54: slimcp.v1.ClaimLink.session:type_name -> slimcp.v1.SessionName
+	53, // 55: slimcp.v1.NodeReconciled.session:type_name -> slimcp.v1.SessionName
+	19, // 56: slimcp.v1.NodeReconciled.links:type_name -> slimcp.v1.LinkAck
+	20, // 57: slimcp.v1.NodeReconciled.failures:type_name -> slimcp.v1.RouteFailure
+	56, // 58: slimcp.v1.RouteFailure.name:type_name -> slimcp.v1.Name
+	53, // 59: slimcp.v1.Observed.session:type_name -> slimcp.v1.SessionName
+	23, // 60: slimcp.v1.Observed.links:type_name -> slimcp.v1.LinkObservation
+	22, // 61: slimcp.v1.Observed.audit:type_name -> slimcp.v1.Audit
+	56, // 62: slimcp.v1.Audit.present:type_name -> slimcp.v1.Name
+	56, // 63: slimcp.v1.Audit.absent:type_name -> slimcp.v1.Name
+	56, // 64: slimcp.v1.Audit.kept:type_name -> slimcp.v1.Name
+	26, // 65: slimcp.v1.PurgeTombstones.keys:type_name -> slimcp.v1.TombstoneKey
+	56, // 66: slimcp.v1.TombstoneKey.name:type_name -> slimcp.v1.Name
+	57, // 67: slimcp.v1.SetFleetConfig.config:type_name -> slimcp.v1.FleetConfig
+	52, // 68: slimcp.v1.SetFleetConfig.rendered:type_name -> slimcp.v1.RenderedSegments
+	58, // 69: slimcp.v1.AddGroup.secret:type_name -> slimcp.v1.GroupSecret
+	41, // 70: slimcp.v1.EncryptSecrets.secrets:type_name -> slimcp.v1.EncryptedSecret
+	58, // 71: slimcp.v1.EncryptedSecret.secret:type_name -> slimcp.v1.GroupSecret
+	48, // 72: slimcp.v1.Probe.confirmed:type_name -> slimcp.v1.ConfirmedIndex
+	50, // 73: slimcp.v1.ImportDatabase.segments:type_name -> slimcp.v1.ImportedSegment
+	58, // 74: slimcp.v1.ImportDatabase.secrets:type_name -> slimcp.v1.GroupSecret
+	75, // [75:75] is the sub-list for method output_type
+	75, // [75:75] is the sub-list for method input_type
+	75, // [75:75] is the sub-list for extension type_name
+	75, // [75:75] is the sub-list for extension extendee
+	0,  // [0:75] is the sub-list for field type_name
 }
 
 func init() { file_proto_slimcp_v1_entry_proto_init() }
@@ -4214,14 +4291,15 @@ func file_proto_slimcp_v1_entry_proto_init() {
 		(*Command_EncryptSecrets)(nil),
 		(*Command_ImportDatabase)(nil),
 		(*Command_AvoidLinks)(nil),
+		(*Command_MarkAway)(nil),
 		(*Command_DrainNode)(nil),
 		(*Command_MoveLink)(nil),
 		(*Command_ForgetNode)(nil),
 		(*Command_ForgetGroup)(nil),
 		(*Command_MarkReplica)(nil),
 	}
-	file_proto_slimcp_v1_entry_proto_msgTypes[20].OneofWrappers = []any{}
-	file_proto_slimcp_v1_entry_proto_msgTypes[22].OneofWrappers = []any{
+	file_proto_slimcp_v1_entry_proto_msgTypes[21].OneofWrappers = []any{}
+	file_proto_slimcp_v1_entry_proto_msgTypes[23].OneofWrappers = []any{
 		(*LinkObservation_Up)(nil),
 		(*LinkObservation_Down)(nil),
 	}
@@ -4231,7 +4309,7 @@ func file_proto_slimcp_v1_entry_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_slimcp_v1_entry_proto_rawDesc), len(file_proto_slimcp_v1_entry_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   50,
+			NumMessages:   51,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

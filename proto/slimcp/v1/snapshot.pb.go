@@ -897,6 +897,7 @@ type LostSession struct {
 	Reason        LossReason             `protobuf:"varint,2,opt,name=reason,proto3,enum=slimcp.v1.LossReason" json:"reason,omitempty"`
 	LostUnixNanos int64                  `protobuf:"varint,3,opt,name=lost_unix_nanos,json=lostUnixNanos,proto3" json:"lost_unix_nanos,omitempty"`
 	Index         uint64                 `protobuf:"varint,4,opt,name=index,proto3" json:"index,omitempty"`
+	Away          bool                   `protobuf:"varint,5,opt,name=away,proto3" json:"away,omitempty"` // Schema 6.
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -957,6 +958,13 @@ func (x *LostSession) GetIndex() uint64 {
 		return x.Index
 	}
 	return 0
+}
+
+func (x *LostSession) GetAway() bool {
+	if x != nil {
+		return x.Away
+	}
+	return false
 }
 
 type FailureRecord struct {
@@ -2235,12 +2243,13 @@ const file_proto_slimcp_v1_snapshot_proto_rawDesc = "" +
 	"\adetails\x18\x04 \x03(\v2\x1b.slimcp.v1.ConnectionDetailR\adetails\x12!\n" +
 	"\fpeer_address\x18\x05 \x01(\tR\vpeerAddress\x12\x18\n" +
 	"\aresumed\x18\x06 \x01(\bR\aresumed\x122\n" +
-	"\x15registered_unix_nanos\x18\a \x01(\x03R\x13registeredUnixNanos\"\xac\x01\n" +
+	"\x15registered_unix_nanos\x18\a \x01(\x03R\x13registeredUnixNanos\"\xc0\x01\n" +
 	"\vLostSession\x120\n" +
 	"\asession\x18\x01 \x01(\v2\x16.slimcp.v1.SessionNameR\asession\x12-\n" +
 	"\x06reason\x18\x02 \x01(\x0e2\x15.slimcp.v1.LossReasonR\x06reason\x12&\n" +
 	"\x0flost_unix_nanos\x18\x03 \x01(\x03R\rlostUnixNanos\x12\x14\n" +
-	"\x05index\x18\x04 \x01(\x04R\x05index\"\xad\x01\n" +
+	"\x05index\x18\x04 \x01(\x04R\x05index\x12\x12\n" +
+	"\x04away\x18\x05 \x01(\bR\x04away\"\xad\x01\n" +
 	"\rFailureRecord\x12\x17\n" +
 	"\alink_id\x18\x01 \x01(\tR\x06linkId\x12#\n" +
 	"\x04name\x18\x02 \x01(\v2\x0f.slimcp.v1.NameR\x04name\x12\x1a\n" +

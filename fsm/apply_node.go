@@ -204,7 +204,7 @@ func (a *applier) departNode(command *slimcppb.DepartNode) Result {
 // depart takes a node's links and names away from it.
 func (a *applier) depart(old *Node, state NodeState) {
 	node := *old
-	node.State = state
+	node.State, node.SiblingFaults = state, nil
 	node.Failures, node.StaleLinks = nil, nil
 	a.setNode(&node)
 	a.nodeChanged(node.ID)

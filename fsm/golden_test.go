@@ -344,6 +344,7 @@ func (h *history) goldenMaintenance() {
 	h.register("drained", "n1")
 	h.register("drained", "n2")
 	h.must(drainCommand("drained/n1", true))
+	h.must(siblingFaultsCommand("drained/n2", 2))
 	back := replaceCommand(h.link(h.must(moveCommand("drained/n1", h.between("drained", "hub"))).LinkID))
 	back.GetReplaceLink().SourceNodeId, back.GetReplaceLink().DialledNodeId = "drained/n1", "hub/n1"
 	h.must(back)

@@ -139,6 +139,7 @@ func (j *judge) judgeNodes() {
 		if node.LastSession.Away && (node.Connected() || !j.witnesses()) {
 			j.say("node %q is away with %d sessions under schema %d", node.ID, len(node.Sessions), j.meta.ActiveSchema)
 		}
+		j.siblingFaults(node)
 		if len(node.StaleLinks) > MaxFailures || len(node.StaleLinks) > 0 && !j.flows() {
 			j.say("node %q has %d links with stale routes under schema %d", node.ID, len(node.StaleLinks), j.meta.ActiveSchema)
 		}

@@ -115,6 +115,8 @@ type Node struct {
 	// StaleLinks are the links, also former ones, over which the node keeps routes that
 	// mislead messages (protocol N6). They are in order, and at most MaxFailures.
 	StaleLinks []string
+	// SiblingFaults is nil unless the node's routes to its siblings were last found faulty (protocol N12).
+	SiblingFaults *SiblingFaults
 	// DrainedAt is when an operator drained the node; zero if it is not drained (protocol D7).
 	DrainedAt time.Time
 }

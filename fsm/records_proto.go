@@ -67,6 +67,7 @@ func (n *Node) proto() *slimcppb.NodeRecord {
 		Acked:            n.Acked,
 		Silent:           n.Silent,
 		StaleLinks:       n.StaleLinks,
+		SiblingFaults:    n.SiblingFaults.Proto(),
 		DrainedUnixNanos: timeToProto(n.DrainedAt),
 	}
 	for _, session := range n.Sessions {
@@ -103,6 +104,10 @@ func nodeFromProto(record *slimcppb.NodeRecord) (*Node, error) {
 	}
 	if node.ID != NodeID(node.Group, node.LocalID) {
 		return nil, fmt.Errorf("%w: node %s is not %s in group %s", ErrBadID, unicode15.Quote(node.ID), unicode15.Quote(node.LocalID), unicode15.Quote(node.Group))
+	}
+	var err error
+	if node.SiblingFaults, err = siblingFaultsFromProto(record.GetSiblingFaults()); err != nil {
+		return nil, err
 	}
 	for _, session := range record.GetSessions() {
 		node.Sessions = append(node.Sessions, Session{

@@ -216,6 +216,6 @@ func withoutSessions(old *Node, now *meta) *Node {
 	node.Sessions = nil
 	node.Acked = 0
 	node.Failures, node.StaleLinks = nil, nil
-	node.Silent = false
+	node.Silent, node.SiblingFaults = false, nil
 	return &node
 }

@@ -29,6 +29,7 @@ func (s *Service) Convergence(ctx context.Context, request *slimcppb.Convergence
 	e.linksConverge(response)
 	e.routesConverge(response)
 	e.removalsConverge()
+	e.siblingsConverge()
 	response.Converged = len(e.lines) == 0
 	response.Lines = bounded(e.lines, maxConvergenceLines)
 	response.Warnings = bounded(slices.Concat(notes, e.riskWarnings(), e.unstableWarnings(), e.ruleWarnings(), e.limitLines(fleetLimits()...), e.endpointWarnings(),

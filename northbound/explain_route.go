@@ -40,9 +40,10 @@ func (s *Service) ExplainRoute(ctx context.Context, request *slimcppb.ExplainRou
 		return nil, err
 	}
 	e := s.explainer(view)
-	connected := e.sayGroup(request.GetGroup())
-	works := e.explainNames(wanted, request.GetGroup())
-	return e.explanation(connected && works), nil
+	group, callers := e.callers(request.GetGroup())
+	connected := e.sayGroup(group)
+	works := e.explainNames(wanted, group)
+	return e.explanation(e.explainSiblings(wanted, group, callers) && connected && works), nil
 }
 
 // namePattern is a name, or all instances of one.

@@ -27,6 +27,7 @@ type census struct {
 	unlinkedPairs                         int
 	refused, reported                     int // announcements
 	limits                                map[fsm.Limit][]string
+	siblingFaults                         []*fsm.Node // that have some
 }
 
 // takeCensus counts.
@@ -43,6 +44,9 @@ func takeCensus(view *fsm.View) census {
 		}
 		if node.Connected() {
 			c.connected++
+		}
+		if siblingFaults(node) != nil {
+			c.siblingFaults = append(c.siblingFaults, node)
 		}
 	}
 	for range view.Groups() {
@@ -114,6 +118,7 @@ func (s *Service) stateCollector() prometheus.Collector {
 		risks:       desc("delivery_risks", "Findings of status that mean lost messages, by reason.", "reason"),
 		counted:     desc("routes_counted_timestamp_seconds", "When the routes were counted: some 10 s ago, of a large fleet up to a minute."),
 		limits:      desc("limit_reached", "Nodes or groups that have reached a limit; 1 if the fleet has.", "limit"),
+		siblings:    desc("faulty_sibling_routes", "Names for which a node lacks its route to a sibling, or keeps a stale one. Only such nodes have a series; the one without a node is always 0.", "node_id"),
 		names:       desc("names", "Names that nodes announce."),
 		refusals:    desc("refused_announcements", "Announcements that a rule for names does not allow, by the mode of the rules.", "mode"),
 		tombstones:  desc("tombstones", "Withdrawn names whose routes nodes may still hold, or that are still listed."),
@@ -127,11 +132,12 @@ type stateCollector struct {
 	nodes, connected, groups, links     *prometheus.Desc
 	unlinked, routes, names, tombstones *prometheus.Desc
 	counted, limits, risks, refusals    *prometheus.Desc
+	siblings                            *prometheus.Desc
 }
 
 // Describe implements prometheus.Collector.
 func (s *stateCollector) Describe(ch chan<- *prometheus.Desc) {
-	for _, desc := range []*prometheus.Desc{s.nodes, s.connected, s.groups, s.links, s.unlinked, s.routes, s.counted, s.names, s.tombstones, s.limits, s.risks, s.refusals} {
+	for _, desc := range []*prometheus.Desc{s.nodes, s.connected, s.groups, s.links, s.unlinked, s.routes, s.counted, s.names, s.tombstones, s.limits, s.risks, s.refusals, s.siblings} {
 		ch <- desc
 	}
 }
@@ -159,6 +165,10 @@ func (s *stateCollector) Collect(ch chan<- prometheus.Metric) {
 		show(s.unlinked, float64(c.unlinkedPairs))
 		for _, limit := range fleetLimits() {
 			show(s.limits, float64(len(c.limits[limit])), string(limit))
+		}
+		show(s.siblings, 0, "") // so that the metric is there before a fault is
+		for _, node := range c.siblingFaults {
+			show(s.siblings, float64(node.SiblingFaults.Missing.Count+node.SiblingFaults.Stale.Count), node.ID)
 		}
 		for label, status := range linkStatuses {
 			show(s.links, float64(c.links[status]), label)

@@ -18,7 +18,7 @@ const (
 )
 
 // riskReasons are the reasons for which messages can be lost although every node holds what it
-// should. The console's headline has the same list.
+// should. The console's headline has this list and SIBLING_ROUTES, which is no mere warning.
 var riskReasons = []slimcppb.Reason{
 	slimcppb.Reason_REASON_GROUP_DISCONNECTED, slimcppb.Reason_REASON_LINK_END_GONE, slimcppb.Reason_REASON_NODE_HUNG,
 	slimcppb.Reason_REASON_ROUTE_STALE, slimcppb.Reason_REASON_PATH_TOO_LONG,

@@ -52,6 +52,7 @@ func (l *leadership) take(changes fsm.Changes, view *fsm.View) {
 	l.wake(changes, view)
 	l.noteUnlinked(view)
 	l.logLinks(changes, view)
+	l.siblings.Changed(changes, view)
 }
 
 // followAll makes every driver compare everything. It returns the ids of the

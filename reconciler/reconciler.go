@@ -14,6 +14,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/reconciler/internal/siblings"
 	"github.com/slim-cp/slim-cp/southbound"
 	"github.com/slim-cp/slim-cp/tracing"
 )
@@ -167,6 +168,7 @@ type leadership struct {
 	silence     *silenceJudge
 	handovers   *handovers
 	moves       moveClock
+	siblings    *siblings.Watcher
 
 	generations *generations
 	deletions   deletionHold
@@ -225,6 +227,10 @@ func newLeadership(options Options, term uint64) *leadership {
 	l.lists = newListLimiter(func(nodeID string) { l.links.Add(nodeID) })
 	l.handovers = newHandovers(func(nodeID string) { l.timers.Add(timerKey(timerMark, nodeID)) })
 	l.silence = newSilenceJudge(options.Logger)
+	l.siblings = siblings.New(siblings.Options{
+		Store: options.Store, Call: options.Nodes.Call, Propose: l.propose, Term: term,
+		Period: routeSweeps * options.ReconcilePeriod, Logger: options.Logger,
+	})
 	return l
 }
 
@@ -256,6 +262,7 @@ func (l *leadership) run(ctx context.Context) {
 	group.Go(func() { l.follow(ctx, feed) })
 	group.Go(func() { l.outbox.run(ctx) })
 	group.Go(func() { l.sweep(ctx) })
+	group.Go(func() { l.siblings.Run(ctx) })
 	group.Go(func() { l.purge(ctx) })
 	group.Go(func() { l.makeLinks(ctx) })
 	group.Go(func() { l.renderSegments(ctx) })

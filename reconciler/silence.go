@@ -238,6 +238,10 @@ func (d *driver) requestLists(flight *flight, timeout time.Duration, connections
 	if !connectionsOnly {
 		routes.Digest = d.mirror.digestRequest()
 		pair.seed = routes.Digest.GetSeed()
-		d.l.Nodes.Call(routes, func(answer southbound.Answer) { d.gotList(pair, &pair.routes, answer) })
+		routes.PeerSeed = d.l.siblings.Seed()
+		d.l.Nodes.Call(routes, func(answer southbound.Answer) {
+			d.gotList(pair, &pair.routes, answer)
+			d.l.siblings.Listed(d.id, answer.PeerSums)
+		})
 	}
 }

@@ -58,6 +58,8 @@ type Call struct {
 	Brief bool
 	// Digest, in a brief call for routes, asks for sums in place of the routes over links.
 	Digest *slimcppb.DigestRequest
+	// PeerSeed, unless it is 0, asks in a brief call for routes for Answer.PeerSums.
+	PeerSeed uint64
 }
 
 // Answer is what a node answered. Unless Err is nil the other fields are empty:
@@ -73,6 +75,8 @@ type Answer struct {
 	AllRoutesDone bool
 	// Digest is nil if Routes has the routes over links. An older replica sends these always.
 	Digest *slimcppb.Digest
+	// PeerSums is nil unless they were asked for. An older replica never sends them.
+	PeerSums *slimcppb.PeerSums
 }
 
 // Call sends a request to a node and returns at once. done is called exactly
@@ -96,6 +100,7 @@ func (s *Service) call(call Call, message *controllerpb.ControlMessage, done fun
 	var reader *brief.Reader
 	if call.Brief {
 		reader = brief.NewReader(call.Encoded, call.Digest)
+		reader.SumPeers(call.PeerSeed)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -185,7 +185,7 @@ func (w *waiter) add(message *controllerpb.ControlMessage) bool {
 	if w.brief != nil {
 		entries += w.brief.Entries // a list without an end still meets its bound
 		if done {
-			w.answer.AllRoutesDone, w.answer.Digest = w.brief.AllRoutesDone, w.brief.Digest()
+			w.answer.AllRoutesDone, w.answer.Digest, w.answer.PeerSums = w.brief.AllRoutesDone, w.brief.Digest(), w.brief.PeerSums()
 		}
 	}
 	if w.bytes > maxAnswerBytes || entries > maxAnswerEntries {

@@ -22,10 +22,13 @@ func (t *tree) explainCommand() *cobra.Command {
 		Use:   "route NAME GROUP",
 		Short: "Say how messages for a name go from a group, or what is in the way",
 		Long: "Say how messages for a name go from a group, or what is in the way. NAME is C0/C1/C2 for all instances, " +
-			"or C0/C1/C2/ID for one, with ID a UUID or NULL_COMPONENT.",
+			"or C0/C1/C2/ID for one, with ID a UUID or NULL_COMPONENT. GROUP may be the id of one of its nodes.",
 		Args: exactly("NAME GROUP"),
 		RunE: func(command *cobra.Command, args []string) error {
 			subject := "Route to " + args[0] + " from group " + args[1]
+			if strings.Contains(args[1], "/") {
+				subject = "Route to " + args[0] + " from node " + args[1]
+			}
 			return explain(t, command, subject, &slimcppb.ExplainRouteRequest{Name: args[0], Group: args[1]}, client.ExplainRoute)
 		},
 	}

@@ -102,7 +102,7 @@ function nearest(points, from, [dx, dy]) {
 }
 
 // These are the reasons for which messages are lost although every node holds what it should.
-const risks = ["GROUP_DISCONNECTED", "LINK_END_GONE", "NODE_HUNG", "ROUTE_STALE", "PATH_TOO_LONG"];
+const risks = ["GROUP_DISCONNECTED", "LINK_END_GONE", "NODE_HUNG", "ROUTE_STALE", "PATH_TOO_LONG", "SIBLING_ROUTES"];
 
 function showStatus({ answer, mentions }, totals, status) {
   const atRisk = answer.causes.some(({ reason }) => risks.includes(reason.replace("REASON_", "")));

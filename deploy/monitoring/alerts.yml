@@ -186,6 +186,19 @@ groups:
           description: "Findings with the reason {{ $labels.reason }}: {{ $value }}. slim-cp status names them."
           runbook_url: https://github.com/slim-cp/slim-cp/blob/main/docs/troubleshooting.md#messages-do-not-arrive
 
+      - alert: SlimCPSiblingRoutes
+        expr: |
+          max by (namespace, job, node_id) (
+            slimcp_state_faulty_sibling_routes
+            and ignoring (node_id) slimcp_cluster_is_leader == 1
+          ) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: A node has lost track of its siblings, and loses messages.
+          description: "Names with a faulty route at node {{ $labels.node_id }}: {{ $value }}. slim-cp status lists them. Restart the nodes of its group, lowest id first."
+          runbook_url: https://github.com/slim-cp/slim-cp/blob/main/docs/troubleshooting.md#messages-do-not-arrive
+
       - alert: SlimCPNamesRefused
         expr: |
           max by (namespace, job) (

@@ -334,6 +334,25 @@ tests:
               runbook_url: https://github.com/slim-cp/slim-cp/blob/main/docs/troubleshooting.md#messages-do-not-arrive
       - {alertname: SlimCPNamesRefused, eval_time: 20m}
 
+  # A group was restarted in the wrong order, and then in the right one.
+  - interval: 1m
+    input_series:
+      - {series: 'slimcp_state_faulty_sibling_routes{job="slim-cp", instance="cp-1", node_id="a/a1"}', values: _x10 3x9 stale}
+      - {series: 'slimcp_state_faulty_sibling_routes{job="slim-cp", instance="cp-2", node_id="a/a2"}', values: 1x60}
+      - {series: 'slimcp_cluster_is_leader{job="slim-cp", instance="cp-1"}', values: 1x60}
+      - {series: 'slimcp_cluster_is_leader{job="slim-cp", instance="cp-2"}', values: 0x60}
+    alert_rule_test:
+      - {alertname: SlimCPSiblingRoutes, eval_time: 10m}
+      - alertname: SlimCPSiblingRoutes
+        eval_time: 11m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: slim-cp, node_id: a/a1}
+            exp_annotations:
+              summary: A node has lost track of its siblings, and loses messages.
+              description: "Names with a faulty route at node a/a1: 3. slim-cp status lists them. Restart the nodes of its group, lowest id first."
+              runbook_url: https://github.com/slim-cp/slim-cp/blob/main/docs/troubleshooting.md#messages-do-not-arrive
+      - {alertname: SlimCPSiblingRoutes, eval_time: 21m}
+
   # A site is down. The follower's count, which lags, is not looked at.
   - interval: 1m
     input_series:

@@ -69,7 +69,8 @@ type Reader struct {
 	AllRoutesDone bool
 
 	command []byte
-	digest  *digest // nil: routes over links stay in the list
+	digest  *digest   // nil: routes over links stay in the list
+	peers   *peerSums // nil: none were asked for
 	// A list repeats a few connections for all its names: last is lastEncoded, as it was read.
 	lastEncoded []byte
 	last        connection
@@ -135,13 +136,20 @@ func (r *Reader) routeNeeded(encoded []byte) (needed bool) {
 	if r.digest != nil { // once: a node chooses the name's length and the number of connections
 		name, needed = hash(r.digest.seed, entry.value()), r.digest.names[string(entry.value())]
 	}
+	forPeers, offered := r.peers.hash(entry.value()), false
 	for entry.next() {
 		if entry.tag != connectionTag {
 			r.digest.spoil()
 			return true
 		}
-		switch over := r.connection(entry.value()); {
+		over := r.connection(entry.value())
+		if over.kind != peer && !offered {
+			offered = true
+			r.peers.offer(forPeers)
+		}
+		switch {
 		case over.kind == peer:
+			r.peers.hear(forPeers, over.peerID)
 		case over.kind == remote && !over.unknown && r.digest != nil:
 			needed = !r.digest.add(name, over) || needed
 		default:
@@ -161,9 +169,9 @@ func (r *Reader) connection(encoded []byte) *connection {
 
 // connection is what counts of a ConnectionEntry.
 type connection struct {
-	number, kind uint64
-	linkID       []byte
-	unknown      bool // it has a field that this version does not know
+	number, kind   uint64
+	linkID, peerID []byte
+	unknown        bool // it has a field that this version does not know
 }
 
 func readConnection(encoded []byte) (c connection) {
@@ -176,7 +184,9 @@ func readConnection(encoded []byte) (c connection) {
 			c.kind = entry.integer
 		case linkIDTag:
 			c.linkID = entry.value()
-		case configTag, directionTag, peerTag:
+		case peerTag:
+			c.peerID = entry.value()
+		case configTag, directionTag:
 		default:
 			c.unknown = true
 		}

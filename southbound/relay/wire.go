@@ -74,7 +74,7 @@ func callToProto(call southbound.Call) (message *slimcppb.RelayCall, err error) 
 	return &slimcppb.RelayCall{
 		Kind: kindOf(call), Term: call.Term, NodeId: call.NodeID, Session: call.Session.Proto(),
 		TimeoutMs: call.Timeout.Milliseconds(), Command: call.Encoded, TellSilence: call.Silent != nil,
-		Brief: call.Brief, Digest: call.Digest,
+		Brief: call.Brief, Digest: call.Digest, PeerSeed: call.PeerSeed,
 	}, err
 }
 
@@ -83,6 +83,7 @@ func callFromProto(message *slimcppb.RelayCall) southbound.Call {
 	call := southbound.Call{
 		NodeID: message.GetNodeId(), Session: sessionFromProto(message.GetSession()), Term: message.GetTerm(),
 		Timeout: time.Duration(message.GetTimeoutMs()) * time.Millisecond, Brief: message.GetBrief(), Digest: message.GetDigest(),
+		PeerSeed: message.GetPeerSeed(),
 	}
 	switch message.GetKind() {
 	case slimcppb.CallKind_CALL_KIND_LIST_CONNECTIONS:
@@ -99,7 +100,7 @@ func answerToProto(answer southbound.Answer, id uint64) *slimcppb.RelayAnswer {
 	return &slimcppb.RelayAnswer{
 		CallId: id, Error: callErrorToProto(answer.Err), MessageId: answer.MessageID,
 		Ack: answer.Ack, Connections: answer.Connections, Routes: answer.Routes,
-		AllRoutesDone: answer.AllRoutesDone, Digest: answer.Digest,
+		AllRoutesDone: answer.AllRoutesDone, Digest: answer.Digest, PeerSums: answer.PeerSums,
 	}
 }
 
@@ -107,7 +108,7 @@ func answerFromProto(message *slimcppb.RelayAnswer) southbound.Answer {
 	answer := southbound.Answer{Err: callErrorFromProto(message.GetError()), MessageID: message.GetMessageId()}
 	if answer.Err == nil {
 		answer.Ack, answer.AllRoutesDone, answer.Digest = message.GetAck(), message.GetAllRoutesDone(), message.GetDigest()
-		answer.Connections, answer.Routes = message.GetConnections(), message.GetRoutes()
+		answer.Connections, answer.Routes, answer.PeerSums = message.GetConnections(), message.GetRoutes(), message.GetPeerSums()
 	}
 	return answer
 }

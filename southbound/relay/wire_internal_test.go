@@ -14,13 +14,13 @@ import (
 func TestBriefCallsAndAnswersPassUnchanged(t *testing.T) {
 	for _, call := range []southbound.Call{
 		{Encoded: []byte("not decoded"), Brief: true},
-		{ListRoutes: true, Brief: true, Digest: &slimcppb.DigestRequest{Seed: 1}},
+		{ListRoutes: true, Brief: true, Digest: &slimcppb.DigestRequest{Seed: 1}, PeerSeed: 2},
 	} {
 		if message, err := callToProto(call); err != nil || !reflect.DeepEqual(callFromProto(message), call) {
 			t.Errorf("%+v travels as %v: %v", call, message, err)
 		}
 	}
-	answer := southbound.Answer{AllRoutesDone: true, Digest: &slimcppb.Digest{}}
+	answer := southbound.Answer{AllRoutesDone: true, Digest: &slimcppb.Digest{}, PeerSums: &slimcppb.PeerSums{Offered: 3}}
 	if got := answerFromProto(answerToProto(answer, 1)); !reflect.DeepEqual(got, answer) {
 		t.Errorf("the answer arrives as %+v", got)
 	}

@@ -67,6 +67,7 @@ const (
 	Reason_REASON_RULES_UNPROTECTED   Reason = 37 // there are rules for names, but a node names its own group
 	Reason_REASON_NODE_DRAINED        Reason = 38 // an operator keeps links away from a node
 	Reason_REASON_LINK_UNSTABLE       Reason = 39 // a link is lost again and again while both its nodes are well
+	Reason_REASON_SIBLING_ROUTES      Reason = 45 // a node lacks routes to a sibling, or keeps some that lead nowhere
 )
 
 // Enum value maps for Reason.
@@ -112,6 +113,7 @@ var (
 		37: "REASON_RULES_UNPROTECTED",
 		38: "REASON_NODE_DRAINED",
 		39: "REASON_LINK_UNSTABLE",
+		45: "REASON_SIBLING_ROUTES",
 	}
 	Reason_value = map[string]int32{
 		"REASON_UNSPECIFIED":         0,
@@ -154,6 +156,7 @@ var (
 		"REASON_RULES_UNPROTECTED":   37,
 		"REASON_NODE_DRAINED":        38,
 		"REASON_LINK_UNSTABLE":       39,
+		"REASON_SIBLING_ROUTES":      45,
 	}
 )
 
@@ -303,7 +306,7 @@ type ExplainRouteRequest struct {
 	// c0/c1/c2, c0/c1/c2/ID, with ID a UUID or NULL_COMPONENT. Without an id every
 	// instance is explained.
 	Name          string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	Group         string `protobuf:"bytes,2,opt,name=group,proto3" json:"group,omitempty"`
+	Group         string `protobuf:"bytes,2,opt,name=group,proto3" json:"group,omitempty"` // or the id of one of its nodes, GROUP/NODE
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3135,7 +3138,7 @@ const file_proto_slimcp_v1_cluster_proto_rawDesc = "" +
 	"\x04info\x18\x01 \x01(\v2\x17.slimcp.v1.SnapshotInfoR\x04info\"\x14\n" +
 	"\x12ListChangesRequest\"H\n" +
 	"\x13ListChangesResponse\x121\n" +
-	"\achanges\x18\x01 \x03(\v2\x17.slimcp.v1.ChangeRecordR\achanges*\xc2\b\n" +
+	"\achanges\x18\x01 \x03(\v2\x17.slimcp.v1.ChangeRecordR\achanges*\xdd\b\n" +
 	"\x06Reason\x12\x16\n" +
 	"\x12REASON_UNSPECIFIED\x10\x00\x12\x1c\n" +
 	"\x18REASON_NODE_DISCONNECTED\x10\x01\x12\x16\n" +
@@ -3177,7 +3180,8 @@ const file_proto_slimcp_v1_cluster_proto_rawDesc = "" +
 	"\x18REASON_NAME_NOT_EXPORTED\x10$\x12\x1c\n" +
 	"\x18REASON_RULES_UNPROTECTED\x10%\x12\x17\n" +
 	"\x13REASON_NODE_DRAINED\x10&\x12\x18\n" +
-	"\x14REASON_LINK_UNSTABLE\x10'*\xb6\x01\n" +
+	"\x14REASON_LINK_UNSTABLE\x10'\x12\x19\n" +
+	"\x15REASON_SIBLING_ROUTES\x10-*\xb6\x01\n" +
 	"\vReplicaRole\x12\x1c\n" +
 	"\x18REPLICA_ROLE_UNSPECIFIED\x10\x00\x12\x17\n" +
 	"\x13REPLICA_ROLE_LEADER\x10\x01\x12\x16\n" +

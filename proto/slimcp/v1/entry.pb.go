@@ -126,6 +126,7 @@ type Command struct {
 	//	*Command_ForgetNode
 	//	*Command_ForgetGroup
 	//	*Command_MarkReplica
+	//	*Command_SetSiblingFaults
 	Payload       isCommand_Payload `protobuf_oneof:"payload"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -577,6 +578,15 @@ func (x *Command) GetMarkReplica() *MarkReplica {
 	return nil
 }
 
+func (x *Command) GetSetSiblingFaults() *SetSiblingFaults {
+	if x != nil {
+		if x, ok := x.Payload.(*Command_SetSiblingFaults); ok {
+			return x.SetSiblingFaults
+		}
+	}
+	return nil
+}
+
 type isCommand_Payload interface {
 	isCommand_Payload()
 }
@@ -741,6 +751,10 @@ type Command_MarkReplica struct {
 	MarkReplica *MarkReplica `protobuf:"bytes,64,opt,name=mark_replica,json=markReplica,proto3,oneof"`
 }
 
+type Command_SetSiblingFaults struct {
+	SetSiblingFaults *SetSiblingFaults `protobuf:"bytes,75,opt,name=set_sibling_faults,json=setSiblingFaults,proto3,oneof"`
+}
+
 func (*Command_RegisterNode) isCommand_Payload() {}
 
 func (*Command_SessionLost) isCommand_Payload() {}
@@ -820,6 +834,8 @@ func (*Command_ForgetNode) isCommand_Payload() {}
 func (*Command_ForgetGroup) isCommand_Payload() {}
 
 func (*Command_MarkReplica) isCommand_Payload() {}
+
+func (*Command_SetSiblingFaults) isCommand_Payload() {}
 
 // RegisterNode opens a session (protocol S1, S2, A9).
 type RegisterNode struct {
@@ -1386,6 +1402,59 @@ func (x *MoveLink) GetRevision() uint64 {
 	return 0
 }
 
+// SetSiblingFaults records what is wrong with a node's routes to its siblings (protocol N12). Schema 6.
+type SetSiblingFaults struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	NodeId        string                 `protobuf:"bytes,1,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
+	Faults        *SiblingFaults         `protobuf:"bytes,2,opt,name=faults,proto3" json:"faults,omitempty"` // absent: nothing
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetSiblingFaults) Reset() {
+	*x = SetSiblingFaults{}
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetSiblingFaults) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetSiblingFaults) ProtoMessage() {}
+
+func (x *SetSiblingFaults) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetSiblingFaults.ProtoReflect.Descriptor instead.
+func (*SetSiblingFaults) Descriptor() ([]byte, []int) {
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *SetSiblingFaults) GetNodeId() string {
+	if x != nil {
+		return x.NodeId
+	}
+	return ""
+}
+
+func (x *SetSiblingFaults) GetFaults() *SiblingFaults {
+	if x != nil {
+		return x.Faults
+	}
+	return nil
+}
+
 // ForgetNode removes the record of a node without a session. Schema 5.
 type ForgetNode struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1396,7 +1465,7 @@ type ForgetNode struct {
 
 func (x *ForgetNode) Reset() {
 	*x = ForgetNode{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[11]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1408,7 +1477,7 @@ func (x *ForgetNode) String() string {
 func (*ForgetNode) ProtoMessage() {}
 
 func (x *ForgetNode) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[11]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1421,7 +1490,7 @@ func (x *ForgetNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetNode.ProtoReflect.Descriptor instead.
 func (*ForgetNode) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{11}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ForgetNode) GetNodeId() string {
@@ -1442,7 +1511,7 @@ type ForgetGroup struct {
 
 func (x *ForgetGroup) Reset() {
 	*x = ForgetGroup{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[12]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1454,7 +1523,7 @@ func (x *ForgetGroup) String() string {
 func (*ForgetGroup) ProtoMessage() {}
 
 func (x *ForgetGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[12]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1467,7 +1536,7 @@ func (x *ForgetGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetGroup.ProtoReflect.Descriptor instead.
 func (*ForgetGroup) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{12}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ForgetGroup) GetGroup() string {
@@ -1488,7 +1557,7 @@ type MarkReplica struct {
 
 func (x *MarkReplica) Reset() {
 	*x = MarkReplica{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[13]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1500,7 +1569,7 @@ func (x *MarkReplica) String() string {
 func (*MarkReplica) ProtoMessage() {}
 
 func (x *MarkReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[13]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1513,7 +1582,7 @@ func (x *MarkReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MarkReplica.ProtoReflect.Descriptor instead.
 func (*MarkReplica) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{13}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *MarkReplica) GetReplicaId() string {
@@ -1540,7 +1609,7 @@ type NodeLeft struct {
 
 func (x *NodeLeft) Reset() {
 	*x = NodeLeft{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[14]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1552,7 +1621,7 @@ func (x *NodeLeft) String() string {
 func (*NodeLeft) ProtoMessage() {}
 
 func (x *NodeLeft) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[14]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1565,7 +1634,7 @@ func (x *NodeLeft) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeLeft.ProtoReflect.Descriptor instead.
 func (*NodeLeft) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{14}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *NodeLeft) GetNodeId() string {
@@ -1587,7 +1656,7 @@ type Announce struct {
 
 func (x *Announce) Reset() {
 	*x = Announce{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[15]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1599,7 +1668,7 @@ func (x *Announce) String() string {
 func (*Announce) ProtoMessage() {}
 
 func (x *Announce) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[15]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1612,7 +1681,7 @@ func (x *Announce) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Announce.ProtoReflect.Descriptor instead.
 func (*Announce) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{15}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Announce) GetSession() *SessionName {
@@ -1651,7 +1720,7 @@ type NameChange struct {
 
 func (x *NameChange) Reset() {
 	*x = NameChange{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[16]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1663,7 +1732,7 @@ func (x *NameChange) String() string {
 func (*NameChange) ProtoMessage() {}
 
 func (x *NameChange) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[16]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1676,7 +1745,7 @@ func (x *NameChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NameChange.ProtoReflect.Descriptor instead.
 func (*NameChange) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{16}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *NameChange) GetName() *Name {
@@ -1721,7 +1790,7 @@ type ClaimLink struct {
 
 func (x *ClaimLink) Reset() {
 	*x = ClaimLink{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[17]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1733,7 +1802,7 @@ func (x *ClaimLink) String() string {
 func (*ClaimLink) ProtoMessage() {}
 
 func (x *ClaimLink) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[17]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1746,7 +1815,7 @@ func (x *ClaimLink) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClaimLink.ProtoReflect.Descriptor instead.
 func (*ClaimLink) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{17}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ClaimLink) GetSession() *SessionName {
@@ -1800,7 +1869,7 @@ type NodeReconciled struct {
 
 func (x *NodeReconciled) Reset() {
 	*x = NodeReconciled{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[18]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1812,7 +1881,7 @@ func (x *NodeReconciled) String() string {
 func (*NodeReconciled) ProtoMessage() {}
 
 func (x *NodeReconciled) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[18]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1825,7 +1894,7 @@ func (x *NodeReconciled) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeReconciled.ProtoReflect.Descriptor instead.
 func (*NodeReconciled) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{18}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *NodeReconciled) GetNodeId() string {
@@ -1896,7 +1965,7 @@ type LinkAck struct {
 
 func (x *LinkAck) Reset() {
 	*x = LinkAck{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[19]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1908,7 +1977,7 @@ func (x *LinkAck) String() string {
 func (*LinkAck) ProtoMessage() {}
 
 func (x *LinkAck) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[19]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1921,7 +1990,7 @@ func (x *LinkAck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LinkAck.ProtoReflect.Descriptor instead.
 func (*LinkAck) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{19}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *LinkAck) GetLinkId() string {
@@ -1964,7 +2033,7 @@ type RouteFailure struct {
 
 func (x *RouteFailure) Reset() {
 	*x = RouteFailure{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[20]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1976,7 +2045,7 @@ func (x *RouteFailure) String() string {
 func (*RouteFailure) ProtoMessage() {}
 
 func (x *RouteFailure) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[20]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1989,7 +2058,7 @@ func (x *RouteFailure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RouteFailure.ProtoReflect.Descriptor instead.
 func (*RouteFailure) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{20}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *RouteFailure) GetName() *Name {
@@ -2039,7 +2108,7 @@ type Observed struct {
 
 func (x *Observed) Reset() {
 	*x = Observed{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[21]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2051,7 +2120,7 @@ func (x *Observed) String() string {
 func (*Observed) ProtoMessage() {}
 
 func (x *Observed) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[21]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2064,7 +2133,7 @@ func (x *Observed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Observed.ProtoReflect.Descriptor instead.
 func (*Observed) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{21}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Observed) GetNodeId() string {
@@ -2132,7 +2201,7 @@ type Audit struct {
 
 func (x *Audit) Reset() {
 	*x = Audit{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[22]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2144,7 +2213,7 @@ func (x *Audit) String() string {
 func (*Audit) ProtoMessage() {}
 
 func (x *Audit) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[22]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2157,7 +2226,7 @@ func (x *Audit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Audit.ProtoReflect.Descriptor instead.
 func (*Audit) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{22}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Audit) GetAsked() uint64 {
@@ -2204,7 +2273,7 @@ type LinkObservation struct {
 
 func (x *LinkObservation) Reset() {
 	*x = LinkObservation{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[23]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2216,7 +2285,7 @@ func (x *LinkObservation) String() string {
 func (*LinkObservation) ProtoMessage() {}
 
 func (x *LinkObservation) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[23]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2229,7 +2298,7 @@ func (x *LinkObservation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LinkObservation.ProtoReflect.Descriptor instead.
 func (*LinkObservation) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{23}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *LinkObservation) GetLinkId() string {
@@ -2309,7 +2378,7 @@ type ReplaceLink struct {
 
 func (x *ReplaceLink) Reset() {
 	*x = ReplaceLink{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[24]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2321,7 +2390,7 @@ func (x *ReplaceLink) String() string {
 func (*ReplaceLink) ProtoMessage() {}
 
 func (x *ReplaceLink) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[24]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2334,7 +2403,7 @@ func (x *ReplaceLink) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceLink.ProtoReflect.Descriptor instead.
 func (*ReplaceLink) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{24}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *ReplaceLink) GetLinkId() string {
@@ -2397,7 +2466,7 @@ type PurgeTombstones struct {
 
 func (x *PurgeTombstones) Reset() {
 	*x = PurgeTombstones{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[25]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2409,7 +2478,7 @@ func (x *PurgeTombstones) String() string {
 func (*PurgeTombstones) ProtoMessage() {}
 
 func (x *PurgeTombstones) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[25]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2422,7 +2491,7 @@ func (x *PurgeTombstones) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeTombstones.ProtoReflect.Descriptor instead.
 func (*PurgeTombstones) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{25}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *PurgeTombstones) GetKeys() []*TombstoneKey {
@@ -2450,7 +2519,7 @@ type TombstoneKey struct {
 
 func (x *TombstoneKey) Reset() {
 	*x = TombstoneKey{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[26]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2462,7 +2531,7 @@ func (x *TombstoneKey) String() string {
 func (*TombstoneKey) ProtoMessage() {}
 
 func (x *TombstoneKey) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[26]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2475,7 +2544,7 @@ func (x *TombstoneKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TombstoneKey.ProtoReflect.Descriptor instead.
 func (*TombstoneKey) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{26}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *TombstoneKey) GetName() *Name {
@@ -2512,7 +2581,7 @@ type LeaderStarted struct {
 
 func (x *LeaderStarted) Reset() {
 	*x = LeaderStarted{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[27]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2524,7 +2593,7 @@ func (x *LeaderStarted) String() string {
 func (*LeaderStarted) ProtoMessage() {}
 
 func (x *LeaderStarted) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[27]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2537,7 +2606,7 @@ func (x *LeaderStarted) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaderStarted.ProtoReflect.Descriptor instead.
 func (*LeaderStarted) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{27}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *LeaderStarted) GetTerm() uint64 {
@@ -2577,7 +2646,7 @@ type SetFleetConfig struct {
 
 func (x *SetFleetConfig) Reset() {
 	*x = SetFleetConfig{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[28]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2589,7 +2658,7 @@ func (x *SetFleetConfig) String() string {
 func (*SetFleetConfig) ProtoMessage() {}
 
 func (x *SetFleetConfig) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[28]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2602,7 +2671,7 @@ func (x *SetFleetConfig) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetFleetConfig.ProtoReflect.Descriptor instead.
 func (*SetFleetConfig) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{28}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *SetFleetConfig) GetConfig() *FleetConfig {
@@ -2646,7 +2715,7 @@ type InitCluster struct {
 
 func (x *InitCluster) Reset() {
 	*x = InitCluster{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[29]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2658,7 +2727,7 @@ func (x *InitCluster) String() string {
 func (*InitCluster) ProtoMessage() {}
 
 func (x *InitCluster) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[29]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2671,7 +2740,7 @@ func (x *InitCluster) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InitCluster.ProtoReflect.Descriptor instead.
 func (*InitCluster) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{29}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *InitCluster) GetClusterId() string {
@@ -2705,7 +2774,7 @@ type AddSegment struct {
 
 func (x *AddSegment) Reset() {
 	*x = AddSegment{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[30]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2717,7 +2786,7 @@ func (x *AddSegment) String() string {
 func (*AddSegment) ProtoMessage() {}
 
 func (x *AddSegment) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[30]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2730,7 +2799,7 @@ func (x *AddSegment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddSegment.ProtoReflect.Descriptor instead.
 func (*AddSegment) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{30}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *AddSegment) GetName() string {
@@ -2749,7 +2818,7 @@ type RemoveSegment struct {
 
 func (x *RemoveSegment) Reset() {
 	*x = RemoveSegment{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[31]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2761,7 +2830,7 @@ func (x *RemoveSegment) String() string {
 func (*RemoveSegment) ProtoMessage() {}
 
 func (x *RemoveSegment) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[31]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2774,7 +2843,7 @@ func (x *RemoveSegment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveSegment.ProtoReflect.Descriptor instead.
 func (*RemoveSegment) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{31}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *RemoveSegment) GetName() string {
@@ -2796,7 +2865,7 @@ type AddEdge struct {
 
 func (x *AddEdge) Reset() {
 	*x = AddEdge{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[32]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2808,7 +2877,7 @@ func (x *AddEdge) String() string {
 func (*AddEdge) ProtoMessage() {}
 
 func (x *AddEdge) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[32]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2821,7 +2890,7 @@ func (x *AddEdge) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddEdge.ProtoReflect.Descriptor instead.
 func (*AddEdge) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{32}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *AddEdge) GetSegment() string {
@@ -2856,7 +2925,7 @@ type RemoveEdge struct {
 
 func (x *RemoveEdge) Reset() {
 	*x = RemoveEdge{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[33]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2868,7 +2937,7 @@ func (x *RemoveEdge) String() string {
 func (*RemoveEdge) ProtoMessage() {}
 
 func (x *RemoveEdge) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[33]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2881,7 +2950,7 @@ func (x *RemoveEdge) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveEdge.ProtoReflect.Descriptor instead.
 func (*RemoveEdge) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{33}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *RemoveEdge) GetSegment() string {
@@ -2915,7 +2984,7 @@ type AddGroup struct {
 
 func (x *AddGroup) Reset() {
 	*x = AddGroup{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[34]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2927,7 +2996,7 @@ func (x *AddGroup) String() string {
 func (*AddGroup) ProtoMessage() {}
 
 func (x *AddGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[34]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2940,7 +3009,7 @@ func (x *AddGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddGroup.ProtoReflect.Descriptor instead.
 func (*AddGroup) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{34}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *AddGroup) GetSecret() *GroupSecret {
@@ -2960,7 +3029,7 @@ type RemoveGroup struct {
 
 func (x *RemoveGroup) Reset() {
 	*x = RemoveGroup{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[35]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2972,7 +3041,7 @@ func (x *RemoveGroup) String() string {
 func (*RemoveGroup) ProtoMessage() {}
 
 func (x *RemoveGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[35]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2985,7 +3054,7 @@ func (x *RemoveGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveGroup.ProtoReflect.Descriptor instead.
 func (*RemoveGroup) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{35}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *RemoveGroup) GetGroup() string {
@@ -3005,7 +3074,7 @@ type ExpireNodes struct {
 
 func (x *ExpireNodes) Reset() {
 	*x = ExpireNodes{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[36]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3017,7 +3086,7 @@ func (x *ExpireNodes) String() string {
 func (*ExpireNodes) ProtoMessage() {}
 
 func (x *ExpireNodes) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[36]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3030,7 +3099,7 @@ func (x *ExpireNodes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExpireNodes.ProtoReflect.Descriptor instead.
 func (*ExpireNodes) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{36}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *ExpireNodes) GetNodeIds() []string {
@@ -3062,7 +3131,7 @@ type RecordReplica struct {
 
 func (x *RecordReplica) Reset() {
 	*x = RecordReplica{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[37]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3074,7 +3143,7 @@ func (x *RecordReplica) String() string {
 func (*RecordReplica) ProtoMessage() {}
 
 func (x *RecordReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[37]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3087,7 +3156,7 @@ func (x *RecordReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordReplica.ProtoReflect.Descriptor instead.
 func (*RecordReplica) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{37}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *RecordReplica) GetReplicaId() string {
@@ -3164,7 +3233,7 @@ type RemoveReplica struct {
 
 func (x *RemoveReplica) Reset() {
 	*x = RemoveReplica{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[38]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3176,7 +3245,7 @@ func (x *RemoveReplica) String() string {
 func (*RemoveReplica) ProtoMessage() {}
 
 func (x *RemoveReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[38]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3189,7 +3258,7 @@ func (x *RemoveReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveReplica.ProtoReflect.Descriptor instead.
 func (*RemoveReplica) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{38}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *RemoveReplica) GetReplicaId() string {
@@ -3216,7 +3285,7 @@ type AllowReplica struct {
 
 func (x *AllowReplica) Reset() {
 	*x = AllowReplica{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[39]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3228,7 +3297,7 @@ func (x *AllowReplica) String() string {
 func (*AllowReplica) ProtoMessage() {}
 
 func (x *AllowReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[39]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3241,7 +3310,7 @@ func (x *AllowReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AllowReplica.ProtoReflect.Descriptor instead.
 func (*AllowReplica) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{39}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *AllowReplica) GetName() string {
@@ -3261,7 +3330,7 @@ type EncryptSecrets struct {
 
 func (x *EncryptSecrets) Reset() {
 	*x = EncryptSecrets{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[40]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3273,7 +3342,7 @@ func (x *EncryptSecrets) String() string {
 func (*EncryptSecrets) ProtoMessage() {}
 
 func (x *EncryptSecrets) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[40]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3286,7 +3355,7 @@ func (x *EncryptSecrets) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EncryptSecrets.ProtoReflect.Descriptor instead.
 func (*EncryptSecrets) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{40}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *EncryptSecrets) GetSecrets() []*EncryptedSecret {
@@ -3308,7 +3377,7 @@ type EncryptedSecret struct {
 
 func (x *EncryptedSecret) Reset() {
 	*x = EncryptedSecret{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[41]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3320,7 +3389,7 @@ func (x *EncryptedSecret) String() string {
 func (*EncryptedSecret) ProtoMessage() {}
 
 func (x *EncryptedSecret) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[41]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3333,7 +3402,7 @@ func (x *EncryptedSecret) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EncryptedSecret.ProtoReflect.Descriptor instead.
 func (*EncryptedSecret) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{41}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *EncryptedSecret) GetSecret() *GroupSecret {
@@ -3368,7 +3437,7 @@ type FinalizeUpgrade struct {
 
 func (x *FinalizeUpgrade) Reset() {
 	*x = FinalizeUpgrade{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[42]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3380,7 +3449,7 @@ func (x *FinalizeUpgrade) String() string {
 func (*FinalizeUpgrade) ProtoMessage() {}
 
 func (x *FinalizeUpgrade) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[42]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3393,7 +3462,7 @@ func (x *FinalizeUpgrade) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinalizeUpgrade.ProtoReflect.Descriptor instead.
 func (*FinalizeUpgrade) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{42}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *FinalizeUpgrade) GetSchema() uint32 {
@@ -3420,7 +3489,7 @@ type Checkpoint struct {
 
 func (x *Checkpoint) Reset() {
 	*x = Checkpoint{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[43]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3432,7 +3501,7 @@ func (x *Checkpoint) String() string {
 func (*Checkpoint) ProtoMessage() {}
 
 func (x *Checkpoint) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[43]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3445,7 +3514,7 @@ func (x *Checkpoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Checkpoint.ProtoReflect.Descriptor instead.
 func (*Checkpoint) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{43}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{44}
 }
 
 // HoldReplica notes whether an operator keeps a replica from voting, so that
@@ -3460,7 +3529,7 @@ type HoldReplica struct {
 
 func (x *HoldReplica) Reset() {
 	*x = HoldReplica{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[44]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3472,7 +3541,7 @@ func (x *HoldReplica) String() string {
 func (*HoldReplica) ProtoMessage() {}
 
 func (x *HoldReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[44]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3485,7 +3554,7 @@ func (x *HoldReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldReplica.ProtoReflect.Descriptor instead.
 func (*HoldReplica) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{44}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *HoldReplica) GetReplicaId() string {
@@ -3517,7 +3586,7 @@ type Probe struct {
 
 func (x *Probe) Reset() {
 	*x = Probe{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[45]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3529,7 +3598,7 @@ func (x *Probe) String() string {
 func (*Probe) ProtoMessage() {}
 
 func (x *Probe) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[45]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3542,7 +3611,7 @@ func (x *Probe) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Probe.ProtoReflect.Descriptor instead.
 func (*Probe) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{45}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *Probe) GetConfirmed() []*ConfirmedIndex {
@@ -3569,7 +3638,7 @@ type MakeLinks struct {
 
 func (x *MakeLinks) Reset() {
 	*x = MakeLinks{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[46]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3581,7 +3650,7 @@ func (x *MakeLinks) String() string {
 func (*MakeLinks) ProtoMessage() {}
 
 func (x *MakeLinks) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[46]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3594,7 +3663,7 @@ func (x *MakeLinks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MakeLinks.ProtoReflect.Descriptor instead.
 func (*MakeLinks) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{46}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{47}
 }
 
 // Note has no effect but that its caller is in the history: of a change that no command
@@ -3607,7 +3676,7 @@ type Note struct {
 
 func (x *Note) Reset() {
 	*x = Note{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[47]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3619,7 +3688,7 @@ func (x *Note) String() string {
 func (*Note) ProtoMessage() {}
 
 func (x *Note) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[47]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3632,7 +3701,7 @@ func (x *Note) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Note.ProtoReflect.Descriptor instead.
 func (*Note) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{47}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{48}
 }
 
 // ConfirmedIndex is how far a replica's log reached.
@@ -3646,7 +3715,7 @@ type ConfirmedIndex struct {
 
 func (x *ConfirmedIndex) Reset() {
 	*x = ConfirmedIndex{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[48]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3658,7 +3727,7 @@ func (x *ConfirmedIndex) String() string {
 func (*ConfirmedIndex) ProtoMessage() {}
 
 func (x *ConfirmedIndex) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[48]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3671,7 +3740,7 @@ func (x *ConfirmedIndex) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmedIndex.ProtoReflect.Descriptor instead.
 func (*ConfirmedIndex) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{48}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *ConfirmedIndex) GetReplicaId() string {
@@ -3702,7 +3771,7 @@ type ImportDatabase struct {
 
 func (x *ImportDatabase) Reset() {
 	*x = ImportDatabase{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[49]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3714,7 +3783,7 @@ func (x *ImportDatabase) String() string {
 func (*ImportDatabase) ProtoMessage() {}
 
 func (x *ImportDatabase) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[49]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3727,7 +3796,7 @@ func (x *ImportDatabase) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportDatabase.ProtoReflect.Descriptor instead.
 func (*ImportDatabase) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{49}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *ImportDatabase) GetSha256() string {
@@ -3770,7 +3839,7 @@ type ImportedSegment struct {
 
 func (x *ImportedSegment) Reset() {
 	*x = ImportedSegment{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[50]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3782,7 +3851,7 @@ func (x *ImportedSegment) String() string {
 func (*ImportedSegment) ProtoMessage() {}
 
 func (x *ImportedSegment) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[50]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3795,7 +3864,7 @@ func (x *ImportedSegment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportedSegment.ProtoReflect.Descriptor instead.
 func (*ImportedSegment) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{50}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *ImportedSegment) GetName() string {
@@ -3818,7 +3887,7 @@ const file_proto_slimcp_v1_entry_proto_rawDesc = "" +
 	"\n" +
 	"\x1bproto/slimcp/v1/entry.proto\x12\tslimcp.v1\x1a\x1bproto/slimcp/v1/types.proto\"7\n" +
 	"\x05Entry\x12.\n" +
-	"\bcommands\x18\x01 \x03(\v2\x12.slimcp.v1.CommandR\bcommands\"\xd6\x14\n" +
+	"\bcommands\x18\x01 \x03(\v2\x12.slimcp.v1.CommandR\bcommands\"\xa3\x15\n" +
 	"\aCommand\x12\x16\n" +
 	"\x06schema\x18\x01 \x01(\rR\x06schema\x12\x1e\n" +
 	"\n" +
@@ -3879,7 +3948,8 @@ const file_proto_slimcp_v1_entry_proto_rawDesc = "" +
 	"\vforget_node\x18> \x01(\v2\x15.slimcp.v1.ForgetNodeH\x00R\n" +
 	"forgetNode\x12;\n" +
 	"\fforget_group\x18? \x01(\v2\x16.slimcp.v1.ForgetGroupH\x00R\vforgetGroup\x12;\n" +
-	"\fmark_replica\x18@ \x01(\v2\x16.slimcp.v1.MarkReplicaH\x00R\vmarkReplicaB\t\n" +
+	"\fmark_replica\x18@ \x01(\v2\x16.slimcp.v1.MarkReplicaH\x00R\vmarkReplica\x12K\n" +
+	"\x12set_sibling_faults\x18K \x01(\v2\x1b.slimcp.v1.SetSiblingFaultsH\x00R\x10setSiblingFaultsB\t\n" +
 	"\apayload\"\xb5\x03\n" +
 	"\fRegisterNode\x120\n" +
 	"\asession\x18\x01 \x01(\v2\x16.slimcp.v1.SessionNameR\asession\x12\x14\n" +
@@ -3921,7 +3991,10 @@ const file_proto_slimcp_v1_entry_proto_rawDesc = "" +
 	"\bMoveLink\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x17\n" +
 	"\alink_id\x18\x02 \x01(\tR\x06linkId\x12\x1a\n" +
-	"\brevision\x18\x03 \x01(\x04R\brevision\"%\n" +
+	"\brevision\x18\x03 \x01(\x04R\brevision\"]\n" +
+	"\x10SetSiblingFaults\x12\x17\n" +
+	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x120\n" +
+	"\x06faults\x18\x02 \x01(\v2\x18.slimcp.v1.SiblingFaultsR\x06faults\"%\n" +
 	"\n" +
 	"ForgetNode\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\"#\n" +
@@ -4105,7 +4178,7 @@ func file_proto_slimcp_v1_entry_proto_rawDescGZIP() []byte {
 	return file_proto_slimcp_v1_entry_proto_rawDescData
 }
 
-var file_proto_slimcp_v1_entry_proto_msgTypes = make([]protoimpl.MessageInfo, 51)
+var file_proto_slimcp_v1_entry_proto_msgTypes = make([]protoimpl.MessageInfo, 52)
 var file_proto_slimcp_v1_entry_proto_goTypes = []any{
 	(*Entry)(nil),            // 0: slimcp.v1.Entry
 	(*Command)(nil),          // 1: slimcp.v1.Command
@@ -4118,136 +4191,140 @@ var file_proto_slimcp_v1_entry_proto_goTypes = []any{
 	(*AvoidLinks)(nil),       // 8: slimcp.v1.AvoidLinks
 	(*DrainNode)(nil),        // 9: slimcp.v1.DrainNode
 	(*MoveLink)(nil),         // 10: slimcp.v1.MoveLink
-	(*ForgetNode)(nil),       // 11: slimcp.v1.ForgetNode
-	(*ForgetGroup)(nil),      // 12: slimcp.v1.ForgetGroup
-	(*MarkReplica)(nil),      // 13: slimcp.v1.MarkReplica
-	(*NodeLeft)(nil),         // 14: slimcp.v1.NodeLeft
-	(*Announce)(nil),         // 15: slimcp.v1.Announce
-	(*NameChange)(nil),       // 16: slimcp.v1.NameChange
-	(*ClaimLink)(nil),        // 17: slimcp.v1.ClaimLink
-	(*NodeReconciled)(nil),   // 18: slimcp.v1.NodeReconciled
-	(*LinkAck)(nil),          // 19: slimcp.v1.LinkAck
-	(*RouteFailure)(nil),     // 20: slimcp.v1.RouteFailure
-	(*Observed)(nil),         // 21: slimcp.v1.Observed
-	(*Audit)(nil),            // 22: slimcp.v1.Audit
-	(*LinkObservation)(nil),  // 23: slimcp.v1.LinkObservation
-	(*ReplaceLink)(nil),      // 24: slimcp.v1.ReplaceLink
-	(*PurgeTombstones)(nil),  // 25: slimcp.v1.PurgeTombstones
-	(*TombstoneKey)(nil),     // 26: slimcp.v1.TombstoneKey
-	(*LeaderStarted)(nil),    // 27: slimcp.v1.LeaderStarted
-	(*SetFleetConfig)(nil),   // 28: slimcp.v1.SetFleetConfig
-	(*InitCluster)(nil),      // 29: slimcp.v1.InitCluster
-	(*AddSegment)(nil),       // 30: slimcp.v1.AddSegment
-	(*RemoveSegment)(nil),    // 31: slimcp.v1.RemoveSegment
-	(*AddEdge)(nil),          // 32: slimcp.v1.AddEdge
-	(*RemoveEdge)(nil),       // 33: slimcp.v1.RemoveEdge
-	(*AddGroup)(nil),         // 34: slimcp.v1.AddGroup
-	(*RemoveGroup)(nil),      // 35: slimcp.v1.RemoveGroup
-	(*ExpireNodes)(nil),      // 36: slimcp.v1.ExpireNodes
-	(*RecordReplica)(nil),    // 37: slimcp.v1.RecordReplica
-	(*RemoveReplica)(nil),    // 38: slimcp.v1.RemoveReplica
-	(*AllowReplica)(nil),     // 39: slimcp.v1.AllowReplica
-	(*EncryptSecrets)(nil),   // 40: slimcp.v1.EncryptSecrets
-	(*EncryptedSecret)(nil),  // 41: slimcp.v1.EncryptedSecret
-	(*FinalizeUpgrade)(nil),  // 42: slimcp.v1.FinalizeUpgrade
-	(*Checkpoint)(nil),       // 43: slimcp.v1.Checkpoint
-	(*HoldReplica)(nil),      // 44: slimcp.v1.HoldReplica
-	(*Probe)(nil),            // 45: slimcp.v1.Probe
-	(*MakeLinks)(nil),        // 46: slimcp.v1.MakeLinks
-	(*Note)(nil),             // 47: slimcp.v1.Note
-	(*ConfirmedIndex)(nil),   // 48: slimcp.v1.ConfirmedIndex
-	(*ImportDatabase)(nil),   // 49: slimcp.v1.ImportDatabase
-	(*ImportedSegment)(nil),  // 50: slimcp.v1.ImportedSegment
-	(*Caller)(nil),           // 51: slimcp.v1.Caller
-	(*RenderedSegments)(nil), // 52: slimcp.v1.RenderedSegments
-	(*SessionName)(nil),      // 53: slimcp.v1.SessionName
-	(*ConnectionDetail)(nil), // 54: slimcp.v1.ConnectionDetail
-	(LossReason)(0),          // 55: slimcp.v1.LossReason
-	(*Name)(nil),             // 56: slimcp.v1.Name
-	(*FleetConfig)(nil),      // 57: slimcp.v1.FleetConfig
-	(*GroupSecret)(nil),      // 58: slimcp.v1.GroupSecret
+	(*SetSiblingFaults)(nil), // 11: slimcp.v1.SetSiblingFaults
+	(*ForgetNode)(nil),       // 12: slimcp.v1.ForgetNode
+	(*ForgetGroup)(nil),      // 13: slimcp.v1.ForgetGroup
+	(*MarkReplica)(nil),      // 14: slimcp.v1.MarkReplica
+	(*NodeLeft)(nil),         // 15: slimcp.v1.NodeLeft
+	(*Announce)(nil),         // 16: slimcp.v1.Announce
+	(*NameChange)(nil),       // 17: slimcp.v1.NameChange
+	(*ClaimLink)(nil),        // 18: slimcp.v1.ClaimLink
+	(*NodeReconciled)(nil),   // 19: slimcp.v1.NodeReconciled
+	(*LinkAck)(nil),          // 20: slimcp.v1.LinkAck
+	(*RouteFailure)(nil),     // 21: slimcp.v1.RouteFailure
+	(*Observed)(nil),         // 22: slimcp.v1.Observed
+	(*Audit)(nil),            // 23: slimcp.v1.Audit
+	(*LinkObservation)(nil),  // 24: slimcp.v1.LinkObservation
+	(*ReplaceLink)(nil),      // 25: slimcp.v1.ReplaceLink
+	(*PurgeTombstones)(nil),  // 26: slimcp.v1.PurgeTombstones
+	(*TombstoneKey)(nil),     // 27: slimcp.v1.TombstoneKey
+	(*LeaderStarted)(nil),    // 28: slimcp.v1.LeaderStarted
+	(*SetFleetConfig)(nil),   // 29: slimcp.v1.SetFleetConfig
+	(*InitCluster)(nil),      // 30: slimcp.v1.InitCluster
+	(*AddSegment)(nil),       // 31: slimcp.v1.AddSegment
+	(*RemoveSegment)(nil),    // 32: slimcp.v1.RemoveSegment
+	(*AddEdge)(nil),          // 33: slimcp.v1.AddEdge
+	(*RemoveEdge)(nil),       // 34: slimcp.v1.RemoveEdge
+	(*AddGroup)(nil),         // 35: slimcp.v1.AddGroup
+	(*RemoveGroup)(nil),      // 36: slimcp.v1.RemoveGroup
+	(*ExpireNodes)(nil),      // 37: slimcp.v1.ExpireNodes
+	(*RecordReplica)(nil),    // 38: slimcp.v1.RecordReplica
+	(*RemoveReplica)(nil),    // 39: slimcp.v1.RemoveReplica
+	(*AllowReplica)(nil),     // 40: slimcp.v1.AllowReplica
+	(*EncryptSecrets)(nil),   // 41: slimcp.v1.EncryptSecrets
+	(*EncryptedSecret)(nil),  // 42: slimcp.v1.EncryptedSecret
+	(*FinalizeUpgrade)(nil),  // 43: slimcp.v1.FinalizeUpgrade
+	(*Checkpoint)(nil),       // 44: slimcp.v1.Checkpoint
+	(*HoldReplica)(nil),      // 45: slimcp.v1.HoldReplica
+	(*Probe)(nil),            // 46: slimcp.v1.Probe
+	(*MakeLinks)(nil),        // 47: slimcp.v1.MakeLinks
+	(*Note)(nil),             // 48: slimcp.v1.Note
+	(*ConfirmedIndex)(nil),   // 49: slimcp.v1.ConfirmedIndex
+	(*ImportDatabase)(nil),   // 50: slimcp.v1.ImportDatabase
+	(*ImportedSegment)(nil),  // 51: slimcp.v1.ImportedSegment
+	(*Caller)(nil),           // 52: slimcp.v1.Caller
+	(*RenderedSegments)(nil), // 53: slimcp.v1.RenderedSegments
+	(*SessionName)(nil),      // 54: slimcp.v1.SessionName
+	(*ConnectionDetail)(nil), // 55: slimcp.v1.ConnectionDetail
+	(LossReason)(0),          // 56: slimcp.v1.LossReason
+	(*SiblingFaults)(nil),    // 57: slimcp.v1.SiblingFaults
+	(*Name)(nil),             // 58: slimcp.v1.Name
+	(*FleetConfig)(nil),      // 59: slimcp.v1.FleetConfig
+	(*GroupSecret)(nil),      // 60: slimcp.v1.GroupSecret
 }
 var file_proto_slimcp_v1_entry_proto_depIdxs = []int32{
 	1,  // 0: slimcp.v1.Entry.commands:type_name -> slimcp.v1.Command
-	51, // 1: slimcp.v1.Command.caller:type_name -> slimcp.v1.Caller
+	52, // 1: slimcp.v1.Command.caller:type_name -> slimcp.v1.Caller
 	2,  // 2: slimcp.v1.Command.register_node:type_name -> slimcp.v1.RegisterNode
 	4,  // 3: slimcp.v1.Command.session_lost:type_name -> slimcp.v1.SessionLost
 	5,  // 4: slimcp.v1.Command.deregister_node:type_name -> slimcp.v1.DeregisterNode
 	6,  // 5: slimcp.v1.Command.depart_node:type_name -> slimcp.v1.DepartNode
-	14, // 6: slimcp.v1.Command.node_left:type_name -> slimcp.v1.NodeLeft
-	15, // 7: slimcp.v1.Command.announce:type_name -> slimcp.v1.Announce
-	17, // 8: slimcp.v1.Command.claim_link:type_name -> slimcp.v1.ClaimLink
-	18, // 9: slimcp.v1.Command.node_reconciled:type_name -> slimcp.v1.NodeReconciled
-	21, // 10: slimcp.v1.Command.observed:type_name -> slimcp.v1.Observed
-	24, // 11: slimcp.v1.Command.replace_link:type_name -> slimcp.v1.ReplaceLink
-	25, // 12: slimcp.v1.Command.purge_tombstones:type_name -> slimcp.v1.PurgeTombstones
-	27, // 13: slimcp.v1.Command.leader_started:type_name -> slimcp.v1.LeaderStarted
-	28, // 14: slimcp.v1.Command.set_fleet_config:type_name -> slimcp.v1.SetFleetConfig
-	29, // 15: slimcp.v1.Command.init_cluster:type_name -> slimcp.v1.InitCluster
-	30, // 16: slimcp.v1.Command.add_segment:type_name -> slimcp.v1.AddSegment
-	31, // 17: slimcp.v1.Command.remove_segment:type_name -> slimcp.v1.RemoveSegment
-	32, // 18: slimcp.v1.Command.add_edge:type_name -> slimcp.v1.AddEdge
-	33, // 19: slimcp.v1.Command.remove_edge:type_name -> slimcp.v1.RemoveEdge
-	34, // 20: slimcp.v1.Command.add_group:type_name -> slimcp.v1.AddGroup
-	35, // 21: slimcp.v1.Command.remove_group:type_name -> slimcp.v1.RemoveGroup
-	36, // 22: slimcp.v1.Command.expire_nodes:type_name -> slimcp.v1.ExpireNodes
-	37, // 23: slimcp.v1.Command.record_replica:type_name -> slimcp.v1.RecordReplica
-	38, // 24: slimcp.v1.Command.remove_replica:type_name -> slimcp.v1.RemoveReplica
-	42, // 25: slimcp.v1.Command.finalize_upgrade:type_name -> slimcp.v1.FinalizeUpgrade
-	43, // 26: slimcp.v1.Command.checkpoint:type_name -> slimcp.v1.Checkpoint
-	44, // 27: slimcp.v1.Command.hold_replica:type_name -> slimcp.v1.HoldReplica
-	52, // 28: slimcp.v1.Command.set_rendered_segments:type_name -> slimcp.v1.RenderedSegments
-	45, // 29: slimcp.v1.Command.probe:type_name -> slimcp.v1.Probe
-	46, // 30: slimcp.v1.Command.make_links:type_name -> slimcp.v1.MakeLinks
-	47, // 31: slimcp.v1.Command.note:type_name -> slimcp.v1.Note
-	39, // 32: slimcp.v1.Command.allow_replica:type_name -> slimcp.v1.AllowReplica
-	40, // 33: slimcp.v1.Command.encrypt_secrets:type_name -> slimcp.v1.EncryptSecrets
-	49, // 34: slimcp.v1.Command.import_database:type_name -> slimcp.v1.ImportDatabase
+	15, // 6: slimcp.v1.Command.node_left:type_name -> slimcp.v1.NodeLeft
+	16, // 7: slimcp.v1.Command.announce:type_name -> slimcp.v1.Announce
+	18, // 8: slimcp.v1.Command.claim_link:type_name -> slimcp.v1.ClaimLink
+	19, // 9: slimcp.v1.Command.node_reconciled:type_name -> slimcp.v1.NodeReconciled
+	22, // 10: slimcp.v1.Command.observed:type_name -> slimcp.v1.Observed
+	25, // 11: slimcp.v1.Command.replace_link:type_name -> slimcp.v1.ReplaceLink
+	26, // 12: slimcp.v1.Command.purge_tombstones:type_name -> slimcp.v1.PurgeTombstones
+	28, // 13: slimcp.v1.Command.leader_started:type_name -> slimcp.v1.LeaderStarted
+	29, // 14: slimcp.v1.Command.set_fleet_config:type_name -> slimcp.v1.SetFleetConfig
+	30, // 15: slimcp.v1.Command.init_cluster:type_name -> slimcp.v1.InitCluster
+	31, // 16: slimcp.v1.Command.add_segment:type_name -> slimcp.v1.AddSegment
+	32, // 17: slimcp.v1.Command.remove_segment:type_name -> slimcp.v1.RemoveSegment
+	33, // 18: slimcp.v1.Command.add_edge:type_name -> slimcp.v1.AddEdge
+	34, // 19: slimcp.v1.Command.remove_edge:type_name -> slimcp.v1.RemoveEdge
+	35, // 20: slimcp.v1.Command.add_group:type_name -> slimcp.v1.AddGroup
+	36, // 21: slimcp.v1.Command.remove_group:type_name -> slimcp.v1.RemoveGroup
+	37, // 22: slimcp.v1.Command.expire_nodes:type_name -> slimcp.v1.ExpireNodes
+	38, // 23: slimcp.v1.Command.record_replica:type_name -> slimcp.v1.RecordReplica
+	39, // 24: slimcp.v1.Command.remove_replica:type_name -> slimcp.v1.RemoveReplica
+	43, // 25: slimcp.v1.Command.finalize_upgrade:type_name -> slimcp.v1.FinalizeUpgrade
+	44, // 26: slimcp.v1.Command.checkpoint:type_name -> slimcp.v1.Checkpoint
+	45, // 27: slimcp.v1.Command.hold_replica:type_name -> slimcp.v1.HoldReplica
+	53, // 28: slimcp.v1.Command.set_rendered_segments:type_name -> slimcp.v1.RenderedSegments
+	46, // 29: slimcp.v1.Command.probe:type_name -> slimcp.v1.Probe
+	47, // 30: slimcp.v1.Command.make_links:type_name -> slimcp.v1.MakeLinks
+	48, // 31: slimcp.v1.Command.note:type_name -> slimcp.v1.Note
+	40, // 32: slimcp.v1.Command.allow_replica:type_name -> slimcp.v1.AllowReplica
+	41, // 33: slimcp.v1.Command.encrypt_secrets:type_name -> slimcp.v1.EncryptSecrets
+	50, // 34: slimcp.v1.Command.import_database:type_name -> slimcp.v1.ImportDatabase
 	8,  // 35: slimcp.v1.Command.avoid_links:type_name -> slimcp.v1.AvoidLinks
 	7,  // 36: slimcp.v1.Command.mark_away:type_name -> slimcp.v1.MarkAway
 	9,  // 37: slimcp.v1.Command.drain_node:type_name -> slimcp.v1.DrainNode
 	10, // 38: slimcp.v1.Command.move_link:type_name -> slimcp.v1.MoveLink
-	11, // 39: slimcp.v1.Command.forget_node:type_name -> slimcp.v1.ForgetNode
-	12, // 40: slimcp.v1.Command.forget_group:type_name -> slimcp.v1.ForgetGroup
-	13, // 41: slimcp.v1.Command.mark_replica:type_name -> slimcp.v1.MarkReplica
-	53, // 42: slimcp.v1.RegisterNode.session:type_name -> slimcp.v1.SessionName
-	54, // 43: slimcp.v1.RegisterNode.details:type_name -> slimcp.v1.ConnectionDetail
-	3,  // 44: slimcp.v1.RegisterNode.links:type_name -> slimcp.v1.ReportedLink
-	53, // 45: slimcp.v1.SessionLost.session:type_name -> slimcp.v1.SessionName
-	55, // 46: slimcp.v1.SessionLost.reason:type_name -> slimcp.v1.LossReason
-	53, // 47: slimcp.v1.DeregisterNode.session:type_name -> slimcp.v1.SessionName
-	53, // 48: slimcp.v1.DepartNode.last_session:type_name -> slimcp.v1.SessionName
-	53, // 49: slimcp.v1.MarkAway.last_session:type_name -> slimcp.v1.SessionName
-	53, // 50: slimcp.v1.AvoidLinks.last_session:type_name -> slimcp.v1.SessionName
-	53, // 51: slimcp.v1.Announce.session:type_name -> slimcp.v1.SessionName
-	16, // 52: slimcp.v1.Announce.changes:type_name -> slimcp.v1.NameChange
-	56, // 53: slimcp.v1.NameChange.name:type_name -> slimcp.v1.Name
-	53, // 54: slimcp.v1.ClaimLink.session:type_name -> slimcp.v1.SessionName
-	53, // 55: slimcp.v1.NodeReconciled.session:type_name -> slimcp.v1.SessionName
-	19, // 56: slimcp.v1.NodeReconciled.links:type_name -> slimcp.v1.LinkAck
-	20, // 57: slimcp.v1.NodeReconciled.failures:type_name -> slimcp.v1.RouteFailure
-	56, // 58: slimcp.v1.RouteFailure.name:type_name -> slimcp.v1.Name
-	53, // 59: slimcp.v1.Observed.session:type_name -> slimcp.v1.SessionName
-	23, // 60: slimcp.v1.Observed.links:type_name -> slimcp.v1.LinkObservation
-	22, // 61: slimcp.v1.Observed.audit:type_name -> slimcp.v1.Audit
-	56, // 62: slimcp.v1.Audit.present:type_name -> slimcp.v1.Name
-	56, // 63: slimcp.v1.Audit.absent:type_name -> slimcp.v1.Name
-	56, // 64: slimcp.v1.Audit.kept:type_name -> slimcp.v1.Name
-	26, // 65: slimcp.v1.PurgeTombstones.keys:type_name -> slimcp.v1.TombstoneKey
-	56, // 66: slimcp.v1.TombstoneKey.name:type_name -> slimcp.v1.Name
-	57, // 67: slimcp.v1.SetFleetConfig.config:type_name -> slimcp.v1.FleetConfig
-	52, // 68: slimcp.v1.SetFleetConfig.rendered:type_name -> slimcp.v1.RenderedSegments
-	58, // 69: slimcp.v1.AddGroup.secret:type_name -> slimcp.v1.GroupSecret
-	41, // 70: slimcp.v1.EncryptSecrets.secrets:type_name -> slimcp.v1.EncryptedSecret
-	58, // 71: slimcp.v1.EncryptedSecret.secret:type_name -> slimcp.v1.GroupSecret
-	48, // 72: slimcp.v1.Probe.confirmed:type_name -> slimcp.v1.ConfirmedIndex
-	50, // 73: slimcp.v1.ImportDatabase.segments:type_name -> slimcp.v1.ImportedSegment
-	58, // 74: slimcp.v1.ImportDatabase.secrets:type_name -> slimcp.v1.GroupSecret
-	75, // [75:75] is the sub-list for method output_type
-	75, // [75:75] is the sub-list for method input_type
-	75, // [75:75] is the sub-list for extension type_name
-	75, // [75:75] is the sub-list for extension extendee
-	0,  // [0:75] is the sub-list for field type_name
+	12, // 39: slimcp.v1.Command.forget_node:type_name -> slimcp.v1.ForgetNode
+	13, // 40: slimcp.v1.Command.forget_group:type_name -> slimcp.v1.ForgetGroup
+	14, // 41: slimcp.v1.Command.mark_replica:type_name -> slimcp.v1.MarkReplica
+	11, // 42: slimcp.v1.Command.set_sibling_faults:type_name -> slimcp.v1.SetSiblingFaults
+	54, // 43: slimcp.v1.RegisterNode.session:type_name -> slimcp.v1.SessionName
+	55, // 44: slimcp.v1.RegisterNode.details:type_name -> slimcp.v1.ConnectionDetail
+	3,  // 45: slimcp.v1.RegisterNode.links:type_name -> slimcp.v1.ReportedLink
+	54, // 46: slimcp.v1.SessionLost.session:type_name -> slimcp.v1.SessionName
+	56, // 47: slimcp.v1.SessionLost.reason:type_name -> slimcp.v1.LossReason
+	54, // 48: slimcp.v1.DeregisterNode.session:type_name -> slimcp.v1.SessionName
+	54, // 49: slimcp.v1.DepartNode.last_session:type_name -> slimcp.v1.SessionName
+	54, // 50: slimcp.v1.MarkAway.last_session:type_name -> slimcp.v1.SessionName
+	54, // 51: slimcp.v1.AvoidLinks.last_session:type_name -> slimcp.v1.SessionName
+	57, // 52: slimcp.v1.SetSiblingFaults.faults:type_name -> slimcp.v1.SiblingFaults
+	54, // 53: slimcp.v1.Announce.session:type_name -> slimcp.v1.SessionName
+	17, // 54: slimcp.v1.Announce.changes:type_name -> slimcp.v1.NameChange
+	58, // 55: slimcp.v1.NameChange.name:type_name -> slimcp.v1.Name
+	54, // 56: slimcp.v1.ClaimLink.session:type_name -> slimcp.v1.SessionName
+	54, // 57: slimcp.v1.NodeReconciled.session:type_name -> slimcp.v1.SessionName
+	20, // 58: slimcp.v1.NodeReconciled.links:type_name -> slimcp.v1.LinkAck
+	21, // 59: slimcp.v1.NodeReconciled.failures:type_name -> slimcp.v1.RouteFailure
+	58, // 60: slimcp.v1.RouteFailure.name:type_name -> slimcp.v1.Name
+	54, // 61: slimcp.v1.Observed.session:type_name -> slimcp.v1.SessionName
+	24, // 62: slimcp.v1.Observed.links:type_name -> slimcp.v1.LinkObservation
+	23, // 63: slimcp.v1.Observed.audit:type_name -> slimcp.v1.Audit
+	58, // 64: slimcp.v1.Audit.present:type_name -> slimcp.v1.Name
+	58, // 65: slimcp.v1.Audit.absent:type_name -> slimcp.v1.Name
+	58, // 66: slimcp.v1.Audit.kept:type_name -> slimcp.v1.Name
+	27, // 67: slimcp.v1.PurgeTombstones.keys:type_name -> slimcp.v1.TombstoneKey
+	58, // 68: slimcp.v1.TombstoneKey.name:type_name -> slimcp.v1.Name
+	59, // 69: slimcp.v1.SetFleetConfig.config:type_name -> slimcp.v1.FleetConfig
+	53, // 70: slimcp.v1.SetFleetConfig.rendered:type_name -> slimcp.v1.RenderedSegments
+	60, // 71: slimcp.v1.AddGroup.secret:type_name -> slimcp.v1.GroupSecret
+	42, // 72: slimcp.v1.EncryptSecrets.secrets:type_name -> slimcp.v1.EncryptedSecret
+	60, // 73: slimcp.v1.EncryptedSecret.secret:type_name -> slimcp.v1.GroupSecret
+	49, // 74: slimcp.v1.Probe.confirmed:type_name -> slimcp.v1.ConfirmedIndex
+	51, // 75: slimcp.v1.ImportDatabase.segments:type_name -> slimcp.v1.ImportedSegment
+	60, // 76: slimcp.v1.ImportDatabase.secrets:type_name -> slimcp.v1.GroupSecret
+	77, // [77:77] is the sub-list for method output_type
+	77, // [77:77] is the sub-list for method input_type
+	77, // [77:77] is the sub-list for extension type_name
+	77, // [77:77] is the sub-list for extension extendee
+	0,  // [0:77] is the sub-list for field type_name
 }
 
 func init() { file_proto_slimcp_v1_entry_proto_init() }
@@ -4297,9 +4374,10 @@ func file_proto_slimcp_v1_entry_proto_init() {
 		(*Command_ForgetNode)(nil),
 		(*Command_ForgetGroup)(nil),
 		(*Command_MarkReplica)(nil),
+		(*Command_SetSiblingFaults)(nil),
 	}
-	file_proto_slimcp_v1_entry_proto_msgTypes[21].OneofWrappers = []any{}
-	file_proto_slimcp_v1_entry_proto_msgTypes[23].OneofWrappers = []any{
+	file_proto_slimcp_v1_entry_proto_msgTypes[22].OneofWrappers = []any{}
+	file_proto_slimcp_v1_entry_proto_msgTypes[24].OneofWrappers = []any{
 		(*LinkObservation_Up)(nil),
 		(*LinkObservation_Down)(nil),
 	}
@@ -4309,7 +4387,7 @@ func file_proto_slimcp_v1_entry_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_slimcp_v1_entry_proto_rawDesc), len(file_proto_slimcp_v1_entry_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   51,
+			NumMessages:   52,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

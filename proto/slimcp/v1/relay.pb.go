@@ -977,7 +977,9 @@ type RelayCall struct {
 	// The answer may be shortened to what a leader compares: see Call.Brief.
 	Brief bool `protobuf:"varint,9,opt,name=brief,proto3" json:"brief,omitempty"`
 	// Of a brief route list. A replica that does not know it sends the routes.
-	Digest        *DigestRequest `protobuf:"bytes,10,opt,name=digest,proto3" json:"digest,omitempty"`
+	Digest *DigestRequest `protobuf:"bytes,10,opt,name=digest,proto3" json:"digest,omitempty"`
+	// Of a brief route list: the seed of the answer's PeerSums; 0: none are wanted.
+	PeerSeed      uint64 `protobuf:"fixed64,11,opt,name=peer_seed,json=peerSeed,proto3" json:"peer_seed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1080,6 +1082,13 @@ func (x *RelayCall) GetDigest() *DigestRequest {
 		return x.Digest
 	}
 	return nil
+}
+
+func (x *RelayCall) GetPeerSeed() uint64 {
+	if x != nil {
+		return x.PeerSeed
+	}
+	return 0
 }
 
 // DigestRequest asks for sums in place of the routes over links (protocol C15).
@@ -1189,6 +1198,59 @@ func (x *Digest) GetSums() []uint64 {
 	return nil
 }
 
+// PeerSums are sums over the names of a route list, by which siblings are compared (protocol N12).
+type PeerSums struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Offered       uint64                 `protobuf:"fixed64,1,opt,name=offered,proto3" json:"offered,omitempty"`                                                                         // names that the node reaches without a peer
+	Heard         map[uint64]uint64      `protobuf:"bytes,2,rep,name=heard,proto3" json:"heard,omitempty" protobuf_key:"fixed64,1,opt,name=key" protobuf_val:"fixed64,2,opt,name=value"` // names that it routes to a peer, by a hash of that peer's id
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PeerSums) Reset() {
+	*x = PeerSums{}
+	mi := &file_proto_slimcp_v1_relay_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PeerSums) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PeerSums) ProtoMessage() {}
+
+func (x *PeerSums) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_slimcp_v1_relay_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PeerSums.ProtoReflect.Descriptor instead.
+func (*PeerSums) Descriptor() ([]byte, []int) {
+	return file_proto_slimcp_v1_relay_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *PeerSums) GetOffered() uint64 {
+	if x != nil {
+		return x.Offered
+	}
+	return 0
+}
+
+func (x *PeerSums) GetHeard() map[uint64]uint64 {
+	if x != nil {
+		return x.Heard
+	}
+	return nil
+}
+
 type RelayAnswer struct {
 	state       protoimpl.MessageState      `protogen:"open.v1"`
 	Token       string                      `protobuf:"bytes,1,opt,name=token,proto3" json:"token,omitempty"` // in the first one only
@@ -1206,15 +1268,16 @@ type RelayAnswer struct {
 	// Of an encoded RelayAnswer. No other field is set.
 	Part *Part `protobuf:"bytes,10,opt,name=part,proto3" json:"part,omitempty"`
 	// The node has set or deleted every route of the command. The ack lists none.
-	AllRoutesDone bool    `protobuf:"varint,11,opt,name=all_routes_done,json=allRoutesDone,proto3" json:"all_routes_done,omitempty"`
-	Digest        *Digest `protobuf:"bytes,12,opt,name=digest,proto3" json:"digest,omitempty"`
+	AllRoutesDone bool      `protobuf:"varint,11,opt,name=all_routes_done,json=allRoutesDone,proto3" json:"all_routes_done,omitempty"`
+	Digest        *Digest   `protobuf:"bytes,12,opt,name=digest,proto3" json:"digest,omitempty"`
+	PeerSums      *PeerSums `protobuf:"bytes,13,opt,name=peer_sums,json=peerSums,proto3" json:"peer_sums,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *RelayAnswer) Reset() {
 	*x = RelayAnswer{}
-	mi := &file_proto_slimcp_v1_relay_proto_msgTypes[15]
+	mi := &file_proto_slimcp_v1_relay_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1226,7 +1289,7 @@ func (x *RelayAnswer) String() string {
 func (*RelayAnswer) ProtoMessage() {}
 
 func (x *RelayAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_relay_proto_msgTypes[15]
+	mi := &file_proto_slimcp_v1_relay_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1239,7 +1302,7 @@ func (x *RelayAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayAnswer.ProtoReflect.Descriptor instead.
 func (*RelayAnswer) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_relay_proto_rawDescGZIP(), []int{15}
+	return file_proto_slimcp_v1_relay_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *RelayAnswer) GetToken() string {
@@ -1326,6 +1389,13 @@ func (x *RelayAnswer) GetDigest() *Digest {
 	return nil
 }
 
+func (x *RelayAnswer) GetPeerSums() *PeerSums {
+	if x != nil {
+		return x.PeerSums
+	}
+	return nil
+}
+
 var File_proto_slimcp_v1_relay_proto protoreflect.FileDescriptor
 
 const file_proto_slimcp_v1_relay_proto_rawDesc = "" +
@@ -1380,7 +1450,7 @@ const file_proto_slimcp_v1_relay_proto_rawDesc = "" +
 	"\acounter\x18\x02 \x01(\x04R\acounter\"A\n" +
 	"\fSessionBurst\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x18\n" +
-	"\acounter\x18\x02 \x01(\x04R\acounter\"\xd0\x02\n" +
+	"\acounter\x18\x02 \x01(\x04R\acounter\"\xed\x02\n" +
 	"\tRelayCall\x12\x17\n" +
 	"\acall_id\x18\x01 \x01(\x04R\x06callId\x12'\n" +
 	"\x04kind\x18\x02 \x01(\x0e2\x13.slimcp.v1.CallKindR\x04kind\x12\x12\n" +
@@ -1393,13 +1463,21 @@ const file_proto_slimcp_v1_relay_proto_rawDesc = "" +
 	"\ftell_silence\x18\b \x01(\bR\vtellSilence\x12\x14\n" +
 	"\x05brief\x18\t \x01(\bR\x05brief\x120\n" +
 	"\x06digest\x18\n" +
-	" \x01(\v2\x18.slimcp.v1.DigestRequestR\x06digest\"9\n" +
+	" \x01(\v2\x18.slimcp.v1.DigestRequestR\x06digest\x12\x1b\n" +
+	"\tpeer_seed\x18\v \x01(\x06R\bpeerSeed\"9\n" +
 	"\rDigestRequest\x12\x12\n" +
 	"\x04seed\x18\x01 \x01(\x06R\x04seed\x12\x14\n" +
 	"\x05names\x18\x02 \x03(\fR\x05names\">\n" +
 	"\x06Digest\x12 \n" +
 	"\vconnections\x18\x01 \x03(\x04R\vconnections\x12\x12\n" +
-	"\x04sums\x18\x02 \x03(\x06R\x04sums\"\xec\x03\n" +
+	"\x04sums\x18\x02 \x03(\x06R\x04sums\"\x94\x01\n" +
+	"\bPeerSums\x12\x18\n" +
+	"\aoffered\x18\x01 \x01(\x06R\aoffered\x124\n" +
+	"\x05heard\x18\x02 \x03(\v2\x1e.slimcp.v1.PeerSums.HeardEntryR\x05heard\x1a8\n" +
+	"\n" +
+	"HeardEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\x06R\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\x06R\x05value:\x028\x01\"\x9e\x04\n" +
 	"\vRelayAnswer\x12\x14\n" +
 	"\x05token\x18\x01 \x01(\tR\x05token\x12\x17\n" +
 	"\acall_id\x18\x02 \x01(\x04R\x06callId\x12*\n" +
@@ -1414,7 +1492,8 @@ const file_proto_slimcp_v1_relay_proto_rawDesc = "" +
 	"\x04part\x18\n" +
 	" \x01(\v2\x0f.slimcp.v1.PartR\x04part\x12&\n" +
 	"\x0fall_routes_done\x18\v \x01(\bR\rallRoutesDone\x12)\n" +
-	"\x06digest\x18\f \x01(\v2\x11.slimcp.v1.DigestR\x06digest*\xb9\x01\n" +
+	"\x06digest\x18\f \x01(\v2\x11.slimcp.v1.DigestR\x06digest\x120\n" +
+	"\tpeer_sums\x18\r \x01(\v2\x13.slimcp.v1.PeerSumsR\bpeerSums*\xb9\x01\n" +
 	"\bCallKind\x12\x19\n" +
 	"\x15CALL_KIND_UNSPECIFIED\x10\x00\x12\x15\n" +
 	"\x11CALL_KIND_COMMAND\x10\x01\x12\x1e\n" +
@@ -1451,7 +1530,7 @@ func file_proto_slimcp_v1_relay_proto_rawDescGZIP() []byte {
 }
 
 var file_proto_slimcp_v1_relay_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_proto_slimcp_v1_relay_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
+var file_proto_slimcp_v1_relay_proto_msgTypes = make([]protoimpl.MessageInfo, 18)
 var file_proto_slimcp_v1_relay_proto_goTypes = []any{
 	(CallKind)(0),                      // 0: slimcp.v1.CallKind
 	(CallError)(0),                     // 1: slimcp.v1.CallError
@@ -1470,12 +1549,14 @@ var file_proto_slimcp_v1_relay_proto_goTypes = []any{
 	(*RelayCall)(nil),                  // 14: slimcp.v1.RelayCall
 	(*DigestRequest)(nil),              // 15: slimcp.v1.DigestRequest
 	(*Digest)(nil),                     // 16: slimcp.v1.Digest
-	(*RelayAnswer)(nil),                // 17: slimcp.v1.RelayAnswer
-	(*Part)(nil),                       // 18: slimcp.v1.Part
-	(*SessionName)(nil),                // 19: slimcp.v1.SessionName
-	(*v1.ConfigurationCommandAck)(nil), // 20: controller.proto.v1.ConfigurationCommandAck
-	(*v1.ConnectionEntry)(nil),         // 21: controller.proto.v1.ConnectionEntry
-	(*v1.RouteEntry)(nil),              // 22: controller.proto.v1.RouteEntry
+	(*PeerSums)(nil),                   // 17: slimcp.v1.PeerSums
+	(*RelayAnswer)(nil),                // 18: slimcp.v1.RelayAnswer
+	nil,                                // 19: slimcp.v1.PeerSums.HeardEntry
+	(*Part)(nil),                       // 20: slimcp.v1.Part
+	(*SessionName)(nil),                // 21: slimcp.v1.SessionName
+	(*v1.ConfigurationCommandAck)(nil), // 22: controller.proto.v1.ConfigurationCommandAck
+	(*v1.ConnectionEntry)(nil),         // 23: controller.proto.v1.ConnectionEntry
+	(*v1.RouteEntry)(nil),              // 24: controller.proto.v1.RouteEntry
 }
 var file_proto_slimcp_v1_relay_proto_depIdxs = []int32{
 	4,  // 0: slimcp.v1.RelayEvent.attach:type_name -> slimcp.v1.Attach
@@ -1484,30 +1565,32 @@ var file_proto_slimcp_v1_relay_proto_depIdxs = []int32{
 	13, // 3: slimcp.v1.RelayEvent.burst:type_name -> slimcp.v1.SessionBurst
 	7,  // 4: slimcp.v1.RelayEvent.draining:type_name -> slimcp.v1.Draining
 	6,  // 5: slimcp.v1.RelayEvent.tick:type_name -> slimcp.v1.Tick
-	18, // 6: slimcp.v1.RelayEvent.part:type_name -> slimcp.v1.Part
+	20, // 6: slimcp.v1.RelayEvent.part:type_name -> slimcp.v1.Part
 	5,  // 7: slimcp.v1.RelaySignal.attached:type_name -> slimcp.v1.Attached
 	8,  // 8: slimcp.v1.RelaySignal.draining_noted:type_name -> slimcp.v1.DrainingNoted
 	6,  // 9: slimcp.v1.RelaySignal.tick:type_name -> slimcp.v1.Tick
 	10, // 10: slimcp.v1.SessionReady.first:type_name -> slimcp.v1.FirstPush
 	11, // 11: slimcp.v1.FirstPush.links:type_name -> slimcp.v1.PushedLink
 	0,  // 12: slimcp.v1.RelayCall.kind:type_name -> slimcp.v1.CallKind
-	19, // 13: slimcp.v1.RelayCall.session:type_name -> slimcp.v1.SessionName
+	21, // 13: slimcp.v1.RelayCall.session:type_name -> slimcp.v1.SessionName
 	15, // 14: slimcp.v1.RelayCall.digest:type_name -> slimcp.v1.DigestRequest
-	1,  // 15: slimcp.v1.RelayAnswer.error:type_name -> slimcp.v1.CallError
-	20, // 16: slimcp.v1.RelayAnswer.ack:type_name -> controller.proto.v1.ConfigurationCommandAck
-	21, // 17: slimcp.v1.RelayAnswer.connections:type_name -> controller.proto.v1.ConnectionEntry
-	22, // 18: slimcp.v1.RelayAnswer.routes:type_name -> controller.proto.v1.RouteEntry
-	18, // 19: slimcp.v1.RelayAnswer.part:type_name -> slimcp.v1.Part
-	16, // 20: slimcp.v1.RelayAnswer.digest:type_name -> slimcp.v1.Digest
-	2,  // 21: slimcp.v1.RelayService.Events:input_type -> slimcp.v1.RelayEvent
-	17, // 22: slimcp.v1.RelayService.Calls:input_type -> slimcp.v1.RelayAnswer
-	3,  // 23: slimcp.v1.RelayService.Events:output_type -> slimcp.v1.RelaySignal
-	14, // 24: slimcp.v1.RelayService.Calls:output_type -> slimcp.v1.RelayCall
-	23, // [23:25] is the sub-list for method output_type
-	21, // [21:23] is the sub-list for method input_type
-	21, // [21:21] is the sub-list for extension type_name
-	21, // [21:21] is the sub-list for extension extendee
-	0,  // [0:21] is the sub-list for field type_name
+	19, // 15: slimcp.v1.PeerSums.heard:type_name -> slimcp.v1.PeerSums.HeardEntry
+	1,  // 16: slimcp.v1.RelayAnswer.error:type_name -> slimcp.v1.CallError
+	22, // 17: slimcp.v1.RelayAnswer.ack:type_name -> controller.proto.v1.ConfigurationCommandAck
+	23, // 18: slimcp.v1.RelayAnswer.connections:type_name -> controller.proto.v1.ConnectionEntry
+	24, // 19: slimcp.v1.RelayAnswer.routes:type_name -> controller.proto.v1.RouteEntry
+	20, // 20: slimcp.v1.RelayAnswer.part:type_name -> slimcp.v1.Part
+	16, // 21: slimcp.v1.RelayAnswer.digest:type_name -> slimcp.v1.Digest
+	17, // 22: slimcp.v1.RelayAnswer.peer_sums:type_name -> slimcp.v1.PeerSums
+	2,  // 23: slimcp.v1.RelayService.Events:input_type -> slimcp.v1.RelayEvent
+	18, // 24: slimcp.v1.RelayService.Calls:input_type -> slimcp.v1.RelayAnswer
+	3,  // 25: slimcp.v1.RelayService.Events:output_type -> slimcp.v1.RelaySignal
+	14, // 26: slimcp.v1.RelayService.Calls:output_type -> slimcp.v1.RelayCall
+	25, // [25:27] is the sub-list for method output_type
+	23, // [23:25] is the sub-list for method input_type
+	23, // [23:23] is the sub-list for extension type_name
+	23, // [23:23] is the sub-list for extension extendee
+	0,  // [0:23] is the sub-list for field type_name
 }
 
 func init() { file_proto_slimcp_v1_relay_proto_init() }
@@ -1536,7 +1619,7 @@ func file_proto_slimcp_v1_relay_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_slimcp_v1_relay_proto_rawDesc), len(file_proto_slimcp_v1_relay_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   16,
+			NumMessages:   18,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -1645,6 +1645,128 @@ func (x *ChangeRecord) GetErrorName() string {
 	return ""
 }
 
+// SiblingFaults says what is wrong with a node's routes to its siblings.
+type SiblingFaults struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Index         uint64                 `protobuf:"varint,1,opt,name=index,proto3" json:"index,omitempty"`    // of the state when the lists were read
+	Missing       *FaultyRoutes          `protobuf:"bytes,2,opt,name=missing,proto3" json:"missing,omitempty"` // a sibling offers the name, and the node has no route to it
+	Stale         *FaultyRoutes          `protobuf:"bytes,3,opt,name=stale,proto3" json:"stale,omitempty"`     // the node routes the name to a sibling that does not offer it
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SiblingFaults) Reset() {
+	*x = SiblingFaults{}
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[22]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SiblingFaults) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SiblingFaults) ProtoMessage() {}
+
+func (x *SiblingFaults) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[22]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SiblingFaults.ProtoReflect.Descriptor instead.
+func (*SiblingFaults) Descriptor() ([]byte, []int) {
+	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{22}
+}
+
+func (x *SiblingFaults) GetIndex() uint64 {
+	if x != nil {
+		return x.Index
+	}
+	return 0
+}
+
+func (x *SiblingFaults) GetMissing() *FaultyRoutes {
+	if x != nil {
+		return x.Missing
+	}
+	return nil
+}
+
+func (x *SiblingFaults) GetStale() *FaultyRoutes {
+	if x != nil {
+		return x.Stale
+	}
+	return nil
+}
+
+// FaultyRoutes are routes between siblings with the same fault.
+type FaultyRoutes struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Count         uint64                 `protobuf:"varint,1,opt,name=count,proto3" json:"count,omitempty"`      // of names
+	Names         []*Name                `protobuf:"bytes,2,rep,name=names,proto3" json:"names,omitempty"`       // the first ones
+	Siblings      []string               `protobuf:"bytes,3,rep,name=siblings,proto3" json:"siblings,omitempty"` // full ids, the first ones
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *FaultyRoutes) Reset() {
+	*x = FaultyRoutes{}
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[23]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *FaultyRoutes) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*FaultyRoutes) ProtoMessage() {}
+
+func (x *FaultyRoutes) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[23]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use FaultyRoutes.ProtoReflect.Descriptor instead.
+func (*FaultyRoutes) Descriptor() ([]byte, []int) {
+	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{23}
+}
+
+func (x *FaultyRoutes) GetCount() uint64 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
+}
+
+func (x *FaultyRoutes) GetNames() []*Name {
+	if x != nil {
+		return x.Names
+	}
+	return nil
+}
+
+func (x *FaultyRoutes) GetSiblings() []string {
+	if x != nil {
+		return x.Siblings
+	}
+	return nil
+}
+
 var File_proto_slimcp_v1_types_proto protoreflect.FileDescriptor
 
 const file_proto_slimcp_v1_types_proto_rawDesc = "" +
@@ -1778,7 +1900,15 @@ const file_proto_slimcp_v1_types_proto_rawDesc = "" +
 	"\n" +
 	"request_id\x18\x05 \x01(\tR\trequestId\x12\x1d\n" +
 	"\n" +
-	"error_name\x18\x06 \x01(\tR\terrorName*{\n" +
+	"error_name\x18\x06 \x01(\tR\terrorName\"\x87\x01\n" +
+	"\rSiblingFaults\x12\x14\n" +
+	"\x05index\x18\x01 \x01(\x04R\x05index\x121\n" +
+	"\amissing\x18\x02 \x01(\v2\x17.slimcp.v1.FaultyRoutesR\amissing\x12-\n" +
+	"\x05stale\x18\x03 \x01(\v2\x17.slimcp.v1.FaultyRoutesR\x05stale\"g\n" +
+	"\fFaultyRoutes\x12\x14\n" +
+	"\x05count\x18\x01 \x01(\x04R\x05count\x12%\n" +
+	"\x05names\x18\x02 \x03(\v2\x0f.slimcp.v1.NameR\x05names\x12\x1a\n" +
+	"\bsiblings\x18\x03 \x03(\tR\bsiblings*{\n" +
 	"\n" +
 	"AuthMethod\x12\x14\n" +
 	"\x10AUTH_METHOD_NONE\x10\x00\x12\x15\n" +
@@ -1806,7 +1936,7 @@ func file_proto_slimcp_v1_types_proto_rawDescGZIP() []byte {
 }
 
 var file_proto_slimcp_v1_types_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_proto_slimcp_v1_types_proto_msgTypes = make([]protoimpl.MessageInfo, 22)
+var file_proto_slimcp_v1_types_proto_msgTypes = make([]protoimpl.MessageInfo, 24)
 var file_proto_slimcp_v1_types_proto_goTypes = []any{
 	(AuthMethod)(0),            // 0: slimcp.v1.AuthMethod
 	(LossReason)(0),            // 1: slimcp.v1.LossReason
@@ -1832,6 +1962,8 @@ var file_proto_slimcp_v1_types_proto_goTypes = []any{
 	(*PortCounters)(nil),       // 21: slimcp.v1.PortCounters
 	(*Caller)(nil),             // 22: slimcp.v1.Caller
 	(*ChangeRecord)(nil),       // 23: slimcp.v1.ChangeRecord
+	(*SiblingFaults)(nil),      // 24: slimcp.v1.SiblingFaults
+	(*FaultyRoutes)(nil),       // 25: slimcp.v1.FaultyRoutes
 }
 var file_proto_slimcp_v1_types_proto_depIdxs = []int32{
 	0,  // 0: slimcp.v1.ConnectionDetail.auth_method:type_name -> slimcp.v1.AuthMethod
@@ -1853,11 +1985,14 @@ var file_proto_slimcp_v1_types_proto_depIdxs = []int32{
 	19, // 16: slimcp.v1.PortCounters.nodes:type_name -> slimcp.v1.ConnectionCounters
 	19, // 17: slimcp.v1.PortCounters.operators:type_name -> slimcp.v1.ConnectionCounters
 	22, // 18: slimcp.v1.ChangeRecord.caller:type_name -> slimcp.v1.Caller
-	19, // [19:19] is the sub-list for method output_type
-	19, // [19:19] is the sub-list for method input_type
-	19, // [19:19] is the sub-list for extension type_name
-	19, // [19:19] is the sub-list for extension extendee
-	0,  // [0:19] is the sub-list for field type_name
+	25, // 19: slimcp.v1.SiblingFaults.missing:type_name -> slimcp.v1.FaultyRoutes
+	25, // 20: slimcp.v1.SiblingFaults.stale:type_name -> slimcp.v1.FaultyRoutes
+	3,  // 21: slimcp.v1.FaultyRoutes.names:type_name -> slimcp.v1.Name
+	22, // [22:22] is the sub-list for method output_type
+	22, // [22:22] is the sub-list for method input_type
+	22, // [22:22] is the sub-list for extension type_name
+	22, // [22:22] is the sub-list for extension extendee
+	0,  // [0:22] is the sub-list for field type_name
 }
 
 func init() { file_proto_slimcp_v1_types_proto_init() }
@@ -1873,7 +2008,7 @@ func file_proto_slimcp_v1_types_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_slimcp_v1_types_proto_rawDesc), len(file_proto_slimcp_v1_types_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   22,
+			NumMessages:   24,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

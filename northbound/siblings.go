@@ -1,0 +1,124 @@
+package northbound
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/slim-cp/slim-cp/fsm"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+)
+
+// siblingFaults returns what is wrong with a node's routes to its siblings, or nil. What a node
+// without a stream holds by now is not known.
+func siblingFaults(node *fsm.Node) *fsm.SiblingFaults {
+	if !node.Connected() {
+		return nil
+	}
+	return node.SiblingFaults
+}
+
+// siblingsConverge names the nodes that have lost track of their siblings (protocol N12).
+func (e *explainer) siblingsConverge() {
+	for node := range e.view.Nodes() {
+		if siblingFaults(node) != nil {
+			e.problem(slimcppb.Reason_REASON_SIBLING_ROUTES, siblingTrouble(node), node.Group)
+		}
+	}
+}
+
+// siblingTrouble says which routes of a node to its siblings are faulty, and what to do.
+func siblingTrouble(node *fsm.Node) string {
+	var parts []string
+	say := func(text string, routes fsm.FaultyRoutes) {
+		var names []string
+		for _, name := range routes.Names[:min(len(routes.Names), maxNamed)] {
+			names = append(names, name.String())
+		}
+		list := strings.Join(names, ", ")
+		if more := routes.Count - uint64(len(names)); more > 0 {
+			list += fmt.Sprintf(" and %d more", more)
+		}
+		if routes.Count > 0 {
+			parts = append(parts, fmt.Sprintf(text, some(routes.Siblings), list))
+		}
+	}
+	say("has no route to %s for %s", node.SiblingFaults.Missing)
+	say("keeps a stale route to %s for %s", node.SiblingFaults.Stale)
+	return fmt.Sprintf("node %s %s: restart the nodes of group %s, lowest id first", node.ID, strings.Join(parts, ", and "), node.Group)
+}
+
+// callers returns the group that an operator means, and the nodes from which messages start: all
+// of the group, or the one whose id was given.
+func (e *explainer) callers(groupOrNode string) (group string, nodes []string) {
+	if node, ok := e.view.Node(groupOrNode); ok && node.Group != "" {
+		return node.Group, []string{node.ID}
+	}
+	return groupOrNode, slices.Collect(e.view.Members(groupOrNode))
+}
+
+// explainSiblings reports whether the messages for all names that fit meet no faulty route between
+// siblings. It names the nodes where they do.
+func (e *explainer) explainSiblings(wanted namePattern, group string, callers []string) bool {
+	var faulty []string
+	for record := range e.view.Instances(wanted.name) {
+		if wanted.matches(record.Name) && len(faulty) < maxNamed {
+			faulty = e.followSiblings(faulty, wanted, record, group, callers)
+		}
+	}
+	for _, id := range faulty[:min(len(faulty), maxNamed)] {
+		node, _ := e.view.Node(id)
+		e.fail(slimcppb.Reason_REASON_SIBLING_ROUTES)
+		e.say("%s", siblingTrouble(node))
+	}
+	return len(faulty) == 0
+}
+
+// followSiblings follows one name from group to group, and adds the nodes that mislead it to faulty.
+// In each group a message takes one step between siblings: from the node where it starts or comes
+// in, to an announcer or to the gateway of the next hop.
+func (e *explainer) followSiblings(faulty []string, wanted namePattern, record *fsm.NameRecord, group string, callers []string) []string {
+	paths := e.view.Paths(e.view.ClassOf(record))
+	entries := map[string][]string{group: callers} // looked up only
+	for queue := []string{group}; len(queue) > 0; queue = queue[1:] {
+		here := queue[0]
+		var exits []string
+		for _, announcer := range record.Announcers {
+			if announcer.Group == here {
+				exits = append(exits, announcer.NodeID)
+			}
+		}
+		for _, hop := range paths.Hops(here) {
+			if link, ok := e.view.LinkBetween(here, hop.Peer); ok && entries[hop.Peer] == nil {
+				exits, entries[hop.Peer] = append(exits, link.End(here)), []string{link.End(hop.Peer)}
+				queue = append(queue, hop.Peer)
+			}
+		}
+		for _, id := range entries[here] {
+			node, ok := e.view.Node(id)
+			if ok && len(exits) > 0 && misleads(node, wanted, record, exits) && !slices.Contains(faulty, id) {
+				faulty = append(faulty, id)
+			}
+		}
+	}
+	return faulty
+}
+
+// misleads reports whether a node's faults may concern a name that leaves its group at the exits.
+// A node that lacks some names of a sibling is told no new ones either.
+func misleads(node *fsm.Node, wanted namePattern, record *fsm.NameRecord, exits []string) bool {
+	faults := siblingFaults(node)
+	if faults == nil {
+		return false
+	}
+	cut := func(routes fsm.FaultyRoutes) bool { return routes.Count > uint64(len(routes.Names)) }
+	needsSibling := slices.ContainsFunc(exits, func(exit string) bool {
+		return exit != node.ID && (slices.Contains(faults.Missing.Siblings, exit) || len(faults.Missing.Siblings) == fsm.MaxFaultyRoutes)
+	})
+	if needsSibling && (slices.Contains(faults.Missing.Names, record.Name) || cut(faults.Missing) || record.Revision > faults.Index) {
+		return true
+	}
+	// A node prefers its own link to any peer, but a peer to its own connected application.
+	isGateway := slices.Contains(exits, node.ID) && !slices.ContainsFunc(record.Announcers, func(a fsm.Announcer) bool { return a.NodeID == node.ID })
+	return !isGateway && (slices.ContainsFunc(faults.Stale.Names, wanted.matches) || cut(faults.Stale))
+}

@@ -1,0 +1,107 @@
+package northbound
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/slim-cp/slim-cp/fsm"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/test/scrape"
+)
+
+// chainWithSiblings is the chain b - a - c. a/1 is the gateway to b, a/2 that to c, and a/3 is none.
+// Each node has an application with its own name.
+func chainWithSiblings(t *testing.T) *fleet {
+	f := newFleet(t, star("a"))
+	f.register("a/1", gateway("a-ext:1"))
+	f.register("a/2", gateway("a-ext:1"))
+	f.register("a/3", inner())
+	f.register("b/1", inner())
+	f.register("c/1", inner())
+	f.claim("a/1", f.link("a", "b"))
+	f.claim("a/2", f.link("a", "c"))
+	for _, id := range []string{"a/1", "a/2", "a/3", "b/1", "c/1"} {
+		f.announce(id, strings.ReplaceAll(id, "/", ""))
+	}
+	f.confirmAll()
+	return f
+}
+
+// faulty lists the announced names of some applications, and counts some more.
+func (f *fleet) faulty(sibling string, more int, apps ...string) fsm.FaultyRoutes {
+	routes := fsm.FaultyRoutes{Count: uint64(len(apps) + more), Siblings: []string{sibling}}
+	for record := range f.view().Names() {
+		if slices.Contains(apps, record.Name.C2) {
+			routes.Names = append(routes.Names, record.Name)
+		}
+	}
+	return routes
+}
+
+func (f *fleet) setSiblingFaults(id string, faults fsm.SiblingFaults) {
+	faults.Index = f.view().Index()
+	f.apply(&slimcppb.Command{Payload: &slimcppb.Command_SetSiblingFaults{SetSiblingFaults: &slimcppb.SetSiblingFaults{NodeId: id, Faults: faults.Proto()}}})
+}
+
+func TestExplainFailsWhereASiblingRouteOnTheWayIsFaulty(t *testing.T) {
+	type faults = fsm.SiblingFaults
+	for name, c := range map[string]struct {
+		node   string
+		faults func(f *fleet) faults
+		fail   string // the application a2-later on a/2 starts after the look
+	}{
+		"in the caller's group": {"a/3", func(f *fleet) faults { return faults{Missing: f.faulty("a/1", 0, "b1")} }, "a>b1 a/3>b1"},
+		"in a transit group": {"a/1", func(f *fleet) faults { return faults{Missing: f.faulty("a/2", 0, "c1")} },
+			"a>a2-later a>c1 a/1>a2-later a/1>c1 b>a2-later b>c1"},
+		"in the name's group": {"a/2", func(f *fleet) faults { return faults{Missing: f.faulty("a/3", 0, "a3")} }, "a>a3 a/2>a3 c>a3"},
+		"beyond the listed names": {"a/3", func(f *fleet) faults { return faults{Missing: f.faulty("a/1", 1, "a1")} },
+			"a>a1 a>b1 a/3>a1 a/3>b1"},
+		"a stale route": {"a/1", func(f *fleet) faults { return faults{Stale: f.faulty("a/9", 0, "c1")} }, "a>c1 a/1>c1 b>c1"},
+		"stale routes beyond the listed ones": {"a/2", func(f *fleet) faults { return faults{Stale: f.faulty("a/9", 1, "b1")} },
+			"a>a1 a>a2 a>a2-later a>a3 a>b1 a/2>a1 a/2>a2 a/2>a2-later a/2>a3 a/2>b1 c>a1 c>a2 c>a2-later c>a3 c>b1"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := chainWithSiblings(t)
+			f.setSiblingFaults(c.node, c.faults(f))
+			f.announce("a/2", "a2-later")
+			f.confirmAll()
+			for _, from := range []string{"a", "a/1", "a/2", "a/3", "b", "c"} {
+				for _, app := range []string{"a1", "a2", "a2-later", "a3", "b1", "c1"} {
+					want := slimcppb.Reason_REASON_UNSPECIFIED
+					if slices.Contains(strings.Fields(c.fail), from+">"+app) {
+						want = slimcppb.Reason_REASON_SIBLING_ROUTES
+					}
+					f.wantVerdict(t, app, from, want)
+				}
+			}
+		})
+	}
+}
+
+func TestStatusAndMetricNameFaultySiblingRoutes(t *testing.T) {
+	f := chainWithSiblings(t)
+	if status := f.convergence(); !status.GetConverged() {
+		t.Fatalf("without faults: %v", status)
+	}
+	f.setSiblingFaults("a/3", fsm.SiblingFaults{Missing: f.faulty("a/1", 0, "a1")})
+	fewer := f.metrics(t)
+	f.setSiblingFaults("a/3", fsm.SiblingFaults{Missing: f.faulty("a/1", 40, "a1"), Stale: f.faulty("a/9", 0, "c1")})
+	status := f.convergence()
+	if status.GetConverged() || len(status.GetCauses()) == 0 || status.GetCauses()[0].GetReason() != slimcppb.Reason_REASON_SIBLING_ROUTES {
+		t.Fatalf("with faults: %v", status)
+	}
+	for _, words := range []string{"node a/3 has no route to a/1 for org/ns/a1/", "and 40 more", "stale route to a/9 for org/ns/c1/", "restart the nodes of group a, lowest id first"} {
+		if !strings.Contains(status.GetLines()[0], words) {
+			t.Errorf("%q lacks %q", status.GetLines()[0], words)
+		}
+	}
+	if got := f.metrics(t).Series[`slimcp_state_faulty_sibling_routes{node_id="a/3"}`]; got != 42 {
+		t.Errorf("the metric is %v, want 42", got)
+	}
+	scrape.WantRise(t, `slimcp_state_faulty_sibling_routes{node_id="a/3"}`, fewer, f.metrics(t))
+	f.lose("a/3")
+	if lines := f.convergence().GetLines(); slices.ContainsFunc(lines, func(line string) bool { return strings.Contains(line, "lowest id") }) {
+		t.Errorf("a node without a stream is judged: %q", lines)
+	}
+}

@@ -1,0 +1,149 @@
+package siblings
+
+import (
+	"bytes"
+	"maps"
+	"slices"
+
+	"github.com/slim-cp/slim-cp/fsm"
+	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
+)
+
+// offers is what the nodes of a group reach without a peer.
+type offers struct {
+	group    string
+	read     map[string]bool       // the nodes whose offers are known
+	by       map[fsm.Name][]string // the nodes that offer a name
+	services map[fsm.Name]bool     // of which an instance is offered
+}
+
+func newOffers(group string) *offers {
+	return &offers{group: group, read: map[string]bool{}, by: map[fsm.Name][]string{}, services: map[fsm.Name]bool{}}
+}
+
+func (o *offers) add(nodeID string, entries []*controllerpb.RouteEntry) {
+	o.read[nodeID] = true
+	for _, entry := range entries {
+		if name, err := fsm.ParseName(entry.GetName()); err == nil {
+			o.by[name], o.services[serviceOf(name)] = append(o.by[name], nodeID), true
+		}
+	}
+}
+
+func serviceOf(name fsm.Name) fsm.Name {
+	name.ID = fsm.NoInstance
+	return name
+}
+
+// judge compares a node's whole list with the offers. It leaves out names that are not settled.
+func (o *offers) judge(view *fsm.View, settled func(fsm.Name) bool, nodeID string, entries []*controllerpb.RouteEntry) *faults {
+	heard := map[fsm.Name][]string{}
+	preferred := map[fsm.Name]bool{} // names and services for which the node has a way that beats any peer
+	for _, entry := range entries {
+		name, err := fsm.ParseName(entry.GetName())
+		for _, over := range entry.GetConnections() {
+			switch {
+			case isPeer(over) && (err != nil || fsm.CheckNodeID(o.group, over.GetPeerNodeId()) != nil):
+				return nil // the list does not say which name leads to whom
+			case isPeer(over):
+				heard[name] = append(heard[name], fsm.NodeID(o.group, over.GetPeerNodeId()))
+			case over.GetConnectionType() != controllerpb.ConnectionType_CONNECTION_TYPE_EDGE:
+				preferred[name], preferred[serviceOf(name)] = true, true
+			}
+		}
+	}
+	f := &faults{missing: routes{}, stale: routes{}}
+	for name, siblings := range o.by {
+		for _, sibling := range siblings {
+			if sibling != nodeID && !slices.Contains(heard[name], sibling) && settled(name) {
+				f.missing[name] = append(f.missing[name], sibling)
+			}
+		}
+	}
+	for name, siblings := range heard {
+		// A stale route does harm only if it takes messages from a good one. The first message of a
+		// session names no instance, so the route of an instance that has ended takes those too.
+		offered := len(o.by[name]) > 0
+		if preferred[name] || !offered && (!o.services[serviceOf(name)] || preferred[serviceOf(name)]) {
+			continue
+		}
+		for _, sibling := range siblings {
+			gone := o.read[sibling] && !slices.Contains(o.by[name], sibling) || !o.read[sibling] && offered && o.cannotOffer(view, sibling, name)
+			if gone && settled(name) {
+				f.stale[name] = append(f.stale[name], sibling)
+			}
+		}
+	}
+	return f
+}
+
+// cannotOffer reports whether a sibling whose list is not known has no way to a name. Its peers
+// list a dead node just as one that has only lost its stream, whose applications and incoming links
+// go on. But a node without a link has no way to an application that is somewhere else.
+func (o *offers) cannotOffer(view *fsm.View, sibling string, name fsm.Name) bool {
+	record, announced := view.NameRecord(name)
+	if node, known := view.Node(sibling); !announced || isChannel(name) || known && node.Connected() {
+		return false
+	}
+	for link := range view.LinksOf(sibling) {
+		if link.Live() || !link.Gone {
+			return false
+		}
+	}
+	return !slices.ContainsFunc(record.Announcers, func(a fsm.Announcer) bool {
+		node, ok := view.Node(a.NodeID) // nodes of two groups can be peers too
+		return ok && fsm.NodeID(o.group, node.LocalID) == sibling
+	})
+}
+
+// isChannel reports whether a name has one of the reserved ids, which many applications share.
+func isChannel(name fsm.Name) bool { return bytes.HasPrefix(name.ID[:], fsm.NoInstance[1:]) }
+
+// routes are the siblings, by name, to which a node's routes have the same fault.
+type routes map[fsm.Name][]string
+
+// faults are those of one node.
+type faults struct{ missing, stale routes }
+
+// confirm keeps the faults that an earlier reading showed too, if there was one. It returns nil
+// if none is left.
+func (f *faults) confirm(earlier *faults) *faults {
+	if f != nil && earlier != nil {
+		f.missing.keep(earlier.missing)
+		f.stale.keep(earlier.stale)
+	}
+	if f == nil || len(f.missing)+len(f.stale) == 0 {
+		return nil
+	}
+	return f
+}
+
+func (r routes) keep(earlier routes) {
+	for name, siblings := range r {
+		r[name] = slices.DeleteFunc(siblings, func(sibling string) bool { return !slices.Contains(earlier[name], sibling) })
+		if len(r[name]) == 0 {
+			delete(r, name)
+		}
+	}
+}
+
+// record returns the faults within the bounds of the state; nil for nil.
+func (f *faults) record(index uint64) *fsm.SiblingFaults {
+	if f == nil {
+		return nil
+	}
+	return &fsm.SiblingFaults{Index: index, Missing: f.missing.record(), Stale: f.stale.record()}
+}
+
+func (r routes) record() fsm.FaultyRoutes {
+	all := map[string]bool{}
+	for _, siblings := range r {
+		for _, sibling := range siblings {
+			all[sibling] = true
+		}
+	}
+	names, siblings := slices.SortedFunc(maps.Keys(r), fsm.Name.Compare), slices.Sorted(maps.Keys(all))
+	return fsm.FaultyRoutes{
+		Count: uint64(len(names)), Names: names[:min(len(names), fsm.MaxFaultyRoutes)], Siblings: siblings[:min(len(siblings), fsm.MaxFaultyRoutes)],
+	}
+}

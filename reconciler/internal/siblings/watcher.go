@@ -1,0 +1,262 @@
+package siblings
+
+import (
+	"context"
+	"math/rand/v2"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+	"k8s.io/client-go/util/workqueue"
+
+	"github.com/slim-cp/slim-cp/fsm"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/southbound"
+)
+
+const (
+	// quietTime is how long a group is left to its failover after an event. Further events put the
+	// look off, but not beyond longestWait after the first.
+	quietTime   = 8 * time.Second
+	longestWait = 20 * time.Second
+	// againAfter is the time between two looks at a group that has a finding. A difference that
+	// loses nothing yet is looked at as often, for followTime after an event: a move may end late.
+	againAfter = 15 * time.Second
+	followTime = 3 * time.Minute
+	// If more than crowd nodes come or go within longestWait, sweeps look at their groups.
+	crowd = 100
+	// recently is how far a new leader looks back for nodes that left or returned.
+	recently = time.Minute
+	// workers bounds the groups that are looked at together.
+	workers = 4
+)
+
+// Options are what a Watcher needs.
+type Options struct {
+	Store   *fsm.Store
+	Call    func(southbound.Call, func(southbound.Answer))
+	Propose func(context.Context, *slimcppb.Command) (fsm.Result, error)
+	Term    uint64
+	// Period is the time in which sweeps read the routes of every node; 0: there are no sweeps.
+	Period time.Duration
+	Logger hclog.Logger
+}
+
+// Watcher decides when the groups are looked at, for one leadership.
+type Watcher struct {
+	options Options
+	seed    uint64
+	queue   workqueue.TypedInterface[string] // of groups that are due
+
+	mu       sync.Mutex
+	sessions map[string]member // of connected nodes
+	groups   map[string]*group // with a connected node
+	// comings counts the nodes that came or went since countedFrom. crowdedAt is when they last were a crowd.
+	comings                int
+	countedFrom, crowdedAt time.Time
+}
+
+// member is a connected node.
+type member struct {
+	group   string
+	session fsm.SessionName
+}
+
+// group is what is remembered of a group between looks. Watcher.mu guards it.
+type group struct {
+	// sums has the last sums of each connected node, nil before its session's first list.
+	sums  map[string]*balance
+	timer *time.Timer // queues the group when it is due
+	// due is when the next look begins, and firstEvent the oldest event that waits for it. Both
+	// are zero if there is none.
+	due, firstEvent       time.Time
+	lastEvent, lastLookAt time.Time
+	last                  outcome // of the last look
+}
+
+// New returns a Watcher that looks at nothing until Run.
+func New(options Options) *Watcher {
+	return &Watcher{
+		options: options, seed: rand.Uint64() | 1, sessions: map[string]member{}, groups: map[string]*group{},
+		queue: workqueue.NewTyped[string](),
+	}
+}
+
+// Seed is the PeerSeed of the lists whose sums Listed takes.
+func (w *Watcher) Seed() uint64 { return w.seed }
+
+// Changed plans a look at the groups in which a node has come or gone, or a link has ended.
+func (w *Watcher) Changed(changes fsm.Changes, view *fsm.View) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if changes.All {
+		for id := range w.sessions {
+			w.followNode(id, view)
+		}
+		for node := range view.Nodes() {
+			w.followNode(node.ID, view)
+		}
+		for node := range view.Nodes() { // an earlier leader may not have got to its look
+			if node.SiblingFaults != nil || leftOrReturned(node, view.Clock().Add(-recently)) {
+				w.cameOrWent(node.Group, node.SiblingFaults != nil)
+			}
+		}
+	}
+	for _, id := range changes.Nodes {
+		if name, changed := w.followNode(id, view); changed {
+			node, ok := view.Node(id)
+			w.cameOrWent(name, ok && node.SiblingFaults != nil)
+		}
+	}
+	for _, change := range changes.Links {
+		link, ok := view.Link(change.LinkID)
+		if !ok {
+			link = change.Before
+		}
+		if link == nil {
+			continue
+		}
+		stood := change.Before != nil && change.Before.Status == fsm.LinkApplied
+		for _, name := range []string{link.SourceGroup, link.DestGroup} {
+			// A new link can turn a harmless difference into a loss.
+			if g := w.groups[name]; g != nil && (stood || link.Status == fsm.LinkApplied && g.last.differs) {
+				g.event()
+			}
+		}
+	}
+}
+
+// leftOrReturned reports whether a node has lost a session since some time of the state's clock.
+func leftOrReturned(node *fsm.Node, since time.Time) bool {
+	if session, ok := node.CommandSession(); ok {
+		return session.RegisteredAt.After(since) && session.RegisteredAt.After(node.CreatedAt)
+	}
+	return node.LastSession.At.After(since)
+}
+
+// followNode notes whether a node has another session, or none, and returns its group. w.mu is held.
+func (w *Watcher) followNode(id string, view *fsm.View) (name string, changed bool) {
+	var now member
+	node, ok := view.Node(id)
+	if ok && node.Group != "" && node.Connected() {
+		session, _ := node.CommandSession()
+		now = member{node.Group, session.Name}
+	}
+	before := w.sessions[id]
+	if now == before {
+		return "", false
+	}
+	name = max(now.group, before.group) // they are the same, or one is empty
+	g := w.groups[name]
+	if g == nil {
+		g = &group{sums: map[string]*balance{}, timer: time.AfterFunc(quietTime, func() { w.queue.Add(name) })}
+		w.groups[name] = g
+	}
+	w.sessions[id], g.sums[id] = now, nil
+	if now.group == "" {
+		delete(w.sessions, id)
+		delete(g.sums, id)
+	}
+	if len(g.sums) == 0 {
+		delete(w.groups, name)
+	}
+	return name, true
+}
+
+// cameOrWent plans a look at the group of a node, which may have a finding. w.mu is held.
+func (w *Watcher) cameOrWent(name string, reported bool) {
+	if time.Since(w.countedFrom) > longestWait {
+		w.comings, w.countedFrom = 0, time.Now()
+	}
+	if w.comings++; w.comings > crowd && w.options.Period > 0 {
+		w.crowdedAt = time.Now()
+	}
+	if g := w.groups[name]; g != nil {
+		g.last.reported = g.last.reported || reported
+		g.event()
+	}
+}
+
+// event plans a look for when the group has come to rest.
+func (g *group) event() {
+	now := time.Now()
+	if g.firstEvent.IsZero() {
+		g.firstEvent = now
+	}
+	g.lastEvent, g.due = now, now.Add(min(quietTime, longestWait-now.Sub(g.firstEvent)))
+	g.timer.Reset(time.Until(g.due))
+}
+
+// plan makes a look begin after a wait, unless one is due earlier.
+func (g *group) plan(wait time.Duration) {
+	if due := time.Now().Add(wait); g.due.IsZero() || due.Before(g.due) {
+		g.due = due
+		g.timer.Reset(wait)
+	}
+}
+
+// Listed takes the sums of a list that was read anyway, so that an idle group costs no list of its
+// own. The sums of siblings are minutes apart, and differ whenever a name came or went in between.
+// So a difference only leads to a look, once in a Period at most.
+func (w *Watcher) Listed(nodeID string, sums *slimcppb.PeerSums) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	name := w.sessions[nodeID].group
+	g := w.groups[name]
+	if g == nil || sums == nil {
+		return
+	}
+	g.sums[nodeID] = balanceOf(w.seed, name, nodeID, sums)
+	if w.options.Period > 0 && len(unbalanced(g.sums)) > 0 {
+		g.plan(max(quietTime, time.Until(g.lastLookAt.Add(w.options.Period))))
+	}
+}
+
+// Run looks at the groups that are due until the context ends.
+func (w *Watcher) Run(ctx context.Context) {
+	var running sync.WaitGroup
+	for range workers {
+		running.Go(func() {
+			for name, over := w.queue.Get(); !over; name, over = w.queue.Get() {
+				if g, last, ok := w.begin(name); ok {
+					w.end(g, (&look{Options: w.options, seed: w.seed, group: name}).run(ctx, last))
+				}
+				w.queue.Done(name)
+			}
+		})
+	}
+	<-ctx.Done()
+	w.queue.ShutDown()
+	running.Wait()
+}
+
+// begin reports whether a group is to be looked at now, and returns the outcome of its last look.
+func (w *Watcher) begin(name string) (g *group, last outcome, ok bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if g = w.groups[name]; g == nil || g.due.IsZero() || time.Now().Before(g.due) {
+		return nil, last, false
+	}
+	crowded := !g.firstEvent.IsZero() && g.firstEvent.Before(w.crowdedAt.Add(quietTime))
+	if !g.firstEvent.IsZero() {
+		g.last.fingerprint = 0 // the same lists may mean something else now
+	}
+	g.due, g.firstEvent = time.Time{}, time.Time{}
+	return g, g.last, !crowded || g.last.reported
+}
+
+// end keeps the outcome of a look, and plans the next one.
+func (w *Watcher) end(g *group, result outcome) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for id, sums := range result.sums {
+		if _, connected := g.sums[id]; connected {
+			g.sums[id] = sums
+		}
+	}
+	result.sums, result.reported = nil, result.reported || g.last.reported && !g.firstEvent.IsZero()
+	g.last, g.lastLookAt = result, time.Now()
+	if result.reported || (result.differs || result.incomplete) && time.Since(g.lastEvent) < followTime {
+		g.plan(againAfter)
+	}
+}

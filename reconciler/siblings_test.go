@@ -1,0 +1,270 @@
+package reconciler_test
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/slim-cp/slim-cp/dataplane"
+	"github.com/slim-cp/slim-cp/fsm"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/reconciler"
+	"github.com/slim-cp/slim-cp/southbound"
+	"github.com/slim-cp/slim-cp/test/world"
+)
+
+// lookBound is the time within which a change in a settled group is looked at.
+const lookBound = 30 * time.Second
+
+func withStaticPeers(options *dataplane.NodeOptions) { options.StaticPeers = true }
+
+// staticGroup settles a group a of static peers and a node b/1, each with an application of its own
+// name. The first of the ids is the gateway.
+func staticGroup(w *world.World, ids ...string) {
+	w.Join("b", "1", world.NoExternal).Announce(world.Name("b1"))
+	for _, id := range ids {
+		w.Join("a", id, withStaticPeers).Announce(world.Name("a" + id))
+		w.Converge()
+	}
+	w.Settle()
+}
+
+func restartInTurn(w *world.World, ids ...string) {
+	for _, id := range ids {
+		node := w.Network.Node("a/" + id)
+		node.Kill()
+		time.Sleep(2 * time.Second)
+		w.Start(node)
+		time.Sleep(2 * time.Second)
+	}
+}
+
+// siblingFindings puts the findings in the state into few words.
+func siblingFindings(w *world.World) string {
+	var words []string
+	for node := range w.View().Nodes() {
+		if node.SiblingFaults == nil {
+			continue
+		}
+		for i, routes := range []fsm.FaultyRoutes{node.SiblingFaults.Missing, node.SiblingFaults.Stale} {
+			var names []string
+			for _, name := range routes.Names {
+				names = append(names, name.C2)
+			}
+			if routes.Count > 0 {
+				words = append(words, fmt.Sprintf("%s %s %v at %v", node.ID, []string{"lacks", "keeps"}[i], names, routes.Siblings))
+			}
+		}
+	}
+	return strings.Join(words, "; ")
+}
+
+func awaitSiblingFindings(w *world.World, within time.Duration, want string) {
+	w.Eventually("the findings are "+want, within, func() error {
+		if got := siblingFindings(w); got != want {
+			return fmt.Errorf("they are %q", got)
+		}
+		return nil
+	})
+}
+
+func keepSiblingFindings(t *testing.T, w *world.World, during time.Duration, want string) {
+	t.Helper()
+	for start := time.Now(); time.Since(start) < during; time.Sleep(time.Second) {
+		if got := siblingFindings(w); got != want {
+			t.Fatalf("after %v the findings are %q, want %q", time.Since(start), got, want)
+		}
+	}
+}
+
+func TestARestartInTheWrongOrderIsReportedUntilTheRightOne(t *testing.T) {
+	world.Run(t, noSweep(world.Options{}), func(t *testing.T, w *world.World) {
+		staticGroup(w, "2", "1")
+		w.Taps.Record()
+		restartInTurn(w, "2", "1")
+		w.Resign() // before the look
+		w.Lead()
+		const finding = "a/1 lacks [a2 b1] at [a/2]"
+		awaitSiblingFindings(w, lookBound, finding)
+		w.Resign()
+		w.Lead()
+		keepSiblingFindings(t, w, time.Minute, finding)
+		stored := w.Record("a/1").SiblingFaults
+		keepSiblingFindings(t, w, 5*time.Minute, finding)
+		if w.Record("a/1").SiblingFaults != stored {
+			t.Error("a finding that stays the same was proposed again")
+		}
+		restartInTurn(w, "1", "2")
+		awaitSiblingFindings(w, lookBound, "")
+		w.Settle()
+		for _, id := range []string{"a/1", "a/2"} {
+			for _, command := range w.Taps.Commands(id) {
+				if strings.Contains(command.String(), "1:2") {
+					t.Errorf("%s was sent a command about its peer connection: %v", id, command)
+				}
+			}
+		}
+	})
+}
+
+func TestARouteToADeadGatewayIsReported(t *testing.T) {
+	world.Run(t, noSweep(world.Options{}), func(t *testing.T, w *world.World) {
+		staticGroup(w, "3", "1", "2")
+		w.Network.Node("a/3").Kill()
+		time.Sleep(5 * time.Second)
+		third := map[string]string{"a/1": "a/2", "a/2": "a/1"}[w.Link("a", "b").End("a")]
+		finding := third + " keeps [b1] at [a/3]" // the new gateway prefers its link, and a3 may be alive
+		awaitSiblingFindings(w, lookBound-5*time.Second, finding)
+		if share := w.Network.Share(third, world.Name("b1")); share != 0.5 {
+			t.Errorf("a share of %v arrives", share)
+		}
+		w.Start(w.Network.Node("a/3"))
+		keepSiblingFindings(t, w, time.Minute, finding)
+		restartInTurn(w, "1", "2", "3")
+		awaitSiblingFindings(w, lookBound, "")
+	})
+}
+
+func TestWhatLosesNothingBetweenSiblingsRaisesNothing(t *testing.T) {
+	for name, play := range map[string]func(w *world.World){
+		"a restart from the lowest id":       func(w *world.World) { restartInTurn(w, "1", "2", "3") },
+		"a dead sibling that was no gateway": func(w *world.World) { w.Network.Node("a/2").Kill() },
+		"a sibling that has never registered": func(w *world.World) {
+			node := w.Join("a", "4", withStaticPeers, func(options *dataplane.NodeOptions) { options.Servers = nil })
+			node.Announce(world.Name("a4"))
+		},
+		"names that come and go while lists are slow": func(w *world.World) {
+			w.Taps.Set(func(call *southbound.Call) func(*southbound.Answer) {
+				if call.ListRoutes && call.NodeID == "a/1" {
+					return func(*southbound.Answer) { time.Sleep(700 * time.Millisecond) }
+				}
+				return nil
+			})
+			w.Network.Node("a/2").CloseStream()
+			for range 60 {
+				w.Network.Node("a/3").Announce(world.Name("brief"))
+				time.Sleep(400 * time.Millisecond)
+				w.Network.Node("a/3").Withdraw(world.Name("brief"))
+				time.Sleep(300 * time.Millisecond)
+				if siblingFindings(w) != "" {
+					return
+				}
+			}
+		},
+		"a fault behind a replica that sends no sums": func(w *world.World) {
+			w.Taps.Set(func(call *southbound.Call) func(*southbound.Answer) {
+				if call.NodeID == "a/1" {
+					call.PeerSeed = 0
+				}
+				return nil
+			})
+			restartInTurn(w, "1")
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			world.Run(t, world.Options{}, func(t *testing.T, w *world.World) {
+				staticGroup(w, "3", "1", "2")
+				play(w)
+				keepSiblingFindings(t, w, 12*time.Minute, "")
+			})
+		})
+	}
+}
+
+func TestACutBetweenSiblingsIsFoundWithinTenSweeps(t *testing.T) {
+	world.Run(t, world.Options{}, func(t *testing.T, w *world.World) {
+		staticGroup(w, "1", "2")
+		w.Network.CutPeers("a/1", "a/2", true)
+		awaitSiblingFindings(w, 10*time.Minute+lookBound, "a/2 lacks [a1 b1] at [a/1]")
+		w.Network.CutPeers("a/1", "a/2", false)
+		awaitSiblingFindings(w, lookBound, "")
+		w.Network.Node("a/2").Announce(world.Name("later"))
+		awaitSiblingFindings(w, 10*time.Minute+lookBound, "a/1 lacks [later] at [a/2]")
+	})
+}
+
+func TestIdleSiblingsCostNoListOfTheirOwn(t *testing.T) {
+	world.Run(t, world.Options{}, func(t *testing.T, w *world.World) {
+		staticGroup(w, "1", "2", "3")
+		var lists atomic.Int32
+		w.Taps.Set(func(call *southbound.Call) func(*southbound.Answer) {
+			if call.ListRoutes {
+				lists.Add(1)
+			}
+			return nil
+		})
+		time.Sleep(30 * time.Minute)
+		if got := lists.Load(); got != 4*3 {
+			t.Errorf("%d route lists in 30 sweeps of 4 nodes, want 12", got)
+		}
+	})
+}
+
+func TestACrowdOfSiblingsIsLeftToTheSweeps(t *testing.T) {
+	world.Run(t, world.Options{Reconciler: reconciler.Options{LongList: 1}}, func(t *testing.T, w *world.World) {
+		staticGroup(w, "2", "1")
+		for i := range 110 {
+			w.Join("c", fmt.Sprint(i))
+		}
+		restartInTurn(w, "1")
+		keepSiblingFindings(t, w, lookBound, "")
+		awaitSiblingFindings(w, 10*time.Minute, "a/1 lacks [a2 b1] at [a/2]")
+	})
+}
+
+// The accepting gateway goes on working without a stream, and its siblings keep their routes to it.
+func TestASiblingWithoutAStreamRaisesNothing(t *testing.T) {
+	world.Run(t, world.Options{}, func(t *testing.T, w *world.World) {
+		var cut atomic.Bool
+		gateway := w.Join("a", "3", withStaticPeers, func(options *dataplane.NodeOptions) {
+			options.Dialer = func(ctx context.Context, address string) (net.Conn, error) {
+				if cut.Load() {
+					return nil, net.ErrClosed
+				}
+				return w.Dial(ctx, address)
+			}
+		})
+		gateway.Announce(world.Name("a3"))
+		staticGroup(w, "1", "2")
+		cut.Store(true)
+		gateway.CloseStream()
+		gateway.Announce(world.Name("unheard-of"))
+		keepSiblingFindings(t, w, 25*time.Minute, "")
+		for _, from := range []string{"a/1", "a/2"} {
+			if w.Network.Share(from, world.Name("b1"))+w.Network.Share(from, world.Name("a3")) != 2 {
+				t.Errorf("%s loses messages", from)
+			}
+		}
+	})
+}
+
+// An application that starts again has a new instance id, and the first message of a session takes
+// the route of any instance.
+func TestASiblingsRouteToAnEndedInstanceIsReported(t *testing.T) {
+	world.Run(t, noSweep(world.Options{}), func(t *testing.T, w *world.World) {
+		staticGroup(w, "1", "2")
+		w.Network.Node("a/2").Kill()
+		w.Network.Node("a/2").Withdraw(world.Name("a2"))
+		w.Start(w.Network.Node("a/2"))
+		keepSiblingFindings(t, w, time.Minute, "")
+		w.Network.Node("a/1").Announce(dataplane.NewName("org", "ns", "a2", 1, 2))
+		awaitSiblingFindings(w, lookBound, "a/1 keeps [a2] at [a/2]")
+	})
+}
+
+func TestSiblingFindingsWaitForTheirSchema(t *testing.T) {
+	world.Run(t, noSweep(world.Options{Schema: fsm.FlowSchema}), func(t *testing.T, w *world.World) {
+		staticGroup(w, "2", "1")
+		restartInTurn(w, "1")
+		keepSiblingFindings(t, w, 5*time.Minute, "")
+		w.Apply(&slimcppb.Command{Payload: &slimcppb.Command_RecordReplica{RecordReplica: &slimcppb.RecordReplica{
+			ReplicaId: "r1", BootId: "b1", Name: "r1", Schema: fsm.WitnessSchema,
+		}}})
+		w.Apply(&slimcppb.Command{Payload: &slimcppb.Command_FinalizeUpgrade{FinalizeUpgrade: &slimcppb.FinalizeUpgrade{Schema: fsm.WitnessSchema}}})
+		awaitSiblingFindings(w, lookBound, "a/1 lacks [a2 b1] at [a/2]")
+	})
+}

@@ -108,7 +108,8 @@ func (a *applier) attachLeaves(leaves []string) bool {
 		for id := range a.Members(group) {
 			for name := range a.NamesOf(id) {
 				record, _ := a.NameRecord(name)
-				if records = append(records, record); a.serviceOf(&name) != nil && (a.prefersNearest(name) || a.graph.HasRing()) {
+				records = append(records, record)
+				if s := a.serviceOf(&name); s != nil && (a.prefersNearest(name) || a.graph.HasRing() || a.mayStrand(s)) {
 					return false // the paths of its other instances may change
 				}
 			}

@@ -47,6 +47,8 @@ type specialClass struct {
 	shape unique.Handle[string] // of the service, or of the name alone
 	rule  *namerules.Rule
 	first string // part of the name, if the rule depends on it
+	// replies says that sessions may meet a dead end, and are to be kept from it.
+	replies bool
 }
 
 // Groups returns the announcing groups that get routes, the oldest first.
@@ -94,8 +96,9 @@ func (t *tables) classOf(name *Name, groups groupsKey, s *service) Class {
 			}
 		}
 	}
+	special.replies = s != nil && t.mayStrand(s)
 	switch {
-	case s != nil && len(s.sites) > 1 && t.flows() && (nearest || t.graph.HasRing()):
+	case s != nil && len(s.sites) > 1 && t.flows() && (nearest || special.replies || t.graph.HasRing()):
 		special.shape = s.shape()
 	case limited, nearest && strings.Contains(class.groups.Value(), groupSeparator):
 		special.shape = unique.Make(siteSeparator + class.groups.Value())
@@ -116,7 +119,7 @@ func mayAnnounce(rule *namerules.Rule, first string, groups []string) []string {
 
 func (c specialClass) describe() topology.Service {
 	parts := strings.Split(c.shape.Value(), siteSeparator)
-	described := topology.Service{Root: parts[0], Away: map[string]bool{}}
+	described := topology.Service{Root: parts[0], Away: map[string]bool{}, Replies: c.replies}
 	for _, joined := range parts[1:] {
 		joined, away := strings.CutSuffix(joined, awayMark)
 		if groups := mayAnnounce(c.rule, c.first, splitGroups(joined)); len(groups) > 0 {
@@ -169,7 +172,7 @@ func (v *View) SharedRoot(class Class) string {
 func (v *View) Anchors(group string, record *NameRecord) bool {
 	class := v.ClassOf(record)
 	groups := class.Groups()
-	if class.layout(v.graph) != nil && v.prefersNearest(record.Name) {
+	if caller, _ := v.DeadEnd(class); caller != "" || class.layout(v.graph) != nil && v.prefersNearest(record.Name) {
 		return slices.Contains(groups, group)
 	}
 	return v.SharedRoot(class) == group || len(groups) > 2 && groups[0] == group

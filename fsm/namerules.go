@@ -62,7 +62,7 @@ func (t *tables) drawsRoutes(graph *topology.Graph, group string) bool {
 	if t.rules.PrefersNearest() && graph.SegmentCount() > 1 && graph.ReachesFar(group) {
 		return true
 	}
-	return slices.ContainsFunc(t.rules.ExportedTo(group), func(first string) bool {
+	return t.opensDeadEnd(graph, group) || slices.ContainsFunc(t.rules.ExportedTo(group), func(first string) bool {
 		if first == namerules.Any {
 			return t.names.len() > 0
 		}

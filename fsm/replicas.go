@@ -259,12 +259,15 @@ func (a *applier) finalizeUpgrade(command *slimcppb.FinalizeUpgrade) Result {
 		// Cannot be while this replica's own record is right.
 		return Result{Err: schemaError("cluster", schema, a.known)}
 	}
-	flowed := a.flows()
+	flowed, witnessed := a.flows(), a.witnesses()
 	a.meta.ActiveSchema = schema
 	if a.flows() != flowed {
 		a.graph = a.expand(a.presentGroups())
 		a.pathsChanged()
 		a.rulesChanged()
+	}
+	if a.witnesses() != witnessed {
+		a.treesChanged() // services leave their dead ends
 	}
 	a.addMembershipKey(command.GetMembershipKey())
 	return Result{}

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"unique"
 )
 
@@ -20,6 +21,8 @@ type service struct {
 	// shape stands for the root and the groups of the sites. Only a reader makes it, and only where
 	// the instances depend on each other.
 	shape func() unique.Handle[string]
+	// stranding remembers what mayStrand said last. It is made with the shape.
+	stranding *atomic.Pointer[stranding]
 }
 
 // site counts the instances that the same groups announce, in the same order of age.
@@ -98,6 +101,7 @@ const (
 
 // reshape sets the shape from the root and the sites.
 func (s *service) reshape() {
+	s.stranding = new(atomic.Pointer[stranding])
 	s.shape = sync.OnceValue(func() unique.Handle[string] {
 		parts := append(make([]string, 0, len(s.sites)+1), s.root)
 		for _, site := range s.sites {
@@ -165,7 +169,7 @@ func (a *applier) moveInstance(name Name, from, to place) {
 			after.root = after.keptRoot(before)
 		}
 		after.reshape()
-		if a.flows() && (a.prefersNearest(name) || a.graph.HasRing() || a.graphBefore.HasRing()) {
+		if a.flows() && (a.prefersNearest(name) || a.graph.HasRing() || a.graphBefore.HasRing() || a.mayStrand(&after) || a.mayStrand(before)) {
 			after.revision = a.index()
 			a.changes.Services = append(a.changes.Services, name)
 		}

@@ -54,12 +54,15 @@ func groupsText(groups []string) string {
 	return "groups " + some(groups)
 }
 
-// withheld says why a rule gives a group no route to a name, if it does that.
+// withheld says why a rule or a dead end leaves a group no route to a name, if one does that.
 func (e *explainer) withheld(record *fsm.NameRecord, group string) slimcppb.Reason {
 	rule, ok := e.view.RuleOf(record.Name)
 	class := e.view.ClassOf(record)
 	switch groups := class.Groups(); {
-	case !ok || !rule.Enforced || slices.Contains(groups, group) || len(e.view.Paths(class).Hops(group)) > 0:
+	case slices.Contains(groups, group) || len(e.view.Paths(class).Hops(group)) > 0:
+	case (!ok || !rule.Enforced || exports(rule.Export, group)) && e.sayDeadEnd(record, group):
+		return slimcppb.Reason_REASON_NO_PATH
+	case !ok || !rule.Enforced:
 	case len(groups) == 0 && len(record.Groups()) > 0:
 		return slimcppb.Reason_REASON_NAME_REFUSED
 	case !exports(rule.Export, group):
@@ -70,6 +73,30 @@ func (e *explainer) withheld(record *fsm.NameRecord, group string) slimcppb.Reas
 		return slimcppb.Reason_REASON_NAME_NOT_EXPORTED
 	}
 	return slimcppb.Reason_REASON_UNSPECIFIED
+}
+
+// sayDeadEnd reports whether a group lacks the route to an instance so that sessions get replies,
+// and says so.
+func (e *explainer) sayDeadEnd(record *fsm.NameRecord, group string) bool {
+	class := e.view.ClassOf(record)
+	groups := class.Groups()
+	if e.view.ActiveSchema() < fsm.WitnessSchema || len(groups) != 1 {
+		return false
+	}
+	lacks := fmt.Sprintf("group %s has no route to %v in group %s", group, record.Name, groups[0])
+	isolated := len(e.view.Forest(groups).Hops(group)) == 0
+	switch caller, server := e.view.DeadEnd(class); {
+	case caller != "" && isolated:
+		e.sayIsolated(group, groups[0])
+	case caller != "":
+		e.say("%s: every group uses the nearest instances, or sessions from group %s would come to group %s, which has no way back",
+			lacks, caller, server)
+	case !isolated && !e.view.Reaches(group, groups[0]):
+		e.say("%s: the way leads over a link that cannot be used, and another instance can serve", lacks)
+	default:
+		return false
+	}
+	return true
 }
 
 func exports(list []string, group string) bool {
@@ -168,6 +195,13 @@ func (e *explainer) explainService(wanted namePattern, group string) bool {
 	}
 	if len(w.servers) > 0 {
 		e.say("sessions from group %s are served by %s", group, groupsText(slices.Sorted(maps.Keys(w.servers))))
+	}
+	for _, server := range slices.Sorted(maps.Keys(w.servers)) {
+		if e.view.ActiveSchema() >= fsm.WitnessSchema && !e.view.Reaches(server, group) {
+			e.fail(slimcppb.Reason_REASON_NO_PATH)
+			e.say("replies from group %s have no way back to group %s: the two share no segment, or a link between them cannot be used", server, group)
+			return false
+		}
 	}
 	last := w.hosts[way[len(way)-1]]
 	if len(classes) < 2 || len(last) == 0 {

@@ -24,7 +24,7 @@ const (
 
 // Service says where the instances of a service are, and who is to reach them.
 type Service struct {
-	// Sites are the lists of groups that announce an instance, each the oldest first.
+	// Sites are the lists of groups that announce an instance, each the oldest first. They are in order.
 	Sites [][]string
 	// Root is the group at which a shared tree begins, if it has an instance.
 	Root string
@@ -32,9 +32,19 @@ type Service struct {
 	Nearest bool
 	// Away says of a group that the nodes of all its instances have long been without a stream.
 	Away map[string]bool
+	// Replies keeps sessions away from instances that have no way back.
+	Replies bool
 	// Limited gives routes only to the groups of the Audience, and to those on their way.
 	Limited  bool
 	Audience []string
+}
+
+// callers returns the groups that may use a way, in order.
+func (s Service) callers(w way) []string {
+	if s.Limited {
+		return s.Audience
+	}
+	return slices.Sorted(maps.Keys(w))
 }
 
 // Layout has the forests of a service's instances.
@@ -42,6 +52,8 @@ type Layout struct {
 	forests map[string]*Forest // by site
 	// Root is the first group of the tree that the instances share; empty if each has its own.
 	Root string
+	// DeadEnd is why callers use the nearest instances although no rule says so; zero if they do not.
+	DeadEnd DeadEnd
 }
 
 // Forest returns the forest of the instances that these groups announce.
@@ -96,6 +108,15 @@ func (g *Graph) buildLayout(service Service) *Layout {
 		}
 		layout.Root, chosen = order[0], g.choose(service, groups, g.share(order, sites, own))
 	}
+	// A channel needs every route of its groups.
+	if service.Replies && !service.Nearest && !slices.ContainsFunc(sites, func(site []string) bool { return len(site) > 1 }) {
+		if deadEnd := g.avoidDeadEnds(service, groups, chosen); deadEnd != (DeadEnd{}) {
+			service.Nearest = true
+			layout = g.buildLayout(service)
+			layout.DeadEnd = deadEnd
+			return layout
+		}
+	}
 	for i, site := range service.Sites {
 		ways := instance{}
 		for _, group := range site {
@@ -133,12 +154,8 @@ func (g *Graph) choose(service Service, groups []string, all []instance) []insta
 	for i, ways := range all {
 		chosen[i] = instance{}
 		for goal, whole := range ways { // any order: each sets a place of its own
-			callers := service.Audience
-			if !service.Limited {
-				callers = slices.Sorted(maps.Keys(whole))
-			}
 			kept := way{}
-			for _, caller := range callers {
+			for _, caller := range service.callers(whole) {
 				if !service.Nearest || g.rank(service, whole, caller, goal) == nearest[caller] {
 					kept.copyPath(whole, caller)
 				}
@@ -150,11 +167,14 @@ func (g *Graph) choose(service Service, groups []string, all []instance) []insta
 }
 
 // rank says how far the instances of a group are for a caller. One that is away may still work, so
-// it comes after all that are well, and before those that cannot be reached.
+// it comes after all that are well, and before those that cannot be reached or cannot reply.
 func (g *Graph) rank(service Service, w way, caller, goal string) int {
 	rank := g.distance(w, caller)
 	if service.Away[goal] {
 		rank |= farAway
+	}
+	if service.Replies && w[caller] != "" && !g.replies(goal, caller) {
+		rank |= unreachable
 	}
 	return rank
 }

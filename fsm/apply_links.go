@@ -132,7 +132,13 @@ func (a *applier) linkAcked(node *Node, ack *slimcppb.LinkAck) {
 // linkObserved takes what the source's connection list says of a link.
 func (a *applier) linkObserved(node *Node, seen *slimcppb.LinkObservation) {
 	link, ok := a.Link(seen.GetLinkId())
-	if !ok || !link.Live() || link.SourceNode != node.ID || link.SourceRevision != seen.GetRevision() {
+	if !ok || !link.Live() || link.SourceRevision != seen.GetRevision() {
+		return
+	}
+	if link.SourceNode != node.ID {
+		if seen.GetDown() != "" && a.SpeaksForSource(link, node.ID) {
+			a.pend(a.withLoss(link), "its source has no stream, and its other end no connection")
+		}
 		return
 	}
 	switch what := seen.GetSeen().(type) {

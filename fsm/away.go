@@ -44,3 +44,10 @@ func (t *tables) allAway(announcers []Announcer) bool {
 		return !ok || !node.LastSession.Away
 	})
 }
+
+// SpeaksForSource reports whether a node's word counts that an applied link is down: it holds the
+// accepting end, and the source has no session (protocol L5).
+func (t *tables) SpeaksForSource(link *Link, nodeID string) bool {
+	source, ok := t.Node(link.SourceNode)
+	return t.witnesses() && link.Status == LinkApplied && link.DestNode == nodeID && ok && !source.Connected()
+}

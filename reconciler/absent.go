@@ -78,6 +78,15 @@ func (l *leadership) vouchedFor(node *fsm.Node) (vouched bool) {
 	return vouched
 }
 
+// onlyWitnessOfLoss reports whether the node has refused a route for lack of a link's connection,
+// and lists none, while the link's source has no session to say so (protocol L5). As long as such a
+// link counts as applied, its routes keep the node from confirming any others. d.mu is held.
+func (d *driver) onlyWitnessOfLoss(view *fsm.View, link *fsm.Link) bool {
+	_, refused := d.held[link.ID]
+	_, listed := d.mirror.links[link.ID]
+	return refused && !listed && view.SpeaksForSource(link, d.id)
+}
+
 // seenByPeer reports whether a link of a node is known to be down, and whether the node at its
 // other end has routes over it.
 func (l *leadership) seenByPeer(link *fsm.Link, nodeID string) (down, routed bool) {

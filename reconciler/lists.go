@@ -262,7 +262,7 @@ func (d *driver) forgetLinks(view *fsm.View) {
 func (d *driver) observe(view *fsm.View) []*slimcppb.LinkObservation {
 	var observed []*slimcppb.LinkObservation
 	for link := range view.LinksOf(d.id) {
-		if link.SourceNode != d.id || !link.Live() {
+		if link.SourceNode != d.id && !d.onlyWitnessOfLoss(view, link) || !link.Live() {
 			continue
 		}
 		seen := &slimcppb.LinkObservation{LinkId: link.ID, Revision: link.SourceRevision}

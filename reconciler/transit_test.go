@@ -1,0 +1,52 @@
+package reconciler_test
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/slim-cp/slim-cp/dataplane"
+	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/test/world"
+)
+
+// pendingOverHealthyLinks lists the routes that are not applied, although their link is and both its
+// ends are connected.
+func pendingOverHealthyLinks(view *fsm.View) (pending []string) {
+	for node := range view.Nodes() {
+		for link, record := range view.NodeRoutes(node.ID) {
+			peer, _ := view.Node(link.PeerOf(node.ID))
+			if status, _ := view.StatusOfRoute(link, node, record); status != fsm.RouteApplied && node.Connected() && peer.Connected() {
+				pending = append(pending, fmt.Sprintf("%s to %s: %v", node.ID, peer.ID, record.Name))
+			}
+		}
+	}
+	return pending
+}
+
+func TestRoutesAreConfirmedWhileADeadGroupHasNotDeparted(t *testing.T) {
+	topologies := map[string][]string{"ring": ring, "chain": {"a~b", "b~c", "c~d"}, "leaf": {"a~c", "b~c", "c~d"}}
+	directions := map[string]func(*dataplane.NodeOptions){"dialling": world.NoExternal, "accepting": func(*dataplane.NodeOptions) {}}
+	for name, pairs := range topologies {
+		for direction, option := range directions {
+			t.Run(name+" "+direction, func(t *testing.T) {
+				withSites(t, world.Options{}, pairs, func(t *testing.T, s *sites) {
+					b := s.add("b", "n", option)
+					s.changes = append(s.changes, withServerKeepalive)
+					s.addGroups("a", "c", "d")
+					s.cutOff(b)
+					b.PowerOff()
+					pass(15 * time.Second)
+					s.Network.Node("d/n").Announce(world.Name("later"))
+					pass(time.Second)
+					if pending := pendingOverHealthyLinks(s.View()); len(pending) > 0 || departed(s.World, b.ID()) {
+						t.Errorf("pending are %v, and b is %v", pending, s.Record(b.ID()).State)
+					}
+					if link := s.Link("b", "c"); link.Status == fsm.LinkApplied {
+						t.Error("the link of the dead group counts as applied")
+					}
+				})
+			})
+		}
+	}
+}

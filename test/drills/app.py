@@ -1,8 +1,9 @@
 """A real SLIM 3.x application that sends numbered messages and reports what arrives.
 
-    python app.py ENDPOINT NAME [talk:NAME | call:NAME]...
+    python app.py ENDPOINT NAME [talk:NAME | call:NAME | serve:NAME]...
 
-"talk" sends on one session without retries; "call" opens a session for each message.
+"talk" sends on one session without retries; "call" opens a session for each message;
+"serve" announces one more name.
 Each line of the output is "sent" or "got", a flow, a number and the time in microseconds.
 """
 
@@ -109,6 +110,9 @@ async def main(endpoint: str, name: str, *orders: str) -> None:
     await app.subscribe_async(full_name(name), connection)
     for order in orders:
         verb, to = order.split(":")
+        if verb == "serve":
+            await app.subscribe_async(full_name(to), connection)
+            continue
         await app.set_route_async(full_name(to), connection)
         spawn({"talk": talk, "call": call}[verb](app, f"{name}>{to}", to))
     while True:

@@ -115,6 +115,11 @@ func (l *lab) nodeConfig(n *machine) string {
 	if peers == nil {
 		delete(service, "peers")
 	}
+	if n.group() == l.pods {
+		at(service, "peers")["discovery"] = object{"type": "kubernetes", "namespace": "slim", "service_name": "slim", "port": localPort}
+		// With it, the pod that accepted the connection would notice a dead peer, and the other would not.
+		delete(at(service, "dataplane", "servers", 0), "keepalive")
+	}
 	return l.render(config)
 }
 

@@ -43,7 +43,8 @@ type lab struct {
 	nodes    []*machine
 	witness  *machine // the replica that operators ask
 	traffic  traffic
-	ready    time.Time // the fault comes no earlier
+	slice    *endpointSlice // nil without pods
+	ready    time.Time      // the fault comes no earlier
 }
 
 // machine is a host with a replica or a node.
@@ -138,6 +139,7 @@ func (l *lab) startNodes() {
 		n.run(l.t, "ip", "addr", "add", sharedAddress.String(), "dev", "lo")
 		l.net.lead(sharedAddress, n.host)
 	}
+	l.startKubernetes()
 	for _, n := range l.nodes {
 		n.args = append(n.args, l.write(n.name+".yaml", l.nodeConfig(n)))
 		l.start(n)
@@ -164,6 +166,9 @@ func (l *lab) startApps() {
 		l.traffic.flows["a>service"] = &flow{}
 	}
 	for group, rest := range args {
+		for i := range l.names {
+			rest = append(rest, fmt.Sprint("serve:", i, group)) // Their routes are set before that of the application.
+		}
 		nodes := l.group(group)
 		n := nodes[len(nodes)-1]
 		if len(nodes) > 1 && (n == l.gateway(group)) != l.onGateway {

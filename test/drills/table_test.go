@@ -38,6 +38,8 @@ type layout struct {
 	diallers  string // groups without an external endpoint
 	service   string // groups with an instance of a service, which group a calls
 	shared    string // a group behind one address, which leads to its first node
+	pods      string // a group whose nodes find each other by Kubernetes discovery
+	names     int    // further names that each application announces
 	onGateway bool   // an application is on its group's gateway, not on a sibling
 	haproxy   bool   // nodes connect through deploy/proxy/haproxy.cfg
 }
@@ -144,6 +146,9 @@ var drills = []drill{
 			l.net.block(l.replicas[1].host, l.replicas[2].host)
 		},
 	},
+	podDrill("12-dialling-pod-power", "a1@2 a2@3", "a", 25*s),
+	podDrill("12-accepting-pod-power", "a1@2 a2@3", "b", 25*s),
+	thirdPod(podDrill("13-pod-of-three-power", "a3@3 a2@3 a1@2", "a", 0)),
 	drainDrill("drain-dialler", hub("a1@2 a2@3", "a"), 2*s, transferLeader),
 	drainDrill("drain-acceptor", hub("a1@2 a2@3 a3@3", spokes), 2*s, transferLeader),
 	drainDrill("drain-dialler-of-three", hub("a1@2 a2@3 a3@3", "a"), 2*s, transferLeader),

@@ -28,7 +28,7 @@ linters:
     rules:
       # Only what Apply runs must not see the clock, chance or the environment.
       - linters: [forbidigo]
-        path-except: ^(fsm|spt|internal/shorten)/
+        path-except: ^(fsm|spt|internal/shorten|internal/unicode15)/
       - linters: [forbidigo, unparam]
         path: _test\.go$
       # Tests and development tools run programs and write files of their own choice.
@@ -98,8 +98,8 @@ linters:
           deny: [{pkg: github.com/slim-cp/slim-cp, desc: proto is the ground floor}]
         ground:
           list-mode: lax
-          files: ["**/spt/*.go", "**/metrics/*.go", "**/logging/*.go", "**/spire/*.go", "**/tracing/*.go", "**/internal/shorten/*.go", "**/internal/sleep/*.go", "!$test"]
-          deny: [{pkg: github.com/slim-cp/slim-cp, desc: "spt, metrics, logging, tracing, spire, internal/shorten and internal/sleep use nothing of ours"}]
+          files: ["**/spt/*.go", "**/metrics/*.go", "**/logging/*.go", "**/spire/*.go", "**/tracing/*.go", "**/internal/shorten/*.go", "**/internal/sleep/*.go", "**/internal/unicode15/*.go", "!$test"]
+          deny: [{pkg: github.com/slim-cp/slim-cp, desc: "spt, metrics, logging, tracing, spire, internal/shorten, internal/sleep and internal/unicode15 use nothing of ours"}]
         budget:
           list-mode: lax
           files: ["**/budget/*.go", "!$test"]
@@ -161,9 +161,9 @@ linters:
         fsm:
           list-mode: lax
           files: ["**/fsm/*.go", "!$test"]
-          allow: [github.com/slim-cp/slim-cp/proto, github.com/slim-cp/slim-cp/spt, github.com/slim-cp/slim-cp/fsm/topology, github.com/slim-cp/slim-cp/internal/namerules, github.com/slim-cp/slim-cp/internal/shorten]
+          allow: [github.com/slim-cp/slim-cp/proto, github.com/slim-cp/slim-cp/spt, github.com/slim-cp/slim-cp/fsm/topology, github.com/slim-cp/slim-cp/internal/namerules, github.com/slim-cp/slim-cp/internal/shorten, github.com/slim-cp/slim-cp/internal/unicode15]
           deny:
-            - {pkg: github.com/slim-cp/slim-cp, desc: "fsm uses proto, spt, fsm/topology, internal/namerules and internal/shorten only"}
+            - {pkg: github.com/slim-cp/slim-cp, desc: "fsm uses proto, spt, fsm/topology, internal/namerules, internal/shorten and internal/unicode15 only"}
             - {pkg: crypto/rand, desc: Apply must be deterministic}
             - {pkg: net, desc: Apply must not leave the process}
         keyring:

@@ -126,7 +126,7 @@ release-test: ## "go install", archives, the .deb under systemd, the image, the 
 
 lint: $(golangci) lint-scripts
 	$(golangci) run ./...
-	go run ./scripts/maporder ./fsm ./fsm/topology ./spt ./internal/namerules ./internal/shorten
+	go run ./scripts/maporder ./fsm ./fsm/topology ./spt ./internal/namerules ./internal/shorten ./internal/unicode15
 	go mod tidy -diff
 	scripts/proto.sh check
 

@@ -76,7 +76,7 @@ func Keys() []Key {
 		{"sessions.failover_grace", "`1s`", "time from the end of a node's stream until another node of its group takes its links"},
 		{"sessions.departure_grace", "`10s`", "time from the end of the stream of a group's last node until its links and names are removed"},
 		{"sessions.replica_grace", "`5s`", "time from the loss of a replica until its nodes that did not connect elsewhere depart, if another node of the group can take their links"},
-		{"sessions.detached_grace", "`10m`", "time from the loss of a replica until the last node of a group departs, if it did not connect elsewhere"},
+		{"sessions.detached_grace", "`10m`", "how long a node without a stream stays if no sibling can replace it, and its replica was lost or a link that it accepts still works"},
 		{"sessions.node_retention", "`24h`", "how long a departed node stays listed"},
 		{"sessions.tombstone_retention", "`1m`", "how long a deleted link or route stays listed"},
 		{"sessions.shutdown_delay", "`1s`", "time between the pause of the listeners and the end of the streams; at most `10s` is waited"},

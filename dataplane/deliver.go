@@ -61,21 +61,29 @@ func (d *memoryDatapath) deliver(key nameKey) Delivery {
 // meant for one application of the name, from 0 to 1. Deliver takes every route, as a message
 // to a channel does; these take one, and take turns where a node has several.
 func (w *Network) Share(from string, name *dataplanepb.Name) float64 {
+	share, _ := w.Serve(from, name)
+	return share
+}
+
+// Serve is Share, and also returns the full ids of the nodes at which such messages arrive. For a
+// name without an instance id, these are the nodes from which a session's reply has to come back.
+func (w *Network) Serve(from string, name *dataplanepb.Name) (share float64, by []string) {
 	w.mu.RLock()
 	defer w.mu.RUnlock()
 	if d := w.datapaths[from]; d != nil && d.running {
-		return d.share(keyOf(name), nil, pathLimit)
+		share = d.share(keyOf(name), nil, pathLimit, &by)
 	}
-	return 0
+	return share, by
 }
 
 // share follows messages that came in over a port and may pass that many nodes yet. A node
 // prefers an application in its process, then links, then peers, then a connected application.
-func (d *memoryDatapath) share(key nameKey, in *port, nodes int) float64 {
+func (d *memoryDatapath) share(key nameKey, in *port, nodes int, by *[]string) float64 {
 	if nodes == 0 {
 		return 0
 	}
 	if slices.ContainsFunc(d.table.matches(key), func(e *entry) bool { return e.local > 0 }) {
+		*by = append(*by, d.fullID)
 		return 1
 	}
 	var c courier
@@ -84,12 +92,13 @@ func (d *memoryDatapath) share(key nameKey, in *port, nodes int) float64 {
 		c.next = slices.DeleteFunc(c.next, func(p *port) bool { return p.view.Type != remote })
 	}
 	if len(c.next) == 0 && served {
+		*by = append(*by, d.fullID)
 		return 1
 	}
 	sum := 0.0
 	for _, p := range c.next {
 		if !p.silent {
-			sum += p.other.owner.share(key, p.other, nodes-1)
+			sum += p.other.owner.share(key, p.other, nodes-1, by)
 		}
 	}
 	return sum / float64(max(1, len(c.next)))

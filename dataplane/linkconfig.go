@@ -256,12 +256,17 @@ func (c ClientConfig) describe() string {
 	type tls struct {
 		Insecure bool `json:"insecure"`
 	}
+	var keepalive *struct{}
+	if c.keepalive > 0 {
+		keepalive = &struct{}{}
+	}
 	text, err := json.Marshal(struct {
-		Type     string `json:"connection_type"`
-		Endpoint string `json:"endpoint"`
-		LinkID   string `json:"link_id"`
-		TLS      tls    `json:"tls"`
-	}{strings.ToLower(strings.TrimPrefix(c.Type.String(), "CONNECTION_TYPE_")), c.Endpoint, c.LinkID, tls{!c.tls()}})
+		Type      string    `json:"connection_type"`
+		Endpoint  string    `json:"endpoint"`
+		LinkID    string    `json:"link_id"`
+		TLS       tls       `json:"tls"`
+		Keepalive *struct{} `json:"keepalive,omitempty"`
+	}{strings.ToLower(strings.TrimPrefix(c.Type.String(), "CONNECTION_TYPE_")), c.Endpoint, c.LinkID, tls{!c.tls()}, keepalive})
 	if err != nil {
 		return "{}"
 	}

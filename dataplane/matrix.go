@@ -207,7 +207,7 @@ func (c *courier) measure(group string, senders []*memoryDatapath, to *announcem
 			count := delivery.Arrived[arrivals.Node]
 			if slices.Contains(c.distant, arrivals.Node) {
 				arrivals.TooFarFrom = sender.fullID
-			} else if len(announcers) == 1 && count > 0 && c.forked && sender.share(key, nil, hopLimit/4) < 1 {
+			} else if len(announcers) == 1 && count > 0 && c.forked && sender.share(key, nil, hopLimit/4, new([]string)) < 1 {
 				arrivals.LossyFrom = sender.fullID
 			}
 			if first || count < arrivals.Fewest {

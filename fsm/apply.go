@@ -116,7 +116,7 @@ func leadersWork(command *slimcppb.Command) bool {
 		*slimcppb.Command_PurgeTombstones, *slimcppb.Command_SetRenderedSegments, *slimcppb.Command_RemoveReplica,
 		*slimcppb.Command_HoldReplica, *slimcppb.Command_Checkpoint, *slimcppb.Command_Probe,
 		*slimcppb.Command_MakeLinks, *slimcppb.Command_EncryptSecrets, *slimcppb.Command_AvoidLinks,
-		*slimcppb.Command_MoveLink, *slimcppb.Command_MarkAway, *slimcppb.Command_MarkReplica, *slimcppb.Command_SetSiblingFaults:
+		*slimcppb.Command_MoveLink, *slimcppb.Command_Released, *slimcppb.Command_MarkAway, *slimcppb.Command_MarkReplica, *slimcppb.Command_SetSiblingFaults:
 		return true
 	}
 	return false
@@ -148,6 +148,8 @@ func (a *applier) dispatch() Result {
 		return a.moveLink(payload.MoveLink)
 	case *slimcppb.Command_SetSiblingFaults:
 		return a.setSiblingFaults(payload.SetSiblingFaults)
+	case *slimcppb.Command_Released:
+		return a.released(payload.Released)
 	case *slimcppb.Command_ForgetNode:
 		return a.forgetNode(payload.ForgetNode)
 	case *slimcppb.Command_ForgetGroup:

@@ -105,7 +105,7 @@ func (a *applier) openSession(command *slimcppb.RegisterNode, session Session) (
 // confirmed does not count for it (protocol S4).
 func newCommandSession(node *Node, session Session) {
 	node.Details = session.Details
-	node.Acked = 0
+	node.Acked, node.Wait = 0, RouteWait{}
 	node.Failures, node.StaleLinks = nil, nil
 	node.Silent = false
 }
@@ -238,6 +238,7 @@ func (a *applier) nodeReconciled(command *slimcppb.NodeReconciled) Result {
 	for _, ack := range command.GetLinks() {
 		a.linkAcked(old, ack)
 	}
+	old, _ = a.Node(old.ID) // A failed dial may have marked the node as releasing.
 	node := *old
 	node.Acked = max(node.Acked, min(command.GetIndex(), a.index()))
 	node.Failures = a.failures(old, command.GetFailures())
@@ -245,6 +246,9 @@ func (a *applier) nodeReconciled(command *slimcppb.NodeReconciled) Result {
 		stale := command.GetStaleLinks()
 		node.StaleLinks = slices.Sorted(slices.Values(stale[:min(len(stale), MaxFailures)]))
 		a.linksTested(old, command.GetTestedLinks())
+	}
+	if a.witnesses() {
+		node.Wait = routeWaitFromProto(command.GetWait())
 	}
 	a.nodes.set(&node) // no index knows these fields
 	for _, id := range command.GetGoneLinks() {

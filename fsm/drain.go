@@ -117,17 +117,24 @@ func (t *tables) wayOff(link *Link, node *Node) (way, Obstacle) {
 	return way{}, NoEndpoint
 }
 
-// Closing returns the link that a drain has replaced by this one, while its source still holds it.
+// Closing returns the link that a drain has replaced by this one, while its source still holds it
+// and can be told to end it.
 func (t *tables) Closing(link *Link) (*Link, bool) {
 	if link.MovedFrom == "" {
 		return nil, false
 	}
 	former, ok := t.formerLinkBetween(link.SourceGroup, link.DestGroup)
-	return former, ok && !former.Gone
+	return former, ok && !former.Gone && t.answers(former.SourceNode)
+}
+
+// answers reports whether a node has a session and is not silent.
+func (t *tables) answers(nodeID string) bool {
+	node, ok := t.Node(nodeID)
+	return ok && node.Connected() && !node.Silent
 }
 
 // Moving returns the link that was last moved away from a node, until it carries its names again.
-// It is not waited for once every way to make it has failed.
+// It is not waited for once every way to make it has failed, nor while a node that it needs is unwell.
 func (v *View) Moving(node *Node) (*Link, bool) {
 	var last *Link
 	for peer := range v.LinkedGroups(node.Group) {
@@ -136,7 +143,7 @@ func (v *View) Moving(node *Node) (*Link, bool) {
 			last = link
 		}
 	}
-	if last == nil || last.Exhausted {
+	if last == nil || last.Exhausted || !v.answers(last.SourceNode) || len(v.LinkCandidates(last.PeerGroup(node.Group))) == 0 {
 		return nil, false
 	}
 	_, closing := v.Closing(last)

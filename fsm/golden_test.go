@@ -187,6 +187,7 @@ func goldenHistory(t *testing.T) *history {
 	h.goldenNames()
 	h.goldenFlow()
 	h.goldenMaintenance()
+	h.goldenRelease()
 	h.goldenTemplate()
 	h.goldenGroups()
 	h.goldenChanges()
@@ -353,6 +354,23 @@ func (h *history) goldenMaintenance() {
 	h.must(forgetNodeCommand("forgotten/n1"))
 	h.must(forgetGroupCommand("forgotten"))
 	h.must(markCommand("cp-4", "cannot be reached"))
+}
+
+// goldenRelease leaves a node that is releasing and whose routes wait, beside one that has released.
+func (h *history) goldenRelease() {
+	session := h.register("releasing", "n1")
+	h.register("releasing", "n2")
+	for _, last := range []bool{false, true} {
+		link := h.between("releasing", "hub")
+		h.claim(h.commandSession(link.EndpointNode), link.ID, "claim-"+link.ID)
+		h.must(replaceCommand(h.link(link.ID)))
+		if !last {
+			h.must(releasedCommand("releasing/n1", h.view().Index()))
+		}
+	}
+	reconciled := reconciledCommand("releasing/n1", session, 0)
+	reconciled.GetNodeReconciled().Wait = RouteWait{Reason: slimcppb.WaitReason_WAIT_REASON_OLD_ROUTE, NodeID: "releasing/n2", LinkID: "former"}.Proto()
+	h.must(reconciled)
 }
 
 func (h *history) goldenLinks() {

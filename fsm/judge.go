@@ -143,6 +143,10 @@ func (j *judge) judgeNodes() {
 		if len(node.StaleLinks) > MaxFailures || len(node.StaleLinks) > 0 && !j.flows() {
 			j.say("node %q has %d links with stale routes under schema %d", node.ID, len(node.StaleLinks), j.meta.ActiveSchema)
 		}
+		j.index(node.Releasing, "the last link that node %q lost", node.ID)
+		if (node.Releasing > 0 || node.Wait != RouteWait{}) && !j.witnesses() {
+			j.say("node %q releases names or waits for them, which schema %d does not know", node.ID, j.meta.ActiveSchema)
+		}
 		for _, session := range node.Sessions {
 			j.session(session.Name, node.ID)
 			j.number(session.Epoch, "the epoch of a session of node %q", node.ID)

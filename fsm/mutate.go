@@ -106,6 +106,7 @@ func (a *applier) setLink(link *Link) {
 	before, _ := a.Link(link.ID)
 	a.links.set(link)
 	a.indexLink(before, link)
+	a.noteReleasing(before, link)
 	pair := pairOf(link.SourceGroup, link.DestGroup)
 	switch {
 	case before == nil && link.Live() && !link.shunned() && !a.Blocked(pair.a, pair.b):

@@ -81,6 +81,7 @@ func (f *fleet) drawMaintenance(t *rapid.T, group, id string) *slimcppb.Command 
 		drainCommand(end, true), moveCommand(end, link), drainCommand(link.SourceNode, true), moveCommand(link.SourceNode, link),
 		drainCommand(end, false), forgetNodeCommand(end), forgetGroupCommand(group), markCommand("cp-2", link.StatusMessage),
 		siblingFaultsCommand(id, 1), siblingFaultsCommand(end, 0),
+		releasedCommand(end, link.SourceRevision),
 	}).Draw(t, "maintenance")
 }
 

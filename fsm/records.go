@@ -119,6 +119,11 @@ type Node struct {
 	SiblingFaults *SiblingFaults
 	// DrainedAt is when an operator drained the node; zero if it is not drained (protocol D7).
 	DrainedAt time.Time
+	// Releasing is the index at which the node last lost the use of a link whose names may move to a
+	// sibling. It is 0 once the siblings wait for the node no longer (protocol C16).
+	Releasing uint64
+	// Wait is what the node's routes wait for, as the leader said last.
+	Wait RouteWait
 }
 
 // Drained reports whether links are kept away from the node.

@@ -69,6 +69,8 @@ func (n *Node) proto() *slimcppb.NodeRecord {
 		StaleLinks:       n.StaleLinks,
 		SiblingFaults:    n.SiblingFaults.Proto(),
 		DrainedUnixNanos: timeToProto(n.DrainedAt),
+		Releasing:        n.Releasing,
+		Wait:             n.Wait.Proto(),
 	}
 	for _, session := range n.Sessions {
 		record.Sessions = append(record.Sessions, &slimcppb.SessionRecord{
@@ -101,6 +103,8 @@ func nodeFromProto(record *slimcppb.NodeRecord) (*Node, error) {
 		Silent:     record.GetSilent(),
 		StaleLinks: record.GetStaleLinks(),
 		DrainedAt:  timeFromProto(record.GetDrainedUnixNanos()),
+		Releasing:  record.GetReleasing(),
+		Wait:       routeWaitFromProto(record.GetWait()),
 	}
 	if node.ID != NodeID(node.Group, node.LocalID) {
 		return nil, fmt.Errorf("%w: node %s is not %s in group %s", ErrBadID, unicode15.Quote(node.ID), unicode15.Quote(node.LocalID), unicode15.Quote(node.Group))

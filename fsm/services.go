@@ -69,6 +69,12 @@ func (t *tables) serviceOf(name *Name) *service {
 	return entry.service
 }
 
+// HasSeveralSites reports whether the instances of a name are not all announced by the same groups.
+func (t *tables) HasSeveralSites(name Name) bool {
+	s := t.serviceOf(&name)
+	return s != nil && len(s.sites) > 1
+}
+
 // count adds instances to a site, or takes them away.
 func (s *service) count(p place, more int) {
 	if p.groups == (groupsKey{}) {

@@ -42,6 +42,11 @@ func (s *Service) ExplainRoute(ctx context.Context, request *slimcppb.ExplainRou
 	e := s.explainer(view)
 	group, callers := e.callers(request.GetGroup())
 	connected := e.sayGroup(group)
+	if node, ok := view.Node(request.GetGroup()); ok && node.Group != "" && !node.Connected() {
+		e.fail(slimcppb.Reason_REASON_NODE_DISCONNECTED)
+		e.say("node %s is not connected, so its routes are not known", node.ID)
+		connected = false
+	}
 	works := e.explainNames(wanted, group)
 	return e.explanation(e.explainSiblings(wanted, group, callers) && connected && works), nil
 }
@@ -274,6 +279,9 @@ func (e *explainer) routeStatus(link *fsm.Link, node *fsm.Node, record *fsm.Name
 	}
 	if trouble := e.nodeTrouble(node); trouble != "" {
 		return fsm.RoutePending, trouble
+	}
+	if wait := waitText(node.Wait); wait != "" {
+		return fsm.RoutePending, "routes of the node wait " + wait
 	}
 	revision := e.view.RouteRevision(link, node.ID, record)
 	return fsm.RoutePending, fmt.Sprintf("the node has confirmed index %d, the route is of index %d", node.Acked, revision)

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 
 	"github.com/slim-cp/slim-cp/fsm"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
@@ -124,10 +123,14 @@ func (e *explainer) explainNoRoute(record *fsm.NameRecord, group, goal string) b
 // over any route of the service, except back, and delivers it only if there is none (protocol N10).
 type serviceWalk struct {
 	onwards map[string][]string          // by group, each peer once
-	hosts   map[string][]*fsm.NameRecord // one name for each class, by announcing group
+	hosts   map[string][]*fsm.NameRecord // by announcing group
 	longest map[[2]string][]string       // by the link that a message has come over
 	servers map[string]bool
 	circles bool // a message can come over a link twice, as it may before schema 5
+	classes int
+	root    string // of the tree that the instances share, if they do
+	// nodes counts the nodes on a way.
+	nodes func(way []string) int
 }
 
 // follow returns the longest way on from a group.
@@ -139,14 +142,15 @@ func (w *serviceWalk) follow(previous, group string) []string {
 	}
 	w.longest[step] = nil // until the ways on from here are known
 	var rest []string
-	ends := true
+	ends, most, before := true, 0, slices.DeleteFunc([]string{previous, group}, func(g string) bool { return g == "" })
 	for _, peer := range w.onwards[group] {
 		if peer == previous {
 			continue
 		}
 		ends = false
-		if way := w.follow(group, peer); len(way) > len(rest) {
-			rest = way
+		way := w.follow(group, peer)
+		if count := w.nodes(slices.Concat(before, way)); rest == nil || count > most {
+			rest, most = way, count
 		}
 	}
 	if ends && len(w.hosts[group]) > 0 {
@@ -156,22 +160,25 @@ func (w *serviceWalk) follow(previous, group string) []string {
 	return w.longest[step]
 }
 
-// explainService says which groups serve the sessions that a group opens, if a rule or several
-// instances make that a question. It reports whether the sessions' first messages arrive.
-func (e *explainer) explainService(wanted namePattern, group string) bool {
-	w := serviceWalk{
+// walkService gathers the routes of all instances of a service.
+func (e *explainer) walkService(name fsm.Name) *serviceWalk {
+	w := &serviceWalk{
 		onwards: map[string][]string{}, hosts: map[string][]*fsm.NameRecord{}, longest: map[[2]string][]string{}, servers: map[string]bool{},
 	}
-	classes, steps, root := map[fsm.Class]bool{}, map[[2]string]bool{}, ""
-	for record := range e.view.Instances(wanted.name) {
+	w.nodes = func(way []string) int {
+		count, _, _ := e.nodesOn(way, w.hosts[way[len(way)-1]])
+		return count
+	}
+	classes, steps := map[fsm.Class]bool{}, map[[2]string]bool{}
+	for record := range e.view.Instances(name) {
 		class := e.view.ClassOf(record)
-		if classes[class] {
-			continue
-		}
-		classes[class], root = true, e.view.SharedRoot(class)
 		for _, host := range class.Groups() {
 			w.hosts[host] = append(w.hosts[host], record)
 		}
+		if classes[class] {
+			continue
+		}
+		classes[class], w.classes, w.root = true, w.classes+1, e.view.SharedRoot(class)
 		paths := e.view.Paths(class)
 		for from := range e.view.Groups() {
 			for _, hop := range paths.Hops(from.Name) {
@@ -181,11 +188,18 @@ func (e *explainer) explainService(wanted namePattern, group string) bool {
 			}
 		}
 	}
-	if _, ruled := e.view.RuleOf(wanted.name); !ruled && len(classes) < 2 {
+	return w
+}
+
+// explainService says which groups serve the sessions that a group opens, if a rule or several
+// instances make that a question. It reports whether the sessions' first messages arrive.
+func (e *explainer) explainService(wanted namePattern, group string) bool {
+	w := e.walkService(wanted.name)
+	if _, ruled := e.view.RuleOf(wanted.name); !ruled && w.classes < 2 {
 		return true
 	}
-	if root != "" {
-		e.say("the instances of %v share one tree, from group %s: with a tree each, messages would circle", wanted, root)
+	if w.root != "" {
+		e.say("the instances of %v share one tree, from group %s: with a tree each, messages would circle", wanted, w.root)
 	}
 	way := w.follow("", group)
 	if w.circles {
@@ -203,13 +217,9 @@ func (e *explainer) explainService(wanted namePattern, group string) bool {
 			return false
 		}
 	}
-	last := w.hosts[way[len(way)-1]]
-	if len(classes) < 2 || len(last) == 0 {
-		return true
-	}
-	if text := e.tooLong(way, last); text != "" {
+	if text := e.longSession(w, way); text != "" {
 		e.fail(slimcppb.Reason_REASON_PATH_TOO_LONG)
-		e.say("%s, or use prefer: nearest", strings.Replace(text, "messages", "first messages of sessions", 1))
+		e.say("%s", text)
 		return false
 	}
 	return true

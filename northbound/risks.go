@@ -15,6 +15,8 @@ const (
 	maxPathNodes = 6
 	// maxGoals bounds how many groups of one channel are checked for paths that are too long.
 	maxGoals = 4
+	// maxServices bounds how many services with instances in several groups are checked for that.
+	maxServices = 200
 )
 
 // riskReasons are the reasons for which messages can be lost although every node holds what it
@@ -49,7 +51,7 @@ func (e *explainer) risks() []finding {
 			add(slimcppb.Reason_REASON_PATH_TOO_LONG, text, path...)
 		}
 	}
-	return found
+	return append(found, e.longSessions()...)
 }
 
 // riskWarnings records the risks and returns their texts. A group that other findings already
@@ -142,28 +144,73 @@ func (e *explainer) tooLong(path []string, records []*fsm.NameRecord) string {
 	if 2*len(path) <= maxPathNodes { // a group takes two nodes at most
 		return ""
 	}
-	var nodes []string
-	for i := range len(path) - 1 {
-		link, ok := e.view.LinkBetween(path[i], path[i+1])
-		if !ok || link.DestNode == "" {
-			return "" // the link is the trouble
-		}
-		nodes = append(nodes, link.End(path[i]), link.End(path[i+1]))
-	}
-	nodes = slices.Compact(nodes)
-	count, gateway, record := len(nodes), nodes[len(nodes)-1], records[0]
-	if at := slices.IndexFunc(records, func(record *fsm.NameRecord) bool {
-		return !slices.ContainsFunc(record.Announcers, func(a fsm.Announcer) bool { return a.NodeID == gateway })
-	}); at >= 0 {
-		count, record = count+1, records[at]
+	count, first, record := e.nodesOn(path, records)
+	if count == 0 {
+		return "" // the link is the trouble
 	}
 	from := "group " + path[0]
 	if group, ok := e.view.Group(path[0]); ok && group.Present > 1 && count <= maxPathNodes {
-		count, from = count+1, "the siblings of node "+nodes[0]
+		count, from = count+1, "the siblings of node "+first
 	}
 	if count <= maxPathNodes {
 		return ""
 	}
 	return fmt.Sprintf("messages from %s to %v would pass %d nodes (%s), and a message passes %d at most: link the groups more directly",
 		from, record.Name, count, strings.Join(path, " → "), maxPathNodes)
+}
+
+// nodesOn counts the nodes that a message passes from the first gateway of a path to the farthest
+// of some names, and returns that gateway and that name. The count is 0 if a link lacks an end.
+func (e *explainer) nodesOn(path []string, records []*fsm.NameRecord) (count int, first string, farthest *fsm.NameRecord) {
+	var nodes []string
+	for i := range len(path) - 1 {
+		link, ok := e.view.LinkBetween(path[i], path[i+1])
+		if !ok || link.DestNode == "" {
+			return 0, "", nil
+		}
+		nodes = append(nodes, link.End(path[i]), link.End(path[i+1]))
+	}
+	if nodes = slices.Compact(nodes); len(nodes) == 0 || len(records) == 0 {
+		return 0, "", nil
+	}
+	if at := slices.IndexFunc(records, func(record *fsm.NameRecord) bool {
+		return !slices.ContainsFunc(record.Announcers, func(a fsm.Announcer) bool { return a.NodeID == nodes[len(nodes)-1] })
+	}); at >= 0 {
+		return len(nodes) + 1, nodes[0], records[at]
+	}
+	return len(nodes), nodes[0], records[0]
+}
+
+// longSessions returns a finding for each service whose sessions begin with a message that passes
+// too many nodes. That message goes on from instance to instance, so its way can be longer than
+// the path to any one of them.
+func (e *explainer) longSessions() (found []finding) {
+	var last fsm.Name
+	checked := 0
+	for record := range e.view.Names() {
+		service := record.Name
+		if service.ID = fsm.NoInstance; service == last || !e.view.HasSeveralSites(service) {
+			continue
+		}
+		if last, checked = service, checked+1; checked > maxServices {
+			break
+		}
+		w := e.walkService(service)
+		for group := range e.view.Groups() {
+			if way := w.follow("", group.Name); e.longSession(w, way) != "" {
+				found = append(found, finding{reason: slimcppb.Reason_REASON_PATH_TOO_LONG, warning: true, text: e.longSession(w, way), groups: way})
+				break
+			}
+		}
+	}
+	return found
+}
+
+// longSession says that the first message of a session would pass too many nodes; empty if it would not.
+func (e *explainer) longSession(w *serviceWalk, way []string) string {
+	text := e.tooLong(way, w.hosts[way[len(way)-1]])
+	if w.classes < 2 || w.circles || text == "" {
+		return ""
+	}
+	return strings.Replace(text, "messages", "first messages of sessions", 1) + ", or use prefer: nearest"
 }

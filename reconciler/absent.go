@@ -5,32 +5,20 @@ import (
 
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
-	"github.com/slim-cp/slim-cp/southbound/push"
 )
 
 // A node without a session says nothing about itself. The other ends of its links do: they tell
 // a node that is dead from one that has only lost its replica.
+
+// absentPause is how long changes of names gather before an absent gateway is looked at.
+const absentPause = time.Second
 
 // avoidAbsent leads the names of other groups around a node that has been away for the
 // failover grace (protocol N4). If only its replica was lost, its links may still work, so
 // only those are avoided that are known to be down.
 func (l *leadership) avoidAbsent(node *fsm.Node, absence absence) {
 	view := l.view()
-	if view.ActiveSchema() < fsm.FlowSchema {
-		return
-	}
-	key := timerKey(timerNode, node.ID)
-	grace := milliseconds(view.Fleet().GetGraces().GetFailoverMs())
-	due := absence.since.Add(grace)
-	// A detour takes nothing from a node that returns. So the hold of protocol D3 is only for
-	// nodes that may all be away for the same reason.
-	if absence.replicaLost || absence.inherited {
-		l.mu.Lock()
-		due = l.dueAt(absence, grace)
-		l.mu.Unlock()
-	}
-	if wait := time.Until(due); wait > 0 {
-		l.timers.AddAfter(key, wait)
+	if view.ActiveSchema() < fsm.FlowSchema || !l.awayForFailover(node, absence) {
 		return
 	}
 	avoid := &slimcppb.AvoidLinks{NodeId: node.ID, LastSession: node.LastSession.Name.Proto()}
@@ -46,7 +34,7 @@ func (l *leadership) avoidAbsent(node *fsm.Node, absence absence) {
 		return
 	}
 	l.Logger.Info("routes avoid a node that is not connected where they can", "node", node.ID, "links", len(avoid.LinkIds))
-	l.proposeWithRetry(&slimcppb.Command{Schema: fsm.FlowSchema, Payload: &slimcppb.Command_AvoidLinks{AvoidLinks: avoid}}, key)
+	l.proposeWithRetry(&slimcppb.Command{Schema: fsm.FlowSchema, Payload: &slimcppb.Command_AvoidLinks{AvoidLinks: avoid}}, timerKey(timerNode, node.ID))
 }
 
 // anchorsName reports whether messages that could go elsewhere come to a node's group because of
@@ -60,22 +48,41 @@ func anchorsName(view *fsm.View, node *fsm.Node) bool {
 	return false
 }
 
-// vouchedFor reports whether a node without a session is known to be at work (protocol D2): none
-// of its links is down, and the source of one of them would report it within seconds if it were.
-func (l *leadership) vouchedFor(node *fsm.Node) (vouched bool) {
+// fateOf returns how long a node may be absent (protocol D2), and the links that move to a sibling
+// although it stays. Both follow from the state as it is now: a sibling may come or go meanwhile.
+func (l *leadership) fateOf(node *fsm.Node) (grace time.Duration, moves []*fsm.Link) {
+	if node.State == fsm.NodeLeaving {
+		if !node.Connected() {
+			return 0, nil
+		}
+		return leavingTimeout, nil
+	}
 	view := l.view()
+	graces, reason := view.Fleet().GetGraces(), node.LastSession.Reason
+	holds, anyDown, watched, irreplaceable := false, false, false, false
 	for link := range view.LinksOf(node.ID) {
 		if !link.Live() {
 			continue
 		}
-		down, routed := l.seenByPeer(link, node.ID)
-		if down {
-			return false
+		down, works := l.seenByPeer(link, node.ID)
+		movable := canMove(view, link, node)
+		holds, anyDown, watched, irreplaceable = true, anyDown || down, watched || works, irreplaceable || works && !movable
+		if movable {
+			moves = append(moves, link)
 		}
-		// A node reports a lost link only if it has routes over it.
-		vouched = vouched || routed && link.DestNode == node.ID && push.Enforced(view, link).GetKeepalive() != nil
 	}
-	return vouched
+	hasSibling := holds && len(view.LinkCandidates(node.Group)) > 0
+	switch unreachable := reason == slimcppb.LossReason_LOSS_REASON_UNREACHABLE; {
+	case unreachable && watched && !anyDown && !lacksRoutes(view, node):
+		return milliseconds(graces.GetDetachedMs()), nil // All is well, and a move would cost messages.
+	case irreplaceable, unreachable && (watched && !anyDown || !hasSibling):
+		return milliseconds(graces.GetDetachedMs()), moves
+	case unreachable:
+		return 0, nil
+	case hasSibling && reason == slimcppb.LossReason_LOSS_REASON_ENDED:
+		return milliseconds(graces.GetFailoverMs()), nil
+	}
+	return milliseconds(graces.GetDepartureMs()), nil
 }
 
 // onlyWitnessOfLoss reports whether the node has refused a route for lack of a link's connection,
@@ -87,9 +94,55 @@ func (d *driver) onlyWitnessOfLoss(view *fsm.View, link *fsm.Link) bool {
 	return refused && !listed && view.SpeaksForSource(link, d.id)
 }
 
-// seenByPeer reports whether a link of a node is known to be down, and whether the node at its
-// other end has routes over it.
-func (l *leadership) seenByPeer(link *fsm.Link, nodeID string) (down, routed bool) {
+// canMove reports whether a connected sibling could hold a node's end of a link, in either direction.
+func canMove(view *fsm.View, link *fsm.Link, node *fsm.Node) bool {
+	siblings, peers := view.LinkCandidates(node.Group), view.LinkCandidates(link.PeerGroup(node.Group))
+	return len(siblings) > 0 && len(peers) > 0 && len(fsm.Dialable(siblings))+len(fsm.Dialable(peers)) > 0
+}
+
+// lacksRoutes reports whether the state wants a route at a node that the node has not confirmed.
+func lacksRoutes(view *fsm.View, node *fsm.Node) bool {
+	for link, record := range view.NodeRoutes(node.ID) {
+		if view.RouteRevision(link, node.ID, record) > node.Acked {
+			return true
+		}
+	}
+	return false
+}
+
+// moveFromAbsent gives siblings the links of a node that stays, since it can be given no routes.
+func (l *leadership) moveFromAbsent(node *fsm.Node, absence absence, links []*fsm.Link) {
+	if len(links) == 0 || !l.awayForFailover(node, absence) {
+		return
+	}
+	for _, link := range links {
+		l.replaceLink(link, "node "+node.ID+" is not connected", timerKey(timerNode, node.ID))
+	}
+}
+
+// awayForFailover reports whether a node has been away for the failover grace. If not, it has the
+// node looked at then.
+func (l *leadership) awayForFailover(node *fsm.Node, absence absence) bool {
+	grace := milliseconds(l.view().Fleet().GetGraces().GetFailoverMs())
+	due := absence.since.Add(grace)
+	// A detour takes nothing from a node that returns. So the hold of protocol D3 is only for
+	// nodes that may all be away for the same reason.
+	if absence.replicaLost || absence.inherited {
+		l.mu.Lock()
+		due = l.dueAt(absence, grace)
+		l.mu.Unlock()
+	}
+	wait := time.Until(due)
+	if wait > 0 {
+		l.timers.AddAfter(timerKey(timerNode, node.ID), wait)
+	}
+	return wait <= 0
+}
+
+// seenByPeer reports whether a link of a node is known to be down, and whether it is known to work.
+// It works if its source would report its end within seconds. That takes a keepalive, and a route
+// over the link, since a node reports the loss of no other.
+func (l *leadership) seenByPeer(link *fsm.Link, nodeID string) (down, works bool) {
 	if link.Status != fsm.LinkApplied {
 		return true, false
 	}
@@ -100,5 +153,5 @@ func (l *leadership) seenByPeer(link *fsm.Link, nodeID string) (down, routed boo
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	held, holds := d.mirror.links[link.ID]
-	return !holds && d.mirror.listed, holds && len(held.routes) > 0
+	return !holds && d.mirror.listed, holds && held.keepalive && len(held.routes) > 0
 }

@@ -2,6 +2,7 @@ package reconciler
 
 import (
 	"slices"
+	"time"
 
 	"github.com/slim-cp/slim-cp/fsm"
 )
@@ -41,6 +42,11 @@ type batch struct {
 	// stale are the links over which a route that misleads messages has to stay, by id. That lasts
 	// as long as blocked does.
 	stale map[string]bool
+	// cause is what the routes wait for, and waitingSince since when they have without a break.
+	cause        fsm.RouteWait
+	waitingSince time.Time
+	// unfinished: names of this batch get their routes in the next one.
+	unfinished bool
 	// refused: the node refused a route of this batch.
 	refused bool
 }
@@ -83,7 +89,10 @@ func (b *batch) start(view *fsm.View, all func() (names []markedName, relevant b
 	relevant := false
 	if b.nextAll || len(b.next) > max(fewMarked, view.NameCount()/lookUpCost) {
 		names, relevant = all()
-		b.blocked = false
+		if b.cause == (fsm.RouteWait{}) {
+			b.waitingSince = time.Time{}
+		}
+		b.blocked, b.cause = false, fsm.RouteWait{}
 		clear(b.stale)
 	} else {
 		for key := range b.next {
@@ -91,7 +100,30 @@ func (b *batch) start(view *fsm.View, all func() (names []markedName, relevant b
 		}
 		slices.SortFunc(names, compareNames)
 	}
-	*b = batch{next: map[fsm.NameKey]struct{}{}, open: true, index: view.Index(), names: names, relevant: relevant, blocked: b.blocked, stale: b.stale}
+	b.next, b.nextAll, b.trySums, b.unfinished, b.refused = map[fsm.NameKey]struct{}{}, false, false, false, false
+	b.open, b.index, b.names, b.at, b.relevant = true, view.Index(), names, 0, relevant
+}
+
+// reportAfter is how long routes wait before the log is told why. Most waits last a round trip.
+const reportAfter = time.Second
+
+// hold notes that routes wait for some time, and returns when to look again.
+func (b *batch) hold(cause fsm.RouteWait, left time.Duration) time.Duration {
+	if b.blocked, b.cause = true, cause; b.waitingSince.IsZero() {
+		b.waitingSince = time.Now()
+	}
+	if untilReport := reportAfter - time.Since(b.waitingSince); untilReport > 0 {
+		return min(left, untilReport)
+	}
+	return left
+}
+
+// reportedWait returns the wait that the state is to have.
+func (b *batch) reportedWait(view *fsm.View) fsm.RouteWait {
+	if view.ActiveSchema() < fsm.WitnessSchema || time.Since(b.waitingSince) < reportAfter {
+		return fsm.RouteWait{}
+	}
+	return b.cause
 }
 
 // current returns a name of the batch as a view has it. A driver is marked before it sees a

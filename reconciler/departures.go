@@ -25,6 +25,7 @@ func (l *leadership) scheduleNode(node *fsm.Node, inherited bool) {
 	}
 	leaving := node.State == fsm.NodeLeaving
 	if !leaving && (node.Connected() || node.State != fsm.NodePresent) {
+		l.forgetAbsence(node.ID)
 		return
 	}
 	if leaving {
@@ -41,6 +42,12 @@ func (l *leadership) scheduleNode(node *fsm.Node, inherited bool) {
 	}
 	l.mu.Unlock()
 	l.timers.Add(timerKey(timerNode, node.ID))
+}
+
+func (l *leadership) forgetAbsence(id string) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	delete(l.absences, id)
 }
 
 // scheduleAbsent looks again at a group's absent nodes: one of theirs that just
@@ -76,49 +83,6 @@ func (l *leadership) dueAt(absence absence, grace time.Duration) time.Time {
 	return since.Add(grace)
 }
 
-// grace is how long a node may be absent (protocol D2), as the state stands now:
-// a sibling may come or go meanwhile.
-func (l *leadership) grace(node *fsm.Node) time.Duration {
-	if node.State == fsm.NodeLeaving {
-		if !node.Connected() {
-			return 0
-		}
-		return leavingTimeout
-	}
-	graces := l.view().Fleet().GetGraces()
-	switch node.LastSession.Reason {
-	case slimcppb.LossReason_LOSS_REASON_ENDED:
-		if l.canTakeOver(node) {
-			return milliseconds(graces.GetFailoverMs())
-		}
-	case slimcppb.LossReason_LOSS_REASON_UNREACHABLE:
-		if l.canTakeOver(node) && !l.vouchedFor(node) {
-			return 0
-		}
-		return milliseconds(graces.GetDetachedMs())
-	}
-	return milliseconds(graces.GetDepartureMs())
-}
-
-// canTakeOver reports whether the node, which has no session, holds links that a
-// connected sibling could hold.
-func (l *leadership) canTakeOver(node *fsm.Node) bool {
-	view := l.view()
-	holds := false
-	for link := range view.LinksOf(node.ID) {
-		holds = holds || link.Live()
-	}
-	if !holds {
-		return false
-	}
-	for id := range view.ConnectedMembers(node.Group) {
-		if sibling, ok := view.Node(id); ok && !sibling.Silent {
-			return true
-		}
-	}
-	return false
-}
-
 func milliseconds(count uint64) time.Duration { return time.Duration(count) * time.Millisecond }
 
 // checkNode departs a node that did not come back in time, or removes one that
@@ -136,7 +100,7 @@ func (l *leadership) checkNode(id string) {
 	if !known || !leaving && !absent {
 		return
 	}
-	grace := l.grace(node)
+	grace, moves := l.fateOf(node)
 	l.mu.Lock()
 	due := l.dueAt(absence, grace)
 	l.mu.Unlock()
@@ -145,6 +109,7 @@ func (l *leadership) checkNode(id string) {
 		if absent {
 			l.avoidAbsent(node, absence)
 			l.markAway(node, absence)
+			l.moveFromAbsent(node, absence, moves)
 		}
 		return
 	}

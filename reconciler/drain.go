@@ -8,7 +8,7 @@ import (
 )
 
 // The links of a drained node move one at a time (protocol D7). A move is a replaced link like any
-// other, so its routes are handed over as C16 says. All progress is in the state, and a new leader
+// other, so its names are released as C16 says. All progress is in the state, and a new leader
 // goes on from there.
 
 const (
@@ -18,7 +18,34 @@ const (
 	drainedPause = time.Second
 	// closeLimit bounds how long a moved link waits for the end of the connection that it replaces.
 	closeLimit = 5 * time.Second
+	// closePause is the wait before it is looked again whether a connection has ended, or may end.
+	closePause = 10 * time.Millisecond
+	// moveLimit bounds how long the next move waits for the routes over a moved link that stands.
+	moveLimit = 30 * time.Second
 )
+
+// drainWait is since when a drain has waited for a moved link that stands.
+type drainWait struct {
+	linkID string
+	since  time.Time
+}
+
+// awaitsMove reports whether the next link of a drained node has to wait for the last one. A link
+// that cannot be made holds the drain up until every way has failed (protocol C11), since the next
+// link would probably fail too.
+func (l *leadership) awaitsMove(view *fsm.View, node *fsm.Node) bool {
+	link, moving := view.Moving(node)
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if !moving || link.Status != fsm.LinkApplied {
+		delete(l.drains, node.ID)
+		return moving
+	}
+	if l.drains[node.ID].linkID != link.ID {
+		l.drains[node.ID] = drainWait{linkID: link.ID, since: time.Now()}
+	}
+	return time.Since(l.drains[node.ID].since) < moveLimit
+}
 
 // checkDrain moves the next link of a drained node, once the last one carries its names again. It
 // keeps looking for as long as the node is connected: a failover may bring a link back.
@@ -26,9 +53,12 @@ func (l *leadership) checkDrain(id string) {
 	view, key := l.view(), timerKey(timerDrain, id)
 	node, ok := view.Node(id)
 	if !ok || !node.Drained() || !node.Connected() {
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		delete(l.drains, id)
 		return
 	}
-	if _, moving := view.Moving(node); moving {
+	if l.awaitsMove(view, node) {
 		l.timers.AddAfter(key, drainPause)
 		return
 	}
@@ -55,19 +85,12 @@ func (l *leadership) moveLink(link *fsm.Link, nodeID string) {
 	}})
 }
 
-// awaitsClose reports whether a moved link is not to be dialled yet, because another node still
-// holds the connection that it replaces. The driver's own goes in the command that dials.
-func (d *driver) awaitsClose(view *fsm.View, link *fsm.Link) bool {
+// closeWait returns the time until the next look, if a moved link is not to be dialled yet because
+// another node still holds the connection that it replaces. The driver's own goes in the command that dials.
+func (d *driver) closeWait(view *fsm.View, link *fsm.Link) time.Duration {
 	former, closing := view.Closing(link)
 	if !closing || former.SourceNode == d.id || d.l.lastClosed.Load() == former.ID {
-		return false
+		return 0
 	}
-	if _, waiting := d.retries[link.ID]; !waiting {
-		d.retries[link.ID] = retry{due: time.Now().Add(closeLimit)}
-	}
-	if time.Now().After(d.retries[link.ID].due) {
-		return false
-	}
-	d.l.links.AddAfter(d.id, recallPause)
-	return true
+	return min(time.Until(d.clocks.start(link.ID, clockMoved).Add(closeLimit)), closePause)
 }

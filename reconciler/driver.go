@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"hash/fnv"
+	"maps"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -45,6 +46,9 @@ type driver struct {
 	flight   *flight
 	mirror   *mirror
 
+	// commandsUntil is the time before which lists that can wait are not asked for.
+	commandsUntil time.Time
+
 	reading reading // planFirstLists sets it, and at most one of the next three fields
 	// inherited is what earlier leaders knew, until the mirror is made of it or of a list.
 	inherited *fsm.View
@@ -76,6 +80,8 @@ type driver struct {
 	missing  map[string]int    // "connection not found" in a row, by link id
 	held     map[string]hold   // links whose routes wait
 	tests    map[string]string // by link id, the endpoint that answered a test dial; empty: none did
+	clocks   clocks
+	ended    map[string]*endedLink // by link id
 	// attempts and routeAttempts count failures in a row, for the back-off.
 	attempts        int
 	pausedUntil     time.Time // nothing but operators' requests before
@@ -129,9 +135,9 @@ func newDriver(l *leadership, node *fsm.Node, session fsm.Session, view *fsm.Vie
 		missing:  map[string]int{},
 		held:     map[string]hold{},
 		tests:    map[string]string{},
+		ended:    map[string]*endedLink{},
 	}
 	d.slice, d.sweeps = sweepPlace(node.ID)
-	d.holdForStale(view, node)
 	d.planFirstLists(view)
 	return d
 }
@@ -172,7 +178,6 @@ func (d *driver) stop(why error) {
 	d.stopped = why
 	d.l.lists.leave(d)
 	d.l.silence.forget(d.id)
-	d.l.handovers.endAll(d)
 	if d.flight != nil && d.flight.request != nil {
 		d.flight.request.finish(why)
 	}
@@ -210,7 +215,15 @@ func (d *driver) forget(name fsm.NameKey) {
 			}
 		}
 	}
-	d.l.handovers.reported(d, name)
+	maps.DeleteFunc(d.ended, func(id string, ended *endedLink) bool {
+		_, had := ended.names[name]
+		if had {
+			d.l.timers.Add(timerKey(timerMark, d.id)) // Its own routes may have waited for the report.
+			d.mirror.noteReported(id)
+		}
+		return had
+	})
+	d.mirrorChanged(false)
 }
 
 // wantLists wakes the driver to read the node's lists as soon as they have their turn.
@@ -407,6 +420,7 @@ func (d *driver) answered(flight *flight, err error, handle func()) {
 	defer d.mu.Unlock()
 	if d.stopped == nil && d.flight == flight && d.succeeded(err) {
 		handle()
+		d.mirrorChanged(false)
 	}
 }
 

@@ -37,6 +37,7 @@ func (l *leadership) take(changes fsm.Changes, view *fsm.View) {
 	} else {
 		marked = l.followSome(changes, view, former)
 	}
+	l.releases.follow(changes, view)
 	l.inherited = nil
 	if pathsChanged || len(changes.Names)+len(changes.Services) > 0 {
 		l.changedAt.Store(view.Index()) // before the view is published: classSums relies on it
@@ -100,7 +101,7 @@ func (l *leadership) followSome(changes fsm.Changes, view *fsm.View, former *for
 		}
 	}
 	for _, change := range changes.Links {
-		l.followEnds(change, view)
+		l.followAcceptingEnd(change, view)
 		for _, id := range ends(change, view) {
 			marked[id] = struct{}{}
 		}
@@ -114,6 +115,23 @@ func (l *leadership) followSome(changes fsm.Changes, view *fsm.View, former *for
 	return marked
 }
 
+// followAcceptingEnd has the connections of a link's accepting end read when the source has let go
+// of the link, since that end may not have.
+func (l *leadership) followAcceptingEnd(change fsm.LinkChange, view *fsm.View) {
+	before := change.Before
+	if before == nil || before.Status != fsm.LinkApplied {
+		return
+	}
+	if link, ok := view.Link(before.ID); ok && link.Live() && link.DestNode == before.DestNode && link.DestRevision == before.DestRevision {
+		return
+	}
+	if d, ok := l.driver(before.DestNode); ok {
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		d.reading.wantConnections()
+	}
+}
+
 // followNames marks each changed name in the drivers that forwarded it or are to forward it, and
 // adds their nodes to marked.
 func (l *leadership) followNames(changes fsm.Changes, view *fsm.View, former *forwarderCache, marked map[string]struct{}) {
@@ -124,6 +142,8 @@ func (l *leadership) followNames(changes fsm.Changes, view *fsm.View, former *fo
 			if d, ok := l.driver(id); ok {
 				d.mark(key, view.Index())
 				marked[id] = struct{}{}
+			} else {
+				l.timers.AddAfter(timerKey(timerNode, id), absentPause) // Its link may have to move now.
 			}
 		}
 	}
@@ -197,6 +217,7 @@ func (l *leadership) wakeNodes(changes fsm.Changes, view *fsm.View) {
 	for _, id := range changes.Nodes {
 		node, ok := view.Node(id)
 		if !ok {
+			l.forgetAbsence(id)
 			continue
 		}
 		l.scheduleNode(node, false)

@@ -21,7 +21,7 @@ const maxFullState = 3_500_000
 func (d *driver) sendFullState(view *fsm.View, link *fsm.Link) {
 	var routes []routeKey
 	for over, record := range view.NodeRoutes(d.id) {
-		if over.ID == link.ID {
+		if over.ID == link.ID && d.l.releases.plan(d.group).waitOf(d.id, record.Key).left <= 0 {
 			routes = append(routes, routeKey{linkID: link.ID, name: record.Key})
 		}
 	}

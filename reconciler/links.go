@@ -2,6 +2,7 @@ package reconciler
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -26,6 +27,9 @@ type linkPlan struct {
 	gone []string
 	// untested is a link that stands and whose endpoint is to be tested; nil if there is none.
 	untested *fsm.Link
+	// keepsForFarEnd: the deletions wait for the group at their other end, and the dials with them.
+	keepsForFarEnd bool
+	agenda
 }
 
 // reconcileLinks sends the next difference between the links that the node dialled
@@ -33,11 +37,15 @@ type linkPlan struct {
 // free.
 func (d *driver) reconcileLinks(view *fsm.View) {
 	plan := d.planLinks(view)
-	if d.withdrawFirst(view, plan.deletes) {
+	d.attend(view, plan.agenda, linkWork)
+	if routes := d.routesToWithdraw(view, plan.deletes); len(routes) > 0 {
+		d.sendRoutes(routes, nil, func(ackOf) {
+			d.linksNoted = true
+			d.release()
+		})
 		return
 	}
-	if d.l.handovers.recalling(plan.deletes) {
-		d.l.links.AddAfter(d.id, recallPause)
+	if plan.keepsForFarEnd {
 		return
 	}
 	// Only in an increment can a dial be bounded, so what fits into one goes first
@@ -71,16 +79,16 @@ func (d *driver) planLinks(view *fsm.View) linkPlan {
 			continue
 		}
 		if d.seemsToStand(link) {
-			d.needLists()
-			d.l.links.Add(d.id)
-		} else if d.scheduleDial(view, link) {
+			plan.relist = true
+		} else if d.dialDue(view, link, &plan.agenda) {
 			due = append(due, link)
 		} else if d.untested(view, link) {
 			plan.untested = link
 		}
 	}
 	plan.creates = d.selectDials(view, due)
-	plan.deletes = d.superfluous(view)
+	plan.deletes = d.superfluous(view, &plan.agenda)
+	plan.keepsForFarEnd = plan.after(min(d.farEndWait(view, plan.deletes), closePause))
 	d.pace.planned(plan, due)
 	return plan
 }
@@ -92,28 +100,29 @@ func (d *driver) seemsToStand(link *fsm.Link) bool {
 	return link.Status == fsm.LinkApplied && (!ok || !held.outgoing)
 }
 
-// scheduleDial reports whether a link is to be dialled now. If not, it sees to it that
-// the driver looks again in time.
-func (d *driver) scheduleDial(view *fsm.View, link *fsm.Link) bool {
+// dialDue reports whether a link is to be dialled now. If not, it adds to the agenda what has to
+// happen first.
+func (d *driver) dialDue(view *fsm.View, link *fsm.Link, a *agenda) bool {
 	if !push.GroupConnected(view, link.DestGroup) {
 		return false // protocol C7; the group's next registration wakes us
 	}
-	if (link.NeedsCredentials() || link.Status == fsm.LinkFailed) && d.l.replaceWithAbsentEndpoint(view, link) {
+	if reason := endpointLost(view, link); reason != "" {
+		a.replace = append(a.replace, replacement{link, reason})
 		return false
 	}
 	if link.NeedsCredentials() {
-		if d.l.replaceWithoutEndpoint(view, link) || !endpointConnected(view, link) || view.Withheld(link) {
+		if !endpointConnected(view, link) || view.Withheld(link) {
 			return false // its next registration wakes us
 		}
 		if !d.l.nodeReached(view, link.EndpointNode) {
-			d.l.links.AddAfter(d.id, reachPause)
-			return false
+			return !a.after(reachPause)
 		}
 	}
 	switch link.Status {
 	case fsm.LinkPending:
-		// A test dial makes no connection, so it need not wait for the end of another.
-		return link.NeedsCredentials() && !push.Enforced(view, link).GetNoTestDials() || !d.awaitsClose(view, link)
+		// A test dial makes no connection, so the first one need not wait for the end of another.
+		_, tested := d.tests[link.ID]
+		return !a.after(d.closeWait(view, link)) || !tested && link.NeedsCredentials() && !push.Enforced(view, link).GetNoTestDials()
 	case fsm.LinkFailed:
 		if node, ok := view.Node(link.EndpointNode); ok && node.State == fsm.NodePresent && !node.Connected() {
 			return false // it returns or departs soon, and a dial would hold up the link to its sibling
@@ -123,14 +132,10 @@ func (d *driver) scheduleDial(view *fsm.View, link *fsm.Link) bool {
 			waiting = retry{failures: link.Failures, due: time.Now().Add(dialDelay(link.Failures))}
 			d.retries[link.ID] = waiting
 			if link.Failures%rerouteAfter == 0 {
-				d.l.reroute(view, link)
+				a.reroute = append(a.reroute, link)
 			}
 		}
-		wait := time.Until(waiting.due)
-		if wait > 0 {
-			d.l.links.AddAfter(d.id, wait)
-		}
-		return wait <= 0
+		return !a.after(time.Until(waiting.due))
 	}
 	return false
 }
@@ -155,16 +160,18 @@ func (l *leadership) replaceWithoutEndpoint(view *fsm.View, link *fsm.Link) bool
 	return true
 }
 
-// replaceWithAbsentEndpoint makes a link anew that waits for a node without a session while a
-// sibling could be dialled, and reports whether it does. A node that holds the link departs for
-// it; any other may keep its grace for minutes (protocol D2).
-func (l *leadership) replaceWithAbsentEndpoint(view *fsm.View, link *fsm.Link) bool {
-	if link.Status != fsm.LinkPending && link.Status != fsm.LinkFailed || link.DestNode == link.EndpointNode ||
-		endpointConnected(view, link) || len(fsm.Dialable(view.LinkCandidates(link.DestGroup))) == 0 {
-		return false
+// endpointLost says why a link that waits for its dial is to be made anew; empty if it is not. A
+// node that holds the link departs for it, but any other may keep its grace for minutes (protocol D2).
+func endpointLost(view *fsm.View, link *fsm.Link) string {
+	node, known := view.Node(link.EndpointNode)
+	switch {
+	case link.Status != fsm.LinkFailed && (link.Status != fsm.LinkPending || !link.NeedsCredentials()), known && node.Connected() && node.State == fsm.NodePresent:
+	case link.DestNode != link.EndpointNode && len(fsm.Dialable(view.LinkCandidates(link.DestGroup))) > 0:
+		return "the node that it dials is not connected"
+	case link.NeedsCredentials() && (!known || node.State != fsm.NodePresent):
+		return "the node that it dials has left"
 	}
-	l.replaceLink(link, "the node that it dials is not connected", timerKey(timerSource, link.ID))
-	return true
+	return ""
 }
 
 // reachPause is the wait before it is looked again whether a replica is reached.
@@ -198,7 +205,7 @@ func (d *driver) keeps(view *fsm.View, id string) bool {
 }
 
 // superfluous returns the outgoing connections that the node is not to keep.
-func (d *driver) superfluous(view *fsm.View) []string {
+func (d *driver) superfluous(view *fsm.View, a *agenda) []string {
 	var ids []string
 	for id, held := range d.mirror.links {
 		if !held.outgoing {
@@ -207,8 +214,7 @@ func (d *driver) superfluous(view *fsm.View) []string {
 		if d.keeps(view, id) {
 			continue
 		}
-		if wait := time.Until(d.retries[id].due); wait > 0 {
-			d.l.links.AddAfter(d.id, wait) // what woke us may have come before its time
+		if a.after(time.Until(d.retries[id].due)) {
 			continue
 		}
 		ids = append(ids, id)
@@ -265,7 +271,7 @@ func (d *driver) linksDeleted(ids []string, acks map[string]*controllerpb.Connec
 			d.retries[id] = again // the next plan waits for it
 			continue
 		}
-		d.handOver(d.l.view(), id)
+		d.noteEnded(id, maps.Keys(d.mirror.link(id).routes))
 		d.l.lastClosed.Store(id)
 		delete(d.mirror.links, id) // the next plan finds the link gone
 	}
@@ -283,6 +289,7 @@ func (d *driver) linksDialled(links []*fsm.Link, acks map[string]*controllerpb.C
 		}
 		if result.Success {
 			d.linkHeld(link)
+			delete(d.retries, link.ID)
 		} else {
 			delete(d.mirror.links, link.ID)
 			d.logger.Warn("link failed", "link", link.ID, "endpoint", link.Endpoint, "error", result.Error)
@@ -296,7 +303,9 @@ func (d *driver) linksDialled(links []*fsm.Link, acks map[string]*controllerpb.C
 // it, what the new one has must be listed (protocol L1).
 func (d *driver) linkHeld(link *fsm.Link) {
 	held := d.mirror.link(link.ID)
-	held.outgoing = true
+	if !held.outgoing { // A node does not dial an id that it holds.
+		held.outgoing, held.keepalive = true, push.Enforced(d.l.view(), link).GetKeepalive() != nil
+	}
 	if len(held.routes) == 0 {
 		held.revision = link.SourceRevision
 	}
@@ -313,6 +322,7 @@ func (d *driver) linksReconciled(acks []*slimcppb.LinkAck, gone []string) {
 	}
 	command := &slimcppb.NodeReconciled{
 		NodeId: d.id, Session: d.session.Name.Proto(), Links: acks, GoneLinks: gone, TestedLinks: tested, StaleLinks: d.staleLinks(view),
+		Wait: d.batch.reportedWait(view).Proto(),
 	}
 	if len(d.failures) > 0 { // finding the forwarding links costs a hub all its links
 		command.Failures = d.currentFailures(view, view.ForwardingLinks(d.id))
@@ -408,14 +418,14 @@ func sourceSession(view *fsm.View, linkID string) fsm.SessionName {
 
 // connectionWait returns how long routes over a link are held back because the node said that
 // it has no such connection (protocol C10), or has two (protocol C12).
-func (d *driver) connectionWait(view *fsm.View, linkID string) time.Duration {
+func (d *driver) connectionWait(view *fsm.View, linkID string) routeWait {
 	if held, ok := d.mirror.links[linkID]; ok && held.duplicate {
-		return duplicateWait
+		return waitFor(slimcppb.WaitReason_WAIT_REASON_TWO_CONNECTIONS, linkID, duplicateWait)
 	}
 	if held, ok := d.held[linkID]; ok && held.dialled == sourceSession(view, linkID) {
-		return time.Until(held.until)
+		return waitFor(slimcppb.WaitReason_WAIT_REASON_NO_CONNECTION, linkID, time.Until(held.until))
 	}
-	return 0
+	return routeWait{}
 }
 
 // holdRoutes keeps routes over a link back for a while. The lists come first.

@@ -12,6 +12,10 @@ import (
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 )
 
+// slowLists is how long lists may take before commands get as long a turn after them. Others may ask
+// for a node's lists each second, so a slow node would be listed for ever and told nothing.
+const slowLists = 500 * time.Millisecond
+
 // listPair gathers the two answers to a pair of list requests.
 type listPair struct {
 	flight *flight
@@ -36,6 +40,9 @@ func (d *driver) gotList(p *listPair, field **southbound.Answer, answer southbou
 		return
 	}
 	d.endList()
+	if time.Since(p.flight.since) > slowLists {
+		d.commandsUntil = time.Now().Add(slowLists)
+	}
 	err := p.connections.Err
 	if p.routes != nil {
 		err = errors.Join(err, p.routes.Err)
@@ -53,6 +60,10 @@ func (d *driver) gotList(p *listPair, field **southbound.Answer, answer southbou
 // bounded over the whole fleet.
 func (d *driver) listsTurn(view *fsm.View) bool {
 	if d.reading == readNothing {
+		return false
+	}
+	if wait := time.Until(d.commandsUntil); wait > 0 && !d.reading.first() {
+		d.l.links.AddAfter(d.id, wait)
 		return false
 	}
 	bytes := connectionListBytes
@@ -151,6 +162,7 @@ func (d *driver) connectionsListed(view *fsm.View, connections []*controllerpb.C
 		d.needLists()
 	case !d.mirror.assumed:
 		d.mirror.listed = true // without links there are no routes
+		d.mirrorChanged(false)
 	}
 	d.release()
 }
@@ -196,9 +208,8 @@ func (d *driver) listed(view *fsm.View, connections []*controllerpb.ConnectionEn
 		return
 	}
 	d.watchDuplicates(view, fresh)
-	d.handOverEnded(view, fresh)
+	d.noteEndedLinks(view, fresh)
 	drifted := d.mirror.load(fresh)
-	d.resumeHandovers(view)
 	d.inherited, d.replayed = nil, false
 	d.forgetLinks(view)
 	d.askSources(view)
@@ -251,6 +262,7 @@ func (d *driver) forgetLinks(view *fsm.View) {
 		link, ok := view.Link(id)
 		return !held && (!ok || !link.Live())
 	}
+	d.clocks.forget(gone)
 	maps.DeleteFunc(d.retries, func(id string, _ retry) bool { return gone(id) })
 	maps.DeleteFunc(d.missing, func(id string, _ int) bool { return gone(id) })
 	maps.DeleteFunc(d.tests, func(id, _ string) bool { return gone(id) })

@@ -1,10 +1,12 @@
 package reconciler
 
 import (
+	"iter"
 	"time"
 
 	"github.com/slim-cp/slim-cp/fsm"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
+	"github.com/slim-cp/slim-cp/southbound/push"
 )
 
 // mirror is what a node holds in one session, from its lists and from what it
@@ -33,6 +35,8 @@ type connection struct {
 // heldLink is a remote connection that the node holds.
 type heldLink struct {
 	connection
+	// keepalive: the node dialled the connection with one, so it notices in seconds if that dies.
+	keepalive bool
 	// revision of the link at this end when the routes were last known. A raised
 	// one means another connection: its routes are listed before they are set.
 	revision uint64
@@ -61,6 +65,17 @@ type heldRoute struct {
 	// repeated: a full state set it although it was found, or it was set before any list
 	// was read. There may be two, so an acknowledged deletion proves nothing.
 	repeated bool
+}
+
+// names yields the names whose routes the node has refused to delete, or all others.
+func (h *heldLink) names(undeletable bool) iter.Seq[fsm.NameKey] {
+	return func(yield func(fsm.NameKey) bool) {
+		for name, route := range h.routes {
+			if route.undeletable == undeletable && !yield(name) {
+				return
+			}
+		}
+	}
 }
 
 func newMirror() *mirror { return &mirror{links: map[string]*heldLink{}} }
@@ -98,6 +113,12 @@ func (m *mirror) canDelete(name fsm.NameKey) bool {
 	return false
 }
 
+// mayRefuse reports whether the node may have forgotten how to delete a route (protocol N6).
+func (m *mirror) mayRefuse(key routeKey) bool {
+	held := m.link(key.linkID)
+	return held.routes[key.name].doubtful || held.routes[key.name].found && !held.outgoing
+}
+
 // repeat notes that a full state is about to set a route, and reports whether it
 // may. A route that the node has forgotten it would set a second time, and then
 // could delete only one of the two.
@@ -122,6 +143,13 @@ func (m *mirror) forget(name fsm.NameKey) {
 			route.doubtful, held.reported = true, time.Now()
 			held.routes[name] = route
 		}
+	}
+}
+
+// noteReported notes that the node has reported the loss of a link, if the mirror still has that.
+func (m *mirror) noteReported(linkID string) {
+	if held, ok := m.links[linkID]; ok {
+		held.reported = time.Now()
 	}
 }
 
@@ -210,6 +238,7 @@ func (m *mirror) loadConnections(connections []*controllerpb.ConnectionEntry, kn
 				peer:     entry.GetPeerNodeId(),
 			},
 			duplicate: twice,
+			keepalive: push.HasKeepalive(entry.GetConfigData()),
 			revision:  known.revision(id),
 			routes:    map[fsm.NameKey]heldRoute{},
 		}

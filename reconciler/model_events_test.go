@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/dataplane"
+	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/reconciler"
 	"github.com/slim-cp/slim-cp/test/suite"
@@ -28,29 +29,52 @@ var reportedEvents = []event{
 	{"announce", 18, (*model).announce},
 	{"withdraw", 8, (*model).withdrawOne},
 	{"topology", 3, func(m *model) bool { m.changeTopology(); return true }},
-	{"rules", 3, (*model).changeRules},
 	{"endpoint", 3, (*model).changeEndpoint},
 	{"leader", 2, (*model).changeLeader},
 	{"restart", 1, (*model).restart},
 }
 
+// moveEvents move names between the nodes of a group, or take the control plane away meanwhile.
+var moveEvents = []event{
+	{"rules", 3, (*model).changeRules},
+	{"drain", 6, (*model).drain},
+	{"slow answers", 3, (*model).slowDown},
+	{"election during a move", 3, (*model).electDuringMove},
+	{"lose the control plane", 3, (*model).isolate},
+	{"firewall", 2, (*model).block},
+	{"restart a sibling", 3, (*model).restartSibling},
+	{"finalize-upgrade", 1, (*model).finalize},
+}
+
+const (
+	// lookTime is how soon the routes between siblings are looked at, and releaseTime how long names
+	// wait for a node with the recommended keepalives.
+	lookTime    = 30 * time.Second
+	releaseTime = 12 * time.Second
+	// sweptDeadline is for faults that no node reports: ten sweeps, the 140 s of a connection without
+	// a keepalive, and two rounds of the longest back-off.
+	sweptDeadline = 10*time.Minute + 140*time.Second + 2*time.Minute
+)
+
 // repairDeadline is what may follow an event, one after the other: the southbound keepalive, the
-// hold after a leader change, the departure grace, one dial that fails and the turns of a move.
+// hold after a leader change, the departure grace, one dial that fails and the turns of a move, the
+// release of the names, and the look at the group.
 func repairDeadline() time.Duration {
-	return 15*time.Second + reconciler.DefaultDepartureHold + time.Duration(world.DefaultGraces().GetDepartureMs())*time.Millisecond + 10*time.Second
+	grace := time.Duration(world.DefaultGraces().GetDepartureMs()) * time.Millisecond
+	return 15*time.Second + reconciler.DefaultDepartureHold + grace + 10*time.Second + releaseTime + lookTime
 }
 
 // TestModelWithoutSweeps is TestModel with a deadline: after the last of some events, every
-// message arrives in the time that the graces allow, and no sweep helps.
+// session works or is explained in the time that the graces allow, and no sweep helps.
 func TestModelWithoutSweeps(t *testing.T) {
 	suite.Heavy(t)
 	for _, seed := range modelSeeds() {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
-			options := noSweep(world.Options{Seed: seed, Log: modelOutput(), TidyPeers: true})
+			options := noSweep(world.Options{Seed: seed, Log: modelOutput(), Schema: modelSchema(seed)})
 			options.Reconciler.LongList = int(seed % 2)
 			world.Run(t, options, func(t *testing.T, w *world.World) {
 				m := &model{
-					t: t, w: w, random: rand.New(rand.NewPCG(seed, 3)), log: options.Log, counts: map[string]int{}, events: reportedEvents,
+					t: t, w: w, random: rand.New(rand.NewPCG(seed, 3)), log: options.Log, counts: map[string]int{}, events: slices.Concat(reportedEvents, moveEvents),
 					shared: true, unswept: true,
 					topologies: [][]*slimcppb.Segment{
 						{world.Segment("star", "g1~*")},
@@ -58,18 +82,14 @@ func TestModelWithoutSweeps(t *testing.T) {
 						{world.Segment("ring", "g1~g2", "g2~g3", "g3~g4", "g4~g5", "g5~g1")},
 					},
 				}
+				defer m.printSteps()
 				m.populate(withServerKeepalive)
 				m.changeTopology()
 				for range 8 {
 					for range 20 {
 						m.step()
 					}
-					m.note("the last event")
-					pass(repairDeadline())
-					synctest.Wait()
-					if defects := w.DeliveryDefects(); len(defects) > 0 {
-						t.Fatalf("%v after the last event:\n  %s", repairDeadline(), strings.Join(defects, "\n  "))
-					}
+					m.judge(repairDeadline())
 				}
 				w.Settle()
 				w.SetRules()
@@ -90,6 +110,9 @@ func (m *model) changeRules() bool {
 	}
 	rules := []*slimcppb.NameRule{{Match: "org/ns/service", Announce: some(), Export: some(), Nearest: m.random.IntN(2) == 0}}
 	rules = rules[:m.random.IntN(2)]
+	if m.rule = nil; len(rules) > 0 {
+		m.rule = rules[0]
+	}
 	m.note("rules %v", rules)
 	m.w.SetRules(rules...)
 	return true
@@ -124,4 +147,105 @@ func (m *model) spoilRoutedLink(what string, spoil func(linkID string) bool) boo
 	link := links[m.random.IntN(len(links))]
 	m.note("%s %v", what, link)
 	return spoil(link.ID)
+}
+
+// drain drains a node, or takes its mark away.
+func (m *model) drain() bool {
+	synctest.Wait()
+	member := m.members[m.random.IntN(len(m.members))]
+	drained := m.random.IntN(2) == 0
+	if _, known := m.w.View().Node(member.node.ID()); !known {
+		return false
+	}
+	m.note("drain %s %v", member.node.ID(), drained)
+	m.w.Apply(&slimcppb.Command{Payload: &slimcppb.Command_DrainNode{DrainNode: &slimcppb.DrainNode{NodeId: member.node.ID(), Drained: drained}}})
+	return true
+}
+
+// slowDown delays the answers of all nodes a little, and those of one node a lot.
+func (m *model) slowDown() bool {
+	id, delay := m.members[m.random.IntN(len(m.members))].node.ID(), time.Duration(m.random.IntN(2000))*time.Millisecond
+	m.note("answers of %s take %v", id, delay)
+	m.w.Taps.Set(slowNode(id, delay))
+	return true
+}
+
+func (m *model) electDuringMove() bool {
+	if m.random.IntN(2) == 0 || !m.drain() {
+		m.changeTopology()
+	}
+	pass(time.Duration(m.random.IntN(300)) * time.Millisecond)
+	return m.changeLeader()
+}
+
+// isolate takes the control plane from a whole site, or from one of its nodes.
+func (m *model) isolate() bool {
+	synctest.Wait()
+	first, ok := m.pick(isRunning)
+	if !ok || len(m.mends) > 2 {
+		return m.mendOne()
+	}
+	site := m.random.IntN(2) == 0
+	lost := slices.DeleteFunc(slices.Clone(m.members), func(other *member) bool {
+		return other.isolated || other.node.Phase() != dataplane.Registered || other != first && (!site || other.node.Group() != first.node.Group())
+	})
+	set := func(on bool) {
+		for _, member := range lost {
+			m.note("%s is without the control plane: %v", member.node.ID(), on)
+			member.isolated = on
+			m.w.Isolate(member.node, on)
+		}
+	}
+	set(true)
+	m.mends = append(m.mends, func() { set(false) })
+	return true
+}
+
+// block puts a firewall between two groups that link without credentials.
+func (m *model) block() bool {
+	a, b := 1+m.random.IntN(modelGroups-1), 1+m.random.IntN(modelGroups-1)
+	if a == b || len(m.mends) > 2 {
+		return m.mendOne()
+	}
+	set := func(on bool) {
+		m.note("firewall between g%d and g%d: %v", a, b, on)
+		m.w.Network.Block(fmt.Sprint("g", a), fmt.Sprint("g", b), on)
+	}
+	set(true)
+	m.mends = append(m.mends, func() { set(false) })
+	return true
+}
+
+func (m *model) mendOne() bool {
+	if len(m.mends) == 0 {
+		return false
+	}
+	m.mends[0]()
+	m.mends = m.mends[1:]
+	return true
+}
+
+func (m *model) restartSibling() bool {
+	member, ok := m.pick(isRunning)
+	if ok {
+		m.restartNode(member, time.Duration(m.random.IntN(3000))*time.Millisecond)
+	}
+	return ok
+}
+
+func (m *model) restartNode(member *member, pause time.Duration) {
+	m.accept(member)
+	m.note("restart %s", member.node.ID())
+	member.node.Kill()
+	pass(pause)
+	m.w.Start(member.node)
+}
+
+func (m *model) finalize() bool {
+	if m.w.View().ActiveSchema() == fsm.SchemaVersion {
+		return false
+	}
+	m.note("finalize-upgrade")
+	m.w.FinalizeUpgrade()
+	return true
 }

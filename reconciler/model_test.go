@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/dataplane"
+	"github.com/slim-cp/slim-cp/fsm"
 	dataplanepb "github.com/slim-cp/slim-cp/proto/dataplane/v1"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/test/suite"
@@ -51,7 +52,7 @@ func TestModel(t *testing.T) {
 	}
 	for _, kind := range slices.Sorted(maps.Keys(counts)) {
 		t.Logf("%6d × %s", counts[kind], kind)
-		if len(seeds) >= modelRounds && counts[kind] < 200 {
+		if len(seeds) >= modelRounds && counts[kind] < 100 && kind != "finalize-upgrade" {
 			t.Errorf("only %d events of kind %q", counts[kind], kind)
 		}
 	}
@@ -86,14 +87,16 @@ func modelOutput() io.Writer {
 func playRound(t *testing.T, seed uint64, counts map[string]int) {
 	log := modelOutput()
 	random := rand.New(rand.NewPCG(seed, 2))
-	options := world.Options{Seed: seed, Log: log, TidyPeers: true}
+	options := world.Options{Seed: seed, Log: log}
 	if random.IntN(2) == 0 {
 		options.Teardown = 20 * time.Millisecond
 	}
 	options.Reconciler.OrphanDetection = random.IntN(2) == 0
 	options.Reconciler.LongList = int(seed % 2) // every other round is played as in a large fleet
+	options.Schema = modelSchema(seed)
 	world.Run(t, options, func(t *testing.T, w *world.World) {
-		m := &model{t: t, w: w, random: random, log: log, counts: counts, events: events}
+		m := &model{t: t, w: w, random: random, log: log, counts: counts, events: slices.Concat(events, moveEvents)}
+		defer m.printSteps()
 		m.populate()
 		for range modelQuiesces {
 			m.chooseTopologies()
@@ -122,6 +125,10 @@ type model struct {
 	shared     bool
 	stalled    bool // the log
 	unswept    bool // no sweep finds what nodes do not report
+	steps      []string
+	rule       *slimcppb.NameRule // of the service; nil: none
+	// mends end the faults that last until the world rests, and that the control plane cannot end.
+	mends []func()
 }
 
 type member struct {
@@ -134,16 +141,32 @@ type member struct {
 	accepted time.Time // when it last began to accept connections again
 	// secure: other groups need their own credentials to dial it. Such a dial
 	// cannot be bounded, so it has to end well before the world can rest.
-	secure bool
-	local  bool // its applications live in its process
-	names  map[string]bool
-	port   int
+	secure   bool
+	local    bool // its applications live in its process
+	names    map[string]bool
+	port     int
+	isolated bool // from the control plane
 }
 
 func (m *model) note(format string, args ...any) {
-	if m.log != nil {
-		fmt.Fprintf(m.log, "%s EVENT %s\n", time.Now().Format("04:05.000"), fmt.Sprintf(format, args...))
+	step := time.Now().Format("15:04:05.000 ") + fmt.Sprintf(format, args...)
+	if m.steps = append(m.steps, step); m.log != nil {
+		fmt.Fprintln(m.log, "EVENT", step)
 	}
+}
+
+func (m *model) printSteps() {
+	if m.t.Failed() && m.log == nil {
+		m.t.Logf("the steps were:\n  %s", strings.Join(m.steps, "\n  "))
+	}
+}
+
+// modelSchema lets every third round begin before finalize-upgrade.
+func modelSchema(seed uint64) uint32 {
+	if seed%3 == 0 {
+		return fsm.FlowSchema
+	}
+	return fsm.SchemaVersion
 }
 
 func (m *model) populate(common ...func(*dataplane.NodeOptions)) {
@@ -161,7 +184,11 @@ func (m *model) populate(common ...func(*dataplane.NodeOptions)) {
 			if local {
 				changes = append(changes, func(o *dataplane.NodeOptions) { o.LocalApplications = true })
 			}
+			if g == 2 {
+				changes = append(changes, withStaticPeers)
+			}
 			node := m.w.AddNode(fmt.Sprintf("g%d", g+1), fmt.Sprintf("n%d", i+1), changes...)
+			node.Announce(callerName(node))
 			m.members = append(m.members, &member{node: node, secure: secure, local: local, names: map[string]bool{}})
 		}
 	}
@@ -180,6 +207,7 @@ func (m *model) chooseTopologies() {
 			{world.Segment("left", "g1~g2", "g2~g3"), world.Segment("right", "g3~g4", "g4~g5", "g3~g5")},
 			{world.Segment("spoke-$group", "$group~g1")},
 			{world.Segment("one", "g1~*"), world.Segment("two", "g2~*")},
+			twoHubs(),
 			{},
 		}
 	}
@@ -191,6 +219,14 @@ func (m *model) chooseTopologies() {
 		}
 	}
 	m.changeTopology()
+}
+
+// twoHubs gives each of three tenants a segment of its own with both hubs.
+func twoHubs() (segments []*slimcppb.Segment) {
+	for _, tenant := range []string{"g3", "g4", "g5"} {
+		segments = append(segments, world.Segment(tenant, tenant+"~g1", tenant+"~g2"))
+	}
+	return segments
 }
 
 // event is one kind of what may happen. do returns false if it cannot happen now.
@@ -325,7 +361,7 @@ func (m *model) crash() bool {
 }
 
 func (m *model) deregister() bool {
-	member, ok := m.pick(func(member *member) bool { return member.running && !member.stalled })
+	member, ok := m.pick(func(member *member) bool { return member.running && !member.stalled && !member.isolated })
 	if !ok || m.stalled {
 		return false
 	}
@@ -537,6 +573,7 @@ func (m *model) rest() {
 			member.running = true
 		}
 	}
+	m.judge(sweptDeadline)
 	m.w.Settle()
 	m.note("at rest")
 }

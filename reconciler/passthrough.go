@@ -29,21 +29,15 @@ func (e *BusyError) Error() string {
 	return fmt.Sprintf("node %s is busy: command sent %d s ago", e.NodeID, int(e.Since.Seconds()))
 }
 
-// listRequest is an operator's request for one of a node's own tables. It goes
+// listRequest is a request for one of a node's own tables in full, as operators make it. It goes
 // out next after what is in flight, so that it is not starved.
 type listRequest struct {
 	connections bool
-	answer      chan southbound.Answer // takes one answer without blocking
+	// deliver takes the answer, with the driver's lock held. It must not block, and may be called again.
+	deliver func(southbound.Answer)
 }
 
 func (r *listRequest) finish(err error) { r.deliver(southbound.Answer{Err: err}) }
-
-func (r *listRequest) deliver(answer southbound.Answer) {
-	select {
-	case r.answer <- answer:
-	default:
-	}
-}
 
 // ListConnections returns the connections that a node holds, asked of the node
 // itself. It blocks for up to 10 s; see BusyError, ErrNotConnected and
@@ -70,12 +64,18 @@ func (r *Reconciler) list(ctx context.Context, nodeID string, connections bool) 
 	}
 	ctx, cancel := context.WithTimeout(ctx, passThroughTimeout)
 	defer cancel()
-	request := &listRequest{connections: connections, answer: make(chan southbound.Answer, 1)}
+	answers := make(chan southbound.Answer, 1)
+	request := &listRequest{connections: connections, deliver: func(answer southbound.Answer) {
+		select {
+		case answers <- answer:
+		default:
+		}
+	}}
 	if err := d.ask(request); err != nil {
 		return southbound.Answer{}, err
 	}
 	select {
-	case answer := <-request.answer:
+	case answer := <-answers:
 		if errors.Is(answer.Err, ErrSessionOver) || errors.Is(answer.Err, southbound.ErrStreamEnded) {
 			return southbound.Answer{}, ErrNotConnected
 		}

@@ -166,7 +166,7 @@ type leadership struct {
 	undeletable *undeletableLog
 	lists       *listLimiter
 	silence     *silenceJudge
-	handovers   *handovers
+	releases    *releaseBoard
 	moves       moveClock
 	siblings    *siblings.Watcher
 
@@ -194,6 +194,8 @@ type leadership struct {
 	returned map[string]time.Time
 	// dials are of links that are connecting, by link id.
 	dials map[string]dial
+	// drains has the link that each drained node's next move waits for, by node id.
+	drains map[string]drainWait
 	// heldUntil: nobody departs before, and no absence began earlier (protocol D3).
 	heldUntil time.Time
 }
@@ -213,6 +215,7 @@ func newLeadership(options Options, term uint64) *leadership {
 		drivers:    map[string]*driver{},
 		absences:   map[string]absence{},
 		returned:   map[string]time.Time{},
+		drains:     map[string]drainWait{},
 		dials:      map[string]dial{},
 		forwarders: &forwarderCache{},
 		sums:       nameSums{seed: maphash.MakeSeed()},
@@ -225,7 +228,16 @@ func newLeadership(options Options, term uint64) *leadership {
 	l.outbox = newOutbox(l)
 	l.undeletable = newUndeletableLog()
 	l.lists = newListLimiter(func(nodeID string) { l.links.Add(nodeID) })
-	l.handovers = newHandovers(func(nodeID string) { l.timers.Add(timerKey(timerMark, nodeID)) })
+	l.releases = &releaseBoard{
+		view: view, ends: map[string]time.Time{}, marked: map[string]*markedNode{},
+		holder:      func(nodeID string) (holder, bool) { return l.driver(nodeID) },
+		wake:        func(nodeID string) { l.timers.Add(timerKey(timerMark, nodeID)) },
+		reviewAfter: func(group string, delay time.Duration) { l.timers.AddAfter(timerKey(timerRelease, group), delay) },
+		released: func(nodeID string, index uint64) {
+			released := &slimcppb.Command_Released{Released: &slimcppb.Released{NodeId: nodeID, Index: index}}
+			l.outbox.send(outgoing{command: &slimcppb.Command{Schema: fsm.WitnessSchema, Payload: released}})
+		},
+	}
 	l.silence = newSilenceJudge(options.Logger)
 	l.siblings = siblings.New(siblings.Options{
 		Store: options.Store, Call: options.Nodes.Call, Propose: l.propose, Term: term,

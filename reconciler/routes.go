@@ -21,7 +21,6 @@ func (d *driver) reconcileRoutes(view *fsm.View, node *fsm.Node) {
 		d.l.links.Add(d.id)
 		return
 	}
-	d.answerRecalls(view)
 	if !d.batch.open && !d.batch.waiting() {
 		return
 	}
@@ -29,7 +28,9 @@ func (d *driver) reconcileRoutes(view *fsm.View, node *fsm.Node) {
 	if !d.batch.open {
 		d.batch.start(view, func() ([]markedName, bool) {
 			names, stamped := d.differing(view, node, forwarding)
-			names = d.withRecalled(view, names)
+			if recalled := d.l.releases.plan(d.group).recalledFrom(view, d.id, d.mirror.canDelete); len(recalled) > 0 {
+				names = slices.Compact(slices.SortedFunc(slices.Values(append(names, recalled...)), compareNames))
+			}
 			d.comparedAt = 0
 			if len(names) == 0 && !stamped {
 				d.comparedAt = view.Index()
@@ -38,12 +39,9 @@ func (d *driver) reconcileRoutes(view *fsm.View, node *fsm.Node) {
 		})
 	}
 	next := d.nextStep(view, node, forwarding)
-	if next.wait > 0 {
-		d.batch.blocked = true
-		d.l.timers.AddAfter(timerKey(timerMark, d.id), next.wait)
-	}
+	d.attend(view, next.agenda, routeWork)
 	switch {
-	case len(next.sets) > 0 && len(d.superfluous(view)) > 0:
+	case len(next.sets) > 0 && len(d.superfluous(view, &agenda{})) > 0:
 		// The routes over those connections go only with them, and no name may have two (E15).
 		d.routesNoted = true
 		d.reconcileLinks(view)
@@ -168,6 +166,10 @@ func (d *driver) sendStep(view *fsm.View, node *fsm.Node, next step) {
 			d.batch.blocked = true
 		}
 		d.batch.at, d.routesNoted = next.upTo, true
+		for _, name := range next.again {
+			d.batch.mark(name)
+			d.batch.unfinished = true
+		}
 		if replaced := slices.DeleteFunc(next.replaced, func(key routeKey) bool { return unset[key.name] }); len(replaced) > 0 {
 			d.sendRoutes(replaced, nil, func(ackOf) { d.release() })
 		} else {
@@ -189,7 +191,6 @@ func (d *driver) sendRoutes(deletes, sets []routeKey, handle func(ackOf)) {
 	if len(sets) > 0 {
 		calls = append(calls, routeCall(push.RoutesToSet, sets))
 	}
-	lost := d.l.handovers.linksOf(d)
 	d.callRoutes(calls, deletes, sets, func(answers []southbound.Answer) {
 		var of ackOf
 		if len(deletes) > 0 {
@@ -197,18 +198,9 @@ func (d *driver) sendRoutes(deletes, sets []routeKey, handle func(ackOf)) {
 			for _, key := range deletes {
 				d.deleted(key, of(key))
 			}
-			// A route that went with its connection may not have left the peers yet.
-			d.l.handovers.deleted(d, slices.DeleteFunc(deletes, func(key routeKey) bool { return !of(key).GetSuccess() }))
 		}
 		if len(sets) > 0 {
 			of = d.readAcks(push.RoutesToSet, sets, answers[len(answers)-1])
-			for i, key := range sets {
-				// The loss of a route that was never set is never reported. But a handover that is
-				// older than this command has its names from routes that the node did hold.
-				if !of(key).GetSuccess() && !slices.Contains(lost, key.linkID) {
-					d.l.handovers.deleted(d, sets[i:i+1])
-				}
-			}
 		}
 		handle(of)
 	})
@@ -262,6 +254,9 @@ func (d *driver) deleted(key routeKey, ack *controllerpb.RouteAck) {
 		if route := held.routes[key.name]; missing || route.repeated || route.doubtful {
 			d.needLists() // the answer proves nothing if the node set it twice
 		}
+		if missing {
+			d.noteEnded(key.linkID, slices.Values([]fsm.NameKey{key.name}))
+		}
 		delete(held.routes, key.name)
 		return
 	}
@@ -271,6 +266,8 @@ func (d *driver) deleted(key routeKey, ack *controllerpb.RouteAck) {
 	d.batch.blocked = true
 	d.l.counters.undeletable.Add(1)
 	held.routes[key.name] = heldRoute{undeletable: true}
+	d.clocks.start(key.linkID, clockStuck)
+	d.mirrorChanged(true)
 	d.logger.Info("node cannot delete a route", "route", key.name.Name(), "link", key.linkID, "error", text)
 }
 
@@ -324,7 +321,7 @@ func (d *driver) routeFailed(view *fsm.View, node *fsm.Node, key routeKey, text 
 // batch was opened, apart from what it refused.
 func (d *driver) confirm(view *fsm.View, node *fsm.Node, forwarding fsm.ForwardingLinks) {
 	index, relevant, refused := d.batch.index, d.batch.relevant, d.batch.refused
-	if d.batch.blocked || len(d.mirror.unconfirmed) > 0 {
+	if d.batch.blocked || d.batch.unfinished || len(d.mirror.unconfirmed) > 0 {
 		index = 0
 	}
 	d.batch.close()
@@ -339,8 +336,8 @@ func (d *driver) confirm(view *fsm.View, node *fsm.Node, forwarding fsm.Forwardi
 	if len(failed) > fsm.MaxFailures {
 		index, failed = 0, failed[:fsm.MaxFailures] // too many to tell one by one
 	}
-	stale := d.staleLinks(view)
-	if (index == 0 || !relevant) && sameFailures(node.Failures, failed) && slices.Equal(node.StaleLinks, stale) {
+	stale, wait := d.staleLinks(view), d.batch.reportedWait(view)
+	if (index == 0 || !relevant) && sameFailures(node.Failures, failed) && slices.Equal(node.StaleLinks, stale) && node.Wait == wait {
 		if d.routesNoted {
 			d.routesNoted = false
 			d.l.routes.Add(d.id)
@@ -348,7 +345,7 @@ func (d *driver) confirm(view *fsm.View, node *fsm.Node, forwarding fsm.Forwardi
 		return // a write that changes nothing would only wake others
 	}
 	d.propose(&slimcppb.Command{Payload: &slimcppb.Command_NodeReconciled{NodeReconciled: &slimcppb.NodeReconciled{
-		NodeId: d.id, Session: d.session.Name.Proto(), Index: index, Failures: failed, StaleLinks: stale,
+		NodeId: d.id, Session: d.session.Name.Proto(), Index: index, Failures: failed, StaleLinks: stale, Wait: wait.Proto(),
 	}}})
 }
 

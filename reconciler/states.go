@@ -52,9 +52,8 @@ const (
 type learning uint8
 
 const (
-	unreadStale learning = iota // No list has shown the node's stale routes yet; its group's names wait.
-	unread                      // The state does not have yet what the node's lists say.
-	learned                     // The state has it (see noteRead).
+	unread  learning = iota // The state does not have yet what the node's lists say.
+	learned                 // The state has it (see noteRead).
 )
 
 // silenceReport says whether the log knows of driver.silent.

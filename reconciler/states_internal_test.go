@@ -75,7 +75,6 @@ func TestTransitionsOfADriver(t *testing.T) {
 		"the node says nothing":    {func(d *driver) { d.unanswered(d.flight) }, states{unread, reportSettled, flightUnanswered}},
 		"that is judged":           {func(d *driver) { d.unanswered(d.flight); d.checkSilence() }, states{unread, reportSettled, flightAsking}},
 		"that is told too late":    {func(d *driver) { propose(d); d.unanswered(d.flight) }, states{unread, reportSettled, flightProposing}},
-		"stale routes are shown":   {func(d *driver) { d.learning = unreadStale; d.resumeHandovers(d.l.view()) }, states{unread, reportSettled, flightListing}},
 		"the log takes a report":   {func(d *driver) { report(d, nil) }, states{unread, reportSettled, flightListing}},
 		"the log does not take it": {func(d *driver) { report(d, errors.New("no quorum")) }, states{unread, reportDue, flightListing}},
 		"the report is repeated":   {func(d *driver) { report(d, errors.New("no quorum")); d.checkSilence() }, states{unread, reportOut, flightListing}},

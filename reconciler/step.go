@@ -1,9 +1,10 @@
 package reconciler
 
 import (
-	"time"
+	"slices"
 
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/southbound/push"
 )
 
@@ -18,15 +19,9 @@ type step struct {
 	replaced []routeKey // deleted once the set of their name is acknowledged
 	swaps    int        // how many of the deletes still carry messages
 	upTo     int        // the batch is done up to here once the sets are answered
-	// wait is the time until the first route that is held back may go; 0 if none is.
-	wait time.Duration
-}
-
-// holdBack notes that a route waits.
-func (s *step) holdBack(wait time.Duration) {
-	if s.wait == 0 || wait < s.wait {
-		s.wait = wait
-	}
+	// again are names whose new routes are set only after the answer to these deletions.
+	again []fsm.NameKey
+	agenda
 }
 
 // comparison is what all names of one step are compared with.
@@ -35,6 +30,7 @@ type comparison struct {
 	node       *fsm.Node
 	forwarding fsm.ForwardingLinks
 	turns      turns
+	plan       *groupPlan
 	hasPeers   bool
 	// otherGateways: names may move between this node and others of its group.
 	otherGateways bool
@@ -42,7 +38,7 @@ type comparison struct {
 
 // nextStep compares names of the batch until a command is full.
 func (d *driver) nextStep(view *fsm.View, node *fsm.Node, forwarding fsm.ForwardingLinks) step {
-	with := comparison{view: view, node: node, forwarding: forwarding, turns: d.l.moves.turns()}
+	with := comparison{view: view, node: node, forwarding: forwarding, turns: d.l.moves.turns(), plan: d.l.releases.plan(d.group)}
 	if group, ok := view.Group(d.group); ok && group.Present > 1 {
 		with.hasPeers, with.otherGateways = true, with.turns.planned && otherGateways(view, node)
 	}
@@ -87,32 +83,32 @@ func (d *driver) compare(with *comparison, name markedName, next *step) {
 	if name.record == nil || with.view.NameRevision(name.record) > with.node.Acked {
 		d.batch.relevant = true
 	}
+	firstDelete, firstSet := len(next.deletes), len(next.sets)
 	working := d.compareHeld(with, name, next)
 	if name.record == nil {
 		return
 	}
-	first := len(next.sets)
 	heldBack := d.compareWanted(with, name, next)
-	setting := len(next.sets) > first
-	if fromSibling := setting && with.otherGateways && name.record.Revision < with.turns.index; len(working) == 0 && !fromSibling {
-		return
-	}
-	if wait := with.turns.ofMove(with.view, d.group, name.record, setting || heldBack); wait > 0 {
-		next.sets = next.sets[:first]
-		next.holdBack(wait)
-		return
-	}
-	switch {
-	case heldBack: // the old route serves until the new one can be set
-	case setting && !with.hasPeers:
-		next.replaced = append(next.replaced, working...)
-	default:
-		// A node offers its peers a name under the id of its first route, and withdraws it
-		// under that of its last. With both routes at once the peers would keep theirs for good.
-		next.deletes = append(next.deletes, working...)
-		if setting {
-			next.swaps += len(working)
+	setting := len(next.sets) > firstSet
+	fromSibling := setting && with.otherGateways && name.record.Revision < with.turns.index
+	if len(working) > 0 || fromSibling {
+		turn := with.turns.ofMove(with.view, d.group, name.record, setting || heldBack)
+		switch {
+		case next.holdBack(waitFor(slimcppb.WaitReason_WAIT_REASON_TURN, "", turn)):
+			next.sets = next.sets[:firstSet]
+		case heldBack: // the old route serves until the new one can be set
+		case setting && !with.hasPeers:
+			next.replaced = append(next.replaced, working...)
+		default:
+			// With both routes at once, the node's siblings would keep theirs for good (see ownWait).
+			next.deletes = append(next.deletes, working...)
+			if setting {
+				next.swaps += len(working)
+			}
 		}
+	}
+	if with.hasPeers && len(next.sets) > firstSet && slices.ContainsFunc(next.deletes[firstDelete:], d.mirror.mayRefuse) {
+		next.sets, next.again = next.sets[:firstSet], append(next.again, name.key)
 	}
 }
 
@@ -120,18 +116,22 @@ func (d *driver) compare(with *comparison, name markedName, next *step) {
 // and reports whether one of them is held back.
 func (d *driver) compareWanted(with *comparison, name markedName, next *step) (heldBack bool) {
 	for _, link := range with.forwarding.Links(name.record) {
-		if route, held := d.mirror.routesOver(link.ID)[name.key]; held && !route.undeletable && d.l.handovers.isRecalled(d, name) {
-			next.deletes = append(next.deletes, routeKey{linkID: link.ID, name: name.key})
-		} else if !d.lacks(link, name.key) {
+		key := routeKey{linkID: link.ID, name: name.key}
+		route, held := d.mirror.routesOver(link.ID)[name.key]
+		recalled := held && !route.undeletable && with.plan.recalled(d.id, name)
+		if !recalled && !d.lacks(link, name.key) {
 			continue
 		}
 		d.batch.relevant = true
-		wait := max(d.connectionWait(with.view, link.ID), d.l.handovers.wait(d, name.key), with.turns.ofChannel(name.record))
-		if wait > 0 {
+		longest := d.connectionWait(with.view, link.ID).orLonger(with.plan.waitOf(d.id, name.key)).orLonger(d.ownWait(with, name)).
+			orLonger(waitFor(slimcppb.WaitReason_WAIT_REASON_TURN, "", with.turns.ofChannel(name.record)))
+		switch waits := next.holdBack(longest); {
+		case waits && recalled:
+			heldBack, next.deletes = true, append(next.deletes, key)
+		case waits:
 			heldBack = true
-			next.holdBack(wait)
-		} else {
-			next.sets = append(next.sets, routeKey{linkID: link.ID, name: name.key})
+		case !recalled:
+			next.sets = append(next.sets, key)
 		}
 	}
 	return heldBack
@@ -155,10 +155,10 @@ func (d *driver) compareHeld(with *comparison, name markedName, next *step) (wor
 		switch {
 		case restoring > 0: // the name may be one that the state has yet to learn of
 			d.noteStale(with, key)
-			next.holdBack(restoring)
+			next.holdBack(waitFor(slimcppb.WaitReason_WAIT_REASON_RESTORE, "", restoring))
 		case route.undeletable:
 			if misleads := d.noteStale(with, key); isEnd {
-				d.removeUndeletable(with.view, link, misleads)
+				next.undeletable = append(next.undeletable, undeletableRoute{link, misleads})
 			}
 		case isEnd && link.Status == fsm.LinkApplied && !link.Avoided && !held.duplicate && name.record != nil && !isChannel(name.record):
 			working = append(working, key)

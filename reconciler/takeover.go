@@ -29,7 +29,7 @@ func (d *driver) planFirstLists(view *fsm.View) {
 	_, found := d.l.found[d.session.Name]
 	long, linked := view.NameCount() >= d.l.LongList, d.holdsLinks(view)
 	switch {
-	case d.l.deletionsWait(view) > 0 || d.hasDoubts(view) || d.learning == unreadStale:
+	case d.l.deletionsWait(view) > 0 || d.hasDoubts(view) || mayHoldOldRoutes(view, d.id):
 		return
 	case linked && found && long && d.l.inherited != nil:
 		d.inherited = d.l.inherited
@@ -43,6 +43,11 @@ func (d *driver) planFirstLists(view *fsm.View) {
 		return
 	}
 	d.reading = readConnectionsFirst
+}
+
+func mayHoldOldRoutes(view *fsm.View, id string) bool {
+	node, ok := view.Node(id)
+	return ok && node.MayHoldOldRoutes()
 }
 
 // checkReplay has the lists read if the state has a name of the node that it has not

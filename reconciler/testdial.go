@@ -37,7 +37,7 @@ func (d *driver) dialUnbounded(view *fsm.View, link *fsm.Link) {
 					"if its name takes more than 8 s to look up, set enforce_node_connection.timeout",
 				ack.GetErrorMsg())}
 			d.linksReconciled(d.linksDialled([]*fsm.Link{link}, map[string]*controllerpb.ConnectionAck{link.ID: failure}), nil)
-		case ok && now.SourceRevision == link.SourceRevision && endpointConnected(view, link) && !d.awaitsClose(view, link):
+		case ok && now.SourceRevision == link.SourceRevision && endpointConnected(view, link) && d.closeWait(view, link) <= 0:
 			d.sendFullState(view, link)
 		default:
 			d.linksReconciled(nil, nil)

@@ -29,6 +29,7 @@ const (
 	timerLink       = "link"        // look at a link that nobody has claimed
 	timerNode       = "node"        // look at a node without a session, or leaving
 	timerDrain      = "drain"       // move the next link of a drained node
+	timerRelease    = "release"     // review what the nodes of a group have yet to release
 )
 
 // proposeRetryDelay is the wait before what must happen is proposed again.
@@ -47,6 +48,9 @@ func (l *leadership) tick(key string) {
 		return
 	case timerDrain:
 		l.checkDrain(id)
+		return
+	case timerRelease:
+		l.releases.review(id)
 		return
 	case timerOrphanLink:
 		l.dropOrphanLinks(id)

@@ -66,20 +66,28 @@ func (g *undeletableLog) allow(link *fsm.Link, moved bool) time.Duration {
 	return max(wait, 0)
 }
 
-// removeUndeletable removes a route that the node cannot delete: only the end of the
-// connection does. If the route misleads messages it
+// undeletableRoute is a route over a live link that is not wanted, and that its node cannot delete.
+type undeletableRoute struct {
+	link     *fsm.Link
+	misleads bool
+}
+
+// removeUndeletable removes routes that the node cannot delete: only the end of the
+// connection does. If a route misleads messages it
 // must go now; otherwise it does little harm. A source that is not reached ends
 // the connection when it comes back, or when it departs.
-func (d *driver) removeUndeletable(view *fsm.View, link *fsm.Link, misleads bool) {
-	wait := reachPause
-	if d.l.nodeReached(view, link.SourceNode) {
-		wait = d.l.undeletable.allow(link, misleads)
+func (d *driver) removeUndeletable(view *fsm.View, routes []undeletableRoute) {
+	for _, route := range slices.Compact(routes) {
+		wait := reachPause
+		if d.l.nodeReached(view, route.link.SourceNode) {
+			wait = d.l.undeletable.allow(route.link, route.misleads)
+		}
+		if wait > 0 {
+			d.l.timers.AddAfter(timerKey(timerMark, d.id), wait)
+		} else {
+			d.l.replaceLink(route.link, "a route over it can no longer be deleted", timerKey(timerMark, d.id))
+		}
 	}
-	if wait > 0 {
-		d.l.timers.AddAfter(timerKey(timerMark, d.id), wait)
-		return
-	}
-	d.l.replaceLink(link, "a route over it can no longer be deleted", timerKey(timerMark, d.id))
 }
 
 // maxInstances bounds how many instances of a service are looked at for one route.

@@ -7,6 +7,7 @@ import (
 	"github.com/slim-cp/slim-cp/fsm"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	"github.com/slim-cp/slim-cp/southbound/brief"
+	"github.com/slim-cp/slim-cp/southbound/push"
 )
 
 // incoming is a message of a node that is about to be decoded.
@@ -68,13 +69,13 @@ func (w *waiter) addRoutes(entries []*controllerpb.RouteEntry) {
 	w.answer.Routes = append(w.answer.Routes, entries...)
 }
 
-// briefly leaves out the connections to peers, and all configurations.
+// briefly leaves out the connections to peers, and of a configuration all but whether it has a keepalive.
 func briefly(entries []*controllerpb.ConnectionEntry) []*controllerpb.ConnectionEntry {
 	kept := slices.DeleteFunc(entries, func(entry *controllerpb.ConnectionEntry) bool {
 		return entry.GetConnectionType() == controllerpb.ConnectionType_CONNECTION_TYPE_PEER
 	})
 	for _, entry := range kept {
-		entry.ConfigData = ""
+		entry.ConfigData = push.BriefConfig(entry.GetConfigData())
 	}
 	return kept
 }

@@ -45,6 +45,9 @@ func First(view *fsm.View, nodeID string) ([]*fsm.Link, *controllerpb.Configurat
 	if SiblingMayBeDead(view, nodeID) {
 		return links, command // The driver sets the routes together (protocol C5).
 	}
+	if siblingReleases(view, nodeID, links[0].SourceGroup) {
+		return links, command // Only the leader knows which names have to wait (protocol C16).
+	}
 	for link, record := range view.NodeRoutes(nodeID) {
 		if !pushed[link.ID] {
 			continue
@@ -55,6 +58,16 @@ func First(view *fsm.View, nodeID string) ([]*fsm.Link, *controllerpb.Configurat
 		command.RoutesToSet = append(command.RoutesToSet, Route(record.Name, link.ID))
 	}
 	return links, command
+}
+
+// siblingReleases reports whether another node of a group may have names to give up.
+func siblingReleases(view *fsm.View, nodeID, group string) bool {
+	for id := range view.Members(group) {
+		if sibling, ok := view.Node(id); ok && id != nodeID && sibling.MayHoldOldRoutes() {
+			return true
+		}
+	}
+	return false
 }
 
 // wireSize is what a repeated message adds to its parent.

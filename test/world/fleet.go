@@ -1,7 +1,9 @@
 package world
 
 import (
+	"context"
 	"fmt"
+	"net"
 
 	"github.com/slim-cp/slim-cp/dataplane"
 	"github.com/slim-cp/slim-cp/fsm"
@@ -15,7 +17,7 @@ import (
 func (w *World) AddNode(group, id string, changes ...func(*dataplane.NodeOptions)) *dataplane.Node {
 	w.t.Helper()
 	options := dataplane.NodeOptions{
-		ID: id, Group: group, Servers: []dataplane.Server{{"control-plane"}}, Dialer: w.Dial, Logger: w.logger.Named("dataplane"),
+		ID: id, Group: group, Servers: []dataplane.Server{{"control-plane"}}, Dialer: w.dialerOf(group + "/" + id), Logger: w.logger.Named("dataplane"),
 		Endpoint:         fmt.Sprintf("%s.%s.internal:1", id, group),
 		ExternalEndpoint: fmt.Sprintf("%s.%s.example:1", id, group),
 	}
@@ -28,6 +30,26 @@ func (w *World) AddNode(group, id string, changes ...func(*dataplane.NodeOptions
 	}
 	w.nodes = append(w.nodes, node)
 	return node
+}
+
+// dialerOf returns how a node connects to the control plane.
+func (w *World) dialerOf(id string) func(context.Context, string) (net.Conn, error) {
+	return func(ctx context.Context, address string) (net.Conn, error) {
+		if _, isolated := w.isolated.Load(id); isolated {
+			return nil, errRefused
+		}
+		return w.Dial(ctx, address)
+	}
+}
+
+// Isolate takes a registered node's way to the control plane away, and nothing else, or gives it back.
+func (w *World) Isolate(node *dataplane.Node, on bool) {
+	if !on {
+		w.isolated.Delete(node.ID())
+		return
+	}
+	w.isolated.Store(node.ID(), true)
+	node.CloseStream()
 }
 
 // Join adds a node and starts it.

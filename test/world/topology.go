@@ -61,6 +61,13 @@ type reachability struct {
 // Reaches reports whether messages from one group are to arrive in another.
 func (r *reachability) Reaches(from, to string) bool { return r.reached[[2]string{from, to}] }
 
+// Reaches returns a test for whether messages from one group are to arrive in another, by the
+// topology and the nodes that run now.
+func (w *World) Reaches() func(from, to string) bool {
+	reach := w.reach()
+	return func(from, to string) bool { return from == to || reach.Reaches(from, to) }
+}
+
 func (w *World) reach() *reachability {
 	groups, external := w.runningGroups()
 	r := &reachability{pairs: map[[2]string]bool{}, reached: map[[2]string]bool{}}

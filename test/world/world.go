@@ -42,9 +42,6 @@ type Options struct {
 	Teardown time.Duration
 	// DialTime is how long a node takes to dial a link.
 	DialTime time.Duration
-	// TidyPeers turns off that nodes keep stale routes to their peers. No control plane can
-	// prevent those when faults overlap.
-	TidyPeers bool
 	// Enforced are the settings of all links; nil: the defaults.
 	Enforced *slimcppb.EnforcedConnection
 	// Schema is the one that the cluster starts with; the newest by default.
@@ -71,6 +68,7 @@ type World struct {
 	nodes    []*dataplane.Node
 	boots    int
 	boot     *boot
+	isolated sync.Map // by node id
 
 	mu       sync.Mutex
 	listener *bufconn.Listener // nil: connections are refused
@@ -113,7 +111,7 @@ func newWorld(t *testing.T, options Options) *World {
 	w := &World{
 		t: t, options: options, log: newRaftLog(options.Seed), logger: hclog.NewNullLogger(),
 		Network: dataplane.NewNetwork(dataplane.NetworkOptions{
-			Teardown: options.Teardown, DialTime: options.DialTime, StalePeerRoutes: !options.TidyPeers,
+			Teardown: options.Teardown, DialTime: options.DialTime, StalePeerRoutes: true,
 		}),
 		Taps: &Taps{},
 	}
@@ -137,6 +135,15 @@ func (w *World) Apply(command *slimcppb.Command) {
 	if err := errors.Join(err, result.Err); err != nil {
 		w.t.Fatalf("%T: %v", command.GetPayload(), err)
 	}
+}
+
+// FinalizeUpgrade activates the newest schema.
+func (w *World) FinalizeUpgrade() {
+	w.t.Helper()
+	w.Apply(&slimcppb.Command{Payload: &slimcppb.Command_RecordReplica{RecordReplica: &slimcppb.RecordReplica{
+		ReplicaId: w.Replica().ReplicaID(), BootId: w.Replica().BootID(), Schema: fsm.SchemaVersion,
+	}}})
+	w.Apply(&slimcppb.Command{Payload: &slimcppb.Command_FinalizeUpgrade{FinalizeUpgrade: &slimcppb.FinalizeUpgrade{Schema: fsm.SchemaVersion}}})
 }
 
 // View is the state now.

@@ -127,6 +127,7 @@ type Command struct {
 	//	*Command_ForgetGroup
 	//	*Command_MarkReplica
 	//	*Command_SetSiblingFaults
+	//	*Command_Released
 	Payload       isCommand_Payload `protobuf_oneof:"payload"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -587,6 +588,15 @@ func (x *Command) GetSetSiblingFaults() *SetSiblingFaults {
 	return nil
 }
 
+func (x *Command) GetReleased() *Released {
+	if x != nil {
+		if x, ok := x.Payload.(*Command_Released); ok {
+			return x.Released
+		}
+	}
+	return nil
+}
+
 type isCommand_Payload interface {
 	isCommand_Payload()
 }
@@ -755,6 +765,10 @@ type Command_SetSiblingFaults struct {
 	SetSiblingFaults *SetSiblingFaults `protobuf:"bytes,75,opt,name=set_sibling_faults,json=setSiblingFaults,proto3,oneof"`
 }
 
+type Command_Released struct {
+	Released *Released `protobuf:"bytes,65,opt,name=released,proto3,oneof"`
+}
+
 func (*Command_RegisterNode) isCommand_Payload() {}
 
 func (*Command_SessionLost) isCommand_Payload() {}
@@ -836,6 +850,8 @@ func (*Command_ForgetGroup) isCommand_Payload() {}
 func (*Command_MarkReplica) isCommand_Payload() {}
 
 func (*Command_SetSiblingFaults) isCommand_Payload() {}
+
+func (*Command_Released) isCommand_Payload() {}
 
 // RegisterNode opens a session (protocol S1, S2, A9).
 type RegisterNode struct {
@@ -1862,7 +1878,9 @@ type NodeReconciled struct {
 	// All links over which the node now keeps routes that mislead messages, at most 100. Schema 5.
 	StaleLinks []string `protobuf:"bytes,7,rep,name=stale_links,json=staleLinks,proto3" json:"stale_links,omitempty"`
 	// Links whose endpoint has answered a test dial of the node (protocol C7). Schema 5.
-	TestedLinks   []string `protobuf:"bytes,8,rep,name=tested_links,json=testedLinks,proto3" json:"tested_links,omitempty"`
+	TestedLinks []string `protobuf:"bytes,8,rep,name=tested_links,json=testedLinks,proto3" json:"tested_links,omitempty"`
+	// What the node's routes wait for now; not set if they wait for nothing. Schema 6.
+	Wait          *RouteWait `protobuf:"bytes,9,opt,name=wait,proto3" json:"wait,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1953,6 +1971,67 @@ func (x *NodeReconciled) GetTestedLinks() []string {
 	return nil
 }
 
+func (x *NodeReconciled) GetWait() *RouteWait {
+	if x != nil {
+		return x.Wait
+	}
+	return nil
+}
+
+// Released says that the siblings of a node wait for it no longer (protocol C16). Schema 6.
+type Released struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	NodeId string                 `protobuf:"bytes,1,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
+	// Index of the view in which that was found. A link that the node lost later still counts.
+	Index         uint64 `protobuf:"varint,2,opt,name=index,proto3" json:"index,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Released) Reset() {
+	*x = Released{}
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[20]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Released) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Released) ProtoMessage() {}
+
+func (x *Released) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[20]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Released.ProtoReflect.Descriptor instead.
+func (*Released) Descriptor() ([]byte, []int) {
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{20}
+}
+
+func (x *Released) GetNodeId() string {
+	if x != nil {
+		return x.NodeId
+	}
+	return ""
+}
+
+func (x *Released) GetIndex() uint64 {
+	if x != nil {
+		return x.Index
+	}
+	return 0
+}
+
 type LinkAck struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	LinkId        string                 `protobuf:"bytes,1,opt,name=link_id,json=linkId,proto3" json:"link_id,omitempty"`
@@ -1965,7 +2044,7 @@ type LinkAck struct {
 
 func (x *LinkAck) Reset() {
 	*x = LinkAck{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[20]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1977,7 +2056,7 @@ func (x *LinkAck) String() string {
 func (*LinkAck) ProtoMessage() {}
 
 func (x *LinkAck) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[20]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1990,7 +2069,7 @@ func (x *LinkAck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LinkAck.ProtoReflect.Descriptor instead.
 func (*LinkAck) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{20}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *LinkAck) GetLinkId() string {
@@ -2033,7 +2112,7 @@ type RouteFailure struct {
 
 func (x *RouteFailure) Reset() {
 	*x = RouteFailure{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[21]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2045,7 +2124,7 @@ func (x *RouteFailure) String() string {
 func (*RouteFailure) ProtoMessage() {}
 
 func (x *RouteFailure) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[21]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2058,7 +2137,7 @@ func (x *RouteFailure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RouteFailure.ProtoReflect.Descriptor instead.
 func (*RouteFailure) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{21}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *RouteFailure) GetName() *Name {
@@ -2108,7 +2187,7 @@ type Observed struct {
 
 func (x *Observed) Reset() {
 	*x = Observed{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[22]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2120,7 +2199,7 @@ func (x *Observed) String() string {
 func (*Observed) ProtoMessage() {}
 
 func (x *Observed) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[22]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2133,7 +2212,7 @@ func (x *Observed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Observed.ProtoReflect.Descriptor instead.
 func (*Observed) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{22}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Observed) GetNodeId() string {
@@ -2201,7 +2280,7 @@ type Audit struct {
 
 func (x *Audit) Reset() {
 	*x = Audit{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[23]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2213,7 +2292,7 @@ func (x *Audit) String() string {
 func (*Audit) ProtoMessage() {}
 
 func (x *Audit) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[23]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2226,7 +2305,7 @@ func (x *Audit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Audit.ProtoReflect.Descriptor instead.
 func (*Audit) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{23}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Audit) GetAsked() uint64 {
@@ -2273,7 +2352,7 @@ type LinkObservation struct {
 
 func (x *LinkObservation) Reset() {
 	*x = LinkObservation{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[24]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2285,7 +2364,7 @@ func (x *LinkObservation) String() string {
 func (*LinkObservation) ProtoMessage() {}
 
 func (x *LinkObservation) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[24]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2298,7 +2377,7 @@ func (x *LinkObservation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LinkObservation.ProtoReflect.Descriptor instead.
 func (*LinkObservation) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{24}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *LinkObservation) GetLinkId() string {
@@ -2378,7 +2457,7 @@ type ReplaceLink struct {
 
 func (x *ReplaceLink) Reset() {
 	*x = ReplaceLink{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[25]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2390,7 +2469,7 @@ func (x *ReplaceLink) String() string {
 func (*ReplaceLink) ProtoMessage() {}
 
 func (x *ReplaceLink) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[25]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2403,7 +2482,7 @@ func (x *ReplaceLink) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceLink.ProtoReflect.Descriptor instead.
 func (*ReplaceLink) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{25}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ReplaceLink) GetLinkId() string {
@@ -2466,7 +2545,7 @@ type PurgeTombstones struct {
 
 func (x *PurgeTombstones) Reset() {
 	*x = PurgeTombstones{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[26]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2478,7 +2557,7 @@ func (x *PurgeTombstones) String() string {
 func (*PurgeTombstones) ProtoMessage() {}
 
 func (x *PurgeTombstones) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[26]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2491,7 +2570,7 @@ func (x *PurgeTombstones) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeTombstones.ProtoReflect.Descriptor instead.
 func (*PurgeTombstones) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{26}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *PurgeTombstones) GetKeys() []*TombstoneKey {
@@ -2519,7 +2598,7 @@ type TombstoneKey struct {
 
 func (x *TombstoneKey) Reset() {
 	*x = TombstoneKey{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[27]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2531,7 +2610,7 @@ func (x *TombstoneKey) String() string {
 func (*TombstoneKey) ProtoMessage() {}
 
 func (x *TombstoneKey) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[27]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2544,7 +2623,7 @@ func (x *TombstoneKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TombstoneKey.ProtoReflect.Descriptor instead.
 func (*TombstoneKey) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{27}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *TombstoneKey) GetName() *Name {
@@ -2581,7 +2660,7 @@ type LeaderStarted struct {
 
 func (x *LeaderStarted) Reset() {
 	*x = LeaderStarted{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[28]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2593,7 +2672,7 @@ func (x *LeaderStarted) String() string {
 func (*LeaderStarted) ProtoMessage() {}
 
 func (x *LeaderStarted) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[28]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2606,7 +2685,7 @@ func (x *LeaderStarted) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaderStarted.ProtoReflect.Descriptor instead.
 func (*LeaderStarted) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{28}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *LeaderStarted) GetTerm() uint64 {
@@ -2646,7 +2725,7 @@ type SetFleetConfig struct {
 
 func (x *SetFleetConfig) Reset() {
 	*x = SetFleetConfig{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[29]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2658,7 +2737,7 @@ func (x *SetFleetConfig) String() string {
 func (*SetFleetConfig) ProtoMessage() {}
 
 func (x *SetFleetConfig) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[29]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2671,7 +2750,7 @@ func (x *SetFleetConfig) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetFleetConfig.ProtoReflect.Descriptor instead.
 func (*SetFleetConfig) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{29}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *SetFleetConfig) GetConfig() *FleetConfig {
@@ -2715,7 +2794,7 @@ type InitCluster struct {
 
 func (x *InitCluster) Reset() {
 	*x = InitCluster{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[30]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2727,7 +2806,7 @@ func (x *InitCluster) String() string {
 func (*InitCluster) ProtoMessage() {}
 
 func (x *InitCluster) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[30]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2740,7 +2819,7 @@ func (x *InitCluster) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InitCluster.ProtoReflect.Descriptor instead.
 func (*InitCluster) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{30}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *InitCluster) GetClusterId() string {
@@ -2774,7 +2853,7 @@ type AddSegment struct {
 
 func (x *AddSegment) Reset() {
 	*x = AddSegment{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[31]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2786,7 +2865,7 @@ func (x *AddSegment) String() string {
 func (*AddSegment) ProtoMessage() {}
 
 func (x *AddSegment) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[31]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2799,7 +2878,7 @@ func (x *AddSegment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddSegment.ProtoReflect.Descriptor instead.
 func (*AddSegment) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{31}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *AddSegment) GetName() string {
@@ -2818,7 +2897,7 @@ type RemoveSegment struct {
 
 func (x *RemoveSegment) Reset() {
 	*x = RemoveSegment{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[32]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2830,7 +2909,7 @@ func (x *RemoveSegment) String() string {
 func (*RemoveSegment) ProtoMessage() {}
 
 func (x *RemoveSegment) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[32]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2843,7 +2922,7 @@ func (x *RemoveSegment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveSegment.ProtoReflect.Descriptor instead.
 func (*RemoveSegment) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{32}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *RemoveSegment) GetName() string {
@@ -2865,7 +2944,7 @@ type AddEdge struct {
 
 func (x *AddEdge) Reset() {
 	*x = AddEdge{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[33]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2877,7 +2956,7 @@ func (x *AddEdge) String() string {
 func (*AddEdge) ProtoMessage() {}
 
 func (x *AddEdge) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[33]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2890,7 +2969,7 @@ func (x *AddEdge) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddEdge.ProtoReflect.Descriptor instead.
 func (*AddEdge) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{33}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *AddEdge) GetSegment() string {
@@ -2925,7 +3004,7 @@ type RemoveEdge struct {
 
 func (x *RemoveEdge) Reset() {
 	*x = RemoveEdge{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[34]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2937,7 +3016,7 @@ func (x *RemoveEdge) String() string {
 func (*RemoveEdge) ProtoMessage() {}
 
 func (x *RemoveEdge) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[34]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2950,7 +3029,7 @@ func (x *RemoveEdge) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveEdge.ProtoReflect.Descriptor instead.
 func (*RemoveEdge) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{34}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *RemoveEdge) GetSegment() string {
@@ -2984,7 +3063,7 @@ type AddGroup struct {
 
 func (x *AddGroup) Reset() {
 	*x = AddGroup{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[35]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2996,7 +3075,7 @@ func (x *AddGroup) String() string {
 func (*AddGroup) ProtoMessage() {}
 
 func (x *AddGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[35]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3009,7 +3088,7 @@ func (x *AddGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddGroup.ProtoReflect.Descriptor instead.
 func (*AddGroup) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{35}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *AddGroup) GetSecret() *GroupSecret {
@@ -3029,7 +3108,7 @@ type RemoveGroup struct {
 
 func (x *RemoveGroup) Reset() {
 	*x = RemoveGroup{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[36]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3041,7 +3120,7 @@ func (x *RemoveGroup) String() string {
 func (*RemoveGroup) ProtoMessage() {}
 
 func (x *RemoveGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[36]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3054,7 +3133,7 @@ func (x *RemoveGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveGroup.ProtoReflect.Descriptor instead.
 func (*RemoveGroup) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{36}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *RemoveGroup) GetGroup() string {
@@ -3074,7 +3153,7 @@ type ExpireNodes struct {
 
 func (x *ExpireNodes) Reset() {
 	*x = ExpireNodes{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[37]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3086,7 +3165,7 @@ func (x *ExpireNodes) String() string {
 func (*ExpireNodes) ProtoMessage() {}
 
 func (x *ExpireNodes) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[37]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3099,7 +3178,7 @@ func (x *ExpireNodes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExpireNodes.ProtoReflect.Descriptor instead.
 func (*ExpireNodes) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{37}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *ExpireNodes) GetNodeIds() []string {
@@ -3131,7 +3210,7 @@ type RecordReplica struct {
 
 func (x *RecordReplica) Reset() {
 	*x = RecordReplica{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[38]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3143,7 +3222,7 @@ func (x *RecordReplica) String() string {
 func (*RecordReplica) ProtoMessage() {}
 
 func (x *RecordReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[38]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3156,7 +3235,7 @@ func (x *RecordReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordReplica.ProtoReflect.Descriptor instead.
 func (*RecordReplica) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{38}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *RecordReplica) GetReplicaId() string {
@@ -3233,7 +3312,7 @@ type RemoveReplica struct {
 
 func (x *RemoveReplica) Reset() {
 	*x = RemoveReplica{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[39]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3245,7 +3324,7 @@ func (x *RemoveReplica) String() string {
 func (*RemoveReplica) ProtoMessage() {}
 
 func (x *RemoveReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[39]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3258,7 +3337,7 @@ func (x *RemoveReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveReplica.ProtoReflect.Descriptor instead.
 func (*RemoveReplica) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{39}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *RemoveReplica) GetReplicaId() string {
@@ -3285,7 +3364,7 @@ type AllowReplica struct {
 
 func (x *AllowReplica) Reset() {
 	*x = AllowReplica{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[40]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3297,7 +3376,7 @@ func (x *AllowReplica) String() string {
 func (*AllowReplica) ProtoMessage() {}
 
 func (x *AllowReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[40]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3310,7 +3389,7 @@ func (x *AllowReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AllowReplica.ProtoReflect.Descriptor instead.
 func (*AllowReplica) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{40}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *AllowReplica) GetName() string {
@@ -3330,7 +3409,7 @@ type EncryptSecrets struct {
 
 func (x *EncryptSecrets) Reset() {
 	*x = EncryptSecrets{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[41]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3342,7 +3421,7 @@ func (x *EncryptSecrets) String() string {
 func (*EncryptSecrets) ProtoMessage() {}
 
 func (x *EncryptSecrets) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[41]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3355,7 +3434,7 @@ func (x *EncryptSecrets) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EncryptSecrets.ProtoReflect.Descriptor instead.
 func (*EncryptSecrets) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{41}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *EncryptSecrets) GetSecrets() []*EncryptedSecret {
@@ -3377,7 +3456,7 @@ type EncryptedSecret struct {
 
 func (x *EncryptedSecret) Reset() {
 	*x = EncryptedSecret{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[42]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3389,7 +3468,7 @@ func (x *EncryptedSecret) String() string {
 func (*EncryptedSecret) ProtoMessage() {}
 
 func (x *EncryptedSecret) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[42]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3402,7 +3481,7 @@ func (x *EncryptedSecret) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EncryptedSecret.ProtoReflect.Descriptor instead.
 func (*EncryptedSecret) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{42}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *EncryptedSecret) GetSecret() *GroupSecret {
@@ -3437,7 +3516,7 @@ type FinalizeUpgrade struct {
 
 func (x *FinalizeUpgrade) Reset() {
 	*x = FinalizeUpgrade{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[43]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3449,7 +3528,7 @@ func (x *FinalizeUpgrade) String() string {
 func (*FinalizeUpgrade) ProtoMessage() {}
 
 func (x *FinalizeUpgrade) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[43]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3462,7 +3541,7 @@ func (x *FinalizeUpgrade) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinalizeUpgrade.ProtoReflect.Descriptor instead.
 func (*FinalizeUpgrade) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{43}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *FinalizeUpgrade) GetSchema() uint32 {
@@ -3489,7 +3568,7 @@ type Checkpoint struct {
 
 func (x *Checkpoint) Reset() {
 	*x = Checkpoint{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[44]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3501,7 +3580,7 @@ func (x *Checkpoint) String() string {
 func (*Checkpoint) ProtoMessage() {}
 
 func (x *Checkpoint) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[44]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3514,7 +3593,7 @@ func (x *Checkpoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Checkpoint.ProtoReflect.Descriptor instead.
 func (*Checkpoint) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{44}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{45}
 }
 
 // HoldReplica notes whether an operator keeps a replica from voting, so that
@@ -3529,7 +3608,7 @@ type HoldReplica struct {
 
 func (x *HoldReplica) Reset() {
 	*x = HoldReplica{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[45]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3541,7 +3620,7 @@ func (x *HoldReplica) String() string {
 func (*HoldReplica) ProtoMessage() {}
 
 func (x *HoldReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[45]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3554,7 +3633,7 @@ func (x *HoldReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldReplica.ProtoReflect.Descriptor instead.
 func (*HoldReplica) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{45}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *HoldReplica) GetReplicaId() string {
@@ -3586,7 +3665,7 @@ type Probe struct {
 
 func (x *Probe) Reset() {
 	*x = Probe{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[46]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3598,7 +3677,7 @@ func (x *Probe) String() string {
 func (*Probe) ProtoMessage() {}
 
 func (x *Probe) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[46]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3611,7 +3690,7 @@ func (x *Probe) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Probe.ProtoReflect.Descriptor instead.
 func (*Probe) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{46}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *Probe) GetConfirmed() []*ConfirmedIndex {
@@ -3638,7 +3717,7 @@ type MakeLinks struct {
 
 func (x *MakeLinks) Reset() {
 	*x = MakeLinks{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[47]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3650,7 +3729,7 @@ func (x *MakeLinks) String() string {
 func (*MakeLinks) ProtoMessage() {}
 
 func (x *MakeLinks) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[47]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3663,7 +3742,7 @@ func (x *MakeLinks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MakeLinks.ProtoReflect.Descriptor instead.
 func (*MakeLinks) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{47}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{48}
 }
 
 // Note has no effect but that its caller is in the history: of a change that no command
@@ -3676,7 +3755,7 @@ type Note struct {
 
 func (x *Note) Reset() {
 	*x = Note{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[48]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3688,7 +3767,7 @@ func (x *Note) String() string {
 func (*Note) ProtoMessage() {}
 
 func (x *Note) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[48]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3701,7 +3780,7 @@ func (x *Note) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Note.ProtoReflect.Descriptor instead.
 func (*Note) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{48}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{49}
 }
 
 // ConfirmedIndex is how far a replica's log reached.
@@ -3715,7 +3794,7 @@ type ConfirmedIndex struct {
 
 func (x *ConfirmedIndex) Reset() {
 	*x = ConfirmedIndex{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[49]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3727,7 +3806,7 @@ func (x *ConfirmedIndex) String() string {
 func (*ConfirmedIndex) ProtoMessage() {}
 
 func (x *ConfirmedIndex) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[49]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3740,7 +3819,7 @@ func (x *ConfirmedIndex) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmedIndex.ProtoReflect.Descriptor instead.
 func (*ConfirmedIndex) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{49}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *ConfirmedIndex) GetReplicaId() string {
@@ -3771,7 +3850,7 @@ type ImportDatabase struct {
 
 func (x *ImportDatabase) Reset() {
 	*x = ImportDatabase{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[50]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3783,7 +3862,7 @@ func (x *ImportDatabase) String() string {
 func (*ImportDatabase) ProtoMessage() {}
 
 func (x *ImportDatabase) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[50]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3796,7 +3875,7 @@ func (x *ImportDatabase) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportDatabase.ProtoReflect.Descriptor instead.
 func (*ImportDatabase) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{50}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *ImportDatabase) GetSha256() string {
@@ -3839,7 +3918,7 @@ type ImportedSegment struct {
 
 func (x *ImportedSegment) Reset() {
 	*x = ImportedSegment{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[51]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3851,7 +3930,7 @@ func (x *ImportedSegment) String() string {
 func (*ImportedSegment) ProtoMessage() {}
 
 func (x *ImportedSegment) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[51]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3864,7 +3943,7 @@ func (x *ImportedSegment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportedSegment.ProtoReflect.Descriptor instead.
 func (*ImportedSegment) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{51}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *ImportedSegment) GetName() string {
@@ -3887,7 +3966,7 @@ const file_proto_slimcp_v1_entry_proto_rawDesc = "" +
 	"\n" +
 	"\x1bproto/slimcp/v1/entry.proto\x12\tslimcp.v1\x1a\x1bproto/slimcp/v1/types.proto\"7\n" +
 	"\x05Entry\x12.\n" +
-	"\bcommands\x18\x01 \x03(\v2\x12.slimcp.v1.CommandR\bcommands\"\xa3\x15\n" +
+	"\bcommands\x18\x01 \x03(\v2\x12.slimcp.v1.CommandR\bcommands\"\xd6\x15\n" +
 	"\aCommand\x12\x16\n" +
 	"\x06schema\x18\x01 \x01(\rR\x06schema\x12\x1e\n" +
 	"\n" +
@@ -3949,7 +4028,8 @@ const file_proto_slimcp_v1_entry_proto_rawDesc = "" +
 	"forgetNode\x12;\n" +
 	"\fforget_group\x18? \x01(\v2\x16.slimcp.v1.ForgetGroupH\x00R\vforgetGroup\x12;\n" +
 	"\fmark_replica\x18@ \x01(\v2\x16.slimcp.v1.MarkReplicaH\x00R\vmarkReplica\x12K\n" +
-	"\x12set_sibling_faults\x18K \x01(\v2\x1b.slimcp.v1.SetSiblingFaultsH\x00R\x10setSiblingFaultsB\t\n" +
+	"\x12set_sibling_faults\x18K \x01(\v2\x1b.slimcp.v1.SetSiblingFaultsH\x00R\x10setSiblingFaults\x121\n" +
+	"\breleased\x18A \x01(\v2\x13.slimcp.v1.ReleasedH\x00R\breleasedB\t\n" +
 	"\apayload\"\xb5\x03\n" +
 	"\fRegisterNode\x120\n" +
 	"\asession\x18\x01 \x01(\v2\x16.slimcp.v1.SessionNameR\asession\x12\x14\n" +
@@ -4021,7 +4101,7 @@ const file_proto_slimcp_v1_entry_proto_rawDesc = "" +
 	"\bsequence\x18\x02 \x01(\x04R\bsequence\x12\x17\n" +
 	"\alink_id\x18\x03 \x01(\tR\x06linkId\x12\x1d\n" +
 	"\n" +
-	"message_id\x18\x04 \x01(\tR\tmessageId\"\xb3\x02\n" +
+	"message_id\x18\x04 \x01(\tR\tmessageId\"\xdd\x02\n" +
 	"\x0eNodeReconciled\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x120\n" +
 	"\asession\x18\x02 \x01(\v2\x16.slimcp.v1.SessionNameR\asession\x12\x14\n" +
@@ -4032,7 +4112,11 @@ const file_proto_slimcp_v1_entry_proto_rawDesc = "" +
 	"gone_links\x18\x06 \x03(\tR\tgoneLinks\x12\x1f\n" +
 	"\vstale_links\x18\a \x03(\tR\n" +
 	"staleLinks\x12!\n" +
-	"\ftested_links\x18\b \x03(\tR\vtestedLinks\"n\n" +
+	"\ftested_links\x18\b \x03(\tR\vtestedLinks\x12(\n" +
+	"\x04wait\x18\t \x01(\v2\x14.slimcp.v1.RouteWaitR\x04wait\"9\n" +
+	"\bReleased\x12\x17\n" +
+	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x14\n" +
+	"\x05index\x18\x02 \x01(\x04R\x05index\"n\n" +
 	"\aLinkAck\x12\x17\n" +
 	"\alink_id\x18\x01 \x01(\tR\x06linkId\x12\x1a\n" +
 	"\brevision\x18\x02 \x01(\x04R\brevision\x12\x18\n" +
@@ -4178,7 +4262,7 @@ func file_proto_slimcp_v1_entry_proto_rawDescGZIP() []byte {
 	return file_proto_slimcp_v1_entry_proto_rawDescData
 }
 
-var file_proto_slimcp_v1_entry_proto_msgTypes = make([]protoimpl.MessageInfo, 52)
+var file_proto_slimcp_v1_entry_proto_msgTypes = make([]protoimpl.MessageInfo, 53)
 var file_proto_slimcp_v1_entry_proto_goTypes = []any{
 	(*Entry)(nil),            // 0: slimcp.v1.Entry
 	(*Command)(nil),          // 1: slimcp.v1.Command
@@ -4200,51 +4284,53 @@ var file_proto_slimcp_v1_entry_proto_goTypes = []any{
 	(*NameChange)(nil),       // 17: slimcp.v1.NameChange
 	(*ClaimLink)(nil),        // 18: slimcp.v1.ClaimLink
 	(*NodeReconciled)(nil),   // 19: slimcp.v1.NodeReconciled
-	(*LinkAck)(nil),          // 20: slimcp.v1.LinkAck
-	(*RouteFailure)(nil),     // 21: slimcp.v1.RouteFailure
-	(*Observed)(nil),         // 22: slimcp.v1.Observed
-	(*Audit)(nil),            // 23: slimcp.v1.Audit
-	(*LinkObservation)(nil),  // 24: slimcp.v1.LinkObservation
-	(*ReplaceLink)(nil),      // 25: slimcp.v1.ReplaceLink
-	(*PurgeTombstones)(nil),  // 26: slimcp.v1.PurgeTombstones
-	(*TombstoneKey)(nil),     // 27: slimcp.v1.TombstoneKey
-	(*LeaderStarted)(nil),    // 28: slimcp.v1.LeaderStarted
-	(*SetFleetConfig)(nil),   // 29: slimcp.v1.SetFleetConfig
-	(*InitCluster)(nil),      // 30: slimcp.v1.InitCluster
-	(*AddSegment)(nil),       // 31: slimcp.v1.AddSegment
-	(*RemoveSegment)(nil),    // 32: slimcp.v1.RemoveSegment
-	(*AddEdge)(nil),          // 33: slimcp.v1.AddEdge
-	(*RemoveEdge)(nil),       // 34: slimcp.v1.RemoveEdge
-	(*AddGroup)(nil),         // 35: slimcp.v1.AddGroup
-	(*RemoveGroup)(nil),      // 36: slimcp.v1.RemoveGroup
-	(*ExpireNodes)(nil),      // 37: slimcp.v1.ExpireNodes
-	(*RecordReplica)(nil),    // 38: slimcp.v1.RecordReplica
-	(*RemoveReplica)(nil),    // 39: slimcp.v1.RemoveReplica
-	(*AllowReplica)(nil),     // 40: slimcp.v1.AllowReplica
-	(*EncryptSecrets)(nil),   // 41: slimcp.v1.EncryptSecrets
-	(*EncryptedSecret)(nil),  // 42: slimcp.v1.EncryptedSecret
-	(*FinalizeUpgrade)(nil),  // 43: slimcp.v1.FinalizeUpgrade
-	(*Checkpoint)(nil),       // 44: slimcp.v1.Checkpoint
-	(*HoldReplica)(nil),      // 45: slimcp.v1.HoldReplica
-	(*Probe)(nil),            // 46: slimcp.v1.Probe
-	(*MakeLinks)(nil),        // 47: slimcp.v1.MakeLinks
-	(*Note)(nil),             // 48: slimcp.v1.Note
-	(*ConfirmedIndex)(nil),   // 49: slimcp.v1.ConfirmedIndex
-	(*ImportDatabase)(nil),   // 50: slimcp.v1.ImportDatabase
-	(*ImportedSegment)(nil),  // 51: slimcp.v1.ImportedSegment
-	(*Caller)(nil),           // 52: slimcp.v1.Caller
-	(*RenderedSegments)(nil), // 53: slimcp.v1.RenderedSegments
-	(*SessionName)(nil),      // 54: slimcp.v1.SessionName
-	(*ConnectionDetail)(nil), // 55: slimcp.v1.ConnectionDetail
-	(LossReason)(0),          // 56: slimcp.v1.LossReason
-	(*SiblingFaults)(nil),    // 57: slimcp.v1.SiblingFaults
-	(*Name)(nil),             // 58: slimcp.v1.Name
-	(*FleetConfig)(nil),      // 59: slimcp.v1.FleetConfig
-	(*GroupSecret)(nil),      // 60: slimcp.v1.GroupSecret
+	(*Released)(nil),         // 20: slimcp.v1.Released
+	(*LinkAck)(nil),          // 21: slimcp.v1.LinkAck
+	(*RouteFailure)(nil),     // 22: slimcp.v1.RouteFailure
+	(*Observed)(nil),         // 23: slimcp.v1.Observed
+	(*Audit)(nil),            // 24: slimcp.v1.Audit
+	(*LinkObservation)(nil),  // 25: slimcp.v1.LinkObservation
+	(*ReplaceLink)(nil),      // 26: slimcp.v1.ReplaceLink
+	(*PurgeTombstones)(nil),  // 27: slimcp.v1.PurgeTombstones
+	(*TombstoneKey)(nil),     // 28: slimcp.v1.TombstoneKey
+	(*LeaderStarted)(nil),    // 29: slimcp.v1.LeaderStarted
+	(*SetFleetConfig)(nil),   // 30: slimcp.v1.SetFleetConfig
+	(*InitCluster)(nil),      // 31: slimcp.v1.InitCluster
+	(*AddSegment)(nil),       // 32: slimcp.v1.AddSegment
+	(*RemoveSegment)(nil),    // 33: slimcp.v1.RemoveSegment
+	(*AddEdge)(nil),          // 34: slimcp.v1.AddEdge
+	(*RemoveEdge)(nil),       // 35: slimcp.v1.RemoveEdge
+	(*AddGroup)(nil),         // 36: slimcp.v1.AddGroup
+	(*RemoveGroup)(nil),      // 37: slimcp.v1.RemoveGroup
+	(*ExpireNodes)(nil),      // 38: slimcp.v1.ExpireNodes
+	(*RecordReplica)(nil),    // 39: slimcp.v1.RecordReplica
+	(*RemoveReplica)(nil),    // 40: slimcp.v1.RemoveReplica
+	(*AllowReplica)(nil),     // 41: slimcp.v1.AllowReplica
+	(*EncryptSecrets)(nil),   // 42: slimcp.v1.EncryptSecrets
+	(*EncryptedSecret)(nil),  // 43: slimcp.v1.EncryptedSecret
+	(*FinalizeUpgrade)(nil),  // 44: slimcp.v1.FinalizeUpgrade
+	(*Checkpoint)(nil),       // 45: slimcp.v1.Checkpoint
+	(*HoldReplica)(nil),      // 46: slimcp.v1.HoldReplica
+	(*Probe)(nil),            // 47: slimcp.v1.Probe
+	(*MakeLinks)(nil),        // 48: slimcp.v1.MakeLinks
+	(*Note)(nil),             // 49: slimcp.v1.Note
+	(*ConfirmedIndex)(nil),   // 50: slimcp.v1.ConfirmedIndex
+	(*ImportDatabase)(nil),   // 51: slimcp.v1.ImportDatabase
+	(*ImportedSegment)(nil),  // 52: slimcp.v1.ImportedSegment
+	(*Caller)(nil),           // 53: slimcp.v1.Caller
+	(*RenderedSegments)(nil), // 54: slimcp.v1.RenderedSegments
+	(*SessionName)(nil),      // 55: slimcp.v1.SessionName
+	(*ConnectionDetail)(nil), // 56: slimcp.v1.ConnectionDetail
+	(LossReason)(0),          // 57: slimcp.v1.LossReason
+	(*SiblingFaults)(nil),    // 58: slimcp.v1.SiblingFaults
+	(*Name)(nil),             // 59: slimcp.v1.Name
+	(*RouteWait)(nil),        // 60: slimcp.v1.RouteWait
+	(*FleetConfig)(nil),      // 61: slimcp.v1.FleetConfig
+	(*GroupSecret)(nil),      // 62: slimcp.v1.GroupSecret
 }
 var file_proto_slimcp_v1_entry_proto_depIdxs = []int32{
 	1,  // 0: slimcp.v1.Entry.commands:type_name -> slimcp.v1.Command
-	52, // 1: slimcp.v1.Command.caller:type_name -> slimcp.v1.Caller
+	53, // 1: slimcp.v1.Command.caller:type_name -> slimcp.v1.Caller
 	2,  // 2: slimcp.v1.Command.register_node:type_name -> slimcp.v1.RegisterNode
 	4,  // 3: slimcp.v1.Command.session_lost:type_name -> slimcp.v1.SessionLost
 	5,  // 4: slimcp.v1.Command.deregister_node:type_name -> slimcp.v1.DeregisterNode
@@ -4253,31 +4339,31 @@ var file_proto_slimcp_v1_entry_proto_depIdxs = []int32{
 	16, // 7: slimcp.v1.Command.announce:type_name -> slimcp.v1.Announce
 	18, // 8: slimcp.v1.Command.claim_link:type_name -> slimcp.v1.ClaimLink
 	19, // 9: slimcp.v1.Command.node_reconciled:type_name -> slimcp.v1.NodeReconciled
-	22, // 10: slimcp.v1.Command.observed:type_name -> slimcp.v1.Observed
-	25, // 11: slimcp.v1.Command.replace_link:type_name -> slimcp.v1.ReplaceLink
-	26, // 12: slimcp.v1.Command.purge_tombstones:type_name -> slimcp.v1.PurgeTombstones
-	28, // 13: slimcp.v1.Command.leader_started:type_name -> slimcp.v1.LeaderStarted
-	29, // 14: slimcp.v1.Command.set_fleet_config:type_name -> slimcp.v1.SetFleetConfig
-	30, // 15: slimcp.v1.Command.init_cluster:type_name -> slimcp.v1.InitCluster
-	31, // 16: slimcp.v1.Command.add_segment:type_name -> slimcp.v1.AddSegment
-	32, // 17: slimcp.v1.Command.remove_segment:type_name -> slimcp.v1.RemoveSegment
-	33, // 18: slimcp.v1.Command.add_edge:type_name -> slimcp.v1.AddEdge
-	34, // 19: slimcp.v1.Command.remove_edge:type_name -> slimcp.v1.RemoveEdge
-	35, // 20: slimcp.v1.Command.add_group:type_name -> slimcp.v1.AddGroup
-	36, // 21: slimcp.v1.Command.remove_group:type_name -> slimcp.v1.RemoveGroup
-	37, // 22: slimcp.v1.Command.expire_nodes:type_name -> slimcp.v1.ExpireNodes
-	38, // 23: slimcp.v1.Command.record_replica:type_name -> slimcp.v1.RecordReplica
-	39, // 24: slimcp.v1.Command.remove_replica:type_name -> slimcp.v1.RemoveReplica
-	43, // 25: slimcp.v1.Command.finalize_upgrade:type_name -> slimcp.v1.FinalizeUpgrade
-	44, // 26: slimcp.v1.Command.checkpoint:type_name -> slimcp.v1.Checkpoint
-	45, // 27: slimcp.v1.Command.hold_replica:type_name -> slimcp.v1.HoldReplica
-	53, // 28: slimcp.v1.Command.set_rendered_segments:type_name -> slimcp.v1.RenderedSegments
-	46, // 29: slimcp.v1.Command.probe:type_name -> slimcp.v1.Probe
-	47, // 30: slimcp.v1.Command.make_links:type_name -> slimcp.v1.MakeLinks
-	48, // 31: slimcp.v1.Command.note:type_name -> slimcp.v1.Note
-	40, // 32: slimcp.v1.Command.allow_replica:type_name -> slimcp.v1.AllowReplica
-	41, // 33: slimcp.v1.Command.encrypt_secrets:type_name -> slimcp.v1.EncryptSecrets
-	50, // 34: slimcp.v1.Command.import_database:type_name -> slimcp.v1.ImportDatabase
+	23, // 10: slimcp.v1.Command.observed:type_name -> slimcp.v1.Observed
+	26, // 11: slimcp.v1.Command.replace_link:type_name -> slimcp.v1.ReplaceLink
+	27, // 12: slimcp.v1.Command.purge_tombstones:type_name -> slimcp.v1.PurgeTombstones
+	29, // 13: slimcp.v1.Command.leader_started:type_name -> slimcp.v1.LeaderStarted
+	30, // 14: slimcp.v1.Command.set_fleet_config:type_name -> slimcp.v1.SetFleetConfig
+	31, // 15: slimcp.v1.Command.init_cluster:type_name -> slimcp.v1.InitCluster
+	32, // 16: slimcp.v1.Command.add_segment:type_name -> slimcp.v1.AddSegment
+	33, // 17: slimcp.v1.Command.remove_segment:type_name -> slimcp.v1.RemoveSegment
+	34, // 18: slimcp.v1.Command.add_edge:type_name -> slimcp.v1.AddEdge
+	35, // 19: slimcp.v1.Command.remove_edge:type_name -> slimcp.v1.RemoveEdge
+	36, // 20: slimcp.v1.Command.add_group:type_name -> slimcp.v1.AddGroup
+	37, // 21: slimcp.v1.Command.remove_group:type_name -> slimcp.v1.RemoveGroup
+	38, // 22: slimcp.v1.Command.expire_nodes:type_name -> slimcp.v1.ExpireNodes
+	39, // 23: slimcp.v1.Command.record_replica:type_name -> slimcp.v1.RecordReplica
+	40, // 24: slimcp.v1.Command.remove_replica:type_name -> slimcp.v1.RemoveReplica
+	44, // 25: slimcp.v1.Command.finalize_upgrade:type_name -> slimcp.v1.FinalizeUpgrade
+	45, // 26: slimcp.v1.Command.checkpoint:type_name -> slimcp.v1.Checkpoint
+	46, // 27: slimcp.v1.Command.hold_replica:type_name -> slimcp.v1.HoldReplica
+	54, // 28: slimcp.v1.Command.set_rendered_segments:type_name -> slimcp.v1.RenderedSegments
+	47, // 29: slimcp.v1.Command.probe:type_name -> slimcp.v1.Probe
+	48, // 30: slimcp.v1.Command.make_links:type_name -> slimcp.v1.MakeLinks
+	49, // 31: slimcp.v1.Command.note:type_name -> slimcp.v1.Note
+	41, // 32: slimcp.v1.Command.allow_replica:type_name -> slimcp.v1.AllowReplica
+	42, // 33: slimcp.v1.Command.encrypt_secrets:type_name -> slimcp.v1.EncryptSecrets
+	51, // 34: slimcp.v1.Command.import_database:type_name -> slimcp.v1.ImportDatabase
 	8,  // 35: slimcp.v1.Command.avoid_links:type_name -> slimcp.v1.AvoidLinks
 	7,  // 36: slimcp.v1.Command.mark_away:type_name -> slimcp.v1.MarkAway
 	9,  // 37: slimcp.v1.Command.drain_node:type_name -> slimcp.v1.DrainNode
@@ -4286,45 +4372,47 @@ var file_proto_slimcp_v1_entry_proto_depIdxs = []int32{
 	13, // 40: slimcp.v1.Command.forget_group:type_name -> slimcp.v1.ForgetGroup
 	14, // 41: slimcp.v1.Command.mark_replica:type_name -> slimcp.v1.MarkReplica
 	11, // 42: slimcp.v1.Command.set_sibling_faults:type_name -> slimcp.v1.SetSiblingFaults
-	54, // 43: slimcp.v1.RegisterNode.session:type_name -> slimcp.v1.SessionName
-	55, // 44: slimcp.v1.RegisterNode.details:type_name -> slimcp.v1.ConnectionDetail
-	3,  // 45: slimcp.v1.RegisterNode.links:type_name -> slimcp.v1.ReportedLink
-	54, // 46: slimcp.v1.SessionLost.session:type_name -> slimcp.v1.SessionName
-	56, // 47: slimcp.v1.SessionLost.reason:type_name -> slimcp.v1.LossReason
-	54, // 48: slimcp.v1.DeregisterNode.session:type_name -> slimcp.v1.SessionName
-	54, // 49: slimcp.v1.DepartNode.last_session:type_name -> slimcp.v1.SessionName
-	54, // 50: slimcp.v1.MarkAway.last_session:type_name -> slimcp.v1.SessionName
-	54, // 51: slimcp.v1.AvoidLinks.last_session:type_name -> slimcp.v1.SessionName
-	57, // 52: slimcp.v1.SetSiblingFaults.faults:type_name -> slimcp.v1.SiblingFaults
-	54, // 53: slimcp.v1.Announce.session:type_name -> slimcp.v1.SessionName
-	17, // 54: slimcp.v1.Announce.changes:type_name -> slimcp.v1.NameChange
-	58, // 55: slimcp.v1.NameChange.name:type_name -> slimcp.v1.Name
-	54, // 56: slimcp.v1.ClaimLink.session:type_name -> slimcp.v1.SessionName
-	54, // 57: slimcp.v1.NodeReconciled.session:type_name -> slimcp.v1.SessionName
-	20, // 58: slimcp.v1.NodeReconciled.links:type_name -> slimcp.v1.LinkAck
-	21, // 59: slimcp.v1.NodeReconciled.failures:type_name -> slimcp.v1.RouteFailure
-	58, // 60: slimcp.v1.RouteFailure.name:type_name -> slimcp.v1.Name
-	54, // 61: slimcp.v1.Observed.session:type_name -> slimcp.v1.SessionName
-	24, // 62: slimcp.v1.Observed.links:type_name -> slimcp.v1.LinkObservation
-	23, // 63: slimcp.v1.Observed.audit:type_name -> slimcp.v1.Audit
-	58, // 64: slimcp.v1.Audit.present:type_name -> slimcp.v1.Name
-	58, // 65: slimcp.v1.Audit.absent:type_name -> slimcp.v1.Name
-	58, // 66: slimcp.v1.Audit.kept:type_name -> slimcp.v1.Name
-	27, // 67: slimcp.v1.PurgeTombstones.keys:type_name -> slimcp.v1.TombstoneKey
-	58, // 68: slimcp.v1.TombstoneKey.name:type_name -> slimcp.v1.Name
-	59, // 69: slimcp.v1.SetFleetConfig.config:type_name -> slimcp.v1.FleetConfig
-	53, // 70: slimcp.v1.SetFleetConfig.rendered:type_name -> slimcp.v1.RenderedSegments
-	60, // 71: slimcp.v1.AddGroup.secret:type_name -> slimcp.v1.GroupSecret
-	42, // 72: slimcp.v1.EncryptSecrets.secrets:type_name -> slimcp.v1.EncryptedSecret
-	60, // 73: slimcp.v1.EncryptedSecret.secret:type_name -> slimcp.v1.GroupSecret
-	49, // 74: slimcp.v1.Probe.confirmed:type_name -> slimcp.v1.ConfirmedIndex
-	51, // 75: slimcp.v1.ImportDatabase.segments:type_name -> slimcp.v1.ImportedSegment
-	60, // 76: slimcp.v1.ImportDatabase.secrets:type_name -> slimcp.v1.GroupSecret
-	77, // [77:77] is the sub-list for method output_type
-	77, // [77:77] is the sub-list for method input_type
-	77, // [77:77] is the sub-list for extension type_name
-	77, // [77:77] is the sub-list for extension extendee
-	0,  // [0:77] is the sub-list for field type_name
+	20, // 43: slimcp.v1.Command.released:type_name -> slimcp.v1.Released
+	55, // 44: slimcp.v1.RegisterNode.session:type_name -> slimcp.v1.SessionName
+	56, // 45: slimcp.v1.RegisterNode.details:type_name -> slimcp.v1.ConnectionDetail
+	3,  // 46: slimcp.v1.RegisterNode.links:type_name -> slimcp.v1.ReportedLink
+	55, // 47: slimcp.v1.SessionLost.session:type_name -> slimcp.v1.SessionName
+	57, // 48: slimcp.v1.SessionLost.reason:type_name -> slimcp.v1.LossReason
+	55, // 49: slimcp.v1.DeregisterNode.session:type_name -> slimcp.v1.SessionName
+	55, // 50: slimcp.v1.DepartNode.last_session:type_name -> slimcp.v1.SessionName
+	55, // 51: slimcp.v1.MarkAway.last_session:type_name -> slimcp.v1.SessionName
+	55, // 52: slimcp.v1.AvoidLinks.last_session:type_name -> slimcp.v1.SessionName
+	58, // 53: slimcp.v1.SetSiblingFaults.faults:type_name -> slimcp.v1.SiblingFaults
+	55, // 54: slimcp.v1.Announce.session:type_name -> slimcp.v1.SessionName
+	17, // 55: slimcp.v1.Announce.changes:type_name -> slimcp.v1.NameChange
+	59, // 56: slimcp.v1.NameChange.name:type_name -> slimcp.v1.Name
+	55, // 57: slimcp.v1.ClaimLink.session:type_name -> slimcp.v1.SessionName
+	55, // 58: slimcp.v1.NodeReconciled.session:type_name -> slimcp.v1.SessionName
+	21, // 59: slimcp.v1.NodeReconciled.links:type_name -> slimcp.v1.LinkAck
+	22, // 60: slimcp.v1.NodeReconciled.failures:type_name -> slimcp.v1.RouteFailure
+	60, // 61: slimcp.v1.NodeReconciled.wait:type_name -> slimcp.v1.RouteWait
+	59, // 62: slimcp.v1.RouteFailure.name:type_name -> slimcp.v1.Name
+	55, // 63: slimcp.v1.Observed.session:type_name -> slimcp.v1.SessionName
+	25, // 64: slimcp.v1.Observed.links:type_name -> slimcp.v1.LinkObservation
+	24, // 65: slimcp.v1.Observed.audit:type_name -> slimcp.v1.Audit
+	59, // 66: slimcp.v1.Audit.present:type_name -> slimcp.v1.Name
+	59, // 67: slimcp.v1.Audit.absent:type_name -> slimcp.v1.Name
+	59, // 68: slimcp.v1.Audit.kept:type_name -> slimcp.v1.Name
+	28, // 69: slimcp.v1.PurgeTombstones.keys:type_name -> slimcp.v1.TombstoneKey
+	59, // 70: slimcp.v1.TombstoneKey.name:type_name -> slimcp.v1.Name
+	61, // 71: slimcp.v1.SetFleetConfig.config:type_name -> slimcp.v1.FleetConfig
+	54, // 72: slimcp.v1.SetFleetConfig.rendered:type_name -> slimcp.v1.RenderedSegments
+	62, // 73: slimcp.v1.AddGroup.secret:type_name -> slimcp.v1.GroupSecret
+	43, // 74: slimcp.v1.EncryptSecrets.secrets:type_name -> slimcp.v1.EncryptedSecret
+	62, // 75: slimcp.v1.EncryptedSecret.secret:type_name -> slimcp.v1.GroupSecret
+	50, // 76: slimcp.v1.Probe.confirmed:type_name -> slimcp.v1.ConfirmedIndex
+	52, // 77: slimcp.v1.ImportDatabase.segments:type_name -> slimcp.v1.ImportedSegment
+	62, // 78: slimcp.v1.ImportDatabase.secrets:type_name -> slimcp.v1.GroupSecret
+	79, // [79:79] is the sub-list for method output_type
+	79, // [79:79] is the sub-list for method input_type
+	79, // [79:79] is the sub-list for extension type_name
+	79, // [79:79] is the sub-list for extension extendee
+	0,  // [0:79] is the sub-list for field type_name
 }
 
 func init() { file_proto_slimcp_v1_entry_proto_init() }
@@ -4375,9 +4463,10 @@ func file_proto_slimcp_v1_entry_proto_init() {
 		(*Command_ForgetGroup)(nil),
 		(*Command_MarkReplica)(nil),
 		(*Command_SetSiblingFaults)(nil),
+		(*Command_Released)(nil),
 	}
-	file_proto_slimcp_v1_entry_proto_msgTypes[22].OneofWrappers = []any{}
-	file_proto_slimcp_v1_entry_proto_msgTypes[24].OneofWrappers = []any{
+	file_proto_slimcp_v1_entry_proto_msgTypes[23].OneofWrappers = []any{}
+	file_proto_slimcp_v1_entry_proto_msgTypes[25].OneofWrappers = []any{
 		(*LinkObservation_Up)(nil),
 		(*LinkObservation_Down)(nil),
 	}
@@ -4387,7 +4476,7 @@ func file_proto_slimcp_v1_entry_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_slimcp_v1_entry_proto_rawDesc), len(file_proto_slimcp_v1_entry_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   52,
+			NumMessages:   53,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

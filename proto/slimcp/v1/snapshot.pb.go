@@ -675,6 +675,8 @@ type NodeRecord struct {
 	StaleLinks       []string               `protobuf:"bytes,12,rep,name=stale_links,json=staleLinks,proto3" json:"stale_links,omitempty"`                      // Schema 5.
 	DrainedUnixNanos int64                  `protobuf:"varint,13,opt,name=drained_unix_nanos,json=drainedUnixNanos,proto3" json:"drained_unix_nanos,omitempty"` // Schema 5.
 	SiblingFaults    *SiblingFaults         `protobuf:"bytes,20,opt,name=sibling_faults,json=siblingFaults,proto3" json:"sibling_faults,omitempty"`             // Schema 6.
+	Releasing        uint64                 `protobuf:"varint,14,opt,name=releasing,proto3" json:"releasing,omitempty"`                                         // Schema 6.
+	Wait             *RouteWait             `protobuf:"bytes,15,opt,name=wait,proto3" json:"wait,omitempty"`                                                    // Schema 6.
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
@@ -803,6 +805,20 @@ func (x *NodeRecord) GetDrainedUnixNanos() int64 {
 func (x *NodeRecord) GetSiblingFaults() *SiblingFaults {
 	if x != nil {
 		return x.SiblingFaults
+	}
+	return nil
+}
+
+func (x *NodeRecord) GetReleasing() uint64 {
+	if x != nil {
+		return x.Releasing
+	}
+	return 0
+}
+
+func (x *NodeRecord) GetWait() *RouteWait {
+	if x != nil {
+		return x.Wait
 	}
 	return nil
 }
@@ -2226,7 +2242,7 @@ const file_proto_slimcp_v1_snapshot_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\fR\x05value\"H\n" +
 	"\x13UnlinkedGroupRecord\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x1b\n" +
-	"\tnext_peer\x18\x02 \x01(\tR\bnextPeer\"\xaf\x04\n" +
+	"\tnext_peer\x18\x02 \x01(\tR\bnextPeer\"\xf7\x04\n" +
 	"\n" +
 	"NodeRecord\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x14\n" +
@@ -2244,7 +2260,9 @@ const file_proto_slimcp_v1_snapshot_proto_rawDesc = "" +
 	"\vstale_links\x18\f \x03(\tR\n" +
 	"staleLinks\x12,\n" +
 	"\x12drained_unix_nanos\x18\r \x01(\x03R\x10drainedUnixNanos\x12?\n" +
-	"\x0esibling_faults\x18\x14 \x01(\v2\x18.slimcp.v1.SiblingFaultsR\rsiblingFaults\"\x9b\x02\n" +
+	"\x0esibling_faults\x18\x14 \x01(\v2\x18.slimcp.v1.SiblingFaultsR\rsiblingFaults\x12\x1c\n" +
+	"\treleasing\x18\x0e \x01(\x04R\treleasing\x12(\n" +
+	"\x04wait\x18\x0f \x01(\v2\x14.slimcp.v1.RouteWaitR\x04wait\"\x9b\x02\n" +
 	"\rSessionRecord\x120\n" +
 	"\asession\x18\x01 \x01(\v2\x16.slimcp.v1.SessionNameR\asession\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x1a\n" +
@@ -2429,11 +2447,12 @@ var file_proto_slimcp_v1_snapshot_proto_goTypes = []any{
 	(*RenderedSegments)(nil),    // 23: slimcp.v1.RenderedSegments
 	(*ConnectionDetail)(nil),    // 24: slimcp.v1.ConnectionDetail
 	(*SiblingFaults)(nil),       // 25: slimcp.v1.SiblingFaults
-	(*SessionName)(nil),         // 26: slimcp.v1.SessionName
-	(LossReason)(0),             // 27: slimcp.v1.LossReason
-	(*Name)(nil),                // 28: slimcp.v1.Name
-	(AuthMethod)(0),             // 29: slimcp.v1.AuthMethod
-	(*GroupSecret)(nil),         // 30: slimcp.v1.GroupSecret
+	(*RouteWait)(nil),           // 26: slimcp.v1.RouteWait
+	(*SessionName)(nil),         // 27: slimcp.v1.SessionName
+	(LossReason)(0),             // 28: slimcp.v1.LossReason
+	(*Name)(nil),                // 29: slimcp.v1.Name
+	(AuthMethod)(0),             // 30: slimcp.v1.AuthMethod
+	(*GroupSecret)(nil),         // 31: slimcp.v1.GroupSecret
 }
 var file_proto_slimcp_v1_snapshot_proto_depIdxs = []int32{
 	3,  // 0: slimcp.v1.SnapshotRecord.state:type_name -> slimcp.v1.StateRecord
@@ -2457,24 +2476,25 @@ var file_proto_slimcp_v1_snapshot_proto_depIdxs = []int32{
 	24, // 18: slimcp.v1.NodeRecord.details:type_name -> slimcp.v1.ConnectionDetail
 	9,  // 19: slimcp.v1.NodeRecord.failures:type_name -> slimcp.v1.FailureRecord
 	25, // 20: slimcp.v1.NodeRecord.sibling_faults:type_name -> slimcp.v1.SiblingFaults
-	26, // 21: slimcp.v1.SessionRecord.session:type_name -> slimcp.v1.SessionName
-	24, // 22: slimcp.v1.SessionRecord.details:type_name -> slimcp.v1.ConnectionDetail
-	26, // 23: slimcp.v1.LostSession.session:type_name -> slimcp.v1.SessionName
-	27, // 24: slimcp.v1.LostSession.reason:type_name -> slimcp.v1.LossReason
-	28, // 25: slimcp.v1.FailureRecord.name:type_name -> slimcp.v1.Name
-	29, // 26: slimcp.v1.LinkRecord.auth_method:type_name -> slimcp.v1.AuthMethod
-	28, // 27: slimcp.v1.NameRecord.name:type_name -> slimcp.v1.Name
-	12, // 28: slimcp.v1.NameRecord.announcers:type_name -> slimcp.v1.AnnouncerRecord
-	28, // 29: slimcp.v1.TombstoneRecord.name:type_name -> slimcp.v1.Name
-	26, // 30: slimcp.v1.EndedSessionRecord.session:type_name -> slimcp.v1.SessionName
-	16, // 31: slimcp.v1.SegmentRecord.edges:type_name -> slimcp.v1.EdgeRecord
-	30, // 32: slimcp.v1.SecretRecord.secret:type_name -> slimcp.v1.GroupSecret
-	26, // 33: slimcp.v1.TokenRecord.session:type_name -> slimcp.v1.SessionName
-	34, // [34:34] is the sub-list for method output_type
-	34, // [34:34] is the sub-list for method input_type
-	34, // [34:34] is the sub-list for extension type_name
-	34, // [34:34] is the sub-list for extension extendee
-	0,  // [0:34] is the sub-list for field type_name
+	26, // 21: slimcp.v1.NodeRecord.wait:type_name -> slimcp.v1.RouteWait
+	27, // 22: slimcp.v1.SessionRecord.session:type_name -> slimcp.v1.SessionName
+	24, // 23: slimcp.v1.SessionRecord.details:type_name -> slimcp.v1.ConnectionDetail
+	27, // 24: slimcp.v1.LostSession.session:type_name -> slimcp.v1.SessionName
+	28, // 25: slimcp.v1.LostSession.reason:type_name -> slimcp.v1.LossReason
+	29, // 26: slimcp.v1.FailureRecord.name:type_name -> slimcp.v1.Name
+	30, // 27: slimcp.v1.LinkRecord.auth_method:type_name -> slimcp.v1.AuthMethod
+	29, // 28: slimcp.v1.NameRecord.name:type_name -> slimcp.v1.Name
+	12, // 29: slimcp.v1.NameRecord.announcers:type_name -> slimcp.v1.AnnouncerRecord
+	29, // 30: slimcp.v1.TombstoneRecord.name:type_name -> slimcp.v1.Name
+	27, // 31: slimcp.v1.EndedSessionRecord.session:type_name -> slimcp.v1.SessionName
+	16, // 32: slimcp.v1.SegmentRecord.edges:type_name -> slimcp.v1.EdgeRecord
+	31, // 33: slimcp.v1.SecretRecord.secret:type_name -> slimcp.v1.GroupSecret
+	27, // 34: slimcp.v1.TokenRecord.session:type_name -> slimcp.v1.SessionName
+	35, // [35:35] is the sub-list for method output_type
+	35, // [35:35] is the sub-list for method input_type
+	35, // [35:35] is the sub-list for extension type_name
+	35, // [35:35] is the sub-list for extension extendee
+	0,  // [0:35] is the sub-list for field type_name
 }
 
 func init() { file_proto_slimcp_v1_snapshot_proto_init() }

@@ -130,6 +130,81 @@ func (LossReason) EnumDescriptor() ([]byte, []int) {
 	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{1}
 }
 
+type WaitReason int32
+
+const (
+	WaitReason_WAIT_REASON_UNSPECIFIED WaitReason = 0
+	// Groups that are nearer to the announcer move their routes first (protocol C4).
+	WaitReason_WAIT_REASON_TURN WaitReason = 1
+	// The node has said that it has no connection of the link (protocol C10).
+	WaitReason_WAIT_REASON_NO_CONNECTION WaitReason = 2
+	// The node has two connections with the link's id (protocol C12).
+	WaitReason_WAIT_REASON_TWO_CONNECTIONS WaitReason = 3
+	// Not all nodes have been read since a restore (protocol X3).
+	WaitReason_WAIT_REASON_RESTORE WaitReason = 4
+	// A node of the group has yet to delete its old route (protocol C16).
+	WaitReason_WAIT_REASON_OLD_ROUTE WaitReason = 5
+	// A node of the group cannot delete its old route, so the link's connection has to end (protocol N6).
+	WaitReason_WAIT_REASON_OLD_CONNECTION WaitReason = 6
+	// A node of the group has lost the link, and has yet to say that it has told its siblings.
+	WaitReason_WAIT_REASON_REPORT WaitReason = 7
+	// A node of the group has lost a link, and cannot be asked for its routes.
+	WaitReason_WAIT_REASON_UNREAD WaitReason = 8
+)
+
+// Enum value maps for WaitReason.
+var (
+	WaitReason_name = map[int32]string{
+		0: "WAIT_REASON_UNSPECIFIED",
+		1: "WAIT_REASON_TURN",
+		2: "WAIT_REASON_NO_CONNECTION",
+		3: "WAIT_REASON_TWO_CONNECTIONS",
+		4: "WAIT_REASON_RESTORE",
+		5: "WAIT_REASON_OLD_ROUTE",
+		6: "WAIT_REASON_OLD_CONNECTION",
+		7: "WAIT_REASON_REPORT",
+		8: "WAIT_REASON_UNREAD",
+	}
+	WaitReason_value = map[string]int32{
+		"WAIT_REASON_UNSPECIFIED":     0,
+		"WAIT_REASON_TURN":            1,
+		"WAIT_REASON_NO_CONNECTION":   2,
+		"WAIT_REASON_TWO_CONNECTIONS": 3,
+		"WAIT_REASON_RESTORE":         4,
+		"WAIT_REASON_OLD_ROUTE":       5,
+		"WAIT_REASON_OLD_CONNECTION":  6,
+		"WAIT_REASON_REPORT":          7,
+		"WAIT_REASON_UNREAD":          8,
+	}
+)
+
+func (x WaitReason) Enum() *WaitReason {
+	p := new(WaitReason)
+	*p = x
+	return p
+}
+
+func (x WaitReason) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (WaitReason) Descriptor() protoreflect.EnumDescriptor {
+	return file_proto_slimcp_v1_types_proto_enumTypes[2].Descriptor()
+}
+
+func (WaitReason) Type() protoreflect.EnumType {
+	return &file_proto_slimcp_v1_types_proto_enumTypes[2]
+}
+
+func (x WaitReason) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use WaitReason.Descriptor instead.
+func (WaitReason) EnumDescriptor() ([]byte, []int) {
+	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{2}
+}
+
 // SessionName names one registered southbound stream (protocol S1). It is drawn
 // when the registration request is read.
 type SessionName struct {
@@ -1767,6 +1842,68 @@ func (x *FaultyRoutes) GetSiblings() []string {
 	return nil
 }
 
+// RouteWait says why routes of a node are not set or deleted yet. Schema 6.
+type RouteWait struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Reason WaitReason             `protobuf:"varint,1,opt,name=reason,proto3,enum=slimcp.v1.WaitReason" json:"reason,omitempty"`
+	// The node and the link that the reason is about, if it is about any.
+	NodeId        string `protobuf:"bytes,2,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
+	LinkId        string `protobuf:"bytes,3,opt,name=link_id,json=linkId,proto3" json:"link_id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RouteWait) Reset() {
+	*x = RouteWait{}
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[24]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RouteWait) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RouteWait) ProtoMessage() {}
+
+func (x *RouteWait) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[24]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RouteWait.ProtoReflect.Descriptor instead.
+func (*RouteWait) Descriptor() ([]byte, []int) {
+	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{24}
+}
+
+func (x *RouteWait) GetReason() WaitReason {
+	if x != nil {
+		return x.Reason
+	}
+	return WaitReason_WAIT_REASON_UNSPECIFIED
+}
+
+func (x *RouteWait) GetNodeId() string {
+	if x != nil {
+		return x.NodeId
+	}
+	return ""
+}
+
+func (x *RouteWait) GetLinkId() string {
+	if x != nil {
+		return x.LinkId
+	}
+	return ""
+}
+
 var File_proto_slimcp_v1_types_proto protoreflect.FileDescriptor
 
 const file_proto_slimcp_v1_types_proto_rawDesc = "" +
@@ -1908,7 +2045,11 @@ const file_proto_slimcp_v1_types_proto_rawDesc = "" +
 	"\fFaultyRoutes\x12\x14\n" +
 	"\x05count\x18\x01 \x01(\x04R\x05count\x12%\n" +
 	"\x05names\x18\x02 \x03(\v2\x0f.slimcp.v1.NameR\x05names\x12\x1a\n" +
-	"\bsiblings\x18\x03 \x03(\tR\bsiblings*{\n" +
+	"\bsiblings\x18\x03 \x03(\tR\bsiblings\"l\n" +
+	"\tRouteWait\x12-\n" +
+	"\x06reason\x18\x01 \x01(\x0e2\x15.slimcp.v1.WaitReasonR\x06reason\x12\x17\n" +
+	"\anode_id\x18\x02 \x01(\tR\x06nodeId\x12\x17\n" +
+	"\alink_id\x18\x03 \x01(\tR\x06linkId*{\n" +
 	"\n" +
 	"AuthMethod\x12\x14\n" +
 	"\x10AUTH_METHOD_NONE\x10\x00\x12\x15\n" +
@@ -1921,7 +2062,18 @@ const file_proto_slimcp_v1_types_proto_rawDesc = "" +
 	"\x17LOSS_REASON_UNSPECIFIED\x10\x00\x12\x15\n" +
 	"\x11LOSS_REASON_ENDED\x10\x01\x12\x1b\n" +
 	"\x17LOSS_REASON_UNREACHABLE\x10\x02\x12\x18\n" +
-	"\x14LOSS_REASON_DRAINING\x10\x03B5Z3github.com/slim-cp/slim-cp/proto/slimcp/v1;slimcppbb\x06proto3"
+	"\x14LOSS_REASON_DRAINING\x10\x03*\x83\x02\n" +
+	"\n" +
+	"WaitReason\x12\x1b\n" +
+	"\x17WAIT_REASON_UNSPECIFIED\x10\x00\x12\x14\n" +
+	"\x10WAIT_REASON_TURN\x10\x01\x12\x1d\n" +
+	"\x19WAIT_REASON_NO_CONNECTION\x10\x02\x12\x1f\n" +
+	"\x1bWAIT_REASON_TWO_CONNECTIONS\x10\x03\x12\x17\n" +
+	"\x13WAIT_REASON_RESTORE\x10\x04\x12\x19\n" +
+	"\x15WAIT_REASON_OLD_ROUTE\x10\x05\x12\x1e\n" +
+	"\x1aWAIT_REASON_OLD_CONNECTION\x10\x06\x12\x16\n" +
+	"\x12WAIT_REASON_REPORT\x10\a\x12\x16\n" +
+	"\x12WAIT_REASON_UNREAD\x10\bB5Z3github.com/slim-cp/slim-cp/proto/slimcp/v1;slimcppbb\x06proto3"
 
 var (
 	file_proto_slimcp_v1_types_proto_rawDescOnce sync.Once
@@ -1935,64 +2087,67 @@ func file_proto_slimcp_v1_types_proto_rawDescGZIP() []byte {
 	return file_proto_slimcp_v1_types_proto_rawDescData
 }
 
-var file_proto_slimcp_v1_types_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_proto_slimcp_v1_types_proto_msgTypes = make([]protoimpl.MessageInfo, 24)
+var file_proto_slimcp_v1_types_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
+var file_proto_slimcp_v1_types_proto_msgTypes = make([]protoimpl.MessageInfo, 25)
 var file_proto_slimcp_v1_types_proto_goTypes = []any{
 	(AuthMethod)(0),            // 0: slimcp.v1.AuthMethod
 	(LossReason)(0),            // 1: slimcp.v1.LossReason
-	(*SessionName)(nil),        // 2: slimcp.v1.SessionName
-	(*Name)(nil),               // 3: slimcp.v1.Name
-	(*ConnectionDetail)(nil),   // 4: slimcp.v1.ConnectionDetail
-	(*FleetConfig)(nil),        // 5: slimcp.v1.FleetConfig
-	(*NameRules)(nil),          // 6: slimcp.v1.NameRules
-	(*NameRule)(nil),           // 7: slimcp.v1.NameRule
-	(*GroupList)(nil),          // 8: slimcp.v1.GroupList
-	(*Limits)(nil),             // 9: slimcp.v1.Limits
-	(*GroupSecret)(nil),        // 10: slimcp.v1.GroupSecret
-	(*Topology)(nil),           // 11: slimcp.v1.Topology
-	(*RenderedSegments)(nil),   // 12: slimcp.v1.RenderedSegments
-	(*Segment)(nil),            // 13: slimcp.v1.Segment
-	(*Adjacency)(nil),          // 14: slimcp.v1.Adjacency
-	(*EnforcedConnection)(nil), // 15: slimcp.v1.EnforcedConnection
-	(*GroupConnection)(nil),    // 16: slimcp.v1.GroupConnection
-	(*Keepalive)(nil),          // 17: slimcp.v1.Keepalive
-	(*Graces)(nil),             // 18: slimcp.v1.Graces
-	(*ConnectionCounters)(nil), // 19: slimcp.v1.ConnectionCounters
-	(*Part)(nil),               // 20: slimcp.v1.Part
-	(*PortCounters)(nil),       // 21: slimcp.v1.PortCounters
-	(*Caller)(nil),             // 22: slimcp.v1.Caller
-	(*ChangeRecord)(nil),       // 23: slimcp.v1.ChangeRecord
-	(*SiblingFaults)(nil),      // 24: slimcp.v1.SiblingFaults
-	(*FaultyRoutes)(nil),       // 25: slimcp.v1.FaultyRoutes
+	(WaitReason)(0),            // 2: slimcp.v1.WaitReason
+	(*SessionName)(nil),        // 3: slimcp.v1.SessionName
+	(*Name)(nil),               // 4: slimcp.v1.Name
+	(*ConnectionDetail)(nil),   // 5: slimcp.v1.ConnectionDetail
+	(*FleetConfig)(nil),        // 6: slimcp.v1.FleetConfig
+	(*NameRules)(nil),          // 7: slimcp.v1.NameRules
+	(*NameRule)(nil),           // 8: slimcp.v1.NameRule
+	(*GroupList)(nil),          // 9: slimcp.v1.GroupList
+	(*Limits)(nil),             // 10: slimcp.v1.Limits
+	(*GroupSecret)(nil),        // 11: slimcp.v1.GroupSecret
+	(*Topology)(nil),           // 12: slimcp.v1.Topology
+	(*RenderedSegments)(nil),   // 13: slimcp.v1.RenderedSegments
+	(*Segment)(nil),            // 14: slimcp.v1.Segment
+	(*Adjacency)(nil),          // 15: slimcp.v1.Adjacency
+	(*EnforcedConnection)(nil), // 16: slimcp.v1.EnforcedConnection
+	(*GroupConnection)(nil),    // 17: slimcp.v1.GroupConnection
+	(*Keepalive)(nil),          // 18: slimcp.v1.Keepalive
+	(*Graces)(nil),             // 19: slimcp.v1.Graces
+	(*ConnectionCounters)(nil), // 20: slimcp.v1.ConnectionCounters
+	(*Part)(nil),               // 21: slimcp.v1.Part
+	(*PortCounters)(nil),       // 22: slimcp.v1.PortCounters
+	(*Caller)(nil),             // 23: slimcp.v1.Caller
+	(*ChangeRecord)(nil),       // 24: slimcp.v1.ChangeRecord
+	(*SiblingFaults)(nil),      // 25: slimcp.v1.SiblingFaults
+	(*FaultyRoutes)(nil),       // 26: slimcp.v1.FaultyRoutes
+	(*RouteWait)(nil),          // 27: slimcp.v1.RouteWait
 }
 var file_proto_slimcp_v1_types_proto_depIdxs = []int32{
 	0,  // 0: slimcp.v1.ConnectionDetail.auth_method:type_name -> slimcp.v1.AuthMethod
-	11, // 1: slimcp.v1.FleetConfig.topology:type_name -> slimcp.v1.Topology
-	15, // 2: slimcp.v1.FleetConfig.enforced_connection:type_name -> slimcp.v1.EnforcedConnection
-	18, // 3: slimcp.v1.FleetConfig.graces:type_name -> slimcp.v1.Graces
-	10, // 4: slimcp.v1.FleetConfig.secrets:type_name -> slimcp.v1.GroupSecret
-	9,  // 5: slimcp.v1.FleetConfig.limits:type_name -> slimcp.v1.Limits
-	6,  // 6: slimcp.v1.FleetConfig.names:type_name -> slimcp.v1.NameRules
-	16, // 7: slimcp.v1.FleetConfig.group_connections:type_name -> slimcp.v1.GroupConnection
-	7,  // 8: slimcp.v1.NameRules.rules:type_name -> slimcp.v1.NameRule
-	8,  // 9: slimcp.v1.NameRule.announce:type_name -> slimcp.v1.GroupList
-	8,  // 10: slimcp.v1.NameRule.export:type_name -> slimcp.v1.GroupList
-	13, // 11: slimcp.v1.Topology.segments:type_name -> slimcp.v1.Segment
-	13, // 12: slimcp.v1.RenderedSegments.segments:type_name -> slimcp.v1.Segment
-	14, // 13: slimcp.v1.Segment.links:type_name -> slimcp.v1.Adjacency
-	17, // 14: slimcp.v1.EnforcedConnection.keepalive:type_name -> slimcp.v1.Keepalive
-	15, // 15: slimcp.v1.GroupConnection.settings:type_name -> slimcp.v1.EnforcedConnection
-	19, // 16: slimcp.v1.PortCounters.nodes:type_name -> slimcp.v1.ConnectionCounters
-	19, // 17: slimcp.v1.PortCounters.operators:type_name -> slimcp.v1.ConnectionCounters
-	22, // 18: slimcp.v1.ChangeRecord.caller:type_name -> slimcp.v1.Caller
-	25, // 19: slimcp.v1.SiblingFaults.missing:type_name -> slimcp.v1.FaultyRoutes
-	25, // 20: slimcp.v1.SiblingFaults.stale:type_name -> slimcp.v1.FaultyRoutes
-	3,  // 21: slimcp.v1.FaultyRoutes.names:type_name -> slimcp.v1.Name
-	22, // [22:22] is the sub-list for method output_type
-	22, // [22:22] is the sub-list for method input_type
-	22, // [22:22] is the sub-list for extension type_name
-	22, // [22:22] is the sub-list for extension extendee
-	0,  // [0:22] is the sub-list for field type_name
+	12, // 1: slimcp.v1.FleetConfig.topology:type_name -> slimcp.v1.Topology
+	16, // 2: slimcp.v1.FleetConfig.enforced_connection:type_name -> slimcp.v1.EnforcedConnection
+	19, // 3: slimcp.v1.FleetConfig.graces:type_name -> slimcp.v1.Graces
+	11, // 4: slimcp.v1.FleetConfig.secrets:type_name -> slimcp.v1.GroupSecret
+	10, // 5: slimcp.v1.FleetConfig.limits:type_name -> slimcp.v1.Limits
+	7,  // 6: slimcp.v1.FleetConfig.names:type_name -> slimcp.v1.NameRules
+	17, // 7: slimcp.v1.FleetConfig.group_connections:type_name -> slimcp.v1.GroupConnection
+	8,  // 8: slimcp.v1.NameRules.rules:type_name -> slimcp.v1.NameRule
+	9,  // 9: slimcp.v1.NameRule.announce:type_name -> slimcp.v1.GroupList
+	9,  // 10: slimcp.v1.NameRule.export:type_name -> slimcp.v1.GroupList
+	14, // 11: slimcp.v1.Topology.segments:type_name -> slimcp.v1.Segment
+	14, // 12: slimcp.v1.RenderedSegments.segments:type_name -> slimcp.v1.Segment
+	15, // 13: slimcp.v1.Segment.links:type_name -> slimcp.v1.Adjacency
+	18, // 14: slimcp.v1.EnforcedConnection.keepalive:type_name -> slimcp.v1.Keepalive
+	16, // 15: slimcp.v1.GroupConnection.settings:type_name -> slimcp.v1.EnforcedConnection
+	20, // 16: slimcp.v1.PortCounters.nodes:type_name -> slimcp.v1.ConnectionCounters
+	20, // 17: slimcp.v1.PortCounters.operators:type_name -> slimcp.v1.ConnectionCounters
+	23, // 18: slimcp.v1.ChangeRecord.caller:type_name -> slimcp.v1.Caller
+	26, // 19: slimcp.v1.SiblingFaults.missing:type_name -> slimcp.v1.FaultyRoutes
+	26, // 20: slimcp.v1.SiblingFaults.stale:type_name -> slimcp.v1.FaultyRoutes
+	4,  // 21: slimcp.v1.FaultyRoutes.names:type_name -> slimcp.v1.Name
+	2,  // 22: slimcp.v1.RouteWait.reason:type_name -> slimcp.v1.WaitReason
+	23, // [23:23] is the sub-list for method output_type
+	23, // [23:23] is the sub-list for method input_type
+	23, // [23:23] is the sub-list for extension type_name
+	23, // [23:23] is the sub-list for extension extendee
+	0,  // [0:23] is the sub-list for field type_name
 }
 
 func init() { file_proto_slimcp_v1_types_proto_init() }
@@ -2007,8 +2162,8 @@ func file_proto_slimcp_v1_types_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_slimcp_v1_types_proto_rawDesc), len(file_proto_slimcp_v1_types_proto_rawDesc)),
-			NumEnums:      2,
-			NumMessages:   24,
+			NumEnums:      3,
+			NumMessages:   25,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

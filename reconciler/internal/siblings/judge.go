@@ -11,21 +11,20 @@ import (
 
 // offers is what the nodes of a group reach without a peer.
 type offers struct {
-	group    string
-	read     map[string]bool       // the nodes whose offers are known
-	by       map[fsm.Name][]string // the nodes that offer a name
-	services map[fsm.Name]bool     // of which an instance is offered
+	group string
+	read  map[string]bool       // the nodes whose offers are known
+	by    map[fsm.Name][]string // the nodes that offer a name
 }
 
 func newOffers(group string) *offers {
-	return &offers{group: group, read: map[string]bool{}, by: map[fsm.Name][]string{}, services: map[fsm.Name]bool{}}
+	return &offers{group: group, read: map[string]bool{}, by: map[fsm.Name][]string{}}
 }
 
 func (o *offers) add(nodeID string, entries []*controllerpb.RouteEntry) {
 	o.read[nodeID] = true
 	for _, entry := range entries {
 		if name, err := fsm.ParseName(entry.GetName()); err == nil {
-			o.by[name], o.services[serviceOf(name)] = append(o.by[name], nodeID), true
+			o.by[name] = append(o.by[name], nodeID)
 		}
 	}
 }
@@ -38,7 +37,7 @@ func serviceOf(name fsm.Name) fsm.Name {
 // judge compares a node's whole list with the offers. It leaves out names that are not settled.
 func (o *offers) judge(view *fsm.View, settled func(fsm.Name) bool, nodeID string, entries []*controllerpb.RouteEntry) *faults {
 	heard := map[fsm.Name][]string{}
-	preferred := map[fsm.Name]bool{} // names and services for which the node has a way that beats any peer
+	preferred := map[fsm.Name]bool{} // names for which the node has a way that beats any peer
 	for _, entry := range entries {
 		name, err := fsm.ParseName(entry.GetName())
 		for _, over := range entry.GetConnections() {
@@ -48,28 +47,40 @@ func (o *offers) judge(view *fsm.View, settled func(fsm.Name) bool, nodeID strin
 			case isPeer(over):
 				heard[name] = append(heard[name], fsm.NodeID(o.group, over.GetPeerNodeId()))
 			case over.GetConnectionType() != controllerpb.ConnectionType_CONNECTION_TYPE_EDGE:
-				preferred[name], preferred[serviceOf(name)] = true, true
+				preferred[name] = true
 			}
 		}
 	}
 	f := &faults{missing: routes{}, stale: routes{}}
+	exposed := map[fsm.Name]bool{} // services with an instance that a stale route can take messages from
 	for name, siblings := range o.by {
+		exposed[serviceOf(name)] = exposed[serviceOf(name)] || !preferred[name]
 		for _, sibling := range siblings {
 			if sibling != nodeID && !slices.Contains(heard[name], sibling) && settled(name) {
 				f.missing[name] = append(f.missing[name], sibling)
 			}
 		}
 	}
+	// A peer that the state does not know may belong to another group, or may have been forgotten.
+	// One name that it cannot offer shows that it is gone.
+	forgotten := map[string]bool{}
+	for name, siblings := range heard {
+		for _, sibling := range siblings {
+			if _, known := view.Node(sibling); !known && o.cannotOffer(view, sibling, name) {
+				forgotten[sibling] = true
+			}
+		}
+	}
 	for name, siblings := range heard {
 		// A stale route does harm only if it takes messages from a good one. The first message of a
-		// session names no instance, so the route of an instance that has ended takes those too.
-		offered := len(o.by[name]) > 0
-		if preferred[name] || !offered && (!o.services[serviceOf(name)] || preferred[serviceOf(name)]) {
+		// session names no instance, so the route of any other instance takes those too. A link for that
+		// other instance does not help, since the message may have come over it.
+		if !exposed[serviceOf(name)] {
 			continue
 		}
 		for _, sibling := range siblings {
-			gone := o.read[sibling] && !slices.Contains(o.by[name], sibling) || !o.read[sibling] && offered && o.cannotOffer(view, sibling, name)
-			if gone && settled(name) {
+			gone := o.read[sibling] && !slices.Contains(o.by[name], sibling) || !o.read[sibling] && o.cannotOffer(view, sibling, name)
+			if (gone || forgotten[sibling] && !isChannel(name)) && settled(name) {
 				f.stale[name] = append(f.stale[name], sibling)
 			}
 		}
@@ -79,18 +90,26 @@ func (o *offers) judge(view *fsm.View, settled func(fsm.Name) bool, nodeID strin
 
 // cannotOffer reports whether a sibling whose list is not known has no way to a name. Its peers
 // list a dead node just as one that has only lost its stream, whose applications and incoming links
-// go on. But a node without a link has no way to an application that is somewhere else.
+// go on. But it has no way to an application that is somewhere else, unless one of its links leads
+// there. And once it has departed, no other group has routes to the instances that it may still serve.
 func (o *offers) cannotOffer(view *fsm.View, sibling string, name fsm.Name) bool {
 	record, announced := view.NameRecord(name)
-	if node, known := view.Node(sibling); !announced || isChannel(name) || known && node.Connected() {
+	node, known := view.Node(sibling)
+	switch {
+	case isChannel(name), known && node.Connected():
 		return false
+	case !announced:
+		return known && node.State == fsm.NodeDeparted
 	}
 	for link := range view.LinksOf(sibling) {
-		if link.Live() || !link.Gone {
+		if link.Live() && view.Forwards(link, o.group, record) || !link.Live() && !link.Gone {
 			return false
 		}
 	}
 	return !slices.ContainsFunc(record.Announcers, func(a fsm.Announcer) bool {
+		if known {
+			return a.NodeID == sibling
+		}
 		node, ok := view.Node(a.NodeID) // nodes of two groups can be peers too
 		return ok && fsm.NodeID(o.group, node.LocalID) == sibling
 	})

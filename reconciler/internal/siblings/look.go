@@ -78,10 +78,26 @@ func (l *look) run(ctx context.Context, last outcome) outcome {
 		found = l.read(ctx, nodes, slices.Sorted(maps.Keys(found)), found)
 	}
 	result.reported = l.report(ctx, found)
-	if result.incomplete = l.incomplete; l.incomplete || l.skipped {
+	if result.incomplete = l.incomplete; l.incomplete || l.skipped || l.someoneAway() {
 		result.fingerprint = 0
 	}
 	return result
+}
+
+// someoneAway reports whether a node without a session is present or holds a link. The same lists
+// mean something else once it has departed, and its links have gone.
+func (l *look) someoneAway() bool {
+	for id := range l.view.Members(l.group) {
+		node, _ := l.view.Node(id)
+		away := !node.Connected() && node.State == fsm.NodePresent
+		for link := range l.view.LinksOf(id) {
+			away = away || !node.Connected() && !link.Gone
+		}
+		if away {
+			return true
+		}
+	}
+	return false
 }
 
 // connected returns the group's nodes that have a session.

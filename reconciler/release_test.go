@@ -28,7 +28,7 @@ func strandedGateway(s *sites) []string {
 	return ids
 }
 
-func TestHandoverOutlivesTheLeader(t *testing.T) {
+func TestReleaseOutlivesTheLeader(t *testing.T) {
 	withSites(t, world.Options{}, []string{"hub~a"}, func(_ *testing.T, s *sites) {
 		ids := strandedGateway(s)
 		pass(40 * time.Second)

@@ -213,6 +213,7 @@ linters:
             - github.com/slim-cp/slim-cp/proto
             - github.com/slim-cp/slim-cp/fsm
             - github.com/slim-cp/slim-cp/internal/fleetdoc
+            - github.com/slim-cp/slim-cp/reconciler/internal
             - github.com/slim-cp/slim-cp/cluster
             - github.com/slim-cp/slim-cp/southbound
             - github.com/slim-cp/slim-cp/budget

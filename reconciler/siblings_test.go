@@ -216,6 +216,27 @@ func TestACrowdOfSiblingsIsLeftToTheSweeps(t *testing.T) {
 	})
 }
 
+// Lists that are read while a large fleet starts differ between siblings, and so would any look.
+func TestSiblingsThatStartInACrowdAreNotLookedAt(t *testing.T) {
+	world.Run(t, world.Options{DialTime: 5 * time.Second}, func(t *testing.T, w *world.World) {
+		var looks atomic.Int32
+		w.Taps.Set(func(call *southbound.Call) func(*southbound.Answer) {
+			if call.Digest != nil && call.Digest.GetSeed() == 0 { // a driver's digest has a seed
+				looks.Add(1)
+			}
+			return nil
+		})
+		for i := range 120 {
+			w.Join(fmt.Sprint("g", i%12), fmt.Sprint(i)).Announce(world.Name(fmt.Sprint(i)))
+		}
+		w.Converge()
+		time.Sleep(lookBound)
+		if got := looks.Load(); got > 0 {
+			t.Errorf("looks read %d lists", got)
+		}
+	})
+}
+
 // The accepting gateway goes on working without a stream, and its siblings keep their routes to it.
 func TestASiblingWithoutAStreamRaisesNothing(t *testing.T) {
 	world.Run(t, world.Options{}, func(t *testing.T, w *world.World) {

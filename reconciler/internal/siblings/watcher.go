@@ -1,6 +1,7 @@
 package siblings
 
 import (
+	"cmp"
 	"context"
 	"math/rand/v2"
 	"sync"
@@ -109,21 +110,32 @@ func (w *Watcher) Changed(changes fsm.Changes, view *fsm.View) {
 		}
 	}
 	for _, change := range changes.Links {
-		link, ok := view.Link(change.LinkID)
-		if !ok {
-			link = change.Before
-		}
-		if link == nil {
-			continue
-		}
-		stood := change.Before != nil && change.Before.Status == fsm.LinkApplied
-		for _, name := range []string{link.SourceGroup, link.DestGroup} {
-			// A new link can turn a harmless difference into a loss.
-			if g := w.groups[name]; g != nil && (stood || link.Status == fsm.LinkApplied && g.last.differs) {
-				g.event()
-			}
+		w.followLink(change, view)
+	}
+}
+
+// followLink plans a look at both groups of a link that has ended or moved. A link that comes to
+// stand matters only where it can turn a harmless difference into a loss. w.mu is held.
+func (w *Watcher) followLink(change fsm.LinkChange, view *fsm.View) {
+	link, _ := view.Link(change.LinkID)
+	before, now := standingEnds(change.Before), standingEnds(link)
+	if before == now {
+		return
+	}
+	link = cmp.Or(link, change.Before)
+	for _, name := range []string{link.SourceGroup, link.DestGroup} {
+		if g := w.groups[name]; g != nil && (before != [2]string{} || g.last.differs) {
+			g.event()
 		}
 	}
+}
+
+// standingEnds returns the nodes at the ends of a link, none unless it stands.
+func standingEnds(link *fsm.Link) [2]string {
+	if link == nil || link.Status != fsm.LinkApplied {
+		return [2]string{}
+	}
+	return [2]string{link.SourceNode, link.DestNode}
 }
 
 // leftOrReturned reports whether a node has lost a session since some time of the state's clock.
@@ -240,6 +252,11 @@ func (w *Watcher) begin(name string) (g *group, last outcome, ok bool) {
 	crowded := !g.firstEvent.IsZero() && g.firstEvent.Before(w.crowdedAt.Add(quietTime))
 	if !g.firstEvent.IsZero() {
 		g.last.fingerprint = 0 // the same lists may mean something else now
+	}
+	if crowded { // its lists so far were read in the middle of its start
+		for id := range g.sums {
+			g.sums[id] = nil
+		}
 	}
 	g.due, g.firstEvent = time.Time{}, time.Time{}
 	return g, g.last, !crowded || g.last.reported

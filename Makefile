@@ -32,6 +32,10 @@ test: ## all tests but those of running binaries: TEST="-count=1"
 test-short: ## the quick ones among them, without the race detector
 	go test -vet=off -short -p 4 $(TEST) $$(go list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./...)
 
+.PHONY: models
+models: ## the random models of the reconciler with new seeds: ROUNDS=200 of each
+	go test -count=1 -timeout 4h -vet=off -run '^TestModel' ./reconciler -args -model.rounds $(or $(ROUNDS),200)
+
 library-faults: ## hashicorp/raft still has the faults that package cluster works around
 	LIBRARY_FAULTS=1 go test -count=1 -timeout 20m ./cluster/...
 

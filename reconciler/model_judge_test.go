@@ -182,7 +182,7 @@ func (m *model) unexplained(causes []string) (failures []string) {
 			if answers[q] == nil {
 				answers[q] = explainRoute(m.t, m.w, q.name, q.node)
 			}
-			if !answers[q].GetWorks() && agrees(answers[q].GetReason().String(), findings, causes) {
+			if !answers[q].GetWorks() && agrees(answers[q], findings, causes) {
 				return
 			}
 			said = append(said, fmt.Sprintf("explain from %s: works %v, %v: %q", q.node, answers[q].GetWorks(), answers[q].GetReason(), answers[q].GetLines()))
@@ -246,7 +246,12 @@ func (m *model) serves(host *member, group string, reaches func(from, to string)
 
 // agrees reports whether "status" has the reason for which "explain" fails. The names and paths of a
 // node that is away are gone, and "status" names the node.
-func agrees(reason string, findings map[string][]string, causes []string) bool {
+func agrees(explanation *slimcppb.Explanation, findings map[string][]string, causes []string) bool {
+	// An explanation has only the first of its reasons, but the text of each finding on the way.
+	if slices.ContainsFunc(findings[siblingRoutes], func(text string) bool { return slices.Contains(explanation.GetLines(), text) }) {
+		return true
+	}
+	reason := explanation.GetReason().String()
 	if reason == "REASON_LINK_PENDING" && len(findings[nodeHung]) > 0 {
 		return true // The link waits for the remedy of that finding.
 	}

@@ -2,6 +2,7 @@ package northbound
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -66,12 +67,37 @@ func (e *explainer) explainSiblings(wanted namePattern, group string, callers []
 			faulty = e.followSiblings(faulty, wanted, record, group, callers)
 		}
 	}
+	if wanted.any && e.view.HasSeveralSites(wanted.name) {
+		faulty = e.followFirstMessage(faulty, wanted, group)
+	}
 	for _, id := range faulty[:min(len(faulty), maxNamed)] {
 		node, _ := e.view.Node(id)
 		e.fail(slimcppb.Reason_REASON_SIBLING_ROUTES)
 		e.say("%s", siblingTrouble(node))
 	}
 	return len(faulty) == 0
+}
+
+// followFirstMessage adds the nodes to faulty that mislead the first message of a session. In each
+// group that message may change to the route of another instance, so it also comes over links that
+// lie on no path from the caller.
+func (e *explainer) followFirstMessage(faulty []string, wanted namePattern, group string) []string {
+	w := e.walkService(wanted.name)
+	w.follow("", group)
+	for _, step := range slices.SortedFunc(maps.Keys(w.longest), func(a, b [2]string) int { return slices.Compare(a[:], b[:]) }) {
+		link, linked := e.view.LinkBetween(step[0], step[1])
+		if !linked {
+			continue
+		}
+		if entry, ok := e.view.Node(link.End(step[1])); ok && siblingFaults(entry) != nil {
+			for record := range e.view.Instances(wanted.name) {
+				if len(faulty) < maxNamed {
+					faulty = e.followSiblings(faulty, wanted, record, step[1], []string{entry.ID})
+				}
+			}
+		}
+	}
+	return faulty
 }
 
 // followSiblings follows one name from group to group, and adds the nodes that mislead it to faulty.

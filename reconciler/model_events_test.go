@@ -68,7 +68,7 @@ func repairDeadline() time.Duration {
 // session works or is explained in the time that the graces allow, and no sweep helps.
 func TestModelWithoutSweeps(t *testing.T) {
 	suite.Heavy(t)
-	for _, seed := range modelSeeds() {
+	for _, seed := range modelSeeds(modelRounds) {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
 			options := noSweep(world.Options{Seed: seed, Log: modelOutput(), Schema: modelSchema(seed)})
 			options.Reconciler.LongList = int(seed % 2)

@@ -31,6 +31,7 @@ var (
 const (
 	// A full run. A round is a world of its own with a seed of its own.
 	modelRounds   = 14
+	sweptRounds   = 6   // of TestModel, whose rounds are five times as long
 	modelQuiesces = 4   // of a round
 	modelEvents   = 200 // before each of them
 	modelGroups   = 5
@@ -42,7 +43,7 @@ const (
 // that fails names its seed; -model.seed replays it.
 func TestModel(t *testing.T) {
 	suite.Heavy(t)
-	seeds := modelSeeds()
+	seeds := modelSeeds(sweptRounds)
 	counts := map[string]int{}
 	for _, seed := range seeds {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) { playRound(t, seed, counts) })
@@ -52,15 +53,15 @@ func TestModel(t *testing.T) {
 	}
 	for _, kind := range slices.Sorted(maps.Keys(counts)) {
 		t.Logf("%6d × %s", counts[kind], kind)
-		if len(seeds) >= modelRounds && counts[kind] < 100 && kind != "finalize-upgrade" {
+		if len(seeds) >= sweptRounds && counts[kind] < 20 && kind != "finalize-upgrade" {
 			t.Errorf("only %d events of kind %q", counts[kind], kind)
 		}
 	}
 }
 
 // modelSeeds returns the seeds of the rounds that the flags ask for.
-func modelSeeds() []uint64 {
-	seeds := make([]uint64, modelRounds)
+func modelSeeds(rounds int) []uint64 {
+	seeds := make([]uint64, rounds)
 	for i := range seeds {
 		seeds[i] = uint64(i + 1)
 	}

@@ -110,12 +110,47 @@ func (w *World) Defects() []string {
 // DeliveryDefects returns the messages that do not arrive as they should.
 func (w *World) DeliveryDefects() (defects []string) {
 	for _, defect := range w.Network.Matrix().Complete(w.reach().Reaches) {
+		if w.strayCall(defect) || w.avoidsDeadEnd(defect) {
+			continue
+		}
 		// The topology asks for a path that is too long, and a rule for one that is missing.
 		if defect.Kind != dataplane.TooFar && (defect.Kind != dataplane.Missing || len(w.rules.GetRules()) == 0) {
 			defects = append(defects, defect.String())
 		}
 	}
 	return defects
+}
+
+// strayCall reports whether a defect is about a service that the sender's group has no instance of
+// and no route to. A stale route to a sibling then drops messages that nobody would have got.
+func (w *World) strayCall(defect dataplane.Defect) bool {
+	parts := strings.Split(defect.Name, "/")
+	if defect.Kind != dataplane.Lossy || len(parts) != 3 {
+		return false
+	}
+	view, group := w.View(), w.Network.Node(defect.Sender).Group()
+	for record := range view.Instances(fsm.Name{C0: parts[0], C1: parts[1], C2: parts[2], ID: fsm.NoInstance}) {
+		if slices.Contains(record.Groups(), group) || len(view.Paths(view.ClassOf(record)).Hops(group)) > 0 {
+			return false
+		}
+	}
+	return true
+}
+
+// avoidsDeadEnd reports whether a message is missing because its service uses the nearest instances,
+// so that each session gets a reply (protocol N10).
+func (w *World) avoidsDeadEnd(defect dataplane.Defect) bool {
+	if defect.Kind != dataplane.Missing {
+		return false
+	}
+	view := w.View()
+	for name := range view.NamesOf(defect.Node) {
+		if record, ok := view.NameRecord(name); ok && name.String() == defect.Name {
+			caller, _ := view.DeadEnd(view.ClassOf(record))
+			return caller != ""
+		}
+	}
+	return false
 }
 
 func (w *World) converging() []string {

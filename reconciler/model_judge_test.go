@@ -252,6 +252,9 @@ func agrees(explanation *slimcppb.Explanation, findings map[string][]string, cau
 		return true
 	}
 	reason := explanation.GetReason().String()
+	if slices.ContainsFunc(explanation.GetLines(), func(line string) bool { return strings.Contains(line, "a message passes 6 at most") }) && len(findings[pathTooLong]) > 0 {
+		return true
+	}
 	if reason == "REASON_LINK_PENDING" && len(findings[nodeHung]) > 0 {
 		return true // The link waits for the remedy of that finding.
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -287,5 +288,49 @@ func TestSiblingFindingsWaitForTheirSchema(t *testing.T) {
 		}}})
 		w.Apply(&slimcppb.Command{Payload: &slimcppb.Command_FinalizeUpgrade{FinalizeUpgrade: &slimcppb.FinalizeUpgrade{Schema: fsm.WitnessSchema}}})
 		awaitSiblingFindings(w, lookBound, "a/1 lacks [a2 b1] at [a/2]")
+	})
+}
+
+// lockedLog is a log that a test reads while the leader writes.
+type lockedLog struct {
+	mu   sync.Mutex
+	text strings.Builder
+}
+
+func (l *lockedLog) Write(line []byte) (int, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.text.Write(line)
+}
+
+func (l *lockedLog) has(words string) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return strings.Contains(l.text.String(), words)
+}
+
+func TestALeaderThatResignsBetweenTwoReadingsReportsNothing(t *testing.T) {
+	var log lockedLog
+	world.Run(t, noSweep(world.Options{Log: &log}), func(t *testing.T, w *world.World) {
+		staticGroup(w, "2", "1")
+		read := make(chan struct{}, 1)
+		w.Taps.Set(func(call *southbound.Call) func(*southbound.Answer) {
+			if call.ListRoutes && !call.Brief && len(read) == 0 {
+				read <- struct{}{}
+			}
+			return nil
+		})
+		restartInTurn(w, "1")
+		select {
+		case <-read:
+		case <-time.After(lookBound):
+			t.Fatal("no names are read")
+		}
+		time.Sleep(time.Second)
+		w.Resign()
+		if log.has("lost track") || siblingFindings(w) != "" {
+			t.Error("one reading was enough for a finding")
+		}
+		w.Lead()
 	})
 }

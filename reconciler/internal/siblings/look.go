@@ -74,7 +74,8 @@ func (l *look) run(ctx context.Context, last outcome) outcome {
 	}
 	nodes := slices.Sorted(maps.Keys(result.sums))
 	found := l.read(ctx, nodes, suspects, nil)
-	if len(found) > 0 && sleep.For(ctx, confirmAfter) {
+	if len(found) > 0 {
+		sleep.For(ctx, confirmAfter) // If that is cut short, no node is asked and nothing is confirmed.
 		found = l.read(ctx, nodes, slices.Sorted(maps.Keys(found)), found)
 	}
 	result.reported = l.report(ctx, found)

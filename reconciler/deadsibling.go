@@ -12,18 +12,6 @@ import (
 // after the other. A full state deletes all its routes at once and then sets all at once, so it waits
 // twice at most, and keeps the order of a step (protocol C5).
 
-// listsBeforeFullState has the lists read if routes are to go out as a full state and the mirror is
-// only assumed, and reports whether it does. A full state removes what it does not name.
-func (d *driver) listsBeforeFullState(view *fsm.View) bool {
-	if !d.mirror.assumed || !push.SiblingMayBeDead(view, d.id) {
-		return false
-	}
-	d.needLists()
-	d.routesNoted = true
-	d.l.links.Add(d.id)
-	return true
-}
-
 // callRoutes is callAll for the increments that delete and set routes. While a sibling may be dead it
 // sends one full state in their place, and handle gets an answer for each increment all the same.
 func (d *driver) callRoutes(increments []southbound.Call, deletes, sets []routeKey, handle func([]southbound.Answer)) {

@@ -123,7 +123,7 @@ func (d *driver) peerRoutes(sibling *fsm.Node, done func(map[fsm.NameKey]struct{
 
 // mirrorChanged has the plan of the group made anew, if the mirror can matter to it. d.mu is held.
 func (d *driver) mirrorChanged(oldRoutes bool) {
-	if oldRoutes || d.l.releases.plan(d.group) != nil {
+	if oldRoutes || d.l.releases.plan(d.group).waits() {
 		d.l.timers.Add(timerKey(timerRelease, d.group))
 	}
 }

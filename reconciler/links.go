@@ -86,7 +86,7 @@ func (d *driver) planLinks(view *fsm.View) linkPlan {
 			plan.untested = link
 		}
 	}
-	plan.creates = d.selectDials(view, due)
+	plan.creates = d.selectDials(view, due, &plan.agenda)
 	plan.deletes = d.superfluous(view, &plan.agenda)
 	plan.keepsForFarEnd = plan.after(min(d.farEndWait(view, plan.deletes), closePause))
 	d.pace.planned(plan, due)

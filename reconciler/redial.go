@@ -23,14 +23,13 @@ const (
 
 // selectDials returns those of the due links that the next command dials. A redial waits while the
 // node has routes to change, such as those of the detour around that link.
-func (d *driver) selectDials(view *fsm.View, due []*fsm.Link) []*fsm.Link {
-	dials := push.Select(view, slices.DeleteFunc(slices.Clone(due), func(link *fsm.Link) bool { return d.awaitsSignOfLife(view, link) }))
+func (d *driver) selectDials(view *fsm.View, due []*fsm.Link, a *agenda) []*fsm.Link {
+	dials := push.Select(view, slices.DeleteFunc(slices.Clone(due), func(link *fsm.Link) bool { return d.awaitsSignOfLife(view, link, a) }))
 	if len(dials) > 0 && dials[0].Failures > 0 && (d.batch.open || d.batch.waiting()) {
 		if d.redialBy.IsZero() {
 			d.redialBy = time.Now().Add(routesFirst)
 		}
-		if time.Now().Before(d.redialBy) {
-			d.l.links.AddAfter(d.id, redialPause)
+		if a.after(min(time.Until(d.redialBy), redialPause)) {
 			return nil
 		}
 	}
@@ -43,7 +42,7 @@ func (d *driver) selectDials(view *fsm.View, due []*fsm.Link) []*fsm.Link {
 //
 // Say b1 loses power. a1 notices after 8 s, and its first dial has failed after 12 s. At 16 s the link
 // moves to b2. A redial to b1 at 13 s would keep a1 from dialling b2 until 21 s.
-func (d *driver) awaitsSignOfLife(view *fsm.View, link *fsm.Link) bool {
+func (d *driver) awaitsSignOfLife(view *fsm.View, link *fsm.Link, a *agenda) bool {
 	dialled, ok := view.Node(link.EndpointNode)
 	if link.Status != fsm.LinkFailed || !ok || !dialled.Connected() {
 		return false
@@ -52,9 +51,8 @@ func (d *driver) awaitsSignOfLife(view *fsm.View, link *fsm.Link) bool {
 	if d.l.silence.answeredSince(dialled.ID, failed) || time.Since(d.retries[link.ID].due) >= signOfLifeWait {
 		return false
 	}
-	d.l.timers.Add(timerKey(timerAlive, dialled.ID))
-	d.l.links.AddAfter(d.id, redialPause)
-	return true
+	a.ask = append(a.ask, dialled.ID)
+	return a.after(redialPause)
 }
 
 // askForSignOfLife has the node asked for its connections, which is the cheapest request.

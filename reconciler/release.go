@@ -47,18 +47,17 @@ func (r *release) covers(name fsm.NameKey) bool {
 // recalls reports whether the release takes its names from the siblings that have them.
 func (r *release) recalls() bool { return r.Reason == slimcppb.WaitReason_WAIT_REASON_OLD_CONNECTION }
 
-// groupPlan is what the nodes of one group wait for. It is immutable, and nil if they wait for nothing.
+// groupPlan is what the nodes of one group wait for. It is immutable. The zero value waits for nothing.
 type groupPlan struct {
 	releases []release
 	// kept are the ids of the links whose end would leave a stale route in the group.
 	kept map[string]bool
 }
 
+func (p groupPlan) waits() bool { return len(p.releases) > 0 }
+
 // waitOf returns how long at most a node holds its route of a name back for a sibling.
-func (p *groupPlan) waitOf(nodeID string, name fsm.NameKey) (longest routeWait) {
-	if p == nil {
-		return routeWait{}
-	}
+func (p groupPlan) waitOf(nodeID string, name fsm.NameKey) (longest routeWait) {
 	for i := range p.releases {
 		if r := &p.releases[i]; r.NodeID != nodeID && r.covers(name) {
 			longest = longest.orLonger(routeWait{r.RouteWait, time.Until(r.until)})
@@ -69,17 +68,14 @@ func (p *groupPlan) waitOf(nodeID string, name fsm.NameKey) (longest routeWait) 
 
 // recalled reports whether a node has to give a name up for now. Several gateways hold a channel
 // by right, so channels stay.
-func (p *groupPlan) recalled(nodeID string, name markedName) bool {
-	return p != nil && name.record != nil && !isChannel(name.record) && slices.ContainsFunc(p.releases, func(r release) bool {
+func (p groupPlan) recalled(nodeID string, name markedName) bool {
+	return name.record != nil && !isChannel(name.record) && slices.ContainsFunc(p.releases, func(r release) bool {
 		return r.recalls() && r.NodeID != nodeID && r.covers(name.key) && time.Now().Before(r.until)
 	})
 }
 
 // recalledFrom returns the recalled names that a node holds and can delete.
-func (p *groupPlan) recalledFrom(view *fsm.View, nodeID string, holds func(fsm.NameKey) bool) (names []markedName) {
-	if p == nil {
-		return nil
-	}
+func (p groupPlan) recalledFrom(view *fsm.View, nodeID string, holds func(fsm.NameKey) bool) (names []markedName) {
 	for _, r := range p.releases {
 		if !r.recalls() || r.NodeID == nodeID {
 			continue
@@ -94,10 +90,8 @@ func (p *groupPlan) recalledFrom(view *fsm.View, nodeID string, holds func(fsm.N
 }
 
 // keeps reports whether the source of a removed link has to keep its connection for now.
-func (p *groupPlan) keeps(link *fsm.Link) bool {
-	return p != nil && (p.kept[link.ID] || slices.ContainsFunc(p.releases, func(r release) bool {
-		return r.NodeID == link.DestNode && r.names == nil
-	}))
+func (p groupPlan) keeps(link *fsm.Link) bool {
+	return p.kept[link.ID] || slices.ContainsFunc(p.releases, func(r release) bool { return r.NodeID == link.DestNode && r.names == nil })
 }
 
 // holder is a node with a session, as the plan of its group needs it. Its methods take its lock.
@@ -111,18 +105,14 @@ type holder interface {
 }
 
 // planGroup makes the plan of a group from the releases of its nodes. holders are by node id.
-func planGroup(view *fsm.View, releases []release, holders map[string]holder) *groupPlan {
-	if len(releases) == 0 {
-		return nil
-	}
-	plan := &groupPlan{releases: releases, kept: map[string]bool{}}
-	for _, r := range releases {
-		if r.Reason == slimcppb.WaitReason_WAIT_REASON_OLD_ROUTE {
-			plan.kept[r.LinkID] = true
-		}
+func planGroup(view *fsm.View, releases []release, holders map[string]holder) groupPlan {
+	plan := groupPlan{releases: releases, kept: map[string]bool{}}
+	for i, r := range releases {
+		alone := groupPlan{releases: releases[i : i+1]}
 		for id, sibling := range holders {
-			one := &groupPlan{releases: []release{r}}
-			plan.kept[r.LinkID] = plan.kept[r.LinkID] || len(one.recalledFrom(view, id, sibling.offers)) > 0
+			if r.Reason == slimcppb.WaitReason_WAIT_REASON_OLD_ROUTE || len(alone.recalledFrom(view, id, sibling.offers)) > 0 {
+				plan.kept[r.LinkID] = true
+			}
 		}
 	}
 	return plan

@@ -66,15 +66,17 @@ func TestElectionDuringARelease(t *testing.T) {
 				old := s.add("hub", "old", withSlowKeepalive)
 				ids := []string{old.ID(), s.add("a", "n").ID(), s.add("hub", "n1", world.NoExternal).ID(), s.add("hub", "n2", world.NoExternal).ID()}
 				s.Settle()
-				old.RefuseConnections(true)
 				old.Stall(true)
 				s.Network.Silence(s.Link("hub", "a").ID)
-				pass(40 * time.Second)
+				s.drain(old.ID())
+				if pass(20 * time.Second); s.Record(old.ID()).Releasing == 0 {
+					s.t.Fatal("the old gateway is not releasing")
+				}
 				if elect {
 					s.Resign()
 					s.Lead()
 				}
-				pass(30 * time.Second)
+				pass(time.Minute)
 				old.Stall(false)
 				s.expectHealed(ids...)
 			})

@@ -4,6 +4,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/slim-cp/slim-cp/fsm"
@@ -13,7 +14,7 @@ import (
 const (
 	// reviewPause is the longest time between two reviews of a group that waits for something.
 	reviewPause = time.Second
-	// witnessPause is the wait before a sibling's route list is read again.
+	// witnessPause is the wait from a sibling's route list to the next. Commands have their turn in it.
 	witnessPause = 500 * time.Millisecond
 	// closeTime is how long a node without a stream may take to drop the links that it dialled.
 	closeTime = 2 * time.Second
@@ -29,7 +30,7 @@ type releaseBoard struct {
 	// released proposes to take a node's mark away. The group's next review does so again if need be.
 	released func(nodeID string, index uint64)
 
-	plans sync.Map // by group, of *groupPlan; drivers read it with their own lock held
+	plans sync.Map // by group, of each groupPlan that waits; drivers read it with their own lock held
 
 	// mu guards the following fields. It is taken before the leadership's lock and any driver's.
 	mu   sync.Mutex
@@ -45,18 +46,22 @@ type markedNode struct {
 	proposed time.Time
 	// unread is since when nothing is known of the node's routes; zero while its mirror tells.
 	unread time.Time
-	asked  time.Time
+	// witnessed is set once unread is. A sibling's driver stores its answer without the board's lock.
+	witnessed atomic.Pointer[testimony]
+}
 
-	mu     sync.Mutex // guards the following fields; it may be taken while a driver's lock is held
-	asking bool
-	// listed are the names that a sibling routes to the node; nil until one has answered.
+// testimony is what a sibling's route list has shown of a node.
+type testimony struct {
+	// listed are the names that the sibling routes to the node; nil until one has answered.
 	listed map[fsm.NameKey]struct{}
+	// next is when the list is read again; zero while it is being read.
+	next time.Time
 }
 
 // plan returns the plan of a group.
-func (b *releaseBoard) plan(group string) *groupPlan {
+func (b *releaseBoard) plan(group string) groupPlan {
 	stored, _ := b.plans.Load(group)
-	plan, _ := stored.(*groupPlan)
+	plan, _ := stored.(groupPlan)
 	return plan
 }
 
@@ -79,7 +84,7 @@ func (b *releaseBoard) follow(changes fsm.Changes, view *fsm.View) {
 		if node, ok := view.Node(id); !ok {
 			delete(b.ends, id)
 			delete(b.marked, id)
-		} else if node.MayHoldOldRoutes() || b.plan(node.Group) != nil {
+		} else if node.MayHoldOldRoutes() || b.plan(node.Group).waits() {
 			groups[node.Group] = true
 		}
 	}
@@ -131,13 +136,13 @@ func (b *releaseBoard) reviewLocked(group string) {
 	if again {
 		b.reviewAfter(group, pause)
 	}
-	before, plan := b.plan(group), planGroup(b.view, releases, holders)
-	if plan == nil {
+	before := b.plan(group)
+	if len(releases) == 0 {
 		b.plans.Delete(group)
 	} else {
-		b.plans.Store(group, plan)
+		b.plans.Store(group, planGroup(b.view, releases, holders))
 	}
-	if before == nil && plan == nil || before != nil && slices.EqualFunc(before.releases, releases, sameRelease) {
+	if slices.EqualFunc(before.releases, releases, sameRelease) {
 		return
 	}
 	for id := range holders {
@@ -181,24 +186,23 @@ func (b *releaseBoard) releasesOf(node *fsm.Node, holders map[string]holder) (fo
 func (b *releaseBoard) unreadRelease(node *fsm.Node, marked *markedNode, holders map[string]holder) []release {
 	if marked.unread.IsZero() {
 		marked.unread = time.Now()
+		first := &testimony{next: marked.unread}
+		if node.Connected() {
+			first.next = first.next.Add(witnessPause) // Its own lists are probably on their way.
+		}
+		marked.witnessed.Store(first)
 	}
-	marked.mu.Lock()
-	listed, asking := marked.listed, marked.asking
-	marked.mu.Unlock()
+	last := marked.witnessed.Load()
 	r := release{
 		RouteWait: fsm.RouteWait{Reason: slimcppb.WaitReason_WAIT_REASON_UNREAD, NodeID: node.ID},
-		names:     givenUp(b.view, node, listed), until: b.unreadUntil(node, marked.unread, listed != nil),
+		names:     givenUp(b.view, node, last.listed), until: b.unreadUntil(node, marked.unread, last.listed != nil),
 	}
-	if listed != nil && len(r.names) == 0 || !time.Now().Before(r.until) {
+	if last.listed != nil && len(r.names) == 0 || !time.Now().Before(r.until) {
 		return nil
 	}
-	due := marked.asked.Add(witnessPause)
-	if node.Connected() && marked.asked.IsZero() {
-		due = marked.unread.Add(witnessPause) // Its own lists are probably on their way.
-	}
-	if time.Now().Before(due) {
-		b.reviewAfter(node.Group, time.Until(due))
-	} else if !asking {
+	if wait := time.Until(last.next); wait > 0 {
+		b.reviewAfter(node.Group, wait)
+	} else if !last.next.IsZero() {
 		b.askWitness(node, marked, holders)
 	}
 	return []release{r}
@@ -228,16 +232,13 @@ func (b *releaseBoard) askWitness(node *fsm.Node, marked *markedNode, holders ma
 		if !ok || sibling.ID == node.ID {
 			continue
 		}
-		marked.asked = time.Now()
-		marked.mu.Lock()
-		marked.asking = true
-		marked.mu.Unlock()
+		before := marked.witnessed.Load().listed
+		marked.witnessed.Store(&testimony{listed: before})
 		witness.peerRoutes(node, func(names map[fsm.NameKey]struct{}, err error) {
-			marked.mu.Lock()
-			defer marked.mu.Unlock()
-			if marked.asking = false; err == nil {
-				marked.listed = names
+			if err != nil {
+				names = before
 			}
+			marked.witnessed.Store(&testimony{listed: names, next: time.Now().Add(witnessPause)})
 			b.reviewAfter(node.Group, 0)
 		})
 		return

@@ -15,10 +15,9 @@ import (
 // reconcileRoutes sends the next difference between what the node holds and what
 // it should hold. Called with the lock held and the slot free.
 func (d *driver) reconcileRoutes(view *fsm.View, node *fsm.Node) {
+	d.clocks.resume(view, d.id)
 	if d.staleMirror(view) {
-		d.needLists()
-		d.routesNoted = true
-		d.l.links.Add(d.id)
+		d.listBeforeRoutes()
 		return
 	}
 	if !d.batch.open && !d.batch.waiting() {
@@ -45,11 +44,19 @@ func (d *driver) reconcileRoutes(view *fsm.View, node *fsm.Node) {
 		// The routes over those connections go only with them, and no name may have two (E15).
 		d.routesNoted = true
 		d.reconcileLinks(view)
-	case len(next.deletes)+len(next.sets) > 0:
-		d.sendStep(view, node, next)
-	default:
+	case len(next.deletes)+len(next.sets) == 0:
 		d.confirm(view, node, forwarding)
+	case d.mirror.assumed && push.SiblingMayBeDead(view, d.id):
+		d.listBeforeRoutes() // The step goes out as a full state, which removes what it does not name.
+	default:
+		d.sendStep(view, node, next)
 	}
+}
+
+func (d *driver) listBeforeRoutes() {
+	d.needLists()
+	d.routesNoted = true
+	d.l.links.Add(d.id)
 }
 
 // staleMirror reports whether a link over which the node holds routes was made again
@@ -143,9 +150,6 @@ func wanted(forwarding fsm.ForwardingLinks, linkID string, name markedName) bool
 // sendStep sends the deletions and the sets of a step, as two commands with no wait between
 // them, and then deletes the routes that the new ones have replaced (protocol C4).
 func (d *driver) sendStep(view *fsm.View, node *fsm.Node, next step) {
-	if d.listsBeforeFullState(view) {
-		return
-	}
 	d.repairs()
 	d.sendRoutes(next.deletes, next.sets, func(of ackOf) {
 		missing := map[string]struct{}{}
@@ -266,6 +270,7 @@ func (d *driver) deleted(key routeKey, ack *controllerpb.RouteAck) {
 	d.batch.blocked = true
 	d.l.counters.undeletable.Add(1)
 	held.routes[key.name] = heldRoute{undeletable: true}
+	d.clocks.stop(key.linkID, clockStuck) // An earlier refusal must not shorten the wait for this one.
 	d.clocks.start(key.linkID, clockStuck)
 	d.mirrorChanged(true)
 	d.logger.Info("node cannot delete a route", "route", key.name.Name(), "link", key.linkID, "error", text)

@@ -30,7 +30,7 @@ type comparison struct {
 	node       *fsm.Node
 	forwarding fsm.ForwardingLinks
 	turns      turns
-	plan       *groupPlan
+	plan       groupPlan
 	hasPeers   bool
 	// otherGateways: names may move between this node and others of its group.
 	otherGateways bool

@@ -35,6 +35,8 @@ type agenda struct {
 	// replace are links that are to be made anew, and reroute those for which another way is tried.
 	replace []replacement
 	reroute []*fsm.Link
+	// ask are the ids of nodes that are to give a sign of life.
+	ask []string
 	// undeletable are links with a route that only the end of the connection removes (protocol N6).
 	undeletable []undeletableRoute
 	// relist: the mirror and the state disagree, so the node's lists come first.
@@ -67,6 +69,9 @@ func (d *driver) attend(view *fsm.View, a agenda, what workKind) {
 	}
 	for _, link := range a.reroute {
 		d.l.reroute(view, link)
+	}
+	for _, id := range a.ask {
+		d.l.timers.Add(timerKey(timerAlive, id))
 	}
 	d.removeUndeletable(view, a.undeletable)
 	if a.relist {
@@ -113,6 +118,16 @@ func (c *clocks) started(linkID string, kind clockKind) bool {
 }
 
 func (c *clocks) stop(linkID string, kind clockKind) { delete(c[kind], linkID) }
+
+// resume stops the clocks of the links that a node uses again. A link keeps its id when it heals,
+// and its next release needs the whole wait.
+func (c *clocks) resume(view *fsm.View, nodeID string) {
+	for id := range c[clockReleasing] {
+		if link, ok := view.Link(id); ok && link.UsedBy(nodeID) {
+			c.stop(id, clockReleasing)
+		}
+	}
+}
 
 func (c *clocks) forget(gone func(linkID string) bool) {
 	for _, times := range c {

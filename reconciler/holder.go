@@ -133,13 +133,19 @@ func (d *driver) noteEnded(linkID string, names iter.Seq[fsm.NameKey]) {
 	if group, ok := d.l.view().Group(d.group); !ok || group.Present < 2 || !d.mirror.links[linkID].reported.IsZero() {
 		return
 	}
+	// A link keeps its id when it heals, so each loss starts a wait of its own.
+	ended := &endedLink{names: map[fsm.NameKey]struct{}{}, since: time.Now()}
 	for name := range names {
-		if d.ended[linkID] == nil {
-			d.ended[linkID] = &endedLink{names: map[fsm.NameKey]struct{}{}, since: time.Now()}
-			d.mirrorChanged(true)
-		}
-		d.ended[linkID].names[name] = struct{}{}
+		ended.names[name] = struct{}{}
 	}
+	if len(ended.names) == 0 {
+		return
+	}
+	if before := d.ended[linkID]; before != nil && time.Since(before.since) < keepaliveLimit {
+		maps.Copy(ended.names, before.names)
+	}
+	d.ended[linkID] = ended
+	d.mirrorChanged(true)
 }
 
 // noteEndedLinks takes the connections of the mirror that a list no longer shows. A loss that was

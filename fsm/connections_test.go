@@ -56,3 +56,13 @@ func TestSettingsOfGroupsThatNoFileGivesAreRefused(t *testing.T) {
 		}
 	}
 }
+
+// slowGroups gives some groups, which are in order, settings of their own.
+func slowGroups(groups ...string) (own []*slimcppb.GroupConnection) {
+	for _, group := range groups {
+		own = append(own, &slimcppb.GroupConnection{Group: group, Settings: &slimcppb.EnforcedConnection{
+			TimeoutMs: new(uint32(20_000)), Keepalive: &slimcppb.Keepalive{Http2KeepaliveMs: 60_000},
+		}})
+	}
+	return own
+}

@@ -471,7 +471,9 @@ func (h *history) goldenGroups() {
 func (h *history) goldenTemplate() {
 	segments := topology.Expand(h.view().Fleet().GetTopology(), h.view().presentGroups())
 	segments = append(segments, linksSegment("edges", [2]string{"a", topology.Wildcard})) // for groups that come
-	h.must(templateCommand(h, goldenConfig(NoAuth), segments...))
+	config := goldenConfig(NoAuth)
+	config.GroupConnections = slowGroups("a", "hub")
+	h.must(templateCommand(h, config, segments...))
 	h.must(renderedCommand(FailedSegments(testTemplate, h.view().TemplateGroups(), errors.New("undefined value"))))
 }
 

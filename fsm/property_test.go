@@ -239,6 +239,11 @@ func (f *fleet) drawTopology(t *rapid.T) *slimcppb.Command {
 		},
 		func() *slimcppb.Command { return topologyCommand() },
 		func() *slimcppb.Command {
+			command := mesh()
+			command.Schema, command.GetSetFleetConfig().Config.GroupConnections = WitnessSchema, slowGroups("a", "hub")
+			return command
+		},
+		func() *slimcppb.Command {
 			return topologyCommand(linksSegment("one", [2]string{"a", "b"}, [2]string{"b", "hub"}), linksSegment("two", [2]string{"c", "hub"}, [2]string{"a", "d"}))
 		},
 		func() *slimcppb.Command {

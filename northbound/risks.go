@@ -197,8 +197,9 @@ func (e *explainer) longSessions() (found []finding) {
 		}
 		w := e.walkService(service)
 		for group := range e.view.Groups() {
-			if way := w.follow("", group.Name); e.longSession(w, way) != "" {
-				found = append(found, finding{reason: slimcppb.Reason_REASON_PATH_TOO_LONG, warning: true, text: e.longSession(w, way), groups: way})
+			way := w.follow("", group.Name)
+			if text := e.longSession(w, way); text != "" {
+				found = append(found, finding{reason: slimcppb.Reason_REASON_PATH_TOO_LONG, warning: true, text: text, groups: way})
 				break
 			}
 		}

@@ -334,3 +334,16 @@ func TestALeaderThatResignsBetweenTwoReadingsReportsNothing(t *testing.T) {
 		w.Lead()
 	})
 }
+
+// A dead sibling's route counts for what the state says of that sibling.
+func TestARouteToASiblingThatTheStateHasForgottenIsReported(t *testing.T) {
+	world.Run(t, noSweep(world.Options{}), func(t *testing.T, w *world.World) {
+		staticGroup(w, "3", "1", "2")
+		w.Network.Node("a/3").Kill()
+		time.Sleep(5 * time.Second)
+		third := map[string]string{"a/1": "a/2", "a/2": "a/1"}[w.Link("a", "b").End("a")]
+		w.Apply(&slimcppb.Command{Payload: &slimcppb.Command_ForgetNode{ForgetNode: &slimcppb.ForgetNode{NodeId: "a/3"}}})
+		w.Network.Node("b/1").Announce(dataplane.NewName("org", "ns", "a3", 1, 2))
+		awaitSiblingFindings(w, lookBound, third+" keeps [a3 b1] at [a/3]")
+	})
+}

@@ -224,6 +224,9 @@ func namedGroups(fleet *slimcppb.FleetConfig, rendered *slimcppb.RenderedSegment
 	for _, secret := range fleet.GetSecrets() {
 		add(secret.GetGroup())
 	}
+	for _, own := range fleet.GetGroupConnections() {
+		add(own.GetGroup())
+	}
 	for _, rule := range fleet.GetNames().GetRules() {
 		add(rule.GetAnnounce().GetGroups()...)
 		add(rule.GetExport().GetGroups()...)

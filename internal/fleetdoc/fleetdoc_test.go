@@ -203,6 +203,13 @@ func TestGroupsOfRulesThatNoNodeHasAreNamed(t *testing.T) {
 	}
 }
 
+func TestGroupWithSettingsThatNoNodeHasIsNamed(t *testing.T) {
+	wanted := parse(t, "enforce_node_connection: {groups: {a: {keepalive: off}}}")
+	if got := Warnings(fsm.New().View(), wanted, nil); !slices.Equal(got, []string{`no node has group "a"`}) {
+		t.Errorf("the warnings are %q", got)
+	}
+}
+
 func TestSummaryIsBounded(t *testing.T) {
 	long := strings.Repeat("é", 500)
 	summary := Summary(slices.Repeat([]*slimcppb.KeyChange{{Key: long, OldValue: long, NewValue: long}}, 1000))

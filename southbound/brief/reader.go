@@ -69,8 +69,8 @@ type Reader struct {
 	AllRoutesDone bool
 
 	command []byte
-	digest  *digest   // nil: routes over links stay in the list
-	peers   *peerSums // nil: none were asked for
+	digest  *digest // nil: routes over links stay in the list
+	peers   peerSums
 	// A list repeats a few connections for all its names: last is lastEncoded, as it was read.
 	lastEncoded []byte
 	last        connection
@@ -136,7 +136,7 @@ func (r *Reader) routeNeeded(encoded []byte) (needed bool) {
 	if r.digest != nil { // once: a node chooses the name's length and the number of connections
 		name, needed = hash(r.digest.seed, entry.value()), r.digest.names[string(entry.value())]
 	}
-	forPeers, offered := r.peers.hash(entry.value()), false
+	forPeers, offered := hash(r.peers.seed, entry.value()), false
 	for entry.next() {
 		if entry.tag != connectionTag {
 			r.digest.spoil()
@@ -145,7 +145,7 @@ func (r *Reader) routeNeeded(encoded []byte) (needed bool) {
 		over := r.connection(entry.value())
 		if over.kind != peer && !offered {
 			offered = true
-			r.peers.offer(forPeers)
+			r.peers.offered += forPeers
 		}
 		switch {
 		case over.kind == peer:

@@ -1,0 +1,58 @@
+package siblings
+
+import (
+	"testing"
+
+	"github.com/slim-cp/slim-cp/fsm"
+	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
+	"github.com/slim-cp/slim-cp/southbound/push"
+)
+
+func instance(service string, id byte) fsm.Name {
+	name := fsm.Name{C0: "org", C1: "ns", C2: service}
+	name.ID[0] = id
+	return name
+}
+
+// route is an entry of a list. A way is "app", "link" or the own id of a peer.
+func route(name fsm.Name, ways ...string) *controllerpb.RouteEntry {
+	entry := &controllerpb.RouteEntry{Name: push.Route(name, "").GetName()}
+	for _, way := range ways {
+		over := &controllerpb.ConnectionEntry{ConnectionType: controllerpb.ConnectionType_CONNECTION_TYPE_PEER, PeerNodeId: &way}
+		switch way {
+		case "app":
+			over = &controllerpb.ConnectionEntry{ConnectionType: controllerpb.ConnectionType_CONNECTION_TYPE_EDGE}
+		case "link":
+			over = &controllerpb.ConnectionEntry{ConnectionType: controllerpb.ConnectionType_CONNECTION_TYPE_REMOTE}
+		}
+		entry.Connections = append(entry.Connections, over)
+	}
+	return entry
+}
+
+// The node a/1 is judged. a/2 offers x1 and a/3 nothing, and the list of a/4 is not known.
+func TestWhichRoutesToSiblingsAreFaults(t *testing.T) {
+	x1, x2, y := instance("x", 1), instance("x", 2), instance("y", 1)
+	type list = []*controllerpb.RouteEntry
+	for name, c := range map[string]struct {
+		list           list
+		missing, stale int
+	}{
+		"all is well":                        {list{route(x1, "2")}, 0, 0},
+		"no route to the sibling":            {list{}, 1, 0},
+		"a second route of the name":         {list{route(x1, "2", "3")}, 0, 1},
+		"beside a link, which is preferred":  {list{route(x1, "link", "2", "3")}, 0, 0},
+		"beside an application":              {list{route(x1, "app", "2", "3")}, 0, 1},
+		"another instance of the service":    {list{route(x1, "2"), route(x2, "3")}, 0, 1},
+		"a service that nobody offers":       {list{route(x1, "2"), route(y, "3")}, 0, 0},
+		"an unknown peer with unknown names": {list{route(x1, "2"), route(x2, "4")}, 0, 0},
+	} {
+		offers := newOffers("a")
+		offers.add("a/2", list{route(x1, "app")})
+		offers.add("a/3", nil)
+		f := offers.judge(fsm.New().View(), func(fsm.Name) bool { return true }, "a/1", c.list)
+		if len(f.missing) != c.missing || len(f.stale) != c.stale {
+			t.Errorf("%s: missing %v, stale %v", name, f.missing, f.stale)
+		}
+	}
+}

@@ -165,6 +165,8 @@ type Sessions struct {
 	NodeRetention      time.Duration // a departed node stays listed
 	TombstoneRetention time.Duration // a removed link or route stays listed
 	ShutdownDelay      time.Duration // between the pause of the listeners and the end of a replica
+	// Hold is how long a held node may be cut off. Nil stands for 24 hours, and 0 for no limit.
+	Hold *time.Duration
 }
 
 // Cluster is a replica's part in a cluster.

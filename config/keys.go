@@ -77,6 +77,7 @@ func Keys() []Key {
 		{"sessions.departure_grace", "`10s`", "time from the end of the stream of a group's last node until its links and names are removed"},
 		{"sessions.replica_grace", "`5s`", "time from the loss of a replica until its nodes that did not connect elsewhere depart, if another node of the group can take their links"},
 		{"sessions.detached_grace", "`10m`", "how long a node without a stream stays if no sibling can replace it, and its replica was lost or a link that it accepts still works"},
+		{"sessions.hold", "`24h`", "how long a node with a [sidecar](sidecar.md) keeps its links while it cannot reach the cluster; `0s`: no limit"},
 		{"sessions.node_retention", "`24h`", "how long a departed node stays listed"},
 		{"sessions.tombstone_retention", "`1m`", "how long a deleted link or route stays listed"},
 		{"sessions.shutdown_delay", "`1s`", "time between the pause of the listeners and the end of the streams; at most `10s` is waited"},

@@ -3,7 +3,10 @@ package config
 import (
 	"fmt"
 	"math"
+	"time"
 )
+
+const defaultHold = 24 * time.Hour
 
 // config decodes the top level of a file.
 func (v value) config(c *Config) {
@@ -96,9 +99,20 @@ func sessions(s *Sessions) decode {
 			"departure_grace":     duration(&s.DepartureGrace),
 			"replica_grace":       duration(&s.ReplicaGrace),
 			"detached_grace":      duration(&s.DetachedGrace),
+			"hold":                hold(&s.Hold),
 			"node_retention":      duration(&s.NodeRetention),
 			"tombstone_retention": duration(&s.TombstoneRetention),
 			"shutdown_delay":      duration(&s.ShutdownDelay),
 		})
+	}
+}
+
+// hold leaves the default unset, so that a file which spells it out also suits a cluster before schema 6.
+func hold(to **time.Duration) decode {
+	return func(v value) {
+		limit := defaultHold
+		if duration(&limit)(v); limit != defaultHold {
+			*to = &limit
+		}
 	}
 }

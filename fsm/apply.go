@@ -134,6 +134,8 @@ func (a *applier) dispatch() Result {
 		return a.registerNode(payload.RegisterNode)
 	case *slimcppb.Command_SessionLost:
 		return a.sessionLost(payload.SessionLost)
+	case *slimcppb.Command_HoldSession:
+		return a.holdSession(payload.HoldSession)
 	case *slimcppb.Command_DeregisterNode:
 		return a.deregisterNode(payload.DeregisterNode)
 	case *slimcppb.Command_DepartNode:

@@ -57,6 +57,7 @@ func (a *applier) addGroup(command *slimcppb.AddGroup) Result {
 		return Result{Err: ErrShortSecret}
 	}
 	a.secrets.set(secret)
+	a.secretGiven(secret.Group)
 	return Result{}
 }
 
@@ -69,6 +70,9 @@ func (a *applier) removeGroup(command *slimcppb.RemoveGroup) Result {
 	group := command.GetGroup()
 	if group == "" {
 		return Result{Err: fmt.Errorf("%w: group is empty", ErrInvalid)} // nodes without a group are in none
+	}
+	if _, had := a.Secret(group); had {
+		a.secretLost(group)
 	}
 	a.secrets.delete(&Secret{Group: group})
 	a.dropFileSecret(group)

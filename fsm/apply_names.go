@@ -36,7 +36,7 @@ func (a *applier) sequenced(name *slimcppb.SessionName, sequence uint64) (*Node,
 	if !ok {
 		return nil, Session{}, ErrUnknownSession
 	}
-	at := slices.IndexFunc(node.Sessions, func(s Session) bool { return s.Name == wanted })
+	at := node.sessionIndex(wanted)
 	if sequence <= node.Sessions[at].Sequence {
 		return nil, Session{}, ErrStaleSequence
 	}

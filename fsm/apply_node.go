@@ -16,8 +16,7 @@ const maxEnded = 10_000
 func (a *applier) registerNode(command *slimcppb.RegisterNode) Result {
 	name := sessionNameFromProto(command.GetSession())
 	if node, ok := a.SessionNode(name); ok {
-		at := slices.IndexFunc(node.Sessions, func(s Session) bool { return s.Name == name })
-		return Result{NodeID: node.ID, Epoch: node.Sessions[at].Epoch}
+		return Result{NodeID: node.ID, Epoch: node.Sessions[node.sessionIndex(name)].Epoch}
 	}
 	if a.ended.has(endedSession{name: name}) {
 		return Result{Err: ErrSessionEnded}
@@ -30,6 +29,9 @@ func (a *applier) registerNode(command *slimcppb.RegisterNode) Result {
 	}
 	if err := a.checkNodeID(command.GetGroup(), command.GetNode()); err != nil {
 		return Result{Err: fmt.Errorf("%w: %w", ErrInvalid, err)}
+	}
+	if a.Evicted(command.GetGroup(), command.GetNode()) {
+		return Result{Err: fmt.Errorf("node %s %w", NodeID(command.GetGroup(), command.GetNode()), ErrEvicted)}
 	}
 	if resumed := command.GetResumed() && command.GetProvisionalEpoch() == 0; !resumed {
 		if err := a.checkRoom(command.GetGroup(), command.GetNode()); err != nil {
@@ -46,10 +48,12 @@ func (a *applier) registerNode(command *slimcppb.RegisterNode) Result {
 		PeerAddress:  command.GetPeerAddress(),
 		Resumed:      command.GetResumed() && command.GetProvisionalEpoch() == 0,
 		RegisteredAt: a.now(),
+		Held:         command.GetHeld() && a.witnesses(),
+		Continued:    command.GetContinued() && a.witnesses(),
 	}
 	node, detailsBefore := a.openSession(command, session)
 	if newest, _ := node.CommandSession(); newest.Name == name {
-		if !command.GetResumed() {
+		if !command.GetResumed() && !session.Continued {
 			a.syncLinks(node, command.GetLinks())
 		}
 		if !slices.Equal(detailsBefore, node.Details) {
@@ -117,6 +121,7 @@ func (a *applier) sessionLost(command *slimcppb.SessionLost) Result {
 	if name.IsZero() {
 		return Result{Err: fmt.Errorf("%w: no session name", ErrInvalid)}
 	}
+	a.nodeGone(command.GetGoneNodeId(), name)
 	a.endSession(name, command.GetReason())
 	a.deny(endedSession{name: name, index: a.index()})
 	return Result{}
@@ -153,7 +158,7 @@ func (a *applier) endSession(name SessionName, reason slimcppb.LossReason) {
 	node := *old
 	node.Sessions = withoutSession(old.Sessions, name)
 	if newest, ok := node.CommandSession(); !ok {
-		node.LastSession = LostSession{Name: name, Reason: reason, At: a.now(), Index: a.index()}
+		node.LastSession = LostSession{Name: name, Reason: reason, At: a.now(), Index: a.index(), Held: before.Held}
 		node.Silent = false
 	} else if newest.Name != before.Name {
 		newCommandSession(&node, newest)

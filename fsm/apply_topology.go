@@ -42,6 +42,9 @@ func (a *applier) setFleetConfig(command *slimcppb.SetFleetConfig) Result {
 	a.fleet, a.rendered = command.GetConfig(), command.GetRendered()
 	a.meta.FleetRevision = a.index()
 	a.changes.Fleet = true
+	for _, secret := range a.fleet.GetSecrets() {
+		a.secretGiven(secret.GetGroup())
+	}
 	if !proto.Equal(before.GetNames(), a.fleet.GetNames()) {
 		a.rulesChanged()
 	}

@@ -55,6 +55,7 @@ func errorNames() []errorName {
 		{"secret_unusable", ErrSecretUnusable},
 		{"connected", ErrConnected},
 		{"unknown_group", ErrUnknownGroup},
+		{"evicted", ErrEvicted},
 	}
 }
 

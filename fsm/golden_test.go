@@ -188,6 +188,7 @@ func goldenHistory(t *testing.T) *history {
 	h.goldenFlow()
 	h.goldenMaintenance()
 	h.goldenRelease()
+	h.goldenHold()
 	h.goldenTemplate()
 	h.goldenGroups()
 	h.goldenChanges()
@@ -354,6 +355,14 @@ func (h *history) goldenMaintenance() {
 	h.must(forgetNodeCommand("forgotten/n1"))
 	h.must(forgetGroupCommand("forgotten"))
 	h.must(markCommand("cp-4", "cannot be reached"))
+}
+
+// goldenHold leaves a held node, one that is cut off, and one whose sidecar has lost it.
+func (h *history) goldenHold() {
+	h.must(holdSessionCommand(h.register("held", "upgraded")))
+	h.registerHeld("held", "continued", true)
+	h.lose(h.registerHeld("held", "cut-off", false))
+	h.must(goneCommand("held/gone", h.registerHeld("held", "gone", false)))
 }
 
 // goldenRelease leaves a node that is releasing and whose routes wait, beside one that has released.

@@ -243,6 +243,7 @@ func TestEveryFieldIsHashed(t *testing.T) {
 		"tokens":     func() { expectTableHashed(t, "tokens", func(s *tables) table[usedToken] { return s.tokens }) },
 		"replicas":   func() { expectTableHashed(t, "replicas", func(s *tables) table[*Replica] { return s.replicas }) },
 		"unlinked":   func() { expectTableHashed(t, "unlinked", func(s *tables) table[UnlinkedGroup] { return s.unlinked }) },
+		"evictions":  func() { expectTableHashed(t, "evictions", func(s *tables) table[Eviction] { return s.evictions }) },
 		"services": func() {
 			hashes := map[[32]byte]bool{}
 			for _, s := range []*service{{}, {revision: 1}, {root: "a"}} { // the rest follows from the names

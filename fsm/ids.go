@@ -127,6 +127,12 @@ func (a *applier) newLinkID() string {
 	return id.String()
 }
 
+// IsLinkID reports whether some slim-cp cluster may have made a link id.
+func IsLinkID(id string) bool {
+	parsed, err := uuid.Parse(id)
+	return err == nil && parsed.Version() == 8
+}
+
 // OwnLinkID reports whether a link id was made by this cluster.
 func (t *tables) OwnLinkID(id string) bool {
 	parsed, err := uuid.Parse(id)

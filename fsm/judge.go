@@ -73,6 +73,7 @@ func (j *judge) err() error {
 func (j *judge) state() {
 	j.numbers()
 	j.judgeNodes()
+	j.judgeEvictions()
 	j.judgeLinks()
 	j.judgeNames()
 	j.judgeOthers()
@@ -140,6 +141,7 @@ func (j *judge) judgeNodes() {
 			j.say("node %q is away with %d sessions under schema %d", node.ID, len(node.Sessions), j.meta.ActiveSchema)
 		}
 		j.siblingFaults(node)
+		j.judgeHold(node)
 		if len(node.StaleLinks) > MaxFailures || len(node.StaleLinks) > 0 && !j.flows() {
 			j.say("node %q has %d links with stale routes under schema %d", node.ID, len(node.StaleLinks), j.meta.ActiveSchema)
 		}
@@ -371,7 +373,7 @@ func FleetProblems(config *slimcppb.FleetConfig) []string {
 	graces := config.GetGraces()
 	for _, ms := range []uint64{
 		graces.GetFailoverMs(), graces.GetDepartureMs(), graces.GetReplicaMs(),
-		graces.GetDetachedMs(), graces.GetTombstoneMs(), graces.GetNodeRetentionMs(),
+		graces.GetDetachedMs(), graces.GetTombstoneMs(), graces.GetNodeRetentionMs(), graces.GetHoldMs(),
 	} {
 		if ms > math.MaxInt64/uint64(time.Millisecond) {
 			say("a grace of %d ms is longer than a time can be", ms)

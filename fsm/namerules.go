@@ -16,6 +16,8 @@ func FleetSchema(config *slimcppb.FleetConfig) (schema uint32, key string) {
 	switch {
 	case len(config.GetGroupConnections()) > 0:
 		return WitnessSchema, "enforce_node_connection.groups"
+	case config.GetGraces() != nil && config.GetGraces().HoldMs != nil:
+		return WitnessSchema, "sessions.hold"
 	case config.GetNames() != nil:
 		return FlowSchema, "names"
 	case UsesTemplate(config):

@@ -81,7 +81,7 @@ func (f *fleet) drawMaintenance(t *rapid.T, group, id string) *slimcppb.Command 
 		drainCommand(end, true), moveCommand(end, link), drainCommand(link.SourceNode, true), moveCommand(link.SourceNode, link),
 		drainCommand(end, false), forgetNodeCommand(end), forgetGroupCommand(group), markCommand("cp-2", link.StatusMessage),
 		siblingFaultsCommand(id, 1), siblingFaultsCommand(end, 0),
-		releasedCommand(end, link.SourceRevision),
+		releasedCommand(end, link.SourceRevision), holdSessionCommand(f.drawSession(t)), goneCommand(id, f.drawSession(t)),
 	}).Draw(t, "maintenance")
 }
 
@@ -104,6 +104,9 @@ func (f *fleet) drawRegister(t *rapid.T, group, node string) *slimcppb.Command {
 	}
 	command := registerCommand(name, group, node, external, reported...)
 	command.GetRegisterNode().Resumed = rapid.IntRange(0, 4).Draw(t, "resumed") == 0
+	if sidecar := rapid.IntRange(0, 3).Draw(t, "sidecar"); sidecar < 2 {
+		command.GetRegisterNode().Held, command.GetRegisterNode().Continued = true, sidecar == 0
+	}
 	if rapid.IntRange(0, 4).Draw(t, "provisional") == 0 {
 		command.GetRegisterNode().ProvisionalEpoch = rapid.Uint64Range(1, f.view().Index()).Draw(t, "epoch")
 	}

@@ -74,6 +74,9 @@ type Session struct {
 	PeerAddress  string
 	Resumed      bool
 	RegisteredAt time.Time
+	// Held says that a sidecar holds the node's stream, and Continued that the node has kept what
+	// it was told in an earlier session (protocol H2).
+	Held, Continued bool
 }
 
 // LostSession remembers how a node lost its last session.
@@ -84,6 +87,8 @@ type LostSession struct {
 	Index  uint64
 	// Away says that the absence has outlasted departure_grace (protocol N11).
 	Away bool
+	// Held says that a sidecar held the node, and has not reported its end (protocol H3).
+	Held bool
 }
 
 // RouteFailure is a route that the node refused.

@@ -77,11 +77,12 @@ func (n *Node) proto() *slimcppb.NodeRecord {
 			Session: session.Name.Proto(), Epoch: session.Epoch, Sequence: session.Sequence,
 			Details: detailsToProto(session.Details), PeerAddress: session.PeerAddress,
 			Resumed: session.Resumed, RegisteredUnixNanos: timeToProto(session.RegisteredAt),
+			Held: session.Held, Continued: session.Continued,
 		})
 	}
 	if last := n.LastSession; !last.Name.IsZero() {
 		record.LastSession = &slimcppb.LostSession{
-			Session: last.Name.Proto(), Reason: last.Reason, LostUnixNanos: timeToProto(last.At), Index: last.Index, Away: last.Away,
+			Session: last.Name.Proto(), Reason: last.Reason, LostUnixNanos: timeToProto(last.At), Index: last.Index, Away: last.Away, Held: last.Held,
 		}
 	}
 	for _, failure := range n.Failures {
@@ -118,12 +119,13 @@ func nodeFromProto(record *slimcppb.NodeRecord) (*Node, error) {
 			Name: sessionNameFromProto(session.GetSession()), Epoch: session.GetEpoch(), Sequence: session.GetSequence(),
 			Details: detailsFromProto(session.GetDetails()), PeerAddress: session.GetPeerAddress(),
 			Resumed: session.GetResumed(), RegisteredAt: timeFromProto(session.GetRegisteredUnixNanos()),
+			Held: session.GetHeld(), Continued: session.GetContinued(),
 		})
 	}
 	if last := record.GetLastSession(); last != nil {
 		node.LastSession = LostSession{
 			Name: sessionNameFromProto(last.GetSession()), Reason: last.GetReason(),
-			At: timeFromProto(last.GetLostUnixNanos()), Index: last.GetIndex(), Away: last.GetAway(),
+			At: timeFromProto(last.GetLostUnixNanos()), Index: last.GetIndex(), Away: last.GetAway(), Held: last.GetHeld(),
 		}
 	}
 	for _, failure := range record.GetFailures() {

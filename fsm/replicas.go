@@ -267,7 +267,8 @@ func (a *applier) finalizeUpgrade(command *slimcppb.FinalizeUpgrade) Result {
 		a.rulesChanged()
 	}
 	if a.witnesses() != witnessed {
-		a.treesChanged() // services leave their dead ends
+		a.treesChanged()       // services leave their dead ends
+		a.changes.Fleet = true // sidecars may hold
 	}
 	a.addMembershipKey(command.GetMembershipKey())
 	return Result{}

@@ -80,6 +80,10 @@ func (t *tables) recordCounts() []RecordCount {
 			counts = append(counts, RecordCount{name, count - removed}, RecordCount{"removed replicas", removed})
 		case "segments": // those of a file have no records
 			counts = append(counts, RecordCount{name, t.segmentCount()})
+		case "evictions":
+			if count > 0 {
+				counts = append(counts, RecordCount{name, count})
+			}
 		default:
 			counts = append(counts, RecordCount{name, count})
 		}
@@ -180,8 +184,14 @@ func restored(file, present *tables, now time.Time) tables {
 		// Otherwise the next start would import again, on top of the restored state.
 		ImportedDatabase: cmp.Or(present.meta.ImportedDatabase, file.meta.ImportedDatabase),
 	}
+	t.restoreEvictions(file, present)
 	for node := range scan(file.nodes) {
-		t.nodes.set(withoutSessions(node, &t.meta))
+		node = withoutSessions(node, &t.meta)
+		if newer, ok := present.Node(node.ID); ok {
+			node.LastSession.Held = newer.Held() // A sidecar may have come or gone since the file was saved.
+		}
+		node.LastSession.Held = node.LastSession.Held && !t.Evicted(node.Group, node.LocalID)
+		t.nodes.set(node)
 	}
 	fresh := newTables()
 	t.ended, t.replicas, t.requestOrder = fresh.ended, fresh.replicas, fresh.requestOrder
@@ -210,7 +220,7 @@ func withoutSessions(old *Node, now *meta) *Node {
 	}
 	if old.Connected() || old.State != NodeDeparted {
 		node.LastSession = LostSession{
-			Name: last, Reason: slimcppb.LossReason_LOSS_REASON_ENDED, At: now.Clock, Index: now.Index,
+			Name: last, Reason: slimcppb.LossReason_LOSS_REASON_ENDED, At: now.Clock, Index: now.Index, Held: old.Held(),
 		}
 	}
 	node.Sessions = nil

@@ -129,6 +129,9 @@ func (t *tables) records() iter.Seq[*slimcppb.SnapshotRecord] {
 				record := &slimcppb.UnlinkedGroupRecord{Group: u.Group, NextPeer: u.NextPeer}
 				return &slimcppb.SnapshotRecord{Record: &slimcppb.SnapshotRecord_UnlinkedGroup{UnlinkedGroup: record}}
 			}) &&
+			each(t.evictions, yield, func(e Eviction) *slimcppb.SnapshotRecord {
+				return &slimcppb.SnapshotRecord{Record: &slimcppb.SnapshotRecord_Eviction{Eviction: e.record()}}
+			}) &&
 			!slices.ContainsFunc(t.history, func(r *ChangeRecord) bool {
 				return !yield(&slimcppb.SnapshotRecord{Record: &slimcppb.SnapshotRecord_Change{Change: r.Proto()}})
 			})

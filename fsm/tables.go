@@ -98,6 +98,7 @@ type tables struct {
 	segments   table[*Segment]     // of the API-managed topology
 	secrets    table[*Secret]      // set through the API
 	replicas   table[*Replica]
+	evictions  table[Eviction]
 	// tokens that were used, by hash, and by time of expiry.
 	tokens       table[usedToken]
 	tokenExpires table[usedToken]
@@ -148,6 +149,7 @@ func newTables() tables {
 		tokenExpires: newTable(func(a, b usedToken) bool {
 			return cmp.Or(a.expires.Compare(b.expires), strings.Compare(a.hash, b.hash)) < 0
 		}),
+		evictions:    newTable(lessEviction),
 		requests:     newTable(lessRequestByID),
 		requestOrder: newTable(lessRequestByAge),
 		unlinked:     newTable(func(a, b UnlinkedGroup) bool { return a.Group < b.Group }),
@@ -189,7 +191,7 @@ func (t *tables) copy() tables {
 	c.nodes, c.links, c.names = copyOf(t.nodes), copyOf(t.links), copyOf(t.names)
 	c.tombstones, c.groups, c.ended, c.endedOrder = copyOf(t.tombstones), copyOf(t.groups), copyOf(t.ended), copyOf(t.endedOrder)
 	c.segments, c.secrets, c.replicas = copyOf(t.segments), copyOf(t.secrets), copyOf(t.replicas)
-	c.tokens, c.tokenExpires = copyOf(t.tokens), copyOf(t.tokenExpires)
+	c.tokens, c.tokenExpires, c.evictions = copyOf(t.tokens), copyOf(t.tokenExpires), copyOf(t.evictions)
 	c.requests, c.requestOrder, c.unlinked = copyOf(t.requests), copyOf(t.requestOrder), copyOf(t.unlinked)
 	c.sessions, c.members, c.connected = copyOf(t.sessions), copyOf(t.members), copyOf(t.connected)
 	c.pairs, c.former, c.groupLinks = copyOf(t.pairs), copyOf(t.former), copyOf(t.groupLinks)

@@ -50,7 +50,7 @@ func anchorsName(view *fsm.View, node *fsm.Node) bool {
 
 // fateOf returns how long a node may be absent (protocol D2), and the links that move to a sibling
 // although it stays. Both follow from the state as it is now: a sibling may come or go meanwhile.
-func (l *leadership) fateOf(node *fsm.Node) (grace time.Duration, moves []*fsm.Link) {
+func (l *leadership) fateOf(node *fsm.Node, absence absence) (grace time.Duration, moves []*fsm.Link) {
 	if node.State == fsm.NodeLeaving {
 		if !node.Connected() {
 			return 0, nil
@@ -58,31 +58,50 @@ func (l *leadership) fateOf(node *fsm.Node) (grace time.Duration, moves []*fsm.L
 		return leavingTimeout, nil
 	}
 	view := l.view()
-	graces, reason := view.Fleet().GetGraces(), node.LastSession.Reason
-	holds, anyDown, watched, irreplaceable := false, false, false, false
-	for link := range view.LinksOf(node.ID) {
-		if !link.Live() {
-			continue
-		}
-		down, works := l.seenByPeer(link, node.ID)
-		movable := canMove(view, link, node)
-		holds, anyDown, watched, irreplaceable = true, anyDown || down, watched || works, irreplaceable || works && !movable
-		if movable {
-			moves = append(moves, link)
-		}
+	graces, reason, links := view.Fleet().GetGraces(), node.LastSession.Reason, l.reportLinks(view, node)
+	if node.Held() {
+		return l.fateOfHeld(node, absence, links)
 	}
-	hasSibling := holds && len(view.LinkCandidates(node.Group)) > 0
+	hasSibling, well := links.count > 0 && len(view.LinkCandidates(node.Group)) > 0, links.watched && links.down == 0
 	switch unreachable := reason == slimcppb.LossReason_LOSS_REASON_UNREACHABLE; {
-	case unreachable && watched && !anyDown && !lacksRoutes(view, node):
+	case unreachable && well && !lacksRoutes(view, node):
 		return milliseconds(graces.GetDetachedMs()), nil // All is well, and a move would cost messages.
-	case irreplaceable, unreachable && (watched && !anyDown || !hasSibling):
-		return milliseconds(graces.GetDetachedMs()), moves
+	case links.irreplaceable, unreachable && (well || !hasSibling):
+		return milliseconds(graces.GetDetachedMs()), links.movable
 	case unreachable:
 		return 0, nil
 	case hasSibling && reason == slimcppb.LossReason_LOSS_REASON_ENDED:
 		return milliseconds(graces.GetFailoverMs()), nil
 	}
 	return milliseconds(graces.GetDepartureMs()), nil
+}
+
+// linkReport is what the other ends say of the links of a node without a session.
+type linkReport struct {
+	count, down   int
+	watched       bool        // Some link is known to work.
+	irreplaceable bool        // Some link is known to work, and no sibling can take it.
+	movable       []*fsm.Link // A connected sibling could take these.
+}
+
+func (l *leadership) reportLinks(view *fsm.View, node *fsm.Node) (report linkReport) {
+	for link := range view.LinksOf(node.ID) {
+		if !link.Live() {
+			continue
+		}
+		down, works := l.seenByPeer(link, node.ID)
+		report.count++
+		if down {
+			report.down++
+		}
+		report.watched = report.watched || works
+		if canMove(view, link, node) {
+			report.movable = append(report.movable, link)
+		} else if works {
+			report.irreplaceable = true
+		}
+	}
+	return report
 }
 
 // onlyWitnessOfLoss reports whether the node has refused a route for lack of a link's connection,

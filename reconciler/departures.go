@@ -37,7 +37,7 @@ func (l *leadership) scheduleNode(node *fsm.Node, inherited bool) {
 	if known, ok := l.absences[node.ID]; !ok || known.session != node.LastSession.Name || known.leaving != leaving {
 		l.absences[node.ID] = absence{
 			session: node.LastSession.Name, leaving: leaving, inherited: inherited, since: time.Now(),
-			replicaLost: !leaving && node.LastSession.Reason != slimcppb.LossReason_LOSS_REASON_ENDED,
+			replicaLost: !leaving && (node.Held() || node.LastSession.Reason != slimcppb.LossReason_LOSS_REASON_ENDED),
 		}
 	}
 	l.mu.Unlock()
@@ -100,7 +100,7 @@ func (l *leadership) checkNode(id string) {
 	if !known || !leaving && !absent {
 		return
 	}
-	grace, moves := l.fateOf(node)
+	grace, moves := l.fateOf(node, absence)
 	l.mu.Lock()
 	due := l.dueAt(absence, grace)
 	l.mu.Unlock()
@@ -132,9 +132,10 @@ func (l *leadership) depart(node *fsm.Node) {
 type absence struct {
 	session fsm.SessionName // the last one
 	leaving bool
-	// replicaLost: the session ended with its replica, which says nothing about the node.
+	// replicaLost: the session ended with its replica or was held, so its end says nothing about the node.
 	replicaLost bool
 	// inherited: the leadership found the node so, and did not see its session end.
 	inherited bool
 	since     time.Time
+	hearing   hearing
 }

@@ -57,7 +57,7 @@ func (d *driver) releases(view *fsm.View) (found []release, read bool) {
 		} else if !held.outgoing {
 			limit = releaseLimit
 		}
-		if !held.reported.IsZero() || !known && !view.OwnLinkID(id) {
+		if !held.reported.IsZero() || !known && !d.manages(view, id) {
 			continue
 		}
 		until := func() time.Time { return d.clocks.start(id, kind).Add(limitIn(view, node, limit)) }

@@ -201,7 +201,7 @@ func (d *driver) keeps(view *fsm.View, id string) bool {
 	if link, ok := view.Link(id); ok && link.Live() && link.SourceNode == d.id {
 		return true
 	}
-	return !push.IsOurs(view, id) && !d.l.OrphanDetection
+	return !push.IsOurs(view, id) && !d.manages(view, id) && !d.l.OrphanDetection
 }
 
 // superfluous returns the outgoing connections that the node is not to keep.

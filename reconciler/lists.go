@@ -133,7 +133,7 @@ func (d *driver) knowledge(view *fsm.View) knowledge {
 // those that were not wanted before it began. Where this errs the node tells when
 // it is asked to delete the route.
 func (d *driver) forgotten(view *fsm.View, linkID string, name fsm.Name) bool {
-	if d.stage == stageContinued {
+	if d.keptRoutes() {
 		return false
 	}
 	// Stamps of the state do not tell: they may be of a clock that runs ahead of
@@ -318,7 +318,7 @@ const orphanSearchInterval = time.Second
 func (d *driver) orphanLinks(view *fsm.View) []string {
 	var peers []string
 	for id, held := range d.mirror.links {
-		if link, ok := view.Link(id); held.outgoing || !view.OwnLinkID(id) || ok && link.Live() {
+		if link, ok := view.Link(id); held.outgoing || !d.manages(view, id) || ok && link.Live() {
 			continue
 		}
 		peers = append(peers, held.peer)

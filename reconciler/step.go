@@ -148,7 +148,7 @@ func (d *driver) compareHeld(with *comparison, name markedName, next *step) (wor
 		d.batch.relevant = true
 		link, known := with.view.Link(id)
 		isEnd := known && link.Live() && link.End(d.group) == d.id
-		if !isEnd && (held.outgoing || !with.view.OwnLinkID(id)) {
+		if !isEnd && (held.outgoing || !d.manages(with.view, id)) {
 			continue // it goes with its connection, which this node ends, or which is not ours
 		}
 		key, restoring := routeKey{linkID: id, name: name.key}, d.l.deletionsWait(with.view)

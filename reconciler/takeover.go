@@ -138,7 +138,7 @@ func (d *driver) confirmed(view *fsm.View, connections []*controllerpb.Connectio
 		}
 		for _, link := range forwarding.Links(record) {
 			held := m.links[link.ID]
-			held.routes[record.Key] = heldRoute{found: true, doubtful: !held.outgoing && d.stage != stageContinued && d.predatesSession(link, record)}
+			held.routes[record.Key] = heldRoute{found: true, doubtful: !held.outgoing && !d.keptRoutes() && d.predatesSession(link, record)}
 		}
 	}
 	return m, true

@@ -49,6 +49,7 @@ var (
 	errNotConfirmed    = errors.New("registration was not accepted")
 	errEvicted         = errors.New("node was evicted")
 	errDeregistered    = errors.New("node deregistered")
+	errNodeGone        = errors.New("the sidecar has lost its node")
 	errDraining        = errors.New("replica is shutting down")
 	errOrphaned        = errors.New("replica has no leader, but others have one")
 	errCorrupt         = errors.New("replica is out of service")
@@ -61,6 +62,7 @@ var statusCodes = []struct {
 	code codes.Code
 }{
 	{errDeregistered, codes.OK},
+	{errNodeGone, codes.OK},
 	{io.EOF, codes.OK},
 	{errLogin, codes.Unauthenticated},
 	{errBadRegistration, codes.InvalidArgument},

@@ -6,7 +6,6 @@ import (
 	"github.com/slim-cp/slim-cp/fsm"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	"github.com/slim-cp/slim-cp/southbound/brief"
-	"github.com/slim-cp/slim-cp/southbound/push"
 )
 
 // First is the first message behind a registration's answer, written by this
@@ -42,13 +41,6 @@ func (s *Service) FirstCommand(session fsm.SessionName) (First, bool) {
 		return described.FirstCommand()
 	}
 	return First{}, false
-}
-
-// buildFirst builds the first message for a node from a view.
-func buildFirst(view *fsm.View, nodeID string, answer *future) *First {
-	first := &First{Index: view.Index(), OnAnswer: answer.then}
-	first.Links, first.Command = push.First(view, nodeID)
-	return first
 }
 
 // maxFirstParts leaves half of a stream's outbox to other messages.

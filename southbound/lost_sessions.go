@@ -37,8 +37,9 @@ type LostSessions struct {
 }
 
 type lostSession struct {
-	name   fsm.SessionName
-	reason slimcppb.LossReason
+	name     fsm.SessionName
+	reason   slimcppb.LossReason
+	goneNode string // The sidecar of this node has lost it.
 }
 
 // NewLostSessions returns an empty queue. Wait for it when its context has ended.
@@ -50,13 +51,17 @@ func NewLostSessions(ctx context.Context, store *fsm.Store, workers int, propose
 
 // Add never blocks. A session that waits already is not added again.
 func (l *LostSessions) Add(name fsm.SessionName, reason slimcppb.LossReason) {
+	l.add(lostSession{name: name, reason: reason})
+}
+
+func (l *LostSessions) add(lost lostSession) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if _, waiting := l.waiting[name]; waiting {
+	if _, waiting := l.waiting[lost.name]; waiting {
 		return
 	}
-	l.queue = append(l.queue, lostSession{name: name, reason: reason})
-	l.waiting[name] = struct{}{}
+	l.queue = append(l.queue, lost)
+	l.waiting[lost.name] = struct{}{}
 	if l.working < l.workers {
 		l.working++
 		l.running.Go(l.work)
@@ -105,7 +110,7 @@ func (l *LostSessions) work() {
 // end proposes the end of one session.
 func (l *LostSessions) end(lost lostSession) {
 	command := &slimcppb.Command{Payload: &slimcppb.Command_SessionLost{SessionLost: &slimcppb.SessionLost{
-		Session: lost.name.Proto(), Reason: lost.reason,
+		Session: lost.name.Proto(), Reason: lost.reason, GoneNodeId: lost.goneNode,
 	}}}
 	var tries retry.Backoff
 	for l.ctx.Err() == nil {

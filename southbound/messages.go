@@ -7,6 +7,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/sidecar/note"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 )
 
@@ -25,6 +26,11 @@ func (st *stream) handle(message *controllerpb.ControlMessage) {
 	case *controllerpb.ControlMessage_DeregisterNodeRequest:
 		st.beginDeregister(message.GetMessageId())
 	default:
+		if st.sidecar != nil && note.Read(message).GetNodeGone() {
+			st.sidecar.nodeGone.Store(true)
+			st.end(errNodeGone)
+			return
+		}
 		st.service.stats.ignored.Add(1)
 		st.log.Debug("ignored a message", "payload", payloadName(message))
 	}

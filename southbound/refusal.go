@@ -59,7 +59,8 @@ func (st *stream) sayRefused(reason error) error {
 func (st *stream) noteRefused(reason error) error {
 	st.log.Warn("registration refused", "reason", reason)
 	st.service.stats.countRefusal(reason)
-	for _, denied := range []error{errDenied, fsm.ErrNoSecret, fsm.ErrReplayed} {
+	st.tellEvicted()
+	for _, denied := range []error{errDenied, fsm.ErrEvicted, fsm.ErrNoSecret, fsm.ErrReplayed} {
 		if errors.Is(reason, denied) {
 			return fmt.Errorf("%w: %w", errDenied, reason)
 		}

@@ -174,7 +174,9 @@ func (p *proposals) registerCommand() *slimcppb.Command {
 	if provisional && !judged {
 		epoch = p.registration.appliedIndex
 	}
-	return p.registration.build(name, provisional || judged, epoch)
+	command := p.registration.build(name, provisional || judged, epoch)
+	command.GetRegisterNode().Held, command.GetRegisterNode().Continued = p.sidecar != nil, p.sidecar.continues()
+	return command
 }
 
 // wasAdmitted reports whether the node's token opened the session that was lost:
@@ -255,6 +257,9 @@ func (p *proposals) publish(ctx context.Context) outcome {
 
 // publishPending proposes until nothing waits.
 func (p *proposals) publishPending(ctx context.Context) outcome {
+	if !p.renewTerms(ctx) {
+		return stopped
+	}
 	for {
 		if p.inFlight == nil {
 			if !p.slow(ctx) {
@@ -364,10 +369,13 @@ func (p *proposals) finish() {
 		p.publishPending(ctx)
 		cancel()
 	}
-	if p.service.isDraining() {
+	lost := lostSession{name: p.sessionName(), reason: slimcppb.LossReason_LOSS_REASON_ENDED}
+	if p.sidecar.lostNode() {
+		lost.goneNode = p.registration.nodeID
+	} else if p.service.isDraining() {
 		return // the leader ends the sessions of a stopping replica (protocol A3)
 	}
-	p.service.lostSessions.Add(p.sessionName(), slimcppb.LossReason_LOSS_REASON_ENDED)
+	p.service.lostSessions.add(lost)
 }
 
 // proposeDeregister marks the node as leaving. ok is false if the stream ended
@@ -428,18 +436,22 @@ func (s *Service) follow(feed *fsm.Feed) {
 			if st.needsSession() {
 				notify(st.sessionLost)
 			}
+			if changes.Fleet && st.sidecar != nil {
+				notify(st.pending.ready) // Its terms may have changed.
+			}
 		}
 	}
 }
 
-// streamsOf returns the streams of nodes that changed.
+// streamsOf returns the streams of nodes that a change concerns.
 func (s *Service) streamsOf(changes fsm.Changes) []*stream {
-	if !changes.All && len(changes.Nodes) == 0 {
+	all := changes.All || changes.Fleet
+	if !all && len(changes.Nodes) == 0 {
 		return nil
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if changes.All {
+	if all {
 		return slices.Collect(maps.Values(s.names))
 	}
 	var streams []*stream

@@ -20,6 +20,7 @@ import (
 	"github.com/slim-cp/slim-cp/budget"
 	"github.com/slim-cp/slim-cp/fsm"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
+	"github.com/slim-cp/slim-cp/southbound/push"
 	"github.com/slim-cp/slim-cp/southbound/retry"
 )
 
@@ -61,6 +62,7 @@ type stream struct {
 
 	// registration is set before the stream is in Service.sessions.
 	registration *registration
+	sidecar      *sidecar // nil: the node connects by itself
 	// answered is closed when the node may be read on.
 	answered chan struct{}
 	// leaveUnregistered is set before the stream is answered.
@@ -109,7 +111,7 @@ func (s *Service) open(rpc rpcStream, login Login) error {
 
 func (s *Service) streamOf(rpc rpcStream) *stream {
 	st := s.newStream(rpc.Context())
-	st.rpc = rpc
+	st.rpc, st.sidecar = rpc, sidecarOf(rpc.Context(), s.store.View())
 	if p, ok := peer.FromContext(rpc.Context()); ok {
 		st.peer = budget.RemoteAddr(p.Addr)
 		st.log = s.logger.With("remote", p.Addr.String())
@@ -322,7 +324,12 @@ func (st *stream) awaitCommitted(rejected bool) error {
 func (st *stream) answer() error {
 	s := st.service
 	answer := &future{}
-	first := buildFirst(s.store.View(), st.registration.nodeID, answer)
+	view := s.store.View()
+	first := &First{Index: view.Index(), OnAnswer: answer.then}
+	if !st.sidecar.continues() { // Such a node would get its routes twice (protocol H2).
+		first.Links, first.Command = push.First(view, st.registration.nodeID)
+	}
+	st.tellTerms()
 	messages := firstMessages(first.Command)
 	first.MessageID = messages[0].GetMessageId()
 

@@ -52,6 +52,9 @@ func FromSettings(settings *config.Config) *slimcppb.FleetConfig {
 		EnforcedConnection: enforcedConnection(settings.EnforceNodeConnection),
 		Names:              settings.Names.Proto(),
 	}
+	if hold := settings.Sessions.Hold; hold != nil {
+		fleet.Graces.HoldMs = new(inMilliseconds(*hold))
+	}
 	if l := settings.Limits.Fleet; l != (config.FleetLimits{}) {
 		fleet.Limits = &slimcppb.Limits{
 			Groups: l.Groups, Links: l.Links, SessionsPerGroup: l.SessionsPerGroup, SessionsPerNode: l.SessionsPerNode,

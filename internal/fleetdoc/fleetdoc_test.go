@@ -50,6 +50,9 @@ func (g generator) fleet() *slimcppb.FleetConfig {
 		Topology: g.topology(), RegistrationAuth: pick(g, []string{fsm.NoAuth, fsm.SharedSecret, fsm.SPIREAuth}), Names: g.names(),
 		Graces: &slimcppb.Graces{FailoverMs: g.ms(), DepartureMs: g.ms(), ReplicaMs: g.ms(), DetachedMs: g.ms(), TombstoneMs: g.ms(), NodeRetentionMs: g.ms()},
 	}
+	if g.maybe() {
+		f.Graces.HoldMs = new(pick(g, []uint64{0, 1500, 3_600_000}))
+	}
 	if f.RegistrationAuth == fsm.SharedSecret {
 		for _, group := range slices.Sorted(slices.Values(append(g.some(tokenGroups), "z"))) {
 			f.Secrets = append(f.Secrets, &slimcppb.GroupSecret{Group: group, Secret: fmt.Append(nil, secretText, g.IntN(2)), KeyId: pick(g, []string{"", secretText})})

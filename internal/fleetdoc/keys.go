@@ -46,13 +46,21 @@ func keysOf(fleet *slimcppb.FleetConfig) []key {
 		section("enforce_node_connection", append(connectionKeys(fleet.GetEnforcedConnection()), groupsKey(fleet.GetGroupConnections()))...),
 		section("sessions",
 			duration("failover_grace", graces.GetFailoverMs()), duration("departure_grace", graces.GetDepartureMs()),
-			duration("replica_grace", graces.GetReplicaMs()), duration("detached_grace", graces.GetDetachedMs()),
+			duration("replica_grace", graces.GetReplicaMs()), duration("detached_grace", graces.GetDetachedMs()), holdKey(graces),
 			duration("node_retention", graces.GetNodeRetentionMs()), duration("tombstone_retention", graces.GetTombstoneMs())),
 		section("limits",
 			limit("groups", limits.GetGroups()), limit("links", limits.GetLinks()),
 			limit("sessions_per_group", limits.GetSessionsPerGroup()), limit("sessions_per_node", limits.GetSessionsPerNode()),
 			limit("names_per_node", limits.GetNamesPerNode()), limit("names_per_group", limits.GetNamesPerGroup())),
 	).below
+}
+
+// holdKey leaves the default out, so that the document also suits a cluster before schema 6.
+func holdKey(graces *slimcppb.Graces) key {
+	if graces == nil || graces.HoldMs == nil {
+		return scalar("hold", "")
+	}
+	return duration("hold", graces.GetHoldMs())
 }
 
 func segmentsKey(segments []*slimcppb.Segment) key {

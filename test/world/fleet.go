@@ -24,6 +24,9 @@ func (w *World) AddNode(group, id string, changes ...func(*dataplane.NodeOptions
 	for _, change := range changes {
 		change(&options)
 	}
+	if options.Servers[0][0] == sidecarAddress {
+		options.Dialer = w.addSidecar(group+"/"+id, options.Dialer).accept
+	}
 	node, err := w.Network.NewNode(options)
 	if err != nil {
 		w.t.Fatal(err)
@@ -49,7 +52,7 @@ func (w *World) Isolate(node *dataplane.Node, on bool) {
 		return
 	}
 	w.isolated.Store(node.ID(), true)
-	node.CloseStream()
+	w.CloseStream(node)
 }
 
 // Join adds a node and starts it.
@@ -66,6 +69,7 @@ func NoExternal(options *dataplane.NodeOptions) { options.ExternalEndpoint = "" 
 // Start starts a node's process.
 func (w *World) Start(node *dataplane.Node) {
 	w.t.Helper()
+	w.StartSidecar(node)
 	if err := node.Start(); err != nil {
 		w.t.Fatal(err)
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"net"
 	"sync"
@@ -69,6 +70,7 @@ type World struct {
 	boots    int
 	boot     *boot
 	isolated sync.Map // by node id
+	sidecars map[string]*sidecarMachine
 
 	mu       sync.Mutex
 	listener *bufconn.Listener // nil: connections are refused
@@ -113,16 +115,29 @@ func newWorld(t *testing.T, options Options) *World {
 		Network: dataplane.NewNetwork(dataplane.NetworkOptions{
 			Teardown: options.Teardown, DialTime: options.DialTime, StalePeerRoutes: true,
 		}),
-		Taps: &Taps{},
+		Taps: &Taps{}, sidecars: map[string]*sidecarMachine{},
 	}
 	if options.Log != nil {
 		w.logger = hclog.New(&hclog.LoggerOptions{Output: options.Log, Level: hclog.Debug, TimeFormat: "04:05.000"})
 	}
-	w.Apply(&slimcppb.Command{Payload: &slimcppb.Command_InitCluster{InitCluster: &slimcppb.InitCluster{ClusterId: "world", ActiveSchema: cmp.Or(options.Schema, fsm.SchemaVersion)}}})
-	w.SetTopology(options.Topology...)
+	w.initCluster("world", options.Schema, options.Topology)
 	w.start()
 	w.Lead()
 	return w
+}
+
+func (w *World) initCluster(id string, schema uint32, topology []*slimcppb.Segment) {
+	w.Apply(&slimcppb.Command{Payload: &slimcppb.Command_InitCluster{InitCluster: &slimcppb.InitCluster{ClusterId: id, ActiveSchema: cmp.Or(schema, fsm.SchemaVersion)}}})
+	w.SetTopology(topology...)
+}
+
+// ReplaceCluster ends the replica, and starts one of another cluster that knows nothing.
+func (w *World) ReplaceCluster(schema uint32, topology ...*slimcppb.Segment) {
+	w.t.Helper()
+	w.Outage(func() {
+		w.log = newRaftLog(w.options.Seed + uint64(w.boots))
+		w.initCluster(fmt.Sprint("world-", w.boots), schema, topology)
+	})
 }
 
 // Apply applies what an operator or the cluster itself commands.
@@ -271,13 +286,22 @@ func (w *World) Restart() {
 // Crash ends the replica's process without a word and starts another one.
 func (w *World) Crash() {
 	w.t.Helper()
+	w.Outage(func() {})
+}
+
+// Outage is Crash with something that happens while no replica runs.
+func (w *World) Outage(meanwhile func()) {
+	w.t.Helper()
 	w.setListener(nil)
 	// What was accepted may still be registering, which takes two seconds at most:
 	// a real node that is cut off then is lost, whatever the control plane does.
 	time.Sleep(3 * time.Second)
 	w.stop()
-	w.start()
-	w.Lead()
+	defer func() {
+		w.start()
+		w.Lead()
+	}()
+	meanwhile()
 }
 
 // stop ends the present boot.
@@ -298,7 +322,10 @@ func (w *World) close() {
 	w.Taps.Set(nil)
 	var wait sync.WaitGroup
 	for _, node := range w.nodes {
-		wait.Go(node.Kill)
+		wait.Go(func() {
+			node.Kill()
+			w.KillSidecar(node)
+		})
 	}
 	wait.Wait()
 	w.stop()

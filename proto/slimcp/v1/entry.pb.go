@@ -128,6 +128,7 @@ type Command struct {
 	//	*Command_MarkReplica
 	//	*Command_SetSiblingFaults
 	//	*Command_Released
+	//	*Command_HoldSession
 	Payload       isCommand_Payload `protobuf_oneof:"payload"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -597,6 +598,15 @@ func (x *Command) GetReleased() *Released {
 	return nil
 }
 
+func (x *Command) GetHoldSession() *HoldSession {
+	if x != nil {
+		if x, ok := x.Payload.(*Command_HoldSession); ok {
+			return x.HoldSession
+		}
+	}
+	return nil
+}
+
 type isCommand_Payload interface {
 	isCommand_Payload()
 }
@@ -769,6 +779,10 @@ type Command_Released struct {
 	Released *Released `protobuf:"bytes,65,opt,name=released,proto3,oneof"`
 }
 
+type Command_HoldSession struct {
+	HoldSession *HoldSession `protobuf:"bytes,66,opt,name=hold_session,json=holdSession,proto3,oneof"`
+}
+
 func (*Command_RegisterNode) isCommand_Payload() {}
 
 func (*Command_SessionLost) isCommand_Payload() {}
@@ -853,6 +867,8 @@ func (*Command_SetSiblingFaults) isCommand_Payload() {}
 
 func (*Command_Released) isCommand_Payload() {}
 
+func (*Command_HoldSession) isCommand_Payload() {}
+
 // RegisterNode opens a session (protocol S1, S2, A9).
 type RegisterNode struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
@@ -872,7 +888,12 @@ type RegisterNode struct {
 	TokenHash             []byte `protobuf:"bytes,9,opt,name=token_hash,json=tokenHash,proto3" json:"token_hash,omitempty"`
 	TokenExpiresUnixNanos int64  `protobuf:"varint,10,opt,name=token_expires_unix_nanos,json=tokenExpiresUnixNanos,proto3" json:"token_expires_unix_nanos,omitempty"`
 	// The index at which the secret became the group's that the token was judged by.
-	SecretIndex   uint64 `protobuf:"varint,11,opt,name=secret_index,json=secretIndex,proto3" json:"secret_index,omitempty"`
+	SecretIndex uint64 `protobuf:"varint,11,opt,name=secret_index,json=secretIndex,proto3" json:"secret_index,omitempty"`
+	// A sidecar holds the node's stream (protocol H1). Schema 6.
+	Held bool `protobuf:"varint,12,opt,name=held,proto3" json:"held,omitempty"`
+	// The node still has the links and routes of an earlier session, so only its lists count
+	// (protocol H2). Schema 6.
+	Continued     bool `protobuf:"varint,13,opt,name=continued,proto3" json:"continued,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -984,6 +1005,65 @@ func (x *RegisterNode) GetSecretIndex() uint64 {
 	return 0
 }
 
+func (x *RegisterNode) GetHeld() bool {
+	if x != nil {
+		return x.Held
+	}
+	return false
+}
+
+func (x *RegisterNode) GetContinued() bool {
+	if x != nil {
+		return x.Continued
+	}
+	return false
+}
+
+// HoldSession marks a session that a sidecar opened before schema 6 (protocol H1). Schema 6.
+type HoldSession struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Session       *SessionName           `protobuf:"bytes,1,opt,name=session,proto3" json:"session,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *HoldSession) Reset() {
+	*x = HoldSession{}
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *HoldSession) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*HoldSession) ProtoMessage() {}
+
+func (x *HoldSession) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use HoldSession.ProtoReflect.Descriptor instead.
+func (*HoldSession) Descriptor() ([]byte, []int) {
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *HoldSession) GetSession() *SessionName {
+	if x != nil {
+		return x.Session
+	}
+	return nil
+}
+
 // ReportedLink is a link of ours that a node reported at its registration.
 type ReportedLink struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -995,7 +1075,7 @@ type ReportedLink struct {
 
 func (x *ReportedLink) Reset() {
 	*x = ReportedLink{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[3]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1007,7 +1087,7 @@ func (x *ReportedLink) String() string {
 func (*ReportedLink) ProtoMessage() {}
 
 func (x *ReportedLink) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[3]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1020,7 +1100,7 @@ func (x *ReportedLink) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportedLink.ProtoReflect.Descriptor instead.
 func (*ReportedLink) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{3}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *ReportedLink) GetLinkId() string {
@@ -1042,13 +1122,14 @@ type SessionLost struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Session       *SessionName           `protobuf:"bytes,1,opt,name=session,proto3" json:"session,omitempty"`
 	Reason        LossReason             `protobuf:"varint,2,opt,name=reason,proto3,enum=slimcp.v1.LossReason" json:"reason,omitempty"`
+	GoneNodeId    string                 `protobuf:"bytes,3,opt,name=gone_node_id,json=goneNodeId,proto3" json:"gone_node_id,omitempty"` // The sidecar of this node has said that it lost the node (protocol H3). Schema 6.
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SessionLost) Reset() {
 	*x = SessionLost{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[4]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1060,7 +1141,7 @@ func (x *SessionLost) String() string {
 func (*SessionLost) ProtoMessage() {}
 
 func (x *SessionLost) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[4]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1073,7 +1154,7 @@ func (x *SessionLost) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SessionLost.ProtoReflect.Descriptor instead.
 func (*SessionLost) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{4}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *SessionLost) GetSession() *SessionName {
@@ -1090,6 +1171,13 @@ func (x *SessionLost) GetReason() LossReason {
 	return LossReason_LOSS_REASON_UNSPECIFIED
 }
 
+func (x *SessionLost) GetGoneNodeId() string {
+	if x != nil {
+		return x.GoneNodeId
+	}
+	return ""
+}
+
 // DeregisterNode starts the end of a node (protocol D5).
 type DeregisterNode struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1100,7 +1188,7 @@ type DeregisterNode struct {
 
 func (x *DeregisterNode) Reset() {
 	*x = DeregisterNode{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[5]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1112,7 +1200,7 @@ func (x *DeregisterNode) String() string {
 func (*DeregisterNode) ProtoMessage() {}
 
 func (x *DeregisterNode) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[5]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1125,7 +1213,7 @@ func (x *DeregisterNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeregisterNode.ProtoReflect.Descriptor instead.
 func (*DeregisterNode) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{5}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *DeregisterNode) GetSession() *SessionName {
@@ -1146,7 +1234,7 @@ type DepartNode struct {
 
 func (x *DepartNode) Reset() {
 	*x = DepartNode{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[6]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1158,7 +1246,7 @@ func (x *DepartNode) String() string {
 func (*DepartNode) ProtoMessage() {}
 
 func (x *DepartNode) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[6]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1171,7 +1259,7 @@ func (x *DepartNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DepartNode.ProtoReflect.Descriptor instead.
 func (*DepartNode) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{6}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *DepartNode) GetNodeId() string {
@@ -1200,7 +1288,7 @@ type MarkAway struct {
 
 func (x *MarkAway) Reset() {
 	*x = MarkAway{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[7]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1212,7 +1300,7 @@ func (x *MarkAway) String() string {
 func (*MarkAway) ProtoMessage() {}
 
 func (x *MarkAway) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[7]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1225,7 +1313,7 @@ func (x *MarkAway) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MarkAway.ProtoReflect.Descriptor instead.
 func (*MarkAway) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{7}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *MarkAway) GetNodeId() string {
@@ -1255,7 +1343,7 @@ type AvoidLinks struct {
 
 func (x *AvoidLinks) Reset() {
 	*x = AvoidLinks{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[8]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1267,7 +1355,7 @@ func (x *AvoidLinks) String() string {
 func (*AvoidLinks) ProtoMessage() {}
 
 func (x *AvoidLinks) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[8]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1280,7 +1368,7 @@ func (x *AvoidLinks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AvoidLinks.ProtoReflect.Descriptor instead.
 func (*AvoidLinks) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{8}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *AvoidLinks) GetNodeId() string {
@@ -1315,7 +1403,7 @@ type DrainNode struct {
 
 func (x *DrainNode) Reset() {
 	*x = DrainNode{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[9]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1327,7 +1415,7 @@ func (x *DrainNode) String() string {
 func (*DrainNode) ProtoMessage() {}
 
 func (x *DrainNode) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[9]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1340,7 +1428,7 @@ func (x *DrainNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainNode.ProtoReflect.Descriptor instead.
 func (*DrainNode) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{9}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *DrainNode) GetNodeId() string {
@@ -1369,7 +1457,7 @@ type MoveLink struct {
 
 func (x *MoveLink) Reset() {
 	*x = MoveLink{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[10]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1381,7 +1469,7 @@ func (x *MoveLink) String() string {
 func (*MoveLink) ProtoMessage() {}
 
 func (x *MoveLink) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[10]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1394,7 +1482,7 @@ func (x *MoveLink) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveLink.ProtoReflect.Descriptor instead.
 func (*MoveLink) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{10}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *MoveLink) GetNodeId() string {
@@ -1429,7 +1517,7 @@ type SetSiblingFaults struct {
 
 func (x *SetSiblingFaults) Reset() {
 	*x = SetSiblingFaults{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[11]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1441,7 +1529,7 @@ func (x *SetSiblingFaults) String() string {
 func (*SetSiblingFaults) ProtoMessage() {}
 
 func (x *SetSiblingFaults) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[11]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1454,7 +1542,7 @@ func (x *SetSiblingFaults) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetSiblingFaults.ProtoReflect.Descriptor instead.
 func (*SetSiblingFaults) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{11}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *SetSiblingFaults) GetNodeId() string {
@@ -1481,7 +1569,7 @@ type ForgetNode struct {
 
 func (x *ForgetNode) Reset() {
 	*x = ForgetNode{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[12]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1493,7 +1581,7 @@ func (x *ForgetNode) String() string {
 func (*ForgetNode) ProtoMessage() {}
 
 func (x *ForgetNode) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[12]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1506,7 +1594,7 @@ func (x *ForgetNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetNode.ProtoReflect.Descriptor instead.
 func (*ForgetNode) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{12}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ForgetNode) GetNodeId() string {
@@ -1527,7 +1615,7 @@ type ForgetGroup struct {
 
 func (x *ForgetGroup) Reset() {
 	*x = ForgetGroup{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[13]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1539,7 +1627,7 @@ func (x *ForgetGroup) String() string {
 func (*ForgetGroup) ProtoMessage() {}
 
 func (x *ForgetGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[13]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1552,7 +1640,7 @@ func (x *ForgetGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetGroup.ProtoReflect.Descriptor instead.
 func (*ForgetGroup) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{13}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *ForgetGroup) GetGroup() string {
@@ -1573,7 +1661,7 @@ type MarkReplica struct {
 
 func (x *MarkReplica) Reset() {
 	*x = MarkReplica{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[14]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1585,7 +1673,7 @@ func (x *MarkReplica) String() string {
 func (*MarkReplica) ProtoMessage() {}
 
 func (x *MarkReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[14]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1598,7 +1686,7 @@ func (x *MarkReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MarkReplica.ProtoReflect.Descriptor instead.
 func (*MarkReplica) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{14}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *MarkReplica) GetReplicaId() string {
@@ -1625,7 +1713,7 @@ type NodeLeft struct {
 
 func (x *NodeLeft) Reset() {
 	*x = NodeLeft{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[15]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1637,7 +1725,7 @@ func (x *NodeLeft) String() string {
 func (*NodeLeft) ProtoMessage() {}
 
 func (x *NodeLeft) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[15]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1650,7 +1738,7 @@ func (x *NodeLeft) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeLeft.ProtoReflect.Descriptor instead.
 func (*NodeLeft) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{15}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *NodeLeft) GetNodeId() string {
@@ -1672,7 +1760,7 @@ type Announce struct {
 
 func (x *Announce) Reset() {
 	*x = Announce{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[16]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1684,7 +1772,7 @@ func (x *Announce) String() string {
 func (*Announce) ProtoMessage() {}
 
 func (x *Announce) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[16]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1697,7 +1785,7 @@ func (x *Announce) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Announce.ProtoReflect.Descriptor instead.
 func (*Announce) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{16}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Announce) GetSession() *SessionName {
@@ -1736,7 +1824,7 @@ type NameChange struct {
 
 func (x *NameChange) Reset() {
 	*x = NameChange{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[17]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1748,7 +1836,7 @@ func (x *NameChange) String() string {
 func (*NameChange) ProtoMessage() {}
 
 func (x *NameChange) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[17]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1761,7 +1849,7 @@ func (x *NameChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NameChange.ProtoReflect.Descriptor instead.
 func (*NameChange) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{17}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *NameChange) GetName() *Name {
@@ -1806,7 +1894,7 @@ type ClaimLink struct {
 
 func (x *ClaimLink) Reset() {
 	*x = ClaimLink{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[18]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1818,7 +1906,7 @@ func (x *ClaimLink) String() string {
 func (*ClaimLink) ProtoMessage() {}
 
 func (x *ClaimLink) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[18]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1831,7 +1919,7 @@ func (x *ClaimLink) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClaimLink.ProtoReflect.Descriptor instead.
 func (*ClaimLink) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{18}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ClaimLink) GetSession() *SessionName {
@@ -1887,7 +1975,7 @@ type NodeReconciled struct {
 
 func (x *NodeReconciled) Reset() {
 	*x = NodeReconciled{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[19]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1899,7 +1987,7 @@ func (x *NodeReconciled) String() string {
 func (*NodeReconciled) ProtoMessage() {}
 
 func (x *NodeReconciled) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[19]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1912,7 +2000,7 @@ func (x *NodeReconciled) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeReconciled.ProtoReflect.Descriptor instead.
 func (*NodeReconciled) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{19}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *NodeReconciled) GetNodeId() string {
@@ -1990,7 +2078,7 @@ type Released struct {
 
 func (x *Released) Reset() {
 	*x = Released{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[20]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2002,7 +2090,7 @@ func (x *Released) String() string {
 func (*Released) ProtoMessage() {}
 
 func (x *Released) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[20]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2015,7 +2103,7 @@ func (x *Released) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Released.ProtoReflect.Descriptor instead.
 func (*Released) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{20}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Released) GetNodeId() string {
@@ -2044,7 +2132,7 @@ type LinkAck struct {
 
 func (x *LinkAck) Reset() {
 	*x = LinkAck{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[21]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2056,7 +2144,7 @@ func (x *LinkAck) String() string {
 func (*LinkAck) ProtoMessage() {}
 
 func (x *LinkAck) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[21]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2069,7 +2157,7 @@ func (x *LinkAck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LinkAck.ProtoReflect.Descriptor instead.
 func (*LinkAck) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{21}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *LinkAck) GetLinkId() string {
@@ -2112,7 +2200,7 @@ type RouteFailure struct {
 
 func (x *RouteFailure) Reset() {
 	*x = RouteFailure{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[22]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2124,7 +2212,7 @@ func (x *RouteFailure) String() string {
 func (*RouteFailure) ProtoMessage() {}
 
 func (x *RouteFailure) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[22]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2137,7 +2225,7 @@ func (x *RouteFailure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RouteFailure.ProtoReflect.Descriptor instead.
 func (*RouteFailure) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{22}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *RouteFailure) GetName() *Name {
@@ -2187,7 +2275,7 @@ type Observed struct {
 
 func (x *Observed) Reset() {
 	*x = Observed{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[23]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2199,7 +2287,7 @@ func (x *Observed) String() string {
 func (*Observed) ProtoMessage() {}
 
 func (x *Observed) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[23]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2212,7 +2300,7 @@ func (x *Observed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Observed.ProtoReflect.Descriptor instead.
 func (*Observed) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{23}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Observed) GetNodeId() string {
@@ -2280,7 +2368,7 @@ type Audit struct {
 
 func (x *Audit) Reset() {
 	*x = Audit{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[24]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2292,7 +2380,7 @@ func (x *Audit) String() string {
 func (*Audit) ProtoMessage() {}
 
 func (x *Audit) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[24]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2305,7 +2393,7 @@ func (x *Audit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Audit.ProtoReflect.Descriptor instead.
 func (*Audit) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{24}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Audit) GetAsked() uint64 {
@@ -2352,7 +2440,7 @@ type LinkObservation struct {
 
 func (x *LinkObservation) Reset() {
 	*x = LinkObservation{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[25]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2364,7 +2452,7 @@ func (x *LinkObservation) String() string {
 func (*LinkObservation) ProtoMessage() {}
 
 func (x *LinkObservation) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[25]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2377,7 +2465,7 @@ func (x *LinkObservation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LinkObservation.ProtoReflect.Descriptor instead.
 func (*LinkObservation) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{25}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *LinkObservation) GetLinkId() string {
@@ -2457,7 +2545,7 @@ type ReplaceLink struct {
 
 func (x *ReplaceLink) Reset() {
 	*x = ReplaceLink{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[26]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2469,7 +2557,7 @@ func (x *ReplaceLink) String() string {
 func (*ReplaceLink) ProtoMessage() {}
 
 func (x *ReplaceLink) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[26]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2482,7 +2570,7 @@ func (x *ReplaceLink) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceLink.ProtoReflect.Descriptor instead.
 func (*ReplaceLink) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{26}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ReplaceLink) GetLinkId() string {
@@ -2545,7 +2633,7 @@ type PurgeTombstones struct {
 
 func (x *PurgeTombstones) Reset() {
 	*x = PurgeTombstones{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[27]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2557,7 +2645,7 @@ func (x *PurgeTombstones) String() string {
 func (*PurgeTombstones) ProtoMessage() {}
 
 func (x *PurgeTombstones) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[27]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2570,7 +2658,7 @@ func (x *PurgeTombstones) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeTombstones.ProtoReflect.Descriptor instead.
 func (*PurgeTombstones) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{27}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *PurgeTombstones) GetKeys() []*TombstoneKey {
@@ -2598,7 +2686,7 @@ type TombstoneKey struct {
 
 func (x *TombstoneKey) Reset() {
 	*x = TombstoneKey{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[28]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2610,7 +2698,7 @@ func (x *TombstoneKey) String() string {
 func (*TombstoneKey) ProtoMessage() {}
 
 func (x *TombstoneKey) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[28]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2623,7 +2711,7 @@ func (x *TombstoneKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TombstoneKey.ProtoReflect.Descriptor instead.
 func (*TombstoneKey) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{28}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *TombstoneKey) GetName() *Name {
@@ -2660,7 +2748,7 @@ type LeaderStarted struct {
 
 func (x *LeaderStarted) Reset() {
 	*x = LeaderStarted{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[29]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2672,7 +2760,7 @@ func (x *LeaderStarted) String() string {
 func (*LeaderStarted) ProtoMessage() {}
 
 func (x *LeaderStarted) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[29]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2685,7 +2773,7 @@ func (x *LeaderStarted) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaderStarted.ProtoReflect.Descriptor instead.
 func (*LeaderStarted) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{29}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *LeaderStarted) GetTerm() uint64 {
@@ -2725,7 +2813,7 @@ type SetFleetConfig struct {
 
 func (x *SetFleetConfig) Reset() {
 	*x = SetFleetConfig{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[30]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2737,7 +2825,7 @@ func (x *SetFleetConfig) String() string {
 func (*SetFleetConfig) ProtoMessage() {}
 
 func (x *SetFleetConfig) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[30]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2750,7 +2838,7 @@ func (x *SetFleetConfig) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetFleetConfig.ProtoReflect.Descriptor instead.
 func (*SetFleetConfig) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{30}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *SetFleetConfig) GetConfig() *FleetConfig {
@@ -2794,7 +2882,7 @@ type InitCluster struct {
 
 func (x *InitCluster) Reset() {
 	*x = InitCluster{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[31]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2806,7 +2894,7 @@ func (x *InitCluster) String() string {
 func (*InitCluster) ProtoMessage() {}
 
 func (x *InitCluster) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[31]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2819,7 +2907,7 @@ func (x *InitCluster) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InitCluster.ProtoReflect.Descriptor instead.
 func (*InitCluster) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{31}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *InitCluster) GetClusterId() string {
@@ -2853,7 +2941,7 @@ type AddSegment struct {
 
 func (x *AddSegment) Reset() {
 	*x = AddSegment{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[32]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2865,7 +2953,7 @@ func (x *AddSegment) String() string {
 func (*AddSegment) ProtoMessage() {}
 
 func (x *AddSegment) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[32]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2878,7 +2966,7 @@ func (x *AddSegment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddSegment.ProtoReflect.Descriptor instead.
 func (*AddSegment) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{32}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *AddSegment) GetName() string {
@@ -2897,7 +2985,7 @@ type RemoveSegment struct {
 
 func (x *RemoveSegment) Reset() {
 	*x = RemoveSegment{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[33]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2909,7 +2997,7 @@ func (x *RemoveSegment) String() string {
 func (*RemoveSegment) ProtoMessage() {}
 
 func (x *RemoveSegment) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[33]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2922,7 +3010,7 @@ func (x *RemoveSegment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveSegment.ProtoReflect.Descriptor instead.
 func (*RemoveSegment) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{33}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *RemoveSegment) GetName() string {
@@ -2944,7 +3032,7 @@ type AddEdge struct {
 
 func (x *AddEdge) Reset() {
 	*x = AddEdge{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[34]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2956,7 +3044,7 @@ func (x *AddEdge) String() string {
 func (*AddEdge) ProtoMessage() {}
 
 func (x *AddEdge) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[34]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2969,7 +3057,7 @@ func (x *AddEdge) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddEdge.ProtoReflect.Descriptor instead.
 func (*AddEdge) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{34}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *AddEdge) GetSegment() string {
@@ -3004,7 +3092,7 @@ type RemoveEdge struct {
 
 func (x *RemoveEdge) Reset() {
 	*x = RemoveEdge{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[35]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3016,7 +3104,7 @@ func (x *RemoveEdge) String() string {
 func (*RemoveEdge) ProtoMessage() {}
 
 func (x *RemoveEdge) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[35]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3029,7 +3117,7 @@ func (x *RemoveEdge) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveEdge.ProtoReflect.Descriptor instead.
 func (*RemoveEdge) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{35}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *RemoveEdge) GetSegment() string {
@@ -3063,7 +3151,7 @@ type AddGroup struct {
 
 func (x *AddGroup) Reset() {
 	*x = AddGroup{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[36]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3075,7 +3163,7 @@ func (x *AddGroup) String() string {
 func (*AddGroup) ProtoMessage() {}
 
 func (x *AddGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[36]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3088,7 +3176,7 @@ func (x *AddGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddGroup.ProtoReflect.Descriptor instead.
 func (*AddGroup) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{36}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *AddGroup) GetSecret() *GroupSecret {
@@ -3108,7 +3196,7 @@ type RemoveGroup struct {
 
 func (x *RemoveGroup) Reset() {
 	*x = RemoveGroup{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[37]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3120,7 +3208,7 @@ func (x *RemoveGroup) String() string {
 func (*RemoveGroup) ProtoMessage() {}
 
 func (x *RemoveGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[37]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3133,7 +3221,7 @@ func (x *RemoveGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveGroup.ProtoReflect.Descriptor instead.
 func (*RemoveGroup) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{37}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *RemoveGroup) GetGroup() string {
@@ -3153,7 +3241,7 @@ type ExpireNodes struct {
 
 func (x *ExpireNodes) Reset() {
 	*x = ExpireNodes{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[38]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3165,7 +3253,7 @@ func (x *ExpireNodes) String() string {
 func (*ExpireNodes) ProtoMessage() {}
 
 func (x *ExpireNodes) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[38]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3178,7 +3266,7 @@ func (x *ExpireNodes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExpireNodes.ProtoReflect.Descriptor instead.
 func (*ExpireNodes) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{38}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *ExpireNodes) GetNodeIds() []string {
@@ -3210,7 +3298,7 @@ type RecordReplica struct {
 
 func (x *RecordReplica) Reset() {
 	*x = RecordReplica{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[39]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3222,7 +3310,7 @@ func (x *RecordReplica) String() string {
 func (*RecordReplica) ProtoMessage() {}
 
 func (x *RecordReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[39]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3235,7 +3323,7 @@ func (x *RecordReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordReplica.ProtoReflect.Descriptor instead.
 func (*RecordReplica) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{39}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *RecordReplica) GetReplicaId() string {
@@ -3312,7 +3400,7 @@ type RemoveReplica struct {
 
 func (x *RemoveReplica) Reset() {
 	*x = RemoveReplica{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[40]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3324,7 +3412,7 @@ func (x *RemoveReplica) String() string {
 func (*RemoveReplica) ProtoMessage() {}
 
 func (x *RemoveReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[40]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3337,7 +3425,7 @@ func (x *RemoveReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveReplica.ProtoReflect.Descriptor instead.
 func (*RemoveReplica) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{40}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *RemoveReplica) GetReplicaId() string {
@@ -3364,7 +3452,7 @@ type AllowReplica struct {
 
 func (x *AllowReplica) Reset() {
 	*x = AllowReplica{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[41]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3376,7 +3464,7 @@ func (x *AllowReplica) String() string {
 func (*AllowReplica) ProtoMessage() {}
 
 func (x *AllowReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[41]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3389,7 +3477,7 @@ func (x *AllowReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AllowReplica.ProtoReflect.Descriptor instead.
 func (*AllowReplica) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{41}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *AllowReplica) GetName() string {
@@ -3409,7 +3497,7 @@ type EncryptSecrets struct {
 
 func (x *EncryptSecrets) Reset() {
 	*x = EncryptSecrets{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[42]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3421,7 +3509,7 @@ func (x *EncryptSecrets) String() string {
 func (*EncryptSecrets) ProtoMessage() {}
 
 func (x *EncryptSecrets) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[42]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3434,7 +3522,7 @@ func (x *EncryptSecrets) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EncryptSecrets.ProtoReflect.Descriptor instead.
 func (*EncryptSecrets) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{42}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *EncryptSecrets) GetSecrets() []*EncryptedSecret {
@@ -3456,7 +3544,7 @@ type EncryptedSecret struct {
 
 func (x *EncryptedSecret) Reset() {
 	*x = EncryptedSecret{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[43]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3468,7 +3556,7 @@ func (x *EncryptedSecret) String() string {
 func (*EncryptedSecret) ProtoMessage() {}
 
 func (x *EncryptedSecret) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[43]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3481,7 +3569,7 @@ func (x *EncryptedSecret) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EncryptedSecret.ProtoReflect.Descriptor instead.
 func (*EncryptedSecret) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{43}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *EncryptedSecret) GetSecret() *GroupSecret {
@@ -3516,7 +3604,7 @@ type FinalizeUpgrade struct {
 
 func (x *FinalizeUpgrade) Reset() {
 	*x = FinalizeUpgrade{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[44]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3528,7 +3616,7 @@ func (x *FinalizeUpgrade) String() string {
 func (*FinalizeUpgrade) ProtoMessage() {}
 
 func (x *FinalizeUpgrade) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[44]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3541,7 +3629,7 @@ func (x *FinalizeUpgrade) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinalizeUpgrade.ProtoReflect.Descriptor instead.
 func (*FinalizeUpgrade) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{44}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *FinalizeUpgrade) GetSchema() uint32 {
@@ -3568,7 +3656,7 @@ type Checkpoint struct {
 
 func (x *Checkpoint) Reset() {
 	*x = Checkpoint{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[45]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3580,7 +3668,7 @@ func (x *Checkpoint) String() string {
 func (*Checkpoint) ProtoMessage() {}
 
 func (x *Checkpoint) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[45]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3593,7 +3681,7 @@ func (x *Checkpoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Checkpoint.ProtoReflect.Descriptor instead.
 func (*Checkpoint) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{45}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{46}
 }
 
 // HoldReplica notes whether an operator keeps a replica from voting, so that
@@ -3608,7 +3696,7 @@ type HoldReplica struct {
 
 func (x *HoldReplica) Reset() {
 	*x = HoldReplica{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[46]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3620,7 +3708,7 @@ func (x *HoldReplica) String() string {
 func (*HoldReplica) ProtoMessage() {}
 
 func (x *HoldReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[46]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3633,7 +3721,7 @@ func (x *HoldReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldReplica.ProtoReflect.Descriptor instead.
 func (*HoldReplica) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{46}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *HoldReplica) GetReplicaId() string {
@@ -3665,7 +3753,7 @@ type Probe struct {
 
 func (x *Probe) Reset() {
 	*x = Probe{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[47]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3677,7 +3765,7 @@ func (x *Probe) String() string {
 func (*Probe) ProtoMessage() {}
 
 func (x *Probe) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[47]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3690,7 +3778,7 @@ func (x *Probe) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Probe.ProtoReflect.Descriptor instead.
 func (*Probe) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{47}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *Probe) GetConfirmed() []*ConfirmedIndex {
@@ -3717,7 +3805,7 @@ type MakeLinks struct {
 
 func (x *MakeLinks) Reset() {
 	*x = MakeLinks{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[48]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3729,7 +3817,7 @@ func (x *MakeLinks) String() string {
 func (*MakeLinks) ProtoMessage() {}
 
 func (x *MakeLinks) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[48]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3742,7 +3830,7 @@ func (x *MakeLinks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MakeLinks.ProtoReflect.Descriptor instead.
 func (*MakeLinks) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{48}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{49}
 }
 
 // Note has no effect but that its caller is in the history: of a change that no command
@@ -3755,7 +3843,7 @@ type Note struct {
 
 func (x *Note) Reset() {
 	*x = Note{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[49]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3767,7 +3855,7 @@ func (x *Note) String() string {
 func (*Note) ProtoMessage() {}
 
 func (x *Note) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[49]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3780,7 +3868,7 @@ func (x *Note) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Note.ProtoReflect.Descriptor instead.
 func (*Note) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{49}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{50}
 }
 
 // ConfirmedIndex is how far a replica's log reached.
@@ -3794,7 +3882,7 @@ type ConfirmedIndex struct {
 
 func (x *ConfirmedIndex) Reset() {
 	*x = ConfirmedIndex{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[50]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3806,7 +3894,7 @@ func (x *ConfirmedIndex) String() string {
 func (*ConfirmedIndex) ProtoMessage() {}
 
 func (x *ConfirmedIndex) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[50]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3819,7 +3907,7 @@ func (x *ConfirmedIndex) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmedIndex.ProtoReflect.Descriptor instead.
 func (*ConfirmedIndex) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{50}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *ConfirmedIndex) GetReplicaId() string {
@@ -3850,7 +3938,7 @@ type ImportDatabase struct {
 
 func (x *ImportDatabase) Reset() {
 	*x = ImportDatabase{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[51]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3862,7 +3950,7 @@ func (x *ImportDatabase) String() string {
 func (*ImportDatabase) ProtoMessage() {}
 
 func (x *ImportDatabase) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[51]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3875,7 +3963,7 @@ func (x *ImportDatabase) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportDatabase.ProtoReflect.Descriptor instead.
 func (*ImportDatabase) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{51}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *ImportDatabase) GetSha256() string {
@@ -3918,7 +4006,7 @@ type ImportedSegment struct {
 
 func (x *ImportedSegment) Reset() {
 	*x = ImportedSegment{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[52]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3930,7 +4018,7 @@ func (x *ImportedSegment) String() string {
 func (*ImportedSegment) ProtoMessage() {}
 
 func (x *ImportedSegment) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[52]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3943,7 +4031,7 @@ func (x *ImportedSegment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportedSegment.ProtoReflect.Descriptor instead.
 func (*ImportedSegment) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{52}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *ImportedSegment) GetName() string {
@@ -3966,7 +4054,7 @@ const file_proto_slimcp_v1_entry_proto_rawDesc = "" +
 	"\n" +
 	"\x1bproto/slimcp/v1/entry.proto\x12\tslimcp.v1\x1a\x1bproto/slimcp/v1/types.proto\"7\n" +
 	"\x05Entry\x12.\n" +
-	"\bcommands\x18\x01 \x03(\v2\x12.slimcp.v1.CommandR\bcommands\"\xd6\x15\n" +
+	"\bcommands\x18\x01 \x03(\v2\x12.slimcp.v1.CommandR\bcommands\"\x93\x16\n" +
 	"\aCommand\x12\x16\n" +
 	"\x06schema\x18\x01 \x01(\rR\x06schema\x12\x1e\n" +
 	"\n" +
@@ -4029,8 +4117,9 @@ const file_proto_slimcp_v1_entry_proto_rawDesc = "" +
 	"\fforget_group\x18? \x01(\v2\x16.slimcp.v1.ForgetGroupH\x00R\vforgetGroup\x12;\n" +
 	"\fmark_replica\x18@ \x01(\v2\x16.slimcp.v1.MarkReplicaH\x00R\vmarkReplica\x12K\n" +
 	"\x12set_sibling_faults\x18K \x01(\v2\x1b.slimcp.v1.SetSiblingFaultsH\x00R\x10setSiblingFaults\x121\n" +
-	"\breleased\x18A \x01(\v2\x13.slimcp.v1.ReleasedH\x00R\breleasedB\t\n" +
-	"\apayload\"\xb5\x03\n" +
+	"\breleased\x18A \x01(\v2\x13.slimcp.v1.ReleasedH\x00R\breleased\x12;\n" +
+	"\fhold_session\x18B \x01(\v2\x16.slimcp.v1.HoldSessionH\x00R\vholdSessionB\t\n" +
+	"\apayload\"\xe7\x03\n" +
 	"\fRegisterNode\x120\n" +
 	"\asession\x18\x01 \x01(\v2\x16.slimcp.v1.SessionNameR\asession\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\tR\x05group\x12\x12\n" +
@@ -4044,13 +4133,19 @@ const file_proto_slimcp_v1_entry_proto_rawDesc = "" +
 	"token_hash\x18\t \x01(\fR\ttokenHash\x127\n" +
 	"\x18token_expires_unix_nanos\x18\n" +
 	" \x01(\x03R\x15tokenExpiresUnixNanos\x12!\n" +
-	"\fsecret_index\x18\v \x01(\x04R\vsecretIndex\"C\n" +
+	"\fsecret_index\x18\v \x01(\x04R\vsecretIndex\x12\x12\n" +
+	"\x04held\x18\f \x01(\bR\x04held\x12\x1c\n" +
+	"\tcontinued\x18\r \x01(\bR\tcontinued\"?\n" +
+	"\vHoldSession\x120\n" +
+	"\asession\x18\x01 \x01(\v2\x16.slimcp.v1.SessionNameR\asession\"C\n" +
 	"\fReportedLink\x12\x17\n" +
 	"\alink_id\x18\x01 \x01(\tR\x06linkId\x12\x1a\n" +
-	"\bincoming\x18\x02 \x01(\bR\bincoming\"n\n" +
+	"\bincoming\x18\x02 \x01(\bR\bincoming\"\x90\x01\n" +
 	"\vSessionLost\x120\n" +
 	"\asession\x18\x01 \x01(\v2\x16.slimcp.v1.SessionNameR\asession\x12-\n" +
-	"\x06reason\x18\x02 \x01(\x0e2\x15.slimcp.v1.LossReasonR\x06reason\"B\n" +
+	"\x06reason\x18\x02 \x01(\x0e2\x15.slimcp.v1.LossReasonR\x06reason\x12 \n" +
+	"\fgone_node_id\x18\x03 \x01(\tR\n" +
+	"goneNodeId\"B\n" +
 	"\x0eDeregisterNode\x120\n" +
 	"\asession\x18\x01 \x01(\v2\x16.slimcp.v1.SessionNameR\asession\"`\n" +
 	"\n" +
@@ -4262,157 +4357,160 @@ func file_proto_slimcp_v1_entry_proto_rawDescGZIP() []byte {
 	return file_proto_slimcp_v1_entry_proto_rawDescData
 }
 
-var file_proto_slimcp_v1_entry_proto_msgTypes = make([]protoimpl.MessageInfo, 53)
+var file_proto_slimcp_v1_entry_proto_msgTypes = make([]protoimpl.MessageInfo, 54)
 var file_proto_slimcp_v1_entry_proto_goTypes = []any{
 	(*Entry)(nil),            // 0: slimcp.v1.Entry
 	(*Command)(nil),          // 1: slimcp.v1.Command
 	(*RegisterNode)(nil),     // 2: slimcp.v1.RegisterNode
-	(*ReportedLink)(nil),     // 3: slimcp.v1.ReportedLink
-	(*SessionLost)(nil),      // 4: slimcp.v1.SessionLost
-	(*DeregisterNode)(nil),   // 5: slimcp.v1.DeregisterNode
-	(*DepartNode)(nil),       // 6: slimcp.v1.DepartNode
-	(*MarkAway)(nil),         // 7: slimcp.v1.MarkAway
-	(*AvoidLinks)(nil),       // 8: slimcp.v1.AvoidLinks
-	(*DrainNode)(nil),        // 9: slimcp.v1.DrainNode
-	(*MoveLink)(nil),         // 10: slimcp.v1.MoveLink
-	(*SetSiblingFaults)(nil), // 11: slimcp.v1.SetSiblingFaults
-	(*ForgetNode)(nil),       // 12: slimcp.v1.ForgetNode
-	(*ForgetGroup)(nil),      // 13: slimcp.v1.ForgetGroup
-	(*MarkReplica)(nil),      // 14: slimcp.v1.MarkReplica
-	(*NodeLeft)(nil),         // 15: slimcp.v1.NodeLeft
-	(*Announce)(nil),         // 16: slimcp.v1.Announce
-	(*NameChange)(nil),       // 17: slimcp.v1.NameChange
-	(*ClaimLink)(nil),        // 18: slimcp.v1.ClaimLink
-	(*NodeReconciled)(nil),   // 19: slimcp.v1.NodeReconciled
-	(*Released)(nil),         // 20: slimcp.v1.Released
-	(*LinkAck)(nil),          // 21: slimcp.v1.LinkAck
-	(*RouteFailure)(nil),     // 22: slimcp.v1.RouteFailure
-	(*Observed)(nil),         // 23: slimcp.v1.Observed
-	(*Audit)(nil),            // 24: slimcp.v1.Audit
-	(*LinkObservation)(nil),  // 25: slimcp.v1.LinkObservation
-	(*ReplaceLink)(nil),      // 26: slimcp.v1.ReplaceLink
-	(*PurgeTombstones)(nil),  // 27: slimcp.v1.PurgeTombstones
-	(*TombstoneKey)(nil),     // 28: slimcp.v1.TombstoneKey
-	(*LeaderStarted)(nil),    // 29: slimcp.v1.LeaderStarted
-	(*SetFleetConfig)(nil),   // 30: slimcp.v1.SetFleetConfig
-	(*InitCluster)(nil),      // 31: slimcp.v1.InitCluster
-	(*AddSegment)(nil),       // 32: slimcp.v1.AddSegment
-	(*RemoveSegment)(nil),    // 33: slimcp.v1.RemoveSegment
-	(*AddEdge)(nil),          // 34: slimcp.v1.AddEdge
-	(*RemoveEdge)(nil),       // 35: slimcp.v1.RemoveEdge
-	(*AddGroup)(nil),         // 36: slimcp.v1.AddGroup
-	(*RemoveGroup)(nil),      // 37: slimcp.v1.RemoveGroup
-	(*ExpireNodes)(nil),      // 38: slimcp.v1.ExpireNodes
-	(*RecordReplica)(nil),    // 39: slimcp.v1.RecordReplica
-	(*RemoveReplica)(nil),    // 40: slimcp.v1.RemoveReplica
-	(*AllowReplica)(nil),     // 41: slimcp.v1.AllowReplica
-	(*EncryptSecrets)(nil),   // 42: slimcp.v1.EncryptSecrets
-	(*EncryptedSecret)(nil),  // 43: slimcp.v1.EncryptedSecret
-	(*FinalizeUpgrade)(nil),  // 44: slimcp.v1.FinalizeUpgrade
-	(*Checkpoint)(nil),       // 45: slimcp.v1.Checkpoint
-	(*HoldReplica)(nil),      // 46: slimcp.v1.HoldReplica
-	(*Probe)(nil),            // 47: slimcp.v1.Probe
-	(*MakeLinks)(nil),        // 48: slimcp.v1.MakeLinks
-	(*Note)(nil),             // 49: slimcp.v1.Note
-	(*ConfirmedIndex)(nil),   // 50: slimcp.v1.ConfirmedIndex
-	(*ImportDatabase)(nil),   // 51: slimcp.v1.ImportDatabase
-	(*ImportedSegment)(nil),  // 52: slimcp.v1.ImportedSegment
-	(*Caller)(nil),           // 53: slimcp.v1.Caller
-	(*RenderedSegments)(nil), // 54: slimcp.v1.RenderedSegments
-	(*SessionName)(nil),      // 55: slimcp.v1.SessionName
-	(*ConnectionDetail)(nil), // 56: slimcp.v1.ConnectionDetail
-	(LossReason)(0),          // 57: slimcp.v1.LossReason
-	(*SiblingFaults)(nil),    // 58: slimcp.v1.SiblingFaults
-	(*Name)(nil),             // 59: slimcp.v1.Name
-	(*RouteWait)(nil),        // 60: slimcp.v1.RouteWait
-	(*FleetConfig)(nil),      // 61: slimcp.v1.FleetConfig
-	(*GroupSecret)(nil),      // 62: slimcp.v1.GroupSecret
+	(*HoldSession)(nil),      // 3: slimcp.v1.HoldSession
+	(*ReportedLink)(nil),     // 4: slimcp.v1.ReportedLink
+	(*SessionLost)(nil),      // 5: slimcp.v1.SessionLost
+	(*DeregisterNode)(nil),   // 6: slimcp.v1.DeregisterNode
+	(*DepartNode)(nil),       // 7: slimcp.v1.DepartNode
+	(*MarkAway)(nil),         // 8: slimcp.v1.MarkAway
+	(*AvoidLinks)(nil),       // 9: slimcp.v1.AvoidLinks
+	(*DrainNode)(nil),        // 10: slimcp.v1.DrainNode
+	(*MoveLink)(nil),         // 11: slimcp.v1.MoveLink
+	(*SetSiblingFaults)(nil), // 12: slimcp.v1.SetSiblingFaults
+	(*ForgetNode)(nil),       // 13: slimcp.v1.ForgetNode
+	(*ForgetGroup)(nil),      // 14: slimcp.v1.ForgetGroup
+	(*MarkReplica)(nil),      // 15: slimcp.v1.MarkReplica
+	(*NodeLeft)(nil),         // 16: slimcp.v1.NodeLeft
+	(*Announce)(nil),         // 17: slimcp.v1.Announce
+	(*NameChange)(nil),       // 18: slimcp.v1.NameChange
+	(*ClaimLink)(nil),        // 19: slimcp.v1.ClaimLink
+	(*NodeReconciled)(nil),   // 20: slimcp.v1.NodeReconciled
+	(*Released)(nil),         // 21: slimcp.v1.Released
+	(*LinkAck)(nil),          // 22: slimcp.v1.LinkAck
+	(*RouteFailure)(nil),     // 23: slimcp.v1.RouteFailure
+	(*Observed)(nil),         // 24: slimcp.v1.Observed
+	(*Audit)(nil),            // 25: slimcp.v1.Audit
+	(*LinkObservation)(nil),  // 26: slimcp.v1.LinkObservation
+	(*ReplaceLink)(nil),      // 27: slimcp.v1.ReplaceLink
+	(*PurgeTombstones)(nil),  // 28: slimcp.v1.PurgeTombstones
+	(*TombstoneKey)(nil),     // 29: slimcp.v1.TombstoneKey
+	(*LeaderStarted)(nil),    // 30: slimcp.v1.LeaderStarted
+	(*SetFleetConfig)(nil),   // 31: slimcp.v1.SetFleetConfig
+	(*InitCluster)(nil),      // 32: slimcp.v1.InitCluster
+	(*AddSegment)(nil),       // 33: slimcp.v1.AddSegment
+	(*RemoveSegment)(nil),    // 34: slimcp.v1.RemoveSegment
+	(*AddEdge)(nil),          // 35: slimcp.v1.AddEdge
+	(*RemoveEdge)(nil),       // 36: slimcp.v1.RemoveEdge
+	(*AddGroup)(nil),         // 37: slimcp.v1.AddGroup
+	(*RemoveGroup)(nil),      // 38: slimcp.v1.RemoveGroup
+	(*ExpireNodes)(nil),      // 39: slimcp.v1.ExpireNodes
+	(*RecordReplica)(nil),    // 40: slimcp.v1.RecordReplica
+	(*RemoveReplica)(nil),    // 41: slimcp.v1.RemoveReplica
+	(*AllowReplica)(nil),     // 42: slimcp.v1.AllowReplica
+	(*EncryptSecrets)(nil),   // 43: slimcp.v1.EncryptSecrets
+	(*EncryptedSecret)(nil),  // 44: slimcp.v1.EncryptedSecret
+	(*FinalizeUpgrade)(nil),  // 45: slimcp.v1.FinalizeUpgrade
+	(*Checkpoint)(nil),       // 46: slimcp.v1.Checkpoint
+	(*HoldReplica)(nil),      // 47: slimcp.v1.HoldReplica
+	(*Probe)(nil),            // 48: slimcp.v1.Probe
+	(*MakeLinks)(nil),        // 49: slimcp.v1.MakeLinks
+	(*Note)(nil),             // 50: slimcp.v1.Note
+	(*ConfirmedIndex)(nil),   // 51: slimcp.v1.ConfirmedIndex
+	(*ImportDatabase)(nil),   // 52: slimcp.v1.ImportDatabase
+	(*ImportedSegment)(nil),  // 53: slimcp.v1.ImportedSegment
+	(*Caller)(nil),           // 54: slimcp.v1.Caller
+	(*RenderedSegments)(nil), // 55: slimcp.v1.RenderedSegments
+	(*SessionName)(nil),      // 56: slimcp.v1.SessionName
+	(*ConnectionDetail)(nil), // 57: slimcp.v1.ConnectionDetail
+	(LossReason)(0),          // 58: slimcp.v1.LossReason
+	(*SiblingFaults)(nil),    // 59: slimcp.v1.SiblingFaults
+	(*Name)(nil),             // 60: slimcp.v1.Name
+	(*RouteWait)(nil),        // 61: slimcp.v1.RouteWait
+	(*FleetConfig)(nil),      // 62: slimcp.v1.FleetConfig
+	(*GroupSecret)(nil),      // 63: slimcp.v1.GroupSecret
 }
 var file_proto_slimcp_v1_entry_proto_depIdxs = []int32{
 	1,  // 0: slimcp.v1.Entry.commands:type_name -> slimcp.v1.Command
-	53, // 1: slimcp.v1.Command.caller:type_name -> slimcp.v1.Caller
+	54, // 1: slimcp.v1.Command.caller:type_name -> slimcp.v1.Caller
 	2,  // 2: slimcp.v1.Command.register_node:type_name -> slimcp.v1.RegisterNode
-	4,  // 3: slimcp.v1.Command.session_lost:type_name -> slimcp.v1.SessionLost
-	5,  // 4: slimcp.v1.Command.deregister_node:type_name -> slimcp.v1.DeregisterNode
-	6,  // 5: slimcp.v1.Command.depart_node:type_name -> slimcp.v1.DepartNode
-	15, // 6: slimcp.v1.Command.node_left:type_name -> slimcp.v1.NodeLeft
-	16, // 7: slimcp.v1.Command.announce:type_name -> slimcp.v1.Announce
-	18, // 8: slimcp.v1.Command.claim_link:type_name -> slimcp.v1.ClaimLink
-	19, // 9: slimcp.v1.Command.node_reconciled:type_name -> slimcp.v1.NodeReconciled
-	23, // 10: slimcp.v1.Command.observed:type_name -> slimcp.v1.Observed
-	26, // 11: slimcp.v1.Command.replace_link:type_name -> slimcp.v1.ReplaceLink
-	27, // 12: slimcp.v1.Command.purge_tombstones:type_name -> slimcp.v1.PurgeTombstones
-	29, // 13: slimcp.v1.Command.leader_started:type_name -> slimcp.v1.LeaderStarted
-	30, // 14: slimcp.v1.Command.set_fleet_config:type_name -> slimcp.v1.SetFleetConfig
-	31, // 15: slimcp.v1.Command.init_cluster:type_name -> slimcp.v1.InitCluster
-	32, // 16: slimcp.v1.Command.add_segment:type_name -> slimcp.v1.AddSegment
-	33, // 17: slimcp.v1.Command.remove_segment:type_name -> slimcp.v1.RemoveSegment
-	34, // 18: slimcp.v1.Command.add_edge:type_name -> slimcp.v1.AddEdge
-	35, // 19: slimcp.v1.Command.remove_edge:type_name -> slimcp.v1.RemoveEdge
-	36, // 20: slimcp.v1.Command.add_group:type_name -> slimcp.v1.AddGroup
-	37, // 21: slimcp.v1.Command.remove_group:type_name -> slimcp.v1.RemoveGroup
-	38, // 22: slimcp.v1.Command.expire_nodes:type_name -> slimcp.v1.ExpireNodes
-	39, // 23: slimcp.v1.Command.record_replica:type_name -> slimcp.v1.RecordReplica
-	40, // 24: slimcp.v1.Command.remove_replica:type_name -> slimcp.v1.RemoveReplica
-	44, // 25: slimcp.v1.Command.finalize_upgrade:type_name -> slimcp.v1.FinalizeUpgrade
-	45, // 26: slimcp.v1.Command.checkpoint:type_name -> slimcp.v1.Checkpoint
-	46, // 27: slimcp.v1.Command.hold_replica:type_name -> slimcp.v1.HoldReplica
-	54, // 28: slimcp.v1.Command.set_rendered_segments:type_name -> slimcp.v1.RenderedSegments
-	47, // 29: slimcp.v1.Command.probe:type_name -> slimcp.v1.Probe
-	48, // 30: slimcp.v1.Command.make_links:type_name -> slimcp.v1.MakeLinks
-	49, // 31: slimcp.v1.Command.note:type_name -> slimcp.v1.Note
-	41, // 32: slimcp.v1.Command.allow_replica:type_name -> slimcp.v1.AllowReplica
-	42, // 33: slimcp.v1.Command.encrypt_secrets:type_name -> slimcp.v1.EncryptSecrets
-	51, // 34: slimcp.v1.Command.import_database:type_name -> slimcp.v1.ImportDatabase
-	8,  // 35: slimcp.v1.Command.avoid_links:type_name -> slimcp.v1.AvoidLinks
-	7,  // 36: slimcp.v1.Command.mark_away:type_name -> slimcp.v1.MarkAway
-	9,  // 37: slimcp.v1.Command.drain_node:type_name -> slimcp.v1.DrainNode
-	10, // 38: slimcp.v1.Command.move_link:type_name -> slimcp.v1.MoveLink
-	12, // 39: slimcp.v1.Command.forget_node:type_name -> slimcp.v1.ForgetNode
-	13, // 40: slimcp.v1.Command.forget_group:type_name -> slimcp.v1.ForgetGroup
-	14, // 41: slimcp.v1.Command.mark_replica:type_name -> slimcp.v1.MarkReplica
-	11, // 42: slimcp.v1.Command.set_sibling_faults:type_name -> slimcp.v1.SetSiblingFaults
-	20, // 43: slimcp.v1.Command.released:type_name -> slimcp.v1.Released
-	55, // 44: slimcp.v1.RegisterNode.session:type_name -> slimcp.v1.SessionName
-	56, // 45: slimcp.v1.RegisterNode.details:type_name -> slimcp.v1.ConnectionDetail
-	3,  // 46: slimcp.v1.RegisterNode.links:type_name -> slimcp.v1.ReportedLink
-	55, // 47: slimcp.v1.SessionLost.session:type_name -> slimcp.v1.SessionName
-	57, // 48: slimcp.v1.SessionLost.reason:type_name -> slimcp.v1.LossReason
-	55, // 49: slimcp.v1.DeregisterNode.session:type_name -> slimcp.v1.SessionName
-	55, // 50: slimcp.v1.DepartNode.last_session:type_name -> slimcp.v1.SessionName
-	55, // 51: slimcp.v1.MarkAway.last_session:type_name -> slimcp.v1.SessionName
-	55, // 52: slimcp.v1.AvoidLinks.last_session:type_name -> slimcp.v1.SessionName
-	58, // 53: slimcp.v1.SetSiblingFaults.faults:type_name -> slimcp.v1.SiblingFaults
-	55, // 54: slimcp.v1.Announce.session:type_name -> slimcp.v1.SessionName
-	17, // 55: slimcp.v1.Announce.changes:type_name -> slimcp.v1.NameChange
-	59, // 56: slimcp.v1.NameChange.name:type_name -> slimcp.v1.Name
-	55, // 57: slimcp.v1.ClaimLink.session:type_name -> slimcp.v1.SessionName
-	55, // 58: slimcp.v1.NodeReconciled.session:type_name -> slimcp.v1.SessionName
-	21, // 59: slimcp.v1.NodeReconciled.links:type_name -> slimcp.v1.LinkAck
-	22, // 60: slimcp.v1.NodeReconciled.failures:type_name -> slimcp.v1.RouteFailure
-	60, // 61: slimcp.v1.NodeReconciled.wait:type_name -> slimcp.v1.RouteWait
-	59, // 62: slimcp.v1.RouteFailure.name:type_name -> slimcp.v1.Name
-	55, // 63: slimcp.v1.Observed.session:type_name -> slimcp.v1.SessionName
-	25, // 64: slimcp.v1.Observed.links:type_name -> slimcp.v1.LinkObservation
-	24, // 65: slimcp.v1.Observed.audit:type_name -> slimcp.v1.Audit
-	59, // 66: slimcp.v1.Audit.present:type_name -> slimcp.v1.Name
-	59, // 67: slimcp.v1.Audit.absent:type_name -> slimcp.v1.Name
-	59, // 68: slimcp.v1.Audit.kept:type_name -> slimcp.v1.Name
-	28, // 69: slimcp.v1.PurgeTombstones.keys:type_name -> slimcp.v1.TombstoneKey
-	59, // 70: slimcp.v1.TombstoneKey.name:type_name -> slimcp.v1.Name
-	61, // 71: slimcp.v1.SetFleetConfig.config:type_name -> slimcp.v1.FleetConfig
-	54, // 72: slimcp.v1.SetFleetConfig.rendered:type_name -> slimcp.v1.RenderedSegments
-	62, // 73: slimcp.v1.AddGroup.secret:type_name -> slimcp.v1.GroupSecret
-	43, // 74: slimcp.v1.EncryptSecrets.secrets:type_name -> slimcp.v1.EncryptedSecret
-	62, // 75: slimcp.v1.EncryptedSecret.secret:type_name -> slimcp.v1.GroupSecret
-	50, // 76: slimcp.v1.Probe.confirmed:type_name -> slimcp.v1.ConfirmedIndex
-	52, // 77: slimcp.v1.ImportDatabase.segments:type_name -> slimcp.v1.ImportedSegment
-	62, // 78: slimcp.v1.ImportDatabase.secrets:type_name -> slimcp.v1.GroupSecret
-	79, // [79:79] is the sub-list for method output_type
-	79, // [79:79] is the sub-list for method input_type
-	79, // [79:79] is the sub-list for extension type_name
-	79, // [79:79] is the sub-list for extension extendee
-	0,  // [0:79] is the sub-list for field type_name
+	5,  // 3: slimcp.v1.Command.session_lost:type_name -> slimcp.v1.SessionLost
+	6,  // 4: slimcp.v1.Command.deregister_node:type_name -> slimcp.v1.DeregisterNode
+	7,  // 5: slimcp.v1.Command.depart_node:type_name -> slimcp.v1.DepartNode
+	16, // 6: slimcp.v1.Command.node_left:type_name -> slimcp.v1.NodeLeft
+	17, // 7: slimcp.v1.Command.announce:type_name -> slimcp.v1.Announce
+	19, // 8: slimcp.v1.Command.claim_link:type_name -> slimcp.v1.ClaimLink
+	20, // 9: slimcp.v1.Command.node_reconciled:type_name -> slimcp.v1.NodeReconciled
+	24, // 10: slimcp.v1.Command.observed:type_name -> slimcp.v1.Observed
+	27, // 11: slimcp.v1.Command.replace_link:type_name -> slimcp.v1.ReplaceLink
+	28, // 12: slimcp.v1.Command.purge_tombstones:type_name -> slimcp.v1.PurgeTombstones
+	30, // 13: slimcp.v1.Command.leader_started:type_name -> slimcp.v1.LeaderStarted
+	31, // 14: slimcp.v1.Command.set_fleet_config:type_name -> slimcp.v1.SetFleetConfig
+	32, // 15: slimcp.v1.Command.init_cluster:type_name -> slimcp.v1.InitCluster
+	33, // 16: slimcp.v1.Command.add_segment:type_name -> slimcp.v1.AddSegment
+	34, // 17: slimcp.v1.Command.remove_segment:type_name -> slimcp.v1.RemoveSegment
+	35, // 18: slimcp.v1.Command.add_edge:type_name -> slimcp.v1.AddEdge
+	36, // 19: slimcp.v1.Command.remove_edge:type_name -> slimcp.v1.RemoveEdge
+	37, // 20: slimcp.v1.Command.add_group:type_name -> slimcp.v1.AddGroup
+	38, // 21: slimcp.v1.Command.remove_group:type_name -> slimcp.v1.RemoveGroup
+	39, // 22: slimcp.v1.Command.expire_nodes:type_name -> slimcp.v1.ExpireNodes
+	40, // 23: slimcp.v1.Command.record_replica:type_name -> slimcp.v1.RecordReplica
+	41, // 24: slimcp.v1.Command.remove_replica:type_name -> slimcp.v1.RemoveReplica
+	45, // 25: slimcp.v1.Command.finalize_upgrade:type_name -> slimcp.v1.FinalizeUpgrade
+	46, // 26: slimcp.v1.Command.checkpoint:type_name -> slimcp.v1.Checkpoint
+	47, // 27: slimcp.v1.Command.hold_replica:type_name -> slimcp.v1.HoldReplica
+	55, // 28: slimcp.v1.Command.set_rendered_segments:type_name -> slimcp.v1.RenderedSegments
+	48, // 29: slimcp.v1.Command.probe:type_name -> slimcp.v1.Probe
+	49, // 30: slimcp.v1.Command.make_links:type_name -> slimcp.v1.MakeLinks
+	50, // 31: slimcp.v1.Command.note:type_name -> slimcp.v1.Note
+	42, // 32: slimcp.v1.Command.allow_replica:type_name -> slimcp.v1.AllowReplica
+	43, // 33: slimcp.v1.Command.encrypt_secrets:type_name -> slimcp.v1.EncryptSecrets
+	52, // 34: slimcp.v1.Command.import_database:type_name -> slimcp.v1.ImportDatabase
+	9,  // 35: slimcp.v1.Command.avoid_links:type_name -> slimcp.v1.AvoidLinks
+	8,  // 36: slimcp.v1.Command.mark_away:type_name -> slimcp.v1.MarkAway
+	10, // 37: slimcp.v1.Command.drain_node:type_name -> slimcp.v1.DrainNode
+	11, // 38: slimcp.v1.Command.move_link:type_name -> slimcp.v1.MoveLink
+	13, // 39: slimcp.v1.Command.forget_node:type_name -> slimcp.v1.ForgetNode
+	14, // 40: slimcp.v1.Command.forget_group:type_name -> slimcp.v1.ForgetGroup
+	15, // 41: slimcp.v1.Command.mark_replica:type_name -> slimcp.v1.MarkReplica
+	12, // 42: slimcp.v1.Command.set_sibling_faults:type_name -> slimcp.v1.SetSiblingFaults
+	21, // 43: slimcp.v1.Command.released:type_name -> slimcp.v1.Released
+	3,  // 44: slimcp.v1.Command.hold_session:type_name -> slimcp.v1.HoldSession
+	56, // 45: slimcp.v1.RegisterNode.session:type_name -> slimcp.v1.SessionName
+	57, // 46: slimcp.v1.RegisterNode.details:type_name -> slimcp.v1.ConnectionDetail
+	4,  // 47: slimcp.v1.RegisterNode.links:type_name -> slimcp.v1.ReportedLink
+	56, // 48: slimcp.v1.HoldSession.session:type_name -> slimcp.v1.SessionName
+	56, // 49: slimcp.v1.SessionLost.session:type_name -> slimcp.v1.SessionName
+	58, // 50: slimcp.v1.SessionLost.reason:type_name -> slimcp.v1.LossReason
+	56, // 51: slimcp.v1.DeregisterNode.session:type_name -> slimcp.v1.SessionName
+	56, // 52: slimcp.v1.DepartNode.last_session:type_name -> slimcp.v1.SessionName
+	56, // 53: slimcp.v1.MarkAway.last_session:type_name -> slimcp.v1.SessionName
+	56, // 54: slimcp.v1.AvoidLinks.last_session:type_name -> slimcp.v1.SessionName
+	59, // 55: slimcp.v1.SetSiblingFaults.faults:type_name -> slimcp.v1.SiblingFaults
+	56, // 56: slimcp.v1.Announce.session:type_name -> slimcp.v1.SessionName
+	18, // 57: slimcp.v1.Announce.changes:type_name -> slimcp.v1.NameChange
+	60, // 58: slimcp.v1.NameChange.name:type_name -> slimcp.v1.Name
+	56, // 59: slimcp.v1.ClaimLink.session:type_name -> slimcp.v1.SessionName
+	56, // 60: slimcp.v1.NodeReconciled.session:type_name -> slimcp.v1.SessionName
+	22, // 61: slimcp.v1.NodeReconciled.links:type_name -> slimcp.v1.LinkAck
+	23, // 62: slimcp.v1.NodeReconciled.failures:type_name -> slimcp.v1.RouteFailure
+	61, // 63: slimcp.v1.NodeReconciled.wait:type_name -> slimcp.v1.RouteWait
+	60, // 64: slimcp.v1.RouteFailure.name:type_name -> slimcp.v1.Name
+	56, // 65: slimcp.v1.Observed.session:type_name -> slimcp.v1.SessionName
+	26, // 66: slimcp.v1.Observed.links:type_name -> slimcp.v1.LinkObservation
+	25, // 67: slimcp.v1.Observed.audit:type_name -> slimcp.v1.Audit
+	60, // 68: slimcp.v1.Audit.present:type_name -> slimcp.v1.Name
+	60, // 69: slimcp.v1.Audit.absent:type_name -> slimcp.v1.Name
+	60, // 70: slimcp.v1.Audit.kept:type_name -> slimcp.v1.Name
+	29, // 71: slimcp.v1.PurgeTombstones.keys:type_name -> slimcp.v1.TombstoneKey
+	60, // 72: slimcp.v1.TombstoneKey.name:type_name -> slimcp.v1.Name
+	62, // 73: slimcp.v1.SetFleetConfig.config:type_name -> slimcp.v1.FleetConfig
+	55, // 74: slimcp.v1.SetFleetConfig.rendered:type_name -> slimcp.v1.RenderedSegments
+	63, // 75: slimcp.v1.AddGroup.secret:type_name -> slimcp.v1.GroupSecret
+	44, // 76: slimcp.v1.EncryptSecrets.secrets:type_name -> slimcp.v1.EncryptedSecret
+	63, // 77: slimcp.v1.EncryptedSecret.secret:type_name -> slimcp.v1.GroupSecret
+	51, // 78: slimcp.v1.Probe.confirmed:type_name -> slimcp.v1.ConfirmedIndex
+	53, // 79: slimcp.v1.ImportDatabase.segments:type_name -> slimcp.v1.ImportedSegment
+	63, // 80: slimcp.v1.ImportDatabase.secrets:type_name -> slimcp.v1.GroupSecret
+	81, // [81:81] is the sub-list for method output_type
+	81, // [81:81] is the sub-list for method input_type
+	81, // [81:81] is the sub-list for extension type_name
+	81, // [81:81] is the sub-list for extension extendee
+	0,  // [0:81] is the sub-list for field type_name
 }
 
 func init() { file_proto_slimcp_v1_entry_proto_init() }
@@ -4464,9 +4562,10 @@ func file_proto_slimcp_v1_entry_proto_init() {
 		(*Command_MarkReplica)(nil),
 		(*Command_SetSiblingFaults)(nil),
 		(*Command_Released)(nil),
+		(*Command_HoldSession)(nil),
 	}
-	file_proto_slimcp_v1_entry_proto_msgTypes[23].OneofWrappers = []any{}
-	file_proto_slimcp_v1_entry_proto_msgTypes[25].OneofWrappers = []any{
+	file_proto_slimcp_v1_entry_proto_msgTypes[24].OneofWrappers = []any{}
+	file_proto_slimcp_v1_entry_proto_msgTypes[26].OneofWrappers = []any{
 		(*LinkObservation_Up)(nil),
 		(*LinkObservation_Down)(nil),
 	}
@@ -4476,7 +4575,7 @@ func file_proto_slimcp_v1_entry_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_slimcp_v1_entry_proto_rawDesc), len(file_proto_slimcp_v1_entry_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   53,
+			NumMessages:   54,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

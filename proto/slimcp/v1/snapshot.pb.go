@@ -127,6 +127,7 @@ type SnapshotRecord struct {
 	//	*SnapshotRecord_Request
 	//	*SnapshotRecord_UnlinkedGroup
 	//	*SnapshotRecord_Change
+	//	*SnapshotRecord_Eviction
 	//	*SnapshotRecord_RenderedSegments
 	Record        isSnapshotRecord_Record `protobuf_oneof:"record"`
 	unknownFields protoimpl.UnknownFields
@@ -296,6 +297,15 @@ func (x *SnapshotRecord) GetChange() *ChangeRecord {
 	return nil
 }
 
+func (x *SnapshotRecord) GetEviction() *EvictionRecord {
+	if x != nil {
+		if x, ok := x.Record.(*SnapshotRecord_Eviction); ok {
+			return x.Eviction
+		}
+	}
+	return nil
+}
+
 func (x *SnapshotRecord) GetRenderedSegments() *RenderedSegments {
 	if x != nil {
 		if x, ok := x.Record.(*SnapshotRecord_RenderedSegments); ok {
@@ -365,6 +375,10 @@ type SnapshotRecord_Change struct {
 	Change *ChangeRecord `protobuf:"bytes,14,opt,name=change,proto3,oneof"`
 }
 
+type SnapshotRecord_Eviction struct {
+	Eviction *EvictionRecord `protobuf:"bytes,15,opt,name=eviction,proto3,oneof"`
+}
+
 type SnapshotRecord_RenderedSegments struct {
 	RenderedSegments *RenderedSegments `protobuf:"bytes,20,opt,name=rendered_segments,json=renderedSegments,proto3,oneof"`
 }
@@ -396,6 +410,8 @@ func (*SnapshotRecord_Request) isSnapshotRecord_Record() {}
 func (*SnapshotRecord_UnlinkedGroup) isSnapshotRecord_Record() {}
 
 func (*SnapshotRecord_Change) isSnapshotRecord_Record() {}
+
+func (*SnapshotRecord_Eviction) isSnapshotRecord_Record() {}
 
 func (*SnapshotRecord_RenderedSegments) isSnapshotRecord_Record() {}
 
@@ -832,6 +848,8 @@ type SessionRecord struct {
 	PeerAddress         string                 `protobuf:"bytes,5,opt,name=peer_address,json=peerAddress,proto3" json:"peer_address,omitempty"`
 	Resumed             bool                   `protobuf:"varint,6,opt,name=resumed,proto3" json:"resumed,omitempty"`
 	RegisteredUnixNanos int64                  `protobuf:"varint,7,opt,name=registered_unix_nanos,json=registeredUnixNanos,proto3" json:"registered_unix_nanos,omitempty"`
+	Held                bool                   `protobuf:"varint,8,opt,name=held,proto3" json:"held,omitempty"`           // Schema 6.
+	Continued           bool                   `protobuf:"varint,9,opt,name=continued,proto3" json:"continued,omitempty"` // Schema 6.
 	unknownFields       protoimpl.UnknownFields
 	sizeCache           protoimpl.SizeCache
 }
@@ -915,6 +933,20 @@ func (x *SessionRecord) GetRegisteredUnixNanos() int64 {
 	return 0
 }
 
+func (x *SessionRecord) GetHeld() bool {
+	if x != nil {
+		return x.Held
+	}
+	return false
+}
+
+func (x *SessionRecord) GetContinued() bool {
+	if x != nil {
+		return x.Continued
+	}
+	return false
+}
+
 type LostSession struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Session       *SessionName           `protobuf:"bytes,1,opt,name=session,proto3" json:"session,omitempty"`
@@ -922,6 +954,7 @@ type LostSession struct {
 	LostUnixNanos int64                  `protobuf:"varint,3,opt,name=lost_unix_nanos,json=lostUnixNanos,proto3" json:"lost_unix_nanos,omitempty"`
 	Index         uint64                 `protobuf:"varint,4,opt,name=index,proto3" json:"index,omitempty"`
 	Away          bool                   `protobuf:"varint,5,opt,name=away,proto3" json:"away,omitempty"` // Schema 6.
+	Held          bool                   `protobuf:"varint,6,opt,name=held,proto3" json:"held,omitempty"` // Schema 6.
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -991,6 +1024,82 @@ func (x *LostSession) GetAway() bool {
 	return false
 }
 
+func (x *LostSession) GetHeld() bool {
+	if x != nil {
+		return x.Held
+	}
+	return false
+}
+
+// EvictionRecord keeps a node or a group out. Schema 6.
+type EvictionRecord struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Group         string                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
+	Node          string                 `protobuf:"bytes,2,opt,name=node,proto3" json:"node,omitempty"` // empty: the whole group
+	UntilSecret   bool                   `protobuf:"varint,3,opt,name=until_secret,json=untilSecret,proto3" json:"until_secret,omitempty"`
+	UnixNanos     int64                  `protobuf:"varint,4,opt,name=unix_nanos,json=unixNanos,proto3" json:"unix_nanos,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *EvictionRecord) Reset() {
+	*x = EvictionRecord{}
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *EvictionRecord) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*EvictionRecord) ProtoMessage() {}
+
+func (x *EvictionRecord) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use EvictionRecord.ProtoReflect.Descriptor instead.
+func (*EvictionRecord) Descriptor() ([]byte, []int) {
+	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *EvictionRecord) GetGroup() string {
+	if x != nil {
+		return x.Group
+	}
+	return ""
+}
+
+func (x *EvictionRecord) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+func (x *EvictionRecord) GetUntilSecret() bool {
+	if x != nil {
+		return x.UntilSecret
+	}
+	return false
+}
+
+func (x *EvictionRecord) GetUnixNanos() int64 {
+	if x != nil {
+		return x.UnixNanos
+	}
+	return 0
+}
+
 type FailureRecord struct {
 	state            protoimpl.MessageState `protogen:"open.v1"`
 	LinkId           string                 `protobuf:"bytes,1,opt,name=link_id,json=linkId,proto3" json:"link_id,omitempty"`
@@ -1004,7 +1113,7 @@ type FailureRecord struct {
 
 func (x *FailureRecord) Reset() {
 	*x = FailureRecord{}
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[9]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1016,7 +1125,7 @@ func (x *FailureRecord) String() string {
 func (*FailureRecord) ProtoMessage() {}
 
 func (x *FailureRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[9]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1029,7 +1138,7 @@ func (x *FailureRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailureRecord.ProtoReflect.Descriptor instead.
 func (*FailureRecord) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{9}
+	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *FailureRecord) GetLinkId() string {
@@ -1108,7 +1217,7 @@ type LinkRecord struct {
 
 func (x *LinkRecord) Reset() {
 	*x = LinkRecord{}
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[10]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1120,7 +1229,7 @@ func (x *LinkRecord) String() string {
 func (*LinkRecord) ProtoMessage() {}
 
 func (x *LinkRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[10]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1133,7 +1242,7 @@ func (x *LinkRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LinkRecord.ProtoReflect.Descriptor instead.
 func (*LinkRecord) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{10}
+	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *LinkRecord) GetLinkId() string {
@@ -1382,7 +1491,7 @@ type NameRecord struct {
 
 func (x *NameRecord) Reset() {
 	*x = NameRecord{}
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[11]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1394,7 +1503,7 @@ func (x *NameRecord) String() string {
 func (*NameRecord) ProtoMessage() {}
 
 func (x *NameRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[11]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1407,7 +1516,7 @@ func (x *NameRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NameRecord.ProtoReflect.Descriptor instead.
 func (*NameRecord) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{11}
+	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *NameRecord) GetName() *Name {
@@ -1469,7 +1578,7 @@ type AnnouncerRecord struct {
 
 func (x *AnnouncerRecord) Reset() {
 	*x = AnnouncerRecord{}
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[12]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1481,7 +1590,7 @@ func (x *AnnouncerRecord) String() string {
 func (*AnnouncerRecord) ProtoMessage() {}
 
 func (x *AnnouncerRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[12]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1494,7 +1603,7 @@ func (x *AnnouncerRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AnnouncerRecord.ProtoReflect.Descriptor instead.
 func (*AnnouncerRecord) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{12}
+	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *AnnouncerRecord) GetNodeId() string {
@@ -1576,7 +1685,7 @@ type TombstoneRecord struct {
 
 func (x *TombstoneRecord) Reset() {
 	*x = TombstoneRecord{}
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[13]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1588,7 +1697,7 @@ func (x *TombstoneRecord) String() string {
 func (*TombstoneRecord) ProtoMessage() {}
 
 func (x *TombstoneRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[13]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1601,7 +1710,7 @@ func (x *TombstoneRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TombstoneRecord.ProtoReflect.Descriptor instead.
 func (*TombstoneRecord) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{13}
+	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *TombstoneRecord) GetName() *Name {
@@ -1670,7 +1779,7 @@ type EndedSessionRecord struct {
 
 func (x *EndedSessionRecord) Reset() {
 	*x = EndedSessionRecord{}
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[14]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1682,7 +1791,7 @@ func (x *EndedSessionRecord) String() string {
 func (*EndedSessionRecord) ProtoMessage() {}
 
 func (x *EndedSessionRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[14]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1695,7 +1804,7 @@ func (x *EndedSessionRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndedSessionRecord.ProtoReflect.Descriptor instead.
 func (*EndedSessionRecord) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{14}
+	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *EndedSessionRecord) GetSession() *SessionName {
@@ -1723,7 +1832,7 @@ type SegmentRecord struct {
 
 func (x *SegmentRecord) Reset() {
 	*x = SegmentRecord{}
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[15]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1735,7 +1844,7 @@ func (x *SegmentRecord) String() string {
 func (*SegmentRecord) ProtoMessage() {}
 
 func (x *SegmentRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[15]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1748,7 +1857,7 @@ func (x *SegmentRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SegmentRecord.ProtoReflect.Descriptor instead.
 func (*SegmentRecord) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{15}
+	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *SegmentRecord) GetName() string {
@@ -1775,7 +1884,7 @@ type EdgeRecord struct {
 
 func (x *EdgeRecord) Reset() {
 	*x = EdgeRecord{}
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[16]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1787,7 +1896,7 @@ func (x *EdgeRecord) String() string {
 func (*EdgeRecord) ProtoMessage() {}
 
 func (x *EdgeRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[16]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1800,7 +1909,7 @@ func (x *EdgeRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EdgeRecord.ProtoReflect.Descriptor instead.
 func (*EdgeRecord) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{16}
+	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *EdgeRecord) GetGroupA() string {
@@ -1828,7 +1937,7 @@ type SecretRecord struct {
 
 func (x *SecretRecord) Reset() {
 	*x = SecretRecord{}
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[17]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1840,7 +1949,7 @@ func (x *SecretRecord) String() string {
 func (*SecretRecord) ProtoMessage() {}
 
 func (x *SecretRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[17]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1853,7 +1962,7 @@ func (x *SecretRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecretRecord.ProtoReflect.Descriptor instead.
 func (*SecretRecord) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{17}
+	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *SecretRecord) GetSecret() *GroupSecret {
@@ -1882,7 +1991,7 @@ type TokenRecord struct {
 
 func (x *TokenRecord) Reset() {
 	*x = TokenRecord{}
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[18]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1894,7 +2003,7 @@ func (x *TokenRecord) String() string {
 func (*TokenRecord) ProtoMessage() {}
 
 func (x *TokenRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[18]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1907,7 +2016,7 @@ func (x *TokenRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TokenRecord.ProtoReflect.Descriptor instead.
 func (*TokenRecord) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{18}
+	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *TokenRecord) GetHash() []byte {
@@ -1955,7 +2064,7 @@ type ReplicaRecord struct {
 
 func (x *ReplicaRecord) Reset() {
 	*x = ReplicaRecord{}
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[19]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1967,7 +2076,7 @@ func (x *ReplicaRecord) String() string {
 func (*ReplicaRecord) ProtoMessage() {}
 
 func (x *ReplicaRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[19]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1980,7 +2089,7 @@ func (x *ReplicaRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaRecord.ProtoReflect.Descriptor instead.
 func (*ReplicaRecord) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{19}
+	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ReplicaRecord) GetReplicaId() string {
@@ -2106,7 +2215,7 @@ type RequestRecord struct {
 
 func (x *RequestRecord) Reset() {
 	*x = RequestRecord{}
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[20]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2118,7 +2227,7 @@ func (x *RequestRecord) String() string {
 func (*RequestRecord) ProtoMessage() {}
 
 func (x *RequestRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[20]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2131,7 +2240,7 @@ func (x *RequestRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestRecord.ProtoReflect.Descriptor instead.
 func (*RequestRecord) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{20}
+	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *RequestRecord) GetRequestId() string {
@@ -2204,7 +2313,7 @@ const file_proto_slimcp_v1_snapshot_proto_rawDesc = "" +
 	"generation\x18\x04 \x01(\x04R\n" +
 	"generation\x12\x14\n" +
 	"\x05index\x18\x05 \x01(\x04R\x05index\x12\x12\n" +
-	"\x04term\x18\x06 \x01(\x04R\x04term\"\xd0\x06\n" +
+	"\x04term\x18\x06 \x01(\x04R\x04term\"\x89\a\n" +
 	"\x0eSnapshotRecord\x12.\n" +
 	"\x05state\x18\x01 \x01(\v2\x16.slimcp.v1.StateRecordH\x00R\x05state\x12.\n" +
 	"\x05fleet\x18\x02 \x01(\v2\x16.slimcp.v1.FleetConfigH\x00R\x05fleet\x12+\n" +
@@ -2220,7 +2329,8 @@ const file_proto_slimcp_v1_snapshot_proto_rawDesc = "" +
 	"\areplica\x18\v \x01(\v2\x18.slimcp.v1.ReplicaRecordH\x00R\areplica\x124\n" +
 	"\arequest\x18\f \x01(\v2\x18.slimcp.v1.RequestRecordH\x00R\arequest\x12G\n" +
 	"\x0eunlinked_group\x18\r \x01(\v2\x1e.slimcp.v1.UnlinkedGroupRecordH\x00R\runlinkedGroup\x121\n" +
-	"\x06change\x18\x0e \x01(\v2\x17.slimcp.v1.ChangeRecordH\x00R\x06change\x12J\n" +
+	"\x06change\x18\x0e \x01(\v2\x17.slimcp.v1.ChangeRecordH\x00R\x06change\x127\n" +
+	"\beviction\x18\x0f \x01(\v2\x19.slimcp.v1.EvictionRecordH\x00R\beviction\x12J\n" +
 	"\x11rendered_segments\x18\x14 \x01(\v2\x1b.slimcp.v1.RenderedSegmentsH\x00R\x10renderedSegmentsB\b\n" +
 	"\x06record\"C\n" +
 	"\x0fSnapshotTrailer\x12\x18\n" +
@@ -2262,7 +2372,7 @@ const file_proto_slimcp_v1_snapshot_proto_rawDesc = "" +
 	"\x12drained_unix_nanos\x18\r \x01(\x03R\x10drainedUnixNanos\x12?\n" +
 	"\x0esibling_faults\x18\x14 \x01(\v2\x18.slimcp.v1.SiblingFaultsR\rsiblingFaults\x12\x1c\n" +
 	"\treleasing\x18\x0e \x01(\x04R\treleasing\x12(\n" +
-	"\x04wait\x18\x0f \x01(\v2\x14.slimcp.v1.RouteWaitR\x04wait\"\x9b\x02\n" +
+	"\x04wait\x18\x0f \x01(\v2\x14.slimcp.v1.RouteWaitR\x04wait\"\xcd\x02\n" +
 	"\rSessionRecord\x120\n" +
 	"\asession\x18\x01 \x01(\v2\x16.slimcp.v1.SessionNameR\asession\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x1a\n" +
@@ -2270,13 +2380,22 @@ const file_proto_slimcp_v1_snapshot_proto_rawDesc = "" +
 	"\adetails\x18\x04 \x03(\v2\x1b.slimcp.v1.ConnectionDetailR\adetails\x12!\n" +
 	"\fpeer_address\x18\x05 \x01(\tR\vpeerAddress\x12\x18\n" +
 	"\aresumed\x18\x06 \x01(\bR\aresumed\x122\n" +
-	"\x15registered_unix_nanos\x18\a \x01(\x03R\x13registeredUnixNanos\"\xc0\x01\n" +
+	"\x15registered_unix_nanos\x18\a \x01(\x03R\x13registeredUnixNanos\x12\x12\n" +
+	"\x04held\x18\b \x01(\bR\x04held\x12\x1c\n" +
+	"\tcontinued\x18\t \x01(\bR\tcontinued\"\xd4\x01\n" +
 	"\vLostSession\x120\n" +
 	"\asession\x18\x01 \x01(\v2\x16.slimcp.v1.SessionNameR\asession\x12-\n" +
 	"\x06reason\x18\x02 \x01(\x0e2\x15.slimcp.v1.LossReasonR\x06reason\x12&\n" +
 	"\x0flost_unix_nanos\x18\x03 \x01(\x03R\rlostUnixNanos\x12\x14\n" +
 	"\x05index\x18\x04 \x01(\x04R\x05index\x12\x12\n" +
-	"\x04away\x18\x05 \x01(\bR\x04away\"\xad\x01\n" +
+	"\x04away\x18\x05 \x01(\bR\x04away\x12\x12\n" +
+	"\x04held\x18\x06 \x01(\bR\x04held\"|\n" +
+	"\x0eEvictionRecord\x12\x14\n" +
+	"\x05group\x18\x01 \x01(\tR\x05group\x12\x12\n" +
+	"\x04node\x18\x02 \x01(\tR\x04node\x12!\n" +
+	"\funtil_secret\x18\x03 \x01(\bR\vuntilSecret\x12\x1d\n" +
+	"\n" +
+	"unix_nanos\x18\x04 \x01(\x03R\tunixNanos\"\xad\x01\n" +
 	"\rFailureRecord\x12\x17\n" +
 	"\alink_id\x18\x01 \x01(\tR\x06linkId\x12#\n" +
 	"\x04name\x18\x02 \x01(\v2\x0f.slimcp.v1.NameR\x04name\x12\x1a\n" +
@@ -2419,7 +2538,7 @@ func file_proto_slimcp_v1_snapshot_proto_rawDescGZIP() []byte {
 	return file_proto_slimcp_v1_snapshot_proto_rawDescData
 }
 
-var file_proto_slimcp_v1_snapshot_proto_msgTypes = make([]protoimpl.MessageInfo, 21)
+var file_proto_slimcp_v1_snapshot_proto_msgTypes = make([]protoimpl.MessageInfo, 22)
 var file_proto_slimcp_v1_snapshot_proto_goTypes = []any{
 	(*SnapshotHeader)(nil),      // 0: slimcp.v1.SnapshotHeader
 	(*SnapshotRecord)(nil),      // 1: slimcp.v1.SnapshotRecord
@@ -2430,71 +2549,73 @@ var file_proto_slimcp_v1_snapshot_proto_goTypes = []any{
 	(*NodeRecord)(nil),          // 6: slimcp.v1.NodeRecord
 	(*SessionRecord)(nil),       // 7: slimcp.v1.SessionRecord
 	(*LostSession)(nil),         // 8: slimcp.v1.LostSession
-	(*FailureRecord)(nil),       // 9: slimcp.v1.FailureRecord
-	(*LinkRecord)(nil),          // 10: slimcp.v1.LinkRecord
-	(*NameRecord)(nil),          // 11: slimcp.v1.NameRecord
-	(*AnnouncerRecord)(nil),     // 12: slimcp.v1.AnnouncerRecord
-	(*TombstoneRecord)(nil),     // 13: slimcp.v1.TombstoneRecord
-	(*EndedSessionRecord)(nil),  // 14: slimcp.v1.EndedSessionRecord
-	(*SegmentRecord)(nil),       // 15: slimcp.v1.SegmentRecord
-	(*EdgeRecord)(nil),          // 16: slimcp.v1.EdgeRecord
-	(*SecretRecord)(nil),        // 17: slimcp.v1.SecretRecord
-	(*TokenRecord)(nil),         // 18: slimcp.v1.TokenRecord
-	(*ReplicaRecord)(nil),       // 19: slimcp.v1.ReplicaRecord
-	(*RequestRecord)(nil),       // 20: slimcp.v1.RequestRecord
-	(*FleetConfig)(nil),         // 21: slimcp.v1.FleetConfig
-	(*ChangeRecord)(nil),        // 22: slimcp.v1.ChangeRecord
-	(*RenderedSegments)(nil),    // 23: slimcp.v1.RenderedSegments
-	(*ConnectionDetail)(nil),    // 24: slimcp.v1.ConnectionDetail
-	(*SiblingFaults)(nil),       // 25: slimcp.v1.SiblingFaults
-	(*RouteWait)(nil),           // 26: slimcp.v1.RouteWait
-	(*SessionName)(nil),         // 27: slimcp.v1.SessionName
-	(LossReason)(0),             // 28: slimcp.v1.LossReason
-	(*Name)(nil),                // 29: slimcp.v1.Name
-	(AuthMethod)(0),             // 30: slimcp.v1.AuthMethod
-	(*GroupSecret)(nil),         // 31: slimcp.v1.GroupSecret
+	(*EvictionRecord)(nil),      // 9: slimcp.v1.EvictionRecord
+	(*FailureRecord)(nil),       // 10: slimcp.v1.FailureRecord
+	(*LinkRecord)(nil),          // 11: slimcp.v1.LinkRecord
+	(*NameRecord)(nil),          // 12: slimcp.v1.NameRecord
+	(*AnnouncerRecord)(nil),     // 13: slimcp.v1.AnnouncerRecord
+	(*TombstoneRecord)(nil),     // 14: slimcp.v1.TombstoneRecord
+	(*EndedSessionRecord)(nil),  // 15: slimcp.v1.EndedSessionRecord
+	(*SegmentRecord)(nil),       // 16: slimcp.v1.SegmentRecord
+	(*EdgeRecord)(nil),          // 17: slimcp.v1.EdgeRecord
+	(*SecretRecord)(nil),        // 18: slimcp.v1.SecretRecord
+	(*TokenRecord)(nil),         // 19: slimcp.v1.TokenRecord
+	(*ReplicaRecord)(nil),       // 20: slimcp.v1.ReplicaRecord
+	(*RequestRecord)(nil),       // 21: slimcp.v1.RequestRecord
+	(*FleetConfig)(nil),         // 22: slimcp.v1.FleetConfig
+	(*ChangeRecord)(nil),        // 23: slimcp.v1.ChangeRecord
+	(*RenderedSegments)(nil),    // 24: slimcp.v1.RenderedSegments
+	(*ConnectionDetail)(nil),    // 25: slimcp.v1.ConnectionDetail
+	(*SiblingFaults)(nil),       // 26: slimcp.v1.SiblingFaults
+	(*RouteWait)(nil),           // 27: slimcp.v1.RouteWait
+	(*SessionName)(nil),         // 28: slimcp.v1.SessionName
+	(LossReason)(0),             // 29: slimcp.v1.LossReason
+	(*Name)(nil),                // 30: slimcp.v1.Name
+	(AuthMethod)(0),             // 31: slimcp.v1.AuthMethod
+	(*GroupSecret)(nil),         // 32: slimcp.v1.GroupSecret
 }
 var file_proto_slimcp_v1_snapshot_proto_depIdxs = []int32{
 	3,  // 0: slimcp.v1.SnapshotRecord.state:type_name -> slimcp.v1.StateRecord
-	21, // 1: slimcp.v1.SnapshotRecord.fleet:type_name -> slimcp.v1.FleetConfig
+	22, // 1: slimcp.v1.SnapshotRecord.fleet:type_name -> slimcp.v1.FleetConfig
 	6,  // 2: slimcp.v1.SnapshotRecord.node:type_name -> slimcp.v1.NodeRecord
-	10, // 3: slimcp.v1.SnapshotRecord.link:type_name -> slimcp.v1.LinkRecord
-	11, // 4: slimcp.v1.SnapshotRecord.name:type_name -> slimcp.v1.NameRecord
-	13, // 5: slimcp.v1.SnapshotRecord.tombstone:type_name -> slimcp.v1.TombstoneRecord
-	14, // 6: slimcp.v1.SnapshotRecord.ended_session:type_name -> slimcp.v1.EndedSessionRecord
-	15, // 7: slimcp.v1.SnapshotRecord.segment:type_name -> slimcp.v1.SegmentRecord
-	17, // 8: slimcp.v1.SnapshotRecord.secret:type_name -> slimcp.v1.SecretRecord
-	18, // 9: slimcp.v1.SnapshotRecord.token:type_name -> slimcp.v1.TokenRecord
-	19, // 10: slimcp.v1.SnapshotRecord.replica:type_name -> slimcp.v1.ReplicaRecord
-	20, // 11: slimcp.v1.SnapshotRecord.request:type_name -> slimcp.v1.RequestRecord
+	11, // 3: slimcp.v1.SnapshotRecord.link:type_name -> slimcp.v1.LinkRecord
+	12, // 4: slimcp.v1.SnapshotRecord.name:type_name -> slimcp.v1.NameRecord
+	14, // 5: slimcp.v1.SnapshotRecord.tombstone:type_name -> slimcp.v1.TombstoneRecord
+	15, // 6: slimcp.v1.SnapshotRecord.ended_session:type_name -> slimcp.v1.EndedSessionRecord
+	16, // 7: slimcp.v1.SnapshotRecord.segment:type_name -> slimcp.v1.SegmentRecord
+	18, // 8: slimcp.v1.SnapshotRecord.secret:type_name -> slimcp.v1.SecretRecord
+	19, // 9: slimcp.v1.SnapshotRecord.token:type_name -> slimcp.v1.TokenRecord
+	20, // 10: slimcp.v1.SnapshotRecord.replica:type_name -> slimcp.v1.ReplicaRecord
+	21, // 11: slimcp.v1.SnapshotRecord.request:type_name -> slimcp.v1.RequestRecord
 	5,  // 12: slimcp.v1.SnapshotRecord.unlinked_group:type_name -> slimcp.v1.UnlinkedGroupRecord
-	22, // 13: slimcp.v1.SnapshotRecord.change:type_name -> slimcp.v1.ChangeRecord
-	23, // 14: slimcp.v1.SnapshotRecord.rendered_segments:type_name -> slimcp.v1.RenderedSegments
-	4,  // 15: slimcp.v1.StateRecord.membership_keys:type_name -> slimcp.v1.MembershipKey
-	7,  // 16: slimcp.v1.NodeRecord.sessions:type_name -> slimcp.v1.SessionRecord
-	8,  // 17: slimcp.v1.NodeRecord.last_session:type_name -> slimcp.v1.LostSession
-	24, // 18: slimcp.v1.NodeRecord.details:type_name -> slimcp.v1.ConnectionDetail
-	9,  // 19: slimcp.v1.NodeRecord.failures:type_name -> slimcp.v1.FailureRecord
-	25, // 20: slimcp.v1.NodeRecord.sibling_faults:type_name -> slimcp.v1.SiblingFaults
-	26, // 21: slimcp.v1.NodeRecord.wait:type_name -> slimcp.v1.RouteWait
-	27, // 22: slimcp.v1.SessionRecord.session:type_name -> slimcp.v1.SessionName
-	24, // 23: slimcp.v1.SessionRecord.details:type_name -> slimcp.v1.ConnectionDetail
-	27, // 24: slimcp.v1.LostSession.session:type_name -> slimcp.v1.SessionName
-	28, // 25: slimcp.v1.LostSession.reason:type_name -> slimcp.v1.LossReason
-	29, // 26: slimcp.v1.FailureRecord.name:type_name -> slimcp.v1.Name
-	30, // 27: slimcp.v1.LinkRecord.auth_method:type_name -> slimcp.v1.AuthMethod
-	29, // 28: slimcp.v1.NameRecord.name:type_name -> slimcp.v1.Name
-	12, // 29: slimcp.v1.NameRecord.announcers:type_name -> slimcp.v1.AnnouncerRecord
-	29, // 30: slimcp.v1.TombstoneRecord.name:type_name -> slimcp.v1.Name
-	27, // 31: slimcp.v1.EndedSessionRecord.session:type_name -> slimcp.v1.SessionName
-	16, // 32: slimcp.v1.SegmentRecord.edges:type_name -> slimcp.v1.EdgeRecord
-	31, // 33: slimcp.v1.SecretRecord.secret:type_name -> slimcp.v1.GroupSecret
-	27, // 34: slimcp.v1.TokenRecord.session:type_name -> slimcp.v1.SessionName
-	35, // [35:35] is the sub-list for method output_type
-	35, // [35:35] is the sub-list for method input_type
-	35, // [35:35] is the sub-list for extension type_name
-	35, // [35:35] is the sub-list for extension extendee
-	0,  // [0:35] is the sub-list for field type_name
+	23, // 13: slimcp.v1.SnapshotRecord.change:type_name -> slimcp.v1.ChangeRecord
+	9,  // 14: slimcp.v1.SnapshotRecord.eviction:type_name -> slimcp.v1.EvictionRecord
+	24, // 15: slimcp.v1.SnapshotRecord.rendered_segments:type_name -> slimcp.v1.RenderedSegments
+	4,  // 16: slimcp.v1.StateRecord.membership_keys:type_name -> slimcp.v1.MembershipKey
+	7,  // 17: slimcp.v1.NodeRecord.sessions:type_name -> slimcp.v1.SessionRecord
+	8,  // 18: slimcp.v1.NodeRecord.last_session:type_name -> slimcp.v1.LostSession
+	25, // 19: slimcp.v1.NodeRecord.details:type_name -> slimcp.v1.ConnectionDetail
+	10, // 20: slimcp.v1.NodeRecord.failures:type_name -> slimcp.v1.FailureRecord
+	26, // 21: slimcp.v1.NodeRecord.sibling_faults:type_name -> slimcp.v1.SiblingFaults
+	27, // 22: slimcp.v1.NodeRecord.wait:type_name -> slimcp.v1.RouteWait
+	28, // 23: slimcp.v1.SessionRecord.session:type_name -> slimcp.v1.SessionName
+	25, // 24: slimcp.v1.SessionRecord.details:type_name -> slimcp.v1.ConnectionDetail
+	28, // 25: slimcp.v1.LostSession.session:type_name -> slimcp.v1.SessionName
+	29, // 26: slimcp.v1.LostSession.reason:type_name -> slimcp.v1.LossReason
+	30, // 27: slimcp.v1.FailureRecord.name:type_name -> slimcp.v1.Name
+	31, // 28: slimcp.v1.LinkRecord.auth_method:type_name -> slimcp.v1.AuthMethod
+	30, // 29: slimcp.v1.NameRecord.name:type_name -> slimcp.v1.Name
+	13, // 30: slimcp.v1.NameRecord.announcers:type_name -> slimcp.v1.AnnouncerRecord
+	30, // 31: slimcp.v1.TombstoneRecord.name:type_name -> slimcp.v1.Name
+	28, // 32: slimcp.v1.EndedSessionRecord.session:type_name -> slimcp.v1.SessionName
+	17, // 33: slimcp.v1.SegmentRecord.edges:type_name -> slimcp.v1.EdgeRecord
+	32, // 34: slimcp.v1.SecretRecord.secret:type_name -> slimcp.v1.GroupSecret
+	28, // 35: slimcp.v1.TokenRecord.session:type_name -> slimcp.v1.SessionName
+	36, // [36:36] is the sub-list for method output_type
+	36, // [36:36] is the sub-list for method input_type
+	36, // [36:36] is the sub-list for extension type_name
+	36, // [36:36] is the sub-list for extension extendee
+	0,  // [0:36] is the sub-list for field type_name
 }
 
 func init() { file_proto_slimcp_v1_snapshot_proto_init() }
@@ -2518,6 +2639,7 @@ func file_proto_slimcp_v1_snapshot_proto_init() {
 		(*SnapshotRecord_Request)(nil),
 		(*SnapshotRecord_UnlinkedGroup)(nil),
 		(*SnapshotRecord_Change)(nil),
+		(*SnapshotRecord_Eviction)(nil),
 		(*SnapshotRecord_RenderedSegments)(nil),
 	}
 	type x struct{}
@@ -2526,7 +2648,7 @@ func file_proto_slimcp_v1_snapshot_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_slimcp_v1_snapshot_proto_rawDesc), len(file_proto_slimcp_v1_snapshot_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   21,
+			NumMessages:   22,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -1289,6 +1289,7 @@ type Graces struct {
 	DetachedMs      uint64                 `protobuf:"varint,4,opt,name=detached_ms,json=detachedMs,proto3" json:"detached_ms,omitempty"`
 	TombstoneMs     uint64                 `protobuf:"varint,5,opt,name=tombstone_ms,json=tombstoneMs,proto3" json:"tombstone_ms,omitempty"`
 	NodeRetentionMs uint64                 `protobuf:"varint,6,opt,name=node_retention_ms,json=nodeRetentionMs,proto3" json:"node_retention_ms,omitempty"`
+	HoldMs          *uint64                `protobuf:"varint,7,opt,name=hold_ms,json=holdMs,proto3,oneof" json:"hold_ms,omitempty"` // unset: 24 hours; 0: no limit. Needs schema 6.
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -1361,6 +1362,13 @@ func (x *Graces) GetTombstoneMs() uint64 {
 func (x *Graces) GetNodeRetentionMs() uint64 {
 	if x != nil {
 		return x.NodeRetentionMs
+	}
+	return 0
+}
+
+func (x *Graces) GetHoldMs() uint64 {
+	if x != nil && x.HoldMs != nil {
+		return *x.HoldMs
 	}
 	return 0
 }
@@ -1998,7 +2006,7 @@ const file_proto_slimcp_v1_types_proto_rawDesc = "" +
 	"\x12http2_keepalive_ms\x18\x02 \x01(\x04R\x10http2KeepaliveMs\x12\x1d\n" +
 	"\n" +
 	"timeout_ms\x18\x03 \x01(\x04R\ttimeoutMs\x121\n" +
-	"\x15keep_alive_while_idle\x18\x04 \x01(\bR\x12keepAliveWhileIdle\"\xdb\x01\n" +
+	"\x15keep_alive_while_idle\x18\x04 \x01(\bR\x12keepAliveWhileIdle\"\x85\x02\n" +
 	"\x06Graces\x12\x1f\n" +
 	"\vfailover_ms\x18\x01 \x01(\x04R\n" +
 	"failoverMs\x12!\n" +
@@ -2008,7 +2016,10 @@ const file_proto_slimcp_v1_types_proto_rawDesc = "" +
 	"\vdetached_ms\x18\x04 \x01(\x04R\n" +
 	"detachedMs\x12!\n" +
 	"\ftombstone_ms\x18\x05 \x01(\x04R\vtombstoneMs\x12*\n" +
-	"\x11node_retention_ms\x18\x06 \x01(\x04R\x0fnodeRetentionMs\"\xc4\x01\n" +
+	"\x11node_retention_ms\x18\x06 \x01(\x04R\x0fnodeRetentionMs\x12\x1c\n" +
+	"\ahold_ms\x18\a \x01(\x04H\x00R\x06holdMs\x88\x01\x01B\n" +
+	"\n" +
+	"\b_hold_ms\"\xc4\x01\n" +
 	"\x12ConnectionCounters\x12\x12\n" +
 	"\x04open\x18\x01 \x01(\x04R\x04open\x12)\n" +
 	"\x10unfinished_bytes\x18\x02 \x01(\x04R\x0funfinishedBytes\x12\x1f\n" +
@@ -2157,6 +2168,7 @@ func file_proto_slimcp_v1_types_proto_init() {
 	}
 	file_proto_slimcp_v1_types_proto_msgTypes[2].OneofWrappers = []any{}
 	file_proto_slimcp_v1_types_proto_msgTypes[13].OneofWrappers = []any{}
+	file_proto_slimcp_v1_types_proto_msgTypes[16].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

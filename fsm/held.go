@@ -1,0 +1,81 @@
+package fsm
+
+import (
+	"slices"
+	"time"
+
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+)
+
+// defaultHold is how long a held node may be cut off, unless the fleet configuration sets a limit.
+const defaultHold = 24 * time.Hour
+
+// Hold returns how long a held node may be cut off; 0 means without a limit (protocol H4).
+func (t *tables) Hold() time.Duration {
+	if graces := t.fleet.GetGraces(); graces != nil && graces.HoldMs != nil {
+		return time.Duration(graces.GetHoldMs()) * time.Millisecond
+	}
+	return defaultHold
+}
+
+// Held reports whether a sidecar holds the node's stream, as far as the cluster knows. A present
+// node that is held and not connected is cut off: its links may well work (protocol H3).
+func (n *Node) Held() bool {
+	if session, ok := n.CommandSession(); ok {
+		return session.Held
+	}
+	return n.LastSession.Held && n.State == NodePresent
+}
+
+// holdSession marks a session that a sidecar opened before schema 6.
+func (a *applier) holdSession(command *slimcppb.HoldSession) Result {
+	name := sessionNameFromProto(command.GetSession())
+	old, ok := a.SessionNode(name)
+	switch {
+	case !a.witnesses():
+		return Result{Err: ErrInactiveSchema}
+	case !ok:
+		return Result{Err: ErrUnknownSession}
+	}
+	node := *old
+	node.Sessions = slices.Clone(old.Sessions)
+	node.Sessions[old.sessionIndex(name)].Held = true
+	a.setNode(&node)
+	a.nodeChanged(node.ID)
+	return Result{NodeID: node.ID}
+}
+
+// sessionIndex returns the place of a session in Sessions, or -1.
+func (n *Node) sessionIndex(name SessionName) int {
+	return slices.IndexFunc(n.Sessions, func(s Session) bool { return s.Name == name })
+}
+
+// SessionHeld reports whether the state has a session, and a sidecar as its holder.
+func (t *tables) SessionHeld(name SessionName) bool {
+	node, ok := t.SessionNode(name)
+	return ok && node.Sessions[node.sessionIndex(name)].Held
+}
+
+// nodeGone ends the hold of a node whose sidecar has lost it. The leader may have ended the session
+// that brings the news already. And an older session may outlast it, if its replica has died.
+func (a *applier) nodeGone(id string, name SessionName) {
+	old, ok := a.Node(id)
+	if !ok || !old.Held() {
+		return
+	}
+	node := *old
+	node.Sessions = slices.Clone(old.Sessions)
+	for i := range old.sessionIndex(name) + 1 {
+		node.Sessions[i].Held = false
+	}
+	node.LastSession.Held = node.LastSession.Held && node.LastSession.Name != name
+	a.setNode(&node)
+	a.nodeChanged(id)
+}
+
+func (j *judge) judgeHold(node *Node) {
+	marked := slices.ContainsFunc(node.Sessions, func(s Session) bool { return s.Held || s.Continued })
+	if (marked || node.LastSession.Held) && !j.witnesses() {
+		j.say("node %q is held, which schema %d does not know", node.ID, j.meta.ActiveSchema)
+	}
+}

@@ -1,0 +1,77 @@
+package fsm
+
+import (
+	"bytes"
+	"errors"
+	"testing"
+
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+)
+
+func (h *history) registerHeld(group, node string, continued bool) SessionName {
+	name := h.sessionName()
+	command := registerCommand(name, group, node, group+"-"+node+".test:1")
+	command.GetRegisterNode().Held, command.GetRegisterNode().Continued = true, continued
+	h.must(command)
+	return name
+}
+
+func holdSessionCommand(name SessionName) *slimcppb.Command {
+	return &slimcppb.Command{Schema: WitnessSchema, Payload: &slimcppb.Command_HoldSession{HoldSession: &slimcppb.HoldSession{Session: name.Proto()}}}
+}
+
+func goneCommand(id string, name SessionName) *slimcppb.Command {
+	command := lostCommand(name)
+	command.GetSessionLost().GoneNodeId = id
+	return command
+}
+
+func (h *history) held(id string) bool {
+	node, ok := h.view().Node(id)
+	return ok && node.Held()
+}
+
+func TestOnlyTheSidecarsWordEndsAHold(t *testing.T) {
+	for name, c := range map[string]struct {
+		end  func(h *history, session SessionName)
+		held bool
+	}{
+		"the stream ends":  {func(h *history, s SessionName) { h.lose(s) }, true},
+		"the node is gone": {func(h *history, s SessionName) { h.must(goneCommand("a/n", s)) }, false},
+		"the leader was quicker than the news": {func(h *history, s SessionName) {
+			h.lose(s)
+			h.must(goneCommand("a/n", s))
+		}, false},
+		"an older session outlasts the news": {func(h *history, s SessionName) {
+			h.must(goneCommand("a/n", h.registerHeld("a", "n", true)))
+			h.lose(s)
+		}, false},
+		"the node has returned before the news": {func(h *history, s SessionName) {
+			newer := h.registerHeld("a", "n", false)
+			h.must(goneCommand("a/n", s))
+			h.lose(newer)
+		}, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			h := newHistoryOf(t, WitnessSchema)
+			if c.end(h, h.registerHeld("a", "n", false)); h.held("a/n") != c.held {
+				t.Errorf("the node is held: %v", !c.held)
+			}
+		})
+	}
+}
+
+// A replica of the version before ignores the marks, and must compute the same state.
+func TestNobodyIsHeldBeforeSchema6(t *testing.T) {
+	marked, plain := newHistoryOf(t, FlowSchema), newHistoryOf(t, FlowSchema)
+	session := marked.registerHeld("a", "n", true)
+	plain.must(registerCommand(plain.sessionName(), "a", "n", "a-n.test:1"))
+	marked.must(goneCommand("a/n", session))
+	plain.lose(session)
+	if !bytes.Equal(snapshotBytes(t, marked.store), snapshotBytes(t, plain.store)) {
+		t.Error("the states differ")
+	}
+	if err := marked.apply(holdSessionCommand(marked.register("a", "n")))[0].Err; !errors.Is(err, ErrInactiveSchema) {
+		t.Errorf("HoldSession gives %v", err)
+	}
+}

@@ -1,0 +1,198 @@
+package sidecar
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/google/uuid"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/keepalive"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/peer"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/slim-cp/slim-cp/internal/sidecar/note"
+	"github.com/slim-cp/slim-cp/internal/sleep"
+	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/southbound/retry"
+)
+
+const (
+	// answerTimeout bounds an attempt until the registration is answered.
+	answerTimeout = 15 * time.Second
+	// idleTimeout ends a stream that a proxy keeps open for a dead replica. A replica says something
+	// every 25 s (protocol X8).
+	idleTimeout = time.Minute
+	// pingAfter is gRPC's minimum.
+	pingAfter, pingTimeout = 10 * time.Second, 3 * time.Second
+	// partingTimeout bounds the telling that the node is gone.
+	partingTimeout = time.Second
+	// refusalPause spares the cluster: each refusal costs it a read at the leader and a log line.
+	refusalPause = 3 * time.Second
+	// repeatAfter is how often the log repeats why the sidecar is not attached.
+	repeatAfter = time.Minute
+)
+
+var (
+	errRefused    = errors.New("the cluster refused the registration: see the sidecar's auth, and the replica's log")
+	errEvicted    = errors.New("the node is evicted")
+	errNoAnswer   = errors.New("the replica has not answered in time")
+	errCannotHold = errors.New("the cluster cannot hold nodes before schema 6")
+)
+
+// stayAttached registers the node again and again, until its stream ends.
+func (n *node) stayAttached() {
+	defer n.hold.attached(0)
+	var tries retry.Backoff
+	var logged string
+	var loggedAt time.Time
+	for n.ctx.Err() == nil {
+		begun, a := time.Now(), &attempt{node: n}
+		err := a.run()
+		if a.attached && !a.holds {
+			n.end(errCannotHold) // The cluster believes that the node has dropped its links.
+		}
+		if n.ctx.Err() != nil {
+			return
+		}
+		n.hold.alone()
+		n.sidecar.failures.Add(1)
+		if a.attached || time.Since(loggedAt) >= repeatAfter || err.Error() != logged && time.Since(loggedAt) >= refusalPause {
+			logged, loggedAt = err.Error(), time.Now()
+			n.log.Warn("not attached to the cluster, trying again", "reason", err)
+		}
+		switch {
+		case errors.Is(err, errEvicted):
+			n.hold.end("it is evicted: stop it, or let it in again")
+			fallthrough
+		case errors.Is(err, errRefused):
+			sleep.For(n.ctx, refusalPause)
+		case a.attached && time.Since(begun) > time.Second:
+			tries = retry.Backoff{}
+			continue
+		}
+		tries.Wait(n.ctx)
+	}
+}
+
+// attempt is one stream to a replica.
+type attempt struct {
+	*node
+	stream controllerpb.ControllerService_OpenControlChannelClient
+	// attached says that the cluster serves the node. A successful answer does not show that, since a
+	// replica also gives it to nodes that have to wait (protocol A6).
+	attached bool
+	// holds says that the cluster has sent its terms.
+	holds bool
+}
+
+// run returns why the stream has ended.
+func (a *attempt) run() (err error) {
+	// The stream outlives the node by a moment, to tell of its end.
+	ctx, cancel := context.WithCancelCause(context.WithoutCancel(a.ctx))
+	defer cancel(nil)
+	defer context.AfterFunc(a.ctx, func() { a.part(ctx); cancel(nil) })()
+	defer a.uplink.Store(nil)
+	watchdog := time.AfterFunc(answerTimeout, func() { cancel(errNoAnswer) })
+	defer watchdog.Stop()
+	defer func() {
+		if ctx.Err() != nil {
+			err = context.Cause(ctx)
+		}
+	}()
+	connection, err := a.sidecar.options.Connect(ctx, grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: pingAfter, Timeout: pingTimeout}))
+	if err != nil {
+		return err
+	}
+	defer connection.Close()
+	if err := a.register(ctx, connection); err != nil {
+		return err
+	}
+	for {
+		m, err := a.stream.Recv()
+		if err == nil {
+			err = a.take(m)
+		}
+		if err != nil {
+			return err
+		}
+		if a.uplink.Load() != nil {
+			watchdog.Reset(idleTimeout)
+		}
+	}
+}
+
+func (a *attempt) register(ctx context.Context, connection *grpc.ClientConn) (err error) {
+	request, kind := proto.CloneOf(a.request), note.New
+	if a.served {
+		request.Connections, kind = nil, note.Continued // That report is old.
+	}
+	// Only the sidecar's own headers go out, never the node's.
+	outgoing := metadata.NewOutgoingContext(ctx, metadata.Pairs(note.Header, kind))
+	if a.stream, err = controllerpb.NewControllerServiceClient(connection).OpenControlChannel(outgoing); err != nil {
+		return err
+	}
+	if request.Credentials = ""; a.sidecar.options.Token != nil {
+		if request.Credentials, err = a.sidecar.options.Token(ctx, request.GetDomainName(), request.GetNodeId()); err != nil {
+			return fmt.Errorf("make the token: %w", err)
+		}
+	}
+	registration := &controllerpb.ControlMessage_RegisterNodeRequest{RegisterNodeRequest: request}
+	_ = a.stream.Send(&message{MessageId: uuid.NewString(), Payload: registration}) // Recv tells why it failed.
+	return nil
+}
+
+// take handles a message of the replica.
+func (a *attempt) take(m *message) error {
+	switch said := note.Read(m); {
+	case said.GetEvicted():
+		return errEvicted
+	case said.GetTerms() != nil:
+		a.holds = true
+		a.setAttached(time.Duration(said.GetTerms().GetHoldMs()) * time.Millisecond)
+		return nil
+	case m.GetAck() != nil:
+		return nil
+	case m.GetRegisterNodeResponse() != nil:
+		if !m.GetRegisterNodeResponse().GetSuccess() {
+			return errRefused
+		}
+		up := newUplink(a.stream)
+		a.uplink.Store(up)
+		return a.send(up.listRequest())
+	case !a.attached && a.served:
+		a.end(errCannotHold) // Such a cluster would set every route a second time.
+		return errCannotHold
+	case !a.attached:
+		a.setAttached(0)
+	}
+	return a.send(m)
+}
+
+func (a *attempt) setAttached(limit time.Duration) {
+	a.hold.attached(limit)
+	if !a.attached {
+		a.sidecar.attachments.Add(1)
+	}
+	a.attached, a.served = true, true
+	replica, _ := peer.FromContext(a.stream.Context())
+	a.log.Info("attached to the cluster", "replica", replica.Addr, "holds", a.holds, "hold", limit)
+}
+
+// part tells the cluster that the node is gone, behind the node's last words. The end of the stream
+// would not say that: a proxy may end it too.
+func (a *attempt) part(ctx context.Context) {
+	up := a.uplink.Load()
+	if up == nil {
+		return
+	}
+	go func() {
+		<-a.unread
+		up.pass(note.Message(&slimcppb.SidecarNote{NodeGone: true}))
+		up.close()
+	}()
+	sleep.For(ctx, partingTimeout)
+}

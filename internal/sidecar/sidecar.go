@@ -1,0 +1,118 @@
+package sidecar
+
+import (
+	"context"
+	"errors"
+	"net"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/keepalive"
+	"google.golang.org/grpc/status"
+
+	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
+)
+
+const (
+	// maxNodeMessage bounds a message of the node, as a replica does.
+	maxNodeMessage = 64 << 20
+	// A frozen node is given up as soon as a replica would (protocol X8).
+	nodePingAfter, nodePingTimeout = 10 * time.Second, 5 * time.Second
+)
+
+// Options are what a Sidecar needs.
+type Options struct {
+	// Connect prepares a connection to some replica. It is called for each attempt, so that it can
+	// read files that were renewed.
+	Connect func(ctx context.Context, options ...grpc.DialOption) (*grpc.ClientConn, error)
+	// Token makes the credentials of one registration. If it is nil there are none: the node's own
+	// token would open only the first session.
+	Token  func(ctx context.Context, group, node string) (string, error)
+	Logger hclog.Logger
+}
+
+// Sidecar serves one node at a time.
+type Sidecar struct {
+	options Options
+	// turn is taken by the stream that is served.
+	turn chan struct{}
+	node atomic.Pointer[node] // It is nil while no node is served.
+
+	attachments, failures, releases atomic.Uint64
+}
+
+// New returns a sidecar that does not serve yet.
+func New(options Options) *Sidecar { return &Sidecar{options: options, turn: make(chan struct{}, 1)} }
+
+// Serve serves nodes until the context ends. It returns when the cluster has been told that the node
+// is gone, or after a second. The caller chooses how the node proves itself.
+func (s *Sidecar) Serve(ctx context.Context, listener net.Listener, security grpc.ServerOption) error {
+	server := grpc.NewServer(security, grpc.MaxRecvMsgSize(maxNodeMessage), grpc.MaxConcurrentStreams(1), grpc.WaitForHandlers(true),
+		grpc.ConnectionTimeout(nodePingAfter),
+		grpc.KeepaliveParams(keepalive.ServerParameters{Time: nodePingAfter, Timeout: nodePingTimeout}),
+		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: time.Nanosecond, PermitWithoutStream: true}))
+	controllerpb.RegisterControllerServiceServer(server, service{sidecar: s})
+	defer server.Stop()
+	defer context.AfterFunc(ctx, server.Stop)()
+	if err := server.Serve(listener); !errors.Is(err, grpc.ErrServerStopped) {
+		return err
+	}
+	return nil
+}
+
+type service struct {
+	controllerpb.UnimplementedControllerServiceServer
+	sidecar *Sidecar
+}
+
+// OpenControlChannel implements controllerpb.ControllerServiceServer.
+func (v service) OpenControlChannel(stream nodeStream) error {
+	s := v.sidecar
+	n, err := greet(stream, s)
+	if err != nil {
+		return err
+	}
+	defer n.end(nil)
+	select {
+	case s.turn <- struct{}{}:
+	case <-time.After(2 * partingTimeout):
+		// To refuse this node would lose it for good, and to serve it would cut the links of the other.
+		n.log.Error("this node waits, since the sidecar serves another one: give each node a sidecar of its own")
+		select {
+		case s.turn <- struct{}{}:
+		case <-n.ctx.Done():
+			return nil
+		}
+	}
+	defer func() { s.node.Store(nil); <-s.turn }()
+	s.node.Store(n)
+	n.log.Info("node connected")
+	n.stayAttached()
+	n.log.Info("the node's stream ended", "reason", context.Cause(n.ctx))
+	return status.Error(codes.Unavailable, context.Cause(n.ctx).Error())
+}
+
+// Status is where a sidecar stands.
+type Status struct {
+	NodeConnected bool
+	Attached      bool
+	// Alone is for how long the node has been connected, and the sidecar not attached.
+	Alone time.Duration
+	// Hold is how long it may be alone; 0 means without a limit.
+	Hold time.Duration
+	// These count since the start. A release takes the node's links and routes away.
+	Attachments, Failures, Releases uint64
+}
+
+// Status never blocks.
+func (s *Sidecar) Status() Status {
+	status := Status{Attachments: s.attachments.Load(), Failures: s.failures.Load(), Releases: s.releases.Load()}
+	if n := s.node.Load(); n != nil {
+		status.NodeConnected = true
+		status.Attached, status.Alone, status.Hold = n.hold.status()
+	}
+	return status
+}

@@ -1,0 +1,60 @@
+package sidecar
+
+import (
+	"slices"
+	"sync"
+
+	"github.com/google/uuid"
+
+	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
+)
+
+// uplink passes the node's messages to the replica that has accepted its registration.
+//
+// A node repeats all its names when it registers, but this node knows of no new registration. So the
+// uplink asks for its route list, and repeats the names in its place. The node answers in order, so
+// they reach the replica before any answer does, as a node's own would (protocol N7).
+type uplink struct {
+	mu     sync.Mutex
+	stream controllerpb.ControllerService_OpenControlChannelClient
+	listID string
+	names  []*controllerpb.Route
+}
+
+func newUplink(stream controllerpb.ControllerService_OpenControlChannelClient) *uplink {
+	return &uplink{stream: stream, listID: uuid.NewString()}
+}
+
+func (u *uplink) listRequest() *message {
+	return &message{MessageId: u.listID, Payload: &controllerpb.ControlMessage_RouteListRequest{RouteListRequest: &controllerpb.RouteListRequest{}}}
+}
+
+// pass blocks while the replica does not read, until the keepalive ends the stream at the latest.
+func (u *uplink) pass(m *message) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if list := m.GetRouteListResponse(); list.GetOriginalMessageId() == u.listID {
+		for _, entry := range list.GetEntries() {
+			if slices.ContainsFunc(entry.GetConnections(), isApplication) {
+				u.names = append(u.names, &controllerpb.Route{Name: entry.GetName()})
+			}
+		}
+		if !list.GetDone() || len(u.names) == 0 {
+			return
+		}
+		announce := &controllerpb.ControlMessage_ConfigCommand{ConfigCommand: &controllerpb.ConfigurationCommand{RoutesToSet: u.names}}
+		m, u.names = &message{MessageId: uuid.NewString(), Payload: announce}, nil
+	}
+	_ = u.stream.Send(m) // The attempt's reader learns why the stream has ended.
+}
+
+func (u *uplink) close() {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	_ = u.stream.CloseSend()
+}
+
+func isApplication(connection *controllerpb.ConnectionEntry) bool {
+	kind := connection.GetConnectionType()
+	return kind == controllerpb.ConnectionType_CONNECTION_TYPE_LOCAL || kind == controllerpb.ConnectionType_CONNECTION_TYPE_EDGE
+}

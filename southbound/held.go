@@ -1,0 +1,83 @@
+package southbound
+
+import (
+	"context"
+	"sync/atomic"
+
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/sidecar/note"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/southbound/retry"
+)
+
+// sidecar is what a stream knows of the sidecar at its other end (protocol H1).
+type sidecar struct {
+	// continued says that the node has kept its links and routes, and that the log can record this.
+	continued bool
+	nodeGone  atomic.Bool
+	// told are the terms that the sidecar was sent last. stream.mu guards them.
+	told *slimcppb.HoldTerms
+}
+
+// sidecarOf returns nil for the stream of a node that connects by itself.
+func sidecarOf(ctx context.Context, view *fsm.View) *sidecar {
+	values := metadata.ValueFromIncomingContext(ctx, note.Header)
+	if len(values) == 0 {
+		return nil
+	}
+	return &sidecar{continued: values[0] == note.Continued && view.ActiveSchema() >= fsm.WitnessSchema}
+}
+
+func (s *sidecar) continues() bool { return s != nil && s.continued }
+func (s *sidecar) lostNode() bool  { return s != nil && s.nodeGone.Load() }
+
+// tellTerms tells a sidecar that it may hold its node, and for how long, unless it knows.
+func (st *stream) tellTerms() {
+	view := st.service.store.View()
+	if st.sidecar == nil || view.ActiveSchema() < fsm.WitnessSchema {
+		return
+	}
+	terms := &slimcppb.HoldTerms{HoldMs: uint64(view.Hold().Milliseconds())}
+	st.mu.Lock()
+	defer st.mu.Unlock()
+	if !proto.Equal(terms, st.sidecar.told) && st.outbox.offerNoted(note.Message(&slimcppb.SidecarNote{Terms: terms}), nil) {
+		st.sidecar.told = terms
+	}
+}
+
+// renewTerms follows a change of the schema or of the limit. The state learns of the sidecar before
+// the sidecar learns that it may hold. It returns false if the context ended first.
+func (p *proposals) renewTerms(ctx context.Context) bool {
+	if p.sidecar == nil {
+		return true
+	}
+	name, store := p.sessionName(), p.service.store
+	for tries := (retry.Backoff{}); ; {
+		view := store.View()
+		if _, open := view.SessionNode(name); !open || view.ActiveSchema() < fsm.WitnessSchema {
+			return true
+		}
+		if view.SessionHeld(name) {
+			p.tellTerms()
+			return true
+		}
+		hold := &slimcppb.Command_HoldSession{HoldSession: &slimcppb.HoldSession{Session: name.Proto()}}
+		_, _ = p.service.propose(ctx, &slimcppb.Command{Schema: fsm.WitnessSchema, Payload: hold}) // The next view tells.
+		if !tries.Wait(ctx) {
+			return false
+		}
+	}
+}
+
+// tellEvicted tells a sidecar whose registration is refused if the cluster has recorded an eviction.
+// After any other refusal the sidecar goes on holding its node (protocol H4).
+func (st *stream) tellEvicted() {
+	node := st.registration.command
+	if st.sidecar != nil && st.service.store.View().Evicted(node.GetGroup(), node.GetNode()) {
+		st.outbox.offer(note.Message(&slimcppb.SidecarNote{Evicted: true}))
+		st.flush()
+	}
+}

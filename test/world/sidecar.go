@@ -1,0 +1,196 @@
+package world
+
+import (
+	"context"
+	"net"
+	"sync"
+	"sync/atomic"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/test/bufconn"
+
+	"github.com/slim-cp/slim-cp/dataplane"
+	"github.com/slim-cp/slim-cp/internal/sidecar"
+)
+
+const sidecarAddress = "sidecar"
+
+// WithSidecar gives a node the real sidecar as its control plane.
+func WithSidecar(options *dataplane.NodeOptions) {
+	options.Servers = []dataplane.Server{{sidecarAddress}}
+}
+
+type dialer = func(context.Context, string) (net.Conn, error)
+
+// sidecarMachine is the place beside a node where its sidecar runs.
+type sidecarMachine struct {
+	dial    dialer // It leads to the control plane.
+	process atomic.Pointer[sidecarProcess]
+}
+
+// sidecarProcess is one life of a sidecar.
+type sidecarProcess struct {
+	*sidecar.Sidecar
+	listener *bufconn.Listener
+	stop     context.CancelFunc
+	stopped  chan struct{}
+
+	mu      sync.Mutex
+	uplinks []*uplink
+	dead    bool
+}
+
+// uplink is a connection to the control plane. Once it is silent, nothing passes, not even its end.
+type uplink struct {
+	net.Conn
+	silent atomic.Bool
+	closed chan struct{}
+	close  func()
+}
+
+func (u *uplink) Read(p []byte) (int, error) {
+	n, err := u.Conn.Read(p)
+	if u.silent.Load() {
+		<-u.closed
+		return 0, net.ErrClosed
+	}
+	return n, err
+}
+
+func (u *uplink) Write(p []byte) (int, error) {
+	if u.silent.Load() {
+		return len(p), nil
+	}
+	return u.Conn.Write(p)
+}
+
+func (u *uplink) Close() error {
+	if u.close(); u.silent.Load() {
+		return nil
+	}
+	return u.Conn.Close()
+}
+
+func (w *World) addSidecar(id string, dial dialer) *sidecarMachine {
+	w.sidecars[id] = &sidecarMachine{dial: dial}
+	return w.sidecars[id]
+}
+
+// accept is how the node connects.
+func (m *sidecarMachine) accept(ctx context.Context, _ string) (net.Conn, error) {
+	if p := m.process.Load(); p != nil {
+		return p.listener.DialContext(ctx)
+	}
+	return nil, errRefused
+}
+
+// StartSidecar starts a node's sidecar, unless it has none or that runs.
+func (w *World) StartSidecar(node *dataplane.Node) {
+	m := w.sidecars[node.ID()]
+	if m == nil || m.process.Load() != nil {
+		return
+	}
+	ctx, stop := context.WithCancel(context.Background())
+	p := &sidecarProcess{listener: bufconn.Listen(64 << 10), stop: stop, stopped: make(chan struct{})}
+	plain := insecure.NewCredentials()
+	p.Sidecar = sidecar.New(sidecar.Options{
+		Logger: w.logger.Named("sidecar"),
+		Connect: func(_ context.Context, options ...grpc.DialOption) (*grpc.ClientConn, error) {
+			return grpc.NewClient("passthrough:///control-plane", append(options, grpc.WithTransportCredentials(plain), grpc.WithContextDialer(p.over(m.dial)))...)
+		},
+	})
+	m.process.Store(p)
+	go func() {
+		defer close(p.stopped)
+		if err := p.Serve(ctx, p.listener, grpc.Creds(plain)); err != nil {
+			w.t.Errorf("the sidecar of %s: %v", node.ID(), err)
+		}
+	}()
+}
+
+// over returns a dialer whose connections the world can cut.
+func (p *sidecarProcess) over(dial dialer) dialer {
+	return func(ctx context.Context, address string) (net.Conn, error) {
+		conn, err := dial(ctx, address)
+		if err != nil {
+			return nil, err
+		}
+		u := &uplink{Conn: conn, closed: make(chan struct{})}
+		u.close = sync.OnceFunc(func() { close(u.closed) })
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		if p.dead {
+			_ = conn.Close()
+			return nil, errRefused
+		}
+		p.uplinks = append(p.uplinks, u)
+		return u, nil
+	}
+}
+
+// cut ends the connections to the control plane, or makes them silent.
+func (p *sidecarProcess) cut(silently bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for _, u := range p.uplinks {
+		if silently {
+			u.silent.Store(true)
+		} else {
+			_ = u.Close()
+		}
+	}
+	p.uplinks = nil
+}
+
+func (w *World) sidecarOf(node *dataplane.Node) *sidecarProcess {
+	if m := w.sidecars[node.ID()]; m != nil {
+		return m.process.Load()
+	}
+	return nil
+}
+
+// HasSidecar reports whether a node was added WithSidecar.
+func (w *World) HasSidecar(node *dataplane.Node) bool { return w.sidecars[node.ID()] != nil }
+
+// SidecarStatus is that of a node's sidecar, which must run.
+func (w *World) SidecarStatus(node *dataplane.Node) sidecar.Status { return w.sidecarOf(node).Status() }
+
+// KillSidecar ends a node's sidecar, if one runs, as SIGKILL does.
+func (w *World) KillSidecar(node *dataplane.Node) {
+	p := w.sidecarOf(node)
+	if p == nil {
+		return
+	}
+	w.sidecars[node.ID()].process.Store(nil)
+	p.mu.Lock()
+	p.dead = true
+	p.mu.Unlock()
+	p.cut(false)
+	p.stop()
+	<-p.stopped
+}
+
+// CloseStream cuts the stream on which the control plane serves a node: its sidecar's, if it has one.
+func (w *World) CloseStream(node *dataplane.Node) {
+	if p := w.sidecarOf(node); p != nil {
+		p.cut(false)
+	} else {
+		node.CloseStream()
+	}
+}
+
+// IsolateSilently is Isolate for a node with a sidecar, where neither end is told.
+func (w *World) IsolateSilently(node *dataplane.Node) {
+	w.isolated.Store(node.ID(), true)
+	w.sidecarOf(node).cut(true)
+}
+
+// PowerOff takes the power from a node's machine, and so from its sidecar.
+func (w *World) PowerOff(node *dataplane.Node) {
+	if p := w.sidecarOf(node); p != nil {
+		p.cut(true)
+	}
+	node.PowerOff()
+	w.KillSidecar(node)
+}

@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -311,7 +312,8 @@ func TestRepeatedRequests(t *testing.T) {
 			if repeated != nil {
 				sameResult(t, "delivered again", results[len(results)-1], repeated.result)
 			}
-			if len(commands) > 0 && commands[0].GetRequestId() != "" {
+			// A command of a schema that is not active is refused before its id is kept.
+			if len(commands) > 0 && commands[0].GetRequestId() != "" && !errors.Is(results[0].Err, ErrInactiveSchema) {
 				requests = append(requests, delivered{commands[0], results[0]})
 			}
 		}

@@ -7,13 +7,13 @@ import (
 	"github.com/slim-cp/slim-cp/fsm/topology"
 )
 
-// From WitnessSchema on, no session is led where its reply has no way back (protocol N10). That
+// From WitnessSchema on, no session is led where the way back is blocked (protocol N10). That
 // makes the routes of an instance depend on the others, and on who may call. This file says where
 // that can be so; everywhere else a change costs what it did.
 
 // mayStrand reports whether the sessions of a service with several sites may meet a dead end.
 func (t *tables) mayStrand(s *service) bool {
-	if !t.witnesses() || len(s.sites) < 2 || t.graph.SegmentCount() < 2 && t.blocked.Len() == 0 {
+	if !t.witnesses() || len(s.sites) < 2 || t.blocked.Len() == 0 {
 		return false
 	}
 	// The question is asked for each route, and costs the sites.
@@ -38,28 +38,22 @@ func (s *service) hasGroup(test func(group string) bool) bool {
 
 // opensDeadEnd reports whether a service may have a dead end only while a group is there to call it.
 func (t *tables) opensDeadEnd(graph *topology.Graph, group string) bool {
-	if !t.witnesses() || t.services.len() == 0 {
-		return false
-	}
-	for _, segment := range graph.CallsAnew(group) {
-		for entry := range scan(t.services) {
-			if len(entry.sites) > 1 && entry.hasGroup(segment.Graph.HasEdges) {
-				return true
-			}
-		}
-	}
-	return false
+	// In one segment KeepsPaths knows of such a group.
+	return t.witnesses() && t.services.len() > 0 && t.blocked.Len() > 0 && graph.SegmentCount() > 1 && graph.ReachesFar(group)
 }
 
 // Reaches reports whether a group has a path without blocked pairs to the names of another, as far
 // as no rule keeps these from it.
 func (v *View) Reaches(from, to string) bool { return v.graph.Reaches(from, to) }
 
-// DeadEnd returns a caller and a server because of which the groups use the nearest instances of a
-// class's service. Both are empty if there are none.
-func (v *View) DeadEnd(class Class) (caller, server string) {
+// HasSeveralSegments reports whether a message can leave the segment in which it began.
+func (v *View) HasSeveralSegments() bool { return v.graph.SegmentCount() > 1 }
+
+// SparedCaller returns a group that the instances of a class cannot answer, and for whose sake they
+// have lost routes; empty if there is none.
+func (v *View) SparedCaller(class Class) string {
 	if layout := class.layout(v.graph); layout != nil {
-		return layout.DeadEnd.Caller, layout.DeadEnd.Server
+		return layout.Spared[class.groups.Value()]
 	}
-	return "", ""
+	return ""
 }

@@ -25,31 +25,34 @@ func TestATenantThatLostOneHubIsServedByTheOther(t *testing.T) {
 		s.want(other, lost+"c c"+other+" e"+other)
 		s.cut("e", lost)
 		s.want(lost, "c"+lost)
-		s.want(other, "c"+other+" e"+other)
+		s.want(other, lost+"c c"+other+" e"+other)
 		s.wantRevised(lost)
 	}
 }
 
-func TestAHubPassesNoSessionOnToAnotherTenant(t *testing.T) {
+// The name may be that of clients, whose replies take these routes.
+func TestANameOfAHubAndATenantKeepsItsRoutes(t *testing.T) {
 	s := witnessed(t, "abh", "ah", "bh")
-	s.start("a")
+	s.start("ah")
 	s.want("a", "ha")
-	s.start("h")
-	s.want("a", "")
-	s.want("h", "bh")
-	s.wantRevised("a")
-	s.withdraw(s.sessions["h"], instanceIn("h"))
-	s.want("a", "ha")
-	s.wantRevised("a")
+	s.want("h", "ah bh")
+}
+
+func TestNoRouteGoesUnlessThatMendsACallersSessions(t *testing.T) {
+	s := witnessed(t, "abce", "ca cb", "ea eb")
+	s.start("abc") // b would still pass e's sessions on to c
+	s.cut("e", "a")
+	s.want("a", "bc ca eb")
 }
 
 func TestDeadEndsCloseWhenTheUpgradeIsFinalized(t *testing.T) {
-	s := linked(t, "abh", "ah", "bh")
-	s.start("ah")
-	s.want("a", "ha")
+	s := linked(t, "abce", "ca cb", "ea eb")
+	s.start("ab")
+	s.cut("e", "a")
+	s.want("a", "bc ca eb")
 	s.must(&slimcppb.Command{Payload: &slimcppb.Command_RecordReplica{RecordReplica: &slimcppb.RecordReplica{ReplicaId: "cp-1", Schema: WitnessSchema}}})
 	s.must(&slimcppb.Command{Payload: &slimcppb.Command_FinalizeUpgrade{FinalizeUpgrade: &slimcppb.FinalizeUpgrade{Schema: WitnessSchema}}})
-	s.want("a", "")
+	s.want("a", "ca")
 	s.wantRevised("a")
 }
 
@@ -110,6 +113,11 @@ func TestNoRouteMovesWithoutANewRevision(t *testing.T) {
 				s.must(departCommand(node.ID, s.sessions[group]))
 			case rapid.Bool().Draw(t, "announce"):
 				s.announce(s.sessions[group], appName("svc", byte(slices.Index(d.groups, group))))
+			case len(s.view().graph.Neighbors(group)) > 0 && rapid.Bool().Draw(t, "cut"):
+				peer := rapid.SampledFrom(s.view().graph.Neighbors(group)).Draw(t, "peer")
+				if _, linked := s.view().LinkBetween(group, peer); linked {
+					s.cut(group, peer)
+				}
 			default:
 				s.leave(group)
 			}

@@ -172,7 +172,7 @@ func (v *View) SharedRoot(class Class) string {
 func (v *View) Anchors(group string, record *NameRecord) bool {
 	class := v.ClassOf(record)
 	groups := class.Groups()
-	if caller, _ := v.DeadEnd(class); caller != "" || class.layout(v.graph) != nil && v.prefersNearest(record.Name) {
+	if class.layout(v.graph) != nil && v.prefersNearest(record.Name) {
 		return slices.Contains(groups, group)
 	}
 	return v.SharedRoot(class) == group || len(groups) > 2 && groups[0] == group

@@ -1,6 +1,7 @@
 package northbound
 
 import (
+	"strings"
 	"testing"
 
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
@@ -11,17 +12,50 @@ func spokes(name, hub string, groups ...string) *slimcppb.Segment {
 	return &slimcppb.Segment{Name: name, Links: []*slimcppb.Adjacency{{Group: hub, Neighbors: groups}}}
 }
 
-func TestExplainWhyAnInstanceBehindADeadEndHasNoRoutes(t *testing.T) {
+func TestADeadEndBetweenSegmentsIsNamedWithItsRemedy(t *testing.T) {
+	const text = "sessions from group b to org/ns/svc come to group a, which has no way back: no segment joins them"
 	f := newFleet(t, spokes("one", "h", "a"), spokes("two", "h", "b")).withService("abh", "ah")
-	f.wantSaid(t, "svc", "b", "sessions from group b are served by group h\n")
-	f.wantVerdict(t, "svc", "b", slimcppb.Reason_REASON_UNSPECIFIED)
-	f.wantSaid(t, "svc", "h", "in group a: every group uses the nearest instances, or sessions from group b would come to group a, which has no way back")
+	f.wantSaid(t, "svc", "b", text, "prefer: nearest")
+	f.wantVerdict(t, "svc", "b", slimcppb.Reason_REASON_NO_PATH)
 	f.wantVerdict(t, "svc", "h", slimcppb.Reason_REASON_UNSPECIFIED)
+	if status := f.wantDeadEnd(t, text); !status.GetConverged() {
+		t.Errorf("a name that only clients may use keeps the fleet from converging: %v", status)
+	}
+	f.setRules(false, &slimcppb.NameRule{Match: "org/ns/svc", Nearest: true})
+	f.wantVerdict(t, "svc", "b", slimcppb.Reason_REASON_UNSPECIFIED)
+	f.wantDeadEnd(t, "")
 }
 
-// The hub lies on b's way to c, and its own callers have an instance in a that is as near.
-func TestExplainADeadEndThatRemains(t *testing.T) {
-	f := newFleet(t, spokes("one", "h", "a"), spokes("two", "h", "b", "c")).withService("abch", "ac")
-	f.wantSaid(t, "svc", "b", "replies from group a have no way back to group b")
-	f.wantVerdict(t, "svc", "b", slimcppb.Reason_REASON_NO_PATH)
+func TestAnInstanceInAnotherSegmentIsNoFaultOfAService(t *testing.T) {
+	f := newFleet(t, spokes("one", "h", "a"), spokes("two", "h", "b"), spokes("three", "h", "c")).withService("abch", "ab")
+	f.wantSaid(t, "svc", "a", "group a is isolated from group b", "served by group a\n")
+	f.wantVerdict(t, "svc", "a", slimcppb.Reason_REASON_UNSPECIFIED)
+	f.wantVerdict(t, "svc", "c", slimcppb.Reason_REASON_NO_PATH)
+	f.wantDeadEnd(t, "")
+}
+
+func TestARouteThatWouldCloseACircleIsNamed(t *testing.T) {
+	const text = "group b has no route to org/ns/svc/64646464-6464-6464-6464-646464646464 in group d, since first messages of sessions would circle"
+	f := newFleet(t, spokes("one", "c", "a", "b"), spokes("two", "d", "a", "b")).withService("abcd", "abd")
+	f.wantSaid(t, "svc", "b", text)
+	status, err := NewService(f.options()).Convergence(handlerContext(), &slimcppb.ConvergenceRequest{})
+	if err != nil || !strings.Contains(strings.Join(status.GetWarnings(), "\n"), text) {
+		t.Errorf("status warns of %q, %v", status.GetWarnings(), err)
+	}
+}
+
+// wantDeadEnd checks that status has one warning of a dead end, with a text, or none.
+func (f *fleet) wantDeadEnd(t *testing.T, text string) *slimcppb.ConvergenceResponse {
+	t.Helper()
+	status, err := NewService(f.options()).Convergence(handlerContext(), &slimcppb.ConvergenceRequest{})
+	var said []string
+	for _, cause := range status.GetCauses() {
+		if cause.GetReason() == slimcppb.Reason_REASON_NO_PATH {
+			said = cause.GetMessages()
+		}
+	}
+	if err != nil || len(said) != min(len(text), 1) || !strings.Contains(strings.Join(said, ""), text) {
+		t.Errorf("status says %q, %v; want %q", said, err, text)
+	}
+	return status
 }

@@ -96,7 +96,7 @@ func parseName(text string) (namePattern, error) {
 // fits.
 func (e *explainer) explainNames(wanted namePattern, group string) bool {
 	e.sayRule(wanted)
-	// An instance that a rule keeps from the group is no fault as long as another one serves it.
+	// An instance to which the group has no route is no fault as long as another one serves it.
 	found, explained, works, withheld := 0, 0, true, slimcppb.Reason_REASON_UNSPECIFIED
 	for record := range e.view.Instances(wanted.name) {
 		if !wanted.matches(record.Name) {
@@ -148,10 +148,9 @@ func (e *explainer) sayWithdrawn(wanted namePattern) {
 func (e *explainer) explainName(record *fsm.NameRecord, group string) bool {
 	e.sayAnnouncers(record)
 	paths, configured := e.pathsFrom(group, record, e.view.Forwards), e.pathsFrom(group, record, e.view.ForwardsIfUsable)
-	reached, works := 0, true
+	works := true
 	for _, goal := range e.view.ClassOf(record).Groups() {
 		if goal == group {
-			reached++
 			e.say("group %s announces %v itself: its nodes pass the messages on among themselves", group, record.Name)
 			continue
 		}
@@ -164,14 +163,10 @@ func (e *explainer) explainName(record *fsm.NameRecord, group string) bool {
 			e.sayIsolated(group, goal)
 			continue
 		}
-		reached++
 		e.sayDetour(path, configured.to(goal))
 		works = e.explainPath(path, record) && works
 	}
-	if reached == 0 {
-		e.fail(slimcppb.Reason_REASON_NO_PATH)
-	}
-	return works && reached > 0
+	return works
 }
 
 func (e *explainer) sayAnnouncers(record *fsm.NameRecord) {

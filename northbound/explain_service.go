@@ -2,7 +2,6 @@ package northbound
 
 import (
 	"fmt"
-	"maps"
 	"slices"
 
 	"github.com/slim-cp/slim-cp/fsm"
@@ -53,49 +52,33 @@ func groupsText(groups []string) string {
 	return "groups " + some(groups)
 }
 
-// withheld says why a rule or a dead end leaves a group no route to a name, if one does that.
+// withheld says why a group has no route to a name, if it has none and does not announce it.
 func (e *explainer) withheld(record *fsm.NameRecord, group string) slimcppb.Reason {
-	rule, ok := e.view.RuleOf(record.Name)
-	class := e.view.ClassOf(record)
-	switch groups := class.Groups(); {
-	case slices.Contains(groups, group) || len(e.view.Paths(class).Hops(group)) > 0:
-	case (!ok || !rule.Enforced || exports(rule.Export, group)) && e.sayDeadEnd(record, group):
-		return slimcppb.Reason_REASON_NO_PATH
-	case !ok || !rule.Enforced:
-	case len(groups) == 0 && len(record.Groups()) > 0:
-		return slimcppb.Reason_REASON_NAME_REFUSED
-	case !exports(rule.Export, group):
-		e.say("group %s has no route to %v: rule %s does not export it there", group, record.Name, rule.Match)
-		return slimcppb.Reason_REASON_NAME_NOT_EXPORTED
-	case rule.Nearest && len(e.view.Forest(groups).Hops(group)) > 0:
-		e.say("group %s has no route to %v in %s: another instance is nearer", group, record.Name, groupsText(groups))
-		return slimcppb.Reason_REASON_NAME_NOT_EXPORTED
-	}
-	return slimcppb.Reason_REASON_UNSPECIFIED
-}
-
-// sayDeadEnd reports whether a group lacks the route to an instance so that sessions get replies,
-// and says so.
-func (e *explainer) sayDeadEnd(record *fsm.NameRecord, group string) bool {
+	rule, ruled := e.view.RuleOf(record.Name)
+	ruled = ruled && rule.Enforced
 	class := e.view.ClassOf(record)
 	groups := class.Groups()
-	if e.view.ActiveSchema() < fsm.WitnessSchema || len(groups) != 1 {
-		return false
-	}
-	lacks := fmt.Sprintf("group %s has no route to %v in group %s", group, record.Name, groups[0])
-	isolated := len(e.view.Forest(groups).Hops(group)) == 0
-	switch caller, server := e.view.DeadEnd(class); {
-	case caller != "" && isolated:
-		e.sayIsolated(group, groups[0])
-	case caller != "":
-		e.say("%s: every group uses the nearest instances, or sessions from group %s would come to group %s, which has no way back",
-			lacks, caller, server)
-	case !isolated && !e.view.Reaches(group, groups[0]):
+	lacks := fmt.Sprintf("group %s has no route to %v in %s", group, record.Name, groupsText(groups))
+	connected := len(e.view.Forest(groups).Hops(group)) > 0
+	switch lost := e.lostRoute(record, group); {
+	case slices.Contains(groups, group) || len(e.view.Paths(class).Hops(group)) > 0:
+		return slimcppb.Reason_REASON_UNSPECIFIED
+	case len(groups) == 0 && len(record.Groups()) > 0:
+		return slimcppb.Reason_REASON_NAME_REFUSED
+	case ruled && !exports(rule.Export, group):
+		e.say("group %s has no route to %v: rule %s does not export it there", group, record.Name, rule.Match)
+		return slimcppb.Reason_REASON_NAME_NOT_EXPORTED
+	case connected && e.cutOff(group, groups):
 		e.say("%s: the way leads over a link that cannot be used, and another instance can serve", lacks)
+	case lost != "":
+		e.say("%s", lost)
+	case connected && ruled && rule.Nearest:
+		e.say("%s: another instance is nearer", lacks)
+		return slimcppb.Reason_REASON_NAME_NOT_EXPORTED
 	default:
-		return false
+		e.explainName(record, group)
 	}
-	return true
+	return slimcppb.Reason_REASON_NO_PATH
 }
 
 func exports(list []string, group string) bool {
@@ -125,10 +108,9 @@ type serviceWalk struct {
 	onwards map[string][]string          // by group, each peer once
 	hosts   map[string][]*fsm.NameRecord // by announcing group
 	longest map[[2]string][]string       // by the link that a message has come over
-	servers map[string]bool
-	circles bool // a message can come over a link twice, as it may before schema 5
-	classes int
-	root    string // of the tree that the instances share, if they do
+	circles bool                         // a message can come over a link twice, as it may before schema 5
+	classes []*fsm.NameRecord            // one name of each class
+	root    string                       // of the tree that the instances share, if they do
 	// nodes counts the nodes on a way.
 	nodes func(way []string) int
 }
@@ -142,19 +124,15 @@ func (w *serviceWalk) follow(previous, group string) []string {
 	}
 	w.longest[step] = nil // until the ways on from here are known
 	var rest []string
-	ends, most, before := true, 0, slices.DeleteFunc([]string{previous, group}, func(g string) bool { return g == "" })
+	most, before := 0, slices.DeleteFunc([]string{previous, group}, func(g string) bool { return g == "" })
 	for _, peer := range w.onwards[group] {
 		if peer == previous {
 			continue
 		}
-		ends = false
 		way := w.follow(group, peer)
 		if count := w.nodes(slices.Concat(before, way)); rest == nil || count > most {
 			rest, most = way, count
 		}
-	}
-	if ends && len(w.hosts[group]) > 0 {
-		w.servers[group] = true
 	}
 	w.longest[step] = append([]string{group}, rest...)
 	return w.longest[step]
@@ -163,7 +141,7 @@ func (w *serviceWalk) follow(previous, group string) []string {
 // walkService gathers the routes of all instances of a service.
 func (e *explainer) walkService(name fsm.Name) *serviceWalk {
 	w := &serviceWalk{
-		onwards: map[string][]string{}, hosts: map[string][]*fsm.NameRecord{}, longest: map[[2]string][]string{}, servers: map[string]bool{},
+		onwards: map[string][]string{}, hosts: map[string][]*fsm.NameRecord{}, longest: map[[2]string][]string{},
 	}
 	w.nodes = func(way []string) int {
 		count, _, _ := e.nodesOn(way, w.hosts[way[len(way)-1]])
@@ -178,7 +156,7 @@ func (e *explainer) walkService(name fsm.Name) *serviceWalk {
 		if classes[class] {
 			continue
 		}
-		classes[class], w.classes, w.root = true, w.classes+1, e.view.SharedRoot(class)
+		classes[class], w.classes, w.root = true, append(w.classes, record), e.view.SharedRoot(class)
 		paths := e.view.Paths(class)
 		for from := range e.view.Groups() {
 			for _, hop := range paths.Hops(from.Name) {
@@ -195,7 +173,7 @@ func (e *explainer) walkService(name fsm.Name) *serviceWalk {
 // instances make that a question. It reports whether the sessions' first messages arrive.
 func (e *explainer) explainService(wanted namePattern, group string) bool {
 	w := e.walkService(wanted.name)
-	if _, ruled := e.view.RuleOf(wanted.name); !ruled && w.classes < 2 {
+	if _, ruled := e.view.RuleOf(wanted.name); !ruled && len(w.classes) < 2 {
 		return true
 	}
 	if w.root != "" {
@@ -207,15 +185,13 @@ func (e *explainer) explainService(wanted namePattern, group string) bool {
 		e.say(`first messages of sessions from group %s can go round in a circle between the instances: they share one tree after "slim-cp cluster finalize-upgrade"`, group)
 		return false
 	}
-	if len(w.servers) > 0 {
-		e.say("sessions from group %s are served by %s", group, groupsText(slices.Sorted(maps.Keys(w.servers))))
+	if servers := w.servers(group); len(servers) > 0 {
+		e.say("sessions from group %s are served by %s", group, groupsText(servers))
 	}
-	for _, server := range slices.Sorted(maps.Keys(w.servers)) {
-		if e.view.ActiveSchema() >= fsm.WitnessSchema && !e.view.Reaches(server, group) {
-			e.fail(slimcppb.Reason_REASON_NO_PATH)
-			e.say("replies from group %s have no way back to group %s: the two share no segment, or a link between them cannot be used", server, group)
-			return false
-		}
+	if text := e.deadEnd(w, wanted.name, group); text != "" {
+		e.fail(slimcppb.Reason_REASON_NO_PATH)
+		e.say("%s", text)
+		return false
 	}
 	if text := e.longSession(w, way); text != "" {
 		e.fail(slimcppb.Reason_REASON_PATH_TOO_LONG)

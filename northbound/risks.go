@@ -2,6 +2,7 @@ package northbound
 
 import (
 	"fmt"
+	"iter"
 	"slices"
 	"strings"
 
@@ -181,20 +182,28 @@ func (e *explainer) nodesOn(path []string, records []*fsm.NameRecord) (count int
 	return len(nodes), nodes[0], records[0]
 }
 
+// spreadServices yields the services with instances in several groups, maxServices at most.
+func (e *explainer) spreadServices() iter.Seq[fsm.Name] {
+	return func(yield func(fsm.Name) bool) {
+		var last fsm.Name
+		checked := 0
+		for record := range e.view.Names() {
+			service := record.Name
+			if service.ID = fsm.NoInstance; service == last || !e.view.HasSeveralSites(service) {
+				continue
+			}
+			if last, checked = service, checked+1; checked > maxServices || !yield(service) {
+				return
+			}
+		}
+	}
+}
+
 // longSessions returns a finding for each service whose sessions begin with a message that passes
 // too many nodes. That message goes on from instance to instance, so its way can be longer than
 // the path to any one of them.
 func (e *explainer) longSessions() (found []finding) {
-	var last fsm.Name
-	checked := 0
-	for record := range e.view.Names() {
-		service := record.Name
-		if service.ID = fsm.NoInstance; service == last || !e.view.HasSeveralSites(service) {
-			continue
-		}
-		if last, checked = service, checked+1; checked > maxServices {
-			break
-		}
+	for service := range e.spreadServices() {
 		w := e.walkService(service)
 		for group := range e.view.Groups() {
 			way := w.follow("", group.Name)
@@ -210,7 +219,7 @@ func (e *explainer) longSessions() (found []finding) {
 // longSession says that the first message of a session would pass too many nodes; empty if it would not.
 func (e *explainer) longSession(w *serviceWalk, way []string) string {
 	text := e.tooLong(way, w.hosts[way[len(way)-1]])
-	if w.classes < 2 || w.circles || text == "" {
+	if len(w.classes) < 2 || w.circles || text == "" {
 		return ""
 	}
 	return strings.Replace(text, "messages", "first messages of sessions", 1) + ", or use prefer: nearest"

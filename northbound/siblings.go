@@ -23,13 +23,13 @@ func siblingFaults(node *fsm.Node) *fsm.SiblingFaults {
 func (e *explainer) siblingsConverge() {
 	for node := range e.view.Nodes() {
 		if siblingFaults(node) != nil {
-			e.problem(slimcppb.Reason_REASON_SIBLING_ROUTES, siblingTrouble(node), node.Group)
+			e.problem(slimcppb.Reason_REASON_SIBLING_ROUTES, e.siblingTrouble(node), node.Group)
 		}
 	}
 }
 
 // siblingTrouble says which routes of a node to its siblings are faulty, and what to do.
-func siblingTrouble(node *fsm.Node) string {
+func (e *explainer) siblingTrouble(node *fsm.Node) string {
 	var parts []string
 	say := func(text string, routes fsm.FaultyRoutes) {
 		var names []string
@@ -46,7 +46,16 @@ func siblingTrouble(node *fsm.Node) string {
 	}
 	say("has no route to %s for %s", node.SiblingFaults.Missing)
 	say("keeps a stale route to %s for %s", node.SiblingFaults.Stale)
-	return fmt.Sprintf("node %s %s: restart the nodes of group %s, lowest id first", node.ID, strings.Join(parts, ", and "), node.Group)
+	// A node lists a dead sibling just as one that has only lost its stream, and may offer anything.
+	away := slices.DeleteFunc(slices.Clone(node.SiblingFaults.Stale.Siblings), func(id string) bool {
+		sibling, known := e.view.Node(id)
+		return known && sibling.Connected()
+	})
+	doubt := ""
+	if len(away) > 0 {
+		doubt = fmt.Sprintf(", unless %s still runs and has only lost slim-cp", some(away))
+	}
+	return fmt.Sprintf("node %s %s%s: restart the nodes of group %s, lowest id first", node.ID, strings.Join(parts, ", and "), doubt, node.Group)
 }
 
 // callers returns the group that an operator means, and the nodes from which messages start: all
@@ -73,7 +82,7 @@ func (e *explainer) explainSiblings(wanted namePattern, group string, callers []
 	for _, id := range faulty[:min(len(faulty), maxNamed)] {
 		node, _ := e.view.Node(id)
 		e.fail(slimcppb.Reason_REASON_SIBLING_ROUTES)
-		e.say("%s", siblingTrouble(node))
+		e.say("%s", e.siblingTrouble(node))
 	}
 	return len(faulty) == 0
 }
@@ -121,13 +130,42 @@ func (e *explainer) followSiblings(faulty []string, wanted namePattern, record *
 			}
 		}
 		for _, id := range entries[here] {
-			node, ok := e.view.Node(id)
-			if ok && len(exits) > 0 && misleads(node, wanted, record, exits) && !slices.Contains(faulty, id) {
-				faulty = append(faulty, id)
+			for _, witness := range e.witnesses(id, wanted, record, exits) {
+				if !slices.Contains(faulty, witness) {
+					faulty = append(faulty, witness)
+				}
 			}
 		}
 	}
 	return faulty
+}
+
+// witnesses returns the nodes whose faults may concern a name on its step from a node to the exits
+// of its group. When two siblings lose their connection, the one with the lower id keeps its routes
+// and looks well. Only the other's list shows that these lead nowhere.
+func (e *explainer) witnesses(id string, wanted namePattern, record *fsm.NameRecord, exits []string) (found []string) {
+	if node, ok := e.view.Node(id); ok && len(exits) > 0 && misleads(node, wanted, record, exits) {
+		found = append(found, id)
+	}
+	if isGateway(id, record, exits) {
+		return found
+	}
+	for _, exit := range exits {
+		if node, ok := e.view.Node(exit); ok && exit > id && siblingFaults(node) != nil && lacksRoutesTo(node.SiblingFaults, id) {
+			found = append(found, exit)
+		}
+	}
+	return found
+}
+
+func lacksRoutesTo(faults *fsm.SiblingFaults, sibling string) bool {
+	return slices.Contains(faults.Missing.Siblings, sibling) || len(faults.Missing.Siblings) == fsm.MaxFaultyRoutes
+}
+
+// isGateway reports whether a node sends a name over a link of its own. It prefers that to any peer,
+// but a peer to its own connected application.
+func isGateway(id string, record *fsm.NameRecord, exits []string) bool {
+	return slices.Contains(exits, id) && !slices.ContainsFunc(record.Announcers, func(a fsm.Announcer) bool { return a.NodeID == id })
 }
 
 // misleads reports whether a node's faults may concern a name that leaves its group at the exits.
@@ -138,13 +176,9 @@ func misleads(node *fsm.Node, wanted namePattern, record *fsm.NameRecord, exits 
 		return false
 	}
 	cut := func(routes fsm.FaultyRoutes) bool { return routes.Count > uint64(len(routes.Names)) }
-	needsSibling := slices.ContainsFunc(exits, func(exit string) bool {
-		return exit != node.ID && (slices.Contains(faults.Missing.Siblings, exit) || len(faults.Missing.Siblings) == fsm.MaxFaultyRoutes)
-	})
+	needsSibling := slices.ContainsFunc(exits, func(exit string) bool { return exit != node.ID && lacksRoutesTo(faults, exit) })
 	if needsSibling && (slices.Contains(faults.Missing.Names, record.Name) || cut(faults.Missing) || record.Revision > faults.Index) {
 		return true
 	}
-	// A node prefers its own link to any peer, but a peer to its own connected application.
-	isGateway := slices.Contains(exits, node.ID) && !slices.ContainsFunc(record.Announcers, func(a fsm.Announcer) bool { return a.NodeID == node.ID })
-	return !isGateway && (slices.ContainsFunc(faults.Stale.Names, wanted.matches) || cut(faults.Stale))
+	return !isGateway(node.ID, record, exits) && (slices.ContainsFunc(faults.Stale.Names, wanted.matches) || cut(faults.Stale))
 }

@@ -46,17 +46,19 @@ func (f *fleet) setSiblingFaults(id string, faults fsm.SiblingFaults) {
 
 func TestExplainFailsWhereASiblingRouteOnTheWayIsFaulty(t *testing.T) {
 	type faults = fsm.SiblingFaults
+	const intoA3 = " a>a3 a/1>a3 b>a3" // After a cut, a/1 would keep its routes to a/3, and look well.
 	for name, c := range map[string]struct {
 		node   string
 		faults func(f *fleet) faults
 		fail   string // the application a2-later on a/2 starts after the look
 	}{
-		"in the caller's group": {"a/3", func(f *fleet) faults { return faults{Missing: f.faulty("a/1", 0, "b1")} }, "a>b1 a/3>b1"},
+		"in the caller's group": {"a/3", func(f *fleet) faults { return faults{Missing: f.faulty("a/1", 0, "b1")} },
+			"a>b1 a/3>b1" + intoA3},
 		"in a transit group": {"a/1", func(f *fleet) faults { return faults{Missing: f.faulty("a/2", 0, "c1")} },
 			"a>a2-later a>c1 a/1>a2-later a/1>c1 b>a2-later b>c1"},
 		"in the name's group": {"a/2", func(f *fleet) faults { return faults{Missing: f.faulty("a/3", 0, "a3")} }, "a>a3 a/2>a3 c>a3"},
 		"beyond the listed names": {"a/3", func(f *fleet) faults { return faults{Missing: f.faulty("a/1", 1, "a1")} },
-			"a>a1 a>b1 a/3>a1 a/3>b1"},
+			"a>a1 a>b1 a/3>a1 a/3>b1" + intoA3},
 		"a stale route": {"a/1", func(f *fleet) faults { return faults{Stale: f.faulty("a/9", 0, "c1")} }, "a>c1 a/1>c1 b>c1"},
 		"stale routes beyond the listed ones": {"a/2", func(f *fleet) faults { return faults{Stale: f.faulty("a/9", 1, "b1")} },
 			"a>a1 a>a2 a>a2-later a>a3 a>b1 a/2>a1 a/2>a2 a/2>a2-later a/2>a3 a/2>b1 c>a1 c>a2 c>a2-later c>a3 c>b1"},
@@ -91,7 +93,8 @@ func TestStatusAndMetricNameFaultySiblingRoutes(t *testing.T) {
 	if status.GetConverged() || len(status.GetCauses()) == 0 || status.GetCauses()[0].GetReason() != slimcppb.Reason_REASON_SIBLING_ROUTES {
 		t.Fatalf("with faults: %v", status)
 	}
-	for _, words := range []string{"node a/3 has no route to a/1 for org/ns/a1/", "and 40 more", "stale route to a/9 for org/ns/c1/", "restart the nodes of group a, lowest id first"} {
+	for _, words := range []string{"node a/3 has no route to a/1 for org/ns/a1/", "and 40 more", "stale route to a/9 for org/ns/c1/",
+		"unless a/9 still runs and has only lost slim-cp", "restart the nodes of group a, lowest id first"} {
 		if !strings.Contains(status.GetLines()[0], words) {
 			t.Errorf("%q lacks %q", status.GetLines()[0], words)
 		}
@@ -100,6 +103,10 @@ func TestStatusAndMetricNameFaultySiblingRoutes(t *testing.T) {
 		t.Errorf("the metric is %v, want 42", got)
 	}
 	scrape.WantRise(t, `slimcp_state_faulty_sibling_routes{node_id="a/3"}`, fewer, f.metrics(t))
+	f.setSiblingFaults("a/3", fsm.SiblingFaults{Stale: f.faulty("a/1", 0, "c1")})
+	if line := f.convergence().GetLines()[0]; strings.Contains(line, "unless") {
+		t.Errorf("a sibling whose list was read is in doubt: %q", line)
+	}
 	f.lose("a/3")
 	if lines := f.convergence().GetLines(); slices.ContainsFunc(lines, func(line string) bool { return strings.Contains(line, "lowest id") }) {
 		t.Errorf("a node without a stream is judged: %q", lines)

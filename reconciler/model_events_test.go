@@ -82,6 +82,9 @@ func TestModelWithoutSweeps(t *testing.T) {
 						{world.Segment("ring", "g1~g2", "g2~g3", "g3~g4", "g4~g5", "g5~g1")},
 					},
 				}
+				if seed%5 < 2 {
+					m.shared, m.topologies = false, [][]*slimcppb.Segment{twoHubs(), twoHubs()[1:], {world.Segment("spoke-$group", "$group~g1")}}
+				}
 				defer m.printSteps()
 				m.populate(withServerKeepalive)
 				m.changeTopology()
@@ -92,6 +95,9 @@ func TestModelWithoutSweeps(t *testing.T) {
 					m.judge(repairDeadline())
 				}
 				w.Settle()
+				if !m.shared {
+					m.linkAll() // or the service may need its rule
+				}
 				w.SetRules()
 				w.Settle()
 			})
@@ -108,7 +114,7 @@ func (m *model) changeRules() bool {
 		groups := []string{"g1", "g2", "g3", "g4", "g5"}
 		return &slimcppb.GroupList{Groups: slices.DeleteFunc(groups, func(string) bool { return m.random.IntN(3) == 0 })}
 	}
-	rules := []*slimcppb.NameRule{{Match: "org/ns/service", Announce: some(), Export: some(), Nearest: m.random.IntN(2) == 0}}
+	rules := []*slimcppb.NameRule{{Match: serviceName, Announce: some(), Export: some(), Nearest: m.random.IntN(2) == 0}}
 	rules = rules[:m.random.IntN(2)]
 	if m.rule = nil; len(rules) > 0 {
 		m.rule = rules[0]
@@ -174,7 +180,7 @@ func (m *model) electDuringMove() bool {
 	if m.random.IntN(2) == 0 || !m.drain() {
 		m.changeTopology()
 	}
-	pass(time.Duration(m.random.IntN(300)) * time.Millisecond)
+	m.pass(time.Duration(m.random.IntN(300)) * time.Millisecond)
 	return m.changeLeader()
 }
 
@@ -216,6 +222,23 @@ func (m *model) block() bool {
 	return true
 }
 
+// cutSiblings takes the network from two nodes of a group. No node reports that.
+func (m *model) cutSiblings() bool {
+	group := m.members[m.random.IntN(modelGroups)*modelMembers:]
+	a, b := group[m.random.IntN(modelMembers)].node.ID(), group[m.random.IntN(modelMembers)].node.ID()
+	if a == b || len(m.mends) > 2 {
+		return m.mendOne()
+	}
+	set := func(on bool) {
+		m.note("cut between %s and %s: %v", a, b, on)
+		m.w.Network.CutPeers(a, b, on)
+		m.siblings.cut[[2]string{min(a, b), max(a, b)}] = on
+	}
+	set(true)
+	m.mends = append(m.mends, func() { set(false) })
+	return true
+}
+
 func (m *model) mendOne() bool {
 	if len(m.mends) == 0 {
 		return false
@@ -237,7 +260,7 @@ func (m *model) restartNode(member *member, pause time.Duration) {
 	m.accept(member)
 	m.note("restart %s", member.node.ID())
 	member.node.Kill()
-	pass(pause)
+	m.pass(pause)
 	m.w.Start(member.node)
 }
 

@@ -1,15 +1,16 @@
 package reconciler_test
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 	"testing/synctest"
 	"time"
 
 	"github.com/slim-cp/slim-cp/dataplane"
-	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	dataplanepb "github.com/slim-cp/slim-cp/proto/dataplane/v1"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/test/world"
@@ -23,9 +24,11 @@ const (
 	siblingRoutes = "REASON_SIBLING_ROUTES"
 	nodeHung      = "REASON_NODE_HUNG"
 	pathTooLong   = "REASON_PATH_TOO_LONG"
-	// maxRemedies bounds the rounds of restarts. A restart is a fault too, and may cause a new finding.
-	maxRemedies = 6
+	noPath        = "REASON_NO_PATH"
+	// maxRemedies bounds the rounds of remedies. A restart is a fault too, and may cause a new finding.
+	maxRemedies = 8
 	judgeStep   = 5 * time.Second
+	serviceName = "org/ns/service"
 )
 
 // callerName is the application that each node has for as long as it runs.
@@ -38,64 +41,60 @@ func (m *model) judge(deadline time.Duration) {
 	m.note("the last event")
 	m.finalize() // Before that, the state cannot hold what is found inside a group.
 	if len(m.mends) > 0 {
-		pass(repairDeadline())
+		m.pass(repairDeadline())
 		m.expectExplained(deadline-repairDeadline(), nil)
 		for m.mendOne() {
 		}
 		deadline += time.Minute // A link that has failed for long is dialled once a minute.
 	}
 	for range maxRemedies {
-		pass(repairDeadline())
-		m.expectExplained(deadline-repairDeadline(), []string{siblingRoutes, pathTooLong})
+		m.pass(repairDeadline())
+		m.expectExplained(deadline-repairDeadline(), []string{siblingRoutes, pathTooLong, noPath})
 		if !m.applyRemedies(deadline - repairDeadline()) {
+			m.expectExplained(0, []string{})
+			m.siblings.forget()
 			return
 		}
 	}
-	m.t.Fatalf("after %d rounds of remedies: %v", maxRemedies, m.findings("")[siblingRoutes])
+	m.t.Fatalf("after %d rounds of remedies: %v", maxRemedies, m.findings(""))
 }
 
-// expectExplained fails unless, within some time, each session works or has a cause. If causes are
-// given, no other counts.
+// expectExplained fails unless, within some time, each session works or has a cause. Unless causes
+// is nil, no other counts.
 func (m *model) expectExplained(within time.Duration, causes []string) {
-	for end := time.Now().Add(within); ; pass(judgeStep) {
+	for end := time.Now().Add(within); ; m.pass(judgeStep) {
 		synctest.Wait()
-		if len(m.wedged()) > 0 {
-			causes = nil
+		allowed := causes
+		if causes != nil && len(m.findings("")[nodeHung]) > 0 {
+			allowed = append(slices.Clip(causes), nodeHung, "REASON_LINK_PENDING") // The link waits for the remedy.
 		}
-		failures := m.unexplained(causes)
+		if len(m.wedged()) > 0 {
+			allowed = nil
+		}
+		last := !time.Now().Before(end)
+		failures := m.unexplained(allowed, last)
 		if len(failures) == 0 {
+			m.expectCurrent()
 			return
 		}
-		if !time.Now().Before(end) {
-			m.t.Fatalf("%d sessions fail without a cause:\n  %s\nstatus: %v", len(failures), strings.Join(failures[:min(len(failures), 4)], "\n  "), m.findings(""))
+		if last {
+			m.t.Fatalf("%d sessions and their explanations disagree:\n  %s\nstatus: %v", len(failures), strings.Join(failures[:min(len(failures), 4)], "\n  "), m.findings(""))
 		}
 	}
 }
 
-// applyRemedies waits until all messages arrive or a group has a finding, and restarts such groups.
-// It reports whether there was one.
-func (m *model) applyRemedies(within time.Duration) (applied bool) {
-	for end := time.Now().Add(within); ; pass(judgeStep) {
+// applyRemedies waits until all messages arrive or a finding has a remedy, and applies that. It
+// reports whether there was one.
+func (m *model) applyRemedies(within time.Duration) bool {
+	for end := time.Now().Add(within); ; m.pass(judgeStep) {
 		synctest.Wait()
-		for g := range modelGroups {
-			if group := fmt.Sprint("g", g+1); len(m.findings(group)[siblingRoutes]) > 0 {
-				m.restartGroup(group)
-				applied = true
-			}
-		}
-		for link := range m.w.View().Links() {
-			if link.Live() && link.HungAt > 0 && len(m.findings(link.SourceGroup)[nodeHung]) > 0 {
-				m.restartAll(m.runningIn(link.SourceGroup))
-				applied = true
-			}
-		}
-		if wedged := m.wedged(); len(wedged) > 0 {
-			m.restartAll(wedged)
-			applied = true
+		if m.restartFaulty() || m.preferNearest() {
+			return true
 		}
 		defects := m.w.DeliveryDefects()
-		if applied || len(defects) == 0 {
-			return applied
+		if len(defects) == 0 {
+			// This remedy comes last, since it would hide what else is wrong with the topology.
+			return len(m.findings("")[pathTooLong]) > 0 && m.linkAll()
 		}
 		if !time.Now().Before(end) {
 			m.t.Fatalf("without a finding:\n  %s", strings.Join(defects, "\n  "))
@@ -103,12 +102,45 @@ func (m *model) applyRemedies(within time.Duration) (applied bool) {
 	}
 }
 
-// restartGroup is the remedy for wrong routes between siblings. The finding must be true.
-func (m *model) restartGroup(group string) {
-	if !siblingsDisagree(m.runningIn(group)) {
-		m.t.Fatalf("a false finding: %v", m.findings(group)[siblingRoutes])
+// restartFaulty is the remedy for wrong routes between siblings, and for nodes that hang.
+func (m *model) restartFaulty() bool {
+	before := len(m.steps)
+	for g := range modelGroups {
+		if group := fmt.Sprint("g", g+1); len(m.findings(group)[siblingRoutes]) > 0 {
+			m.restartAll(m.runningIn(group))
+		}
 	}
-	m.restartAll(m.runningIn(group))
+	for link := range m.w.View().Links() {
+		if link.Live() && link.HungAt > 0 && len(m.findings(link.SourceGroup)[nodeHung]) > 0 {
+			m.restartAll(m.runningIn(link.SourceGroup))
+		}
+	}
+	m.restartAll(m.wedged())
+	return len(m.steps) > before
+}
+
+// preferNearest is the remedy for a service in several segments: a rule, and an instance in each
+// group that joins segments. In the models' topologies no others than g1 to g3 do.
+func (m *model) preferNearest() bool {
+	if len(m.findings("")[noPath]) == 0 {
+		return false
+	}
+	m.rule = &slimcppb.NameRule{Match: serviceName, Nearest: true}
+	m.note("rules %v", m.rule)
+	m.w.SetRules(m.rule)
+	for _, group := range []string{"g1", "g2", "g3"} {
+		if running := m.runningIn(group); len(running) > 0 {
+			m.announceAt(running[0], instancePrefix+running[0].node.ID()+"-0")
+		}
+	}
+	return true
+}
+
+// linkAll is the remedy for a path that is too long.
+func (m *model) linkAll() bool {
+	m.note("topology mesh")
+	m.w.SetTopology(world.Segment("mesh", "*~*"))
+	return true
 }
 
 // wedged returns the nodes that hang in a dial without a bound, and so have not noticed the end of
@@ -128,36 +160,13 @@ func (m *model) runningIn(group string) []*member {
 func (m *model) restartAll(members []*member) {
 	for _, member := range members {
 		m.restartNode(member, 0)
-		pass(judgeStep)
+		m.pass(judgeStep)
 	}
-}
-
-// siblingsDisagree reports whether a node's routes to its siblings are not what these offer.
-func siblingsDisagree(members []*member) bool {
-	routes, offers := map[[3]string]bool{}, map[[3]string]bool{}
-	for _, member := range members {
-		id := member.node.ID()
-		for _, entry := range member.node.Table() {
-			name := dataplane.FormatName(entry.Name)
-			for _, over := range entry.Connections {
-				if over.Type == controllerpb.ConnectionType_CONNECTION_TYPE_PEER {
-					routes[[3]string{id, member.node.Group() + "/" + over.Peer, name}] = true
-					continue
-				}
-				for _, sibling := range members {
-					if sibling != member {
-						offers[[3]string{sibling.node.ID(), id, name}] = true
-					}
-				}
-			}
-		}
-	}
-	return !maps.Equal(routes, offers)
 }
 
 // findings returns the messages of "status" about a group, or about all, by their reason.
 func (m *model) findings(group string) map[string][]string {
-	status, err := operatorOf(m.w).Convergence(callContext(m.t), &slimcppb.ConvergenceRequest{Group: group})
+	status, err := operatorOf(m.w).Convergence(callContext(m.t), &slimcppb.ConvergenceRequest{Group: group, Verbose: true})
 	if err != nil {
 		m.t.Fatal(err)
 	}
@@ -168,51 +177,68 @@ func (m *model) findings(group string) map[string][]string {
 	return found
 }
 
-// question is a name as "explain route" takes it, and the node that asks.
-type question struct{ name, node string }
+// session is one direction between two applications. A reply is a session of its own here, so each
+// direction needs a cause of its own.
+type session struct {
+	from *dataplane.Node
+	name string    // as "explain route" takes it
+	to   []*member // the nodes that have the name
+	lost string    // what goes wrong; empty if nothing does
+}
 
-// unexplained returns the sessions that fail although no finding explains them.
-func (m *model) unexplained(causes []string) (failures []string) {
-	reaches, findings := m.w.Reaches(), m.findings("")
-	running := slices.DeleteFunc(slices.Clone(m.members), isStopped)
-	answers := map[question]*slimcppb.Explanation{}
-	check := func(session string, questions ...question) {
-		var said []string
-		for _, q := range questions {
-			if answers[q] == nil {
-				answers[q] = explainRoute(m.t, m.w, q.name, q.node)
-			}
-			if !answers[q].GetWorks() && agrees(answers[q], findings, causes) {
-				return
-			}
-			said = append(said, fmt.Sprintf("explain from %s: works %v, %v: %q", q.node, answers[q].GetWorks(), answers[q].GetReason(), answers[q].GetLines()))
+// sessions returns what the applications that should talk experience.
+func (m *model) sessions() (all []session) {
+	reaches, running := m.w.Reaches(), slices.DeleteFunc(slices.Clone(m.members), isStopped)
+	loss := func(share float64) string {
+		if share > 1-1e-9 {
+			return ""
 		}
-		failures = append(failures, session+"\n    "+strings.Join(said, "\n    ")+"\n    routes: "+routesOf(running, questions[0].name))
+		return fmt.Sprintf("%.0f %% arrive", 100*share)
 	}
-	way := func(from, to *dataplane.Node) question {
-		return question{world.Key(callerName(to)).String(), from.ID()}
-	}
-	service := dataplane.NewName("org", "ns", "service", ^uint64(0), ^uint64(0))
 	for _, caller := range running {
 		from := caller.node
 		for _, other := range running {
-			// Each session needs both directions, so each direction must have a cause of its own.
-			if share := m.w.Network.Share(from.ID(), callerName(other.node)); share < 1 && reaches(from.Group(), other.node.Group()) {
-				check(fmt.Sprintf("%.0f %% from %s to %s", 100*share, from.ID(), other.node.ID()), way(from, other.node), way(other.node, from))
+			if name := callerName(other.node); reaches(from.Group(), other.node.Group()) {
+				all = append(all, session{from, world.Key(name).String(), []*member{other}, loss(m.w.Network.Share(from.ID(), name))})
 			}
 		}
-		if !slices.ContainsFunc(running, func(host *member) bool { return m.serves(host, from.Group(), reaches) }) {
-			continue
-		}
-		there := question{"org/ns/service", from.ID()}
-		share, servers := m.w.Network.Serve(from.ID(), service)
-		if share < 1 {
-			check(fmt.Sprintf("%.0f %% from %s to the service", 100*share, from.ID()), there)
-		}
+		hosts := slices.DeleteFunc(slices.Clone(running), func(host *member) bool { return !m.serves(host, from.Group(), reaches) })
+		share, servers := m.w.Network.Serve(from.ID(), dataplane.NewName("org", "ns", "service", ^uint64(0), ^uint64(0)))
+		lost := loss(share)
 		for _, id := range servers {
 			if !reaches(m.w.Network.Node(id).Group(), from.Group()) {
-				check(fmt.Sprintf("the service at %s has no way back to %s", id, from.ID()), there)
+				lost = "there is no way back from " + id
 			}
+		}
+		if len(hosts) > 0 {
+			all = append(all, session{from, serviceName, hosts, lost})
+		}
+	}
+	return all
+}
+
+// unexplained returns the sessions that fail although "explain" says that they work, and those for
+// which it fails with a reason that "status" does not bear out. Unless all are wanted, it stops at the
+// first. Lost sessions come first, which saves most of the time while a fault lasts.
+func (m *model) unexplained(causes []string, all bool) (failures []string) {
+	known := map[string]map[string][]string{}
+	findings := func(group string) map[string][]string {
+		if known[group] == nil {
+			known[group] = m.findings(group)
+		}
+		return known[group]
+	}
+	m.siblings.sample(m.w.View(), m.members)
+	for _, s := range slices.SortedStableFunc(slices.Values(m.sessions()), func(a, b session) int { return strings.Compare(b.lost, a.lost) }) {
+		answer := explainRoute(m.t, m.w, s.name, s.from.ID())
+		counts := causes == nil || slices.Contains(causes, answer.GetReason().String())
+		if answer.GetWorks() && s.lost == "" || !answer.GetWorks() && (counts || s.lost == "") && m.agrees(s, answer, findings) {
+			continue
+		}
+		failures = append(failures, fmt.Sprintf("from %s to %s: %s\n    explain: works %v, %v: %q\n    routes: %s", s.from.ID(), s.name, cmp.Or(s.lost, "all arrive"),
+			answer.GetWorks(), answer.GetReason(), answer.GetLines(), routesOf(slices.DeleteFunc(slices.Clone(m.members), isStopped), s.name)))
+		if !all {
+			break
 		}
 	}
 	return failures
@@ -244,23 +270,33 @@ func (m *model) serves(host *member, group string, reaches func(from, to string)
 		reaches(group, own) && allows(m.rule.GetAnnounce(), own) && allows(m.rule.GetExport(), group)
 }
 
-// agrees reports whether "status" has the reason for which "explain" fails. The names and paths of a
-// node that is away are gone, and "status" names the node.
-func agrees(explanation *slimcppb.Explanation, findings map[string][]string, causes []string) bool {
-	// An explanation has only the first of its reasons, but the text of each finding on the way.
-	if slices.ContainsFunc(findings[siblingRoutes], func(text string) bool { return slices.Contains(explanation.GetLines(), text) }) {
-		return true
+var groupsOnTheWay = regexp.MustCompile(`g\d( → g\d)+`)
+
+// agrees reports whether "status" has the reason for which "explain" fails, and has it of something
+// that this session depends on.
+func (m *model) agrees(s session, answer *slimcppb.Explanation, findings func(group string) map[string][]string) bool {
+	names := func(reason, text string) bool {
+		return slices.ContainsFunc(findings("")[reason], func(finding string) bool { return strings.Contains(finding, text) })
 	}
-	reason := explanation.GetReason().String()
-	if slices.ContainsFunc(explanation.GetLines(), func(line string) bool { return strings.Contains(line, "a message passes 6 at most") }) && len(findings[pathTooLong]) > 0 {
-		return true
+	away := func(id string) bool { return names("REASON_NODE_GONE", id) || names("REASON_NODE_DISCONNECTED", id) }
+	hostIsAway := slices.ContainsFunc(s.to, func(host *member) bool { return away(host.node.ID()) })
+	reason, said := answer.GetReason().String(), strings.Join(answer.GetLines(), "\n")
+	switch reason {
+	case "REASON_NODE_DISCONNECTED":
+		return away(s.from.ID())
+	case "REASON_NAME_NOT_ANNOUNCED", "REASON_NAME_REFUSED", "REASON_NAME_NOT_EXPORTED":
+		return hostIsAway // The names of a node that is away are gone.
+	case noPath:
+		// So are the paths through a group whose nodes have all departed.
+		gone := slices.ContainsFunc(m.members, func(other *member) bool {
+			return other.running && names("REASON_GROUP_DISCONNECTED", "group "+other.node.Group()+" has no connected node")
+		})
+		return hostIsAway || gone && strings.Contains(said, "there is no way") || s.name == serviceName && names(noPath, "no way back")
+	case siblingRoutes:
+		return slices.ContainsFunc(findings("")[reason], func(finding string) bool {
+			return strings.Contains(said, finding) && (s.lost == "" || m.siblings.misroutes(strings.Fields(finding)[1], s.name))
+		})
 	}
-	if reason == "REASON_LINK_PENDING" && len(findings[nodeHung]) > 0 {
-		return true // The link waits for the remedy of that finding.
-	}
-	if causes != nil && !slices.Contains(causes, reason) {
-		return false
-	}
-	away := len(findings["REASON_NODE_GONE"])+len(findings["REASON_NODE_DISCONNECTED"]) > 0
-	return len(findings[reason]) > 0 || away && slices.Contains([]string{"REASON_NAME_NOT_ANNOUNCED", "REASON_NO_PATH", "REASON_GROUP_DISCONNECTED", "REASON_NODE_DISCONNECTED"}, reason)
+	way := strings.Join(append(groupsOnTheWay.FindAllString(said, -1), s.from.Group()), " → ")
+	return slices.ContainsFunc(strings.Split(way, " → "), func(group string) bool { return len(findings(group)[reason]) > 0 })
 }

@@ -1,6 +1,7 @@
 package reconciler_test
 
 import (
+	"cmp"
 	"context"
 	"flag"
 	"fmt"
@@ -24,7 +25,7 @@ import (
 
 var (
 	modelSeed = flag.Uint64("model.seed", 0, "replay the round of the model test with this seed; 0: the default rounds")
-	modelLong = flag.Int("model.rounds", 0, "number of rounds of the model test, of random seeds; 0: the default rounds")
+	modelLong = flag.Int("model.rounds", 0, "number of rounds of the model test, of random seeds or from -model.seed on; 0: the default rounds")
 	modelLog  = flag.Bool("model.log", false, "print the events of the model test, and the control plane's log there and in tests with sites")
 )
 
@@ -40,16 +41,14 @@ const (
 
 // TestModel lets a fleet live through a random life and checks, whenever it has
 // come to rest, that everything is as topology and applications ask. A round
-// that fails names its seed; -model.seed replays it.
+// that fails names its seed. -model.seed plays the same steps again, but goroutines may take
+// other turns, so a rare failure needs -count.
 func TestModel(t *testing.T) {
 	suite.Heavy(t)
 	seeds := modelSeeds(sweptRounds)
 	counts := map[string]int{}
 	for _, seed := range seeds {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) { playRound(t, seed, counts) })
-		if t.Failed() {
-			t.Fatalf("replay with: go test ./reconciler -run TestModel -model.seed %d", seed)
-		}
 	}
 	for _, kind := range slices.Sorted(maps.Keys(counts)) {
 		t.Logf("%6d × %s", counts[kind], kind)
@@ -61,18 +60,16 @@ func TestModel(t *testing.T) {
 
 // modelSeeds returns the seeds of the rounds that the flags ask for.
 func modelSeeds(rounds int) []uint64 {
+	first := max(*modelSeed, 1)
+	switch {
+	case *modelLong > 0:
+		rounds, first = *modelLong, cmp.Or(*modelSeed, 1+rand.Uint64N(1<<48))
+	case *modelSeed != 0:
+		rounds = 1
+	}
 	seeds := make([]uint64, rounds)
 	for i := range seeds {
-		seeds[i] = uint64(i + 1)
-	}
-	switch {
-	case *modelSeed != 0:
-		seeds = []uint64{*modelSeed}
-	case *modelLong > 0:
-		seeds = make([]uint64, *modelLong)
-		for i := range seeds {
-			seeds[i] = rand.Uint64()
-		}
+		seeds[i] = first + uint64(i)
 	}
 	return seeds
 }
@@ -129,7 +126,8 @@ type model struct {
 	steps      []string
 	rule       *slimcppb.NameRule // of the service; nil: none
 	// mends end the faults that last until the world rests, and that the control plane cannot end.
-	mends []func()
+	mends    []func()
+	siblings siblingWatch
 }
 
 type member struct {
@@ -171,6 +169,7 @@ func modelSchema(seed uint64) uint32 {
 }
 
 func (m *model) populate(common ...func(*dataplane.NodeOptions)) {
+	m.siblings.cut = map[[2]string]bool{}
 	for g := range modelGroups {
 		for i := range modelMembers {
 			changes := slices.Clone(common)
@@ -255,6 +254,7 @@ var events = []event{
 	{"outcome unknown", 4, (*model).forgetOutcome},
 	{"leader", 3, (*model).changeLeader},
 	{"restart", 3, (*model).restart},
+	{"cut siblings", 3, (*model).cutSiblings},
 }
 
 func (m *model) step() {
@@ -281,11 +281,11 @@ func (m *model) step() {
 func (m *model) pause() {
 	switch m.random.IntN(20) {
 	case 0:
-		pass(time.Duration(m.random.IntN(40_000)) * time.Millisecond)
+		m.pass(time.Duration(m.random.IntN(40_000)) * time.Millisecond)
 	case 1, 2, 3, 4:
-		pass(time.Duration(m.random.IntN(3000)) * time.Millisecond)
+		m.pass(time.Duration(m.random.IntN(3000)) * time.Millisecond)
 	case 5, 6, 7, 8, 9, 10:
-		pass(time.Duration(m.random.IntN(50)) * time.Millisecond)
+		m.pass(time.Duration(m.random.IntN(50)) * time.Millisecond)
 	}
 }
 
@@ -327,7 +327,7 @@ func (m *model) accept(member *member) {
 			member.accepted = time.Now()
 		}
 	}
-	pass(max(time.Until(member.accepted.Add(acceptTime)), 0))
+	m.pass(max(time.Until(member.accepted.Add(acceptTime)), 0))
 }
 
 func (m *model) setRefusing(member *member, on bool) {
@@ -432,10 +432,12 @@ func (m *model) announce() bool {
 			text = fmt.Sprintf("shared-%d", m.random.IntN(2))
 		}
 	case 2:
-		if m.shared {
-			text = instancePrefix + text
-		}
+		text = instancePrefix + text
 	}
+	return m.announceAt(member, text)
+}
+
+func (m *model) announceAt(member *member, text string) bool {
 	if member.names[text] {
 		return false
 	}
@@ -540,7 +542,7 @@ func (m *model) stallLog() bool {
 func (m *model) changeLeader() bool {
 	m.note("leader")
 	m.w.Resign()
-	pass(time.Duration(m.random.IntN(3000)) * time.Millisecond)
+	m.pass(time.Duration(m.random.IntN(3000)) * time.Millisecond)
 	m.w.Lead()
 	return true
 }

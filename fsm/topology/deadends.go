@@ -2,13 +2,13 @@ package topology
 
 import "slices"
 
-// A session needs a way there and a way back (protocol N10). Say that tenants a and b each have a
-// segment with hub h, and a service runs in h and in a. Then h has a route to the instance in a, and
-// passes the first messages of b's sessions on over it. But a has no route to b, so b gets no reply.
-// That is a dead end, and the instance in h could have served b.
-
-// DeadEnd is a caller whose sessions come to a server that has no way back.
-type DeadEnd struct{ Caller, Server string }
+// A session needs a way there and a way back (protocol N10). Say that tenants c and e each have a
+// segment with the hubs a and b, and a service runs in both hubs. Now e loses its link with a. Its
+// first messages come to b, which passes them on through c to a. But a has no way back to e. That
+// is a dead end, and b could have served e. So b loses its route to the instance in a.
+//
+// Segments alone can make a dead end too. That one stays: the name may be that of clients, which
+// nobody calls, and whose replies need every route.
 
 // Reaches reports whether a group has a path without blocked pairs to the names of another.
 func (g *Graph) Reaches(from, to string) bool {
@@ -33,10 +33,48 @@ func (g *Graph) replies(server, caller string) bool {
 	return g.Reaches(server, caller)
 }
 
-// avoidDeadEnds takes the paths over blocked pairs from the callers that another instance can serve.
-// It returns a dead end that remains for such a caller, if there is one. Each instance has one
-// group, in the order of groups.
-func (g *Graph) avoidDeadEnds(service Service, groups []string, all []instance) DeadEnd {
+// avoidDeadEnds takes routes from instances that blocked pairs keep from answering. It returns, by
+// the group of an instance, a caller for whose sake it has lost routes that are not blocked
+// themselves. Each instance has one group, in the order of groups.
+func (g *Graph) avoidDeadEnds(service Service, groups []string, all []instance) map[string]string {
+	g.dropBlockedPaths(service, groups, all)
+	if g.SegmentCount() == 1 {
+		return nil // every path that is left is also a way back
+	}
+	onwards, spared, repairs := onwardsOf(groups, all), map[string]string{}, 0
+	for _, caller := range service.callers(anyHop(onwards)) {
+		answers := func(group string) bool { return slices.Contains(groups, group) && g.Reaches(group, caller) }
+		cutOff := func(group string) bool {
+			return !g.Reaches(group, caller) && g.Forest([]string{caller}).Path(group, caller) != nil
+		}
+		if !slices.ContainsFunc(Servers(onwards, caller), cutOff) {
+			continue
+		}
+		tried := slices.Clone(all)
+		for i, goal := range groups {
+			if cutOff(goal) {
+				tried[i] = instance{goal: all[i][goal].avoiding(service, answers)}
+			}
+		}
+		// No route is taken in vain.
+		after := onwardsOf(groups, tried)
+		if !slices.ContainsFunc(Servers(after, caller), func(end string) bool { return !answers(end) }) {
+			for i, goal := range groups {
+				if len(tried[i][goal]) < len(all[i][goal]) {
+					all[i], spared[goal] = tried[i], caller
+				}
+			}
+			onwards = after
+		}
+		if repairs++; repairs == maxRepairs {
+			break
+		}
+	}
+	return spared
+}
+
+// dropBlockedPaths takes the paths over blocked pairs from the callers that another instance can serve.
+func (g *Graph) dropBlockedPaths(service Service, groups []string, all []instance) {
 	served := map[string]bool{} // by caller; looked up only
 	canBeServed := func(caller string) bool {
 		if _, known := served[caller]; !known {
@@ -51,7 +89,6 @@ func (g *Graph) avoidDeadEnds(service Service, groups []string, all []instance) 
 		}
 		return served[caller]
 	}
-	onwards := map[string][]string{}
 	for i, goal := range groups {
 		whole, kept := all[i][goal], way{}
 		for _, caller := range service.callers(whole) {
@@ -64,28 +101,49 @@ func (g *Graph) avoidDeadEnds(service Service, groups []string, all []instance) 
 			}
 		}
 		all[i] = instance{goal: kept}
-		for from, to := range kept { // any order: each has a list of its own
+	}
+}
+
+// avoiding returns the paths of a service's callers that neither begin at certain groups nor pass them.
+func (w way) avoiding(service Service, shunned func(group string) bool) way {
+	kept := way{}
+	for _, caller := range service.callers(w) {
+		at := caller
+		for w[at] != "" && !shunned(at) {
+			at = w[at]
+		}
+		if w[at] == "" {
+			kept.copyPath(w, caller)
+		}
+	}
+	return kept
+}
+
+// onwardsOf returns for each group the peers to which it has a route of any instance.
+func onwardsOf(groups []string, all []instance) map[string][]string {
+	onwards := map[string][]string{}
+	for i, goal := range groups {
+		for from, to := range all[i][goal] { // any order: each has a list of its own
 			if !slices.Contains(onwards[from], to) {
 				onwards[from] = append(onwards[from], to)
 			}
 		}
 	}
-	callers := way{}
-	for from, peers := range onwards { // any order: each sets a place of its own
-		callers[from] = peers[0]
-	}
-	for _, caller := range service.callers(callers) {
-		for _, server := range servers(onwards, caller) {
-			if !g.replies(server, caller) && canBeServed(caller) {
-				return DeadEnd{Caller: caller, Server: server}
-			}
-		}
-	}
-	return DeadEnd{}
+	return onwards
 }
 
-// servers returns the groups at which a caller's first messages end: they have no route but back.
-func servers(onwards map[string][]string, caller string) (ends []string) {
+// anyHop returns a way that has a hop for each group with a route.
+func anyHop(onwards map[string][]string) way {
+	hops := way{}
+	for from, peers := range onwards { // any order: each sets a place of its own
+		hops[from] = peers[0]
+	}
+	return hops
+}
+
+// Servers returns the groups at which a caller's first messages end: they have no route but back.
+// Onwards has for each group the peers to which it routes any instance of the service.
+func Servers(onwards map[string][]string, caller string) (ends []string) {
 	seen := map[[2]string]bool{}
 	for queue := [][2]string{{"", caller}}; len(queue) > 0; queue = queue[1:] {
 		previous, group, last := queue[0][0], queue[0][1], true
@@ -109,27 +167,4 @@ func (g *Graph) Alone(group string) bool {
 		return false
 	}
 	return !g.Branches(group) && !g.ReachesFar(group)
-}
-
-// CallsAnew returns the segments in which a group may be the first caller to meet a dead end. There
-// are none if it is alone with a hub that has two more such tenants: wherever the hub passes a
-// session on to, one of these meets that dead end too.
-func (g *Graph) CallsAnew(group string) []Segment {
-	if g.SegmentCount() == 1 {
-		return nil // only a blocked pair makes a dead end there, and KeepsPaths knows of these
-	}
-	if hub := g.Neighbors(group); len(hub) == 1 && g.Alone(group) {
-		var others []string
-		for r := range g.of(hub[0]) {
-			for peer := range g.graphOf(r.source).Neighbors(hub[0]) {
-				if peer == group || !g.Alone(peer) {
-					break
-				}
-				if others = append(others, peer); len(others) == 2 {
-					return nil
-				}
-			}
-		}
-	}
-	return g.segmentsOf(group)
 }

@@ -16,7 +16,7 @@ const (
 	// maxLayoutHops bounds the cache of layouts, in hops and forests.
 	maxLayoutHops = 2 << 20
 	// maxRepairs bounds how many instances of a service are tried with routes beside the shared
-	// tree. Each attempt costs all routes of the service.
+	// tree, and for how many callers a dead end is closed. Each attempt costs all routes of the service.
 	maxRepairs = 16
 	// farAway and unreachable are bits of a distance, above any number of links.
 	farAway, unreachable = 1 << 29, 1 << 30
@@ -32,7 +32,7 @@ type Service struct {
 	Nearest bool
 	// Away says of a group that the nodes of all its instances have long been without a stream.
 	Away map[string]bool
-	// Replies keeps sessions away from instances that have no way back.
+	// Replies keeps sessions away from instances whose way back is blocked.
 	Replies bool
 	// Limited gives routes only to the groups of the Audience, and to those on their way.
 	Limited  bool
@@ -52,8 +52,9 @@ type Layout struct {
 	forests map[string]*Forest // by site
 	// Root is the first group of the tree that the instances share; empty if each has its own.
 	Root string
-	// DeadEnd is why callers use the nearest instances although no rule says so; zero if they do not.
-	DeadEnd DeadEnd
+	// Spared has, by the group of an instance, a caller that it cannot answer, and for whose sake it
+	// has lost routes.
+	Spared map[string]string
 }
 
 // Forest returns the forest of the instances that these groups announce.
@@ -110,12 +111,7 @@ func (g *Graph) buildLayout(service Service) *Layout {
 	}
 	// A channel needs every route of its groups.
 	if service.Replies && !service.Nearest && !slices.ContainsFunc(sites, func(site []string) bool { return len(site) > 1 }) {
-		if deadEnd := g.avoidDeadEnds(service, groups, chosen); deadEnd != (DeadEnd{}) {
-			service.Nearest = true
-			layout = g.buildLayout(service)
-			layout.DeadEnd = deadEnd
-			return layout
-		}
+		layout.Spared = g.avoidDeadEnds(service, groups, chosen)
 	}
 	for i, site := range service.Sites {
 		ways := instance{}

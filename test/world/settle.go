@@ -110,7 +110,7 @@ func (w *World) Defects() []string {
 // DeliveryDefects returns the messages that do not arrive as they should.
 func (w *World) DeliveryDefects() (defects []string) {
 	for _, defect := range w.Network.Matrix().Complete(w.reach().Reaches) {
-		if w.strayCall(defect) || w.avoidsDeadEnd(defect) {
+		if w.strayCall(defect) {
 			continue
 		}
 		// The topology asks for a path that is too long, and a rule for one that is missing.
@@ -135,22 +135,6 @@ func (w *World) strayCall(defect dataplane.Defect) bool {
 		}
 	}
 	return true
-}
-
-// avoidsDeadEnd reports whether a message is missing because its service uses the nearest instances,
-// so that each session gets a reply (protocol N10).
-func (w *World) avoidsDeadEnd(defect dataplane.Defect) bool {
-	if defect.Kind != dataplane.Missing {
-		return false
-	}
-	view := w.View()
-	for name := range view.NamesOf(defect.Node) {
-		if record, ok := view.NameRecord(name); ok && name.String() == defect.Name {
-			caller, _ := view.DeadEnd(view.ClassOf(record))
-			return caller != ""
-		}
-	}
-	return false
 }
 
 func (w *World) converging() []string {

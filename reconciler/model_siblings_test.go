@@ -1,0 +1,155 @@
+package reconciler_test
+
+import (
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/slim-cp/slim-cp/fsm"
+	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
+	"github.com/slim-cp/slim-cp/test/world"
+)
+
+// This file knows from the nodes' own tables which routes between siblings are wrong. It fails a
+// round in which a finding names another one.
+
+// watchStep is shorter than the time between the two readings that a finding needs.
+const watchStep = 2 * time.Second
+
+// wrongRoute is a route to a sibling that a node lacks, or that it keeps.
+type wrongRoute struct {
+	node  string
+	name  fsm.Name
+	stale bool
+}
+
+type siblingWatch struct {
+	// now has the wrong routes of the last sample, and earlier those of all since the last judgement.
+	now, earlier map[wrongRoute]bool
+	// unknowable are the routes to a sibling that runs without a stream, for names that the state does
+	// not know it to announce. No list tells them from routes to a dead one, and a finding says so.
+	unknowable map[wrongRoute]bool
+	// cut are the pairs of siblings without a network, and unheard the routes over these, by the node
+	// to which they lead.
+	cut     map[[2]string]bool
+	unheard map[wrongRoute]bool
+	// index and steps are those of the state and the model at the last sample.
+	index uint64
+	steps int
+}
+
+// pass lets time pass, and checks the findings meanwhile. A finding may outlast its fault for a
+// while, but it must have been true.
+func (m *model) pass(d time.Duration) {
+	for ; d > 0; d -= watchStep {
+		pass(min(d, watchStep))
+		view, watch := m.w.View(), &m.siblings
+		if d < watchStep/2 || view.Index() == watch.index && len(m.steps) == watch.steps && !m.stalled {
+			continue
+		}
+		watch.index, watch.steps = view.Index(), len(m.steps)
+		watch.sample(view, m.members)
+		for _, found := range foundRoutes(view) {
+			if !watch.earlier[found] {
+				m.t.Fatalf("a false finding: %+v\n  routes: %s", found, routesOf(m.members, found.name.String()))
+			}
+		}
+	}
+}
+
+// expectCurrent fails if a finding stays although its fault is gone.
+func (m *model) expectCurrent() {
+	outdated := func() []wrongRoute {
+		m.siblings.sample(m.w.View(), m.members)
+		return slices.DeleteFunc(foundRoutes(m.w.View()), func(found wrongRoute) bool { return m.siblings.now[found] || m.siblings.unknowable[found] })
+	}
+	for _, found := range outdated() {
+		for end := time.Now().Add(lookTime); slices.Contains(outdated(), found); m.pass(judgeStep) {
+			if !time.Now().Before(end) {
+				m.t.Fatalf("a finding that is no longer true: %+v\n  routes: %s", found, routesOf(m.members, found.name.String()))
+			}
+		}
+	}
+}
+
+// foundRoutes returns the routes that the findings of "status" name.
+func foundRoutes(view *fsm.View) (found []wrongRoute) {
+	for node := range view.Nodes() {
+		if node.SiblingFaults == nil || !node.Connected() {
+			continue
+		}
+		for _, name := range node.SiblingFaults.Missing.Names {
+			found = append(found, wrongRoute{node.ID, name, false})
+		}
+		for _, name := range node.SiblingFaults.Stale.Names {
+			found = append(found, wrongRoute{node.ID, name, true})
+		}
+	}
+	return found
+}
+
+// sample compares each node's routes to its siblings with what these offer.
+func (s *siblingWatch) sample(view *fsm.View, members []*member) {
+	type route struct {
+		from, to string
+		name     fsm.Name
+	}
+	held, offered := map[route]bool{}, map[route]bool{}
+	running := slices.DeleteFunc(slices.Clone(members), isStopped)
+	for _, member := range running {
+		id, group := member.node.ID(), member.node.Group()
+		for _, entry := range member.node.Table() {
+			name := world.Key(entry.Name)
+			for _, over := range entry.Connections {
+				if over.Type == controllerpb.ConnectionType_CONNECTION_TYPE_PEER {
+					held[route{id, group + "/" + over.Peer, name}] = true
+					continue
+				}
+				for _, sibling := range running {
+					if sibling != member && sibling.node.Group() == group {
+						offered[route{sibling.node.ID(), id, name}] = true
+					}
+				}
+			}
+		}
+	}
+	s.now, s.unknowable, s.unheard = map[wrongRoute]bool{}, map[wrongRoute]bool{}, map[wrongRoute]bool{}
+	for r := range held {
+		sibling, known := view.Node(r.to)
+		switch {
+		case !offered[r]:
+			s.now[wrongRoute{r.from, r.name, true}] = true
+		case (!known || !sibling.Connected()) && !slices.Contains(slices.Collect(view.NamesOf(r.to)), r.name):
+			s.unknowable[wrongRoute{r.from, r.name, true}] = true
+		}
+		if s.cut[[2]string{r.from, r.to}] {
+			s.unheard[wrongRoute{node: r.to, name: r.name}] = true
+		}
+	}
+	for r := range offered {
+		if !held[r] {
+			s.now[wrongRoute{r.from, r.name, false}] = true
+		}
+	}
+	if s.earlier == nil {
+		s.forget()
+	}
+	maps.Copy(s.earlier, s.now)
+	maps.Copy(s.earlier, s.unknowable)
+}
+
+func (s *siblingWatch) forget() { s.earlier = maps.Clone(s.now) }
+
+// misroutes reports whether a node has a wrong route for a name, or for an instance of a service, or
+// does not hear a sibling that sends it that name.
+func (s *siblingWatch) misroutes(node, name string) bool {
+	for _, routes := range []map[wrongRoute]bool{s.now, s.unheard} {
+		for wrong := range routes {
+			if wrong.node == node && strings.HasPrefix(wrong.name.String(), name) {
+				return true
+			}
+		}
+	}
+	return false
+}

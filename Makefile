@@ -74,12 +74,18 @@ interop: venv venv2 ## real SLIM nodes and applications; those of one replica ag
 	go test -count=1 -timeout 10m -parallel 4 -tags interop ./test/interop -args -releases 2,3
 	go test -count=1 -timeout 10m -parallel 4 -tags interop -run '^TestScenario(0|1|2[0-2])' ./test/interop -args -followers -releases 3
 
-.PHONY: drills drills-ci
+.PHONY: drills drills-ci nemesis nemesis-ci
 drills: venv ## what faults cost the messages between real nodes; as root: DRILLS="-drills.rows 2,5 -drills.runs 3"
-	$(call with_tools,drills) go test -count=1 -timeout 90m -tags drills -v ./test/drills -args $(DRILLS)
+	$(call with_tools,drills) go test -count=1 -timeout 90m -tags drills -v -skip '^TestNemesis' ./test/drills -args $(DRILLS)
 
 drills-ci: DRILLS = -drills.rows 1-acceptor-stopped/tls/unbounded,2-dialler-power/tls/default,4-link-blocked/tls/unbounded,6-transit-power/plain/default,9-link-moves/plain/default
 drills-ci: drills ## five of the worst faults
+
+nemesis: venv ## random faults with real nodes, five minutes at most for a seed; as root: NEMESIS="-nemesis.seed 7 -nemesis.seeds 20"
+	go test -count=1 -timeout 0 -tags drills -v -run '^TestNemesis' ./test/drills -args $(NEMESIS)
+
+nemesis-ci: NEMESIS = -nemesis.seed 1
+nemesis-ci: nemesis ## one short seed
 
 spire: venv venv2 ## real nodes that register with SPIRE itself, which is built once: some eight minutes
 	go test -count=1 -timeout 10m -tags spire -v ./test/spire -args -spire "$$(scripts/spire.sh)"

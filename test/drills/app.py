@@ -5,6 +5,9 @@
 "talk" sends on one session without retries; "call" opens a session for each message;
 "serve" announces one more name.
 Each line of the output is "sent" or "got", a flow, a number and the time in microseconds.
+
+A line "TAG NAME SESSIONS" of the input opens so many sessions and asks questions on each.
+The output then has "asked", the tag, and the number of sessions that got every answer.
 """
 
 import asyncio
@@ -22,6 +25,8 @@ SESSION_TIMEOUT = 3
 # Every tenth message gets a reply. A sender that hears only heartbeats takes the receiver
 # for offline when two of them are lost, and drops messages long after the outage.
 REPLY = "alive"
+# A stale route loses every second message, so one question would not show it.
+QUESTIONS = ("?1", "?2", "?3", "?4")
 SECRET = "a-secret-for-drills-of-32-characters-or-more"
 
 # The event loop holds its tasks only weakly.
@@ -46,7 +51,9 @@ async def receive(session: slim.Session) -> None:
     with contextlib.suppress(slim.SlimError):  # The other side has closed the session.
         while True:
             message = (await session.get_message_async(None)).payload.decode()
-            if message != REPLY:
+            if message in QUESTIONS:
+                spawn(post(session, "!" + message))
+            elif message != REPLY:
                 report("got", message)
                 if message.endswith("9"):
                     spawn(post(session, REPLY))
@@ -97,6 +104,36 @@ async def call(app: slim.App, flow: str, to: str) -> None:
         await asyncio.sleep(CALL_PERIOD)
 
 
+async def is_answered(app: slim.App, to: str) -> bool:
+    if (session := await open_session(app, to)) is None:
+        return False
+    missing = {"!" + question for question in QUESTIONS}
+    with contextlib.suppress(TimeoutError, slim.SlimError):
+        async with asyncio.timeout(SESSION_TIMEOUT):
+            for question in QUESTIONS:
+                await post(session, question)
+            while missing:
+                missing.discard((await session.get_message_async(None)).payload.decode())
+    with contextlib.suppress(slim.SlimError):
+        await app.delete_session_async(session)
+    return not missing
+
+
+async def ask(app: slim.App, connection: int, tag: str, to: str, sessions: str) -> None:
+    await app.set_route_async(full_name(to), connection)
+    answered = await asyncio.gather(*(is_answered(app, to) for _ in range(int(sessions))))
+    report("asked", f"{tag} {sum(answered)}")
+
+
+async def obey(app: slim.App, connection: int) -> None:
+    lines = asyncio.StreamReader()
+    loop = asyncio.get_running_loop()
+    await loop.connect_read_pipe(lambda: asyncio.StreamReaderProtocol(lines), sys.stdin)
+    report("ready", app.id())
+    async for line in lines:
+        spawn(ask(app, connection, *line.decode().split()))
+
+
 async def main(endpoint: str, name: str, *orders: str) -> None:
     slim.uniffi_set_event_loop(asyncio.get_running_loop())
     slim.initialize_with_configs(
@@ -115,6 +152,7 @@ async def main(endpoint: str, name: str, *orders: str) -> None:
             continue
         await app.set_route_async(full_name(to), connection)
         spawn({"talk": talk, "call": call}[verb](app, f"{name}>{to}", to))
+    spawn(obey(app, connection))
     while True:
         # After one caller has failed, others may come.
         with contextlib.suppress(slim.SlimError):

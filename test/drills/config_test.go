@@ -65,6 +65,9 @@ cluster: {name: %[5]s, data_dir: %[6]q, endpoint: "%[2]s:%[7]d", insecure: true,
 admin: {endpoint: "%[2]s:%[8]d"}
 `, l.socket(r), r.address, southboundPort, l.ca.Issue(l.t, r.name, "slim-cp.example.org", r.name+".example.org"),
 		r.name, filepath.Join(l.folder, r.name), clusterPort, adminPort))
+	if l.sweep != 0 {
+		config["reconciler"] = object{"reconcile_period": l.sweep.String()}
+	}
 	if l.profile == fast {
 		for key, section := range l.parse(l.shipped("fast/slim-cp.yaml")) {
 			if own, ok := config[key].(object); ok {
@@ -117,8 +120,10 @@ func (l *lab) nodeConfig(n *machine) string {
 	}
 	if n.group() == l.pods {
 		at(service, "peers")["discovery"] = object{"type": "kubernetes", "namespace": "slim", "service_name": "slim", "port": localPort}
-		// With it, the pod that accepted the connection would notice a dead peer, and the other would not.
-		delete(at(service, "dataplane", "servers", 0), "keepalive")
+		// With it, the pod that accepted the connection notices a dead peer, and the other does not.
+		if !l.podsPing {
+			delete(at(service, "dataplane", "servers", 0), "keepalive")
+		}
 	}
 	return l.render(config)
 }

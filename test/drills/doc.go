@@ -6,5 +6,8 @@
 // unless messages flow again without an operator and none is lost afterwards. The times
 // are a benchmark: they are printed beside the wanted ones, and fail nothing.
 //
-// "make drills" runs them. They need Linux, root, iproute2 and haproxy.
+// The nemesis uses the same labs for faults that a seed draws. After them, every pair of
+// applications that should talk must do so, or "status" must name the cause and "explain" agree.
+//
+// "make drills" and "make nemesis" run them. They need Linux, root, iproute2 and haproxy.
 package drills

@@ -90,7 +90,7 @@ func gatherLinks(l *lab) {
 func linksAt(l *lab, n *machine) int {
 	var node struct{ Links []object }
 	l.await("the node", func() bool {
-		out, err := l.ask(l.witness, "node", "show", "a/"+n.name, "-o", "json")
+		out, err := l.ask(l.witness, "node", "show", n.id(), "-o", "json")
 		return err == nil && json.Unmarshal([]byte(out), &node) == nil
 	})
 	return len(node.Links)

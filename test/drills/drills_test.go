@@ -41,7 +41,8 @@ var binaries process.Binaries
 var starting = make(chan struct{}, 2)
 
 func TestDrills(t *testing.T) {
-	selected := prepare(t)
+	selected := selectDrills(t)
+	prepare(t)
 	results := map[string][]result{}
 	var mu sync.Mutex
 	var running errgroup.Group
@@ -73,8 +74,8 @@ func TestDrills(t *testing.T) {
 	check(t, table.Flush())
 }
 
-// prepare builds what is measured, and returns the drills that the flags select.
-func prepare(t *testing.T) (selected []variant) {
+// selectDrills returns the drills that the flags select.
+func selectDrills(t *testing.T) (selected []variant) {
 	if *runs < 1 || *parallel < 1 {
 		t.Fatal("-drills.runs and -drills.parallel must be at least 1")
 	}
@@ -94,6 +95,11 @@ func prepare(t *testing.T) (selected []variant) {
 			t.Fatalf("-drills.rows: %q selects no further drill of %v", word, all)
 		}
 	}
+	return selected
+}
+
+// prepare builds what is measured.
+func prepare(t *testing.T) {
 	if _, err := os.Stat(python); err != nil {
 		t.Fatalf("%v: run \"make drills\", which installs it", err)
 	}
@@ -110,7 +116,6 @@ func prepare(t *testing.T) (selected []variant) {
 			check(t, os.Unsetenv(name))
 		}
 	}
-	return selected
 }
 
 // result is what one run has shown.

@@ -43,8 +43,9 @@ type lab struct {
 	nodes    []*machine
 	witness  *machine // the replica that operators ask
 	traffic  traffic
-	slice    *endpointSlice // nil without pods
-	ready    time.Time      // the fault comes no earlier
+	slice    *endpointSlice   // nil without pods
+	ready    time.Time        // the fault comes no earlier
+	origin   process.Binaries // an earlier version that forms the cluster, if any
 }
 
 // machine is a host with a replica or a node.
@@ -57,6 +58,8 @@ type machine struct {
 }
 
 func (m *machine) group() string { return m.name[:1] }
+
+func (m *machine) id() string { return m.group() + "/" + m.name }
 
 func check(t *testing.T, err error) {
 	t.Helper()
@@ -76,17 +79,22 @@ func poll(within time.Duration, holds func() bool) bool {
 	return true
 }
 
-// startLab returns when the fleet has converged and its applications were started.
-func startLab(t *testing.T, v variant) *lab {
+func newLab(t *testing.T, v variant) *lab {
 	folder, err := os.MkdirTemp("", "drill") //nolint:usetesting // The path of a socket must be short.
 	check(t, err)
 	t.Cleanup(func() { check(t, os.RemoveAll(folder)) })
-	l := &lab{variant: v, t: t, folder: folder, ca: authority.New(t), net: newNetwork(t), traffic: traffic{flows: map[string]*flow{}}}
+	return &lab{variant: v, t: t, folder: folder, ca: authority.New(t), net: newNetwork(t), traffic: traffic{flows: map[string]*flow{}}}
+}
+
+// startLab returns when the fleet has converged and its applications were started.
+func startLab(t *testing.T, v variant) *lab {
+	l := newLab(t, v)
 	l.startReplicas()
 	for pair := range strings.FieldsSeq(l.links) {
 		l.must("link", "add", pair[:1], pair[1:])
 	}
-	l.startNodes()
+	l.addNodes()
+	l.startNodes(l.nodes...)
 	l.await("a converged fleet", func() bool {
 		out, err := l.ask(l.witness, "status", "--wait")
 		return err == nil && strings.Contains(out, fmt.Sprintf(" %d nodes connected", len(l.nodes)))
@@ -98,7 +106,7 @@ func startLab(t *testing.T, v variant) *lab {
 func (l *lab) startReplicas() {
 	for site := range 3 {
 		r := &machine{host: l.net.add(site), name: fmt.Sprint("cp-", site+1)}
-		r.args = []string{binaries.Path("slim-cp"), "serve", "-c", l.write(r.name+".yaml", l.replicaConfig(r))}
+		r.args = []string{cmp.Or(l.origin, binaries).Path("slim-cp"), "serve", "-c", l.write(r.name+".yaml", l.replicaConfig(r))}
 		l.replicas = append(l.replicas, r)
 		l.start(r)
 	}
@@ -111,7 +119,8 @@ func (l *lab) startReplicas() {
 	}
 }
 
-func (l *lab) startNodes() {
+// addNodes gives each node its host and its files.
+func (l *lab) addNodes() {
 	var balancer *host
 	if l.haproxy {
 		balancer = l.net.add(2)
@@ -142,11 +151,22 @@ func (l *lab) startNodes() {
 	l.startKubernetes()
 	for _, n := range l.nodes {
 		n.args = append(n.args, l.write(n.name+".yaml", l.nodeConfig(n)))
-		l.start(n)
 	}
-	for _, n := range l.nodes {
-		n.WaitStdout(l.t, "ready pid", setupTime)
-	}
+}
+
+// startNodes is the only way in which a node starts. It returns when all serve. A node exits if its
+// replica goes away at the wrong moment, so it is started again, as its supervisor would do.
+func (l *lab) startNodes(nodes ...*machine) {
+	l.await("nodes to start", func() bool {
+		ready := true
+		for _, n := range nodes {
+			if n.Process == nil || n.Exited() {
+				l.start(n)
+			}
+			ready = ready && strings.Contains(n.Text(process.Stdout), "ready pid")
+		}
+		return ready
+	})
 }
 
 // startApps gives an application to each group that talks, serves or calls.
@@ -174,24 +194,33 @@ func (l *lab) startApps() {
 		if len(nodes) > 1 && (n == l.gateway(group)) != l.onGateway {
 			n = nodes[len(nodes)-2]
 		}
-		n.app = l.spawn("app-"+group, n.command(append([]string{python, "app.py", fmt.Sprint("http://127.0.0.1:", localPort)}, rest...)...))
+		n.app = l.startApp(n, rest...)
 		l.traffic.apps = append(l.traffic.apps, &app{Process: n.app})
 	}
+}
+
+// startApp runs an application beside a node, with a name and orders.
+func (l *lab) startApp(n *machine, args ...string) *process.Process {
+	return l.spawn("app-"+args[0]+"-on-"+n.name, n.command(append([]string{python, "app.py", fmt.Sprint("http://127.0.0.1:", localPort)}, args...)...))
 }
 
 func (l *lab) start(m *machine) { m.Process = l.spawn(m.name, m.command(m.args...)) }
 
 func (l *lab) spawn(name string, line []string) *process.Process {
 	p := process.Start(l.t, process.Spec{Name: name, Path: line[0], Args: line[1:], LogLines: 8, Env: []string{"NO_COLOR=1", "RESOLV_MULTI=on"}})
-	if *logs != "" {
-		l.t.Cleanup(func() {
-			folder := filepath.Join(*logs, l.t.Name())
-			check(l.t, os.MkdirAll(folder, 0o755))
-			check(l.t, os.WriteFile(filepath.Join(folder, fmt.Sprintf("%s.%d.log", name, p.Pid())), []byte(p.Text(process.Stdout)+p.Text(process.Stderr)), 0o644))
-		})
-	}
+	l.t.Cleanup(func() { l.keep(fmt.Sprintf("%s.%d.log", name, p.Pid()), p.Text(process.Stdout)+p.Text(process.Stderr)) })
 	return p
 }
+
+// keep saves a text beyond the test, if -drills.logs asks for that or the test has failed.
+func (l *lab) keep(name, text string) {
+	if *logs != "" || l.t.Failed() {
+		check(l.t, os.MkdirAll(l.kept(), 0o755))
+		check(l.t, os.WriteFile(filepath.Join(l.kept(), name), []byte(text), 0o644))
+	}
+}
+
+func (l *lab) kept() string { return filepath.Join(cmp.Or(*logs, l.folder+"-logs"), l.t.Name()) }
 
 func (l *lab) socket(r *machine) string { return "unix://" + filepath.Join(l.folder, r.name+".sock") }
 

@@ -11,14 +11,17 @@ import (
 	"runtime"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"golang.org/x/sys/unix"
 )
 
-// delays are the times that a packet takes from one site to another.
-var delays = [...]time.Duration{25 * time.Millisecond, 30 * time.Millisecond, 35 * time.Millisecond}
+// delays are the times that a packet takes from one site to another. The last is that of a slow host.
+var delays = [...]time.Duration{25 * time.Millisecond, 30 * time.Millisecond, 35 * time.Millisecond, 150 * time.Millisecond}
+
+const slowClass = len(delays) - 1
 
 // network passes IP packets between hosts, with the delay between their sites. It does
 // in the test what netem and a firewall would do, since not every kernel has those.
@@ -28,7 +31,7 @@ type network struct {
 
 	mu          sync.Mutex // guards the following fields
 	hosts       map[netip.Addr]*host
-	blocked     map[[2]*host]bool   // nil stands for every other host
+	blocked     map[[2]*host]int    // counts the faults in the way; nil stands for every other host
 	connections map[connection]bool // all that were seen; true if it is forgotten
 }
 
@@ -37,6 +40,7 @@ type host struct {
 	site              int
 	address           netip.Addr
 	namespace, device *os.File
+	slow              atomic.Bool
 }
 
 // connection is one direction of a TCP connection.
@@ -52,7 +56,7 @@ type packet struct {
 }
 
 func newNetwork(t *testing.T) *network {
-	n := &network{t: t, hosts: map[netip.Addr]*host{}, blocked: map[[2]*host]bool{}, connections: map[connection]bool{}}
+	n := &network{t: t, hosts: map[netip.Addr]*host{}, blocked: map[[2]*host]int{}, connections: map[connection]bool{}}
 	for i := range n.queues {
 		n.queues[i] = make(chan packet, 4096)
 		go func() {
@@ -148,7 +152,7 @@ func (n *network) forward(from *host, data []byte) {
 	defer n.mu.Unlock()
 	to := n.hosts[netip.AddrFrom4([4]byte(data[16:20]))]
 	c := connection{from, to, [4]byte(data[20:24])}
-	if to == nil || n.connections[c] || n.blocked[[2]*host{from, to}] || n.blocked[[2]*host{from, nil}] || n.blocked[[2]*host{nil, to}] {
+	if to == nil || n.connections[c] || n.blocked[[2]*host{from, to}]+n.blocked[[2]*host{from, nil}]+n.blocked[[2]*host{nil, to}] > 0 {
 		return
 	}
 	n.connections[c] = false
@@ -156,7 +160,10 @@ func (n *network) forward(from *host, data []byte) {
 		_, _ = to.device.Write(data) // a network may lose packets
 		return
 	}
-	class := (from.site + to.site) % len(delays)
+	class := (from.site + to.site) % slowClass
+	if from.slow.Load() || to.slow.Load() {
+		class = slowClass
+	}
 	select {
 	case n.queues[class] <- packet{data, to, time.Now().Add(delays[class])}:
 	default:
@@ -164,10 +171,15 @@ func (n *network) forward(from *host, data []byte) {
 }
 
 // block drops all packets between two hosts, or with nil all of one host.
-func (n *network) block(a, b *host) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	n.blocked[[2]*host{a, b}], n.blocked[[2]*host{b, a}] = true, true
+func (n *network) block(a, b *host) (unblock func()) {
+	count := func(change int) {
+		n.mu.Lock()
+		defer n.mu.Unlock()
+		n.blocked[[2]*host{a, b}] += change
+		n.blocked[[2]*host{b, a}] += change
+	}
+	count(1)
+	return func() { count(-1) }
 }
 
 // forget drops the packets of the present connections between two hosts, as a NAT does

@@ -31,7 +31,7 @@ func podDrill(name, pods, diallers string, wanted time.Duration) drill {
 		layout: layout{fleet: pods + " b1@1", links: "ab", talk: "ab", diallers: diallers, pods: "a", names: 19},
 		fault: onGateway("a", func(l *lab, m *machine) {
 			cutPower(l, m)
-			removal := time.AfterFunc(podRemoval, func() { l.slice.remove(m) })
+			removal := time.AfterFunc(podRemoval, func() { l.slice.set(m, false) })
 			l.t.Cleanup(func() { removal.Stop() })
 		}),
 	}
@@ -105,10 +105,14 @@ func (h *host) listen(port int) (_ net.Listener, err error) {
 	return net.ListenTCP("tcp4", &net.TCPAddr{IP: h.address.AsSlice(), Port: port})
 }
 
-func (e *endpointSlice) remove(pod *machine) {
+// set lists a pod or takes it away.
+func (e *endpointSlice) set(pod *machine, listed bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.pods = slices.DeleteFunc(e.pods, func(n *machine) bool { return n == pod })
+	if listed {
+		e.pods = append(e.pods, pod)
+	}
 	e.version++
 	close(e.changed)
 	e.changed = make(chan struct{})

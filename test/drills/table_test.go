@@ -32,16 +32,18 @@ type drill struct {
 }
 
 type layout struct {
-	fleet     string // nodes; "a2@3" is the second one of group a, and tries cp-3 first
-	links     string // pairs of groups
-	talk      string // pairs of groups whose applications send to each other
-	diallers  string // groups without an external endpoint
-	service   string // groups with an instance of a service, which group a calls
-	shared    string // a group behind one address, which leads to its first node
-	pods      string // a group whose nodes find each other by Kubernetes discovery
-	names     int    // further names that each application announces
-	onGateway bool   // an application is on its group's gateway, not on a sibling
-	haproxy   bool   // nodes connect through deploy/proxy/haproxy.cfg
+	fleet     string        // nodes; "a2@3" is the second one of group a, and tries cp-3 first
+	links     string        // pairs of groups
+	talk      string        // pairs of groups whose applications send to each other
+	diallers  string        // groups without an external endpoint
+	service   string        // groups with an instance of a service, which group a calls
+	shared    string        // a group behind one address, which leads to its first node
+	pods      string        // a group whose nodes find each other by Kubernetes discovery
+	podsPing  bool          // their server for peers has a keepalive
+	sweep     time.Duration // reconcile_period, if not the default
+	names     int           // further names that each application announces
+	onGateway bool          // an application is on its group's gateway, not on a sibling
+	haproxy   bool          // nodes connect through deploy/proxy/haproxy.cfg
 }
 
 type transport string
@@ -111,10 +113,7 @@ var drills = []drill{
 			kill(l, l.gateway("b"))
 			l.ready = time.Now().Add(leaderAge) // the group has departed by then
 		},
-		fault: func(l *lab) {
-			l.start(l.gateway("b"))
-			l.gateway("b").WaitStdout(l.t, "ready pid", setupTime)
-		},
+		fault: func(l *lab) { l.startNodes(l.gateway("b")) },
 	},
 	{
 		// The caller has no link with the site, so only slim-cp can take its route away.

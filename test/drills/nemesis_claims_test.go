@@ -1,0 +1,151 @@
+//go:build drills
+
+package drills_test
+
+import (
+	"context"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"google.golang.org/grpc"
+
+	"github.com/slim-cp/slim-cp/dataplane"
+	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
+	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
+	"github.com/slim-cp/slim-cp/test/process"
+)
+
+// This file holds each SIBLING_ROUTES finding against the nodes' own route lists.
+
+const (
+	missingRoute, staleRoute = "has no route", "keeps a stale route"
+	// A finding describes a look that is some seconds old, and stays until the next but one.
+	newClaimAge, oldClaimAge = 15 * s, 40 * s
+)
+
+// siblingFault is a wrong route of a node to a sibling.
+type siblingFault struct{ node, kind, sibling, name string }
+
+// siblingFaults compares what nodes route to their siblings with what these offer. A dead node offers
+// nothing. One that cannot be asked offers the names of its applications.
+func (n *nemesis) siblingFaults(ctx context.Context, connection *grpc.ClientConn) (faults []siblingFault) {
+	offers, routes := map[string][]string{}, map[[2]string][]string{}
+	for _, m := range running(n.nodes) {
+		if len(n.group(m.group())) == 1 {
+			continue
+		}
+		offers[m.id()] = append(announced(m.name, m.app), announced(serviceName, n.services[m])...)
+		if n.isolated[m] {
+			continue
+		}
+		list, _ := controlplanepb.NewControlPlaneServiceClient(connection).ListNodeRoutes(ctx, &controlplanepb.Node{Id: m.id()}) // It may be away.
+		for _, entry := range list.GetEntries() {
+			name := dataplane.FormatName(entry.GetName())
+			for _, over := range entry.GetConnections() {
+				if key := [2]string{m.id(), over.GetPeerNodeId()}; over.GetConnectionType() == controllerpb.ConnectionType_CONNECTION_TYPE_PEER {
+					routes[key] = append(routes[key], name)
+				} else {
+					offers[m.id()] = append(offers[m.id()], name)
+				}
+			}
+		}
+	}
+	for _, m := range running(n.nodes) {
+		for _, sibling := range where(n.group(m.group()), func(other *machine) bool { return other != m }) {
+			add := func(kind string, names, except []string) {
+				for _, name := range where(names, func(name string) bool { return !slices.Contains(except, name) }) {
+					faults = append(faults, siblingFault{m.id(), kind, sibling.id(), name})
+				}
+			}
+			held, offered := routes[[2]string{m.id(), sibling.id()}], offers[sibling.id()]
+			add(missingRoute, offered, held)
+			add(staleRoute, held, offered)
+		}
+	}
+	return faults
+}
+
+// announced returns the name of an application with its instance id, if it runs.
+func announced(name string, app *process.Process) []string {
+	if app == nil {
+		return nil
+	}
+	_, rest, _ := strings.Cut(app.Text(process.Stdout), "ready ")
+	return []string{namePrefix + name + "/" + strings.Fields(rest)[0]}
+}
+
+// claims remembers when each fault was last there. Before its start anything may have been true.
+type claims struct {
+	start    time.Time
+	lastTrue map[siblingFault]time.Time
+	made     map[string]bool
+}
+
+func newClaims(start time.Time) *claims {
+	return &claims{start, map[siblingFault]time.Time{}, map[string]bool{}}
+}
+
+var (
+	claimPattern = regexp.MustCompile(`(` + missingRoute + `|` + staleRoute + `) to (.*?) for (.*?)(?:, and |: restart)`)
+	nodePattern  = regexp.MustCompile(`\b[a-z]/[a-z]\d\b`)
+	namePattern  = regexp.MustCompile(namePrefix + `[\w/-]+`)
+)
+
+// check returns what findings say against the present faults: outdated if it was true a moment ago,
+// and untrue otherwise.
+func (c *claims) check(findings []string, faults []siblingFault) (outdated, untrue []string) {
+	now := time.Now()
+	for _, fault := range faults {
+		c.lastTrue[fault] = now
+	}
+	for _, finding := range findings {
+		parts := claimPattern.FindAllStringSubmatch(finding, -1)
+		if len(parts) == 0 {
+			untrue = append(untrue, "not understood: "+finding)
+		}
+		node := nodePattern.FindString(finding)
+		for _, part := range parts {
+			for _, name := range namePattern.FindAllString(part[3], -1) {
+				last := c.start
+				for _, sibling := range nodePattern.FindAllString(part[2], -1) {
+					if seen := c.lastTrue[siblingFault{node, part[1], sibling, name}]; seen.After(last) {
+						last = seen
+					}
+				}
+				claim := fmt.Sprintf("%s %s to %s for %s", node, part[1], part[2], name)
+				switch age := now.Sub(last); {
+				case age > oldClaimAge || age > newClaimAge && !c.made[claim]:
+					untrue = append(untrue, claim)
+				case age > 0:
+					outdated = append(outdated, "no longer true: "+claim)
+				}
+				c.made[claim] = true
+			}
+		}
+	}
+	return outdated, untrue
+}
+
+// The nemesis is only as good as its reading of a finding.
+func TestNemesisClaims(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		findings := []string{"node a/a1 has no route to a/a2 for org/drills/x/1, and keeps a stale route to a/a2, a/a3 for org/drills/y/2 and 1 more: restart the nodes"}
+		faults := []siblingFault{{"a/a1", missingRoute, "a/a2", "org/drills/x/1"}, {"a/a1", staleRoute, "a/a3", "org/drills/y/2"}}
+		c, late := newClaims(time.Now()), newClaims(time.Now())
+		expect := func(c *claims, after time.Duration, faults []siblingFault, want [2]int) {
+			<-time.After(after)
+			if outdated, untrue := c.check(findings, faults); [2]int{len(outdated), len(untrue)} != want {
+				t.Errorf("after %v: outdated %q and untrue %q, want %v of them", after, outdated, untrue, want)
+			}
+		}
+		expect(c, s, faults, [2]int{0, 0})
+		expect(c, 20*s, faults[:1], [2]int{1, 0})
+		expect(late, 0, faults[1:], [2]int{0, 1})
+		expect(c, 30*s, faults[:1], [2]int{0, 1})
+	})
+}

@@ -1,0 +1,318 @@
+//go:build drills
+
+package drills_test
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials/insecure"
+
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/test/process"
+)
+
+// This file has the property. After any faults and changes, and a bound, every pair of applications
+// that should talk does, or "status" names the cause and "explain" agrees. Once the faults are mended
+// and the findings' remedies applied, all pairs talk.
+
+const (
+	namePrefix, serviceName = "org/drills/", "service"
+
+	// departed is when a dead node has been given up: the southbound keepalive, the hold after an
+	// election, and departure_grace. No verdict comes earlier, since a departure changes routes.
+	departed = (15 + 10 + 10) * s
+	// repaired adds a dial that fails and the turns of a move, the release of names, and the look at a group.
+	repaired = departed + (10+12+30)*s
+	// looked is when a group has been looked at, if nothing else happens.
+	looked = 15 * s
+	// redialled is the longest wait of a link that has failed for long, and its dial.
+	redialled = (60 + 8) * s
+
+	// roundTime is the least time from one round of calls to the next.
+	roundTime = 4 * s
+
+	siblingRoutes = slimcppb.Reason_REASON_SIBLING_ROUTES
+	pathTooLong   = slimcppb.Reason_REASON_PATH_TOO_LONG
+	nodeGone      = slimcppb.Reason_REASON_NODE_GONE
+	disconnected  = slimcppb.Reason_REASON_NODE_DISCONNECTED
+)
+
+// findings holds the messages of "status".
+type findings map[slimcppb.Reason][]string
+
+// call is a session that should work. Without a callee it goes to the service.
+type call struct{ from, to *machine }
+
+func (c call) name() string {
+	if c.to == nil {
+		return serviceName
+	}
+	return c.to.name
+}
+
+func (c call) String() string { return c.from.name + ">" + c.name() }
+
+func (n *nemesis) judge() {
+	bound := repaired + 10*n.sweep
+	// Before the upgrade is finalized, the state cannot hold what is found inside a group.
+	for n.origin != "" && !n.finalize() {
+		n.mendOldest()
+	}
+	quiet := departed
+	if len(n.lasting) > 0 {
+		n.expectExplained(quiet, bound+podRemoval*time.Duration(min(1, len(n.group(n.pods))-len(running(n.group(n.pods))))))
+		for len(n.lasting) > 0 {
+			n.mendOldest()
+		}
+		quiet, bound = looked, bound+redialled
+	}
+	// The calls leave out what does not run, so a crash would pass unseen.
+	for _, m := range where(slices.Concat(n.replicas, n.nodes), func(m *machine) bool { return m.Exited() }) {
+		n.fail(m.name+" has ended by itself", nil)
+	}
+	applied := map[string]bool{}
+	for n.applyRemedies(n.expectExplained(quiet, bound), applied) {
+		quiet = looked
+	}
+	n.note("all pairs talk, after %v", time.Since(n.began).Round(s))
+}
+
+// expectExplained returns the findings once two rounds in a row have shown nothing wrong. The second
+// must begin after the quiet time, and the first within the bound.
+func (n *nemesis) expectExplained(quiet, bound time.Duration) findings {
+	connection, err := grpc.NewClient(n.socket(n.witness), grpc.WithTransportCredentials(insecure.NewCredentials()))
+	check(n.t, err)
+	defer connection.Close()
+	start := time.Now()
+	claims := newClaims(start)
+	for good, tick := false, time.Tick(roundTime); ; <-tick {
+		began := time.Now()
+		if began.Sub(start) < quiet-2*roundTime {
+			n.round(connection, claims, nil) // Calls cost processor time, and only the findings can be wrong yet.
+			continue
+		}
+		found, excused, wrong := n.round(connection, claims, n.calls())
+		switch late := time.Since(n.began) > seedTime-10*s; {
+		case len(wrong) == 0 && good && began.Sub(start) >= quiet:
+			n.note("judged: %d of %d calls fail with a cause %v; status has %v", len(excused), len(n.calls()), excused, slices.Sorted(maps.Keys(found)))
+			return found
+		case len(wrong) > 0 && began.Sub(start) > bound || late:
+			n.fail(fmt.Sprintf("%v after the last change, with a bound of %v, and %v into the seed", began.Sub(start).Round(s), bound, time.Since(n.began).Round(s)), wrong)
+		case len(wrong) > 0 && began.Sub(start) >= quiet:
+			n.note("not yet: %d, among them %.150s", len(wrong), strings.SplitN(wrong[0], "\n", 2)[0])
+		}
+		good = len(wrong) == 0
+	}
+}
+
+// round makes some calls once, and returns what violates the property.
+func (n *nemesis) round(connection *grpc.ClientConn, claims *claims, calls []call) (found findings, excused, wrong []string) {
+	failed := n.failing(calls)
+	ctx, cancel := context.WithTimeout(n.t.Context(), 10*s)
+	defer cancel()
+	operator := slimcppb.NewClusterServiceClient(connection)
+	status, err := operator.Convergence(ctx, &slimcppb.ConvergenceRequest{Verbose: true})
+	if err != nil {
+		return nil, nil, []string{"status: " + err.Error()}
+	}
+	found = findings{}
+	for _, cause := range status.GetCauses() {
+		found[cause.GetReason()] = append(found[cause.GetReason()], cause.GetMessages()...)
+	}
+	wrong, untrue := claims.check(found[siblingRoutes], n.siblingFaults(ctx, connection))
+	if len(untrue) > 0 {
+		n.fail("a finding is false", untrue)
+	}
+	for _, c := range failed {
+		// A session needs both directions. The replies of the service come from any of its instances.
+		ways := []call{c, {c.to, c.from}}
+		if c.to == nil {
+			ways = ways[:1]
+			for _, host := range where(n.nodes, func(m *machine) bool { return n.serves(m, c.from) }) {
+				ways = append(ways, call{host, c.from})
+			}
+		}
+		said := c.String() + " fails without a cause"
+		if slices.ContainsFunc(ways, func(way call) bool {
+			answer, err := operator.ExplainRoute(ctx, &slimcppb.ExplainRouteRequest{Name: namePrefix + way.name(), Group: way.from.id()})
+			said += fmt.Sprintf("\n    explain %v: works %v, %v, error %v\n      %s", way, answer.GetWorks(), answer.GetReason(), err, strings.Join(answer.GetLines(), "\n      "))
+			return err == nil && !answer.GetWorks() && n.agrees(way, answer, found)
+		}) {
+			excused = append(excused, c.String())
+		} else {
+			wrong = append(wrong, said)
+		}
+	}
+	if len(n.lasting) == 0 && !status.GetConverged() && len(found[siblingRoutes])+len(n.givenUp(found)) == 0 {
+		wrong = append(wrong, fmt.Sprint("not converged without a fault: ", status.GetLines()))
+	}
+	return found, excused, wrong
+}
+
+// agrees reports whether "status" names the cause for which "explain" fails. Once all faults are
+// mended, only a cause with a remedy counts.
+func (n *nemesis) agrees(way call, answer *slimcppb.Explanation, found findings) bool {
+	text := strings.Join(answer.GetLines(), "\n")
+	quotes := func(reason slimcppb.Reason) bool {
+		return slices.ContainsFunc(found[reason], func(finding string) bool { return strings.Contains(text, finding) })
+	}
+	if quotes(siblingRoutes) || len(found[pathTooLong]) > 0 && strings.Contains(text, "a message passes 6 at most") {
+		return true
+	}
+	if len(n.lasting)+len(n.givenUp(found)) == 0 {
+		return false
+	}
+	switch reason := answer.GetReason(); reason {
+	case slimcppb.Reason_REASON_NAME_NOT_ANNOUNCED: // The names of a node go when it departs.
+		return slices.ContainsFunc(n.nodes, func(m *machine) bool { return found.away(m) && (m == way.to || way.to == nil && n.serves(m, way.from)) })
+	case slimcppb.Reason_REASON_NO_PATH: // So do the paths through a group.
+		return way.to != nil && !n.reaches(way.from, way.to, where(running(n.nodes), func(m *machine) bool { return !found.away(m) })) ||
+			way.to == nil && slices.ContainsFunc(running(n.nodes), found.away)
+	case slimcppb.Reason_REASON_ROUTE_PENDING, slimcppb.Reason_REASON_LINK_PENDING: // A wait is no cause.
+		return quotes(disconnected) || quotes(nodeGone) || quotes(slimcppb.Reason_REASON_NODE_SILENT)
+	case disconnected:
+		return found.away(way.from) || quotes(reason)
+	default:
+		return reason != siblingRoutes && len(found[reason]) > 0
+	}
+}
+
+// away reports whether "status" names a node as not connected.
+func (f findings) away(m *machine) bool {
+	return slices.ContainsFunc(slices.Concat(f[disconnected], f[nodeGone]), func(text string) bool { return strings.HasPrefix(text, "node "+m.id()+" ") })
+}
+
+// givenUp returns the nodes that "status" misses, and that were cut off while they registered. By
+// their own word they try no more (protocol A1).
+func (n *nemesis) givenUp(found findings) []*machine {
+	return where(running(n.nodes), func(m *machine) bool {
+		return found.away(m) && strings.Contains(m.Text(process.Stdout)+m.Text(process.Stderr), "registration handshake")
+	})
+}
+
+// applyRemedies does what the findings say, and reports whether there was any. A remedy must help
+// the first time.
+func (n *nemesis) applyRemedies(found findings, applied map[string]bool) bool {
+	before := len(applied)
+	once := func(remedy string, texts []string) {
+		if applied[remedy] {
+			n.fail("it did not help to "+remedy, texts)
+		}
+		applied[remedy] = true
+		n.note("remedy: %s, for %q", remedy, texts)
+	}
+	for _, m := range n.givenUp(found) {
+		once("restart "+m.name, slices.Concat(found[disconnected], found[nodeGone]))
+		n.restart(m, stopped)
+	}
+	if len(applied) > before {
+		return true // That restart may leave its group in need of another.
+	}
+	if len(found[pathTooLong]) > 0 {
+		once("link the groups directly", found[pathTooLong])
+		for _, segment := range n.segmentNames() {
+			for _, pair := range pairsOf(members(n.segments[segment])) {
+				if !slices.Contains(n.segments[segment], pair) {
+					n.link("add", segment, pair)
+				}
+			}
+		}
+	}
+	for _, group := range n.groups {
+		remedy := "restart the nodes of group " + group + ", lowest id first"
+		if texts := where(found[siblingRoutes], func(text string) bool { return strings.HasSuffix(text, remedy) }); len(texts) > 0 {
+			once(remedy, texts)
+			for _, m := range n.group(group) {
+				n.restart(m, stopped)
+			}
+		}
+	}
+	return len(applied) > before
+}
+
+// calls returns the sessions that should work, by the topology, the rule and the nodes that run.
+func (n *nemesis) calls() (calls []call) {
+	nodes := running(n.nodes)
+	for _, from := range nodes {
+		for _, to := range nodes {
+			if from != to && n.reaches(from, to, nodes) {
+				calls = append(calls, call{from, to})
+			}
+		}
+		if slices.ContainsFunc(nodes, func(host *machine) bool { return n.serves(host, from) }) {
+			calls = append(calls, call{from, nil})
+		}
+	}
+	return calls
+}
+
+// reaches reports whether a segment leads from one node to another, through groups of some nodes.
+func (n *nemesis) reaches(from, to *machine, through []*machine) bool {
+	present := func(group string) bool {
+		return slices.ContainsFunc(through, func(m *machine) bool { return m.group() == group })
+	}
+	for _, pairs := range n.segments {
+		reached := from.group()
+		for range n.groups {
+			for _, pair := range pairs {
+				if strings.ContainsAny(reached, pair) && present(pair[:1]) && present(pair[1:]) {
+					reached += pair
+				}
+			}
+		}
+		if strings.Contains(reached, to.group()) {
+			return true
+		}
+	}
+	return false
+}
+
+// serves reports whether a node has an instance of the service that another may call.
+func (n *nemesis) serves(host, caller *machine) bool {
+	allows := func(groups []string, m *machine) bool { return groups == nil || slices.Contains(groups, m.group()) }
+	return n.services[host] != nil && allows(n.rule.announce, host) && allows(n.rule.export, caller) && n.reaches(caller, host, running(n.nodes))
+}
+
+// failing makes calls, and returns those that miss an answer.
+func (n *nemesis) failing(calls []call) []call {
+	n.rounds++
+	// The first messages of several sessions take the routes of the service in turn.
+	sessions := func(c call) int { return map[bool]int{true: 4, false: 1}[c.to == nil] }
+	for _, c := range calls {
+		c.from.app.WriteLine(n.t, fmt.Sprintf("%d:%v %s %d", n.rounds, c, c.name(), sessions(c)))
+	}
+	without := func(result func(call) string) []call {
+		output := map[*machine]string{}
+		for _, m := range n.nodes {
+			output[m] = m.app.Text(process.Stdout)
+		}
+		return where(calls, func(c call) bool {
+			return !strings.Contains(output[c.from], fmt.Sprintf("asked %d:%v %s", n.rounds, c, result(c)))
+		})
+	}
+	poll(8*s, func() bool { return len(without(func(call) string { return "" })) == 0 })
+	return without(func(c call) string { return fmt.Sprint(sessions(c), " ") })
+}
+
+// fail ends the seed, and keeps what an operator would look at.
+func (n *nemesis) fail(why string, details []string) {
+	n.t.Errorf("%s:\n  %s\n%s", why, strings.Join(details[:min(len(details), 3)], "\n  "), n.state())
+	n.note("FAILED: %s", why)
+	commands := [][]string{{"status", "-v"}, {"link", "list", "--all", "-o", "wide"}, {"name", "list"}, {"events"}}
+	for _, m := range running(n.nodes) {
+		commands = append(commands, []string{"route", "list", "-n", m.id()})
+	}
+	text := strings.Join(details, "\n") + "\n"
+	for _, command := range commands {
+		out, _ := n.ask(n.witness, append(command, "--timeout", "1s")...) // A failure is in the output.
+		text += fmt.Sprintf("\n$ slim-cp %s\n%s", strings.Join(command, " "), out)
+	}
+	n.keep("state.txt", text)
+	n.t.FailNow()
+}

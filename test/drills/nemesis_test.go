@@ -1,0 +1,199 @@
+//go:build drills
+
+package drills_test
+
+import (
+	"cmp"
+	"flag"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/slim-cp/slim-cp/test/process"
+)
+
+var (
+	firstSeed  = flag.Uint64("nemesis.seed", 0, "first seed; 0: a new one")
+	seedCount  = flag.Uint64("nemesis.seeds", 1, "number of seeds, counted from the first")
+	sideBySide = flag.Int("nemesis.parallel", 4, "seeds that run side by side")
+	earlier    = flag.String("nemesis.before", "", "absolute path of a folder with an earlier slim-cp: it forms every third cluster, which then has an upgrade to finalize")
+)
+
+const (
+	seedTime     = 5 * time.Minute
+	stepsPerSeed = 10
+	maxNodes     = 8
+	// shortSweep brings ten sweeps, the bound for a cut between siblings, within the time of a seed.
+	shortSweep = 3 * time.Second
+)
+
+// nemesis is one seed: a lab, and what the steps have done to it. Its choices depend only on the
+// seed and on earlier choices, so a seed repeats its steps, though not their exact timing.
+type nemesis struct {
+	*lab
+	random *rand.Rand
+	began  time.Time
+	story  []string
+
+	groups   []string
+	segments map[string][]string // the linked pairs of groups, such as "ab"
+	rule     rule
+	services map[*machine]*process.Process // instances of the service
+	isolated map[*machine]bool             // nodes that cannot reach slim-cp
+	// lasting holds the faults that have not ended, the oldest first.
+	lasting []fault
+	rounds  int // of questions
+}
+
+type fault struct {
+	name string
+	mend func()
+}
+
+func TestNemesis(t *testing.T) {
+	if *seedCount < 1 || *sideBySide < 1 {
+		t.Fatal("-nemesis.seeds and -nemesis.parallel must be at least 1")
+	}
+	prepare(t)
+	first := cmp.Or(*firstSeed, 1+rand.Uint64N(1e9))
+	var running errgroup.Group
+	running.SetLimit(*sideBySide)
+	for i := range *seedCount {
+		running.Go(func() error {
+			t.Run(fmt.Sprint("seed=", first+i), func(t *testing.T) { runSeed(t, first+i) })
+			return nil
+		})
+	}
+	check(t, running.Wait())
+}
+
+func runSeed(t *testing.T, seed uint64) {
+	n := &nemesis{
+		random: rand.New(rand.NewPCG(seed, 0)), segments: map[string][]string{},
+		services: map[*machine]*process.Process{}, isolated: map[*machine]bool{},
+	}
+	n.lab = newLab(t, n.drawFleet())
+	t.Cleanup(func() { // This comes after the last lines of the programs.
+		story := strings.Join(n.story, "\n")
+		n.keep("steps.txt", story+"\n")
+		t.Log("\n" + story)
+		if t.Failed() {
+			t.Logf("The logs are in %s. To repeat it: make nemesis NEMESIS=\"-nemesis.seed %d -nemesis.before=%s\"", n.kept(), seed, *earlier)
+		}
+	})
+	if seed%3 == 0 {
+		n.origin = process.Binaries(*earlier)
+	}
+	n.setUp()
+	for range stepsPerSeed {
+		n.step()
+		// Most steps come while the last one is still being repaired.
+		n.pause(pick(n, []time.Duration{0, s / 2, 2 * s, 4 * s, 12 * s}))
+	}
+	n.judge()
+}
+
+// drawFleet returns three to five groups of one to three nodes.
+func (n *nemesis) drawFleet() variant {
+	n.groups = strings.Split("abcde"[:3+n.random.IntN(3)], "")
+	v := variant{transport: pick(n, []transport{plain, secure}), profile: standard}
+	spare := maxNodes - len(n.groups)
+	for _, i := range n.random.Perm(len(n.groups)) {
+		group, siblings := n.groups[i], min(spare, pick(n, []int{0, 1, 2, 2}))
+		spare -= siblings
+		for number := range 1 + siblings {
+			v.fleet += fmt.Sprintf("%s%d@%d ", group, number+1, 1+n.random.IntN(3))
+		}
+		if siblings > 0 && v.pods == "" && n.chance(3) {
+			v.pods, v.podsPing = group, n.chance(2)
+		}
+	}
+	if n.chance(2) {
+		v.diallers = pick(n, n.groups)
+	}
+	if n.chance(2) {
+		v.sweep = shortSweep
+	}
+	return v
+}
+
+func (n *nemesis) setUp() {
+	starting <- struct{}{}
+	defer func() { <-starting }()
+	n.began = time.Now()
+	n.note("nodes %s; %s links; only dials: %q; pods: %q, with a keepalive: %v; sweeps every %v",
+		strings.TrimSpace(n.fleet), n.transport, n.diallers, n.pods, n.podsPing, cmp.Or(n.sweep, time.Minute))
+	n.startReplicas()
+	if n.origin != "" {
+		n.note("the cluster was formed by an earlier version")
+		for _, r := range n.replicas {
+			r.args[0] = binaries.Path("slim-cp")
+		}
+		n.restartReplicas()
+	}
+	n.reshape()
+	n.addNodes()
+	n.boot(n.nodes...)
+	n.toggleService()
+	n.toggleService()
+	n.operate("status", "--wait")
+}
+
+// boot starts nodes, each with an application that has the node's name.
+func (n *nemesis) boot(nodes ...*machine) {
+	n.startNodes(nodes...)
+	for _, m := range nodes {
+		if m.group() == n.pods && m.app != nil { // The first slice has all pods.
+			n.slice.set(m, true)
+		}
+		m.app = n.startApp(m, m.name)
+	}
+	for _, m := range nodes {
+		m.app.WaitStdout(n.t, "ready", setupTime)
+	}
+}
+
+// operate repeats an operator's command until a replica has carried it out.
+func (n *nemesis) operate(args ...string) {
+	var out string
+	if !poll(setupTime, func() bool {
+		return slices.ContainsFunc(running(n.replicas), func(r *machine) bool {
+			var err error
+			out, err = n.ask(r, args...)
+			return err == nil
+		})
+	}) {
+		n.t.Fatalf("slim-cp %v: %s", args, out)
+	}
+}
+
+func (n *nemesis) note(format string, args ...any) {
+	n.story = append(n.story, time.Now().UTC().Format("15:04:05.0 ")+fmt.Sprintf(format, args...))
+}
+
+// pause is part of a fault, or the time between two. Nothing is waited for.
+func (n *nemesis) pause(d time.Duration) { <-time.After(d) }
+
+// chance is true once in so many times.
+func (n *nemesis) chance(times int) bool { return n.random.IntN(times) == 0 }
+
+// pick returns one of some values, or the zero value if there is none.
+func pick[T any](n *nemesis, values []T) (value T) {
+	if len(values) == 0 {
+		return value
+	}
+	return values[n.random.IntN(len(values))]
+}
+
+func where[T any](values []T, holds func(T) bool) []T {
+	return slices.DeleteFunc(slices.Clone(values), func(value T) bool { return !holds(value) })
+}
+
+func running(machines []*machine) []*machine {
+	return where(machines, func(m *machine) bool { return !m.Exited() })
+}

@@ -114,6 +114,7 @@ func (s *Service) call(call Call, message *controllerpb.ControlMessage, done fun
 		}
 		return ErrNoSession
 	}
+	st.called.Store(true)
 	timeout := call.Timeout
 	if timeout == 0 {
 		timeout = DefaultCallTimeout

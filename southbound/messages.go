@@ -89,6 +89,7 @@ func (st *stream) learnClaim(linkID, messageID string, early bool) {
 		st.malformed("claim", err)
 		return
 	}
+	st.called.Store(false)
 	st.put(func() bool { return st.pending.addClaim(linkID, messageID) })
 }
 

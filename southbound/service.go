@@ -180,6 +180,7 @@ func New(options Options) *Service {
 	s.lostSessions = NewLostSessions(s.background, s.store, lossWorkers, s.proposer.Propose)
 	feed := s.store.Subscribe()
 	s.running.Go(func() { s.follow(feed) })
+	s.running.Go(s.routeWithoutLeader)
 	return s
 }
 

@@ -77,7 +77,9 @@ type stream struct {
 
 	burst *burst
 	// handling: what the node said is being handled; nothing is read meanwhile.
-	handling      atomic.Bool
+	handling atomic.Bool
+	// called: the node has had a call since it registered, and since it last accepted a link.
+	called        atomic.Bool
 	malformedOnce sync.Once
 
 	// Guarded by Service.mu.

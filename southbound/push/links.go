@@ -42,22 +42,29 @@ func First(view *fsm.View, nodeID string) ([]*fsm.Link, *controllerpb.Configurat
 	if len(pushed) == 0 {
 		return nil, nil
 	}
+	command.RoutesToSet = RoutesOver(view, nodeID, pushed, MaxBytes-size)
+	return links, command
+}
+
+// RoutesOver returns the routes that any replica may give a node over new connections, by link id.
+// They fit into one increment that has room for so many bytes.
+func RoutesOver(view *fsm.View, nodeID string, over map[string]bool, room int) (routes []*controllerpb.Route) {
 	if SiblingMayBeDead(view, nodeID) {
-		return links, command // The driver sets the routes together (protocol C5).
+		return nil // The driver sets the routes together (protocol C5).
 	}
-	if siblingReleases(view, nodeID, links[0].SourceGroup) {
-		return links, command // Only the leader knows which names have to wait (protocol C16).
+	if node, ok := view.Node(nodeID); !ok || siblingReleases(view, nodeID, node.Group) {
+		return nil // Only the leader knows which names have to wait (protocol C16).
 	}
 	for link, record := range view.NodeRoutes(nodeID) {
-		if !pushed[link.ID] {
+		if !over[link.ID] {
 			continue
 		}
-		if size += RouteSize(record.Key, link.ID); size > MaxBytes || len(command.RoutesToSet) == MaxRoutes {
+		if room -= RouteSize(record.Key, link.ID); room < 0 || len(routes) == MaxRoutes {
 			break
 		}
-		command.RoutesToSet = append(command.RoutesToSet, Route(record.Name, link.ID))
+		routes = append(routes, Route(record.Name, link.ID))
 	}
-	return links, command
+	return routes
 }
 
 // siblingReleases reports whether another node of a group may have names to give up.

@@ -124,7 +124,7 @@ func (a *applier) linkAcked(node *Node, ack *slimcppb.LinkAck) {
 	} else {
 		changed.Status, changed.StatusMessage, changed.Acked = LinkFailed, ack.GetError(), false
 		changed.Failures++
-		changed.Avoided = link.Avoided || a.Avoidable(link.SourceGroup, link.DestGroup)
+		changed.Avoided = link.Avoided || a.failureMovesRoutes(link)
 	}
 	a.setLink(&changed)
 }
@@ -214,11 +214,12 @@ func (a *applier) exhaust(old *Link) Result {
 // through: until a link of it stands, names are led around the pair, and a drain waits.
 func (a *applier) inherit(created, former *Link) *Link {
 	moving := former.MovedFrom != "" && former.Status != LinkApplied
-	if created == nil || !former.Exhausted && !moving && former.Losses.Count == 0 {
+	avoided := former.Avoided && a.witnesses() && a.failureMovesRoutes(former)
+	if created == nil || !former.Exhausted && !avoided && !moving && former.Losses.Count == 0 {
 		return created
 	}
 	link := *created
-	link.Exhausted, link.Losses = former.Exhausted, former.Losses
+	link.Exhausted, link.Avoided, link.Losses = former.Exhausted, avoided || link.Avoided, former.Losses
 	if moving {
 		link.MovedFrom = former.MovedFrom
 	}
@@ -437,7 +438,7 @@ func (a *applier) moveUnmadeLinks(node *Node, hung []string) {
 		case !link.Live() || link.SourceNode != node.ID || link.Status == LinkApplied:
 		case a.flows() && slices.Contains(hung, link.ID):
 			changed := *link
-			changed.HungAt, changed.Avoided = a.index(), a.Avoidable(link.SourceGroup, link.DestGroup)
+			changed.HungAt, changed.Avoided = a.index(), a.failureMovesRoutes(link)
 			a.setLink(&changed)
 		case successor != "":
 			a.moveSource(link, successor)

@@ -15,6 +15,13 @@ func (t *tables) Avoidable(a, b string) bool {
 	return t.flows() && t.graph.Branches(a) && t.graph.Branches(b)
 }
 
+// failureMovesRoutes reports whether a link is avoided once a dial has failed. No path leads around
+// the only link of a spoke, but from WitnessSchema on the callers of a service in that spoke turn to
+// its other instances (protocol N10, N11).
+func (t *tables) failureMovesRoutes(link *Link) bool {
+	return t.Avoidable(link.SourceGroup, link.DestGroup) || t.witnesses() && t.services.len() > 0
+}
+
 // startsAvoided reports whether a new link of a pair is avoided until it stands. A link that
 // replaces another leaves the pair as it was, so that no route moves for the time of one dial.
 func (a *applier) startsAvoided(x, y string) bool {

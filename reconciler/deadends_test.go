@@ -56,3 +56,40 @@ func TestATenantThatLostOneOfTwoHubsIsServedByTheOther(t *testing.T) {
 		w.Settle()
 	})
 }
+
+// No path leads around the only link of a spoke. But while it fails, the spoke's instance must not
+// take the sessions that another one can serve.
+func TestAnInstanceBehindTheFailingLinkOfASpokeGetsNoSessions(t *testing.T) {
+	for name, c := range map[string]struct {
+		links   []string
+		nearest bool
+		caller  string
+	}{
+		"the caller has an instance": {[]string{"a~h", "b~h"}, false, "a/n"},
+		"it is the nearest":          {[]string{"a~g", "g~h", "b~h"}, true, "h/n"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			world.Run(t, world.Options{}, func(t *testing.T, w *world.World) {
+				w.SetTopology(world.Segment("default", c.links...))
+				w.SetRules(&slimcppb.NameRule{Match: "org/ns/svc", Nearest: c.nearest})
+				w.Join("h", "n")
+				w.Join("g", "n")
+				w.Join("a", "n").Announce(instanceIn("a"))
+				w.Join("b", "n").Announce(instanceIn("b"))
+				w.Join("b", "sibling")
+				w.Network.Node(c.caller).Announce(world.Name("caller"))
+				w.Settle()
+				w.Network.Block("b", "h", true)
+				pass(20 * time.Second)
+				for second := range 300 { // The link is tried in other ways meanwhile.
+					if share, by := w.Network.Serve(c.caller, dataplane.NewName("org", "ns", "svc", ^uint64(0), ^uint64(0))); share != 1 {
+						t.Fatalf("%d s after the cut, a share of %v of the sessions comes to %v", 20+second, share, by)
+					}
+					pass(time.Second)
+				}
+				w.Network.Block("b", "h", false)
+				w.Settle()
+			})
+		})
+	}
+}

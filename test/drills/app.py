@@ -22,6 +22,8 @@ import slim_bindings as slim
 TALK_PERIOD = 0.1
 CALL_PERIOD = 0.25
 SESSION_TIMEOUT = 3
+# Many sessions are asked for at once. Nothing is sent twice, so patience hides no loss.
+QUESTION_TIMEOUT = 6
 # Every tenth message gets a reply. A sender that hears only heartbeats takes the receiver
 # for offline when two of them are lost, and drops messages long after the outage.
 REPLY = "alive"
@@ -59,7 +61,9 @@ async def receive(session: slim.Session) -> None:
                     spawn(post(session, REPLY))
 
 
-async def open_session(app: slim.App, to: str) -> slim.Session | None:
+async def open_session(
+    app: slim.App, to: str, seconds: int = SESSION_TIMEOUT
+) -> slim.Session | None:
     config = slim.SessionConfig(
         session_type=slim.SessionType.POINT_TO_POINT,
         max_retries=None,
@@ -69,7 +73,7 @@ async def open_session(app: slim.App, to: str) -> slim.Session | None:
     )
     opened = await app.create_session_async(config, full_name(to))
     try:
-        await asyncio.wait_for(opened.completion.wait_async(), SESSION_TIMEOUT)
+        await asyncio.wait_for(opened.completion.wait_async(), seconds)
     except (TimeoutError, slim.SlimError):
         await app.delete_session_async(opened.session)
         return None
@@ -105,11 +109,11 @@ async def call(app: slim.App, flow: str, to: str) -> None:
 
 
 async def is_answered(app: slim.App, to: str) -> bool:
-    if (session := await open_session(app, to)) is None:
+    if (session := await open_session(app, to, QUESTION_TIMEOUT)) is None:
         return False
     missing = {"!" + question for question in QUESTIONS}
     with contextlib.suppress(TimeoutError, slim.SlimError):
-        async with asyncio.timeout(SESSION_TIMEOUT):
+        async with asyncio.timeout(QUESTION_TIMEOUT):
             for question in QUESTIONS:
                 await post(session, question)
             while missing:

@@ -70,6 +70,14 @@ func (n *nemesis) siblingFaults(ctx context.Context, connection *grpc.ClientConn
 	return faults
 }
 
+// cutOff returns the ids of the nodes that run, and have only lost slim-cp.
+func (n *nemesis) cutOff() (ids []string) {
+	for _, m := range where(running(n.nodes), func(m *machine) bool { return n.isolated[m] }) {
+		ids = append(ids, m.id())
+	}
+	return ids
+}
+
 // announced returns the name of an application with its instance id, if it runs.
 func announced(name string, app *process.Process) []string {
 	if app == nil {
@@ -92,13 +100,15 @@ func newClaims(start time.Time) *claims {
 
 var (
 	claimPattern = regexp.MustCompile(`(` + missingRoute + `|` + staleRoute + `) to (.*?) for (.*?)(?:, and |: restart)`)
+	doubtPattern = regexp.MustCompile(`, unless .* still runs and has only lost slim-cp`)
 	nodePattern  = regexp.MustCompile(`\b[a-z]/[a-z]\d\b`)
 	namePattern  = regexp.MustCompile(namePrefix + `[\w/-]+`)
 )
 
 // check returns what findings say against the present faults: outdated if it was true a moment ago,
-// and untrue otherwise.
-func (c *claims) check(findings []string, faults []siblingFault) (outdated, untrue []string) {
+// and untrue otherwise. No list tells a dead node from one that is cut off from slim-cp. So a finding
+// may call a route to such a node stale, if it names that exception.
+func (c *claims) check(findings []string, faults []siblingFault, cutOff []string) (outdated, untrue []string) {
 	now := time.Now()
 	for _, fault := range faults {
 		c.lastTrue[fault] = now
@@ -108,12 +118,16 @@ func (c *claims) check(findings []string, faults []siblingFault) (outdated, untr
 		if len(parts) == 0 {
 			untrue = append(untrue, "not understood: "+finding)
 		}
-		node := nodePattern.FindString(finding)
+		node, doubt := nodePattern.FindString(finding), doubtPattern.FindString(finding)
 		for _, part := range parts {
 			for _, name := range namePattern.FindAllString(part[3], -1) {
 				last := c.start
 				for _, sibling := range nodePattern.FindAllString(part[2], -1) {
-					if seen := c.lastTrue[siblingFault{node, part[1], sibling, name}]; seen.After(last) {
+					fault := siblingFault{node, part[1], sibling, name}
+					if part[1] == staleRoute && slices.Contains(cutOff, sibling) && strings.Contains(doubt, sibling) {
+						c.lastTrue[fault] = now
+					}
+					if seen := c.lastTrue[fault]; seen.After(last) {
 						last = seen
 					}
 				}
@@ -139,7 +153,7 @@ func TestNemesisClaims(t *testing.T) {
 		c, late := newClaims(time.Now()), newClaims(time.Now())
 		expect := func(c *claims, after time.Duration, faults []siblingFault, want [2]int) {
 			<-time.After(after)
-			if outdated, untrue := c.check(findings, faults); [2]int{len(outdated), len(untrue)} != want {
+			if outdated, untrue := c.check(findings, faults, []string{"a/a3"}); [2]int{len(outdated), len(untrue)} != want {
 				t.Errorf("after %v: outdated %q and untrue %q, want %v of them", after, outdated, untrue, want)
 			}
 		}
@@ -147,5 +161,9 @@ func TestNemesisClaims(t *testing.T) {
 		expect(c, 20*s, faults[:1], [2]int{1, 0})
 		expect(late, 0, faults[1:], [2]int{0, 1})
 		expect(c, 30*s, faults[:1], [2]int{0, 1})
+		findings[0] = strings.Replace(findings[0], ": restart", ", unless a/a2 still runs and has only lost slim-cp: restart", 1)
+		expect(c, 0, faults[:1], [2]int{0, 1})
+		findings[0] = strings.Replace(findings[0], "unless a/a2", "unless a/a3", 1)
+		expect(c, 0, faults[:1], [2]int{0, 0})
 	})
 }

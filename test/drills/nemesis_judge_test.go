@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"google.golang.org/grpc"
@@ -23,6 +24,7 @@ import (
 
 const (
 	namePrefix, serviceName = "org/drills/", "service"
+	deadEndRemedy           = "give it a rule with prefer: nearest, and an instance in each group that joins segments"
 
 	// departed is when a dead node has been given up: the southbound keepalive, the hold after an
 	// election, and departure_grace. No verdict comes earlier, since a departure changes routes.
@@ -39,6 +41,7 @@ const (
 
 	siblingRoutes = slimcppb.Reason_REASON_SIBLING_ROUTES
 	pathTooLong   = slimcppb.Reason_REASON_PATH_TOO_LONG
+	noPath        = slimcppb.Reason_REASON_NO_PATH
 	nodeGone      = slimcppb.Reason_REASON_NODE_GONE
 	disconnected  = slimcppb.Reason_REASON_NODE_DISCONNECTED
 )
@@ -125,34 +128,48 @@ func (n *nemesis) round(connection *grpc.ClientConn, claims *claims, calls []cal
 	for _, cause := range status.GetCauses() {
 		found[cause.GetReason()] = append(found[cause.GetReason()], cause.GetMessages()...)
 	}
-	wrong, untrue := claims.check(found[siblingRoutes], n.siblingFaults(ctx, connection))
+	wrong, untrue := claims.check(found[siblingRoutes], n.siblingFaults(ctx, connection), n.cutOff())
 	if len(untrue) > 0 {
 		n.fail("a finding is false", untrue)
 	}
-	for _, c := range failed {
-		// A session needs both directions. The replies of the service come from any of its instances.
-		ways := []call{c, {c.to, c.from}}
-		if c.to == nil {
-			ways = ways[:1]
-			for _, host := range where(n.nodes, func(m *machine) bool { return n.serves(m, c.from) }) {
-				ways = append(ways, call{host, c.from})
-			}
-		}
-		said := c.String() + " fails without a cause"
-		if slices.ContainsFunc(ways, func(way call) bool {
-			answer, err := operator.ExplainRoute(ctx, &slimcppb.ExplainRouteRequest{Name: namePrefix + way.name(), Group: way.from.id()})
-			said += fmt.Sprintf("\n    explain %v: works %v, %v, error %v\n      %s", way, answer.GetWorks(), answer.GetReason(), err, strings.Join(answer.GetLines(), "\n      "))
-			return err == nil && !answer.GetWorks() && n.agrees(way, answer, found)
-		}) {
+	objections := make([]string, len(failed))
+	var asking sync.WaitGroup
+	for i, c := range failed {
+		asking.Go(func() { objections[i] = n.objection(ctx, operator, c, found) })
+	}
+	asking.Wait()
+	for i, c := range failed {
+		if objections[i] == "" {
 			excused = append(excused, c.String())
 		} else {
-			wrong = append(wrong, said)
+			wrong = append(wrong, objections[i])
 		}
 	}
 	if len(n.lasting) == 0 && !status.GetConverged() && len(found[siblingRoutes])+len(n.givenUp(found)) == 0 {
 		wrong = append(wrong, fmt.Sprint("not converged without a fault: ", status.GetLines()))
 	}
 	return found, excused, wrong
+}
+
+// objection returns what "explain" says of a failed call, or nothing if that excuses the call.
+func (n *nemesis) objection(ctx context.Context, operator slimcppb.ClusterServiceClient, c call, found findings) string {
+	// A session needs both directions. The replies of the service come from any of its instances.
+	ways := []call{c, {c.to, c.from}}
+	if c.to == nil {
+		ways = ways[:1]
+		for _, host := range where(n.nodes, func(m *machine) bool { return n.serves(m, c.from) }) {
+			ways = append(ways, call{host, c.from})
+		}
+	}
+	said := c.String() + " fails without a cause"
+	for _, way := range ways {
+		answer, err := operator.ExplainRoute(ctx, &slimcppb.ExplainRouteRequest{Name: namePrefix + way.name(), Group: way.from.id()})
+		if err == nil && !answer.GetWorks() && n.agrees(way, answer, found) {
+			return ""
+		}
+		said += fmt.Sprintf("\n    explain %v: works %v, %v, error %v\n      %s", way, answer.GetWorks(), answer.GetReason(), err, strings.Join(answer.GetLines(), "\n      "))
+	}
+	return said
 }
 
 // agrees reports whether "status" names the cause for which "explain" fails. Once all faults are
@@ -165,13 +182,17 @@ func (n *nemesis) agrees(way call, answer *slimcppb.Explanation, found findings)
 	if quotes(siblingRoutes) || len(found[pathTooLong]) > 0 && strings.Contains(text, "a message passes 6 at most") {
 		return true
 	}
+	// "status" names one group for each service, and the remedy is the same for the others.
+	if way.to == nil && len(found.deadEnds()) > 0 && strings.Contains(text, deadEndRemedy) {
+		return true
+	}
 	if len(n.lasting)+len(n.givenUp(found)) == 0 {
 		return false
 	}
 	switch reason := answer.GetReason(); reason {
 	case slimcppb.Reason_REASON_NAME_NOT_ANNOUNCED: // The names of a node go when it departs.
 		return slices.ContainsFunc(n.nodes, func(m *machine) bool { return found.away(m) && (m == way.to || way.to == nil && n.serves(m, way.from)) })
-	case slimcppb.Reason_REASON_NO_PATH: // So do the paths through a group.
+	case noPath: // So do the paths through a group.
 		return way.to != nil && !n.reaches(way.from, way.to, where(running(n.nodes), func(m *machine) bool { return !found.away(m) })) ||
 			way.to == nil && slices.ContainsFunc(running(n.nodes), found.away)
 	case slimcppb.Reason_REASON_ROUTE_PENDING, slimcppb.Reason_REASON_LINK_PENDING: // A wait is no cause.
@@ -186,6 +207,11 @@ func (n *nemesis) agrees(way call, answer *slimcppb.Explanation, found findings)
 // away reports whether "status" names a node as not connected.
 func (f findings) away(m *machine) bool {
 	return slices.ContainsFunc(slices.Concat(f[disconnected], f[nodeGone]), func(text string) bool { return strings.HasPrefix(text, "node "+m.id()+" ") })
+}
+
+// deadEnds returns the findings of sessions that the segments lead to an instance without a way back.
+func (f findings) deadEnds() []string {
+	return where(f[noPath], func(text string) bool { return strings.HasSuffix(text, deadEndRemedy) })
 }
 
 // givenUp returns the nodes that "status" misses, and that were cut off while they registered. By
@@ -221,6 +247,16 @@ func (n *nemesis) applyRemedies(found findings, applied map[string]bool) bool {
 				if !slices.Contains(n.segments[segment], pair) {
 					n.link("add", segment, pair)
 				}
+			}
+		}
+	}
+	if texts := found.deadEnds(); len(texts) > 0 {
+		once(deadEndRemedy, texts)
+		n.setRule(rule{nearest: true})
+		for _, group := range n.groups {
+			joined := where(n.segmentNames(), func(segment string) bool { return slices.Contains(members(n.segments[segment]), group) })
+			if nodes := n.group(group); len(joined) > 1 && !slices.ContainsFunc(nodes, func(m *machine) bool { return n.services[m] != nil }) {
+				n.startService(nodes[0])
 			}
 		}
 	}
@@ -296,7 +332,7 @@ func (n *nemesis) failing(calls []call) []call {
 			return !strings.Contains(output[c.from], fmt.Sprintf("asked %d:%v %s", n.rounds, c, result(c)))
 		})
 	}
-	poll(8*s, func() bool { return len(without(func(call) string { return "" })) == 0 })
+	poll(14*s, func() bool { return len(without(func(call) string { return "" })) == 0 })
 	return without(func(c call) string { return fmt.Sprint(sessions(c), " ") })
 }
 

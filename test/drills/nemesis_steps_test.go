@@ -282,22 +282,30 @@ type rule struct {
 }
 
 func (n *nemesis) changeRule() bool {
-	entry := object{"match": namePrefix + serviceName}
-	some := func(key string) []string {
+	some := func() []string {
 		if n.chance(2) {
 			return nil
 		}
-		groups := where(n.groups, func(string) bool { return !n.chance(3) })
-		entry[key] = groups
-		return groups
+		return where(n.groups, func(string) bool { return !n.chance(3) })
 	}
-	n.rule = rule{some("announce"), some("export"), n.chance(2)}
-	if n.rule.nearest {
+	n.setRule(rule{some(), some(), n.chance(2)})
+	return true
+}
+
+func (n *nemesis) setRule(r rule) {
+	entry := object{"match": namePrefix + serviceName}
+	if r.announce != nil {
+		entry["announce"] = r.announce
+	}
+	if r.export != nil {
+		entry["export"] = r.export
+	}
+	if r.nearest {
 		entry["prefer"] = "nearest"
 	}
+	n.rule = r
 	n.note("the rule becomes %v", entry)
 	n.operate("topology", "apply", "--force", n.write("fleet.yaml", n.render(object{"names": object{"rules": []object{entry}}})))
-	return true
 }
 
 func (n *nemesis) slowDown() bool {

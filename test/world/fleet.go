@@ -24,7 +24,7 @@ func (w *World) AddNode(group, id string, changes ...func(*dataplane.NodeOptions
 	for _, change := range changes {
 		change(&options)
 	}
-	if options.Servers[0][0] == sidecarAddress {
+	if len(options.Servers) > 0 && options.Servers[0][0] == sidecarAddress {
 		options.Dialer = w.addSidecar(group+"/"+id, options.Dialer).accept
 	}
 	node, err := w.Network.NewNode(options)

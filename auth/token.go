@@ -4,6 +4,7 @@ import (
 	"crypto/hmac"
 	"crypto/sha256"
 	"encoding/base64"
+	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -55,6 +56,8 @@ type Proof struct {
 	// Expires is when no replica accepts the token any more, whose clocks may
 	// differ by MaxAhead.
 	Expires time.Time
+	// Secret is the Fingerprint of the secret that the token was made with.
+	Secret string
 }
 
 // Verifier checks tokens with the secrets of a lookup, which is called once a
@@ -98,7 +101,15 @@ func (v Verifier) Verify(group, node, token string, at time.Time) (Proof, error)
 	return Proof{
 		Hash:    sha256.Sum256([]byte(token)),
 		Expires: time.Unix(parsed.signed, 0).Add(MaxAge + MaxAhead),
+		Secret:  Fingerprint(secret),
 	}, nil
+}
+
+// Fingerprint tells the secrets of a group apart, in whichever spelling. Its 32 bits are of no use
+// against a random secret.
+func Fingerprint(secret []byte) string {
+	sum := sha256.Sum256([]byte("slim-cp fingerprint " + input.Bare(string(input.Text(secret)))))
+	return hex.EncodeToString(sum[:4])
 }
 
 // token is one that has been taken apart.

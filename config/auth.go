@@ -11,6 +11,8 @@ import (
 	"time"
 	"unicode"
 
+	"go.yaml.in/yaml/v3"
+
 	"github.com/slim-cp/slim-cp/internal/input"
 )
 
@@ -237,7 +239,7 @@ func registrationAuth(r *RegistrationAuth) decode {
 	return func(v value) {
 		kind, found := v.variant(map[string]fields{
 			"none":          {},
-			"shared_secret": {"secrets": optional(groupSecrets(&r.Secrets))},
+			"shared_secret": {"secrets": optional(groupSecrets(r))},
 			"spire":         {"socket_path": socketPath(&r.SocketPath), "match_node_id": boolean(&r.MatchNodeID)},
 		})
 		if kind == "" {
@@ -250,36 +252,52 @@ func registrationAuth(r *RegistrationAuth) decode {
 	}
 }
 
-func groupSecrets(to *map[string]Secret) decode {
+// groupSecrets decodes a secret for each group, or a list of the new and the old one.
+func groupSecrets(r *RegistrationAuth) decode {
 	return func(v value) {
 		o := v.readObject()
 		v.problems = append(v.problems, o.faults...)
-		secrets := make(map[string]Secret, len(o.keys))
+		r.Secrets = make(map[string]Secret, len(o.keys))
 		for _, group := range o.order {
-			item := o.keys[group]
-			text, ok := item.text()
-			switch {
+			var secrets []Secret
+			each := func(item value) { secrets = append(secrets, item.groupSecret()) }
+			switch item := o.keys[group]; {
 			case !validGroup(group) || strings.Contains(group, ":") || strings.ContainsFunc(group, unicode.IsSpace):
 				item.fail("no token can name this group: accepted: " + acceptedSecretGroup)
-			case text == Keep && item.spelled[item.node] == "": // What a reference stands for is no marker.
-				secrets[group] = Keep
-			case !ok || len(text) < minSecretLength:
-				item.fail(fmt.Sprintf("value %s: accepted: a string of at least %d bytes", hidden, minSecretLength))
+			case item.node.Kind != yaml.SequenceNode:
+				r.Secrets[group] = item.groupSecret()
+			case len(item.node.Content) != 2:
+				item.fail(fmt.Sprintf("value %s: accepted: a secret, or a list of the new and the old one", hidden))
 			default:
-				secrets[group] = Secret(text)
-				if doubt := input.DoubtAboutValue(input.Bare(text)); doubt != "" {
-					item.warn("the secret " + doubt)
+				item.list("two secrets", each)
+				if r.OldSecrets == nil {
+					r.OldSecrets = map[string]Secret{}
 				}
-				if strings.HasPrefix(text, input.Mark) && len(input.Bare(text)) >= minSecretLength {
-					item.warn("the secret begins with a byte order mark: tokens made with it and without it are accepted")
-				}
-				if bare := strings.TrimRight(text, "\r\n"); len(bare) < len(text) && len(bare) >= minSecretLength {
-					item.warn("the secret ends in a newline: tokens made with it and without it are accepted")
-				}
+				r.Secrets[group], r.OldSecrets[group] = secrets[0], secrets[len(secrets)-1]
 			}
 		}
-		*to = secrets
 	}
+}
+
+func (v value) groupSecret() Secret {
+	text, ok := v.text()
+	switch {
+	case text == Keep && v.spelled[v.node] == "": // What a reference stands for is no marker.
+		return Keep
+	case !ok || len(text) < minSecretLength:
+		v.fail(fmt.Sprintf("value %s: accepted: a string of at least %d bytes", hidden, minSecretLength))
+		return ""
+	}
+	if doubt := input.DoubtAboutValue(input.Bare(text)); doubt != "" {
+		v.warn("the secret " + doubt)
+	}
+	if strings.HasPrefix(text, input.Mark) && len(input.Bare(text)) >= minSecretLength {
+		v.warn("the secret begins with a byte order mark: tokens made with it and without it are accepted")
+	}
+	if bare := strings.TrimRight(text, "\r\n"); len(bare) < len(text) && len(bare) >= minSecretLength {
+		v.warn("the secret ends in a newline: tokens made with it and without it are accepted")
+	}
+	return Secret(text)
 }
 
 // isGroupSecret reports whether a value is a secret of a group. Nodes that read the

@@ -455,16 +455,15 @@ func TestErrorsAreProblems(t *testing.T) {
 func TestSegmentsTemplateProblems(t *testing.T) {
 	const exclusive = "'links', 'segments', and 'segments-template' are mutually exclusive in topology config"
 	for text, want := range map[string]string{
-		"topology: {segments-template: '[]', segments: []}":                             "topology.segments-template: " + exclusive,
-		"topology: {segments-template: '[]', links: }":                                  "topology.segments-template: " + exclusive,
-		"topology: {segments-template: ' '}":                                            "'segments-template' must not be empty",
-		"topology: {segments-template: []}":                                             "a string, the template of a list of segments",
-		"topology: {segments-template: '{% for g in groups %}'}":                        "syntax error: unexpected end of input, expected end of block (in segments-template:1)",
-		"topology: {segments-template: '{{ groups|random }}'}":                          "unsupported filter",
-		"topology: {segment-template: '[]'}":                                            `did you mean`,
-		"topology: {segments-template: '[]', segments-template: '[]'}":                  "segments-template",
-		"topology: {segments-template: '[]', registration_auth: {type: shared_secret}}": "no secrets",
-		"topology: {segments: [{name: s, links: [{names: a, neighbors: [c]}]}]}":        "topology.segments[0].links[0]",
+		"topology: {segments-template: '[]', segments: []}":                      "topology.segments-template: " + exclusive,
+		"topology: {segments-template: '[]', links: }":                           "topology.segments-template: " + exclusive,
+		"topology: {segments-template: ' '}":                                     "'segments-template' must not be empty",
+		"topology: {segments-template: []}":                                      "a string, the template of a list of segments",
+		"topology: {segments-template: '{% for g in groups %}'}":                 "syntax error: unexpected end of input, expected end of block (in segments-template:1)",
+		"topology: {segments-template: '{{ groups|random }}'}":                   "unsupported filter",
+		"topology: {segment-template: '[]'}":                                     `did you mean`,
+		"topology: {segments-template: '[]', segments-template: '[]'}":           "segments-template",
+		"topology: {segments: [{name: s, links: [{names: a, neighbors: [c]}]}]}": "topology.segments[0].links[0]",
 	} {
 		_, err := config.Parse("x.yaml", []byte(text))
 		if err == nil || !strings.Contains(err.Error(), want) {

@@ -70,7 +70,7 @@ func Keys() []Key {
 		{"topology.links", "none", "list of `{group, neighbors}`; `\"*\"` is every group; `domain` and `name` mean `group`"},
 		{"topology.segments", "none", "list of `{name, links}`; a `$group` in it makes one segment for each group"},
 		{"topology.segments-template", "none", "a template of a list of segments, rendered for the present groups: [syntax](config.md#a-template-of-segments)"},
-		{"topology.registration_auth", "`{type: none}`", "or `{type: shared_secret, secrets: {GROUP: SECRET}}`: nodes prove their group by its secret. A byte order mark and newlines at the end of a secret are ignored, and [`keep`](config.md#in-git) stands for the active one. Or [`{type: spire, socket_path: PATH}`](security.md#spire); with `match_node_id: true` the SPIFFE id must end in the id of the node"},
+		{"topology.registration_auth", "`{type: none}`", "or `{type: shared_secret, secrets: {GROUP: SECRET}}`: nodes prove their group by its secret. A byte order mark and newlines at the end of a secret are ignored, and [`keep`](config.md#in-git) stands for the active one. `[NEW, OLD]` gives a group [two secrets](sites.md#change-a-secret). Or [`{type: spire, socket_path: PATH}`](security.md#spire); with `match_node_id: true` the SPIFFE id must end in the id of the node"},
 		{"names.mode", "`enforce`", "or `report`, which shows what the [rules](tenants.md) would refuse and changes no route"},
 		{"names.rules", "none", "list of `{match, announce, export, prefer}`: [who may announce a name, and who gets routes to it](tenants.md#rules)"},
 		{"sessions.failover_grace", "`1s`", "time from the end of a node's stream until another node of its group takes its links"},

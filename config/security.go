@@ -160,6 +160,7 @@ const (
 type RegistrationAuth struct {
 	Type       RegistrationType
 	Secrets    map[string]Secret // by group, with RegistrationSharedSecret
+	OldSecrets map[string]Secret // that are still valid beside them
 	SocketPath string            // with scheme, with RegistrationSPIRE
 	// MatchNodeID: the last part of a node's SPIFFE id has to be its id.
 	MatchNodeID bool

@@ -31,8 +31,7 @@ func topology(t *Topology, r *RegistrationAuth) decode {
 		}
 		t.ConfigManaged = len(t.Segments) > 0 || t.SegmentsTemplate != ""
 		if t.ConfigManaged && r.Type == RegistrationSharedSecret && len(r.Secrets) == 0 && !found.failedBelow("registration_auth") {
-			found.keys["registration_auth"].readObject().failAt("secrets",
-				"no secrets: accepted: one per group, or a topology without links and segments, to which operators add groups")
+			found.keys["registration_auth"].warn(`no secrets: only groups that "slim-cp group add" or an invitation has given one can register`)
 		}
 	}
 }

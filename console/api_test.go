@@ -1,6 +1,7 @@
 package console_test
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"net/http/httptest"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/console"
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/northbound"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/test/world"
 )
@@ -189,6 +191,26 @@ func TestMapDoubtsTheLinkOfALostGateway(t *testing.T) {
 		// The link is waiting, between a good gateway and a bad one.
 		if got, want := fmt.Sprint(get[struct{ Pairs [][5]int }](t, w, "/map").Pairs), "[[0 1 1 0 3]]"; got != want {
 			t.Errorf("%s, want %s", got, want)
+		}
+	})
+}
+
+// readerOf reads a world's state as a replica does.
+type readerOf struct{ *world.World }
+
+func (r readerOf) Read(context.Context) (*fsm.View, error) { return r.View(), nil }
+
+func TestRefusedNodeHasAFindingAndAPage(t *testing.T) {
+	world.Run(t, world.Options{}, func(t *testing.T, w *world.World) {
+		w.Apply(&slimcppb.Command{Payload: &slimcppb.Command_Evict{Evict: &slimcppb.Evict{Group: "a", Node: "1"}}})
+		w.Join("a", "1")
+		<-time.After(time.Second)
+		for path, want := range map[string]string{"/status": "node a/1 is evicted", "/node?node=a/1": "node a/1 is evicted until"} {
+			response := httptest.NewRecorder()
+			console.NewAPI(northbound.NewService(northbound.Options{Reader: readerOf{w}}), w.Store(), nil).ServeHTTP(response, httptest.NewRequest("GET", path, nil))
+			if !strings.Contains(response.Body.String(), want) {
+				t.Errorf("%s answers %s", path, response.Body)
+			}
 		}
 	})
 }

@@ -56,7 +56,7 @@ func (api *API) group(_ context.Context, arguments url.Values) (any, error) {
 
 func (api *API) node(ctx context.Context, arguments url.Values) (any, error) {
 	view, id := api.store.View(), arguments.Get("node")
-	if _, ok := view.Node(id); !ok {
+	if _, ok := view.Node(id); !ok && (id == "" || view.Lockouts(view.Clock()).Of(id, "") == nil) {
 		return nil, notFound("node", id, nearest.Names(view.Nodes(), func(node *fsm.Node) string { return node.ID }))
 	}
 	info, err := api.fleet.GetNode(ctx, &slimcppb.GetNodeRequest{NodeId: id})

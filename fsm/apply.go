@@ -190,6 +190,12 @@ func (a *applier) dispatch() Result {
 		return a.addGroup(payload.AddGroup)
 	case *slimcppb.Command_RemoveGroup:
 		return a.removeGroup(payload.RemoveGroup)
+	case *slimcppb.Command_Evict:
+		return a.evict(payload.Evict)
+	case *slimcppb.Command_Allow:
+		return a.endEviction(payload.Allow)
+	case *slimcppb.Command_NoteLockouts:
+		return a.noteLockouts(payload.NoteLockouts)
 	case *slimcppb.Command_ImportDatabase:
 		return a.importDatabase(payload.ImportDatabase)
 	case *slimcppb.Command_ExpireNodes:
@@ -246,6 +252,7 @@ func (a *applier) leaderStarted(command *slimcppb.LeaderStarted) Result {
 	replica, boot := command.GetReplicaId(), command.GetBootId()
 	a.meta.LeaderTerm, a.meta.LeaderReplica, a.meta.LeaderBoot = command.GetTerm(), replica, boot
 	a.endSessionsFor(replica, slimcppb.LossReason_LOSS_REASON_ENDED, func(other string) bool { return other != boot })
+	a.expelRestored()
 	return Result{}
 }
 

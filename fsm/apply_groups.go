@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"slices"
@@ -26,9 +27,10 @@ var (
 )
 
 // membershipManaged says whether operators may change who may register.
-func (t *tables) membershipManaged() error {
+// Upstream's calls may not beside a file's topology.
+func (t *tables) membershipManaged(anyTopology bool) error {
 	switch {
-	case t.ConfigManaged():
+	case t.ConfigManaged() && (!anyTopology || !t.witnesses()):
 		return ErrConfigManaged
 	case t.fleet.GetRegistrationAuth() != SharedSecret:
 		return ErrNotSharedSecret
@@ -42,19 +44,37 @@ func (t *tables) MaySetSecret(group string) error {
 	if stored, ok := t.secrets.get(&Secret{Group: group}); ok && stored.KeyID != "" {
 		return nil
 	}
-	return t.membershipManaged()
+	return t.membershipManaged(false)
 }
 
 func (a *applier) addGroup(command *slimcppb.AddGroup) Result {
 	secret := secretFromProto(command.GetSecret(), a.index())
-	if err := a.MaySetSecret(secret.Group); err != nil {
+	if err := a.MaySetSecret(secret.Group); err != nil && a.membershipManaged(command.GetAnyTopology()) != nil {
 		return Result{Err: err}
 	}
+	return a.setSecret(secret, time.Duration(command.GetKeepOldNanos()))
+}
+
+// setSecret gives a group a secret, and lets the one before live on for a while. Setting B twice
+// after A keeps A both times, so the command can be repeated.
+func (a *applier) setSecret(secret *Secret, keepOld time.Duration) Result {
 	if err := a.checkGroup(secret.Group); err != nil || secret.Group == "" {
 		return Result{Err: fmt.Errorf("%w: group %s", ErrInvalid, unicode15.Quote(secret.Group))}
 	}
 	if secret.KeyID == "" && len(secret.Value) < MinSecretBytes {
 		return Result{Err: ErrShortSecret}
+	}
+	secret.Old = nil
+	if before, ok := a.Secret(secret.Group); ok && keepOld > 0 && a.witnesses() {
+		old := before.Proto()
+		if bytes.Equal(before.Value, secret.Value) {
+			old = before.Old
+		}
+		if old != nil {
+			secret.Old = &slimcppb.GroupSecret{
+				Group: secret.Group, Secret: old.GetSecret(), KeyId: old.GetKeyId(), UntilUnixNanos: timeToProto(a.now().Add(keepOld)),
+			}
+		}
 	}
 	a.secrets.set(secret)
 	a.secretGiven(secret.Group)
@@ -64,7 +84,7 @@ func (a *applier) addGroup(command *slimcppb.AddGroup) Result {
 // removeGroup drops a group's secret, whoever gave it, and evicts its nodes: they
 // would not be let in again (protocol D5).
 func (a *applier) removeGroup(command *slimcppb.RemoveGroup) Result {
-	if err := a.membershipManaged(); err != nil {
+	if err := a.membershipManaged(command.GetAnyTopology()); err != nil {
 		return Result{Err: err}
 	}
 	group := command.GetGroup()
@@ -76,19 +96,7 @@ func (a *applier) removeGroup(command *slimcppb.RemoveGroup) Result {
 	}
 	a.secrets.delete(&Secret{Group: group})
 	a.dropFileSecret(group)
-	for _, id := range slices.Collect(a.Members(group)) {
-		node, ok := a.Node(id)
-		if !ok {
-			continue
-		}
-		node = a.setDrained(node, time.Time{}) // or its record would stay
-		if node.State != NodeLeaving {
-			a.depart(node, NodeLeaving)
-		}
-		if node, ok := a.Node(id); ok && !node.Connected() {
-			a.dropNode(node)
-		}
-	}
+	a.expel(group, "")
 	return Result{}
 }
 

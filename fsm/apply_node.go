@@ -51,7 +51,13 @@ func (a *applier) registerNode(command *slimcppb.RegisterNode) Result {
 		Held:         command.GetHeld() && a.witnesses(),
 		Continued:    command.GetContinued() && a.witnesses(),
 	}
+	if a.witnesses() {
+		session.Credential = command.GetCredential()
+	}
 	node, detailsBefore := a.openSession(command, session)
+	if !session.Resumed {
+		a.lockouts = a.lockouts.Admitted(node.ID, session.PeerAddress)
+	}
 	if newest, _ := node.CommandSession(); newest.Name == name {
 		if !command.GetResumed() && !session.Continued {
 			a.syncLinks(node, command.GetLinks())

@@ -42,15 +42,13 @@ func (a *applier) setFleetConfig(command *slimcppb.SetFleetConfig) Result {
 	a.fleet, a.rendered = command.GetConfig(), command.GetRendered()
 	a.meta.FleetRevision = a.index()
 	a.changes.Fleet = true
-	for _, secret := range a.fleet.GetSecrets() {
-		a.secretGiven(secret.GetGroup())
-	}
 	if !proto.Equal(before.GetNames(), a.fleet.GetNames()) {
 		a.rulesChanged()
 	}
 	if !proto.Equal(before.GetTopology(), a.fleet.GetTopology()) || !sameSegments(rendered, a.rendered) {
 		a.topologyChanged() // anything else leaves the paths as they are
 	}
+	a.followSecrets(before)
 	return Result{}
 }
 

@@ -3,8 +3,13 @@ package fsm
 import (
 	"cmp"
 	"errors"
+	"fmt"
+	"iter"
+	"slices"
 	"strings"
 	"time"
+
+	"google.golang.org/protobuf/proto"
 
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
@@ -33,10 +38,108 @@ func evictionFromProto(record *slimcppb.EvictionRecord) Eviction {
 	return Eviction{Group: record.GetGroup(), Node: record.GetNode(), UntilSecret: record.GetUntilSecret(), At: timeFromProto(record.GetUnixNanos())}
 }
 
-// Evicted reports whether a node must stay out. The lack of a secret counts only while nodes need one.
+// Evictions yields who is kept out, by group and node.
+func (t *tables) Evictions() iter.Seq[Eviction] { return scan(t.evictions) }
+
+// Eviction returns the eviction of just that node, or without a node that of the group.
+func (t *tables) Eviction(group, node string) (Eviction, bool) {
+	return t.evictions.get(Eviction{Group: group, Node: node})
+}
+
+// Evicted reports whether a node must stay out, by itself or with its group.
 func (t *tables) Evicted(group, node string) bool {
-	ofGroup, ok := t.evictions.get(Eviction{Group: group})
-	return ok && (!ofGroup.UntilSecret || t.fleet.GetRegistrationAuth() == SharedSecret) || t.evictions.has(Eviction{Group: group, Node: node}) && node != ""
+	return t.evictions.has(Eviction{Group: group}) || t.evictions.has(Eviction{Group: group, Node: node})
+}
+
+// CheckEviction says why nobody can be evicted by these names.
+func CheckEviction(group, node string) error {
+	if group != "" && node == "" {
+		return checkGroup(group)
+	}
+	return CheckNodeID(group, node)
+}
+
+func (a *applier) evict(command *slimcppb.Evict) Result {
+	group, node := command.GetGroup(), command.GetNode()
+	if !a.witnesses() {
+		return Result{Err: ErrInactiveSchema}
+	}
+	if err := CheckEviction(group, node); err != nil {
+		return Result{Err: fmt.Errorf("%w: %w", ErrInvalid, err)}
+	}
+	a.evictions.set(Eviction{Group: group, Node: node, At: a.now()})
+	a.expel(group, node)
+	return Result{}
+}
+
+func (a *applier) endEviction(command *slimcppb.Allow) Result {
+	a.evictions.delete(Eviction{Group: command.GetGroup(), Node: command.GetNode()})
+	return Result{}
+}
+
+// expel takes links and names from a node, or without a node from a whole group. The leader then
+// ends their streams.
+func (a *applier) expel(group, localID string) {
+	ids := []string{NodeID(group, localID)}
+	if localID == "" {
+		ids = slices.Collect(a.Members(group))
+	}
+	for _, id := range ids {
+		node, ok := a.Node(id)
+		if !ok {
+			continue
+		}
+		node = a.setDrained(node, time.Time{}) // or its record would stay
+		if node.State != NodeLeaving {
+			a.depart(node, NodeLeaving)
+		}
+		if node, ok := a.Node(id); ok && !node.Connected() {
+			a.dropNode(node)
+		}
+	}
+}
+
+// expelRestored removes the evicted nodes that a restored file has brought back. A leadership
+// begins with it, and every restore is followed by a new one.
+func (a *applier) expelRestored() {
+	for eviction := range scan(a.evictions) {
+		a.expel(eviction.Group, eviction.Node)
+	}
+}
+
+// secretsLost returns the groups that have a secret under one fleet configuration and none under
+// the next. A change of registration_auth evicts nobody.
+func (t *tables) secretsLost(before, after *slimcppb.FleetConfig) (groups []string) {
+	if !t.witnesses() || authOf(before) != SharedSecret || authOf(after) != SharedSecret {
+		return nil
+	}
+	kept := map[string]bool{}
+	for _, secret := range after.GetSecrets() {
+		kept[secret.GetGroup()] = true
+	}
+	for _, secret := range before.GetSecrets() {
+		if group := secret.GetGroup(); !kept[group] && !t.secrets.has(&Secret{Group: group}) {
+			groups = append(groups, group)
+		}
+	}
+	return groups
+}
+
+// followSecrets evicts and readmits groups by the secrets of a new fleet configuration. The lack of
+// a secret counts only while nodes need one.
+func (a *applier) followSecrets(before *slimcppb.FleetConfig) {
+	for _, group := range a.secretsLost(before, a.fleet) {
+		a.secretLost(group)
+		a.expel(group, "")
+	}
+	for _, secret := range a.fleet.GetSecrets() {
+		a.secretGiven(secret.GetGroup())
+	}
+	if authOf(before) == SharedSecret && authOf(a.fleet) != SharedSecret {
+		for _, eviction := range slices.Collect(scan(a.evictions)) {
+			a.secretGiven(eviction.Group)
+		}
+	}
 }
 
 // secretLost records that a group has lost its last secret.
@@ -61,13 +164,21 @@ func (t *tables) restoreEvictions(file, present *tables) {
 	}
 	for eviction := range scan(present.evictions) {
 		t.evictions.set(eviction)
+		if eviction.UntilSecret {
+			t.secrets.delete(&Secret{Group: eviction.Group}) // It is the secret that was taken away.
+		}
 	}
+	t.fleet = proto.CloneOf(t.fleet)
+	t.fleet.Secrets = slices.DeleteFunc(t.fleet.Secrets, func(secret *slimcppb.GroupSecret) bool {
+		eviction, _ := present.Eviction(secret.GetGroup(), "")
+		return eviction.UntilSecret
+	})
 }
 
 func (j *judge) judgeEvictions() {
 	for eviction := range scan(j.evictions) {
 		j.at(eviction.At, "the eviction of %q", NodeID(eviction.Group, eviction.Node))
-		if err := CheckNodeID(eviction.Group, cmp.Or(eviction.Node, "all")); err != nil || !j.witnesses() {
+		if err := CheckEviction(eviction.Group, eviction.Node); err != nil || !j.witnesses() {
 			j.say("the eviction of %q cannot be under schema %d", NodeID(eviction.Group, eviction.Node), j.meta.ActiveSchema)
 		}
 	}

@@ -32,6 +32,8 @@ type FleetChange struct {
 	Unprotected []string
 	// SecretsAdded, SecretsChanged and SecretsRemoved are groups of the document.
 	SecretsAdded, SecretsChanged, SecretsRemoved []string
+	// Evicted are the groups that would lose their last secret.
+	Evicted []string
 	// TopologyTo says who would manage the topology instead, "" if that stays.
 	TopologyTo string
 	// NoTopology: a file gives the topology, and none would.
@@ -56,6 +58,7 @@ func (t *tables) FleetChange(wanted *slimcppb.FleetConfig, rendered *slimcppb.Re
 	after := *t
 	after.fleet, after.rendered = wanted, rendered
 	c.compareSecrets(t.fleet, wanted)
+	c.Evicted = t.secretsLost(t.fleet, wanted)
 	for group := range t.Groups() {
 		if group.Name != "" && t.authenticates(group.Name) && !after.authenticates(group.Name) {
 			c.Unprotected = append(c.Unprotected, group.Name)
@@ -184,6 +187,9 @@ func (c FleetChange) Lines() []string {
 		if len(secrets.groups) > 0 {
 			say("secrets %s: %s", secrets.what, named("group", "groups", secrets.groups))
 		}
+	}
+	if len(c.Evicted) > 0 {
+		say("evicted for lack of a secret: %s", named("group", "groups", c.Evicted))
 	}
 	if c.TopologyTo != "" {
 		say("topology: managed by %s", c.TopologyTo)

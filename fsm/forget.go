@@ -20,9 +20,9 @@ func (t *tables) MayForgetNode(id string) error {
 	switch {
 	case !t.flows():
 		return ErrInactiveSchema
-	case !ok:
+	case !ok && (id == "" || t.lockouts.Of(id, "") == nil):
 		return ErrUnknownNode
-	case node.Connected():
+	case ok && node.Connected():
 		return fmt.Errorf("node %s %w: stop it first", id, ErrConnected)
 	}
 	return nil
@@ -74,11 +74,13 @@ func (a *applier) forgetNode(command *slimcppb.ForgetNode) Result {
 
 // forget removes a node without a session, and does not wait for its grace to end.
 func (a *applier) forget(id string) {
-	if node, _ := a.Node(id); node.State == NodePresent {
+	a.lockouts = a.lockouts.Without(a.lockouts.Of(id, ""))
+	if node, ok := a.Node(id); ok && node.State == NodePresent {
 		a.depart(node, NodeDeparted)
 	}
-	node, _ := a.Node(id)
-	a.dropNode(node)
+	if node, ok := a.Node(id); ok {
+		a.dropNode(node)
+	}
 }
 
 // forgetGroup also removes the group's edges, or its neighbours would wait for it for ever.

@@ -193,6 +193,7 @@ func goldenHistory(t *testing.T) *history {
 	h.goldenGroups()
 	h.goldenChanges()
 	h.goldenSecurity()
+	h.goldenSites()
 	h.check()
 	return h
 }

@@ -45,6 +45,10 @@ func fill(t *testing.T, v reflect.Value) {
 	case v.Type() == reflect.TypeFor[atomic.Pointer[ruledClass]](): // a cache, which is empty
 	case v.Type() == timeType:
 		v.Set(reflect.ValueOf(time.Unix(1000, 7).UTC()))
+	case v.Type() == reflect.TypeFor[slimcppb.GroupSecret](): // It contains its own type, once.
+		secret := v.Addr().Interface().(*slimcppb.GroupSecret)
+		secret.Group, secret.Secret, secret.KeyId, secret.Keep, secret.UntilUnixNanos = "x", []byte{3}, "x", true, 3
+		secret.Old = proto.CloneOf(secret)
 	case v.Kind() == reflect.Struct:
 		_, values := fields(v)
 		for _, value := range values {
@@ -98,6 +102,7 @@ func change(v reflect.Value, path string, n *int) (string, bool) {
 				return changed, true
 			}
 		}
+	case v.Kind() == reflect.Pointer && v.IsNil():
 	case v.Kind() == reflect.Pointer:
 		if mine() {
 			v.SetZero()
@@ -267,6 +272,13 @@ func TestEveryFieldIsHashed(t *testing.T) {
 			expectHashed(t, "membershipKeys", func(key *slimcppb.MembershipKey) tables {
 				state := newTables()
 				state.membershipKeys = []*slimcppb.MembershipKey{key}
+				return state
+			})
+		},
+		"lockouts": func() {
+			expectHashed(t, "lockouts", func(lockout *slimcppb.Lockout) tables {
+				state := newTables()
+				state.lockouts = Lockouts{lockout}
 				return state
 			})
 		},

@@ -74,6 +74,7 @@ func (j *judge) state() {
 	j.numbers()
 	j.judgeNodes()
 	j.judgeEvictions()
+	j.judgeLockouts()
 	j.judgeLinks()
 	j.judgeNames()
 	j.judgeOthers()
@@ -155,6 +156,9 @@ func (j *judge) judgeNodes() {
 			j.number(session.Sequence, "the sequence number of a session of node %q", node.ID)
 			j.at(session.RegisteredAt, "the registration of node %q", node.ID)
 			j.details(session.Details, node.ID)
+			if session.Credential != "" && !j.witnesses() {
+				j.say("a session of node %q has a credential, which schema %d does not know", node.ID, j.meta.ActiveSchema)
+			}
 		}
 		if last := node.LastSession; !last.Name.IsZero() {
 			j.session(last.Name, node.ID)
@@ -258,6 +262,9 @@ func (j *judge) judgeOthers() {
 		if secret.KeyID == "" && len(secret.Value) < MinSecretBytes {
 			j.say("the secret of group %q is shorter than %d bytes", secret.Group, MinSecretBytes)
 		}
+		if err := checkOldSecret(secret.Proto()); err != nil || secret.Old != nil && !j.witnesses() {
+			j.say("the old secret of group %q cannot be under schema %d", secret.Group, j.meta.ActiveSchema)
+		}
 		j.index(secret.Index, "the beginning of the secret of group %q", secret.Group)
 	}
 	for token := range scan(j.tokens) {
@@ -354,8 +361,6 @@ func FleetProblems(config *slimcppb.FleetConfig) []string {
 		say("registration_auth %q: accepted are %q, %q and %q", shown(auth), NoAuth, SharedSecret, SPIREAuth)
 	case auth != SharedSecret && len(config.GetSecrets()) > 0:
 		say("secrets: accepted only with registration_auth %q", SharedSecret)
-	case auth == SharedSecret && len(config.GetSecrets()) == 0 && FileTopology(config):
-		say("secrets: at least one is needed beside a topology, since operators cannot add groups then")
 	}
 	if UsesTemplate(config) && len(config.GetTopology().GetSegments()) > 0 {
 		say("'links', 'segments', and 'segments-template' are mutually exclusive in topology config")
@@ -395,7 +400,17 @@ func CheckSecret(secret *slimcppb.GroupSecret) error {
 	case secret.GetKeyId() == "" && len(secret.GetSecret()) < MinSecretBytes:
 		return fmt.Errorf("secret of group '%s' is too short: it must have at least %d bytes", group, MinSecretBytes)
 	}
-	return nil
+	return checkOldSecret(secret)
+}
+
+func checkOldSecret(secret *slimcppb.GroupSecret) error {
+	switch old := secret.GetOld(); {
+	case old == nil:
+		return nil
+	case old.GetGroup() != secret.GetGroup() || old.GetOld() != nil:
+		return fmt.Errorf("secrets: group '%s' can have one old secret, of its own", secret.GetGroup())
+	}
+	return CheckSecret(secret.GetOld())
 }
 
 // shown cuts a value that is told to people, and says so.

@@ -18,6 +18,10 @@ func FleetSchema(config *slimcppb.FleetConfig) (schema uint32, key string) {
 		return WitnessSchema, "enforce_node_connection.groups"
 	case config.GetGraces() != nil && config.GetGraces().HoldMs != nil:
 		return WitnessSchema, "sessions.hold"
+	case slices.ContainsFunc(config.GetSecrets(), func(secret *slimcppb.GroupSecret) bool { return secret.GetOld() != nil }):
+		return WitnessSchema, "a second secret of a group"
+	case authOf(config) == SharedSecret && len(config.GetSecrets()) == 0 && FileTopology(config):
+		return WitnessSchema, "shared_secret without secrets beside a topology"
 	case config.GetNames() != nil:
 		return FlowSchema, "names"
 	case UsesTemplate(config):

@@ -335,7 +335,17 @@ func (f *fleet) drawAudit(t *rapid.T) *slimcppb.Command {
 }
 
 func (f *fleet) drawMembership(t *rapid.T, group, node string) *slimcppb.Command {
-	switch rapid.IntRange(0, 4).Draw(t, "membership") {
+	kinds := 4
+	if f.view().witnesses() {
+		kinds = 8
+	}
+	switch rapid.IntRange(0, kinds).Draw(t, "membership") {
+	case 5:
+		return evictCommand(group, rapid.SampledFrom([]string{"", node, node}).Draw(t, "evictee"))
+	case 6, 7:
+		return readmitCommand(group, rapid.SampledFrom([]string{"", node}).Draw(t, "evictee"))
+	case 8:
+		return lockoutsCommand(&slimcppb.Lockout{NodeId: NodeID(group, node), Group: group})
 	case 0:
 		return &slimcppb.Command{Payload: &slimcppb.Command_AddGroup{AddGroup: &slimcppb.AddGroup{
 			Secret: &slimcppb.GroupSecret{Group: group, Secret: bytes.Repeat([]byte("s"), MinSecretBytes)},

@@ -77,6 +77,10 @@ type Session struct {
 	// Held says that a sidecar holds the node's stream, and Continued that the node has kept what
 	// it was told in an earlier session (protocol H2).
 	Held, Continued bool
+	// Credential is the kind of token that the node has presented: NoAuth, SPIREAuth or SharedSecret.
+	// If a secret has proved it, a colon and that secret's fingerprint follow. It is empty for a
+	// session from before schema 6.
+	Credential string
 }
 
 // LostSession remembers how a node lost its last session.
@@ -412,6 +416,8 @@ type Secret struct {
 	Value []byte
 	KeyID string // of the key that encrypts the value; empty: plain
 	Index uint64
+	// Old is the secret before this one, or nil. Nobody may change it.
+	Old *slimcppb.GroupSecret
 }
 
 // usedToken is a registration token that opened a session.

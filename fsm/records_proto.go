@@ -77,7 +77,7 @@ func (n *Node) proto() *slimcppb.NodeRecord {
 			Session: session.Name.Proto(), Epoch: session.Epoch, Sequence: session.Sequence,
 			Details: detailsToProto(session.Details), PeerAddress: session.PeerAddress,
 			Resumed: session.Resumed, RegisteredUnixNanos: timeToProto(session.RegisteredAt),
-			Held: session.Held, Continued: session.Continued,
+			Held: session.Held, Continued: session.Continued, Credential: session.Credential,
 		})
 	}
 	if last := n.LastSession; !last.Name.IsZero() {
@@ -119,7 +119,7 @@ func nodeFromProto(record *slimcppb.NodeRecord) (*Node, error) {
 			Name: sessionNameFromProto(session.GetSession()), Epoch: session.GetEpoch(), Sequence: session.GetSequence(),
 			Details: detailsFromProto(session.GetDetails()), PeerAddress: session.GetPeerAddress(),
 			Resumed: session.GetResumed(), RegisteredAt: timeFromProto(session.GetRegisteredUnixNanos()),
-			Held: session.GetHeld(), Continued: session.GetContinued(),
+			Held: session.GetHeld(), Continued: session.GetContinued(), Credential: session.GetCredential(),
 		})
 	}
 	if last := record.GetLastSession(); last != nil {
@@ -255,5 +255,5 @@ func (s *Secret) record() *slimcppb.SecretRecord {
 }
 
 func secretFromProto(message *slimcppb.GroupSecret, index uint64) *Secret {
-	return &Secret{Group: message.GetGroup(), Value: message.GetSecret(), KeyID: message.GetKeyId(), Index: index}
+	return &Secret{Group: message.GetGroup(), Value: message.GetSecret(), KeyID: message.GetKeyId(), Index: index, Old: message.GetOld()}
 }

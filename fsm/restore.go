@@ -190,12 +190,11 @@ func restored(file, present *tables, now time.Time) tables {
 		if newer, ok := present.Node(node.ID); ok {
 			node.LastSession.Held = newer.Held() // A sidecar may have come or gone since the file was saved.
 		}
-		node.LastSession.Held = node.LastSession.Held && !t.Evicted(node.Group, node.LocalID)
 		t.nodes.set(node)
 	}
 	fresh := newTables()
 	t.ended, t.replicas, t.requestOrder = fresh.ended, fresh.replicas, fresh.requestOrder
-	t.membershipKeys = present.membershipKeys
+	t.membershipKeys, t.lockouts = present.membershipKeys, present.lockouts
 	t.history = present.history // what was done since the file was saved was done
 	// The present tables belong to a view: they are read, not copied.
 	for replica := range scan(present.replicas) {

@@ -81,7 +81,7 @@ func (t *tables) countSecrets() (counts []RecordCount) {
 
 // Proto returns the secret as commands carry it.
 func (s *Secret) Proto() *slimcppb.GroupSecret {
-	return &slimcppb.GroupSecret{Group: s.Group, Secret: s.Value, KeyId: s.KeyID}
+	return &slimcppb.GroupSecret{Group: s.Group, Secret: s.Value, KeyId: s.KeyID, Old: s.Old}
 }
 
 // encryptSecrets replaces how secrets are stored. They keep their indexes, so that
@@ -129,7 +129,7 @@ func (s *Snapshot) Backup() *Snapshot {
 }
 
 // Redacted returns a backup without the values of secrets, and without the hashes by which
-// somebody could test a guess: those of tokens, requests and files.
+// somebody could test a guess: those of tokens, sessions, requests and files.
 func (s *Snapshot) Redacted() *Snapshot {
 	redacted, empty := s.Backup(), newTables()
 	t := &redacted.tables
@@ -137,6 +137,15 @@ func (s *Snapshot) Redacted() *Snapshot {
 		return &slimcppb.GroupSecret{Group: secret.GetGroup(), KeyId: redactedKey}
 	})
 	t.tokens, t.requestOrder, t.replicas = empty.tokens, empty.requestOrder, empty.replicas
+	t.nodes = empty.nodes
+	for node := range s.tables.Nodes() {
+		without := *node
+		without.Sessions = slices.Clone(node.Sessions)
+		for i := range without.Sessions {
+			without.Sessions[i].Credential = ""
+		}
+		t.nodes.set(&without)
+	}
 	for replica := range s.tables.Replicas() {
 		without := *replica
 		without.Fingerprint = nil

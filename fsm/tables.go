@@ -113,6 +113,7 @@ type tables struct {
 	history []*ChangeRecord
 	// membershipKeys is replaced too, never changed.
 	membershipKeys []*slimcppb.MembershipKey
+	lockouts       Lockouts
 
 	sessions    table[sessionKey]   // live sessions
 	members     table[groupNodeKey] // nodes of a group

@@ -1,6 +1,7 @@
 package keyring
 
 import (
+	"bytes"
 	"cmp"
 	"crypto/hmac"
 	"fmt"
@@ -63,13 +64,23 @@ func (k Keyring) Import(view *fsm.View, secret *slimcppb.GroupSecret) (*slimcppb
 	if err != nil {
 		return nil, err
 	}
-	return k.Encrypt(view, secret.GetGroup(), value)
+	imported, err := k.Encrypt(view, secret.GetGroup(), value)
+	if err != nil {
+		return nil, err
+	}
+	imported.UntilUnixNanos = secret.GetUntilUnixNanos()
+	if old := secret.GetOld(); old != nil {
+		// An old secret whose key is lost proves nothing, and must not keep the new one back.
+		imported.Old, _ = k.Import(view, old)
+	}
+	return imported, nil
 }
 
 // EncryptFleet returns a fleet configuration as it is proposed. A secret that is active
 // already keeps its stored form, so the result can be compared with the active one. One that
 // is to be kept needs no key: it is that of the active configuration, or else the one that a
-// command has set.
+// command has set. As an old secret it is the one that the new one has replaced: after A, both
+// [B, keep] and a second [B, keep] give B and A.
 func (k Keyring) EncryptFleet(view *fsm.View, plain *slimcppb.FleetConfig) (*slimcppb.FleetConfig, error) {
 	active := map[string]*slimcppb.GroupSecret{}
 	for _, secret := range view.Fleet().GetSecrets() {
@@ -84,14 +95,36 @@ func (k Keyring) EncryptFleet(view *fsm.View, plain *slimcppb.FleetConfig) (*sli
 				return nil, fmt.Errorf("%w: group %q has no secret to keep: write its secret in place of \"keep\"", fsm.ErrInvalid, secret.GetGroup())
 			}
 			stored = cmp.Or(stored, set.Proto())
-		} else if value, err := k.Decrypt(stored); stored == nil || err != nil || !hmac.Equal(value, secret.GetSecret()) {
-			if stored, err = k.Import(view, secret); err != nil {
-				return nil, err
-			}
 		}
-		fleet.Secrets[i] = stored
+		next, err := k.storedForm(view, secret, stored)
+		if err == nil && secret.GetOld() != nil {
+			if bytes.Equal(next.GetSecret(), stored.GetSecret()) {
+				stored = stored.GetOld()
+			}
+			next.Old, err = k.storedForm(view, secret.GetOld(), stored)
+		}
+		if err != nil {
+			return nil, err
+		}
+		fleet.Secrets[i] = next
 	}
 	return fleet, nil
+}
+
+// storedForm returns one secret of a file as it is proposed, nil if there is none to keep.
+func (k Keyring) storedForm(view *fsm.View, wanted, stored *slimcppb.GroupSecret) (*slimcppb.GroupSecret, error) {
+	if value, err := k.Decrypt(stored); !wanted.GetKeep() && (stored == nil || err != nil || !hmac.Equal(value, wanted.GetSecret())) {
+		return k.Encrypt(view, wanted.GetGroup(), wanted.GetSecret())
+	}
+	if stored == nil {
+		return nil, nil
+	}
+	return &slimcppb.GroupSecret{Group: stored.GetGroup(), Secret: stored.GetSecret(), KeyId: stored.GetKeyId()}, nil
+}
+
+// encrypts reports whether a key encrypts a secret, and the old one too.
+func (k key) encrypts(secret fsm.Secret) bool {
+	return secret.KeyID == k.id && (secret.Old == nil || secret.Old.GetKeyId() == k.id)
 }
 
 // Check returns ErrNoKey if this replica lacks the key of a secret by which nodes register.
@@ -132,7 +165,7 @@ func (k Keyring) Note(view *fsm.View) string {
 		return fmt.Sprintf("encryption: pending until %s has key %s too", replica, first.id)
 	}
 	for secret := range view.Secrets() {
-		if secret.KeyID != first.id {
+		if !first.encrypts(secret) {
 			return fmt.Sprintf("encryption: pending until the leader has encrypted all secrets with key %s; list it first on every replica", first.id)
 		}
 	}
@@ -154,14 +187,14 @@ func (k Keyring) Rotation(view *fsm.View) *slimcppb.Command {
 	}
 	change, size := &slimcppb.EncryptSecrets{}, 0
 	for secret, ofFile := range view.Secrets() {
-		if secret.KeyID == key.id {
+		if key.encrypts(secret) {
 			continue
 		}
-		value, err := k.Decrypt(secret.Proto())
+		encrypted, err := k.Import(view, secret.Proto())
 		if err != nil {
 			continue // Check reports it
 		}
-		next := &slimcppb.EncryptedSecret{Secret: key.encrypt(secret.Group, value), Index: secret.Index, OfFile: ofFile}
+		next := &slimcppb.EncryptedSecret{Secret: encrypted, Index: secret.Index, OfFile: ofFile}
 		if size += proto.Size(next); size > rotationBytes && len(change.Secrets) > 0 {
 			break
 		}

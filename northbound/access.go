@@ -34,6 +34,7 @@ var neededRoles = map[string]caller.Role{
 	slimcppb.FleetService_GetNode_FullMethodName:                      caller.Reader,
 	slimcppb.FleetService_ListNames_FullMethodName:                    caller.Reader,
 	slimcppb.FleetService_ListEvents_FullMethodName:                   caller.Reader,
+	slimcppb.SiteService_ListEvictions_FullMethodName:                 caller.Reader,
 	slimcppb.MonitorService_Watch_FullMethodName:                      caller.Reader,
 
 	controlplanepb.ControlPlaneService_AddSegment_FullMethodName:         caller.Operator,
@@ -50,6 +51,12 @@ var neededRoles = map[string]caller.Role{
 	slimcppb.FleetService_ForgetNode_FullMethodName:                      caller.Operator,
 	slimcppb.FleetService_ForgetGroup_FullMethodName:                     caller.Operator,
 	slimcppb.ClusterService_ListChanges_FullMethodName:                   caller.Operator,
+
+	// These need Admin where a file manages the topology: see changeSite.
+	slimcppb.SiteService_SetSecret_FullMethodName:    caller.Operator,
+	slimcppb.SiteService_RemoveSecret_FullMethodName: caller.Operator,
+	slimcppb.SiteService_Evict_FullMethodName:        caller.Operator,
+	slimcppb.SiteService_Allow_FullMethodName:        caller.Operator,
 
 	slimcppb.ClusterService_ApplyFleetConfig_FullMethodName:   caller.Admin,
 	slimcppb.ClusterService_Init_FullMethodName:               caller.Admin,

@@ -63,7 +63,7 @@ func TestSecretsOfGroupsThatDifferOnlyByCase(t *testing.T) {
 	f.register("berlin/1")
 	f.useSharedSecrets("Berlin", "oslo")
 	warnings := f.convergence().GetWarnings()
-	if len(warnings) != 1 || !strings.Contains(warnings[0], "names group Berlin, which has no node; group berlin has") {
+	if len(warnings) != 2 || !strings.Contains(warnings[1], "names group Berlin, which has no node; group berlin has") {
 		t.Errorf("warnings %q", warnings)
 	}
 }

@@ -32,7 +32,7 @@ func (s *Service) Convergence(ctx context.Context, request *slimcppb.Convergence
 	e.siblingsConverge()
 	response.Converged = len(e.lines) == 0
 	response.Lines = bounded(e.lines, maxConvergenceLines)
-	response.Warnings = bounded(slices.Concat(notes, e.riskWarnings(), e.unstableWarnings(), e.deadEndWarnings(), e.ruleWarnings(), e.limitLines(fleetLimits()...),
+	response.Warnings = bounded(slices.Concat(notes, e.lockoutWarnings(s.keyring), e.riskWarnings(), e.unstableWarnings(), e.deadEndWarnings(), e.ruleWarnings(), e.limitLines(fleetLimits()...),
 		e.endpointWarnings(), notable, e.warnings(slimcppb.Reason_REASON_TEMPLATE_FAILED, e.templateProblem()), e.duplicateIDs(),
 		e.warnings(slimcppb.Reason_REASON_GROUP_CASE_MISMATCH, caseHints(view, view.Fleet())), waiting), maxConvergenceLines)
 	response.Causes = causes(e.findings, request)

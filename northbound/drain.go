@@ -45,12 +45,14 @@ func (s *Service) setDrained(ctx context.Context, action, id string, drained boo
 }
 
 // needFlows refuses a command that replicas of an older version would not know.
-func needFlows(view *fsm.View) error {
-	if view.ActiveSchema() >= fsm.FlowSchema {
+func needFlows(view *fsm.View) error { return needSchema(view, fsm.FlowSchema) }
+
+func needSchema(view *fsm.View, schema uint32) error {
+	if view.ActiveSchema() >= schema {
 		return nil
 	}
 	return &refusal{cause: fsm.ErrInactiveSchema, text: fmt.Sprintf(
-		`this needs schema %d, and the cluster uses %d: upgrade every replica and run "slim-cp cluster finalize-upgrade"`, fsm.FlowSchema, view.ActiveSchema())}
+		`this needs schema %d, and the cluster uses %d: upgrade every replica and run "slim-cp cluster finalize-upgrade"`, schema, view.ActiveSchema())}
 }
 
 // ForgetNode drops the record of a node that is gone for good.
@@ -59,7 +61,7 @@ func (s *Service) ForgetNode(ctx context.Context, request *slimcppb.ForgetNodeRe
 	_, err := s.mutate(ctx, mutation{
 		action: "forget node", subject: []any{"node", id},
 		judge: func(view *fsm.View) error {
-			if _, known := view.Node(id); !known {
+			if _, known := view.Node(id); !known && s.explainer(view).lockoutOf(id) == nil {
 				return unlessRepeated(ctx, view, unknownNode(view, id))
 			}
 			return cmp.Or(needFlows(view), view.MayForgetNode(id))

@@ -50,6 +50,8 @@ var (
 	errManySaves    = errors.New("too many snapshots are being saved")
 	errManyCalls    = errors.New("too many calls in flight")
 	errNeedsForce   = errors.New("the change has to be forced")
+	errState        = errors.New("the state does not allow it")
+	errRole         = errors.New("the caller lacks a role")
 	errStalled      = errors.New("the transfer stands still")
 )
 
@@ -65,6 +67,11 @@ func (e *refusal) Unwrap() error { return e.cause }
 // argumentError says what is wrong with an argument, and what is accepted.
 func argumentError(text string, args ...any) error {
 	return &refusal{text: fmt.Sprintf(text, args...), cause: errArgument}
+}
+
+// stateError says what has to change before a call can succeed.
+func stateError(text string, args ...any) error {
+	return &refusal{text: fmt.Sprintf(text, args...), cause: errState}
 }
 
 // withKind makes an error count as one of the table's too, and leaves its text as it is.
@@ -83,6 +90,8 @@ func codeOf(err error) codes.Code {
 		// ended the wait for it.
 		{cluster.ErrUnknownOutcome, codes.Aborted},
 		{errArgument, codes.InvalidArgument},
+		{errState, codes.FailedPrecondition},
+		{errRole, codes.PermissionDenied},
 		{errNotFound, codes.NotFound},
 		{fsm.ErrUnknownNode, codes.NotFound},
 		{fsm.ErrUnknownGroup, codes.NotFound},

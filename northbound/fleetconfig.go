@@ -3,6 +3,7 @@ package northbound
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"google.golang.org/grpc/codes"
@@ -102,7 +103,8 @@ func (s *Service) PreviewFleetConfig(ctx context.Context, request *slimcppb.Prev
 			response.Losses = change.Losses()
 		}
 	}
-	response.Warnings = fleetdoc.Warnings(view, wanted, rendered)
+	response.Warnings = slices.Concat(fleetdoc.Warnings(view, wanted, rendered),
+		hiddenSecrets(view, wanted, ""), newAdmission(view, wanted, s.keyring, s.now()).lines(""))
 	return response, nil
 }
 
@@ -146,7 +148,7 @@ func checkFleetConfig(config *slimcppb.FleetConfig) error {
 		return argumentError("registration_auth \"\": accepted are %q, %q and %q", fsm.NoAuth, fsm.SharedSecret, fsm.SPIREAuth)
 	}
 	for _, secret := range config.GetSecrets() {
-		if secret.GetKeyId() != "" {
+		if secret.GetKeyId() != "" || secret.GetOld().GetKeyId() != "" {
 			return argumentError("secrets: key_id must be empty: the replica encrypts secrets itself")
 		}
 		if secret.GetKeep() && len(secret.GetSecret()) > 0 {

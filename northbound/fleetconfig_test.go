@@ -77,8 +77,10 @@ func TestApplyFleetConfigRefusals(t *testing.T) {
 			`secrets: accepted only with registration_auth "shared_secret"`,
 		},
 		{
-			&slimcppb.FleetConfig{RegistrationAuth: "shared_secret", Topology: topology},
-			"secrets: at least one is needed beside a topology, since operators cannot add groups then",
+			&slimcppb.FleetConfig{RegistrationAuth: "shared_secret", Topology: topology, Secrets: []*slimcppb.GroupSecret{
+				{Group: "a", Secret: []byte(goodSecret), Old: secretOf("b", goodSecret)},
+			}},
+			"secrets: group 'a' can have one old secret, of its own",
 		},
 		{
 			&slimcppb.FleetConfig{RegistrationAuth: "shared_secret", Secrets: []*slimcppb.GroupSecret{secretOf("", goodSecret)}},

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/slim-cp/slim-cp/caller"
 	"github.com/slim-cp/slim-cp/fsm"
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
@@ -48,6 +49,7 @@ func (s *Service) AddDomain(ctx context.Context, request *controlplanepb.AddDoma
 		fsm.ErrShortSecret:     fmt.Sprintf("secret of domain '%s' is too short: it must have at least %d bytes", shown(name), fsm.MinSecretBytes),
 	}
 	add := &slimcppb.AddGroup{}
+	from, _ := caller.FromContext(ctx)
 	_, err := s.mutate(ctx, mutation{
 		action:  "add group",
 		subject: []any{"group", name},
@@ -56,6 +58,8 @@ func (s *Service) AddDomain(ctx context.Context, request *controlplanepb.AddDoma
 			switch err := view.MaySetSecret(name); {
 			case err != nil:
 				return err
+			case view.ConfigManaged() && view.ActiveSchema() >= fsm.WitnessSchema && from.Role < caller.Admin:
+				return fsm.ErrConfigManaged // This would replace an encrypted secret that took an admin to set.
 			case name == "":
 				return argumentError("domain_name must not be empty")
 			case secret == "":

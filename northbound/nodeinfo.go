@@ -21,14 +21,16 @@ func (s *Service) GetNode(ctx context.Context, request *slimcppb.GetNodeRequest)
 	if err != nil {
 		return nil, err
 	}
+	e := s.explainer(view)
 	node, known := view.Node(request.GetNodeId())
 	if !known {
-		return nil, s.statusOf(unknownNode(view, request.GetNodeId()))
+		return s.nodeOutside(e, request.GetNodeId())
 	}
 	info := &slimcppb.NodeInfo{
 		NodeId: node.ID, Group: node.Group, State: watch.NodeState(node), FirstSeenUnixNanos: unixNanos(node.CreatedAt),
 		SinceUnixNanos: unixNanos(node.LastSession.At), Replica: fsm.ReplicaName(node.LastSession.Name.ReplicaID),
-		Endpoints: node.Endpoints(), Problem: cmp.Or(s.explainer(view).nodeTrouble(node), undialable(node)), Drain: drainOf(view, node),
+		Endpoints: node.Endpoints(), Drain: drainOf(view, node),
+		Problem: cmp.Or(e.lockoutText(e.lockoutOf(node.ID)), e.nodeTrouble(node), undialable(node), newAdmission(view, view.Fleet(), s.keyring, e.now).judge(node).text),
 	}
 	if session, ok := node.CommandSession(); ok {
 		info.SinceUnixNanos, info.Replica, info.Address = unixNanos(session.RegisteredAt), fsm.ReplicaName(session.Name.ReplicaID), session.PeerAddress
@@ -55,6 +57,25 @@ func (s *Service) GetNode(ctx context.Context, request *slimcppb.GetNodeRequest)
 		info.Events = selectEvents(history.Recent(), &slimcppb.ListEventsRequest{
 			NodeId: node.ID, Limit: maxNodeEvents, Kinds: []slimcppb.EventKind{slimcppb.EventKind_EVENT_KIND_NODE, slimcppb.EventKind_EVENT_KIND_LINK},
 		}).GetEvents()
+	}
+	return info, nil
+}
+
+// nodeOutside describes a node that has no record, since it is not let in.
+func (s *Service) nodeOutside(e *explainer, id string) (*slimcppb.NodeInfo, error) {
+	group, local := splitNodeID(id)
+	info := &slimcppb.NodeInfo{NodeId: id, Group: group}
+	eviction, evicted := e.view.Eviction(group, local)
+	if !evicted {
+		eviction, evicted = e.view.Eviction(group, "")
+	}
+	switch lockout := e.lockoutOf(id); {
+	case evicted && local != "":
+		info.State, info.SinceUnixNanos, info.Problem = "EVICTED", unixNanos(eviction.At), evictionText(eviction)
+	case lockout != nil:
+		info.State, info.SinceUnixNanos, info.Problem = watch.LockoutState(lockout), lockout.GetUnixNanos(), e.lockoutText(lockout)
+	default:
+		return nil, s.statusOf(unknownNode(e.view, id))
 	}
 	return info, nil
 }

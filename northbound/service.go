@@ -74,13 +74,14 @@ type Options struct {
 }
 
 // Service implements controlplanepb.ControlPlaneServiceServer, slimcppb.ClusterServiceServer,
-// slimcppb.FleetServiceServer and slimcppb.MonitorServiceServer.
+// slimcppb.FleetServiceServer, slimcppb.SiteServiceServer and slimcppb.MonitorServiceServer.
 // It may be used by any number of goroutines.
 type Service struct {
 	controlplanepb.UnimplementedControlPlaneServiceServer
 	slimcppb.UnimplementedClusterServiceServer
 	slimcppb.UnimplementedMonitorServiceServer
 	slimcppb.UnimplementedFleetServiceServer
+	slimcppb.UnimplementedSiteServiceServer
 
 	reader        Reader
 	proposer      Proposer
@@ -160,6 +161,7 @@ func (s *Service) register(registrar grpc.ServiceRegistrar) {
 	controlplanepb.RegisterControlPlaneServiceServer(registrar, s)
 	slimcppb.RegisterClusterServiceServer(registrar, s)
 	slimcppb.RegisterFleetServiceServer(registrar, s)
+	slimcppb.RegisterSiteServiceServer(registrar, s)
 	if s.monitor != nil {
 		slimcppb.RegisterMonitorServiceServer(registrar, s)
 	} else {

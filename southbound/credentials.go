@@ -3,11 +3,13 @@ package southbound
 import (
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/slim-cp/slim-cp/auth"
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/keyring"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 // Credentials are what a node says of itself when it registers, and its proof.
@@ -57,12 +59,11 @@ func (a fleetAuthenticator) Authenticate(view *fsm.View, c Credentials) (auth.Pr
 			return auth.Proof{}, errNoGroup
 		}
 		secret, ok := view.Secret(c.Group)
-		value, err := a.keyring.Decrypt(secret.Proto())
-		if err != nil {
-			return auth.Proof{}, fmt.Errorf("%w: %w", ErrAuthUnavailable, err)
+		proof, err := a.verify(secret.Proto(), ok, c)
+		if errors.Is(err, auth.ErrBadMAC) && secret.Old != nil {
+			return a.verify(secret.Old, true, c)
 		}
-		verifier := auth.NewVerifier(func(string) ([]byte, bool) { return value, ok })
-		return verifier.Verify(c.Group, c.Node, c.Token, c.ReceivedAt)
+		return proof, err
 	case fsm.SPIREAuth:
 		if a.svids == nil {
 			return auth.Proof{}, errNoAgent
@@ -74,6 +75,35 @@ func (a fleetAuthenticator) Authenticate(view *fsm.View, c Credentials) (auth.Pr
 	}
 }
 
+// errOldSecret is a kind of wrong secret.
+var errOldSecret = fmt.Errorf("%w: it is of the old one, which has ended", auth.ErrBadMAC)
+
+func (a fleetAuthenticator) verify(secret *slimcppb.GroupSecret, exists bool, c Credentials) (auth.Proof, error) {
+	value, err := a.keyring.Decrypt(secret)
+	if err != nil {
+		return auth.Proof{}, fmt.Errorf("%w: %w", ErrAuthUnavailable, err)
+	}
+	proof, err := auth.NewVerifier(func(string) ([]byte, bool) { return value, exists }).Verify(c.Group, c.Node, c.Token, c.ReceivedAt)
+	if until := secret.GetUntilUnixNanos(); err == nil && until != 0 && c.ReceivedAt.UnixNano() >= until {
+		return auth.Proof{}, errOldSecret
+	}
+	return proof, err
+}
+
+// credentialOf says what a node has presented, as fsm.Session.Credential does. A token that nobody
+// had to check is told by its form: a JWT has no colon.
+func credentialOf(token string, proof auth.Proof) string {
+	switch {
+	case proof.Secret != "":
+		return fsm.SharedSecret + ":" + proof.Secret
+	case token == "":
+		return fsm.NoAuth
+	case strings.Contains(token, ":"):
+		return fsm.SharedSecret
+	}
+	return fsm.SPIREAuth
+}
+
 // judge says why the registration is to be refused by a view, nil if it is not. It
 // is called by the handler until propose runs, and by propose from then on.
 func (st *stream) judge(view *fsm.View) error {
@@ -81,10 +111,14 @@ func (st *stream) judge(view *fsm.View) error {
 	if r.fault != nil {
 		return r.fault
 	}
+	if view.Evicted(r.credentials.Group, r.credentials.Node) { // A sidecar goes on trying, which must not cost a write.
+		return fmt.Errorf("node %s %w", r.nodeID, fsm.ErrEvicted)
+	}
 	proof, err := st.service.authenticator.Authenticate(view, r.credentials)
 	if err != nil {
 		return fmt.Errorf("%w: %w", errDenied, err)
 	}
+	r.command.Credential = credentialOf(r.credentials.Token, proof)
 	if proof != (auth.Proof{}) {
 		r.command.TokenHash = proof.Hash[:]
 		r.command.TokenExpiresUnixNanos = proof.Expires.UnixNano()

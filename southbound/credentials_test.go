@@ -206,7 +206,7 @@ func TestNewSessionOfAStreamIsNotJudgedAgain(t *testing.T) {
 		n.answer(n.next())
 		lost := r.session("a/n")
 		pass(2 * time.Hour)
-		r.require(map[string]string{"b": secretOfB})
+		r.require(map[string]string{"a": secretOfB})
 		r.replica.as(t, &slimcppb.Command{Payload: &slimcppb.Command_SessionLost{
 			SessionLost: &slimcppb.SessionLost{Session: lost.Proto(), Reason: slimcppb.LossReason_LOSS_REASON_UNREACHABLE},
 		}})

@@ -98,7 +98,7 @@ func (st *stream) awaitTurn() (answered, ended func(), full bool) {
 	acquire := func(ctx context.Context, quota *budget.Quota, owner, limit string) (func(), bool) {
 		release, ok := quota.TryAcquire(owner)
 		if !ok {
-			st.limited(limit, 1, "a node waits")
+			st.waitsFor(limit)
 			return quota.Acquire(ctx, owner)
 		}
 		return release, true
@@ -156,7 +156,7 @@ func (st *stream) registrationLimit() fsm.Limit {
 // registers again. Meanwhile it holds nothing that other groups need.
 func (st *stream) awaitRoom() error {
 	if limit := st.registrationLimit(); limit != "" {
-		st.limited(string(limit), 1, "a node waits")
+		st.waitsFor(string(limit))
 	}
 	st.releaseSession()
 	budget.Registered(st.rpc.Context())

@@ -157,7 +157,7 @@ func TestLimitsOfTheFleetLetANodeWait(t *testing.T) {
 			waiting.announce("x")
 			<-time.After(time.Minute)
 			r.wantLimited(limit, 1)
-			if len(waiting.ended) > 0 || r.replica.store.View().Index() != index || r.service.Stats().Quarantined > 0 {
+			if len(waiting.ended) > 0 || r.replica.store.View().Index() != index+1 || r.service.Stats().Quarantined > 0 { // One write notes that it waits.
 				t.Error("the node does not wait, or others pay for it")
 			}
 			r.setLimits(nil)

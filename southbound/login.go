@@ -77,11 +77,12 @@ func (st *stream) awaitLogin(login Login) (judged bool, err error) {
 			err = fmt.Errorf("%w: %w", errLogin, err)
 			// By address: a flood of others must not leave this one out of the log.
 			st.log.Warn("node refused: it does not come back before it is restarted", "address", st.host(), "reason", err)
-			st.service.stats.countRefusal(err)
+			st.countRefusal(err)
 			return false, err
 		}
 		if !waited && ctx.Err() == nil {
 			st.log.Warn("node held back: it waits until its login is accepted", "address", st.host(), "reason", err)
+			st.lockedOut(true, "login", "its login is not accepted yet: "+err.Error())
 		}
 		select {
 		case <-time.After(loginPause):

@@ -23,6 +23,7 @@ var refusalReasons = [...]struct {
 	{"expired_token", []error{auth.ErrExpired}},
 	{"future_token", []error{auth.ErrNotYetValid}},
 	{"replayed_token", []error{fsm.ErrReplayed}},
+	{"evicted", []error{fsm.ErrEvicted}},
 	{"malformed", []error{errFirstMessage, fsm.ErrBadID, fsm.ErrInvalid}},
 	{"other", nil},
 }

@@ -58,7 +58,7 @@ func (st *stream) sayRefused(reason error) error {
 // noteRefused logs and counts a refusal, and returns what ends the node's stream.
 func (st *stream) noteRefused(reason error) error {
 	st.log.Warn("registration refused", "reason", reason)
-	st.service.stats.countRefusal(reason)
+	st.countRefusal(reason)
 	st.tellEvicted()
 	for _, denied := range []error{errDenied, fsm.ErrEvicted, fsm.ErrNoSecret, fsm.ErrReplayed} {
 		if errors.Is(reason, denied) {
@@ -118,6 +118,7 @@ func (st *stream) holdUndecided() error {
 // enterQuarantine answers a node about which nothing can be decided yet.
 func (st *stream) enterQuarantine(reason error) (leave func()) {
 	st.log.Warn("a registration cannot be decided yet, the node waits in quarantine", "reason", reason)
+	st.lockedOut(true, "undecided", "its registration cannot be decided yet: "+reason.Error())
 	st.service.quarantine.enter()
 	st.answerAndDiscard()
 	return st.service.quarantine.leave

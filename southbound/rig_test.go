@@ -99,7 +99,7 @@ func (r *replica) Propose(ctx context.Context, command *slimcppb.Command) (fsm.R
 	}
 	// The cluster may use an older schema than this binary's newest, so only the
 	// log's proposer may fill it in.
-	if command.GetSchema() > 0 {
+	if command.GetSchema() > 0 && command.GetNoteLockouts() == nil {
 		return fsm.Result{Err: fsm.ErrInactiveSchema}, nil
 	}
 	result := r.apply(command)

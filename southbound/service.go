@@ -107,6 +107,7 @@ type Service struct {
 	stats          stats
 	loggedHeldBack atomic.Bool
 	lostSessions   *LostSessions
+	lockouts       lockouts
 	quarantine     *room
 	flapping       flappingNodes
 	batcher        registrationBatcher
@@ -166,6 +167,7 @@ func New(options Options) *Service {
 		maxPending:      options.MaxPending,
 		limits:          newLimiter(options.Limits),
 		created:         time.Now(),
+		lockouts:        lockouts{store: options.Store, ready: make(chan struct{}, 1)},
 		quarantine:      newRoom(maxQuarantined),
 		unregistered:    newRoom(maxUnregistered),
 		draining:        make(chan struct{}),
@@ -181,6 +183,7 @@ func New(options Options) *Service {
 	feed := s.store.Subscribe()
 	s.running.Go(func() { s.follow(feed) })
 	s.running.Go(s.routeWithoutLeader)
+	s.running.Go(func() { s.lockouts.run(s.background, s.propose) })
 	return s
 }
 

@@ -123,6 +123,7 @@ func (p *proposals) register() bool {
 			p.epoch, p.sequence = result.Epoch, 0
 			p.trace(result, "register", "", begun)
 			p.setCommitted()
+			s.lockouts.admitted(p.registration.nodeID, p.registration.command.GetPeerAddress())
 			return true
 		case err == nil && errors.Is(result.Err, fsm.ErrSessionEnded):
 			// The name was declared lost before its registration came, or after one

@@ -387,7 +387,7 @@ func (st *stream) stay() error {
 				return st.sendAway()
 			}
 			st.service.rememberRejected(st.registration.nodeID)
-			st.service.stats.countRefusal(reason)
+			st.countRefusal(reason)
 			st.log.Warn("registration was rejected after it was acknowledged", "reason", reason)
 			return fmt.Errorf("%w: %w", errNotConfirmed, reason)
 		case <-st.service.draining:

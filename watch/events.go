@@ -166,11 +166,36 @@ func clusterEvent(id, state, detail string) *slimcppb.Event {
 	return &slimcppb.Event{Kind: slimcppb.EventKind_EVENT_KIND_CLUSTER, Id: id, State: state, Detail: detail}
 }
 
-// clusterEvents returns the elections and the operators' changes between two views.
+// LockoutState returns the code of a lockout.
+func LockoutState(lockout *slimcppb.Lockout) string {
+	if lockout.GetHeldBack() {
+		return "HELD_BACK"
+	}
+	return "REFUSED"
+}
+
+// lockoutEvent is no event of the node: that may not exist, or be connected while another process
+// claims its id.
+func lockoutEvent(lockout *slimcppb.Lockout) *slimcppb.Event {
+	event := clusterEvent("registration", LockoutState(lockout), fmt.Sprintf("%s from %s on %s: %s",
+		cmp.Or(lockout.GetNodeId(), "a node"), lockout.GetAddress(), fsm.ReplicaName(lockout.GetReplicaId()), lockout.GetReason()))
+	if id := lockout.GetNodeId(); id != "" {
+		event.Nodes = []string{id}
+	}
+	if group := lockout.GetGroup(); group != "" {
+		event.Groups = []string{group}
+	}
+	return event
+}
+
+// clusterEvents returns the elections, the lockouts and the operators' changes between two views.
 func clusterEvents(before, after *fsm.View) (events []*slimcppb.Event) {
 	if term := after.LeaderTerm(); term != before.LeaderTerm() {
 		leader := fsm.ReplicaName(after.LeaderReplica())
 		events = append(events, clusterEvent("leader", "ELECTED", fmt.Sprintf("%s leads in term %d", leader, term)))
+	}
+	for _, lockout := range after.Lockouts(after.Clock()).Without(before.Lockouts(before.Clock())...) {
+		events = append(events, lockoutEvent(lockout))
 	}
 	// Readers may watch, and may not list the audit history: who asked, and for what, stays out.
 	var actions []string

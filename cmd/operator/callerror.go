@@ -96,7 +96,7 @@ func (e *callError) hint() string {
 		}
 		return e.credentialsHint
 	case codes.Unimplemented:
-		if strings.Contains(answer.Message(), "unknown service slimcp.v1.FleetService") {
+		if strings.Contains(answer.Message(), "unknown service slimcp.v1.FleetService") || strings.Contains(answer.Message(), "unknown service slimcp.v1.SiteService") {
 			return "that replica is older than this command, or this is not its northbound port"
 		}
 		if strings.Contains(answer.Message(), "unknown service") {

@@ -15,6 +15,7 @@ type client struct {
 	controlplanepb.ControlPlaneServiceClient
 	slimcppb.ClusterServiceClient
 	slimcppb.FleetServiceClient
+	slimcppb.SiteServiceClient
 }
 
 func newClient(connection *grpc.ClientConn) client {
@@ -22,6 +23,7 @@ func newClient(connection *grpc.ClientConn) client {
 		controlplanepb.NewControlPlaneServiceClient(connection),
 		slimcppb.NewClusterServiceClient(connection),
 		slimcppb.NewFleetServiceClient(connection),
+		slimcppb.NewSiteServiceClient(connection),
 	}
 }
 

@@ -21,6 +21,8 @@ slim-cp node show berlin/node-1
 slim-cp node drain berlin/node-1   # before you stop it
 slim-cp node undrain berlin/node-1
 slim-cp node forget berlin/node-1
+slim-cp node evict berlin/node-1
+slim-cp node allow berlin/node-1
 slim-cp name list
 slim-cp name list --prefix acme/shop/ --group berlin
 slim-cp events --since 1h --kind node,link
@@ -42,7 +44,11 @@ slim-cp segment remove partners
 slim-cp group list
 slim-cp group list --sort -node_count   # the largest first
 slim-cp group add berlin --secret-file berlin.secret
+slim-cp group add berlin --secret-file new.secret --keep-old 7d
 slim-cp group remove berlin
+slim-cp group evict berlin
+slim-cp group allow berlin
+slim-cp eviction list
 slim-cp group forget berlin
 slim-cp topology show > fleet.yaml
 slim-cp topology apply fleet.yaml --dry-run --exit-code   # in CI

@@ -5,12 +5,17 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 	"unicode/utf8"
 
 	"github.com/spf13/cobra"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/slim-cp/slim-cp/internal/input"
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
+	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 // membershipMethods are the methods about the sets that nodes belong to, in one
@@ -44,6 +49,7 @@ func (t *tree) membershipCommands() []*cobra.Command {
 	group := t.membershipCommand(groupNoun(), groupMethods())
 	if t.vocabulary.membership == groupNoun() {
 		group.AddCommand(t.forgetGroupCommand())
+		group.AddCommand(t.evictionCommands("Group", "NAME", t.groupNames)...)
 		return []*cobra.Command{group}
 	}
 	return []*cobra.Command{t.membershipCommand(domainNoun(), domainMethods()), group}
@@ -73,14 +79,18 @@ const secretFileFlag = "secret-file"
 
 func (t *tree) addMembershipCommand(word noun, methods membershipMethods) *cobra.Command {
 	var file string
+	var keepOld duration
 	add := addCommand("NAME [SECRET]", "Set the registration secret of a "+word.singular, func(command *cobra.Command, args []string) error {
 		secret, err := t.readSecret(command, args[1:], file)
 		if err != nil {
 			return err
 		}
-		return t.addMembership(command, word, methods, args[0], secret)
+		return t.addMembership(command, word, methods, args[0], secret, time.Duration(keepOld))
 	})
 	add.Flags().StringVar(&file, secretFileFlag, "", "read the secret from this `file` instead (\"-\": standard input), without the end of its last line")
+	if t.vocabulary.ownTables {
+		add.Flags().Var(&keepOld, "keep-old", "let the secret before stay valid for this long, such as 24h")
+	}
 	add.ValidArgsFunction = positions(t.groupNames)
 	return add
 }
@@ -108,31 +118,44 @@ func (t *tree) readSecret(command *cobra.Command, args []string, path string) (s
 	return strings.TrimSuffix(strings.TrimSuffix(string(content), "\n"), "\r"), nil
 }
 
-func (t *tree) addMembership(command *cobra.Command, word noun, methods membershipMethods, name, secret string) error {
-	answer, err := submit(t, command, "add "+word.singular+" "+name, &controlplanepb.AddDomainRequest{DomainName: name, Secret: secret}, methods.add)
+func (t *tree) addMembership(command *cobra.Command, word noun, methods membershipMethods, name, secret string, keepOld time.Duration) error {
+	action, text := "add "+word.singular+" "+name, fmt.Sprintf("%s '%s' added", word.title, name)
+	if t.vocabulary.ownTables { // the answer does not tell whether there was a secret before
+		text = fmt.Sprintf("Secret of group '%s' set", name)
+		answer, err := submit(t, command, action, &slimcppb.SetSecretRequest{Group: name, Secret: secret, KeepOldNanos: int64(keepOld)}, client.SetSecret)
+		if status.Code(err) != codes.Unimplemented || keepOld != 0 { // An older replica has only upstream's call.
+			return t.printSiteChange(command, text, name, answer, err)
+		}
+	}
+	answer, err := submit(t, command, action, &controlplanepb.AddDomainRequest{DomainName: name, Secret: secret}, methods.add)
 	if err != nil {
 		return err
 	}
-	text := fmt.Sprintf("%s '%s' added\n", word.title, name)
-	if t.vocabulary.ownTables { // the answer does not tell whether there was a secret before
-		text = fmt.Sprintf("Secret of group '%s' set\n", name)
-	}
-	return t.printMessage(command, text, answer, name)
+	return t.printMessage(command, text+"\n", answer, name)
 }
 
 func (t *tree) removeMembership(command *cobra.Command, word noun, methods membershipMethods, name string) error {
-	known, err := t.isMembership(command, "remove "+word.singular+" "+name, methods, name)
+	action, text := "remove "+word.singular+" "+name, fmt.Sprintf("%s '%s' removed (all nodes disconnected)", word.title, name)
+	known, err := t.isMembership(command, action, methods, name)
 	if err != nil {
 		return err
 	}
-	answer, err := submit(t, command, "remove "+word.singular+" "+name, &controlplanepb.RemoveDomainRequest{DomainName: name}, methods.remove)
+	var answer proto.Message
+	var change *slimcppb.SiteChange
+	if t.vocabulary.ownTables {
+		change, err = submit(t, command, action, &slimcppb.RemoveSecretRequest{Group: name}, client.RemoveSecret)
+		answer = change
+	}
+	if !t.vocabulary.ownTables || status.Code(err) == codes.Unimplemented {
+		answer, err = submit(t, command, action, &controlplanepb.RemoveDomainRequest{DomainName: name}, methods.remove)
+	}
 	if err != nil {
 		return err
 	}
 	if !known {
 		fmt.Fprintf(command.ErrOrStderr(), "Warning: %s '%s' was not there\n", word.singular, printable(name))
 	}
-	return t.printMessage(command, fmt.Sprintf("%s '%s' removed (all nodes disconnected)\n", word.title, name), answer, name)
+	return t.printMessage(command, indented(text, change.GetNotes()), answer, name)
 }
 
 // isMembership reports whether a set with that name has a node or a secret.

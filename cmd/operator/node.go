@@ -24,6 +24,7 @@ func (t *tree) nodeCommand() *cobra.Command {
 	verbs := []*cobra.Command{list}
 	if t.vocabulary.ownTables {
 		verbs = append(verbs, t.showNodeCommand(), t.drainCommand(), t.undrainCommand(), t.forgetNodeCommand())
+		verbs = append(verbs, t.evictionCommands("Node", "ID", t.nodeNames)...)
 	}
 	return nounCommand(&cobra.Command{
 		Use:     "node",

@@ -50,7 +50,9 @@ func (t *tree) nodeText(info *slimcppb.NodeInfo) string {
 	} else {
 		fact("Replica", info.GetReplica())
 	}
-	fact("First seen", agoText(info.GetFirstSeenUnixNanos()))
+	if first := info.GetFirstSeenUnixNanos(); first != 0 {
+		fact("First seen", agoText(first))
+	}
 	if drain := info.GetDrain(); drain != nil {
 		fact("Drained", fmt.Sprintf("since %s; %s to move, %d must stay", agoText(drain.GetSinceUnixNanos()), counted(int(drain.GetMoving()), "link"), drain.GetStaying()))
 		fact("Waits for", drain.GetWaitsFor())

@@ -70,9 +70,9 @@ func FromSettings(settings *config.Config) *slimcppb.FleetConfig {
 	}
 	// In order, so that the same file always makes the same document.
 	for _, group := range slices.Sorted(maps.Keys(settings.RegistrationAuth.Secrets)) {
-		secret := &slimcppb.GroupSecret{Group: group, Keep: true}
-		if value := settings.RegistrationAuth.Secrets[group]; value != config.Keep {
-			secret.Secret, secret.Keep = []byte(value.Reveal()), false
+		secret := groupSecret(group, settings.RegistrationAuth.Secrets[group])
+		if old, ok := settings.RegistrationAuth.OldSecrets[group]; ok {
+			secret.Old = groupSecret(group, old)
 		}
 		fleet.Secrets = append(fleet.Secrets, secret)
 	}
@@ -81,6 +81,13 @@ func FromSettings(settings *config.Config) *slimcppb.FleetConfig {
 		fleet.GroupConnections = append(fleet.GroupConnections, own)
 	}
 	return fleet
+}
+
+func groupSecret(group string, value config.Secret) *slimcppb.GroupSecret {
+	if value == config.Keep {
+		return &slimcppb.GroupSecret{Group: group, Keep: true}
+	}
+	return &slimcppb.GroupSecret{Group: group, Secret: []byte(value.Reveal())}
 }
 
 func enforcedConnection(settings config.EnforceNodeConnection) *slimcppb.EnforcedConnection {

@@ -36,8 +36,8 @@ export const list = (lines) => html("ul", { class: "lines" }, lines.map((line) =
 const healthOf = {
   CONNECTED: "good", APPLIED: "good", ANNOUNCED: "good", MEMBER: "good", ELECTED: "good", HEALTHY: "good", DONE: "good", ENFORCED: "good",
   PENDING: "waiting", CONNECTING: "waiting", SILENT: "waiting", LEAVING: "waiting", DEMOTED: "waiting", DEGRADED: "waiting",
-  PARTLY_REFUSED: "waiting", WOULD_BE_REFUSED: "waiting", REPORTED: "waiting",
-  FAILED: "bad", DISCONNECTED: "bad", DEPARTED: "bad", DOWN: "bad", REFUSED: "bad",
+  PARTLY_REFUSED: "waiting", WOULD_BE_REFUSED: "waiting", REPORTED: "waiting", HELD_BACK: "waiting",
+  FAILED: "bad", DISCONNECTED: "bad", DEPARTED: "bad", DOWN: "bad", REFUSED: "bad", EVICTED: "bad",
 };
 export const state = (row) => badge(healthOf[row.state] ?? "absent", row.state.toLowerCase().replaceAll("_", " "));
 

@@ -115,7 +115,10 @@ func Compare(before, after *slimcppb.FleetConfig) []*slimcppb.KeyChange {
 }
 
 func (k key) shown() string {
-	if k.secret != nil {
+	switch {
+	case k.secret.GetOld() != nil:
+		return "(two secrets)"
+	case k.secret != nil:
 		return "(a secret)"
 	}
 	return k.value

@@ -56,6 +56,9 @@ func (g generator) fleet() *slimcppb.FleetConfig {
 	if f.RegistrationAuth == fsm.SharedSecret {
 		for _, group := range slices.Sorted(slices.Values(append(g.some(tokenGroups), "z"))) {
 			f.Secrets = append(f.Secrets, &slimcppb.GroupSecret{Group: group, Secret: fmt.Append(nil, secretText, g.IntN(2)), KeyId: pick(g, []string{"", secretText})})
+			if g.maybe() {
+				f.Secrets[len(f.Secrets)-1].Old = &slimcppb.GroupSecret{Group: group, Secret: []byte(secretText)}
+			}
 		}
 	}
 	if limit := func() uint32 { return 2 * g.Uint32N(3) }; g.maybe() {
@@ -155,7 +158,7 @@ func TestFileGivesTheSameFleetConfiguration(t *testing.T) {
 		}
 	}
 	for field, set := range used {
-		if !set {
+		if !set && field != "slimcp.v1.GroupSecret.until_unix_nanos" { // Only a command sets that.
 			t.Errorf("no fleet configuration had %s: add it to the generator and to keysOf", field)
 		}
 	}

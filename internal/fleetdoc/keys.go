@@ -97,7 +97,11 @@ func templateKey(template string) key {
 func authKey(fleet *slimcppb.FleetConfig) key {
 	secrets := key{name: "secrets"}
 	for _, secret := range fleet.GetSecrets() {
-		secrets.below = append(secrets.below, key{name: quoted(secret.GetGroup()), value: config.Keep, secret: secret})
+		value := config.Keep
+		if secret.GetOld() != nil {
+			value = list([]string{config.Keep, config.Keep})
+		}
+		secrets.below = append(secrets.below, key{name: quoted(secret.GetGroup()), value: value, secret: secret})
 	}
 	kind := fleet.GetRegistrationAuth()
 	return section("registration_auth", scalar("type", text(kind)), scalar("socket_path", when(kind == fsm.SPIREAuth, config.Keep)), secrets)

@@ -49,6 +49,9 @@ func WithMarkers(fleet *slimcppb.FleetConfig) *slimcppb.FleetConfig {
 	fleet = proto.CloneOf(fleet)
 	for i, secret := range fleet.GetSecrets() {
 		fleet.Secrets[i] = &slimcppb.GroupSecret{Group: secret.GetGroup(), Keep: true}
+		if secret.GetOld() != nil {
+			fleet.Secrets[i].Old = &slimcppb.GroupSecret{Group: secret.GetGroup(), Keep: true}
+		}
 	}
 	return fleet
 }
@@ -58,8 +61,10 @@ func WithMarkers(fleet *slimcppb.FleetConfig) *slimcppb.FleetConfig {
 func WithStandIns(fleet *slimcppb.FleetConfig) *slimcppb.FleetConfig {
 	fleet = proto.CloneOf(fleet)
 	for _, secret := range fleet.GetSecrets() {
-		if secret.GetKeep() {
-			secret.Secret, secret.Keep = make([]byte, fsm.MinSecretBytes), false
+		for ; secret != nil; secret = secret.GetOld() {
+			if secret.GetKeep() {
+				secret.Secret, secret.Keep = make([]byte, fsm.MinSecretBytes), false
+			}
 		}
 	}
 	return fleet

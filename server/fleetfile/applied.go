@@ -51,8 +51,10 @@ func (p *Publisher) fromFile(view *fsm.View, file *slimcppb.FleetConfig) bool {
 	plain := proto.CloneOf(view.Fleet())
 	for _, secret := range plain.GetSecrets() {
 		// Without the key no fingerprint matches, and so nothing is reset.
-		secret.Secret, _ = p.keys.Decrypt(secret)
-		secret.KeyId = ""
+		for ; secret != nil; secret = secret.GetOld() {
+			secret.Secret, _ = p.keys.Decrypt(secret)
+			secret.KeyId = ""
+		}
 	}
 	active := [][]byte{fingerprint(plain)}
 	if plain.Secrets = file.GetSecrets(); len(plain.Secrets) > 0 {

@@ -1,6 +1,7 @@
 package ensemble_test
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -61,6 +62,8 @@ type settings struct {
 	timings cluster.Timings
 	hold    time.Duration // nobody departs (protocol D3)
 	graces  *slimcppb.Graces
+	// topology is that section of the file, nodeTLS the southbound listener's, and more are further ones.
+	topology, nodeTLS, more string
 }
 
 func defaults() settings {
@@ -124,6 +127,9 @@ func formWith(t *testing.T, settings settings) *ensemble {
 	return e
 }
 
+// mesh is the key of a topology that links all groups.
+const mesh = `links: [{group: "*", neighbors: ["*"]}]`
+
 // names are those of the replicas.
 var names = []string{"a", "b", "c"}
 
@@ -149,7 +155,7 @@ func (e *ensemble) file(name string) string {
 	ms := func(d time.Duration) string { return fmt.Sprintf("%dms", d.Milliseconds()) }
 	return fmt.Sprintf(`
 northbound: {endpoint: "unix://%s", tls: {insecure: true}}
-southbound: {endpoint: %q, tls: {insecure: true}}
+southbound: {endpoint: %q, tls: %s}
 admin: {enabled: false}
 cluster:
   name: %s
@@ -159,7 +165,7 @@ cluster:
   insecure: true
   raft: {heartbeat_timeout: %s, election_timeout: %s, leader_lease_timeout: %s}
   autopilot: {stabilization_time: 200ms, dead_server_cleanup: false}
-topology: {links: [{group: "*", neighbors: ["*"]}]}
+topology: %s
 reconciler: {reconcile_period: 5s}
 sessions:
   failover_grace: %dms
@@ -169,12 +175,12 @@ sessions:
   tombstone_retention: %dms
   node_retention: %dms
   shutdown_delay: 50ms
-`,
-		e.operators(name), e.links.open(e.t, name+nodePort),
+%s`,
+		e.operators(name), e.links.open(e.t, name+nodePort), cmp.Or(e.nodeTLS, "{insecure: true}"),
 		name, filepath.Join(e.dirs[name], "data"), e.links.open(e.t, name+clusterPort), name+clusterPort,
-		ms(e.timings.Heartbeat), ms(e.timings.Election), ms(e.timings.LeaderLease),
+		ms(e.timings.Heartbeat), ms(e.timings.Election), ms(e.timings.LeaderLease), cmp.Or(e.topology, "{"+mesh+"}"),
 		e.graces.GetFailoverMs(), e.graces.GetDepartureMs(), e.graces.GetReplicaMs(), e.graces.GetDetachedMs(),
-		e.graces.GetTombstoneMs(), e.graces.GetNodeRetentionMs())
+		e.graces.GetTombstoneMs(), e.graces.GetNodeRetentionMs(), e.more)
 }
 
 // operators is the path of the socket on which a replica serves operators.

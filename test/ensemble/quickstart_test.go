@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -93,14 +94,24 @@ func (e *ensemble) connected() error {
 // operate runs an operator's command against a replica, and returns what it prints.
 func (e *ensemble) operate(name string, arguments ...string) string {
 	e.t.Helper()
+	stdout, stderr, code := e.try(name, arguments...)
+	if code != operator.ExitDone {
+		e.t.Fatalf("slim-cp %s: exit code %d: %s", strings.Join(arguments, " "), code, stderr)
+	}
+	return stdout
+}
+
+// try is operate for a command that may fail.
+func (e *ensemble) try(name string, arguments ...string) (stdout, stderr string, code int) {
 	root := &cobra.Command{Use: "slim-cp"}
 	root.AddCommand(operator.NewCommands(operator.Options{Dialect: operator.SlimCP})...)
-	var stdout, stderr bytes.Buffer
-	root.SetOut(&stdout)
-	root.SetErr(&stderr)
-	root.SetArgs(append(arguments, "--server", "unix://"+e.operators(name), "--timeout", timeout.String()))
-	if code := operator.Execute(e.t.Context(), root); code != operator.ExitDone {
-		e.t.Fatalf("slim-cp %s: exit code %d: %s", strings.Join(arguments, " "), code, &stderr)
+	var out, errs bytes.Buffer
+	root.SetOut(&out)
+	root.SetErr(&errs)
+	if !slices.Contains(arguments, "--server") {
+		arguments = append(arguments, "--server", "unix://"+e.operators(name), "--timeout", timeout.String())
 	}
-	return stdout.String()
+	root.SetArgs(arguments)
+	code = operator.Execute(e.t.Context(), root)
+	return out.String(), errs.String(), code
 }

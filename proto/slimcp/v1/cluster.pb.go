@@ -27,47 +27,51 @@ const (
 type Reason int32
 
 const (
-	Reason_REASON_UNSPECIFIED         Reason = 0
-	Reason_REASON_NODE_DISCONNECTED   Reason = 1  // a node has no stream, and may come back
-	Reason_REASON_NODE_SILENT         Reason = 2  // a node is connected but does not answer
-	Reason_REASON_NODE_LEAVING        Reason = 3  // a node deregistered or was evicted
-	Reason_REASON_NODE_GONE           Reason = 4  // a node was given up
-	Reason_REASON_DUPLICATE_NODE_ID   Reason = 5  // two processes use one node id
-	Reason_REASON_GROUP_DISCONNECTED  Reason = 6  // a group has no connected node
-	Reason_REASON_GROUP_SILENT        Reason = 7  // no connected node of a group answers
-	Reason_REASON_GROUP_CASE_MISMATCH Reason = 8  // the configuration spells a group in another case than its nodes
-	Reason_REASON_ENDPOINT_MISSING    Reason = 9  // neither of two groups has an external endpoint
-	Reason_REASON_ENDPOINT_MALFORMED  Reason = 10 // nobody can dial an external endpoint
-	Reason_REASON_ENDPOINT_SHARED     Reason = 11 // nodes of two groups have the same external endpoint
-	Reason_REASON_ENDPOINT_LOCAL      Reason = 12 // an external endpoint does not lead to another machine
-	Reason_REASON_NOT_IN_TOPOLOGY     Reason = 13 // no segment links two groups
-	Reason_REASON_TEMPLATE_FAILED     Reason = 14 // the template of segments fails for the present groups
-	Reason_REASON_LINK_PENDING        Reason = 15 // a link is being made
-	Reason_REASON_LINK_UNCLAIMED      Reason = 16 // a link was dialled, and no node has claimed it
-	Reason_REASON_LINK_FAILED         Reason = 17 // the last dial of a link failed
-	Reason_REASON_LINK_DISPUTED       Reason = 18 // two nodes claim the same end of a link
-	Reason_REASON_NAME_NOT_ANNOUNCED  Reason = 19 // nobody announces a name
-	Reason_REASON_NO_PATH             Reason = 20 // no path leads to a group that announces a name
-	Reason_REASON_ROUTE_PENDING       Reason = 21 // a node has not confirmed a route
-	Reason_REASON_ROUTE_FAILED        Reason = 22 // a node refused a route
-	Reason_REASON_REMOVAL_PENDING     Reason = 23 // a node may still hold a deleted link or route
-	Reason_REASON_LIMIT_REACHED       Reason = 24 // a limit of the fleet is reached
-	Reason_REASON_REPLICA_NOTE        Reason = 25 // the replica asked has a note about its file, keys, certificates or state
-	Reason_REASON_REPLICA_UNREACHABLE Reason = 26 // a replica does not answer
-	Reason_REASON_REPLICA_CORRUPT     Reason = 27 // the state of a replica must not be used
-	Reason_REASON_REPLICA_STOPPING    Reason = 28 // a replica is shutting down
-	Reason_REASON_REPLICA_DISK_FAILED Reason = 29 // a replica cannot write its log
-	Reason_REASON_REPLICA_UNHEALTHY   Reason = 30 // a replica has another problem, such as lag or no leader
-	Reason_REASON_LINK_END_GONE       Reason = 31 // the node at an end of a link has lost its stream
-	Reason_REASON_PATH_TOO_LONG       Reason = 32 // messages would have to pass more than six nodes
-	Reason_REASON_ROUTE_STALE         Reason = 33 // a node keeps routes that mislead messages
-	Reason_REASON_NODE_HUNG           Reason = 34 // a node hangs in a dial that has no bound
-	Reason_REASON_NAME_REFUSED        Reason = 35 // a rule does not let a group announce a name
-	Reason_REASON_NAME_NOT_EXPORTED   Reason = 36 // a rule gives a group no route to a name
-	Reason_REASON_RULES_UNPROTECTED   Reason = 37 // there are rules for names, but a node names its own group
-	Reason_REASON_NODE_DRAINED        Reason = 38 // an operator keeps links away from a node
-	Reason_REASON_LINK_UNSTABLE       Reason = 39 // a link is lost again and again while both its nodes are well
-	Reason_REASON_SIBLING_ROUTES      Reason = 45 // a node lacks routes to a sibling, or keeps some that lead nowhere
+	Reason_REASON_UNSPECIFIED          Reason = 0
+	Reason_REASON_NODE_DISCONNECTED    Reason = 1  // a node has no stream, and may come back
+	Reason_REASON_NODE_SILENT          Reason = 2  // a node is connected but does not answer
+	Reason_REASON_NODE_LEAVING         Reason = 3  // a node deregistered or was evicted
+	Reason_REASON_NODE_GONE            Reason = 4  // a node was given up
+	Reason_REASON_DUPLICATE_NODE_ID    Reason = 5  // two processes use one node id
+	Reason_REASON_GROUP_DISCONNECTED   Reason = 6  // a group has no connected node
+	Reason_REASON_GROUP_SILENT         Reason = 7  // no connected node of a group answers
+	Reason_REASON_GROUP_CASE_MISMATCH  Reason = 8  // the configuration spells a group in another case than its nodes
+	Reason_REASON_ENDPOINT_MISSING     Reason = 9  // neither of two groups has an external endpoint
+	Reason_REASON_ENDPOINT_MALFORMED   Reason = 10 // nobody can dial an external endpoint
+	Reason_REASON_ENDPOINT_SHARED      Reason = 11 // nodes of two groups have the same external endpoint
+	Reason_REASON_ENDPOINT_LOCAL       Reason = 12 // an external endpoint does not lead to another machine
+	Reason_REASON_NOT_IN_TOPOLOGY      Reason = 13 // no segment links two groups
+	Reason_REASON_TEMPLATE_FAILED      Reason = 14 // the template of segments fails for the present groups
+	Reason_REASON_LINK_PENDING         Reason = 15 // a link is being made
+	Reason_REASON_LINK_UNCLAIMED       Reason = 16 // a link was dialled, and no node has claimed it
+	Reason_REASON_LINK_FAILED          Reason = 17 // the last dial of a link failed
+	Reason_REASON_LINK_DISPUTED        Reason = 18 // two nodes claim the same end of a link
+	Reason_REASON_NAME_NOT_ANNOUNCED   Reason = 19 // nobody announces a name
+	Reason_REASON_NO_PATH              Reason = 20 // no path leads to a group that announces a name
+	Reason_REASON_ROUTE_PENDING        Reason = 21 // a node has not confirmed a route
+	Reason_REASON_ROUTE_FAILED         Reason = 22 // a node refused a route
+	Reason_REASON_REMOVAL_PENDING      Reason = 23 // a node may still hold a deleted link or route
+	Reason_REASON_LIMIT_REACHED        Reason = 24 // a limit of the fleet is reached
+	Reason_REASON_REPLICA_NOTE         Reason = 25 // the replica asked has a note about its file, keys, certificates or state
+	Reason_REASON_REPLICA_UNREACHABLE  Reason = 26 // a replica does not answer
+	Reason_REASON_REPLICA_CORRUPT      Reason = 27 // the state of a replica must not be used
+	Reason_REASON_REPLICA_STOPPING     Reason = 28 // a replica is shutting down
+	Reason_REASON_REPLICA_DISK_FAILED  Reason = 29 // a replica cannot write its log
+	Reason_REASON_REPLICA_UNHEALTHY    Reason = 30 // a replica has another problem, such as lag or no leader
+	Reason_REASON_LINK_END_GONE        Reason = 31 // the node at an end of a link has lost its stream
+	Reason_REASON_PATH_TOO_LONG        Reason = 32 // messages would have to pass more than six nodes
+	Reason_REASON_ROUTE_STALE          Reason = 33 // a node keeps routes that mislead messages
+	Reason_REASON_NODE_HUNG            Reason = 34 // a node hangs in a dial that has no bound
+	Reason_REASON_NAME_REFUSED         Reason = 35 // a rule does not let a group announce a name
+	Reason_REASON_NAME_NOT_EXPORTED    Reason = 36 // a rule gives a group no route to a name
+	Reason_REASON_RULES_UNPROTECTED    Reason = 37 // there are rules for names, but a node names its own group
+	Reason_REASON_NODE_DRAINED         Reason = 38 // an operator keeps links away from a node
+	Reason_REASON_LINK_UNSTABLE        Reason = 39 // a link is lost again and again while both its nodes are well
+	Reason_REASON_SIBLING_ROUTES       Reason = 45 // a node lacks routes to a sibling, or keeps some that lead nowhere
+	Reason_REASON_NODE_REFUSED         Reason = 60 // a replica has refused a node
+	Reason_REASON_NODE_HELD_BACK       Reason = 61 // a node waits for a limit, or until its credentials can be judged
+	Reason_REASON_CREDENTIALS_OUTDATED Reason = 62 // a connected node could not register again
+	Reason_REASON_OLD_SECRET           Reason = 63 // a node uses a secret that is about to end
 )
 
 // Enum value maps for Reason.
@@ -114,49 +118,57 @@ var (
 		38: "REASON_NODE_DRAINED",
 		39: "REASON_LINK_UNSTABLE",
 		45: "REASON_SIBLING_ROUTES",
+		60: "REASON_NODE_REFUSED",
+		61: "REASON_NODE_HELD_BACK",
+		62: "REASON_CREDENTIALS_OUTDATED",
+		63: "REASON_OLD_SECRET",
 	}
 	Reason_value = map[string]int32{
-		"REASON_UNSPECIFIED":         0,
-		"REASON_NODE_DISCONNECTED":   1,
-		"REASON_NODE_SILENT":         2,
-		"REASON_NODE_LEAVING":        3,
-		"REASON_NODE_GONE":           4,
-		"REASON_DUPLICATE_NODE_ID":   5,
-		"REASON_GROUP_DISCONNECTED":  6,
-		"REASON_GROUP_SILENT":        7,
-		"REASON_GROUP_CASE_MISMATCH": 8,
-		"REASON_ENDPOINT_MISSING":    9,
-		"REASON_ENDPOINT_MALFORMED":  10,
-		"REASON_ENDPOINT_SHARED":     11,
-		"REASON_ENDPOINT_LOCAL":      12,
-		"REASON_NOT_IN_TOPOLOGY":     13,
-		"REASON_TEMPLATE_FAILED":     14,
-		"REASON_LINK_PENDING":        15,
-		"REASON_LINK_UNCLAIMED":      16,
-		"REASON_LINK_FAILED":         17,
-		"REASON_LINK_DISPUTED":       18,
-		"REASON_NAME_NOT_ANNOUNCED":  19,
-		"REASON_NO_PATH":             20,
-		"REASON_ROUTE_PENDING":       21,
-		"REASON_ROUTE_FAILED":        22,
-		"REASON_REMOVAL_PENDING":     23,
-		"REASON_LIMIT_REACHED":       24,
-		"REASON_REPLICA_NOTE":        25,
-		"REASON_REPLICA_UNREACHABLE": 26,
-		"REASON_REPLICA_CORRUPT":     27,
-		"REASON_REPLICA_STOPPING":    28,
-		"REASON_REPLICA_DISK_FAILED": 29,
-		"REASON_REPLICA_UNHEALTHY":   30,
-		"REASON_LINK_END_GONE":       31,
-		"REASON_PATH_TOO_LONG":       32,
-		"REASON_ROUTE_STALE":         33,
-		"REASON_NODE_HUNG":           34,
-		"REASON_NAME_REFUSED":        35,
-		"REASON_NAME_NOT_EXPORTED":   36,
-		"REASON_RULES_UNPROTECTED":   37,
-		"REASON_NODE_DRAINED":        38,
-		"REASON_LINK_UNSTABLE":       39,
-		"REASON_SIBLING_ROUTES":      45,
+		"REASON_UNSPECIFIED":          0,
+		"REASON_NODE_DISCONNECTED":    1,
+		"REASON_NODE_SILENT":          2,
+		"REASON_NODE_LEAVING":         3,
+		"REASON_NODE_GONE":            4,
+		"REASON_DUPLICATE_NODE_ID":    5,
+		"REASON_GROUP_DISCONNECTED":   6,
+		"REASON_GROUP_SILENT":         7,
+		"REASON_GROUP_CASE_MISMATCH":  8,
+		"REASON_ENDPOINT_MISSING":     9,
+		"REASON_ENDPOINT_MALFORMED":   10,
+		"REASON_ENDPOINT_SHARED":      11,
+		"REASON_ENDPOINT_LOCAL":       12,
+		"REASON_NOT_IN_TOPOLOGY":      13,
+		"REASON_TEMPLATE_FAILED":      14,
+		"REASON_LINK_PENDING":         15,
+		"REASON_LINK_UNCLAIMED":       16,
+		"REASON_LINK_FAILED":          17,
+		"REASON_LINK_DISPUTED":        18,
+		"REASON_NAME_NOT_ANNOUNCED":   19,
+		"REASON_NO_PATH":              20,
+		"REASON_ROUTE_PENDING":        21,
+		"REASON_ROUTE_FAILED":         22,
+		"REASON_REMOVAL_PENDING":      23,
+		"REASON_LIMIT_REACHED":        24,
+		"REASON_REPLICA_NOTE":         25,
+		"REASON_REPLICA_UNREACHABLE":  26,
+		"REASON_REPLICA_CORRUPT":      27,
+		"REASON_REPLICA_STOPPING":     28,
+		"REASON_REPLICA_DISK_FAILED":  29,
+		"REASON_REPLICA_UNHEALTHY":    30,
+		"REASON_LINK_END_GONE":        31,
+		"REASON_PATH_TOO_LONG":        32,
+		"REASON_ROUTE_STALE":          33,
+		"REASON_NODE_HUNG":            34,
+		"REASON_NAME_REFUSED":         35,
+		"REASON_NAME_NOT_EXPORTED":    36,
+		"REASON_RULES_UNPROTECTED":    37,
+		"REASON_NODE_DRAINED":         38,
+		"REASON_LINK_UNSTABLE":        39,
+		"REASON_SIBLING_ROUTES":       45,
+		"REASON_NODE_REFUSED":         60,
+		"REASON_NODE_HELD_BACK":       61,
+		"REASON_CREDENTIALS_OUTDATED": 62,
+		"REASON_OLD_SECRET":           63,
 	}
 )
 
@@ -3138,7 +3150,7 @@ const file_proto_slimcp_v1_cluster_proto_rawDesc = "" +
 	"\x04info\x18\x01 \x01(\v2\x17.slimcp.v1.SnapshotInfoR\x04info\"\x14\n" +
 	"\x12ListChangesRequest\"H\n" +
 	"\x13ListChangesResponse\x121\n" +
-	"\achanges\x18\x01 \x03(\v2\x17.slimcp.v1.ChangeRecordR\achanges*\xdd\b\n" +
+	"\achanges\x18\x01 \x03(\v2\x17.slimcp.v1.ChangeRecordR\achanges*\xc9\t\n" +
 	"\x06Reason\x12\x16\n" +
 	"\x12REASON_UNSPECIFIED\x10\x00\x12\x1c\n" +
 	"\x18REASON_NODE_DISCONNECTED\x10\x01\x12\x16\n" +
@@ -3181,7 +3193,11 @@ const file_proto_slimcp_v1_cluster_proto_rawDesc = "" +
 	"\x18REASON_RULES_UNPROTECTED\x10%\x12\x17\n" +
 	"\x13REASON_NODE_DRAINED\x10&\x12\x18\n" +
 	"\x14REASON_LINK_UNSTABLE\x10'\x12\x19\n" +
-	"\x15REASON_SIBLING_ROUTES\x10-*\xb6\x01\n" +
+	"\x15REASON_SIBLING_ROUTES\x10-\x12\x17\n" +
+	"\x13REASON_NODE_REFUSED\x10<\x12\x19\n" +
+	"\x15REASON_NODE_HELD_BACK\x10=\x12\x1f\n" +
+	"\x1bREASON_CREDENTIALS_OUTDATED\x10>\x12\x15\n" +
+	"\x11REASON_OLD_SECRET\x10?*\xb6\x01\n" +
 	"\vReplicaRole\x12\x1c\n" +
 	"\x18REPLICA_ROLE_UNSPECIFIED\x10\x00\x12\x17\n" +
 	"\x13REPLICA_ROLE_LEADER\x10\x01\x12\x16\n" +

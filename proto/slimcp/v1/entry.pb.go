@@ -129,6 +129,9 @@ type Command struct {
 	//	*Command_SetSiblingFaults
 	//	*Command_Released
 	//	*Command_HoldSession
+	//	*Command_Evict
+	//	*Command_Allow
+	//	*Command_NoteLockouts
 	Payload       isCommand_Payload `protobuf_oneof:"payload"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -607,6 +610,33 @@ func (x *Command) GetHoldSession() *HoldSession {
 	return nil
 }
 
+func (x *Command) GetEvict() *Evict {
+	if x != nil {
+		if x, ok := x.Payload.(*Command_Evict); ok {
+			return x.Evict
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetAllow() *Allow {
+	if x != nil {
+		if x, ok := x.Payload.(*Command_Allow); ok {
+			return x.Allow
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetNoteLockouts() *NoteLockouts {
+	if x != nil {
+		if x, ok := x.Payload.(*Command_NoteLockouts); ok {
+			return x.NoteLockouts
+		}
+	}
+	return nil
+}
+
 type isCommand_Payload interface {
 	isCommand_Payload()
 }
@@ -783,6 +813,18 @@ type Command_HoldSession struct {
 	HoldSession *HoldSession `protobuf:"bytes,66,opt,name=hold_session,json=holdSession,proto3,oneof"`
 }
 
+type Command_Evict struct {
+	Evict *Evict `protobuf:"bytes,80,opt,name=evict,proto3,oneof"`
+}
+
+type Command_Allow struct {
+	Allow *Allow `protobuf:"bytes,81,opt,name=allow,proto3,oneof"`
+}
+
+type Command_NoteLockouts struct {
+	NoteLockouts *NoteLockouts `protobuf:"bytes,82,opt,name=note_lockouts,json=noteLockouts,proto3,oneof"`
+}
+
 func (*Command_RegisterNode) isCommand_Payload() {}
 
 func (*Command_SessionLost) isCommand_Payload() {}
@@ -869,6 +911,12 @@ func (*Command_Released) isCommand_Payload() {}
 
 func (*Command_HoldSession) isCommand_Payload() {}
 
+func (*Command_Evict) isCommand_Payload() {}
+
+func (*Command_Allow) isCommand_Payload() {}
+
+func (*Command_NoteLockouts) isCommand_Payload() {}
+
 // RegisterNode opens a session (protocol S1, S2, A9).
 type RegisterNode struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
@@ -893,7 +941,9 @@ type RegisterNode struct {
 	Held bool `protobuf:"varint,12,opt,name=held,proto3" json:"held,omitempty"`
 	// The node still has the links and routes of an earlier session, so only its lists count
 	// (protocol H2). Schema 6.
-	Continued     bool `protobuf:"varint,13,opt,name=continued,proto3" json:"continued,omitempty"`
+	Continued bool `protobuf:"varint,13,opt,name=continued,proto3" json:"continued,omitempty"`
+	// What the node has presented: see fsm.Session.Credential. Schema 6.
+	Credential    string `protobuf:"bytes,20,opt,name=credential,proto3" json:"credential,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1017,6 +1067,13 @@ func (x *RegisterNode) GetContinued() bool {
 		return x.Continued
 	}
 	return false
+}
+
+func (x *RegisterNode) GetCredential() string {
+	if x != nil {
+		return x.Credential
+	}
+	return ""
 }
 
 // HoldSession marks a session that a sidecar opened before schema 6 (protocol H1). Schema 6.
@@ -3145,6 +3202,8 @@ func (x *RemoveEdge) GetGroupB() string {
 type AddGroup struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Secret        *GroupSecret           `protobuf:"bytes,1,opt,name=secret,proto3" json:"secret,omitempty"`
+	AnyTopology   bool                   `protobuf:"varint,2,opt,name=any_topology,json=anyTopology,proto3" json:"any_topology,omitempty"`      // also if a file manages the topology. Schema 6.
+	KeepOldNanos  int64                  `protobuf:"varint,3,opt,name=keep_old_nanos,json=keepOldNanos,proto3" json:"keep_old_nanos,omitempty"` // how long the secret before stays valid. Schema 6.
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3186,10 +3245,25 @@ func (x *AddGroup) GetSecret() *GroupSecret {
 	return nil
 }
 
+func (x *AddGroup) GetAnyTopology() bool {
+	if x != nil {
+		return x.AnyTopology
+	}
+	return false
+}
+
+func (x *AddGroup) GetKeepOldNanos() int64 {
+	if x != nil {
+		return x.KeepOldNanos
+	}
+	return 0
+}
+
 // RemoveGroup drops a group's secret and evicts its nodes (protocol D5).
 type RemoveGroup struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Group         string                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
+	AnyTopology   bool                   `protobuf:"varint,2,opt,name=any_topology,json=anyTopology,proto3" json:"any_topology,omitempty"` // also if a file manages the topology. Schema 6.
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3231,6 +3305,164 @@ func (x *RemoveGroup) GetGroup() string {
 	return ""
 }
 
+func (x *RemoveGroup) GetAnyTopology() bool {
+	if x != nil {
+		return x.AnyTopology
+	}
+	return false
+}
+
+// Evict ends a node, or all nodes of a group, and keeps them out (protocol D5). Schema 6.
+type Evict struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Group         string                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
+	Node          string                 `protobuf:"bytes,2,opt,name=node,proto3" json:"node,omitempty"` // the node's own id; empty: the whole group
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Evict) Reset() {
+	*x = Evict{}
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[39]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Evict) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Evict) ProtoMessage() {}
+
+func (x *Evict) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[39]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Evict.ProtoReflect.Descriptor instead.
+func (*Evict) Descriptor() ([]byte, []int) {
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{39}
+}
+
+func (x *Evict) GetGroup() string {
+	if x != nil {
+		return x.Group
+	}
+	return ""
+}
+
+func (x *Evict) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+// Allow ends an eviction. Schema 6.
+type Allow struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Group         string                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
+	Node          string                 `protobuf:"bytes,2,opt,name=node,proto3" json:"node,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Allow) Reset() {
+	*x = Allow{}
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[40]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Allow) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Allow) ProtoMessage() {}
+
+func (x *Allow) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[40]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Allow.ProtoReflect.Descriptor instead.
+func (*Allow) Descriptor() ([]byte, []int) {
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{40}
+}
+
+func (x *Allow) GetGroup() string {
+	if x != nil {
+		return x.Group
+	}
+	return ""
+}
+
+func (x *Allow) GetNode() string {
+	if x != nil {
+		return x.Node
+	}
+	return ""
+}
+
+// NoteLockouts records whom a replica has refused or holds back (protocol A10). Schema 6.
+type NoteLockouts struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Lockouts      []*Lockout             `protobuf:"bytes,1,rep,name=lockouts,proto3" json:"lockouts,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *NoteLockouts) Reset() {
+	*x = NoteLockouts{}
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[41]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *NoteLockouts) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*NoteLockouts) ProtoMessage() {}
+
+func (x *NoteLockouts) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[41]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use NoteLockouts.ProtoReflect.Descriptor instead.
+func (*NoteLockouts) Descriptor() ([]byte, []int) {
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{41}
+}
+
+func (x *NoteLockouts) GetLockouts() []*Lockout {
+	if x != nil {
+		return x.Lockouts
+	}
+	return nil
+}
+
 // ExpireNodes removes records of nodes that departed long ago.
 type ExpireNodes struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -3241,7 +3473,7 @@ type ExpireNodes struct {
 
 func (x *ExpireNodes) Reset() {
 	*x = ExpireNodes{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[39]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3253,7 +3485,7 @@ func (x *ExpireNodes) String() string {
 func (*ExpireNodes) ProtoMessage() {}
 
 func (x *ExpireNodes) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[39]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3266,7 +3498,7 @@ func (x *ExpireNodes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExpireNodes.ProtoReflect.Descriptor instead.
 func (*ExpireNodes) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{39}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *ExpireNodes) GetNodeIds() []string {
@@ -3298,7 +3530,7 @@ type RecordReplica struct {
 
 func (x *RecordReplica) Reset() {
 	*x = RecordReplica{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[40]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3310,7 +3542,7 @@ func (x *RecordReplica) String() string {
 func (*RecordReplica) ProtoMessage() {}
 
 func (x *RecordReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[40]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3323,7 +3555,7 @@ func (x *RecordReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordReplica.ProtoReflect.Descriptor instead.
 func (*RecordReplica) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{40}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *RecordReplica) GetReplicaId() string {
@@ -3400,7 +3632,7 @@ type RemoveReplica struct {
 
 func (x *RemoveReplica) Reset() {
 	*x = RemoveReplica{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[41]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3412,7 +3644,7 @@ func (x *RemoveReplica) String() string {
 func (*RemoveReplica) ProtoMessage() {}
 
 func (x *RemoveReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[41]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3425,7 +3657,7 @@ func (x *RemoveReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveReplica.ProtoReflect.Descriptor instead.
 func (*RemoveReplica) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{41}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *RemoveReplica) GetReplicaId() string {
@@ -3452,7 +3684,7 @@ type AllowReplica struct {
 
 func (x *AllowReplica) Reset() {
 	*x = AllowReplica{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[42]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3464,7 +3696,7 @@ func (x *AllowReplica) String() string {
 func (*AllowReplica) ProtoMessage() {}
 
 func (x *AllowReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[42]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3477,7 +3709,7 @@ func (x *AllowReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AllowReplica.ProtoReflect.Descriptor instead.
 func (*AllowReplica) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{42}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *AllowReplica) GetName() string {
@@ -3497,7 +3729,7 @@ type EncryptSecrets struct {
 
 func (x *EncryptSecrets) Reset() {
 	*x = EncryptSecrets{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[43]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3509,7 +3741,7 @@ func (x *EncryptSecrets) String() string {
 func (*EncryptSecrets) ProtoMessage() {}
 
 func (x *EncryptSecrets) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[43]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3522,7 +3754,7 @@ func (x *EncryptSecrets) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EncryptSecrets.ProtoReflect.Descriptor instead.
 func (*EncryptSecrets) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{43}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *EncryptSecrets) GetSecrets() []*EncryptedSecret {
@@ -3544,7 +3776,7 @@ type EncryptedSecret struct {
 
 func (x *EncryptedSecret) Reset() {
 	*x = EncryptedSecret{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[44]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3556,7 +3788,7 @@ func (x *EncryptedSecret) String() string {
 func (*EncryptedSecret) ProtoMessage() {}
 
 func (x *EncryptedSecret) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[44]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3569,7 +3801,7 @@ func (x *EncryptedSecret) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EncryptedSecret.ProtoReflect.Descriptor instead.
 func (*EncryptedSecret) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{44}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *EncryptedSecret) GetSecret() *GroupSecret {
@@ -3604,7 +3836,7 @@ type FinalizeUpgrade struct {
 
 func (x *FinalizeUpgrade) Reset() {
 	*x = FinalizeUpgrade{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[45]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3616,7 +3848,7 @@ func (x *FinalizeUpgrade) String() string {
 func (*FinalizeUpgrade) ProtoMessage() {}
 
 func (x *FinalizeUpgrade) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[45]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3629,7 +3861,7 @@ func (x *FinalizeUpgrade) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinalizeUpgrade.ProtoReflect.Descriptor instead.
 func (*FinalizeUpgrade) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{45}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *FinalizeUpgrade) GetSchema() uint32 {
@@ -3656,7 +3888,7 @@ type Checkpoint struct {
 
 func (x *Checkpoint) Reset() {
 	*x = Checkpoint{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[46]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3668,7 +3900,7 @@ func (x *Checkpoint) String() string {
 func (*Checkpoint) ProtoMessage() {}
 
 func (x *Checkpoint) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[46]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3681,7 +3913,7 @@ func (x *Checkpoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Checkpoint.ProtoReflect.Descriptor instead.
 func (*Checkpoint) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{46}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{49}
 }
 
 // HoldReplica notes whether an operator keeps a replica from voting, so that
@@ -3696,7 +3928,7 @@ type HoldReplica struct {
 
 func (x *HoldReplica) Reset() {
 	*x = HoldReplica{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[47]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3708,7 +3940,7 @@ func (x *HoldReplica) String() string {
 func (*HoldReplica) ProtoMessage() {}
 
 func (x *HoldReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[47]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3721,7 +3953,7 @@ func (x *HoldReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldReplica.ProtoReflect.Descriptor instead.
 func (*HoldReplica) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{47}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *HoldReplica) GetReplicaId() string {
@@ -3753,7 +3985,7 @@ type Probe struct {
 
 func (x *Probe) Reset() {
 	*x = Probe{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[48]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3765,7 +3997,7 @@ func (x *Probe) String() string {
 func (*Probe) ProtoMessage() {}
 
 func (x *Probe) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[48]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3778,7 +4010,7 @@ func (x *Probe) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Probe.ProtoReflect.Descriptor instead.
 func (*Probe) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{48}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *Probe) GetConfirmed() []*ConfirmedIndex {
@@ -3805,7 +4037,7 @@ type MakeLinks struct {
 
 func (x *MakeLinks) Reset() {
 	*x = MakeLinks{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[49]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3817,7 +4049,7 @@ func (x *MakeLinks) String() string {
 func (*MakeLinks) ProtoMessage() {}
 
 func (x *MakeLinks) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[49]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3830,7 +4062,7 @@ func (x *MakeLinks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MakeLinks.ProtoReflect.Descriptor instead.
 func (*MakeLinks) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{49}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{52}
 }
 
 // Note has no effect but that its caller is in the history: of a change that no command
@@ -3843,7 +4075,7 @@ type Note struct {
 
 func (x *Note) Reset() {
 	*x = Note{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[50]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3855,7 +4087,7 @@ func (x *Note) String() string {
 func (*Note) ProtoMessage() {}
 
 func (x *Note) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[50]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3868,7 +4100,7 @@ func (x *Note) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Note.ProtoReflect.Descriptor instead.
 func (*Note) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{50}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{53}
 }
 
 // ConfirmedIndex is how far a replica's log reached.
@@ -3882,7 +4114,7 @@ type ConfirmedIndex struct {
 
 func (x *ConfirmedIndex) Reset() {
 	*x = ConfirmedIndex{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[51]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3894,7 +4126,7 @@ func (x *ConfirmedIndex) String() string {
 func (*ConfirmedIndex) ProtoMessage() {}
 
 func (x *ConfirmedIndex) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[51]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3907,7 +4139,7 @@ func (x *ConfirmedIndex) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmedIndex.ProtoReflect.Descriptor instead.
 func (*ConfirmedIndex) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{51}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *ConfirmedIndex) GetReplicaId() string {
@@ -3938,7 +4170,7 @@ type ImportDatabase struct {
 
 func (x *ImportDatabase) Reset() {
 	*x = ImportDatabase{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[52]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3950,7 +4182,7 @@ func (x *ImportDatabase) String() string {
 func (*ImportDatabase) ProtoMessage() {}
 
 func (x *ImportDatabase) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[52]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3963,7 +4195,7 @@ func (x *ImportDatabase) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportDatabase.ProtoReflect.Descriptor instead.
 func (*ImportDatabase) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{52}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *ImportDatabase) GetSha256() string {
@@ -4006,7 +4238,7 @@ type ImportedSegment struct {
 
 func (x *ImportedSegment) Reset() {
 	*x = ImportedSegment{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[53]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4018,7 +4250,7 @@ func (x *ImportedSegment) String() string {
 func (*ImportedSegment) ProtoMessage() {}
 
 func (x *ImportedSegment) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[53]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4031,7 +4263,7 @@ func (x *ImportedSegment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportedSegment.ProtoReflect.Descriptor instead.
 func (*ImportedSegment) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{53}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *ImportedSegment) GetName() string {
@@ -4054,7 +4286,7 @@ const file_proto_slimcp_v1_entry_proto_rawDesc = "" +
 	"\n" +
 	"\x1bproto/slimcp/v1/entry.proto\x12\tslimcp.v1\x1a\x1bproto/slimcp/v1/types.proto\"7\n" +
 	"\x05Entry\x12.\n" +
-	"\bcommands\x18\x01 \x03(\v2\x12.slimcp.v1.CommandR\bcommands\"\x93\x16\n" +
+	"\bcommands\x18\x01 \x03(\v2\x12.slimcp.v1.CommandR\bcommands\"\xa7\x17\n" +
 	"\aCommand\x12\x16\n" +
 	"\x06schema\x18\x01 \x01(\rR\x06schema\x12\x1e\n" +
 	"\n" +
@@ -4118,8 +4350,11 @@ const file_proto_slimcp_v1_entry_proto_rawDesc = "" +
 	"\fmark_replica\x18@ \x01(\v2\x16.slimcp.v1.MarkReplicaH\x00R\vmarkReplica\x12K\n" +
 	"\x12set_sibling_faults\x18K \x01(\v2\x1b.slimcp.v1.SetSiblingFaultsH\x00R\x10setSiblingFaults\x121\n" +
 	"\breleased\x18A \x01(\v2\x13.slimcp.v1.ReleasedH\x00R\breleased\x12;\n" +
-	"\fhold_session\x18B \x01(\v2\x16.slimcp.v1.HoldSessionH\x00R\vholdSessionB\t\n" +
-	"\apayload\"\xe7\x03\n" +
+	"\fhold_session\x18B \x01(\v2\x16.slimcp.v1.HoldSessionH\x00R\vholdSession\x12(\n" +
+	"\x05evict\x18P \x01(\v2\x10.slimcp.v1.EvictH\x00R\x05evict\x12(\n" +
+	"\x05allow\x18Q \x01(\v2\x10.slimcp.v1.AllowH\x00R\x05allow\x12>\n" +
+	"\rnote_lockouts\x18R \x01(\v2\x17.slimcp.v1.NoteLockoutsH\x00R\fnoteLockoutsB\t\n" +
+	"\apayload\"\x87\x04\n" +
 	"\fRegisterNode\x120\n" +
 	"\asession\x18\x01 \x01(\v2\x16.slimcp.v1.SessionNameR\asession\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\tR\x05group\x12\x12\n" +
@@ -4135,7 +4370,10 @@ const file_proto_slimcp_v1_entry_proto_rawDesc = "" +
 	" \x01(\x03R\x15tokenExpiresUnixNanos\x12!\n" +
 	"\fsecret_index\x18\v \x01(\x04R\vsecretIndex\x12\x12\n" +
 	"\x04held\x18\f \x01(\bR\x04held\x12\x1c\n" +
-	"\tcontinued\x18\r \x01(\bR\tcontinued\"?\n" +
+	"\tcontinued\x18\r \x01(\bR\tcontinued\x12\x1e\n" +
+	"\n" +
+	"credential\x18\x14 \x01(\tR\n" +
+	"credential\"?\n" +
 	"\vHoldSession\x120\n" +
 	"\asession\x18\x01 \x01(\v2\x16.slimcp.v1.SessionNameR\asession\"C\n" +
 	"\fReportedLink\x12\x17\n" +
@@ -4288,11 +4526,22 @@ const file_proto_slimcp_v1_entry_proto_rawDesc = "" +
 	"RemoveEdge\x12\x18\n" +
 	"\asegment\x18\x01 \x01(\tR\asegment\x12\x17\n" +
 	"\agroup_a\x18\x02 \x01(\tR\x06groupA\x12\x17\n" +
-	"\agroup_b\x18\x03 \x01(\tR\x06groupB\":\n" +
+	"\agroup_b\x18\x03 \x01(\tR\x06groupB\"\x83\x01\n" +
 	"\bAddGroup\x12.\n" +
-	"\x06secret\x18\x01 \x01(\v2\x16.slimcp.v1.GroupSecretR\x06secret\"#\n" +
+	"\x06secret\x18\x01 \x01(\v2\x16.slimcp.v1.GroupSecretR\x06secret\x12!\n" +
+	"\fany_topology\x18\x02 \x01(\bR\vanyTopology\x12$\n" +
+	"\x0ekeep_old_nanos\x18\x03 \x01(\x03R\fkeepOldNanos\"F\n" +
 	"\vRemoveGroup\x12\x14\n" +
-	"\x05group\x18\x01 \x01(\tR\x05group\"(\n" +
+	"\x05group\x18\x01 \x01(\tR\x05group\x12!\n" +
+	"\fany_topology\x18\x02 \x01(\bR\vanyTopology\"1\n" +
+	"\x05Evict\x12\x14\n" +
+	"\x05group\x18\x01 \x01(\tR\x05group\x12\x12\n" +
+	"\x04node\x18\x02 \x01(\tR\x04node\"1\n" +
+	"\x05Allow\x12\x14\n" +
+	"\x05group\x18\x01 \x01(\tR\x05group\x12\x12\n" +
+	"\x04node\x18\x02 \x01(\tR\x04node\">\n" +
+	"\fNoteLockouts\x12.\n" +
+	"\blockouts\x18\x01 \x03(\v2\x12.slimcp.v1.LockoutR\blockouts\"(\n" +
 	"\vExpireNodes\x12\x19\n" +
 	"\bnode_ids\x18\x01 \x03(\tR\anodeIds\"\x8d\x02\n" +
 	"\rRecordReplica\x12\x1d\n" +
@@ -4357,7 +4606,7 @@ func file_proto_slimcp_v1_entry_proto_rawDescGZIP() []byte {
 	return file_proto_slimcp_v1_entry_proto_rawDescData
 }
 
-var file_proto_slimcp_v1_entry_proto_msgTypes = make([]protoimpl.MessageInfo, 54)
+var file_proto_slimcp_v1_entry_proto_msgTypes = make([]protoimpl.MessageInfo, 57)
 var file_proto_slimcp_v1_entry_proto_goTypes = []any{
 	(*Entry)(nil),            // 0: slimcp.v1.Entry
 	(*Command)(nil),          // 1: slimcp.v1.Command
@@ -4398,35 +4647,39 @@ var file_proto_slimcp_v1_entry_proto_goTypes = []any{
 	(*RemoveEdge)(nil),       // 36: slimcp.v1.RemoveEdge
 	(*AddGroup)(nil),         // 37: slimcp.v1.AddGroup
 	(*RemoveGroup)(nil),      // 38: slimcp.v1.RemoveGroup
-	(*ExpireNodes)(nil),      // 39: slimcp.v1.ExpireNodes
-	(*RecordReplica)(nil),    // 40: slimcp.v1.RecordReplica
-	(*RemoveReplica)(nil),    // 41: slimcp.v1.RemoveReplica
-	(*AllowReplica)(nil),     // 42: slimcp.v1.AllowReplica
-	(*EncryptSecrets)(nil),   // 43: slimcp.v1.EncryptSecrets
-	(*EncryptedSecret)(nil),  // 44: slimcp.v1.EncryptedSecret
-	(*FinalizeUpgrade)(nil),  // 45: slimcp.v1.FinalizeUpgrade
-	(*Checkpoint)(nil),       // 46: slimcp.v1.Checkpoint
-	(*HoldReplica)(nil),      // 47: slimcp.v1.HoldReplica
-	(*Probe)(nil),            // 48: slimcp.v1.Probe
-	(*MakeLinks)(nil),        // 49: slimcp.v1.MakeLinks
-	(*Note)(nil),             // 50: slimcp.v1.Note
-	(*ConfirmedIndex)(nil),   // 51: slimcp.v1.ConfirmedIndex
-	(*ImportDatabase)(nil),   // 52: slimcp.v1.ImportDatabase
-	(*ImportedSegment)(nil),  // 53: slimcp.v1.ImportedSegment
-	(*Caller)(nil),           // 54: slimcp.v1.Caller
-	(*RenderedSegments)(nil), // 55: slimcp.v1.RenderedSegments
-	(*SessionName)(nil),      // 56: slimcp.v1.SessionName
-	(*ConnectionDetail)(nil), // 57: slimcp.v1.ConnectionDetail
-	(LossReason)(0),          // 58: slimcp.v1.LossReason
-	(*SiblingFaults)(nil),    // 59: slimcp.v1.SiblingFaults
-	(*Name)(nil),             // 60: slimcp.v1.Name
-	(*RouteWait)(nil),        // 61: slimcp.v1.RouteWait
-	(*FleetConfig)(nil),      // 62: slimcp.v1.FleetConfig
-	(*GroupSecret)(nil),      // 63: slimcp.v1.GroupSecret
+	(*Evict)(nil),            // 39: slimcp.v1.Evict
+	(*Allow)(nil),            // 40: slimcp.v1.Allow
+	(*NoteLockouts)(nil),     // 41: slimcp.v1.NoteLockouts
+	(*ExpireNodes)(nil),      // 42: slimcp.v1.ExpireNodes
+	(*RecordReplica)(nil),    // 43: slimcp.v1.RecordReplica
+	(*RemoveReplica)(nil),    // 44: slimcp.v1.RemoveReplica
+	(*AllowReplica)(nil),     // 45: slimcp.v1.AllowReplica
+	(*EncryptSecrets)(nil),   // 46: slimcp.v1.EncryptSecrets
+	(*EncryptedSecret)(nil),  // 47: slimcp.v1.EncryptedSecret
+	(*FinalizeUpgrade)(nil),  // 48: slimcp.v1.FinalizeUpgrade
+	(*Checkpoint)(nil),       // 49: slimcp.v1.Checkpoint
+	(*HoldReplica)(nil),      // 50: slimcp.v1.HoldReplica
+	(*Probe)(nil),            // 51: slimcp.v1.Probe
+	(*MakeLinks)(nil),        // 52: slimcp.v1.MakeLinks
+	(*Note)(nil),             // 53: slimcp.v1.Note
+	(*ConfirmedIndex)(nil),   // 54: slimcp.v1.ConfirmedIndex
+	(*ImportDatabase)(nil),   // 55: slimcp.v1.ImportDatabase
+	(*ImportedSegment)(nil),  // 56: slimcp.v1.ImportedSegment
+	(*Caller)(nil),           // 57: slimcp.v1.Caller
+	(*RenderedSegments)(nil), // 58: slimcp.v1.RenderedSegments
+	(*SessionName)(nil),      // 59: slimcp.v1.SessionName
+	(*ConnectionDetail)(nil), // 60: slimcp.v1.ConnectionDetail
+	(LossReason)(0),          // 61: slimcp.v1.LossReason
+	(*SiblingFaults)(nil),    // 62: slimcp.v1.SiblingFaults
+	(*Name)(nil),             // 63: slimcp.v1.Name
+	(*RouteWait)(nil),        // 64: slimcp.v1.RouteWait
+	(*FleetConfig)(nil),      // 65: slimcp.v1.FleetConfig
+	(*GroupSecret)(nil),      // 66: slimcp.v1.GroupSecret
+	(*Lockout)(nil),          // 67: slimcp.v1.Lockout
 }
 var file_proto_slimcp_v1_entry_proto_depIdxs = []int32{
 	1,  // 0: slimcp.v1.Entry.commands:type_name -> slimcp.v1.Command
-	54, // 1: slimcp.v1.Command.caller:type_name -> slimcp.v1.Caller
+	57, // 1: slimcp.v1.Command.caller:type_name -> slimcp.v1.Caller
 	2,  // 2: slimcp.v1.Command.register_node:type_name -> slimcp.v1.RegisterNode
 	5,  // 3: slimcp.v1.Command.session_lost:type_name -> slimcp.v1.SessionLost
 	6,  // 4: slimcp.v1.Command.deregister_node:type_name -> slimcp.v1.DeregisterNode
@@ -4447,19 +4700,19 @@ var file_proto_slimcp_v1_entry_proto_depIdxs = []int32{
 	36, // 19: slimcp.v1.Command.remove_edge:type_name -> slimcp.v1.RemoveEdge
 	37, // 20: slimcp.v1.Command.add_group:type_name -> slimcp.v1.AddGroup
 	38, // 21: slimcp.v1.Command.remove_group:type_name -> slimcp.v1.RemoveGroup
-	39, // 22: slimcp.v1.Command.expire_nodes:type_name -> slimcp.v1.ExpireNodes
-	40, // 23: slimcp.v1.Command.record_replica:type_name -> slimcp.v1.RecordReplica
-	41, // 24: slimcp.v1.Command.remove_replica:type_name -> slimcp.v1.RemoveReplica
-	45, // 25: slimcp.v1.Command.finalize_upgrade:type_name -> slimcp.v1.FinalizeUpgrade
-	46, // 26: slimcp.v1.Command.checkpoint:type_name -> slimcp.v1.Checkpoint
-	47, // 27: slimcp.v1.Command.hold_replica:type_name -> slimcp.v1.HoldReplica
-	55, // 28: slimcp.v1.Command.set_rendered_segments:type_name -> slimcp.v1.RenderedSegments
-	48, // 29: slimcp.v1.Command.probe:type_name -> slimcp.v1.Probe
-	49, // 30: slimcp.v1.Command.make_links:type_name -> slimcp.v1.MakeLinks
-	50, // 31: slimcp.v1.Command.note:type_name -> slimcp.v1.Note
-	42, // 32: slimcp.v1.Command.allow_replica:type_name -> slimcp.v1.AllowReplica
-	43, // 33: slimcp.v1.Command.encrypt_secrets:type_name -> slimcp.v1.EncryptSecrets
-	52, // 34: slimcp.v1.Command.import_database:type_name -> slimcp.v1.ImportDatabase
+	42, // 22: slimcp.v1.Command.expire_nodes:type_name -> slimcp.v1.ExpireNodes
+	43, // 23: slimcp.v1.Command.record_replica:type_name -> slimcp.v1.RecordReplica
+	44, // 24: slimcp.v1.Command.remove_replica:type_name -> slimcp.v1.RemoveReplica
+	48, // 25: slimcp.v1.Command.finalize_upgrade:type_name -> slimcp.v1.FinalizeUpgrade
+	49, // 26: slimcp.v1.Command.checkpoint:type_name -> slimcp.v1.Checkpoint
+	50, // 27: slimcp.v1.Command.hold_replica:type_name -> slimcp.v1.HoldReplica
+	58, // 28: slimcp.v1.Command.set_rendered_segments:type_name -> slimcp.v1.RenderedSegments
+	51, // 29: slimcp.v1.Command.probe:type_name -> slimcp.v1.Probe
+	52, // 30: slimcp.v1.Command.make_links:type_name -> slimcp.v1.MakeLinks
+	53, // 31: slimcp.v1.Command.note:type_name -> slimcp.v1.Note
+	45, // 32: slimcp.v1.Command.allow_replica:type_name -> slimcp.v1.AllowReplica
+	46, // 33: slimcp.v1.Command.encrypt_secrets:type_name -> slimcp.v1.EncryptSecrets
+	55, // 34: slimcp.v1.Command.import_database:type_name -> slimcp.v1.ImportDatabase
 	9,  // 35: slimcp.v1.Command.avoid_links:type_name -> slimcp.v1.AvoidLinks
 	8,  // 36: slimcp.v1.Command.mark_away:type_name -> slimcp.v1.MarkAway
 	10, // 37: slimcp.v1.Command.drain_node:type_name -> slimcp.v1.DrainNode
@@ -4470,47 +4723,51 @@ var file_proto_slimcp_v1_entry_proto_depIdxs = []int32{
 	12, // 42: slimcp.v1.Command.set_sibling_faults:type_name -> slimcp.v1.SetSiblingFaults
 	21, // 43: slimcp.v1.Command.released:type_name -> slimcp.v1.Released
 	3,  // 44: slimcp.v1.Command.hold_session:type_name -> slimcp.v1.HoldSession
-	56, // 45: slimcp.v1.RegisterNode.session:type_name -> slimcp.v1.SessionName
-	57, // 46: slimcp.v1.RegisterNode.details:type_name -> slimcp.v1.ConnectionDetail
-	4,  // 47: slimcp.v1.RegisterNode.links:type_name -> slimcp.v1.ReportedLink
-	56, // 48: slimcp.v1.HoldSession.session:type_name -> slimcp.v1.SessionName
-	56, // 49: slimcp.v1.SessionLost.session:type_name -> slimcp.v1.SessionName
-	58, // 50: slimcp.v1.SessionLost.reason:type_name -> slimcp.v1.LossReason
-	56, // 51: slimcp.v1.DeregisterNode.session:type_name -> slimcp.v1.SessionName
-	56, // 52: slimcp.v1.DepartNode.last_session:type_name -> slimcp.v1.SessionName
-	56, // 53: slimcp.v1.MarkAway.last_session:type_name -> slimcp.v1.SessionName
-	56, // 54: slimcp.v1.AvoidLinks.last_session:type_name -> slimcp.v1.SessionName
-	59, // 55: slimcp.v1.SetSiblingFaults.faults:type_name -> slimcp.v1.SiblingFaults
-	56, // 56: slimcp.v1.Announce.session:type_name -> slimcp.v1.SessionName
-	18, // 57: slimcp.v1.Announce.changes:type_name -> slimcp.v1.NameChange
-	60, // 58: slimcp.v1.NameChange.name:type_name -> slimcp.v1.Name
-	56, // 59: slimcp.v1.ClaimLink.session:type_name -> slimcp.v1.SessionName
-	56, // 60: slimcp.v1.NodeReconciled.session:type_name -> slimcp.v1.SessionName
-	22, // 61: slimcp.v1.NodeReconciled.links:type_name -> slimcp.v1.LinkAck
-	23, // 62: slimcp.v1.NodeReconciled.failures:type_name -> slimcp.v1.RouteFailure
-	61, // 63: slimcp.v1.NodeReconciled.wait:type_name -> slimcp.v1.RouteWait
-	60, // 64: slimcp.v1.RouteFailure.name:type_name -> slimcp.v1.Name
-	56, // 65: slimcp.v1.Observed.session:type_name -> slimcp.v1.SessionName
-	26, // 66: slimcp.v1.Observed.links:type_name -> slimcp.v1.LinkObservation
-	25, // 67: slimcp.v1.Observed.audit:type_name -> slimcp.v1.Audit
-	60, // 68: slimcp.v1.Audit.present:type_name -> slimcp.v1.Name
-	60, // 69: slimcp.v1.Audit.absent:type_name -> slimcp.v1.Name
-	60, // 70: slimcp.v1.Audit.kept:type_name -> slimcp.v1.Name
-	29, // 71: slimcp.v1.PurgeTombstones.keys:type_name -> slimcp.v1.TombstoneKey
-	60, // 72: slimcp.v1.TombstoneKey.name:type_name -> slimcp.v1.Name
-	62, // 73: slimcp.v1.SetFleetConfig.config:type_name -> slimcp.v1.FleetConfig
-	55, // 74: slimcp.v1.SetFleetConfig.rendered:type_name -> slimcp.v1.RenderedSegments
-	63, // 75: slimcp.v1.AddGroup.secret:type_name -> slimcp.v1.GroupSecret
-	44, // 76: slimcp.v1.EncryptSecrets.secrets:type_name -> slimcp.v1.EncryptedSecret
-	63, // 77: slimcp.v1.EncryptedSecret.secret:type_name -> slimcp.v1.GroupSecret
-	51, // 78: slimcp.v1.Probe.confirmed:type_name -> slimcp.v1.ConfirmedIndex
-	53, // 79: slimcp.v1.ImportDatabase.segments:type_name -> slimcp.v1.ImportedSegment
-	63, // 80: slimcp.v1.ImportDatabase.secrets:type_name -> slimcp.v1.GroupSecret
-	81, // [81:81] is the sub-list for method output_type
-	81, // [81:81] is the sub-list for method input_type
-	81, // [81:81] is the sub-list for extension type_name
-	81, // [81:81] is the sub-list for extension extendee
-	0,  // [0:81] is the sub-list for field type_name
+	39, // 45: slimcp.v1.Command.evict:type_name -> slimcp.v1.Evict
+	40, // 46: slimcp.v1.Command.allow:type_name -> slimcp.v1.Allow
+	41, // 47: slimcp.v1.Command.note_lockouts:type_name -> slimcp.v1.NoteLockouts
+	59, // 48: slimcp.v1.RegisterNode.session:type_name -> slimcp.v1.SessionName
+	60, // 49: slimcp.v1.RegisterNode.details:type_name -> slimcp.v1.ConnectionDetail
+	4,  // 50: slimcp.v1.RegisterNode.links:type_name -> slimcp.v1.ReportedLink
+	59, // 51: slimcp.v1.HoldSession.session:type_name -> slimcp.v1.SessionName
+	59, // 52: slimcp.v1.SessionLost.session:type_name -> slimcp.v1.SessionName
+	61, // 53: slimcp.v1.SessionLost.reason:type_name -> slimcp.v1.LossReason
+	59, // 54: slimcp.v1.DeregisterNode.session:type_name -> slimcp.v1.SessionName
+	59, // 55: slimcp.v1.DepartNode.last_session:type_name -> slimcp.v1.SessionName
+	59, // 56: slimcp.v1.MarkAway.last_session:type_name -> slimcp.v1.SessionName
+	59, // 57: slimcp.v1.AvoidLinks.last_session:type_name -> slimcp.v1.SessionName
+	62, // 58: slimcp.v1.SetSiblingFaults.faults:type_name -> slimcp.v1.SiblingFaults
+	59, // 59: slimcp.v1.Announce.session:type_name -> slimcp.v1.SessionName
+	18, // 60: slimcp.v1.Announce.changes:type_name -> slimcp.v1.NameChange
+	63, // 61: slimcp.v1.NameChange.name:type_name -> slimcp.v1.Name
+	59, // 62: slimcp.v1.ClaimLink.session:type_name -> slimcp.v1.SessionName
+	59, // 63: slimcp.v1.NodeReconciled.session:type_name -> slimcp.v1.SessionName
+	22, // 64: slimcp.v1.NodeReconciled.links:type_name -> slimcp.v1.LinkAck
+	23, // 65: slimcp.v1.NodeReconciled.failures:type_name -> slimcp.v1.RouteFailure
+	64, // 66: slimcp.v1.NodeReconciled.wait:type_name -> slimcp.v1.RouteWait
+	63, // 67: slimcp.v1.RouteFailure.name:type_name -> slimcp.v1.Name
+	59, // 68: slimcp.v1.Observed.session:type_name -> slimcp.v1.SessionName
+	26, // 69: slimcp.v1.Observed.links:type_name -> slimcp.v1.LinkObservation
+	25, // 70: slimcp.v1.Observed.audit:type_name -> slimcp.v1.Audit
+	63, // 71: slimcp.v1.Audit.present:type_name -> slimcp.v1.Name
+	63, // 72: slimcp.v1.Audit.absent:type_name -> slimcp.v1.Name
+	63, // 73: slimcp.v1.Audit.kept:type_name -> slimcp.v1.Name
+	29, // 74: slimcp.v1.PurgeTombstones.keys:type_name -> slimcp.v1.TombstoneKey
+	63, // 75: slimcp.v1.TombstoneKey.name:type_name -> slimcp.v1.Name
+	65, // 76: slimcp.v1.SetFleetConfig.config:type_name -> slimcp.v1.FleetConfig
+	58, // 77: slimcp.v1.SetFleetConfig.rendered:type_name -> slimcp.v1.RenderedSegments
+	66, // 78: slimcp.v1.AddGroup.secret:type_name -> slimcp.v1.GroupSecret
+	67, // 79: slimcp.v1.NoteLockouts.lockouts:type_name -> slimcp.v1.Lockout
+	47, // 80: slimcp.v1.EncryptSecrets.secrets:type_name -> slimcp.v1.EncryptedSecret
+	66, // 81: slimcp.v1.EncryptedSecret.secret:type_name -> slimcp.v1.GroupSecret
+	54, // 82: slimcp.v1.Probe.confirmed:type_name -> slimcp.v1.ConfirmedIndex
+	56, // 83: slimcp.v1.ImportDatabase.segments:type_name -> slimcp.v1.ImportedSegment
+	66, // 84: slimcp.v1.ImportDatabase.secrets:type_name -> slimcp.v1.GroupSecret
+	85, // [85:85] is the sub-list for method output_type
+	85, // [85:85] is the sub-list for method input_type
+	85, // [85:85] is the sub-list for extension type_name
+	85, // [85:85] is the sub-list for extension extendee
+	0,  // [0:85] is the sub-list for field type_name
 }
 
 func init() { file_proto_slimcp_v1_entry_proto_init() }
@@ -4563,6 +4820,9 @@ func file_proto_slimcp_v1_entry_proto_init() {
 		(*Command_SetSiblingFaults)(nil),
 		(*Command_Released)(nil),
 		(*Command_HoldSession)(nil),
+		(*Command_Evict)(nil),
+		(*Command_Allow)(nil),
+		(*Command_NoteLockouts)(nil),
 	}
 	file_proto_slimcp_v1_entry_proto_msgTypes[24].OneofWrappers = []any{}
 	file_proto_slimcp_v1_entry_proto_msgTypes[26].OneofWrappers = []any{
@@ -4575,7 +4835,7 @@ func file_proto_slimcp_v1_entry_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_slimcp_v1_entry_proto_rawDesc), len(file_proto_slimcp_v1_entry_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   54,
+			NumMessages:   57,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -478,6 +478,7 @@ type StateRecord struct {
 	FleetRevision    uint64                 `protobuf:"varint,6,opt,name=fleet_revision,json=fleetRevision,proto3" json:"fleet_revision,omitempty"`
 	MembershipKeys   []*MembershipKey       `protobuf:"bytes,7,rep,name=membership_keys,json=membershipKeys,proto3" json:"membership_keys,omitempty"`       // the oldest first. Schema 3.
 	ImportedDatabase string                 `protobuf:"bytes,8,opt,name=imported_database,json=importedDatabase,proto3" json:"imported_database,omitempty"` // ImportDatabase.sha256. Schema 4.
+	Lockouts         []*Lockout             `protobuf:"bytes,20,rep,name=lockouts,proto3" json:"lockouts,omitempty"`                                        // the oldest first. Schema 6.
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
@@ -566,6 +567,13 @@ func (x *StateRecord) GetImportedDatabase() string {
 		return x.ImportedDatabase
 	}
 	return ""
+}
+
+func (x *StateRecord) GetLockouts() []*Lockout {
+	if x != nil {
+		return x.Lockouts
+	}
+	return nil
 }
 
 // MembershipKey is a random key by which replicas prove that they are members.
@@ -848,8 +856,9 @@ type SessionRecord struct {
 	PeerAddress         string                 `protobuf:"bytes,5,opt,name=peer_address,json=peerAddress,proto3" json:"peer_address,omitempty"`
 	Resumed             bool                   `protobuf:"varint,6,opt,name=resumed,proto3" json:"resumed,omitempty"`
 	RegisteredUnixNanos int64                  `protobuf:"varint,7,opt,name=registered_unix_nanos,json=registeredUnixNanos,proto3" json:"registered_unix_nanos,omitempty"`
-	Held                bool                   `protobuf:"varint,8,opt,name=held,proto3" json:"held,omitempty"`           // Schema 6.
-	Continued           bool                   `protobuf:"varint,9,opt,name=continued,proto3" json:"continued,omitempty"` // Schema 6.
+	Held                bool                   `protobuf:"varint,8,opt,name=held,proto3" json:"held,omitempty"`             // Schema 6.
+	Continued           bool                   `protobuf:"varint,9,opt,name=continued,proto3" json:"continued,omitempty"`   // Schema 6.
+	Credential          string                 `protobuf:"bytes,20,opt,name=credential,proto3" json:"credential,omitempty"` // Schema 6.
 	unknownFields       protoimpl.UnknownFields
 	sizeCache           protoimpl.SizeCache
 }
@@ -945,6 +954,13 @@ func (x *SessionRecord) GetContinued() bool {
 		return x.Continued
 	}
 	return false
+}
+
+func (x *SessionRecord) GetCredential() string {
+	if x != nil {
+		return x.Credential
+	}
+	return ""
 }
 
 type LostSession struct {
@@ -2335,7 +2351,7 @@ const file_proto_slimcp_v1_snapshot_proto_rawDesc = "" +
 	"\x06record\"C\n" +
 	"\x0fSnapshotTrailer\x12\x18\n" +
 	"\arecords\x18\x01 \x01(\x04R\arecords\x12\x16\n" +
-	"\x06sha256\x18\x02 \x01(\fR\x06sha256\"\xde\x02\n" +
+	"\x06sha256\x18\x02 \x01(\fR\x06sha256\"\x8e\x03\n" +
 	"\vStateRecord\x12(\n" +
 	"\x10clock_unix_nanos\x18\x01 \x01(\x03R\x0eclockUnixNanos\x12\x1f\n" +
 	"\vleader_term\x18\x02 \x01(\x04R\n" +
@@ -2346,7 +2362,8 @@ const file_proto_slimcp_v1_snapshot_proto_rawDesc = "" +
 	"\x0etrees_revision\x18\x05 \x01(\x04R\rtreesRevision\x12%\n" +
 	"\x0efleet_revision\x18\x06 \x01(\x04R\rfleetRevision\x12A\n" +
 	"\x0fmembership_keys\x18\a \x03(\v2\x18.slimcp.v1.MembershipKeyR\x0emembershipKeys\x12+\n" +
-	"\x11imported_database\x18\b \x01(\tR\x10importedDatabase\";\n" +
+	"\x11imported_database\x18\b \x01(\tR\x10importedDatabase\x12.\n" +
+	"\blockouts\x18\x14 \x03(\v2\x12.slimcp.v1.LockoutR\blockouts\";\n" +
 	"\rMembershipKey\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\fR\x05value\"H\n" +
@@ -2372,7 +2389,7 @@ const file_proto_slimcp_v1_snapshot_proto_rawDesc = "" +
 	"\x12drained_unix_nanos\x18\r \x01(\x03R\x10drainedUnixNanos\x12?\n" +
 	"\x0esibling_faults\x18\x14 \x01(\v2\x18.slimcp.v1.SiblingFaultsR\rsiblingFaults\x12\x1c\n" +
 	"\treleasing\x18\x0e \x01(\x04R\treleasing\x12(\n" +
-	"\x04wait\x18\x0f \x01(\v2\x14.slimcp.v1.RouteWaitR\x04wait\"\xcd\x02\n" +
+	"\x04wait\x18\x0f \x01(\v2\x14.slimcp.v1.RouteWaitR\x04wait\"\xed\x02\n" +
 	"\rSessionRecord\x120\n" +
 	"\asession\x18\x01 \x01(\v2\x16.slimcp.v1.SessionNameR\asession\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x1a\n" +
@@ -2382,7 +2399,10 @@ const file_proto_slimcp_v1_snapshot_proto_rawDesc = "" +
 	"\aresumed\x18\x06 \x01(\bR\aresumed\x122\n" +
 	"\x15registered_unix_nanos\x18\a \x01(\x03R\x13registeredUnixNanos\x12\x12\n" +
 	"\x04held\x18\b \x01(\bR\x04held\x12\x1c\n" +
-	"\tcontinued\x18\t \x01(\bR\tcontinued\"\xd4\x01\n" +
+	"\tcontinued\x18\t \x01(\bR\tcontinued\x12\x1e\n" +
+	"\n" +
+	"credential\x18\x14 \x01(\tR\n" +
+	"credential\"\xd4\x01\n" +
 	"\vLostSession\x120\n" +
 	"\asession\x18\x01 \x01(\v2\x16.slimcp.v1.SessionNameR\asession\x12-\n" +
 	"\x06reason\x18\x02 \x01(\x0e2\x15.slimcp.v1.LossReasonR\x06reason\x12&\n" +
@@ -2565,14 +2585,15 @@ var file_proto_slimcp_v1_snapshot_proto_goTypes = []any{
 	(*FleetConfig)(nil),         // 22: slimcp.v1.FleetConfig
 	(*ChangeRecord)(nil),        // 23: slimcp.v1.ChangeRecord
 	(*RenderedSegments)(nil),    // 24: slimcp.v1.RenderedSegments
-	(*ConnectionDetail)(nil),    // 25: slimcp.v1.ConnectionDetail
-	(*SiblingFaults)(nil),       // 26: slimcp.v1.SiblingFaults
-	(*RouteWait)(nil),           // 27: slimcp.v1.RouteWait
-	(*SessionName)(nil),         // 28: slimcp.v1.SessionName
-	(LossReason)(0),             // 29: slimcp.v1.LossReason
-	(*Name)(nil),                // 30: slimcp.v1.Name
-	(AuthMethod)(0),             // 31: slimcp.v1.AuthMethod
-	(*GroupSecret)(nil),         // 32: slimcp.v1.GroupSecret
+	(*Lockout)(nil),             // 25: slimcp.v1.Lockout
+	(*ConnectionDetail)(nil),    // 26: slimcp.v1.ConnectionDetail
+	(*SiblingFaults)(nil),       // 27: slimcp.v1.SiblingFaults
+	(*RouteWait)(nil),           // 28: slimcp.v1.RouteWait
+	(*SessionName)(nil),         // 29: slimcp.v1.SessionName
+	(LossReason)(0),             // 30: slimcp.v1.LossReason
+	(*Name)(nil),                // 31: slimcp.v1.Name
+	(AuthMethod)(0),             // 32: slimcp.v1.AuthMethod
+	(*GroupSecret)(nil),         // 33: slimcp.v1.GroupSecret
 }
 var file_proto_slimcp_v1_snapshot_proto_depIdxs = []int32{
 	3,  // 0: slimcp.v1.SnapshotRecord.state:type_name -> slimcp.v1.StateRecord
@@ -2592,30 +2613,31 @@ var file_proto_slimcp_v1_snapshot_proto_depIdxs = []int32{
 	9,  // 14: slimcp.v1.SnapshotRecord.eviction:type_name -> slimcp.v1.EvictionRecord
 	24, // 15: slimcp.v1.SnapshotRecord.rendered_segments:type_name -> slimcp.v1.RenderedSegments
 	4,  // 16: slimcp.v1.StateRecord.membership_keys:type_name -> slimcp.v1.MembershipKey
-	7,  // 17: slimcp.v1.NodeRecord.sessions:type_name -> slimcp.v1.SessionRecord
-	8,  // 18: slimcp.v1.NodeRecord.last_session:type_name -> slimcp.v1.LostSession
-	25, // 19: slimcp.v1.NodeRecord.details:type_name -> slimcp.v1.ConnectionDetail
-	10, // 20: slimcp.v1.NodeRecord.failures:type_name -> slimcp.v1.FailureRecord
-	26, // 21: slimcp.v1.NodeRecord.sibling_faults:type_name -> slimcp.v1.SiblingFaults
-	27, // 22: slimcp.v1.NodeRecord.wait:type_name -> slimcp.v1.RouteWait
-	28, // 23: slimcp.v1.SessionRecord.session:type_name -> slimcp.v1.SessionName
-	25, // 24: slimcp.v1.SessionRecord.details:type_name -> slimcp.v1.ConnectionDetail
-	28, // 25: slimcp.v1.LostSession.session:type_name -> slimcp.v1.SessionName
-	29, // 26: slimcp.v1.LostSession.reason:type_name -> slimcp.v1.LossReason
-	30, // 27: slimcp.v1.FailureRecord.name:type_name -> slimcp.v1.Name
-	31, // 28: slimcp.v1.LinkRecord.auth_method:type_name -> slimcp.v1.AuthMethod
-	30, // 29: slimcp.v1.NameRecord.name:type_name -> slimcp.v1.Name
-	13, // 30: slimcp.v1.NameRecord.announcers:type_name -> slimcp.v1.AnnouncerRecord
-	30, // 31: slimcp.v1.TombstoneRecord.name:type_name -> slimcp.v1.Name
-	28, // 32: slimcp.v1.EndedSessionRecord.session:type_name -> slimcp.v1.SessionName
-	17, // 33: slimcp.v1.SegmentRecord.edges:type_name -> slimcp.v1.EdgeRecord
-	32, // 34: slimcp.v1.SecretRecord.secret:type_name -> slimcp.v1.GroupSecret
-	28, // 35: slimcp.v1.TokenRecord.session:type_name -> slimcp.v1.SessionName
-	36, // [36:36] is the sub-list for method output_type
-	36, // [36:36] is the sub-list for method input_type
-	36, // [36:36] is the sub-list for extension type_name
-	36, // [36:36] is the sub-list for extension extendee
-	0,  // [0:36] is the sub-list for field type_name
+	25, // 17: slimcp.v1.StateRecord.lockouts:type_name -> slimcp.v1.Lockout
+	7,  // 18: slimcp.v1.NodeRecord.sessions:type_name -> slimcp.v1.SessionRecord
+	8,  // 19: slimcp.v1.NodeRecord.last_session:type_name -> slimcp.v1.LostSession
+	26, // 20: slimcp.v1.NodeRecord.details:type_name -> slimcp.v1.ConnectionDetail
+	10, // 21: slimcp.v1.NodeRecord.failures:type_name -> slimcp.v1.FailureRecord
+	27, // 22: slimcp.v1.NodeRecord.sibling_faults:type_name -> slimcp.v1.SiblingFaults
+	28, // 23: slimcp.v1.NodeRecord.wait:type_name -> slimcp.v1.RouteWait
+	29, // 24: slimcp.v1.SessionRecord.session:type_name -> slimcp.v1.SessionName
+	26, // 25: slimcp.v1.SessionRecord.details:type_name -> slimcp.v1.ConnectionDetail
+	29, // 26: slimcp.v1.LostSession.session:type_name -> slimcp.v1.SessionName
+	30, // 27: slimcp.v1.LostSession.reason:type_name -> slimcp.v1.LossReason
+	31, // 28: slimcp.v1.FailureRecord.name:type_name -> slimcp.v1.Name
+	32, // 29: slimcp.v1.LinkRecord.auth_method:type_name -> slimcp.v1.AuthMethod
+	31, // 30: slimcp.v1.NameRecord.name:type_name -> slimcp.v1.Name
+	13, // 31: slimcp.v1.NameRecord.announcers:type_name -> slimcp.v1.AnnouncerRecord
+	31, // 32: slimcp.v1.TombstoneRecord.name:type_name -> slimcp.v1.Name
+	29, // 33: slimcp.v1.EndedSessionRecord.session:type_name -> slimcp.v1.SessionName
+	17, // 34: slimcp.v1.SegmentRecord.edges:type_name -> slimcp.v1.EdgeRecord
+	33, // 35: slimcp.v1.SecretRecord.secret:type_name -> slimcp.v1.GroupSecret
+	29, // 36: slimcp.v1.TokenRecord.session:type_name -> slimcp.v1.SessionName
+	37, // [37:37] is the sub-list for method output_type
+	37, // [37:37] is the sub-list for method input_type
+	37, // [37:37] is the sub-list for extension type_name
+	37, // [37:37] is the sub-list for extension extendee
+	0,  // [0:37] is the sub-list for field type_name
 }
 
 func init() { file_proto_slimcp_v1_snapshot_proto_init() }

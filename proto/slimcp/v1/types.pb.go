@@ -790,9 +790,13 @@ type GroupSecret struct {
 	// Names the key that the secret is encrypted with; empty: it is plain.
 	KeyId string `protobuf:"bytes,3,opt,name=key_id,json=keyId,proto3" json:"key_id,omitempty"`
 	// In place of a secret: the one that the group has. It is never in the log.
-	Keep          bool `protobuf:"varint,4,opt,name=keep,proto3" json:"keep,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Keep bool `protobuf:"varint,4,opt,name=keep,proto3" json:"keep,omitempty"`
+	// The secret before this one, while it is still valid. It has no old one itself. Needs schema 6.
+	Old *GroupSecret `protobuf:"bytes,5,opt,name=old,proto3" json:"old,omitempty"`
+	// Of an old secret: when it ends. 0: when the file drops it.
+	UntilUnixNanos int64 `protobuf:"varint,6,opt,name=until_unix_nanos,json=untilUnixNanos,proto3" json:"until_unix_nanos,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *GroupSecret) Reset() {
@@ -853,6 +857,129 @@ func (x *GroupSecret) GetKeep() bool {
 	return false
 }
 
+func (x *GroupSecret) GetOld() *GroupSecret {
+	if x != nil {
+		return x.Old
+	}
+	return nil
+}
+
+func (x *GroupSecret) GetUntilUnixNanos() int64 {
+	if x != nil {
+		return x.UntilUnixNanos
+	}
+	return 0
+}
+
+// Lockout says that a replica has refused a node, or holds it back. Schema 6.
+type Lockout struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	NodeId        string                 `protobuf:"bytes,1,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"` // empty: the node did not get to name a valid one
+	Group         string                 `protobuf:"bytes,2,opt,name=group,proto3" json:"group,omitempty"`
+	Address       string                 `protobuf:"bytes,3,opt,name=address,proto3" json:"address,omitempty"`
+	HeldBack      bool                   `protobuf:"varint,4,opt,name=held_back,json=heldBack,proto3" json:"held_back,omitempty"`
+	Code          string                 `protobuf:"bytes,5,opt,name=code,proto3" json:"code,omitempty"`     // the label of the metric that counts it
+	Reason        string                 `protobuf:"bytes,6,opt,name=reason,proto3" json:"reason,omitempty"` // for people
+	ReplicaId     string                 `protobuf:"bytes,7,opt,name=replica_id,json=replicaId,proto3" json:"replica_id,omitempty"`
+	Index         uint64                 `protobuf:"varint,8,opt,name=index,proto3" json:"index,omitempty"` // that the replica had applied then
+	UnixNanos     int64                  `protobuf:"varint,9,opt,name=unix_nanos,json=unixNanos,proto3" json:"unix_nanos,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Lockout) Reset() {
+	*x = Lockout{}
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Lockout) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Lockout) ProtoMessage() {}
+
+func (x *Lockout) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Lockout.ProtoReflect.Descriptor instead.
+func (*Lockout) Descriptor() ([]byte, []int) {
+	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *Lockout) GetNodeId() string {
+	if x != nil {
+		return x.NodeId
+	}
+	return ""
+}
+
+func (x *Lockout) GetGroup() string {
+	if x != nil {
+		return x.Group
+	}
+	return ""
+}
+
+func (x *Lockout) GetAddress() string {
+	if x != nil {
+		return x.Address
+	}
+	return ""
+}
+
+func (x *Lockout) GetHeldBack() bool {
+	if x != nil {
+		return x.HeldBack
+	}
+	return false
+}
+
+func (x *Lockout) GetCode() string {
+	if x != nil {
+		return x.Code
+	}
+	return ""
+}
+
+func (x *Lockout) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+func (x *Lockout) GetReplicaId() string {
+	if x != nil {
+		return x.ReplicaId
+	}
+	return ""
+}
+
+func (x *Lockout) GetIndex() uint64 {
+	if x != nil {
+		return x.Index
+	}
+	return 0
+}
+
+func (x *Lockout) GetUnixNanos() int64 {
+	if x != nil {
+		return x.UnixNanos
+	}
+	return 0
+}
+
 type Topology struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// None, and no template: the topology is managed through the API.
@@ -866,7 +993,7 @@ type Topology struct {
 
 func (x *Topology) Reset() {
 	*x = Topology{}
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[9]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -878,7 +1005,7 @@ func (x *Topology) String() string {
 func (*Topology) ProtoMessage() {}
 
 func (x *Topology) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[9]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -891,7 +1018,7 @@ func (x *Topology) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Topology.ProtoReflect.Descriptor instead.
 func (*Topology) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{9}
+	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Topology) GetSegments() []*Segment {
@@ -922,7 +1049,7 @@ type RenderedSegments struct {
 
 func (x *RenderedSegments) Reset() {
 	*x = RenderedSegments{}
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[10]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -934,7 +1061,7 @@ func (x *RenderedSegments) String() string {
 func (*RenderedSegments) ProtoMessage() {}
 
 func (x *RenderedSegments) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[10]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -947,7 +1074,7 @@ func (x *RenderedSegments) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenderedSegments.ProtoReflect.Descriptor instead.
 func (*RenderedSegments) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{10}
+	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *RenderedSegments) GetTemplate() []byte {
@@ -988,7 +1115,7 @@ type Segment struct {
 
 func (x *Segment) Reset() {
 	*x = Segment{}
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[11]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1000,7 +1127,7 @@ func (x *Segment) String() string {
 func (*Segment) ProtoMessage() {}
 
 func (x *Segment) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[11]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1013,7 +1140,7 @@ func (x *Segment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Segment.ProtoReflect.Descriptor instead.
 func (*Segment) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{11}
+	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Segment) GetName() string {
@@ -1040,7 +1167,7 @@ type Adjacency struct {
 
 func (x *Adjacency) Reset() {
 	*x = Adjacency{}
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[12]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1052,7 +1179,7 @@ func (x *Adjacency) String() string {
 func (*Adjacency) ProtoMessage() {}
 
 func (x *Adjacency) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[12]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1065,7 +1192,7 @@ func (x *Adjacency) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Adjacency.ProtoReflect.Descriptor instead.
 func (*Adjacency) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{12}
+	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Adjacency) GetGroup() string {
@@ -1096,7 +1223,7 @@ type EnforcedConnection struct {
 
 func (x *EnforcedConnection) Reset() {
 	*x = EnforcedConnection{}
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[13]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1108,7 +1235,7 @@ func (x *EnforcedConnection) String() string {
 func (*EnforcedConnection) ProtoMessage() {}
 
 func (x *EnforcedConnection) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[13]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1121,7 +1248,7 @@ func (x *EnforcedConnection) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EnforcedConnection.ProtoReflect.Descriptor instead.
 func (*EnforcedConnection) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{13}
+	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *EnforcedConnection) GetTimeoutMs() uint32 {
@@ -1170,7 +1297,7 @@ type GroupConnection struct {
 
 func (x *GroupConnection) Reset() {
 	*x = GroupConnection{}
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[14]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1182,7 +1309,7 @@ func (x *GroupConnection) String() string {
 func (*GroupConnection) ProtoMessage() {}
 
 func (x *GroupConnection) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[14]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1195,7 +1322,7 @@ func (x *GroupConnection) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupConnection.ProtoReflect.Descriptor instead.
 func (*GroupConnection) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{14}
+	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *GroupConnection) GetGroup() string {
@@ -1224,7 +1351,7 @@ type Keepalive struct {
 
 func (x *Keepalive) Reset() {
 	*x = Keepalive{}
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[15]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1236,7 +1363,7 @@ func (x *Keepalive) String() string {
 func (*Keepalive) ProtoMessage() {}
 
 func (x *Keepalive) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[15]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1249,7 +1376,7 @@ func (x *Keepalive) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Keepalive.ProtoReflect.Descriptor instead.
 func (*Keepalive) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{15}
+	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Keepalive) GetTcpKeepaliveMs() uint64 {
@@ -1296,7 +1423,7 @@ type Graces struct {
 
 func (x *Graces) Reset() {
 	*x = Graces{}
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[16]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1308,7 +1435,7 @@ func (x *Graces) String() string {
 func (*Graces) ProtoMessage() {}
 
 func (x *Graces) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[16]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1321,7 +1448,7 @@ func (x *Graces) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Graces.ProtoReflect.Descriptor instead.
 func (*Graces) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{16}
+	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Graces) GetFailoverMs() uint64 {
@@ -1389,7 +1516,7 @@ type ConnectionCounters struct {
 
 func (x *ConnectionCounters) Reset() {
 	*x = ConnectionCounters{}
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[17]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1401,7 +1528,7 @@ func (x *ConnectionCounters) String() string {
 func (*ConnectionCounters) ProtoMessage() {}
 
 func (x *ConnectionCounters) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[17]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1414,7 +1541,7 @@ func (x *ConnectionCounters) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectionCounters.ProtoReflect.Descriptor instead.
 func (*ConnectionCounters) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{17}
+	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ConnectionCounters) GetOpen() uint64 {
@@ -1471,7 +1598,7 @@ type Part struct {
 
 func (x *Part) Reset() {
 	*x = Part{}
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[18]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1483,7 +1610,7 @@ func (x *Part) String() string {
 func (*Part) ProtoMessage() {}
 
 func (x *Part) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[18]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1496,7 +1623,7 @@ func (x *Part) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Part.ProtoReflect.Descriptor instead.
 func (*Part) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{18}
+	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Part) GetSize() uint64 {
@@ -1524,7 +1651,7 @@ type PortCounters struct {
 
 func (x *PortCounters) Reset() {
 	*x = PortCounters{}
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[19]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1536,7 +1663,7 @@ func (x *PortCounters) String() string {
 func (*PortCounters) ProtoMessage() {}
 
 func (x *PortCounters) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[19]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1549,7 +1676,7 @@ func (x *PortCounters) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PortCounters.ProtoReflect.Descriptor instead.
 func (*PortCounters) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{19}
+	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *PortCounters) GetNodes() *ConnectionCounters {
@@ -1580,7 +1707,7 @@ type Caller struct {
 
 func (x *Caller) Reset() {
 	*x = Caller{}
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[20]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1592,7 +1719,7 @@ func (x *Caller) String() string {
 func (*Caller) ProtoMessage() {}
 
 func (x *Caller) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[20]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1605,7 +1732,7 @@ func (x *Caller) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Caller.ProtoReflect.Descriptor instead.
 func (*Caller) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{20}
+	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Caller) GetIdentity() string {
@@ -1658,7 +1785,7 @@ type ChangeRecord struct {
 
 func (x *ChangeRecord) Reset() {
 	*x = ChangeRecord{}
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[21]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1670,7 +1797,7 @@ func (x *ChangeRecord) String() string {
 func (*ChangeRecord) ProtoMessage() {}
 
 func (x *ChangeRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[21]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1683,7 +1810,7 @@ func (x *ChangeRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeRecord.ProtoReflect.Descriptor instead.
 func (*ChangeRecord) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{21}
+	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *ChangeRecord) GetIndex() uint64 {
@@ -1740,7 +1867,7 @@ type SiblingFaults struct {
 
 func (x *SiblingFaults) Reset() {
 	*x = SiblingFaults{}
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[22]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1752,7 +1879,7 @@ func (x *SiblingFaults) String() string {
 func (*SiblingFaults) ProtoMessage() {}
 
 func (x *SiblingFaults) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[22]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1765,7 +1892,7 @@ func (x *SiblingFaults) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SiblingFaults.ProtoReflect.Descriptor instead.
 func (*SiblingFaults) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{22}
+	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *SiblingFaults) GetIndex() uint64 {
@@ -1801,7 +1928,7 @@ type FaultyRoutes struct {
 
 func (x *FaultyRoutes) Reset() {
 	*x = FaultyRoutes{}
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[23]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1813,7 +1940,7 @@ func (x *FaultyRoutes) String() string {
 func (*FaultyRoutes) ProtoMessage() {}
 
 func (x *FaultyRoutes) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[23]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1826,7 +1953,7 @@ func (x *FaultyRoutes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FaultyRoutes.ProtoReflect.Descriptor instead.
 func (*FaultyRoutes) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{23}
+	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *FaultyRoutes) GetCount() uint64 {
@@ -1863,7 +1990,7 @@ type RouteWait struct {
 
 func (x *RouteWait) Reset() {
 	*x = RouteWait{}
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[24]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1875,7 +2002,7 @@ func (x *RouteWait) String() string {
 func (*RouteWait) ProtoMessage() {}
 
 func (x *RouteWait) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[24]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1888,7 +2015,7 @@ func (x *RouteWait) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RouteWait.ProtoReflect.Descriptor instead.
 func (*RouteWait) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{24}
+	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *RouteWait) GetReason() WaitReason {
@@ -1968,12 +2095,26 @@ const file_proto_slimcp_v1_types_proto_rawDesc = "" +
 	"\x12sessions_per_group\x18\x03 \x01(\rR\x10sessionsPerGroup\x12$\n" +
 	"\x0enames_per_node\x18\x04 \x01(\rR\fnamesPerNode\x12&\n" +
 	"\x0fnames_per_group\x18\x05 \x01(\rR\rnamesPerGroup\x12*\n" +
-	"\x11sessions_per_node\x18\x06 \x01(\rR\x0fsessionsPerNode\"f\n" +
+	"\x11sessions_per_node\x18\x06 \x01(\rR\x0fsessionsPerNode\"\xba\x01\n" +
 	"\vGroupSecret\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x16\n" +
 	"\x06secret\x18\x02 \x01(\fR\x06secret\x12\x15\n" +
 	"\x06key_id\x18\x03 \x01(\tR\x05keyId\x12\x12\n" +
-	"\x04keep\x18\x04 \x01(\bR\x04keep\"g\n" +
+	"\x04keep\x18\x04 \x01(\bR\x04keep\x12(\n" +
+	"\x03old\x18\x05 \x01(\v2\x16.slimcp.v1.GroupSecretR\x03old\x12(\n" +
+	"\x10until_unix_nanos\x18\x06 \x01(\x03R\x0euntilUnixNanos\"\xef\x01\n" +
+	"\aLockout\x12\x17\n" +
+	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x14\n" +
+	"\x05group\x18\x02 \x01(\tR\x05group\x12\x18\n" +
+	"\aaddress\x18\x03 \x01(\tR\aaddress\x12\x1b\n" +
+	"\theld_back\x18\x04 \x01(\bR\bheldBack\x12\x12\n" +
+	"\x04code\x18\x05 \x01(\tR\x04code\x12\x16\n" +
+	"\x06reason\x18\x06 \x01(\tR\x06reason\x12\x1d\n" +
+	"\n" +
+	"replica_id\x18\a \x01(\tR\treplicaId\x12\x14\n" +
+	"\x05index\x18\b \x01(\x04R\x05index\x12\x1d\n" +
+	"\n" +
+	"unix_nanos\x18\t \x01(\x03R\tunixNanos\"g\n" +
 	"\bTopology\x12.\n" +
 	"\bsegments\x18\x01 \x03(\v2\x12.slimcp.v1.SegmentR\bsegments\x12+\n" +
 	"\x11segments_template\x18\x02 \x01(\tR\x10segmentsTemplate\"\x8c\x01\n" +
@@ -2099,7 +2240,7 @@ func file_proto_slimcp_v1_types_proto_rawDescGZIP() []byte {
 }
 
 var file_proto_slimcp_v1_types_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_proto_slimcp_v1_types_proto_msgTypes = make([]protoimpl.MessageInfo, 25)
+var file_proto_slimcp_v1_types_proto_msgTypes = make([]protoimpl.MessageInfo, 26)
 var file_proto_slimcp_v1_types_proto_goTypes = []any{
 	(AuthMethod)(0),            // 0: slimcp.v1.AuthMethod
 	(LossReason)(0),            // 1: slimcp.v1.LossReason
@@ -2113,52 +2254,54 @@ var file_proto_slimcp_v1_types_proto_goTypes = []any{
 	(*GroupList)(nil),          // 9: slimcp.v1.GroupList
 	(*Limits)(nil),             // 10: slimcp.v1.Limits
 	(*GroupSecret)(nil),        // 11: slimcp.v1.GroupSecret
-	(*Topology)(nil),           // 12: slimcp.v1.Topology
-	(*RenderedSegments)(nil),   // 13: slimcp.v1.RenderedSegments
-	(*Segment)(nil),            // 14: slimcp.v1.Segment
-	(*Adjacency)(nil),          // 15: slimcp.v1.Adjacency
-	(*EnforcedConnection)(nil), // 16: slimcp.v1.EnforcedConnection
-	(*GroupConnection)(nil),    // 17: slimcp.v1.GroupConnection
-	(*Keepalive)(nil),          // 18: slimcp.v1.Keepalive
-	(*Graces)(nil),             // 19: slimcp.v1.Graces
-	(*ConnectionCounters)(nil), // 20: slimcp.v1.ConnectionCounters
-	(*Part)(nil),               // 21: slimcp.v1.Part
-	(*PortCounters)(nil),       // 22: slimcp.v1.PortCounters
-	(*Caller)(nil),             // 23: slimcp.v1.Caller
-	(*ChangeRecord)(nil),       // 24: slimcp.v1.ChangeRecord
-	(*SiblingFaults)(nil),      // 25: slimcp.v1.SiblingFaults
-	(*FaultyRoutes)(nil),       // 26: slimcp.v1.FaultyRoutes
-	(*RouteWait)(nil),          // 27: slimcp.v1.RouteWait
+	(*Lockout)(nil),            // 12: slimcp.v1.Lockout
+	(*Topology)(nil),           // 13: slimcp.v1.Topology
+	(*RenderedSegments)(nil),   // 14: slimcp.v1.RenderedSegments
+	(*Segment)(nil),            // 15: slimcp.v1.Segment
+	(*Adjacency)(nil),          // 16: slimcp.v1.Adjacency
+	(*EnforcedConnection)(nil), // 17: slimcp.v1.EnforcedConnection
+	(*GroupConnection)(nil),    // 18: slimcp.v1.GroupConnection
+	(*Keepalive)(nil),          // 19: slimcp.v1.Keepalive
+	(*Graces)(nil),             // 20: slimcp.v1.Graces
+	(*ConnectionCounters)(nil), // 21: slimcp.v1.ConnectionCounters
+	(*Part)(nil),               // 22: slimcp.v1.Part
+	(*PortCounters)(nil),       // 23: slimcp.v1.PortCounters
+	(*Caller)(nil),             // 24: slimcp.v1.Caller
+	(*ChangeRecord)(nil),       // 25: slimcp.v1.ChangeRecord
+	(*SiblingFaults)(nil),      // 26: slimcp.v1.SiblingFaults
+	(*FaultyRoutes)(nil),       // 27: slimcp.v1.FaultyRoutes
+	(*RouteWait)(nil),          // 28: slimcp.v1.RouteWait
 }
 var file_proto_slimcp_v1_types_proto_depIdxs = []int32{
 	0,  // 0: slimcp.v1.ConnectionDetail.auth_method:type_name -> slimcp.v1.AuthMethod
-	12, // 1: slimcp.v1.FleetConfig.topology:type_name -> slimcp.v1.Topology
-	16, // 2: slimcp.v1.FleetConfig.enforced_connection:type_name -> slimcp.v1.EnforcedConnection
-	19, // 3: slimcp.v1.FleetConfig.graces:type_name -> slimcp.v1.Graces
+	13, // 1: slimcp.v1.FleetConfig.topology:type_name -> slimcp.v1.Topology
+	17, // 2: slimcp.v1.FleetConfig.enforced_connection:type_name -> slimcp.v1.EnforcedConnection
+	20, // 3: slimcp.v1.FleetConfig.graces:type_name -> slimcp.v1.Graces
 	11, // 4: slimcp.v1.FleetConfig.secrets:type_name -> slimcp.v1.GroupSecret
 	10, // 5: slimcp.v1.FleetConfig.limits:type_name -> slimcp.v1.Limits
 	7,  // 6: slimcp.v1.FleetConfig.names:type_name -> slimcp.v1.NameRules
-	17, // 7: slimcp.v1.FleetConfig.group_connections:type_name -> slimcp.v1.GroupConnection
+	18, // 7: slimcp.v1.FleetConfig.group_connections:type_name -> slimcp.v1.GroupConnection
 	8,  // 8: slimcp.v1.NameRules.rules:type_name -> slimcp.v1.NameRule
 	9,  // 9: slimcp.v1.NameRule.announce:type_name -> slimcp.v1.GroupList
 	9,  // 10: slimcp.v1.NameRule.export:type_name -> slimcp.v1.GroupList
-	14, // 11: slimcp.v1.Topology.segments:type_name -> slimcp.v1.Segment
-	14, // 12: slimcp.v1.RenderedSegments.segments:type_name -> slimcp.v1.Segment
-	15, // 13: slimcp.v1.Segment.links:type_name -> slimcp.v1.Adjacency
-	18, // 14: slimcp.v1.EnforcedConnection.keepalive:type_name -> slimcp.v1.Keepalive
-	16, // 15: slimcp.v1.GroupConnection.settings:type_name -> slimcp.v1.EnforcedConnection
-	20, // 16: slimcp.v1.PortCounters.nodes:type_name -> slimcp.v1.ConnectionCounters
-	20, // 17: slimcp.v1.PortCounters.operators:type_name -> slimcp.v1.ConnectionCounters
-	23, // 18: slimcp.v1.ChangeRecord.caller:type_name -> slimcp.v1.Caller
-	26, // 19: slimcp.v1.SiblingFaults.missing:type_name -> slimcp.v1.FaultyRoutes
-	26, // 20: slimcp.v1.SiblingFaults.stale:type_name -> slimcp.v1.FaultyRoutes
-	4,  // 21: slimcp.v1.FaultyRoutes.names:type_name -> slimcp.v1.Name
-	2,  // 22: slimcp.v1.RouteWait.reason:type_name -> slimcp.v1.WaitReason
-	23, // [23:23] is the sub-list for method output_type
-	23, // [23:23] is the sub-list for method input_type
-	23, // [23:23] is the sub-list for extension type_name
-	23, // [23:23] is the sub-list for extension extendee
-	0,  // [0:23] is the sub-list for field type_name
+	11, // 11: slimcp.v1.GroupSecret.old:type_name -> slimcp.v1.GroupSecret
+	15, // 12: slimcp.v1.Topology.segments:type_name -> slimcp.v1.Segment
+	15, // 13: slimcp.v1.RenderedSegments.segments:type_name -> slimcp.v1.Segment
+	16, // 14: slimcp.v1.Segment.links:type_name -> slimcp.v1.Adjacency
+	19, // 15: slimcp.v1.EnforcedConnection.keepalive:type_name -> slimcp.v1.Keepalive
+	17, // 16: slimcp.v1.GroupConnection.settings:type_name -> slimcp.v1.EnforcedConnection
+	21, // 17: slimcp.v1.PortCounters.nodes:type_name -> slimcp.v1.ConnectionCounters
+	21, // 18: slimcp.v1.PortCounters.operators:type_name -> slimcp.v1.ConnectionCounters
+	24, // 19: slimcp.v1.ChangeRecord.caller:type_name -> slimcp.v1.Caller
+	27, // 20: slimcp.v1.SiblingFaults.missing:type_name -> slimcp.v1.FaultyRoutes
+	27, // 21: slimcp.v1.SiblingFaults.stale:type_name -> slimcp.v1.FaultyRoutes
+	4,  // 22: slimcp.v1.FaultyRoutes.names:type_name -> slimcp.v1.Name
+	2,  // 23: slimcp.v1.RouteWait.reason:type_name -> slimcp.v1.WaitReason
+	24, // [24:24] is the sub-list for method output_type
+	24, // [24:24] is the sub-list for method input_type
+	24, // [24:24] is the sub-list for extension type_name
+	24, // [24:24] is the sub-list for extension extendee
+	0,  // [0:24] is the sub-list for field type_name
 }
 
 func init() { file_proto_slimcp_v1_types_proto_init() }
@@ -2167,15 +2310,15 @@ func file_proto_slimcp_v1_types_proto_init() {
 		return
 	}
 	file_proto_slimcp_v1_types_proto_msgTypes[2].OneofWrappers = []any{}
-	file_proto_slimcp_v1_types_proto_msgTypes[13].OneofWrappers = []any{}
-	file_proto_slimcp_v1_types_proto_msgTypes[16].OneofWrappers = []any{}
+	file_proto_slimcp_v1_types_proto_msgTypes[14].OneofWrappers = []any{}
+	file_proto_slimcp_v1_types_proto_msgTypes[17].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_slimcp_v1_types_proto_rawDesc), len(file_proto_slimcp_v1_types_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   25,
+			NumMessages:   26,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -1,0 +1,128 @@
+package northbound
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strings"
+
+	"google.golang.org/grpc"
+
+	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+)
+
+// splitNodeID takes a full id apart. Only that of a node with a group has a slash (protocol A8).
+func splitNodeID(id string) (group, node string) {
+	if group, node, found := strings.Cut(id, "/"); found {
+		return group, node
+	}
+	return "", id
+}
+
+// evictee returns whom a request names, and the change without its command.
+func evictee(verb, group, id string) (_, node string, m mutation) {
+	m = mutation{action: verb + " group", subject: []any{"group", group}}
+	if (group == "") == (id == "") {
+		m.refused = argumentError("give either a group or a node")
+	}
+	if id != "" {
+		group, node = splitNodeID(id)
+		m.action, m.subject = verb+" node", []any{"node", id}
+	}
+	if err := fsm.CheckEviction(group, node); err != nil || id != "" && (node == "" || fsm.NodeID(group, node) != id) {
+		m.refused = cmp.Or(m.refused, argumentError("no node can have %s %q", m.subject[0], shown(cmp.Or(id, group))))
+	}
+	return group, node, m
+}
+
+// Evict ends a node or a group, and keeps it out (protocol D5).
+func (s *Service) Evict(ctx context.Context, request *slimcppb.EvictRequest) (*slimcppb.SiteChange, error) {
+	response := &slimcppb.SiteChange{}
+	group, node, m := evictee("evict", request.GetGroup(), request.GetNodeId())
+	m.command = &slimcppb.Command{Payload: &slimcppb.Command_Evict{Evict: &slimcppb.Evict{Group: group, Node: node}}}
+	m.judge = func(view *fsm.View) error {
+		response.Notes = evictionNotes(view, group, node)
+		if request.GetForce() || view.Evicted(group, node) || s.explainer(view).lockoutOf(request.GetNodeId()) != nil {
+			return nil
+		}
+		return checkKnown(view, request.GetNodeId(), request.GetGroup()) // A misspelt name must not pass for an eviction.
+	}
+	return response, s.changeSite(ctx, m)
+}
+
+// evictionNotes says how far an eviction does not reach.
+func evictionNotes(view *fsm.View, group, local string) (notes []string) {
+	switch kind := view.Fleet().GetRegistrationAuth(); {
+	case kind == "" || kind == fsm.NoAuth:
+		notes = append(notes, "nodes do not authenticate, so one can come back under another id or group: set topology.registration_auth")
+	case local != "" && kind == fsm.SharedSecret:
+		notes = append(notes, `with the secret of its group the node can come back under another id: change the secret with "slim-cp group add"`)
+	case local != "":
+		notes = append(notes, "without match_node_id, the node can come back under another id while SPIRE vouches for it")
+	}
+	for node := range view.Nodes() {
+		if node.Group == group && (local == "" || node.LocalID == local) && node.Held() && !node.Connected() {
+			notes = append(notes, fmt.Sprintf("node %s is cut off: it keeps the links that it has dialled until its sidecar reaches a replica, or sessions.hold is over", node.ID))
+		}
+	}
+	return bounded(notes, maxNamed)
+}
+
+// Allow ends an eviction.
+func (s *Service) Allow(ctx context.Context, request *slimcppb.AllowRequest) (*slimcppb.SiteChange, error) {
+	response := &slimcppb.SiteChange{}
+	group, node, m := evictee("allow", request.GetGroup(), request.GetNodeId())
+	m.command = &slimcppb.Command{Payload: &slimcppb.Command_Allow{Allow: &slimcppb.Allow{Group: group, Node: node}}}
+	m.judge = func(view *fsm.View) error {
+		if _, evicted := view.Eviction(group, node); !evicted {
+			text := strings.Join(append([]string{fmt.Sprintf("%s %s has no eviction of its own", m.subject...)}, stillOut(view, group)...), "; ")
+			return unlessRepeated(ctx, view, &refusal{text: text, cause: errNotFound})
+		}
+		response.Notes = []string{"restart the nodes that have no sidecar: they do not try again"}
+		if _, has := view.Secret(group); !has && needSecrets(view) == nil {
+			response.Notes = append(response.Notes, fmt.Sprintf("group %s has no secret, so its nodes are still refused", group))
+		}
+		if node != "" {
+			response.Notes = append(response.Notes, stillOut(view, group)...)
+		}
+		return nil
+	}
+	return response, s.changeSite(ctx, m)
+}
+
+// stillOut says that a group is evicted, if it is.
+func stillOut(view *fsm.View, group string) []string {
+	if eviction, evicted := view.Eviction(group, ""); evicted {
+		return []string{evictionText(eviction)}
+	}
+	return nil
+}
+
+func evictionText(eviction fsm.Eviction) string {
+	switch {
+	case eviction.Node != "":
+		return fmt.Sprintf(`node %s is evicted until "slim-cp node allow"`, fsm.NodeID(eviction.Group, eviction.Node))
+	case eviction.UntilSecret:
+		return fmt.Sprintf("group %s is evicted until it gets a secret", eviction.Group)
+	}
+	return fmt.Sprintf(`group %s is evicted until "slim-cp group allow"`, eviction.Group)
+}
+
+// ListEvictions returns who is kept out.
+func (s *Service) ListEvictions(_ *slimcppb.ListEvictionsRequest, stream grpc.ServerStreamingServer[slimcppb.Eviction]) error {
+	view, err := s.view(stream.Context())
+	if err != nil {
+		return err
+	}
+	for eviction := range view.Evictions() {
+		entry := &slimcppb.Eviction{Group: eviction.Group, UntilSecret: eviction.UntilSecret, TimeUnixNanos: unixNanos(eviction.At)}
+		if eviction.Node != "" {
+			entry.NodeId = fsm.NodeID(eviction.Group, eviction.Node)
+		}
+		if err := stream.Send(entry); err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,113 @@
+package northbound
+
+import (
+	"context"
+	"strings"
+	"testing"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/slim-cp/slim-cp/caller"
+	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/keyring"
+	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
+	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+)
+
+// as connects a caller with a role to a replica that encrypts secrets.
+func (f *fleet) as(t *testing.T, role caller.Role) *grpc.ClientConn {
+	options := f.options()
+	options.Keyring = keyring.New(nil, []byte(goodSecret))
+	return connect(t, NewServer(NewService(options), NewHealth(), Access{
+		Login: func(context.Context) (caller.Caller, error) {
+			return caller.Caller{Name: "alice", Names: []string{"alice"}, Proof: caller.Basic}, nil
+		}, Grants: caller.Grants{{Role: role, Names: []string{"alice"}}},
+	}))
+}
+
+// fleetWithSecret has a file that gives group a its secret.
+func fleetWithSecret(t *testing.T, segments ...*slimcppb.Segment) *fleet {
+	f := newFleet(t)
+	f.apply(&slimcppb.Command{Payload: &slimcppb.Command_SetFleetConfig{SetFleetConfig: &slimcppb.SetFleetConfig{Config: &slimcppb.FleetConfig{
+		RegistrationAuth: fsm.SharedSecret, Secrets: []*slimcppb.GroupSecret{secretOf("a", goodSecret)}, Topology: &slimcppb.Topology{Segments: segments},
+	}}}})
+	return f
+}
+
+func TestSitesNeedAnAdminWhereAFileManagesTheTopology(t *testing.T) {
+	for _, c := range []struct {
+		segments []*slimcppb.Segment
+		role     caller.Role
+		want     codes.Code
+	}{{nil, caller.Operator, codes.OK}, {[]*slimcppb.Segment{mesh()}, caller.Operator, codes.PermissionDenied}, {[]*slimcppb.Segment{mesh()}, caller.Admin, codes.OK}} {
+		f := fleetWithSecret(t, c.segments...)
+		sites, ctx, before := slimcppb.NewSiteServiceClient(f.as(t, c.role)), t.Context(), f.view().Index()
+		for i, err := range []error{
+			errorOf(sites.SetSecret(ctx, &slimcppb.SetSecretRequest{Group: "a", Secret: goodSecret})),
+			errorOf(sites.Evict(ctx, &slimcppb.EvictRequest{Group: "a"})),
+			errorOf(sites.Allow(ctx, &slimcppb.AllowRequest{Group: "a"})),
+			errorOf(sites.RemoveSecret(ctx, &slimcppb.RemoveSecretRequest{Group: "a"})),
+		} {
+			if status.Code(err) != c.want || err != nil && (!strings.Contains(err.Error(), "requires the role admin") || f.view().Index() != before) {
+				t.Errorf("%d segments, role %s, call %d: %v", len(c.segments), c.role, i, err)
+			}
+		}
+	}
+}
+
+func TestUpstreamsCallsDoNotChangeAnAdminsSecret(t *testing.T) {
+	f := fleetWithSecret(t, mesh())
+	if _, err := slimcppb.NewSiteServiceClient(f.as(t, caller.Admin)).SetSecret(t.Context(), &slimcppb.SetSecretRequest{Group: "b", Secret: goodSecret}); err != nil {
+		t.Fatal(err)
+	}
+	upstream := controlplanepb.NewControlPlaneServiceClient(f.as(t, caller.Operator))
+	for _, err := range []error{
+		errorOf(upstream.AddDomain(t.Context(), &controlplanepb.AddDomainRequest{DomainName: "b", Secret: goodSecret + "2"})),
+		errorOf(upstream.RemoveDomain(t.Context(), &controlplanepb.RemoveDomainRequest{DomainName: "b"})),
+	} {
+		if status.Convert(err).Message() != fsm.ErrConfigManaged.Error() {
+			t.Errorf("the answer is %v", err)
+		}
+	}
+}
+
+func TestSitesBeforeSchema6(t *testing.T) {
+	f := newFleetOfSchema(t, fsm.FlowSchema)
+	f.useSharedSecrets()
+	sites := slimcppb.NewSiteServiceClient(f.as(t, caller.Admin))
+	if _, err := sites.SetSecret(t.Context(), &slimcppb.SetSecretRequest{Group: "a", Secret: goodSecret}); err != nil {
+		t.Errorf("what has always worked: %v", err)
+	}
+	for _, err := range []error{
+		errorOf(sites.SetSecret(t.Context(), &slimcppb.SetSecretRequest{Group: "a", Secret: goodSecret, KeepOldNanos: 1})),
+		errorOf(sites.Evict(t.Context(), &slimcppb.EvictRequest{Group: "a"})),
+	} {
+		if status.Code(err) != codes.FailedPrecondition || !strings.Contains(err.Error(), "finalize-upgrade") {
+			t.Errorf("the answer is %v", err)
+		}
+	}
+}
+
+func TestEvictRefusesWhatNamesNobody(t *testing.T) {
+	f := newFleet(t, mesh())
+	f.register("berlin/1")
+	sites := slimcppb.NewSiteServiceClient(f.as(t, caller.Admin))
+	for request, want := range map[*slimcppb.EvictRequest]string{
+		{}:                                    "give either a group or a node",
+		{Group: "berlin", NodeId: "berlin/1"}: "give either a group or a node",
+		{NodeId: "berlin/", Force: true}:      "no node can have",
+		{NodeId: "/1", Force: true}:           "no node can have",
+		{Group: "*", Force: true}:             "no node can have",
+		{Group: "berlim"}:                     "did you mean berlin",
+		{NodeId: "berlin/2"}:                  "not found",
+	} {
+		if _, err := sites.Evict(t.Context(), request); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%v: %v", request, err)
+		}
+	}
+	if _, err := sites.Evict(t.Context(), &slimcppb.EvictRequest{NodeId: "berlin/2", Force: true}); err != nil || f.view().Evicted("berlin", "1") {
+		t.Errorf("forced: %v", err)
+	}
+}

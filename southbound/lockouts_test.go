@@ -1,0 +1,83 @@
+package southbound_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/slim-cp/slim-cp/fsm"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+)
+
+func (r *rig) lockouts() fsm.Lockouts { return r.replica.store.View().Lockouts(time.Now()) }
+
+func TestOldSecretIsValidUntilItsEnd(t *testing.T) {
+	run(t, func(t *testing.T, r *rig) {
+		r.require(map[string]string{"a": secretOfA})
+		r.replica.as(t, &slimcppb.Command{Payload: &slimcppb.Command_AddGroup{AddGroup: &slimcppb.AddGroup{
+			Secret: &slimcppb.GroupSecret{Group: "a", Secret: []byte(secretOfB)}, AnyTopology: true, KeepOldNanos: int64(time.Hour),
+		}}})
+		admits := func(id, secret string) bool {
+			_, success := r.ask(proven("a", id, token(t, secret, "a", id, 0)))
+			return success
+		}
+		pass(59 * time.Minute)
+		if !admits("old", secretOfA) || !admits("new", secretOfB) || admits("wrong", secretOfA+secretOfB) {
+			t.Error("not just the two secrets are valid")
+		}
+		pass(time.Minute)
+		if admits("late", secretOfA) || !admits("newer", secretOfB) {
+			t.Error("not just the new secret is valid")
+		}
+		pass(time.Second)
+		if reason := r.lockouts().Of("a/late", "").GetReason(); !strings.Contains(reason, "the old one, which has ended") {
+			t.Errorf("the reason is %q", reason)
+		}
+	})
+}
+
+func TestNodeThatWaitsForALimitIsALockoutUntilItRegisters(t *testing.T) {
+	run(t, func(t *testing.T, r *rig) {
+		r.setLimits(&slimcppb.Limits{Groups: 1})
+		r.join("a", "1")
+		waiting, answered := r.asks("b", "1")
+		answered()
+		pass(time.Second)
+		if lockout := r.lockouts().Of("b/1", ""); !lockout.GetHeldBack() || lockout.GetReason() != "limits.groups is reached" {
+			t.Errorf("the lockout is %v", lockout)
+		}
+		r.setLimits(nil)
+		waiting.end()
+		r.join("b", "1")
+		if left := r.lockouts(); len(left) > 0 {
+			t.Errorf("left are %v", left)
+		}
+	})
+}
+
+func TestRefusalsCostFewWrites(t *testing.T) {
+	run(t, func(t *testing.T, r *rig) {
+		r.require(map[string]string{"a": secretOfA})
+		written := func() (count int) {
+			for _, note := range accepted(r.replica, (*slimcppb.Command).GetNoteLockouts) {
+				count += len(note.GetLockouts())
+			}
+			return count
+		}
+		for range 100 { // as a sidecar does
+			r.ask(proven("a", "n", "wrong"))
+			pass(3 * time.Second)
+		}
+		if written() != 1 {
+			t.Errorf("one node's refusals were written %d times", written())
+		}
+		for i := range 500 {
+			r.ask(proven("a", fmt.Sprint(i), "wrong"))
+		}
+		pass(time.Minute)
+		if n := written(); n < 200 || n > 250 {
+			t.Errorf("%d of 500 refusals at once were written", n)
+		}
+	})
+}

@@ -22,7 +22,7 @@ import slim_bindings as slim
 TALK_PERIOD = 0.1
 CALL_PERIOD = 0.25
 SESSION_TIMEOUT = 3
-# Many sessions are asked for at once. Nothing is sent twice, so patience hides no loss.
+# A question is never repeated, so patience on a busy machine hides no loss.
 QUESTION_TIMEOUT = 6
 # Every tenth message gets a reply. A sender that hears only heartbeats takes the receiver
 # for offline when two of them are lost, and drops messages long after the outage.

@@ -38,6 +38,9 @@ const (
 
 	// roundTime is the least time from one round of calls to the next.
 	roundTime = 4 * s
+	// sessionGap spreads the sessions of a round. SLIM's library repeats a handshake that takes a
+	// second, and the second answer breaks the session, so no application may fall that far behind.
+	sessionGap = 50 * time.Millisecond
 
 	siblingRoutes = slimcppb.Reason_REASON_SIBLING_ROUTES
 	pathTooLong   = slimcppb.Reason_REASON_PATH_TOO_LONG
@@ -322,6 +325,7 @@ func (n *nemesis) failing(calls []call) []call {
 	sessions := func(c call) int { return map[bool]int{true: 4, false: 1}[c.to == nil] }
 	for _, c := range calls {
 		c.from.app.WriteLine(n.t, fmt.Sprintf("%d:%v %s %d", n.rounds, c, c.name(), sessions(c)))
+		n.pause(time.Duration(sessions(c)) * sessionGap)
 	}
 	without := func(result func(call) string) []call {
 		output := map[*machine]string{}

@@ -193,9 +193,9 @@ linters:
           deny: [{pkg: github.com/slim-cp/slim-cp, desc: "southbound uses its brief, listener, push and retry, cluster, auth, keyring, fsm, budget, metrics, tracing, small internal packages and proto only"}]
         sidecar:
           list-mode: lax
-          files: ["**/internal/sidecar/**/*.go", "**/internal/sidecar/*.go", "!$test"]
-          allow: [github.com/slim-cp/slim-cp/proto, github.com/slim-cp/slim-cp/metrics, github.com/slim-cp/slim-cp/internal/sidecar/, github.com/slim-cp/slim-cp/internal/sleep, github.com/slim-cp/slim-cp/southbound/retry]
-          deny: [{pkg: github.com/slim-cp/slim-cp, desc: "internal/sidecar uses its own parts, southbound/retry, internal/sleep, metrics and proto only"}]
+          files: ["**/internal/sidecar/note/*.go", "**/internal/sidecar/ping/*.go", "**/internal/sidecar/*.go", "!$test"]
+          allow: [github.com/slim-cp/slim-cp/proto, github.com/slim-cp/slim-cp/internal/sidecar/, github.com/slim-cp/slim-cp/internal/sleep, github.com/slim-cp/slim-cp/southbound/retry]
+          deny: [{pkg: github.com/slim-cp/slim-cp, desc: "internal/sidecar uses its own parts, southbound/retry, internal/sleep and proto only"}]
         relay:
           list-mode: lax
           files: ["**/southbound/relay/*.go", "!$test"]
@@ -230,6 +230,8 @@ linters:
             - github.com/slim-cp/slim-cp/watch
             - github.com/slim-cp/slim-cp/tracing
             - github.com/slim-cp/slim-cp/internal/nearest
+            - github.com/slim-cp/slim-cp/internal/sidecar/note
+            - github.com/slim-cp/slim-cp/internal/sleep
             - github.com/slim-cp/slim-cp/internal/shorten
           deny: [{pkg: github.com/slim-cp/slim-cp, desc: "reconciler and northbound use southbound, cluster, keyring, watch, tracing, fsm, segmenttemplate, caller, budget, metrics, logging, internal/fleetdoc, internal/nearest, internal/shorten and proto only"}]
         console:

@@ -78,8 +78,8 @@ interop: venv venv2 ## real SLIM nodes and applications; those of one replica ag
 drills: venv ## what faults cost the messages between real nodes; as root: DRILLS="-drills.rows 2,5 -drills.runs 3"
 	$(call with_tools,drills) go test -count=1 -timeout 90m -tags drills -v -skip '^TestNemesis' ./test/drills -args $(DRILLS)
 
-drills-ci: DRILLS = -drills.rows 1-acceptor-stopped/tls/unbounded,2-dialler-power/tls/default,4-link-blocked/tls/unbounded,6-transit-power/plain/default,9-link-moves/plain/default
-drills-ci: drills ## five of the worst faults
+drills-ci: DRILLS = -drills.rows 1-acceptor-stopped/tls/unbounded,2-dialler-power/tls/default,4-link-blocked/tls/unbounded,6-transit-power/plain/default,9-link-moves/plain/default,held-leader-killed/tls,held-replicas-down-briefly/plain
+drills-ci: drills ## five of the worst faults, and two with sidecars
 
 nemesis: venv ## random faults with real nodes, five minutes at most for a seed; as root: NEMESIS="-nemesis.seed 7 -nemesis.seeds 20"
 	go test -count=1 -timeout 0 -tags drills -v -run '^TestNemesis' ./test/drills -args $(NEMESIS)

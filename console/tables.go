@@ -5,6 +5,7 @@ import (
 	"iter"
 	"slices"
 	"strconv"
+	"strings"
 
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/watch"
@@ -99,8 +100,14 @@ func (t *table) nodes() {
 		for range t.view.NamesOf(node.ID) {
 			names++
 		}
+		if node.Held() {
+			mark = "sidecar"
+			if !node.Connected() {
+				mark = "cut off"
+			}
+		}
 		if node.Drained() {
-			mark = "drained"
+			mark = strings.TrimPrefix(mark+", drained", ", ")
 		}
 		if !t.add(nodeHealth(t.view, node.ID), nil, "node", node.ID, "group", node.Group, "state", watch.NodeState(node), "mark", mark,
 			"links", strconv.Itoa(links), "names", strconv.Itoa(names),

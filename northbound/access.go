@@ -45,6 +45,7 @@ var neededRoles = map[string]caller.Role{
 	controlplanepb.ControlPlaneService_RemoveDomain_FullMethodName:       caller.Operator,
 	controlplanepb.ControlPlaneService_AddGroup_FullMethodName:           caller.Operator,
 	controlplanepb.ControlPlaneService_RemoveGroup_FullMethodName:        caller.Operator,
+	slimcppb.SidecarService_Ping_FullMethodName:                          caller.Operator,
 	slimcppb.ClusterService_PreviewFleetConfig_FullMethodName:            caller.Operator,
 	slimcppb.FleetService_DrainNode_FullMethodName:                       caller.Operator,
 	slimcppb.FleetService_UndrainNode_FullMethodName:                     caller.Operator,

@@ -63,6 +63,9 @@ func (e *explainer) nodesConverge(response *slimcppb.ConvergenceResponse) (notab
 		if node.Connected() {
 			response.ConnectedNodes++
 		}
+		if node.Held() {
+			response.HeldNodes = new(response.GetHeldNodes() + 1)
+		}
 		if trouble := e.nodeTrouble(node); trouble != "" {
 			e.problem(nodeReason(node), trouble, node.Group)
 		}

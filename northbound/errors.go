@@ -96,6 +96,7 @@ func codeOf(err error) codes.Code {
 		{fsm.ErrUnknownNode, codes.NotFound},
 		{fsm.ErrUnknownGroup, codes.NotFound},
 		{fsm.ErrConnected, codes.FailedPrecondition},
+		{errNoPing, codes.FailedPrecondition},
 		{errNotConnected, codes.Unavailable},
 		{errNoAnswer, codes.Unavailable},
 		{errUnconfirmed, codes.Unavailable},

@@ -135,6 +135,8 @@ func (e *explainer) nodeTrouble(node *fsm.Node) string {
 		return fmt.Sprintf("node %s is leaving: it deregistered or was evicted", node.ID)
 	case node.State == fsm.NodeDeparted:
 		return fmt.Sprintf("node %s has departed: it has not been connected since %s", node.ID, e.at(node.LastSession.At))
+	case node.Held() && !node.Connected():
+		return fmt.Sprintf("node %s has been cut off since %s: its sidecar keeps its links, but it gets no new routes", node.ID, e.at(node.LastSession.At))
 	case !node.Connected():
 		return fmt.Sprintf("node %s has not been connected since %s: %s",
 			node.ID, e.at(node.LastSession.At), lossReason(node.LastSession.Reason))

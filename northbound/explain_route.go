@@ -40,15 +40,20 @@ func (s *Service) ExplainRoute(ctx context.Context, request *slimcppb.ExplainRou
 		return nil, err
 	}
 	e := s.explainer(view)
-	group, callers := e.callers(request.GetGroup())
+	return e.explanation(e.explainRoute(wanted, request.GetGroup())), nil
+}
+
+// explainRoute reports whether messages for a name get there from a group or a node.
+func (e *explainer) explainRoute(wanted namePattern, from string) bool {
+	group, callers := e.callers(from)
 	connected := e.sayGroup(group)
-	if node, ok := view.Node(request.GetGroup()); ok && node.Group != "" && !node.Connected() {
+	if node, ok := e.view.Node(from); ok && node.Group != "" && !node.Connected() {
 		e.fail(slimcppb.Reason_REASON_NODE_DISCONNECTED)
 		e.say("node %s is not connected, so its routes are not known", node.ID)
 		connected = false
 	}
 	works := e.explainNames(wanted, group)
-	return e.explanation(e.explainSiblings(wanted, group, callers) && connected && works), nil
+	return e.explainSiblings(wanted, group, callers) && connected && works
 }
 
 // namePattern is a name, or all instances of one.

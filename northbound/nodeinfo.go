@@ -35,6 +35,9 @@ func (s *Service) GetNode(ctx context.Context, request *slimcppb.GetNodeRequest)
 	if session, ok := node.CommandSession(); ok {
 		info.SinceUnixNanos, info.Replica, info.Address = unixNanos(session.RegisteredAt), fsm.ReplicaName(session.Name.ReplicaID), session.PeerAddress
 	}
+	if node.Held() {
+		info.Held = new(true)
+	}
 	links := view.GatewayLinks(node)
 	info.LinkCount = uint64(len(links))
 	for _, link := range atMost(links, maxListed) {

@@ -24,8 +24,8 @@ const maxDuplicates = 10
 // number in which bit N stands for the Nth entry, for the first maxMarked of them.
 const departedKey, maxMarked = "slimcp-departed-bin", 1 << 14
 
-// drainedKey marks the drained nodes in the same way.
-const drainedKey = "slimcp-drained-bin"
+// drainedKey and heldKey mark the drained nodes and those with a sidecar in the same way.
+const drainedKey, heldKey = "slimcp-drained-bin", "slimcp-held-bin"
 
 // ListNodes streams all nodes by id.
 func (s *Service) ListNodes(_ *controlplanepb.NodeListRequest, stream grpc.ServerStreamingServer[controlplanepb.NodeEntry]) error {
@@ -34,7 +34,7 @@ func (s *Service) ListNodes(_ *controlplanepb.NodeListRequest, stream grpc.Serve
 		return err
 	}
 	provisional, duplicates := s.provisionalNodes(stream), 0
-	var departed, drained big.Int
+	var departed, drained, held big.Int
 	sent := 0
 	for node := range view.Nodes() {
 		if _, _, duplicate := node.Duplicate(view.Clock()); duplicate && duplicates < maxDuplicates {
@@ -53,6 +53,9 @@ func (s *Service) ListNodes(_ *controlplanepb.NodeListRequest, stream grpc.Serve
 		if node.Drained() && sent < maxMarked {
 			drained.SetBit(&drained, sent, 1)
 		}
+		if node.Held() && sent < maxMarked {
+			held.SetBit(&held, sent, 1)
+		}
 		sent++
 		entry := nodeEntry(node)
 		if len(provisional) > 0 && provisional[0] == node.ID {
@@ -68,6 +71,9 @@ func (s *Service) ListNodes(_ *controlplanepb.NodeListRequest, stream grpc.Serve
 	}
 	if drained.Sign() > 0 && duplicates == 0 {
 		stream.SetTrailer(metadata.Pairs(drainedKey, string(drained.Bytes())))
+	}
+	if held.Sign() > 0 && departed.BitLen()+drained.BitLen()+held.BitLen()+duplicates*maxMarked/4 <= 2*maxMarked {
+		stream.SetTrailer(metadata.Pairs(heldKey, string(held.Bytes())))
 	}
 	for _, id := range provisional {
 		if err := stream.Send(provisionalEntry(id)); err != nil {

@@ -80,9 +80,9 @@ func (s *Service) connectedNode(ctx context.Context, id string) (askedNode, erro
 }
 
 // askNode calls a method of the lister with a deadline.
-func askNode[Entry any](
-	ctx context.Context, s *Service, nodeID string, list func(context.Context, string) ([]Entry, error),
-) ([]Entry, error) {
+func askNode[Answer any](
+	ctx context.Context, s *Service, nodeID string, list func(context.Context, string) (Answer, error),
+) (none Answer, err error) {
 	bounded, cancel := context.WithTimeout(ctx, listTimeout)
 	defer cancel()
 	entries, err := list(bounded, nodeID)
@@ -90,14 +90,14 @@ func askNode[Entry any](
 	case err == nil:
 		return entries, nil
 	case ctx.Err() != nil:
-		return nil, s.statusOf(ctx.Err())
+		return none, s.statusOf(ctx.Err())
 	case errors.Is(err, southbound.ErrNoSession), errors.Is(err, southbound.ErrStreamEnded):
-		return nil, s.statusOf(fmt.Errorf("node %s %w", nodeID, errNotConnected))
+		return none, s.statusOf(fmt.Errorf("node %s %w", nodeID, errNotConnected))
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, southbound.ErrTimeout):
-		return nil, s.statusOf(fmt.Errorf("node %s %w within %v", nodeID, errNoAnswer, listTimeout))
+		return none, s.statusOf(fmt.Errorf("node %s %w within %v", nodeID, errNoAnswer, listTimeout))
 	}
 	// Whatever kept the node from answering, the caller may try again.
-	return nil, s.statusOf(withKind(err, errNoAnswer))
+	return none, s.statusOf(withKind(err, errNoAnswer))
 }
 
 // namePeers fills in full node ids where a node knows bare ones, or none.

@@ -77,14 +77,14 @@ func (e *explainer) riskWarnings() []string {
 }
 
 // endGone says that a link which the state has as standing has lost an end; empty if it has not.
-// An accepting node that has only lost its replica keeps its links, and their sources watch them.
+// An accepting node that has only lost its replica keeps its links, and so does a held node.
 func (e *explainer) endGone(link *fsm.Link) string {
 	if link.Status != fsm.LinkApplied {
 		return ""
 	}
 	for _, id := range []string{link.SourceNode, link.DestNode} {
 		node, ok := e.view.Node(id)
-		if ok && !node.Connected() && (id == link.SourceNode || node.LastSession.Reason == slimcppb.LossReason_LOSS_REASON_ENDED) {
+		if ok && !node.Connected() && !node.Held() && (id == link.SourceNode || node.LastSession.Reason == slimcppb.LossReason_LOSS_REASON_ENDED) {
 			return fmt.Sprintf("link %s of groups %s and %s is probably down: node %s at its end is not connected",
 				link.ID, link.SourceGroup, link.DestGroup, id)
 		}

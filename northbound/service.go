@@ -82,6 +82,7 @@ type Service struct {
 	slimcppb.UnimplementedMonitorServiceServer
 	slimcppb.UnimplementedFleetServiceServer
 	slimcppb.UnimplementedSiteServiceServer
+	slimcppb.UnimplementedSidecarServiceServer
 
 	reader        Reader
 	proposer      Proposer
@@ -159,6 +160,7 @@ func (s *Service) RegisterPeerServices(registrar grpc.ServiceRegistrar) {
 
 func (s *Service) register(registrar grpc.ServiceRegistrar) {
 	controlplanepb.RegisterControlPlaneServiceServer(registrar, s)
+	slimcppb.RegisterSidecarServiceServer(registrar, s)
 	slimcppb.RegisterClusterServiceServer(registrar, s)
 	slimcppb.RegisterFleetServiceServer(registrar, s)
 	slimcppb.RegisterSiteServiceServer(registrar, s)

@@ -157,7 +157,7 @@ func (d *driver) compareHeld(with *comparison, name markedName, next *step) (wor
 			d.noteStale(with, key)
 			next.holdBack(waitFor(slimcppb.WaitReason_WAIT_REASON_RESTORE, "", restoring))
 		case route.undeletable:
-			if misleads := d.noteStale(with, key); isEnd {
+			if misleads := d.noteStale(with, key); isEnd && (misleads || !isPing(name.key.Name())) {
 				next.undeletable = append(next.undeletable, undeletableRoute{link, misleads})
 			}
 		case isEnd && link.Status == fsm.LinkApplied && !link.Avoided && !held.duplicate && name.record != nil && !isChannel(name.record):

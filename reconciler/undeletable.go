@@ -98,12 +98,13 @@ const maxInstances = 100
 // that has ended misleads too, if another instance is somewhere else.
 func (d *driver) noteStale(with *comparison, route routeKey) bool {
 	_, misleads := with.view.NameRecord(route.name.Name())
+	misleads = misleads && !isPing(route.name.Name())
 	seen := 0
 	for record := range with.view.Instances(route.name.Name()) {
 		if seen++; misleads || seen > maxInstances {
 			break
 		}
-		misleads = !wanted(with.forwarding, route.linkID, markedName{record.Key, record})
+		misleads = !isPing(record.Name) && !wanted(with.forwarding, route.linkID, markedName{record.Key, record})
 	}
 	if misleads {
 		d.batch.stale[route.linkID] = true

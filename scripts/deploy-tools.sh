@@ -4,7 +4,7 @@
 # Installs the programs of these sets that are missing, and prints a PATH that has them.
 #
 #   release      helm, nfpm, syft
-#   test         helm, kube-apiserver and its controllers, etcd, haproxy, nginx, systemd-analyze, ip
+#   test         helm, kubectl, kube-apiserver and its controllers, etcd, haproxy, nginx, systemd-analyze, ip
 #   containers   a Docker engine, docker-compose, mmdebstrap
 #   drills       ip, ss, haproxy
 #
@@ -54,6 +54,7 @@ for set; do
   test)
     debian haproxy:haproxy nginx:nginx /usr/lib/nginx/modules/ngx_stream_module.so:libnginx-mod-stream systemd-analyze:systemd ip:iproute2 &
     conda $helm kube-apiserver:kubernetes-server=1.34.3 etcd:etcd=3.4.16
+    conda kubectl:kubernetes-client=1.34.3
     wait $!
     ;;
   containers) debian dockerd:docker.io docker-compose:docker-compose mmdebstrap:mmdebstrap ;;

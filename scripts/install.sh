@@ -12,7 +12,7 @@ prefix=${PREFIX:-/usr/local}
 # The prefix goes into the unit, where other characters have a meaning.
 [[ $prefix =~ ^/[A-Za-z0-9/._+-]*$ ]] || { echo "install.sh: PREFIX must be an absolute path of letters, digits and /._+-" >&2; exit 2; }
 root=${DESTDIR:-}$prefix
-unit=$root/lib/systemd/system/slim-cp.service
+units=$root/lib/systemd/system
 
 # put MODE DIRECTORY FILE...
 put() {
@@ -36,14 +36,18 @@ install)
   put 644 share/doc/slim-cp/docs/images docs/images/*
   put 644 share/doc/slim-cp/examples deploy/systemd/slim-cp.yaml deploy/proxy/*
   put 644 lib/sysusers.d deploy/systemd/slim-cp.conf
-  mkdir -p "${unit%/*}"
-  sed "s|/usr/local/bin/|${prefix%/}/bin/|" deploy/systemd/slim-cp.service >"$unit"
+  put 644 share/doc/slim-cp/examples/node deploy/node/*.yaml
+  put 644 share/doc/slim-cp/examples/node/kubernetes deploy/node/kubernetes/*.yaml
+  mkdir -p "$units"
+  for unit in deploy/systemd/*.service; do
+    sed "s|/usr/local/bin/|${prefix%/}/bin/|" "$unit" >"$units/${unit##*/}"
+  done
   ;;
 uninstall)
   for name in "${@:2}"; do
     rm -f "$root/bin/$name" "$root"/share/man/man?/"$name"{,[.-]*}.[1-8]
   done
-  rm -rf "$root/share/doc/slim-cp" "$root/lib/sysusers.d/slim-cp.conf" "$unit"
+  rm -rf "$root/share/doc/slim-cp" "$root/lib/sysusers.d/slim-cp.conf" "$units"/slim-cp{,-sidecar}.service
   ;;
 *) echo "usage: install.sh install|uninstall BINARY..." >&2; exit 2 ;;
 esac

@@ -2,22 +2,16 @@ package server
 
 import (
 	"context"
-	"errors"
-	"net"
-	"os"
 	"strings"
 	"time"
 
 	"github.com/slim-cp/slim-cp/internal/shorten"
 	"github.com/slim-cp/slim-cp/internal/sleep"
+	"github.com/slim-cp/slim-cp/internal/systemd"
 )
 
-const (
-	// notifyTimeout bounds one message to systemd.
-	notifyTimeout = time.Second
-	// maxStatus keeps a message within the 4096 bytes that systemd reads.
-	maxStatus = 1024 // bytes
-)
+// maxStatus keeps a message within the 4096 bytes that systemd reads.
+const maxStatus = 1024 // bytes
 
 // reportToSystemd keeps systemd informed (sd_notify) until the server stops, if the
 // process is a service of Type=notify.
@@ -26,8 +20,7 @@ const (
 // rolling restart. But a replica must not hold up the operator for whom it waits: the
 // start is also complete if it is not a member yet, and after readyTimeout.
 func (s *Server) reportToSystemd(ctx context.Context) {
-	socket := os.Getenv("NOTIFY_SOCKET")
-	if socket == "" {
+	if !systemd.Listens() {
 		return
 	}
 	var sent string
@@ -35,7 +28,7 @@ func (s *Server) reportToSystemd(ctx context.Context) {
 		if message == sent {
 			return
 		}
-		if err := notify(socket, message); err != nil {
+		if err := systemd.Notify(message); err != nil {
 			s.logger.Warn("cannot notify systemd", "error", err)
 			return
 		}
@@ -63,16 +56,4 @@ func (s *Server) serviceStatus() (status string, ready bool) {
 		}
 	}
 	return "serving nodes", true
-}
-
-// notify sends one message. It connects each time, since systemd may have restarted.
-func notify(socket, message string) error {
-	conn, err := net.DialTimeout("unixgram", socket, notifyTimeout) //nolint:gosec // systemd names the socket
-	if err != nil {
-		return err
-	}
-	if err = conn.SetWriteDeadline(time.Now().Add(notifyTimeout)); err == nil {
-		_, err = conn.Write([]byte(message))
-	}
-	return errors.Join(err, conn.Close())
 }

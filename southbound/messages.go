@@ -26,7 +26,7 @@ func (st *stream) handle(message *controllerpb.ControlMessage) {
 	case *controllerpb.ControlMessage_DeregisterNodeRequest:
 		st.beginDeregister(message.GetMessageId())
 	default:
-		if st.sidecar != nil && note.Read(message).GetNodeGone() {
+		if st.sidecar != nil && note.Of(message.GetAck()).GetNodeGone() {
 			st.sidecar.nodeGone.Store(true)
 			st.end(errNodeGone)
 			return

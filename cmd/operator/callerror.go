@@ -96,7 +96,8 @@ func (e *callError) hint() string {
 		}
 		return e.credentialsHint
 	case codes.Unimplemented:
-		if strings.Contains(answer.Message(), "unknown service slimcp.v1.FleetService") || strings.Contains(answer.Message(), "unknown service slimcp.v1.SiteService") {
+		if strings.Contains(answer.Message(), "unknown service slimcp.v1.FleetService") || strings.Contains(answer.Message(), "unknown service slimcp.v1.SiteService") ||
+			strings.Contains(answer.Message(), "unknown service slimcp.v1.SidecarService") {
 			return "that replica is older than this command, or this is not its northbound port"
 		}
 		if strings.Contains(answer.Message(), "unknown service") {

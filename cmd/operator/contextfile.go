@@ -63,11 +63,24 @@ func readContexts() (contextsFile, error) {
 }
 
 // decodeStrictly refuses unknown keys, which the library does only when it reads text.
-func decodeStrictly(document *yaml.Node, to *contextsFile) error {
+func decodeStrictly(document *yaml.Node, to any) error {
 	if err := document.Decode(to); err != nil {
 		return err
 	}
-	return checkKeys(document, reflect.TypeOf(*to))
+	return checkKeys(document, reflect.TypeOf(to))
+}
+
+// typeOfKey returns the type of the field that a key is decoded into, or nil.
+func typeOfKey(of reflect.Type, key string) reflect.Type {
+	for field := range of.Fields() {
+		switch name, option, _ := strings.Cut(field.Tag.Get("yaml"), ","); {
+		case option == "inline" && typeOfKey(field.Type, key) != nil:
+			return typeOfKey(field.Type, key)
+		case name == key && name != "":
+			return field.Type
+		}
+	}
+	return nil
 }
 
 // checkKeys returns an error for the first key of a decoded node that its type lacks.
@@ -75,21 +88,19 @@ func checkKeys(node *yaml.Node, of reflect.Type) error {
 	if node.Alias != nil {
 		node = node.Alias
 	}
+	if of.Kind() == reflect.Pointer {
+		of = of.Elem()
+	}
 	for i := 0; node.Kind == yaml.MappingNode && i+1 < len(node.Content); i += 2 {
 		key, below := node.Content[i], of
 		switch {
-		case key.ShortTag() == "!!merge":
+		case key.ShortTag() == "!!merge", of.Kind() == reflect.Interface:
 		case of.Kind() == reflect.Map:
 			below = of.Elem()
 		default:
-			fields := reflect.VisibleFields(of)
-			at := slices.IndexFunc(fields, func(field reflect.StructField) bool {
-				return field.IsExported() && strings.TrimSuffix(field.Tag.Get("yaml"), ",omitempty") == key.Value
-			})
-			if at < 0 {
+			if below = typeOfKey(of, key.Value); below == nil {
 				return fmt.Errorf("line %d: field %.64s not found: correct or remove it", key.Line, key.Value)
 			}
-			below = fields[at].Type
 		}
 		if err := checkKeys(node.Content[i+1], below); err != nil {
 			return err

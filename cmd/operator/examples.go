@@ -23,6 +23,8 @@ slim-cp node undrain berlin/node-1
 slim-cp node forget berlin/node-1
 slim-cp node evict berlin/node-1
 slim-cp node allow berlin/node-1
+slim-cp ping berlin paris
+slim-cp ping berlin/node-1 paris/node-2 --name acme/shop/probe --count 100
 slim-cp name list
 slim-cp name list --prefix acme/shop/ --group berlin
 slim-cp events --since 1h --kind node,link

@@ -6,12 +6,14 @@ import (
 	"math/big"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/metadata"
 
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 // duplicateKey is in the trailer of a list of nodes with each id that two processes use.
@@ -56,13 +58,13 @@ func (t *tree) listNodes(command *cobra.Command) error {
 	if err != nil {
 		return err
 	}
-	departed, drained := departedOf(nodes, trailer), marked(nodes, trailer, "slimcp-drained-bin")
+	departed, drained, held := departedOf(nodes, trailer), marked(nodes, trailer, "slimcp-drained-bin"), marked(nodes, trailer, "slimcp-held-bin")
 	nodes = keep(nodes, func(node *controlplanepb.NodeEntry) bool { return t.inGroup(node.GetId()) })
 	for _, id := range keep(trailer.Get(duplicateKey), t.inGroup) {
 		fmt.Fprintf(command.ErrOrStderr(), "Warning: two processes use the id %s; \"slim-cp status\" shows their addresses\n", printable(id))
 	}
 	rows := make([][]string, len(nodes))
-	connected := 0
+	connected, asked := 0, 0
 	for i, node := range nodes {
 		if node.GetStatus() == controlplanepb.NodeStatus_NODE_STATUS_CONNECTED {
 			connected++
@@ -75,6 +77,9 @@ func (t *tree) listNodes(command *cobra.Command) error {
 		status := nodeStatus(node.GetStatus())
 		if t.vocabulary.ownTables && departed[node.GetId()] {
 			status = "Departed"
+		}
+		if t.vocabulary.ownTables && held[node.GetId()] {
+			status = t.heldStatus(command, node, &asked)
 		}
 		if t.vocabulary.ownTables && drained[node.GetId()] {
 			status += ",Drained"
@@ -93,6 +98,20 @@ func (t *tree) listNodes(command *cobra.Command) error {
 		key:     "nodes",
 		entries: messages(nodes),
 	})
+}
+
+// heldStatus is the status of a node with a sidecar. The list does not say since when a node is cut
+// off, so the first few of those are asked for.
+func (t *tree) heldStatus(command *cobra.Command, node *controlplanepb.NodeEntry, asked *int) string {
+	if node.GetStatus() == controlplanepb.NodeStatus_NODE_STATUS_CONNECTED {
+		return "Connected,Sidecar"
+	}
+	if *asked++; *asked <= briefItems {
+		if info, err := fetch(t, command, "show node", &slimcppb.GetNodeRequest{NodeId: node.GetId()}, client.GetNode); err == nil {
+			return fmt.Sprintf("CutOff(%v),Sidecar", max(time.Since(time.Unix(0, info.GetSinceUnixNanos())), 0).Round(time.Second))
+		}
+	}
+	return "CutOff,Sidecar"
 }
 
 // departedOf reads the number in the trailer whose bit N says that the Nth node has departed.

@@ -50,6 +50,9 @@ func (t *tree) nodeText(info *slimcppb.NodeInfo) string {
 	} else {
 		fact("Replica", info.GetReplica())
 	}
+	if info.GetHeld() {
+		fact("Sidecar", "holds the node")
+	}
 	if first := info.GetFirstSeenUnixNanos(); first != 0 {
 		fact("First seen", agoText(first))
 	}

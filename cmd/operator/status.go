@@ -217,6 +217,9 @@ func statusHeading(answer *slimcppb.ConvergenceResponse) string {
 	if departed := answer.GetDepartedNodes(); departed > 0 {
 		gone = fmt.Sprintf(", %d departed", departed)
 	}
+	if held := answer.GetHeldNodes(); held > 0 {
+		gone += fmt.Sprintf(", %d with a sidecar", held)
+	}
 	heading := fmt.Sprintf("%s at index %d: %d of %d nodes connected%s, %d of %d links applied, %d of %d routes applied",
 		verdict, answer.GetIndex(),
 		answer.GetConnectedNodes(), answer.GetNodes(), gone,

@@ -52,7 +52,7 @@ func newRoot() *cobra.Command {
 		Short: "A highly available control plane for SLIM",
 		Long: "A highly available control plane for SLIM.\n\n" +
 			"Exit codes: 0 done, 1 failed or no answer, 2 wrong command line, 3 a change may or may not have been made, or is not complete, " +
-			"4 not converged (status), different (topology apply with --exit-code), not working (explain), not healthy (cluster status with --wait or --exit-code). For those of serve: slim-cp serve --help.",
+			"4 not converged (status), different (topology apply with --exit-code), not working (explain, ping), not healthy (cluster status with --wait or --exit-code). For those of serve: slim-cp serve --help.",
 		Example: "  slim-cp dev\n  slim-cp serve --config slim-cp.yaml\n  slim-cp status --server cp-1:50051\n  slim-cp explain link berlin paris",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -64,7 +64,7 @@ func newRoot() *cobra.Command {
 	}
 	// The older control plane had no sub-commands: "-c FILE" alone serves.
 	root.Flags().StringVarP(&file, "config", "c", "", "serve with this configuration file")
-	root.AddCommand(newServe(), newDev(), newImport(), manual.NewCommand())
+	root.AddCommand(newServe(), operator.NewSidecarCommand(versionText()), newDev(), newImport(), manual.NewCommand())
 	root.AddCommand(operator.NewCommands(operator.Options{
 		Dialect: operator.SlimCP,
 		Offline: []*cobra.Command{newRecover()},

@@ -52,7 +52,8 @@ const node = {
   tabs: ["links", "names", "routes", "events"],
   head: ({ answer, mentions }) => [
     figures({
-      State: [state(answer), answer.drain && [" ", html("span", { class: "tag" }, "drained")]],
+      State: [state(answer), answer.held && [" ", html("span", { class: "tag" }, answer.address ? "sidecar" : "cut off")],
+        answer.drain && [" ", html("span", { class: "tag" }, "drained")]],
       Group: groupLink(answer.group) || "none", Links: number(answer.linkCount), Names: number(answer.nameCount),
     }),
     answer.problem && html("p", { class: "notice bad" }, answer.problem),

@@ -147,7 +147,7 @@ func (a *attempt) register(ctx context.Context, connection *grpc.ClientConn) (er
 
 // take handles a message of the replica.
 func (a *attempt) take(m *message) error {
-	switch said := note.Read(m); {
+	switch said := note.Of(m.GetAck()); {
 	case said.GetEvicted():
 		return errEvicted
 	case said.GetTerms() != nil:
@@ -163,6 +163,9 @@ func (a *attempt) take(m *message) error {
 		up := newUplink(a.stream)
 		a.uplink.Store(up)
 		return a.send(up.listRequest())
+	case note.Of(m.GetConfigCommand()) != nil:
+		a.answerNote(m)
+		return nil
 	case !a.attached && a.served:
 		a.end(errCannotHold) // Such a cluster would set every route a second time.
 		return errCannotHold
@@ -170,6 +173,19 @@ func (a *attempt) take(m *message) error {
 		a.setAttached(0)
 	}
 	return a.send(m)
+}
+
+// answerNote answers a command that is meant for the sidecar, without holding up the stream.
+func (a *attempt) answerNote(m *message) {
+	up := a.uplink.Load()
+	if up == nil {
+		return
+	}
+	go func() {
+		result := a.pings.Do(a.ctx, a.request.GetConnectionDetails(), note.Of(m.GetConfigCommand()).GetPing())
+		ack := note.Attach(&controllerpb.ConfigurationCommandAck{OriginalMessageId: m.GetMessageId()}, &slimcppb.SidecarNote{PingResult: result})
+		up.pass(&message{MessageId: uuid.NewString(), Payload: &controllerpb.ControlMessage_ConfigCommandAck{ConfigCommandAck: ack}})
+	}()
 }
 
 func (a *attempt) setAttached(limit time.Duration) {

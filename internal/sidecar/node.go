@@ -11,6 +11,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"google.golang.org/grpc"
 
+	"github.com/slim-cp/slim-cp/internal/sidecar/ping"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 )
 
@@ -38,6 +39,7 @@ type node struct {
 	queue   chan *message
 	unread  chan struct{} // It is closed when all that the node said has been passed on.
 	hold    hold
+	pings   ping.Apps
 	// uplink is where the node's messages go. While it is nil they are dropped.
 	uplink atomic.Pointer[uplink]
 	// served says that some cluster has had the node since it connected. Only stayAttached uses it.

@@ -181,6 +181,7 @@ func TestChartInKubernetes(t *testing.T) {
 			check(t, api.validate(namespace, rendered.pod()))
 		})
 	}
+	t.Run("a node with a sidecar", func(t *testing.T) { patchNodeChart(t, api) })
 	t.Run("decoding is strict", func(t *testing.T) {
 		misspelled := render(t, "--set", "resources.limit.cpu=1")[statefulSet]
 		wantText(t, fmt.Sprint(api.validate(namespace, misspelled)), "unknown field")

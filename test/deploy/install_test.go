@@ -28,7 +28,8 @@ func wantInstalled(t *testing.T, folder, prefix, suffix string) {
 	}
 	wantText(t, read(t, folder, "lib/systemd/system/slim-cp.service"),
 		"\nExecStart="+prefix+"/bin/slim-cp serve", "\nType=notify\n", "\nNotifyAccess=main\n")
-	wantText(t, read(t, folder, "lib/sysusers.d/slim-cp.conf"), "\nu slim-cp ")
+	wantText(t, read(t, folder, "lib/systemd/system/slim-cp-sidecar.service"), "\nExecStart="+prefix+"/bin/slim-cp sidecar", "\nType=notify\n")
+	wantText(t, read(t, folder, "lib/sysusers.d/slim-cp.conf"), "\nu slim-cp ", "\nu slim-cp-sidecar ")
 	for _, page := range []string{"README.md", "docs/config.md", "docs/cli/slim-cp.md", "docs/images/map-light.png"} {
 		read(t, folder, "share/doc/slim-cp", page)
 	}
@@ -42,7 +43,7 @@ func TestInstallAndUninstall(t *testing.T) {
 	run(t, "make", "install", "PREFIX="+prefix)
 	wantInstalled(t, prefix, prefix, "")
 	// systemd only warns of what it does not understand.
-	if warnings := run(t, "sh", "-c", `systemd-analyze verify --man=no "$0" 2>&1`, prefix+"/lib/systemd/system/slim-cp.service"); strings.Contains(warnings, "slim-cp") {
+	if warnings := run(t, "sh", "-c", `systemd-analyze verify --man=no "$0"/*.service 2>&1`, prefix+"/lib/systemd/system"); strings.Contains(warnings, "slim-cp") {
 		t.Error(warnings)
 	}
 

@@ -35,7 +35,7 @@ func at(value any, path ...any) object {
 func (l *lab) shipped(path string) string {
 	text, err := os.ReadFile(filepath.Join("..", "..", "deploy", path))
 	check(l.t, err)
-	return strings.NewReplacer("5005", "2005", "4635", "2635", "/etc/slim", l.ca.Path("")).Replace(string(text))
+	return strings.NewReplacer("5005", "2005", "4635", "2635", "4636", "2636", "/etc/slim", l.ca.Path("")).Replace(string(text))
 }
 
 func (l *lab) parse(text string) (document object) {
@@ -93,6 +93,10 @@ func (l *lab) nodeConfig(n *machine) string {
 	config["runtime"] = object{"n_cores": 1}
 	service := at(config, "services", "slim/0")
 	service["node_id"], service["domain_name"] = n.name, n.group()
+
+	if n.sidecar != nil {
+		at(service, "controller")["clients"] = at(l.parse(l.sidecarFile(n, "node/with-sidecar.yaml")), "services", "slim/0", "controller")["clients"]
+	}
 
 	server, external := at(service, "dataplane", "servers", 1), n.address
 	if n.group() == l.shared {

@@ -55,6 +55,8 @@ type machine struct {
 	name string
 	args []string
 	app  *process.Process
+	// sidecar is nil unless the node has one.
+	sidecar *machine
 }
 
 func (m *machine) group() string { return m.name[:1] }
@@ -136,7 +138,9 @@ func (l *lab) addNodes() {
 			r := l.replicas[(int(replica[0]-'1')+i)%len(l.replicas)]
 			hosts += fmt.Sprintln(cmp.Or(balancer, r.host).address, "slim-cp.example.org")
 		}
-		n.args = []string{"unshare", "-m", "sh", "-c", `mount --bind "$0" /etc/hosts && exec "$@"`, l.write(name+".hosts", hosts), python, "../interop/slim_node.py"}
+		n.args = []string{"unshare", "-m", "sh", "-c", `mount --bind "$0" /etc/hosts && exec "$@"`, l.write(name+".hosts", hosts)}
+		l.addSidecar(n)
+		n.args = append(n.args, python, "../interop/slim_node.py")
 	}
 	l.ca.IssueWith(l.t, "node", func(c *x509.Certificate) {
 		c.IPAddresses = append(c.IPAddresses, sharedAddress.AsSlice())
@@ -161,6 +165,7 @@ func (l *lab) startNodes(nodes ...*machine) {
 		ready := true
 		for _, n := range nodes {
 			if n.Process == nil || n.Exited() {
+				l.startSidecar(n)
 				l.start(n)
 			}
 			ready = ready && strings.Contains(n.Text(process.Stdout), "ready pid")
@@ -294,6 +299,7 @@ func kill(l *lab, m *machine) {
 
 func cutPower(l *lab, m *machine) {
 	l.net.block(m.host, nil)
+	l.killSidecar(m)
 	kill(l, m)
 }
 

@@ -43,6 +43,7 @@ type layout struct {
 	sweep     time.Duration // reconcile_period, if not the default
 	names     int           // further names that each application announces
 	onGateway bool          // an application is on its group's gateway, not on a sibling
+	sidecars  string        // groups whose nodes have sidecars
 	haproxy   bool          // nodes connect through deploy/proxy/haproxy.cfg
 }
 
@@ -188,7 +189,7 @@ type variant struct {
 func (v variant) String() string { return fmt.Sprintf("%s/%s/%s", v.name, v.transport, v.profile) }
 
 func variants() (all []variant) {
-	for _, d := range drills {
+	for _, d := range slices.Concat(drills, heldDrills) {
 		for _, p := range append([]profile{standard}, d.profiles...) {
 			for _, links := range []transport{plain, secure} {
 				v := variant{d, links, p}

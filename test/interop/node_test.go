@@ -28,6 +28,8 @@ type nodeSpec struct {
 	peers        []nodeSpec // the other nodes of the group
 	internal     bool       // announces no external endpoint
 	secret       string     // of its group; empty if nodes prove nothing
+	sidecarDir   string     // of the sidecar that is its control plane, if that is one
+	login        bool       // its data plane asks for a password
 	release      int        // of SLIM: 2 or 3
 }
 
@@ -52,10 +54,19 @@ services:
         - endpoint: %q
           tls: {insecure: true}
 `, s.endpoint())
+	if s.login {
+		text += "          auth: {type: basic, username: app, password: secret}\n"
+	}
 	if !s.internal {
 		text += fmt.Sprintf("          metadata: {external_endpoint: %q}\n", s.endpoint())
 	}
-	if s.ca == "" {
+	if s.sidecarDir != "" {
+		text += fmt.Sprintf(`    controller:
+      clients:
+        - endpoint: "https://%s"
+          tls: {ca_source: {type: file, path: "%[2]s/ca.pem"}, source: {type: file, cert: "%[2]s/node.pem", key: "%[2]s/node.key"}}
+`, s.controlPlane, s.sidecarDir)
+	} else if s.ca == "" {
 		text += fmt.Sprintf(`    controller:
       clients:
         - endpoint: "http://%s"

@@ -43,11 +43,13 @@ type Listeners struct {
 	Northbound []string
 	Southbound []string
 	Admin      string // of the admin listener; "": there is none
+	// SouthboundTLS replaces the plaintext of those for nodes. Further keys may follow it after a comma.
+	SouthboundTLS string
 }
 
 // YAML renders the listeners for a configuration file.
 func (l Listeners) YAML() string {
-	return "northbound: " + listenerList(l.Northbound, plainTLS) + "\nsouthbound: " + listenerList(l.Southbound, plainTLS) + "\n" + adminYAML(l.Admin)
+	return "northbound: " + listenerList(l.Northbound, plainTLS) + "\nsouthbound: " + listenerList(l.Southbound, cmp.Or(l.SouthboundTLS, plainTLS)) + "\n" + adminYAML(l.Admin)
 }
 
 func adminYAML(endpoint string) string {

@@ -1,11 +1,14 @@
 package workloadapi
 
 import (
+	"context"
 	"net"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/spiffe/go-spiffe/v2/proto/spiffe/workload"
+	"github.com/spiffe/go-spiffe/v2/spiffeid"
 	"google.golang.org/grpc"
 )
 
@@ -94,4 +97,11 @@ func (a *Agent) FetchJWTBundles(_ *workload.JWTBundlesRequest, stream grpc.Serve
 			return nil
 		}
 	}
+}
+
+// FetchJWTSVID implements workload.SpiffeWorkloadAPIServer.
+func (a *Agent) FetchJWTSVID(_ context.Context, request *workload.JWTSVIDRequest) (*workload.JWTSVIDResponse, error) {
+	svid, domains, _ := a.now()
+	token := domains[0].Token(spiffeid.RequireFromString(svid.ID).Path(), time.Hour, request.GetAudience()...)
+	return &workload.JWTSVIDResponse{Svids: []*workload.JWTSVID{{SpiffeId: svid.ID, Svid: token}}}, nil
 }

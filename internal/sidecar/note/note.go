@@ -1,10 +1,14 @@
 // Package note carries what a sidecar and a replica tell each other on a node's stream (protocol H1).
 //
-// A note is an Ack, since nodes, proxies and older replicas pass over these.
+// A note is a field that nodes do not know. So a proxy, an older replica or a node passes over it.
 package note
 
 import (
-	"google.golang.org/protobuf/encoding/protojson"
+	"bytes"
+	"crypto/rand"
+
+	"google.golang.org/protobuf/encoding/protowire"
+	"google.golang.org/protobuf/proto"
 
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
@@ -18,25 +22,47 @@ const (
 	// Continued says that the node still has what it was told on an earlier stream of the sidecar.
 	Continued = "continued"
 
+	// MaxPings bounds the messages of one ping.
+	MaxPings = 100
+
+	field = 46360
 	// maxBytes bounds a note before it is decoded.
 	maxBytes = 64 << 10
+	// pingMark begins the instance id of every ping.
+	pingMark = "slimping"
 )
 
-// Message returns the message that carries a note.
-func Message(note *slimcppb.SidecarNote) *controllerpb.ControlMessage {
-	ack := &controllerpb.Ack{OriginalMessageId: Header, Success: true, Messages: []string{protojson.MarshalOptions{}.Format(note)}}
-	return &controllerpb.ControlMessage{Payload: &controllerpb.ControlMessage_Ack{Ack: ack}}
+// Attach puts a note into a message, and returns that message.
+func Attach[M proto.Message](carrier M, note *slimcppb.SidecarNote) M {
+	encoded, _ := proto.Marshal(note) // Only a text that is not UTF-8 fails, and then the note is empty.
+	carrier.ProtoReflect().SetUnknown(protowire.AppendBytes(protowire.AppendTag(nil, field, protowire.BytesType), encoded))
+	return carrier
 }
 
-// Read returns the note that a message carries, or nil.
-func Read(message *controllerpb.ControlMessage) *slimcppb.SidecarNote {
-	ack := message.GetAck()
-	if ack.GetOriginalMessageId() != Header || len(ack.GetMessages()) != 1 || len(ack.GetMessages()[0]) > maxBytes {
+// Of returns the note in a message, or nil.
+func Of(carrier proto.Message) *slimcppb.SidecarNote {
+	unknown := carrier.ProtoReflect().GetUnknown()
+	number, kind, size := protowire.ConsumeTag(unknown)
+	if number != field || kind != protowire.BytesType || len(unknown) > maxBytes {
 		return nil
 	}
 	note := &slimcppb.SidecarNote{}
-	if (protojson.UnmarshalOptions{DiscardUnknown: true}).Unmarshal([]byte(ack.GetMessages()[0]), note) != nil {
+	if encoded, _ := protowire.ConsumeBytes(unknown[size:]); proto.Unmarshal(encoded, note) != nil {
 		return nil
 	}
 	return note
 }
+
+// Message returns an Ack that carries a note and says nothing else.
+func Message(note *slimcppb.SidecarNote) *controllerpb.ControlMessage {
+	return &controllerpb.ControlMessage{Payload: &controllerpb.ControlMessage_Ack{Ack: Attach(&controllerpb.Ack{Success: true}, note)}}
+}
+
+// NewPingID returns an instance id for the application of a ping.
+func NewPingID() (id [16]byte) {
+	_, _ = rand.Read(id[copy(id[:], pingMark):]) // It never fails.
+	return id
+}
+
+// IsPingID reports whether NewPingID has made an instance id.
+func IsPingID(id [16]byte) bool { return bytes.HasPrefix(id[:], []byte(pingMark)) }

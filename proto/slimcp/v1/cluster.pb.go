@@ -727,6 +727,7 @@ type ConvergenceResponse struct {
 	WaitingPairs *uint64 `protobuf:"varint,14,opt,name=waiting_pairs,json=waitingPairs,proto3,oneof" json:"waiting_pairs,omitempty"`
 	// What lines and warnings say, by reason and counted in full.
 	Causes        []*Cause `protobuf:"bytes,15,rep,name=causes,proto3" json:"causes,omitempty"`
+	HeldNodes     *uint64  `protobuf:"varint,30,opt,name=held_nodes,json=heldNodes,proto3,oneof" json:"held_nodes,omitempty"` // Of nodes, those with a sidecar. Absent: none.
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -850,6 +851,13 @@ func (x *ConvergenceResponse) GetCauses() []*Cause {
 		return x.Causes
 	}
 	return nil
+}
+
+func (x *ConvergenceResponse) GetHeldNodes() uint64 {
+	if x != nil && x.HeldNodes != nil {
+		return *x.HeldNodes
+	}
+	return 0
 }
 
 type ApplyFleetConfigRequest struct {
@@ -2989,7 +2997,7 @@ const file_proto_slimcp_v1_cluster_proto_rawDesc = "" +
 	"\bmessages\x18\x04 \x03(\tR\bmessages\"D\n" +
 	"\x12ConvergenceRequest\x12\x18\n" +
 	"\averbose\x18\x01 \x01(\bR\averbose\x12\x14\n" +
-	"\x05group\x18\x02 \x01(\tR\x05group\"\xc1\x03\n" +
+	"\x05group\x18\x02 \x01(\tR\x05group\"\xf4\x03\n" +
 	"\x13ConvergenceResponse\x12\x1c\n" +
 	"\tconverged\x18\x01 \x01(\bR\tconverged\x12\x14\n" +
 	"\x05lines\x18\x02 \x03(\tR\x05lines\x12\x14\n" +
@@ -3004,8 +3012,11 @@ const file_proto_slimcp_v1_cluster_proto_rawDesc = "" +
 	" \x03(\tR\bwarnings\x12%\n" +
 	"\x0edeparted_nodes\x18\r \x01(\x04R\rdepartedNodes\x12(\n" +
 	"\rwaiting_pairs\x18\x0e \x01(\x04H\x00R\fwaitingPairs\x88\x01\x01\x12(\n" +
-	"\x06causes\x18\x0f \x03(\v2\x10.slimcp.v1.CauseR\x06causesB\x10\n" +
-	"\x0e_waiting_pairs\"_\n" +
+	"\x06causes\x18\x0f \x03(\v2\x10.slimcp.v1.CauseR\x06causes\x12\"\n" +
+	"\n" +
+	"held_nodes\x18\x1e \x01(\x04H\x01R\theldNodes\x88\x01\x01B\x10\n" +
+	"\x0e_waiting_pairsB\r\n" +
+	"\v_held_nodes\"_\n" +
 	"\x17ApplyFleetConfigRequest\x12.\n" +
 	"\x06config\x18\x01 \x01(\v2\x16.slimcp.v1.FleetConfigR\x06config\x12\x14\n" +
 	"\x05force\x18\x02 \x01(\bR\x05force\"\x8e\x01\n" +

@@ -88,7 +88,8 @@ type NodeInfo struct {
 	Events []*Event `protobuf:"bytes,13,rep,name=events,proto3" json:"events,omitempty"`
 	// What keeps it from working, in plain words; empty if nothing does.
 	Problem string `protobuf:"bytes,14,opt,name=problem,proto3" json:"problem,omitempty"`
-	Drain   *Drain `protobuf:"bytes,15,opt,name=drain,proto3" json:"drain,omitempty"` // absent: it is not drained
+	Drain   *Drain `protobuf:"bytes,15,opt,name=drain,proto3" json:"drain,omitempty"`      // absent: it is not drained
+	Held    *bool  `protobuf:"varint,30,opt,name=held,proto3,oneof" json:"held,omitempty"` // It has a sidecar. If it is not connected, it is cut off. Absent: false.
 	// Its announcements that a rule refuses, in plain words, up to 100 of refusal_count.
 	Refusals      []string `protobuf:"bytes,16,rep,name=refusals,proto3" json:"refusals,omitempty"`
 	RefusalCount  uint64   `protobuf:"varint,17,opt,name=refusal_count,json=refusalCount,proto3" json:"refusal_count,omitempty"`
@@ -229,6 +230,13 @@ func (x *NodeInfo) GetDrain() *Drain {
 		return x.Drain
 	}
 	return nil
+}
+
+func (x *NodeInfo) GetHeld() bool {
+	if x != nil && x.Held != nil {
+		return *x.Held
+	}
+	return false
 }
 
 func (x *NodeInfo) GetRefusals() []string {
@@ -1160,7 +1168,7 @@ const file_proto_slimcp_v1_fleet_proto_rawDesc = "" +
 	"\n" +
 	"\x1bproto/slimcp/v1/fleet.proto\x12\tslimcp.v1\x1a\x1dproto/slimcp/v1/monitor.proto\x1a\x1bproto/slimcp/v1/types.proto\")\n" +
 	"\x0eGetNodeRequest\x12\x17\n" +
-	"\anode_id\x18\x01 \x01(\tR\x06nodeId\"\xc7\x04\n" +
+	"\anode_id\x18\x01 \x01(\tR\x06nodeId\"\xe9\x04\n" +
 	"\bNodeInfo\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\tR\x05group\x12\x14\n" +
@@ -1179,9 +1187,11 @@ const file_proto_slimcp_v1_fleet_proto_rawDesc = "" +
 	"name_count\x18\f \x01(\x04R\tnameCount\x12(\n" +
 	"\x06events\x18\r \x03(\v2\x10.slimcp.v1.EventR\x06events\x12\x18\n" +
 	"\aproblem\x18\x0e \x01(\tR\aproblem\x12&\n" +
-	"\x05drain\x18\x0f \x01(\v2\x10.slimcp.v1.DrainR\x05drain\x12\x1a\n" +
+	"\x05drain\x18\x0f \x01(\v2\x10.slimcp.v1.DrainR\x05drain\x12\x17\n" +
+	"\x04held\x18\x1e \x01(\bH\x00R\x04held\x88\x01\x01\x12\x1a\n" +
 	"\brefusals\x18\x10 \x03(\tR\brefusals\x12#\n" +
-	"\rrefusal_count\x18\x11 \x01(\x04R\frefusalCount\"\xe2\x01\n" +
+	"\rrefusal_count\x18\x11 \x01(\x04R\frefusalCountB\a\n" +
+	"\x05_held\"\xe2\x01\n" +
 	"\bNodeLink\x12\x17\n" +
 	"\alink_id\x18\x01 \x01(\tR\x06linkId\x12\x1d\n" +
 	"\n" +
@@ -1330,6 +1340,7 @@ func file_proto_slimcp_v1_fleet_proto_init() {
 	}
 	file_proto_slimcp_v1_monitor_proto_init()
 	file_proto_slimcp_v1_types_proto_init()
+	file_proto_slimcp_v1_fleet_proto_msgTypes[1].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

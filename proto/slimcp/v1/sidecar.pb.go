@@ -4,11 +4,12 @@
 // 	protoc        v3.21.12
 // source: proto/slimcp/v1/sidecar.proto
 
-// What a sidecar and a replica tell each other beside the messages of the node (protocol H1).
+// What sidecars do for the cluster and for operators (protocol H1 and H5).
 
 package slimcppb
 
 import (
+	v1 "github.com/slim-cp/slim-cp/proto/dataplane/v1"
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	reflect "reflect"
@@ -23,7 +24,179 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
-// SidecarNote travels as JSON in an Ack of the node's stream. A receiver ignores what it does not know.
+type PingRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Each is a group or the id of a node.
+	From string `protobuf:"bytes,1,opt,name=from,proto3" json:"from,omitempty"`
+	To   string `protobuf:"bytes,2,opt,name=to,proto3" json:"to,omitempty"`
+	// The names of the two applications, each C0/C1/C2; empty: GROUP/slim-cp/ping.
+	FromName      string `protobuf:"bytes,3,opt,name=from_name,json=fromName,proto3" json:"from_name,omitempty"`
+	ToName        string `protobuf:"bytes,4,opt,name=to_name,json=toName,proto3" json:"to_name,omitempty"`
+	Count         uint32 `protobuf:"varint,5,opt,name=count,proto3" json:"count,omitempty"` // at most 100; 0: 10
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PingRequest) Reset() {
+	*x = PingRequest{}
+	mi := &file_proto_slimcp_v1_sidecar_proto_msgTypes[0]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PingRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PingRequest) ProtoMessage() {}
+
+func (x *PingRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_slimcp_v1_sidecar_proto_msgTypes[0]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PingRequest.ProtoReflect.Descriptor instead.
+func (*PingRequest) Descriptor() ([]byte, []int) {
+	return file_proto_slimcp_v1_sidecar_proto_rawDescGZIP(), []int{0}
+}
+
+func (x *PingRequest) GetFrom() string {
+	if x != nil {
+		return x.From
+	}
+	return ""
+}
+
+func (x *PingRequest) GetTo() string {
+	if x != nil {
+		return x.To
+	}
+	return ""
+}
+
+func (x *PingRequest) GetFromName() string {
+	if x != nil {
+		return x.FromName
+	}
+	return ""
+}
+
+func (x *PingRequest) GetToName() string {
+	if x != nil {
+		return x.ToName
+	}
+	return ""
+}
+
+func (x *PingRequest) GetCount() uint32 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
+}
+
+type PingResponse struct {
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	FromNode string                 `protobuf:"bytes,1,opt,name=from_node,json=fromNode,proto3" json:"from_node,omitempty"`
+	ToNode   string                 `protobuf:"bytes,2,opt,name=to_node,json=toNode,proto3" json:"to_node,omitempty"`
+	FromName string                 `protobuf:"bytes,3,opt,name=from_name,json=fromName,proto3" json:"from_name,omitempty"` // with its instance id
+	ToName   string                 `protobuf:"bytes,4,opt,name=to_name,json=toName,proto3" json:"to_name,omitempty"`
+	Sent     uint32                 `protobuf:"varint,5,opt,name=sent,proto3" json:"sent,omitempty"`
+	// There is one for each message that was answered.
+	RoundTripsUs []uint32 `protobuf:"varint,6,rep,packed,name=round_trips_us,json=roundTripsUs,proto3" json:"round_trips_us,omitempty"`
+	// If a message was lost: what ExplainRoute said of both directions.
+	Lines         []string `protobuf:"bytes,7,rep,name=lines,proto3" json:"lines,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PingResponse) Reset() {
+	*x = PingResponse{}
+	mi := &file_proto_slimcp_v1_sidecar_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PingResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PingResponse) ProtoMessage() {}
+
+func (x *PingResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_slimcp_v1_sidecar_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PingResponse.ProtoReflect.Descriptor instead.
+func (*PingResponse) Descriptor() ([]byte, []int) {
+	return file_proto_slimcp_v1_sidecar_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *PingResponse) GetFromNode() string {
+	if x != nil {
+		return x.FromNode
+	}
+	return ""
+}
+
+func (x *PingResponse) GetToNode() string {
+	if x != nil {
+		return x.ToNode
+	}
+	return ""
+}
+
+func (x *PingResponse) GetFromName() string {
+	if x != nil {
+		return x.FromName
+	}
+	return ""
+}
+
+func (x *PingResponse) GetToName() string {
+	if x != nil {
+		return x.ToName
+	}
+	return ""
+}
+
+func (x *PingResponse) GetSent() uint32 {
+	if x != nil {
+		return x.Sent
+	}
+	return 0
+}
+
+func (x *PingResponse) GetRoundTripsUs() []uint32 {
+	if x != nil {
+		return x.RoundTripsUs
+	}
+	return nil
+}
+
+func (x *PingResponse) GetLines() []string {
+	if x != nil {
+		return x.Lines
+	}
+	return nil
+}
+
+// SidecarNote travels in a field that nodes do not know, of a message that they do know.
 type SidecarNote struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// To the sidecar: the cluster keeps the node's links and routes when this stream ends.
@@ -31,14 +204,17 @@ type SidecarNote struct {
 	// To the sidecar: the cluster has recorded that the node must stay out.
 	Evicted bool `protobuf:"varint,2,opt,name=evicted,proto3" json:"evicted,omitempty"`
 	// To the replica: the node's own stream has ended, so the node has dropped the links that it dialled.
-	NodeGone      bool `protobuf:"varint,3,opt,name=node_gone,json=nodeGone,proto3" json:"node_gone,omitempty"`
+	NodeGone bool `protobuf:"varint,3,opt,name=node_gone,json=nodeGone,proto3" json:"node_gone,omitempty"`
+	// To the sidecar, in a command. The acknowledgement carries the result.
+	Ping          *PingStep   `protobuf:"bytes,4,opt,name=ping,proto3" json:"ping,omitempty"`
+	PingResult    *PingResult `protobuf:"bytes,5,opt,name=ping_result,json=pingResult,proto3" json:"ping_result,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SidecarNote) Reset() {
 	*x = SidecarNote{}
-	mi := &file_proto_slimcp_v1_sidecar_proto_msgTypes[0]
+	mi := &file_proto_slimcp_v1_sidecar_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -50,7 +226,7 @@ func (x *SidecarNote) String() string {
 func (*SidecarNote) ProtoMessage() {}
 
 func (x *SidecarNote) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_sidecar_proto_msgTypes[0]
+	mi := &file_proto_slimcp_v1_sidecar_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -63,7 +239,7 @@ func (x *SidecarNote) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SidecarNote.ProtoReflect.Descriptor instead.
 func (*SidecarNote) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_sidecar_proto_rawDescGZIP(), []int{0}
+	return file_proto_slimcp_v1_sidecar_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *SidecarNote) GetTerms() *HoldTerms {
@@ -87,6 +263,20 @@ func (x *SidecarNote) GetNodeGone() bool {
 	return false
 }
 
+func (x *SidecarNote) GetPing() *PingStep {
+	if x != nil {
+		return x.Ping
+	}
+	return nil
+}
+
+func (x *SidecarNote) GetPingResult() *PingResult {
+	if x != nil {
+		return x.PingResult
+	}
+	return nil
+}
+
 type HoldTerms struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	HoldMs        uint64                 `protobuf:"varint,1,opt,name=hold_ms,json=holdMs,proto3" json:"hold_ms,omitempty"` // how long the sidecar may be alone; 0: no limit
@@ -96,7 +286,7 @@ type HoldTerms struct {
 
 func (x *HoldTerms) Reset() {
 	*x = HoldTerms{}
-	mi := &file_proto_slimcp_v1_sidecar_proto_msgTypes[1]
+	mi := &file_proto_slimcp_v1_sidecar_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -108,7 +298,7 @@ func (x *HoldTerms) String() string {
 func (*HoldTerms) ProtoMessage() {}
 
 func (x *HoldTerms) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_sidecar_proto_msgTypes[1]
+	mi := &file_proto_slimcp_v1_sidecar_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -121,7 +311,7 @@ func (x *HoldTerms) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldTerms.ProtoReflect.Descriptor instead.
 func (*HoldTerms) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_sidecar_proto_rawDescGZIP(), []int{1}
+	return file_proto_slimcp_v1_sidecar_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *HoldTerms) GetHoldMs() uint64 {
@@ -131,17 +321,167 @@ func (x *HoldTerms) GetHoldMs() uint64 {
 	return 0
 }
 
+// PingStep makes an application with a name, unless it exists. That answers pings for half a minute.
+type PingStep struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Name  *v1.Name               `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// The application sends count messages to this name.
+	To            *v1.Name `protobuf:"bytes,2,opt,name=to,proto3" json:"to,omitempty"`
+	Count         uint32   `protobuf:"varint,3,opt,name=count,proto3" json:"count,omitempty"`
+	End           bool     `protobuf:"varint,4,opt,name=end,proto3" json:"end,omitempty"` // The application ends instead.
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PingStep) Reset() {
+	*x = PingStep{}
+	mi := &file_proto_slimcp_v1_sidecar_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PingStep) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PingStep) ProtoMessage() {}
+
+func (x *PingStep) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_slimcp_v1_sidecar_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PingStep.ProtoReflect.Descriptor instead.
+func (*PingStep) Descriptor() ([]byte, []int) {
+	return file_proto_slimcp_v1_sidecar_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *PingStep) GetName() *v1.Name {
+	if x != nil {
+		return x.Name
+	}
+	return nil
+}
+
+func (x *PingStep) GetTo() *v1.Name {
+	if x != nil {
+		return x.To
+	}
+	return nil
+}
+
+func (x *PingStep) GetCount() uint32 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
+}
+
+func (x *PingStep) GetEnd() bool {
+	if x != nil {
+		return x.End
+	}
+	return false
+}
+
+type PingResult struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Problem       string                 `protobuf:"bytes,1,opt,name=problem,proto3" json:"problem,omitempty"` // why the sidecar cannot speak to its node
+	RoundTripsUs  []uint32               `protobuf:"varint,2,rep,packed,name=round_trips_us,json=roundTripsUs,proto3" json:"round_trips_us,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PingResult) Reset() {
+	*x = PingResult{}
+	mi := &file_proto_slimcp_v1_sidecar_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PingResult) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PingResult) ProtoMessage() {}
+
+func (x *PingResult) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_slimcp_v1_sidecar_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PingResult.ProtoReflect.Descriptor instead.
+func (*PingResult) Descriptor() ([]byte, []int) {
+	return file_proto_slimcp_v1_sidecar_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *PingResult) GetProblem() string {
+	if x != nil {
+		return x.Problem
+	}
+	return ""
+}
+
+func (x *PingResult) GetRoundTripsUs() []uint32 {
+	if x != nil {
+		return x.RoundTripsUs
+	}
+	return nil
+}
+
 var File_proto_slimcp_v1_sidecar_proto protoreflect.FileDescriptor
 
 const file_proto_slimcp_v1_sidecar_proto_rawDesc = "" +
 	"\n" +
-	"\x1dproto/slimcp/v1/sidecar.proto\x12\tslimcp.v1\"p\n" +
+	"\x1dproto/slimcp/v1/sidecar.proto\x12\tslimcp.v1\x1a\"proto/dataplane/v1/dataplane.proto\"}\n" +
+	"\vPingRequest\x12\x12\n" +
+	"\x04from\x18\x01 \x01(\tR\x04from\x12\x0e\n" +
+	"\x02to\x18\x02 \x01(\tR\x02to\x12\x1b\n" +
+	"\tfrom_name\x18\x03 \x01(\tR\bfromName\x12\x17\n" +
+	"\ato_name\x18\x04 \x01(\tR\x06toName\x12\x14\n" +
+	"\x05count\x18\x05 \x01(\rR\x05count\"\xca\x01\n" +
+	"\fPingResponse\x12\x1b\n" +
+	"\tfrom_node\x18\x01 \x01(\tR\bfromNode\x12\x17\n" +
+	"\ato_node\x18\x02 \x01(\tR\x06toNode\x12\x1b\n" +
+	"\tfrom_name\x18\x03 \x01(\tR\bfromName\x12\x17\n" +
+	"\ato_name\x18\x04 \x01(\tR\x06toName\x12\x12\n" +
+	"\x04sent\x18\x05 \x01(\rR\x04sent\x12$\n" +
+	"\x0eround_trips_us\x18\x06 \x03(\rR\froundTripsUs\x12\x14\n" +
+	"\x05lines\x18\a \x03(\tR\x05lines\"\xd1\x01\n" +
 	"\vSidecarNote\x12*\n" +
 	"\x05terms\x18\x01 \x01(\v2\x14.slimcp.v1.HoldTermsR\x05terms\x12\x18\n" +
 	"\aevicted\x18\x02 \x01(\bR\aevicted\x12\x1b\n" +
-	"\tnode_gone\x18\x03 \x01(\bR\bnodeGone\"$\n" +
+	"\tnode_gone\x18\x03 \x01(\bR\bnodeGone\x12'\n" +
+	"\x04ping\x18\x04 \x01(\v2\x13.slimcp.v1.PingStepR\x04ping\x126\n" +
+	"\vping_result\x18\x05 \x01(\v2\x15.slimcp.v1.PingResultR\n" +
+	"pingResult\"$\n" +
 	"\tHoldTerms\x12\x17\n" +
-	"\ahold_ms\x18\x01 \x01(\x04R\x06holdMsB5Z3github.com/slim-cp/slim-cp/proto/slimcp/v1;slimcppbb\x06proto3"
+	"\ahold_ms\x18\x01 \x01(\x04R\x06holdMs\"\x8a\x01\n" +
+	"\bPingStep\x12,\n" +
+	"\x04name\x18\x01 \x01(\v2\x18.dataplane.proto.v1.NameR\x04name\x12(\n" +
+	"\x02to\x18\x02 \x01(\v2\x18.dataplane.proto.v1.NameR\x02to\x12\x14\n" +
+	"\x05count\x18\x03 \x01(\rR\x05count\x12\x10\n" +
+	"\x03end\x18\x04 \x01(\bR\x03end\"L\n" +
+	"\n" +
+	"PingResult\x12\x18\n" +
+	"\aproblem\x18\x01 \x01(\tR\aproblem\x12$\n" +
+	"\x0eround_trips_us\x18\x02 \x03(\rR\froundTripsUs2I\n" +
+	"\x0eSidecarService\x127\n" +
+	"\x04Ping\x12\x16.slimcp.v1.PingRequest\x1a\x17.slimcp.v1.PingResponseB5Z3github.com/slim-cp/slim-cp/proto/slimcp/v1;slimcppbb\x06proto3"
 
 var (
 	file_proto_slimcp_v1_sidecar_proto_rawDescOnce sync.Once
@@ -155,18 +495,29 @@ func file_proto_slimcp_v1_sidecar_proto_rawDescGZIP() []byte {
 	return file_proto_slimcp_v1_sidecar_proto_rawDescData
 }
 
-var file_proto_slimcp_v1_sidecar_proto_msgTypes = make([]protoimpl.MessageInfo, 2)
+var file_proto_slimcp_v1_sidecar_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
 var file_proto_slimcp_v1_sidecar_proto_goTypes = []any{
-	(*SidecarNote)(nil), // 0: slimcp.v1.SidecarNote
-	(*HoldTerms)(nil),   // 1: slimcp.v1.HoldTerms
+	(*PingRequest)(nil),  // 0: slimcp.v1.PingRequest
+	(*PingResponse)(nil), // 1: slimcp.v1.PingResponse
+	(*SidecarNote)(nil),  // 2: slimcp.v1.SidecarNote
+	(*HoldTerms)(nil),    // 3: slimcp.v1.HoldTerms
+	(*PingStep)(nil),     // 4: slimcp.v1.PingStep
+	(*PingResult)(nil),   // 5: slimcp.v1.PingResult
+	(*v1.Name)(nil),      // 6: dataplane.proto.v1.Name
 }
 var file_proto_slimcp_v1_sidecar_proto_depIdxs = []int32{
-	1, // 0: slimcp.v1.SidecarNote.terms:type_name -> slimcp.v1.HoldTerms
-	1, // [1:1] is the sub-list for method output_type
-	1, // [1:1] is the sub-list for method input_type
-	1, // [1:1] is the sub-list for extension type_name
-	1, // [1:1] is the sub-list for extension extendee
-	0, // [0:1] is the sub-list for field type_name
+	3, // 0: slimcp.v1.SidecarNote.terms:type_name -> slimcp.v1.HoldTerms
+	4, // 1: slimcp.v1.SidecarNote.ping:type_name -> slimcp.v1.PingStep
+	5, // 2: slimcp.v1.SidecarNote.ping_result:type_name -> slimcp.v1.PingResult
+	6, // 3: slimcp.v1.PingStep.name:type_name -> dataplane.proto.v1.Name
+	6, // 4: slimcp.v1.PingStep.to:type_name -> dataplane.proto.v1.Name
+	0, // 5: slimcp.v1.SidecarService.Ping:input_type -> slimcp.v1.PingRequest
+	1, // 6: slimcp.v1.SidecarService.Ping:output_type -> slimcp.v1.PingResponse
+	6, // [6:7] is the sub-list for method output_type
+	5, // [5:6] is the sub-list for method input_type
+	5, // [5:5] is the sub-list for extension type_name
+	5, // [5:5] is the sub-list for extension extendee
+	0, // [0:5] is the sub-list for field type_name
 }
 
 func init() { file_proto_slimcp_v1_sidecar_proto_init() }
@@ -180,9 +531,9 @@ func file_proto_slimcp_v1_sidecar_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_slimcp_v1_sidecar_proto_rawDesc), len(file_proto_slimcp_v1_sidecar_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   2,
+			NumMessages:   6,
 			NumExtensions: 0,
-			NumServices:   0,
+			NumServices:   1,
 		},
 		GoTypes:           file_proto_slimcp_v1_sidecar_proto_goTypes,
 		DependencyIndexes: file_proto_slimcp_v1_sidecar_proto_depIdxs,

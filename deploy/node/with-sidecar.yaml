@@ -1,0 +1,42 @@
+# node.yaml for a node whose control plane is its sidecar. Start "slim-cp sidecar" first, with sidecar.yaml.
+services:
+  slim/0:
+    node_id: node-1
+    domain_name: berlin
+    dataplane:
+      servers:
+        # Applications and peers connect here.
+        - endpoint: "0.0.0.0:46357"
+          tls: {insecure: true}
+          keepalive: {time: 5s, timeout: 5s}
+        # Other groups connect here. Without a keepalive, the node keeps a silent link
+        # for 140 s, and with it the routes that it cannot delete.
+        - endpoint: "0.0.0.0:46358"
+          tls: {source: {type: file, cert: /etc/slim/node.pem, key: /etc/slim/node.key}}
+          keepalive: {time: 5s, timeout: 5s}
+          metadata: {external_endpoint: "node-1.berlin.example:46358"}
+    peers:
+      discovery:
+        type: static
+        peers:
+          # Without a keepalive, each new route waits 5 s for a peer that has lost power.
+          - node_id: node-2
+            endpoint: "http://node-2.berlin.example:46357"
+            tls: {insecure: true}
+            keepalive: {http2_keepalive: 5s, timeout: 5s, keep_alive_while_idle: true, tcp_keepalive: 10s}
+    controller:
+      clients:
+        - endpoint: "https://127.0.0.1:46360"
+          tls:
+            ca_source: {type: file, path: /var/lib/slim-cp-sidecar/ca.pem}
+            source: {type: file, cert: /var/lib/slim-cp-sidecar/node.pem, key: /var/lib/slim-cp-sidecar/node.key}
+          # The node finds a sidecar that has restarted within this time.
+          backoff: {type: fixed_interval, interval: 200ms}
+      # The entry without an endpoint holds for every link. A node takes no command while
+      # it dials, and by default it dials for ever. slim-cp's enforce_node_connection.backoff
+      # would lift this bound again.
+      outbound_clients:
+        - endpoint: ""
+          tls: {ca_source: {type: file, path: /etc/slim/ca.pem}}
+          connect_timeout: 2s
+          backoff: {type: fixed_interval, interval: 500ms, max_attempts: 2}

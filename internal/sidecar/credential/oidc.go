@@ -1,0 +1,116 @@
+package credential
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"os"
+	"strings"
+
+	"golang.org/x/oauth2"
+	"golang.org/x/oauth2/clientcredentials"
+
+	"github.com/slim-cp/slim-cp/config"
+)
+
+// maxDiscovery bounds the document in which an issuer names its endpoints, in bytes.
+const maxDiscovery = 1 << 20
+
+// OIDC says how tokens are got from an issuer: by a refresh token, or else by the client's secret.
+type OIDC struct {
+	IssuerURL        string `yaml:"issuer_url"`
+	ClientID         string `yaml:"client_id"`
+	ClientSecret     string `yaml:"client_secret"`
+	Audience         string `yaml:"audience"`
+	Scope            string `yaml:"scope"`
+	RefreshToken     string `yaml:"refresh_token"`
+	RefreshTokenFile string `yaml:"refresh_token_file"`
+}
+
+func (o OIDC) check(ctx context.Context) (err error) {
+	switch {
+	case o.ClientID == "" || o.ClientSecret+o.RefreshToken+o.RefreshTokenFile == "":
+		return errors.New("type oidc needs client_id, and one of client_secret, refresh_token and refresh_token_file")
+	case o.RefreshTokenFile != "":
+		_, err = readToken(ctx, o.RefreshTokenFile)
+	}
+	return errors.Join(err, checkSafe("issuer_url", o.IssuerURL))
+}
+
+func checkSafe(what, address string) error {
+	if parsed, err := url.Parse(address); err != nil || !config.SafeForKeys(parsed) {
+		return fmt.Errorf("%s %.200q: accepted is an https URL, or http on a loopback address", what, address)
+	}
+	return nil
+}
+
+// Issued keeps the last token of an issuer, so that each attempt to connect does not ask for one.
+// One goroutine uses it at a time.
+type Issued struct {
+	settings OIDC
+	last     *oauth2.Token
+}
+
+func (i *Issued) token(ctx context.Context, o OIDC) (string, error) {
+	if i.settings != o {
+		i.settings, i.last = o, &oauth2.Token{RefreshToken: o.RefreshToken}
+	}
+	if !i.last.Valid() || i.last.Expiry.IsZero() {
+		token, err := o.fetch(ctx, i.last.RefreshToken)
+		if token != nil {
+			i.last = token
+		}
+		if err != nil {
+			return "", fmt.Errorf("issuer %s: %.500s", o.IssuerURL, err)
+		}
+	}
+	return i.last.AccessToken, nil
+}
+
+// fetch asks for a token. An issuer may replace the refresh token, which then goes back into its file.
+func (o OIDC) fetch(ctx context.Context, refresh string) (*oauth2.Token, error) {
+	endpoint, err := o.tokenEndpoint(ctx)
+	if err == nil && o.RefreshTokenFile != "" {
+		refresh, err = readToken(ctx, o.RefreshTokenFile)
+	}
+	if err != nil {
+		return nil, err
+	}
+	if cmp.Or(o.RefreshToken, o.RefreshTokenFile) == "" {
+		client := clientcredentials.Config{ClientID: o.ClientID, ClientSecret: o.ClientSecret, TokenURL: endpoint, Scopes: strings.Fields(o.Scope)}
+		if o.Audience != "" {
+			client.EndpointParams = url.Values{"audience": {o.Audience}}
+		}
+		return client.Token(ctx)
+	}
+	client := oauth2.Config{ClientID: o.ClientID, ClientSecret: o.ClientSecret, Endpoint: oauth2.Endpoint{TokenURL: endpoint}}
+	token, err := client.TokenSource(ctx, &oauth2.Token{RefreshToken: refresh}).Token()
+	if err == nil && o.RefreshTokenFile != "" && token.RefreshToken != refresh {
+		err = os.WriteFile(o.RefreshTokenFile, []byte(token.RefreshToken), 0o600)
+	}
+	return token, err
+}
+
+func (o OIDC) tokenEndpoint(ctx context.Context) (string, error) {
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, strings.TrimSuffix(o.IssuerURL, "/")+"/.well-known/openid-configuration", nil)
+	if err != nil {
+		return "", err
+	}
+	answer, err := http.DefaultClient.Do(request)
+	if err != nil {
+		return "", err
+	}
+	defer answer.Body.Close()
+	var document struct {
+		TokenEndpoint string `json:"token_endpoint"`
+	}
+	if err := json.NewDecoder(io.LimitReader(answer.Body, maxDiscovery)).Decode(&document); err != nil {
+		return "", fmt.Errorf("discovery answered %s: %w", answer.Status, err)
+	}
+	return document.TokenEndpoint, checkSafe("token_endpoint", document.TokenEndpoint)
+}

@@ -1,0 +1,39 @@
+package sidecar
+
+import (
+	"bytes"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+)
+
+func TestHoldWarnsAtHalfTimeAndReleasesOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var log bytes.Buffer
+		var releases atomic.Int32
+		h := &hold{log: hclog.New(&hclog.LoggerOptions{Output: &log}), release: func() { releases.Add(1) }}
+		after := func(d time.Duration, warnings int, released int32) {
+			t.Helper()
+			time.Sleep(d)
+			synctest.Wait()
+			if got := strings.Count(log.String(), "[WARN]"); got != warnings || releases.Load() != released {
+				t.Fatalf("%d warnings and %d releases:\n%s", got, releases.Load(), &log)
+			}
+		}
+		h.attached(time.Hour)
+		h.alone()
+		after(29*time.Minute, 0, 0)
+		h.attached(time.Hour) // The time begins anew.
+		h.alone()
+		after(29*time.Minute, 0, 0)
+		h.alone() // A further failure does not restart it.
+		after(time.Minute, 1, 0)
+		after(30*time.Minute, 1, 1)
+		h.end("evicted")
+		after(time.Hour, 1, 1)
+	})
+}

@@ -1,0 +1,138 @@
+package ping
+
+import (
+	"context"
+	"crypto/ecdh"
+	"crypto/hkdf"
+	"crypto/hmac"
+	"crypto/rand"
+	"crypto/sha256"
+	"crypto/tls"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"net"
+	"strings"
+	"sync"
+
+	"github.com/google/uuid"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/credentials"
+	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/status"
+
+	"github.com/slim-cp/slim-cp/internal/sidecar/ping/wire"
+	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
+	dataplanepb "github.com/slim-cp/slim-cp/proto/dataplane/v1"
+)
+
+const (
+	method = "/dataplane.proto.v1.DataPlaneService/OpenChannel"
+	// version is the release whose messages this package speaks.
+	version = "3.3.0"
+	// edge is the type of an application's connection.
+	edge = 2
+	// ttl is that of real applications, so that a path which is too long for them fails here too.
+	ttl = 8
+	// maxMessage bounds what the node sends. Anybody may send a message to the name.
+	maxMessage = 4 << 20
+)
+
+var errLogin = errors.New("it asks for authentication, and a ping has no credentials")
+
+// channel is an application's stream to its node.
+type channel struct {
+	stream grpc.ClientStream
+	linkID string
+	key    []byte     // It signs the header of each message.
+	mu     sync.Mutex // A stream takes one sender at a time.
+}
+
+// open connects to a listener of the node, and agrees on a key. The channel ends with the context.
+func open(ctx context.Context, listener *controllerpb.ConnectionDetails) (*channel, error) {
+	if listener.GetAuthMethod() != controllerpb.AuthMethod_AUTH_METHOD_NONE {
+		return nil, errLogin
+	}
+	transport := insecure.NewCredentials()
+	if listener.GetTlsRequired() {
+		// The certificate is for other sites. The node itself has named this address, and a ping holds no secret.
+		transport = credentials.NewTLS(&tls.Config{InsecureSkipVerify: true}) //nolint:gosec // See above.
+	}
+	connection, err := grpc.NewClient("passthrough:///"+localAddress(listener.GetEndpoint()), grpc.WithTransportCredentials(transport), grpc.WithNoProxy())
+	if err != nil {
+		return nil, err
+	}
+	context.AfterFunc(ctx, func() { _ = connection.Close() })
+	c := &channel{linkID: uuid.NewString()}
+	c.stream, err = connection.NewStream(ctx, &grpc.StreamDesc{ClientStreams: true, ServerStreams: true}, method, grpc.MaxCallRecvMsgSize(maxMessage))
+	if err == nil {
+		err = c.negotiate()
+	}
+	if status.Code(err) == codes.Unauthenticated || strings.Contains(fmt.Sprint(err), "certificate required") {
+		return nil, errLogin
+	}
+	return c, err
+}
+
+// localAddress returns where a listener is reached from its own machine.
+func localAddress(endpoint string) string {
+	if _, rest, ok := strings.Cut(endpoint, "://"); ok {
+		endpoint = rest
+	}
+	if host, port, err := net.SplitHostPort(endpoint); err == nil && net.ParseIP(host).IsUnspecified() {
+		return net.JoinHostPort("", port)
+	}
+	return endpoint
+}
+
+func (c *channel) negotiate() error {
+	private, err := ecdh.X25519().GenerateKey(rand.Reader)
+	if err != nil {
+		return err
+	}
+	offer := &wire.Negotiation{LinkId: c.linkID, Version: version, PublicKey: private.PublicKey().Bytes(), ConnectionType: edge}
+	c.send(&wire.Message{Link: &wire.Link{Negotiation: offer}})
+	reply := &wire.Message{}
+	if err := c.stream.RecvMsg(reply); err != nil {
+		return err
+	}
+	answer := reply.GetLink().GetNegotiation()
+	public, err := ecdh.X25519().NewPublicKey(answer.GetPublicKey())
+	if err != nil {
+		return fmt.Errorf("a node of the version %.32q is too old for a ping: it agrees on no key", answer.GetVersion())
+	}
+	shared, err := private.ECDH(public)
+	if err == nil {
+		c.key, err = hkdf.Key(sha256.New, shared, []byte(c.linkID), "SLIM-DP-inter-node-hmac-v1", sha256.Size)
+	}
+	return err
+}
+
+func (c *channel) send(m *wire.Message) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	_ = c.stream.SendMsg(m) // The reader learns why the stream has ended.
+}
+
+// header returns a header with its MAC, which covers the fields in a layout of the node's own.
+func (c *channel) header(from, to *dataplanepb.Name) *wire.Header {
+	const present, fanout = 1, 1
+	order := binary.LittleEndian
+	text := func(b []byte, s string) []byte { return append(order.AppendUint32(b, uint32(len(s))), s...) } //nolint:gosec // A message is shorter.
+	covered := text([]byte("SLIM-DP-HDR-v1\x00"), c.linkID)
+	for _, name := range []*dataplanepb.Name{from, to} {
+		hashes, id, parts := name.GetName(), name.GetName().GetNameId(), name.GetStrName()
+		covered = append(covered, present, present)
+		for _, hash := range []uint64{hashes.GetComponent_0(), hashes.GetComponent_1(), hashes.GetComponent_2()} {
+			covered = order.AppendUint64(covered, hash)
+		}
+		covered = append(order.AppendUint64(order.AppendUint64(append(covered, present), id.GetId_0()), id.GetId_1()), present)
+		covered = text(text(text(covered, parts.GetStrComponent_0()), parts.GetStrComponent_1()), parts.GetStrComponent_2())
+	}
+	// The identity is empty, and three optional fields are absent.
+	covered = order.AppendUint32(append(order.AppendUint32(text(covered, ""), fanout), 0, 0, 0), ttl)
+	mac := hmac.New(sha256.New, c.key)
+	mac.Write(covered)
+	return &wire.Header{Source: from, Destination: to, Fanout: fanout, Ttl: ttl, Mac: mac.Sum(nil)}
+}

@@ -1,0 +1,89 @@
+package process
+
+import (
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"net"
+	"net/http"
+	"net/netip"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials"
+
+	"github.com/slim-cp/slim-cp/admin"
+	"github.com/slim-cp/slim-cp/internal/sidecar"
+	"github.com/slim-cp/slim-cp/internal/systemd"
+	"github.com/slim-cp/slim-cp/metrics"
+)
+
+// maxAdminConnections is plenty for a kubelet and some Prometheus servers.
+const maxAdminConnections = 32
+
+// Options are what a process needs.
+type Options struct {
+	sidecar.Options
+	// Listen is where the node connects, and Admin where probes and metrics are served, if anywhere.
+	Listen, Admin string
+	// Dir holds the certificates of node and sidecar.
+	Dir     string
+	Version string
+}
+
+// Run serves until the context ends.
+func Run(ctx context.Context, options Options) error {
+	if address, err := netip.ParseAddrPort(options.Listen); err != nil || !address.Addr().IsLoopback() {
+		return fmt.Errorf("listen %q: accepted is a loopback address with a port, such as 127.0.0.1:46360", options.Listen)
+	}
+	listener, err := net.Listen("tcp", options.Listen)
+	if err != nil {
+		return fmt.Errorf("listen: %w", err)
+	}
+	defer listener.Close()
+	security, err := loadOrMake(ctx, options.Dir, listener.Addr().(*net.TCPAddr).IP)
+	if err != nil {
+		return fmt.Errorf("dir: %w", err)
+	}
+	s := sidecar.New(options.Options)
+	if options.Admin != "" {
+		probes, err := net.Listen("tcp", options.Admin)
+		if err != nil {
+			return fmt.Errorf("admin: %w", err)
+		}
+		defer serveAdmin(probes, s, options).Close()
+	}
+	options.Logger.Info("waiting for the node", "listen", listener.Addr(), "dir", options.Dir, "version", options.Version)
+	if err := systemd.Notify("READY=1"); err != nil {
+		options.Logger.Warn("cannot notify systemd", "error", err)
+	}
+	return s.Serve(ctx, listener, grpc.Creds(credentials.NewTLS(security)))
+}
+
+// serveAdmin serves probes that never depend on the cluster or the node. Kubernetes would take an
+// unready pod away from its peers, and it starts the node only when the sidecar has started.
+func serveAdmin(listener net.Listener, s *sidecar.Sidecar, options Options) *admin.Server {
+	const subsystem = "sidecar"
+	registry := metrics.NewRegistry(options.Version)
+	registry.MustRegister(
+		metrics.Gauge(subsystem, "node_connected", "1 if the node has a stream to the sidecar.", nil, func() int { return metrics.Flag(s.Status().NodeConnected) }),
+		metrics.Gauge(subsystem, "attached", "1 if a replica serves the node.", nil, func() int { return metrics.Flag(s.Status().Attached) }),
+		metrics.Gauge(subsystem, "alone_seconds", "For how long no replica has served the node.", nil, func() float64 { return s.Status().Alone.Seconds() }),
+		metrics.Gauge(subsystem, "hold_seconds", "How long the sidecar may be alone; 0 if there is no limit.", nil, func() float64 { return s.Status().Hold.Seconds() }),
+		metrics.Counter(subsystem, "attachments_total", "Streams on which a replica has served the node.", nil, func() uint64 { return s.Status().Attachments }),
+		metrics.Counter(subsystem, "failures_total", "Streams to replicas that have failed or ended.", nil, func() uint64 { return s.Status().Failures }),
+		metrics.Counter(subsystem, "releases_total", "Times that the sidecar has taken the node's links away.", nil, func() uint64 { return s.Status().Releases }),
+	)
+	listening := func() []admin.Check { return []admin.Check{{Name: "listening"}} }
+	return admin.Serve(listener, admin.Options{
+		Live: listening, Ready: listening, Metrics: registry, Logger: options.Logger, Limit: maxAdminConnections,
+		Console: http.NotFoundHandler(), ConsoleAPI: http.NotFoundHandler(),
+		TLS: func(*tls.ClientHelloInfo) (*tls.Config, error) { return nil, errors.ErrUnsupported },
+		Authorize: func(_ *http.Request, _ net.Addr, resource admin.Resource) *admin.Refusal {
+			if resource == admin.Metrics {
+				return nil
+			}
+			return &admin.Refusal{Status: http.StatusNotFound, Text: "a sidecar serves /livez, /readyz and /metrics"}
+		},
+	})
+}

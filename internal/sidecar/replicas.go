@@ -1,0 +1,62 @@
+package sidecar
+
+import (
+	"context"
+	"net"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/resolver"
+	"google.golang.org/grpc/resolver/manual"
+)
+
+const (
+	// lookupGrace is how long the other names may take once one is resolved.
+	lookupGrace = 200 * time.Millisecond
+	// anyReplica has gRPC dial the addresses in a random order, one more every 250 ms, and use the
+	// first that answers. So the sidecars spread over the replicas, and a dead one costs little.
+	anyReplica = `{"loadBalancingConfig": [{"pick_first": {"shuffleAddressList": true}}]}`
+)
+
+// AnyOf returns the options with which a connection to a target of the scheme "dns" or "passthrough"
+// goes to any of the addresses instead. Each is HOST:PORT. Without lookUp a proxy resolves the names.
+func AnyOf(ctx context.Context, addresses []string, lookUp func(context.Context, string) ([]string, error)) ([]grpc.DialOption, error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	type result struct {
+		found []resolver.Address
+		err   error
+	}
+	results := make(chan result, len(addresses))
+	for _, address := range addresses {
+		go func() {
+			host, port, err := net.SplitHostPort(address)
+			hosts := []string{host}
+			if lookUp != nil {
+				hosts, err = lookUp(ctx, host)
+			}
+			r := result{err: err}
+			for _, each := range hosts {
+				r.found = append(r.found, resolver.Address{Addr: net.JoinHostPort(each, port), ServerName: address})
+			}
+			results <- r
+		}()
+	}
+	var all result
+	for range addresses {
+		r := <-results
+		if all = (result{append(all.found, r.found...), r.err}); r.err == nil {
+			defer time.AfterFunc(lookupGrace, cancel).Stop()
+		}
+	}
+	if len(all.found) == 0 {
+		return nil, all.err
+	}
+	options := []grpc.DialOption{grpc.WithDefaultServiceConfig(anyReplica)}
+	for _, scheme := range []string{"dns", "passthrough"} {
+		fixed := manual.NewBuilderWithScheme(scheme)
+		fixed.InitialState(resolver.State{Addresses: all.found})
+		options = append(options, grpc.WithResolvers(fixed))
+	}
+	return options, nil
+}

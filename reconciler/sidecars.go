@@ -1,0 +1,38 @@
+package reconciler
+
+import (
+	"context"
+
+	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/sidecar/note"
+	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/southbound"
+)
+
+// AskSidecar sends a node's sidecar a note, and returns its answer, which is nil if the node has no
+// sidecar. It blocks until the context ends at most. The node never sees the note, so the call does
+// not wait for the node's driver.
+func (r *Reconciler) AskSidecar(ctx context.Context, nodeID string, question *slimcppb.SidecarNote) (*slimcppb.SidecarNote, error) {
+	l, err := r.leading()
+	if err != nil {
+		return nil, err
+	}
+	d, ok := l.driver(nodeID)
+	if !ok {
+		return nil, ErrNotConnected
+	}
+	answers := make(chan southbound.Answer, 1)
+	call := southbound.Call{NodeID: nodeID, Session: d.session.Name, Term: l.term, Command: note.Attach(&controllerpb.ConfigurationCommand{}, question)}
+	l.Nodes.Call(call, func(answer southbound.Answer) { answers <- answer })
+	select {
+	case answer := <-answers:
+		return note.Of(answer.Ack), answer.Err
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+}
+
+// isPing reports whether a name is that of a ping. No link is replaced for its sake, since that
+// would cost real messages (protocol H5).
+func isPing(name fsm.Name) bool { return note.IsPingID(name.ID) }

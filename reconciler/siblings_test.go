@@ -347,3 +347,26 @@ func TestARouteToASiblingThatTheStateHasForgottenIsReported(t *testing.T) {
 		awaitSiblingFindings(w, lookBound, third+" keeps [a3 b1] at [a/3]")
 	})
 }
+
+// A node keeps its routes to a sibling with a larger id that restarts. If the sibling's application
+// returns as another instance, the old route leads first messages just where the new one does.
+func TestARouteToAnEndedInstanceCountsOnlyIfItsSiblingOffersNoOther(t *testing.T) {
+	world.Run(t, world.Options{}, func(t *testing.T, w *world.World) {
+		staticGroup(w, "1", "2")
+		first, second := w.Network.Node("a/1"), w.Network.Node("a/2")
+		second.Announce(instanceIn("x"))
+		w.Settle()
+		second.Kill()
+		second.Withdraw(instanceIn("x"))
+		second.Announce(instanceIn("y"))
+		w.Start(second)
+		keepSiblingFindings(t, w, 12*time.Minute, "")
+		service := dataplane.NewName("org", "ns", "svc", ^uint64(0), ^uint64(0))
+		if share, by := w.Network.Serve("a/1", service); share != 1 {
+			t.Errorf("a share of %v of the sessions comes to %v", share, by)
+		}
+		second.Withdraw(instanceIn("y"))
+		first.Announce(instanceIn("z"))
+		awaitSiblingFindings(w, 10*time.Minute+lookBound, "a/1 keeps [svc] at [a/2]")
+	})
+}

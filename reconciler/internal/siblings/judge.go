@@ -38,12 +38,15 @@ func serviceOf(name fsm.Name) fsm.Name {
 func (o *offers) judge(view *fsm.View, settled func(fsm.Name) bool, nodeID string, entries []*controllerpb.RouteEntry) *faults {
 	heard := map[fsm.Name][]string{}
 	preferred := map[fsm.Name]bool{} // names for which the node has a way that beats any peer
+	served := o.servedWays(entries)
 	for _, entry := range entries {
 		name, err := fsm.ParseName(entry.GetName())
 		for _, over := range entry.GetConnections() {
 			switch {
 			case isPeer(over) && (err != nil || fsm.CheckNodeID(o.group, over.GetPeerNodeId()) != nil):
 				return nil // the list does not say which name leads to whom
+			case isPeer(over) && len(o.by[name]) == 0 && served[way{serviceOf(name), over.GetId()}]:
+				// The instance has ended, and its route leads first messages where a good one does too.
 			case isPeer(over):
 				heard[name] = append(heard[name], fsm.NodeID(o.group, over.GetPeerNodeId()))
 			case over.GetConnectionType() != controllerpb.ConnectionType_CONNECTION_TYPE_EDGE:
@@ -86,6 +89,26 @@ func (o *offers) judge(view *fsm.View, settled func(fsm.Name) bool, nodeID strin
 		}
 	}
 	return f
+}
+
+// way is a service, and the number of a connection over which a node sends its first messages.
+type way struct {
+	service    fsm.Name
+	connection uint64
+}
+
+// servedWays returns the ways in a node's list that lead to a sibling which offers an instance.
+func (o *offers) servedWays(entries []*controllerpb.RouteEntry) map[way]bool {
+	served := map[way]bool{}
+	for _, entry := range entries {
+		name, err := fsm.ParseName(entry.GetName())
+		for _, over := range entry.GetConnections() {
+			if err == nil && isPeer(over) && slices.Contains(o.by[name], fsm.NodeID(o.group, over.GetPeerNodeId())) {
+				served[way{serviceOf(name), over.GetId()}] = true
+			}
+		}
+	}
+	return served
 }
 
 // cannotOffer reports whether a sibling whose list is not known has no way to a name. Its peers

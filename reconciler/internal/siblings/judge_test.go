@@ -14,11 +14,14 @@ func instance(service string, id byte) fsm.Name {
 	return name
 }
 
-// route is an entry of a list. A way is "app", "link" or the own id of a peer.
+// route is an entry of a list. A way is "app", "link" or the own id of a peer, and "2old" is
+// an earlier connection to 2.
 func route(name fsm.Name, ways ...string) *controllerpb.RouteEntry {
 	entry := &controllerpb.RouteEntry{Name: push.Route(name, "").GetName()}
 	for _, way := range ways {
-		over := &controllerpb.ConnectionEntry{ConnectionType: controllerpb.ConnectionType_CONNECTION_TYPE_PEER, PeerNodeId: &way}
+		over := &controllerpb.ConnectionEntry{
+			Id: uint64(len(way))<<8 | uint64(way[0]), ConnectionType: controllerpb.ConnectionType_CONNECTION_TYPE_PEER, PeerNodeId: new(way[:1]),
+		}
 		switch way {
 		case "app":
 			over = &controllerpb.ConnectionEntry{ConnectionType: controllerpb.ConnectionType_CONNECTION_TYPE_EDGE}
@@ -44,6 +47,8 @@ func TestWhichRoutesToSiblingsAreFaults(t *testing.T) {
 		"beside a link, which is preferred":  {list{route(x1, "link", "2", "3")}, 0, 0},
 		"beside an application":              {list{route(x1, "app", "2", "3")}, 0, 1},
 		"another instance of the service":    {list{route(x1, "2"), route(x2, "3")}, 0, 1},
+		"an ended instance beside the new":   {list{route(x1, "2"), route(x2, "2")}, 0, 0},
+		"the same over an old connection":    {list{route(x1, "2"), route(x2, "2old")}, 0, 1},
 		"a service that nobody offers":       {list{route(x1, "2"), route(y, "3")}, 0, 0},
 		"an unknown peer with unknown names": {list{route(x1, "2"), route(x2, "4")}, 0, 0},
 	} {

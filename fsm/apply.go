@@ -47,6 +47,10 @@ func (a *applier) index() uint64 { return a.position.Index }
 // now is the state's clock, never the machine's.
 func (a *applier) now() time.Time { return a.meta.Clock }
 
+// stamped is the leader's time for this command. Deadlines count from it: the state's clock stays
+// ahead once a leader's has been.
+func (a *applier) stamped() time.Time { return time.Unix(0, a.command.GetTimeUnixNanos()).UTC() }
+
 // pick draws one of n candidates, which must be in order, from the command's
 // seed. The reduction is our own, so that a release of the library cannot change
 // what old entries mean (protocol X5).
@@ -194,6 +198,12 @@ func (a *applier) dispatch() Result {
 		return a.evict(payload.Evict)
 	case *slimcppb.Command_Allow:
 		return a.endEviction(payload.Allow)
+	case *slimcppb.Command_Invite:
+		return a.invite(payload.Invite)
+	case *slimcppb.Command_Revoke:
+		return a.revoke(payload.Revoke)
+	case *slimcppb.Command_Redeem:
+		return a.redeem(payload.Redeem)
 	case *slimcppb.Command_NoteLockouts:
 		return a.noteLockouts(payload.NoteLockouts)
 	case *slimcppb.Command_ImportDatabase:

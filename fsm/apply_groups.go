@@ -72,7 +72,7 @@ func (a *applier) setSecret(secret *Secret, keepOld time.Duration) Result {
 		}
 		if old != nil {
 			secret.Old = &slimcppb.GroupSecret{
-				Group: secret.Group, Secret: old.GetSecret(), KeyId: old.GetKeyId(), UntilUnixNanos: timeToProto(a.now().Add(keepOld)),
+				Group: secret.Group, Secret: old.GetSecret(), KeyId: old.GetKeyId(), UntilUnixNanos: timeToProto(a.stamped().Add(keepOld)),
 			}
 		}
 	}
@@ -96,6 +96,7 @@ func (a *applier) removeGroup(command *slimcppb.RemoveGroup) Result {
 	}
 	a.secrets.delete(&Secret{Group: group})
 	a.dropFileSecret(group)
+	a.revokeInvitations(group)
 	a.expel(group, "")
 	return Result{}
 }

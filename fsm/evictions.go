@@ -69,6 +69,9 @@ func (a *applier) evict(command *slimcppb.Evict) Result {
 	}
 	a.evictions.set(Eviction{Group: group, Node: node, At: a.now()})
 	a.expel(group, node)
+	if node == "" {
+		a.revokeInvitations(group)
+	}
 	return Result{}
 }
 

@@ -194,6 +194,7 @@ func goldenHistory(t *testing.T) *history {
 	h.goldenChanges()
 	h.goldenSecurity()
 	h.goldenSites()
+	h.goldenInvitations()
 	h.check()
 	return h
 }

@@ -275,6 +275,13 @@ func TestEveryFieldIsHashed(t *testing.T) {
 				return state
 			})
 		},
+		"invitations": func() {
+			expectHashed(t, "invitations", func(invitation *slimcppb.Invitation) tables {
+				state := newTables()
+				state.invitations = []*slimcppb.Invitation{invitation}
+				return state
+			})
+		},
 		"lockouts": func() {
 			expectHashed(t, "lockouts", func(lockout *slimcppb.Lockout) tables {
 				state := newTables()

@@ -75,6 +75,7 @@ func (j *judge) state() {
 	j.judgeNodes()
 	j.judgeEvictions()
 	j.judgeLockouts()
+	j.judgeInvitations()
 	j.judgeLinks()
 	j.judgeNames()
 	j.judgeOthers()

@@ -187,6 +187,7 @@ func (l *loader) finish(outside bool) error {
 	m.TreesRevision, m.FleetRevision = l.state.GetTreesRevision(), l.state.GetFleetRevision()
 	m.ImportedDatabase = l.state.GetImportedDatabase()
 	l.tables.membershipKeys, l.tables.lockouts = l.state.GetMembershipKeys(), l.state.GetLockouts()
+	l.tables.invitations = l.state.GetInvitations()
 	for kind, size := range l.tables.sizes() {
 		if read := l.counts[kind]; read > size {
 			l.judge.say("%d records of %s, and %d of them are there twice or too many", read, recordKinds[kind], read-size)

@@ -337,13 +337,19 @@ func (f *fleet) drawAudit(t *rapid.T) *slimcppb.Command {
 func (f *fleet) drawMembership(t *rapid.T, group, node string) *slimcppb.Command {
 	kinds := 4
 	if f.view().witnesses() {
-		kinds = 8
+		kinds = 11
 	}
 	switch rapid.IntRange(0, kinds).Draw(t, "membership") {
 	case 5:
 		return evictCommand(group, rapid.SampledFrom([]string{"", node, node}).Draw(t, "evictee"))
 	case 6, 7:
 		return readmitCommand(group, rapid.SampledFrom([]string{"", node}).Draw(t, "evictee"))
+	case 9:
+		return inviteCommand(group, group+node, rapid.Bool().Draw(t, "replace"))
+	case 10:
+		return redeemCommand(group, group+node, rapid.SampledFrom([]string{"x", "y"}).Draw(t, "secret"))
+	case 11:
+		return revokeCommand(group + node)
 	case 8:
 		return lockoutsCommand(&slimcppb.Lockout{NodeId: NodeID(group, node), Group: group})
 	case 0:

@@ -195,6 +195,7 @@ func restored(file, present *tables, now time.Time) tables {
 	fresh := newTables()
 	t.ended, t.replicas, t.requestOrder = fresh.ended, fresh.replicas, fresh.requestOrder
 	t.membershipKeys, t.lockouts = present.membershipKeys, present.lockouts
+	t.invitations = present.closeInvitations(invitationVoid, func(*slimcppb.Invitation) bool { return true })
 	t.history = present.history // what was done since the file was saved was done
 	// The present tables belong to a view: they are read, not copied.
 	for replica := range scan(present.replicas) {

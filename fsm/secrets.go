@@ -120,11 +120,11 @@ func (t *tables) mapSecrets(replace func(*slimcppb.GroupSecret) *slimcppb.GroupS
 	}
 }
 
-// Backup returns the snapshot as it leaves the cluster: without the membership keys, which
-// no restore needs.
+// Backup returns the snapshot as it leaves the cluster: without the membership keys and the
+// invitations, which no restore needs.
 func (s *Snapshot) Backup() *Snapshot {
 	backup := *s
-	backup.tables.membershipKeys = nil
+	backup.tables.membershipKeys, backup.tables.invitations = nil, nil
 	return &backup
 }
 

@@ -80,7 +80,7 @@ func (t *tables) records() iter.Seq[*slimcppb.SnapshotRecord] {
 			ClockUnixNanos: timeToProto(t.meta.Clock),
 			LeaderTerm:     t.meta.LeaderTerm, LeaderReplica: t.meta.LeaderReplica, LeaderBoot: t.meta.LeaderBoot,
 			TreesRevision: t.meta.TreesRevision, FleetRevision: t.meta.FleetRevision, MembershipKeys: t.membershipKeys,
-			ImportedDatabase: t.meta.ImportedDatabase, Lockouts: t.lockouts,
+			ImportedDatabase: t.meta.ImportedDatabase, Lockouts: t.lockouts, Invitations: t.invitations,
 		}
 		var described *service // at its first instance
 		_ = yield(&slimcppb.SnapshotRecord{Record: &slimcppb.SnapshotRecord_State{State: state}}) &&

@@ -111,9 +111,10 @@ type tables struct {
 	// history are the last changes that somebody asked for. Its elements are never
 	// overwritten, so copies share them: a table would cost a copy with every command.
 	history []*ChangeRecord
-	// membershipKeys is replaced too, never changed.
+	// These lists are replaced too, never changed.
 	membershipKeys []*slimcppb.MembershipKey
 	lockouts       Lockouts
+	invitations    []*slimcppb.Invitation
 
 	sessions    table[sessionKey]   // live sessions
 	members     table[groupNodeKey] // nodes of a group

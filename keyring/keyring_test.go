@@ -182,3 +182,15 @@ func TestSecretOfALostKeyCanBeSetAgain(t *testing.T) {
 		}
 	}
 }
+
+func TestRotationTakesTheOldSecretAlong(t *testing.T) {
+	s, keys := newState(t, fsm.SchemaVersion), ring("one")
+	encrypted, _ := keys.Encrypt(s.View(), "a", []byte("another "+secret))
+	s.apply(&slimcppb.Command{Payload: &slimcppb.Command_AddGroup{AddGroup: &slimcppb.AddGroup{Secret: encrypted, KeepOldNanos: 7}}})
+	s.apply(keys.Rotation(s.View()))
+	stored, _ := s.View().Secret("a")
+	old, err := keys.Decrypt(stored.Old)
+	if err != nil || string(old) != secret || stored.Old.GetKeyId() != stored.KeyID || stored.Old.GetUntilUnixNanos() != 7 || keys.Note(s.View()) != "" {
+		t.Errorf("the old secret is %v: %v", stored.Old, err)
+	}
+}

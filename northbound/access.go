@@ -51,13 +51,16 @@ var neededRoles = map[string]caller.Role{
 	slimcppb.FleetService_UndrainNode_FullMethodName:                     caller.Operator,
 	slimcppb.FleetService_ForgetNode_FullMethodName:                      caller.Operator,
 	slimcppb.FleetService_ForgetGroup_FullMethodName:                     caller.Operator,
+	slimcppb.SiteService_ListInvitations_FullMethodName:                  caller.Operator,
 	slimcppb.ClusterService_ListChanges_FullMethodName:                   caller.Operator,
 
 	// These need Admin where a file manages the topology: see changeSite.
-	slimcppb.SiteService_SetSecret_FullMethodName:    caller.Operator,
-	slimcppb.SiteService_RemoveSecret_FullMethodName: caller.Operator,
-	slimcppb.SiteService_Evict_FullMethodName:        caller.Operator,
-	slimcppb.SiteService_Allow_FullMethodName:        caller.Operator,
+	slimcppb.SiteService_SetSecret_FullMethodName:        caller.Operator,
+	slimcppb.SiteService_RemoveSecret_FullMethodName:     caller.Operator,
+	slimcppb.SiteService_Evict_FullMethodName:            caller.Operator,
+	slimcppb.SiteService_Invite_FullMethodName:           caller.Operator,
+	slimcppb.SiteService_RevokeInvitation_FullMethodName: caller.Operator,
+	slimcppb.SiteService_Allow_FullMethodName:            caller.Operator,
 
 	slimcppb.ClusterService_ApplyFleetConfig_FullMethodName:   caller.Admin,
 	slimcppb.ClusterService_Init_FullMethodName:               caller.Admin,
@@ -71,6 +74,7 @@ var neededRoles = map[string]caller.Role{
 	slimcppb.ClusterService_FinalizeUpgrade_FullMethodName:    caller.Admin,
 	slimcppb.ClusterService_SaveSnapshot_FullMethodName:       caller.Admin,
 	slimcppb.ClusterService_RestoreSnapshot_FullMethodName:    caller.Admin,
+	slimcppb.SiteService_Redeem_FullMethodName:                caller.Admin, // Sites call it on the southbound port.
 	slimcppb.MonitorService_Logs_FullMethodName:               caller.Admin,
 	slimcppb.MonitorService_LogLevel_FullMethodName:           caller.Admin,
 	slimcppb.MonitorService_Diagnostics_FullMethodName:        caller.Admin,

@@ -91,6 +91,7 @@ func codeOf(err error) codes.Code {
 		{cluster.ErrUnknownOutcome, codes.Aborted},
 		{errArgument, codes.InvalidArgument},
 		{errState, codes.FailedPrecondition},
+		{fsm.ErrInvitation, codes.FailedPrecondition},
 		{errRole, codes.PermissionDenied},
 		{errNotFound, codes.NotFound},
 		{fsm.ErrUnknownNode, codes.NotFound},

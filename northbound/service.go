@@ -57,6 +57,8 @@ type Options struct {
 	// TrustReplicas: only members of the cluster can pass calls on, so what they say of
 	// their callers counts.
 	TrustReplicas bool
+	// CannotInvite says why no southbound listener of this replica redeems invitations; empty if one does.
+	CannotInvite string
 	// Memory is for long answers of other replicas; nil: as much as without a limit of
 	// memory.
 	Memory *budget.Memory
@@ -92,6 +94,8 @@ type Service struct {
 	notes         func() []string
 	provisional   func() []string
 	trustReplicas bool
+	cannotInvite  string
+	redeeming     *budget.Quota
 	memory        *budget.Memory
 	logger        hclog.Logger
 	audit         hclog.Logger
@@ -119,6 +123,8 @@ func NewService(options Options) *Service {
 		notes:         options.Notes,
 		provisional:   options.Provisional,
 		trustReplicas: options.TrustReplicas,
+		cannotInvite:  options.CannotInvite,
+		redeeming:     budget.NewQuota(maxRedeeming),
 		memory:        cmp.Or(options.Memory, budget.NewAnswersMemory(0)),
 		logger:        cmp.Or(options.Logger, hclog.NewNullLogger()),
 		now:           options.Now,

@@ -2,13 +2,21 @@ package northbound
 
 import (
 	"context"
+	"net"
+	"slices"
 	"strings"
+	"sync"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/status"
+	"google.golang.org/grpc/test/bufconn"
 
+	"github.com/slim-cp/slim-cp/budget"
 	"github.com/slim-cp/slim-cp/caller"
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/keyring"
@@ -48,6 +56,8 @@ func TestSitesNeedAnAdminWhereAFileManagesTheTopology(t *testing.T) {
 			errorOf(sites.SetSecret(ctx, &slimcppb.SetSecretRequest{Group: "a", Secret: goodSecret})),
 			errorOf(sites.Evict(ctx, &slimcppb.EvictRequest{Group: "a"})),
 			errorOf(sites.Allow(ctx, &slimcppb.AllowRequest{Group: "a"})),
+			errorOf(sites.Invite(ctx, &slimcppb.InviteRequest{Group: "b", CodeHash: []byte(goodSecret), LifeNanos: int64(time.Hour)})),
+			errorOf(sites.RevokeInvitation(ctx, &slimcppb.RevokeInvitationRequest{Id: fsm.InvitationID([]byte(goodSecret))})),
 			errorOf(sites.RemoveSecret(ctx, &slimcppb.RemoveSecretRequest{Group: "a"})),
 		} {
 			if status.Code(err) != c.want || err != nil && (!strings.Contains(err.Error(), "requires the role admin") || f.view().Index() != before) {
@@ -110,4 +120,61 @@ func TestEvictRefusesWhatNamesNobody(t *testing.T) {
 	if _, err := sites.Evict(t.Context(), &slimcppb.EvictRequest{NodeId: "berlin/2", Force: true}); err != nil || f.view().Evicted("berlin", "1") {
 		t.Errorf("forced: %v", err)
 	}
+}
+
+// strangers gives each connection the address of one host.
+type strangers struct{ net.Listener }
+
+type stranger struct{ net.Conn }
+
+func (l strangers) Accept() (net.Conn, error) {
+	conn, err := l.Listener.Accept()
+	return stranger{conn}, err
+}
+
+func (stranger) RemoteAddr() net.Addr { return &net.TCPAddr{IP: net.IPv4(127, 0, 0, 2), Port: 9} }
+
+func TestStrangersCanOnlyRedeemAndAreBounded(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := fleetWithSecret(t)
+		server, listener, before := grpc.NewServer(grpc.InTapHandle(budget.Opened)), bufconn.Listen(1<<16), f.view().Index()
+		NewService(f.options()).RegisterRedeem(server)
+		go func() { _ = server.Serve(budget.NewConnections(8, 0).Listen(strangers{listener})) }()
+		defer server.Stop()
+		connection, err := grpc.NewClient("passthrough:///replica", grpc.WithTransportCredentials(insecure.NewCredentials()),
+			grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return listener.DialContext(ctx) }))
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer connection.Close()
+		for method, streams := range methods() {
+			if err := call(t, connection, method, streams); (status.Code(err) == codes.Unimplemented) == strings.HasSuffix(method, "/Redeem") {
+				t.Errorf("%s: %v", method, err)
+			}
+		}
+		guess := func() codes.Code {
+			return status.Code(errorOf(slimcppb.NewSiteServiceClient(connection).Redeem(t.Context(), &slimcppb.RedeemRequest{Code: []byte("guess"), Secret: goodSecret})))
+		}
+		begun := time.Now()
+		for range 200 {
+			if code := guess(); code != codes.FailedPrecondition {
+				t.Fatalf("a wrong code gives %v", code)
+			}
+		}
+		if took := time.Since(begun); took < 100*time.Second/redemptionsPerSecond {
+			t.Errorf("200 guesses took %v", took)
+		}
+		var calls sync.WaitGroup
+		answers := make([]codes.Code, 4*maxHostRedeeming)
+		for i := range answers {
+			calls.Go(func() { answers[i] = guess() })
+		}
+		calls.Wait()
+		if served := len(slices.DeleteFunc(answers, func(code codes.Code) bool { return code == codes.ResourceExhausted })); served != maxHostRedeeming {
+			t.Errorf("%d calls of one host were served at once", served)
+		}
+		if f.view().Index() != before {
+			t.Error("a stranger has written to the log")
+		}
+	})
 }

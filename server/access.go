@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/slim-cp/slim-cp/auth/login"
 	"github.com/slim-cp/slim-cp/caller"
@@ -95,4 +96,25 @@ func nodesLogin(users *login.Login) southbound.Login {
 		}
 		return err
 	}
+}
+
+// cannotRedeem says why none of some southbound listeners can serve an invited site, "" if one can.
+// Such a site has no credentials yet, sends a secret, and must be able to check the certificate.
+func cannotRedeem(listeners ...config.Listener) string {
+	var reasons []string
+	for _, l := range listeners {
+		switch {
+		case l.TLS.Insecure:
+			reasons = append(reasons, l.Key+" has no TLS")
+		case l.TLS.ClientCA.Type != config.SourceNone:
+			reasons = append(reasons, l.Key+" has client_ca")
+		case l.Auth.Type != config.AuthNone:
+			reasons = append(reasons, l.Key+" has auth")
+		case l.TLS.Source.Type == config.SourceSPIRE:
+			reasons = append(reasons, l.Key+" has its certificate from SPIRE")
+		default:
+			return ""
+		}
+	}
+	return strings.Join(reasons, ", ")
 }

@@ -59,6 +59,7 @@ func (s *Server) listen() (*grpcServers, error) {
 		Notes:         s.notes,
 		Provisional:   s.nodes.Provisional,
 		TrustReplicas: s.trustsReplicas(),
+		CannotInvite:  cannotRedeem(s.settings.Southbound...),
 		Memory:        s.answersMemory,
 		Logger:        s.logger.Named("northbound"),
 		Changes:       s.audit.changes,
@@ -108,6 +109,9 @@ func (s *Server) listen() (*grpcServers, error) {
 		clients := s.certificates.add(settings.Key, security, func(valid bool) error { return all.certify(each, valid) })
 		each.grpc = grpc.NewServer(append(s.nodes.ServerOptions(), s.listenerOptions(settings, security, clients)...)...)
 		s.nodes.Register(each.grpc, nodesLogin(users))
+		if cannotRedeem(settings) == "" {
+			service.RegisterRedeem(each.grpc)
+		}
 		northbound.RegisterIntrospection(each.grpc, s.health)
 		all.south = append(all.south, each)
 	}

@@ -1,13 +1,19 @@
 package southbound_test
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
 	"time"
 
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/test/bufconn"
+
 	"github.com/slim-cp/slim-cp/fsm"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/southbound"
 )
 
 func (r *rig) lockouts() fsm.Lockouts { return r.replica.store.View().Lockouts(time.Now()) }
@@ -80,4 +86,20 @@ func TestRefusalsCostFewWrites(t *testing.T) {
 			t.Errorf("%d of 500 refusals at once were written", n)
 		}
 	})
+}
+
+func TestNodeThatFailsItsLoginIsALockoutWithoutAnID(t *testing.T) {
+	for heldBack, reason := range map[bool]error{false: errors.New("wrong password"), true: southbound.ErrAuthUnavailable} {
+		run(t, func(t *testing.T, r *rig) {
+			server, conns := grpc.NewServer(), bufconn.Listen(1<<16)
+			r.service.Register(server, func(context.Context) error { return reason })
+			go func() { _ = server.Serve(conns) }()
+			defer server.Stop()
+			(&rig{t: t, conns: conns}).open(true)
+			pass(time.Minute)
+			if all := r.lockouts(); len(all) != 1 || all[0].GetAddress() == "" || all[0].GetHeldBack() != heldBack || !strings.Contains(all[0].GetReason(), reason.Error()) {
+				t.Errorf("the lockouts are %v", all)
+			}
+		})
+	}
 }

@@ -51,6 +51,11 @@ slim-cp group remove berlin
 slim-cp group evict berlin
 slim-cp group allow berlin
 slim-cp eviction list
+slim-cp group invite berlin --address slim-cp.example.org:50052 --ca-file ca.pem > berlin.invitation
+slim-cp group join -   # reads the invitation from standard input
+slim-cp group join - --kubernetes --image registry.example.org/slim-cp:0.3.0
+slim-cp invitation list
+slim-cp invitation revoke 5d41402abc4b
 slim-cp group forget berlin
 slim-cp topology show > fleet.yaml
 slim-cp topology apply fleet.yaml --dry-run --exit-code   # in CI

@@ -48,7 +48,7 @@ func domainMethods() membershipMethods {
 func (t *tree) membershipCommands() []*cobra.Command {
 	group := t.membershipCommand(groupNoun(), groupMethods())
 	if t.vocabulary.membership == groupNoun() {
-		group.AddCommand(t.forgetGroupCommand())
+		group.AddCommand(t.forgetGroupCommand(), t.inviteCommand(), t.joinGroupCommand())
 		group.AddCommand(t.evictionCommands("Group", "NAME", t.groupNames)...)
 		return []*cobra.Command{group}
 	}

@@ -52,7 +52,7 @@ func NewCommands(options Options) []*cobra.Command {
 	}
 	commands = append(commands, t.membershipCommands()...)
 	if options.Dialect == SlimCP {
-		commands = append(commands, t.evictionCommand(), t.nameCommand(), t.topologyCommand(), t.explainCommand(), t.statusCommand(), t.eventsCommand(),
+		commands = append(commands, t.invitationCommand(), t.evictionCommand(), t.nameCommand(), t.topologyCommand(), t.explainCommand(), t.statusCommand(), t.eventsCommand(),
 			t.clusterCommand(options.Offline...), t.snapshotCommand(), t.auditCommand(),
 			t.monitorCommand(), t.logLevelCommand(), t.debugCommand(), t.pingCommand())
 		t.addWatchFlags(commands)

@@ -5,6 +5,8 @@ package deploy_test
 import (
 	"os"
 	"testing"
+
+	"github.com/slim-cp/slim-cp/internal/site"
 )
 
 // nodeChart has the parts of a rendered node chart that the patch relies on.
@@ -35,4 +37,25 @@ func patchNodeChart(t *testing.T, api apiServer) {
 	if field(pod, "initContainers 0 restartPolicy") != "Always" || at(pod, "containers slim volumeMounts sidecar-settings") != nil {
 		t.Errorf("the sidecar does not run beside the node, or the node can read its secrets: %v", pod)
 	}
+	applyJoinedSite(t, api)
+}
+
+// applyJoinedSite checks what "group join --kubernetes" writes.
+func applyJoinedSite(t *testing.T, api apiServer) {
+	t.Helper()
+	files, err := site.Site{
+		Group: "berlin", Secret: "secret", Addresses: []string{"cp.example.org:50052"}, Listen: "0.0.0.0:46357", Sidecar: "127.0.0.1:46360",
+		Kubernetes: true, Image: "registry.example.org:5000/slim-cp:1",
+	}.Files()
+	check(t, err)
+	folder := t.TempDir()
+	for name, content := range files {
+		write(t, folder, name, string(content))
+	}
+	write(t, folder, "chart.yaml", nodeChart)
+	objects := parseObjects(t, run(t, "kubectl", "kustomize", folder))
+	for _, name := range []string{"Deployment/slim", "Secret/slim-site", "Secret/slim-cp-sidecar"} {
+		check(t, api.validate(namespace, objects[name]))
+	}
+	wantText(t, field(objects["Deployment/slim"], "spec template spec initContainers 0 image"), "registry.example.org:5000/slim-cp:1")
 }

@@ -21,6 +21,7 @@ import (
 	"github.com/slim-cp/slim-cp/config"
 	"github.com/slim-cp/slim-cp/dataplane"
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/logging"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/server"
 	"github.com/slim-cp/slim-cp/test/suite"
@@ -51,6 +52,7 @@ type ensemble struct {
 	dirs     map[string]string
 	datapath *dataplane.Network
 	nodes    []*dataplane.Node
+	logged   sharedText
 	settings
 
 	mu       sync.Mutex
@@ -64,6 +66,7 @@ type settings struct {
 	graces  *slimcppb.Graces
 	// topology is that section of the file, nodeTLS the southbound listener's, and more are further ones.
 	topology, nodeTLS, more string
+	keepsLog                bool // The replicas log everything to ensemble.logged.
 }
 
 func defaults() settings {
@@ -199,8 +202,13 @@ func (e *ensemble) start(name string) *replica {
 		e.t.Fatal(err)
 	}
 	r := &replica{name: name}
+	log := logging.New(&e.logged, hclog.Debug, false)
+	logger := e.logger(name)
+	if e.keepsLog {
+		logger = log.Logger()
+	}
 	r.server = server.New(server.Options{
-		Config: file, Version: "test", Logger: e.logger(name), Overrides: server.Overrides{
+		Config: file, Version: "test", Logger: logger, Log: log, Overrides: server.Overrides{
 			Dial: e.links.dialer(name), Corruption: r.corruption, DepartureHold: e.hold,
 			LeaderTimeout: orphanTimeout, OrphanTimeout: orphanTimeout, OrphanSpread: orphanSpread,
 		},

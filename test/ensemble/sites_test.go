@@ -32,8 +32,11 @@ func siteSettings(topology string) settings {
 }
 
 // prove starts a node that presents tokens made with a secret. It tries the replicas in order.
-func (e *ensemble) prove(group, id, secret string) *dataplane.Node {
+func (e *ensemble) prove(group, id, secret string, changes ...func(*dataplane.NodeOptions)) *dataplane.Node {
 	return e.joinWith(group, id, func(options *dataplane.NodeOptions) {
+		for _, change := range changes {
+			change(options)
+		}
 		options.Credentials = func() string {
 			token, _ := auth.SignToken([]byte(secret), group, id, time.Now())
 			return token

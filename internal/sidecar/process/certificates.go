@@ -23,12 +23,19 @@ import (
 // authorityFile is written last, so a directory that has it is complete.
 const authorityFile = "ca.pem"
 
+// Prepare makes the certificates of a sidecar and its node, unless a directory has them. With them
+// the node can start first.
+func Prepare(dir string, listen net.IP) error {
+	if _, err := os.Stat(filepath.Join(dir, authorityFile)); errors.Is(err, fs.ErrNotExist) {
+		return makeFiles(dir, listen)
+	}
+	return nil
+}
+
 // loadOrMake returns the TLS settings of the listener, which admit only the node's certificate.
 func loadOrMake(ctx context.Context, dir string, listen net.IP) (*tls.Config, error) {
-	if _, err := os.Stat(filepath.Join(dir, authorityFile)); errors.Is(err, fs.ErrNotExist) {
-		if err := makeFiles(dir, listen); err != nil {
-			return nil, err
-		}
+	if err := Prepare(dir, listen); err != nil {
+		return nil, err
 	}
 	config, err := load(ctx, dir, listen)
 	if err != nil {

@@ -132,6 +132,9 @@ type Command struct {
 	//	*Command_Evict
 	//	*Command_Allow
 	//	*Command_NoteLockouts
+	//	*Command_Invite
+	//	*Command_Revoke
+	//	*Command_Redeem
 	Payload       isCommand_Payload `protobuf_oneof:"payload"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -637,6 +640,33 @@ func (x *Command) GetNoteLockouts() *NoteLockouts {
 	return nil
 }
 
+func (x *Command) GetInvite() *Invite {
+	if x != nil {
+		if x, ok := x.Payload.(*Command_Invite); ok {
+			return x.Invite
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetRevoke() *Revoke {
+	if x != nil {
+		if x, ok := x.Payload.(*Command_Revoke); ok {
+			return x.Revoke
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetRedeem() *Redeem {
+	if x != nil {
+		if x, ok := x.Payload.(*Command_Redeem); ok {
+			return x.Redeem
+		}
+	}
+	return nil
+}
+
 type isCommand_Payload interface {
 	isCommand_Payload()
 }
@@ -825,6 +855,18 @@ type Command_NoteLockouts struct {
 	NoteLockouts *NoteLockouts `protobuf:"bytes,82,opt,name=note_lockouts,json=noteLockouts,proto3,oneof"`
 }
 
+type Command_Invite struct {
+	Invite *Invite `protobuf:"bytes,83,opt,name=invite,proto3,oneof"`
+}
+
+type Command_Revoke struct {
+	Revoke *Revoke `protobuf:"bytes,84,opt,name=revoke,proto3,oneof"`
+}
+
+type Command_Redeem struct {
+	Redeem *Redeem `protobuf:"bytes,85,opt,name=redeem,proto3,oneof"`
+}
+
 func (*Command_RegisterNode) isCommand_Payload() {}
 
 func (*Command_SessionLost) isCommand_Payload() {}
@@ -916,6 +958,12 @@ func (*Command_Evict) isCommand_Payload() {}
 func (*Command_Allow) isCommand_Payload() {}
 
 func (*Command_NoteLockouts) isCommand_Payload() {}
+
+func (*Command_Invite) isCommand_Payload() {}
+
+func (*Command_Revoke) isCommand_Payload() {}
+
+func (*Command_Redeem) isCommand_Payload() {}
 
 // RegisterNode opens a session (protocol S1, S2, A9).
 type RegisterNode struct {
@@ -3418,6 +3466,173 @@ func (x *Allow) GetNode() string {
 	return ""
 }
 
+// Invite opens an invitation (protocol A11). Schema 6.
+type Invite struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Group         string                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
+	CodeHash      []byte                 `protobuf:"bytes,2,opt,name=code_hash,json=codeHash,proto3" json:"code_hash,omitempty"`
+	LifeNanos     int64                  `protobuf:"varint,3,opt,name=life_nanos,json=lifeNanos,proto3" json:"life_nanos,omitempty"`
+	Replace       bool                   `protobuf:"varint,4,opt,name=replace,proto3" json:"replace,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Invite) Reset() {
+	*x = Invite{}
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[41]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Invite) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Invite) ProtoMessage() {}
+
+func (x *Invite) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[41]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Invite.ProtoReflect.Descriptor instead.
+func (*Invite) Descriptor() ([]byte, []int) {
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{41}
+}
+
+func (x *Invite) GetGroup() string {
+	if x != nil {
+		return x.Group
+	}
+	return ""
+}
+
+func (x *Invite) GetCodeHash() []byte {
+	if x != nil {
+		return x.CodeHash
+	}
+	return nil
+}
+
+func (x *Invite) GetLifeNanos() int64 {
+	if x != nil {
+		return x.LifeNanos
+	}
+	return 0
+}
+
+func (x *Invite) GetReplace() bool {
+	if x != nil {
+		return x.Replace
+	}
+	return false
+}
+
+// Revoke closes an open invitation. Schema 6.
+type Revoke struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Revoke) Reset() {
+	*x = Revoke{}
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[42]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Revoke) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Revoke) ProtoMessage() {}
+
+func (x *Revoke) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[42]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Revoke.ProtoReflect.Descriptor instead.
+func (*Revoke) Descriptor() ([]byte, []int) {
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{42}
+}
+
+func (x *Revoke) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+// Redeem uses an invitation up, and sets its group's secret. Schema 6.
+type Redeem struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	CodeHash      []byte                 `protobuf:"bytes,1,opt,name=code_hash,json=codeHash,proto3" json:"code_hash,omitempty"`
+	Secret        *GroupSecret           `protobuf:"bytes,2,opt,name=secret,proto3" json:"secret,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Redeem) Reset() {
+	*x = Redeem{}
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[43]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Redeem) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Redeem) ProtoMessage() {}
+
+func (x *Redeem) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[43]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Redeem.ProtoReflect.Descriptor instead.
+func (*Redeem) Descriptor() ([]byte, []int) {
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{43}
+}
+
+func (x *Redeem) GetCodeHash() []byte {
+	if x != nil {
+		return x.CodeHash
+	}
+	return nil
+}
+
+func (x *Redeem) GetSecret() *GroupSecret {
+	if x != nil {
+		return x.Secret
+	}
+	return nil
+}
+
 // NoteLockouts records whom a replica has refused or holds back (protocol A10). Schema 6.
 type NoteLockouts struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -3428,7 +3643,7 @@ type NoteLockouts struct {
 
 func (x *NoteLockouts) Reset() {
 	*x = NoteLockouts{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[41]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3440,7 +3655,7 @@ func (x *NoteLockouts) String() string {
 func (*NoteLockouts) ProtoMessage() {}
 
 func (x *NoteLockouts) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[41]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3453,7 +3668,7 @@ func (x *NoteLockouts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NoteLockouts.ProtoReflect.Descriptor instead.
 func (*NoteLockouts) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{41}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *NoteLockouts) GetLockouts() []*Lockout {
@@ -3473,7 +3688,7 @@ type ExpireNodes struct {
 
 func (x *ExpireNodes) Reset() {
 	*x = ExpireNodes{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[42]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3485,7 +3700,7 @@ func (x *ExpireNodes) String() string {
 func (*ExpireNodes) ProtoMessage() {}
 
 func (x *ExpireNodes) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[42]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3498,7 +3713,7 @@ func (x *ExpireNodes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExpireNodes.ProtoReflect.Descriptor instead.
 func (*ExpireNodes) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{42}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *ExpireNodes) GetNodeIds() []string {
@@ -3530,7 +3745,7 @@ type RecordReplica struct {
 
 func (x *RecordReplica) Reset() {
 	*x = RecordReplica{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[43]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3542,7 +3757,7 @@ func (x *RecordReplica) String() string {
 func (*RecordReplica) ProtoMessage() {}
 
 func (x *RecordReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[43]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3555,7 +3770,7 @@ func (x *RecordReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordReplica.ProtoReflect.Descriptor instead.
 func (*RecordReplica) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{43}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *RecordReplica) GetReplicaId() string {
@@ -3632,7 +3847,7 @@ type RemoveReplica struct {
 
 func (x *RemoveReplica) Reset() {
 	*x = RemoveReplica{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[44]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3644,7 +3859,7 @@ func (x *RemoveReplica) String() string {
 func (*RemoveReplica) ProtoMessage() {}
 
 func (x *RemoveReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[44]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3657,7 +3872,7 @@ func (x *RemoveReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveReplica.ProtoReflect.Descriptor instead.
 func (*RemoveReplica) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{44}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *RemoveReplica) GetReplicaId() string {
@@ -3684,7 +3899,7 @@ type AllowReplica struct {
 
 func (x *AllowReplica) Reset() {
 	*x = AllowReplica{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[45]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3696,7 +3911,7 @@ func (x *AllowReplica) String() string {
 func (*AllowReplica) ProtoMessage() {}
 
 func (x *AllowReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[45]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3709,7 +3924,7 @@ func (x *AllowReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AllowReplica.ProtoReflect.Descriptor instead.
 func (*AllowReplica) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{45}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *AllowReplica) GetName() string {
@@ -3729,7 +3944,7 @@ type EncryptSecrets struct {
 
 func (x *EncryptSecrets) Reset() {
 	*x = EncryptSecrets{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[46]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3741,7 +3956,7 @@ func (x *EncryptSecrets) String() string {
 func (*EncryptSecrets) ProtoMessage() {}
 
 func (x *EncryptSecrets) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[46]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3754,7 +3969,7 @@ func (x *EncryptSecrets) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EncryptSecrets.ProtoReflect.Descriptor instead.
 func (*EncryptSecrets) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{46}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *EncryptSecrets) GetSecrets() []*EncryptedSecret {
@@ -3776,7 +3991,7 @@ type EncryptedSecret struct {
 
 func (x *EncryptedSecret) Reset() {
 	*x = EncryptedSecret{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[47]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3788,7 +4003,7 @@ func (x *EncryptedSecret) String() string {
 func (*EncryptedSecret) ProtoMessage() {}
 
 func (x *EncryptedSecret) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[47]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3801,7 +4016,7 @@ func (x *EncryptedSecret) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EncryptedSecret.ProtoReflect.Descriptor instead.
 func (*EncryptedSecret) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{47}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *EncryptedSecret) GetSecret() *GroupSecret {
@@ -3836,7 +4051,7 @@ type FinalizeUpgrade struct {
 
 func (x *FinalizeUpgrade) Reset() {
 	*x = FinalizeUpgrade{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[48]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3848,7 +4063,7 @@ func (x *FinalizeUpgrade) String() string {
 func (*FinalizeUpgrade) ProtoMessage() {}
 
 func (x *FinalizeUpgrade) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[48]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3861,7 +4076,7 @@ func (x *FinalizeUpgrade) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinalizeUpgrade.ProtoReflect.Descriptor instead.
 func (*FinalizeUpgrade) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{48}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *FinalizeUpgrade) GetSchema() uint32 {
@@ -3888,7 +4103,7 @@ type Checkpoint struct {
 
 func (x *Checkpoint) Reset() {
 	*x = Checkpoint{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[49]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3900,7 +4115,7 @@ func (x *Checkpoint) String() string {
 func (*Checkpoint) ProtoMessage() {}
 
 func (x *Checkpoint) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[49]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3913,7 +4128,7 @@ func (x *Checkpoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Checkpoint.ProtoReflect.Descriptor instead.
 func (*Checkpoint) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{49}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{52}
 }
 
 // HoldReplica notes whether an operator keeps a replica from voting, so that
@@ -3928,7 +4143,7 @@ type HoldReplica struct {
 
 func (x *HoldReplica) Reset() {
 	*x = HoldReplica{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[50]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3940,7 +4155,7 @@ func (x *HoldReplica) String() string {
 func (*HoldReplica) ProtoMessage() {}
 
 func (x *HoldReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[50]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3953,7 +4168,7 @@ func (x *HoldReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldReplica.ProtoReflect.Descriptor instead.
 func (*HoldReplica) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{50}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *HoldReplica) GetReplicaId() string {
@@ -3985,7 +4200,7 @@ type Probe struct {
 
 func (x *Probe) Reset() {
 	*x = Probe{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[51]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3997,7 +4212,7 @@ func (x *Probe) String() string {
 func (*Probe) ProtoMessage() {}
 
 func (x *Probe) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[51]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4010,7 +4225,7 @@ func (x *Probe) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Probe.ProtoReflect.Descriptor instead.
 func (*Probe) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{51}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *Probe) GetConfirmed() []*ConfirmedIndex {
@@ -4037,7 +4252,7 @@ type MakeLinks struct {
 
 func (x *MakeLinks) Reset() {
 	*x = MakeLinks{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[52]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4049,7 +4264,7 @@ func (x *MakeLinks) String() string {
 func (*MakeLinks) ProtoMessage() {}
 
 func (x *MakeLinks) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[52]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4062,7 +4277,7 @@ func (x *MakeLinks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MakeLinks.ProtoReflect.Descriptor instead.
 func (*MakeLinks) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{52}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{55}
 }
 
 // Note has no effect but that its caller is in the history: of a change that no command
@@ -4075,7 +4290,7 @@ type Note struct {
 
 func (x *Note) Reset() {
 	*x = Note{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[53]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4087,7 +4302,7 @@ func (x *Note) String() string {
 func (*Note) ProtoMessage() {}
 
 func (x *Note) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[53]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4100,7 +4315,7 @@ func (x *Note) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Note.ProtoReflect.Descriptor instead.
 func (*Note) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{53}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{56}
 }
 
 // ConfirmedIndex is how far a replica's log reached.
@@ -4114,7 +4329,7 @@ type ConfirmedIndex struct {
 
 func (x *ConfirmedIndex) Reset() {
 	*x = ConfirmedIndex{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[54]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4126,7 +4341,7 @@ func (x *ConfirmedIndex) String() string {
 func (*ConfirmedIndex) ProtoMessage() {}
 
 func (x *ConfirmedIndex) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[54]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4139,7 +4354,7 @@ func (x *ConfirmedIndex) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmedIndex.ProtoReflect.Descriptor instead.
 func (*ConfirmedIndex) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{54}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *ConfirmedIndex) GetReplicaId() string {
@@ -4170,7 +4385,7 @@ type ImportDatabase struct {
 
 func (x *ImportDatabase) Reset() {
 	*x = ImportDatabase{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[55]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4182,7 +4397,7 @@ func (x *ImportDatabase) String() string {
 func (*ImportDatabase) ProtoMessage() {}
 
 func (x *ImportDatabase) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[55]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4195,7 +4410,7 @@ func (x *ImportDatabase) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportDatabase.ProtoReflect.Descriptor instead.
 func (*ImportDatabase) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{55}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *ImportDatabase) GetSha256() string {
@@ -4238,7 +4453,7 @@ type ImportedSegment struct {
 
 func (x *ImportedSegment) Reset() {
 	*x = ImportedSegment{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[56]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4250,7 +4465,7 @@ func (x *ImportedSegment) String() string {
 func (*ImportedSegment) ProtoMessage() {}
 
 func (x *ImportedSegment) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[56]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4263,7 +4478,7 @@ func (x *ImportedSegment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportedSegment.ProtoReflect.Descriptor instead.
 func (*ImportedSegment) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{56}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *ImportedSegment) GetName() string {
@@ -4286,7 +4501,7 @@ const file_proto_slimcp_v1_entry_proto_rawDesc = "" +
 	"\n" +
 	"\x1bproto/slimcp/v1/entry.proto\x12\tslimcp.v1\x1a\x1bproto/slimcp/v1/types.proto\"7\n" +
 	"\x05Entry\x12.\n" +
-	"\bcommands\x18\x01 \x03(\v2\x12.slimcp.v1.CommandR\bcommands\"\xa7\x17\n" +
+	"\bcommands\x18\x01 \x03(\v2\x12.slimcp.v1.CommandR\bcommands\"\xae\x18\n" +
 	"\aCommand\x12\x16\n" +
 	"\x06schema\x18\x01 \x01(\rR\x06schema\x12\x1e\n" +
 	"\n" +
@@ -4353,7 +4568,10 @@ const file_proto_slimcp_v1_entry_proto_rawDesc = "" +
 	"\fhold_session\x18B \x01(\v2\x16.slimcp.v1.HoldSessionH\x00R\vholdSession\x12(\n" +
 	"\x05evict\x18P \x01(\v2\x10.slimcp.v1.EvictH\x00R\x05evict\x12(\n" +
 	"\x05allow\x18Q \x01(\v2\x10.slimcp.v1.AllowH\x00R\x05allow\x12>\n" +
-	"\rnote_lockouts\x18R \x01(\v2\x17.slimcp.v1.NoteLockoutsH\x00R\fnoteLockoutsB\t\n" +
+	"\rnote_lockouts\x18R \x01(\v2\x17.slimcp.v1.NoteLockoutsH\x00R\fnoteLockouts\x12+\n" +
+	"\x06invite\x18S \x01(\v2\x11.slimcp.v1.InviteH\x00R\x06invite\x12+\n" +
+	"\x06revoke\x18T \x01(\v2\x11.slimcp.v1.RevokeH\x00R\x06revoke\x12+\n" +
+	"\x06redeem\x18U \x01(\v2\x11.slimcp.v1.RedeemH\x00R\x06redeemB\t\n" +
 	"\apayload\"\x87\x04\n" +
 	"\fRegisterNode\x120\n" +
 	"\asession\x18\x01 \x01(\v2\x16.slimcp.v1.SessionNameR\asession\x12\x14\n" +
@@ -4539,7 +4757,18 @@ const file_proto_slimcp_v1_entry_proto_rawDesc = "" +
 	"\x04node\x18\x02 \x01(\tR\x04node\"1\n" +
 	"\x05Allow\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x12\n" +
-	"\x04node\x18\x02 \x01(\tR\x04node\">\n" +
+	"\x04node\x18\x02 \x01(\tR\x04node\"t\n" +
+	"\x06Invite\x12\x14\n" +
+	"\x05group\x18\x01 \x01(\tR\x05group\x12\x1b\n" +
+	"\tcode_hash\x18\x02 \x01(\fR\bcodeHash\x12\x1d\n" +
+	"\n" +
+	"life_nanos\x18\x03 \x01(\x03R\tlifeNanos\x12\x18\n" +
+	"\areplace\x18\x04 \x01(\bR\areplace\"\x18\n" +
+	"\x06Revoke\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\"U\n" +
+	"\x06Redeem\x12\x1b\n" +
+	"\tcode_hash\x18\x01 \x01(\fR\bcodeHash\x12.\n" +
+	"\x06secret\x18\x02 \x01(\v2\x16.slimcp.v1.GroupSecretR\x06secret\">\n" +
 	"\fNoteLockouts\x12.\n" +
 	"\blockouts\x18\x01 \x03(\v2\x12.slimcp.v1.LockoutR\blockouts\"(\n" +
 	"\vExpireNodes\x12\x19\n" +
@@ -4606,7 +4835,7 @@ func file_proto_slimcp_v1_entry_proto_rawDescGZIP() []byte {
 	return file_proto_slimcp_v1_entry_proto_rawDescData
 }
 
-var file_proto_slimcp_v1_entry_proto_msgTypes = make([]protoimpl.MessageInfo, 57)
+var file_proto_slimcp_v1_entry_proto_msgTypes = make([]protoimpl.MessageInfo, 60)
 var file_proto_slimcp_v1_entry_proto_goTypes = []any{
 	(*Entry)(nil),            // 0: slimcp.v1.Entry
 	(*Command)(nil),          // 1: slimcp.v1.Command
@@ -4649,37 +4878,40 @@ var file_proto_slimcp_v1_entry_proto_goTypes = []any{
 	(*RemoveGroup)(nil),      // 38: slimcp.v1.RemoveGroup
 	(*Evict)(nil),            // 39: slimcp.v1.Evict
 	(*Allow)(nil),            // 40: slimcp.v1.Allow
-	(*NoteLockouts)(nil),     // 41: slimcp.v1.NoteLockouts
-	(*ExpireNodes)(nil),      // 42: slimcp.v1.ExpireNodes
-	(*RecordReplica)(nil),    // 43: slimcp.v1.RecordReplica
-	(*RemoveReplica)(nil),    // 44: slimcp.v1.RemoveReplica
-	(*AllowReplica)(nil),     // 45: slimcp.v1.AllowReplica
-	(*EncryptSecrets)(nil),   // 46: slimcp.v1.EncryptSecrets
-	(*EncryptedSecret)(nil),  // 47: slimcp.v1.EncryptedSecret
-	(*FinalizeUpgrade)(nil),  // 48: slimcp.v1.FinalizeUpgrade
-	(*Checkpoint)(nil),       // 49: slimcp.v1.Checkpoint
-	(*HoldReplica)(nil),      // 50: slimcp.v1.HoldReplica
-	(*Probe)(nil),            // 51: slimcp.v1.Probe
-	(*MakeLinks)(nil),        // 52: slimcp.v1.MakeLinks
-	(*Note)(nil),             // 53: slimcp.v1.Note
-	(*ConfirmedIndex)(nil),   // 54: slimcp.v1.ConfirmedIndex
-	(*ImportDatabase)(nil),   // 55: slimcp.v1.ImportDatabase
-	(*ImportedSegment)(nil),  // 56: slimcp.v1.ImportedSegment
-	(*Caller)(nil),           // 57: slimcp.v1.Caller
-	(*RenderedSegments)(nil), // 58: slimcp.v1.RenderedSegments
-	(*SessionName)(nil),      // 59: slimcp.v1.SessionName
-	(*ConnectionDetail)(nil), // 60: slimcp.v1.ConnectionDetail
-	(LossReason)(0),          // 61: slimcp.v1.LossReason
-	(*SiblingFaults)(nil),    // 62: slimcp.v1.SiblingFaults
-	(*Name)(nil),             // 63: slimcp.v1.Name
-	(*RouteWait)(nil),        // 64: slimcp.v1.RouteWait
-	(*FleetConfig)(nil),      // 65: slimcp.v1.FleetConfig
-	(*GroupSecret)(nil),      // 66: slimcp.v1.GroupSecret
-	(*Lockout)(nil),          // 67: slimcp.v1.Lockout
+	(*Invite)(nil),           // 41: slimcp.v1.Invite
+	(*Revoke)(nil),           // 42: slimcp.v1.Revoke
+	(*Redeem)(nil),           // 43: slimcp.v1.Redeem
+	(*NoteLockouts)(nil),     // 44: slimcp.v1.NoteLockouts
+	(*ExpireNodes)(nil),      // 45: slimcp.v1.ExpireNodes
+	(*RecordReplica)(nil),    // 46: slimcp.v1.RecordReplica
+	(*RemoveReplica)(nil),    // 47: slimcp.v1.RemoveReplica
+	(*AllowReplica)(nil),     // 48: slimcp.v1.AllowReplica
+	(*EncryptSecrets)(nil),   // 49: slimcp.v1.EncryptSecrets
+	(*EncryptedSecret)(nil),  // 50: slimcp.v1.EncryptedSecret
+	(*FinalizeUpgrade)(nil),  // 51: slimcp.v1.FinalizeUpgrade
+	(*Checkpoint)(nil),       // 52: slimcp.v1.Checkpoint
+	(*HoldReplica)(nil),      // 53: slimcp.v1.HoldReplica
+	(*Probe)(nil),            // 54: slimcp.v1.Probe
+	(*MakeLinks)(nil),        // 55: slimcp.v1.MakeLinks
+	(*Note)(nil),             // 56: slimcp.v1.Note
+	(*ConfirmedIndex)(nil),   // 57: slimcp.v1.ConfirmedIndex
+	(*ImportDatabase)(nil),   // 58: slimcp.v1.ImportDatabase
+	(*ImportedSegment)(nil),  // 59: slimcp.v1.ImportedSegment
+	(*Caller)(nil),           // 60: slimcp.v1.Caller
+	(*RenderedSegments)(nil), // 61: slimcp.v1.RenderedSegments
+	(*SessionName)(nil),      // 62: slimcp.v1.SessionName
+	(*ConnectionDetail)(nil), // 63: slimcp.v1.ConnectionDetail
+	(LossReason)(0),          // 64: slimcp.v1.LossReason
+	(*SiblingFaults)(nil),    // 65: slimcp.v1.SiblingFaults
+	(*Name)(nil),             // 66: slimcp.v1.Name
+	(*RouteWait)(nil),        // 67: slimcp.v1.RouteWait
+	(*FleetConfig)(nil),      // 68: slimcp.v1.FleetConfig
+	(*GroupSecret)(nil),      // 69: slimcp.v1.GroupSecret
+	(*Lockout)(nil),          // 70: slimcp.v1.Lockout
 }
 var file_proto_slimcp_v1_entry_proto_depIdxs = []int32{
 	1,  // 0: slimcp.v1.Entry.commands:type_name -> slimcp.v1.Command
-	57, // 1: slimcp.v1.Command.caller:type_name -> slimcp.v1.Caller
+	60, // 1: slimcp.v1.Command.caller:type_name -> slimcp.v1.Caller
 	2,  // 2: slimcp.v1.Command.register_node:type_name -> slimcp.v1.RegisterNode
 	5,  // 3: slimcp.v1.Command.session_lost:type_name -> slimcp.v1.SessionLost
 	6,  // 4: slimcp.v1.Command.deregister_node:type_name -> slimcp.v1.DeregisterNode
@@ -4700,19 +4932,19 @@ var file_proto_slimcp_v1_entry_proto_depIdxs = []int32{
 	36, // 19: slimcp.v1.Command.remove_edge:type_name -> slimcp.v1.RemoveEdge
 	37, // 20: slimcp.v1.Command.add_group:type_name -> slimcp.v1.AddGroup
 	38, // 21: slimcp.v1.Command.remove_group:type_name -> slimcp.v1.RemoveGroup
-	42, // 22: slimcp.v1.Command.expire_nodes:type_name -> slimcp.v1.ExpireNodes
-	43, // 23: slimcp.v1.Command.record_replica:type_name -> slimcp.v1.RecordReplica
-	44, // 24: slimcp.v1.Command.remove_replica:type_name -> slimcp.v1.RemoveReplica
-	48, // 25: slimcp.v1.Command.finalize_upgrade:type_name -> slimcp.v1.FinalizeUpgrade
-	49, // 26: slimcp.v1.Command.checkpoint:type_name -> slimcp.v1.Checkpoint
-	50, // 27: slimcp.v1.Command.hold_replica:type_name -> slimcp.v1.HoldReplica
-	58, // 28: slimcp.v1.Command.set_rendered_segments:type_name -> slimcp.v1.RenderedSegments
-	51, // 29: slimcp.v1.Command.probe:type_name -> slimcp.v1.Probe
-	52, // 30: slimcp.v1.Command.make_links:type_name -> slimcp.v1.MakeLinks
-	53, // 31: slimcp.v1.Command.note:type_name -> slimcp.v1.Note
-	45, // 32: slimcp.v1.Command.allow_replica:type_name -> slimcp.v1.AllowReplica
-	46, // 33: slimcp.v1.Command.encrypt_secrets:type_name -> slimcp.v1.EncryptSecrets
-	55, // 34: slimcp.v1.Command.import_database:type_name -> slimcp.v1.ImportDatabase
+	45, // 22: slimcp.v1.Command.expire_nodes:type_name -> slimcp.v1.ExpireNodes
+	46, // 23: slimcp.v1.Command.record_replica:type_name -> slimcp.v1.RecordReplica
+	47, // 24: slimcp.v1.Command.remove_replica:type_name -> slimcp.v1.RemoveReplica
+	51, // 25: slimcp.v1.Command.finalize_upgrade:type_name -> slimcp.v1.FinalizeUpgrade
+	52, // 26: slimcp.v1.Command.checkpoint:type_name -> slimcp.v1.Checkpoint
+	53, // 27: slimcp.v1.Command.hold_replica:type_name -> slimcp.v1.HoldReplica
+	61, // 28: slimcp.v1.Command.set_rendered_segments:type_name -> slimcp.v1.RenderedSegments
+	54, // 29: slimcp.v1.Command.probe:type_name -> slimcp.v1.Probe
+	55, // 30: slimcp.v1.Command.make_links:type_name -> slimcp.v1.MakeLinks
+	56, // 31: slimcp.v1.Command.note:type_name -> slimcp.v1.Note
+	48, // 32: slimcp.v1.Command.allow_replica:type_name -> slimcp.v1.AllowReplica
+	49, // 33: slimcp.v1.Command.encrypt_secrets:type_name -> slimcp.v1.EncryptSecrets
+	58, // 34: slimcp.v1.Command.import_database:type_name -> slimcp.v1.ImportDatabase
 	9,  // 35: slimcp.v1.Command.avoid_links:type_name -> slimcp.v1.AvoidLinks
 	8,  // 36: slimcp.v1.Command.mark_away:type_name -> slimcp.v1.MarkAway
 	10, // 37: slimcp.v1.Command.drain_node:type_name -> slimcp.v1.DrainNode
@@ -4725,49 +4957,53 @@ var file_proto_slimcp_v1_entry_proto_depIdxs = []int32{
 	3,  // 44: slimcp.v1.Command.hold_session:type_name -> slimcp.v1.HoldSession
 	39, // 45: slimcp.v1.Command.evict:type_name -> slimcp.v1.Evict
 	40, // 46: slimcp.v1.Command.allow:type_name -> slimcp.v1.Allow
-	41, // 47: slimcp.v1.Command.note_lockouts:type_name -> slimcp.v1.NoteLockouts
-	59, // 48: slimcp.v1.RegisterNode.session:type_name -> slimcp.v1.SessionName
-	60, // 49: slimcp.v1.RegisterNode.details:type_name -> slimcp.v1.ConnectionDetail
-	4,  // 50: slimcp.v1.RegisterNode.links:type_name -> slimcp.v1.ReportedLink
-	59, // 51: slimcp.v1.HoldSession.session:type_name -> slimcp.v1.SessionName
-	59, // 52: slimcp.v1.SessionLost.session:type_name -> slimcp.v1.SessionName
-	61, // 53: slimcp.v1.SessionLost.reason:type_name -> slimcp.v1.LossReason
-	59, // 54: slimcp.v1.DeregisterNode.session:type_name -> slimcp.v1.SessionName
-	59, // 55: slimcp.v1.DepartNode.last_session:type_name -> slimcp.v1.SessionName
-	59, // 56: slimcp.v1.MarkAway.last_session:type_name -> slimcp.v1.SessionName
-	59, // 57: slimcp.v1.AvoidLinks.last_session:type_name -> slimcp.v1.SessionName
-	62, // 58: slimcp.v1.SetSiblingFaults.faults:type_name -> slimcp.v1.SiblingFaults
-	59, // 59: slimcp.v1.Announce.session:type_name -> slimcp.v1.SessionName
-	18, // 60: slimcp.v1.Announce.changes:type_name -> slimcp.v1.NameChange
-	63, // 61: slimcp.v1.NameChange.name:type_name -> slimcp.v1.Name
-	59, // 62: slimcp.v1.ClaimLink.session:type_name -> slimcp.v1.SessionName
-	59, // 63: slimcp.v1.NodeReconciled.session:type_name -> slimcp.v1.SessionName
-	22, // 64: slimcp.v1.NodeReconciled.links:type_name -> slimcp.v1.LinkAck
-	23, // 65: slimcp.v1.NodeReconciled.failures:type_name -> slimcp.v1.RouteFailure
-	64, // 66: slimcp.v1.NodeReconciled.wait:type_name -> slimcp.v1.RouteWait
-	63, // 67: slimcp.v1.RouteFailure.name:type_name -> slimcp.v1.Name
-	59, // 68: slimcp.v1.Observed.session:type_name -> slimcp.v1.SessionName
-	26, // 69: slimcp.v1.Observed.links:type_name -> slimcp.v1.LinkObservation
-	25, // 70: slimcp.v1.Observed.audit:type_name -> slimcp.v1.Audit
-	63, // 71: slimcp.v1.Audit.present:type_name -> slimcp.v1.Name
-	63, // 72: slimcp.v1.Audit.absent:type_name -> slimcp.v1.Name
-	63, // 73: slimcp.v1.Audit.kept:type_name -> slimcp.v1.Name
-	29, // 74: slimcp.v1.PurgeTombstones.keys:type_name -> slimcp.v1.TombstoneKey
-	63, // 75: slimcp.v1.TombstoneKey.name:type_name -> slimcp.v1.Name
-	65, // 76: slimcp.v1.SetFleetConfig.config:type_name -> slimcp.v1.FleetConfig
-	58, // 77: slimcp.v1.SetFleetConfig.rendered:type_name -> slimcp.v1.RenderedSegments
-	66, // 78: slimcp.v1.AddGroup.secret:type_name -> slimcp.v1.GroupSecret
-	67, // 79: slimcp.v1.NoteLockouts.lockouts:type_name -> slimcp.v1.Lockout
-	47, // 80: slimcp.v1.EncryptSecrets.secrets:type_name -> slimcp.v1.EncryptedSecret
-	66, // 81: slimcp.v1.EncryptedSecret.secret:type_name -> slimcp.v1.GroupSecret
-	54, // 82: slimcp.v1.Probe.confirmed:type_name -> slimcp.v1.ConfirmedIndex
-	56, // 83: slimcp.v1.ImportDatabase.segments:type_name -> slimcp.v1.ImportedSegment
-	66, // 84: slimcp.v1.ImportDatabase.secrets:type_name -> slimcp.v1.GroupSecret
-	85, // [85:85] is the sub-list for method output_type
-	85, // [85:85] is the sub-list for method input_type
-	85, // [85:85] is the sub-list for extension type_name
-	85, // [85:85] is the sub-list for extension extendee
-	0,  // [0:85] is the sub-list for field type_name
+	44, // 47: slimcp.v1.Command.note_lockouts:type_name -> slimcp.v1.NoteLockouts
+	41, // 48: slimcp.v1.Command.invite:type_name -> slimcp.v1.Invite
+	42, // 49: slimcp.v1.Command.revoke:type_name -> slimcp.v1.Revoke
+	43, // 50: slimcp.v1.Command.redeem:type_name -> slimcp.v1.Redeem
+	62, // 51: slimcp.v1.RegisterNode.session:type_name -> slimcp.v1.SessionName
+	63, // 52: slimcp.v1.RegisterNode.details:type_name -> slimcp.v1.ConnectionDetail
+	4,  // 53: slimcp.v1.RegisterNode.links:type_name -> slimcp.v1.ReportedLink
+	62, // 54: slimcp.v1.HoldSession.session:type_name -> slimcp.v1.SessionName
+	62, // 55: slimcp.v1.SessionLost.session:type_name -> slimcp.v1.SessionName
+	64, // 56: slimcp.v1.SessionLost.reason:type_name -> slimcp.v1.LossReason
+	62, // 57: slimcp.v1.DeregisterNode.session:type_name -> slimcp.v1.SessionName
+	62, // 58: slimcp.v1.DepartNode.last_session:type_name -> slimcp.v1.SessionName
+	62, // 59: slimcp.v1.MarkAway.last_session:type_name -> slimcp.v1.SessionName
+	62, // 60: slimcp.v1.AvoidLinks.last_session:type_name -> slimcp.v1.SessionName
+	65, // 61: slimcp.v1.SetSiblingFaults.faults:type_name -> slimcp.v1.SiblingFaults
+	62, // 62: slimcp.v1.Announce.session:type_name -> slimcp.v1.SessionName
+	18, // 63: slimcp.v1.Announce.changes:type_name -> slimcp.v1.NameChange
+	66, // 64: slimcp.v1.NameChange.name:type_name -> slimcp.v1.Name
+	62, // 65: slimcp.v1.ClaimLink.session:type_name -> slimcp.v1.SessionName
+	62, // 66: slimcp.v1.NodeReconciled.session:type_name -> slimcp.v1.SessionName
+	22, // 67: slimcp.v1.NodeReconciled.links:type_name -> slimcp.v1.LinkAck
+	23, // 68: slimcp.v1.NodeReconciled.failures:type_name -> slimcp.v1.RouteFailure
+	67, // 69: slimcp.v1.NodeReconciled.wait:type_name -> slimcp.v1.RouteWait
+	66, // 70: slimcp.v1.RouteFailure.name:type_name -> slimcp.v1.Name
+	62, // 71: slimcp.v1.Observed.session:type_name -> slimcp.v1.SessionName
+	26, // 72: slimcp.v1.Observed.links:type_name -> slimcp.v1.LinkObservation
+	25, // 73: slimcp.v1.Observed.audit:type_name -> slimcp.v1.Audit
+	66, // 74: slimcp.v1.Audit.present:type_name -> slimcp.v1.Name
+	66, // 75: slimcp.v1.Audit.absent:type_name -> slimcp.v1.Name
+	66, // 76: slimcp.v1.Audit.kept:type_name -> slimcp.v1.Name
+	29, // 77: slimcp.v1.PurgeTombstones.keys:type_name -> slimcp.v1.TombstoneKey
+	66, // 78: slimcp.v1.TombstoneKey.name:type_name -> slimcp.v1.Name
+	68, // 79: slimcp.v1.SetFleetConfig.config:type_name -> slimcp.v1.FleetConfig
+	61, // 80: slimcp.v1.SetFleetConfig.rendered:type_name -> slimcp.v1.RenderedSegments
+	69, // 81: slimcp.v1.AddGroup.secret:type_name -> slimcp.v1.GroupSecret
+	69, // 82: slimcp.v1.Redeem.secret:type_name -> slimcp.v1.GroupSecret
+	70, // 83: slimcp.v1.NoteLockouts.lockouts:type_name -> slimcp.v1.Lockout
+	50, // 84: slimcp.v1.EncryptSecrets.secrets:type_name -> slimcp.v1.EncryptedSecret
+	69, // 85: slimcp.v1.EncryptedSecret.secret:type_name -> slimcp.v1.GroupSecret
+	57, // 86: slimcp.v1.Probe.confirmed:type_name -> slimcp.v1.ConfirmedIndex
+	59, // 87: slimcp.v1.ImportDatabase.segments:type_name -> slimcp.v1.ImportedSegment
+	69, // 88: slimcp.v1.ImportDatabase.secrets:type_name -> slimcp.v1.GroupSecret
+	89, // [89:89] is the sub-list for method output_type
+	89, // [89:89] is the sub-list for method input_type
+	89, // [89:89] is the sub-list for extension type_name
+	89, // [89:89] is the sub-list for extension extendee
+	0,  // [0:89] is the sub-list for field type_name
 }
 
 func init() { file_proto_slimcp_v1_entry_proto_init() }
@@ -4823,6 +5059,9 @@ func file_proto_slimcp_v1_entry_proto_init() {
 		(*Command_Evict)(nil),
 		(*Command_Allow)(nil),
 		(*Command_NoteLockouts)(nil),
+		(*Command_Invite)(nil),
+		(*Command_Revoke)(nil),
+		(*Command_Redeem)(nil),
 	}
 	file_proto_slimcp_v1_entry_proto_msgTypes[24].OneofWrappers = []any{}
 	file_proto_slimcp_v1_entry_proto_msgTypes[26].OneofWrappers = []any{
@@ -4835,7 +5074,7 @@ func file_proto_slimcp_v1_entry_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_slimcp_v1_entry_proto_rawDesc), len(file_proto_slimcp_v1_entry_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   57,
+			NumMessages:   60,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -391,11 +391,439 @@ func (x *Eviction) GetTimeUnixNanos() int64 {
 	return 0
 }
 
+type InviteRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Group         string                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
+	CodeHash      []byte                 `protobuf:"bytes,2,opt,name=code_hash,json=codeHash,proto3" json:"code_hash,omitempty"` // SHA-256 of 16 random bytes
+	LifeNanos     int64                  `protobuf:"varint,3,opt,name=life_nanos,json=lifeNanos,proto3" json:"life_nanos,omitempty"`
+	Replace       bool                   `protobuf:"varint,4,opt,name=replace,proto3" json:"replace,omitempty"` // also if the group has a secret
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *InviteRequest) Reset() {
+	*x = InviteRequest{}
+	mi := &file_proto_slimcp_v1_site_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *InviteRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*InviteRequest) ProtoMessage() {}
+
+func (x *InviteRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_slimcp_v1_site_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use InviteRequest.ProtoReflect.Descriptor instead.
+func (*InviteRequest) Descriptor() ([]byte, []int) {
+	return file_proto_slimcp_v1_site_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *InviteRequest) GetGroup() string {
+	if x != nil {
+		return x.Group
+	}
+	return ""
+}
+
+func (x *InviteRequest) GetCodeHash() []byte {
+	if x != nil {
+		return x.CodeHash
+	}
+	return nil
+}
+
+func (x *InviteRequest) GetLifeNanos() int64 {
+	if x != nil {
+		return x.LifeNanos
+	}
+	return 0
+}
+
+func (x *InviteRequest) GetReplace() bool {
+	if x != nil {
+		return x.Replace
+	}
+	return false
+}
+
+type InviteResponse struct {
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	Invitation *Invitation            `protobuf:"bytes,1,opt,name=invitation,proto3" json:"invitation,omitempty"`
+	// The topology links the group with nobody.
+	Unlinked bool `protobuf:"varint,2,opt,name=unlinked,proto3" json:"unlinked,omitempty"`
+	// A file manages the topology.
+	FileTopology bool `protobuf:"varint,3,opt,name=file_topology,json=fileTopology,proto3" json:"file_topology,omitempty"`
+	// Of an unlinked group: some groups that it could dial.
+	Candidates    []string `protobuf:"bytes,4,rep,name=candidates,proto3" json:"candidates,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *InviteResponse) Reset() {
+	*x = InviteResponse{}
+	mi := &file_proto_slimcp_v1_site_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *InviteResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*InviteResponse) ProtoMessage() {}
+
+func (x *InviteResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_slimcp_v1_site_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use InviteResponse.ProtoReflect.Descriptor instead.
+func (*InviteResponse) Descriptor() ([]byte, []int) {
+	return file_proto_slimcp_v1_site_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *InviteResponse) GetInvitation() *Invitation {
+	if x != nil {
+		return x.Invitation
+	}
+	return nil
+}
+
+func (x *InviteResponse) GetUnlinked() bool {
+	if x != nil {
+		return x.Unlinked
+	}
+	return false
+}
+
+func (x *InviteResponse) GetFileTopology() bool {
+	if x != nil {
+		return x.FileTopology
+	}
+	return false
+}
+
+func (x *InviteResponse) GetCandidates() []string {
+	if x != nil {
+		return x.Candidates
+	}
+	return nil
+}
+
+type ListInvitationsRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListInvitationsRequest) Reset() {
+	*x = ListInvitationsRequest{}
+	mi := &file_proto_slimcp_v1_site_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListInvitationsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListInvitationsRequest) ProtoMessage() {}
+
+func (x *ListInvitationsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_slimcp_v1_site_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListInvitationsRequest.ProtoReflect.Descriptor instead.
+func (*ListInvitationsRequest) Descriptor() ([]byte, []int) {
+	return file_proto_slimcp_v1_site_proto_rawDescGZIP(), []int{9}
+}
+
+type ListInvitationsResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Invitations   []*Invitation          `protobuf:"bytes,1,rep,name=invitations,proto3" json:"invitations,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListInvitationsResponse) Reset() {
+	*x = ListInvitationsResponse{}
+	mi := &file_proto_slimcp_v1_site_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListInvitationsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListInvitationsResponse) ProtoMessage() {}
+
+func (x *ListInvitationsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_slimcp_v1_site_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListInvitationsResponse.ProtoReflect.Descriptor instead.
+func (*ListInvitationsResponse) Descriptor() ([]byte, []int) {
+	return file_proto_slimcp_v1_site_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *ListInvitationsResponse) GetInvitations() []*Invitation {
+	if x != nil {
+		return x.Invitations
+	}
+	return nil
+}
+
+type RevokeInvitationRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RevokeInvitationRequest) Reset() {
+	*x = RevokeInvitationRequest{}
+	mi := &file_proto_slimcp_v1_site_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RevokeInvitationRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RevokeInvitationRequest) ProtoMessage() {}
+
+func (x *RevokeInvitationRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_slimcp_v1_site_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RevokeInvitationRequest.ProtoReflect.Descriptor instead.
+func (*RevokeInvitationRequest) Descriptor() ([]byte, []int) {
+	return file_proto_slimcp_v1_site_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *RevokeInvitationRequest) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+type RedeemRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Code          []byte                 `protobuf:"bytes,1,opt,name=code,proto3" json:"code,omitempty"`
+	Secret        string                 `protobuf:"bytes,2,opt,name=secret,proto3" json:"secret,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RedeemRequest) Reset() {
+	*x = RedeemRequest{}
+	mi := &file_proto_slimcp_v1_site_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RedeemRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RedeemRequest) ProtoMessage() {}
+
+func (x *RedeemRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_slimcp_v1_site_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RedeemRequest.ProtoReflect.Descriptor instead.
+func (*RedeemRequest) Descriptor() ([]byte, []int) {
+	return file_proto_slimcp_v1_site_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *RedeemRequest) GetCode() []byte {
+	if x != nil {
+		return x.Code
+	}
+	return nil
+}
+
+func (x *RedeemRequest) GetSecret() string {
+	if x != nil {
+		return x.Secret
+	}
+	return ""
+}
+
+type RedeemResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Group         string                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RedeemResponse) Reset() {
+	*x = RedeemResponse{}
+	mi := &file_proto_slimcp_v1_site_proto_msgTypes[13]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RedeemResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RedeemResponse) ProtoMessage() {}
+
+func (x *RedeemResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_slimcp_v1_site_proto_msgTypes[13]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RedeemResponse.ProtoReflect.Descriptor instead.
+func (*RedeemResponse) Descriptor() ([]byte, []int) {
+	return file_proto_slimcp_v1_site_proto_rawDescGZIP(), []int{13}
+}
+
+func (x *RedeemResponse) GetGroup() string {
+	if x != nil {
+		return x.Group
+	}
+	return ""
+}
+
+// InvitationLine is what "group invite" prints for the site, encoded. No call carries it.
+type InvitationLine struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Group         string                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
+	Code          []byte                 `protobuf:"bytes,2,opt,name=code,proto3" json:"code,omitempty"`
+	Addresses     []string               `protobuf:"bytes,3,rep,name=addresses,proto3" json:"addresses,omitempty"`     // HOST:PORT
+	Authorities   [][]byte               `protobuf:"bytes,4,rep,name=authorities,proto3" json:"authorities,omitempty"` // certificates in DER; none: the system's
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *InvitationLine) Reset() {
+	*x = InvitationLine{}
+	mi := &file_proto_slimcp_v1_site_proto_msgTypes[14]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *InvitationLine) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*InvitationLine) ProtoMessage() {}
+
+func (x *InvitationLine) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_slimcp_v1_site_proto_msgTypes[14]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use InvitationLine.ProtoReflect.Descriptor instead.
+func (*InvitationLine) Descriptor() ([]byte, []int) {
+	return file_proto_slimcp_v1_site_proto_rawDescGZIP(), []int{14}
+}
+
+func (x *InvitationLine) GetGroup() string {
+	if x != nil {
+		return x.Group
+	}
+	return ""
+}
+
+func (x *InvitationLine) GetCode() []byte {
+	if x != nil {
+		return x.Code
+	}
+	return nil
+}
+
+func (x *InvitationLine) GetAddresses() []string {
+	if x != nil {
+		return x.Addresses
+	}
+	return nil
+}
+
+func (x *InvitationLine) GetAuthorities() [][]byte {
+	if x != nil {
+		return x.Authorities
+	}
+	return nil
+}
+
 var File_proto_slimcp_v1_site_proto protoreflect.FileDescriptor
 
 const file_proto_slimcp_v1_site_proto_rawDesc = "" +
 	"\n" +
-	"\x1aproto/slimcp/v1/site.proto\x12\tslimcp.v1\"\"\n" +
+	"\x1aproto/slimcp/v1/site.proto\x12\tslimcp.v1\x1a\x1bproto/slimcp/v1/types.proto\"\"\n" +
 	"\n" +
 	"SiteChange\x12\x14\n" +
 	"\x05notes\x18\x01 \x03(\tR\x05notes\"f\n" +
@@ -417,13 +845,47 @@ const file_proto_slimcp_v1_site_proto_rawDesc = "" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x17\n" +
 	"\anode_id\x18\x02 \x01(\tR\x06nodeId\x12!\n" +
 	"\funtil_secret\x18\x03 \x01(\bR\vuntilSecret\x12&\n" +
-	"\x0ftime_unix_nanos\x18\x04 \x01(\x03R\rtimeUnixNanos2\xd0\x02\n" +
+	"\x0ftime_unix_nanos\x18\x04 \x01(\x03R\rtimeUnixNanos\"{\n" +
+	"\rInviteRequest\x12\x14\n" +
+	"\x05group\x18\x01 \x01(\tR\x05group\x12\x1b\n" +
+	"\tcode_hash\x18\x02 \x01(\fR\bcodeHash\x12\x1d\n" +
+	"\n" +
+	"life_nanos\x18\x03 \x01(\x03R\tlifeNanos\x12\x18\n" +
+	"\areplace\x18\x04 \x01(\bR\areplace\"\xa8\x01\n" +
+	"\x0eInviteResponse\x125\n" +
+	"\n" +
+	"invitation\x18\x01 \x01(\v2\x15.slimcp.v1.InvitationR\n" +
+	"invitation\x12\x1a\n" +
+	"\bunlinked\x18\x02 \x01(\bR\bunlinked\x12#\n" +
+	"\rfile_topology\x18\x03 \x01(\bR\ffileTopology\x12\x1e\n" +
+	"\n" +
+	"candidates\x18\x04 \x03(\tR\n" +
+	"candidates\"\x18\n" +
+	"\x16ListInvitationsRequest\"R\n" +
+	"\x17ListInvitationsResponse\x127\n" +
+	"\vinvitations\x18\x01 \x03(\v2\x15.slimcp.v1.InvitationR\vinvitations\")\n" +
+	"\x17RevokeInvitationRequest\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\";\n" +
+	"\rRedeemRequest\x12\x12\n" +
+	"\x04code\x18\x01 \x01(\fR\x04code\x12\x16\n" +
+	"\x06secret\x18\x02 \x01(\tR\x06secret\"&\n" +
+	"\x0eRedeemResponse\x12\x14\n" +
+	"\x05group\x18\x01 \x01(\tR\x05group\"z\n" +
+	"\x0eInvitationLine\x12\x14\n" +
+	"\x05group\x18\x01 \x01(\tR\x05group\x12\x12\n" +
+	"\x04code\x18\x02 \x01(\fR\x04code\x12\x1c\n" +
+	"\taddresses\x18\x03 \x03(\tR\taddresses\x12 \n" +
+	"\vauthorities\x18\x04 \x03(\fR\vauthorities2\xf7\x04\n" +
 	"\vSiteService\x12?\n" +
 	"\tSetSecret\x12\x1b.slimcp.v1.SetSecretRequest\x1a\x15.slimcp.v1.SiteChange\x12E\n" +
 	"\fRemoveSecret\x12\x1e.slimcp.v1.RemoveSecretRequest\x1a\x15.slimcp.v1.SiteChange\x127\n" +
 	"\x05Evict\x12\x17.slimcp.v1.EvictRequest\x1a\x15.slimcp.v1.SiteChange\x127\n" +
 	"\x05Allow\x12\x17.slimcp.v1.AllowRequest\x1a\x15.slimcp.v1.SiteChange\x12G\n" +
-	"\rListEvictions\x12\x1f.slimcp.v1.ListEvictionsRequest\x1a\x13.slimcp.v1.Eviction0\x01B5Z3github.com/slim-cp/slim-cp/proto/slimcp/v1;slimcppbb\x06proto3"
+	"\rListEvictions\x12\x1f.slimcp.v1.ListEvictionsRequest\x1a\x13.slimcp.v1.Eviction0\x01\x12=\n" +
+	"\x06Invite\x12\x18.slimcp.v1.InviteRequest\x1a\x19.slimcp.v1.InviteResponse\x12X\n" +
+	"\x0fListInvitations\x12!.slimcp.v1.ListInvitationsRequest\x1a\".slimcp.v1.ListInvitationsResponse\x12M\n" +
+	"\x10RevokeInvitation\x12\".slimcp.v1.RevokeInvitationRequest\x1a\x15.slimcp.v1.SiteChange\x12=\n" +
+	"\x06Redeem\x12\x18.slimcp.v1.RedeemRequest\x1a\x19.slimcp.v1.RedeemResponseB5Z3github.com/slim-cp/slim-cp/proto/slimcp/v1;slimcppbb\x06proto3"
 
 var (
 	file_proto_slimcp_v1_site_proto_rawDescOnce sync.Once
@@ -437,32 +899,51 @@ func file_proto_slimcp_v1_site_proto_rawDescGZIP() []byte {
 	return file_proto_slimcp_v1_site_proto_rawDescData
 }
 
-var file_proto_slimcp_v1_site_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
+var file_proto_slimcp_v1_site_proto_msgTypes = make([]protoimpl.MessageInfo, 15)
 var file_proto_slimcp_v1_site_proto_goTypes = []any{
-	(*SiteChange)(nil),           // 0: slimcp.v1.SiteChange
-	(*SetSecretRequest)(nil),     // 1: slimcp.v1.SetSecretRequest
-	(*RemoveSecretRequest)(nil),  // 2: slimcp.v1.RemoveSecretRequest
-	(*EvictRequest)(nil),         // 3: slimcp.v1.EvictRequest
-	(*AllowRequest)(nil),         // 4: slimcp.v1.AllowRequest
-	(*ListEvictionsRequest)(nil), // 5: slimcp.v1.ListEvictionsRequest
-	(*Eviction)(nil),             // 6: slimcp.v1.Eviction
+	(*SiteChange)(nil),              // 0: slimcp.v1.SiteChange
+	(*SetSecretRequest)(nil),        // 1: slimcp.v1.SetSecretRequest
+	(*RemoveSecretRequest)(nil),     // 2: slimcp.v1.RemoveSecretRequest
+	(*EvictRequest)(nil),            // 3: slimcp.v1.EvictRequest
+	(*AllowRequest)(nil),            // 4: slimcp.v1.AllowRequest
+	(*ListEvictionsRequest)(nil),    // 5: slimcp.v1.ListEvictionsRequest
+	(*Eviction)(nil),                // 6: slimcp.v1.Eviction
+	(*InviteRequest)(nil),           // 7: slimcp.v1.InviteRequest
+	(*InviteResponse)(nil),          // 8: slimcp.v1.InviteResponse
+	(*ListInvitationsRequest)(nil),  // 9: slimcp.v1.ListInvitationsRequest
+	(*ListInvitationsResponse)(nil), // 10: slimcp.v1.ListInvitationsResponse
+	(*RevokeInvitationRequest)(nil), // 11: slimcp.v1.RevokeInvitationRequest
+	(*RedeemRequest)(nil),           // 12: slimcp.v1.RedeemRequest
+	(*RedeemResponse)(nil),          // 13: slimcp.v1.RedeemResponse
+	(*InvitationLine)(nil),          // 14: slimcp.v1.InvitationLine
+	(*Invitation)(nil),              // 15: slimcp.v1.Invitation
 }
 var file_proto_slimcp_v1_site_proto_depIdxs = []int32{
-	1, // 0: slimcp.v1.SiteService.SetSecret:input_type -> slimcp.v1.SetSecretRequest
-	2, // 1: slimcp.v1.SiteService.RemoveSecret:input_type -> slimcp.v1.RemoveSecretRequest
-	3, // 2: slimcp.v1.SiteService.Evict:input_type -> slimcp.v1.EvictRequest
-	4, // 3: slimcp.v1.SiteService.Allow:input_type -> slimcp.v1.AllowRequest
-	5, // 4: slimcp.v1.SiteService.ListEvictions:input_type -> slimcp.v1.ListEvictionsRequest
-	0, // 5: slimcp.v1.SiteService.SetSecret:output_type -> slimcp.v1.SiteChange
-	0, // 6: slimcp.v1.SiteService.RemoveSecret:output_type -> slimcp.v1.SiteChange
-	0, // 7: slimcp.v1.SiteService.Evict:output_type -> slimcp.v1.SiteChange
-	0, // 8: slimcp.v1.SiteService.Allow:output_type -> slimcp.v1.SiteChange
-	6, // 9: slimcp.v1.SiteService.ListEvictions:output_type -> slimcp.v1.Eviction
-	5, // [5:10] is the sub-list for method output_type
-	0, // [0:5] is the sub-list for method input_type
-	0, // [0:0] is the sub-list for extension type_name
-	0, // [0:0] is the sub-list for extension extendee
-	0, // [0:0] is the sub-list for field type_name
+	15, // 0: slimcp.v1.InviteResponse.invitation:type_name -> slimcp.v1.Invitation
+	15, // 1: slimcp.v1.ListInvitationsResponse.invitations:type_name -> slimcp.v1.Invitation
+	1,  // 2: slimcp.v1.SiteService.SetSecret:input_type -> slimcp.v1.SetSecretRequest
+	2,  // 3: slimcp.v1.SiteService.RemoveSecret:input_type -> slimcp.v1.RemoveSecretRequest
+	3,  // 4: slimcp.v1.SiteService.Evict:input_type -> slimcp.v1.EvictRequest
+	4,  // 5: slimcp.v1.SiteService.Allow:input_type -> slimcp.v1.AllowRequest
+	5,  // 6: slimcp.v1.SiteService.ListEvictions:input_type -> slimcp.v1.ListEvictionsRequest
+	7,  // 7: slimcp.v1.SiteService.Invite:input_type -> slimcp.v1.InviteRequest
+	9,  // 8: slimcp.v1.SiteService.ListInvitations:input_type -> slimcp.v1.ListInvitationsRequest
+	11, // 9: slimcp.v1.SiteService.RevokeInvitation:input_type -> slimcp.v1.RevokeInvitationRequest
+	12, // 10: slimcp.v1.SiteService.Redeem:input_type -> slimcp.v1.RedeemRequest
+	0,  // 11: slimcp.v1.SiteService.SetSecret:output_type -> slimcp.v1.SiteChange
+	0,  // 12: slimcp.v1.SiteService.RemoveSecret:output_type -> slimcp.v1.SiteChange
+	0,  // 13: slimcp.v1.SiteService.Evict:output_type -> slimcp.v1.SiteChange
+	0,  // 14: slimcp.v1.SiteService.Allow:output_type -> slimcp.v1.SiteChange
+	6,  // 15: slimcp.v1.SiteService.ListEvictions:output_type -> slimcp.v1.Eviction
+	8,  // 16: slimcp.v1.SiteService.Invite:output_type -> slimcp.v1.InviteResponse
+	10, // 17: slimcp.v1.SiteService.ListInvitations:output_type -> slimcp.v1.ListInvitationsResponse
+	0,  // 18: slimcp.v1.SiteService.RevokeInvitation:output_type -> slimcp.v1.SiteChange
+	13, // 19: slimcp.v1.SiteService.Redeem:output_type -> slimcp.v1.RedeemResponse
+	11, // [11:20] is the sub-list for method output_type
+	2,  // [2:11] is the sub-list for method input_type
+	2,  // [2:2] is the sub-list for extension type_name
+	2,  // [2:2] is the sub-list for extension extendee
+	0,  // [0:2] is the sub-list for field type_name
 }
 
 func init() { file_proto_slimcp_v1_site_proto_init() }
@@ -470,13 +951,14 @@ func file_proto_slimcp_v1_site_proto_init() {
 	if File_proto_slimcp_v1_site_proto != nil {
 		return
 	}
+	file_proto_slimcp_v1_types_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_slimcp_v1_site_proto_rawDesc), len(file_proto_slimcp_v1_site_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   7,
+			NumMessages:   15,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -21,11 +21,15 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	SiteService_SetSecret_FullMethodName     = "/slimcp.v1.SiteService/SetSecret"
-	SiteService_RemoveSecret_FullMethodName  = "/slimcp.v1.SiteService/RemoveSecret"
-	SiteService_Evict_FullMethodName         = "/slimcp.v1.SiteService/Evict"
-	SiteService_Allow_FullMethodName         = "/slimcp.v1.SiteService/Allow"
-	SiteService_ListEvictions_FullMethodName = "/slimcp.v1.SiteService/ListEvictions"
+	SiteService_SetSecret_FullMethodName        = "/slimcp.v1.SiteService/SetSecret"
+	SiteService_RemoveSecret_FullMethodName     = "/slimcp.v1.SiteService/RemoveSecret"
+	SiteService_Evict_FullMethodName            = "/slimcp.v1.SiteService/Evict"
+	SiteService_Allow_FullMethodName            = "/slimcp.v1.SiteService/Allow"
+	SiteService_ListEvictions_FullMethodName    = "/slimcp.v1.SiteService/ListEvictions"
+	SiteService_Invite_FullMethodName           = "/slimcp.v1.SiteService/Invite"
+	SiteService_ListInvitations_FullMethodName  = "/slimcp.v1.SiteService/ListInvitations"
+	SiteService_RevokeInvitation_FullMethodName = "/slimcp.v1.SiteService/RevokeInvitation"
+	SiteService_Redeem_FullMethodName           = "/slimcp.v1.SiteService/Redeem"
 )
 
 // SiteServiceClient is the client API for SiteService service.
@@ -44,6 +48,15 @@ type SiteServiceClient interface {
 	Allow(ctx context.Context, in *AllowRequest, opts ...grpc.CallOption) (*SiteChange, error)
 	// ListEvictions returns who is kept out, by group and node.
 	ListEvictions(ctx context.Context, in *ListEvictionsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[Eviction], error)
+	// Invite opens an invitation. The caller draws the code, and sends only its hash.
+	Invite(ctx context.Context, in *InviteRequest, opts ...grpc.CallOption) (*InviteResponse, error)
+	// ListInvitations returns them until a day after they have expired, the oldest first.
+	ListInvitations(ctx context.Context, in *ListInvitationsRequest, opts ...grpc.CallOption) (*ListInvitationsResponse, error)
+	// RevokeInvitation closes one that is open.
+	RevokeInvitation(ctx context.Context, in *RevokeInvitationRequest, opts ...grpc.CallOption) (*SiteChange, error)
+	// Redeem gives the invited group a secret. The southbound port serves it to everybody. It can be
+	// repeated with the same code for as long as the group has that secret.
+	Redeem(ctx context.Context, in *RedeemRequest, opts ...grpc.CallOption) (*RedeemResponse, error)
 }
 
 type siteServiceClient struct {
@@ -113,6 +126,46 @@ func (c *siteServiceClient) ListEvictions(ctx context.Context, in *ListEvictions
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type SiteService_ListEvictionsClient = grpc.ServerStreamingClient[Eviction]
 
+func (c *siteServiceClient) Invite(ctx context.Context, in *InviteRequest, opts ...grpc.CallOption) (*InviteResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(InviteResponse)
+	err := c.cc.Invoke(ctx, SiteService_Invite_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *siteServiceClient) ListInvitations(ctx context.Context, in *ListInvitationsRequest, opts ...grpc.CallOption) (*ListInvitationsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ListInvitationsResponse)
+	err := c.cc.Invoke(ctx, SiteService_ListInvitations_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *siteServiceClient) RevokeInvitation(ctx context.Context, in *RevokeInvitationRequest, opts ...grpc.CallOption) (*SiteChange, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(SiteChange)
+	err := c.cc.Invoke(ctx, SiteService_RevokeInvitation_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *siteServiceClient) Redeem(ctx context.Context, in *RedeemRequest, opts ...grpc.CallOption) (*RedeemResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(RedeemResponse)
+	err := c.cc.Invoke(ctx, SiteService_Redeem_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // SiteServiceServer is the server API for SiteService service.
 // All implementations must embed UnimplementedSiteServiceServer
 // for forward compatibility.
@@ -129,6 +182,15 @@ type SiteServiceServer interface {
 	Allow(context.Context, *AllowRequest) (*SiteChange, error)
 	// ListEvictions returns who is kept out, by group and node.
 	ListEvictions(*ListEvictionsRequest, grpc.ServerStreamingServer[Eviction]) error
+	// Invite opens an invitation. The caller draws the code, and sends only its hash.
+	Invite(context.Context, *InviteRequest) (*InviteResponse, error)
+	// ListInvitations returns them until a day after they have expired, the oldest first.
+	ListInvitations(context.Context, *ListInvitationsRequest) (*ListInvitationsResponse, error)
+	// RevokeInvitation closes one that is open.
+	RevokeInvitation(context.Context, *RevokeInvitationRequest) (*SiteChange, error)
+	// Redeem gives the invited group a secret. The southbound port serves it to everybody. It can be
+	// repeated with the same code for as long as the group has that secret.
+	Redeem(context.Context, *RedeemRequest) (*RedeemResponse, error)
 	mustEmbedUnimplementedSiteServiceServer()
 }
 
@@ -153,6 +215,18 @@ func (UnimplementedSiteServiceServer) Allow(context.Context, *AllowRequest) (*Si
 }
 func (UnimplementedSiteServiceServer) ListEvictions(*ListEvictionsRequest, grpc.ServerStreamingServer[Eviction]) error {
 	return status.Error(codes.Unimplemented, "method ListEvictions not implemented")
+}
+func (UnimplementedSiteServiceServer) Invite(context.Context, *InviteRequest) (*InviteResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Invite not implemented")
+}
+func (UnimplementedSiteServiceServer) ListInvitations(context.Context, *ListInvitationsRequest) (*ListInvitationsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ListInvitations not implemented")
+}
+func (UnimplementedSiteServiceServer) RevokeInvitation(context.Context, *RevokeInvitationRequest) (*SiteChange, error) {
+	return nil, status.Error(codes.Unimplemented, "method RevokeInvitation not implemented")
+}
+func (UnimplementedSiteServiceServer) Redeem(context.Context, *RedeemRequest) (*RedeemResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Redeem not implemented")
 }
 func (UnimplementedSiteServiceServer) mustEmbedUnimplementedSiteServiceServer() {}
 func (UnimplementedSiteServiceServer) testEmbeddedByValue()                     {}
@@ -258,6 +332,78 @@ func _SiteService_ListEvictions_Handler(srv interface{}, stream grpc.ServerStrea
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type SiteService_ListEvictionsServer = grpc.ServerStreamingServer[Eviction]
 
+func _SiteService_Invite_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(InviteRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(SiteServiceServer).Invite(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: SiteService_Invite_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(SiteServiceServer).Invite(ctx, req.(*InviteRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _SiteService_ListInvitations_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ListInvitationsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(SiteServiceServer).ListInvitations(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: SiteService_ListInvitations_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(SiteServiceServer).ListInvitations(ctx, req.(*ListInvitationsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _SiteService_RevokeInvitation_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(RevokeInvitationRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(SiteServiceServer).RevokeInvitation(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: SiteService_RevokeInvitation_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(SiteServiceServer).RevokeInvitation(ctx, req.(*RevokeInvitationRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _SiteService_Redeem_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(RedeemRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(SiteServiceServer).Redeem(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: SiteService_Redeem_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(SiteServiceServer).Redeem(ctx, req.(*RedeemRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // SiteService_ServiceDesc is the grpc.ServiceDesc for SiteService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -280,6 +426,22 @@ var SiteService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Allow",
 			Handler:    _SiteService_Allow_Handler,
+		},
+		{
+			MethodName: "Invite",
+			Handler:    _SiteService_Invite_Handler,
+		},
+		{
+			MethodName: "ListInvitations",
+			Handler:    _SiteService_ListInvitations_Handler,
+		},
+		{
+			MethodName: "RevokeInvitation",
+			Handler:    _SiteService_RevokeInvitation_Handler,
+		},
+		{
+			MethodName: "Redeem",
+			Handler:    _SiteService_Redeem_Handler,
 		},
 	},
 	Streams: []grpc.StreamDesc{

@@ -479,6 +479,7 @@ type StateRecord struct {
 	MembershipKeys   []*MembershipKey       `protobuf:"bytes,7,rep,name=membership_keys,json=membershipKeys,proto3" json:"membership_keys,omitempty"`       // the oldest first. Schema 3.
 	ImportedDatabase string                 `protobuf:"bytes,8,opt,name=imported_database,json=importedDatabase,proto3" json:"imported_database,omitempty"` // ImportDatabase.sha256. Schema 4.
 	Lockouts         []*Lockout             `protobuf:"bytes,20,rep,name=lockouts,proto3" json:"lockouts,omitempty"`                                        // the oldest first. Schema 6.
+	Invitations      []*Invitation          `protobuf:"bytes,21,rep,name=invitations,proto3" json:"invitations,omitempty"`                                  // the oldest first. Schema 6.
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
@@ -572,6 +573,13 @@ func (x *StateRecord) GetImportedDatabase() string {
 func (x *StateRecord) GetLockouts() []*Lockout {
 	if x != nil {
 		return x.Lockouts
+	}
+	return nil
+}
+
+func (x *StateRecord) GetInvitations() []*Invitation {
+	if x != nil {
+		return x.Invitations
 	}
 	return nil
 }
@@ -2351,7 +2359,7 @@ const file_proto_slimcp_v1_snapshot_proto_rawDesc = "" +
 	"\x06record\"C\n" +
 	"\x0fSnapshotTrailer\x12\x18\n" +
 	"\arecords\x18\x01 \x01(\x04R\arecords\x12\x16\n" +
-	"\x06sha256\x18\x02 \x01(\fR\x06sha256\"\x8e\x03\n" +
+	"\x06sha256\x18\x02 \x01(\fR\x06sha256\"\xc7\x03\n" +
 	"\vStateRecord\x12(\n" +
 	"\x10clock_unix_nanos\x18\x01 \x01(\x03R\x0eclockUnixNanos\x12\x1f\n" +
 	"\vleader_term\x18\x02 \x01(\x04R\n" +
@@ -2363,7 +2371,8 @@ const file_proto_slimcp_v1_snapshot_proto_rawDesc = "" +
 	"\x0efleet_revision\x18\x06 \x01(\x04R\rfleetRevision\x12A\n" +
 	"\x0fmembership_keys\x18\a \x03(\v2\x18.slimcp.v1.MembershipKeyR\x0emembershipKeys\x12+\n" +
 	"\x11imported_database\x18\b \x01(\tR\x10importedDatabase\x12.\n" +
-	"\blockouts\x18\x14 \x03(\v2\x12.slimcp.v1.LockoutR\blockouts\";\n" +
+	"\blockouts\x18\x14 \x03(\v2\x12.slimcp.v1.LockoutR\blockouts\x127\n" +
+	"\vinvitations\x18\x15 \x03(\v2\x15.slimcp.v1.InvitationR\vinvitations\";\n" +
 	"\rMembershipKey\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\fR\x05value\"H\n" +
@@ -2586,14 +2595,15 @@ var file_proto_slimcp_v1_snapshot_proto_goTypes = []any{
 	(*ChangeRecord)(nil),        // 23: slimcp.v1.ChangeRecord
 	(*RenderedSegments)(nil),    // 24: slimcp.v1.RenderedSegments
 	(*Lockout)(nil),             // 25: slimcp.v1.Lockout
-	(*ConnectionDetail)(nil),    // 26: slimcp.v1.ConnectionDetail
-	(*SiblingFaults)(nil),       // 27: slimcp.v1.SiblingFaults
-	(*RouteWait)(nil),           // 28: slimcp.v1.RouteWait
-	(*SessionName)(nil),         // 29: slimcp.v1.SessionName
-	(LossReason)(0),             // 30: slimcp.v1.LossReason
-	(*Name)(nil),                // 31: slimcp.v1.Name
-	(AuthMethod)(0),             // 32: slimcp.v1.AuthMethod
-	(*GroupSecret)(nil),         // 33: slimcp.v1.GroupSecret
+	(*Invitation)(nil),          // 26: slimcp.v1.Invitation
+	(*ConnectionDetail)(nil),    // 27: slimcp.v1.ConnectionDetail
+	(*SiblingFaults)(nil),       // 28: slimcp.v1.SiblingFaults
+	(*RouteWait)(nil),           // 29: slimcp.v1.RouteWait
+	(*SessionName)(nil),         // 30: slimcp.v1.SessionName
+	(LossReason)(0),             // 31: slimcp.v1.LossReason
+	(*Name)(nil),                // 32: slimcp.v1.Name
+	(AuthMethod)(0),             // 33: slimcp.v1.AuthMethod
+	(*GroupSecret)(nil),         // 34: slimcp.v1.GroupSecret
 }
 var file_proto_slimcp_v1_snapshot_proto_depIdxs = []int32{
 	3,  // 0: slimcp.v1.SnapshotRecord.state:type_name -> slimcp.v1.StateRecord
@@ -2614,30 +2624,31 @@ var file_proto_slimcp_v1_snapshot_proto_depIdxs = []int32{
 	24, // 15: slimcp.v1.SnapshotRecord.rendered_segments:type_name -> slimcp.v1.RenderedSegments
 	4,  // 16: slimcp.v1.StateRecord.membership_keys:type_name -> slimcp.v1.MembershipKey
 	25, // 17: slimcp.v1.StateRecord.lockouts:type_name -> slimcp.v1.Lockout
-	7,  // 18: slimcp.v1.NodeRecord.sessions:type_name -> slimcp.v1.SessionRecord
-	8,  // 19: slimcp.v1.NodeRecord.last_session:type_name -> slimcp.v1.LostSession
-	26, // 20: slimcp.v1.NodeRecord.details:type_name -> slimcp.v1.ConnectionDetail
-	10, // 21: slimcp.v1.NodeRecord.failures:type_name -> slimcp.v1.FailureRecord
-	27, // 22: slimcp.v1.NodeRecord.sibling_faults:type_name -> slimcp.v1.SiblingFaults
-	28, // 23: slimcp.v1.NodeRecord.wait:type_name -> slimcp.v1.RouteWait
-	29, // 24: slimcp.v1.SessionRecord.session:type_name -> slimcp.v1.SessionName
-	26, // 25: slimcp.v1.SessionRecord.details:type_name -> slimcp.v1.ConnectionDetail
-	29, // 26: slimcp.v1.LostSession.session:type_name -> slimcp.v1.SessionName
-	30, // 27: slimcp.v1.LostSession.reason:type_name -> slimcp.v1.LossReason
-	31, // 28: slimcp.v1.FailureRecord.name:type_name -> slimcp.v1.Name
-	32, // 29: slimcp.v1.LinkRecord.auth_method:type_name -> slimcp.v1.AuthMethod
-	31, // 30: slimcp.v1.NameRecord.name:type_name -> slimcp.v1.Name
-	13, // 31: slimcp.v1.NameRecord.announcers:type_name -> slimcp.v1.AnnouncerRecord
-	31, // 32: slimcp.v1.TombstoneRecord.name:type_name -> slimcp.v1.Name
-	29, // 33: slimcp.v1.EndedSessionRecord.session:type_name -> slimcp.v1.SessionName
-	17, // 34: slimcp.v1.SegmentRecord.edges:type_name -> slimcp.v1.EdgeRecord
-	33, // 35: slimcp.v1.SecretRecord.secret:type_name -> slimcp.v1.GroupSecret
-	29, // 36: slimcp.v1.TokenRecord.session:type_name -> slimcp.v1.SessionName
-	37, // [37:37] is the sub-list for method output_type
-	37, // [37:37] is the sub-list for method input_type
-	37, // [37:37] is the sub-list for extension type_name
-	37, // [37:37] is the sub-list for extension extendee
-	0,  // [0:37] is the sub-list for field type_name
+	26, // 18: slimcp.v1.StateRecord.invitations:type_name -> slimcp.v1.Invitation
+	7,  // 19: slimcp.v1.NodeRecord.sessions:type_name -> slimcp.v1.SessionRecord
+	8,  // 20: slimcp.v1.NodeRecord.last_session:type_name -> slimcp.v1.LostSession
+	27, // 21: slimcp.v1.NodeRecord.details:type_name -> slimcp.v1.ConnectionDetail
+	10, // 22: slimcp.v1.NodeRecord.failures:type_name -> slimcp.v1.FailureRecord
+	28, // 23: slimcp.v1.NodeRecord.sibling_faults:type_name -> slimcp.v1.SiblingFaults
+	29, // 24: slimcp.v1.NodeRecord.wait:type_name -> slimcp.v1.RouteWait
+	30, // 25: slimcp.v1.SessionRecord.session:type_name -> slimcp.v1.SessionName
+	27, // 26: slimcp.v1.SessionRecord.details:type_name -> slimcp.v1.ConnectionDetail
+	30, // 27: slimcp.v1.LostSession.session:type_name -> slimcp.v1.SessionName
+	31, // 28: slimcp.v1.LostSession.reason:type_name -> slimcp.v1.LossReason
+	32, // 29: slimcp.v1.FailureRecord.name:type_name -> slimcp.v1.Name
+	33, // 30: slimcp.v1.LinkRecord.auth_method:type_name -> slimcp.v1.AuthMethod
+	32, // 31: slimcp.v1.NameRecord.name:type_name -> slimcp.v1.Name
+	13, // 32: slimcp.v1.NameRecord.announcers:type_name -> slimcp.v1.AnnouncerRecord
+	32, // 33: slimcp.v1.TombstoneRecord.name:type_name -> slimcp.v1.Name
+	30, // 34: slimcp.v1.EndedSessionRecord.session:type_name -> slimcp.v1.SessionName
+	17, // 35: slimcp.v1.SegmentRecord.edges:type_name -> slimcp.v1.EdgeRecord
+	34, // 36: slimcp.v1.SecretRecord.secret:type_name -> slimcp.v1.GroupSecret
+	30, // 37: slimcp.v1.TokenRecord.session:type_name -> slimcp.v1.SessionName
+	38, // [38:38] is the sub-list for method output_type
+	38, // [38:38] is the sub-list for method input_type
+	38, // [38:38] is the sub-list for extension type_name
+	38, // [38:38] is the sub-list for extension extendee
+	0,  // [0:38] is the sub-list for field type_name
 }
 
 func init() { file_proto_slimcp_v1_snapshot_proto_init() }

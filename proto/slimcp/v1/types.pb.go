@@ -871,6 +871,91 @@ func (x *GroupSecret) GetUntilUnixNanos() int64 {
 	return 0
 }
 
+// Invitation lets one site give a group its secret. Schema 6.
+type Invitation struct {
+	state            protoimpl.MessageState `protogen:"open.v1"`
+	Id               string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"` // the first 12 digits of the hash
+	Group            string                 `protobuf:"bytes,2,opt,name=group,proto3" json:"group,omitempty"`
+	State            string                 `protobuf:"bytes,3,opt,name=state,proto3" json:"state,omitempty"`      // OPEN, USED, REVOKED, or VOID after a restore; in lists also EXPIRED
+	Replace          bool                   `protobuf:"varint,4,opt,name=replace,proto3" json:"replace,omitempty"` // also if the group has a secret
+	ExpiresUnixNanos int64                  `protobuf:"varint,5,opt,name=expires_unix_nanos,json=expiresUnixNanos,proto3" json:"expires_unix_nanos,omitempty"`
+	CodeHash         []byte                 `protobuf:"bytes,6,opt,name=code_hash,json=codeHash,proto3,oneof" json:"code_hash,omitempty"` // SHA-256; never in lists
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
+}
+
+func (x *Invitation) Reset() {
+	*x = Invitation{}
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Invitation) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Invitation) ProtoMessage() {}
+
+func (x *Invitation) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Invitation.ProtoReflect.Descriptor instead.
+func (*Invitation) Descriptor() ([]byte, []int) {
+	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *Invitation) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *Invitation) GetGroup() string {
+	if x != nil {
+		return x.Group
+	}
+	return ""
+}
+
+func (x *Invitation) GetState() string {
+	if x != nil {
+		return x.State
+	}
+	return ""
+}
+
+func (x *Invitation) GetReplace() bool {
+	if x != nil {
+		return x.Replace
+	}
+	return false
+}
+
+func (x *Invitation) GetExpiresUnixNanos() int64 {
+	if x != nil {
+		return x.ExpiresUnixNanos
+	}
+	return 0
+}
+
+func (x *Invitation) GetCodeHash() []byte {
+	if x != nil {
+		return x.CodeHash
+	}
+	return nil
+}
+
 // Lockout says that a replica has refused a node, or holds it back. Schema 6.
 type Lockout struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -889,7 +974,7 @@ type Lockout struct {
 
 func (x *Lockout) Reset() {
 	*x = Lockout{}
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[9]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -901,7 +986,7 @@ func (x *Lockout) String() string {
 func (*Lockout) ProtoMessage() {}
 
 func (x *Lockout) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[9]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -914,7 +999,7 @@ func (x *Lockout) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Lockout.ProtoReflect.Descriptor instead.
 func (*Lockout) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{9}
+	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Lockout) GetNodeId() string {
@@ -993,7 +1078,7 @@ type Topology struct {
 
 func (x *Topology) Reset() {
 	*x = Topology{}
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[10]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1005,7 +1090,7 @@ func (x *Topology) String() string {
 func (*Topology) ProtoMessage() {}
 
 func (x *Topology) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[10]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1018,7 +1103,7 @@ func (x *Topology) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Topology.ProtoReflect.Descriptor instead.
 func (*Topology) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{10}
+	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Topology) GetSegments() []*Segment {
@@ -1049,7 +1134,7 @@ type RenderedSegments struct {
 
 func (x *RenderedSegments) Reset() {
 	*x = RenderedSegments{}
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[11]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1061,7 +1146,7 @@ func (x *RenderedSegments) String() string {
 func (*RenderedSegments) ProtoMessage() {}
 
 func (x *RenderedSegments) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[11]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1074,7 +1159,7 @@ func (x *RenderedSegments) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenderedSegments.ProtoReflect.Descriptor instead.
 func (*RenderedSegments) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{11}
+	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *RenderedSegments) GetTemplate() []byte {
@@ -1115,7 +1200,7 @@ type Segment struct {
 
 func (x *Segment) Reset() {
 	*x = Segment{}
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[12]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1127,7 +1212,7 @@ func (x *Segment) String() string {
 func (*Segment) ProtoMessage() {}
 
 func (x *Segment) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[12]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1140,7 +1225,7 @@ func (x *Segment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Segment.ProtoReflect.Descriptor instead.
 func (*Segment) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{12}
+	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Segment) GetName() string {
@@ -1167,7 +1252,7 @@ type Adjacency struct {
 
 func (x *Adjacency) Reset() {
 	*x = Adjacency{}
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[13]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1179,7 +1264,7 @@ func (x *Adjacency) String() string {
 func (*Adjacency) ProtoMessage() {}
 
 func (x *Adjacency) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[13]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1192,7 +1277,7 @@ func (x *Adjacency) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Adjacency.ProtoReflect.Descriptor instead.
 func (*Adjacency) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{13}
+	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Adjacency) GetGroup() string {
@@ -1223,7 +1308,7 @@ type EnforcedConnection struct {
 
 func (x *EnforcedConnection) Reset() {
 	*x = EnforcedConnection{}
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[14]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1235,7 +1320,7 @@ func (x *EnforcedConnection) String() string {
 func (*EnforcedConnection) ProtoMessage() {}
 
 func (x *EnforcedConnection) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[14]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1248,7 +1333,7 @@ func (x *EnforcedConnection) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EnforcedConnection.ProtoReflect.Descriptor instead.
 func (*EnforcedConnection) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{14}
+	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *EnforcedConnection) GetTimeoutMs() uint32 {
@@ -1297,7 +1382,7 @@ type GroupConnection struct {
 
 func (x *GroupConnection) Reset() {
 	*x = GroupConnection{}
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[15]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1309,7 +1394,7 @@ func (x *GroupConnection) String() string {
 func (*GroupConnection) ProtoMessage() {}
 
 func (x *GroupConnection) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[15]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1322,7 +1407,7 @@ func (x *GroupConnection) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GroupConnection.ProtoReflect.Descriptor instead.
 func (*GroupConnection) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{15}
+	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *GroupConnection) GetGroup() string {
@@ -1351,7 +1436,7 @@ type Keepalive struct {
 
 func (x *Keepalive) Reset() {
 	*x = Keepalive{}
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[16]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1363,7 +1448,7 @@ func (x *Keepalive) String() string {
 func (*Keepalive) ProtoMessage() {}
 
 func (x *Keepalive) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[16]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1376,7 +1461,7 @@ func (x *Keepalive) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Keepalive.ProtoReflect.Descriptor instead.
 func (*Keepalive) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{16}
+	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Keepalive) GetTcpKeepaliveMs() uint64 {
@@ -1423,7 +1508,7 @@ type Graces struct {
 
 func (x *Graces) Reset() {
 	*x = Graces{}
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[17]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1435,7 +1520,7 @@ func (x *Graces) String() string {
 func (*Graces) ProtoMessage() {}
 
 func (x *Graces) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[17]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1448,7 +1533,7 @@ func (x *Graces) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Graces.ProtoReflect.Descriptor instead.
 func (*Graces) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{17}
+	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Graces) GetFailoverMs() uint64 {
@@ -1516,7 +1601,7 @@ type ConnectionCounters struct {
 
 func (x *ConnectionCounters) Reset() {
 	*x = ConnectionCounters{}
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[18]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1528,7 +1613,7 @@ func (x *ConnectionCounters) String() string {
 func (*ConnectionCounters) ProtoMessage() {}
 
 func (x *ConnectionCounters) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[18]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1541,7 +1626,7 @@ func (x *ConnectionCounters) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConnectionCounters.ProtoReflect.Descriptor instead.
 func (*ConnectionCounters) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{18}
+	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ConnectionCounters) GetOpen() uint64 {
@@ -1598,7 +1683,7 @@ type Part struct {
 
 func (x *Part) Reset() {
 	*x = Part{}
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[19]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1610,7 +1695,7 @@ func (x *Part) String() string {
 func (*Part) ProtoMessage() {}
 
 func (x *Part) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[19]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1623,7 +1708,7 @@ func (x *Part) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Part.ProtoReflect.Descriptor instead.
 func (*Part) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{19}
+	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Part) GetSize() uint64 {
@@ -1651,7 +1736,7 @@ type PortCounters struct {
 
 func (x *PortCounters) Reset() {
 	*x = PortCounters{}
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[20]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1663,7 +1748,7 @@ func (x *PortCounters) String() string {
 func (*PortCounters) ProtoMessage() {}
 
 func (x *PortCounters) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[20]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1676,7 +1761,7 @@ func (x *PortCounters) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PortCounters.ProtoReflect.Descriptor instead.
 func (*PortCounters) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{20}
+	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *PortCounters) GetNodes() *ConnectionCounters {
@@ -1707,7 +1792,7 @@ type Caller struct {
 
 func (x *Caller) Reset() {
 	*x = Caller{}
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[21]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1719,7 +1804,7 @@ func (x *Caller) String() string {
 func (*Caller) ProtoMessage() {}
 
 func (x *Caller) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[21]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1732,7 +1817,7 @@ func (x *Caller) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Caller.ProtoReflect.Descriptor instead.
 func (*Caller) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{21}
+	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Caller) GetIdentity() string {
@@ -1785,7 +1870,7 @@ type ChangeRecord struct {
 
 func (x *ChangeRecord) Reset() {
 	*x = ChangeRecord{}
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[22]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1797,7 +1882,7 @@ func (x *ChangeRecord) String() string {
 func (*ChangeRecord) ProtoMessage() {}
 
 func (x *ChangeRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[22]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1810,7 +1895,7 @@ func (x *ChangeRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangeRecord.ProtoReflect.Descriptor instead.
 func (*ChangeRecord) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{22}
+	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *ChangeRecord) GetIndex() uint64 {
@@ -1867,7 +1952,7 @@ type SiblingFaults struct {
 
 func (x *SiblingFaults) Reset() {
 	*x = SiblingFaults{}
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[23]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1879,7 +1964,7 @@ func (x *SiblingFaults) String() string {
 func (*SiblingFaults) ProtoMessage() {}
 
 func (x *SiblingFaults) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[23]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1892,7 +1977,7 @@ func (x *SiblingFaults) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SiblingFaults.ProtoReflect.Descriptor instead.
 func (*SiblingFaults) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{23}
+	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *SiblingFaults) GetIndex() uint64 {
@@ -1928,7 +2013,7 @@ type FaultyRoutes struct {
 
 func (x *FaultyRoutes) Reset() {
 	*x = FaultyRoutes{}
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[24]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1940,7 +2025,7 @@ func (x *FaultyRoutes) String() string {
 func (*FaultyRoutes) ProtoMessage() {}
 
 func (x *FaultyRoutes) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[24]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1953,7 +2038,7 @@ func (x *FaultyRoutes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FaultyRoutes.ProtoReflect.Descriptor instead.
 func (*FaultyRoutes) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{24}
+	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *FaultyRoutes) GetCount() uint64 {
@@ -1990,7 +2075,7 @@ type RouteWait struct {
 
 func (x *RouteWait) Reset() {
 	*x = RouteWait{}
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[25]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2002,7 +2087,7 @@ func (x *RouteWait) String() string {
 func (*RouteWait) ProtoMessage() {}
 
 func (x *RouteWait) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_types_proto_msgTypes[25]
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2015,7 +2100,7 @@ func (x *RouteWait) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RouteWait.ProtoReflect.Descriptor instead.
 func (*RouteWait) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{25}
+	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *RouteWait) GetReason() WaitReason {
@@ -2102,7 +2187,17 @@ const file_proto_slimcp_v1_types_proto_rawDesc = "" +
 	"\x06key_id\x18\x03 \x01(\tR\x05keyId\x12\x12\n" +
 	"\x04keep\x18\x04 \x01(\bR\x04keep\x12(\n" +
 	"\x03old\x18\x05 \x01(\v2\x16.slimcp.v1.GroupSecretR\x03old\x12(\n" +
-	"\x10until_unix_nanos\x18\x06 \x01(\x03R\x0euntilUnixNanos\"\xef\x01\n" +
+	"\x10until_unix_nanos\x18\x06 \x01(\x03R\x0euntilUnixNanos\"\xc0\x01\n" +
+	"\n" +
+	"Invitation\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
+	"\x05group\x18\x02 \x01(\tR\x05group\x12\x14\n" +
+	"\x05state\x18\x03 \x01(\tR\x05state\x12\x18\n" +
+	"\areplace\x18\x04 \x01(\bR\areplace\x12,\n" +
+	"\x12expires_unix_nanos\x18\x05 \x01(\x03R\x10expiresUnixNanos\x12 \n" +
+	"\tcode_hash\x18\x06 \x01(\fH\x00R\bcodeHash\x88\x01\x01B\f\n" +
+	"\n" +
+	"_code_hash\"\xef\x01\n" +
 	"\aLockout\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\tR\x05group\x12\x18\n" +
@@ -2240,7 +2335,7 @@ func file_proto_slimcp_v1_types_proto_rawDescGZIP() []byte {
 }
 
 var file_proto_slimcp_v1_types_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_proto_slimcp_v1_types_proto_msgTypes = make([]protoimpl.MessageInfo, 26)
+var file_proto_slimcp_v1_types_proto_msgTypes = make([]protoimpl.MessageInfo, 27)
 var file_proto_slimcp_v1_types_proto_goTypes = []any{
 	(AuthMethod)(0),            // 0: slimcp.v1.AuthMethod
 	(LossReason)(0),            // 1: slimcp.v1.LossReason
@@ -2254,47 +2349,48 @@ var file_proto_slimcp_v1_types_proto_goTypes = []any{
 	(*GroupList)(nil),          // 9: slimcp.v1.GroupList
 	(*Limits)(nil),             // 10: slimcp.v1.Limits
 	(*GroupSecret)(nil),        // 11: slimcp.v1.GroupSecret
-	(*Lockout)(nil),            // 12: slimcp.v1.Lockout
-	(*Topology)(nil),           // 13: slimcp.v1.Topology
-	(*RenderedSegments)(nil),   // 14: slimcp.v1.RenderedSegments
-	(*Segment)(nil),            // 15: slimcp.v1.Segment
-	(*Adjacency)(nil),          // 16: slimcp.v1.Adjacency
-	(*EnforcedConnection)(nil), // 17: slimcp.v1.EnforcedConnection
-	(*GroupConnection)(nil),    // 18: slimcp.v1.GroupConnection
-	(*Keepalive)(nil),          // 19: slimcp.v1.Keepalive
-	(*Graces)(nil),             // 20: slimcp.v1.Graces
-	(*ConnectionCounters)(nil), // 21: slimcp.v1.ConnectionCounters
-	(*Part)(nil),               // 22: slimcp.v1.Part
-	(*PortCounters)(nil),       // 23: slimcp.v1.PortCounters
-	(*Caller)(nil),             // 24: slimcp.v1.Caller
-	(*ChangeRecord)(nil),       // 25: slimcp.v1.ChangeRecord
-	(*SiblingFaults)(nil),      // 26: slimcp.v1.SiblingFaults
-	(*FaultyRoutes)(nil),       // 27: slimcp.v1.FaultyRoutes
-	(*RouteWait)(nil),          // 28: slimcp.v1.RouteWait
+	(*Invitation)(nil),         // 12: slimcp.v1.Invitation
+	(*Lockout)(nil),            // 13: slimcp.v1.Lockout
+	(*Topology)(nil),           // 14: slimcp.v1.Topology
+	(*RenderedSegments)(nil),   // 15: slimcp.v1.RenderedSegments
+	(*Segment)(nil),            // 16: slimcp.v1.Segment
+	(*Adjacency)(nil),          // 17: slimcp.v1.Adjacency
+	(*EnforcedConnection)(nil), // 18: slimcp.v1.EnforcedConnection
+	(*GroupConnection)(nil),    // 19: slimcp.v1.GroupConnection
+	(*Keepalive)(nil),          // 20: slimcp.v1.Keepalive
+	(*Graces)(nil),             // 21: slimcp.v1.Graces
+	(*ConnectionCounters)(nil), // 22: slimcp.v1.ConnectionCounters
+	(*Part)(nil),               // 23: slimcp.v1.Part
+	(*PortCounters)(nil),       // 24: slimcp.v1.PortCounters
+	(*Caller)(nil),             // 25: slimcp.v1.Caller
+	(*ChangeRecord)(nil),       // 26: slimcp.v1.ChangeRecord
+	(*SiblingFaults)(nil),      // 27: slimcp.v1.SiblingFaults
+	(*FaultyRoutes)(nil),       // 28: slimcp.v1.FaultyRoutes
+	(*RouteWait)(nil),          // 29: slimcp.v1.RouteWait
 }
 var file_proto_slimcp_v1_types_proto_depIdxs = []int32{
 	0,  // 0: slimcp.v1.ConnectionDetail.auth_method:type_name -> slimcp.v1.AuthMethod
-	13, // 1: slimcp.v1.FleetConfig.topology:type_name -> slimcp.v1.Topology
-	17, // 2: slimcp.v1.FleetConfig.enforced_connection:type_name -> slimcp.v1.EnforcedConnection
-	20, // 3: slimcp.v1.FleetConfig.graces:type_name -> slimcp.v1.Graces
+	14, // 1: slimcp.v1.FleetConfig.topology:type_name -> slimcp.v1.Topology
+	18, // 2: slimcp.v1.FleetConfig.enforced_connection:type_name -> slimcp.v1.EnforcedConnection
+	21, // 3: slimcp.v1.FleetConfig.graces:type_name -> slimcp.v1.Graces
 	11, // 4: slimcp.v1.FleetConfig.secrets:type_name -> slimcp.v1.GroupSecret
 	10, // 5: slimcp.v1.FleetConfig.limits:type_name -> slimcp.v1.Limits
 	7,  // 6: slimcp.v1.FleetConfig.names:type_name -> slimcp.v1.NameRules
-	18, // 7: slimcp.v1.FleetConfig.group_connections:type_name -> slimcp.v1.GroupConnection
+	19, // 7: slimcp.v1.FleetConfig.group_connections:type_name -> slimcp.v1.GroupConnection
 	8,  // 8: slimcp.v1.NameRules.rules:type_name -> slimcp.v1.NameRule
 	9,  // 9: slimcp.v1.NameRule.announce:type_name -> slimcp.v1.GroupList
 	9,  // 10: slimcp.v1.NameRule.export:type_name -> slimcp.v1.GroupList
 	11, // 11: slimcp.v1.GroupSecret.old:type_name -> slimcp.v1.GroupSecret
-	15, // 12: slimcp.v1.Topology.segments:type_name -> slimcp.v1.Segment
-	15, // 13: slimcp.v1.RenderedSegments.segments:type_name -> slimcp.v1.Segment
-	16, // 14: slimcp.v1.Segment.links:type_name -> slimcp.v1.Adjacency
-	19, // 15: slimcp.v1.EnforcedConnection.keepalive:type_name -> slimcp.v1.Keepalive
-	17, // 16: slimcp.v1.GroupConnection.settings:type_name -> slimcp.v1.EnforcedConnection
-	21, // 17: slimcp.v1.PortCounters.nodes:type_name -> slimcp.v1.ConnectionCounters
-	21, // 18: slimcp.v1.PortCounters.operators:type_name -> slimcp.v1.ConnectionCounters
-	24, // 19: slimcp.v1.ChangeRecord.caller:type_name -> slimcp.v1.Caller
-	27, // 20: slimcp.v1.SiblingFaults.missing:type_name -> slimcp.v1.FaultyRoutes
-	27, // 21: slimcp.v1.SiblingFaults.stale:type_name -> slimcp.v1.FaultyRoutes
+	16, // 12: slimcp.v1.Topology.segments:type_name -> slimcp.v1.Segment
+	16, // 13: slimcp.v1.RenderedSegments.segments:type_name -> slimcp.v1.Segment
+	17, // 14: slimcp.v1.Segment.links:type_name -> slimcp.v1.Adjacency
+	20, // 15: slimcp.v1.EnforcedConnection.keepalive:type_name -> slimcp.v1.Keepalive
+	18, // 16: slimcp.v1.GroupConnection.settings:type_name -> slimcp.v1.EnforcedConnection
+	22, // 17: slimcp.v1.PortCounters.nodes:type_name -> slimcp.v1.ConnectionCounters
+	22, // 18: slimcp.v1.PortCounters.operators:type_name -> slimcp.v1.ConnectionCounters
+	25, // 19: slimcp.v1.ChangeRecord.caller:type_name -> slimcp.v1.Caller
+	28, // 20: slimcp.v1.SiblingFaults.missing:type_name -> slimcp.v1.FaultyRoutes
+	28, // 21: slimcp.v1.SiblingFaults.stale:type_name -> slimcp.v1.FaultyRoutes
 	4,  // 22: slimcp.v1.FaultyRoutes.names:type_name -> slimcp.v1.Name
 	2,  // 23: slimcp.v1.RouteWait.reason:type_name -> slimcp.v1.WaitReason
 	24, // [24:24] is the sub-list for method output_type
@@ -2310,15 +2406,16 @@ func file_proto_slimcp_v1_types_proto_init() {
 		return
 	}
 	file_proto_slimcp_v1_types_proto_msgTypes[2].OneofWrappers = []any{}
-	file_proto_slimcp_v1_types_proto_msgTypes[14].OneofWrappers = []any{}
-	file_proto_slimcp_v1_types_proto_msgTypes[17].OneofWrappers = []any{}
+	file_proto_slimcp_v1_types_proto_msgTypes[9].OneofWrappers = []any{}
+	file_proto_slimcp_v1_types_proto_msgTypes[15].OneofWrappers = []any{}
+	file_proto_slimcp_v1_types_proto_msgTypes[18].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_slimcp_v1_types_proto_rawDesc), len(file_proto_slimcp_v1_types_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   26,
+			NumMessages:   27,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -1,0 +1,158 @@
+package operator
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"crypto/sha256"
+	"crypto/x509"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"regexp"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/slim-cp/slim-cp/internal/input"
+	"github.com/slim-cp/slim-cp/internal/site"
+	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+)
+
+// maxInvitationBytes bounds the line of an invitation. It leaves room for line breaks in a file of the kind input.Token.
+const maxInvitationBytes = 48 << 10
+
+func (t *tree) inviteCommand() *cobra.Command {
+	var addresses []string
+	var caFile string
+	var replace bool
+	life := duration(time.Hour)
+	command := &cobra.Command{
+		Use:   "invite NAME",
+		Short: "Print a line with which one site can join as this group",
+		Long: "Print a line with which one site can join as this group, by \"slim-cp group join\". Whoever has the line can do that, so pass it on as you would a password. " +
+			"It needs registration by shared secrets, and a southbound listener with TLS and without client_ca, auth or SPIRE.",
+		Args: exactly("NAME"), ValidArgsFunction: positions(t.groupNames),
+		RunE: func(command *cobra.Command, args []string) (err error) {
+			line := &slimcppb.InvitationLine{Group: args[0], Code: make([]byte, site.CodeBytes)}
+			_, _ = rand.Read(line.Code) // It never fails.
+			if line.Addresses, err = tlsAddresses(addresses); err != nil {
+				return usageErrorf("--address: %v", err)
+			}
+			ctx, cancel := t.reading(command)
+			defer cancel()
+			if line.Authorities, err = readAuthorities(ctx, caFile); err != nil {
+				return fmt.Errorf("--ca-file: %w", err)
+			}
+			return t.invite(command, line, &slimcppb.InviteRequest{Group: args[0], LifeNanos: int64(life), Replace: replace})
+		},
+	}
+	flags := command.Flags()
+	flags.StringSliceVar(&addresses, "address", nil, "`HOST:PORT` at which the site reaches the southbound port, or those of all replicas (required)")
+	flags.StringVar(&caFile, "ca-file", "", "`file` with the authority of that port's certificate (default: the site's system has it)")
+	flags.Var(&life, "expires", "how long the invitation can be redeemed")
+	flags.BoolVar(&replace, "replace", false, "let the site replace the secret that the group has")
+	completeFlag(command, "address", cobra.NoFileCompletions)
+	return command
+}
+
+// tlsAddresses returns at least one HOST:PORT.
+func tlsAddresses(texts []string) (addresses []string, err error) {
+	for _, text := range texts {
+		if address, scheme, err := parseEndpoint(text); err == nil && scheme != schemePlain && !strings.HasPrefix(address, unixScheme) {
+			addresses = append(addresses, address)
+		}
+	}
+	if len(texts) == 0 || len(addresses) < len(texts) {
+		return nil, errors.New("give HOST:PORT of the southbound port, as the site reaches it by TLS")
+	}
+	return addresses, nil
+}
+
+// readAuthorities returns the certificates of a file in DER, and so never a key that lies beside them.
+func readAuthorities(ctx context.Context, path string) ([][]byte, error) {
+	if path == "" {
+		return nil, nil
+	}
+	certificates, err := input.ReadCertificates(ctx, path)
+	return mapped(certificates, func(certificate *x509.Certificate) []byte { return certificate.Raw }), err
+}
+
+func (t *tree) invite(command *cobra.Command, line *slimcppb.InvitationLine, request *slimcppb.InviteRequest) error {
+	text, err := site.Encode(line)
+	if err != nil || len(text) > maxInvitationBytes {
+		return cmp.Or(err, errors.New("--ca-file has too many certificates for an invitation: give only the authority of the southbound port"))
+	}
+	hash := sha256.Sum256(line.GetCode())
+	request.CodeHash = hash[:]
+	answer, err := submit(t, command, "invite group "+line.GetGroup(), request, client.Invite)
+	if err != nil {
+		return err
+	}
+	id, expires := answer.GetInvitation().GetId(), answer.GetInvitation().GetExpiresUnixNanos()
+	notes, links := []string{"At the site, run: slim-cp group join INVITATION"}, []string{}
+	switch {
+	case answer.GetUnlinked() && answer.GetFileTopology():
+		notes = append(notes, `The topology links the group with nobody. Add it to the file, and run "slim-cp topology apply".`)
+	case answer.GetUnlinked():
+		notes = append(notes, "The topology links the group with nobody. Add the links that it needs:")
+		peers := answer.GetCandidates()
+		if len(peers) == 0 {
+			peers = []string{"OTHER_GROUP"}
+		}
+		links = mapped(peers, func(peer string) string {
+			return "slim-cp link add " + shellWord(line.GetGroup()) + " " + shellWord(peer)
+		})
+	}
+	if t.format.forPeople() { // Standard output has the line alone, for a pipe.
+		fmt.Fprint(command.ErrOrStderr(), indented(fmt.Sprintf("Invitation %s for group %s serves one site until %s", id, line.GetGroup(), nanosText(expires)), append(notes, links...)))
+	}
+	return Print(command, text+"\n", map[string]any{"id": id, "group": line.GetGroup(), "invitation": text, "expires_unix_nanos": expires, "commands": links}, id)
+}
+
+var plainWord = regexp.MustCompile(`^[\w@%+=:,./-]+$`)
+
+// shellWord quotes a text for a command that people paste into a shell.
+func shellWord(text string) string {
+	if plainWord.MatchString(text) {
+		return text
+	}
+	return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'"
+}
+
+func (t *tree) invitationCommand() *cobra.Command {
+	invitations := func(command *cobra.Command) ([]*slimcppb.Invitation, error) {
+		answer, err := fetch(t, command, "list invitations", &slimcppb.ListInvitationsRequest{}, client.ListInvitations)
+		return answer.GetInvitations(), err
+	}
+	list := listCommand("List the invitations, until a day after they have expired", func(command *cobra.Command) error {
+		all, err := invitations(command)
+		if err != nil {
+			return err
+		}
+		return t.print(command, listing{
+			heading: counted(len(all), "invitation"), columns: []string{"ID", "GROUP", "STATE", "EXPIRES", "REPLACES"}, key: "invitations", entries: messages(all),
+			rows: mapped(all, func(i *slimcppb.Invitation) []string {
+				return []string{i.GetId(), i.GetGroup(), i.GetState(), nanosText(i.GetExpiresUnixNanos()), strconv.FormatBool(i.GetReplace())}
+			}),
+		})
+	})
+	open := func(command *cobra.Command, _ []string, prefix string) ([]string, cobra.ShellCompDirective) {
+		return offer(command, prefix, func() []string {
+			all, _ := invitations(command)
+			return mapped(keep(all, func(i *slimcppb.Invitation) bool { return i.GetState() == "OPEN" }), (*slimcppb.Invitation).GetId)
+		})
+	}
+	return nounCommand(&cobra.Command{Use: "invitation", Short: "The invitations that \"group invite\" has made"}, list, &cobra.Command{
+		Use: "revoke ID", Short: "Close an invitation that has not been used", Args: exactly("ID"), ValidArgsFunction: positions(open),
+		RunE: func(command *cobra.Command, args []string) error {
+			if _, err := hex.DecodeString(args[0]); err != nil || len(args[0]) != 12 { // The line itself must not reach a log.
+				return usageErrorf(`ID: accepted are the 12 digits that "slim-cp invitation list" shows`)
+			}
+			answer, err := submit(t, command, "revoke invitation", &slimcppb.RevokeInvitationRequest{Id: args[0]}, client.RevokeInvitation)
+			return t.printSiteChange(command, "Invitation "+args[0]+" revoked", args[0], answer, err)
+		},
+	})
+}

@@ -1,0 +1,3 @@
+// Package site has the line that invites a site, and the files that the site makes of it for a node
+// and its sidecar.
+package site

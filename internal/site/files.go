@@ -1,0 +1,134 @@
+package site
+
+import (
+	"bytes"
+	"embed"
+	"encoding/base64"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"maps"
+	"net"
+	"slices"
+	"strconv"
+	"strings"
+	"text/template"
+)
+
+// Site says what the files of a site are made of.
+type Site struct {
+	Group, NodeID, Secret string
+	// Addresses are those of the control plane. The authorities are in DER; none stands for the system's.
+	Addresses                    []string
+	Authorities, LinkAuthorities [][]byte
+	// Dir is the absolute path of the files.
+	Dir string
+	// Listen is where applications connect, and Sidecar where the node does; empty: it has no sidecar.
+	Listen, Sidecar string
+	// External is where other groups connect; empty: the node only dials.
+	External, CertFile, KeyFile string
+	// Kubernetes asks for manifests. They hold Cert and Key, and name the sidecar's Image.
+	Kubernetes bool
+	Cert, Key  []byte
+	Image      string
+}
+
+// Files are contents by name.
+type Files map[string][]byte
+
+//go:embed templates
+var templates embed.FS
+
+// layout is a site with the places at which its programs find their files.
+type layout struct {
+	Site
+	NodeDir, SettingsDir, SidecarDir string
+	NodeFile                         string
+}
+
+// SidecarDir is the directory below Dir for the certificates of node and sidecar.
+const SidecarDir = "sidecar"
+
+// Files returns all files of the site.
+func (s Site) Files() (Files, error) {
+	// Nodes replace ${…} in every value, and Helm runs {{…}}. No quoting keeps either from it.
+	for _, text := range append([]string{s.Group, s.NodeID, s.Dir, s.Listen, s.External, s.CertFile, s.KeyFile}, s.Addresses...) {
+		if strings.ContainsAny(text, "{}") {
+			return nil, fmt.Errorf("%q has a brace, which the file of a node cannot hold", text)
+		}
+	}
+	if s.Kubernetes {
+		return s.manifests()
+	}
+	l := layout{Site: s, NodeDir: s.Dir, SettingsDir: s.Dir, SidecarDir: s.Dir + "/" + SidecarDir}
+	files := Files{"secret": []byte(s.Secret)}
+	files.addAuthorities("ca.pem", s.Authorities)
+	files.addAuthorities("link-ca.pem", s.LinkAuthorities)
+	if s.Sidecar == "" {
+		return files, l.render(files, "node.yaml")
+	}
+	return files, l.render(files, "node.yaml", "sidecar.yaml")
+}
+
+// manifests gives the group's secret to the sidecar alone, if there is one.
+func (s Site) manifests() (Files, error) {
+	l := layout{Site: s, NodeDir: "/etc/slim", SettingsDir: "/etc/slim-cp-sidecar", SidecarDir: "/var/lib/slim-cp-sidecar"}
+	files, ofNode, credentials := Files{}, Files{}, Files{"secret": []byte(s.Secret)}
+	credentials.addAuthorities("ca.pem", s.Authorities)
+	ofNode.addAuthorities("link-ca.pem", s.LinkAuthorities)
+	if s.External != "" {
+		l.CertFile, l.KeyFile, ofNode["node.pem"], ofNode["node.key"] = l.NodeDir+"/node.pem", l.NodeDir+"/node.key", s.Cert, s.Key
+	}
+	var err error
+	if s.Sidecar == "" {
+		maps.Copy(ofNode, credentials)
+	} else {
+		err = errors.Join(l.render(credentials, "sidecar.yaml"), l.render(files, "patch.yaml"))
+		files["secret.yaml"] = credentials.asSecret("slim-cp-sidecar")
+	}
+	files["secret.yaml"] = append(files["secret.yaml"], ofNode.asSecret("slim-site")...)
+	node := Files{}
+	err = errors.Join(err, l.render(node, "node.yaml"))
+	l.NodeFile = string(node["node.yaml"])
+	return files, errors.Join(err, l.render(files, "values.yaml", "kustomization.yaml"))
+}
+
+func (f Files) addAuthorities(name string, certificates [][]byte) {
+	for _, der := range certificates {
+		f[name] = append(f[name], pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})...)
+	}
+}
+
+func (f Files) asSecret(name string) []byte {
+	text := fmt.Appendf(nil, "---\napiVersion: v1\nkind: Secret\nmetadata: {name: %s}\ndata:\n", name)
+	for _, key := range slices.Sorted(maps.Keys(f)) {
+		text = fmt.Appendf(text, "  %s: %s\n", key, base64.StdEncoding.EncodeToString(f[key]))
+	}
+	return text
+}
+
+// render adds the results of templates to some files.
+func (l layout) render(files Files, names ...string) error {
+	parsed, err := template.New("").Funcs(template.FuncMap{
+		"quote": strconv.Quote, "join": strings.Join, // Go's escapes are also YAML's.
+		"indent": func(text string) string { return strings.ReplaceAll(strings.TrimSpace(text), "\n", "\n    ") },
+		"port": func(address string) (string, error) {
+			_, port, err := net.SplitHostPort(address)
+			return port, err
+		},
+		"trust": func(authorities [][]byte, dir, name string) string {
+			if len(authorities) == 0 {
+				return "{include_system_ca_certs_pool: true}"
+			}
+			return fmt.Sprintf("{ca_source: {type: file, path: %q}, include_system_ca_certs_pool: false}", dir+"/"+name)
+		},
+	}).ParseFS(templates, "templates/*")
+	for _, name := range names {
+		var text bytes.Buffer
+		if err == nil {
+			err = parsed.ExecuteTemplate(&text, name, l)
+		}
+		files[name] = text.Bytes()
+	}
+	return err
+}

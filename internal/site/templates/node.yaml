@@ -1,0 +1,43 @@
+services:
+  slim/0:
+{{- if not .Kubernetes}}
+    node_id: {{quote .NodeID}}
+{{- end}}
+    domain_name: {{quote .Group}}
+{{- if not .Sidecar}}
+    auth: {type: shared_secret, secret: {{printf "${file:%s/secret}" .NodeDir | quote}}}
+{{- end}}
+    dataplane:
+      servers:
+        # Applications connect here.
+        - endpoint: {{quote .Listen}}
+          tls: {insecure: true}
+          keepalive: {time: 5s, timeout: 5s}
+{{- if .External}}
+        # Other groups connect here. Add client_ca or auth to keep strangers out.
+        - endpoint: "0.0.0.0:{{port .External}}"
+          tls: {source: {type: file, cert: {{quote .CertFile}}, key: {{quote .KeyFile}}}}
+          keepalive: {time: 5s, timeout: 5s}
+          metadata: {external_endpoint: {{quote .External}}}
+{{- end}}
+    controller:
+      servers: []
+      clients:
+{{- if .Sidecar}}
+        - endpoint: {{printf "https://%s" .Sidecar | quote}}
+          tls:
+            ca_source: {type: file, path: {{printf "%s/ca.pem" .SidecarDir | quote}}}
+            source: {type: file, cert: {{printf "%s/node.pem" .SidecarDir | quote}}, key: {{printf "%s/node.key" .SidecarDir | quote}}}
+          backoff: {type: fixed_interval, interval: 200ms}
+{{- else}}
+        - endpoint: {{index .Addresses 0 | printf "https://%s" | quote}}
+          tls: {{trust .Authorities .NodeDir "ca.pem"}}
+          connect_timeout: 3s
+          keepalive: {http2_keepalive: 5s, timeout: 3s, keep_alive_while_idle: true, tcp_keepalive: 10s}
+{{- end}}
+      # The entry without an endpoint holds for every link. By default a node dials for ever.
+      outbound_clients:
+        - endpoint: ""
+          tls: {{trust .LinkAuthorities .NodeDir "link-ca.pem"}}
+          connect_timeout: 2s
+          backoff: {type: fixed_interval, interval: 500ms, max_attempts: 2}

@@ -1,0 +1,33 @@
+# An init container that is always restarted starts before the node and stops after it (Kubernetes 1.29).
+- op: add
+  path: /spec/template/spec/initContainers
+  value:
+    - name: slim-cp-sidecar
+      image: slim-cp
+      restartPolicy: Always
+      args: [sidecar, --config, /etc/slim-cp-sidecar/sidecar.yaml, --dir, /var/lib/slim-cp-sidecar, --listen, "127.0.0.1:46360", --admin, ":46361"]
+      ports: [{name: sidecar-admin, containerPort: 46361}]
+      # The node needs the certificates at its start. There is no readiness probe: while the sidecar
+      # restarts, the pod must stay among its peers.
+      startupProbe: {httpGet: {path: /readyz, port: 46361}, periodSeconds: 1, failureThreshold: 60}
+      livenessProbe: {httpGet: {path: /livez, port: 46361}, periodSeconds: 10, timeoutSeconds: 5, failureThreshold: 6}
+      resources: {requests: {cpu: 10m, memory: 64Mi}}
+      securityContext:
+        runAsNonRoot: true
+        readOnlyRootFilesystem: true
+        allowPrivilegeEscalation: false
+        capabilities: {drop: [ALL]}
+        seccompProfile: {type: RuntimeDefault}
+      volumeMounts:
+        - {name: sidecar-settings, mountPath: /etc/slim-cp-sidecar, readOnly: true}
+        - {name: sidecar-certificates, mountPath: /var/lib/slim-cp-sidecar}
+- op: add
+  path: /spec/template/spec/containers/0/volumeMounts/-
+  value: {name: sidecar-certificates, mountPath: /var/lib/slim-cp-sidecar, readOnly: true}
+- op: add
+  path: /spec/template/spec/volumes/-
+  value: {name: sidecar-certificates, emptyDir: {medium: Memory, sizeLimit: 1Mi}}
+# It holds sidecar.yaml and the files that this names. The node cannot read it.
+- op: add
+  path: /spec/template/spec/volumes/-
+  value: {name: sidecar-settings, secret: {secretName: slim-cp-sidecar, defaultMode: 0440}}

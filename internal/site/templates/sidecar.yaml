@@ -1,0 +1,6 @@
+dir: {{quote .SidecarDir}}
+listen: {{quote .Sidecar}}
+controller:
+  endpoint: {{join .Addresses ",https://" | printf "https://%s" | quote}}
+  tls: {{trust .Authorities .SettingsDir "ca.pem"}}
+auth: {type: shared_secret, secret: {{printf "${file:%s/secret}" .SettingsDir | quote}}}

@@ -1,0 +1,17 @@
+# Values for upstream's node chart, 2.2.0.
+slim:
+  image: {tag: 3.3.9} # The chart's default is a 2.x.
+  service:
+    control: [] # The chart's controller server takes commands from anybody.
+    data:
+      - {name: applications, port: {{port .Listen}}}
+{{- if .External}}
+      - {name: links, port: {{port .External}}}
+{{- end}}
+  extraVolumes: [{name: site, secret: {secretName: slim-site, defaultMode: 0440}}]
+  extraVolumeMounts: [{name: site, mountPath: {{.NodeDir}}, readOnly: true}]
+  config:
+    tracing: {log_level: info}
+    {{indent .NodeFile}}
+# Through this group the node reads its files.
+podSecurityContext: {fsGroup: 65532}

@@ -1,0 +1,171 @@
+//go:build drills
+
+package drills_test
+
+import (
+	"crypto/x509"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/slim-cp/slim-cp/test/authority"
+	"github.com/slim-cp/slim-cp/test/page"
+	"github.com/slim-cp/slim-cp/test/process"
+)
+
+// evictionTime is how soon an evicted site has no route.
+const evictionTime = 5 * time.Second
+
+// Real nodes in namespaces of their own join and leave by the commands of docs/sites.md, and by those
+// that these print.
+func TestSites(t *testing.T) {
+	prepare(t)
+	const secrets = "registration_auth: {type: shared_secret}"
+	for name, topology := range map[string]string{"commands": secrets, "file": secrets + `, links: [{group: hub, neighbors: ["*"]}]`} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			l := startSiteLab(t, topology)
+			guide := map[string][]string{}
+			for _, block := range page.Blocks(t, "sites.md") {
+				if block.Language == "bash" {
+					guide[block.Heading] = append(guide[block.Heading], strings.ReplaceAll(block.Text, "5005", "2005"))
+				}
+			}
+			invite, join, verify := guide["Add a site"][0], guide["Add a site"][1], guide["Add a site"][2]
+
+			hub := l.addSite("hub", invite, join, func(s *site) string {
+				l.ca.IssueWith(t, "hub", func(c *x509.Certificate) { c.IPAddresses = append(c.IPAddresses, s.address.AsSlice()) })
+				return fmt.Sprintf("--external-endpoint %s:%d --cert-file %s --key-file %s", s.address, linkPort, l.ca.Path("hub.pem"), l.ca.Path("hub.key"))
+			})
+			berlin := l.addSite("berlin", invite, join, func(*site) string { return "" })
+			t.Log(l.shell(nil, verify))
+			paris := l.addSite("paris", invite, join, func(*site) string { return "--no-sidecar --link-ca-file ca.pem" })
+
+			for s, peer := range map[*site]string{hub: "berlin", berlin: "hub", paris: "hub"} {
+				l.spawn("app-"+s.name, s.command(python, "app.py", fmt.Sprint("http://127.0.0.1:", localPort), s.name, "talk:"+peer))
+			}
+			l.await("the routes of the applications", func() bool {
+				_, err := l.ask(l.witness, "status", "--wait")
+				routes := l.must("route", "list", "-n", "hub/node")
+				return err == nil && strings.Contains(routes, "berlin") && strings.Contains(routes, "paris")
+			})
+
+			l.shell(nil, guide["Remove a site"][0])
+			if !poll(evictionTime, func() bool { return l.traces("berlin") == "" }) {
+				t.Fatalf("%v after the eviction:\n%s", evictionTime, l.traces("berlin"))
+			}
+			berlin.stop(t)
+			l.startSite(berlin)
+			l.expectOut(berlin)
+			for _, r := range l.replicas {
+				kill(l, r)
+			}
+			berlin.stop(t)
+			for _, r := range l.replicas {
+				l.start(r)
+			}
+			l.startSite(berlin)
+			l.expectOut(berlin)
+
+			l.shell(nil, "slim-cp group allow berlin\n"+verify)
+		})
+	}
+}
+
+// site is a host on which "group join" has run.
+type site struct {
+	*machine
+	commands  []string // as it has printed them
+	processes []*process.Process
+}
+
+func (s *site) stop(t *testing.T) {
+	for _, p := range s.processes {
+		p.Kill(t)
+	}
+	s.processes = nil
+}
+
+func startSiteLab(t *testing.T, topology string) *lab {
+	folder, err := os.MkdirTemp("", "site") //nolint:usetesting // The path of a socket must be short.
+	check(t, err)
+	t.Cleanup(func() { check(t, os.RemoveAll(folder)) })
+	l := &lab{t: t, folder: folder, ca: authority.New(t), net: newNetwork(t)}
+	l.startReplicas()
+	l.must("topology", "apply", l.write("fleet.yaml", "topology: {"+topology+"}"))
+	var hosts string
+	for _, r := range l.replicas {
+		hosts += fmt.Sprintln(r.address, "slim-cp.example.org")
+	}
+	l.write("hosts", hosts)
+	check(t, os.Symlink(l.ca.CA(), filepath.Join(folder, "ca.pem")))
+	// This stands for upstream's program, whose node the bindings contain.
+	here, err := os.Getwd()
+	check(t, err)
+	check(t, os.Chmod(l.write("slim", fmt.Sprintf("#!/bin/sh\nexec '%s/%s' '%[1]s/../interop/slim_node.py' \"$2\"\n", here, python)), 0o700))
+	return l
+}
+
+// script returns the command line of a script at a site, or with nil at the operator's desk.
+func (l *lab) script(s *site, text string) []string {
+	text = fmt.Sprintf("cd %q; PATH=%q:$PWD:$PATH\n%s", l.folder, filepath.Dir(binaries.Path("slim-cp")), text)
+	if s == nil {
+		return []string{"env", "SLIM_CP_SERVER=" + l.socket(l.witness), "bash", "-ec", text}
+	}
+	return s.command("unshare", "-m", "bash", "-ec", fmt.Sprintf("mount --bind %q /etc/hosts\n%s", filepath.Join(l.folder, "hosts"), text))
+}
+
+func (l *lab) shell(s *site, text string) string {
+	line := l.script(s, text)
+	out, err := exec.CommandContext(l.t.Context(), line[0], line[1:]...).CombinedOutput()
+	if err != nil {
+		l.t.Fatalf("%s: %v\n%s\n%s", text, err, out, l.state())
+	}
+	return string(out)
+}
+
+// addSite runs the guide's commands for a group, and those that they print. The sites share a disk and
+// the name of their host, and their ports are moved below the range that clients get.
+func (l *lab) addSite(group, invite, join string, flags func(*site) string) *site {
+	s := &site{machine: &machine{host: l.net.add(len(group) % 3), name: group}}
+	printed := l.shell(nil, strings.ReplaceAll(invite, "berlin", group))
+	for _, command := range regexp.MustCompile(`slim-cp link add \w+ hub`).FindAllString(printed, -1) {
+		l.shell(nil, command)
+	}
+	more := fmt.Sprintf(" --dir %s --node-id node --listen 127.0.0.1:%d --sidecar-listen 127.0.0.1:26360 %s", group, localPort, flags(s))
+	printed = l.shell(s, strings.ReplaceAll(strings.TrimSpace(join), "berlin", group)+more)
+	s.commands = strings.Split(strings.TrimSpace(printed), "\n  ")[1:]
+	l.startSite(s)
+	l.must("status", "--wait", "--expect-groups", group, "--timeout", setupTime.String())
+	return s
+}
+
+func (l *lab) startSite(s *site) {
+	for _, command := range s.commands {
+		s.processes = append(s.processes, l.spawn(s.name+"-"+strings.Fields(command)[0], l.script(s, "exec "+strings.TrimSuffix(command, " &"))))
+	}
+}
+
+// traces returns the lists that still name a group: those of the cluster, and the hub's own.
+func (l *lab) traces(group string) (lists string) {
+	for _, command := range []string{"route list", "link list", "name list", "route list -n hub/node", "connection list -n hub/node"} {
+		if out, err := l.ask(l.witness, strings.Fields(command)...); err != nil || strings.Contains(out, group) {
+			lists += command + "\n" + out
+		}
+	}
+	return lists
+}
+
+// expectOut waits until a site that has just started is told of its eviction, and checks that it has nothing.
+func (l *lab) expectOut(s *site) {
+	l.await("the sidecar's refusal", func() bool { return strings.Contains(s.processes[0].Text(process.Stderr), "evicted") })
+	l.await("the hub", func() bool { _, err := l.ask(l.witness, "route", "list", "-n", "hub/node"); return err == nil })
+	if traces := l.traces(s.name) + l.must("node", "list", "-o", "name"); strings.Contains(traces, s.name) {
+		l.t.Fatalf("the site is back:\n%s", traces)
+	}
+}

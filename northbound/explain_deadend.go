@@ -37,7 +37,7 @@ func (e *explainer) deadEnd(w *serviceWalk, service fsm.Name, group string) stri
 func (e *explainer) lostRoute(record *fsm.NameRecord, group string) string {
 	class := e.view.ClassOf(record)
 	groups, caller := class.Groups(), e.view.SparedCaller(class)
-	if caller == "" && e.view.SharedRoot(class) == "" || slices.Contains(groups, group) || len(e.view.Paths(class).Hops(group)) > 0 {
+	if len(groups) == 0 || !e.mayLoseRoutes(class) || slices.Contains(groups, group) || len(e.view.Paths(class).Hops(group)) > 0 {
 		return ""
 	}
 	rule, ruled := e.view.RuleOf(record.Name)
@@ -49,6 +49,10 @@ func (e *explainer) lostRoute(record *fsm.NameRecord, group string) string {
 		cause = fmt.Sprintf("sessions from group %s would come there, and get no reply until a link between the two can be used", caller)
 	}
 	return fmt.Sprintf("group %s has no route to %v in %s, since %s: if it is a client, give it a name of its own", group, record.Name, groupsText(groups), cause)
+}
+
+func (e *explainer) mayLoseRoutes(class fsm.Class) bool {
+	return e.view.SparedCaller(class) != "" || e.view.SharedRoot(class) != ""
 }
 
 // cutOff reports whether a group's path to the one group of an instance leads over a blocked pair.
@@ -66,12 +70,13 @@ func (e *explainer) deadEndWarnings() []string {
 	for service := range e.spreadServices() {
 		w := e.walkService(service)
 		var deadEnd, lost string
+		losers := slices.DeleteFunc(w.classes, func(record *fsm.NameRecord) bool { return !e.mayLoseRoutes(e.view.ClassOf(record)) })
 		for group := range e.view.Groups() {
 			if deadEnd == "" {
 				deadEnd = e.deadEnd(w, service, group.Name)
 			}
-			for i := 0; i < len(w.classes) && lost == ""; i++ {
-				lost = e.lostRoute(w.classes[i], group.Name)
+			for i := 0; i < len(losers) && lost == ""; i++ {
+				lost = e.lostRoute(losers[i], group.Name)
 			}
 		}
 		lines = append(lines, deadEnd, lost)

@@ -59,3 +59,9 @@ func (f *fleet) wantDeadEnd(t *testing.T, text string) *slimcppb.ConvergenceResp
 	}
 	return status
 }
+
+func TestARefusedInstanceOfAServiceWithASharedTreeIsExplained(t *testing.T) {
+	f := newFleet(t, spokes("mesh", "*", "*")).withService("abcd", "abcd")
+	f.setRules(false, &slimcppb.NameRule{Match: "org/ns/svc", Announce: &slimcppb.GroupList{Groups: []string{"a", "b", "c"}}})
+	f.wantSaid(t, "svc", "d", "does not let group d announce it", "share one tree")
+}

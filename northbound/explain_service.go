@@ -111,8 +111,8 @@ type serviceWalk struct {
 	circles bool                         // a message can come over a link twice, as it may before schema 5
 	classes []*fsm.NameRecord            // one name of each class
 	root    string                       // of the tree that the instances share, if they do
-	// nodes counts the nodes on a way.
-	nodes func(way []string) int
+	// nodes counts the nodes on a way that is given in two parts.
+	nodes func(before, way []string) int
 }
 
 // follow returns the longest way on from a group.
@@ -130,7 +130,7 @@ func (w *serviceWalk) follow(previous, group string) []string {
 			continue
 		}
 		way := w.follow(group, peer)
-		if count := w.nodes(slices.Concat(before, way)); rest == nil || count > most {
+		if count := w.nodes(before, way); rest == nil || count > most {
 			rest, most = way, count
 		}
 	}
@@ -138,12 +138,22 @@ func (w *serviceWalk) follow(previous, group string) []string {
 	return w.longest[step]
 }
 
+// mostGroups returns how many groups a first message passes at most. That needs no look at a link.
+func (w *serviceWalk) mostGroups() (most int) {
+	rough := &serviceWalk{onwards: w.onwards, longest: map[[2]string][]string{}, nodes: func(_, way []string) int { return len(way) }}
+	for group := range w.onwards {
+		most = max(most, len(rough.follow("", group)))
+	}
+	return most
+}
+
 // walkService gathers the routes of all instances of a service.
 func (e *explainer) walkService(name fsm.Name) *serviceWalk {
 	w := &serviceWalk{
 		onwards: map[string][]string{}, hosts: map[string][]*fsm.NameRecord{}, longest: map[[2]string][]string{},
 	}
-	w.nodes = func(way []string) int {
+	w.nodes = func(before, way []string) int {
+		way = slices.Concat(before, way)
 		count, _, _ := e.nodesOn(way, w.hosts[way[len(way)-1]])
 		return count
 	}

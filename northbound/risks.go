@@ -205,6 +205,9 @@ func (e *explainer) spreadServices() iter.Seq[fsm.Name] {
 func (e *explainer) longSessions() (found []finding) {
 	for service := range e.spreadServices() {
 		w := e.walkService(service)
+		if 2*w.mostGroups() <= maxPathNodes { // a group takes two nodes at most
+			continue
+		}
 		for group := range e.view.Groups() {
 			way := w.follow("", group.Name)
 			if text := e.longSession(w, way); text != "" {

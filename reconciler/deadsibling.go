@@ -1,6 +1,9 @@
 package reconciler
 
 import (
+	"slices"
+	"time"
+
 	"github.com/slim-cp/slim-cp/fsm"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	"github.com/slim-cp/slim-cp/southbound"
@@ -11,16 +14,36 @@ import (
 // discovery that lasts until the pod is removed. With 20 names an increment takes 100 s, one route
 // after the other. A full state deletes all its routes at once and then sets all at once, so it waits
 // twice at most, and keeps the order of a step (protocol C5).
+//
+// A full state costs all routes of the node and a list. So they end once one is answered without that
+// wait, as after a sibling has stopped in good order.
+
+// deadPeerWait is how long a node waits for a peer, less a margin for the two clocks.
+const deadPeerWait = 4 * time.Second
 
 // callRoutes is callAll for the increments that delete and set routes. While a sibling may be dead it
 // sends one full state in their place, and handle gets an answer for each increment all the same.
 func (d *driver) callRoutes(increments []southbound.Call, deletes, sets []routeKey, handle func([]southbound.Answer)) {
+	view, sent := d.l.view(), time.Now()
 	command, ok := d.routesAsFullState(deletes, sets)
 	if !ok {
-		d.callAll(increments, handle)
+		d.callAll(increments, func(answers []southbound.Answer) {
+			if time.Since(sent) >= deadPeerWait {
+				d.peersAnswered = 0 // A sibling without a stream may have died since.
+			}
+			handle(answers)
+		})
 		return
 	}
+	// The node tells its peers only of a name that it did not offer yet.
+	told := slices.IndexFunc(sets, func(route routeKey) bool {
+		_, own := announcerOf(view, d.id, route.name.Name())
+		return !own && !d.mirror.routesName(route.name)
+	})
 	d.call(southbound.Call{Command: command}, func(answer southbound.Answer) {
+		if told >= 0 && time.Since(sent) < deadPeerWait && routeAcks(answer.Ack)[sets[told]].GetSuccess() {
+			d.peersAnswered = view.Index()
+		}
 		d.needLists() // They show a route that the mirror took for forgotten, and that has now gone.
 		answers := []southbound.Answer{{Ack: deletionAcks(answer.Ack, deletes)}, answer}
 		if len(sets) == 0 {
@@ -32,7 +55,7 @@ func (d *driver) callRoutes(increments []southbound.Call, deletes, sets []routeK
 
 // routesAsFullState returns false if increments are to be sent.
 func (d *driver) routesAsFullState(deletes, sets []routeKey) (*controllerpb.ConfigurationCommand, bool) {
-	if len(deletes) <= 1 && len(sets) <= 1 || d.mirror.assumed || !push.SiblingMayBeDead(d.l.view(), d.id) {
+	if len(deletes) <= 1 && len(sets) <= 1 || d.mirror.assumed || !push.SiblingMayBeDead(d.l.view(), d.id, d.peersAnswered) {
 		return nil, false
 	}
 	for _, route := range sets {

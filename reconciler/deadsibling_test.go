@@ -125,3 +125,33 @@ func TestIncrementsAreTheRuleAgainLongAfterASiblingHasLeft(t *testing.T) {
 		}
 	})
 }
+
+// A sibling that was stopped in good order has closed its connection, and holds nothing up.
+func TestOneQuickFullStateShowsThatNoPeerIsDead(t *testing.T) {
+	withSites(t, world.Options{}, []string{"a~b"}, func(t *testing.T, s *sites) {
+		b, _ := podsAndNames(s, "a")
+		gateway := s.gateway("a", "b")
+		sibling := s.Network.Node(s.other(gateway))
+		fullStates := func(round string) int {
+			s.Taps.Record()
+			for i := range 30 {
+				if b.Announce(world.Name(fmt.Sprint(round, i))); i%10 == 9 {
+					pass(15 * time.Second)
+				}
+			}
+			return len(slices.DeleteFunc(s.Taps.Commands(gateway.ID()), func(c *controllerpb.ConfigurationCommand) bool { return !c.GetReconcile() }))
+		}
+		sibling.Kill()
+		pass(time.Minute)
+		if count := fullStates("stopped"); count != 1 {
+			t.Errorf("%d full states after a sibling has stopped", count)
+		}
+		s.Start(sibling)
+		pass(time.Minute)
+		sibling.PowerOff()
+		pass(20 * time.Second)
+		if count := fullStates("dead"); count < 3 {
+			t.Errorf("%d full states for three changes beside a dead sibling", count)
+		}
+	})
+}

@@ -74,6 +74,9 @@ type driver struct {
 	// not, or the node was sent a command since.
 	comparedAt uint64
 
+	// peersAnswered is an index at which the node had no dead peer; 0 if none is known.
+	peersAnswered uint64
+
 	batch    batch
 	failures map[routeKey]fsm.RouteFailure
 	retries  map[string]retry  // dials of failed links, by link id

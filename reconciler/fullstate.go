@@ -19,15 +19,9 @@ const maxFullState = 3_500_000
 // sendFullState dials a link in the only form in which the node uses its own credentials
 // (protocol C5). That dial has no bound.
 func (d *driver) sendFullState(view *fsm.View, link *fsm.Link) {
-	var routes []routeKey
-	for over, record := range view.NodeRoutes(d.id) {
-		if over.ID == link.ID && d.l.releases.plan(d.group).waitOf(d.id, record.Key).left <= 0 {
-			routes = append(routes, routeKey{linkID: link.ID, name: record.Key})
-		}
-	}
 	kept := func(id string, held *heldLink) bool { return id != link.ID && (!held.outgoing || d.keeps(view, id)) }
 	dial := push.Connection(link, push.ServerConfig(link, push.Enforced(view, link)))
-	command, cut := d.fullState(kept, nil, routes, dial)
+	command, cut := d.fullState(kept, nil, d.routesOfDial(view, link), dial)
 	if cut > 0 {
 		d.logger.Warn("full state is too large: some routes are missing until increments set them", "routes", cut)
 	}
@@ -37,6 +31,25 @@ func (d *driver) sendFullState(view *fsm.View, link *fsm.Link) {
 		d.linksReconciled(d.linksDialled([]*fsm.Link{link}, connectionAcks(answer.Ack)), nil)
 	})
 	d.flight.unbounded = link.ID
+}
+
+// routesOfDial returns the routes that go out with the dial of a link. The others follow as
+// increments, in the order of protocol C16.
+func (d *driver) routesOfDial(view *fsm.View, link *fsm.Link) (routes []routeKey) {
+	node, ok := view.Node(d.id)
+	if !ok {
+		return nil
+	}
+	with := d.compareWith(view, node, view.ForwardingLinks(d.id))
+	for over, record := range view.NodeRoutes(d.id) {
+		if over.ID != link.ID || with.hasPeers && d.mirror.canDelete(record.Key) {
+			continue
+		}
+		if d.releaseWait(&with, markedName{record.Key, record}).left <= 0 {
+			routes = append(routes, routeKey{linkID: link.ID, name: record.Key})
+		}
+	}
+	return routes
 }
 
 // fullState is what the node holds over the links that are kept, less some routes and with others,

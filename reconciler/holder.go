@@ -152,9 +152,12 @@ func (d *driver) noteEnded(linkID string, names iter.Seq[fsm.NameKey]) {
 // reported while the list was on its way is not reported again, so it is kept.
 func (d *driver) noteEndedLinks(view *fsm.View, fresh map[string]*heldLink) {
 	for id, before := range d.mirror.links {
-		if after, held := fresh[id]; !held {
+		switch after, held := fresh[id]; {
+		case !held:
 			d.noteEnded(id, maps.Keys(before.routes))
-		} else if d.flight != nil && !before.reported.Before(d.flight.since) {
+		case before.number != 0 && before.number != after.number:
+			// The report was about the connection before this one. The number is 0 until a list has shown it.
+		case d.flight != nil && !before.reported.Before(d.flight.since):
 			after.reported = before.reported
 		}
 	}

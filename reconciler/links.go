@@ -273,7 +273,8 @@ func (d *driver) linksDeleted(ids []string, acks map[string]*controllerpb.Connec
 		}
 		d.noteEnded(id, maps.Keys(d.mirror.link(id).routes))
 		d.l.lastClosed.Store(id)
-		delete(d.mirror.links, id) // the next plan finds the link gone
+		d.clocks.stop(id, clockClosing) // The link may come back to this node under its id.
+		delete(d.mirror.links, id)      // the next plan finds the link gone
 	}
 }
 

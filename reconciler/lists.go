@@ -8,6 +8,7 @@ import (
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/southbound"
+	"github.com/slim-cp/slim-cp/southbound/push"
 
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 )
@@ -115,6 +116,10 @@ func (d *driver) knowledge(view *fsm.View) knowledge {
 			return link.RevisionAt(d.id)
 		}
 		return 0
+	}
+	known.keepalive = func(linkID string) bool {
+		link, ok := view.Link(linkID)
+		return ok && push.Enforced(view, link).GetKeepalive() != nil
 	}
 	known.peer = func(linkID string) string {
 		if link, ok := view.Link(linkID); ok {

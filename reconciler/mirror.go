@@ -113,6 +113,16 @@ func (m *mirror) canDelete(name fsm.NameKey) bool {
 	return false
 }
 
+// routesName reports whether the node holds any route of a name.
+func (m *mirror) routesName(name fsm.NameKey) bool {
+	for _, held := range m.links {
+		if _, ok := held.routes[name]; ok {
+			return true
+		}
+	}
+	return false
+}
+
 // mayRefuse reports whether the node may have forgotten how to delete a route (protocol N6).
 func (m *mirror) mayRefuse(key routeKey) bool {
 	held := m.link(key.linkID)
@@ -161,6 +171,9 @@ type knowledge struct {
 	// peer is the own id of the node that should be at the other end, empty if
 	// that is not known.
 	peer func(linkID string) string
+	// keepalive reports whether a link is dialled with one now. It stands in for settings that an
+	// older follower has left out of a list.
+	keepalive func(linkID string) bool
 	// forgotten reports whether a route over an incoming connection that is there
 	// when the node is first listed seems to be from before its stream began.
 	forgotten func(linkID string, name fsm.Name) bool
@@ -231,16 +244,13 @@ func (m *mirror) loadConnections(connections []*controllerpb.ConnectionEntry, kn
 			other.duplicate = true
 			continue // of two connections with one id, the present source's counts (protocol C12)
 		}
+		outgoing, config := entry.GetDirection() == controllerpb.ConnectionDirection_CONNECTION_DIRECTION_OUTGOING, entry.GetConfigData()
 		fresh[id] = &heldLink{
-			connection: connection{
-				number:   entry.GetId(),
-				outgoing: entry.GetDirection() == controllerpb.ConnectionDirection_CONNECTION_DIRECTION_OUTGOING,
-				peer:     entry.GetPeerNodeId(),
-			},
-			duplicate: twice,
-			keepalive: push.HasKeepalive(entry.GetConfigData()),
-			revision:  known.revision(id),
-			routes:    map[fsm.NameKey]heldRoute{},
+			connection: connection{number: entry.GetId(), outgoing: outgoing, peer: entry.GetPeerNodeId()},
+			duplicate:  twice,
+			keepalive:  push.HasKeepalive(config) || config == "" && outgoing && known.keepalive(id),
+			revision:   known.revision(id),
+			routes:     map[fsm.NameKey]heldRoute{},
 		}
 	}
 	return fresh

@@ -29,6 +29,7 @@ func dialled(number uint64, linkID, peer string) *controllerpb.ConnectionEntry {
 // knows says that each link's present source has an own id.
 func knows(peer string) knowledge {
 	return knowledge{
+		keepalive: func(string) bool { return false },
 		key:       fsm.Name.Key,
 		revision:  func(string) uint64 { return 1 },
 		peer:      func(string) string { return peer },

@@ -46,7 +46,7 @@ func (d *driver) reconcileRoutes(view *fsm.View, node *fsm.Node) {
 		d.reconcileLinks(view)
 	case len(next.deletes)+len(next.sets) == 0:
 		d.confirm(view, node, forwarding)
-	case d.mirror.assumed && push.SiblingMayBeDead(view, d.id):
+	case d.mirror.assumed && push.SiblingMayBeDead(view, d.id, d.peersAnswered):
 		d.listBeforeRoutes() // The step goes out as a full state, which removes what it does not name.
 	default:
 		d.sendStep(view, node, next)

@@ -36,12 +36,22 @@ type comparison struct {
 	otherGateways bool
 }
 
-// nextStep compares names of the batch until a command is full.
-func (d *driver) nextStep(view *fsm.View, node *fsm.Node, forwarding fsm.ForwardingLinks) step {
+func (d *driver) compareWith(view *fsm.View, node *fsm.Node, forwarding fsm.ForwardingLinks) comparison {
 	with := comparison{view: view, node: node, forwarding: forwarding, turns: d.l.moves.turns(), plan: d.l.releases.plan(d.group)}
 	if group, ok := view.Group(d.group); ok && group.Present > 1 {
 		with.hasPeers, with.otherGateways = true, with.turns.planned && otherGateways(view, node)
 	}
+	return with
+}
+
+// releaseWait returns how long at most a name waits until the node and its siblings have released it.
+func (d *driver) releaseWait(with *comparison, name markedName) routeWait {
+	return with.plan.waitOf(d.id, name.key).orLonger(d.ownWait(with, name))
+}
+
+// nextStep compares names of the batch until a command is full.
+func (d *driver) nextStep(view *fsm.View, node *fsm.Node, forwarding fsm.ForwardingLinks) step {
+	with := d.compareWith(view, node, forwarding)
 	next := step{sets: make([]routeKey, 0, min(len(d.batch.rest()), push.MaxRoutes+1))}
 	size := 0
 	for i, name := range d.batch.rest() {
@@ -123,7 +133,7 @@ func (d *driver) compareWanted(with *comparison, name markedName, next *step) (h
 			continue
 		}
 		d.batch.relevant = true
-		longest := d.connectionWait(with.view, link.ID).orLonger(with.plan.waitOf(d.id, name.key)).orLonger(d.ownWait(with, name)).
+		longest := d.connectionWait(with.view, link.ID).orLonger(d.releaseWait(with, name)).
 			orLonger(waitFor(slimcppb.WaitReason_WAIT_REASON_TURN, "", with.turns.ofChannel(name.record)))
 		switch waits := next.holdBack(longest); {
 		case waits && recalled:

@@ -49,7 +49,7 @@ func First(view *fsm.View, nodeID string) ([]*fsm.Link, *controllerpb.Configurat
 // RoutesOver returns the routes that any replica may give a node over new connections, by link id.
 // They fit into one increment that has room for so many bytes.
 func RoutesOver(view *fsm.View, nodeID string, over map[string]bool, room int) (routes []*controllerpb.Route) {
-	if SiblingMayBeDead(view, nodeID) {
+	if SiblingMayBeDead(view, nodeID, 0) {
 		return nil // The driver sets the routes together (protocol C5).
 	}
 	if node, ok := view.Node(nodeID); !ok || siblingReleases(view, nodeID, node.Group) {

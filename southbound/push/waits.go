@@ -32,8 +32,8 @@ const deadPeerLasts = 15 * time.Minute
 
 // SiblingMayBeDead reports whether a node may still have a peer that does not answer. It then waits
 // 5 s for each route of an increment (protocol C5). A sibling that has only lost its replica does not
-// count until it departs.
-func SiblingMayBeDead(view *fsm.View, nodeID string) bool {
+// count until it departs. Nor does one that was lost by an index at which all peers have answered.
+func SiblingMayBeDead(view *fsm.View, nodeID string, answered uint64) bool {
 	node, ok := view.Node(nodeID)
 	if !ok {
 		return false
@@ -45,7 +45,7 @@ func SiblingMayBeDead(view *fsm.View, nodeID string) bool {
 		}
 		last := sibling.LastSession
 		gone := !sibling.Connected() && (sibling.State == fsm.NodeDeparted || last.Reason == slimcppb.LossReason_LOSS_REASON_ENDED)
-		if gone && view.Clock().Sub(last.At) < deadPeerLasts || sibling.Connected() && sibling.Silent {
+		if gone && last.Index > answered && view.Clock().Sub(last.At) < deadPeerLasts || sibling.Connected() && sibling.Silent {
 			return true
 		}
 	}

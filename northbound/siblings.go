@@ -19,6 +19,11 @@ func siblingFaults(node *fsm.Node) *fsm.SiblingFaults {
 	return node.SiblingFaults
 }
 
+// isCutOff reports whether a node stays without a stream, and so with lists that nobody can read.
+func isCutOff(node *fsm.Node) bool {
+	return node.Held() && !node.Connected() && node.State == fsm.NodePresent
+}
+
 // siblingsConverge names the nodes that have lost track of their siblings (protocol N12).
 func (e *explainer) siblingsConverge() {
 	for node := range e.view.Nodes() {
@@ -53,18 +58,18 @@ func (e *explainer) siblingTrouble(node *fsm.Node) string {
 	})
 	doubt := ""
 	if len(away) > 0 {
-		doubt = fmt.Sprintf(", unless %s still runs and has only lost slim-cp", some(away))
+		doubt = fmt.Sprintf(", as far as can be told while %s has no stream", some(away))
 	}
 	return fmt.Sprintf("node %s %s%s: restart the nodes of group %s, lowest id first", node.ID, strings.Join(parts, ", and "), doubt, node.Group)
 }
 
-// callers returns the group that an operator means, and the nodes from which messages start: all
-// of the group, or the one whose id was given.
+// callers returns the group that an operator means, and the nodes from which messages start: those
+// of the group that are connected, or the one whose id was given.
 func (e *explainer) callers(groupOrNode string) (group string, nodes []string) {
 	if node, ok := e.view.Node(groupOrNode); ok && node.Group != "" {
 		return node.Group, []string{node.ID}
 	}
-	return groupOrNode, slices.Collect(e.view.Members(groupOrNode))
+	return groupOrNode, slices.Collect(e.view.ConnectedMembers(groupOrNode))
 }
 
 // explainSiblings reports whether the messages for all names that fit meet no faulty route between
@@ -81,6 +86,11 @@ func (e *explainer) explainSiblings(wanted namePattern, group string, callers []
 	}
 	for _, id := range faulty[:min(len(faulty), maxNamed)] {
 		node, _ := e.view.Node(id)
+		if isCutOff(node) {
+			e.fail(slimcppb.Reason_REASON_NODE_DISCONNECTED)
+			e.say("node %s is cut off, so nothing shows whether messages pass between it and its siblings: if it is dead, run \"slim-cp node forget %[1]s\"", id)
+			continue
+		}
 		e.fail(slimcppb.Reason_REASON_SIBLING_ROUTES)
 		e.say("%s", e.siblingTrouble(node))
 	}
@@ -98,7 +108,7 @@ func (e *explainer) followFirstMessage(faulty []string, wanted namePattern, grou
 		if !linked {
 			continue
 		}
-		if entry, ok := e.view.Node(link.End(step[1])); ok && siblingFaults(entry) != nil {
+		if entry, ok := e.view.Node(link.End(step[1])); ok && e.inDoubt(entry.Group) {
 			for record := range e.view.Instances(wanted.name) {
 				if len(faulty) < maxNamed {
 					faulty = e.followSiblings(faulty, wanted, record, step[1], []string{entry.ID})
@@ -107,6 +117,16 @@ func (e *explainer) followFirstMessage(faulty []string, wanted namePattern, grou
 		}
 	}
 	return faulty
+}
+
+// inDoubt reports whether a node of a group has faulty routes to its siblings, or is cut off.
+func (e *explainer) inDoubt(group string) bool {
+	for id := range e.view.Members(group) {
+		if node, ok := e.view.Node(id); ok && (siblingFaults(node) != nil || isCutOff(node)) {
+			return true
+		}
+	}
+	return false
 }
 
 // followSiblings follows one name from group to group, and adds the nodes that mislead it to faulty.
@@ -141,18 +161,26 @@ func (e *explainer) followSiblings(faulty []string, wanted namePattern, record *
 }
 
 // witnesses returns the nodes whose faults may concern a name on its step from a node to the exits
-// of its group. When two siblings lose their connection, the one with the lower id keeps its routes
-// and looks well. Only the other's list shows that these lead nowhere.
+// of its group, and those of which that is not known. When two siblings lose their connection, the one
+// with the lower id keeps its routes and looks well. Only the other's list shows that they lead nowhere.
 func (e *explainer) witnesses(id string, wanted namePattern, record *fsm.NameRecord, exits []string) (found []string) {
-	if node, ok := e.view.Node(id); ok && len(exits) > 0 && misleads(node, wanted, record, exits) {
+	entry, ok := e.view.Node(id)
+	if !ok || len(exits) == 0 {
+		return nil
+	}
+	if misleads(entry, wanted, record, exits) {
 		found = append(found, id)
 	}
 	if isGateway(id, record, exits) {
 		return found
 	}
 	for _, exit := range exits {
-		if node, ok := e.view.Node(exit); ok && exit > id && siblingFaults(node) != nil && lacksRoutesTo(node.SiblingFaults, id) {
+		switch node, ok := e.view.Node(exit); {
+		case !ok || exit == id:
+		case isCutOff(node), exit > id && siblingFaults(node) != nil && lacksRoutesTo(node.SiblingFaults, id):
 			found = append(found, exit)
+		case isCutOff(entry):
+			found = append(found, id)
 		}
 	}
 	return found

@@ -94,7 +94,7 @@ func TestStatusAndMetricNameFaultySiblingRoutes(t *testing.T) {
 		t.Fatalf("with faults: %v", status)
 	}
 	for _, words := range []string{"node a/3 has no route to a/1 for org/ns/a1/", "and 40 more", "stale route to a/9 for org/ns/c1/",
-		"unless a/9 still runs and has only lost slim-cp", "restart the nodes of group a, lowest id first"} {
+		"as far as can be told while a/9 has no stream", "restart the nodes of group a, lowest id first"} {
 		if !strings.Contains(status.GetLines()[0], words) {
 			t.Errorf("%q lacks %q", status.GetLines()[0], words)
 		}
@@ -104,7 +104,7 @@ func TestStatusAndMetricNameFaultySiblingRoutes(t *testing.T) {
 	}
 	scrape.WantRise(t, `slimcp_state_faulty_sibling_routes{node_id="a/3"}`, fewer, f.metrics(t))
 	f.setSiblingFaults("a/3", fsm.SiblingFaults{Stale: f.faulty("a/1", 0, "c1")})
-	if line := f.convergence().GetLines()[0]; strings.Contains(line, "unless") {
+	if line := f.convergence().GetLines()[0]; strings.Contains(line, "no stream") {
 		t.Errorf("a sibling whose list was read is in doubt: %q", line)
 	}
 	f.lose("a/3")

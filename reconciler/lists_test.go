@@ -13,6 +13,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/cluster"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/reconciler"
 	"github.com/slim-cp/slim-cp/southbound"
 	"github.com/slim-cp/slim-cp/test/world"
 )
@@ -31,10 +32,13 @@ func listed(w *world.World, nodeID string) error {
 	return nil
 }
 
+// rareSweeps keeps sweeps out of a test. Without any, a new leader would look at the siblings instead.
+var rareSweeps = world.Options{Reconciler: reconciler.Options{ReconcilePeriod: 1000 * time.Hour}}
+
 // A new leader reads both lists of the nodes that hold links. Of the others it reads the
 // connections: most nodes of a fleet are such, and each lists the names of its group.
 func TestANewLeaderReadsTheListsOfNodesWithLinks(t *testing.T) {
-	world.Run(t, noSweep(world.Options{}), func(t *testing.T, w *world.World) {
+	world.Run(t, rareSweeps, func(t *testing.T, w *world.World) {
 		w.Join("a", "n1").Announce(world.Name("x"))
 		w.Join("a", "n2").Announce(world.Name("z"))
 		w.Join("b", "n").Announce(world.Name("y"))
@@ -106,7 +110,7 @@ func TestANewLeaderReadsTheListsOfWhoRegisteredJustBefore(t *testing.T) {
 // The lists of many nodes that registered just before a leader began are all read, but not
 // all at once.
 func TestANewLeaderSpreadsTheListsOfWhoRegisteredJustBefore(t *testing.T) {
-	world.Run(t, noSweep(world.Options{}), func(t *testing.T, w *world.World) {
+	world.Run(t, rareSweeps, func(t *testing.T, w *world.World) {
 		const nodes = 60
 		var ids []string
 		for i := range nodes {

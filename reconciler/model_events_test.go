@@ -43,6 +43,8 @@ var moveEvents = []event{
 	{"lose the control plane", 3, (*model).isolate},
 	{"firewall", 2, (*model).block},
 	{"restart a sibling", 3, (*model).restartSibling},
+	{"all replicas are down", 2, (*model).outage},
+	{"kill a sidecar", 3, (*model).killSidecar},
 	{"finalize-upgrade", 1, (*model).finalize},
 }
 
@@ -131,7 +133,7 @@ func (m *model) powerOff() bool {
 		return false
 	}
 	m.note("power loss %s", member.node.ID())
-	member.node.PowerOff()
+	m.w.PowerOff(member.node)
 	member.running = false
 	return true
 }
@@ -262,6 +264,35 @@ func (m *model) restartNode(member *member, pause time.Duration) {
 	member.node.Kill()
 	m.pass(pause)
 	m.w.Start(member.node)
+}
+
+// outage leaves the fleet alone for up to a minute, in which applications come and go.
+func (m *model) outage() bool {
+	m.note("all replicas are down")
+	m.stalled = false
+	m.w.Replica().Stall(false)
+	m.w.Outage(func() {
+		m.announce()
+		m.withdrawOne()
+		pass(time.Duration(m.random.IntN(60_000)) * time.Millisecond)
+	})
+	m.note("a replica is back")
+	return true
+}
+
+// killSidecar restarts a sidecar whose node is registered, for the reason that cut gives.
+func (m *model) killSidecar() bool {
+	synctest.Wait()
+	member, ok := m.pick(func(member *member) bool {
+		return m.w.HasSidecar(member.node) && member.node.Phase() == dataplane.Registered
+	})
+	if ok {
+		m.note("kill the sidecar of %s", member.node.ID())
+		m.w.KillSidecar(member.node)
+		m.pass(time.Duration(m.random.IntN(3000)) * time.Millisecond)
+		m.w.StartSidecar(member.node)
+	}
+	return ok
 }
 
 func (m *model) finalize() bool {

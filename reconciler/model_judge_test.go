@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/dataplane"
+	"github.com/slim-cp/slim-cp/fsm"
+	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	dataplanepb "github.com/slim-cp/slim-cp/proto/dataplane/v1"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/test/world"
@@ -68,6 +70,9 @@ func (m *model) expectExplained(within time.Duration, causes []string) {
 		if causes != nil && len(m.findings("")[nodeHung]) > 0 {
 			allowed = append(slices.Clip(causes), nodeHung, "REASON_LINK_PENDING") // The link waits for the remedy.
 		}
+		if causes != nil && len(m.unwitnessed()) > 0 {
+			allowed = append(slices.Clip(allowed), "REASON_NODE_DISCONNECTED")
+		}
 		if len(m.wedged()) > 0 {
 			allowed = nil
 		}
@@ -88,7 +93,7 @@ func (m *model) expectExplained(within time.Duration, causes []string) {
 func (m *model) applyRemedies(within time.Duration) bool {
 	for end := time.Now().Add(within); ; m.pass(judgeStep) {
 		synctest.Wait()
-		if m.restartFaulty() || m.preferNearest() {
+		if m.forgetDead() || m.restartFaulty() || m.preferNearest() {
 			return true
 		}
 		defects := m.w.DeliveryDefects()
@@ -136,6 +141,47 @@ func (m *model) preferNearest() bool {
 	return true
 }
 
+// unwitnessed returns the held nodes that have died without a witness: no link of theirs leads to a
+// node that runs, and no sibling has dropped its connection. They stay for their hold.
+func (m *model) unwitnessed() []*member {
+	view := m.w.View()
+	return slices.DeleteFunc(slices.Clone(m.members), func(dead *member) bool {
+		node, known := view.Node(dead.node.ID())
+		if dead.running || !known || !node.Held() || node.Connected() || node.State != fsm.NodePresent {
+			return true
+		}
+		return slices.ContainsFunc(m.members, func(other *member) bool {
+			linked := slices.ContainsFunc(slices.Collect(view.LinksOf(node.ID)), func(link *fsm.Link) bool {
+				return link.Live() && link.PeerOf(node.ID) == other.node.ID()
+			})
+			lists := slices.ContainsFunc(other.node.Connections(), func(c dataplane.Connection) bool {
+				return c.Type == controllerpb.ConnectionType_CONNECTION_TYPE_PEER && c.Peer == node.LocalID
+			})
+			return other.running && (linked || other.node.Group() == node.Group && !lists)
+		})
+	})
+}
+
+// forgetDead is the remedy for such nodes.
+func (m *model) forgetDead() bool {
+	dead := m.unwitnessed()
+	for _, member := range dead {
+		id := member.node.ID()
+		if !isNamedAway(id, m.findings("")) {
+			m.t.Fatalf("status does not name %s: %v", id, m.findings(""))
+		}
+		m.note("forget %s", id)
+		m.w.Apply(&slimcppb.Command{Payload: &slimcppb.Command_ForgetNode{ForgetNode: &slimcppb.ForgetNode{NodeId: id}}})
+	}
+	return len(dead) > 0
+}
+
+func isNamedAway(id string, findings map[string][]string) bool {
+	return slices.ContainsFunc(slices.Concat(findings["REASON_NODE_GONE"], findings["REASON_NODE_DISCONNECTED"]), func(finding string) bool {
+		return strings.Contains(finding, id)
+	})
+}
+
 // linkAll is the remedy for a path that is too long.
 func (m *model) linkAll() bool {
 	m.note("topology mesh")
@@ -148,7 +194,8 @@ func (m *model) linkAll() bool {
 func (m *model) wedged() []*member {
 	return slices.DeleteFunc(slices.Clone(m.members), func(member *member) bool {
 		node, known := m.w.View().Node(member.node.ID())
-		return member.node.Phase() != dataplane.Registered || known && node.Connected()
+		return member.node.Phase() != dataplane.Registered || known && node.Connected() ||
+			m.w.HasSidecar(member.node) && m.w.SidecarStatus(member.node).NodeConnected
 	})
 }
 
@@ -197,6 +244,9 @@ func (m *model) sessions() (all []session) {
 	}
 	for _, caller := range running {
 		from := caller.node
+		if m.isStranger(from) {
+			continue // "explain" cannot be asked about it.
+		}
 		for _, other := range running {
 			if name := callerName(other.node); reaches(from.Group(), other.node.Group()) {
 				all = append(all, session{from, world.Key(name).String(), []*member{other}, loss(m.w.Network.Share(from.ID(), name))})
@@ -270,6 +320,13 @@ func (m *model) serves(host *member, group string, reaches func(from, to string)
 		reaches(group, own) && allows(m.rule.GetAnnounce(), own) && allows(m.rule.GetExport(), group)
 }
 
+// isStranger reports whether a node was cut off before the log had its registration. Nothing can
+// name such a node.
+func (m *model) isStranger(node *dataplane.Node) bool {
+	_, known := m.w.View().Node(node.ID())
+	return !known && slices.ContainsFunc(m.members, func(member *member) bool { return member.node == node && member.isolated })
+}
+
 var groupsOnTheWay = regexp.MustCompile(`g\d( → g\d)+`)
 
 // agrees reports whether "status" has the reason for which "explain" fails, and has it of something
@@ -278,12 +335,14 @@ func (m *model) agrees(s session, answer *slimcppb.Explanation, findings func(gr
 	names := func(reason, text string) bool {
 		return slices.ContainsFunc(findings("")[reason], func(finding string) bool { return strings.Contains(finding, text) })
 	}
-	away := func(id string) bool { return names("REASON_NODE_GONE", id) || names("REASON_NODE_DISCONNECTED", id) }
-	hostIsAway := slices.ContainsFunc(s.to, func(host *member) bool { return away(host.node.ID()) })
+	away := func(id string) bool { return isNamedAway(id, findings("")) }
+	hostIsAway := slices.ContainsFunc(s.to, func(host *member) bool { return away(host.node.ID()) || m.isStranger(host.node) })
 	reason, said := answer.GetReason().String(), strings.Join(answer.GetLines(), "\n")
 	switch reason {
 	case "REASON_NODE_DISCONNECTED":
-		return away(s.from.ID())
+		return away(s.from.ID()) || slices.ContainsFunc(m.members, func(other *member) bool {
+			return away(other.node.ID()) && strings.Contains(said, "node "+other.node.ID()+" is cut off, so")
+		})
 	case "REASON_NAME_NOT_ANNOUNCED", "REASON_NAME_REFUSED", "REASON_NAME_NOT_EXPORTED":
 		return hostIsAway // The names of a node that is away are gone.
 	case noPath:

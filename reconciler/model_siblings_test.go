@@ -30,10 +30,12 @@ type siblingWatch struct {
 	// unknowable are the routes to a sibling that runs without a stream, for names that the state does
 	// not know it to announce. No list tells them from routes to a dead one, and a finding says so.
 	unknowable map[wrongRoute]bool
-	// cut are the pairs of siblings without a network, and unheard the routes over these, by the node
-	// to which they lead.
-	cut     map[[2]string]bool
-	unheard map[wrongRoute]bool
+	// cut are the pairs of siblings without a network.
+	cut map[[2]string]bool
+	// lossy are routes that agree with a sibling's table and lose messages all the same. One across a
+	// cut is kept under the node to which it leads. Others lead to a sibling without a stream, which
+	// goes on using a link that has been taken from it.
+	lossy map[wrongRoute]bool
 	// index and steps are those of the state and the model at the last sample.
 	index uint64
 	steps int
@@ -95,7 +97,7 @@ func (s *siblingWatch) sample(view *fsm.View, members []*member) {
 		from, to string
 		name     fsm.Name
 	}
-	held, offered := map[route]bool{}, map[route]bool{}
+	held, offered, outdated := map[route]bool{}, map[route]bool{}, map[route]bool{}
 	running := slices.DeleteFunc(slices.Clone(members), isStopped)
 	for _, member := range running {
 		id, group := member.node.ID(), member.node.Group()
@@ -106,15 +108,17 @@ func (s *siblingWatch) sample(view *fsm.View, members []*member) {
 					held[route{id, group + "/" + over.Peer, name}] = true
 					continue
 				}
+				link, known := view.Link(over.LinkID)
+				taken := over.Type == controllerpb.ConnectionType_CONNECTION_TYPE_REMOTE && (!known || !link.UsedBy(id))
 				for _, sibling := range running {
-					if sibling != member && sibling.node.Group() == group {
-						offered[route{sibling.node.ID(), id, name}] = true
+					if r := (route{sibling.node.ID(), id, name}); sibling != member && sibling.node.Group() == group {
+						offered[r], outdated[r] = true, outdated[r] || taken
 					}
 				}
 			}
 		}
 	}
-	s.now, s.unknowable, s.unheard = map[wrongRoute]bool{}, map[wrongRoute]bool{}, map[wrongRoute]bool{}
+	s.now, s.unknowable, s.lossy = map[wrongRoute]bool{}, map[wrongRoute]bool{}, map[wrongRoute]bool{}
 	for r := range held {
 		sibling, known := view.Node(r.to)
 		switch {
@@ -122,9 +126,12 @@ func (s *siblingWatch) sample(view *fsm.View, members []*member) {
 			s.now[wrongRoute{r.from, r.name, true}] = true
 		case (!known || !sibling.Connected()) && !slices.Contains(slices.Collect(view.NamesOf(r.to)), r.name):
 			s.unknowable[wrongRoute{r.from, r.name, true}] = true
+			if outdated[r] {
+				s.lossy[wrongRoute{r.from, r.name, true}] = true
+			}
 		}
 		if s.cut[[2]string{r.from, r.to}] {
-			s.unheard[wrongRoute{node: r.to, name: r.name}] = true
+			s.lossy[wrongRoute{node: r.to, name: r.name}] = true
 		}
 	}
 	for r := range offered {
@@ -142,9 +149,9 @@ func (s *siblingWatch) sample(view *fsm.View, members []*member) {
 func (s *siblingWatch) forget() { s.earlier = maps.Clone(s.now) }
 
 // misroutes reports whether a node has a wrong route for a name, or for an instance of a service, or
-// does not hear a sibling that sends it that name.
+// a lossy one.
 func (s *siblingWatch) misroutes(node, name string) bool {
-	for _, routes := range []map[wrongRoute]bool{s.now, s.unheard} {
+	for _, routes := range []map[wrongRoute]bool{s.now, s.lossy} {
 		for wrong := range routes {
 			if wrong.node == node && strings.HasPrefix(wrong.name.String(), name) {
 				return true

@@ -170,9 +170,13 @@ func modelSchema(seed uint64) uint32 {
 
 func (m *model) populate(common ...func(*dataplane.NodeOptions)) {
 	m.siblings.cut = map[[2]string]bool{}
+	sidecars := m.random.IntN(3) // for no node, for half of them, or for all
 	for g := range modelGroups {
 		for i := range modelMembers {
 			changes := slices.Clone(common)
+			if m.random.IntN(2) < sidecars {
+				changes = append(changes, world.WithSidecar)
+			}
 			if i == 2 && g == 1 {
 				changes = append(changes, world.NoExternal)
 			}
@@ -189,6 +193,9 @@ func (m *model) populate(common ...func(*dataplane.NodeOptions)) {
 			}
 			node := m.w.AddNode(fmt.Sprintf("g%d", g+1), fmt.Sprintf("n%d", i+1), changes...)
 			node.Announce(callerName(node))
+			if m.w.HasSidecar(node) {
+				m.note("%s has a sidecar", node.ID())
+			}
 			m.members = append(m.members, &member{node: node, secure: secure, local: local, names: map[string]bool{}})
 		}
 	}
@@ -393,7 +400,7 @@ func (m *model) reconnect() bool {
 func (m *model) cut(member *member) {
 	synctest.Wait() // or it may be about to connect anew
 	if member.node.Phase() == dataplane.Registered {
-		member.node.CloseStream()
+		m.w.CloseStream(member.node)
 	}
 }
 

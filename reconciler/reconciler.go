@@ -241,7 +241,7 @@ func newLeadership(options Options, term uint64) *leadership {
 	l.silence = newSilenceJudge(options.Logger)
 	l.siblings = siblings.New(siblings.Options{
 		Store: options.Store, Call: options.Nodes.Call, Propose: l.propose, Term: term,
-		Period: routeSweeps * options.ReconcilePeriod, Logger: options.Logger,
+		Period: routeSweeps * options.ReconcilePeriod, LongList: options.LongList, Logger: options.Logger,
 	})
 	return l
 }

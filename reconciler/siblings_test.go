@@ -370,3 +370,73 @@ func TestARouteToAnEndedInstanceCountsOnlyIfItsSiblingOffersNoOther(t *testing.T
 		awaitSiblingFindings(w, 10*time.Minute+lookBound, "a/1 keeps [svc] at [a/2]")
 	})
 }
+
+// a/1 keeps its routes to a/2 when that restarts. No list shows it while a/2 offers the same names.
+func TestAFaultThatALaterChangeBringsOutIsReported(t *testing.T) {
+	for name, change := range map[string]func(w *world.World){
+		"at once":                 func(*world.World) {},
+		"just before an election": func(w *world.World) { pass(time.Second); w.Resign(); w.Lead() },
+	} {
+		t.Run(name, func(t *testing.T) {
+			world.Run(t, noSweep(world.Options{}), func(t *testing.T, w *world.World) {
+				staticGroup(w, "1", "2")
+				w.Network.Node("a/1").Announce(dataplane.NewName("org", "ns", "a2", 3, 4))
+				restartInTurn(w, "2")
+				keepSiblingFindings(t, w, 5*time.Minute, "")
+				w.Network.Node("a/2").Withdraw(world.Name("a2"))
+				change(w)
+				awaitSiblingFindings(w, lookBound, "a/1 keeps [a2] at [a/2]")
+			})
+		})
+	}
+}
+
+func TestChangesOfNamesCostALargeFleetNoLook(t *testing.T) {
+	world.Run(t, world.Options{Reconciler: reconciler.Options{LongList: 1}}, func(t *testing.T, w *world.World) {
+		staticGroup(w, "1", "2")
+		var looks atomic.Int32
+		w.Taps.Set(func(call *southbound.Call) func(*southbound.Answer) {
+			if call.Digest != nil && call.Digest.GetSeed() == 0 {
+				looks.Add(1)
+			}
+			return nil
+		})
+		w.Network.Node("b/1").Announce(world.Name("new"))
+		if pass(lookBound); looks.Load() > 0 {
+			t.Errorf("looks read %d lists", looks.Load())
+		}
+	})
+}
+
+// a/1 lists its connection to a dead static peer, so that node is held, and its names stay.
+func TestExplainDoesNotVouchForAHeldNodeThatMayBeDead(t *testing.T) {
+	world.Run(t, world.Options{}, func(t *testing.T, w *world.World) {
+		staticGroup(w, "1")
+		dead := w.Join("a", "2", withStaticPeers, world.WithSidecar)
+		dead.Announce(world.Name("a2"))
+		w.Settle()
+		w.PowerOff(dead)
+		pass(5 * time.Minute)
+		expectExplained(t, w, world.Name("a2"), "b", "node forget a/2")
+		if answer := explainRoute(t, w, world.Key(world.Name("b1")).String(), "a"); !answer.GetWorks() {
+			t.Errorf("the rest of the group fails: %v", answer)
+		}
+	})
+}
+
+// The state keeps no record of a node that has deregistered, so it returns as a new one.
+func TestANodeThatReturnsAsANewOneJustBeforeAnElectionIsLookedAt(t *testing.T) {
+	world.Run(t, world.Options{Reconciler: reconciler.Options{LongList: 1, ReconcilePeriod: time.Hour}}, func(t *testing.T, w *world.World) {
+		staticGroup(w, "2", "1")
+		node := w.Network.Node("a/1")
+		if err := node.Deregister(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		pass(2 * time.Minute)
+		w.Start(node)
+		pass(time.Second)
+		w.Resign()
+		w.Lead()
+		awaitSiblingFindings(w, lookBound, "a/1 lacks [a2 b1] at [a/2]")
+	})
+}

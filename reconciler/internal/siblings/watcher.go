@@ -40,7 +40,9 @@ type Options struct {
 	Term    uint64
 	// Period is the time in which sweeps read the routes of every node; 0: there are no sweeps.
 	Period time.Duration
-	Logger hclog.Logger
+	// LongList is the number of names from which lists are too long to be read after every change.
+	LongList int
+	Logger   hclog.Logger
 }
 
 // Watcher decides when the groups are looked at, for one leadership.
@@ -86,7 +88,8 @@ func New(options Options) *Watcher {
 // Seed is the PeerSeed of the lists whose sums Listed takes.
 func (w *Watcher) Seed() uint64 { return w.seed }
 
-// Changed plans a look at the groups in which a node has come or gone, or a link has ended.
+// Changed plans a look at the groups in which a node has come or gone, or a link has ended. In a
+// small fleet every change of routes has all groups looked at.
 func (w *Watcher) Changed(changes fsm.Changes, view *fsm.View) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -97,8 +100,12 @@ func (w *Watcher) Changed(changes fsm.Changes, view *fsm.View) {
 		for node := range view.Nodes() {
 			w.followNode(node.ID, view)
 		}
+		since, settled := view.Clock().Add(-recently), map[string]bool{}
+		for node := range view.Nodes() {
+			settled[node.Group] = settled[node.Group] || node.CreatedAt.Before(since)
+		}
 		for node := range view.Nodes() { // an earlier leader may not have got to its look
-			if node.SiblingFaults != nil || leftOrReturned(node, view.Clock().Add(-recently)) {
+			if node.SiblingFaults != nil || leftOrReturned(node, since) || settled[node.Group] && node.CreatedAt.After(since) {
 				w.cameOrWent(node.Group, node.SiblingFaults != nil)
 			}
 		}
@@ -112,6 +119,18 @@ func (w *Watcher) Changed(changes fsm.Changes, view *fsm.View) {
 	for _, change := range changes.Links {
 		w.followLink(change, view)
 	}
+	// A route that a node cannot get rid of looks right for as long as its sibling offers the name. Any
+	// change may end that. Changes just before an election are left to the sweeps, if there are any.
+	if (changes.All && w.options.Period == 0 || changes.Trees || len(changes.Names)+len(changes.Services) > 0) && w.isSmall(view) {
+		for _, g := range w.groups {
+			g.event()
+		}
+	}
+}
+
+// isSmall reports whether the lists of all nodes are cheap, or are read by no sweep. w.mu is held.
+func (w *Watcher) isSmall(view *fsm.View) bool {
+	return len(w.sessions) <= crowd && (view.NameCount() < w.options.LongList || w.options.Period == 0)
 }
 
 // followLink plans a look at both groups of a link that has ended or moved. A link that comes to
@@ -259,6 +278,9 @@ func (w *Watcher) begin(name string) (g *group, last outcome, ok bool) {
 		}
 	}
 	g.due, g.firstEvent = time.Time{}, time.Time{}
+	if !crowded && time.Since(g.lastEvent) < quietTime { // The lists may not show the last event yet.
+		g.plan(againAfter)
+	}
 	return g, g.last, !crowded || g.last.reported
 }
 

@@ -94,7 +94,7 @@ func (e *explainer) endGone(link *fsm.Link) string {
 
 // hungDial says that a node hangs, or hung, in the dial of a link, and what to do; empty if none did.
 func (e *explainer) hungDial(link *fsm.Link) string {
-	if !link.Live() || link.HungAt == 0 {
+	if link.Gone || link.HungAt == 0 { // A dial goes on after its link was removed.
 		return ""
 	}
 	const mend = "make that endpoint answer with a certificate that the node trusts, and with the tls_version of the node's outbound_clients"
@@ -102,7 +102,7 @@ func (e *explainer) hungDial(link *fsm.Link) string {
 	case ok && source.Silent:
 		return fmt.Sprintf("node %s hangs in a dial to %s and takes no routes: %s, or restart all nodes of its group with a bounded backoff in their outbound_clients",
 			source.ID, shown(push.EndpointURL(link)), mend)
-	case e.view.Withheld(link):
+	case link.Live() && e.view.Withheld(link):
 		return fmt.Sprintf("node %s does not dial %s, since a sibling hung in that dial: %s, then restart this node or node %s",
 			link.SourceNode, shown(push.EndpointURL(link)), mend, link.EndpointNode)
 	}

@@ -116,7 +116,7 @@ func (m *model) restartFaulty() bool {
 		}
 	}
 	for link := range m.w.View().Links() {
-		if link.Live() && link.HungAt > 0 && len(m.findings(link.SourceGroup)[nodeHung]) > 0 {
+		if !link.Gone && link.HungAt > 0 && len(m.findings(link.SourceGroup)[nodeHung]) > 0 {
 			m.restartAll(m.runningIn(link.SourceGroup))
 		}
 	}

@@ -440,3 +440,21 @@ func TestANodeThatReturnsAsANewOneJustBeforeAnElectionIsLookedAt(t *testing.T) {
 		awaitSiblingFindings(w, lookBound, "a/1 lacks [a2 b1] at [a/2]")
 	})
 }
+
+func TestARouteToAnEndedInstanceOfAHeldSiblingIsReported(t *testing.T) {
+	world.Run(t, world.Options{}, func(t *testing.T, w *world.World) {
+		staticGroup(w, "1")
+		w.Network.Node("a/1").Announce(dataplane.NewName("org", "ns", "a2", 1, 2))
+		dead := w.Join("a", "2", withStaticPeers, world.WithSidecar)
+		dead.Announce(world.Name("a2"))
+		w.Settle()
+		restartInTurn(w, "2")
+		dead.Withdraw(world.Name("a2"))
+		pass(time.Second)
+		w.IsolateSilently(dead)
+		pass(time.Minute)
+		if got, want := siblingFindings(w), "a/1 keeps [a2] at [a/2]"; got != want {
+			t.Errorf("the findings are %q, want %q", got, want)
+		}
+	})
+}

@@ -147,3 +147,19 @@ func TestKeepaliveOffPushesNone(t *testing.T) {
 		s.expectGap(25*time.Second, "a/n", "b/n")
 	})
 }
+
+// The dial goes on although its link has been removed.
+func TestNodeIsNamedAsHungAfterTheNodeThatItDialsHasDeparted(t *testing.T) {
+	withSites(t, world.Options{}, []string{"a~b"}, func(t *testing.T, s *sites) {
+		b := s.add("b", "n", withTLS)
+		b.SpoilCertificate(true)
+		s.add("a", "n", world.NoExternal)
+		pass(time.Minute)
+		b.PowerOff()
+		pass(5 * time.Minute)
+		status, err := operatorOf(s.World).Convergence(callContext(t), &slimcppb.ConvergenceRequest{})
+		if err != nil || !strings.Contains(strings.Join(status.GetWarnings(), "\n"), "node a/n hangs in a dial") {
+			t.Errorf("status says %v, %v", status, err)
+		}
+	})
+}

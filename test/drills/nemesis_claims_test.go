@@ -100,7 +100,7 @@ func newClaims(start time.Time) *claims {
 
 var (
 	claimPattern = regexp.MustCompile(`(` + missingRoute + `|` + staleRoute + `) to (.*?) for (.*?)(?:, and |: restart)`)
-	doubtPattern = regexp.MustCompile(`, unless .* still runs and has only lost slim-cp`)
+	doubtPattern = regexp.MustCompile(`, as far as can be told while .* has no stream`)
 	nodePattern  = regexp.MustCompile(`\b[a-z]/[a-z]\d\b`)
 	namePattern  = regexp.MustCompile(namePrefix + `[\w/-]+`)
 )
@@ -161,9 +161,9 @@ func TestNemesisClaims(t *testing.T) {
 		expect(c, 20*s, faults[:1], [2]int{1, 0})
 		expect(late, 0, faults[1:], [2]int{0, 1})
 		expect(c, 30*s, faults[:1], [2]int{0, 1})
-		findings[0] = strings.Replace(findings[0], ": restart", ", unless a/a2 still runs and has only lost slim-cp: restart", 1)
+		findings[0] = strings.Replace(findings[0], ": restart", ", as far as can be told while a/a2 has no stream: restart", 1)
 		expect(c, 0, faults[:1], [2]int{0, 1})
-		findings[0] = strings.Replace(findings[0], "unless a/a2", "unless a/a3", 1)
+		findings[0] = strings.Replace(findings[0], "while a/a2", "while a/a3", 1)
 		expect(c, 0, faults[:1], [2]int{0, 0})
 	})
 }

@@ -128,6 +128,11 @@ func (w *World) strayCall(defect dataplane.Defect) bool {
 	if defect.Kind != dataplane.Lossy || len(parts) != 3 {
 		return false
 	}
+	// Nor does a message take such a route if the sender's own process has an instance.
+	share, by := w.Network.Serve(defect.Sender, dataplane.NewName(parts[0], parts[1], parts[2], ^uint64(0), ^uint64(0)))
+	if share == 1 && slices.Equal(by, []string{defect.Sender}) {
+		return true
+	}
 	view, group := w.View(), w.Network.Node(defect.Sender).Group()
 	for record := range view.Instances(fsm.Name{C0: parts[0], C1: parts[1], C2: parts[2], ID: fsm.NoInstance}) {
 		if slices.Contains(record.Groups(), group) || len(view.Paths(view.ClassOf(record)).Hops(group)) > 0 {

@@ -69,7 +69,7 @@ func (o *offers) judge(view *fsm.View, settled func(fsm.Name) bool, nodeID strin
 	forgotten := map[string]bool{}
 	for name, siblings := range heard {
 		for _, sibling := range siblings {
-			if _, known := view.Node(sibling); !known && o.cannotOffer(view, sibling, name) {
+			if _, known := view.Node(sibling); !known && !o.read[sibling] && o.cannotOffer(view, sibling, name) {
 				forgotten[sibling] = true
 			}
 		}
@@ -114,7 +114,8 @@ func (o *offers) servedWays(entries []*controllerpb.RouteEntry) map[way]bool {
 // cannotOffer reports whether a sibling whose list is not known has no way to a name. Its peers
 // list a dead node just as one that has only lost its stream, whose applications and incoming links
 // go on. But it has no way to an application that is somewhere else, unless one of its links leads
-// there. And once it has departed, no other group has routes to the instances that it may still serve.
+// there. And no other group has routes to an instance that the state does not know. For a node that
+// has departed, is held or was forgotten, that does not end soon.
 func (o *offers) cannotOffer(view *fsm.View, sibling string, name fsm.Name) bool {
 	record, announced := view.NameRecord(name)
 	node, known := view.Node(sibling)
@@ -122,7 +123,7 @@ func (o *offers) cannotOffer(view *fsm.View, sibling string, name fsm.Name) bool
 	case isChannel(name), known && node.Connected():
 		return false
 	case !announced:
-		return known && node.State == fsm.NodeDeparted
+		return !known || node.State == fsm.NodeDeparted || node.Held()
 	}
 	for link := range view.LinksOf(sibling) {
 		if link.Live() && view.Forwards(link, o.group, record) || !link.Live() && !link.Gone {

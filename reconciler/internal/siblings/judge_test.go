@@ -41,16 +41,16 @@ func TestWhichRoutesToSiblingsAreFaults(t *testing.T) {
 		list           list
 		missing, stale int
 	}{
-		"all is well":                        {list{route(x1, "2")}, 0, 0},
-		"no route to the sibling":            {list{}, 1, 0},
-		"a second route of the name":         {list{route(x1, "2", "3")}, 0, 1},
-		"beside a link, which is preferred":  {list{route(x1, "link", "2", "3")}, 0, 0},
-		"beside an application":              {list{route(x1, "app", "2", "3")}, 0, 1},
-		"another instance of the service":    {list{route(x1, "2"), route(x2, "3")}, 0, 1},
-		"an ended instance beside the new":   {list{route(x1, "2"), route(x2, "2")}, 0, 0},
-		"the same over an old connection":    {list{route(x1, "2"), route(x2, "2old")}, 0, 1},
-		"a service that nobody offers":       {list{route(x1, "2"), route(y, "3")}, 0, 0},
-		"an unknown peer with unknown names": {list{route(x1, "2"), route(x2, "4")}, 0, 0},
+		"all is well":                       {list{route(x1, "2")}, 0, 0},
+		"no route to the sibling":           {list{}, 1, 0},
+		"a second route of the name":        {list{route(x1, "2", "3")}, 0, 1},
+		"beside a link, which is preferred": {list{route(x1, "link", "2", "3")}, 0, 0},
+		"beside an application":             {list{route(x1, "app", "2", "3")}, 0, 1},
+		"another instance of the service":   {list{route(x1, "2"), route(x2, "3")}, 0, 1},
+		"an ended instance beside the new":  {list{route(x1, "2"), route(x2, "2")}, 0, 0},
+		"the same over an old connection":   {list{route(x1, "2"), route(x2, "2old")}, 0, 1},
+		"a service that nobody offers":      {list{route(x1, "2"), route(y, "3")}, 0, 0},
+		"an instance of a forgotten peer":   {list{route(x1, "2"), route(x2, "4")}, 0, 1},
 	} {
 		offers := newOffers("a")
 		offers.add("a/2", list{route(x1, "app")})

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"net/http"
 	"net/url"
+	"slices"
 	"time"
 
 	"google.golang.org/grpc/status"
@@ -90,7 +91,7 @@ func (api *API) status(ctx context.Context, arguments url.Values) (any, error) {
 		return nil, err
 	}
 	var messages []string
-	for _, cause := range response.GetCauses() {
+	for _, cause := range slices.Concat(response.GetSummary().GetCauses(), response.GetCauses()) {
 		messages = append(messages, cause.GetMessages()...)
 	}
 	return withMentions(api.store.View(), response, messages)
@@ -100,7 +101,7 @@ func (api *API) explain(ctx context.Context, a url.Values) (any, error) {
 	var explanation *slimcppb.Explanation
 	var err error
 	if a.Has("name") {
-		explanation, err = api.service.ExplainRoute(ctx, &slimcppb.ExplainRouteRequest{Name: a.Get("name"), Group: a.Get("group")})
+		explanation, err = api.service.ExplainRoute(ctx, &slimcppb.ExplainRouteRequest{Name: a.Get("name"), Group: a.Get("group"), Caller: a.Get("caller")})
 	} else {
 		explanation, err = api.service.ExplainLink(ctx, &slimcppb.ExplainLinkRequest{GroupA: a.Get("a"), GroupB: a.Get("b")})
 	}

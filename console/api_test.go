@@ -145,7 +145,7 @@ func TestMapShowsTrouble(t *testing.T) {
 			Pairs [][3]int
 		}](t, w, "/map"))
 		// 0: good, 1: waiting, 2: absent, 3: bad
-		if want := "{[{a 0} {b 1} {c 0} {d 3}] [[0 1 0] [0 2 3] [0 3 2]]}"; got != want {
+		if want := "{[{a 0} {b 1} {c 0} {d 3}] [[0 1 0] [0 2 3] [0 3 3]]}"; got != want {
 			t.Errorf("%s, want %s", got, want)
 		}
 		for path, want := range map[string]string{"/nodes": "DEPARTED", "/links": "FAILED"} {

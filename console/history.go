@@ -35,7 +35,14 @@ func (t *table) events(fleet slimcppb.FleetServiceServer) error {
 	if since := response.GetKeptSinceUnixNanos(); since > 0 {
 		t.Note = "This replica has the events since " + timeText(time.Unix(0, since)) + " UTC."
 	}
+	deleted := map[string]bool{}
+	for _, event := range response.GetEvents() {
+		deleted[event.GetId()] = deleted[event.GetId()] || event.GetState() == "DELETED"
+	}
 	for _, event := range slices.Backward(response.GetEvents()) {
+		if deleted[event.GetId()] && event.GetState() == "REMOVED" {
+			continue // Only the record of a deleted link was purged, and its pair may have a new one.
+		}
 		kind, subject, groups := strings.ToLower(strings.TrimPrefix(event.GetKind().String(), "EVENT_KIND_")), event.GetId(), event.GetGroups()
 		var finish func(row)
 		if _, ok := t.view.Replica(subject); ok && event.GetKind() == slimcppb.EventKind_EVENT_KIND_CLUSTER {

@@ -54,6 +54,8 @@ func newMap(view *fsm.View) *fleetMap {
 		p := pair{m.position(view, a), m.position(view, b), absent, absent, absent}
 		if link, ok := view.LinkBetween(a, b); ok {
 			p[2], p[3], p[4] = pairHealth(view, link), nodeHealth(view, link.End(a)), nodeHealth(view, link.End(b))
+		} else if isDown(view, a) || isDown(view, b) {
+			p[2] = bad
 		}
 		if min(p[0], p[1]) >= 0 {
 			m.Pairs = append(m.Pairs, p)
@@ -94,6 +96,12 @@ func newGroup(view *fsm.View, name string) group {
 		}
 	}
 	return g
+}
+
+// isDown reports whether a group has nodes, and none is connected.
+func isDown(view *fsm.View, group string) bool {
+	record, ok := view.Group(group)
+	return ok && record.Connected == 0
 }
 
 // pairHealth doubts a link whose gateway is lost: it stays applied until that node is given up.

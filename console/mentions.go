@@ -38,7 +38,7 @@ func pageOf(view *fsm.View, word string) row {
 	}
 	if parts := strings.Split(word, "/"); len(parts) == 3 || len(parts) == 4 {
 		for record := range view.Instances(fsm.Name{C0: parts[0], C1: parts[1], C2: parts[2]}) {
-			return row{"view": "name", "name": serviceOf(record.Name)}
+			return row{"view": "name", "name": fsm.ServiceOf(record.Name)}
 		}
 	}
 	return nil

@@ -12,13 +12,10 @@ import (
 
 // The tables of this file list names, their instances, rules and routes.
 
-// serviceOf returns a name without its instance id.
-func serviceOf(name fsm.Name) string { return name.C0 + "/" + name.C1 + "/" + name.C2 }
-
 // ofService reports whether a name is of the service that is asked for, if one is.
 func (t *table) ofService(name fsm.Name) bool {
 	wanted := t.arguments.Get("name")
-	return wanted == "" || strings.HasSuffix(wanted, name.C2) && wanted == serviceOf(name)
+	return wanted == "" || strings.HasSuffix(wanted, name.C2) && wanted == fsm.ServiceOf(name)
 }
 
 // refusalState returns the state of what a rule refuses.

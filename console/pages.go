@@ -88,7 +88,7 @@ func (api *API) link(_ context.Context, arguments url.Values) (any, error) {
 func (api *API) name(_ context.Context, arguments url.Values) (any, error) {
 	view, asked := api.store.View(), arguments.Get("name")
 	for record := range view.Names() {
-		if strings.HasPrefix(asked, record.Name.C0) && (asked == serviceOf(record.Name) || asked == record.Name.String()) {
+		if strings.HasPrefix(asked, record.Name.C0) && (asked == fsm.ServiceOf(record.Name) || asked == record.Name.String()) {
 			return describeService(view, record.Name), nil
 		}
 	}
@@ -97,7 +97,7 @@ func (api *API) name(_ context.Context, arguments url.Values) (any, error) {
 		service = strings.Join(parts[:3], "/")
 	}
 	return nil, &notFoundError{Kind: "name", Asked: asked, Nearest: nearest.Match(service,
-		nearest.Names(view.Names(), func(record *fsm.NameRecord) string { return serviceOf(record.Name) }))}
+		nearest.Names(view.Names(), func(record *fsm.NameRecord) string { return fsm.ServiceOf(record.Name) }))}
 }
 
 func describeService(view *fsm.View, name fsm.Name) row {
@@ -114,7 +114,7 @@ func describeService(view *fsm.View, name fsm.Name) row {
 		}
 	}
 	page := row{
-		"name": serviceOf(name), "instances": instances, "announcements": announcements, "refused": refused,
+		"name": fsm.ServiceOf(name), "instances": instances, "announcements": announcements, "refused": refused,
 		"groups": groupListOf(slices.SortedFunc(maps.Keys(groups), natural)),
 	}
 	if rule, ok := view.RuleOf(name); ok {

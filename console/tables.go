@@ -131,8 +131,8 @@ func (t *table) links() {
 		link, ok := t.view.LinkBetween(a, b)
 		if ok {
 			h, state = pairHealth(t.view, link), link.Status.String()
-		} else {
-			link = &fsm.Link{}
+		} else if link = (&fsm.Link{}); isDown(t.view, a) || isDown(t.view, b) {
+			h, state = bad, "DOWN"
 		}
 		detail := link.StatusMessage
 		if link.Status == fsm.LinkApplied && h != good {

@@ -102,7 +102,7 @@ func (a *applier) openSession(command *slimcppb.RegisterNode, session Session) (
 		return cmp.Or(cmp.Compare(a.Epoch, b.Epoch), a.Name.Compare(b.Name))
 	})
 	node.State = NodePresent
-	node.LastSession = LostSession{}
+	node.LastSession, node.LastNames = LostSession{}, LastNames{}
 	if newest, _ := node.CommandSession(); newest.Name == session.Name {
 		newCommandSession(node, newest)
 	}
@@ -215,7 +215,7 @@ func (a *applier) departNode(command *slimcppb.DepartNode) Result {
 // depart takes a node's links and names away from it.
 func (a *applier) depart(old *Node, state NodeState) {
 	node := *old
-	node.State, node.SiblingFaults = state, nil
+	node.State, node.SiblingFaults, node.LastNames = state, nil, a.lastNames(node.ID)
 	node.Failures, node.StaleLinks = nil, nil
 	a.setNode(&node)
 	a.nodeChanged(node.ID)

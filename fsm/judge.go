@@ -144,6 +144,7 @@ func (j *judge) judgeNodes() {
 		}
 		j.siblingFaults(node)
 		j.judgeHold(node)
+		j.judgeLastNames(node)
 		if len(node.StaleLinks) > MaxFailures || len(node.StaleLinks) > 0 && !j.flows() {
 			j.say("node %q has %d links with stale routes under schema %d", node.ID, len(node.StaleLinks), j.meta.ActiveSchema)
 		}

@@ -133,6 +133,8 @@ type Node struct {
 	Releasing uint64
 	// Wait is what the node's routes wait for, as the leader said last.
 	Wait RouteWait
+	// LastNames are empty while the node is present.
+	LastNames LastNames
 }
 
 // Drained reports whether links are kept away from the node.

@@ -71,6 +71,8 @@ func (n *Node) proto() *slimcppb.NodeRecord {
 		DrainedUnixNanos: timeToProto(n.DrainedAt),
 		Releasing:        n.Releasing,
 		Wait:             n.Wait.Proto(),
+		LastServices:     n.LastNames.Services,
+		LastNameCount:    n.LastNames.Count,
 	}
 	for _, session := range n.Sessions {
 		record.Sessions = append(record.Sessions, &slimcppb.SessionRecord{
@@ -106,6 +108,7 @@ func nodeFromProto(record *slimcppb.NodeRecord) (*Node, error) {
 		DrainedAt:  timeFromProto(record.GetDrainedUnixNanos()),
 		Releasing:  record.GetReleasing(),
 		Wait:       routeWaitFromProto(record.GetWait()),
+		LastNames:  LastNames{Services: record.GetLastServices(), Count: record.GetLastNameCount()},
 	}
 	if node.ID != NodeID(node.Group, node.LocalID) {
 		return nil, fmt.Errorf("%w: node %s is not %s in group %s", ErrBadID, unicode15.Quote(node.ID), unicode15.Quote(node.LocalID), unicode15.Quote(node.Group))

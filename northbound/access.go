@@ -18,6 +18,8 @@ import (
 
 // neededRoles says which role each call needs. What is missing needs the highest.
 var neededRoles = map[string]caller.Role{
+	slimcppb.AccessService_WhoAmI_FullMethodName: caller.NoRole,
+
 	controlplanepb.ControlPlaneService_ListNodeRoutes_FullMethodName:  caller.Reader,
 	controlplanepb.ControlPlaneService_ListConnections_FullMethodName: caller.Reader,
 	controlplanepb.ControlPlaneService_ListNodes_FullMethodName:       caller.Reader,

@@ -23,7 +23,7 @@ import (
 // methods are all calls of the operator API.
 func methods() map[string]bool {
 	found := map[string]bool{} // true: it streams
-	for _, service := range []grpc.ServiceDesc{controlplanepb.ControlPlaneService_ServiceDesc, slimcppb.ClusterService_ServiceDesc, slimcppb.MonitorService_ServiceDesc, slimcppb.FleetService_ServiceDesc, slimcppb.SidecarService_ServiceDesc, slimcppb.SiteService_ServiceDesc} {
+	for _, service := range []grpc.ServiceDesc{controlplanepb.ControlPlaneService_ServiceDesc, slimcppb.ClusterService_ServiceDesc, slimcppb.MonitorService_ServiceDesc, slimcppb.FleetService_ServiceDesc, slimcppb.SidecarService_ServiceDesc, slimcppb.AccessService_ServiceDesc, slimcppb.SiteService_ServiceDesc} {
 		for _, method := range service.Methods {
 			found["/"+service.ServiceName+"/"+method.MethodName] = false
 		}
@@ -37,7 +37,7 @@ func methods() map[string]bool {
 func TestEachCallNeedsARole(t *testing.T) {
 	all := methods()
 	for method := range all {
-		if role := neededRoles[method]; role == caller.NoRole {
+		if role := neededRoles[method]; role == caller.NoRole && method != slimcppb.AccessService_WhoAmI_FullMethodName {
 			t.Errorf("%s needs no role", method)
 		}
 	}
@@ -218,7 +218,7 @@ func TestDocumentedRoles(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	documented := map[string]string{}
+	documented := map[string]string{"WhoAmI": "none"} // The text below the table names it.
 	for _, row := range regexp.MustCompile("(?m)^\\| `(reader|operator|admin)` \\|.*\\| (.*) \\|$").FindAllStringSubmatch(string(page), -1) {
 		for _, name := range strings.Split(row[2], ", ") {
 			documented[strings.Trim(name, "`")] = row[1]

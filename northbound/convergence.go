@@ -35,7 +35,7 @@ func (s *Service) Convergence(ctx context.Context, request *slimcppb.Convergence
 	response.Warnings = bounded(slices.Concat(notes, e.lockoutWarnings(s.keyring), e.riskWarnings(), e.unstableWarnings(), e.deadEndWarnings(), e.ruleWarnings(), e.limitLines(fleetLimits()...),
 		e.endpointWarnings(), notable, e.warnings(slimcppb.Reason_REASON_TEMPLATE_FAILED, e.templateProblem()), e.duplicateIDs(),
 		e.warnings(slimcppb.Reason_REASON_GROUP_CASE_MISMATCH, caseHints(view, view.Fleet())), waiting), maxConvergenceLines)
-	response.Causes = causes(e.findings, request)
+	response.Causes, response.Summary = causes(e.findings, request), e.summary(request)
 	return response, nil
 }
 

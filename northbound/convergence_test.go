@@ -40,7 +40,7 @@ func (f *fleet) wantConvergence(tb testing.TB, counts *slimcppb.ConvergenceRespo
 	wantLines(tb, got.GetLines(), lines...)
 	counts.Index, counts.Converged = f.index, len(lines) == 0
 	wantCauses(tb, got)
-	got.Lines, got.Causes = nil, nil
+	got.Lines, got.Causes, got.Summary = nil, nil, nil
 	got.Warnings = plain(got.Warnings)
 	if len(got.Warnings) == 0 {
 		got.Warnings = nil

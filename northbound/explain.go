@@ -24,6 +24,8 @@ type explainer struct {
 	// findings are what Convergence counts; reason is that of an explanation.
 	findings []finding
 	reason   slimcppb.Reason
+	atRisk   bool // Some finding is one of the risks.
+	way      *slimcppb.Way
 	// reported are the nodes whose trouble was said; looked up only.
 	reported map[string]bool
 }
@@ -37,7 +39,7 @@ func (e *explainer) say(text string, args ...any) {
 }
 
 func (e *explainer) explanation(works bool) *slimcppb.Explanation {
-	explanation := &slimcppb.Explanation{Works: works, Lines: e.lines, Index: e.view.Index()}
+	explanation := &slimcppb.Explanation{Works: works, Lines: e.lines, Index: e.view.Index(), Way: e.way}
 	if !works {
 		explanation.Reason = e.reason.Enum()
 	}

@@ -26,6 +26,10 @@ const (
 // way. A name without an instance id stands for all its instances.
 func (s *Service) ExplainRoute(ctx context.Context, request *slimcppb.ExplainRouteRequest) (*slimcppb.Explanation, error) {
 	wanted, err := parseName(request.GetName())
+	var caller namePattern
+	if err == nil && request.GetCaller() != "" {
+		caller, err = parseName(request.GetCaller())
+	}
 	if err == nil && request.GetGroup() == "" {
 		err = argumentError("group must not be empty")
 	}
@@ -40,7 +44,11 @@ func (s *Service) ExplainRoute(ctx context.Context, request *slimcppb.ExplainRou
 		return nil, err
 	}
 	e := s.explainer(view)
-	return e.explanation(e.explainRoute(wanted, request.GetGroup())), nil
+	works := e.explainRoute(wanted, request.GetGroup())
+	if request.GetCaller() != "" {
+		works = e.explainReplies(wanted, caller, request.GetGroup()) && works
+	}
+	return e.explanation(works), nil
 }
 
 // explainRoute reports whether messages for a name get there from a group or a node.
@@ -71,7 +79,7 @@ func (p namePattern) matches(name fsm.Name) bool {
 
 func (p namePattern) String() string {
 	if p.any {
-		return strings.Join([]string{p.name.C0, p.name.C1, p.name.C2}, "/")
+		return fsm.ServiceOf(p.name)
 	}
 	return p.name.String()
 }
@@ -129,23 +137,12 @@ func (e *explainer) explainNames(wanted namePattern, group string) bool {
 	if found == 0 {
 		e.fail(slimcppb.Reason_REASON_NAME_NOT_ANNOUNCED)
 		e.say("nobody announces %v", wanted)
-		if hint := nearest.Hint(wanted.String(), namesLike(e.view, wanted.String())); hint != "" {
+		if hint := nearest.Hint(wanted.String(), namesLike(e.view, wanted.String())); !e.sayLastAnnouncers(wanted) && hint != "" {
 			e.say("the name is not found%s", hint)
 		}
-		e.sayWithdrawn(wanted)
 		e.lines = append(e.lines, e.limitLines(fsm.LimitGroups, fsm.LimitSessionsPerGroup, fsm.LimitNamesPerGroup, fsm.LimitNamesPerNode)...)
 	}
 	return works && explained > 0
-}
-
-func (e *explainer) sayWithdrawn(wanted namePattern) {
-	said := 0
-	for tombstone := range e.view.Tombstones() {
-		if wanted.matches(tombstone.Name) && said < maxNamed {
-			said++
-			e.say("node %s no longer announces %v since %s", tombstone.Announcer.NodeID, tombstone.Name, e.at(tombstone.RemovedAt))
-		}
-	}
 }
 
 // explainName reports whether messages for a name get from the group to all that
@@ -222,9 +219,13 @@ func (e *explainer) sayDetour(path, configured []string) {
 // explainPath reports whether every hop of a path works.
 func (e *explainer) explainPath(path []string, record *fsm.NameRecord) bool {
 	e.say("messages for %v go %s", record.Name, strings.Join(path, " → "))
-	works := true
+	works, way := true, &slimcppb.Way{Groups: path}
 	for i := range len(path) - 1 {
 		status, text := e.hop(path[i], path[i+1], record)
+		way.HopsWork = append(way.HopsWork, status == fsm.RouteApplied)
+		if e.way == nil || status != fsm.RouteApplied && !slices.Contains(e.way.GetHopsWork(), false) {
+			e.way = way
+		}
 		e.say("%s → %s: %s", path[i], path[i+1], text)
 		works = works && status == fsm.RouteApplied
 		if link, linked := e.view.LinkBetween(path[i], path[i+1]); linked {

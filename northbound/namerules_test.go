@@ -28,7 +28,9 @@ func (f *fleet) setRules(report bool, rules ...*slimcppb.NameRule) {
 
 func (f *fleet) confirmAll() {
 	for node := range f.view().Nodes() {
-		f.reconciled(node.ID, nil)
+		if node.Connected() {
+			f.reconciled(node.ID, nil)
+		}
 	}
 }
 

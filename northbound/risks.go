@@ -21,7 +21,7 @@ const (
 )
 
 // riskReasons are the reasons for which messages can be lost although every node holds what it
-// should. The console's headline has this list and SIBLING_ROUTES, which is no mere warning.
+// should.
 var riskReasons = []slimcppb.Reason{
 	slimcppb.Reason_REASON_GROUP_DISCONNECTED, slimcppb.Reason_REASON_LINK_END_GONE, slimcppb.Reason_REASON_NODE_HUNG,
 	slimcppb.Reason_REASON_ROUTE_STALE, slimcppb.Reason_REASON_PATH_TOO_LONG,
@@ -69,6 +69,7 @@ func (e *explainer) riskWarnings() []string {
 	}
 	var lines []string
 	for _, risk := range e.risks() {
+		e.atRisk = true
 		if risk.reason != slimcppb.Reason_REASON_GROUP_DISCONNECTED || !named[risk.groups[0]] {
 			lines = append(lines, e.warning(risk.reason, risk.text, risk.groups...))
 		}

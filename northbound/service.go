@@ -85,6 +85,7 @@ type Service struct {
 	slimcppb.UnimplementedFleetServiceServer
 	slimcppb.UnimplementedSiteServiceServer
 	slimcppb.UnimplementedSidecarServiceServer
+	slimcppb.UnimplementedAccessServiceServer
 
 	reader        Reader
 	proposer      Proposer
@@ -167,6 +168,7 @@ func (s *Service) RegisterPeerServices(registrar grpc.ServiceRegistrar) {
 func (s *Service) register(registrar grpc.ServiceRegistrar) {
 	controlplanepb.RegisterControlPlaneServiceServer(registrar, s)
 	slimcppb.RegisterSidecarServiceServer(registrar, s)
+	slimcppb.RegisterAccessServiceServer(registrar, s)
 	slimcppb.RegisterClusterServiceServer(registrar, s)
 	slimcppb.RegisterFleetServiceServer(registrar, s)
 	slimcppb.RegisterSiteServiceServer(registrar, s)

@@ -48,7 +48,7 @@ func (t *tree) debugCommand() *cobra.Command {
 	return nounCommand(&cobra.Command{Use: "debug", Short: "Collect what a bug report needs"}, &cobra.Command{
 		Use:   "bundle [FILE]",
 		Short: "Save the status, and the diagnostics of every member, in one archive",
-		Long: "Save the status of the cluster and the fleet in a .tar.gz file, and of every member its configuration without secrets, " +
+		Long: "Save the status, the events, the audit list and the fleet configuration in a .tar.gz file, and of every member its configuration without secrets, " +
 			"health checks, metrics, goroutines, heap profile and last 1,000 log lines. It needs the role admin, and no leader. " +
 			"A member that does not answer is left out, with a warning. The file holds names and addresses: read it before you share it. " +
 			"FILE must not exist; the default is slim-cp-debug-TIME.tar.gz. " + longLimit,
@@ -80,6 +80,12 @@ func (b *bundle) collect(ctx context.Context, connection *grpc.ClientConn) error
 	b.addDocument("cluster-status.json", cluster, nil)
 	fleet, err := client.Convergence(staleContext(ctx), &slimcppb.ConvergenceRequest{Verbose: true})
 	b.addDocument("status.json", fleet, err)
+	events, err := newClient(connection).ListEvents(staleContext(ctx), &slimcppb.ListEventsRequest{})
+	b.addDocument("events.json", events, err)
+	changes, err := client.ListChanges(staleContext(ctx), &slimcppb.ListChangesRequest{})
+	b.addDocument("audit.json", changes, err)
+	active, err := client.GetFleetConfig(staleContext(ctx), &slimcppb.GetFleetConfigRequest{})
+	b.addDocument("fleet-configuration.json", active, err)
 
 	// The replica asked may not be a member.
 	ids := append(mapped(cluster.GetReplicas(), (*slimcppb.ReplicaStatus).GetReplicaId), cluster.GetReplicaId())

@@ -96,8 +96,7 @@ func (e *callError) hint() string {
 		}
 		return e.credentialsHint
 	case codes.Unimplemented:
-		if strings.Contains(answer.Message(), "unknown service slimcp.v1.FleetService") || strings.Contains(answer.Message(), "unknown service slimcp.v1.SiteService") ||
-			strings.Contains(answer.Message(), "unknown service slimcp.v1.SidecarService") {
+		if text := answer.Message(); strings.Contains(text, "unknown service slimcp.v1.") && !strings.Contains(text, "ClusterService") && !strings.Contains(text, "MonitorService") {
 			return "that replica is older than this command, or this is not its northbound port"
 		}
 		if strings.Contains(answer.Message(), "unknown service") {

@@ -273,6 +273,11 @@ func (t *tree) finalizeCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
+			if members, err := fetch(t, command, "cluster status", &slimcppb.ClusterStatusRequest{}, client.ClusterStatus); err == nil {
+				if ahead, behind := schemaSides(members, answer.GetSchema()); len(ahead) > 0 {
+					warn(command, "the upgrade is not finalized: first upgrade "+strings.Join(behind, ", "))
+				}
+			}
 			return t.printMessage(command, fmt.Sprintf("Schema %d is active\n", answer.GetSchema()), answer, fmt.Sprint(answer.GetSchema()))
 		},
 	}

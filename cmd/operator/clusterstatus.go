@@ -164,6 +164,9 @@ func clusterListing(answer *slimcppb.ClusterStatusResponse) listing {
 	for _, note := range answer.GetNotes() {
 		list.heading += "\n" + printable(note)
 	}
+	if ahead, behind := schemaSides(answer, answer.GetSchema()); len(ahead) > 0 && len(behind) == 0 {
+		list.heading += "\nAll replicas are upgraded: \"cluster finalize-upgrade\" activates what is new, and ends the way back."
+	}
 	slices.SortStableFunc(answer.GetReplicas(), func(a, b *slimcppb.ReplicaStatus) int { return cmp.Compare(a.GetName(), b.GetName()) })
 	for _, replica := range answer.GetReplicas() {
 		list.rows = append(list.rows, replicaRow(replica))
@@ -192,6 +195,18 @@ func clusterListing(answer *slimcppb.ClusterStatusResponse) listing {
 		}
 	}
 	return list
+}
+
+// schemaSides returns the names of the members that know a newer schema, and of the others.
+func schemaSides(answer *slimcppb.ClusterStatusResponse, active uint32) (ahead, behind []string) {
+	for _, replica := range answer.GetReplicas() {
+		if replica.GetSchema() > active {
+			ahead = append(ahead, replica.GetName())
+		} else {
+			behind = append(behind, replica.GetName())
+		}
+	}
+	return ahead, behind
 }
 
 // refusedText says which connections a replica closed or kept waiting, "" if none.

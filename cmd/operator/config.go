@@ -62,6 +62,7 @@ func checkConfig(command *cobra.Command, path string, strict bool) error {
 	settings, problems := config.Inspect(command.Context(), path)
 	if settings != nil {
 		problems = append(problems, preflight.Check(path, settings)...)
+		problems = append(problems, preflight.SharedAuthorities(command.Context(), path, settings)...)
 	}
 	colours := paletteOf(command.OutOrStdout())
 	var text strings.Builder

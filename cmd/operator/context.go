@@ -40,6 +40,7 @@ func addContextCommand() *cobra.Command {
 	flags.StringVar(&saved.Server, serverFlag, "", "`HOST:PORT` of each replica, with commas between them")
 	flags.StringVarP(&saved.BasicAuth, basicAuthFlag, "b", "", "credentials as `USERNAME:PASSWORD`; they are saved as plain text")
 	flags.StringVar(&saved.TokenFile, tokenFileFlag, "", "`file` with a bearer token")
+	flags.StringVar(&saved.TokenCommand, tokenCommandFlag, "", tokenCommandUsage)
 	flags.StringVar(&saved.TLS.CAFile, caFileFlag, "", "use TLS and trust the certificate authorities in this `file`")
 	flags.StringVar(&saved.TLS.CertFile, certFileFlag, "", "use TLS with the client certificate in this `file`")
 	flags.StringVar(&saved.TLS.KeyFile, keyFileFlag, "", "`file` with the client certificate's key")
@@ -48,7 +49,7 @@ func addContextCommand() *cobra.Command {
 	// The flag was defined just above; the only error is that it does not exist.
 	_ = add.MarkFlagRequired(serverFlag)
 	add.MarkFlagsRequiredTogether(certFileFlag, keyFileFlag)
-	add.MarkFlagsMutuallyExclusive(basicAuthFlag, tokenFileFlag)
+	add.MarkFlagsMutuallyExclusive(basicAuthFlag, tokenFileFlag, tokenCommandFlag)
 	return add
 }
 

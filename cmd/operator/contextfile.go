@@ -30,10 +30,11 @@ type contextsFile struct {
 
 // savedContext says how to reach one cluster.
 type savedContext struct {
-	Server    string `yaml:"server"`
-	BasicAuth string `yaml:"basic_auth_creds,omitempty"`
-	TokenFile string `yaml:"token_file,omitempty"`
-	TLS       struct {
+	Server       string `yaml:"server"`
+	BasicAuth    string `yaml:"basic_auth_creds,omitempty"`
+	TokenFile    string `yaml:"token_file,omitempty"`
+	TokenCommand string `yaml:"token_command,omitempty"`
+	TLS          struct {
 		CAFile     string `yaml:"ca_file,omitempty"`
 		CertFile   string `yaml:"cert_file,omitempty"`
 		KeyFile    string `yaml:"key_file,omitempty"`
@@ -199,8 +200,8 @@ func (c *connectionFlags) applyContext() error {
 	if takes(serverFlag) {
 		c.server = saved.Server
 	}
-	if saved.BasicAuth+saved.TokenFile != "" && takes(basicAuthFlag, tokenFileFlag) {
-		c.basicAuth, c.tokenFile = saved.BasicAuth, saved.TokenFile
+	if saved.BasicAuth+saved.TokenFile+saved.TokenCommand != "" && takes(basicAuthFlag, tokenFileFlag, tokenCommandFlag) {
+		c.basicAuth, c.tokenFile, c.tokenCommand = saved.BasicAuth, saved.TokenFile, saved.TokenCommand
 	}
 	if (saved.TLS.CAFile != "" || saved.TLS.SkipVerify) && takes(caFileFlag, skipVerifyFlag) {
 		c.caFile, c.skipVerify = saved.TLS.CAFile, saved.TLS.SkipVerify

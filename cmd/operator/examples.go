@@ -13,6 +13,7 @@ slim-cp status
 slim-cp status --wait --timeout 2m        # in a script, after a change
 slim-cp status --group berlin --verbose   # every finding about one group
 slim-cp status --wait --expect-groups berlin,paris --expect-nodes 4
+slim-cp status --strict   # for a pager
 slim-cp status --stale   # without a leader
 slim-cp node list
 slim-cp node list --sort -status          # those that are not connected first
@@ -25,6 +26,7 @@ slim-cp node evict berlin/node-1
 slim-cp node allow berlin/node-1
 slim-cp ping berlin paris
 slim-cp ping berlin/node-1 paris/node-2 --name acme/shop/probe --count 100
+slim-cp whoami --token-command ./get-token.sh
 slim-cp name list
 slim-cp name list --prefix acme/shop/ --group berlin
 slim-cp events --since 1h --kind node,link

@@ -18,6 +18,7 @@ func (t *tree) explainCommand() *cobra.Command {
 			return explain(t, command, subject, &slimcppb.ExplainLinkRequest{GroupA: args[0], GroupB: args[1]}, client.ExplainLink)
 		},
 	}
+	var caller string
 	route := &cobra.Command{
 		Use:   "route NAME GROUP",
 		Short: "Say how messages for a name go from a group, or what is in the way",
@@ -29,9 +30,11 @@ func (t *tree) explainCommand() *cobra.Command {
 			if strings.Contains(args[1], "/") {
 				subject = "Route to " + args[0] + " from node " + args[1]
 			}
-			return explain(t, command, subject, &slimcppb.ExplainRouteRequest{Name: args[0], Group: args[1]}, client.ExplainRoute)
+			return explain(t, command, subject, &slimcppb.ExplainRouteRequest{Name: args[0], Group: args[1], Caller: caller}, client.ExplainRoute)
 		},
 	}
+	route.Flags().StringVar(&caller, "caller", "", "the `name` of the application in GROUP that calls; the way back to it is checked too")
+	completeFlag(route, "caller", t.serviceNames)
 	link.ValidArgsFunction = positions(t.groupNames, t.groupNames)
 	route.ValidArgsFunction = positions(t.serviceNames, t.groupNames)
 	t.addStaleFlag(link)

@@ -26,24 +26,28 @@ const endlessTimeout = 365 * 24 * time.Hour
 
 // The flags that say which control plane to ask and how.
 const (
-	configFlag     = "config"
-	contextFlag    = "context"
-	basicAuthFlag  = "basic-auth-creds"
-	tokenFileFlag  = "token-file"
-	serverFlag     = "server"
-	timeoutFlag    = "timeout"
-	skipVerifyFlag = "tls.insecure_skip_verify"
-	caFileFlag     = "tls.ca_file"
-	certFileFlag   = "tls.cert_file"
-	keyFileFlag    = "tls.key_file"
-	serverNameFlag = "tls.server_name"
+	configFlag       = "config"
+	contextFlag      = "context"
+	basicAuthFlag    = "basic-auth-creds"
+	tokenFileFlag    = "token-file"
+	tokenCommandFlag = "token-command"
+	serverFlag       = "server"
+	timeoutFlag      = "timeout"
+	skipVerifyFlag   = "tls.insecure_skip_verify"
+	caFileFlag       = "tls.ca_file"
+	certFileFlag     = "tls.cert_file"
+	keyFileFlag      = "tls.key_file"
+	serverNameFlag   = "tls.server_name"
 )
+
+const tokenCommandUsage = "a shell `command` that prints a bearer token, or an ExecCredential as kubelogin does"
 
 // connectionFlags holds the values of the flags above.
 type connectionFlags struct {
 	config, server, timeout   string
 	context                   string
 	basicAuth, tokenFile      string
+	tokenCommand              string
 	skipVerify                bool
 	caFile, certFile, keyFile string
 	serverName                string
@@ -54,6 +58,7 @@ type connectionFlags struct {
 	contextTLS bool
 	// contexts reads their file once: "context use" must not move a running watch.
 	contexts func() (contextsFile, error)
+	program  *tokenProgram
 }
 
 func (c *connectionFlags) define(flags *pflag.FlagSet, v vocabulary, defaultServer string) {
@@ -67,6 +72,7 @@ func (c *connectionFlags) define(flags *pflag.FlagSet, v vocabulary, defaultServ
 	flags.StringVarP(&c.basicAuth, basicAuthFlag, "b", "", usage(basicAuthFlag, "credentials as `USERNAME:PASSWORD`"))
 	if v.configVariable == "" { // where there is a configuration file, that names the token
 		flags.StringVar(&c.tokenFile, tokenFileFlag, "", usage(tokenFileFlag, "`file` with a bearer token"))
+		flags.StringVar(&c.tokenCommand, tokenCommandFlag, "", usage(tokenCommandFlag, tokenCommandUsage))
 		flags.StringVar(&c.context, contextFlag, "", usage(contextFlag, "`name` of the context to use instead of the current one"))
 	}
 	flags.StringVar(&c.server, serverFlag, "", withDefault(serverFlag, "control plane to ask: `HOST:PORT`, http://HOST:PORT, https://HOST:PORT or unix:///PATH; of several, with commas between them, the first that is available", defaultServer))
@@ -94,7 +100,7 @@ func (c *connectionFlags) applyEnvironment(flags *pflag.FlagSet, v vocabulary) (
 	skipVerify := strconv.FormatBool(c.skipVerify)
 	for name, to := range map[string]*string{
 		configFlag: &c.config, contextFlag: &c.context, serverFlag: &c.server, timeoutFlag: &c.timeout,
-		basicAuthFlag: &c.basicAuth, tokenFileFlag: &c.tokenFile,
+		basicAuthFlag: &c.basicAuth, tokenFileFlag: &c.tokenFile, tokenCommandFlag: &c.tokenCommand,
 		skipVerifyFlag: &skipVerify, caFileFlag: &c.caFile, certFileFlag: &c.certFile, keyFileFlag: &c.keyFile,
 		serverNameFlag: &c.serverName,
 	} {
@@ -116,7 +122,7 @@ func (c *connectionFlags) applyEnvironment(flags *pflag.FlagSet, v vocabulary) (
 // defaults, in this order of precedence. There is one at least.
 func (c *connectionFlags) resolve(ctx context.Context, flags *pflag.FlagSet, v vocabulary, defaultServer string) ([]endpoint, error) {
 	if c.contexts == nil {
-		c.contexts = sync.OnceValues(readContexts)
+		c.contexts, c.program = sync.OnceValues(readContexts), &tokenProgram{}
 	}
 	c = new(*c) // a command may connect again, and finds the flags as they were given
 	if err := c.applyEnvironment(flags, v); err != nil {
@@ -247,6 +253,16 @@ func (c *connectionFlags) resolveTimeout(file clientFile, v vocabulary) (time.Du
 func (c *connectionFlags) resolveAuthorization(ctx context.Context, file clientFile, v vocabulary) (string, error) {
 	if c.basicAuth != "" && c.tokenFile != "" {
 		return "", usageErrorf("%s and %s: give one of them", c.places[basicAuthFlag], c.places[tokenFileFlag])
+	}
+	if c.tokenCommand != "" {
+		if c.basicAuth+c.tokenFile != "" {
+			return "", usageErrorf("%s and %s: give one of them", cmp.Or(c.places[basicAuthFlag], c.places[tokenFileFlag]), c.places[tokenCommandFlag])
+		}
+		header, err := c.program.authorization(ctx, c.tokenCommand)
+		if err != nil {
+			return "", fmt.Errorf("%s: %w", c.places[tokenCommandFlag], err)
+		}
+		return header, nil
 	}
 	if c.tokenFile != "" {
 		return bearerAuthorization(ctx, c.tokenFile)

@@ -41,11 +41,12 @@ func (t *tree) statusCommand() *cobra.Command {
 			"With --wait it returns as soon as that is so; --" + timeoutFlag + " then limits the whole wait (1m if it is not given).\n\n" +
 			"Nodes that departed are listed for sessions.node_retention; with --expect-all the fleet is not converged while there are any. " +
 			"An empty fleet is converged, so a script that has just started nodes names them by --expect-nodes or --expect-groups.\n\n" +
-			"Exit codes: 0 all is converged, 1 no answer, 2 usage, 4 not converged.",
+			"Exit codes: 0 all is converged, 1 no answer, 2 usage, 4 not converged or, with --strict, messages are at risk.",
 		Args: cobra.NoArgs,
 		RunE: func(command *cobra.Command, _ []string) error { return t.status(command, wait, &expected) },
 	}
 	command.Flags().BoolVar(&wait, "wait", false, "wait until all is converged")
+	command.Flags().BoolVar(&expected.strict, "strict", false, "also fail, or wait, while messages are at risk")
 	command.Flags().BoolVar(&expected.all, "expect-all", false, "also wait for nodes that have departed")
 	command.Flags().Uint64Var(&expected.nodes, "expect-nodes", 0, "also wait until this `number` of nodes is connected")
 	command.Flags().StringSliceVar(&expected.groups, "expect-groups", nil, "also wait until each of these `groups` has a connected node")
@@ -58,9 +59,9 @@ func (t *tree) statusCommand() *cobra.Command {
 
 // expectation is which nodes have to be there, beside what the control plane waits for itself.
 type expectation struct {
-	all    bool
-	nodes  uint64
-	groups []string
+	all, strict bool
+	nodes       uint64
+	groups      []string
 }
 
 // verdict is one look at the fleet.
@@ -68,9 +69,13 @@ type verdict struct {
 	answer *slimcppb.ConvergenceResponse
 	// missing says which of the expected nodes are not there.
 	missing []string
+	// atRisk is set only with --strict.
+	atRisk bool
 }
 
-func (v *verdict) converged() bool { return v != nil && v.answer.GetConverged() && len(v.missing) == 0 }
+func (v *verdict) converged() bool {
+	return v != nil && v.answer.GetConverged() && len(v.missing) == 0 && !v.atRisk
+}
 
 // look asks for the groups first, so that the answer about convergence includes their nodes.
 func (e *expectation) look(ctx context.Context, connection *grpc.ClientConn, request *slimcppb.ConvergenceRequest) (*verdict, error) {
@@ -88,7 +93,7 @@ func (e *expectation) look(ctx context.Context, connection *grpc.ClientConn, req
 	if departed := answer.GetDepartedNodes(); e.all && departed > 0 {
 		missing = append(missing, fmt.Sprintf("%d departed", departed))
 	}
-	return &verdict{answer: answer, missing: missing}, nil
+	return &verdict{answer: answer, missing: missing, atRisk: e.strict && answer.GetSummary().GetMessagesAtRisk()}, nil
 }
 
 func (e *expectation) missingGroups(ctx context.Context, connection *grpc.ClientConn) (missing []string, err error) {
@@ -146,6 +151,9 @@ func (t *tree) status(command *cobra.Command, wait bool, expected *expectation) 
 		return err
 	}
 	problem := "not converged"
+	if last.atRisk {
+		problem = "messages are at risk"
+	}
 	if len(last.missing) > 0 {
 		problem = "not all nodes are there: " + strings.Join(last.missing, ", ")
 	}
@@ -166,7 +174,11 @@ func (t *tree) printStatus(command *cobra.Command, answer *slimcppb.ConvergenceR
 		}
 	}
 	reasons := mapped(causes, func(cause *slimcppb.Cause) string { return reasonText(cause.GetReason()) })
-	return printVerdict(command, converged, indented(statusHeading(answer), causeLines(causes, t.showsAll())), answer, reasons...)
+	summary := answer.GetSummary()
+	if summary != nil && !t.showsAll() {
+		causes = summary.GetCauses()
+	}
+	return printVerdict(command, converged && !summary.GetMessagesAtRisk(), indented(statusHeading(answer), causeLines(causes, t.showsAll())), answer, reasons...)
 }
 
 // waiting returns a look that looks until its answer is the one waited for or the
@@ -213,17 +225,21 @@ func statusHeading(answer *slimcppb.ConvergenceResponse) string {
 	if !answer.GetConverged() {
 		verdict = "Not converged"
 	}
-	gone := ""
+	risk, asides := "", ""
+	if answer.GetSummary().GetMessagesAtRisk() {
+		risk = ", messages at risk"
+	}
 	if departed := answer.GetDepartedNodes(); departed > 0 {
-		gone = fmt.Sprintf(", %d departed", departed)
+		asides = fmt.Sprintf(", %d departed", departed)
 	}
 	if held := answer.GetHeldNodes(); held > 0 {
-		gone += fmt.Sprintf(", %d with a sidecar", held)
+		asides += fmt.Sprintf(", %d with a sidecar", held)
 	}
-	heading := fmt.Sprintf("%s at index %d: %d of %d nodes connected%s, %d of %d links applied, %d of %d routes applied",
-		verdict, answer.GetIndex(),
-		answer.GetConnectedNodes(), answer.GetNodes(), gone,
-		answer.GetAppliedLinks(), answer.GetLinks(),
+	// What a lost site had stays in the totals, or they would look complete.
+	heading := fmt.Sprintf("%s at index %d%s: %d of %d nodes connected%s, %d of %d links applied, %d of %d routes applied",
+		verdict, answer.GetIndex(), risk,
+		answer.GetConnectedNodes(), answer.GetNodes()+answer.GetDepartedNodes(), asides,
+		answer.GetAppliedLinks(), answer.GetLinks()+answer.GetWaitingPairs(),
 		answer.GetAppliedRoutes(), answer.GetRoutes())
 	switch waiting := answer.GetWaitingPairs(); waiting {
 	case 0:

@@ -101,7 +101,7 @@ func devBanner(cluster *dev.Cluster, found, kept bool) string {
 	}
 	fmt.Fprintf(&text, "  Nodes      %s, with TLS\n", described.Nodes)
 	if cluster.Groups() > 0 {
-		fmt.Fprintf(&text, "  Fleet      %d simulated nodes in %d group(s); socket for \"slim-node ctl\": %s\n",
+		fmt.Fprintf(&text, "  Fleet      %d simulated nodes in %d group(s), which \"dev kill\" takes too; socket: %s\n",
 			cluster.Groups()*dev.NodesPerGroup, cluster.Groups(), described.Fleet)
 	}
 	fmt.Fprintf(&text, "  Logs       %s\n\n", described.Folder)
@@ -155,9 +155,9 @@ func programName() string {
 func newDevAction(action, short, done string) *cobra.Command {
 	var port int
 	command := &cobra.Command{
-		Use:               action + " [REPLICA]",
+		Use:               action + " [REPLICA|GROUP|NODE]",
 		Short:             short,
-		Long:              short + ". It returns when the replicas that run have a leader, or are too few for one.",
+		Long:              short + ". It returns when the replicas that run have a leader, or are too few for one. It also takes a simulated node, or a group of them.",
 		Example:           "  slim-cp dev " + action + "\n  slim-cp dev " + action + " cp-2",
 		Args:              cobra.MaximumNArgs(1),
 		ValidArgsFunction: cobra.FixedCompletions([]string{"cp-1", "cp-2", "cp-3"}, cobra.ShellCompDirectiveNoFileComp),
@@ -173,6 +173,9 @@ func newDevAction(action, short, done string) *cobra.Command {
 			outcome, err := clusters[at].Act(command.Context(), action, strings.Join(args, ""))
 			if err != nil {
 				return err
+			}
+			if len(outcome.Nodes) > 0 {
+				return operator.Print(command, done+" "+strings.Join(outcome.Nodes, ", ")+"\n", outcome, outcome.Nodes...)
 			}
 			text := "Nothing to start"
 			if len(outcome.Replicas) > 0 {

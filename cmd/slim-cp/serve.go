@@ -14,6 +14,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/cluster"
 	"github.com/slim-cp/slim-cp/config"
+	"github.com/slim-cp/slim-cp/internal/preflight"
 	"github.com/slim-cp/slim-cp/logging"
 	"github.com/slim-cp/slim-cp/server"
 )
@@ -70,6 +71,9 @@ func serve(ctx context.Context, file string, stdout, stderr io.Writer) error {
 	logger := log.Logger()
 	for _, warning := range settings.Warnings {
 		logger.Warn(warning)
+	}
+	for _, warning := range preflight.SharedAuthorities(ctx, cmp.Or(file, defaultFile), settings) {
+		logger.Warn(warning.String())
 	}
 	return withExitCode(server.Run(ctx, server.Options{
 		Config: settings, Reload: read, Hangups: hangups, Version: versionText(), Logger: logger, Log: log, Stdout: output, Stderr: stderr,

@@ -1,7 +1,7 @@
 // The columns of each table, and the views that show one for the whole fleet.
 
 import { address, badge, html, link, number, state } from "./dom.js";
-import { groupLink, groupList, nameLink, nodeLink, pairLink, prose, ruleLink, share, some } from "./parts.js";
+import { groupLink, groupList, nameLink, nodeLink, pairLink, prose, ruleLink, share, some, shortTimes } from "./parts.js";
 import { listing } from "./table.js";
 
 /** @import { Query } from "./parts.js" */
@@ -19,7 +19,7 @@ const text = (heading) => ({ heading, key: "detail", style: "text", show: (row, 
 const status = column("State", "state", (row) => [state(row), row.mark && [" ", html("span", { class: "tag" }, row.mark)]]);
 const group = column("Group", "group", (row) => groupLink(row.group));
 const name = column("Name", "name", (row) => nameLink(row.name));
-const time = column("Time (UTC)", "time", (row) => html("time", {}, row.time));
+const time = column("Time (UTC)", "time", (row) => html("time", { title: row.time }, shortTimes(row.time)));
 
 /** @type {Record<string, (row: any) => unknown>} */
 const subjects = {

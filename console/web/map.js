@@ -12,7 +12,7 @@ const directions = { ArrowLeft: [-1, 0], ArrowRight: [1, 0], ArrowUp: [0, -1], A
 
 export function map(query, signal) {
   const totals = html("div"), status = html("div"), details = html("div"), names = html("datalist", { id: "groups" });
-  const canvas = html("div", { class: "canvas", onclick, onkeydown }), cut = html("div"), forms = html("div", { class: "buttons" });
+  const canvas = html("div", { class: "canvas", onclick, onkeydown }, note("Loading…")), cut = html("div"), forms = html("div", { class: "buttons" });
   const hint = html("span", { "aria-live": "polite" }), zoom = zoomable(canvas, draw), cells = matrix(canvas, hint);
   const search = html("input", {
     type: "search", list: "groups", "aria-label": "Find a group", placeholder: "Find a group", autocapitalize: "off",
@@ -101,24 +101,21 @@ function nearest(points, from, [dx, dy]) {
   return lowest === Infinity ? from : costs.indexOf(lowest);
 }
 
-// These are the reasons for which messages are lost although every node holds what it should.
-const risks = ["GROUP_DISCONNECTED", "LINK_END_GONE", "NODE_HUNG", "ROUTE_STALE", "PATH_TOO_LONG", "SIBLING_ROUTES"];
-
 function showStatus({ answer, mentions }, totals, status) {
-  const atRisk = answer.causes.some(({ reason }) => risks.includes(reason.replace("REASON_", "")));
+  const atRisk = answer.summary?.messagesAtRisk;
   const warnings = answer.causes.reduce((sum, cause) => sum + (cause.warning ? Number(cause.count) : 0), 0);
   const aside = (text) => html("small", { class: "aside waiting" }, text);
   replace(totals, figures({
     Fleet: [atRisk ? badge("bad", "messages at risk") : answer.converged ? badge("good", "converged") : badge("waiting", "not converged"),
       warnings > 0 && !atRisk && aside(counted(warnings, "warning"))],
-    "Nodes connected": [link("nodes", {}, share(answer.connectedNodes, answer.nodes)),
+    "Nodes connected": [link("nodes", {}, share(answer.connectedNodes, Number(answer.nodes) + Number(answer.departedNodes))),
       answer.departedNodes > 0 && aside(`${number(answer.departedNodes)} departed`)],
-    "Links applied": link("links", {}, share(answer.appliedLinks, answer.links)),
+    "Links applied": link("links", {}, share(answer.appliedLinks, Number(answer.links) + Number(answer.waitingPairs ?? 0))),
     "Routes applied": link("routes", {}, share(answer.appliedRoutes, answer.routes)),
   }));
   replace(status,
     answer.converged && !atRisk && note("Every node holds what it should. Select a group to see its nodes and links."),
-    causes(answer.causes, mentions));
+    causes((answer.summary ?? answer).causes, mentions));
 }
 
 function describe(group, signal) {

@@ -36,7 +36,7 @@ const group = {
   more(subject, signal) {
     const element = html("div");
     follow("status", subject, signal, ({ answer, mentions }) =>
-      replace(element, answer.causes.length > 0 && html("div", { class: "card causes" }, causes(answer.causes, mentions))));
+      replace(element, answer.causes.length > 0 && html("div", { class: "card causes" }, causes((answer.summary ?? answer).causes, mentions))));
     return element;
   },
 };

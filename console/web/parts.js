@@ -47,6 +47,9 @@ export function groupList({ groups, count }) {
   return count === 0 ? "no group" : some(groups.map((group) => (group === "$group" ? html("code", {}, group) : groupLink(group))), count);
 }
 
+/** @param {string} text loses the date of each time that is of today */
+export const shortTimes = (text) => text.replace(new RegExp(`${new Date().toISOString().slice(0, 10)}[T ]([\\d:]{8})Z?`, "g"), "$1");
+
 /**
  * prose links the words of a text that name something. A group may be called like any word, so it
  * is linked only where a group is expected.
@@ -54,7 +57,7 @@ export function groupList({ groups, count }) {
  * @param {Mentions} mentions
  */
 export function prose(text, mentions) {
-  const pieces = text.split(/([ ,:;()="]+)/);
+  const pieces = shortTimes(text).split(/([ ,:;()="]+)/);
   return pieces.map((word, i) => {
     if (!Object.hasOwn(mentions, word)) return word;
     const { view, ...query } = mentions[word], before = pieces.slice(Math.max(0, i - 2), i).join("");
@@ -76,9 +79,14 @@ export const causes = (all, mentions) => all.toSorted((a, b) => Number(a.warning
     Number(count) > examples && note(`and ${number(Number(count) - examples)} more`));
 });
 
-/** @param {{answer: {works: boolean, lines: string[]}, mentions: Mentions}} explanation */
+/** @param {{groups: string[], hopsWork: boolean[]}} way */
+const wayPicture = ({ groups, hopsWork }) => html("ol", { class: "way", "aria-label": "Path" }, groups.map((group, i) => html("li", {},
+  i > 0 && html("span", { class: `hop ${hopsWork[i - 1] ? "good" : "bad"}` }, hopsWork[i - 1] ? "works" : "no route"), groupLink(group))));
+
+/** @param {{answer: {works: boolean, lines: string[], way?: {groups: string[], hopsWork: boolean[]}}, mentions: Mentions}} explanation */
 export const verdict = ({ answer, mentions }) => [
   html("h2", {}, answer.works ? badge("good", "It works") : badge("bad", "It does not work")),
+  answer.way && wayPicture(answer.way),
   list(answer.lines.map((line) => prose(line, mentions))),
 ];
 

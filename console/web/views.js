@@ -11,7 +11,8 @@ export function cluster(_, signal) {
   follow("cluster", {}, signal, (status) => replace(result,
     figures({
       Leader: status.replicas.find((replica) => replica.replicaId === status.leaderId)?.name ?? "none",
-      "Failure tolerance": status.failureTolerance, Term: number(status.term), Index: number(status.index),
+      "Failure tolerance": status.failureTolerance === 0 && status.replicas.length > 1 ? badge("bad", "0") : status.failureTolerance,
+      Term: number(status.term), Index: number(status.index),
     }),
     status.replicas.length > 0 && html("div", { class: "sheet" }, grid(Object.entries({
       Replica: (replica) => link("events", { q: `replica ${replica.name}` }, replica.name), Role: (replica) => replica.role.replace("REPLICA_ROLE_", "").replace("_", "-").toLowerCase(),
@@ -40,6 +41,7 @@ export function explain(query, signal) {
   }
   return [groups, html("div", { class: "pair" },
     form("Why are two groups linked, or not?", "Explain link", field("a", "Group"), field("b", "Other group")),
-    form("Why does a message arrive, or not?", "Explain route", field("name", "Name", { placeholder: "org/namespace/app" }), field("group", "From group")),
+    form("Why does a message arrive, or not?", "Explain route", field("name", "Name", { placeholder: "org/namespace/app" }), field("group", "From group"),
+      html("label", {}, "Caller (optional)", html("input", { name: "caller", value: query.caller ?? "", autocapitalize: "off" }))),
   ), result];
 }

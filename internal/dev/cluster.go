@@ -60,6 +60,7 @@ type Cluster struct {
 	kept            kept
 	processes       [3]atomic.Pointer[process]
 	ready           atomic.Bool
+	fleet           atomic.Pointer[dataplane.Fleet] // It is nil without simulated nodes.
 	running         sync.WaitGroup
 }
 
@@ -221,6 +222,7 @@ func (c *Cluster) startFleet(ctx context.Context) (stop func(), err error) {
 	if err != nil {
 		return nil, err
 	}
+	c.fleet.Store(fleet)
 	stop = func() { stopControl(); fleet.Close() }
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()

@@ -11,22 +11,30 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/slim-cp/slim-cp/dataplane"
 	"github.com/slim-cp/slim-cp/internal/dev/devsocket"
 )
 
 // serveControl answers other commands until the cluster's life ends.
 func (c *Cluster) serveControl(life context.Context, listener net.Listener) {
 	var acting sync.Mutex // one action at a time
-	act := func(do func(context.Context, string) (devsocket.Outcome, error)) http.HandlerFunc {
+	act := func(do func(context.Context, string) (devsocket.Outcome, error), toNode func(*dataplane.Node)) http.HandlerFunc {
 		return func(w http.ResponseWriter, r *http.Request) {
 			acting.Lock()
 			defer acting.Unlock()
 			name := r.FormValue("replica")
-			switch {
+			switch nodes := c.nodesOf(name); {
 			case !c.ready.Load():
 				http.Error(w, "the dev cluster is still starting", http.StatusServiceUnavailable)
+			case len(nodes) > 0:
+				outcome := devsocket.Outcome{Replicas: []string{}}
+				for _, node := range nodes {
+					toNode(node)
+					outcome.Nodes = append(outcome.Nodes, node.ID())
+				}
+				_ = json.NewEncoder(w).Encode(outcome) // the caller may be gone
 			case name != "" && !slices.Contains(replicaNames, name):
-				http.Error(w, fmt.Sprintf("replica %.64q not found; there are %s", name, strings.Join(replicaNames, ", ")), http.StatusNotFound)
+				http.Error(w, fmt.Sprintf("replica %.64q not found; there are %s, and the groups and nodes of \"node list\"", name, strings.Join(replicaNames, ", ")), http.StatusNotFound)
 			default:
 				outcome, err := do(life, name)
 				if err != nil {
@@ -39,8 +47,8 @@ func (c *Cluster) serveControl(life context.Context, listener net.Listener) {
 	}
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /", func(w http.ResponseWriter, _ *http.Request) { _ = json.NewEncoder(w).Encode(c.Describe()) })
-	mux.HandleFunc("POST /kill", act(c.kill))
-	mux.HandleFunc("POST /start", act(c.revive))
+	mux.HandleFunc("POST /kill", act(c.kill, (*dataplane.Node).Kill))
+	mux.HandleFunc("POST /start", act(c.revive, func(node *dataplane.Node) { _ = node.Start() })) // One that runs goes on.
 	server := &http.Server{Handler: mux, ReadHeaderTimeout: patience}
 	c.running.Go(func() { _ = server.Serve(listener) })
 	c.running.Go(func() {
@@ -50,6 +58,14 @@ func (c *Cluster) serveControl(life context.Context, listener net.Listener) {
 		defer acting.Unlock()
 		c.ready.Store(false)
 	})
+}
+
+// nodesOf returns the simulated nodes that the name of a group or a node stands for.
+func (c *Cluster) nodesOf(name string) []*dataplane.Node {
+	if fleet := c.fleet.Load(); fleet != nil {
+		return slices.DeleteFunc(slices.Clone(fleet.Nodes()), func(node *dataplane.Node) bool { return node.ID() != name && node.Group() != name })
+	}
+	return nil
 }
 
 // kill ends a replica, by default the leader, and waits until the others have one.

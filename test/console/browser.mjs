@@ -53,7 +53,7 @@ async function small() {
   // By keyboard alone: past the figures and the tools into the map, to another group, to one of its links.
   for (const key of ["Tab", "Enter", ...Array(9).fill("Tab"), "ArrowLeft"]) await page.keyboard.press(key);
   await see(".side", /group-3\/node-2\s*departed/);
-  await see(".figures", "5 of 51 departed");
+  await see(".figures", "5 of 61 departed");
   await count(".side [href^='#/link']", 2);
   await inspect("map");
   for (const key of ["/", ...Array(4).fill("Tab"), "Enter"]) await page.keyboard.press(key);
@@ -207,6 +207,14 @@ async function pages() {
   await open("Audit");
   await firstRow(/drain.*group-1\/node-2.*done/);
   await inspect("audit");
+  await visit("explain", { name: "org/group-3/app-1", group: "group-4", caller: "org/group-4/app-1" });
+  await see(".way", "group-4worksgroup-1worksgroup-3");
+  await see("main", "the way back, from group group-3");
+  await inspect("explain-way");
+  cause("a site dies");
+  await open("Map");
+  await see(".side", "group group-4 is down: 2 nodes, 1 link, 2 names");
+  await inspect("site-down");
 }
 
 async function mesh() {
@@ -215,7 +223,10 @@ async function mesh() {
   await count(".rows text", 40);
   cause("a group dies, and a node of another");
   await see(".rows .bad", "group-17");
-  await see(".cell.absent");
+  await see(".figures", /messages at risk.*77 of 80.*741 of 780/);
+  await see(".side", /group group-17 is down: 2 nodes, 39 links, 1 name; no node has been connected since \d\d:\d\d:\d\d \(/);
+  await count(".side h2", 2);
+  await see(".cell.bad");
   await inspect("mesh");
   await press("Zoom in");
   await press("Zoom in");
@@ -238,7 +249,7 @@ async function mesh() {
   await inspect("group-down");
   await open("Links");
   await see(".count", "780 links");
-  await see(".chip", "missing 39");
+  await see(".chip", "down 39");
   await inspect("mesh-links");
 }
 

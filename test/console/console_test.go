@@ -120,7 +120,7 @@ names:
 	fleet.Node("group-1/node-1").Announce(dataplane.InstanceName("<img src=x>", "\u202e\x1b", "a?b#c&d"))
 	r.MustOperate(t, "status", "--wait")
 	r.MustOperate(t, "node", "drain", "group-1/node-2")
-	browse(t, r, "pages")
+	browse(t, r, "pages", kill(fleet, "group-4"))
 }
 
 func TestConsoleOfAMeshOfForty(t *testing.T) {

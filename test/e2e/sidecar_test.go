@@ -267,7 +267,7 @@ func TestSidecarHoldsThroughASlipAndNotThroughAnEviction(t *testing.T) {
 			t.Errorf("%s of a sidecar that is alone: %s", path, answer.Status)
 		}
 	}
-	for command, want := range map[string]string{"status": "node a/n has been cut off since", "node list": "CutOff(", "node show a/n": "Sidecar:"} {
+	for command, want := range map[string]string{"status": "group a has been cut off since", "node list": "CutOff(", "node show a/n": "Sidecar:"} {
 		if _, stdout, _ := r.Operate(t, strings.Fields(command)...); !strings.Contains(stdout, want) || strings.Contains(stdout, "probably down") {
 			t.Errorf("%s says:\n%s", command, stdout)
 		}

@@ -57,7 +57,7 @@ cluster:
 	for _, name := range append([]string{"cp-4"}, siteMachines...) {
 		s.shell(name, fmt.Sprintf(`mkdir -p /etc/slim-cp /var/lib/slim-cp "$(dirname /usr/local/bin/slim-cp)"
 			ln -s %q /usr/local/bin/slim-cp
-			cp %s{,-cluster}.{pem,key} ca.pem cluster-ca.pem key-1 /etc/slim-cp`, binaries.Path("slim-cp"), name))
+			cp %s{,-cluster}.{pem,key} ca.pem operator-ca.pem cluster-ca.pem key-1 /etc/slim-cp`, binaries.Path("slim-cp"), name))
 		s.shell(name, "cat > /etc/slim-cp/slim-cp.yaml <<'END'\n"+strings.ReplaceAll(settings, "cp-1", name)+"END")
 	}
 	for _, name := range siteMachines {

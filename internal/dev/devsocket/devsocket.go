@@ -59,8 +59,9 @@ func (c Cluster) Servers() []string {
 
 // Outcome says what an action did.
 type Outcome struct {
-	Replicas []string `json:"replicas" yaml:"replicas"` // that were killed or started
-	Leader   string   `json:"leader" yaml:"leader"`     // afterwards; empty without a quorum
+	Replicas []string `json:"replicas" yaml:"replicas"`               // that were killed or started
+	Leader   string   `json:"leader" yaml:"leader"`                   // afterwards; empty without a quorum
+	Nodes    []string `json:"nodes,omitempty" yaml:"nodes,omitempty"` // that were killed or started in place of replicas
 }
 
 // Listen makes the folder of a new cluster, which the caller removes, and listens in it. It also

@@ -317,8 +317,10 @@ type ExplainRouteRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// c0/c1/c2, c0/c1/c2/ID, with ID a UUID or NULL_COMPONENT. Without an id every
 	// instance is explained.
-	Name          string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	Group         string `protobuf:"bytes,2,opt,name=group,proto3" json:"group,omitempty"` // or the id of one of its nodes, GROUP/NODE
+	Name  string `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	Group string `protobuf:"bytes,2,opt,name=group,proto3" json:"group,omitempty"` // or the id of one of its nodes, GROUP/NODE
+	// The name of an application in that group, in the form of name. The way back to it is explained too.
+	Caller        string `protobuf:"bytes,3,opt,name=caller,proto3" json:"caller,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -367,6 +369,66 @@ func (x *ExplainRouteRequest) GetGroup() string {
 	return ""
 }
 
+func (x *ExplainRouteRequest) GetCaller() string {
+	if x != nil {
+		return x.Caller
+	}
+	return ""
+}
+
+// Way is one path of a name's messages.
+type Way struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Groups        []string               `protobuf:"bytes,1,rep,name=groups,proto3" json:"groups,omitempty"`
+	HopsWork      []bool                 `protobuf:"varint,2,rep,packed,name=hops_work,json=hopsWork,proto3" json:"hops_work,omitempty"` // one for each two groups that follow each other
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Way) Reset() {
+	*x = Way{}
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Way) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Way) ProtoMessage() {}
+
+func (x *Way) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Way.ProtoReflect.Descriptor instead.
+func (*Way) Descriptor() ([]byte, []int) {
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *Way) GetGroups() []string {
+	if x != nil {
+		return x.Groups
+	}
+	return nil
+}
+
+func (x *Way) GetHopsWork() []bool {
+	if x != nil {
+		return x.HopsWork
+	}
+	return nil
+}
+
 type Explanation struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Everything that is asked about works.
@@ -381,13 +443,14 @@ type Explanation struct {
 	Through *string `protobuf:"bytes,10,opt,name=through,proto3,oneof" json:"through,omitempty"`
 	// Of ExplainLink. Absent: an older version answers.
 	Losses        *LinkLosses `protobuf:"bytes,11,opt,name=losses,proto3" json:"losses,omitempty"`
+	Way           *Way        `protobuf:"bytes,12,opt,name=way,proto3,oneof" json:"way,omitempty"` // Of ExplainRoute: the first that fails, or else the first.
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Explanation) Reset() {
 	*x = Explanation{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[2]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -399,7 +462,7 @@ func (x *Explanation) String() string {
 func (*Explanation) ProtoMessage() {}
 
 func (x *Explanation) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[2]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -412,7 +475,7 @@ func (x *Explanation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Explanation.ProtoReflect.Descriptor instead.
 func (*Explanation) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{2}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *Explanation) GetWorks() bool {
@@ -457,6 +520,13 @@ func (x *Explanation) GetLosses() *LinkLosses {
 	return nil
 }
 
+func (x *Explanation) GetWay() *Way {
+	if x != nil {
+		return x.Way
+	}
+	return nil
+}
+
 // LinkLosses are the times that the link of two groups went down in the last hour.
 type LinkLosses struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
@@ -470,7 +540,7 @@ type LinkLosses struct {
 
 func (x *LinkLosses) Reset() {
 	*x = LinkLosses{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[3]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -482,7 +552,7 @@ func (x *LinkLosses) String() string {
 func (*LinkLosses) ProtoMessage() {}
 
 func (x *LinkLosses) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[3]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -495,7 +565,7 @@ func (x *LinkLosses) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LinkLosses.ProtoReflect.Descriptor instead.
 func (*LinkLosses) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{3}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *LinkLosses) GetCount() uint64 {
@@ -530,7 +600,7 @@ type LinkLoss struct {
 
 func (x *LinkLoss) Reset() {
 	*x = LinkLoss{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[4]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -542,7 +612,7 @@ func (x *LinkLoss) String() string {
 func (*LinkLoss) ProtoMessage() {}
 
 func (x *LinkLoss) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[4]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -555,7 +625,7 @@ func (x *LinkLoss) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LinkLoss.ProtoReflect.Descriptor instead.
 func (*LinkLoss) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{4}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *LinkLoss) GetTimeUnixNanos() int64 {
@@ -594,7 +664,7 @@ type Cause struct {
 
 func (x *Cause) Reset() {
 	*x = Cause{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[5]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -606,7 +676,7 @@ func (x *Cause) String() string {
 func (*Cause) ProtoMessage() {}
 
 func (x *Cause) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[5]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -619,7 +689,7 @@ func (x *Cause) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cause.ProtoReflect.Descriptor instead.
 func (*Cause) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{5}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Cause) GetReason() Reason {
@@ -650,6 +720,59 @@ func (x *Cause) GetMessages() []string {
 	return nil
 }
 
+type Summary struct {
+	state          protoimpl.MessageState `protogen:"open.v1"`
+	MessagesAtRisk bool                   `protobuf:"varint,1,opt,name=messages_at_risk,json=messagesAtRisk,proto3" json:"messages_at_risk,omitempty"`
+	// As the causes of the answer, but a group without a connected node is one finding, and comes first.
+	Causes        []*Cause `protobuf:"bytes,2,rep,name=causes,proto3" json:"causes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Summary) Reset() {
+	*x = Summary{}
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Summary) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Summary) ProtoMessage() {}
+
+func (x *Summary) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Summary.ProtoReflect.Descriptor instead.
+func (*Summary) Descriptor() ([]byte, []int) {
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *Summary) GetMessagesAtRisk() bool {
+	if x != nil {
+		return x.MessagesAtRisk
+	}
+	return false
+}
+
+func (x *Summary) GetCauses() []*Cause {
+	if x != nil {
+		return x.Causes
+	}
+	return nil
+}
+
 type ConvergenceRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The causes have all their messages, up to 2 MiB together.
@@ -663,7 +786,7 @@ type ConvergenceRequest struct {
 
 func (x *ConvergenceRequest) Reset() {
 	*x = ConvergenceRequest{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[6]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -675,7 +798,7 @@ func (x *ConvergenceRequest) String() string {
 func (*ConvergenceRequest) ProtoMessage() {}
 
 func (x *ConvergenceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[6]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -688,7 +811,7 @@ func (x *ConvergenceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConvergenceRequest.ProtoReflect.Descriptor instead.
 func (*ConvergenceRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{6}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *ConvergenceRequest) GetVerbose() bool {
@@ -726,7 +849,9 @@ type ConvergenceResponse struct {
 	// keep nothing from converging, and are among the warnings. Absent: none.
 	WaitingPairs *uint64 `protobuf:"varint,14,opt,name=waiting_pairs,json=waitingPairs,proto3,oneof" json:"waiting_pairs,omitempty"`
 	// What lines and warnings say, by reason and counted in full.
-	Causes        []*Cause `protobuf:"bytes,15,rep,name=causes,proto3" json:"causes,omitempty"`
+	Causes []*Cause `protobuf:"bytes,15,rep,name=causes,proto3" json:"causes,omitempty"`
+	// Absent: no message is at risk.
+	Summary       *Summary `protobuf:"bytes,31,opt,name=summary,proto3,oneof" json:"summary,omitempty"`
 	HeldNodes     *uint64  `protobuf:"varint,30,opt,name=held_nodes,json=heldNodes,proto3,oneof" json:"held_nodes,omitempty"` // Of nodes, those with a sidecar. Absent: none.
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -734,7 +859,7 @@ type ConvergenceResponse struct {
 
 func (x *ConvergenceResponse) Reset() {
 	*x = ConvergenceResponse{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[7]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -746,7 +871,7 @@ func (x *ConvergenceResponse) String() string {
 func (*ConvergenceResponse) ProtoMessage() {}
 
 func (x *ConvergenceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[7]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -759,7 +884,7 @@ func (x *ConvergenceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConvergenceResponse.ProtoReflect.Descriptor instead.
 func (*ConvergenceResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{7}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *ConvergenceResponse) GetConverged() bool {
@@ -853,6 +978,13 @@ func (x *ConvergenceResponse) GetCauses() []*Cause {
 	return nil
 }
 
+func (x *ConvergenceResponse) GetSummary() *Summary {
+	if x != nil {
+		return x.Summary
+	}
+	return nil
+}
+
 func (x *ConvergenceResponse) GetHeldNodes() uint64 {
 	if x != nil && x.HeldNodes != nil {
 		return *x.HeldNodes
@@ -872,7 +1004,7 @@ type ApplyFleetConfigRequest struct {
 
 func (x *ApplyFleetConfigRequest) Reset() {
 	*x = ApplyFleetConfigRequest{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[8]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -884,7 +1016,7 @@ func (x *ApplyFleetConfigRequest) String() string {
 func (*ApplyFleetConfigRequest) ProtoMessage() {}
 
 func (x *ApplyFleetConfigRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[8]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -897,7 +1029,7 @@ func (x *ApplyFleetConfigRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApplyFleetConfigRequest.ProtoReflect.Descriptor instead.
 func (*ApplyFleetConfigRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{8}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *ApplyFleetConfigRequest) GetConfig() *FleetConfig {
@@ -928,7 +1060,7 @@ type ApplyFleetConfigResponse struct {
 
 func (x *ApplyFleetConfigResponse) Reset() {
 	*x = ApplyFleetConfigResponse{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[9]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -940,7 +1072,7 @@ func (x *ApplyFleetConfigResponse) String() string {
 func (*ApplyFleetConfigResponse) ProtoMessage() {}
 
 func (x *ApplyFleetConfigResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[9]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -953,7 +1085,7 @@ func (x *ApplyFleetConfigResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApplyFleetConfigResponse.ProtoReflect.Descriptor instead.
 func (*ApplyFleetConfigResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{9}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *ApplyFleetConfigResponse) GetChanged() bool {
@@ -997,7 +1129,7 @@ type KeyChange struct {
 
 func (x *KeyChange) Reset() {
 	*x = KeyChange{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[10]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1009,7 +1141,7 @@ func (x *KeyChange) String() string {
 func (*KeyChange) ProtoMessage() {}
 
 func (x *KeyChange) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[10]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1022,7 +1154,7 @@ func (x *KeyChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeyChange.ProtoReflect.Descriptor instead.
 func (*KeyChange) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{10}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *KeyChange) GetKey() string {
@@ -1054,7 +1186,7 @@ type GetFleetConfigRequest struct {
 
 func (x *GetFleetConfigRequest) Reset() {
 	*x = GetFleetConfigRequest{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[11]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1066,7 +1198,7 @@ func (x *GetFleetConfigRequest) String() string {
 func (*GetFleetConfigRequest) ProtoMessage() {}
 
 func (x *GetFleetConfigRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[11]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1079,7 +1211,7 @@ func (x *GetFleetConfigRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetFleetConfigRequest.ProtoReflect.Descriptor instead.
 func (*GetFleetConfigRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{11}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{13}
 }
 
 type GetFleetConfigResponse struct {
@@ -1099,7 +1231,7 @@ type GetFleetConfigResponse struct {
 
 func (x *GetFleetConfigResponse) Reset() {
 	*x = GetFleetConfigResponse{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[12]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1111,7 +1243,7 @@ func (x *GetFleetConfigResponse) String() string {
 func (*GetFleetConfigResponse) ProtoMessage() {}
 
 func (x *GetFleetConfigResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[12]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1124,7 +1256,7 @@ func (x *GetFleetConfigResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetFleetConfigResponse.ProtoReflect.Descriptor instead.
 func (*GetFleetConfigResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{12}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *GetFleetConfigResponse) GetConfig() *FleetConfig {
@@ -1171,7 +1303,7 @@ type PreviewFleetConfigRequest struct {
 
 func (x *PreviewFleetConfigRequest) Reset() {
 	*x = PreviewFleetConfigRequest{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[13]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1183,7 +1315,7 @@ func (x *PreviewFleetConfigRequest) String() string {
 func (*PreviewFleetConfigRequest) ProtoMessage() {}
 
 func (x *PreviewFleetConfigRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[13]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1196,7 +1328,7 @@ func (x *PreviewFleetConfigRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreviewFleetConfigRequest.ProtoReflect.Descriptor instead.
 func (*PreviewFleetConfigRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{13}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *PreviewFleetConfigRequest) GetConfig() *FleetConfig {
@@ -1224,7 +1356,7 @@ type PreviewFleetConfigResponse struct {
 
 func (x *PreviewFleetConfigResponse) Reset() {
 	*x = PreviewFleetConfigResponse{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[14]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1236,7 +1368,7 @@ func (x *PreviewFleetConfigResponse) String() string {
 func (*PreviewFleetConfigResponse) ProtoMessage() {}
 
 func (x *PreviewFleetConfigResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[14]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1249,7 +1381,7 @@ func (x *PreviewFleetConfigResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreviewFleetConfigResponse.ProtoReflect.Descriptor instead.
 func (*PreviewFleetConfigResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{14}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *PreviewFleetConfigResponse) GetChanged() bool {
@@ -1302,7 +1434,7 @@ type ClusterStatusRequest struct {
 
 func (x *ClusterStatusRequest) Reset() {
 	*x = ClusterStatusRequest{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[15]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1314,7 +1446,7 @@ func (x *ClusterStatusRequest) String() string {
 func (*ClusterStatusRequest) ProtoMessage() {}
 
 func (x *ClusterStatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[15]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1327,7 +1459,7 @@ func (x *ClusterStatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterStatusRequest.ProtoReflect.Descriptor instead.
 func (*ClusterStatusRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{15}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{17}
 }
 
 type ClusterStatusResponse struct {
@@ -1356,7 +1488,7 @@ type ClusterStatusResponse struct {
 
 func (x *ClusterStatusResponse) Reset() {
 	*x = ClusterStatusResponse{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[16]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1368,7 +1500,7 @@ func (x *ClusterStatusResponse) String() string {
 func (*ClusterStatusResponse) ProtoMessage() {}
 
 func (x *ClusterStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[16]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1381,7 +1513,7 @@ func (x *ClusterStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterStatusResponse.ProtoReflect.Descriptor instead.
 func (*ClusterStatusResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{16}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ClusterStatusResponse) GetClusterId() string {
@@ -1500,7 +1632,7 @@ type ReplicaStatus struct {
 
 func (x *ReplicaStatus) Reset() {
 	*x = ReplicaStatus{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[17]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1512,7 +1644,7 @@ func (x *ReplicaStatus) String() string {
 func (*ReplicaStatus) ProtoMessage() {}
 
 func (x *ReplicaStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[17]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1525,7 +1657,7 @@ func (x *ReplicaStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaStatus.ProtoReflect.Descriptor instead.
 func (*ReplicaStatus) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{17}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *ReplicaStatus) GetReplicaId() string {
@@ -1655,7 +1787,7 @@ type InitRequest struct {
 
 func (x *InitRequest) Reset() {
 	*x = InitRequest{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[18]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1667,7 +1799,7 @@ func (x *InitRequest) String() string {
 func (*InitRequest) ProtoMessage() {}
 
 func (x *InitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[18]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1680,7 +1812,7 @@ func (x *InitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InitRequest.ProtoReflect.Descriptor instead.
 func (*InitRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{18}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{20}
 }
 
 type InitResponse struct {
@@ -1693,7 +1825,7 @@ type InitResponse struct {
 
 func (x *InitResponse) Reset() {
 	*x = InitResponse{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[19]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1705,7 +1837,7 @@ func (x *InitResponse) String() string {
 func (*InitResponse) ProtoMessage() {}
 
 func (x *InitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[19]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1718,7 +1850,7 @@ func (x *InitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InitResponse.ProtoReflect.Descriptor instead.
 func (*InitResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{19}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *InitResponse) GetClusterId() string {
@@ -1745,7 +1877,7 @@ type JoinClusterRequest struct {
 
 func (x *JoinClusterRequest) Reset() {
 	*x = JoinClusterRequest{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[20]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1757,7 +1889,7 @@ func (x *JoinClusterRequest) String() string {
 func (*JoinClusterRequest) ProtoMessage() {}
 
 func (x *JoinClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[20]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1770,7 +1902,7 @@ func (x *JoinClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinClusterRequest.ProtoReflect.Descriptor instead.
 func (*JoinClusterRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{20}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *JoinClusterRequest) GetAddress() string {
@@ -1797,7 +1929,7 @@ type JoinProgress struct {
 
 func (x *JoinProgress) Reset() {
 	*x = JoinProgress{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[21]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1809,7 +1941,7 @@ func (x *JoinProgress) String() string {
 func (*JoinProgress) ProtoMessage() {}
 
 func (x *JoinProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[21]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1822,7 +1954,7 @@ func (x *JoinProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinProgress.ProtoReflect.Descriptor instead.
 func (*JoinProgress) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{21}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *JoinProgress) GetLine() string {
@@ -1875,7 +2007,7 @@ type LeaveRequest struct {
 
 func (x *LeaveRequest) Reset() {
 	*x = LeaveRequest{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[22]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1887,7 +2019,7 @@ func (x *LeaveRequest) String() string {
 func (*LeaveRequest) ProtoMessage() {}
 
 func (x *LeaveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[22]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1900,7 +2032,7 @@ func (x *LeaveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveRequest.ProtoReflect.Descriptor instead.
 func (*LeaveRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{22}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{24}
 }
 
 type LeaveResponse struct {
@@ -1912,7 +2044,7 @@ type LeaveResponse struct {
 
 func (x *LeaveResponse) Reset() {
 	*x = LeaveResponse{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[23]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1924,7 +2056,7 @@ func (x *LeaveResponse) String() string {
 func (*LeaveResponse) ProtoMessage() {}
 
 func (x *LeaveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[23]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1937,7 +2069,7 @@ func (x *LeaveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveResponse.ProtoReflect.Descriptor instead.
 func (*LeaveResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{23}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *LeaveResponse) GetReplicaId() string {
@@ -1956,7 +2088,7 @@ type RemoveReplicaRequest struct {
 
 func (x *RemoveReplicaRequest) Reset() {
 	*x = RemoveReplicaRequest{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[24]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1968,7 +2100,7 @@ func (x *RemoveReplicaRequest) String() string {
 func (*RemoveReplicaRequest) ProtoMessage() {}
 
 func (x *RemoveReplicaRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[24]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1981,7 +2113,7 @@ func (x *RemoveReplicaRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveReplicaRequest.ProtoReflect.Descriptor instead.
 func (*RemoveReplicaRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{24}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *RemoveReplicaRequest) GetReplica() string {
@@ -1999,7 +2131,7 @@ type RemoveReplicaResponse struct {
 
 func (x *RemoveReplicaResponse) Reset() {
 	*x = RemoveReplicaResponse{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[25]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2011,7 +2143,7 @@ func (x *RemoveReplicaResponse) String() string {
 func (*RemoveReplicaResponse) ProtoMessage() {}
 
 func (x *RemoveReplicaResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[25]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2024,7 +2156,7 @@ func (x *RemoveReplicaResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveReplicaResponse.ProtoReflect.Descriptor instead.
 func (*RemoveReplicaResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{25}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{27}
 }
 
 type AllowReplicaRequest struct {
@@ -2036,7 +2168,7 @@ type AllowReplicaRequest struct {
 
 func (x *AllowReplicaRequest) Reset() {
 	*x = AllowReplicaRequest{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[26]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2048,7 +2180,7 @@ func (x *AllowReplicaRequest) String() string {
 func (*AllowReplicaRequest) ProtoMessage() {}
 
 func (x *AllowReplicaRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[26]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2061,7 +2193,7 @@ func (x *AllowReplicaRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AllowReplicaRequest.ProtoReflect.Descriptor instead.
 func (*AllowReplicaRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{26}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *AllowReplicaRequest) GetName() string {
@@ -2079,7 +2211,7 @@ type AllowReplicaResponse struct {
 
 func (x *AllowReplicaResponse) Reset() {
 	*x = AllowReplicaResponse{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[27]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2091,7 +2223,7 @@ func (x *AllowReplicaResponse) String() string {
 func (*AllowReplicaResponse) ProtoMessage() {}
 
 func (x *AllowReplicaResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[27]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2104,7 +2236,7 @@ func (x *AllowReplicaResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AllowReplicaResponse.ProtoReflect.Descriptor instead.
 func (*AllowReplicaResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{27}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{29}
 }
 
 type PromoteReplicaRequest struct {
@@ -2116,7 +2248,7 @@ type PromoteReplicaRequest struct {
 
 func (x *PromoteReplicaRequest) Reset() {
 	*x = PromoteReplicaRequest{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[28]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2128,7 +2260,7 @@ func (x *PromoteReplicaRequest) String() string {
 func (*PromoteReplicaRequest) ProtoMessage() {}
 
 func (x *PromoteReplicaRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[28]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2141,7 +2273,7 @@ func (x *PromoteReplicaRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PromoteReplicaRequest.ProtoReflect.Descriptor instead.
 func (*PromoteReplicaRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{28}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *PromoteReplicaRequest) GetReplica() string {
@@ -2159,7 +2291,7 @@ type PromoteReplicaResponse struct {
 
 func (x *PromoteReplicaResponse) Reset() {
 	*x = PromoteReplicaResponse{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[29]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2171,7 +2303,7 @@ func (x *PromoteReplicaResponse) String() string {
 func (*PromoteReplicaResponse) ProtoMessage() {}
 
 func (x *PromoteReplicaResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[29]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2184,7 +2316,7 @@ func (x *PromoteReplicaResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PromoteReplicaResponse.ProtoReflect.Descriptor instead.
 func (*PromoteReplicaResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{29}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{31}
 }
 
 type DemoteReplicaRequest struct {
@@ -2196,7 +2328,7 @@ type DemoteReplicaRequest struct {
 
 func (x *DemoteReplicaRequest) Reset() {
 	*x = DemoteReplicaRequest{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[30]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2208,7 +2340,7 @@ func (x *DemoteReplicaRequest) String() string {
 func (*DemoteReplicaRequest) ProtoMessage() {}
 
 func (x *DemoteReplicaRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[30]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2221,7 +2353,7 @@ func (x *DemoteReplicaRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DemoteReplicaRequest.ProtoReflect.Descriptor instead.
 func (*DemoteReplicaRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{30}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *DemoteReplicaRequest) GetReplica() string {
@@ -2239,7 +2371,7 @@ type DemoteReplicaResponse struct {
 
 func (x *DemoteReplicaResponse) Reset() {
 	*x = DemoteReplicaResponse{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[31]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2251,7 +2383,7 @@ func (x *DemoteReplicaResponse) String() string {
 func (*DemoteReplicaResponse) ProtoMessage() {}
 
 func (x *DemoteReplicaResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[31]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2264,7 +2396,7 @@ func (x *DemoteReplicaResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DemoteReplicaResponse.ProtoReflect.Descriptor instead.
 func (*DemoteReplicaResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{31}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{33}
 }
 
 type TransferLeadershipRequest struct {
@@ -2277,7 +2409,7 @@ type TransferLeadershipRequest struct {
 
 func (x *TransferLeadershipRequest) Reset() {
 	*x = TransferLeadershipRequest{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[32]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2289,7 +2421,7 @@ func (x *TransferLeadershipRequest) String() string {
 func (*TransferLeadershipRequest) ProtoMessage() {}
 
 func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[32]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2302,7 +2434,7 @@ func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeadershipRequest.ProtoReflect.Descriptor instead.
 func (*TransferLeadershipRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{32}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *TransferLeadershipRequest) GetTo() string {
@@ -2321,7 +2453,7 @@ type TransferLeadershipResponse struct {
 
 func (x *TransferLeadershipResponse) Reset() {
 	*x = TransferLeadershipResponse{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[33]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2333,7 +2465,7 @@ func (x *TransferLeadershipResponse) String() string {
 func (*TransferLeadershipResponse) ProtoMessage() {}
 
 func (x *TransferLeadershipResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[33]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2346,7 +2478,7 @@ func (x *TransferLeadershipResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeadershipResponse.ProtoReflect.Descriptor instead.
 func (*TransferLeadershipResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{33}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *TransferLeadershipResponse) GetLeaderId() string {
@@ -2364,7 +2496,7 @@ type FinalizeUpgradeRequest struct {
 
 func (x *FinalizeUpgradeRequest) Reset() {
 	*x = FinalizeUpgradeRequest{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[34]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2376,7 +2508,7 @@ func (x *FinalizeUpgradeRequest) String() string {
 func (*FinalizeUpgradeRequest) ProtoMessage() {}
 
 func (x *FinalizeUpgradeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[34]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2389,7 +2521,7 @@ func (x *FinalizeUpgradeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinalizeUpgradeRequest.ProtoReflect.Descriptor instead.
 func (*FinalizeUpgradeRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{34}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{36}
 }
 
 type FinalizeUpgradeResponse struct {
@@ -2401,7 +2533,7 @@ type FinalizeUpgradeResponse struct {
 
 func (x *FinalizeUpgradeResponse) Reset() {
 	*x = FinalizeUpgradeResponse{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[35]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2413,7 +2545,7 @@ func (x *FinalizeUpgradeResponse) String() string {
 func (*FinalizeUpgradeResponse) ProtoMessage() {}
 
 func (x *FinalizeUpgradeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[35]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2426,7 +2558,7 @@ func (x *FinalizeUpgradeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinalizeUpgradeResponse.ProtoReflect.Descriptor instead.
 func (*FinalizeUpgradeResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{35}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *FinalizeUpgradeResponse) GetSchema() uint32 {
@@ -2451,7 +2583,7 @@ type SnapshotInfo struct {
 
 func (x *SnapshotInfo) Reset() {
 	*x = SnapshotInfo{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[36]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2463,7 +2595,7 @@ func (x *SnapshotInfo) String() string {
 func (*SnapshotInfo) ProtoMessage() {}
 
 func (x *SnapshotInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[36]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2476,7 +2608,7 @@ func (x *SnapshotInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotInfo.ProtoReflect.Descriptor instead.
 func (*SnapshotInfo) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{36}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *SnapshotInfo) GetClusterId() string {
@@ -2539,7 +2671,7 @@ type SnapshotRecords struct {
 
 func (x *SnapshotRecords) Reset() {
 	*x = SnapshotRecords{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[37]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2551,7 +2683,7 @@ func (x *SnapshotRecords) String() string {
 func (*SnapshotRecords) ProtoMessage() {}
 
 func (x *SnapshotRecords) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[37]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2564,7 +2696,7 @@ func (x *SnapshotRecords) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotRecords.ProtoReflect.Descriptor instead.
 func (*SnapshotRecords) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{37}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *SnapshotRecords) GetKind() string {
@@ -2591,7 +2723,7 @@ type SaveSnapshotRequest struct {
 
 func (x *SaveSnapshotRequest) Reset() {
 	*x = SaveSnapshotRequest{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[38]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2603,7 +2735,7 @@ func (x *SaveSnapshotRequest) String() string {
 func (*SaveSnapshotRequest) ProtoMessage() {}
 
 func (x *SaveSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[38]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2616,7 +2748,7 @@ func (x *SaveSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*SaveSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{38}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *SaveSnapshotRequest) GetStale() bool {
@@ -2639,7 +2771,7 @@ type SaveSnapshotResponse struct {
 
 func (x *SaveSnapshotResponse) Reset() {
 	*x = SaveSnapshotResponse{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[39]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2651,7 +2783,7 @@ func (x *SaveSnapshotResponse) String() string {
 func (*SaveSnapshotResponse) ProtoMessage() {}
 
 func (x *SaveSnapshotResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[39]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2664,7 +2796,7 @@ func (x *SaveSnapshotResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveSnapshotResponse.ProtoReflect.Descriptor instead.
 func (*SaveSnapshotResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{39}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *SaveSnapshotResponse) GetPart() isSaveSnapshotResponse_Part {
@@ -2721,7 +2853,7 @@ type RestoreSnapshotRequest struct {
 
 func (x *RestoreSnapshotRequest) Reset() {
 	*x = RestoreSnapshotRequest{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[40]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2733,7 +2865,7 @@ func (x *RestoreSnapshotRequest) String() string {
 func (*RestoreSnapshotRequest) ProtoMessage() {}
 
 func (x *RestoreSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[40]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2746,7 +2878,7 @@ func (x *RestoreSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*RestoreSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{40}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *RestoreSnapshotRequest) GetPart() isRestoreSnapshotRequest_Part {
@@ -2800,7 +2932,7 @@ type RestoreOptions struct {
 
 func (x *RestoreOptions) Reset() {
 	*x = RestoreOptions{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[41]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2812,7 +2944,7 @@ func (x *RestoreOptions) String() string {
 func (*RestoreOptions) ProtoMessage() {}
 
 func (x *RestoreOptions) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[41]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2825,7 +2957,7 @@ func (x *RestoreOptions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreOptions.ProtoReflect.Descriptor instead.
 func (*RestoreOptions) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{41}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *RestoreOptions) GetForce() bool {
@@ -2844,7 +2976,7 @@ type RestoreSnapshotResponse struct {
 
 func (x *RestoreSnapshotResponse) Reset() {
 	*x = RestoreSnapshotResponse{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[42]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2856,7 +2988,7 @@ func (x *RestoreSnapshotResponse) String() string {
 func (*RestoreSnapshotResponse) ProtoMessage() {}
 
 func (x *RestoreSnapshotResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[42]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2869,7 +3001,7 @@ func (x *RestoreSnapshotResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreSnapshotResponse.ProtoReflect.Descriptor instead.
 func (*RestoreSnapshotResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{42}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *RestoreSnapshotResponse) GetInfo() *SnapshotInfo {
@@ -2887,7 +3019,7 @@ type ListChangesRequest struct {
 
 func (x *ListChangesRequest) Reset() {
 	*x = ListChangesRequest{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[43]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2899,7 +3031,7 @@ func (x *ListChangesRequest) String() string {
 func (*ListChangesRequest) ProtoMessage() {}
 
 func (x *ListChangesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[43]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2912,7 +3044,7 @@ func (x *ListChangesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListChangesRequest.ProtoReflect.Descriptor instead.
 func (*ListChangesRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{43}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{45}
 }
 
 type ListChangesResponse struct {
@@ -2924,7 +3056,7 @@ type ListChangesResponse struct {
 
 func (x *ListChangesResponse) Reset() {
 	*x = ListChangesResponse{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[44]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2936,7 +3068,7 @@ func (x *ListChangesResponse) String() string {
 func (*ListChangesResponse) ProtoMessage() {}
 
 func (x *ListChangesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[44]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2949,7 +3081,7 @@ func (x *ListChangesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListChangesResponse.ProtoReflect.Descriptor instead.
 func (*ListChangesResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{44}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *ListChangesResponse) GetChanges() []*ChangeRecord {
@@ -2966,10 +3098,14 @@ const file_proto_slimcp_v1_cluster_proto_rawDesc = "" +
 	"\x1dproto/slimcp/v1/cluster.proto\x12\tslimcp.v1\x1a\x1bproto/slimcp/v1/types.proto\"F\n" +
 	"\x12ExplainLinkRequest\x12\x17\n" +
 	"\agroup_a\x18\x01 \x01(\tR\x06groupA\x12\x17\n" +
-	"\agroup_b\x18\x02 \x01(\tR\x06groupB\"?\n" +
+	"\agroup_b\x18\x02 \x01(\tR\x06groupB\"W\n" +
 	"\x13ExplainRouteRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
-	"\x05group\x18\x02 \x01(\tR\x05group\"\xe4\x01\n" +
+	"\x05group\x18\x02 \x01(\tR\x05group\x12\x16\n" +
+	"\x06caller\x18\x03 \x01(\tR\x06caller\":\n" +
+	"\x03Way\x12\x16\n" +
+	"\x06groups\x18\x01 \x03(\tR\x06groups\x12\x1b\n" +
+	"\thops_work\x18\x02 \x03(\bR\bhopsWork\"\x93\x02\n" +
 	"\vExplanation\x12\x14\n" +
 	"\x05works\x18\x01 \x01(\bR\x05works\x12\x14\n" +
 	"\x05lines\x18\x02 \x03(\tR\x05lines\x12\x14\n" +
@@ -2977,10 +3113,12 @@ const file_proto_slimcp_v1_cluster_proto_rawDesc = "" +
 	"\x06reason\x18\x04 \x01(\x0e2\x11.slimcp.v1.ReasonH\x00R\x06reason\x88\x01\x01\x12\x1d\n" +
 	"\athrough\x18\n" +
 	" \x01(\tH\x01R\athrough\x88\x01\x01\x12-\n" +
-	"\x06losses\x18\v \x01(\v2\x15.slimcp.v1.LinkLossesR\x06lossesB\t\n" +
+	"\x06losses\x18\v \x01(\v2\x15.slimcp.v1.LinkLossesR\x06losses\x12%\n" +
+	"\x03way\x18\f \x01(\v2\x0e.slimcp.v1.WayH\x02R\x03way\x88\x01\x01B\t\n" +
 	"\a_reasonB\n" +
 	"\n" +
-	"\b_through\"y\n" +
+	"\b_throughB\x06\n" +
+	"\x04_way\"y\n" +
 	"\n" +
 	"LinkLosses\x12\x14\n" +
 	"\x05count\x18\x01 \x01(\x04R\x05count\x12+\n" +
@@ -2994,10 +3132,13 @@ const file_proto_slimcp_v1_cluster_proto_rawDesc = "" +
 	"\x06reason\x18\x01 \x01(\x0e2\x11.slimcp.v1.ReasonR\x06reason\x12\x18\n" +
 	"\awarning\x18\x02 \x01(\bR\awarning\x12\x14\n" +
 	"\x05count\x18\x03 \x01(\x04R\x05count\x12\x1a\n" +
-	"\bmessages\x18\x04 \x03(\tR\bmessages\"D\n" +
+	"\bmessages\x18\x04 \x03(\tR\bmessages\"]\n" +
+	"\aSummary\x12(\n" +
+	"\x10messages_at_risk\x18\x01 \x01(\bR\x0emessagesAtRisk\x12(\n" +
+	"\x06causes\x18\x02 \x03(\v2\x10.slimcp.v1.CauseR\x06causes\"D\n" +
 	"\x12ConvergenceRequest\x12\x18\n" +
 	"\averbose\x18\x01 \x01(\bR\averbose\x12\x14\n" +
-	"\x05group\x18\x02 \x01(\tR\x05group\"\xf4\x03\n" +
+	"\x05group\x18\x02 \x01(\tR\x05group\"\xb3\x04\n" +
 	"\x13ConvergenceResponse\x12\x1c\n" +
 	"\tconverged\x18\x01 \x01(\bR\tconverged\x12\x14\n" +
 	"\x05lines\x18\x02 \x03(\tR\x05lines\x12\x14\n" +
@@ -3012,10 +3153,13 @@ const file_proto_slimcp_v1_cluster_proto_rawDesc = "" +
 	" \x03(\tR\bwarnings\x12%\n" +
 	"\x0edeparted_nodes\x18\r \x01(\x04R\rdepartedNodes\x12(\n" +
 	"\rwaiting_pairs\x18\x0e \x01(\x04H\x00R\fwaitingPairs\x88\x01\x01\x12(\n" +
-	"\x06causes\x18\x0f \x03(\v2\x10.slimcp.v1.CauseR\x06causes\x12\"\n" +
+	"\x06causes\x18\x0f \x03(\v2\x10.slimcp.v1.CauseR\x06causes\x121\n" +
+	"\asummary\x18\x1f \x01(\v2\x12.slimcp.v1.SummaryH\x01R\asummary\x88\x01\x01\x12\"\n" +
 	"\n" +
-	"held_nodes\x18\x1e \x01(\x04H\x01R\theldNodes\x88\x01\x01B\x10\n" +
-	"\x0e_waiting_pairsB\r\n" +
+	"held_nodes\x18\x1e \x01(\x04H\x02R\theldNodes\x88\x01\x01B\x10\n" +
+	"\x0e_waiting_pairsB\n" +
+	"\n" +
+	"\b_summaryB\r\n" +
 	"\v_held_nodes\"_\n" +
 	"\x17ApplyFleetConfigRequest\x12.\n" +
 	"\x06config\x18\x01 \x01(\v2\x16.slimcp.v1.FleetConfigR\x06config\x12\x14\n" +
@@ -3250,125 +3394,130 @@ func file_proto_slimcp_v1_cluster_proto_rawDescGZIP() []byte {
 }
 
 var file_proto_slimcp_v1_cluster_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_proto_slimcp_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 45)
+var file_proto_slimcp_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 47)
 var file_proto_slimcp_v1_cluster_proto_goTypes = []any{
 	(Reason)(0),                        // 0: slimcp.v1.Reason
 	(ReplicaRole)(0),                   // 1: slimcp.v1.ReplicaRole
 	(*ExplainLinkRequest)(nil),         // 2: slimcp.v1.ExplainLinkRequest
 	(*ExplainRouteRequest)(nil),        // 3: slimcp.v1.ExplainRouteRequest
-	(*Explanation)(nil),                // 4: slimcp.v1.Explanation
-	(*LinkLosses)(nil),                 // 5: slimcp.v1.LinkLosses
-	(*LinkLoss)(nil),                   // 6: slimcp.v1.LinkLoss
-	(*Cause)(nil),                      // 7: slimcp.v1.Cause
-	(*ConvergenceRequest)(nil),         // 8: slimcp.v1.ConvergenceRequest
-	(*ConvergenceResponse)(nil),        // 9: slimcp.v1.ConvergenceResponse
-	(*ApplyFleetConfigRequest)(nil),    // 10: slimcp.v1.ApplyFleetConfigRequest
-	(*ApplyFleetConfigResponse)(nil),   // 11: slimcp.v1.ApplyFleetConfigResponse
-	(*KeyChange)(nil),                  // 12: slimcp.v1.KeyChange
-	(*GetFleetConfigRequest)(nil),      // 13: slimcp.v1.GetFleetConfigRequest
-	(*GetFleetConfigResponse)(nil),     // 14: slimcp.v1.GetFleetConfigResponse
-	(*PreviewFleetConfigRequest)(nil),  // 15: slimcp.v1.PreviewFleetConfigRequest
-	(*PreviewFleetConfigResponse)(nil), // 16: slimcp.v1.PreviewFleetConfigResponse
-	(*ClusterStatusRequest)(nil),       // 17: slimcp.v1.ClusterStatusRequest
-	(*ClusterStatusResponse)(nil),      // 18: slimcp.v1.ClusterStatusResponse
-	(*ReplicaStatus)(nil),              // 19: slimcp.v1.ReplicaStatus
-	(*InitRequest)(nil),                // 20: slimcp.v1.InitRequest
-	(*InitResponse)(nil),               // 21: slimcp.v1.InitResponse
-	(*JoinClusterRequest)(nil),         // 22: slimcp.v1.JoinClusterRequest
-	(*JoinProgress)(nil),               // 23: slimcp.v1.JoinProgress
-	(*LeaveRequest)(nil),               // 24: slimcp.v1.LeaveRequest
-	(*LeaveResponse)(nil),              // 25: slimcp.v1.LeaveResponse
-	(*RemoveReplicaRequest)(nil),       // 26: slimcp.v1.RemoveReplicaRequest
-	(*RemoveReplicaResponse)(nil),      // 27: slimcp.v1.RemoveReplicaResponse
-	(*AllowReplicaRequest)(nil),        // 28: slimcp.v1.AllowReplicaRequest
-	(*AllowReplicaResponse)(nil),       // 29: slimcp.v1.AllowReplicaResponse
-	(*PromoteReplicaRequest)(nil),      // 30: slimcp.v1.PromoteReplicaRequest
-	(*PromoteReplicaResponse)(nil),     // 31: slimcp.v1.PromoteReplicaResponse
-	(*DemoteReplicaRequest)(nil),       // 32: slimcp.v1.DemoteReplicaRequest
-	(*DemoteReplicaResponse)(nil),      // 33: slimcp.v1.DemoteReplicaResponse
-	(*TransferLeadershipRequest)(nil),  // 34: slimcp.v1.TransferLeadershipRequest
-	(*TransferLeadershipResponse)(nil), // 35: slimcp.v1.TransferLeadershipResponse
-	(*FinalizeUpgradeRequest)(nil),     // 36: slimcp.v1.FinalizeUpgradeRequest
-	(*FinalizeUpgradeResponse)(nil),    // 37: slimcp.v1.FinalizeUpgradeResponse
-	(*SnapshotInfo)(nil),               // 38: slimcp.v1.SnapshotInfo
-	(*SnapshotRecords)(nil),            // 39: slimcp.v1.SnapshotRecords
-	(*SaveSnapshotRequest)(nil),        // 40: slimcp.v1.SaveSnapshotRequest
-	(*SaveSnapshotResponse)(nil),       // 41: slimcp.v1.SaveSnapshotResponse
-	(*RestoreSnapshotRequest)(nil),     // 42: slimcp.v1.RestoreSnapshotRequest
-	(*RestoreOptions)(nil),             // 43: slimcp.v1.RestoreOptions
-	(*RestoreSnapshotResponse)(nil),    // 44: slimcp.v1.RestoreSnapshotResponse
-	(*ListChangesRequest)(nil),         // 45: slimcp.v1.ListChangesRequest
-	(*ListChangesResponse)(nil),        // 46: slimcp.v1.ListChangesResponse
-	(*FleetConfig)(nil),                // 47: slimcp.v1.FleetConfig
-	(*Segment)(nil),                    // 48: slimcp.v1.Segment
-	(*PortCounters)(nil),               // 49: slimcp.v1.PortCounters
-	(*ChangeRecord)(nil),               // 50: slimcp.v1.ChangeRecord
+	(*Way)(nil),                        // 4: slimcp.v1.Way
+	(*Explanation)(nil),                // 5: slimcp.v1.Explanation
+	(*LinkLosses)(nil),                 // 6: slimcp.v1.LinkLosses
+	(*LinkLoss)(nil),                   // 7: slimcp.v1.LinkLoss
+	(*Cause)(nil),                      // 8: slimcp.v1.Cause
+	(*Summary)(nil),                    // 9: slimcp.v1.Summary
+	(*ConvergenceRequest)(nil),         // 10: slimcp.v1.ConvergenceRequest
+	(*ConvergenceResponse)(nil),        // 11: slimcp.v1.ConvergenceResponse
+	(*ApplyFleetConfigRequest)(nil),    // 12: slimcp.v1.ApplyFleetConfigRequest
+	(*ApplyFleetConfigResponse)(nil),   // 13: slimcp.v1.ApplyFleetConfigResponse
+	(*KeyChange)(nil),                  // 14: slimcp.v1.KeyChange
+	(*GetFleetConfigRequest)(nil),      // 15: slimcp.v1.GetFleetConfigRequest
+	(*GetFleetConfigResponse)(nil),     // 16: slimcp.v1.GetFleetConfigResponse
+	(*PreviewFleetConfigRequest)(nil),  // 17: slimcp.v1.PreviewFleetConfigRequest
+	(*PreviewFleetConfigResponse)(nil), // 18: slimcp.v1.PreviewFleetConfigResponse
+	(*ClusterStatusRequest)(nil),       // 19: slimcp.v1.ClusterStatusRequest
+	(*ClusterStatusResponse)(nil),      // 20: slimcp.v1.ClusterStatusResponse
+	(*ReplicaStatus)(nil),              // 21: slimcp.v1.ReplicaStatus
+	(*InitRequest)(nil),                // 22: slimcp.v1.InitRequest
+	(*InitResponse)(nil),               // 23: slimcp.v1.InitResponse
+	(*JoinClusterRequest)(nil),         // 24: slimcp.v1.JoinClusterRequest
+	(*JoinProgress)(nil),               // 25: slimcp.v1.JoinProgress
+	(*LeaveRequest)(nil),               // 26: slimcp.v1.LeaveRequest
+	(*LeaveResponse)(nil),              // 27: slimcp.v1.LeaveResponse
+	(*RemoveReplicaRequest)(nil),       // 28: slimcp.v1.RemoveReplicaRequest
+	(*RemoveReplicaResponse)(nil),      // 29: slimcp.v1.RemoveReplicaResponse
+	(*AllowReplicaRequest)(nil),        // 30: slimcp.v1.AllowReplicaRequest
+	(*AllowReplicaResponse)(nil),       // 31: slimcp.v1.AllowReplicaResponse
+	(*PromoteReplicaRequest)(nil),      // 32: slimcp.v1.PromoteReplicaRequest
+	(*PromoteReplicaResponse)(nil),     // 33: slimcp.v1.PromoteReplicaResponse
+	(*DemoteReplicaRequest)(nil),       // 34: slimcp.v1.DemoteReplicaRequest
+	(*DemoteReplicaResponse)(nil),      // 35: slimcp.v1.DemoteReplicaResponse
+	(*TransferLeadershipRequest)(nil),  // 36: slimcp.v1.TransferLeadershipRequest
+	(*TransferLeadershipResponse)(nil), // 37: slimcp.v1.TransferLeadershipResponse
+	(*FinalizeUpgradeRequest)(nil),     // 38: slimcp.v1.FinalizeUpgradeRequest
+	(*FinalizeUpgradeResponse)(nil),    // 39: slimcp.v1.FinalizeUpgradeResponse
+	(*SnapshotInfo)(nil),               // 40: slimcp.v1.SnapshotInfo
+	(*SnapshotRecords)(nil),            // 41: slimcp.v1.SnapshotRecords
+	(*SaveSnapshotRequest)(nil),        // 42: slimcp.v1.SaveSnapshotRequest
+	(*SaveSnapshotResponse)(nil),       // 43: slimcp.v1.SaveSnapshotResponse
+	(*RestoreSnapshotRequest)(nil),     // 44: slimcp.v1.RestoreSnapshotRequest
+	(*RestoreOptions)(nil),             // 45: slimcp.v1.RestoreOptions
+	(*RestoreSnapshotResponse)(nil),    // 46: slimcp.v1.RestoreSnapshotResponse
+	(*ListChangesRequest)(nil),         // 47: slimcp.v1.ListChangesRequest
+	(*ListChangesResponse)(nil),        // 48: slimcp.v1.ListChangesResponse
+	(*FleetConfig)(nil),                // 49: slimcp.v1.FleetConfig
+	(*Segment)(nil),                    // 50: slimcp.v1.Segment
+	(*PortCounters)(nil),               // 51: slimcp.v1.PortCounters
+	(*ChangeRecord)(nil),               // 52: slimcp.v1.ChangeRecord
 }
 var file_proto_slimcp_v1_cluster_proto_depIdxs = []int32{
 	0,  // 0: slimcp.v1.Explanation.reason:type_name -> slimcp.v1.Reason
-	5,  // 1: slimcp.v1.Explanation.losses:type_name -> slimcp.v1.LinkLosses
-	6,  // 2: slimcp.v1.LinkLosses.latest:type_name -> slimcp.v1.LinkLoss
-	0,  // 3: slimcp.v1.Cause.reason:type_name -> slimcp.v1.Reason
-	7,  // 4: slimcp.v1.ConvergenceResponse.causes:type_name -> slimcp.v1.Cause
-	47, // 5: slimcp.v1.ApplyFleetConfigRequest.config:type_name -> slimcp.v1.FleetConfig
-	12, // 6: slimcp.v1.ApplyFleetConfigResponse.keys:type_name -> slimcp.v1.KeyChange
-	47, // 7: slimcp.v1.GetFleetConfigResponse.config:type_name -> slimcp.v1.FleetConfig
-	48, // 8: slimcp.v1.GetFleetConfigResponse.command_segments:type_name -> slimcp.v1.Segment
-	47, // 9: slimcp.v1.PreviewFleetConfigRequest.config:type_name -> slimcp.v1.FleetConfig
-	12, // 10: slimcp.v1.PreviewFleetConfigResponse.keys:type_name -> slimcp.v1.KeyChange
-	19, // 11: slimcp.v1.ClusterStatusResponse.replicas:type_name -> slimcp.v1.ReplicaStatus
-	1,  // 12: slimcp.v1.ReplicaStatus.role:type_name -> slimcp.v1.ReplicaRole
-	49, // 13: slimcp.v1.ReplicaStatus.ports:type_name -> slimcp.v1.PortCounters
-	0,  // 14: slimcp.v1.ReplicaStatus.reason:type_name -> slimcp.v1.Reason
-	1,  // 15: slimcp.v1.JoinProgress.role:type_name -> slimcp.v1.ReplicaRole
-	39, // 16: slimcp.v1.SnapshotInfo.records:type_name -> slimcp.v1.SnapshotRecords
-	38, // 17: slimcp.v1.SaveSnapshotResponse.info:type_name -> slimcp.v1.SnapshotInfo
-	43, // 18: slimcp.v1.RestoreSnapshotRequest.options:type_name -> slimcp.v1.RestoreOptions
-	38, // 19: slimcp.v1.RestoreSnapshotResponse.info:type_name -> slimcp.v1.SnapshotInfo
-	50, // 20: slimcp.v1.ListChangesResponse.changes:type_name -> slimcp.v1.ChangeRecord
-	2,  // 21: slimcp.v1.ClusterService.ExplainLink:input_type -> slimcp.v1.ExplainLinkRequest
-	3,  // 22: slimcp.v1.ClusterService.ExplainRoute:input_type -> slimcp.v1.ExplainRouteRequest
-	8,  // 23: slimcp.v1.ClusterService.Convergence:input_type -> slimcp.v1.ConvergenceRequest
-	10, // 24: slimcp.v1.ClusterService.ApplyFleetConfig:input_type -> slimcp.v1.ApplyFleetConfigRequest
-	15, // 25: slimcp.v1.ClusterService.PreviewFleetConfig:input_type -> slimcp.v1.PreviewFleetConfigRequest
-	13, // 26: slimcp.v1.ClusterService.GetFleetConfig:input_type -> slimcp.v1.GetFleetConfigRequest
-	17, // 27: slimcp.v1.ClusterService.ClusterStatus:input_type -> slimcp.v1.ClusterStatusRequest
-	20, // 28: slimcp.v1.ClusterService.Init:input_type -> slimcp.v1.InitRequest
-	22, // 29: slimcp.v1.ClusterService.Join:input_type -> slimcp.v1.JoinClusterRequest
-	24, // 30: slimcp.v1.ClusterService.Leave:input_type -> slimcp.v1.LeaveRequest
-	26, // 31: slimcp.v1.ClusterService.RemoveReplica:input_type -> slimcp.v1.RemoveReplicaRequest
-	28, // 32: slimcp.v1.ClusterService.AllowReplica:input_type -> slimcp.v1.AllowReplicaRequest
-	30, // 33: slimcp.v1.ClusterService.PromoteReplica:input_type -> slimcp.v1.PromoteReplicaRequest
-	32, // 34: slimcp.v1.ClusterService.DemoteReplica:input_type -> slimcp.v1.DemoteReplicaRequest
-	34, // 35: slimcp.v1.ClusterService.TransferLeadership:input_type -> slimcp.v1.TransferLeadershipRequest
-	36, // 36: slimcp.v1.ClusterService.FinalizeUpgrade:input_type -> slimcp.v1.FinalizeUpgradeRequest
-	45, // 37: slimcp.v1.ClusterService.ListChanges:input_type -> slimcp.v1.ListChangesRequest
-	40, // 38: slimcp.v1.ClusterService.SaveSnapshot:input_type -> slimcp.v1.SaveSnapshotRequest
-	42, // 39: slimcp.v1.ClusterService.RestoreSnapshot:input_type -> slimcp.v1.RestoreSnapshotRequest
-	4,  // 40: slimcp.v1.ClusterService.ExplainLink:output_type -> slimcp.v1.Explanation
-	4,  // 41: slimcp.v1.ClusterService.ExplainRoute:output_type -> slimcp.v1.Explanation
-	9,  // 42: slimcp.v1.ClusterService.Convergence:output_type -> slimcp.v1.ConvergenceResponse
-	11, // 43: slimcp.v1.ClusterService.ApplyFleetConfig:output_type -> slimcp.v1.ApplyFleetConfigResponse
-	16, // 44: slimcp.v1.ClusterService.PreviewFleetConfig:output_type -> slimcp.v1.PreviewFleetConfigResponse
-	14, // 45: slimcp.v1.ClusterService.GetFleetConfig:output_type -> slimcp.v1.GetFleetConfigResponse
-	18, // 46: slimcp.v1.ClusterService.ClusterStatus:output_type -> slimcp.v1.ClusterStatusResponse
-	21, // 47: slimcp.v1.ClusterService.Init:output_type -> slimcp.v1.InitResponse
-	23, // 48: slimcp.v1.ClusterService.Join:output_type -> slimcp.v1.JoinProgress
-	25, // 49: slimcp.v1.ClusterService.Leave:output_type -> slimcp.v1.LeaveResponse
-	27, // 50: slimcp.v1.ClusterService.RemoveReplica:output_type -> slimcp.v1.RemoveReplicaResponse
-	29, // 51: slimcp.v1.ClusterService.AllowReplica:output_type -> slimcp.v1.AllowReplicaResponse
-	31, // 52: slimcp.v1.ClusterService.PromoteReplica:output_type -> slimcp.v1.PromoteReplicaResponse
-	33, // 53: slimcp.v1.ClusterService.DemoteReplica:output_type -> slimcp.v1.DemoteReplicaResponse
-	35, // 54: slimcp.v1.ClusterService.TransferLeadership:output_type -> slimcp.v1.TransferLeadershipResponse
-	37, // 55: slimcp.v1.ClusterService.FinalizeUpgrade:output_type -> slimcp.v1.FinalizeUpgradeResponse
-	46, // 56: slimcp.v1.ClusterService.ListChanges:output_type -> slimcp.v1.ListChangesResponse
-	41, // 57: slimcp.v1.ClusterService.SaveSnapshot:output_type -> slimcp.v1.SaveSnapshotResponse
-	44, // 58: slimcp.v1.ClusterService.RestoreSnapshot:output_type -> slimcp.v1.RestoreSnapshotResponse
-	40, // [40:59] is the sub-list for method output_type
-	21, // [21:40] is the sub-list for method input_type
-	21, // [21:21] is the sub-list for extension type_name
-	21, // [21:21] is the sub-list for extension extendee
-	0,  // [0:21] is the sub-list for field type_name
+	6,  // 1: slimcp.v1.Explanation.losses:type_name -> slimcp.v1.LinkLosses
+	4,  // 2: slimcp.v1.Explanation.way:type_name -> slimcp.v1.Way
+	7,  // 3: slimcp.v1.LinkLosses.latest:type_name -> slimcp.v1.LinkLoss
+	0,  // 4: slimcp.v1.Cause.reason:type_name -> slimcp.v1.Reason
+	8,  // 5: slimcp.v1.Summary.causes:type_name -> slimcp.v1.Cause
+	8,  // 6: slimcp.v1.ConvergenceResponse.causes:type_name -> slimcp.v1.Cause
+	9,  // 7: slimcp.v1.ConvergenceResponse.summary:type_name -> slimcp.v1.Summary
+	49, // 8: slimcp.v1.ApplyFleetConfigRequest.config:type_name -> slimcp.v1.FleetConfig
+	14, // 9: slimcp.v1.ApplyFleetConfigResponse.keys:type_name -> slimcp.v1.KeyChange
+	49, // 10: slimcp.v1.GetFleetConfigResponse.config:type_name -> slimcp.v1.FleetConfig
+	50, // 11: slimcp.v1.GetFleetConfigResponse.command_segments:type_name -> slimcp.v1.Segment
+	49, // 12: slimcp.v1.PreviewFleetConfigRequest.config:type_name -> slimcp.v1.FleetConfig
+	14, // 13: slimcp.v1.PreviewFleetConfigResponse.keys:type_name -> slimcp.v1.KeyChange
+	21, // 14: slimcp.v1.ClusterStatusResponse.replicas:type_name -> slimcp.v1.ReplicaStatus
+	1,  // 15: slimcp.v1.ReplicaStatus.role:type_name -> slimcp.v1.ReplicaRole
+	51, // 16: slimcp.v1.ReplicaStatus.ports:type_name -> slimcp.v1.PortCounters
+	0,  // 17: slimcp.v1.ReplicaStatus.reason:type_name -> slimcp.v1.Reason
+	1,  // 18: slimcp.v1.JoinProgress.role:type_name -> slimcp.v1.ReplicaRole
+	41, // 19: slimcp.v1.SnapshotInfo.records:type_name -> slimcp.v1.SnapshotRecords
+	40, // 20: slimcp.v1.SaveSnapshotResponse.info:type_name -> slimcp.v1.SnapshotInfo
+	45, // 21: slimcp.v1.RestoreSnapshotRequest.options:type_name -> slimcp.v1.RestoreOptions
+	40, // 22: slimcp.v1.RestoreSnapshotResponse.info:type_name -> slimcp.v1.SnapshotInfo
+	52, // 23: slimcp.v1.ListChangesResponse.changes:type_name -> slimcp.v1.ChangeRecord
+	2,  // 24: slimcp.v1.ClusterService.ExplainLink:input_type -> slimcp.v1.ExplainLinkRequest
+	3,  // 25: slimcp.v1.ClusterService.ExplainRoute:input_type -> slimcp.v1.ExplainRouteRequest
+	10, // 26: slimcp.v1.ClusterService.Convergence:input_type -> slimcp.v1.ConvergenceRequest
+	12, // 27: slimcp.v1.ClusterService.ApplyFleetConfig:input_type -> slimcp.v1.ApplyFleetConfigRequest
+	17, // 28: slimcp.v1.ClusterService.PreviewFleetConfig:input_type -> slimcp.v1.PreviewFleetConfigRequest
+	15, // 29: slimcp.v1.ClusterService.GetFleetConfig:input_type -> slimcp.v1.GetFleetConfigRequest
+	19, // 30: slimcp.v1.ClusterService.ClusterStatus:input_type -> slimcp.v1.ClusterStatusRequest
+	22, // 31: slimcp.v1.ClusterService.Init:input_type -> slimcp.v1.InitRequest
+	24, // 32: slimcp.v1.ClusterService.Join:input_type -> slimcp.v1.JoinClusterRequest
+	26, // 33: slimcp.v1.ClusterService.Leave:input_type -> slimcp.v1.LeaveRequest
+	28, // 34: slimcp.v1.ClusterService.RemoveReplica:input_type -> slimcp.v1.RemoveReplicaRequest
+	30, // 35: slimcp.v1.ClusterService.AllowReplica:input_type -> slimcp.v1.AllowReplicaRequest
+	32, // 36: slimcp.v1.ClusterService.PromoteReplica:input_type -> slimcp.v1.PromoteReplicaRequest
+	34, // 37: slimcp.v1.ClusterService.DemoteReplica:input_type -> slimcp.v1.DemoteReplicaRequest
+	36, // 38: slimcp.v1.ClusterService.TransferLeadership:input_type -> slimcp.v1.TransferLeadershipRequest
+	38, // 39: slimcp.v1.ClusterService.FinalizeUpgrade:input_type -> slimcp.v1.FinalizeUpgradeRequest
+	47, // 40: slimcp.v1.ClusterService.ListChanges:input_type -> slimcp.v1.ListChangesRequest
+	42, // 41: slimcp.v1.ClusterService.SaveSnapshot:input_type -> slimcp.v1.SaveSnapshotRequest
+	44, // 42: slimcp.v1.ClusterService.RestoreSnapshot:input_type -> slimcp.v1.RestoreSnapshotRequest
+	5,  // 43: slimcp.v1.ClusterService.ExplainLink:output_type -> slimcp.v1.Explanation
+	5,  // 44: slimcp.v1.ClusterService.ExplainRoute:output_type -> slimcp.v1.Explanation
+	11, // 45: slimcp.v1.ClusterService.Convergence:output_type -> slimcp.v1.ConvergenceResponse
+	13, // 46: slimcp.v1.ClusterService.ApplyFleetConfig:output_type -> slimcp.v1.ApplyFleetConfigResponse
+	18, // 47: slimcp.v1.ClusterService.PreviewFleetConfig:output_type -> slimcp.v1.PreviewFleetConfigResponse
+	16, // 48: slimcp.v1.ClusterService.GetFleetConfig:output_type -> slimcp.v1.GetFleetConfigResponse
+	20, // 49: slimcp.v1.ClusterService.ClusterStatus:output_type -> slimcp.v1.ClusterStatusResponse
+	23, // 50: slimcp.v1.ClusterService.Init:output_type -> slimcp.v1.InitResponse
+	25, // 51: slimcp.v1.ClusterService.Join:output_type -> slimcp.v1.JoinProgress
+	27, // 52: slimcp.v1.ClusterService.Leave:output_type -> slimcp.v1.LeaveResponse
+	29, // 53: slimcp.v1.ClusterService.RemoveReplica:output_type -> slimcp.v1.RemoveReplicaResponse
+	31, // 54: slimcp.v1.ClusterService.AllowReplica:output_type -> slimcp.v1.AllowReplicaResponse
+	33, // 55: slimcp.v1.ClusterService.PromoteReplica:output_type -> slimcp.v1.PromoteReplicaResponse
+	35, // 56: slimcp.v1.ClusterService.DemoteReplica:output_type -> slimcp.v1.DemoteReplicaResponse
+	37, // 57: slimcp.v1.ClusterService.TransferLeadership:output_type -> slimcp.v1.TransferLeadershipResponse
+	39, // 58: slimcp.v1.ClusterService.FinalizeUpgrade:output_type -> slimcp.v1.FinalizeUpgradeResponse
+	48, // 59: slimcp.v1.ClusterService.ListChanges:output_type -> slimcp.v1.ListChangesResponse
+	43, // 60: slimcp.v1.ClusterService.SaveSnapshot:output_type -> slimcp.v1.SaveSnapshotResponse
+	46, // 61: slimcp.v1.ClusterService.RestoreSnapshot:output_type -> slimcp.v1.RestoreSnapshotResponse
+	43, // [43:62] is the sub-list for method output_type
+	24, // [24:43] is the sub-list for method input_type
+	24, // [24:24] is the sub-list for extension type_name
+	24, // [24:24] is the sub-list for extension extendee
+	0,  // [0:24] is the sub-list for field type_name
 }
 
 func init() { file_proto_slimcp_v1_cluster_proto_init() }
@@ -3377,15 +3526,15 @@ func file_proto_slimcp_v1_cluster_proto_init() {
 		return
 	}
 	file_proto_slimcp_v1_types_proto_init()
-	file_proto_slimcp_v1_cluster_proto_msgTypes[2].OneofWrappers = []any{}
-	file_proto_slimcp_v1_cluster_proto_msgTypes[7].OneofWrappers = []any{}
-	file_proto_slimcp_v1_cluster_proto_msgTypes[17].OneofWrappers = []any{}
-	file_proto_slimcp_v1_cluster_proto_msgTypes[21].OneofWrappers = []any{}
-	file_proto_slimcp_v1_cluster_proto_msgTypes[39].OneofWrappers = []any{
+	file_proto_slimcp_v1_cluster_proto_msgTypes[3].OneofWrappers = []any{}
+	file_proto_slimcp_v1_cluster_proto_msgTypes[9].OneofWrappers = []any{}
+	file_proto_slimcp_v1_cluster_proto_msgTypes[19].OneofWrappers = []any{}
+	file_proto_slimcp_v1_cluster_proto_msgTypes[23].OneofWrappers = []any{}
+	file_proto_slimcp_v1_cluster_proto_msgTypes[41].OneofWrappers = []any{
 		(*SaveSnapshotResponse_Data)(nil),
 		(*SaveSnapshotResponse_Info)(nil),
 	}
-	file_proto_slimcp_v1_cluster_proto_msgTypes[40].OneofWrappers = []any{
+	file_proto_slimcp_v1_cluster_proto_msgTypes[42].OneofWrappers = []any{
 		(*RestoreSnapshotRequest_Options)(nil),
 		(*RestoreSnapshotRequest_Data)(nil),
 	}
@@ -3395,7 +3544,7 @@ func file_proto_slimcp_v1_cluster_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_slimcp_v1_cluster_proto_rawDesc), len(file_proto_slimcp_v1_cluster_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   45,
+			NumMessages:   47,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -709,6 +709,8 @@ type NodeRecord struct {
 	SiblingFaults    *SiblingFaults         `protobuf:"bytes,20,opt,name=sibling_faults,json=siblingFaults,proto3" json:"sibling_faults,omitempty"`             // Schema 6.
 	Releasing        uint64                 `protobuf:"varint,14,opt,name=releasing,proto3" json:"releasing,omitempty"`                                         // Schema 6.
 	Wait             *RouteWait             `protobuf:"bytes,15,opt,name=wait,proto3" json:"wait,omitempty"`                                                    // Schema 6.
+	LastServices     []string               `protobuf:"bytes,30,rep,name=last_services,json=lastServices,proto3" json:"last_services,omitempty"`                // Schema 6.
+	LastNameCount    uint32                 `protobuf:"varint,31,opt,name=last_name_count,json=lastNameCount,proto3" json:"last_name_count,omitempty"`          // Schema 6.
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
@@ -853,6 +855,20 @@ func (x *NodeRecord) GetWait() *RouteWait {
 		return x.Wait
 	}
 	return nil
+}
+
+func (x *NodeRecord) GetLastServices() []string {
+	if x != nil {
+		return x.LastServices
+	}
+	return nil
+}
+
+func (x *NodeRecord) GetLastNameCount() uint32 {
+	if x != nil {
+		return x.LastNameCount
+	}
+	return 0
 }
 
 type SessionRecord struct {
@@ -2378,7 +2394,7 @@ const file_proto_slimcp_v1_snapshot_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\fR\x05value\"H\n" +
 	"\x13UnlinkedGroupRecord\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x1b\n" +
-	"\tnext_peer\x18\x02 \x01(\tR\bnextPeer\"\xf7\x04\n" +
+	"\tnext_peer\x18\x02 \x01(\tR\bnextPeer\"\xc4\x05\n" +
 	"\n" +
 	"NodeRecord\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x14\n" +
@@ -2398,7 +2414,9 @@ const file_proto_slimcp_v1_snapshot_proto_rawDesc = "" +
 	"\x12drained_unix_nanos\x18\r \x01(\x03R\x10drainedUnixNanos\x12?\n" +
 	"\x0esibling_faults\x18\x14 \x01(\v2\x18.slimcp.v1.SiblingFaultsR\rsiblingFaults\x12\x1c\n" +
 	"\treleasing\x18\x0e \x01(\x04R\treleasing\x12(\n" +
-	"\x04wait\x18\x0f \x01(\v2\x14.slimcp.v1.RouteWaitR\x04wait\"\xed\x02\n" +
+	"\x04wait\x18\x0f \x01(\v2\x14.slimcp.v1.RouteWaitR\x04wait\x12#\n" +
+	"\rlast_services\x18\x1e \x03(\tR\flastServices\x12&\n" +
+	"\x0flast_name_count\x18\x1f \x01(\rR\rlastNameCount\"\xed\x02\n" +
 	"\rSessionRecord\x120\n" +
 	"\asession\x18\x01 \x01(\v2\x16.slimcp.v1.SessionNameR\asession\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x1a\n" +

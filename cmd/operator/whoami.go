@@ -1,0 +1,86 @@
+package operator
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"time"
+
+	"github.com/spf13/cobra"
+	"google.golang.org/grpc"
+
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+)
+
+const (
+	// loginTimeout is long, since a person may have to log in with a browser.
+	loginTimeout = 5 * time.Minute
+	// tokenReuse spares a command that connects several times a run of the program for each.
+	tokenReuse    = 30 * time.Second
+	maxTokenBytes = 1 << 20
+)
+
+func (t *tree) whoamiCommand() *cobra.Command {
+	return &cobra.Command{
+		Use:   "whoami",
+		Short: "Show the name and the role that a replica gives you",
+		Args:  cobra.NoArgs,
+		RunE: func(command *cobra.Command, _ []string) error {
+			var me *slimcppb.WhoAmIResponse
+			if err := t.connect(command, "whoami", func(ctx context.Context, connection *grpc.ClientConn) (err error) {
+				me, err = slimcppb.NewAccessServiceClient(connection).WhoAmI(ctx, &slimcppb.WhoAmIRequest{})
+				return err
+			}); err != nil {
+				return err
+			}
+			text := fmt.Sprintf("Name:  %s\nRole:  %s\nProof: %s\n", printable(cmp.Or(me.GetName(), "anonymous")), me.GetRole(), me.GetProof())
+			return t.printMessage(command, text, me, me.GetName())
+		},
+	}
+}
+
+// tokenProgram keeps what the program of --token-command has printed last.
+type tokenProgram struct {
+	header string
+	ranAt  time.Time
+}
+
+// authorization runs a command line, which prints a token alone or a Kubernetes ExecCredential.
+func (p *tokenProgram) authorization(ctx context.Context, line string) (string, error) {
+	if time.Since(p.ranAt) < tokenReuse {
+		return p.header, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, loginTimeout)
+	defer cancel()
+	program := exec.CommandContext(ctx, "sh", "-c", line) //nolint:gosec // The user has named the program.
+	// It gets no standard input, which may hold the file of "topology apply".
+	program.Stderr, program.WaitDelay = os.Stderr, time.Second
+	output, err := program.StdoutPipe()
+	if err == nil {
+		err = program.Start()
+	}
+	if err != nil {
+		return "", err
+	}
+	defer context.AfterFunc(ctx, func() { _ = output.Close() })() // A child of the shell may keep it open.
+	text, err := io.ReadAll(io.LimitReader(output, maxTokenBytes))
+	_ = output.Close()
+	if err = cmp.Or(program.Wait(), err); err != nil {
+		return "", cmp.Or(ctx.Err(), err)
+	}
+	var credential struct{ Status struct{ Token string } }
+	if json.Unmarshal(text, &credential) == nil {
+		text = []byte(credential.Status.Token)
+	}
+	if text = bytes.TrimSpace(text); len(text) == 0 || bytes.ContainsFunc(text, func(r rune) bool { return r <= ' ' || r > '~' }) {
+		return "", errors.New("it must print a token alone, or an ExecCredential with one")
+	}
+	p.header, p.ranAt = "Bearer "+string(text), time.Now()
+	return p.header, nil
+}

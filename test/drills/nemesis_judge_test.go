@@ -79,13 +79,16 @@ func (n *nemesis) judge() {
 		quiet, bound = looked, bound+redialled
 	}
 	// The calls leave out what does not run, so a crash would pass unseen.
-	for _, m := range where(slices.Concat(n.replicas, n.nodes), func(m *machine) bool { return m.Exited() }) {
-		n.fail(m.name+" has ended by itself", nil)
+	for _, m := range slices.Concat(n.replicas, n.nodes) {
+		if m.Exited() || m.sidecar != nil && m.sidecar.Exited() {
+			n.fail(m.name+" or its sidecar has ended by itself", nil)
+		}
 	}
 	applied := map[string]bool{}
 	for n.applyRemedies(n.expectExplained(quiet, bound), applied) {
 		quiet = looked
 	}
+	n.expectPing()
 	n.note("all pairs talk, after %v", time.Since(n.began).Round(s))
 }
 
@@ -221,7 +224,7 @@ func (f findings) deadEnds() []string {
 // their own word they try no more (protocol A1).
 func (n *nemesis) givenUp(found findings) []*machine {
 	return where(running(n.nodes), func(m *machine) bool {
-		return found.away(m) && strings.Contains(m.Text(process.Stdout)+m.Text(process.Stderr), "registration handshake")
+		return m.sidecar == nil && found.away(m) && strings.Contains(m.Text(process.Stdout)+m.Text(process.Stderr), "registration handshake")
 	})
 }
 

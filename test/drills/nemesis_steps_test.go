@@ -40,6 +40,11 @@ var steps = []struct {
 	{3, (*nemesis).toggleService},
 	{2, (*nemesis).restartApp},
 	{1, (*nemesis).finalize},
+	{3, (*nemesis).loseAllReplicas},
+	{3, (*nemesis).restartSidecar},
+	{1, (*nemesis).restartHeld},
+	{2, (*nemesis).freeze},
+	{2, (*nemesis).pingDuringFaults},
 	{6, (*nemesis).mendOldest},
 }
 
@@ -92,6 +97,7 @@ func (n *nemesis) end(m *machine, how ending) (repair func()) {
 	switch how {
 	case powerless:
 		repair = n.net.block(m.host, nil)
+		n.killSidecar(m)
 	case stopped:
 		m.Signal(n.t, syscall.SIGTERM)
 		poll(5*s, m.Exited)

@@ -119,6 +119,9 @@ func (n *nemesis) drawFleet() variant {
 	if n.chance(2) {
 		v.sweep = shortSweep
 	}
+	if !n.chance(4) {
+		v.sidecars = strings.Join(where(n.groups, func(string) bool { return !n.chance(3) }), "")
+	}
 	return v
 }
 
@@ -126,8 +129,8 @@ func (n *nemesis) setUp() {
 	starting <- struct{}{}
 	defer func() { <-starting }()
 	n.began = time.Now()
-	n.note("nodes %s; %s links; only dials: %q; pods: %q, with a keepalive: %v; sweeps every %v",
-		strings.TrimSpace(n.fleet), n.transport, n.diallers, n.pods, n.podsPing, cmp.Or(n.sweep, time.Minute))
+	n.note("nodes %s; %s links; only dials: %q; sidecars: %q; pods: %q, with a keepalive: %v; sweeps every %v",
+		strings.TrimSpace(n.fleet), n.transport, n.diallers, n.sidecars, n.pods, n.podsPing, cmp.Or(n.sweep, time.Minute))
 	n.startReplicas()
 	if n.origin != "" {
 		n.note("the cluster was formed by an earlier version")

@@ -306,10 +306,14 @@ func cutPower(l *lab, m *machine) {
 // restartReplicas restarts one replica after the other, as an upgrade does.
 func (l *lab) restartReplicas() {
 	for _, r := range slices.Backward(l.replicas) {
-		r.Terminate(l.t, process.ReplicaStop)
-		l.start(r)
-		r.WaitStdout(l.t, process.StartedLine, setupTime)
-		l.await("a healthy cluster", func() bool { _, err := l.ask(r, "cluster", "status", "--wait"); return err == nil })
+		l.restartReplica(r)
 	}
 	l.ready = time.Now().Add(leaderAge)
+}
+
+func (l *lab) restartReplica(r *machine) {
+	r.Terminate(l.t, process.ReplicaStop)
+	l.start(r)
+	r.WaitStdout(l.t, process.StartedLine, setupTime)
+	l.await("a healthy cluster", func() bool { _, err := l.ask(r, "cluster", "status", "--wait"); return err == nil })
 }

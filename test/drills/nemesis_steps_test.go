@@ -422,6 +422,10 @@ func (n *nemesis) finalize() bool {
 	if n.origin == "" || len(running(n.replicas)) < len(n.replicas) {
 		return false
 	}
+	for _, r := range where(n.replicas, func(r *machine) bool { return n.earlier[r.Process] }) {
+		n.note("%s is upgraded", r.name)
+		n.restartReplica(r)
+	}
 	n.note("finalize-upgrade")
 	n.operate("cluster", "finalize-upgrade")
 	n.origin = ""

@@ -45,6 +45,7 @@ type nemesis struct {
 	rule     rule
 	services map[*machine]*process.Process // instances of the service
 	isolated map[*machine]bool             // nodes that cannot reach slim-cp
+	earlier  map[*process.Process]bool     // replicas of an earlier version
 	// lasting holds the faults that have not ended, the oldest first.
 	lasting []fault
 	rounds  int // of questions
@@ -75,7 +76,7 @@ func TestNemesis(t *testing.T) {
 func runSeed(t *testing.T, seed uint64) {
 	n := &nemesis{
 		random: rand.New(rand.NewPCG(seed, 0)), segments: map[string][]string{},
-		services: map[*machine]*process.Process{}, isolated: map[*machine]bool{},
+		services: map[*machine]*process.Process{}, isolated: map[*machine]bool{}, earlier: map[*process.Process]bool{},
 	}
 	n.lab = newLab(t, n.drawFleet())
 	t.Cleanup(func() { // This comes after the last lines of the programs.
@@ -133,11 +134,10 @@ func (n *nemesis) setUp() {
 		strings.TrimSpace(n.fleet), n.transport, n.diallers, n.sidecars, n.pods, n.podsPing, cmp.Or(n.sweep, time.Minute))
 	n.startReplicas()
 	if n.origin != "" {
-		n.note("the cluster was formed by an earlier version")
+		n.note("the replicas are of an earlier version, each until it restarts")
 		for _, r := range n.replicas {
-			r.args[0] = binaries.Path("slim-cp")
+			r.args[0], n.earlier[r.Process] = binaries.Path("slim-cp"), true
 		}
-		n.restartReplicas()
 	}
 	n.reshape()
 	n.addNodes()

@@ -106,7 +106,8 @@ func (a *Apps) start(ctx context.Context, listeners []*controllerpb.ConnectionDe
 // serve announces the name and answers until the channel ends. The node then withdraws the name.
 func (a *app) serve() {
 	defer a.end()
-	a.send(&wire.Message{Subscribe: &wire.Subscribe{Header: a.header(a.name, a.name), Id: 1}})
+	// A node drops an announcement whose id it has passed to a peer before. The instance id ends at random.
+	a.send(&wire.Message{Subscribe: &wire.Subscribe{Header: a.header(a.name, a.name), Id: a.name.GetName().GetNameId().GetId_1() | 1}})
 	for m := new(wire.Message); a.stream.RecvMsg(m) == nil; {
 		header, number := m.GetPublish().GetHeader(), m.GetPublish().GetSession().GetMessageId()
 		switch kind := m.GetPublish().GetContent().GetPayload().GetType(); {

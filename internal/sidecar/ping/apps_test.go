@@ -1,6 +1,9 @@
 package ping_test
 
 import (
+	"crypto/ecdh"
+	"crypto/rand"
+	"errors"
 	"net"
 	"strings"
 	"testing"
@@ -9,6 +12,8 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/sidecar/note"
 	"github.com/slim-cp/slim-cp/internal/sidecar/ping"
 	"github.com/slim-cp/slim-cp/internal/sidecar/ping/wire"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
@@ -36,5 +41,38 @@ func TestNodeThatCannotBeSpokenToIsNamedAsSuch(t *testing.T) {
 		if got := new(ping.Apps).Do(t.Context(), listeners, &slimcppb.PingStep{}).GetProblem(); !strings.Contains(got, want) {
 			t.Errorf("want %q, got %q", want, got)
 		}
+	}
+}
+
+// A node with peers drops an announcement whose id it has passed on before. With one id for all,
+// the two ends of a ping inside a group would not both be known.
+func TestEachApplicationIsAnnouncedUnderAnIdOfItsOwn(t *testing.T) {
+	key, err := ecdh.X25519().GenerateKey(rand.Reader)
+	if err != nil {
+		t.Fatal(err)
+	}
+	listener, err := net.Listen("tcp", process.Loopback(process.FreePort(t)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	ids := make(chan uint64, 2)
+	server := grpc.NewServer(grpc.UnknownServiceHandler(func(_ any, stream grpc.ServerStream) error {
+		var m wire.Message
+		answer := &wire.Message{Link: &wire.Link{Negotiation: &wire.Negotiation{PublicKey: key.PublicKey().Bytes()}}}
+		err := errors.Join(stream.RecvMsg(&m), stream.SendMsg(answer), stream.RecvMsg(&m))
+		ids <- m.GetSubscribe().GetId()
+		return err
+	}))
+	go func() { _ = server.Serve(listener) }()
+	t.Cleanup(server.Stop)
+	for range 2 {
+		step := &slimcppb.PingStep{Name: fsm.Name{C0: "a", C1: "slim-cp", C2: "ping", ID: note.NewPingID()}.Wire()}
+		listeners := []*controllerpb.ConnectionDetails{{Endpoint: listener.Addr().String()}}
+		if problem := new(ping.Apps).Do(t.Context(), listeners, step).GetProblem(); problem != "" {
+			t.Fatal(problem)
+		}
+	}
+	if first, second := <-ids, <-ids; first == second || min(first, second) == 0 {
+		t.Errorf("the ids are %d and %d", first, second)
 	}
 }

@@ -84,8 +84,8 @@ drills-ci: drills ## five of the worst faults, and two with sidecars
 nemesis: venv ## random faults with real nodes, five minutes at most for a seed; as root: NEMESIS="-nemesis.seed 7 -nemesis.seeds 20"
 	go test -count=1 -timeout 0 -tags drills -v -run '^TestNemesis' ./test/drills -args $(NEMESIS)
 
-nemesis-ci: NEMESIS = -nemesis.seed 1
-nemesis-ci: nemesis ## one short seed
+nemesis-ci: NEMESIS = -nemesis.seed 3007
+nemesis-ci: nemesis ## one short seed with sidecars and the loss of all replicas
 
 spire: venv venv2 ## real nodes that register with SPIRE itself, which is built once: some eight minutes
 	go test -count=1 -timeout 10m -tags spire -v ./test/spire -args -spire "$$(scripts/spire.sh)"

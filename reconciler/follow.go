@@ -225,7 +225,7 @@ func (l *leadership) wakeNodes(changes fsm.Changes, view *fsm.View) {
 			l.scheduleAbsent(node.Group, view)
 		}
 	}
-	if changes.Trees { // a path may now lead through an absent node
+	if changes.Trees || changes.Fleet { // a path may now lead through an absent node, or its grace be shorter
 		l.mu.Lock()
 		for id := range l.absences {
 			l.timers.Add(timerKey(timerNode, id))

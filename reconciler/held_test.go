@@ -8,8 +8,11 @@ import (
 	"testing/synctest"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/slim-cp/slim-cp/dataplane"
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/proto/controller/v1"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/southbound"
 	"github.com/slim-cp/slim-cp/test/world"
@@ -338,5 +341,57 @@ func TestSidecarHoldsOnlyAfterTheUpgrade(t *testing.T) {
 		s.FinalizeUpgrade()
 		pass(time.Second)
 		s.steady(s.Crash, "a/n", "b/n")
+	})
+}
+
+func TestShorterHoldAppliesToANodeThatIsCutOffAlready(t *testing.T) {
+	withHold(t, holdFor(0), func(t *testing.T, s *sites, a, _ *dataplane.Node) {
+		s.Isolate(a, true)
+		pass(time.Hour)
+		fleet := proto.CloneOf(s.View().Fleet())
+		fleet.Graces = holdFor(time.Minute).Graces
+		s.Apply(&slimcppb.Command{Payload: &slimcppb.Command_SetFleetConfig{SetFleetConfig: &slimcppb.SetFleetConfig{Config: fleet}}})
+		if pass(time.Second); !departed(s.World, a.ID()) {
+			t.Error("the node stays beyond the new limit")
+		}
+	})
+}
+
+// No link and no sibling would ever tell that this node is dead.
+func TestNodeThatEndsWhileItsSidecarRegistersIsNotHeld(t *testing.T) {
+	withHold(t, world.Options{}, func(t *testing.T, s *sites, _, _ *dataplane.Node) {
+		lone := s.add("c", "n")
+		s.Settle()
+		s.Replica().Stall(true)
+		s.CloseStream(lone)
+		pass(300 * time.Millisecond)
+		lone.Kill()
+		pass(300 * time.Millisecond)
+		s.Replica().Stall(false)
+		if pass(time.Minute); !departed(s.World, lone.ID()) {
+			t.Errorf("the node is %+v", s.Record(lone.ID()))
+		}
+	})
+}
+
+func TestSidecarDoesNotRegisterANodeThatHasSaidGoodbye(t *testing.T) {
+	withHold(t, world.Options{}, func(t *testing.T, s *sites, _, _ *dataplane.Node) {
+		stream := s.SidecarStream(s.add("c", "n"))
+		send := func(m *controllerpb.ControlMessage) {
+			if err := stream.Send(m); err != nil {
+				t.Fatal(err)
+			}
+			pass(2 * time.Second)
+		}
+		registration := &controllerpb.RegisterNodeRequest{NodeId: "slow", DomainName: new("c")}
+		send(&controllerpb.ControlMessage{MessageId: "1", Payload: &controllerpb.ControlMessage_RegisterNodeRequest{RegisterNodeRequest: registration}})
+		pass(2 * time.Second)
+		if departed(s.World, "c/slow") {
+			t.Fatal("the node is not registered")
+		}
+		send(&controllerpb.ControlMessage{MessageId: "2", Payload: &controllerpb.ControlMessage_DeregisterNodeRequest{DeregisterNodeRequest: &controllerpb.DeregisterNodeRequest{}}})
+		if node, ok := s.View().Node("c/slow"); ok {
+			t.Errorf("the node is back while it stops: %+v", node)
+		}
 	})
 }

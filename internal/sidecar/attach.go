@@ -1,6 +1,7 @@
 package sidecar
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -32,6 +33,8 @@ const (
 	partingTimeout = time.Second
 	// refusalPause spares the cluster: each refusal costs it a read at the leader and a log line.
 	refusalPause = 3 * time.Second
+	// goodbyePause lets a node stop that has deregistered. One that lives on is registered again.
+	goodbyePause = time.Minute
 	// repeatAfter is how often the log repeats why the sidecar is not attached.
 	repeatAfter = time.Minute
 )
@@ -39,6 +42,7 @@ const (
 var (
 	errRefused    = errors.New("the cluster refused the registration: see the sidecar's auth, and the replica's log")
 	errEvicted    = errors.New("the node is evicted")
+	errGoodbye    = errors.New("the node has deregistered")
 	errNoAnswer   = errors.New("the replica has not answered in time")
 	errCannotHold = errors.New("the cluster cannot hold nodes before schema 6")
 )
@@ -52,7 +56,7 @@ func (n *node) stayAttached() {
 	for n.ctx.Err() == nil {
 		begun, a := time.Now(), &attempt{node: n}
 		err := a.run()
-		if a.attached && !a.holds {
+		if a.attached && !a.holds && !errors.Is(err, errGoodbye) {
 			n.end(errCannotHold) // The cluster believes that the node has dropped its links.
 		}
 		if n.ctx.Err() != nil {
@@ -70,6 +74,8 @@ func (n *node) stayAttached() {
 			fallthrough
 		case errors.Is(err, errRefused):
 			sleep.For(n.ctx, refusalPause)
+		case errors.Is(err, errGoodbye):
+			sleep.For(n.ctx, goodbyePause)
 		case a.attached && time.Since(begun) > time.Second:
 			tries = retry.Backoff{}
 			continue
@@ -81,7 +87,7 @@ func (n *node) stayAttached() {
 // attempt is one stream to a replica.
 type attempt struct {
 	*node
-	stream controllerpb.ControllerService_OpenControlChannelClient
+	up *uplink
 	// attached says that the cluster serves the node. A successful answer does not show that, since a
 	// replica also gives it to nodes that have to wait (protocol A6).
 	attached bool
@@ -94,7 +100,8 @@ func (a *attempt) run() (err error) {
 	// The stream outlives the node by a moment, to tell of its end.
 	ctx, cancel := context.WithCancelCause(context.WithoutCancel(a.ctx))
 	defer cancel(nil)
-	defer context.AfterFunc(a.ctx, func() { a.part(ctx); cancel(nil) })()
+	abandon := context.AfterFunc(a.ctx, func() { cancel(nil) })
+	defer abandon()
 	defer a.uplink.Store(nil)
 	watchdog := time.AfterFunc(answerTimeout, func() { cancel(errNoAnswer) })
 	defer watchdog.Stop()
@@ -111,8 +118,10 @@ func (a *attempt) run() (err error) {
 	if err := a.register(ctx, connection); err != nil {
 		return err
 	}
+	abandon() // The cluster may hold the node from now on, also if its answer never comes.
+	defer context.AfterFunc(a.ctx, func() { a.part(ctx); cancel(nil) })()
 	for {
-		m, err := a.stream.Recv()
+		m, err := a.up.stream.Recv()
 		if err == nil {
 			err = a.take(m)
 		}
@@ -125,14 +134,15 @@ func (a *attempt) run() (err error) {
 	}
 }
 
-func (a *attempt) register(ctx context.Context, connection *grpc.ClientConn) (err error) {
+func (a *attempt) register(ctx context.Context, connection *grpc.ClientConn) error {
 	request, kind := proto.CloneOf(a.request), note.New
 	if a.served {
 		request.Connections, kind = nil, note.Continued // That report is old.
 	}
 	// Only the sidecar's own headers go out, never the node's.
 	outgoing := metadata.NewOutgoingContext(ctx, metadata.Pairs(note.Header, kind))
-	if a.stream, err = controllerpb.NewControllerServiceClient(connection).OpenControlChannel(outgoing); err != nil {
+	stream, err := controllerpb.NewControllerServiceClient(connection).OpenControlChannel(outgoing)
+	if err != nil {
 		return err
 	}
 	if request.Credentials = ""; a.sidecar.options.Token != nil {
@@ -141,7 +151,8 @@ func (a *attempt) register(ctx context.Context, connection *grpc.ClientConn) (er
 		}
 	}
 	registration := &controllerpb.ControlMessage_RegisterNodeRequest{RegisterNodeRequest: request}
-	_ = a.stream.Send(&message{MessageId: uuid.NewString(), Payload: registration}) // Recv tells why it failed.
+	a.up = newUplink(stream)
+	a.up.pass(&message{MessageId: uuid.NewString(), Payload: registration})
 	return nil
 }
 
@@ -160,11 +171,12 @@ func (a *attempt) take(m *message) error {
 		if !m.GetRegisterNodeResponse().GetSuccess() {
 			return errRefused
 		}
-		up := newUplink(a.stream)
-		a.uplink.Store(up)
-		return a.send(up.listRequest())
+		a.uplink.Store(a.up)
+		return a.send(a.up.listRequest())
+	case m.GetDeregisterNodeResponse() != nil:
+		return cmp.Or(a.send(m), errGoodbye)
 	case note.Of(m.GetConfigCommand()) != nil:
-		a.answerNote(m)
+		go a.answerNote(m)
 		return nil
 	case !a.attached && a.served:
 		a.end(errCannotHold) // Such a cluster would set every route a second time.
@@ -175,17 +187,11 @@ func (a *attempt) take(m *message) error {
 	return a.send(m)
 }
 
-// answerNote answers a command that is meant for the sidecar, without holding up the stream.
+// answerNote answers a command that is meant for the sidecar.
 func (a *attempt) answerNote(m *message) {
-	up := a.uplink.Load()
-	if up == nil {
-		return
-	}
-	go func() {
-		result := a.pings.Do(a.ctx, a.request.GetConnectionDetails(), note.Of(m.GetConfigCommand()).GetPing())
-		ack := note.Attach(&controllerpb.ConfigurationCommandAck{OriginalMessageId: m.GetMessageId()}, &slimcppb.SidecarNote{PingResult: result})
-		up.pass(&message{MessageId: uuid.NewString(), Payload: &controllerpb.ControlMessage_ConfigCommandAck{ConfigCommandAck: ack}})
-	}()
+	result := a.pings.Do(a.ctx, a.request.GetConnectionDetails(), note.Of(m.GetConfigCommand()).GetPing())
+	ack := note.Attach(&controllerpb.ConfigurationCommandAck{OriginalMessageId: m.GetMessageId()}, &slimcppb.SidecarNote{PingResult: result})
+	a.up.pass(&message{MessageId: uuid.NewString(), Payload: &controllerpb.ControlMessage_ConfigCommandAck{ConfigCommandAck: ack}})
 }
 
 func (a *attempt) setAttached(limit time.Duration) {
@@ -194,21 +200,17 @@ func (a *attempt) setAttached(limit time.Duration) {
 		a.sidecar.attachments.Add(1)
 	}
 	a.attached, a.served = true, true
-	replica, _ := peer.FromContext(a.stream.Context())
+	replica, _ := peer.FromContext(a.up.stream.Context())
 	a.log.Info("attached to the cluster", "replica", replica.Addr, "holds", a.holds, "hold", limit)
 }
 
 // part tells the cluster that the node is gone, behind the node's last words. The end of the stream
 // would not say that: a proxy may end it too.
 func (a *attempt) part(ctx context.Context) {
-	up := a.uplink.Load()
-	if up == nil {
-		return
-	}
 	go func() {
 		<-a.unread
-		up.pass(note.Message(&slimcppb.SidecarNote{NodeGone: true}))
-		up.close()
+		a.up.pass(note.Message(&slimcppb.SidecarNote{NodeGone: true}))
+		a.up.close()
 	}()
 	sleep.For(ctx, partingTimeout)
 }

@@ -9,7 +9,7 @@ import (
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 )
 
-// uplink passes the node's messages to the replica that has accepted its registration.
+// uplink passes the node's messages to a replica.
 //
 // A node repeats all its names when it registers, but this node knows of no new registration. So the
 // uplink asks for its route list, and repeats the names in its place. The node answers in order, so
@@ -29,7 +29,7 @@ func (u *uplink) listRequest() *message {
 	return &message{MessageId: u.listID, Payload: &controllerpb.ControlMessage_RouteListRequest{RouteListRequest: &controllerpb.RouteListRequest{}}}
 }
 
-// pass blocks while the replica does not read, until the keepalive ends the stream at the latest.
+// pass blocks while the replica does not read, until the stream ends.
 func (u *uplink) pass(m *message) {
 	u.mu.Lock()
 	defer u.mu.Unlock()

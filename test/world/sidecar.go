@@ -12,6 +12,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/dataplane"
 	"github.com/slim-cp/slim-cp/internal/sidecar"
+	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 )
 
 const sidecarAddress = "sidecar"
@@ -155,6 +156,22 @@ func (w *World) HasSidecar(node *dataplane.Node) bool { return w.sidecars[node.I
 
 // SidecarStatus is that of a node's sidecar, which must run.
 func (w *World) SidecarStatus(node *dataplane.Node) sidecar.Status { return w.sidecarOf(node).Status() }
+
+// SidecarStream kills a node, and opens a stream to its sidecar on which a test speaks in its place.
+func (w *World) SidecarStream(node *dataplane.Node) controllerpb.ControllerService_OpenControlChannelClient {
+	w.t.Helper()
+	node.Kill()
+	connection, err := grpc.NewClient("passthrough:///"+sidecarAddress, grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithContextDialer(w.sidecars[node.ID()].accept))
+	if err != nil {
+		w.t.Fatal(err)
+	}
+	w.t.Cleanup(func() { _ = connection.Close() })
+	stream, err := controllerpb.NewControllerServiceClient(connection).OpenControlChannel(w.t.Context())
+	if err != nil {
+		w.t.Fatal(err)
+	}
+	return stream
+}
 
 // KillSidecar ends a node's sidecar, if one runs, as SIGKILL does.
 func (w *World) KillSidecar(node *dataplane.Node) {

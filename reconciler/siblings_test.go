@@ -458,3 +458,32 @@ func TestARouteToAnEndedInstanceOfAHeldSiblingIsReported(t *testing.T) {
 		}
 	})
 }
+
+// The restart of a/2 moves its link to a/3, and a/1 learns the link's names from that node. It keeps
+// them when a/3 stops in its turn, unless a drain has taken them away first.
+func TestARestartInOrderLeavesNoStaleRouteIfEachNodeIsDrainedFirst(t *testing.T) {
+	for drained, want := range map[bool]string{false: "a/1 keeps [b1] at [a/3]", true: ""} {
+		world.Run(t, noSweep(world.Options{}), func(t *testing.T, w *world.World) {
+			s := &sites{World: w}
+			staticGroup(w, "2", "1", "3")
+			s.drain("a/1")
+			w.Network.Node("a/3").Kill() // It returns as a peer that tells a/1 its names.
+			for _, id := range []string{"1", "3", "2", "3"} {
+				if node := w.Network.Node("a/" + id); node.Phase() == dataplane.Stopped {
+					w.Start(node)
+					continue
+				}
+				if drained {
+					s.drain("a/" + id)
+					pass(5 * time.Second)
+				}
+				restartInTurn(w, id)
+				if id != "1" {
+					s.undrain("a/" + id)
+				}
+			}
+			pass(lookBound)
+			keepSiblingFindings(t, w, time.Minute, want)
+		})
+	}
+}

@@ -227,13 +227,14 @@ linters:
             - github.com/slim-cp/slim-cp/caller
             - github.com/slim-cp/slim-cp/logging
             - github.com/slim-cp/slim-cp/keyring
+            - github.com/slim-cp/slim-cp/auth
             - github.com/slim-cp/slim-cp/watch
             - github.com/slim-cp/slim-cp/tracing
             - github.com/slim-cp/slim-cp/internal/nearest
             - github.com/slim-cp/slim-cp/internal/sidecar/note
             - github.com/slim-cp/slim-cp/internal/sleep
             - github.com/slim-cp/slim-cp/internal/shorten
-          deny: [{pkg: github.com/slim-cp/slim-cp, desc: "reconciler and northbound use southbound, cluster, keyring, watch, tracing, fsm, segmenttemplate, caller, budget, metrics, logging, internal/fleetdoc, internal/nearest, internal/shorten and proto only"}]
+          deny: [{pkg: github.com/slim-cp/slim-cp, desc: "reconciler and northbound use southbound, cluster, keyring, auth, watch, tracing, fsm, segmenttemplate, caller, budget, metrics, logging, internal/fleetdoc, internal/nearest, internal/shorten and proto only"}]
         console:
           list-mode: lax
           files: ["**/console/*.go", "!$test"]

@@ -39,6 +39,7 @@ func (a *applier) importDatabase(command *slimcppb.ImportDatabase) Result {
 	for _, secret := range command.GetSecrets() {
 		if !a.HasAPISecret(secret.GetGroup()) {
 			a.secrets.set(secretFromProto(secret, a.index()))
+			a.secretGiven(secret.GetGroup())
 		}
 	}
 	for _, segment := range command.GetSegments() {

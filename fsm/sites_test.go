@@ -229,3 +229,14 @@ func TestLockoutEndsWhenItsNodeRegisters(t *testing.T) {
 		t.Errorf("left are %v", list)
 	}
 }
+
+func TestImportedSecretEndsAnEvictionForLackOfOne(t *testing.T) {
+	h, database := newHistoryOf(t, SchemaVersion), testImport()
+	group := database.GetSecrets()[0].GetGroup()
+	h.requireSecret(group)
+	h.requireSecret("another")
+	before := h.view().Evicted(group, "1")
+	if h.must(importCommand(database)); !before || h.view().Evicted(group, "1") {
+		t.Errorf("evicted before the import: %t; after it: %t", before, h.view().Evicted(group, "1"))
+	}
+}

@@ -126,8 +126,10 @@ func (h *hardened) roles(t *testing.T) {
 		t.Cleanup(func() { _ = conn.Close() })
 		for _, method := range adminCalls(t) {
 			service := slimcppb.ClusterService_ServiceDesc.ServiceName
-			if slimcppb.File_proto_slimcp_v1_monitor_proto.Services().Get(0).Methods().ByName(protoreflect.Name(method)) != nil {
-				service = slimcppb.MonitorService_ServiceDesc.ServiceName
+			for _, file := range []protoreflect.FileDescriptor{slimcppb.File_proto_slimcp_v1_monitor_proto, slimcppb.File_proto_slimcp_v1_site_proto} {
+				if other := file.Services().Get(0); other.Methods().ByName(protoreflect.Name(method)) != nil {
+					service = string(other.FullName())
+				}
 			}
 			stream, err := open(t.Context(), conn, "/"+service+"/"+method, []byte{0xff})
 			if err == nil {

@@ -8,6 +8,8 @@ import (
 	"log"
 	"os"
 	"os/signal"
+	"slices"
+	"strings"
 	"syscall"
 	"time"
 
@@ -70,7 +72,25 @@ func newRoot() *cobra.Command {
 		Offline: []*cobra.Command{newRecover()},
 	})...)
 	operator.AddVersion(root, versionText())
+	groupCommands(root)
 	return root
+}
+
+// groupCommands sorts the help by task, as the README sorts the pages.
+func groupCommands(root *cobra.Command) {
+	for _, group := range [][2]string{
+		{"Start", "dev serve import"},
+		{"Sites and tenants", "group invitation eviction node sidecar topology link segment"},
+		{"Find out whether messages arrive", "status ping explain events name route connection"},
+		{"Run the cluster", "cluster snapshot config context whoami audit monitor log-level debug"},
+	} {
+		root.AddGroup(&cobra.Group{ID: group[0], Title: group[0] + ":"})
+		for _, command := range root.Commands() {
+			if slices.Contains(strings.Fields(group[1]), command.Name()) {
+				command.GroupID = group[0]
+			}
+		}
+	}
 }
 
 func newServe() *cobra.Command {

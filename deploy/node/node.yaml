@@ -11,7 +11,7 @@ services:
           tls: {insecure: true}
           keepalive: {time: 5s, timeout: 5s}
         # Other groups connect here. Without a keepalive, the node keeps a silent link
-        # for 140 s, and with it the routes that it cannot delete.
+        # for minutes, and with it the routes that it cannot delete.
         - endpoint: "0.0.0.0:46358"
           tls: {source: {type: file, cert: /etc/slim/node.pem, key: /etc/slim/node.key}}
           keepalive: {time: 5s, timeout: 5s}

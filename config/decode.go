@@ -24,6 +24,8 @@ const (
 
 // decoder collects what there is to say about one file.
 type decoder struct {
+	hasSection bool // The file has some key that a configuration has at its top.
+
 	file     string
 	spelled  map[*yaml.Node]string // see resolver
 	problems []Problem

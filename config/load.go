@@ -25,6 +25,21 @@ func LoadContext(ctx context.Context, path string) (*Config, error) {
 	return parse(path, data, systemSources(ctx))
 }
 
+// LoadNotBlank is LoadContext that refuses a file without any key that it knows. Such a file stands
+// for all defaults, but it is more likely what a failed program has left, or another kind of document.
+func LoadNotBlank(ctx context.Context, path string) (*Config, error) {
+	data, err := input.Read(ctx, path, input.Configuration)
+	if err != nil {
+		return nil, fmt.Errorf("failed to read config file: %w", err)
+	}
+	d := newDecoder(path)
+	config, err := d.parse(data, systemSources(ctx))
+	if err == nil && !d.hasSection {
+		return nil, fmt.Errorf(`%s is no fleet configuration: it has no section such as topology or names. "topology show" without -o prints one; "topology: {}" stands for all defaults`, path)
+	}
+	return config, err
+}
+
 // Parse reads a configuration from the content of a file. The name is that of
 // the file, for messages. It reads the environment and the files that
 // references name. The error is Errors.

@@ -10,7 +10,7 @@ const defaultHold = 24 * time.Hour
 
 // config decodes the top level of a file.
 func (v value) config(c *Config) {
-	found := v.object(fields{
+	sections := fields{
 		"northbound":              listeners(&c.Northbound, rolesOfCallers),
 		"southbound":              listeners(&c.Southbound, nil),
 		"reconciler":              optional(reconciler(&c.Reconciler)),
@@ -25,7 +25,11 @@ func (v value) config(c *Config) {
 		"audit":                   optional(audit(&c.Audit)),
 		"encryption":              encryption(&c.EncryptionKeys),
 		"admin":                   optional(admin(&c.Admin)),
-	})
+	}
+	found := v.object(sections)
+	for key := range sections {
+		v.hasSection = v.hasSection || found.has(key)
+	}
 	found.checkDatabase(c.Cluster, c.Database)
 	if found.has("names") && len(c.Names.Rules) > 0 && c.RegistrationAuth.Type == RegistrationNone {
 		found.keys["names"].warn("rules without topology.registration_auth: a node names its own group, so it can pass for the owner")

@@ -19,11 +19,16 @@ var (
 	ErrUnknownSegment = errors.New("no such segment")
 	ErrDefaultSegment = errors.New("the default segment cannot be removed; remove its links instead")
 	ErrUnknownEdge    = errors.New("no such link in the segment")
+	// ErrFleetChanged refuses a change that was made to an older fleet configuration.
+	ErrFleetChanged = errors.New("the fleet configuration has changed since that index: read it again, and repeat your change")
 )
 
 // setFleetConfig replaces the fleet configuration, and notes what the file of the
 // replica that presents it says (protocol T1, T2).
 func (a *applier) setFleetConfig(command *slimcppb.SetFleetConfig) Result {
+	if read := command.GetIfIndex(); a.witnesses() && read != 0 && read != a.meta.FleetRevision {
+		return Result{Err: ErrFleetChanged}
+	}
 	if err := a.acceptRendered(command.GetConfig(), command.GetRendered()); err != nil {
 		return Result{Err: err}
 	}

@@ -56,6 +56,7 @@ func errorNames() []errorName {
 		{"connected", ErrConnected},
 		{"unknown_group", ErrUnknownGroup},
 		{"evicted", ErrEvicted},
+		{"fleet_changed", ErrFleetChanged},
 		{"invitation", ErrInvitation},
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/fleetdoc"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -107,11 +108,9 @@ func unlessRepeated(ctx context.Context, view *fsm.View, refused error) error {
 
 // leftOfGroup says what forgetting a group does not remove.
 func leftOfGroup(view *fsm.View, group string) (notes []string) {
-	named := func(adjacency *slimcppb.Adjacency) bool {
-		return adjacency.GetGroup() == group || slices.Contains(adjacency.GetNeighbors(), group)
-	}
-	if slices.ContainsFunc(view.Fleet().GetTopology().GetSegments(), func(s *slimcppb.Segment) bool { return slices.ContainsFunc(s.GetLinks(), named) }) {
-		notes = append(notes, fmt.Sprintf(`the topology's file still names group %s, so "status" warns of it: remove it there and run "slim-cp topology apply"`, group))
+	withoutSecrets := &slimcppb.FleetConfig{Topology: view.Fleet().GetTopology(), Names: view.Fleet().GetNames(), GroupConnections: view.Fleet().GetGroupConnections()}
+	if fleetdoc.NamedGroups(withoutSecrets, nil)[group] {
+		notes = append(notes, fmt.Sprintf(`the topology's file still names group %s, in a link, a rule or a setting: remove it there and run "slim-cp topology apply"`, group))
 	}
 	if slices.Contains(view.SecretGroups(), group) {
 		notes = append(notes, fmt.Sprintf("group %s keeps its registration secret, so its nodes can still register", group))

@@ -97,6 +97,7 @@ func codeOf(err error) codes.Code {
 		{fsm.ErrUnknownNode, codes.NotFound},
 		{fsm.ErrUnknownGroup, codes.NotFound},
 		{fsm.ErrConnected, codes.FailedPrecondition},
+		{fsm.ErrFleetChanged, codes.FailedPrecondition},
 		{errNoPing, codes.FailedPrecondition},
 		{errNotConnected, codes.Unavailable},
 		{errNoAnswer, codes.Unavailable},

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/fleetdoc"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -217,7 +218,8 @@ func (e *explainer) ruleWarnings() []string {
 	for refusal := range e.view.Refusals() {
 		lines = append(lines, e.warning(slimcppb.Reason_REASON_NAME_REFUSED, refusal.String(), refusal.Announcer.Group))
 	}
-	return append(bounded(lines, maxNamed), e.warnings(slimcppb.Reason_REASON_RULES_UNPROTECTED, unprotectedRules(e.view.Fleet()))...)
+	return append(bounded(lines, maxNamed), e.warnings(slimcppb.Reason_REASON_RULES_UNPROTECTED,
+		append(unprotectedRules(e.view.Fleet()), fleetdoc.MissedRules(e.view, e.view.Fleet().GetNames())...))...)
 }
 
 // unprotectedRules has a line if there are rules for names, and nodes need not prove their group.

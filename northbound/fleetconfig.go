@@ -8,12 +8,17 @@ import (
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
 
+	"github.com/slim-cp/slim-cp/cluster"
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/internal/fleetdoc"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/segmenttemplate"
 )
+
+// maxFleetBytes leaves a command room for its other fields.
+const maxFleetBytes = cluster.MaxCommandBytes - 512
 
 // ApplyFleetConfig makes a fleet configuration the active one (protocol T1, T2).
 // The document is complete: what it leaves out is not taken from the active one.
@@ -33,7 +38,7 @@ func (s *Service) ApplyFleetConfig(ctx context.Context, request *slimcppb.ApplyF
 	if request.GetForce() {
 		subject = append(subject, "force", true)
 	}
-	set := &slimcppb.SetFleetConfig{}
+	set := &slimcppb.SetFleetConfig{IfIndex: request.GetIfIndex()}
 	command := &slimcppb.Command{Payload: &slimcppb.Command_SetFleetConfig{SetFleetConfig: set}}
 	result, err := s.mutate(ctx, mutation{
 		action:  fleetdoc.Action,
@@ -41,7 +46,7 @@ func (s *Service) ApplyFleetConfig(ctx context.Context, request *slimcppb.ApplyF
 		refused: checkFleetConfig(wanted),
 		fresh:   true, // an older view may lack the nodes and links that would be lost
 		judge: func(view *fsm.View) error {
-			if err := checkRulesSchema(view, wanted); err != nil {
+			if err := checkSchema(view, wanted); err != nil {
 				return err
 			}
 			wanted, err := s.keyring.EncryptFleet(view, wanted)
@@ -53,15 +58,20 @@ func (s *Service) ApplyFleetConfig(ctx context.Context, request *slimcppb.ApplyF
 			if fleetdoc.Equal(view.Fleet(), wanted) && !again {
 				return errUnchanged
 			}
-			rendered, err := RenderSegments(ctx, view, wanted)
+			if read := request.GetIfIndex(); read != 0 && read != view.FleetRevision() {
+				return fsm.ErrFleetChanged
+			}
+			rendered, err := renderForLog(ctx, view, wanted)
 			if err != nil {
-				return argumentError("%v", err)
+				return err
 			}
 			set.Rendered = rendered
 			command.Schema, _ = fsm.FleetSchema(wanted)
 			change := view.FleetChange(wanted, rendered)
 			response.Changed, response.Keys = true, fleetdoc.Compare(view.Fleet(), wanted)
-			command.Caller.Subject = subjectText(subject) + fleetdoc.Summary(response.GetKeys())
+			if summary := fleetdoc.Summary(response.GetKeys()); proto.Size(set)+len(summary) <= maxFleetBytes {
+				command.Caller.Subject = subjectText(subject) + summary
+			}
 			response.Changes = append(change.Lines(), caseHints(view, wanted)...)
 			if losses := change.Losses(); len(losses) > 0 && view.FleetRevision() > 0 && !request.GetForce() {
 				return &refusal{text: "it needs --force: " + strings.Join(losses, "; "), cause: errNeedsForce}
@@ -87,14 +97,14 @@ func (s *Service) PreviewFleetConfig(ctx context.Context, request *slimcppb.Prev
 	if wanted, err = s.keyring.EncryptFleet(view, wanted); err != nil {
 		return nil, s.statusOf(err)
 	}
-	if err := checkRulesSchema(view, wanted); err != nil {
+	if err := checkSchema(view, wanted); err != nil {
 		return nil, s.statusOf(err)
 	}
 	response := &slimcppb.PreviewFleetConfigResponse{Index: view.Index()}
 	rendered := view.Rendered()
 	if !fleetdoc.Equal(view.Fleet(), wanted) {
-		if rendered, err = RenderSegments(ctx, view, wanted); err != nil {
-			return nil, s.statusOf(argumentError("%v", err))
+		if rendered, err = renderForLog(ctx, view, wanted); err != nil {
+			return nil, s.statusOf(err)
 		}
 		change := view.FleetChange(wanted, rendered)
 		response.Changed, response.Keys = true, fleetdoc.Compare(view.Fleet(), wanted)
@@ -119,6 +129,19 @@ func (s *Service) GetFleetConfig(ctx context.Context, _ *slimcppb.GetFleetConfig
 		return nil, status.Error(codes.Unavailable, "no replica has submitted a fleet configuration yet")
 	}
 	return fleetdoc.Show(view), nil
+}
+
+// renderForLog is RenderSegments that also refuses what the log would not take, so that a preview
+// fails where the change would.
+func renderForLog(ctx context.Context, view *fsm.View, wanted *slimcppb.FleetConfig) (*slimcppb.RenderedSegments, error) {
+	rendered, err := RenderSegments(ctx, view, wanted)
+	if size := proto.Size(wanted) + proto.Size(rendered); err == nil && size > maxFleetBytes {
+		err = fmt.Errorf("the fleet configuration has %d bytes: accepted are %d", size, maxFleetBytes)
+	}
+	if err != nil {
+		return nil, argumentError("%v", err)
+	}
+	return rendered, nil
 }
 
 // RenderSegments renders the template of a document, if it has one, for the groups that
@@ -166,10 +189,10 @@ func checkFleetConfig(config *slimcppb.FleetConfig) error {
 	return nil
 }
 
-// checkRulesSchema refuses rules for names that the cluster would not enforce yet.
-func checkRulesSchema(view *fsm.View, config *slimcppb.FleetConfig) error {
-	if config.GetNames() != nil && view.ActiveSchema() < fsm.FlowSchema {
-		return &refusal{text: fmt.Sprintf("names needs schema %d: run slim-cp cluster finalize-upgrade first", fsm.FlowSchema), cause: fsm.ErrInactiveSchema}
+// checkSchema refuses keys that the cluster would not act on yet.
+func checkSchema(view *fsm.View, config *slimcppb.FleetConfig) error {
+	if schema, key := fsm.FleetSchema(config); view.ActiveSchema() < schema {
+		return &refusal{text: fmt.Sprintf("%s needs schema %d: run slim-cp cluster finalize-upgrade first", key, schema), cause: fsm.ErrInactiveSchema}
 	}
 	return nil
 }

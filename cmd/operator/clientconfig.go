@@ -124,6 +124,12 @@ func readSettings(command *cobra.Command) (path string, document *yaml.Node, err
 }
 
 func change(command *cobra.Command, set func(*yaml.Node, []string) error, values []string) error {
+	path, _ := settingsPath(command)
+	unlock, err := lockFolderOf(command.Context(), path)
+	if err != nil {
+		return err
+	}
+	defer unlock()
 	path, document, err := readSettings(command)
 	if err != nil {
 		return err

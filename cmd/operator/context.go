@@ -83,7 +83,7 @@ func addContext(command *cobra.Command, name string, saved savedContext) error {
 	}
 	saved.resolvePaths(here)
 	outcome := "added"
-	err = changeContexts(func(file *contextsFile) error {
+	err = changeContexts(command.Context(), func(file *contextsFile) error {
 		if _, found := file.Contexts[name]; found {
 			outcome = "replaced"
 		} else if len(file.Contexts) == 0 {
@@ -99,7 +99,7 @@ func addContext(command *cobra.Command, name string, saved savedContext) error {
 }
 
 func (t *tree) useContext(command *cobra.Command, name string) error {
-	err := changeContexts(func(file *contextsFile) error {
+	err := changeContexts(command.Context(), func(file *contextsFile) error {
 		file.Current = name
 		_, err := file.find(name)
 		return err
@@ -117,7 +117,7 @@ func (t *tree) useContext(command *cobra.Command, name string) error {
 
 func removeContext(command *cobra.Command, args []string) error {
 	name := args[0]
-	err := changeContexts(func(file *contextsFile) error {
+	err := changeContexts(command.Context(), func(file *contextsFile) error {
 		_, err := file.find(name)
 		delete(file.Contexts, name)
 		if file.Current == name {

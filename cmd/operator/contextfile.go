@@ -43,12 +43,16 @@ type savedContext struct {
 	} `yaml:"tls,omitempty"`
 }
 
+func contextsPath() string {
+	if folder, err := os.UserConfigDir(); err == nil && os.Getenv(contextsVariable) == "" {
+		return filepath.Join(folder, "slim-cp", "contexts.yaml")
+	}
+	return os.Getenv(contextsVariable)
+}
+
 // readContexts reads the file. Without one there are no contexts.
 func readContexts() (contextsFile, error) {
-	contexts := contextsFile{path: os.Getenv(contextsVariable)}
-	if folder, err := os.UserConfigDir(); err == nil && contexts.path == "" {
-		contexts.path = filepath.Join(folder, "slim-cp", "contexts.yaml")
-	}
+	contexts := contextsFile{path: contextsPath()}
 	document, err := readYAML(context.Background(), contexts.path)
 	switch {
 	case err != nil && !errors.Is(err, fs.ErrNotExist):
@@ -111,13 +115,18 @@ func checkKeys(node *yaml.Node, of reflect.Type) error {
 }
 
 // changeContexts reads the file, and replaces it by what change makes of it.
-func changeContexts(change func(*contextsFile) error) error {
-	file, err := readContexts()
+func changeContexts(ctx context.Context, change func(*contextsFile) error) error {
+	if contextsPath() == "" {
+		return errors.New("there is no place for contexts: set HOME or " + contextsVariable)
+	}
+	unlock, err := lockFolderOf(ctx, contextsPath())
 	if err != nil {
 		return err
 	}
-	if file.path == "" {
-		return errors.New("there is no place for contexts: set HOME or " + contextsVariable)
+	defer unlock()
+	file, err := readContexts()
+	if err != nil {
+		return err
 	}
 	if file.Contexts == nil {
 		file.Contexts = map[string]savedContext{}

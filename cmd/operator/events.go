@@ -107,6 +107,9 @@ func (t *tree) listEvents(command *cobra.Command, request *slimcppb.ListEventsRe
 	heading := counted(len(events), "event")
 	if kept := answer.GetKeptSinceUnixNanos(); kept > request.GetSinceUnixNanos() {
 		heading += "; this replica has none from before " + nanosText(kept)
+		if !t.format.forPeople() {
+			warn(command, "this replica has no events from before "+nanosText(kept))
+		}
 	}
 	return t.print(command, listing{
 		heading: heading,

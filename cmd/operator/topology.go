@@ -22,6 +22,7 @@ import (
 type topologyApply struct {
 	file                    string
 	force, dryRun, exitCode bool
+	ifIndex                 uint64
 }
 
 func (t *tree) topologyCommand() *cobra.Command {
@@ -45,6 +46,7 @@ func (t *tree) topologyCommand() *cobra.Command {
 	apply.Flags().BoolVar(&flags.force, "force", false, "also end authentication, remove the topology, most links or all rules, and refuse most announcements")
 	apply.Flags().BoolVar(&flags.dryRun, "dry-run", false, "only print what would change; exit code 1 if that needs --force")
 	apply.Flags().BoolVar(&flags.exitCode, "exit-code", false, "with --dry-run: exit code 4 if anything would change")
+	apply.Flags().Uint64Var(&flags.ifIndex, "if-index", 0, "refuse unless the active configuration is still of this `index`, which \"topology show -o json\" prints")
 	show := &cobra.Command{
 		Use:   "show",
 		Short: "Print the active fleet configuration as a file",
@@ -82,6 +84,14 @@ func (t *tree) applyTopology(command *cobra.Command, flags topologyApply) error 
 		return err
 	}
 	warn(command, warnings...)
+	if command.Flags().Changed("if-index") { // A dry run, and an older replica, would not look at it.
+		active, err := fetch(t, command, "show the fleet configuration", &slimcppb.GetFleetConfigRequest{}, client.GetFleetConfig)
+		if err != nil {
+			return err
+		} else if active.GetIndex() != flags.ifIndex {
+			return fmt.Errorf("--if-index %d: the fleet configuration has changed at index %d: read it again, and repeat your change", flags.ifIndex, active.GetIndex())
+		}
+	}
 	preview, err := t.previewTopology(command, flags, wanted)
 	if err != nil || flags.dryRun {
 		return err
@@ -89,7 +99,7 @@ func (t *tree) applyTopology(command *cobra.Command, flags topologyApply) error 
 	if changes := changeLines(preview); t.format.forPeople() && len(changes) > 0 {
 		fmt.Fprint(command.OutOrStdout(), indented("Fleet configuration changes:", changes))
 	}
-	answer, err := submit(t, command, "apply "+flags.file, &slimcppb.ApplyFleetConfigRequest{Config: wanted, Force: flags.force}, client.ApplyFleetConfig)
+	answer, err := submit(t, command, "apply "+flags.file, &slimcppb.ApplyFleetConfigRequest{Config: wanted, Force: flags.force, IfIndex: flags.ifIndex}, client.ApplyFleetConfig)
 	if err != nil {
 		return err
 	}

@@ -77,7 +77,11 @@ func checkDev(command *cobra.Command, options dev.Options) error {
 
 func runDev(command *cobra.Command, options dev.Options) error {
 	// A terminal that closes, or a reader that goes away, must not keep it from cleaning up.
-	ctx, stop := signal.NotifyContext(command.Context(), syscall.SIGHUP)
+	signals := []os.Signal{syscall.SIGTERM}
+	if !signal.Ignored(syscall.SIGHUP) { // nohup ignores it.
+		signals = append(signals, syscall.SIGHUP)
+	}
+	ctx, stop := signal.NotifyContext(command.Context(), signals...)
 	defer stop()
 	signal.Ignore(syscall.SIGPIPE)
 	options.Ended = func(replica, how string) {

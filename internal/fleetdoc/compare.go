@@ -168,14 +168,14 @@ func CutSummary(subject string) (head string, lines []string) {
 // Warnings says what is probably not meant in a fleet configuration that is to become the
 // active one. rendered is what its template makes, if it has one.
 func Warnings(view *fsm.View, wanted *slimcppb.FleetConfig, rendered *slimcppb.RenderedSegments) []string {
-	var warnings []string
+	warnings := MissedRules(view, wanted.GetNames())
 	active, next, defaults := sections(orDefaults(view.Fleet())), sections(wanted), sections(Defaults())
 	for _, name := range slices.Sorted(maps.Keys(active)) {
 		if active[name] != defaults[name] && next[name] == defaults[name] {
 			warnings = append(warnings, name+" would fall back to its defaults: the file replaces the whole fleet configuration")
 		}
 	}
-	groups := namedGroups(wanted, rendered)
+	groups := NamedGroups(wanted, rendered)
 	var known []string
 	for group := range view.Groups() {
 		delete(groups, group.Name)
@@ -209,7 +209,7 @@ func sections(fleet *slimcppb.FleetConfig) map[string]string {
 	return texts
 }
 
-func namedGroups(fleet *slimcppb.FleetConfig, rendered *slimcppb.RenderedSegments) map[string]bool {
+func NamedGroups(fleet *slimcppb.FleetConfig, rendered *slimcppb.RenderedSegments) map[string]bool {
 	groups := map[string]bool{}
 	add := func(names ...string) {
 		for _, name := range names {

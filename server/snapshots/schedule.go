@@ -27,9 +27,11 @@ import (
 const (
 	// snapshotTimeout bounds one scheduled snapshot.
 	snapshotTimeout = 10 * time.Minute
-	snapshotPrefix  = "slim-cp-"
-	savedTime       = "20060102T150405Z" // follows it
-	snapshotSuffix  = ".snapshot"
+	// startDelay gives a replica that has just started the time to find its leader.
+	startDelay     = time.Minute
+	snapshotPrefix = "slim-cp-"
+	savedTime      = "20060102T150405Z" // follows it
+	snapshotSuffix = ".snapshot"
 )
 
 // Schedule saves the state again and again, on every replica: the machine with the
@@ -41,6 +43,7 @@ type Schedule struct {
 	logger   hclog.Logger
 	now      func() time.Time
 	counters counters
+	clusters map[string]string // It holds the cluster of each file that was read, by the file's name.
 
 	// The file that this process saved last, and the hash of its content.
 	last struct {
@@ -66,8 +69,13 @@ func (s *Schedule) Run(ctx context.Context) {
 		return
 	}
 	s.removeLeftovers()
-	s.counters.saved(s.newest())
-	sleep.Every(ctx, s.settings.Interval, func() {
+	newest, interval := s.newest(), s.settings.Interval
+	s.counters.saved(newest)
+	// The interval counts from the newest file, so that restarts do not put the next one off.
+	for wait := min(max(newest.Add(interval).Sub(s.now()), startDelay), interval); sleep.For(ctx, wait); wait = interval {
+		if s.view().ClusterID() == "" {
+			continue // There is nothing to save before the replica is a member.
+		}
 		err := s.once(ctx)
 		if ctx.Err() == nil {
 			s.counters.note(err, s.now())
@@ -79,7 +87,7 @@ func (s *Schedule) Run(ctx context.Context) {
 		default:
 			s.logger.Error("scheduled snapshot failed: check the directory and its disk", "path", s.settings.Path, "error", err)
 		}
-	})
+	}
 }
 
 // once saves the state if it says anything else than the file that was saved last, and
@@ -129,6 +137,7 @@ func (s *Schedule) prune(written string) error {
 		if err := os.Remove(filepath.Join(s.settings.Path, old)); err != nil {
 			return err
 		}
+		delete(s.clusters, old)
 		excess--
 	}
 	return nil
@@ -176,15 +185,30 @@ func (s *Schedule) newest() time.Time {
 	return at
 }
 
-// files returns the names of the scheduled snapshots, the oldest state first.
+// foreign reports whether a file is, or may be, of another cluster that used the directory before.
+func (s *Schedule) foreign(entry os.DirEntry) bool {
+	if info, err := entry.Info(); err == nil && info.Size() == 0 {
+		return false
+	}
+	if _, known := s.clusters[entry.Name()]; !known {
+		info, _ := snapshotfile.Inspect(filepath.Join(s.settings.Path, entry.Name())) // One that cannot be read stays.
+		s.clusters[entry.Name()] = info.ClusterID
+	}
+	return s.clusters[entry.Name()] != s.view().ClusterID()
+}
+
+// files returns the names of this cluster's scheduled snapshots, the oldest state first.
 func (s *Schedule) files() ([]string, error) {
 	entries, err := os.ReadDir(s.settings.Path)
 	if err != nil {
 		return nil, err
 	}
+	if s.clusters == nil {
+		s.clusters = map[string]string{}
+	}
 	var names []string
 	for _, entry := range entries {
-		if savedName.MatchString(entry.Name()) {
+		if savedName.MatchString(entry.Name()) && !s.foreign(entry) {
 			names = append(names, entry.Name())
 		}
 	}

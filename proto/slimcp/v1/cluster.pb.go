@@ -997,7 +997,9 @@ type ApplyFleetConfigRequest struct {
 	Config *FleetConfig           `protobuf:"bytes,1,opt,name=config,proto3" json:"config,omitempty"`
 	// Also what a document must not take away by accident: the authentication of
 	// groups that have nodes, the whole topology, most links.
-	Force         bool `protobuf:"varint,2,opt,name=force,proto3" json:"force,omitempty"`
+	Force bool `protobuf:"varint,2,opt,name=force,proto3" json:"force,omitempty"`
+	// Unless it is 0, the active configuration must be of this index, as GetFleetConfig gave it.
+	IfIndex       uint64 `protobuf:"varint,3,opt,name=if_index,json=ifIndex,proto3" json:"if_index,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1044,6 +1046,13 @@ func (x *ApplyFleetConfigRequest) GetForce() bool {
 		return x.Force
 	}
 	return false
+}
+
+func (x *ApplyFleetConfigRequest) GetIfIndex() uint64 {
+	if x != nil {
+		return x.IfIndex
+	}
+	return 0
 }
 
 type ApplyFleetConfigResponse struct {
@@ -3160,10 +3169,11 @@ const file_proto_slimcp_v1_cluster_proto_rawDesc = "" +
 	"\x0e_waiting_pairsB\n" +
 	"\n" +
 	"\b_summaryB\r\n" +
-	"\v_held_nodes\"_\n" +
+	"\v_held_nodes\"z\n" +
 	"\x17ApplyFleetConfigRequest\x12.\n" +
 	"\x06config\x18\x01 \x01(\v2\x16.slimcp.v1.FleetConfigR\x06config\x12\x14\n" +
-	"\x05force\x18\x02 \x01(\bR\x05force\"\x8e\x01\n" +
+	"\x05force\x18\x02 \x01(\bR\x05force\x12\x19\n" +
+	"\bif_index\x18\x03 \x01(\x04R\aifIndex\"\x8e\x01\n" +
 	"\x18ApplyFleetConfigResponse\x12\x18\n" +
 	"\achanged\x18\x01 \x01(\bR\achanged\x12\x14\n" +
 	"\x05index\x18\x02 \x01(\x04R\x05index\x12\x18\n" +

@@ -2911,7 +2911,9 @@ type SetFleetConfig struct {
 	ReplicaId   string `protobuf:"bytes,2,opt,name=replica_id,json=replicaId,proto3" json:"replica_id,omitempty"`
 	Fingerprint []byte `protobuf:"bytes,3,opt,name=fingerprint,proto3" json:"fingerprint,omitempty"`
 	// With a template: what it was rendered to for the present groups. Needs schema 2.
-	Rendered      *RenderedSegments `protobuf:"bytes,8,opt,name=rendered,proto3" json:"rendered,omitempty"`
+	Rendered *RenderedSegments `protobuf:"bytes,8,opt,name=rendered,proto3" json:"rendered,omitempty"`
+	// Unless it is 0, the active configuration must be of this index. Schema 6.
+	IfIndex       uint64 `protobuf:"varint,9,opt,name=if_index,json=ifIndex,proto3" json:"if_index,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2972,6 +2974,13 @@ func (x *SetFleetConfig) GetRendered() *RenderedSegments {
 		return x.Rendered
 	}
 	return nil
+}
+
+func (x *SetFleetConfig) GetIfIndex() uint64 {
+	if x != nil {
+		return x.IfIndex
+	}
+	return 0
 }
 
 // InitCluster is the first command of a cluster's life.
@@ -4719,13 +4728,14 @@ const file_proto_slimcp_v1_entry_proto_rawDesc = "" +
 	"\x04term\x18\x01 \x01(\x04R\x04term\x12\x1d\n" +
 	"\n" +
 	"replica_id\x18\x02 \x01(\tR\treplicaId\x12\x17\n" +
-	"\aboot_id\x18\x03 \x01(\tR\x06bootId\"\xba\x01\n" +
+	"\aboot_id\x18\x03 \x01(\tR\x06bootId\"\xd5\x01\n" +
 	"\x0eSetFleetConfig\x12.\n" +
 	"\x06config\x18\x01 \x01(\v2\x16.slimcp.v1.FleetConfigR\x06config\x12\x1d\n" +
 	"\n" +
 	"replica_id\x18\x02 \x01(\tR\treplicaId\x12 \n" +
 	"\vfingerprint\x18\x03 \x01(\fR\vfingerprint\x127\n" +
-	"\brendered\x18\b \x01(\v2\x1b.slimcp.v1.RenderedSegmentsR\brendered\"x\n" +
+	"\brendered\x18\b \x01(\v2\x1b.slimcp.v1.RenderedSegmentsR\brendered\x12\x19\n" +
+	"\bif_index\x18\t \x01(\x04R\aifIndex\"x\n" +
 	"\vInitCluster\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12#\n" +

@@ -1,0 +1,41 @@
+package operator
+
+import (
+	"fmt"
+	"strings"
+	"sync"
+	"testing"
+)
+
+func TestApplyRefusesWhatIsNoFleetConfiguration(t *testing.T) {
+	isolate(t)
+	s := &stub{}
+	address := serve(t, s)
+	for _, text := range []string{"", "# nothing\n", "---\n", "{}", "config: {topology: {}}\nindex: 7\n", "apiVersion: v1\nkind: ConfigMap\n"} {
+		if got := runWith(t, text, Options{Dialect: SlimCP}, "topology", "apply", "-", "--force", "--server", address); got.code == ExitDone || s.calls() > 0 {
+			t.Errorf("%q: exit code %d after %d calls: %s", text, got.code, s.calls(), got.stderr)
+		}
+	}
+	if got := runWith(t, "topology: {}", Options{Dialect: SlimCP}, "topology", "apply", "-", "--server", address); got.code != ExitDone {
+		t.Error(got.stderr)
+	}
+}
+
+func TestContextsThatAreAddedAtOnceAllStay(t *testing.T) {
+	isolate(t)
+	var adding sync.WaitGroup
+	for i := range 12 {
+		adding.Go(func() {
+			if err := changeContexts(t.Context(), func(file *contextsFile) error {
+				file.Contexts[fmt.Sprint("c", i)] = savedContext{Server: "127.0.0.1:1"}
+				return nil
+			}); err != nil {
+				t.Error(err)
+			}
+		})
+	}
+	adding.Wait()
+	if got := run(t, Options{Dialect: SlimCP}, "context", "list", "-o", "name"); strings.Count(got.stdout, "\n") != 12 {
+		t.Error(got.stdout)
+	}
+}

@@ -1,0 +1,73 @@
+package fleetdoc
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/slim-cp/slim-cp/config"
+	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/namerules"
+	"github.com/slim-cp/slim-cp/internal/nearest"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+)
+
+// MissedRules names the rules that match no announced name, but nearly match one that no other rule
+// protects. Such a rule fails open: with Acme/Pay/*, anybody may announce acme/pay/ledger.
+func MissedRules(view *fsm.View, rules *slimcppb.NameRules) (warnings []string) {
+	set, _ := namerules.Compile(rules, func(string) error { return nil }) // Others report the problems.
+	if set == nil {
+		return nil
+	}
+	used, open := map[string]bool{}, map[[3]string]bool{}
+	for record := range view.Names() {
+		name := record.Name
+		rule := set.Find(name.C0, name.C1, name.C2)
+		if rule != nil {
+			used[rule.Match] = true
+		}
+		if rule == nil || rule.Match == "*/*/*" {
+			open[[3]string{name.C0, name.C1, name.C2}] = true
+		}
+	}
+	byShape, tried := map[[3]bool]map[string]string{}, 0
+	for _, rule := range rules.GetRules() {
+		match, parts := rule.GetMatch(), strings.Split(rule.GetMatch(), "/")
+		if used[match] || len(parts) != 3 || len(open) == 0 || len(warnings) == maxWarned {
+			continue
+		}
+		shape := [3]bool{parts[0] == "*" || parts[0] == config.GroupTemplate, parts[1] == "*", parts[2] == "*"}
+		if byShape[shape] == nil {
+			byShape[shape] = patternsOf(open, shape)
+		}
+		own := patternOf([3]string(parts), shape)
+		meant := byShape[shape][strings.ToLower(own)]
+		if tried++; meant == "" && tried <= maxWarned { // The search for a typing error reads all names.
+			meant = nearest.Match(own, slices.Values(slices.Sorted(maps.Values(byShape[shape]))))
+		}
+		if meant != "" && meant != own {
+			warnings = append(warnings, fmt.Sprintf("rule %s matches no name, and no rule protects %.300q: did you mean that?", match, meant))
+		}
+	}
+	return warnings
+}
+
+// patternsOf returns the patterns of one shape that would match some names, by their lower case.
+func patternsOf(names map[[3]string]bool, wild [3]bool) map[string]string {
+	patterns := map[string]string{}
+	for name := range names {
+		pattern := patternOf(name, wild)
+		patterns[strings.ToLower(pattern)] = max(pattern, patterns[strings.ToLower(pattern)])
+	}
+	return patterns
+}
+
+func patternOf(name [3]string, wild [3]bool) string {
+	for i := range name {
+		if wild[i] {
+			name[i] = "*"
+		}
+	}
+	return strings.Join(name[:], "/")
+}

@@ -1,0 +1,70 @@
+package snapshots
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/slim-cp/slim-cp/config"
+	"github.com/slim-cp/slim-cp/fsm"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+)
+
+// busyCluster is a replica whose state differs at each save.
+type busyCluster struct{ *fsm.Store }
+
+func newBusyCluster(id string) busyCluster {
+	c := busyCluster{fsm.New()}
+	c.apply(&slimcppb.Command{Payload: &slimcppb.Command_InitCluster{InitCluster: &slimcppb.InitCluster{ClusterId: id, ActiveSchema: 2}}})
+	return c
+}
+
+func (c busyCluster) apply(command *slimcppb.Command) {
+	command.Generation, command.TimeUnixNanos = 1, time.Now().UnixNano()
+	c.Apply(c.View().Index()+1, 2, &slimcppb.Entry{Commands: []*slimcppb.Command{command}})
+}
+
+func (c busyCluster) SaveSnapshot(_ context.Context, w io.Writer) (fsm.SnapshotInfo, error) {
+	c.apply(&slimcppb.Command{Payload: &slimcppb.Command_AddSegment{AddSegment: &slimcppb.AddSegment{Name: fmt.Sprint("s", c.View().Index())}}})
+	return fsm.SnapshotInfo{}, c.View().Snapshot().Write(w)
+}
+
+// run lets a process live for a time, and returns how many files there are then.
+func (c busyCluster) run(t *testing.T, dir string, life time.Duration) int {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), life)
+	defer cancel()
+	NewSchedule(c, config.Snapshots{Path: dir, Interval: time.Hour, Retain: 3}, hclog.NewNullLogger()).Run(ctx)
+	files, err := os.ReadDir(dir)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return len(files)
+}
+
+func TestRestartsDoNotPutTheScheduleOff(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, dir := newBusyCluster("c"), t.TempDir()
+		for life, want := range []int{1, 1, 2, 2, 3} {
+			if got := c.run(t, dir, 25*time.Minute); got != want {
+				t.Fatalf("%d files after life %d, want %d", got, life+1, want)
+			}
+		}
+	})
+}
+
+func TestFilesOfAnotherClusterAreNeitherDeletedNorCounted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		dir := t.TempDir()
+		old := newBusyCluster("old").run(t, dir, 10*time.Hour)
+		if both := newBusyCluster("new").run(t, dir, 5*time.Hour); old != 3 || both != 6 {
+			t.Errorf("%d files of one cluster, and then %d of both", old, both)
+		}
+	})
+}

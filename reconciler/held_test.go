@@ -1,6 +1,7 @@
 package reconciler_test
 
 import (
+	"context"
 	"fmt"
 	"maps"
 	"slices"
@@ -394,4 +395,28 @@ func TestSidecarDoesNotRegisterANodeThatHasSaidGoodbye(t *testing.T) {
 			t.Errorf("the node is back while it stops: %+v", node)
 		}
 	})
+}
+
+// cutOffReplica reaches no other member.
+type cutOffReplica struct{ *world.Replica }
+
+func (cutOffReplica) LeaderElsewhere(context.Context) bool { return false }
+func (cutOffReplica) Corruption() string                   { return "" }
+
+// At a replica that is cut off, a sidecar would neither look for the majority nor count its hold.
+func TestSidecarsLeaveAReplicaWithoutALeader(t *testing.T) {
+	for schema, leave := range map[uint32]bool{fsm.FlowSchema: false, fsm.WitnessSchema: true} {
+		withHold(t, world.Options{Schema: schema}, func(t *testing.T, s *sites, a, _ *dataplane.Node) {
+			s.steady(func() {
+				ctx, cancel := context.WithTimeout(t.Context(), 25*time.Second)
+				defer cancel()
+				s.Resign()
+				s.Southbound().EndOrphaned(ctx, southbound.OrphanOptions{Leadership: cutOffReplica{s.Replica()}})
+				if status := s.SidecarStatus(a); (status.Failures > 0) != leave {
+					t.Errorf("under schema %d the sidecar is %+v", schema, status)
+				}
+				s.Lead()
+			}, "a/n", "b/n")
+		})
+	}
 }

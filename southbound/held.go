@@ -34,6 +34,13 @@ func sidecarOf(ctx context.Context, view *fsm.View) *sidecar {
 func (s *sidecar) continues() bool { return s != nil && s.continued }
 func (s *sidecar) lostNode() bool  { return s != nil && s.nodeGone.Load() }
 
+// carriesLinks reports whether the node would drop its links with the stream.
+func (st *stream) carriesLinks() bool {
+	st.mu.Lock()
+	defer st.mu.Unlock()
+	return st.sidecar == nil || st.sidecar.told == nil
+}
+
 // tellTerms tells a sidecar that it may hold its node, and for how long, unless it knows.
 func (st *stream) tellTerms() {
 	view := st.service.store.View()

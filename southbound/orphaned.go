@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"time"
 
@@ -48,8 +49,8 @@ type orphans struct {
 
 // EndOrphaned ends the streams of this replica when it has had no leader for a
 // while although others have one: their leader cannot reach these nodes. A replica
-// that reaches nobody keeps its streams (protocol D4). It returns when the context
-// ends.
+// that reaches nobody ends only those of sidecars that hold (protocol D4). It returns when
+// the context ends.
 func (s *Service) EndOrphaned(ctx context.Context, options OrphanOptions) {
 	options.Timeout = cmp.Or(options.Timeout, orphanTimeout)
 	options.Spread = cmp.Or(options.Spread, orphanSpread)
@@ -71,24 +72,25 @@ func (s *Service) EndOrphaned(ctx context.Context, options OrphanOptions) {
 			shed(ctx, streams, o.Spread, errCorrupt)
 			continue
 		}
-		if !o.orphaned(ctx) {
-			continue
+		if streams, reason = o.orphaned(ctx, streams); len(streams) > 0 {
+			o.Logger.Warn(reason, "streams", len(streams), "within", o.Spread)
+			o.shed(ctx, streams)
 		}
-		o.Logger.Warn("no leader is known here while others have one: ending the nodes' streams",
-			"streams", len(streams), "within", o.Spread)
-		o.shed(ctx, streams)
 	}
 }
 
-// orphaned reports whether this replica has been without a leader for too long.
-func (o *orphans) orphaned(ctx context.Context) bool {
+// orphaned returns the streams that end because this replica has been without a leader for too long.
+func (o *orphans) orphaned(ctx context.Context, streams []*stream) (ending []*stream, why string) {
 	known, since := o.Leadership.LeaderKnown()
 	if known || time.Since(since) < o.Timeout {
-		return false
+		return nil, ""
 	}
 	ctx, cancel := context.WithTimeout(ctx, elsewhereTimeout)
 	defer cancel()
-	return o.Leadership.LeaderElsewhere(ctx)
+	if o.Leadership.LeaderElsewhere(ctx) {
+		return streams, "no leader is known here while others have one: ending the nodes' streams"
+	}
+	return slices.DeleteFunc(streams, (*stream).carriesLinks), "no leader is known here: ending the sidecars' streams"
 }
 
 // shed ends the streams one after the other, until a leader is known again.

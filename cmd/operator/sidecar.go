@@ -8,6 +8,7 @@ import (
 	"os/signal"
 	"strings"
 	"syscall"
+	"time"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/spf13/cobra"
@@ -27,8 +28,9 @@ const defaultSidecarListen = "127.0.0.1:46360"
 type sidecarSettings struct {
 	path, server, dir, listen, admin string
 
-	text   []byte
-	issued credential.Issued
+	text    []byte
+	issued  credential.Issued
+	triedAt time.Time // It is when the last attempt to connect began.
 }
 
 // NewSidecarCommand builds "slim-cp sidecar". It is here because it reaches replicas as the other
@@ -110,6 +112,8 @@ func (s *sidecarSettings) read(ctx context.Context) (sidecarFile, []string, erro
 }
 
 func (s *sidecarSettings) connect(ctx context.Context, options ...grpc.DialOption) (*grpc.ClientConn, error) {
+	before := s.triedAt
+	s.triedAt = time.Now()
 	file, _, err := s.read(ctx)
 	if err != nil {
 		return nil, err
@@ -128,7 +132,7 @@ func (s *sidecarSettings) connect(ctx context.Context, options ...grpc.DialOptio
 	if replica.proxy != nil {
 		lookUp = nil
 	}
-	anyOf, err := sidecar.AnyOf(ctx, addresses, lookUp)
+	anyOf, err := sidecar.AnyOf(ctx, addresses, time.Since(before) < time.Minute, lookUp)
 	if err != nil {
 		return nil, err
 	}

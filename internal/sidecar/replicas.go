@@ -11,8 +11,9 @@ import (
 )
 
 const (
-	// lookupGrace is how long the other names may take once one is resolved.
-	lookupGrace = 200 * time.Millisecond
+	// Once one name is resolved, the others have lookupGrace. If that attempt fails, the next one is
+	// patient: the replica that lives may be the one whose name is slow.
+	lookupGrace, patientGrace = 200 * time.Millisecond, 8 * time.Second
 	// anyReplica has gRPC dial the addresses in a random order, one more every 250 ms, and use the
 	// first that answers. So the sidecars spread over the replicas, and a dead one costs little.
 	anyReplica = `{"loadBalancingConfig": [{"pick_first": {"shuffleAddressList": true}}]}`
@@ -20,7 +21,7 @@ const (
 
 // AnyOf returns the options with which a connection to a target of the scheme "dns" or "passthrough"
 // goes to any of the addresses instead. Each is HOST:PORT. Without lookUp a proxy resolves the names.
-func AnyOf(ctx context.Context, addresses []string, lookUp func(context.Context, string) ([]string, error)) ([]grpc.DialOption, error) {
+func AnyOf(ctx context.Context, addresses []string, patient bool, lookUp func(context.Context, string) ([]string, error)) ([]grpc.DialOption, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	type result struct {
@@ -42,11 +43,14 @@ func AnyOf(ctx context.Context, addresses []string, lookUp func(context.Context,
 			results <- r
 		}()
 	}
-	var all result
+	all, grace := result{}, lookupGrace
+	if patient {
+		grace = patientGrace
+	}
 	for range addresses {
 		r := <-results
 		if all = (result{append(all.found, r.found...), r.err}); r.err == nil {
-			defer time.AfterFunc(lookupGrace, cancel).Stop()
+			defer time.AfterFunc(grace, cancel).Stop()
 		}
 	}
 	if len(all.found) == 0 {

@@ -22,6 +22,14 @@ func lookUp(ctx context.Context, host string) ([]string, error) {
 	switch host {
 	case "all":
 		return []string{"127.0.0.1", "127.0.0.2", "127.0.0.3"}, nil
+	case "slow":
+		select {
+		case <-time.After(5 * time.Second):
+			return []string{"127.0.0.3"}, nil
+		case <-ctx.Done():
+		}
+	case "dead":
+		return []string{"127.0.0.1"}, nil
 	case "silent":
 		<-ctx.Done()
 	}
@@ -29,13 +37,23 @@ func lookUp(ctx context.Context, host string) ([]string, error) {
 }
 
 func TestDeadReplicasAndNameServersCostUnderASecond(t *testing.T) {
+	connects(t, time.Second, false, "silent:1", "all:1", "unknown:1")
+}
+
+func TestPatientAttemptFindsAReplicaWhoseNameIsSlow(t *testing.T) {
+	connects(t, 6*time.Second, true, "dead:1", "slow:1")
+}
+
+// connects fails the test unless the one replica that lives, 127.0.0.3, is reached in time.
+func connects(t *testing.T, within time.Duration, patient bool, addresses ...string) {
+	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		listener, server := bufconn.Listen(1<<10), grpc.NewServer()
 		go func() { _ = server.Serve(listener) }()
 		defer server.Stop()
-		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		ctx, cancel := context.WithTimeout(t.Context(), within)
 		defer cancel()
-		options, err := sidecar.AnyOf(ctx, []string{"silent:1", "all:1", "unknown:1"}, lookUp)
+		options, err := sidecar.AnyOf(ctx, addresses, patient, lookUp)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -56,7 +74,7 @@ func TestDeadReplicasAndNameServersCostUnderASecond(t *testing.T) {
 				t.Fatalf("the connection is %v", state)
 			}
 		}
-		if _, err := sidecar.AnyOf(ctx, []string{"unknown:1"}, lookUp); !errors.Is(err, errNoSuchHost) {
+		if _, err := sidecar.AnyOf(ctx, []string{"unknown:1"}, false, lookUp); !errors.Is(err, errNoSuchHost) {
 			t.Errorf("an unknown name gives %v", err)
 		}
 	})

@@ -9,12 +9,13 @@ import (
 	"io"
 	"net/http"
 	"net/url"
-	"os"
 	"strings"
+	"time"
 
 	"golang.org/x/oauth2"
 	"golang.org/x/oauth2/clientcredentials"
 
+	"github.com/slim-cp/slim-cp/cluster/durable"
 	"github.com/slim-cp/slim-cp/config"
 )
 
@@ -49,35 +50,40 @@ func checkSafe(what, address string) error {
 	return nil
 }
 
-// Issued keeps the last token of an issuer, so that each attempt to connect does not ask for one.
-// One goroutine uses it at a time.
+// Issued keeps the last token of an issuer for a minute at most. So the attempts to connect do not each
+// ask for one, and one that the listener refuses is soon replaced. One goroutine uses it at a time.
 type Issued struct {
 	settings OIDC
+	inFile   string // It is what the file of the refresh token held when it was read last.
 	last     *oauth2.Token
+	at       time.Time
 }
 
-func (i *Issued) token(ctx context.Context, o OIDC) (string, error) {
-	if i.settings != o {
-		i.settings, i.last = o, &oauth2.Token{RefreshToken: o.RefreshToken}
-	}
-	if !i.last.Valid() || i.last.Expiry.IsZero() {
-		token, err := o.fetch(ctx, i.last.RefreshToken)
-		if token != nil {
-			i.last = token
+func (i *Issued) token(ctx context.Context, o OIDC) (token string, err error) {
+	inFile := ""
+	if o.RefreshTokenFile != "" {
+		if inFile, err = readToken(ctx, o.RefreshTokenFile); err != nil {
+			return "", err
 		}
+	}
+	if i.settings != o || i.inFile != inFile {
+		*i = Issued{settings: o, inFile: inFile, last: &oauth2.Token{RefreshToken: cmp.Or(inFile, o.RefreshToken)}}
+	}
+	if !i.last.Valid() || time.Since(i.at) > time.Minute {
+		fetched, err := o.fetch(ctx, i.last.RefreshToken)
 		if err != nil {
 			return "", fmt.Errorf("issuer %s: %.500s", o.IssuerURL, err)
+		}
+		// An issuer may replace the refresh token. If its file is read-only, the new one lasts as long as the process.
+		if i.last, i.at = fetched, time.Now(); inFile != "" && inFile != fetched.RefreshToken && durable.WriteFile(o.RefreshTokenFile, []byte(fetched.RefreshToken)) == nil {
+			i.inFile = fetched.RefreshToken
 		}
 	}
 	return i.last.AccessToken, nil
 }
 
-// fetch asks for a token. An issuer may replace the refresh token, which then goes back into its file.
 func (o OIDC) fetch(ctx context.Context, refresh string) (*oauth2.Token, error) {
 	endpoint, err := o.tokenEndpoint(ctx)
-	if err == nil && o.RefreshTokenFile != "" {
-		refresh, err = readToken(ctx, o.RefreshTokenFile)
-	}
 	if err != nil {
 		return nil, err
 	}
@@ -89,11 +95,7 @@ func (o OIDC) fetch(ctx context.Context, refresh string) (*oauth2.Token, error) 
 		return client.Token(ctx)
 	}
 	client := oauth2.Config{ClientID: o.ClientID, ClientSecret: o.ClientSecret, Endpoint: oauth2.Endpoint{TokenURL: endpoint}}
-	token, err := client.TokenSource(ctx, &oauth2.Token{RefreshToken: refresh}).Token()
-	if err == nil && o.RefreshTokenFile != "" && token.RefreshToken != refresh {
-		err = os.WriteFile(o.RefreshTokenFile, []byte(token.RefreshToken), 0o600)
-	}
-	return token, err
+	return client.TokenSource(ctx, &oauth2.Token{RefreshToken: refresh}).Token()
 }
 
 func (o OIDC) tokenEndpoint(ctx context.Context) (string, error) {

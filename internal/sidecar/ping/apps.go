@@ -47,7 +47,7 @@ func (a *Apps) Do(ctx context.Context, listeners []*controllerpb.ConnectionDetai
 	id := step.GetName().GetName().GetNameId()
 	key := [2]uint64{id.GetId_0(), id.GetId_1()}
 	a.mu.Lock()
-	known, count := a.byID[key], len(a.byID)
+	known := a.byID[key]
 	a.mu.Unlock()
 	switch {
 	case known != nil && step.GetEnd():
@@ -57,8 +57,6 @@ func (a *Apps) Do(ctx context.Context, listeners []*controllerpb.ConnectionDetai
 	case known != nil || step.GetEnd():
 	case step.GetTo() != nil:
 		return &slimcppb.PingResult{Problem: "it has closed the connection of the ping"}
-	case count >= maxApps:
-		return &slimcppb.PingResult{Problem: fmt.Sprintf("%d other pings are under way", count)}
 	default:
 		if err := a.start(ctx, listeners, key, step.GetName()); err != nil {
 			return &slimcppb.PingResult{Problem: strings.ToValidUTF8(fmt.Sprintf("%.1000s", err), "?")}
@@ -85,7 +83,10 @@ func (a *Apps) start(ctx context.Context, listeners []*controllerpb.ConnectionDe
 		made := &app{channel: c, name: name, end: end, answers: make(chan uint32, 2*note.MaxPings)}
 		a.mu.Lock()
 		defer a.mu.Unlock()
-		if a.byID == nil {
+		if len(a.byID) >= maxApps {
+			end()
+			return fmt.Errorf("%d other pings are under way", maxApps)
+		} else if a.byID == nil {
 			a.byID = map[[2]uint64]*app{}
 		}
 		a.byID[key] = made

@@ -35,7 +35,7 @@ func LoadNotBlank(ctx context.Context, path string) (*Config, error) {
 	d := newDecoder(path)
 	config, err := d.parse(data, systemSources(ctx))
 	if err == nil && !d.hasSection {
-		return nil, fmt.Errorf(`%s is no fleet configuration: it has no section such as topology or names. "topology show" without -o prints one; "topology: {}" stands for all defaults`, path)
+		return nil, fmt.Errorf(`%s is no fleet configuration: it has no section such as topology or names. "topology show" without -o prints one; {} stands for all defaults`, path)
 	}
 	return config, err
 }

@@ -27,6 +27,7 @@ func (v value) config(c *Config) {
 		"admin":                   optional(admin(&c.Admin)),
 	}
 	found := v.object(sections)
+	v.hasSection = len(found.keys) == 0 // Nobody writes {} by accident.
 	for key := range sections {
 		v.hasSection = v.hasSection || found.has(key)
 	}

@@ -62,7 +62,7 @@ func (e *explainer) sayGroup(group string) bool {
 	record, known := e.view.Group(group)
 	if !known {
 		e.fail(slimcppb.Reason_REASON_GROUP_DISCONNECTED)
-		e.say("group %s has no node%s", group, cmp.Or(newPairs(e.view).hint(group), e.misspelt(group)))
+		e.say("group %s has no node%s", group, cmp.Or(evictionHint(e.view, group), newPairs(e.view).hint(group), e.misspelt(group)))
 		e.lines = append(e.lines, e.limitLines(fsm.LimitGroups)...)
 		return false
 	}
@@ -73,6 +73,17 @@ func (e *explainer) sayGroup(group string) bool {
 	e.sayTroubles(e.view.Members(group))
 	e.sayUndialable(group)
 	return record.Connected > 0
+}
+
+// evictionHint is what to add about a group that has no node because it is evicted.
+func evictionHint(view *fsm.View, group string) string {
+	switch eviction, evicted := view.Eviction(group, ""); {
+	case !evicted:
+		return ""
+	case eviction.UntilSecret:
+		return ": it is evicted until it gets a secret"
+	}
+	return `: it is evicted until "slim-cp group allow"`
 }
 
 // misspelt is what to add about a group that nothing names.
@@ -138,7 +149,7 @@ func (e *explainer) nodeTrouble(node *fsm.Node) string {
 	case node.State == fsm.NodeDeparted:
 		return fmt.Sprintf("node %s has departed: it has not been connected since %s", node.ID, e.at(node.LastSession.At))
 	case node.Held() && !node.Connected():
-		return fmt.Sprintf("node %s has been cut off since %s: its sidecar keeps its links, but it gets no new routes", node.ID, e.at(node.LastSession.At))
+		return fmt.Sprintf("node %s has been cut off since %s: %s", node.ID, e.at(node.LastSession.At), e.fateOfHeld(node))
 	case !node.Connected():
 		return fmt.Sprintf("node %s has not been connected since %s: %s",
 			node.ID, e.at(node.LastSession.At), lossReason(node.LastSession.Reason))
@@ -146,6 +157,17 @@ func (e *explainer) nodeTrouble(node *fsm.Node) string {
 		return fmt.Sprintf("node %s is connected but does not answer: it gets no new links", node.ID)
 	}
 	return ""
+}
+
+// fateOfHeld says what is known of a node that is cut off. A sidecar that was killed looks the same
+// until a link is reported down.
+func (e *explainer) fateOfHeld(node *fsm.Node) string {
+	for link := range e.view.LinksOf(node.ID) {
+		if link.Live() && link.Status != fsm.LinkApplied {
+			return "a link is down, so the node or its sidecar may have stopped"
+		}
+	}
+	return "running applications go on over the links that its sidecar keeps, but it gets no new routes"
 }
 
 func lossReason(reason slimcppb.LossReason) string {

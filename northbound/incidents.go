@@ -48,19 +48,22 @@ func (e *explainer) summary(request *slimcppb.ConvergenceRequest) *slimcppb.Summ
 // incident says since when a group has had no connected node, and what that takes away.
 func (e *explainer) incident(group string, links int) string {
 	var since time.Time
-	nodes, names, held := 0, 0, false
+	nodes, names, held := 0, 0, ""
 	for id := range e.view.Members(group) {
 		node, _ := e.view.Node(id)
-		if nodes, names, held = nodes+1, names+int(node.LastNames.Count), held || node.Held(); node.LastSession.At.After(since) {
+		if nodes, names = nodes+1, names+int(node.LastNames.Count); node.LastSession.At.After(since) {
 			since = node.LastSession.At
+		}
+		if node.Held() {
+			held = e.fateOfHeld(node)
 		}
 		for range e.view.NamesOf(id) {
 			names++
 		}
 	}
 	counts := fmt.Sprintf("%s, %s, %s", plural(nodes, "node"), plural(links, "link"), plural(names, "name"))
-	if held {
-		return fmt.Sprintf("group %s has been cut off since %s: %s; sidecars keep its links, but it gets no new routes", group, e.at(since), counts)
+	if held != "" {
+		return fmt.Sprintf("group %s has been cut off since %s: %s; %s", group, e.at(since), counts, held)
 	}
 	return fmt.Sprintf("group %s is down: %s; no node has been connected since %s", group, counts, e.at(since))
 }

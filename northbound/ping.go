@@ -117,12 +117,14 @@ func (s *Service) startPing(ctx context.Context, view *fsm.View, where, name, fa
 func pingNodes(view *fsm.View, where, farNode string) (nodes []*fsm.Node, err error) {
 	ids := []string{where}
 	if !strings.Contains(where, "/") {
-		if _, known := view.Group(where); !known || where == "" {
+		if hint := evictionHint(view, where); hint != "" {
+			return nil, fmt.Errorf("%w at %s%s", errNoPing, where, hint)
+		} else if _, known := view.Group(where); !known || where == "" {
 			return nil, unknownGroup(view, where)
 		}
 		ids = slices.Collect(view.ConnectedMembers(where))
 	}
-	problem := "no node is connected"
+	problem := "no node is connected, and a ping needs both sidecars attached"
 	for _, id := range ids {
 		switch node, known := view.Node(id); {
 		case !known:
@@ -171,9 +173,16 @@ func (s *Service) endPing(ctx context.Context, end pingEnd) {
 
 // explainPing says how the messages of a ping go there and back.
 func (s *Service) explainPing(from, to pingEnd) (works bool, lines []string) {
-	e := s.explainer(s.reader.View())
-	there := e.explainRoute(namePattern{name: to.name}, from.node.ID)
-	back := e.explainRoute(namePattern{name: from.name}, to.node.ID)
-	explanation := e.explanation(there && back)
-	return explanation.GetWorks(), explanation.GetLines()
+	works = true
+	for _, ends := range [][2]pingEnd{{from, to}, {to, from}} {
+		e, verdict := s.explainer(s.reader.View()), "has its routes"
+		if !e.explainRoute(namePattern{name: ends[1].name}, ends[0].node.ID) {
+			works, verdict = false, fmt.Sprintf("does not work [%s]", strings.TrimPrefix(e.reason.String(), "REASON_"))
+		}
+		lines = append(lines, fmt.Sprintf("%s → %s %s", ends[0].node.ID, ends[1].node.ID, verdict))
+		for _, line := range e.lines {
+			lines = append(lines, "  "+line)
+		}
+	}
+	return works, lines
 }

@@ -92,7 +92,7 @@ func (t *tree) invite(command *cobra.Command, line *slimcppb.InvitationLine, req
 		return err
 	}
 	id, expires := answer.GetInvitation().GetId(), answer.GetInvitation().GetExpiresUnixNanos()
-	notes, links := []string{"At the site, run: slim-cp group join INVITATION"}, []string{}
+	notes, links := []string{"At the site, run: slim-cp group join - < FILE_WITH_THE_INVITATION"}, []string{}
 	switch {
 	case answer.GetUnlinked() && answer.GetFileTopology():
 		notes = append(notes, `The topology links the group with nobody. Add it to the file, and run "slim-cp topology apply".`)

@@ -51,7 +51,7 @@ func (t *tree) nodeText(info *slimcppb.NodeInfo) string {
 		fact("Replica", info.GetReplica())
 	}
 	if info.GetHeld() {
-		fact("Sidecar", "holds the node")
+		fact("Sidecar", "yes")
 	}
 	if first := info.GetFirstSeenUnixNanos(); first != 0 {
 		fact("First seen", agoText(first))

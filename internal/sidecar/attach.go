@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/google/uuid"
@@ -66,7 +67,7 @@ func (n *node) stayAttached() {
 		n.sidecar.failures.Add(1)
 		if a.attached || time.Since(loggedAt) >= repeatAfter || err.Error() != logged && time.Since(loggedAt) >= refusalPause {
 			logged, loggedAt = err.Error(), time.Now()
-			n.log.Warn("not attached to the cluster, trying again", "reason", err)
+			n.log.Warn("not attached to the cluster, trying again", "reason", withHint(err))
 		}
 		switch {
 		case errors.Is(err, errEvicted):
@@ -82,6 +83,21 @@ func (n *node) stayAttached() {
 		}
 		tries.Wait(n.ctx)
 	}
+}
+
+// withHint adds what to do to the errors by which gRPC and TLS report a wrong setting.
+func withHint(err error) string {
+	for _, known := range [][2]string{
+		{"unknown authority", "name the replicas' authority in controller.tls.ca_source"},
+		{"server preface", "the endpoint must be a southbound port, and one with TLS needs https://"},
+		{"does not look like a TLS handshake", "a port without TLS needs http://"},
+		{"tls: internal error", "the endpoint must be a southbound port"},
+	} {
+		if strings.Contains(err.Error(), known[0]) {
+			return err.Error() + "; " + known[1]
+		}
+	}
+	return err.Error()
 }
 
 // attempt is one stream to a replica.

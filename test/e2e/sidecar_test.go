@@ -233,6 +233,16 @@ func TestSidecarCanDoWhatANodeCan(t *testing.T) {
 	}
 }
 
+func TestSidecarSaysWhichSettingKeepsItOut(t *testing.T) {
+	t.Parallel()
+	secure, plain := replicaWith(t, "tls: {source: "+authority.New(t).Issue(t, "replica")+"}", ""), replicaWith(t, plainTLS, "")
+	for endpoint, hint := range map[string]string{
+		"https://" + secure.Southbound: "controller.tls.ca_source", "http://" + secure.Southbound: "needs https://", "https://" + plain.Southbound: "needs http://",
+	} {
+		startHeld(t, dataplane.NewNetwork(dataplane.NetworkOptions{}), "a", "controller: {endpoint: "+endpoint+"}").waitLog(t, hint)
+	}
+}
+
 func waitLinks(tb testing.TB, network *dataplane.Network, want int) {
 	tb.Helper()
 	observer.Eventually(tb, "the links", func(context.Context) error {
@@ -279,6 +289,9 @@ func TestSidecarHoldsThroughASlipAndNotThroughAnEviction(t *testing.T) {
 	r.MustOperate(t, "group", "remove", "a")
 	a.waitMetric(t, "releases_total", 1)
 	waitLinks(t, network, 0)
+	if _, _, stderr := r.Operate(t, "ping", "b", "a"); !strings.Contains(stderr, "evicted until it gets a secret") {
+		t.Error(stderr)
+	}
 
 	rewrite(t, secret, sidecarSecret)
 	r.MustOperate(t, "group", "add", "a", sidecarSecret)
@@ -310,6 +323,7 @@ func TestSidecarServesOnlyItsNode(t *testing.T) {
 			t.Errorf("a client with %s is served", name)
 		}
 	}
+	n.waitLog(t, "node.pem and node.key as its source")
 	for _, path := range append(must(filepath.Glob(n.dir+"/*")), n.dir) {
 		if mode := must(os.Stat(path)).Mode(); mode&0o077 != 0 {
 			t.Errorf("%s has the mode %v", path, mode)

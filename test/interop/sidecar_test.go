@@ -101,6 +101,7 @@ func TestPing(t *testing.T) {
 		{"a b -o json", 0, `"a/slim-cp/ping/`},
 		{"a apart --count 1", 4, "group a is isolated from group apart"},
 		{"a b --count 1 --name acme/pay/probe", 4, "rule acme/pay/*"},
+		{"a b --count 1 --name acme/pay/probe", 4, "b/node → a/node does not work [NAME_REFUSED]"},
 		{"a b --name " + bob, 1, "an application has that name"},
 		{"a bare", 1, "node bare/node has no sidecar"},
 		{"a old", 0, "10 of 10 answered"},

@@ -8,6 +8,8 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
+	"sync/atomic"
+	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
@@ -57,7 +59,23 @@ func Run(ctx context.Context, options Options) error {
 	if err := systemd.Notify("READY=1"); err != nil {
 		options.Logger.Warn("cannot notify systemd", "error", err)
 	}
-	return s.Serve(ctx, listener, grpc.Creds(credentials.NewTLS(security)))
+	return s.Serve(ctx, listener, grpc.Creds(&watchedTLS{TransportCredentials: credentials.NewTLS(security), options: options}))
+}
+
+// watchedTLS logs failed handshakes, since the node itself reports only a broken pipe.
+type watchedTLS struct {
+	credentials.TransportCredentials
+	options  Options
+	loggedAt atomic.Int64 // The node tries several times a second.
+}
+
+func (w *watchedTLS) ServerHandshake(conn net.Conn) (net.Conn, credentials.AuthInfo, error) {
+	secured, info, err := w.TransportCredentials.ServerHandshake(conn)
+	if now := time.Now().Unix() / 10; err != nil && w.loggedAt.Swap(now) != now {
+		w.options.Logger.Warn("refused a connection: the node's file needs https://, ca.pem as its ca_source, and node.pem and node.key as its source",
+			"dir", w.options.Dir, "error", err)
+	}
+	return secured, info, err
 }
 
 // serveAdmin serves probes that never depend on the cluster or the node. Kubernetes would take an

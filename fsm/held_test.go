@@ -51,6 +51,11 @@ func TestOnlyTheSidecarsWordEndsAHold(t *testing.T) {
 			h.must(goneCommand("a/n", s))
 			h.lose(newer)
 		}, true},
+		"the node has returned, and is cut off before the news": {func(h *history, s SessionName) {
+			h.lose(s)
+			h.lose(h.registerHeld("a", "n", false))
+			h.must(goneCommand("a/n", s))
+		}, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			h := newHistoryOf(t, WitnessSchema)
@@ -73,5 +78,15 @@ func TestNobodyIsHeldBeforeSchema6(t *testing.T) {
 	}
 	if err := marked.apply(holdSessionCommand(marked.register("a", "n")))[0].Err; !errors.Is(err, ErrInactiveSchema) {
 		t.Errorf("HoldSession gives %v", err)
+	}
+}
+
+// The commands would go on calling it cut off, and say that its links may work.
+func TestDepartedNodeIsNotHeld(t *testing.T) {
+	h := newHistoryOf(t, WitnessSchema)
+	session := h.registerHeld("a", "n", false)
+	h.lose(session)
+	if h.depart("a/n", session); h.held("a/n") {
+		t.Error("the node is held")
 	}
 }

@@ -278,6 +278,24 @@ func TestHoldEnds(t *testing.T) {
 	})
 }
 
+// No link goes down and no sibling tells, so only the leaders' own count ends this hold.
+func TestHoldOfALoneNodeOutlastsLeadersAndEnds(t *testing.T) {
+	withHold(t, holdFor(10*time.Minute), func(t *testing.T, s *sites, _, _ *dataplane.Node) {
+		lone := s.add("c", "n")
+		s.Settle()
+		s.PowerOff(lone)
+		pass(5 * time.Minute)
+		s.Resign()
+		s.Lead()
+		if pass(4 * time.Minute); departed(s.World, lone.ID()) {
+			t.Fatal("the node has departed early")
+		}
+		if pass(2 * time.Minute); !departed(s.World, lone.ID()) {
+			t.Error("the new leader has begun the hold anew")
+		}
+	})
+}
+
 func TestHoldWithoutALimitDoesNotEnd(t *testing.T) {
 	withHold(t, holdFor(0), func(_ *testing.T, s *sites, a, _ *dataplane.Node) {
 		s.steady(func() {
@@ -355,6 +373,16 @@ func TestShorterHoldAppliesToANodeThatIsCutOffAlready(t *testing.T) {
 		if pass(time.Second); !departed(s.World, a.ID()) {
 			t.Error("the node stays beyond the new limit")
 		}
+	})
+}
+
+func TestAttachedSidecarLearnsOfALongerHold(t *testing.T) {
+	withHold(t, holdFor(time.Minute), func(_ *testing.T, s *sites, _, _ *dataplane.Node) {
+		fleet := proto.CloneOf(s.View().Fleet())
+		fleet.Graces = holdFor(time.Hour).Graces
+		s.Apply(&slimcppb.Command{Payload: &slimcppb.Command_SetFleetConfig{SetFleetConfig: &slimcppb.SetFleetConfig{Config: fleet}}})
+		pass(time.Second)
+		s.steady(func() { s.Outage(func() { pass(3 * time.Minute) }) }, "a/n", "b/n")
 	})
 }
 

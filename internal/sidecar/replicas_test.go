@@ -10,6 +10,7 @@ import (
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/connectivity"
+	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/test/bufconn"
 
@@ -76,6 +77,40 @@ func connects(t *testing.T, within time.Duration, patient bool, addresses ...str
 		}
 		if _, err := sidecar.AnyOf(ctx, []string{"unknown:1"}, false, lookUp); !errors.Is(err, errNoSuchHost) {
 			t.Errorf("an unknown name gives %v", err)
+		}
+	})
+}
+
+// namesAsked notes the name that TLS would look for in a certificate.
+type namesAsked struct {
+	credentials.TransportCredentials
+	names chan string
+}
+
+func (n namesAsked) ClientHandshake(ctx context.Context, name string, conn net.Conn) (net.Conn, credentials.AuthInfo, error) {
+	n.names <- name
+	return n.TransportCredentials.ClientHandshake(ctx, name, conn)
+}
+
+func TestEachReplicaIsVerifiedUnderItsOwnName(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		listener, server := bufconn.Listen(1<<10), grpc.NewServer()
+		go func() { _ = server.Serve(listener) }()
+		defer server.Stop()
+		options, err := sidecar.AnyOf(t.Context(), []string{"unknown:1", "all:1"}, lookUp)
+		if err != nil {
+			t.Fatal(err)
+		}
+		asked := namesAsked{insecure.NewCredentials(), make(chan string, 3)}
+		connection, err := grpc.NewClient("dns:///unknown:1", append(options, grpc.WithTransportCredentials(asked),
+			grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return listener.DialContext(ctx) }))...)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer connection.Close()
+		connection.Connect()
+		if name := within(t, asked.names); name != "all:1" {
+			t.Errorf("the replica is verified as %q", name)
 		}
 	})
 }

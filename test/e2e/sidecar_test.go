@@ -202,6 +202,7 @@ func TestSidecarCanDoWhatANodeCan(t *testing.T) {
 			controller: fmt.Sprintf(`endpoint: "https://slim-cp.invalid:1", tls: {%s}, proxy: {url: "http://u:p@%s"}`, trust, startProxy(t, &behindProxy)),
 		},
 		"basic":      {listener: plainTLS + ", auth: {type: basic, username: u, password: p}", controller: "endpoint: http://ADDRESS, auth: {type: basic, username: u, password: p}"},
+		"headers":    {listener: plainTLS + ", auth: {type: basic, username: u, password: p}", controller: "endpoint: http://ADDRESS, headers: {Authorization: Basic dTpw}"},
 		"static_jwt": {listener: plainTLS + ", auth: {type: jwt, key: {type: decoding, " + hs256, controller: fmt.Sprintf("endpoint: http://ADDRESS, auth: {type: static_jwt, file: %q}", fileWith(t, signed))},
 		"jwt with a secret": {
 			listener:   plainTLS + ", auth: {type: jwt, claims: {issuer: site, audience: [cp]}, key: {type: decoding, " + hs256,
@@ -357,6 +358,7 @@ func TestSidecarRefusesBadSettingsAtItsStart(t *testing.T) {
 		{good + "}\nauth: {type: shared_secret, secret: short}", "", "auth: "},
 		{good + "}\nauth: {secret: x}", "", "accepted are none, shared_secret and spire"},
 		{good + "}\nlog_level: loud", "", "log_level"},
+		{good + "}\nlog_format: xml", "", "log_format"},
 	} {
 		args := append([]string{"sidecar", "-c", fileWith(t, c.file), "--dir", t.TempDir(), "--listen", process.Loopback(process.FreePort(t))}, strings.Fields(c.flags)...)
 		code, _, stderr := process.Run(t, process.Spec{Name: "sidecar", Path: binaries.Path("slim-cp"), Args: args}, sidecarWait)

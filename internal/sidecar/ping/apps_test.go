@@ -7,6 +7,7 @@ import (
 	"net"
 	"strings"
 	"testing"
+	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -74,5 +75,43 @@ func TestEachApplicationIsAnnouncedUnderAnIdOfItsOwn(t *testing.T) {
 	}
 	if first, second := <-ids, <-ids; first == second || min(first, second) == 0 {
 		t.Errorf("the ids are %d and %d", first, second)
+	}
+}
+
+func TestEndOfAnApplicationMakesRoomForAnother(t *testing.T) {
+	key, err := ecdh.X25519().GenerateKey(rand.Reader)
+	if err != nil {
+		t.Fatal(err)
+	}
+	listener, err := net.Listen("tcp", process.Loopback(process.FreePort(t)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	server := grpc.NewServer(grpc.UnknownServiceHandler(func(_ any, stream grpc.ServerStream) error {
+		err := stream.SendMsg(&wire.Message{Link: &wire.Link{Negotiation: &wire.Negotiation{PublicKey: key.PublicKey().Bytes()}}})
+		<-stream.Context().Done()
+		return err
+	}))
+	go func() { _ = server.Serve(listener) }()
+	t.Cleanup(server.Stop)
+	var apps ping.Apps
+	step := func(id byte, end bool) string {
+		step := &slimcppb.PingStep{Name: fsm.Name{C0: "a", C1: "slim-cp", C2: "ping", ID: fsm.InstanceID{id}}.Wire(), End: end}
+		return apps.Do(t.Context(), []*controllerpb.ConnectionDetails{{Endpoint: listener.Addr().String()}}, step).GetProblem()
+	}
+	for id := range byte(16) {
+		if problem := step(id+1, false); problem != "" {
+			t.Fatal(problem)
+		}
+	}
+	if problem := step(17, false); problem != "16 other pings are under way" {
+		t.Fatalf("one too many gives %q", problem)
+	}
+	step(1, true)
+	// The deadline is well before the applications end by themselves.
+	for tick, end := time.Tick(10*time.Millisecond), time.Now().Add(10*time.Second); step(17, false) != ""; <-tick {
+		if time.Now().After(end) {
+			t.Fatal("the application has not ended")
+		}
 	}
 }

@@ -327,7 +327,7 @@ func TestRandomRestores(t *testing.T) {
 			f.resume(t, present)
 			f.expectLinks(t, old)
 			stale := f.draw(t)
-			stale.Generation = present.Generation()
+			stale.Generation, stale.Schema = present.Generation(), 0 // The schema would be checked first.
 			if result := f.apply(stale)[0]; !errors.Is(result.Err, ErrStaleGeneration) {
 				t.Fatalf("of the old generation: %v", result.Err)
 			}

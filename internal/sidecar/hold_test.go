@@ -3,6 +3,7 @@ package sidecar
 import (
 	"bytes"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -14,12 +15,15 @@ import (
 func TestHoldWarnsAtHalfTimeAndReleasesOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log bytes.Buffer
+		var mu sync.Mutex
 		var releases atomic.Int32
-		h := &hold{log: hclog.New(&hclog.LoggerOptions{Output: &log}), release: func() { releases.Add(1) }}
+		h := &hold{log: hclog.New(&hclog.LoggerOptions{Output: &log, Mutex: &mu}), release: func() { releases.Add(1) }}
 		after := func(d time.Duration, warnings int, released int32) {
 			t.Helper()
 			time.Sleep(d)
 			synctest.Wait()
+			mu.Lock()
+			defer mu.Unlock()
 			if got := strings.Count(log.String(), "[WARN]"); got != warnings || releases.Load() != released {
 				t.Fatalf("%d warnings and %d releases:\n%s", got, releases.Load(), &log)
 			}

@@ -97,7 +97,7 @@ func TestEachReplicaIsVerifiedUnderItsOwnName(t *testing.T) {
 		listener, server := bufconn.Listen(1<<10), grpc.NewServer()
 		go func() { _ = server.Serve(listener) }()
 		defer server.Stop()
-		options, err := sidecar.AnyOf(t.Context(), []string{"unknown:1", "all:1"}, lookUp)
+		options, err := sidecar.AnyOf(t.Context(), []string{"unknown:1", "all:1"}, false, lookUp)
 		if err != nil {
 			t.Fatal(err)
 		}

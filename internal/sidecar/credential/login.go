@@ -34,7 +34,7 @@ func (l Login) Check(ctx context.Context) error {
 	case "spire":
 		return l.SPIRE.Check()
 	case "oidc":
-		return l.OIDC.check(ctx)
+		return l.check(ctx)
 	}
 	_, err := l.Header(ctx, nil)
 	return err

@@ -72,7 +72,7 @@ func (i *Issued) token(ctx context.Context, o OIDC) (token string, err error) {
 	if !i.last.Valid() || time.Since(i.at) > time.Minute {
 		fetched, err := o.fetch(ctx, i.last.RefreshToken)
 		if err != nil {
-			return "", fmt.Errorf("issuer %s: %.500s", o.IssuerURL, err)
+			return "", fmt.Errorf("issuer %s: %.500s", o.IssuerURL, err.Error()) // It may quote a long answer.
 		}
 		// An issuer may replace the refresh token. If its file is read-only, the new one lasts as long as the process.
 		if i.last, i.at = fetched, time.Now(); inFile != "" && inFile != fetched.RefreshToken && durable.WriteFile(o.RefreshTokenFile, []byte(fetched.RefreshToken)) == nil {

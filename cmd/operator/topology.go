@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/slim-cp/slim-cp/config"
 	"github.com/slim-cp/slim-cp/config/fleetconfig"
 	"github.com/slim-cp/slim-cp/internal/fleetdoc"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
@@ -79,7 +80,7 @@ func changeLines(preview *slimcppb.PreviewFleetConfigResponse) []string {
 func (t *tree) applyTopology(command *cobra.Command, flags topologyApply) error {
 	ctx, cancel := t.reading(command)
 	defer cancel()
-	wanted, warnings, err := fleetconfig.LoadContext(ctx, flags.file)
+	wanted, warnings, err := fleetconfig.FromLoaded(config.LoadNotBlank(ctx, flags.file))
 	if err != nil {
 		return err
 	}

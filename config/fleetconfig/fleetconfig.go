@@ -13,15 +13,19 @@ import (
 )
 
 // Load reads a configuration file and returns its fleet configuration, and what
-// the file says in vain. It refuses a file with which no replica would start, and a blank
-// one. The error may have several lines.
+// the file says in vain. It refuses a file with which no replica would start. The
+// error may have several lines.
 func Load(path string) (fleet *slimcppb.FleetConfig, warnings []string, err error) {
 	return LoadContext(context.Background(), path)
 }
 
 // LoadContext is Load that waits for a pipe only until the context ends.
 func LoadContext(ctx context.Context, path string) (fleet *slimcppb.FleetConfig, warnings []string, err error) {
-	settings, err := config.LoadNotBlank(ctx, path)
+	return FromLoaded(config.LoadContext(ctx, path))
+}
+
+// FromLoaded is Load for the result of a function that has read the file.
+func FromLoaded(settings *config.Config, err error) (*slimcppb.FleetConfig, []string, error) {
 	if err != nil {
 		return nil, nil, err
 	}

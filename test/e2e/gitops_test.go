@@ -29,7 +29,7 @@ func TestTopologyInGit(t *testing.T) {
 	wantAtDesk(t, d, roundTrip, 0, "already active")
 	wantAtDesk(t, d, `"$CP" audit list`, 0, "  sessions.failover_grace: 1s -> 2s")
 	wantAtDesk(t, d, `"$CP" topology show -o json`, 0, `"failover_ms": 2000`)
-	wantAtDesk(t, d, `echo | "$CP" topology apply - --dry-run --exit-code`, 4, "Warning: sessions would fall back to its defaults")
+	wantAtDesk(t, d, `echo {} | "$CP" topology apply - --dry-run --exit-code`, 4, "Warning: sessions would fall back to its defaults")
 
 	d.Run(t, `"$CP" dev kill cp-2; "$CP" dev start cp-2`)
 	wantAtDesk(t, d, `"$CP" topology apply fleet.yaml --dry-run --exit-code`, 0, "already active")

@@ -73,7 +73,7 @@ func TestLargeFleetStaysReadable(t *testing.T) {
 		}
 		return nil
 	})
-	wantShortStatus(t, r.operate(t, "status --expect-all", operator.ExitNotConverged), " like this: node ")
+	wantShortStatus(t, r.operate(t, "status --expect-all", operator.ExitNotConverged), " like this: group group-1 is down")
 	if all := r.operate(t, "status --expect-all --verbose", operator.ExitNotConverged); strings.Count(all, " [NODE_") != 2100 {
 		t.Errorf("--verbose names %d nodes", strings.Count(all, " [NODE_"))
 	}

@@ -177,6 +177,9 @@ func (c *chaos) linkIDs() map[string]string {
 		clear(ids)
 		links, err := observer.New(c.members[0].conn).Links(c.t.Context())
 		for _, link := range links {
+			if link.GetDestNodeId() == "" { // Messages may take a detour until then.
+				return fmt.Errorf("no node has claimed link %s", link.GetLinkId())
+			}
 			groups := []string{observer.Group(link.GetSourceNodeId()), observer.Group(link.GetDestNodeId())}
 			slices.Sort(groups)
 			ids[strings.Join(groups, " ")] = link.GetLinkId()

@@ -209,6 +209,7 @@ func sections(fleet *slimcppb.FleetConfig) map[string]string {
 	return texts
 }
 
+// NamedGroups returns the groups that a fleet configuration names, without wildcards and templates.
 func NamedGroups(fleet *slimcppb.FleetConfig, rendered *slimcppb.RenderedSegments) map[string]bool {
 	groups := map[string]bool{}
 	add := func(names ...string) {

@@ -56,7 +56,7 @@ func (a *applier) addGroup(command *slimcppb.AddGroup) Result {
 }
 
 // setSecret gives a group a secret, and lets the one before live on for a while. Setting B twice
-// after A keeps A both times, so the command can be repeated.
+// after A keeps A both times, so the command can be repeated. But an A that has ended stays so.
 func (a *applier) setSecret(secret *Secret, keepOld time.Duration) Result {
 	if err := a.checkGroup(secret.Group); err != nil || secret.Group == "" {
 		return Result{Err: fmt.Errorf("%w: group %s", ErrInvalid, unicode15.Quote(secret.Group))}
@@ -70,7 +70,7 @@ func (a *applier) setSecret(secret *Secret, keepOld time.Duration) Result {
 		if bytes.Equal(before.Value, secret.Value) {
 			old = before.Old
 		}
-		if old != nil {
+		if until := old.GetUntilUnixNanos(); old != nil && (until == 0 || until > a.stamped().UnixNano()) {
 			secret.Old = &slimcppb.GroupSecret{
 				Group: secret.Group, Secret: old.GetSecret(), KeyId: old.GetKeyId(), UntilUnixNanos: timeToProto(a.stamped().Add(keepOld)),
 			}

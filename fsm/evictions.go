@@ -9,8 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"google.golang.org/protobuf/proto"
-
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -53,8 +51,8 @@ func (t *tables) Evicted(group, node string) bool {
 
 // CheckEviction says why nobody can be evicted by these names.
 func CheckEviction(group, node string) error {
-	if group != "" && node == "" {
-		return checkGroup(group)
+	if node == "" {
+		return CheckGroup(group)
 	}
 	return CheckNodeID(group, node)
 }
@@ -133,6 +131,7 @@ func (t *tables) secretsLost(before, after *slimcppb.FleetConfig) (groups []stri
 func (a *applier) followSecrets(before *slimcppb.FleetConfig) {
 	for _, group := range a.secretsLost(before, a.fleet) {
 		a.secretLost(group)
+		a.revokeInvitations(group)
 		a.expel(group, "")
 	}
 	for _, secret := range a.fleet.GetSecrets() {
@@ -159,23 +158,20 @@ func (a *applier) secretGiven(group string) {
 	}
 }
 
-// restoreEvictions keeps the present evictions: a restore neither undoes one nor brings one back.
-// Only another cluster takes those of the file too, since it has none of its own to go by.
-func (t *tables) restoreEvictions(file, present *tables) {
-	if file.meta.ClusterID == present.meta.ClusterID {
+// keepEvictions gives a file that is to be restored the present evictions: a restore neither undoes
+// one nor brings one back. Only another cluster takes those of the file too, since it has none of
+// its own to go by. Nor does an evicted group get back a secret that was taken from it.
+func (t *tables) keepEvictions(present *tables) {
+	if t.meta.ClusterID == present.meta.ClusterID {
 		t.evictions = newTable(lessEviction)
 	}
 	for eviction := range scan(present.evictions) {
 		t.evictions.set(eviction)
-		if eviction.UntilSecret {
-			t.secrets.delete(&Secret{Group: eviction.Group}) // It is the secret that was taken away.
+		if _, has := present.Secret(eviction.Group); !has && eviction.Node == "" {
+			t.secrets.delete(&Secret{Group: eviction.Group})
+			t.fleet.Secrets = slices.DeleteFunc(t.fleet.Secrets, func(secret *slimcppb.GroupSecret) bool { return secret.GetGroup() == eviction.Group })
 		}
 	}
-	t.fleet = proto.CloneOf(t.fleet)
-	t.fleet.Secrets = slices.DeleteFunc(t.fleet.Secrets, func(secret *slimcppb.GroupSecret) bool {
-		eviction, _ := present.Eviction(secret.GetGroup(), "")
-		return eviction.UntilSecret
-	})
 }
 
 func (j *judge) judgeEvictions() {

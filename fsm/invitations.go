@@ -72,7 +72,7 @@ func (t *tables) MayInvite(group string, replace bool) error {
 	switch _, hasSecret := t.Secret(group); {
 	case !t.witnesses():
 		return ErrInactiveSchema
-	case t.fleet.GetRegistrationAuth() != SharedSecret:
+	case authOf(t.fleet) != SharedSecret:
 		return fmt.Errorf("%w needs topology.registration_auth of type %s, and it is %s", ErrInvitation, SharedSecret, authOf(t.fleet))
 	case evicted && !eviction.UntilSecret:
 		return fmt.Errorf(`%w is for group %s, which is evicted until "slim-cp group allow"`, ErrInvitation, group)
@@ -104,7 +104,7 @@ func (a *applier) invite(command *slimcppb.Invite) Result {
 	if err := a.MayInvite(group, command.GetReplace()); err != nil {
 		return Result{Err: err}
 	}
-	if group == "" || checkGroup(group) != nil || len(command.GetCodeHash()) != sha256.Size || a.Invitation(id) != nil {
+	if CheckGroup(group) != nil || len(command.GetCodeHash()) != sha256.Size || a.Invitation(id) != nil {
 		return Result{Err: fmt.Errorf("%w: an invitation needs a group, and the hash of a new code", ErrInvalid)}
 	}
 	kept := a.Invitations(a.stamped())
@@ -117,11 +117,10 @@ func (a *applier) invite(command *slimcppb.Invite) Result {
 		}
 		kept = slices.Delete(kept, closed, closed+1)
 	}
-	kept = append(kept, &slimcppb.Invitation{
+	a.invitations = append(kept, &slimcppb.Invitation{
 		Id: id, Group: group, State: invitationOpen, Replace: command.GetReplace(), CodeHash: command.GetCodeHash(),
 		ExpiresUnixNanos: timeToProto(a.stamped().Add(time.Duration(command.GetLifeNanos()))),
 	})
-	a.invitations = kept
 	return Result{}
 }
 

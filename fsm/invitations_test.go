@@ -120,3 +120,13 @@ func TestBackupHasNoInvitation(t *testing.T) {
 		t.Errorf("the backup has the hash, or: %v", err)
 	}
 }
+
+func TestFileThatTakesTheLastSecretAwayRevokesInvitations(t *testing.T) {
+	h := invited(t)
+	h.must(inviteCommand("hub", "earlier", true))
+	h.fileWith(SharedSecret)
+	h.refuse(redeemCommand("hub", "earlier", "x"), ErrInvitation)
+	h.must(inviteCommand("hub", "later", false))
+	h.must(leaderCommand(testTerm, "cp-1", "boot-1"))
+	h.must(redeemCommand("hub", "later", "x"))
+}

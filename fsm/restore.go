@@ -133,6 +133,7 @@ func rewriteSnapshot(w io.Writer, r io.Reader, present *View, options RestoreOpt
 	if err := fits(&file.tables, present, options); err != nil {
 		return SnapshotInfo{}, err
 	}
+	file.tables.keepEvictions(&present.tables)
 	if err := file.tables.importSecrets(present, options.Secrets); err != nil {
 		return SnapshotInfo{}, err
 	}
@@ -184,7 +185,6 @@ func restored(file, present *tables, now time.Time) tables {
 		// Otherwise the next start would import again, on top of the restored state.
 		ImportedDatabase: cmp.Or(present.meta.ImportedDatabase, file.meta.ImportedDatabase),
 	}
-	t.restoreEvictions(file, present)
 	for node := range scan(file.nodes) {
 		node = withoutSessions(node, &t.meta)
 		if newer, ok := present.Node(node.ID); ok {

@@ -240,3 +240,40 @@ func TestImportedSecretEndsAnEvictionForLackOfOne(t *testing.T) {
 		t.Errorf("evicted before the import: %t; after it: %t", before, h.view().Evicted(group, "1"))
 	}
 }
+
+func TestEndedOldSecretIsNotRevived(t *testing.T) {
+	h, _ := twoSites(t, SchemaVersion)
+	h.fileWith(SharedSecret, "a")
+	h.must(setSecretCommand("a", "n", time.Hour))
+	h.clock = h.clock.Add(time.Hour)
+	h.must(setSecretCommand("a", "n", time.Hour)) // A pipeline runs again.
+	if secret, _ := h.view().Secret("a"); secret.Old != nil {
+		t.Errorf("the old secret is valid again: %v", secret.Old)
+	}
+}
+
+// The guide removes a site by "group evict" and "group remove". Its name may later be allowed for another.
+func TestRestoreGivesAnEvictedGroupNoSecretBack(t *testing.T) {
+	for _, evicted := range []bool{true, false} {
+		for _, form := range []func(*Snapshot) *Snapshot{(*Snapshot).Backup, (*Snapshot).Redacted} {
+			h, _ := twoSites(t, SchemaVersion)
+			h.fileWith(SharedSecret, "a", "b")
+			h.must(setSecretCommand("a", "n", 0))
+			var file bytes.Buffer
+			if err := form(h.store.Capture()).Write(&file); err != nil {
+				t.Fatal(err)
+			}
+			if evicted {
+				h.must(evictCommand("a", ""))
+			}
+			h.must(evictCommand("b", ""))
+			h.must(&slimcppb.Command{Payload: &slimcppb.Command_RemoveGroup{RemoveGroup: &slimcppb.RemoveGroup{Group: "a", AnyTopology: true}}})
+			view, err := h.restoredFrom(file.Bytes(), nil)
+			if err != nil {
+				t.Errorf("evicted: %t: %v", evicted, err)
+			} else if groups := view.SecretGroups(); !slices.Equal(groups, []string{"b"}) || !view.Evicted("a", "1") {
+				t.Errorf("evicted: %t: these have a secret: %v", evicted, groups)
+			}
+		}
+	}
+}

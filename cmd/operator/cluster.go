@@ -274,7 +274,7 @@ func (t *tree) finalizeCommand() *cobra.Command {
 				return err
 			}
 			if members, err := fetch(t, command, "cluster status", &slimcppb.ClusterStatusRequest{}, client.ClusterStatus); err == nil {
-				if ahead, behind := schemaSides(members, answer.GetSchema()); len(ahead) > 0 {
+				if ahead, behind := schemaSides(members, answer.GetSchema()); len(ahead) > 0 && len(behind) > 0 {
 					warn(command, "the upgrade is not finalized: first upgrade "+strings.Join(behind, ", "))
 				}
 			}

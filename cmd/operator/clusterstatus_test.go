@@ -3,6 +3,7 @@ package operator
 import (
 	"context"
 	"encoding/json"
+	"regexp"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -168,6 +169,24 @@ func TestClusterStatusPutsReasonsBelowTheTable(t *testing.T) {
 	for line := range strings.Lines(got) {
 		if utf8.RuneCountInString(line) > 120 {
 			t.Errorf("too wide: %s", line)
+		}
+	}
+}
+
+func TestUpgradeSaysWhatIsLeft(t *testing.T) {
+	isolate(t)
+	for upgraded, want := range []string{"", "first upgrade cp-2, cp-3", "first upgrade cp-3", "All replicas are upgraded"} {
+		address := serve(t, &clusterServer{answer: func(int32) (*slimcppb.ClusterStatusResponse, error) {
+			return threeReplicas(func(a *slimcppb.ClusterStatusResponse) {
+				a.Schema = 2
+				for _, replica := range a.Replicas[:upgraded] {
+					replica.Schema = 3
+				}
+			}), nil
+		}})
+		said := run(t, Options{}, "cluster", "status", "--server", address).stdout + run(t, Options{}, "cluster", "finalize-upgrade", "--server", address).stderr
+		if got := strings.Join(regexp.MustCompile(`first upgrade.*|All replicas are upgraded`).FindAllString(said, -1), "; "); got != want {
+			t.Errorf("with %d upgraded replicas: %q, want %q", upgraded, got, want)
 		}
 	}
 }

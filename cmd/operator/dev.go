@@ -1,6 +1,7 @@
 package operator
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -23,6 +24,7 @@ type devFallback struct {
 
 // endpoints returns the control planes that a command asks.
 func (t *tree) endpoints(command *cobra.Command) ([]endpoint, error) {
+	t.connection.program = cmp.Or(t.connection.program, &tokenProgram{})
 	endpoints, err := t.connection.resolve(command.Context(), command.Flags(), t.vocabulary, t.defaultServer)
 	if err != nil {
 		return nil, err

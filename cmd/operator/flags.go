@@ -58,7 +58,8 @@ type connectionFlags struct {
 	contextTLS bool
 	// contexts reads their file once: "context use" must not move a running watch.
 	contexts func() (contextsFile, error)
-	program  *tokenProgram
+	// program is nil where only the address is wanted: nobody should have to log in for that.
+	program *tokenProgram
 }
 
 func (c *connectionFlags) define(flags *pflag.FlagSet, v vocabulary, defaultServer string) {
@@ -122,7 +123,7 @@ func (c *connectionFlags) applyEnvironment(flags *pflag.FlagSet, v vocabulary) (
 // defaults, in this order of precedence. There is one at least.
 func (c *connectionFlags) resolve(ctx context.Context, flags *pflag.FlagSet, v vocabulary, defaultServer string) ([]endpoint, error) {
 	if c.contexts == nil {
-		c.contexts, c.program = sync.OnceValues(readContexts), &tokenProgram{}
+		c.contexts = sync.OnceValues(readContexts)
 	}
 	c = new(*c) // a command may connect again, and finds the flags as they were given
 	if err := c.applyEnvironment(flags, v); err != nil {
@@ -254,7 +255,7 @@ func (c *connectionFlags) resolveAuthorization(ctx context.Context, file clientF
 	if c.basicAuth != "" && c.tokenFile != "" {
 		return "", usageErrorf("%s and %s: give one of them", c.places[basicAuthFlag], c.places[tokenFileFlag])
 	}
-	if c.tokenCommand != "" {
+	if c.tokenCommand != "" && c.program != nil {
 		if c.basicAuth+c.tokenFile != "" {
 			return "", usageErrorf("%s and %s: give one of them", cmp.Or(c.places[basicAuthFlag], c.places[tokenFileFlag]), c.places[tokenCommandFlag])
 		}

@@ -190,19 +190,11 @@ func (j *joining) run(ctx context.Context, line *slimcppb.InvitationLine) error 
 	if err != nil {
 		return err
 	}
-	switch err := j.redeem(ctx, line); status.Code(err) {
-	case codes.OK:
-	case codes.FailedPrecondition, codes.InvalidArgument:
-		if isNew {
+	if refused, err := j.redeem(ctx, line); err != nil {
+		if refused && isNew {
 			_, _ = os.Remove(draft), os.Remove(j.Dir) // The second fails unless the directory is empty.
 		}
-		return errors.New(status.Convert(err).Message())
-	case codes.Unimplemented, codes.PermissionDenied, codes.Unauthenticated:
-		return fmt.Errorf("%w: the invitation's address must be that of a southbound listener without client_ca or auth", err)
-	case codes.Aborted, codes.DeadlineExceeded, codes.Canceled:
-		return &exitError{ExitUnknownOutcome, fmt.Errorf("%w (run the same command again)", err)}
-	default:
-		return fmt.Errorf("%w (the same command can be run again)", err)
+		return err
 	}
 	if err := j.write(); err != nil {
 		return fmt.Errorf("%w (the invitation is redeemed: run the same command again)", err)
@@ -230,12 +222,13 @@ func (j *joining) draftSecret(path string) (isNew bool, err error) {
 	return true, durable.WriteFile(path, []byte(j.Secret))
 }
 
-func (j *joining) redeem(ctx context.Context, line *slimcppb.InvitationLine) error {
+// redeem also reports whether the cluster has refused the invitation for certain.
+func (j *joining) redeem(ctx context.Context, line *slimcppb.InvitationLine) (refused bool, err error) {
 	security := &tls.Config{MinVersion: tls.VersionTLS12}
 	if len(j.Authorities) > 0 {
 		authorities, err := x509.ParseCertificates(slices.Concat(j.Authorities...))
 		if err != nil {
-			return fmt.Errorf("the authority in the invitation: %w", err)
+			return false, fmt.Errorf("the authority in the invitation: %w", err)
 		}
 		security.RootCAs = input.Pool(authorities)
 	}
@@ -248,24 +241,23 @@ func (j *joining) redeem(ctx context.Context, line *slimcppb.InvitationLine) err
 	defer replicas.close()
 	deadline, _ := ctx.Deadline()
 	limit := time.Until(deadline).Round(time.Second)
-	err := replicas.call(ctx, func(ctx context.Context, connection *grpc.ClientConn) error {
+	err = replicas.call(ctx, func(ctx context.Context, connection *grpc.ClientConn) error {
 		_, err := newClient(connection).Redeem(ctx, &slimcppb.RedeemRequest{Code: line.GetCode(), Secret: j.Secret})
 		return err
 	})
-	if code := status.Code(err); code == codes.OK || code == codes.FailedPrecondition || code == codes.InvalidArgument {
-		return err
-	}
 	// The hints of a callError are about flags that this command does not use.
-	return &redeemError{replicas.asked().address, &callError{limit: limit, cause: err}}
-}
-
-type redeemError struct {
-	address string
-	*callError
-}
-
-func (e *redeemError) Error() string {
-	return "redeem the invitation at " + e.address + ": " + e.reason()
+	failed := "redeem the invitation at " + replicas.asked().address + ": " + (&callError{limit: limit, cause: err}).reason()
+	switch status.Code(err) {
+	case codes.OK:
+		return false, nil
+	case codes.FailedPrecondition, codes.InvalidArgument:
+		return true, errors.New(status.Convert(err).Message())
+	case codes.Unimplemented, codes.PermissionDenied, codes.Unauthenticated:
+		return false, errors.New(failed + ": the invitation's address must be that of a southbound listener without client_ca or auth")
+	case codes.Aborted, codes.DeadlineExceeded, codes.Canceled:
+		return false, &exitError{ExitUnknownOutcome, errors.New(failed + " (run the same command again)")}
+	}
+	return false, errors.New(failed + " (the same command can be run again)")
 }
 
 func (j *joining) write() error {

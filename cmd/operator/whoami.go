@@ -7,7 +7,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"os/exec"
 	"time"
@@ -51,6 +50,16 @@ type tokenProgram struct {
 	ranAt  time.Time
 }
 
+// tokenOutput takes up to maxTokenBytes.
+type tokenOutput []byte
+
+func (o *tokenOutput) Write(p []byte) (int, error) {
+	if *o = append(*o, p...); len(*o) > maxTokenBytes {
+		return 0, errors.New("it prints too much")
+	}
+	return len(p), nil
+}
+
 // authorization runs a command line, which prints a token alone or a Kubernetes ExecCredential.
 func (p *tokenProgram) authorization(ctx context.Context, line string) (string, error) {
 	if time.Since(p.ranAt) < tokenReuse {
@@ -59,19 +68,11 @@ func (p *tokenProgram) authorization(ctx context.Context, line string) (string, 
 	ctx, cancel := context.WithTimeout(ctx, loginTimeout)
 	defer cancel()
 	program := exec.CommandContext(ctx, "sh", "-c", line) //nolint:gosec // The user has named the program.
-	// It gets no standard input, which may hold the file of "topology apply".
-	program.Stderr, program.WaitDelay = os.Stderr, time.Second
-	output, err := program.StdoutPipe()
-	if err == nil {
-		err = program.Start()
-	}
-	if err != nil {
-		return "", err
-	}
-	defer context.AfterFunc(ctx, func() { _ = output.Close() })() // A child of the shell may keep it open.
-	text, err := io.ReadAll(io.LimitReader(output, maxTokenBytes))
-	_ = output.Close()
-	if err = cmp.Or(program.Wait(), err); err != nil {
+	// It gets no standard input, which may hold the file of "topology apply". A child that it leaves
+	// behind, such as a browser, may keep its output open.
+	var text tokenOutput
+	program.Stdout, program.Stderr, program.WaitDelay = &text, os.Stderr, time.Second
+	if err := program.Run(); err != nil && !errors.Is(err, exec.ErrWaitDelay) {
 		return "", cmp.Or(ctx.Err(), err)
 	}
 	var credential struct{ Status struct{ Token string } }

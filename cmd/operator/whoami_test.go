@@ -1,6 +1,8 @@
 package operator
 
 import (
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 )
@@ -12,13 +14,15 @@ func TestTokenCommand(t *testing.T) {
 	for line, want := range map[string]string{
 		"echo a.b.c": "Bearer a.b.c",
 		`echo '{"kind": "ExecCredential", "status": {"token": "d.e.f"}}'`: "Bearer d.e.f",
+		// The program leaves a child behind, as one does that starts a browser or an agent.
+		"echo g.h.i; (while echo; do sleep 0.1; done) 2> /dev/null &": "Bearer g.h.i",
 		"echo a.b.c; exit 3":     "--token-command: exit status 3",
 		"echo 'please log in'":   "must print a token alone",
 		"echo '{}'":              "must print a token alone",
 		"yes":                    "--token-command:",
 		"exec tail -f /dev/null": "deadline exceeded",
 	} {
-		got := run(t, Options{Dialect: SlimCP}, "node", "list", "--server", address, "--timeout", "2s", "--token-command", line)
+		got := run(t, Options{Dialect: SlimCP}, "node", "list", "--server", address, "--timeout", "3s", "--token-command", line)
 		if got.code == ExitDone && s.lastAuthorization() != want || got.code != ExitDone && !strings.Contains(got.stderr, want) {
 			t.Errorf("%s: want %q, got %q and %s", line, want, s.lastAuthorization(), got.stderr)
 		}
@@ -26,5 +30,15 @@ func TestTokenCommand(t *testing.T) {
 	run(t, Options{Dialect: SlimCP}, "context", "add", "sso", "--server", address, "--token-command", "echo of.the.context")
 	if run(t, Options{Dialect: SlimCP}, "node", "list"); s.lastAuthorization() != "Bearer of.the.context" {
 		t.Errorf("a context gives %q", s.lastAuthorization())
+	}
+}
+
+func TestDevClusterAsksNobodyToLogIn(t *testing.T) {
+	isolate(t)
+	ran := filepath.Join(t.TempDir(), "ran")
+	run(t, Options{Dialect: SlimCP}, "context", "add", "sso", "--server", "127.0.0.1:1", "--token-command", "echo a.b.c | tee "+shellWord(ran))
+	port := DevPort(t.Context())
+	if _, err := os.Stat(ran); err == nil || port != 0 {
+		t.Errorf("the program has run, or the port is %d", port)
 	}
 }

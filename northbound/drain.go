@@ -36,7 +36,7 @@ func (s *Service) setDrained(ctx context.Context, action, id string, drained boo
 			if was = node.Drained(); !was && !drained {
 				return errUnchanged
 			}
-			return needFlows(view)
+			return needSchema(view, fsm.FlowSchema)
 		},
 		command: &slimcppb.Command{
 			Schema: fsm.FlowSchema, Payload: &slimcppb.Command_DrainNode{DrainNode: &slimcppb.DrainNode{NodeId: id, Drained: drained}},
@@ -45,9 +45,7 @@ func (s *Service) setDrained(ctx context.Context, action, id string, drained boo
 	return was, err
 }
 
-// needFlows refuses a command that replicas of an older version would not know.
-func needFlows(view *fsm.View) error { return needSchema(view, fsm.FlowSchema) }
-
+// needSchema refuses a command that replicas of an older version would not know.
 func needSchema(view *fsm.View, schema uint32) error {
 	if view.ActiveSchema() >= schema {
 		return nil
@@ -65,7 +63,7 @@ func (s *Service) ForgetNode(ctx context.Context, request *slimcppb.ForgetNodeRe
 			if _, known := view.Node(id); !known && s.explainer(view).lockoutOf(id) == nil {
 				return unlessRepeated(ctx, view, unknownNode(view, id))
 			}
-			return cmp.Or(needFlows(view), view.MayForgetNode(id))
+			return cmp.Or(needSchema(view, fsm.FlowSchema), view.MayForgetNode(id))
 		},
 		command: &slimcppb.Command{Schema: fsm.FlowSchema, Payload: &slimcppb.Command_ForgetNode{ForgetNode: &slimcppb.ForgetNode{NodeId: id}}},
 	})
@@ -83,7 +81,7 @@ func (s *Service) ForgetGroup(ctx context.Context, request *slimcppb.ForgetGroup
 			if record, ok := view.Group(group); ok {
 				response.Nodes = uint64(record.Nodes)
 			}
-			switch err := cmp.Or(needFlows(view), view.MayForgetGroup(group)); {
+			switch err := cmp.Or(needSchema(view, fsm.FlowSchema), view.MayForgetGroup(group)); {
 			case !errors.Is(err, fsm.ErrUnknownGroup):
 				return err
 			case len(response.Notes) > 0:

@@ -1,6 +1,7 @@
 package northbound
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -115,6 +116,9 @@ func (s *Service) PreviewFleetConfig(ctx context.Context, request *slimcppb.Prev
 	}
 	response.Warnings = slices.Concat(fleetdoc.Warnings(view, wanted, rendered),
 		hiddenSecrets(view, wanted, ""), newAdmission(view, wanted, s.keyring, s.now()).lines(""))
+	if active := cmp.Or(view.Fleet().GetRegistrationAuth(), fsm.NoAuth); wanted.GetRegistrationAuth() != active {
+		response.Warnings = append(response.Warnings, "a replica whose own file has a topology with another registration_auth takes no nodes until that file is changed and reloaded")
+	}
 	return response, nil
 }
 

@@ -35,7 +35,7 @@ func (s *Service) Invite(ctx context.Context, request *slimcppb.InviteRequest) (
 	}}
 	return response, s.changeSite(ctx, mutation{
 		action: "invite group", subject: []any{"group", group, "invitation", id, "expires", life, "replace", request.GetReplace()},
-		refused: cmp.Or(checkSiteGroup(group), checkPeriod(life)),
+		refused: cmp.Or(checkSecretGroup(group), checkPeriod(life)),
 		judge: func(view *fsm.View) error {
 			if err := view.MayInvite(group, request.GetReplace()); err != nil {
 				return err

@@ -12,11 +12,8 @@ import (
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// lockoutText says that a node was refused or held back, and why; empty for nil.
+// lockoutText says that a node was refused or held back, and why.
 func (e *explainer) lockoutText(lockout *slimcppb.Lockout) string {
-	if lockout == nil {
-		return ""
-	}
 	who, what := "a node", "refused"
 	if id := lockout.GetNodeId(); id != "" {
 		who = "node " + id
@@ -79,10 +76,7 @@ func newAdmission(view *fsm.View, fleet *slimcppb.FleetConfig, keys keyring.Keyr
 // findings are about the nodes of one group, or without a group about all.
 func (a admission) findings(group string) (found []finding) {
 	for node := range a.view.Nodes() {
-		if group != "" && node.Group != group {
-			continue
-		}
-		if f := a.judge(node); f.text != "" {
+		if f := a.judge(node); f.text != "" && (group == "" || node.Group == group) {
 			found = append(found, f)
 		}
 	}

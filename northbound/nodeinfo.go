@@ -3,6 +3,7 @@ package northbound
 import (
 	"cmp"
 	"context"
+	"strings"
 
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
@@ -30,7 +31,10 @@ func (s *Service) GetNode(ctx context.Context, request *slimcppb.GetNodeRequest)
 		NodeId: node.ID, Group: node.Group, State: watch.NodeState(node), FirstSeenUnixNanos: unixNanos(node.CreatedAt),
 		SinceUnixNanos: unixNanos(node.LastSession.At), Replica: fsm.ReplicaName(node.LastSession.Name.ReplicaID),
 		Endpoints: node.Endpoints(), Drain: drainOf(view, node),
-		Problem: cmp.Or(e.lockoutText(e.lockoutOf(node.ID)), e.nodeTrouble(node), undialable(node), newAdmission(view, view.Fleet(), s.keyring, e.now).judge(node).text),
+		Problem: cmp.Or(e.nodeTrouble(node), undialable(node), newAdmission(view, view.Fleet(), s.keyring, e.now).judge(node).text),
+	}
+	if lockout := e.lockoutOf(node.ID); lockout != nil { // It may be that of a stranger who has claimed the id.
+		info.Problem = strings.TrimSuffix(e.lockoutText(lockout)+"; "+info.Problem, "; ")
 	}
 	if session, ok := node.CommandSession(); ok {
 		info.SinceUnixNanos, info.Replica, info.Address = unixNanos(session.RegisteredAt), fsm.ReplicaName(session.Name.ReplicaID), session.PeerAddress

@@ -3,7 +3,6 @@ package northbound
 import (
 	"math/big"
 	"slices"
-	"strings"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/metadata"
@@ -94,15 +93,10 @@ func (s *Service) provisionalNodes(stream grpc.ServerStream) []string {
 	return slices.Compact(ids)
 }
 
-// provisionalEntry shows a node of which the state knows nothing yet. Its group
-// is the part of its id before the first slash: groups hold none, nor do ids
-// without a group (protocol A8).
+// provisionalEntry shows a node of which the state knows nothing yet.
 func provisionalEntry(id string) *controlplanepb.NodeEntry {
-	entry := &controlplanepb.NodeEntry{Id: id, Status: controlplanepb.NodeStatus_NODE_STATUS_CONNECTED}
-	if group, _, grouped := strings.Cut(id, "/"); grouped {
-		entry.Domain = group
-	}
-	return entry
+	group, _ := splitNodeID(id)
+	return &controlplanepb.NodeEntry{Id: id, Domain: group, Status: controlplanepb.NodeStatus_NODE_STATUS_CONNECTED}
 }
 
 func nodeEntry(node *fsm.Node) *controlplanepb.NodeEntry {

@@ -47,13 +47,6 @@ func needSecrets(view *fsm.View) error {
 	return nil
 }
 
-func checkSiteGroup(group string) error {
-	if group == "" {
-		return argumentError("group must not be empty")
-	}
-	return checkSecretGroup(group)
-}
-
 func checkSecret(secret string) error {
 	if len(secret) < fsm.MinSecretBytes {
 		return argumentError("the secret is too short: it must have at least %d bytes", fsm.MinSecretBytes)
@@ -78,7 +71,7 @@ func (s *Service) SetSecret(ctx context.Context, request *slimcppb.SetSecretRequ
 	add := &slimcppb.AddGroup{AnyTopology: true, KeepOldNanos: int64(keepOld)}
 	m := mutation{
 		action: "add group", subject: []any{"group", group},
-		refused: cmp.Or(checkSiteGroup(group), checkSecret(request.GetSecret())),
+		refused: cmp.Or(checkSecretGroup(group), checkSecret(request.GetSecret())),
 		judge: func(view *fsm.View) (err error) {
 			if err = needSecrets(view); err == nil || view.MaySetSecret(group) == nil {
 				add.Secret, err = s.keyring.Encrypt(view, group, []byte(request.GetSecret()))
@@ -109,7 +102,7 @@ func (s *Service) RemoveSecret(ctx context.Context, request *slimcppb.RemoveSecr
 		return response, err
 	}
 	return response, s.changeSite(ctx, mutation{
-		action: "remove group", subject: []any{"group", group}, refused: checkSiteGroup(group),
+		action: "remove group", subject: []any{"group", group}, refused: checkSecretGroup(group),
 		judge: func(view *fsm.View) error {
 			if secretIn(view.Fleet(), group) != nil {
 				response.Notes = []string{"delete its secret in the file too: the next change of the file would let the group in again"}

@@ -178,3 +178,20 @@ func TestStrangersCanOnlyRedeemAndAreBounded(t *testing.T) {
 		}
 	})
 }
+
+// Anybody can be refused under a node's id, and that is shown for a day.
+func TestRefusalHidesNoTroubleOfANode(t *testing.T) {
+	f := newFleet(t, mesh())
+	f.register("a/1")
+	f.apply(&slimcppb.Command{Payload: &slimcppb.Command_NoteLockouts{NoteLockouts: &slimcppb.NoteLockouts{Lockouts: []*slimcppb.Lockout{
+		{NodeId: "a/1", Reason: "a wrong token", Index: f.view().Index()},
+	}}}})
+	f.silence("a/1")
+	service := NewService(f.options())
+	node, _ := f.view().Node("a/1")
+	trouble := service.explainer(f.view()).nodeTrouble(node)
+	info, err := service.GetNode(handlerContext(), &slimcppb.GetNodeRequest{NodeId: "a/1"})
+	if trouble == "" || !strings.Contains(info.GetProblem(), trouble) || !strings.Contains(info.GetProblem(), "a wrong token") {
+		t.Errorf("want %q and the refusal: %q, %v", trouble, info.GetProblem(), err)
+	}
+}

@@ -121,4 +121,21 @@ func TestDeployGuide(t *testing.T) {
 	if code, _, _ := run(t, "slim-cp", "node", "list", "--server", third, "--tls.ca_file", filepath.Join(g.folder, "ca.pem")); code != 1 {
 		t.Errorf("an operator without a certificate: exit code %d", code)
 	}
+
+	// A certificate of the sites' authority makes no administrator, and a file in which it would gets a warning.
+	in := func(name string) string { return filepath.Join(g.folder, name) }
+	if code, _, stderr := run(t, "slim-cp", "snapshot", "save", in("saved"), "--server", third,
+		"--tls.ca_file", in("ca.pem"), "--tls.cert_file", in("cp-1.pem"), "--tls.key_file", in("cp-1.key")); code != 1 || !strings.Contains(stderr, "UNAVAILABLE") {
+		t.Errorf("a certificate of ca.pem: exit code %d, %s", code, stderr)
+	}
+	settings, err := os.ReadFile(g.configure(t, "cp-1"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	for authority, warns := range map[string]bool{"operator-ca.pem": false, "ca.pem": true} {
+		_, stdout, _ := run(t, "slim-cp", "config", "check", writeConfig(t, strings.ReplaceAll(string(settings), "operator-ca.pem", authority)))
+		if strings.Contains(stdout, "has the role admin") != warns {
+			t.Errorf("with %s, config check says: %s", authority, stdout)
+		}
+	}
 }

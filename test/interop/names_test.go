@@ -143,7 +143,7 @@ func TestScenario53ARunningSessionFollowsItsRule(t *testing.T) {
 
 // The page's rules are active, its commands print what it shows, and messages go where it says.
 func TestScenario54TheExampleOfTenantsAndServices(t *testing.T) {
-	blocks := page.Blocks(t, "tenants.md")
+	blocks := slices.DeleteFunc(page.Blocks(t, "tenants.md"), func(block page.Block) bool { return block.Heading != "An example" })
 	l := startLab(t, strings.TrimPrefix(blocks[0].Text, "topology:\n  "))
 	nodes := l.startGroup(t, "berlin", "paris", "rome", "hub")
 	callers, servers := startOnEach(t, nodes, callerOf), startOnEach(t, nodes[:3], ledgerOf)

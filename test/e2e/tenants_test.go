@@ -1,0 +1,87 @@
+//go:build e2e
+
+package e2e_test
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/slim-cp/slim-cp/auth"
+	"github.com/slim-cp/slim-cp/dataplane"
+	"github.com/slim-cp/slim-cp/test/page"
+)
+
+// The guide's platform works as printed, and keeps its tenants apart in all three ways.
+func TestHowToPlatformWithTenants(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	guide := slices.DeleteFunc(page.Blocks(t, "tenants.md"), func(block page.Block) bool { return block.Heading != "A platform with tenants" })
+	s.shell(workstation, "cat > platform.yaml <<'END'\n"+guide[0].Text+"END\n")
+	if printed := s.shell(workstation, guide[1].Text); !strings.Contains(printed, "takes no nodes until that file is changed") {
+		t.Errorf("nothing warns of the replicas' files:\n%s", printed)
+	}
+	for _, name := range siteMachines {
+		s.shell(name, "sed -i '/^topology:/,$d' /etc/slim-cp/slim-cp.yaml")
+		s.service(name, "reload")
+	}
+	s.shell(workstation, "slim-cp cluster status --wait")
+
+	network, secrets := dataplane.NewNetwork(dataplane.NetworkOptions{}), map[string]string{}
+	for _, group := range []string{"hub", "acme", "globex"} {
+		secrets[group] = s.shell(workstation, fmt.Sprintf("slim-cp group join - --dir %s < %[1]s.invitation > /dev/null; cat %[1]s/secret", group))
+	}
+	s.startNode(network, dataplane.NodeOptions{Group: "hub", ID: "1", ExternalEndpoint: "hub.example:1"}, secrets["hub"], "hub/api/chat", "hub/internal/db")
+	acme := s.startNode(network, dataplane.NodeOptions{Group: "acme", ID: "1"}, secrets["acme"], "acme/app/client")
+	globex := s.startNode(network, dataplane.NodeOptions{Group: "globex", ID: "1"}, secrets["globex"], "globex/app/client")
+	s.awaitOutput("name list", "hub/api/chat", "hub/internal/db", "acme/app/client", "globex/app/client")
+	if printed := s.shell(workstation, guide[2].Text); !containsAll(printed, []string{"2 of 2 links applied", "the way back"}) {
+		t.Errorf("the check prints:\n%s", printed)
+	}
+
+	acme.Announce(dataplane.NewName("hub", "api", "chat", 2, 2))
+	s.awaitOutput("status", "does not let group acme announce it")
+	s.startNode(network, dataplane.NodeOptions{Group: "hub", ID: "2"}, secrets["acme"])
+	s.awaitOutput("status --wait", "Converged", "3 of 3 nodes", "node hub/2 from", "was refused")
+	for tenant, other := range map[*dataplane.Node]string{acme: "globex/", globex: "acme/"} {
+		routes := s.shell(workstation, "slim-cp route list -n "+tenant.ID())
+		if !strings.Contains(routes, "hub/api/chat") || strings.Contains(routes, "hub/internal") || strings.Contains(routes, other) {
+			t.Errorf("%s holds:\n%s", tenant.ID(), routes)
+		}
+	}
+}
+
+// startNode starts a simulated node that presents a secret. "slim-node fleet" cannot do that.
+func (s *site) startNode(network *dataplane.Network, options dataplane.NodeOptions, secret string, names ...string) *dataplane.Node {
+	s.t.Helper()
+	options.Servers = []dataplane.Server{{s.localize(workstation, "cp-2.example.org:50052")}}
+	options.Endpoint, options.TLS = options.ID+"."+options.Group+".internal:1", &tls.Config{RootCAs: x509.NewCertPool(), ServerName: "127.0.0.1"}
+	options.TLS.RootCAs.AppendCertsFromPEM([]byte(s.shell(workstation, "cat ca.pem")))
+	options.Credentials = func() string {
+		token, _ := auth.SignToken([]byte(secret), options.Group, options.ID, time.Now())
+		return token
+	}
+	node, err := network.NewNode(options)
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	for _, name := range names {
+		parts := strings.Split(name, "/")
+		node.Announce(dataplane.NewName(parts[0], parts[1], parts[2], 1, 1))
+	}
+	if err := node.Start(); err != nil {
+		s.t.Fatal(err)
+	}
+	s.t.Cleanup(node.Kill)
+	return node
+}
+
+// awaitOutput waits until a command prints some texts, whatever its exit code.
+func (s *site) awaitOutput(command string, texts ...string) {
+	s.t.Helper()
+	eventually(s.t, fmt.Sprintf("%s prints %q", command, texts), func() bool { return containsAll(s.shell(workstation, "slim-cp "+command+" || true"), texts) })
+}

@@ -9,9 +9,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
-	"github.com/slim-cp/slim-cp/auth"
 	"github.com/slim-cp/slim-cp/dataplane"
 	"github.com/slim-cp/slim-cp/test/page"
 )
@@ -61,10 +59,7 @@ func (s *site) startNode(network *dataplane.Network, options dataplane.NodeOptio
 	options.Servers = []dataplane.Server{{s.localize(workstation, "cp-2.example.org:50052")}}
 	options.Endpoint, options.TLS = options.ID+"."+options.Group+".internal:1", &tls.Config{RootCAs: x509.NewCertPool(), ServerName: "127.0.0.1"}
 	options.TLS.RootCAs.AppendCertsFromPEM([]byte(s.shell(workstation, "cat ca.pem")))
-	options.Credentials = func() string {
-		token, _ := auth.SignToken([]byte(secret), options.Group, options.ID, time.Now())
-		return token
-	}
+	options.Credentials = func() string { return signed(secret, options.Group, options.ID) }
 	node, err := network.NewNode(options)
 	if err != nil {
 		s.t.Fatal(err)

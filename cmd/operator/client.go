@@ -5,6 +5,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
@@ -16,6 +18,7 @@ type client struct {
 	slimcppb.ClusterServiceClient
 	slimcppb.FleetServiceClient
 	slimcppb.SiteServiceClient
+	slimcppb.AccessServiceClient
 }
 
 func newClient(connection *grpc.ClientConn) client {
@@ -24,7 +27,18 @@ func newClient(connection *grpc.ClientConn) client {
 		slimcppb.NewClusterServiceClient(connection),
 		slimcppb.NewFleetServiceClient(connection),
 		slimcppb.NewSiteServiceClient(connection),
+		slimcppb.NewAccessServiceClient(connection),
 	}
+}
+
+// needCurrent refuses a flag that a replica from before 0.3.0 would ignore. Such a replica lacks
+// WhoAmI too. It counts as unavailable, since during an upgrade another one can answer.
+func needCurrent(ctx context.Context, c client, flag string) error {
+	_, err := c.WhoAmI(ctx, &slimcppb.WhoAmIRequest{})
+	if status.Code(err) == codes.Unimplemented {
+		return status.Error(codes.Unavailable, "this version of the control plane cannot answer "+flag)
+	}
+	return err
 }
 
 // method is a method of client that has one answer.

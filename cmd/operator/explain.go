@@ -1,9 +1,11 @@
 package operator
 
 import (
+	"context"
 	"strings"
 
 	"github.com/spf13/cobra"
+	"google.golang.org/grpc"
 
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
@@ -30,7 +32,7 @@ func (t *tree) explainCommand() *cobra.Command {
 			if strings.Contains(args[1], "/") {
 				subject = "Route to " + args[0] + " from node " + args[1]
 			}
-			return explain(t, command, subject, &slimcppb.ExplainRouteRequest{Name: args[0], Group: args[1], Caller: caller}, client.ExplainRoute)
+			return explain(t, command, subject, &slimcppb.ExplainRouteRequest{Name: args[0], Group: args[1], Caller: caller}, explainRoute)
 		},
 	}
 	route.Flags().StringVar(&caller, "caller", "", "the `name` of the application in GROUP that calls; the way back to it is checked too")
@@ -43,6 +45,15 @@ func (t *tree) explainCommand() *cobra.Command {
 		Use: "explain", Short: "Why a link or a route exists, or does not",
 		Long: "Why a link or a route exists, or does not.\n\nExit codes: 0 it works, 1 no answer, 2 usage, 4 it does not work, or two groups have no link of their own.",
 	}, link, route)
+}
+
+func explainRoute(c client, ctx context.Context, request *slimcppb.ExplainRouteRequest, _ ...grpc.CallOption) (*slimcppb.Explanation, error) { //nolint:revive // It has the form of a method.
+	if request.GetCaller() != "" {
+		if err := needCurrent(ctx, c, "--caller"); err != nil {
+			return nil, err
+		}
+	}
+	return c.ExplainRoute(ctx, request)
 }
 
 func explain[Request any](t *tree, command *cobra.Command, subject string, request *Request, call method[Request, slimcppb.Explanation]) error {

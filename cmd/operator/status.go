@@ -80,6 +80,9 @@ func (v *verdict) converged() bool {
 // look asks for the groups first, so that the answer about convergence includes their nodes.
 func (e *expectation) look(ctx context.Context, connection *grpc.ClientConn, request *slimcppb.ConvergenceRequest) (*verdict, error) {
 	missing, err := e.missingGroups(ctx, connection)
+	if err == nil && e.strict {
+		err = needCurrent(ctx, newClient(connection), "--strict")
+	}
 	if err != nil {
 		return nil, err
 	}

@@ -361,6 +361,9 @@ func serveUntil(t *testing.T, s services, options ...grpc.ServerOption) (string,
 	if fleet, ok := s.(slimcppb.FleetServiceServer); ok {
 		slimcppb.RegisterFleetServiceServer(server, fleet)
 	}
+	if access, ok := s.(slimcppb.AccessServiceServer); ok {
+		slimcppb.RegisterAccessServiceServer(server, access)
+	}
 	stopped := make(chan struct{})
 	go func() {
 		defer close(stopped)

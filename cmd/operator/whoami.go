@@ -33,7 +33,7 @@ func (t *tree) whoamiCommand() *cobra.Command {
 		RunE: func(command *cobra.Command, _ []string) error {
 			var me *slimcppb.WhoAmIResponse
 			if err := t.connect(command, "whoami", func(ctx context.Context, connection *grpc.ClientConn) (err error) {
-				me, err = slimcppb.NewAccessServiceClient(connection).WhoAmI(ctx, &slimcppb.WhoAmIRequest{})
+				me, err = newClient(connection).WhoAmI(ctx, &slimcppb.WhoAmIRequest{})
 				return err
 			}); err != nil {
 				return err

@@ -23,6 +23,8 @@ type finding struct {
 	warning bool
 	text    string
 	groups  []string // whom it concerns; none: everybody
+	// consequence says that it follows from another group's being down.
+	consequence bool
 }
 
 // problem says what keeps the fleet from converging.

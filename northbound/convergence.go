@@ -145,6 +145,7 @@ func (e *explainer) routesConverge(response *slimcppb.ConvergenceResponse) {
 		if count.pending > 0 {
 			e.problem(slimcppb.Reason_REASON_ROUTE_PENDING,
 				fmt.Sprintf("node %s: routes not applied: %d, among them %s", node.ID, count.pending, count.firstPending), node.Group)
+			e.findings[len(e.findings)-1].consequence = !count.toLiveGroup
 		}
 		if count.failed > 0 {
 			e.problem(slimcppb.Reason_REASON_ROUTE_FAILED,

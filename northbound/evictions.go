@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"google.golang.org/grpc"
@@ -66,7 +67,31 @@ func evictionNotes(view *fsm.View, group, local string) (notes []string) {
 			notes = append(notes, fmt.Sprintf("node %s is cut off: it keeps the links that it has dialled until its sidecar reaches a replica, or sessions.hold is over", node.ID))
 		}
 	}
+	if node, ok := view.Node(fsm.NodeID(group, local)); local == "" || ok && isLastPresent(view, node) {
+		notes = append(transitNote(view, group), notes...)
+	}
 	return bounded(notes, maxNamed)
+}
+
+func isLastPresent(view *fsm.View, node *fsm.Node) bool {
+	group, _ := view.Group(node.Group)
+	return node.State == fsm.NodePresent && group.Present == 1
+}
+
+// transitNote says that others talk through a group, if they do. Once the group has no node, the
+// topology leaves it out, and status misses nothing.
+func transitNote(view *fsm.View, group string) []string {
+	for _, class := range view.NameClasses() {
+		forest := view.Paths(class.Class)
+		for _, goal := range atMost(class.Groups, maxGoals) {
+			for from := range view.Groups() {
+				if path := forest.Path(from.Name, goal); len(path) > 2 && slices.Contains(path[1:len(path)-1], group) {
+					return []string{fmt.Sprintf("messages from group %s to group %s have passed through group %s: such messages stop unless the topology has another way", from.Name, goal, group)}
+				}
+			}
+		}
+	}
+	return nil
 }
 
 // Allow ends an eviction.

@@ -31,18 +31,32 @@ func (e *explainer) summary(request *slimcppb.ConvergenceRequest) *slimcppb.Summ
 	}
 	var findings []finding
 	for group := range e.view.Groups() {
-		if down[group.Name] = group.Name != "" && group.Connected == 0; down[group.Name] {
+		if down[group.Name] = e.isDown(group); down[group.Name] {
 			findings = append(findings, finding{
 				reason: slimcppb.Reason_REASON_GROUP_DISCONNECTED, text: e.incident(group.Name, links[group.Name]), groups: []string{group.Name},
 			})
 		}
 	}
 	for _, f := range e.findings {
-		if !slices.Contains(consequences, f.reason) || !slices.ContainsFunc(f.groups, func(group string) bool { return down[group] }) {
+		ofDownGroup := slices.Contains(consequences, f.reason) && slices.ContainsFunc(f.groups, func(group string) bool { return down[group] })
+		if !ofDownGroup && !f.consequence {
 			findings = append(findings, f)
 		}
 	}
 	return &slimcppb.Summary{MessagesAtRisk: true, Causes: causes(findings, request)}
+}
+
+// isDown reports whether a group has no connected node, although it has one that is not leaving.
+func (e *explainer) isDown(group *fsm.Group) bool {
+	if group.Name == "" || group.Connected > 0 {
+		return false
+	}
+	for id := range e.view.Members(group.Name) {
+		if node, ok := e.view.Node(id); ok && node.State != fsm.NodeLeaving {
+			return true
+		}
+	}
+	return false
 }
 
 // incident says since when a group has had no connected node, and what that takes away.

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/slim-cp/slim-cp/caller"
 	"github.com/slim-cp/slim-cp/fsm"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
@@ -54,6 +55,44 @@ func TestExplainChecksTheWayBackToACaller(t *testing.T) {
 		answer, err := NewService(f.options()).ExplainRoute(handlerContext(), &slimcppb.ExplainRouteRequest{Name: "org/ns/svc", Group: "a", Caller: "org/ns/" + caller})
 		if err != nil || answer.GetReason() != want || answer.GetWorks() != (caller == "client") || !slices.Equal(answer.GetWay().GetGroups(), []string{"a", "h", "b"}) {
 			t.Errorf("%s: %v %v", caller, answer, err)
+		}
+	}
+}
+
+func TestRoutesThatWaitForASiteThatIsDownAreItsConsequences(t *testing.T) {
+	f := serviceFleet(t, "abh", "", star("h"))
+	f.announce("a/1", "one")
+	f.lose("a/1")
+	f.reconciled("b/1", nil)
+	if summary := f.convergence().GetSummary(); len(summary.GetCauses()) != 1 {
+		t.Errorf("with a route of h/1 that leads to group a: %v", summary)
+	}
+	f.announce("b/1", "two")
+	if summary := f.convergence().GetSummary(); !strings.Contains(summary.String(), "node h/1: routes not applied: 2") {
+		t.Errorf("with one more that leads to group b: %v", summary)
+	}
+}
+
+// The record of a node stays until its stream has ended, which takes seconds if the site is cut off.
+func TestEvictedSiteIsNoIncident(t *testing.T) {
+	f := newFleetOfSchema(t, fsm.SchemaVersion, mesh()).withService("abc", "a")
+	f.confirmAll()
+	f.apply(&slimcppb.Command{Payload: &slimcppb.Command_Evict{Evict: &slimcppb.Evict{Group: "c"}}})
+	if _, stays := f.view().Node("c/1"); !stays || f.convergence().Summary != nil {
+		t.Errorf("the node stays: %v; the summary is %v", stays, f.convergence().GetSummary())
+	}
+}
+
+func TestEvictionSaysThatOthersTalkThroughTheSite(t *testing.T) {
+	for _, c := range []struct {
+		request *slimcppb.EvictRequest
+		passes  bool
+	}{{&slimcppb.EvictRequest{Group: "h"}, true}, {&slimcppb.EvictRequest{NodeId: "h/1"}, true}, {&slimcppb.EvictRequest{Group: "b"}, false}} {
+		f := newFleetOfSchema(t, fsm.SchemaVersion, star("h")).withService("abh", "b")
+		answer, err := slimcppb.NewSiteServiceClient(f.as(t, caller.Admin)).Evict(t.Context(), c.request)
+		said := strings.Join(answer.GetNotes(), "\n")
+		if err != nil || strings.Contains(said, "messages from group a to group b have passed through group h") != c.passes {
+			t.Errorf("%v: %q, %v", c.request, said, err)
 		}
 	}
 }

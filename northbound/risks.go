@@ -36,7 +36,7 @@ func (e *explainer) risks() []finding {
 		}
 	}
 	for group := range e.view.Groups() {
-		if group.Name != "" && group.Connected == 0 {
+		if e.isDown(group) {
 			add(slimcppb.Reason_REASON_GROUP_DISCONNECTED, fmt.Sprintf("group %s has no connected node", group.Name), group.Name)
 		}
 	}

@@ -16,6 +16,8 @@ type nodeRoutes struct {
 	pending, failed uint64
 	// The first of each, in words.
 	firstPending, firstFailed string
+	// toLiveGroup says that some pending route leads to a group with a connected node.
+	toLiveGroup bool
 }
 
 func (c *routeCounts) node(id string) *nodeRoutes {
@@ -49,6 +51,8 @@ func (e *explainer) countRoutes() *routeCounts {
 				count.firstPending = e.firstPending(pending, link, node)
 			}
 			count.pending += uint64(len(pending))
+			peer, known := e.view.Group(link.PeerGroup(node.Group))
+			count.toLiveGroup = count.toLiveGroup || known && peer.Connected > 0
 		}
 	}
 	e.countFailures(counts)

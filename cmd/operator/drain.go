@@ -77,7 +77,7 @@ func (t *tree) printDrain(command *cobra.Command, info *slimcppb.NodeInfo) error
 	var problem string
 	switch {
 	case drain == nil:
-		return errors.New("node " + id + " was undrained meanwhile")
+		return errors.New("node " + id + " was undrained or evicted meanwhile")
 	case drain.GetMoving() > 0:
 		problem = counted(int(drain.GetMoving()), "link") + " not moved yet; the drain goes on"
 		lines = append(lines, keep([]string{drain.GetWaitsFor(), info.GetProblem()}, func(line string) bool { return line != "" })...)

@@ -168,7 +168,7 @@ func SafeForKeys(u *url.URL) bool {
 		return true
 	}
 	address, err := netip.ParseAddr(u.Hostname())
-	return u.Scheme == "http" && err == nil && address.IsLoopback()
+	return u.Scheme == "http" && (err == nil && address.IsLoopback() || strings.EqualFold(u.Hostname(), "localhost"))
 }
 
 // checkIssuer refuses keys that are looked up at nobody in particular: everybody is the

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"strings"
 	"time"
 
 	"google.golang.org/grpc"
@@ -74,7 +75,7 @@ func (st *stream) awaitLogin(login Login) (judged bool, err error) {
 			if st.ctx.Err() != nil {
 				return false, context.Cause(st.ctx)
 			}
-			err = fmt.Errorf("%w: %w", errLogin, err)
+			err = fmt.Errorf("%w: %s%.0w", errLogin, strings.TrimPrefix(err.Error(), errLogin.Error()+": "), err)
 			// By address: a flood of others must not leave this one out of the log.
 			st.log.Warn("node refused: it does not come back before it is restarted", "address", st.host(), "reason", err)
 			st.countRefusal(err)

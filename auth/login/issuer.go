@@ -71,36 +71,30 @@ func newIssuer(key, address string, maxAge time.Duration, logger hclog.Logger) *
 }
 
 // transportFor returns a transport that trusts the authorities in a file, or those of the
-// system if none is named.
+// system if none is named. It can be used after an error that input.Skipped reports.
 func transportFor(caFile string) (*http.Transport, error) {
 	transport := &http.Transport{Proxy: http.ProxyFromEnvironment, ForceAttemptHTTP2: true, DisableKeepAlives: true}
 	if caFile == "" {
 		return transport, nil
 	}
 	authorities, err := input.ReadCertificates(context.Background(), caFile)
-	if err != nil {
-		return nil, fmt.Errorf("ca_file: %w", err)
-	}
 	transport.TLSClientConfig = &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: input.Pool(authorities)}
-	return transport, nil
+	return transport, err
 }
 
-// find implements keys. A key that is not known may be newer than the last answer: before
-// a token is refused for it the issuer is asked once more.
-func (i *issuer) find(ctx context.Context, id string) ([]jose.JSONWebKey, error) {
-	if now := i.current.Load(); now != nil {
-		if _, err := withID(now.keys, id); err == nil {
-			if err := i.renew(ctx); err != nil {
-				return nil, i.later(err)
-			}
-			return withID(i.current.Load().keys, id)
-		}
+// known implements keys.
+func (i *issuer) known(ctx context.Context) ([]jose.JSONWebKey, error) {
+	if now := i.current.Load(); now == nil || len(now.keys) == 0 {
+		return i.newest(ctx)
 	}
-	return i.newest(ctx, id)
+	if err := i.renew(ctx); err != nil {
+		return nil, i.later(err)
+	}
+	return i.current.Load().keys, nil
 }
 
 // newest implements keys.
-func (i *issuer) newest(ctx context.Context, id string) ([]jose.JSONWebKey, error) {
+func (i *issuer) newest(ctx context.Context) ([]jose.JSONWebKey, error) {
 	arrived := time.Now()
 	select {
 	case i.turn <- struct{}{}:
@@ -117,7 +111,7 @@ func (i *issuer) newest(ctx context.Context, id string) ([]jose.JSONWebKey, erro
 	if i.problem != nil {
 		return nil, i.later(i.problem)
 	}
-	return withID(i.current.Load().keys, id)
+	return i.current.Load().keys, nil
 }
 
 func (i *issuer) later(cause error) error {
@@ -233,8 +227,8 @@ func (i *issuer) get(ctx context.Context, address string) ([]byte, error) {
 		return nil, err
 	}
 	transport, err := transportFor(i.caFile) // The file may have been renewed.
-	if err != nil {
-		return nil, err
+	if err != nil && !input.Skipped(err) {
+		return nil, fmt.Errorf("ca_file: %w", err)
 	}
 	client := http.Client{Transport: transport, CheckRedirect: func(to *http.Request, via []*http.Request) error {
 		if !config.SafeForKeys(to.URL) || len(via) > 3 {

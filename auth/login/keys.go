@@ -43,18 +43,11 @@ func newFixedKeys(key string, settings config.JWTKey, logger hclog.Logger) (*fix
 	return f, nil
 }
 
-// find implements keys.
-func (f *fixedKeys) find(ctx context.Context, id string) ([]jose.JSONWebKey, error) {
-	all, err := f.newest(ctx, id)
-	if found, unknown := withID(all, id); unknown == nil {
-		return found, nil
-	}
-	return all, err
-}
+// newest implements keys.
+func (f *fixedKeys) newest(ctx context.Context) ([]jose.JSONWebKey, error) { return f.known(ctx) }
 
-// newest implements keys. It returns all, since a node may name its key otherwise than the
-// file does. A file that cannot be read leaves the keys that it had.
-func (f *fixedKeys) newest(context.Context, string) ([]jose.JSONWebKey, error) {
+// known implements keys. A file that cannot be read leaves the keys that it had.
+func (f *fixedKeys) known(context.Context) ([]jose.JSONWebKey, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.settings.File != "" {
@@ -65,7 +58,7 @@ func (f *fixedKeys) newest(context.Context, string) ([]jose.JSONWebKey, error) {
 			f.logger.Warn("cannot use the file of keys: the previous keys stay in use", "file", f.settings.File, "error", err)
 		}
 	}
-	return withID(f.last.keys, "")
+	return f.last.keys, nil
 }
 
 // refresh reads the file, if that has changed.
@@ -106,22 +99,4 @@ func logSkipped(logger hclog.Logger, before, now keySet) {
 	if now.skipped != "" && now.skipped != before.skipped {
 		logger.Warn("skipped keys that cannot be read: tokens by them are not accepted", "reason", now.skipped)
 	}
-}
-
-// withID returns the keys with an id, and those without one. An empty set is more likely a
-// mistake than meant, so it is no reason to refuse a node for good.
-func withID(all []jose.JSONWebKey, id string) ([]jose.JSONWebKey, error) {
-	if len(all) == 0 {
-		return nil, fmt.Errorf("%w: the set of keys has none that can be used", ErrLater)
-	}
-	var found []jose.JSONWebKey
-	for _, key := range all {
-		if id == "" || key.KeyID == "" || key.KeyID == id {
-			found = append(found, key)
-		}
-	}
-	if len(found) == 0 {
-		return nil, fmt.Errorf("%w: the token names a key that is not known", ErrRefused)
-	}
-	return found, nil
 }

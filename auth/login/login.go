@@ -15,6 +15,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/caller"
 	"github.com/slim-cp/slim-cp/config"
+	"github.com/slim-cp/slim-cp/internal/input"
 	"github.com/slim-cp/slim-cp/spire"
 )
 
@@ -47,8 +48,10 @@ type Login struct {
 // New returns the login of a listener, nil if its callers need none. The error is about
 // a key that cannot be read.
 func New(key string, settings config.Auth, agents *spire.Agents, logger hclog.Logger) (*Login, error) {
-	if _, err := transportFor(cmp.Or(settings.JWT.CAFile, settings.OIDC.CAFile)); err != nil {
-		return nil, fmt.Errorf("%s.%w", key, err)
+	if _, err := transportFor(cmp.Or(settings.JWT.CAFile, settings.OIDC.CAFile)); input.Skipped(err) {
+		logger.Warn("an authority of the issuer is left out", "listener", key, "error", err)
+	} else if err != nil {
+		return nil, fmt.Errorf("%s.ca_file: %w", key, err)
 	}
 	switch settings.Type {
 	case config.AuthBasic:

@@ -422,12 +422,12 @@ func TestIssuersAreNotFlooded(t *testing.T) {
 	p := newProvider(t)
 	p.set(false, jose.JSONWebKey{Key: newKey(t).Public(), KeyID: "1"})
 	i := newIssuer("northbound.auth", p.URL, time.Hour, hclog.NewNullLogger())
-	if _, err := i.find(t.Context(), "2"); !errors.Is(err, ErrRefused) {
+	if _, err := i.newest(t.Context()); err != nil {
 		t.Error(err)
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 	defer cancel()
-	if _, err := i.find(ctx, "3"); !IsPassing(err) {
+	if _, err := i.newest(ctx); !IsPassing(err) {
 		t.Errorf("%v, and not a wait", err)
 	}
 	p.mu.Lock()
@@ -448,7 +448,7 @@ func TestWrongIssuers(t *testing.T) {
 		server.Config.Handler = http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 			_, _ = w.Write([]byte(strings.ReplaceAll(answer, "URL", server.URL)))
 		})
-		if _, err := newIssuer("x", server.URL, time.Hour, hclog.NewNullLogger()).find(t.Context(), "1"); !errors.Is(err, ErrLater) || !errors.Is(err, errIssuer) {
+		if _, err := newIssuer("x", server.URL, time.Hour, hclog.NewNullLogger()).known(t.Context()); !errors.Is(err, ErrLater) || !errors.Is(err, errIssuer) {
 			t.Errorf("%s: %v", name, err)
 		}
 		server.Close()

@@ -34,17 +34,16 @@ var asymmetric = []jose.SignatureAlgorithm{
 
 // keys are those by which tokens are verified.
 type keys interface {
-	// find returns the keys with an id, or all if it is empty. It blocks while they are
-	// fetched. Errors wrap ErrRefused if there is no such key, ErrLater if that is not
-	// known.
-	find(ctx context.Context, id string) ([]jose.JSONWebKey, error)
-	// newest is find by keys that are fetched after the call.
-	newest(ctx context.Context, id string) ([]jose.JSONWebKey, error)
+	// known returns them, and blocks while they are fetched. Errors wrap ErrLater.
+	known(ctx context.Context) ([]jose.JSONWebKey, error)
+	// newest returns keys that are fetched after the call.
+	newest(ctx context.Context) ([]jose.JSONWebKey, error)
 }
 
 // tokens verifies JWTs.
 type tokens struct {
 	algorithms []jose.SignatureAlgorithm
+	configured string // the algorithm of keys in a file
 	keys       keys
 	expected   jwt.Expected
 	binding    config.SubjectBinding
@@ -62,10 +61,10 @@ func newJWT(key string, settings config.JWT, logger hclog.Logger) (*tokens, erro
 		t.keys, issuer.caFile = issuer, settings.CAFile
 		return t, nil
 	}
-	if settings.Key.Format == "jwks" { // Any other key signs for many subjects.
-		t.binding = settings.SubjectBinding
+	t.configured, t.algorithms = settings.Key.Algorithm, []jose.SignatureAlgorithm{jose.SignatureAlgorithm(settings.Key.Algorithm)}
+	if settings.Key.Format == "jwks" { // Any other key signs for many subjects, and by one algorithm.
+		t.binding, t.algorithms = settings.SubjectBinding, append(slices.Clip(asymmetric), jose.HS256, jose.HS384, jose.HS512)
 	}
-	t.algorithms = []jose.SignatureAlgorithm{jose.SignatureAlgorithm(settings.Key.Algorithm)}
 	fixed, err := newFixedKeys(key+".key", settings.Key, logger.With("listener", key))
 	t.keys = fixed
 	return t, err
@@ -112,29 +111,41 @@ func (t *tokens) verify(ctx context.Context, text string) (caller.Caller, error)
 }
 
 // signersOf returns the keys that verify a token. A set may have one key under several ids.
+//
+// If the token's kid names a key, only that one counts. Otherwise all keys of its algorithm are
+// tried, since a node writes its subject there.
 func (t *tokens) signersOf(ctx context.Context, token *jwt.JSONWebToken) ([]jose.JSONWebKey, error) {
-	id := token.Headers[0].KeyID
-	verifying := func(keys []jose.JSONWebKey) []jose.JSONWebKey {
-		return slices.DeleteFunc(slices.Clone(keys[:min(len(keys), maxTriedKeys)]), func(key jose.JSONWebKey) bool { return token.Claims(key.Key) != nil })
-	}
-	found, err := t.keys.find(ctx, id)
-	if err != nil {
-		return nil, err
-	}
-	signers := verifying(found)
-	if len(signers) == 0 && !allHave(found, id) { // a new key may have signed it
-		if found, err = t.keys.newest(ctx, id); err != nil {
+	id, algorithm := token.Headers[0].KeyID, token.Headers[0].Algorithm
+	var tried []jose.JSONWebKey
+	for _, list := range []func(context.Context) ([]jose.JSONWebKey, error){t.keys.known, t.keys.newest} {
+		all, err := list(ctx)
+		if err != nil {
 			return nil, err
 		}
-		signers = verifying(found)
+		if len(all) == 0 { // That is more likely a mistake than meant, so no node is refused for good.
+			return nil, fmt.Errorf("%w: the set of keys has none that can be used", ErrLater)
+		}
+		tried = slices.DeleteFunc(slices.Clone(all), func(key jose.JSONWebKey) bool { return !t.allows(key, algorithm) })
+		named := id != "" && slices.ContainsFunc(tried, func(key jose.JSONWebKey) bool { return key.KeyID == id })
+		tried = slices.DeleteFunc(tried, func(key jose.JSONWebKey) bool { return named && key.KeyID != id && key.KeyID != "" })
+		signers := slices.DeleteFunc(slices.Clone(tried[:min(len(tried), maxTriedKeys)]), func(key jose.JSONWebKey) bool { return token.Claims(key.Key) != nil })
+		if len(signers) > 0 {
+			return signers, nil
+		}
+		if named && len(tried) == 1 { // No newer key can have signed it.
+			break
+		}
 	}
-	switch {
-	case len(signers) > 0:
-		return signers, nil
-	case len(found) > maxTriedKeys:
-		return nil, heldBack("the token does not name its key by kid, and only %d of %d keys are tried", maxTriedKeys, len(found))
+	if len(tried) > maxTriedKeys {
+		return nil, heldBack("the token does not name its key by kid, and only %d of %d keys are tried", maxTriedKeys, len(tried))
 	}
-	return nil, fmt.Errorf("%w: the signature of the token is wrong", ErrRefused)
+	return nil, fmt.Errorf("%w: the signature of the token is wrong: no known key for %s has made it", ErrRefused, algorithm)
+}
+
+// allows reports whether a key may verify an algorithm: the configured one, or that which the key names.
+// An issuer's key may verify any that fits its type.
+func (t *tokens) allows(key jose.JSONWebKey, algorithm string) bool {
+	return t.configured == "" || algorithm == t.configured || algorithm == key.Algorithm
 }
 
 func (t *tokens) checkClaims(claims jwt.Claims) error {
@@ -146,6 +157,8 @@ func (t *tokens) checkClaims(claims jwt.Claims) error {
 		return fmt.Errorf("%w: %w at %s", ErrRefused, ErrExpired, claims.Expiry.Time().UTC().Format(time.RFC3339))
 	case errors.Is(err, jwt.ErrNotValidYet), errors.Is(err, jwt.ErrIssuedInTheFuture):
 		return heldBack("the token of %.100q is not valid yet: check the clocks", claims.Subject)
+	case errors.Is(err, jwt.ErrInvalidSubject): // Upstream does not check it, and its examples set it.
+		return heldBack("the token is of %.100q, and auth.claims.subject is %.100q: remove that key to accept any subject", claims.Subject, t.expected.Subject)
 	case err != nil:
 		return fmt.Errorf("%w: the token has an %s", ErrRefused, strings.TrimPrefix(err.Error(), "go-jose/go-jose/jwt: validation failed, "))
 	case len(t.expected.AnyAudience) == 0 && len(claims.Audience) > 0: // RFC 7519, section 4.1.3
@@ -167,9 +180,4 @@ func (t *tokens) checkSigners(signers []jose.JSONWebKey, subject string) error {
 	}
 	t.logger.Warn("the subject of a token does not own the key that signed it", "subject", fmt.Sprintf("%.100s", subject), "kid", signers[0].KeyID)
 	return nil
-}
-
-// allHave reports whether the keys are those that an id names.
-func allHave(keys []jose.JSONWebKey, id string) bool {
-	return id != "" && !slices.ContainsFunc(keys, func(key jose.JSONWebKey) bool { return key.KeyID != id })
 }

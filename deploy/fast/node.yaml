@@ -9,10 +9,10 @@ services:
         - endpoint: "0.0.0.0:46357"
           tls: {insecure: true}
           keepalive: {time: 1s, timeout: 2s}
-        - endpoint: "0.0.0.0:46358"
+        - endpoint: "0.0.0.0:46359"
           tls: {source: {type: file, cert: /etc/slim/node.pem, key: /etc/slim/node.key}}
           keepalive: {time: 1s, timeout: 2s}
-          metadata: {external_endpoint: "node-1.berlin.example:46358"}
+          metadata: {external_endpoint: "node-1.berlin.example:46359"}
     peers:
       discovery:
         type: static

@@ -12,10 +12,10 @@ services:
           keepalive: {time: 5s, timeout: 5s}
         # Other groups connect here. Without a keepalive, the node keeps a silent link
         # for minutes, and with it the routes that it cannot delete.
-        - endpoint: "0.0.0.0:46358"
+        - endpoint: "0.0.0.0:46359"
           tls: {source: {type: file, cert: /etc/slim/node.pem, key: /etc/slim/node.key}}
           keepalive: {time: 5s, timeout: 5s}
-          metadata: {external_endpoint: "node-1.berlin.example:46358"}
+          metadata: {external_endpoint: "node-1.berlin.example:46359"}
     peers:
       discovery:
         type: static

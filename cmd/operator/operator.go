@@ -3,6 +3,7 @@ package operator
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -70,6 +71,7 @@ func NewCommands(options Options) []*cobra.Command {
 	for _, command := range commands {
 		t.format.define(command, t.vocabulary.outputShorthand)
 		addExamples(command, options.Dialect.examples())
+		t.neverBlock(command, options.Offline)
 	}
 	return commands
 }
@@ -159,7 +161,9 @@ func (t *tree) connectServers(
 	servers.limit = limit
 	ctx, cancel := context.WithTimeout(command.Context(), limit)
 	defer cancel()
-	if err := ask(ctx, servers); err != nil {
+	if err := unlessBlocked(ctx, func() error { return ask(ctx, servers) }); errors.Is(err, errBlocked) {
+		return fmt.Errorf("%s: %w", action, err)
+	} else if err != nil {
 		return t.newCallError(action, servers, err)
 	}
 	return nil

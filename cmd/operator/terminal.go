@@ -13,16 +13,20 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// terminalOf returns the terminal that a writer leads to, nil if it leads elsewhere. A writer
-// in between tells where it leads by a method Unwrap.
+// fileOf returns the file that a writer leads to, or nil. A writer in between tells where it leads by
+// a method Unwrap.
+func fileOf(w io.Writer) *os.File {
+	if between, ok := w.(interface{ Unwrap() io.Writer }); ok {
+		return fileOf(between.Unwrap())
+	}
+	file, _ := w.(*os.File)
+	return file
+}
+
+// terminalOf returns the terminal that a writer leads to, nil if it leads elsewhere.
 func terminalOf(w io.Writer) *os.File {
-	switch w := w.(type) {
-	case interface{ Unwrap() io.Writer }:
-		return terminalOf(w.Unwrap())
-	case *os.File:
-		if isatty.IsTerminal(w.Fd()) && os.Getenv("TERM") != "dumb" {
-			return w
-		}
+	if file := fileOf(w); file != nil && isatty.IsTerminal(file.Fd()) && os.Getenv("TERM") != "dumb" {
+		return file
 	}
 	return nil
 }

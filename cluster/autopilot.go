@@ -10,7 +10,7 @@ import (
 	autopilot "github.com/hashicorp/raft-autopilot"
 
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 const (
@@ -27,7 +27,8 @@ type Autopilot struct {
 	// StabilizationTime is how long a replica must be healthy before it votes.
 	StabilizationTime time.Duration
 	// DeadServerCleanup removes voters that have been dead for DeadAfter, one at a
-	// time, while MinQuorum voters remain and those are healthy.
+	// time, while MinQuorum voters remain and those are healthy. It also lets a replica with an
+	// empty disk replace the member that it was.
 	DeadServerCleanup bool
 	DeadAfter         time.Duration
 	MinQuorum         int
@@ -109,6 +110,7 @@ func (p *pilot) FetchServerStats(_ context.Context, servers map[raft.ServerID]*a
 func (p *pilot) check(ctx context.Context) {
 	statuses := p.survey.all(ctx)
 	p.handOverIfMissed(statuses)
+	p.replaceMembers(statuses)
 	now := time.Now()
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -185,15 +187,21 @@ func (p *pilot) isDead(id raft.ServerID) bool {
 }
 
 // mayVote reports whether autopilot may give a replica a vote: not if an operator
-// keeps it from voting, or its id is barred.
+// keeps it from voting, its id is barred, or the member that it replaces is still there.
 func (m *membership) mayVote(replicaID string) bool {
+	member, _ := m.raft.member(replicaID)
+	_, waits := m.rival(replicaID, member.Address)
 	record, ok := m.store.View().Replica(replicaID)
-	return !ok || !record.Demoted && !record.Removed
+	return !waits && (!ok || !record.Demoted && !record.Removed)
 }
 
-// RemoveFailedServer implements autopilot.ApplicationIntegration: one removal at a
-// time.
+// RemoveFailedServer implements autopilot.ApplicationIntegration.
 func (p *pilot) RemoveFailedServer(server *autopilot.Server) {
+	p.removeAside(string(server.ID), "it was dead for too long", func() error { return p.removeDead(server.ID) })
+}
+
+// removeAside runs a removal in the background, one at a time.
+func (p *pilot) removeAside(id, reason string, remove func() error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.removing {
@@ -205,11 +213,11 @@ func (p *pilot) RemoveFailedServer(server *autopilot.Server) {
 			defer p.mu.Unlock()
 			p.removing = false
 		}()
-		if err := p.removeDead(server.ID); err != nil {
-			p.logger.Warn("could not remove a dead replica", "replica", server.ID, "error", err)
+		if err := remove(); err != nil {
+			p.repeated.Warn("could not remove a dead replica", "replica", id, "error", err)
 			return
 		}
-		p.logger.Warn("removed a replica that was dead for too long", "replica", server.ID)
+		p.logger.Warn("removed a dead replica", "replica", id, "reason", reason)
 	})
 }
 

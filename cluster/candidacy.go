@@ -15,7 +15,7 @@ const (
 	candidacyBackoff    = 2 * time.Second
 	maxCandidacyBackoff = time.Minute
 	// withdrawn is in the place of Raft's timeouts meanwhile.
-	withdrawn = time.Hour
+	withdrawn = 10 * 365 * 24 * time.Hour
 )
 
 // logWrites counts the writes to the log that failed.

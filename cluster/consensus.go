@@ -68,7 +68,7 @@ func (c consensus) findMember(nameOrID string) (Member, error) {
 	case 1:
 		return found[0], nil
 	case 0:
-		return Member{}, fmt.Errorf("%w: %q is neither the name nor the id of a member", ErrUnknownReplica, nameOrID)
+		return Member{}, fmt.Errorf("%w: %.100q is neither the name nor the id of a member", ErrUnknownReplica, nameOrID)
 	}
 	return Member{}, fmt.Errorf("%w: %d members are called %q, give the id of one", ErrMembership, len(found), nameOrID)
 }

@@ -53,7 +53,10 @@ func (r *Replica) describe() *slimcppb.ReplicaDescription {
 		LastIndex: r.raft.LastIndex(), AppliedIndex: view.Index(), Generation: view.Generation(),
 		BootstrapExpect: uint32(r.peers.BootstrapExpect), Draining: r.reports.draining.Load(),
 		Hashes: r.hashes.list(), Corruption: r.Corruption(), Problem: r.Problem(), Ready: new(r.serves()),
-		MissesLeader: r.health.misses(r.raft.leaderID()), DialFailures: r.dials.failures(),
+		MissesLeader: r.health.misses(r.raft.leaderID()), DialFailures: r.dials.failures(), TimeUnixNanos: r.options.Now().UnixNano(),
+	}
+	if r.options.MemoryLimit != nil {
+		d.MemoryLimitBytes = r.options.MemoryLimit()
 	}
 	if notes := r.reports.notes.Load(); notes != nil {
 		d.Notes = (*notes)()

@@ -78,7 +78,7 @@ func (m *membership) acceptable(ctx context.Context, request *slimcppb.JoinReque
 		return fmt.Errorf("%w: a replica named %s was removed, and its certificate may still be valid: run \"slim-cp cluster allow %s\" on a member, then join again",
 			ErrMembership, name, name)
 	}
-	if !known && len(m.raft.members()) >= maxReplicas {
+	if _, replaces := m.rival(id, request.GetAdvertise()); !known && len(m.raft.members()) >= maxReplicas && (!replaces || len(m.raft.members()) > maxReplicas) {
 		return fmt.Errorf("%w: the cluster has %d replicas, at most %d are accepted", ErrMembership, len(m.raft.members()), maxReplicas)
 	}
 	// Another member may have had the address: that this one answers there is proof.

@@ -92,6 +92,9 @@ type raftSetup struct {
 func (r *Replica) startRaft(config *raft.Config, setup raftSetup) (err error) {
 	elections := make(chan bool, 1)
 	config.NotifyCh = elections
+	if r.dir.Fenced() != "" { // The gate keeps it from asking for votes, but an only voter needs none.
+		config.HeartbeatTimeout, config.ElectionTimeout = withdrawn, withdrawn
+	}
 	dog, writes := raftlog.Watchdog{Limit: storeLimit, Fail: r.life.fail}, &logWrites{}
 	logs, stable := r.dir.Log.Logs, r.dir.Log.Stable
 	if wrap := r.options.wrapLogs; wrap != nil {
@@ -141,6 +144,10 @@ func (r *Replica) startRaft(config *raft.Config, setup raftSetup) (err error) {
 func (r *Replica) checkRestored() error {
 	if err := r.life.err(); err != nil {
 		return err
+	}
+	if others := r.raft.others(); r.options.Peers == nil && len(others) > 0 {
+		return fmt.Errorf(`%w: %s belongs to a cluster with %s, and the configuration has no cluster section: add it again, or run "slim-cp cluster recover" to go on alone`,
+			ErrDataDir, r.options.DataDir, others[0].ReplicaID)
 	}
 	if id := r.store.View().ClusterID(); id != "" {
 		return r.dir.Adopt(id)
@@ -205,4 +212,6 @@ func (r *Replica) startWork(peers probePeers, more ...func(context.Context)) {
 	}
 	r.running.work.Go(func() { r.leader.lead(work) })
 	r.LeadWith(func(ctx context.Context, term uint64) { r.health.runProbes(ctx, term, peers) })
+	r.LeadWith(r.keepClock)
+	r.LeadWith(r.keepNameLimit)
 }

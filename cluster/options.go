@@ -98,6 +98,8 @@ type Options struct {
 	ImportSecret fsm.SecretImporter
 	// Now is the clock that stamps commands (protocol D6), time.Now if nil.
 	Now func() time.Time
+	// MemoryLimit returns the bytes that this process may use, 0 if no limit is known. It may be nil.
+	MemoryLimit func() int64
 
 	// Set by tests only.
 	wrapLogs   func(raft.LogStore) raft.LogStore

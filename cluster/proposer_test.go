@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -16,7 +17,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/cluster"
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 func TestConcurrentProposalsGetTheirOwnResults(t *testing.T) {
@@ -122,22 +123,20 @@ func TestStamps(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			checkStamps(t, commands, logs.written()[before:])
+			checkStamps(t, clock, commands, logs.written()[before:])
 		})
 	})
 }
 
 // checkStamps compares commands as proposed with the log, one an entry.
-func checkStamps(t *testing.T, proposed []*slimcppb.Command, written []*slimcppb.Entry) {
+func checkStamps(t *testing.T, clock []int64, proposed []*slimcppb.Command, written []*slimcppb.Entry) {
 	t.Helper()
 	seeds := map[uint64]bool{}
-	var last int64
 	for i, entry := range written {
 		logged := entry.GetCommands()[0]
-		if logged.GetTimeUnixNanos() < last {
-			t.Errorf("time went back from %d to %d", last, logged.GetTimeUnixNanos())
+		if !slices.Contains(clock, logged.GetTimeUnixNanos()) {
+			t.Errorf("the time %d is not of the leader's clock", logged.GetTimeUnixNanos())
 		}
-		last = logged.GetTimeUnixNanos()
 		seeds[logged.GetSeed()] = true
 		want := proto.CloneOf(proposed[i])
 		if want.Schema == 0 {

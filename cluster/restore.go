@@ -36,7 +36,7 @@ func (r *Replica) SaveSnapshot(ctx context.Context, w io.Writer) (fsm.SnapshotIn
 	if err != nil {
 		return fsm.SnapshotInfo{}, err
 	}
-	return writeSnapshot(view, w)
+	return writeSnapshot(view.Snapshot(), w)
 }
 
 // SaveStaleSnapshot writes what this replica has applied, which may be old and needs no
@@ -46,11 +46,14 @@ func (r *Replica) SaveStaleSnapshot(w io.Writer) (fsm.SnapshotInfo, error) {
 	if view.ClusterID() == "" {
 		return fsm.SnapshotInfo{}, fmt.Errorf("%w: this replica has no state yet", ErrNoLeader)
 	}
-	return writeSnapshot(view, w)
+	if r.Fenced() == "" { // An operator decides which of two histories is the right one.
+		return writeSnapshot(view.Snapshot().Distrusted(r.Corruption()), w)
+	}
+	return writeSnapshot(view.Snapshot(), w)
 }
 
-func writeSnapshot(view *fsm.View, w io.Writer) (fsm.SnapshotInfo, error) {
-	snapshot := view.Snapshot().Backup()
+func writeSnapshot(snapshot *fsm.Snapshot, w io.Writer) (fsm.SnapshotInfo, error) {
+	snapshot = snapshot.Backup()
 	if err := snapshot.Write(w); err != nil {
 		return fsm.SnapshotInfo{}, fmt.Errorf("write the snapshot: %w", err)
 	}

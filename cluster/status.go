@@ -47,6 +47,8 @@ type MemberStatus struct {
 	// Notes are what it wants an operator to know; they leave it healthy.
 	Notes []string
 
+	time         time.Time // by its machine's clock
+	memoryLimit  int64     // in bytes; 0: none is known
 	dialFailures []*slimcppb.DialFailure
 	reported     string // why it is not healthy, by itself
 	follows      string // the leader that it knows

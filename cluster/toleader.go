@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"google.golang.org/grpc"
@@ -89,16 +90,15 @@ func (r *Replica) LeaderConn(bulk bool) (conn *grpc.ClientConn, leaderID string,
 }
 
 // MemberConn returns the bulk connection to a member's cluster port, or nil for this
-// replica. The error wraps ErrUnknownReplica if there is no such member.
+// replica. The error wraps ErrUnknownReplica if there is no such member, and ErrMembership if two have the name.
 func (r *Replica) MemberConn(nameOrID string) (*grpc.ClientConn, error) {
-	is := func(id string) bool { return id == nameOrID || fsm.ReplicaName(id) == nameOrID }
-	if is(r.ReplicaID()) {
+	member, err := r.raft.findMember(nameOrID)
+	own := nameOrID == r.ReplicaID() || nameOrID == fsm.ReplicaName(r.ReplicaID())
+	if member.ReplicaID == r.ReplicaID() || own && errors.Is(err, ErrUnknownReplica) { // It may not have joined yet.
 		return nil, nil
 	}
-	for _, member := range r.raft.members() {
-		if is(member.ReplicaID) {
-			return r.network.ConnTo(member.ReplicaID, true)
-		}
+	if err != nil {
+		return nil, err
 	}
-	return nil, fmt.Errorf("%w: %.100q", ErrUnknownReplica, nameOrID)
+	return r.network.ConnTo(member.ReplicaID, true)
 }

@@ -61,7 +61,7 @@ func Keys() []Key {
 		{"cluster.raft.snapshot_threshold", "`8192`", "log entries between two of Raft's own snapshots"},
 		{"cluster.raft.max_log_bytes", "`268435456`", "limit of all log entries together, at least 32 MiB; the file has at most about twice that"},
 		{"cluster.autopilot.stabilization_time", "`10s`", "a new replica votes after this long in good health; a leader younger than that promotes it at once"},
-		{"cluster.autopilot.dead_server_cleanup", "`true`", "remove dead voters"},
+		{"cluster.autopilot.dead_server_cleanup", "`true`", "remove dead voters, and let a replica with an empty disk [replace the member](replace.md) that it was"},
 		{"cluster.autopilot.dead_after", "`1h`", "a voter is dead after this long without contact"},
 		{"cluster.autopilot.min_quorum", "`3`", "dead voters are removed only while at least this many voters remain"},
 		{"cluster.snapshots.interval", "`1h`", "how often each replica saves the state, if it has changed; `0s`: never"},

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/fsm/topology"
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 // MaxFailures bounds the failed routes that the state remembers of a node
@@ -119,17 +119,11 @@ func leadersWork(command *slimcppb.Command) bool {
 		*slimcppb.Command_NodeReconciled, *slimcppb.Command_Observed, *slimcppb.Command_ReplaceLink,
 		*slimcppb.Command_PurgeTombstones, *slimcppb.Command_SetRenderedSegments, *slimcppb.Command_RemoveReplica,
 		*slimcppb.Command_HoldReplica, *slimcppb.Command_Checkpoint, *slimcppb.Command_Probe,
-		*slimcppb.Command_MakeLinks, *slimcppb.Command_EncryptSecrets, *slimcppb.Command_AvoidLinks,
+		*slimcppb.Command_MakeLinks, *slimcppb.Command_EncryptSecrets, *slimcppb.Command_AvoidLinks, *slimcppb.Command_SetClockBack, *slimcppb.Command_NameLimit,
 		*slimcppb.Command_MoveLink, *slimcppb.Command_Released, *slimcppb.Command_MarkAway, *slimcppb.Command_MarkReplica, *slimcppb.Command_SetSiblingFaults:
 		return true
 	}
 	return false
-}
-
-func (a *applier) advanceClock() {
-	if stamped := time.Unix(0, a.command.GetTimeUnixNanos()).UTC(); stamped.After(a.meta.Clock) {
-		a.meta.Clock = stamped
-	}
 }
 
 func (a *applier) dispatch() Result {
@@ -227,6 +221,10 @@ func (a *applier) dispatch() Result {
 		return Result{}
 	case *slimcppb.Command_Probe:
 		return a.probe(payload.Probe)
+	case *slimcppb.Command_SetClockBack:
+		return a.setClockBack(payload.SetClockBack)
+	case *slimcppb.Command_NameLimit:
+		return a.setNameLimit(payload.NameLimit)
 	case *slimcppb.Command_MakeLinks:
 		return a.makeLinks()
 	case *slimcppb.Command_Note: // see noteChange

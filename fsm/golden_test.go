@@ -12,13 +12,14 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"google.golang.org/protobuf/encoding/protodelim"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"github.com/slim-cp/slim-cp/fsm/topology"
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 // The golden files of a schema version are made once and never again after its
@@ -195,6 +196,9 @@ func goldenHistory(t *testing.T) *history {
 	h.goldenSecurity()
 	h.goldenSites()
 	h.goldenInvitations()
+	h.must(nameLimitCommand(100_000))
+	h.clock = h.clock.Add(-30 * time.Second)
+	h.must(setBackCommand(0))
 	h.check()
 	return h
 }

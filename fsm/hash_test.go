@@ -15,7 +15,7 @@ import (
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"pgregory.net/rapid"
 
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 // fields returns a struct's fields so that they can be set, also the unexported ones
@@ -279,6 +279,13 @@ func TestEveryFieldIsHashed(t *testing.T) {
 			expectHashed(t, "invitations", func(invitation *slimcppb.Invitation) tables {
 				state := newTables()
 				state.invitations = []*slimcppb.Invitation{invitation}
+				return state
+			})
+		},
+		"nameLimit": func() {
+			expectHashed(t, "nameLimit", func(limit *slimcppb.NameLimit) tables {
+				state := newTables()
+				state.nameLimit = limit
 				return state
 			})
 		},

@@ -12,7 +12,7 @@ import (
 	"github.com/slim-cp/slim-cp/internal/namerules"
 	"github.com/slim-cp/slim-cp/internal/shorten"
 	"github.com/slim-cp/slim-cp/internal/unicode15"
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 const (
@@ -23,8 +23,6 @@ const (
 	// those of the cluster that it is restored into: far more than any life is long, and
 	// so little that a replica that is behind can still follow.
 	maxRestoreStep = 1 << 39
-	// maxClockStep is by how much its clock may be ahead.
-	maxClockStep = 365 * 24 * time.Hour
 	// maxProblems are told of one state.
 	maxProblems = 100
 	// numbersAgree is the first schema of which no restored state has results of requests
@@ -101,9 +99,9 @@ func (j *judge) index(n uint64, format string, args ...any) {
 	}
 }
 
-// at judges a time that was taken from the state's clock.
+// at judges a time that was taken from the state's clock. From WitnessSchema on that clock can go back.
 func (j *judge) at(t time.Time, format string, args ...any) {
-	if t.After(j.meta.Clock) {
+	if t.After(j.meta.Clock) && !j.witnesses() {
 		j.say("%s is %s, and the state's clock is %s", fmt.Sprintf(format, args...), t.Format(time.RFC3339), j.meta.Clock.Format(time.RFC3339))
 	}
 }
@@ -124,6 +122,9 @@ func (j *judge) numbers() {
 	j.index(m.FleetRevision, "the revision of the fleet configuration")
 	if nanos := timeToProto(m.Clock); nanos < 0 || nanos > maxNumber {
 		j.say("the clock is %s", m.Clock.Format(time.RFC3339))
+	}
+	if j.nameLimit != nil && !j.witnesses() {
+		j.say("there is a limit on names, which schema %d does not know", m.ActiveSchema)
 	}
 }
 
@@ -333,7 +334,7 @@ func (j *judge) group(group, format string, args ...any) {
 }
 
 // within judges a file by the cluster that it is to become the state of.
-func (j *judge) within(present *meta, now time.Time) {
+func (j *judge) within(present *meta) {
 	for _, number := range []struct {
 		what      string
 		file, own uint64
@@ -345,9 +346,6 @@ func (j *judge) within(present *meta, now time.Time) {
 		if number.file > maxRestoreStep && number.file-maxRestoreStep > number.own {
 			j.say("the %s is %d, too far above %d, which is the cluster's", number.what, number.file, number.own)
 		}
-	}
-	if ahead := j.meta.Clock.Sub(now); !now.IsZero() && ahead > maxClockStep {
-		j.say("the clock is %s, more than a year ahead", j.meta.Clock.Format(time.RFC3339))
 	}
 }
 

@@ -11,7 +11,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/slim-cp/slim-cp/fsm/topology"
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/test/suite"
 )
 
@@ -158,7 +158,7 @@ func TestAFileIsJudgedByTheCluster(t *testing.T) {
 		"index above it":     {func(m *meta) { m.Index = own.Index + maxRestoreStep + 1 }, false},
 		"generation above":   {func(m *meta) { m.Generation = own.Generation + maxRestoreStep + 1 }, false},
 		"term above":         {func(m *meta) { m.Term = own.Term + maxRestoreStep + 1 }, false},
-		"clock above":        {func(m *meta) { m.Clock = fresh.clock.Add(maxClockStep + time.Hour) }, false},
+		"clock far ahead":    {func(m *meta) { m.Clock = fresh.clock.AddDate(10, 0, 0) }, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			file := crafted(t, h.view(), func(s *tables) { c.change(&s.meta); s.meta.ImportedDatabase = "" })

@@ -7,7 +7,7 @@ import (
 	"math"
 	"sort"
 
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 // Limit names a bound on what nodes can put into the state. It is the key under "limits"
@@ -22,6 +22,8 @@ const (
 	LimitSessionsPerNode  Limit = "sessions_per_node"
 	LimitNamesPerNode     Limit = "names_per_node"
 	LimitNamesPerGroup    Limit = "names_per_group"
+	// LimitMemory has no key: the leader derives it from the memory of the replicas.
+	LimitMemory Limit = "memory"
 )
 
 // ErrOverLimit answers a registration that has to wait for room. It is no refusal
@@ -114,7 +116,51 @@ func (t *tables) NameRoom(node *Node, wanted int) (room int, limit Limit) {
 	if node.Group != "" {
 		within(LimitNamesPerGroup, node.Group, "/", string('/'+1))
 	}
+	if left := t.namesLeft(); left < room {
+		room, limit = max(0, left), LimitMemory
+	}
 	return room, limit
+}
+
+// NameLimit returns the limit that memory sets, or nil, and the announcements that count towards it.
+func (t *tables) NameLimit() (limit *slimcppb.NameLimit, announced int) {
+	return t.nameLimit, t.namesOfNode.len()
+}
+
+// ReachOfNames estimates how many groups have a route to a name, or will once their links stand.
+func (v *View) ReachOfNames() int {
+	const wanted = 32 // samples
+	step, seen, samples, routes := v.NameCount()/wanted+1, 0, 0, 0
+	for record := range v.Names() {
+		if seen++; seen%step != 0 {
+			continue
+		}
+		samples++
+		for group := range v.Groups() {
+			if v.graph.Configured().Reaches(group.Name, record.Announcers[0].Group) {
+				routes++
+			}
+		}
+	}
+	return routes / max(1, samples)
+}
+
+func (t *tables) namesLeft() int {
+	return int(min(cmp.Or(t.nameLimit.GetAllowed(), math.MaxInt32), math.MaxInt32)) - t.namesOfNode.len()
+}
+
+func (a *applier) setNameLimit(limit *slimcppb.NameLimit) Result {
+	if !a.witnesses() {
+		return Result{Err: ErrInactiveSchema}
+	}
+	if limit.GetAllowed() == 0 {
+		limit = nil
+	}
+	if a.namesLeft() <= 0 && (limit == nil || limit.GetAllowed() > uint64(a.namesOfNode.len())) {
+		a.resyncFullNodes()
+	}
+	a.nameLimit = limit
+	return Result{}
 }
 
 func (t *tables) namesFull(node *Node) bool {
@@ -131,7 +177,7 @@ func (a *applier) resyncIfRoom(node *Node, wasFull bool) {
 }
 
 // resyncFullNodes does so for all nodes at a limit that is about to change. It costs a pass
-// over the nodes, which only an operator can cause.
+// over the nodes, which only a change of a limit causes.
 func (a *applier) resyncFullNodes() {
 	for node := range a.Nodes() {
 		if a.namesFull(node) {

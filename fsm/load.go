@@ -4,7 +4,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 // loader builds tables from a snapshot's records by the functions that Apply
@@ -187,7 +187,7 @@ func (l *loader) finish(outside bool) error {
 	m.TreesRevision, m.FleetRevision = l.state.GetTreesRevision(), l.state.GetFleetRevision()
 	m.ImportedDatabase = l.state.GetImportedDatabase()
 	l.tables.membershipKeys, l.tables.lockouts = l.state.GetMembershipKeys(), l.state.GetLockouts()
-	l.tables.invitations = l.state.GetInvitations()
+	l.tables.invitations, l.tables.nameLimit = l.state.GetInvitations(), l.state.GetNameLimit()
 	for kind, size := range l.tables.sizes() {
 		if read := l.counts[kind]; read > size {
 			l.judge.say("%d records of %s, and %d of them are there twice or too many", read, recordKinds[kind], read-size)

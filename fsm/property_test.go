@@ -5,11 +5,12 @@ import (
 	"fmt"
 	"slices"
 	"testing"
+	"time"
 
 	"pgregory.net/rapid"
 
 	"github.com/slim-cp/slim-cp/fsm/topology"
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 // fleet draws random commands against a history. It remembers sessions that it
@@ -29,7 +30,7 @@ var (
 func (f *fleet) draw(t *rapid.T) *slimcppb.Command {
 	group := rapid.SampledFrom(testGroups).Draw(t, "group")
 	node := rapid.SampledFrom(testNodes).Draw(t, "node")
-	switch rapid.IntRange(0, 22).Draw(t, "command") {
+	switch rapid.IntRange(0, 23).Draw(t, "command") {
 	case 0, 1, 2:
 		return f.drawRegister(t, group, node)
 	case 3:
@@ -67,6 +68,12 @@ func (f *fleet) draw(t *rapid.T) *slimcppb.Command {
 		return f.drawMembership(t, group, node)
 	case 18:
 		return f.drawReplica(t)
+	case 23:
+		if rapid.Bool().Draw(t, "only a limit") {
+			return nameLimitCommand(uint64(rapid.IntRange(0, 6).Draw(t, "names")))
+		}
+		f.clock = f.clock.Add(-time.Hour)
+		return setBackCommand(0)
 	case 20, 21, 22:
 		return f.drawMaintenance(t, group, NodeID(group, node))
 	default:

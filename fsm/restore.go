@@ -5,11 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"slices"
+	"math"
 	"time"
 
 	"github.com/slim-cp/slim-cp/internal/unicode15"
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 // ErrOtherCluster is wrapped by the error for a snapshot of another cluster.
@@ -36,6 +36,7 @@ type SnapshotInfo struct {
 	Term       uint64 // of that command
 	Schema     uint32 // that was active, so what reading the file needs
 	Clock      time.Time
+	Distrusted string        // why the replica that saved it did not use this state; empty if it did
 	Records    []RecordCount // every kind, in the order of the file
 	Secrets    []RecordCount // those of the fleet configuration too, by how they are stored
 }
@@ -51,7 +52,7 @@ func (s *Snapshot) Info() SnapshotInfo {
 	t := &s.tables
 	info := SnapshotInfo{
 		ClusterID: t.meta.ClusterID, Generation: t.meta.Generation, Index: t.meta.Index, Term: t.meta.Term,
-		Schema: t.meta.ActiveSchema, Clock: t.meta.Clock,
+		Schema: t.meta.ActiveSchema, Clock: t.meta.Clock, Distrusted: s.distrusted,
 	}
 	info.Records, info.Secrets = t.recordCounts(), t.countSecrets()
 	return info
@@ -93,9 +94,12 @@ func (t *tables) recordCounts() []RecordCount {
 
 // InspectSnapshot reads and judges a whole snapshot, as a restore does, and says
 // what it holds. Its errors wrap ErrSnapshot, and a StateError that lists all that is
-// wrong with what it holds.
+// wrong with what it holds. An undamaged file of a newer schema gives ErrSchema, and what its header says.
 func InspectSnapshot(r io.Reader) (SnapshotInfo, error) {
 	snapshot, err := ReadSnapshot(r)
+	if newer := (*newerSnapshotError)(nil); errors.As(err, &newer) {
+		return newer.info, err
+	}
 	if err != nil {
 		return SnapshotInfo{}, err
 	}
@@ -130,6 +134,9 @@ func rewriteSnapshot(w io.Writer, r io.Reader, present *View, options RestoreOpt
 	if err != nil {
 		return SnapshotInfo{}, err
 	}
+	if file.distrusted != "" && !options.Force {
+		return SnapshotInfo{}, fmt.Errorf("%w: its replica did not use this state (%s); --force restores it all the same", ErrSnapshot, unicode15.Quote(shown(file.distrusted)))
+	}
 	if err := fits(&file.tables, present, options); err != nil {
 		return SnapshotInfo{}, err
 	}
@@ -146,7 +153,7 @@ func rewriteSnapshot(w io.Writer, r io.Reader, present *View, options RestoreOpt
 
 func fits(file *tables, present *View, options RestoreOptions) error {
 	j := &judge{tables: file}
-	j.within(&present.meta, options.Now)
+	j.within(&present.meta)
 	if err := j.err(); err != nil {
 		return fmt.Errorf("%w: %w", ErrSnapshot, err)
 	}
@@ -173,7 +180,7 @@ func restored(file, present *tables, now time.Time) tables {
 		Generation:   max(file.meta.Generation, present.meta.Generation) + 1,
 		Index:        max(file.meta.Index, present.meta.Index),
 		Term:         max(file.meta.Term, present.meta.Term),
-		Clock:        slices.MaxFunc([]time.Time{file.meta.Clock, present.meta.Clock, now.UTC()}, time.Time.Compare),
+		Clock:        later(present.meta.Clock, now.UTC()), // not the file's, which may have been wrong
 		LeaderTerm:   present.meta.LeaderTerm,
 		ActiveSchema: present.meta.ActiveSchema,
 
@@ -194,7 +201,8 @@ func restored(file, present *tables, now time.Time) tables {
 	}
 	fresh := newTables()
 	t.ended, t.replicas, t.requestOrder = fresh.ended, fresh.replicas, fresh.requestOrder
-	t.membershipKeys, t.lockouts = present.membershipKeys, present.lockouts
+	t.membershipKeys, t.lockouts, t.nameLimit = present.membershipKeys, present.lockouts, present.nameLimit
+	t.setTimesBack(0, math.MaxInt32)
 	t.invitations = present.closeInvitations(invitationVoid, func(*slimcppb.Invitation) bool { return true })
 	t.history = present.history // what was done since the file was saved was done
 	// The present tables belong to a view: they are read, not copied.

@@ -14,7 +14,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 // A snapshot is: the magic, then frames. A frame is a length and a CRC-32C of
@@ -40,7 +40,16 @@ var ErrSnapshot = errors.New("snapshot cannot be read")
 
 // Snapshot is the state at one index, to be written. It costs O(1) to take and
 // may be written while the store goes on.
-type Snapshot struct{ tables tables }
+type Snapshot struct {
+	tables     tables
+	distrusted string
+}
+
+// Distrusted returns the snapshot with the reason why its replica does not use this state. A restore
+// of it must be forced.
+func (s *Snapshot) Distrusted(reason string) *Snapshot {
+	return &Snapshot{tables: s.tables, distrusted: reason}
+}
 
 // Capture returns the state after the last applied entry. It is called by the
 // goroutine that applies.
@@ -58,7 +67,7 @@ func (s *Snapshot) Write(w io.Writer) error {
 	out.frame(&slimcppb.SnapshotHeader{
 		// A binary that knows the active schema can read the snapshot, so that until
 		// an upgrade is finalized the old one can come back (protocol X5).
-		Format: snapshotFormat, Schema: t.meta.ActiveSchema,
+		Format: snapshotFormat, Schema: t.meta.ActiveSchema, Distrusted: s.distrusted,
 		ClusterId: t.meta.ClusterID, Generation: t.meta.Generation, Index: t.meta.Index, Term: t.meta.Term,
 	})
 	for record := range t.records() {
@@ -80,7 +89,7 @@ func (t *tables) records() iter.Seq[*slimcppb.SnapshotRecord] {
 			ClockUnixNanos: timeToProto(t.meta.Clock),
 			LeaderTerm:     t.meta.LeaderTerm, LeaderReplica: t.meta.LeaderReplica, LeaderBoot: t.meta.LeaderBoot,
 			TreesRevision: t.meta.TreesRevision, FleetRevision: t.meta.FleetRevision, MembershipKeys: t.membershipKeys,
-			ImportedDatabase: t.meta.ImportedDatabase, Lockouts: t.lockouts, Invitations: t.invitations,
+			ImportedDatabase: t.meta.ImportedDatabase, Lockouts: t.lockouts, Invitations: t.invitations, NameLimit: t.nameLimit,
 		}
 		var described *service // at its first instance
 		_ = yield(&slimcppb.SnapshotRecord{Record: &slimcppb.SnapshotRecord_State{State: state}}) &&
@@ -206,22 +215,32 @@ func readSnapshot(r io.Reader, known uint32, outside bool) (*Snapshot, error) {
 	if header.GetFormat() != snapshotFormat {
 		return nil, fmt.Errorf("%w: format %d, this binary reads %d", ErrSnapshot, header.GetFormat(), snapshotFormat)
 	}
-	if header.GetSchema() > known {
-		return nil, fmt.Errorf("%w: %w", ErrSnapshot, schemaError("it", header.GetSchema(), known))
-	}
-	loader := newLoader(header)
-	records, err := in.records(loader)
+	loader, newer := newLoader(header), header.GetSchema() > known
+	records, err := in.records(loader, newer)
 	if err != nil {
 		return nil, fmt.Errorf("%w: record %d: %w", ErrSnapshot, records+1, err)
 	}
 	if err := in.trailer(records); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrSnapshot, err)
 	}
+	if newer {
+		return nil, fmt.Errorf("%w: %w", ErrSnapshot, &newerSnapshotError{schemaError("it", header.GetSchema(), known), SnapshotInfo{
+			ClusterID: header.GetClusterId(), Generation: header.GetGeneration(), Index: header.GetIndex(), Term: header.GetTerm(), Schema: header.GetSchema(),
+		}})
+	}
 	if err := loader.finish(outside); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrSnapshot, err)
 	}
-	return &Snapshot{tables: loader.tables}, nil
+	return &Snapshot{tables: loader.tables, distrusted: header.GetDistrusted()}, nil
 }
+
+// newerSnapshotError is about a file whose checksums are right, and whose records this version cannot read.
+type newerSnapshotError struct {
+	error
+	info SnapshotInfo
+}
+
+func (e *newerSnapshotError) Unwrap() error { return e.error }
 
 type frameReader struct {
 	r   io.Reader
@@ -267,12 +286,16 @@ func (f *frameReader) frame(message proto.Message) (bool, error) {
 	return true, proto.Unmarshal(data, message)
 }
 
-func (f *frameReader) records(loader *loader) (uint64, error) {
+// records loads the records, or with skip only checks and counts them.
+func (f *frameReader) records(loader *loader, skip bool) (uint64, error) {
 	for count := uint64(0); ; count++ {
 		record := &slimcppb.SnapshotRecord{}
 		more, err := f.frame(record)
 		if err != nil || !more {
 			return count, err
+		}
+		if skip {
+			continue
 		}
 		if record.GetRecord() == nil {
 			return count, fmt.Errorf("%w in a snapshot", ErrUnknownCommand)

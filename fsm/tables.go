@@ -10,7 +10,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/fsm/topology"
 	"github.com/slim-cp/slim-cp/internal/namerules"
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 // meta holds the state's single values.
@@ -20,7 +20,7 @@ type meta struct {
 	// Index and Term are those of the last command applied.
 	Index uint64
 	Term  uint64
-	// Clock is the highest stamped time seen; it never goes back (protocol D6).
+	// Clock is the highest stamped time seen. Only SetClockBack lowers it (protocol D6).
 	Clock time.Time
 	// LeaderTerm, LeaderReplica and LeaderBoot are the last LeaderStarted's.
 	LeaderTerm    uint64
@@ -115,6 +115,7 @@ type tables struct {
 	membershipKeys []*slimcppb.MembershipKey
 	lockouts       Lockouts
 	invitations    []*slimcppb.Invitation
+	nameLimit      *slimcppb.NameLimit // nil: there is none
 
 	sessions    table[sessionKey]   // live sessions
 	members     table[groupNodeKey] // nodes of a group

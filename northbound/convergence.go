@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 // maxConvergenceLines bounds an answer of Convergence.
@@ -33,7 +33,7 @@ func (s *Service) Convergence(ctx context.Context, request *slimcppb.Convergence
 	response.Converged = len(e.lines) == 0
 	response.Lines = bounded(e.lines, maxConvergenceLines)
 	response.Warnings = bounded(slices.Concat(notes, e.lockoutWarnings(s.keyring), e.riskWarnings(), e.unstableWarnings(), e.deadEndWarnings(), e.ruleWarnings(), e.limitLines(fleetLimits()...),
-		e.endpointWarnings(), notable, e.warnings(slimcppb.Reason_REASON_TEMPLATE_FAILED, e.templateProblem()), e.duplicateIDs(),
+		e.memoryWarnings(), e.endpointWarnings(), notable, e.warnings(slimcppb.Reason_REASON_TEMPLATE_FAILED, e.templateProblem()), e.duplicateIDs(),
 		e.warnings(slimcppb.Reason_REASON_GROUP_CASE_MISMATCH, caseHints(view, view.Fleet())), waiting), maxConvergenceLines)
 	response.Causes, response.Summary = causes(e.findings, request), e.summary(request)
 	return response, nil

@@ -11,7 +11,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/internal/nearest"
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 const (
@@ -140,7 +140,7 @@ func (e *explainer) explainNames(wanted namePattern, group string) bool {
 		if hint := nearest.Hint(wanted.String(), namesLike(e.view, wanted.String())); !e.sayLastAnnouncers(wanted) && hint != "" {
 			e.say("the name is not found%s", hint)
 		}
-		e.lines = append(e.lines, e.limitLines(fsm.LimitGroups, fsm.LimitSessionsPerGroup, fsm.LimitNamesPerGroup, fsm.LimitNamesPerNode)...)
+		e.lines = append(e.lines, e.limitLines(fsm.LimitGroups, fsm.LimitSessionsPerGroup, fsm.LimitNamesPerGroup, fsm.LimitNamesPerNode, fsm.LimitMemory)...)
 	}
 	return works && explained > 0
 }

@@ -8,7 +8,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/metrics"
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 const (
@@ -27,12 +27,13 @@ type census struct {
 	unlinkedPairs                         int
 	refused, reported                     int // announcements
 	limits                                map[fsm.Limit][]string
+	memoryUsed                            float64
 	siblingFaults                         []*fsm.Node // that have some
 }
 
 // takeCensus counts.
 func takeCensus(view *fsm.View) census {
-	c := census{names: view.NameCount(), links: map[fsm.LinkStatus]int{}, limits: limitsReached(view)}
+	c := census{names: view.NameCount(), links: map[fsm.LinkStatus]int{}, limits: limitsReached(view), memoryUsed: memoryUsed(view)}
 	for node := range view.Nodes() {
 		switch node.State {
 		case fsm.NodePresent:
@@ -119,6 +120,7 @@ func (s *Service) stateCollector() prometheus.Collector {
 		counted:     desc("routes_counted_timestamp_seconds", "When the routes were counted: some 10 s ago, of a large fleet up to a minute."),
 		limits:      desc("limit_reached", "Nodes or groups that have reached a limit; 1 if the fleet has.", "limit"),
 		siblings:    desc("faulty_sibling_routes", "Names for which a node lacks its route to a sibling, or keeps a stale one. Only such nodes have a series; the one without a node is always 0.", "node_id"),
+		memory:      desc("names_memory_ratio", "Names as a share of those that fit into the memory of the replicas; 0: no memory limit is known."),
 		names:       desc("names", "Names that nodes announce."),
 		refusals:    desc("refused_announcements", "Announcements that a rule for names does not allow, by the mode of the rules.", "mode"),
 		tombstones:  desc("tombstones", "Withdrawn names whose routes nodes may still hold, or that are still listed."),
@@ -132,12 +134,12 @@ type stateCollector struct {
 	nodes, connected, groups, links     *prometheus.Desc
 	unlinked, routes, names, tombstones *prometheus.Desc
 	counted, limits, risks, refusals    *prometheus.Desc
-	siblings                            *prometheus.Desc
+	siblings, memory                    *prometheus.Desc
 }
 
 // Describe implements prometheus.Collector.
 func (s *stateCollector) Describe(ch chan<- *prometheus.Desc) {
-	for _, desc := range []*prometheus.Desc{s.nodes, s.connected, s.groups, s.links, s.unlinked, s.routes, s.counted, s.names, s.tombstones, s.limits, s.risks, s.refusals, s.siblings} {
+	for _, desc := range []*prometheus.Desc{s.nodes, s.connected, s.groups, s.links, s.unlinked, s.routes, s.counted, s.names, s.tombstones, s.limits, s.risks, s.refusals, s.siblings, s.memory} {
 		ch <- desc
 	}
 }
@@ -159,6 +161,7 @@ func (s *stateCollector) Collect(ch chan<- prometheus.Metric) {
 		show(s.connected, float64(c.connected))
 		show(s.groups, float64(c.groups))
 		show(s.names, float64(c.names))
+		show(s.memory, c.memoryUsed)
 		show(s.refusals, float64(c.refused), "enforce")
 		show(s.refusals, float64(c.reported), "report")
 		show(s.tombstones, float64(c.tombstones))

@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 // LogWarnings logs the limits that the fleet has reached, and the ids that two processes
@@ -31,7 +31,7 @@ func (s *Service) LogWarnings() {
 // fleetLimits returns the limits of the fleet in the order in which they are reported.
 func fleetLimits() []fsm.Limit {
 	return []fsm.Limit{
-		fsm.LimitGroups, fsm.LimitLinks, fsm.LimitSessionsPerGroup, fsm.LimitSessionsPerNode, fsm.LimitNamesPerGroup, fsm.LimitNamesPerNode,
+		fsm.LimitGroups, fsm.LimitLinks, fsm.LimitSessionsPerGroup, fsm.LimitSessionsPerNode, fsm.LimitNamesPerGroup, fsm.LimitNamesPerNode, fsm.LimitMemory,
 	}
 }
 
@@ -46,6 +46,9 @@ func limitsReached(view *fsm.View) map[fsm.Limit][]string {
 	}
 	if view.GroupsFull() {
 		add(fsm.LimitGroups, "the fleet", "nodes of further groups wait")
+	}
+	if limit, names := view.NameLimit(); limit != nil && uint64(names) >= limit.GetCapacity() {
+		reached[fsm.LimitMemory] = []string{fmt.Sprintf("the replicas' memory is enough for %d names, and the fleet has %d: further names get no routes; %s", limit.GetCapacity(), names, moreMemory)}
 	}
 	if view.LinksFull() {
 		add(fsm.LimitLinks, "the fleet", "further pairs of groups get no link")
@@ -67,6 +70,29 @@ func limitsReached(view *fsm.View) map[fsm.Limit][]string {
 		}
 	}
 	return reached
+}
+
+const (
+	moreMemory = "raise the memory limit of all replicas"
+	// memoryWarning is the share of the names that fit into memory at which status warns.
+	memoryWarning = 0.8
+)
+
+// memoryUsed returns the names as a share of those that fit into memory; 0 if no limit is known.
+func memoryUsed(view *fsm.View) float64 {
+	limit, names := view.NameLimit()
+	if limit.GetCapacity() == 0 {
+		return 0
+	}
+	return float64(names) / float64(limit.GetCapacity())
+}
+
+// memoryWarnings says that the names are about to fill the memory.
+func (e *explainer) memoryWarnings() []string {
+	if used := memoryUsed(e.view); used >= memoryWarning && used < 1 {
+		return []string{e.warning(slimcppb.Reason_REASON_REPLICA_NOTE, fmt.Sprintf("the names take %d%% of the replicas' memory for them: %s", int(100*used), moreMemory))}
+	}
+	return nil
 }
 
 // limitLines names the first few that have reached each of some limits.

@@ -14,7 +14,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/fsm"
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/test/scrape"
 )
 
@@ -103,6 +103,7 @@ func TestWarningsAboutLimits(t *testing.T) {
 		"group a has reached limits.sessions_per_group (2): further nodes wait",
 	}, names...)...)
 	scrape.WantRise(t, `slimcp_state_limit_reached{limit="groups"}`, before, f.metrics(t))
+	f.limitNames(4)
 	log, series := f.loggedWarnings(), f.metrics(t).Series
 	for _, limit := range fleetLimits() {
 		if !strings.Contains(log, fmt.Sprintf("limit=%s ", limit)) || series[fmt.Sprintf("slimcp_state_limit_reached{limit=%q}", limit)] != 1 {
@@ -126,4 +127,26 @@ func TestWarningsAboutDuplicateIDs(t *testing.T) {
 		_, err = stream.Recv()
 	}
 	wantLines(t, trailer.Get(DuplicateKey), "a/1")
+}
+
+func (f *fleet) limitNames(capacity uint64) {
+	f.apply(&slimcppb.Command{Term: f.view().Term(), Payload: &slimcppb.Command_NameLimit{NameLimit: &slimcppb.NameLimit{Capacity: capacity, Allowed: capacity}}})
+}
+
+func TestStatusWarnsBeforeNamesFillTheMemory(t *testing.T) {
+	f := newFleet(t, mesh())
+	f.apply(&slimcppb.Command{Payload: &slimcppb.Command_RecordReplica{RecordReplica: &slimcppb.RecordReplica{ReplicaId: "cp-1", Schema: fsm.SchemaVersion}}})
+	f.apply(&slimcppb.Command{Payload: &slimcppb.Command_FinalizeUpgrade{FinalizeUpgrade: &slimcppb.FinalizeUpgrade{Schema: fsm.SchemaVersion}}})
+	f.limitNames(5)
+	f.register("a/1", gateway("a:1"))
+	f.announce("a/1", "u", "v", "w")
+	wantLines(t, f.convergence().GetWarnings())
+	f.announce("a/1", "x")
+	wantLines(t, f.convergence().GetWarnings(), "the names take 80% of the replicas' memory for them: raise the memory limit of all replicas")
+	if ratio := f.metrics(t).Series["slimcp_state_names_memory_ratio"]; ratio != 0.8 {
+		t.Errorf("the metric is %v", ratio)
+	}
+	f.announce("a/1", "y", "z")
+	wantLines(t, f.convergence().GetWarnings(),
+		"the replicas' memory is enough for 5 names, and the fleet has 5: further names get no routes; raise the memory limit of all replicas")
 }

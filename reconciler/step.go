@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/southbound/push"
 )
 
@@ -52,19 +52,29 @@ func (d *driver) releaseWait(with *comparison, name markedName) routeWait {
 // nextStep compares names of the batch until a command is full.
 func (d *driver) nextStep(view *fsm.View, node *fsm.Node, forwarding fsm.ForwardingLinks) step {
 	with := d.compareWith(view, node, forwarding)
-	next := step{sets: make([]routeKey, 0, min(len(d.batch.rest()), push.MaxRoutes+1))}
+	most := routesPerCommand(view)
+	next := step{sets: make([]routeKey, 0, min(len(d.batch.rest()), most+1))}
 	size := 0
 	for i, name := range d.batch.rest() {
 		before := next
 		d.compare(&with, d.batch.current(view, name), &next)
 		size += commandSize(next.deletes[len(before.deletes):]) + commandSize(next.sets[len(before.sets):])
-		full := size > push.MaxBytes || max(len(next.deletes), len(next.sets), len(next.replaced)) > push.MaxRoutes || next.swaps > maxSwaps
+		full := size > push.MaxBytes || max(len(next.deletes), len(next.sets), len(next.replaced)) > most || next.swaps > maxSwaps
 		if full && (len(before.deletes) > 0 || len(before.sets) > 0) {
 			return before
 		}
 		next.upTo = d.batch.at + i + 1
 	}
 	return next
+}
+
+// routesPerCommand is lower where memory is short. All nodes may have a command under way at once, and a
+// route costs ten times as much in a command and its answer as it does afterwards.
+func routesPerCommand(view *fsm.View) int {
+	if limit, _ := view.NameLimit(); limit != nil {
+		return int(min(push.MaxRoutes, max(100, limit.GetCapacity()/100)))
+	}
+	return push.MaxRoutes
 }
 
 func commandSize(routes []routeKey) (bytes int) {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/auth"
+	"github.com/slim-cp/slim-cp/budget"
 	"github.com/slim-cp/slim-cp/cluster"
 	"github.com/slim-cp/slim-cp/config"
 	"github.com/slim-cp/slim-cp/internal/sleep"
@@ -98,6 +99,7 @@ func (s *Server) openReplica(ctx context.Context) error {
 		return err
 	}
 	options.EncryptionKeys, options.ImportSecret = s.keyring.IDs(), s.keyring.Import
+	options.MemoryLimit = func() int64 { return budget.ProcessLimits().Memory }
 	if len(options.EncryptionKeys) > 0 {
 		s.logger.Info("loaded the encryption keys", "ids", options.EncryptionKeys)
 	}

@@ -181,7 +181,7 @@ func (s *grpcServers) uncertified() bool {
 // cluster.
 func (s *Server) notes() []string {
 	var notes []string
-	for _, note := range []string{s.publisher.Note(), s.replica.Alarm(), s.keyring.Note(s.store.View())} {
+	for _, note := range []string{s.publisher.Note(), s.replica.Alarm(), s.replica.ClockNote(), s.keyring.Note(s.store.View())} {
 		if note != "" {
 			notes = append(notes, note)
 		}

@@ -13,7 +13,7 @@ import (
 	"github.com/slim-cp/slim-cp/budget"
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/metrics"
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 // Limits bound what nodes may cost this replica; zero is no limit. Those of the fleet are
@@ -72,7 +72,7 @@ func newLimiter(limits Limits) limiter {
 			"Streams that a limit delayed, and names and connection details that it kept out.", "limit",
 			limitReplicaSessions, limitHostSessions, limitRegistrations, limitDetails,
 			string(fsm.LimitGroups), string(fsm.LimitSessionsPerGroup), string(fsm.LimitSessionsPerNode),
-			string(fsm.LimitNamesPerNode), string(fsm.LimitNamesPerGroup)),
+			string(fsm.LimitNamesPerNode), string(fsm.LimitNamesPerGroup), string(fsm.LimitMemory)),
 	}
 }
 

@@ -78,7 +78,7 @@ func WriteTo(out io.Writer, write func(io.Writer) error) (fsm.SnapshotInfo, erro
 	}
 	judged := make(chan judgement, 1)
 	go func() {
-		info, err := fsm.InspectSnapshot(copied)
+		info, err := inspectBackup(copied)
 		_, _ = io.Copy(io.Discard, copied) // what is wrong must not hold up the writer
 		judged <- judgement{info, err}
 	}()
@@ -103,7 +103,17 @@ func fill(file *os.File, write func(io.Writer) error) (fsm.SnapshotInfo, error) 
 	if _, err := file.Seek(0, io.SeekStart); err != nil {
 		return fsm.SnapshotInfo{}, err
 	}
-	return fsm.InspectSnapshot(file)
+	return inspectBackup(file)
+}
+
+// inspectBackup also accepts an undamaged snapshot of a newer schema. A backup job must go on
+// when the cluster is upgraded before it.
+func inspectBackup(r io.Reader) (fsm.SnapshotInfo, error) {
+	info, err := fsm.InspectSnapshot(r)
+	if info.Schema > fsm.SchemaVersion {
+		return info, nil
+	}
+	return info, err
 }
 
 // Inspect reads and checks the file at path, and says what it holds.

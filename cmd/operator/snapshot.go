@@ -19,7 +19,7 @@ import (
 	"github.com/slim-cp/slim-cp/cluster/snapshotfile"
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/internal/input"
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 // standardOutput is the FILE of a snapshot that is written to standard output.
@@ -87,7 +87,7 @@ func (t *tree) snapshotCommand() *cobra.Command {
 			return t.restoreSnapshot(command, args[0], file, force)
 		},
 	}
-	restore.Flags().BoolVar(&force, "force", false, "accept the saved state of another cluster")
+	restore.Flags().BoolVar(&force, "force", false, "accept the saved state of another cluster, or one that its replica distrusted")
 	restore.Flags().BoolVar(&dryRun, "dry-run", false, "only check the file, its cluster and its schema, and print what it holds; keys of secrets are not checked")
 	return nounCommand(&cobra.Command{Use: "snapshot", Short: "The state of the cluster as a file"}, save, inspect, restore)
 }
@@ -118,8 +118,12 @@ func (t *tree) saveSnapshot(command *cobra.Command, path string, stale, redact b
 		}
 		return err
 	})
-	if err != nil || toOutput {
-		return err // what it holds is no part of it
+	if err != nil {
+		return err
+	}
+	if toOutput { // What it holds is no part of it.
+		warnOfSnapshot(command, messageOf(info))
+		return nil
 	}
 	return t.printSnapshot(command, path, "Saved "+path, messageOf(info))
 }
@@ -146,8 +150,8 @@ func isStandardOutput(path string, out io.Writer) bool {
 	if path == standardOutput {
 		return true
 	}
-	file, ok := out.(*os.File)
-	if !ok {
+	file := fileOf(out)
+	if file == nil {
 		return false
 	}
 	named, err := os.Stat(path)
@@ -160,8 +164,8 @@ func isStandardOutput(path string, out io.Writer) bool {
 
 // isTerminal is terminalOf for any terminal, also one without colours.
 func isTerminal(w io.Writer) bool {
-	file, ok := w.(*os.File)
-	return ok && isatty.IsTerminal(file.Fd())
+	file := fileOf(w)
+	return file != nil && isatty.IsTerminal(file.Fd())
 }
 
 var errCutSnapshot = errors.New("the snapshot was cut off on its way")
@@ -237,6 +241,8 @@ func (t *tree) previewRestore(command *cobra.Command, path string, info fsm.Snap
 		return fmt.Errorf(`%s: the replica is not a member of a cluster: run "slim-cp cluster init" first`, path)
 	case info.ClusterID != now.GetClusterId() && !force:
 		return fmt.Errorf("%s: %w: it is of %q, this cluster is %q; --force restores it all the same", path, fsm.ErrOtherCluster, info.ClusterID, now.GetClusterId())
+	case info.Distrusted != "" && !force:
+		return fmt.Errorf("%s: %s", path, messageOf(info).GetWarning())
 	case info.Schema > now.GetSchema():
 		return fmt.Errorf("%s needs schema %d, the cluster uses %d: finalize its upgrade first", path, info.Schema, now.GetSchema())
 	case now.GetLeaderId() == "":
@@ -299,13 +305,25 @@ func messageOf(info fsm.SnapshotInfo) *slimcppb.SnapshotInfo {
 	if !info.Clock.IsZero() {
 		message.TimeUnixNanos = info.Clock.UnixNano()
 	}
+	if info.Distrusted != "" {
+		message.Warning = new(fmt.Sprintf("the replica did not use this state, so a restore needs --force: %.300s", info.Distrusted))
+	} else if info.Schema > fsm.SchemaVersion {
+		message.Warning = new(fmt.Sprintf("the snapshot has schema %d, and this program knows %d: only its checksums were checked, and a restore needs a newer slim-cp", info.Schema, fsm.SchemaVersion))
+	}
 	for _, kind := range slices.Concat(info.Records, info.Secrets) {
 		message.Records = append(message.Records, &slimcppb.SnapshotRecords{Kind: kind.Kind, Count: uint64(kind.Count)})
 	}
 	return message
 }
 
+func warnOfSnapshot(command *cobra.Command, info *slimcppb.SnapshotInfo) {
+	if info.GetWarning() != "" {
+		warn(command, info.GetWarning())
+	}
+}
+
 func (t *tree) printSnapshot(command *cobra.Command, path, heading string, info *slimcppb.SnapshotInfo) error {
+	warnOfSnapshot(command, info)
 	at := absent
 	if info.GetTimeUnixNanos() != 0 {
 		at = time.Unix(0, info.GetTimeUnixNanos()).UTC().Format(time.RFC3339)

@@ -146,7 +146,14 @@ groups:
           runbook_url: https://github.com/slim-cp/slim-cp/blob/main/docs/troubleshooting.md#backups-fail
 
       - alert: SlimCPBackupOld
-        expr: time() - max by (namespace, job) (slimcp_snapshots_last_saved_timestamp_seconds > 0) > 3 * 3600
+        # The second part is for a schedule that has never saved a file.
+        expr: |
+          time() - max by (namespace, job) (slimcp_snapshots_last_saved_timestamp_seconds > 0) > 3 * 3600
+          or (
+            max by (namespace, job) (slimcp_snapshots_last_saved_timestamp_seconds) == 0
+            and max by (namespace, job) (max_over_time(slimcp_snapshots_interval_seconds[1h] offset 3h)) > 0
+            and max by (namespace, job) (slimcp_snapshots_interval_seconds) > 0
+          )
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -246,6 +253,15 @@ groups:
           summary: Nodes lack routes.
           description: "Routes that are pending or failed: {{ $value }}."
           runbook_url: https://github.com/slim-cp/slim-cp/blob/main/docs/troubleshooting.md#messages-do-not-arrive
+
+      - alert: SlimCPNamesFillMemory
+        expr: max by (namespace, job) (slimcp_state_names_memory_ratio) >= 0.8
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The names are about to fill the memory of the replicas.
+          description: "They take {{ $value | humanizePercentage }} of it. Beyond that, new names get no routes."
+          runbook_url: https://github.com/slim-cp/slim-cp/blob/main/docs/troubleshooting.md#a-limit-is-reached
 
       - alert: SlimCPLimitReached
         expr: |

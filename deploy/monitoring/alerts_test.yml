@@ -250,6 +250,37 @@ tests:
               runbook_url: https://github.com/slim-cp/slim-cp/blob/main/docs/troubleshooting.md#backups-fail
       - {alertname: SlimCPBackupFailed, eval_time: 240m}
 
+  - interval: 1m
+    input_series:
+      - {series: 'slimcp_state_names_memory_ratio{job="slim-cp", instance="cp-1"}', values: 0.79x9 0.9x20}
+    alert_rule_test:
+      - {alertname: SlimCPNamesFillMemory, eval_time: 14m}
+      - alertname: SlimCPNamesFillMemory
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: slim-cp}
+            exp_annotations:
+              summary: The names are about to fill the memory of the replicas.
+              description: "They take 90% of it. Beyond that, new names get no routes."
+              runbook_url: https://github.com/slim-cp/slim-cp/blob/main/docs/troubleshooting.md#a-limit-is-reached
+
+  # A schedule saves its first file only after five hours.
+  - interval: 1m
+    input_series:
+      - {series: 'slimcp_snapshots_last_saved_timestamp_seconds{job="slim-cp", instance="cp-1"}', values: 0x299 18000x10}
+      - {series: 'slimcp_snapshots_interval_seconds{job="slim-cp", instance="cp-1"}', values: 3600x310}
+    alert_rule_test:
+      - {alertname: SlimCPBackupOld, eval_time: 189m}
+      - alertname: SlimCPBackupOld
+        eval_time: 191m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: slim-cp}
+            exp_annotations:
+              summary: There is no recent backup.
+              description: "No replica has saved or verified a snapshot for three hours."
+              runbook_url: https://github.com/slim-cp/slim-cp/blob/main/docs/troubleshooting.md#backups-fail
+      - {alertname: SlimCPBackupOld, eval_time: 301m}
+
   # 0 means that there is no file yet, or no schedule.
   - interval: 1m
     input_series:

@@ -46,6 +46,8 @@ func (s *Schedule) Collectors() []prometheus.Collector {
 				}
 				return float64(c.last.UnixMilli()) / 1000
 			}),
+		metrics.Gauge("snapshots", "interval_seconds", "How often this replica's schedule saves the state; 0: never.", nil,
+			func() float64 { return max(0, s.settings.Interval.Seconds()) }),
 		metrics.Counter("snapshots", "failures_total", "Scheduled snapshots that could not be saved.", nil, func() uint64 {
 			c.mu.Lock()
 			defer c.mu.Unlock()

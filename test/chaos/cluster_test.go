@@ -19,7 +19,7 @@ import (
 	grpcbackoff "google.golang.org/grpc/backoff"
 	"google.golang.org/grpc/credentials/insecure"
 
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/test/authority"
 	"github.com/slim-cp/slim-cp/test/observer"
 	"github.com/slim-cp/slim-cp/test/process"
@@ -71,11 +71,14 @@ func form(t *testing.T, binaries process.Binaries, random *rand.Rand) *chaos {
 	return c
 }
 
-// newMember starts a replica with an empty data directory at these endpoints.
+// newMember starts a replica with an empty data directory at these endpoints. Without a name it gets a new one.
 func (c *chaos) newMember(at process.Member) *member {
 	c.t.Helper()
-	c.newest++
-	m := &member{name: fmt.Sprintf("cp-%d", c.newest), disk: c.t.TempDir()}
+	if at.Name == "" {
+		c.newest++
+		at.Name = fmt.Sprintf("cp-%d", c.newest)
+	}
+	m := &member{name: at.Name, disk: c.t.TempDir()}
 	if err := syscall.Mount("tmpfs", m.disk, "tmpfs", 0, "size="+diskSize); err == nil {
 		m.mounted = true
 		c.t.Cleanup(func() { _ = syscall.Unmount(m.disk, syscall.MNT_DETACH) })
@@ -84,7 +87,7 @@ func (c *chaos) newMember(at process.Member) *member {
 		Name: m.name, DataDir: filepath.Join(m.disk, "data"),
 		Northbound: at.Northbound, Southbound: at.Southbound, Cluster: at.Cluster, Advertise: at.Advertise,
 		SouthboundTLS: fmt.Sprintf("{source: %s}", c.ca.Issue(c.t, m.name)),
-		Section:       "insecure: true, autopilot: {stabilization_time: 300ms, dead_server_cleanup: false}",
+		Section:       "insecure: true, autopilot: {stabilization_time: 300ms}",
 	})
 	m.LogLines = *lines
 	m.Launch(c.t)

@@ -12,7 +12,8 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/test/process"
 )
 
 // fault is something that happens to some replicas until it is healed.
@@ -52,6 +53,8 @@ func faults() []fault {
 		{name: "quorum lost", victims: quorumLost, begin: (*chaos).kill},
 		{name: "all are killed", victims: size, begin: (*chaos).kill},
 		{name: "replaced at the same address", victims: 1, begin: (*chaos).replace},
+		{name: "back with an empty disk", victims: 1, begin: (*chaos).loseDisk},
+		{name: "the leader is back with an empty disk", victims: 1, leader: true, begin: (*chaos).loseDisk},
 		{name: "put back to an older image", victims: 1, begin: (*chaos).putBack},
 	}
 }
@@ -220,6 +223,22 @@ func (c *chaos) replace(victims []*member) func() {
 	return func() { c.takePlace(gone) }
 }
 
+// loseDisk has a replica come back under its name with an empty disk. Nobody removes the member that it was.
+func (c *chaos) loseDisk(victims []*member) func() {
+	c.kill(victims)
+	seat := slices.Index(c.members, victims[0])
+	return func() {
+		c.join(victims[0], victims[0].Member)
+		c.eventually(time.Minute, "the member with the lost disk is replaced", func() error {
+			status, err := c.members[seat].status()
+			if err == nil && len(status.GetReplicas()) != size {
+				err = fmt.Errorf("%d members", len(status.GetReplicas()))
+			}
+			return err
+		})
+	}
+}
+
 // putBack starts a replica from an image of its disk that is a start old. Nobody takes
 // it in, so it ends and is replaced.
 func (c *chaos) putBack(victims []*member) func() {
@@ -260,7 +279,15 @@ func (c *chaos) takePlace(gone *member) {
 		}
 		return nil
 	})
-	m := c.newMember(gone.Member)
+	at := gone.Member
+	at.Name = ""
+	c.join(gone, at)
+}
+
+// join takes in a new replica in the place of one that is dead.
+func (c *chaos) join(gone *member, at process.Member) {
+	others := c.others([]*member{gone})
+	m := c.newMember(at)
 	c.network.lead(m.Member.Advertise, m.backend())
 	c.members[slices.Index(c.members, gone)] = m
 	c.eventually(time.Minute, "a new replica is a member", func() error {

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"slices"
 	"sync"
 	"time"
 
@@ -16,7 +15,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/cluster/internal/errs"
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 const (
@@ -71,8 +70,6 @@ type Proposer struct {
 	queue     *queue
 	abandoned chan struct{} // closed by Abandon
 	running   sync.WaitGroup
-
-	stamped time.Time // the last time given out; owned by run
 
 	// handing is held from the check that this replica leads to the hand-over to Raft.
 	handing sync.Mutex
@@ -288,13 +285,13 @@ func (p *Proposer) refuseEarly(batch []*proposal) []*proposal {
 }
 
 // stamp encodes the log entry: each command with the leader's time and a seed
-// (protocol D6). The time never goes back.
+// (protocol D6).
 func (p *Proposer) stamp(batch []*proposal) ([]byte, error) {
-	p.stamped = slices.MaxFunc([]time.Time{p.now(), p.stamped, p.store.View().Clock()}, time.Time.Compare)
+	now := p.now()
 	var entry []byte
 	for _, waiting := range batch {
 		command, err := appendFields(waiting.encoded, &slimcppb.Command{
-			TimeUnixNanos: p.stamped.UnixNano(),
+			TimeUnixNanos: now.UnixNano(),
 			Seed:          rand.Uint64(),
 		})
 		if err != nil {

@@ -2586,6 +2586,7 @@ type SnapshotInfo struct {
 	Schema        uint32                 `protobuf:"varint,5,opt,name=schema,proto3" json:"schema,omitempty"`
 	TimeUnixNanos int64                  `protobuf:"varint,6,opt,name=time_unix_nanos,json=timeUnixNanos,proto3" json:"time_unix_nanos,omitempty"` // of the last command
 	Records       []*SnapshotRecords     `protobuf:"bytes,7,rep,name=records,proto3" json:"records,omitempty"`
+	Warning       *string                `protobuf:"bytes,8,opt,name=warning,proto3,oneof" json:"warning,omitempty"` // why a restore of the file needs care
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2667,6 +2668,13 @@ func (x *SnapshotInfo) GetRecords() []*SnapshotRecords {
 		return x.Records
 	}
 	return nil
+}
+
+func (x *SnapshotInfo) GetWarning() string {
+	if x != nil && x.Warning != nil {
+		return *x.Warning
+	}
+	return ""
 }
 
 // SnapshotRecords is the number of records of a kind.
@@ -3284,7 +3292,7 @@ const file_proto_slimcp_v1_cluster_proto_rawDesc = "" +
 	"\tleader_id\x18\x01 \x01(\tR\bleaderId\"\x18\n" +
 	"\x16FinalizeUpgradeRequest\"1\n" +
 	"\x17FinalizeUpgradeResponse\x12\x16\n" +
-	"\x06schema\x18\x01 \x01(\rR\x06schema\"\xed\x01\n" +
+	"\x06schema\x18\x01 \x01(\rR\x06schema\"\x98\x02\n" +
 	"\fSnapshotInfo\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x1e\n" +
@@ -3295,7 +3303,10 @@ const file_proto_slimcp_v1_cluster_proto_rawDesc = "" +
 	"\x04term\x18\x04 \x01(\x04R\x04term\x12\x16\n" +
 	"\x06schema\x18\x05 \x01(\rR\x06schema\x12&\n" +
 	"\x0ftime_unix_nanos\x18\x06 \x01(\x03R\rtimeUnixNanos\x124\n" +
-	"\arecords\x18\a \x03(\v2\x1a.slimcp.v1.SnapshotRecordsR\arecords\";\n" +
+	"\arecords\x18\a \x03(\v2\x1a.slimcp.v1.SnapshotRecordsR\arecords\x12\x1d\n" +
+	"\awarning\x18\b \x01(\tH\x00R\awarning\x88\x01\x01B\n" +
+	"\n" +
+	"\b_warning\";\n" +
 	"\x0fSnapshotRecords\x12\x12\n" +
 	"\x04kind\x18\x01 \x01(\tR\x04kind\x12\x14\n" +
 	"\x05count\x18\x02 \x01(\x04R\x05count\"+\n" +
@@ -3540,6 +3551,7 @@ func file_proto_slimcp_v1_cluster_proto_init() {
 	file_proto_slimcp_v1_cluster_proto_msgTypes[9].OneofWrappers = []any{}
 	file_proto_slimcp_v1_cluster_proto_msgTypes[19].OneofWrappers = []any{}
 	file_proto_slimcp_v1_cluster_proto_msgTypes[23].OneofWrappers = []any{}
+	file_proto_slimcp_v1_cluster_proto_msgTypes[38].OneofWrappers = []any{}
 	file_proto_slimcp_v1_cluster_proto_msgTypes[41].OneofWrappers = []any{
 		(*SaveSnapshotResponse_Data)(nil),
 		(*SaveSnapshotResponse_Info)(nil),

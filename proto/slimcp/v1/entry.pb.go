@@ -135,6 +135,8 @@ type Command struct {
 	//	*Command_Invite
 	//	*Command_Revoke
 	//	*Command_Redeem
+	//	*Command_SetClockBack
+	//	*Command_NameLimit
 	Payload       isCommand_Payload `protobuf_oneof:"payload"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -667,6 +669,24 @@ func (x *Command) GetRedeem() *Redeem {
 	return nil
 }
 
+func (x *Command) GetSetClockBack() *SetClockBack {
+	if x != nil {
+		if x, ok := x.Payload.(*Command_SetClockBack); ok {
+			return x.SetClockBack
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetNameLimit() *NameLimit {
+	if x != nil {
+		if x, ok := x.Payload.(*Command_NameLimit); ok {
+			return x.NameLimit
+		}
+	}
+	return nil
+}
+
 type isCommand_Payload interface {
 	isCommand_Payload()
 }
@@ -867,6 +887,14 @@ type Command_Redeem struct {
 	Redeem *Redeem `protobuf:"bytes,85,opt,name=redeem,proto3,oneof"`
 }
 
+type Command_SetClockBack struct {
+	SetClockBack *SetClockBack `protobuf:"bytes,90,opt,name=set_clock_back,json=setClockBack,proto3,oneof"`
+}
+
+type Command_NameLimit struct {
+	NameLimit *NameLimit `protobuf:"bytes,91,opt,name=name_limit,json=nameLimit,proto3,oneof"`
+}
+
 func (*Command_RegisterNode) isCommand_Payload() {}
 
 func (*Command_SessionLost) isCommand_Payload() {}
@@ -964,6 +992,10 @@ func (*Command_Invite) isCommand_Payload() {}
 func (*Command_Revoke) isCommand_Payload() {}
 
 func (*Command_Redeem) isCommand_Payload() {}
+
+func (*Command_SetClockBack) isCommand_Payload() {}
+
+func (*Command_NameLimit) isCommand_Payload() {}
 
 // RegisterNode opens a session (protocol S1, S2, A9).
 type RegisterNode struct {
@@ -4251,6 +4283,52 @@ func (x *Probe) GetForgetRequests() uint64 {
 	return 0
 }
 
+// SetClockBack sets the state's clock to the time of the command (protocol D6). It also sets
+// back the later times in a bounded number of records of each kind. Schema 6.
+type SetClockBack struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Position      uint64                 `protobuf:"varint,1,opt,name=position,proto3" json:"position,omitempty"` // of the first of these records
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetClockBack) Reset() {
+	*x = SetClockBack{}
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[55]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetClockBack) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetClockBack) ProtoMessage() {}
+
+func (x *SetClockBack) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[55]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetClockBack.ProtoReflect.Descriptor instead.
+func (*SetClockBack) Descriptor() ([]byte, []int) {
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{55}
+}
+
+func (x *SetClockBack) GetPosition() uint64 {
+	if x != nil {
+		return x.Position
+	}
+	return 0
+}
+
 // MakeLinks goes on with the links of groups that earlier entries left over: an entry
 // makes and ends a bounded number of links. Schema 2.
 type MakeLinks struct {
@@ -4261,7 +4339,7 @@ type MakeLinks struct {
 
 func (x *MakeLinks) Reset() {
 	*x = MakeLinks{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[55]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4273,7 +4351,7 @@ func (x *MakeLinks) String() string {
 func (*MakeLinks) ProtoMessage() {}
 
 func (x *MakeLinks) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[55]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4286,7 +4364,7 @@ func (x *MakeLinks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MakeLinks.ProtoReflect.Descriptor instead.
 func (*MakeLinks) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{55}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{56}
 }
 
 // Note has no effect but that its caller is in the history: of a change that no command
@@ -4299,7 +4377,7 @@ type Note struct {
 
 func (x *Note) Reset() {
 	*x = Note{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[56]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4311,7 +4389,7 @@ func (x *Note) String() string {
 func (*Note) ProtoMessage() {}
 
 func (x *Note) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[56]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4324,7 +4402,7 @@ func (x *Note) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Note.ProtoReflect.Descriptor instead.
 func (*Note) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{56}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{57}
 }
 
 // ConfirmedIndex is how far a replica's log reached.
@@ -4338,7 +4416,7 @@ type ConfirmedIndex struct {
 
 func (x *ConfirmedIndex) Reset() {
 	*x = ConfirmedIndex{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[57]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4350,7 +4428,7 @@ func (x *ConfirmedIndex) String() string {
 func (*ConfirmedIndex) ProtoMessage() {}
 
 func (x *ConfirmedIndex) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[57]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4363,7 +4441,7 @@ func (x *ConfirmedIndex) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmedIndex.ProtoReflect.Descriptor instead.
 func (*ConfirmedIndex) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{57}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *ConfirmedIndex) GetReplicaId() string {
@@ -4394,7 +4472,7 @@ type ImportDatabase struct {
 
 func (x *ImportDatabase) Reset() {
 	*x = ImportDatabase{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[58]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4406,7 +4484,7 @@ func (x *ImportDatabase) String() string {
 func (*ImportDatabase) ProtoMessage() {}
 
 func (x *ImportDatabase) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[58]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4419,7 +4497,7 @@ func (x *ImportDatabase) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportDatabase.ProtoReflect.Descriptor instead.
 func (*ImportDatabase) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{58}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *ImportDatabase) GetSha256() string {
@@ -4462,7 +4540,7 @@ type ImportedSegment struct {
 
 func (x *ImportedSegment) Reset() {
 	*x = ImportedSegment{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[59]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4474,7 +4552,7 @@ func (x *ImportedSegment) String() string {
 func (*ImportedSegment) ProtoMessage() {}
 
 func (x *ImportedSegment) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[59]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4487,7 +4565,7 @@ func (x *ImportedSegment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportedSegment.ProtoReflect.Descriptor instead.
 func (*ImportedSegment) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{59}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *ImportedSegment) GetName() string {
@@ -4510,7 +4588,7 @@ const file_proto_slimcp_v1_entry_proto_rawDesc = "" +
 	"\n" +
 	"\x1bproto/slimcp/v1/entry.proto\x12\tslimcp.v1\x1a\x1bproto/slimcp/v1/types.proto\"7\n" +
 	"\x05Entry\x12.\n" +
-	"\bcommands\x18\x01 \x03(\v2\x12.slimcp.v1.CommandR\bcommands\"\xae\x18\n" +
+	"\bcommands\x18\x01 \x03(\v2\x12.slimcp.v1.CommandR\bcommands\"\xa6\x19\n" +
 	"\aCommand\x12\x16\n" +
 	"\x06schema\x18\x01 \x01(\rR\x06schema\x12\x1e\n" +
 	"\n" +
@@ -4580,7 +4658,10 @@ const file_proto_slimcp_v1_entry_proto_rawDesc = "" +
 	"\rnote_lockouts\x18R \x01(\v2\x17.slimcp.v1.NoteLockoutsH\x00R\fnoteLockouts\x12+\n" +
 	"\x06invite\x18S \x01(\v2\x11.slimcp.v1.InviteH\x00R\x06invite\x12+\n" +
 	"\x06revoke\x18T \x01(\v2\x11.slimcp.v1.RevokeH\x00R\x06revoke\x12+\n" +
-	"\x06redeem\x18U \x01(\v2\x11.slimcp.v1.RedeemH\x00R\x06redeemB\t\n" +
+	"\x06redeem\x18U \x01(\v2\x11.slimcp.v1.RedeemH\x00R\x06redeem\x12?\n" +
+	"\x0eset_clock_back\x18Z \x01(\v2\x17.slimcp.v1.SetClockBackH\x00R\fsetClockBack\x125\n" +
+	"\n" +
+	"name_limit\x18[ \x01(\v2\x14.slimcp.v1.NameLimitH\x00R\tnameLimitB\t\n" +
 	"\apayload\"\x87\x04\n" +
 	"\fRegisterNode\x120\n" +
 	"\asession\x18\x01 \x01(\v2\x16.slimcp.v1.SessionNameR\asession\x12\x14\n" +
@@ -4817,7 +4898,9 @@ const file_proto_slimcp_v1_entry_proto_rawDesc = "" +
 	"\x04held\x18\x02 \x01(\bR\x04held\"i\n" +
 	"\x05Probe\x127\n" +
 	"\tconfirmed\x18\x01 \x03(\v2\x19.slimcp.v1.ConfirmedIndexR\tconfirmed\x12'\n" +
-	"\x0fforget_requests\x18\x02 \x01(\x04R\x0eforgetRequests\"\v\n" +
+	"\x0fforget_requests\x18\x02 \x01(\x04R\x0eforgetRequests\"*\n" +
+	"\fSetClockBack\x12\x1a\n" +
+	"\bposition\x18\x01 \x01(\x04R\bposition\"\v\n" +
 	"\tMakeLinks\"\x06\n" +
 	"\x04Note\"E\n" +
 	"\x0eConfirmedIndex\x12\x1d\n" +
@@ -4845,7 +4928,7 @@ func file_proto_slimcp_v1_entry_proto_rawDescGZIP() []byte {
 	return file_proto_slimcp_v1_entry_proto_rawDescData
 }
 
-var file_proto_slimcp_v1_entry_proto_msgTypes = make([]protoimpl.MessageInfo, 60)
+var file_proto_slimcp_v1_entry_proto_msgTypes = make([]protoimpl.MessageInfo, 61)
 var file_proto_slimcp_v1_entry_proto_goTypes = []any{
 	(*Entry)(nil),            // 0: slimcp.v1.Entry
 	(*Command)(nil),          // 1: slimcp.v1.Command
@@ -4902,26 +4985,28 @@ var file_proto_slimcp_v1_entry_proto_goTypes = []any{
 	(*Checkpoint)(nil),       // 52: slimcp.v1.Checkpoint
 	(*HoldReplica)(nil),      // 53: slimcp.v1.HoldReplica
 	(*Probe)(nil),            // 54: slimcp.v1.Probe
-	(*MakeLinks)(nil),        // 55: slimcp.v1.MakeLinks
-	(*Note)(nil),             // 56: slimcp.v1.Note
-	(*ConfirmedIndex)(nil),   // 57: slimcp.v1.ConfirmedIndex
-	(*ImportDatabase)(nil),   // 58: slimcp.v1.ImportDatabase
-	(*ImportedSegment)(nil),  // 59: slimcp.v1.ImportedSegment
-	(*Caller)(nil),           // 60: slimcp.v1.Caller
-	(*RenderedSegments)(nil), // 61: slimcp.v1.RenderedSegments
-	(*SessionName)(nil),      // 62: slimcp.v1.SessionName
-	(*ConnectionDetail)(nil), // 63: slimcp.v1.ConnectionDetail
-	(LossReason)(0),          // 64: slimcp.v1.LossReason
-	(*SiblingFaults)(nil),    // 65: slimcp.v1.SiblingFaults
-	(*Name)(nil),             // 66: slimcp.v1.Name
-	(*RouteWait)(nil),        // 67: slimcp.v1.RouteWait
-	(*FleetConfig)(nil),      // 68: slimcp.v1.FleetConfig
-	(*GroupSecret)(nil),      // 69: slimcp.v1.GroupSecret
-	(*Lockout)(nil),          // 70: slimcp.v1.Lockout
+	(*SetClockBack)(nil),     // 55: slimcp.v1.SetClockBack
+	(*MakeLinks)(nil),        // 56: slimcp.v1.MakeLinks
+	(*Note)(nil),             // 57: slimcp.v1.Note
+	(*ConfirmedIndex)(nil),   // 58: slimcp.v1.ConfirmedIndex
+	(*ImportDatabase)(nil),   // 59: slimcp.v1.ImportDatabase
+	(*ImportedSegment)(nil),  // 60: slimcp.v1.ImportedSegment
+	(*Caller)(nil),           // 61: slimcp.v1.Caller
+	(*RenderedSegments)(nil), // 62: slimcp.v1.RenderedSegments
+	(*NameLimit)(nil),        // 63: slimcp.v1.NameLimit
+	(*SessionName)(nil),      // 64: slimcp.v1.SessionName
+	(*ConnectionDetail)(nil), // 65: slimcp.v1.ConnectionDetail
+	(LossReason)(0),          // 66: slimcp.v1.LossReason
+	(*SiblingFaults)(nil),    // 67: slimcp.v1.SiblingFaults
+	(*Name)(nil),             // 68: slimcp.v1.Name
+	(*RouteWait)(nil),        // 69: slimcp.v1.RouteWait
+	(*FleetConfig)(nil),      // 70: slimcp.v1.FleetConfig
+	(*GroupSecret)(nil),      // 71: slimcp.v1.GroupSecret
+	(*Lockout)(nil),          // 72: slimcp.v1.Lockout
 }
 var file_proto_slimcp_v1_entry_proto_depIdxs = []int32{
 	1,  // 0: slimcp.v1.Entry.commands:type_name -> slimcp.v1.Command
-	60, // 1: slimcp.v1.Command.caller:type_name -> slimcp.v1.Caller
+	61, // 1: slimcp.v1.Command.caller:type_name -> slimcp.v1.Caller
 	2,  // 2: slimcp.v1.Command.register_node:type_name -> slimcp.v1.RegisterNode
 	5,  // 3: slimcp.v1.Command.session_lost:type_name -> slimcp.v1.SessionLost
 	6,  // 4: slimcp.v1.Command.deregister_node:type_name -> slimcp.v1.DeregisterNode
@@ -4948,13 +5033,13 @@ var file_proto_slimcp_v1_entry_proto_depIdxs = []int32{
 	51, // 25: slimcp.v1.Command.finalize_upgrade:type_name -> slimcp.v1.FinalizeUpgrade
 	52, // 26: slimcp.v1.Command.checkpoint:type_name -> slimcp.v1.Checkpoint
 	53, // 27: slimcp.v1.Command.hold_replica:type_name -> slimcp.v1.HoldReplica
-	61, // 28: slimcp.v1.Command.set_rendered_segments:type_name -> slimcp.v1.RenderedSegments
+	62, // 28: slimcp.v1.Command.set_rendered_segments:type_name -> slimcp.v1.RenderedSegments
 	54, // 29: slimcp.v1.Command.probe:type_name -> slimcp.v1.Probe
-	55, // 30: slimcp.v1.Command.make_links:type_name -> slimcp.v1.MakeLinks
-	56, // 31: slimcp.v1.Command.note:type_name -> slimcp.v1.Note
+	56, // 30: slimcp.v1.Command.make_links:type_name -> slimcp.v1.MakeLinks
+	57, // 31: slimcp.v1.Command.note:type_name -> slimcp.v1.Note
 	48, // 32: slimcp.v1.Command.allow_replica:type_name -> slimcp.v1.AllowReplica
 	49, // 33: slimcp.v1.Command.encrypt_secrets:type_name -> slimcp.v1.EncryptSecrets
-	58, // 34: slimcp.v1.Command.import_database:type_name -> slimcp.v1.ImportDatabase
+	59, // 34: slimcp.v1.Command.import_database:type_name -> slimcp.v1.ImportDatabase
 	9,  // 35: slimcp.v1.Command.avoid_links:type_name -> slimcp.v1.AvoidLinks
 	8,  // 36: slimcp.v1.Command.mark_away:type_name -> slimcp.v1.MarkAway
 	10, // 37: slimcp.v1.Command.drain_node:type_name -> slimcp.v1.DrainNode
@@ -4971,49 +5056,51 @@ var file_proto_slimcp_v1_entry_proto_depIdxs = []int32{
 	41, // 48: slimcp.v1.Command.invite:type_name -> slimcp.v1.Invite
 	42, // 49: slimcp.v1.Command.revoke:type_name -> slimcp.v1.Revoke
 	43, // 50: slimcp.v1.Command.redeem:type_name -> slimcp.v1.Redeem
-	62, // 51: slimcp.v1.RegisterNode.session:type_name -> slimcp.v1.SessionName
-	63, // 52: slimcp.v1.RegisterNode.details:type_name -> slimcp.v1.ConnectionDetail
-	4,  // 53: slimcp.v1.RegisterNode.links:type_name -> slimcp.v1.ReportedLink
-	62, // 54: slimcp.v1.HoldSession.session:type_name -> slimcp.v1.SessionName
-	62, // 55: slimcp.v1.SessionLost.session:type_name -> slimcp.v1.SessionName
-	64, // 56: slimcp.v1.SessionLost.reason:type_name -> slimcp.v1.LossReason
-	62, // 57: slimcp.v1.DeregisterNode.session:type_name -> slimcp.v1.SessionName
-	62, // 58: slimcp.v1.DepartNode.last_session:type_name -> slimcp.v1.SessionName
-	62, // 59: slimcp.v1.MarkAway.last_session:type_name -> slimcp.v1.SessionName
-	62, // 60: slimcp.v1.AvoidLinks.last_session:type_name -> slimcp.v1.SessionName
-	65, // 61: slimcp.v1.SetSiblingFaults.faults:type_name -> slimcp.v1.SiblingFaults
-	62, // 62: slimcp.v1.Announce.session:type_name -> slimcp.v1.SessionName
-	18, // 63: slimcp.v1.Announce.changes:type_name -> slimcp.v1.NameChange
-	66, // 64: slimcp.v1.NameChange.name:type_name -> slimcp.v1.Name
-	62, // 65: slimcp.v1.ClaimLink.session:type_name -> slimcp.v1.SessionName
-	62, // 66: slimcp.v1.NodeReconciled.session:type_name -> slimcp.v1.SessionName
-	22, // 67: slimcp.v1.NodeReconciled.links:type_name -> slimcp.v1.LinkAck
-	23, // 68: slimcp.v1.NodeReconciled.failures:type_name -> slimcp.v1.RouteFailure
-	67, // 69: slimcp.v1.NodeReconciled.wait:type_name -> slimcp.v1.RouteWait
-	66, // 70: slimcp.v1.RouteFailure.name:type_name -> slimcp.v1.Name
-	62, // 71: slimcp.v1.Observed.session:type_name -> slimcp.v1.SessionName
-	26, // 72: slimcp.v1.Observed.links:type_name -> slimcp.v1.LinkObservation
-	25, // 73: slimcp.v1.Observed.audit:type_name -> slimcp.v1.Audit
-	66, // 74: slimcp.v1.Audit.present:type_name -> slimcp.v1.Name
-	66, // 75: slimcp.v1.Audit.absent:type_name -> slimcp.v1.Name
-	66, // 76: slimcp.v1.Audit.kept:type_name -> slimcp.v1.Name
-	29, // 77: slimcp.v1.PurgeTombstones.keys:type_name -> slimcp.v1.TombstoneKey
-	66, // 78: slimcp.v1.TombstoneKey.name:type_name -> slimcp.v1.Name
-	68, // 79: slimcp.v1.SetFleetConfig.config:type_name -> slimcp.v1.FleetConfig
-	61, // 80: slimcp.v1.SetFleetConfig.rendered:type_name -> slimcp.v1.RenderedSegments
-	69, // 81: slimcp.v1.AddGroup.secret:type_name -> slimcp.v1.GroupSecret
-	69, // 82: slimcp.v1.Redeem.secret:type_name -> slimcp.v1.GroupSecret
-	70, // 83: slimcp.v1.NoteLockouts.lockouts:type_name -> slimcp.v1.Lockout
-	50, // 84: slimcp.v1.EncryptSecrets.secrets:type_name -> slimcp.v1.EncryptedSecret
-	69, // 85: slimcp.v1.EncryptedSecret.secret:type_name -> slimcp.v1.GroupSecret
-	57, // 86: slimcp.v1.Probe.confirmed:type_name -> slimcp.v1.ConfirmedIndex
-	59, // 87: slimcp.v1.ImportDatabase.segments:type_name -> slimcp.v1.ImportedSegment
-	69, // 88: slimcp.v1.ImportDatabase.secrets:type_name -> slimcp.v1.GroupSecret
-	89, // [89:89] is the sub-list for method output_type
-	89, // [89:89] is the sub-list for method input_type
-	89, // [89:89] is the sub-list for extension type_name
-	89, // [89:89] is the sub-list for extension extendee
-	0,  // [0:89] is the sub-list for field type_name
+	55, // 51: slimcp.v1.Command.set_clock_back:type_name -> slimcp.v1.SetClockBack
+	63, // 52: slimcp.v1.Command.name_limit:type_name -> slimcp.v1.NameLimit
+	64, // 53: slimcp.v1.RegisterNode.session:type_name -> slimcp.v1.SessionName
+	65, // 54: slimcp.v1.RegisterNode.details:type_name -> slimcp.v1.ConnectionDetail
+	4,  // 55: slimcp.v1.RegisterNode.links:type_name -> slimcp.v1.ReportedLink
+	64, // 56: slimcp.v1.HoldSession.session:type_name -> slimcp.v1.SessionName
+	64, // 57: slimcp.v1.SessionLost.session:type_name -> slimcp.v1.SessionName
+	66, // 58: slimcp.v1.SessionLost.reason:type_name -> slimcp.v1.LossReason
+	64, // 59: slimcp.v1.DeregisterNode.session:type_name -> slimcp.v1.SessionName
+	64, // 60: slimcp.v1.DepartNode.last_session:type_name -> slimcp.v1.SessionName
+	64, // 61: slimcp.v1.MarkAway.last_session:type_name -> slimcp.v1.SessionName
+	64, // 62: slimcp.v1.AvoidLinks.last_session:type_name -> slimcp.v1.SessionName
+	67, // 63: slimcp.v1.SetSiblingFaults.faults:type_name -> slimcp.v1.SiblingFaults
+	64, // 64: slimcp.v1.Announce.session:type_name -> slimcp.v1.SessionName
+	18, // 65: slimcp.v1.Announce.changes:type_name -> slimcp.v1.NameChange
+	68, // 66: slimcp.v1.NameChange.name:type_name -> slimcp.v1.Name
+	64, // 67: slimcp.v1.ClaimLink.session:type_name -> slimcp.v1.SessionName
+	64, // 68: slimcp.v1.NodeReconciled.session:type_name -> slimcp.v1.SessionName
+	22, // 69: slimcp.v1.NodeReconciled.links:type_name -> slimcp.v1.LinkAck
+	23, // 70: slimcp.v1.NodeReconciled.failures:type_name -> slimcp.v1.RouteFailure
+	69, // 71: slimcp.v1.NodeReconciled.wait:type_name -> slimcp.v1.RouteWait
+	68, // 72: slimcp.v1.RouteFailure.name:type_name -> slimcp.v1.Name
+	64, // 73: slimcp.v1.Observed.session:type_name -> slimcp.v1.SessionName
+	26, // 74: slimcp.v1.Observed.links:type_name -> slimcp.v1.LinkObservation
+	25, // 75: slimcp.v1.Observed.audit:type_name -> slimcp.v1.Audit
+	68, // 76: slimcp.v1.Audit.present:type_name -> slimcp.v1.Name
+	68, // 77: slimcp.v1.Audit.absent:type_name -> slimcp.v1.Name
+	68, // 78: slimcp.v1.Audit.kept:type_name -> slimcp.v1.Name
+	29, // 79: slimcp.v1.PurgeTombstones.keys:type_name -> slimcp.v1.TombstoneKey
+	68, // 80: slimcp.v1.TombstoneKey.name:type_name -> slimcp.v1.Name
+	70, // 81: slimcp.v1.SetFleetConfig.config:type_name -> slimcp.v1.FleetConfig
+	62, // 82: slimcp.v1.SetFleetConfig.rendered:type_name -> slimcp.v1.RenderedSegments
+	71, // 83: slimcp.v1.AddGroup.secret:type_name -> slimcp.v1.GroupSecret
+	71, // 84: slimcp.v1.Redeem.secret:type_name -> slimcp.v1.GroupSecret
+	72, // 85: slimcp.v1.NoteLockouts.lockouts:type_name -> slimcp.v1.Lockout
+	50, // 86: slimcp.v1.EncryptSecrets.secrets:type_name -> slimcp.v1.EncryptedSecret
+	71, // 87: slimcp.v1.EncryptedSecret.secret:type_name -> slimcp.v1.GroupSecret
+	58, // 88: slimcp.v1.Probe.confirmed:type_name -> slimcp.v1.ConfirmedIndex
+	60, // 89: slimcp.v1.ImportDatabase.segments:type_name -> slimcp.v1.ImportedSegment
+	71, // 90: slimcp.v1.ImportDatabase.secrets:type_name -> slimcp.v1.GroupSecret
+	91, // [91:91] is the sub-list for method output_type
+	91, // [91:91] is the sub-list for method input_type
+	91, // [91:91] is the sub-list for extension type_name
+	91, // [91:91] is the sub-list for extension extendee
+	0,  // [0:91] is the sub-list for field type_name
 }
 
 func init() { file_proto_slimcp_v1_entry_proto_init() }
@@ -5072,6 +5159,8 @@ func file_proto_slimcp_v1_entry_proto_init() {
 		(*Command_Invite)(nil),
 		(*Command_Revoke)(nil),
 		(*Command_Redeem)(nil),
+		(*Command_SetClockBack)(nil),
+		(*Command_NameLimit)(nil),
 	}
 	file_proto_slimcp_v1_entry_proto_msgTypes[24].OneofWrappers = []any{}
 	file_proto_slimcp_v1_entry_proto_msgTypes[26].OneofWrappers = []any{
@@ -5084,7 +5173,7 @@ func file_proto_slimcp_v1_entry_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_slimcp_v1_entry_proto_rawDesc), len(file_proto_slimcp_v1_entry_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   60,
+			NumMessages:   61,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -718,9 +718,11 @@ type ReplicaDescription struct {
 	// The voters to which it cannot open a new connection.
 	DialFailures []*DialFailure `protobuf:"bytes,36,rep,name=dial_failures,json=dialFailures,proto3" json:"dial_failures,omitempty"`
 	// What is wrong with the certificates of its listeners.
-	Notes         []string `protobuf:"bytes,37,rep,name=notes,proto3" json:"notes,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Notes            []string `protobuf:"bytes,37,rep,name=notes,proto3" json:"notes,omitempty"`
+	TimeUnixNanos    int64    `protobuf:"varint,38,opt,name=time_unix_nanos,json=timeUnixNanos,proto3" json:"time_unix_nanos,omitempty"`          // by its machine's clock; 0: an older version does not say
+	MemoryLimitBytes int64    `protobuf:"varint,39,opt,name=memory_limit_bytes,json=memoryLimitBytes,proto3" json:"memory_limit_bytes,omitempty"` // 0: none is known
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *ReplicaDescription) Reset() {
@@ -933,6 +935,20 @@ func (x *ReplicaDescription) GetNotes() []string {
 		return x.Notes
 	}
 	return nil
+}
+
+func (x *ReplicaDescription) GetTimeUnixNanos() int64 {
+	if x != nil {
+		return x.TimeUnixNanos
+	}
+	return 0
+}
+
+func (x *ReplicaDescription) GetMemoryLimitBytes() int64 {
+	if x != nil {
+		return x.MemoryLimitBytes
+	}
+	return 0
 }
 
 type DialFailure struct {
@@ -1956,7 +1972,7 @@ const file_proto_slimcp_v1_replica_proto_rawDesc = "" +
 	"\x0fNodeListRequest\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x16\n" +
 	"\x06routes\x18\x02 \x01(\bR\x06routes\"\x11\n" +
-	"\x0fDescribeRequest\"\xa3\a\n" +
+	"\x0fDescribeRequest\"\xf9\a\n" +
 	"\x12ReplicaDescription\x12\x1d\n" +
 	"\n" +
 	"replica_id\x18\x01 \x01(\tR\treplicaId\x12\x17\n" +
@@ -1991,7 +2007,9 @@ const file_proto_slimcp_v1_replica_proto_rawDesc = "" +
 	"\rmisses_leader\x18\" \x01(\bR\fmissesLeader\x12-\n" +
 	"\x05ports\x18# \x01(\v2\x17.slimcp.v1.PortCountersR\x05ports\x12;\n" +
 	"\rdial_failures\x18$ \x03(\v2\x16.slimcp.v1.DialFailureR\fdialFailures\x12\x14\n" +
-	"\x05notes\x18% \x03(\tR\x05notesB\x12\n" +
+	"\x05notes\x18% \x03(\tR\x05notes\x12&\n" +
+	"\x0ftime_unix_nanos\x18& \x01(\x03R\rtimeUnixNanos\x12,\n" +
+	"\x12memory_limit_bytes\x18' \x01(\x03R\x10memoryLimitBytesB\x12\n" +
 	"\x10_last_contact_msB\x10\n" +
 	"\x0e_last_write_msB\b\n" +
 	"\x06_ready\"D\n" +

@@ -32,6 +32,7 @@ type SnapshotHeader struct {
 	Generation    uint64                 `protobuf:"varint,4,opt,name=generation,proto3" json:"generation,omitempty"`
 	Index         uint64                 `protobuf:"varint,5,opt,name=index,proto3" json:"index,omitempty"` // last command applied
 	Term          uint64                 `protobuf:"varint,6,opt,name=term,proto3" json:"term,omitempty"`
+	Distrusted    string                 `protobuf:"bytes,7,opt,name=distrusted,proto3" json:"distrusted,omitempty"` // why the replica that saved the file did not use this state
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -106,6 +107,13 @@ func (x *SnapshotHeader) GetTerm() uint64 {
 		return x.Term
 	}
 	return 0
+}
+
+func (x *SnapshotHeader) GetDistrusted() string {
+	if x != nil {
+		return x.Distrusted
+	}
+	return ""
 }
 
 // SnapshotRecord is one record of the state.
@@ -480,6 +488,7 @@ type StateRecord struct {
 	ImportedDatabase string                 `protobuf:"bytes,8,opt,name=imported_database,json=importedDatabase,proto3" json:"imported_database,omitempty"` // ImportDatabase.sha256. Schema 4.
 	Lockouts         []*Lockout             `protobuf:"bytes,20,rep,name=lockouts,proto3" json:"lockouts,omitempty"`                                        // the oldest first. Schema 6.
 	Invitations      []*Invitation          `protobuf:"bytes,21,rep,name=invitations,proto3" json:"invitations,omitempty"`                                  // the oldest first. Schema 6.
+	NameLimit        *NameLimit             `protobuf:"bytes,30,opt,name=name_limit,json=nameLimit,proto3" json:"name_limit,omitempty"`                     // Schema 6.
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
@@ -580,6 +589,13 @@ func (x *StateRecord) GetLockouts() []*Lockout {
 func (x *StateRecord) GetInvitations() []*Invitation {
 	if x != nil {
 		return x.Invitations
+	}
+	return nil
+}
+
+func (x *StateRecord) GetNameLimit() *NameLimit {
+	if x != nil {
+		return x.NameLimit
 	}
 	return nil
 }
@@ -2343,7 +2359,7 @@ var File_proto_slimcp_v1_snapshot_proto protoreflect.FileDescriptor
 
 const file_proto_slimcp_v1_snapshot_proto_rawDesc = "" +
 	"\n" +
-	"\x1eproto/slimcp/v1/snapshot.proto\x12\tslimcp.v1\x1a\x1bproto/slimcp/v1/types.proto\"\xa9\x01\n" +
+	"\x1eproto/slimcp/v1/snapshot.proto\x12\tslimcp.v1\x1a\x1bproto/slimcp/v1/types.proto\"\xc9\x01\n" +
 	"\x0eSnapshotHeader\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x16\n" +
 	"\x06schema\x18\x02 \x01(\rR\x06schema\x12\x1d\n" +
@@ -2353,7 +2369,10 @@ const file_proto_slimcp_v1_snapshot_proto_rawDesc = "" +
 	"generation\x18\x04 \x01(\x04R\n" +
 	"generation\x12\x14\n" +
 	"\x05index\x18\x05 \x01(\x04R\x05index\x12\x12\n" +
-	"\x04term\x18\x06 \x01(\x04R\x04term\"\x89\a\n" +
+	"\x04term\x18\x06 \x01(\x04R\x04term\x12\x1e\n" +
+	"\n" +
+	"distrusted\x18\a \x01(\tR\n" +
+	"distrusted\"\x89\a\n" +
 	"\x0eSnapshotRecord\x12.\n" +
 	"\x05state\x18\x01 \x01(\v2\x16.slimcp.v1.StateRecordH\x00R\x05state\x12.\n" +
 	"\x05fleet\x18\x02 \x01(\v2\x16.slimcp.v1.FleetConfigH\x00R\x05fleet\x12+\n" +
@@ -2375,7 +2394,7 @@ const file_proto_slimcp_v1_snapshot_proto_rawDesc = "" +
 	"\x06record\"C\n" +
 	"\x0fSnapshotTrailer\x12\x18\n" +
 	"\arecords\x18\x01 \x01(\x04R\arecords\x12\x16\n" +
-	"\x06sha256\x18\x02 \x01(\fR\x06sha256\"\xc7\x03\n" +
+	"\x06sha256\x18\x02 \x01(\fR\x06sha256\"\xfc\x03\n" +
 	"\vStateRecord\x12(\n" +
 	"\x10clock_unix_nanos\x18\x01 \x01(\x03R\x0eclockUnixNanos\x12\x1f\n" +
 	"\vleader_term\x18\x02 \x01(\x04R\n" +
@@ -2388,7 +2407,9 @@ const file_proto_slimcp_v1_snapshot_proto_rawDesc = "" +
 	"\x0fmembership_keys\x18\a \x03(\v2\x18.slimcp.v1.MembershipKeyR\x0emembershipKeys\x12+\n" +
 	"\x11imported_database\x18\b \x01(\tR\x10importedDatabase\x12.\n" +
 	"\blockouts\x18\x14 \x03(\v2\x12.slimcp.v1.LockoutR\blockouts\x127\n" +
-	"\vinvitations\x18\x15 \x03(\v2\x15.slimcp.v1.InvitationR\vinvitations\";\n" +
+	"\vinvitations\x18\x15 \x03(\v2\x15.slimcp.v1.InvitationR\vinvitations\x123\n" +
+	"\n" +
+	"name_limit\x18\x1e \x01(\v2\x14.slimcp.v1.NameLimitR\tnameLimit\";\n" +
 	"\rMembershipKey\x12\x14\n" +
 	"\x05index\x18\x01 \x01(\x04R\x05index\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\fR\x05value\"H\n" +
@@ -2614,14 +2635,15 @@ var file_proto_slimcp_v1_snapshot_proto_goTypes = []any{
 	(*RenderedSegments)(nil),    // 24: slimcp.v1.RenderedSegments
 	(*Lockout)(nil),             // 25: slimcp.v1.Lockout
 	(*Invitation)(nil),          // 26: slimcp.v1.Invitation
-	(*ConnectionDetail)(nil),    // 27: slimcp.v1.ConnectionDetail
-	(*SiblingFaults)(nil),       // 28: slimcp.v1.SiblingFaults
-	(*RouteWait)(nil),           // 29: slimcp.v1.RouteWait
-	(*SessionName)(nil),         // 30: slimcp.v1.SessionName
-	(LossReason)(0),             // 31: slimcp.v1.LossReason
-	(*Name)(nil),                // 32: slimcp.v1.Name
-	(AuthMethod)(0),             // 33: slimcp.v1.AuthMethod
-	(*GroupSecret)(nil),         // 34: slimcp.v1.GroupSecret
+	(*NameLimit)(nil),           // 27: slimcp.v1.NameLimit
+	(*ConnectionDetail)(nil),    // 28: slimcp.v1.ConnectionDetail
+	(*SiblingFaults)(nil),       // 29: slimcp.v1.SiblingFaults
+	(*RouteWait)(nil),           // 30: slimcp.v1.RouteWait
+	(*SessionName)(nil),         // 31: slimcp.v1.SessionName
+	(LossReason)(0),             // 32: slimcp.v1.LossReason
+	(*Name)(nil),                // 33: slimcp.v1.Name
+	(AuthMethod)(0),             // 34: slimcp.v1.AuthMethod
+	(*GroupSecret)(nil),         // 35: slimcp.v1.GroupSecret
 }
 var file_proto_slimcp_v1_snapshot_proto_depIdxs = []int32{
 	3,  // 0: slimcp.v1.SnapshotRecord.state:type_name -> slimcp.v1.StateRecord
@@ -2643,30 +2665,31 @@ var file_proto_slimcp_v1_snapshot_proto_depIdxs = []int32{
 	4,  // 16: slimcp.v1.StateRecord.membership_keys:type_name -> slimcp.v1.MembershipKey
 	25, // 17: slimcp.v1.StateRecord.lockouts:type_name -> slimcp.v1.Lockout
 	26, // 18: slimcp.v1.StateRecord.invitations:type_name -> slimcp.v1.Invitation
-	7,  // 19: slimcp.v1.NodeRecord.sessions:type_name -> slimcp.v1.SessionRecord
-	8,  // 20: slimcp.v1.NodeRecord.last_session:type_name -> slimcp.v1.LostSession
-	27, // 21: slimcp.v1.NodeRecord.details:type_name -> slimcp.v1.ConnectionDetail
-	10, // 22: slimcp.v1.NodeRecord.failures:type_name -> slimcp.v1.FailureRecord
-	28, // 23: slimcp.v1.NodeRecord.sibling_faults:type_name -> slimcp.v1.SiblingFaults
-	29, // 24: slimcp.v1.NodeRecord.wait:type_name -> slimcp.v1.RouteWait
-	30, // 25: slimcp.v1.SessionRecord.session:type_name -> slimcp.v1.SessionName
-	27, // 26: slimcp.v1.SessionRecord.details:type_name -> slimcp.v1.ConnectionDetail
-	30, // 27: slimcp.v1.LostSession.session:type_name -> slimcp.v1.SessionName
-	31, // 28: slimcp.v1.LostSession.reason:type_name -> slimcp.v1.LossReason
-	32, // 29: slimcp.v1.FailureRecord.name:type_name -> slimcp.v1.Name
-	33, // 30: slimcp.v1.LinkRecord.auth_method:type_name -> slimcp.v1.AuthMethod
-	32, // 31: slimcp.v1.NameRecord.name:type_name -> slimcp.v1.Name
-	13, // 32: slimcp.v1.NameRecord.announcers:type_name -> slimcp.v1.AnnouncerRecord
-	32, // 33: slimcp.v1.TombstoneRecord.name:type_name -> slimcp.v1.Name
-	30, // 34: slimcp.v1.EndedSessionRecord.session:type_name -> slimcp.v1.SessionName
-	17, // 35: slimcp.v1.SegmentRecord.edges:type_name -> slimcp.v1.EdgeRecord
-	34, // 36: slimcp.v1.SecretRecord.secret:type_name -> slimcp.v1.GroupSecret
-	30, // 37: slimcp.v1.TokenRecord.session:type_name -> slimcp.v1.SessionName
-	38, // [38:38] is the sub-list for method output_type
-	38, // [38:38] is the sub-list for method input_type
-	38, // [38:38] is the sub-list for extension type_name
-	38, // [38:38] is the sub-list for extension extendee
-	0,  // [0:38] is the sub-list for field type_name
+	27, // 19: slimcp.v1.StateRecord.name_limit:type_name -> slimcp.v1.NameLimit
+	7,  // 20: slimcp.v1.NodeRecord.sessions:type_name -> slimcp.v1.SessionRecord
+	8,  // 21: slimcp.v1.NodeRecord.last_session:type_name -> slimcp.v1.LostSession
+	28, // 22: slimcp.v1.NodeRecord.details:type_name -> slimcp.v1.ConnectionDetail
+	10, // 23: slimcp.v1.NodeRecord.failures:type_name -> slimcp.v1.FailureRecord
+	29, // 24: slimcp.v1.NodeRecord.sibling_faults:type_name -> slimcp.v1.SiblingFaults
+	30, // 25: slimcp.v1.NodeRecord.wait:type_name -> slimcp.v1.RouteWait
+	31, // 26: slimcp.v1.SessionRecord.session:type_name -> slimcp.v1.SessionName
+	28, // 27: slimcp.v1.SessionRecord.details:type_name -> slimcp.v1.ConnectionDetail
+	31, // 28: slimcp.v1.LostSession.session:type_name -> slimcp.v1.SessionName
+	32, // 29: slimcp.v1.LostSession.reason:type_name -> slimcp.v1.LossReason
+	33, // 30: slimcp.v1.FailureRecord.name:type_name -> slimcp.v1.Name
+	34, // 31: slimcp.v1.LinkRecord.auth_method:type_name -> slimcp.v1.AuthMethod
+	33, // 32: slimcp.v1.NameRecord.name:type_name -> slimcp.v1.Name
+	13, // 33: slimcp.v1.NameRecord.announcers:type_name -> slimcp.v1.AnnouncerRecord
+	33, // 34: slimcp.v1.TombstoneRecord.name:type_name -> slimcp.v1.Name
+	31, // 35: slimcp.v1.EndedSessionRecord.session:type_name -> slimcp.v1.SessionName
+	17, // 36: slimcp.v1.SegmentRecord.edges:type_name -> slimcp.v1.EdgeRecord
+	35, // 37: slimcp.v1.SecretRecord.secret:type_name -> slimcp.v1.GroupSecret
+	31, // 38: slimcp.v1.TokenRecord.session:type_name -> slimcp.v1.SessionName
+	39, // [39:39] is the sub-list for method output_type
+	39, // [39:39] is the sub-list for method input_type
+	39, // [39:39] is the sub-list for extension type_name
+	39, // [39:39] is the sub-list for extension extendee
+	0,  // [0:39] is the sub-list for field type_name
 }
 
 func init() { file_proto_slimcp_v1_snapshot_proto_init() }

@@ -2124,6 +2124,59 @@ func (x *RouteWait) GetLinkId() string {
 	return ""
 }
 
+// NameLimit bounds the names of a fleet by the memory of its replicas (protocol A12). Schema 6.
+type NameLimit struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Capacity      uint64                 `protobuf:"varint,1,opt,name=capacity,proto3" json:"capacity,omitempty"` // Memory is enough for so many announcements; 0: no limit is known.
+	Allowed       uint64                 `protobuf:"varint,2,opt,name=allowed,proto3" json:"allowed,omitempty"`   // So many are accepted now. It rises in steps, up to the capacity.
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *NameLimit) Reset() {
+	*x = NameLimit{}
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[27]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *NameLimit) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*NameLimit) ProtoMessage() {}
+
+func (x *NameLimit) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_slimcp_v1_types_proto_msgTypes[27]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use NameLimit.ProtoReflect.Descriptor instead.
+func (*NameLimit) Descriptor() ([]byte, []int) {
+	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{27}
+}
+
+func (x *NameLimit) GetCapacity() uint64 {
+	if x != nil {
+		return x.Capacity
+	}
+	return 0
+}
+
+func (x *NameLimit) GetAllowed() uint64 {
+	if x != nil {
+		return x.Allowed
+	}
+	return 0
+}
+
 var File_proto_slimcp_v1_types_proto protoreflect.FileDescriptor
 
 const file_proto_slimcp_v1_types_proto_rawDesc = "" +
@@ -2296,7 +2349,10 @@ const file_proto_slimcp_v1_types_proto_rawDesc = "" +
 	"\tRouteWait\x12-\n" +
 	"\x06reason\x18\x01 \x01(\x0e2\x15.slimcp.v1.WaitReasonR\x06reason\x12\x17\n" +
 	"\anode_id\x18\x02 \x01(\tR\x06nodeId\x12\x17\n" +
-	"\alink_id\x18\x03 \x01(\tR\x06linkId*{\n" +
+	"\alink_id\x18\x03 \x01(\tR\x06linkId\"A\n" +
+	"\tNameLimit\x12\x1a\n" +
+	"\bcapacity\x18\x01 \x01(\x04R\bcapacity\x12\x18\n" +
+	"\aallowed\x18\x02 \x01(\x04R\aallowed*{\n" +
 	"\n" +
 	"AuthMethod\x12\x14\n" +
 	"\x10AUTH_METHOD_NONE\x10\x00\x12\x15\n" +
@@ -2335,7 +2391,7 @@ func file_proto_slimcp_v1_types_proto_rawDescGZIP() []byte {
 }
 
 var file_proto_slimcp_v1_types_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_proto_slimcp_v1_types_proto_msgTypes = make([]protoimpl.MessageInfo, 27)
+var file_proto_slimcp_v1_types_proto_msgTypes = make([]protoimpl.MessageInfo, 28)
 var file_proto_slimcp_v1_types_proto_goTypes = []any{
 	(AuthMethod)(0),            // 0: slimcp.v1.AuthMethod
 	(LossReason)(0),            // 1: slimcp.v1.LossReason
@@ -2367,6 +2423,7 @@ var file_proto_slimcp_v1_types_proto_goTypes = []any{
 	(*SiblingFaults)(nil),      // 27: slimcp.v1.SiblingFaults
 	(*FaultyRoutes)(nil),       // 28: slimcp.v1.FaultyRoutes
 	(*RouteWait)(nil),          // 29: slimcp.v1.RouteWait
+	(*NameLimit)(nil),          // 30: slimcp.v1.NameLimit
 }
 var file_proto_slimcp_v1_types_proto_depIdxs = []int32{
 	0,  // 0: slimcp.v1.ConnectionDetail.auth_method:type_name -> slimcp.v1.AuthMethod
@@ -2415,7 +2472,7 @@ func file_proto_slimcp_v1_types_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_slimcp_v1_types_proto_rawDesc), len(file_proto_slimcp_v1_types_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   27,
+			NumMessages:   28,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

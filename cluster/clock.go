@@ -1,0 +1,64 @@
+package cluster
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/sleep"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+)
+
+// keepClock has a leader set the state's clock back if it is ahead of most voters' clocks (protocol D6).
+func (r *Replica) keepClock(ctx context.Context, _ uint64) {
+	mended := false // An earlier leader may have stopped half way through the records.
+	sleep.Every(ctx, probePeriod, func() {
+		ahead := r.clockAhead() > fsm.ClockTolerance
+		if mended && !ahead || r.store.View().ActiveSchema() < fsm.WitnessSchema {
+			return
+		}
+		position, found := r.store.View().TimeAhead()
+		for ; ahead || found; position, found = r.store.View().TimeAhead() {
+			if !r.clocksAgree(ctx) {
+				return
+			}
+			from := r.store.View().Clock()
+			command := &slimcppb.Command{Schema: fsm.WitnessSchema, Payload: &slimcppb.Command_SetClockBack{SetClockBack: &slimcppb.SetClockBack{Position: position}}}
+			if r.leader.decide(ctx, command) != nil {
+				return // The next tick tries again.
+			}
+			if ahead {
+				r.logger.Warn("set the state's clock back, since most voters' clocks agree that it was ahead", "from", from.Format(time.RFC3339))
+			}
+			ahead = r.clockAhead() > fsm.ClockTolerance
+		}
+		mended = true
+	})
+}
+
+func (r *Replica) clockAhead() time.Duration { return r.store.View().Clock().Sub(r.options.Now()) }
+
+// clocksAgree reports whether most voters' clocks agree with this replica's.
+func (r *Replica) clocksAgree(ctx context.Context) bool {
+	agreeing := 0
+	for _, status := range r.survey.these(ctx, r.raft.voters()) {
+		if status.time.Sub(r.options.Now()).Abs() <= fsm.ClockTolerance {
+			agreeing++
+		}
+	}
+	return agreeing > len(r.raft.voters())/2
+}
+
+// ClockNote says that the state's clock is ahead of this replica's, and what to do; "" if it is not.
+func (r *Replica) ClockNote() string {
+	if r.clockAhead() <= fsm.ClockTolerance {
+		return ""
+	}
+	view, remedy := r.store.View(), ""
+	if view.ActiveSchema() < fsm.WitnessSchema {
+		remedy = `, and run "slim-cp cluster finalize-upgrade"`
+	}
+	return fmt.Sprintf("the state's clock says %s, this replica's %s: changes get wrong times, and nothing expires. Correct the clocks of all replicas%s",
+		view.Clock().Format(time.RFC3339), r.options.Now().UTC().Format(time.RFC3339), remedy)
+}

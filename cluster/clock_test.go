@@ -1,0 +1,73 @@
+package cluster_test
+
+import (
+	"strings"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/slim-cp/slim-cp/budget"
+	"github.com/slim-cp/slim-cp/cluster"
+)
+
+func TestTheStatesClockFollowsMostVoters(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const year = 365 * 24 * time.Hour
+		e := newEnsemble(t)
+		offsets := map[string]*atomic.Int64{"a": {}, "b": {}, "c": {}}
+		for name, offset := range offsets {
+			e.start(name, func(o *cluster.Options) {
+				o.Now = func() time.Time { return time.Now().Add(time.Duration(offset.Load())) }
+			})
+		}
+		e.unite("a", "b", "c")
+		e.waitVoters("a", "b", "c")
+		e.transfer("a")
+		a := e.replicas["a"]
+
+		offsets["a"].Store(int64(-year))
+		pass(time.Minute)
+		if behind := time.Since(a.View().Clock()); behind > 2*time.Minute || !strings.Contains(a.ClockNote(), "Correct the clocks") {
+			t.Errorf("one leader has set the clock back by %v, and says %q", behind, a.ClockNote())
+		}
+
+		offsets["a"].Store(int64(2 * year))
+		propose(t, a, register(1))
+		offsets["a"].Store(0)
+		pass(15 * time.Second)
+		for name, replica := range e.replicas {
+			for node := range replica.View().Nodes() {
+				if replica.View().Clock().After(time.Now()) || node.CreatedAt.After(time.Now()) || replica.ClockNote() != "" {
+					t.Errorf("%s: clock %v, a node of %v, note %q", name, replica.View().Clock(), node.CreatedAt, replica.ClockNote())
+				}
+			}
+		}
+	})
+}
+
+func TestTheSmallestVoterLimitsTheNames(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e := newEnsemble(t)
+		var small atomic.Int64
+		e.start("a")
+		e.start("b", func(o *cluster.Options) { o.MemoryLimit = func() int64 { return 1 << 30 } })
+		e.start("c", func(o *cluster.Options) { o.MemoryLimit = small.Load })
+		e.unite("a", "b", "c")
+		e.waitVoters("a", "b", "c")
+		e.transfer("a")
+		expect := func(what string, memory int64) {
+			t.Helper()
+			pass(15 * time.Second)
+			limit, _ := e.replicas["a"].View().NameLimit()
+			if limit.GetCapacity() != uint64(budget.Names(memory, 0, 0)) || limit.GetAllowed() != uint64(budget.Names(memory, 0, 100)/2) {
+				t.Errorf("%s: %v", what, limit)
+			}
+		}
+		expect("one voter has a limit", 1<<30)
+		small.Store(128 << 20)
+		expect("another is resized", 128<<20)
+		e.kill("c")
+		expect("that one is killed", 128<<20)
+	})
+}

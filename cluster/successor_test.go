@@ -1,0 +1,152 @@
+package cluster_test
+
+import (
+	"errors"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/slim-cp/slim-cp/cluster"
+	"github.com/slim-cp/slim-cp/fsm"
+)
+
+// returnEmpty starts a replica again with an empty disk, and has it join by itself.
+func (e *ensemble) returnEmpty(name string, change ...func(*cluster.Options)) (oldID string) {
+	oldID = e.replicas[name].ReplicaID()
+	e.kill(name)
+	delete(e.dirs, name)
+	e.start(name, append(change, func(o *cluster.Options) { o.Peers.Join = []string{"a:1", "b:1", "c:1"} })...)
+	return oldID
+}
+
+func TestEachDiskIsLostInTurn(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e := newEnsemble(t)
+		e.form("a", "b", "c")
+		for i, name := range []string{"c", "a", "b", "a"} {
+			propose(t, e.replicas[name], register(i))
+			old := e.returnEmpty(name)
+			eventually(t, "the successor votes, and never beside the member that it replaces", func() bool {
+				members := e.replicas[name].Members()
+				votes := slices.Contains(members, cluster.Member{ReplicaID: e.replicas[name].ReplicaID(), Address: name + ":1", Voter: true})
+				if votes && len(members) != 3 {
+					t.Fatalf("members: %v", members)
+				}
+				return votes
+			})
+			e.waitVoters("a", "b", "c")
+			view := e.replicas[name].View()
+			if nodes := len(slices.Collect(view.Nodes())); !view.ReplicaRemoved(old) || view.NameDenied(name) || nodes != i+1 {
+				t.Errorf("%s: removed %v, name denied %v, %d nodes", name, view.ReplicaRemoved(old), view.NameDenied(name), nodes)
+			}
+		}
+	})
+}
+
+func TestNoReplacementWithoutDeadServerCleanup(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e := newEnsemble(t)
+		off := func(o *cluster.Options) { o.Peers.Autopilot.DeadServerCleanup = false }
+		for _, name := range []string{"a", "b", "c"} {
+			e.start(name, off)
+		}
+		e.unite("a", "b", "c")
+		e.waitVoters("a", "b", "c")
+		e.returnEmpty("c", off)
+		pass(time.Minute)
+		e.waitVotersOf([]string{"a", "b", "c"}, "a", "b", "c", "c")
+	})
+}
+
+// Neither the name alone nor the address alone makes a successor.
+func TestOnlyNameAndAddressTogetherReplaceAMember(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e := newEnsemble(t)
+		e.form("a", "b", "c")
+		old := e.returnEmpty("c", func(o *cluster.Options) { o.Name = "other" })
+		e.start("d", func(o *cluster.Options) { o.Name, o.Peers.Join = "c", []string{"a:1"} })
+		pass(time.Minute)
+		if members := e.replicas["a"].Members(); len(members) != 5 || e.replicas["a"].View().ReplicaRemoved(old) {
+			t.Errorf("members: %v", members)
+		}
+	})
+}
+
+func TestMemberConnRefusesANameOfTwoMembers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e := newEnsemble(t)
+		e.start("a")
+		for _, address := range []string{"b", "c"} {
+			e.start(address, func(o *cluster.Options) { o.Name = "twin" })
+		}
+		e.unite("a", "b", "c")
+		e.waitVotersOf([]string{"a", "b", "c"}, "a", "twin", "twin")
+		for name, replica := range e.replicas {
+			if _, err := replica.MemberConn("twin"); !errors.Is(err, cluster.ErrMembership) {
+				t.Errorf("%s: %v", name, err)
+			}
+		}
+	})
+}
+
+func TestAMemberDoesNotStartWithoutItsClusterSection(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e := newEnsemble(t)
+		e.form("a", "b", "c")
+		e.transfer("a")
+		term := e.replicas["a"].Raft().CurrentTerm()
+		e.kill("c")
+		if _, err := open(t, cluster.Options{Name: "c", DataDir: e.dirs["c"]}); !errors.Is(err, cluster.ErrDataDir) || !strings.Contains(err.Error(), "no cluster section") {
+			t.Fatal(err)
+		}
+		e.start("c")
+		e.waitVoters("a", "b", "c")
+		if now := e.replicas["a"].Raft().CurrentTerm(); now != term {
+			t.Errorf("the term went from %d to %d", term, now)
+		}
+	})
+}
+
+func TestAFencedOnlyMemberDoesNotElectItself(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e := newEnsemble(t)
+		e.fencing = true
+		e.form("a")
+		term := e.replicas["a"].Raft().CurrentTerm()
+		e.kill("a")
+		if err := os.WriteFile(filepath.Join(e.dirs["a"], "fenced"), []byte("a test"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		a := e.start("a")
+		pass(time.Minute)
+		if a.Raft().CurrentTerm() != term || a.Err() != nil || a.Fenced() != "a test" {
+			t.Errorf("term %d after %d; error %v; fenced for %q", a.Raft().CurrentTerm(), term, a.Err(), a.Fenced())
+		}
+	})
+}
+
+func TestADistrustedStateIsRestoredOnlyByForce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e := newEnsemble(t)
+		e.form("a", "b", "c")
+		e.transfer("a")
+		e.replicas["c"].Distrust("its state differs")
+		var file strings.Builder
+		saved := func() io.Reader { return strings.NewReader(file.String()) }
+		if info, err := e.replicas["c"].SaveStaleSnapshot(&file); err != nil || !strings.Contains(info.Distrusted, "its state differs") {
+			t.Fatalf("%+v, %v", info, err)
+		}
+		if _, err := e.replicas["a"].RestoreSnapshot(t.Context(), saved(), false); !errors.Is(err, fsm.ErrSnapshot) || !strings.Contains(err.Error(), "--force") {
+			t.Errorf("without force: %v", err)
+		}
+		pass(time.Second) // The leader begins its work again.
+		if info, err := e.replicas["a"].RestoreSnapshot(t.Context(), saved(), true); err != nil || info.Distrusted != "" {
+			t.Errorf("with force: %+v, %v", info, err)
+		}
+	})
+}

@@ -12,6 +12,8 @@ type Check struct {
 	Name string
 	// Problem says why the check fails, "" if it does not.
 	Problem string
+	// Optional checks count only for a request that names them.
+	Optional bool
 }
 
 // maxExcluded bounds how many names a request may exclude.
@@ -72,7 +74,8 @@ func oneLine(text string) string {
 // probe serves all checks under a path, and each under its name below.
 func probe(mux *http.ServeMux, name string, checks func() []Check) {
 	mux.HandleFunc("GET /"+name, func(w http.ResponseWriter, r *http.Request) {
-		report(w, r, name, checks())
+		included := r.URL.Query()["include"]
+		report(w, r, name, slices.DeleteFunc(slices.Clone(checks()), func(c Check) bool { return c.Optional && !slices.Contains(included, c.Name) }))
 	})
 	mux.HandleFunc("GET /"+name+"/{check}", func(w http.ResponseWriter, r *http.Request) {
 		for _, check := range checks() {

@@ -131,6 +131,7 @@ func TestProbes(t *testing.T) {
 	f := serve(t, listen(t, "tcp", "127.0.0.1"), 20, nil)
 	good := admin.Check{Name: "ping"}
 	bad := admin.Check{Name: "leader", Problem: "no leader\n[+]leader ok"}
+	optional := admin.Check{Name: "vote", Problem: "not yet", Optional: true}
 	for _, c := range []struct {
 		path   string
 		checks []admin.Check
@@ -153,6 +154,9 @@ func TestProbes(t *testing.T) {
 		},
 		{"/readyz?exclude=x" + strings.Repeat("&exclude=x", 64), []admin.Check{good}, 400, "too many names are excluded: at most 64 are accepted\n"},
 		{"/readyz/leader", []admin.Check{good, bad}, 503, "[-]leader failed: no leader [+]leader ok\nleader check failed\n"},
+		{"/readyz?verbose", []admin.Check{good, optional}, 200, "[+]ping ok\nreadyz check passed\n"},
+		{"/readyz?include=vote", []admin.Check{good, optional}, 503, "[+]ping ok\n[-]vote failed: not yet\nreadyz check failed\n"},
+		{"/readyz/vote", []admin.Check{good, optional}, 503, "[-]vote failed: not yet\nvote check failed\n"},
 		{"/readyz/ping", []admin.Check{good, bad}, 200, "ok"},
 		{"/readyz/nobody", []admin.Check{good, bad}, 404, "404 page not found\n"},
 	} {

@@ -28,7 +28,7 @@ func (s *Server) listenAdmin() error {
 		return nil
 	}
 	s.admin = admin.Serve(listener, admin.Options{
-		Live: s.liveness, Ready: s.readiness, Metrics: s.metrics, Logger: s.logger.Named("admin"), Limit: s.plan.Admin,
+		Live: s.liveness, Ready: s.probedReadiness, Metrics: s.metrics, Logger: s.logger.Named("admin"), Limit: s.plan.Admin,
 		Authorize: s.authorizeAdmin, TLS: s.adminTLS, Console: console.Files(),
 		ConsoleAPI:   http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { s.console.ServeHTTP(w, r) }), // set before anybody is authorized
 		ConsoleAudit: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { s.console.Audit().ServeHTTP(w, r) }),

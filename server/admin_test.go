@@ -99,9 +99,11 @@ func TestProbesFollowTheLifeOfAReplica(t *testing.T) {
 	if status, text := w.get("/readyz?exclude=member&exclude=caught-up&exclude=southbound"); status != 200 {
 		t.Errorf("the rest fails, too: %s", text)
 	}
+	w.wait("/readyz?include=vote", 503, "[-]vote failed: this replica does not vote yet\n")
 	w.init()
 	w.stdout.wait(t, startedLine)
 	w.wait("/readyz", 200, "ok")
+	w.wait("/readyz?include=vote", 200, "ok")
 	w.wait("/readyz?verbose", 200, "[+]southbound ok\n")
 	w.wait("/livez?verbose", 200, "[+]ping ok\n[+]replica ok\n[+]loop ok\nlivez check passed\n")
 	ended := make(chan error, 1)

@@ -3,9 +3,11 @@ package server
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/slim-cp/slim-cp/admin"
+	"github.com/slim-cp/slim-cp/cluster"
 )
 
 // check is one condition under which a replica serves. The checks are what pauses the
@@ -131,6 +133,25 @@ func (s *Server) readiness() []admin.Check {
 		add("southbound", "")
 	}
 	return list
+}
+
+// probedReadiness adds the check "vote", for supervisors that stop the next replica as soon as this
+// one is ready. A newcomer serves nodes some seconds before it votes.
+func (s *Server) probedReadiness() []admin.Check {
+	vote := admin.Check{Name: "vote", Optional: true}
+	if !s.opened.Load() || s.awaitsVote() {
+		vote.Problem = "this replica does not vote yet"
+	}
+	return append(s.readiness(), vote)
+}
+
+// awaitsVote is false for a replica that an operator has demoted, since it never gets a vote.
+func (s *Server) awaitsVote() bool {
+	id := s.replica.ReplicaID()
+	if record, ok := s.store.View().Replica(id); ok && record.Demoted {
+		return false
+	}
+	return !slices.ContainsFunc(s.replica.Members(), func(m cluster.Member) bool { return m.ReplicaID == id && m.Voter })
 }
 
 // loopLimit is how long ago the checks may have been made last until the process counts

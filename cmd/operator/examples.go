@@ -81,6 +81,7 @@ slim-cp cluster recover --config cp-1.yaml --yes
 slim-cp snapshot save backup.snap
 slim-cp snapshot save --redact report.snap   # without secrets
 slim-cp snapshot inspect backup.snap
+slim-cp snapshot archive /var/lib/slim-cp/saved | tar -x
 slim-cp snapshot restore backup.snap
 slim-cp snapshot restore --dry-run backup.snap
 slim-cp audit list

@@ -89,7 +89,7 @@ func (t *tree) snapshotCommand() *cobra.Command {
 	}
 	restore.Flags().BoolVar(&force, "force", false, "accept the saved state of another cluster, or one that its replica distrusted")
 	restore.Flags().BoolVar(&dryRun, "dry-run", false, "only check the file, its cluster and its schema, and print what it holds; keys of secrets are not checked")
-	return nounCommand(&cobra.Command{Use: "snapshot", Short: "The state of the cluster as a file"}, save, inspect, restore)
+	return nounCommand(&cobra.Command{Use: "snapshot", Short: "The state of the cluster as a file"}, save, inspect, restore, archiveCommand())
 }
 
 func (t *tree) saveSnapshot(command *cobra.Command, path string, stale, redact bool) error {

@@ -1,0 +1,54 @@
+package operator
+
+import (
+	"archive/tar"
+	"context"
+	"errors"
+	"io"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+)
+
+func TestSnapshotArchiveHoldsTheCompleteFiles(t *testing.T) {
+	isolate(t)
+	folder := t.TempDir()
+	writeFile(t, filepath.Join(folder, "scheduled.1.tmp"), "unfinished")
+	wantOutcome(t, run(t, Options{}, "snapshot", "archive", folder), ExitFailed, "has no *.snapshot file")
+
+	writeFile(t, filepath.Join(folder, "a.snapshot"), "first")
+	writeFile(t, filepath.Join(folder, "b.snapshot"), "second")
+	if err := syscall.Mkfifo(filepath.Join(folder, "pipe.snapshot"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	got := run(t, Options{}, "snapshot", "archive", folder)
+	archive, files := tar.NewReader(strings.NewReader(got.stdout)), ""
+	for header, err := archive.Next(); !errors.Is(err, io.EOF); header, err = archive.Next() {
+		content, readErr := io.ReadAll(archive)
+		if err := errors.Join(err, readErr); err != nil {
+			t.Fatal(err)
+		}
+		files += header.FileInfo().Mode().String() + " " + header.Name + " " + string(content) + "\n"
+	}
+	if want := "-rw------- a.snapshot first\n-rw------- b.snapshot second\n"; got.code != ExitDone || files != want {
+		t.Errorf("exit code %d and\n%swant\n%s", got.code, files, want)
+	}
+}
+
+func TestSnapshotArchiveEndsWithoutAReader(t *testing.T) {
+	folder := t.TempDir()
+	writeFile(t, filepath.Join(folder, "a.snapshot"), "first")
+	unread, output := io.Pipe()
+	defer unread.Close()
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	command := archiveCommand()
+	command.SetOut(output)
+	command.SetErr(io.Discard)
+	command.SilenceUsage = true
+	command.SetArgs([]string{folder})
+	if err := command.ExecuteContext(ctx); !errors.Is(err, context.Canceled) {
+		t.Errorf("got %v", err)
+	}
+}

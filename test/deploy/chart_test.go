@@ -4,7 +4,6 @@ package deploy_test
 
 import (
 	"fmt"
-	"net"
 	"net/http"
 	"os"
 	"slices"
@@ -26,7 +25,8 @@ var valuesFiles = map[string]map[string]string{
 		"Service/slim-control-replicas spec publishNotReadyAddresses": "true",
 		"Service/slim-control spec publishNotReadyAddresses":          none,
 		"PodDisruptionBudget/slim-control spec maxUnavailable":        "1",
-		container + " readinessProbe httpGet":                         "map[path:/readyz port:admin]",
+		container + " readinessProbe httpGet":                         "map[path:/readyz?exclude=connections&exclude=southbound&include=vote port:admin]",
+		container + " resources":                                      "map[requests:map[cpu:100m memory:128Mi]]",
 		container + " livenessProbe httpGet":                          "map[path:/livez port:admin]",
 		podSpec + " topologySpreadConstraints 1 topologyKey":          "topology.kubernetes.io/zone",
 
@@ -74,16 +74,30 @@ var valuesFiles = map[string]map[string]string{
 		podSpec + " volumes data persistentVolumeClaim claimName": "slim-control-db",
 		statefulSet + " spec volumeClaimTemplates":                none,
 	},
+	"snapshots": {
+		statefulSet + " spec volumeClaimTemplates 1 metadata name":         "snapshots",
+		statefulSet + " spec volumeClaimTemplates 1 spec storageClassName": "other-disks",
+		container + " volumeMounts snapshots mountPath":                    "/snapshots",
+		"config cluster snapshots":                                         "map[path:/snapshots/${env:POD_NAME} retain:5]",
+		container + " resources":                                           "map[limits:map[memory:100Mi] requests:map[cpu:100m]]",
+	},
+	"recovery": {
+		"Job/slim-control-recover-1 spec template spec containers 0 args":                            "[cluster recover --yes --config /etc/slim-cp/slim-cp.yaml]",
+		"Job/slim-control-recover-1 spec template spec containers 0 env POD_NAME value":              "slim-control-1",
+		"Job/slim-control-recover-1 spec template spec volumes data persistentVolumeClaim claimName": "data-slim-control-1",
+		"Job/slim-control-recover-1 spec template metadata labels app.kubernetes.io/name":            none,
+	},
 	"no-volume": {podSpec + " volumes data emptyDir": "map[]", "Secret/slim-control-cluster-tls": none},
 	"everything": {
 		container + " image": "registry.example.org/slim-cp:1.2.3",
-		podSpec + " volumes cluster-tls secret secretName": "for-replicas",
-		"Secret/slim-control-cluster-tls":                  none,
-		"config southbound 1 tls source type":              "file",
-		"config southbound 1 tls insecure":                 none,
-		"config northbound 2":                              none,
-		"NetworkPolicy/slim-control spec ingress 3":        none,
-		"ClusterSPIFFEID/slim-control spec federatesWith":  "[berlin.example]",
+		podSpec + " volumes cluster-tls secret secretName":             "for-replicas",
+		"Secret/slim-control-cluster-tls":                              none,
+		"config southbound 1 tls source type":                          "file",
+		"config southbound 1 tls insecure":                             none,
+		podSpec + " volumes snapshots persistentVolumeClaim claimName": "backups",
+		"config northbound 2":                                          none,
+		"NetworkPolicy/slim-control spec ingress 3":                    none,
+		"ClusterSPIFFEID/slim-control spec federatesWith":              "[berlin.example]",
 
 		"Ingress/slim-control-north spec rules 0 http paths 0 backend service port number":        "7002",
 		"Ingress/slim-control-south spec rules 0 http paths 0 backend service port number":        "7004",
@@ -124,11 +138,12 @@ func wantConfigFitsPod(t *testing.T, rendered objects, address string) {
 	if len(settings.Warnings)+len(settings.Unserved()) > 0 {
 		t.Error(settings.Warnings, settings.Unserved())
 	}
-	if want := net.JoinHostPort(address, field(rendered, container+" ports admin containerPort")); settings.Admin.Endpoint.Address != want {
+	// The probes come to the pod's address, and a port-forward to the loopback address.
+	if want := "0.0.0.0:" + field(rendered, container+" ports admin containerPort"); settings.Admin.Endpoint.Address != want {
 		t.Errorf("the admin listener is on %s, want %s", settings.Admin.Endpoint, want)
 	}
 	cluster, replicas := settings.Cluster, at(rendered, statefulSet+" spec replicas")
-	if cluster.BootstrapExpect != replicas || len(cluster.Join) != replicas || cluster.Join[0] != cluster.Advertise {
+	if cluster.BootstrapExpect != replicas || len(cluster.Join) != replicas || replicas != 0 && cluster.Join[0] != cluster.Advertise {
 		t.Errorf("%v replicas: %s expects %d of %v", replicas, cluster.Advertise, cluster.BootstrapExpect, cluster.Join)
 	}
 	if !strings.HasPrefix(cluster.DataDir, field(rendered, container+" volumeMounts data mountPath")+"/") {
@@ -154,6 +169,9 @@ func TestChartRefusesHarmfulValues(t *testing.T) {
 		"config.database.path=/db/../tmp/state",
 		"config.cluster.bootstrap_expect=1",
 		"config.admin.enabled=false",
+		"snapshots.size=1Gi,snapshots.existingClaim=backups",
+		"recovery.replica=slim-control-0",
+		"recovery.replica=1,replicaCount=0",
 		"ingressSouth.servicePort=north,ingressSouth.enabled=true",
 	} {
 		_, err := try("helm", "template", chart, "--set", values)
@@ -167,6 +185,19 @@ func TestChartOfOneReplicaCannotFormASecondCluster(t *testing.T) {
 	if file := render(t, "--set", "replicaCount=1").configFile("slim-control-1"); file != none {
 		t.Errorf("a pod that kubectl scale adds would start with:\n%s", file)
 	}
+}
+
+// The console would refuse everybody if more callers could reach it than the northbound.
+func TestChartBindsTheAdminListenerLikeTheNorthbound(t *testing.T) {
+	t.Parallel()
+	rendered := render(t, "--set-json", `config.northbound={"endpoint": "${env:POD_IP}:50051"}`)
+	wantText(t, rendered.configFile("slim-control-0"), "[${env:POD_IP}]:50054")
+}
+
+func TestChartFindsAConfigurationThatDiffersEachTime(t *testing.T) {
+	t.Parallel()
+	rendered := render(t, "--set-json", `config.topology.links=[{"group": "{{ randAlpha 20 }}", "neighbors": ["*"]}]`)
+	wantText(t, rendered.configFile("slim-control-0"), "neighbors")
 }
 
 func TestChartInKubernetes(t *testing.T) {
@@ -191,7 +222,15 @@ func TestChartInKubernetes(t *testing.T) {
 		replaceUpstream(t, api)
 		upgradeChart(t, api)
 	})
-	t.Run("upgrade with a pod down", func(t *testing.T) { upgradeWithAPodDown(t, api) })
+	start(t, "kube-controller-manager", "--kubeconfig", api.kubeconfig, "--controllers=statefulset", "--leader-elect=false", "--secure-port=0")
+	for name, test := range map[string]func(rollout){
+		"pod-down": upgradeWithAPodDown, "typo": correctATypo, "identity": keepTheIdentity, "fewer": scaleDown, "no-room": shrinkWhatNeverRan, "preflight": checkBeforeTheUpgrade,
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			test(startRollout(t, api, name))
+		})
+	}
 }
 
 // replaceUpstream upgrades a release that owns a claim, as upstream's does, to the chart.

@@ -169,7 +169,7 @@ func (e engine) testChart(t *testing.T) {
 	}
 
 	// From three to five, and back.
-	rendered["ConfigMap/slim-control"] = render(t, "--values", values, "--set", "replicaCount=5")["ConfigMap/slim-control"]
+	rendered[rendered.configMap()] = render(t, "--values", values, "--set", "replicaCount=5")[rendered.configMap()]
 	runPod(t, rendered, volumes, 3, "10.77.0.23")
 	runPod(t, rendered, volumes, 4, "10.77.0.24")
 	waitOutput(t, "failure tolerance: 2", status...)

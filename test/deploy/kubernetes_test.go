@@ -95,10 +95,15 @@ func (o objects) environment(pod, address string) map[string]string {
 	return variables
 }
 
+// configMap returns the key of the ConfigMap that new pods get.
+func (o objects) configMap() string {
+	return "ConfigMap/" + field(o, podSpec+" volumes config configMap name")
+}
+
 // configFile returns the file that the arguments of a pod name.
 func (o objects) configFile(pod string) string {
 	path := strings.ReplaceAll(field(o, container+" args 2"), "$(POD_NAME)", pod)
-	return field(o, "ConfigMap/slim-control data "+strings.TrimPrefix(path, field(o, container+" volumeMounts config mountPath")+"/"))
+	return field(o, o.configMap()+" data "+strings.TrimPrefix(path, field(o, container+" volumeMounts config mountPath")+"/"))
 }
 
 // apiServer is a real kube-apiserver. It has no controllers and no machines.

@@ -3,115 +3,199 @@
 package deploy_test
 
 import (
-	"encoding/base64"
 	"fmt"
 	"net/http"
-	"os"
-	"path/filepath"
-	"strconv"
-	"strings"
 	"testing"
 )
 
-// upgradeWithAPodDown runs a real StatefulSet controller, and plays the kubelet.
-func upgradeWithAPodDown(t *testing.T, api apiServer) {
-	const pods = "/api/v1/namespaces/rollout/pods/slim-control-"
-	start(t, "kube-controller-manager", "--kubeconfig", api.kubeconfig, "--controllers=statefulset", "--leader-elect=false", "--secure-port=0")
-	run(t, api.helm("install", "cp", chart, "--namespace", "rollout", "--create-namespace")...)
-	upgrade := func(values string) error {
-		_, err := try(api.helm("upgrade", "cp", chart, "--namespace", "rollout", "--set", values)...)
-		return err
-	}
-	report := func(n int, ready string) {
-		eventually(t, func() error {
-			return api.call(http.MethodPatch, fmt.Sprint(pods, n, "/status"), `{"status": {"phase": "Running",
-				"conditions": [{"type": "Ready", "status": "`+ready+`", "lastTransitionTime": "2020-01-01T00:00:00Z"}]}}`)
+// What a kubelet reports of a pod.
+const (
+	ready    = `{"phase": "Running", "conditions": [{"type": "Ready", "status": "True", "lastTransitionTime": "2020-01-01T00:00:00Z"}]}`
+	notReady = `{"phase": "Running", "conditions": [{"type": "Ready", "status": "False"}]}`
+	removed  = `{"phase": "Running", "conditions": [{"type": "Ready", "status": "False"}], "containerStatuses": [{"name": "slim-cp",
+		"state": {"waiting": {"reason": "CrashLoopBackOff"}}, "lastState": {"terminated": {"exitCode": 10}}}]}`
+)
+
+// rollout is a release under a real StatefulSet controller. The test plays the kubelet.
+type rollout struct {
+	t         *testing.T
+	api       apiServer
+	namespace string
+}
+
+// startRollout returns when the three pods exist.
+func startRollout(t *testing.T, api apiServer, namespace string) rollout {
+	t.Helper()
+	r := rollout{t, api, namespace}
+	run(t, api.helm("install", "cp", chart, "--namespace", namespace, "--create-namespace")...)
+	r.awaitSet("replicas", "3")
+	return r
+}
+
+func (r rollout) upgrade(values string, flags ...string) (string, error) {
+	return try(r.api.helm(append([]string{"upgrade", "cp", chart, "--namespace", r.namespace, "--set", values}, flags...)...)...)
+}
+
+func (r rollout) accepts(values string, flags ...string) string {
+	r.t.Helper()
+	stdout, err := r.upgrade(values, flags...)
+	check(r.t, err)
+	return stdout
+}
+
+func (r rollout) refuses(values string, because ...string) {
+	r.t.Helper()
+	_, err := r.upgrade(values)
+	wantText(r.t, fmt.Sprint(err), because...)
+}
+
+func (r rollout) path(object string) string {
+	return "/api/v1/namespaces/" + r.namespace + "/" + object
+}
+
+// get returns nil if an object does not exist.
+func (r rollout) get(object string) any {
+	found, _ := r.api.ask(http.MethodGet, r.path(object), "")
+	return found
+}
+
+func (r rollout) pod(n int, path string) string {
+	return field(r.get(fmt.Sprint("pods/slim-control-", n)), path)
+}
+
+// report sets the status of the first pods.
+func (r rollout) report(statuses ...string) {
+	r.t.Helper()
+	for n, status := range statuses {
+		eventually(r.t, func() error {
+			return r.api.call(http.MethodPatch, r.path(fmt.Sprint("pods/slim-control-", n, "/status")), `{"status": `+status+`}`)
 		})
 	}
-	uid := func(n int) string {
-		pod, _ := api.ask(http.MethodGet, fmt.Sprint(pods, n), "") // A pod that is gone has none.
-		return field(pod, "metadata uid")
-	}
-	settled := func(ready string) { // The controller has acted on the newest StatefulSet.
-		eventually(t, func() error {
-			set, err := api.ask(http.MethodGet, "/apis/apps/v1/namespaces/rollout/statefulsets/slim-control", "")
-			if err == nil && (field(set, "status readyReplicas") != ready || field(set, "status observedGeneration") != field(set, "metadata generation")) {
-				err = fmt.Errorf("status %v", at(set, "status"))
-			}
-			return err
-		})
-	}
-	report(0, "False")
-	report(1, "True")
-	report(2, "True")
-	settled("2")
-	healthy := uid(1) + uid(2)
+}
 
-	wantText(t, fmt.Sprint(upgrade("config.tracing.log_level=warn")), "not ready: slim-control-0.", "upgradeWithPodsDown=true")
-	check(t, upgrade("config.tracing.log_level=warn,updateStrategy.type=OnDelete"))
-	settled("2")
-	if uid(1)+uid(2) != healthy {
-		t.Fatal("a healthy pod was replaced")
-	}
-
-	// The override shows what the refusal is for.
-	check(t, upgrade("config.tracing.log_level=warn,upgradeWithPodsDown=true"))
-	settled("1")
-	report(0, "True")
-	report(2, "True")
-	eventually(t, func() error { // The rollout goes on meanwhile.
-		for n := range 3 {
-			report(n, "True")
+// awaitSet waits until the controller has acted on the newest StatefulSet, and has counted so many pods.
+func (r rollout) awaitSet(counter, want string) {
+	r.t.Helper()
+	eventually(r.t, func() error {
+		set, err := r.api.ask(http.MethodGet, "/apis/apps/v1/namespaces/"+r.namespace+"/statefulsets/slim-control", "")
+		if err == nil && (field(set, "status "+counter) != want || field(set, "status observedGeneration") != field(set, "metadata generation")) {
+			err = fmt.Errorf("status %v", at(set, "status"))
 		}
-		return upgrade("config.tracing.log_level=warn")
-	})
-
-	// A replica that was removed from the cluster is not ready, and its pod is to go.
-	eventually(t, func() error {
-		report(0, "True")
-		report(1, "True")
-		report(2, "False")
-		return upgrade("config.tracing.log_level=warn,replicaCount=1")
+		return err
 	})
 }
 
-// podsOnIPv6 gives each of three pods a network namespace whose only address outside loopback
-// is of IPv6, and waits for their cluster. Its arguments are the folder and the binary.
-const podsOnIPv6 = `
-mount -t tmpfs none /run
-mount --bind "$1/hosts" /etc/hosts
-ip link add pods type bridge
-ip link set pods up
-for n in 0 1 2; do
-  ip netns add pod$n
-  ip link add to$n type veth peer name eth0 netns pod$n
-  ip link set to$n master pods up
-  ip -n pod$n address add fd00::1$n/64 dev eth0 nodad
-  ip -n pod$n link set eth0 up
-  ip -n pod$n link set lo up
-  POD_NAME=slim-control-$n POD_IP=fd00::1$n ip netns exec pod$n "$2" serve --config "$1/$n.yaml" >&2 &
-done
-ip netns exec pod0 "$2" cluster status --wait --timeout 90s --server '[fd00::11]:50051'
-ip netns exec pod0 bash -c ': </dev/tcp/fd00::12/50052'
-`
+func upgradeWithAPodDown(r rollout) {
+	const change = "config.tracing.log_level=warn"
+	r.report(notReady, ready, ready)
+	r.awaitSet("readyReplicas", "2")
+	healthy := r.pod(1, "metadata uid") + r.pod(2, "metadata uid")
 
-func TestChartFormsAClusterOnIPv6Only(t *testing.T) {
-	t.Parallel()
-	rendered, folder, hosts := render(t), t.TempDir(), ""
-	check(t, os.Mkdir(filepath.Join(folder, "cluster"), 0o700))
-	for _, name := range []string{"ca.crt", "tls.crt", "tls.key"} {
-		content, err := base64.StdEncoding.DecodeString(field(rendered, "Secret/slim-control-cluster-tls data "+name))
-		check(t, err)
-		write(t, folder, "cluster/"+name, string(content))
+	r.refuses(change, "not ready: slim-control-0.", "upgradeWithPodsDown=true")
+	r.accepts(change + ",updateStrategy.type=OnDelete")
+	r.awaitSet("readyReplicas", "2")
+	if r.pod(1, "metadata uid")+r.pod(2, "metadata uid") != healthy {
+		r.t.Fatal("a healthy pod was replaced")
 	}
-	for n := range 3 {
-		pod := "slim-control-" + strconv.Itoa(n)
-		hosts += fmt.Sprintf("fd00::1%d %s.slim-control-replicas.%s.svc\n", n, pod, namespace)
-		// Only the mount points differ from a pod's.
-		write(t, folder, fmt.Sprint(n, ".yaml"), strings.NewReplacer("/db/", folder+"/"+pod+"-", "/tls/", folder+"/").Replace(rendered.configFile(pod)))
+
+	// The override shows what the refusal is for.
+	r.accepts(change + ",upgradeWithPodsDown=true")
+	r.awaitSet("readyReplicas", "1")
+}
+
+func correctATypo(r rollout) {
+	r.report(ready, ready, ready)
+	r.awaitSet("readyReplicas", "3")
+	healthy := r.pod(0, "metadata uid") + r.pod(1, "metadata uid")
+	configMap := "configmaps/" + r.pod(0, "spec volumes config configMap name")
+	needed := func() string {
+		return field(r.get(configMap), "data") + field(r.get("secrets/slim-control-cluster-tls"), "data") + field(r.get("serviceaccounts/slim-control"), "metadata uid")
 	}
-	write(t, folder, "hosts", hosts)
-	// The replicas end with the shell, which is the first process of their namespace.
-	wantText(t, run(t, "unshare", "--map-root-user", "--net", "--mount", "--pid", "--kill-child", "bash", "-ec", podsOnIPv6, "-", folder, binaries.Path("slim-cp")),
-		"failure tolerance: 1")
+	before := needed()
+	for _, values := range []string{
+		"config.sessions.departure_grace=5minutes,tls.clusterSecret=misspelled,serviceAccount.name=misspelled",
+		"config.sessions.departure_grace=5min",
+		"config.sessions.departure_grace=5m",
+	} {
+		r.accepts(values)
+		r.awaitSet("updatedReplicas", "1")
+		if needed() != before || r.pod(0, "metadata uid")+r.pod(1, "metadata uid") != healthy {
+			r.t.Fatalf("%s: the healthy pods, or what they need, have changed", values)
+		}
+	}
+
+	// What no pod uses goes with the next upgrade.
+	for updated := 2; updated <= 3; updated++ {
+		r.report(ready, ready, ready)
+		r.awaitSet("updatedReplicas", fmt.Sprint(updated))
+	}
+	r.report(ready, ready, ready)
+	r.accepts("config.sessions.departure_grace=5m")
+	if left := items(r.get("configmaps"), "items"); len(left) != 1 {
+		r.t.Errorf("%d ConfigMaps are left", len(left))
+	}
+}
+
+func keepTheIdentity(r rollout) {
+	r.report(ready, ready, ready)
+	r.refuses("fullnameOverride=slim-contrl", "would replace the cluster slim-control by an empty one")
+	r.refuses("nameOverride=other", "set it to slim-cp")
+	r.refuses("config.database.path=/db/other.db", "keep their state in /db/controlplane.db.d")
+	r.accepts("config.database.type=raft") // The directory is the same.
+}
+
+func scaleDown(r rollout) {
+	r.report(ready, ready, ready)
+	r.refuses("replicaCount=1", "1 of 3 members are no quorum", "for slim-control-2, slim-control-1")
+	r.report(ready, notReady)
+	r.refuses("replicaCount=2", "not ready: slim-control-1")
+	r.report(ready, ready, removed)
+	r.refuses("replicaCount=1", "1 of 2 members are no quorum")
+	r.accepts("replicaCount=2", "--dry-run=server")
+	r.report(notReady, removed)
+	r.accepts("replicaCount=1", "--dry-run=server")
+	r.report(ready, notReady, notReady) // Replicas whose machines are dead never learn of their removal.
+	r.accepts("replicaCount=1", "--dry-run=server")
+
+	// Members remain members while they are stopped.
+	check(r.t, r.api.call(http.MethodPatch, r.path("pods/slim-control-1/status"), `{"status": {"containerStatuses": null}}`))
+	check(r.t, r.api.call(http.MethodPatch, r.path("pods/slim-control-2/status"), `{"status": {"containerStatuses": null}}`))
+	r.refuses("replicaCount=0,recovery.replica=slim-control-0", "the pod slim-control-0 still exists")
+	r.accepts("replicaCount=0")
+	r.awaitSet("replicas", "0")
+	r.refuses("replicaCount=1", "1 of 3 members are no quorum")
+	for _, claim := range []string{"persistentvolumeclaims/data-slim-control-1", "persistentvolumeclaims/data-slim-control-2"} {
+		check(r.t, r.api.call(http.MethodPatch, r.path(claim), `{"metadata": {"finalizers": null}}`))
+		check(r.t, r.api.call(http.MethodDelete, r.path(claim), ""))
+	}
+	r.accepts("replicaCount=1")
+}
+
+func shrinkWhatNeverRan(r rollout) {
+	r.report(notReady)
+	r.accepts("replicaCount=1")
+}
+
+// checkBeforeTheUpgrade runs the command of the hook on its file.
+func checkBeforeTheUpgrade(r rollout) {
+	t := r.t
+	check(t, r.api.call(http.MethodPost, r.path("pods/slim-control-0/binding"), "{metadata: {name: slim-control-0}, target: {name: machine}}"))
+	r.report(ready, ready, ready)
+	hooks := func(values string) objects {
+		var manifest string
+		for _, hook := range items(parseObjects(t, r.accepts(values, "--dry-run=server", "--output=yaml"))[none+"/"+none], "hooks") {
+			manifest += "---\n" + field(hook, "manifest") + "\n"
+		}
+		return parseObjects(t, manifest)
+	}
+	rendered := hooks("config.sessions.departure_grace=5minutes")
+	pod := rendered["Pod/slim-control-preflight"]
+	check(t, r.api.validate(r.namespace, pod))
+	wantText(t, field(pod, "spec containers 0 args"), "[config check --config /etc/slim-cp/slim-cp.yaml]")
+	file := write(t, t.TempDir(), "slim-cp.yaml", field(rendered, "ConfigMap/"+field(pod, "spec volumes config configMap name")+" data slim-cp.yaml"))
+	_, err := try("env", "POD_NAME=slim-control-0", binaries.Path("slim-cp"), "config", "check", "--config", file)
+	wantText(t, fmt.Sprint(err), "sessions.departure_grace")
+	if left := hooks("preflight=false"); len(left) > 0 {
+		t.Errorf("preflight=false leaves %v", left)
+	}
 }

@@ -1,12 +1,14 @@
-# The keys of upstream's chart mean the same here. docs/deploy.md lists the differences.
+# The keys of upstream's chart mean the same here. docs/kubernetes.md lists the differences.
 
 # Three replicas survive one failure, five survive two.
 # Before you lower it, run "slim-cp cluster remove" for the pods that will go.
 replicaCount: 3
 
-# An upgrade is refused while some pods are not ready, because the rollout would stop a healthy
-# one too. true: upgrade anyway.
+# An upgrade is refused if the rollout would stop a healthy pod while another is not ready.
+# true: upgrade anyway.
 upgradeWithPodsDown: false
+# Before an upgrade changes anything, a pod with the new image and values checks the configuration.
+preflight: true
 # Of the StatefulSet. With {type: OnDelete} you restart the pods yourself.
 updateStrategy: {type: RollingUpdate}
 
@@ -20,7 +22,7 @@ nameOverride: ""
 # The name of the Service. It is upstream's, so nodes keep their configuration.
 fullnameOverride: slim-control
 
-# The configuration file (docs/config.md). Its strings are Helm templates.
+# The configuration file (docs/config.md). Its strings are Helm templates: write {{ "{{" }} for {{.
 # Without northbound or southbound, each port of the Service gets a plaintext listener.
 # The chart fills in the sections cluster, database and admin.
 config:
@@ -56,6 +58,17 @@ persistence:
   accessModes: [ReadWriteOnce]
   size: 10Gi
   storageClass: ""
+
+# Keeps the scheduled snapshots off that volume, in /snapshots/POD. Set size or existingClaim.
+snapshots:
+  size: ""          # a second volume for each replica; Kubernetes does not let it change later
+  storageClass: ""
+  existingClaim: "" # one ReadWriteMany volume for all replicas
+
+# For a lost quorum, with replicaCount 0: a Job runs "slim-cp cluster recover" on one replica's volume.
+recovery:
+  replica: ""    # the name of the survivor's pod
+  confirm: false # false: the Job only prints what it would do
 
 # Registers the pods with SPIRE, and mounts the agent's socket. config says what uses it.
 spire:
@@ -117,9 +130,10 @@ tolerations: []
 priorityClassName: ""
 
 # The Go runtime follows the limits. A CPU limit that throttles the leader causes elections.
+# A resource without a request or a limit gets a request: 100m of CPU, 128Mi of memory.
 resources: {}
 
-# The probes ask /readyz and /livez, unless they name another handler.
+# The probes ask /readyz and /livez, unless they name another handler. A full replica counts as ready.
 readinessProbe: {periodSeconds: 2, timeoutSeconds: 2, failureThreshold: 2}
 livenessProbe: {periodSeconds: 10, timeoutSeconds: 5, failureThreshold: 6}
 

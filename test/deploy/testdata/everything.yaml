@@ -18,6 +18,7 @@ service:
   north: [{port: 7001}, {name: public, port: 7002}]
   south: [{port: 7003}, {port: 7004}]
 persistence: {size: 20Gi, storageClass: fast}
+snapshots: {existingClaim: backups}
 spire: {enabled: true, useCSIDriver: false, trustedDomains: [berlin.example]}
 ingressNorth:
   enabled: true

@@ -1,14 +1,39 @@
 {{/*
 The configuration file, without the keys that depend on replicaCount. Each step takes the
-root and the configuration, and changes the latter in place.
+root and the configuration, and changes the latter in place. The root keeps the result: the
+templates in config may give another text each time, and the ConfigMap's name depends on it.
 */}}
 {{- define "slim-cp.config" -}}
+{{- if not .slimConfig }}
 {{- $config := tpl (toYaml (.Values.config | default dict)) . | fromYaml }}
 {{- with $config.Error }}{{ fail (printf "config: %s" .) }}{{ end }}
 {{- range $step := list "oldKeys" "listeners" "cluster" }}
   {{- $_ := include (print "slim-cp.config." $step) (list $ $config) }}
 {{- end }}
-{{- toYaml $config }}
+{{- $_ := set . "slimConfig" (toYaml $config) }}
+{{- end }}
+{{- .slimConfig }}
+{{- end }}
+
+{{/* The data of the ConfigMap: the whole file under its name. */}}
+{{- define "slim-cp.configData" -}}
+{{- $name := include "slim-cp.name" . }}
+{{- $config := include "slim-cp.config" . | fromYaml }}
+{{- $join := list }}
+{{- range until (int .Values.replicaCount) }}
+{{- $join = append $join (printf "%s-%d.%s:50053" $name . (include "slim-cp.domain" $)) }}
+{{- end }}
+{{- $_ := merge $config.cluster (dict "join" $join "bootstrap_expect" (len $join)) -}}
+{{ include "slim-cp.configFile" (list . (print $name "-0")) }}: |
+  {{- toYaml $config | nindent 2 }}
+{{- end }}
+
+{{/*
+Each configuration has a ConfigMap of its own, so a pod keeps the file that it started with until the
+rollout replaces it. The list of replicas is no part of the name: scaling restarts no pod.
+*/}}
+{{- define "slim-cp.configMap" -}}
+{{ include "slim-cp.name" . }}-{{ print (include "slim-cp.configFile" (list . "pod")) (include "slim-cp.config" .) | sha256sum | trunc 10 }}
 {{- end }}
 
 {{/* Translates the values of upstream's older charts. */}}
@@ -64,8 +89,12 @@ root and the configuration, and changes the latter in place.
 {{ range $key, $_ := pick ($config.admin | default dict) "enabled" "endpoint" }}
   {{ fail (printf "config.admin.%s: the chart sets it, for the probes: remove it" $key) }}
 {{ end }}
-{{/* IPv6 needs the brackets, and IPv4 allows them. */}}
-{{ $_ := set $config "admin" (set ($config.admin | default dict) "endpoint" "[${env:POD_IP}]:50054") }}
+{{/*
+A port-forward arrives on the loopback address. But the console refuses to be wider than the northbound,
+so it follows one that is bound to the pod's address. IPv6 needs the brackets, and IPv4 allows them.
+*/}}
+{{ $host := ternary "[${env:POD_IP}]" "0.0.0.0" (contains "POD_IP" (toJson $config.northbound)) }}
+{{ $_ := set $config "admin" (set ($config.admin | default dict) "endpoint" (print $host ":50054")) }}
 {{ end }}
 
 {{- define "slim-cp.config.cluster" }}
@@ -85,6 +114,10 @@ root and the configuration, and changes the latter in place.
 {{ $_ = set $cluster "data_dir" (ternary $path (print $path ".d") $raft) }}
 {{ $_ = set $cluster "name" "${env:POD_NAME}" }}
 {{ $_ = set $cluster "advertise" (printf "${env:POD_NAME}.%s:50053" (include "slim-cp.domain" $root)) }}
+{{ if or ($root.Values.snapshots).size ($root.Values.snapshots).existingClaim }}
+  {{/* Replicas that share a volume would delete each other's files. */}}
+  {{ $_ = merge $cluster (dict "snapshots" (dict "path" "/snapshots/${env:POD_NAME}")) }}
+{{ end }}
 {{ if include "slim-cp.clusterSecret" $root }}
   {{/* The pods share one certificate, so it does not tell them apart. */}}
   {{ $_ = merge $cluster (dict "tls" (dict

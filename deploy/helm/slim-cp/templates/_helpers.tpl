@@ -116,6 +116,9 @@ Therefore its file has the name of its pod, and another pod does not start.
 {{- if not (regexMatch "^[0-9]$" (toString .Values.replicaCount)) }}
 {{- fail "replicaCount: accepted: 0 to 9" }}
 {{- end }}
+{{- if and (.Values.snapshots).size (.Values.snapshots).existingClaim }}
+{{- fail "snapshots.size: snapshots.existingClaim names a volume already: remove one of them" }}
+{{- end }}
 {{- if gt (int .Values.replicaCount) 1 }}
 {{- if not .Values.persistence.enabled }}
 {{- fail "persistence.enabled: replicas without volumes lose the quorum when they restart: enable it, or set replicaCount to 1" }}

@@ -1,21 +1,75 @@
-{{- /*
-The StatefulSet controller replaces pods from the last to the first, and with parallel pods it
-does so while an earlier one is down. No disruption budget holds it back, so the upgrade must
-not begin. If no pod is ready, there is no quorum to lose. Pods beyond replicaCount do not
-count: they have been removed from the cluster, and are not ready for that reason.
-*/}}
+{{- /* These checks refuse an upgrade that would cost the quorum. They render nothing. */}}
+{{- if .Release.IsUpgrade }}
 {{- $name := include "slim-cp.name" . }}
-{{- if and .Release.IsUpgrade (not .Values.upgradeWithPodsDown) (ne (toString (.Values.updateStrategy).type) "OnDelete") }}
-{{- $replicas := int (min (int ((lookup "apps/v1" "StatefulSet" .Release.Namespace $name).spec).replicas) (int .Values.replicaCount)) }}
-{{- $down := list }}
-{{- range until $replicas }}
-  {{- $podName := printf "%s-%d" $name . }}
-  {{- $pod := lookup "v1" "Pod" $.Release.Namespace $podName }}
-  {{- $ready := false }}
-  {{- range ($pod.status).conditions }}{{ if and (eq .type "Ready") (eq .status "True") }}{{ $ready = true }}{{ end }}{{ end }}
-  {{- if or (not $ready) ($pod.metadata).deletionTimestamp }}{{ $down = append $down $podName }}{{ end }}
+{{- $live := include "slim-cp.live" . | fromJson }}
+{{- $wanted := int .Values.replicaCount }}
+
+{{- /*
+Under another name, Helm would delete the replicas and start an empty cluster. Under another selector,
+Kubernetes would refuse the StatefulSet but take the Services, which then lead to no pod.
+*/}}
+{{- range (lookup "apps/v1" "StatefulSet" .Release.Namespace "").items }}
+  {{- $ofRelease := eq (get (.metadata.annotations | default dict) "meta.helm.sh/release-name") $.Release.Name }}
+  {{- $ofChart := and (eq (first .spec.template.spec.containers).name "slim-cp") (eq .spec.serviceName (print .metadata.name "-replicas")) }}
+  {{- if and $ofRelease $ofChart (ne .metadata.name $name) (not $live.pods) }}
+    {{- fail (printf "fullnameOverride: %s would replace the cluster %s by an empty one: keep the name, or uninstall the release first" $name .metadata.name) }}
+  {{- end }}
+  {{- if and (eq .metadata.name $name) (not (deepEqual .spec.selector.matchLabels (include "slim-cp.selector" $ | fromYaml))) }}
+    {{- fail (printf "nameOverride: Kubernetes does not let it change: set it to %s" (get .spec.selector.matchLabels "app.kubernetes.io/name")) }}
+  {{- end }}
 {{- end }}
-{{- if and $down (lt (len $down) $replicas) }}
-{{- fail (printf "not ready: %s. The rollout would stop a healthy pod too, and could lose the quorum. Repair the pod first, or set updateStrategy.type=OnDelete and delete the pods yourself, or set upgradeWithPodsDown=true" (join ", " $down)) }}
+
+{{- /* In another directory each replica would start empty. When the value is corrected, its old data is of no use. */}}
+{{- $dataDir := (include "slim-cp.config" . | fromYaml).cluster.data_dir }}
+{{- $dataDirs := list }}
+{{- range $live.pods }}
+  {{- if and .ready (gt (len $live.pods) 1) }}
+    {{- range .spec.volumes }}
+      {{- if eq .name "config" }}
+        {{- range (lookup "v1" "ConfigMap" $.Release.Namespace .configMap.name).data }}{{ $dataDirs = append $dataDirs (fromYaml .).cluster.data_dir }}{{ end }}
+      {{- end }}
+    {{- end }}
+  {{- end }}
+{{- end }}
+{{- if and $dataDirs (not (has $dataDir $dataDirs)) }}
+  {{- fail (printf "config.database: the replicas keep their state in %s, and would start empty in %s: keep its type and path" (first $dataDirs) $dataDir) }}
+{{- end }}
+
+{{- /* Most members must stay. An installation that has found no room for its pods has no quorum to lose. */}}
+{{- $anyReady := false }}
+{{- $anyPending := false }}
+{{- $members := 0 }}
+{{- $staying := 0 }}
+{{- $going := list }}
+{{- range $i, $pod := $live.pods }}
+  {{- $anyReady = or $anyReady $pod.ready }}
+  {{- $anyPending = or $anyPending $pod.pending }}
+  {{- if $pod.member }}
+    {{- $members = add1 $members }}
+    {{- if lt $i $wanted }}{{ $staying = add1 $staying }}{{ else }}{{ $going = prepend $going $pod.name }}{{ end }}
+  {{- end }}
+{{- end }}
+{{- $replicas := int $live.replicas }}
+{{- $leavesMembers := gt (include "slim-cp.membersAfter" . | int) $wanted }}
+{{- $scalesDown := and $wanted (or (lt $wanted $replicas) (not $replicas)) }}
+{{- if and $scalesDown $leavesMembers (le (mul $staying 2) $members) (or $anyReady (not $anyPending)) }}
+  {{- fail (printf "replicaCount: %d of %d members are no quorum. First run \"slim-cp cluster remove\" for %s, and wait until they have stopped. If a removed replica has no pod, delete its claim" $staying $members (join ", " $going)) }}
+{{- end }}
+
+{{- /*
+The StatefulSet controller replaces pods from the last to the first, and waits for each. With parallel
+pods it does not look at the earlier ones, and no disruption budget holds it back. So if only pod 2 is
+down, as after a mistake in the values, pod 2 is mended before another one stops. If pod 0 is down, pod 2
+stops too. Pods beyond replicaCount do not count, and no pod may be missing when members go.
+*/}}
+{{- if not (or .Values.upgradeWithPodsDown (eq (toString (.Values.updateStrategy).type) "OnDelete")) }}
+  {{- $down := list }}
+  {{- $endangers := false }}
+  {{- range slice $live.pods 0 (min $replicas $wanted) }}
+    {{- if not .ready }}{{ $down = append $down .name }}{{ else if $down }}{{ $endangers = true }}{{ end }}
+  {{- end }}
+  {{- if or $endangers (and $scalesDown $leavesMembers $down $anyReady) }}
+    {{- fail (printf "not ready: %s. The rollout would stop a healthy pod too, and could lose the quorum. Repair the pod first, or set updateStrategy.type=OnDelete and delete the pods yourself, or set upgradeWithPodsDown=true" (join ", " $down)) }}
+  {{- end }}
 {{- end }}
 {{- end }}

@@ -1,0 +1,2 @@
+replicaCount: 0
+recovery: {replica: slim-control-1, confirm: true}

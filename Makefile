@@ -114,7 +114,7 @@ commands = $(sort $(notdir $(patsubst %/,%,$(dir $(shell grep -lx 'package main'
 # $(call with_tools,SET) installs a set of programs if need be, and puts them on the PATH.
 with_tools = PATH=$$(scripts/deploy-tools.sh $(1));
 
-.PHONY: all man install uninstall release image deploy-test release-test
+.PHONY: all man install uninstall release image deploy-test kube-test release-test
 
 all: man ## every command and the man pages, in bin/
 	go build -ldflags '-X main.version=$(version)' -o bin/ $(commands:%=./cmd/%)
@@ -134,6 +134,9 @@ image: ## a container image: IMAGE=slim-cp ARCH=amd64
 
 deploy-test: ## "make install", the chart against a Kubernetes API server, haproxy and nginx
 	$(call with_tools,test) go test -count=1 -timeout 15m -parallel 4 -tags deploy -skip '^TestRelease' ./test/deploy
+
+kube-test: venv ## the chart under a real kubelet, while real nodes exchange messages; as root: KUBE="-run /console"
+	$(call with_tools,kube) go test -count=1 -timeout 45m -parallel 2 -tags kube -v ./test/kube $(KUBE)
 
 release-test: ## "go install", archives, the .deb under systemd, the image, the compose file and the chart's pods; as root
 	$(call with_tools,release containers) go test -count=1 -timeout 40m -tags deploy -v -run '^TestRelease' ./test/deploy

@@ -5,6 +5,7 @@
 #
 #   release      helm, nfpm, syft
 #   test         helm, kubectl, kube-apiserver and its controllers, etcd, haproxy, nginx, systemd-analyze, ip
+#   kube         a whole Kubernetes: also a kubelet, kube-proxy, CoreDNS, containerd and its plugins
 #   containers   a Docker engine, docker-compose, mmdebstrap
 #   drills       ip, ss, haproxy
 #
@@ -57,9 +58,16 @@ for set; do
     conda kubectl:kubernetes-client=1.34.3
     wait $!
     ;;
+  kube)
+    debian containerd:containerd runc:runc /usr/lib/cni/bridge:containernetworking-plugins iptables:iptables conntrack:conntrack ip:iproute2 curl:curl &
+    conda $helm kube-apiserver:kubernetes-server=1.34.3 etcd:etcd=3.4.16
+    conda kubectl:kubernetes-client=1.34.3
+    conda kubelet:kubernetes-node=1.34.3 coredns:coredns=1.8.4
+    wait $!
+    ;;
   containers) debian dockerd:docker.io docker-compose:docker-compose mmdebstrap:mmdebstrap ;;
   drills) debian ip:iproute2 haproxy:haproxy ;;
-  *) fail "unknown set $set: accepted: release, test, containers, drills" ;;
+  *) fail "unknown set $set: accepted: release, test, kube, containers, drills" ;;
   esac
 done >&2
 echo "$PATH"

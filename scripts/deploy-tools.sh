@@ -25,7 +25,7 @@ conda() {
   local each dir missing=()
   for each; do have "${each%:*}" || missing+=("${each#*:}"); done
   [ ${#missing[@]} -gt 0 ] || return 0
-  dir=$cache/conda/$(IFS=_; echo "${missing[*]}" | tr = -)
+  dir=$cache/conda/$(IFS=_; echo "${missing[*]}" | tr '=' -)
   PATH=$PATH:$dir/bin
   [ ! -e "$dir/.installed" ] || return 0
   have micromamba || fail "install micromamba, or these programs: ${*%:*}"

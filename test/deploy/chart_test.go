@@ -224,7 +224,7 @@ func TestChartInKubernetes(t *testing.T) {
 	})
 	start(t, "kube-controller-manager", "--kubeconfig", api.kubeconfig, "--controllers=statefulset", "--leader-elect=false", "--secure-port=0")
 	for name, test := range map[string]func(rollout){
-		"pod-down": upgradeWithAPodDown, "typo": correctATypo, "identity": keepTheIdentity, "fewer": scaleDown, "no-room": shrinkWhatNeverRan, "preflight": checkBeforeTheUpgrade,
+		"pod-down": upgradeWithAPodDown, "typo": correctATypo, "first-typo": correctTheInstallation, "identity": keepTheIdentity, "fewer": scaleDown, "no-room": shrinkWhatNeverRan, "preflight": checkBeforeTheUpgrade,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -136,6 +136,13 @@ func correctATypo(r rollout) {
 	}
 }
 
+// correctTheInstallation has no ready pod, so the rollout does not get beyond the last one.
+func correctTheInstallation(r rollout) {
+	r.report(notReady, notReady, notReady)
+	wantText(r.t, r.accepts("config.sessions.departure_grace=5m"), "no pod is ready", "delete pod")
+	wantText(r.t, field(r.get("configmaps/"+r.pod(0, "spec volumes config configMap name")), "data"), "departure_grace: 5m")
+}
+
 func keepTheIdentity(r rollout) {
 	r.report(ready, ready, ready)
 	r.refuses("fullnameOverride=slim-contrl", "would replace the cluster slim-control by an empty one")

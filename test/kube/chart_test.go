@@ -14,7 +14,7 @@ import (
 func TestChart(t *testing.T) {
 	startLab(t)
 	for name, test := range map[string]func(release){
-		"life": lifeOfACluster, "older": upgradeOfOlderChart, "full": fullReplicas, "console": consoleWithLogin,
+		"life": lifeOfACluster, "older": upgradeOfOlderChart, "full": fullReplicas, "console": consoleWithLogin, "first": typoInTheInstallation,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -60,6 +60,8 @@ func lifeOfACluster(r release) {
 		wantText(t, err, "slim-control-preflight")
 		wantText(t, r.run("kubectl logs slim-control-preflight"), "sessions.departure_grace")
 		r.run(upgrade("--wait"))
+		_, err = r.try("helm rollback slim-cp") // The revision before this one has the typo.
+		wantText(t, err, "slim-control-preflight")
 		if r.containers("slim-control-{0,1,2}") != before {
 			t.Fatal("a replica has restarted")
 		}
@@ -118,6 +120,19 @@ func upgradeOfOlderChart(r release) {
 	r.await(upgrade("--set replicaCount=1"), "")
 	r.awaitHealthy(1)
 	wantText(t, r.run(operate(0, "segment list")), "while-a-pod-is-down")
+}
+
+// typoInTheInstallation makes mistakes that keep all pods from starting.
+func typoInTheInstallation(r release) {
+	r.run("helm install slim-cp " + chart + " --set image.repository=" + image + ",image.tag=misspelled,image.pullPolicy=Never " + typo)
+	r.await("kubectl get pod slim-control-0", "ErrImageNeverPull")
+	_, advice, _ := strings.Cut(r.run(upgrade("--set image.tag=lab")), "Give all pods the new values: ")
+	command, _, _ := strings.Cut(advice, "\n")
+	r.run(command)
+	r.await("kubectl logs slim-control-0", "sessions.departure_grace")
+
+	r.run(upgrade("--set config.sessions.departure_grace=5m")) // Helm's --wait gives up on pods that crash.
+	r.awaitHealthy(3)
 }
 
 func fullReplicas(r release) {

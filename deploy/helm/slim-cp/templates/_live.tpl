@@ -2,7 +2,8 @@
 What Kubernetes says of the release before an upgrade. With "helm template" the answers are empty.
 The root keeps the result, so that all checks see the same moment.
 
-"replicas" is the StatefulSet's count. "pods" has an entry for each pod that may hold a member:
+"replicas" is the StatefulSet's count, and "ready" says whether any pod is. "pods"
+has an entry for each pod that may hold a member:
 
   name, spec   of the pod; the spec is empty if there is no pod
   ready        it is ready and not being deleted
@@ -18,6 +19,7 @@ of these three counts while its claim exists. A replica that was removed exits w
 {{- $set := lookup "apps/v1" "StatefulSet" .Release.Namespace $name }}
 {{- $replicas := int ($set.spec).replicas }}
 {{- $pods := list }}
+{{- $anyReady := false }}
 {{- range until (int (max $replicas (get (($set.metadata).annotations | default dict) "slim-cp/members" | int))) }}
   {{- $podName := printf "%s-%d" $name . }}
   {{- $pod := lookup "v1" "Pod" $.Release.Namespace $podName }}
@@ -25,6 +27,7 @@ of these three counts while its claim exists. A replica that was removed exits w
   {{- range ($pod.status).conditions }}
     {{- if and (eq .type "Ready") (eq .status "True") }}{{ $ready = not $pod.metadata.deletionTimestamp }}{{ end }}
   {{- end }}
+  {{- $anyReady = or $anyReady $ready }}
   {{- $removed := false }}
   {{- range ($pod.status).containerStatuses }}
     {{- $end := (.state).terminated | default (.lastState).terminated }}
@@ -34,7 +37,7 @@ of these three counts while its claim exists. A replica that was removed exits w
   {{- $pods = append $pods (dict "name" $podName "spec" ($pod.spec | default dict) "ready" $ready
     "pending" (eq (toString ($pod.status).phase) "Pending") "member" (and (not (empty $exists)) (not $removed))) }}
 {{- end }}
-{{- $_ := set . "slimLive" (toJson (dict "replicas" $replicas "pods" $pods)) }}
+{{- $_ := set . "slimLive" (toJson (dict "replicas" $replicas "ready" $anyReady "pods" $pods)) }}
 {{- end }}
 {{- .slimLive }}
 {{- end }}

@@ -1,7 +1,8 @@
 {{- /*
 A rollout stops at the first pod that fails, but Kubernetes also gives the new template to some pods that
 are deleted meanwhile. So before an upgrade changes anything, a pod like the replicas checks the new file.
-It also shows that the image, the Secrets and a machine exist.
+It also shows that the image, the Secrets and a machine exist. A revision that it has refused stays in
+Helm's history, so it also runs before a rollback.
 
 The check is left out if no pod runs that it could protect, or if it could fail with good values: the
 replicas have injected containers, which may supply files, or the upgrade itself makes their Secret.
@@ -25,7 +26,7 @@ kind: ConfigMap
 metadata:
   {{- include "slim-cp.metadata" (list . "-preflight") | nindent 2 }}
   annotations:
-    helm.sh/hook: pre-upgrade
+    helm.sh/hook: pre-upgrade,pre-rollback
     helm.sh/hook-weight: "-1"
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
 data: {{- include "slim-cp.configData" . | nindent 2 }}
@@ -37,7 +38,7 @@ metadata:
   namespace: {{ .Release.Namespace | quote }}
   labels: {{ include "slim-cp.commandLabels" . }}
   annotations:
-    helm.sh/hook: pre-upgrade
+    helm.sh/hook: pre-upgrade,pre-rollback
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
     helm.sh/hook-output-log-policy: hook-failed
 spec: {{- toYaml (set $pod "activeDeadlineSeconds" 120) | nindent 2 }}

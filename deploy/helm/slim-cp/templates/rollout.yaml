@@ -36,13 +36,11 @@ Kubernetes would refuse the StatefulSet but take the Services, which then lead t
 {{- end }}
 
 {{- /* Most members must stay. An installation that has found no room for its pods has no quorum to lose. */}}
-{{- $anyReady := false }}
 {{- $anyPending := false }}
 {{- $members := 0 }}
 {{- $staying := 0 }}
 {{- $going := list }}
 {{- range $i, $pod := $live.pods }}
-  {{- $anyReady = or $anyReady $pod.ready }}
   {{- $anyPending = or $anyPending $pod.pending }}
   {{- if $pod.member }}
     {{- $members = add1 $members }}
@@ -52,7 +50,7 @@ Kubernetes would refuse the StatefulSet but take the Services, which then lead t
 {{- $replicas := int $live.replicas }}
 {{- $leavesMembers := gt (include "slim-cp.membersAfter" . | int) $wanted }}
 {{- $scalesDown := and $wanted (or (lt $wanted $replicas) (not $replicas)) }}
-{{- if and $scalesDown $leavesMembers (le (mul $staying 2) $members) (or $anyReady (not $anyPending)) }}
+{{- if and $scalesDown $leavesMembers (le (mul $staying 2) $members) (or $live.ready (not $anyPending)) }}
   {{- fail (printf "replicaCount: %d of %d members are no quorum. First run \"slim-cp cluster remove\" for %s, and wait until they have stopped. If a removed replica has no pod, delete its claim" $staying $members (join ", " $going)) }}
 {{- end }}
 
@@ -68,7 +66,7 @@ stops too. Pods beyond replicaCount do not count, and no pod may be missing when
   {{- range slice $live.pods 0 (min $replicas $wanted) }}
     {{- if not .ready }}{{ $down = append $down .name }}{{ else if $down }}{{ $endangers = true }}{{ end }}
   {{- end }}
-  {{- if or $endangers (and $scalesDown $leavesMembers $down $anyReady) }}
+  {{- if or $endangers (and $scalesDown $leavesMembers $down $live.ready) }}
     {{- fail (printf "not ready: %s. The rollout would stop a healthy pod too, and could lose the quorum. Repair the pod first, or set updateStrategy.type=OnDelete and delete the pods yourself, or set upgradeWithPodsDown=true" (join ", " $down)) }}
   {{- end }}
 {{- end }}

@@ -2,7 +2,6 @@ package operator
 
 import (
 	"archive/tar"
-	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -25,15 +24,7 @@ func archiveCommand() *cobra.Command {
 			if isTerminal(command.OutOrStdout()) {
 				return usageErrorf("snapshots are binary and hold secrets, so they are not written to a terminal: redirect the output")
 			}
-			// A signal must end the command also while nobody reads its output.
-			done := make(chan error, 1)
-			go func() { done <- archiveSnapshots(command.OutOrStdout(), args[0]) }()
-			select {
-			case err := <-done:
-				return err
-			case <-command.Context().Done():
-				return context.Cause(command.Context())
-			}
+			return archiveSnapshots(command.OutOrStdout(), args[0])
 		},
 	}
 }

@@ -2,7 +2,6 @@ package operator
 
 import (
 	"archive/tar"
-	"context"
 	"errors"
 	"io"
 	"path/filepath"
@@ -33,22 +32,5 @@ func TestSnapshotArchiveHoldsTheCompleteFiles(t *testing.T) {
 	}
 	if want := "-rw------- a.snapshot first\n-rw------- b.snapshot second\n"; got.code != ExitDone || files != want {
 		t.Errorf("exit code %d and\n%swant\n%s", got.code, files, want)
-	}
-}
-
-func TestSnapshotArchiveEndsWithoutAReader(t *testing.T) {
-	folder := t.TempDir()
-	writeFile(t, filepath.Join(folder, "a.snapshot"), "first")
-	unread, output := io.Pipe()
-	defer unread.Close()
-	ctx, cancel := context.WithCancel(t.Context())
-	cancel()
-	command := archiveCommand()
-	command.SetOut(output)
-	command.SetErr(io.Discard)
-	command.SilenceUsage = true
-	command.SetArgs([]string{folder})
-	if err := command.ExecuteContext(ctx); !errors.Is(err, context.Canceled) {
-		t.Errorf("got %v", err)
 	}
 }

@@ -16,16 +16,34 @@ func (w *serviceWalk) servers(group string) []string {
 	return slices.Compact(ends)
 }
 
+// passed returns the groups with an instance that the first messages of a group come to, in order.
+func (w *serviceWalk) passed(group string) (hosts []string) {
+	rough := w.rough()
+	rough.follow("", group)
+	for step := range rough.longest {
+		if len(w.hosts[step[1]]) > 0 {
+			hosts = append(hosts, step[1])
+		}
+	}
+	slices.Sort(hosts)
+	return slices.Compact(hosts)
+}
+
 // deadEnd says that a group's sessions come to an instance that has no way back, and what to do;
-// empty if they do not (protocol N10).
+// empty if they do not (protocol N10). An instance on their way counts too: the state does not know
+// whether it runs in its node's process, where it takes every session.
 func (e *explainer) deadEnd(w *serviceWalk, service fsm.Name, group string) string {
-	for _, server := range w.servers(group) {
+	servers := w.servers(group)
+	for _, server := range slices.Concat(servers, w.passed(group)) {
 		if e.view.Reaches(server, group) {
 			continue
 		}
 		cause := "a link between them cannot be used"
 		if e.view.Forest([]string{group}).Path(server, group) == nil {
 			cause = "no segment joins them; if that name is a service, give it a rule with prefer: nearest, and an instance in each group that joins segments"
+		}
+		if !slices.Contains(servers, server) {
+			cause = "an instance in a node's process takes them there, and " + cause
 		}
 		return fmt.Sprintf("sessions from group %s to %v come to group %s, which has no way back: %s", group, namePattern{name: service, any: true}, server, cause)
 	}

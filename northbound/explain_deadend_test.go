@@ -65,3 +65,18 @@ func TestARefusedInstanceOfAServiceWithASharedTreeIsExplained(t *testing.T) {
 	f.setRules(false, &slimcppb.NameRule{Match: "org/ns/svc", Announce: &slimcppb.GroupList{Groups: []string{"a", "b", "c"}}})
 	f.wantSaid(t, "svc", "d", "does not let group d announce it", "share one tree")
 }
+
+// Sessions from e pass c on their way to the hub b. An instance in the process of c's node takes them.
+func TestAnInstanceOnTheWayWithoutAWayBackIsNamed(t *testing.T) {
+	f := newFleet(t, spokes("one", "c", "a", "b"), spokes("two", "e", "a", "b")).withService("abce", "abce")
+	var said string
+	for _, group := range []string{"c", "e"} {
+		answer, err := NewService(f.options()).ExplainRoute(handlerContext(), &slimcppb.ExplainRouteRequest{Name: "org/ns/svc", Group: group})
+		if said += strings.Join(answer.GetLines(), "\n"); err != nil || answer.GetReason() != slimcppb.Reason_REASON_NO_PATH {
+			t.Errorf("from group %s: %v, %v", group, answer, err)
+		}
+	}
+	if !strings.Contains(said, "an instance in a node's process takes them there") {
+		t.Error(said)
+	}
+}

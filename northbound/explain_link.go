@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"iter"
 	"slices"
 	"strings"
 	"time"
@@ -216,24 +217,29 @@ func (e *explainer) judgeLink(link *fsm.Link) bool {
 
 // explainRisks says what loses messages at the ends of a link, and reports whether nothing does.
 func (e *explainer) explainRisks(link *fsm.Link) (none bool) {
+	none = e.sayRisk(slimcppb.Reason_REASON_LINK_END_GONE, e.endGone(link))
+	none = e.sayRisk(slimcppb.Reason_REASON_NODE_HUNG, e.hungDial(link)) && none
+	return e.explainStale(slices.Values([]string{link.SourceNode, link.DestNode})) && none
+}
+
+// explainStale names the nodes that keep misleading routes over links, and reports whether none does.
+func (e *explainer) explainStale(ids iter.Seq[string]) (none bool) {
 	none = true
-	say := func(reason slimcppb.Reason, text string) {
-		if text == "" {
-			return
-		}
-		if none = false; !slices.Contains(e.lines, text) {
-			e.fail(reason)
-			e.say("%s", text)
-		}
-	}
-	say(slimcppb.Reason_REASON_LINK_END_GONE, e.endGone(link))
-	say(slimcppb.Reason_REASON_NODE_HUNG, e.hungDial(link))
-	for _, id := range []string{link.SourceNode, link.DestNode} {
+	for id := range ids {
 		if node, ok := e.view.Node(id); ok {
-			say(slimcppb.Reason_REASON_ROUTE_STALE, e.staleRoutes(node))
+			none = e.sayRisk(slimcppb.Reason_REASON_ROUTE_STALE, e.staleRoutes(node)) && none
 		}
 	}
 	return none
+}
+
+// sayRisk says a text once, and reports whether it is empty.
+func (e *explainer) sayRisk(reason slimcppb.Reason, text string) (none bool) {
+	if text != "" && !slices.Contains(e.lines, text) {
+		e.fail(reason)
+		e.say("%s", text)
+	}
+	return text == ""
 }
 
 // linkState says where a live link stands, one fact a line.

@@ -154,6 +154,7 @@ func (e *explainer) explainName(record *fsm.NameRecord, group string) bool {
 	for _, goal := range e.view.ClassOf(record).Groups() {
 		if goal == group {
 			e.say("group %s announces %v itself: its nodes pass the messages on among themselves", group, record.Name)
+			works = e.explainStale(e.view.Members(group)) && works
 			continue
 		}
 		path := paths.to(goal)
@@ -231,6 +232,9 @@ func (e *explainer) explainPath(path []string, record *fsm.NameRecord) bool {
 		if link, linked := e.view.LinkBetween(path[i], path[i+1]); linked {
 			works = e.explainRisks(link) && works
 		}
+	}
+	for _, group := range path { // A node that is no gateway of this path offers its routes to its siblings too.
+		works = e.explainStale(e.view.Members(group)) && works
 	}
 	if text := e.tooLong(path, []*fsm.NameRecord{record}); text != "" {
 		e.fail(slimcppb.Reason_REASON_PATH_TOO_LONG)

@@ -139,9 +139,14 @@ func (w *serviceWalk) follow(previous, group string) []string {
 	return w.longest[step]
 }
 
-// mostGroups returns how many groups a first message passes at most. That needs no look at a link.
+// rough returns a new walk that counts groups. That needs no look at a link.
+func (w *serviceWalk) rough() *serviceWalk {
+	return &serviceWalk{onwards: w.onwards, longest: map[[2]string][]string{}, nodes: func(_, way []string) int { return len(way) }}
+}
+
+// mostGroups returns how many groups a first message passes at most.
 func (w *serviceWalk) mostGroups() (most int) {
-	rough := &serviceWalk{onwards: w.onwards, longest: map[[2]string][]string{}, nodes: func(_, way []string) int { return len(way) }}
+	rough := w.rough()
 	for group := range w.onwards {
 		most = max(most, len(rough.follow("", group)))
 	}
@@ -209,7 +214,22 @@ func (e *explainer) explainService(wanted namePattern, group string) bool {
 		e.say("%s", text)
 		return false
 	}
-	return true
+	return len(w.classes) < 2 || e.sayRisk(slimcppb.Reason_REASON_NODE_DISCONNECTED, e.unheardInstance(w, group))
+}
+
+// unheardInstance says that a group's sessions come to a node without a stream; empty if they do not.
+// If its instance has ended, nobody learns of that, and the others get none of these sessions.
+func (e *explainer) unheardInstance(w *serviceWalk, group string) string {
+	for _, server := range w.servers(group) {
+		for _, record := range w.hosts[server] {
+			for _, announcer := range record.Announcers {
+				if node, ok := e.view.Node(announcer.NodeID); ok && node.Group == server && !node.Connected() {
+					return fmt.Sprintf("node %s is not connected, so nothing shows whether its instance still runs: if not, the sessions that come there are lost", node.ID)
+				}
+			}
+		}
+	}
+	return ""
 }
 
 // ruleWarnings names the announcements that the rules refuse, and says if a node can evade them.

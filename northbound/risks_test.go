@@ -131,3 +131,13 @@ func TestRiskOfAPathOfMoreThanSixNodes(t *testing.T) {
 	f.register("g2/2", inner())
 	f.wantVerdict(t, "behind", "g2", slimcppb.Reason_REASON_PATH_TOO_LONG)
 }
+
+func TestAStaleRouteOfAnyNodeOnTheWayIsARisk(t *testing.T) {
+	f := chainWithSiblings(t)
+	f.apply(&slimcppb.Command{Payload: &slimcppb.Command_NodeReconciled{NodeReconciled: &slimcppb.NodeReconciled{
+		NodeId: "a/2", Session: f.sessions["a/2"].name, StaleLinks: []string{f.link("a", "c").ID},
+	}}})
+	f.wantVerdict(t, "b1", "a", slimcppb.Reason_REASON_ROUTE_STALE) // Its gateway is a/1.
+	f.wantVerdict(t, "a3", "a", slimcppb.Reason_REASON_ROUTE_STALE)
+	f.wantVerdict(t, "b1", "b", slimcppb.Reason_REASON_UNSPECIFIED)
+}

@@ -93,3 +93,21 @@ func TestAnInstanceBehindTheFailingLinkOfASpokeGetsNoSessions(t *testing.T) {
 		})
 	}
 }
+
+func TestExplainDoubtsAnInstanceWhoseEndNobodyWouldLearnOf(t *testing.T) {
+	world.Run(t, world.Options{}, func(t *testing.T, w *world.World) {
+		w.Join("a", "n").Announce(instanceIn("a"))
+		held := w.Join("b", "n", world.WithSidecar)
+		held.Announce(instanceIn("b"))
+		w.Settle()
+		w.Isolate(held, true)
+		held.Withdraw(instanceIn("b"))
+		pass(time.Minute)
+		if share := w.Network.Share("a/n", dataplane.NewName("org", "ns", "svc", ^uint64(0), ^uint64(0))); share != 0 {
+			t.Errorf("a share of %v of the sessions arrives", share)
+		}
+		if answer := explainRoute(t, w, "org/ns/svc", "a"); answer.GetReason() != slimcppb.Reason_REASON_NODE_DISCONNECTED {
+			t.Errorf("explain says %v", answer)
+		}
+	})
+}

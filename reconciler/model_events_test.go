@@ -100,7 +100,9 @@ func TestModelWithoutSweeps(t *testing.T) {
 				if !m.shared {
 					m.linkAll() // or the service may need its rule
 				}
+				m.rule = nil
 				w.SetRules()
+				m.judge(repairDeadline()) // A route that a node cannot get rid of does harm once its name moves.
 				w.Settle()
 			})
 		})
@@ -160,8 +162,10 @@ func (m *model) spoilRoutedLink(what string, spoil func(linkID string) bool) boo
 // drain drains a node, or takes its mark away.
 func (m *model) drain() bool {
 	synctest.Wait()
-	member := m.members[m.random.IntN(len(m.members))]
-	drained := m.random.IntN(2) == 0
+	return m.setDrained(m.members[m.random.IntN(len(m.members))], m.random.IntN(2) == 0)
+}
+
+func (m *model) setDrained(member *member, drained bool) bool {
 	if _, known := m.w.View().Node(member.node.ID()); !known {
 		return false
 	}

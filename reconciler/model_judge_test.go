@@ -102,7 +102,8 @@ func (m *model) applyRemedies(within time.Duration) bool {
 			return len(m.findings("")[pathTooLong]) > 0 && m.linkAll()
 		}
 		if !time.Now().Before(end) {
-			m.t.Fatalf("without a finding:\n  %s", strings.Join(defects, "\n  "))
+			routes := routesOf(slices.DeleteFunc(slices.Clone(m.members), isStopped), nameInText.FindString(defects[0]))
+			m.t.Fatalf("without a finding:\n  %s\nroutes: %s\nstatus: %v", strings.Join(defects, "\n  "), routes, m.findings(""))
 		}
 	}
 }
@@ -111,16 +112,17 @@ func (m *model) applyRemedies(within time.Duration) bool {
 func (m *model) restartFaulty() bool {
 	before := len(m.steps)
 	for g := range modelGroups {
-		if group := fmt.Sprint("g", g+1); len(m.findings(group)[siblingRoutes]) > 0 {
-			m.restartAll(m.runningIn(group))
+		group := fmt.Sprint("g", g+1)
+		if found := m.findings(group)[siblingRoutes]; len(found) > 0 {
+			m.restartAll(m.runningIn(group), strings.HasSuffix(found[0], "drain each for its restart"))
 		}
 	}
 	for link := range m.w.View().Links() {
 		if !link.Gone && link.HungAt > 0 && len(m.findings(link.SourceGroup)[nodeHung]) > 0 {
-			m.restartAll(m.runningIn(link.SourceGroup))
+			m.restartAll(m.runningIn(link.SourceGroup), false)
 		}
 	}
-	m.restartAll(m.wedged())
+	m.restartAll(m.wedged(), false)
 	return len(m.steps) > before
 }
 
@@ -204,9 +206,15 @@ func (m *model) runningIn(group string) []*member {
 }
 
 // restartAll restarts nodes one after the other, lowest id first.
-func (m *model) restartAll(members []*member) {
+func (m *model) restartAll(members []*member, drain bool) {
 	for _, member := range members {
+		if drain && m.setDrained(member, true) {
+			m.pass(judgeStep)
+		}
 		m.restartNode(member, 0)
+		if drain {
+			m.setDrained(member, false)
+		}
 		m.pass(judgeStep)
 	}
 }
@@ -327,7 +335,10 @@ func (m *model) isStranger(node *dataplane.Node) bool {
 	return !known && slices.ContainsFunc(m.members, func(member *member) bool { return member.node == node && member.isolated })
 }
 
-var groupsOnTheWay = regexp.MustCompile(`g\d( → g\d)+`)
+var (
+	groupsOnTheWay = regexp.MustCompile(`g\d( → g\d)+`)
+	nameInText     = regexp.MustCompile(`org/\S+`)
+)
 
 // agrees reports whether "status" has the reason for which "explain" fails, and has it of something
 // that this session depends on.
@@ -341,7 +352,8 @@ func (m *model) agrees(s session, answer *slimcppb.Explanation, findings func(gr
 	switch reason {
 	case "REASON_NODE_DISCONNECTED":
 		return away(s.from.ID()) || slices.ContainsFunc(m.members, func(other *member) bool {
-			return away(other.node.ID()) && strings.Contains(said, "node "+other.node.ID()+" is cut off, so")
+			id := other.node.ID()
+			return away(id) && (strings.Contains(said, "node "+id+" is cut off, so") || strings.Contains(said, "node "+id+" is not connected, so"))
 		})
 	case "REASON_NAME_NOT_ANNOUNCED", "REASON_NAME_REFUSED", "REASON_NAME_NOT_EXPORTED":
 		return hostIsAway // The names of a node that is away are gone.

@@ -487,3 +487,17 @@ func TestARestartInOrderLeavesNoStaleRouteIfEachNodeIsDrainedFirst(t *testing.T)
 		})
 	}
 }
+
+func TestTheLastNodeOfAGroupIsLookedAtAfterItsSiblingWasForgotten(t *testing.T) {
+	world.Run(t, noSweep(world.Options{}), func(t *testing.T, w *world.World) {
+		staticGroup(w, "1", "2")
+		w.Network.Node("a/2").Kill()
+		pass(time.Minute)
+		w.Apply(&slimcppb.Command{Payload: &slimcppb.Command_ForgetNode{ForgetNode: &slimcppb.ForgetNode{NodeId: "a/2"}}})
+		w.Resign()
+		w.Lead()
+		keepSiblingFindings(t, w, time.Minute, "")
+		w.Network.Node("a/1").Announce(dataplane.NewName("org", "ns", "a2", 1, 2))
+		awaitSiblingFindings(w, lookBound, "a/1 keeps [a2] at [a/2]")
+	})
+}

@@ -71,6 +71,13 @@ func (n *nemesis) judge() {
 		n.mendOldest()
 	}
 	quiet := departed
+	// No list shows such a fault, so only what it leaves behind is judged. TCP retries as seldom as a link.
+	for _, hidden := range where(n.lasting, func(f fault) bool { return f.hidden }) {
+		n.note("no longer: %s", hidden.name)
+		hidden.mend()
+		bound = repaired + 10*n.sweep + redialled
+	}
+	n.lasting = where(n.lasting, func(f fault) bool { return !f.hidden })
 	if len(n.lasting) > 0 {
 		n.expectExplained(quiet, bound+podRemoval*time.Duration(min(1, len(n.group(n.pods))-len(running(n.group(n.pods))))))
 		for len(n.lasting) > 0 {
@@ -268,14 +275,25 @@ func (n *nemesis) applyRemedies(found findings, applied map[string]bool) bool {
 	}
 	for _, group := range n.groups {
 		remedy := "restart the nodes of group " + group + ", lowest id first"
-		if texts := where(found[siblingRoutes], func(text string) bool { return strings.HasSuffix(text, remedy) }); len(texts) > 0 {
+		if texts := where(found[siblingRoutes], func(text string) bool { return strings.Contains(text, remedy) }); len(texts) > 0 {
 			once(remedy, texts)
-			for _, m := range n.group(group) {
-				n.restart(m, stopped)
-			}
+			n.restartGroup(group, strings.HasSuffix(texts[0], "drain each for its restart"))
 		}
 	}
 	return len(applied) > before
+}
+
+func (n *nemesis) restartGroup(group string, drain bool) {
+	for _, m := range n.group(group) {
+		if drain {
+			out, err := n.ask(n.witness, "node", "drain", m.id()) // A link that must stay is no reason to stop.
+			n.note("%s is drained: %.100q, error %v", m.name, out, err)
+		}
+		n.restart(m, stopped)
+		if drain {
+			n.operate("node", "undrain", m.id())
+		}
+	}
 }
 
 // calls returns the sessions that should work, by the topology, the rule and the nodes that run.

@@ -67,7 +67,7 @@ func (n *nemesis) step() {
 // begin notes a fault that lasts until it is mended.
 func (n *nemesis) begin(name string, mend func()) bool {
 	n.note("%s", name)
-	n.lasting = append(n.lasting, fault{name, mend})
+	n.lasting = append(n.lasting, fault{name: name, mend: mend})
 	return true
 }
 
@@ -386,7 +386,9 @@ func (n *nemesis) cutSiblings() bool {
 		return false
 	}
 	b := pick(n, where(running(n.group(a.group())), func(m *machine) bool { return m != a }))
-	return n.begin(a.name+" is cut off from "+b.name, n.net.block(a.host, b.host))
+	n.begin(a.name+" is cut off from "+b.name, n.net.block(a.host, b.host))
+	n.lasting[len(n.lasting)-1].hidden = a.group() == n.pods && !n.podsPing
+	return true
 }
 
 func (n *nemesis) toggleService() bool {

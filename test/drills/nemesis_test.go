@@ -54,6 +54,8 @@ type nemesis struct {
 type fault struct {
 	name string
 	mend func()
+	// hidden is true for a cut between pods without a keepalive, which docs/limits.md states as a limit.
+	hidden bool
 }
 
 func TestNemesis(t *testing.T) {

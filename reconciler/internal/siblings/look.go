@@ -54,9 +54,6 @@ type look struct {
 // run compares sums, reads names where they differ, and reports what two readings show.
 func (l *look) run(ctx context.Context, last outcome) outcome {
 	l.view = l.Store.View()
-	if record, ok := l.view.Group(l.group); !ok || record.Nodes < 2 && !last.reported {
-		return outcome{}
-	}
 	result := outcome{sums: map[string]*balance{}, fingerprint: uint64(l.view.ActiveSchema())} // a new schema may store the finding
 	// A digest keeps the routes over links out of the answer.
 	call := southbound.Call{ListRoutes: true, Brief: true, Digest: &slimcppb.DigestRequest{}, PeerSeed: l.seed}
@@ -198,7 +195,7 @@ func (l *look) report(ctx context.Context, found map[string]*faults) (reported b
 			continue
 		}
 		if record != nil && node.SiblingFaults == nil {
-			l.Logger.Warn("node has lost track of its siblings: restart the nodes of its group, lowest id first",
+			l.Logger.Warn("node has lost track of its siblings: restart the nodes of its group, lowest id first, and drain each for its restart",
 				"node", id, "missing", record.Missing.Count, "stale", record.Stale.Count)
 		}
 		if l.view.ActiveSchema() >= fsm.WitnessSchema {

@@ -70,6 +70,9 @@ type group struct {
 	// sums has the last sums of each connected node, nil before its session's first list.
 	sums  map[string]*balance
 	timer *time.Timer // queues the group when it is due
+	// peered is true once the group has had two nodes, or a route to a peer. A node can keep such a
+	// route after its last sibling was forgotten.
+	peered bool
 	// due is when the next look begins, and firstEvent the oldest event that waits for it. Both
 	// are zero if there is none.
 	due, firstEvent       time.Time
@@ -188,7 +191,7 @@ func (w *Watcher) followNode(id string, view *fsm.View) (name string, changed bo
 		delete(w.sessions, id)
 		delete(g.sums, id)
 	}
-	if len(g.sums) == 0 {
+	if g.peered = g.peered || len(g.sums) > 1; len(g.sums) == 0 {
 		delete(w.groups, name)
 	}
 	return name, true
@@ -237,7 +240,7 @@ func (w *Watcher) Listed(nodeID string, sums *slimcppb.PeerSums) {
 	if g == nil || sums == nil {
 		return
 	}
-	g.sums[nodeID] = balanceOf(w.seed, name, nodeID, sums)
+	g.sums[nodeID], g.peered = balanceOf(w.seed, name, nodeID, sums), g.peered || len(sums.GetHeard()) > 0
 	if w.options.Period > 0 && len(unbalanced(g.sums)) > 0 {
 		g.plan(max(quietTime, time.Until(g.lastLookAt.Add(w.options.Period))))
 	}
@@ -281,7 +284,8 @@ func (w *Watcher) begin(name string) (g *group, last outcome, ok bool) {
 	if !crowded && time.Since(g.lastEvent) < quietTime { // The lists may not show the last event yet.
 		g.plan(againAfter)
 	}
-	return g, g.last, !crowded || g.last.reported
+	record, _ := w.options.Store.View().Group(name)
+	return g, g.last, g.last.reported || !crowded && (g.peered || record != nil && record.Nodes > 1)
 }
 
 // end keeps the outcome of a look, and plans the next one.

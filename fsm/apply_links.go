@@ -434,10 +434,14 @@ func (a *applier) moveSource(old *Link, source string) {
 func (a *applier) moveUnmadeLinks(node *Node, hung []string) {
 	successor := a.sibling(node)
 	for _, link := range slices.Collect(a.LinksOf(node.ID)) {
-		switch {
-		case !link.Live() || link.SourceNode != node.ID || link.Status == LinkApplied:
+		switch changed := *link; {
+		case link.SourceNode != node.ID || link.Status == LinkApplied:
+		case !link.Live():
+			if a.witnesses() && !link.Gone && slices.Contains(hung, link.ID) { // A dial outlasts its link.
+				changed.HungAt = a.index()
+				a.setLink(&changed)
+			}
 		case a.flows() && slices.Contains(hung, link.ID):
-			changed := *link
 			changed.HungAt, changed.Avoided = a.index(), a.failureMovesRoutes(link)
 			a.setLink(&changed)
 		case successor != "":

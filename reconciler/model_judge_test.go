@@ -73,8 +73,8 @@ func (m *model) expectExplained(within time.Duration, causes []string) {
 		if causes != nil && len(m.unwitnessed()) > 0 {
 			allowed = append(slices.Clip(allowed), "REASON_NODE_DISCONNECTED")
 		}
-		if len(m.wedged()) > 0 {
-			allowed = nil
+		if causes != nil && len(m.wedged()) > 0 { // Such a node departs, and takes its names with it.
+			allowed = append(slices.Clip(allowed), "REASON_NODE_DISCONNECTED", "REASON_NAME_NOT_ANNOUNCED", "REASON_NAME_REFUSED", "REASON_NAME_NOT_EXPORTED")
 		}
 		last := !time.Now().Before(end)
 		failures := m.unexplained(allowed, last)
@@ -143,8 +143,9 @@ func (m *model) preferNearest() bool {
 	return true
 }
 
-// unwitnessed returns the held nodes that have died without a witness: no link of theirs leads to a
-// node that runs, and no sibling has dropped its connection. They stay for their hold.
+// unwitnessed returns the held nodes that have died without a witness. Either a link of theirs leads to
+// a node that is cut off too, or they have none and no sibling has dropped its connection. They stay
+// for their hold.
 func (m *model) unwitnessed() []*member {
 	view := m.w.View()
 	return slices.DeleteFunc(slices.Clone(m.members), func(dead *member) bool {
@@ -152,14 +153,18 @@ func (m *model) unwitnessed() []*member {
 		if dead.running || !known || !node.Held() || node.Connected() || node.State != fsm.NodePresent {
 			return true
 		}
-		return slices.ContainsFunc(m.members, func(other *member) bool {
-			linked := slices.ContainsFunc(slices.Collect(view.LinksOf(node.ID)), func(link *fsm.Link) bool {
-				return link.Live() && link.PeerOf(node.ID) == other.node.ID()
+		links := slices.DeleteFunc(slices.Collect(view.LinksOf(node.ID)), func(link *fsm.Link) bool { return !link.Live() })
+		if len(links) > 0 {
+			return !slices.ContainsFunc(links, func(link *fsm.Link) bool {
+				peer, known := view.Node(link.PeerOf(node.ID))
+				return link.Status == fsm.LinkApplied && known && !peer.Connected()
 			})
+		}
+		return slices.ContainsFunc(m.members, func(other *member) bool {
 			lists := slices.ContainsFunc(other.node.Connections(), func(c dataplane.Connection) bool {
 				return c.Type == controllerpb.ConnectionType_CONNECTION_TYPE_PEER && c.Peer == node.LocalID
 			})
-			return other.running && (linked || other.node.Group() == node.Group && !lists)
+			return other.running && other.node.Group() == node.Group && !lists
 		})
 	})
 }
@@ -288,7 +293,7 @@ func (m *model) unexplained(causes []string, all bool) (failures []string) {
 	}
 	m.siblings.sample(m.w.View(), m.members)
 	for _, s := range slices.SortedStableFunc(slices.Values(m.sessions()), func(a, b session) int { return strings.Compare(b.lost, a.lost) }) {
-		answer := explainRoute(m.t, m.w, s.name, s.from.ID())
+		answer := m.explain(s)
 		counts := causes == nil || slices.Contains(causes, answer.GetReason().String())
 		if answer.GetWorks() && s.lost == "" || !answer.GetWorks() && (counts || s.lost == "") && m.agrees(s, answer, findings) {
 			continue
@@ -300,6 +305,18 @@ func (m *model) unexplained(causes []string, all bool) (failures []string) {
 		}
 	}
 	return failures
+}
+
+// explain asks about a session once in each state, since most rounds of a judgement see the same.
+func (m *model) explain(s session) *slimcppb.Explanation {
+	if index := m.w.View().Index(); index != m.explainedAt {
+		m.explainedAt, m.explained = index, map[[2]string]*slimcppb.Explanation{}
+	}
+	key := [2]string{s.name, s.from.ID()}
+	if m.explained[key] == nil {
+		m.explained[key] = explainRoute(m.t, m.w, s.name, s.from.ID())
+	}
+	return m.explained[key]
 }
 
 // routesOf says where each node sends the messages for the names that begin with a text.

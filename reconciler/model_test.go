@@ -128,6 +128,9 @@ type model struct {
 	// mends end the faults that last until the world rests, and that the control plane cannot end.
 	mends    []func()
 	siblings siblingWatch
+	// explained has the answers of "explain" in the state of index explainedAt, by name and caller.
+	explained   map[[2]string]*slimcppb.Explanation
+	explainedAt uint64
 }
 
 type member struct {

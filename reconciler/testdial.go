@@ -97,7 +97,7 @@ func (d *driver) hungLinks() (ids []string) {
 		return nil
 	}
 	for link := range d.l.view().LinksOf(d.id) {
-		if link.NeedsCredentials() && (link.Status == fsm.LinkPending || link.Status == fsm.LinkFailed) {
+		if link.NeedsCredentials() && (link.Status == fsm.LinkPending || link.Status == fsm.LinkFailed || !link.Live() && !link.Gone) {
 			ids = append(ids, link.ID)
 		}
 	}

@@ -149,17 +149,20 @@ func TestKeepaliveOffPushesNone(t *testing.T) {
 }
 
 // The dial goes on although its link has been removed.
+// After a second the link goes before the node counts as silent, and after a minute it goes later.
 func TestNodeIsNamedAsHungAfterTheNodeThatItDialsHasDeparted(t *testing.T) {
-	withSites(t, world.Options{}, []string{"a~b"}, func(t *testing.T, s *sites) {
-		b := s.add("b", "n", withTLS)
-		b.SpoilCertificate(true)
-		s.add("a", "n", world.NoExternal)
-		pass(time.Minute)
-		b.PowerOff()
-		pass(5 * time.Minute)
-		status, err := operatorOf(s.World).Convergence(callContext(t), &slimcppb.ConvergenceRequest{})
-		if err != nil || !strings.Contains(strings.Join(status.GetWarnings(), "\n"), "node a/n hangs in a dial") {
-			t.Errorf("status says %v, %v", status, err)
-		}
-	})
+	for _, after := range []time.Duration{time.Second, time.Minute} {
+		withSites(t, world.Options{}, []string{"a~b"}, func(t *testing.T, s *sites) {
+			b := s.add("b", "n", withTLS)
+			b.SpoilCertificate(true)
+			s.add("a", "n", world.NoExternal)
+			pass(after)
+			b.Kill()
+			pass(5 * time.Minute)
+			status, err := operatorOf(s.World).Convergence(callContext(t), &slimcppb.ConvergenceRequest{})
+			if err != nil || !strings.Contains(strings.Join(status.GetWarnings(), "\n"), "node a/n hangs in a dial") {
+				t.Errorf("after %v status says %v, %v", after, status, err)
+			}
+		})
+	}
 }

@@ -93,13 +93,14 @@ func (m *model) expectExplained(within time.Duration, causes []string) {
 func (m *model) applyRemedies(within time.Duration) bool {
 	for end := time.Now().Add(within); ; m.pass(judgeStep) {
 		synctest.Wait()
-		if m.forgetDead() || m.restartFaulty() || m.preferNearest() {
+		if m.forgetDead() || m.restartFaulty() || len(m.findings("")[noPath]) > 0 && m.preferNearest() {
 			return true
 		}
 		defects := m.w.DeliveryDefects()
 		if len(defects) == 0 {
 			// This remedy comes last, since it would hide what else is wrong with the topology.
-			return len(m.findings("")[pathTooLong]) > 0 && m.linkAll()
+			found := m.findings("")[pathTooLong]
+			return len(found) > 0 && (m.meshed && strings.HasSuffix(found[0], "or use prefer: nearest") && m.preferNearest() || m.linkAll())
 		}
 		if !time.Now().Before(end) {
 			routes := routesOf(slices.DeleteFunc(slices.Clone(m.members), isStopped), nameInText.FindString(defects[0]))
@@ -129,9 +130,6 @@ func (m *model) restartFaulty() bool {
 // preferNearest is the remedy for a service in several segments: a rule, and an instance in each
 // group that joins segments. In the models' topologies no others than g1 to g3 do.
 func (m *model) preferNearest() bool {
-	if len(m.findings("")[noPath]) == 0 {
-		return false
-	}
 	m.rule = &slimcppb.NameRule{Match: serviceName, Nearest: true}
 	m.note("rules %v", m.rule)
 	m.w.SetRules(m.rule)
@@ -192,6 +190,7 @@ func isNamedAway(id string, findings map[string][]string) bool {
 // linkAll is the remedy for a path that is too long.
 func (m *model) linkAll() bool {
 	m.note("topology mesh")
+	m.meshed = true
 	m.w.SetTopology(world.Segment("mesh", "*~*"))
 	return true
 }

@@ -121,6 +121,7 @@ type model struct {
 	// reaches through several segments is not for the model to say.
 	topologies [][]*slimcppb.Segment
 	shared     bool
+	meshed     bool // by a remedy
 	stalled    bool // the log
 	unswept    bool // no sweep finds what nodes do not report
 	steps      []string
@@ -477,6 +478,7 @@ func (m *model) changeTopology() {
 	at := m.random.IntN(len(m.topologies))
 	m.note("topology %v", m.topologies[at])
 	m.w.SetTopology(m.topologies[at]...)
+	m.meshed = false
 }
 
 // changeEndpoint restarts a node's process with another address.

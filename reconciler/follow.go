@@ -31,6 +31,7 @@ func (l *leadership) take(changes fsm.Changes, view *fsm.View) {
 		l.forwarders = &forwarderCache{}
 	}
 	l.moves.note(changes, view)
+	l.siblings.Changed(changes, view) // It must know a session before its driver reads a list.
 	var marked map[string]struct{}
 	if changes.All {
 		marked = l.followAll(view)
@@ -53,7 +54,6 @@ func (l *leadership) take(changes fsm.Changes, view *fsm.View) {
 	l.wake(changes, view)
 	l.noteUnlinked(view)
 	l.logLinks(changes, view)
-	l.siblings.Changed(changes, view)
 }
 
 // followAll makes every driver compare everything. It returns the ids of the

@@ -6,7 +6,7 @@ const (
 	// programMemory is what the program's own code and an empty replica take.
 	programMemory = 40 << 20
 	nodeMemory    = 72 << 10
-	nameMemory    = 2 << 10
+	nameMemory    = 3 << 10
 	routeMemory   = 64
 	// minNames are allowed in any case, so that a fleet with too many nodes still works in part.
 	minNames = 500

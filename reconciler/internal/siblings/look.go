@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
+	"golang.org/x/sync/semaphore"
 
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/internal/sleep"
@@ -21,6 +22,9 @@ const (
 	confirmAfter = 3 * time.Second
 	// listsAtOnce bounds the lists of one group that are under way.
 	listsAtOnce = 4
+	// namesAtOnce bounds the names in the lists of all groups that are under way: each takes a kilobyte. A
+	// longer list is read alone.
+	namesAtOnce = 10_000
 )
 
 // outcome is what a look leaves for the next one.
@@ -41,6 +45,7 @@ type outcome struct {
 type look struct {
 	Options
 	seed  uint64
+	room  *semaphore.Weighted // of namesAtOnce
 	group string
 	// view is the state at the start. The look asks its sessions, so a node that has restarted since
 	// does not answer.
@@ -114,6 +119,10 @@ func (l *look) ask(ctx context.Context, ids []string, call southbound.Call, take
 	asking.SetLimit(listsAtOnce)
 	for _, id := range ids {
 		asking.Go(func() error {
+			names := int64(min(l.view.NameCount(), namesAtOnce))
+			if call.ListRoutes && call.Digest == nil && l.room.Acquire(ctx, names) == nil { // Otherwise askOne gives up too.
+				defer l.room.Release(names)
+			}
 			answer, ok := l.askOne(ctx, id, call)
 			l.mu.Lock()
 			defer l.mu.Unlock()

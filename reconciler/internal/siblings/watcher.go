@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+	"golang.org/x/sync/semaphore"
 	"k8s.io/client-go/util/workqueue"
 
 	"github.com/slim-cp/slim-cp/fsm"
@@ -249,11 +250,12 @@ func (w *Watcher) Listed(nodeID string, sums *slimcppb.PeerSums) {
 // Run looks at the groups that are due until the context ends.
 func (w *Watcher) Run(ctx context.Context) {
 	var running sync.WaitGroup
+	room := semaphore.NewWeighted(namesAtOnce)
 	for range workers {
 		running.Go(func() {
 			for name, over := w.queue.Get(); !over; name, over = w.queue.Get() {
 				if g, last, ok := w.begin(name); ok {
-					w.end(g, (&look{Options: w.options, seed: w.seed, group: name}).run(ctx, last))
+					w.end(g, (&look{Options: w.options, seed: w.seed, room: room, group: name}).run(ctx, last))
 				}
 				w.queue.Done(name)
 			}

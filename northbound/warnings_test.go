@@ -141,8 +141,10 @@ func TestStatusWarnsBeforeNamesFillTheMemory(t *testing.T) {
 	f.register("a/1", gateway("a:1"))
 	f.announce("a/1", "u", "v", "w")
 	wantLines(t, f.convergence().GetWarnings())
+	before := f.metrics(t)
 	f.announce("a/1", "x")
 	wantLines(t, f.convergence().GetWarnings(), "the names take 80% of the replicas' memory for them: raise the memory limit of all replicas")
+	scrape.WantRise(t, "slimcp_state_names_memory_ratio", before, f.metrics(t))
 	if ratio := f.metrics(t).Series["slimcp_state_names_memory_ratio"]; ratio != 0.8 {
 		t.Errorf("the metric is %v", ratio)
 	}

@@ -252,7 +252,7 @@ tests:
 
   - interval: 1m
     input_series:
-      - {series: 'slimcp_state_names_memory_ratio{job="slim-cp", instance="cp-1"}', values: 0.79x9 0.9x20}
+      - {series: 'slimcp_state_names_memory_ratio{job="slim-cp", instance="cp-1"}', values: 0.79x9 0.9x20 0.45x5}
     alert_rule_test:
       - {alertname: SlimCPNamesFillMemory, eval_time: 14m}
       - alertname: SlimCPNamesFillMemory
@@ -263,6 +263,7 @@ tests:
               summary: The names are about to fill the memory of the replicas.
               description: "They take 90% of it. Beyond that, new names get no routes."
               runbook_url: https://github.com/slim-cp/slim-cp/blob/main/docs/troubleshooting.md#a-limit-is-reached
+      - {alertname: SlimCPNamesFillMemory, eval_time: 32m}
 
   # A schedule saves its first file only after five hours.
   - interval: 1m

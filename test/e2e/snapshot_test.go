@@ -88,6 +88,9 @@ func TestScheduledSnapshotsThatFail(t *testing.T) {
 	folder := writeConfig(t, "a file in the place of the directory")
 	r := process.Form(t, binaries, process.Member{Name: "cp-1", Section: "insecure: true, snapshots: {interval: 200ms, path: " + folder + "}"})[0]
 	before := metricsOf(t, r)
+	// The interval tells a schedule that has never saved a file from no schedule.
+	unscheduled := process.Form(t, binaries, process.Member{Name: "cp-1", Section: "insecure: true, snapshots: {interval: 0s}"})[0]
+	scrape.WantRise(t, "slimcp_snapshots_interval_seconds", metricsOf(t, unscheduled), before)
 	failing := metricsAfter(t, r, before, failures)
 	scrape.WantRise(t, "slimcp_snapshots_failures_total", before, failing)
 	if failing.Series[saved] != 0 {

@@ -185,10 +185,11 @@ man: build ## man pages in bin/man
 	bin/slim-cp manual --man bin/man
 	bin/slimctl manual --man bin/man
 
-docs: build ## docs/cli and the table of docs/config.md, from the code
+docs: build ## docs/cli and the tables of keys, methods and reasons, from the code
 	bin/slim-cp manual > docs/cli/slim-cp.md
 	bin/slimctl manual > docs/cli/slimctl.md
 	go test -vet=off ./config -run '^TestDocsAreCurrent$$' -update
+	go test -vet=off ./docs -run '^TestGenerated' -update
 
 proto: ## generated code from the wire schemas
 	scripts/proto.sh

@@ -22,7 +22,6 @@ func TestTablesAreComplete(t *testing.T) {
 			regexp.MustCompile(`(?m)^    (?:RenderedSegments (set_rendered_segments)|([A-Z]\w+) [a-z_]+) = \d+;`), "", 25,
 		},
 		{"file of the data directory", "cluster.md", "../cluster/internal/datadir/*.go", regexp.MustCompile(`(?m)^(?:const )?\t?\w*(?:File|Dir) += "([^"]+)"`), "`", 7},
-		{"reason", "operate.md", "../proto/slimcp/v1/cluster.proto", regexp.MustCompile(`(?m)^  REASON_(\w+) = [1-9]`), "`", 30},
 		{"check of /readyz", "troubleshooting.md", "../server/readiness.go", regexp.MustCompile(`(?m)^\t\{"([a-z-]+)", (?:true|false), func`), "`", 10},
 		{"reason for a refusal", "troubleshooting.md", "../southbound/metrics.go", regexp.MustCompile(`(?m)^\t\{"([a-z_]+)", `), "`", 9},
 		{"metadata key", "api.md", "../northbound/*.go", regexp.MustCompile(`\b[A-Z]\w*Key += "(slimcp-[a-z-]+)"`), "`", 5},

@@ -104,6 +104,7 @@ func TestDeployGuide(t *testing.T) {
 		south = append(south, g.addresses[name+".example.org:50052"])
 	}
 	g.script(t, "# form.sh")
+	g.script(t, "# topology.sh")
 	third := g.addresses["cp-3.example.org:50051"]
 	eventually(t, "failure tolerance of 1", func() bool {
 		status := succeed(t, "slim-cp", append([]string{"cluster", "status", "--server", third}, g.operator()...)...)

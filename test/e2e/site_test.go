@@ -64,6 +64,7 @@ cluster:
 		s.service(name, "start")
 	}
 	s.shell(workstation, g.block(t, "# form.sh"))
+	s.shell(workstation, g.block(t, "# topology.sh"))
 	return s
 }
 

@@ -28,7 +28,10 @@ const (
 // ControllerServiceClient is the client API for ControllerService service.
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
+//
+// ControllerService is upstream's API for nodes.
 type ControllerServiceClient interface {
+	// OpenControlChannel carries a node's registration, announcements and commands.
 	OpenControlChannel(ctx context.Context, opts ...grpc.CallOption) (grpc.BidiStreamingClient[ControlMessage, ControlMessage], error)
 }
 
@@ -56,7 +59,10 @@ type ControllerService_OpenControlChannelClient = grpc.BidiStreamingClient[Contr
 // ControllerServiceServer is the server API for ControllerService service.
 // All implementations must embed UnimplementedControllerServiceServer
 // for forward compatibility.
+//
+// ControllerService is upstream's API for nodes.
 type ControllerServiceServer interface {
+	// OpenControlChannel carries a node's registration, announcements and commands.
 	OpenControlChannel(grpc.BidiStreamingServer[ControlMessage, ControlMessage]) error
 	mustEmbedUnimplementedControllerServiceServer()
 }

@@ -44,25 +44,42 @@ const (
 //
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
-// ControlPlaneService carries both generations of the group methods: clients
+// ControlPlaneService is upstream's API for operators, which slimctl uses.
+// It carries both generations of the group methods: clients
 // from before the rename of group to domain call the Group names. Requests and
 // answers are the same on the wire.
 type ControlPlaneServiceClient interface {
+	// ListNodeRoutes asks a node for its routes.
 	ListNodeRoutes(ctx context.Context, in *Node, opts ...grpc.CallOption) (*v1.RouteListResponse, error)
+	// ListConnections asks a node for its connections.
 	ListConnections(ctx context.Context, in *Node, opts ...grpc.CallOption) (*v1.ConnectionListResponse, error)
+	// ListNodes lists the nodes.
 	ListNodes(ctx context.Context, in *NodeListRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[NodeEntry], error)
+	// ListRoutes lists the routes that nodes should hold.
 	ListRoutes(ctx context.Context, in *RouteListRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[RouteEntry], error)
+	// ListLinks lists the links.
 	ListLinks(ctx context.Context, in *LinkListRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[LinkEntry], error)
+	// ListSegments lists the segments of the topology.
 	ListSegments(ctx context.Context, in *SegmentListRequest, opts ...grpc.CallOption) (*SegmentListResponse, error)
+	// AddSegment adds a segment.
 	AddSegment(ctx context.Context, in *AddSegmentRequest, opts ...grpc.CallOption) (*AddSegmentResponse, error)
+	// RemoveSegment removes a segment.
 	RemoveSegment(ctx context.Context, in *RemoveSegmentRequest, opts ...grpc.CallOption) (*RemoveSegmentResponse, error)
+	// AddTopologyLink links two groups in a segment.
 	AddTopologyLink(ctx context.Context, in *AddTopologyLinkRequest, opts ...grpc.CallOption) (*AddTopologyLinkResponse, error)
+	// RemoveTopologyLink removes that link from the segment.
 	RemoveTopologyLink(ctx context.Context, in *RemoveTopologyLinkRequest, opts ...grpc.CallOption) (*RemoveTopologyLinkResponse, error)
+	// ListDomains lists the groups and their nodes.
 	ListDomains(ctx context.Context, in *ListDomainsRequest, opts ...grpc.CallOption) (*ListDomainsResponse, error)
+	// AddDomain sets a group's secret.
 	AddDomain(ctx context.Context, in *AddDomainRequest, opts ...grpc.CallOption) (*AddDomainResponse, error)
+	// RemoveDomain removes a group's secret and evicts its nodes.
 	RemoveDomain(ctx context.Context, in *RemoveDomainRequest, opts ...grpc.CallOption) (*RemoveDomainResponse, error)
+	// ListGroups is the older name of ListDomains.
 	ListGroups(ctx context.Context, in *ListDomainsRequest, opts ...grpc.CallOption) (*ListDomainsResponse, error)
+	// AddGroup is the older name of AddDomain.
 	AddGroup(ctx context.Context, in *AddDomainRequest, opts ...grpc.CallOption) (*AddDomainResponse, error)
+	// RemoveGroup is the older name of RemoveDomain.
 	RemoveGroup(ctx context.Context, in *RemoveDomainRequest, opts ...grpc.CallOption) (*RemoveDomainResponse, error)
 }
 
@@ -265,25 +282,42 @@ func (c *controlPlaneServiceClient) RemoveGroup(ctx context.Context, in *RemoveD
 // All implementations must embed UnimplementedControlPlaneServiceServer
 // for forward compatibility.
 //
-// ControlPlaneService carries both generations of the group methods: clients
+// ControlPlaneService is upstream's API for operators, which slimctl uses.
+// It carries both generations of the group methods: clients
 // from before the rename of group to domain call the Group names. Requests and
 // answers are the same on the wire.
 type ControlPlaneServiceServer interface {
+	// ListNodeRoutes asks a node for its routes.
 	ListNodeRoutes(context.Context, *Node) (*v1.RouteListResponse, error)
+	// ListConnections asks a node for its connections.
 	ListConnections(context.Context, *Node) (*v1.ConnectionListResponse, error)
+	// ListNodes lists the nodes.
 	ListNodes(*NodeListRequest, grpc.ServerStreamingServer[NodeEntry]) error
+	// ListRoutes lists the routes that nodes should hold.
 	ListRoutes(*RouteListRequest, grpc.ServerStreamingServer[RouteEntry]) error
+	// ListLinks lists the links.
 	ListLinks(*LinkListRequest, grpc.ServerStreamingServer[LinkEntry]) error
+	// ListSegments lists the segments of the topology.
 	ListSegments(context.Context, *SegmentListRequest) (*SegmentListResponse, error)
+	// AddSegment adds a segment.
 	AddSegment(context.Context, *AddSegmentRequest) (*AddSegmentResponse, error)
+	// RemoveSegment removes a segment.
 	RemoveSegment(context.Context, *RemoveSegmentRequest) (*RemoveSegmentResponse, error)
+	// AddTopologyLink links two groups in a segment.
 	AddTopologyLink(context.Context, *AddTopologyLinkRequest) (*AddTopologyLinkResponse, error)
+	// RemoveTopologyLink removes that link from the segment.
 	RemoveTopologyLink(context.Context, *RemoveTopologyLinkRequest) (*RemoveTopologyLinkResponse, error)
+	// ListDomains lists the groups and their nodes.
 	ListDomains(context.Context, *ListDomainsRequest) (*ListDomainsResponse, error)
+	// AddDomain sets a group's secret.
 	AddDomain(context.Context, *AddDomainRequest) (*AddDomainResponse, error)
+	// RemoveDomain removes a group's secret and evicts its nodes.
 	RemoveDomain(context.Context, *RemoveDomainRequest) (*RemoveDomainResponse, error)
+	// ListGroups is the older name of ListDomains.
 	ListGroups(context.Context, *ListDomainsRequest) (*ListDomainsResponse, error)
+	// AddGroup is the older name of AddDomain.
 	AddGroup(context.Context, *AddDomainRequest) (*AddDomainResponse, error)
+	// RemoveGroup is the older name of RemoveDomain.
 	RemoveGroup(context.Context, *RemoveDomainRequest) (*RemoveDomainResponse, error)
 	mustEmbedUnimplementedControlPlaneServiceServer()
 }

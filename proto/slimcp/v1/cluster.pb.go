@@ -31,7 +31,7 @@ const (
 	Reason_REASON_NODE_DISCONNECTED    Reason = 1  // a node has no stream, and may come back
 	Reason_REASON_NODE_SILENT          Reason = 2  // a node is connected but does not answer
 	Reason_REASON_NODE_LEAVING         Reason = 3  // a node deregistered or was evicted
-	Reason_REASON_NODE_GONE            Reason = 4  // a node was given up
+	Reason_REASON_NODE_GONE            Reason = 4  // a node has departed
 	Reason_REASON_DUPLICATE_NODE_ID    Reason = 5  // two processes use one node id
 	Reason_REASON_GROUP_DISCONNECTED   Reason = 6  // a group has no connected node
 	Reason_REASON_GROUP_SILENT         Reason = 7  // no connected node of a group answers
@@ -47,7 +47,7 @@ const (
 	Reason_REASON_LINK_FAILED          Reason = 17 // the last dial of a link failed
 	Reason_REASON_LINK_DISPUTED        Reason = 18 // two nodes claim the same end of a link
 	Reason_REASON_NAME_NOT_ANNOUNCED   Reason = 19 // nobody announces a name
-	Reason_REASON_NO_PATH              Reason = 20 // no path leads to a group that announces a name
+	Reason_REASON_NO_PATH              Reason = 20 // no path leads to a group that announces a name, or back from it
 	Reason_REASON_ROUTE_PENDING        Reason = 21 // a node has not confirmed a route
 	Reason_REASON_ROUTE_FAILED         Reason = 22 // a node refused a route
 	Reason_REASON_REMOVAL_PENDING      Reason = 23 // a node may still hold a deleted link or route
@@ -64,8 +64,8 @@ const (
 	Reason_REASON_NODE_HUNG            Reason = 34 // a node hangs in a dial that has no bound
 	Reason_REASON_NAME_REFUSED         Reason = 35 // a rule does not let a group announce a name
 	Reason_REASON_NAME_NOT_EXPORTED    Reason = 36 // a rule gives a group no route to a name
-	Reason_REASON_RULES_UNPROTECTED    Reason = 37 // there are rules for names, but a node names its own group
-	Reason_REASON_NODE_DRAINED         Reason = 38 // an operator keeps links away from a node
+	Reason_REASON_RULES_UNPROTECTED    Reason = 37 // there are rules for names, but nodes do not prove their group
+	Reason_REASON_NODE_DRAINED         Reason = 38 // a node is drained, or its links still move
 	Reason_REASON_LINK_UNSTABLE        Reason = 39 // a link is lost again and again while both its nodes are well
 	Reason_REASON_SIBLING_ROUTES       Reason = 45 // a node lacks routes to a sibling, or keeps some that lead nowhere
 	Reason_REASON_NODE_REFUSED         Reason = 60 // a replica has refused a node

@@ -31,6 +31,7 @@ const (
 // SidecarService is served on the northbound port.
 type SidecarServiceClient interface {
 	// Ping has two sidecars act as applications, and send messages through their nodes.
+	// Lost messages are a result, not an error. A node that cannot take part gives FAILED_PRECONDITION.
 	Ping(ctx context.Context, in *PingRequest, opts ...grpc.CallOption) (*PingResponse, error)
 }
 
@@ -59,6 +60,7 @@ func (c *sidecarServiceClient) Ping(ctx context.Context, in *PingRequest, opts .
 // SidecarService is served on the northbound port.
 type SidecarServiceServer interface {
 	// Ping has two sidecars act as applications, and send messages through their nodes.
+	// Lost messages are a result, not an error. A node that cannot take part gives FAILED_PRECONDITION.
 	Ping(context.Context, *PingRequest) (*PingResponse, error)
 	mustEmbedUnimplementedSidecarServiceServer()
 }

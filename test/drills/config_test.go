@@ -14,7 +14,7 @@ import (
 )
 
 // The ports are those of the files in deploy/, moved below the range that clients get.
-const southboundPort, clusterPort, adminPort, localPort, linkPort = 20052, 20053, 20054, 26357, 26358
+const southboundPort, clusterPort, adminPort, localPort, linkPort = 20052, 20053, 20054, 26357, 26359
 
 // object is a mapping of a YAML document.
 type object = map[string]any

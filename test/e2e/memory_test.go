@@ -57,7 +57,7 @@ func limitedTo(t *testing.T, mebibytes int) process.Binaries {
 	if version1 := regexp.MustCompile(`:memory:(.*)`).FindSubmatch(own); version1 != nil {
 		parent, file = "/sys/fs/cgroup/memory"+string(version1[1]), "memory.limit_in_bytes"
 	}
-	group, err := os.MkdirTemp(parent, "slim-cp-test-")
+	group, err := os.MkdirTemp(parent, "slim-cp-test-") //nolint:usetesting // The directory is a control group.
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -89,7 +89,7 @@ func TestRefusalsCostFewWrites(t *testing.T) {
 }
 
 func TestNodeThatFailsItsLoginIsALockoutWithoutAnID(t *testing.T) {
-	for heldBack, reason := range map[bool]error{false: errors.New("wrong password"), true: southbound.ErrAuthUnavailable} {
+	for heldBack, reason := range map[bool]error{false: errors.New("login refused: wrong password"), true: southbound.ErrAuthUnavailable} {
 		run(t, func(t *testing.T, r *rig) {
 			server, conns := grpc.NewServer(), bufconn.Listen(1<<16)
 			r.service.Register(server, func(context.Context) error { return reason })
@@ -99,6 +99,8 @@ func TestNodeThatFailsItsLoginIsALockoutWithoutAnID(t *testing.T) {
 			pass(time.Minute)
 			if all := r.lockouts(); len(all) != 1 || all[0].GetAddress() == "" || all[0].GetHeldBack() != heldBack || !strings.Contains(all[0].GetReason(), reason.Error()) {
 				t.Errorf("the lockouts are %v", all)
+			} else if strings.Count(all[0].GetReason(), "login refused") > 1 {
+				t.Errorf("the reason repeats itself: %s", all[0].GetReason())
 			}
 		})
 	}

@@ -299,7 +299,7 @@ func TestFullStateSetsARouteOnce(t *testing.T) {
 	})
 }
 
-// E6: in a full state {} keeps a live link and reports a dead one at once.
+// In a full state {} keeps a live link and reports a dead one at once.
 func TestFullStateReportsADeadLinkThatIsToBeKept(t *testing.T) {
 	inBubble(t, func(cp *stub, network *Network) {
 		t := cp.t

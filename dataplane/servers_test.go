@@ -77,7 +77,7 @@ func TestNodeRegistersWithEveryServer(t *testing.T) {
 	})
 }
 
-// E2 for each of the streams: the end of any of them costs the outgoing links,
+// The end of any of the streams costs the outgoing links,
 // and what happens meanwhile goes to those that are left.
 func TestOneOfTwoServersGoesAway(t *testing.T) {
 	inBubble(t, func(cp *stub, network *Network) {

@@ -33,8 +33,8 @@ type siblingWatch struct {
 	// cut are the pairs of siblings without a network.
 	cut map[[2]string]bool
 	// lossy are routes that agree with a sibling's table and lose messages all the same. One across a
-	// cut is kept under the node to which it leads. Others lead to a sibling without a stream, which
-	// goes on using a link that has been taken from it.
+	// cut is kept under the node to which it leads, and also under its own if that node has no stream.
+	// Others lead to a sibling without a stream, which goes on using a link that has been taken from it.
 	lossy map[wrongRoute]bool
 	// index and steps are those of the state and the model at the last sample.
 	index uint64
@@ -126,7 +126,7 @@ func (s *siblingWatch) sample(view *fsm.View, members []*member) {
 			s.now[wrongRoute{r.from, r.name, true}] = true
 		case (!known || !sibling.Connected()) && !slices.Contains(slices.Collect(view.NamesOf(r.to)), r.name):
 			s.unknowable[wrongRoute{r.from, r.name, true}] = true
-			if outdated[r] {
+			if outdated[r] || s.cut[[2]string{r.from, r.to}] {
 				s.lossy[wrongRoute{r.from, r.name, true}] = true
 			}
 		}

@@ -64,7 +64,7 @@ func (ch *channel) run() {
 			if errors.Is(err, ErrStart) {
 				close(ch.failedStart)
 			}
-			ch.linger()
+			ch.linger(errors.Is(err, ErrPanicked))
 			return
 		}
 		ch.closeSession()
@@ -179,9 +179,9 @@ func (ch *channel) handle(s *session, message *controllerpb.ControlMessage) erro
 // linger is what is left of a channel that was given up: it keeps an open stream,
 // goes on announcing on it and answers nothing. A dead control task does not even
 // see the stream's end.
-func (ch *channel) linger() {
+func (ch *channel) linger(panicked bool) {
 	s := ch.currentSession()
-	for s != nil && !ch.panicked() {
+	for s != nil && !panicked {
 		select {
 		case got := <-s.incoming:
 			if got.err != nil {
@@ -193,12 +193,6 @@ func (ch *channel) linger() {
 		}
 	}
 	<-ch.c.ctx.Done()
-}
-
-func (ch *channel) panicked() bool {
-	ch.c.mu.Lock()
-	defer ch.c.mu.Unlock()
-	return errors.Is(ch.failure, ErrPanicked)
 }
 
 func (ch *channel) setPhase(phase Phase, failure error) {

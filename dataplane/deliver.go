@@ -36,7 +36,12 @@ func (w *Network) Deliver(from string, name *dataplanepb.Name) (Delivery, error)
 	if d == nil || !d.running {
 		return Delivery{}, fmt.Errorf("%w: %q", ErrNodeDown, from)
 	}
-	return d.deliver(keyOf(name)), nil
+	var c courier
+	delivery := c.deliver(d, keyOf(name))
+	for _, id := range c.distant {
+		delete(delivery.Arrived, id)
+	}
+	return delivery, nil
 }
 
 // copyOfMessage is a message on its way: at a node, come in over a port (nil: an
@@ -45,16 +50,6 @@ type copyOfMessage struct {
 	at   *memoryDatapath
 	in   *port
 	hops int
-}
-
-// deliver is Deliver for a running datapath. mu is held.
-func (d *memoryDatapath) deliver(key nameKey) Delivery {
-	var c courier
-	delivery := c.deliver(d, key)
-	for _, id := range c.distant {
-		delete(delivery.Arrived, id)
-	}
-	return delivery
 }
 
 // Share returns which part of the messages from an application on the node arrive that are

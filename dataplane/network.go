@@ -362,13 +362,6 @@ func (d *memoryDatapath) sortedPorts() []*port {
 
 func comparePorts(a, b *port) int { return cmp.Compare(a.view.ID, b.view.ID) }
 
-// setRefusing makes the node's endpoints refuse connections from now on.
-func (d *memoryDatapath) setRefusing(refusing bool) {
-	d.network.mu.Lock()
-	defer d.network.mu.Unlock()
-	d.refusing = refusing
-}
-
 // Link is one live remote connection of a Network.
 type Link struct {
 	ID           string

@@ -326,7 +326,11 @@ func (n *Node) DropAcks(on bool) { n.dropAcks.Store(on) }
 func (n *Node) LoseClaims(on bool) { n.loseClaims.Store(on) }
 
 // RefuseConnections makes the node's endpoints refuse new links.
-func (n *Node) RefuseConnections(on bool) { n.datapath.setRefusing(on) }
+func (n *Node) RefuseConnections(on bool) {
+	n.datapath.network.mu.Lock()
+	defer n.datapath.network.mu.Unlock()
+	n.datapath.refusing = on
+}
 
 // gate is a switch that goroutines can wait for.
 type gate struct {

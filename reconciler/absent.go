@@ -13,6 +13,18 @@ import (
 // absentPause is how long changes of names gather before an absent gateway is looked at.
 const absentPause = time.Second
 
+// markAway ends the time in which the instances of an absent node count as the nearest (protocol
+// N11). The node may be dead or only cut off, so it keeps its names and its links.
+func (l *leadership) markAway(node *fsm.Node, absence absence) {
+	view := l.view()
+	grace := milliseconds(view.Fleet().GetGraces().GetDepartureMs())
+	if view.ActiveSchema() < fsm.WitnessSchema || node.LastSession.Away || !l.isDue(node.ID, l.dueAt(absence, grace)) {
+		return
+	}
+	away := &slimcppb.MarkAway{NodeId: node.ID, LastSession: node.LastSession.Name.Proto()}
+	l.proposeWithRetry(&slimcppb.Command{Schema: fsm.WitnessSchema, Payload: &slimcppb.Command_MarkAway{MarkAway: away}}, timerKey(timerNode, node.ID))
+}
+
 // avoidAbsent leads the names of other groups around a node that has been away for the
 // failover grace (protocol N4). If only its replica was lost, its links may still work, so
 // only those are avoided that are known to be down.
@@ -147,15 +159,9 @@ func (l *leadership) awayForFailover(node *fsm.Node, absence absence) bool {
 	// A detour takes nothing from a node that returns. So the hold of protocol D3 is only for
 	// nodes that may all be away for the same reason.
 	if absence.replicaLost || absence.inherited {
-		l.mu.Lock()
 		due = l.dueAt(absence, grace)
-		l.mu.Unlock()
 	}
-	wait := time.Until(due)
-	if wait > 0 {
-		l.timers.AddAfter(timerKey(timerNode, node.ID), wait)
-	}
-	return wait <= 0
+	return l.isDue(node.ID, due)
 }
 
 // seenByPeer reports whether a link of a node is known to be down, and whether it is known to work.

@@ -69,15 +69,12 @@ func servedLocally(entry *controllerpb.RouteEntry) bool {
 }
 
 func announcerOf(view *fsm.View, nodeID string, name fsm.Name) (fsm.Announcer, bool) {
-	record, ok := view.NameRecord(name)
-	if !ok {
-		return fsm.Announcer{}, false
+	if record, ok := view.NameRecord(name); ok {
+		if at := slices.IndexFunc(record.Announcers, func(a fsm.Announcer) bool { return a.NodeID == nodeID }); at >= 0 {
+			return record.Announcers[at], true
+		}
 	}
-	at := slices.IndexFunc(record.Announcers, func(a fsm.Announcer) bool { return a.NodeID == nodeID })
-	if at < 0 {
-		return fsm.Announcer{}, false
-	}
-	return record.Announcers[at], true
+	return fsm.Announcer{}, false
 }
 
 func doubted(view *fsm.View, nodeID string, name fsm.Name) bool {

@@ -71,8 +71,10 @@ func (l *leadership) holdDepartures() {
 	l.heldUntil = time.Now().Add(l.DepartureHold)
 }
 
-// dueAt is when an absence has lasted for its grace. l.mu is held.
+// dueAt is when an absence has lasted for its grace.
 func (l *leadership) dueAt(absence absence, grace time.Duration) time.Time {
+	l.mu.Lock()
+	defer l.mu.Unlock()
 	since := absence.since
 	if since.Before(l.heldUntil) && !absence.leaving {
 		since = l.heldUntil
@@ -81,6 +83,15 @@ func (l *leadership) dueAt(absence absence, grace time.Duration) time.Time {
 		grace = max(grace, min(returned.Sub(since)+returnGap, returnLimit))
 	}
 	return since.Add(grace)
+}
+
+// isDue reports whether a time has come. If not, it has the node looked at then.
+func (l *leadership) isDue(nodeID string, due time.Time) bool {
+	wait := time.Until(due)
+	if wait > 0 {
+		l.timers.AddAfter(timerKey(timerNode, nodeID), wait)
+	}
+	return wait <= 0
 }
 
 func milliseconds(count uint64) time.Duration { return time.Duration(count) * time.Millisecond }
@@ -101,30 +112,18 @@ func (l *leadership) checkNode(id string) {
 		return
 	}
 	grace, moves := l.fateOf(node, absence)
-	l.mu.Lock()
-	due := l.dueAt(absence, grace)
-	l.mu.Unlock()
-	if wait := time.Until(due); wait > 0 {
-		l.timers.AddAfter(timerKey(timerNode, id), wait)
-		if absent {
-			l.avoidAbsent(node, absence)
-			l.markAway(node, absence)
-			l.moveFromAbsent(node, absence, moves)
-		}
-		return
+	switch due := l.isDue(id, l.dueAt(absence, grace)); {
+	case due && absent:
+		l.Logger.Info("node departs", "node", id, "session", node.LastSession.Name, "reason", node.LastSession.Reason)
+		depart := &slimcppb.DepartNode{NodeId: id, LastSession: node.LastSession.Name.Proto()}
+		l.proposeWithRetry(&slimcppb.Command{Payload: &slimcppb.Command_DepartNode{DepartNode: depart}}, timerKey(timerNode, id))
+	case due:
+		l.proposeWithRetry(&slimcppb.Command{Payload: &slimcppb.Command_NodeLeft{NodeLeft: &slimcppb.NodeLeft{NodeId: id}}}, timerKey(timerNode, id))
+	case absent:
+		l.avoidAbsent(node, absence)
+		l.markAway(node, absence)
+		l.moveFromAbsent(node, absence, moves)
 	}
-	if absent {
-		l.depart(node)
-		return
-	}
-	l.proposeWithRetry(&slimcppb.Command{Payload: &slimcppb.Command_NodeLeft{NodeLeft: &slimcppb.NodeLeft{NodeId: id}}}, timerKey(timerNode, id))
-}
-
-func (l *leadership) depart(node *fsm.Node) {
-	l.Logger.Info("node departs", "node", node.ID, "session", node.LastSession.Name, "reason", node.LastSession.Reason)
-	l.proposeWithRetry(&slimcppb.Command{Payload: &slimcppb.Command_DepartNode{DepartNode: &slimcppb.DepartNode{
-		NodeId: node.ID, LastSession: node.LastSession.Name.Proto(),
-	}}}, timerKey(timerNode, node.ID))
 }
 
 // absence is the time that a node has been without a session, by this leader's

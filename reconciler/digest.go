@@ -12,7 +12,7 @@ import (
 // C15), nil if there is nothing to compare it with. Each has a new seed, so that two lists
 // do not collide twice.
 func (m *mirror) digestRequest() *slimcppb.DigestRequest {
-	if m.mismatched || !m.routed() {
+	if m.mismatched || m.routeCount() == 0 {
 		return nil
 	}
 	request := &slimcppb.DigestRequest{Seed: rand.Uint64()}

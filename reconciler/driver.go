@@ -242,6 +242,12 @@ func (d *driver) wantLists() {
 // held.
 func (d *driver) needLists() { d.reading = readBothFirst }
 
+// relist is needLists for a driver that nothing else would wake. d.mu is held.
+func (d *driver) relist() {
+	d.needLists()
+	d.l.links.Add(d.id)
+}
+
 // reconcile does the next thing for the node, if the slot is free. It never blocks.
 func (d *driver) reconcile(what workKind) {
 	view := d.l.view()
@@ -381,6 +387,10 @@ func (d *driver) release() {
 		d.linksNoted = false
 		d.l.links.Add(d.id)
 	}
+	d.queueNotedRoutes()
+}
+
+func (d *driver) queueNotedRoutes() {
 	if d.routesNoted {
 		d.routesNoted = false
 		d.l.routes.Add(d.id)

@@ -2,6 +2,7 @@ package reconciler
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/slim-cp/slim-cp/fsm"
@@ -62,21 +63,9 @@ func (l *leadership) followAll(view *fsm.View) map[string]struct{} {
 	for node := range view.Nodes() {
 		l.followNode(node.ID, view)
 	}
-	l.mu.Lock()
-	var gone []string
-	for id := range l.drivers {
-		if _, ok := view.Node(id); !ok {
-			gone = append(gone, id)
-		}
+	for _, d := range l.driversWhere(func(d *driver) bool { _, known := view.Node(d.id); return !known }) {
+		l.followNode(d.id, view)
 	}
-	l.mu.Unlock()
-	for _, id := range gone {
-		l.followNode(id, view)
-	}
-	return l.markAll(view)
-}
-
-func (l *leadership) markAll(view *fsm.View) map[string]struct{} {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	marked := make(map[string]struct{}, len(l.drivers))
@@ -188,13 +177,10 @@ func (l *leadership) wake(changes fsm.Changes, view *fsm.View) {
 		}
 	}
 	for _, id := range changes.Resync {
-		if d, ok := l.driver(id); ok {
-			d.wantLists()
-		}
+		l.wantLists(id)
 	}
 	for _, id := range changes.Doubts {
-		if d, ok := l.driver(id); ok {
-			d.wantLists()
+		if l.wantLists(id) {
 			l.timers.AddAfter(timerKey(timerDoubts, id), doubtInterval)
 		}
 	}
@@ -244,30 +230,20 @@ func (l *leadership) wakeNodes(changes fsm.Changes, view *fsm.View) {
 // listSource asks for the lists of a link's source: they are the truth about
 // its other end (protocol L2).
 func (l *leadership) listSource(link *fsm.Link) {
-	if d, ok := l.driver(link.SourceNode); ok {
-		d.wantLists()
-	} else {
+	if !l.wantLists(link.SourceNode) {
 		l.timers.Add(timerKey(timerNode, link.SourceNode)) // the other end's word has to do
 	}
 }
 
 // ends returns the nodes that hold or held an end of a changed link.
-func ends(change fsm.LinkChange, view *fsm.View) []string {
-	var ids []string
-	add := func(link *fsm.Link) {
-		for _, id := range []string{link.SourceNode, link.DestNode} {
-			if id != "" {
-				ids = append(ids, id)
-			}
+func ends(change fsm.LinkChange, view *fsm.View) (ids []string) {
+	after, _ := view.Link(change.LinkID)
+	for _, link := range []*fsm.Link{change.Before, after} {
+		if link != nil {
+			ids = append(ids, link.SourceNode, link.DestNode)
 		}
 	}
-	if change.Before != nil {
-		add(change.Before)
-	}
-	if link, ok := view.Link(change.LinkID); ok {
-		add(link)
-	}
-	return ids
+	return slices.DeleteFunc(ids, func(id string) bool { return id == "" })
 }
 
 // maxCachedForwarders bounds a forwarderCache, in node ids and group names.

@@ -76,8 +76,7 @@ func (l *leadership) askSibling(node *fsm.Node, absence absence, linkLost bool) 
 	if !ok || !linkLost && sibling.created.After(absence.since) && time.Since(sibling.created) < settle {
 		next = time.Now().Add(siblingPause)
 	}
-	if wait := time.Until(next); wait > 0 {
-		l.timers.AddAfter(key, wait)
+	if !l.isDue(node.ID, next) {
 		return
 	}
 	l.noteHearing(node, func(said *hearing) { said.asked, said.turn = time.Now(), said.turn+1 })

@@ -50,13 +50,13 @@ func (d *driver) reconcileLinks(view *fsm.View) {
 	}
 	// Only in an increment can a dial be bounded, so what fits into one goes first
 	// and what needs credentials follows alone.
-	var secure []*fsm.Link
-	plan.creates, secure = splitLinks(plan.creates)
+	dials := plan.creates
+	plan.creates = slices.DeleteFunc(slices.Clone(dials), (*fsm.Link).NeedsCredentials)
 	switch {
 	case len(plan.deletes)+len(plan.creates) > 0:
 		d.sendLinks(view, plan)
-	case len(secure) > 0:
-		d.dialUnbounded(view, secure[0])
+	case len(dials) > 0:
+		d.dialUnbounded(view, dials[0])
 	case len(plan.gone)+len(d.newlyTested(view)) > 0:
 		d.linksReconciled(nil, plan.gone)
 	case plan.untested != nil:
@@ -144,8 +144,7 @@ func (d *driver) dialDue(view *fsm.View, link *fsm.Link, a *agenda) bool {
 // dial of a full state cannot be bounded: to an address at which nobody listens any
 // more it would hold up its node for ever.
 func endpointConnected(view *fsm.View, link *fsm.Link) bool {
-	node, ok := view.Node(link.EndpointNode)
-	return ok && node.Connected()
+	return hasSession(view, link.EndpointNode)
 }
 
 // replaceWithoutEndpoint makes a link anew whose endpoint's node is gone for good, and
@@ -181,11 +180,7 @@ const reachPause = time.Second
 // reached a moment ago. If not, nobody would notice the node's end, and a dial of a
 // full state to it cannot be bounded (protocol C7).
 func (l *leadership) nodeReached(view *fsm.View, nodeID string) bool {
-	node, ok := view.Node(nodeID)
-	if !ok {
-		return false
-	}
-	session, ok := node.CommandSession()
+	session, ok := commandSession(view, nodeID)
 	return ok && l.Nodes.Reached(session.Name.ReplicaID)
 }
 
@@ -208,32 +203,13 @@ func (d *driver) keeps(view *fsm.View, id string) bool {
 func (d *driver) superfluous(view *fsm.View, a *agenda) []string {
 	var ids []string
 	for id, held := range d.mirror.links {
-		if !held.outgoing {
-			continue // the accepting end cannot end a connection (protocol C12)
+		// The accepting end cannot end a connection (protocol C12).
+		if held.outgoing && !d.keeps(view, id) && !a.after(time.Until(d.retries[id].due)) {
+			ids = append(ids, id)
 		}
-		if d.keeps(view, id) {
-			continue
-		}
-		if a.after(time.Until(d.retries[id].due)) {
-			continue
-		}
-		ids = append(ids, id)
 	}
 	slices.Sort(ids)
 	return ids
-}
-
-// splitLinks tells links that can be dialled by an increment from those that
-// need a full state.
-func splitLinks(links []*fsm.Link) (plain, secure []*fsm.Link) {
-	for _, link := range links {
-		if link.NeedsCredentials() {
-			secure = append(secure, link)
-		} else {
-			plain = append(plain, link)
-		}
-	}
-	return plain, secure
 }
 
 func (d *driver) sendLinks(view *fsm.View, plan linkPlan) {
@@ -326,10 +302,8 @@ func (d *driver) linksReconciled(acks []*slimcppb.LinkAck, gone []string) {
 		Wait: d.batch.reportedWait(view).Proto(),
 	}
 	if len(d.failures) > 0 { // finding the forwarding links costs a hub all its links
-		command.Failures = d.currentFailures(view, view.ForwardingLinks(d.id))
-	}
-	if len(command.Failures) > fsm.MaxFailures {
-		command.Failures = command.Failures[:fsm.MaxFailures]
+		failed := d.currentFailures(view, view.ForwardingLinks(d.id))
+		command.Failures = failed[:min(len(failed), fsm.MaxFailures)]
 	}
 	d.propose(&slimcppb.Command{Payload: &slimcppb.Command_NodeReconciled{NodeReconciled: command}})
 }
@@ -371,7 +345,7 @@ func (d *driver) connectionMissing(sent *fsm.View, linkID string) {
 		delete(d.missing, linkID)
 		return
 	}
-	if ok && !d.l.hasSession(link.SourceNode) {
+	if ok && !hasSession(view, link.SourceNode) {
 		// The ends do not disagree. The source comes back, or who takes over from
 		// it dials the same link.
 		d.holdRoutes(linkID, time.Second, dialled)
@@ -409,11 +383,7 @@ func sourceSession(view *fsm.View, linkID string) fsm.SessionName {
 	if !ok {
 		return fsm.SessionName{}
 	}
-	source, ok := view.Node(link.SourceNode)
-	if !ok {
-		return fsm.SessionName{}
-	}
-	session, _ := source.CommandSession()
+	session, _ := commandSession(view, link.SourceNode)
 	return session.Name
 }
 
@@ -436,7 +406,15 @@ func (d *driver) holdRoutes(linkID string, delay time.Duration, dialled fsm.Sess
 	d.needLists()
 }
 
-func (l *leadership) hasSession(nodeID string) bool {
-	node, ok := l.view().Node(nodeID)
-	return ok && node.Connected()
+func hasSession(view *fsm.View, nodeID string) bool {
+	_, ok := commandSession(view, nodeID)
+	return ok
+}
+
+// commandSession returns the newest session of a node, if the view knows the node and it has one.
+func commandSession(view *fsm.View, nodeID string) (fsm.Session, bool) {
+	if node, ok := view.Node(nodeID); ok {
+		return node.CommandSession()
+	}
+	return fsm.Session{}, false
 }

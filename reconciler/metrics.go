@@ -101,7 +101,7 @@ func (r *Reconciler) Collectors() []prometheus.Collector {
 	c := r.counters
 	read := func(value func(*leadership) int) func() int {
 		return func() int {
-			if l, err := r.leading(); err == nil {
+			if l := r.leader.Load(); l != nil {
 				return value(l)
 			}
 			return 0

@@ -182,7 +182,28 @@ type knowledge struct {
 // read returns the links in the node's own lists.
 func (m *mirror) read(connections []*controllerpb.ConnectionEntry, routes []*controllerpb.RouteEntry, known knowledge) map[string]*heldLink {
 	fresh := m.loadConnections(connections, known)
-	m.loadRoutes(fresh, routes, known)
+	for _, entry := range routes {
+		name, err := fsm.ParseName(entry.GetName())
+		if err != nil {
+			continue
+		}
+		key := known.key(name)
+		for _, over := range entry.GetConnections() {
+			held, ok := fresh[over.GetLinkId()]
+			if !ok || held.number != over.GetId() && !held.duplicate {
+				continue
+			}
+			var route heldRoute
+			if before, ok := m.links[over.GetLinkId()]; ok {
+				route = before.routes[key]
+			}
+			if !m.listed {
+				route.found = true
+				route.doubtful = route.doubtful || !held.outgoing && known.forgotten(over.GetLinkId(), name)
+			}
+			held.routes[key] = route
+		}
+	}
 	return fresh
 }
 
@@ -222,9 +243,6 @@ func (m *mirror) differs(connections []*controllerpb.ConnectionEntry, known know
 	return false
 }
 
-// routed reports whether the node holds any route.
-func (m *mirror) routed() bool { return m.routeCount() > 0 }
-
 func (m *mirror) routeCount() (count int) {
 	for _, held := range m.links {
 		count += len(held.routes)
@@ -254,29 +272,4 @@ func (m *mirror) loadConnections(connections []*controllerpb.ConnectionEntry, kn
 		}
 	}
 	return fresh
-}
-
-func (m *mirror) loadRoutes(fresh map[string]*heldLink, routes []*controllerpb.RouteEntry, known knowledge) {
-	for _, entry := range routes {
-		name, err := fsm.ParseName(entry.GetName())
-		if err != nil {
-			continue
-		}
-		key := known.key(name)
-		for _, over := range entry.GetConnections() {
-			held, ok := fresh[over.GetLinkId()]
-			if !ok || held.number != over.GetId() && !held.duplicate {
-				continue
-			}
-			var route heldRoute
-			if before, ok := m.links[over.GetLinkId()]; ok {
-				route = before.routes[key]
-			}
-			if !m.listed {
-				route.found = true
-				route.doubtful = route.doubtful || !held.outgoing && known.forgotten(over.GetLinkId(), name)
-			}
-			held.routes[key] = route
-		}
-	}
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/sleep"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -58,19 +59,14 @@ func (o *outbox) send(proposal outgoing) {
 func (o *outbox) run(ctx context.Context) {
 	var underWay sync.WaitGroup
 	defer underWay.Wait()
-	window := time.NewTimer(outboxWindow)
-	defer window.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-o.ready:
 		}
-		window.Reset(outboxWindow)
-		select {
-		case <-ctx.Done():
+		if !sleep.For(ctx, outboxWindow) {
 			return
-		case <-window.C:
 		}
 		o.mu.Lock()
 		gathered := o.waiting
@@ -82,19 +78,13 @@ func (o *outbox) run(ctx context.Context) {
 				return
 			case o.slots <- struct{}{}:
 			}
+			// The replica puts proposals that wait at the same time into one entry.
 			underWay.Go(func() {
 				defer func() { <-o.slots }()
-				o.propose(ctx, proposal)
+				if result, err := o.l.propose(ctx, proposal.command); proposal.done != nil {
+					proposal.done(result, err)
+				}
 			})
 		}
-	}
-}
-
-// propose is made in parallel with others: the replica puts proposals that wait
-// at the same time into one entry.
-func (o *outbox) propose(ctx context.Context, proposal outgoing) {
-	result, err := o.l.propose(ctx, proposal.command)
-	if proposal.done != nil {
-		proposal.done(result, err)
 	}
 }

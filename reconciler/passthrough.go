@@ -54,13 +54,9 @@ func (r *Reconciler) ListRoutes(ctx context.Context, nodeID string) ([]*controll
 }
 
 func (r *Reconciler) list(ctx context.Context, nodeID string, connections bool) (southbound.Answer, error) {
-	l, err := r.leading()
+	d, err := r.driverOf(nodeID)
 	if err != nil {
 		return southbound.Answer{}, err
-	}
-	d, ok := l.driver(nodeID)
-	if !ok {
-		return southbound.Answer{}, ErrNotConnected
 	}
 	ctx, cancel := context.WithTimeout(ctx, passThroughTimeout)
 	defer cancel()

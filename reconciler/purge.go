@@ -3,10 +3,12 @@ package reconciler
 import (
 	"context"
 	"iter"
+	"maps"
 	"slices"
 	"time"
 
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/sleep"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -36,12 +38,8 @@ func (l *leadership) purge(ctx context.Context) {
 	seen := map[tombstoneID]time.Time{}
 	for {
 		retention := milliseconds(l.view().Fleet().GetGraces().GetTombstoneMs())
-		timer := time.NewTimer(min(max(retention/4, 100*time.Millisecond), purgePeriod))
-		select {
-		case <-ctx.Done():
-			timer.Stop()
+		if !sleep.For(ctx, min(max(retention/4, 100*time.Millisecond), purgePeriod)) {
 			return
-		case <-timer.C:
 		}
 		l.expire(ctx)
 		for l.purgeSome(ctx, seen, retention) { // until less than a full command is left
@@ -69,9 +67,9 @@ func (l *leadership) purgeSome(ctx context.Context, seen map[tombstoneID]time.Ti
 func (l *leadership) purgeable(view *fsm.View, seen map[tombstoneID]time.Time, retention time.Duration) *slimcppb.PurgeTombstones {
 	command := &slimcppb.PurgeTombstones{}
 	now := time.Now()
-	present := map[tombstoneID]struct{}{}
+	present := map[tombstoneID]bool{}
 	age := func(id tombstoneID) time.Duration {
-		present[id] = struct{}{}
+		present[id] = true
 		if _, ok := seen[id]; !ok {
 			seen[id] = now
 		}
@@ -101,11 +99,7 @@ func (l *leadership) purgeable(view *fsm.View, seen map[tombstoneID]time.Time, r
 			command.LinkIds = append(command.LinkIds, link.ID)
 		}
 	}
-	for id := range seen {
-		if _, ok := present[id]; !ok {
-			delete(seen, id)
-		}
-	}
+	maps.DeleteFunc(seen, func(id tombstoneID, _ time.Time) bool { return !present[id] })
 	return command
 }
 

@@ -1,6 +1,7 @@
 package reconciler
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"hash/maphash"
@@ -88,9 +89,7 @@ type Reconciler struct {
 	options     Options
 	counters    *counters
 	generations generations
-
-	mu     sync.Mutex
-	leader *leadership // nil while this replica does not lead
+	leader      atomic.Pointer[leadership] // nil while this replica does not lead
 }
 
 // New returns a reconciler that does nothing until Run.
@@ -121,24 +120,21 @@ func (r *Reconciler) Run(ctx context.Context, term uint64) {
 	if l.generations = &r.generations; l.generations.restored(l.view()) {
 		l.deletions.begin(r.options.DepartureHold)
 	}
-	r.mu.Lock()
-	r.leader = l
-	r.mu.Unlock()
-	defer func() {
-		r.mu.Lock()
-		r.leader = nil
-		r.mu.Unlock()
-	}()
+	r.leader.Store(l)
+	defer r.leader.Store(nil)
 	l.run(ctx)
 }
 
-func (r *Reconciler) leading() (*leadership, error) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.leader == nil {
+// driverOf returns the driver of a node, if this replica leads and the node is connected.
+func (r *Reconciler) driverOf(nodeID string) (*driver, error) {
+	l := r.leader.Load()
+	if l == nil {
 		return nil, ErrNotLeading
 	}
-	return r.leader, nil
+	if d, ok := l.driver(nodeID); ok {
+		return d, nil
+	}
+	return nil, ErrNotConnected
 }
 
 // queue is a work queue keyed by node id: each id at most once, never with two
@@ -263,11 +259,7 @@ func (l *leadership) run(ctx context.Context) {
 	defer l.Nodes.Observe(&southbound.Hooks{
 		Ready: l.sessionReady,
 		// A node drops announcements when it has many at once (protocol N8).
-		Burst: func(nodeID string, _ fsm.SessionName) {
-			if d, ok := l.driver(nodeID); ok {
-				d.wantLists()
-			}
-		},
+		Burst:    func(nodeID string, _ fsm.SessionName) { l.wantLists(nodeID) },
 		Attached: func(string) { l.holdDepartures() },
 	})()
 	var group sync.WaitGroup
@@ -324,6 +316,18 @@ func (l *leadership) driver(id string) (*driver, bool) {
 	return d, ok
 }
 
+// driversWhere returns the drivers that are chosen. chosen runs with l.mu held.
+func (l *leadership) driversWhere(chosen func(*driver) bool) (drivers []*driver) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, d := range l.drivers {
+		if chosen(d) {
+			drivers = append(drivers, d)
+		}
+	}
+	return drivers
+}
+
 func (l *leadership) stopDrivers() {
 	l.mu.Lock()
 	drivers := l.drivers
@@ -348,6 +352,15 @@ func (l *leadership) reconcile(id string, what workKind) {
 	}
 }
 
+// wantLists has the lists of a node read, and reports whether it has a driver to do that.
+func (l *leadership) wantLists(id string) bool {
+	d, ok := l.driver(id)
+	if ok {
+		d.wantLists()
+	}
+	return ok
+}
+
 // enqueue asks both queues to look at a node.
 func (l *leadership) enqueue(id string) {
 	l.links.Add(id)
@@ -362,8 +375,5 @@ func (l *leadership) propose(ctx context.Context, command *slimcppb.Command) (fs
 		command.Generation = l.Store.View().Generation()
 	}
 	result, err := l.Proposer.ProposeAsLeader(ctx, l.term, command)
-	if err != nil {
-		return result, err
-	}
-	return result, result.Err
+	return result, cmp.Or(err, result.Err)
 }

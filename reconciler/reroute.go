@@ -110,15 +110,7 @@ func firstUntried(link *fsm.Link, dialling, dialled []*fsm.Node) (string, string
 // list names as the source of a connection which no link has any more. Only its
 // source can end a connection (protocol L4).
 func (l *leadership) dropOrphanLinks(peer string) {
-	l.mu.Lock()
-	var sources []*driver
-	for id, d := range l.drivers {
-		if strings.HasSuffix(id, "/"+peer) {
-			sources = append(sources, d)
-		}
-	}
-	l.mu.Unlock()
-	for _, d := range sources {
+	for _, d := range l.driversWhere(func(d *driver) bool { return strings.HasSuffix(d.id, "/"+peer) }) {
 		d.wantLists()
 	}
 }

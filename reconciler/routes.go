@@ -54,9 +54,8 @@ func (d *driver) reconcileRoutes(view *fsm.View, node *fsm.Node) {
 }
 
 func (d *driver) listBeforeRoutes() {
-	d.needLists()
 	d.routesNoted = true
-	d.l.links.Add(d.id)
+	d.relist()
 }
 
 // staleMirror reports whether a link over which the node holds routes was made again
@@ -136,15 +135,7 @@ func (d *driver) lacks(link *fsm.Link, name fsm.NameKey) bool {
 // wanted reports whether the node should hold a route, whatever the state of its
 // link.
 func wanted(forwarding fsm.ForwardingLinks, linkID string, name markedName) bool {
-	if name.record == nil {
-		return false
-	}
-	for _, link := range forwarding.Links(name.record) {
-		if link.ID == linkID {
-			return true
-		}
-	}
-	return false
+	return name.record != nil && slices.ContainsFunc(forwarding.Links(name.record), func(link *fsm.Link) bool { return link.ID == linkID })
 }
 
 // sendStep sends the deletions and the sets of a step, as two commands with no wait between
@@ -342,11 +333,8 @@ func (d *driver) confirm(view *fsm.View, node *fsm.Node, forwarding fsm.Forwardi
 		index, failed = 0, failed[:fsm.MaxFailures] // too many to tell one by one
 	}
 	stale, wait := d.staleLinks(view), d.batch.reportedWait(view)
-	if (index == 0 || !relevant) && sameFailures(node.Failures, failed) && slices.Equal(node.StaleLinks, stale) && node.Wait == wait {
-		if d.routesNoted {
-			d.routesNoted = false
-			d.l.routes.Add(d.id)
-		}
+	if (index == 0 || !relevant) && slices.EqualFunc(node.Failures, failed, sameFailure) && slices.Equal(node.StaleLinks, stale) && node.Wait == wait {
+		d.queueNotedRoutes()
 		return // a write that changes nothing would only wake others
 	}
 	d.propose(&slimcppb.Command{Payload: &slimcppb.Command_NodeReconciled{NodeReconciled: &slimcppb.NodeReconciled{
@@ -377,17 +365,8 @@ func (d *driver) currentFailures(view *fsm.View, forwarding fsm.ForwardingLinks)
 	return failed
 }
 
-func sameFailures(known []fsm.RouteFailure, failed []*slimcppb.RouteFailure) bool {
-	if len(known) != len(failed) {
-		return false
-	}
-	for i, failure := range failed {
-		if known[i].LinkID != failure.GetLinkId() || known[i].Revision != failure.GetRevision() ||
-			known[i].Error != failure.GetError() {
-			return false
-		}
-	}
-	return true
+func sameFailure(known fsm.RouteFailure, failed *slimcppb.RouteFailure) bool {
+	return known.LinkID == failed.GetLinkId() && known.Revision == failed.GetRevision() && known.Error == failed.GetError()
 }
 
 // retryFailures tries refused routes again after a back-off, until the attempts

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/sleep"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/segmenttemplate"
 )
@@ -42,9 +43,7 @@ func (l *leadership) renderSegments(ctx context.Context) {
 			if retry {
 				wait = renderRetryInterval
 			}
-			select {
-			case <-time.After(wait):
-			case <-ctx.Done():
+			if !sleep.For(ctx, wait) {
 				return
 			}
 			if view = l.Store.View(); !retry && !view.TemplateOutdated() {

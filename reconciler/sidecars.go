@@ -14,17 +14,13 @@ import (
 // sidecar. It blocks until the context ends at most. The node never sees the note, so the call does
 // not wait for the node's driver.
 func (r *Reconciler) AskSidecar(ctx context.Context, nodeID string, question *slimcppb.SidecarNote) (*slimcppb.SidecarNote, error) {
-	l, err := r.leading()
+	d, err := r.driverOf(nodeID)
 	if err != nil {
 		return nil, err
 	}
-	d, ok := l.driver(nodeID)
-	if !ok {
-		return nil, ErrNotConnected
-	}
 	answers := make(chan southbound.Answer, 1)
-	call := southbound.Call{NodeID: nodeID, Session: d.session.Name, Term: l.term, Command: note.Attach(&controllerpb.ConfigurationCommand{}, question)}
-	l.Nodes.Call(call, func(answer southbound.Answer) { answers <- answer })
+	call := southbound.Call{NodeID: nodeID, Session: d.session.Name, Term: d.l.term, Command: note.Attach(&controllerpb.ConfigurationCommand{}, question)}
+	d.l.Nodes.Call(call, func(answer southbound.Answer) { answers <- answer })
 	select {
 	case answer := <-answers:
 		return note.Of(answer.Ack), answer.Err

@@ -3,6 +3,8 @@ package reconciler
 import (
 	"context"
 	"time"
+
+	"github.com/slim-cp/slim-cp/internal/sleep"
 )
 
 const (
@@ -26,29 +28,13 @@ func (l *leadership) sweep(ctx context.Context) {
 	if l.ReconcilePeriod <= 0 {
 		return
 	}
-	ticker := time.NewTicker(max(l.ReconcilePeriod/sweepSlices, time.Millisecond))
-	defer ticker.Stop()
-	for step := 1 - sweepSlices; ; step++ { // a negative step matches no slice
-		select {
-		case <-ctx.Done():
-			return
-		case <-ticker.C:
-		}
-		for _, d := range l.driversOf(step % sweepSlices) {
+	step := -sweepSlices // A negative step matches no slice.
+	sleep.Every(ctx, max(l.ReconcilePeriod/sweepSlices, time.Millisecond), func() {
+		step++
+		for _, d := range l.driversWhere(func(d *driver) bool { return d.slice == step%sweepSlices }) {
 			d.swept()
 		}
-	}
-}
-
-func (l *leadership) driversOf(slice int) (drivers []*driver) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	for _, d := range l.drivers {
-		if d.slice == slice {
-			drivers = append(drivers, d)
-		}
-	}
-	return drivers
+	})
 }
 
 // swept has the node's connections read. It has all routes compared too, unless they were

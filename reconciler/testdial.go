@@ -16,8 +16,7 @@ import (
 // dialUnbounded makes a link that needs the node's own settings.
 func (d *driver) dialUnbounded(view *fsm.View, link *fsm.Link) {
 	if d.mirror.assumed { // a full state would repeat routes that the mirror does not know
-		d.needLists()
-		d.l.links.Add(d.id)
+		d.relist()
 		return
 	}
 	if push.Enforced(view, link).GetNoTestDials() {

@@ -42,29 +42,26 @@ func (l *leadership) tick(key string) {
 	switch kind {
 	case timerLink:
 		l.checkLink(id)
-		return
 	case timerNode:
 		l.checkNode(id)
-		return
 	case timerDrain:
 		l.checkDrain(id)
-		return
 	case timerRelease:
 		l.releases.review(id)
-		return
 	case timerOrphanLink:
 		l.dropOrphanLinks(id)
-		return
 	case timerSource:
 		if link, ok := l.view().Link(id); ok {
 			l.listSource(link)
 		}
-		return
+	default:
+		if d, ok := l.driver(id); ok {
+			l.tickDriver(d, kind, id)
+		}
 	}
-	d, ok := l.driver(id)
-	if !ok {
-		return
-	}
+}
+
+func (l *leadership) tickDriver(d *driver, kind, id string) {
 	switch kind {
 	case timerSoon, timerLater:
 		after := soonAfter
@@ -72,7 +69,7 @@ func (l *leadership) tick(key string) {
 			after = laterAfter
 		}
 		if wait := d.lookAgain(after); wait > 0 {
-			l.timers.AddAfter(key, wait)
+			l.timers.AddAfter(timerKey(kind, id), wait)
 			return
 		}
 		l.links.Add(id)

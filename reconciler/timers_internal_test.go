@@ -78,9 +78,9 @@ func (l *lone) lead() (*leadership, func()) {
 	var work sync.WaitGroup
 	work.Go(func() { r.Run(ctx, rerouteTerm) })
 	synctest.Wait()
-	leadership, err := r.leading()
-	if err != nil {
-		l.t.Fatal(err)
+	leadership := r.leader.Load()
+	if leadership == nil {
+		l.t.Fatal(ErrNotLeading)
 	}
 	return leadership, func() { cancel(); work.Wait() }
 }

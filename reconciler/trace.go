@@ -51,7 +51,7 @@ func causes(view *fsm.View, nodeID string, command *controllerpb.ConfigurationCo
 	for _, connection := range command.GetConnectionsToCreate() {
 		if link, ok := view.Link(connection.GetLinkId()); ok && link.Status == fsm.LinkPending {
 			for _, id := range []string{link.SourceNode, link.EndpointNode} {
-				if registeredAt(view, id) == link.SourceRevision {
+				if session, _ := commandSession(view, id); session.Epoch == link.SourceRevision {
 					add(link.SourceRevision, id, "dial link", link.ID)
 				}
 			}
@@ -84,15 +84,6 @@ func lastChange(view *fsm.View, name fsm.Name) (revision, said uint64, by string
 		return last.Revision, cmp.Or(last.Announcer.DoubtedAt, last.Revision), last.Announcer.NodeID
 	}
 	return 0, 0, ""
-}
-
-func registeredAt(view *fsm.View, nodeID string) uint64 {
-	node, ok := view.Node(nodeID)
-	if !ok {
-		return 0
-	}
-	session, _ := node.CommandSession()
-	return session.Epoch
 }
 
 func firstProblem(answer southbound.Answer) string {

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/sleep"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -30,8 +31,6 @@ func (l *leadership) noteUnlinked(view *fsm.View) {
 // makeLinks has the log go on with the links that its entries left over, one entry at a
 // time: what others propose meanwhile waits for one of them at most.
 func (l *leadership) makeLinks(ctx context.Context) {
-	timer := time.NewTimer(0)
-	defer timer.Stop()
 	for {
 		select {
 		case <-ctx.Done():
@@ -45,11 +44,8 @@ func (l *leadership) makeLinks(ctx context.Context) {
 				l.Logger.Debug("could not make the remaining links", "error", err)
 				pause = makeLinksRetry
 			}
-			timer.Reset(pause)
-			select {
-			case <-ctx.Done():
+			if !sleep.For(ctx, pause) {
 				return
-			case <-timer.C:
 			}
 		}
 	}

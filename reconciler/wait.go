@@ -75,8 +75,7 @@ func (d *driver) attend(view *fsm.View, a agenda, what workKind) {
 	}
 	d.removeUndeletable(view, a.undeletable)
 	if a.relist {
-		d.needLists()
-		d.l.links.Add(d.id)
+		d.relist()
 	}
 	switch {
 	case a.lookAgain == 0:

@@ -76,7 +76,7 @@ func (api *API) link(_ context.Context, arguments url.Values) (any, error) {
 	}
 	link, ok := view.LinkBetween(a, b)
 	if !ok {
-		return row{"state": "MISSING"}, nil
+		return row{"state": "PENDING"}, nil
 	}
 	return row{
 		"state": link.Status.String(), "id": link.ID, "source": link.SourceNode, "dest": link.DestNode,

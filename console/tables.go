@@ -18,7 +18,7 @@ const maxListed = 8
 
 func listed(items []string) []string { return items[:min(len(items), maxListed)] }
 
-var groupStates = [...]string{good: "HEALTHY", waiting: "DEGRADED", absent: "MISSING", bad: "DOWN"}
+var groupStates = [...]string{good: "HEALTHY", waiting: "DEGRADED", absent: "NO_NODES", bad: "DOWN"}
 
 // tally counts what a group has beside its nodes.
 type tally struct{ links, applied, names int }
@@ -127,12 +127,12 @@ func (t *table) links() {
 		if natural(a, b) > 0 && t.arguments.Get("group") != a || t.arguments.Get("group") == b {
 			a, b = b, a
 		}
-		h, state := absent, "MISSING"
+		h, state := absent, "PENDING" // The terminal calls a pair without a link so.
 		link, ok := t.view.LinkBetween(a, b)
 		if ok {
 			h, state = pairHealth(t.view, link), link.Status.String()
 		} else if link = (&fsm.Link{}); isDown(t.view, a) || isDown(t.view, b) {
-			h, state = bad, "DOWN"
+			h, link.StatusMessage = bad, "a group is down"
 		}
 		detail := link.StatusMessage
 		if link.Status == fsm.LinkApplied && h != good {

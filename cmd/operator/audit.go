@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -14,12 +13,12 @@ import (
 
 func (t *tree) auditCommand() *cobra.Command {
 	list := listCommand("List the last thousand changes, the oldest first", t.listChanges)
-	t.addSortFlag(list, changeColumns())
+	t.addSortFlag(list, changeListing())
 	return nounCommand(&cobra.Command{Use: "audit", Short: "Who changed what"}, list)
 }
 
-func changeColumns() []string {
-	return []string{"TIME", "WHO", "PROOF", "FROM", "CHANGE", "RESULT", "INDEX", "REQUEST_ID"}
+func changeListing() listing {
+	return listing{key: "changes", columns: "TIME WHO PROOF FROM CHANGE RESULT INDEX REQUEST_ID", wide: "PROOF FROM INDEX REQUEST_ID"}
 }
 
 func (t *tree) listChanges(command *cobra.Command) error {
@@ -27,32 +26,21 @@ func (t *tree) listChanges(command *cobra.Command) error {
 	if err != nil {
 		return err
 	}
-	changes := answer.GetChanges()
-	list := listing{
-		heading: counted(len(changes), "change"),
-		columns: changeColumns(),
-		wide:    2,
-		names:   mapped(changes, (*slimcppb.ChangeRecord).GetRequestId),
-		key:     "changes",
-		entries: messages(changes),
-	}
-	for _, change := range changes {
+	list := changeListing()
+	list.heading = counted(len(answer.GetChanges()), "change")
+	for _, change := range answer.GetChanges() {
 		from := change.GetCaller()
 		subject, keys := from.GetSubject(), []string(nil)
 		if from.GetAction() == fleetdoc.Action {
 			subject, keys = fleetdoc.CutSummary(subject)
 		}
-		rows := [][]string{{
-			time.Unix(0, change.GetTimeUnixNanos()).UTC().Format(time.RFC3339),
-			orAbsent(from.GetIdentity()), orAbsent(from.GetProof()), orAbsent(from.GetAddress()),
-			strings.TrimSpace(from.GetAction() + " " + subject),
-			cmp.Or(change.GetErrorName(), "done"),
-			strconv.FormatUint(change.GetIndex(), 10), orAbsent(change.GetRequestId()),
-		}}
+		added := list.add(change, nanosText(change.GetTimeUnixNanos()), orAbsent(from.GetIdentity()), orAbsent(from.GetProof()), orAbsent(from.GetAddress()),
+			strings.TrimSpace(from.GetAction()+" "+subject), cmp.Or(change.GetErrorName(), "done"),
+			strconv.FormatUint(change.GetIndex(), 10), orAbsent(change.GetRequestId()))
+		added.name = change.GetRequestId()
 		for _, key := range keys {
-			rows = append(rows, []string{"", "", "", "", "  " + key, "", "", ""})
+			added.rows = append(added.rows, []string{"", "", "", "", "  " + key, "", "", ""})
 		}
-		list.addRows(rows)
 	}
 	return t.print(command, list)
 }

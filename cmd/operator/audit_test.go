@@ -31,7 +31,7 @@ func TestAuditList(t *testing.T) {
 	address := serve(t, &auditor{})
 	got := run(t, Options{Dialect: SlimCP}, "audit", "list", "--server", address)
 	for _, want := range []string{
-		"2 change(s)", "2001-09-09T01:46:40Z", "add segment segment=s", "done", "leave cluster", "invalid", `alice`,
+		"2 change(s)", "y ago", "add segment segment=s", "done", "leave cluster", "invalid", `alice`,
 	} {
 		if !strings.Contains(got.stdout, want) {
 			t.Errorf("%q is missing in\n%s%s", want, got.stdout, got.stderr)

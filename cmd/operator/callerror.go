@@ -21,10 +21,9 @@ type callError struct {
 	// passed are the ones that were asked before.
 	passed []passedOver
 	// limit is how long the call was given.
-	limit time.Duration
-	// credentialsHint says how credentials are given.
-	credentialsHint string
-	cause           error
+	limit      time.Duration
+	vocabulary vocabulary
+	cause      error
 }
 
 // newCallError says what was attempted, and with whom. What failed on this side, as
@@ -38,7 +37,7 @@ func (t *tree) newCallError(action string, servers *servers, cause error) error 
 	}
 	return &callError{
 		action: action, asked: servers.asked(), passed: servers.passed, limit: servers.limit,
-		credentialsHint: t.vocabulary.credentialsHint, cause: cause,
+		vocabulary: t.vocabulary, cause: cause,
 	}
 }
 
@@ -83,7 +82,7 @@ func (e *callError) reason() string {
 	if reset {
 		text = "the call was cut off"
 	}
-	return code.Code(answer.Code()).String() + ": " + text
+	return code.Code(answer.Code()).String() + ": " + e.vocabulary.say(text)
 }
 
 // hint says what to do about it, "" if there is nothing to say.
@@ -94,7 +93,7 @@ func (e *callError) hint() string {
 		if strings.Contains(answer.Message(), "requires the role") {
 			return "" // it says what to do
 		}
-		return e.credentialsHint
+		return e.vocabulary.credentialsHint
 	case codes.Unimplemented:
 		if text := answer.Message(); strings.Contains(text, "unknown service slimcp.v1.") && !strings.Contains(text, "ClusterService") && !strings.Contains(text, "MonitorService") {
 			return "that replica is older than this command, or this is not its northbound port"

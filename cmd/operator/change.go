@@ -25,6 +25,7 @@ import (
 // is sent again when the replica asked was not available, as while leaders change.
 func (t *tree) change(command *cobra.Command, action string, call func(context.Context, *grpc.ClientConn) error) error {
 	progress := &callProgress{}
+	t.dev.changing = true
 	unknown := false
 	id := uuid.NewString()
 	err := t.connect(command, action, func(ctx context.Context, connection *grpc.ClientConn) error {

@@ -44,7 +44,7 @@ func (t *tree) initCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return t.printMessage(command, fmt.Sprintf("Replica %s is a member of cluster %s\n", answer.GetReplicaId(), answer.GetClusterId()), answer, answer.GetReplicaId())
+			return t.printMessage(command, fmt.Sprintf("Replica %s is a member of the cluster%s\n", t.replicaText(answer.GetReplicaId()), t.onlyWide(" %s", answer.GetClusterId())), answer, answer.GetReplicaId())
 		},
 	}
 }
@@ -131,7 +131,7 @@ func (t *tree) leaveCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return t.printMessage(command, fmt.Sprintf("Replica %s has left the cluster\n", answer.GetReplicaId()), answer, answer.GetReplicaId())
+			return t.printMessage(command, fmt.Sprintf("Replica %s has left the cluster\n", t.replicaText(answer.GetReplicaId())), answer, answer.GetReplicaId())
 		},
 	}
 }
@@ -256,7 +256,7 @@ func (t *tree) transferCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return t.printMessage(command, fmt.Sprintf("Replica %s leads\n", answer.GetLeaderId()), answer, answer.GetLeaderId())
+			return t.printMessage(command, fmt.Sprintf("Replica %s leads\n", t.replicaText(answer.GetLeaderId())), answer, answer.GetLeaderId())
 		},
 	}
 }

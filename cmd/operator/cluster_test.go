@@ -164,7 +164,7 @@ func (s *stub) RestoreSnapshot(stream grpc.ClientStreamingServer[slimcppb.Restor
 func TestClusterStatusOfAStranger(t *testing.T) {
 	isolate(t)
 	got := run(t, Options{}, "cluster", "status", "--server", serve(t, &stub{empty: true}))
-	if got.code != ExitDone || !strings.HasPrefix(got.stdout, "Replica cp-1-0a1b2c3d is not a member of a cluster: ") {
+	if got.code != ExitDone || !strings.HasPrefix(got.stdout, "Replica cp-1 is not a member of a cluster: ") {
 		t.Errorf("exit code %d:\n%s%s", got.code, got.stdout, got.stderr)
 	}
 }
@@ -262,7 +262,7 @@ func TestSnapshotCommands(t *testing.T) {
 	home := isolate(t)
 	server := &stub{snapshot: savedState(t)}
 	address, file := serve(t, server), filepath.Join(home, "state")
-	want := "cluster: c1\n  generation: 1, index: 5, term: 2, schema: 1\n"
+	want := "cluster: c1\n  last change: -\n  nodes: 0, links: 0, names: 0, segments: 1, secrets: 0\n"
 	for _, line := range []string{"save " + file + " --server " + address, "inspect " + file} {
 		got := run(t, Options{}, append([]string{"snapshot"}, strings.Fields(line)...)...)
 		if got.code != ExitDone || !strings.Contains(got.stdout, want) {
@@ -271,7 +271,7 @@ func TestSnapshotCommands(t *testing.T) {
 	}
 	saved := string(server.snapshot)
 	for _, force := range []bool{false, true} {
-		got := run(t, Options{}, "snapshot", "restore", file, "--server", address, fmt.Sprintf("--force=%v", force))
+		got := run(t, Options{}, "snapshot", "restore", file, "--server", address, fmt.Sprintf("--force=%v", force), "-o", "wide")
 		if got.code != ExitDone || !strings.Contains(got.stdout, "generation: 2") || string(server.snapshot) != saved {
 			t.Errorf("restore: exit code %d:\n%s%s", got.code, got.stdout, got.stderr)
 		}

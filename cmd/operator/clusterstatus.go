@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 	"google.golang.org/grpc"
 
+	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -60,7 +61,7 @@ func (t *tree) showClusterStatus(command *cobra.Command, wait, judged bool) erro
 	}
 	noteAbsentees(answer)
 	if t.format.forPeople() || t.format == formatName {
-		err = t.print(command, clusterListing(answer))
+		err = t.print(command, t.clusterListing(answer))
 	} else {
 		err = t.printMessage(command, "", answer)
 	}
@@ -142,59 +143,52 @@ func hasLeader(answer *slimcppb.ClusterStatusResponse) bool {
 // answers reports whether a member said how it is doing: each knows a schema.
 func answers(replica *slimcppb.ReplicaStatus) bool { return replica.GetSchema() != 0 }
 
-func clusterListing(answer *slimcppb.ClusterStatusResponse) listing {
+func (t *tree) clusterListing(answer *slimcppb.ClusterStatusResponse) listing {
 	list := listing{
-		columns: []string{"NAME", "REPLICA_ID", "ROLE", "HEALTH", "READY", "APPLIED", "LAG", "LAST_CONTACT", "VERSION", "SCHEMA", "SESSIONS", "ADDRESS"},
+		columns: "NAME REPLICA_ID ROLE HEALTH READY APPLIED LAG LAST_CONTACT VERSION SCHEMA SESSIONS ADDRESS REFUSED CERTIFICATE",
+		wide:    "REPLICA_ID APPLIED LAST_CONTACT SCHEMA ADDRESS", sparse: "REFUSED CERTIFICATE",
+		heading: t.clusterHeading(answer),
 	}
+	replicas := answer.GetReplicas()
+	slices.SortStableFunc(replicas, func(a, b *slimcppb.ReplicaStatus) int { return cmp.Compare(a.GetName(), b.GetName()) })
+	for _, replica := range replicas {
+		added := list.add(replica, replicaRow(replica)...)
+		if slices.ContainsFunc(replicas, func(r *slimcppb.ReplicaStatus) bool { return r != replica && r.GetName() == replica.GetName() }) && t.format == formatTable {
+			added.rows[0][0] = replica.GetReplicaId() // Commands need the id to tell the two apart.
+		}
+		if !replica.GetHealthy() && replica.GetProblem() != "" {
+			list.footer = append(list.footer, added.rows[0][0]+": "+replica.GetProblem())
+		}
+	}
+	return list
+}
+
+func (t *tree) clusterHeading(answer *slimcppb.ClusterStatusResponse) string {
 	if len(answer.GetReplicas()) == 0 {
-		list.heading = fmt.Sprintf("Replica %s is not a member of a cluster: \"slim-cp cluster init\" makes one of it, "+
-			"\"slim-cp cluster join HOST:PORT\" has it join one", answer.GetReplicaId())
-		return list
+		return fmt.Sprintf("Replica %s is not a member of a cluster: \"slim-cp cluster init\" makes one of it, "+
+			"\"slim-cp cluster join HOST:PORT\" has it join one", t.replicaText(answer.GetReplicaId()))
 	}
-	leader := "leader: " + answer.GetLeaderId()
+	leader := "leader: " + t.replicaText(answer.GetLeaderId())
 	switch at := slices.IndexFunc(answer.GetReplicas(), func(r *slimcppb.ReplicaStatus) bool { return r.GetReplicaId() == answer.GetLeaderId() }); {
 	case answer.GetLeaderId() == "":
 		leader = "no leader"
 	case at >= 0 && !answers(answer.GetReplicas()[at]):
 		leader += ", which does not answer"
 	}
-	list.heading = fmt.Sprintf("Cluster %s, %s\nterm: %d, generation: %d, index: %d, schema: %d\nfailure tolerance: %d",
-		orAbsent(answer.GetClusterId()), leader, answer.GetTerm(), answer.GetGeneration(), answer.GetIndex(), answer.GetSchema(),
-		answer.GetFailureTolerance())
+	heading := fmt.Sprintf("cluster: %s\n%s\nfailure tolerance: %d", orAbsent(answer.GetClusterId()), leader, answer.GetFailureTolerance()) +
+		t.onlyWide("\nterm: %d, generation: %d, index: %d, schema: %d", answer.GetTerm(), answer.GetGeneration(), answer.GetIndex(), answer.GetSchema())
 	for _, note := range answer.GetNotes() {
-		list.heading += "\n" + printable(note)
+		heading += "\n" + printable(note)
 	}
 	if ahead, behind := schemaSides(answer, answer.GetSchema()); len(ahead) > 0 && len(behind) == 0 {
-		list.heading += "\nAll replicas are upgraded: \"cluster finalize-upgrade\" activates what is new, and ends the way back."
+		heading += "\nAll replicas are upgraded: \"cluster finalize-upgrade\" activates what is new, and ends the way back."
 	}
-	slices.SortStableFunc(answer.GetReplicas(), func(a, b *slimcppb.ReplicaStatus) int { return cmp.Compare(a.GetName(), b.GetName()) })
-	for _, replica := range answer.GetReplicas() {
-		list.rows = append(list.rows, replicaRow(replica))
-		if !replica.GetHealthy() && replica.GetProblem() != "" {
-			list.footer += wrapped(replica.GetName() + ": " + replica.GetProblem())
-		}
-	}
-	if slices.ContainsFunc(answer.GetReplicas(), func(r *slimcppb.ReplicaStatus) bool { return refusedText(r.GetPorts()) != "" }) {
-		list.columns = append(list.columns, "REFUSED")
-		for i, replica := range answer.GetReplicas() {
-			text := absent // an older version does not say
-			if replica.Ports != nil {
-				text = cmp.Or(refusedText(replica.GetPorts()), "nothing")
-			}
-			list.rows[i] = append(list.rows[i], text)
-		}
-	}
-	if slices.ContainsFunc(answer.GetReplicas(), (*slimcppb.ReplicaStatus).GetCertificateUnnamed) {
-		list.columns = append(list.columns, "CERTIFICATE")
-		for i, replica := range answer.GetReplicas() {
-			text := absent
-			if replica.GetCertificateUnnamed() {
-				text = "lacks the name"
-			}
-			list.rows[i] = append(list.rows[i], text)
-		}
-	}
-	return list
+	return heading
+}
+
+// replicaText is the name of a replica, or with -o wide its id.
+func (t *tree) replicaText(id string) string {
+	return cmp.Or(t.onlyWide("%s", id), fsm.ReplicaName(id))
 }
 
 // schemaSides returns the names of the members that know a newer schema, and of the others.
@@ -232,9 +226,15 @@ func refusedText(ports *slimcppb.PortCounters) string {
 }
 
 func replicaRow(replica *slimcppb.ReplicaStatus) []string {
-	contact := absent
+	contact, refused, certificate := absent, absent, absent
 	if replica.LastContactMs != nil {
 		contact = (time.Duration(replica.GetLastContactMs()) * time.Millisecond).String()
+	}
+	if replica.Ports != nil { // An older version does not say.
+		refused = cmp.Or(refusedText(replica.GetPorts()), nothing)
+	}
+	if replica.GetCertificateUnnamed() {
+		certificate = "lacks the name"
 	}
 	ready := "no"
 	if isReady(replica) {
@@ -250,7 +250,7 @@ func replicaRow(replica *slimcppb.ReplicaStatus) []string {
 		replica.GetName(), replica.GetReplicaId(), roleText(replica.GetRole()), healthText(replica), ready,
 		number(replica.GetAppliedIndex()), number(replica.GetLag()), contact,
 		orAbsent(replica.GetVersion()), number(uint64(replica.GetSchema())),
-		number(replica.GetSessions()), replica.GetAddress(),
+		number(replica.GetSessions()), replica.GetAddress(), refused, certificate,
 	}
 }
 
@@ -265,25 +265,6 @@ func healthText(replica *slimcppb.ReplicaStatus) string {
 		return "stopping"
 	}
 	return "unhealthy"
-}
-
-// wrapped breaks a text into lines that fit a terminal, and indents all but the first.
-func wrapped(text string) string {
-	const width = 100
-	var lines strings.Builder
-	line := ""
-	for word := range strings.FieldsSeq(printable(text)) {
-		switch {
-		case line == "":
-			line = word
-		case len(line)+len(word) < width:
-			line += " " + word
-		default:
-			lines.WriteString(line + "\n")
-			line = gap + word
-		}
-	}
-	return lines.String() + line + "\n"
 }
 
 func roleText(role slimcppb.ReplicaRole) string {

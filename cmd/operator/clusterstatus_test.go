@@ -126,9 +126,10 @@ func TestClusterStatusShowsWhatWasRefused(t *testing.T) {
 		return got.stdout
 	}
 	refused := &slimcppb.ConnectionCounters{Open: 2, ClosedIdle: 7, ClosedTooMuch: 1, Held: 5, Full: 4}
-	table := strings.Split(strings.TrimRight(status(refused), "\n"), "\n")
+	wantParts(t, status(refused), "REFUSED", "nodes: 7 idle,", "nodes: 4 times full")
+	table := strings.Split(strings.TrimRight(status(refused, "-o", "wide"), "\n"), "\n")
 	for i, end := range []string{"nodes: 7 idle, nodes: 1 sent too much, nodes: 4 times full", "nothing", "-"} {
-		if line := strings.TrimRight(table[len(table)-3+i], " "); !strings.HasSuffix(line, "  "+end) {
+		if line := strings.TrimRight(strings.TrimSuffix(table[len(table)-3+i], "-"), " "); !strings.HasSuffix(line, "  "+end) {
 			t.Errorf("line %q, want %q at its end", line, end)
 		}
 	}

@@ -12,7 +12,7 @@ import (
 )
 
 // replicaConfigCommand is slim-cp's "config". That of slimctl is about the client's own file.
-func replicaConfigCommand() *cobra.Command {
+func (t *tree) replicaConfigCommand() *cobra.Command {
 	var strict bool
 	var file string
 	check := &cobra.Command{
@@ -31,7 +31,9 @@ func replicaConfigCommand() *cobra.Command {
 		Short:             "Show the meaning and default of a key, or of all keys in a section",
 		Args:              exactly("[KEY]"),
 		ValidArgsFunction: positions(keyNames),
-		RunE:              func(command *cobra.Command, args []string) error { return explainKey(command, strings.Join(args, "")) },
+		RunE: func(command *cobra.Command, args []string) error {
+			return t.explainKey(command, strings.Join(args, ""))
+		},
 	}
 	return nounCommand(&cobra.Command{Use: "config", Short: "The configuration file of a replica"}, check, explain)
 }
@@ -89,7 +91,7 @@ func checkConfig(command *cobra.Command, path string, strict bool) error {
 	return fmt.Errorf("%s has %s and %s", path, counted(len(problems)-warnings, "error"), counted(warnings, "warning"))
 }
 
-func explainKey(command *cobra.Command, path string) error {
+func (t *tree) explainKey(command *cobra.Command, path string) error {
 	keys, err := config.Explain(path)
 	if err != nil {
 		return err
@@ -102,7 +104,7 @@ func explainKey(command *cobra.Command, path string) error {
 		names = append(names, key.Name)
 		documents = append(documents, map[string]any{"name": key.Name, "default": byDefault, "meaning": meaning})
 	}
-	return Print(command, strings.Join(paragraphs, "\n"), map[string]any{"keys": documents}, names...)
+	return Print(command, t.report(strings.Join(paragraphs, "\n")), map[string]any{"keys": documents}, names...)
 }
 
 var (

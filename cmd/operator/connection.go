@@ -18,7 +18,7 @@ func (t *tree) connectionCommand() *cobra.Command {
 	// The flag was defined just above; the only error is that it does not exist.
 	_ = list.MarkFlagRequired(nodeIDFlag)
 	completeFlag(list, nodeIDFlag, t.nodeNames)
-	t.addSortFlag(list, connectionColumns())
+	t.addSortFlag(list, connectionListing())
 	return nounCommand(&cobra.Command{
 		Use:     "connection",
 		Aliases: []string{"conn"},
@@ -26,8 +26,8 @@ func (t *tree) connectionCommand() *cobra.Command {
 	}, list)
 }
 
-func connectionColumns() []string {
-	return []string{"CONN_ID", "TYPE", "DIRECTION", "ENDPOINT", "LINK_ID", "CONFIG"}
+func connectionListing() listing {
+	return listing{key: "connections", columns: "CONN_ID TYPE DIRECTION ENDPOINT LINK_ID CONFIG", wide: "LINK_ID CONFIG", upstreamWide: "CONFIG"}
 }
 
 func (t *tree) listConnections(command *cobra.Command, nodeID string) error {
@@ -35,26 +35,13 @@ func (t *tree) listConnections(command *cobra.Command, nodeID string) error {
 	if err != nil {
 		return err
 	}
-	connections := answer.GetEntries()
-	rows := make([][]string, len(connections))
-	for i, connection := range connections {
-		rows[i] = []string{
-			strconv.FormatUint(connection.GetId(), 10),
-			connectionType(connection.GetConnectionType()),
-			connectionDirection(connection.GetDirection()),
-			connectionEndpoint(connection),
-			t.orAbsent(optional(connection.LinkId)),
-			orAbsent(connection.GetConfigData()),
-		}
+	list := connectionListing()
+	list.heading = "Connections for node: " + nodeID + "\n" + counted(len(answer.GetEntries()), "connection")
+	for _, connection := range answer.GetEntries() {
+		list.add(connection, strconv.FormatUint(connection.GetId(), 10), connectionType(connection.GetConnectionType()), connectionDirection(connection.GetDirection()),
+			connectionEndpoint(connection), t.orAbsent(optional(connection.LinkId)), orAbsent(connection.GetConfigData()))
 	}
-	return t.print(command, listing{
-		heading: "Connections for node: " + nodeID + "\n" + counted(len(connections), "connection"),
-		columns: connectionColumns(),
-		wide:    1,
-		rows:    rows,
-		key:     "connections",
-		entries: messages(connections),
-	})
+	return t.print(command, list)
 }
 
 // connectionEndpoint names the other end: an application, or a node.

@@ -1,7 +1,6 @@
 package operator
 
 import (
-	"bytes"
 	"fmt"
 	"os"
 	"regexp"
@@ -141,25 +140,22 @@ func (t *tree) listContexts(command *cobra.Command) error {
 		return err
 	}
 	list := listing{
+		key: "contexts", columns: "NAME CURRENT SERVER USER TOKEN_FILE CA_FILE CERT_FILE", wide: "USER TOKEN_FILE CA_FILE CERT_FILE",
 		heading: counted(len(file.Contexts), "context"),
-		columns: []string{"NAME", "CURRENT", "SERVER", "USER", "TOKEN_FILE", "CA_FILE", "CERT_FILE"}, wide: 4,
 	}
-	documents := []any{}
 	for _, name := range file.names() {
 		saved, mark := file.Contexts[name], ""
 		if name == file.Current {
 			mark = "*"
 		}
 		user := saved.BasicAuth[:max(strings.Index(saved.BasicAuth, ":"), 0)]
-		list.rows = append(list.rows, mapped([]string{name, mark, saved.Server, user, saved.TokenFile, saved.TLS.CAFile, saved.TLS.CertFile}, orAbsent))
-		documents = append(documents, map[string]any{
+		servers := strings.Join(splitServers(saved.Server), ", ") // The spaces let a long list wrap.
+		list.add(map[string]any{
 			"name": name, "current": name == file.Current, "server": saved.Server, "user": user, "token_file": saved.TokenFile,
 			"tls": map[string]any{
 				"ca_file": saved.TLS.CAFile, "cert_file": saved.TLS.CertFile, "key_file": saved.TLS.KeyFile, "insecure_skip_verify": saved.TLS.SkipVerify,
 			},
-		})
+		}, mapped([]string{name, mark, servers, user, saved.TokenFile, saved.TLS.CAFile, saved.TLS.CertFile}, orAbsent)...)
 	}
-	var table bytes.Buffer
-	list.writeTable(&table, t.tableStyle(command))
-	return write(command, table.String(), map[string]any{"contexts": documents}, file.names())
+	return t.print(command, list)
 }

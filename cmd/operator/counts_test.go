@@ -83,7 +83,7 @@ func TestTablesHaveNoGaps(t *testing.T) {
 	got := run(t, Options{}, "link", "list", "--all", "--server", serve(t, &announced{}))
 	lines := strings.Split(strings.TrimSpace(got.stdout), "\n")
 	for _, row := range lines[4:] {
-		if cells := strings.Fields(row); len(cells) != 5 {
+		if cells := strings.Fields(row); len(cells) != 4 {
 			t.Errorf("row %q has %d values", row, len(cells))
 		}
 	}

@@ -20,6 +20,9 @@ import (
 type devFallback struct {
 	once    sync.Once
 	servers []string
+	// notice says which cluster is asked. It is printed once, before a change or with -o wide.
+	notice   string
+	changing bool
 }
 
 // endpoints returns the control planes that a command asks.
@@ -36,11 +39,15 @@ func (t *tree) endpoints(command *cobra.Command) ([]endpoint, error) {
 	t.dev.once.Do(func() {
 		if cluster, found := devCluster(command.Context(), endpoints[0]); found {
 			t.dev.servers = cluster.Servers()
-			fmt.Fprintf(command.ErrOrStderr(), "Using the dev cluster on port %d, since no server is set and %s refuses\n", cluster.Port, endpoints[0].address)
+			t.dev.notice = fmt.Sprintf("Using the dev cluster on port %d, since no server is set and %s refuses\n", cluster.Port, endpoints[0].address)
 		}
 	})
 	if t.dev.servers == nil {
 		return endpoints, nil
+	}
+	if t.dev.changing || t.format == formatWide {
+		fmt.Fprint(command.ErrOrStderr(), t.dev.notice)
+		t.dev.notice = ""
 	}
 	return mapped(t.dev.servers, func(address string) endpoint {
 		replica := endpoints[0]

@@ -1,5 +1,7 @@
 package operator
 
+import "strings"
+
 // Dialect is the set of words and flags that a program speaks.
 type Dialect int
 
@@ -59,6 +61,17 @@ func (d Dialect) vocabulary() vocabulary {
 		credentialsHint:   "give --basic-auth-creds or --token-file",
 		ownTables:         true,
 	}
+}
+
+// groupWords translate what a replica says with upstream's words, since other clients expect those.
+var groupWords = strings.NewReplacer("domain_a and domain_b", "the groups", "domain_name", "the group's name", "domain '", "group '", "a domain cannot", "a group cannot")
+
+// say puts a replica's text into the program's words.
+func (v vocabulary) say(text string) string {
+	if v.membership != groupNoun() {
+		return text
+	}
+	return groupWords.Replace(text)
 }
 
 func groupNoun() noun {

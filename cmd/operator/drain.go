@@ -87,9 +87,9 @@ func (t *tree) printDrain(command *cobra.Command, info *slimcppb.NodeInfo) error
 		if names := info.GetNameCount(); names > 0 {
 			lines = append(lines, "its applications still announce "+counted(int(names), "name")+", which go when it stops")
 		}
-		return printVerdict(command, true, indented("Node "+id+" is drained: no link is left", lines), info, id)
+		return t.printVerdict(command, true, "Node "+id+" is drained: no link is left", lines, info, id)
 	}
-	if err := printVerdict(command, false, indented("Node "+id+" is still a gateway", lines), info, id); err != nil {
+	if err := t.printVerdict(command, false, "Node "+id+" is still a gateway", lines, info, id); err != nil {
 		return err
 	}
 	return notConverged(problem)

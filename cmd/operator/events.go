@@ -54,7 +54,7 @@ func (t *tree) eventsCommand() *cobra.Command {
 	completeFlag(command, groupFlag, t.groupNames)
 	completeFlag(command, "node", t.nodeNames)
 	completeFlag(command, "name", t.serviceNames)
-	t.addSortFlag(command, eventColumns())
+	t.addSortFlag(command, eventListing())
 	t.addStaleFlag(command)
 	return command
 }
@@ -64,7 +64,7 @@ func parseEventFilters(request *slimcppb.ListEventsRequest, since string, kinds 
 	if state := request.GetState(); state != "" && !slices.Contains(eventStates(), strings.ToUpper(state)) {
 		return usageErrorf("--state %q: accepted are %s", state, strings.Join(eventStates(), ", "))
 	}
-	for _, kind := range slices.Compact(slices.Sorted(slices.Values(lowered(kinds)))) {
+	for _, kind := range slices.Compact(slices.Sorted(slices.Values(mapped(kinds, strings.ToLower)))) {
 		if !slices.Contains(eventKinds(), kind) {
 			return usageErrorf("--kind %q: accepted are %s", kind, strings.Join(eventKinds(), ", "))
 		}
@@ -84,14 +84,19 @@ func parseEventFilters(request *slimcppb.ListEventsRequest, since string, kinds 
 	return nil
 }
 
-func eventColumns() []string { return []string{"TIME", "KIND", "ID", "STATE", "DETAIL"} }
+func eventListing() listing { return listing{key: "events", columns: "TIME KIND ID STATE DETAIL"} }
 
-func eventRow(event *slimcppb.Event) []string {
-	return []string{nanosText(event.GetTimeUnixNanos()), strings.ToLower(enumText(event.GetKind())), event.GetId(), event.GetState(), event.GetDetail()}
+// eventRow names a link by its groups, unless -o wide asks for its id.
+func (t *tree) eventRow(event *slimcppb.Event) []string {
+	id := event.GetId()
+	if groups := event.GetGroups(); event.GetKind() == slimcppb.EventKind_EVENT_KIND_LINK && len(groups) >= 2 && t.format == formatTable {
+		id = pairText(groups[0], groups[1])
+	}
+	return []string{nanosText(event.GetTimeUnixNanos()), strings.ToLower(enumText(event.GetKind())), id, event.GetState(), event.GetDetail()}
 }
 
-func eventText(event *slimcppb.Event) string {
-	return strings.TrimSpace(strings.Join(eventRow(event), " "))
+func (t *tree) eventText(event *slimcppb.Event) string {
+	return strings.TrimSpace(strings.Join(t.eventRow(event), " "))
 }
 
 func (t *tree) listEvents(command *cobra.Command, request *slimcppb.ListEventsRequest) error {
@@ -104,19 +109,16 @@ func (t *tree) listEvents(command *cobra.Command, request *slimcppb.ListEventsRe
 	if total := answer.GetTotal(); total > uint64(len(events)) && !asked {
 		fmt.Fprintf(command.ErrOrStderr(), "Warning: these are the newest %d of %d events; see --limit and the filters\n", len(events), total)
 	}
-	heading := counted(len(events), "event")
+	list := eventListing()
+	list.heading = counted(len(events), "event")
 	if kept := answer.GetKeptSinceUnixNanos(); kept > request.GetSinceUnixNanos() {
-		heading += "; this replica has none from before " + nanosText(kept)
+		list.heading += "; this replica has kept them since " + nanosText(kept)
 		if !t.format.forPeople() {
 			warn(command, "this replica has no events from before "+nanosText(kept))
 		}
 	}
-	return t.print(command, listing{
-		heading: heading,
-		columns: eventColumns(),
-		rows:    mapped(events, eventRow),
-		names:   mapped(events, (*slimcppb.Event).GetId),
-		key:     "events",
-		entries: messages(events),
-	})
+	for _, event := range events {
+		list.add(event, t.eventRow(event)...).name = event.GetId()
+	}
+	return t.print(command, list)
 }

@@ -90,18 +90,17 @@ func (t *tree) evictionCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		return t.print(command, listing{
-			heading: counted(len(evictions), "eviction"), columns: []string{"NAME", "SINCE", "UNTIL"}, key: "evictions", entries: messages(evictions),
-			rows: mapped(evictions, func(eviction *slimcppb.Eviction) []string {
-				until := "group allow"
-				if eviction.GetNodeId() != "" {
-					until = "node allow"
-				} else if eviction.GetUntilSecret() {
-					until = "a new secret"
-				}
-				return []string{evicteeName(eviction), nanosText(eviction.GetTimeUnixNanos()), until}
-			}),
-		})
+		list := listing{key: "evictions", columns: "NAME SINCE UNTIL", heading: counted(len(evictions), "eviction")}
+		for _, eviction := range evictions {
+			until := "group allow"
+			if eviction.GetNodeId() != "" {
+				until = "node allow"
+			} else if eviction.GetUntilSecret() {
+				until = "a new secret"
+			}
+			list.add(eviction, evicteeName(eviction), nanosText(eviction.GetTimeUnixNanos()), until)
+		}
+		return t.print(command, list)
 	})
 	return nounCommand(&cobra.Command{Use: "eviction", Short: "Nodes and groups that are kept out"}, list)
 }

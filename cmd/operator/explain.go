@@ -73,7 +73,7 @@ func explain[Request any](t *tree, command *cobra.Command, subject string, reque
 	if code != "" {
 		heading += " [" + code + "]"
 	}
-	err = printVerdict(command, answer.GetWorks() || through != "", indented(heading, answer.GetLines()), answer, code)
+	err = t.printVerdict(command, answer.GetWorks() || through != "", heading, answer.GetLines(), answer, code)
 	if through != "" {
 		verdict = " does not exist"
 	}

@@ -71,7 +71,9 @@ func (s *fleetStub) ForgetGroup(ctx context.Context, request *slimcppb.ForgetGro
 
 func TestNodeShow(t *testing.T) {
 	isolate(t)
-	wantParts(t, runLine(t, serve(t, &fleetStub{text: "x"}), "node show a/1", ExitDone).stdout,
+	address := serve(t, &fleetStub{text: "x"})
+	wantParts(t, runLine(t, address, "node show a/1", ExitDone).stdout, "CONNECTED for ", "Links: 1\n  PENDING to group x", "y ago name x ANNOUNCED x\n")
+	wantParts(t, runLine(t, address, "node show a/1 -o wide", ExitDone).stdout,
 		"Node a/1\n", "CONNECTED since 2001-09-09T01:46:40Z (", "cp-2, from 10.0.0.1:9\n", "x, for other groups a:1, TLS\n",
 		"Links: 1\n  L PENDING to group x at b:1: x\n", "Names: 7\n  x\n  and 6 more\n", "2001-09-09T01:46:40Z name x ANNOUNCED x\n")
 }

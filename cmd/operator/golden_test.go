@@ -1,11 +1,11 @@
 package operator
 
 import (
-	"bytes"
 	"flag"
 	"math"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -13,6 +13,9 @@ import (
 )
 
 var update = flag.Bool("update", false, "write the golden files in testdata anew")
+
+// anyAge matches a relative time at the end of a row, which depends on the day of the test.
+var anyAge = regexp.MustCompile(`(?m)(\d+[smhdy] ago|in \d+[smhdy])$`)
 
 // dialects names the golden folders and the words before a noun.
 var dialects = []struct {
@@ -105,7 +108,7 @@ func TestGolden(t *testing.T) {
 					if variant.output != "table" {
 						folder = "documents"
 					}
-					compareGolden(t, filepath.Join("testdata", folder, c.file+variant.suffix), got.stdout)
+					compareGolden(t, filepath.Join("testdata", folder, c.file+variant.suffix), anyAge.ReplaceAllString(got.stdout, "AGE"))
 				})
 			}
 		}
@@ -166,11 +169,11 @@ func TestTableShape(t *testing.T) {
 }
 
 func TestControlCharactersStayOffTheScreen(t *testing.T) {
-	list := listing{heading: "of \u202eb", columns: []string{"NODE_ID"}, rows: [][]string{{"a\x1b[2Jb\nc"}}}
-	var output bytes.Buffer
-	list.writeTable(&output, tableStyle{})
-	if strings.ContainsAny(output.String(), "\x1b\u202e") || strings.Count(output.String(), "\n") != 5 {
-		t.Errorf("table is %q", output.String())
+	list := listing{heading: "of \u202eb", columns: "NODE_ID"}
+	list.add(nil, "a\x1b[2Jb\nc")
+	output := list.table(tableStyle{})
+	if strings.ContainsAny(output, "\x1b\u202e") || strings.Count(output, "\n") != 5 {
+		t.Errorf("table is %q", output)
 	}
 }
 

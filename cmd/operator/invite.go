@@ -107,7 +107,8 @@ func (t *tree) invite(command *cobra.Command, line *slimcppb.InvitationLine, req
 		})
 	}
 	if t.format.forPeople() { // Standard output has the line alone, for a pipe.
-		fmt.Fprint(command.ErrOrStderr(), indented(fmt.Sprintf("Invitation %s for group %s serves one site until %s", id, line.GetGroup(), nanosText(expires)), append(notes, links...)))
+		heading := fmt.Sprintf("Invitation %s for group %s serves one site until %s", id, line.GetGroup(), nanosText(expires))
+		fmt.Fprint(command.ErrOrStderr(), t.report(indented(heading, notes))+indented("", links)[1:])
 	}
 	return Print(command, text+"\n", map[string]any{"id": id, "group": line.GetGroup(), "invitation": text, "expires_unix_nanos": expires, "commands": links}, id)
 }
@@ -132,12 +133,11 @@ func (t *tree) invitationCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		return t.print(command, listing{
-			heading: counted(len(all), "invitation"), columns: []string{"ID", "GROUP", "STATE", "EXPIRES", "REPLACES"}, key: "invitations", entries: messages(all),
-			rows: mapped(all, func(i *slimcppb.Invitation) []string {
-				return []string{i.GetId(), i.GetGroup(), i.GetState(), nanosText(i.GetExpiresUnixNanos()), strconv.FormatBool(i.GetReplace())}
-			}),
-		})
+		list := listing{key: "invitations", columns: "ID GROUP STATE EXPIRES REPLACES", heading: counted(len(all), "invitation")}
+		for _, i := range all {
+			list.add(i, i.GetId(), i.GetGroup(), i.GetState(), nanosText(i.GetExpiresUnixNanos()), strconv.FormatBool(i.GetReplace()))
+		}
+		return t.print(command, list)
 	})
 	open := func(command *cobra.Command, _ []string, prefix string) ([]string, cobra.ShellCompDirective) {
 		return offer(command, prefix, func() []string {

@@ -1,6 +1,7 @@
 package operator
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -20,7 +21,7 @@ func (t *tree) linkCommand() *cobra.Command {
 	})
 	filter.define(list, t)
 	t.addGroupFlag(list, "only the links from or to this `group`")
-	t.addSortFlag(list, linkColumns())
+	t.addSortFlag(list, linkListing())
 	word := t.vocabulary.membership.singular
 	var segment string
 	add := addCommand("A B", "Link two "+word+"s", func(command *cobra.Command, args []string) error {
@@ -53,7 +54,7 @@ func (t *tree) addLink(command *cobra.Command, a, b, segment string) error {
 		text += fmt.Sprintf(" in segment '%s'", segment)
 	}
 	for _, warning := range answer.GetWarnings() {
-		text += "\n  Warning: " + printable(warning)
+		text += "\n  Warning: " + printable(t.vocabulary.say(warning))
 	}
 	return t.printMessage(command, text+"\n", answer, pairText(a, b))
 }
@@ -70,8 +71,11 @@ func (t *tree) removeLink(command *cobra.Command, a, b, segment string) error {
 	return t.printMessage(command, text+"\n", answer, pairText(a, b))
 }
 
-func linkColumns() []string {
-	return []string{"LINK_ID", "SOURCE", "DEST_NODE", "DEST_ENDPOINT", "STATUS", "UPDATED", "MESSAGE"}
+func linkListing() listing {
+	return listing{
+		key: "links", columns: "LINK_ID SOURCE DEST_NODE DEST_ENDPOINT STATUS UPDATED MESSAGE",
+		wide: "LINK_ID DEST_ENDPOINT MESSAGE", upstreamWide: "UPDATED MESSAGE",
+	}
 }
 
 func (t *tree) listLinks(command *cobra.Command, filter filterFlags) error {
@@ -96,26 +100,17 @@ func (t *tree) listLinks(command *cobra.Command, filter filterFlags) error {
 		return err
 	}
 	links, hidden := shownOf(links, filter, t.linkStatus)
-	rows := make([][]string, len(links))
-	for i, link := range links {
-		rows[i] = []string{
-			link.GetLinkId(),
-			link.GetSourceNodeId(),
-			t.orAbsent(link.GetDestNodeId()),
-			t.orAbsent(link.GetDestEndpoint()),
-			t.linkStatus(link),
-			secondsText(link.GetLastUpdated()),
-			orAbsent(link.GetStatusMsg()),
+	list := linkListing()
+	list.heading = t.linksHeading(links, filter, hidden)
+	for _, link := range links {
+		dest := link.GetDestNodeId()
+		if t.vocabulary.ownTables && t.format == formatTable { // Until a node claims a link, only its endpoint says where it leads.
+			dest = cmp.Or(dest, link.GetDestEndpoint())
 		}
+		list.add(link, link.GetLinkId(), link.GetSourceNodeId(), t.orAbsent(dest), t.orAbsent(link.GetDestEndpoint()),
+			t.linkStatus(link), secondsText(link.GetLastUpdated()), orAbsent(link.GetStatusMsg()))
 	}
-	return t.print(command, listing{
-		heading: t.linksHeading(links, filter, hidden),
-		columns: linkColumns(),
-		wide:    2,
-		rows:    rows,
-		key:     "links",
-		entries: messages(links),
-	})
+	return t.print(command, list)
 }
 
 // shownOf applies --all, and counts by status what is left out, as in "1 failed, 2 pending".

@@ -65,7 +65,7 @@ func (t *tree) membershipCommand(word noun, methods membershipMethods) *cobra.Co
 		})
 	remove.ValidArgsFunction = positions(t.groupNames)
 	t.addGroupFlag(list, "only this `group`")
-	t.addSortFlag(list, memberColumns(word))
+	t.addSortFlag(list, memberListing(word))
 	t.addVerboseFlag(list, "list all nodes of each group")
 	return nounCommand(&cobra.Command{
 		Use:   word.singular,
@@ -169,7 +169,9 @@ func (t *tree) fetchMembers(command *cobra.Command, action string, methods membe
 	return answer.GetDomains(), err
 }
 
-func memberColumns(word noun) []string { return []string{word.heading, "NODES", "NODE_COUNT"} }
+func memberListing(word noun) listing {
+	return listing{key: word.singular + "s", columns: word.heading + " NODES NODE_COUNT", upstreamWide: "NODE_COUNT", lists: "NODES"}
+}
 
 func (t *tree) listMembers(command *cobra.Command, word noun, methods membershipMethods) error {
 	entries, err := t.fetchMembers(command, "list "+word.singular+"s", methods)
@@ -177,16 +179,11 @@ func (t *tree) listMembers(command *cobra.Command, word noun, methods membership
 		return err
 	}
 	entries = keep(entries, func(entry *controlplanepb.DomainEntry) bool { return t.group == "" || entry.GetDomainName() == t.group })
-	list := listing{
-		heading: counted(len(entries), word.singular),
-		columns: memberColumns(word),
-		wide:    t.ownColumns(1),
-		key:     word.singular + "s",
-		entries: messages(entries),
-	}
+	list := memberListing(word)
+	list.heading = counted(len(entries), word.singular)
 	for _, entry := range entries {
 		nodes := entry.GetNodes()
-		list.add([]string{entry.GetDomainName()}, t.wordsCell(nodes, "(no nodes connected)"), []string{strconv.Itoa(len(nodes))})
+		list.add(entry, entry.GetDomainName(), t.wordsCell(nodes, "(no nodes connected)"), strconv.Itoa(len(nodes)))
 	}
 	return t.print(command, list)
 }

@@ -123,5 +123,5 @@ func (m *monitor) print(text string, message proto.Message, names ...string) err
 			return err
 		}
 	}
-	return m.tree.printMessage(m.command, text+"\n", message, names...)
+	return Print(m.command, text+"\n", m.tree.format.document(message), names...)
 }

@@ -26,13 +26,16 @@ func (t *tree) nameCommand() *cobra.Command {
 	completeFlag(list, "prefix", t.serviceNames)
 	completeFlag(list, "node", t.nodeNames)
 	t.addGroupFlag(list, "only names that a node of this `group` announces")
-	t.addSortFlag(list, nameColumns())
-	t.addVerboseFlag(list, "list all groups and nodes of each name")
+	t.addSortFlag(list, nameListing())
+	t.addVerboseFlag(list, "list all nodes of each name")
 	return nounCommand(&cobra.Command{Use: "name", Aliases: []string{"names"}, Short: "Names of applications"}, list)
 }
 
-func nameColumns() []string {
-	return []string{"NAME", "GROUPS", "NODES", "CHANGED", "RULE", "REFUSAL", "NODE_COUNT"}
+func nameListing() listing {
+	return listing{
+		key: "names", columns: "NAME GROUPS NODES CHANGED RULE REFUSAL NODE_COUNT",
+		wide: "GROUPS REFUSAL NODE_COUNT", sparse: "RULE", lists: "GROUPS NODES", subject: "NAME",
+	}
 }
 
 // fetchNames returns all pages, or with a limit the first.
@@ -57,11 +60,14 @@ func (t *tree) listNames(command *cobra.Command, request *slimcppb.ListNamesRequ
 	if err != nil && (!t.watch || status.Code(err) != codes.NotFound) { // what is watched may come later
 		return err
 	}
-	list := listing{heading: counted(len(names), "name"), columns: nameColumns(), wide: 1, key: "names", entries: messages(names)}
+	list := nameListing()
+	list.heading = counted(len(names), "name")
 	for _, name := range names {
-		list.add([]string{name.GetName()}, t.wordsCell(name.GetGroups(), absent), t.wordsCell(name.GetNodes(), absent),
-			[]string{nanosText(name.GetChangedUnixNanos())}, []string{orAbsent(name.GetRule())}, []string{orAbsent(name.GetRefusal())},
-			[]string{strconv.FormatUint(name.GetNodeCount(), 10)})
+		list.add(name, name.GetName(), t.wordsCell(name.GetGroups(), absent), t.wordsCell(name.GetNodes(), absent),
+			nanosText(name.GetChangedUnixNanos()), orAbsent(name.GetRule()), orAbsent(name.GetRefusal()), strconv.FormatUint(name.GetNodeCount(), 10))
+		if name.GetRefusal() != "" && t.format == formatTable {
+			list.footer = append(list.footer, name.GetName()+": "+name.GetRefusal())
+		}
 	}
 	return t.print(command, list)
 }

@@ -6,7 +6,6 @@ import (
 	"math/big"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 	"google.golang.org/grpc"
@@ -22,7 +21,7 @@ const duplicateKey = "slimcp-duplicate-bin"
 func (t *tree) nodeCommand() *cobra.Command {
 	list := listCommand("List the nodes", t.listNodes)
 	t.addGroupFlag(list, "only the nodes of this `group`")
-	t.addSortFlag(list, t.nodeColumns())
+	t.addSortFlag(list, t.nodeListing())
 	verbs := []*cobra.Command{list}
 	if t.vocabulary.ownTables {
 		verbs = append(verbs, t.showNodeCommand(), t.drainCommand(), t.undrainCommand(), t.forgetNodeCommand())
@@ -35,8 +34,11 @@ func (t *tree) nodeCommand() *cobra.Command {
 	}, verbs...)
 }
 
-func (t *tree) nodeColumns() []string {
-	return []string{"NODE_ID", t.vocabulary.membership.heading, "STATUS", "ENDPOINT", "PUBLIC_ENDPOINT", "TLS", "AUTH"}
+func (t *tree) nodeListing() listing {
+	return listing{
+		key: "nodes", columns: "NODE_ID " + t.vocabulary.membership.heading + " STATUS ENDPOINT PUBLIC_ENDPOINT TLS AUTH",
+		wide: "GROUP ENDPOINT TLS AUTH", upstreamWide: "TLS AUTH", subject: "NODE_ID",
+	}
 }
 
 // fetchNodes returns all nodes, and the trailer, which says more of them.
@@ -58,102 +60,77 @@ func (t *tree) listNodes(command *cobra.Command) error {
 	if err != nil {
 		return err
 	}
-	departed, drained, held := departedOf(nodes, trailer), marked(nodes, trailer, "slimcp-drained-bin"), marked(nodes, trailer, "slimcp-held-bin")
-	nodes = keep(nodes, func(node *controlplanepb.NodeEntry) bool { return t.inGroup(node.GetId()) })
 	for _, id := range keep(trailer.Get(duplicateKey), t.inGroup) {
-		fmt.Fprintf(command.ErrOrStderr(), "Warning: two processes use the id %s; \"slim-cp status\" shows their addresses\n", printable(id))
+		warn(command, "two processes use the id "+printable(id)+`; "slim-cp status" shows their addresses`)
 	}
-	rows := make([][]string, len(nodes))
-	connected, asked := 0, 0
+	list, connected, stateOf := t.nodeListing(), 0, t.nodeStates(command, trailer)
 	for i, node := range nodes {
+		if !t.inGroup(node.GetId()) {
+			continue
+		}
 		if node.GetStatus() == controlplanepb.NodeStatus_NODE_STATUS_CONNECTED {
 			connected++
 		}
-		endpoint, public := nodeEndpoints(node)
-		tls, auth := absent, absent
+		endpoint, public, tls, auth := absent, absent, absent, absent
 		if details := node.GetConnections(); len(details) > 0 {
-			tls, auth = strconv.FormatBool(details[0].GetTlsRequired()), enumText(details[0].GetAuthMethod())
+			first := details[0]
+			endpoint, public = first.GetEndpoint(), optional(first.ExternalEndpoint)
+			tls, auth = strconv.FormatBool(first.GetTlsRequired()), enumText(first.GetAuthMethod())
 		}
-		status := nodeStatus(node.GetStatus())
-		if t.vocabulary.ownTables && departed[node.GetId()] {
-			status = "Departed"
-		}
-		if t.vocabulary.ownTables && held[node.GetId()] {
-			status = t.heldStatus(command, node, &asked)
-		}
-		if t.vocabulary.ownTables && drained[node.GetId()] {
-			status += ",Drained"
-		}
-		rows[i] = []string{node.GetId(), t.orAbsent(node.GetDomain()), status, t.orAbsent(endpoint), t.orAbsent(public), tls, auth}
+		list.add(node, node.GetId(), t.orAbsent(node.GetDomain()), stateOf(i, node), t.orAbsent(endpoint), t.orAbsent(public), tls, auth)
 	}
-	heading := counted(len(nodes), "node") + " registered"
-	if t.vocabulary.ownTables && connected < len(nodes) {
-		heading += fmt.Sprintf(", %d connected", connected)
+	list.heading = counted(len(list.items), "node") + " registered"
+	if t.vocabulary.ownTables && connected < len(list.items) {
+		list.heading += fmt.Sprintf(", %d connected", connected)
 	}
-	return t.print(command, listing{
-		heading: heading,
-		columns: t.nodeColumns(),
-		wide:    2,
-		rows:    rows,
-		key:     "nodes",
-		entries: messages(nodes),
-	})
+	return t.print(command, list)
 }
 
-// heldStatus is the status of a node with a sidecar. The list does not say since when a node is cut
-// off, so the first few of those are asked for.
-func (t *tree) heldStatus(command *cobra.Command, node *controlplanepb.NodeEntry, asked *int) string {
-	if node.GetStatus() == controlplanepb.NodeStatus_NODE_STATUS_CONNECTED {
-		return "Connected,Sidecar"
+// nodeStates returns what names the state of the Nth node of a list. slim-cp has the words of its
+// events and its console. Upstream's entries only say that a node is not connected, so the trailer
+// has numbers whose bit N says more.
+func (t *tree) nodeStates(command *cobra.Command, trailer metadata.MD) func(int, *controlplanepb.NodeEntry) string {
+	bits := func(key string) *big.Int { return new(big.Int).SetBytes([]byte(strings.Join(trailer.Get(key), ""))) }
+	departed, drained, held := bits("slimcp-departed-bin"), bits("slimcp-drained-bin"), bits("slimcp-held-bin")
+	asked := 0
+	return func(n int, node *controlplanepb.NodeEntry) string {
+		upstream, state := "Unknown", "UNKNOWN"
+		switch node.GetStatus() {
+		case controlplanepb.NodeStatus_NODE_STATUS_CONNECTED:
+			upstream, state = "Connected", "CONNECTED"
+		case controlplanepb.NodeStatus_NODE_STATUS_NOT_CONNECTED:
+			upstream, state = "NotConnected", "DISCONNECTED"
+		}
+		if !t.vocabulary.ownTables {
+			return upstream
+		}
+		var marks []string
+		switch connected := state == "CONNECTED"; {
+		case held.Bit(n) == 1 && connected:
+			marks = []string{"sidecar"}
+		case held.Bit(n) == 1:
+			asked++
+			marks = []string{t.cutOffText(command, node.GetId(), asked <= briefItems)}
+		case departed.Bit(n) == 1 && !connected:
+			state = "DEPARTED"
+		}
+		if drained.Bit(n) == 1 {
+			marks = append(marks, "drained")
+		}
+		if marks == nil {
+			return state
+		}
+		return state + " (" + strings.Join(marks, ", ") + ")"
 	}
-	if *asked++; *asked <= briefItems {
-		if info, err := fetch(t, command, "show node", &slimcppb.GetNodeRequest{NodeId: node.GetId()}, client.GetNode); err == nil {
-			return fmt.Sprintf("CutOff(%v),Sidecar", max(time.Since(time.Unix(0, info.GetSinceUnixNanos())), 0).Round(time.Second))
+}
+
+// cutOffText marks a node whose sidecar keeps its links. The list does not say since when, so the
+// first few of those are asked for.
+func (t *tree) cutOffText(command *cobra.Command, id string, ask bool) string {
+	if ask {
+		if info, err := fetch(t, command, "show node", &slimcppb.GetNodeRequest{NodeId: id}, client.GetNode); err == nil {
+			return "cut off since " + nanosText(info.GetSinceUnixNanos())
 		}
 	}
-	return "CutOff,Sidecar"
-}
-
-// departedOf reads the number in the trailer whose bit N says that the Nth node has departed.
-// Upstream's entries only say that it is not connected.
-func departedOf(nodes []*controlplanepb.NodeEntry, trailer metadata.MD) map[string]bool {
-	departed := marked(nodes, trailer, "slimcp-departed-bin")
-	for _, node := range nodes {
-		departed[node.GetId()] = departed[node.GetId()] && node.GetStatus() != controlplanepb.NodeStatus_NODE_STATUS_CONNECTED
-	}
-	return departed
-}
-
-// marked reads a key of the trailer that has one bit for each node of a list.
-func marked(nodes []*controlplanepb.NodeEntry, trailer metadata.MD, key string) map[string]bool {
-	bits, marks := new(big.Int).SetBytes([]byte(strings.Join(trailer.Get(key), ""))), map[string]bool{}
-	for i, node := range nodes {
-		marks[node.GetId()] = bits.Bit(i) == 1
-	}
-	return marks
-}
-
-// nodeEndpoints returns the endpoints of a node's first connection detail. A
-// public endpoint that is present but empty stays empty.
-func nodeEndpoints(node *controlplanepb.NodeEntry) (endpoint, public string) {
-	details := node.GetConnections()
-	if len(details) == 0 {
-		return absent, absent
-	}
-	first := details[0]
-	if first.ExternalEndpoint == nil {
-		return first.GetEndpoint(), absent
-	}
-	return first.GetEndpoint(), first.GetExternalEndpoint()
-}
-
-func nodeStatus(status controlplanepb.NodeStatus) string {
-	switch status {
-	case controlplanepb.NodeStatus_NODE_STATUS_CONNECTED:
-		return "Connected"
-	case controlplanepb.NodeStatus_NODE_STATUS_NOT_CONNECTED:
-		return "NotConnected"
-	default:
-		return "Unknown"
-	}
+	return "cut off"
 }

@@ -66,9 +66,9 @@ func (t *tree) nodeText(info *slimcppb.NodeInfo) string {
 	}
 	return indented("Node "+info.GetNodeId(), facts) +
 		t.section("Endpoints", mapped(info.GetEndpoints(), endpointText), uint64(len(info.GetEndpoints()))) +
-		t.section("Links", mapped(info.GetLinks(), nodeLinkText), info.GetLinkCount()) +
+		t.section("Links", mapped(info.GetLinks(), t.nodeLinkText), info.GetLinkCount()) +
 		t.section("Names", info.GetNames(), info.GetNameCount()) + refusals +
-		t.section("Last events", mapped(info.GetEvents(), eventText), uint64(len(info.GetEvents())))
+		t.section("Last events", mapped(info.GetEvents(), t.eventText), uint64(len(info.GetEvents())))
 }
 
 // section lists some of a number of things under a heading.
@@ -96,13 +96,13 @@ func endpointText(detail *slimcppb.ConnectionDetail) string {
 	return strings.Join(words, ", ")
 }
 
-func nodeLinkText(link *slimcppb.NodeLink) string {
+func (t *tree) nodeLinkText(link *slimcppb.NodeLink) string {
 	peer := cmp.Or(link.GetPeerNodeId(), "group "+link.GetPeerGroup())
 	way := "from " + peer
 	if link.GetOutgoing() {
 		way = "to " + peer + " at " + link.GetEndpoint()
 	}
-	text := fmt.Sprintf("%s %s %s", link.GetLinkId(), link.GetStatus(), way)
+	text := t.onlyWide("%s ", link.GetLinkId()) + link.GetStatus() + " " + way
 	if detail := link.GetDetail(); detail != "" {
 		text += ": " + detail
 	}
@@ -111,8 +111,6 @@ func nodeLinkText(link *slimcppb.NodeLink) string {
 	}
 	return text
 }
-
-func nanosText(nanos int64) string { return secondsText(nanos / int64(time.Second)) }
 
 // agoText is a time with its age.
 func agoText(nanos int64) string {

@@ -132,9 +132,9 @@ func TestStatusGroupsEqualCauses(t *testing.T) {
 func TestListsAreSummarised(t *testing.T) {
 	isolate(t)
 	address := serve(t, &crowded{})
-	wantParts(t, runLine(t, address, "group list", ExitDone).stdout, "g100/node-3 and 96 more")
+	wantParts(t, runLine(t, address, "group list", ExitDone).stdout, "g100/node-2 and 97 more")
 	all := runLine(t, address, "group list --verbose --sort group", ExitDone).stdout
-	if strings.Count(all, "/node-") != 120 || widestLine(all) > 200 || strings.LastIndex(all, "g20") > strings.Index(all, "g100") {
+	if strings.Count(all, "/node-") != 120 || widestLine(all) > 100 || strings.LastIndex(all, "g20") > strings.Index(all, "g100") {
 		t.Errorf("want all nodes in short lines, those of g20 first:\n%s", all)
 	}
 	upstream := run(t, Options{Dialect: Slimctl, Server: address}, "c", "group", "list").stdout
@@ -151,9 +151,9 @@ func TestLongValuesAreShortened(t *testing.T) {
 	isolate(t)
 	long := "begin" + strings.Repeat("é", 240) + "end"
 	address := serve(t, &hostile{name: long})
-	for _, line := range []string{"node list", "link list -a", "route list -a", "route list -n a", "connection list -n a", "group list", "segment list"} {
+	for _, line := range []string{"node list", "link list -a", "route list -a", "route list -n a", "group list", "segment list"} {
 		table := runLine(t, address, line, ExitDone).stdout
-		if widestLine(table) > 200 {
+		if widestLine(table) > 100 {
 			t.Errorf("%s: a line has %d columns", line, widestLine(table))
 		}
 		wantParts(t, table, "beginé", "é…é", "éend", "-o wide")

@@ -58,7 +58,7 @@ func (t *tree) ping(command *cobra.Command, request *slimcppb.PingRequest) error
 		ms := func(at int) float64 { return float64(trips[at]) / 1000 }
 		lines = append(lines, fmt.Sprintf("round trips: min %.1f ms, median %.1f ms, max %.1f ms", ms(0), ms(n/2), ms(n-1)))
 	}
-	if err := printVerdict(command, lost == 0, indented(heading, append(lines, answer.GetLines()...)), answer); err != nil || lost == 0 {
+	if err := t.printVerdict(command, lost == 0, heading, append(lines, answer.GetLines()...), answer); err != nil || lost == 0 {
 		return err
 	}
 	return notConverged(fmt.Sprintf("%d of %d messages were lost", lost, answer.GetSent()))

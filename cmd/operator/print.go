@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 	"unicode"
 	"unicode/utf8"
 
@@ -104,44 +103,23 @@ func write(command *cobra.Command, text string, document any, names []string) er
 	return nil
 }
 
-// print writes a listing in the chosen order and format.
-func (t *tree) print(command *cobra.Command, list listing) error {
-	list, err := list.sorted(t.sort)
-	if err == nil && len(list.rows) == 0 {
-		err = t.checkGroup(command)
+// report makes the lines of an answer printable, and in slim-cp's default format brief.
+func (t *tree) report(text string) string {
+	if text = printableLines(text); t.vocabulary.ownTables && t.format == formatTable {
+		return fitted(text)
 	}
-	if err != nil {
-		return err
-	}
-	var table bytes.Buffer
-	var document any
-	switch {
-	case t.format.forPeople():
-		list.writeTable(&table, t.tableStyle(command))
-	case t.format != formatName:
-		document = map[string]any{list.key: mapped(list.entries, t.format.document)}
-	case list.names == nil:
-		list.names = mapped(list.rows, func(row []string) string { return row[0] })
-	}
-	return write(command, table.String(), document, list.names)
-}
-
-func (t *tree) tableStyle(command *cobra.Command) tableStyle {
-	if !t.vocabulary.ownTables {
-		return tableStyle{upstream: true, wide: t.format == formatWide}
-	}
-	return tableStyle{wide: t.format == formatWide, colours: paletteOf(command.OutOrStdout())}
+	return text
 }
 
 // printMessage is Print for an answer of the control plane.
 func (t *tree) printMessage(command *cobra.Command, text string, message proto.Message, names ...string) error {
-	return Print(command, text, t.format.document(message), names...)
+	return write(command, t.report(text), t.format.document(message), names)
 }
 
-// printVerdict is printMessage for a text whose first line says whether all is well.
-func printVerdict(command *cobra.Command, good bool, text string, message proto.Message, names ...string) error {
-	heading, rest, _ := strings.Cut(printableLines(text), "\n")
-	return write(command, paletteOf(command.OutOrStdout()).paint(verdictColour(good), heading)+"\n"+rest, formatOf(command).document(message), names)
+// printVerdict is printMessage for a heading that says whether all is well, and lines below it.
+func (t *tree) printVerdict(command *cobra.Command, good bool, heading string, lines []string, message proto.Message, names ...string) error {
+	heading = paletteOf(command.OutOrStdout()).paint(verdictColour(good), t.report(printable(heading)))
+	return write(command, heading+t.report(indented("", lines)), t.format.document(message), names)
 }
 
 // printable escapes what cannot be seen, or changes how the rest is seen: control
@@ -187,24 +165,12 @@ func collect[T any](stream grpc.ServerStreamingClient[T]) ([]*T, error) {
 	}
 }
 
-func messages[M proto.Message](entries []M) []proto.Message {
-	return mapped(entries, func(entry M) proto.Message { return entry })
-}
-
 func mapped[From, To any](items []From, convert func(From) To) []To {
 	converted := make([]To, len(items))
 	for i, item := range items {
 		converted[i] = convert(item)
 	}
 	return converted
-}
-
-// secondsText is a time in Unix seconds as tables show it.
-func secondsText(seconds int64) string {
-	if seconds == 0 {
-		return absent
-	}
-	return time.Unix(seconds, 0).UTC().Format(time.RFC3339)
 }
 
 func keep[T any](entries []T, wanted func(T) bool) []T {

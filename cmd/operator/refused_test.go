@@ -39,5 +39,5 @@ func TestListsShowRefusedAnnouncements(t *testing.T) {
 	if strings.Contains(routes, "broken") {
 		t.Errorf("a failed route is shown without --all:\n%s", routes)
 	}
-	wantParts(t, runLine(t, server, "name list", ExitDone).stdout, "RULE", "org/ns/*", "REFUSAL", `group c\x1b may not`)
+	wantParts(t, runLine(t, server, "name list", ExitDone).stdout, "RULE", "org/ns/*", `org/ns/stolen: group c\x1b may not`)
 }

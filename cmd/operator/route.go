@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 	"google.golang.org/grpc"
 
+	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
 )
 
@@ -36,12 +37,15 @@ func (t *tree) routeCommand() *cobra.Command {
 	completeFlag(list, nodeIDFlag, t.nodeNames)
 	filter.define(list, t)
 	t.addGroupFlag(list, "only the routes that this `group` holds, and the names that it announces")
-	t.addSortFlag(list, routeColumns())
+	t.addSortFlag(list, routeListing())
 	return nounCommand(&cobra.Command{Use: "route", Short: "Routes to application names"}, list)
 }
 
-func routeColumns() []string {
-	return []string{"SOURCE", "DEST_NODE", "ROUTE", "STATUS", "LINK_ID", "UPDATED", "MESSAGE"}
+func routeListing() listing {
+	return listing{
+		key: "routes", columns: "SOURCE DEST_NODE ROUTE STATUS LINK_ID UPDATED MESSAGE",
+		wide: "LINK_ID UPDATED MESSAGE", upstreamWide: "UPDATED MESSAGE", subject: "ROUTE",
+	}
 }
 
 func (t *tree) listRoutes(command *cobra.Command, filter filterFlags) error {
@@ -71,28 +75,13 @@ func (t *tree) listRoutes(command *cobra.Command, filter filterFlags) error {
 		}
 		return statusText(route.GetStatus())
 	})
-	rows := make([][]string, len(routes))
-	for i, route := range routes {
-		rows[i] = []string{
-			route.GetSourceNodeId(),
-			orAbsent(route.GetDestNodeId()),
-			nameText(route.GetName(), "None"),
-			statusText(route.GetStatus()),
-			orAbsent(route.GetLinkId()),
-			secondsText(route.GetLastUpdated()),
-			orAbsent(route.GetStatusMsg()),
-		}
+	list := routeListing()
+	list.heading, list.footer = t.routesHeading(routes, filter, hidden), t.routesLegend()
+	for _, route := range routes {
+		list.add(route, route.GetSourceNodeId(), orAbsent(route.GetDestNodeId()), nameText(route.GetName(), "None"), statusText(route.GetStatus()),
+			orAbsent(route.GetLinkId()), secondsText(route.GetLastUpdated()), orAbsent(route.GetStatusMsg())).name = nameText(route.GetName(), "")
 	}
-	return t.print(command, listing{
-		heading: t.routesHeading(routes, filter, hidden),
-		footer:  t.routesLegend(),
-		columns: routeColumns(),
-		wide:    2,
-		rows:    rows,
-		names:   mapped(routes, func(route *controlplanepb.RouteEntry) string { return nameText(route.GetName(), "") }),
-		key:     "routes",
-		entries: messages(routes),
-	})
+	return t.print(command, list)
 }
 
 // isRefused reports whether a row is an announcement that a rule for names refuses.
@@ -137,12 +126,17 @@ func (t *tree) routesHeading(routes []*controlplanepb.RouteEntry, filter filterF
 }
 
 // routesLegend says how to read a row, and so why there are more rows than routes.
-func (t *tree) routesLegend() string {
-	if !t.vocabulary.ownTables {
-		return ""
+func (t *tree) routesLegend() []string {
+	switch {
+	case !t.vocabulary.ownTables:
+		return nil
+	case t.format == formatTable:
+		return []string{"A row with SOURCE * is no route: it only says where a name is."}
 	}
-	return "Node SOURCE sends messages for the name ROUTE towards DEST_NODE, where an application has that name.\n" +
-		"A route has a row for each such node. A row with SOURCE * is no route: it only says where a name is.\n"
+	return []string{
+		"Node SOURCE sends messages for the name ROUTE towards DEST_NODE, where an application has that name.",
+		"A route has a row for each such node. A row with SOURCE * is no route: it only says where a name is.",
+	}
 }
 
 // listNodeRoutes prints one row per route and connection; the heading counts
@@ -153,27 +147,15 @@ func (t *tree) listNodeRoutes(command *cobra.Command, nodeID string) error {
 		return err
 	}
 	routes := answer.GetEntries()
-	list := listing{
-		heading: "Routes for node: " + nodeID + "\n" + counted(len(routes), "route"),
-		columns: []string{"ROUTE", "TYPE", "ENDPOINT", "LINK_ID"},
-		key:     "routes",
-		entries: messages(routes),
-	}
+	list := listing{key: "routes", columns: "ROUTE TYPE ENDPOINT LINK_ID", wide: "LINK_ID"}
+	list.heading = "Routes for node: " + nodeID + "\n" + counted(len(routes), "route")
 	for _, route := range routes {
-		var rows [][]string
 		name := nameText(route.GetName(), absent)
-		if len(route.GetConnections()) == 0 {
-			rows = append(rows, []string{name, absent, absent, absent})
-		}
-		for _, connection := range route.GetConnections() {
-			rows = append(rows, []string{
-				name,
-				connectionType(connection.GetConnectionType()),
-				connectionEndpoint(connection),
-				t.orAbsent(optional(connection.LinkId)),
+		if added := list.add(route, name, absent, absent, absent); len(route.GetConnections()) > 0 {
+			added.rows = mapped(route.GetConnections(), func(connection *controllerpb.ConnectionEntry) []string {
+				return []string{name, connectionType(connection.GetConnectionType()), connectionEndpoint(connection), t.orAbsent(optional(connection.LinkId))}
 			})
 		}
-		list.addRows(rows)
 	}
 	return t.print(command, list)
 }

@@ -13,7 +13,7 @@ import (
 func (t *tree) segmentCommand() *cobra.Command {
 	list := listCommand("List the segments", t.listSegments)
 	t.addGroupFlag(list, "only the segments with this `group`, and in them only its links")
-	t.addSortFlag(list, t.segmentColumns())
+	t.addSortFlag(list, t.segmentListing())
 	t.addVerboseFlag(list, "list all groups and links of each segment")
 	remove := removeCommand("NAME", "Remove a segment with its links", t.removeSegment)
 	remove.ValidArgsFunction = positions(t.segmentNames)
@@ -44,8 +44,10 @@ func (t *tree) fetchSegments(command *cobra.Command) ([]*controlplanepb.SegmentE
 	return answer.GetSegments(), err
 }
 
-func (t *tree) segmentColumns() []string {
-	return []string{"SEGMENT", t.vocabulary.membership.plural, "LINKS", t.vocabulary.membership.heading + "_COUNT", "LINK_COUNT"}
+func (t *tree) segmentListing() listing {
+	word := t.vocabulary.membership
+	counts := word.heading + "_COUNT LINK_COUNT"
+	return listing{key: "segments", columns: "SEGMENT " + word.plural + " LINKS " + counts, wide: counts, upstreamWide: counts, lists: "GROUPS LINKS"}
 }
 
 func (t *tree) listSegments(command *cobra.Command) error {
@@ -61,18 +63,12 @@ func (t *tree) listSegments(command *cobra.Command) error {
 			})
 		}
 	}
-	list := listing{
-		heading: counted(len(segments), "segment"),
-		columns: t.segmentColumns(),
-		wide:    t.ownColumns(2),
-		key:     "segments",
-		entries: messages(segments),
-	}
+	list := t.segmentListing()
+	list.heading = counted(len(segments), "segment")
 	for _, segment := range segments {
 		groups := segment.GetDomains()
 		edges := mapped(segment.GetEdges(), func(edge *controlplanepb.SegmentEdge) string { return pairText(edge.GetDomainA(), edge.GetDomainB()) })
-		list.add([]string{segment.GetName()}, t.wordsCell(groups, absent), t.wordsCell(edges, absent),
-			[]string{strconv.Itoa(len(groups))}, []string{strconv.Itoa(len(edges))})
+		list.add(segment, segment.GetName(), t.wordsCell(groups, absent), t.wordsCell(edges, absent), strconv.Itoa(len(groups)), strconv.Itoa(len(edges)))
 	}
 	return t.print(command, list)
 }

@@ -29,14 +29,14 @@ func (t *tree) addVerboseFlag(command *cobra.Command, usage string) {
 	}
 }
 
-func (t *tree) addSortFlag(command *cobra.Command, columns []string) {
+func (t *tree) addSortFlag(command *cobra.Command, list listing) {
 	if t.vocabulary.ownTables {
-		command.Flags().StringVar(&t.sort, sortFlag, "", "sort by this `column`, with a leading - in descending order: "+strings.Join(lowered(columns), ", "))
-		completeFlag(command, sortFlag, cobra.FixedCompletions(lowered(columns), cobra.ShellCompDirectiveNoFileComp))
+		command.Flags().StringVar(&t.sort, sortFlag, "", "sort by this `column`, with a leading - in descending order: "+strings.Join(list.sortKeys(), ", "))
+		completeFlag(command, sortFlag, cobra.FixedCompletions(list.sortKeys(), cobra.ShellCompDirectiveNoFileComp))
 	}
 }
 
-func lowered(words []string) []string { return mapped(words, strings.ToLower) }
+func (l listing) sortKeys() []string { return strings.Fields(strings.ToLower(l.columns)) }
 
 // inGroup reports whether a node, given by its id, passes --group.
 func (t *tree) inGroup(nodeID string) bool {
@@ -57,39 +57,23 @@ func (t *tree) checkGroup(command *cobra.Command) error {
 	return err
 }
 
-// sorted returns the listing in the order that the value of --sort asks for.
-func (l listing) sorted(by string) (listing, error) {
+// sort puts the items into the order that the value of --sort asks for.
+func (l listing) sort(by string) error {
 	if by == "" {
-		return l, nil
+		return nil
 	}
 	name, descending := strings.CutPrefix(by, "-")
-	column := slices.Index(l.columns, strings.ToUpper(name))
+	column := slices.Index(l.sortKeys(), strings.ToLower(name))
 	if column < 0 {
-		return l, usageErrorf("--%s %q: accepted are %s", sortFlag, by, strings.Join(lowered(l.columns), ", "))
+		return usageErrorf("--%s %q: accepted are %s", sortFlag, by, strings.Join(l.sortKeys(), ", "))
 	}
-	order := make([]int, len(l.rows))
-	for i := range order {
-		order[i] = i
-	}
-	slices.SortStableFunc(order, func(a, b int) int {
+	slices.SortStableFunc(l.items, func(a, b item) int {
 		if descending {
 			a, b = b, a
 		}
-		return compareNaturally(l.rows[a][column], l.rows[b][column])
+		return compareNaturally(a.rows[0][column], b.rows[0][column])
 	})
-	below := map[int][][]string{}
-	for to, from := range order {
-		below[to] = l.below[from]
-	}
-	l.rows, l.names, l.entries, l.below = reordered(l.rows, order), reordered(l.names, order), reordered(l.entries, order), below
-	return l, nil
-}
-
-func reordered[T any](items []T, order []int) []T {
-	if items == nil {
-		return nil
-	}
-	return mapped(order, func(from int) T { return items[from] })
+	return nil
 }
 
 // compareNaturally puts shorter runs of digits first, so that node-2 comes before node-10.

@@ -9,7 +9,6 @@ import (
 	"os"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/mattn/go-isatty"
 	"github.com/spf13/cobra"
@@ -248,13 +247,14 @@ func (t *tree) previewRestore(command *cobra.Command, path string, info fsm.Snap
 	case now.GetLeaderId() == "":
 		return fmt.Errorf("%s: the cluster has no leader, which a restore needs", path)
 	}
-	return t.printSnapshot(command, path, fmt.Sprintf("Nothing was changed. Would replace the state at generation %d, index %d by %s",
-		now.GetGeneration(), now.GetIndex(), path), messageOf(info))
+	at := t.onlyWide(" at generation %d, index %d", now.GetGeneration(), now.GetIndex())
+	return t.printSnapshot(command, path, "Nothing was changed. Would replace the state"+at+" by "+path, messageOf(info))
 }
 
 func (t *tree) restoreSnapshot(command *cobra.Command, path string, file savedFile, force bool) error {
 	var answer *slimcppb.RestoreSnapshotResponse
 	progress := &callProgress{}
+	t.dev.changing = true
 	err := t.connectFor(command, defaultLongWait, "restore "+path, func(ctx context.Context, connection *grpc.ClientConn) (err error) {
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
@@ -324,18 +324,17 @@ func warnOfSnapshot(command *cobra.Command, info *slimcppb.SnapshotInfo) {
 
 func (t *tree) printSnapshot(command *cobra.Command, path, heading string, info *slimcppb.SnapshotInfo) error {
 	warnOfSnapshot(command, info)
-	at := absent
-	if info.GetTimeUnixNanos() != 0 {
-		at = time.Unix(0, info.GetTimeUnixNanos()).UTC().Format(time.RFC3339)
-	}
-	var records []string
+	var records, keys []string
 	for _, kind := range info.GetRecords() {
-		records = append(records, fmt.Sprintf("%s: %d", kind.GetKind(), kind.GetCount()))
+		switch count := fmt.Sprintf("%s: %d", kind.GetKind(), kind.GetCount()); {
+		case strings.HasPrefix(kind.GetKind(), "secrets "): // A restore needs their key.
+			keys = append(keys, count)
+		case t.format == formatWide || isAmong(kind.GetKind(), "nodes links names segments secrets"):
+			records = append(records, count)
+		}
 	}
-	return t.printMessage(command, indented(heading, []string{
-		"cluster: " + orAbsent(info.GetClusterId()),
-		fmt.Sprintf("generation: %d, index: %d, term: %d, schema: %d", info.GetGeneration(), info.GetIndex(), info.GetTerm(), info.GetSchema()),
-		"last change: " + at,
-		strings.Join(records, ", "),
-	}), info, path)
+	facts := []string{"cluster: " + orAbsent(info.GetClusterId()), "last change: " + nanosText(info.GetTimeUnixNanos()), strings.Join(records, ", ")}
+	text := indented(heading, append(facts, keys...))
+	text += t.onlyWide("  generation: %d, index: %d, term: %d, schema: %d\n", info.GetGeneration(), info.GetIndex(), info.GetTerm(), info.GetSchema())
+	return t.printMessage(command, text, info, path)
 }

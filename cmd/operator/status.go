@@ -181,7 +181,7 @@ func (t *tree) printStatus(command *cobra.Command, answer *slimcppb.ConvergenceR
 	if summary != nil && !t.showsAll() {
 		causes = summary.GetCauses()
 	}
-	return printVerdict(command, converged && !summary.GetMessagesAtRisk(), indented(statusHeading(answer), causeLines(causes, t.showsAll())), answer, reasons...)
+	return t.printVerdict(command, converged && !summary.GetMessagesAtRisk(), t.statusHeading(answer), causeLines(causes, t.showsAll()), answer, reasons...)
 }
 
 // waiting returns a look that looks until its answer is the one waited for or the
@@ -223,7 +223,7 @@ func passing(err error) bool {
 	return false
 }
 
-func statusHeading(answer *slimcppb.ConvergenceResponse) string {
+func (t *tree) statusHeading(answer *slimcppb.ConvergenceResponse) string {
 	verdict := "Converged"
 	if !answer.GetConverged() {
 		verdict = "Not converged"
@@ -239,8 +239,8 @@ func statusHeading(answer *slimcppb.ConvergenceResponse) string {
 		asides += fmt.Sprintf(", %d with a sidecar", held)
 	}
 	// What a lost site had stays in the totals, or they would look complete.
-	heading := fmt.Sprintf("%s at index %d%s: %d of %d nodes connected%s, %d of %d links applied, %d of %d routes applied",
-		verdict, answer.GetIndex(), risk,
+	heading := fmt.Sprintf("%s%s%s: %d of %d nodes connected%s, %d of %d links applied, %d of %d routes applied",
+		verdict, t.onlyWide(" at index %d", answer.GetIndex()), risk,
 		answer.GetConnectedNodes(), answer.GetNodes()+answer.GetDepartedNodes(), asides,
 		answer.GetAppliedLinks(), answer.GetLinks()+answer.GetWaitingPairs(),
 		answer.GetAppliedRoutes(), answer.GetRoutes())

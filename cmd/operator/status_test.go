@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	convergedText = "Converged at index 43: 3 of 3 nodes connected, 2 of 2 links applied, 9 of 9 routes applied\n"
-	missingText   = "Not converged at index 43: 2 of 3 nodes connected, 2 of 2 links applied, 4 of 9 routes applied\n" +
+	convergedText = "Converged: 3 of 3 nodes connected, 2 of 2 links applied, 9 of 9 routes applied\n"
+	missingText   = "Not converged: 2 of 3 nodes connected, 2 of 2 links applied, 4 of 9 routes applied\n" +
 		"  node a/1 does not answer\n  node b/1: 5 routes are not applied\n"
 )
 
@@ -45,7 +45,7 @@ func TestStatusWarns(t *testing.T) {
 // Nodes that are gone keep nothing from converging unless all are expected.
 func TestStatusExpectsAll(t *testing.T) {
 	isolate(t)
-	const text = "Converged at index 43: 3 of 5 nodes connected, 2 departed, 2 of 2 links applied, 9 of 9 routes applied\n"
+	const text = "Converged: 3 of 5 nodes connected, 2 departed, 2 of 2 links applied, 9 of 9 routes applied\n"
 	for line, c := range map[string]struct {
 		code   int
 		stderr string

@@ -48,7 +48,7 @@ type palette bool
 func paletteOf(w io.Writer) palette { return terminalOf(w) != nil && os.Getenv("NO_COLOR") == "" }
 
 func (p palette) paint(c colour, text string) string {
-	if !p || c == uncoloured {
+	if !p || c == uncoloured || text == "" {
 		return text
 	}
 	return "\x1b[" + string(c) + "m" + text + "\x1b[0m"
@@ -68,8 +68,8 @@ func cellColour(column, cell string) colour {
 	default:
 		return uncoloured
 	}
-	switch cell {
-	case "Connected", "APPLIED", "healthy", "yes", "done":
+	switch state, _, _ := strings.Cut(cell, " "); state {
+	case "CONNECTED", "APPLIED", "healthy", "yes", "done":
 		return green
 	case "PENDING", "DELETED":
 		return yellow

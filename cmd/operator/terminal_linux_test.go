@@ -54,7 +54,7 @@ func TestColourIsForTerminals(t *testing.T) {
 	t.Setenv("NO_COLOR", "")
 	options := Options{Server: serve(t, &stub{})}
 	piped, coloured := runLine(t, options.Server, "node list", ExitDone).stdout, onTerminal(t, options, "node list")
-	wantParts(t, coloured, "\x1b[32mConnected\x1b[0m", "\x1b[31mNotConnected\x1b[0m")
+	wantParts(t, coloured, "\x1b[32mCONNECTED\x1b[0m", "\x1b[31mDISCONNECTED\x1b[0m")
 	if regexp.MustCompile("\x1b\\[\\d+m").ReplaceAllString(coloured, "") != piped {
 		t.Errorf("colours change the layout:\n%s", coloured)
 	}

@@ -66,7 +66,7 @@ func (t *tree) showTopology(command *cobra.Command) error {
 		return err
 	}
 	segments := slices.Concat(answer.GetConfig().GetTopology().GetSegments(), answer.GetCommandSegments())
-	return t.printMessage(command, answer.GetFile(), answer, mapped(segments, (*slimcppb.Segment).GetName)...)
+	return Print(command, answer.GetFile(), t.format.document(answer), mapped(segments, (*slimcppb.Segment).GetName)...)
 }
 
 // changeLines are the keys that differ, and then what follows from them.
@@ -98,7 +98,7 @@ func (t *tree) applyTopology(command *cobra.Command, flags topologyApply) error 
 		return err
 	}
 	if changes := changeLines(preview); t.format.forPeople() && len(changes) > 0 {
-		fmt.Fprint(command.OutOrStdout(), indented("Fleet configuration changes:", changes))
+		fmt.Fprint(command.OutOrStdout(), t.report(indented("Fleet configuration changes:", changes)))
 	}
 	answer, err := submit(t, command, "apply "+flags.file, &slimcppb.ApplyFleetConfigRequest{Config: wanted, Force: flags.force, IfIndex: flags.ifIndex}, client.ApplyFleetConfig)
 	if err != nil {

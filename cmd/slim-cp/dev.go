@@ -33,7 +33,7 @@ func newDev() *cobra.Command {
 			"Everything listens on 127.0.0.1. Nodes and replicas connect with TLS; operators need no credentials, " +
 			"so every user of the machine can administer the cluster.\n\n" +
 			"Your other commands ask this cluster if no server or context is set and " + operator.DefaultServer + " refuses; " +
-			"they say so on standard error. Of several dev clusters they ask the oldest.",
+			"a change says so on standard error. Of several dev clusters they ask the oldest.",
 		Example: "  slim-cp dev\n  slim-cp dev --groups 20 --topology star\n  slim-cp dev --no-fleet --data-dir ./dev",
 		Args:    cobra.NoArgs,
 		PreRunE: func(command *cobra.Command, _ []string) error { return checkDev(command, options) },
@@ -105,7 +105,7 @@ func devBanner(cluster *dev.Cluster, found, kept bool) string {
 	}
 	fmt.Fprintf(&text, "  Nodes      %s, with TLS\n", described.Nodes)
 	if cluster.Groups() > 0 {
-		fmt.Fprintf(&text, "  Fleet      %d simulated nodes in %d group(s), which \"dev kill\" takes too; socket: %s\n",
+		fmt.Fprintf(&text, "  Fleet      %d simulated nodes in %d group(s), which \"dev kill\" takes too\n  Socket     %s\n",
 			cluster.Groups()*dev.NodesPerGroup, cluster.Groups(), described.Fleet)
 	}
 	fmt.Fprintf(&text, "  Logs       %s\n\n", described.Folder)

@@ -76,7 +76,7 @@ func recoveryDocument(recovery cluster.Recovery, options cluster.RecoverOptions)
 }
 
 func sayRecovery(to io.Writer, recovery cluster.Recovery, options cluster.RecoverOptions) {
-	fmt.Fprintf(to, "Replica %s of cluster %s, log up to index %d\n", recovery.ReplicaID, recovery.ClusterID, recovery.LastIndex)
+	fmt.Fprintf(to, "Replica %s, log up to index %d\n  cluster: %s\n", recovery.ReplicaID, recovery.LastIndex, recovery.ClusterID)
 	for _, member := range recovery.Members {
 		role := "voter"
 		if !member.Voter {
@@ -96,9 +96,9 @@ func sayRecovery(to io.Writer, recovery cluster.Recovery, options cluster.Recove
 		fmt.Fprintf(to, "%s: the last %d of the log %s %s\n", recovery.CutReason, recovery.Cut, what, verb)
 	}
 	if options.DryRun {
-		fmt.Fprintln(to, "Nothing was changed. Make sure that the other members do not run, then repeat the command with --yes")
+		fmt.Fprintln(to, "Nothing was changed.\nMake sure that the other members do not run, then repeat the command with --yes")
 		return
 	}
-	fmt.Fprintf(to, "Recovered: generation %d at index %d. The data directory as it was is in %s\n",
+	fmt.Fprintf(to, "Recovered: generation %d at index %d.\nThe data directory as it was is in %s\n",
 		recovery.State.Generation, recovery.State.Index, recovery.Backup)
 }

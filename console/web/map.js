@@ -84,7 +84,7 @@ export function map(query, signal) {
   select(query.group);
 
   const legend = html("p", { class: "legend" },
-    badge("good", "working"), badge("waiting", "pending or degraded"), badge("bad", "failed"), badge("absent", "missing"),
+    badge("good", "working"), badge("waiting", "pending or degraded"), badge("bad", "failed"), badge("absent", "no link or node yet"),
     hint);
   return [totals, html("div", { class: "map" },
     html("div", { class: "card" }, html("div", { class: "tools" }, forms, zoom.buttons), canvas, legend, cut),

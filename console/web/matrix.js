@@ -6,7 +6,7 @@ import { healths } from "./picture.js";
 /** @typedef {{name: string, health: number}} Group */
 /** @typedef {{groups: Group[], pairs: number[][]}} Fleet a pair is two positions and the health of their link */
 
-const words = ["working", "pending or degraded", "missing", "failed"];
+const words = ["working", "pending or degraded", "pending, no link yet", "failed"];
 const signs = ["", "! ", "? ", "× "]; // so that colour is never the only signal
 const line = 10; // the least height of a label, in pixels
 const longest = 18; // characters of a label
@@ -43,7 +43,7 @@ function labelled(groups, selected, size) {
  */
 function squares(pairs, w, h) {
   const gap = Math.min(w, h) >= 24 ? 2 : Math.min(w, h) >= 5 ? 1 : 0, r = Math.min(w, h) / 5;
-  // A cross is failed, a bar is pending, and an empty frame is missing.
+  // A cross is failed, a bar is pending, and an empty frame has no link yet.
   const marks = ["", `m0 ${-r}v${2 * r}`, "", `m${-r} ${-r}l${2 * r} ${2 * r}m0 ${-2 * r}l${-2 * r} ${2 * r}`];
   return healths.map((health, value) => {
     const cells = pairs.filter((pair) => pair[2] === value).flatMap(([a, b]) => [[a * w, b * h], [b * w, a * h]]);

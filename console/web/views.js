@@ -5,6 +5,12 @@ import { address, badge, figures, html, link, list, note, number, replace } from
 import { groupChoices, verdict } from "./parts.js";
 import { grid } from "./table.js";
 
+// illness has the words of "slim-cp cluster status". A member that has answered knows a schema.
+function illness(replica) {
+  if (!replica.schema) return "unreachable";
+  return replica.draining ? "stopping" : "unhealthy";
+}
+
 export function cluster(_, signal) {
   const result = html("div");
   const reported = (key) => (replica) => (replica.appliedIndex === "0" ? "–" : number(replica[key]));
@@ -16,7 +22,7 @@ export function cluster(_, signal) {
     }),
     status.replicas.length > 0 && html("div", { class: "sheet" }, grid(Object.entries({
       Replica: (replica) => link("events", { q: `replica ${replica.name}` }, replica.name), Role: (replica) => replica.role.replace("REPLICA_ROLE_", "").replace("_", "-").toLowerCase(),
-      Health: (replica) => (replica.healthy ? badge("good", "healthy") : badge("bad", "unhealthy")),
+      Health: (replica) => (replica.healthy ? badge("good", "healthy") : badge("bad", illness(replica))),
       Lag: reported("lag"), Sessions: reported("sessions"), Address: (replica) => replica.address,
       Version: (replica) => replica.version, Problem: (replica) => replica.problem,
     }).map(([heading, show]) => ({ heading, show })), status.replicas)),

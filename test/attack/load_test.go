@@ -67,7 +67,7 @@ func TestAttacksOnEveryPort(t *testing.T) {
 		v.attack(t, "malformed frames", to, 4, again(babbles))
 		v.attack(t, "slow handshakes", to, 1000, drips)
 	}
-	if list := v.MustOperate(t, "audit", "list"); strings.Contains(list, "127.0.0.66") {
+	if list := v.MustOperate(t, "audit", "list", "-o", "wide"); strings.Contains(list, "127.0.0.66") {
 		t.Errorf("an attacker has changed something:\n%s", list)
 	}
 }

@@ -86,7 +86,7 @@ async function small() {
   await see(".figures", "Failure tolerance1");
   cause("the leader dies");
   await see(".figures", /Leadercp-[23]Failure tolerance0/);
-  await see("tr", /cp-1.*unhealthy/);
+  await see("tr", /cp-1.*unreachable/);
   await inspect("cluster");
   await open("Events");
   await see("tr", /cp-[23] leads in term/);
@@ -249,7 +249,7 @@ async function mesh() {
   await inspect("group-down");
   await open("Links");
   await see(".count", "780 links");
-  await see(".chip", "down 39");
+  await see(".chip", "pending 39");
   await inspect("mesh-links");
 }
 

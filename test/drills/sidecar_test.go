@@ -158,7 +158,7 @@ func (l *lab) cutOff(period time.Duration, nodes ...*machine) {
 		}
 	}
 	<-time.After(period)
-	if status := l.state(); !strings.Contains(status, " has been cut off since") {
+	if status := l.state(); !strings.Contains(process.Unwrapped(status), " has been cut off for") {
 		l.t.Errorf("status does not say that %s is cut off:\n%s", nodes[0].id(), status)
 	}
 	for _, unblock := range unblocks {

@@ -93,7 +93,7 @@ func TestClusterForms(t *testing.T) {
 				t.Errorf("%s says %v", r.Member.Name, replica)
 			}
 		}
-		table := r.MustOperate(t, "cluster", "status")
+		table := r.MustOperate(t, "cluster", "status", "-o", "wide")
 		for _, want := range []string{"leader: " + status.GetLeaderId(), "failure tolerance: 1", "term: ", "LAST_CONTACT", r.Cluster} {
 			if !strings.Contains(table, want) {
 				t.Errorf("no %q in\n%s", want, table)

@@ -20,7 +20,7 @@ func TestDevAsPrinted(t *testing.T) {
 // wantAtDesk checks a script's exit code, and that one of its streams has a text.
 func wantAtDesk(t *testing.T, d *process.Desk, script string, code int, text string) {
 	t.Helper()
-	if got, stdout, stderr := d.Try(t, script); got != code || !strings.Contains(stdout+stderr, text) {
+	if got, stdout, stderr := d.Try(t, script); got != code || !containsAll(stdout+stderr, []string{text}) {
 		t.Errorf("%s: exit code %d, want %d and %q\n%s%s", script, got, code, text, stdout, stderr)
 	}
 }
@@ -29,9 +29,14 @@ func TestDevIsFoundOnlyIfNothingElseIsMeant(t *testing.T) {
 	t.Parallel()
 	d := process.NewDesk(t, binaries.Path("slim-cp"))
 	first, _ := d.Dev(t, "--groups 3 --topology star")
-	if code, stdout, stderr := d.Try(t, `"$CP" link list -o name`); code != 0 || strings.Count(stdout, "\n") != 2 ||
-		stderr != "Using the dev cluster on port 14050, since no server is set and 127.0.0.1:50051 refuses\n" {
+	if code, stdout, stderr := d.Try(t, `"$CP" link list -o name`); code != 0 || strings.Count(stdout, "\n") != 2 || stderr != "" {
 		t.Errorf("exit code %d\n%s%s", code, stdout, stderr)
+	}
+	// Whoever changes something learns once which cluster that was.
+	for _, command := range []string{"cluster remove cp-9", "node list -o wide"} {
+		if _, _, stderr := d.Try(t, `"$CP" `+command); strings.Count(stderr, "Using the dev cluster on port 14050, since no server is set and 127.0.0.1:50051 refuses\n") != 1 {
+			t.Errorf("%s says %q", command, stderr)
+		}
 	}
 	wantAtDesk(t, d, `"$CP" explain link group-2 group-3`, 4, "is not needed: messages go through group-1")
 	wantAtDesk(t, d, `"${CP%-cp}ctl" controller node list`, 0, "6 node(s)")

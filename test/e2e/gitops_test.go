@@ -33,7 +33,7 @@ func TestTopologyInGit(t *testing.T) {
 
 	d.Run(t, `"$CP" dev kill cp-2; "$CP" dev start cp-2`)
 	wantAtDesk(t, d, `"$CP" topology apply fleet.yaml --dry-run --exit-code`, 0, "already active")
-	if shown := d.Run(t, `"$CP" status --wait; "$CP" cluster status --wait`); strings.Contains(shown, "replica's file") {
+	if shown := d.Run(t, `"$CP" status --wait; "$CP" cluster status --wait`); strings.Contains(process.Unwrapped(shown), "replica's file") {
 		t.Errorf("a warning about the files:\n%s", shown)
 	}
 }

@@ -123,7 +123,7 @@ func awaitRegistration(t *testing.T, stream grpc.BidiStreamingClient[controllerp
 
 func containsAll(text string, words []string) bool {
 	for _, word := range words {
-		if !strings.Contains(text, word) {
+		if !strings.Contains(text, word) && !strings.Contains(process.Unwrapped(text), word) {
 			return false
 		}
 	}

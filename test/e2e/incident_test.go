@@ -21,11 +21,11 @@ func TestStatusIsAVerdictToPageOn(t *testing.T) {
 
 		"$CP" dev kill group-3 | grep 'Killed group-3/node-1, group-3/node-2'
 		for _ in $(seq 200); do "$CP" status --wait | grep '3 departed' && break; sleep 0.1; done
-		"$CP" status | grep '^Converged at index [0-9]*, messages at risk: 5 of 8 nodes connected, 3 departed, 3 of 6 links applied'
-		"$CP" status | sed -n 2p | grep 'group group-3 is down: 2 nodes, 3 links, [1-9]'
+		"$CP" status | grep '^Converged, messages at risk: 5 of 8 nodes connected, 3 departed, 3 of 6 links applied'
+		"$CP" status | grep -m 1 '^  [^ ]' | grep 'group group-3 is down: 2 nodes, 3 links, [1-9]'
 		test "$("$CP" status | grep -c group-3)" = 1
 		test "$("$CP" status --strict > /dev/null || echo $?)" = 4
-		"$CP" explain route org/group-3/app-1 group-2 | grep 'announced it last, and has been down since'
+		"$CP" explain route org/group-3/app-1 group-2 | tr -s '\n ' ' ' | grep 'announced it last, and has been down for [0-9]*s'
 
 		"$CP" debug bundle bundle.tar.gz
 		test "$(tar -tf bundle.tar.gz | grep -cE '/(events|audit|fleet-configuration).json')" = 3

@@ -34,7 +34,7 @@ func TestNamesBeyondTheMemoryLimit(t *testing.T) {
 				if r.Exited() || time.Now().After(deadline) {
 					t.Fatalf("the replica has ended: %v; status said:\n%s", r.Exited(), said)
 				}
-				_, said, _ = r.Operate(t, "status")
+				_, said, _ = r.Operate(t, "status", "-o", "wide")
 			}
 			if all := fmt.Sprintf("%[1]d of %[1]d nodes connected", c.groups*c.nodes); !strings.Contains(said, all) {
 				t.Errorf("status says:\n%s", said)

@@ -34,13 +34,13 @@ func TestNodesAreDrainedAndForgotten(t *testing.T) {
 	r.MustOperate(t, "node", "undrain", "group-1/node-2")
 	r.MustOperate(t, "node", "drain", node)
 	f.wantDelivery(t)
-	shows("node list", "Connected,Drained")
+	shows("node list", "CONNECTED (drained)")
 	shows("explain link group-1 group-2", "the link was lost", "node "+node+" is drained")
 
 	leader.Kill(t)
 	shows("events --kind cluster --state failed --since 10m", leader.Member.Name, "cannot be reached")
 	others[1].Kill(t)
-	shows("status --stale", "8 of 8 nodes", "has been drained since")
+	shows("status --stale", "8 of 8 nodes", "has been drained for")
 	shows("topology show --stale", "neighbors")
 	shows("explain link group-1 group-2 --stale", "works")
 	r.Stop(t) // A kill could cost nodes that speak plaintext (docs/deploy.md).
@@ -51,7 +51,7 @@ func TestNodesAreDrainedAndForgotten(t *testing.T) {
 	r.WaitLog(t, "node registered", "group-4/node-1") // The state has the earlier sessions for a moment.
 	shows("status", ": 7 of ")
 	f.control(t, "start", node)
-	shows("node show "+node, "CONNECTED since", "Drained:", "Links: 0")
+	shows("node show "+node, "CONNECTED for", "Drained:", "Links: 0")
 
 	fails(t, r, 1, []string{"is connected"}, "group", "forget", "group-4")
 	f.control(t, "kill", "group-4/node-1")
@@ -59,5 +59,5 @@ func TestNodesAreDrainedAndForgotten(t *testing.T) {
 	shows("node forget group-4/node-1", "forgotten")
 	shows("group forget group-4", "forgotten, with 1 node(s)")
 	shows("status --wait --expect-all", "Converged", "6 of 6 nodes connected, 3 of 3 links")
-	shows("audit list", "drain node node="+node, "undrain node", "forget node node=group-4/node-1", "forget group group=group-4")
+	shows("audit list -o wide", "drain node node="+node, "undrain node", "forget node node=group-4/node-1", "forget group group=group-4")
 }

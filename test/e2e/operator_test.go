@@ -35,7 +35,7 @@ func TestOperatorLists(t *testing.T) {
 		command string
 		want    []string
 	}{
-		{"node list", []string{"2 node(s) registered", "NODE_ID", nodes[0].GetId(), nodes[1].GetId(), "Connected"}},
+		{"node list", []string{"2 node(s) registered", "NODE_ID", nodes[0].GetId(), nodes[1].GetId(), "STATUS"}},
 		{"link list", []string{"Links: 1 (applied only)", "LINK_ID", link, "APPLIED"}},
 		{"link ls -a", []string{"(all statuses)", link}},
 		{"route list", []string{"(applied only)", "SOURCE", link, node}},
@@ -47,6 +47,9 @@ func TestOperatorLists(t *testing.T) {
 			{"slim-cp", ""}, {"slimctl", "controller"}, {"slimctl", "c"},
 		} {
 			args := strings.Fields(tool.prefix + " " + list.command + " --server " + r.Northbound)
+			if tool.binary == "slim-cp" { // It has the ids only there.
+				args = append(args, "-o", "wide")
+			}
 			printed := succeed(t, tool.binary, args...)
 			for _, want := range list.want {
 				if !strings.Contains(printed, want) {

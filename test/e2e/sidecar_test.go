@@ -224,7 +224,7 @@ func TestSidecarCanDoWhatANodeCan(t *testing.T) {
 			behindProxy.Store(r)
 			settings := strings.ReplaceAll("controller: {"+c.controller+"}\n"+c.sidecar, "ADDRESS", r.Southbound)
 			startHeld(t, dataplane.NewNetwork(dataplane.NetworkOptions{}), "berlin", settings).waitMetric(t, "attached", 1)
-			if list := r.MustOperate(t, "node", "list"); !strings.Contains(list, "Connected,Sidecar") {
+			if list := r.MustOperate(t, "node", "list"); !strings.Contains(list, "CONNECTED (sidecar)") {
 				t.Error(list)
 			}
 		})
@@ -278,8 +278,8 @@ func TestSidecarHoldsThroughASlipAndNotThroughAnEviction(t *testing.T) {
 			t.Errorf("%s of a sidecar that is alone: %s", path, answer.Status)
 		}
 	}
-	for command, want := range map[string]string{"status": "group a has been cut off since", "node list": "CutOff(", "node show a/n": "Sidecar:"} {
-		if _, stdout, _ := r.Operate(t, strings.Fields(command)...); !strings.Contains(stdout, want) || strings.Contains(stdout, "probably down") {
+	for command, want := range map[string]string{"status": "group a has been cut off for", "node list": "DISCONNECTED (cut off for ", "node show a/n": "Sidecar:"} {
+		if _, stdout, _ := r.Operate(t, strings.Fields(command)...); !containsAll(stdout, []string{want}) || containsAll(stdout, []string{"probably down"}) {
 			t.Errorf("%s says:\n%s", command, stdout)
 		}
 	}

@@ -24,10 +24,10 @@ func TestSnapshotSaveAndRestore(t *testing.T) {
 	others[0].MustOperate(t, "link", "add", "group-1", "group-2")
 	f.wantDelivery(t)
 
-	if text := others[0].MustOperate(t, "snapshot", "save", file); !strings.Contains(text, "generation: 1") || !strings.Contains(text, "nodes: 2") {
+	if text := others[0].MustOperate(t, "snapshot", "save", file, "-o", "wide"); !strings.Contains(text, "generation: 1") || !strings.Contains(text, "nodes: 2") {
 		t.Errorf("save says\n%s", text)
 	}
-	if text := succeed(t, "slim-cp", "snapshot", "inspect", file); !strings.Contains(text, "generation: 1") || !strings.Contains(text, "nodes: 2") {
+	if text := succeed(t, "slim-cp", "snapshot", "inspect", file, "-o", "wide"); !strings.Contains(text, "generation: 1") || !strings.Contains(text, "nodes: 2") {
 		t.Errorf("inspect says\n%s", text)
 	}
 	if _, err := os.Stat(file + ".tmp"); err == nil {
@@ -35,7 +35,7 @@ func TestSnapshotSaveAndRestore(t *testing.T) {
 	}
 	others[1].MustOperate(t, "segment", "remove", "saved")
 	others[1].MustOperate(t, "link", "remove", "group-1", "group-2")
-	if text := others[1].MustOperate(t, "snapshot", "restore", file); !strings.Contains(text, "generation: 2") {
+	if text := others[1].MustOperate(t, "snapshot", "restore", file, "-o", "wide"); !strings.Contains(text, "generation: 2") {
 		t.Errorf("restore says\n%s", text)
 	}
 	for _, r := range replicas {

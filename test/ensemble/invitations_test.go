@@ -230,7 +230,7 @@ func TestNoCodeOrSecretShowsAnywhere(t *testing.T) {
 	}
 	bundle, _ := io.ReadAll(archive)
 	places := map[string]string{"log": e.logged.String(), "bundle": string(bundle), "snapshot": read(t, dir, "snapshot"), "join": joined, "add": changed}
-	for _, command := range []string{"events", "audit list", "invitation list", "status", "topology show", "node show berlin/1"} {
+	for _, command := range []string{"events -o wide", "audit list -o wide", "invitation list", "status", "topology show", "node show berlin/1"} {
 		places[command] = e.operate("c", append(strings.Fields(command), "-o", "json")...)
 	}
 	if !strings.Contains(places["log"], "redeem invitation") || !strings.Contains(places["bundle"], "redeem invitation") {

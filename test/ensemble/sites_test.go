@@ -10,6 +10,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/auth"
 	"github.com/slim-cp/slim-cp/dataplane"
+	"github.com/slim-cp/slim-cp/test/process"
 )
 
 var oldSecret, newSecret, hubSecret = strings.Repeat("old-", 8), strings.Repeat("new-", 8), strings.Repeat("hub-", 8)
@@ -70,7 +71,7 @@ func (e *ensemble) shows(command string, texts ...string) {
 func (e *ensemble) prints(arguments, texts []string) error {
 	stdout, stderr, _ := e.try("b", arguments...)
 	for _, text := range texts {
-		if text, absent := strings.CutPrefix(text, "!"); strings.Contains(stdout+stderr, text) == absent {
+		if text, absent := strings.CutPrefix(text, "!"); strings.Contains(stdout+stderr+process.Unwrapped(stdout+stderr), text) == absent {
 			return fmt.Errorf("%v: %q is there: %t\n%s%s", arguments, text, absent, stdout, stderr)
 		}
 	}
@@ -97,7 +98,7 @@ func TestSecretChangesByCommandBesideAFile(t *testing.T) {
 	site := e.prove("site", "1", oldSecret)
 	e.converged()
 
-	e.says([]string{"group", "add", "site", newSecret, "--keep-old", "1d"}, "node site/1 uses the old secret of its group, which ends at", "hides the one in the file")
+	e.says([]string{"group", "add", "site", newSecret, "--keep-old", "1d"}, "node site/1 uses the old secret of its group, which ends in 23h", "hides the one in the file")
 	e.returns(site)
 	e.prove("site", "2", newSecret)
 	e.shows("status", "3 of 3 nodes", "node site/1 uses the old secret", "[OLD_SECRET]", "!node site/2 uses")
@@ -110,7 +111,7 @@ func TestSecretChangesByCommandBesideAFile(t *testing.T) {
 	e.shows("node show site/1", "could not register again")
 	e.says([]string{"group", "remove", "site"}, "delete its secret in the file too")
 	e.shows("eviction list", "site", "a new secret")
-	e.shows("audit list", "add group", "keep_old=24h0m0s", "remove group", "!"+newSecret)
+	e.shows("audit list -o wide", "add group", "keep_old=24h0m0s", "remove group", "!"+newSecret)
 }
 
 func TestTwoSecretsInAFile(t *testing.T) {
@@ -174,7 +175,7 @@ func TestNobodyIsLockedOutInSilence(t *testing.T) {
 	bare.CloseStream()
 	e.prove("site", "2", oldSecret)
 	const reason = "token was not made with the group's secret"
-	e.shows("status", "node site/1 from", "was refused by a at", "credentials are required", "node site/2 from", reason)
+	e.shows("status", "node site/1 from", "was refused by a ", "s ago: ", "credentials are required", "node site/2 from", reason)
 	e.shows("status --group hub", "!refused")
 	e.shows("events --node site/2", "REFUSED", reason)
 	e.shows("node show site/2", "REFUSED", reason)

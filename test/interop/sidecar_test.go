@@ -111,7 +111,7 @@ func TestPing(t *testing.T) {
 		{"a b --count 101", 1, "at most 100"},
 	} {
 		code, stdout, stderr := l.Operate(t, append([]string{"ping"}, strings.Fields(want.args)...)...)
-		if code != want.code || !strings.Contains(stdout+stderr, want.text) {
+		if code != want.code || !strings.Contains(process.Unwrapped(stdout+stderr), want.text) {
 			t.Errorf("ping %s: want exit code %d and %q, got %d:\n%s%s", want.args, want.code, want.text, code, stdout, stderr)
 		}
 	}

@@ -58,7 +58,7 @@ func TestLargeFleetStaysReadable(t *testing.T) {
 		for line := range strings.SplitSeq(r.operate(t, list, operator.ExitDone), "\n") {
 			widest = max(widest, utf8.RuneCountInString(line))
 		}
-		if t.Logf("%s: %d columns", list, widest); widest > 200 {
+		if t.Logf("%s: %d columns", list, widest); widest > 100 {
 			t.Errorf("%s is too wide", list)
 		}
 	}
@@ -74,8 +74,8 @@ func TestLargeFleetStaysReadable(t *testing.T) {
 		return nil
 	})
 	wantShortStatus(t, r.operate(t, "status --expect-all", operator.ExitNotConverged), " like this: group group-1 is down")
-	if all := r.operate(t, "status --expect-all --verbose", operator.ExitNotConverged); strings.Count(all, " [NODE_") != 2100 {
-		t.Errorf("--verbose names %d nodes", strings.Count(all, " [NODE_"))
+	if all := r.operate(t, "status --expect-all -o wide", operator.ExitNotConverged); strings.Count(all, " [NODE_") != 2100 {
+		t.Errorf("-o wide names %d nodes", strings.Count(all, " [NODE_"))
 	}
 	r.wantSmallMetrics(ctx, t)
 }

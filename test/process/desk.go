@@ -131,3 +131,6 @@ func TryDev(tb testing.TB, program string) {
 		tb.Errorf("Ctrl-C has left\n%s", left)
 	}
 }
+
+// Unwrapped joins the lines into which slim-cp has broken a sentence.
+func Unwrapped(text string) string { return strings.ReplaceAll(text, "\n    ", " ") }

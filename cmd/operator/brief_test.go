@@ -1,0 +1,44 @@
+package operator
+
+import (
+	"strings"
+	"testing"
+	"testing/synctest"
+)
+
+func TestBriefTexts(t *testing.T) {
+	const id = "0198c0de-0000-7000-8000-000000000001"
+	synctest.Test(t, func(t *testing.T) { // It is 2000-01-01T00:00:00Z.
+		for text, want := range map[string]string{
+			"1999-12-31T23:57:00Z":                              "3m ago",
+			"  1999-12-31T23:58:01Z node a/1":                   "  119s ago node a/1",
+			"last change: 1999-12-31T19:00:00Z":                 "last change: 5h ago",
+			"is down since 1999-12-29T00:00:00Z (72h0m0s ago).": "is down for 3d.",
+			"was seen 1990-01-01T00:00:00Z (87648h0m0s ago)":    "was seen 10y ago",
+			"is due at 2000-01-01T00:00:30Z":                    "is due in 30s",
+			"serves until 2000-01-01T01:00:00Z":                 "serves for 60m",
+			"2000-01-01T00:00:01Z":                              "0s ago",
+			"the clock says 2036-01-01T00:00:00Z":               "the clock says 2036-01-01T00:00:00Z",
+			"at 2000-13-01T00:00:00Z":                           "at 2000-13-01T00:00:00Z",
+			"over link " + id + " is APPLIED":                   "over link 0198c0de… is APPLIED",
+			"org/ns/app/" + id + " and org/ns/b/NULL_COMPONENT": "org/ns/app/0198c0de… and org/ns/b",
+			`run "slim-cp node forget berlin/` + id + `"`:       `run "slim-cp node forget berlin/` + id + `"`,
+		} {
+			if got := brief(text); got != want {
+				t.Errorf("%q became %q, want %q", text, got, want)
+			}
+		}
+	})
+}
+
+func TestWrappingKeepsCommandsAndLongWordsWhole(t *testing.T) {
+	filler, long := strings.Repeat("word ", 17), strings.Repeat("x", 120)
+	for text, want := range map[string]string{
+		"  " + filler + `run "slim-cp node forget a/1", then wait`: "  " + filler + "run\n" + `    "slim-cp node forget a/1", then wait`,
+		"  " + long + " b": "  " + long + "\n    b",
+	} {
+		if got := fitted(text); got != want {
+			t.Errorf("got\n%s\nwant\n%s", got, want)
+		}
+	}
+}

@@ -17,7 +17,6 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
-	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
@@ -56,23 +55,20 @@ func (t *tree) debugCommand() *cobra.Command {
 		RunE: func(command *cobra.Command, args []string) error {
 			name := "slim-cp-debug-" + time.Now().UTC().Format("20060102-150405")
 			path, b := cmp.Or(strings.Join(args, ""), name+".tar.gz"), &bundle{}
-			if err := t.connectFor(command, defaultLongWait, "collect diagnostics", b.collect); err != nil {
+			if err := t.connect(command, defaultLongWait, "collect diagnostics", b.collect); err != nil {
 				return err
 			}
 			if err := b.save(path, name); err != nil {
 				return fmt.Errorf("save the bundle: %w", err)
 			}
-			for _, problem := range b.problems {
-				fmt.Fprintln(command.ErrOrStderr(), "Warning: "+problem)
-			}
+			warn(command, b.problems...)
 			return Print(command, fmt.Sprintf("Saved %s with %d files\n", path, len(b.files)), map[string]any{"file": path, "problems": b.problems}, path)
 		},
 	})
 }
 
-func (b *bundle) collect(ctx context.Context, connection *grpc.ClientConn) error {
+func (b *bundle) collect(ctx context.Context, client client) error {
 	*b = bundle{files: map[string][]byte{}, problems: []string{}}
-	client := slimcppb.NewClusterServiceClient(connection)
 	cluster, err := client.ClusterStatus(ctx, &slimcppb.ClusterStatusRequest{})
 	if err != nil {
 		return err
@@ -80,7 +76,7 @@ func (b *bundle) collect(ctx context.Context, connection *grpc.ClientConn) error
 	b.addDocument("cluster-status.json", cluster, nil)
 	fleet, err := client.Convergence(staleContext(ctx), &slimcppb.ConvergenceRequest{Verbose: true})
 	b.addDocument("status.json", fleet, err)
-	events, err := newClient(connection).ListEvents(staleContext(ctx), &slimcppb.ListEventsRequest{})
+	events, err := client.ListEvents(staleContext(ctx), &slimcppb.ListEventsRequest{})
 	b.addDocument("events.json", events, err)
 	changes, err := client.ListChanges(staleContext(ctx), &slimcppb.ListChangesRequest{})
 	b.addDocument("audit.json", changes, err)
@@ -92,7 +88,7 @@ func (b *bundle) collect(ctx context.Context, connection *grpc.ClientConn) error
 	slices.Sort(ids)
 	ids = slices.Compact(ids)
 	for _, id := range ids[:min(len(ids), maxMembers)] {
-		err := b.addMember(ctx, slimcppb.NewMonitorServiceClient(connection), id)
+		err := b.addMember(ctx, client, id)
 		if id == cluster.GetReplicaId() && status.Code(err) == codes.PermissionDenied {
 			return err
 		}

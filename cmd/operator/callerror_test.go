@@ -105,7 +105,7 @@ func TestReasons(t *testing.T) {
 		{codes.Unavailable, reset, "x at h:1: UNAVAILABLE: the call was cut off"},
 		{codes.Unavailable, "save: rpc error: code = Unavailable desc = no leader", "x at h:1: UNAVAILABLE: save: no leader"},
 	} {
-		asked := newServers([]endpoint{{address: "h:1"}})
+		asked := newServers([]endpoint{{address: "h:1"}}, 0)
 		asked.limit = defaultLongWait
 		err := (&tree{}).newCallError("x", asked, status.Error(c.code, c.text))
 		if err.Error() != c.want {

@@ -23,16 +23,16 @@ import (
 //
 // It gives the change an id, under which the control plane makes it once: it
 // is sent again when the replica asked was not available, as while leaders change.
-func (t *tree) change(command *cobra.Command, action string, call func(context.Context, *grpc.ClientConn) error) error {
+func (t *tree) change(command *cobra.Command, action string, call func(context.Context, client) error) error {
 	progress := &callProgress{}
 	t.dev.changing = true
 	unknown := false
 	id := uuid.NewString()
-	err := t.connect(command, action, func(ctx context.Context, connection *grpc.ClientConn) error {
+	err := t.connect(command, 0, action, func(ctx context.Context, c client) error {
 		ctx = metadata.AppendToOutgoingContext(ctx, requestIDKey, id)
 		attempt := func() error {
 			progress.reset()
-			err := call(ctx, connection)
+			err := call(ctx, c)
 			// What an earlier attempt left open only an answer about the change itself
 			// can settle.
 			unknown = progress.unknown(err) || unknown && passing(err)
@@ -43,7 +43,7 @@ func (t *tree) change(command *cobra.Command, action string, call func(context.C
 			return err
 		}
 		return attempt()
-	}, grpc.WithStatsHandler(progress))
+	}, grpc.WithStatsHandler(observer(progress.note)))
 	if err != nil && unknown {
 		return unknownOutcome(err)
 	}
@@ -90,8 +90,7 @@ func (p *callProgress) unknown(err error) bool {
 	return !p.answered.Load()
 }
 
-// HandleRPC is called by gRPC.
-func (p *callProgress) HandleRPC(_ context.Context, event stats.RPCStats) {
+func (p *callProgress) note(event stats.RPCStats) {
 	switch event.(type) {
 	case *stats.OutPayload:
 		p.sent.Store(true)
@@ -99,15 +98,6 @@ func (p *callProgress) HandleRPC(_ context.Context, event stats.RPCStats) {
 		p.answered.Store(true)
 	}
 }
-
-// TagRPC is called by gRPC.
-func (p *callProgress) TagRPC(ctx context.Context, _ *stats.RPCTagInfo) context.Context { return ctx }
-
-// TagConn is called by gRPC.
-func (p *callProgress) TagConn(ctx context.Context, _ *stats.ConnTagInfo) context.Context { return ctx }
-
-// HandleConn is called by gRPC.
-func (p *callProgress) HandleConn(context.Context, stats.ConnStats) {}
 
 // unknownOutcome says that a change may or may not have been made.
 func unknownOutcome(cause error) error {

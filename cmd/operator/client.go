@@ -2,11 +2,16 @@ package operator
 
 import (
 	"context"
+	"errors"
+	"io"
 
 	"github.com/spf13/cobra"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/stats"
 	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
 
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
@@ -19,6 +24,8 @@ type client struct {
 	slimcppb.FleetServiceClient
 	slimcppb.SiteServiceClient
 	slimcppb.AccessServiceClient
+	slimcppb.MonitorServiceClient
+	slimcppb.SidecarServiceClient
 }
 
 func newClient(connection *grpc.ClientConn) client {
@@ -28,6 +35,8 @@ func newClient(connection *grpc.ClientConn) client {
 		slimcppb.NewFleetServiceClient(connection),
 		slimcppb.NewSiteServiceClient(connection),
 		slimcppb.NewAccessServiceClient(connection),
+		slimcppb.NewMonitorServiceClient(connection),
+		slimcppb.NewSidecarServiceClient(connection),
 	}
 }
 
@@ -44,10 +53,10 @@ func needCurrent(ctx context.Context, c client, flag string) error {
 // method is a method of client that has one answer.
 type method[Request, Response any] func(client, context.Context, *Request, ...grpc.CallOption) (*Response, error)
 
-// fetch calls a method that reads the state, as tree.read does.
+// fetch calls a method that reads the state, as tree.connect does.
 func fetch[Request, Response any](t *tree, command *cobra.Command, action string, request *Request, call method[Request, Response]) (answer *Response, err error) {
-	err = t.read(command, action, func(ctx context.Context, connection *grpc.ClientConn) (err error) {
-		answer, err = call(newClient(connection), ctx, request)
+	err = t.connect(command, 0, action, func(ctx context.Context, c client) (err error) {
+		answer, err = call(c, ctx, request)
 		return err
 	})
 	return answer, err
@@ -55,9 +64,64 @@ func fetch[Request, Response any](t *tree, command *cobra.Command, action string
 
 // submit calls a method that changes something, as tree.change does.
 func submit[Request, Response any](t *tree, command *cobra.Command, action string, request *Request, call method[Request, Response]) (answer *Response, err error) {
-	err = t.change(command, action, func(ctx context.Context, connection *grpc.ClientConn) (err error) {
-		answer, err = call(newClient(connection), ctx, request)
+	err = t.change(command, action, func(ctx context.Context, c client) (err error) {
+		answer, err = call(c, ctx, request)
 		return err
 	})
 	return answer, err
 }
+
+// commit is submit for a change whose sentence is known beforehand. It prints that, with the notes
+// of the answer.
+func commit[Request, Response any](t *tree, command *cobra.Command, action string, request *Request, call method[Request, Response], sentence, name string) error {
+	answer, err := submit(t, command, action, request, call)
+	if err != nil {
+		return err
+	}
+	var notes []string
+	if noted, ok := any(answer).(interface{ GetNotes() []string }); ok {
+		notes = noted.GetNotes()
+	}
+	return t.printMessage(command, indented(sentence, notes), any(answer).(proto.Message), name)
+}
+
+// streamMethod is a method of client that answers with a stream.
+type streamMethod[Request, Entry any] func(client, context.Context, *Request, ...grpc.CallOption) (grpc.ServerStreamingClient[Entry], error)
+
+// fetchAll is fetch for a stream. It also returns the trailer.
+func fetchAll[Request, Entry any](t *tree, command *cobra.Command, action string, request *Request, call streamMethod[Request, Entry]) (entries []*Entry, trailer metadata.MD, err error) {
+	err = t.connect(command, 0, action, func(ctx context.Context, c client) (err error) {
+		entries, err = collect(call(c, ctx, request, grpc.Trailer(&trailer)))
+		return err
+	})
+	return entries, trailer, err
+}
+
+// collect reads a stream to its end, unless it could not be opened; it blocks until then.
+func collect[T any](stream grpc.ServerStreamingClient[T], err error) (entries []*T, _ error) {
+	if err == nil {
+		err = receive(stream, func(entry *T) error {
+			entries = append(entries, entry)
+			return nil
+		})
+	}
+	if !errors.Is(err, io.EOF) {
+		return nil, err
+	}
+	return entries, nil
+}
+
+// observer is told how the calls of a connection go.
+type observer func(stats.RPCStats)
+
+// HandleRPC is called by gRPC.
+func (o observer) HandleRPC(_ context.Context, event stats.RPCStats) { o(event) }
+
+// TagRPC is called by gRPC.
+func (observer) TagRPC(ctx context.Context, _ *stats.RPCTagInfo) context.Context { return ctx }
+
+// TagConn is called by gRPC.
+func (observer) TagConn(ctx context.Context, _ *stats.ConnTagInfo) context.Context { return ctx }
+
+// HandleConn is called by gRPC.
+func (observer) HandleConn(context.Context, stats.ConnStats) {}

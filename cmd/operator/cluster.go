@@ -66,13 +66,13 @@ func (t *tree) joinCommand() *cobra.Command {
 func (t *tree) join(command *cobra.Command, address string) error {
 	var last *slimcppb.JoinProgress
 	reached := &callProgress{}
-	err := t.connectFor(command, defaultLongWait, "join "+address, func(ctx context.Context, connection *grpc.ClientConn) error {
-		stream, err := newClient(connection).Join(ctx, &slimcppb.JoinClusterRequest{Address: address})
+	err := t.connect(command, defaultLongWait, "join "+address, func(ctx context.Context, c client) error {
+		stream, err := c.Join(ctx, &slimcppb.JoinClusterRequest{Address: address})
 		if err != nil {
 			return err
 		}
 		return t.followJoin(command, stream, func(progress *slimcppb.JoinProgress) { last = progress })
-	}, grpc.WithStatsHandler(reached))
+	}, grpc.WithStatsHandler(observer(reached.note)))
 	switch {
 	case err != nil && last != nil && !last.GetDone():
 		// Progress comes only from a replica that was taken in, so the wait for its vote has ended.
@@ -88,15 +88,8 @@ func (t *tree) join(command *cobra.Command, address string) error {
 // followJoin prints each step of a join, and counts down while the replica waits for its vote.
 func (t *tree) followJoin(command *cobra.Command, stream grpc.ServerStreamingClient[slimcppb.JoinProgress], seen func(*slimcppb.JoinProgress)) error {
 	stop := func() {}
-	for {
-		progress, err := stream.Recv()
+	err := receive(stream, func(progress *slimcppb.JoinProgress) error {
 		stop()
-		if errors.Is(err, io.EOF) {
-			return nil
-		}
-		if err != nil {
-			return err
-		}
 		seen(progress)
 		if t.format.forPeople() {
 			fmt.Fprintf(command.OutOrStdout(), "%s %s\n", printable(progress.GetReplicaId()), printable(progress.GetLine()))
@@ -104,7 +97,12 @@ func (t *tree) followJoin(command *cobra.Command, stream grpc.ServerStreamingCli
 		if progress.VoteInMs != nil {
 			stop = showProgress(command, countdown(time.Duration(progress.GetVoteInMs())*time.Millisecond))
 		}
+		return nil
+	})
+	if stop(); errors.Is(err, io.EOF) {
+		return nil
 	}
+	return err
 }
 
 // countdown is an estimate: the leader decides, by its own clock and configuration.
@@ -138,14 +136,9 @@ func (t *tree) leaveCommand() *cobra.Command {
 
 // replicaCommand makes a command that does something to one member.
 func (t *tree) replicaCommand(verb, short, long string, run func(*cobra.Command, string) error) *cobra.Command {
-	return &cobra.Command{
-		Use:               verb + " REPLICA",
-		Short:             short,
-		Long:              short + ". REPLICA is a name, or an id if several members have that name. " + long,
-		Args:              exactly("REPLICA"),
-		ValidArgsFunction: positions(t.replicaNames),
-		RunE:              func(command *cobra.Command, args []string) error { return run(command, args[0]) },
-	}
+	command := verbCommand(verb+" REPLICA", short, func(command *cobra.Command, args []string) error { return run(command, args[0]) }, t.replicaNames)
+	command.Long = short + ". REPLICA is a name, or an id if several members have that name. " + long
+	return command
 }
 
 func (t *tree) removeReplicaCommand() *cobra.Command {
@@ -162,12 +155,7 @@ func (t *tree) removeReplica(command *cobra.Command, replica string) error {
 	if err != nil {
 		return err
 	}
-	answer, err := submit(t, command, "remove "+id, &slimcppb.RemoveReplicaRequest{Replica: id},
-		client.RemoveReplica)
-	if err != nil {
-		return err
-	}
-	return t.printMessage(command, fmt.Sprintf("Replica '%s' is removed\n", printable(replica)), answer, replica)
+	return commit(t, command, "remove "+id, &slimcppb.RemoveReplicaRequest{Replica: id}, client.RemoveReplica, "Replica '"+replica+"' is removed", replica)
 }
 
 // replicaID returns the id of the one member that has a name. Whatever else is given
@@ -192,12 +180,8 @@ func (t *tree) replicaID(command *cobra.Command, nameOrID string) (string, error
 	return named[0], nil
 }
 
-func (t *tree) clusterStatus(command *cobra.Command, action string) (answer *slimcppb.ClusterStatusResponse, err error) {
-	err = t.connect(command, action, func(ctx context.Context, connection *grpc.ClientConn) (err error) {
-		answer, err = newClient(connection).ClusterStatus(ctx, &slimcppb.ClusterStatusRequest{})
-		return err
-	})
-	return answer, err
+func (t *tree) clusterStatus(command *cobra.Command, action string) (*slimcppb.ClusterStatusResponse, error) {
+	return fetch(t, command, action, &slimcppb.ClusterStatusRequest{}, client.ClusterStatus)
 }
 
 func (t *tree) allowCommand() *cobra.Command {
@@ -208,12 +192,7 @@ func (t *tree) allowCommand() *cobra.Command {
 			"a removed name cannot join, because the old certificate may still be valid. You may repeat the command.",
 		Args: exactly("NAME"),
 		RunE: func(command *cobra.Command, args []string) error {
-			answer, err := submit(t, command, "allow "+args[0], &slimcppb.AllowReplicaRequest{Name: args[0]},
-				client.AllowReplica)
-			if err != nil {
-				return err
-			}
-			return t.printMessage(command, fmt.Sprintf("A new replica may join as '%s'\n", printable(args[0])), answer, args[0])
+			return commit(t, command, "allow "+args[0], &slimcppb.AllowReplicaRequest{Name: args[0]}, client.AllowReplica, "A new replica may join as '"+args[0]+"'", args[0])
 		},
 	}
 }
@@ -221,24 +200,15 @@ func (t *tree) allowCommand() *cobra.Command {
 func (t *tree) promoteCommand() *cobra.Command {
 	return t.replicaCommand("promote", "Give a member a vote", "It must be healthy. You may repeat the command.",
 		func(command *cobra.Command, replica string) error {
-			answer, err := submit(t, command, "promote "+replica, &slimcppb.PromoteReplicaRequest{Replica: replica},
-				client.PromoteReplica)
-			if err != nil {
-				return err
-			}
-			return t.printMessage(command, fmt.Sprintf("Replica '%s' votes\n", printable(replica)), answer, replica)
+			return commit(t, command, "promote "+replica, &slimcppb.PromoteReplicaRequest{Replica: replica}, client.PromoteReplica, "Replica '"+replica+"' votes", replica)
 		})
 }
 
 func (t *tree) demoteCommand() *cobra.Command {
 	return t.replicaCommand("demote", "Take the vote of a member", "It keeps replicating, and gets no vote until it is promoted. A leader transfers the leadership first.",
 		func(command *cobra.Command, replica string) error {
-			answer, err := submit(t, command, "demote "+replica, &slimcppb.DemoteReplicaRequest{Replica: replica},
-				client.DemoteReplica)
-			if err != nil {
-				return err
-			}
-			return t.printMessage(command, fmt.Sprintf("Replica '%s' demoted: it no longer votes\n", printable(replica)), answer, replica)
+			sentence := "Replica '" + replica + "' demoted: it no longer votes"
+			return commit(t, command, "demote "+replica, &slimcppb.DemoteReplicaRequest{Replica: replica}, client.DemoteReplica, sentence, replica)
 		})
 }
 
@@ -273,7 +243,7 @@ func (t *tree) finalizeCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if members, err := fetch(t, command, "cluster status", &slimcppb.ClusterStatusRequest{}, client.ClusterStatus); err == nil {
+			if members, err := t.clusterStatus(command, "cluster status"); err == nil {
 				if ahead, behind := schemaSides(members, answer.GetSchema()); len(ahead) > 0 && len(behind) > 0 {
 					warn(command, "the upgrade is not finalized: first upgrade "+strings.Join(behind, ", "))
 				}

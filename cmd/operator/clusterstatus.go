@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
-	"google.golang.org/grpc"
 
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
@@ -37,25 +36,9 @@ func (t *tree) clusterStatusCommand() *cobra.Command {
 }
 
 func (t *tree) showClusterStatus(command *cobra.Command, wait, judged bool) error {
-	limit := time.Duration(0)
-	if wait {
-		limit = defaultWait
-	}
-	var answer *slimcppb.ClusterStatusResponse
-	err := t.connectServers(command, limit, "cluster status", func(ctx context.Context, servers *servers) (err error) {
-		poll := func(ctx context.Context) (answer *slimcppb.ClusterStatusResponse, err error) {
-			err = servers.call(ctx, func(ctx context.Context, connection *grpc.ClientConn) (err error) {
-				answer, err = newClient(connection).ClusterStatus(ctx, &slimcppb.ClusterStatusRequest{})
-				return err
-			})
-			return answer, err
-		}
-		if wait {
-			poll = waiting(poll, func(answer *slimcppb.ClusterStatusResponse) bool { return clusterProblem(answer) == "" })
-		}
-		answer, err = poll(ctx)
-		return err
-	})
+	answer, _, err := await(t, command, waitIf(wait), "cluster status", func(ctx context.Context, c client) (*slimcppb.ClusterStatusResponse, error) {
+		return c.ClusterStatus(ctx, &slimcppb.ClusterStatusRequest{})
+	}, func(answer *slimcppb.ClusterStatusResponse) bool { return clusterProblem(answer) == "" })
 	if err != nil {
 		return err
 	}
@@ -268,15 +251,8 @@ func healthText(replica *slimcppb.ReplicaStatus) string {
 }
 
 func roleText(role slimcppb.ReplicaRole) string {
-	switch role {
-	case slimcppb.ReplicaRole_REPLICA_ROLE_LEADER:
-		return "leader"
-	case slimcppb.ReplicaRole_REPLICA_ROLE_VOTER:
-		return "voter"
-	case slimcppb.ReplicaRole_REPLICA_ROLE_NON_VOTER:
-		return "non-voter"
-	case slimcppb.ReplicaRole_REPLICA_ROLE_DEMOTED:
-		return "demoted"
+	if text := statusText(role); text != "UNKNOWN" {
+		return strings.ToLower(strings.ReplaceAll(text, "_", "-"))
 	}
 	return absent
 }

@@ -58,7 +58,7 @@ func (t *tree) nodeNames(command *cobra.Command, _ []string, prefix string) ([]s
 
 func (t *tree) groupNames(command *cobra.Command, _ []string, prefix string) ([]string, cobra.ShellCompDirective) {
 	return offer(command, prefix, func() []string {
-		groups, _ := t.fetchMembers(command, "list groups", domainMethods())
+		groups, _ := t.fetchMembers(command, "list groups", domainNoun())
 		return mapped(groups, (*controlplanepb.DomainEntry).GetDomainName)
 	})
 }

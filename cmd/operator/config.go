@@ -26,15 +26,9 @@ func (t *tree) replicaConfigCommand() *cobra.Command {
 	}
 	takeFile(check, &file)
 	check.Flags().BoolVar(&strict, "strict", false, "fail on warnings too")
-	explain := &cobra.Command{
-		Use:               "explain [KEY]",
-		Short:             "Show the meaning and default of a key, or of all keys in a section",
-		Args:              exactly("[KEY]"),
-		ValidArgsFunction: positions(keyNames),
-		RunE: func(command *cobra.Command, args []string) error {
-			return t.explainKey(command, strings.Join(args, ""))
-		},
-	}
+	explain := verbCommand("explain [KEY]", "Show the meaning and default of a key, or of all keys in a section", func(command *cobra.Command, args []string) error {
+		return t.explainKey(command, strings.Join(args, ""))
+	}, keyNames)
 	return nounCommand(&cobra.Command{Use: "config", Short: "The configuration file of a replica"}, check, explain)
 }
 

@@ -13,14 +13,8 @@ import (
 )
 
 func (t *tree) contextCommand() *cobra.Command {
-	use := &cobra.Command{
-		Use:   "use NAME",
-		Short: "Make a context the current one",
-		Args:  exactly("NAME"),
-		RunE:  func(command *cobra.Command, args []string) error { return t.useContext(command, args[0]) },
-	}
-	remove := removeCommand("NAME", "Remove a context", removeContext)
-	use.ValidArgsFunction, remove.ValidArgsFunction = positions(contextNames), positions(contextNames)
+	use := verbCommand("use NAME", "Make a context the current one", t.useContext, contextNames)
+	remove := removeCommand("NAME", "Remove a context", removeContext, contextNames)
 	return nounCommand(&cobra.Command{
 		Use:   "context",
 		Short: "Saved addresses and credentials of clusters",
@@ -31,7 +25,7 @@ func (t *tree) contextCommand() *cobra.Command {
 
 func addContextCommand() *cobra.Command {
 	var saved savedContext
-	add := addCommand("NAME", "Save a context, or replace the one of that name", func(command *cobra.Command, args []string) error {
+	add := verbCommand("add NAME", "Save a context, or replace the one of that name", func(command *cobra.Command, args []string) error {
 		return addContext(command, args[0], saved)
 	})
 	add.Long = add.Short + ". The first context becomes the current one."
@@ -97,7 +91,8 @@ func addContext(command *cobra.Command, name string, saved savedContext) error {
 	return printContext(command, name, outcome)
 }
 
-func (t *tree) useContext(command *cobra.Command, name string) error {
+func (t *tree) useContext(command *cobra.Command, args []string) error {
+	name := args[0]
 	err := changeContexts(command.Context(), func(file *contextsFile) error {
 		file.Current = name
 		_, err := file.find(name)

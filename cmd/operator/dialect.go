@@ -1,6 +1,10 @@
 package operator
 
-import "strings"
+import (
+	"strings"
+
+	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
+)
 
 // Dialect is the set of words and flags that a program speaks.
 type Dialect int
@@ -13,9 +17,14 @@ const (
 	Slimctl
 )
 
-// noun is what a command calls the sets that nodes belong to.
+// noun is what a command calls the sets that nodes belong to, with the methods about them in that
+// generation of upstream's names.
 type noun struct {
 	singular, title, heading, plural string
+
+	list   method[controlplanepb.ListDomainsRequest, controlplanepb.ListDomainsResponse]
+	add    method[controlplanepb.AddDomainRequest, controlplanepb.AddDomainResponse]
+	remove method[controlplanepb.RemoveDomainRequest, controlplanepb.RemoveDomainResponse]
 }
 
 // vocabulary is what differs between the dialects.
@@ -68,15 +77,15 @@ var groupWords = strings.NewReplacer("domain_a and domain_b", "the groups", "dom
 
 // say puts a replica's text into the program's words.
 func (v vocabulary) say(text string) string {
-	if v.membership != groupNoun() {
+	if !v.ownTables {
 		return text
 	}
 	return groupWords.Replace(text)
 }
 
 func groupNoun() noun {
-	return noun{singular: "group", title: "Group", heading: "GROUP", plural: "GROUPS"}
+	return noun{singular: "group", title: "Group", heading: "GROUP", plural: "GROUPS", list: client.ListGroups, add: client.AddGroup, remove: client.RemoveGroup}
 }
 func domainNoun() noun {
-	return noun{singular: "domain", title: "Domain", heading: "DOMAIN", plural: "DOMAINS"}
+	return noun{singular: "domain", title: "Domain", heading: "DOMAIN", plural: "DOMAINS", list: client.ListDomains, add: client.AddDomain, remove: client.RemoveDomain}
 }

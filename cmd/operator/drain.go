@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
-	"google.golang.org/grpc"
 
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
@@ -48,21 +47,14 @@ func (t *tree) awaitDrain(command *cobra.Command, id string) (info *slimcppb.Nod
 	defer showProgress(command, func() string {
 		return fmt.Sprintf("Draining: %d of %d links moved", most.Load()-min(left.Load(), most.Load()), most.Load())
 	})()
-	err = t.connectServers(command, drainWait, "wait for the drain", func(ctx context.Context, servers *servers) (err error) {
-		look := func(ctx context.Context) (info *slimcppb.NodeInfo, err error) {
-			err = servers.call(ctx, func(ctx context.Context, connection *grpc.ClientConn) (err error) {
-				info, err = newClient(connection).GetNode(ctx, &slimcppb.GetNodeRequest{NodeId: id})
-				return err
-			})
-			if err == nil {
-				left.Store(info.GetDrain().GetMoving())
-				most.Store(max(most.Load(), left.Load()))
-			}
-			return info, err
+	info, _, err = await(t, command, drainWait, "wait for the drain", func(ctx context.Context, c client) (*slimcppb.NodeInfo, error) {
+		info, err := c.GetNode(ctx, &slimcppb.GetNodeRequest{NodeId: id})
+		if err == nil {
+			left.Store(info.GetDrain().GetMoving())
+			most.Store(max(most.Load(), left.Load()))
 		}
-		info, err = waiting(look, func(info *slimcppb.NodeInfo) bool { return info != nil && info.GetDrain().GetMoving() == 0 })(ctx)
-		return err
-	})
+		return info, err
+	}, func(info *slimcppb.NodeInfo) bool { return info != nil && info.GetDrain().GetMoving() == 0 })
 	return info, err
 }
 
@@ -111,11 +103,7 @@ func (t *tree) undrainCommand() *cobra.Command {
 
 func (t *tree) forgetNodeCommand() *cobra.Command {
 	return t.nodeVerb("forget", "Drop the record of a node that is gone for good", func(command *cobra.Command, id string) error {
-		answer, err := submit(t, command, "forget node", &slimcppb.ForgetNodeRequest{NodeId: id}, client.ForgetNode)
-		if err != nil {
-			return err
-		}
-		return t.printMessage(command, indented("Node "+id+" forgotten", nil), answer, id)
+		return commit(t, command, "forget node", &slimcppb.ForgetNodeRequest{NodeId: id}, client.ForgetNode, "Node "+id+" forgotten", id)
 	})
 }
 

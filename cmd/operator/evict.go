@@ -2,12 +2,10 @@ package operator
 
 import (
 	"cmp"
-	"context"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
-	"google.golang.org/grpc"
 
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
@@ -25,14 +23,6 @@ func (d *duration) Set(text string) error {
 	return err
 }
 
-// printSiteChange prints the answer of a change with its notes, unless there is an error.
-func (t *tree) printSiteChange(command *cobra.Command, heading, name string, answer *slimcppb.SiteChange, err error) error {
-	if err != nil {
-		return err
-	}
-	return t.printMessage(command, indented(heading, answer.GetNotes()), answer, name)
-}
-
 // evictionCommands returns "evict" and "allow", for the title Node or Group.
 func (t *tree) evictionCommands(title, argument string, known cobra.CompletionFunc) []*cobra.Command {
 	word, force := strings.ToLower(title), false
@@ -42,15 +32,10 @@ func (t *tree) evictionCommands(title, argument string, known cobra.CompletionFu
 		}
 		return "", name
 	}
-	evict := &cobra.Command{
-		Use: "evict " + argument, Short: "Take a " + word + "'s links, routes and names away, and keep it out",
-		Args: exactly(argument), ValidArgsFunction: positions(known),
-		RunE: func(command *cobra.Command, args []string) error {
-			group, id := whom(args[0])
-			answer, err := submit(t, command, "evict "+word, &slimcppb.EvictRequest{Group: group, NodeId: id, Force: force}, client.Evict)
-			return t.printSiteChange(command, title+" "+args[0]+" evicted", args[0], answer, err)
-		},
-	}
+	evict := verbCommand("evict "+argument, "Take a "+word+"'s links, routes and names away, and keep it out", func(command *cobra.Command, args []string) error {
+		group, id := whom(args[0])
+		return commit(t, command, "evict "+word, &slimcppb.EvictRequest{Group: group, NodeId: id, Force: force}, client.Evict, title+" "+args[0]+" evicted", args[0])
+	}, known)
 	evict.Flags().BoolVar(&force, "force", false, "also if the cluster does not know the "+word)
 	evicted := func(command *cobra.Command, _ []string, prefix string) ([]string, cobra.ShellCompDirective) {
 		return offer(command, prefix, func() []string {
@@ -58,29 +43,19 @@ func (t *tree) evictionCommands(title, argument string, known cobra.CompletionFu
 			return mapped(keep(evictions, func(e *slimcppb.Eviction) bool { return (e.GetNodeId() == "") == (word == "group") }), evicteeName)
 		})
 	}
-	return []*cobra.Command{evict, {
-		Use: "allow " + argument, Short: "Let an evicted " + word + " register again",
-		Args: exactly(argument), ValidArgsFunction: positions(evicted),
-		RunE: func(command *cobra.Command, args []string) error {
-			group, id := whom(args[0])
-			answer, err := submit(t, command, "allow "+word, &slimcppb.AllowRequest{Group: group, NodeId: id}, client.Allow)
-			return t.printSiteChange(command, title+" "+args[0]+" allowed", args[0], answer, err)
-		},
-	}}
+	allow := verbCommand("allow "+argument, "Let an evicted "+word+" register again", func(command *cobra.Command, args []string) error {
+		group, id := whom(args[0])
+		return commit(t, command, "allow "+word, &slimcppb.AllowRequest{Group: group, NodeId: id}, client.Allow, title+" "+args[0]+" allowed", args[0])
+	}, evicted)
+	return []*cobra.Command{evict, allow}
 }
 
 func evicteeName(eviction *slimcppb.Eviction) string {
 	return cmp.Or(eviction.GetNodeId(), eviction.GetGroup())
 }
 
-func (t *tree) fetchEvictions(command *cobra.Command) (evictions []*slimcppb.Eviction, err error) {
-	err = t.read(command, "list evictions", func(ctx context.Context, connection *grpc.ClientConn) error {
-		stream, err := newClient(connection).ListEvictions(ctx, &slimcppb.ListEvictionsRequest{})
-		if err == nil {
-			evictions, err = collect(stream)
-		}
-		return err
-	})
+func (t *tree) fetchEvictions(command *cobra.Command) ([]*slimcppb.Eviction, error) {
+	evictions, _, err := fetchAll(t, command, "list evictions", &slimcppb.ListEvictionsRequest{}, client.ListEvictions)
 	return evictions, err
 }
 

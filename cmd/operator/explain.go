@@ -11,15 +11,10 @@ import (
 )
 
 func (t *tree) explainCommand() *cobra.Command {
-	link := &cobra.Command{
-		Use:   "link GROUP_A GROUP_B",
-		Short: "Say why two groups are linked, or what is in the way",
-		Args:  exactly("GROUP_A GROUP_B"),
-		RunE: func(command *cobra.Command, args []string) error {
-			subject := "Link " + pairText(args[0], args[1])
-			return explain(t, command, subject, &slimcppb.ExplainLinkRequest{GroupA: args[0], GroupB: args[1]}, client.ExplainLink)
-		},
-	}
+	link := verbCommand("link GROUP_A GROUP_B", "Say why two groups are linked, or what is in the way", func(command *cobra.Command, args []string) error {
+		subject := "Link " + pairText(args[0], args[1])
+		return explain(t, command, subject, &slimcppb.ExplainLinkRequest{GroupA: args[0], GroupB: args[1]}, client.ExplainLink)
+	}, t.groupNames, t.groupNames)
 	var caller string
 	route := &cobra.Command{
 		Use:   "route NAME GROUP",
@@ -37,7 +32,6 @@ func (t *tree) explainCommand() *cobra.Command {
 	}
 	route.Flags().StringVar(&caller, "caller", "", "the `name` of the application in GROUP that calls; the way back to it is checked too")
 	completeFlag(route, "caller", t.serviceNames)
-	link.ValidArgsFunction = positions(t.groupNames, t.groupNames)
 	route.ValidArgsFunction = positions(t.serviceNames, t.groupNames)
 	t.addStaleFlag(link)
 	t.addStaleFlag(route)

@@ -75,15 +75,14 @@ func (f *follower) attempt(ctx context.Context, action string, read streamReader
 	if err != nil {
 		return err
 	}
-	servers := newServers(endpoints, grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: pingInterval, Timeout: pingInterval}))
+	servers := newServers(endpoints, endpoints[0].timeout, grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: pingInterval, Timeout: pingInterval}))
 	defer servers.close()
-	servers.limit = endpoints[0].timeout
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	timer := time.AfterFunc(servers.limit, func() { cancel(context.DeadlineExceeded) })
 	defer timer.Stop()
-	err = servers.call(ctx, func(ctx context.Context, connection *grpc.ClientConn) error {
-		err := read(ctx, slimcppb.NewMonitorServiceClient(connection), func() {
+	err = servers.call(ctx, func(ctx context.Context, c client) error {
+		err := read(ctx, c, func() {
 			timer.Stop()
 			opened(servers.asked().address)
 		})

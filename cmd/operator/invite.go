@@ -151,8 +151,7 @@ func (t *tree) invitationCommand() *cobra.Command {
 			if _, err := hex.DecodeString(args[0]); err != nil || len(args[0]) != 12 { // The line itself must not reach a log.
 				return usageErrorf(`ID: accepted are the 12 digits that "slim-cp invitation list" shows`)
 			}
-			answer, err := submit(t, command, "revoke invitation", &slimcppb.RevokeInvitationRequest{Id: args[0]}, client.RevokeInvitation)
-			return t.printSiteChange(command, "Invitation "+args[0]+" revoked", args[0], answer, err)
+			return commit(t, command, "revoke invitation", &slimcppb.RevokeInvitationRequest{Id: args[0]}, client.RevokeInvitation, "Invitation "+args[0]+" revoked", args[0])
 		},
 	})
 }

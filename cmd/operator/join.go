@@ -20,7 +20,6 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
-	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
@@ -237,12 +236,12 @@ func (j *joining) redeem(ctx context.Context, line *slimcppb.InvitationLine) (re
 		ctx, cancel = context.WithTimeout(ctx, joinTimeout)
 		defer cancel()
 	}
-	replicas := newServers(mapped(j.Addresses, func(address string) endpoint { return endpoint{address: address, tls: security, userAgent: "slim-cp"} }))
-	defer replicas.close()
 	deadline, _ := ctx.Deadline()
 	limit := time.Until(deadline).Round(time.Second)
-	err = replicas.call(ctx, func(ctx context.Context, connection *grpc.ClientConn) error {
-		_, err := newClient(connection).Redeem(ctx, &slimcppb.RedeemRequest{Code: line.GetCode(), Secret: j.Secret})
+	replicas := newServers(mapped(j.Addresses, func(address string) endpoint { return endpoint{address: address, tls: security, userAgent: "slim-cp"} }), limit)
+	defer replicas.close()
+	err = replicas.call(ctx, func(ctx context.Context, c client) error {
+		_, err := c.Redeem(ctx, &slimcppb.RedeemRequest{Code: line.GetCode(), Secret: j.Secret})
 		return err
 	})
 	// The hints of a callError are about flags that this command does not use.

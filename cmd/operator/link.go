@@ -2,14 +2,12 @@ package operator
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
-	"google.golang.org/grpc"
 
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
 )
@@ -24,7 +22,7 @@ func (t *tree) linkCommand() *cobra.Command {
 	t.addSortFlag(list, linkListing())
 	word := t.vocabulary.membership.singular
 	var segment string
-	add := addCommand("A B", "Link two "+word+"s", func(command *cobra.Command, args []string) error {
+	add := verbCommand("add A B", "Link two "+word+"s", func(command *cobra.Command, args []string) error {
 		return t.addLink(command, args[0], args[1], segment)
 	})
 	remove := removeCommand("A B", "Remove the link between two "+word+"s", func(command *cobra.Command, args []string) error {
@@ -60,15 +58,12 @@ func (t *tree) addLink(command *cobra.Command, a, b, segment string) error {
 }
 
 func (t *tree) removeLink(command *cobra.Command, a, b, segment string) error {
-	answer, err := submit(t, command, "remove link "+pairText(a, b), &controlplanepb.RemoveTopologyLinkRequest{DomainA: a, DomainB: b, Segment: segment}, client.RemoveTopologyLink)
-	if err != nil {
-		return err
-	}
 	text := fmt.Sprintf("Link %s removed", pairText(a, b))
 	if segment != defaultSegment {
 		text += fmt.Sprintf(" from segment '%s'", segment)
 	}
-	return t.printMessage(command, text+"\n", answer, pairText(a, b))
+	request := &controlplanepb.RemoveTopologyLinkRequest{DomainA: a, DomainB: b, Segment: segment}
+	return commit(t, command, "remove link "+pairText(a, b), request, client.RemoveTopologyLink, text, pairText(a, b))
 }
 
 func linkListing() listing {
@@ -79,22 +74,12 @@ func linkListing() listing {
 }
 
 func (t *tree) listLinks(command *cobra.Command, filter filterFlags) error {
-	var links []*controlplanepb.LinkEntry
-	err := t.read(command, "list links", func(ctx context.Context, connection *grpc.ClientConn) error {
-		stream, err := newClient(connection).ListLinks(ctx, &controlplanepb.LinkListRequest{SrcNodeId: filter.origin, DestNodeId: filter.target})
-		if err != nil {
-			return err
-		}
-		links, err = collect(stream)
-		return err
-	})
+	links, _, err := fetchAll(t, command, "list links", &controlplanepb.LinkListRequest{SrcNodeId: filter.origin, DestNodeId: filter.target}, client.ListLinks)
+	if err == nil && len(links) == 0 {
+		err = t.checkFilter(command, "list links", filter)
+	}
 	if err != nil {
 		return err
-	}
-	if len(links) == 0 {
-		if err := t.checkFilter(command, "list links", filter); err != nil {
-			return err
-		}
 	}
 	if links, err = t.linksOfGroup(command, links); err != nil {
 		return err
@@ -164,23 +149,15 @@ func (t *tree) linksHeading(links []*controlplanepb.LinkEntry, filter filterFlag
 	deleted, pairs := 0, 0
 	for _, link := range links {
 		switch {
+		case !t.vocabulary.ownTables:
 		case link.GetDeleted():
 			deleted++
 		case link.GetLinkId() == absent:
 			pairs++
 		}
 	}
-	if !t.vocabulary.ownTables || deleted+pairs == 0 {
-		return fmt.Sprintf("Links: %d (%s)", len(links), filter.statuses())
-	}
-	heading := fmt.Sprintf("Links: %d (%s)", len(links)-deleted-pairs, filter.statuses())
-	if deleted > 0 {
-		heading += fmt.Sprintf(", deleted: %d", deleted)
-	}
-	if pairs > 0 {
-		heading += fmt.Sprintf(", pairs of groups without a link: %d", pairs)
-	}
-	return heading
+	return fmt.Sprintf("Links: %d (%s)", len(links)-deleted-pairs, filter.statuses()) +
+		ifAny(", deleted: %d", deleted) + ifAny(", pairs of groups without a link: %d", pairs)
 }
 
 // linkStatus is a link's status. On the wire a deleted link has none of its own, and

@@ -1,13 +1,11 @@
 package operator
 
 import (
-	"context"
 	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
-	"google.golang.org/grpc"
 
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
@@ -37,13 +35,11 @@ func (t *tree) logLevelCommand() *cobra.Command {
 					return err
 				}
 			}
-			return t.connect(command, "log level", func(ctx context.Context, connection *grpc.ClientConn) error {
-				answer, err := slimcppb.NewMonitorServiceClient(connection).LogLevel(ctx, request)
-				if err != nil {
-					return err
-				}
-				return t.printMessage(command, fmt.Sprintf("Replica '%s' logs at level %s\n", answer.GetReplica(), answer.GetLevel()), answer, answer.GetLevel())
-			})
+			answer, err := fetch(t, command, "log level", request, client.LogLevel)
+			if err != nil {
+				return err
+			}
+			return t.printMessage(command, fmt.Sprintf("Replica '%s' logs at level %s\n", answer.GetReplica(), answer.GetLevel()), answer, answer.GetLevel())
 		},
 	}
 	command.Flags().StringVar(&request.Replica, "replica", "", "this member instead of the replica asked")

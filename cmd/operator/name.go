@@ -8,7 +8,6 @@ import (
 
 	"github.com/google/uuid"
 	"github.com/spf13/cobra"
-	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
@@ -40,9 +39,9 @@ func nameListing() listing {
 
 // fetchNames returns all pages, or with a limit the first.
 func (t *tree) fetchNames(command *cobra.Command, request *slimcppb.ListNamesRequest) (names []*slimcppb.NameInfo, err error) {
-	err = t.read(command, "list names", func(ctx context.Context, connection *grpc.ClientConn) error {
+	err = t.connect(command, 0, "list names", func(ctx context.Context, c client) error {
 		for {
-			page, err := newClient(connection).ListNames(ctx, request)
+			page, err := c.ListNames(ctx, request)
 			if err != nil {
 				return err
 			}

@@ -1,14 +1,12 @@
 package operator
 
 import (
-	"context"
 	"fmt"
 	"math/big"
 	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
-	"google.golang.org/grpc"
 	"google.golang.org/grpc/metadata"
 
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
@@ -42,17 +40,8 @@ func (t *tree) nodeListing() listing {
 }
 
 // fetchNodes returns all nodes, and the trailer, which says more of them.
-func (t *tree) fetchNodes(command *cobra.Command, action string) (nodes []*controlplanepb.NodeEntry, trailer metadata.MD, err error) {
-	err = t.read(command, action, func(ctx context.Context, connection *grpc.ClientConn) error {
-		stream, err := newClient(connection).ListNodes(ctx, &controlplanepb.NodeListRequest{})
-		if err != nil {
-			return err
-		}
-		nodes, err = collect(stream)
-		trailer = stream.Trailer()
-		return err
-	})
-	return nodes, trailer, err
+func (t *tree) fetchNodes(command *cobra.Command, action string) ([]*controlplanepb.NodeEntry, metadata.MD, error) {
+	return fetchAll(t, command, action, &controlplanepb.NodeListRequest{}, client.ListNodes)
 }
 
 func (t *tree) listNodes(command *cobra.Command) error {

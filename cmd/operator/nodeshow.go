@@ -16,10 +16,7 @@ const briefItems = 20
 
 // nodeVerb makes a command that takes the id of a node.
 func (t *tree) nodeVerb(verb, short string, run func(*cobra.Command, string) error) *cobra.Command {
-	return &cobra.Command{
-		Use: verb + " ID", Short: short, Args: exactly("ID"), ValidArgsFunction: positions(t.nodeNames),
-		RunE: func(command *cobra.Command, args []string) error { return run(command, args[0]) },
-	}
+	return verbCommand(verb+" ID", short, func(command *cobra.Command, args []string) error { return run(command, args[0]) }, t.nodeNames)
 }
 
 func (t *tree) showNodeCommand() *cobra.Command {

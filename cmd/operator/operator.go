@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -56,8 +57,7 @@ func NewCommands(options Options) []*cobra.Command {
 		commands = append(commands, t.invitationCommand(), t.evictionCommand(), t.nameCommand(), t.topologyCommand(), t.explainCommand(), t.statusCommand(), t.eventsCommand(),
 			t.clusterCommand(options.Offline...), t.snapshotCommand(), t.auditCommand(),
 			t.monitorCommand(), t.logLevelCommand(), t.debugCommand(), t.pingCommand(), t.whoamiCommand())
-		t.addWatchFlags(commands)
-		t.addStaleFlags(commands)
+		t.addListFlags(commands)
 	}
 	for _, command := range commands {
 		if options.ConnectionFlags == nil {
@@ -76,6 +76,17 @@ func NewCommands(options Options) []*cobra.Command {
 	return commands
 }
 
+// addListFlags adds --watch to every list of a control plane, and --stale to every list of its state.
+func (t *tree) addListFlags(nouns []*cobra.Command) {
+	for _, noun := range nouns {
+		for _, list := range keep(noun.Commands(), func(command *cobra.Command) bool { return command.Name() == "list" }) {
+			if t.addWatchFlag(list); noun.Name() != "connection" {
+				t.addStaleFlag(list)
+			}
+		}
+	}
+}
+
 // tree holds what the commands of one program share.
 type tree struct {
 	vocabulary    vocabulary
@@ -90,61 +101,18 @@ type tree struct {
 	group, sort   string
 }
 
-// read is connect for calls to which --stale applies.
-func (t *tree) read(command *cobra.Command, action string, ask func(context.Context, *grpc.ClientConn) error) error {
-	return t.readServers(command, 0, action, func(ctx context.Context, servers *servers) error { return servers.call(ctx, ask) })
+// connect connects to the control plane, runs call against it and closes the connection. Of
+// several control planes one after the other is asked while they are not available.
+//
+// It blocks no longer than the timeout, which covers connecting and the whole answer. A call
+// that takes long gives a limit, which holds where no timeout is given. action says in an
+// error what was attempted.
+func (t *tree) connect(command *cobra.Command, limit time.Duration, action string, call func(context.Context, client) error, options ...grpc.DialOption) error {
+	return t.connectServers(command, limit, action, func(ctx context.Context, servers *servers) error { return servers.call(ctx, call) }, options...)
 }
 
-// readServers is connectServers for calls to which --stale applies.
-func (t *tree) readServers(command *cobra.Command, limit time.Duration, action string, ask func(context.Context, *servers) error) error {
-	if !t.stale {
-		return t.connectServers(command, limit, action, ask)
-	}
-	fresh := &freshness{}
-	err := t.connectServers(command, limit, action, func(ctx context.Context, servers *servers) error {
-		return ask(staleContext(ctx), servers)
-	}, grpc.WithStatsHandler(fresh))
-	if err == nil {
-		fresh.say(command.ErrOrStderr())
-	}
-	return err
-}
-
-// connect connects to the control plane, runs call against it and closes the
-// connection. It blocks no longer than the timeout, which covers connecting and
-// the whole answer. action says in an error what was attempted. Of several control
-// planes one after the other is asked while they are not available.
-func (t *tree) connect(
-	command *cobra.Command,
-	action string,
-	call func(context.Context, *grpc.ClientConn) error,
-	options ...grpc.DialOption,
-) error {
-	return t.connectFor(command, 0, action, call, options...)
-}
-
-// connectFor is connect for calls that take long: the limit holds where no timeout
-// is given.
-func (t *tree) connectFor(
-	command *cobra.Command,
-	limit time.Duration,
-	action string,
-	call func(context.Context, *grpc.ClientConn) error,
-	options ...grpc.DialOption,
-) error {
-	return t.connectServers(command, limit, action, func(ctx context.Context, servers *servers) error {
-		return servers.call(ctx, call)
-	}, options...)
-}
-
-// connectServers is connectFor for what may call more than once.
-func (t *tree) connectServers(
-	command *cobra.Command,
-	limit time.Duration,
-	action string,
-	ask func(context.Context, *servers) error,
-	options ...grpc.DialOption,
-) error {
+// connectServers is connect for what may call more than once.
+func (t *tree) connectServers(command *cobra.Command, limit time.Duration, action string, ask func(context.Context, *servers) error, options ...grpc.DialOption) error {
 	endpoints, err := t.endpoints(command)
 	if err != nil {
 		return err
@@ -152,20 +120,23 @@ func (t *tree) connectServers(
 	if err := checkOne(command, endpoints); err != nil {
 		return err
 	}
-	servers := newServers(endpoints, options...)
-	defer servers.close()
-
 	if limit == 0 || endpoints[0].timeoutGiven {
 		limit = endpoints[0].timeout
 	}
-	servers.limit = limit
 	ctx, cancel := context.WithTimeout(command.Context(), limit)
 	defer cancel()
+	var fresh freshness
+	if t.stale {
+		ctx, options = staleContext(ctx), append(options, grpc.WithStatsHandler(observer(fresh.note)))
+	}
+	servers := newServers(endpoints, limit, options...)
+	defer servers.close()
 	if err := unlessBlocked(ctx, func() error { return ask(ctx, servers) }); errors.Is(err, errBlocked) {
 		return fmt.Errorf("%s: %w", action, err)
 	} else if err != nil {
 		return t.newCallError(action, servers, err)
 	}
+	fresh.say(command.ErrOrStderr())
 	return nil
 }
 
@@ -177,29 +148,29 @@ func nounCommand(command *cobra.Command, children ...*cobra.Command) *cobra.Comm
 
 // listCommand makes the "list" command of a noun.
 func listCommand(short string, run func(*cobra.Command) error) *cobra.Command {
-	return &cobra.Command{
-		Use:     "list",
-		Aliases: []string{"ls"},
-		Short:   short,
-		Args:    cobra.NoArgs,
-		RunE:    func(command *cobra.Command, _ []string) error { return run(command) },
-	}
+	command := verbCommand("list", short, func(command *cobra.Command, _ []string) error { return run(command) })
+	command.Aliases = []string{"ls"}
+	return command
 }
 
-// addCommand makes the "add" command of a noun; arguments says which it takes.
-func addCommand(arguments, short string, run func(*cobra.Command, []string) error) *cobra.Command {
-	return &cobra.Command{
-		Use:   "add " + arguments,
-		Short: short,
-		Args:  exactly(arguments),
-		RunE:  run,
+// verbCommand makes a command that takes the arguments which its usage names. Each of them may
+// have a completion.
+func verbCommand(use, short string, run func(*cobra.Command, []string) error, complete ...cobra.CompletionFunc) *cobra.Command {
+	_, arguments, _ := strings.Cut(use, " ")
+	command := &cobra.Command{Use: use, Short: short, Args: cobra.NoArgs, RunE: run}
+	if arguments != "" {
+		command.Args = exactly(arguments)
 	}
+	if complete != nil {
+		command.ValidArgsFunction = positions(complete...)
+	}
+	return command
 }
 
 // removeCommand makes the "remove" command of a noun.
-func removeCommand(arguments, short string, run func(*cobra.Command, []string) error) *cobra.Command {
-	command := addCommand(arguments, short, run)
-	command.Use, command.Aliases = "remove "+arguments, []string{"rm"}
+func removeCommand(arguments, short string, run func(*cobra.Command, []string) error, complete ...cobra.CompletionFunc) *cobra.Command {
+	command := verbCommand("remove "+arguments, short, run, complete...)
+	command.Aliases = []string{"rm"}
 	return command
 }
 
@@ -228,3 +199,11 @@ func (f *filterFlags) statuses() string {
 
 // counted returns a heading like "3 node(s)".
 func counted(n int, noun string) string { return fmt.Sprintf("%d %s(s)", n, noun) }
+
+// ifAny returns a part of a heading that has a number, and nothing if that is 0.
+func ifAny[Number int | uint64](part string, n Number) string {
+	if n == 0 {
+		return ""
+	}
+	return fmt.Sprintf(part, n)
+}

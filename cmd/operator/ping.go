@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
-	"google.golang.org/grpc"
 
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
@@ -43,8 +42,8 @@ func (t *tree) pingCommand() *cobra.Command {
 
 func (t *tree) ping(command *cobra.Command, request *slimcppb.PingRequest) error {
 	var answer *slimcppb.PingResponse
-	err := t.connectFor(command, pingTimeout, "ping", func(ctx context.Context, connection *grpc.ClientConn) (err error) {
-		answer, err = slimcppb.NewSidecarServiceClient(connection).Ping(ctx, request)
+	err := t.connect(command, pingTimeout, "ping", func(ctx context.Context, c client) (err error) {
+		answer, err = c.Ping(ctx, request)
 		return err
 	})
 	if err != nil {

@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"io"
 	"slices"
 	"strconv"
 	"strings"
@@ -13,7 +12,6 @@ import (
 	"unicode/utf8"
 
 	"github.com/spf13/cobra"
-	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
 )
 
@@ -150,21 +148,6 @@ func printableLines(text string) string {
 	return strings.Join(mapped(strings.Split(text, "\n"), printable), "\n")
 }
 
-// collect reads a stream to its end; it blocks until then.
-func collect[T any](stream grpc.ServerStreamingClient[T]) ([]*T, error) {
-	var entries []*T
-	for {
-		entry, err := stream.Recv()
-		if errors.Is(err, io.EOF) {
-			return entries, nil
-		}
-		if err != nil {
-			return nil, err
-		}
-		entries = append(entries, entry)
-	}
-}
-
 func mapped[From, To any](items []From, convert func(From) To) []To {
 	converted := make([]To, len(items))
 	for i, item := range items {
@@ -174,13 +157,7 @@ func mapped[From, To any](items []From, convert func(From) To) []To {
 }
 
 func keep[T any](entries []T, wanted func(T) bool) []T {
-	var kept []T
-	for _, entry := range entries {
-		if wanted(entry) {
-			kept = append(kept, entry)
-		}
-	}
-	return kept
+	return slices.DeleteFunc(slices.Clone(entries), func(entry T) bool { return !wanted(entry) })
 }
 
 // optional returns the value of an optional field; present but empty stays

@@ -1,11 +1,9 @@
 package operator
 
 import (
-	"context"
 	"fmt"
 
 	"github.com/spf13/cobra"
-	"google.golang.org/grpc"
 
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
@@ -49,22 +47,12 @@ func routeListing() listing {
 }
 
 func (t *tree) listRoutes(command *cobra.Command, filter filterFlags) error {
-	var routes []*controlplanepb.RouteEntry
-	err := t.read(command, "list routes", func(ctx context.Context, connection *grpc.ClientConn) error {
-		stream, err := newClient(connection).ListRoutes(ctx, &controlplanepb.RouteListRequest{SrcNodeId: filter.origin, DestNodeId: filter.target})
-		if err != nil {
-			return err
-		}
-		routes, err = collect(stream)
-		return err
-	})
+	routes, _, err := fetchAll(t, command, "list routes", &controlplanepb.RouteListRequest{SrcNodeId: filter.origin, DestNodeId: filter.target}, client.ListRoutes)
+	if err == nil && len(routes) == 0 {
+		err = t.checkFilter(command, "list routes", filter)
+	}
 	if err != nil {
 		return err
-	}
-	if len(routes) == 0 {
-		if err := t.checkFilter(command, "list routes", filter); err != nil {
-			return err
-		}
 	}
 	routes = keep(routes, func(route *controlplanepb.RouteEntry) bool {
 		return t.inGroup(route.GetSourceNodeId()) || route.GetSourceNodeId() == everyNode && t.inGroup(route.GetDestNodeId())
@@ -92,9 +80,8 @@ func isRefused(route *controlplanepb.RouteEntry) bool {
 // routesHeading counts routes as status does: a name over a link at a node, however many
 // announce it. Upstream's counts rows, of which each announcer has one.
 func (t *tree) routesHeading(routes []*controlplanepb.RouteEntry, filter filterFlags, hidden string) string {
-	rows := fmt.Sprintf("Routes: %d (%s)", len(routes), filter.statuses())
 	if !t.vocabulary.ownTables {
-		return rows
+		return fmt.Sprintf("Routes: %d (%s)", len(routes), filter.statuses())
 	}
 	type key struct{ node, link, name string }
 	found, deleted, refused := map[key]bool{}, 0, 0
@@ -113,16 +100,11 @@ func (t *tree) routesHeading(routes []*controlplanepb.RouteEntry, filter filterF
 	if !filter.all && (hidden != "" || refused > 0) {
 		heading = fmt.Sprintf("Routes: %d applied", len(found))
 	}
-	if refused > 0 {
-		heading += ", and " + counted(refused, "refused announcement")
-	}
+	heading += ifAny(", and %d refused announcement(s)", refused)
 	if hidden != "" {
 		heading += "; --all also shows " + hidden
 	}
-	if deleted > 0 {
-		heading += fmt.Sprintf(", deleted: %d", deleted)
-	}
-	return heading
+	return heading + ifAny(", deleted: %d", deleted)
 }
 
 // routesLegend says how to read a row, and so why there are more rows than routes.

@@ -1,7 +1,6 @@
 package operator
 
 import (
-	"fmt"
 	"slices"
 	"strconv"
 
@@ -15,28 +14,19 @@ func (t *tree) segmentCommand() *cobra.Command {
 	t.addGroupFlag(list, "only the segments with this `group`, and in them only its links")
 	t.addSortFlag(list, t.segmentListing())
 	t.addVerboseFlag(list, "list all groups and links of each segment")
-	remove := removeCommand("NAME", "Remove a segment with its links", t.removeSegment)
-	remove.ValidArgsFunction = positions(t.segmentNames)
+	remove := removeCommand("NAME", "Remove a segment with its links", t.removeSegment, t.segmentNames)
 	return nounCommand(&cobra.Command{
 		Use:   "segment",
 		Short: "Segments: separate topologies over the " + t.vocabulary.membership.singular + "s",
-	}, list, addCommand("NAME", "Add a segment", t.addSegment), remove)
+	}, list, verbCommand("add NAME", "Add a segment", t.addSegment), remove)
 }
 
 func (t *tree) addSegment(command *cobra.Command, args []string) error {
-	answer, err := submit(t, command, "add segment "+args[0], &controlplanepb.AddSegmentRequest{Name: args[0]}, client.AddSegment)
-	if err != nil {
-		return err
-	}
-	return t.printMessage(command, fmt.Sprintf("Segment '%s' added\n", args[0]), answer, args[0])
+	return commit(t, command, "add segment "+args[0], &controlplanepb.AddSegmentRequest{Name: args[0]}, client.AddSegment, "Segment '"+args[0]+"' added", args[0])
 }
 
 func (t *tree) removeSegment(command *cobra.Command, args []string) error {
-	answer, err := submit(t, command, "remove segment "+args[0], &controlplanepb.RemoveSegmentRequest{Name: args[0]}, client.RemoveSegment)
-	if err != nil {
-		return err
-	}
-	return t.printMessage(command, fmt.Sprintf("Segment '%s' removed\n", args[0]), answer, args[0])
+	return commit(t, command, "remove segment "+args[0], &controlplanepb.RemoveSegmentRequest{Name: args[0]}, client.RemoveSegment, "Segment '"+args[0]+"' removed", args[0])
 }
 
 func (t *tree) fetchSegments(command *cobra.Command) ([]*controlplanepb.SegmentEntry, error) {

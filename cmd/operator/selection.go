@@ -49,7 +49,7 @@ func (t *tree) checkGroup(command *cobra.Command) error {
 	if t.group == "" || t.watch { // a watched group may come later
 		return nil
 	}
-	groups, err := t.fetchMembers(command, "list groups", groupMethods())
+	groups, err := t.fetchMembers(command, "list groups", groupNoun())
 	names := mapped(groups, (*controlplanepb.DomainEntry).GetDomainName)
 	if err == nil && !slices.Contains(names, t.group) {
 		return notFound("group", t.group, slices.Values(names))

@@ -36,8 +36,8 @@ type passedOver struct {
 	cause error
 }
 
-func newServers(endpoints []endpoint, options ...grpc.DialOption) *servers {
-	return &servers{endpoints: endpoints, options: options, connections: make([]*grpc.ClientConn, len(endpoints))}
+func newServers(endpoints []endpoint, limit time.Duration, options ...grpc.DialOption) *servers {
+	return &servers{endpoints: endpoints, limit: limit, options: options, connections: make([]*grpc.ClientConn, len(endpoints))}
 }
 
 func (s *servers) close() {
@@ -52,14 +52,14 @@ func (s *servers) close() {
 func (s *servers) asked() endpoint { return s.endpoints[s.first] }
 
 // call runs a call against one after the other until one is available.
-func (s *servers) call(ctx context.Context, call func(context.Context, *grpc.ClientConn) error) error {
+func (s *servers) call(ctx context.Context, call func(context.Context, client) error) error {
 	s.passed = nil
 	for {
 		connection, err := s.connection(s.first)
 		if err != nil {
 			return err
 		}
-		err = call(ctx, connection)
+		err = call(ctx, newClient(connection))
 		if len(s.passed) == len(s.endpoints)-1 || ctx.Err() != nil || !elsewhere(err) {
 			return err
 		}

@@ -97,10 +97,10 @@ func (t *tree) saveSnapshot(command *cobra.Command, path string, stale, redact b
 	if toOutput && isTerminal(command.OutOrStdout()) {
 		return usageErrorf("a snapshot is binary and holds secrets, so it is not written to a terminal: name a file, or redirect the output")
 	}
-	err := t.connectFor(command, defaultLongWait, "save snapshot", func(ctx context.Context, connection *grpc.ClientConn) error {
+	err := t.connect(command, defaultLongWait, "save snapshot", func(ctx context.Context, c client) error {
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
-		stream, err := newClient(connection).SaveSnapshot(ctx, &slimcppb.SaveSnapshotRequest{Stale: stale})
+		stream, err := c.SaveSnapshot(ctx, &slimcppb.SaveSnapshotRequest{Stale: stale})
 		if err != nil {
 			return err
 		}
@@ -255,16 +255,16 @@ func (t *tree) restoreSnapshot(command *cobra.Command, path string, file savedFi
 	var answer *slimcppb.RestoreSnapshotResponse
 	progress := &callProgress{}
 	t.dev.changing = true
-	err := t.connectFor(command, defaultLongWait, "restore "+path, func(ctx context.Context, connection *grpc.ClientConn) (err error) {
+	err := t.connect(command, defaultLongWait, "restore "+path, func(ctx context.Context, c client) (err error) {
 		ctx, cancel := context.WithCancel(ctx)
 		defer cancel()
 		var sent byteCount
 		defer showProgress(command, func() string { return "Restoring: " + sent.String() + " of " + bytesText(file.size) + " sent" })()
-		if answer, err = sendSnapshot(ctx, connection, io.TeeReader(file.reader(), &sent), force); err != nil && progress.sent.Load() {
+		if answer, err = sendSnapshot(ctx, c, io.TeeReader(file.reader(), &sent), force); err != nil && progress.sent.Load() {
 			return &finalError{err}
 		}
 		return err
-	}, grpc.WithStatsHandler(progress))
+	}, grpc.WithStatsHandler(observer(progress.note)))
 	if err != nil {
 		// A file that cannot be read to its end was not restored.
 		if _, answered := status.FromError(err); answered && progress.unknown(err) {
@@ -275,8 +275,8 @@ func (t *tree) restoreSnapshot(command *cobra.Command, path string, file savedFi
 	return t.printSnapshot(command, path, "Restored "+path+", the state is now", answer.GetInfo())
 }
 
-func sendSnapshot(ctx context.Context, connection *grpc.ClientConn, file io.Reader, force bool) (*slimcppb.RestoreSnapshotResponse, error) {
-	stream, err := newClient(connection).RestoreSnapshot(ctx)
+func sendSnapshot(ctx context.Context, c client, file io.Reader, force bool) (*slimcppb.RestoreSnapshotResponse, error) {
+	stream, err := c.RestoreSnapshot(ctx)
 	if err != nil {
 		return nil, err
 	}

@@ -23,17 +23,6 @@ const (
 	ageKey         = "slimcp-age-ms"
 )
 
-// addStaleFlags adds --stale to every list of the state.
-func (t *tree) addStaleFlags(commands []*cobra.Command) {
-	for _, noun := range commands {
-		for _, command := range noun.Commands() {
-			if command.Name() == "list" && noun.Name() != "connection" {
-				t.addStaleFlag(command)
-			}
-		}
-	}
-}
-
 func (t *tree) addStaleFlag(command *cobra.Command) {
 	command.Flags().BoolVar(&t.stale, "stale", false,
 		"show the replica's own copy, which may be old and needs no leader; its age goes to standard error")
@@ -72,8 +61,7 @@ func (f *freshness) say(w io.Writer) {
 	fmt.Fprintf(w, "As of index %s, at most %s old\n", printable(f.index), age)
 }
 
-// HandleRPC is called by gRPC.
-func (f *freshness) HandleRPC(_ context.Context, event stats.RPCStats) {
+func (f *freshness) note(event stats.RPCStats) {
 	header, ok := event.(*stats.InHeader)
 	if !ok {
 		return
@@ -86,12 +74,3 @@ func (f *freshness) HandleRPC(_ context.Context, event stats.RPCStats) {
 		}
 	}
 }
-
-// TagRPC is called by gRPC.
-func (f *freshness) TagRPC(ctx context.Context, _ *stats.RPCTagInfo) context.Context { return ctx }
-
-// TagConn is called by gRPC.
-func (f *freshness) TagConn(ctx context.Context, _ *stats.ConnTagInfo) context.Context { return ctx }
-
-// HandleConn is called by gRPC.
-func (f *freshness) HandleConn(context.Context, stats.ConnStats) {}

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
-	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
@@ -78,15 +77,15 @@ func (v *verdict) converged() bool {
 }
 
 // look asks for the groups first, so that the answer about convergence includes their nodes.
-func (e *expectation) look(ctx context.Context, connection *grpc.ClientConn, request *slimcppb.ConvergenceRequest) (*verdict, error) {
-	missing, err := e.missingGroups(ctx, connection)
+func (e *expectation) look(ctx context.Context, c client, request *slimcppb.ConvergenceRequest) (*verdict, error) {
+	missing, err := e.missingGroups(ctx, c)
 	if err == nil && e.strict {
-		err = needCurrent(ctx, newClient(connection), "--strict")
+		err = needCurrent(ctx, c, "--strict")
 	}
 	if err != nil {
 		return nil, err
 	}
-	answer, err := newClient(connection).Convergence(ctx, request)
+	answer, err := c.Convergence(ctx, request)
 	if err != nil {
 		return nil, err
 	}
@@ -99,15 +98,11 @@ func (e *expectation) look(ctx context.Context, connection *grpc.ClientConn, req
 	return &verdict{answer: answer, missing: missing, atRisk: e.strict && answer.GetSummary().GetMessagesAtRisk()}, nil
 }
 
-func (e *expectation) missingGroups(ctx context.Context, connection *grpc.ClientConn) (missing []string, err error) {
+func (e *expectation) missingGroups(ctx context.Context, c client) (missing []string, err error) {
 	if len(e.groups) == 0 {
 		return nil, nil
 	}
-	stream, err := newClient(connection).ListNodes(ctx, &controlplanepb.NodeListRequest{})
-	if err != nil {
-		return nil, err
-	}
-	nodes, err := collect(stream)
+	nodes, err := collect(c.ListNodes(ctx, &controlplanepb.NodeListRequest{}))
 	connected := map[string]bool{}
 	for _, node := range nodes {
 		connected[node.GetDomain()] = connected[node.GetDomain()] || node.GetStatus() == controlplanepb.NodeStatus_NODE_STATUS_CONNECTED
@@ -127,26 +122,9 @@ func (e *expectation) missingGroups(ctx context.Context, connection *grpc.Client
 }
 
 func (t *tree) status(command *cobra.Command, wait bool, expected *expectation) error {
-	limit := time.Duration(0)
-	if wait {
-		limit = defaultWait
-	}
-	var last *verdict
-	err := t.readServers(command, limit, "status", func(ctx context.Context, servers *servers) (err error) {
-		limit = servers.limit
-		poll := func(ctx context.Context) (seen *verdict, err error) {
-			err = servers.call(ctx, func(ctx context.Context, connection *grpc.ClientConn) (err error) {
-				seen, err = expected.look(ctx, connection, &slimcppb.ConvergenceRequest{Verbose: t.showsAll(), Group: t.group})
-				return err
-			})
-			return seen, err
-		}
-		if wait {
-			poll = waiting(poll, (*verdict).converged)
-		}
-		last, err = poll(ctx)
-		return err
-	})
+	last, limit, err := await(t, command, waitIf(wait), "status", func(ctx context.Context, c client) (*verdict, error) {
+		return expected.look(ctx, c, &slimcppb.ConvergenceRequest{Verbose: t.showsAll(), Group: t.group})
+	}, (*verdict).converged)
 	if err != nil {
 		return err
 	}
@@ -182,6 +160,36 @@ func (t *tree) printStatus(command *cobra.Command, answer *slimcppb.ConvergenceR
 		causes = summary.GetCauses()
 	}
 	return t.printVerdict(command, converged && !summary.GetMessagesAtRisk(), t.statusHeading(answer), causeLines(causes, t.showsAll()), answer, reasons...)
+}
+
+// waitIf is the limit of await for a command with --wait.
+func waitIf(wait bool) time.Duration {
+	if wait {
+		return defaultWait
+	}
+	return 0
+}
+
+// await looks until the answer is good, or once if the limit is 0. It also returns the limit
+// that held, since a timeout that is given replaces this one.
+func await[Answer any](
+	t *tree, command *cobra.Command, limit time.Duration, action string, look func(context.Context, client) (*Answer, error), good func(*Answer) bool,
+) (last *Answer, held time.Duration, err error) {
+	err = t.connectServers(command, limit, action, func(ctx context.Context, servers *servers) (err error) {
+		poll := func(ctx context.Context) (seen *Answer, err error) {
+			err = servers.call(ctx, func(ctx context.Context, c client) (err error) {
+				seen, err = look(ctx, c)
+				return err
+			})
+			return seen, err
+		}
+		if held = servers.limit; limit > 0 {
+			poll = waiting(poll, good)
+		}
+		last, err = poll(ctx)
+		return err
+	})
+	return last, held, err
 }
 
 // waiting returns a look that looks until its answer is the one waited for or the
@@ -228,28 +236,19 @@ func (t *tree) statusHeading(answer *slimcppb.ConvergenceResponse) string {
 	if !answer.GetConverged() {
 		verdict = "Not converged"
 	}
-	risk, asides := "", ""
+	risk := ""
 	if answer.GetSummary().GetMessagesAtRisk() {
 		risk = ", messages at risk"
 	}
-	if departed := answer.GetDepartedNodes(); departed > 0 {
-		asides = fmt.Sprintf(", %d departed", departed)
-	}
-	if held := answer.GetHeldNodes(); held > 0 {
-		asides += fmt.Sprintf(", %d with a sidecar", held)
-	}
+	asides := ifAny(", %d departed", answer.GetDepartedNodes()) + ifAny(", %d with a sidecar", answer.GetHeldNodes())
 	// What a lost site had stays in the totals, or they would look complete.
 	heading := fmt.Sprintf("%s%s%s: %d of %d nodes connected%s, %d of %d links applied, %d of %d routes applied",
 		verdict, t.onlyWide(" at index %d", answer.GetIndex()), risk,
 		answer.GetConnectedNodes(), answer.GetNodes()+answer.GetDepartedNodes(), asides,
 		answer.GetAppliedLinks(), answer.GetLinks()+answer.GetWaitingPairs(),
 		answer.GetAppliedRoutes(), answer.GetRoutes())
-	switch waiting := answer.GetWaitingPairs(); waiting {
-	case 0:
-		return heading
-	case 1:
+	if answer.GetWaitingPairs() == 1 {
 		return heading + ", 1 pair of groups waits for a node"
-	default:
-		return fmt.Sprintf("%s, %d pairs of groups wait for a node", heading, waiting)
 	}
+	return heading + ifAny(", %d pairs of groups wait for a node", answer.GetWaitingPairs())
 }

@@ -2,14 +2,12 @@ package operator
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
-	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
@@ -114,17 +112,12 @@ func (t *tree) applyTopology(command *cobra.Command, flags topologyApply) error 
 // previewTopology asks what a fleet configuration would change. For a dry run it
 // prints the answer. An older replica cannot tell.
 func (t *tree) previewTopology(command *cobra.Command, flags topologyApply, wanted *slimcppb.FleetConfig) (*slimcppb.PreviewFleetConfigResponse, error) {
-	var answer *slimcppb.PreviewFleetConfigResponse
-	older := false
-	err := t.connect(command, "compare "+flags.file, func(ctx context.Context, connection *grpc.ClientConn) (err error) {
-		answer, err = newClient(connection).PreviewFleetConfig(ctx, &slimcppb.PreviewFleetConfigRequest{Config: wanted})
-		if older = status.Code(err) == codes.Unimplemented && !flags.dryRun; older {
-			return nil
-		}
-		return err
-	})
+	answer, err := fetch(t, command, "compare "+flags.file, &slimcppb.PreviewFleetConfigRequest{Config: wanted}, client.PreviewFleetConfig)
+	if status.Code(err) == codes.Unimplemented && !flags.dryRun {
+		return answer, nil
+	}
 	warn(command, answer.GetWarnings()...)
-	if err != nil || older || !flags.dryRun {
+	if err != nil || !flags.dryRun {
 		return answer, err
 	}
 	text := "Fleet configuration is already active\n"

@@ -17,23 +17,15 @@ import (
 // restShare is how many times as long as a list took a watch rests before the next one.
 const restShare = 3
 
-// addWatchFlags adds --watch to every list of a control plane.
-func (t *tree) addWatchFlags(commands []*cobra.Command) {
-	for _, noun := range commands {
-		for _, command := range noun.Commands() {
-			if command.Name() != "list" {
-				continue
-			}
-			command.Flags().BoolVarP(&t.watch, "watch", "w", false, "after the list, print what changes until Ctrl-C")
-			list := command.RunE
-			command.RunE = func(command *cobra.Command, args []string) error {
-				if !t.watch {
-					return list(command, args)
-				}
-				w := &listWatch{tree: t, command: command, out: command.OutOrStdout(), list: func() error { return list(command, args) }}
-				return (&follower{tree: t, command: command}).follow(command.Context(), "watch", w.read)
-			}
+func (t *tree) addWatchFlag(command *cobra.Command) {
+	command.Flags().BoolVarP(&t.watch, "watch", "w", false, "after the list, print what changes until Ctrl-C")
+	list := command.RunE
+	command.RunE = func(command *cobra.Command, args []string) error {
+		if !t.watch {
+			return list(command, args)
 		}
+		w := &listWatch{tree: t, command: command, out: command.OutOrStdout(), list: func() error { return list(command, args) }}
+		return (&follower{tree: t, command: command}).follow(command.Context(), "watch", w.read)
 	}
 }
 

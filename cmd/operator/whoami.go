@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
-	"google.golang.org/grpc"
 
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
@@ -31,11 +30,8 @@ func (t *tree) whoamiCommand() *cobra.Command {
 		Short: "Show the name and the role that a replica gives you",
 		Args:  cobra.NoArgs,
 		RunE: func(command *cobra.Command, _ []string) error {
-			var me *slimcppb.WhoAmIResponse
-			if err := t.connect(command, "whoami", func(ctx context.Context, connection *grpc.ClientConn) (err error) {
-				me, err = newClient(connection).WhoAmI(ctx, &slimcppb.WhoAmIRequest{})
-				return err
-			}); err != nil {
+			me, err := fetch(t, command, "whoami", &slimcppb.WhoAmIRequest{}, client.WhoAmI)
+			if err != nil {
 				return err
 			}
 			text := fmt.Sprintf("Name:  %s\nRole:  %s\nProof: %s\n", printable(cmp.Or(me.GetName(), "anonymous")), me.GetRole(), me.GetProof())

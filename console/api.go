@@ -58,7 +58,7 @@ func NewAPI(service slimcppb.ClusterServiceServer, store *fsm.Store, _ *watch.Hi
 		"/group": api.group, "/node": api.node, "/link": api.link, "/name": api.name,
 		"/groups": api.table((*table).groups), "/nodes": api.table((*table).nodes), "/links": api.table((*table).links),
 		"/names": api.table((*table).names), "/instances": api.table((*table).instances), "/routes": api.table((*table).routes),
-		"/segments": api.table((*table).segments), "/rules": api.table((*table).rules), "/events": api.events,
+		"/segments": api.table((*table).segments), "/rules": api.table((*table).rules), "/events": api.table(func(t *table) { t.events(api.fleet) }),
 	} {
 		api.Handle(path, serve(state, ask))
 	}
@@ -74,15 +74,8 @@ func (api *API) table(fill func(*table)) query {
 		t := newTable(ctx, api.store.View(), arguments)
 		fill(t)
 		t.close()
-		return t, nil
+		return t, t.err
 	}
-}
-
-func (api *API) events(ctx context.Context, arguments url.Values) (any, error) {
-	t := newTable(ctx, api.store.View(), arguments)
-	err := t.events(api.fleet)
-	t.close()
-	return t, err
 }
 
 func (api *API) status(ctx context.Context, arguments url.Values) (any, error) {

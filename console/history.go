@@ -14,7 +14,7 @@ import (
 
 func timeText(at time.Time) string { return at.UTC().Format(time.DateTime) }
 
-func (t *table) events(fleet slimcppb.FleetServiceServer) error {
+func (t *table) events(fleet slimcppb.FleetServiceServer) {
 	request := &slimcppb.ListEventsRequest{NodeId: t.arguments.Get("node")}
 	for _, key := range []string{"group", "a", "b"} {
 		if group := t.arguments.Get(key); group != "" {
@@ -28,8 +28,8 @@ func (t *table) events(fleet slimcppb.FleetServiceServer) error {
 		request.Name = name + "/"
 	}
 	response, err := fleet.ListEvents(t.ctx, request)
-	if err != nil {
-		return err
+	if t.err = err; err != nil {
+		return
 	}
 	t.asAdded, t.More = true, response.GetTotal() > uint64(len(response.GetEvents()))
 	if since := response.GetKeptSinceUnixNanos(); since > 0 {
@@ -56,7 +56,6 @@ func (t *table) events(fleet slimcppb.FleetServiceServer) error {
 			break
 		}
 	}
-	return nil
 }
 
 func (t *table) audit() {

@@ -60,6 +60,7 @@ type table struct {
 	asAdded    bool // the rows come in their usual order
 	kept       []entry
 	next       []string // the cells of the row that is being added
+	err        error    // why the rows could not be had
 	last       *entry   // no row after it can be on the page
 }
 

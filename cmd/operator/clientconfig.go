@@ -1,6 +1,7 @@
 package operator
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -21,8 +22,7 @@ const redacted = "(redacted)"
 
 // NewConfigCommand builds slimctl's command about its own configuration file.
 func NewConfigCommand() *cobra.Command {
-	command := &cobra.Command{Use: "config", Short: "Show and change the client configuration file"}
-	command.AddCommand(listCommand("Show the file, without its secrets", func(command *cobra.Command) error {
+	list := listCommand("Show the file, without its secrets", func(command *cobra.Command) error {
 		_, document, err := readSettings(command)
 		if err != nil {
 			return err
@@ -34,7 +34,7 @@ func NewConfigCommand() *cobra.Command {
 		}
 		_, err = command.OutOrStdout().Write(text)
 		return err
-	}))
+	})
 	set := &cobra.Command{Use: "set", Short: "Change a setting of the file, and leave the others as they are"}
 	for _, s := range clientSettings() {
 		set.AddCommand(&cobra.Command{
@@ -44,7 +44,7 @@ func NewConfigCommand() *cobra.Command {
 			RunE:  func(command *cobra.Command, values []string) error { return change(command, s.set, values) },
 		})
 	}
-	command.AddCommand(set)
+	command := nounCommand(&cobra.Command{Use: "config", Short: "Show and change the client configuration file"}, list, set)
 	addExamples(command, Slimctl.examples())
 	return command
 }
@@ -91,19 +91,9 @@ func clientSettings() []clientSetting {
 
 // settingsPath is where the file is, or would be.
 func settingsPath(command *cobra.Command) (path string, named bool) {
-	if flag := command.Flags().Lookup(configFlag); flag != nil && flag.Value.String() != "" {
-		return flag.Value.String(), true
-	}
-	if path := os.Getenv(Slimctl.vocabulary().configVariable); path != "" {
-		return path, true
-	}
-	places := usualClientFiles()
-	for _, place := range places {
-		if _, err := os.Stat(place); err == nil {
-			return place, false
-		}
-	}
-	return places[0], false
+	path, _ = command.Flags().GetString(configFlag) // Without the flag it is empty.
+	path = cmp.Or(path, os.Getenv(Slimctl.vocabulary().configVariable))
+	return clientFilePath(path), path != ""
 }
 
 // readSettings reads the file as a YAML mapping, so that comments and references stay.

@@ -9,6 +9,7 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -47,32 +48,28 @@ type authSettings struct {
 	TokenFile string `yaml:"token_file"`
 }
 
-// usualClientFiles are the places where a client file is looked for, the first first.
-func usualClientFiles() []string {
+// clientFilePath returns the named file or, if none is named, the first of the usual places
+// that exists. Without any it returns the first place.
+func clientFilePath(named string) string {
 	places := []string{"config.yaml"}
 	if home, err := os.UserHomeDir(); err == nil {
 		places = []string{filepath.Join(home, ".slimctl", "config.yaml"), "config.yaml"}
 	}
-	return places
+	at := slices.IndexFunc(places, func(place string) bool {
+		_, err := os.Stat(place)
+		return !errors.Is(err, fs.ErrNotExist)
+	})
+	return cmp.Or(named, places[max(at, 0)])
 }
 
-// findClientFile reads the named file or, if none is named, the first of the
-// usual places that exists. Without any the result is empty.
+// findClientFile reads the client file. One that is not named need not exist.
 func findClientFile(ctx context.Context, named string) (clientFile, error) {
-	places := []string{named}
-	if named == "" {
-		places = usualClientFiles()
+	path := clientFilePath(named)
+	document, err := readYAML(ctx, path)
+	if err != nil && (named != "" || !errors.Is(err, fs.ErrNotExist)) {
+		return clientFile{}, fmt.Errorf("configuration file: %w", err)
 	}
-	for _, place := range places {
-		document, err := readYAML(ctx, place)
-		switch {
-		case err == nil:
-			return parseClientFile(ctx, place, document)
-		case named != "" || !errors.Is(err, fs.ErrNotExist):
-			return clientFile{}, fmt.Errorf("configuration file: %w", err)
-		}
-	}
-	return clientFile{}, nil
+	return parseClientFile(ctx, path, document)
 }
 
 // readYAML returns the document of a client's file, nil if it is empty. The error names the file.

@@ -35,7 +35,7 @@ func (t *tree) replicaConfigCommand() *cobra.Command {
 // takeFile lets a command take a configuration file as its argument or by --config.
 func takeFile(command *cobra.Command, file *string) {
 	command.Flags().StringVarP(file, configFlag, "c", "", "the configuration `file`, in place of FILE; - is standard input")
-	command.ValidArgsFunction = positions(cobra.FixedCompletions(nil, cobra.ShellCompDirectiveDefault))
+	command.ValidArgsFunction = cobra.FixedCompletions(nil, cobra.ShellCompDirectiveDefault)
 	command.Args = func(command *cobra.Command, args []string) error {
 		switch byFlag := command.Flags().Changed(configFlag); {
 		case byFlag && len(args) > 0:
@@ -50,9 +50,7 @@ func takeFile(command *cobra.Command, file *string) {
 	}
 }
 
-func keyNames(command *cobra.Command, _ []string, prefix string) ([]string, cobra.ShellCompDirective) {
-	return offer(command, prefix, config.KeyNames)
-}
+func keyNames(*cobra.Command, string) []string { return config.KeyNames() }
 
 func checkConfig(command *cobra.Command, path string, strict bool) error {
 	settings, problems := config.Inspect(command.Context(), path)

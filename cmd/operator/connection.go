@@ -17,7 +17,7 @@ func (t *tree) connectionCommand() *cobra.Command {
 	list.Flags().StringVarP(&nodeID, nodeIDFlag, "n", "", "id of the node to ask")
 	// The flag was defined just above; the only error is that it does not exist.
 	_ = list.MarkFlagRequired(nodeIDFlag)
-	completeFlag(list, nodeIDFlag, t.nodeNames)
+	completeFlag(list, nodeIDFlag, offer(t.nodeNames))
 	t.addSortFlag(list, connectionListing())
 	return nounCommand(&cobra.Command{
 		Use:     "connection",

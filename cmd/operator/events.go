@@ -51,9 +51,9 @@ func (t *tree) eventsCommand() *cobra.Command {
 	completeFlag(command, "since", cobra.FixedCompletions([]string{"10m", "1h", "1d"}, cobra.ShellCompDirectiveNoFileComp))
 	completeFlag(command, "kind", cobra.FixedCompletions(eventKinds(), cobra.ShellCompDirectiveNoFileComp))
 	completeFlag(command, "state", cobra.FixedCompletions(eventStates(), cobra.ShellCompDirectiveNoFileComp))
-	completeFlag(command, groupFlag, t.groupNames)
-	completeFlag(command, "node", t.nodeNames)
-	completeFlag(command, "name", t.serviceNames)
+	completeFlag(command, groupFlag, offer(t.groupNames))
+	completeFlag(command, "node", offer(t.nodeNames))
+	completeFlag(command, "name", offer(t.serviceNames))
 	t.addSortFlag(command, eventListing())
 	t.addStaleFlag(command)
 	return command

@@ -24,7 +24,7 @@ func (d *duration) Set(text string) error {
 }
 
 // evictionCommands returns "evict" and "allow", for the title Node or Group.
-func (t *tree) evictionCommands(title, argument string, known cobra.CompletionFunc) []*cobra.Command {
+func (t *tree) evictionCommands(title, argument string, known candidates) []*cobra.Command {
 	word, force := strings.ToLower(title), false
 	whom := func(name string) (group, id string) {
 		if word == "group" {
@@ -37,11 +37,9 @@ func (t *tree) evictionCommands(title, argument string, known cobra.CompletionFu
 		return commit(t, command, "evict "+word, &slimcppb.EvictRequest{Group: group, NodeId: id, Force: force}, client.Evict, title+" "+args[0]+" evicted", args[0])
 	}, known)
 	evict.Flags().BoolVar(&force, "force", false, "also if the cluster does not know the "+word)
-	evicted := func(command *cobra.Command, _ []string, prefix string) ([]string, cobra.ShellCompDirective) {
-		return offer(command, prefix, func() []string {
-			evictions, _ := t.fetchEvictions(command)
-			return mapped(keep(evictions, func(e *slimcppb.Eviction) bool { return (e.GetNodeId() == "") == (word == "group") }), evicteeName)
-		})
+	evicted := func(command *cobra.Command, _ string) []string {
+		evictions, _ := t.fetchEvictions(command)
+		return mapped(keep(evictions, func(e *slimcppb.Eviction) bool { return (e.GetNodeId() == "") == (word == "group") }), evicteeName)
 	}
 	allow := verbCommand("allow "+argument, "Let an evicted "+word+" register again", func(command *cobra.Command, args []string) error {
 		group, id := whom(args[0])

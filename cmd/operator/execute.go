@@ -45,28 +45,17 @@ func Execute(ctx context.Context, root *cobra.Command) int {
 		err = &exitError{ExitUsage, err}
 	}
 	err = withStaleHint(command, err)
-	warn(root, warningLines(err)...)
-	for _, line := range errorLines(err) {
+	if warned := interface{ Warnings() []string }(nil); errors.As(err, &warned) { // They come beside why it failed.
+		warn(root, warned.Warnings()...)
+	}
+	lines := []string{err.Error()}
+	if several := interface{ Lines() []string }(nil); errors.As(err, &several) {
+		lines = several.Lines()
+	}
+	for _, line := range lines {
 		fmt.Fprintln(root.ErrOrStderr(), "Error: "+oneLine(line))
 	}
 	return ExitCode(err)
-}
-
-func errorLines(err error) []string {
-	var several interface{ Lines() []string }
-	if errors.As(err, &several) {
-		return several.Lines()
-	}
-	return []string{err.Error()}
-}
-
-// warningLines are what an error says beside why something failed.
-func warningLines(err error) []string {
-	var warned interface{ Warnings() []string }
-	if errors.As(err, &warned) {
-		return warned.Warnings()
-	}
-	return nil
 }
 
 // ExitCode returns the exit code that an error stands for: ExitDone for nil,

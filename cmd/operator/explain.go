@@ -31,7 +31,7 @@ func (t *tree) explainCommand() *cobra.Command {
 		},
 	}
 	route.Flags().StringVar(&caller, "caller", "", "the `name` of the application in GROUP that calls; the way back to it is checked too")
-	completeFlag(route, "caller", t.serviceNames)
+	completeFlag(route, "caller", offer(t.serviceNames))
 	route.ValidArgsFunction = positions(t.serviceNames, t.groupNames)
 	t.addStaleFlag(link)
 	t.addStaleFlag(route)

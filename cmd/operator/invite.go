@@ -139,11 +139,9 @@ func (t *tree) invitationCommand() *cobra.Command {
 		}
 		return t.print(command, list)
 	})
-	open := func(command *cobra.Command, _ []string, prefix string) ([]string, cobra.ShellCompDirective) {
-		return offer(command, prefix, func() []string {
-			all, _ := invitations(command)
-			return mapped(keep(all, func(i *slimcppb.Invitation) bool { return i.GetState() == "OPEN" }), (*slimcppb.Invitation).GetId)
-		})
+	open := func(command *cobra.Command, _ string) []string {
+		all, _ := invitations(command)
+		return mapped(keep(all, func(i *slimcppb.Invitation) bool { return i.GetState() == "OPEN" }), (*slimcppb.Invitation).GetId)
 	}
 	return nounCommand(&cobra.Command{Use: "invitation", Short: "The invitations that \"group invite\" has made"}, list, &cobra.Command{
 		Use: "revoke ID", Short: "Close an invitation that has not been used", Args: exactly("ID"), ValidArgsFunction: positions(open),

@@ -30,7 +30,7 @@ func (t *tree) linkCommand() *cobra.Command {
 	})
 	for _, command := range []*cobra.Command{add, remove} {
 		command.Flags().StringVarP(&segment, "segment", "s", defaultSegment, "segment of the topology")
-		completeFlag(command, "segment", t.segmentNames)
+		completeFlag(command, "segment", offer(t.segmentNames))
 		command.ValidArgsFunction = positions(t.groupNames, t.groupNames)
 	}
 	return nounCommand(&cobra.Command{

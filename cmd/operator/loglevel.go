@@ -43,6 +43,6 @@ func (t *tree) logLevelCommand() *cobra.Command {
 		},
 	}
 	command.Flags().StringVar(&request.Replica, "replica", "", "this member instead of the replica asked")
-	completeFlag(command, "replica", t.replicaNames)
+	completeFlag(command, "replica", offer(t.replicaNames))
 	return command
 }

@@ -42,7 +42,7 @@ func (t *tree) monitorCommand() *cobra.Command {
 	flags.BoolVar(&m.noLogs, "no-logs", false, "show only events")
 	flags.BoolVar(&m.noEvents, "no-events", false, "show only log lines")
 	m.command.MarkFlagsMutuallyExclusive("no-logs", "no-events")
-	completeFlag(m.command, "replica", t.replicaNames)
+	completeFlag(m.command, "replica", offer(t.replicaNames))
 	completeFlag(m.command, "level", cobra.FixedCompletions(logLevels(), cobra.ShellCompDirectiveNoFileComp))
 	return m.command
 }

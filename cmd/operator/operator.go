@@ -62,7 +62,7 @@ func NewCommands(options Options) []*cobra.Command {
 	for _, command := range commands {
 		if options.ConnectionFlags == nil {
 			t.connection.define(command.PersistentFlags(), t.vocabulary, options.Server)
-			completeFlag(command, contextFlag, contextNames)
+			completeFlag(command, contextFlag, offer(contextNames))
 		}
 	}
 	if options.Dialect == SlimCP { // these ask no control plane
@@ -155,7 +155,7 @@ func listCommand(short string, run func(*cobra.Command) error) *cobra.Command {
 
 // verbCommand makes a command that takes the arguments which its usage names. Each of them may
 // have a completion.
-func verbCommand(use, short string, run func(*cobra.Command, []string) error, complete ...cobra.CompletionFunc) *cobra.Command {
+func verbCommand(use, short string, run func(*cobra.Command, []string) error, complete ...candidates) *cobra.Command {
 	_, arguments, _ := strings.Cut(use, " ")
 	command := &cobra.Command{Use: use, Short: short, Args: cobra.NoArgs, RunE: run}
 	if arguments != "" {
@@ -168,7 +168,7 @@ func verbCommand(use, short string, run func(*cobra.Command, []string) error, co
 }
 
 // removeCommand makes the "remove" command of a noun.
-func removeCommand(arguments, short string, run func(*cobra.Command, []string) error, complete ...cobra.CompletionFunc) *cobra.Command {
+func removeCommand(arguments, short string, run func(*cobra.Command, []string) error, complete ...candidates) *cobra.Command {
 	command := verbCommand("remove "+arguments, short, run, complete...)
 	command.Aliases = []string{"rm"}
 	return command
@@ -185,8 +185,8 @@ func (f *filterFlags) define(command *cobra.Command, t *tree) {
 	flags.StringVarP(&f.origin, v.originFlag, v.originShorthand, "", "only those whose source is this node")
 	flags.StringVarP(&f.target, v.targetFlag, "t", "", "only those whose destination is this node")
 	flags.BoolVarP(&f.all, "all", "a", false, "show every status, not only applied")
-	completeFlag(command, v.originFlag, t.nodeNames)
-	completeFlag(command, v.targetFlag, t.nodeNames)
+	completeFlag(command, v.originFlag, offer(t.nodeNames))
+	completeFlag(command, v.targetFlag, offer(t.nodeNames))
 }
 
 // statuses says in a heading which entries are shown.

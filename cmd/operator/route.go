@@ -32,7 +32,7 @@ func (t *tree) routeCommand() *cobra.Command {
 		return t.listNodeRoutes(command, nodeID)
 	})
 	list.Flags().StringVarP(&nodeID, nodeIDFlag, "n", "", "ask this node for its own table")
-	completeFlag(list, nodeIDFlag, t.nodeNames)
+	completeFlag(list, nodeIDFlag, offer(t.nodeNames))
 	filter.define(list, t)
 	t.addGroupFlag(list, "only the routes that this `group` holds, and the names that it announces")
 	t.addSortFlag(list, routeListing())

@@ -19,7 +19,7 @@ const (
 func (t *tree) addGroupFlag(command *cobra.Command, usage string) {
 	if t.vocabulary.ownTables {
 		command.Flags().StringVarP(&t.group, groupFlag, "g", "", usage)
-		completeFlag(command, groupFlag, t.groupNames)
+		completeFlag(command, groupFlag, offer(t.groupNames))
 	}
 }
 

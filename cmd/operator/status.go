@@ -49,7 +49,7 @@ func (t *tree) statusCommand() *cobra.Command {
 	command.Flags().BoolVar(&expected.all, "expect-all", false, "also wait for nodes that have departed")
 	command.Flags().Uint64Var(&expected.nodes, "expect-nodes", 0, "also wait until this `number` of nodes is connected")
 	command.Flags().StringSliceVar(&expected.groups, "expect-groups", nil, "also wait until each of these `groups` has a connected node")
-	completeFlag(command, "expect-groups", t.groupNames)
+	completeFlag(command, "expect-groups", offer(t.groupNames))
 	t.addStaleFlag(command)
 	t.addGroupFlag(command, "leave out the findings about others than this `group`; the verdict is still that of the fleet")
 	t.addVerboseFlag(command, "list every finding, not one example of many with the same reason")

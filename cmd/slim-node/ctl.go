@@ -108,15 +108,11 @@ func (c *controlClient) nodesCommand() *cobra.Command {
 		Short: "List the fleet's nodes; fails if one gave up on the control plane",
 		Args:  cobra.NoArgs,
 		RunE: func(command *cobra.Command, _ []string) error {
-			show, err := chooseOutput(output, printNodes)
-			if err != nil {
-				return err
-			}
 			var nodes []fleetcontrol.NodeReport
 			if err := c.call(command.Context(), http.MethodGet, "/nodes", nil, &nodes); err != nil {
 				return err
 			}
-			if err := show(command.OutOrStdout(), nodes); err != nil {
+			if err := show(command.OutOrStdout(), output, nodes, printNodes); err != nil {
 				return err
 			}
 			for _, node := range nodes {
@@ -143,10 +139,6 @@ target's names a message reaches exactly once, of how many. Fails unless every
 name is reached exactly once from everywhere it must be, and from nowhere else.`,
 		Args: cobra.NoArgs,
 		RunE: func(command *cobra.Command, _ []string) error {
-			show, err := chooseOutput(output, printMatrix)
-			if err != nil {
-				return err
-			}
 			if senders != "every" && senders != "one" {
 				return fmt.Errorf(`--senders %q: want "every" or "one"`, senders)
 			}
@@ -154,7 +146,7 @@ name is reached exactly once from everywhere it must be, and from nowhere else.`
 			if err != nil {
 				return err
 			}
-			if err := show(command.OutOrStdout(), report); err != nil {
+			if err := show(command.OutOrStdout(), output, report, printMatrix); err != nil {
 				return err
 			}
 			if report.Checked < report.Announced {
@@ -214,21 +206,22 @@ func outcome(report fleetcontrol.MatrixReport) error {
 
 func addOutputFlag(command *cobra.Command, output *string) {
 	command.Flags().StringVarP(output, "output", "o", "table", "table or json")
+	command.PreRunE = func(*cobra.Command, []string) error {
+		if *output != "table" && *output != "json" {
+			return fmt.Errorf("--output %q: want table or json", *output)
+		}
+		return nil
+	}
 }
 
-// chooseOutput returns how to print a report.
-func chooseOutput[T any](output string, table func(io.Writer, T) error) (func(io.Writer, T) error, error) {
-	switch output {
-	case "table":
-		return table, nil
-	case "json":
-		return func(w io.Writer, report T) error {
-			encoder := json.NewEncoder(w)
-			encoder.SetIndent("", "  ")
-			return encoder.Encode(report)
-		}, nil
+// show prints a report as JSON, or else as a table.
+func show[T any](w io.Writer, output string, report T, table func(io.Writer, T) error) error {
+	if output != "json" {
+		return table(w, report)
 	}
-	return nil, fmt.Errorf("--output %q: want table or json", output)
+	encoder := json.NewEncoder(w)
+	encoder.SetIndent("", "  ")
+	return encoder.Encode(report)
 }
 
 func printNodes(w io.Writer, nodes []fleetcontrol.NodeReport) error {

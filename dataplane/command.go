@@ -325,6 +325,12 @@ func (c *controller) unsubscribe(wait time.Time, name *dataplanepb.Name, connect
 	return nil
 }
 
+// CanDelete reports whether the node still knows how to delete its route of a name over a connection.
+func (n *Node) CanDelete(name *dataplanepb.Name, connection uint64) bool {
+	process := n.process.Load()
+	return process != nil && process.isTracked(name, connection)
+}
+
 func (c *controller) isTracked(name *dataplanepb.Name, connection uint64) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()

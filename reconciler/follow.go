@@ -169,7 +169,7 @@ func (l *leadership) followNames(changes fsm.Changes, view *fsm.View, former *fo
 func (l *leadership) wake(changes fsm.Changes, view *fsm.View) {
 	l.wakeNodes(changes, view)
 	if len(changes.Names) > 0 {
-		l.reviewHarmless()
+		l.reviewHarmless(view, changes.Names)
 	}
 	if changes.Fleet { // it says how links are dialled and tested
 		for link := range view.Links() {

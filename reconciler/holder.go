@@ -64,6 +64,8 @@ func (d *driver) releases(view *fsm.View) (found []release, read bool) {
 		some := add(slimcppb.WaitReason_WAIT_REASON_OLD_CONNECTION, id, held.names(true), until)
 		if kind == clockReleasing && !add(slimcppb.WaitReason_WAIT_REASON_OLD_ROUTE, id, held.names(false), until) && !some {
 			d.clocks.stop(id, kind)
+		} else if kind == clockStuck && !some { // The routes mislead nothing now, but may in an hour.
+			d.clocks.rewind(id, kind)
 		}
 	}
 	for id, ended := range d.ended {
@@ -185,9 +187,9 @@ func (d *driver) ownWait(with *comparison, name markedName) (longest routeWait) 
 			add(slimcppb.WaitReason_WAIT_REASON_REPORT, id, ended.since)
 		}
 	}
-	for id, since := range d.clocks[clockStuck] {
+	for id := range d.clocks[clockStuck] {
 		if held, ok := d.mirror.links[id]; ok && held.routes[name.key].undeletable && !wanted(with.forwarding, id, name) {
-			add(slimcppb.WaitReason_WAIT_REASON_OLD_CONNECTION, id, since)
+			add(slimcppb.WaitReason_WAIT_REASON_OLD_CONNECTION, id, d.clocks.start(id, clockStuck))
 		}
 	}
 	return longest

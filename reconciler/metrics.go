@@ -110,7 +110,7 @@ func (r *Reconciler) Collectors() []prometheus.Collector {
 	list := []prometheus.Collector{
 		c.requests, c.routesSet, c.routesDeleted, c.linksDialled, c.records, c.routeLists, c.routeAcks,
 		metrics.Counter(subsystem, "abandoned_nodes_total", "Times that a node failed so often that it waits for its next event or a sweep.", nil, c.abandoned.Load),
-		metrics.Counter(subsystem, "undeletable_routes_total", "Routes that a node could not delete, so that their link is replaced.", nil, c.undeletable.Load),
+		metrics.Counter(subsystem, "undeletable_routes_total", "Routes that a node could not delete.", nil, c.undeletable.Load),
 		metrics.Counter(subsystem, "sweep_repairs_total", "Times that a sweep found a node to differ from the state although no event had said so.", nil, c.sweepRepairs.Load),
 		metrics.Gauge(subsystem, "drivers", "Nodes that this leader brings to the wanted state.", nil, read((*leadership).driverCount)),
 		metrics.Gauge(subsystem, "outcomes_waiting", "Outcomes that wait to be proposed.", nil, read(func(l *leadership) int { return l.outbox.size() })),

@@ -25,7 +25,7 @@ func TestSecondUndeletableRouteOfALinkIsWaitedFor(t *testing.T) {
 		s.add("a", "n3")
 		s.drain("a/n2")
 		s.drain("a/n3")
-		for _, name := range []string{"x", "y"} { // The link is replaced for x, but not again for y.
+		for _, name := range []string{"x", "y"} {
 			first.CloseStream()
 			pass(10 * time.Second)
 			source.Withdraw(world.Name(name))
@@ -34,6 +34,30 @@ func TestSecondUndeletableRouteOfALinkIsWaitedFor(t *testing.T) {
 		source.Stall(true) // So the old connection stays.
 		s.SetTopology(world.Segment("all", append(links, "a~c")...))
 		pass(5 * time.Second)
+		if wait := s.Record(first.ID()).Wait; wait.Reason != slimcppb.WaitReason_WAIT_REASON_OLD_CONNECTION {
+			t.Errorf("a node with siblings gets a name over a second link; it waits for %+v", wait)
+		}
+		source.Stall(false)
+		s.Settle()
+	})
+}
+
+// The wait begins when the route starts to mislead, however long ago its deletion was refused.
+func TestUndeletableRouteOfANameThatReturnsElsewhereIsWaitedFor(t *testing.T) {
+	withSites(t, world.Options{}, []string{"a~b", "a~c"}, func(t *testing.T, s *sites) {
+		first := s.add("a", "n1")
+		source, other := s.add("b", "n", world.NoExternal), s.add("c", "n", world.NoExternal)
+		source.Announce(world.Name("x"))
+		s.add("a", "n2")
+		s.add("a", "n3")
+		s.Settle()
+		first.CloseStream()
+		pass(10 * time.Second)
+		source.Withdraw(world.Name("x"))
+		pass(time.Hour)
+		source.Stall(true) // So the old connection stays.
+		other.Announce(world.Name("x"))
+		pass(3 * time.Second)
 		if wait := s.Record(first.ID()).Wait; wait.Reason != slimcppb.WaitReason_WAIT_REASON_OLD_CONNECTION {
 			t.Errorf("a node with siblings gets a name over a second link; it waits for %+v", wait)
 		}

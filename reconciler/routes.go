@@ -261,8 +261,7 @@ func (d *driver) deleted(key routeKey, ack *controllerpb.RouteAck) {
 	d.batch.blocked = true
 	d.l.counters.undeletable.Add(1)
 	held.routes[key.name] = heldRoute{undeletable: true}
-	d.clocks.stop(key.linkID, clockStuck) // An earlier refusal must not shorten the wait for this one.
-	d.clocks.start(key.linkID, clockStuck)
+	d.clocks.rewind(key.linkID, clockStuck) // An earlier refusal must not shorten the wait for this one.
 	d.mirrorChanged(true)
 	d.logger.Info("node cannot delete a route", "route", key.name.Name(), "link", key.linkID, "error", text)
 }

@@ -47,32 +47,48 @@ func undeletable(t *testing.T, w *world.World) (a, b *dataplane.Node) {
 	return a, b
 }
 
-func TestUndeletableRouteOfANameThatIsGone(t *testing.T) {
-	world.Run(t, noSweep(world.Options{}), func(t *testing.T, w *world.World) {
-		a, b := undeletable(t, w)
+// A new link would cost the messages of all other applications.
+func TestUndeletableRouteOfANameThatIsGoneCostsNoLink(t *testing.T) {
+	world.Run(t, world.Options{}, func(t *testing.T, w *world.World) {
+		a, _ := undeletable(t, w)
 		before := w.Link("a", "b").ID
 		a.Withdraw(world.Name("x"))
-		pass(15 * time.Second)
-		if left := w.Network.Leftovers(); len(left) > 0 {
+		pass(time.Hour)
+		if left := w.Network.Leftovers(); len(left) != 1 {
 			t.Errorf("left are %v", left)
 		}
-		if now := w.Link("a", "b").ID; now == before {
-			t.Error("the link was not made anew, which alone removes the route")
+		if w.Link("a", "b").ID != before {
+			t.Error("the link was made anew")
 		}
 		w.Settle()
+	})
+}
 
-		// Names that come and go must not cut the traffic again and again.
-		a.Announce(world.Name("y"))
-		w.Converge()
-		b.CloseStream()
-		w.Converge()
-		before = w.Link("a", "b").ID
-		a.Withdraw(world.Name("y"))
-		pass(time.Minute)
-		if now := w.Link("a", "b").ID; now != before {
-			t.Error("the link was made anew twice within five minutes")
+func TestManyUndeletableRoutesCostALinkSeldom(t *testing.T) {
+	world.Run(t, noSweep(world.Options{}), func(t *testing.T, w *world.World) {
+		a, b := w.Join("a", "n", world.NoExternal), w.Join("b", "n")
+		for _, replaces := range []bool{true, false} { // The second time is within five minutes of the first.
+			for i := range 1000 {
+				a.Announce(world.Name(fmt.Sprint("x", i)))
+				pass(time.Millisecond)
+			}
+			w.Converge()
+			b.CloseStream()
+			w.Converge()
+			before := w.Link("a", "b").ID
+			for _, name := range a.Names() {
+				a.Withdraw(name)
+				pass(time.Millisecond)
+			}
+			pass(time.Minute)
+			if replaced := w.Link("a", "b").ID != before; replaced != replaces {
+				t.Errorf("the link was made anew: %v, want %v", replaced, replaces)
+			}
 		}
-		w.Settle()
+		pass(5 * time.Minute)
+		if left := w.Network.Leftovers(); len(left) > 0 {
+			t.Errorf("%d routes are left", len(left))
+		}
 	})
 }
 

@@ -100,8 +100,10 @@ func (d *driver) compare(with *comparison, name markedName, next *step) {
 		d.batch.blocked = true // the list is on its way
 		return
 	}
-	if name.record == nil || with.view.NameRevision(name.record) > with.node.Acked {
-		d.batch.relevant = true
+	if name.record != nil {
+		d.batch.relevant = d.batch.relevant || with.view.NameRevision(name.record) > with.node.Acked
+	} else if gone, ok := with.view.LastTombstone(name.key.Name()); ok {
+		d.batch.relevant = d.batch.relevant || gone.Revision > with.node.Acked
 	}
 	firstDelete, firstSet := len(next.deletes), len(next.sets)
 	working := d.compareHeld(with, name, next)
@@ -165,7 +167,7 @@ func (d *driver) compareHeld(with *comparison, name markedName, next *step) (wor
 		if !ok || wanted(with.forwarding, id, name) {
 			continue
 		}
-		d.batch.relevant = true
+		d.batch.relevant = d.batch.relevant || !route.undeletable // Every sweep finds a route that has to stay.
 		link, known := with.view.Link(id)
 		isEnd := known && link.Live() && link.End(d.group) == d.id
 		if !isEnd && (held.outgoing || !d.manages(with.view, id)) {

@@ -10,13 +10,14 @@ import (
 )
 
 const (
-	// undeletableInterval is how often at most the link of a pair is made anew only
-	// because a route of a name that is gone cannot be deleted over it (protocol
-	// N6).
+	// maxHarmless routes that cannot be deleted end their link, although they mislead no message
+	// (protocol N6). Fewer cost the node only some memory, and a new link would cost messages.
+	maxHarmless = 1000
+	// undeletableInterval is how often at most the link of a pair is made anew for them.
 	undeletableInterval = 5 * time.Minute
-	// undeletableSettle is how long such a route is left alone at first. When a replica
+	// undeletableSettle is how long they are left alone at first. When a replica
 	// fails, both ends of a link lose their streams, one a moment before the other:
-	// the link is about to be dialled again, and the route ends with the connection.
+	// the link is about to be dialled again, and the routes end with the connection.
 	undeletableSettle = 10 * time.Second
 	// undeletableMovedInterval is how often at most it is done for a name that has moved, whose
 	// route misleads messages.
@@ -28,8 +29,8 @@ const (
 type undeletableLog struct {
 	mu    sync.Mutex
 	pairs map[[2]string]undeletablePair
-	// harmless are the ids of nodes that keep a route which misleads nothing so far.
-	harmless map[string]struct{}
+	// harmless has, by node id, the services of the routes that have to stay and mislead nothing so far.
+	harmless map[string]map[string]bool
 }
 
 type undeletablePair struct {
@@ -42,7 +43,7 @@ type undeletablePair struct {
 }
 
 func newUndeletableLog() *undeletableLog {
-	return &undeletableLog{pairs: map[[2]string]undeletablePair{}, harmless: map[string]struct{}{}}
+	return &undeletableLog{pairs: map[[2]string]undeletablePair{}, harmless: map[string]map[string]bool{}}
 }
 
 // allow returns how long it is until the link may be made anew; 0 is now, and is
@@ -73,11 +74,14 @@ type undeletableRoute struct {
 }
 
 // removeUndeletable removes routes that the node cannot delete: only the end of the
-// connection does. If a route misleads messages it
-// must go now; otherwise it does little harm. A source that is not reached ends
+// connection does. If a route misleads messages it must go now; harmless ones stay
+// until there are many. A source that is not reached ends
 // the connection when it comes back, or when it departs.
 func (d *driver) removeUndeletable(view *fsm.View, routes []undeletableRoute) {
 	for _, route := range slices.Compact(routes) {
+		if !route.misleads && len(slices.Collect(d.mirror.link(route.link.ID).names(true))) < maxHarmless {
+			continue
+		}
 		wait := reachPause
 		if d.l.nodeReached(view, route.link.SourceNode) {
 			wait = d.l.undeletable.allow(route.link, route.misleads)
@@ -112,24 +116,31 @@ func (d *driver) noteStale(with *comparison, route routeKey) bool {
 	}
 	g := d.l.undeletable
 	g.mu.Lock()
-	g.harmless[d.id] = struct{}{}
+	if g.harmless[d.id] == nil {
+		g.harmless[d.id] = map[string]bool{}
+	}
+	g.harmless[d.id][fsm.ServiceOf(route.name.Name())] = true
 	g.mu.Unlock()
 	if d.l.changedAt.Load() > with.view.Index() { // that change may have found the node not yet noted
-		d.l.reviewHarmless()
+		d.l.timers.AddAfter(timerKey(timerMark, d.id), undeletableMovedInterval)
 	}
 	return false
 }
 
-// reviewHarmless has the nodes look again at the routes that they could not delete. Any new name
-// may be one that such a route misleads, and the node need not be among its forwarders.
-func (l *leadership) reviewHarmless() {
+// reviewHarmless has nodes look again at the routes that they could not delete. Such a route may
+// mislead a new instance of its service, and its node need not be among the forwarders of that.
+// A node notes its services anew when it looks, which drops those whose routes have gone.
+func (l *leadership) reviewHarmless(view *fsm.View, names []fsm.NameChange) {
 	g := l.undeletable
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	for id := range g.harmless {
-		l.timers.AddAfter(timerKey(timerMark, id), undeletableMovedInterval)
+	for id, services := range g.harmless {
+		_, known := view.Node(id)
+		if !known || len(services) > maxHarmless || slices.ContainsFunc(names, func(change fsm.NameChange) bool { return services[fsm.ServiceOf(change.Name)] }) {
+			l.timers.AddAfter(timerKey(timerMark, id), undeletableMovedInterval)
+			delete(g.harmless, id)
+		}
 	}
-	clear(g.harmless)
 }
 
 // staleLinks returns the links with routes that mislead messages, as the state keeps them.

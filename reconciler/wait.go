@@ -102,13 +102,19 @@ type clocks [clockKinds]map[string]time.Time
 
 // start returns when a wait began, which is now if it had not.
 func (c *clocks) start(linkID string, kind clockKind) time.Time {
-	if c[kind] == nil {
-		c[kind] = map[string]time.Time{}
-	}
-	if !c.started(linkID, kind) {
+	if c[kind][linkID].IsZero() {
+		c.rewind(linkID, kind)
 		c[kind][linkID] = time.Now()
 	}
 	return c[kind][linkID]
+}
+
+// rewind notes that there is cause for a wait, which begins when somebody first has to wait.
+func (c *clocks) rewind(linkID string, kind clockKind) {
+	if c[kind] == nil {
+		c[kind] = map[string]time.Time{}
+	}
+	c[kind][linkID] = time.Time{}
 }
 
 func (c *clocks) started(linkID string, kind clockKind) bool {

@@ -272,7 +272,7 @@ func (u *upgrade) change(t *testing.T) (stop func()) {
 }
 
 // announce has the first node of each group announce one more name. None is withdrawn: a node
-// that has reconnected cannot delete its older routes over incoming links, so the leader
+// that has reconnected cannot delete its older routes over incoming links, so an older leader
 // would replace those links 10 s later (protocol N6).
 func (u *upgrade) announce() {
 	u.step++

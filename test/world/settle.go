@@ -144,9 +144,6 @@ func (w *World) strayCall(defect dataplane.Defect) bool {
 
 func (w *World) converging() []string {
 	defects, reach := w.DeliveryDefects(), w.reach()
-	for _, leftover := range w.Network.Leftovers() {
-		defects = append(defects, fmt.Sprintf("node %s still forwards %s, which nobody announces", leftover.Node, leftover.Name))
-	}
 	view := w.View()
 	if err := view.Check(); err != nil {
 		defects = append(defects, err.Error())
@@ -255,9 +252,9 @@ func (w *World) routeDefects(view *fsm.View, _ *reachability) []string {
 		for link, record := range view.NodeRoutes(node.ID()) {
 			wanted[record.Name.String()+" over "+link.ID] = true
 		}
-		held := Routes(node)
+		held, harmless := Routes(node), harmlessRoutes(view, node, wanted)
 		for route := range held {
-			if !wanted[route] {
+			if !wanted[route] && !harmless[route] {
 				defects = append(defects, fmt.Sprintf("node %s holds route %s, which is not wanted", node.ID(), route))
 			}
 		}
@@ -268,6 +265,23 @@ func (w *World) routeDefects(view *fsm.View, _ *reachability) []string {
 		}
 	}
 	return defects
+}
+
+// harmlessRoutes returns the routes that may stay although they are not wanted (protocol N6). The node
+// cannot delete them, and all that is announced of their service is behind the same link.
+func harmlessRoutes(view *fsm.View, node *dataplane.Node, wanted map[string]bool) map[string]bool {
+	harmless := map[string]bool{}
+	for _, entry := range node.Table() {
+		for _, connection := range entry.Connections {
+			over := " over " + connection.LinkID
+			ok := !node.CanDelete(entry.Name, connection.ID)
+			for instance := range view.Instances(Key(entry.Name)) {
+				ok = ok && wanted[instance.Name.String()+over]
+			}
+			harmless[Key(entry.Name).String()+over] = ok
+		}
+	}
+	return harmless
 }
 
 // Routes returns the routes over links that a node holds, each as "NAME over LINK".

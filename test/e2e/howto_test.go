@@ -73,11 +73,7 @@ func TestHowTos(t *testing.T) {
 func TestHowToRotate(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
-	for _, name := range siteMachines {
-		s.shell(name, `sed -i 's/^  links:.*/  registration_auth: {type: shared_secret}/' /etc/slim-cp/slim-cp.yaml
-			slim-cp topology apply --force -c /etc/slim-cp/slim-cp.yaml`)
-		s.service(name, "reload")
-	}
+	s.shell(workstation, "echo '  registration_auth: {type: shared_secret}' >> fleet.yaml; slim-cp topology apply fleet.yaml")
 	s.shell(workstation, "slim-cp group add paris "+strings.Repeat("x", 32)+"; mkdir old; cp operator.* old")
 	keys := func() []string {
 		return regexp.MustCompile(`secrets with key "\w+"`).FindAllString(s.shell(workstation, "rm -f keys; slim-cp snapshot save keys"), -1)

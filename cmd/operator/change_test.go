@@ -230,7 +230,7 @@ func TestTopologyApplySaysWhatChanges(t *testing.T) {
 		{nil, []string{"--dry-run"}, ExitFailed, "", false}, // an older replica would apply it
 	} {
 		server := &stub{preview: c.preview}
-		got := run(t, Options{}, append([]string{"topology", "apply", "-c", path, "--server", serve(t, server)}, c.flags...)...)
+		got := run(t, Options{}, append([]string{"topology", "apply", "-f", path, "--server", serve(t, server)}, c.flags...)...)
 		if got.code != c.code || got.stdout != c.stdout {
 			t.Errorf("%v: exit code %d, stdout %q, want %d, %q: %s", c.flags, got.code, got.stdout, c.code, c.stdout, got.stderr)
 		}

@@ -32,14 +32,15 @@ func (t *tree) replicaConfigCommand() *cobra.Command {
 	return nounCommand(&cobra.Command{Use: "config", Short: "The configuration file of a replica"}, check, explain)
 }
 
-// takeFile lets a command take a configuration file as its argument or by --config.
+// takeFile lets a command take a configuration file as its argument, by --config, or by -f as kubectl does.
 func takeFile(command *cobra.Command, file *string) {
 	command.Flags().StringVarP(file, configFlag, "c", "", "the configuration `file`, in place of FILE; - is standard input")
+	command.Flags().StringVarP(file, "file", "f", "", "the same as --config `file`")
 	command.ValidArgsFunction = cobra.FixedCompletions(nil, cobra.ShellCompDirectiveDefault)
 	command.Args = func(command *cobra.Command, args []string) error {
-		switch byFlag := command.Flags().Changed(configFlag); {
-		case byFlag && len(args) > 0:
-			return fmt.Errorf("FILE and --%s exclude each other", configFlag)
+		switch byFlag := command.Flags().Changed(configFlag) || command.Flags().Changed("file"); {
+		case byFlag && len(args) > 0, command.Flags().Changed(configFlag) && command.Flags().Changed("file"):
+			return fmt.Errorf("FILE and --%s exclude each other, and so does --file", configFlag)
 		case byFlag:
 			return nil
 		case len(args) == 0 || args[0] == "":

@@ -9,80 +9,62 @@ import (
 )
 
 // expression reads an expression: words with "or" between them, down to single values.
-func (p *parser) expression() (expression, error) {
-	if err := p.enter(); err != nil {
-		return expression{}, err
-	}
+func (p *parser) expression() expression {
+	p.enter()
 	defer p.leave()
-	return p.logical("or", func() (expression, error) { return p.logical("and", p.not) })
+	return p.logical("or", func() expression { return p.logical("and", p.not) })
 }
 
 // logical reads conditions with "and" or "or" between them. Jinja's result would be one
 // of the operands, which is the same only for booleans.
-func (p *parser) logical(operator string, operand func() (expression, error)) (expression, error) {
-	first, err := operand()
-	if err != nil || !p.is(operator) {
-		return first, err
+func (p *parser) logical(operator string, operand func() expression) expression {
+	first := operand()
+	if !p.is(operator) {
+		return first
 	}
 	operands := []expression{first}
 	for more := true; more; more = p.is(operator) {
-		next, err := operand()
-		if err != nil {
-			return next, err
-		}
-		operands = append(operands, next)
+		operands = append(operands, operand())
 	}
 	for _, o := range operands {
 		if o.valueType != booleanType {
-			return o, p.fail("%s is not a condition for %s: compare it with something", o.valueType, operator)
+			panic(p.fail("%s is not a condition for %s: compare it with something", o.valueType, operator))
 		}
 	}
-	return boolean(func(r *renderer) (bool, error) {
+	return boolean(func(r *renderer) bool {
 		for _, o := range operands {
-			v, err := o.eval(r)
-			if err != nil || v == (operator == "or") {
-				return operator == "or", err
+			if o.eval(r) == (operator == "or") {
+				return operator == "or"
 			}
 		}
-		return operator == "and", nil
-	}), nil
+		return operator == "and"
+	})
 }
 
 // boolean is an expression of that type, one step of work.
-func boolean(eval func(r *renderer) (bool, error)) expression {
-	return expression{booleanType, func(r *renderer) (any, error) {
-		if err := r.spend(1); err != nil {
-			return nil, err
-		}
+func boolean(eval func(r *renderer) bool) expression {
+	return expression{booleanType, func(r *renderer) any {
+		r.spend(1)
 		return eval(r)
 	}}
 }
 
-func (p *parser) not() (expression, error) {
+func (p *parser) not() expression {
 	if !p.is("not") {
 		return p.comparison()
 	}
-	if err := p.enter(); err != nil {
-		return expression{}, err
-	}
+	p.enter()
 	defer p.leave()
-	operand, err := p.not()
-	return negate(operand), err
+	return negate(p.not())
 }
 
 func negate(operand expression) expression {
-	return boolean(func(r *renderer) (bool, error) {
-		v, err := operand.eval(r)
-		return !isTrue(v), err
-	})
+	return boolean(func(r *renderer) bool { return !isTrue(operand.eval(r)) })
 }
 
 // comparison reads a value, or two that are compared.
-func (p *parser) comparison() (expression, error) {
-	left, err := p.concat()
-	if err != nil {
-		return left, err
-	}
+func (p *parser) comparison() expression {
+	left := p.concat()
 	negated := p.peek().text == "not" && p.peek().kind == tokenName && p.tokens[p.at+1].text == "in"
 	if negated {
 		p.at++
@@ -91,43 +73,42 @@ func (p *parser) comparison() (expression, error) {
 		if !p.is(operator) {
 			continue
 		}
-		right, err := p.concat()
-		if err != nil {
-			return right, err
-		}
-		result, err := p.compared(operator, left, right)
+		result := p.compared(operator, left, p.concat())
 		if negated {
 			result = negate(result)
 		}
-		return result, err
+		return result
 	}
-	return left, nil
+	return left
 }
 
 // compared compares values of one type, or looks for a string.
-func (p *parser) compared(operator string, left, right expression) (expression, error) {
+func (p *parser) compared(operator string, left, right expression) expression {
 	switch {
 	case operator == "in" && left.valueType == textType && right.valueType == listType:
-		return both(left, right, func(r *renderer, a string, b []string) (bool, error) {
-			return slices.Contains(b, a), r.spend(len(b))
-		}), nil
+		return both(left, right, func(r *renderer, a string, b []string) bool {
+			r.spend(len(b))
+			return slices.Contains(b, a)
+		})
 	case operator == "in" && left.valueType == textType && right.valueType == textType:
-		return both(left, right, func(r *renderer, a, b string) (bool, error) {
-			return strings.Contains(b, a), r.spend(len(b) / wordBytes)
-		}), nil
+		return both(left, right, func(r *renderer, a, b string) bool {
+			r.spend(len(b) / wordBytes)
+			return strings.Contains(b, a)
+		})
 	case operator == "in", left.valueType != right.valueType, left.valueType == listType:
 	case left.valueType == textType:
-		return both(left, right, func(r *renderer, a, b string) (bool, error) {
-			return ordered(operator, cmp.Compare(a, b)), r.spend(min(len(a), len(b)) / wordBytes)
-		}), nil
+		return both(left, right, func(r *renderer, a, b string) bool {
+			r.spend(min(len(a), len(b)) / wordBytes)
+			return ordered(operator, cmp.Compare(a, b))
+		})
 	case left.valueType == numberType:
-		return both(left, right, func(_ *renderer, a, b int) (bool, error) { return ordered(operator, cmp.Compare(a, b)), nil }), nil
+		return both(left, right, func(_ *renderer, a, b int) bool { return ordered(operator, cmp.Compare(a, b)) })
 	case operator == "==":
-		return both(left, right, func(_ *renderer, a, b bool) (bool, error) { return a == b, nil }), nil
+		return both(left, right, func(_ *renderer, a, b bool) bool { return a == b })
 	case operator == "!=":
-		return both(left, right, func(_ *renderer, a, b bool) (bool, error) { return a != b, nil }), nil
+		return both(left, right, func(_ *renderer, a, b bool) bool { return a != b })
 	}
-	return expression{}, p.fail("%s %s %s is not supported", left.valueType, operator, right.valueType)
+	panic(p.fail("%s %s %s is not supported", left.valueType, operator, right.valueType))
 }
 
 func ordered(operator string, order int) bool {
@@ -147,217 +128,150 @@ func ordered(operator string, order int) bool {
 }
 
 // both is a boolean of two values, whose types the parser has checked.
-func both[A, B any](left, right expression, of func(*renderer, A, B) (bool, error)) expression {
-	return boolean(func(r *renderer) (bool, error) {
-		a, err := left.eval(r)
-		if err != nil {
-			return false, err
-		}
-		b, err := right.eval(r)
-		if err != nil {
-			return false, err
-		}
-		return of(r, a.(A), b.(B))
-	})
+func both[A, B any](left, right expression, of func(*renderer, A, B) bool) expression {
+	return boolean(func(r *renderer) bool { return of(r, left.eval(r).(A), right.eval(r).(B)) })
 }
 
 // concat reads values with "~" between them.
-func (p *parser) concat() (expression, error) {
-	first, err := p.filtered()
-	if err != nil || !p.is("~") {
-		return first, err
+func (p *parser) concat() expression {
+	first := p.filtered()
+	if !p.is("~") {
+		return first
 	}
 	parts := []expression{first}
 	for more := true; more; more = p.is("~") {
-		part, err := p.filtered()
-		if err != nil {
-			return part, err
-		}
-		parts = append(parts, part)
+		parts = append(parts, p.filtered())
 	}
 	for _, part := range parts {
 		if part.valueType == listType {
-			return part, p.fail("~ of a list is not supported")
+			panic(p.fail("~ of a list is not supported"))
 		}
 	}
-	return expression{textType, func(r *renderer) (any, error) {
+	return expression{textType, func(r *renderer) any {
 		var joined strings.Builder
 		for _, part := range parts {
-			v, err := part.eval(r)
-			if err != nil {
-				return nil, err
-			}
-			text := textOf(v)
-			if err := r.spend(len(text)); err != nil {
-				return nil, err
-			}
+			text := textOf(part.eval(r))
+			r.spend(len(text))
 			joined.WriteString(text)
 		}
-		return joined.String(), nil
-	}}, nil
+		return joined.String()
+	}}
 }
 
 // filtered reads a value and the filters and tests behind it.
-func (p *parser) filtered() (expression, error) {
-	value, err := p.primary()
-	for length := 0; err == nil; length++ {
+func (p *parser) filtered() expression {
+	value := p.primary()
+	for length := 0; ; length++ {
 		switch {
 		case length > maxDepth:
-			return value, p.fail("more than %d filters", maxDepth)
+			panic(p.fail("more than %d filters", maxDepth))
 		case p.is("|"):
-			value, err = p.filter(value)
+			value = p.filter(value)
 		case p.is("is"):
 			negated := p.is("not")
-			if value, err = p.isTest(value); negated {
+			if value = p.isTest(value); negated {
 				value = negate(value)
 			}
 		default:
-			return value, nil
+			return value
 		}
 	}
-	return value, err
 }
 
-func (p *parser) filter(of expression) (expression, error) {
-	name, err := p.wantKind(tokenName, "a filter")
-	if err != nil {
-		return of, err
-	}
+func (p *parser) filter(of expression) expression {
+	name := p.wantKind(tokenName, "a filter")
 	switch list := of.valueType == listType; {
 	case name.text == "tojson":
-		return derived(of, textType, toJSON), nil
+		return derived(of, textType, toJSON)
 	case name.text == "length" && list:
-		return derived(of, numberType, func(_ *renderer, v any) (any, error) { return len(v.([]string)), nil }), nil
+		return derived(of, numberType, func(_ *renderer, v any) any { return len(v.([]string)) })
 	case name.text == "length" && of.valueType == textType:
-		return derived(of, numberType, func(r *renderer, v any) (any, error) {
+		return derived(of, numberType, func(r *renderer, v any) any {
 			text := v.(string)
-			return utf8.RuneCountInString(text), r.spend(len(text) / wordBytes)
-		}), nil
+			r.spend(len(text) / wordBytes)
+			return utf8.RuneCountInString(text)
+		})
 	case name.text == "list" && list:
-		return of, nil
+		return of
 	case name.text == "join" && list:
 		return p.join(of)
 	case (name.text == "select" || name.text == "reject") && list:
 		return p.selected(of, name.text == "select")
 	case slices.Contains([]string{"join", "length", "list", "reject", "select"}, name.text):
-		return of, p.fail("filter %s of %s is not supported", name.text, of.valueType)
+		panic(p.fail("filter %s of %s is not supported", name.text, of.valueType))
 	}
-	return of, p.fail("unsupported filter %.40q: supported are join, length, list, reject, select and tojson", name.text)
+	panic(p.fail("unsupported filter %.40q: supported are join, length, list, reject, select and tojson", name.text))
 }
 
 // derived makes one value of another.
-func derived(of expression, to valueType, change func(*renderer, any) (any, error)) expression {
-	return expression{to, func(r *renderer) (any, error) {
-		v, err := of.eval(r)
-		if err != nil {
-			return nil, err
-		}
-		return change(r, v)
-	}}
+func derived(of expression, to valueType, change func(*renderer, any) any) expression {
+	return expression{to, func(r *renderer) any { return change(r, of.eval(r)) }}
 }
 
-func (p *parser) join(of expression) (expression, error) {
+func (p *parser) join(of expression) expression {
 	separator := constant(textType, "")
 	if p.is("(") {
-		var err error
-		if separator, err = p.argument(textType); err != nil {
-			return of, err
-		}
-		if err := p.want(")"); err != nil {
-			return of, err
-		}
+		separator = p.argument(textType)
+		p.want(")")
 	}
-	return derived(of, textType, func(r *renderer, v any) (any, error) {
+	return derived(of, textType, func(r *renderer, v any) any {
 		items := v.([]string)
-		between, err := separator.eval(r)
-		if err != nil {
-			return nil, err
-		}
-		size := len(items) * (len(between.(string)) + 1)
+		between := separator.eval(r).(string)
+		size := len(items) * (len(between) + 1)
 		for _, item := range items {
 			size += len(item)
 		}
-		if err := r.spend(size); err != nil {
-			return nil, err
-		}
-		return strings.Join(items, between.(string)), nil
-	}), nil
+		r.spend(size)
+		return strings.Join(items, between)
+	})
 }
 
 // selected reads the test of a select or reject, and keeps the items that pass it or
 // do not.
-func (p *parser) selected(of expression, wanted bool) (expression, error) {
-	if err := p.want("("); err != nil {
-		return of, err
-	}
-	name, err := p.wantKind(tokenString, "the name of a test")
-	if err != nil {
-		return of, err
-	}
-	if err := p.want(","); err != nil {
-		return of, err
-	}
-	argument, err := p.argument(textType, listType)
-	if err != nil {
-		return of, err
-	}
-	item := expression{textType, func(r *renderer) (any, error) { return r.item, r.spend(1) }}
-	passes, err := p.test(name.text, item, argument)
-	if err != nil {
-		return of, err
-	}
-	return derived(of, listType, func(r *renderer, v any) (any, error) {
+func (p *parser) selected(of expression, wanted bool) expression {
+	p.want("(")
+	name := p.wantKind(tokenString, "the name of a test")
+	p.want(",")
+	argument := p.argument(textType, listType)
+	item := expression{textType, func(r *renderer) any {
+		r.spend(1)
+		return r.item
+	}}
+	passes := p.test(name.text, item, argument)
+	p.want(")")
+	return derived(of, listType, func(r *renderer, v any) any {
 		defer func(outer string) { r.item = outer }(r.item)
 		var kept []string
 		for _, item := range v.([]string) {
 			r.item = item
-			passed, err := passes.eval(r)
-			if err != nil {
-				return nil, err
+			if passes.eval(r) == wanted {
+				r.spend(wordBytes)
+				kept = append(kept, item)
 			}
-			if passed != wanted {
-				continue
-			}
-			if err := r.spend(wordBytes); err != nil {
-				return nil, err
-			}
-			kept = append(kept, item)
 		}
-		return kept, nil
-	}), p.want(")")
+		return kept
+	})
 }
 
 // isTest reads the test of an "is". Its argument may stand without parentheses.
-func (p *parser) isTest(of expression) (expression, error) {
-	name, err := p.wantKind(tokenName, "a test")
-	if err != nil {
-		return of, err
-	}
+func (p *parser) isTest(of expression) expression {
+	name := p.wantKind(tokenName, "a test")
 	if !p.is("(") {
-		argument, err := p.primary()
-		if err != nil {
-			return of, err
-		}
-		return p.test(name.text, of, argument)
+		return p.test(name.text, of, p.primary())
 	}
-	argument, err := p.argument(textType, numberType, booleanType, listType)
-	if err != nil {
-		return of, err
-	}
-	result, err := p.test(name.text, of, argument)
-	if err != nil {
-		return of, err
-	}
-	return result, p.want(")")
+	argument := p.argument(textType, numberType, booleanType, listType)
+	result := p.test(name.text, of, argument)
+	p.want(")")
+	return result
 }
 
-func (p *parser) test(name string, of, argument expression) (expression, error) {
+func (p *parser) test(name string, of, argument expression) expression {
 	texts := of.valueType == textType && argument.valueType == textType
 	switch {
 	case name == "startingwith" && texts:
-		return both(of, argument, func(_ *renderer, a, b string) (bool, error) { return strings.HasPrefix(a, b), nil }), nil
+		return both(of, argument, func(_ *renderer, a, b string) bool { return strings.HasPrefix(a, b) })
 	case name == "endingwith" && texts:
-		return both(of, argument, func(_ *renderer, a, b string) (bool, error) { return strings.HasSuffix(a, b), nil }), nil
+		return both(of, argument, func(_ *renderer, a, b string) bool { return strings.HasSuffix(a, b) })
 	case name == "eq":
 		return p.compared("==", of, argument)
 	case name == "ne":
@@ -365,119 +279,110 @@ func (p *parser) test(name string, of, argument expression) (expression, error) 
 	case name == "in":
 		return p.compared("in", of, argument)
 	case name == "startingwith" || name == "endingwith":
-		return of, p.fail("test %s of %s with %s is not supported", name, of.valueType, argument.valueType)
+		panic(p.fail("test %s of %s with %s is not supported", name, of.valueType, argument.valueType))
 	}
-	return of, p.fail("unsupported test %.40q: supported are endingwith, eq, in, ne and startingwith", name)
+	panic(p.fail("unsupported test %.40q: supported are endingwith, eq, in, ne and startingwith", name))
 }
 
 // argument reads an expression of one of the types.
-func (p *parser) argument(accepted ...valueType) (expression, error) {
-	value, err := p.expression()
-	if err == nil && !slices.Contains(accepted, value.valueType) {
-		err = p.fail("%s is not accepted here, expected %s", value.valueType, accepted[0])
+func (p *parser) argument(accepted ...valueType) expression {
+	value := p.expression()
+	if !slices.Contains(accepted, value.valueType) {
+		panic(p.fail("%s is not accepted here, expected %s", value.valueType, accepted[0]))
 	}
-	return value, err
+	return value
 }
 
 func constant(of valueType, v any) expression {
-	return expression{of, func(r *renderer) (any, error) { return v, r.spend(1) }}
+	return expression{of, func(r *renderer) any {
+		r.spend(1)
+		return v
+	}}
 }
 
-func (p *parser) primary() (expression, error) {
+func (p *parser) primary() expression {
 	t := p.peek()
 	switch {
 	case t.kind == tokenString:
 		p.next()
-		return constant(textType, t.text), nil
+		return constant(textType, t.text)
 	case t.kind == tokenNumber:
 		n, err := strconv.Atoi(t.text)
 		if err != nil {
-			return expression{}, p.fail("number %.20s is too large", t.text)
+			panic(p.fail("number %.20s is too large", t.text))
 		}
 		p.next()
-		return constant(numberType, n), nil
+		return constant(numberType, n)
 	case t.kind == tokenName:
 		return p.variable()
 	case p.is("("):
-		inner, err := p.expression()
-		if err != nil {
-			return inner, err
-		}
-		return inner, p.want(")")
+		inner := p.expression()
+		p.want(")")
+		return inner
 	case p.is("["):
 		return p.list()
 	}
-	return expression{}, p.fail("unexpected %s", t)
+	panic(p.fail("unexpected %s", t))
 }
 
 // list reads a list of strings.
-func (p *parser) list() (expression, error) {
+func (p *parser) list() expression {
 	var items []expression
 	for !p.is("]") {
 		if len(items) > 0 {
-			if err := p.want(","); err != nil {
-				return expression{}, err
-			}
+			p.want(",")
 		}
-		item, err := p.argument(textType)
-		if err != nil {
-			return item, err
-		}
-		items = append(items, item)
+		items = append(items, p.argument(textType))
 	}
-	return expression{listType, func(r *renderer) (any, error) {
-		if err := r.spend(wordBytes * len(items)); err != nil {
-			return nil, err
-		}
+	return expression{listType, func(r *renderer) any {
+		r.spend(wordBytes * len(items))
 		list := make([]string, len(items))
 		for i, item := range items {
-			v, err := item.eval(r)
-			if err != nil {
-				return nil, err
-			}
-			list[i] = v.(string)
+			list[i] = item.eval(r).(string)
 		}
-		return list, nil
-	}}, nil
+		return list
+	}}
 }
 
 // variable reads the name of a value.
-func (p *parser) variable() (expression, error) {
+func (p *parser) variable() expression {
 	name := p.next().text
-	for i := len(p.loops) - 1; i >= 0; i-- {
-		if p.loops[i] == name {
-			return expression{textType, func(r *renderer) (any, error) {
-				return r.loops[i].items[r.loops[i].at], r.spend(1)
-			}}, nil
+	for i, variable := range slices.Backward(p.loops) {
+		if variable == name {
+			return expression{textType, func(r *renderer) any {
+				r.spend(1)
+				return r.loops[i].items[r.loops[i].at]
+			}}
 		}
 	}
 	switch name {
 	case "groups":
-		return expression{listType, func(r *renderer) (any, error) { return r.groups, r.spend(1) }}, nil
+		return expression{listType, func(r *renderer) any {
+			r.spend(1)
+			return r.groups
+		}}
 	case "true", "True":
-		return constant(booleanType, true), nil
+		return constant(booleanType, true)
 	case "false", "False":
-		return constant(booleanType, false), nil
+		return constant(booleanType, false)
 	case "loop":
 		if len(p.loops) > 0 && !p.inCondition {
 			return p.loopVariable()
 		}
 	}
 	p.at--
-	return expression{}, p.fail("undefined value: %.40q: known are groups and the variables of loops", name)
+	panic(p.fail("undefined value: %.40q: known are groups and the variables of loops", name))
 }
 
-func (p *parser) loopVariable() (expression, error) {
-	if err := p.want("."); err != nil {
-		return expression{}, err
-	}
-	name, err := p.wantKind(tokenName, "a name")
-	if err != nil {
-		return expression{}, err
-	}
+func (p *parser) loopVariable() expression {
+	p.want(".")
+	name := p.wantKind(tokenName, "a name")
 	at := len(p.loops) - 1
-	number := func(of func(l loop) int) (expression, error) {
-		return expression{numberType, func(r *renderer) (any, error) { return of(r.loops[at]), r.spend(1) }}, nil
+	number := func(of func(l loop) int) expression {
+		return expression{numberType, func(r *renderer) any {
+			r.spend(1)
+			return of(r.loops[at])
+		}}
 	}
 	switch name.text {
 	case "index":
@@ -487,9 +392,9 @@ func (p *parser) loopVariable() (expression, error) {
 	case "length":
 		return number(func(l loop) int { return len(l.items) })
 	case "first":
-		return boolean(func(r *renderer) (bool, error) { return r.loops[at].at == 0, nil }), nil
+		return boolean(func(r *renderer) bool { return r.loops[at].at == 0 })
 	case "last":
-		return boolean(func(r *renderer) (bool, error) { return r.loops[at].at == len(r.loops[at].items)-1, nil }), nil
+		return boolean(func(r *renderer) bool { return r.loops[at].at == len(r.loops[at].items)-1 })
 	}
-	return expression{}, p.fail("unsupported value loop.%.40s: supported are first, index, index0, last and length", name.text)
+	panic(p.fail("unsupported value loop.%.40s: supported are first, index, index0, last and length", name.text))
 }

@@ -54,23 +54,19 @@ type lexer struct {
 
 // lex returns the tokens of a template, tokenEnd last. A single line break at the end of
 // a template is dropped, as in MiniJinja.
-func lex(source string) ([]token, error) {
+func lex(source string) []token {
 	l := &lexer{rest: strings.TrimSuffix(strings.TrimSuffix(source, "\n"), "\r"), line: 1}
 	for l.rest != "" {
-		l.text()
-		if l.rest == "" {
-			break
-		}
-		if err := l.tag(); err != nil {
-			return nil, err
+		if l.text(); l.rest != "" {
+			l.tag()
 		}
 	}
 	l.add(tokenEnd, "")
-	return l.tokens, nil
+	return l.tokens
 }
 
-func (l *lexer) fail(format string, args ...any) error {
-	return &SyntaxError{Line: l.line, Text: fmt.Sprintf(format, args...)}
+func (l *lexer) fail(format string, args ...any) abort {
+	return abort{&SyntaxError{Line: l.line, Text: fmt.Sprintf(format, args...)}}
 }
 
 func (l *lexer) take(n int) string {
@@ -108,17 +104,17 @@ func (l *lexer) text() {
 }
 
 // tag reads a tag or a comment.
-func (l *lexer) tag() error {
+func (l *lexer) tag() {
 	opening := l.take(2)
 	closing := map[string]string{"{{": "}}", "{%": "%}", "{#": "#}"}[opening]
 	if opening == "{#" {
 		end := strings.Index(l.rest, closing)
 		if end < 0 {
-			return l.fail("unexpected end of comment")
+			panic(l.fail("unexpected end of comment"))
 		}
 		l.trim = strings.HasSuffix(l.rest[:end], "-")
 		l.take(end + len(closing))
-		return nil
+		return
 	}
 	l.add(tokenTag, opening)
 	if strings.HasPrefix(l.rest, "-") {
@@ -129,22 +125,20 @@ func (l *lexer) tag() error {
 		l.trim = strings.HasPrefix(l.rest, "-"+closing)
 		switch {
 		case l.rest == "":
-			return l.fail("unexpected end of input, expected %s", closing)
+			panic(l.fail("unexpected end of input, expected %s", closing))
 		case l.trim, strings.HasPrefix(l.rest, closing):
 			l.add(tokenEndTag, closing)
 			l.take(strings.Index(l.rest, closing) + len(closing))
-			return nil
+			return
 		}
-		if err := l.expressionToken(); err != nil {
-			return err
-		}
+		l.expressionToken()
 	}
 }
 
 func isNameRune(r rune) bool { return r == '_' || unicode.IsLetter(r) || unicode.IsDigit(r) }
 func isDigit(r rune) bool    { return r >= '0' && r <= '9' }
 
-func (l *lexer) expressionToken() error {
+func (l *lexer) expressionToken() {
 	first, size := utf8.DecodeRuneInString(l.rest)
 	switch {
 	case isDigit(first):
@@ -152,15 +146,14 @@ func (l *lexer) expressionToken() error {
 	case isNameRune(first):
 		l.run(tokenName, isNameRune)
 	case first == '"' || first == '\'':
-		return l.stringToken(byte(first))
+		l.stringToken(byte(first))
 	case len(l.rest) >= 2 && strings.Contains(" == != <= >= ", " "+l.rest[:2]+" "):
 		l.add(tokenOperator, l.take(2))
 	case strings.ContainsRune("<>=|.,()[]~", first):
 		l.add(tokenOperator, l.take(size))
 	default:
-		return l.fail("unexpected character %q", first)
+		panic(l.fail("unexpected character %q", first))
 	}
-	return nil
 }
 
 // run reads a token of runes that belong to it.
@@ -172,7 +165,7 @@ func (l *lexer) run(kind tokenKind, belongs func(rune) bool) {
 	l.add(kind, l.take(n))
 }
 
-func (l *lexer) stringToken(quote byte) error {
+func (l *lexer) stringToken(quote byte) {
 	escapes := map[byte]byte{'n': '\n', 't': '\t', 'r': '\r', '\\': '\\', '"': '"', '\'': '\''}
 	var text strings.Builder
 	for i := 1; i < len(l.rest); i++ {
@@ -181,17 +174,17 @@ func (l *lexer) stringToken(quote byte) error {
 		case c == quote:
 			l.add(tokenString, text.String())
 			l.take(i + 1)
-			return nil
+			return
 		case c == '\\' && i+1 < len(l.rest):
 			i++
 			escaped, ok := escapes[l.rest[i]]
 			if !ok {
-				return l.fail("unknown escape \\%c in a string", l.rest[i])
+				panic(l.fail("unknown escape \\%c in a string", l.rest[i]))
 			}
 			text.WriteByte(escaped)
 		default:
 			text.WriteByte(c)
 		}
 	}
-	return l.fail("unexpected end of string")
+	panic(l.fail("unexpected end of string"))
 }

@@ -19,26 +19,35 @@ const (
 type Template struct{ body []statement }
 
 // Parse reads a template and checks all of it. The error is one line.
-func Parse(source string) (*Template, error) {
+func Parse(source string) (_ *Template, err error) {
+	defer catch(&err)
 	switch {
 	case strings.TrimSpace(source) == "":
 		return nil, errors.New("'segments-template' must not be empty")
 	case len(source) > MaxTemplateBytes:
 		return nil, fmt.Errorf("'segments-template' has %d bytes, at most %d are accepted", len(source), MaxTemplateBytes)
 	}
-	tokens, err := lex(source)
-	if err != nil {
-		return nil, err
-	}
-	p := &parser{tokens: tokens}
-	body, err := p.block()
-	if err == nil && p.peek().kind != tokenEnd {
-		err = p.fail("unexpected %s", p.tokens[p.at+1])
-	}
-	if err != nil {
-		return nil, err
+	p := &parser{tokens: lex(source)}
+	body := p.block()
+	if p.peek().kind != tokenEnd {
+		panic(p.fail("unexpected %s", p.tokens[p.at+1]))
 	}
 	return &Template{body: body}, nil
+}
+
+// abort is what the steps of this package panic with at their first error, since nothing on
+// the way up to Parse, Render or parseSegments could do anything about it.
+type abort struct{ err error }
+
+// catch turns an abort into the error of the function that defers it.
+func catch(err *error) {
+	switch reason := recover().(type) {
+	case nil:
+	case abort:
+		*err = reason.err
+	default:
+		panic(reason)
+	}
 }
 
 type parser struct {
@@ -60,8 +69,8 @@ func (p *parser) next() token {
 	return t
 }
 
-func (p *parser) fail(format string, args ...any) error {
-	return &SyntaxError{Line: p.peek().line, Text: fmt.Sprintf(format, args...)}
+func (p *parser) fail(format string, args ...any) abort {
+	return abort{&SyntaxError{Line: p.peek().line, Text: fmt.Sprintf(format, args...)}}
 }
 
 // is reports whether a word or an operator comes next, and takes it if it does.
@@ -74,71 +83,59 @@ func (p *parser) is(text string) bool {
 	return true
 }
 
-func (p *parser) want(text string) error {
+func (p *parser) want(text string) {
 	if !p.is(text) {
-		return p.fail("unexpected %s, expected %s", p.peek(), text)
+		panic(p.fail("unexpected %s, expected %s", p.peek(), text))
 	}
-	return nil
 }
 
-func (p *parser) wantKind(kind tokenKind, what string) (token, error) {
+func (p *parser) wantKind(kind tokenKind, what string) token {
 	if p.peek().kind != kind {
-		return token{}, p.fail("unexpected %s, expected %s", p.peek(), what)
+		panic(p.fail("unexpected %s, expected %s", p.peek(), what))
 	}
-	return p.next(), nil
+	return p.next()
 }
 
 // enter bounds recursion; leave ends what enter began.
-func (p *parser) enter() error {
+func (p *parser) enter() {
 	if p.depth++; p.depth > maxDepth {
-		return p.fail("nested more than %d deep", maxDepth)
+		panic(p.fail("nested more than %d deep", maxDepth))
 	}
-	return nil
 }
 
 func (p *parser) leave() { p.depth-- }
 
 // block reads statements up to the end of the template, or to a tag that ends or
 // continues a block.
-func (p *parser) block() ([]statement, error) {
-	if err := p.enter(); err != nil {
-		return nil, err
-	}
+func (p *parser) block() []statement {
+	p.enter()
 	defer p.leave()
 	var body []statement
 	for {
-		var s statement
-		var err error
 		switch t := p.peek(); {
 		case t.kind == tokenText:
-			s = writeText(p.next().text)
+			body = append(body, writeText(p.next().text))
 		case t.text == "{{":
-			s, err = p.value()
+			body = append(body, p.value())
 		case t.kind == tokenEnd || slices.Contains([]string{"else", "elif", "endif", "endfor"}, p.peekTag()):
-			return body, nil
+			return body
 		default:
-			s, err = p.tag()
+			body = append(body, p.tag())
 		}
-		if err != nil {
-			return nil, err
-		}
-		body = append(body, s)
 	}
 }
 
-func (p *parser) value() (statement, error) {
+func (p *parser) value() statement {
 	p.next()
-	value, err := p.expression()
-	if err == nil && value.valueType == listType && p.peek().kind == tokenEndTag {
-		err = p.fail("a list cannot be written: use the filter join or tojson")
+	value := p.expression()
+	if value.valueType == listType && p.peek().kind == tokenEndTag {
+		panic(p.fail("a list cannot be written: use the filter join or tojson"))
 	}
-	if err == nil {
-		_, err = p.wantKind(tokenEndTag, "end of variable block")
-	}
-	return writeValue(value), err
+	p.wantKind(tokenEndTag, "end of variable block")
+	return writeValue(value)
 }
 
-func (p *parser) tag() (statement, error) {
+func (p *parser) tag() statement {
 	p.next()
 	switch {
 	case p.is("if"):
@@ -146,12 +143,7 @@ func (p *parser) tag() (statement, error) {
 	case p.is("for"):
 		return p.forTag()
 	}
-	return nil, p.fail("unsupported tag %s: supported are for and if", p.peek())
-}
-
-func (p *parser) endTag() error {
-	_, err := p.wantKind(tokenEndTag, "end of block")
-	return err
+	panic(p.fail("unsupported tag %s: supported are for and if", p.peek()))
 }
 
 // peekTag returns the name of the tag that comes next, "" if none does.
@@ -172,85 +164,59 @@ func (p *parser) isTag(name string) bool {
 }
 
 // closing reads the tag that ends a block.
-func (p *parser) closing(name string) error {
-	if p.isTag(name) {
-		return p.endTag()
+func (p *parser) closing(name string) {
+	switch {
+	case p.isTag(name):
+		p.wantKind(tokenEndTag, "end of block")
+	case p.peek().kind == tokenEnd:
+		panic(p.fail("unexpected end of input, expected end of block"))
+	default:
+		panic(p.fail("unexpected %s, expected %s", p.tokens[p.at+1], name))
 	}
-	if p.peek().kind == tokenEnd {
-		return p.fail("unexpected end of input, expected end of block")
-	}
-	return p.fail("unexpected %s, expected %s", p.tokens[p.at+1], name)
 }
 
 // body reads the rest of a tag and what it begins.
-func (p *parser) body() ([]statement, error) {
-	if err := p.endTag(); err != nil {
-		return nil, err
-	}
+func (p *parser) body() []statement {
+	p.wantKind(tokenEndTag, "end of block")
 	return p.block()
 }
 
-func (p *parser) ifTag() (statement, error) {
+func (p *parser) ifTag() statement {
 	var branches []branch
 	var otherwise []statement
 	for more := true; more; more = p.isTag("elif") {
-		condition, err := p.expression()
-		if err != nil {
-			return nil, err
-		}
-		body, err := p.body()
-		if err != nil {
-			return nil, err
-		}
-		branches = append(branches, branch{condition: condition, body: body})
+		branches = append(branches, branch{condition: p.expression(), body: p.body()})
 	}
 	if p.isTag("else") {
-		var err error
-		if otherwise, err = p.body(); err != nil {
-			return nil, err
-		}
+		otherwise = p.body()
 	}
-	return ifStatement(branches, otherwise), p.closing("endif")
+	p.closing("endif")
+	return ifStatement(branches, otherwise)
 }
 
-func (p *parser) forTag() (statement, error) {
-	name, err := p.wantKind(tokenName, "a name")
-	if err != nil {
-		return nil, err
-	}
+func (p *parser) forTag() statement {
+	name := p.wantKind(tokenName, "a name")
 	if name.text == "loop" {
-		return nil, p.fail("loop cannot be the variable of a for")
+		panic(p.fail("loop cannot be the variable of a for"))
 	}
-	if err := p.want("in"); err != nil {
-		return nil, err
-	}
-	items, err := p.expression()
-	if err != nil {
-		return nil, err
-	}
+	p.want("in")
+	items := p.expression()
 	if items.valueType != listType {
-		return nil, p.fail("%s is not iterable, only a list is", items.valueType)
+		panic(p.fail("%s is not iterable, only a list is", items.valueType))
 	}
 	var condition expression
 	p.loops = append(p.loops, name.text)
 	if p.is("if") {
 		p.inCondition = true
-		condition, err = p.expression()
+		condition = p.expression()
 		p.inCondition = false
 	}
-	if err != nil {
-		return nil, err
-	}
-	body, err := p.body()
+	body := p.body()
 	p.loops = p.loops[:len(p.loops)-1]
-	if err != nil {
-		return nil, err
-	}
 	var otherwise []statement
 	if p.isTag("else") {
-		if otherwise, err = p.body(); err != nil {
-			return nil, err
-		}
+		otherwise = p.body()
 	}
-	return forStatement(items, condition, body, otherwise), p.closing("endfor")
+	p.closing("endfor")
+	return forStatement(items, condition, body, otherwise)
 }

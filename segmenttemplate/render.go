@@ -41,11 +41,11 @@ func (t valueType) String() string {
 // type that belongs to its type.
 type expression struct {
 	valueType
-	eval func(r *renderer) (any, error)
+	eval func(r *renderer) any
 }
 
 // statement is a part of a template that writes.
-type statement func(r *renderer) error
+type statement func(r *renderer)
 
 // renderer renders a template once.
 type renderer struct {
@@ -65,56 +65,43 @@ type loop struct {
 
 // Render renders the template for groups. It fails only where a bound is exceeded or
 // the context ends.
-func (t *Template) Render(ctx context.Context, groups []string) (string, error) {
+func (t *Template) Render(ctx context.Context, groups []string) (_ string, err error) {
+	defer catch(&err)
 	r := &renderer{ctx: ctx, groups: groups}
-	if err := r.run(t.body); err != nil {
-		return "", err
-	}
+	r.run(t.body)
 	return r.output.String(), nil
 }
 
 // spend counts work.
-func (r *renderer) spend(work int) error {
+func (r *renderer) spend(work int) {
 	before := r.work
 	if r.work += work; r.work > maxWork {
-		return errTooMuchWork
+		panic(abort{errTooMuchWork})
 	}
-	if before/workBetweenChecks != r.work/workBetweenChecks {
-		return r.ctx.Err()
+	if before/workBetweenChecks != r.work/workBetweenChecks && r.ctx.Err() != nil {
+		panic(abort{r.ctx.Err()})
 	}
-	return nil
 }
 
-func (r *renderer) run(body []statement) error {
+func (r *renderer) run(body []statement) {
 	for _, s := range body {
-		if err := r.spend(1); err != nil {
-			return err
-		}
-		if err := s(r); err != nil {
-			return err
-		}
+		r.spend(1)
+		s(r)
 	}
-	return nil
 }
 
 func writeText(text string) statement {
-	return func(r *renderer) error {
+	return func(r *renderer) {
 		if r.output.Len()+len(text) > MaxOutputBytes {
-			return errTooMuchOutput
+			panic(abort{errTooMuchOutput})
 		}
 		r.output.WriteString(text)
-		return r.spend(len(text))
+		r.spend(len(text))
 	}
 }
 
 func writeValue(value expression) statement {
-	return func(r *renderer) error {
-		v, err := value.eval(r)
-		if err != nil {
-			return err
-		}
-		return writeText(textOf(v))(r)
-	}
+	return func(r *renderer) { writeText(textOf(value.eval(r)))(r) }
 }
 
 // textOf returns a value that is not a list as it is written.
@@ -150,76 +137,57 @@ type branch struct {
 }
 
 func ifStatement(branches []branch, otherwise []statement) statement {
-	return func(r *renderer) error {
+	return func(r *renderer) {
 		for _, b := range branches {
-			v, err := b.condition.eval(r)
-			if err != nil {
-				return err
-			}
-			if isTrue(v) {
-				return r.run(b.body)
+			if isTrue(b.condition.eval(r)) {
+				r.run(b.body)
+				return
 			}
 		}
-		return r.run(otherwise)
+		r.run(otherwise)
 	}
 }
 
 // forStatement writes its body for each of the items for which the condition holds.
 func forStatement(items, condition expression, body, otherwise []statement) statement {
-	return func(r *renderer) error {
-		v, err := items.eval(r)
-		if err != nil {
-			return err
-		}
+	return func(r *renderer) {
+		v := items.eval(r)
 		depth := len(r.loops)
 		defer func() { r.loops = r.loops[:depth] }()
 		r.loops = append(r.loops, loop{items: v.([]string)})
 		if condition.eval != nil {
-			if err := r.filterLoop(depth, condition); err != nil {
-				return err
-			}
+			r.filterLoop(depth, condition)
 		}
 		if len(r.loops[depth].items) == 0 {
 			r.loops = r.loops[:depth]
-			return r.run(otherwise)
+			r.run(otherwise)
+			return
 		}
 		for i := range r.loops[depth].items {
 			r.loops[depth].at = i
-			if err := r.spend(1); err != nil { // the body may be empty
-				return err
-			}
-			if err := r.run(body); err != nil {
-				return err
-			}
+			r.spend(1) // the body may be empty
+			r.run(body)
 		}
-		return nil
 	}
 }
 
-func (r *renderer) filterLoop(depth int, condition expression) error {
+func (r *renderer) filterLoop(depth int, condition expression) {
 	var kept []string
 	for i, item := range r.loops[depth].items {
 		r.loops[depth].at = i
-		if err := r.spend(wordBytes); err != nil {
-			return err
-		}
-		v, err := condition.eval(r)
-		if err != nil {
-			return err
-		}
-		if isTrue(v) {
+		r.spend(wordBytes)
+		if isTrue(condition.eval(r)) {
 			kept = append(kept, item)
 		}
 	}
 	r.loops[depth] = loop{items: kept}
-	return nil
 }
 
 // wordBytes is what an item of a list takes.
 const wordBytes = 16
 
 // toJSON encodes a value as MiniJinja's filter does, so that it is safe in YAML.
-func toJSON(r *renderer, v any) (any, error) {
+func toJSON(r *renderer, v any) any {
 	size := 8
 	switch v := v.(type) {
 	case string:
@@ -229,12 +197,10 @@ func toJSON(r *renderer, v any) (any, error) {
 			size += 6*len(item) + 3
 		}
 	}
-	if err := r.spend(size); err != nil {
-		return nil, err
-	}
+	r.spend(size)
 	if list, ok := v.([]string); ok && list == nil {
 		v = []string{}
 	}
-	encoded, err := json.Marshal(v)
-	return strings.ReplaceAll(string(encoded), "'", `\u0027`), err
+	encoded, _ := json.Marshal(v) // Strings, numbers, booleans and lists of strings cannot fail.
+	return strings.ReplaceAll(string(encoded), "'", `\u0027`)
 }

@@ -50,17 +50,8 @@ func Segments(ctx context.Context, source string, groups []string) ([]*slimcppb.
 // oneLine puts what an error belongs to in front, in one line of bounded length.
 func oneLine(prefix string, err error) error {
 	text := shorten.Text(strings.Join(strings.Fields(err.Error()), " "), maxErrorBytes, "...")
-	return &renderError{text: prefix + ": " + text, cause: err}
+	return fmt.Errorf("%s: %s%.0w", prefix, text, err)
 }
-
-// renderError has a text that is fit for people, and the cause for programs.
-type renderError struct {
-	text  string
-	cause error
-}
-
-func (e *renderError) Error() string { return e.text }
-func (e *renderError) Unwrap() error { return e.cause }
 
 // contextReader reads until the context ends, so that a parser does, too.
 type contextReader struct {
@@ -76,7 +67,8 @@ func (r contextReader) Read(p []byte) (int, error) {
 }
 
 // parseSegments reads what a template was rendered to: a list of segments, or nothing.
-func parseSegments(ctx context.Context, text string) ([]*slimcppb.Segment, error) {
+func parseSegments(ctx context.Context, text string) (_ []*slimcppb.Segment, err error) {
+	defer catch(&err)
 	if strings.Count(text, ",")+strings.Count(text, "\n")+strings.Count(text, "- ") > maxEntries {
 		return nil, fmt.Errorf("more than %d entries", maxEntries)
 	}
@@ -84,46 +76,41 @@ func parseSegments(ctx context.Context, text string) ([]*slimcppb.Segment, error
 	if root == nil {
 		return nil, err
 	}
-	return list(root, "segments", parseSegment)
+	return list(root, "segments", parseSegment), nil
 }
 
-func wrong(node *yaml.Node, format string, args ...any) error {
-	return fmt.Errorf("line %d: %s", node.Line, fmt.Sprintf(format, args...))
+func wrong(node *yaml.Node, format string, args ...any) abort {
+	return abort{fmt.Errorf("line %d: %s", node.Line, fmt.Sprintf(format, args...))}
 }
 
 // list reads the items of a list. Null, which is what a loop leaves that wrote nothing,
 // is an empty one.
-func list[T any](node *yaml.Node, what string, item func(*yaml.Node) (T, error)) ([]T, error) {
+func list[T any](node *yaml.Node, what string, item func(*yaml.Node) T) (items []T) {
 	if node.ShortTag() == "!!null" {
-		return nil, nil
+		return nil
 	}
 	if node.Kind != yaml.SequenceNode {
-		return nil, wrong(node, "expected a list of %s", what)
+		panic(wrong(node, "expected a list of %s", what))
 	}
-	var items []T
 	for _, child := range node.Content {
-		read, err := item(child)
-		if err != nil {
-			return nil, err
-		}
-		items = append(items, read)
+		items = append(items, item(child))
 	}
-	return items, nil
+	return items
 }
 
 // name reads a scalar as it is written: a group may be called 2021, true or null.
-func name(node *yaml.Node) (string, error) {
+func name(node *yaml.Node) string {
 	if node.Kind != yaml.ScalarNode {
-		return "", wrong(node, "expected a string: names like this one need quotes, as the filter tojson writes them")
+		panic(wrong(node, "expected a string: names like this one need quotes, as the filter tojson writes them"))
 	}
-	return node.Value, nil
+	return node.Value
 }
 
 // object reads the values of a map in which every key must be there once. name and group
 // stand for domain where that is a key.
-func object(node *yaml.Node, keys ...string) (map[string]*yaml.Node, error) {
+func object(node *yaml.Node, keys ...string) map[string]*yaml.Node {
 	if node.Kind != yaml.MappingNode {
-		return nil, wrong(node, "expected a map with %s", strings.Join(keys, " and "))
+		panic(wrong(node, "expected a map with %s", strings.Join(keys, " and ")))
 	}
 	found := make(map[string]*yaml.Node, len(keys))
 	for i := 0; i+1 < len(node.Content); i += 2 {
@@ -133,42 +120,26 @@ func object(node *yaml.Node, keys ...string) (map[string]*yaml.Node, error) {
 		}
 		switch {
 		case !slices.Contains(keys, key):
-			return nil, wrong(node.Content[i], "unknown field %.40q, expected %s", key, strings.Join(keys, " and "))
+			panic(wrong(node.Content[i], "unknown field %.40q, expected %s", key, strings.Join(keys, " and ")))
 		case found[key] != nil:
-			return nil, wrong(node.Content[i], "duplicate field '%s'", key)
+			panic(wrong(node.Content[i], "duplicate field '%s'", key))
 		}
 		found[key] = node.Content[i+1]
 	}
 	for _, key := range keys {
 		if found[key] == nil {
-			return nil, wrong(node, "missing field '%s'", key)
+			panic(wrong(node, "missing field '%s'", key))
 		}
 	}
-	return found, nil
+	return found
 }
 
-func parseSegment(node *yaml.Node) (*slimcppb.Segment, error) {
-	found, err := object(node, "name", "links")
-	if err != nil {
-		return nil, err
-	}
-	segment := &slimcppb.Segment{}
-	if segment.Name, err = name(found["name"]); err != nil {
-		return nil, err
-	}
-	segment.Links, err = list(found["links"], "links", parseAdjacency)
-	return segment, err
+func parseSegment(node *yaml.Node) *slimcppb.Segment {
+	found := object(node, "name", "links")
+	return &slimcppb.Segment{Name: name(found["name"]), Links: list(found["links"], "links", parseAdjacency)}
 }
 
-func parseAdjacency(node *yaml.Node) (*slimcppb.Adjacency, error) {
-	found, err := object(node, "domain", "neighbors")
-	if err != nil {
-		return nil, err
-	}
-	adjacency := &slimcppb.Adjacency{}
-	if adjacency.Group, err = name(found["domain"]); err != nil {
-		return nil, err
-	}
-	adjacency.Neighbors, err = list(found["neighbors"], "neighbors", name)
-	return adjacency, err
+func parseAdjacency(node *yaml.Node) *slimcppb.Adjacency {
+	found := object(node, "domain", "neighbors")
+	return &slimcppb.Adjacency{Group: name(found["domain"]), Neighbors: list(found["neighbors"], "neighbors", name)}
 }

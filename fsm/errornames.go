@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"errors"
+	"fmt"
 )
 
 // otherError names an error that is none of this package's.
@@ -85,19 +86,8 @@ func NamedError(name, message string) error {
 	}
 	for _, known := range errorNames() {
 		if known.name == name {
-			return &namedError{sentinel: known.err, message: message}
+			return fmt.Errorf("%s%.0w", message, known.err)
 		}
 	}
 	return errors.New(message)
 }
-
-// namedError is an error that was read from a message or a snapshot.
-type namedError struct {
-	sentinel error
-	message  string
-}
-
-func (e *namedError) Error() string { return e.message }
-
-// Unwrap makes errors.Is find the sentinel.
-func (e *namedError) Unwrap() error { return e.sentinel }

@@ -1,6 +1,7 @@
 package peer
 
 import (
+	"cmp"
 	"crypto/tls"
 	"errors"
 	"fmt"
@@ -68,21 +69,8 @@ func refused(answer *slimcppb.HelloAnswer, address string) error {
 	if refusal == slimcppb.Refusal_REFUSAL_NONE {
 		return nil
 	}
-	known, ok := refusals[refusal]
-	if !ok {
-		known = ErrWrongProtocol
-	}
-	return &refusedError{text: fmt.Sprintf("%s refused the connection: %s", address, answer.GetReason()), kind: known}
+	return fmt.Errorf("%s refused the connection: %s%.0w", address, answer.GetReason(), cmp.Or(refusals[refusal], ErrWrongProtocol))
 }
-
-// refusedError is a refusal in the words of the replica that refused.
-type refusedError struct {
-	text string
-	kind error
-}
-
-func (e *refusedError) Error() string { return e.text }
-func (e *refusedError) Unwrap() error { return e.kind }
 
 // foreignError: the other side speaks, but not this protocol.
 type foreignError struct {

@@ -37,15 +37,7 @@ func (e *UnknownOutcomeError) Unwrap() error { return e.Cause }
 
 // Remote returns an error that another replica told: it has that replica's text, and
 // its kind for errors.Is.
-func Remote(text string, kind error) error { return &remoteError{text: text, kind: kind} }
-
-type remoteError struct {
-	text string
-	kind error
-}
-
-func (e *remoteError) Error() string { return e.text }
-func (e *remoteError) Unwrap() error { return e.kind }
+func Remote(text string, kind error) error { return fmt.Errorf("%s%.0w", text, kind) }
 
 // StillOpen returns the error of a proposal: that an attempt surely had no effect
 // says nothing about one before it.

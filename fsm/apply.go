@@ -16,7 +16,7 @@ const MaxFailures = 100
 // applier applies one command.
 type applier struct {
 	*tables
-	changes  *changeSet
+	changes  *Changes
 	position Position
 	term     uint64
 	command  *slimcppb.Command
@@ -90,17 +90,21 @@ func (a *applier) fenced() Result {
 	if init, ok := a.command.GetPayload().(*slimcppb.Command_InitCluster); ok {
 		return a.initCluster(init.InitCluster)
 	}
+	handler, payload := handlerOf(a.command)
 	switch {
 	case a.meta.ClusterID == "":
 		return Result{Err: ErrNotInitialised}
 	case a.command.GetGeneration() != a.meta.Generation:
 		return Result{Err: ErrStaleGeneration}
-	case a.command.GetTerm() != a.term && (a.command.GetTerm() != 0 || leadersWork(a.command)):
+	case a.command.GetTerm() != a.term && (a.command.GetTerm() != 0 || handler.leadersWork):
 		return Result{Err: ErrStaleTerm}
 	}
 	a.advanceClock()
 	a.linksLimited, a.graphBefore = a.LinksFull(), a.graph
-	result := a.dispatch()
+	result := Result{Err: ErrInactiveSchema}
+	if a.meta.ActiveSchema >= handler.schema {
+		result = handler.apply(a, payload)
+	}
 	if a.pairsChanged {
 		a.topologyChanged()
 	}
@@ -111,127 +115,14 @@ func (a *applier) fenced() Result {
 	return result
 }
 
-// leadersWork reports whether only a leadership may decide a command, so that it
-// must carry a term (protocol C14).
-func leadersWork(command *slimcppb.Command) bool {
-	switch command.GetPayload().(type) {
-	case *slimcppb.Command_DepartNode, *slimcppb.Command_NodeLeft, *slimcppb.Command_ExpireNodes,
-		*slimcppb.Command_NodeReconciled, *slimcppb.Command_Observed, *slimcppb.Command_ReplaceLink,
-		*slimcppb.Command_PurgeTombstones, *slimcppb.Command_SetRenderedSegments, *slimcppb.Command_RemoveReplica,
-		*slimcppb.Command_HoldReplica, *slimcppb.Command_Checkpoint, *slimcppb.Command_Probe,
-		*slimcppb.Command_MakeLinks, *slimcppb.Command_EncryptSecrets, *slimcppb.Command_AvoidLinks, *slimcppb.Command_SetClockBack, *slimcppb.Command_NameLimit,
-		*slimcppb.Command_MoveLink, *slimcppb.Command_Released, *slimcppb.Command_MarkAway, *slimcppb.Command_MarkReplica, *slimcppb.Command_SetSiblingFaults:
-		return true
-	}
-	return false
+// askCheckpoint has the store hand out the state behind this entry.
+func (a *applier) askCheckpoint(*slimcppb.Checkpoint) Result {
+	a.checkpoint = true
+	return Result{}
 }
 
-func (a *applier) dispatch() Result {
-	switch payload := a.command.GetPayload().(type) {
-	case *slimcppb.Command_RegisterNode:
-		return a.registerNode(payload.RegisterNode)
-	case *slimcppb.Command_SessionLost:
-		return a.sessionLost(payload.SessionLost)
-	case *slimcppb.Command_HoldSession:
-		return a.holdSession(payload.HoldSession)
-	case *slimcppb.Command_DeregisterNode:
-		return a.deregisterNode(payload.DeregisterNode)
-	case *slimcppb.Command_DepartNode:
-		return a.departNode(payload.DepartNode)
-	case *slimcppb.Command_AvoidLinks:
-		return a.avoidLinks(payload.AvoidLinks)
-	case *slimcppb.Command_MarkAway:
-		return a.markAway(payload.MarkAway)
-	case *slimcppb.Command_DrainNode:
-		return a.drainNode(payload.DrainNode)
-	case *slimcppb.Command_MoveLink:
-		return a.moveLink(payload.MoveLink)
-	case *slimcppb.Command_SetSiblingFaults:
-		return a.setSiblingFaults(payload.SetSiblingFaults)
-	case *slimcppb.Command_Released:
-		return a.released(payload.Released)
-	case *slimcppb.Command_ForgetNode:
-		return a.forgetNode(payload.ForgetNode)
-	case *slimcppb.Command_ForgetGroup:
-		return a.forgetGroup(payload.ForgetGroup)
-	case *slimcppb.Command_MarkReplica:
-		return a.markReplica(payload.MarkReplica)
-	case *slimcppb.Command_NodeLeft:
-		return a.nodeLeft(payload.NodeLeft)
-	case *slimcppb.Command_Announce:
-		return a.announce(payload.Announce)
-	case *slimcppb.Command_ClaimLink:
-		return a.claimLink(payload.ClaimLink)
-	case *slimcppb.Command_NodeReconciled:
-		return a.nodeReconciled(payload.NodeReconciled)
-	case *slimcppb.Command_Observed:
-		return a.observed(payload.Observed)
-	case *slimcppb.Command_ReplaceLink:
-		return a.replaceLink(payload.ReplaceLink)
-	case *slimcppb.Command_PurgeTombstones:
-		return a.purgeTombstones(payload.PurgeTombstones)
-	case *slimcppb.Command_LeaderStarted:
-		return a.leaderStarted(payload.LeaderStarted)
-	case *slimcppb.Command_SetFleetConfig:
-		return a.setFleetConfig(payload.SetFleetConfig)
-	case *slimcppb.Command_SetRenderedSegments:
-		return a.setRenderedSegments(payload.SetRenderedSegments)
-	case *slimcppb.Command_AddSegment:
-		return a.addSegment(payload.AddSegment)
-	case *slimcppb.Command_RemoveSegment:
-		return a.removeSegment(payload.RemoveSegment)
-	case *slimcppb.Command_AddEdge:
-		return a.addEdge(payload.AddEdge)
-	case *slimcppb.Command_RemoveEdge:
-		return a.removeEdge(payload.RemoveEdge)
-	case *slimcppb.Command_AddGroup:
-		return a.addGroup(payload.AddGroup)
-	case *slimcppb.Command_RemoveGroup:
-		return a.removeGroup(payload.RemoveGroup)
-	case *slimcppb.Command_Evict:
-		return a.evict(payload.Evict)
-	case *slimcppb.Command_Allow:
-		return a.endEviction(payload.Allow)
-	case *slimcppb.Command_Invite:
-		return a.invite(payload.Invite)
-	case *slimcppb.Command_Revoke:
-		return a.revoke(payload.Revoke)
-	case *slimcppb.Command_Redeem:
-		return a.redeem(payload.Redeem)
-	case *slimcppb.Command_NoteLockouts:
-		return a.noteLockouts(payload.NoteLockouts)
-	case *slimcppb.Command_ImportDatabase:
-		return a.importDatabase(payload.ImportDatabase)
-	case *slimcppb.Command_ExpireNodes:
-		return a.expireNodes(payload.ExpireNodes)
-	case *slimcppb.Command_RecordReplica:
-		return a.recordReplica(payload.RecordReplica)
-	case *slimcppb.Command_RemoveReplica:
-		return a.removeReplica(payload.RemoveReplica)
-	case *slimcppb.Command_AllowReplica:
-		return a.allowReplica(payload.AllowReplica)
-	case *slimcppb.Command_EncryptSecrets:
-		return a.encryptSecrets(payload.EncryptSecrets)
-	case *slimcppb.Command_HoldReplica:
-		return a.holdReplica(payload.HoldReplica)
-	case *slimcppb.Command_FinalizeUpgrade:
-		return a.finalizeUpgrade(payload.FinalizeUpgrade)
-	case *slimcppb.Command_Checkpoint:
-		a.checkpoint = true
-		return Result{}
-	case *slimcppb.Command_Probe:
-		return a.probe(payload.Probe)
-	case *slimcppb.Command_SetClockBack:
-		return a.setClockBack(payload.SetClockBack)
-	case *slimcppb.Command_NameLimit:
-		return a.setNameLimit(payload.NameLimit)
-	case *slimcppb.Command_MakeLinks:
-		return a.makeLinks()
-	case *slimcppb.Command_Note: // see noteChange
-		return Result{}
-	}
-	return Result{Err: ErrUnknownCommand}
-}
+// note changes nothing, since noteChange records who asked.
+func (a *applier) note(*slimcppb.Note) Result { return Result{} }
 
 func (a *applier) initCluster(command *slimcppb.InitCluster) Result {
 	switch {

@@ -25,8 +25,6 @@ func (t *tables) HasAPISecret(group string) bool { return t.secrets.has(&Secret{
 // have set through the API, since that is newer than the file.
 func (a *applier) importDatabase(command *slimcppb.ImportDatabase) Result {
 	switch {
-	case a.meta.ActiveSchema < ImportSchema:
-		return Result{Err: ErrInactiveSchema}
 	case a.meta.ImportedDatabase != "":
 		return Result{Err: fmt.Errorf("%w: database %s was imported", ErrStale, a.meta.ImportedDatabase)}
 	case a.ConfigManaged() && len(command.GetSegments())+len(command.GetSecrets()) > 0:

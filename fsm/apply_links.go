@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -83,9 +84,7 @@ func (a *applier) claim(link *Link, node *Node, messageID string) {
 		}
 	default:
 		// Only the source knows which of the two holds the end.
-		changed := *link
-		changed.DisputedBy = node.ID
-		a.setLink(&changed)
+		a.changeLink(link, func(l *Link) { l.DisputedBy = node.ID })
 		a.changes.Disputes = append(a.changes.Disputes, link.ID)
 	}
 }
@@ -100,9 +99,7 @@ func (a *applier) connect(old *Link, destination, messageID string) {
 	if node, ok := a.Node(destination); ok && node.Drained() && destination != link.EndpointNode && link.MovedFrom != "" {
 		link.LastResort = true // the sibling's address leads to the drained node, too
 	}
-	if messageID != "" {
-		link.ClaimMessage = messageID
-	}
+	link.ClaimMessage = cmp.Or(messageID, link.ClaimMessage)
 	a.bumpRevision(&link)
 	a.setLink(&link)
 }
@@ -159,9 +156,7 @@ func (a *applier) linkSeenUp(link *Link, destination string) {
 	case link.DestNode != destination, link.Status != LinkApplied:
 		a.connect(link, destination, "")
 	case link.DisputedBy != "":
-		settled := *link
-		settled.DisputedBy = ""
-		a.setLink(&settled)
+		a.changeLink(link, func(l *Link) { l.DisputedBy = "" })
 	}
 }
 
@@ -181,7 +176,7 @@ func (a *applier) replaceLink(command *slimcppb.ReplaceLink) Result {
 	case command.GetSourceNodeId() != "":
 		return a.reroute(link, command)
 	}
-	if !a.canLink(link.SourceGroup, link.DestGroup) {
+	if !a.bestWay(link.SourceGroup, link.DestGroup).exists() {
 		return Result{Err: ErrStale} // a bad link is better than none
 	}
 	return Result{LinkID: a.replace(link, command.GetReason())}
@@ -204,10 +199,8 @@ func (a *applier) exhaust(old *Link) Result {
 	if old.Status != LinkFailed {
 		return Result{Err: ErrStale} // a dial or a claim got through meanwhile
 	}
-	link := *old
-	link.Exhausted, link.Tried = true, nil
-	a.setLink(&link)
-	return Result{LinkID: link.ID}
+	a.changeLink(old, func(l *Link) { l.Exhausted, l.Tried = true, nil })
+	return Result{LinkID: old.ID}
 }
 
 // inherit gives a link that was made instead of another one what its pair went
@@ -259,9 +252,7 @@ func (a *applier) reroute(link *Link, command *slimcppb.ReplaceLink) Result {
 	if created == nil {
 		return Result{}
 	}
-	trying := *created
-	trying.Tried, trying.LastResort = tried, lastResort
-	a.setLink(&trying)
+	a.changeLink(created, func(l *Link) { l.Tried, l.LastResort = tried, lastResort })
 	a.keepFailures(created.ID, link.Failures)
 	return Result{LinkID: created.ID}
 }
@@ -270,9 +261,7 @@ func (a *applier) reroute(link *Link, command *slimcppb.ReplaceLink) Result {
 // can link goes on growing.
 func (a *applier) keepFailures(linkID string, failures uint32) {
 	if link, ok := a.Link(linkID); ok {
-		counted := *link
-		counted.Failures = failures
-		a.setLink(&counted)
+		a.changeLink(link, func(l *Link) { l.Failures = failures })
 	}
 }
 
@@ -290,10 +279,7 @@ func (a *applier) keepProof(created, former *Link) *Link {
 	if created.SourceGroup != former.SourceGroup || created.Endpoint != former.Endpoint {
 		return created
 	}
-	proven := *created
-	proven.ReachedAt, proven.Tested = former.ReachedAt, former.Tested
-	a.setLink(&proven)
-	return &proven
+	return a.changeLink(created, func(l *Link) { l.ReachedAt, l.Tested = former.ReachedAt, former.Tested })
 }
 
 // refreshEndpoint looks after the links that were made for an endpoint which the
@@ -346,10 +332,7 @@ func (a *applier) deleteLink(old *Link, why string) {
 // markGone notes that the source no longer holds a deleted link. The record
 // stays for listings until it is purged.
 func (a *applier) markGone(old *Link) {
-	link := *old
-	link.Gone = true
-	link.UpdatedAt = a.now()
-	a.setLink(&link)
+	a.changeLink(old, func(l *Link) { l.Gone, l.UpdatedAt = true, a.now() })
 }
 
 // confirmDeleted: a node without a session holds no outgoing link, or drops it
@@ -401,11 +384,9 @@ func (a *applier) departLinks(node *Node) {
 // there are still nodes for it.
 func (a *applier) remake(link *Link, group string) {
 	a.deleteLink(link, "a node at its end left")
-	peer := link.PeerGroup(group)
-	if !a.graph.Allowed(group, peer) {
-		return
+	if a.graph.Allowed(group, link.PeerGroup(group)) {
+		a.inherit(a.createLink(link.SourceGroup, link.DestGroup, link.SourceNode), link)
 	}
-	a.inherit(a.createLink(link.SourceGroup, link.DestGroup, link.SourceNode), link)
 }
 
 // sibling draws a node of the same group that can take links over.
@@ -434,16 +415,14 @@ func (a *applier) moveSource(old *Link, source string) {
 func (a *applier) moveUnmadeLinks(node *Node, hung []string) {
 	successor := a.sibling(node)
 	for _, link := range slices.Collect(a.LinksOf(node.ID)) {
-		switch changed := *link; {
+		switch {
 		case link.SourceNode != node.ID || link.Status == LinkApplied:
 		case !link.Live():
 			if a.witnesses() && !link.Gone && slices.Contains(hung, link.ID) { // A dial outlasts its link.
-				changed.HungAt = a.index()
-				a.setLink(&changed)
+				a.changeLink(link, func(l *Link) { l.HungAt = a.index() })
 			}
 		case a.flows() && slices.Contains(hung, link.ID):
-			changed.HungAt, changed.Avoided = a.index(), a.failureMovesRoutes(link)
-			a.setLink(&changed)
+			a.changeLink(link, func(l *Link) { l.HungAt, l.Avoided = a.index(), a.failureMovesRoutes(link) })
 		case successor != "":
 			a.moveSource(link, successor)
 		}
@@ -454,9 +433,7 @@ func (a *applier) moveUnmadeLinks(node *Node, hung []string) {
 func (a *applier) linksTested(node *Node, ids []string) {
 	for _, id := range ids {
 		if link, ok := a.Link(id); ok && link.Live() && link.SourceNode == node.ID && !link.Tested {
-			tested := *link
-			tested.Tested = true
-			a.setLink(&tested)
+			a.changeLink(link, func(l *Link) { l.Tested = true })
 		}
 	}
 }
@@ -465,9 +442,7 @@ func (a *applier) linksTested(node *Node, ids []string) {
 func (a *applier) answersAgain(node *Node) {
 	for _, link := range slices.Collect(a.LinksOf(node.ID)) {
 		if link.SourceNode == node.ID && link.HungAt > 0 {
-			free := *link
-			free.HungAt = 0
-			a.setLink(&free)
+			a.changeLink(link, func(l *Link) { l.HungAt = 0 })
 		}
 	}
 	a.ensureLinks(node.Group, node.ID)

@@ -51,12 +51,7 @@ func (a *applier) sequenced(name *slimcppb.SessionName, sequence uint64) (*Node,
 }
 
 func (a *applier) addAnnouncer(name Name, node *Node, epoch uint64, replay bool) {
-	record, _ := a.NameRecord(name)
-	var announcers []Announcer
-	if record != nil {
-		announcers = record.Announcers
-	}
-	if at := announcerIndex(announcers, node.ID); at >= 0 {
+	if record, at, ok := a.announcement(name, node.ID); ok {
 		a.announceAgain(record, at, epoch, replay)
 		return
 	}
@@ -89,12 +84,8 @@ func (a *applier) announceAgain(record *NameRecord, at int, epoch uint64, replay
 // announced it is a hint that the node lost a link (protocol N7).
 func (a *applier) withdraw(name Name, node *Node, epoch uint64) {
 	a.changes.Forgotten = append(a.changes.Forgotten, NodeName{NodeID: node.ID, Name: name})
-	record, ok := a.NameRecord(name)
-	at := -1
-	if ok {
-		at = announcerIndex(record.Announcers, node.ID)
-	}
-	if at < 0 {
+	record, at, ok := a.announcement(name, node.ID)
+	if !ok {
 		a.resync(node.ID)
 		return
 	}
@@ -133,12 +124,7 @@ func (a *applier) audited(node *Node, audit *slimcppb.Audit) {
 		if err != nil {
 			return nil, 0, false
 		}
-		record, ok := a.NameRecord(name)
-		if !ok {
-			return nil, 0, false
-		}
-		at := announcerIndex(record.Announcers, node.ID)
-		return record, at, at >= 0
+		return a.announcement(name, node.ID)
 	}
 	for _, message := range audit.GetPresent() {
 		name, err := nameFromProto(message)
@@ -191,16 +177,19 @@ func (a *applier) removeAnnouncer(record *NameRecord, at int) {
 // withdrawAll ends everything that a departing node announces.
 func (a *applier) withdrawAll(nodeID string) {
 	for _, name := range slices.Collect(a.NamesOf(nodeID)) {
-		if record, ok := a.NameRecord(name); ok {
-			if at := announcerIndex(record.Announcers, nodeID); at >= 0 {
-				a.removeAnnouncer(record, at)
-			}
+		if record, at, ok := a.announcement(name, nodeID); ok {
+			a.removeAnnouncer(record, at)
 		}
 	}
 }
 
-func announcerIndex(announcers []Announcer, nodeID string) int {
-	return slices.IndexFunc(announcers, func(announcer Announcer) bool { return announcer.NodeID == nodeID })
+// announcement finds a node among the announcers of a name.
+func (a *applier) announcement(name Name, nodeID string) (record *NameRecord, at int, ok bool) {
+	if record, ok = a.NameRecord(name); !ok {
+		return nil, 0, false
+	}
+	at = slices.IndexFunc(record.Announcers, func(announcer Announcer) bool { return announcer.NodeID == nodeID })
+	return record, at, at >= 0
 }
 
 // purgeTombstones drops what the leader found confirmed and old enough.

@@ -33,10 +33,9 @@ func (a *applier) registerNode(command *slimcppb.RegisterNode) Result {
 	if a.Evicted(command.GetGroup(), command.GetNode()) {
 		return Result{Err: fmt.Errorf("node %s %w", NodeID(command.GetGroup(), command.GetNode()), ErrEvicted)}
 	}
-	if resumed := command.GetResumed() && command.GetProvisionalEpoch() == 0; !resumed {
-		if err := a.checkRoom(command.GetGroup(), command.GetNode()); err != nil {
-			return Result{Err: err}
-		}
+	resumed := command.GetResumed() && command.GetProvisionalEpoch() == 0
+	if limit := a.RegistrationLimit(command.GetGroup(), command.GetNode()); limit != "" && !resumed {
+		return Result{Err: fmt.Errorf("%w: limits.%s", ErrOverLimit, limit)}
 	}
 	if err := a.authenticate(name, command); err != nil {
 		return Result{Err: err}
@@ -46,7 +45,7 @@ func (a *applier) registerNode(command *slimcppb.RegisterNode) Result {
 		Epoch:        cmp.Or(command.GetProvisionalEpoch(), a.index()),
 		Details:      a.details(command),
 		PeerAddress:  command.GetPeerAddress(),
-		Resumed:      command.GetResumed() && command.GetProvisionalEpoch() == 0,
+		Resumed:      resumed,
 		RegisteredAt: a.now(),
 		Held:         command.GetHeld() && a.witnesses(),
 		Continued:    command.GetContinued() && a.witnesses(),
@@ -141,10 +140,8 @@ func (a *applier) deny(ended endedSession) {
 		return
 	}
 	if a.ended.len() >= maxEnded {
-		for oldest := range scan(a.endedOrder) {
-			a.allow(oldest)
-			break
-		}
+		oldest, _ := a.endedOrder.first()
+		a.allow(oldest)
 	}
 	a.ended.set(ended)
 	a.endedOrder.set(ended)
@@ -162,7 +159,7 @@ func (a *applier) endSession(name SessionName, reason slimcppb.LossReason) {
 	}
 	before, _ := old.CommandSession()
 	node := *old
-	node.Sessions = withoutSession(old.Sessions, name)
+	node.Sessions = slices.DeleteFunc(slices.Clone(old.Sessions), func(s Session) bool { return s.Name == name })
 	if newest, ok := node.CommandSession(); !ok {
 		node.LastSession = LostSession{Name: name, Reason: reason, At: a.now(), Index: a.index(), Held: before.Held}
 		node.Silent = false
@@ -333,9 +330,7 @@ func (a *applier) observed(command *slimcppb.Observed) Result {
 	for _, id := range command.GetDriftedLinks() {
 		// The routes are pending again until they are repaired (protocol C15).
 		if link, ok := a.Link(id); ok && link.Live() && (link.SourceNode == node.ID || link.DestNode == node.ID) {
-			drifted := *link
-			a.bumpRevision(&drifted)
-			a.setLink(&drifted)
+			a.changeLink(link, a.bumpRevision)
 		}
 	}
 	if audit := command.GetAudit(); audit != nil {
@@ -360,9 +355,4 @@ func (a *applier) expireNodes(command *slimcppb.ExpireNodes) Result {
 		}
 	}
 	return Result{}
-}
-
-// withoutSession returns sessions without one of them, nil if none are left.
-func withoutSession(sessions []Session, name SessionName) []Session {
-	return slices.DeleteFunc(slices.Clone(sessions), func(s Session) bool { return s.Name == name })
 }

@@ -157,13 +157,7 @@ func (a *applier) pathsChanged() {
 
 // presentGroups returns the groups that the topology is expanded for, in order.
 func (t *tables) presentGroups() []string {
-	var present []string
-	for group := range t.Groups() {
-		if group.Present > 0 && group.Name != "" {
-			present = append(present, group.Name)
-		}
-	}
-	return present
+	return t.groupsWhere(func(group *Group) bool { return group.Present > 0 && group.Name != "" })
 }
 
 func (a *applier) treesChanged() {

@@ -55,8 +55,6 @@ func (v *View) Transit(group string) bool { return !v.graph.KeepsPaths(group) }
 func (a *applier) avoidLinks(command *slimcppb.AvoidLinks) Result {
 	node, ok := a.Node(command.GetNodeId())
 	switch {
-	case !a.flows():
-		return Result{Err: ErrInactiveSchema}
 	case !ok:
 		return Result{Err: ErrUnknownNode}
 	case node.Connected(), node.LastSession.Name != sessionNameFromProto(command.GetLastSession()):
@@ -84,8 +82,6 @@ func (a *applier) trustLinks(node *Node) {
 
 func (a *applier) setAvoided(old *Link, avoided bool) {
 	if old.Avoided != avoided {
-		link := *old
-		link.Avoided = avoided
-		a.setLink(&link)
+		a.changeLink(old, func(l *Link) { l.Avoided = avoided })
 	}
 }

@@ -13,8 +13,6 @@ import (
 func (a *applier) markAway(command *slimcppb.MarkAway) Result {
 	old, ok := a.Node(command.GetNodeId())
 	switch {
-	case !a.witnesses():
-		return Result{Err: ErrInactiveSchema}
 	case !ok:
 		return Result{Err: ErrUnknownNode}
 	case old.Connected(), old.State != NodePresent, old.LastSession.Name != sessionNameFromProto(command.GetLastSession()):

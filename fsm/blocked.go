@@ -1,6 +1,11 @@
 package fsm
 
-import "github.com/slim-cp/slim-cp/fsm/topology"
+import (
+	"cmp"
+	"slices"
+
+	"github.com/slim-cp/slim-cp/fsm/topology"
+)
 
 // A pair of groups that the topology links is blocked while no message can pass
 // between them, and for longer than a reconnect takes: they have no link and cannot get
@@ -105,10 +110,7 @@ func (a *applier) blockedBeside(changes blockedChanges) []pairKey {
 		changed = append(changed, pairOf(x, y))
 	}
 	for _, group := range changes.groups {
-		var peers []string
-		for peer := range a.blocked.Of(group) {
-			peers = append(peers, peer)
-		}
+		peers := slices.Collect(a.blocked.Of(group))
 		if a.flows() || !a.dialable(group) {
 			peers = append(peers, a.graph.Neighbors(group)...)
 		}
@@ -129,20 +131,11 @@ func (a *applier) pathsDiffer(changed []pairKey, moved []movedGroup) bool {
 	came := map[string]bool{} // or went; looked up only
 	for _, m := range moved {
 		came[m.group] = true
-		graph := m.before
-		if graph == nil {
-			graph = a.graph
-		}
-		if !graph.KeepsPaths(m.group) {
+		if !cmp.Or(m.before, a.graph).KeepsPaths(m.group) {
 			return true
 		}
 	}
-	for _, pair := range changed {
-		if !came[pair.a] && !came[pair.b] {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(changed, func(pair pairKey) bool { return !came[pair.a] && !came[pair.b] })
 }
 
 // WayAround reports whether, in every segment that links two groups, a path of

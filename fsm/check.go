@@ -224,8 +224,7 @@ func (v *View) checkPaths(record *NameRecord) error {
 		}
 		for _, segment := range v.graph.Segments() {
 			for _, announcing := range groups {
-				_, connected := v.reachable(segment, group.Name, announcing)
-				if connected && announcing != group.Name && reached[announcing].times != 1 {
+				if tree, ok := segment.Graph.Tree(announcing); ok && tree.Reached(group.Name) && announcing != group.Name && reached[announcing].times != 1 {
 					return fmt.Errorf("name %s from group %s reaches group %s %d times",
 						record.Name, unicode15.Quote(group.Name), unicode15.Quote(announcing), reached[announcing].times)
 				}
@@ -237,14 +236,6 @@ func (v *View) checkPaths(record *NameRecord) error {
 		}
 	}
 	return nil
-}
-
-func (v *View) reachable(segment topology.Segment, from, to string) (int, bool) {
-	tree, ok := segment.Graph.Tree(to)
-	if !ok {
-		return 0, false
-	}
-	return tree.Depth(from)
 }
 
 // follow passes a name on from a group that got it from another one.

@@ -7,15 +7,11 @@ package fsm
 // hashed yet. Checkpoints that are replayed when a replica starts are handed out
 // too. A nil handler takes none.
 func (s *Store) SetCheckpointHandler(handler func(*Snapshot)) {
-	if handler == nil {
-		s.checkpoint.Store(nil)
-		return
-	}
 	s.checkpoint.Store(&handler)
 }
 
 func (s *Store) handOutCheckpoint() {
-	if handler := s.checkpoint.Load(); handler != nil {
+	if handler := s.checkpoint.Load(); handler != nil && *handler != nil {
 		(*handler)(s.Capture())
 	}
 }

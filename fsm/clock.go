@@ -30,9 +30,6 @@ func (a *applier) advanceClock() {
 // every record that has changed since: no departed node expires. The first command sets the clock back,
 // and the leader repeats it until TimeAhead finds no such record.
 func (a *applier) setClockBack(command *slimcppb.SetClockBack) Result {
-	if !a.witnesses() {
-		return Result{Err: ErrInactiveSchema}
-	}
 	if a.meta.Clock.Sub(a.stamped()) > ClockTolerance { // Nobody knows by which clock they expire.
 		a.invitations = a.closeInvitations(invitationVoid, func(*slimcppb.Invitation) bool { return true })
 	}

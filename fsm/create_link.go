@@ -97,9 +97,6 @@ func newWay(dialling, accepting []*Node) way {
 	return w
 }
 
-// canLink reports whether createLink would make a link.
-func (a *applier) canLink(group, peer string) bool { return a.bestWay(group, peer).exists() }
-
 // LinkCandidates returns the nodes of a group that may be given new links, by id.
 func (t *tables) LinkCandidates(group string) []*Node {
 	var candidates []*Node

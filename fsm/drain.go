@@ -170,8 +170,6 @@ func (v *View) awaitsRoutes(link *Link, nodeID string) bool {
 func (a *applier) drainNode(command *slimcppb.DrainNode) Result {
 	node, ok := a.Node(command.GetNodeId())
 	switch {
-	case !a.flows():
-		return Result{Err: ErrInactiveSchema}
 	case !ok:
 		return Result{Err: ErrUnknownNode}
 	case !command.GetDrained():
@@ -181,9 +179,7 @@ func (a *applier) drainNode(command *slimcppb.DrainNode) Result {
 	}
 	for _, link := range a.GatewayLinks(node) {
 		if link.LastResort {
-			free := *link
-			free.LastResort = false
-			a.setLink(&free)
+			a.changeLink(link, func(l *Link) { l.LastResort = false })
 		}
 	}
 	a.nodeChanged(node.ID)
@@ -214,8 +210,6 @@ func (a *applier) moveLink(command *slimcppb.MoveLink) Result {
 	node, known := a.Node(command.GetNodeId())
 	link, linked := a.Link(command.GetLinkId())
 	switch {
-	case !a.flows():
-		return Result{Err: ErrInactiveSchema}
 	case !known:
 		return Result{Err: ErrUnknownNode}
 	case !linked:

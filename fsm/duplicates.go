@@ -18,10 +18,7 @@ const duplicateAfter = 60 * time.Second
 func (n *Node) Duplicate(now time.Time) (older, newer Session, ok bool) {
 	for i, newer := range n.Sessions {
 		for _, older := range n.Sessions[:i] {
-			began := newer.RegisteredAt
-			if older.RegisteredAt.After(began) {
-				began = older.RegisteredAt
-			}
+			began := later(newer.RegisteredAt, older.RegisteredAt)
 			if now.Sub(began) > duplicateAfter && !older.sameProcess(newer) {
 				return older, newer, true
 			}

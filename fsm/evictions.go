@@ -59,9 +59,6 @@ func CheckEviction(group, node string) error {
 
 func (a *applier) evict(command *slimcppb.Evict) Result {
 	group, node := command.GetGroup(), command.GetNode()
-	if !a.witnesses() {
-		return Result{Err: ErrInactiveSchema}
-	}
 	if err := CheckEviction(group, node); err != nil {
 		return Result{Err: fmt.Errorf("%w: %w", ErrInvalid, err)}
 	}

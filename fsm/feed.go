@@ -58,9 +58,6 @@ type LinkChange struct {
 	Before *Link
 }
 
-// changeSet collects changes while entries are applied.
-type changeSet = Changes
-
 // Feed is a reader's queue of changes. Only the newest view is kept: changes
 // of several entries merge while the reader is busy.
 type Feed struct {
@@ -107,7 +104,7 @@ func (f *Feed) Next(ctx context.Context) (Changes, *View, error) {
 }
 
 // push never blocks; the store's lock is held.
-func (f *Feed) push(changes *changeSet, view *View) {
+func (f *Feed) push(changes *Changes, view *View) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.view = view
@@ -118,7 +115,7 @@ func (f *Feed) push(changes *changeSet, view *View) {
 	}
 }
 
-func (c *Changes) merge(more *changeSet) {
+func (c *Changes) merge(more *Changes) {
 	if more == nil || c.size()+more.size() > maxFeedChanges {
 		// Hints are not in the state: they are kept.
 		*c = Changes{All: true, Fleet: true, Resync: c.Resync, Doubts: c.Doubts, Disputes: c.Disputes, Forgotten: c.Forgotten}

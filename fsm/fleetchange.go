@@ -155,11 +155,10 @@ func (c *FleetChange) compareLinks(before, after *tables) {
 // wants it has to say so. A line each, none if there is nothing of the kind.
 func (c FleetChange) Losses() []string {
 	var lines []string
-	if len(c.Unprotected) > 0 {
-		lines = append(lines, "it ends the authentication of "+named("group", "groups", c.Unprotected)+", which have nodes")
-		if len(c.Unprotected) == 1 {
-			lines[0] = "it ends the authentication of group " + c.Unprotected[0] + ", which has nodes"
-		}
+	if len(c.Unprotected) == 1 {
+		lines = append(lines, "it ends the authentication of "+namedGroups(c.Unprotected)+", which has nodes")
+	} else if len(c.Unprotected) > 1 {
+		lines = append(lines, "it ends the authentication of "+namedGroups(c.Unprotected)+", which have nodes")
 	}
 	if c.NoTopology {
 		lines = append(lines, "it removes the whole topology")
@@ -185,11 +184,11 @@ func (c FleetChange) Lines() []string {
 		groups []string
 	}{{"added", c.SecretsAdded}, {"changed", c.SecretsChanged}, {"removed", c.SecretsRemoved}} {
 		if len(secrets.groups) > 0 {
-			say("secrets %s: %s", secrets.what, named("group", "groups", secrets.groups))
+			say("secrets %s: %s", secrets.what, namedGroups(secrets.groups))
 		}
 	}
 	if len(c.Evicted) > 0 {
-		say("evicted for lack of a secret: %s", named("group", "groups", c.Evicted))
+		say("evicted for lack of a secret: %s", namedGroups(c.Evicted))
 	}
 	if c.TopologyTo != "" {
 		say("topology: managed by %s", c.TopologyTo)
@@ -215,11 +214,11 @@ func pairNames(pairs [][2]string) string {
 	return enumerate(words, len(pairs))
 }
 
-func named(one, many string, words []string) string {
+func namedGroups(words []string) string {
 	if len(words) == 1 {
-		return one + " " + words[0]
+		return "group " + words[0]
 	}
-	return many + " " + enumerate(words, len(words))
+	return "groups " + enumerate(words, len(words))
 }
 
 // enumerate joins the first words of count for people.

@@ -31,10 +31,7 @@ func (n *Node) Held() bool {
 func (a *applier) holdSession(command *slimcppb.HoldSession) Result {
 	name := sessionNameFromProto(command.GetSession())
 	old, ok := a.SessionNode(name)
-	switch {
-	case !a.witnesses():
-		return Result{Err: ErrInactiveSchema}
-	case !ok:
+	if !ok {
 		return Result{Err: ErrUnknownSession}
 	}
 	node := *old

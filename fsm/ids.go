@@ -32,15 +32,11 @@ func CheckNodeID(group, node string) error {
 	if err := checkGroup(group); err != nil {
 		return err
 	}
-	switch {
+	switch err := checkID("node id", node); {
 	case node == "":
 		return fmt.Errorf("%w: node id is empty", ErrBadID)
-	case node == "*":
-		return fmt.Errorf("%w: node id %s is reserved", ErrBadID, unicode15.Quote(node))
-	case len(node) > maxIDBytes:
-		return fmt.Errorf("%w: node id of %d bytes, at most %d are accepted", ErrBadID, len(node), maxIDBytes)
-	case !utf8.ValidString(node):
-		return fmt.Errorf("%w: node id %s is not UTF-8", ErrBadID, unicode15.Quote(node))
+	case err != nil:
+		return err
 	case strings.ContainsFunc(node, unicode15.IsControl):
 		return fmt.Errorf("%w: node id %s has a control character", ErrBadID, unicode15.Quote(node))
 	case group == "" && strings.Contains(node, "/"):
@@ -59,20 +55,26 @@ func CheckGroup(group string) error {
 }
 
 func checkGroup(group string) error {
-	switch {
-	case group == "":
-		return nil
-	case group == "*":
-		return fmt.Errorf("%w: group %s is reserved", ErrBadID, unicode15.Quote(group))
-	case len(group) > maxIDBytes:
-		return fmt.Errorf("%w: group of %d bytes, at most %d are accepted", ErrBadID, len(group), maxIDBytes)
-	case !utf8.ValidString(group):
-		return fmt.Errorf("%w: group %s is not UTF-8", ErrBadID, unicode15.Quote(group))
+	if err := checkID("group", group); err != nil {
+		return err
 	}
 	for _, r := range group {
 		if unicode15.IsControl(r) || r == '/' {
 			return fmt.Errorf("%w: group %s has %+q, which is not accepted", ErrBadID, unicode15.Quote(group), r)
 		}
+	}
+	return nil
+}
+
+// checkID makes the checks that groups and node ids have in common.
+func checkID(what, id string) error {
+	switch {
+	case id == "*":
+		return fmt.Errorf("%w: %s %s is reserved", ErrBadID, what, unicode15.Quote(id))
+	case len(id) > maxIDBytes:
+		return fmt.Errorf("%w: %s of %d bytes, at most %d are accepted", ErrBadID, what, len(id), maxIDBytes)
+	case !utf8.ValidString(id):
+		return fmt.Errorf("%w: %s %s is not UTF-8", ErrBadID, what, unicode15.Quote(id))
 	}
 	return nil
 }

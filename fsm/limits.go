@@ -3,7 +3,6 @@ package fsm
 import (
 	"cmp"
 	"errors"
-	"fmt"
 	"math"
 	"sort"
 
@@ -77,14 +76,6 @@ func (t *tables) RegistrationLimit(group, localID string) Limit {
 	return ""
 }
 
-// checkRoom returns ErrOverLimit if a node has to wait.
-func (t *tables) checkRoom(group, localID string) error {
-	if limit := t.RegistrationLimit(group, localID); limit != "" {
-		return fmt.Errorf("%w: limits.%s", ErrOverLimit, limit)
-	}
-	return nil
-}
-
 // GroupsFull reports whether the nodes of a further group have to wait.
 func (t *tables) GroupsFull() bool { return t.present >= t.Max(LimitGroups) }
 
@@ -150,9 +141,6 @@ func (t *tables) namesLeft() int {
 }
 
 func (a *applier) setNameLimit(limit *slimcppb.NameLimit) Result {
-	if !a.witnesses() {
-		return Result{Err: ErrInactiveSchema}
-	}
 	if limit.GetAllowed() == 0 {
 		limit = nil
 	}

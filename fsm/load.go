@@ -40,7 +40,7 @@ func newLoader(header *slimcppb.SnapshotHeader) *loader {
 		ClusterID: header.GetClusterId(), Generation: header.GetGeneration(),
 		Index: header.GetIndex(), Term: header.GetTerm(), ActiveSchema: max(1, header.GetSchema()),
 	}
-	l.applier = &applier{tables: &l.tables, changes: &changeSet{}}
+	l.applier = &applier{tables: &l.tables, changes: &Changes{}}
 	l.judge.tables = &l.tables
 	return l
 }
@@ -51,7 +51,7 @@ func (l *loader) load(record *slimcppb.SnapshotRecord) {
 	if err := l.add(record); err != nil {
 		l.judge.say("%v", err)
 	}
-	l.applier.changes = &changeSet{}
+	l.applier.changes = &Changes{}
 }
 
 func (l *loader) add(record *slimcppb.SnapshotRecord) error {

@@ -66,9 +66,6 @@ func (t *tables) WithLockout(list Lockouts, added *slimcppb.Lockout) Lockouts {
 }
 
 func (a *applier) noteLockouts(command *slimcppb.NoteLockouts) Result {
-	if !a.witnesses() {
-		return Result{Err: ErrInactiveSchema}
-	}
 	if len(command.GetLockouts()) > maxLockouts {
 		return Result{Err: fmt.Errorf("%w: more than %d lockouts", ErrInvalid, maxLockouts)}
 	}

@@ -1,6 +1,9 @@
 package fsm
 
-import "slices"
+import (
+	"cmp"
+	"slices"
+)
 
 // The functions of this file are the only ones that write tables, so that the
 // indexes always agree with the records.
@@ -45,10 +48,7 @@ func isCandidate(node *Node) bool {
 
 func (a *applier) countNode(old, node *Node) {
 	present := func(n *Node) bool { return n != nil && n.State == NodePresent }
-	current := node
-	if current == nil {
-		current = old
-	}
+	current := cmp.Or(node, old)
 	key := groupNodeKey{group: current.Group, node: current.ID}
 	group := Group{Name: current.Group}
 	if existing, ok := a.Group(current.Group); ok {
@@ -115,6 +115,14 @@ func (a *applier) setLink(link *Link) {
 		a.blockedChanges.pairs = append(a.blockedChanges.pairs, pair)
 	}
 	a.changes.Links = append(a.changes.Links, LinkChange{LinkID: link.ID, Before: before})
+}
+
+// changeLink stores a changed copy of a link, since views share the original.
+func (a *applier) changeLink(old *Link, change func(*Link)) *Link {
+	link := *old
+	change(&link)
+	a.setLink(&link)
+	return &link
 }
 
 // removeLink drops a link record at once.

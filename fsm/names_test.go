@@ -279,7 +279,7 @@ func TestADoubtfulWithdrawalWaitsForAnAudit(t *testing.T) {
 			h, _, _ := doubted(t)
 			h.audit("a/n1", &slimcppb.Audit{Kept: []*slimcppb.Name{x.Proto()}})
 			record, _ := h.view().NameRecord(x)
-			at := announcerIndex(record.Announcers, "a/n1")
+			at := slices.IndexFunc(record.Announcers, func(a Announcer) bool { return a.NodeID == "a/n1" })
 			equal(t, "doubt", record.Announcers[at].DoubtedAt, 0)
 		})
 		t.Run(name+", and announced again since the list was asked for", func(t *testing.T) {
@@ -290,7 +290,7 @@ func TestADoubtfulWithdrawalWaitsForAnAudit(t *testing.T) {
 				t.Errorf("announcers %q", h.announcers(x))
 			}
 			record, _ := h.view().NameRecord(x)
-			at := announcerIndex(record.Announcers, "a/n1")
+			at := slices.IndexFunc(record.Announcers, func(a Announcer) bool { return a.NodeID == "a/n1" })
 			equal(t, "doubt", record.Announcers[at].DoubtedAt, 0)
 		})
 	}

@@ -184,19 +184,10 @@ const (
 
 // String returns the status as listings print it.
 func (s LinkStatus) String() string {
-	switch s {
-	case LinkPending:
-		return "PENDING"
-	case LinkConnecting:
-		return "CONNECTING"
-	case LinkApplied:
-		return "APPLIED"
-	case LinkFailed:
-		return "FAILED"
-	case LinkDeleted:
-		return "DELETED"
+	if s < LinkPending || s > LinkDeleted {
+		return "UNKNOWN"
 	}
-	return "UNKNOWN"
+	return [...]string{LinkPending: "PENDING", LinkConnecting: "CONNECTING", LinkApplied: "APPLIED", LinkFailed: "FAILED", LinkDeleted: "DELETED"}[s]
 }
 
 // Link is a connection between two groups that one node dials.

@@ -1,6 +1,6 @@
 package fsm
 
-import "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+import slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 
 // A name must not be set at one node of a group while another still has to give it up (protocol
 // C16). Only the leader knows which names these are. The state knows which nodes to ask, so that a
@@ -68,8 +68,6 @@ func (a *applier) noteReleasing(before, after *Link) {
 func (a *applier) released(command *slimcppb.Released) Result {
 	old, ok := a.Node(command.GetNodeId())
 	switch {
-	case !a.witnesses():
-		return Result{Err: ErrInactiveSchema}
 	case !ok:
 		return Result{Err: ErrUnknownNode}
 	case old.Releasing > command.GetIndex():

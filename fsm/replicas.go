@@ -183,9 +183,6 @@ func (a *applier) holdReplica(command *slimcppb.HoldReplica) Result {
 
 // markReplica notes a failure or its end, so that every replica has it among its events.
 func (a *applier) markReplica(command *slimcppb.MarkReplica) Result {
-	if !a.flows() {
-		return Result{Err: ErrInactiveSchema}
-	}
 	replica, err := a.replicaToChange(command.GetReplicaId())
 	if err != nil {
 		return Result{Err: err}

@@ -157,16 +157,12 @@ func fits(file *tables, present *View, options RestoreOptions) error {
 	if err := j.err(); err != nil {
 		return fmt.Errorf("%w: %w", ErrSnapshot, err)
 	}
-	return fitsCluster(&file.meta, present, options)
-}
-
-func fitsCluster(file *meta, present *View, options RestoreOptions) error {
-	if file.ClusterID != present.ClusterID() && !options.Force {
+	if file.ClusterID() != present.ClusterID() && !options.Force {
 		return fmt.Errorf("%w: it is of %s, this cluster is %s; --force restores it all the same",
-			ErrOtherCluster, unicode15.Quote(file.ClusterID), unicode15.Quote(present.ClusterID()))
+			ErrOtherCluster, unicode15.Quote(file.ClusterID()), unicode15.Quote(present.ClusterID()))
 	}
-	if file.ActiveSchema > present.ActiveSchema() {
-		return fmt.Errorf("%w: snapshot needs schema %d, the cluster uses %d", ErrInactiveSchema, file.ActiveSchema, present.ActiveSchema())
+	if file.ActiveSchema() > present.ActiveSchema() {
+		return fmt.Errorf("%w: snapshot needs schema %d, the cluster uses %d", ErrInactiveSchema, file.ActiveSchema(), present.ActiveSchema())
 	}
 	return nil
 }

@@ -131,10 +131,7 @@ func (v *View) Forwarders(f *topology.Forest) iter.Seq2[string, *Link] {
 		for group := range v.Groups() {
 			for _, hop := range f.Hops(group.Name) {
 				link, ok := v.LinkBetween(group.Name, hop.Peer)
-				if !ok || link.DestNode == "" {
-					continue
-				}
-				if !yield(link.End(group.Name), link) {
+				if ok && link.DestNode != "" && !yield(link.End(group.Name), link) {
 					return
 				}
 			}
@@ -170,16 +167,11 @@ func (v *View) RouteRevision(link *Link, nodeID string, record *NameRecord) uint
 // node in order, one for each announcer that is reached over it.
 func (v *View) Routes(filter RouteFilter) iter.Seq[Route] {
 	return func(yield func(Route) bool) {
-		if filter.Source == "" || filter.Source == TemplateSource {
-			if !v.templates(filter.Dest, yield) {
-				return
-			}
+		if (filter.Source == "" || filter.Source == TemplateSource) && !v.templates(filter.Dest, yield) {
+			return
 		}
 		for node := range v.Nodes() {
-			if filter.Source != "" && filter.Source != node.ID {
-				continue
-			}
-			if !v.routesFrom(node, filter.Dest, yield) {
+			if (filter.Source == "" || filter.Source == node.ID) && !v.routesFrom(node, filter.Dest, yield) {
 				return
 			}
 		}
@@ -342,15 +334,8 @@ func (v *View) groupsWith(tombstone *Tombstone) []string {
 // so that routes to them can be shown as deleted.
 func (v *View) formerGraph() *topology.Graph {
 	v.recentOnce.Do(func() {
-		var groups []string
-		same := true
-		for group := range v.Groups() {
-			if group.Name == "" {
-				continue
-			}
-			groups = append(groups, group.Name)
-			same = same && group.Present > 0
-		}
+		groups := v.groupNames()
+		same := len(groups) == len(v.presentGroups())
 		for tombstone := range v.Tombstones() {
 			at, known := slices.BinarySearch(groups, tombstone.Announcer.Group)
 			if !known && tombstone.Announcer.Group != "" {

@@ -78,8 +78,6 @@ func (a *applier) setSiblingFaults(command *slimcppb.SetSiblingFaults) Result {
 	faults, err := siblingFaultsFromProto(command.GetFaults())
 	old, known := a.Node(command.GetNodeId())
 	switch {
-	case !a.witnesses():
-		return Result{Err: ErrInactiveSchema}
 	case err != nil:
 		return Result{Err: err}
 	case !known:

@@ -141,7 +141,7 @@ func (s *Store) Apply(index, term uint64, entry *slimcppb.Entry) []Result {
 // an entry that this binary cannot apply.
 func (s *Store) ApplyBatch(batch []Batch) [][]Result {
 	results := make([][]Result, len(batch))
-	changes := &changeSet{}
+	changes := &Changes{}
 	for i, logged := range batch {
 		s.noteTerm(logged)
 		results[i] = s.applyEntry(logged, changes)
@@ -154,7 +154,7 @@ func (s *Store) ApplyBatch(batch []Batch) [][]Result {
 // The replica must stop: to skip a command would let its state diverge.
 func (s *Store) Fatal() error { return s.fatal }
 
-func (s *Store) applyEntry(logged Batch, changes *changeSet) []Result {
+func (s *Store) applyEntry(logged Batch, changes *Changes) []Result {
 	results := make([]Result, len(logged.Entry.GetCommands()))
 	checkpoint := false
 	linkBudget := s.linkBudget
@@ -193,7 +193,7 @@ func (s *Store) applyEntry(logged Batch, changes *changeSet) []Result {
 
 // publish makes the state visible to readers and hands the changes to the
 // feeds. A nil change set stands for "anything may have changed".
-func (s *Store) publish(changes *changeSet) {
+func (s *Store) publish(changes *Changes) {
 	view := &View{tables: s.state.copy()}
 	s.view.Store(view)
 	s.mu.Lock()

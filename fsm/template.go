@@ -81,9 +81,7 @@ func templateHash(source string) []byte {
 func groupsHash(groups []string) []byte {
 	hash := sha256.New()
 	for _, group := range groups {
-		var size [8]byte
-		binary.BigEndian.PutUint64(size[:], uint64(len(group)))
-		_, _ = hash.Write(size[:]) // never fails
+		_, _ = hash.Write(binary.BigEndian.AppendUint64(nil, uint64(len(group)))) // never fails
 		_, _ = hash.Write([]byte(group))
 	}
 	return hash.Sum(nil)
@@ -98,13 +96,7 @@ func UsesTemplate(config *slimcppb.FleetConfig) bool {
 // in order: those with a node that has not departed. Nodes without a group count as
 // one with an empty name.
 func (t *tables) TemplateGroups() []string {
-	var groups []string
-	for group := range t.Groups() {
-		if group.Present > 0 {
-			groups = append(groups, group.Name)
-		}
-	}
-	return groups
+	return t.groupsWhere(func(group *Group) bool { return group.Present > 0 })
 }
 
 // Rendered returns what the topology's template was rendered to last, nil if it never

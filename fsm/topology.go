@@ -20,15 +20,6 @@ func FileTopology(config *slimcppb.FleetConfig) bool {
 	return len(config.GetTopology().GetSegments()) > 0 || UsesTemplate(config)
 }
 
-// fileSegments returns the segments that a file gives, over groups. What a template
-// was rendered to has no placeholders any more.
-func (t *tables) fileSegments(groups []string) []*slimcppb.Segment {
-	if UsesTemplate(t.fleet) {
-		return t.rendered.GetSegments()
-	}
-	return topology.Expand(t.fleet.GetTopology(), groups)
-}
-
 // expand builds the graph of the active topology over groups, which must be in
 // order.
 func (t *tables) expand(groups []string) *topology.Graph {
@@ -105,19 +96,24 @@ func (t *tables) segmentCount() int {
 		return len(t.managedSegments())
 	case t.NodeCount() == 0:
 		return 0
+	case UsesTemplate(t.fleet):
+		return len(t.rendered.GetSegments())
 	}
-	return len(t.fileSegments(t.groupNames()))
+	return len(topology.Expand(t.fleet.GetTopology(), t.groupNames()))
 }
 
 // groupNames returns the groups that have a record, in order.
 func (t *tables) groupNames() []string {
-	var groups []string
+	return t.groupsWhere(func(group *Group) bool { return group.Name != "" })
+}
+
+func (t *tables) groupsWhere(wanted func(*Group) bool) (names []string) {
 	for group := range t.Groups() {
-		if group.Name != "" {
-			groups = append(groups, group.Name)
+		if wanted(group) {
+			names = append(names, group.Name)
 		}
 	}
-	return groups
+	return names
 }
 
 // AllowedPairs yields the pairs of present groups that the topology links, each

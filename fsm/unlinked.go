@@ -1,6 +1,10 @@
 package fsm
 
-import "slices"
+import (
+	"slices"
+
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+)
 
 // A group that comes gets its links, and a topology that changes ends some and asks for
 // others. In a mesh of n groups that is n links for each of them, and whatever else the
@@ -32,7 +36,7 @@ func (t *tables) unlinkedPair(a, b string) bool {
 }
 
 // makeLinks goes on where earlier entries stopped.
-func (a *applier) makeLinks() Result {
+func (a *applier) makeLinks(*slimcppb.MakeLinks) Result {
 	for *a.linkBudget > 0 {
 		rest, ok := a.unlinked.first()
 		if !ok {

@@ -169,12 +169,8 @@ func (g *Graph) promote(explicit [][]int32) {
 		if explicit != nil {
 			edges = len(explicit[v])
 		}
-		if declared+edges == len(g.names)-1 && !g.isUniversal[v] {
+		if declared+edges == len(g.names)-1 || g.isUniversal[v] {
 			g.isUniversal[v] = true
-		}
-	}
-	for v, universal := range g.isUniversal {
-		if universal {
 			g.universal = append(g.universal, int32(v))
 		}
 	}

@@ -218,11 +218,7 @@ func reach(graph *spt.Graph, group string) int {
 	if !ok {
 		return 0
 	}
-	count := 0
-	for range tree.Reach() {
-		count++
-	}
-	return count
+	return len(slices.Collect(tree.Reach()))
 }
 
 // WayAround reports whether, in every segment that links two groups, a path of

@@ -1,6 +1,7 @@
 package topology
 
 import (
+	"cmp"
 	"iter"
 	"strings"
 
@@ -19,10 +20,7 @@ type pair struct{ group, peer string }
 // NewPairs returns an empty set.
 func NewPairs() Pairs {
 	less := func(a, b pair) bool {
-		if order := strings.Compare(a.group, b.group); order != 0 {
-			return order < 0
-		}
-		return a.peer < b.peer
+		return cmp.Or(strings.Compare(a.group, b.group), strings.Compare(a.peer, b.peer)) < 0
 	}
 	return Pairs{btree.NewBTreeGOptions(less, btree.Options{NoLocks: true})}
 }

@@ -111,10 +111,7 @@ func (t *joinedTree) join(usable *spt.Graph, entry, parent string) {
 	if !usable.HasEdges(entry) {
 		return
 	}
-	tree, ok := usable.Tree(entry)
-	if !ok {
-		return
-	}
+	tree, _ := usable.Tree(entry) // A group with edges is in the graph.
 	for group := range tree.Reach() {
 		if above, ok := tree.Parent(group); ok {
 			t.add(group, above)

@@ -2,17 +2,14 @@ package config
 
 import (
 	"net"
-	"net/netip"
 )
 
-func admin(a *Admin) decode {
-	return func(v value) {
-		found := v.object(fields{
-			"enabled":  boolean(&a.Enabled),
-			"endpoint": endpoint(&a.Endpoint),
-		})
-		a.Named = found.has("endpoint")
-	}
+func (a *Admin) decode(v value) {
+	found := v.object(fields{
+		"enabled":  boolean(&a.Enabled),
+		"endpoint": endpoint(&a.Endpoint),
+	})
+	a.Named = found.has("endpoint")
 }
 
 // settleAdmin chooses the endpoint of the admin listener if the file does not: the
@@ -23,7 +20,7 @@ func (v value) settleAdmin(c *Config) {
 	if !c.Admin.Enabled || c.Admin.Named {
 		return
 	}
-	if address, ok := hostOf(c.Northbound[0].Endpoint); ok && address.Is4() && address.IsLoopback() {
+	if address := c.Northbound[0].Endpoint.ip(); address.Is4() && address.IsLoopback() {
 		c.Admin.Endpoint.Address = net.JoinHostPort(address.String(), defaultAdminPort)
 	}
 	taken := []Endpoint{}
@@ -40,13 +37,4 @@ func (v value) settleAdmin(c *Config) {
 			return
 		}
 	}
-}
-
-func hostOf(e Endpoint) (netip.Addr, bool) {
-	host, _, err := net.SplitHostPort(e.Address)
-	if err != nil || e.Network != "tcp" {
-		return netip.Addr{}, false
-	}
-	address, err := netip.ParseAddr(host)
-	return address, err == nil
 }

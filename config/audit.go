@@ -12,16 +12,14 @@ type Audit struct {
 	MaxSize     int    // bytes of each file, and of its predecessor
 }
 
-func audit(a *Audit) decode {
-	return func(v value) {
-		found := v.strictObject(fields{
-			"changes_file": filePath(&a.ChangesFile, acceptedFile),
-			"denials_file": filePath(&a.DenialsFile, acceptedFile),
-			"max_size":     mebibytes(&a.MaxSize, 1, 1024),
-		})
-		if a.ChangesFile != "" && filepath.Clean(a.ChangesFile) == filepath.Clean(a.DenialsFile) && !auditStream(a.ChangesFile) {
-			found.failAt("denials_file", "the same as changes_file: accepted: another file, so that denials cannot push changes out")
-		}
+func (a *Audit) decode(v value) {
+	found := v.strictObject(fields{
+		"changes_file": filePath(&a.ChangesFile, acceptedFile),
+		"denials_file": filePath(&a.DenialsFile, acceptedFile),
+		"max_size":     mebibytes(&a.MaxSize, 1, 1024),
+	})
+	if a.ChangesFile != "" && filepath.Clean(a.ChangesFile) == filepath.Clean(a.DenialsFile) && !auditStream(a.ChangesFile) {
+		found.failAt("denials_file", "the same as changes_file: accepted: another file, so that denials cannot push changes out")
 	}
 }
 

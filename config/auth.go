@@ -16,55 +16,53 @@ import (
 	"github.com/slim-cp/slim-cp/internal/input"
 )
 
-// auth decodes how the callers of a listener prove who they are.
-func auth(a *Auth) decode {
-	return func(v value) {
-		var user string
-		var passwords []Secret
-		kind, found := v.variant(map[string]fields{
-			"none":  {},
-			"basic": {"username": validStr(&user, validUserName, acceptedUserName), "password": passwordList(&passwords), "users": optional(users(&a.Users))},
-			"jwt":   jwtFields(a),
-			"oidc":  oidcFields(a),
-			"spire": spireFields(&a.SPIRE),
-		})
-		if kind == "" {
-			return
+// decode decodes how the callers of a listener prove who they are.
+func (a *Auth) decode(v value) {
+	var user string
+	var passwords []Secret
+	kind, found := v.variant(map[string]fields{
+		"none":  {},
+		"basic": {"username": validStr(&user, validUserName, acceptedUserName), "password": passwordList(&passwords), "users": optional(users(&a.Users))},
+		"jwt":   jwtFields(a),
+		"oidc":  oidcFields(a),
+		"spire": spireFields(&a.SPIRE),
+	})
+	if kind == "" {
+		return
+	}
+	a.Type = AuthType(kind)
+	switch a.Type {
+	case AuthBasic:
+		found.addUser(a, user, passwords)
+	case AuthJWT:
+		if !found.has("duration") {
+			a.JWT.Duration = time.Hour
 		}
-		a.Type = AuthType(kind)
-		switch a.Type {
-		case AuthBasic:
-			found.addUser(a, user, passwords)
-		case AuthJWT:
-			if !found.has("duration") {
-				a.JWT.Duration = time.Hour
-			}
-			found.require("key", "a map with the key type: "+acceptedJWTKey)
-			if a.JWT.Key.Type == keyOfIssuer && !found.failedBelow("claims") {
-				found.checkIssuer(a.JWT)
-			}
-			found.warnAboutJWT(a.JWT)
-		case AuthOIDC:
-			if !found.has("jwks_ttl") {
-				a.OIDC.JWKSTTL = time.Hour
-			}
-			found.require("issuer_url", acceptedIssuer)
-			found.require("audience", "a string")
-		case AuthSPIRE:
-			found.completeSPIRE(&a.SPIRE)
+		found.require("key", "a map with the key type: "+acceptedJWTKey)
+		if a.JWT.Key.Type == keyOfIssuer && !found.failedBelow("claims") {
+			found.checkIssuer(a.JWT)
 		}
-		if a.Policy != (Policy{}) {
-			found.keys["policy"].refuseToServe("a policy for tokens is", "no such key")
+		found.warnAboutJWT(a.JWT)
+	case AuthOIDC:
+		if !found.has("jwks_ttl") {
+			a.OIDC.JWKSTTL = time.Hour
 		}
+		found.require("issuer_url", acceptedIssuer)
+		found.require("audience", "a string")
+	case AuthSPIRE:
+		found.completeSPIRE(&a.SPIRE)
+	}
+	if a.Policy != (Policy{}) {
+		v.unserved = append(v.unserved, found.keys["policy"].problem("a policy for tokens is not served by this version: accepted: no such key"))
 	}
 }
 
 func jwtFields(a *Auth) fields {
 	return fields{
-		"claims":   optional(claims(&a.JWT)),
+		"claims":   optional(a.JWT.decodeClaims),
 		"duration": duration(&a.JWT.Duration),
-		"key":      jwtKey(&a.JWT.Key),
-		"policy":   optional(policy(&a.Policy)),
+		"key":      a.JWT.Key.decode,
+		"policy":   optional(a.Policy.decode),
 		"ca_file":  optional(filePath(&a.JWT.CAFile, acceptedFile)),
 
 		"subject_binding": optional(choice(&a.JWT.SubjectBinding, map[string]SubjectBinding{"off": BindingOff, "warn": BindingWarn, "enforce": BindingEnforce})),
@@ -84,20 +82,18 @@ func (o object) warnAboutJWT(j JWT) {
 	}
 }
 
-func claims(j *JWT) decode {
-	return func(v value) {
-		audience := optional(strs(&j.Audience))
-		v.object(fields{
-			"audience":      audience,
-			"audiences":     audience,
-			"aud":           audience,
-			"issuer":        optional(anyStr(&j.Issuer)),
-			"iss":           optional(anyStr(&j.Issuer)),
-			"subject":       optional(anyStr(&j.Subject)),
-			"sub":           optional(anyStr(&j.Subject)),
-			"custom_claims": ignore, // for those who make tokens
-		})
-	}
+func (j *JWT) decodeClaims(v value) {
+	audience := optional(strs(&j.Audience))
+	v.object(fields{
+		"audience":      audience,
+		"audiences":     audience,
+		"aud":           audience,
+		"issuer":        optional(anyStr(&j.Issuer)),
+		"iss":           optional(anyStr(&j.Issuer)),
+		"subject":       optional(anyStr(&j.Subject)),
+		"sub":           optional(anyStr(&j.Subject)),
+		"custom_claims": ignore, // for those who make tokens
+	})
 }
 
 // Types of JWTKey.
@@ -113,28 +109,26 @@ var algorithms = map[string]string{
 	"PS256": "PS256", "PS384": "PS384", "PS512": "PS512", "ES256": "ES256", "ES384": "ES384", "EdDSA": "EdDSA",
 }
 
-func jwtKey(k *JWTKey) decode {
-	return func(v value) {
-		material := func(v value) {
-			v.object(fields{"data": secret(&k.Data), "file": filePath(&k.File, acceptedFile)})
-			if (k.Data == "") == (k.File == "") {
-				v.fail("accepted: one of data, file")
-			}
+func (k *JWTKey) decode(v value) {
+	material := func(v value) {
+		v.object(fields{"data": secret(&k.Data), "file": filePath(&k.File, acceptedFile)})
+		if (k.Data == "") == (k.File == "") {
+			v.fail("accepted: one of data, file")
 		}
-		given := fields{
-			"algorithm": choice(&k.Algorithm, algorithms),
-			"format":    choice(&k.Format, map[string]string{"pem": "pem", "jwk": "jwk", "jwks": "jwks"}),
-			"key":       material,
-		}
-		kind, found := v.variant(map[string]fields{"encoding": given, keyOfFile: given, keyOfIssuer: {}})
-		k.Type = kind
-		switch kind {
-		case "encoding":
-			found.keys["type"].fail("an encoding key is for those who make tokens: accepted: " + acceptedJWTKey)
-		case keyOfFile:
-			found.require("algorithm", strings.Join(slices.Sorted(maps.Keys(algorithms)), ", "))
-			found.require("key", "a map with one of data, file")
-		}
+	}
+	given := fields{
+		"algorithm": choice(&k.Algorithm, algorithms),
+		"format":    choice(&k.Format, map[string]string{"pem": "pem", "jwk": "jwk", "jwks": "jwks"}),
+		"key":       material,
+	}
+	kind, found := v.variant(map[string]fields{"encoding": given, keyOfFile: given, keyOfIssuer: {}})
+	k.Type = kind
+	switch kind {
+	case "encoding":
+		found.keys["type"].fail("an encoding key is for those who make tokens: accepted: " + acceptedJWTKey)
+	case keyOfFile:
+		found.require("algorithm", strings.Join(slices.Sorted(maps.Keys(algorithms)), ", "))
+		found.require("key", "a map with one of data, file")
 	}
 }
 
@@ -145,7 +139,7 @@ func oidcFields(a *Auth) fields {
 		"ca_file":         optional(filePath(&a.OIDC.CAFile, acceptedFile)),
 		"jwks_ttl":        duration(&a.OIDC.JWKSTTL),
 		"claim_cache_ttl": optional(duration(&a.OIDC.ClaimCacheTTL)),
-		"policy":          optional(policy(&a.Policy)),
+		"policy":          optional(a.Policy.decode),
 	}
 	for _, ofClients := range []string{
 		"client_id", "client_secret", "refresh_token", "refresh_token_file", "access_token_file", "scope", "timeout",
@@ -182,16 +176,14 @@ func (o object) checkIssuer(j JWT) {
 	}
 }
 
-func policy(p *Policy) decode {
-	return func(v value) {
-		found := v.object(fields{
-			"rego":      str(&p.Rego, "the text of a policy"),
-			"rego_file": filePath(&p.RegoFile, acceptedFile),
-			"cel":       str(&p.CEL, "an expression"),
-		})
-		if found.valid && len(found.keys) != 1 {
-			v.fail("accepted: one of rego, rego_file, cel")
-		}
+func (p *Policy) decode(v value) {
+	found := v.object(fields{
+		"rego":      str(&p.Rego, "the text of a policy"),
+		"rego_file": filePath(&p.RegoFile, acceptedFile),
+		"cel":       str(&p.CEL, "an expression"),
+	})
+	if found.valid && len(found.keys) != 1 {
+		v.fail("accepted: one of rego, rego_file, cel")
 	}
 }
 
@@ -234,21 +226,19 @@ func (o object) completeSPIRE(s *SPIRE) {
 	o.warn(fmt.Sprintf("no socket_path: the SPIRE agent's socket is that of %s, which %s", agentSocket, socket))
 }
 
-// registrationAuth decodes how nodes prove their group.
-func registrationAuth(r *RegistrationAuth) decode {
-	return func(v value) {
-		kind, found := v.variant(map[string]fields{
-			"none":          {},
-			"shared_secret": {"secrets": optional(groupSecrets(r))},
-			"spire":         {"socket_path": socketPath(&r.SocketPath), "match_node_id": boolean(&r.MatchNodeID)},
-		})
-		if kind == "" {
-			return
-		}
-		r.Type = RegistrationType(kind)
-		if r.Type == RegistrationSPIRE {
-			found.require("socket_path", "the path of a socket")
-		}
+// decode decodes how nodes prove their group.
+func (r *RegistrationAuth) decode(v value) {
+	kind, found := v.variant(map[string]fields{
+		"none":          {},
+		"shared_secret": {"secrets": optional(groupSecrets(r))},
+		"spire":         {"socket_path": socketPath(&r.SocketPath), "match_node_id": boolean(&r.MatchNodeID)},
+	})
+	if kind == "" {
+		return
+	}
+	r.Type = RegistrationType(kind)
+	if r.Type == RegistrationSPIRE {
+		found.require("socket_path", "the path of a socket")
 	}
 }
 

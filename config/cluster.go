@@ -22,12 +22,12 @@ func cluster(to **Cluster) decode {
 			"endpoint":         endpoint(&c.Endpoint),
 			"advertise":        hostPort(&c.Advertise),
 			"insecure":         boolean(&c.Insecure),
-			"tls":              optional(func(v value) { serverTLS(&c.TLS, v, fields{"peer_identity": optional(peerIdentity(&c.PeerIdentity))}) }),
+			"tls":              optional(func(v value) { serverTLS(&c.TLS, v, fields{"peer_identity": optional(c.PeerIdentity.decode)}) }),
 			"bootstrap_expect": integer(&c.BootstrapExpect, 0, math.MaxInt32),
 			"join":             listOf(&c.Join, "a list of "+acceptedHostPort, hostPort),
-			"raft":             optional(raftTimes(&c.Raft)),
-			"autopilot":        optional(autopilot(&c.Autopilot)),
-			"snapshots":        optional(snapshots(&c.Snapshots)),
+			"raft":             optional(c.Raft.decode),
+			"autopilot":        optional(c.Autopilot.decode),
+			"snapshots":        optional(c.Snapshots.decode),
 		})
 		*to = c
 		if !found.valid {
@@ -62,14 +62,12 @@ func (o object) warnAboutBootstrap(c *Cluster) {
 	}
 }
 
-// peerIdentity decodes how a replica's certificate is bound to its name.
-func peerIdentity(to *PeerIdentity) decode {
-	return func(v value) {
-		v.object(fields{
-			"mode":  choice(&to.Mode, map[string]IdentityMode{"require": IdentityRequire, "warn": IdentityWarn, "off": IdentityOff}),
-			"names": optional(identityNames(&to.Names)),
-		})
-	}
+// decode decodes how a replica's certificate is bound to its name.
+func (to *PeerIdentity) decode(v value) {
+	v.object(fields{
+		"mode":  choice(&to.Mode, map[string]IdentityMode{"require": IdentityRequire, "warn": IdentityWarn, "off": IdentityOff}),
+		"names": optional(identityNames(&to.Names)),
+	})
 }
 
 func identityNames(to *[]string) decode {
@@ -205,45 +203,39 @@ func defaultCluster() *Cluster {
 // minRaftTime is the least that Raft takes for each of its timeouts.
 const minRaftTime = 5 * time.Millisecond
 
-func raftTimes(r *RaftTimes) decode {
-	return func(v value) {
-		found := v.object(fields{
-			"heartbeat_timeout":    duration(&r.HeartbeatTimeout),
-			"election_timeout":     duration(&r.ElectionTimeout),
-			"leader_lease_timeout": duration(&r.LeaderLeaseTimeout),
-			"snapshot_threshold":   integer(&r.SnapshotThreshold, 1, math.MaxInt32),
-			"max_log_bytes":        byteSize(&r.MaxLogBytes, 32<<20, 1<<40),
-		})
-		if !found.has("election_timeout") {
-			r.ElectionTimeout = max(r.ElectionTimeout, r.HeartbeatTimeout)
-		}
-		if !found.has("leader_lease_timeout") {
-			r.LeaderLeaseTimeout = min(r.LeaderLeaseTimeout, r.HeartbeatTimeout)
-		}
-		if r.LeaderLeaseTimeout < minRaftTime || r.HeartbeatTimeout < r.LeaderLeaseTimeout || r.ElectionTimeout < r.HeartbeatTimeout {
-			v.fail(fmt.Sprintf("leader_lease_timeout %v, heartbeat_timeout %v, election_timeout %v: accepted: %v or more, none less than the one before",
-				r.LeaderLeaseTimeout, r.HeartbeatTimeout, r.ElectionTimeout, minRaftTime))
-		}
+func (r *RaftTimes) decode(v value) {
+	found := v.object(fields{
+		"heartbeat_timeout":    duration(&r.HeartbeatTimeout),
+		"election_timeout":     duration(&r.ElectionTimeout),
+		"leader_lease_timeout": duration(&r.LeaderLeaseTimeout),
+		"snapshot_threshold":   integer(&r.SnapshotThreshold, 1, math.MaxInt32),
+		"max_log_bytes":        byteSize(&r.MaxLogBytes, 32<<20, 1<<40),
+	})
+	if !found.has("election_timeout") {
+		r.ElectionTimeout = max(r.ElectionTimeout, r.HeartbeatTimeout)
+	}
+	if !found.has("leader_lease_timeout") {
+		r.LeaderLeaseTimeout = min(r.LeaderLeaseTimeout, r.HeartbeatTimeout)
+	}
+	if r.LeaderLeaseTimeout < minRaftTime || r.HeartbeatTimeout < r.LeaderLeaseTimeout || r.ElectionTimeout < r.HeartbeatTimeout {
+		v.fail(fmt.Sprintf("leader_lease_timeout %v, heartbeat_timeout %v, election_timeout %v: accepted: %v or more, none less than the one before",
+			r.LeaderLeaseTimeout, r.HeartbeatTimeout, r.ElectionTimeout, minRaftTime))
 	}
 }
 
-func autopilot(a *Autopilot) decode {
-	return func(v value) {
-		v.object(fields{
-			"stabilization_time":  duration(&a.StabilizationTime),
-			"dead_server_cleanup": boolean(&a.DeadServerCleanup),
-			"dead_after":          duration(&a.DeadAfter),
-			"min_quorum":          integer(&a.MinQuorum, 1, math.MaxInt32),
-		})
-	}
+func (a *Autopilot) decode(v value) {
+	v.object(fields{
+		"stabilization_time":  duration(&a.StabilizationTime),
+		"dead_server_cleanup": boolean(&a.DeadServerCleanup),
+		"dead_after":          duration(&a.DeadAfter),
+		"min_quorum":          integer(&a.MinQuorum, 1, math.MaxInt32),
+	})
 }
 
-func snapshots(s *Snapshots) decode {
-	return func(v value) {
-		v.object(fields{
-			"interval": duration(&s.Interval),
-			"retain":   integer(&s.Retain, 1, math.MaxInt32),
-			"path":     filePath(&s.Path, "the path of a directory"),
-		})
-	}
+func (s *Snapshots) decode(v value) {
+	v.object(fields{
+		"interval": duration(&s.Interval),
+		"retain":   integer(&s.Retain, 1, math.MaxInt32),
+		"path":     filePath(&s.Path, "the path of a directory"),
+	})
 }

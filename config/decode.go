@@ -174,8 +174,12 @@ func (v value) readObject() object {
 	}
 	for i := 0; i+1 < len(v.node.Content); i += 2 {
 		key, node := v.node.Content[i], v.node.Content[i+1]
-		child := value{v.decoder, atLine(node, key.Line), keyPath(v.path, key.Value)}
-		child.keepSpelling(node)
+		child := value{v.decoder, new(*node), keyPath(v.path, key.Value)}
+		// The line of a map or a list below, or of a value that an alias put here, would lead astray.
+		child.node.Line = key.Line
+		if text, ok := v.spelled[node]; ok {
+			v.spelled[child.node] = text
+		}
 		first, twice := o.keys[key.Value]
 		switch {
 		case key.ShortTag() == "!!merge":
@@ -193,20 +197,6 @@ func (v value) readObject() object {
 		}
 	}
 	return o
-}
-
-// atLine returns the node with its key's line: that of a map or a list on the
-// lines below, or of a value that an alias put there, would lead astray.
-func atLine(node *yaml.Node, line int) *yaml.Node {
-	result := *node
-	result.Line = line
-	return &result
-}
-
-func (v value) keepSpelling(original *yaml.Node) {
-	if text, ok := v.spelled[original]; ok {
-		v.spelled[v.node] = text
-	}
 }
 
 func (o object) has(key string) bool {

@@ -23,13 +23,13 @@ func (e Endpoint) String() string {
 
 // OnLoopback reports whether only this host reaches an endpoint. What a name means may
 // change.
-func (e Endpoint) OnLoopback() bool {
-	host, _, err := net.SplitHostPort(e.Address)
-	if err != nil {
-		return false
-	}
-	address, err := netip.ParseAddr(host)
-	return err == nil && address.Unmap().IsLoopback()
+func (e Endpoint) OnLoopback() bool { return e.ip().Unmap().IsLoopback() }
+
+// ip returns the address of the endpoint, which is not valid for a name or a path.
+func (e Endpoint) ip() netip.Addr {
+	host, _, _ := net.SplitHostPort(e.Address)
+	address, _ := netip.ParseAddr(host)
+	return address
 }
 
 const acceptedEndpoint = "IP:PORT, [IPv6]:PORT, HOST:PORT or unix:///PATH, with or without http:// or https:// in front"

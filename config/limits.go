@@ -46,25 +46,23 @@ const (
 
 func positive[T int | uint32](to *T) decode { return integer(to, 1, math.MaxInt32) }
 
-func limits(l *Limits) decode {
-	return func(v value) {
-		v.object(fields{
-			"max_message_size":          mebibytes(&l.MaxMessageSize, minMessageSize, maxMessageSize),
-			"sessions_per_replica":      positive(&l.SessionsPerReplica),
-			"sessions_per_host":         positive(&l.SessionsPerHost),
-			"registrations_per_second":  positive(&l.RegistrationsPerSecond),
-			"connection_details":        positive(&l.ConnectionDetails),
-			"northbound_calls":          positive(&l.NorthboundCalls),
-			"northbound_calls_per_host": positive(&l.NorthboundCallsPerHost),
-			"groups":                    positive(&l.Fleet.Groups),
-			"links":                     positive(&l.Fleet.Links),
-			"sessions_per_group":        positive(&l.Fleet.SessionsPerGroup),
-			// A node may reconnect before the end of its last stream is known.
-			"sessions_per_node": integer(&l.Fleet.SessionsPerNode, 2, math.MaxInt32),
-			"names_per_node":    positive(&l.Fleet.NamesPerNode),
-			"names_per_group":   positive(&l.Fleet.NamesPerGroup),
-		})
-	}
+func (l *Limits) decode(v value) {
+	v.object(fields{
+		"max_message_size":          mebibytes(&l.MaxMessageSize, minMessageSize, maxMessageSize),
+		"sessions_per_replica":      positive(&l.SessionsPerReplica),
+		"sessions_per_host":         positive(&l.SessionsPerHost),
+		"registrations_per_second":  positive(&l.RegistrationsPerSecond),
+		"connection_details":        positive(&l.ConnectionDetails),
+		"northbound_calls":          positive(&l.NorthboundCalls),
+		"northbound_calls_per_host": positive(&l.NorthboundCallsPerHost),
+		"groups":                    positive(&l.Fleet.Groups),
+		"links":                     positive(&l.Fleet.Links),
+		"sessions_per_group":        positive(&l.Fleet.SessionsPerGroup),
+		// A node may reconnect before the end of its last stream is known.
+		"sessions_per_node": integer(&l.Fleet.SessionsPerNode, 2, math.MaxInt32),
+		"names_per_node":    positive(&l.Fleet.NamesPerNode),
+		"names_per_group":   positive(&l.Fleet.NamesPerGroup),
+	})
 }
 
 // mebibytes decodes a size into bytes. A number without a unit is in MiB.

@@ -46,8 +46,8 @@ func (v value) listener(more func(*Listener) fields) Listener {
 	table := withoutEffect()
 	table["endpoint"] = endpoint(&l.Endpoint)
 	table["tls"] = optional(func(v value) { transport = serverTLS(&l.TLS, v, nil) })
-	table["auth"] = auth(&l.Auth)
-	table["keepalive"] = optional(keepalive(&l.Keepalive))
+	table["auth"] = l.Auth.decode
+	table["keepalive"] = optional(l.Keepalive.decode)
 	table["max_concurrent_streams"] = optional(integer(&l.MaxConcurrentStreams, 0, math.MaxUint32))
 	table["max_header_list_size"] = optional(integer(&l.MaxHeaderListSize, 0, math.MaxUint32))
 	table["proxies"] = networks(&l.Proxies)
@@ -89,19 +89,17 @@ func withoutEffect() fields {
 	}
 }
 
-// keepalive decodes a server's pings. Of the maximum age of a connection only
+// decode decodes a server's pings. Of the maximum age of a connection only
 // the form is checked: ending a healthy stream would cost a node its links.
-func keepalive(k *Keepalive) decode {
-	return func(v value) {
-		var unused time.Duration
-		v.object(fields{
-			"time":                     duration(&k.Time),
-			"timeout":                  duration(&k.Timeout),
-			"max_connection_idle":      optional(duration(&unused)),
-			"max_connection_age":       optional(duration(&unused)),
-			"max_connection_age_grace": optional(duration(&unused)),
-		})
-	}
+func (k *Keepalive) decode(v value) {
+	var unused time.Duration
+	v.object(fields{
+		"time":                     duration(&k.Time),
+		"timeout":                  duration(&k.Timeout),
+		"max_connection_idle":      optional(duration(&unused)),
+		"max_connection_age":       optional(duration(&unused)),
+		"max_connection_age_grace": optional(duration(&unused)),
+	})
 }
 
 // serverTLS decodes the TLS of a listener. More are keys that only this one has.
@@ -111,13 +109,13 @@ func serverTLS(t *ServerTLS, v value, more fields) object {
 	var unusedInterval time.Duration
 	known := fields{
 		"insecure":    boolean(&t.Insecure),
-		"source":      certificateSource(&t.Source),
-		"client_ca":   caSource(&t.ClientCA),
+		"source":      t.Source.decode,
+		"client_ca":   t.ClientCA.decode,
 		"tls_version": choice(&t.Version, map[string]uint16{"tls1.2": TLS12, "tls1.3": TLS13}),
 
 		// Of these a server makes no use. Files are read again in any case.
 		"reload_interval":              optional(duration(&unusedInterval)),
-		"ca_source":                    caSource(&unusedCA),
+		"ca_source":                    unusedCA.decode,
 		"include_system_ca_certs_pool": optional(boolean(&unused)),
 		"reload_client_ca_file":        optional(boolean(&unused)),
 	}
@@ -125,45 +123,41 @@ func serverTLS(t *ServerTLS, v value, more fields) object {
 	return v.object(known)
 }
 
-func certificateSource(s *CertificateSource) decode {
-	return func(v value) {
-		kind, found := v.variant(map[string]fields{
-			"none":  {},
-			"file":  {"cert": filePath(&s.CertFile, acceptedFile), "key": filePath(&s.KeyFile, acceptedFile)},
-			"pem":   {"cert": str(&s.CertPEM, acceptedPEM), "key": secret(&s.KeyPEM)},
-			"spire": spireFields(&s.SPIRE),
-		})
-		s.Type = sourceType(kind)
-		switch s.Type {
-		case SourceFile:
-			found.require("cert", acceptedFile)
-			found.require("key", acceptedFile)
-		case SourcePEM:
-			found.require("cert", acceptedPEM)
-			found.require("key", acceptedPEM)
-		case SourceSPIRE:
-			found.completeSPIRE(&s.SPIRE)
-		}
+func (s *CertificateSource) decode(v value) {
+	kind, found := v.variant(map[string]fields{
+		"none":  {},
+		"file":  {"cert": filePath(&s.CertFile, acceptedFile), "key": filePath(&s.KeyFile, acceptedFile)},
+		"pem":   {"cert": str(&s.CertPEM, acceptedPEM), "key": secret(&s.KeyPEM)},
+		"spire": spireFields(&s.SPIRE),
+	})
+	s.Type = sourceType(kind)
+	switch s.Type {
+	case SourceFile:
+		found.require("cert", acceptedFile)
+		found.require("key", acceptedFile)
+	case SourcePEM:
+		found.require("cert", acceptedPEM)
+		found.require("key", acceptedPEM)
+	case SourceSPIRE:
+		found.completeSPIRE(&s.SPIRE)
 	}
 }
 
-func caSource(s *CASource) decode {
-	return func(v value) {
-		kind, found := v.variant(map[string]fields{
-			"none":  {},
-			"file":  {"path": filePath(&s.File, acceptedFile)},
-			"pem":   {"data": str(&s.PEM, acceptedPEM)},
-			"spire": spireFields(&s.SPIRE),
-		})
-		s.Type = sourceType(kind)
-		switch s.Type {
-		case SourceFile:
-			found.require("path", acceptedFile)
-		case SourcePEM:
-			found.require("data", acceptedPEM)
-		case SourceSPIRE:
-			found.completeSPIRE(&s.SPIRE)
-		}
+func (s *CASource) decode(v value) {
+	kind, found := v.variant(map[string]fields{
+		"none":  {},
+		"file":  {"path": filePath(&s.File, acceptedFile)},
+		"pem":   {"data": str(&s.PEM, acceptedPEM)},
+		"spire": spireFields(&s.SPIRE),
+	})
+	s.Type = sourceType(kind)
+	switch s.Type {
+	case SourceFile:
+		found.require("path", acceptedFile)
+	case SourcePEM:
+		found.require("data", acceptedPEM)
+	case SourceSPIRE:
+		found.completeSPIRE(&s.SPIRE)
 	}
 }
 
@@ -201,9 +195,4 @@ func (o object) checkTransport(l Listener) {
 func (o object) failedBelow(key string) bool {
 	prefix := keyPath(o.path, key)
 	return slices.ContainsFunc(o.problems, func(p Problem) bool { return p.Key == prefix || strings.HasPrefix(p.Key, prefix+".") })
-}
-
-// refuseToServe notes that the value asks for what this version does not serve.
-func (v value) refuseToServe(what, accepted string) {
-	v.unserved = append(v.unserved, v.problem(what+" not served by this version: accepted: "+accepted))
 }

@@ -108,7 +108,7 @@ func (d *decoder) parse(data []byte, sources map[string]source) (*Config, error)
 	if len(d.problems) > 0 {
 		return nil, d.refusal()
 	}
-	config.Warnings = lines(inOrderOfLines(d.warnings))
+	config.Warnings = inOrderOfLines(d.warnings).Lines()
 	config.unserved = inOrderOfLines(d.unserved)
 	return config, nil
 }

@@ -42,28 +42,26 @@ func (n Names) Proto() *slimcppb.NameRules {
 	return rules
 }
 
-// names decodes the rules. An unknown key is an error: ignored, it would let every group in.
-func names(n *Names) decode {
-	return func(v value) {
-		var items []object
-		before := len(v.problems)
-		v.strictObject(fields{
-			"mode": choice(&n.Report, map[string]bool{"enforce": false, "report": true}),
-			"rules": func(v value) {
-				v.list("a list of rules {match: …, announce: […]}", func(item value) {
-					var rule NameRule
-					items = append(items, item.nameRule(&rule))
-					n.Rules = append(n.Rules, rule)
-				})
-			},
-		})
-		if len(v.problems) > before {
-			return
-		}
-		_, problems := namerules.Compile(n.Proto(), checkRuleGroup)
-		for _, problem := range problems[:min(len(problems), maxProblems)] {
-			items[problem.Rule].failAt(problem.Key, problem.Err.Error())
-		}
+// decode decodes the rules. An unknown key is an error: ignored, it would let every group in.
+func (n *Names) decode(v value) {
+	var items []object
+	before := len(v.problems)
+	v.strictObject(fields{
+		"mode": choice(&n.Report, map[string]bool{"enforce": false, "report": true}),
+		"rules": func(v value) {
+			v.list("a list of rules {match: …, announce: […]}", func(item value) {
+				var rule NameRule
+				items = append(items, item.nameRule(&rule))
+				n.Rules = append(n.Rules, rule)
+			})
+		},
+	})
+	if len(v.problems) > before {
+		return
+	}
+	_, problems := namerules.Compile(n.Proto(), checkRuleGroup)
+	for _, problem := range problems[:min(len(problems), maxProblems)] {
+		items[problem.Rule].failAt(problem.Key, problem.Err.Error())
 	}
 }
 

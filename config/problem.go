@@ -51,11 +51,3 @@ func (e Errors) lines(warnings bool) []string {
 	}
 	return list
 }
-
-func lines(problems []Problem) []string {
-	var list []string
-	for _, p := range problems {
-		list = append(list, p.String())
-	}
-	return list
-}

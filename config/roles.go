@@ -38,13 +38,7 @@ func roles(to *map[string]Role) decode {
 
 // roleNames decodes a list of names, none of them empty: nobody proves an empty one.
 func roleNames(to *[]string) decode {
-	return func(v value) {
-		v.list("a list of names", func(item value) {
-			var name string
-			str(&name, "a name")(item)
-			*to = append(*to, name)
-		})
-	}
+	return listOf(to, "a list of names", func(name *string) decode { return str(name, "a name") })
 }
 
 func roleClaims(to *map[string][]string) decode {

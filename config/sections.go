@@ -13,18 +13,18 @@ func (v value) config(c *Config) {
 	sections := fields{
 		"northbound":              listeners(&c.Northbound, rolesOfCallers),
 		"southbound":              listeners(&c.Southbound, nil),
-		"reconciler":              optional(reconciler(&c.Reconciler)),
-		"database":                database(&c.Database),
-		"tracing":                 optional(tracing(&c.Tracing)),
+		"reconciler":              optional(c.Reconciler.decode),
+		"database":                c.Database.decode,
+		"tracing":                 optional(c.Tracing.decode),
 		"topology":                optional(topology(&c.Topology, &c.RegistrationAuth)),
-		"names":                   optional(names(&c.Names)),
+		"names":                   optional(c.Names.decode),
 		"enforce_node_connection": optional(enforcedConnection(&c.EnforceNodeConnection, &c.GroupConnections)),
-		"sessions":                optional(sessions(&c.Sessions)),
-		"limits":                  optional(limits(&c.Limits)),
+		"sessions":                optional(c.Sessions.decode),
+		"limits":                  optional(c.Limits.decode),
 		"cluster":                 optional(cluster(&c.Cluster)),
-		"audit":                   optional(audit(&c.Audit)),
+		"audit":                   optional(c.Audit.decode),
 		"encryption":              encryption(&c.EncryptionKeys),
-		"admin":                   optional(admin(&c.Admin)),
+		"admin":                   optional(c.Admin.decode),
 	}
 	found := v.object(sections)
 	v.hasSection = len(found.keys) == 0 // Nobody writes {} by accident.
@@ -59,57 +59,51 @@ func (v value) claimDefault(key string, e Endpoint) {
 // maxWorkers bounds the goroutines of each work queue.
 const maxWorkers = 1024
 
-func reconciler(r *Reconciler) decode {
-	return func(v value) {
-		found := v.object(fields{
-			"max_requeues":            integer(&r.MaxRequeues, 0, math.MaxInt32),
-			"base_retry_delay":        duration(&r.BaseRetryDelay),
-			"reconcile_period":        duration(&r.ReconcilePeriod),
-			"enable_orphan_detection": boolean(&r.EnableOrphanDetection),
-			"workers":                 integer(&r.Workers, 0, math.MaxInt32),
-		})
-		if r.Workers > maxWorkers {
-			found.keys["workers"].warn(fmt.Sprintf("value %d: accepted: at most %d; %[2]d are used", r.Workers, maxWorkers))
-		}
-		r.Workers = min(max(r.Workers, 1), maxWorkers)
+func (r *Reconciler) decode(v value) {
+	found := v.object(fields{
+		"max_requeues":            integer(&r.MaxRequeues, 0, math.MaxInt32),
+		"base_retry_delay":        duration(&r.BaseRetryDelay),
+		"reconcile_period":        duration(&r.ReconcilePeriod),
+		"enable_orphan_detection": boolean(&r.EnableOrphanDetection),
+		"workers":                 integer(&r.Workers, 0, math.MaxInt32),
+	})
+	if r.Workers > maxWorkers {
+		found.keys["workers"].warn(fmt.Sprintf("value %d: accepted: at most %d; %[2]d are used", r.Workers, maxWorkers))
 	}
+	r.Workers = min(max(r.Workers, 1), maxWorkers)
 }
 
-// database decodes the store. null is refused: who writes the key wants to say
+// decode decodes the store. null is refused: who writes the key wants to say
 // where the state is.
-func database(d *Database) decode {
-	return func(v value) {
-		var path string
-		kind, found := v.variant(map[string]fields{
-			"in_memory": {},
-			"inmemory":  {}, // what upstream's chart documents
-			"raft":      {"path": filePath(&path, "the path of a directory")},
-			"sqlite":    {"path": filePath(&path, "the path of a file")},
-		})
-		switch kind {
-		case "raft":
-			found.require("path", "the path of a directory")
-			*d = Database{Type: Raft, Path: path}
-		case "sqlite":
-			found.require("path", "the path of a file")
-			*d = Database{Type: Raft, Path: path + ".d", SQLitePath: path}
-		}
+func (d *Database) decode(v value) {
+	var path string
+	kind, found := v.variant(map[string]fields{
+		"in_memory": {},
+		"inmemory":  {}, // what upstream's chart documents
+		"raft":      {"path": filePath(&path, "the path of a directory")},
+		"sqlite":    {"path": filePath(&path, "the path of a file")},
+	})
+	switch kind {
+	case "raft":
+		found.require("path", "the path of a directory")
+		*d = Database{Type: Raft, Path: path}
+	case "sqlite":
+		found.require("path", "the path of a file")
+		*d = Database{Type: Raft, Path: path + ".d", SQLitePath: path}
 	}
 }
 
-func sessions(s *Sessions) decode {
-	return func(v value) {
-		v.object(fields{
-			"failover_grace":      duration(&s.FailoverGrace),
-			"departure_grace":     duration(&s.DepartureGrace),
-			"replica_grace":       duration(&s.ReplicaGrace),
-			"detached_grace":      duration(&s.DetachedGrace),
-			"hold":                hold(&s.Hold),
-			"node_retention":      duration(&s.NodeRetention),
-			"tombstone_retention": duration(&s.TombstoneRetention),
-			"shutdown_delay":      duration(&s.ShutdownDelay),
-		})
-	}
+func (s *Sessions) decode(v value) {
+	v.object(fields{
+		"failover_grace":      duration(&s.FailoverGrace),
+		"departure_grace":     duration(&s.DepartureGrace),
+		"replica_grace":       duration(&s.ReplicaGrace),
+		"detached_grace":      duration(&s.DetachedGrace),
+		"hold":                hold(&s.Hold),
+		"node_retention":      duration(&s.NodeRetention),
+		"tombstone_retention": duration(&s.TombstoneRetention),
+		"shutdown_delay":      duration(&s.ShutdownDelay),
+	})
 }
 
 // hold leaves the default unset, so that a file which spells it out also suits a cluster before schema 6.

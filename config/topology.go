@@ -17,7 +17,7 @@ func topology(t *Topology, r *RegistrationAuth) decode {
 			"links":             optional(adjacencies(&links, false)),
 			"segments":          optional(segments(&t.Segments)),
 			"segments-template": segmentsTemplate(&t.SegmentsTemplate),
-			"registration_auth": registrationAuth(r),
+			"registration_auth": r.decode,
 		}
 		if head := v.readObject(); head.has("segments") && len(head.keys["segments"].node.Content) > 0 {
 			table["links"] = func(v value) { v.warn("ignored, as there are segments beside it") }
@@ -113,13 +113,7 @@ func adjacencies(to *[]Adjacency, inSegment bool) decode {
 }
 
 func neighbors(to *[]string, inSegment bool) decode {
-	return func(v value) {
-		v.list(acceptedNeighbors, func(item value) {
-			var name string
-			groupName(&name, inSegment)(item)
-			*to = append(*to, name)
-		})
-	}
+	return listOf(to, acceptedNeighbors, func(name *string) decode { return groupName(name, inSegment) })
 }
 
 // groupName decodes a group in a link. A name that no group can have is

@@ -41,18 +41,16 @@ type OpenTelemetry struct {
 	SamplePercent  int
 }
 
-func tracing(t *Tracing) decode {
-	return func(v value) {
-		var filters []string
-		v.strictObject(fields{
-			"log_level":            logLevel(&t.LogLevel),
-			"display_thread_names": boolean(&t.DisplayThreadNames),
-			"display_thread_ids":   boolean(&t.DisplayThreadIDs),
-			"filters":              strs(&filters), // names of upstream's crates
-			"opentelemetry":        optional(openTelemetry(&t.OpenTelemetry)),
-			"format":               choice(&t.Format, map[string]LogFormat{"text": LogText, "json": LogJSON}),
-		})
-	}
+func (t *Tracing) decode(v value) {
+	var filters []string
+	v.strictObject(fields{
+		"log_level":            logLevel(&t.LogLevel),
+		"display_thread_names": boolean(&t.DisplayThreadNames),
+		"display_thread_ids":   boolean(&t.DisplayThreadIDs),
+		"filters":              strs(&filters), // names of upstream's crates
+		"opentelemetry":        optional(openTelemetry(&t.OpenTelemetry)),
+		"format":               choice(&t.Format, map[string]LogFormat{"text": LogText, "json": LogJSON}),
+	})
 }
 
 // logLevel takes an unknown word for info, as upstream does.
@@ -104,7 +102,7 @@ func (v value) collector(o *OpenTelemetry) {
 		"endpoint": str(&endpoint, acceptedCollector),
 		"headers":  optional(headers(&o.Headers)),
 		"tls": optional(func(v value) {
-			v.object(fields{"insecure": boolean(&insecure), "ca_source": caSource(&o.CA), "source": certificateSource(&o.Source)})
+			v.object(fields{"insecure": boolean(&insecure), "ca_source": o.CA.decode, "source": o.Source.decode})
 		}),
 	})
 	if !o.setEndpoint(endpoint, insecure) {

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/slim-cp/slim-cp/config"
@@ -30,11 +29,7 @@ func FromLoaded(settings *config.Config, err error) (*slimcppb.FleetConfig, []st
 		return nil, nil, err
 	}
 	if problems := settings.Unserved(); len(problems) > 0 {
-		lines := make([]string, len(problems))
-		for i, problem := range problems {
-			lines[i] = problem.String()
-		}
-		return nil, nil, errors.New(strings.Join(lines, "\n"))
+		return nil, nil, errors.New(config.Errors(problems).Error())
 	}
 	return FromSettings(settings), settings.Warnings, nil
 }

@@ -3,7 +3,9 @@ package cluster
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -44,10 +46,9 @@ type pilot struct {
 	statuses map[raft.ServerID]MemberStatus
 	seen     map[raft.ServerID]time.Time // when it was last heard of
 	checked  time.Time                   // when all were last asked
-	removing bool
-	marking  bool // a MarkReplica is on its way
-	// handingOver: somebody else is being asked to lead.
-	handingOver bool
+
+	// These are set while such work is under way: see aside.
+	removing, marking, handingOver atomic.Bool
 }
 
 // demotedNode is the type of replicas that are not to vote. It is not among those
@@ -126,12 +127,22 @@ func (p *pilot) check(ctx context.Context) {
 	}
 }
 
+// aside does some work without holding autopilot up, unless the same kind is under way.
+func (p *pilot) aside(underWay *atomic.Bool, work func()) {
+	if underWay.CompareAndSwap(false, true) {
+		p.life.calls.run(func() {
+			defer underWay.Store(false)
+			work()
+		})
+	}
+}
+
 // markFailure puts the failure of a member and its end into the log, from which every replica
 // has its events. Lag and a single missed answer are no failures. The caller holds mu.
 func (p *pilot) markFailure(status MemberStatus, unheard time.Duration) {
 	view := p.store.View()
 	record, known := view.Replica(status.ReplicaID)
-	if !known || view.ActiveSchema() < fsm.FlowSchema || p.marking || status.BootID == "" && unheard <= maxHealthyContact {
+	if !known || view.ActiveSchema() < fsm.FlowSchema || status.BootID == "" && unheard <= maxHealthyContact {
 		return
 	}
 	mark := &slimcppb.MarkReplica{ReplicaId: status.ReplicaID}
@@ -141,16 +152,13 @@ func (p *pilot) markFailure(status MemberStatus, unheard time.Duration) {
 	if record.Removed || (mark.Failure == "") == (record.Failure == "") {
 		return
 	}
-	p.marking = p.life.calls.run(func() {
+	p.aside(&p.marking, func() {
 		ctx, cancel := context.WithTimeout(p.ctx, changeTimeout)
 		defer cancel()
 		command := &slimcppb.Command{Schema: fsm.FlowSchema, Payload: &slimcppb.Command_MarkReplica{MarkReplica: mark}}
 		if err := p.leader.decide(ctx, command); err != nil {
 			p.logger.Debug("could not note the health of a replica yet", "replica", status.ReplicaID, "error", err)
 		}
-		p.mu.Lock()
-		defer p.mu.Unlock()
-		p.marking = false
 	})
 }
 
@@ -202,17 +210,7 @@ func (p *pilot) RemoveFailedServer(server *autopilot.Server) {
 
 // removeAside runs a removal in the background, one at a time.
 func (p *pilot) removeAside(id, reason string, remove func() error) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.removing {
-		return
-	}
-	p.removing = p.life.calls.run(func() {
-		defer func() {
-			p.mu.Lock()
-			defer p.mu.Unlock()
-			p.removing = false
-		}()
+	p.aside(&p.removing, func() {
 		if err := remove(); err != nil {
 			p.repeated.Warn("could not remove a dead replica", "replica", id, "error", err)
 			return
@@ -287,13 +285,7 @@ type demotedPromoter struct {
 
 func (p demotedPromoter) CalculatePromotionsAndDemotions(config *autopilot.Config, state *autopilot.State) autopilot.RaftChanges {
 	changes := p.Promoter.CalculatePromotionsAndDemotions(config, state)
-	var promoted []raft.ServerID
-	for _, id := range changes.Promotions {
-		if p.members.mayVote(string(id)) {
-			promoted = append(promoted, id)
-		}
-	}
-	changes.Promotions = promoted
+	changes.Promotions = slices.DeleteFunc(changes.Promotions, func(id raft.ServerID) bool { return !p.members.mayVote(string(id)) })
 	return changes
 }
 

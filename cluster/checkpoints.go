@@ -98,10 +98,9 @@ func (c *checkpoints) run(ctx context.Context, term uint64) {
 			c.repeated.Warn("could not propose a checkpoint", "error", err)
 			return
 		}
-		if !sleep.For(ctx, min(checkpointSettle, c.period)) {
-			return
+		if sleep.For(ctx, min(checkpointSettle, c.period)) {
+			c.compare(ctx)
 		}
-		c.compare(ctx)
 	})
 }
 
@@ -147,31 +146,19 @@ func newestStates(members []MemberStatus, own []*slimcppb.StateHash) []stateOf {
 // judgeStates returns the members against whose state a majority of the voters
 // agree, and, when states differ, a line that says which.
 func judgeStates(states []stateOf, members []MemberStatus) (diverged []stateOf, alarm string) {
-	voters := 0
-	for _, member := range members {
-		if member.Voter {
-			voters++
-		}
+	if !slices.ContainsFunc(states, func(state stateOf) bool { return !bytes.Equal(state.hash, states[0].hash) }) {
+		return nil, ""
 	}
+	voters, _ := countVoters(members, func(MemberStatus) bool { return true })
 	var right []byte
-	differ := false
+	agreeing := map[string]int{} // voters, by hash
 	for _, state := range states {
-		agreeing := 0
-		for _, other := range states {
-			if bytes.Equal(state.hash, other.hash) {
-				if other.member.Voter {
-					agreeing++
-				}
-			} else {
-				differ = true
-			}
+		if !state.member.Voter {
+			continue
 		}
-		if agreeing > voters/2 {
+		if agreeing[string(state.hash)]++; agreeing[string(state.hash)] > voters/2 {
 			right = state.hash
 		}
-	}
-	if !differ {
-		return nil, ""
 	}
 	for _, state := range states {
 		alarm += fmt.Sprintf("%s %x; ", state.member.ReplicaID, state.hash[:4])

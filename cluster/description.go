@@ -72,14 +72,12 @@ func (r *Replica) describe() *slimcppb.ReplicaDescription {
 		d.Ports = (*count)()
 	}
 	if contact := r.raft.LastContact(); !contact.IsZero() && d.LeaderId != d.ReplicaId {
-		ms := time.Since(contact).Milliseconds()
-		d.LastContactMs = &ms
+		d.LastContactMs = new(time.Since(contact).Milliseconds())
 	}
 	problem, idle := r.dir.Log.Disk.Report()
 	d.DiskProblem = problem
 	if idle >= 0 {
-		ms := idle.Milliseconds()
-		d.LastWriteMs = &ms
+		d.LastWriteMs = new(idle.Milliseconds())
 	}
 	shortenDescription(d)
 	return d

@@ -86,11 +86,9 @@ const routePause = 100 * time.Millisecond
 // waitChange waits until something changed about who leads, or for a
 // moment; false when the context has ended or the replica stops.
 func (w *leaderWatch) waitChange(ctx context.Context, changed <-chan struct{}) bool {
-	timer := time.NewTimer(routePause)
-	defer timer.Stop()
 	select {
 	case <-changed:
-	case <-timer.C:
+	case <-time.After(routePause):
 	case <-w.stopped:
 		return false
 	case <-ctx.Done():

@@ -33,10 +33,7 @@ func (k *logKeeper) boundLog(ctx context.Context) {
 	limit := k.options.MaxLogBytes
 	trailing := k.options.trailingLogs
 	pause := k.options.logSizePeriod
-	for {
-		if !sleep.For(ctx, pause) {
-			return
-		}
+	for sleep.For(ctx, pause) {
 		pause = k.options.logSizePeriod
 		// The library writes snapshots of its own too, by the number of entries.
 		wanted := min(k.options.trailingLogs, k.dir.Log.Size.Fitting(limit/2))

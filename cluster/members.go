@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
@@ -100,31 +101,18 @@ func (r *Replica) HandOver(ctx context.Context) error {
 // QuorumRemains reports whether most of the other voters answer and are not shutting
 // down. If not, there will be no leader to tell that this one goes.
 func (r *Replica) QuorumRemains(ctx context.Context) bool {
-	voters, remaining := 0, 0
-	for _, status := range r.survey.all(ctx) {
-		if !status.Voter {
-			continue
-		}
-		voters++
-		if status.ReplicaID != r.ReplicaID() && status.BootID != "" && !status.Draining {
-			remaining++
-		}
-	}
+	voters, remaining := countVoters(r.survey.all(ctx), func(m MemberStatus) bool {
+		return m.ReplicaID != r.ReplicaID() && m.BootID != "" && !m.Draining
+	})
 	return remaining > (voters-1)/2
 }
 
 // LeaderElsewhere reports whether this replica, which knows no leader, can reach a
 // member that has one (protocol D4).
 func (r *Replica) LeaderElsewhere(ctx context.Context) bool {
-	if r.raft.leaderID() != "" {
-		return false
-	}
-	for _, status := range r.survey.all(ctx) {
-		if status.ReplicaID != r.ReplicaID() && status.Healthy {
-			return true
-		}
-	}
-	return false
+	return r.raft.leaderID() == "" && slices.ContainsFunc(r.survey.all(ctx), func(m MemberStatus) bool {
+		return m.ReplicaID != r.ReplicaID() && m.Healthy
+	})
 }
 
 // MayLeave returns why the cluster would not let this replica go, nil if, as far

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -91,13 +92,7 @@ func (r *Replica) Collectors() []prometheus.Collector {
 	const subsystem = "cluster"
 	members := func(voter bool) func() int {
 		return func() int {
-			count := 0
-			for _, member := range r.raft.members() {
-				if member.Voter == voter {
-					count++
-				}
-			}
-			return count
+			return len(slices.DeleteFunc(r.raft.members(), func(member Member) bool { return member.Voter != voter }))
 		}
 	}
 	list := []prometheus.Collector{
@@ -156,56 +151,34 @@ func unixSeconds(t time.Time) float64 {
 	return float64(t.UnixMilli()) / 1000
 }
 
-// statusCollector shows what all members have to be asked for.
-type statusCollector struct {
-	status                             *metrics.Cached[Status]
-	ownID                              func() string
-	tolerance, unhealthy, differ, lost *prometheus.Desc
-	lag                                *prometheus.Desc
-}
-
-func newStatusCollector(r *Replica) *statusCollector {
-	desc := func(name, help string) *prometheus.Desc {
-		return prometheus.NewDesc(prometheus.BuildFQName(metrics.Namespace, "cluster", name), help, nil, nil)
-	}
-	return &statusCollector{
-		status: metrics.NewCached(statusInterval, func() Status { return r.Status(r.life.ctx) }), ownID: r.ReplicaID,
-		tolerance: desc("failure_tolerance", "How many more voters may fail before writes stop, as this replica sees it."),
-		unhealthy: desc("unhealthy_members", "Members that are not healthy, as this replica sees it."),
-		differ:    desc("states_differ", "1 if this replica, when it led last, found that the states of members differ."),
-		lost:      desc("quorum_lost", "1 if nobody leads and this replica reaches fewer voters than a leader needs."),
-		lag:       desc("applied_lag_entries", "How many entries this replica's state is behind the newest state of a member."),
-	}
-}
-
-// Describe implements prometheus.Collector.
-func (c *statusCollector) Describe(ch chan<- *prometheus.Desc) {
-	for _, desc := range []*prometheus.Desc{c.tolerance, c.unhealthy, c.differ, c.lost, c.lag} {
-		ch <- desc
-	}
-}
-
-// Collect implements prometheus.Collector.
-func (c *statusCollector) Collect(ch chan<- prometheus.Metric) {
-	status, ok := c.status.Get()
-	if !ok {
-		return
-	}
-	unhealthy, lag := 0, uint64(0)
-	for _, member := range status.Members {
-		if !member.Healthy {
-			unhealthy++
+// newStatusCollector shows what all members have to be asked for.
+func newStatusCollector(r *Replica) prometheus.Collector {
+	cached := metrics.NewCached(statusInterval, func() Status { return r.Status(r.life.ctx) })
+	gauges := &metrics.Gauges{}
+	tolerance := gauges.Add("cluster", "failure_tolerance", "How many more voters may fail before writes stop, as this replica sees it.")
+	unhealthy := gauges.Add("cluster", "unhealthy_members", "Members that are not healthy, as this replica sees it.")
+	differ := gauges.Add("cluster", "states_differ", "1 if this replica, when it led last, found that the states of members differ.")
+	lost := gauges.Add("cluster", "quorum_lost", "1 if nobody leads and this replica reaches fewer voters than a leader needs.")
+	lag := gauges.Add("cluster", "applied_lag_entries", "How many entries this replica's state is behind the newest state of a member.")
+	gauges.Find = func(show metrics.Show) {
+		status, ok := cached.Get()
+		if !ok {
+			return
 		}
-		if member.ReplicaID == c.ownID() {
-			lag = member.Lag
+		ill, behind := 0, uint64(0)
+		for _, member := range status.Members {
+			if !member.Healthy {
+				ill++
+			}
+			if member.ReplicaID == r.ReplicaID() {
+				behind = member.Lag
+			}
 		}
+		show(tolerance, float64(status.FailureTolerance))
+		show(unhealthy, float64(ill))
+		show(differ, float64(metrics.Flag(status.Alarm != "")))
+		show(lost, float64(metrics.Flag(status.QuorumLost)))
+		show(lag, float64(behind))
 	}
-	show := func(desc *prometheus.Desc, value float64) {
-		ch <- prometheus.MustNewConstMetric(desc, prometheus.GaugeValue, value)
-	}
-	show(c.tolerance, float64(status.FailureTolerance))
-	show(c.unhealthy, float64(unhealthy))
-	show(c.differ, float64(metrics.Flag(status.Alarm != "")))
-	show(c.lost, float64(metrics.Flag(status.QuorumLost)))
-	show(c.lag, float64(lag))
+	return gauges
 }

@@ -70,32 +70,17 @@ func (h *health) connected(id string) bool {
 
 // missed reports whether most voters hear a leader and cannot call it.
 func missed(members []MemberStatus, leader string) bool {
-	voters, missing := 0, 0
-	for _, member := range members {
-		if member.Voter {
-			voters++
-			if member.missesLeader && member.follows == leader {
-				missing++
-			}
-		}
-	}
+	voters, missing := countVoters(members, func(m MemberStatus) bool { return m.missesLeader && m.follows == leader })
 	return missing > voters/2
 }
 
 // handOverIfMissed has somebody else lead whom the others can call. The target is one
 // that this leader can call.
 func (p *pilot) handOverIfMissed(members []MemberStatus) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.handingOver || !missed(members, p.raft.ownID) {
+	if !missed(members, p.raft.ownID) {
 		return
 	}
-	p.handingOver = p.life.calls.run(func() {
-		defer func() {
-			p.mu.Lock()
-			defer p.mu.Unlock()
-			p.handingOver = false
-		}()
+	p.aside(&p.handingOver, func() {
 		p.logger.Warn("most voters hear this leader but cannot connect to it: transferring the leadership", "address", p.options.Peers.Advertise)
 		if _, err := p.transfer(p.ctx, ""); err != nil && p.ctx.Err() == nil {
 			p.logger.Warn("could not transfer the leadership", "error", err)

@@ -124,9 +124,7 @@ func TestMissedLeaderHandsOverOnceAtATime(t *testing.T) {
 	p.handOverIfMissed([]MemberStatus{missing})
 	replica.changes.unlock()
 	for busy := true; busy && ctx.Err() == nil; {
-		p.mu.Lock()
-		busy = p.handingOver
-		p.mu.Unlock()
+		busy = p.handingOver.Load()
 	}
 	p.handOverIfMissed([]MemberStatus{missing})
 	if err := replica.Shutdown(ctx); err != nil { // it waits for what it has begun

@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -143,42 +144,28 @@ func (o Options) withDefaults() (Options, error) {
 		if err := o.withPeers(); err != nil {
 			return o, err
 		}
+		o.Timings = cmp.Or(o.Timings, peerTimings)
 	}
-	if o.Timings == (Timings{}) {
-		o.Timings = loneTimings
-		if o.Peers != nil {
-			o.Timings = peerTimings
-		}
-	}
+	o.Timings = cmp.Or(o.Timings, loneTimings)
 	if t := o.Timings; t.LeaderLease < minTiming || t.Heartbeat < t.LeaderLease || t.Election < t.Heartbeat {
 		return o, fmt.Errorf("raft timings heartbeat %s, election %s, leader lease %s: must be %s <= lease <= heartbeat <= election",
 			t.Heartbeat, t.Election, t.LeaderLease, minTiming)
 	}
-	if o.SnapshotThreshold == 0 {
-		o.SnapshotThreshold = defaultSnapshotThreshold
-	}
-	if o.checkpointPeriod == 0 {
-		o.checkpointPeriod = checkpointPeriod
-	}
+	o.SnapshotThreshold = cmp.Or(o.SnapshotThreshold, defaultSnapshotThreshold)
+	o.checkpointPeriod = cmp.Or(o.checkpointPeriod, checkpointPeriod)
 	if o.Now == nil {
 		o.Now = time.Now
 	}
-	if err := o.boundLogBytes(); err != nil {
-		return o, err
+	if o.DataDir == "" {
+		o.trailingLogs = cmp.Or(o.trailingLogs, trailingLogsInMemory)
 	}
-	if o.trailingLogs == 0 {
-		o.trailingLogs = trailingLogs
-		if o.DataDir == "" {
-			o.trailingLogs = trailingLogsInMemory
-		}
-	}
-	return o, nil
+	o.trailingLogs = cmp.Or(o.trailingLogs, trailingLogs)
+	err := o.boundLogBytes()
+	return o, err
 }
 
 func (o *Options) boundLogBytes() error {
-	if o.logSizePeriod == 0 {
-		o.logSizePeriod = logSizePeriod
-	}
+	o.logSizePeriod = cmp.Or(o.logSizePeriod, logSizePeriod)
 	switch {
 	case o.maxLogBytes != 0:
 		o.MaxLogBytes = o.maxLogBytes

@@ -172,15 +172,6 @@ func (f followers) mayStop(ctx context.Context) bool {
 	if _, err := f.verification.join(ctx); err != nil {
 		return false
 	}
-	voters, able := 0, 0
-	for _, status := range f.survey.all(ctx) {
-		if !status.Voter {
-			continue
-		}
-		voters++
-		if status.BootID != "" && status.DiskProblem == "" {
-			able++
-		}
-	}
+	voters, able := countVoters(f.survey.all(ctx), func(m MemberStatus) bool { return m.BootID != "" && m.DiskProblem == "" })
 	return able > voters/2
 }

@@ -165,13 +165,11 @@ func (v *verification) loop() {
 	for {
 		v.mu.Lock()
 		mine := v.next
-		v.next = nil
+		v.next, v.running = nil, mine != nil
+		v.mu.Unlock()
 		if mine == nil {
-			v.running = false
-			v.mu.Unlock()
 			return
 		}
-		v.mu.Unlock()
 		mine.answer, mine.err = v.verify()
 		close(mine.done)
 	}

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"path/filepath"
 	"strings"
 	"time"
@@ -56,9 +57,7 @@ type Recovery struct {
 // removed before: it would be a second cluster beside the one that goes on. Run by
 // root, it leaves everything to the owner of the directory.
 func Recover(ctx context.Context, options RecoverOptions) (recovery Recovery, err error) {
-	if options.Logger == nil {
-		options.Logger = hclog.NewNullLogger()
-	}
+	options.Logger = cmp.Or(options.Logger, hclog.NewNullLogger())
 	stopped, err := datadir.Take(options.DataDir)
 	if err != nil {
 		return Recovery{}, err
@@ -265,7 +264,10 @@ func (m *recoveredMachine) Snapshot() (raft.FSMSnapshot, error) {
 		return nil, err
 	}
 	m.info = info
-	return &writtenSnapshot{content: rewritten.Bytes()}, nil
+	return stateSnapshot(func(sink io.Writer) error {
+		_, err := sink.Write(rewritten.Bytes())
+		return err
+	}), nil
 }
 
 // denyOthers removes the other members from the state, and notes the recovery in the
@@ -299,15 +301,3 @@ func (m *recoveredMachine) denyOthers() {
 		m.store.Apply(view.Index(), view.Term(), entry)
 	}
 }
-
-// writtenSnapshot is a snapshot in memory.
-type writtenSnapshot struct{ content []byte }
-
-func (s *writtenSnapshot) Persist(sink raft.SnapshotSink) error {
-	if _, err := sink.Write(s.content); err != nil {
-		return errors.Join(err, sink.Cancel())
-	}
-	return sink.Close()
-}
-
-func (s *writtenSnapshot) Release() {}

@@ -87,12 +87,10 @@ func (s service) Farewell(_ context.Context, request *slimcppb.RemovalNoticeRequ
 // has lost entries. The latter it sees itself.
 func (s service) Distrust(_ context.Context, request *slimcppb.CorruptionNoticeRequest) (*slimcppb.CorruptionNoticeResponse, error) {
 	reason := peer.Shorten(cmp.Or(request.GetReason(), "the leader gave no reason"))
-	if confirmed := request.GetConfirmedIndex(); confirmed != 0 {
-		if s.gate.LastIndex() < confirmed {
-			s.dir.Fence(reason)
-		}
-		return &slimcppb.CorruptionNoticeResponse{}, nil
+	if confirmed := request.GetConfirmedIndex(); confirmed == 0 {
+		s.dir.Distrust(reason)
+	} else if s.gate.LastIndex() < confirmed {
+		s.dir.Fence(reason)
 	}
-	s.dir.Distrust(reason)
 	return &slimcppb.CorruptionNoticeResponse{}, nil
 }

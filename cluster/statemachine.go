@@ -99,7 +99,7 @@ func (m *stateMachine) Snapshot() (raft.FSMSnapshot, error) {
 	if m.stopped != nil {
 		return nil, m.stopped
 	}
-	return &stateSnapshot{snapshot: m.store.Capture()}, nil
+	return stateSnapshot(m.store.Capture().Write), nil
 }
 
 // Restore replaces the state by a snapshot, which the store verifies first.
@@ -120,18 +120,16 @@ func (m *stateMachine) Restore(snapshot io.ReadCloser) error {
 }
 
 // stateSnapshot is a state on its way to a snapshot store.
-type stateSnapshot struct {
-	snapshot *fsm.Snapshot
-}
+type stateSnapshot func(io.Writer) error
 
-func (s *stateSnapshot) Persist(sink raft.SnapshotSink) error {
-	if err := s.snapshot.Write(sink); err != nil {
+func (write stateSnapshot) Persist(sink raft.SnapshotSink) error {
+	if err := write(sink); err != nil {
 		return errors.Join(err, sink.Cancel())
 	}
 	return sink.Close()
 }
 
-func (s *stateSnapshot) Release() {}
+func (stateSnapshot) Release() {}
 
 // movingReader is a snapshot that is read part by part.
 type movingReader struct {

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
@@ -106,22 +107,10 @@ func (r *Replica) Status(ctx context.Context) Status {
 // tolerance says how many more voters may fail, and whether too many have already: as
 // a replica sees it that knows this leader.
 func tolerance(members []MemberStatus, leaderID string) (more int, lost bool) {
-	voters, answering, good, works := 0, 0, 0, false
-	for _, member := range members {
-		works = works || member.Leader && member.Healthy
-		if !member.Voter {
-			continue
-		}
-		voters++
-		if member.BootID != "" {
-			answering++
-		}
-		if member.Healthy && member.Ready {
-			good++
-		}
-	}
+	voters, answering := countVoters(members, func(m MemberStatus) bool { return m.BootID != "" })
+	_, good := countVoters(members, func(m MemberStatus) bool { return m.Healthy && m.Ready })
 	needed := voters/2 + 1
-	if works {
+	if slices.ContainsFunc(members, func(m MemberStatus) bool { return m.Leader && m.Healthy }) {
 		more = max(0, good-needed)
 	}
 	return more, voters > 0 && leaderID == "" && answering < needed

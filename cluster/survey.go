@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"sync"
 	"time"
 
@@ -207,16 +208,8 @@ func (s *survey) keepsQuorum(ctx context.Context, leaving Member) error {
 	if !leaving.Voter {
 		return nil
 	}
-	voters, healthy := 0, 0
-	for _, status := range s.all(ctx) {
-		if !status.Voter || status.ReplicaID == leaving.ReplicaID {
-			continue
-		}
-		voters++
-		if status.Healthy {
-			healthy++
-		}
-	}
+	others := slices.DeleteFunc(s.all(ctx), func(m MemberStatus) bool { return m.ReplicaID == leaving.ReplicaID })
+	voters, healthy := countVoters(others, func(m MemberStatus) bool { return m.Healthy })
 	switch {
 	case voters == 0:
 		return fmt.Errorf("%w: %s is the last voter", ErrMembership, leaving.ReplicaID)
@@ -225,4 +218,17 @@ func (s *survey) keepsQuorum(ctx context.Context, leaving Member) error {
 			ErrMembership, leaving.ReplicaID, healthy, voters, voters/2+1)
 	}
 	return nil
+}
+
+// countVoters returns the number of voters among members, and of those that pass a test.
+func countVoters(members []MemberStatus, passes func(MemberStatus) bool) (voters, passing int) {
+	for _, member := range members {
+		if member.Voter {
+			voters++
+			if passes(member) {
+				passing++
+			}
+		}
+	}
+	return voters, passing
 }

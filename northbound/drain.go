@@ -50,8 +50,8 @@ func needSchema(view *fsm.View, schema uint32) error {
 	if view.ActiveSchema() >= schema {
 		return nil
 	}
-	return &refusal{cause: fsm.ErrInactiveSchema, text: fmt.Sprintf(
-		`this needs schema %d, and the cluster uses %d: upgrade every replica and run "slim-cp cluster finalize-upgrade"`, schema, view.ActiveSchema())}
+	return refusal(fsm.ErrInactiveSchema,
+		`this needs schema %d, and the cluster uses %d: upgrade every replica and run "slim-cp cluster finalize-upgrade"`, schema, view.ActiveSchema())
 }
 
 // ForgetNode drops the record of a node that is gone for good.

@@ -55,28 +55,19 @@ var (
 	errStalled      = errors.New("the transfer stands still")
 )
 
-// refusal is an error with a text of its own.
-type refusal struct {
-	text  string
-	cause error
+// refusal is an error whose text is all that the caller reads; the cause chooses the status code.
+func refusal(cause error, text string, args ...any) error {
+	return fmt.Errorf("%s%.0w", fmt.Sprintf(text, args...), cause)
 }
-
-func (e *refusal) Error() string { return e.text }
-func (e *refusal) Unwrap() error { return e.cause }
 
 // argumentError says what is wrong with an argument, and what is accepted.
 func argumentError(text string, args ...any) error {
-	return &refusal{text: fmt.Sprintf(text, args...), cause: errArgument}
-}
-
-// stateError says what has to change before a call can succeed.
-func stateError(text string, args ...any) error {
-	return &refusal{text: fmt.Sprintf(text, args...), cause: errState}
+	return refusal(errArgument, text, args...)
 }
 
 // withKind makes an error count as one of the table's too, and leaves its text as it is.
 func withKind(err, kind error) error {
-	return &refusal{text: err.Error(), cause: errors.Join(err, kind)}
+	return fmt.Errorf("%w%.0w", err, kind)
 }
 
 // codeOf is the one table from errors to gRPC codes; the first row that fits

@@ -102,7 +102,7 @@ func (s *Service) Allow(ctx context.Context, request *slimcppb.AllowRequest) (*s
 	m.judge = func(view *fsm.View) error {
 		if _, evicted := view.Eviction(group, node); !evicted {
 			text := strings.Join(append([]string{fmt.Sprintf("%s %s has no eviction of its own", m.subject...)}, stillOut(view, group)...), "; ")
-			return unlessRepeated(ctx, view, &refusal{text: text, cause: errNotFound})
+			return unlessRepeated(ctx, view, refusal(errNotFound, "%s", text))
 		}
 		response.Notes = []string{"restart the nodes that have no sidecar: they do not try again"}
 		if _, has := view.Secret(group); !has && needSecrets(view) == nil {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"iter"
+	"slices"
 	"strings"
 	"time"
 
@@ -38,6 +39,12 @@ func (e *explainer) say(text string, args ...any) {
 	e.lines = append(e.lines, fmt.Sprintf(text, args...))
 }
 
+// sayFailure says what is in the way, and gives the explanation its reason.
+func (e *explainer) sayFailure(reason slimcppb.Reason, text string, args ...any) {
+	e.fail(reason)
+	e.say(text, args...)
+}
+
 func (e *explainer) explanation(works bool) *slimcppb.Explanation {
 	explanation := &slimcppb.Explanation{Works: works, Lines: e.lines, Index: e.view.Index(), Way: e.way}
 	if !works {
@@ -61,17 +68,15 @@ func (e *explainer) at(t time.Time) string {
 func (e *explainer) sayGroup(group string) bool {
 	record, known := e.view.Group(group)
 	if !known {
-		e.fail(slimcppb.Reason_REASON_GROUP_DISCONNECTED)
-		e.say("group %s has no node%s", group, cmp.Or(evictionHint(e.view, group), newPairs(e.view).hint(group), e.misspelt(group)))
+		e.sayFailure(slimcppb.Reason_REASON_GROUP_DISCONNECTED, "group %s has no node%s", group, cmp.Or(evictionHint(e.view, group), newPairs(e.view).hint(group), e.misspelt(group)))
 		e.lines = append(e.lines, e.limitLines(fsm.LimitGroups)...)
 		return false
 	}
 	if record.Connected == 0 {
-		e.fail(slimcppb.Reason_REASON_GROUP_DISCONNECTED)
-		e.say("group %s has no connected node", group)
+		e.sayFailure(slimcppb.Reason_REASON_GROUP_DISCONNECTED, "group %s has no connected node", group)
 	}
 	e.sayTroubles(e.view.Members(group))
-	e.sayUndialable(group)
+	e.sayOfNodes(e.view.Members(group), "more nodes with an external endpoint that nobody can dial", undialable)
 	return record.Connected > 0
 }
 
@@ -96,36 +101,27 @@ func (e *explainer) misspelt(group string) string {
 
 // sayTroubles says of some nodes why they do no work now, once of each.
 func (e *explainer) sayTroubles(ids iter.Seq[string]) {
-	troubles := 0
-	for id := range ids {
-		node, ok := e.view.Node(id)
-		if !ok || e.reported[id] || e.nodeTrouble(node) == "" {
-			continue
+	e.sayOfNodes(ids, "more nodes that are not connected or do not answer", func(node *fsm.Node) string {
+		if e.reported[node.ID] {
+			return ""
 		}
-		e.reported[id] = true
-		if troubles++; troubles <= maxNamed {
-			e.say("%s", e.nodeTrouble(node))
-		}
-	}
-	if troubles > maxNamed {
-		e.say("more nodes that are not connected or do not answer: %d", troubles-maxNamed)
-	}
+		e.reported[node.ID] = true
+		return e.nodeTrouble(node)
+	})
 }
 
-// sayUndialable names the nodes of a group that offer what nobody can dial.
-func (e *explainer) sayUndialable(group string) {
-	named := 0
-	for id := range e.view.Members(group) {
-		node, ok := e.view.Node(id)
-		if !ok || undialable(node) == "" {
-			continue
-		}
-		if named++; named <= maxNamed {
-			e.say("%s", undialable(node))
+// sayOfNodes names the problems of the first few nodes that have one, and counts the others.
+func (e *explainer) sayOfNodes(ids iter.Seq[string], more string, problem func(*fsm.Node) string) {
+	var lines []string
+	for id := range ids {
+		if node, ok := e.view.Node(id); ok {
+			lines = append(lines, problem(node))
 		}
 	}
-	if named > maxNamed {
-		e.say("more nodes with an external endpoint that nobody can dial: %d", named-maxNamed)
+	lines = slices.DeleteFunc(lines, func(line string) bool { return line == "" })
+	e.lines = append(e.lines, atMost(lines, maxNamed)...)
+	if len(lines) > maxNamed {
+		e.say("%s: %d", more, len(lines)-maxNamed)
 	}
 }
 

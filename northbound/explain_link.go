@@ -33,10 +33,8 @@ func (s *Service) ExplainLink(ctx context.Context, request *slimcppb.ExplainLink
 	e := s.explainer(view)
 	explanation := e.explanation(e.explainPair(a, b))
 	// The verdict is about the link itself, for scripts that wait for one.
-	if way := view.Forest([]string{b}).Path(a, b); len(way) > 2 && !view.Allowed(a, b) {
-		if e.explainWay(way) {
-			explanation.Through = new(strings.Join(way[1:len(way)-1], ", "))
-		}
+	if way := view.Forest([]string{b}).Path(a, b); len(way) > 2 && !view.Allowed(a, b) && e.explainWay(way) {
+		explanation.Through = new(strings.Join(way[1:len(way)-1], ", "))
 	}
 	if history := s.history(ctx, view); history != nil {
 		explanation.Losses = history.Losses(a, b, e.now)
@@ -92,17 +90,21 @@ func (e *explainer) explainPair(a, b string) bool {
 	firstConnected, secondConnected := e.sayGroup(a), e.sayGroup(b)
 	link, linked := e.view.LinkBetween(a, b)
 	if linked {
-		return e.explainLink(link)
+		e.say("link %s: node %s dials %s, which node %s offers", link.ID, link.SourceNode, push.EndpointURL(link), link.EndpointNode)
+		e.lines = append(e.lines, e.linkState(link)...)
+		return e.judgeLink(link)
 	}
 	if e.view.Allowed(a, b) && firstConnected && secondConnected {
 		reason, text := newPairs(e.view).reason(a, b)
-		e.fail(reason)
-		e.say("%s", cmp.Or(text, "there is no link yet, and nothing that is known stands in its way"))
+		e.sayFailure(reason, "%s", cmp.Or(text, "there is no link yet, and nothing that is known stands in its way"))
 	} else {
 		e.fail(slimcppb.Reason_REASON_NOT_IN_TOPOLOGY) // unless a group has no connected node
 	}
 	if former := e.formerLink(a, b); former != nil {
-		e.sayFormer(former)
+		e.say("link %s from node %s was deleted: %s", former.ID, former.SourceNode, former.StatusMessage)
+		if !former.Gone {
+			e.say("node %s still holds the deleted link", former.SourceNode)
+		}
 	}
 	return false
 }
@@ -187,20 +189,6 @@ func (e *explainer) formerLink(a, b string) *fsm.Link {
 		}
 	}
 	return last
-}
-
-func (e *explainer) sayFormer(link *fsm.Link) {
-	e.say("link %s from node %s was deleted: %s", link.ID, link.SourceNode, link.StatusMessage)
-	if !link.Gone {
-		e.say("node %s still holds the deleted link", link.SourceNode)
-	}
-}
-
-// explainLink reports whether a live link works.
-func (e *explainer) explainLink(link *fsm.Link) bool {
-	e.say("link %s: node %s dials %s, which node %s offers", link.ID, link.SourceNode, push.EndpointURL(link), link.EndpointNode)
-	e.lines = append(e.lines, e.linkState(link)...)
-	return e.judgeLink(link)
 }
 
 // judgeLink reports whether a live link carries messages, and records why not.
@@ -300,9 +288,5 @@ func (e *explainer) notDialledReason(link *fsm.Link) string {
 // redialAfter is how long a link waits after that many failed dials in a row:
 // 1 s, doubled each time, at most 60 s (protocol C11).
 func redialAfter(failures uint32) time.Duration {
-	const longest = time.Minute
-	if failures > 6 {
-		return longest
-	}
-	return min(time.Second<<(max(failures, 1)-1), longest)
+	return min(time.Second<<(min(max(failures, 1), 7)-1), time.Minute)
 }

@@ -28,7 +28,6 @@ func (e *explainer) explainReplies(wanted, caller namePattern, from string) bool
 		}
 		return works
 	}
-	e.fail(slimcppb.Reason_REASON_NAME_NOT_ANNOUNCED)
-	e.say("no node of group %s announces the caller %v, so no reply can reach it", group, caller)
+	e.sayFailure(slimcppb.Reason_REASON_NAME_NOT_ANNOUNCED, "no node of group %s announces the caller %v, so no reply can reach it", group, caller)
 	return false
 }

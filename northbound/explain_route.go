@@ -33,10 +33,7 @@ func (s *Service) ExplainRoute(ctx context.Context, request *slimcppb.ExplainRou
 	if err == nil && request.GetGroup() == "" {
 		err = argumentError("group must not be empty")
 	}
-	if err == nil {
-		err = checkLength("group", request.GetGroup())
-	}
-	if err != nil {
+	if err := cmp.Or(err, checkLength("group", request.GetGroup())); err != nil {
 		return nil, s.statusOf(err)
 	}
 	view, err := s.view(ctx)
@@ -56,8 +53,7 @@ func (e *explainer) explainRoute(wanted namePattern, from string) bool {
 	group, callers := e.callers(from)
 	connected := e.sayGroup(group)
 	if node, ok := e.view.Node(from); ok && node.Group != "" && !node.Connected() {
-		e.fail(slimcppb.Reason_REASON_NODE_DISCONNECTED)
-		e.say("node %s is not connected, so its routes are not known", node.ID)
+		e.sayFailure(slimcppb.Reason_REASON_NODE_DISCONNECTED, "node %s is not connected, so its routes are not known", node.ID)
 		connected = false
 	}
 	works := e.explainNames(wanted, group)
@@ -135,8 +131,7 @@ func (e *explainer) explainNames(wanted namePattern, group string) bool {
 		e.say("more instances that are announced: %d; name one to have it explained", explained-maxInstances)
 	}
 	if found == 0 {
-		e.fail(slimcppb.Reason_REASON_NAME_NOT_ANNOUNCED)
-		e.say("nobody announces %v", wanted)
+		e.sayFailure(slimcppb.Reason_REASON_NAME_NOT_ANNOUNCED, "nobody announces %v", wanted)
 		if hint := nearest.Hint(wanted.String(), namesLike(e.view, wanted.String())); !e.sayLastAnnouncers(wanted) && hint != "" {
 			e.say("the name is not found%s", hint)
 		}
@@ -237,8 +232,7 @@ func (e *explainer) explainPath(path []string, record *fsm.NameRecord) bool {
 		works = e.explainStale(e.view.Members(group)) && works
 	}
 	if text := e.tooLong(path, []*fsm.NameRecord{record}); text != "" {
-		e.fail(slimcppb.Reason_REASON_PATH_TOO_LONG)
-		e.say("%s", text)
+		e.sayFailure(slimcppb.Reason_REASON_PATH_TOO_LONG, "%s", text)
 		return false
 	}
 	return works
@@ -267,7 +261,7 @@ func (e *explainer) hop(from, to string, record *fsm.NameRecord) (fsm.RouteStatu
 	case fsm.RoutePending:
 		e.fail(slimcppb.Reason_REASON_ROUTE_PENDING)
 	}
-	text := fmt.Sprintf("node %s over link %s is %s", node.ID, link.ID, routeStatusText(status))
+	text := fmt.Sprintf("node %s over link %s is %s", node.ID, link.ID, strings.TrimPrefix(routeStatus[status].String(), "ROUTE_STATUS_"))
 	if reason != "" {
 		text += ": " + reason
 	}
@@ -292,16 +286,6 @@ func (e *explainer) routeStatus(link *fsm.Link, node *fsm.Node, record *fsm.Name
 	return fsm.RoutePending, fmt.Sprintf("the node has confirmed index %d, the route is of index %d", node.Acked, revision)
 }
 
-func routeStatusText(status fsm.RouteStatus) string {
-	switch status {
-	case fsm.RouteApplied:
-		return "APPLIED"
-	case fsm.RouteFailed:
-		return "FAILED"
-	}
-	return "PENDING"
-}
-
 // paths are the ways of a name from one group.
 type paths struct {
 	from     string
@@ -310,28 +294,18 @@ type paths struct {
 
 // pathsFrom follows a name from a group. Its hops form a forest (protocol N3), so
 // that there is at most one way to each group.
-func (e *explainer) pathsFrom(group string, record *fsm.NameRecord, forwards forwarding) paths {
+func (e *explainer) pathsFrom(group string, record *fsm.NameRecord, forwards func(*fsm.Link, string, *fsm.NameRecord) bool) paths {
 	p := paths{from: group, previous: map[string]string{group: ""}}
 	for queue := []string{group}; len(queue) > 0; queue = queue[1:] {
 		for peer := range e.view.Groups() {
-			if _, reached := p.previous[peer.Name]; reached || !e.forwards(queue[0], peer.Name, record, forwards) {
-				continue
+			_, reached := p.previous[peer.Name]
+			if here := queue[0]; !reached && e.view.Allowed(here, peer.Name) && forwards(&fsm.Link{SourceGroup: here, DestGroup: peer.Name}, here, record) {
+				p.previous[peer.Name] = here
+				queue = append(queue, peer.Name)
 			}
-			p.previous[peer.Name] = queue[0]
-			queue = append(queue, peer.Name)
 		}
 	}
 	return p
-}
-
-// forwarding says whether the node at a group's end of a link should forward a
-// name over it.
-type forwarding func(link *fsm.Link, group string, record *fsm.NameRecord) bool
-
-// forwards reports whether a group should forward a name to a peer, if they had a
-// link.
-func (e *explainer) forwards(group, peer string, record *fsm.NameRecord, forwards forwarding) bool {
-	return e.view.Allowed(group, peer) && forwards(&fsm.Link{SourceGroup: group, DestGroup: peer}, group, record)
 }
 
 // to returns the groups on the way, both ends included, nil if there is none.

@@ -98,8 +98,7 @@ func (e *explainer) explainNoRoute(record *fsm.NameRecord, group, goal string) b
 	if !exports(rule.Export, goal) || !slices.Contains(e.view.ClassOf(record).Groups(), group) {
 		return true
 	}
-	e.fail(slimcppb.Reason_REASON_NAME_NOT_EXPORTED)
-	e.say("group %s still gets the messages of group %s, because the rule lets it announce the name", group, goal)
+	e.sayFailure(slimcppb.Reason_REASON_NAME_NOT_EXPORTED, "group %s still gets the messages of group %s, because the rule lets it announce the name", group, goal)
 	return false
 }
 
@@ -197,21 +196,18 @@ func (e *explainer) explainService(wanted namePattern, group string) bool {
 	}
 	way := w.follow("", group)
 	if w.circles {
-		e.fail(slimcppb.Reason_REASON_NO_PATH)
-		e.say(`first messages of sessions from group %s can go round in a circle between the instances: they share one tree after "slim-cp cluster finalize-upgrade"`, group)
+		e.sayFailure(slimcppb.Reason_REASON_NO_PATH, `first messages of sessions from group %s can go round in a circle between the instances: they share one tree after "slim-cp cluster finalize-upgrade"`, group)
 		return false
 	}
 	if servers := w.servers(group); len(servers) > 0 {
 		e.say("sessions from group %s are served by %s", group, groupsText(servers))
 	}
 	if text := e.deadEnd(w, wanted.name, group); text != "" {
-		e.fail(slimcppb.Reason_REASON_NO_PATH)
-		e.say("%s", text)
+		e.sayFailure(slimcppb.Reason_REASON_NO_PATH, "%s", text)
 		return false
 	}
 	if text := e.longSession(w, way); text != "" {
-		e.fail(slimcppb.Reason_REASON_PATH_TOO_LONG)
-		e.say("%s", text)
+		e.sayFailure(slimcppb.Reason_REASON_PATH_TOO_LONG, "%s", text)
 		return false
 	}
 	return len(w.classes) < 2 || e.sayRisk(slimcppb.Reason_REASON_NODE_DISCONNECTED, e.unheardInstance(w, group))

@@ -75,7 +75,7 @@ func (s *Service) ApplyFleetConfig(ctx context.Context, request *slimcppb.ApplyF
 			}
 			response.Changes = append(change.Lines(), caseHints(view, wanted)...)
 			if losses := change.Losses(); len(losses) > 0 && view.FleetRevision() > 0 && !request.GetForce() {
-				return &refusal{text: "it needs --force: " + strings.Join(losses, "; "), cause: errNeedsForce}
+				return refusal(errNeedsForce, "it needs --force: %s", strings.Join(losses, "; "))
 			}
 			return nil
 		},
@@ -196,7 +196,7 @@ func checkFleetConfig(config *slimcppb.FleetConfig) error {
 // checkSchema refuses keys that the cluster would not act on yet.
 func checkSchema(view *fsm.View, config *slimcppb.FleetConfig) error {
 	if schema, key := fsm.FleetSchema(config); view.ActiveSchema() < schema {
-		return &refusal{text: fmt.Sprintf("%s needs schema %d: run slim-cp cluster finalize-upgrade first", key, schema), cause: fsm.ErrInactiveSchema}
+		return refusal(fsm.ErrInactiveSchema, "%s needs schema %d: run slim-cp cluster finalize-upgrade first", key, schema)
 	}
 	return nil
 }

@@ -41,7 +41,7 @@ func (s *Service) Invite(ctx context.Context, request *slimcppb.InviteRequest) (
 				return err
 			}
 			if s.cannotInvite != "" {
-				return stateError("an invitation needs a southbound listener with TLS and without client_ca, auth or SPIRE: %s", s.cannotInvite)
+				return refusal(errState, "an invitation needs a southbound listener with TLS and without client_ca, auth or SPIRE: %s", s.cannotInvite)
 			}
 			response.FileTopology = view.ConfigManaged()
 			if response.Unlinked = !inTopology(view, group) && !view.MayLink(group); response.Unlinked {

@@ -1,6 +1,7 @@
 package northbound
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -12,6 +13,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/slim-cp/slim-cp/cluster"
+	"github.com/slim-cp/slim-cp/internal/sleep"
 )
 
 const (
@@ -93,13 +95,8 @@ func (s *Service) leaderConn(ctx context.Context, bulk bool) (*grpc.ClientConn, 
 		if err == nil {
 			return conn, nil
 		}
-		select {
-		case <-time.After(leaderPollInterval):
-		case <-patient.Done():
-			if ctx.Err() != nil {
-				return nil, ctx.Err()
-			}
-			return nil, quorumLost(patient, err)
+		if !sleep.For(patient, leaderPollInterval) {
+			return nil, cmp.Or(ctx.Err(), quorumLost(patient, err))
 		}
 	}
 }
@@ -150,8 +147,7 @@ func changeAtLeader[Response any](
 	local func(context.Context) (*Response, error),
 ) (*Response, error) {
 	response, err := atLeader(ctx, s, method, request, local)
-	var broken *unansweredByLeader
-	if errors.As(err, &broken) {
+	if broken, ok := errors.AsType[*unansweredByLeader](err); ok {
 		err = unknownAtLeader(broken)
 	}
 	if !fromReplica(ctx) {

@@ -18,11 +18,13 @@ func (s *Service) ListLinks(request *controlplanepb.LinkListRequest, stream grpc
 	if err != nil {
 		return err
 	}
-	filter := linkFilter{source: request.GetSrcNodeId(), dest: request.GetDestNodeId()}
+	asked := func(source, dest string) bool {
+		return passes(request.GetSrcNodeId(), source) && passes(request.GetDestNodeId(), dest)
+	}
 	pairs := newPairs(view)
 	for link := range view.Links() {
 		pairs.note(link)
-		if !filter.matches(link.SourceNode, link.DestNode) {
+		if !asked(link.SourceNode, link.DestNode) {
 			continue
 		}
 		if err := stream.Send(linkEntry(link, view)); err != nil {
@@ -30,7 +32,8 @@ func (s *Service) ListLinks(request *controlplanepb.LinkListRequest, stream grpc
 		}
 	}
 	for a, b := range view.WantedPairs() {
-		if !pairs.unlinked(a, b) || !filter.matchesPair(a, b) {
+		// Which group will dial is open, so either may be the source.
+		if !pairs.unlinked(a, b) || !asked(a, b) && !asked(b, a) {
 			continue
 		}
 		if err := stream.Send(pairs.entry(a, b)); err != nil {
@@ -39,17 +42,6 @@ func (s *Service) ListLinks(request *controlplanepb.LinkListRequest, stream grpc
 	}
 	return nil
 }
-
-// linkFilter selects by exact ids; an empty field selects all.
-type linkFilter struct{ source, dest string }
-
-func (f linkFilter) matches(source, dest string) bool {
-	return passes(f.source, source) && passes(f.dest, dest)
-}
-
-// matchesPair selects pairs of groups by their names. Which group will dial is
-// open, so either may be the source.
-func (f linkFilter) matchesPair(a, b string) bool { return f.matches(a, b) || f.matches(b, a) }
 
 func linkEntry(link *fsm.Link, view *fsm.View) *controlplanepb.LinkEntry {
 	endpoint := push.EndpointURL(link)
@@ -60,7 +52,7 @@ func linkEntry(link *fsm.Link, view *fsm.View) *controlplanepb.LinkEntry {
 		DestNodeId:     link.DestNode,
 		DestEndpoint:   endpoint,
 		ConnConfigData: push.ServerConfig(link, push.Enforced(view, link)),
-		Status:         linkStatus(link.Status),
+		Status:         linkStatus[link.Status],
 		StatusMsg:      link.StatusMessage,
 		Deleted:        !link.Live(),
 		LastUpdated:    unixSeconds(link.UpdatedAt),
@@ -68,14 +60,9 @@ func linkEntry(link *fsm.Link, view *fsm.View) *controlplanepb.LinkEntry {
 }
 
 // linkStatus has no value for deleted links: LinkEntry.deleted says it.
-func linkStatus(status fsm.LinkStatus) controlplanepb.LinkStatus {
-	switch status {
-	case fsm.LinkPending, fsm.LinkConnecting:
-		return controlplanepb.LinkStatus_LINK_STATUS_PENDING
-	case fsm.LinkApplied:
-		return controlplanepb.LinkStatus_LINK_STATUS_APPLIED
-	case fsm.LinkFailed:
-		return controlplanepb.LinkStatus_LINK_STATUS_FAILED
-	}
-	return controlplanepb.LinkStatus_LINK_STATUS_UNSPECIFIED
+var linkStatus = map[fsm.LinkStatus]controlplanepb.LinkStatus{
+	fsm.LinkPending:    controlplanepb.LinkStatus_LINK_STATUS_PENDING,
+	fsm.LinkConnecting: controlplanepb.LinkStatus_LINK_STATUS_PENDING,
+	fsm.LinkApplied:    controlplanepb.LinkStatus_LINK_STATUS_APPLIED,
+	fsm.LinkFailed:     controlplanepb.LinkStatus_LINK_STATUS_FAILED,
 }

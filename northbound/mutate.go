@@ -18,6 +18,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/cluster"
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/sleep"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -168,9 +169,7 @@ func (s *Service) noteChange(from *slimcppb.Caller) {
 		if err == nil {
 			return
 		}
-		select {
-		case <-time.After(notePause): // a restore ends a leadership
-		case <-ctx.Done():
+		if !sleep.For(ctx, notePause) { // a restore ends a leadership
 			s.logger.Info("change is not in the history", "action", from.GetAction(), "error", err)
 			return
 		}
@@ -216,7 +215,7 @@ func subjectText(pairs []any) string {
 func (m mutation) reword(err error) error {
 	for known, text := range m.texts {
 		if errors.Is(err, known) {
-			return &refusal{text: text, cause: err}
+			return refusal(err, "%s", text)
 		}
 	}
 	return err

@@ -21,12 +21,10 @@ type nodeRoutes struct {
 }
 
 func (c *routeCounts) node(id string) *nodeRoutes {
-	count, ok := c.nodes[id]
-	if !ok {
-		count = &nodeRoutes{}
-		c.nodes[id] = count
+	if c.nodes[id] == nil {
+		c.nodes[id] = &nodeRoutes{}
 	}
-	return count
+	return c.nodes[id]
 }
 
 // countRoutes counts a million routes of ten thousand names without looking at

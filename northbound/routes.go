@@ -32,7 +32,7 @@ func routeEntry(route fsm.Route) *controlplanepb.RouteEntry {
 		SourceNodeId: route.NodeID,
 		DestNodeId:   route.Announcer.NodeID,
 		Name:         route.Name.Wire(),
-		Status:       routeStatus(route.Status),
+		Status:       routeStatus[route.Status],
 		StatusMsg:    route.Message,
 		LastUpdated:  unixSeconds(route.UpdatedAt),
 		LinkId:       route.LinkID,
@@ -52,16 +52,9 @@ func routeID(route fsm.Route) string {
 	return uuid.NewSHA1(uuid.NameSpaceOID, []byte(strings.Join(parts, "\x00"))).String()
 }
 
-func routeStatus(status fsm.RouteStatus) controlplanepb.RouteStatus {
-	switch status {
-	case fsm.RoutePending:
-		return controlplanepb.RouteStatus_ROUTE_STATUS_PENDING
-	case fsm.RouteApplied:
-		return controlplanepb.RouteStatus_ROUTE_STATUS_APPLIED
-	case fsm.RouteFailed:
-		return controlplanepb.RouteStatus_ROUTE_STATUS_FAILED
-	case fsm.RouteDeleted:
-		return controlplanepb.RouteStatus_ROUTE_STATUS_DELETED
-	}
-	return controlplanepb.RouteStatus_ROUTE_STATUS_UNSPECIFIED
+var routeStatus = map[fsm.RouteStatus]controlplanepb.RouteStatus{
+	fsm.RoutePending: controlplanepb.RouteStatus_ROUTE_STATUS_PENDING,
+	fsm.RouteApplied: controlplanepb.RouteStatus_ROUTE_STATUS_APPLIED,
+	fsm.RouteFailed:  controlplanepb.RouteStatus_ROUTE_STATUS_FAILED,
+	fsm.RouteDeleted: controlplanepb.RouteStatus_ROUTE_STATUS_DELETED,
 }

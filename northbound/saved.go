@@ -61,7 +61,7 @@ func (s *Service) SaveSnapshot(request *slimcppb.SaveSnapshotRequest, stream grp
 	}
 	info, err := save()
 	if err == nil {
-		err = writer.send(&slimcppb.SaveSnapshotResponse{Part: &slimcppb.SaveSnapshotResponse_Info{Info: snapshotInfo(info)}})
+		err = sendInTime(ctx, stream, &slimcppb.SaveSnapshotResponse{Part: &slimcppb.SaveSnapshotResponse_Info{Info: snapshotInfo(info)}})
 	}
 	err = s.membershipStatus(err)
 	s.logOf(ctx, "save snapshot", nil, err) // with it the secrets of groups have left
@@ -82,21 +82,15 @@ type snapshotWriter struct {
 	stream grpc.ServerStreamingServer[slimcppb.SaveSnapshotResponse]
 }
 
-func (w snapshotWriter) send(part *slimcppb.SaveSnapshotResponse) error {
-	return sendInTime(w.ctx, w.stream, part)
-}
-
 // sendInTime returns when the stream has taken a part. Nothing but the end of the call ends
 // a Send, so one that takes too long is left to it.
 func sendInTime[T any](ctx context.Context, stream grpc.ServerStreamingServer[T], part *T) error {
 	sent := make(chan error, 1)
 	go func() { sent <- stream.Send(part) }()
-	timer := time.NewTimer(stallTimeout)
-	defer timer.Stop()
 	select {
 	case err := <-sent:
 		return err
-	case <-timer.C:
+	case <-time.After(stallTimeout):
 		return fmt.Errorf("%w: the caller took nothing for %v", errStalled, stallTimeout)
 	case <-ctx.Done():
 		return context.Cause(ctx)
@@ -105,9 +99,8 @@ func sendInTime[T any](ctx context.Context, stream grpc.ServerStreamingServer[T]
 
 func (w snapshotWriter) Write(p []byte) (int, error) {
 	sent := 0
-	for sent < len(p) {
-		part := p[sent:min(len(p), sent+snapshotPart)]
-		if err := w.send(&slimcppb.SaveSnapshotResponse{Part: &slimcppb.SaveSnapshotResponse_Data{Data: part}}); err != nil {
+	for part := range slices.Chunk(p, snapshotPart) {
+		if err := sendInTime(w.ctx, w.stream, &slimcppb.SaveSnapshotResponse{Part: &slimcppb.SaveSnapshotResponse_Data{Data: part}}); err != nil {
 			return sent, err
 		}
 		sent += len(part)
@@ -184,12 +177,10 @@ func receivePart(stream restoring) (*slimcppb.RestoreSnapshotRequest, error) {
 		part, err := stream.Recv()
 		arrived <- received{part, err}
 	}()
-	timer := time.NewTimer(stallTimeout)
-	defer timer.Stop()
 	select {
 	case next := <-arrived:
 		return next.part, next.err
-	case <-timer.C:
+	case <-time.After(stallTimeout):
 		return nil, fmt.Errorf("%w: no part of it came for %v, nothing was restored", errStalled, stallTimeout)
 	}
 }

@@ -130,7 +130,6 @@ func NewService(options Options) *Service {
 		logger:        cmp.Or(options.Logger, hclog.NewNullLogger()),
 		now:           options.Now,
 		denialLog:     cmp.Or(options.Denials, hclog.NewNullLogger()),
-		audit:         options.Changes,
 		keyring:       options.Keyring,
 		limits:        options.Limits,
 		limited:       metrics.NewCounterVec("northbound", "limited_total", "Calls refused because too many were in flight.", "limit", limitCalls, limitHostCalls),
@@ -149,9 +148,7 @@ func NewService(options Options) *Service {
 	if s.notes == nil {
 		s.notes = func() []string { return nil }
 	}
-	if s.audit == nil {
-		s.audit = s.logger.Named("audit")
-	}
+	s.audit = cmp.Or(options.Changes, s.logger.Named("audit"))
 	if s.now == nil {
 		s.now = time.Now
 	}

@@ -92,12 +92,10 @@ func (e *explainer) explainSiblings(wanted namePattern, group string, callers []
 	for _, id := range faulty[:min(len(faulty), maxNamed)] {
 		node, _ := e.view.Node(id)
 		if isCutOff(node) {
-			e.fail(slimcppb.Reason_REASON_NODE_DISCONNECTED)
-			e.say("node %s is cut off, so nothing shows whether messages pass between it and its siblings: if it is dead, run \"slim-cp node forget %[1]s\"", id)
+			e.sayFailure(slimcppb.Reason_REASON_NODE_DISCONNECTED, "node %s is cut off, so nothing shows whether messages pass between it and its siblings: if it is dead, run \"slim-cp node forget %[1]s\"", id)
 			continue
 		}
-		e.fail(slimcppb.Reason_REASON_SIBLING_ROUTES)
-		e.say("%s", e.siblingTrouble(node))
+		e.sayFailure(slimcppb.Reason_REASON_SIBLING_ROUTES, "%s", e.siblingTrouble(node))
 	}
 	return len(faulty) == 0
 }

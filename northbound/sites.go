@@ -30,7 +30,7 @@ func (s *Service) changeSite(ctx context.Context, m mutation) error {
 			method, _ := grpc.Method(ctx)
 			admitted := func(ctx context.Context) (caller.Caller, error) { c, _ := caller.FromContext(ctx); return c, nil }
 			if _, err := (guarded{service: s, callerOf: admitted}).require(ctx, method, caller.Admin); err != nil {
-				return &refusal{text: "a file manages the topology, so " + status.Convert(err).Message(), cause: errRole}
+				return refusal(errRole, "a file manages the topology, so %s", status.Convert(err).Message())
 			}
 		}
 		return cmp.Or(needSchema(view, fsm.WitnessSchema), judge(view))
@@ -42,7 +42,7 @@ func (s *Service) changeSite(ctx context.Context, m mutation) error {
 // needSecrets refuses what only registration by shared secrets has.
 func needSecrets(view *fsm.View) error {
 	if kind := view.Fleet().GetRegistrationAuth(); kind != fsm.SharedSecret {
-		return stateError("this needs topology.registration_auth of type %s, and it is %s", fsm.SharedSecret, cmp.Or(kind, fsm.NoAuth))
+		return refusal(errState, "this needs topology.registration_auth of type %s, and it is %s", fsm.SharedSecret, cmp.Or(kind, fsm.NoAuth))
 	}
 	return nil
 }

@@ -2,6 +2,7 @@ package northbound
 
 import (
 	"context"
+	"slices"
 	"strings"
 
 	"google.golang.org/grpc"
@@ -19,14 +20,9 @@ var domainWords = []string{"slimctl", "tonic/"}
 
 // saysDomain reports whether the tool that asks calls groups domains.
 func saysDomain(ctx context.Context) bool {
-	for _, agent := range metadata.ValueFromIncomingContext(ctx, "user-agent") {
-		for _, prefix := range domainWords {
-			if strings.HasPrefix(agent, prefix) {
-				return true
-			}
-		}
-	}
-	return false
+	return slices.ContainsFunc(metadata.ValueFromIncomingContext(ctx, "user-agent"), func(agent string) bool {
+		return slices.ContainsFunc(domainWords, func(prefix string) bool { return strings.HasPrefix(agent, prefix) })
+	})
 }
 
 // naming are the words of our texts that a name follows; true: a list of names.

@@ -87,10 +87,7 @@ func (s *Server) followCertificates(ctx context.Context) {
 
 // update reads the files, and opens or closes listeners. One goroutine at a time calls it.
 func (c *certificates) update(now time.Time) {
-	c.mu.Lock()
-	list := c.list
-	c.mu.Unlock()
-	for _, each := range list {
+	for _, each := range c.all() {
 		unused, err := each.security.Refresh(now)
 		stranded := each.clients.stranded(each.security, now)
 		c.mu.Lock()
@@ -147,20 +144,22 @@ func (c *certificates) notes() []string {
 	return notes
 }
 
-var expiryDesc = prometheus.NewDesc(prometheus.BuildFQName(metrics.Namespace, "tls", "certificate_expiry_timestamp_seconds"),
-	"When the certificate of a listener, or the last authority of its clients, expires; 0 without a valid one.", []string{"listener"}, nil)
-
-// Describe implements prometheus.Collector.
-func (c *certificates) Describe(ch chan<- *prometheus.Desc) { ch <- expiryDesc }
-
-// Collect implements prometheus.Collector.
-func (c *certificates) Collect(ch chan<- prometheus.Metric) {
-	c.mu.Lock()
-	list := c.list
-	c.mu.Unlock()
-	for _, each := range list {
-		ch <- prometheus.MustNewConstMetric(expiryDesc, prometheus.GaugeValue, float64(max(0, each.security.Expires().Unix())), each.listener)
+func (c *certificates) collector() prometheus.Collector {
+	gauges := &metrics.Gauges{}
+	expiry := gauges.Add("tls", "certificate_expiry_timestamp_seconds",
+		"When the certificate of a listener, or the last authority of its clients, expires; 0 without a valid one.", "listener")
+	gauges.Find = func(show metrics.Show) {
+		for _, each := range c.all() {
+			show(expiry, float64(max(0, each.security.Expires().Unix())), each.listener)
+		}
 	}
+	return gauges
+}
+
+func (c *certificates) all() []*certificate {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.list
 }
 
 // loggedHandshakes says why a client's TLS handshake failed, which gRPC keeps to itself, and

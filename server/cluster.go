@@ -80,15 +80,8 @@ func (s *Server) listenPeers(peers *cluster.Peers, section *config.Cluster) erro
 
 // peerIdentity says what the certificates of the cluster port have to hold.
 func peerIdentity(settings config.PeerIdentity) cluster.PeerIdentity {
-	identity := cluster.PeerIdentity{Names: settings.Names}
-	switch settings.Mode {
-	case config.IdentityRequire:
-		identity.Mode = cluster.IdentityRequire
-	case config.IdentityWarn:
-		identity.Mode = cluster.IdentityWarn
-	case config.IdentityOff:
-	}
-	return identity
+	modes := map[config.IdentityMode]cluster.IdentityMode{config.IdentityRequire: cluster.IdentityRequire, config.IdentityWarn: cluster.IdentityWarn}
+	return cluster.PeerIdentity{Mode: modes[settings.Mode], Names: settings.Names}
 }
 
 // openReplica opens the replica; a cluster port that was opened for one that does

@@ -180,13 +180,8 @@ func (s *grpcServers) uncertified() bool {
 // notes are what an operator should know of this replica beside the status of the
 // cluster.
 func (s *Server) notes() []string {
-	var notes []string
-	for _, note := range []string{s.publisher.Note(), s.replica.Alarm(), s.replica.ClockNote(), s.keyring.Note(s.store.View())} {
-		if note != "" {
-			notes = append(notes, note)
-		}
-	}
-	return append(notes, s.certificates.notes()...)
+	notes := []string{s.publisher.Note(), s.replica.Alarm(), s.replica.ClockNote(), s.keyring.Note(s.store.View())}
+	return append(slices.DeleteFunc(notes, func(note string) bool { return note == "" }), s.certificates.notes()...)
 }
 
 func (s *Server) listenerOptions(settings config.Listener, security *auth.Security, clients *clients) []grpc.ServerOption {
@@ -261,10 +256,9 @@ const (
 // stop ends the servers; operators' calls under way may finish if they do soon. It
 // blocks at most for both timeouts.
 func (s *grpcServers) stop() {
-	if s.each((*grpc.Server).GracefulStop, callsTimeout) {
-		return
+	if !s.each((*grpc.Server).GracefulStop, callsTimeout) {
+		s.cut()
 	}
-	s.cut()
 }
 
 // cut ends the servers with all calls under way. It blocks at most for cutTimeout.

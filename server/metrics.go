@@ -5,7 +5,6 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/slim-cp/slim-cp/admin"
 	"github.com/slim-cp/slim-cp/logging"
 	"github.com/slim-cp/slim-cp/metrics"
 	"github.com/slim-cp/slim-cp/northbound"
@@ -16,7 +15,7 @@ import (
 func (s *Server) beginMetrics() error {
 	s.metrics = metrics.NewRegistry(s.options.Version)
 	s.metrics.MustRegister(s.logMetrics()...)
-	s.metrics.MustRegister(&checkCollector{checks: s.readiness})
+	s.metrics.MustRegister(s.checkMetrics())
 	s.metrics.MustRegister(s.operatorConns.Collectors("northbound")...)
 	s.metrics.MustRegister(s.nodeConns.Collectors("southbound")...)
 	s.metrics.MustRegister(s.callsMemory.Collectors("calls")...)
@@ -61,24 +60,18 @@ func (s *Server) addMetrics(service *northbound.Service) {
 	s.metrics.MustRegister(s.router.Collectors()...)
 	s.metrics.MustRegister(s.reconciler.Collectors()...)
 	s.metrics.MustRegister(service.Collectors()...)
-	s.metrics.MustRegister(s.certificates)
+	s.metrics.MustRegister(s.certificates.collector())
 	s.metrics.MustRegister(s.snapshots.Collectors()...)
 }
 
-// checkCollector shows the checks of /readyz.
-type checkCollector struct {
-	checks func() []admin.Check
-}
-
-var checkDesc = prometheus.NewDesc(prometheus.BuildFQName(metrics.Namespace, "health", "check_ok"),
-	"1 for each check of /readyz that is passed.", []string{"check"}, nil)
-
-// Describe implements prometheus.Collector.
-func (c *checkCollector) Describe(ch chan<- *prometheus.Desc) { ch <- checkDesc }
-
-// Collect implements prometheus.Collector.
-func (c *checkCollector) Collect(ch chan<- prometheus.Metric) {
-	for _, check := range c.checks() {
-		ch <- prometheus.MustNewConstMetric(checkDesc, prometheus.GaugeValue, float64(metrics.Flag(check.Problem == "")), check.Name)
+// checkMetrics shows the checks of /readyz.
+func (s *Server) checkMetrics() prometheus.Collector {
+	gauges := &metrics.Gauges{}
+	passed := gauges.Add("health", "check_ok", "1 for each check of /readyz that is passed.", "check")
+	gauges.Find = func(show metrics.Show) {
+		for _, check := range s.readiness() {
+			show(passed, float64(metrics.Flag(check.Problem == "")), check.Name)
+		}
 	}
+	return gauges
 }

@@ -25,8 +25,6 @@ type burst struct {
 	quiet *time.Timer // runs between the messages of a burst
 }
 
-func newBurst(over func()) *burst { return &burst{over: over} }
-
 // begin counts a message that was read. The time for which the reader was held
 // up is no pause of the node's.
 func (b *burst) begin() {

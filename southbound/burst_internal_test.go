@@ -11,7 +11,7 @@ import (
 func TestBurstThatIsHeldUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var told atomic.Int32
-		b := newBurst(func() { told.Add(1) })
+		b := &burst{over: func() { told.Add(1) }}
 		for range burstMessages + 1 {
 			b.begin()
 			pass(10 * burstQuiet)

@@ -1,6 +1,7 @@
 package southbound
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/google/uuid"
@@ -115,10 +116,7 @@ func (s *Service) call(call Call, message *controllerpb.ControlMessage, done fun
 		return ErrNoSession
 	}
 	st.called.Store(true)
-	timeout := call.Timeout
-	if timeout == 0 {
-		timeout = DefaultCallTimeout
-	}
+	timeout := cmp.Or(call.Timeout, DefaultCallTimeout)
 	return st.request(message, request{timeout: timeout, done: done, late: call.Late, silent: call.Silent, brief: reader})
 }
 

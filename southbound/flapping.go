@@ -3,6 +3,7 @@ package southbound
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/slim-cp/slim-cp/southbound/retry"
@@ -28,7 +29,7 @@ type flapping struct {
 	mu     sync.Mutex
 	debt   float64   // bytes
 	at     time.Time // debt was true then
-	logged bool
+	logged atomic.Bool
 }
 
 // charge counts what is about to be proposed.
@@ -53,15 +54,6 @@ func (f *flapping) owed() float64 {
 	defer f.mu.Unlock()
 	f.settle()
 	return f.debt
-}
-
-// tell reports, once, that the node is to be named in the log.
-func (f *flapping) tell() bool {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	first := !f.logged
-	f.logged = true
-	return first
 }
 
 // settle lets time pay. f.mu is held.
@@ -140,7 +132,7 @@ func (p *proposals) slow(ctx context.Context) bool {
 		return true
 	}
 	p.service.stats.slowed.Add(1)
-	if p.flapping.tell() {
+	if !p.flapping.logged.Swap(true) {
 		p.log.Warn("node flaps names: slowing it down; further flaps are only counted")
 	}
 	return retry.Pause(ctx, delay)

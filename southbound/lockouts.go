@@ -82,8 +82,9 @@ func (l *lockouts) run(ctx context.Context, propose func(context.Context, *slimc
 
 // countRefusal counts and reports that the node was refused.
 func (st *stream) countRefusal(reason error) {
-	st.service.stats.countRefusal(reason)
-	st.lockedOut(false, refusalReasons[refusalReason(reason)].name, reason.Error())
+	row := refusalReason(reason)
+	st.service.stats.refusals[row].Add(1)
+	st.lockedOut(false, refusalReasons[row].name, reason.Error())
 }
 
 // waitsFor counts, logs and reports that the node waits for a limit.

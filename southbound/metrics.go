@@ -2,6 +2,7 @@ package southbound
 
 import (
 	"errors"
+	"slices"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -31,33 +32,24 @@ var refusalReasons = [...]struct {
 // refusalReason returns the place of a reason in refusalReasons.
 func refusalReason(reason error) int {
 	for i, row := range refusalReasons {
-		for _, err := range row.errs {
-			if errors.Is(reason, err) {
-				return i
-			}
+		if slices.ContainsFunc(row.errs, func(err error) bool { return errors.Is(reason, err) }) {
+			return i
 		}
 	}
 	return len(refusalReasons) - 1
 }
 
 // malformedKinds are what countMalformed is called with.
-var malformedKinds = []string{"claim", "message", "name", "registration"}
+var malformedKinds = [...]string{"claim", "message", "name", "registration"}
 
 // Collectors returns the metrics of the streams of this replica.
 func (s *Service) Collectors() []prometheus.Collector {
 	const subsystem = "southbound"
 	c := &s.stats
-	lockedLen := func(size func() int) func() int {
-		return func() int {
-			s.mu.Lock()
-			defer s.mu.Unlock()
-			return size()
-		}
-	}
 	list := []prometheus.Collector{
 		s.limits.exceeded,
-		metrics.Gauge(subsystem, "streams", "Streams of nodes that are open on this replica, registered or not.", nil, lockedLen(func() int { return len(s.streams) })),
-		metrics.Gauge(subsystem, "sessions", "Sessions of nodes on this replica that can be called.", nil, lockedLen(func() int { return len(s.sessions) })),
+		metrics.Gauge(subsystem, "streams", "Streams of nodes that are open on this replica, registered or not.", nil, func() int { return s.Stats().Streams }),
+		metrics.Gauge(subsystem, "sessions", "Sessions of nodes on this replica that can be called.", nil, s.SessionCount),
 		metrics.Gauge(subsystem, "quarantined_streams", "Streams that wait for a leader to decide about their registration.", nil, s.quarantine.size),
 		metrics.Gauge(subsystem, "unregistered_streams", "Streams without an answer to their registration.", nil, s.unregistered.size),
 		metrics.Gauge(subsystem, "ended_sessions_waiting", "Ends of sessions that are not in the log yet.", nil, s.lostSessions.Len),
@@ -80,9 +72,9 @@ func (s *Service) Collectors() []prometheus.Collector {
 		list = append(list, metrics.Counter(subsystem, "refusals_total", "Registrations that were refused for good.",
 			metrics.Labels{"reason": reason.name}, c.refusals[i].Load))
 	}
-	for _, kind := range malformedKinds {
+	for i, kind := range malformedKinds {
 		list = append(list, metrics.Counter(subsystem, "malformed_total", "Malformed entries and messages that were skipped.",
-			metrics.Labels{"kind": kind}, func() uint64 { return c.malformedOf(kind) }))
+			metrics.Labels{"kind": kind}, c.malformed[i].Load))
 	}
 	return list
 }

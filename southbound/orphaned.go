@@ -41,23 +41,14 @@ type OrphanOptions struct {
 	Timeout, Spread time.Duration
 }
 
-// orphans ends the streams that no leader reaches.
-type orphans struct {
-	OrphanOptions
-	service *Service
-}
-
 // EndOrphaned ends the streams of this replica when it has had no leader for a
 // while although others have one: their leader cannot reach these nodes. A replica
 // that reaches nobody ends only those of sidecars that hold (protocol D4). It returns when
 // the context ends.
-func (s *Service) EndOrphaned(ctx context.Context, options OrphanOptions) {
-	options.Timeout = cmp.Or(options.Timeout, orphanTimeout)
-	options.Spread = cmp.Or(options.Spread, orphanSpread)
-	o := &orphans{OrphanOptions: options, service: s}
-	if o.Logger == nil {
-		o.Logger = s.logger
-	}
+func (s *Service) EndOrphaned(ctx context.Context, o OrphanOptions) {
+	o.Timeout = cmp.Or(o.Timeout, orphanTimeout)
+	o.Spread = cmp.Or(o.Spread, orphanSpread)
+	o.Logger = cmp.Or(o.Logger, s.logger)
 	for retry.Pause(ctx, min(time.Second, o.Timeout/4)) {
 		reason := o.Leadership.Corruption()
 		if known, _ := o.Leadership.LeaderKnown(); known && reason == "" {
@@ -80,7 +71,7 @@ func (s *Service) EndOrphaned(ctx context.Context, options OrphanOptions) {
 }
 
 // orphaned returns the streams that end because this replica has been without a leader for too long.
-func (o *orphans) orphaned(ctx context.Context, streams []*stream) (ending []*stream, why string) {
+func (o OrphanOptions) orphaned(ctx context.Context, streams []*stream) (ending []*stream, why string) {
 	known, since := o.Leadership.LeaderKnown()
 	if known || time.Since(since) < o.Timeout {
 		return nil, ""
@@ -94,9 +85,8 @@ func (o *orphans) orphaned(ctx context.Context, streams []*stream) (ending []*st
 }
 
 // shed ends the streams one after the other, until a leader is known again.
-func (o *orphans) shed(ctx context.Context, streams []*stream) {
+func (o OrphanOptions) shed(ctx context.Context, streams []*stream) {
 	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
 	var watching sync.WaitGroup
 	defer watching.Wait()
 	defer cancel()

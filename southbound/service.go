@@ -1,7 +1,9 @@
 package southbound
 
 import (
+	"cmp"
 	"context"
+	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -89,6 +91,8 @@ type Hooks struct {
 	Attached func(replicaID string)
 }
 
+type sessionHook = func(nodeID string, session fsm.SessionName)
+
 // Service serves the nodes' control channel. Create it with New.
 type Service struct {
 	controllerpb.UnimplementedControllerServiceServer
@@ -145,26 +149,14 @@ type Service struct {
 // New returns a service that follows the store. Close it when its streams have
 // ended.
 func New(options Options) *Service {
-	if options.Logger == nil {
-		options.Logger = hclog.NewNullLogger()
-	}
-	if options.Authenticator == nil {
-		options.Authenticator = fleetAuthenticator{svids: options.SVIDs, keyring: options.Keyring}
-	}
-	if options.MaxReceiveBytes == 0 {
-		options.MaxReceiveBytes = DefaultMaxReceiveBytes
-	}
-	if options.MaxPending == 0 {
-		options.MaxPending = DefaultMaxPending
-	}
 	s := &Service{
 		proposer:        options.Proposer,
 		tracer:          options.Tracer,
 		store:           options.Store,
-		authenticator:   options.Authenticator,
-		logger:          options.Logger,
-		maxReceiveBytes: options.MaxReceiveBytes,
-		maxPending:      options.MaxPending,
+		authenticator:   cmp.Or[Authenticator](options.Authenticator, fleetAuthenticator{svids: options.SVIDs, keyring: options.Keyring}),
+		logger:          cmp.Or(options.Logger, hclog.NewNullLogger()),
+		maxReceiveBytes: cmp.Or(options.MaxReceiveBytes, DefaultMaxReceiveBytes),
+		maxPending:      cmp.Or(options.MaxPending, DefaultMaxPending),
 		limits:          newLimiter(options.Limits),
 		created:         time.Now(),
 		lockouts:        lockouts{store: options.Store, ready: make(chan struct{}, 1)},
@@ -208,11 +200,7 @@ func (s *Service) Observe(hooks *Hooks) (stop func()) {
 func (s *Service) Sessions() []fsm.SessionName {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	names := make([]fsm.SessionName, 0, len(s.sessions))
-	for name := range s.sessions {
-		names = append(names, name)
-	}
-	return names
+	return slices.AppendSeq([]fsm.SessionName{}, maps.Keys(s.sessions))
 }
 
 // SessionCount returns how many sessions can be called.
@@ -307,35 +295,25 @@ func (s *Service) heldBack() {
 }
 
 // tell tells whoever observes the sessions.
-func (s *Service) tell(say func(*Hooks)) {
+func (s *Service) tell(hook func(*Hooks) sessionHook, nodeID string, session fsm.SessionName) {
 	s.observersMu.Lock()
 	observers := s.observers
 	s.observersMu.Unlock()
 	for _, hooks := range observers {
-		say(hooks)
+		if say := hook(hooks); say != nil {
+			say(nodeID, session)
+		}
 	}
 }
 
 func (s *Service) sessionReady(nodeID string, session fsm.SessionName) {
-	s.tell(func(hooks *Hooks) {
-		if hooks.Ready != nil {
-			hooks.Ready(nodeID, session)
-		}
-	})
+	s.tell(func(hooks *Hooks) sessionHook { return hooks.Ready }, nodeID, session)
 }
 
 func (s *Service) sessionBurst(nodeID string, session fsm.SessionName) {
-	s.tell(func(hooks *Hooks) {
-		if hooks.Burst != nil {
-			hooks.Burst(nodeID, session)
-		}
-	})
+	s.tell(func(hooks *Hooks) sessionHook { return hooks.Burst }, nodeID, session)
 }
 
 func (s *Service) sessionEnded(nodeID string, session fsm.SessionName) {
-	s.tell(func(hooks *Hooks) {
-		if hooks.Ended != nil {
-			hooks.Ended(nodeID, session)
-		}
-	})
+	s.tell(func(hooks *Hooks) sessionHook { return hooks.Ended }, nodeID, session)
 }

@@ -115,11 +115,13 @@ func (p *proposals) register() bool {
 	for {
 		result, err := s.propose(p.ctx, p.registerCommand())
 		p.exposed = p.exposed || err == nil || errors.Is(err, cluster.ErrUnknownOutcome)
+		// What follows on these results reads the state behind the command.
+		readsState := result.Err == nil || errors.Is(result.Err, fsm.ErrSessionEnded) || errors.Is(result.Err, fsm.ErrReauthenticate) || errors.Is(result.Err, fsm.ErrOverLimit)
+		if err == nil && readsState && s.store.WaitApplied(p.ctx, result.Index) != nil {
+			return false
+		}
 		switch {
 		case err == nil && result.Err == nil:
-			if s.store.WaitApplied(p.ctx, result.Index) != nil {
-				return false
-			}
 			p.epoch, p.sequence = result.Epoch, 0
 			p.trace(result, "register", "", begun)
 			p.setCommitted()
@@ -128,25 +130,14 @@ func (p *proposals) register() bool {
 		case err == nil && errors.Is(result.Err, fsm.ErrSessionEnded):
 			// The name was declared lost before its registration came, or after one
 			// whose outcome was not told.
-			if s.store.WaitApplied(p.ctx, result.Index) != nil {
-				return false
-			}
 			p.admitted = p.admitted || p.wasAdmitted()
 			p.rename()
 		case err == nil && errors.Is(result.Err, fsm.ErrReauthenticate):
 			// The log itself says so: no leader need confirm what this view refuses.
-			if s.store.WaitApplied(p.ctx, result.Index) != nil {
-				return false
-			}
 			if reason := p.judge(s.store.View()); reason != nil && !errors.Is(reason, ErrAuthUnavailable) {
 				p.refused <- reason
 				return false
 			}
-		case err == nil && errors.Is(result.Err, fsm.ErrOverLimit):
-			if s.store.WaitApplied(p.ctx, result.Index) == nil {
-				p.refused <- result.Err
-			}
-			return false
 		case err == nil && !retriable(result.Err):
 			p.refused <- result.Err
 			return false

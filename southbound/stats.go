@@ -1,7 +1,7 @@
 package southbound
 
 import (
-	"sync"
+	"slices"
 	"sync/atomic"
 )
 
@@ -39,27 +39,12 @@ type stats struct {
 	backpressure, slowed                                atomic.Uint64
 	calls, callsFailed, callsTimedOut, unmatchedAnswers atomic.Uint64
 	ignored, heldBack                                   atomic.Uint64
-	mu                                                  sync.Mutex
-	malformed                                           map[string]uint64
+	malformed                                           [len(malformedKinds)]atomic.Uint64
 }
 
 func (c *stats) countMalformed(kind string) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.malformed == nil {
-		c.malformed = map[string]uint64{}
-	}
-	c.malformed[kind]++
+	c.malformed[slices.Index(malformedKinds[:], kind)].Add(1)
 }
-
-func (c *stats) malformedOf(kind string) uint64 {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.malformed[kind]
-}
-
-// countRefusal counts a registration that was refused for good.
-func (c *stats) countRefusal(reason error) { c.refusals[refusalReason(reason)].Add(1) }
 
 // Stats returns the counters.
 func (s *Service) Stats() Stats {
@@ -87,11 +72,11 @@ func (s *Service) Stats() Stats {
 	for i := range c.refusals {
 		snapshot.Refusals += c.refusals[i].Load()
 	}
-	c.mu.Lock()
-	for kind, count := range c.malformed {
-		snapshot.Malformed[kind] = count
+	for i, kind := range malformedKinds {
+		if count := c.malformed[i].Load(); count > 0 {
+			snapshot.Malformed[kind] = count
+		}
 	}
-	c.mu.Unlock()
 	s.mu.Lock()
 	snapshot.Streams, snapshot.Sessions = len(s.streams), len(s.sessions)
 	s.mu.Unlock()

@@ -185,9 +185,5 @@ func HostOf(remote string) string {
 	if host.Is4() {
 		return host.String()
 	}
-	prefix, err := host.Prefix(hostBitsIPv6)
-	if err != nil {
-		return host.String()
-	}
-	return prefix.String()
+	return netip.PrefixFrom(host, hostBitsIPv6).Masked().String()
 }

@@ -99,9 +99,7 @@ func NewPort(options Options) *Port {
 	if options.Dial == nil {
 		options.Dial = (&net.Dialer{}).DialContext
 	}
-	if options.Keys == nil {
-		options.Keys = noKeys{}
-	}
+	options.Keys = cmp.Or[Keys](options.Keys, noKeys{})
 	if options.AdmitUnproven == nil {
 		options.AdmitUnproven = func(_ *slimcppb.Hello, unproven error) error { return unproven }
 	}

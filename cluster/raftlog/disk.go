@@ -1,9 +1,11 @@
 package raftlog
 
 import (
+	"cmp"
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -12,13 +14,20 @@ import (
 // Disk is how the disk below the log is doing. A replica whose disk is full answers
 // heartbeats like a good one.
 type Disk struct {
-	mu        sync.Mutex
-	problem   error     // of the last write to the log; nil: it succeeded
-	progress  time.Time // the log or the snapshot grew, or was opened
-	installed time.Time // the last snapshot was begun
-	moved     time.Time // a part of a snapshot was written, or read into the state
-	written   time.Time // the newest snapshot was complete
+	mu       sync.Mutex
+	problem  error     // of the last write to the log; nil: it succeeded
+	progress time.Time // the log or the snapshot grew, or was opened
+
+	installed moment // the last snapshot was begun
+	moved     moment // a part of a snapshot was written, or read into the state
+	written   moment // the newest snapshot was complete
 }
+
+// moment is a time that several goroutines use. It is the zero time until it is set.
+type moment struct{ at atomic.Pointer[time.Time] }
+
+func (m *moment) set(at time.Time) { m.at.Store(&at) }
+func (m *moment) get() time.Time   { return *cmp.Or(m.at.Load(), &time.Time{}) }
 
 func (d *Disk) wrote(err error) {
 	d.mu.Lock()
@@ -29,17 +38,11 @@ func (d *Disk) wrote(err error) {
 	}
 }
 
-func (d *Disk) opened() {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	d.progress = time.Now()
-}
-
 func (d *Disk) snapshotBegun() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.progress = time.Now()
-	d.installed = d.progress
+	d.installed.set(d.progress)
 }
 
 // Report says what is wrong with the disk, "" if nothing is, and for how long nothing
@@ -58,40 +61,17 @@ func (d *Disk) Report() (problem string, idle time.Duration) {
 
 // SinceSnapshot is how long ago this process began to write a snapshot; very long if
 // it did not yet.
-func (d *Disk) SinceSnapshot() time.Duration {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	return time.Since(d.installed)
-}
+func (d *Disk) SinceSnapshot() time.Duration { return time.Since(d.installed.get()) }
 
 // SnapshotMoved notes that a snapshot is on its way.
-func (d *Disk) SnapshotMoved() {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	d.moved = time.Now()
-}
-
-// wroteSnapshot notes that a snapshot was complete at a time.
-func (d *Disk) wroteSnapshot(at time.Time) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	d.written = at
-}
+func (d *Disk) SnapshotMoved() { d.moved.set(time.Now()) }
 
 // SnapshotWritten is when the newest snapshot was complete; zero: there is none.
-func (d *Disk) SnapshotWritten() time.Time {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	return d.written
-}
+func (d *Disk) SnapshotWritten() time.Time { return d.written.get() }
 
 // SinceSnapshotBytes is how long ago a part of a snapshot was written or read; very
 // long if none was yet.
-func (d *Disk) SinceSnapshotBytes() time.Duration {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	return time.Since(d.moved)
-}
+func (d *Disk) SinceSnapshotBytes() time.Duration { return time.Since(d.moved.get()) }
 
 // instrumentedLogs is a log store whose writes are noted.
 type instrumentedLogs struct {
@@ -139,7 +119,7 @@ func (s instrumentedSink) Write(p []byte) (int, error) {
 func (s instrumentedSink) Close() error {
 	err := s.SnapshotSink.Close()
 	if err == nil {
-		s.disk.wroteSnapshot(time.Now())
+		s.disk.written.set(time.Now())
 	}
 	return err
 }

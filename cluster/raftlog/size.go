@@ -1,6 +1,7 @@
 package raftlog
 
 import (
+	"slices"
 	"sync"
 
 	"github.com/hashicorp/raft"
@@ -80,11 +81,11 @@ func (s *Size) Fitting(bytes uint64) uint64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	entries, sum := uint64(0), uint64(0)
-	for i := len(s.spans) - 1; i >= 0; i-- {
-		if sum += s.spans[i].bytes; sum > bytes {
+	for _, span := range slices.Backward(s.spans) {
+		if sum += span.bytes; sum > bytes {
 			break
 		}
-		entries = s.spans[len(s.spans)-1].last - s.spans[i].first + 1
+		entries = s.spans[len(s.spans)-1].last - span.first + 1
 	}
 	return max(entries, 1)
 }

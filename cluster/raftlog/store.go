@@ -67,7 +67,7 @@ func openStore(path string, size *Size, readOnly bool) (*Store, error) {
 		return nil, err
 	}
 	s := &Store{Stable: bolt, Size: size, close: bolt.Close}
-	s.Disk.opened()
+	s.Disk.progress = time.Now()
 	s.Logs = checksummedLogs{LogStore: sizedLogs{LogStore: instrumentedLogs{LogStore: bolt, disk: &s.Disk}, size: size}}
 	return s, nil
 }
@@ -78,7 +78,7 @@ func (s *Store) Close() error { return s.close() }
 // Snapshots returns a snapshot store whose writes the disk's health takes into account.
 func (s *Store) Snapshots(files raft.SnapshotStore) raft.SnapshotStore {
 	if list, err := files.List(); err == nil && len(list) > 0 { // the newest first; an error comes again where it counts
-		s.Disk.wroteSnapshot(snapshotTime(list[0].ID))
+		s.Disk.written.set(snapshotTime(list[0].ID))
 	}
 	return instrumentedSnapshots{SnapshotStore: files, disk: &s.Disk}
 }

@@ -70,21 +70,21 @@ func (s *Schedule) Run(ctx context.Context) {
 	}
 	s.removeLeftovers()
 	newest, interval := s.newest(), s.settings.Interval
-	s.counters.saved(newest)
+	s.counters.last.Store(&newest)
 	// The interval counts from the newest file, so that restarts do not put the next one off.
 	for wait := min(max(newest.Add(interval).Sub(s.now()), startDelay), interval); sleep.For(ctx, wait); wait = interval {
 		if s.view().ClusterID() == "" {
 			continue // There is nothing to save before the replica is a member.
 		}
-		err := s.once(ctx)
-		if ctx.Err() == nil {
-			s.counters.note(err, s.now())
-		}
-		switch {
-		case err == nil || ctx.Err() != nil:
+		switch err := s.once(ctx); {
+		case ctx.Err() != nil:
+		case err == nil:
+			s.counters.last.Store(new(s.now()))
 		case errors.Is(err, cluster.ErrNoLeader): // which is the trouble, and named
+			s.counters.failures.Add(1)
 			s.logger.Warn("no scheduled snapshot", "path", s.settings.Path, "error", err)
 		default:
+			s.counters.failures.Add(1)
 			s.logger.Error("scheduled snapshot failed: check the directory and its disk", "path", s.settings.Path, "error", err)
 		}
 	}
@@ -178,10 +178,7 @@ func (s *Schedule) newest() time.Time {
 	if err != nil || len(files) == 0 {
 		return time.Time{} // an error comes again where it counts
 	}
-	at, err := time.Parse(savedTime, strings.TrimPrefix(files[len(files)-1], snapshotPrefix)[:len(savedTime)])
-	if err != nil {
-		return time.Time{}
-	}
+	at, _ := time.Parse(savedTime, strings.TrimPrefix(files[len(files)-1], snapshotPrefix)[:len(savedTime)]) // zero if the name holds no time
 	return at
 }
 

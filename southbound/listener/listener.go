@@ -183,11 +183,9 @@ func (l *Listener) interrupted(err error) bool {
 	if !errors.Is(err, syscall.EINVAL) && !errors.Is(err, net.ErrClosed) {
 		return false
 	}
-	timer := time.NewTimer(acceptRetry)
-	defer timer.Stop()
 	select {
 	case <-changed:
-	case <-timer.C:
+	case <-time.After(acceptRetry):
 	}
 	return true
 }

@@ -46,7 +46,6 @@ func RemoveStaleSocket(path string) error {
 	switch {
 	case err == nil:
 		_ = conn.Close()
-		return syscall.EADDRINUSE
 	case errors.Is(err, syscall.ECONNREFUSED):
 		return os.Remove(path)
 	}

@@ -202,7 +202,7 @@ func TestDeniedSessionEnds(t *testing.T) {
 			l := &lone{id: "leader", store: fsm.New()}
 			c, end := l.watching(t)
 			defer end()
-			c.router.registry = c
+			c.router.registry.Store(c)
 			l.must(t, &slimcppb.Command{Generation: 1, Payload: &slimcppb.Command_RegisterNode{RegisterNode: &slimcppb.RegisterNode{
 				Session: name.Proto(), Group: "g", Node: "denied",
 			}}})

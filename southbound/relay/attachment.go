@@ -61,8 +61,7 @@ type attachment struct {
 
 	mu       sync.Mutex
 	closed   bool
-	calling  bool // the stream of the calls is open
-	draining bool
+	calling  bool                          // the stream of the calls is open
 	sessions map[uint64]southbound.Session // that can be called, by counter
 	pending  map[uint64]*relayedCall
 	// overdue are the calls of a session that may be answered late.
@@ -211,9 +210,6 @@ func (a *attachment) take(event *slimcppb.RelayEvent) {
 		a.noteBurst(event.Burst.GetCounter())
 		a.registry.router.sessionBurst(event.Burst.GetNodeId(), a.name(event.Burst.GetCounter()))
 	case *slimcppb.RelayEvent_Draining:
-		a.mu.Lock()
-		a.draining = true
-		a.mu.Unlock()
 		a.registry.logger.Info("a replica is shutting down", "replica", a.replicaID)
 		a.registry.draining(a)
 		select {

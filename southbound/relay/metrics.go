@@ -18,23 +18,22 @@ func (r *Relay) Collectors() []prometheus.Collector {
 
 // Collectors returns the metrics of a leader: what it reaches on other replicas.
 func (r *Router) Collectors() []prometheus.Collector {
-	read := func(value func(relayCounts) int) func() int {
-		return func() int {
-			if c := r.leading(); c != nil {
-				return value(c.counts())
-			}
-			return 0
+	gauges := &metrics.Gauges{}
+	replicas := gauges.Add("relay", "attached_replicas", "Other replicas that are attached to this leader.")
+	sessions := gauges.Add("relay", "sessions", "Sessions on other replicas that this leader reaches.")
+	calls := gauges.Add("relay", "pending_calls", "Requests of this leader to nodes of other replicas that are not answered yet.")
+	ending := gauges.Add("relay", "ending_sessions", "Ends of sessions that this leader is proposing.")
+	gauges.Find = func(show metrics.Show) {
+		var counts relayCounts
+		if c := r.leading(); c != nil {
+			counts = c.counts()
 		}
+		show(replicas, float64(counts.attached))
+		show(sessions, float64(counts.sessions))
+		show(calls, float64(counts.calls))
+		show(ending, float64(counts.ending))
 	}
-	gauge := func(name, help string, value func(relayCounts) int) prometheus.Collector {
-		return metrics.Gauge("relay", name, help, nil, read(value))
-	}
-	return []prometheus.Collector{
-		gauge("attached_replicas", "Other replicas that are attached to this leader.", func(c relayCounts) int { return c.attached }),
-		gauge("sessions", "Sessions on other replicas that this leader reaches.", func(c relayCounts) int { return c.sessions }),
-		gauge("pending_calls", "Requests of this leader to nodes of other replicas that are not answered yet.", func(c relayCounts) int { return c.calls }),
-		gauge("ending_sessions", "Ends of sessions that this leader is proposing.", func(c relayCounts) int { return c.ending }),
-	}
+	return []prometheus.Collector{gauges}
 }
 
 // relayCounts are what a leader has of the other replicas.
@@ -42,16 +41,8 @@ type relayCounts struct{ attached, sessions, calls, ending int }
 
 // counts costs the replicas, not their nodes.
 func (c *registry) counts() relayCounts {
-	c.mu.Lock()
-	counts := relayCounts{ending: c.lost.Len()}
-	var attached []*attachment
-	for _, replica := range c.replicas {
-		if replica.attachment != nil {
-			attached = append(attached, replica.attachment)
-		}
-	}
-	c.mu.Unlock()
-	counts.attached = len(attached)
+	attached := c.attachments()
+	counts := relayCounts{attached: len(attached), ending: c.lost.Len()}
 	for _, a := range attached {
 		a.mu.Lock()
 		counts.sessions += len(a.sessions)

@@ -102,14 +102,8 @@ func (c *registry) close() {
 	c.stop()
 	c.mu.Lock()
 	c.closed = true
-	var attached []*attachment
-	for _, replica := range c.replicas {
-		if replica.attachment != nil {
-			attached = append(attached, replica.attachment)
-		}
-	}
 	c.mu.Unlock()
-	for _, a := range attached {
+	for _, a := range c.attachments() {
 		a.end(errNotLeading)
 	}
 	c.running.Wait()
@@ -167,6 +161,17 @@ func (c *registry) attachmentOf(replicaID string) *attachment {
 		return replica.attachment
 	}
 	return nil
+}
+
+func (c *registry) attachments() (attached []*attachment) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, replica := range c.replicas {
+		if replica.attachment != nil {
+			attached = append(attached, replica.attachment)
+		}
+	}
+	return attached
 }
 
 // attached takes a replica's new attachment, and ends the sessions that it says
@@ -257,7 +262,7 @@ func (c *registry) endUnreachable(now time.Time) {
 	grace := c.replicaGrace()
 	c.mu.Lock()
 	var silent []*attachment
-	gone := map[string]slimcppb.LossReason{}
+	var gone []string
 	drained := map[string]string{} // boot ids
 	for id, replica := range c.replicas {
 		switch {
@@ -271,7 +276,7 @@ func (c *registry) endUnreachable(now time.Time) {
 			drained[id] = replica.bootID
 		case replica.inState && now.Sub(replica.reachedAt) >= grace:
 			replica.inState = false
-			gone[id] = slimcppb.LossReason_LOSS_REASON_UNREACHABLE
+			gone = append(gone, id)
 		}
 	}
 	c.mu.Unlock()
@@ -281,8 +286,8 @@ func (c *registry) endUnreachable(now time.Time) {
 	for id, boot := range drained {
 		c.giveUp(id, slimcppb.LossReason_LOSS_REASON_DRAINING, func(s fsm.SessionName) bool { return s.BootID == boot })
 	}
-	for id, reason := range gone {
-		c.giveUp(id, reason, func(fsm.SessionName) bool { return true })
+	for _, id := range gone {
+		c.giveUp(id, slimcppb.LossReason_LOSS_REASON_UNREACHABLE, func(fsm.SessionName) bool { return true })
 	}
 }
 

@@ -1,6 +1,7 @@
 package relay
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -66,9 +67,7 @@ type Relay struct {
 
 // New returns a relay that does nothing until Run.
 func New(options Options) *Relay {
-	if options.Logger == nil {
-		options.Logger = hclog.NewNullLogger()
-	}
+	options.Logger = cmp.Or(options.Logger, hclog.NewNullLogger())
 	r := &Relay{
 		service: options.Service, peers: options.Peers, logger: options.Logger,
 		noted: make(chan struct{}),

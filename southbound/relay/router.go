@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -57,15 +56,12 @@ type Router struct {
 	memory   *budget.Memory
 	hooks    atomic.Pointer[southbound.Hooks]
 
-	mu       sync.Mutex
-	registry *registry // nil: this replica does not lead
+	registry atomic.Pointer[registry] // nil: this replica does not lead
 }
 
 // NewRouter returns a router that refuses relays until Run.
 func NewRouter(options RouterOptions) *Router {
-	if options.Logger == nil {
-		options.Logger = hclog.NewNullLogger()
-	}
+	options.Logger = cmp.Or(options.Logger, hclog.NewNullLogger())
 	return &Router{
 		service: options.Service, proposer: options.Proposer, store: options.Store, logger: options.Logger,
 		memory: cmp.Or(options.Memory, budget.NewAnswersMemory(0)),
@@ -82,21 +78,13 @@ func (r *Router) Register(registrar grpc.ServiceRegistrar) {
 // returns when the context has ended and every relay was let go.
 func (r *Router) Run(ctx context.Context, term uint64) {
 	c := newRegistry(ctx, r, term)
-	r.mu.Lock()
-	r.registry = c
-	r.mu.Unlock()
+	r.registry.Store(c)
 	c.run()
-	r.mu.Lock()
-	r.registry = nil
-	r.mu.Unlock()
+	r.registry.Store(nil)
 	c.close()
 }
 
-func (r *Router) leading() *registry {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.registry
-}
+func (r *Router) leading() *registry { return r.registry.Load() }
 
 // Observe is Service.Observe for the sessions of all replicas. Of those of other
 // replicas only the last observer is told, and of their ends nobody: the state has

@@ -88,18 +88,15 @@ func lockDir(dir string) (*os.File, error) {
 			raftlog.ErrOpen, dir, strings.TrimSpace(string(holder)))
 	}
 	if err == nil {
-		err = errors.Join(file.Truncate(0), writeProcessID(file))
+		truncated := file.Truncate(0)
+		_, err = file.WriteAt(fmt.Appendf(nil, "%d\n", os.Getpid()), 0)
+		err = errors.Join(truncated, err)
 	}
 	if err != nil {
 		_ = file.Close()
 		return nil, fmt.Errorf("%w: lock %s: %w", raftlog.ErrOpen, path, err)
 	}
 	return file, nil
-}
-
-func writeProcessID(file *os.File) error {
-	_, err := file.WriteAt(fmt.Appendf(nil, "%d\n", os.Getpid()), 0)
-	return err
 }
 
 // makeDir creates the data directory and makes its entry durable.

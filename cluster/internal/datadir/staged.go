@@ -1,7 +1,7 @@
 package datadir
 
 import (
-	"errors"
+	"bytes"
 	"io"
 	"os"
 )
@@ -33,34 +33,12 @@ func Discard(staged Staged) {
 
 // memoryFile is a file that is written at its end only.
 type memoryFile struct {
+	bytes.Reader
 	content []byte
-	read    int64 // where the next Read begins
 }
 
 func (m *memoryFile) Write(p []byte) (int, error) {
 	m.content = append(m.content, p...)
+	m.Reset(m.content)
 	return len(p), nil
-}
-
-func (m *memoryFile) Read(p []byte) (int, error) {
-	if m.read >= int64(len(m.content)) {
-		return 0, io.EOF
-	}
-	n := copy(p, m.content[m.read:])
-	m.read += int64(n)
-	return n, nil
-}
-
-func (m *memoryFile) Seek(offset int64, whence int) (int64, error) {
-	switch whence {
-	case io.SeekCurrent:
-		offset += m.read
-	case io.SeekEnd:
-		offset += int64(len(m.content))
-	}
-	if offset < 0 {
-		return 0, errors.New("seek before the beginning")
-	}
-	m.read = offset
-	return offset, nil
 }

@@ -103,18 +103,12 @@ func (f *forwarder) send(batch []*proposal) {
 		}
 		return err
 	})
-	if err != nil {
-		f.finish(batch, outcome{err: err})
-		return
-	}
 	for i, waiting := range batch {
-		waiting.done <- outcomeFromProto(response.GetOutcomes()[i])
-	}
-}
-
-func (f *forwarder) finish(batch []*proposal, out outcome) {
-	for _, waiting := range batch {
-		waiting.done <- out
+		if err != nil {
+			waiting.done <- outcome{err: err}
+		} else {
+			waiting.done <- outcomeFromProto(response.GetOutcomes()[i])
+		}
 	}
 }
 

@@ -176,17 +176,15 @@ func (p *Proposer) await(ctx context.Context, waiting *proposal) (fsm.Result, er
 
 // outcomeOf waits for the outcome of a proposal that is queued.
 func (p *Proposer) outcomeOf(ctx context.Context, waiting *proposal) (fsm.Result, error) {
+	var cause error
 	select {
 	case out := <-waiting.done:
 		return out.result, out.err
 	case <-ctx.Done():
-		return p.giveUp(waiting, fmt.Errorf("no answer in time: %w", ctx.Err()))
+		cause = fmt.Errorf("no answer in time: %w", ctx.Err())
 	case <-p.abandoned:
-		return p.giveUp(waiting, p.abandonCause)
+		cause = p.abandonCause
 	}
-}
-
-func (p *Proposer) giveUp(waiting *proposal, cause error) (fsm.Result, error) {
 	out, unsent := p.queue.giveUp(waiting, cause)
 	if unsent {
 		p.release(waiting)

@@ -2,12 +2,12 @@ package raftnet
 
 import (
 	"bytes"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
 	"net"
 	"sync"
+	"sync/atomic"
 
 	"github.com/hashicorp/raft"
 
@@ -185,15 +185,8 @@ func (m *raftMessages) inHeader() error {
 	}
 	m.headerLen = 0
 	var number uint64
-	switch more := m.header[1:m.headerWant]; len(more) {
-	case 1:
-		number = uint64(more[0])
-	case 2:
-		number = uint64(binary.BigEndian.Uint16(more))
-	case 4:
-		number = uint64(binary.BigEndian.Uint32(more))
-	case 8:
-		number = binary.BigEndian.Uint64(more)
+	for _, more := range m.header[1:m.headerWant] { // big-endian
+		number = number<<8 | uint64(more)
 	}
 	if m.request == requestInstallSnapshot && !m.answers && m.depth == 1 {
 		if err := m.ofSnapshot(b, number); err != nil {
@@ -327,18 +320,20 @@ type boundedConn struct {
 	net.Conn
 	messages raftMessages
 	refused  func(error)
-	held     *callerBytes // nil: nothing is counted
-	err      error        // of an earlier message
-	rest     []byte       // read, and not measured yet
+	held     *atomic.Int64 // of all of the caller's requests; nil: nothing is counted
+	err      error         // of an earlier message
+	rest     []byte        // read, and not measured yet
+	// ended makes the connection look closed to the library, which has a request whose
+	// snapshot nobody will read.
+	ended atomic.Bool
 
 	mu      sync.Mutex
-	ended   bool
 	closed  bool
 	charged int
 }
 
 // boundRequests bounds what a caller sends.
-func boundRequests(conn net.Conn, nonMember bool, held *callerBytes, refused func(error)) *boundedConn {
+func boundRequests(conn net.Conn, nonMember bool, held *atomic.Int64, refused func(error)) *boundedConn {
 	return &boundedConn{Conn: conn, held: held, refused: refused, messages: raftMessages{nonMember: nonMember}}
 }
 
@@ -354,7 +349,7 @@ func (c *boundedConn) Read(p []byte) (int, error) {
 	if c.err != nil {
 		return 0, c.err
 	}
-	if c.isEnded() {
+	if c.ended.Load() {
 		return 0, io.EOF
 	}
 	n, err := copy(p, c.rest), error(nil)
@@ -377,20 +372,6 @@ func (c *boundedConn) Read(p []byte) (int, error) {
 		err = nil // it comes again
 	}
 	return measured, err
-}
-
-// end makes the connection look closed to the library, which has a request whose
-// snapshot nobody will read.
-func (c *boundedConn) end() {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.ended = true
-}
-
-func (c *boundedConn) isEnded() bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return c.ended
 }
 
 // Write implements net.Conn. The library answers a request when it is done with it.
@@ -416,7 +397,7 @@ func (c *boundedConn) charge(bytes int) bool {
 		return true // nobody reads them
 	}
 	c.charged += bytes
-	return c.held.add(bytes) <= maxCallerBytes
+	return c.held.Add(int64(bytes)) <= maxCallerBytes
 }
 
 func (c *boundedConn) release(closed bool) {
@@ -426,21 +407,8 @@ func (c *boundedConn) release(closed bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.closed = c.closed || closed
-	c.held.add(-c.charged)
+	c.held.Add(-int64(c.charged))
 	c.charged = 0
-}
-
-// callerBytes counts what is held of one caller's requests.
-type callerBytes struct {
-	mu    sync.Mutex
-	bytes int
-}
-
-func (b *callerBytes) add(bytes int) int {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.bytes += bytes
-	return b.bytes
 }
 
 // shorten leaves as many entries of a request as may be sent together, and one at

@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -154,7 +155,7 @@ func TestTheLongestRequestToAppendIsAccepted(t *testing.T) {
 
 // Answers that are still to come count, those of a closed connection do not.
 func TestUnansweredBytesOfACallerAreBounded(t *testing.T) {
-	held := &callerBytes{}
+	held := new(atomic.Int64)
 	conns := []*boundedConn{}
 	for range 3 {
 		near, far := net.Pipe()
@@ -162,7 +163,7 @@ func TestUnansweredBytesOfACallerAreBounded(t *testing.T) {
 		conns = append(conns, boundRequests(near, false, held, func(error) {}))
 	}
 	if !conns[0].charge(maxAppendBytes) || !conns[1].charge(maxAppendBytes) || conns[2].charge(1) {
-		t.Errorf("two requests are held, not three: %d bytes", held.bytes)
+		t.Errorf("two requests are held, not three: %d bytes", held.Load())
 	}
 	_, _ = conns[0].Write(nil)
 	if !conns[2].charge(maxAppendBytes - 1) {
@@ -172,8 +173,8 @@ func TestUnansweredBytesOfACallerAreBounded(t *testing.T) {
 		_ = conn.Close()
 		conn.charge(1)
 	}
-	if held.bytes != 0 {
-		t.Errorf("%d bytes are held of closed connections", held.bytes)
+	if held.Load() != 0 {
+		t.Errorf("%d bytes are held of closed connections", held.Load())
 	}
 }
 
@@ -185,7 +186,7 @@ func TestNothingIsReadBehindARefusedSnapshot(t *testing.T) {
 	request := far.sent.Bytes()[:far.sent.Len()-100]
 	for _, refused := range []bool{true, false} {
 		server, client := net.Pipe()
-		conn := boundRequests(server, false, &callerBytes{}, func(err error) { t.Error(err) })
+		conn := boundRequests(server, false, new(atomic.Int64), func(err error) { t.Error(err) })
 		go func() {
 			_, _ = client.Write(far.sent.Bytes())
 			_ = client.Close()
@@ -197,7 +198,7 @@ func TestNothingIsReadBehindARefusedSnapshot(t *testing.T) {
 		}
 		want := 100
 		if refused {
-			conn.end()
+			conn.ended.Store(true)
 			want = 0
 		}
 		if snapshot, err := io.ReadAll(conn); err != nil || len(snapshot) != want {

@@ -6,6 +6,7 @@ import (
 	"io"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -82,7 +83,7 @@ type memberTransport struct {
 // callerConns are the connections that were accepted of one replica.
 type callerConns struct {
 	open int
-	held callerBytes
+	held atomic.Int64
 }
 
 // dialMember opens a connection of Raft to a replica, wherever it is.
@@ -162,12 +163,11 @@ func (t *memberTransport) accept(listener net.Listener) {
 		if err != nil {
 			return
 		}
+		var held *atomic.Int64
 		conn, ok := accepted.(*peer.Conn)
-		if !ok {
-			_ = accepted.Close()
-			continue
+		if ok {
+			held = t.enter(conn.Caller())
 		}
-		held := t.enter(conn.Caller())
 		if held == nil {
 			_ = accepted.Close()
 			continue
@@ -181,7 +181,7 @@ func (t *memberTransport) accept(listener net.Listener) {
 }
 
 // enter counts a connection of a replica; nil: it has too many.
-func (t *memberTransport) enter(caller string) *callerBytes {
+func (t *memberTransport) enter(caller string) *atomic.Int64 {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	conns := t.callers[caller]
@@ -219,7 +219,7 @@ func (t *memberTransport) count(conn *peer.Conn) net.Conn {
 
 // serve passes on what comes over one connection. It has a transport of the library
 // of its own, since a request does not tell by which connection it came.
-func (t *memberTransport) serve(caller string, conn net.Conn, held *callerBytes) {
+func (t *memberTransport) serve(caller string, conn net.Conn, held *atomic.Int64) {
 	_, nonMember := conn.(*callers.Conn)
 	bounded := boundRequests(conn, nonMember, held, func(err error) { t.gate.note(caller, err) })
 	single := newSingleListener(bounded)
@@ -250,7 +250,7 @@ func (t *memberTransport) pass(caller string, conn *boundedConn, request raft.RP
 	answer, err := t.gate.judgeRequest(caller, request.Command)
 	if err != nil || answer != nil {
 		if request.Reader != nil {
-			conn.end()
+			conn.ended.Store(true)
 		}
 		request.Respond(answer, err)
 		return request.Reader == nil && !errors.Is(err, peer.ErrRemoved) // what belongs to a snapshot follows it
@@ -276,17 +276,22 @@ func isHeartbeat(command any) bool {
 		len(request.Entries) == 0 && request.LeaderCommitIndex == 0
 }
 
-// AppendEntries implements raft.Transport.
-func (t *memberTransport) AppendEntries(id raft.ServerID, target raft.ServerAddress, request *raft.AppendEntriesRequest, response *raft.AppendEntriesResponse) error {
+// call sends a request if the gate allows it, and has the gate judge the answer and its term.
+func (t *memberTransport) call(id raft.ServerID, answer any, term *uint64, send func() error) error {
 	if err := t.gate.mayCall(); err != nil {
 		return err
 	}
-	request.Entries = shorten(request.Entries)
-	must := t.gate.mustHave(string(id), request.Term) // before it is asked
-	if err := t.NetworkTransport.AppendEntries(id, target, request, response); err != nil {
+	if err := send(); err != nil {
 		return ofPeer(err)
 	}
-	if err := t.gate.judgeAnswer(id, response, response.Term); err != nil {
+	return t.gate.judgeAnswer(id, answer, *term)
+}
+
+// AppendEntries implements raft.Transport.
+func (t *memberTransport) AppendEntries(id raft.ServerID, target raft.ServerAddress, request *raft.AppendEntriesRequest, response *raft.AppendEntriesResponse) error {
+	request.Entries = shorten(request.Entries)
+	must := t.gate.mustHave(string(id), request.Term) // before it is asked
+	if err := t.call(id, response, &response.Term, func() error { return t.NetworkTransport.AppendEntries(id, target, request, response) }); err != nil {
 		return err
 	}
 	return t.gate.judgeLog(id, request, response, must)
@@ -294,35 +299,17 @@ func (t *memberTransport) AppendEntries(id raft.ServerID, target raft.ServerAddr
 
 // RequestVote implements raft.Transport.
 func (t *memberTransport) RequestVote(id raft.ServerID, target raft.ServerAddress, request *raft.RequestVoteRequest, response *raft.RequestVoteResponse) error {
-	if err := t.gate.mayCall(); err != nil {
-		return err
-	}
-	if err := t.NetworkTransport.RequestVote(id, target, request, response); err != nil {
-		return ofPeer(err)
-	}
-	return t.gate.judgeAnswer(id, response, response.Term)
+	return t.call(id, response, &response.Term, func() error { return t.NetworkTransport.RequestVote(id, target, request, response) })
 }
 
 // RequestPreVote implements raft.WithPreVote.
 func (t *memberTransport) RequestPreVote(id raft.ServerID, target raft.ServerAddress, request *raft.RequestPreVoteRequest, response *raft.RequestPreVoteResponse) error {
-	if err := t.gate.mayCall(); err != nil {
-		return err
-	}
-	if err := t.NetworkTransport.RequestPreVote(id, target, request, response); err != nil {
-		return ofPeer(err)
-	}
-	return t.gate.judgeAnswer(id, response, response.Term)
+	return t.call(id, response, &response.Term, func() error { return t.NetworkTransport.RequestPreVote(id, target, request, response) })
 }
 
 // InstallSnapshot implements raft.Transport.
 func (t *memberTransport) InstallSnapshot(id raft.ServerID, target raft.ServerAddress, request *raft.InstallSnapshotRequest, response *raft.InstallSnapshotResponse, data io.Reader) error {
-	if err := t.gate.mayCall(); err != nil {
-		return err
-	}
-	if err := t.NetworkTransport.InstallSnapshot(id, target, request, response, data); err != nil {
-		return ofPeer(err)
-	}
-	return t.gate.judgeAnswer(id, response, response.Term)
+	return t.call(id, response, &response.Term, func() error { return t.NetworkTransport.InstallSnapshot(id, target, request, response, data) })
 }
 
 // TimeoutNow implements raft.Transport.

@@ -2,6 +2,7 @@ package rpcnet
 
 import (
 	"context"
+	"net"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -44,11 +45,7 @@ func (n *Network) guardNonMembers(ctx context.Context, call *tap.Info) (context.
 // DisconnectNonMember reports whether the caller was no member when it connected. If so, it
 // closes the connection after a delay: a member proves itself on the next one.
 func DisconnectNonMember(ctx context.Context, delay time.Duration) bool {
-	from, ok := grpcpeer.FromContext(ctx)
-	if !ok {
-		return false
-	}
-	address, ok := from.Addr.(nonMemberAddr)
+	address, ok := callerAddr(ctx).(nonMemberAddr)
 	if ok {
 		time.AfterFunc(delay, func() { _ = address.conn.Close() })
 	}
@@ -58,13 +55,18 @@ func DisconnectNonMember(ctx context.Context, delay time.Duration) bool {
 // callerHello returns what the caller of an RPC on the cluster port said of
 // itself.
 func callerHello(ctx context.Context) *slimcppb.Hello {
-	if p, ok := grpcpeer.FromContext(ctx); ok {
-		switch address := p.Addr.(type) {
-		case peer.Addr:
-			return address.Hello
-		case nonMemberAddr:
-			return address.Hello
-		}
+	switch address := callerAddr(ctx).(type) {
+	case peer.Addr:
+		return address.Hello
+	case nonMemberAddr:
+		return address.Hello
+	}
+	return nil
+}
+
+func callerAddr(ctx context.Context) net.Addr {
+	if from, ok := grpcpeer.FromContext(ctx); ok {
+		return from.Addr
 	}
 	return nil
 }

@@ -1,6 +1,7 @@
 package rpcnet
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -89,10 +90,7 @@ var peerCalls = map[string]peerCall{
 var otherCalls = peerCall{request: small, response: 1 << 20}
 
 func peerCallOf(method string) peerCall {
-	if call, ok := peerCalls[method]; ok {
-		return call
-	}
-	return otherCalls
+	return cmp.Or(peerCalls[method], otherCalls)
 }
 
 // requestLimits are the limits of peerCalls by the types of their requests. One that is
@@ -109,12 +107,7 @@ var requestLimits = sync.OnceValue(func() map[protoreflect.FullName]budget.Messa
 
 // methodOf returns the method of a call's name, nil if there is none.
 func methodOf(fullMethod string) protoreflect.MethodDescriptor {
-	name := []byte(fullMethod[1:])
-	for i, b := range name {
-		if b == '/' {
-			name[i] = '.'
-		}
-	}
+	name := strings.ReplaceAll(fullMethod[1:], "/", ".")
 	found, err := protoregistry.GlobalFiles.FindDescriptorByName(protoreflect.FullName(name))
 	if err != nil {
 		return nil
@@ -124,10 +117,7 @@ func methodOf(fullMethod string) protoreflect.MethodDescriptor {
 }
 
 func requestLimit(name protoreflect.FullName) budget.MessageLimit {
-	if limit, ok := requestLimits()[name]; ok {
-		return limit
-	}
-	return otherCalls.request
+	return cmp.Or(requestLimits()[name], otherCalls.request)
 }
 
 // limitAnswers bounds what is answered to a call of this replica.
@@ -159,18 +149,11 @@ func (s answeredStream) RecvMsg(message any) error {
 
 // shortenStatus shortens what another replica says in an error.
 func shortenStatus(err error) error {
-	if err == nil {
-		return nil
-	}
 	said, ok := status.FromError(err)
-	if !ok {
-		return err
+	if text := peer.ShortenLines(said.Message()); ok && text != said.Message() {
+		return status.Error(said.Code(), text)
 	}
-	text := peer.ShortenLines(said.Message())
-	if text == said.Message() {
-		return err
-	}
-	return status.Error(said.Code(), text)
+	return err
 }
 
 // callMemory takes the memory for each call before anything of it is read, and gives it

@@ -207,11 +207,8 @@ func (n *Network) StopServing() {
 	n.nonMembers.Stop()
 	n.mu.Lock()
 	n.closed = true
-	for key, conn := range n.conns {
-		_ = conn.Close()
-		delete(n.conns, key)
-	}
 	n.mu.Unlock()
+	n.Forget(func(string) bool { return false })
 }
 
 // Close closes the port. Raft has ended.

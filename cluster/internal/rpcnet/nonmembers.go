@@ -9,7 +9,6 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/keepalive"
-	grpcpeer "google.golang.org/grpc/peer"
 	"google.golang.org/grpc/stats"
 	"google.golang.org/grpc/tap"
 
@@ -92,8 +91,7 @@ func (n *Network) newNonMembersServer(memory *budget.Memory, options ...grpc.Ser
 			}
 			return calls.takeFor(ctx, call, "") // its id may be any
 		}),
-		grpc.StatsHandler(nonMembersCalls{}),
-		grpc.StatsHandler(calls),
+		grpc.StatsHandler(nonMembersCalls{calls}),
 		grpc.ConnectionTimeout(nonMemberSetup),
 		grpc.KeepaliveParams(keepalive.ServerParameters{Time: peerPing, Timeout: peerPingTimeout, MaxConnectionIdle: nonMemberIdle}),
 	)...)
@@ -122,18 +120,12 @@ type nonMemberAddr struct {
 }
 
 // nonMembersCalls counts the calls on the connections of strangers.
-type nonMembersCalls struct{}
-
-// TagRPC implements stats.Handler.
-func (nonMembersCalls) TagRPC(ctx context.Context, _ *stats.RPCTagInfo) context.Context { return ctx }
+type nonMembersCalls struct{ callMemory }
 
 // HandleRPC implements stats.Handler.
-func (nonMembersCalls) HandleRPC(ctx context.Context, event stats.RPCStats) {
-	from, ok := grpcpeer.FromContext(ctx)
-	if !ok {
-		return
-	}
-	address, ok := from.Addr.(nonMemberAddr)
+func (c nonMembersCalls) HandleRPC(ctx context.Context, event stats.RPCStats) {
+	defer c.callMemory.HandleRPC(ctx, event)
+	address, ok := callerAddr(ctx).(nonMemberAddr)
 	if !ok {
 		return
 	}
@@ -144,12 +136,6 @@ func (nonMembersCalls) HandleRPC(ctx context.Context, event stats.RPCStats) {
 		address.conn.CountCall(-1)
 	}
 }
-
-// TagConn implements stats.Handler.
-func (nonMembersCalls) TagConn(ctx context.Context, _ *stats.ConnTagInfo) context.Context { return ctx }
-
-// HandleConn implements stats.Handler.
-func (nonMembersCalls) HandleConn(context.Context, stats.ConnStats) {}
 
 // queuedListener hands out connections that were accepted elsewhere.
 type queuedListener struct {

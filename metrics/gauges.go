@@ -1,0 +1,34 @@
+package metrics
+
+import "github.com/prometheus/client_golang/prometheus"
+
+// Gauges are gauges whose values are found together, at each scrape.
+type Gauges struct {
+	// Find calls show once for each value.
+	Find  func(show Show)
+	descs []*prometheus.Desc
+}
+
+// Show gives a value to a gauge that Gauges.Add has returned.
+type Show func(gauge *prometheus.Desc, value float64, labels ...string)
+
+// Add declares a gauge. It is called before the gauges are registered.
+func (g *Gauges) Add(subsystem, name, help string, labels ...string) *prometheus.Desc {
+	desc := prometheus.NewDesc(prometheus.BuildFQName(Namespace, subsystem, name), help, labels, nil)
+	g.descs = append(g.descs, desc)
+	return desc
+}
+
+// Describe implements prometheus.Collector.
+func (g *Gauges) Describe(ch chan<- *prometheus.Desc) {
+	for _, desc := range g.descs {
+		ch <- desc
+	}
+}
+
+// Collect implements prometheus.Collector.
+func (g *Gauges) Collect(ch chan<- prometheus.Metric) {
+	g.Find(func(gauge *prometheus.Desc, value float64, labels ...string) {
+		ch <- prometheus.MustNewConstMetric(gauge, prometheus.GaugeValue, value, labels...)
+	})
+}

@@ -22,33 +22,19 @@ func format(out, through io.Writer, asJSON bool) hclog.Logger {
 	}
 	logger := hclog.New(&hclog.LoggerOptions{Output: through, TimeFormat: time.RFC3339Nano, JSONFormat: asJSON, JSONEscapeDisabled: true})
 	if asJSON {
-		return jsonLogger{logger}
+		return filtered{logger, stringers{}}
 	}
 	return logger
 }
 
-// jsonLogger shows names, addresses and durations as the text format does. Left to hclog,
+// stringers shows names, addresses and durations as the text format does. Left to hclog,
 // they would appear as their Go fields.
-type jsonLogger struct{ hclog.Logger }
+type stringers struct{}
 
-func (l jsonLogger) Log(level hclog.Level, message string, args ...any) {
-	if level >= l.GetLevel() {
-		l.Logger.Log(level, message, stringed(args)...)
+func (stringers) log(to hclog.Logger, level hclog.Level, message string, args []any) {
+	if level >= to.GetLevel() {
+		to.Log(level, message, stringed(args)...)
 	}
-}
-
-func (l jsonLogger) Trace(message string, args ...any) { l.Log(hclog.Trace, message, args...) }
-func (l jsonLogger) Debug(message string, args ...any) { l.Log(hclog.Debug, message, args...) }
-func (l jsonLogger) Info(message string, args ...any)  { l.Log(hclog.Info, message, args...) }
-func (l jsonLogger) Warn(message string, args ...any)  { l.Log(hclog.Warn, message, args...) }
-func (l jsonLogger) Error(message string, args ...any) { l.Log(hclog.Error, message, args...) }
-
-func (l jsonLogger) With(args ...any) hclog.Logger {
-	return jsonLogger{l.Logger.With(stringed(args)...)}
-}
-func (l jsonLogger) Named(name string) hclog.Logger { return jsonLogger{l.Logger.Named(name)} }
-func (l jsonLogger) ResetNamed(name string) hclog.Logger {
-	return jsonLogger{l.Logger.ResetNamed(name)}
 }
 
 func stringed(args []any) []any {

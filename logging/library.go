@@ -6,33 +6,48 @@ import "github.com/hashicorp/go-hclog"
 // on: its errors are warnings, and each message of levels has the level that is given
 // there.
 func Library(logger hclog.Logger, levels map[string]hclog.Level) hclog.Logger {
-	return library{Logger: logger, levels: levels}
+	return filtered{logger, library(levels)}
 }
 
-type library struct {
-	hclog.Logger
-	levels map[string]hclog.Level
-}
+type library map[string]hclog.Level
 
-func (l library) Log(level hclog.Level, message string, args ...any) {
-	if mapped, ok := l.levels[message]; ok {
+func (levels library) log(to hclog.Logger, level hclog.Level, message string, args []any) {
+	if mapped, ok := levels[message]; ok {
 		level = mapped
 	}
-	l.Logger.Log(min(level, hclog.Warn), message, args...)
+	to.Log(min(level, hclog.Warn), message, args...)
 }
 
-func (l library) Info(message string, args ...any)  { l.Log(hclog.Info, message, args...) }
-func (l library) Warn(message string, args ...any)  { l.Log(hclog.Warn, message, args...) }
-func (l library) Error(message string, args ...any) { l.Log(hclog.Error, message, args...) }
-
-func (l library) With(args ...any) hclog.Logger {
-	return library{Logger: l.Logger.With(args...), levels: l.levels}
+// filter decides what a logger gets of a line.
+type filter interface {
+	log(to hclog.Logger, level hclog.Level, message string, args []any)
 }
 
-func (l library) Named(name string) hclog.Logger {
-	return library{Logger: l.Logger.Named(name), levels: l.levels}
+// filtered is a logger whose lines pass a filter, as do those of the loggers made from it.
+type filtered struct {
+	hclog.Logger
+	filter filter
 }
 
-func (l library) ResetNamed(name string) hclog.Logger {
-	return library{Logger: l.Logger.ResetNamed(name), levels: l.levels}
+func (l filtered) Log(level hclog.Level, message string, args ...any) {
+	l.filter.log(l.Logger, level, message, args)
+}
+
+func (l filtered) Trace(message string, args ...any) { l.Log(hclog.Trace, message, args...) }
+func (l filtered) Debug(message string, args ...any) { l.Log(hclog.Debug, message, args...) }
+func (l filtered) Info(message string, args ...any)  { l.Log(hclog.Info, message, args...) }
+func (l filtered) Warn(message string, args ...any)  { l.Log(hclog.Warn, message, args...) }
+func (l filtered) Error(message string, args ...any) { l.Log(hclog.Error, message, args...) }
+
+func (l filtered) With(args ...any) hclog.Logger {
+	if _, ok := l.filter.(stringers); ok { // These never pass the filter.
+		args = stringed(args)
+	}
+	return filtered{l.Logger.With(args...), l.filter}
+}
+
+func (l filtered) Named(name string) hclog.Logger { return filtered{l.Logger.Named(name), l.filter} }
+
+func (l filtered) ResetNamed(name string) hclog.Logger {
+	return filtered{l.Logger.ResetNamed(name), l.filter}
 }

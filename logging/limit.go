@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -36,64 +37,37 @@ func Limit(logger hclog.Logger, least hclog.Level) hclog.Logger {
 
 // LimitTo is Limit for another number of lines of a kind that are logged at once.
 func LimitTo(logger hclog.Logger, least hclog.Level, burst int) hclog.Logger {
-	return limited{Logger: logger, least: least, repeats: &repeats{burst: burst, kinds: map[string]*kind{}, swept: time.Now()}}
+	return filtered{logger, &repeats{least: least, burst: burst, kinds: map[string]*kind{}, swept: time.Now()}}
 }
 
 // LeftOut returns how many lines a logger that Limit made has left out.
 func LeftOut(logger hclog.Logger) uint64 {
-	l, ok := logger.(limited)
-	if !ok {
-		return 0
+	l, _ := logger.(filtered)
+	if r, ok := l.filter.(*repeats); ok {
+		return r.total.Load()
 	}
-	l.repeats.mu.Lock()
-	defer l.repeats.mu.Unlock()
-	return l.repeats.total
+	return 0
 }
 
-type limited struct {
-	hclog.Logger
-	least   hclog.Level
-	repeats *repeats
-}
-
-func (l limited) Log(level hclog.Level, message string, args ...any) {
-	if level < l.least {
-		l.Logger.Log(level, message, args...)
+func (r *repeats) log(to hclog.Logger, level hclog.Level, message string, args []any) {
+	if level < r.least {
+		to.Log(level, message, args...)
 		return
 	}
-	if level < l.GetLevel() {
+	if level < to.GetLevel() {
 		return // what is not logged anyway is not left out
 	}
-	place := l.Name() + ": " + message
-	logged, leftOut, ended := l.repeats.note(level, place, about(l.ImpliedArgs())+about(args), time.Now())
+	place := to.Name() + ": " + message
+	logged, leftOut, ended := r.note(level, place, about(to.ImpliedArgs())+about(args), time.Now())
 	if leftOut > 0 {
 		args = append(slices.Clip(args), "left_out", leftOut)
 	}
 	if logged {
-		l.Logger.Log(level, message, args...)
+		to.Log(level, message, args...)
 	}
 	for _, kind := range ended {
-		l.Logger.Log(kind.level, "lines were left out", "line", hclog.Quote(kind.place), "left_out", kind.leftOut)
+		to.Log(kind.level, "lines were left out", "line", hclog.Quote(kind.place), "left_out", kind.leftOut)
 	}
-}
-
-func (l limited) Info(message string, args ...any)  { l.Log(hclog.Info, message, args...) }
-func (l limited) Warn(message string, args ...any)  { l.Log(hclog.Warn, message, args...) }
-func (l limited) Error(message string, args ...any) { l.Log(hclog.Error, message, args...) }
-
-func (l limited) With(args ...any) hclog.Logger {
-	l.Logger = l.Logger.With(args...)
-	return l
-}
-
-func (l limited) Named(name string) hclog.Logger {
-	l.Logger = l.Logger.Named(name)
-	return l
-}
-
-func (l limited) ResetNamed(name string) hclog.Logger {
-	l.Logger = l.Logger.ResetNamed(name)
-	return l
 }
 
 // about renders the pairs that say what a line is about.
@@ -109,12 +83,13 @@ func about(args []any) string {
 
 // repeats counts the lines of each kind.
 type repeats struct {
+	least hclog.Level
 	burst int
+	total atomic.Uint64 // of lines that were left out
 
 	mu    sync.Mutex
 	kinds map[string]*kind
 	swept time.Time
-	total uint64 // of lines that were left out
 }
 
 type kind struct {
@@ -153,7 +128,7 @@ func (r *repeats) note(level hclog.Level, place, about string, now time.Time) (l
 		logged = true
 	} else {
 		k.leftOut++
-		r.total++
+		r.total.Add(1)
 	}
 	return logged, leftOut, r.sweep(now)
 }

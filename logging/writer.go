@@ -99,11 +99,7 @@ func (w *Writer) notify() {
 func (w *Writer) run() {
 	defer close(w.ended)
 	for range w.wake {
-		for {
-			line, dropped, ok := w.next()
-			if !ok {
-				break
-			}
+		for line, dropped, ok := w.next(); ok; line, dropped, ok = w.next() {
 			w.pass(line, dropped)
 		}
 		if w.isFinished() {

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io/fs"
 	"net"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -74,8 +75,7 @@ func newSecurity(s *Security) (*Security, error) {
 	if s.settings.Insecure {
 		return nil, nil //nolint:nilnil // plaintext
 	}
-	var unread *fs.PathError
-	if _, err := s.load(); err != nil && !errors.As(err, &unread) && !errors.Is(err, spire.ErrUnavailable) {
+	if _, err := s.load(); err != nil && !errors.As(err, new(*fs.PathError)) && !errors.Is(err, spire.ErrUnavailable) {
 		return nil, err
 	}
 	return s, nil
@@ -241,25 +241,9 @@ func (c *credentials) check(key string, now time.Time) error {
 // lastAuthority returns the authority that expires last: there may be old ones beside
 // those in use.
 func (s *Security) lastAuthority() (last *x509.Certificate, err error) {
-	key, source := s.key+".client_ca", s.settings.ClientCA
-	later := func(authority *x509.Certificate) {
-		if last == nil || authority.NotAfter.After(last.NotAfter) {
-			last = authority
-		}
-	}
-	if source.Type == config.SourceSPIRE {
-		trusted, err := trustDomains(key, source.SPIRE, s.agents)
-		if err != nil {
-			return nil, err
-		}
-		for _, authority := range trusted.Certificates() {
-			later(authority)
-		}
-		return last, nil
-	}
-	all, err := readAuthorities(key, source)
-	for _, authority := range all {
-		later(authority)
+	all, _, err := clientAuthorities(s.key+".client_ca", s.settings.ClientCA, s.agents)
+	if len(all) > 0 {
+		last = slices.MaxFunc(all, byExpiry)
 	}
 	return last, err
 }

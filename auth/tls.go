@@ -43,23 +43,15 @@ func (d *damage) serverTLS(key string, settings config.ServerTLS, agents *spire.
 		return nil, err
 	}
 	server := &tls.Config{MinVersion: minVersion(settings), Certificates: []tls.Certificate{certificate}}
-	switch settings.ClientCA.Type {
-	case config.SourceNone:
+	if settings.ClientCA.Type == config.SourceNone {
 		return server, nil
-	case config.SourceSPIRE:
-		var trusted *spire.Authorities
-		if trusted, err = trustDomains(key+".client_ca", settings.ClientCA.SPIRE, agents); err == nil {
-			server.ClientCAs = x509.NewCertPool()
-			for _, authority := range trusted.Certificates() {
-				server.ClientCAs.AddCert(authority)
-			}
-			// The pool would let the authority of one trust domain speak for another.
-			server.VerifyConnection = trusted.Verify(nil)
-		}
-	default:
-		server.ClientCAs, err = authorities(key+".client_ca", settings.ClientCA)
 	}
-	server.ClientAuth = tls.RequireAndVerifyClientCert
+	all, trusted, err := clientAuthorities(key+".client_ca", settings.ClientCA, agents)
+	server.ClientAuth, server.ClientCAs = tls.RequireAndVerifyClientCert, input.Pool(all)
+	if trusted != nil {
+		// The pool would let the authority of one trust domain speak for another.
+		server.VerifyConnection = trusted.Verify(nil)
+	}
 	return server, d.tolerate(err)
 }
 
@@ -82,7 +74,7 @@ func (d *damage) peerTLS(key string, settings config.ServerTLS, names []string, 
 	}
 	client = &tls.Config{MinVersion: minVersion(settings), Certificates: server.Certificates, RootCAs: server.ClientCAs}
 	if settings.ClientCA.Type == config.SourceSPIRE {
-		trusted, err := trustDomains(key+".client_ca", settings.ClientCA.SPIRE, agents)
+		_, trusted, err := clientAuthorities(key+".client_ca", settings.ClientCA, agents)
 		if err != nil {
 			return nil, nil, err
 		}
@@ -97,9 +89,11 @@ func (d *damage) peerTLS(key string, settings config.ServerTLS, names []string, 
 func ClientTLS(key string, ca config.CASource, source config.CertificateSource) (client *tls.Config, err error) {
 	client = &tls.Config{MinVersion: tls.VersionTLS12}
 	if ca.Type != config.SourceNone {
-		if client.RootCAs, err = authorities(key+".ca_source", ca); err != nil && !input.Skipped(err) {
+		all, err := readAuthorities(key+".ca_source", ca)
+		if err != nil && !input.Skipped(err) {
 			return nil, err
 		}
+		client.RootCAs = input.Pool(all)
 	}
 	if source.Type != config.SourceNone {
 		// Read for each connection, so that a renewed certificate is used.
@@ -123,11 +117,7 @@ func replicaIDs(names []string) func(id string) bool {
 
 func minVersion(settings config.ServerTLS) uint16 { return max(settings.Version, tls.VersionTLS12) }
 
-func certificate(key string, source config.CertificateSource, agents *spire.Agents) (tls.Certificate, error) {
-	var (
-		pair tls.Certificate
-		err  error
-	)
+func certificate(key string, source config.CertificateSource, agents *spire.Agents) (pair tls.Certificate, err error) {
 	switch source.Type {
 	case config.SourceFile:
 		pair, err = input.ReadKeyPair(context.Background(), source.CertFile, source.KeyFile)
@@ -147,21 +137,20 @@ func certificate(key string, source config.CertificateSource, agents *spire.Agen
 	return pair, err
 }
 
-// trustDomains returns the authorities of those that a source names.
-func trustDomains(key string, source config.SPIRE, agents *spire.Agents) (*spire.Authorities, error) {
-	agent, err := agents.Agent(source.SocketPath)
-	if err == nil {
-		var trusted *spire.Authorities
-		if trusted, err = agent.Authorities(source.TrustDomains); err == nil {
-			return trusted, nil
-		}
+// clientAuthorities returns the authorities of a client_ca and, if they are SPIRE's, what verifies by them.
+func clientAuthorities(key string, source config.CASource, agents *spire.Agents) (all []*x509.Certificate, trusted *spire.Authorities, err error) {
+	if source.Type != config.SourceSPIRE {
+		all, err = readAuthorities(key, source)
+		return all, nil, err
 	}
-	return nil, fmt.Errorf("%s: %w", key, err)
-}
-
-func authorities(key string, source config.CASource) (*x509.CertPool, error) {
-	all, err := readAuthorities(key, source)
-	return input.Pool(all), err
+	agent, err := agents.Agent(source.SPIRE.SocketPath)
+	if err == nil {
+		trusted, err = agent.Authorities(source.SPIRE.TrustDomains)
+	}
+	if err != nil {
+		return nil, nil, fmt.Errorf("%s: %w", key, err)
+	}
+	return trusted.Certificates(), trusted, nil
 }
 
 func readAuthorities(key string, source config.CASource) (all []*x509.Certificate, err error) {

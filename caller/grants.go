@@ -28,17 +28,10 @@ func (g Grants) RoleOf(c Caller) Role {
 }
 
 func (g Grant) names(c Caller) bool {
-	for _, name := range g.Names {
-		if name == Everybody || slices.Contains(c.Names, name) {
+	for claim, accepted := range g.Claims {
+		if slices.ContainsFunc(c.Claims[claim], func(value string) bool { return slices.Contains(accepted, value) }) {
 			return true
 		}
 	}
-	for claim, accepted := range g.Claims {
-		for _, value := range c.Claims[claim] {
-			if slices.Contains(accepted, value) {
-				return true
-			}
-		}
-	}
-	return false
+	return slices.ContainsFunc(g.Names, func(name string) bool { return name == Everybody || slices.Contains(c.Names, name) })
 }

@@ -55,14 +55,12 @@ func New(key string, settings config.Auth, agents *spire.Agents, logger hclog.Lo
 	}
 	switch settings.Type {
 	case config.AuthBasic:
-		users := newUsers(settings.Users)
-		return &Login{scheme: "Basic", verify: users.verify}, nil
+		return &Login{scheme: "Basic", verify: newUsers(settings.Users).verify}, nil
 	case config.AuthJWT:
 		verifier, err := newJWT(key, settings.JWT, logger)
 		return &Login{scheme: "Bearer", verify: verifier.verify}, err
 	case config.AuthOIDC:
-		verifier := newOIDC(key, settings.OIDC, logger)
-		return &Login{scheme: "Bearer", verify: verifier.verify}, nil
+		return &Login{scheme: "Bearer", verify: newOIDC(key, settings.OIDC, logger).verify}, nil
 	case config.AuthSPIRE:
 		verifier, err := newSVIDs(key, settings.SPIRE, agents)
 		return &Login{scheme: "Bearer", verify: verifier.verify}, err
@@ -86,11 +84,8 @@ func (l *Login) Caller(ctx context.Context) (caller.Caller, error) {
 // Anybody is Caller where no name is needed: it also accepts a token without a subject.
 func (l *Login) Anybody(ctx context.Context) (caller.Caller, error) {
 	headers := metadata.ValueFromIncomingContext(ctx, "authorization")
-	if len(headers) != 1 {
-		return caller.Caller{}, fmt.Errorf("%w: this listener requires %s", ErrRefused, wanted[l.scheme])
-	}
-	scheme, credentials, _ := strings.Cut(headers[0], " ")
-	if !strings.EqualFold(scheme, l.scheme) {
+	scheme, credentials, _ := strings.Cut(cmp.Or(headers...), " ")
+	if len(headers) != 1 || !strings.EqualFold(scheme, l.scheme) {
 		return caller.Caller{}, fmt.Errorf("%w: this listener requires %s", ErrRefused, wanted[l.scheme])
 	}
 	c, err := l.verify(ctx, strings.TrimSpace(credentials))

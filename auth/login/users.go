@@ -189,10 +189,7 @@ func (u *users) guess(host netip.Addr, change int) bool {
 // hostOf returns where a call came from. One that has IPv6 addresses has many: the network
 // counts.
 func hostOf(ctx context.Context) netip.Addr {
-	address, err := netip.ParseAddr(caller.FromPeer(ctx).Host())
-	if err != nil {
-		return netip.Addr{} // all behind a Unix socket
-	}
+	address, _ := netip.ParseAddr(caller.FromPeer(ctx).Host()) // All behind a Unix socket have the zero address.
 	if address = address.Unmap().WithZone(""); address.Is6() {
 		network, _ := address.Prefix(64) // there is one
 		return network.Addr()

@@ -187,9 +187,7 @@ func (a *applier) replaceLink(command *slimcppb.ReplaceLink) Result {
 func (a *applier) dialWithFullState(old *Link, exhausted bool) string {
 	link := *old
 	link.FullState, link.Tried, link.Exhausted = true, nil, exhausted || link.Exhausted
-	link.Status, link.StatusMessage, link.Acked = LinkPending, "dialled with the node's own settings: "+old.StatusMessage, false
-	a.bumpRevision(&link)
-	a.setLink(&link)
+	a.pend(&link, "dialled with the node's own settings: "+old.StatusMessage)
 	return link.ID
 }
 
@@ -404,10 +402,8 @@ func (a *applier) sibling(node *Node) string {
 func (a *applier) moveSource(old *Link, source string) {
 	link := *old
 	link.SourceNode, link.DestNode = source, ""
-	link.Status, link.StatusMessage, link.Acked = LinkPending, "moved from "+old.SourceNode, false
 	link.Failures, link.ClaimMessage, link.DisputedBy = 0, "", ""
-	a.bumpRevision(&link)
-	a.setLink(&link)
+	a.pend(&link, "moved from "+old.SourceNode)
 }
 
 // moveUnmadeLinks gives the links that a silent node has not made to a sibling, apart

@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"bytes"
 	"cmp"
 	"errors"
 	"fmt"
@@ -33,7 +34,8 @@ func (a *applier) setFleetConfig(command *slimcppb.SetFleetConfig) Result {
 		return Result{Err: err}
 	}
 	if id := command.GetReplicaId(); id != "" {
-		if err := a.presentFile(id, command.GetFingerprint()); err != nil {
+		// The fingerprint says what the replica's file presented (protocol T2).
+		if err := a.changeReplica(id, func(r *Replica) { r.Fingerprint = bytes.Clone(command.GetFingerprint()) }); err != nil {
 			return Result{Err: err}
 		}
 	}

@@ -69,10 +69,3 @@ func (a *applier) nodeGone(id string, name SessionName) {
 	a.setNode(&node)
 	a.nodeChanged(id)
 }
-
-func (j *judge) judgeHold(node *Node) {
-	marked := slices.ContainsFunc(node.Sessions, func(s Session) bool { return s.Held || s.Continued })
-	if (marked || node.LastSession.Held) && !j.witnesses() {
-		j.say("node %q is held, which schema %d does not know", node.ID, j.meta.ActiveSchema)
-	}
-}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 	"time"
 
@@ -106,6 +107,13 @@ func (j *judge) at(t time.Time, format string, args ...any) {
 	}
 }
 
+// since says something that the state holds if the active schema is older than the one that has it.
+func (j *judge) since(schema uint32, holds bool, format string, args ...any) {
+	if holds && j.meta.ActiveSchema < schema {
+		j.say("%s, which schema %d does not know", fmt.Sprintf(format, args...), j.meta.ActiveSchema)
+	}
+}
+
 func (j *judge) numbers() {
 	m := &j.meta
 	j.number(m.Index, "the index")
@@ -123,9 +131,7 @@ func (j *judge) numbers() {
 	if nanos := timeToProto(m.Clock); nanos < 0 || nanos > maxNumber {
 		j.say("the clock is %s", m.Clock.Format(time.RFC3339))
 	}
-	if j.nameLimit != nil && !j.witnesses() {
-		j.say("there is a limit on names, which schema %d does not know", m.ActiveSchema)
-	}
+	j.since(WitnessSchema, j.nameLimit != nil, "there is a limit on names")
 }
 
 func (j *judge) judgeNodes() {
@@ -137,31 +143,29 @@ func (j *judge) judgeNodes() {
 		j.index(node.Acked, "what node %q confirmed", node.ID)
 		j.details(node.Details, node.ID)
 		j.at(node.DrainedAt, "the drain of node %q", node.ID)
-		if node.Drained() && !j.flows() {
-			j.say("node %q is drained, which schema %d does not know", node.ID, j.meta.ActiveSchema)
-		}
+		j.since(FlowSchema, node.Drained(), "node %q is drained", node.ID)
 		if node.LastSession.Away && (node.Connected() || !j.witnesses()) {
 			j.say("node %q is away with %d sessions under schema %d", node.ID, len(node.Sessions), j.meta.ActiveSchema)
 		}
-		j.siblingFaults(node)
-		j.judgeHold(node)
+		if faults := node.SiblingFaults; faults != nil {
+			j.index(faults.Index, "the look at the siblings of node %q", node.ID)
+		}
+		j.since(WitnessSchema, node.SiblingFaults != nil, "node %q has faulty routes to siblings", node.ID)
+		marked := slices.ContainsFunc(node.Sessions, func(s Session) bool { return s.Held || s.Continued })
+		j.since(WitnessSchema, marked || node.LastSession.Held, "node %q is held", node.ID)
 		j.judgeLastNames(node)
 		if len(node.StaleLinks) > MaxFailures || len(node.StaleLinks) > 0 && !j.flows() {
 			j.say("node %q has %d links with stale routes under schema %d", node.ID, len(node.StaleLinks), j.meta.ActiveSchema)
 		}
 		j.index(node.Releasing, "the last link that node %q lost", node.ID)
-		if (node.Releasing > 0 || node.Wait != RouteWait{}) && !j.witnesses() {
-			j.say("node %q releases names or waits for them, which schema %d does not know", node.ID, j.meta.ActiveSchema)
-		}
+		j.since(WitnessSchema, node.Releasing > 0 || node.Wait != RouteWait{}, "node %q releases names or waits for them", node.ID)
 		for _, session := range node.Sessions {
 			j.session(session.Name, node.ID)
 			j.number(session.Epoch, "the epoch of a session of node %q", node.ID)
 			j.number(session.Sequence, "the sequence number of a session of node %q", node.ID)
 			j.at(session.RegisteredAt, "the registration of node %q", node.ID)
 			j.details(session.Details, node.ID)
-			if session.Credential != "" && !j.witnesses() {
-				j.say("a session of node %q has a credential, which schema %d does not know", node.ID, j.meta.ActiveSchema)
-			}
+			j.since(WitnessSchema, session.Credential != "", "a session of node %q has a credential", node.ID)
 		}
 		if last := node.LastSession; !last.Name.IsZero() {
 			j.session(last.Name, node.ID)
@@ -213,7 +217,8 @@ func (j *judge) judgeLinks() {
 		if (link.Avoided || link.Tested || link.HungAt > 0 || link.MovedFrom != "" || link.LastResort) && !j.flows() {
 			j.say("link %s has marks that schema %d does not know", link.ID, j.meta.ActiveSchema)
 		}
-		j.judgeLosses(link)
+		j.since(WitnessSchema, link.Losses != Losses{}, "link %s has losses", link.ID)
+		j.at(link.Losses.Last, "the last loss of link %s", link.ID)
 		j.at(link.CreatedAt, "the beginning of link %s", link.ID)
 		j.at(link.UpdatedAt, "the last change of link %s", link.ID)
 		j.at(link.ReachedAt, "the last contact over link %s", link.ID)
@@ -284,9 +289,7 @@ func (j *judge) judgeOthers() {
 	}
 	for unlinked := range scan(j.unlinked) {
 		j.group(unlinked.Group, "links that are to be made")
-		if j.meta.ActiveSchema < HistorySchema {
-			j.say("group %q has links that are to be made, which schema %d does not know", unlinked.Group, j.meta.ActiveSchema)
-		}
+		j.since(HistorySchema, true, "group %q has links that are to be made", unlinked.Group)
 	}
 	if len(j.history) > MaxHistory {
 		j.say("the history has %d changes, at most %d are accepted", len(j.history), MaxHistory)

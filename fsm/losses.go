@@ -50,10 +50,3 @@ func (t *tables) connectedSince(nodeID string, since time.Time) bool {
 	session, connected := node.CommandSession()
 	return connected && session.RegisteredAt.Before(since)
 }
-
-func (j *judge) judgeLosses(link *Link) {
-	if link.Losses != (Losses{}) && !j.witnesses() {
-		j.say("link %s has losses, which schema %d does not know", link.ID, j.meta.ActiveSchema)
-	}
-	j.at(link.Losses.Last, "the last loss of link %s", link.ID)
-}

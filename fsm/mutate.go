@@ -70,21 +70,9 @@ func (a *applier) countNode(old, node *Node) {
 		count(&a.present, wasPresent, group.Present > 0)
 	}
 
-	if node != nil {
-		a.members.set(key)
-	} else {
-		a.members.delete(key)
-	}
-	if isCandidate(node) {
-		a.connected.set(key)
-	} else {
-		a.connected.delete(key)
-	}
-	if group.Nodes > 0 {
-		a.groups.set(&group)
-	} else {
-		a.groups.delete(&group)
-	}
+	keepIf(node != nil, a.members, key)
+	keepIf(isCandidate(node), a.connected, key)
+	keepIf(group.Nodes > 0, a.groups, &group)
 	if isPresent := group.Present > 0; isPresent != wasPresent {
 		a.regroup(group.Name, isPresent)
 	} else if group.Dialable > 0 != wasDialable || a.flows() && group.Connected > 0 != wasConnected {
@@ -127,7 +115,7 @@ func (a *applier) changeLink(old *Link, change func(*Link)) *Link {
 
 // removeLink drops a link record at once.
 func (a *applier) removeLink(link *Link) {
-	a.unindexLink(link)
+	a.listLink(link, false)
 	a.links.delete(link)
 	a.blockedChanges.pairs = append(a.blockedChanges.pairs, pairOf(link.SourceGroup, link.DestGroup))
 	a.changes.Links = append(a.changes.Links, LinkChange{LinkID: link.ID, Before: link})
@@ -140,36 +128,26 @@ func (a *applier) indexLink(before, link *Link) {
 		return
 	}
 	if before != nil {
-		a.unindexLink(before)
+		a.listLink(before, false)
 	}
-	a.linksOfNode.set(nodeLinkKey{node: link.SourceNode, link: link.ID})
+	a.listLink(link, true)
+}
+
+// listLink enters a link into the indexes, or takes it out of them.
+func (a *applier) listLink(link *Link, listed bool) {
+	keepIf(listed, a.linksOfNode, nodeLinkKey{node: link.SourceNode, link: link.ID})
 	if link.DestNode != "" {
-		a.linksOfNode.set(nodeLinkKey{node: link.DestNode, link: link.ID})
+		keepIf(listed, a.linksOfNode, nodeLinkKey{node: link.DestNode, link: link.ID})
 	}
 	if !link.Live() {
-		a.former.set(formerOf(link))
+		keepIf(listed, a.former, formerOf(link))
 		return
 	}
 	pair := pairOf(link.SourceGroup, link.DestGroup)
 	pair.linkID = link.ID
-	a.pairs.set(pair)
-	a.groupLinks.set(groupLinkKey{group: link.SourceGroup, peer: link.DestGroup})
-	a.groupLinks.set(groupLinkKey{group: link.DestGroup, peer: link.SourceGroup})
-}
-
-func (a *applier) unindexLink(link *Link) {
-	pair := pairOf(link.SourceGroup, link.DestGroup)
-	a.linksOfNode.delete(nodeLinkKey{node: link.SourceNode, link: link.ID})
-	if link.DestNode != "" {
-		a.linksOfNode.delete(nodeLinkKey{node: link.DestNode, link: link.ID})
-	}
-	if !link.Live() {
-		a.former.delete(formerOf(link))
-		return
-	}
-	a.pairs.delete(pair)
-	a.groupLinks.delete(groupLinkKey{group: link.SourceGroup, peer: link.DestGroup})
-	a.groupLinks.delete(groupLinkKey{group: link.DestGroup, peer: link.SourceGroup})
+	keepIf(listed, a.pairs, pair)
+	keepIf(listed, a.groupLinks, groupLinkKey{group: link.SourceGroup, peer: link.DestGroup})
+	keepIf(listed, a.groupLinks, groupLinkKey{group: link.DestGroup, peer: link.SourceGroup})
 }
 
 // appendAnnouncer adds the newest announcer of a name. The list stays in order of age
@@ -201,11 +179,7 @@ func (a *applier) setAnnouncers(name Name, announcers []Announcer) {
 	record.setAnnouncers(announcers)
 	record.away = a.allAway(announcers)
 	a.moveInstance(name, placeBefore, record.place())
-	if len(announcers) > 0 {
-		a.names.set(record)
-	} else {
-		a.names.delete(record)
-	}
+	keepIf(len(announcers) > 0, a.names, record)
 	a.changes.Names = append(a.changes.Names, NameChange{Name: name, GroupsBefore: groupsBefore})
 }
 

@@ -1,7 +1,6 @@
 package fsm
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"iter"
@@ -139,16 +138,14 @@ func (r *Replica) startedAfter(boots uint64, bootID string) bool {
 	return boots != 0 && (boots < r.Boots || boots == r.Boots && bootID != r.BootID)
 }
 
-// presentFile notes the fingerprint of what a replica's file presented (protocol
-// T2).
-func (a *applier) presentFile(id string, fingerprint []byte) error {
+// changeReplica changes the record of a replica, which it makes if there is none.
+func (a *applier) changeReplica(id string, change func(*Replica)) error {
 	replica, err := a.replicaToChange(id)
-	if err != nil {
-		return err
+	if err == nil {
+		change(&replica)
+		a.setReplica(replica)
 	}
-	replica.Fingerprint = bytes.Clone(fingerprint)
-	a.setReplica(replica)
-	return nil
+	return err
 }
 
 // replicaToChange returns a copy of the record of a replica, an empty one if there
@@ -172,24 +169,12 @@ func (a *applier) setReplica(replica Replica) { a.replicas.set(&replica) }
 // holdReplica notes whether an operator keeps a replica from voting, so that it is
 // not promoted by itself.
 func (a *applier) holdReplica(command *slimcppb.HoldReplica) Result {
-	replica, err := a.replicaToChange(command.GetReplicaId())
-	if err != nil {
-		return Result{Err: err}
-	}
-	replica.Demoted = command.GetHeld()
-	a.setReplica(replica)
-	return Result{}
+	return Result{Err: a.changeReplica(command.GetReplicaId(), func(r *Replica) { r.Demoted = command.GetHeld() })}
 }
 
 // markReplica notes a failure or its end, so that every replica has it among its events.
 func (a *applier) markReplica(command *slimcppb.MarkReplica) Result {
-	replica, err := a.replicaToChange(command.GetReplicaId())
-	if err != nil {
-		return Result{Err: err}
-	}
-	replica.Failure = changeText(command.GetFailure())
-	a.setReplica(replica)
-	return Result{}
+	return Result{Err: a.changeReplica(command.GetReplicaId(), func(r *Replica) { r.Failure = changeText(command.GetFailure()) })}
 }
 
 // removeReplica bars the id of a replica and ends its sessions: nobody else would.

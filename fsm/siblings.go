@@ -90,13 +90,3 @@ func (a *applier) setSiblingFaults(command *slimcppb.SetSiblingFaults) Result {
 	a.nodes.set(&node) // no index knows this field
 	return Result{NodeID: node.ID}
 }
-
-func (j *judge) siblingFaults(node *Node) {
-	if node.SiblingFaults == nil {
-		return
-	}
-	j.index(node.SiblingFaults.Index, "the look at the siblings of node %q", node.ID)
-	if !j.witnesses() {
-		j.say("node %q has faulty routes to siblings, which schema %d does not know", node.ID, j.meta.ActiveSchema)
-	}
-}

@@ -36,6 +36,15 @@ func (t table[T]) delete(key T)        { t.tree.Delete(key) }
 func (t table[T]) has(key T) bool      { _, ok := t.tree.Get(key); return ok }
 func (t table[T]) first() (T, bool)    { return t.tree.Min() }
 
+// keepIf sets or deletes a record.
+func keepIf[T any](kept bool, t table[T], record T) {
+	if kept {
+		t.set(record)
+	} else {
+		t.delete(record)
+	}
+}
+
 // treeOf is for calls with a callback, which an interface would move to the heap.
 func treeOf[T any](t table[T]) *btree.BTreeG[T] { return t.tree.(*btree.BTreeG[T]) }
 
@@ -50,6 +59,9 @@ func scan[T any](t table[T]) iter.Seq[T] {
 func scanFrom[T any](t table[T], key T) iter.Seq[T] {
 	return func(yield func(T) bool) { treeOf(t).Ascend(key, yield) }
 }
+
+// ascend visits the records from a key on, as long as it is told to go on.
+func ascend[T any](t table[T], key T, goOn func(T) bool) { treeOf(t).Ascend(key, goOn) }
 
 // lastBefore returns the greatest record that is not greater than the key.
 func lastBefore[T any](t table[T], key T) (last T, ok bool) {

@@ -264,11 +264,9 @@ func (t *tables) Names() iter.Seq[*NameRecord] { return scan(t.names) }
 func (t *tables) Instances(name Name) iter.Seq[*NameRecord] {
 	name.ID = InstanceID{}
 	return func(yield func(*NameRecord) bool) {
-		for record := range scanFrom(t.names, &NameRecord{Name: name}) {
-			if record.Name.C0 != name.C0 || record.Name.C1 != name.C1 || record.Name.C2 != name.C2 || !yield(record) {
-				return
-			}
-		}
+		ascend(t.names, &NameRecord{Name: name}, func(record *NameRecord) bool {
+			return record.Name.C0 == name.C0 && record.Name.C1 == name.C1 && record.Name.C2 == name.C2 && yield(record)
+		})
 	}
 }
 
@@ -278,11 +276,7 @@ func (t *tables) NameCount() int { return t.names.len() }
 // NamesOf yields the names that the node announces, in order.
 func (t *tables) NamesOf(nodeID string) iter.Seq[Name] {
 	return func(yield func(Name) bool) {
-		for key := range scanFrom(t.namesOfNode, nodeNameKey{node: nodeID}) {
-			if key.node != nodeID || !yield(key.name) {
-				return
-			}
-		}
+		ascend(t.namesOfNode, nodeNameKey{node: nodeID}, func(key nodeNameKey) bool { return key.node == nodeID && yield(key.name) })
 	}
 }
 
@@ -302,11 +296,7 @@ func (t *tables) LastTombstone(name Name) (last *Tombstone, ok bool) {
 // tombstonesOf yields the tombstones of a name.
 func (t *tables) tombstonesOf(name Name) iter.Seq[*Tombstone] {
 	return func(yield func(*Tombstone) bool) {
-		for tombstone := range scanFrom(t.tombstones, &Tombstone{Name: name}) {
-			if tombstone.Name != name || !yield(tombstone) {
-				return
-			}
-		}
+		ascend(t.tombstones, &Tombstone{Name: name}, func(tombstone *Tombstone) bool { return tombstone.Name == name && yield(tombstone) })
 	}
 }
 
@@ -324,11 +314,7 @@ func (t *tables) ConnectedMembers(group string) iter.Seq[string] { return idsOf(
 
 func idsOf(index table[groupNodeKey], group string) iter.Seq[string] {
 	return func(yield func(string) bool) {
-		for key := range scanFrom(index, groupNodeKey{group: group}) {
-			if key.group != group || !yield(key.node) {
-				return
-			}
-		}
+		ascend(index, groupNodeKey{group: group}, func(key groupNodeKey) bool { return key.group == group && yield(key.node) })
 	}
 }
 
@@ -338,11 +324,7 @@ func (t *tables) LinkedGroups(group string) iter.Seq[string] { return t.linkedFr
 // linkedFrom yields the groups from a peer on that a group has a live link with.
 func (t *tables) linkedFrom(group, peer string) iter.Seq[string] {
 	return func(yield func(string) bool) {
-		for key := range scanFrom(t.groupLinks, groupLinkKey{group: group, peer: peer}) {
-			if key.group != group || !yield(key.peer) {
-				return
-			}
-		}
+		ascend(t.groupLinks, groupLinkKey{group: group, peer: peer}, func(key groupLinkKey) bool { return key.group == group && yield(key.peer) })
 	}
 }
 

@@ -118,33 +118,14 @@ func (t *tables) groupsWhere(wanted func(*Group) bool) (names []string) {
 
 // AllowedPairs yields the pairs of present groups that the topology links, each
 // ordered and once, in order.
-func (t *tables) AllowedPairs() iter.Seq2[string, string] {
-	return func(yield func(string, string) bool) {
-		for group := range t.Groups() {
-			for _, peer := range t.graph.Neighbors(group.Name) {
-				if group.Name < peer && !yield(group.Name, peer) {
-					return
-				}
-			}
-		}
-	}
-}
+func (t *tables) AllowedPairs() iter.Seq2[string, string] { return pairsOf(t.graph, t.groupNames()) }
 
 // WantedPairs yields the pairs of groups that the topology links, each ordered and
 // once, in order: also those of which a group has no present node, as long as it has
 // a record, or an operator has linked it by name.
 func (t *tables) WantedPairs() iter.Seq2[string, string] {
-	return func(yield func(string, string) bool) {
-		groups := t.wantedGroups()
-		graph := t.expand(groups)
-		for _, group := range groups {
-			for _, peer := range graph.Neighbors(group) {
-				if group < peer && !yield(group, peer) {
-					return
-				}
-			}
-		}
-	}
+	groups := t.wantedGroups()
+	return pairsOf(t.expand(groups), groups)
 }
 
 // wantedGroups returns the groups that have a record or an end of a link of the
@@ -160,6 +141,19 @@ func (t *tables) wantedGroups() []string {
 	}
 	slices.Sort(groups)
 	return slices.Compact(groups)
+}
+
+// pairsOf yields each edge of a graph at these groups once, in order.
+func pairsOf(graph *topology.Graph, groups []string) iter.Seq2[string, string] {
+	return func(yield func(string, string) bool) {
+		for _, group := range groups {
+			for _, peer := range graph.Neighbors(group) {
+				if group < peer && !yield(group, peer) {
+					return
+				}
+			}
+		}
+	}
 }
 
 // Allowed reports whether the topology links two groups that are present.

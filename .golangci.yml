@@ -137,8 +137,8 @@ linters:
         peer:
           list-mode: lax
           files: ["**/cluster/peer/*.go", "!$test"]
-          allow: [github.com/slim-cp/slim-cp/proto]
-          deny: [{pkg: github.com/slim-cp/slim-cp, desc: cluster/peer uses proto only}]
+          allow: [github.com/slim-cp/slim-cp/proto, github.com/slim-cp/slim-cp/internal/sleep]
+          deny: [{pkg: github.com/slim-cp/slim-cp, desc: cluster/peer uses internal/sleep and proto only}]
         parts:
           list-mode: lax
           files: ["**/cluster/parts/*.go", "!$test"]
@@ -184,12 +184,12 @@ linters:
         cluster-parts:
           list-mode: lax
           files: ["**/cluster/internal/*/*.go", "!$test"]
-          allow: [github.com/slim-cp/slim-cp/proto, github.com/slim-cp/slim-cp/fsm, github.com/slim-cp/slim-cp/budget, github.com/slim-cp/slim-cp/logging, github.com/slim-cp/slim-cp/cluster/, github.com/slim-cp/slim-cp/internal/leftovers]
-          deny: [{pkg: github.com/slim-cp/slim-cp, desc: "the parts of cluster use each other, fsm, budget, logging, leftovers and proto only"}]
+          allow: [github.com/slim-cp/slim-cp/proto, github.com/slim-cp/slim-cp/fsm, github.com/slim-cp/slim-cp/budget, github.com/slim-cp/slim-cp/logging, github.com/slim-cp/slim-cp/cluster/, github.com/slim-cp/slim-cp/internal/leftovers, github.com/slim-cp/slim-cp/internal/sleep]
+          deny: [{pkg: github.com/slim-cp/slim-cp, desc: "the parts of cluster use each other, fsm, budget, logging, leftovers, sleep and proto only"}]
         southbound:
           list-mode: lax
           files: ["**/southbound/*.go", "!$test"]
-          allow: [github.com/slim-cp/slim-cp/proto, github.com/slim-cp/slim-cp/fsm, github.com/slim-cp/slim-cp/cluster, github.com/slim-cp/slim-cp/auth, github.com/slim-cp/slim-cp/keyring, github.com/slim-cp/slim-cp/budget, github.com/slim-cp/slim-cp/metrics, github.com/slim-cp/slim-cp/tracing, github.com/slim-cp/slim-cp/southbound/brief, github.com/slim-cp/slim-cp/southbound/listener, github.com/slim-cp/slim-cp/southbound/push, github.com/slim-cp/slim-cp/southbound/retry, github.com/slim-cp/slim-cp/internal/shorten, github.com/slim-cp/slim-cp/internal/sidecar/note]
+          allow: [github.com/slim-cp/slim-cp/proto, github.com/slim-cp/slim-cp/fsm, github.com/slim-cp/slim-cp/cluster, github.com/slim-cp/slim-cp/auth, github.com/slim-cp/slim-cp/keyring, github.com/slim-cp/slim-cp/budget, github.com/slim-cp/slim-cp/metrics, github.com/slim-cp/slim-cp/tracing, github.com/slim-cp/slim-cp/southbound/brief, github.com/slim-cp/slim-cp/southbound/listener, github.com/slim-cp/slim-cp/southbound/push, github.com/slim-cp/slim-cp/southbound/retry, github.com/slim-cp/slim-cp/internal/shorten, github.com/slim-cp/slim-cp/internal/sidecar/note, github.com/slim-cp/slim-cp/internal/sleep]
           deny: [{pkg: github.com/slim-cp/slim-cp, desc: "southbound uses its brief, listener, push and retry, cluster, auth, keyring, fsm, budget, metrics, tracing, small internal packages and proto only"}]
         sidecar:
           list-mode: lax
@@ -199,8 +199,8 @@ linters:
         relay:
           list-mode: lax
           files: ["**/southbound/relay/*.go", "!$test"]
-          allow: [github.com/slim-cp/slim-cp/proto, github.com/slim-cp/slim-cp/fsm, github.com/slim-cp/slim-cp/cluster, github.com/slim-cp/slim-cp/metrics, github.com/slim-cp/slim-cp/budget, github.com/slim-cp/slim-cp/southbound]
-          deny: [{pkg: github.com/slim-cp/slim-cp, desc: "southbound/relay uses southbound, cluster, fsm, budget, metrics and proto only"}]
+          allow: [github.com/slim-cp/slim-cp/proto, github.com/slim-cp/slim-cp/fsm, github.com/slim-cp/slim-cp/cluster, github.com/slim-cp/slim-cp/metrics, github.com/slim-cp/slim-cp/budget, github.com/slim-cp/slim-cp/southbound, github.com/slim-cp/slim-cp/internal/sleep]
+          deny: [{pkg: github.com/slim-cp/slim-cp, desc: "southbound/relay uses southbound, cluster, fsm, budget, metrics, internal/sleep and proto only"}]
         push:
           list-mode: lax
           files: ["**/southbound/push/*.go", "**/southbound/brief/*.go", "!$test"]

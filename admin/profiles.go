@@ -6,7 +6,6 @@ import (
 	"net/http/pprof"
 	"runtime"
 	"strconv"
-	"strings"
 	"time"
 )
 
@@ -75,6 +74,3 @@ func stopsProcess(r *http.Request) bool {
 	debug, err := strconv.Atoi(r.URL.Query().Get("debug"))
 	return err == nil && debug >= 2 && r.URL.Path == "/debug/pprof/goroutine"
 }
-
-// isProfile reports whether a path is of a profile.
-func isProfile(path string) bool { return strings.HasPrefix(path, "/debug/pprof/") }

@@ -32,13 +32,11 @@ func scrapes(metrics prometheus.Gatherer, logger hclog.Logger) http.Handler {
 	})
 	turn := make(chan struct{}, 1) // who waits to send is served in order
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		timer := time.NewTimer(turnTimeout)
-		defer timer.Stop()
 		select {
 		case turn <- struct{}{}:
 			defer func() { <-turn }()
 			next.ServeHTTP(w, r)
-		case <-timer.C:
+		case <-time.After(turnTimeout):
 			http.Error(w, "other scrapes take too long", http.StatusServiceUnavailable)
 		case <-r.Context().Done():
 		}

@@ -81,16 +81,14 @@ func (m *Memory) Acquire(ctx context.Context, bytes int) (release func(), err er
 	case <-ctx.Done():
 	}
 	m.mu.Lock()
+	defer m.mu.Unlock()
 	select {
 	case <-w.ready: // meanwhile
+		m.release(bytes)
 	default:
 		m.waiting.Remove(element)
 		m.grant() // who waits behind may need less
-		m.mu.Unlock()
-		return nil, context.Cause(ctx)
 	}
-	m.mu.Unlock()
-	release()
 	return nil, context.Cause(ctx)
 }
 

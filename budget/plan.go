@@ -1,6 +1,9 @@
 package budget
 
-import "fmt"
+import (
+	"cmp"
+	"fmt"
+)
 
 const (
 	// Descriptors that are never given to nodes: of Raft's connections and the relay,
@@ -52,18 +55,14 @@ type Plan struct {
 // NewCallsMemory returns the memory for calls of other replicas. 0 stands for as many
 // bytes as without a limit of memory.
 func NewCallsMemory(bytes int) *Memory {
-	if bytes == 0 {
-		bytes = callsMemory
-	}
+	bytes = cmp.Or(bytes, callsMemory)
 	return NewMemory(bytes, max(minCallsMemory, bytes/ownersOfCalls))
 }
 
 // NewAnswersMemory returns the memory for long answers of other replicas. 0 is as in
 // NewCallsMemory.
 func NewAnswersMemory(bytes int) *Memory {
-	if bytes == 0 {
-		bytes = answersMemory
-	}
+	bytes = cmp.Or(bytes, answersMemory)
 	return NewMemory(bytes, bytes)
 }
 

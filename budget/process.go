@@ -1,7 +1,6 @@
 package budget
 
 import (
-	"bufio"
 	"math"
 	"os"
 	"path/filepath"
@@ -39,9 +38,8 @@ func ProcessLimits() Limits {
 // may be those outside of it: then only the root is there.
 func groupMemory(root, groups string) int64 {
 	least := int64(math.MaxInt64)
-	lines := bufio.NewScanner(strings.NewReader(groups))
-	for lines.Scan() {
-		parts := strings.SplitN(lines.Text(), ":", 3)
+	for line := range strings.SplitSeq(groups, "\n") {
+		parts := strings.SplitN(line, ":", 3)
 		if len(parts) != 3 {
 			continue
 		}

@@ -4,6 +4,8 @@ import (
 	"context"
 	"sync"
 	"time"
+
+	"github.com/slim-cp/slim-cp/internal/sleep"
 )
 
 const (
@@ -48,10 +50,7 @@ func (l *leadership) set(elected bool) {
 		}
 	}
 	l.mu.Unlock()
-	select {
-	case l.changed <- struct{}{}:
-	default:
-	}
+	sleep.Wake(l.changed)
 }
 
 // resign ends the present leadership and every later one.
@@ -81,10 +80,7 @@ func (l *leadership) resume() {
 	l.mu.Lock()
 	l.suspended = false
 	l.mu.Unlock()
-	select {
-	case l.changed <- struct{}{}:
-	default:
-	}
+	sleep.Wake(l.changed)
 }
 
 // begin returns a context for a leadership, nil if this replica is not elected.

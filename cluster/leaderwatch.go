@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/slim-cp/slim-cp/internal/sleep"
 )
 
 // leaderWatch watches who leads.
@@ -26,12 +28,7 @@ func newLeaderWatch(now time.Time, stopped <-chan struct{}) *leaderWatch {
 }
 
 // notify says that something may have changed. It never blocks.
-func (w *leaderWatch) notify() {
-	select {
-	case w.notified <- struct{}{}:
-	default:
-	}
-}
+func (w *leaderWatch) notify() { sleep.Wake(w.notified) }
 
 func (w *leaderWatch) update(known bool, now time.Time) {
 	w.mu.Lock()

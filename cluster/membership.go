@@ -237,7 +237,7 @@ func (m *membership) giveVote(ctx context.Context, member Member) error {
 	if m.store.View().ReplicaRemoved(member.ReplicaID) {
 		return fmt.Errorf("%w: %s was removed from the cluster", ErrMembership, member.ReplicaID)
 	}
-	if status := m.survey.one(ctx, member); !status.Healthy {
+	if status := m.survey.these(ctx, []Member{member})[0]; !status.Healthy {
 		return fmt.Errorf("%w: %s cannot vote yet: %s", ErrMembership, member.ReplicaID, status.Problem)
 	}
 	return m.change(ctx, "promote "+member.ReplicaID, func() raft.IndexFuture {

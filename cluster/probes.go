@@ -58,11 +58,9 @@ type prober struct {
 func (h *health) runProbes(ctx context.Context, term uint64, peers probePeers) {
 	p := &prober{health: h, peers: peers, term: term, progress: newProgress(h.store.View().Index())}
 	defer h.set("")
-	ticker := time.NewTicker(probeTick)
-	defer ticker.Stop()
-	for {
+	for ticks := time.Tick(probeTick); ; {
 		select {
-		case <-ticker.C:
+		case <-ticks:
 			p.check(ctx)
 		case err := <-p.answers:
 			p.answers = nil

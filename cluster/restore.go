@@ -152,7 +152,7 @@ func (r *Replica) stage(ctx context.Context, from io.Reader) (datadir.Staged, er
 	if r.options.DataDir == "" {
 		limit = maxRestoreBytesInMemory
 	}
-	size, err := io.Copy(staged, io.LimitReader(readerWithContext{ctx: ctx, reader: from}, limit+1))
+	size, err := io.Copy(staged, io.LimitReader(watchedReader{from, ctx.Err}, limit+1))
 	if err == nil && size > limit {
 		err = fmt.Errorf("%w: longer than %d bytes", fsm.ErrSnapshot, limit)
 	}
@@ -214,17 +214,4 @@ func (r *Replica) installMarked(meta *raft.SnapshotMeta, file io.Reader, generat
 		return fmt.Errorf("%w: nothing was restored: %w", ErrNoLeader, err)
 	}
 	return nil
-}
-
-// readerWithContext fails once its context has ended.
-type readerWithContext struct {
-	ctx    context.Context
-	reader io.Reader
-}
-
-func (r readerWithContext) Read(p []byte) (int, error) {
-	if err := r.ctx.Err(); err != nil {
-		return 0, err
-	}
-	return r.reader.Read(p)
 }

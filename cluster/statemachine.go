@@ -106,7 +106,7 @@ func (m *stateMachine) Snapshot() (raft.FSMSnapshot, error) {
 func (m *stateMachine) Restore(snapshot io.ReadCloser) error {
 	var from io.Reader = snapshot
 	if m.snapshotMoved != nil {
-		from = movingReader{Reader: snapshot, moved: m.snapshotMoved}
+		from = watchedReader{snapshot, func() error { m.snapshotMoved(); return nil }}
 	}
 	if err := m.store.Restore(from); err != nil {
 		if errors.Is(err, fsm.ErrSchema) {
@@ -131,13 +131,15 @@ func (write stateSnapshot) Persist(sink raft.SnapshotSink) error {
 
 func (stateSnapshot) Release() {}
 
-// movingReader is a snapshot that is read part by part.
-type movingReader struct {
+// watchedReader calls a function before each read, which may end the reading.
+type watchedReader struct {
 	io.Reader
-	moved func()
+	before func() error
 }
 
-func (r movingReader) Read(p []byte) (int, error) {
-	r.moved()
+func (r watchedReader) Read(p []byte) (int, error) {
+	if err := r.before(); err != nil {
+		return 0, err
+	}
 	return r.Reader.Read(p)
 }

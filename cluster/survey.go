@@ -46,10 +46,6 @@ func (s *survey) all(ctx context.Context) []MemberStatus {
 	return s.these(ctx, s.raft.members())
 }
 
-func (s *survey) one(ctx context.Context, member Member) MemberStatus {
-	return s.these(ctx, []Member{member})[0]
-}
-
 // these asks members. How far each is behind is judged by the newest state
 // among theirs and this replica's, which may be behind itself.
 func (s *survey) these(ctx context.Context, members []Member) []MemberStatus {

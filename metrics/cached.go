@@ -44,11 +44,9 @@ func (c *Cached[T]) Get() (value T, ok bool) {
 	finding := c.finding
 	c.mu.Unlock()
 	if finding != nil {
-		timer := time.NewTimer(cachedWait)
-		defer timer.Stop()
 		select {
 		case <-finding:
-		case <-timer.C:
+		case <-time.After(cachedWait):
 		}
 	}
 	c.mu.Lock()

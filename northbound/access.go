@@ -141,17 +141,12 @@ func (g guarded) RegisterService(description *grpc.ServiceDesc, implementation a
 
 // serve is an interceptor.
 func (g guarded) serve(ctx context.Context, method string, receive receiver, handle handler) error {
-	ctx, err := g.admit(ctx, method)
+	g.service.sayWhoAnswers(ctx)
+	ctx, err := g.require(ctx, method, NeededRole(method))
 	if err != nil {
 		return err
 	}
 	return handle(ctx, receive)
-}
-
-// admit returns the context of a call whose caller has the role that it needs.
-func (g guarded) admit(ctx context.Context, method string) (context.Context, error) {
-	g.service.sayWhoAnswers(ctx)
-	return g.require(ctx, method, NeededRole(method))
 }
 
 // NeededRole returns the role that a call needs, by its full method name.

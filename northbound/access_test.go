@@ -190,7 +190,7 @@ func TestUnknownCallsNeedTheHighestRole(t *testing.T) {
 		g := guarded{service: NewService(newFleet(t).options()), callerOf: func(context.Context) (caller.Caller, error) {
 			return caller.Caller{Role: role}, nil
 		}}
-		if _, err := g.admit(t.Context(), "/slimcp.v1.ClusterService/New"); status.Code(err) != want {
+		if err := g.serve(t.Context(), "/slimcp.v1.ClusterService/New", nil, func(context.Context, receiver) error { return nil }); status.Code(err) != want {
 			t.Errorf("%s: %v", role, err)
 		}
 	}

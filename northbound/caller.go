@@ -21,9 +21,9 @@ const RequestIDKey = "slimcp-request-id"
 func fromReplica(ctx context.Context) bool { return cluster.CallerReplica(ctx) != "" }
 
 // callerOf says who calls, as the log of the cluster has it.
-func callerOf(ctx context.Context) *slimcppb.Caller {
+func callerOf(ctx context.Context, action string, subject []any) *slimcppb.Caller {
 	c, _ := caller.FromContext(ctx)
-	return &slimcppb.Caller{Identity: c.Name, Proof: c.Proof.String(), Address: c.Address}
+	return &slimcppb.Caller{Identity: c.Name, Proof: c.Proof.String(), Address: c.Address, Action: action, Subject: subjectText(subject)}
 }
 
 // onBehalf returns the context of a call to another replica: with who asked for

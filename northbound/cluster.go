@@ -187,8 +187,7 @@ func checkHostPort(address string) error {
 
 // followJoin tells a joiner's progress, each state once.
 func (s *Service) followJoin(stream grpc.ServerStreamingServer[slimcppb.JoinProgress]) error {
-	ticker := time.NewTicker(joinPollInterval)
-	defer ticker.Stop()
+	ticks := time.Tick(joinPollInterval)
 	reported := ""
 	for {
 		progress := s.joinProgress(stream.Context())
@@ -202,7 +201,7 @@ func (s *Service) followJoin(stream grpc.ServerStreamingServer[slimcppb.JoinProg
 			return nil
 		}
 		select {
-		case <-ticker.C:
+		case <-ticks:
 		case <-stream.Context().Done():
 			return s.statusOf(stream.Context().Err())
 		}

@@ -78,7 +78,7 @@ func (m *member) Status(context.Context) cluster.Status {
 func (m *member) change(ctx context.Context, format string, args ...any) error {
 	m.mu.Lock()
 	m.changes = append(m.changes, fmt.Sprintf(format, args...))
-	from := callerOf(ctx)
+	from := callerOf(ctx, "", nil)
 	m.callers = append(m.callers, from.GetIdentity()+"@"+from.GetAddress())
 	m.mu.Unlock()
 	if m.during != nil {

@@ -21,8 +21,6 @@ const (
 	leaderTimeout = readTimeout
 	// leaderPollInterval is how often a call that waits for one looks again.
 	leaderPollInterval = 50 * time.Millisecond
-	// connectTimeout bounds the wait for the connection to it.
-	connectTimeout = time.Second
 	// leaderKey is in the headers of every answer on the cluster port: with it,
 	// what failed was answered, and did not break on the way.
 	leaderKey = "slimcp-answered-by"
@@ -90,7 +88,7 @@ func (s *Service) leaderConn(ctx context.Context, bulk bool) (*grpc.ClientConn, 
 		}
 		conn, _, err := s.cluster.LeaderConn(bulk)
 		if err == nil {
-			err = waitConnected(patient, conn)
+			err = cluster.WaitConnected(patient, conn)
 		}
 		if err == nil {
 			return conn, nil
@@ -99,12 +97,6 @@ func (s *Service) leaderConn(ctx context.Context, bulk bool) (*grpc.ClientConn, 
 			return nil, cmp.Or(ctx.Err(), quorumLost(patient, err))
 		}
 	}
-}
-
-func waitConnected(ctx context.Context, conn *grpc.ClientConn) error {
-	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
-	defer cancel()
-	return cluster.WaitConnected(ctx, conn)
 }
 
 // sayWhoAnswers marks an answer to another replica.

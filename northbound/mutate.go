@@ -58,7 +58,7 @@ type mutation struct {
 // carries a gRPC status. Either way it leaves one line in the log: who, from
 // where, and what.
 func (s *Service) mutate(ctx context.Context, m mutation) (fsm.Result, error) {
-	m.command.Caller = describe(callerOf(ctx), m.action, m.subject)
+	m.command.Caller = callerOf(ctx, m.action, m.subject)
 	id, err := requestID(ctx)
 	m.command.RequestId = id
 	m.refused = cmp.Or(err, m.refused)
@@ -144,7 +144,7 @@ func (s *Service) logOf(ctx context.Context, action string, subject []any, err e
 	default:
 		values = []any{"outcome", "refused", "error", hclog.Quote(statusText(status.Convert(err).Message()))}
 	}
-	from := describe(callerOf(ctx), action, subject)
+	from := callerOf(ctx, action, subject)
 	s.writeAudit(from, values)
 	return from
 }
@@ -186,12 +186,6 @@ func (s *Service) writeAudit(from *slimcppb.Caller, outcome []any) {
 	}
 	values = append(values, "identity", hclog.Quote(shown(from.GetIdentity())), "proof", from.GetProof(), "address", shown(from.GetAddress()))
 	s.audit.Info("operator's change", append(values, outcome...)...)
-}
-
-// describe says what a caller asks for.
-func describe(from *slimcppb.Caller, action string, subject []any) *slimcppb.Caller {
-	from.Action, from.Subject = action, subjectText(subject)
-	return from
 }
 
 // subjectText renders keys and values. A value that could be taken for something else is

@@ -168,18 +168,16 @@ func (s *Service) restoreHere(stream restoring) (*slimcppb.RestoreSnapshotRespon
 // end of the call ends a Recv, so one that takes too long is left to it, and there
 // must be no other.
 func receivePart(stream restoring) (*slimcppb.RestoreSnapshotRequest, error) {
-	type received struct {
-		part *slimcppb.RestoreSnapshotRequest
-		err  error
-	}
-	arrived := make(chan received, 1)
+	var part *slimcppb.RestoreSnapshotRequest
+	arrived := make(chan error, 1)
 	go func() {
-		part, err := stream.Recv()
-		arrived <- received{part, err}
+		var err error
+		part, err = stream.Recv()
+		arrived <- err
 	}()
 	select {
-	case next := <-arrived:
-		return next.part, next.err
+	case err := <-arrived:
+		return part, err
 	case <-time.After(stallTimeout):
 		return nil, fmt.Errorf("%w: no part of it came for %v, nothing was restored", errStalled, stallTimeout)
 	}

@@ -32,10 +32,7 @@ func access(settings config.Listener, users *login.Login) northbound.Access {
 		}
 		a.Login = func(ctx context.Context) (caller.Caller, error) {
 			c, err := identify(ctx)
-			if err != nil {
-				return c, login.Status(err)
-			}
-			return c, nil
+			return c, login.Status(err)
 		}
 	}
 	return a

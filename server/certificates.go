@@ -15,6 +15,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/auth"
 	"github.com/slim-cp/slim-cp/cluster/peer"
+	"github.com/slim-cp/slim-cp/internal/sleep"
 	"github.com/slim-cp/slim-cp/metrics"
 )
 
@@ -67,19 +68,14 @@ func (c *certificates) add(listener string, security *auth.Security, open func(v
 // followCertificates keeps the certificates up to date until the context ends. It takes
 // SIGHUP first: a replica may need a new certificate before it can reach a leader.
 func (s *Server) followCertificates(ctx context.Context) {
-	ticker := time.NewTicker(certificateInterval)
-	defer ticker.Stop()
-	for {
+	for ticks := time.Tick(certificateInterval); ; {
 		select {
 		case <-ctx.Done():
 			return
-		case <-ticker.C:
+		case <-ticks:
 		case <-s.agents.Renewed():
 		case <-s.options.Hangups:
-			select {
-			case s.reload <- struct{}{}:
-			default:
-			}
+			sleep.Wake(s.reload)
 		}
 		s.certificates.update(time.Now())
 	}

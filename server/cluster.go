@@ -127,10 +127,8 @@ func (s *Server) waitMember(ctx context.Context) {
 		return
 	}
 	fmt.Fprintln(s.options.Stdout, waitingLine+s.howToGoOn())
-	for !s.isMember() {
-		if !sleep.For(ctx, membershipInterval) {
-			return
-		}
+	for !s.isMember() && ctx.Err() == nil {
+		sleep.For(ctx, membershipInterval)
 	}
 }
 

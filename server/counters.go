@@ -15,20 +15,6 @@ import (
 // countersInterval is how often the log gets the counters.
 const countersInterval = time.Hour
 
-// counters is everything that a replica counts of those who connect to it.
-type counters struct {
-	nodes, operators, southbound string
-}
-
-func (s *Server) counters() counters {
-	render := func(counted any) string { return fmt.Sprintf("%+v", counted) }
-	return counters{
-		nodes:      render(s.nodeConns.Counters()),
-		operators:  render(s.operatorConns.Counters()),
-		southbound: render(s.nodes.Stats()),
-	}
-}
-
 // portCounters is what the cluster's status shows of the listeners.
 func (s *Server) portCounters() *slimcppb.PortCounters {
 	return &slimcppb.PortCounters{Nodes: connectionCounters(s.nodeConns), Operators: connectionCounters(s.operatorConns)}
@@ -44,11 +30,14 @@ func connectionCounters(conns *budget.Connections) *slimcppb.ConnectionCounters 
 
 // logCounters leaves the counters in the log while they change, and at the end.
 func (s *Server) logCounters(ctx context.Context) {
-	last := s.counters()
+	counters := func() [3]string {
+		return [3]string{fmt.Sprintf("%+v", s.nodeConns.Counters()), fmt.Sprintf("%+v", s.operatorConns.Counters()), fmt.Sprintf("%+v", s.nodes.Stats())}
+	}
+	last := counters()
 	logChange := func() {
-		if now := s.counters(); now != last {
+		if now := counters(); now != last {
 			last = now
-			s.logger.Info("counters", "nodes", now.nodes, "operators", now.operators, "southbound", now.southbound)
+			s.logger.Info("counters", "nodes", now[0], "operators", now[1], "southbound", now[2])
 		}
 	}
 	sleep.Every(ctx, countersInterval, logChange)

@@ -32,8 +32,6 @@ type drain struct {
 	done  bool          // used by who holds the token
 }
 
-func newDrain() *drain { return &drain{turn: make(chan struct{}, 1)} }
-
 // Drain sends the nodes elsewhere in the order that costs them least (protocol
 // A3): no newcomers, then the leadership, then the streams, then the relay, at whose
 // end the leader gives up what is left of their sessions. It is done once, and

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+
+	"github.com/slim-cp/slim-cp/internal/sleep"
 )
 
 const (
@@ -99,17 +101,9 @@ func (g *gate) update() error {
 
 // run looks until the context ends.
 func (g *gate) run(ctx context.Context) {
-	ticker := time.NewTicker(gateInterval)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-ticker.C:
-		case <-g.changed:
-		}
+	sleep.EveryAnd(ctx, gateInterval, g.changed, func() {
 		if err := g.update(); err != nil {
 			g.logger.Error("cannot pause or resume the southbound listeners: check their endpoints", "error", err)
 		}
-	}
+	})
 }

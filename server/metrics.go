@@ -24,11 +24,10 @@ func (s *Server) beginMetrics() error {
 		return nil
 	}
 	release, err := metrics.CollectRaft(s.metrics)
-	if err != nil {
-		return err
+	if err == nil {
+		s.releaseRaft = release
 	}
-	s.releaseRaft = release
-	return nil
+	return err
 }
 
 // logMetrics say what nobody will read. Lines go through a logging.Writer if the process

@@ -170,7 +170,7 @@ func New(options Options) *Server {
 	options.Stdout = cmp.Or(options.Stdout, io.Discard)
 	s := &Server{
 		options: options, settings: options.Config, logger: options.Logger,
-		store: fsm.NewWithSchema(knownSchema), health: northbound.NewHealth(), drain: newDrain(), reload: make(chan struct{}, 1), releaseRaft: func() {},
+		store: fsm.NewWithSchema(knownSchema), health: northbound.NewHealth(), drain: &drain{turn: make(chan struct{}, 1)}, reload: make(chan struct{}, 1), releaseRaft: func() {},
 		certificates: &certificates{logger: options.Logger}, agents: spire.NewAgents(options.Logger.Named("spire")),
 	}
 	s.background, s.end = context.WithCancelCause(context.Background())
@@ -312,10 +312,7 @@ func (s *Server) planBudget() {
 
 // replicaName is the host's name, as far as it may be one.
 func replicaName() string {
-	host, err := os.Hostname()
-	if err != nil {
-		return "slim-cp"
-	}
+	host, _ := os.Hostname() // It is empty if the system does not tell.
 	name := strings.Trim(regexp.MustCompile(`[^A-Za-z0-9._-]+`).ReplaceAllString(host, "-"), "-._")
 	return cmp.Or(name[:min(len(name), 63)], "slim-cp")
 }
@@ -375,15 +372,13 @@ func (s *Server) waitReady(ctx context.Context) error {
 // followHangups reads the file again whenever it is asked for, and activates one that has waited
 // for an upgrade.
 func (s *Server) followHangups(ctx context.Context) {
-	upgraded := time.NewTicker(time.Second)
-	defer upgraded.Stop()
-	for {
+	for upgraded := time.Tick(time.Second); ; {
 		select {
 		case <-ctx.Done():
 			return
 		case <-s.reload:
 			s.publisher.Reload(ctx)
-		case <-upgraded.C:
+		case <-upgraded:
 			s.publisher.Resume(ctx)
 		}
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/internal/shorten"
+	"github.com/slim-cp/slim-cp/internal/sleep"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/southbound/retry"
 )
@@ -43,7 +44,7 @@ func (l *lockouts) add(lockout *slimcppb.Lockout) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.waiting = view.WithLockout(l.waiting, lockout)
-	notify(l.ready)
+	sleep.Wake(l.ready)
 }
 
 // admitted drops what still waits about a node that has registered.
@@ -69,7 +70,7 @@ func (l *lockouts) run(ctx context.Context, propose func(context.Context, *slimc
 		}
 		note := &slimcppb.Command_NoteLockouts{NoteLockouts: &slimcppb.NoteLockouts{Lockouts: batch}}
 		if result, err := propose(ctx, &slimcppb.Command{Schema: fsm.WitnessSchema, Payload: note}); err != nil || retriable(result.Err) {
-			notify(l.ready)
+			sleep.Wake(l.ready)
 			retry.Pause(ctx, time.Second)
 			continue
 		}

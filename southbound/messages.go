@@ -98,7 +98,9 @@ func (st *stream) learnClaim(linkID, messageID string, early bool) {
 func (st *stream) put(add func() bool) {
 	for !add() {
 		st.service.stats.backpressure.Add(1)
-		if st.pending.waitRoom(st.ctx) != nil {
+		select {
+		case <-st.pending.room:
+		case <-st.ctx.Done():
 			return
 		}
 	}

@@ -120,11 +120,10 @@ func (s *Service) answeredStreams() []*stream {
 // (protocol D4).
 func shed(ctx context.Context, streams []*stream, spread time.Duration, cause error) {
 	rand.Shuffle(len(streams), func(i, j int) { streams[i], streams[j] = streams[j], streams[i] })
-	ticker := time.NewTicker(max(spread/time.Duration(len(streams)+1), time.Millisecond))
-	defer ticker.Stop()
+	ticks := time.Tick(max(spread/time.Duration(len(streams)+1), time.Millisecond))
 	for _, st := range streams {
 		select {
-		case <-ticker.C:
+		case <-ticks:
 			st.end(cause)
 		case <-ctx.Done():
 			return

@@ -1,13 +1,13 @@
 package southbound
 
 import (
-	"context"
 	"sync"
 	"time"
 
 	"google.golang.org/protobuf/proto"
 
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/sleep"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -100,7 +100,7 @@ func (p *pending) addName(name fsm.Name, next func(last operation, known bool) o
 		p.arrivals = append(p.arrivals, arrival{name: name, at: time.Now()})
 	}
 	p.names[name] = next(last, known)
-	notify(p.ready)
+	sleep.Wake(p.ready)
 	return true
 }
 
@@ -115,18 +115,8 @@ func (p *pending) addClaim(linkID, messageID string) bool {
 		p.arrivals = append(p.arrivals, arrival{linkID: linkID, at: time.Now()})
 	}
 	p.claims[linkID] = messageID
-	notify(p.ready)
+	sleep.Wake(p.ready)
 	return true
-}
-
-// waitRoom blocks until something was taken out.
-func (p *pending) waitRoom(ctx context.Context) error {
-	select {
-	case <-p.room:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
 }
 
 // take returns the next proposal, nil if nothing waits. Announcements that
@@ -134,7 +124,7 @@ func (p *pending) waitRoom(ctx context.Context) error {
 func (p *pending) take(unchanged func(fsm.Name) bool) *batch {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	defer notify(p.room)
+	defer sleep.Wake(p.room)
 	next, size := &batch{}, 0
 	for len(p.arrivals) > 0 && len(next.changes) < maxBatchNames {
 		head := p.arrivals[0]
@@ -175,11 +165,4 @@ func (p *pending) take(unchanged func(fsm.Name) bool) *batch {
 func (p *pending) drop() {
 	p.arrivals[0] = arrival{}
 	p.arrivals = p.arrivals[1:]
-}
-
-func notify(signal chan struct{}) {
-	select {
-	case signal <- struct{}{}:
-	default:
-	}
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/cluster"
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/sleep"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/southbound/retry"
 )
@@ -86,7 +87,7 @@ func (p *proposals) awaitWork() {
 			if !p.needsSession() {
 				continue
 			}
-			notify(p.sessionLost)
+			sleep.Wake(p.sessionLost)
 		case <-p.pending.ready:
 		case <-p.service.draining:
 		case <-p.ctx.Done():
@@ -192,7 +193,7 @@ func (p *proposals) setCommitted() {
 	defer p.mu.Unlock()
 	again := p.admission.everCommitted()
 	p.admission = sessionRegistered
-	notify(p.sessionLost) // it may be lost again: whoever follows the state did not expect it yet
+	sleep.Wake(p.sessionLost) // it may be lost again: whoever follows the state did not expect it yet
 	p.service.stats.registrations.Add(1)
 	if !again {
 		close(p.committed)
@@ -426,10 +427,10 @@ func (s *Service) follow(feed *fsm.Feed) {
 		}
 		for _, st := range s.streamsOf(changes) {
 			if st.needsSession() {
-				notify(st.sessionLost)
+				sleep.Wake(st.sessionLost)
 			}
 			if changes.Fleet && st.sidecar != nil {
-				notify(st.pending.ready) // Its terms may have changed.
+				sleep.Wake(st.pending.ready) // Its terms may have changed.
 			}
 		}
 	}

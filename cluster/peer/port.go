@@ -15,6 +15,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/slim-cp/slim-cp/internal/sleep"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -197,10 +198,7 @@ func (p *Port) accept() {
 			return
 		default:
 			p.options.Logger.Warn("cluster port cannot accept", "error", err)
-			select {
-			case <-time.After(acceptPause):
-			case <-p.closing.Done():
-			}
+			sleep.For(p.closing, acceptPause)
 			continue
 		}
 		entry := p.admit(conn)
@@ -223,9 +221,7 @@ func (p *Port) admit(conn net.Conn) admission {
 		if entry.wait == 0 {
 			return entry
 		}
-		select {
-		case <-time.After(entry.wait):
-		case <-p.closing.Done():
+		if !sleep.For(p.closing, entry.wait) {
 			return admission{}
 		}
 	}
@@ -419,10 +415,9 @@ func (p *Port) DialReplica(ctx context.Context, kind slimcppb.ConnectionKind, wa
 	for i, to := range targets {
 		go func() {
 			var a attempt
-			select {
-			case <-time.After(time.Duration(i) * dialStagger):
+			if sleep.For(ctx, time.Duration(i)*dialStagger) {
 				a.conn, a.answer, a.err = p.dial(ctx, to, p.hello(kind, wanted))
-			case <-ctx.Done():
+			} else {
 				a.err = ctx.Err()
 			}
 			select {

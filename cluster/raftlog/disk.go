@@ -73,20 +73,6 @@ func (d *Disk) SnapshotWritten() time.Time { return d.written.get() }
 // long if none was yet.
 func (d *Disk) SinceSnapshotBytes() time.Duration { return time.Since(d.moved.get()) }
 
-// instrumentedLogs is a log store whose writes are noted.
-type instrumentedLogs struct {
-	raft.LogStore
-	disk *Disk
-}
-
-func (s instrumentedLogs) StoreLogs(logs []*raft.Log) error {
-	err := s.LogStore.StoreLogs(logs)
-	s.disk.wrote(err)
-	return err
-}
-
-func (s instrumentedLogs) StoreLog(log *raft.Log) error { return s.StoreLogs([]*raft.Log{log}) }
-
 // instrumentedSnapshots is a snapshot store that notes when a snapshot was begun.
 type instrumentedSnapshots struct {
 	raft.SnapshotStore

@@ -40,7 +40,7 @@ func NewMemory() *Store {
 	memory := raft.NewInmemStore()
 	size := &Size{}
 	return &Store{
-		Logs: sizedLogs{LogStore: memory, size: size}, Stable: memory, Size: size,
+		Logs: sizedLogs{LogStore: memory, size: size, wrote: func(error) {}}, Stable: memory, Size: size,
 		close: func() error { return nil },
 	}
 }
@@ -68,7 +68,7 @@ func openStore(path string, size *Size, readOnly bool) (*Store, error) {
 	}
 	s := &Store{Stable: bolt, Size: size, close: bolt.Close}
 	s.Disk.progress = time.Now()
-	s.Logs = checksummedLogs{LogStore: sizedLogs{LogStore: instrumentedLogs{LogStore: bolt, disk: &s.Disk}, size: size}}
+	s.Logs = checksummedLogs{LogStore: sizedLogs{LogStore: bolt, size: size, wrote: s.Disk.wrote}}
 	return s, nil
 }
 

@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"fmt"
 	"io"
@@ -21,6 +20,7 @@ import (
 	"github.com/slim-cp/slim-cp/dataplane"
 	"github.com/slim-cp/slim-cp/internal/dev/devsocket"
 	"github.com/slim-cp/slim-cp/internal/fleetcontrol"
+	"github.com/slim-cp/slim-cp/internal/input"
 	"github.com/slim-cp/slim-cp/internal/sleep"
 )
 
@@ -203,16 +203,14 @@ func (c *Cluster) operate(ctx context.Context, output io.Writer, args ...string)
 // startFleet returns when the simulated nodes are registered and, unless something keeps them
 // from it, hold their links and routes.
 func (c *Cluster) startFleet(ctx context.Context) (stop func(), err error) {
-	authority, err := os.ReadFile(filepath.Join(c.folder, caFile))
+	authority, err := input.ReadCertificates(ctx, filepath.Join(c.folder, caFile))
 	if err != nil {
 		return nil, err
 	}
-	trusted := x509.NewCertPool()
-	trusted.AppendCertsFromPEM(authority)
 	fleet, err := dataplane.NewFleet(dataplane.FleetOptions{
 		Groups: c.kept.Groups, NodesPerGroup: NodesPerGroup, Names: namesPerGroup,
 		Node: dataplane.NodeOptions{
-			Servers: []dataplane.Server{{c.ports.nodes()}}, TLS: &tls.Config{RootCAs: trusted, MinVersion: tls.VersionTLS13},
+			Servers: []dataplane.Server{{c.ports.nodes()}}, TLS: &tls.Config{RootCAs: input.Pool(authority), MinVersion: tls.VersionTLS13},
 		},
 	})
 	if err != nil {

@@ -21,26 +21,16 @@ import (
 // process is one run of a replica.
 type process struct {
 	*os.Process
-	ended chan struct{}
+	life context.Context // It ends with the process.
 }
 
-func (p *process) runs() bool {
-	if p == nil {
-		return false
-	}
-	select {
-	case <-p.ended:
-		return false
-	default:
-		return true
-	}
-}
+func (p *process) runs() bool { return p != nil && p.life.Err() == nil }
 
 // kill returns when the process is gone. What a replica has acknowledged is on its disk.
 func (p *process) kill() {
 	if p != nil {
 		_ = p.Kill() // it may have ended by itself
-		<-p.ended
+		<-p.life.Done()
 	}
 }
 
@@ -73,11 +63,11 @@ func (c *Cluster) launch(life context.Context, i int) error {
 	if err := command.Start(); err != nil {
 		return fmt.Errorf("start %s: %w", name, err)
 	}
-	started := &process{Process: command.Process, ended: make(chan struct{})}
-	c.processes[i].Store(started)
+	running, ended := context.WithCancel(context.Background())
+	c.processes[i].Store(&process{Process: command.Process, life: running})
 	c.running.Go(func() {
 		_ = command.Wait() // the state says how it ended
-		close(started.ended)
+		ended()
 		if life.Err() == nil && c.ready.Load() {
 			c.options.Ended(name, command.ProcessState.String())
 		}

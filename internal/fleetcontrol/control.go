@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/slim-cp/slim-cp/dataplane"
@@ -73,18 +74,15 @@ func Serve(path string, fleet *dataplane.Fleet, allowed func(from, to string) bo
 		return nil, err
 	}
 	server := &http.Server{Handler: control.handler(), ReadHeaderTimeout: 10 * time.Second}
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		_ = server.Serve(listener) // ends with ErrServerClosed
-	}()
+	var serving sync.WaitGroup
+	serving.Go(func() { _ = server.Serve(listener) }) // ends with ErrServerClosed
 	return func() {
 		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 		defer cancel()
 		if server.Shutdown(ctx) != nil {
 			server.Close() //nolint:errcheck // the process ends
 		}
-		<-done
+		serving.Wait()
 	}, nil
 }
 
@@ -152,6 +150,7 @@ func reply(w http.ResponseWriter, code int, body any) {
 }
 
 func (s *controlServer) nodes() []NodeReport {
+	isLink := func(c dataplane.Connection) bool { return c.Type == controllerpb.ConnectionType_CONNECTION_TYPE_REMOTE }
 	reports := []NodeReport{}
 	for _, node := range s.fleet.Nodes() {
 		report := NodeReport{Node: node.ID(), Phase: string(node.Phase()), Names: len(node.Names())}
@@ -159,16 +158,13 @@ func (s *controlServer) nodes() []NodeReport {
 			report.GaveUp = err.Error()
 		}
 		for _, connection := range node.Connections() {
-			if connection.Type == controllerpb.ConnectionType_CONNECTION_TYPE_REMOTE {
+			if isLink(connection) {
 				report.Links++
 			}
 		}
 		for _, entry := range node.Table() {
-			for _, connection := range entry.Connections {
-				if connection.Type == controllerpb.ConnectionType_CONNECTION_TYPE_REMOTE {
-					report.Routes++
-					break
-				}
+			if slices.ContainsFunc(entry.Connections, isLink) {
+				report.Routes++
 			}
 		}
 		reports = append(reports, report)
@@ -219,31 +215,25 @@ func (s *controlServer) report(matrix dataplane.Matrix) MatrixReport {
 // countPairs counts, per pair of groups, the announced names that are due and
 // those that arrive exactly once.
 func countPairs(matrix dataplane.Matrix, allowed func(from, to string) bool) []PairReport {
-	type pair struct{ from, to string }
-	counts := make(map[pair]*PairReport)
-	pairs := []PairReport{}
+	pairs, places := []PairReport{}, map[[2]string]int{}
 	for _, from := range matrix.Groups {
 		for _, to := range matrix.Groups {
-			counts[pair{from, to}] = &PairReport{From: from, To: to}
+			places[[2]string{from, to}] = len(pairs)
+			pairs = append(pairs, PairReport{From: from, To: to})
 		}
 	}
 	for _, cell := range matrix.Cells {
 		for _, arrivals := range cell.Announcers {
-			report := counts[pair{cell.From, arrivals.Group}]
-			if report == nil {
+			at, known := places[[2]string{cell.From, arrivals.Group}]
+			if !known {
 				continue // started after the groups were counted
 			}
 			if cell.From == arrivals.Group || allowed(cell.From, arrivals.Group) {
-				report.Expected++
+				pairs[at].Expected++
 			}
 			if arrivals.Fewest == 1 && arrivals.Most == 1 && arrivals.LossyFrom == "" && arrivals.TooFarFrom == "" {
-				report.Delivered++
+				pairs[at].Delivered++
 			}
-		}
-	}
-	for _, from := range matrix.Groups {
-		for _, to := range matrix.Groups {
-			pairs = append(pairs, *counts[pair{from, to}])
 		}
 	}
 	return pairs

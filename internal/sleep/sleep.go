@@ -16,15 +16,24 @@ func For(ctx context.Context, pause time.Duration) bool {
 }
 
 // Every calls a function at an interval until the context ends.
-func Every(ctx context.Context, interval time.Duration, do func()) {
-	ticker := time.NewTicker(interval)
-	defer ticker.Stop()
-	for {
+func Every(ctx context.Context, interval time.Duration, do func()) { EveryAnd(ctx, interval, nil, do) }
+
+// EveryAnd is Every with a call also for each token of a channel.
+func EveryAnd(ctx context.Context, interval time.Duration, tokens <-chan struct{}, do func()) {
+	for ticks := time.Tick(interval); ; do() {
 		select {
 		case <-ctx.Done():
 			return
-		case <-ticker.C:
-			do()
+		case <-ticks:
+		case <-tokens:
 		}
+	}
+}
+
+// Wake leaves a token in a channel that holds one. It never waits.
+func Wake(sleeper chan<- struct{}) {
+	select {
+	case sleeper <- struct{}{}:
+	default:
 	}
 }

@@ -60,7 +60,7 @@ type Replica interface {
 
 // NewSchedule returns a schedule that has saved nothing.
 func NewSchedule(replica Replica, settings config.Snapshots, logger hclog.Logger) *Schedule {
-	return &Schedule{settings: settings, view: replica.View, save: replica.SaveSnapshot, logger: logger, now: time.Now}
+	return &Schedule{settings: settings, view: replica.View, save: replica.SaveSnapshot, logger: logger, now: time.Now, clusters: map[string]string{}}
 }
 
 // Run saves until the context ends.
@@ -199,9 +199,6 @@ func (s *Schedule) files() ([]string, error) {
 	entries, err := os.ReadDir(s.settings.Path)
 	if err != nil {
 		return nil, err
-	}
-	if s.clusters == nil {
-		s.clusters = map[string]string{}
 	}
 	var names []string
 	for _, entry := range entries {

@@ -128,9 +128,13 @@ func (l *Listener) change(how func()) {
 // flooded connection would not be preempted until the next timer fires.
 func (l *Listener) Accept() (net.Conn, error) {
 	for {
-		conn, err := l.wait()
+		conn, changed, err := l.next()
 		if conn != nil || err != nil {
 			return conn, err
+		}
+		if changed != nil {
+			<-changed
+			continue
 		}
 		conn, err = l.socket.accept()
 		if err == nil {
@@ -139,18 +143,6 @@ func (l *Listener) Accept() (net.Conn, error) {
 		if !l.interrupted(err) {
 			return nil, err
 		}
-	}
-}
-
-// wait blocks while the listener is paused. It returns what Pause left, or the
-// error of a closed listener, or neither when it is the socket's turn.
-func (l *Listener) wait() (net.Conn, error) {
-	for {
-		conn, changed, err := l.next()
-		if conn != nil || err != nil || changed == nil {
-			return conn, err
-		}
-		<-changed
 	}
 }
 
@@ -178,7 +170,7 @@ func (l *Listener) interrupted(err error) bool {
 	changed, paused, closed := l.changed, l.paused, l.closed
 	l.mu.Unlock()
 	if paused || closed {
-		return true // wait tells which
+		return true // next tells which
 	}
 	if !errors.Is(err, syscall.EINVAL) && !errors.Is(err, net.ErrClosed) {
 		return false
@@ -254,7 +246,7 @@ func bindFamilies(network string, address *net.TCPAddr) (*tcpSocket, error) {
 		_ = syscall.Close(fd)
 		return nil, err
 	}
-	listener, err := adopt(fd)
+	listener, err := adopt(fd, "listener", net.FileListener)
 	if err != nil {
 		return nil, err
 	}
@@ -339,10 +331,10 @@ func shareAddress(fd int, share bool) error {
 }
 
 // adopt makes a listener of a bound socket, which it owns then.
-func adopt(fd int) (net.Listener, error) {
-	file := os.NewFile(uintptr(fd), "listener")
+func adopt[T any](fd int, name string, as func(*os.File) (T, error)) (T, error) {
+	file := os.NewFile(uintptr(fd), name)
 	defer func() { _ = file.Close() }()
-	return net.FileListener(file)
+	return as(file)
 }
 
 func (t *tcpSocket) accept() (net.Conn, error) { return t.Accept() }
@@ -400,7 +392,7 @@ func acceptAll(listener int) []net.Conn {
 		syscall.ForkLock.RUnlock()
 		switch {
 		case err == nil:
-			if conn := adoptConn(fd); conn != nil {
+			if conn, err := adopt(fd, "connection", net.FileConn); err == nil {
 				conns = append(conns, conn)
 			}
 		case errors.Is(err, syscall.EINTR), errors.Is(err, syscall.ECONNABORTED):
@@ -408,14 +400,4 @@ func acceptAll(listener int) []net.Conn {
 			return conns
 		}
 	}
-}
-
-func adoptConn(fd int) net.Conn {
-	file := os.NewFile(uintptr(fd), "connection")
-	defer func() { _ = file.Close() }()
-	conn, err := net.FileConn(file)
-	if err != nil {
-		return nil
-	}
-	return conn
 }

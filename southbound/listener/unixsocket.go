@@ -4,7 +4,7 @@ import (
 	"errors"
 	"net"
 	"os"
-	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 )
@@ -14,8 +14,7 @@ import (
 type unixSocket struct {
 	path string
 
-	mu       sync.Mutex
-	listener *net.UnixListener // nil while it is paused
+	listener atomic.Pointer[net.UnixListener] // nil while it is paused
 }
 
 // staleDialTimeout bounds the question whether somebody listens on a socket.
@@ -54,14 +53,8 @@ func RemoveStaleSocket(path string) error {
 
 func (u *unixSocket) addr() net.Addr { return &net.UnixAddr{Name: u.path, Net: "unix"} }
 
-func (u *unixSocket) current() *net.UnixListener {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	return u.listener
-}
-
 func (u *unixSocket) accept() (net.Conn, error) {
-	listener := u.current()
+	listener := u.listener.Load()
 	if listener == nil {
 		return nil, net.ErrClosed
 	}
@@ -70,7 +63,7 @@ func (u *unixSocket) accept() (net.Conn, error) {
 
 // pause takes the path away first, so that the queue cannot fill again.
 func (u *unixSocket) pause() ([]net.Conn, error) {
-	listener := u.current()
+	listener := u.listener.Load()
 	if err := os.Remove(u.path); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return nil, err
 	}
@@ -81,9 +74,7 @@ func (u *unixSocket) pause() ([]net.Conn, error) {
 	}); err != nil {
 		return nil, err
 	}
-	u.mu.Lock()
-	u.listener = nil
-	u.mu.Unlock()
+	u.listener.Store(nil)
 	return queued, listener.Close()
 }
 
@@ -93,19 +84,13 @@ func (u *unixSocket) resume() error {
 		return err
 	}
 	listener.SetUnlinkOnClose(false)
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	u.listener = listener
+	u.listener.Store(listener)
 	return nil
 }
 
 func (u *unixSocket) close() error {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	if u.listener == nil {
-		return nil
+	if listener := u.listener.Swap(nil); listener != nil {
+		return errors.Join(listener.Close(), os.Remove(u.path))
 	}
-	err := u.listener.Close()
-	u.listener = nil
-	return errors.Join(err, os.Remove(u.path))
+	return nil
 }

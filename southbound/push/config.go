@@ -88,14 +88,6 @@ type serverConfig struct {
 	TLS            tlsConfig        `json:"tls"`
 }
 
-type spireAuth struct {
-	Spire spireTrust `json:"spire"`
-}
-
-type spireTrust struct {
-	TrustDomain string `json:"trust_domain"`
-}
-
 // ClientConfig renders a link for an increment: self-contained, with bounded
 // dialling. The settings that the fleet enforces may be nil.
 func ClientConfig(link *fsm.Link, enforced *slimcppb.EnforcedConnection) string {
@@ -251,7 +243,7 @@ func CanDial(external string) bool {
 func authMethod(link *fsm.Link) any {
 	switch link.AuthMethod {
 	case slimcppb.AuthMethod_AUTH_METHOD_SPIRE:
-		return spireAuth{Spire: spireTrust{TrustDomain: link.TrustDomain}}
+		return map[string]any{"spire": map[string]string{"trust_domain": link.TrustDomain}}
 	case slimcppb.AuthMethod_AUTH_METHOD_BASIC:
 		return "basic"
 	case slimcppb.AuthMethod_AUTH_METHOD_JWT:

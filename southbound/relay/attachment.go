@@ -135,23 +135,35 @@ func (a *attachment) receiveEvents(stream slimcppb.RelayService_EventsServer) er
 		return errNoAttach
 	}
 	a.attach(event.GetAttach())
-	assembly := a.newAssembly(maxEventBytes)
+	return receive(a, maxEventBytes, stream.Recv, a.take)
+}
+
+// inParts is a message that may carry a part of a longer one of its type.
+type inParts[M any] interface {
+	*M
+	proto.Message
+	GetPart() *slimcppb.Part
+}
+
+// receive hands on the messages of a stream, and puts together those that come in parts.
+func receive[M any, P inParts[M]](a *attachment, limit int, next func() (P, error), take func(P)) error {
+	assembly := parts.NewAssembly(a.registry.router.memory, limit, func() { a.end(parts.ErrSlow) })
 	defer assembly.Close()
 	for {
-		event, err := stream.Recv()
+		message, err := next()
 		if err != nil {
 			return err
 		}
 		a.hear()
-		if part := event.GetPart(); part != nil {
-			event = &slimcppb.RelayEvent{}
-			if complete, err := a.assemble(assembly, part, event); err != nil {
+		if part := message.GetPart(); part != nil {
+			message = new(M)
+			if complete, err := a.assemble(assembly, part, message); err != nil {
 				return err
 			} else if !complete {
 				continue
 			}
 		}
-		a.take(event)
+		take(message)
 	}
 }
 
@@ -164,11 +176,6 @@ func (a *attachment) assemble(assembly *parts.Assembly, part *slimcppb.Part, mes
 		a.assembling.Add(-1)
 	}()
 	return assembly.Add(a.ctx, part, message)
-}
-
-// newAssembly returns what puts long messages of one of the streams together.
-func (a *attachment) newAssembly(limit int) *parts.Assembly {
-	return parts.NewAssembly(a.registry.router.memory, limit, func() { a.end(parts.ErrSlow) })
 }
 
 // attach makes the attachment the replica's present one.
@@ -305,8 +312,7 @@ func (a *attachment) call(message *slimcppb.RelayCall, call relayedCall) {
 }
 
 func (a *attachment) sendSignals(stream slimcppb.RelayService_EventsServer) error {
-	ticker := time.NewTicker(relayTick)
-	defer ticker.Stop()
+	ticks := time.Tick(relayTick)
 	tick := &slimcppb.RelaySignal{Signal: &slimcppb.RelaySignal_Tick{Tick: &slimcppb.Tick{}}}
 	attached := false
 	for {
@@ -314,7 +320,7 @@ func (a *attachment) sendSignals(stream slimcppb.RelayService_EventsServer) erro
 		select {
 		case signal = <-a.signals:
 			attached = true
-		case <-ticker.C:
+		case <-ticks:
 			if signal = tick; !attached {
 				if time.Since(a.started) > attachTimeout {
 					return errNoAttach
@@ -327,42 +333,6 @@ func (a *attachment) sendSignals(stream slimcppb.RelayService_EventsServer) erro
 		if err := stream.Send(signal); err != nil {
 			return err
 		}
-	}
-}
-
-func (a *attachment) sendCalls(stream slimcppb.RelayService_CallsServer) error {
-	for {
-		for call, ok := a.calls.take(); ok; call, ok = a.calls.take() {
-			if err := stream.Send(call); err != nil {
-				return err
-			}
-		}
-		select {
-		case <-a.calls.ready:
-		case <-a.ctx.Done():
-			return a.cause()
-		}
-	}
-}
-
-func (a *attachment) receiveAnswers(stream slimcppb.RelayService_CallsServer) error {
-	assembly := a.newAssembly(parts.MaxBytes)
-	defer assembly.Close()
-	for {
-		message, err := stream.Recv()
-		if err != nil {
-			return err
-		}
-		a.hear()
-		if part := message.GetPart(); part != nil {
-			message = &slimcppb.RelayAnswer{}
-			if complete, err := a.assemble(assembly, part, message); err != nil {
-				return err
-			} else if !complete {
-				continue
-			}
-		}
-		a.settle(message)
 	}
 }
 

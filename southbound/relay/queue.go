@@ -1,11 +1,13 @@
 package relay
 
 import (
+	"context"
 	"errors"
 	"sync"
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/slim-cp/slim-cp/internal/sleep"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -68,7 +70,7 @@ func (q *eventQueue) put(key eventKey, event *slimcppb.RelayEvent) error {
 		q.order = append(q.order, key)
 	}
 	q.events[key] = event
-	notify(q.ready)
+	sleep.Wake(q.ready)
 	return nil
 }
 
@@ -85,14 +87,6 @@ func (q *eventQueue) take() *slimcppb.RelayEvent {
 		}
 	}
 	return nil
-}
-
-// notify puts a token into a channel that holds one.
-func notify(signal chan struct{}) {
-	select {
-	case signal <- struct{}{}:
-	default:
-	}
 }
 
 // messageQueue is a queue that is bounded by count and bytes.
@@ -119,7 +113,7 @@ func (q *messageQueue[M]) put(message M) bool {
 	}
 	q.waiting = append(q.waiting, message)
 	q.bytes += size
-	notify(q.ready)
+	sleep.Wake(q.ready)
 	return true
 }
 
@@ -136,4 +130,20 @@ func (q *messageQueue[M]) take() (message M, ok bool) {
 	q.waiting = q.waiting[1:]
 	q.bytes -= proto.Size(message)
 	return message, true
+}
+
+// sendAll sends the messages as they come. It returns nil when the context ends.
+func (q *messageQueue[M]) sendAll(ctx context.Context, send func(M) error) error {
+	for {
+		for message, ok := q.take(); ok; message, ok = q.take() {
+			if err := send(message); err != nil {
+				return err
+			}
+		}
+		select {
+		case <-q.ready:
+		case <-ctx.Done():
+			return nil
+		}
+	}
 }

@@ -59,10 +59,11 @@ type Relay struct {
 
 	attachments atomic.Uint64 // that began
 
-	mu       sync.Mutex
-	uplink   *uplink // nil: not attached
-	draining bool
-	noted    chan struct{} // closed when a leader knows that this replica drains
+	mu            sync.Mutex
+	uplink        *uplink // nil: not attached
+	draining      bool
+	drainingNoted func()        // closes noted, once
+	noted         chan struct{} // closed when a leader knows that this replica drains
 }
 
 // New returns a relay that does nothing until Run.
@@ -75,6 +76,7 @@ func New(options Options) *Relay {
 			Leadership: options.Peers, Logger: options.Logger, Timeout: options.OrphanTimeout, Spread: options.OrphanSpread,
 		},
 	}
+	r.drainingNoted = sync.OnceFunc(func() { close(r.noted) })
 	r.service.Observe(&southbound.Hooks{
 		Ready: func(_ string, session fsm.SessionName) {
 			r.tell(func(u *uplink) {
@@ -184,15 +186,4 @@ func (r *Relay) setUplink(u *uplink) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.uplink = u
-}
-
-// drainingNoted: a leader knows.
-func (r *Relay) drainingNoted() {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	select {
-	case <-r.noted:
-	default:
-		close(r.noted)
-	}
 }

@@ -16,6 +16,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/budget"
 	"github.com/slim-cp/slim-cp/cluster"
+	"github.com/slim-cp/slim-cp/cluster/parts"
 	"github.com/slim-cp/slim-cp/fsm"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/southbound"
@@ -240,6 +241,9 @@ func (s relayServer) Calls(stream slimcppb.RelayService_CallsServer) error {
 	}
 	defer a.end(errRelayEnded)
 	a.beginCalls()
-	go func() { a.end(a.receiveAnswers(stream)) }()
-	return a.sendCalls(stream)
+	go func() { a.end(receive(a, parts.MaxBytes, stream.Recv, a.settle)) }()
+	if err := a.calls.sendAll(a.ctx, stream.Send); err != nil {
+		return err
+	}
+	return a.cause()
 }

@@ -96,9 +96,7 @@ func (u *uplink) serve() error {
 }
 
 func (u *uplink) sendEvents() error {
-	ticker := time.NewTicker(relayTick)
-	defer ticker.Stop()
-	for {
+	for ticks := time.Tick(relayTick); ; {
 		for event := u.events.take(); event != nil; event = u.events.take() {
 			if err := u.sendEvent(event); err != nil {
 				return err
@@ -106,7 +104,7 @@ func (u *uplink) sendEvents() error {
 		}
 		select {
 		case <-u.events.ready:
-		case <-ticker.C:
+		case <-ticks:
 			if err := u.eventStream.Send(&slimcppb.RelayEvent{Event: &slimcppb.RelayEvent_Tick{Tick: &slimcppb.Tick{}}}); err != nil {
 				return err
 			}
@@ -158,20 +156,7 @@ func (u *uplink) receiveSignals() error {
 	}
 }
 
-func (u *uplink) sendAnswers() error {
-	for {
-		for answer, ok := u.answers.take(); ok; answer, ok = u.answers.take() {
-			if err := u.sendAnswer(answer); err != nil {
-				return err
-			}
-		}
-		select {
-		case <-u.answers.ready:
-		case <-u.ctx.Done():
-			return context.Cause(u.ctx)
-		}
-	}
-}
+func (u *uplink) sendAnswers() error { return u.answers.sendAll(u.ctx, u.sendAnswer) }
 
 func (u *uplink) receiveCalls() error {
 	for {

@@ -77,13 +77,7 @@ func toMakeRoom(open []*Conn) *Conn {
 	for _, conn := range idle {
 		hosts[conn.host]++
 	}
-	victim := idle[0]
-	for _, conn := range idle {
-		if hosts[conn.host] > hosts[victim.host] {
-			victim = conn
-		}
-	}
-	return victim
+	return slices.MaxFunc(idle, func(a, b *Conn) int { return hosts[a.host] - hosts[b.host] })
 }
 
 // remove ends the counting of a connection. t.mu is held.

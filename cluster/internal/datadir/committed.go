@@ -16,6 +16,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/slim-cp/slim-cp/cluster/raftlog"
+	"github.com/slim-cp/slim-cp/internal/sleep"
 )
 
 const (
@@ -114,10 +115,7 @@ func (d *Dir) Applied(index, term uint64) {
 		return
 	}
 	c.known.Store(&Position{Index: index, Term: term})
-	select {
-	case c.changed <- struct{}{}:
-	default:
-	}
+	sleep.Wake(c.changed)
 }
 
 // lower forgets what is behind an index, durably: entries that are given up on purpose.

@@ -6,6 +6,7 @@ import (
 	"sync"
 
 	"github.com/slim-cp/slim-cp/cluster/internal/errs"
+	"github.com/slim-cp/slim-cp/internal/sleep"
 )
 
 // queue holds the proposals that wait to be sent, and hands them out in batches.
@@ -30,10 +31,7 @@ func (q *queue) add(waiting *proposal) error {
 		return q.cause
 	}
 	waiting.element, waiting.done = q.waiting.PushBack(waiting), make(chan outcome, 1)
-	select {
-	case q.wake <- struct{}{}:
-	default:
-	}
+	sleep.Wake(q.wake)
 	return nil
 }
 

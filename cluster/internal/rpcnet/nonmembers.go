@@ -43,11 +43,7 @@ func (n *Network) divide() (members, older, nonMembers net.Listener) {
 	in := n.options.Port.RPC()
 	toMembers, toOlder, toNonMembers := newQueuedListener(in.Addr()), newQueuedListener(in.Addr()), newQueuedListener(in.Addr())
 	n.serving.Go(func() {
-		defer func() {
-			_ = toMembers.Close()
-			_ = toOlder.Close()
-			_ = toNonMembers.Close()
-		}()
+		defer func() { _, _, _ = toMembers.Close(), toOlder.Close(), toNonMembers.Close() }()
 		ofMembers, log := callers.NewTable(maxMemberConns), logging.Limit(n.options.Logger, hclog.Warn)
 		for {
 			conn, err := in.Accept()

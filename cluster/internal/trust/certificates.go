@@ -4,6 +4,7 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/hashicorp/go-hclog"
@@ -30,17 +31,15 @@ type Certificates struct {
 
 // bears returns nil if a certificate holds one of the names of a replica.
 func (c *Certificates) bears(leaf *x509.Certificate, replicaID string) error {
-	held := append([]string(nil), leaf.DNSNames...)
+	held := slices.Clone(leaf.DNSNames)
 	for _, uri := range leaf.URIs {
 		held = append(held, uri.String())
 	}
 	wanted := make([]string, len(c.Names))
 	for i, name := range c.Names {
 		wanted[i] = strings.ReplaceAll(name, namePlaceholder, fsm.ReplicaName(replicaID))
-		for _, has := range held {
-			if strings.EqualFold(has, wanted[i]) {
-				return nil
-			}
+		if slices.ContainsFunc(held, func(has string) bool { return strings.EqualFold(has, wanted[i]) }) {
+			return nil
 		}
 	}
 	return fmt.Errorf("%w: %s has to hold one of the names %s, and holds %s", peer.ErrCertificate,

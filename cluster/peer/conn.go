@@ -2,7 +2,6 @@ package peer
 
 import (
 	"net"
-	"sync"
 
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
@@ -33,65 +32,6 @@ type Addr struct {
 	net.Addr
 	Hello *slimcppb.Hello
 }
-
-// incoming is a listener over the connections of one kind.
-type incoming struct {
-	port      *Port
-	conns     chan *Conn
-	closed    chan struct{}
-	closeOnce sync.Once
-}
-
-func newIncoming(p *Port) *incoming {
-	return &incoming{port: p, conns: make(chan *Conn, maxQueued), closed: make(chan struct{})}
-}
-
-func (i *incoming) put(conn *Conn) {
-	select {
-	case <-i.closed:
-		_ = conn.Close()
-		return
-	default:
-	}
-	select {
-	case i.conns <- conn:
-	default:
-		_ = conn.Close()
-	}
-}
-
-// drain closes what nobody took. Nothing is put any more.
-func (i *incoming) drain() {
-	for {
-		select {
-		case conn := <-i.conns:
-			_ = conn.Close()
-		default:
-			return
-		}
-	}
-}
-
-// Accept implements net.Listener.
-func (i *incoming) Accept() (net.Conn, error) {
-	select {
-	case conn := <-i.conns:
-		return conn, nil
-	case <-i.closed:
-		return nil, ErrClosed
-	case <-i.port.closing.Done():
-		return nil, ErrClosed
-	}
-}
-
-// Close ends Accept. The port goes on; it closes the connections of this kind.
-func (i *incoming) Close() error {
-	i.closeOnce.Do(func() { close(i.closed) })
-	return nil
-}
-
-// Addr implements net.Listener.
-func (i *incoming) Addr() net.Addr { return i.port.options.Listener.Addr() }
 
 // Raft returns the listener of the connections for Raft, which are of type *Conn.
 func (p *Port) Raft() net.Listener { return p.raft }

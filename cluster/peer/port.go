@@ -80,8 +80,8 @@ type Options struct {
 // Port is one replica's end of all connections with others.
 type Port struct {
 	options    Options
-	raft       *incoming
-	rpc        *incoming
+	raft       *Queue
+	rpc        *Queue
 	handshakes *handshakes
 	resolved   resolved
 
@@ -106,7 +106,7 @@ func NewPort(options Options) *Port {
 	}
 	p := &Port{options: options, handshakes: newHandshakes(cmp.Or(options.MaxHandshakes, maxHandshakes)), open: map[*Conn]struct{}{}}
 	p.closing, p.close = context.WithCancel(context.Background())
-	p.raft, p.rpc = newIncoming(p), newIncoming(p)
+	p.raft, p.rpc = NewQueue(p.closing, options.Listener.Addr(), maxQueued), NewQueue(p.closing, options.Listener.Addr(), maxQueued)
 	p.running.Go(p.accept)
 	return p
 }
@@ -250,7 +250,7 @@ func (p *Port) welcome(handshake *handshake) {
 	if hello.GetKind() == slimcppb.ConnectionKind_CONNECTION_KIND_RAFT {
 		queue = p.raft
 	}
-	queue.put(tracked)
+	queue.Offer(tracked)
 }
 
 // within does something on a connection, which it closes if that lasts too long or

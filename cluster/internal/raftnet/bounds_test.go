@@ -14,6 +14,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
+	"github.com/slim-cp/slim-cp/cluster/peer"
 	"github.com/slim-cp/slim-cp/cluster/raftlog"
 	"github.com/slim-cp/slim-cp/test/suite"
 )
@@ -58,22 +59,17 @@ func (m *measured) Close() error                { return nil }
 func (m *measured) SetDeadline(time.Time) error { return nil }
 
 type measuredLayer struct {
-	closable
+	*peer.Queue
 	conn net.Conn
 }
 
-func (l measuredLayer) Accept() (net.Conn, error) {
-	<-l.closed
-	return nil, net.ErrClosed
-}
-func (l measuredLayer) Addr() net.Addr                                           { return advertised("a:1") }
 func (l measuredLayer) Dial(raft.ServerAddress, time.Duration) (net.Conn, error) { return l.conn, nil }
 
 // sends has the library send a request, and returns what it was measured by.
 func sends(t testing.TB, far *measured, request any) {
 	t.Helper()
 	far.messages = &raftMessages{}
-	layer := measuredLayer{newClosable(), far}
+	layer := measuredLayer{peer.NewQueue(t.Context(), advertised("a:1"), 0), far}
 	transport := raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{Stream: layer, Timeout: time.Second, Logger: hclog.NewNullLogger()})
 	defer func() { _ = transport.Close() }()
 	var err error

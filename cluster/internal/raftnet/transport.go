@@ -116,13 +116,14 @@ func New(options Options) Transport {
 func newMemberTransport(config raft.NetworkTransportConfig, options Options) *memberTransport {
 	gate := options.Gate
 	config.ServerAddressProvider = addressIsID{}
-	config.Stream = newDialer(gate.Advertise, func(ctx context.Context, kind slimcppb.ConnectionKind, id string) (net.Conn, error) {
+	dial := func(ctx context.Context, kind slimcppb.ConnectionKind, id string) (net.Conn, error) {
 		conn, err := options.Dial(ctx, kind, id)
 		if err != nil {
 			return nil, err
 		}
 		return boundAnswers(conn, func(err error) { gate.note(id, err) }), nil
-	})
+	}
+	config.Stream = streamLayer{Queue: peer.NewQueue(context.Background(), advertised(gate.Advertise), 0), dial: dial}
 	t := &memberTransport{
 		NetworkTransport: raft.NewNetworkTransportWithConfig(&config),
 		gate:             gate, logger: config.Logger,
@@ -222,9 +223,10 @@ func (t *memberTransport) count(conn *peer.Conn) net.Conn {
 func (t *memberTransport) serve(caller string, conn net.Conn, held *atomic.Int64) {
 	_, nonMember := conn.(*callers.Conn)
 	bounded := boundRequests(conn, nonMember, held, func(err error) { t.gate.note(caller, err) })
-	single := newSingleListener(bounded)
+	single, ended := peer.NewQueue(context.Background(), bounded.LocalAddr(), 1), make(chan struct{})
+	single.Put(&endingConn{Conn: bounded, end: sync.OnceFunc(func() { close(ended) })})
 	transport := raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
-		Stream: single, Timeout: Timeout, Logger: t.logger,
+		Stream: streamLayer{Queue: single}, Timeout: Timeout, Logger: t.logger,
 	})
 	defer func() {
 		_ = transport.Close()
@@ -236,7 +238,7 @@ func (t *memberTransport) serve(caller string, conn net.Conn, held *atomic.Int64
 			if !t.pass(caller, bounded, request) {
 				return
 			}
-		case <-single.ended:
+		case <-ended:
 			return
 		case <-t.closed:
 			return
@@ -331,70 +333,28 @@ func ofPeer(err error) error {
 	return err
 }
 
-// dialer is a stream layer that dials replicas by id and accepts nothing.
-type dialer struct {
-	closable
-	advertise advertised
-	dial      dialMember
-}
-
-func newDialer(advertise string, dial dialMember) *dialer {
-	return &dialer{closable: newClosable(), advertise: advertised(advertise), dial: dial}
+// streamLayer accepts what is put into its queue, and dials replicas by id. The address of the
+// queue is what the others are told.
+type streamLayer struct {
+	*peer.Queue
+	dial dialMember // It is nil if the layer dials nobody.
 }
 
 // Dial implements raft.StreamLayer.
-func (d *dialer) Dial(id raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
+func (l streamLayer) Dial(id raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
+	if l.dial == nil {
+		return nil, net.ErrClosed
+	}
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
-	return d.dial(ctx, slimcppb.ConnectionKind_CONNECTION_KIND_RAFT, string(id))
+	return l.dial(ctx, slimcppb.ConnectionKind_CONNECTION_KIND_RAFT, string(id))
 }
-
-// Accept implements net.Listener: it waits for Close.
-func (d *dialer) Accept() (net.Conn, error) {
-	<-d.closed
-	return nil, net.ErrClosed
-}
-
-// Addr implements net.Listener: what the others are told.
-func (d *dialer) Addr() net.Addr { return d.advertise }
 
 // advertised is a HOST:PORT that may be a name.
 type advertised string
 
 func (a advertised) Network() string { return "tcp" }
 func (a advertised) String() string  { return string(a) }
-
-// singleListener is a stream layer that accepts one connection and dials nobody.
-type singleListener struct {
-	closable
-	first chan net.Conn
-	addr  net.Addr
-	ended chan struct{} // closed with the connection
-}
-
-func newSingleListener(conn net.Conn) *singleListener {
-	l := &singleListener{closable: newClosable(), first: make(chan net.Conn, 1), addr: conn.LocalAddr(), ended: make(chan struct{})}
-	l.first <- &endingConn{Conn: conn, end: sync.OnceFunc(func() { close(l.ended) })}
-	return l
-}
-
-// Accept implements net.Listener.
-func (l *singleListener) Accept() (net.Conn, error) {
-	select {
-	case conn := <-l.first:
-		return conn, nil
-	case <-l.closed:
-		return nil, net.ErrClosed
-	}
-}
-
-// Addr implements net.Listener.
-func (l *singleListener) Addr() net.Addr { return l.addr }
-
-// Dial implements raft.StreamLayer.
-func (l *singleListener) Dial(raft.ServerAddress, time.Duration) (net.Conn, error) {
-	return nil, net.ErrClosed
-}
 
 // endingConn tells when the library closes it.
 type endingConn struct {
@@ -406,20 +366,6 @@ type endingConn struct {
 func (c *endingConn) Close() error {
 	c.end()
 	return c.Conn.Close()
-}
-
-// closable is the closing half of a listener.
-type closable struct {
-	closed chan struct{}
-	once   *sync.Once
-}
-
-func newClosable() closable { return closable{closed: make(chan struct{}), once: &sync.Once{}} }
-
-// Close implements net.Listener.
-func (c closable) Close() error {
-	c.once.Do(func() { close(c.closed) })
-	return nil
 }
 
 // addressIsID gives the library a replica's id for its address.

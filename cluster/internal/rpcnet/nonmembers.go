@@ -3,7 +3,6 @@ package rpcnet
 import (
 	"context"
 	"net"
-	"sync"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -41,7 +40,8 @@ const (
 // anything is asked about its caller.
 func (n *Network) divide() (members, older, nonMembers net.Listener) {
 	in := n.options.Port.RPC()
-	toMembers, toOlder, toNonMembers := newQueuedListener(in.Addr()), newQueuedListener(in.Addr()), newQueuedListener(in.Addr())
+	queue := func() *peer.Queue { return peer.NewQueue(context.Background(), in.Addr(), nonMembersQueue) }
+	toMembers, toOlder, toNonMembers := queue(), queue(), queue()
 	n.serving.Go(func() {
 		defer func() { _, _, _ = toMembers.Close(), toOlder.Close(), toNonMembers.Close() }()
 		ofMembers, log := callers.NewTable(maxMemberConns), logging.Limit(n.options.Logger, hclog.Warn)
@@ -55,9 +55,9 @@ func (n *Network) divide() (members, older, nonMembers net.Listener) {
 				kept, excess := ofMembers.Add(conn, address.Hello.GetReplicaId())
 				n.closeExcess(excess)
 				if n.options.Trust.SendsLong(address.Hello) {
-					toOlder.put(kept)
+					toOlder.Put(kept)
 				} else {
-					toMembers.put(kept)
+					toMembers.Put(kept)
 				}
 				continue
 			}
@@ -66,7 +66,7 @@ func (n *Network) divide() (members, older, nonMembers net.Listener) {
 				log.Warn("too many connections from non-members: closing the oldest", "limit", callers.NonMembersLimit(n.options.MaxHandshakes))
 			}
 			n.closeExcess(excess)
-			toNonMembers.offer(&nonMemberConn{kept})
+			toNonMembers.Offer(&nonMemberConn{kept}) // Nobody waits for strangers.
 		}
 	})
 	return toMembers, toOlder, toNonMembers
@@ -131,53 +131,4 @@ func (c nonMembersCalls) HandleRPC(ctx context.Context, event stats.RPCStats) {
 	case *stats.End:
 		address.conn.CountCall(-1)
 	}
-}
-
-// queuedListener hands out connections that were accepted elsewhere.
-type queuedListener struct {
-	closed chan struct{}
-	once   sync.Once
-	conns  chan net.Conn
-	addr   net.Addr
-}
-
-func newQueuedListener(addr net.Addr) *queuedListener {
-	return &queuedListener{closed: make(chan struct{}), conns: make(chan net.Conn, nonMembersQueue), addr: addr}
-}
-
-// put waits for room.
-func (l *queuedListener) put(conn net.Conn) {
-	select {
-	case l.conns <- conn:
-	case <-l.closed:
-		_ = conn.Close()
-	}
-}
-
-// offer closes the connection if there is no room: nobody waits for strangers.
-func (l *queuedListener) offer(conn net.Conn) {
-	select {
-	case l.conns <- conn:
-	default:
-		_ = conn.Close()
-	}
-}
-
-// Accept implements net.Listener.
-func (l *queuedListener) Accept() (net.Conn, error) {
-	select {
-	case conn := <-l.conns:
-		return conn, nil
-	case <-l.closed:
-		return nil, peer.ErrClosed
-	}
-}
-
-// Addr implements net.Listener.
-func (l *queuedListener) Addr() net.Addr { return l.addr }
-
-// Close implements net.Listener.
-func (l *queuedListener) Close() error {
-	l.once.Do(func() { close(l.closed) })
-	return nil
 }

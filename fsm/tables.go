@@ -309,6 +309,16 @@ func (t *tables) Group(name string) (*Group, bool) { return t.groups.get(&Group{
 // Members yields the ids of a group's nodes.
 func (t *tables) Members(group string) iter.Seq[string] { return idsOf(t.members, group) }
 
+// AnyMember reports whether some node of a group passes a test.
+func (t *tables) AnyMember(group string, passes func(*Node) bool) bool {
+	for id := range t.Members(group) {
+		if node, ok := t.Node(id); ok && passes(node) {
+			return true
+		}
+	}
+	return false
+}
+
 // ConnectedMembers yields the ids of a group's nodes that have a session.
 func (t *tables) ConnectedMembers(group string) iter.Seq[string] { return idsOf(t.connected, group) }
 

@@ -48,15 +48,7 @@ func (e *explainer) summary(request *slimcppb.ConvergenceRequest) *slimcppb.Summ
 
 // isDown reports whether a group has no connected node, although it has one that is not leaving.
 func (e *explainer) isDown(group *fsm.Group) bool {
-	if group.Name == "" || group.Connected > 0 {
-		return false
-	}
-	for id := range e.view.Members(group.Name) {
-		if node, ok := e.view.Node(id); ok && node.State != fsm.NodeLeaving {
-			return true
-		}
-	}
-	return false
+	return group.Name != "" && group.Connected == 0 && e.view.AnyMember(group.Name, func(node *fsm.Node) bool { return node.State != fsm.NodeLeaving })
 }
 
 // incident says since when a group has had no connected node, and what that takes away.

@@ -124,12 +124,7 @@ func (e *explainer) followFirstMessage(faulty []string, wanted namePattern, grou
 
 // inDoubt reports whether a node of a group has faulty routes to its siblings, or is cut off.
 func (e *explainer) inDoubt(group string) bool {
-	for id := range e.view.Members(group) {
-		if node, ok := e.view.Node(id); ok && (siblingFaults(node) != nil || isCutOff(node)) {
-			return true
-		}
-	}
-	return false
+	return e.view.AnyMember(group, func(node *fsm.Node) bool { return siblingFaults(node) != nil || isCutOff(node) })
 }
 
 // followSiblings follows one name from group to group, and adds the nodes that mislead it to faulty.

@@ -69,12 +69,7 @@ func RoutesOver(view *fsm.View, nodeID string, over map[string]bool, room int) (
 
 // siblingReleases reports whether another node of a group may have names to give up.
 func siblingReleases(view *fsm.View, nodeID, group string) bool {
-	for id := range view.Members(group) {
-		if sibling, ok := view.Node(id); ok && id != nodeID && sibling.MayHoldOldRoutes() {
-			return true
-		}
-	}
-	return false
+	return view.AnyMember(group, func(sibling *fsm.Node) bool { return sibling.ID != nodeID && sibling.MayHoldOldRoutes() })
 }
 
 // wireSize is what a repeated message adds to its parent.

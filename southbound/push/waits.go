@@ -35,19 +35,9 @@ const deadPeerLasts = 15 * time.Minute
 // count until it departs. Nor does one that was lost by an index at which all peers have answered.
 func SiblingMayBeDead(view *fsm.View, nodeID string, answered uint64) bool {
 	node, ok := view.Node(nodeID)
-	if !ok {
-		return false
-	}
-	for id := range view.Members(node.Group) {
-		sibling, ok := view.Node(id)
-		if !ok || id == nodeID {
-			continue
-		}
+	return ok && view.AnyMember(node.Group, func(sibling *fsm.Node) bool {
 		last := sibling.LastSession
 		gone := !sibling.Connected() && (sibling.State == fsm.NodeDeparted || last.Reason == slimcppb.LossReason_LOSS_REASON_ENDED)
-		if gone && last.Index > answered && view.Clock().Sub(last.At) < deadPeerLasts || sibling.Connected() && sibling.Silent {
-			return true
-		}
-	}
-	return false
+		return sibling.ID != nodeID && (gone && last.Index > answered && view.Clock().Sub(last.At) < deadPeerLasts || sibling.Connected() && sibling.Silent)
+	})
 }

@@ -1,7 +1,0 @@
-//go:build !unix
-
-package migrate
-
-import "os"
-
-func locked(*os.File) bool { return false }

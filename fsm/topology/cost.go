@@ -30,12 +30,10 @@ func CheckCost(segments []*slimcppb.Segment, groups int) error {
 		if isTemplate(segment) {
 			instances = groups
 		}
-		everybody := false
-		for name := range segmentGroups(segment) {
-			everybody = everybody || name == Wildcard
+		for range segmentGroups(segment) {
 			places += instances
 		}
-		if everybody {
+		if namesGroup(segment, Wildcard) {
 			places += instances * groups
 		}
 		for _, adjacency := range segment.GetLinks() {

@@ -72,7 +72,7 @@ func (s *source) named(graph *spt.Graph) []string {
 	switch {
 	case s.given == nil:
 		return graph.Vertices()
-	case s.alone, slices.ContainsFunc(s.given.GetLinks(), namesEverybody):
+	case s.alone, namesGroup(s.given, Wildcard):
 		return []string{Wildcard}
 	}
 	return slices.DeleteFunc(slices.Collect(segmentGroups(s.given)), func(group string) bool { return group == "" })
@@ -214,7 +214,7 @@ func (g *Graph) WithEdge(segment *slimcppb.Segment, a, b string) *Graph {
 
 func (s *source) wholeGraph() *spt.Graph {
 	s.once.Do(func() {
-		if slices.ContainsFunc(s.given.GetLinks(), namesEverybody) {
+		if namesGroup(s.given, Wildcard) {
 			return
 		}
 		builder := spt.NewBuilder()

@@ -72,12 +72,9 @@ func isTemplate(segment *slimcppb.Segment) bool {
 }
 
 func namesGroup(segment *slimcppb.Segment, group string) bool {
-	for name := range segmentGroups(segment) {
-		if name == group {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(segment.GetLinks(), func(adjacency *slimcppb.Adjacency) bool {
+		return adjacency.GetGroup() == group || slices.Contains(adjacency.GetNeighbors(), group)
+	})
 }
 
 // segmentGroups yields every group string of a segment as it is written.
@@ -113,7 +110,7 @@ func instantiate(segment *slimcppb.Segment, group string) *slimcppb.Segment {
 // do not, it looks at one mention only.
 func fileGraph(segment *slimcppb.Segment, groups []string, exists *spt.Vertices) *spt.Graph {
 	builder := spt.NewBuilder()
-	if slices.ContainsFunc(segment.GetLinks(), namesEverybody) {
+	if namesGroup(segment, Wildcard) { // It has all groups, with or without edges.
 		builder = spt.NewBuilderWith(exists)
 	}
 	addUniversal := func(name string) {
@@ -143,10 +140,4 @@ func fileGraph(segment *slimcppb.Segment, groups []string, exists *spt.Vertices)
 		}
 	}
 	return builder.Build()
-}
-
-// namesEverybody reports whether a segment with this list has all groups, with or
-// without edges.
-func namesEverybody(adjacency *slimcppb.Adjacency) bool {
-	return adjacency.GetGroup() == Wildcard || slices.Contains(adjacency.GetNeighbors(), Wildcard)
 }

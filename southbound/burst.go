@@ -2,6 +2,7 @@ package southbound
 
 import (
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -16,11 +17,11 @@ const (
 // burst notices when a node has said very much without a pause. One goroutine,
 // the reader, calls begin and end around each message.
 type burst struct {
-	over func() // called from another goroutine when a burst has ended
+	over     func()      // called from another goroutine when a burst has ended
+	happened atomic.Bool // since the stream began
 
 	mu    sync.Mutex
 	count int
-	any   bool        // there was one
 	last  time.Time   // when the last message was dealt with
 	quiet *time.Timer // runs between the messages of a burst
 }
@@ -54,19 +55,12 @@ func (b *burst) end() {
 	if b.count <= burstMessages {
 		return
 	}
-	b.any = true
+	b.happened.Store(true)
 	if b.quiet == nil {
 		b.quiet = time.AfterFunc(burstQuiet, b.over)
 	} else {
 		b.quiet.Reset(burstQuiet)
 	}
-}
-
-// happened reports whether there was a burst since the stream began.
-func (b *burst) happened() bool {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.any
 }
 
 // tellBurst has the node's lists looked at, if it is still there.

@@ -64,7 +64,7 @@ func (s *Service) Session(name fsm.SessionName) (Session, bool) {
 
 // describe describes the stream's session. Service.mu is held.
 func (st *stream) describe(session fsm.SessionName) Session {
-	described := Session{NodeID: st.registration.nodeID, Name: session, Burst: st.burst.happened()}
+	described := Session{NodeID: st.registration.nodeID, Name: session, Burst: st.burst.happened.Load()}
 	if st.firstOf == session {
 		described.First = st.first
 	}

@@ -122,14 +122,8 @@ func (st *stream) sendAway() error {
 // untilDrain returns a context that ends with the stream, or when the replica drains.
 func (st *stream) untilDrain() (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(st.ctx)
-	st.service.running.Go(func() {
-		select {
-		case <-st.service.draining:
-			cancel()
-		case <-ctx.Done():
-		}
-	})
-	return ctx, cancel
+	stop := context.AfterFunc(st.service.draining, cancel)
+	return ctx, func() { stop(); cancel() }
 }
 
 // limitDetails drops the connection details of a registration that are over the limit.
@@ -166,7 +160,7 @@ func (st *stream) awaitRoom() error {
 	for {
 		select {
 		case <-time.After(roomInterval + rand.N(roomInterval)):
-		case <-st.service.draining:
+		case <-st.service.draining.Done():
 			return st.drain()
 		case <-st.ctx.Done():
 			return context.Cause(st.ctx)

@@ -87,7 +87,7 @@ func (st *stream) awaitLogin(login Login) (judged bool, err error) {
 		}
 		select {
 		case <-time.After(loginPause):
-		case <-st.service.draining:
+		case <-st.service.draining.Done():
 			return false, nil
 		case <-st.ctx.Done():
 			return false, context.Cause(st.ctx)

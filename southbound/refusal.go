@@ -108,7 +108,7 @@ func (st *stream) holdUndecided() error {
 			return st.sendAway()
 		}
 		return st.noteRefused(reason)
-	case <-st.service.draining:
+	case <-st.service.draining.Done():
 		return st.drain()
 	case <-st.ctx.Done():
 		return context.Cause(st.ctx)

@@ -118,8 +118,8 @@ type Service struct {
 	// unregistered are the streams that have their headers and no answer yet.
 	unregistered *room
 
-	draining   chan struct{} // closed by Drain
-	drainOnce  sync.Once
+	draining   context.Context // It ends when Drain is called.
+	beginDrain context.CancelFunc
 	background context.Context // ends with Close
 	stop       context.CancelFunc
 	running    sync.WaitGroup
@@ -162,7 +162,6 @@ func New(options Options) *Service {
 		lockouts:        lockouts{store: options.Store, ready: make(chan struct{}, 1)},
 		quarantine:      newRoom(maxQuarantined),
 		unregistered:    newRoom(maxUnregistered),
-		draining:        make(chan struct{}),
 		sessions:        map[fsm.SessionName]*stream{},
 		streams:         map[*stream]struct{}{},
 		names:           map[fsm.SessionName]*stream{},
@@ -171,6 +170,7 @@ func New(options Options) *Service {
 		rejected:        map[string]struct{}{},
 	}
 	s.background, s.stop = context.WithCancel(context.Background())
+	s.draining, s.beginDrain = context.WithCancel(context.Background())
 	s.lostSessions = NewLostSessions(s.background, s.store, lossWorkers, s.proposer.Propose)
 	feed := s.store.Subscribe()
 	s.running.Go(func() { s.follow(feed) })
@@ -253,7 +253,7 @@ func (s *Service) ServerOptions() []grpc.ServerOption {
 // paused before. It returns nil when the last one has ended, or the context's
 // error. Registrations under way are answered first.
 func (s *Service) Drain(ctx context.Context) error {
-	s.drainOnce.Do(func() { close(s.draining) })
+	s.beginDrain()
 	for {
 		s.mu.Lock()
 		open, idle := len(s.streams), s.idle
@@ -269,14 +269,7 @@ func (s *Service) Drain(ctx context.Context) error {
 	}
 }
 
-func (s *Service) isDraining() bool {
-	select {
-	case <-s.draining:
-		return true
-	default:
-		return false
-	}
-}
+func (s *Service) isDraining() bool { return s.draining.Err() != nil }
 
 // Close stops what the service does beside its streams. Session losses that are
 // not committed by then are left to the next LeaderStarted.

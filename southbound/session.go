@@ -89,7 +89,7 @@ func (p *proposals) awaitWork() {
 			}
 			sleep.Wake(p.sessionLost)
 		case <-p.pending.ready:
-		case <-p.service.draining:
+		case <-p.service.draining.Done():
 		case <-p.ctx.Done():
 		}
 		return

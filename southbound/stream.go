@@ -181,10 +181,10 @@ func (st *stream) serve(login Login) error {
 	defer ended()
 	answered = sync.OnceFunc(answered)
 	defer answered()
-	if err := st.service.quarantine.waitRoom(st.ctx, st.service.draining); err != nil {
+	if err := st.service.quarantine.waitRoom(st.ctx, st.service.draining.Done()); err != nil {
 		return err
 	}
-	if err := st.service.unregistered.waitEnter(st.ctx, st.service.draining, st.service.heldBack); err != nil {
+	if err := st.service.unregistered.waitEnter(st.ctx, st.service.draining.Done(), st.service.heldBack); err != nil {
 		return err
 	}
 	st.leaveUnregistered = sync.OnceFunc(func() { st.service.unregistered.leave(); answered() })
@@ -310,7 +310,7 @@ func (st *stream) awaitCommitted(rejected bool) error {
 		}
 		return st.sayRefused(reason)
 	case <-time.After(timeout):
-	case <-st.service.draining:
+	case <-st.service.draining.Done():
 	case <-st.ctx.Done():
 		return context.Cause(st.ctx)
 	}
@@ -390,7 +390,7 @@ func (st *stream) stay() error {
 			st.countRefusal(reason)
 			st.log.Warn("registration was rejected after it was acknowledged", "reason", reason)
 			return fmt.Errorf("%w: %w", errNotConfirmed, reason)
-		case <-st.service.draining:
+		case <-st.service.draining.Done():
 			return st.drain()
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"syscall"
 )
 
 const (
@@ -72,6 +73,13 @@ func openRegular(path string) (*os.File, error) {
 		return nil, fmt.Errorf("%s has %d bytes, at most %d are accepted", path, info.Size(), maxFileBytes)
 	}
 	return os.Open(path)
+}
+
+// locked reports whether another process has a lock on a file. SQLite in WAL mode holds one
+// for as long as the database is open. A file system without locks reports none.
+func locked(file *os.File) bool {
+	lock := syscall.Flock_t{Type: syscall.F_WRLCK}
+	return syscall.FcntlFlock(file.Fd(), syscall.F_GETLK, &lock) == nil && lock.Type != syscall.F_UNLCK
 }
 
 func writeFile(path string, content io.Reader) error {

@@ -123,7 +123,7 @@ func (r *Replica) Collectors() []prometheus.Collector {
 		}),
 		metrics.Gauge(subsystem, "log_entries_bytes", "Bytes of the entries of the log.", nil, r.dir.Log.Size.Bytes),
 		metrics.Gauge(subsystem, "raft_snapshot_timestamp_seconds", "When Raft's newest snapshot on this replica was written; 0: there is none.", nil, func() float64 {
-			return unixSeconds(r.dir.Log.Disk.SnapshotWritten())
+			return float64(max(0, r.dir.Log.Disk.SnapshotWritten().UnixMilli())) / 1000
 		}),
 	}
 	for role, voter := range map[string]bool{"voter": true, "non_voter": false} {
@@ -141,14 +141,6 @@ func (r *Replica) contactAge() float64 {
 		return math.NaN()
 	}
 	return time.Since(contact).Seconds()
-}
-
-// unixSeconds is 0 for no time.
-func unixSeconds(t time.Time) float64 {
-	if t.IsZero() {
-		return 0
-	}
-	return float64(t.UnixMilli()) / 1000
 }
 
 // newStatusCollector shows what all members have to be asked for.

@@ -15,13 +15,8 @@ const maxReplicaBytes = 253
 // RemoveReplica removes a member for good. A leader that is to go hands over
 // first.
 func (s *Service) RemoveReplica(ctx context.Context, request *slimcppb.RemoveReplicaRequest) (*slimcppb.RemoveReplicaResponse, error) {
-	if err := s.checkReplica(request.GetReplica()); err != nil {
+	if err := s.makeFollower(ctx, request.GetReplica()); err != nil {
 		return nil, err
-	}
-	if !fromReplica(ctx) && s.isLeader(request.GetReplica()) {
-		if _, err := s.TransferLeadership(ctx, &slimcppb.TransferLeadershipRequest{}); err != nil {
-			return nil, err
-		}
 	}
 	return changeAtLeader(ctx, s, "remove replica", []any{"replica", request.GetReplica()},
 		slimcppb.ClusterService_RemoveReplica_FullMethodName, request,
@@ -47,6 +42,15 @@ func (s *Service) AllowReplica(ctx context.Context, request *slimcppb.AllowRepli
 		texts: map[error]string{fsm.ErrInvalid: fmt.Sprintf("no replica named %q was removed", shown(name))},
 	})
 	return &slimcppb.AllowReplicaResponse{}, err
+}
+
+// makeFollower checks the name of a member, and has that member hand over if it leads.
+func (s *Service) makeFollower(ctx context.Context, nameOrID string) error {
+	err := s.checkReplica(nameOrID)
+	if err == nil && !fromReplica(ctx) && s.isLeader(nameOrID) {
+		_, err = s.TransferLeadership(ctx, &slimcppb.TransferLeadershipRequest{})
+	}
+	return err
 }
 
 // isLeader reports whether the one member of that name or id leads.
@@ -85,13 +89,8 @@ func (s *Service) PromoteReplica(ctx context.Context, request *slimcppb.PromoteR
 
 // DemoteReplica takes the vote of a member. A leader hands over first.
 func (s *Service) DemoteReplica(ctx context.Context, request *slimcppb.DemoteReplicaRequest) (*slimcppb.DemoteReplicaResponse, error) {
-	if err := s.checkReplica(request.GetReplica()); err != nil {
+	if err := s.makeFollower(ctx, request.GetReplica()); err != nil {
 		return nil, err
-	}
-	if !fromReplica(ctx) && s.isLeader(request.GetReplica()) {
-		if _, err := s.TransferLeadership(ctx, &slimcppb.TransferLeadershipRequest{}); err != nil {
-			return nil, err
-		}
 	}
 	return changeAtLeader(ctx, s, "demote replica", []any{"replica", request.GetReplica()},
 		slimcppb.ClusterService_DemoteReplica_FullMethodName, request,

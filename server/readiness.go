@@ -24,22 +24,14 @@ type check struct {
 
 var checks = []check{
 	{"shutdown", true, func(s *Server) string {
-		if s.drain.begun.Load() || s.stopping.Load() {
-			return shuttingDown
-		}
-		return ""
+		return problemIf(s.drain.begun.Load() || s.stopping.Load(), shuttingDown)
 	}},
 	{"member", true, func(s *Server) string {
-		if !s.isMember() {
-			return "this replica is not a member of a cluster"
-		}
-		return ""
+		return problemIf(!s.isMember(), "this replica is not a member of a cluster")
 	}},
 	{"leader", true, func(s *Server) string {
-		if known, since := s.replica.LeaderKnown(); !known && time.Since(since) > cmp.Or(s.options.Overrides.LeaderTimeout, leaderTimeout) {
-			return "no leader is known"
-		}
-		return ""
+		known, since := s.replica.LeaderKnown()
+		return problemIf(!known && time.Since(since) > cmp.Or(s.options.Overrides.LeaderTimeout, leaderTimeout), "no leader is known")
 	}},
 	{"fence", true, func(s *Server) string { return s.replica.Fenced() }},
 	{"corrupt", true, func(s *Server) string {
@@ -52,16 +44,10 @@ var checks = []check{
 		if s.nodeConns.Full() {
 			return fmt.Sprintf("nodes and others use three quarters of the %d connections that the limits of this process leave for them", s.plan.Nodes)
 		}
-		if s.nodes.Full() {
-			return "this replica has reached limits.sessions_per_replica"
-		}
-		return ""
+		return problemIf(s.nodes.Full(), "this replica has reached limits.sessions_per_replica")
 	}},
 	{"certificates", true, func(s *Server) string {
-		if s.grpcServers.uncertified() {
-			return "no southbound listener has a valid certificate"
-		}
-		return ""
+		return problemIf(s.grpcServers.uncertified(), "no southbound listener has a valid certificate")
 	}},
 	{"registration-auth", true, func(s *Server) string {
 		if s.publisher.OtherAuth() {
@@ -71,6 +57,13 @@ var checks = []check{
 	}},
 	{"progress", false, func(s *Server) string { return s.replica.Problem() }},
 	{"store", false, func(s *Server) string { return s.replica.DiskProblem() }},
+}
+
+func problemIf(fails bool, problem string) string {
+	if fails {
+		return problem
+	}
+	return ""
 }
 
 // firstProblem returns that of the first check that fails, of those that pause the
@@ -116,21 +109,11 @@ func (s *Server) readiness() []admin.Check {
 			add(check.name, starting)
 		}
 	}
-	switch {
-	case !opened:
-		add("caught-up", starting)
-	case !caughtUp:
-		add("caught-up", "what the leader has is not applied yet")
-	default:
-		add("caught-up", "")
-	}
-	switch {
-	case gate == nil:
+	add("caught-up", cmp.Or(problemIf(!opened, starting), problemIf(!caughtUp, "what the leader has is not applied yet")))
+	if gate == nil {
 		add("southbound", "the southbound listeners are not open yet")
-	case !gate.serves():
-		add("southbound", "the southbound listeners are paused")
-	default:
-		add("southbound", "")
+	} else {
+		add("southbound", problemIf(!gate.serves(), "the southbound listeners are paused"))
 	}
 	return list
 }
@@ -138,10 +121,7 @@ func (s *Server) readiness() []admin.Check {
 // probedReadiness adds the check "vote", for supervisors that stop the next replica as soon as this
 // one is ready. A newcomer serves nodes some seconds before it votes.
 func (s *Server) probedReadiness() []admin.Check {
-	vote := admin.Check{Name: "vote", Optional: true}
-	if !s.opened.Load() || s.awaitsVote() {
-		vote.Problem = "this replica does not vote yet"
-	}
+	vote := admin.Check{Name: "vote", Optional: true, Problem: problemIf(!s.opened.Load() || s.awaitsVote(), "this replica does not vote yet")}
 	return append(s.readiness(), vote)
 }
 

@@ -327,8 +327,8 @@ func (p *Port) judge(ctx context.Context, conn net.Conn, hello *slimcppb.Hello, 
 	case hello.GetKind() != slimcppb.ConnectionKind_CONNECTION_KIND_RAFT && hello.GetKind() != slimcppb.ConnectionKind_CONNECTION_KIND_RPC:
 		return fmt.Errorf("%w: unknown kind of connection %d", ErrWrongProtocol, hello.GetKind())
 	}
-	if err := checkHello(hello); err != nil {
-		return err
+	if err := CheckNames(hello.GetClusterId(), hello.GetReplicaId(), hello.GetBootId(), hello.GetAdvertise(), hello.GetVersion(), hello.GetWantedReplicaId()); err != nil {
+		return fmt.Errorf("%w: %w", ErrWrongProtocol, err)
 	}
 	if err := p.judgeCertificate(conn, hello.GetReplicaId()); err != nil {
 		return err

@@ -57,14 +57,6 @@ func CheckNames(names ...string) error {
 	return nil
 }
 
-func checkHello(hello *slimcppb.Hello) error {
-	err := CheckNames(hello.GetClusterId(), hello.GetReplicaId(), hello.GetBootId(), hello.GetAdvertise(), hello.GetVersion(), hello.GetWantedReplicaId())
-	if err != nil {
-		return fmt.Errorf("%w: %w", ErrWrongProtocol, err)
-	}
-	return nil
-}
-
 // checkAnswer also shortens the reason.
 func checkAnswer(answer *slimcppb.HelloAnswer) error {
 	answer.Reason = Shorten(answer.GetReason())

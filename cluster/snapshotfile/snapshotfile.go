@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 
 	"github.com/slim-cp/slim-cp/cluster/durable"
 	"github.com/slim-cp/slim-cp/fsm"
@@ -70,25 +71,20 @@ func writeThrough(path string, write func(io.Writer) error) (fsm.SnapshotInfo, e
 
 // WriteTo passes on what write writes, checks it meanwhile, and says what it holds.
 // After an error a part of it may have been passed on.
-func WriteTo(out io.Writer, write func(io.Writer) error) (fsm.SnapshotInfo, error) {
+func WriteTo(out io.Writer, write func(io.Writer) error) (info fsm.SnapshotInfo, damage error) {
 	copied, tee := io.Pipe()
-	type judgement struct {
-		info fsm.SnapshotInfo
-		err  error
-	}
-	judged := make(chan judgement, 1)
-	go func() {
-		info, err := inspectBackup(copied)
+	var judging sync.WaitGroup
+	judging.Go(func() {
+		info, damage = inspectBackup(copied)
 		_, _ = io.Copy(io.Discard, copied) // what is wrong must not hold up the writer
-		judged <- judgement{info, err}
-	}()
+	})
 	err := write(io.MultiWriter(out, tee))
 	_ = tee.CloseWithError(err) // nil: the end
-	result := <-judged
+	judging.Wait()
 	if err != nil {
 		return fsm.SnapshotInfo{}, err
 	}
-	return result.info, result.err
+	return info, damage
 }
 
 // fill writes a snapshot and reads it back: what cannot be restored must not pass

@@ -114,7 +114,9 @@ func (w *World) DeliveryDefects() (defects []string) {
 			continue
 		}
 		// The topology asks for a path that is too long, and a rule for one that is missing.
-		if defect.Kind != dataplane.TooFar && (defect.Kind != dataplane.Missing || len(w.rules.GetRules()) == 0) {
+		parts := strings.Split(defect.Name, "/")
+		_, ruled := w.View().RuleOf(fsm.Name{C0: parts[0], C1: parts[1], C2: parts[2]})
+		if defect.Kind != dataplane.TooFar && (defect.Kind != dataplane.Missing || !ruled) {
 			defects = append(defects, defect.String())
 		}
 	}

@@ -27,7 +27,7 @@ func (w *World) SetTopology(segments ...*slimcppb.Segment) {
 	}}})
 }
 
-// SetRules replaces the rules for names. While there are any, a message that does not arrive is no
+// SetRules replaces the rules for names. For a name with a rule, a message that does not arrive is no
 // defect, but a node must still hold exactly the routes of the state.
 func (w *World) SetRules(rules ...*slimcppb.NameRule) {
 	w.t.Helper()

@@ -66,6 +66,17 @@ func TestARefusedInstanceOfAServiceWithASharedTreeIsExplained(t *testing.T) {
 	f.wantSaid(t, "svc", "d", "does not let group d announce it", "share one tree")
 }
 
+func TestARefusedInstanceDoesNotHideThatTheOthersHaveNoPath(t *testing.T) {
+	star := spokes("star", "h", "*") // The hub has no node.
+	for reason, allowed := range map[slimcppb.Reason][]string{slimcppb.Reason_REASON_NO_PATH: {"a"}, slimcppb.Reason_REASON_NAME_REFUSED: nil} {
+		f := newFleet(t, star).withService("abc", "ab")
+		config := ruled(false, &slimcppb.NameRule{Match: "org/ns/svc", Announce: &slimcppb.GroupList{Groups: allowed}})
+		config.Topology = &slimcppb.Topology{Segments: []*slimcppb.Segment{star}}
+		f.apply(&slimcppb.Command{Payload: &slimcppb.Command_SetFleetConfig{SetFleetConfig: &slimcppb.SetFleetConfig{Config: config}}})
+		f.wantVerdict(t, "svc", "c", reason)
+	}
+}
+
 // Sessions from e pass c on their way to the hub b. An instance in the process of c's node takes them.
 func TestAnInstanceOnTheWayWithoutAWayBackIsNamed(t *testing.T) {
 	f := newFleet(t, spokes("one", "c", "a", "b"), spokes("two", "e", "a", "b")).withService("abce", "abce")

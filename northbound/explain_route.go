@@ -114,7 +114,10 @@ func (e *explainer) explainNames(wanted namePattern, group string) bool {
 		found++
 		said := len(e.lines)
 		if reason := e.withheld(record, group); reason != slimcppb.Reason_REASON_UNSPECIFIED {
-			if withheld = max(withheld, reason); found > maxInstances {
+			if reason != slimcppb.Reason_REASON_NAME_REFUSED {
+				withheld = max(withheld, reason)
+			}
+			if found > maxInstances {
 				e.lines = e.lines[:said]
 			}
 		} else if explained++; explained <= maxInstances {
@@ -122,7 +125,7 @@ func (e *explainer) explainNames(wanted namePattern, group string) bool {
 		}
 	}
 	if explained == 0 && found > 0 {
-		e.fail(withheld)
+		e.fail(cmp.Or(withheld, slimcppb.Reason_REASON_NAME_REFUSED)) // A refusal is the cause only if all are refused.
 	}
 	if wanted.any {
 		works = e.explainService(wanted, group) && works

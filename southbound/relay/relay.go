@@ -59,11 +59,11 @@ type Relay struct {
 
 	attachments atomic.Uint64 // that began
 
-	mu            sync.Mutex
-	uplink        *uplink // nil: not attached
-	draining      bool
-	drainingNoted func()        // closes noted, once
-	noted         chan struct{} // closed when a leader knows that this replica drains
+	mu       sync.Mutex
+	uplink   *uplink // nil: not attached
+	draining bool
+	noting   sync.Once     // closes noted
+	noted    chan struct{} // closed when a leader knows that this replica drains
 }
 
 // New returns a relay that does nothing until Run.
@@ -76,7 +76,6 @@ func New(options Options) *Relay {
 			Leadership: options.Peers, Logger: options.Logger, Timeout: options.OrphanTimeout, Spread: options.OrphanSpread,
 		},
 	}
-	r.drainingNoted = sync.OnceFunc(func() { close(r.noted) })
 	r.service.Observe(&southbound.Hooks{
 		Ready: func(_ string, session fsm.SessionName) {
 			r.tell(func(u *uplink) {
@@ -187,3 +186,6 @@ func (r *Relay) setUplink(u *uplink) {
 	defer r.mu.Unlock()
 	r.uplink = u
 }
+
+// drainingNoted says that a leader knows.
+func (r *Relay) drainingNoted() { r.noting.Do(func() { close(r.noted) }) }

@@ -24,7 +24,7 @@ const (
 
 // decoder collects what there is to say about one file.
 type decoder struct {
-	hasSection bool // The file has some key that a configuration has at its top.
+	hasSection bool // The file sets some section that only a configuration has.
 
 	file     string
 	spelled  map[*yaml.Node]string // see resolver

@@ -29,7 +29,8 @@ func (v value) config(c *Config) {
 	found := v.object(sections)
 	v.hasSection = len(found.keys) == 0 // Nobody writes {} by accident.
 	for key := range sections {
-		v.hasSection = v.hasSection || found.has(key)
+		// A program writes null for what it did not find, and a node's file has "tracing" too.
+		v.hasSection = v.hasSection || found.given(key) && key != "tracing"
 	}
 	found.checkDatabase(c.Cluster, c.Database)
 	if found.has("names") && len(c.Names.Rules) > 0 && c.RegistrationAuth.Type == RegistrationNone {

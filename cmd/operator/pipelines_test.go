@@ -11,7 +11,11 @@ func TestApplyRefusesWhatIsNoFleetConfiguration(t *testing.T) {
 	isolate(t)
 	s := &stub{}
 	address := serve(t, s)
-	for _, text := range []string{"", "# nothing\n", "---\n", "null", "config: {topology: {}}\nindex: 7\n", "apiVersion: v1\nkind: ConfigMap\n"} {
+	for _, text := range []string{
+		"", "# nothing\n", "---\n", "null", "config: {topology: {}}\nindex: 7\n", "apiVersion: v1\nkind: ConfigMap\n",
+		`{"topology": null, "limits": null}`,                   // jq writes this for fields that its input lacks.
+		"tracing: {log_level: info}\nservices: {slim/0: {}}\n", // This is a node's file.
+	} {
 		if got := runWith(t, text, Options{Dialect: SlimCP}, "topology", "apply", "-", "--force", "--server", address); got.code == ExitDone || s.calls() > 0 {
 			t.Errorf("%q: exit code %d after %d calls: %s", text, got.code, s.calls(), got.stderr)
 		}

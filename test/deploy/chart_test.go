@@ -89,7 +89,8 @@ var valuesFiles = map[string]map[string]string{
 	},
 	"no-volume": {podSpec + " volumes data emptyDir": "map[]", "Secret/slim-control-cluster-tls": none},
 	"everything": {
-		container + " image": "registry.example.org/slim-cp:1.2.3",
+		container + " image":                                           "registry.example.org/slim-cp:1.2.3",
+		container + " startupProbe tcpSocket port":                     "admin",
 		podSpec + " volumes cluster-tls secret secretName":             "for-replicas",
 		"Secret/slim-control-cluster-tls":                              none,
 		"config southbound 1 tls source type":                          "file",
@@ -180,6 +181,29 @@ func TestChartRefusesHarmfulValues(t *testing.T) {
 	}
 }
 
+// With each of these values all pods would become ready, and a setting would be lost.
+func TestChartRefusesWhatHelmWouldMisread(t *testing.T) {
+	t.Parallel()
+	for values, want := range map[string]string{
+		`confg={"northbound": {}}`:                       "confg and config: one of them is misspelled",
+		`networkpolicy={"enabled": true}`:                "networkPolicy and networkpolicy: ",
+		`tls.southboundSecrets="south"`:                  "tls.southboundSecret and tls.southboundSecrets: ",
+		`snapshots.szie="1Gi"`:                           "snapshots.size and snapshots.szie: ",
+		`upgradeWithPodsDown="false"`:                    "upgradeWithPodsDown: the text",
+		`persistence.startEmpty="no"`:                    "persistence.startEmpty: the text",
+		`config.southbound={"endpoint": "0.0.0.0:5052"}`: "no endpoint has a port of service.south (50052)",
+	} {
+		_, err := try("helm", "template", chart, "--set-json", values)
+		wantText(t, fmt.Sprint(err), want)
+	}
+	for _, values := range []string{
+		`global={"a": 1}`, `podLabels={"tier": "a", "tiers": "b"}`, `tls.southboundSecrets=null`, `networkPolicy.enabled="true"`,
+		`config.southbound={"endpoint": "0.0.0.0:${env:PORT}"}`,
+	} {
+		render(t, "--set-json", values)
+	}
+}
+
 func TestChartOfOneReplicaCannotFormASecondCluster(t *testing.T) {
 	t.Parallel()
 	if file := render(t, "--set", "replicaCount=1").configFile("slim-control-1"); file != none {
@@ -225,6 +249,7 @@ func TestChartInKubernetes(t *testing.T) {
 	start(t, "kube-controller-manager", "--kubeconfig", api.kubeconfig, "--controllers=statefulset", "--leader-elect=false", "--secure-port=0")
 	for name, test := range map[string]func(rollout){
 		"pod-down": upgradeWithAPodDown, "typo": correctATypo, "first-typo": correctTheInstallation, "identity": keepTheIdentity, "fewer": scaleDown, "no-room": shrinkWhatNeverRan, "preflight": checkBeforeTheUpgrade,
+		"recover": recoverOnce,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -171,11 +171,38 @@ func scaleDown(r rollout) {
 	r.accepts("replicaCount=0")
 	r.awaitSet("replicas", "0")
 	r.refuses("replicaCount=1", "1 of 3 members are no quorum")
-	for _, claim := range []string{"persistentvolumeclaims/data-slim-control-1", "persistentvolumeclaims/data-slim-control-2"} {
-		check(r.t, r.api.call(http.MethodPatch, r.path(claim), `{"metadata": {"finalizers": null}}`))
-		check(r.t, r.api.call(http.MethodDelete, r.path(claim), ""))
-	}
+	r.deleteClaims(1, 2)
 	r.accepts("replicaCount=1")
+}
+
+func (r rollout) deleteClaims(pods ...int) {
+	r.t.Helper()
+	for _, n := range pods {
+		claim := r.path(fmt.Sprint("persistentvolumeclaims/data-slim-control-", n))
+		check(r.t, r.api.call(http.MethodPatch, claim, `{"metadata": {"finalizers": null}}`))
+		check(r.t, r.api.call(http.MethodDelete, claim, ""))
+	}
+}
+
+// recoverOnce tries the ways in which a recovery would leave two clusters.
+func recoverOnce(r rollout) {
+	const recovery = "replicaCount=0,recovery.confirm=true,recovery.replica=slim-control-"
+	r.accepts("replicaCount=0")
+	r.awaitSet("replicas", "0")
+	r.accepts(recovery + "1")
+	r.accepts(recovery + "1")
+	for _, values := range []string{"replicaCount=3", "replicaCount=0", recovery + "0"} {
+		r.refuses(values, "slim-control-1 was recovered", "delete pvc data-slim-control-0 data-slim-control-2")
+	}
+	r.deleteClaims(0, 2)
+	r.accepts("replicaCount=3")
+	r.awaitSet("replicas", "3")
+
+	_, err := try(r.api.helm("rollback", "cp", "--namespace", r.namespace)...)
+	wantText(r.t, fmt.Sprint(err), "would stop all pods and recover again")
+	r.awaitSet("replicas", "3")
+	run(r.t, r.api.helm("rollback", "cp", "5", "--namespace", r.namespace)...)
+	r.accepts("replicaCount=3")
 }
 
 func shrinkWhatNeverRan(r rollout) {

@@ -62,9 +62,14 @@ func lifeOfACluster(r release) {
 		r.run(upgrade("--wait"))
 		_, err = r.try("helm rollback slim-cp") // The revision before this one has the typo.
 		wantText(t, err, "slim-control-preflight")
+		r.run(r.guide("Roll back"))
 		if r.containers("slim-control-{0,1,2}") != before {
 			t.Fatal("a replica has restarted")
 		}
+	})
+	step("a volume during an upgrade", func() {
+		r.run(upgrade("--set config.sessions.departure_grace=8m"))
+		r.run("kubectl delete pvc --wait=false data-slim-control-0 && kubectl delete pod slim-control-0")
 	})
 	for pod := range 3 {
 		step(fmt.Sprint("volume ", pod), func() {
@@ -80,6 +85,11 @@ func lifeOfACluster(r release) {
 	})
 	step("snapshots", func() {
 		r.await(r.guide("Back up")+"for file in *.snapshot; do slim-cp snapshot inspect $file; done", "Snapshot slim-cp-")
+		r.run(operate(0, "segment add after-the-snapshot"))
+		r.run(r.guide("Restore"))
+		if segments := r.run(operate(0, "segment list")); strings.Contains(segments, "after-the-snapshot") {
+			t.Fatalf("the restore left:\n%s", segments)
+		}
 	})
 	step("recovery", func() {
 		r.run("kubectl delete pvc data-slim-control-{0,2} --wait=false && kubectl delete pod slim-control-{0,2}")
@@ -106,6 +116,16 @@ func upgradeOfOlderChart(r release) {
 	r.run("kubectl wait --for condition=Ready pod/slim-control-{0,1} --timeout 3m")
 
 	r.run(upgrade("--wait --set config.sessions.departure_grace=5m,tls.clusterSecret="))
+	r.awaitHealthy(3)
+
+	// A liveness probe that cannot succeed stops the rollout at the first pod.
+	before := r.containers("slim-control-{0,1}")
+	r.run(upgrade("--set livenessProbe.httpGet.path=/misspelled,livenessProbe.httpGet.port=admin"))
+	r.await("kubectl get events", "Startup probe failed: HTTP probe failed with statuscode: 404")
+	if r.containers("slim-control-{0,1}") != before {
+		t.Fatal("a healthy replica has restarted")
+	}
+	r.run(upgrade("--set livenessProbe.httpGet=null"))
 	r.awaitHealthy(3)
 
 	// A replica that an operator keeps from voting is ready without a vote.

@@ -134,6 +134,7 @@ priorityClassName: ""
 resources: {}
 
 # The probes ask /readyz and /livez, unless they name another handler. A full replica counts as ready.
+# A liveness handler of your own must succeed once before the pod is ready.
 readinessProbe: {periodSeconds: 2, timeoutSeconds: 2, failureThreshold: 2}
 livenessProbe: {periodSeconds: 10, timeoutSeconds: 5, failureThreshold: 6}
 

@@ -110,6 +110,11 @@ Therefore its file has the name of its pod, and another pod does not start.
 
 {{/* Refuses values that would lose the state or the quorum. */}}
 {{- define "slim-cp.check" -}}
+{{- include "slim-cp.checkKeys" (list "" .Values) }}
+{{- range $section := list "image" "tls" "localListener" "service" "persistence" "snapshots" "recovery" "spire" "ingressNorth" "ingressSouth" "networkPolicy" "podDisruptionBudget" "serviceAccount" }}
+{{- with get $.Values $section }}{{ include "slim-cp.checkKeys" (list (print $section ".") .) }}{{ end }}
+{{- end }}
+{{- include "slim-cp.checkSouthbound" . }}
 {{- if (.Values.autoscaling).enabled }}
 {{- fail "autoscaling.enabled: an autoscaler would stop voters and lose the quorum: set replicaCount to 3 or 5" }}
 {{- end }}
@@ -126,5 +131,38 @@ Therefore its file has the name of its pod, and another pod does not start.
 {{- if .Values.persistence.existingClaim }}
 {{- fail (printf "persistence.existingClaim: replicas cannot share a volume: give the first one a claim named data-%s-0, or set replicaCount to 1" (include "slim-cp.name" .)) }}
 {{- end }}
+{{- end }}
+{{- end }}
+
+{{/*
+Refuses values that Helm would silently misread. Takes a prefix and a map of values.
+
+Helm keeps a misspelled key beside the default of the right one. The two differ in one letter at most,
+so they are equal when each has lost up to one: "snapshto" and "snapshot" both give "snapsht". Other
+unknown keys pass, since upstream's files and parent charts have some.
+*/}}
+{{- define "slim-cp.checkKeys" -}}
+{{- $prefix := first . }}
+{{- $seen := dict }}
+{{- range $key, $value := last . }}
+  {{- if and (kindIs "string" $value) (has (lower (toString $value)) (list "false" "no" "off")) (has $key (list "enabled" "create" "startEmpty" "useCSIDriver" "upgradeWithPodsDown")) }}
+    {{- fail (printf "%s%s: the text %q counts as true: write false without quotes" $prefix $key $value) }}
+  {{- end }}
+  {{- range ternary 0 (add1 (len $key)) (kindIs "invalid" $value) | int | until }}
+    {{- $short := print (substr 0 . $key) (trunc (sub . (len $key) | add1 | min 0 | int) $key) | lower }}
+    {{- $other := get $seen $short | default $key }}
+    {{- if ne $other $key }}{{ fail (printf "%s%s and %s%s: one of them is misspelled, and would be ignored: remove it" $prefix $other $prefix $key) }}{{ end }}
+    {{- $_ := set $seen $short $key }}
+  {{- end }}
+{{- end }}
+{{- end }}
+
+{{/* Replicas that listen on another port than the Service's are ready, so the rollout would cut off every node. */}}
+{{- define "slim-cp.checkSouthbound" -}}
+{{- $listeners := toJson (include "slim-cp.config" . | fromYaml).southbound }}
+{{- $ports := list }}
+{{- range (include "slim-cp.ports" . | fromYaml).south }}{{ $ports = append $ports (int .port) }}{{ end }}
+{{- if not (regexMatch (printf `"endpoint":"[^"]*(:%s|[$][{][^"]*})"` (join "|:" $ports)) $listeners) }}
+{{- fail (printf "config.southbound: no endpoint has a port of service.south (%s), so no node could connect: use the same port in both" (join ", " $ports)) }}
 {{- end }}
 {{- end }}

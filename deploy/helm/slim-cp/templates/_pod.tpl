@@ -76,6 +76,10 @@ containers:
       - {name: admin, containerPort: 50054}
     readinessProbe: {{- include "slim-cp.probe" (list .Values.readinessProbe $ready) | nindent 6 }}
     livenessProbe: {{- include "slim-cp.probe" (list .Values.livenessProbe "/livez") | nindent 6 }}
+    {{- /* A liveness probe that cannot succeed kills a pod after a minute. By then the rollout would have reached all. */}}
+    {{- with pick (.Values.livenessProbe | default dict) "exec" "grpc" "httpGet" "tcpSocket" }}
+    startupProbe: {{ merge (dict "periodSeconds" 2 "failureThreshold" 150) (pick $.Values.livenessProbe "timeoutSeconds") . | toJson }}
+    {{- end }}
     terminationMessagePolicy: FallbackToLogsOnError
     securityContext: {{- include "slim-cp.securityContext" . | nindent 6 }}
     resources: {{- include "slim-cp.resources" . | nindent 6 }}
@@ -144,7 +148,7 @@ root, the replica's name, the arguments, and the volume for /db.
 {{- $root := first . }}
 {{- $replica := index . 1 }}
 {{- $pod := omit (include "slim-cp.pod" $root | fromYaml) "topologySpreadConstraints" }}
-{{- $container := omit (first $pod.containers) "ports" "readinessProbe" "livenessProbe" }}
+{{- $container := omit (first $pod.containers) "ports" "readinessProbe" "livenessProbe" "startupProbe" }}
 {{- $file := print "/etc/slim-cp/" (include "slim-cp.configFile" (list $root $replica)) }}
 {{- $_ := set $container "args" (concat (index . 2) (list "--config" $file)) }}
 {{- $_ = set $container "env" (prepend (rest $container.env) (dict "name" "POD_NAME" "value" $replica)) }}

@@ -23,4 +23,17 @@ spec:
     metadata:
       labels: {{ include "slim-cp.commandLabels" $ }}
     spec: {{- include "slim-cp.commandPod" (list $ . $args $volume) | nindent 6 }}
+{{- /*
+"helm rollback" after a recovery would stop all pods and recover again, while the others hold a quorum
+of their own. A rollback renders nothing, so a hook that Kubernetes refuses is the only way to stop it.
+*/}}
+{{- if and $confirmed $.Release.IsUpgrade }}
+---
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: This revision would stop all pods and recover again. Roll back to the deployed one of helm history
+  namespace: {{ $.Release.Namespace | quote }}
+  annotations: {helm.sh/hook: pre-rollback}
+{{- end }}
 {{- end }}

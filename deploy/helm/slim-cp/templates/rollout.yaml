@@ -35,6 +35,27 @@ Kubernetes would refuse the StatefulSet but take the Services, which then lead t
   {{- fail (printf "config.database: the replicas keep their state in %s, and would start empty in %s: keep its type and path" (first $dataDirs) $dataDir) }}
 {{- end }}
 
+{{- /*
+A recovery leaves the other volumes as they are. Two of them would elect a leader of their own behind the
+same Service. So the Job that has recovered a replica stays until the claims that it found are gone.
+*/}}
+{{- $recovery := .Values.recovery | default dict }}
+{{- range $i, $survivor := $live.pods }}
+  {{- $job := lookup "batch/v1" "Job" $.Release.Namespace (printf "%s-recover-%d" $name $i) }}
+  {{- $stays := and (eq (toString $recovery.replica) $survivor.name) (eq (toString $recovery.confirm) "true") }}
+  {{- if and $job $survivor.member (not ($job.status).failed) (not $stays) }}
+    {{- $old := list }}
+    {{- range without $live.pods $survivor }}
+      {{- with (lookup "v1" "PersistentVolumeClaim" $.Release.Namespace (print "data-" .name)).metadata }}
+        {{- if and (not .deletionTimestamp) (le .creationTimestamp $job.metadata.creationTimestamp) }}{{ $old = append $old .name }}{{ end }}
+      {{- end }}
+    {{- end }}
+    {{- with $old }}
+      {{- fail (printf "%s was recovered, and the other volumes would form a second cluster: first run: kubectl -n %s delete pvc %s" $survivor.name $.Release.Namespace (join " " .)) }}
+    {{- end }}
+  {{- end }}
+{{- end }}
+
 {{- /* Most members must stay. An installation that has found no room for its pods has no quorum to lose. */}}
 {{- $anyPending := false }}
 {{- $members := 0 }}

@@ -77,7 +77,9 @@ spec:
     metadata: {labels: {app: slim}}
     spec:
       securityContext: {fsGroup: %d}
-      containers: [{name: slim, image: %q, command: [%q, %q, /config/node.yaml], volumeMounts: [{name: config, mountPath: /config}%s]}]
+      containers:
+        - {name: slim, image: %q, command: [%q, %q, /config/node.yaml], volumeMounts: [{name: config, mountPath: /config}%s],
+           resources: {requests: {cpu: 250m}}}
       volumes: [{name: config, configMap: {name: slim}}%s]
 `
 

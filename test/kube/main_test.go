@@ -100,6 +100,11 @@ func makeGroup(group string) error {
 			err = errors.Join(err, os.WriteFile(filepath.Join(group, name), inherited, 0))
 		}
 	}
+	// The kernel weighs a group like one process. The lab has about twenty, which a busy machine would
+	// stall for so long that nodes give up their links.
+	if _, missing := os.Stat(group + "/cpu.shares"); missing == nil {
+		err = errors.Join(err, os.WriteFile(group+"/cpu.shares", []byte(strconv.Itoa(20*1024)), 0))
+	}
 	return err
 }
 

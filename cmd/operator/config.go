@@ -97,7 +97,7 @@ func (t *tree) explainKey(command *cobra.Command, path string) error {
 		names = append(names, key.Name)
 		documents = append(documents, map[string]any{"name": key.Name, "default": byDefault, "meaning": meaning})
 	}
-	return Print(command, t.report(strings.Join(paragraphs, "\n")), map[string]any{"keys": documents}, names...)
+	return Print(command, t.report(command.OutOrStdout(), strings.Join(paragraphs, "\n")), map[string]any{"keys": documents}, names...)
 }
 
 var (

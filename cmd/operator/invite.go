@@ -18,7 +18,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/internal/input"
 	"github.com/slim-cp/slim-cp/internal/site"
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 // maxInvitationBytes bounds the line of an invitation. It leaves room for line breaks in a file of the kind input.Token.
@@ -108,7 +108,7 @@ func (t *tree) invite(command *cobra.Command, line *slimcppb.InvitationLine, req
 	}
 	if t.format.forPeople() { // Standard output has the line alone, for a pipe.
 		heading := fmt.Sprintf("Invitation %s for group %s serves one site until %s", id, line.GetGroup(), nanosText(expires))
-		fmt.Fprint(command.ErrOrStderr(), t.report(indented(heading, notes))+indented("", links)[1:])
+		fmt.Fprint(command.ErrOrStderr(), t.report(command.ErrOrStderr(), indented(heading, notes))+indented("", links)[1:])
 	}
 	return Print(command, text+"\n", map[string]any{"id": id, "group": line.GetGroup(), "invitation": text, "expires_unix_nanos": expires, "commands": links}, id)
 }

@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"io"
 	"slices"
 	"strconv"
 	"strings"
@@ -101,23 +102,27 @@ func write(command *cobra.Command, text string, document any, names []string) er
 	return nil
 }
 
-// report makes the lines of an answer printable, and in slim-cp's default format brief.
-func (t *tree) report(text string) string {
-	if text = printableLines(text); t.vocabulary.ownTables && t.format == formatTable {
+// report makes the lines of an answer printable, and in slim-cp's default format brief. Only
+// for a terminal does it wrap them: in a pipe, grep must find a finding and its reason on one line.
+func (t *tree) report(out io.Writer, text string) string {
+	switch text = printableLines(text); {
+	case !t.vocabulary.ownTables || t.format != formatTable:
+		return text
+	case terminalOf(out) != nil:
 		return fitted(text)
 	}
-	return text
+	return strings.Join(mapped(strings.Split(text, "\n"), brief), "\n")
 }
 
 // printMessage is Print for an answer of the control plane.
 func (t *tree) printMessage(command *cobra.Command, text string, message proto.Message, names ...string) error {
-	return write(command, t.report(text), t.format.document(message), names)
+	return write(command, t.report(command.OutOrStdout(), text), t.format.document(message), names)
 }
 
 // printVerdict is printMessage for a heading that says whether all is well, and lines below it.
 func (t *tree) printVerdict(command *cobra.Command, good bool, heading string, lines []string, message proto.Message, names ...string) error {
-	heading = paletteOf(command.OutOrStdout()).paint(verdictColour(good), t.report(printable(heading)))
-	return write(command, heading+t.report(indented("", lines)), t.format.document(message), names)
+	heading = paletteOf(command.OutOrStdout()).paint(verdictColour(good), t.report(command.OutOrStdout(), printable(heading)))
+	return write(command, heading+t.report(command.OutOrStdout(), indented("", lines)), t.format.document(message), names)
 }
 
 // printable escapes what cannot be seen, or changes how the rest is seen: control

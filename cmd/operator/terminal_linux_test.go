@@ -5,6 +5,7 @@ import (
 	"io"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -91,4 +92,15 @@ func TestSnapshotIsNotWrittenToATerminal(t *testing.T) {
 	t.Setenv("TERM", "dumb")
 	server := serve(t, &stub{snapshot: savedState(t)})
 	wantParts(t, onTerminal(t, Options{}, "snapshot save - --server "+server), "Error: ", "terminal")
+}
+
+func TestOnlyATerminalGetsSentencesWrapped(t *testing.T) {
+	isolate(t)
+	t.Setenv("TERM", "xterm")
+	const line = "config explain sessions"
+	longest := func(text string) int { return slices.Max(mapped(strings.Split(text, "\n"), width)) }
+	shown, piped := onTerminal(t, Options{}, line), run(t, Options{}, strings.Fields(line)...).stdout
+	if longest(shown) > lineWidth || longest(piped) <= lineWidth || !slices.Equal(strings.Fields(shown), strings.Fields(piped)) {
+		t.Errorf("a terminal got\n%s\nand a pipe\n%s", shown, piped)
+	}
 }

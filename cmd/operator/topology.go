@@ -14,7 +14,7 @@ import (
 	"github.com/slim-cp/slim-cp/config"
 	"github.com/slim-cp/slim-cp/config/fleetconfig"
 	"github.com/slim-cp/slim-cp/internal/fleetdoc"
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 // topologyApply are the flags of "topology apply".
@@ -96,7 +96,7 @@ func (t *tree) applyTopology(command *cobra.Command, flags topologyApply) error 
 		return err
 	}
 	if changes := changeLines(preview); t.format.forPeople() && len(changes) > 0 {
-		fmt.Fprint(command.OutOrStdout(), t.report(indented("Fleet configuration changes:", changes)))
+		fmt.Fprint(command.OutOrStdout(), t.report(command.OutOrStdout(), indented("Fleet configuration changes:", changes)))
 	}
 	answer, err := submit(t, command, "apply "+flags.file, &slimcppb.ApplyFleetConfigRequest{Config: wanted, Force: flags.force, IfIndex: flags.ifIndex}, client.ApplyFleetConfig)
 	if err != nil {

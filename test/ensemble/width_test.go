@@ -49,13 +49,18 @@ func TestDefaultOutputFitsATerminal(t *testing.T) {
 			t.Errorf("%s prints nothing: %s", command, stderr)
 		}
 		for line := range strings.SplitSeq(clusterID.ReplaceAllString(stdout, ""), "\n") {
-			if utf8.RuneCountInString(line) > 100 || long.MatchString(line) {
+			// Sentences are wrapped only on a terminal, which package operator tests.
+			isTable := strings.Contains(stdout, "\n  ---")
+			if isTable && utf8.RuneCountInString(line) > 100 || long.MatchString(line) {
 				t.Errorf("%s prints a line that is too long, or has a whole id or time:\n%s", command, line)
 			}
 		}
 		if wide, _, _ := e.try("b", strings.Fields(command+" -o wide")...); onlyWide != "" && (!strings.Contains(wide, onlyWide) || strings.Contains(stdout, onlyWide)) {
 			t.Errorf("%s: only -o wide should show %q:\n%s", command, onlyWide, wide)
 		}
+	}
+	if found := e.operate("b", "status"); !regexp.MustCompile(site + `/.*\[OLD_SECRET\]`).MatchString(found) {
+		t.Errorf("in a pipe, a finding and its reason are not on one line:\n%s", found)
 	}
 	e.says([]string{"link", "add", hub, hub}, "!domain")
 }

@@ -204,6 +204,14 @@ func TestChartRefusesWhatHelmWouldMisread(t *testing.T) {
 	}
 }
 
+func TestChartTakesBackTheHandlerOfAProbe(t *testing.T) {
+	t.Parallel()
+	rendered := render(t, "--set", "livenessProbe.httpGet=null")
+	if got := field(rendered, container+" livenessProbe httpGet path") + field(rendered, container+" startupProbe"); got != "/livez"+none {
+		t.Error(got)
+	}
+}
+
 func TestChartOfOneReplicaCannotFormASecondCluster(t *testing.T) {
 	t.Parallel()
 	if file := render(t, "--set", "replicaCount=1").configFile("slim-control-1"); file != none {

@@ -125,7 +125,11 @@ func upgradeOfOlderChart(r release) {
 	if r.containers("slim-control-{0,1}") != before {
 		t.Fatal("a healthy replica has restarted")
 	}
-	r.run(upgrade("--set livenessProbe.httpGet=null"))
+
+	// Helm gives up on a preflight that cannot start. Its pod must not stand in the way of the correction.
+	_, err := r.try(upgrade("--timeout 10s --set tls.southboundSecret=misspelled"))
+	wantText(t, err, "slim-control-preflight")
+	r.run(upgrade("--set livenessProbe.httpGet.path=/livez"))
 	r.awaitHealthy(3)
 
 	// A replica that an operator keeps from voting is ready without a vote.
@@ -134,7 +138,7 @@ func upgradeOfOlderChart(r release) {
 	wantText(t, r.run("curl -sS slim-control-2.slim-control-replicas."+r.namespace+".svc:50054/readyz/vote"), "ok")
 	r.run(operate(0, "cluster promote slim-control-2"))
 
-	_, err := r.try(upgrade("--set replicaCount=1"))
+	_, err = r.try(upgrade("--set replicaCount=1"))
 	wantText(t, err, "1 of 3 members are no quorum")
 	r.run(operate(0, "cluster remove slim-control-2") + "\n" + operate(0, "cluster remove slim-control-1"))
 	r.await(upgrade("--set replicaCount=1"), "")

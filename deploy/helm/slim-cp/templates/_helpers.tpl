@@ -78,10 +78,17 @@ Therefore its file has the name of its pod, and another pod does not start.
 {{/* Takes a probe's values, and the path that it asks unless it has a handler. */}}
 {{- define "slim-cp.probe" -}}
 {{- $probe := first . | default dict | deepCopy }}
-{{- if not (pick $probe "exec" "grpc" "httpGet" "tcpSocket") }}
+{{- if not (include "slim-cp.handler" $probe | fromJson) }}
 {{- $_ := set $probe "httpGet" (dict "path" (last .) "port" "admin") }}
 {{- end }}
 {{- toYaml $probe }}
+{{- end }}
+
+{{/* The handler that a probe's values name. One that was taken back is null. */}}
+{{- define "slim-cp.handler" -}}
+{{- $handler := dict }}
+{{- range $key, $value := pick (. | default dict) "exec" "grpc" "httpGet" "tcpSocket" }}{{ with $value }}{{ $_ := set $handler $key . }}{{ end }}{{ end }}
+{{- toJson $handler }}
 {{- end }}
 
 {{/* A scalar as text. Helm would print a long number with an exponent. */}}

@@ -77,7 +77,7 @@ containers:
     readinessProbe: {{- include "slim-cp.probe" (list .Values.readinessProbe $ready) | nindent 6 }}
     livenessProbe: {{- include "slim-cp.probe" (list .Values.livenessProbe "/livez") | nindent 6 }}
     {{- /* A liveness probe that cannot succeed kills a pod after a minute. By then the rollout would have reached all. */}}
-    {{- with pick (.Values.livenessProbe | default dict) "exec" "grpc" "httpGet" "tcpSocket" }}
+    {{- with include "slim-cp.handler" .Values.livenessProbe | fromJson }}
     startupProbe: {{ merge (dict "periodSeconds" 2 "failureThreshold" 150) (pick $.Values.livenessProbe "timeoutSeconds") . | toJson }}
     {{- end }}
     terminationMessagePolicy: FallbackToLogsOnError

@@ -19,8 +19,10 @@ replicas have injected containers, which may supply files, or the upgrade itself
 {{- $pod := include "slim-cp.commandPod" (list . (print $name "-0") (list "config" "check") (dict "emptyDir" dict)) | fromYaml }}
 {{- range $pod.volumes }}{{ if eq .name "config" }}{{ $_ := set .configMap "name" (print $name "-preflight") }}{{ end }}{{ end }}
 {{- if .Values.serviceAccount.create }}{{ $_ := set $pod "serviceAccountName" ($running.serviceAccountName | default "default") }}{{ end }}
+{{- /* Helm does not wait for the last preflight to go. One that never started would refuse the correction. */}}
+{{- $_ := set $pod "terminationGracePeriodSeconds" 0 }}
 {{- /* It keeps the limits, which may be the mistake, but needs no room for a further replica. */}}
-{{- $_ := set (first $pod.containers).resources "requests" (dict "cpu" "10m" "memory" "32Mi") -}}
+{{- $_ = set (first $pod.containers).resources "requests" (dict "cpu" "10m" "memory" "32Mi") -}}
 apiVersion: v1
 kind: ConfigMap
 metadata:

@@ -112,7 +112,7 @@ func (t *tree) listEvents(command *cobra.Command, request *slimcppb.ListEventsRe
 	list := eventListing()
 	list.heading = counted(len(events), "event")
 	if kept := answer.GetKeptSinceUnixNanos(); kept > request.GetSinceUnixNanos() {
-		list.heading += "; this replica has kept them since " + nanosText(kept)
+		list.heading += "; this replica has kept them since " + nanosText(kept) + ", and has none from before"
 		if !t.format.forPeople() {
 			warn(command, "this replica has no events from before "+nanosText(kept))
 		}

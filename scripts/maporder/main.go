@@ -9,19 +9,14 @@
 package main
 
 import (
-	"encoding/json"
-	"errors"
 	"fmt"
 	"go/ast"
-	"go/importer"
-	"go/parser"
 	"go/token"
 	"go/types"
-	"io"
 	"os"
-	"os/exec"
-	"path/filepath"
 	"strings"
+
+	"golang.org/x/tools/go/packages"
 )
 
 const accepted = "any order: "
@@ -40,83 +35,22 @@ func main() {
 	}
 }
 
-// listed is what "go list" says about a package.
-type listed struct {
-	Dir        string
-	ImportPath string
-	Export     string // file with the compiled types
-	GoFiles    []string
-	DepOnly    bool
-}
-
 // check returns one line for each iteration over a map.
-func check(patterns []string) ([]string, error) {
-	packages, err := list(patterns)
+func check(patterns []string) (found []string, err error) {
+	loaded, err := packages.Load(&packages.Config{Mode: packages.LoadSyntax}, patterns...)
 	if err != nil {
 		return nil, err
 	}
-	exports := map[string]string{}
-	for _, p := range packages {
-		exports[p.ImportPath] = p.Export
-	}
-	files := token.NewFileSet()
-	imports := importer.ForCompiler(files, "gc", func(path string) (io.ReadCloser, error) {
-		return os.Open(exports[path])
-	})
-	var found []string
-	for _, p := range packages {
-		if p.DepOnly {
-			continue
+	for _, p := range loaded {
+		if len(p.Errors) > 0 {
+			return nil, p.Errors[0]
 		}
-		lines, err := checkPackage(files, imports, p)
-		if err != nil {
-			return nil, err
-		}
-		found = append(found, lines...)
-	}
-	return found, nil
-}
-
-// list asks the go command for the packages and all that they import.
-func list(patterns []string) ([]listed, error) {
-	command := exec.Command("go", append([]string{"list", "-export", "-deps", "-json=Dir,ImportPath,Export,GoFiles,DepOnly"}, patterns...)...)
-	command.Stderr = os.Stderr
-	out, err := command.Output()
-	if err != nil {
-		return nil, fmt.Errorf("go list: %w", err)
-	}
-	var packages []listed
-	for decoder := json.NewDecoder(strings.NewReader(string(out))); ; {
-		var p listed
-		if err := decoder.Decode(&p); errors.Is(err, io.EOF) {
-			return packages, nil
-		} else if err != nil {
-			return nil, fmt.Errorf("go list: %w", err)
-		}
-		packages = append(packages, p)
-	}
-}
-
-func checkPackage(files *token.FileSet, imports types.Importer, p listed) ([]string, error) {
-	var parsed []*ast.File
-	for _, name := range p.GoFiles {
-		file, err := parser.ParseFile(files, filepath.Join(p.Dir, name), nil, parser.ParseComments)
-		if err != nil {
-			return nil, err
-		}
-		parsed = append(parsed, file)
-	}
-	info := &types.Info{Types: map[ast.Expr]types.TypeAndValue{}, Uses: map[*ast.Ident]types.Object{}}
-	if _, err := (&types.Config{Importer: imports}).Check(p.ImportPath, files, parsed, info); err != nil {
-		return nil, err
-	}
-	var found []string
-	for _, file := range parsed {
-		reasons := reasonLines(files, file)
-		for _, position := range iterations(file, info) {
-			at := files.Position(position)
-			if !reasons[at.Line] && !reasons[at.Line-1] {
-				found = append(found, fmt.Sprintf("%s:%d: iterates over a map: sort the keys, or write \"// %sREASON\"", at.Filename, at.Line, accepted))
+		for _, file := range p.Syntax {
+			reasons := reasonLines(p.Fset, file)
+			for _, position := range iterations(file, p.TypesInfo) {
+				if at := p.Fset.Position(position); !reasons[at.Line] && !reasons[at.Line-1] {
+					found = append(found, fmt.Sprintf("%s:%d: iterates over a map: sort the keys, or write \"// %sREASON\"", at.Filename, at.Line, accepted))
+				}
 			}
 		}
 	}

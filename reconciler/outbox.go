@@ -7,7 +7,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/internal/sleep"
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 const (
@@ -49,10 +49,7 @@ func (o *outbox) send(proposal outgoing) {
 	o.mu.Lock()
 	o.waiting = append(o.waiting, proposal)
 	o.mu.Unlock()
-	select {
-	case o.ready <- struct{}{}:
-	default:
-	}
+	sleep.Wake(o.ready)
 }
 
 // run proposes until the context ends and every proposal under way has.

@@ -6,7 +6,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/internal/sleep"
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 const (
@@ -22,10 +22,7 @@ func (l *leadership) noteUnlinked(view *fsm.View) {
 	if view.UnlinkedGroups() == 0 {
 		return
 	}
-	select {
-	case l.unlinked <- struct{}{}:
-	default:
-	}
+	sleep.Wake(l.unlinked)
 }
 
 // makeLinks has the log go on with the links that its entries left over, one entry at a

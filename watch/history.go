@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/sleep"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -89,10 +90,7 @@ func (h *History) Run(ctx context.Context) {
 			h.add(batch(changes, before, view), view)
 		}
 		before = view
-		select {
-		case <-ctx.Done():
-		case <-time.After(batchInterval):
-		}
+		sleep.For(ctx, batchInterval)
 	}
 }
 

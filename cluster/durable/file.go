@@ -1,7 +1,9 @@
 package durable
 
 import (
+	"cmp"
 	"errors"
+	"io/fs"
 	"os"
 	"path/filepath"
 )
@@ -19,6 +21,26 @@ func WriteFile(path string, content []byte) (err error) {
 		return err
 	}
 	if err := os.Rename(temporary, path); err != nil {
+		return err
+	}
+	return SyncDir(filepath.Dir(path))
+}
+
+// Replace is WriteFile for a directory that others may write to: nobody can guess the name of the
+// temporary file, and a link at path is replaced, not followed. fill writes the content.
+func Replace(path string, fill func(*os.File) error) error {
+	file, err := os.CreateTemp(filepath.Dir(path), filepath.Base(path)+".*.tmp") // mode 0600, O_EXCL
+	if failed := (*fs.PathError)(nil); errors.As(err, &failed) {
+		failed.Path = path // The other name tells nobody anything.
+	}
+	if err != nil {
+		return err
+	}
+	defer os.Remove(file.Name()) //nolint:errcheck // It is gone after the rename.
+	if err := cmp.Or(fill(file), file.Sync(), file.Close()); err != nil {
+		return err
+	}
+	if err := os.Rename(file.Name(), path); err != nil {
 		return err
 	}
 	return SyncDir(filepath.Dir(path))

@@ -23,26 +23,11 @@ func Write(path string, write func(io.Writer) error) (info fsm.SnapshotInfo, err
 	if there, err := os.Stat(path); err == nil && (!there.Mode().IsRegular() || isDescriptor(path)) {
 		return writeThrough(path, write)
 	}
-	file, err := os.CreateTemp(filepath.Dir(path), filepath.Base(path)+".*.tmp") // mode 0600, O_EXCL
-	if failed := (*fs.PathError)(nil); errors.As(err, &failed) {
-		failed.Path = path // the other name tells nobody anything
-	}
-	if err != nil {
-		return fsm.SnapshotInfo{}, err
-	}
-	defer func() {
-		if err != nil {
-			_ = os.Remove(file.Name())
-		}
-	}()
-	info, err = fill(file, write)
-	if err := errors.Join(err, file.Close()); err != nil {
-		return fsm.SnapshotInfo{}, err
-	}
-	if err := os.Rename(file.Name(), path); err != nil {
-		return fsm.SnapshotInfo{}, err
-	}
-	return info, durable.SyncDir(filepath.Dir(path))
+	err = durable.Replace(path, func(file *os.File) (err error) {
+		info, err = fill(file, write)
+		return err
+	})
+	return info, err
 }
 
 // isDescriptor reports whether a path is one of the links by which Linux names the open
@@ -91,9 +76,6 @@ func WriteTo(out io.Writer, write func(io.Writer) error) (info fsm.SnapshotInfo,
 // for a backup.
 func fill(file *os.File, write func(io.Writer) error) (fsm.SnapshotInfo, error) {
 	if err := write(file); err != nil {
-		return fsm.SnapshotInfo{}, err
-	}
-	if err := file.Sync(); err != nil {
 		return fsm.SnapshotInfo{}, err
 	}
 	if _, err := file.Seek(0, io.SeekStart); err != nil {

@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 	"go.yaml.in/yaml/v3"
 
+	"github.com/slim-cp/slim-cp/cluster/durable"
 	"github.com/slim-cp/slim-cp/internal/input"
 )
 
@@ -138,31 +139,20 @@ func change(command *cobra.Command, set func(*yaml.Node, []string) error, values
 }
 
 // writePrivate replaces a file by one that only its owner can read, whole or not at all.
-func writePrivate(path string, text []byte) (err error) {
+func writePrivate(path string, text []byte) error {
 	if target, err := filepath.EvalSymlinks(path); err == nil {
 		path = target
 	}
 	if info, err := os.Stat(path); path == input.Stdin || err == nil && !info.Mode().IsRegular() {
 		return fmt.Errorf("%s is no regular file, so it cannot be changed", path)
 	}
-	folder := filepath.Dir(path)
-	if err := os.MkdirAll(folder, 0o700); err != nil {
+	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return err
 	}
-	file, err := os.CreateTemp(folder, ".config-*") // mode 0600
-	if err != nil {
+	return durable.Replace(path, func(file *os.File) error {
+		_, err := file.Write(text)
 		return err
-	}
-	defer func() {
-		if err != nil {
-			_ = os.Remove(file.Name())
-		}
-	}()
-	_, err = file.Write(text)
-	if err := errors.Join(err, file.Sync(), file.Close()); err != nil {
-		return err
-	}
-	return os.Rename(file.Name(), path)
+	})
 }
 
 // lookUpKey returns the place of a key's value in a mapping, -1 if it is not there.

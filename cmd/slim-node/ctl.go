@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/slim-cp/slim-cp/internal/fleetcontrol"
+	"github.com/slim-cp/slim-cp/internal/sleep"
 )
 
 const (
@@ -186,9 +187,7 @@ func (c *controlClient) waitMatrix(ctx context.Context, form url.Values, wait ti
 			return report, nil
 		}
 		form["name"] = report.Failing
-		select {
-		case <-time.After(min(max(pollInterval, pauseShare*time.Since(begun)), time.Until(deadline))):
-		case <-ctx.Done():
+		if !sleep.For(ctx, min(max(pollInterval, pauseShare*time.Since(begun)), time.Until(deadline))) {
 			return report, ctx.Err()
 		}
 	}

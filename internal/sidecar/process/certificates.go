@@ -17,6 +17,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/slim-cp/slim-cp/cluster/durable"
 	"github.com/slim-cp/slim-cp/internal/input"
 )
 
@@ -117,13 +118,7 @@ func makeFiles(dir string, listen net.IP) error {
 
 // write replaces a file by one PEM block, whole or not at all.
 func write(path, kind string, content []byte, mode fs.FileMode) error {
-	file, err := os.CreateTemp(filepath.Dir(path), ".new-*")
-	if err != nil {
-		return err
-	}
-	defer os.Remove(file.Name()) //nolint:errcheck // It is gone after the rename.
-	if err := errors.Join(pem.Encode(file, &pem.Block{Type: kind, Bytes: content}), file.Chmod(mode), file.Sync(), file.Close()); err != nil {
-		return err
-	}
-	return os.Rename(file.Name(), path)
+	return durable.Replace(path, func(file *os.File) error {
+		return errors.Join(pem.Encode(file, &pem.Block{Type: kind, Bytes: content}), file.Chmod(mode))
+	})
 }

@@ -233,9 +233,6 @@ func (p *pilot) removeDead(id raft.ServerID) error {
 		if err := p.keepsMinQuorum(member); err != nil {
 			return err
 		}
-		if err := p.survey.keepsQuorum(p.ctx, member); err != nil {
-			return err
-		}
 		return p.takeOut(p.ctx, member)
 	})
 }

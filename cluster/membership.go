@@ -121,12 +121,7 @@ func (m *membership) changeFollower(ctx context.Context, nameOrID string, change
 }
 
 func (m *membership) remove(ctx context.Context, nameOrID string) error {
-	err := m.changeFollower(ctx, nameOrID, func(member Member) error {
-		if err := m.survey.keepsQuorum(ctx, member); err != nil {
-			return err
-		}
-		return m.takeOut(ctx, member)
-	})
+	err := m.changeFollower(ctx, nameOrID, func(member Member) error { return m.takeOut(ctx, member) })
 	if errors.Is(err, ErrUnknownReplica) && m.finishRemoval(ctx, nameOrID) {
 		return nil
 	}
@@ -178,8 +173,11 @@ func (m *membership) finishGivenUp(member Member) {
 	go m.sendRemovalNotice(member)
 }
 
-// takeOut takes a member out of Raft, bars its id and tells it.
+// takeOut takes a member out of Raft, bars its id and tells it, unless that would cost the quorum.
 func (m *membership) takeOut(ctx context.Context, member Member) error {
+	if err := m.survey.keepsQuorum(ctx, member); err != nil {
+		return err
+	}
 	err := m.change(ctx, "remove "+member.ReplicaID, func() raft.IndexFuture {
 		return m.raft.RemoveServer(raft.ServerID(member.ReplicaID), 0, changeTimeout)
 	})

@@ -62,20 +62,18 @@ func (p *pilot) removeFor(successor, old Member) error {
 		if _, stays := p.raft.member(successor.ReplicaID); !stays || p.trust.Port.Ask(ctx, old.Address).GetReplicaId() != successor.ReplicaID {
 			return fmt.Errorf("%w: %s does not answer at %s", ErrMembership, successor.ReplicaID, old.Address)
 		}
-		if err := p.survey.keepsQuorum(p.ctx, old); err != nil {
-			return err
-		}
 		return p.takeOut(p.ctx, old)
 	})
 }
 
-// deniedByReplacement reports whether a member's name is blocked since its predecessor was removed.
+// deniedByReplacement reports whether a member's name is blocked since its predecessor was removed. The
+// member itself may have been removed since it was asked, and then its name must stay blocked.
 func (p *pilot) deniedByReplacement(member Member) bool {
 	view, name := p.store.View(), fsm.ReplicaName(member.ReplicaID)
 	for record := range view.Replicas() {
 		// One that was replaced before it could record itself has no address.
 		if record.Removed && !record.NameAllowed && fsm.ReplicaName(record.ID) == name && (record.Address == member.Address || record.Address == "") {
-			return view.NameDenied(name)
+			return view.NameDenied(name) && !view.ReplicaRemoved(member.ReplicaID)
 		}
 	}
 	return false

@@ -150,3 +150,23 @@ func TestADistrustedStateIsRestoredOnlyByForce(t *testing.T) {
 		}
 	})
 }
+
+// A member that hangs makes each look at the members slow, so a look can begin before a removal and end after it.
+func TestARemovedMemberIsNotItsOwnSuccessor(t *testing.T) {
+	for delay := time.Duration(0); delay < 2*time.Second; delay += 400 * time.Millisecond {
+		synctest.Test(t, func(t *testing.T) {
+			e := newEnsemble(t)
+			e.form("a", "b", "c", "d", "e")
+			e.transfer("a")
+			defer e.network.freeze("e")()
+			pass(delay)
+			if err := e.replicas["a"].Remove(t.Context(), "d"); err != nil {
+				t.Fatal(err)
+			}
+			pass(5 * time.Second)
+			if !e.replicas["a"].View().NameDenied("d") {
+				t.Errorf("removed after %v: the name is allowed again", delay)
+			}
+		})
+	}
+}

@@ -59,6 +59,19 @@ func TestRestartsDoNotPutTheScheduleOff(t *testing.T) {
 	})
 }
 
+func TestAFileFromTheFutureDoesNotPutTheScheduleOff(t *testing.T) {
+	dir := t.TempDir()
+	synctest.Test(t, func(t *testing.T) {
+		<-time.After(2 * 365 * 24 * time.Hour)
+		newBusyCluster("c").run(t, dir, 25*time.Minute)
+	})
+	synctest.Test(t, func(t *testing.T) { // Each bubble begins at the same time.
+		if got := newBusyCluster("c").run(t, dir, 25*time.Minute); got != 2 {
+			t.Errorf("%d files, want 2", got)
+		}
+	})
+}
+
 func TestFilesOfAnotherClusterAreNeitherDeletedNorCounted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		dir := t.TempDir()

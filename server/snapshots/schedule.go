@@ -126,19 +126,13 @@ func (s *Schedule) prune(written string) error {
 	if err != nil {
 		return err
 	}
-	excess := len(files) - s.settings.Retain
-	for _, old := range files {
-		if excess <= 0 {
-			break
-		}
-		if old == written {
-			continue
-		}
+	excess := max(0, len(files)-s.settings.Retain)
+	files = slices.DeleteFunc(files, func(name string) bool { return name == written })
+	for _, old := range files[:min(excess, len(files))] {
 		if err := os.Remove(filepath.Join(s.settings.Path, old)); err != nil {
 			return err
 		}
 		delete(s.clusters, old)
-		excess--
 	}
 	return nil
 }
@@ -179,6 +173,9 @@ func (s *Schedule) newest() time.Time {
 		return time.Time{} // an error comes again where it counts
 	}
 	at, _ := time.Parse(savedTime, strings.TrimPrefix(files[len(files)-1], snapshotPrefix)[:len(savedTime)]) // zero if the name holds no time
+	if at.After(s.now()) {
+		return time.Time{} // The clock was ahead, so the file's age is unknown.
+	}
 	return at
 }
 

@@ -168,8 +168,8 @@ func (l *leadership) followNames(changes fsm.Changes, view *fsm.View, former *fo
 // place.
 func (l *leadership) wake(changes fsm.Changes, view *fsm.View) {
 	l.wakeNodes(changes, view)
-	if len(changes.Names) > 0 {
-		l.reviewHarmless(view, changes.Names)
+	if len(changes.Names)+len(changes.Services) > 0 {
+		l.reviewHarmless(view, changes)
 	}
 	if changes.Fleet { // it says how links are dialled and tested
 		for link := range view.Links() {

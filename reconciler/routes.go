@@ -26,6 +26,7 @@ func (d *driver) reconcileRoutes(view *fsm.View, node *fsm.Node) {
 	forwarding := view.ForwardingLinks(d.id)
 	if !d.batch.open {
 		d.batch.start(view, func() ([]markedName, bool) {
+			d.l.undeletable.forget(d.id)
 			names, stamped := d.differing(view, node, forwarding)
 			if recalled := d.l.releases.plan(d.group).recalledFrom(view, d.id, d.mirror.canDelete); len(recalled) > 0 {
 				names = slices.Compact(slices.SortedFunc(slices.Values(append(names, recalled...)), compareNames))

@@ -179,8 +179,9 @@ func (d *driver) compareHeld(with *comparison, name markedName, next *step) (wor
 			d.noteStale(with, key)
 			next.holdBack(waitFor(slimcppb.WaitReason_WAIT_REASON_RESTORE, "", restoring))
 		case route.undeletable:
-			if misleads := d.noteStale(with, key); isEnd && (misleads || !isPing(name.key.Name())) {
-				next.undeletable = append(next.undeletable, undeletableRoute{link, misleads})
+			stays := undeletableRoute{link, d.noteStale(with, key)} // Each entry costs a pass over the link's routes.
+			if isEnd && (stays.misleads || !isPing(name.key.Name())) && !slices.Contains(next.undeletable, stays) {
+				next.undeletable = append(next.undeletable, stays)
 			}
 		case isEnd && link.Status == fsm.LinkApplied && !link.Avoided && !held.duplicate && name.record != nil && !isChannel(name.record):
 			working = append(working, key)

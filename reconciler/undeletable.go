@@ -78,7 +78,7 @@ type undeletableRoute struct {
 // until there are many. A source that is not reached ends
 // the connection when it comes back, or when it departs.
 func (d *driver) removeUndeletable(view *fsm.View, routes []undeletableRoute) {
-	for _, route := range slices.Compact(routes) {
+	for _, route := range routes {
 		if !route.misleads && len(slices.Collect(d.mirror.link(route.link.ID).names(true))) < maxHarmless {
 			continue
 		}
@@ -127,16 +127,27 @@ func (d *driver) noteStale(with *comparison, route routeKey) bool {
 	return false
 }
 
+// forget drops the services of a node that is about to compare all its routes, and so to note them anew.
+func (g *undeletableLog) forget(nodeID string) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	delete(g.harmless, nodeID)
+}
+
 // reviewHarmless has nodes look again at the routes that they could not delete. Such a route may
-// mislead a new instance of its service, and its node need not be among the forwarders of that.
-// A node notes its services anew when it looks, which drops those whose routes have gone.
-func (l *leadership) reviewHarmless(view *fsm.View, names []fsm.NameChange) {
+// mislead an instance of its service that is new or has another way, and its node need not be among
+// the forwarders of that.
+func (l *leadership) reviewHarmless(view *fsm.View, changes fsm.Changes) {
+	changed := slices.Clone(changes.Services)
+	for _, change := range changes.Names {
+		changed = append(changed, change.Name)
+	}
 	g := l.undeletable
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for id, services := range g.harmless {
 		_, known := view.Node(id)
-		if !known || len(services) > maxHarmless || slices.ContainsFunc(names, func(change fsm.NameChange) bool { return services[fsm.ServiceOf(change.Name)] }) {
+		if !known || slices.ContainsFunc(changed, func(name fsm.Name) bool { return services[fsm.ServiceOf(name)] }) {
 			l.timers.AddAfter(timerKey(timerMark, id), undeletableMovedInterval)
 			delete(g.harmless, id)
 		}

@@ -108,10 +108,7 @@ var requestLimits = sync.OnceValue(func() map[protoreflect.FullName]budget.Messa
 // methodOf returns the method of a call's name, nil if there is none.
 func methodOf(fullMethod string) protoreflect.MethodDescriptor {
 	name := strings.ReplaceAll(fullMethod[1:], "/", ".")
-	found, err := protoregistry.GlobalFiles.FindDescriptorByName(protoreflect.FullName(name))
-	if err != nil {
-		return nil
-	}
+	found, _ := protoregistry.GlobalFiles.FindDescriptorByName(protoreflect.FullName(name)) // It is nil after an error.
 	method, _ := found.(protoreflect.MethodDescriptor)
 	return method
 }

@@ -41,13 +41,15 @@ func (p *parser) logical(operator string, operand func() expression) expression 
 	})
 }
 
-// boolean is an expression of that type, one step of work.
-func boolean(eval func(r *renderer) bool) expression {
-	return expression{booleanType, func(r *renderer) any {
+// oneStep is an expression that costs one step of work beside its operands.
+func oneStep[T any](of valueType, eval func(r *renderer) T) expression {
+	return expression{of, func(r *renderer) any {
 		r.spend(1)
 		return eval(r)
 	}}
 }
+
+func boolean(eval func(r *renderer) bool) expression { return oneStep(booleanType, eval) }
 
 func (p *parser) not() expression {
 	if !p.is("not") {
@@ -233,10 +235,7 @@ func (p *parser) selected(of expression, wanted bool) expression {
 	name := p.wantKind(tokenString, "the name of a test")
 	p.want(",")
 	argument := p.argument(textType, listType)
-	item := expression{textType, func(r *renderer) any {
-		r.spend(1)
-		return r.item
-	}}
+	item := oneStep(textType, func(r *renderer) string { return r.item })
 	passes := p.test(name.text, item, argument)
 	p.want(")")
 	return derived(of, listType, func(r *renderer, v any) any {
@@ -294,10 +293,7 @@ func (p *parser) argument(accepted ...valueType) expression {
 }
 
 func constant(of valueType, v any) expression {
-	return expression{of, func(r *renderer) any {
-		r.spend(1)
-		return v
-	}}
+	return oneStep(of, func(*renderer) any { return v })
 }
 
 func (p *parser) primary() expression {
@@ -349,18 +345,12 @@ func (p *parser) variable() expression {
 	name := p.next().text
 	for i, variable := range slices.Backward(p.loops) {
 		if variable == name {
-			return expression{textType, func(r *renderer) any {
-				r.spend(1)
-				return r.loops[i].items[r.loops[i].at]
-			}}
+			return oneStep(textType, func(r *renderer) string { return r.loops[i].items[r.loops[i].at] })
 		}
 	}
 	switch name {
 	case "groups":
-		return expression{listType, func(r *renderer) any {
-			r.spend(1)
-			return r.groups
-		}}
+		return oneStep(listType, func(r *renderer) []string { return r.groups })
 	case "true", "True":
 		return constant(booleanType, true)
 	case "false", "False":
@@ -379,10 +369,7 @@ func (p *parser) loopVariable() expression {
 	name := p.wantKind(tokenName, "a name")
 	at := len(p.loops) - 1
 	number := func(of func(l loop) int) expression {
-		return expression{numberType, func(r *renderer) any {
-			r.spend(1)
-			return of(r.loops[at])
-		}}
+		return oneStep(numberType, func(r *renderer) int { return of(r.loops[at]) })
 	}
 	switch name.text {
 	case "index":

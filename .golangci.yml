@@ -258,8 +258,8 @@ linters:
         dataplane:
           list-mode: lax
           files: ["**/dataplane/*.go", "!$test"]
-          allow: [github.com/slim-cp/slim-cp/proto]
-          deny: [{pkg: github.com/slim-cp/slim-cp, desc: dataplane uses proto only}]
+          allow: [github.com/slim-cp/slim-cp/proto, github.com/slim-cp/slim-cp/internal/sleep]
+          deny: [{pkg: github.com/slim-cp/slim-cp, desc: dataplane uses proto and internal/sleep only}]
         test:
           list-mode: lax
           files: ["**/test/e2e/*.go", "**/test/interop/*.go", "**/test/observer/*.go", "**/test/process/*.go", "**/test/upgrade/*.go"]

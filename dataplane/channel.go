@@ -9,6 +9,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/slim-cp/slim-cp/internal/sleep"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 )
 
@@ -68,7 +69,7 @@ func (ch *channel) run() {
 			return
 		}
 		ch.closeSession()
-		if pause, _ := (Backoff{}).wait(2); !sleep(ch.c.ctx, pause) {
+		if pause, _ := (Backoff{}).wait(2); !sleep.For(ch.c.ctx, pause) {
 			return
 		}
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"github.com/slim-cp/slim-cp/internal/sleep"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	dataplanepb "github.com/slim-cp/slim-cp/proto/dataplane/v1"
 )
@@ -231,7 +232,7 @@ func (c *controller) open(config ClientConfig) error {
 		if !again || !errors.Is(err, ErrUnreachable) {
 			return errors.New("Connection failed: configuration error") //nolint:staticcheck // a node's own words
 		}
-		if !sleep(c.ctx, pause) {
+		if !sleep.For(c.ctx, pause) {
 			return c.ctx.Err()
 		}
 	}
@@ -241,10 +242,10 @@ func (c *controller) open(config ClientConfig) error {
 func (c *controller) dial(config ClientConfig) error {
 	lookup := c.node.options.LookupTime
 	if 0 < config.timeout && config.timeout < lookup {
-		sleep(c.ctx, config.timeout)
+		sleep.For(c.ctx, config.timeout)
 		return fmt.Errorf("%s: %w", config.Endpoint, ErrUnreachable)
 	}
-	if lookup > 0 && !sleep(c.ctx, lookup) {
+	if lookup > 0 && !sleep.For(c.ctx, lookup) {
 		return c.ctx.Err()
 	}
 	if config.own {

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/slim-cp/slim-cp/internal/sleep"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	dataplanepb "github.com/slim-cp/slim-cp/proto/dataplane/v1"
 )
@@ -193,10 +194,10 @@ func (d *memoryDatapath) Stop() {
 // Connect implements Datapath.
 func (d *memoryDatapath) Connect(ctx context.Context, config ClientConfig) error {
 	if d.network.drops(d, config) {
-		sleep(ctx, cmp.Or(config.timeout, silenceTimeout))
+		sleep.For(ctx, cmp.Or(config.timeout, silenceTimeout))
 		return fmt.Errorf("%s: %w", config.Endpoint, ErrUnreachable)
 	}
-	if d.network.dialTime > 0 && !sleep(ctx, d.network.dialTime) {
+	if d.network.dialTime > 0 && !sleep.For(ctx, d.network.dialTime) {
 		return ctx.Err()
 	}
 	err := d.connectHere(config)

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
+	"github.com/slim-cp/slim-cp/internal/sleep"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 )
 
@@ -119,7 +120,7 @@ func (ch *channel) dial() (net.Conn, error) {
 			ch.c.node.logger.Trace("control plane not reached", "address", address, "error", err)
 		}
 		pause, _ := (Backoff{}).wait(retry)
-		if !sleep(ch.c.ctx, pause) {
+		if !sleep.For(ch.c.ctx, pause) {
 			return nil, ch.c.ctx.Err()
 		}
 	}

@@ -5,6 +5,8 @@ import (
 	"net"
 	"sync/atomic"
 	"time"
+
+	"github.com/slim-cp/slim-cp/internal/sleep"
 )
 
 // silenceTimeout is how long a node without a keepalive takes to give a silent connection up.
@@ -73,7 +75,7 @@ func (n *Node) PowerOff() {
 // still takes a dead sibling for its peer.
 func (c *controller) awaitPeers() {
 	if c.node.options.NoPeerKeepalive && c.node.datapath.network.hasDeadPod(c.node.Group()) {
-		sleep(c.ctx, peerAckTimeout)
+		sleep.For(c.ctx, peerAckTimeout)
 	}
 }
 

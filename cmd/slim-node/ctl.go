@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
 	"net/url"
 	"text/tabwriter"
@@ -14,6 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/slim-cp/slim-cp/internal/dev/devsocket"
 	"github.com/slim-cp/slim-cp/internal/fleetcontrol"
 	"github.com/slim-cp/slim-cp/internal/sleep"
 )
@@ -59,32 +59,7 @@ func (c *controlClient) call(ctx context.Context, method, path string, form url.
 	if c.socket == "" {
 		return errors.New("--control is empty: want the unix socket of a fleet")
 	}
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
-	defer cancel()
-	transport := &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-		return new(net.Dialer).DialContext(ctx, "unix", c.socket)
-	}}
-	defer transport.CloseIdleConnections()
-	request, err := http.NewRequestWithContext(ctx, method, "http://fleet"+path+"?"+form.Encode(), nil)
-	if err != nil {
-		return err
-	}
-	response, err := (&http.Client{Transport: transport}).Do(request)
-	if err != nil {
-		if inner := errors.Unwrap(err); inner != nil {
-			err = inner
-		}
-		return fmt.Errorf("--control %s: %w", c.socket, err)
-	}
-	defer response.Body.Close() //nolint:errcheck // all of it was read
-	if response.StatusCode != http.StatusOK {
-		var failure fleetcontrol.ErrorReport
-		if err := json.NewDecoder(response.Body).Decode(&failure); err != nil || failure.Error == "" {
-			return fmt.Errorf("--control %s: %s", c.socket, response.Status)
-		}
-		return errors.New(failure.Error)
-	}
-	return json.NewDecoder(response.Body).Decode(into)
+	return devsocket.Call(ctx, c.socket, requestTimeout, method, path+"?"+form.Encode(), into)
 }
 
 func (c *controlClient) actCommand(use, short string, args cobra.PositionalArgs) *cobra.Command {

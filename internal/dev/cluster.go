@@ -21,6 +21,7 @@ import (
 	"github.com/slim-cp/slim-cp/internal/dev/devsocket"
 	"github.com/slim-cp/slim-cp/internal/fleetcontrol"
 	"github.com/slim-cp/slim-cp/internal/input"
+	"github.com/slim-cp/slim-cp/internal/selfsigned"
 	"github.com/slim-cp/slim-cp/internal/sleep"
 )
 
@@ -203,7 +204,7 @@ func (c *Cluster) operate(ctx context.Context, output io.Writer, args ...string)
 // startFleet returns when the simulated nodes are registered and, unless something keeps them
 // from it, hold their links and routes.
 func (c *Cluster) startFleet(ctx context.Context) (stop func(), err error) {
-	authority, err := input.ReadCertificates(ctx, filepath.Join(c.folder, caFile))
+	authority, err := input.ReadCertificates(ctx, filepath.Join(c.folder, selfsigned.AuthorityFile))
 	if err != nil {
 		return nil, err
 	}
@@ -257,7 +258,7 @@ func (c *Cluster) Linked() bool {
 func (c *Cluster) Describe() devsocket.Cluster {
 	described := devsocket.Cluster{
 		Started: c.started, Port: int(c.ports), Console: "http://" + c.ports.console() + "/console/",
-		Nodes: c.ports.nodes(), CAFile: filepath.Join(c.folder, caFile), Folder: c.folder,
+		Nodes: c.ports.nodes(), CAFile: filepath.Join(c.folder, selfsigned.AuthorityFile), Folder: c.folder,
 	}
 	if !c.options.NoFleet {
 		described.Fleet = filepath.Join(c.private, "fleet.sock")

@@ -1,6 +1,7 @@
 package dev
 
 import (
+	"crypto/x509"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -9,6 +10,8 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+
+	"github.com/slim-cp/slim-cp/internal/selfsigned"
 )
 
 const (
@@ -174,7 +177,7 @@ const nodeConfig = `services:
 
 // NodeConfig returns the configuration of a real node of the cluster.
 func (c *Cluster) NodeConfig() string {
-	return fmt.Sprintf(nodeConfig, c.ports.nodes(), filepath.Join(c.folder, caFile))
+	return fmt.Sprintf(nodeConfig, c.ports.nodes(), filepath.Join(c.folder, selfsigned.AuthorityFile))
 }
 
 // writeFiles writes what the replicas and a real node need.
@@ -185,13 +188,15 @@ func (c *Cluster) writeFiles() error {
 	if err := c.kept.write(c.folder); err != nil {
 		return err
 	}
-	problems := []error{writeCertificates(c.folder), c.write(NodeFile, c.NodeConfig())}
+	problems := []error{c.write(NodeFile, c.NodeConfig())}
+	var leaves []selfsigned.Leaf // Those of an earlier run stay, since nodes trust them.
 	p := c.ports
 	for i, name := range replicaNames {
+		leaves = append(leaves, selfsigned.Leaf{Name: name, Usages: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth}, KeyMode: 0o600})
 		problems = append(problems, c.write(name+".yaml", fmt.Sprintf(replicaConfig, name,
 			p.of(northbound)[i], p.of(southbound)[i], p.of(clusterPort)[i], p.of(admin)[i], `"`+strings.Join(p.of(clusterPort), `", "`)+`"`)))
 	}
-	return errors.Join(problems...)
+	return errors.Join(append(problems, selfsigned.Write(c.folder, "slim-cp dev authority", 0o600, leaves...))...)
 }
 
 func (c *Cluster) write(name, text string) error {

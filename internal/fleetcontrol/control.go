@@ -60,11 +60,6 @@ type MatrixReport struct {
 	Checked   int          `json:"checked_names"`
 }
 
-// ErrorReport is the body of every answer but 200.
-type ErrorReport struct {
-	Error string `json:"error"`
-}
-
 // Serve serves the socket until the returned function is called. allowed says which groups
 // must reach which; a bridged fleet has links to other processes.
 func Serve(path string, fleet *dataplane.Fleet, allowed func(from, to string) bool, bridged bool) (stop func(), err error) {
@@ -88,7 +83,7 @@ func Serve(path string, fleet *dataplane.Fleet, allowed func(from, to string) bo
 
 func (s *controlServer) handler() http.Handler {
 	mux := http.NewServeMux()
-	mux.HandleFunc("GET /nodes", func(w http.ResponseWriter, _ *http.Request) { reply(w, http.StatusOK, s.nodes()) })
+	mux.HandleFunc("GET /nodes", func(w http.ResponseWriter, _ *http.Request) { reply(w, s.nodes()) })
 	mux.HandleFunc("GET /matrix", s.serveMatrix)
 	mux.HandleFunc("POST /kill", s.act(func(node *dataplane.Node, _ *dataplanepb.Name) error { node.Kill(); return nil }, false))
 	mux.HandleFunc("POST /start", s.act(func(node *dataplane.Node, _ *dataplanepb.Name) error { return node.Start() }, false))
@@ -110,22 +105,22 @@ func (s *controlServer) act(do func(*dataplane.Node, *dataplanepb.Name) error, n
 		id := r.FormValue("node")
 		node := s.fleet.Node(id)
 		if node == nil {
-			reply(w, http.StatusNotFound, ErrorReport{fmt.Sprintf("no node %q: want GROUP/NODE, such as %s", id, s.fleet.Nodes()[0].ID())})
+			http.Error(w, fmt.Sprintf("no node %q: want GROUP/NODE, such as %s", id, s.fleet.Nodes()[0].ID()), http.StatusNotFound)
 			return
 		}
 		var name *dataplanepb.Name
 		if named {
 			var err error
 			if name, err = parseName(r.FormValue("name")); err != nil {
-				reply(w, http.StatusBadRequest, ErrorReport{err.Error()})
+				http.Error(w, err.Error(), http.StatusBadRequest)
 				return
 			}
 		}
 		if err := do(node, name); err != nil {
-			reply(w, http.StatusConflict, ErrorReport{err.Error()})
+			http.Error(w, err.Error(), http.StatusConflict)
 			return
 		}
-		reply(w, http.StatusOK, struct{}{})
+		reply(w, struct{}{})
 	}
 }
 
@@ -143,9 +138,8 @@ func parseName(text string) (*dataplanepb.Name, error) {
 	return name, nil
 }
 
-func reply(w http.ResponseWriter, code int, body any) {
+func reply(w http.ResponseWriter, body any) {
 	w.Header().Set("Content-Type", "application/json")
-	w.WriteHeader(code)
 	_ = json.NewEncoder(w).Encode(body) // the client may be gone
 }
 
@@ -180,13 +174,13 @@ func (s *controlServer) serveMatrix(w http.ResponseWriter, r *http.Request) {
 	}
 	switch sample, _ := strconv.Atoi(r.FormValue("sample")); {
 	case s.bridged:
-		reply(w, http.StatusConflict, ErrorReport{`the matrix cannot follow links to other processes: use "slim-node ctl nodes" or "slim-cp status"`})
+		http.Error(w, `the matrix cannot follow links to other processes: use "slim-node ctl nodes" or "slim-cp status"`, http.StatusConflict)
 	case r.Form.Has("name"):
-		reply(w, http.StatusOK, s.report(network.MatrixTo(senders, func(name string) bool { return slices.Contains(r.Form["name"], name) })))
+		reply(w, s.report(network.MatrixTo(senders, func(name string) bool { return slices.Contains(r.Form["name"], name) })))
 	case sample > 0:
-		reply(w, http.StatusOK, s.report(network.Sample(senders, sample)))
+		reply(w, s.report(network.Sample(senders, sample)))
 	default:
-		reply(w, http.StatusOK, s.report(network.MatrixFrom(senders)))
+		reply(w, s.report(network.MatrixFrom(senders)))
 	}
 }
 

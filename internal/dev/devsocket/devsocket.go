@@ -24,7 +24,8 @@ const (
 	findTimeout = 2 * time.Second
 	// actTimeout is above the time after which a cluster itself gives up an action.
 	actTimeout = 2 * time.Minute
-	maxAnswer  = 64 << 10
+	// maxAnswer has room for the matrix of a simulated fleet with 2,000 groups.
+	maxAnswer = 512 << 20
 )
 
 // Cluster describes a running cluster.
@@ -107,7 +108,7 @@ func ownFolders() (folders []string) {
 func Find(ctx context.Context) (clusters []Cluster) {
 	for _, folder := range ownFolders() {
 		cluster := Cluster{socket: filepath.Join(folder, socketName)}
-		if cluster.call(ctx, findTimeout, http.MethodGet, "/", &cluster) == nil && len(cluster.Replicas) > 0 {
+		if Call(ctx, cluster.socket, findTimeout, http.MethodGet, "/", &cluster) == nil && len(cluster.Replicas) > 0 {
 			clusters = append(clusters, cluster)
 		}
 	}
@@ -118,15 +119,17 @@ func Find(ctx context.Context) (clusters []Cluster) {
 // Act asks for the action "kill" or "start". Without the name of a replica, the first is about
 // the leader, and the second about all that do not run.
 func (c Cluster) Act(ctx context.Context, action, replica string) (outcome Outcome, err error) {
-	err = c.call(ctx, actTimeout, http.MethodPost, "/"+action+"?replica="+url.QueryEscape(replica), &outcome)
+	err = Call(ctx, c.socket, actTimeout, http.MethodPost, "/"+action+"?replica="+url.QueryEscape(replica), &outcome)
 	return outcome, err
 }
 
-func (c Cluster) call(ctx context.Context, limit time.Duration, method, path string, into any) error {
+// Call asks the HTTP server on a Unix socket, and decodes its JSON. A refusal is an error with the
+// server's own text.
+func Call(ctx context.Context, socket string, limit time.Duration, method, path string, into any) error {
 	client := &http.Client{Timeout: limit, Transport: &http.Transport{
 		DisableKeepAlives: true,
 		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-			return new(net.Dialer).DialContext(ctx, "unix", c.socket)
+			return new(net.Dialer).DialContext(ctx, "unix", socket)
 		},
 	}}
 	request, err := http.NewRequestWithContext(ctx, method, "http://dev"+path, nil)
@@ -135,13 +138,13 @@ func (c Cluster) call(ctx context.Context, limit time.Duration, method, path str
 	}
 	response, err := client.Do(request)
 	if err != nil {
-		return fmt.Errorf("the dev cluster does not answer: %w", errors.Unwrap(err))
+		return fmt.Errorf("no answer on %s: %w", socket, errors.Unwrap(err))
 	}
 	defer func() { _ = response.Body.Close() }()
 	body, err := io.ReadAll(io.LimitReader(response.Body, maxAnswer))
 	switch {
 	case err != nil:
-		return fmt.Errorf("read the answer of the dev cluster: %w", err)
+		return fmt.Errorf("read the answer on %s: %w", socket, err)
 	case response.StatusCode != http.StatusOK:
 		return errors.New(strings.TrimSpace(string(body)))
 	}

@@ -99,12 +99,13 @@ linters:
         ground:
           list-mode: lax
           files: ["**/spt/*.go", "**/metrics/*.go", "**/logging/*.go", "**/spire/*.go", "**/tracing/*.go", "**/internal/shorten/*.go", "**/internal/sleep/*.go", "**/internal/unicode15/*.go", "!$test"]
-          deny: [{pkg: github.com/slim-cp/slim-cp, desc: "spt, metrics, logging, tracing, spire, internal/shorten, internal/sleep and internal/unicode15 use nothing of ours"}]
+          allow: [github.com/slim-cp/slim-cp/internal/sleep]
+          deny: [{pkg: github.com/slim-cp/slim-cp, desc: "spt, metrics, logging, tracing, spire, internal/shorten and internal/unicode15 use internal/sleep only"}]
         budget:
           list-mode: lax
           files: ["**/budget/*.go", "!$test"]
-          allow: [github.com/slim-cp/slim-cp/metrics]
-          deny: [{pkg: github.com/slim-cp/slim-cp, desc: budget uses metrics only}]
+          allow: [github.com/slim-cp/slim-cp/metrics, github.com/slim-cp/slim-cp/internal/sleep]
+          deny: [{pkg: github.com/slim-cp/slim-cp, desc: budget uses metrics and internal/sleep only}]
         admin:
           list-mode: lax
           files: ["**/admin/*.go", "!$test"]

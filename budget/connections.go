@@ -5,6 +5,8 @@ import (
 	"net"
 	"sync"
 	"time"
+
+	"github.com/slim-cp/slim-cp/internal/sleep"
 )
 
 const (
@@ -100,10 +102,7 @@ func (c *Connections) update() {
 	if c.full {
 		c.counters.Full++
 	}
-	select {
-	case c.changed <- struct{}{}:
-	default:
-	}
+	sleep.Wake(c.changed)
 }
 
 // add begins to count a connection.

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"golang.org/x/time/rate"
+
+	"github.com/slim-cp/slim-cp/internal/sleep"
 )
 
 // Quota bounds how much of something each owner, such as a host, uses at a time. It
@@ -113,9 +115,7 @@ func (r *Rate) Wait(ctx context.Context, owner string, delayed func()) {
 		return
 	}
 	delayed()
-	select {
-	case <-time.After(turn.Delay()):
-	case <-ctx.Done():
+	if !sleep.For(ctx, turn.Delay()) {
 		turn.Cancel()
 	}
 }

@@ -1,6 +1,7 @@
 package dataplane
 
 import (
+	"cmp"
 	"fmt"
 	"iter"
 	"maps"
@@ -148,10 +149,7 @@ func (d *memoryDatapath) record(p *port, name *dataplanepb.Name, id uint64) {
 
 // erase removes one subscription from a connection.
 func (d *memoryDatapath) erase(p *port, name *dataplanepb.Name, id uint64) error {
-	e := d.table.find(keyOf(name))
-	if e == nil {
-		return fmt.Errorf("%w: %d", ErrNoSubscription, id)
-	}
+	e := cmp.Or(d.table.find(keyOf(name)), &entry{})
 	at := slices.Index(e.records, record{port: p, id: id})
 	if at < 0 {
 		return fmt.Errorf("%w: %d", ErrNoSubscription, id)

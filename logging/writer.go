@@ -7,6 +7,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/slim-cp/slim-cp/internal/sleep"
 )
 
 // bufferBytes bounds what waits for a reader that stands still. Lines beyond it are
@@ -90,10 +92,7 @@ func (w *Writer) Close(ctx context.Context) error {
 }
 
 func (w *Writer) notify() {
-	select {
-	case w.wake <- struct{}{}:
-	default:
-	}
+	sleep.Wake(w.wake)
 }
 
 func (w *Writer) run() {

@@ -2,6 +2,7 @@ package reconciler
 
 import (
 	"iter"
+	"maps"
 	"time"
 
 	"github.com/slim-cp/slim-cp/fsm"
@@ -230,17 +231,9 @@ func (m *mirror) load(fresh map[string]*heldLink) (drifted []string) {
 
 // differs reports whether a connection list shows other links than the mirror.
 func (m *mirror) differs(connections []*controllerpb.ConnectionEntry, known knowledge) bool {
-	fresh := m.loadConnections(connections, known)
-	if len(fresh) != len(m.links) {
-		return true
-	}
-	for id, held := range fresh {
-		before, ok := m.links[id]
-		if !ok || before.connection != held.connection || before.duplicate != held.duplicate {
-			return true
-		}
-	}
-	return false
+	return !maps.EqualFunc(m.loadConnections(connections, known), m.links, func(fresh, before *heldLink) bool {
+		return fresh.connection == before.connection && fresh.duplicate == before.duplicate
+	})
 }
 
 func (m *mirror) routeCount() (count int) {

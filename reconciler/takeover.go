@@ -1,6 +1,7 @@
 package reconciler
 
 import (
+	"slices"
 	"time"
 
 	"github.com/slim-cp/slim-cp/fsm"
@@ -164,10 +165,8 @@ func (d *driver) linksConfirmed(view *fsm.View, node *fsm.Node, m *mirror) bool 
 
 // dialsRecorded reports whether none of the links of a first command waits for its outcome.
 func (d *driver) dialsRecorded(links []*fsm.Link) bool {
-	for _, pushed := range links {
-		if link, ok := d.inherited.Link(pushed.ID); ok && link.Status == fsm.LinkPending {
-			return false
-		}
-	}
-	return true
+	return !slices.ContainsFunc(links, func(pushed *fsm.Link) bool {
+		link, ok := d.inherited.Link(pushed.ID)
+		return ok && link.Status == fsm.LinkPending
+	})
 }

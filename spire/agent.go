@@ -16,6 +16,8 @@ import (
 	"github.com/spiffe/go-spiffe/v2/bundle/jwtbundle"
 	"github.com/spiffe/go-spiffe/v2/spiffeid"
 	"github.com/spiffe/go-spiffe/v2/workloadapi"
+
+	"github.com/slim-cp/slim-cp/internal/sleep"
 )
 
 const (
@@ -116,10 +118,7 @@ func (a *Agent) watch(ctx context.Context, client *workloadapi.Client) {
 		watching.Go(func() {
 			for ctx.Err() == nil {
 				a.failed(watch()) // it tries again by itself after most errors
-				select {
-				case <-time.After(watchPause):
-				case <-ctx.Done():
-				}
+				sleep.For(ctx, watchPause)
 			}
 		})
 	}
@@ -134,10 +133,7 @@ func (w watcher) OnX509ContextUpdate(answer *workloadapi.X509Context) {
 	idsBefore, domainsBefore := describe(w.agent.documents.Swap(answer))
 	w.agent.askedOnce.Do(func() { close(w.agent.asked) })
 	w.agent.answered()
-	select {
-	case w.agent.renewed <- struct{}{}:
-	default: // nobody has looked since the last time
-	}
+	sleep.Wake(w.agent.renewed)
 	if ids, domains := describe(answer); ids != idsBefore || domains != domainsBefore {
 		w.agent.logger.Info("identity by the SPIRE agent", "spiffe_ids", ids, "trust_domains", domains)
 	}

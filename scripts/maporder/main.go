@@ -17,6 +17,7 @@ import (
 	"strings"
 
 	"golang.org/x/tools/go/packages"
+	"golang.org/x/tools/go/types/typeutil"
 )
 
 const accepted = "any order: "
@@ -82,7 +83,11 @@ func iterations(file *ast.File, info *types.Info) []token.Pos {
 				found = append(found, node.Pos())
 			}
 		case *ast.CallExpr:
-			switch name := function(node, info); name {
+			called, ok := typeutil.Callee(info, node).(*types.Func)
+			if !ok {
+				return true
+			}
+			switch called.FullName() {
 			case "slices.Sorted", "slices.SortedFunc":
 				sorted[node.Args[0]] = true // visited after this, its parent
 			case "maps.Keys", "maps.Values", "maps.All":
@@ -94,16 +99,4 @@ func iterations(file *ast.File, info *types.Info) []token.Pos {
 		return true
 	})
 	return found
-}
-
-// function returns the package and name of a called package-level function.
-func function(call *ast.CallExpr, info *types.Info) string {
-	selector, ok := call.Fun.(*ast.SelectorExpr)
-	if !ok {
-		return ""
-	}
-	if f, ok := info.Uses[selector.Sel].(*types.Func); ok && f.Pkg() != nil {
-		return f.Pkg().Path() + "." + f.Name()
-	}
-	return ""
 }

@@ -284,9 +284,6 @@ func (v value) groupSecret() Secret {
 	if strings.HasPrefix(text, input.Mark) && len(input.Bare(text)) >= minSecretLength {
 		v.warn("the secret begins with a byte order mark: tokens made with it and without it are accepted")
 	}
-	if bare := strings.TrimRight(text, "\r\n"); len(bare) < len(text) && len(bare) >= minSecretLength {
-		v.warn("the secret ends in a newline: tokens made with it and without it are accepted")
-	}
 	return Secret(text)
 }
 

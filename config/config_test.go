@@ -8,7 +8,6 @@ import (
 	"os"
 	"path/filepath"
 	"reflect"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -416,8 +415,7 @@ topology: {registration_auth: {type: shared_secret, secrets: {a: "${file:%[1]s}"
 	if a, b := c.RegistrationAuth.Secrets["a"].Reveal(), c.RegistrationAuth.Secrets["b"].Reveal(); a != secret+"\r\n" || b != secret+"-b" {
 		t.Errorf("secrets are %q and %q", a, b)
 	}
-	want := "x.yaml:4: topology.registration_auth.secrets.a: the secret ends in a newline: tokens made with it and without it are accepted"
-	if !slices.Equal(c.Warnings, []string{want}) {
+	if len(c.Warnings) > 0 { // Tokens made with the newline and without it are accepted.
 		t.Errorf("warnings are %q", c.Warnings)
 	}
 }

@@ -30,9 +30,6 @@ func topology(t *Topology, r *RegistrationAuth) decode {
 			t.Segments = []Segment{{Name: DefaultSegment, Links: links}}
 		}
 		t.ConfigManaged = len(t.Segments) > 0 || t.SegmentsTemplate != ""
-		if t.ConfigManaged && r.Type == RegistrationSharedSecret && len(r.Secrets) == 0 && !found.failedBelow("registration_auth") {
-			found.keys["registration_auth"].warn(`no secrets: only groups that "slim-cp group add" or an invitation has given one can register`)
-		}
 	}
 }
 

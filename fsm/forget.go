@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 // Errors of the commands by which operators drop what is gone for good.
@@ -33,7 +33,7 @@ func (t *tables) MayForgetGroup(group string) error {
 	if !t.flows() {
 		return ErrInactiveSchema
 	}
-	if _, known := t.Group(group); group == "" || !known && t.ManagedEdges(group) == 0 {
+	if _, known := t.Group(group); group == "" || !known && t.ManagedEdges(group) == 0 && len(t.lockouts.outside(group)) == len(t.lockouts) {
 		return ErrUnknownGroup
 	}
 	for id := range t.Members(group) {
@@ -89,6 +89,7 @@ func (a *applier) forgetGroup(command *slimcppb.ForgetGroup) Result {
 	if err := a.MayForgetGroup(group); err != nil {
 		return Result{Err: err}
 	}
+	a.lockouts = a.lockouts.outside(group)
 	for _, id := range slices.Collect(a.Members(group)) {
 		a.forget(id)
 	}

@@ -178,10 +178,10 @@ func (j *judge) judgeInvitations() {
 	}
 }
 
-// MayLink reports whether the topology would link a group, once it has a node, with one that is there.
-// What a template will make of the group is not known before.
-func (t *tables) MayLink(group string) bool {
-	groups := append(t.presentGroups(), group)
+// MayLink reports whether the topology would link a group with one that is present, with one of some
+// expected ones, or with whatever group comes next. What a template will make of it is not known before.
+func (t *tables) MayLink(group string, expected ...string) bool {
+	groups := slices.Concat(t.presentGroups(), expected, []string{group, "not-" + group})
 	slices.Sort(groups)
 	return UsesTemplate(t.fleet) || len(t.expand(slices.Compact(groups)).Neighbors(group)) > 0
 }

@@ -49,6 +49,11 @@ func (list Lockouts) Without(dropped ...*slimcppb.Lockout) Lockouts {
 	return slices.DeleteFunc(slices.Clone(list), func(lockout *slimcppb.Lockout) bool { return slices.Contains(dropped, lockout) })
 }
 
+// outside returns the list less those of a group.
+func (list Lockouts) outside(group string) Lockouts {
+	return slices.DeleteFunc(slices.Clone(list), func(lockout *slimcppb.Lockout) bool { return lockout.GetGroup() == group })
+}
+
 // Admitted returns the list after a node has registered from an address.
 func (list Lockouts) Admitted(nodeID, address string) Lockouts {
 	return list.Without(list.Of(nodeID, ""), list.Of("", address))

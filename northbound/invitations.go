@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/hmac"
 	"crypto/sha256"
+	"maps"
 	"slices"
 	"time"
 
@@ -16,7 +17,8 @@ import (
 	"github.com/slim-cp/slim-cp/budget"
 	"github.com/slim-cp/slim-cp/caller"
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/internal/fleetdoc"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 const (
@@ -44,7 +46,8 @@ func (s *Service) Invite(ctx context.Context, request *slimcppb.InviteRequest) (
 				return refusal(errState, "an invitation needs a southbound listener with TLS and without client_ca, auth or SPIRE: %s", s.cannotInvite)
 			}
 			response.FileTopology = view.ConfigManaged()
-			if response.Unlinked = !inTopology(view, group) && !view.MayLink(group); response.Unlinked {
+			named := slices.Collect(maps.Keys(fleetdoc.NamedGroups(view.Fleet(), nil)))
+			if response.Unlinked = !inTopology(view, group) && !view.MayLink(group, named...); response.Unlinked {
 				response.Candidates = reachableGroups(view, group)
 			}
 			return nil

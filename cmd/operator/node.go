@@ -3,12 +3,14 @@ package operator
 import (
 	"fmt"
 	"math/big"
+	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
 	"google.golang.org/grpc/metadata"
 
+	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
@@ -63,6 +65,9 @@ func (t *tree) listNodes(command *cobra.Command) error {
 		endpoint, public, tls, auth := absent, absent, absent, absent
 		if details := node.GetConnections(); len(details) > 0 {
 			first := details[0]
+			if at := slices.IndexFunc(details, func(d *controllerpb.ConnectionDetails) bool { return d.GetExternalEndpoint() != "" }); at >= 0 && t.vocabulary.ownTables {
+				first = details[at]
+			}
 			endpoint, public = first.GetEndpoint(), optional(first.ExternalEndpoint)
 			tls, auth = strconv.FormatBool(first.GetTlsRequired()), enumText(first.GetAuthMethod())
 		}

@@ -88,7 +88,7 @@ func (t *tree) applyTopology(command *cobra.Command, flags topologyApply) error 
 		if err != nil {
 			return err
 		} else if active.GetIndex() != flags.ifIndex {
-			return fmt.Errorf("--if-index %d: the fleet configuration has changed at index %d: read it again, and repeat your change", flags.ifIndex, active.GetIndex())
+			return fmt.Errorf(`--if-index %d: the active fleet configuration is of index %d: read it again with "topology show -o json", and repeat your change`, flags.ifIndex, active.GetIndex())
 		}
 	}
 	preview, err := t.previewTopology(command, flags, wanted)

@@ -251,3 +251,15 @@ func TestNoCodeOrSecretShowsAnywhere(t *testing.T) {
 		}
 	}
 }
+
+// The first site of a fleet has no neighbour yet, but the topology will give it some.
+func TestInvitationAdvisesOnlyIfNoGroupCouldBeLinked(t *testing.T) {
+	const nobody = "links the group with nobody"
+	e := formInviting(t, `{links: [{group: hub, neighbors: [berlin]}, {group: edge, neighbors: ["*"]}], registration_auth: {type: shared_secret}}`)
+	for _, group := range []string{"hub", "berlin", "edge", "rome"} {
+		e.says(e.invitation(group), "serves one site", "!"+nobody)
+	}
+	e.operate("a", e.applying(`{links: [{group: hub, neighbors: [berlin]}], registration_auth: {type: shared_secret}}`)...)
+	e.says(e.invitation("berlin"), "!"+nobody)
+	e.says(e.invitation("rome"), nobody)
+}

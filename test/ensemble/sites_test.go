@@ -184,3 +184,11 @@ func TestNobodyIsLockedOutInSilence(t *testing.T) {
 	e.operate("c", "node", "forget", "site/2")
 	e.shows("status", "!site/2", "node site/1 from")
 }
+
+func TestForgettingAGroupDropsTheRefusalsOfItsNodes(t *testing.T) {
+	e := formSites(t, secretsFile("hub: "+hubSecret))
+	e.prove("stranger", "1", oldSecret)
+	e.shows("status", "stranger/1", "[NODE_REFUSED]")
+	e.operate("b", "group", "forget", "stranger")
+	e.shows("status", "Converged", "!stranger/1")
+}

@@ -1,0 +1,27 @@
+package operator
+
+import (
+	"strings"
+	"testing"
+
+	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
+	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
+)
+
+// twoListeners has a node whose first listener is for applications, as in deploy/node/node.yaml.
+type twoListeners struct{ stub }
+
+func (*twoListeners) ListNodes(_ *controlplanepb.NodeListRequest, stream controlplanepb.ControlPlaneService_ListNodesServer) error {
+	return stream.Send(&controlplanepb.NodeEntry{Id: "hub/1", Domain: "hub", Connections: []*controllerpb.ConnectionDetails{
+		{Endpoint: "127.0.0.1:46357"}, {Endpoint: "0.0.0.0:46359", ExternalEndpoint: new("hub.example:46359")},
+	}})
+}
+
+func TestNodeListShowsTheListenerThatOthersDial(t *testing.T) {
+	isolate(t)
+	server := serve(t, &twoListeners{})
+	wantParts(t, runLine(t, server, "node list", ExitDone).stdout, "hub.example:46359")
+	if got := run(t, Options{Dialect: Slimctl, Server: server}, "controller", "node", "list").stdout; !strings.Contains(got, "127.0.0.1:46357") {
+		t.Errorf("slimctl shows the first listener, as upstream's does:\n%s", got)
+	}
+}

@@ -49,6 +49,10 @@ func invited(t *testing.T) *history {
 func TestInvitationServesOneSiteWhichMayAskAgain(t *testing.T) {
 	h := invited(t)
 	h.refuse(redeemCommand("hub", "code", "x"), ErrInvitation)
+	sameID := redeemCommand("a", "code", "x")
+	sameID.GetRedeem().CodeHash[invitationIDBytes]++
+	h.refuse(sameID, ErrInvitation)
+	h.must(evictCommand("a", "stolen")) // That of one node revokes nothing.
 	h.must(redeemCommand("a", "code", "x"))
 	h.reopen()
 	h.refuse(redeemCommand("a", "code", "y"), ErrInvitation)
@@ -71,7 +75,7 @@ func TestClosedInvitationChangesNothing(t *testing.T) {
 		close func(*history)
 		want  string
 	}{
-		{func(h *history) { h.clock = h.clock.Add(time.Hour) }, "has expired"},
+		{func(h *history) { h.clock = h.clock.Add(time.Hour - time.Second) }, "has expired"}, // The command takes the last second.
 		{func(h *history) { h.must(revokeCommand("code")) }, "has been revoked"},
 		{func(h *history) { h.must(remove) }, "has been revoked"},
 		{func(h *history) { h.must(evictCommand("a", "")); h.must(readmitCommand("a", "")) }, "has been revoked"},
@@ -129,4 +133,15 @@ func TestFileThatTakesTheLastSecretAwayRevokesInvitations(t *testing.T) {
 	h.must(inviteCommand("hub", "later", false))
 	h.must(leaderCommand(testTerm, "cp-1", "boot-1"))
 	h.must(redeemCommand("hub", "later", "x"))
+}
+
+func TestInvitationSaysHowItEndedForADay(t *testing.T) {
+	h := invited(t)
+	expires := h.clock.Add(time.Hour)
+	h.must(redeemCommand("a", "code", "x"))
+	h.must(evictCommand("a", ""))
+	if kept := h.view().Invitations(expires.Add(24 * time.Hour)); len(kept) != 1 || kept[0].GetState() != InvitationUsed {
+		t.Errorf("a day after its end: %v", kept)
+	}
+	equal(t, "invitations after that day", len(h.view().Invitations(expires.Add(25*time.Hour))), 0)
 }

@@ -277,3 +277,49 @@ func TestRestoreGivesAnEvictedGroupNoSecretBack(t *testing.T) {
 		}
 	}
 }
+
+func TestEvictedNodeLeavesNoRecordEvenIfDrained(t *testing.T) {
+	h, _ := twoSites(t, SchemaVersion)
+	h.must(drainCommand("a/1", true))
+	h.must(evictCommand("a", "1"))
+	h.must(leftCommand("a/1"))
+	if node, stays := h.view().Node("a/1"); stays {
+		t.Errorf("the record stays: %+v", node)
+	}
+}
+
+func TestNewSecretEndsNoEvictionByCommand(t *testing.T) {
+	h, name := twoSites(t, SchemaVersion)
+	h.fileWith(SharedSecret, "a", "b")
+	h.must(evictCommand("a", ""))
+	h.fileWith(SharedSecret, "b")
+	h.fileWith(SharedSecret, "a", "b")
+	h.expectOut(name)
+}
+
+func TestRestoreOnANewClusterHasTheEvictionsOfBoth(t *testing.T) {
+	lost, _ := twoSites(t, SchemaVersion)
+	lost.fileWith(SharedSecret, "a", "b")
+	lost.must(evictCommand("a", "1"))
+	file := crafted(t, lost.view(), func(s *tables) { s.meta.ClusterID = "lost-cluster" })
+	h := newHistoryOf(t, SchemaVersion)
+	h.must(evictCommand("b", "2"))
+	_, rewritten := h.rewrite(file, RestoreOptions{Now: h.clock, Force: true})
+	if err := h.store.Restore(bytes.NewReader(rewritten)); err != nil {
+		t.Fatal(err)
+	}
+	view := h.view()
+	if !view.Evicted("a", "1") || !view.Evicted("b", "2") {
+		t.Errorf("the evictions are %v", slices.Collect(view.Evictions()))
+	}
+	if groups := view.SecretGroups(); !slices.Equal(groups, []string{"a", "b"}) {
+		t.Errorf("no group is evicted, and these have a secret: %v", groups)
+	}
+}
+
+func TestLockoutRightAfterARegistrationIsKept(t *testing.T) {
+	h := newHistoryOf(t, SchemaVersion)
+	h.register("a", "1")
+	h.must(lockoutsCommand(&slimcppb.Lockout{NodeId: "a/1", Index: h.view().Index()}))
+	equal(t, "lockouts", len(h.view().Lockouts(h.clock)), 1)
+}

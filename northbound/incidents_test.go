@@ -96,3 +96,12 @@ func TestEvictionSaysThatOthersTalkThroughTheSite(t *testing.T) {
 		}
 	}
 }
+
+func TestEvictionOfOneOfTwoNodesCutsNobodyOff(t *testing.T) {
+	f := newFleetOfSchema(t, fsm.SchemaVersion, star("h")).withService("abh", "b")
+	f.register("h/2", gateway("h-ext:2"))
+	answer, err := slimcppb.NewSiteServiceClient(f.as(t, caller.Admin)).Evict(t.Context(), &slimcppb.EvictRequest{NodeId: "h/2"})
+	if said := strings.Join(answer.GetNotes(), "\n"); err != nil || strings.Contains(said, "passed through") {
+		t.Errorf("%q, %v", said, err)
+	}
+}

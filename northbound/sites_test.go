@@ -2,6 +2,7 @@ package northbound
 
 import (
 	"context"
+	"crypto/sha256"
 	"net"
 	"slices"
 	"strings"
@@ -193,5 +194,31 @@ func TestRefusalHidesNoTroubleOfANode(t *testing.T) {
 	info, err := service.GetNode(handlerContext(), &slimcppb.GetNodeRequest{NodeId: "a/1"})
 	if trouble == "" || !strings.Contains(info.GetProblem(), trouble) || !strings.Contains(info.GetProblem(), "a wrong token") {
 		t.Errorf("want %q and the refusal: %q, %v", trouble, info.GetProblem(), err)
+	}
+}
+
+func TestInvitationsAreBoundedAndListedWithoutTheirHash(t *testing.T) {
+	sites, ctx := slimcppb.NewSiteServiceClient(fleetWithSecret(t).as(t, caller.Admin)), t.Context()
+	hash := sha256.Sum256([]byte("code"))
+	invite := func(days time.Duration) error {
+		return errorOf(sites.Invite(ctx, &slimcppb.InviteRequest{Group: "b", CodeHash: hash[:], LifeNanos: int64(days * 24 * time.Hour)}))
+	}
+	if longer, year := invite(366), invite(365); status.Code(longer) != codes.InvalidArgument || year != nil {
+		t.Errorf("for more than a year: %v; for a year: %v", longer, year)
+	}
+	if _, err := sites.Redeem(ctx, &slimcppb.RedeemRequest{Code: []byte("code"), Secret: strings.Repeat("x", maxRedeemedSecret+1)}); status.Code(err) != codes.InvalidArgument {
+		t.Errorf("with too long a secret: %v", err)
+	}
+	answer, err := sites.ListInvitations(ctx, &slimcppb.ListInvitationsRequest{})
+	if all := answer.GetInvitations(); len(all) != 1 || all[0].GetState() != "OPEN" || len(all[0].GetCodeHash()) > 0 {
+		t.Errorf("the list is %v, %v", all, err)
+	}
+}
+
+func TestNodeThatWasOnlyRefusedIsEvictedWithoutForce(t *testing.T) {
+	f := newFleet(t, mesh())
+	f.apply(&slimcppb.Command{Payload: &slimcppb.Command_NoteLockouts{NoteLockouts: &slimcppb.NoteLockouts{Lockouts: []*slimcppb.Lockout{{NodeId: "a/1"}}}}})
+	if _, err := slimcppb.NewSiteServiceClient(f.as(t, caller.Admin)).Evict(t.Context(), &slimcppb.EvictRequest{NodeId: "a/1"}); err != nil || !f.view().Evicted("a", "1") {
+		t.Errorf("the node is not evicted: %v", err)
 	}
 }

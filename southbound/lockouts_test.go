@@ -105,3 +105,32 @@ func TestNodeThatFailsItsLoginIsALockoutWithoutAnID(t *testing.T) {
 		})
 	}
 }
+
+func TestNodeThatIsRefusedForDaysStaysALockout(t *testing.T) {
+	run(t, func(t *testing.T, r *rig) {
+		r.require(map[string]string{"a": secretOfA})
+		for range 2 {
+			r.ask(proven("a", "n", "wrong"))
+			pass(13 * time.Hour)
+		}
+		if r.lockouts().Of("a/n", "") == nil {
+			t.Error("the lockout has ended a day after the first refusal")
+		}
+	})
+}
+
+func TestLockoutOutlastsAnElection(t *testing.T) {
+	run(t, func(t *testing.T, r *rig) {
+		r.require(map[string]string{"a": secretOfA})
+		r.ask(proven("a", "first", "wrong"))
+		pass(time.Millisecond)
+		r.ask(proven("a", "second", "wrong")) // It waits for the pause after the first.
+		r.replica.setLeader(false)
+		pass(2 * time.Second)
+		r.replica.setLeader(true)
+		pass(2 * time.Second)
+		if all := r.lockouts(); len(all) != 2 {
+			t.Errorf("the lockouts are %v", all)
+		}
+	})
+}

@@ -175,6 +175,9 @@ func TestBadInvitationChangesNothing(t *testing.T) {
 	e.says(joinAt(dir, open, "--external-endpoint", "node.example:46358"), "--cert-file")
 	e.says(joinAt(dir, open, "--external-endpoint", "node.example:46358", "--cert-file", e.ca.Path("southbound.pem"), "--key-file", e.ca.Path("southbound.key")), "node.example")
 	e.says(joinAt(dir, open, "--kubernetes"), "--image")
+	e.says(joinAt(dir, open, "--sidecar-listen", "0.0.0.0:21360"), "accepted is a loopback")
+	e.says(joinAt(dir, e.via(open)), "mistyped")
+	e.says([]string{"group", "invite", "d", "--address", "http://" + e.address("c")}, "as the site reaches it by TLS")
 	e.says([]string{"invitation", "revoke", open}, "12 digits", "!"+open)
 	e.shows("invitation list", "EXPIRED", "REVOKED", "OPEN", "!USED")
 

@@ -106,12 +106,15 @@ func TestSecretChangesByCommandBesideAFile(t *testing.T) {
 	e.says(e.applying(secretsFile("")+"\n", "--dry-run"), "group site keeps the secret that a command has given it", "evicted for lack of a secret: group hub")
 	e.returns(site)
 
+	e.operate("a", "group", "add", "site", newSecret, "--keep-old", "1ms")
+	e.shows("status", "node site/1 could not register again: the old secret of its group has ended")
 	e.says([]string{"group", "add", "site", newSecret}, "node site/1 could not register again: its group has another secret", "!site/2")
 	e.shows("status", "node site/1 could not register again", "[CREDENTIALS_OUTDATED]")
 	e.shows("node show site/1", "could not register again")
 	e.says([]string{"group", "remove", "site"}, "delete its secret in the file too")
 	e.shows("eviction list", "site", "a new secret")
 	e.shows("audit list -o wide", "add group", "keep_old=24h0m0s", "remove group", "!"+newSecret)
+	e.says([]string{"group", "add", "hub", hubSecret}, "hub", "!hides", "!Error") // It is the one in the file.
 }
 
 func TestTwoSecretsInAFile(t *testing.T) {
@@ -161,6 +164,8 @@ func TestEvictionsWithoutAuthentication(t *testing.T) {
 		}
 		e.shows("status", "2 of 2 nodes", "1 of 1 links", "!evicted")
 	}
+	e.says([]string{"node", "evict", "site/2"}, "not found")
+	e.says([]string{"node", "evict", "site/2", "--force"}, "Node site/2 evicted")
 }
 
 func TestNobodyIsLockedOutInSilence(t *testing.T) {

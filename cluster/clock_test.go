@@ -9,6 +9,8 @@ import (
 
 	"github.com/slim-cp/slim-cp/budget"
 	"github.com/slim-cp/slim-cp/cluster"
+	"github.com/slim-cp/slim-cp/fsm"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 func TestTheStatesClockFollowsMostVoters(t *testing.T) {
@@ -34,6 +36,11 @@ func TestTheStatesClockFollowsMostVoters(t *testing.T) {
 
 		offsets["a"].Store(int64(2 * year))
 		propose(t, a, register(1))
+		offsets["a"].Store(int64(year))
+		pass(15 * time.Second)
+		if ahead := time.Until(a.View().Clock()); ahead < 2*year-time.Minute {
+			t.Errorf("a leader that is still ahead of the others has set the clock to %v from now", ahead)
+		}
 		offsets["a"].Store(0)
 		pass(15 * time.Second)
 		for name, replica := range e.replicas {
@@ -42,6 +49,35 @@ func TestTheStatesClockFollowsMostVoters(t *testing.T) {
 					t.Errorf("%s: clock %v, a node of %v, note %q", name, replica.View().Clock(), node.CreatedAt, replica.ClockNote())
 				}
 			}
+		}
+	})
+}
+
+func TestANewLeaderMendsTheTimesThatTheLastOneLeft(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e := newEnsemble(t)
+		var offset atomic.Int64
+		a := e.start("a", func(o *cluster.Options) {
+			o.Now = func() time.Time { return time.Now().Add(time.Duration(offset.Load())) }
+		})
+		e.start("b")
+		e.start("c")
+		e.unite("a", "b", "c")
+		e.waitVoters("a", "b", "c")
+		e.transfer("a")
+		pass(15 * time.Second)
+		offset.Store(int64(time.Hour))
+		propose(t, a, register(1))
+		offset.Store(0)
+		pastTheNode := &slimcppb.Command_SetClockBack{SetClockBack: &slimcppb.SetClockBack{Position: 1}}
+		propose(t, a, &slimcppb.Command{Schema: fsm.WitnessSchema, Term: a.Raft().CurrentTerm(), Payload: pastTheNode})
+		if _, left := a.View().TimeAhead(); !left {
+			t.Fatal("nothing is left to mend")
+		}
+		e.transfer("b")
+		pass(15 * time.Second)
+		if _, left := a.View().TimeAhead(); left {
+			t.Error("a record keeps a time ahead")
 		}
 	})
 }

@@ -1,12 +1,15 @@
 package cluster_test
 
 import (
+	"context"
 	"errors"
 	"io"
+	"net"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -73,6 +76,77 @@ func TestOnlyNameAndAddressTogetherReplaceAMember(t *testing.T) {
 		pass(time.Minute)
 		if members := e.replicas["a"].Members(); len(members) != 5 || e.replicas["a"].View().ReplicaRemoved(old) {
 			t.Errorf("members: %v", members)
+		}
+	})
+}
+
+// The leader and the other voters may not mean the same host by an address, as while a name server's answer is cached.
+func TestAMemberIsReplacedOnlyWhenNobodyReachesItAndItsSuccessorAnswers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e := newEnsemble(t)
+		var host atomic.Value // It is where the leader's new connections to c:1 go.
+		host.Store("c:1")
+		a := e.start("a", steady, func(o *cluster.Options) {
+			dial := o.Peers.Dial
+			o.Peers.Dial = func(ctx context.Context, network, address string) (net.Conn, error) {
+				if address == "c:1" {
+					address, _ = host.Load().(string)
+				}
+				return dial(ctx, network, address)
+			}
+		})
+		e.start("b", steady)
+		old := e.start("c", steady).ReplicaID()
+		e.unite("a", "b", "c")
+		e.waitVoters("a", "b", "c")
+		e.transfer("a")
+		stays := func(when string) {
+			t.Helper()
+			if pass(30 * time.Second); len(a.Members()) != 4 || a.View().ReplicaRemoved(old) {
+				t.Fatalf("%s: the members are %v", when, a.Members())
+			}
+		}
+		host.Store("new:1")
+		e.network.separate("a", []string{"c"}, true)
+		e.start("new", steady, func(o *cluster.Options) { o.Name, o.Peers.Advertise, o.Peers.Join = "c", "c:1", []string{"a:1"} })
+		stays("while b reaches the member")
+		host.Store("nowhere:1")
+		e.kill("c")
+		stays("while the successor does not answer at the address")
+		host.Store("new:1")
+		eventually(t, "the member is replaced", func() bool { return a.View().ReplicaRemoved(old) })
+	})
+}
+
+func TestNoReplacementWithoutAHealthyQuorum(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e := newEnsemble(t)
+		e.form("a", "b", "c")
+		e.transfer("a")
+		e.replicas["b"].Distrust("its state differs")
+		old := e.returnEmpty("c")
+		pass(30 * time.Second)
+		if a := e.replicas["a"]; len(a.Members()) != 4 || a.View().ReplicaRemoved(old) {
+			t.Errorf("members: %v", a.Members())
+		}
+	})
+}
+
+func TestNamesakeAtAnotherAddressDoesNotAllowARemovedName(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e := newEnsemble(t)
+		a := e.start("a")
+		for _, address := range []string{"b", "c"} {
+			e.start(address, func(o *cluster.Options) { o.Name = "twin" })
+		}
+		e.unite("a", "b", "c")
+		e.waitVotersOf([]string{"a", "b", "c"}, "a", "twin", "twin")
+		pass(5 * time.Second) // Each records its address.
+		if err := a.Remove(t.Context(), e.replicas["c"].ReplicaID()); err != nil {
+			t.Fatal(err)
+		}
+		if pass(15 * time.Second); !a.View().NameDenied("twin") {
+			t.Error("the name is allowed, and no operator has said so")
 		}
 	})
 }

@@ -134,3 +134,22 @@ func TestAnUndamagedSnapshotOfANewerSchemaIsKnownAsSuch(t *testing.T) {
 		t.Errorf("one that is cut off: %+v, %v", info, err)
 	}
 }
+
+func TestNamesThatMemoryKeptOutAreReadWhenThereIsRoom(t *testing.T) {
+	h := newHistoryOf(t, WitnessSchema)
+	h.must(nameLimitCommand(5))
+	h.announce(h.register("a", "n1"), manyNames(0, 8)...)
+	changes := h.changesOf(func() { h.must(nameLimitCommand(6)) })
+	equal(t, "nodes whose lists are read again", fmt.Sprint(changes.Resync), "[a/n1]")
+}
+
+func TestReachOfNamesGrowsWithTheGroups(t *testing.T) {
+	h := newHistoryOf(t, WitnessSchema)
+	h.must(mesh())
+	h.announce(h.register("a", "n1"), manyNames(0, 100)...)
+	alone := h.view().ReachOfNames()
+	for _, group := range []string{"b", "c", "d"} {
+		h.register(group, "n1")
+	}
+	equal(t, "further groups that a name reaches", h.view().ReachOfNames()-alone, 3)
+}

@@ -65,6 +65,15 @@ func TestRuleThatMissesItsNamesGetsAWarning(t *testing.T) {
 	}
 }
 
+func TestRuleThatMatchesANameIsNoTypo(t *testing.T) {
+	f := serviceFleet(t, "ab", "a", mesh())
+	f.announce("a/1", "svcs")
+	f.setRules(false, &slimcppb.NameRule{Match: "org/ns/svc", Announce: groupList("a")})
+	if warnings := f.convergence().GetWarnings(); strings.Contains(fmt.Sprint(warnings), "matches no name") {
+		t.Error(warnings)
+	}
+}
+
 func TestForgettingAGroupNamesTheRuleThatRemains(t *testing.T) {
 	f := serviceFleet(t, "ab", "", mesh())
 	f.setRules(false, &slimcppb.NameRule{Match: "org/*/*", Announce: groupList("a")})

@@ -22,6 +22,7 @@ func TestAKidThatNamesNoKeyOfTheIssuer(t *testing.T) {
 	for range 5 {
 		wantLogin(t, "its subject", l, token(t, key, jose.ES256, "alice", map[string]any{"iss": issuer}), nil)
 	}
+	wantLogin(t, "the kid of another key", l, token(t, key, jose.ES256, "old", map[string]any{"iss": issuer}), ErrRefused) // No newer key can help.
 	if p.requests != 2 {
 		t.Errorf("%d requests to the issuer", p.requests)
 	}

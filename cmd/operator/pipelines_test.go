@@ -1,10 +1,13 @@
 package operator
 
 import (
+	"context"
 	"fmt"
 	"strings"
 	"sync"
 	"testing"
+
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 func TestApplyRefusesWhatIsNoFleetConfiguration(t *testing.T) {
@@ -22,6 +25,30 @@ func TestApplyRefusesWhatIsNoFleetConfiguration(t *testing.T) {
 	}
 	if got := runWith(t, "topology: {}", Options{Dialect: SlimCP}, "topology", "apply", "-", "--server", address); got.code != ExitDone {
 		t.Error(got.stderr)
+	}
+}
+
+// atIndex is a control plane whose fleet configuration is of index 7.
+type atIndex struct{ *stub }
+
+func (atIndex) GetFleetConfig(context.Context, *slimcppb.GetFleetConfigRequest) (*slimcppb.GetFleetConfigResponse, error) {
+	return &slimcppb.GetFleetConfigResponse{Index: 7}, nil
+}
+
+func TestApplyDependsOnTheIndexThatWasRead(t *testing.T) {
+	isolate(t)
+	s := &stub{preview: &slimcppb.PreviewFleetConfigResponse{Changed: true}}
+	address := serve(t, atIndex{s})
+	apply := func(flags string) outcome {
+		return runWith(t, "topology: {}", Options{Dialect: SlimCP}, strings.Fields("topology apply - --server "+address+" "+flags)...)
+	}
+	for _, flags := range []string{"--if-index 6", "--if-index 6 --dry-run", "--if-index 0"} {
+		wantOutcome(t, apply(flags), ExitFailed, "is of index 7")
+	}
+	wantOutcome(t, apply("--if-index 7"), ExitDone)
+	// Another change may come between the reading and this one, so the cluster must check it too.
+	if request, _ := s.lastRequest().(*slimcppb.ApplyFleetConfigRequest); request.GetIfIndex() != 7 || s.calls() != 1 {
+		t.Errorf("%d calls, and the last has %v", s.calls(), request)
 	}
 }
 

@@ -81,3 +81,15 @@ func TestFilesOfAnotherClusterAreNeitherDeletedNorCounted(t *testing.T) {
 		}
 	})
 }
+
+func TestAShortIntervalDoesNotWaitForTheStartDelay(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), 15*time.Second)
+		defer cancel()
+		dir := t.TempDir()
+		NewSchedule(newBusyCluster("c"), config.Snapshots{Path: dir, Interval: 10 * time.Second, Retain: 3}, hclog.NewNullLogger()).Run(ctx)
+		if files, err := os.ReadDir(dir); len(files) != 1 {
+			t.Errorf("%d files after an interval: %v", len(files), err)
+		}
+	})
+}

@@ -1,0 +1,43 @@
+package cluster
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/slim-cp/slim-cp/fsm"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+)
+
+func TestTheLimitOnNamesDoesNotRiseWhileNodesArrive(t *testing.T) {
+	store, session := fsm.New(), &slimcppb.SessionName{ReplicaId: "cp-1", BootId: "boot", Counter: 1}
+	announce := &slimcppb.Announce{Session: session, Sequence: 1}
+	for i := range 300 {
+		announce.Changes = append(announce.Changes, &slimcppb.NameChange{Name: fsm.Name{C0: "org", C1: "ns", C2: fmt.Sprint(i), ID: fsm.NoInstance}.Proto()})
+	}
+	for i, command := range []*slimcppb.Command{
+		{Payload: &slimcppb.Command_InitCluster{InitCluster: &slimcppb.InitCluster{ClusterId: "c", ActiveSchema: fsm.WitnessSchema}}},
+		{Payload: &slimcppb.Command_LeaderStarted{LeaderStarted: &slimcppb.LeaderStarted{Term: 2, ReplicaId: "cp-1", BootId: "boot"}}},
+		{Payload: &slimcppb.Command_RegisterNode{RegisterNode: &slimcppb.RegisterNode{Session: session, Group: "g", Node: "n"}}},
+		{Payload: &slimcppb.Command_Announce{Announce: announce}},
+		{Term: 2, Payload: &slimcppb.Command_NameLimit{NameLimit: &slimcppb.NameLimit{Capacity: 500, Allowed: 300}}},
+	} {
+		command.Schema, command.Generation, command.TimeUnixNanos = 1, 1, 1
+		if err := store.Apply(uint64(i+1), 2, &slimcppb.Entry{Commands: []*slimcppb.Command{command}})[0].Err; err != nil {
+			t.Fatal(err)
+		}
+	}
+	for arriving, want := range map[bool]uint64{true: 300, false: 450} {
+		if limit := nameLimit(store.View(), 32<<20, 1, arriving); limit.GetAllowed() != want {
+			t.Errorf("arriving: %t: %v, want %d allowed", arriving, limit, want)
+		}
+	}
+}
+
+func TestASmallStepOfTheLimitOnNamesIsWrittenOnlyIfItIsTheLast(t *testing.T) {
+	old := &slimcppb.NameLimit{Capacity: 1000, Allowed: 980}
+	for allowed, want := range map[uint64]bool{900: true, 980: false, 990: false, 1000: true} {
+		if got := differs(&slimcppb.NameLimit{Capacity: 1000, Allowed: allowed}, old); got != want {
+			t.Errorf("from 980 to %d of 1000: %t", allowed, got)
+		}
+	}
+}

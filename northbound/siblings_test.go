@@ -112,3 +112,15 @@ func TestStatusAndMetricNameFaultySiblingRoutes(t *testing.T) {
 		t.Errorf("a node without a stream is judged: %q", lines)
 	}
 }
+
+func TestAFullListOfSiblingsMayLackTheOneOnTheWay(t *testing.T) {
+	for count, want := range map[int]slimcppb.Reason{
+		fsm.MaxFaultyRoutes - 1: slimcppb.Reason_REASON_UNSPECIFIED, fsm.MaxFaultyRoutes: slimcppb.Reason_REASON_SIBLING_ROUTES,
+	} {
+		f := chainWithSiblings(t)
+		missing := f.faulty("a/9", 0, "b1")
+		missing.Siblings = slices.Repeat(missing.Siblings, count)
+		f.setSiblingFaults("a/3", fsm.SiblingFaults{Missing: missing})
+		f.wantVerdict(t, "b1", "a/3", want)
+	}
+}

@@ -233,3 +233,31 @@ func TestChannelGoesOnWhenItsRootIsKilled(t *testing.T) {
 		s.Settle()
 	})
 }
+
+// A node reports the loss only of a link over which it has a route.
+func TestGatewayOfALinkWithoutRoutesDepartsWithItsReplica(t *testing.T) {
+	withSites(t, world.Options{}, []string{"a~b"}, func(t *testing.T, s *sites) {
+		s.Join("a", "1", world.NoExternal)
+		s.Join("b", "1")
+		s.Join("b", "2")
+		s.Settle()
+		gateway := s.gateway("b", "a")
+		s.cutOff(gateway)
+		if pass(time.Second); !departed(s.World, gateway.ID()) {
+			t.Error("the gateway has not departed")
+		}
+	})
+}
+
+func TestLinkLeavesAGatewayThatCannotBeGivenANewRoute(t *testing.T) {
+	withSites(t, world.Options{}, []string{"a~b"}, func(_ *testing.T, s *sites) {
+		twoByTwo(s)
+		gateway, source := s.gateway("b", "a"), s.gateway("a", "b")
+		sibling := s.other(gateway)
+		s.cutOff(gateway)
+		pass(time.Second)
+		source.Announce(world.Name("late"))
+		pass(15 * time.Second)
+		s.wantShare(1, sibling, []string{"late"})
+	})
+}

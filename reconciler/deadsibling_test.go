@@ -1,8 +1,11 @@
 package reconciler_test
 
 import (
+	"context"
 	"fmt"
+	"net"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -152,6 +155,42 @@ func TestOneQuickFullStateShowsThatNoPeerIsDead(t *testing.T) {
 		pass(20 * time.Second)
 		if count := fullStates("dead"); count < 3 {
 			t.Errorf("%d full states for three changes beside a dead sibling", count)
+		}
+	})
+}
+
+func TestASlowIncrementShowsThatASiblingWithoutAStreamHasDied(t *testing.T) {
+	withSites(t, world.Options{}, []string{"a~b"}, func(t *testing.T, s *sites) {
+		var cut atomic.Bool
+		s.changes = append(s.changes, func(options *dataplane.NodeOptions) {
+			options.Dialer = func(ctx context.Context, address string) (net.Conn, error) {
+				if cut.Load() {
+					return nil, net.ErrClosed
+				}
+				return s.Dial(ctx, address)
+			}
+		})
+		b, _ := podsAndNames(s, "a")
+		gateway := s.gateway("a", "b")
+		sibling := s.Network.Node(s.other(gateway))
+		asFullState := func(round string) bool {
+			s.Taps.Record()
+			for i := range 10 {
+				b.Announce(world.Name(fmt.Sprint(round, i)))
+			}
+			pass(15 * time.Second)
+			return slices.ContainsFunc(s.Taps.Commands(gateway.ID()), (*controllerpb.ConfigurationCommand).GetReconcile)
+		}
+		cut.Store(true)
+		sibling.CloseStream()
+		pass(time.Minute)
+		if !asFullState("first") || asFullState("alive") {
+			t.Fatal("not just the first change beside a living sibling is a full state")
+		}
+		sibling.PowerOff()
+		b.Announce(world.Name("slow"))
+		if pass(15 * time.Second); !asFullState("dead") {
+			t.Error("each route waits for the dead sibling")
 		}
 	})
 }

@@ -501,3 +501,19 @@ func TestTheLastNodeOfAGroupIsLookedAtAfterItsSiblingWasForgotten(t *testing.T) 
 		awaitSiblingFindings(w, lookBound, "a/1 keeps [a2] at [a/2]")
 	})
 }
+
+func TestALookThatGetsNoListsEndsNoFinding(t *testing.T) {
+	world.Run(t, noSweep(world.Options{}), func(t *testing.T, w *world.World) {
+		staticGroup(w, "2", "1")
+		restartInTurn(w, "2", "1")
+		const finding = "a/1 lacks [a2 b1] at [a/2]"
+		awaitSiblingFindings(w, lookBound, finding)
+		w.Taps.Set(func(call *southbound.Call) func(*southbound.Answer) {
+			if call.PeerSeed == 0 {
+				return nil
+			}
+			return func(answer *southbound.Answer) { answer.Err = context.DeadlineExceeded }
+		})
+		keepSiblingFindings(t, w, time.Minute, finding)
+	})
+}

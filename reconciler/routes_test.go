@@ -15,7 +15,7 @@ import (
 	"github.com/slim-cp/slim-cp/fsm"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	dataplanepb "github.com/slim-cp/slim-cp/proto/dataplane/v1"
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/southbound"
 	"github.com/slim-cp/slim-cp/southbound/push"
 	"github.com/slim-cp/slim-cp/test/suite"
@@ -65,6 +65,7 @@ func TestUndeletableRouteOfANameThatIsGoneCostsNoLink(t *testing.T) {
 }
 
 func TestManyUndeletableRoutesCostALinkSeldom(t *testing.T) {
+	suite.Heavy(t)
 	world.Run(t, noSweep(world.Options{}), func(t *testing.T, w *world.World) {
 		a, b := w.Join("a", "n", world.NoExternal), w.Join("b", "n")
 		for _, replaces := range []bool{true, false} { // The second time is within five minutes of the first.

@@ -180,7 +180,7 @@ func TestNobodyIsLockedOutInSilence(t *testing.T) {
 	bare.CloseStream()
 	e.prove("site", "2", oldSecret)
 	const reason = "token was not made with the group's secret"
-	e.shows("status", "node site/1 from", "was refused by a ", "s ago: ", "credentials are required", "node site/2 from", reason)
+	e.shows("status", "node site/1 from", "was refused by ", "s ago: ", "credentials are required", "node site/2 from", reason)
 	e.shows("status --group hub", "!refused")
 	e.shows("events --node site/2", "REFUSED", reason)
 	e.shows("node show site/2", "REFUSED", reason)

@@ -327,7 +327,7 @@ func (t *tree) printSnapshot(command *cobra.Command, path, heading string, info 
 	var records, keys []string
 	for _, kind := range info.GetRecords() {
 		switch count := fmt.Sprintf("%s: %d", kind.GetKind(), kind.GetCount()); {
-		case strings.HasPrefix(kind.GetKind(), "secrets "): // A restore needs their key.
+		case kind.GetKind() != "secrets" && strings.Contains(kind.GetKind(), "secrets"): // A restore needs their key, or gets none.
 			keys = append(keys, count)
 		case t.format == formatWide || isAmong(kind.GetKind(), "nodes links names segments secrets"):
 			records = append(records, count)

@@ -63,7 +63,7 @@ func TestHowTos(t *testing.T) {
 	s.kill("cp-3")
 	s.follow("replace.md", map[string]func(){"Replace a working replica": func() { s.service("cp-4", "start") }})
 	s.wantServed(f, links)
-	if status := s.shell(workstation, "slim-cp cluster status"); strings.Contains(status, "cp-3") ||
+	if status := s.shell(workstation, "slim-cp cluster status -o wide"); strings.Contains(status, "cp-3") ||
 		!containsAll(status, []string{"cp-4", s.addresses["cp-2.example.org:50063"]}) {
 		t.Errorf("cp-3 was not replaced, or cp-2 has not moved:\n%s", status)
 	}

@@ -17,12 +17,20 @@ const lineWidth = 100
 // continued stands before the second and later lines of a sentence.
 const continued = "    "
 
+// Only whole words are shortened: a path, a SPIFFE id or a component may contain the same text.
+const (
+	components = `(?:^|[ "'(])[^/ ]+/[^/ ]+/[^/ ]+`
+	wordEnd    = `($|[ ,;:)"']|\.(?: |$))`
+)
+
 var (
+	// noInstance matches a name that means no particular instance.
+	noInstance = regexp.MustCompile(`(` + components + `)/NULL_COMPONENT` + wordEnd)
 	// longID matches the id of a link or of an instance. That of a node may be a UUID too, and
 	// stays whole, since commands take it.
-	longID = regexp.MustCompile(`(\blink |/[^/ ]+/[^/ ]+/)([0-9a-f]{8})(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}\b`)
+	longID = regexp.MustCompile(`(\blink |` + components + `/)([0-9a-f]{8})(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}` + wordEnd)
 	// longTime matches a time, the word before it and the age behind it.
-	longTime = regexp.MustCompile(`(^ *|: |\b(?:since|until|at) | )(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ)( \([\w.]+ ago\))?`)
+	longTime = regexp.MustCompile(`(^ *|: |\b(?:since|until|at) | )(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ)( \([\w.]+ ago\))?` + wordEnd)
 	// unbroken matches a word with the spaces behind it. A command in quotes counts as one word.
 	unbroken = regexp.MustCompile(` *(?:"[^" ][^"]{0,70}"|[^ ])+ *`)
 )
@@ -30,24 +38,24 @@ var (
 // brief shortens the ids and times of a text. "link 0198c0de-0000-7000-8000-000000000001 is down
 // since 2026-01-02T15:04:05Z" becomes "link 0198c0de… is down for 3m".
 func brief(text string) string {
-	text = strings.ReplaceAll(text, "/NULL_COMPONENT", "")
-	if strings.Count(text, "-") < 2 { // Most cells of a long table need no search.
+	if strings.Count(text, "-") < 2 && !strings.Contains(text, "/NULL_COMPONENT") { // Most cells of a long table need no search.
 		return text
 	}
-	return longTime.ReplaceAllStringFunc(longID.ReplaceAllString(text, "$1$2…"), func(match string) string {
+	text = longID.ReplaceAllString(noInstance.ReplaceAllString(text, "$1$2"), "$1$2…$3")
+	return longTime.ReplaceAllStringFunc(text, func(match string) string {
 		parts := longTime.FindStringSubmatch(match)
 		at, err := time.Parse(time.RFC3339, parts[2])
-		switch before, age := parts[1], time.Since(at); {
+		switch before, age, after := parts[1], time.Since(at), parts[4]; {
 		case err != nil, before == " " && parts[3] == "": // Such a sentence is about the time itself, as that of a wrong clock.
 			return match
 		case before == "since ":
-			return "for " + roughly(age)
+			return "for " + roughly(age) + after
 		case before == "until " && age < 0:
-			return "for " + roughly(-age)
+			return "for " + roughly(-age) + after
 		case age < -time.Second: // Less is the difference between two clocks.
-			return strings.TrimPrefix(before, "at ") + "in " + roughly(-age)
+			return strings.TrimPrefix(before, "at ") + "in " + roughly(-age) + after
 		default:
-			return strings.TrimPrefix(before, "at ") + roughly(age) + " ago"
+			return strings.TrimPrefix(before, "at ") + roughly(age) + " ago" + after
 		}
 	})
 }

@@ -17,6 +17,8 @@ func TestBriefTexts(t *testing.T) {
 			"was seen 1990-01-01T00:00:00Z (87648h0m0s ago)":    "was seen 10y ago",
 			"is due at 2000-01-01T00:00:30Z":                    "is due in 30s",
 			"serves until 2000-01-01T01:00:00Z":                 "serves for 60m",
+			"served until 1999-12-31T23:58:00Z, and no longer":  "served until 2m ago, and no longer",
+			"(org/NULL_COMPONENT/b/NULL_COMPONENT)":             "(org/NULL_COMPONENT/b)",
 			"2000-01-01T00:00:01Z":                              "0s ago",
 			"the clock says 2036-01-01T00:00:00Z":               "the clock says 2036-01-01T00:00:00Z",
 			"at 2000-13-01T00:00:00Z":                           "at 2000-13-01T00:00:00Z",
@@ -31,14 +33,38 @@ func TestBriefTexts(t *testing.T) {
 	})
 }
 
+func TestBriefKeepsWhatOnlyContainsAnIDOrATime(t *testing.T) {
+	const id = "0198c0de-0000-7000-8000-000000000001"
+	for _, text := range []string{
+		"Saved /var/backups/" + id, "Saved var/backups/daily/" + id + ".snapshot", "Name:  spiffe://example.org/user/" + id,
+		"file: 2026-01-02T15:04:05Z.snapshot", "berlin/NULL_COMPONENT", "acme/pay/NULL_COMPONENTledger", "acme/pay/ledger/NULL_COMPONENT/x",
+	} {
+		if got := brief(text); got != text {
+			t.Errorf("%q became %q", text, got)
+		}
+	}
+}
+
 func TestWrappingKeepsCommandsAndLongWordsWhole(t *testing.T) {
 	filler, long := strings.Repeat("word ", 17), strings.Repeat("x", 120)
 	for text, want := range map[string]string{
 		"  " + filler + `run "slim-cp node forget a/1", then wait`: "  " + filler + "run\n" + `    "slim-cp node forget a/1", then wait`,
-		"  " + long + " b": "  " + long + "\n    b",
+		filler + "fifteen-letters b":                               filler + "fifteen-letters\n    b",
+		"  " + long + " b":                                         "  " + long + "\n    b",
 	} {
 		if got := fitted(text); got != want {
 			t.Errorf("got\n%s\nwant\n%s", got, want)
+		}
+	}
+}
+
+func TestWrappingOfACellBreaksAtEverySpace(t *testing.T) {
+	for text, want := range map[string]string{
+		`run "node forget a/1"`: `run "node|forget|a/1"`,
+		"  sessions.hold 1h":    "  sessions.hold|1h",
+	} {
+		if got := strings.Join(wrap(text, 9, ""), "|"); got != want {
+			t.Errorf("got %q, want %q", got, want)
 		}
 	}
 }

@@ -151,33 +151,16 @@ func (t *tree) removeReplicaCommand() *cobra.Command {
 // removeReplica asks for the member by its id: by its name a repetition could remove
 // another one that has joined under it since.
 func (t *tree) removeReplica(command *cobra.Command, replica string) error {
-	id, err := t.replicaID(command, replica)
+	answer, err := t.clusterStatus(command, "remove "+replica)
 	if err != nil {
 		return err
 	}
+	id := replica // The leader judges a word that means no member, or several.
+	meant := keep(answer.GetReplicas(), func(r *slimcppb.ReplicaStatus) bool { return r.GetName() == replica || r.GetReplicaId() == replica })
+	if len(meant) == 1 {
+		id = meant[0].GetReplicaId()
+	}
 	return commit(t, command, "remove "+id, &slimcppb.RemoveReplicaRequest{Replica: id}, client.RemoveReplica, "Replica '"+replica+"' is removed", replica)
-}
-
-// replicaID returns the id of the one member that has a name. Whatever else is given
-// it returns as it is: the leader judges that.
-func (t *tree) replicaID(command *cobra.Command, nameOrID string) (string, error) {
-	answer, err := t.clusterStatus(command, "remove "+nameOrID)
-	if err != nil {
-		return "", err
-	}
-	var named []string
-	for _, replica := range answer.GetReplicas() {
-		if replica.GetReplicaId() == nameOrID {
-			return nameOrID, nil
-		}
-		if replica.GetName() == nameOrID {
-			named = append(named, replica.GetReplicaId())
-		}
-	}
-	if len(named) != 1 {
-		return nameOrID, nil
-	}
-	return named[0], nil
 }
 
 func (t *tree) clusterStatus(command *cobra.Command, action string) (*slimcppb.ClusterStatusResponse, error) {

@@ -188,24 +188,12 @@ func schemaSides(answer *slimcppb.ClusterStatusResponse, active uint32) (ahead, 
 
 // refusedText says which connections a replica closed or kept waiting, "" if none.
 func refusedText(ports *slimcppb.PortCounters) string {
-	var parts []string
-	for _, of := range []struct {
-		callers string
-		counted *slimcppb.ConnectionCounters
-	}{{"nodes", ports.GetNodes()}, {"operators", ports.GetOperators()}} {
-		for _, what := range []struct {
-			count uint64
-			text  string
-		}{
-			{of.counted.GetClosedIdle(), "idle"}, {of.counted.GetClosedTooMuch(), "sent too much"},
-			{of.counted.GetFull(), "times full"},
-		} {
-			if what.count > 0 {
-				parts = append(parts, fmt.Sprintf("%s: %d %s", of.callers, what.count, what.text))
-			}
-		}
+	of := func(callers string, counted *slimcppb.ConnectionCounters) string {
+		return ifAny(", "+callers+": %d idle", counted.GetClosedIdle()) +
+			ifAny(", "+callers+": %d sent too much", counted.GetClosedTooMuch()) +
+			ifAny(", "+callers+": %d times full", counted.GetFull())
 	}
-	return strings.Join(parts, ", ")
+	return strings.TrimPrefix(of("nodes", ports.GetNodes())+of("operators", ports.GetOperators()), ", ")
 }
 
 func replicaRow(replica *slimcppb.ReplicaStatus) []string {

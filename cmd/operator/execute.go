@@ -161,10 +161,7 @@ func warn(command *cobra.Command, warnings ...string) {
 // oneLine joins the lines of a text; servers and parsers may send several.
 func oneLine(text string) string {
 	lines := strings.FieldsFunc(text, func(r rune) bool { return r == '\n' || r == '\r' })
-	for i := range lines {
-		lines[i] = printable(strings.TrimSpace(lines[i]))
-	}
-	return strings.Join(lines, " ")
+	return strings.Join(mapped(mapped(lines, strings.TrimSpace), printable), " ")
 }
 
 // exitError is an error with an exit code other than ExitFailed.

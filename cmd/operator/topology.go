@@ -70,7 +70,7 @@ func (t *tree) showTopology(command *cobra.Command) error {
 // changeLines are the keys that differ, and then what follows from them.
 func changeLines(preview *slimcppb.PreviewFleetConfigResponse) []string {
 	lines := mapped(preview.GetKeys(), fleetdoc.Line)
-	return append(lines, keep(slices.Clone(preview.GetChanges()), func(line string) bool {
+	return append(lines, keep(preview.GetChanges(), func(line string) bool {
 		return len(lines) == 0 || !strings.HasPrefix(line, "changed: ") // The keys say which sections have changed.
 	})...)
 }

@@ -59,7 +59,7 @@ const (
 	Reason_REASON_REPLICA_DISK_FAILED  Reason = 29 // a replica cannot write its log
 	Reason_REASON_REPLICA_UNHEALTHY    Reason = 30 // a replica has another problem, such as lag or no leader
 	Reason_REASON_LINK_END_GONE        Reason = 31 // the node at an end of a link has lost its stream
-	Reason_REASON_PATH_TOO_LONG        Reason = 32 // messages would have to pass more than six nodes
+	Reason_REASON_PATH_TOO_LONG        Reason = 32 // messages would have to pass too many nodes
 	Reason_REASON_ROUTE_STALE          Reason = 33 // a node keeps routes that mislead messages
 	Reason_REASON_NODE_HUNG            Reason = 34 // a node hangs in a dial that has no bound
 	Reason_REASON_NAME_REFUSED         Reason = 35 // a rule does not let a group announce a name

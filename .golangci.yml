@@ -170,8 +170,8 @@ linters:
         keyring:
           list-mode: lax
           files: ["**/keyring/*.go", "**/watch/*.go", "!$test"]
-          allow: [github.com/slim-cp/slim-cp/proto, github.com/slim-cp/slim-cp/fsm]
-          deny: [{pkg: github.com/slim-cp/slim-cp, desc: keyring and watch use fsm and proto only}]
+          allow: [github.com/slim-cp/slim-cp/proto, github.com/slim-cp/slim-cp/fsm, github.com/slim-cp/slim-cp/internal/sleep]
+          deny: [{pkg: github.com/slim-cp/slim-cp, desc: "keyring and watch use fsm, internal/sleep and proto only"}]
         topology:
           list-mode: lax
           files: ["**/fsm/topology/*.go", "!$test"]

@@ -43,9 +43,13 @@ func TestEachDiskIsLostInTurn(t *testing.T) {
 				return votes
 			})
 			e.waitVoters("a", "b", "c")
-			view := e.replicas[name].View()
-			if nodes := len(slices.Collect(view.Nodes())); !view.ReplicaRemoved(old) || view.NameDenied(name) || nodes != i+1 {
-				t.Errorf("%s: removed %v, name denied %v, %d nodes", name, view.ReplicaRemoved(old), view.NameDenied(name), nodes)
+			// The leader allows the name at its next look, which may come after the vote.
+			eventually(t, "the old id is barred and the name is allowed", func() bool {
+				view := e.replicas[name].View()
+				return view.ReplicaRemoved(old) && !view.NameDenied(name)
+			})
+			if nodes := len(slices.Collect(e.replicas[name].View().Nodes())); nodes != i+1 {
+				t.Errorf("%s has %d nodes, want %d", name, nodes, i+1)
 			}
 		}
 	})

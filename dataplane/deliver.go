@@ -71,32 +71,37 @@ func (w *Network) Serve(from string, name *dataplanepb.Name) (share float64, by 
 	return share, by
 }
 
-// share follows messages that came in over a port and may pass that many nodes yet. A node
-// prefers an application in its process, then links, then peers, then a connected application.
+// share follows messages that came in over a port and may pass that many nodes yet.
 func (d *memoryDatapath) share(key nameKey, in *port, nodes int, by *[]string) float64 {
 	if nodes == 0 {
 		return 0
 	}
-	if slices.ContainsFunc(d.table.matches(key), func(e *entry) bool { return e.local > 0 }) {
-		*by = append(*by, d.fullID)
-		return 1
-	}
-	var c courier
-	served := c.forward(d, key, in)
-	if slices.ContainsFunc(c.next, func(p *port) bool { return p.view.Type == remote }) {
-		c.next = slices.DeleteFunc(c.next, func(p *port) bool { return p.view.Type != remote })
-	}
-	if len(c.next) == 0 && served {
+	next, served := d.choices(key, in)
+	if served {
 		*by = append(*by, d.fullID)
 		return 1
 	}
 	sum := 0.0
-	for _, p := range c.next {
+	for _, p := range next {
 		if !p.silent {
 			sum += p.other.owner.share(key, p.other, nodes-1, by)
 		}
 	}
-	return sum / float64(max(1, len(c.next)))
+	return sum / float64(max(1, len(next)))
+}
+
+// choices returns the ports that take turns for a message to one application, or that the node serves it.
+// A node prefers an application in its process, then links, then peers, then a connected application.
+func (d *memoryDatapath) choices(key nameKey, in *port) (next []*port, served bool) {
+	if slices.ContainsFunc(d.table.matches(key), func(e *entry) bool { return e.local > 0 }) {
+		return nil, true
+	}
+	var c courier
+	served = c.forward(d, key, in)
+	if slices.ContainsFunc(c.next, func(p *port) bool { return p.view.Type == remote }) {
+		c.next = slices.DeleteFunc(c.next, func(p *port) bool { return p.view.Type != remote })
+	}
+	return c.next, served && len(c.next) == 0
 }
 
 // courier carries one message after another, with the memory of the one before.

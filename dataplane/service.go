@@ -1,7 +1,5 @@
 package dataplane
 
-import "slices"
-
 // fate is what can happen to a message without an instance id, which takes any one route of its
 // service. A worse fate is greater.
 type fate int
@@ -12,8 +10,7 @@ const (
 	circles
 )
 
-// serviceWalk follows all ways of such messages. It takes every application for a connected one,
-// as real applications are: a node prefers any link or peer to it.
+// serviceWalk follows all ways of such messages.
 type serviceWalk struct {
 	key   nameKey
 	fates map[*port]fate // by the port over which a message has come in
@@ -23,17 +20,13 @@ func (w *serviceWalk) follow(d *memoryDatapath, in *port) fate {
 	if known := w.fates[in]; in != nil && known != 0 {
 		return known
 	}
-	var c courier
-	served := c.forward(d, w.key, in)
-	if slices.ContainsFunc(c.next, func(p *port) bool { return p.view.Type == remote }) {
-		c.next = slices.DeleteFunc(c.next, func(p *port) bool { return p.view.Type != remote })
-	}
+	next, served := d.choices(w.key, in)
 	worst := arrives
-	if len(c.next) == 0 && !served && in != nil { // a sender without a route is no defect of the service
+	if len(next) == 0 && !served && in != nil { // a sender without a route is no defect of the service
 		worst = isDropped
 	}
 	w.fates[in] = circles // if the message comes here again before its fate is known
-	for _, p := range c.next {
+	for _, p := range next {
 		if !p.silent {
 			worst = max(worst, w.follow(p.other.owner, p.other))
 		}

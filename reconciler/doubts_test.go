@@ -221,3 +221,45 @@ func TestALeaderChangeSettlesADoubtByTheNodesAnswer(t *testing.T) {
 		w.Settle()
 	})
 }
+
+// The accepting end cannot delete its route to the other announcer, so the link is replaced. The node then
+// withdraws the name, which by now has no other announcer.
+func TestTheLastAnnouncerKeepsANameWhoseOldRouteEnds(t *testing.T) {
+	withSites(t, world.Options{}, []string{"a~b"}, func(t *testing.T, s *sites) {
+		_, _, x := servedByBoth(s.World)
+		link := s.Link("a", "b")
+		source, accepting := s.Network.Node(link.SourceNode), s.Network.Node(link.DestNode)
+		s.reconnect(accepting)
+		accepting.Withdraw(x) // A name that was only repeated at a registration would be doubted.
+		s.Settle()
+		accepting.Announce(x)
+		s.Settle()
+		source.Withdraw(x)
+		pass(10 * time.Second)
+		if share := s.Network.Share(source.ID(), x); share != 1 || s.Link("a", "b").ID == link.ID {
+			t.Errorf("a share of %v arrives over link %s, which was %s", share, s.Link("a", "b").ID, link.ID)
+		}
+	})
+}
+
+// A withdrawal makes a node forget all its routes of the name, also one whose acknowledgement is on its way.
+func TestARouteThatIsForgottenBeforeItsAcknowledgementIsNotSetTwice(t *testing.T) {
+	withSites(t, world.Options{}, []string{"a~*"}, func(t *testing.T, s *sites) {
+		x := world.Name("x")
+		s.Join("a", "n", world.NoExternal)
+		s.Join("b", "n").Announce(x)
+		c := s.Join("c", "n")
+		s.Settle()
+		s.Taps.Set(slowNode("a/n", 2*time.Second))
+		c.Announce(x)
+		pass(time.Second)
+		s.Network.Break(s.Link("a", "b").ID)
+		s.Taps.Set(nil)
+		s.Settle()
+		s.Join("d", "n", withTLS) // Its link is dialled with a full state.
+		pass(10 * time.Second)
+		if twice := s.Network.Duplicates(); len(twice) > 0 {
+			t.Errorf("set twice: %v", twice)
+		}
+	})
+}

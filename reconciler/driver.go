@@ -85,6 +85,7 @@ type driver struct {
 	tests    map[string]string // by link id, the endpoint that answered a test dial; empty: none did
 	clocks   clocks
 	ended    map[string]*endedLink // by link id
+	endedAt  time.Time             // when a connection last ended
 	// attempts and routeAttempts count failures in a row, for the back-off.
 	attempts        int
 	pausedUntil     time.Time // nothing but operators' requests before
@@ -116,6 +117,8 @@ type flight struct {
 	unbounded string
 	// sets are the routes that the request sets. The mirror has them only after the answer.
 	sets []routeKey
+	// withdrawn are those of them whose name the node has withdrawn meanwhile (protocol N6).
+	withdrawn []routeKey
 }
 
 func newDriver(l *leadership, node *fsm.Node, session fsm.Session, view *fsm.View) *driver {
@@ -215,6 +218,7 @@ func (d *driver) forget(name fsm.NameKey) {
 		for _, route := range d.flight.sets {
 			if route.name == name {
 				d.mirror.link(route.linkID).reported = time.Now()
+				d.flight.withdrawn = append(d.flight.withdrawn, route)
 			}
 		}
 	}

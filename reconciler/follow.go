@@ -176,6 +176,11 @@ func (l *leadership) wake(changes fsm.Changes, view *fsm.View) {
 			l.links.Add(link.SourceNode)
 		}
 	}
+	for _, forgotten := range changes.Forgotten {
+		if d, ok := l.driver(forgotten.NodeID); ok {
+			d.auditWithdrawal(view.NameKey(forgotten.Name))
+		}
+	}
 	for _, id := range changes.Resync {
 		l.wantLists(id)
 	}

@@ -132,6 +132,7 @@ func (d *driver) mirrorChanged(oldRoutes bool) {
 
 // noteEnded notes that routes have gone with their connection, unless the node has reported that.
 func (d *driver) noteEnded(linkID string, names iter.Seq[fsm.NameKey]) {
+	d.endedAt = time.Now()
 	if group, ok := d.l.view().Group(d.group); !ok || group.Present < 2 || !d.mirror.links[linkID].reported.IsZero() {
 		return
 	}

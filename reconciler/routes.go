@@ -276,7 +276,7 @@ func (d *driver) set(view *fsm.View, node *fsm.Node, key routeKey, ack *controll
 		if len(held.routes) == 0 {
 			held.revision = d.knowledge(view).revision(key.linkID)
 		}
-		held.routes[key.name] = heldRoute{repeated: d.mirror.assumed}
+		held.routes[key.name] = heldRoute{repeated: d.mirror.assumed, doubtful: slices.Contains(d.flight.withdrawn, key)}
 		delete(d.failures, key)
 		delete(d.missing, key.linkID)
 	case ack == nil:

@@ -57,6 +57,9 @@ func (r *Replica) keepNameLimit(ctx context.Context, _ uint64) {
 // groups start together, the first few must not fill the memory with names that look cheap. So the limit
 // begins at half of what 100 groups could hold. While few nodes arrive, it stays a half above the names
 // that there are.
+//
+// The budget is cautious. A fleet that is above it when it gets its first limit has shown that it fits,
+// so it keeps a limit of a tenth more names than it had then.
 func nameLimit(view *fsm.View, memory int64, nodes int, arriving bool) *slimcppb.NameLimit {
 	if memory == math.MaxInt64 {
 		return &slimcppb.NameLimit{}
@@ -66,7 +69,13 @@ func nameLimit(view *fsm.View, memory int64, nodes int, arriving bool) *slimcppb
 	if arriving && old != nil {
 		next = min(next, int(old.GetAllowed()))
 	}
-	return &slimcppb.NameLimit{Capacity: uint64(capacity), Allowed: uint64(min(capacity, max(budget.Names(memory, nodes, assumedReach)/2, next)))}
+	allowed := uint64(min(capacity, max(budget.Names(memory, nodes, assumedReach)/2, next)))
+	if old == nil {
+		allowed = max(allowed, uint64(names+names/10))
+	} else if old.GetAllowed() > old.GetCapacity() {
+		allowed = max(allowed, old.GetAllowed())
+	}
+	return &slimcppb.NameLimit{Capacity: uint64(capacity), Allowed: allowed}
 }
 
 // differs reports whether a new limit is worth an entry in the log.

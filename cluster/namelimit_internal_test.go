@@ -8,10 +8,12 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-func TestTheLimitOnNamesDoesNotRiseWhileNodesArrive(t *testing.T) {
+// fleetWith returns a state with so many names on one node, and a limit unless that is empty.
+func fleetWith(t *testing.T, names int, limit *slimcppb.NameLimit) *fsm.View {
+	t.Helper()
 	store, session := fsm.New(), &slimcppb.SessionName{ReplicaId: "cp-1", BootId: "boot", Counter: 1}
 	announce := &slimcppb.Announce{Session: session, Sequence: 1}
-	for i := range 300 {
+	for i := range names {
 		announce.Changes = append(announce.Changes, &slimcppb.NameChange{Name: fsm.Name{C0: "org", C1: "ns", C2: fmt.Sprint(i), ID: fsm.NoInstance}.Proto()})
 	}
 	for i, command := range []*slimcppb.Command{
@@ -19,15 +21,39 @@ func TestTheLimitOnNamesDoesNotRiseWhileNodesArrive(t *testing.T) {
 		{Payload: &slimcppb.Command_LeaderStarted{LeaderStarted: &slimcppb.LeaderStarted{Term: 2, ReplicaId: "cp-1", BootId: "boot"}}},
 		{Payload: &slimcppb.Command_RegisterNode{RegisterNode: &slimcppb.RegisterNode{Session: session, Group: "g", Node: "n"}}},
 		{Payload: &slimcppb.Command_Announce{Announce: announce}},
-		{Term: 2, Payload: &slimcppb.Command_NameLimit{NameLimit: &slimcppb.NameLimit{Capacity: 500, Allowed: 300}}},
+		{Term: 2, Payload: &slimcppb.Command_NameLimit{NameLimit: limit}},
 	} {
 		command.Schema, command.Generation, command.TimeUnixNanos = 1, 1, 1
 		if err := store.Apply(uint64(i+1), 2, &slimcppb.Entry{Commands: []*slimcppb.Command{command}})[0].Err; err != nil {
 			t.Fatal(err)
 		}
 	}
+	return store.View()
+}
+
+func TestAFleetAboveItsFirstLimitKeepsRoomForItsNames(t *testing.T) {
+	const tight, ample = 1 << 20, 1 << 30
+	first := nameLimit(fleetWith(t, 1000, &slimcppb.NameLimit{}), tight, 1, false)
+	if first.GetCapacity() >= 1000 || first.GetAllowed() != 1100 {
+		t.Fatalf("the first limit is %v", first)
+	}
+	for _, names := range []int{10, 1000} {
+		if next := nameLimit(fleetWith(t, names, first), tight, 1, false); differs(next, first) {
+			t.Errorf("with %d names the limit becomes %v", names, next)
+		}
+	}
+	if next := nameLimit(fleetWith(t, 1000, first), ample, 1, false); next.GetAllowed() <= 1100 || next.GetAllowed() > next.GetCapacity() {
+		t.Errorf("with more memory the limit becomes %v", next)
+	}
+	if next := nameLimit(fleetWith(t, 1000, &slimcppb.NameLimit{Capacity: 2000, Allowed: 1500}), tight, 1, false); next.GetAllowed() != next.GetCapacity() {
+		t.Errorf("a fleet that has had a limit gets %v", next)
+	}
+}
+
+func TestTheLimitOnNamesDoesNotRiseWhileNodesArrive(t *testing.T) {
+	view := fleetWith(t, 300, &slimcppb.NameLimit{Capacity: 500, Allowed: 300})
 	for arriving, want := range map[bool]uint64{true: 300, false: 450} {
-		if limit := nameLimit(store.View(), 32<<20, 1, arriving); limit.GetAllowed() != want {
+		if limit := nameLimit(view, 32<<20, 1, arriving); limit.GetAllowed() != want {
 			t.Errorf("arriving: %t: %v, want %d allowed", arriving, limit, want)
 		}
 	}

@@ -47,7 +47,7 @@ func limitsReached(view *fsm.View) map[fsm.Limit][]string {
 	if view.GroupsFull() {
 		add(fsm.LimitGroups, "the fleet", "nodes of further groups wait")
 	}
-	if limit, names := view.NameLimit(); limit != nil && uint64(names) >= limit.GetCapacity() {
+	if limit, names := view.NameLimit(); limit != nil && uint64(names) >= max(limit.GetCapacity(), limit.GetAllowed()) {
 		reached[fsm.LimitMemory] = []string{fmt.Sprintf("the replicas' memory is enough for %d names, and the fleet has %d: further names get no routes; %s", limit.GetCapacity(), names, moreMemory)}
 	}
 	if view.LinksFull() {
@@ -89,7 +89,8 @@ func memoryUsed(view *fsm.View) float64 {
 
 // memoryWarnings says that the names are about to fill the memory.
 func (e *explainer) memoryWarnings() []string {
-	if used := memoryUsed(e.view); used >= memoryWarning && used < 1 {
+	limit, names := e.view.NameLimit()
+	if used := memoryUsed(e.view); used >= memoryWarning && (used < 1 || uint64(names) < limit.GetAllowed()) {
 		return []string{e.warning(slimcppb.Reason_REASON_REPLICA_NOTE, fmt.Sprintf("the names take %d%% of the replicas' memory for them: %s", int(100*used), moreMemory))}
 	}
 	return nil

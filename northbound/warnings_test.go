@@ -151,4 +151,6 @@ func TestStatusWarnsBeforeNamesFillTheMemory(t *testing.T) {
 	f.announce("a/1", "y", "z")
 	wantLines(t, f.convergence().GetWarnings(),
 		"the replicas' memory is enough for 5 names, and the fleet has 5: further names get no routes; raise the memory limit of all replicas")
+	f.apply(&slimcppb.Command{Term: f.view().Term(), Payload: &slimcppb.Command_NameLimit{NameLimit: &slimcppb.NameLimit{Capacity: 4, Allowed: 6}}})
+	wantLines(t, f.convergence().GetWarnings(), "the names take 125% of the replicas' memory for them: raise the memory limit of all replicas")
 }

@@ -207,6 +207,7 @@ func (e *explainer) judgeLink(link *fsm.Link) bool {
 func (e *explainer) explainRisks(link *fsm.Link) (none bool) {
 	none = e.sayRisk(slimcppb.Reason_REASON_LINK_END_GONE, e.endGone(link))
 	none = e.sayRisk(slimcppb.Reason_REASON_NODE_HUNG, e.hungDial(link)) && none
+	none = e.sayRisk(slimcppb.Reason_REASON_NODE_DISCONNECTED, e.unwatched(link)) && none
 	return e.explainStale(slices.Values([]string{link.SourceNode, link.DestNode})) && none
 }
 

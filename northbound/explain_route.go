@@ -258,6 +258,11 @@ func (e *explainer) hop(from, to string, record *fsm.NameRecord) (fsm.RouteStatu
 			from, link.ID, strings.Join(e.linkState(link), "; "))
 	}
 	status, reason := e.routeStatus(link, node, record)
+	if status == fsm.RoutePending && node.Silent { // The dial in which it hangs may be that of another link.
+		for other := range e.view.LinksOf(node.ID) {
+			e.sayRisk(slimcppb.Reason_REASON_NODE_HUNG, e.hungDial(other))
+		}
+	}
 	switch status {
 	case fsm.RouteFailed:
 		e.fail(slimcppb.Reason_REASON_ROUTE_FAILED)

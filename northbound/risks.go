@@ -93,6 +93,15 @@ func (e *explainer) endGone(link *fsm.Link) string {
 	return ""
 }
 
+// unwatched says that neither end of a held link could report its loss; empty if one could.
+func (e *explainer) unwatched(link *fsm.Link) string {
+	source, _ := e.view.Node(link.SourceNode)
+	if dest, ok := e.view.Node(link.DestNode); !ok || dest.Connected() || source == nil || !isCutOff(source) {
+		return ""
+	}
+	return fmt.Sprintf("node %s is cut off, so nothing shows whether link %s works: node %s at its other end is not connected either", source.ID, link.ID, link.DestNode)
+}
+
 // hungDial says that a node hangs, or hung, in the dial of a link, and what to do; empty if none did.
 func (e *explainer) hungDial(link *fsm.Link) string {
 	if link.Gone || link.HungAt == 0 { // A dial goes on after its link was removed.

@@ -448,3 +448,24 @@ func TestSidecarsLeaveAReplicaWithoutALeader(t *testing.T) {
 		})
 	}
 }
+
+func TestExplainDoesNotVouchForALinkThatNoEndCanReport(t *testing.T) {
+	withSites(t, world.Options{}, chain, func(t *testing.T, s *sites) {
+		s.changes = append(s.changes, world.WithSidecar, withServerKeepalive)
+		s.addGroups("a", "b", "c")
+		s.Network.Node("c/n").Announce(world.Name("c"))
+		s.Settle()
+		name := world.Key(world.Name("c")).String()
+		s.Isolate(s.Network.Node("c/n"), true)
+		if pass(time.Minute); !explainRoute(t, s.World, name, "a").GetWorks() {
+			t.Errorf("with one end connected: %v", explainRoute(t, s.World, name, "a"))
+		}
+		s.Isolate(s.Network.Node("b/n"), true)
+		pass(time.Second)
+		s.Network.Silence(s.Link("b", "c").ID)
+		pass(time.Minute)
+		if answer := explainRoute(t, s.World, name, "a"); answer.GetReason() != slimcppb.Reason_REASON_NODE_DISCONNECTED {
+			t.Errorf("with neither end connected: %v", answer)
+		}
+	})
+}

@@ -166,3 +166,18 @@ func TestNodeIsNamedAsHungAfterTheNodeThatItDialsHasDeparted(t *testing.T) {
 		})
 	}
 }
+
+func TestExplainNamesTheDialThatKeepsRoutesFromAnotherLink(t *testing.T) {
+	withSites(t, world.Options{}, []string{"a~b", "a~c"}, func(t *testing.T, s *sites) {
+		c := s.add("c", "n")
+		s.add("a", "n", world.NoExternal)
+		s.Settle()
+		s.add("b", "n", withTLS).SpoilCertificate(true)
+		pass(time.Minute)
+		c.Announce(world.Name("late"))
+		pass(time.Second)
+		if answer := explainRoute(t, s.World, "org/ns/late", "a"); answer.GetReason().String() != nodeHung {
+			t.Errorf("explain says %v", answer)
+		}
+	})
+}

@@ -153,6 +153,7 @@ func (s *Schedule) write(ctx context.Context) (string, error) {
 	}
 	path := filepath.Join(s.settings.Path,
 		snapshotPrefix+s.now().UTC().Format(savedTime)+snapshotMark(info.Generation, info.Index))
+	s.clusters[filepath.Base(path)] = info.ClusterID
 	return path, os.Rename(temporary, path)
 }
 

@@ -11,7 +11,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/dataplane"
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/reconciler"
 	"github.com/slim-cp/slim-cp/test/suite"
 	"github.com/slim-cp/slim-cp/test/world"
@@ -44,6 +44,7 @@ var moveEvents = []event{
 	{"firewall", 2, (*model).block},
 	{"restart a sibling", 3, (*model).restartSibling},
 	{"all replicas are down", 2, (*model).outage},
+	{"cut a registration", 2, (*model).cutRegistration},
 	{"kill a sidecar", 3, (*model).killSidecar},
 	{"finalize-upgrade", 1, (*model).finalize},
 }
@@ -129,8 +130,7 @@ func (m *model) changeRules() bool {
 }
 
 func (m *model) powerOff() bool {
-	synctest.Wait()
-	member, ok := m.pick(func(member *member) bool { return member.running && member.node.Phase() == dataplane.Registered })
+	member, ok := m.pick(isRunning)
 	if !ok {
 		return false
 	}
@@ -192,14 +192,13 @@ func (m *model) electDuringMove() bool {
 
 // isolate takes the control plane from a whole site, or from one of its nodes.
 func (m *model) isolate() bool {
-	synctest.Wait()
 	first, ok := m.pick(isRunning)
 	if !ok || len(m.mends) > 2 {
 		return m.mendOne()
 	}
 	site := m.random.IntN(2) == 0
 	lost := slices.DeleteFunc(slices.Clone(m.members), func(other *member) bool {
-		return other.isolated || other.node.Phase() != dataplane.Registered || other != first && (!site || other.node.Group() != first.node.Group())
+		return other.isolated || !other.running || other != first && (!site || other.node.Group() != first.node.Group())
 	})
 	set := func(on bool) {
 		for _, member := range lost {
@@ -213,9 +212,9 @@ func (m *model) isolate() bool {
 	return true
 }
 
-// block puts a firewall between two groups that link without credentials.
+// block puts a firewall between two groups.
 func (m *model) block() bool {
-	a, b := 1+m.random.IntN(modelGroups-1), 1+m.random.IntN(modelGroups-1)
+	a, b := 1+m.random.IntN(modelGroups), 1+m.random.IntN(modelGroups)
 	if a == b || len(m.mends) > 2 {
 		return m.mendOne()
 	}
@@ -263,7 +262,6 @@ func (m *model) restartSibling() bool {
 }
 
 func (m *model) restartNode(member *member, pause time.Duration) {
-	m.accept(member)
 	m.note("restart %s", member.node.ID())
 	member.node.Kill()
 	m.pass(pause)
@@ -284,12 +282,23 @@ func (m *model) outage() bool {
 	return true
 }
 
-// killSidecar restarts a sidecar whose node is registered, for the reason that cut gives.
+// cutRegistration ends a stream while its registration waits for the log. A node without a sidecar
+// then gives up for good (protocol A1).
+func (m *model) cutRegistration() bool {
+	member, ok := m.pick(isRunning)
+	if ok {
+		m.note("cut the next registration of %s", member.node.ID())
+		m.w.Replica().Stall(true)
+		m.w.CloseStream(member.node)
+		pass(time.Duration(m.random.IntN(2000)) * time.Millisecond)
+		m.w.CloseStream(member.node)
+		m.w.Replica().Stall(m.stalled)
+	}
+	return ok
+}
+
 func (m *model) killSidecar() bool {
-	synctest.Wait()
-	member, ok := m.pick(func(member *member) bool {
-		return m.w.HasSidecar(member.node) && member.node.Phase() == dataplane.Registered
-	})
+	member, ok := m.pick(func(member *member) bool { return member.running && m.w.HasSidecar(member.node) })
 	if ok {
 		m.note("kill the sidecar of %s", member.node.ID())
 		m.w.KillSidecar(member.node)

@@ -14,7 +14,7 @@ import (
 	"github.com/slim-cp/slim-cp/fsm"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	dataplanepb "github.com/slim-cp/slim-cp/proto/dataplane/v1"
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/test/world"
 )
 
@@ -67,14 +67,8 @@ func (m *model) expectExplained(within time.Duration, causes []string) {
 	for end := time.Now().Add(within); ; m.pass(judgeStep) {
 		synctest.Wait()
 		allowed := causes
-		if causes != nil && len(m.findings("")[nodeHung]) > 0 {
-			allowed = append(slices.Clip(causes), nodeHung, "REASON_LINK_PENDING") // The link waits for the remedy.
-		}
-		if causes != nil && len(m.unwitnessed()) > 0 {
-			allowed = append(slices.Clip(allowed), "REASON_NODE_DISCONNECTED")
-		}
-		if causes != nil && len(m.wedged()) > 0 { // Such a node departs, and takes its names with it.
-			allowed = append(slices.Clip(allowed), "REASON_NODE_DISCONNECTED", "REASON_NAME_NOT_ANNOUNCED", "REASON_NAME_REFUSED", "REASON_NAME_NOT_EXPORTED")
+		if len(m.findings("")[nodeHung])+len(m.unwitnessed())+len(m.wedged()) > 0 {
+			allowed = nil // These faults last until their remedy, and the next round is strict again.
 		}
 		last := !time.Now().Before(end)
 		failures := m.unexplained(allowed, last)
@@ -195,12 +189,15 @@ func (m *model) linkAll() bool {
 	return true
 }
 
-// wedged returns the nodes that hang in a dial without a bound, and so have not noticed the end of
-// their stream. "status" names them as not connected, and the remedy is a restart.
+// wedged returns the nodes that have given up, or hang in a dial without a bound. "status" names them
+// as silent or not connected, and the remedy is a restart.
 func (m *model) wedged() []*member {
 	return slices.DeleteFunc(slices.Clone(m.members), func(member *member) bool {
 		node, known := m.w.View().Node(member.node.ID())
-		return member.node.Phase() != dataplane.Registered || known && node.Connected() ||
+		if member.running && known && node.Connected() && node.Silent { // A new leader does not know the dial in which it hangs.
+			return m.w.Push(node.ID, &controllerpb.ConfigurationCommand{}).Err == nil
+		}
+		return member.node.GaveUp() == nil && member.node.Phase() != dataplane.Registered || known && node.Connected() ||
 			m.w.HasSidecar(member.node) && m.w.SidecarStatus(member.node).NodeConnected
 	})
 }
@@ -348,7 +345,7 @@ func (m *model) serves(host *member, group string, reaches func(from, to string)
 // name such a node.
 func (m *model) isStranger(node *dataplane.Node) bool {
 	_, known := m.w.View().Node(node.ID())
-	return !known && slices.ContainsFunc(m.members, func(member *member) bool { return member.node == node && member.isolated })
+	return !known && slices.ContainsFunc(m.members, func(member *member) bool { return member.node == node && (member.isolated || node.GaveUp() != nil) })
 }
 
 var (
@@ -378,7 +375,9 @@ func (m *model) agrees(s session, answer *slimcppb.Explanation, findings func(gr
 		gone := slices.ContainsFunc(m.members, func(other *member) bool {
 			return other.running && names("REASON_GROUP_DISCONNECTED", "group "+other.node.Group()+" has no connected node")
 		})
-		return hostIsAway || gone && strings.Contains(said, "there is no way") || s.name == serviceName && names(noPath, "no way back")
+		blocked := strings.Contains(said, "no way back: a link between them cannot be used") && len(findings(s.from.Group())["REASON_LINK_FAILED"]) > 0
+		unknown := slices.ContainsFunc(m.members, func(other *member) bool { return other.running && m.isStranger(other.node) })
+		return hostIsAway || blocked || unknown && strings.Contains(said, "is isolated from") || (gone || unknown) && strings.Contains(said, "there is no way") || s.name == serviceName && names(noPath, "no way back")
 	case siblingRoutes:
 		return slices.ContainsFunc(findings("")[reason], func(finding string) bool {
 			return strings.Contains(said, finding) && (s.lost == "" || m.siblings.misroutes(strings.Fields(finding)[1], s.name))

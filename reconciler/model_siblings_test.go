@@ -149,9 +149,13 @@ func (s *siblingWatch) sample(view *fsm.View, members []*member) {
 func (s *siblingWatch) forget() { s.earlier = maps.Clone(s.now) }
 
 // misroutes reports whether a node has a wrong route for a name, or for an instance of a service, or
-// a lossy one.
+// a lossy one. A route to an instance that the state does not know makes the way of first messages longer.
 func (s *siblingWatch) misroutes(node, name string) bool {
-	for _, routes := range []map[wrongRoute]bool{s.now, s.lossy} {
+	kinds := []map[wrongRoute]bool{s.now, s.lossy}
+	if name == serviceName {
+		kinds = append(kinds, s.unknowable)
+	}
+	for _, routes := range kinds {
 		for wrong := range routes {
 			if wrong.node == node && strings.HasPrefix(wrong.name.String(), name) {
 				return true

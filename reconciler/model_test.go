@@ -12,13 +12,12 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/slim-cp/slim-cp/dataplane"
 	"github.com/slim-cp/slim-cp/fsm"
 	dataplanepb "github.com/slim-cp/slim-cp/proto/dataplane/v1"
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/test/suite"
 	"github.com/slim-cp/slim-cp/test/world"
 )
@@ -141,10 +140,6 @@ type member struct {
 	deaf     bool // loses claims
 	mute     bool // drops acknowledgements
 	refusing bool
-	accepted time.Time // when it last began to accept connections again
-	// secure: other groups need their own credentials to dial it. Such a dial
-	// cannot be bounded, so it has to end well before the world can rest.
-	secure   bool
 	local    bool // its applications live in its process
 	names    map[string]bool
 	port     int
@@ -184,9 +179,8 @@ func (m *model) populate(common ...func(*dataplane.NodeOptions)) {
 			if i == 2 && g == 1 {
 				changes = append(changes, world.NoExternal)
 			}
-			secure := g == 4
-			if secure {
-				changes = append(changes, func(o *dataplane.NodeOptions) { o.TLSRequired = true })
+			if g == 4 { // The dials to this group have no bound.
+				changes = append(changes, withTLS)
 			}
 			local := g == 3
 			if local {
@@ -195,12 +189,15 @@ func (m *model) populate(common ...func(*dataplane.NodeOptions)) {
 			if g == 2 {
 				changes = append(changes, withStaticPeers)
 			}
+			if g == 1 {
+				changes = append(changes, func(o *dataplane.NodeOptions) { o.NoPeerKeepalive = true })
+			}
 			node := m.w.AddNode(fmt.Sprintf("g%d", g+1), fmt.Sprintf("n%d", i+1), changes...)
 			node.Announce(callerName(node))
 			if m.w.HasSidecar(node) {
 				m.note("%s has a sidecar", node.ID())
 			}
-			m.members = append(m.members, &member{node: node, secure: secure, local: local, names: map[string]bool{}})
+			m.members = append(m.members, &member{node: node, local: local, names: map[string]bool{}})
 		}
 	}
 }
@@ -318,37 +315,6 @@ func isRunning(member *member) bool { return member.running }
 
 func isStopped(member *member) bool { return !member.running }
 
-// acceptTime is longer than a node waits between two attempts to dial.
-const acceptTime = 1100 * time.Millisecond
-
-// accept ends a member's refusal before its endpoint goes away. A node that was
-// told to dial with its own settings dials until it is accepted, and hears and
-// sees nothing else meanwhile: if the endpoint never comes back the node is lost,
-// and no control plane can help it. The same is true if the refusal ended a moment ago,
-// and of a node that is stalled and has yet to read what it was told.
-func (m *model) accept(member *member) {
-	m.setRefusing(member, false)
-	if member.accepted.IsZero() {
-		return // it has never refused, so nobody was told to
-	}
-	for _, other := range m.members {
-		if other.stalled {
-			other.stalled = false
-			other.node.Stall(false)
-			member.accepted = time.Now()
-		}
-	}
-	m.pass(max(time.Until(member.accepted.Add(acceptTime)), 0))
-}
-
-func (m *model) setRefusing(member *member, on bool) {
-	if member.refusing && !on {
-		member.accepted = time.Now()
-	}
-	member.refusing = on
-	member.node.RefuseConnections(on)
-}
-
 func (m *model) join() bool {
 	member, ok := m.pick(isStopped)
 	if !ok {
@@ -365,7 +331,6 @@ func (m *model) crash() bool {
 	if !ok {
 		return false
 	}
-	m.accept(member)
 	m.note("crash %s", member.node.ID())
 	member.node.Kill()
 	member.running = false
@@ -377,7 +342,6 @@ func (m *model) deregister() bool {
 	if !ok || m.stalled {
 		return false
 	}
-	m.accept(member)
 	m.note("deregister %s", member.node.ID())
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 	defer cancel()
@@ -395,17 +359,8 @@ func (m *model) reconnect() bool {
 		return false
 	}
 	m.note("reconnect %s", member.node.ID())
-	m.cut(member)
+	m.w.CloseStream(member.node)
 	return true
-}
-
-// cut breaks a node's stream if it is registered: a real node that is cut off
-// before is lost for good, whatever the control plane does (protocol A1).
-func (m *model) cut(member *member) {
-	synctest.Wait() // or it may be about to connect anew
-	if member.node.Phase() == dataplane.Registered {
-		m.w.CloseStream(member.node)
-	}
 }
 
 func (m *model) breakLink() bool {
@@ -483,11 +438,10 @@ func (m *model) changeTopology() {
 
 // changeEndpoint restarts a node's process with another address.
 func (m *model) changeEndpoint() bool {
-	member, ok := m.pick(func(member *member) bool { return member.running && !member.secure })
+	member, ok := m.pick(isRunning)
 	if !ok {
 		return false
 	}
-	m.accept(member)
 	m.note("endpoint of %s", member.node.ID())
 	member.node.Kill()
 	member.port++
@@ -539,7 +493,8 @@ func (m *model) forgetOutcome() bool {
 
 func (m *model) refuse() bool {
 	member := m.members[m.random.IntN(len(m.members))]
-	m.setRefusing(member, !member.refusing)
+	member.refusing = !member.refusing
+	member.node.RefuseConnections(member.refusing)
 	m.note("refuse links %s %v", member.node.ID(), member.refusing)
 	return true
 }
@@ -578,15 +533,11 @@ func (m *model) rest() {
 	m.w.Replica().Stall(false)
 	m.w.Replica().Forget(0)
 	for _, member := range m.members {
-		member.stalled, member.deaf, member.mute = false, false, false
+		member.stalled, member.deaf, member.mute, member.refusing = false, false, false, false
 		member.node.Stall(false)
 		member.node.LoseClaims(false)
 		member.node.DropAcks(false)
-		m.setRefusing(member, false)
-		if member.secure && !member.running {
-			m.w.Start(member.node)
-			member.running = true
-		}
+		member.node.RefuseConnections(false)
 	}
 	m.judge(sweptDeadline)
 	m.w.Settle()

@@ -170,6 +170,19 @@ func TestSweepsCountOnlyWhatNoEventReported(t *testing.T) {
 }
 
 func TestUndeletableRouteGoesWhenItBeginsToMislead(t *testing.T) {
+	t.Run("one leader", func(t *testing.T) { misleadLater(t, func(*sites) {}) })
+	t.Run("after an election", func(t *testing.T) {
+		misleadLater(t, func(s *sites) {
+			s.Resign()
+			s.Lead()
+			pass(time.Minute)
+		})
+	})
+}
+
+// misleadLater leaves a harmless route that cannot be deleted, and then makes it mislead.
+func misleadLater(t *testing.T, meanwhile func(*sites)) {
+	t.Helper()
 	withSites(t, world.Options{}, []string{"hub~*"}, func(t *testing.T, s *sites) {
 		hub := s.add("hub", "n")
 		s.addGroups("a", "b")
@@ -180,6 +193,10 @@ func TestUndeletableRouteGoesWhenItBeginsToMislead(t *testing.T) {
 		s.reconnect(hub)
 		s.Network.Node("a/n").Withdraw(ended)
 		pass(2 * time.Second)
+		meanwhile(s)
+		if left := s.Network.Leftovers(); len(left) != 1 {
+			t.Fatalf("harmless routes: %v", left)
+		}
 		s.Network.Node("b/n").Announce(other)
 		pass(3 * time.Second)
 		if left := s.Network.Leftovers(); len(left) > 0 {

@@ -82,17 +82,6 @@ func doubted(view *fsm.View, nodeID string, name fsm.Name) bool {
 	return announcer.DoubtedAt > 0
 }
 
-// auditWithdrawal has the lists read if a withdrawal may be that of a route, and not of an application
-// (protocol N7). The state doubts it only while the name has another announcer, but a route can outlast that one.
-func (d *driver) auditWithdrawal(name fsm.NameKey) {
-	d.mu.Lock()
-	suspect := d.mirror.routesName(name) || time.Since(d.endedAt) < keepaliveLimit
-	d.mu.Unlock()
-	if suspect {
-		d.wantLists()
-	}
-}
-
 // doubt is a doubted withdrawal since this leader knows of it.
 type doubt struct {
 	index uint64 // of the withdrawal

@@ -23,7 +23,7 @@ func (l *leadership) follow(ctx context.Context, feed *fsm.Feed) {
 func (l *leadership) take(changes fsm.Changes, view *fsm.View) {
 	for _, forgotten := range changes.Forgotten {
 		if d, ok := l.driver(forgotten.NodeID); ok {
-			d.forget(view.NameKey(forgotten.Name))
+			d.forget(view.NameKey(forgotten.Name), view.Index())
 		}
 	}
 	pathsChanged := changes.All || changes.Trees || len(changes.Links) > 0
@@ -174,11 +174,6 @@ func (l *leadership) wake(changes fsm.Changes, view *fsm.View) {
 	if changes.Fleet { // it says how links are dialled and tested
 		for link := range view.Links() {
 			l.links.Add(link.SourceNode)
-		}
-	}
-	for _, forgotten := range changes.Forgotten {
-		if d, ok := l.driver(forgotten.NodeID); ok {
-			d.auditWithdrawal(view.NameKey(forgotten.Name))
 		}
 	}
 	for _, id := range changes.Resync {

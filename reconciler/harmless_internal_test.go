@@ -35,7 +35,7 @@ func TestOnlyChangesOfTheirServicesHaveHarmlessRoutesReviewed(t *testing.T) {
 			}
 			l.undeletable.harmless["hub/n"] = services
 			l.wake(test.changes, l.view())
-			wait(2 * undeletableMovedInterval)
+			wait(2 * undeletableInterval)
 			if got := l.timers.Len(); got != test.reviews {
 				t.Errorf("%s: %d reviews, want %d", name, got, test.reviews)
 			}

@@ -64,13 +64,13 @@ func TestUndeletableRouteOfANameThatIsGoneCostsNoLink(t *testing.T) {
 	})
 }
 
-func TestManyUndeletableRoutesCostALinkSeldom(t *testing.T) {
+func TestAThousandUndeletableRoutesCostALink(t *testing.T) {
 	suite.Heavy(t)
 	world.Run(t, noSweep(world.Options{}), func(t *testing.T, w *world.World) {
 		a, b := w.Join("a", "n", world.NoExternal), w.Join("b", "n")
-		for _, replaces := range []bool{true, false} { // The second time is within five minutes of the first.
-			for i := range 1000 {
-				a.Announce(world.Name(fmt.Sprint("x", i)))
+		for _, count := range []int{999, 1} {
+			for i := range count {
+				a.Announce(world.Name(fmt.Sprint("x", count, "-", i)))
 				pass(time.Millisecond)
 			}
 			w.Converge()
@@ -82,11 +82,10 @@ func TestManyUndeletableRoutesCostALinkSeldom(t *testing.T) {
 				pass(time.Millisecond)
 			}
 			pass(time.Minute)
-			if replaced := w.Link("a", "b").ID != before; replaced != replaces {
-				t.Errorf("the link was made anew: %v, want %v", replaced, replaces)
+			if replaced := w.Link("a", "b").ID != before; replaced != (count == 1) {
+				t.Errorf("after %d more routes the link was made anew: %v", count, replaced)
 			}
 		}
-		pass(5 * time.Minute)
 		if left := w.Network.Leftovers(); len(left) > 0 {
 			t.Errorf("%d routes are left", len(left))
 		}

@@ -13,57 +13,33 @@ const (
 	// maxHarmless routes that cannot be deleted end their link, although they mislead no message
 	// (protocol N6). Fewer cost the node only some memory, and a new link would cost messages.
 	maxHarmless = 1000
-	// undeletableInterval is how often at most the link of a pair is made anew for them.
-	undeletableInterval = 5 * time.Minute
-	// undeletableSettle is how long they are left alone at first. When a replica
-	// fails, both ends of a link lose their streams, one a moment before the other:
-	// the link is about to be dialled again, and the routes end with the connection.
-	undeletableSettle = 10 * time.Second
-	// undeletableMovedInterval is how often at most it is done for a name that has moved, whose
-	// route misleads messages.
-	undeletableMovedInterval = time.Second
+	// undeletableInterval is how often at most the link of a pair is made anew for such routes.
+	undeletableInterval = time.Second
 )
 
 // undeletableLog remembers when the link of a pair of groups was last made anew because
 // of an undeletable route. A new link has another id, so the pair counts.
 type undeletableLog struct {
 	mu    sync.Mutex
-	pairs map[[2]string]undeletablePair
+	pairs map[[2]string]time.Time
 	// harmless has, by node id, the services of the routes that have to stay and mislead nothing so far.
 	harmless map[string]map[string]bool
 }
 
-type undeletablePair struct {
-	last time.Time // zero: never
-	// since when a route over that connection of the link is known that cannot be
-	// deleted.
-	link     string
-	revision uint64
-	since    time.Time
-}
-
 func newUndeletableLog() *undeletableLog {
-	return &undeletableLog{pairs: map[[2]string]undeletablePair{}, harmless: map[string]map[string]bool{}}
+	return &undeletableLog{pairs: map[[2]string]time.Time{}, harmless: map[string]map[string]bool{}}
 }
 
 // allow returns how long it is until the link may be made anew; 0 is now, and is
 // noted.
-func (g *undeletableLog) allow(link *fsm.Link, moved bool) time.Duration {
+func (g *undeletableLog) allow(link *fsm.Link) time.Duration {
 	key := [2]string{min(link.SourceGroup, link.DestGroup), max(link.SourceGroup, link.DestGroup)}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	pair, now := g.pairs[key], time.Now()
-	wait := undeletableMovedInterval - now.Sub(pair.last)
-	if !moved {
-		if pair.link != link.ID || pair.revision != link.SourceRevision || now.Sub(pair.since) > 2*undeletableSettle {
-			pair.link, pair.revision, pair.since = link.ID, link.SourceRevision, now
-		}
-		wait = max(undeletableInterval-now.Sub(pair.last), undeletableSettle-now.Sub(pair.since))
-	}
+	wait := undeletableInterval - time.Since(g.pairs[key])
 	if wait <= 0 {
-		pair.last = now
+		g.pairs[key] = time.Now()
 	}
-	g.pairs[key] = pair
 	return max(wait, 0)
 }
 
@@ -84,7 +60,7 @@ func (d *driver) removeUndeletable(view *fsm.View, routes []undeletableRoute) {
 		}
 		wait := reachPause
 		if d.l.nodeReached(view, route.link.SourceNode) {
-			wait = d.l.undeletable.allow(route.link, route.misleads)
+			wait = d.l.undeletable.allow(route.link)
 		}
 		if wait > 0 {
 			d.l.timers.AddAfter(timerKey(timerMark, d.id), wait)
@@ -122,7 +98,7 @@ func (d *driver) noteStale(with *comparison, route routeKey) bool {
 	g.harmless[d.id][fsm.ServiceOf(route.name.Name())] = true
 	g.mu.Unlock()
 	if d.l.changedAt.Load() > with.view.Index() { // that change may have found the node not yet noted
-		d.l.timers.AddAfter(timerKey(timerMark, d.id), undeletableMovedInterval)
+		d.l.timers.AddAfter(timerKey(timerMark, d.id), undeletableInterval)
 	}
 	return false
 }
@@ -148,7 +124,7 @@ func (l *leadership) reviewHarmless(view *fsm.View, changes fsm.Changes) {
 	for id, services := range g.harmless {
 		_, known := view.Node(id)
 		if !known || slices.ContainsFunc(changed, func(name fsm.Name) bool { return services[fsm.ServiceOf(name)] }) {
-			l.timers.AddAfter(timerKey(timerMark, id), undeletableMovedInterval)
+			l.timers.AddAfter(timerKey(timerMark, id), undeletableInterval)
 			delete(g.harmless, id)
 		}
 	}

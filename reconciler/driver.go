@@ -144,7 +144,7 @@ func newDriver(l *leadership, node *fsm.Node, session fsm.Session, view *fsm.Vie
 		ended:    map[string]*endedLink{},
 	}
 	d.slice, d.sweeps = sweepPlace(node.ID)
-	d.planFirstLists(view)
+	d.planFirstLists(view, node)
 	return d
 }
 

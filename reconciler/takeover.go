@@ -26,11 +26,11 @@ const (
 // planFirstLists decides whether a new driver can begin with the node's connections alone
 // (protocol C15, N8). Every node lists every name of the fleet, so reading all route lists
 // costs nodes times names.
-func (d *driver) planFirstLists(view *fsm.View) {
+func (d *driver) planFirstLists(view *fsm.View, node *fsm.Node) {
 	_, found := d.l.found[d.session.Name]
 	long, linked := view.NameCount() >= d.l.LongList, d.holdsLinks(view)
 	switch {
-	case d.l.deletionsWait(view) > 0 || d.hasDoubts(view) || mayHoldOldRoutes(view, d.id):
+	case d.l.deletionsWait(view) > 0 || d.hasDoubts(view) || node.MayHoldOldRoutes():
 		return
 	case linked && found && long && d.l.inherited != nil:
 		d.inherited = d.l.inherited
@@ -44,11 +44,6 @@ func (d *driver) planFirstLists(view *fsm.View) {
 		return
 	}
 	d.reading = readConnectionsFirst
-}
-
-func mayHoldOldRoutes(view *fsm.View, id string) bool {
-	node, ok := view.Node(id)
-	return ok && node.MayHoldOldRoutes()
 }
 
 // checkReplay has the lists read if the state has a name of the node that it has not

@@ -167,7 +167,7 @@ func (a *attempt) register(ctx context.Context, connection *grpc.ClientConn) err
 		}
 	}
 	registration := &controllerpb.ControlMessage_RegisterNodeRequest{RegisterNodeRequest: request}
-	a.up = newUplink(stream)
+	a.up = &uplink{stream: stream, listID: uuid.NewString()}
 	a.up.pass(&message{MessageId: uuid.NewString(), Payload: registration})
 	return nil
 }

@@ -21,10 +21,6 @@ type uplink struct {
 	names  []*controllerpb.Route
 }
 
-func newUplink(stream controllerpb.ControllerService_OpenControlChannelClient) *uplink {
-	return &uplink{stream: stream, listID: uuid.NewString()}
-}
-
 func (u *uplink) listRequest() *message {
 	return &message{MessageId: u.listID, Payload: &controllerpb.ControlMessage_RouteListRequest{RouteListRequest: &controllerpb.RouteListRequest{}}}
 }

@@ -21,7 +21,7 @@ func (w *serviceWalk) passed(group string) (hosts []string) {
 	rough := w.rough()
 	rough.follow("", group)
 	for step := range rough.longest {
-		if len(w.hosts[step[1]]) > 0 {
+		if w.takers[step[1]] {
 			hosts = append(hosts, step[1])
 		}
 	}

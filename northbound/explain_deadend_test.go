@@ -91,3 +91,13 @@ func TestAnInstanceOnTheWayWithoutAWayBackIsNamed(t *testing.T) {
 		t.Error(said)
 	}
 }
+
+// A rule takes the routes to an instance away, but not the messages that pass its node anyway.
+func TestARefusedInstanceOnTheWayWithoutAWayBackIsNamed(t *testing.T) {
+	segments := []*slimcppb.Segment{spokes("one", "c", "a", "b"), spokes("two", "e", "a", "b")}
+	f := newFleet(t, segments...).withService("abce", "abc")
+	config := ruled(false, &slimcppb.NameRule{Match: "org/ns/svc", Announce: &slimcppb.GroupList{Groups: []string{"a", "b"}}})
+	config.Topology = &slimcppb.Topology{Segments: segments}
+	f.apply(&slimcppb.Command{Payload: &slimcppb.Command_SetFleetConfig{SetFleetConfig: &slimcppb.SetFleetConfig{Config: config}}})
+	f.wantDeadEnd(t, "come to group c, which has no way back: an instance in a node's process takes them there")
+}

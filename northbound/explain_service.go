@@ -107,6 +107,7 @@ func (e *explainer) explainNoRoute(record *fsm.NameRecord, group, goal string) b
 type serviceWalk struct {
 	onwards map[string][]string          // by group, each peer once
 	hosts   map[string][]*fsm.NameRecord // by announcing group
+	takers  map[string]bool              // the announcing groups, also those that a rule refuses
 	longest map[[2]string][]string       // by the link that a message has come over
 	circles bool                         // a message can come over a link twice, as it may before schema 5
 	classes []*fsm.NameRecord            // one name of each class
@@ -155,7 +156,7 @@ func (w *serviceWalk) mostGroups() (most int) {
 // walkService gathers the routes of all instances of a service.
 func (e *explainer) walkService(name fsm.Name) *serviceWalk {
 	w := &serviceWalk{
-		onwards: map[string][]string{}, hosts: map[string][]*fsm.NameRecord{}, longest: map[[2]string][]string{},
+		onwards: map[string][]string{}, hosts: map[string][]*fsm.NameRecord{}, takers: map[string]bool{}, longest: map[[2]string][]string{},
 	}
 	w.nodes = func(before, way []string) int {
 		way = slices.Concat(before, way)
@@ -167,6 +168,9 @@ func (e *explainer) walkService(name fsm.Name) *serviceWalk {
 		class := e.view.ClassOf(record)
 		for _, host := range class.Groups() {
 			w.hosts[host] = append(w.hosts[host], record)
+		}
+		for _, group := range record.Groups() {
+			w.takers[group] = true
 		}
 		if classes[class] {
 			continue

@@ -517,3 +517,23 @@ func TestALookThatGetsNoListsEndsNoFinding(t *testing.T) {
 		keepSiblingFindings(t, w, time.Minute, finding)
 	})
 }
+
+// A source that does not answer cannot confirm the end of its link to the dead gateway.
+func TestRoutesToADeadGatewayAreReportedWhileItsOldLinkLingers(t *testing.T) {
+	world.Run(t, noSweep(world.Options{Topology: []*slimcppb.Segment{world.Segment("star", "a~*")}}), func(t *testing.T, w *world.World) {
+		w.Join("c", "1", world.NoExternal).Announce(world.Name("c1"))
+		staticGroup(w, "3")
+		for _, id := range []string{"1", "2"} {
+			w.Join("a", id, withStaticPeers)
+		}
+		w.Settle()
+		w.Network.Node("b/1").Stall(true)
+		w.Network.Node("a/3").Kill()
+		w.Eventually("the stale route is named", 2*time.Minute, func() error {
+			if got := siblingFindings(w); !strings.Contains(got, "keeps [c1] at [a/3]") {
+				return fmt.Errorf("the findings are %q", got)
+			}
+			return nil
+		})
+	})
+}

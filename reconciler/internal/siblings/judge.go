@@ -126,7 +126,7 @@ func (o *offers) cannotOffer(view *fsm.View, sibling string, name fsm.Name) bool
 		return !known || node.State == fsm.NodeDeparted || node.Held()
 	}
 	for link := range view.LinksOf(sibling) {
-		if link.Live() && view.Forwards(link, o.group, record) || !link.Live() && !link.Gone {
+		if link.Live() && view.Forwards(link, o.group, record) || !link.Live() && !link.Gone && known && node.State == fsm.NodePresent {
 			return false
 		}
 	}

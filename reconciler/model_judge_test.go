@@ -291,8 +291,7 @@ func (m *model) unexplained(causes []string, all bool) (failures []string) {
 	for _, s := range slices.SortedStableFunc(slices.Values(m.sessions()), func(a, b session) int { return strings.Compare(b.lost, a.lost) }) {
 		answer := m.explain(s)
 		counts := causes == nil || slices.Contains(causes, answer.GetReason().String())
-		if answer.GetWorks() && (s.lost == "" || causes == nil && m.endedUnheard(s, answer, findings(""))) ||
-			!answer.GetWorks() && (counts || s.lost == "") && m.agrees(s, answer, findings) {
+		if answer.GetWorks() && s.lost == "" || !answer.GetWorks() && (counts || s.lost == "") && m.agrees(s, answer, findings) {
 			continue
 		}
 		failures = append(failures, fmt.Sprintf("from %s to %s: %s\n    explain: works %v, %v: %q\n    routes: %s", s.from.ID(), s.name, cmp.Or(s.lost, "all arrive"),
@@ -302,17 +301,6 @@ func (m *model) unexplained(causes []string, all bool) (failures []string) {
 		}
 	}
 	return failures
-}
-
-// endedUnheard reports whether the only instance that the state knows has ended behind a cut-off node,
-// which "explain" names, and "status" names the nodes of all instances that run. No stream tells of either.
-func (m *model) endedUnheard(s session, answer *slimcppb.Explanation, findings map[string][]string) bool {
-	said := strings.Join(answer.GetLines(), "\n")
-	ended := slices.ContainsFunc(m.members, func(host *member) bool {
-		id := host.node.ID()
-		return !slices.Contains(s.to, host) && strings.Contains(said, "by "+id+"\nnode "+id+" has been cut off")
-	})
-	return s.name == serviceName && ended && !slices.ContainsFunc(s.to, func(host *member) bool { return !isNamedAway(host.node.ID(), findings) })
 }
 
 // explain asks about a session once in each state, since most rounds of a judgement see the same.

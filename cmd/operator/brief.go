@@ -26,9 +26,10 @@ const (
 var (
 	// noInstance matches a name that means no particular instance.
 	noInstance = regexp.MustCompile(`(` + components + `)/NULL_COMPONENT` + wordEnd)
-	// longID matches the id of a link or of an instance. That of a node may be a UUID too, and
-	// stays whole, since commands take it.
-	longID = regexp.MustCompile(`(\blink |` + components + `/)([0-9a-f]{8})(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}` + wordEnd)
+	// instanceID and linkID match these ids; all links of a cluster begin alike. The id of a node may be a UUID
+	// too, and stays whole, since commands take it.
+	instanceID = regexp.MustCompile(`(` + components + `/[0-9a-f]{8})(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}` + wordEnd)
+	linkID     = regexp.MustCompile(`\blink [0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{4}([0-9a-f]{8})` + wordEnd)
 	// longTime matches a time, the word before it and the age behind it.
 	longTime = regexp.MustCompile(`(^ *|: |\b(?:since|until|at) | )(\d{4}-\d\d-\d\dT\d\d:\d\d:\d\dZ)( \([\w.]+ ago\))?` + wordEnd)
 	// unbroken matches a word with the spaces behind it. A command in quotes counts as one word.
@@ -36,12 +37,12 @@ var (
 )
 
 // brief shortens the ids and times of a text. "link 0198c0de-0000-7000-8000-000000000001 is down
-// since 2026-01-02T15:04:05Z" becomes "link 0198c0de… is down for 3m".
+// since 2026-01-02T15:04:05Z" becomes "link …00000001 is down for 3m".
 func brief(text string) string {
 	if strings.Count(text, "-") < 2 && !strings.Contains(text, "/NULL_COMPONENT") { // Most cells of a long table need no search.
 		return text
 	}
-	text = longID.ReplaceAllString(noInstance.ReplaceAllString(text, "$1$2"), "$1$2…$3")
+	text = linkID.ReplaceAllString(instanceID.ReplaceAllString(noInstance.ReplaceAllString(text, "$1$2"), "$1…$2"), "link …$1$2")
 	return longTime.ReplaceAllStringFunc(text, func(match string) string {
 		parts := longTime.FindStringSubmatch(match)
 		at, err := time.Parse(time.RFC3339, parts[2])

@@ -22,7 +22,7 @@ func TestBriefTexts(t *testing.T) {
 			"2000-01-01T00:00:01Z":                              "0s ago",
 			"the clock says 2036-01-01T00:00:00Z":               "the clock says 2036-01-01T00:00:00Z",
 			"at 2000-13-01T00:00:00Z":                           "at 2000-13-01T00:00:00Z",
-			"over link " + id + " is APPLIED":                   "over link 0198c0de… is APPLIED",
+			"over link " + id + " is APPLIED":                   "over link …00000001 is APPLIED",
 			"org/ns/app/" + id + " and org/ns/b/NULL_COMPONENT": "org/ns/app/0198c0de… and org/ns/b",
 			`run "slim-cp node forget berlin/` + id + `"`:       `run "slim-cp node forget berlin/` + id + `"`,
 		} {

@@ -77,13 +77,14 @@ func (o *offers) judge(view *fsm.View, settled func(fsm.Name) bool, nodeID strin
 	for name, siblings := range heard {
 		// A stale route does harm only if it takes messages from a good one. The first message of a
 		// session names no instance, so the route of any other instance takes those too. A link for that
-		// other instance does not help, since the message may have come over it.
-		if !exposed[serviceOf(name)] {
+		// other instance does not help, since the message may have come over it. A channel's
+		// message takes every route, so a stale one costs it nothing.
+		if !exposed[serviceOf(name)] || isChannel(name) {
 			continue
 		}
 		for _, sibling := range siblings {
 			gone := o.read[sibling] && !slices.Contains(o.by[name], sibling) || !o.read[sibling] && o.cannotOffer(view, sibling, name)
-			if (gone || forgotten[sibling] && !isChannel(name)) && settled(name) {
+			if (gone || forgotten[sibling]) && settled(name) {
 				f.stale[name] = append(f.stale[name], sibling)
 			}
 		}

@@ -36,6 +36,8 @@ func route(name fsm.Name, ways ...string) *controllerpb.RouteEntry {
 // The node a/1 is judged. a/2 offers x1 and a/3 nothing, and the list of a/4 is not known.
 func TestWhichRoutesToSiblingsAreFaults(t *testing.T) {
 	x1, x2, y := instance("x", 1), instance("x", 2), instance("y", 1)
+	channel := instance("x", 0)
+	channel.ID = fsm.NoInstance
 	type list = []*controllerpb.RouteEntry
 	for name, c := range map[string]struct {
 		list           list
@@ -49,6 +51,7 @@ func TestWhichRoutesToSiblingsAreFaults(t *testing.T) {
 		"another instance of the service":   {list{route(x1, "2"), route(x2, "3")}, 0, 1},
 		"an ended instance beside the new":  {list{route(x1, "2"), route(x2, "2")}, 0, 0},
 		"the same over an old connection":   {list{route(x1, "2"), route(x2, "2old")}, 0, 1},
+		"a channel":                         {list{route(x1, "2"), route(channel, "3")}, 0, 0},
 		"a service that nobody offers":      {list{route(x1, "2"), route(y, "3")}, 0, 0},
 		"an instance of a forgotten peer":   {list{route(x1, "2"), route(x2, "4")}, 0, 1},
 	} {

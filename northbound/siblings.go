@@ -58,14 +58,14 @@ func (e *explainer) siblingTrouble(node *fsm.Node) string {
 	})
 	doubt := ""
 	if len(away) > 0 {
-		doubt = fmt.Sprintf(", as far as can be told while %s has no stream", some(away))
+		doubt = fmt.Sprintf(", as far as can be told while %s has no stream (if it runs, mend that first)", some(away))
 	}
 	// A node that stops with links leaves its routes over them at a third one.
 	drain := ""
 	if group, ok := e.view.Group(node.Group); ok && group.Nodes > 2 {
 		drain = ", and drain each for its restart"
 	}
-	return fmt.Sprintf("node %s %s%s: restart the nodes of group %s, lowest id first%s", node.ID, strings.Join(parts, ", and "), doubt, node.Group, drain)
+	return fmt.Sprintf("node %s %s%s: gracefully restart the nodes of group %s, lowest id first%s", node.ID, strings.Join(parts, ", and "), doubt, node.Group, drain)
 }
 
 // callers returns the group that an operator means, and the nodes from which messages start: those

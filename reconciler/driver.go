@@ -64,8 +64,8 @@ type driver struct {
 	linksNoted  bool // looked at while the slot was taken
 	routesNoted bool
 
-	auditing int // parts of an audit that are on their way to the log
-	learning learning
+	auditing int  // parts of an audit that are on their way to the log
+	learned  bool // The state has what the node's lists say. deletionHold.unread counts the drivers without that.
 
 	doubts   map[fsm.Name]doubt // when they were last looked through
 	settling int                // proposals under way that let withdrawals stand
@@ -132,7 +132,6 @@ func newDriver(l *leadership, node *fsm.Node, session fsm.Session, view *fsm.Vie
 		created:  time.Now(),
 		minIndex: view.Index(),
 		mirror:   newMirror(),
-		learning: unread,
 		reading:  readBothFirst,
 		silent:   node.Silent,
 		batch:    newBatch(),
@@ -178,7 +177,7 @@ func (d *driver) start() {
 func (d *driver) stop(why error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.stopped == nil && d.learning != learned {
+	if d.stopped == nil && !d.learned {
 		d.l.deletions.unread.Add(-1)
 	}
 	d.stopped = why

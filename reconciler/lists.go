@@ -176,8 +176,8 @@ func (d *driver) connectionsListed(view *fsm.View, connections []*controllerpb.C
 // look and in all later ones. Until then names that are newer than a backup may look as
 // if nobody announced them.
 func (d *driver) noteRead() {
-	if d.learning != learned && d.mirror.listed && !d.reading.first() && d.auditing == 0 {
-		d.learning = learned
+	if !d.learned && d.mirror.listed && !d.reading.first() && d.auditing == 0 {
+		d.learned = true
 		d.l.deletions.unread.Add(-1)
 	}
 }

@@ -47,15 +47,6 @@ const (
 	stageContinued              // The stream answered it in an earlier session; driver.since is zero.
 )
 
-// learning says how much is known of what the node held when its driver was made. It only advances,
-// and deletionHold.unread counts the running drivers that are not at its end.
-type learning uint8
-
-const (
-	unread  learning = iota // The state does not have yet what the node's lists say.
-	learned                 // The state has it (see noteRead).
-)
-
 // silenceReport says whether the log knows of driver.silent.
 type silenceReport uint8
 

@@ -163,7 +163,7 @@ func (e *explainer) fateOfHeld(node *fsm.Node) string {
 			return "a link is down, so the node or its sidecar may have stopped"
 		}
 	}
-	return "running applications go on over the links that its sidecar keeps, but it gets no new routes"
+	return "if its sidecar still keeps its links, running applications go on, but it gets no new routes"
 }
 
 func lossReason(reason slimcppb.LossReason) string {

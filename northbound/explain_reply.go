@@ -2,6 +2,7 @@ package northbound
 
 import (
 	"slices"
+	"strings"
 
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
@@ -9,10 +10,17 @@ import (
 // explainReplies reports whether the instances of a name that serve a group can answer a caller there.
 func (e *explainer) explainReplies(wanted, caller namePattern, from string) bool {
 	group, _ := e.callers(from)
-	var servers []string
+	var servers []string // such as "group b". In the caller's own group, the way back differs from node to node.
 	for record := range e.view.Instances(wanted.name) {
-		if class := e.view.ClassOf(record); wanted.matches(record.Name) && len(e.view.Paths(class).Hops(group)) > 0 {
-			servers = append(servers, class.Groups()...)
+		class := e.view.ClassOf(record)
+		for _, announcer := range record.Announcers {
+			switch {
+			case !wanted.matches(record.Name):
+			case announcer.Group == group:
+				servers = append(servers, "node "+announcer.NodeID)
+			case len(e.view.Paths(class).Hops(group)) > 0 && slices.Contains(class.Groups(), announcer.Group):
+				servers = append(servers, "group "+announcer.Group)
+			}
 		}
 	}
 	slices.Sort(servers)
@@ -23,8 +31,9 @@ func (e *explainer) explainReplies(wanted, caller namePattern, from string) bool
 		}
 		works := true
 		for _, server := range atMost(slices.Compact(servers), maxNamed) {
-			e.say("the way back, from group %s:", server)
-			works = e.explainRoute(namePattern{name: record.Name}, server) && works
+			e.say("the way back, from %s:", server)
+			_, id, _ := strings.Cut(server, " ")
+			works = e.explainRoute(namePattern{name: record.Name}, id) && works
 		}
 		return works
 	}

@@ -193,7 +193,7 @@ func (e *explainer) walkService(name fsm.Name) *serviceWalk {
 func (e *explainer) explainService(wanted namePattern, group string) bool {
 	w := e.walkService(wanted.name)
 	if _, ruled := e.view.RuleOf(wanted.name); !ruled && len(w.classes) < 2 {
-		return true
+		return e.sayRisk(slimcppb.Reason_REASON_NODE_DISCONNECTED, e.unheardInstance(w, group))
 	}
 	if w.root != "" {
 		e.say("the instances of %v share one tree, from group %s: with a tree each, messages would circle", wanted, w.root)
@@ -214,16 +214,17 @@ func (e *explainer) explainService(wanted namePattern, group string) bool {
 		e.sayFailure(slimcppb.Reason_REASON_PATH_TOO_LONG, "%s", text)
 		return false
 	}
-	return len(w.classes) < 2 || e.sayRisk(slimcppb.Reason_REASON_NODE_DISCONNECTED, e.unheardInstance(w, group))
+	return e.sayRisk(slimcppb.Reason_REASON_NODE_DISCONNECTED, e.unheardInstance(w, group))
 }
 
 // unheardInstance says that a group's sessions come to a node without a stream; empty if they do not.
 // If its instance has ended, nobody learns of that, and the others get none of these sessions.
+// An only instance counts if its node is held, which can last for a day.
 func (e *explainer) unheardInstance(w *serviceWalk, group string) string {
 	for _, server := range w.servers(group) {
 		for _, record := range w.hosts[server] {
 			for _, announcer := range record.Announcers {
-				if node, ok := e.view.Node(announcer.NodeID); ok && node.Group == server && !node.Connected() {
+				if node, ok := e.view.Node(announcer.NodeID); ok && node.Group == server && !node.Connected() && (len(w.classes) > 1 || node.Held()) {
 					return fmt.Sprintf("node %s is not connected, so nothing shows whether its instance still runs: if not, the sessions that come there are lost", node.ID)
 				}
 			}

@@ -81,6 +81,19 @@ func TestExplainFailsWhereASiblingRouteOnTheWayIsFaulty(t *testing.T) {
 	}
 }
 
+func TestExplainChecksTheWayBackInsideAGroup(t *testing.T) {
+	f := chainWithSiblings(t)
+	f.setSiblingFaults("a/1", fsm.SiblingFaults{Missing: f.faulty("a/2", 0, "a2")})
+	f.wantVerdict(t, "a1", "a/2", slimcppb.Reason_REASON_UNSPECIFIED)
+	for caller, want := range map[string]slimcppb.Reason{"2": slimcppb.Reason_REASON_SIBLING_ROUTES, "3": slimcppb.Reason_REASON_UNSPECIFIED} {
+		request := &slimcppb.ExplainRouteRequest{Name: "org/ns/a1", Group: "a/" + caller, Caller: "org/ns/a" + caller}
+		answer, err := NewService(f.options()).ExplainRoute(handlerContext(), request)
+		if err != nil || answer.GetReason() != want || !slices.Contains(answer.GetLines(), "the way back, from node a/1:") {
+			t.Errorf("for a caller on a/%s: %v, %v", caller, answer, err)
+		}
+	}
+}
+
 func TestStatusAndMetricNameFaultySiblingRoutes(t *testing.T) {
 	f := chainWithSiblings(t)
 	if status := f.convergence(); !status.GetConverged() {

@@ -460,6 +460,9 @@ func TestExplainDoesNotVouchForALinkThatNoEndCanReport(t *testing.T) {
 		if pass(time.Minute); !explainRoute(t, s.World, name, "a").GetWorks() {
 			t.Errorf("with one end connected: %v", explainRoute(t, s.World, name, "a"))
 		}
+		if answer := explainRoute(t, s.World, "org/ns/c", "a"); answer.GetReason() != slimcppb.Reason_REASON_NODE_DISCONNECTED {
+			t.Errorf("of new sessions, for which the instance must still run: %v", answer)
+		}
 		s.Isolate(s.Network.Node("b/n"), true)
 		pass(time.Second)
 		s.Network.Silence(s.Link("b", "c").ID)

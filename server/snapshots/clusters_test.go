@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -92,4 +93,13 @@ func TestAShortIntervalDoesNotWaitForTheStartDelay(t *testing.T) {
 			t.Errorf("%d files after an interval: %v", len(files), err)
 		}
 	})
+}
+
+// A snapshot can be large, so the schedule does not read its own file to learn whose it is.
+func TestTheClusterOfAWrittenFileIsKnown(t *testing.T) {
+	s := NewSchedule(newBusyCluster("c"), config.Snapshots{Path: t.TempDir(), Retain: 3}, hclog.NewNullLogger())
+	path, err := s.write(t.Context())
+	if got := s.clusters[filepath.Base(path)]; err != nil || got != "c" {
+		t.Errorf("the cluster of %s is %q: %v", path, got, err)
+	}
 }

@@ -58,8 +58,8 @@ func (r *Replica) keepNameLimit(ctx context.Context, _ uint64) {
 // begins at half of what 100 groups could hold. While few nodes arrive, it stays a half above the names
 // that there are.
 //
-// The budget is cautious. A fleet that is above it when it gets its first limit has shown that it fits,
-// so it keeps a limit of a tenth more names than it had then.
+// The budget is cautious. The names that a fleet has when it gets its first limit have shown that they
+// fit, so the limit never falls below a tenth more than these.
 func nameLimit(view *fsm.View, memory int64, nodes int, arriving bool) *slimcppb.NameLimit {
 	if memory == math.MaxInt64 {
 		return &slimcppb.NameLimit{}
@@ -70,12 +70,11 @@ func nameLimit(view *fsm.View, memory int64, nodes int, arriving bool) *slimcppb
 		next = min(next, int(old.GetAllowed()))
 	}
 	allowed := uint64(min(capacity, max(budget.Names(memory, nodes, assumedReach)/2, next)))
+	floor := old.GetFloor()
 	if old == nil {
-		allowed = max(allowed, uint64(names+names/10))
-	} else if old.GetAllowed() > old.GetCapacity() {
-		allowed = max(allowed, old.GetAllowed())
+		floor = uint64(names + names/10)
 	}
-	return &slimcppb.NameLimit{Capacity: uint64(capacity), Allowed: allowed}
+	return &slimcppb.NameLimit{Capacity: uint64(capacity), Allowed: max(allowed, floor), Floor: floor}
 }
 
 // differs reports whether a new limit is worth an entry in the log.

@@ -42,8 +42,12 @@ func TestAFleetAboveItsFirstLimitKeepsRoomForItsNames(t *testing.T) {
 			t.Errorf("with %d names the limit becomes %v", names, next)
 		}
 	}
-	if next := nameLimit(fleetWith(t, 1000, first), ample, 1, false); next.GetAllowed() <= 1100 || next.GetAllowed() > next.GetCapacity() {
-		t.Errorf("with more memory the limit becomes %v", next)
+	more := nameLimit(fleetWith(t, 1000, first), ample, 1, false)
+	if more.GetAllowed() <= 1100 || more.GetAllowed() > more.GetCapacity() {
+		t.Errorf("with more room the limit becomes %v", more)
+	}
+	if next := nameLimit(fleetWith(t, 1000, more), tight, 1, false); next.GetAllowed() != 1100 {
+		t.Errorf("when that room has gone the limit becomes %v", next)
 	}
 	if next := nameLimit(fleetWith(t, 1000, &slimcppb.NameLimit{Capacity: 2000, Allowed: 1500}), tight, 1, false); next.GetAllowed() != next.GetCapacity() {
 		t.Errorf("a fleet that has had a limit gets %v", next)

@@ -2129,6 +2129,7 @@ type NameLimit struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Capacity      uint64                 `protobuf:"varint,1,opt,name=capacity,proto3" json:"capacity,omitempty"` // Memory is enough for so many announcements; 0: no limit is known.
 	Allowed       uint64                 `protobuf:"varint,2,opt,name=allowed,proto3" json:"allowed,omitempty"`   // So many are accepted now. It rises in steps, up to the capacity.
+	Floor         uint64                 `protobuf:"varint,3,opt,name=floor,proto3" json:"floor,omitempty"`       // So many are accepted in any case, for a fleet that had its names before its first limit.
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2173,6 +2174,13 @@ func (x *NameLimit) GetCapacity() uint64 {
 func (x *NameLimit) GetAllowed() uint64 {
 	if x != nil {
 		return x.Allowed
+	}
+	return 0
+}
+
+func (x *NameLimit) GetFloor() uint64 {
+	if x != nil {
+		return x.Floor
 	}
 	return 0
 }
@@ -2349,10 +2357,11 @@ const file_proto_slimcp_v1_types_proto_rawDesc = "" +
 	"\tRouteWait\x12-\n" +
 	"\x06reason\x18\x01 \x01(\x0e2\x15.slimcp.v1.WaitReasonR\x06reason\x12\x17\n" +
 	"\anode_id\x18\x02 \x01(\tR\x06nodeId\x12\x17\n" +
-	"\alink_id\x18\x03 \x01(\tR\x06linkId\"A\n" +
+	"\alink_id\x18\x03 \x01(\tR\x06linkId\"W\n" +
 	"\tNameLimit\x12\x1a\n" +
 	"\bcapacity\x18\x01 \x01(\x04R\bcapacity\x12\x18\n" +
-	"\aallowed\x18\x02 \x01(\x04R\aallowed*{\n" +
+	"\aallowed\x18\x02 \x01(\x04R\aallowed\x12\x14\n" +
+	"\x05floor\x18\x03 \x01(\x04R\x05floor*{\n" +
 	"\n" +
 	"AuthMethod\x12\x14\n" +
 	"\x10AUTH_METHOD_NONE\x10\x00\x12\x15\n" +

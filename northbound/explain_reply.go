@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/slim-cp/slim-cp/fsm"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -24,9 +25,9 @@ func (e *explainer) explainReplies(wanted, caller namePattern, from string) bool
 		}
 	}
 	slices.Sort(servers)
-	// Instances in one group share their routes, so the first one stands for all.
+	// The first instance in the group, or on the node that was named, stands for all.
 	for record := range e.view.Instances(caller.name) {
-		if !caller.matches(record.Name) || !slices.Contains(record.Groups(), group) {
+		if !caller.matches(record.Name) || !slices.ContainsFunc(record.Announcers, func(a fsm.Announcer) bool { return a.Group == from || a.NodeID == from }) {
 			continue
 		}
 		works := true
@@ -37,6 +38,6 @@ func (e *explainer) explainReplies(wanted, caller namePattern, from string) bool
 		}
 		return works
 	}
-	e.sayFailure(slimcppb.Reason_REASON_NAME_NOT_ANNOUNCED, "no node of group %s announces the caller %v, so no reply can reach it", group, caller)
+	e.sayFailure(slimcppb.Reason_REASON_NAME_NOT_ANNOUNCED, "the caller %v is not announced at %s, so no reply can reach it", caller, from)
 	return false
 }

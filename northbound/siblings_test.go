@@ -94,6 +94,15 @@ func TestExplainChecksTheWayBackInsideAGroup(t *testing.T) {
 	}
 }
 
+func TestExplainChecksTheWayBackToTheCallerOnTheNamedNode(t *testing.T) {
+	f := chainWithSiblings(t)
+	request := &slimcppb.ExplainRouteRequest{Name: "org/ns/a1", Group: "a/3", Caller: "org/ns/a2"}
+	answer, err := NewService(f.options()).ExplainRoute(handlerContext(), request)
+	if err != nil || answer.GetWorks() || !slices.Contains(answer.GetLines(), "the caller org/ns/a2 is not announced at a/3, so no reply can reach it") {
+		t.Errorf("an instance on a sibling stands for the caller: %v, %v", answer, err)
+	}
+}
+
 func TestStatusAndMetricNameFaultySiblingRoutes(t *testing.T) {
 	f := chainWithSiblings(t)
 	if status := f.convergence(); !status.GetConverged() {

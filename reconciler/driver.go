@@ -209,15 +209,13 @@ func (d *driver) markAll(index uint64) {
 	d.minIndex, d.sweeping = max(d.minIndex, index), false
 }
 
-// forget takes a withdrawal that the state has from an index on. It may be that of a lost route, and not of
-// an application. The state doubts that only while the name has another announcer (protocol N7).
-func (d *driver) forget(name fsm.NameKey, index uint64) {
+// forget takes a withdrawal. It may be that of a lost route, and not of an application, so the node's list
+// is read. The state doubts that only while the name has another announcer (protocol N7).
+func (d *driver) forget(name fsm.NameKey) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.mirror.routesName(name) || time.Since(d.endedAt) < keepaliveLimit {
-		d.reading.wantBoth()
-		d.minIndex = max(d.minIndex, index)
-		d.l.links.Add(d.id)
+		d.l.timers.AddAfter(timerKey(timerRecent, d.id), doubtInterval) // One list serves a second's withdrawals.
 	}
 	d.mirror.forget(name)
 	if d.flight != nil {

@@ -76,7 +76,7 @@ func TestDialWithCredentialsSetsNoNameThatTheNodeHasYetToRelease(t *testing.T) {
 		d.noteEnded("other", maps.Keys(d.mirror.link("other").routes))
 		delete(d.mirror.links, "other")
 		want(0, "before the loss of that link is reported")
-		d.forget(timerName.Key(), 0)
+		d.forget(timerName.Key())
 		want(1, "after the report")
 	})
 }

@@ -19,7 +19,7 @@ const (
 	timerFailures   = "failures"    // try a node's refused routes again
 	timerMark       = "mark"        // compare all of a node's routes
 	timerDuplicate  = "duplicate"   // read them when the older of two connections has ended
-	timerRecent     = "recent"      // read them of a node that a predecessor may not have read
+	timerRecent     = "recent"      // read them of a node whose names may be wrong in the state
 	timerVerify     = "verify"      // read them of a node whose mirror is assumed
 	timerReplay     = "replay"      // look whether a node has announced all its names again
 	timerOrphanLink = "orphan link" // find the source of a connection that no link has

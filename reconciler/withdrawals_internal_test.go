@@ -9,7 +9,7 @@ import (
 )
 
 // A route list holds every name of the fleet, so only a withdrawal that may be of a lost route
-// costs one. An audit from an older view would leave the withdrawn name alone (protocol N7, N8).
+// costs one. Many such withdrawals share it (protocol N7).
 func TestWhichWithdrawalsAreAuditedAfterwards(t *testing.T) {
 	lose := func(d *driver) {
 		d.noteEnded("old", maps.Keys(d.mirror.link("old").routes))
@@ -25,13 +25,19 @@ func TestWhichWithdrawalsAreAuditedAfterwards(t *testing.T) {
 		"it lost a link a while ago": {func(d *driver) { lose(d); wait(keepaliveLimit) }, false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			withSource(t, func(t *testing.T, d *driver, view *fsm.View, _ *fsm.Link) {
-				d.reading = readNothing
+			withSource(t, func(t *testing.T, d *driver, _ *fsm.View, _ *fsm.Link) {
+				d.l = newLeadership(d.l.Options, rerouteTerm) // Nobody works its timers off.
+				defer d.l.links.ShutDown()
+				defer d.l.routes.ShutDown()
+				defer d.l.timers.ShutDown()
 				c.before(d)
-				index := view.Index() + 1
-				d.forget(timerName.Key(), index)
-				if (d.reading == readBoth) != c.audited || (d.minIndex == index) != c.audited {
-					t.Errorf("the driver is in state %d and waits for index %d; the withdrawal has index %d", d.reading, d.minIndex, index)
+				others := d.l.timers.Len()
+				for range 10 {
+					d.forget(timerName.Key())
+				}
+				wait(2 * doubtInterval)
+				if audits := d.l.timers.Len() - others; (audits == 1) != c.audited || audits > 1 {
+					t.Errorf("%d audits are due", audits)
 				}
 			})
 		})

@@ -60,8 +60,8 @@ type heldRoute struct {
 	doubtful bool
 	// undeletable: the node has refused to delete it (protocol N6).
 	undeletable bool
-	// found: it was there before the driver was, which does not know whether the
-	// node can still delete it.
+	// found: it was there before the driver was, or has outlived its deletion. The driver
+	// does not know whether the node can still delete it.
 	found bool
 	// repeated: a full state set it although it was found, or it was set before any list
 	// was read. There may be two, so an acknowledged deletion proves nothing.
@@ -196,7 +196,8 @@ func (m *mirror) read(connections []*controllerpb.ConnectionEntry, routes []*con
 			}
 			var route heldRoute
 			if before, ok := m.links[over.GetLinkId()]; ok {
-				route = before.routes[key]
+				route, ok = before.routes[key]
+				route.found = route.found || !ok && before.number != 0 // The number is 0 after a dial.
 			}
 			if !m.listed {
 				route.found = true

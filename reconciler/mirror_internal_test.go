@@ -7,6 +7,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/fsm"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
+	"github.com/slim-cp/slim-cp/southbound/push"
 )
 
 const remote = controllerpb.ConnectionType_CONNECTION_TYPE_REMOTE
@@ -149,6 +150,25 @@ func TestConnectionMissing(t *testing.T) {
 	} {
 		if got := connectionMissing(text); got != want {
 			t.Errorf("%q says that the connection is missing: %v", text, got)
+		}
+	}
+}
+
+// A node that has a route twice acknowledges its deletion, and lists it all the same (E5). The next
+// deletion proves nothing either, if a full state has repeated the route meanwhile.
+func TestARouteThatOutlivesItsDeletionIsNotTrusted(t *testing.T) {
+	connections := []*controllerpb.ConnectionEntry{dialled(1, "x", "n1")}
+	routes := []*controllerpb.RouteEntry{{Name: push.Route(timerName, "").GetName(), Connections: connections}}
+	m := newMirror()
+	m.load(m.read(nil, nil, knows("n1")))
+	m.link("x") // It was dialled, together with its route.
+	for _, deleted := range []bool{false, true} {
+		if deleted {
+			delete(m.link("x").routes, timerName.Key())
+		}
+		m.load(m.read(connections, routes, knows("n1")))
+		if m.repeat("x", timerName.Key()); m.link("x").routes[timerName.Key()].repeated != deleted {
+			t.Errorf("after a deletion: %v; the route is %+v", deleted, m.link("x").routes[timerName.Key()])
 		}
 	}
 }

@@ -116,13 +116,14 @@ func (l *leadership) reportLinks(view *fsm.View, node *fsm.Node) (report linkRep
 	return report
 }
 
-// onlyWitnessOfLoss reports whether the node has refused a route for lack of a link's connection,
-// and lists none, while the link's source has no session to say so (protocol L5). As long as such a
-// link counts as applied, its routes keep the node from confirming any others. d.mu is held.
+// onlyWitnessOfLoss reports whether the node has refused a route for lack of a link's connection and
+// lists none, or lists only another node's, while the link's source has no session to say so (protocol L5).
+// As long as such a link counts as applied, its routes keep the node from confirming any others. d.mu is held.
 func (d *driver) onlyWitnessOfLoss(view *fsm.View, link *fsm.Link) bool {
 	_, refused := d.held[link.ID]
-	_, listed := d.mirror.links[link.ID]
-	return refused && !listed && view.SpeaksForSource(link, d.id)
+	held, listed := d.mirror.links[link.ID]
+	foreign := listed && held.peer != "" && held.peer != d.knowledge(view).peer(link.ID) // A former source's dial has ended late.
+	return (refused && !listed || foreign) && view.SpeaksForSource(link, d.id)
 }
 
 // canMove reports whether a connected sibling could hold a node's end of a link, in either direction.

@@ -4,7 +4,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/slim-cp/slim-cp/dataplane"
+	"github.com/slim-cp/slim-cp/fsm"
+	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/southbound/push"
 	"github.com/slim-cp/slim-cp/test/world"
 )
 
@@ -24,6 +28,29 @@ func TestExplainTrustsTheLinkOfACutOffSourceButNotItsRuledInstance(t *testing.T)
 		}
 		if answer := explainRoute(t, s.World, "org/ns/x", "a"); answer.GetReason() != slimcppb.Reason_REASON_NODE_DISCONNECTED {
 			t.Errorf("of new sessions: %v", answer)
+		}
+	})
+}
+
+// A node that hung in a dial can connect under a link's id long after the link has gone to its sibling.
+func TestALinkIsDownIfItsOnlyConnectionIsNotThatOfItsCutOffSource(t *testing.T) {
+	withHold(t, world.Options{}, func(t *testing.T, s *sites, a, _ *dataplane.Node) {
+		late := s.add("a", "late", world.NoExternal)
+		s.Settle()
+		link := s.Link("a", "b")
+		late.Stall(true)
+		go s.Push(late.ID(), &controllerpb.ConfigurationCommand{
+			ConnectionsToCreate: []*controllerpb.Connection{push.Connection(link, push.ServerConfig(link, nil))},
+		})
+		pass(time.Second)
+		s.Isolate(late, true)
+		s.Isolate(a, true)
+		late.Stall(false)
+		pass(dialTime + roundTrip)
+		a.Kill()
+		pass(time.Minute)
+		if now, ok := s.View().Link(link.ID); ok && now.Status == fsm.LinkApplied {
+			t.Errorf("the link stands from %s, and the connections are %v", now.SourceNode, s.Network.Links())
 		}
 	})
 }

@@ -203,7 +203,7 @@ func (m *model) isolate() bool {
 	set := func(on bool) {
 		for _, member := range lost {
 			m.note("%s is without the control plane: %v", member.node.ID(), on)
-			member.isolated = on
+			member.isolated, member.cut = on, true
 			m.w.Isolate(member.node, on)
 		}
 	}
@@ -264,6 +264,7 @@ func (m *model) restartSibling() bool {
 func (m *model) restartNode(member *member, pause time.Duration) {
 	m.note("restart %s", member.node.ID())
 	member.node.Kill()
+	member.cut = false
 	m.pass(pause)
 	m.w.Start(member.node)
 }
@@ -288,6 +289,7 @@ func (m *model) cutRegistration() bool {
 	member, ok := m.pick(isRunning)
 	if ok {
 		m.note("cut the next registration of %s", member.node.ID())
+		member.cut = true
 		m.w.Replica().Stall(true)
 		m.w.CloseStream(member.node)
 		pass(time.Duration(m.random.IntN(2000)) * time.Millisecond)
@@ -301,6 +303,7 @@ func (m *model) killSidecar() bool {
 	member, ok := m.pick(func(member *member) bool { return member.running && m.w.HasSidecar(member.node) })
 	if ok {
 		m.note("kill the sidecar of %s", member.node.ID())
+		member.cut = true
 		m.w.KillSidecar(member.node)
 		m.pass(time.Duration(m.random.IntN(3000)) * time.Millisecond)
 		m.w.StartSidecar(member.node)

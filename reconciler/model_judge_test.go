@@ -117,7 +117,18 @@ func (m *model) restartFaulty() bool {
 			m.restartAll(m.runningIn(link.SourceGroup), false)
 		}
 	}
-	m.restartAll(m.wedged(), false)
+	wedged := m.wedged()
+	for _, member := range wedged {
+		id, findings := member.node.ID(), m.findings("")
+		if err := member.node.GaveUp(); err != nil && !member.cut {
+			m.t.Fatalf("%s has given up, and no fault has cut its stream: %v", id, err)
+		}
+		silent := slices.ContainsFunc(findings["REASON_NODE_SILENT"], func(finding string) bool { return strings.Contains(finding, id) })
+		if !silent && !isNamedAway(id, findings) && !m.isStranger(member.node) {
+			m.t.Fatalf("status does not name %s, which needs a restart: %v", id, findings)
+		}
+	}
+	m.restartAll(wedged, false)
 	return len(m.steps) > before
 }
 
@@ -376,7 +387,10 @@ func (m *model) agrees(s session, answer *slimcppb.Explanation, findings func(gr
 			return other.running && names("REASON_GROUP_DISCONNECTED", "group "+other.node.Group()+" has no connected node")
 		})
 		blocked := strings.Contains(said, "no way back: a link between them cannot be used") && len(findings(s.from.Group())["REASON_LINK_FAILED"]) > 0
-		unknown := slices.ContainsFunc(m.members, func(other *member) bool { return other.running && m.isStranger(other.node) })
+		unknown := slices.ContainsFunc(m.members, func(other *member) bool { // The state has never heard of this group.
+			_, known := m.w.View().Group(other.node.Group())
+			return other.running && !known
+		})
 		return hostIsAway || blocked || unknown && strings.Contains(said, "is isolated from") || (gone || unknown) && strings.Contains(said, "there is no way") || s.name == serviceName && names(noPath, "no way back")
 	case siblingRoutes:
 		return slices.ContainsFunc(findings("")[reason], func(finding string) bool {

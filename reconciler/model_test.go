@@ -144,6 +144,7 @@ type member struct {
 	names    map[string]bool
 	port     int
 	isolated bool // from the control plane
+	cut      bool // The model has cut a stream of this process, so it may have given up.
 }
 
 func (m *model) note(format string, args ...any) {
@@ -322,7 +323,7 @@ func (m *model) join() bool {
 	}
 	m.note("join %s", member.node.ID())
 	m.w.Start(member.node)
-	member.running = true
+	member.running, member.cut = true, false
 	return true
 }
 
@@ -359,6 +360,7 @@ func (m *model) reconnect() bool {
 		return false
 	}
 	m.note("reconnect %s", member.node.ID())
+	member.cut = true
 	m.w.CloseStream(member.node)
 	return true
 }

@@ -537,3 +537,27 @@ func TestRoutesToADeadGatewayAreReportedWhileItsOldLinkLingers(t *testing.T) {
 		})
 	})
 }
+
+// A channel's message takes every route, so it arrives once whatever stale routes there are.
+func TestAStaleRouteOfAChannelIsReportedOnlyWhenOneMemberIsLeft(t *testing.T) {
+	world.Run(t, noSweep(world.Options{Topology: []*slimcppb.Segment{world.Segment("star", "a~*")}}), func(t *testing.T, w *world.World) {
+		room := world.Name("room")
+		w.Join("a", "3", withStaticPeers)
+		w.Join("b", "1", world.NoExternal).Announce(room)
+		leaving := w.Join("b", "2", world.NoExternal)
+		leaving.Announce(room)
+		w.Settle()
+		w.Join("a", "1", withStaticPeers)
+		w.Join("a", "2", withStaticPeers)
+		w.Settle()
+		w.Network.Node("a/3").Kill()
+		keepSiblingFindings(t, w, 2*time.Minute, "")
+		leaving.Withdraw(room)
+		w.Eventually("the stale route is named", lookBound, func() error {
+			if got := siblingFindings(w); !strings.Contains(got, "keeps [room] at [a/3]") {
+				return fmt.Errorf("the findings are %q", got)
+			}
+			return nil
+		})
+	})
+}

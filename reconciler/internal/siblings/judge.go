@@ -79,7 +79,7 @@ func (o *offers) judge(view *fsm.View, settled func(fsm.Name) bool, nodeID strin
 		// session names no instance, so the route of any other instance takes those too. A link for that
 		// other instance does not help, since the message may have come over it. A channel's
 		// message takes every route, so a stale one costs it nothing.
-		if !exposed[serviceOf(name)] || isChannel(name) {
+		if record, ok := view.NameRecord(name); !exposed[serviceOf(name)] || isChannel(name) || ok && len(record.Announcers) > 1 {
 			continue
 		}
 		for _, sibling := range siblings {

@@ -90,12 +90,14 @@ func (e *explainer) explainSiblings(wanted namePattern, group string, callers []
 		faulty = e.followFirstMessage(faulty, wanted, group)
 	}
 	for _, id := range faulty[:min(len(faulty), maxNamed)] {
-		node, _ := e.view.Node(id)
-		if isCutOff(node) {
+		switch node, _ := e.view.Node(id); {
+		case isCutOff(node):
 			e.sayFailure(slimcppb.Reason_REASON_NODE_DISCONNECTED, "node %s is cut off, so nothing shows whether messages pass between it and its siblings: if it is dead, run \"slim-cp node forget %[1]s\"", id)
-			continue
+		case node.Silent:
+			e.sayFailure(slimcppb.Reason_REASON_NODE_SILENT, "node %s does not answer, so nothing shows whether messages pass between it and its siblings", id)
+		default:
+			e.sayFailure(slimcppb.Reason_REASON_SIBLING_ROUTES, "%s", e.siblingTrouble(node))
 		}
-		e.sayFailure(slimcppb.Reason_REASON_SIBLING_ROUTES, "%s", e.siblingTrouble(node))
 	}
 	return len(faulty) == 0
 }
@@ -122,9 +124,9 @@ func (e *explainer) followFirstMessage(faulty []string, wanted namePattern, grou
 	return faulty
 }
 
-// inDoubt reports whether a node of a group has faulty routes to its siblings, or is cut off.
+// inDoubt reports whether a node of a group has faulty routes to its siblings, or cannot be asked.
 func (e *explainer) inDoubt(group string) bool {
-	return e.view.AnyMember(group, func(node *fsm.Node) bool { return siblingFaults(node) != nil || isCutOff(node) })
+	return e.view.AnyMember(group, func(node *fsm.Node) bool { return siblingFaults(node) != nil || isCutOff(node) || node.Silent })
 }
 
 // followSiblings follows one name from group to group, and adds the nodes that mislead it to faulty.
@@ -175,9 +177,9 @@ func (e *explainer) witnesses(id string, wanted namePattern, record *fsm.NameRec
 	for _, exit := range exits {
 		switch node, ok := e.view.Node(exit); {
 		case !ok || exit == id:
-		case isCutOff(node), exit > id && siblingFaults(node) != nil && lacksRoutesTo(node.SiblingFaults, id):
+		case isCutOff(node), node.Silent, exit > id && siblingFaults(node) != nil && lacksRoutesTo(node.SiblingFaults, id):
 			found = append(found, exit)
-		case isCutOff(entry):
+		case isCutOff(entry), entry.Silent:
 			found = append(found, id)
 		}
 	}

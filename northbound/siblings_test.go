@@ -103,6 +103,16 @@ func TestExplainChecksTheWayBackToTheCallerOnTheNamedNode(t *testing.T) {
 	}
 }
 
+// No look finds a cut between two siblings while one of them does not answer.
+func TestExplainDoubtsAStepFromOrToASilentSibling(t *testing.T) {
+	f := chainWithSiblings(t)
+	f.apply(&slimcppb.Command{Payload: &slimcppb.Command_Observed{Observed: &slimcppb.Observed{NodeId: "a/1", Session: f.sessions["a/1"].name, Silent: new(true)}}})
+	f.wantVerdict(t, "a3", "b", slimcppb.Reason_REASON_NODE_SILENT)
+	f.wantVerdict(t, "b1", "a/3", slimcppb.Reason_REASON_NODE_SILENT)
+	f.wantVerdict(t, "a1", "b", slimcppb.Reason_REASON_UNSPECIFIED)
+	f.wantVerdict(t, "c1", "a/3", slimcppb.Reason_REASON_UNSPECIFIED)
+}
+
 func TestStatusAndMetricNameFaultySiblingRoutes(t *testing.T) {
 	f := chainWithSiblings(t)
 	if status := f.convergence(); !status.GetConverged() {

@@ -188,7 +188,7 @@ func (a *attempt) take(m *message) error {
 			return errRefused
 		}
 		a.uplink.Store(a.up)
-		return a.send(a.up.listRequest())
+		return a.send(&message{MessageId: a.up.listID, Payload: &controllerpb.ControlMessage_RouteListRequest{RouteListRequest: &controllerpb.RouteListRequest{}}})
 	case m.GetDeregisterNodeResponse() != nil:
 		return cmp.Or(a.send(m), errGoodbye)
 	case note.Of(m.GetConfigCommand()) != nil:

@@ -21,10 +21,6 @@ type uplink struct {
 	names  []*controllerpb.Route
 }
 
-func (u *uplink) listRequest() *message {
-	return &message{MessageId: u.listID, Payload: &controllerpb.ControlMessage_RouteListRequest{RouteListRequest: &controllerpb.RouteListRequest{}}}
-}
-
 // pass blocks while the replica does not read, until the stream ends.
 func (u *uplink) pass(m *message) {
 	u.mu.Lock()

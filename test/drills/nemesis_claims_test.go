@@ -99,7 +99,7 @@ func newClaims(start time.Time) *claims {
 }
 
 var (
-	claimPattern = regexp.MustCompile(`(` + missingRoute + `|` + staleRoute + `) to (.*?) for (.*?)(?:, and |: restart)`)
+	claimPattern = regexp.MustCompile(`(` + missingRoute + `|` + staleRoute + `) to (.*?) for (.*?)(?:, and |: gracefully restart)`)
 	doubtPattern = regexp.MustCompile(`, as far as can be told while .* has no stream`)
 	nodePattern  = regexp.MustCompile(`\b[a-z]/[a-z]\d\b`)
 	namePattern  = regexp.MustCompile(namePrefix + `[\w/-]+`)
@@ -148,7 +148,7 @@ func (c *claims) check(findings []string, faults []siblingFault, cutOff []string
 // The nemesis is only as good as its reading of a finding.
 func TestNemesisClaims(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		findings := []string{"node a/a1 has no route to a/a2 for org/drills/x/1, and keeps a stale route to a/a2, a/a3 for org/drills/y/2 and 1 more: restart the nodes"}
+		findings := []string{"node a/a1 has no route to a/a2 for org/drills/x/1, and keeps a stale route to a/a2, a/a3 for org/drills/y/2 and 1 more: gracefully restart the nodes"}
 		faults := []siblingFault{{"a/a1", missingRoute, "a/a2", "org/drills/x/1"}, {"a/a1", staleRoute, "a/a3", "org/drills/y/2"}}
 		c, late := newClaims(time.Now()), newClaims(time.Now())
 		expect := func(c *claims, after time.Duration, faults []siblingFault, want [2]int) {
@@ -161,7 +161,7 @@ func TestNemesisClaims(t *testing.T) {
 		expect(c, 20*s, faults[:1], [2]int{1, 0})
 		expect(late, 0, faults[1:], [2]int{0, 1})
 		expect(c, 30*s, faults[:1], [2]int{0, 1})
-		findings[0] = strings.Replace(findings[0], ": restart", ", as far as can be told while a/a2 has no stream: restart", 1)
+		findings[0] = strings.Replace(findings[0], ": gracefully", ", as far as can be told while a/a2 has no stream (if it runs, mend that first): gracefully", 1)
 		expect(c, 0, faults[:1], [2]int{0, 1})
 		findings[0] = strings.Replace(findings[0], "while a/a2", "while a/a3", 1)
 		expect(c, 0, faults[:1], [2]int{0, 0})

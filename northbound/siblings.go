@@ -92,7 +92,7 @@ func (e *explainer) explainSiblings(wanted namePattern, group string, callers []
 	for _, id := range faulty[:min(len(faulty), maxNamed)] {
 		switch node, _ := e.view.Node(id); {
 		case isCutOff(node):
-			e.sayFailure(slimcppb.Reason_REASON_NODE_DISCONNECTED, "node %s is cut off, so nothing shows whether messages pass between it and its siblings: if it is dead, run \"slim-cp node forget %[1]s\"", id)
+			e.sayFailure(slimcppb.Reason_REASON_NODE_DISCONNECTED, "node %s is cut off, so nothing shows where it passes messages on to: if it is dead, run \"slim-cp node forget %[1]s\"", id)
 		case node.Silent:
 			e.sayFailure(slimcppb.Reason_REASON_NODE_SILENT, "node %s does not answer, so nothing shows whether messages pass between it and its siblings", id)
 		default:
@@ -113,7 +113,9 @@ func (e *explainer) followFirstMessage(faulty []string, wanted namePattern, grou
 		if !linked {
 			continue
 		}
-		if entry, ok := e.view.Node(link.End(step[1])); ok && e.inDoubt(entry.Group) {
+		if entry, ok := e.view.Node(link.End(step[1])); ok && isCutOff(entry) && !slices.Contains(faulty, entry.ID) {
+			faulty = append(faulty, entry.ID) // It may keep routes to instances that have ended.
+		} else if ok && e.inDoubt(entry.Group) {
 			for record := range e.view.Instances(wanted.name) {
 				if len(faulty) < maxNamed {
 					faulty = e.followSiblings(faulty, wanted, record, step[1], []string{entry.ID})

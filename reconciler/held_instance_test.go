@@ -54,3 +54,22 @@ func TestALinkIsDownIfItsOnlyConnectionIsNotThatOfItsCutOffSource(t *testing.T) 
 		}
 	})
 }
+
+// A cut-off node keeps its route to an instance that has ended, and that route takes first messages.
+func TestExplainDoubtsSessionsThatPassACutOffGroup(t *testing.T) {
+	withSites(t, world.Options{}, []string{"hub~*"}, func(t *testing.T, s *sites) {
+		s.changes = append(s.changes, world.WithSidecar, withServerKeepalive)
+		s.addGroups("hub", "a", "b", "c", "d")
+		for _, group := range []string{"a", "b", "c"} {
+			s.Network.Node(group + "/n").Announce(instanceIn(group))
+		}
+		s.Settle()
+		s.Isolate(s.Network.Node("hub/n"), true)
+		s.Network.Node("c/n").Withdraw(instanceIn("c"))
+		pass(time.Minute)
+		share := s.Network.Share("d/n", dataplane.NewName("org", "ns", "svc", ^uint64(0), ^uint64(0)))
+		if answer := explainRoute(t, s.World, "org/ns/svc", "d"); share == 1 || answer.GetWorks() {
+			t.Errorf("a share of %v arrives, and explain says %v", share, answer)
+		}
+	})
+}

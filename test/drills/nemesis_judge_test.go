@@ -92,10 +92,16 @@ func (n *nemesis) judge() {
 		}
 	}
 	applied := map[string]bool{}
-	for n.applyRemedies(n.expectExplained(quiet, bound), applied) {
+	remedy := func() bool {
+		before := len(applied)
+		for n.applyRemedies(n.expectExplained(quiet, bound), applied) {
+			quiet = looked
+		}
 		quiet = looked
+		return len(applied) > before
 	}
-	n.expectPing()
+	remedy()
+	n.expectPing(remedy)
 	n.note("all pairs talk, after %v", time.Since(n.began).Round(s))
 }
 

@@ -88,12 +88,22 @@ func (n *nemesis) pingDuringFaults() bool {
 }
 
 // expectPing holds "slim-cp ping" against the applications, of which all pairs have just talked.
-func (n *nemesis) expectPing() {
+//
+// A peer that has redialled its sibling keeps the old names and is told no new ones, such as a ping's. No
+// list shows that until an application starts. So after a failure all do, and a finding must follow.
+func (n *nemesis) expectPing(remedy func() (applied bool)) {
 	c := pick(n, where(n.calls(), func(c call) bool { return c.to != nil && c.from.sidecar != nil && c.to.sidecar != nil }))
 	if c.from == nil {
 		return
 	}
 	if out, err := n.ask(n.witness, "ping", c.from.id(), c.to.id(), "--timeout", "20s"); err != nil {
-		n.fail("the ping "+c.String()+" fails", []string{out})
+		n.note("the ping %v fails, and all applications restart", c)
+		for _, m := range running(n.nodes) {
+			n.renewApp(m)
+		}
+		if !remedy() {
+			n.fail("the ping "+c.String()+" fails, and no finding follows", []string{out})
+		}
+		n.operate("ping", c.from.id(), c.to.id(), "--timeout", "20s")
 	}
 }

@@ -413,10 +413,14 @@ func (n *nemesis) startService(m *machine) {
 func (n *nemesis) restartApp() bool {
 	m := pick(n, running(n.nodes))
 	n.note("the application on %s restarts", m.name)
+	n.renewApp(m)
+	return true
+}
+
+func (n *nemesis) renewApp(m *machine) {
 	m.app.Kill(n.t)
 	m.app = n.startApp(m, m.name)
 	m.app.WaitStdout(n.t, "ready", setupTime)
-	return true
 }
 
 // finalize needs every replica.

@@ -332,7 +332,8 @@ func (d *driver) orphanLinks(view *fsm.View) []string {
 }
 
 const (
-	// duplicateWait is the time between two looks whether the older of two connections has ended.
+	// duplicateWait is the time between two looks whether the older of two connections has ended. It
+	// counts from the first look, so that the round trips of the looks do not lengthen the outage.
 	duplicateWait = time.Second
 	// duplicateLimit is how long it may take to end. One that was closed goes in moments; one that
 	// fell silent stays for minutes.
@@ -343,11 +344,8 @@ const (
 // the new one. Every route that it set under that id would go to the old one (protocol C12).
 func (d *driver) watchDuplicates(view *fsm.View, fresh map[string]*heldLink) {
 	for id, held := range fresh {
-		if !held.duplicate {
-			continue
-		}
 		link, ok := view.Link(id)
-		if !ok || !link.Live() {
+		if !held.duplicate || !ok || !link.Live() {
 			continue
 		}
 		held.duplicateSince = time.Now()
@@ -357,7 +355,7 @@ func (d *driver) watchDuplicates(view *fsm.View, fresh map[string]*heldLink) {
 		if time.Since(held.duplicateSince) >= duplicateLimit {
 			d.l.replaceLink(link, "node "+d.id+" still holds a dead connection with its id", timerKey(timerDuplicate, d.id))
 		}
-		d.l.timers.AddAfter(timerKey(timerDuplicate, d.id), duplicateWait)
+		d.l.timers.AddAfter(timerKey(timerDuplicate, d.id), duplicateWait-time.Since(held.duplicateSince)%duplicateWait)
 	}
 }
 

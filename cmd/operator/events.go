@@ -1,6 +1,7 @@
 package operator
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -88,11 +89,11 @@ func eventListing() listing { return listing{key: "events", columns: "TIME KIND 
 
 // eventRow names a link by its groups, unless -o wide asks for its id.
 func (t *tree) eventRow(event *slimcppb.Event) []string {
-	id := event.GetId()
+	id, detail := event.GetId(), event.GetDetail()
 	if groups := event.GetGroups(); event.GetKind() == slimcppb.EventKind_EVENT_KIND_LINK && len(groups) >= 2 && t.format == formatTable {
-		id = pairText(groups[0], groups[1])
+		id, detail = pairText(groups[0], groups[1]), cmp.Or(detail, "an ended link's record; a newer link may stand") // Only REMOVED has no detail.
 	}
-	return []string{nanosText(event.GetTimeUnixNanos()), strings.ToLower(enumText(event.GetKind())), id, event.GetState(), event.GetDetail()}
+	return []string{nanosText(event.GetTimeUnixNanos()), strings.ToLower(enumText(event.GetKind())), id, event.GetState(), detail}
 }
 
 func (t *tree) eventText(event *slimcppb.Event) string {

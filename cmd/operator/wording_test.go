@@ -7,6 +7,8 @@ import (
 	"github.com/spf13/cobra"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 func TestEventsCanBeFilteredByRefusal(t *testing.T) {
@@ -53,6 +55,16 @@ func TestNoLeaderPointsToStale(t *testing.T) {
 		command.SetErr(&stderr)
 		if code := Execute(t.Context(), command); code != ExitFailed || strings.Contains(stderr.String(), "--stale") != c.want {
 			t.Errorf("%+v: exit code %d, %q", c, code, stderr.String())
+		}
+	}
+}
+
+// The record of an ended link is purged long after the next link of its groups has come up.
+func TestAPurgedLinkDoesNotReadAsItsGroupsLosingTheirs(t *testing.T) {
+	event := &slimcppb.Event{Kind: slimcppb.EventKind_EVENT_KIND_LINK, Id: "old", State: "REMOVED", Groups: []string{"a", "b"}}
+	for output, want := range map[format]string{formatTable: "a↔b REMOVED an ended link's record; a newer link may stand", formatWide: "old REMOVED"} {
+		if got := (&tree{format: output}).eventText(event); !strings.HasSuffix(got, want) {
+			t.Errorf("-o %v: got %q, want it to end with %q", output, got, want)
 		}
 	}
 }

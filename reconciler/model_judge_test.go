@@ -386,7 +386,10 @@ func (m *model) agrees(s session, answer *slimcppb.Explanation, findings func(gr
 		gone := slices.ContainsFunc(m.members, func(other *member) bool {
 			return other.running && names("REASON_GROUP_DISCONNECTED", "group "+other.node.Group()+" has no connected node")
 		})
-		blocked := strings.Contains(said, "no way back: a link between them cannot be used") && len(findings(s.from.Group())["REASON_LINK_FAILED"]) > 0
+		// A link that has failed is pending again for as long as it has another way to be dialled.
+		own := findings(s.from.Group())
+		failed := len(own["REASON_LINK_FAILED"]) > 0 || strings.Contains(strings.Join(own["REASON_LINK_PENDING"], "\n"), "that failed before")
+		blocked := failed && strings.Contains(said, "no way back: a link between them cannot be used")
 		unknown := slices.ContainsFunc(m.members, func(other *member) bool { // The state has never heard of this group.
 			_, known := m.w.View().Group(other.node.Group())
 			return other.running && !known

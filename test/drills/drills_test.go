@@ -17,7 +17,7 @@ import (
 	"text/tabwriter"
 	"time"
 
-	"golang.org/x/sync/errgroup"
+	"golang.org/x/sync/semaphore"
 
 	"github.com/slim-cp/slim-cp/test/process"
 )
@@ -25,7 +25,7 @@ import (
 var (
 	rows     = flag.String("drills.rows", "", "drills to run, as regular expressions for the first words of their names: 2,5-transit-killed/tls,.*fast")
 	runs     = flag.Int("drills.runs", 1, "runs of each drill; the table has the medians")
-	parallel = flag.Int("drills.parallel", 10, "drills that run side by side")
+	parallel = flag.Int("drills.parallel", 10, "pairs of applications that talk at one time, in the drills that run side by side")
 	limit    = flag.Duration("drills.limit", time.Minute, "longest outage before a drill fails; three times as long for nodes without keepalives")
 	other    = flag.String("drills.bin", "", "absolute path of a folder with the slim-cp to measure, in place of this checkout's")
 	logs     = flag.String("drills.logs", "", "absolute path of a folder that gets the output of every program")
@@ -45,15 +45,20 @@ func TestDrills(t *testing.T) {
 	prepare(t)
 	results := map[string][]result{}
 	var mu sync.Mutex
-	var running errgroup.Group
-	running.SetLimit(*parallel)
+	// A drill needs processor time by its pairs of applications. Ten large drills side by side
+	// would measure how long their programs wait for a processor.
+	var running sync.WaitGroup
+	pairs := semaphore.NewWeighted(int64(*parallel))
 	// Those without keepalives take minutes, so they start first.
 	for _, slow := range []bool{true, false} {
 		for _, v := range slices.Repeat(selected, *runs) {
 			if (v.profile == bare) != slow {
 				continue
 			}
-			running.Go(func() error {
+			weight := int64(min(max(len(strings.Fields(v.talk)), 1), *parallel))
+			check(t, pairs.Acquire(t.Context(), weight))
+			running.Go(func() {
+				defer pairs.Release(weight)
 				t.Run(v.String(), func(t *testing.T) {
 					r := v.run(t)
 					t.Log(strings.ReplaceAll(v.row([]result{r}), "\t", "  "))
@@ -61,11 +66,10 @@ func TestDrills(t *testing.T) {
 					defer mu.Unlock()
 					results[v.String()] = append(results[v.String()], r)
 				})
-				return nil
 			})
 		}
 	}
-	check(t, running.Wait())
+	running.Wait()
 	table := tabwriter.NewWriter(os.Stdout, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(table, "DRILL\tRUNS\tLOST\tTWICE\tGAP\tLOSING\tWANTED\tRESULT\tSTATUS DURING THE GAP")
 	for _, v := range selected {

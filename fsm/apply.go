@@ -99,7 +99,7 @@ func (a *applier) fenced() Result {
 	case a.command.GetTerm() != a.term && (a.command.GetTerm() != 0 || handler.leadersWork):
 		return Result{Err: ErrStaleTerm}
 	}
-	a.advanceClock()
+	a.meta.Clock = later(a.meta.Clock, a.stamped())
 	a.linksLimited, a.graphBefore = a.LinksFull(), a.graph
 	result := Result{Err: ErrInactiveSchema}
 	if a.meta.ActiveSchema >= handler.schema {
@@ -135,7 +135,7 @@ func (a *applier) initCluster(command *slimcppb.InitCluster) Result {
 	case command.GetActiveSchema() > a.known:
 		return Result{Err: schemaError("cluster", command.GetActiveSchema(), a.known)}
 	}
-	a.advanceClock()
+	a.meta.Clock = later(a.meta.Clock, a.stamped())
 	a.meta.ActiveSchema = max(1, command.GetActiveSchema())
 	a.meta.ClusterID, a.meta.Generation = command.GetClusterId(), 1
 	a.addMembershipKey(command.GetMembershipKey())

@@ -18,12 +18,6 @@ const (
 	longestKeep = 366 * 24 * time.Hour
 )
 
-func (a *applier) advanceClock() {
-	if a.stamped().After(a.meta.Clock) {
-		a.meta.Clock = a.stamped()
-	}
-}
-
 // setClockBack undoes what a leader with a wrong clock did to the times of the state (protocol D6).
 //
 // Say that a leader ran for a second in 2036. The state's clock stands there, and so does the time of

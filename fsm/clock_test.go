@@ -153,3 +153,29 @@ func TestReachOfNamesGrowsWithTheGroups(t *testing.T) {
 	}
 	equal(t, "further groups that a name reaches", h.view().ReachOfNames()-alone, 3)
 }
+
+// The limit of a new cluster was made for no names. Without a limit, the leader makes one for those that there are.
+func TestRestoredNamesKeepTheirRoom(t *testing.T) {
+	h := newHistoryOf(t, WitnessSchema)
+	h.must(nameLimitCommand(5))
+	roomy := &slimcppb.NameLimit{Capacity: 5, Allowed: 11, Floor: 11}
+	for _, c := range []struct {
+		what, cluster string
+		saved         *slimcppb.NameLimit
+		allowed       uint64
+	}{
+		{"a lost cluster with a floor", "lost-cluster", roomy, 11},
+		{"a lost cluster without a limit", "lost-cluster", nil, 0},
+		{"this cluster before its limit", h.view().ClusterID(), nil, 5},
+	} {
+		file := crafted(t, h.view(), func(s *tables) { s.meta.ClusterID, s.nameLimit = c.cluster, c.saved })
+		_, rewritten := h.rewrite(file, RestoreOptions{Now: h.clock, Force: true})
+		restored, err := ReadSnapshot(bytes.NewReader(rewritten))
+		if err != nil {
+			t.Fatal(err)
+		}
+		if limit := restored.tables.nameLimit; limit.GetAllowed() != c.allowed || limit.GetFloor() != c.saved.GetFloor() {
+			t.Errorf("%s: the limit is %v", c.what, limit)
+		}
+	}
+}

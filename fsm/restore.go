@@ -197,7 +197,10 @@ func restored(file, present *tables, now time.Time) tables {
 	}
 	fresh := newTables()
 	t.ended, t.replicas, t.requestOrder = fresh.ended, fresh.replicas, fresh.requestOrder
-	t.membershipKeys, t.lockouts, t.nameLimit = present.membershipKeys, present.lockouts, present.nameLimit
+	t.membershipKeys, t.lockouts = present.membershipKeys, present.lockouts
+	if file.ClusterID() == present.ClusterID() { // The limit of a new cluster has no floor for the file's names.
+		t.nameLimit = present.nameLimit
+	}
 	t.setTimesBack(0, math.MaxInt32)
 	t.invitations = present.closeInvitations(invitationVoid, func(*slimcppb.Invitation) bool { return true })
 	t.history = present.history // what was done since the file was saved was done

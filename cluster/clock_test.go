@@ -105,5 +105,10 @@ func TestTheSmallestVoterLimitsTheNames(t *testing.T) {
 		expect("another is resized", 128<<20)
 		e.kill("c")
 		expect("that one is killed", 128<<20)
+		e.transfer("b")
+		expect("the next leader has never heard from it", 128<<20)
+		e.start("c", func(o *cluster.Options) { o.MemoryLimit = nil })
+		pass(15 * time.Second)
+		expect("it returns without a limit", 1<<30)
 	})
 }

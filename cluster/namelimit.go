@@ -29,21 +29,22 @@ func (r *Replica) keepNameLimit(ctx context.Context, _ uint64) {
 		if time.Since(asked) >= memoryInterval {
 			for _, status := range r.survey.these(ctx, r.raft.voters()) {
 				if status.BootID != "" {
-					limits[status.ReplicaID] = status.memoryLimit
+					limits[status.ReplicaID] = cmp.Or(status.memoryLimit, math.MaxInt64)
 				}
 			}
 			asked = time.Now()
 		}
+		view, before := r.store.View(), nodes
+		old, _ := view.NameLimit()
 		memory := int64(math.MaxInt64)
 		for _, voter := range r.raft.voters() {
-			memory = min(memory, cmp.Or(limits[voter.ReplicaID], math.MaxInt64))
+			// One that has never answered this leader may be the smallest, and have been killed for that.
+			memory = min(memory, cmp.Or(limits[voter.ReplicaID], old.GetMemoryBytes(), math.MaxInt64))
 		}
-		view, before := r.store.View(), nodes
 		nodes = 0
 		for group := range view.Groups() {
 			nodes += group.Present
 		}
-		old, _ := view.NameLimit()
 		if limit := nameLimit(view, memory, nodes, nodes > before+before/50); view.ActiveSchema() >= fsm.WitnessSchema && differs(limit, old) {
 			command := &slimcppb.Command{Schema: fsm.WitnessSchema, Payload: &slimcppb.Command_NameLimit{NameLimit: limit}}
 			_ = r.leader.decide(ctx, command) // The next turn tries again.
@@ -74,7 +75,7 @@ func nameLimit(view *fsm.View, memory int64, nodes int, arriving bool) *slimcppb
 	if old == nil {
 		floor = uint64(names + names/10)
 	}
-	return &slimcppb.NameLimit{Capacity: uint64(capacity), Allowed: max(allowed, floor), Floor: floor}
+	return &slimcppb.NameLimit{Capacity: uint64(capacity), Allowed: max(allowed, floor), Floor: floor, MemoryBytes: memory}
 }
 
 // differs reports whether a new limit is worth an entry in the log.

@@ -2127,9 +2127,10 @@ func (x *RouteWait) GetLinkId() string {
 // NameLimit bounds the names of a fleet by the memory of its replicas (protocol A12). Schema 6.
 type NameLimit struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Capacity      uint64                 `protobuf:"varint,1,opt,name=capacity,proto3" json:"capacity,omitempty"` // Memory is enough for so many announcements; 0: no limit is known.
-	Allowed       uint64                 `protobuf:"varint,2,opt,name=allowed,proto3" json:"allowed,omitempty"`   // So many are accepted now. It rises in steps, up to the capacity.
-	Floor         uint64                 `protobuf:"varint,3,opt,name=floor,proto3" json:"floor,omitempty"`       // So many are accepted in any case, for a fleet that had its names before its first limit.
+	Capacity      uint64                 `protobuf:"varint,1,opt,name=capacity,proto3" json:"capacity,omitempty"`                          // Memory is enough for so many announcements; 0: no limit is known.
+	Allowed       uint64                 `protobuf:"varint,2,opt,name=allowed,proto3" json:"allowed,omitempty"`                            // So many are accepted now. It rises in steps, up to the capacity.
+	Floor         uint64                 `protobuf:"varint,3,opt,name=floor,proto3" json:"floor,omitempty"`                                // So many are accepted in any case, for a fleet that had its names before its first limit.
+	MemoryBytes   int64                  `protobuf:"varint,4,opt,name=memory_bytes,json=memoryBytes,proto3" json:"memory_bytes,omitempty"` // The smallest voter has so much.
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2181,6 +2182,13 @@ func (x *NameLimit) GetAllowed() uint64 {
 func (x *NameLimit) GetFloor() uint64 {
 	if x != nil {
 		return x.Floor
+	}
+	return 0
+}
+
+func (x *NameLimit) GetMemoryBytes() int64 {
+	if x != nil {
+		return x.MemoryBytes
 	}
 	return 0
 }
@@ -2357,11 +2365,12 @@ const file_proto_slimcp_v1_types_proto_rawDesc = "" +
 	"\tRouteWait\x12-\n" +
 	"\x06reason\x18\x01 \x01(\x0e2\x15.slimcp.v1.WaitReasonR\x06reason\x12\x17\n" +
 	"\anode_id\x18\x02 \x01(\tR\x06nodeId\x12\x17\n" +
-	"\alink_id\x18\x03 \x01(\tR\x06linkId\"W\n" +
+	"\alink_id\x18\x03 \x01(\tR\x06linkId\"z\n" +
 	"\tNameLimit\x12\x1a\n" +
 	"\bcapacity\x18\x01 \x01(\x04R\bcapacity\x12\x18\n" +
 	"\aallowed\x18\x02 \x01(\x04R\aallowed\x12\x14\n" +
-	"\x05floor\x18\x03 \x01(\x04R\x05floor*{\n" +
+	"\x05floor\x18\x03 \x01(\x04R\x05floor\x12!\n" +
+	"\fmemory_bytes\x18\x04 \x01(\x03R\vmemoryBytes*{\n" +
 	"\n" +
 	"AuthMethod\x12\x14\n" +
 	"\x10AUTH_METHOD_NONE\x10\x00\x12\x15\n" +

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http/httptest"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -212,5 +213,22 @@ func TestRefusedNodeHasAFindingAndAPage(t *testing.T) {
 				t.Errorf("%s answers %s", path, response.Body)
 			}
 		}
+	})
+}
+
+func TestNodesSayWhoHasASidecarAndWhoIsCutOff(t *testing.T) {
+	world.Run(t, world.Options{}, func(t *testing.T, w *world.World) {
+		w.Join("a", "bare")
+		w.Join("b", "held", world.WithSidecar)
+		cut := w.Join("c", "cut", world.WithSidecar)
+		w.Converge()
+		w.Isolate(cut, true)
+		w.Eventually("each node has its mark", time.Minute, func() error {
+			rows := get[page](t, w, "/nodes").cells("node", "mark")
+			if slices.Sort(rows); !slices.Equal(rows, []string{"a/bare ", "b/held sidecar", "c/cut cut off"}) {
+				return fmt.Errorf("%q", rows)
+			}
+			return nil
+		})
 	})
 }

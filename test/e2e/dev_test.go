@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/slim-cp/slim-cp/test/observer"
@@ -90,6 +91,16 @@ func TestDevThatIsKilledLeavesOnlyItsDataDirectory(t *testing.T) {
 	if left := d.Run(t, `ls -A "$TMPDIR"`); left != "" {
 		t.Errorf("there is still %s", left)
 	}
+}
+
+func TestDevUnderNohupOutlivesItsTerminal(t *testing.T) {
+	t.Parallel()
+	d := process.NewDesk(t, binaries.Path("slim-cp"))
+	dev := d.Start(t, `nohup "$CP" dev --groups 1`)
+	dev.WaitStdout(t, "Ctrl-C stops", commandTime)
+	dev.Signal(t, syscall.SIGHUP)
+	wantAtDesk(t, d, `"$CP" dev kill; "$CP" dev start; "$CP" status --wait`, 0, "2 of 2 nodes connected")
+	dev.Terminate(t, commandTime)
 }
 
 func TestDevRefusesBadInput(t *testing.T) {

@@ -89,6 +89,7 @@ type memoryDatapath struct {
 	refusing      bool
 	distrusted    bool                     // its certificate
 	met           map[*memoryDatapath]bool // siblings that have dialled this process
+	missedAcks    int                      // for the next link that it loses
 	observer      Observer
 	ports         map[uint64]*port
 	peers         []*port            // those of the siblings, by id
@@ -322,15 +323,19 @@ func (d *memoryDatapath) dropPort(p *port) {
 	if p.view.Type == peer && d.observer != nil {
 		lost = p.peerNames()
 	}
+	slow := d.missedAcks > 0 && p.view.Type == remote
 	for _, e := range slices.SortedFunc(maps.Keys(p.names), compareEntries) {
 		lost = append(lost, e.name)
 		e.drop(p)
-		if p.view.Type == remote && d.network.stale && len(d.peersFor(e.id)) > 0 {
+		if slow || p.view.Type == remote && d.network.stale && len(d.peersFor(e.id)) > 0 {
 			d.strand(e)
 		}
 		d.settle(e)
 	}
-	if d.observer != nil && len(lost) > 0 {
+	if d.observer != nil && slow {
+		d.withdrawSlowly(lost, d.missedAcks, func() { d.observer.ConnectionLost(lost) })
+		d.missedAcks = 0
+	} else if d.observer != nil && len(lost) > 0 {
 		d.observer.ConnectionLost(lost)
 	}
 }

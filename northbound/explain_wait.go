@@ -26,7 +26,7 @@ func waitText(wait fsm.RouteWait) string {
 	case slimcppb.WaitReason_WAIT_REASON_REPORT:
 		return fmt.Sprintf("until node %s has told its siblings that it has lost link %s", node, link)
 	case slimcppb.WaitReason_WAIT_REASON_UNREAD:
-		return fmt.Sprintf("until a sibling's route list shows that node %s, which cannot be asked, has given up its old routes", node)
+		return fmt.Sprintf("until a sibling's route list shows that node %s has given up its old routes", node)
 	}
 	return ""
 }

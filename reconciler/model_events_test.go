@@ -39,6 +39,7 @@ var moveEvents = []event{
 	{"rules", 3, (*model).changeRules},
 	{"drain", 6, (*model).drain},
 	{"slow answers", 3, (*model).slowDown},
+	{"a busy node loses a link", 3, (*model).breakAtBusyNode},
 	{"election during a move", 3, (*model).electDuringMove},
 	{"lose the control plane", 3, (*model).isolate},
 	{"firewall", 2, (*model).block},
@@ -157,6 +158,19 @@ func (m *model) spoilRoutedLink(what string, spoil func(linkID string) bool) boo
 	link := links[m.random.IntN(len(links))]
 	m.note("%s %v", what, link)
 	return spoil(link.ID)
+}
+
+// breakAtBusyNode breaks a link whose accepting end takes up to 20 s to tell its siblings.
+func (m *model) breakAtBusyNode() bool {
+	missed := 1 + m.random.IntN(4)
+	return m.spoilRoutedLink(fmt.Sprintf("break, with %d missed answers,", missed), func(id string) bool {
+		for _, link := range m.w.Network.Links() {
+			if link.ID == id {
+				m.w.Network.MissAcks(link.Dest, missed)
+			}
+		}
+		return m.w.Network.Break(id)
+	})
 }
 
 // drain drains a node, or takes its mark away.

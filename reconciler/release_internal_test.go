@@ -69,7 +69,7 @@ func TestAGroupOfTwoWaitsBrieflyAndInAFailoverNotAtAll(t *testing.T) {
 		gone, board := *node, idleBoard(view)
 		gone.Sessions, board.ends = nil, map[string]time.Time{node.ID: time.Now().Add(keepaliveLimit)}
 		for n, want := range map[*fsm.Node]time.Duration{node: briefLimit, &gone: 0} {
-			if got := time.Until(board.unreadUntil(n, time.Now(), true)); got != want {
+			if got := time.Until(board.inquiryEnd(n, &inquiry{since: time.Now()}, &testimony{listed: onlyTimerName()})); got != want {
 				t.Errorf("connected: %t: the wait is %v, want %v", n.Connected(), got, want)
 			}
 		}

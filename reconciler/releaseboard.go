@@ -4,18 +4,14 @@ import (
 	"maps"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 const (
 	// reviewPause is the longest time between two reviews of a group that waits for something.
 	reviewPause = time.Second
-	// witnessPause is the wait from a sibling's route list to the next. Commands have their turn in it.
-	witnessPause = 500 * time.Millisecond
 	// closeTime is how long a node without a stream may take to drop the links that it dialled.
 	closeTime = 2 * time.Second
 )
@@ -44,18 +40,7 @@ type releaseBoard struct {
 type markedNode struct {
 	index    uint64 // Node.Releasing
 	proposed time.Time
-	// unread is since when nothing is known of the node's routes; zero while its mirror tells.
-	unread time.Time
-	// witnessed is set once unread is. A sibling's driver stores its answer without the board's lock.
-	witnessed atomic.Pointer[testimony]
-}
-
-// testimony is what a sibling's route list has shown of a node.
-type testimony struct {
-	// listed are the names that the sibling routes to the node; nil until one has answered.
-	listed map[fsm.NameKey]struct{}
-	// next is when the list is read again; zero while it is being read.
-	next time.Time
+	inquiry  *inquiry // nil while the node's mirror tells enough
 }
 
 // plan returns the plan of a group.
@@ -167,91 +152,27 @@ func (b *releaseBoard) releasesOf(node *fsm.Node, holders map[string]holder) (fo
 		return found
 	}
 	marked := b.marked[node.ID]
-	if marked == nil || marked.index != node.Releasing || read && !marked.unread.IsZero() {
+	if marked == nil {
 		marked = &markedNode{index: node.Releasing}
 		b.marked[node.ID] = marked
 	}
-	if !read {
-		found = b.unreadRelease(node, marked, holders)
+	if old := marked.inquiry; old != nil && (marked.index != node.Releasing || old.read != read) {
+		marked.inquiry = newInquiry(node, read, old.blind || old.last.Load().listed != nil)
+	} else if old == nil && (!read || slices.ContainsFunc(found, awaitsReport)) {
+		marked.inquiry = newInquiry(node, read, false)
+	}
+	if marked.index != node.Releasing {
+		marked.index, marked.proposed = node.Releasing, time.Time{}
+	}
+	if marked.inquiry != nil {
+		var open bool
+		if found, open = b.inquire(node, marked.inquiry, found, holders); read && !open {
+			marked.inquiry = nil
+		}
 	}
 	if len(found) == 0 && node.Releasing > 0 && time.Since(marked.proposed) >= reviewPause {
 		marked.proposed = time.Now()
 		b.released(node.ID, b.view.Index())
 	}
 	return found
-}
-
-// unreadRelease is the release of a node whose own lists cannot be had. Every name waits until a
-// sibling's route list has shown which ones the node still offers. Then these wait until they are gone.
-func (b *releaseBoard) unreadRelease(node *fsm.Node, marked *markedNode, holders map[string]holder) []release {
-	if marked.unread.IsZero() {
-		marked.unread = time.Now()
-		first := &testimony{next: marked.unread}
-		if node.Connected() {
-			first.next = first.next.Add(witnessPause) // Its own lists are probably on their way.
-		}
-		marked.witnessed.Store(first)
-	}
-	last := marked.witnessed.Load()
-	r := release{
-		RouteWait: fsm.RouteWait{Reason: slimcppb.WaitReason_WAIT_REASON_UNREAD, NodeID: node.ID},
-		names:     givenUp(b.view, node, last.listed), until: b.unreadUntil(node, marked.unread, last.listed != nil),
-	}
-	if last.listed != nil && len(r.names) == 0 || !time.Now().Before(r.until) {
-		return nil
-	}
-	if wait := time.Until(last.next); wait > 0 {
-		b.reviewAfter(node.Group, wait)
-	} else if !last.next.IsZero() {
-		b.askWitness(node, marked, holders)
-	}
-	return []release{r}
-}
-
-// unreadUntil bounds the wait for an unread node. One without a session may be dead, and a sibling
-// can keep its routes to a dead node for ever. So the wait for it ends when its connections must have.
-func (b *releaseBoard) unreadUntil(node *fsm.Node, since time.Time, namesKnown bool) time.Time {
-	limit := limitIn(b.view, node, keepaliveLimit)
-	switch end, known := b.ends[node.ID]; {
-	case node.Connected() && namesKnown:
-		limit = limitIn(b.view, node, releaseLimit)
-	case node.Connected():
-	case limit < keepaliveLimit:
-		limit = 0 // A failover in a group of two waits for nothing.
-	case known:
-		return end
-	}
-	return since.Add(limit)
-}
-
-// askWitness reads the route list of the sibling with the highest id that answers. Of static
-// peers, only one with a higher id drops its routes to a dead node.
-func (b *releaseBoard) askWitness(node *fsm.Node, marked *markedNode, holders map[string]holder) {
-	for _, sibling := range slices.Backward(b.view.LinkCandidates(node.Group)) {
-		witness, ok := holders[sibling.ID]
-		if !ok || sibling.ID == node.ID {
-			continue
-		}
-		before := marked.witnessed.Load().listed
-		marked.witnessed.Store(&testimony{listed: before})
-		witness.peerRoutes(node, func(names map[fsm.NameKey]struct{}, err error) {
-			if err != nil {
-				names = before
-			}
-			marked.witnessed.Store(&testimony{listed: names, next: time.Now().Add(witnessPause)})
-			b.reviewAfter(node.Group, 0)
-		})
-		return
-	}
-}
-
-// givenUp returns those of the names that a node offers which it should offer no longer; nil for nil.
-func givenUp(view *fsm.View, node *fsm.Node, offered map[fsm.NameKey]struct{}) map[fsm.NameKey]struct{} {
-	names, forwarding := maps.Clone(offered), view.ForwardingLinks(node.ID)
-	maps.DeleteFunc(names, func(key fsm.NameKey, _ struct{}) bool {
-		record := lookUp(view, key).record
-		_, own := announcerOf(view, node.ID, key.Name())
-		return record == nil || own || len(forwarding.Links(record)) > 0
-	})
-	return names
 }

@@ -148,7 +148,7 @@ const (
 	WaitReason_WAIT_REASON_OLD_CONNECTION WaitReason = 6
 	// A node of the group has lost the link, and has yet to say that it has told its siblings.
 	WaitReason_WAIT_REASON_REPORT WaitReason = 7
-	// A node of the group has lost a link, and cannot be asked for its routes.
+	// A node of the group has lost a link, and only a sibling's list can tell which names it still offers.
 	WaitReason_WAIT_REASON_UNREAD WaitReason = 8
 )
 

@@ -1,0 +1,41 @@
+package dataplane
+
+import (
+	"time"
+
+	dataplanepb "github.com/slim-cp/slim-cp/proto/dataplane/v1"
+)
+
+// MissAcks makes a node, given by full id, miss its peers' answers for so many names of the next link
+// that it loses, as a busy node does. It waits 5 s for each before it withdraws the next name.
+func (w *Network) MissAcks(fullID string, names int) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if d := w.datapaths[fullID]; d != nil {
+		d.missedAcks = names
+	}
+}
+
+// withdrawSlowly takes the names of a lost link from the peers, except those that the node reaches
+// again by their turn. Then it calls done, unless its process has ended. mu is held.
+func (d *memoryDatapath) withdrawSlowly(names []*dataplanepb.Name, missed int, done func()) {
+	observer := d.observer
+	for i, name := range names {
+		for _, p := range d.peers {
+			if key := keyOf(name); !p.other.deaf && len(d.peersFor(key)) == 0 && d.table.find(key) == nil {
+				p.other.kept.remove(key)
+			}
+		}
+		if missed > 0 {
+			time.AfterFunc(peerAckTimeout, func() {
+				d.network.mu.Lock()
+				defer d.network.mu.Unlock()
+				if d.observer == observer {
+					d.withdrawSlowly(names[i+1:], missed-1, done)
+				}
+			})
+			return
+		}
+	}
+	done()
+}

@@ -185,6 +185,11 @@ func (j *joining) readCertificate(ctx context.Context) error {
 func (j *joining) run(ctx context.Context, line *slimcppb.InvitationLine) error {
 	hash := sha256.Sum256(line.GetCode())
 	draft := filepath.Join(j.Dir, draftPrefix+fsm.InvitationID(hash[:]))
+	unlock, err := lockFolderOf(ctx, draft)
+	if err != nil {
+		return err
+	}
+	defer unlock()
 	isNew, err := j.draftSecret(draft)
 	if err != nil {
 		return err

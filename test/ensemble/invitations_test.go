@@ -126,6 +126,23 @@ func TestOfSitesThatRedeemAtOnceExactlyOneSucceeds(t *testing.T) {
 	}
 }
 
+func TestJoinsInOneDirectoryAtOnceShareTheSecret(t *testing.T) {
+	e := formInviting(t, secretsFile(""))
+	line, _ := e.invite("berlin")
+	dir := filepath.Join(t.TempDir(), "site")
+	var running sync.WaitGroup
+	for range 4 {
+		running.Go(func() {
+			if _, stderr, code := e.try("a", joinAt(dir, line)...); code != operator.ExitDone {
+				t.Errorf("exit code %d: %s", code, stderr)
+			}
+		})
+	}
+	running.Wait()
+	e.says(joinAt(dir, line), "has joined")
+	e.startSite("berlin", dir)
+}
+
 func TestJoinThatFailedHalfwayCanBeRepeated(t *testing.T) {
 	e := formInviting(t, secretsFile(""))
 	line, _ := e.invite("berlin")

@@ -94,7 +94,7 @@ func CheckOpen(invitation *slimcppb.Invitation, now time.Time) error {
 	case invitationRevoked:
 		return fmt.Errorf("%w has been revoked", ErrInvitation)
 	case invitationVoid:
-		return fmt.Errorf("%w is void, since the cluster has been restored or recovered", ErrInvitation)
+		return fmt.Errorf("%w is void, since the cluster has been restored or recovered, or its clock set back", ErrInvitation)
 	}
 	return fmt.Errorf("%w is not known: it is of another cluster, or has expired long ago", ErrInvitation)
 }

@@ -50,7 +50,7 @@ func (s *Service) ExplainLink(ctx context.Context, request *slimcppb.ExplainLink
 func (e *explainer) sayLosses(losses *slimcppb.LinkLosses) {
 	period := "in the last hour"
 	if since := time.Unix(0, losses.GetSinceUnixNanos()); e.now.Sub(since) < time.Hour {
-		period += ", as far as this replica knows: it counts since " + e.at(since)
+		period += ", as far as this replica knows: it has counted since " + e.at(since)
 	}
 	if losses.GetCount() == 0 {
 		e.say("the link was not lost %s", period)
@@ -238,7 +238,7 @@ func (e *explainer) linkState(link *fsm.Link) []string {
 	switch link.Status {
 	case fsm.LinkPending:
 		if reason := e.notDialledReason(link); reason != "" {
-			say("it waits to be dialled by node %s since %s: %s", link.SourceNode, e.at(link.UpdatedAt), reason)
+			say("it has waited to be dialled by node %s since %s: %s", link.SourceNode, e.at(link.UpdatedAt), reason)
 		} else {
 			say("node %s has been dialling since %s", link.SourceNode, e.at(link.UpdatedAt))
 		}

@@ -132,7 +132,7 @@ func TestExplainLink(t *testing.T) {
 	f.register("b/1")
 	f.lose("b/1")
 	f.wantLink(t, false, allowed, "group b has no connected node", away, dials,
-		"it waits to be dialled by node b/1 since TIME: the node is not connected", "reason for dialling: the source connected anew")
+		"it has waited to be dialled by node b/1 since TIME: the node is not connected", "reason for dialling: the source connected anew")
 }
 
 func TestExplainLinkThatNobodyDials(t *testing.T) {
@@ -140,11 +140,11 @@ func TestExplainLinkThatNobodyDials(t *testing.T) {
 	dials := "link LINK: node b/1 dials http://a-ext:1, which node a/1 offers"
 	f.silence("b/1")
 	f.wantLink(t, false, allowed, "node b/1 is connected but does not answer: it gets no new links", dials,
-		"it waits to be dialled by node b/1 since TIME: the node does not answer")
+		"it has waited to be dialled by node b/1 since TIME: the node does not answer")
 	f.register("b/1")
 	f.lose("a/1")
 	f.wantLink(t, false, allowed, "group a has no connected node", "node a/1 has not been connected since TIME: its stream ended", dials,
-		"it waits to be dialled by node b/1 since TIME: group a has no connected node", "reason for dialling: the source connected anew")
+		"it has waited to be dialled by node b/1 since TIME: group a has no connected node", "reason for dialling: the source connected anew")
 }
 
 // A link that failed every way says so.

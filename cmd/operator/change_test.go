@@ -211,7 +211,7 @@ func TestTopologyApplySaysWhatChanges(t *testing.T) {
 	}
 	changed := &slimcppb.PreviewFleetConfigResponse{Changed: true, Index: 43, Changes: []string{"links removed: 1 of 1: a↔b"}}
 	lossy := &slimcppb.PreviewFleetConfigResponse{Changed: true, Index: 43, Changes: changed.GetChanges(), Losses: []string{"it removes the whole topology"}}
-	const change, would = "Fleet configuration changes:\n", "Fleet configuration would change (compared at index 43):\n"
+	const change, would = "Fleet configuration changes:\n", "Fleet configuration would change:\n"
 	const line, done = "  links removed: 1 of 1: a↔b\n", "Fleet configuration applied at index 44\n"
 	for _, c := range []struct {
 		preview *slimcppb.PreviewFleetConfigResponse

@@ -71,7 +71,7 @@ func (t *tree) showTopology(command *cobra.Command) error {
 func changeLines(preview *slimcppb.PreviewFleetConfigResponse) []string {
 	lines := mapped(preview.GetKeys(), fleetdoc.Line)
 	return append(lines, keep(preview.GetChanges(), func(line string) bool {
-		return len(lines) == 0 || !strings.HasPrefix(line, "changed: ") // The keys say which sections have changed.
+		return len(lines) == 0 || !strings.HasPrefix(line, "changed: ") && !strings.HasPrefix(line, "registration_auth: ") // The keys say that already.
 	})...)
 }
 
@@ -122,7 +122,7 @@ func (t *tree) previewTopology(command *cobra.Command, flags topologyApply, want
 	}
 	text := "Fleet configuration is already active\n"
 	if answer.GetChanged() {
-		text = indented(fmt.Sprintf("Fleet configuration would change (compared at index %d):", answer.GetIndex()), changeLines(answer))
+		text = indented("Fleet configuration would change"+t.onlyWide(" (compared at log index %d)", answer.GetIndex())+":", changeLines(answer))
 	}
 	if err := t.printMessage(command, text, answer, flags.file); err != nil {
 		return nil, err

@@ -61,7 +61,7 @@ const (
 	Reason_REASON_LINK_END_GONE        Reason = 31 // the node at an end of a link has lost its stream
 	Reason_REASON_PATH_TOO_LONG        Reason = 32 // messages would have to pass too many nodes
 	Reason_REASON_ROUTE_STALE          Reason = 33 // a node keeps routes that mislead messages
-	Reason_REASON_NODE_HUNG            Reason = 34 // a node hangs in a dial that has no bound
+	Reason_REASON_NODE_HUNG            Reason = 34 // a node hangs in a dial that it repeats for ever
 	Reason_REASON_NAME_REFUSED         Reason = 35 // a rule does not let a group announce a name
 	Reason_REASON_NAME_NOT_EXPORTED    Reason = 36 // a rule gives a group no route to a name
 	Reason_REASON_RULES_UNPROTECTED    Reason = 37 // there are rules for names, but nodes do not prove their group

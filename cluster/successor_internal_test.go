@@ -1,0 +1,27 @@
+package cluster
+
+import (
+	"testing"
+
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+)
+
+func TestOnlyDialsBetweenVotersHoldAReplacementBack(t *testing.T) {
+	failed := []*slimcppb.DialFailure{{ReplicaId: "old"}}
+	for name, c := range map[string]struct {
+		voter bool
+		other MemberStatus
+		want  bool
+	}{
+		"a voter reaches it":                 {true, MemberStatus{Member: Member{Voter: true}, BootID: "1"}, false},
+		"that voter's dials fail":            {true, MemberStatus{Member: Member{Voter: true}, BootID: "1", dialFailures: failed}, true},
+		"that voter does not answer":         {true, MemberStatus{Member: Member{Voter: true}}, true},
+		"a non-voter reports no failure":     {true, MemberStatus{BootID: "1"}, true},
+		"it has no vote, so nobody dials it": {false, MemberStatus{Member: Member{Voter: true}, BootID: "1"}, true},
+		"it has no vote, and answers":        {false, MemberStatus{Member: Member{ReplicaID: "old"}, BootID: "1"}, false},
+	} {
+		if got := unreached(Member{ReplicaID: "old", Voter: c.voter}, []MemberStatus{c.other}); got != c.want {
+			t.Errorf("%s: the member counts as unreached: %t", name, got)
+		}
+	}
+}

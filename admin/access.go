@@ -45,11 +45,8 @@ func (s *Server) authorized(resource Resource, next http.Handler) http.Handler {
 	})
 }
 
-// isLocal reports whether only this host can reach an address.
-func isLocal(address net.Addr) bool {
-	if address.Network() == "unix" {
-		return true
-	}
+// isLoopback reports whether an address is a loopback IP address with a port.
+func isLoopback(address net.Addr) bool {
 	parsed, err := netip.ParseAddrPort(address.String())
 	return err == nil && parsed.Addr().Unmap().IsLoopback()
 }

@@ -75,7 +75,6 @@ type Server struct {
 
 // Serve serves a listener until Close. It does not block.
 func Serve(listener net.Listener, options Options) *Server {
-	local := isLocal(listener.Addr())
 	s := &Server{
 		conns: budget.NewConnections(options.Limit, 0), logger: options.Logger, authorize: options.Authorize,
 		ended: make(chan struct{}), limit: max(1, options.Limit-options.Limit/4),
@@ -94,7 +93,7 @@ func Serve(listener net.Listener, options Options) *Server {
 		mux.Handle("GET "+consolePath+"api/audit", s.authorized(Audit, options.ConsoleAudit))
 	}
 	s.http = &http.Server{
-		Handler:           guard(s.bounded(relativeRedirects(mux)), local && listener.Addr().Network() != "unix"),
+		Handler:           guard(s.bounded(relativeRedirects(mux)), isLoopback(listener.Addr())),
 		ReadHeaderTimeout: headerTimeout, ReadTimeout: headerTimeout, WriteTimeout: writeTimeout, IdleTimeout: idleTimeout,
 		MaxHeaderBytes: maxHeaderBytes, ConnState: s.connState,
 		// What callers do wrong is theirs to know.
@@ -195,7 +194,6 @@ func (s *Server) connState(conn net.Conn, state http.ConnState) {
 		}
 	case http.StateClosed, http.StateHijacked:
 		s.open = without(s.open, conn)
-	case http.StateActive, http.StateIdle:
 	}
 	s.mu.Unlock()
 	if excess != nil {

@@ -51,15 +51,10 @@ type field struct {
 // types are compiled in.
 var shapes sync.Map // of *shape by protoreflect.FullName
 
-// compiling lets one goroutine at a time add shapes.
-var compiling sync.Mutex
-
 func shapeOf(descriptor protoreflect.MessageDescriptor) *shape {
 	if known, ok := shapes.Load(descriptor.FullName()); ok {
 		return known.(*shape)
 	}
-	compiling.Lock()
-	defer compiling.Unlock()
 	made := map[protoreflect.FullName]*shape{}
 	root := compile(descriptor, made)
 	for name, each := range made { // complete only now
@@ -185,10 +180,7 @@ func (f field) decoded(value []byte, kind protowire.Type, limit, depth int) (int
 	if kind != protowire.BytesType {
 		return f.cost, nil
 	}
-	content, n := protowire.ConsumeBytes(value)
-	if n < 0 {
-		return 0, errMalformed
-	}
+	content, _ := protowire.ConsumeBytes(value) // The caller has found it whole.
 	switch {
 	case f.message != nil:
 		inner, err := f.message.decoded(content, limit-f.cost, depth+1)

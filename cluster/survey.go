@@ -83,7 +83,6 @@ func (s *survey) judge(status *MemberStatus, view *fsm.View, newest uint64) {
 		status.Version = cmp.Or(status.Version, record.Version) // what it said when it started
 	}
 	if status.Problem != "" { // it cannot be reached
-		status.Ready = false
 		return
 	}
 	status.Lag = newest - status.Applied

@@ -137,10 +137,7 @@ func (o object) checkClusterPort(c *Cluster) {
 // isUnspecified reports whether an address stands for all of a host's, or has no
 // fixed port.
 func isUnspecified(address string) bool {
-	host, port, err := net.SplitHostPort(address)
-	if err != nil {
-		return true
-	}
+	host, port, _ := net.SplitHostPort(address) // It was checked when it was decoded.
 	parsed, err := netip.ParseAddr(host)
 	return err == nil && parsed.IsUnspecified() || strings.Trim(port, "0") == ""
 }

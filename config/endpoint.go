@@ -75,10 +75,7 @@ func (e Endpoint) identity() (string, bool) {
 	if e.Network == "unix" {
 		return e.String(), true
 	}
-	host, port, err := net.SplitHostPort(e.Address)
-	if err != nil {
-		return "", false
-	}
+	host, port, _ := net.SplitHostPort(e.Address) // parseEndpoint has checked it.
 	number, err := strconv.ParseUint(port, 10, 16)
 	if err != nil || number == 0 {
 		return "", false

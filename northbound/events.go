@@ -93,7 +93,7 @@ func checkEventFilters(view *fsm.View, events []*slimcppb.Event, request *slimcp
 	unseen := func(filter *slimcppb.ListEventsRequest) bool {
 		return !slices.ContainsFunc(events, func(event *slimcppb.Event) bool { return eventPasses(event, filter) })
 	}
-	if err := checkKnown(view, request.GetNodeId()); err != nil && unseen(&slimcppb.ListEventsRequest{NodeId: request.GetNodeId()}) {
+	if err := checkKnown(view, request.GetNodeId(), ""); err != nil && unseen(&slimcppb.ListEventsRequest{NodeId: request.GetNodeId()}) {
 		return err
 	}
 	for _, group := range request.GetGroups() {

@@ -42,14 +42,12 @@ func namesLike(view *fsm.View, text string) iter.Seq[string] {
 }
 
 // checkKnown refuses a node or a group that the state does not know. Empty ones are not asked for.
-func checkKnown(view *fsm.View, nodeID string, groups ...string) error {
+func checkKnown(view *fsm.View, nodeID, group string) error {
 	if _, known := view.Node(nodeID); !known && nodeID != "" {
 		return unknownNode(view, nodeID)
 	}
-	for _, group := range groups {
-		if _, known := view.Group(group); !known && group != "" && !namedGroup(view, group) {
-			return unknownGroup(view, group)
-		}
+	if _, known := view.Group(group); !known && group != "" && !namedGroup(view, group) {
+		return unknownGroup(view, group)
 	}
 	return nil
 }

@@ -159,12 +159,9 @@ func (s *grpcServers) certify(each *grpcServer, valid bool) error {
 	return s.turn(each)
 }
 
-// turn pauses or resumes a listener as is due. s.mu is held.
+// turn pauses or resumes a pausable listener as is due. s.mu is held.
 func (s *grpcServers) turn(each *grpcServer) error {
-	switch {
-	case each.pausable == nil:
-		return nil
-	case each.uncertified || each.forNodes && !s.nodesMayCome:
+	if each.uncertified || each.forNodes && !s.nodesMayCome {
 		return each.pausable.Pause()
 	}
 	return each.pausable.Resume()

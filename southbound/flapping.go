@@ -59,9 +59,7 @@ func (f *flapping) owed() float64 {
 // settle lets time pay. f.mu is held.
 func (f *flapping) settle() {
 	now := time.Now()
-	if !f.at.IsZero() {
-		f.debt = max(f.debt-now.Sub(f.at).Seconds()*flapBytesPerSecond, 0)
-	}
+	f.debt = max(f.debt-now.Sub(f.at).Seconds()*flapBytesPerSecond, 0)
 	f.at = now
 }
 

@@ -30,10 +30,8 @@ func (t *Trust) met(answer *slimcppb.HelloAnswer, address string) error {
 // the join list of the configuration file.
 func (t *Trust) addressesOf(id string) []string {
 	answered, _ := t.answered.Get(id)
-	candidates := []string{answered}
-	if known, ok := t.seen.Get(id); ok {
-		candidates = append(candidates, known.advertise)
-	}
+	known, _ := t.seen.Get(id)
+	candidates := []string{answered, known.advertise}
 	if server, ok := raftnet.ServerOf(t.Gate.Servers(), id); ok {
 		candidates = append(candidates, raftnet.HostPort(server.Address))
 	}

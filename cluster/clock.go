@@ -41,12 +41,9 @@ func (r *Replica) clockAhead() time.Duration { return r.store.View().Clock().Sub
 
 // clocksAgree reports whether most voters' clocks agree with this replica's.
 func (r *Replica) clocksAgree(ctx context.Context) bool {
-	agreeing := 0
-	for _, status := range r.survey.these(ctx, r.raft.voters()) {
-		if status.time.Sub(r.options.Now()).Abs() <= fsm.ClockTolerance {
-			agreeing++
-		}
-	}
+	_, agreeing := countVoters(r.survey.these(ctx, r.raft.voters()), func(m MemberStatus) bool {
+		return m.time.Sub(r.options.Now()).Abs() <= fsm.ClockTolerance
+	})
 	return agreeing > len(r.raft.voters())/2
 }
 

@@ -37,13 +37,11 @@ func (v value) config(c *Config) {
 		found.keys["names"].warn("rules without topology.registration_auth: a node names its own group, so it can pass for the owner")
 	}
 	v.settleAdmin(c)
-	for _, api := range []struct {
-		key       string
-		listeners []Listener
-	}{{"northbound", c.Northbound}, {"southbound", c.Southbound}} {
-		if !found.has(api.key) || found.keys[api.key].isNull() {
-			v.claimDefault(api.key, api.listeners[0].Endpoint)
-		}
+	if !found.given("northbound") {
+		v.claimDefault("northbound", c.Northbound[0].Endpoint)
+	}
+	if !found.given("southbound") {
+		v.claimDefault("southbound", c.Southbound[0].Endpoint)
 	}
 }
 

@@ -225,8 +225,7 @@ func (e *explainer) explainStale(ids iter.Seq[string]) (none bool) {
 // sayRisk says a text once, and reports whether it is empty.
 func (e *explainer) sayRisk(reason slimcppb.Reason, text string) (none bool) {
 	if text != "" && !slices.Contains(e.lines, text) {
-		e.fail(reason)
-		e.say("%s", text)
+		e.sayFailure(reason, "%s", text)
 	}
 	return text == ""
 }

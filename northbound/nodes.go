@@ -88,9 +88,7 @@ func (s *Service) provisionalNodes(stream grpc.ServerStream) []string {
 	if wanted, err := consistency(stream.Context()); err != nil || wanted != Stale {
 		return nil
 	}
-	ids := slices.Clone(s.provisional())
-	slices.Sort(ids)
-	return slices.Compact(ids)
+	return slices.Compact(slices.Sorted(slices.Values(s.provisional())))
 }
 
 // provisionalEntry shows a node of which the state knows nothing yet.

@@ -81,9 +81,6 @@ var statusCodes = []struct {
 
 // statusOf returns the error that ends an RPC; nil ends it with OK.
 func statusOf(err error) error {
-	if err == nil {
-		return nil
-	}
 	for _, row := range statusCodes {
 		if !errors.Is(err, row.err) {
 			continue
@@ -96,8 +93,5 @@ func statusOf(err error) error {
 		}
 		return status.Error(row.code, err.Error())
 	}
-	if received, ok := status.FromError(err); ok {
-		return received.Err()
-	}
-	return status.Error(codes.Unknown, err.Error())
+	return status.Convert(err).Err()
 }

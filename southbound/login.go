@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc"
 
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
+	"github.com/slim-cp/slim-cp/southbound/retry"
 )
 
 // ErrAuthUnavailable is wrapped by errors about credentials that cannot be judged yet. The node
@@ -85,12 +86,8 @@ func (st *stream) awaitLogin(login Login) (judged bool, err error) {
 			st.log.Warn("node held back: it waits until its login is accepted", "address", st.host(), "reason", err)
 			st.lockedOut(true, "login", "its login is not accepted yet: "+err.Error())
 		}
-		select {
-		case <-time.After(loginPause):
-		case <-st.service.draining.Done():
-			return false, nil
-		case <-st.ctx.Done():
-			return false, context.Cause(st.ctx)
+		if !retry.Pause(ctx, loginPause) {
+			return false, context.Cause(st.ctx) // It is nil if only a drain has begun.
 		}
 	}
 }

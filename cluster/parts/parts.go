@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"slices"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -42,13 +43,12 @@ func Of(message proto.Message) (iter.Seq[*slimcppb.Part], error) {
 		return nil, fmt.Errorf("message in parts: %w", err)
 	}
 	return func(yield func(*slimcppb.Part) bool) {
-		rest, size := encoded, uint64(len(encoded))
-		for len(rest) > 0 {
-			n := min(len(rest), Bytes)
-			if !yield(&slimcppb.Part{Size: size, Data: rest[:n]}) {
+		size := uint64(len(encoded))
+		for data := range slices.Chunk(encoded, Bytes) {
+			if !yield(&slimcppb.Part{Size: size, Data: data}) {
 				return
 			}
-			rest, size = rest[n:], 0
+			size = 0
 		}
 	}, nil
 }

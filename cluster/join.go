@@ -175,7 +175,7 @@ func (m *membership) settleOwnCluster(outcome error) error {
 }
 
 // describeAddress asks the replica at an address what it is.
-func (m *membership) describeAddress(ctx context.Context, address, via string) (*slimcppb.ReplicaDescription, error) {
+func (m *membership) describeAddress(ctx context.Context, address, via string) (*slimcppb.HelloAnswer, error) {
 	ctx, cancel := context.WithTimeout(ctx, reachTimeout)
 	defer cancel()
 	conn, answer, err := m.trust.Port.DialVia(ctx, slimcppb.ConnectionKind_CONNECTION_KIND_RPC, address, via)
@@ -187,10 +187,7 @@ func (m *membership) describeAddress(ctx context.Context, address, via string) (
 	default:
 		_ = conn.Close()
 	}
-	return &slimcppb.ReplicaDescription{
-		ReplicaId: answer.GetReplicaId(), BootId: answer.GetBootId(), ClusterId: answer.GetClusterId(),
-		Version: answer.GetVersion(), Schema: answer.GetSchema(),
-	}, nil
+	return answer, nil
 }
 
 // ask notes a replica that this one asked to let it join, or the leader that did.

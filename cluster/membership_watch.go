@@ -132,17 +132,14 @@ func (m *membership) tellAddress(ctx context.Context) {
 // denyRemoved denies the ids of replicas that the state knows and Raft does not any
 // more: a leader died between the two steps of their removal.
 func (m *membership) denyRemoved(ctx context.Context, _ uint64) {
-	var gone []string
 	members := m.raft.members()
 	for record := range m.store.View().Replicas() {
 		isMember := slices.ContainsFunc(members, func(m Member) bool { return m.ReplicaID == record.ID })
-		if !record.Removed && record.BootID != "" && !isMember {
-			gone = append(gone, record.ID)
+		if record.Removed || record.BootID == "" || isMember {
+			continue
 		}
-	}
-	for _, id := range gone {
-		if err := m.deny(ctx, id); err != nil {
-			m.logger.Warn("could not record a removal: the removed replica can still join", "removed", id, "error", err)
+		if err := m.deny(ctx, record.ID); err != nil {
+			m.logger.Warn("could not record a removal: the removed replica can still join", "removed", record.ID, "error", err)
 		}
 	}
 }

@@ -32,10 +32,6 @@ type leadership struct {
 	start     func(func(context.Context, uint64)) // runs one more piece of work; nil if there is none to run
 }
 
-func newLeadership() *leadership {
-	return &leadership{changed: make(chan struct{}, 1)}
-}
-
 // set takes a value of raft's channel. On a loss everything that was done for
 // the leadership is cancelled before anything else. It never blocks: raft's main
 // loop stands still while its channel is full, and a replica in that state looks

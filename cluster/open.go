@@ -127,7 +127,7 @@ func (r *Replica) startRaft(config *raft.Config, setup raftSetup) (err error) {
 		return errors.Join(err, r.running.stopRaft().Error())
 	}
 	r.leader = &leader{
-		leadership: newLeadership(), elections: elections, commands: newCommandMetrics(),
+		leadership: &leadership{changed: make(chan struct{}, 1)}, elections: elections, commands: newCommandMetrics(),
 		raft: r.raft, store: r.store, dir: r.dir, life: r.life, leaders: r.leaders, bootID: r.bootID,
 		schema: cmp.Or(r.options.schema, r.store.Schema()), election: r.options.Timings.Election, logger: r.logger, repeated: r.repeated,
 	}

@@ -160,11 +160,6 @@ func (o Options) withDefaults() (Options, error) {
 		o.trailingLogs = cmp.Or(o.trailingLogs, trailingLogsInMemory)
 	}
 	o.trailingLogs = cmp.Or(o.trailingLogs, trailingLogs)
-	err := o.boundLogBytes()
-	return o, err
-}
-
-func (o *Options) boundLogBytes() error {
 	o.logSizePeriod = cmp.Or(o.logSizePeriod, logSizePeriod)
 	switch {
 	case o.maxLogBytes != 0:
@@ -174,9 +169,9 @@ func (o *Options) boundLogBytes() error {
 	case o.MaxLogBytes == 0:
 		o.MaxLogBytes = defaultMaxLogBytes
 	case o.MaxLogBytes < minMaxLogBytes:
-		return fmt.Errorf("max log bytes %d: must be at least %d", o.MaxLogBytes, minMaxLogBytes)
+		return o, fmt.Errorf("max log bytes %d: must be at least %d", o.MaxLogBytes, minMaxLogBytes)
 	}
-	return nil
+	return o, nil
 }
 
 // withPeers checks what makes the replica one of several.

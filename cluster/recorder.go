@@ -30,7 +30,8 @@ type recorder struct {
 
 // update records this replica if something has changed that its record depends on.
 func (c *recorder) update(ctx context.Context) {
-	under := c.recordsUnder()
+	view := c.store.View()
+	under := recordedUnder{generation: view.Generation(), schema: view.ActiveSchema(), key: c.keys.Newest()}
 	if c.recorded == under {
 		return
 	}
@@ -48,11 +49,6 @@ type recordedUnder struct {
 	generation uint64
 	schema     uint32
 	key        uint64 // the newest membership key
-}
-
-func (c *recorder) recordsUnder() recordedUnder {
-	view := c.store.View()
-	return recordedUnder{generation: view.Generation(), schema: view.ActiveSchema(), key: c.keys.Newest()}
 }
 
 // record notes in the state what this replica is.

@@ -146,7 +146,7 @@ func (d *decoder) readTree(data []byte, sources map[string]source) *yaml.Node {
 	if root == nil {
 		return empty(&yaml.Node{})
 	}
-	r := newResolver(sources, into(&d.problems), into(&d.warnings))
-	d.spelled = r.spelled
+	d.spelled = map[*yaml.Node]string{}
+	r := &resolver{sources: sources, spelled: d.spelled, fail: into(&d.problems), warn: into(&d.warnings), open: map[*yaml.Node]bool{}}
 	return r.copy(root, false)
 }

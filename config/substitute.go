@@ -2,7 +2,6 @@ package config
 
 import (
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
@@ -199,15 +198,4 @@ func (r *resolver) lookup(line int, path, reference string) (string, bool) {
 		return "", false
 	}
 	return content, true
-}
-
-// newResolver returns a resolver with the given sources of references.
-func newResolver(sources map[string]source, fail, warn report) *resolver {
-	return &resolver{
-		sources: maps.Clone(sources),
-		spelled: make(map[*yaml.Node]string),
-		fail:    fail,
-		warn:    warn,
-		open:    make(map[*yaml.Node]bool),
-	}
 }

@@ -59,7 +59,7 @@ func (w *Writer) Write(line []byte) (int, error) {
 		w.bytes += size(line)
 	}
 	w.mu.Unlock()
-	w.notify()
+	sleep.Wake(w.wake)
 	return len(line), nil
 }
 
@@ -82,17 +82,13 @@ func (w *Writer) Close(ctx context.Context) error {
 	w.mu.Lock()
 	w.closed = true
 	w.mu.Unlock()
-	w.notify()
+	sleep.Wake(w.wake)
 	select {
 	case <-w.ended:
 		return nil
 	case <-ctx.Done():
 		return fmt.Errorf("log lines are left: %w", ctx.Err())
 	}
-}
-
-func (w *Writer) notify() {
-	sleep.Wake(w.wake)
 }
 
 func (w *Writer) run() {

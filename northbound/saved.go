@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/metadata"
 
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
@@ -233,7 +232,10 @@ func (s *Service) restoreAt(conn *grpc.ClientConn, from restoring) (*slimcppb.Re
 	response, err := to.CloseAndRecv()
 	if err != nil {
 		headers, _ := to.Header()
-		return nil, restoreError(err, headers)
+		if err = fromLeader(err, headers); errors.As(err, new(*unansweredByLeader)) {
+			err = unknownAtLeader(err) // The leader's answer got lost.
+		}
+		return nil, err
 	}
 	return response, nil
 }
@@ -250,12 +252,4 @@ func sendPart(to grpc.ClientStreamingClient[slimcppb.RestoreSnapshotRequest, sli
 		}
 	}
 	return nil
-}
-
-// restoreError tells a leader's answer from one that got lost.
-func restoreError(err error, headers metadata.MD) error {
-	if err = fromLeader(err, headers); errors.As(err, new(*unansweredByLeader)) {
-		return unknownAtLeader(err)
-	}
-	return err
 }

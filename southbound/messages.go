@@ -2,6 +2,7 @@ package southbound
 
 import (
 	"errors"
+	"unicode/utf8"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -85,8 +86,8 @@ func (st *stream) learnClaim(linkID, messageID string, early bool) {
 	if link, known := view.Link(linkID); known && link.DestGroup != st.registration.command.GetGroup() {
 		return
 	}
-	if err := checkMessageID(messageID); err != nil {
-		st.malformed("claim", err)
+	if len(messageID) > 128 || !utf8.ValidString(messageID) { // Such an id has no place in the log.
+		st.malformed("claim", errors.New("message id is longer than 128 bytes or not UTF-8"))
 		return
 	}
 	st.called.Store(false)

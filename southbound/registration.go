@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 	"time"
-	"unicode/utf8"
 
 	"google.golang.org/protobuf/proto"
 
@@ -212,14 +211,4 @@ func payloadName(message *controllerpb.ControlMessage) string {
 		return "empty"
 	}
 	return string(field.Name())
-}
-
-// errLongMessageID is about an id that has no place in the log.
-var errLongMessageID = errors.New("message id is longer than 128 bytes or not UTF-8")
-
-func checkMessageID(id string) error {
-	if len(id) > 128 || !utf8.ValidString(id) {
-		return errLongMessageID
-	}
-	return nil
 }

@@ -22,7 +22,9 @@ func (c *Conn) RemoteAddr() net.Addr { return Addr{Addr: c.Conn.RemoteAddr(), He
 
 // Close implements net.Conn.
 func (c *Conn) Close() error {
-	c.port.untrack(c)
+	c.port.mu.Lock()
+	delete(c.port.open, c)
+	c.port.mu.Unlock()
 	return c.Conn.Close()
 }
 

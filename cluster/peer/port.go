@@ -178,12 +178,6 @@ func (p *Port) cut(which func(*Conn) bool) {
 	}
 }
 
-func (p *Port) untrack(conn *Conn) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	delete(p.open, conn)
-}
-
 // RPC returns the listener for a gRPC server. Its connections' remote addresses
 // are Addr.
 func (p *Port) RPC() net.Listener { return p.rpc }

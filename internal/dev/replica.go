@@ -28,10 +28,8 @@ func (p *process) runs() bool { return p != nil && p.life.Err() == nil }
 
 // kill returns when the process is gone. What a replica has acknowledged is on its disk.
 func (p *process) kill() {
-	if p != nil {
-		_ = p.Kill() // it may have ended by itself
-		<-p.life.Done()
-	}
+	_ = p.Kill() // it may have ended by itself
+	<-p.life.Done()
 }
 
 // command prepares a run of this program that the user's settings do not reach. It has its own
@@ -108,21 +106,25 @@ func (c *Cluster) alive() (indexes []int) {
 // settle waits until all replicas that run are ready voters under one leader, and returns its
 // name: at once an empty one if they are too few. It fails if one of those that must run ends.
 func (c *Cluster) settle(ctx context.Context, must ...int) (leader string, err error) {
-	err = poll(ctx, func(ctx context.Context) (bool, error) {
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	for {
 		alive := c.alive()
 		for _, i := range must {
 			if !slices.Contains(alive, i) {
-				return true, fmt.Errorf("%s has ended: %s", replicaNames[i], c.lastWords(i))
+				return "", fmt.Errorf("%s has ended: %s", replicaNames[i], c.lastWords(i))
 			}
 		}
-		if leader = ""; len(alive) <= len(replicaNames)/2 {
-			return true, nil
+		if len(alive) <= len(replicaNames)/2 {
+			return "", nil
 		}
-		var problem error
-		leader, problem = c.leaderOf(ctx, alive)
-		return problem == nil, problem
-	})
-	return leader, err
+		if leader, err = c.leaderOf(ctx, alive); err == nil {
+			return leader, nil
+		}
+		if !sleep.For(ctx, pollInterval) {
+			return "", fmt.Errorf("gave up after %v: %w", patience, err)
+		}
+	}
 }
 
 // leaderOf asks the first of some replicas who leads them.
@@ -153,19 +155,4 @@ func (c *Cluster) leaderOf(ctx context.Context, replicas []int) (leader string, 
 		return "", errors.New("nobody leads")
 	}
 	return leader, nil
-}
-
-// poll repeats a check until it is done. If it never is, the error is the check's last one.
-func poll(ctx context.Context, check func(context.Context) (done bool, err error)) error {
-	ctx, cancel := context.WithTimeout(ctx, patience)
-	defer cancel()
-	for {
-		done, err := check(ctx)
-		if done {
-			return err
-		}
-		if !sleep.For(ctx, pollInterval) {
-			return fmt.Errorf("gave up after %v: %w", patience, err)
-		}
-	}
 }

@@ -12,6 +12,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -42,7 +43,8 @@ type Schedule struct {
 	save     func(context.Context, io.Writer) (fsm.SnapshotInfo, error)
 	logger   hclog.Logger
 	now      func() time.Time
-	counters counters
+	savedAt  atomic.Pointer[time.Time] // when the newest file held the newest state; nil or zero: there is none
+	failures atomic.Uint64
 	clusters map[string]string // It holds the cluster of each file that was read, by the file's name.
 
 	// The file that this process saved last, and the hash of its content.
@@ -70,7 +72,7 @@ func (s *Schedule) Run(ctx context.Context) {
 	}
 	s.removeLeftovers()
 	newest, interval := s.newest(), s.settings.Interval
-	s.counters.last.Store(&newest)
+	s.savedAt.Store(&newest)
 	// The interval counts from the newest file, so that restarts do not put the next one off.
 	for wait := min(max(newest.Add(interval).Sub(s.now()), startDelay), interval); sleep.For(ctx, wait); wait = interval {
 		if s.view().ClusterID() == "" {
@@ -79,12 +81,12 @@ func (s *Schedule) Run(ctx context.Context) {
 		switch err := s.once(ctx); {
 		case ctx.Err() != nil:
 		case err == nil:
-			s.counters.last.Store(new(s.now()))
+			s.savedAt.Store(new(s.now()))
 		case errors.Is(err, cluster.ErrNoLeader): // which is the trouble, and named
-			s.counters.failures.Add(1)
+			s.failures.Add(1)
 			s.logger.Warn("no scheduled snapshot", "path", s.settings.Path, "error", err)
 		default:
-			s.counters.failures.Add(1)
+			s.failures.Add(1)
 			s.logger.Error("scheduled snapshot failed: check the directory and its disk", "path", s.settings.Path, "error", err)
 		}
 	}

@@ -54,7 +54,7 @@ func Listen(network, address string) (*Listener, error) {
 	var socket pausable
 	var err error
 	if network == "unix" {
-		socket, err = newUnixSocket(address)
+		socket, err = &unixSocket{path: address}, RemoveStaleSocket(address)
 	} else {
 		socket, err = newTCPSocket(network, address)
 	}

@@ -20,14 +20,6 @@ type unixSocket struct {
 // staleDialTimeout bounds the question whether somebody listens on a socket.
 const staleDialTimeout = time.Second
 
-// newUnixSocket takes over a path that nobody serves.
-func newUnixSocket(path string) (*unixSocket, error) {
-	if err := RemoveStaleSocket(path); err != nil {
-		return nil, err
-	}
-	return &unixSocket{path: path}, nil
-}
-
 // RemoveStaleSocket removes a Unix socket that a process which was killed left behind.
 // One on which somebody listens, be it too busy to answer, stays, and so does any other
 // file: the error is EADDRINUSE.

@@ -121,7 +121,10 @@ func (r *Router) replicaAttached(replicaID string) {
 // reached, or could not before the answer came, ends with ErrUnreachable.
 func (r *Router) Call(call southbound.Call, done func(southbound.Answer)) {
 	answered := func(answer southbound.Answer) {
-		r.answered(call.Session, answer)
+		// A session that its replica denies is over (protocol S4).
+		if c := r.leading(); c != nil && errors.Is(answer.Err, southbound.ErrSessionDenied) {
+			c.lose(call.Session, slimcppb.LossReason_LOSS_REASON_ENDED)
+		}
 		done(answer)
 	}
 	if call.Session.ReplicaID == r.proposer.ReplicaID() {
@@ -134,17 +137,6 @@ func (r *Router) Call(call southbound.Call, done func(southbound.Answer)) {
 		return
 	}
 	r.relay(call.Session, message, relayedCall{done: answered, late: call.Late, silent: call.Silent})
-}
-
-// answered notes what an answer tells of a session: one that its replica denies is
-// over (protocol S4).
-func (r *Router) answered(session fsm.SessionName, answer southbound.Answer) {
-	if !errors.Is(answer.Err, southbound.ErrSessionDenied) {
-		return
-	}
-	if c := r.leading(); c != nil {
-		c.lose(session, slimcppb.LossReason_LOSS_REASON_ENDED)
-	}
 }
 
 // relay sends a request to the replica of a session. The call's done is called once,

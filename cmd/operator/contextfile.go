@@ -2,6 +2,7 @@ package operator
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -216,9 +217,7 @@ func (c *connectionFlags) applyContext() error {
 		c.caFile, c.skipVerify = saved.TLS.CAFile, saved.TLS.SkipVerify
 	}
 	// "Verify the server" names no authority, and must not turn TLS off.
-	if c.caFile == "" {
-		c.caFile = saved.TLS.CAFile
-	}
+	c.caFile = cmp.Or(c.caFile, saved.TLS.CAFile)
 	c.contextTLS = saved.TLS.SkipVerify
 	if saved.TLS.ServerName != "" && takes(serverNameFlag) {
 		c.serverName = saved.TLS.ServerName

@@ -121,9 +121,10 @@ func (r *Router) replicaAttached(replicaID string) {
 // reached, or could not before the answer came, ends with ErrUnreachable.
 func (r *Router) Call(call southbound.Call, done func(southbound.Answer)) {
 	answered := func(answer southbound.Answer) {
-		// A session that its replica denies is over (protocol S4).
-		if c := r.leading(); c != nil && errors.Is(answer.Err, southbound.ErrSessionDenied) {
-			c.lose(call.Session, slimcppb.LossReason_LOSS_REASON_ENDED)
+		if errors.Is(answer.Err, southbound.ErrSessionDenied) { // Such a session is over (protocol S4).
+			if c := r.leading(); c != nil {
+				c.lose(call.Session, slimcppb.LossReason_LOSS_REASON_ENDED)
+			}
 		}
 		done(answer)
 	}

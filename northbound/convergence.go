@@ -87,6 +87,7 @@ func (e *explainer) duplicateIDs() []string {
 		if !duplicate {
 			continue
 		}
+		e.atRisk = true // The applications of the earlier process get no routes.
 		lines = append(lines, e.warning(slimcppb.Reason_REASON_DUPLICATE_NODE_ID, fmt.Sprintf(
 			"two processes with one id: %s has been connected from %s since %s and from %s since %s; the later one gets the commands",
 			node.ID, older.PeerAddress, e.at(older.RegisteredAt), newer.PeerAddress, e.at(newer.RegisteredAt)), node.Group))

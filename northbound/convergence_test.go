@@ -117,6 +117,9 @@ func TestConvergenceWarnsOfDoubles(t *testing.T) {
 	if !got.GetConverged() {
 		t.Errorf("not converged for it: %q", got.GetLines())
 	}
+	if got.GetSummary() == nil {
+		t.Error("the messages of the earlier process do not count as at risk")
+	}
 }
 
 // A node that may yet come back is missed; one that was given up is not.

@@ -45,6 +45,7 @@ func errorNames() []errorName {
 		{"unjudged", ErrReauthenticate},
 		{"replica_removed", ErrReplicaRemoved},
 		{"other_cluster", ErrOtherCluster},
+		{"cut_off", ErrCutOff},
 		{"snapshot", ErrSnapshot},
 		{"many_requests", ErrManyRequests},
 		{"invalid", ErrInvalid},

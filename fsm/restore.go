@@ -15,12 +15,15 @@ import (
 // ErrOtherCluster is wrapped by the error for a snapshot of another cluster.
 var ErrOtherCluster = errors.New("snapshot is of another cluster")
 
+// ErrCutOff is wrapped by the error for a restore that would stop the messages of a held node.
+var ErrCutOff = errors.New("is cut off")
+
 // RestoreOptions say how a snapshot is to be made fit for a restore.
 type RestoreOptions struct {
 	// Now is the leader's time.
 	Now time.Time
 	// Force takes a snapshot of another cluster, whose nodes, links, names and
-	// fleet configuration become this cluster's.
+	// fleet configuration become this cluster's. It also overrides ErrCutOff.
 	Force bool
 	// Own: the file is this cluster's own state, and not from outside.
 	Own bool
@@ -119,7 +122,7 @@ func InspectSnapshot(r io.Reader) (SnapshotInfo, error) {
 // file's records refer to has to be below.
 //
 // The returned info is that of what was written. The errors are ErrSnapshot for a
-// file that cannot be read, ErrOtherCluster without Force, ErrInactiveSchema for a
+// file that cannot be read, ErrOtherCluster and ErrCutOff without Force, ErrInactiveSchema for a
 // file that needs an upgrade that is not finalized here, ErrNotInitialised for a
 // present state without a cluster, ErrSecretUnusable, and those of w.
 func RewriteSnapshot(w io.Writer, r io.Reader, present *View, options RestoreOptions) (SnapshotInfo, error) {
@@ -164,7 +167,29 @@ func fits(file *tables, present *View, options RestoreOptions) error {
 	if file.ActiveSchema() > present.ActiveSchema() {
 		return fmt.Errorf("%w: snapshot needs schema %d, the cluster uses %d", ErrInactiveSchema, file.ActiveSchema(), present.ActiveSchema())
 	}
+	for node := range present.Nodes() {
+		if node.Held() && !node.Connected() && !options.Force && !options.Own && !file.hasAllOf(present, node.ID) {
+			return fmt.Errorf("node %s %w, and has links or names that the snapshot lacks: their messages would stop until it is connected again; "+
+				"wait for that, or --force restores all the same", node.ID, ErrCutOff)
+		}
+	}
 	return nil
+}
+
+// hasAllOf reports whether a file has a node's present names, and its links that stand. A node that
+// is cut off can neither announce the former again nor dial the latter.
+func (t *tables) hasAllOf(present *View, nodeID string) bool {
+	for name := range present.NamesOf(nodeID) {
+		if _, ok := t.NameRecord(name); !ok {
+			return false
+		}
+	}
+	for link := range present.LinksOf(nodeID) {
+		if _, ok := t.Link(link.ID); !ok && link.Status == LinkApplied {
+			return false
+		}
+	}
+	return true
 }
 
 // restored merges a snapshot with the present state. Of the result only the

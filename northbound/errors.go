@@ -126,6 +126,7 @@ func codeOf(err error) codes.Code {
 		{cluster.ErrWrongCluster, codes.FailedPrecondition},
 		{fsm.ErrOldSchema, codes.FailedPrecondition},
 		{fsm.ErrOtherCluster, codes.FailedPrecondition},
+		{fsm.ErrCutOff, codes.FailedPrecondition},
 		{fsm.ErrInactiveSchema, codes.FailedPrecondition},
 		{fsm.ErrSnapshot, codes.InvalidArgument},
 		{context.Canceled, codes.Canceled},

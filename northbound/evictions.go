@@ -62,15 +62,22 @@ func evictionNotes(view *fsm.View, group, local string) (notes []string) {
 	case local != "":
 		notes = append(notes, "without match_node_id, the node can come back under another id while SPIRE vouches for it")
 	}
-	for node := range view.Nodes() {
-		if node.Group == group && (local == "" || node.LocalID == local) && node.Held() && !node.Connected() {
-			notes = append(notes, fmt.Sprintf("node %s is cut off: it keeps the links that it has dialled until its sidecar reaches a replica, or sessions.hold is over", node.ID))
-		}
-	}
+	notes = append(notes, cutOffNotes(view, group, local)...)
 	if node, ok := view.Node(fsm.NodeID(group, local)); local == "" || ok && isLastPresent(view, node) {
 		notes = append(transitNote(view, group), notes...)
 	}
 	return bounded(notes, maxNamed)
+}
+
+// cutOffNotes names the links of a node or group that outlast its eviction, since only a dialler can end one.
+func cutOffNotes(view *fsm.View, group, local string) (notes []string) {
+	for link := range view.Links() {
+		concerned := (link.SourceGroup == group || link.DestGroup == group) && (local == "" || link.End(group) == fsm.NodeID(group, local))
+		if source, ok := view.Node(link.SourceNode); ok && concerned && !link.Gone && isCutOff(source) {
+			notes = append(notes, fmt.Sprintf("node %s is cut off: it keeps its link to group %s until its sidecar reaches a replica, or sessions.hold is over", source.ID, link.DestGroup))
+		}
+	}
+	return notes
 }
 
 func isLastPresent(view *fsm.View, node *fsm.Node) bool {

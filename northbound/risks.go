@@ -125,7 +125,8 @@ func (e *explainer) staleRoutes(node *fsm.Node) string {
 	for _, id := range node.StaleLinks {
 		if link, ok := e.view.Link(id); !ok || !link.Live() || link.End(node.Group) != node.ID {
 			return fmt.Sprintf("node %s keeps routes over the former link %s, and loses messages until that connection ends: "+
-				"it notices a dead one in seconds only with a keepalive on its server, such as keepalive: {time: 3s, timeout: 5s}", node.ID, shown(id))
+				"it notices a dead one in seconds only with a keepalive on its server, such as keepalive: {time: 3s, timeout: 5s}; "+
+				"if the other end runs but is cut off, stop that or block it with a firewall", node.ID, shown(id))
 		}
 	}
 	if len(node.StaleLinks) == 0 {

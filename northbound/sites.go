@@ -104,7 +104,8 @@ func (s *Service) RemoveSecret(ctx context.Context, request *slimcppb.RemoveSecr
 	return response, s.changeSite(ctx, mutation{
 		action: "remove group", subject: []any{"group", group}, refused: checkSecretGroup(group),
 		judge: func(view *fsm.View) error {
-			if response.Notes = transitNote(view, group); secretIn(view.Fleet(), group) != nil {
+			response.Notes = bounded(append(transitNote(view, group), cutOffNotes(view, group, "")...), maxNamed)
+			if secretIn(view.Fleet(), group) != nil {
 				response.Notes = append(response.Notes, "delete its secret in the file too: the next change of the file would let the group in again")
 			}
 			return needSecrets(view)

@@ -222,3 +222,19 @@ func TestNodeThatWasOnlyRefusedIsEvictedWithoutForce(t *testing.T) {
 		t.Errorf("the node is not evicted: %v", err)
 	}
 }
+
+func TestEvictionOfEitherEndNamesTheCutOffDialler(t *testing.T) {
+	f := newFleet(t, star("hub"))
+	f.register("hub/1", gateway("hub:1"))
+	f.register("a/1")
+	link := f.link("a", "hub")
+	f.claim(link.DestGroup+"/1", link)
+	source, _ := f.view().Node(link.SourceNode)
+	f.apply(&slimcppb.Command{Schema: fsm.WitnessSchema, Payload: &slimcppb.Command_HoldSession{HoldSession: &slimcppb.HoldSession{Session: source.Sessions[0].Name.Proto()}}})
+	f.lose(source.ID)
+	for group, want := range map[string]bool{"a": true, "hub": true, "other": false} {
+		if notes := strings.Join(evictionNotes(f.view(), group, ""), "\n"); strings.Contains(notes, source.ID+" is cut off") != want {
+			t.Errorf("the eviction of %s says: %s", group, notes)
+		}
+	}
+}

@@ -135,7 +135,7 @@ func canMove(view *fsm.View, link *fsm.Link, node *fsm.Node) bool {
 // lacksRoutes reports whether the state wants a route at a node that the node has not confirmed.
 func lacksRoutes(view *fsm.View, node *fsm.Node) bool {
 	for link, record := range view.NodeRoutes(node.ID) {
-		if view.RouteRevision(link, node.ID, record) > node.Acked {
+		if view.RouteRevision(link, node.ID, record) > node.Acked && !isPing(record.Name) {
 			return true
 		}
 	}

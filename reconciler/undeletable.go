@@ -3,6 +3,7 @@ package reconciler
 import (
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -75,10 +76,13 @@ const maxInstances = 100
 
 // noteStale takes down a route that is not wanted and has to stay, if it misleads messages, and
 // reports whether it does. A session's first message names no instance, so the route of an instance
-// that has ended misleads too, if another instance is somewhere else.
+// that has ended misleads too, if another instance is somewhere else. Any route misleads that still
+// leads to an evicted node, or whose connection has outlived the record of its link.
 func (d *driver) noteStale(with *comparison, route routeKey) bool {
 	_, misleads := with.view.NameRecord(route.name.Name())
-	misleads = misleads && !isPing(route.name.Name())
+	link, known := with.view.Link(route.linkID)
+	barred := !known || with.view.Evicted(link.SourceGroup, strings.TrimPrefix(link.SourceNode, link.SourceGroup+"/"))
+	misleads = (misleads || barred) && !isPing(route.name.Name())
 	seen := 0
 	for record := range with.view.Instances(route.name.Name()) {
 		if seen++; misleads || seen > maxInstances {

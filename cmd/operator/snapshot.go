@@ -86,7 +86,7 @@ func (t *tree) snapshotCommand() *cobra.Command {
 			return t.restoreSnapshot(command, args[0], file, force)
 		},
 	}
-	restore.Flags().BoolVar(&force, "force", false, "accept the saved state of another cluster, or one that its replica distrusted")
+	restore.Flags().BoolVar(&force, "force", false, "accept the saved state of another cluster, one that its replica distrusted, or one that lacks links or names of a node that is cut off")
 	restore.Flags().BoolVar(&dryRun, "dry-run", false, "only check the file, its cluster and its schema, and print what it holds; keys of secrets are not checked")
 	return nounCommand(&cobra.Command{Use: "snapshot", Short: "The state of the cluster as a file"}, save, inspect, restore, archiveCommand())
 }

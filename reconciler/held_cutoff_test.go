@@ -1,0 +1,87 @@
+package reconciler_test
+
+import (
+	"bytes"
+	"errors"
+	"io"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/slim-cp/slim-cp/dataplane"
+	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/sidecar/note"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/test/world"
+)
+
+// The tests of this file are about what operators do while a held node is cut off.
+
+func TestPingTakesNoLinkFromACutOffGateway(t *testing.T) {
+	withHold(t, world.Options{}, func(_ *testing.T, s *sites, a, b *dataplane.Node) {
+		s.add("b", "sibling")
+		s.Settle()
+		s.steady(func() {
+			s.Isolate(b, true)
+			pass(time.Minute)
+			a.Announce(fsm.Name{C0: "a", C1: "slim-cp", C2: "ping", ID: note.NewPingID()}.Wire())
+			pass(30 * time.Second)
+			s.Isolate(b, false)
+		}, "a/n", "b/n")
+	})
+}
+
+func TestRouteToAnEvictedSiteThatCannotBeDeletedIsReported(t *testing.T) {
+	withHold(t, world.Options{}, func(t *testing.T, s *sites, a, b *dataplane.Node) {
+		s.KillSidecar(b)
+		s.StartSidecar(b)
+		pass(time.Minute)
+		s.Isolate(a, true)
+		pass(time.Minute)
+		s.Apply(&slimcppb.Command{Schema: fsm.WitnessSchema, Payload: &slimcppb.Command_Evict{Evict: &slimcppb.Evict{Group: "a"}}})
+		for _, wait := range []time.Duration{5 * time.Second, 15 * time.Minute} { // The link's record is purged in between.
+			pass(wait)
+			if err := s.arrive("a/n", "b/n"); err != nil || len(s.Record("b/n").StaleLinks) != 1 {
+				t.Errorf("after %v: stale links %v, messages: %v", wait, s.Record("b/n").StaleLinks, err)
+			}
+			s.Resign()
+			s.Lead()
+		}
+		if pass(time.Minute); len(s.Record("b/n").StaleLinks) != 1 {
+			t.Error("a new leader has dropped the finding")
+		}
+		s.Isolate(a, false)
+		if pass(time.Minute); len(s.Record("b/n").StaleLinks) != 0 {
+			t.Error("the finding outlasts the connection")
+		}
+	})
+}
+
+func TestRestoreThatWouldStopACutOffSiteNeedsForce(t *testing.T) {
+	for name, change := range map[string]func(*sites, *dataplane.Node){
+		"a newer name": func(_ *sites, a *dataplane.Node) { a.Announce(world.Name("newer")) },
+		"a newer link": func(s *sites, _ *dataplane.Node) {
+			s.SetTopology(world.Segment("all", "a~b", "a~c"))
+			s.add("c", "n")
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withHold(t, world.Options{}, func(t *testing.T, s *sites, a, _ *dataplane.Node) {
+				saved := s.Save()
+				restore := func(force bool) error {
+					_, err := fsm.RewriteSnapshot(io.Discard, bytes.NewReader(saved), s.View(), fsm.RestoreOptions{Now: time.Now(), Force: force})
+					return err
+				}
+				change(s, a)
+				if s.Settle(); restore(false) != nil {
+					t.Error("refused while the node is connected")
+				}
+				s.Isolate(a, true)
+				pass(time.Minute)
+				if err := restore(false); !errors.Is(err, fsm.ErrCutOff) || !strings.Contains(err.Error(), "a/n") || restore(true) != nil {
+					t.Errorf("without force: %v; with it: %v", err, restore(true))
+				}
+			})
+		})
+	}
+}

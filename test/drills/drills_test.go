@@ -173,6 +173,8 @@ func (v variant) run(t *testing.T) (r result) {
 		t.Errorf("messages are still lost %v after the fault\n%s", ended.Sub(over).Round(time.Second), l.state())
 	case r.late > 0:
 		t.Errorf("%d messages were lost after messages had flowed again for %v\n%s", r.late, recovered, l.state())
+	case r.lost > 0 && v.wanted == noLoss && v.sidecars != "":
+		t.Errorf("%d messages were lost in spite of the sidecars\n%s", r.lost, l.state())
 	}
 	return r
 }
@@ -190,7 +192,7 @@ func (l *lab) watchStatus() (end func() []string) {
 			if now := time.Now(); l.traffic.flowing(now.Add(-time.Second), now.Add(-500*time.Millisecond)) {
 				continue
 			}
-			out, _ := l.ask(l.witness, "status", "--timeout", "1s") // the exit code repeats the verdict
+			out, _ := l.ask(l.witness, "status", "-o", "wide", "--timeout", "1s") // the exit code repeats the verdict
 			verdict, _, ok := strings.Cut(out, " at index ")
 			if !ok {
 				verdict = "no answer"

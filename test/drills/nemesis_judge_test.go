@@ -234,10 +234,10 @@ func (f findings) deadEnds() []string {
 }
 
 // givenUp returns the nodes that "status" misses, and that were cut off while they registered. By
-// their own word they try no more (protocol A1).
+// their own word they try no more (protocol A1). Only the death of its sidecar excuses a node that has one.
 func (n *nemesis) givenUp(found findings) []*machine {
 	return where(running(n.nodes), func(m *machine) bool {
-		return m.sidecar == nil && found.away(m) && strings.Contains(m.Text(process.Stdout)+m.Text(process.Stderr), "registration handshake")
+		return (m.sidecar == nil || n.lostSidecar[m.Process]) && found.away(m) && strings.Contains(m.Text(process.Stdout)+m.Text(process.Stderr), "registration handshake")
 	})
 }
 

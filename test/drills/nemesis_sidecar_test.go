@@ -58,6 +58,7 @@ func (n *nemesis) restartSidecar() bool {
 	}
 	n.note("the sidecar of %s is killed, and starts after %v", m.name, spell)
 	n.killSidecar(m)
+	n.lostSidecar[m.Process] = true
 	n.pause(spell)
 	n.startSidecar(m)
 	return true

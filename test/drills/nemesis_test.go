@@ -46,6 +46,8 @@ type nemesis struct {
 	services map[*machine]*process.Process // instances of the service
 	isolated map[*machine]bool             // nodes that cannot reach slim-cp
 	earlier  map[*process.Process]bool     // replicas of an earlier version
+	// lostSidecar holds the nodes whose sidecar has been killed.
+	lostSidecar map[*process.Process]bool
 	// lasting holds the faults that have not ended, the oldest first.
 	lasting []fault
 	rounds  int // of questions
@@ -77,7 +79,7 @@ func TestNemesis(t *testing.T) {
 
 func runSeed(t *testing.T, seed uint64) {
 	n := &nemesis{
-		random: rand.New(rand.NewPCG(seed, 0)), segments: map[string][]string{},
+		random: rand.New(rand.NewPCG(seed, 0)), segments: map[string][]string{}, lostSidecar: map[*process.Process]bool{},
 		services: map[*machine]*process.Process{}, isolated: map[*machine]bool{}, earlier: map[*process.Process]bool{},
 	}
 	n.lab = newLab(t, n.drawFleet())

@@ -38,7 +38,14 @@ func TestAPresentSiblingMayOfferNamesOverARemovedLink(t *testing.T) {
 	apply(&slimcppb.Command{Payload: &slimcppb.Command_Announce{Announce: &slimcppb.Announce{
 		Session: host, Sequence: 1, Changes: []*slimcppb.NameChange{{Name: name.Proto()}},
 	}}})
+	begun := &look{Options: Options{Store: store}, group: "a", view: store.View()}
+	if !begun.settled(name) {
+		t.Error("a name at rest is not judged")
+	}
 	link("b", "c")
+	if begun.settled(name) {
+		t.Error("a name is judged although it has left its gateway during the look")
+	}
 	apply(&slimcppb.Command{Payload: &slimcppb.Command_SessionLost{SessionLost: &slimcppb.SessionLost{Session: sibling, Reason: slimcppb.LossReason_LOSS_REASON_ENDED}}})
 	if links := slices.Collect(store.View().LinksOf("a/1")); len(links) != 1 || links[0].Live() || links[0].Gone {
 		t.Fatalf("the sibling has the links %v", links)

@@ -180,10 +180,15 @@ func (l *look) read(ctx context.Context, nodes, suspects []string, earlier map[s
 	return found
 }
 
-// settled reports whether a name has not changed since the look began. l.mu is held.
+// settled reports whether a name has neither changed nor moved in the group since the look began. The
+// lists are read one after the other, so each move looks like a fault. l.mu is held.
 func (l *look) settled(name fsm.Name) bool {
-	record, ok := l.Store.View().NameRecord(name)
-	changed := ok && record.Revision > l.view.Index()
+	now := l.Store.View()
+	record, ok := now.NameRecord(name)
+	moved := func(id string) bool {
+		return len(now.ForwardingLinks(id).Links(record)) != len(l.view.ForwardingLinks(id).Links(record))
+	}
+	changed := ok && (record.Revision > l.view.Index() || slices.ContainsFunc(l.connected(), moved))
 	l.skipped = l.skipped || changed
 	return !changed
 }

@@ -101,3 +101,29 @@ func TestARefusedInstanceOnTheWayWithoutAWayBackIsNamed(t *testing.T) {
 	f.apply(&slimcppb.Command{Payload: &slimcppb.Command_SetFleetConfig{SetFleetConfig: &slimcppb.SetFleetConfig{Config: config}}})
 	f.wantDeadEnd(t, "come to group c, which has no way back: an instance in a node's process takes them there")
 }
+
+// Group d has no usable path at all, so the state wants the hub's route to a as a last resort. The hub
+// cannot hold it while that link is down, and sends all sessions to b.
+func TestARouteOverALinkThatIsDownTakesNoSessionsFromAGoodOne(t *testing.T) {
+	star := spokes("star", "h", "*")
+	f := newFleet(t, star).withService("abcdh", "ab")
+	config := ruled(false, &slimcppb.NameRule{Match: "org/ns/svc", Nearest: true})
+	config.Topology = &slimcppb.Topology{Segments: []*slimcppb.Segment{star}}
+	f.apply(&slimcppb.Command{Payload: &slimcppb.Command_SetFleetConfig{SetFleetConfig: &slimcppb.SetFleetConfig{Config: config}}})
+	for _, group := range []string{"a", "d"} {
+		source := f.link(group, "h").SourceNode
+		f.lose(source)
+		f.register(source, gateway(source[:1]+"-ext:1"))
+	}
+	for link := range f.view().Links() {
+		if spoke := link.PeerGroup("h"); spoke == "a" || spoke == "d" {
+			f.reconciled(link.SourceNode, dialled(link, "refused"))
+		} else {
+			f.reconciled(link.SourceNode, dialled(link, ""))
+			f.claim(link.DestGroup+"/1", link)
+		}
+	}
+	f.confirmAll()
+	f.wantSaid(t, "svc", "c", "sessions from group c are served by group b")
+	f.wantVerdict(t, "svc", "c", slimcppb.Reason_REASON_UNSPECIFIED)
+}

@@ -185,6 +185,17 @@ func (e *explainer) walkService(name fsm.Name) *serviceWalk {
 			}
 		}
 	}
+	// A node has no route over a link that is down. That costs no session if the group has a way on
+	// over which no message comes.
+	for from, peers := range w.onwards {
+		down := func(peer string) bool {
+			link, ok := e.view.LinkBetween(from, peer)
+			return e.view.Blocked(from, peer) && (!ok || link.Status != fsm.LinkApplied)
+		}
+		if slices.ContainsFunc(peers, func(peer string) bool { return !down(peer) && !steps[[2]string{peer, from}] }) {
+			w.onwards[from] = slices.DeleteFunc(peers, down)
+		}
+	}
 	return w
 }
 

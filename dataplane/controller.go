@@ -1,6 +1,7 @@
 package dataplane
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"sync"
@@ -178,9 +179,7 @@ func (c *controller) status() (phase Phase, changed <-chan struct{}, failure err
 		phase = Connecting
 	}
 	for _, ch := range c.channels {
-		if failure == nil {
-			failure = ch.failure
-		}
+		failure = cmp.Or(failure, ch.failure)
 		if distance[ch.phase] > distance[phase] {
 			phase = ch.phase
 		}

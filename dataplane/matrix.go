@@ -312,7 +312,7 @@ func (w *Network) Leftovers() []Leftover {
 	var left []Leftover
 	for _, d := range w.running() {
 		for _, e := range d.table.sorted() {
-			if e.reachedOver(remote) && !alive[keyOf(e.name)] {
+			if !alive[keyOf(e.name)] && slices.ContainsFunc(e.records, func(r record) bool { return r.port.view.Type == remote }) {
 				left = append(left, Leftover{Node: d.fullID, Name: FormatName(e.name)})
 			}
 		}

@@ -118,11 +118,6 @@ func (e *entry) ports() iter.Seq[*port] {
 	}
 }
 
-// reachedOver reports whether the entry has a connection of that type.
-func (e *entry) reachedOver(kind controllerpb.ConnectionType) bool {
-	return slices.ContainsFunc(e.records, func(r record) bool { return r.port.view.Type == kind })
-}
-
 // drop removes the records of a connection.
 func (e *entry) drop(p *port) {
 	e.records = slices.DeleteFunc(e.records, func(r record) bool { return r.port == p })

@@ -37,10 +37,6 @@ type outbox struct {
 	waiting []outgoing
 }
 
-func newOutbox(l *leadership) *outbox {
-	return &outbox{l: l, ready: make(chan struct{}, 1), slots: make(chan struct{}, outboxParallel)}
-}
-
 // send hands a proposal over. It does not block.
 func (o *outbox) send(proposal outgoing) {
 	if proposal.command.Generation == 0 { // of the view by which it was decided

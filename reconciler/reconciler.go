@@ -221,7 +221,7 @@ func newLeadership(options Options, term uint64) *leadership {
 	view := options.Store.View()
 	l.found = sessions(view)
 	l.current.Store(view)
-	l.outbox = newOutbox(l)
+	l.outbox = &outbox{l: l, ready: make(chan struct{}, 1), slots: make(chan struct{}, outboxParallel)}
 	l.undeletable = newUndeletableLog()
 	l.lists = newListLimiter(func(nodeID string) { l.links.Add(nodeID) })
 	l.releases = &releaseBoard{

@@ -2,6 +2,7 @@ package reconciler
 
 import (
 	"hash/maphash"
+	"maps"
 	"sync"
 
 	"github.com/slim-cp/slim-cp/fsm"
@@ -78,10 +79,6 @@ func (d *driver) settledBySums(view *fsm.View, node *fsm.Node, forwarding fsm.Fo
 		}
 		balance[id] -= sum
 	}
-	for _, rest := range balance {
-		if rest != 0 {
-			return false
-		}
-	}
-	return true
+	maps.DeleteFunc(balance, func(_ string, rest uint64) bool { return rest == 0 })
+	return len(balance) == 0
 }

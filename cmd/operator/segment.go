@@ -14,19 +14,16 @@ func (t *tree) segmentCommand() *cobra.Command {
 	t.addGroupFlag(list, "only the segments with this `group`, and in them only its links")
 	t.addSortFlag(list, t.segmentListing())
 	t.addVerboseFlag(list, "list all groups and links of each segment")
-	remove := removeCommand("NAME", "Remove a segment with its links", t.removeSegment, t.segmentNames)
+	add := verbCommand("add NAME", "Add a segment", func(command *cobra.Command, args []string) error {
+		return commit(t, command, "add segment "+args[0], &controlplanepb.AddSegmentRequest{Name: args[0]}, client.AddSegment, "Segment '"+args[0]+"' added", args[0])
+	})
+	remove := removeCommand("NAME", "Remove a segment with its links", func(command *cobra.Command, args []string) error {
+		return commit(t, command, "remove segment "+args[0], &controlplanepb.RemoveSegmentRequest{Name: args[0]}, client.RemoveSegment, "Segment '"+args[0]+"' removed", args[0])
+	}, t.segmentNames)
 	return nounCommand(&cobra.Command{
 		Use:   "segment",
 		Short: "Segments: separate topologies over the " + t.vocabulary.membership.singular + "s",
-	}, list, verbCommand("add NAME", "Add a segment", t.addSegment), remove)
-}
-
-func (t *tree) addSegment(command *cobra.Command, args []string) error {
-	return commit(t, command, "add segment "+args[0], &controlplanepb.AddSegmentRequest{Name: args[0]}, client.AddSegment, "Segment '"+args[0]+"' added", args[0])
-}
-
-func (t *tree) removeSegment(command *cobra.Command, args []string) error {
-	return commit(t, command, "remove segment "+args[0], &controlplanepb.RemoveSegmentRequest{Name: args[0]}, client.RemoveSegment, "Segment '"+args[0]+"' removed", args[0])
+	}, list, add, remove)
 }
 
 func (t *tree) fetchSegments(command *cobra.Command) ([]*controlplanepb.SegmentEntry, error) {

@@ -35,7 +35,11 @@ func TestSidecarReturnsAtOnceOnlyAfterAStreamThatLasted(t *testing.T) {
 		})
 		stopped := make(chan error)
 		go func() { stopped <- r.Serve(t.Context(), r.listener, grpc.Creds(plain)) }()
-		t.Cleanup(func() { <-stopped })
+		t.Cleanup(func() {
+			if err := <-stopped; err != nil {
+				t.Error(err)
+			}
+		})
 
 		node, _ := r.connect(&controllerpb.RegisterNodeRequest{})
 		replica, _ := r.accept()

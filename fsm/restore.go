@@ -180,7 +180,7 @@ func fits(file *tables, present *View, options RestoreOptions) error {
 // is cut off can neither announce the former again nor dial the latter.
 func (t *tables) hasAllOf(present *View, nodeID string) bool {
 	for name := range present.NamesOf(nodeID) {
-		if _, ok := t.NameRecord(name); !ok {
+		if !t.namesOfNode.has(nodeNameKey{node: nodeID, name: name}) {
 			return false
 		}
 	}

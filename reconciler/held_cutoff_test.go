@@ -59,7 +59,8 @@ func TestRouteToAnEvictedSiteThatCannotBeDeletedIsReported(t *testing.T) {
 
 func TestRestoreThatWouldStopACutOffSiteNeedsForce(t *testing.T) {
 	for name, change := range map[string]func(*sites, *dataplane.Node){
-		"a newer name": func(_ *sites, a *dataplane.Node) { a.Announce(world.Name("newer")) },
+		"a newer name":   func(_ *sites, a *dataplane.Node) { a.Announce(world.Name("newer")) },
+		"another's name": func(_ *sites, a *dataplane.Node) { a.Announce(world.Name("b/n")) },
 		"a newer link": func(s *sites, _ *dataplane.Node) {
 			s.SetTopology(world.Segment("all", "a~b", "a~c"))
 			s.add("c", "n")

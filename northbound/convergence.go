@@ -33,7 +33,7 @@ func (s *Service) Convergence(ctx context.Context, request *slimcppb.Convergence
 	response.Converged = len(e.lines) == 0
 	response.Lines = bounded(e.lines, maxConvergenceLines)
 	response.Warnings = bounded(slices.Concat(notes, e.lockoutWarnings(s.keyring), e.riskWarnings(), e.unstableWarnings(), e.deadEndWarnings(), e.ruleWarnings(), e.limitLines(fleetLimits()...),
-		e.memoryWarnings(), e.endpointWarnings(), notable, e.warnings(slimcppb.Reason_REASON_TEMPLATE_FAILED, e.templateProblem()), e.duplicateIDs(),
+		e.memoryWarnings(), e.endpointWarnings(), notable, e.warnings(slimcppb.Reason_REASON_TEMPLATE_FAILED, e.templateProblem()),
 		e.warnings(slimcppb.Reason_REASON_GROUP_CASE_MISMATCH, caseHints(view, view.Fleet())), waiting), maxConvergenceLines)
 	response.Causes, response.Summary = causes(e.findings, request), e.summary(request)
 	return response, nil
@@ -77,22 +77,6 @@ func (e *explainer) nodesConverge(response *slimcppb.ConvergenceResponse) (notab
 		notable = append(notable, fmt.Sprintf("more nodes that have departed: %d", more-maxNamed))
 	}
 	return notable
-}
-
-// duplicateIDs names the nodes whose id seems to be that of two processes (protocol S4).
-func (e *explainer) duplicateIDs() []string {
-	var lines []string
-	for node := range e.view.Nodes() {
-		older, newer, duplicate := node.Duplicate(e.view.Clock()) // whose stamps these are, too
-		if !duplicate {
-			continue
-		}
-		e.atRisk = true // The applications of the earlier process get no routes.
-		lines = append(lines, e.warning(slimcppb.Reason_REASON_DUPLICATE_NODE_ID, fmt.Sprintf(
-			"two processes with one id: %s has been connected from %s since %s and from %s since %s; the later one gets the commands",
-			node.ID, older.PeerAddress, e.at(older.RegisteredAt), newer.PeerAddress, e.at(newer.RegisteredAt)), node.Group))
-	}
-	return lines
 }
 
 // pairsConverge looks for groups that should be linked and are not. A pair of which

@@ -109,8 +109,10 @@ func TestConvergenceWarnsOfDoubles(t *testing.T) {
 	if warnings := f.convergence().GetWarnings(); len(warnings) != 0 {
 		t.Errorf("right after a restart: %q", warnings)
 	}
+	healthy := f.metrics(t)
 	f.clock = f.clock.Add(2 * time.Minute)
 	f.register("b/1")
+	scrape.WantRise(t, `slimcp_state_delivery_risks{reason="duplicate_node_id"}`, healthy, f.metrics(t))
 	got := f.convergence()
 	wantLines(t, got.GetWarnings(),
 		"two processes with one id: a/1 has been connected from 192.0.2.1:1 since TIME (2m3s ago) and from 192.0.2.1:2 since TIME (2m2s ago); the later one gets the commands")

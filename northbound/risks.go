@@ -24,7 +24,7 @@ const (
 // should.
 var riskReasons = []slimcppb.Reason{
 	slimcppb.Reason_REASON_GROUP_DISCONNECTED, slimcppb.Reason_REASON_LINK_END_GONE, slimcppb.Reason_REASON_NODE_HUNG,
-	slimcppb.Reason_REASON_ROUTE_STALE, slimcppb.Reason_REASON_PATH_TOO_LONG,
+	slimcppb.Reason_REASON_ROUTE_STALE, slimcppb.Reason_REASON_PATH_TOO_LONG, slimcppb.Reason_REASON_DUPLICATE_NODE_ID,
 }
 
 // risks returns what is known to lose messages, as warnings.
@@ -52,7 +52,20 @@ func (e *explainer) risks() []finding {
 			add(slimcppb.Reason_REASON_PATH_TOO_LONG, text, path...)
 		}
 	}
-	return append(found, e.longSessions()...)
+	return slices.Concat(found, e.longSessions(), e.duplicateIDs())
+}
+
+// duplicateIDs finds the nodes whose id seems to be that of two processes (protocol S4). The
+// applications of the earlier process get no routes.
+func (e *explainer) duplicateIDs() (found []finding) {
+	for node := range e.view.Nodes() {
+		if older, newer, duplicate := node.Duplicate(e.view.Clock()); duplicate {
+			text := fmt.Sprintf("two processes with one id: %s has been connected from %s since %s and from %s since %s; the later one gets the commands",
+				node.ID, older.PeerAddress, e.at(older.RegisteredAt), newer.PeerAddress, e.at(newer.RegisteredAt))
+			found = append(found, finding{reason: slimcppb.Reason_REASON_DUPLICATE_NODE_ID, warning: true, text: text, groups: []string{node.Group}})
+		}
+	}
+	return found
 }
 
 // riskWarnings records the risks and returns their texts. A group that other findings already

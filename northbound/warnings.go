@@ -17,8 +17,8 @@ import (
 // use. It costs a pass over the nodes.
 func (s *Service) LogWarnings() {
 	e := s.explainer(s.reader.View())
-	if lines := e.duplicateIDs(); len(lines) > 0 {
-		s.logger.Warn("duplicate node ids", "count", len(lines), "first", lines[0])
+	if found := e.duplicateIDs(); len(found) > 0 {
+		s.logger.Warn("duplicate node ids", "count", len(found), "first", found[0].text)
 	}
 	reached := limitsReached(e.view)
 	for _, limit := range fleetLimits() {

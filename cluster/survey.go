@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -99,7 +100,8 @@ func (s *survey) ask(ctx context.Context, member Member) (*slimcppb.ReplicaDescr
 		return nil, err
 	}
 	if err := WaitConnected(ctx, conn); err != nil {
-		return nil, fmt.Errorf("no connection to %s, last known at %s%s", member.ReplicaID, member.Address, peer.Shorten(s.dials.reason(member.ReplicaID)))
+		reason := strings.TrimPrefix(s.dials.reason(member.ReplicaID), ": dial tcp "+member.Address+": connect")
+		return nil, fmt.Errorf("no connection to %s%s", member.Address, peer.Shorten(reason))
 	}
 	description, err := slimcppb.NewReplicaServiceClient(conn).Describe(ctx, &slimcppb.DescribeRequest{})
 	if err == nil {

@@ -30,11 +30,14 @@ func (t *tree) listChanges(command *cobra.Command) error {
 	list.heading = counted(len(answer.GetChanges()), "change")
 	for _, change := range answer.GetChanges() {
 		from := change.GetCaller()
-		subject, keys := from.GetSubject(), []string(nil)
+		who, subject, keys := orAbsent(from.GetIdentity()), from.GetSubject(), []string(nil)
+		if name := t.replicaText(who); from.GetProof() == "replica" {
+			who, subject = name, strings.ReplaceAll(subject, who, name)
+		}
 		if from.GetAction() == fleetdoc.Action {
 			subject, keys = fleetdoc.CutSummary(subject)
 		}
-		added := list.add(change, nanosText(change.GetTimeUnixNanos()), orAbsent(from.GetIdentity()), orAbsent(from.GetProof()), orAbsent(from.GetAddress()),
+		added := list.add(change, nanosText(change.GetTimeUnixNanos()), who, orAbsent(from.GetProof()), orAbsent(from.GetAddress()),
 			strings.TrimSpace(from.GetAction()+" "+subject), cmp.Or(change.GetErrorName(), "done"),
 			strconv.FormatUint(change.GetIndex(), 10), orAbsent(change.GetRequestId()))
 		added.name = change.GetRequestId()

@@ -92,7 +92,7 @@ func (t *tree) followJoin(command *cobra.Command, stream grpc.ServerStreamingCli
 		stop()
 		seen(progress)
 		if t.format.forPeople() {
-			fmt.Fprintf(command.OutOrStdout(), "%s %s\n", printable(progress.GetReplicaId()), printable(progress.GetLine()))
+			fmt.Fprintf(command.OutOrStdout(), "%s %s\n", printable(t.replicaText(progress.GetReplicaId())), printable(progress.GetLine()))
 		}
 		if progress.VoteInMs != nil {
 			stop = showProgress(command, countdown(time.Duration(progress.GetVoteInMs())*time.Millisecond))

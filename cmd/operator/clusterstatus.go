@@ -158,7 +158,7 @@ func (t *tree) clusterHeading(answer *slimcppb.ClusterStatusResponse) string {
 	case at >= 0 && !answers(answer.GetReplicas()[at]):
 		leader += ", which does not answer"
 	}
-	heading := fmt.Sprintf("cluster: %s\n%s\nfailure tolerance: %d", orAbsent(answer.GetClusterId()), leader, answer.GetFailureTolerance()) +
+	heading := t.onlyWide("cluster: %s\n", orAbsent(answer.GetClusterId())) + fmt.Sprintf("%s\nfailure tolerance: %d", leader, answer.GetFailureTolerance()) +
 		t.onlyWide("\nterm: %d, generation: %d, index: %d, schema: %d", answer.GetTerm(), answer.GetGeneration(), answer.GetIndex(), answer.GetSchema())
 	for _, note := range answer.GetNotes() {
 		heading += "\n" + printable(note)

@@ -1,6 +1,7 @@
 package operator
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -81,10 +82,7 @@ func (t *tree) printDrain(command *cobra.Command, info *slimcppb.NodeInfo) error
 		}
 		return t.printVerdict(command, true, "Node "+id+" is drained: no link is left", lines, info, id)
 	}
-	if err := t.printVerdict(command, false, "Node "+id+" is still a gateway", lines, info, id); err != nil {
-		return err
-	}
-	return notConverged(problem)
+	return cmp.Or(t.printVerdict(command, false, "Node "+id+" is still a gateway", lines, info, id), notConverged(problem))
 }
 
 func (t *tree) undrainCommand() *cobra.Command {

@@ -87,11 +87,13 @@ func parseEventFilters(request *slimcppb.ListEventsRequest, since string, kinds 
 
 func eventListing() listing { return listing{key: "events", columns: "TIME KIND ID STATE DETAIL"} }
 
-// eventRow names a link by its groups, unless -o wide asks for its id.
+// eventRow names a link by its groups and a replica by its name, unless -o wide asks for their ids.
 func (t *tree) eventRow(event *slimcppb.Event) []string {
 	id, detail := event.GetId(), event.GetDetail()
 	if groups := event.GetGroups(); event.GetKind() == slimcppb.EventKind_EVENT_KIND_LINK && len(groups) >= 2 && t.format == formatTable {
 		id, detail = pairText(groups[0], groups[1]), cmp.Or(detail, "an ended link's record; a newer link may stand") // Only REMOVED has no detail.
+	} else if event.GetKind() == slimcppb.EventKind_EVENT_KIND_CLUSTER {
+		id = t.replicaText(id)
 	}
 	return []string{nanosText(event.GetTimeUnixNanos()), strings.ToLower(enumText(event.GetKind())), id, event.GetState(), detail}
 }

@@ -63,9 +63,15 @@ func (t *tree) listRoutes(command *cobra.Command, filter filterFlags) error {
 		}
 		return statusText(route.GetStatus())
 	})
-	list := routeListing()
+	list, deleted := routeListing(), map[[3]string]int{}
 	list.heading, list.footer = t.routesHeading(routes, filter, hidden), t.routesLegend()
 	for _, route := range routes {
+		if route.GetStatus() == controlplanepb.RouteStatus_ROUTE_STATUS_DELETED && t.tableStyle(command).fitted {
+			row := [3]string{route.GetSourceNodeId(), route.GetDestNodeId(), brief(nameText(route.GetName(), ""))}
+			if deleted[row]++; deleted[row] > 1 { // Each ping leaves such a row, and their ids begin alike.
+				continue
+			}
+		}
 		list.add(route, route.GetSourceNodeId(), orAbsent(route.GetDestNodeId()), nameText(route.GetName(), "None"), statusText(route.GetStatus()),
 			orAbsent(route.GetLinkId()), secondsText(route.GetLastUpdated()), orAbsent(route.GetStatusMsg())).name = nameText(route.GetName(), "")
 	}

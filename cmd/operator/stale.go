@@ -7,7 +7,7 @@ import (
 	"io"
 	"strconv"
 	"strings"
-	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -39,8 +39,7 @@ func withStaleHint(command *cobra.Command, err error) error {
 
 // freshness asks for a stale answer and notes how old it is.
 type freshness struct {
-	mu         sync.Mutex
-	index, age string
+	header atomic.Pointer[metadata.MD] // the last one with an index
 }
 
 func staleContext(ctx context.Context) context.Context {
@@ -49,28 +48,19 @@ func staleContext(ctx context.Context) context.Context {
 
 // say tells how old the answer is.
 func (f *freshness) say(w io.Writer) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if f.index == "" {
+	header := f.header.Load()
+	if header == nil {
 		return
 	}
 	age := "an unknown time"
-	if ms, err := strconv.ParseInt(f.age, 10, 64); err == nil {
+	if ms, err := strconv.ParseInt(strings.Join(header.Get(ageKey), ","), 10, 64); err == nil {
 		age = (time.Duration(ms) * time.Millisecond).String()
 	}
-	fmt.Fprintf(w, "As of index %s, at most %s old\n", printable(f.index), age)
+	fmt.Fprintf(w, "As of index %s, at most %s old\n", printable(header.Get(indexKey)[0]), age)
 }
 
 func (f *freshness) note(event stats.RPCStats) {
-	header, ok := event.(*stats.InHeader)
-	if !ok {
-		return
-	}
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	for key, to := range map[string]*string{indexKey: &f.index, ageKey: &f.age} {
-		if values := header.Header.Get(key); len(values) > 0 {
-			*to = values[0]
-		}
+	if in, ok := event.(*stats.InHeader); ok && len(in.Header.Get(indexKey)) > 0 {
+		f.header.Store(&in.Header)
 	}
 }

@@ -76,7 +76,7 @@ func TestProgressIsForTerminals(t *testing.T) {
 		{"snapshot save s", fmt.Sprintf(`\rSaving: %d B\r +\rSaved s`, len(state))},
 		{"snapshot restore s", fmt.Sprintf(`\rRestoring: %d B of %[1]d B sent\r +\rRestored s`, len(state))},
 		{"node drain a/1", `\rDraining: 2 of 2 links moved\r +\r.*Node a/1 is drained`},
-		{"cluster join a:1", `\rVotes in about \d+s *\r +\rcp-2-00000002 votes`},
+		{"cluster join a:1", `\rVotes in about \d+s *\r +\rcp-2 votes`},
 	} {
 		if shown := onTerminal(t, options, c[0]); !regexp.MustCompile(c[1]).MatchString(shown) {
 			t.Errorf("%s shows %q", c[0], shown)

@@ -16,6 +16,7 @@ import itertools
 import sys
 import time
 from collections.abc import Coroutine
+from datetime import timedelta
 
 import slim_bindings as slim
 
@@ -24,6 +25,9 @@ CALL_PERIOD = 0.25
 SESSION_TIMEOUT = 3
 # A question is never repeated, so patience on a busy machine hides no loss.
 QUESTION_TIMEOUT = 6
+# By default the library repeats a handshake after 1 s. That hides a lost one, and on a slow
+# path the second answer breaks the session. So a question's handshake is not repeated either.
+NEVER = timedelta(minutes=1)
 # Every tenth message gets a reply. A sender that hears only heartbeats takes the receiver
 # for offline when two of them are lost, and drops messages long after the outage.
 REPLY = "alive"
@@ -62,12 +66,12 @@ async def receive(session: slim.Session) -> None:
 
 
 async def open_session(
-    app: slim.App, to: str, seconds: int = SESSION_TIMEOUT
+    app: slim.App, to: str, seconds: int = SESSION_TIMEOUT, repeat: timedelta | None = None
 ) -> slim.Session | None:
     config = slim.SessionConfig(
         session_type=slim.SessionType.POINT_TO_POINT,
         max_retries=None,
-        interval=None,
+        interval=repeat,
         metadata={},
         mls_settings=None,
     )
@@ -109,7 +113,7 @@ async def call(app: slim.App, flow: str, to: str) -> None:
 
 
 async def is_answered(app: slim.App, to: str) -> bool:
-    if (session := await open_session(app, to, QUESTION_TIMEOUT)) is None:
+    if (session := await open_session(app, to, QUESTION_TIMEOUT, NEVER)) is None:
         return False
     missing = {"!" + question for question in QUESTIONS}
     with contextlib.suppress(TimeoutError, slim.SlimError):

@@ -38,8 +38,7 @@ const (
 
 	// roundTime is the least time from one round of calls to the next.
 	roundTime = 4 * s
-	// sessionGap spreads the sessions of a round. SLIM's library repeats a handshake that takes a
-	// second, and the second answer breaks the session, so no application may fall that far behind.
+	// sessionGap spreads the sessions of a round, so that no application falls behind.
 	sessionGap = 50 * time.Millisecond
 
 	siblingRoutes = slimcppb.Reason_REASON_SIBLING_ROUTES

@@ -157,7 +157,9 @@ func (d *driver) noteEndedLinks(view *fsm.View, fresh map[string]*heldLink) {
 	for id, before := range d.mirror.links {
 		switch after, held := fresh[id]; {
 		case !held:
-			d.noteEnded(id, maps.Keys(before.routes))
+			if d.noteEnded(id, maps.Keys(before.routes)); len(before.routes) > 0 {
+				d.l.siblings.RoutesEnded(d.group)
+			}
 		case before.number != 0 && before.number != after.number:
 			// The report was about the connection before this one. The number is 0 until a list has shown it.
 		case d.flight != nil && !before.reported.Before(d.flight.since):

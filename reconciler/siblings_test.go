@@ -561,3 +561,20 @@ func TestAStaleRouteOfAChannelIsReportedOnlyWhenOneMemberIsLeft(t *testing.T) {
 		})
 	})
 }
+
+// a/1 has its routes to a/2 twice. That shows only when the silent connection has ended, which is long
+// after the last change of the state.
+func TestAFaultThatTheLateEndOfAConnectionBringsOutIsReported(t *testing.T) {
+	world.Run(t, noSweep(world.Options{}), func(t *testing.T, w *world.World) {
+		staticGroup(w, "2")
+		w.Join("a", "1", withStaticPeers, world.NoExternal).Announce(dataplane.NewName("org", "ns", "b1", 3, 4))
+		w.Settle()
+		restartInTurn(w, "2")
+		pass(time.Minute)
+		w.CloseStream(w.Network.Node("a/2")) // It can no longer delete its routes.
+		keepSiblingFindings(t, w, 5*time.Minute, "")
+		w.Network.Silence(w.Link("a", "b").ID)
+		w.SetTopology()
+		awaitSiblingFindings(w, 140*time.Second+lookBound, "a/1 keeps [b1] at [a/2]")
+	})
+}

@@ -180,13 +180,9 @@ func (f *faults) record(index uint64) *fsm.SiblingFaults {
 }
 
 func (r routes) record() fsm.FaultyRoutes {
-	all := map[string]bool{}
-	for _, siblings := range r {
-		for _, sibling := range siblings {
-			all[sibling] = true
-		}
-	}
-	names, siblings := slices.SortedFunc(maps.Keys(r), fsm.Name.Compare), slices.Sorted(maps.Keys(all))
+	all := slices.Concat(slices.Collect(maps.Values(r))...)
+	slices.Sort(all)
+	names, siblings := slices.SortedFunc(maps.Keys(r), fsm.Name.Compare), slices.Compact(all)
 	return fsm.FaultyRoutes{
 		Count: uint64(len(names)), Names: names[:min(len(names), fsm.MaxFaultyRoutes)], Siblings: siblings[:min(len(siblings), fsm.MaxFaultyRoutes)],
 	}

@@ -103,15 +103,8 @@ func (l *look) someoneAway() bool {
 	return false
 }
 
-// connected returns the group's nodes that have a session.
-func (l *look) connected() (ids []string) {
-	for id := range l.view.Members(l.group) {
-		if node, ok := l.view.Node(id); ok && node.Connected() {
-			ids = append(ids, id)
-		}
-	}
-	return ids
-}
+// connected returns the group's nodes that have a session and are not leaving.
+func (l *look) connected() []string { return slices.Collect(l.view.ConnectedMembers(l.group)) }
 
 // ask sends some nodes a request, and hands their answers to take, one at a time.
 func (l *look) ask(ctx context.Context, ids []string, call southbound.Call, take func(id string, answer southbound.Answer)) {

@@ -132,6 +132,16 @@ func (w *Watcher) Changed(changes fsm.Changes, view *fsm.View) {
 	}
 }
 
+// RoutesEnded plans a look at a group in which a node has lost routes with their connection. A silent
+// connection ends minutes after its link, and only then do stale routes to that node show.
+func (w *Watcher) RoutesEnded(name string) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if g := w.groups[name]; g != nil {
+		g.event()
+	}
+}
+
 // isSmall reports whether the lists of all nodes are cheap, or are read by no sweep. w.mu is held.
 func (w *Watcher) isSmall(view *fsm.View) bool {
 	return len(w.sessions) <= crowd && (view.NameCount() < w.options.LongList || w.options.Period == 0)

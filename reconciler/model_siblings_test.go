@@ -54,7 +54,7 @@ func (m *model) pass(d time.Duration) {
 		watch.sample(view, m.members)
 		for _, found := range foundRoutes(view) {
 			if !watch.earlier[found] {
-				m.t.Fatalf("a false finding: %+v\n  routes: %s", found, routesOf(m.members, found.name.String()))
+				m.t.Fatalf("a false finding: %+v\n  findings: %s\n  routes: %s", found, siblingFindings(m.w), routesOf(m.members, found.name.String()))
 			}
 		}
 	}

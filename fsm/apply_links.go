@@ -176,7 +176,7 @@ func (a *applier) replaceLink(command *slimcppb.ReplaceLink) Result {
 	case command.GetSourceNodeId() != "":
 		return a.reroute(link, command)
 	}
-	if !a.bestWay(link.SourceGroup, link.DestGroup).exists() {
+	if !a.CanReplace(link) {
 		return Result{Err: ErrStale} // a bad link is better than none
 	}
 	return Result{LinkID: a.replace(link, command.GetReason())}

@@ -67,6 +67,11 @@ type way struct {
 
 func (w way) exists() bool { return len(w.sources) > 0 && len(w.dialled) > 0 }
 
+// CanReplace reports whether the groups of a link have the nodes for a new one.
+func (t *tables) CanReplace(link *Link) bool {
+	return t.bestWay(link.SourceGroup, link.DestGroup).exists()
+}
+
 // bestWay lets the group dial the peer. The peer dials if no node of it has an external
 // endpoint, or if that spares a drained node (protocol D7).
 func (t *tables) bestWay(group, peer string) way {

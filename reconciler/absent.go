@@ -107,7 +107,7 @@ func (l *leadership) reportLinks(view *fsm.View, node *fsm.Node) (report linkRep
 			report.down++
 		}
 		report.watched = report.watched || works
-		if canMove(view, link, node) {
+		if view.CanReplace(link) {
 			report.movable = append(report.movable, link)
 		} else if works {
 			report.irreplaceable = true
@@ -124,12 +124,6 @@ func (d *driver) onlyWitnessOfLoss(view *fsm.View, link *fsm.Link) bool {
 	held, listed := d.mirror.links[link.ID]
 	foreign := listed && held.peer != "" && held.peer != d.knowledge(view).peer(link.ID) // A former source's dial has ended late.
 	return (refused && !listed || foreign) && view.SpeaksForSource(link, d.id)
-}
-
-// canMove reports whether a connected sibling could hold a node's end of a link, in either direction.
-func canMove(view *fsm.View, link *fsm.Link, node *fsm.Node) bool {
-	siblings, peers := view.LinkCandidates(node.Group), view.LinkCandidates(link.PeerGroup(node.Group))
-	return len(siblings) > 0 && len(peers) > 0 && len(fsm.Dialable(siblings))+len(fsm.Dialable(peers)) > 0
 }
 
 // lacksRoutes reports whether the state wants a route at a node that the node has not confirmed.

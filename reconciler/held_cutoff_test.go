@@ -86,3 +86,46 @@ func TestRestoreThatWouldStopACutOffSiteNeedsForce(t *testing.T) {
 		})
 	}
 }
+
+// No new link can be made while the other group is cut off, and its return changes no link.
+func TestAMisleadingRouteGoesWhenACutOffGroupReturns(t *testing.T) {
+	withHold(t, world.Options{}, func(t *testing.T, s *sites, a, b *dataplane.Node) {
+		s.SetTopology(world.Segment("all", "a~b", "a~c", "b~d"))
+		c, d := s.add("c", "n"), s.add("d", "n")
+		c.Announce(world.Name("channel"))
+		d.Announce(world.Name("channel"))
+		s.Settle()
+		s.Isolate(b, true)
+		pass(time.Minute)
+		s.Network.Break(s.Link("a", "c").ID) // Node a can then no longer delete its other route of the name (E4).
+		pass(time.Minute)
+		d.Withdraw(world.Name("channel"))
+		pass(15 * time.Minute)
+		index := s.View().Index()
+		if pass(time.Minute); len(s.Record(a.ID()).StaleLinks) != 1 || s.View().Index() != index {
+			t.Fatalf("stale links %v; the log has grown by %d", s.Record(a.ID()).StaleLinks, s.View().Index()-index)
+		}
+		s.Isolate(b, false)
+		if pass(30 * time.Second); len(s.Record(a.ID()).StaleLinks) != 0 {
+			t.Error("the route stays")
+		}
+	})
+}
+
+func TestACutOffGatewaysLinkMovesWhenTheOtherGroupReturns(t *testing.T) {
+	withHold(t, world.Options{}, func(t *testing.T, s *sites, a, b *dataplane.Node) {
+		s.SetTopology(world.Segment("all", "a~b", "a~c"))
+		c := s.add("c", "n")
+		s.add("b", "sibling")
+		s.Settle()
+		s.Isolate(a, true)
+		s.Isolate(b, true)
+		pass(time.Minute)
+		c.Announce(world.Name("new"))
+		pass(5 * time.Minute)
+		s.Isolate(a, false)
+		if pass(30 * time.Second); s.Network.Share("b/sibling", world.Name("new")) != 1 {
+			t.Errorf("no route to the new name; the link ends at %s", s.Link("a", "b").End("b"))
+		}
+	})
+}

@@ -91,9 +91,15 @@ func (l *leadership) checkLink(id string) {
 	l.timers.AddAfter(timerKey(timerLink, id), unclaimedReplace-waited)
 }
 
-// replaceLink proposes a new link for a pair. The change of the state wakes who
-// is concerned; without one the key's timer does.
+// replacePause is the wait before it is checked whether a link still has to be replaced.
+const replacePause = 5 * time.Second
+
+// replaceLink proposes a new link for a pair. The state refuses while no other link can be made, as
+// when a group is cut off. The end of that need not change any link, so the key's timer looks again.
 func (l *leadership) replaceLink(link *fsm.Link, reason, key string) {
+	if l.timers.AddAfter(key, replacePause); !l.view().CanReplace(link) {
+		return
+	}
 	l.Logger.Info("replacing a link", "link", link.ID, "source", link.SourceNode, "destination", link.DestGroup, "reason", reason)
 	l.proposeWithRetry(&slimcppb.Command{Payload: &slimcppb.Command_ReplaceLink{ReplaceLink: &slimcppb.ReplaceLink{
 		LinkId: link.ID, Revision: link.SourceRevision, Reason: reason,

@@ -73,19 +73,15 @@ func drainedFirst(nodes []*fsm.Node) []*fsm.Node {
 
 // nextAmong is nextAttempt for some nodes of the link's source group, and some of the other.
 func nextAmong(link *fsm.Link, ours, theirs []*fsm.Node) (source, dialled string, found bool) {
-	kinds := []func() (string, string, bool){
-		func() (string, string, bool) { // another node of the dialling group
-			return firstUntried(link, ours, slices.DeleteFunc(fsm.Dialable(theirs), func(node *fsm.Node) bool { return node.ID != link.EndpointNode }))
-		},
-		func() (string, string, bool) { // another endpoint
-			return firstUntried(link, ours, fsm.Dialable(theirs))
-		},
-		func() (string, string, bool) { // the other direction
-			return firstUntried(link, theirs, fsm.Dialable(ours))
-		},
+	same := slices.DeleteFunc(fsm.Dialable(theirs), func(node *fsm.Node) bool { return node.ID != link.EndpointNode })
+	kinds := []struct{ dialling, dialled []*fsm.Node }{
+		{ours, same},                 // another node of the dialling group
+		{ours, fsm.Dialable(theirs)}, // another endpoint
+		{theirs, fsm.Dialable(ours)}, // the other direction
 	}
 	for i := range kinds {
-		if source, dialled, found = kinds[(len(link.Tried)+i)%len(kinds)](); found {
+		kind := kinds[(len(link.Tried)+i)%len(kinds)]
+		if source, dialled, found = firstUntried(link, kind.dialling, kind.dialled); found {
 			return source, dialled, true
 		}
 	}

@@ -192,7 +192,7 @@ func (m *model) setDrained(member *member, drained bool) bool {
 func (m *model) slowDown() bool {
 	id, delay := m.members[m.random.IntN(len(m.members))].node.ID(), time.Duration(m.random.IntN(2000))*time.Millisecond
 	m.note("answers of %s take %v", id, delay)
-	m.w.Taps.Set(slowNode(id, delay))
+	m.tap(slowNode(id, delay))
 	return true
 }
 

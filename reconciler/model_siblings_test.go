@@ -4,10 +4,13 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
+	"github.com/slim-cp/slim-cp/dataplane"
 	"github.com/slim-cp/slim-cp/fsm"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
+	"github.com/slim-cp/slim-cp/southbound"
 	"github.com/slim-cp/slim-cp/test/world"
 )
 
@@ -27,6 +30,8 @@ type wrongRoute struct {
 type siblingWatch struct {
 	// now has the wrong routes of the last sample, and earlier those of all since the last judgement.
 	now, earlier map[wrongRoute]bool
+	// whenRead has as its keys the routes that were wrong when the leader read a list, since the last judgement.
+	whenRead sync.Map
 	// unknowable are the routes to a sibling that runs without a stream, for names that the state does
 	// not know it to announce. No list tells them from routes to a dead one, and a finding says so.
 	unknowable map[wrongRoute]bool
@@ -53,10 +58,41 @@ func (m *model) pass(d time.Duration) {
 		watch.index, watch.steps = view.Index(), len(m.steps)
 		watch.sample(view, m.members)
 		for _, found := range foundRoutes(view) {
-			if !watch.earlier[found] {
+			if _, read := watch.whenRead.Load(found); !read && !watch.earlier[found] {
 				m.t.Fatalf("a false finding: %+v\n  findings: %s\n  routes: %s", found, siblingFindings(m.w), routesOf(m.members, found.name.String()))
 			}
 		}
+	}
+}
+
+// tap passes answers through delay, which may be nil. It samples a group whenever the leader reads
+// names there, since a fault can come and go without a change of the state or a step of the model.
+// All tables are read at one instant of the clock, so a move between two lists is still no fault.
+func (m *model) tap(delay world.Tap) {
+	m.w.Taps.Set(func(call *southbound.Call) func(*southbound.Answer) {
+		return func(answer *southbound.Answer) {
+			if call.ListRoutes && call.Digest == nil && call.PeerSeed == 0 {
+				m.sampleGroupOf(call.NodeID)
+			}
+			if delay != nil {
+				delay(call)(answer)
+			}
+		}
+	})
+}
+
+// sampleGroupOf runs in the leader's goroutines, so it reads nothing that the steps write.
+func (m *model) sampleGroupOf(nodeID string) {
+	var group []*member
+	for _, each := range m.members {
+		if strings.HasPrefix(nodeID, each.node.Group()+"/") {
+			group = append(group, &member{node: each.node, running: each.node.Phase() != dataplane.Stopped})
+		}
+	}
+	var watch siblingWatch
+	watch.sample(m.w.View(), group)
+	for wrong := range watch.now {
+		m.siblings.whenRead.Store(wrong, true)
 	}
 }
 
@@ -146,7 +182,10 @@ func (s *siblingWatch) sample(view *fsm.View, members []*member) {
 	maps.Copy(s.earlier, s.unknowable)
 }
 
-func (s *siblingWatch) forget() { s.earlier = maps.Clone(s.now) }
+func (s *siblingWatch) forget() {
+	s.earlier = maps.Clone(s.now)
+	s.whenRead.Clear()
+}
 
 // misroutes reports whether a node has a wrong route for a name, or for an instance of a service, or
 // a lossy one. A route to an instance that the state does not know makes the way of first messages longer.

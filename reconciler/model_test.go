@@ -201,6 +201,7 @@ func (m *model) populate(common ...func(*dataplane.NodeOptions)) {
 			m.members = append(m.members, &member{node: node, local: local, names: map[string]bool{}})
 		}
 	}
+	m.tap(nil)
 }
 
 func (m *model) chooseTopologies() {
@@ -291,7 +292,6 @@ func (m *model) pause() {
 	switch m.random.IntN(20) {
 	case 0:
 		m.pass(time.Duration(m.random.IntN(40_000)) * time.Millisecond)
-		m.siblings.sample(m.w.View(), m.members) // The next step may end a fault that has only just been reported.
 	case 1, 2, 3, 4:
 		m.pass(time.Duration(m.random.IntN(3000)) * time.Millisecond)
 	case 5, 6, 7, 8, 9, 10:

@@ -42,6 +42,20 @@ func TestAPresentSiblingMayOfferNamesOverARemovedLink(t *testing.T) {
 	if !begun.settled(name) {
 		t.Error("a name at rest is not judged")
 	}
+	apply(&slimcppb.Command{Payload: &slimcppb.Command_ClaimLink{ClaimLink: &slimcppb.ClaimLink{Session: sibling, Sequence: 2, LinkId: accepted.ID, MessageId: "again"}}})
+	if begun.settled(name) {
+		t.Error("a name is judged although its link was made anew during the look")
+	}
+	other := instance("y", 1)
+	for i, ended := range []bool{false, true} {
+		begun.view = store.View()
+		apply(&slimcppb.Command{Payload: &slimcppb.Command_Announce{Announce: &slimcppb.Announce{
+			Session: host, Sequence: uint64(2 + i), Changes: []*slimcppb.NameChange{{Name: other.Proto(), Withdraw: ended}},
+		}}})
+		if begun.settled(other) || !begun.settled(name) {
+			t.Errorf("ended: %t: the name that has changed during the look is judged, or the other is not", ended)
+		}
+	}
 	link("b", "c")
 	if begun.settled(name) {
 		t.Error("a name is judged although it has left its gateway during the look")

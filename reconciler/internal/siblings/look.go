@@ -90,17 +90,13 @@ func (l *look) run(ctx context.Context, last outcome) outcome {
 // someoneAway reports whether a node without a session is present or holds a link. The same lists
 // mean something else once it has departed, and its links have gone.
 func (l *look) someoneAway() bool {
-	for id := range l.view.Members(l.group) {
-		node, _ := l.view.Node(id)
+	return l.view.AnyMember(l.group, func(node *fsm.Node) bool {
 		away := !node.Connected() && node.State == fsm.NodePresent
-		for link := range l.view.LinksOf(id) {
+		for link := range l.view.LinksOf(node.ID) {
 			away = away || !node.Connected() && !link.Gone
 		}
-		if away {
-			return true
-		}
-	}
-	return false
+		return away
+	})
 }
 
 // connected returns the group's nodes that have a session and are not leaving.
@@ -174,14 +170,17 @@ func (l *look) read(ctx context.Context, nodes, suspects []string, earlier map[s
 }
 
 // settled reports whether a name has neither changed nor moved in the group since the look began. The
-// lists are read one after the other, so each move looks like a fault. l.mu is held.
+// lists are read one after the other, so a move, a withdrawal or a new dial looks like a fault. l.mu is held.
 func (l *look) settled(name fsm.Name) bool {
 	now := l.Store.View()
 	record, ok := now.NameRecord(name)
+	_, had := l.view.NameRecord(name)
 	moved := func(id string) bool {
-		return len(now.ForwardingLinks(id).Links(record)) != len(l.view.ForwardingLinks(id).Links(record))
+		return !slices.EqualFunc(now.ForwardingLinks(id).Links(record), l.view.ForwardingLinks(id).Links(record), func(a, b *fsm.Link) bool {
+			return a.RevisionAt(id) == b.RevisionAt(id) || a.Status != fsm.LinkApplied && b.Status != fsm.LinkApplied
+		})
 	}
-	changed := ok && (record.Revision > l.view.Index() || slices.ContainsFunc(l.connected(), moved))
+	changed := ok != had || ok && (record.Revision > l.view.Index() || slices.ContainsFunc(l.connected(), moved))
 	l.skipped = l.skipped || changed
 	return !changed
 }

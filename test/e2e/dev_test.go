@@ -58,7 +58,7 @@ func TestDevIsFoundOnlyIfNothingElseIsMeant(t *testing.T) {
 		t.Errorf("the commands of the second cluster have left %d replicas of the first", running)
 	}
 	second.Terminate(t, commandTime)
-	wantAtDesk(t, d, `"$CP" audit list`, 0, "join cluster replica=cp-3-")
+	wantAtDesk(t, d, `"$CP" audit list`, 0, "join cluster replica=cp-3")
 
 	d.Start(t, `"$CP" serve`).WaitStdout(t, process.StartedLine, commandTime)
 	if _, stdout, stderr := d.Try(t, `"$CP" node list`); !strings.HasPrefix(stdout, "0 node(s)") || stderr != "" {
@@ -78,6 +78,10 @@ func TestDevThatIsKilledLeavesOnlyItsDataDirectory(t *testing.T) {
 	observer.Eventually(t, "the replicas have ended", func(context.Context) error {
 		if running := process.Running(process.ReplicaPids(dev)); running > 0 {
 			return fmt.Errorf("%d run", running)
+		}
+		// The restarted replica has another process id, and a process closes its ports only with its last thread.
+		if open := d.Run(t, `ss -Hltn 'sport >= :15000 and sport <= :15013'`); open != "" {
+			return fmt.Errorf("ports are open:\n%s", open)
 		}
 		return nil
 	})

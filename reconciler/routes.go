@@ -249,6 +249,8 @@ func (d *driver) deleted(key routeKey, ack *controllerpb.RouteAck) {
 	if ack.GetSuccess() || missing {
 		if route := held.routes[key.name]; missing || route.repeated || route.doubtful {
 			d.needLists() // the answer proves nothing if the node set it twice
+		} else if route.found && lookUp(d.l.view(), key.name).record != nil {
+			d.l.timers.AddAfter(timerKey(timerRecent, d.id), doubtInterval) // An earlier leader may have set it twice. The move goes first.
 		}
 		if missing {
 			d.noteEnded(key.linkID, slices.Values([]fsm.NameKey{key.name}))

@@ -27,6 +27,7 @@ type raftLog struct {
 	index  uint64
 	term   uint64
 	random *rand.Rand
+	last   *slimcppb.Command
 }
 
 func newRaftLog(seed uint64) *raftLog {
@@ -49,7 +50,7 @@ func (l *raftLog) append(term uint64, command *slimcppb.Command) (fsm.Result, er
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.index++
+	l.index, l.last = l.index+1, logged
 	if logged.Generation == 0 && logged.GetInitCluster() == nil {
 		logged.Generation = l.store.View().Generation()
 	}

@@ -53,7 +53,7 @@ func (w *World) Settle() {
 		w.t.Fatalf("an idle control plane sent %d commands", now-commands)
 	}
 	if now := w.View().Index(); now != index {
-		w.t.Fatalf("an idle control plane wrote %d commands to its log", now-index)
+		w.t.Fatalf("an idle control plane wrote %d commands to its log, the last: %v", now-index, w.log.last)
 	}
 	if defects := w.Defects(); len(defects) > 0 {
 		w.t.Fatalf("a settled world has %d defects:\n  %s", len(defects), strings.Join(defects, "\n  "))
@@ -98,6 +98,13 @@ func (w *World) Defects() []string {
 	view := w.View()
 	for tombstone := range view.Tombstones() {
 		defects = append(defects, fmt.Sprintf("tombstone of %s at %s", tombstone.Name, tombstone.Announcer.NodeID))
+	}
+	for node := range view.Nodes() {
+		for _, link := range view.GatewayLinks(node) {
+			if node.Drained() && node.Connected() && view.Obstacle(link, node) == fsm.NoObstacle {
+				defects = append(defects, fmt.Sprintf("link %s has not left the drained node %s", link.ID, node.ID))
+			}
+		}
 	}
 	for link := range view.Links() {
 		if !link.Live() {

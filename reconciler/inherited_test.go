@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/slim-cp/slim-cp/dataplane"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	"github.com/slim-cp/slim-cp/southbound/push"
 	"github.com/slim-cp/slim-cp/test/world"
@@ -25,6 +26,27 @@ func TestARouteThatAnEarlierLeaderSetTwiceGoesWhenItsNameMoves(t *testing.T) {
 		b.Withdraw(name)
 		if pass(30 * time.Second); s.Network.Share("a/n", name) != 1 {
 			t.Errorf("a share of %v arrives", s.Network.Share("a/n", name))
+		}
+	})
+}
+
+// The route would take sessions from an instance of the same service that starts in another group.
+func TestARouteThatAnEarlierLeaderSetTwiceGoesWhenItsInstanceIsReplaced(t *testing.T) {
+	withSites(t, world.Options{}, []string{"a~b", "a~c"}, func(t *testing.T, s *sites) {
+		b, c, a := s.add("b", "n"), s.add("c", "n"), s.add("a", "n", world.NoExternal)
+		ended, next := dataplane.NewName("org", "ns", "service", 0, 1), dataplane.NewName("org", "ns", "service", 0, 2)
+		b.Announce(ended)
+		s.Settle()
+		link := s.Link("a", "b").ID
+		s.Push("a/n", &controllerpb.ConfigurationCommand{RoutesToSet: []*controllerpb.Route{push.Route(world.Key(ended), link)}})
+		s.Resign()
+		s.Lead()
+		pass(5 * time.Minute)
+		b.Withdraw(ended)
+		pass(5 * time.Second)
+		c.Announce(next)
+		if pass(30 * time.Second); world.Routes(a)[world.Key(ended).String()+" over "+link] {
+			t.Error("the route of the ended instance is still there")
 		}
 	})
 }

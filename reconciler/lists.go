@@ -323,10 +323,9 @@ const orphanSearchInterval = time.Second
 func (d *driver) orphanLinks(view *fsm.View) []string {
 	var peers []string
 	for id, held := range d.mirror.links {
-		if link, ok := view.Link(id); held.outgoing || !d.manages(view, id) || ok && link.Live() {
-			continue
+		if link, ok := view.Link(id); !held.outgoing && d.manages(view, id) && (!ok || !link.Live()) {
+			peers = append(peers, held.peer)
 		}
-		peers = append(peers, held.peer)
 	}
 	return peers
 }
@@ -361,11 +360,9 @@ func (d *driver) watchDuplicates(view *fsm.View, fresh map[string]*heldLink) {
 
 // standing returns those of the links over which routes are wanted. Routes that
 // went without a word are pending until they are set again (protocol C15).
-func (d *driver) standing(view *fsm.View, ids []string) []string {
-	var standing []string
+func (d *driver) standing(view *fsm.View, ids []string) (standing []string) {
 	for _, id := range ids {
-		link, ok := view.Link(id)
-		if ok && link.Status == fsm.LinkApplied {
+		if link, ok := view.Link(id); ok && link.Status == fsm.LinkApplied {
 			d.logger.Warn("node lost routes without reporting it", "link", id)
 			standing = append(standing, id)
 		}

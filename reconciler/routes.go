@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/slim-cp/slim-cp/fsm"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
@@ -238,6 +239,9 @@ func routeAcks(ack *controllerpb.ConfigurationCommandAck) map[routeKey]*controll
 	return acks
 }
 
+// endedNamesInterval is the wait for the list that checks deletions of ended names. One list serves many.
+const endedNamesInterval = 15 * time.Second
+
 // deleted takes the answer to a deletion; nil if the node did not mention it.
 func (d *driver) deleted(key routeKey, ack *controllerpb.RouteAck) {
 	held, ok := d.mirror.links[key.linkID]
@@ -251,6 +255,8 @@ func (d *driver) deleted(key routeKey, ack *controllerpb.RouteAck) {
 			d.needLists() // the answer proves nothing if the node set it twice
 		} else if route.found && lookUp(d.l.view(), key.name).record != nil {
 			d.l.timers.AddAfter(timerKey(timerRecent, d.id), doubtInterval) // An earlier leader may have set it twice. The move goes first.
+		} else if route.found && d.l.view().NameCount() < d.l.LongList {
+			d.l.timers.AddAfter(timerKey(timerRecent, d.id), endedNamesInterval)
 		}
 		if missing {
 			d.noteEnded(key.linkID, slices.Values([]fsm.NameKey{key.name}))
@@ -292,9 +298,6 @@ func (d *driver) set(view *fsm.View, node *fsm.Node, key routeKey, ack *controll
 // with the link's id. The texts differ by release and by kind of command. One about a
 // subscription says that the connection is there.
 func connectionMissing(text string) bool {
-	if text == "" {
-		return false
-	}
 	text = strings.ToLower(text)
 	return !strings.Contains(text, "subscription") && (strings.Contains(text, "no such connection") ||
 		strings.Contains(text, "connection") && strings.Contains(text, "not found"))

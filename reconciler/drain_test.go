@@ -143,3 +143,28 @@ func TestDrainGoesOnWhenASiblingComes(t *testing.T) {
 		s.watchDrain(spokes, sampleStep, nil)
 	})
 }
+
+// Messages are lost while a moved link is tested, and only a recent test vouches for a dial without a bound.
+func TestMovedLinkIsTestedAgainOnlyAfterALongWait(t *testing.T) {
+	for wait, want := range map[time.Duration]int{500 * time.Millisecond: 1, 2 * time.Second: 2} {
+		withSites(t, world.Options{}, []string{"a~b"}, func(t *testing.T, s *sites) {
+			twoByTwo(s, withTLS)
+			old := s.gateway("a", "b")
+			old.Stall(true)
+			s.Taps.Record()
+			s.drain(old.ID())
+			pass(wait)
+			old.Stall(false)
+			s.Settle()
+			tests := 0
+			for _, command := range s.Taps.Commands(s.other(old)) {
+				if dials := command.GetConnectionsToCreate(); len(dials) == 1 && dials[0].GetLinkId() == "test-"+s.Link("a", "b").ID {
+					tests++
+				}
+			}
+			if tests != want {
+				t.Errorf("%d test dials with a wait of %v, not %d", tests, wait, want)
+			}
+		})
+	}
+}

@@ -111,7 +111,8 @@ func (d *driver) dialDue(view *fsm.View, link *fsm.Link, a *agenda) bool {
 		return false
 	}
 	if link.NeedsCredentials() {
-		if !endpointConnected(view, link) || view.Withheld(link) {
+		// The dial of a full state has no bound, so an address at which nobody listens would hold the node up for ever.
+		if !hasSession(view, link.EndpointNode) || view.Withheld(link) {
 			return false // its next registration wakes us
 		}
 		if !d.l.nodeReached(view, link.EndpointNode) {
@@ -138,13 +139,6 @@ func (d *driver) dialDue(view *fsm.View, link *fsm.Link, a *agenda) bool {
 		return !a.after(time.Until(waiting.due))
 	}
 	return false
-}
-
-// endpointConnected reports whether the node whose endpoint a link dials is there. The
-// dial of a full state cannot be bounded: to an address at which nobody listens any
-// more it would hold up its node for ever.
-func endpointConnected(view *fsm.View, link *fsm.Link) bool {
-	return hasSession(view, link.EndpointNode)
 }
 
 // replaceWithoutEndpoint makes a link anew whose endpoint's node is gone for good, and

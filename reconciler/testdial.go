@@ -2,6 +2,7 @@ package reconciler
 
 import (
 	"fmt"
+	"time"
 
 	"github.com/slim-cp/slim-cp/fsm"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
@@ -19,7 +20,8 @@ func (d *driver) dialUnbounded(view *fsm.View, link *fsm.Link) {
 		d.relist()
 		return
 	}
-	if push.Enforced(view, link).GetNoTestDials() {
+	justPassed := d.passed(link) && time.Since(d.clocks[clockTested][link.ID]) < briefLimit
+	if d.clocks.stop(link.ID, clockTested); justPassed || push.Enforced(view, link).GetNoTestDials() {
 		d.sendFullState(view, link)
 		return
 	}
@@ -36,10 +38,13 @@ func (d *driver) dialUnbounded(view *fsm.View, link *fsm.Link) {
 					"if its name takes more than 8 s to look up, set enforce_node_connection.timeout",
 				ack.GetErrorMsg())}
 			d.linksReconciled(d.linksDialled([]*fsm.Link{link}, map[string]*controllerpb.ConnectionAck{link.ID: failure}), nil)
-		case ok && now.SourceRevision == link.SourceRevision && endpointConnected(view, link) && d.closeWait(view, link) <= 0:
-			d.sendFullState(view, link)
-		default:
+		case !ok || now.SourceRevision != link.SourceRevision || !hasSession(view, link.EndpointNode):
 			d.linksReconciled(nil, nil)
+		case d.closeWait(view, link) > 0:
+			d.clocks.start(link.ID, clockTested)
+			d.linksReconciled(nil, nil)
+		default:
+			d.sendFullState(view, link)
 		}
 	})
 }

@@ -94,6 +94,7 @@ const (
 	clockStuck                      // The node has refused to delete a route over the link.
 	clockClosing                    // The node keeps a removed link for the group at its other end.
 	clockMoved                      // A moved link waits for the end of the connection that it replaces.
+	clockTested                     // A moved link was tested during that wait, and the result holds for a moment.
 	clockKinds
 )
 

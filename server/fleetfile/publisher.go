@@ -354,15 +354,18 @@ func (p *Publisher) Note() string {
 	p.mu.Lock()
 	wanted, pending, until := p.wanted, p.pending, p.pendingUntil
 	p.mu.Unlock()
-	differing := p.differences(active, wanted)
+	differing, effect := p.differences(active, wanted), ""
+	if p.OtherAuth() {
+		effect = "; meanwhile this replica accepts no nodes"
+	}
 	switch {
 	case len(differing) == 0:
 		return ""
 	case len(pending) > 0:
-		return "pending: this replica's file is not active until " + until + ": " + strings.Join(pending, "; ")
+		return "pending: this replica's file is not active until " + until + ": " + strings.Join(pending, "; ") + effect
 	}
 	return "the active fleet configuration differs from this replica's file: " + strings.Join(differing, ", ") +
-		" (update the file and send SIGHUP, or make it active with slim-cp topology apply)"
+		" (update the file and send SIGHUP, or make it active with slim-cp topology apply)" + effect
 }
 
 // differences names the parts in which a file differs from the active document. Values

@@ -276,6 +276,9 @@ func TestReplicaWithAnotherAuthenticationDoesNotListen(t *testing.T) {
 		t.Error("nodes are let in")
 	}
 	r.wantLog("registration_auth", "secrets")
+	if note := r.Note(); !strings.Contains(note, "accepts no nodes") {
+		t.Errorf("the note is %q", note)
+	}
 	r.file = shared
 	r.Reload(t.Context())
 	if r.OtherAuth() {

@@ -169,7 +169,8 @@ func TestEvictionsWithoutAuthentication(t *testing.T) {
 }
 
 func TestNobodyIsLockedOutInSilence(t *testing.T) {
-	e := formSites(t, "")
+	e := formSites(t, "{}") // With a topology in their files, replicas accept no nodes under another registration_auth.
+	e.operate("a", e.applying("{"+mesh+"}")...)
 	e.prove("hub", "1", hubSecret) // It has its secret before the cluster asks for it.
 	bare := e.join("site", "1", e.running()...)
 	e.converged()

@@ -146,7 +146,7 @@ func TestDrainGoesOnWhenASiblingComes(t *testing.T) {
 
 // Messages are lost while a moved link is tested, and only a recent test vouches for a dial without a bound.
 func TestMovedLinkIsTestedAgainOnlyAfterALongWait(t *testing.T) {
-	for wait, want := range map[time.Duration]int{500 * time.Millisecond: 1, 2 * time.Second: 2} {
+	for wait, want := range map[time.Duration]int{100 * time.Millisecond: 1, 500 * time.Millisecond: 2} {
 		withSites(t, world.Options{}, []string{"a~b"}, func(t *testing.T, s *sites) {
 			twoByTwo(s, withTLS)
 			old := s.gateway("a", "b")

@@ -1,11 +1,15 @@
 package reconciler_test
 
 import (
+	"fmt"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/slim-cp/slim-cp/dataplane"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
+	"github.com/slim-cp/slim-cp/reconciler"
+	"github.com/slim-cp/slim-cp/southbound"
 	"github.com/slim-cp/slim-cp/southbound/push"
 	"github.com/slim-cp/slim-cp/test/world"
 )
@@ -47,6 +51,35 @@ func TestARouteThatAnEarlierLeaderSetTwiceGoesWhenItsInstanceIsReplaced(t *testi
 		c.Announce(next)
 		if pass(30 * time.Second); world.Routes(a)[world.Key(ended).String()+" over "+link] {
 			t.Error("the route of the ended instance is still there")
+		}
+	})
+}
+
+func TestInheritedNamesThatMoveCostALargeFleetFewLists(t *testing.T) {
+	withSites(t, world.Options{Reconciler: reconciler.Options{LongList: 1}}, []string{"b~*", "c~*"}, func(t *testing.T, s *sites) {
+		b, c, a := s.add("b", "n"), s.add("c", "n"), s.add("a", "n", world.NoExternal)
+		for i := range 60 {
+			b.Announce(world.Name(fmt.Sprint("m", i)))
+		}
+		s.Settle()
+		s.Resign()
+		s.Lead()
+		pass(5 * time.Minute)
+		var lists atomic.Int32
+		s.Taps.Set(func(call *southbound.Call) func(*southbound.Answer) {
+			if call.ListRoutes && call.NodeID == a.ID() {
+				lists.Add(1)
+			}
+			return nil
+		})
+		for i := range 60 {
+			c.Announce(world.Name(fmt.Sprint("m", i)))
+			pass(500 * time.Millisecond)
+			b.Withdraw(world.Name(fmt.Sprint("m", i)))
+			pass(500 * time.Millisecond)
+		}
+		if got := lists.Load(); got < 3 || got > 8 {
+			t.Errorf("%d lists for 60 moves in a minute, want about one in 15 s", got)
 		}
 	})
 }

@@ -239,8 +239,15 @@ func routeAcks(ack *controllerpb.ConfigurationCommandAck) map[routeKey]*controll
 	return acks
 }
 
-// endedNamesInterval is the wait for the list that checks deletions of ended names. One list serves many.
-const endedNamesInterval = 15 * time.Second
+// checkInherited plans a list after the deletion of a route that an earlier leader may have set twice.
+// The route of a name that moves loses messages at once. A long list must serve many deletions.
+func (d *driver) checkInherited(view *fsm.View, name fsm.NameKey) {
+	if moves, short := lookUp(view, name).record != nil, view.NameCount() < d.l.LongList; moves && short {
+		d.l.timers.AddAfter(timerKey(timerRecent, d.id), doubtInterval)
+	} else if moves || short {
+		d.l.timers.AddAfter(timerKey(timerRecent, d.id), 15*time.Second)
+	}
+}
 
 // deleted takes the answer to a deletion; nil if the node did not mention it.
 func (d *driver) deleted(key routeKey, ack *controllerpb.RouteAck) {
@@ -253,10 +260,8 @@ func (d *driver) deleted(key routeKey, ack *controllerpb.RouteAck) {
 	if ack.GetSuccess() || missing {
 		if route := held.routes[key.name]; missing || route.repeated || route.doubtful {
 			d.needLists() // the answer proves nothing if the node set it twice
-		} else if route.found && lookUp(d.l.view(), key.name).record != nil {
-			d.l.timers.AddAfter(timerKey(timerRecent, d.id), doubtInterval) // An earlier leader may have set it twice. The move goes first.
-		} else if route.found && d.l.view().NameCount() < d.l.LongList {
-			d.l.timers.AddAfter(timerKey(timerRecent, d.id), endedNamesInterval)
+		} else if route.found {
+			d.checkInherited(d.l.view(), key.name)
 		}
 		if missing {
 			d.noteEnded(key.linkID, slices.Values([]fsm.NameKey{key.name}))

@@ -14,13 +14,16 @@ import (
 // the node is first sent a bounded test dial, and the full state only if the endpoint has just
 // answered that (protocol C7).
 
+// testHolds is how long a passed test counts. An endpoint that stops in that time hangs its dialler.
+const testHolds = 150 * time.Millisecond
+
 // dialUnbounded makes a link that needs the node's own settings.
 func (d *driver) dialUnbounded(view *fsm.View, link *fsm.Link) {
 	if d.mirror.assumed { // a full state would repeat routes that the mirror does not know
 		d.relist()
 		return
 	}
-	justPassed := d.passed(link) && time.Since(d.clocks[clockTested][link.ID]) < briefLimit
+	justPassed := d.passed(link) && time.Since(d.clocks[clockTested][link.ID]) < testHolds
 	if d.clocks.stop(link.ID, clockTested); justPassed || push.Enforced(view, link).GetNoTestDials() {
 		d.sendFullState(view, link)
 		return

@@ -138,8 +138,5 @@ func IsLinkID(id string) bool {
 // OwnLinkID reports whether a link id was made by this cluster.
 func (t *tables) OwnLinkID(id string) bool {
 	parsed, err := uuid.Parse(id)
-	if err != nil || parsed.Version() != 8 {
-		return false
-	}
-	return [6]byte(parsed[:6]) == clusterMark(t.meta.ClusterID)
+	return err == nil && parsed.Version() == 8 && [6]byte(parsed[:6]) == clusterMark(t.meta.ClusterID)
 }

@@ -36,8 +36,7 @@ func (d *driver) gotList(p *listPair, field **southbound.Answer, answer southbou
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	*field = &answer
-	if d.stopped != nil || d.flight != p.flight || p.connections == nil ||
-		p.routes == nil && !p.connectionsOnly {
+	if d.stopped != nil || d.flight != p.flight || p.connections == nil || p.routes == nil && !p.connectionsOnly {
 		return
 	}
 	d.endList()
@@ -84,8 +83,7 @@ func (d *driver) holdsLinks(view *fsm.View) bool {
 	return false
 }
 
-// endList gives the place of a list back that was read, or is not waited for. d.mu is
-// held.
+// endList gives the place of a list back that was read, or is not waited for. d.mu is held.
 func (d *driver) endList() {
 	if d.flight != nil && d.flight.phase == flightListing {
 		d.flight.phase = flightAsking
@@ -276,8 +274,7 @@ func (d *driver) forgetLinks(view *fsm.View) {
 
 // observe compares the links that the node dialled with its connection list,
 // which is the truth about them (protocol L2).
-func (d *driver) observe(view *fsm.View) []*slimcppb.LinkObservation {
-	var observed []*slimcppb.LinkObservation
+func (d *driver) observe(view *fsm.View) (observed []*slimcppb.LinkObservation) {
 	for link := range view.LinksOf(d.id) {
 		if link.SourceNode != d.id && !d.onlyWitnessOfLoss(view, link) || !link.Live() {
 			continue
@@ -302,16 +299,9 @@ func (d *driver) observe(view *fsm.View) []*slimcppb.LinkObservation {
 // than the state knows.
 func (d *driver) differs(view *fsm.View, link *fsm.Link, held *heldLink) bool {
 	destination := fsm.NodeID(link.DestGroup, held.peer)
-	if _, known := view.Node(destination); !known {
-		return false
-	}
-	switch link.Status {
-	case fsm.LinkConnecting:
-		return true
-	case fsm.LinkApplied:
-		return link.DestNode != destination || link.DisputedBy != ""
-	}
-	return false // it is dialled first
+	_, known := view.Node(destination)
+	otherEnd := link.Status == fsm.LinkApplied && (link.DestNode != destination || link.DisputedBy != "")
+	return known && (link.Status == fsm.LinkConnecting || otherEnd) // In any other status it is dialled first.
 }
 
 // orphanSearchInterval is the least time between two searches for the sources of orphan
@@ -320,8 +310,7 @@ const orphanSearchInterval = time.Second
 
 // orphanLinks returns the own ids of nodes that hold the other end of a connection
 // with an id of this cluster which no link has any more (protocol L4).
-func (d *driver) orphanLinks(view *fsm.View) []string {
-	var peers []string
+func (d *driver) orphanLinks(view *fsm.View) (peers []string) {
 	for id, held := range d.mirror.links {
 		if link, ok := view.Link(id); !held.outgoing && d.manages(view, id) && (!ok || !link.Live()) {
 			peers = append(peers, held.peer)

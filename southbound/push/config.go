@@ -227,10 +227,7 @@ func CanDial(external string) bool {
 		return false
 	}
 	parsed, err := url.Parse("http://" + address)
-	if err != nil || parsed.Hostname() == "" {
-		return false
-	}
-	if strings.Contains(parsed.Hostname(), ":") != strings.HasPrefix(parsed.Host, "[") {
+	if err != nil || parsed.Hostname() == "" || strings.Contains(parsed.Hostname(), ":") != strings.HasPrefix(parsed.Host, "[") {
 		return false
 	}
 	if parsed.Port() == "" {

@@ -53,6 +53,8 @@ func (w *World) Settle() {
 		w.t.Fatalf("an idle control plane sent %d commands", now-commands)
 	}
 	if now := w.View().Index(); now != index {
+		w.log.mu.Lock()
+		defer w.log.mu.Unlock()
 		w.t.Fatalf("an idle control plane wrote %d commands to its log, the last: %v", now-index, w.log.last)
 	}
 	if defects := w.Defects(); len(defects) > 0 {

@@ -176,11 +176,11 @@ func (e *explainer) witnesses(id string, wanted namePattern, record *fsm.NameRec
 	if isGateway(id, record, exits) {
 		return found
 	}
-	for _, exit := range exits {
-		switch node, ok := e.view.Node(exit); {
-		case !ok || exit == id:
-		case isCutOff(node), node.Silent, exit > id && siblingFaults(node) != nil && lacksRoutesTo(node.SiblingFaults, id):
-			found = append(found, exit)
+	for sibling := range e.view.Members(entry.Group) { // A stale route may lead to any silent sibling.
+		switch node, _ := e.view.Node(sibling); {
+		case sibling == id, !slices.Contains(exits, sibling) && (!node.Silent || !node.Connected()):
+		case isCutOff(node), node.Silent, sibling > id && siblingFaults(node) != nil && lacksRoutesTo(node.SiblingFaults, id):
+			found = append(found, sibling)
 		case isCutOff(entry), entry.Silent:
 			found = append(found, id)
 		}

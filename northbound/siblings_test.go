@@ -110,7 +110,8 @@ func TestExplainDoubtsAStepFromOrToASilentSibling(t *testing.T) {
 	f.wantVerdict(t, "a3", "b", slimcppb.Reason_REASON_NODE_SILENT)
 	f.wantVerdict(t, "b1", "a/3", slimcppb.Reason_REASON_NODE_SILENT)
 	f.wantVerdict(t, "a1", "b", slimcppb.Reason_REASON_UNSPECIFIED)
-	f.wantVerdict(t, "c1", "a/3", slimcppb.Reason_REASON_UNSPECIFIED)
+	f.wantVerdict(t, "c1", "a/2", slimcppb.Reason_REASON_UNSPECIFIED)
+	f.wantVerdict(t, "c1", "a/3", slimcppb.Reason_REASON_NODE_SILENT) // It may keep a stale route to a/1.
 }
 
 func TestStatusAndMetricNameFaultySiblingRoutes(t *testing.T) {

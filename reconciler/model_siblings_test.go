@@ -96,16 +96,20 @@ func (m *model) sampleGroupOf(nodeID string) {
 	}
 }
 
-// expectCurrent fails if a finding stays although its fault is gone.
+// expectCurrent fails if a finding stays although its fault is gone, and all lists of its group can be read.
 func (m *model) expectCurrent() {
 	outdated := func() []wrongRoute {
 		m.siblings.sample(m.w.View(), m.members)
-		return slices.DeleteFunc(foundRoutes(m.w.View()), func(found wrongRoute) bool { return m.siblings.now[found] || m.siblings.unknowable[found] })
+		return slices.DeleteFunc(foundRoutes(m.w.View()), func(found wrongRoute) bool {
+			group, _, _ := strings.Cut(found.node, "/")
+			unread := m.w.View().AnyMember(group, func(node *fsm.Node) bool { return node.Connected() && node.Silent })
+			return m.siblings.now[found] || m.siblings.unknowable[found] || unread
+		})
 	}
 	for _, found := range outdated() {
 		for end := time.Now().Add(lookTime); slices.Contains(outdated(), found); m.pass(judgeStep) {
 			if !time.Now().Before(end) {
-				m.t.Fatalf("a finding that is no longer true: %+v\n  routes: %s", found, routesOf(m.members, found.name.String()))
+				m.t.Fatalf("a finding that is no longer true: %+v\n  routes: %s\n  status: %v", found, routesOf(m.members, found.name.String()), m.findings(""))
 			}
 		}
 	}

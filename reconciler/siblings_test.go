@@ -578,3 +578,64 @@ func TestAFaultThatTheLateEndOfAConnectionBringsOutIsReported(t *testing.T) {
 		awaitSiblingFindings(w, 140*time.Second+lookBound, "a/1 keeps [b1] at [a/2]")
 	})
 }
+
+// The member that leaves is out of the group's reach, so no list of the group changes.
+func TestTheSameListsAreJudgedAgainWhenNamesHaveChanged(t *testing.T) {
+	options := world.Options{Topology: []*slimcppb.Segment{world.Segment("pair", "a~b")}, Reconciler: reconciler.Options{LongList: 1}}
+	world.Run(t, options, func(t *testing.T, w *world.World) {
+		room := world.Name("room")
+		w.Join("a", "3", withStaticPeers)
+		w.Join("b", "1", world.NoExternal).Announce(room)
+		leaving := w.Join("c", "1")
+		leaving.Announce(room)
+		w.Settle()
+		w.Join("a", "1", withStaticPeers)
+		w.Join("a", "2", withStaticPeers)
+		w.Settle()
+		w.Network.Node("a/3").Kill()
+		keepSiblingFindings(t, w, 15*time.Minute, "")
+		leaving.Withdraw(room)
+		if pass(10*time.Minute + lookBound); !strings.Contains(siblingFindings(w), "keeps [room] at [a/3]") {
+			t.Errorf("the findings are %q", siblingFindings(w))
+		}
+	})
+}
+
+func TestAFindingStaysWhenItsLinkIsDialledAgainDuringALook(t *testing.T) {
+	world.Run(t, noSweep(world.Options{}), func(t *testing.T, w *world.World) {
+		staticGroup(w, "3", "1", "2")
+		w.Network.Node("a/3").Kill()
+		pass(10 * time.Minute)
+		var read atomic.Bool
+		w.Taps.Set(func(call *southbound.Call) func(*southbound.Answer) {
+			read.CompareAndSwap(false, call.ListRoutes && !call.Brief && call.Digest == nil && call.PeerSeed == 0)
+			return nil
+		})
+		w.Network.Node("a/1").Announce(world.Name("unrelated"))
+		for end := time.Now().Add(lookBound); !read.Load(); pass(100 * time.Millisecond) {
+			if time.Now().After(end) {
+				t.Fatal("no list was read")
+			}
+		}
+		w.Network.Break(w.Link("a", "b").ID)
+		for second := range 60 {
+			if pass(time.Second); siblingFindings(w) == "" {
+				t.Fatalf("no finding after %d s", second+1)
+			}
+		}
+	})
+}
+
+// No list shows whether a route to a silent sibling is stale. Only a gateway prefers its link to such a route.
+func TestExplainDoesNotVouchForAStepBesideASilentSibling(t *testing.T) {
+	world.Run(t, world.Options{}, func(t *testing.T, w *world.World) {
+		staticGroup(w, "1", "2", "3")
+		w.Network.Node("a/3").Stall(true)
+		pass(3 * time.Minute)
+		for from, want := range map[string]slimcppb.Reason{"a/1": slimcppb.Reason_REASON_UNSPECIFIED, "a/2": slimcppb.Reason_REASON_NODE_SILENT} {
+			if got := explainRoute(t, w, "org/ns/b1", from); got.GetReason() != want {
+				t.Errorf("from %s: %v", from, got)
+			}
+		}
+	})
+}

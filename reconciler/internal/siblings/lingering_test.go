@@ -38,7 +38,7 @@ func TestAPresentSiblingMayOfferNamesOverARemovedLink(t *testing.T) {
 	apply(&slimcppb.Command{Payload: &slimcppb.Command_Announce{Announce: &slimcppb.Announce{
 		Session: host, Sequence: 1, Changes: []*slimcppb.NameChange{{Name: name.Proto()}},
 	}}})
-	begun := &look{Options: Options{Store: store}, group: "a", view: store.View()}
+	begun := &look{Options: Options{Store: store}, group: "a", view: store.View(), skipped: map[fsm.Name]bool{}}
 	if !begun.settled(name) {
 		t.Error("a name at rest is not judged")
 	}
@@ -48,7 +48,7 @@ func TestAPresentSiblingMayOfferNamesOverARemovedLink(t *testing.T) {
 	}
 	other := instance("y", 1)
 	for i, ended := range []bool{false, true} {
-		begun.view = store.View()
+		begun.view, begun.skipped = store.View(), map[fsm.Name]bool{}
 		apply(&slimcppb.Command{Payload: &slimcppb.Command_Announce{Announce: &slimcppb.Announce{
 			Session: host, Sequence: uint64(2 + i), Changes: []*slimcppb.NameChange{{Name: other.Proto(), Withdraw: ended}},
 		}}})

@@ -29,7 +29,8 @@ const (
 
 // outcome is what a look leaves for the next one.
 type outcome struct {
-	sums map[string]*balance
+	sums  map[string]*balance
+	index uint64 // of the state by which they were judged
 	// differs: a node has not heard exactly what its siblings offer, which need not lose a message.
 	differs bool
 	// reported: the group has a finding, or had one that could not be ended.
@@ -53,13 +54,13 @@ type look struct {
 
 	mu         sync.Mutex // guards what the answers to one round of requests write
 	incomplete bool
-	skipped    bool // a name changed during the look, and was not judged
+	skipped    map[fsm.Name]bool // names that changed during the look, and were not judged
 }
 
 // run compares sums, reads names where they differ, and reports what two readings show.
 func (l *look) run(ctx context.Context, last outcome) outcome {
-	l.view = l.Store.View()
-	result := outcome{sums: map[string]*balance{}, fingerprint: uint64(l.view.ActiveSchema())} // a new schema may store the finding
+	l.view, l.skipped = l.Store.View(), map[fsm.Name]bool{}
+	result := outcome{sums: map[string]*balance{}, index: l.view.Index(), fingerprint: uint64(l.view.ActiveSchema())} // a new schema may store the finding
 	// A digest keeps the routes over links out of the answer.
 	call := southbound.Call{ListRoutes: true, Brief: true, Digest: &slimcppb.DigestRequest{}, PeerSeed: l.seed}
 	l.ask(ctx, l.connected(), call, func(id string, answer southbound.Answer) {
@@ -71,7 +72,7 @@ func (l *look) run(ctx context.Context, last outcome) outcome {
 	suspects := unbalanced(result.sums)
 	result.differs = len(suspects) > 0
 	if result.differs && result.fingerprint == last.fingerprint {
-		result.reported, result.incomplete = last.reported, l.incomplete
+		result.index, result.reported, result.incomplete = last.index, last.reported, l.incomplete
 		return result
 	}
 	nodes := slices.Sorted(maps.Keys(result.sums))
@@ -81,7 +82,7 @@ func (l *look) run(ctx context.Context, last outcome) outcome {
 		found = l.read(ctx, nodes, slices.Sorted(maps.Keys(found)), found)
 	}
 	result.reported = l.report(ctx, found)
-	if result.incomplete = l.incomplete; l.incomplete || l.skipped || l.someoneAway() {
+	if result.incomplete = l.incomplete; l.incomplete || len(l.skipped) > 0 || l.someoneAway() {
 		result.fingerprint = 0
 	}
 	return result
@@ -180,9 +181,10 @@ func (l *look) settled(name fsm.Name) bool {
 			return a.RevisionAt(id) == b.RevisionAt(id) || a.Status != fsm.LinkApplied && b.Status != fsm.LinkApplied
 		})
 	}
-	changed := ok != had || ok && (record.Revision > l.view.Index() || slices.ContainsFunc(l.connected(), moved))
-	l.skipped = l.skipped || changed
-	return !changed
+	if ok != had || ok && (record.Revision > l.view.Index() || slices.ContainsFunc(l.connected(), moved)) {
+		l.skipped[name] = true
+	}
+	return !l.skipped[name]
 }
 
 func isPeer(connection *controllerpb.ConnectionEntry) bool {
@@ -190,17 +192,17 @@ func isPeer(connection *controllerpb.ConnectionEntry) bool {
 }
 
 // report puts the faults into the state and ends those that are gone. It returns whether the group
-// has any afterwards. A look at which a node did not answer ends none.
+// has any afterwards. A finding stays if a node did not answer, or if one of its names was skipped.
 func (l *look) report(ctx context.Context, found map[string]*faults) (reported bool) {
-	complete := !l.incomplete
+	complete, skipped := !l.incomplete, func(name fsm.Name) bool { return l.skipped[name] }
 	for _, id := range l.connected() {
 		node, _ := l.view.Node(id)
-		record := found[id].record(l.view.Index())
-		if record == nil && (node.SiblingFaults == nil || !complete) {
-			reported = reported || node.SiblingFaults != nil
+		old, record := node.SiblingFaults, found[id].record(l.view.Index())
+		if record == nil && (old == nil || !complete || slices.ContainsFunc(slices.Concat(old.Missing.Names, old.Stale.Names), skipped)) {
+			reported = reported || old != nil
 			continue
 		}
-		if record != nil && node.SiblingFaults == nil {
+		if old == nil {
 			l.Logger.Warn("node has lost track of its siblings: gracefully restart the nodes of its group, lowest id first, and drain each for its restart",
 				"node", id, "missing", record.Missing.Count, "stale", record.Stale.Count)
 		}

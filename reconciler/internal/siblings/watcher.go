@@ -55,6 +55,7 @@ type Watcher struct {
 	mu       sync.Mutex
 	sessions map[string]member // of connected nodes
 	groups   map[string]*group // with a connected node
+	namesAt  uint64            // the index at which names last changed
 	// comings counts the nodes that came or went since countedFrom. crowdedAt is when they last were a crowd.
 	comings                int
 	countedFrom, crowdedAt time.Time
@@ -122,6 +123,9 @@ func (w *Watcher) Changed(changes fsm.Changes, view *fsm.View) {
 	}
 	for _, change := range changes.Links {
 		w.followLink(change, view)
+	}
+	if changes.All || len(changes.Names) > 0 {
+		w.namesAt = view.Index()
 	}
 	// A route that a node cannot get rid of looks right for as long as its sibling offers the name. Any
 	// change may end that. Changes just before an election are left to the sweeps, if there are any.
@@ -284,7 +288,7 @@ func (w *Watcher) begin(name string) (g *group, last outcome, ok bool) {
 		return nil, last, false
 	}
 	crowded := !g.firstEvent.IsZero() && g.firstEvent.Before(w.crowdedAt.Add(quietTime))
-	if !g.firstEvent.IsZero() {
+	if !g.firstEvent.IsZero() || w.namesAt > g.last.index {
 		g.last.fingerprint = 0 // the same lists may mean something else now
 	}
 	if crowded { // its lists so far were read in the middle of its start

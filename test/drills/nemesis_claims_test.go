@@ -71,8 +71,8 @@ func (n *nemesis) siblingFaults(ctx context.Context, connection *grpc.ClientConn
 }
 
 // cutOff returns the ids of the nodes that run, and have only lost slim-cp.
-func (n *nemesis) cutOff() (ids []string) {
-	for _, m := range where(running(n.nodes), func(m *machine) bool { return n.isolated[m] }) {
+func (n *nemesis) cutOff(found findings) (ids []string) {
+	for _, m := range append(n.givenUp(found), where(running(n.nodes), func(m *machine) bool { return n.isolated[m] })...) {
 		ids = append(ids, m.id())
 	}
 	return ids

@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -146,7 +147,7 @@ func (n *nemesis) round(connection *grpc.ClientConn, claims *claims, calls []cal
 	for _, cause := range status.GetCauses() {
 		found[cause.GetReason()] = append(found[cause.GetReason()], cause.GetMessages()...)
 	}
-	wrong, untrue := claims.check(found[siblingRoutes], n.siblingFaults(ctx, connection), n.cutOff())
+	wrong, untrue := claims.check(found[siblingRoutes], n.siblingFaults(ctx, connection), n.cutOff(found))
 	if len(untrue) > 0 {
 		n.fail("a finding is false", untrue)
 	}
@@ -232,11 +233,14 @@ func (f findings) deadEnds() []string {
 	return where(f[noPath], func(text string) bool { return strings.HasSuffix(text, deadEndRemedy) })
 }
 
+// lastWords are those of a node whose replica was killed after the response headers, or before them.
+var lastWords = regexp.MustCompile(`registration handshake|failed to reconnect to control plane`)
+
 // givenUp returns the nodes that "status" misses, and that were cut off while they registered. By
 // their own word they try no more (protocol A1). Only the death of its sidecar excuses a node that has one.
 func (n *nemesis) givenUp(found findings) []*machine {
 	return where(running(n.nodes), func(m *machine) bool {
-		return (m.sidecar == nil || n.lostSidecar[m.Process]) && found.away(m) && strings.Contains(m.Text(process.Stdout)+m.Text(process.Stderr), "registration handshake")
+		return (m.sidecar == nil || n.lostSidecar[m.Process]) && found.away(m) && lastWords.MatchString(m.Text(process.Stdout)+m.Text(process.Stderr))
 	})
 }
 

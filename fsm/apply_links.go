@@ -134,7 +134,7 @@ func (a *applier) linkObserved(node *Node, seen *slimcppb.LinkObservation) {
 	}
 	if link.SourceNode != node.ID {
 		if seen.GetDown() != "" && a.SpeaksForSource(link, node.ID) {
-			a.pend(a.withLoss(link), "its source has no stream, and its other end no connection")
+			a.pend(a.withLoss(link), "its source cannot be asked, and its other end has no connection")
 		}
 		return
 	}

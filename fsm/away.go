@@ -44,8 +44,8 @@ func (t *tables) allAway(announcers []Announcer) bool {
 }
 
 // SpeaksForSource reports whether a node's word counts that an applied link is down: it holds the
-// accepting end, and the source has no session (protocol L5).
+// accepting end, and the source has no session or is silent (protocol L5).
 func (t *tables) SpeaksForSource(link *Link, nodeID string) bool {
 	source, ok := t.Node(link.SourceNode)
-	return t.witnesses() && link.Status == LinkApplied && link.DestNode == nodeID && ok && !source.Connected()
+	return t.witnesses() && link.Status == LinkApplied && link.DestNode == nodeID && ok && (!source.Connected() || source.Silent)
 }

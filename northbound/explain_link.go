@@ -207,7 +207,7 @@ func (e *explainer) judgeLink(link *fsm.Link) bool {
 func (e *explainer) explainRisks(link *fsm.Link) (none bool) {
 	none = e.sayRisk(slimcppb.Reason_REASON_LINK_END_GONE, e.endGone(link))
 	none = e.sayRisk(slimcppb.Reason_REASON_NODE_HUNG, e.hungDial(link)) && none
-	none = e.sayRisk(slimcppb.Reason_REASON_NODE_DISCONNECTED, e.unwatched(link)) && none
+	none = e.sayRisk(e.unwatched(link)) && none
 	return e.explainStale(slices.Values([]string{link.SourceNode, link.DestNode})) && none
 }
 
@@ -231,8 +231,7 @@ func (e *explainer) sayRisk(reason slimcppb.Reason, text string) (none bool) {
 }
 
 // linkState says where a live link stands, one fact a line.
-func (e *explainer) linkState(link *fsm.Link) []string {
-	var lines []string
+func (e *explainer) linkState(link *fsm.Link) (lines []string) {
 	say := func(text string, args ...any) { lines = append(lines, fmt.Sprintf(text, args...)) }
 	switch link.Status {
 	case fsm.LinkPending:

@@ -106,13 +106,14 @@ func (e *explainer) endGone(link *fsm.Link) string {
 	return ""
 }
 
-// unwatched says that neither end of a held link could report its loss; empty if one could.
-func (e *explainer) unwatched(link *fsm.Link) string {
+// unwatched says that neither end of a link could report its loss; the text is empty if one could.
+func (e *explainer) unwatched(link *fsm.Link) (slimcppb.Reason, string) {
 	source, _ := e.view.Node(link.SourceNode)
-	if dest, ok := e.view.Node(link.DestNode); !ok || dest.Connected() || source == nil || !isCutOff(source) {
-		return ""
+	if dest, ok := e.view.Node(link.DestNode); !ok || dest.Connected() && !dest.Silent || source == nil || !isCutOff(source) && (!source.Silent || !source.Connected()) {
+		return slimcppb.Reason_REASON_UNSPECIFIED, ""
 	}
-	return fmt.Sprintf("node %s is cut off, so nothing shows whether link %s works: node %s at its other end is not connected either", source.ID, link.ID, link.DestNode)
+	state := map[bool]string{true: "is cut off", false: "does not answer"}[isCutOff(source)]
+	return nodeReason(source), fmt.Sprintf("node %s %s, so nothing shows whether link %s works: node %s at its other end cannot be asked either", source.ID, state, link.ID, link.DestNode)
 }
 
 // hungDial says that a node hangs, or hung, in the dial of a link, and what to do; empty if none did.

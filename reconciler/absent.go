@@ -117,7 +117,7 @@ func (l *leadership) reportLinks(view *fsm.View, node *fsm.Node) (report linkRep
 }
 
 // onlyWitnessOfLoss reports whether the node has refused a route for lack of a link's connection and
-// lists none, or lists only another node's, while the link's source has no session to say so (protocol L5).
+// lists none, or lists only another node's, while the link's source cannot say so (protocol L5).
 // As long as such a link counts as applied, its routes keep the node from confirming any others. d.mu is held.
 func (d *driver) onlyWitnessOfLoss(view *fsm.View, link *fsm.Link) bool {
 	_, refused := d.held[link.ID]

@@ -50,3 +50,26 @@ func TestRoutesAreConfirmedWhileADeadGroupHasNotDeparted(t *testing.T) {
 		}
 	}
 }
+
+// A silent source reports nothing, just as one without a stream.
+func TestExplainFailsForALostLinkOfASilentSource(t *testing.T) {
+	for name, lose := range map[string]func(s *sites, acceptor *dataplane.Node, link string){
+		"before the silence shows": func(s *sites, _ *dataplane.Node, link string) { s.Network.Break(link) },
+		"afterwards":               func(s *sites, _ *dataplane.Node, link string) { pass(3 * time.Minute); s.Network.Break(link) },
+		"between two silent ends":  func(s *sites, acceptor *dataplane.Node, link string) { acceptor.Stall(true); s.Network.Break(link) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			withSites(t, world.Options{}, []string{"a~b"}, func(t *testing.T, s *sites) {
+				acceptor, source := s.add("a", "n"), s.add("b", "n", world.NoExternal)
+				source.Announce(world.Name("x"))
+				s.Settle()
+				source.Stall(true)
+				lose(s, acceptor, s.Link("a", "b").ID)
+				pass(3 * time.Minute)
+				if got := explainRoute(t, s.World, "org/ns/x", "a"); got.GetWorks() || s.Network.Share("a/n", world.Name("x")) > 0 {
+					t.Errorf("%v of the messages arrive: %v", s.Network.Share("a/n", world.Name("x")), got)
+				}
+			})
+		})
+	}
+}

@@ -191,12 +191,15 @@ func (n *nemesis) objection(ctx context.Context, operator slimcppb.ClusterServic
 	return said
 }
 
+// agePattern finds what differs between two answers that were given a second apart.
+var agePattern = regexp.MustCompile(` \(\w+ ago\)`)
+
 // agrees reports whether "status" names the cause for which "explain" fails. Once all faults are
 // mended, only a cause with a remedy counts.
 func (n *nemesis) agrees(way call, answer *slimcppb.Explanation, found findings) bool {
-	text := strings.Join(answer.GetLines(), "\n")
+	text := agePattern.ReplaceAllString(strings.Join(answer.GetLines(), "\n"), "")
 	quotes := func(reason slimcppb.Reason) bool {
-		return slices.ContainsFunc(found[reason], func(finding string) bool { return strings.Contains(text, finding) })
+		return slices.ContainsFunc(found[reason], func(finding string) bool { return strings.Contains(text, agePattern.ReplaceAllString(finding, "")) })
 	}
 	if quotes(siblingRoutes) || len(found[pathTooLong]) > 0 && strings.Contains(text, "a message passes 6 at most") {
 		return true
@@ -215,7 +218,10 @@ func (n *nemesis) agrees(way call, answer *slimcppb.Explanation, found findings)
 		return way.to != nil && !n.reaches(way.from, way.to, where(running(n.nodes), func(m *machine) bool { return !found.away(m) })) ||
 			way.to == nil && slices.ContainsFunc(running(n.nodes), found.away)
 	case slimcppb.Reason_REASON_ROUTE_PENDING, slimcppb.Reason_REASON_LINK_PENDING: // A wait is no cause.
-		return quotes(disconnected) || quotes(nodeGone) || quotes(slimcppb.Reason_REASON_NODE_SILENT)
+		diallerIsAway := slices.ContainsFunc(n.nodes, func(m *machine) bool {
+			return found.away(m) && regexp.MustCompile("dialled by node "+m.id()+` since \S+ the node is not connected`).MatchString(text)
+		})
+		return diallerIsAway || quotes(disconnected) || quotes(nodeGone) || quotes(slimcppb.Reason_REASON_NODE_SILENT)
 	case disconnected:
 		return found.away(way.from) || quotes(reason)
 	default:

@@ -109,7 +109,7 @@ func (e *explainer) endGone(link *fsm.Link) string {
 // unwatched says that neither end of a link could report its loss; the text is empty if one could.
 func (e *explainer) unwatched(link *fsm.Link) (slimcppb.Reason, string) {
 	source, _ := e.view.Node(link.SourceNode)
-	if dest, ok := e.view.Node(link.DestNode); !ok || dest.Connected() && !dest.Silent || source == nil || !isCutOff(source) && (!source.Silent || !source.Connected()) {
+	if dest, ok := e.view.Node(link.DestNode); !ok || dest.Connected() && !dest.Silent || source == nil || !isUnheard(source) {
 		return slimcppb.Reason_REASON_UNSPECIFIED, ""
 	}
 	state := map[bool]string{true: "is cut off", false: "does not answer"}[isCutOff(source)]

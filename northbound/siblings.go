@@ -24,6 +24,9 @@ func isCutOff(node *fsm.Node) bool {
 	return node.Held() && !node.Connected() && node.State == fsm.NodePresent
 }
 
+// isUnheard reports whether a node stays although it reports nothing and takes no commands.
+func isUnheard(node *fsm.Node) bool { return isCutOff(node) || node.Connected() && node.Silent }
+
 // siblingsConverge names the nodes that have lost track of their siblings (protocol N12).
 func (e *explainer) siblingsConverge() {
 	for node := range e.view.Nodes() {
@@ -56,12 +59,11 @@ func (e *explainer) siblingTrouble(node *fsm.Node) string {
 		sibling, known := e.view.Node(id)
 		return known && sibling.Connected()
 	})
-	doubt := ""
+	var doubt, drain string
 	if len(away) > 0 {
 		doubt = fmt.Sprintf(", as far as can be told while %s has no stream (if it runs, mend that first)", some(away))
 	}
 	// A node that stops with links leaves its routes over them at a third one.
-	drain := ""
 	if group, ok := e.view.Group(node.Group); ok && group.Nodes > 2 {
 		drain = ", and drain each for its restart"
 	}
@@ -94,7 +96,7 @@ func (e *explainer) explainSiblings(wanted namePattern, group string, callers []
 		case isCutOff(node):
 			e.sayFailure(slimcppb.Reason_REASON_NODE_DISCONNECTED, "node %s is cut off, so nothing shows where it passes messages on to: if it is dead, run \"slim-cp node forget %[1]s\"", id)
 		case node.Silent:
-			e.sayFailure(slimcppb.Reason_REASON_NODE_SILENT, "node %s does not answer, so nothing shows whether messages pass between it and its siblings", id)
+			e.sayFailure(slimcppb.Reason_REASON_NODE_SILENT, "node %s does not answer, so nothing shows which messages it gets, or where it passes them on to", id)
 		default:
 			e.sayFailure(slimcppb.Reason_REASON_SIBLING_ROUTES, "%s", e.siblingTrouble(node))
 		}
@@ -113,7 +115,7 @@ func (e *explainer) followFirstMessage(faulty []string, wanted namePattern, grou
 		if !linked {
 			continue
 		}
-		if entry, ok := e.view.Node(link.End(step[1])); ok && isCutOff(entry) && !slices.Contains(faulty, entry.ID) {
+		if entry, ok := e.view.Node(link.End(step[1])); ok && isUnheard(entry) && !slices.Contains(faulty, entry.ID) {
 			faulty = append(faulty, entry.ID) // It may keep routes to instances that have ended.
 		} else if ok && e.inDoubt(entry.Group) {
 			for record := range e.view.Instances(wanted.name) {
@@ -170,7 +172,7 @@ func (e *explainer) witnesses(id string, wanted namePattern, record *fsm.NameRec
 	if !ok || len(exits) == 0 {
 		return nil
 	}
-	if misleads(entry, wanted, record, exits) {
+	if misleads(entry, wanted, record, exits) || wanted.any && entry.Connected() && entry.Silent { // Its instances and their routes may be outdated.
 		found = append(found, id)
 	}
 	if isGateway(id, record, exits) {

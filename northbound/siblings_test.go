@@ -109,7 +109,7 @@ func TestExplainDoubtsAStepFromOrToASilentSibling(t *testing.T) {
 	f.apply(&slimcppb.Command{Payload: &slimcppb.Command_Observed{Observed: &slimcppb.Observed{NodeId: "a/1", Session: f.sessions["a/1"].name, Silent: new(true)}}})
 	f.wantVerdict(t, "a3", "b", slimcppb.Reason_REASON_NODE_SILENT)
 	f.wantVerdict(t, "b1", "a/3", slimcppb.Reason_REASON_NODE_SILENT)
-	f.wantVerdict(t, "a1", "b", slimcppb.Reason_REASON_UNSPECIFIED)
+	f.wantVerdict(t, "a1", "b", slimcppb.Reason_REASON_NODE_SILENT) // It would not report the end of that instance.
 	f.wantVerdict(t, "c1", "a/2", slimcppb.Reason_REASON_UNSPECIFIED)
 	f.wantVerdict(t, "c1", "a/3", slimcppb.Reason_REASON_NODE_SILENT) // It may keep a stale route to a/1.
 }

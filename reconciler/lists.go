@@ -246,8 +246,7 @@ func (d *driver) listed(view *fsm.View, connections []*controllerpb.ConnectionEn
 }
 
 // askSources has the lists of the sources read of links that end at the node by the
-// state and not by its own list: whether they stand only their sources know (protocol
-// L2).
+// state and not by its own list: whether they stand only their sources know (protocol L2).
 func (d *driver) askSources(view *fsm.View) {
 	for link := range view.LinksOf(d.id) {
 		held, ok := d.mirror.links[link.ID]
@@ -280,9 +279,8 @@ func (d *driver) observe(view *fsm.View) (observed []*slimcppb.LinkObservation) 
 			continue
 		}
 		seen := &slimcppb.LinkObservation{LinkId: link.ID, Revision: link.SourceRevision}
-		held, live := d.mirror.links[link.ID]
-		live = live && held.outgoing
-		switch {
+		held, listed := d.mirror.links[link.ID]
+		switch live := listed && held.outgoing; {
 		case !live && (link.Status == fsm.LinkApplied || link.Status == fsm.LinkConnecting):
 			seen.Seen = &slimcppb.LinkObservation_Down{Down: "the source no longer holds the connection"}
 		case live && held.peer != "" && d.differs(view, link, held):

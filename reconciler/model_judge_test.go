@@ -371,7 +371,8 @@ func (m *model) agrees(s session, answer *slimcppb.Explanation, findings func(gr
 		return slices.ContainsFunc(findings("")[reason], func(finding string) bool { return strings.Contains(finding, text) })
 	}
 	away := func(id string) bool { return isNamedAway(id, findings("")) }
-	hostIsAway := slices.ContainsFunc(s.to, func(host *member) bool { return away(host.node.ID()) || m.isStranger(host.node) })
+	silent := func(node *dataplane.Node) bool { return names("REASON_NODE_SILENT", node.ID()) }
+	hostIsAway := slices.ContainsFunc(s.to, func(host *member) bool { return away(host.node.ID()) || silent(host.node) || m.isStranger(host.node) })
 	reason, said := answer.GetReason().String(), strings.Join(answer.GetLines(), "\n")
 	switch reason {
 	case "REASON_NODE_DISCONNECTED":
@@ -380,7 +381,7 @@ func (m *model) agrees(s session, answer *slimcppb.Explanation, findings func(gr
 			return away(id) && (strings.Contains(said, "node "+id+" is cut off, so") || strings.Contains(said, "node "+id+" is not connected, so"))
 		})
 	case "REASON_NAME_NOT_ANNOUNCED", "REASON_NAME_REFUSED", "REASON_NAME_NOT_EXPORTED":
-		return hostIsAway // The names of a node that is away are gone.
+		return hostIsAway // The names of a node that is away are gone, and a silent one reports none.
 	case noPath:
 		// So are the paths through a group whose nodes have all departed.
 		gone := slices.ContainsFunc(m.members, func(other *member) bool {
@@ -397,7 +398,11 @@ func (m *model) agrees(s session, answer *slimcppb.Explanation, findings func(gr
 		return hostIsAway || blocked || unknown && strings.Contains(said, "is isolated from") || (gone || unknown) && strings.Contains(said, "there is no way") || s.name == serviceName && names(noPath, "no way back")
 	case siblingRoutes:
 		return slices.ContainsFunc(findings("")[reason], func(finding string) bool {
-			return strings.Contains(said, finding) && (s.lost == "" || m.siblings.misroutes(strings.Fields(finding)[1], s.name))
+			// The list of a silent node is not known, so a sibling's finding may be about its routes, or outdated.
+			ofSilent := slices.ContainsFunc(m.members, func(other *member) bool {
+				return silent(other.node) && strings.HasPrefix(finding, "node "+other.node.Group()+"/")
+			})
+			return strings.Contains(said, finding) && (s.lost == "" || ofSilent || m.siblings.misroutes(strings.Fields(finding)[1], s.name))
 		})
 	}
 	way := strings.Join(append(groupsOnTheWay.FindAllString(said, -1), s.from.Group()), " → ")

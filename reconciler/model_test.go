@@ -535,9 +535,14 @@ func (m *model) rest() {
 	m.stalled = false
 	m.w.Replica().Stall(false)
 	m.w.Replica().Forget(0)
+	staysSilent := m.random.IntN(4) == 0
 	for _, member := range m.members {
+		if member.stalled && member.running && staysSilent { // It stays silent for the first judgement, as in a dial without a bound.
+			m.mends = append(m.mends, func() { m.note("stall %s false", member.node.ID()); member.node.Stall(false) })
+		} else {
+			member.node.Stall(false)
+		}
 		member.stalled, member.deaf, member.mute, member.refusing = false, false, false, false
-		member.node.Stall(false)
 		member.node.LoseClaims(false)
 		member.node.DropAcks(false)
 		member.node.RefuseConnections(false)

@@ -28,6 +28,8 @@ const (
 	silentShare = 10
 	// silenceWarned is how often that is logged.
 	silenceWarned = time.Minute
+	// silenceLimit ends that doubt, since "status" would never name these nodes otherwise.
+	silenceLimit = 5 * time.Minute
 )
 
 // silenceJudge says whether nodes that do not answer are to blame for it. A node that
@@ -111,7 +113,7 @@ func (j *silenceJudge) believed() bool {
 	defer j.mu.Unlock()
 	if cause == heldByMany && time.Since(j.warned) >= silenceWarned {
 		j.warned = time.Now()
-		j.logger.Warn("many nodes stopped answering at the same time: none is treated as silent", "nodes", len(j.unanswered), "answering", len(j.answered))
+		j.logger.Warn("many nodes stopped answering at the same time: none is treated as silent for five minutes", "nodes", len(j.unanswered), "answering", len(j.answered))
 	}
 	return cause == ""
 }
@@ -147,7 +149,7 @@ func (d *driver) checkSilence() {
 	}
 	// If it is not believed now, southbound says it again.
 	d.flight.phase = flightAsking
-	if !d.mayStillDial() && d.l.silence.believed() {
+	if !d.mayStillDial() && (time.Since(d.flight.since) > silenceLimit || d.l.silence.believed()) {
 		d.setSilent(true)
 	}
 }
@@ -225,8 +227,7 @@ func (d *driver) lateAnswer(flight *flight) {
 	d.release()
 }
 
-// requestLists asks for both lists, or for the connections alone, on behalf of a
-// flight.
+// requestLists asks for both lists, or for the connections alone, on behalf of a flight.
 func (d *driver) requestLists(flight *flight, timeout time.Duration, connectionsOnly bool) {
 	pair := &listPair{flight: flight, asked: d.l.view(), connectionsOnly: connectionsOnly}
 	call := southbound.Call{NodeID: d.id, Session: d.session.Name, Term: d.l.term, Timeout: timeout, Brief: true}

@@ -73,3 +73,42 @@ func TestExplainFailsForALostLinkOfASilentSource(t *testing.T) {
 		})
 	}
 }
+
+// A silent node does not report the end of its instance, and deletes no route to one that has ended elsewhere.
+func TestExplainDoesNotVouchForSessionsThatComeToASilentNode(t *testing.T) {
+	for _, hosts := range [][]string{{"b/n", "c/n"}, {"c/n", "d/n"}} {
+		withSites(t, world.Options{}, []string{"b~*"}, func(t *testing.T, s *sites) {
+			s.addGroups("a", "b", "c", "d")
+			for i, host := range hosts {
+				s.Network.Node(host).Announce(dataplane.NewName("org", "ns", "service", 0, uint64(i+1)))
+			}
+			s.Settle()
+			s.Network.Node("b/n").Stall(true)
+			s.Network.Node("a/n").Announce(world.Name("unanswered"))
+			pass(3 * time.Minute)
+			if got := explainRoute(t, s.World, serviceName, "a"); got.GetReason().String() != "REASON_NODE_SILENT" {
+				t.Errorf("with instances on %v: %v", hosts, got)
+			}
+		})
+	}
+}
+
+func TestManyNodesThatStopAnsweringTogetherAreNamedInTheEnd(t *testing.T) {
+	world.Run(t, world.Options{}, func(t *testing.T, w *world.World) {
+		for i := range 8 {
+			w.Join("a", fmt.Sprint(i))
+		}
+		w.Settle()
+		w.Resign()
+		for i := range 8 {
+			w.Network.Node(fmt.Sprint("a/", i)).Stall(true)
+		}
+		w.Lead()
+		for _, want := range []bool{false, true} {
+			pass(4 * time.Minute)
+			if got := !w.View().AnyMember("a", func(node *fsm.Node) bool { return !node.Silent }); got != want {
+				t.Errorf("all are silent: %t, want %t", got, want)
+			}
+		}
+	})
+}

@@ -148,11 +148,10 @@ func (l *look) read(ctx context.Context, nodes, suspects []string, earlier map[s
 	if len(suspects) == 0 {
 		return nil
 	}
-	offers := newOffers(l.group)
+	offers, found := newOffers(l.group), map[string]*faults{}
 	l.ask(ctx, nodes, southbound.Call{ListRoutes: true, Brief: true}, func(id string, answer southbound.Answer) {
 		offers.add(id, answer.Routes) // a brief list has only what the node offers
 	})
-	found := map[string]*faults{}
 	var idle []string
 	l.ask(ctx, suspects, southbound.Call{ListRoutes: true}, func(id string, answer southbound.Answer) {
 		if f := offers.judge(l.Store.View(), l.settled, id, answer.Routes).confirm(earlier[id]); f != nil {

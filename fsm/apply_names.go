@@ -59,11 +59,11 @@ func (a *applier) addAnnouncer(name Name, node *Node, epoch uint64, replay bool)
 		return
 	}
 	a.tombstones.delete(&Tombstone{Name: name, Announcer: Announcer{NodeID: node.ID}})
-	announcer := Announcer{
-		NodeID: node.ID, Group: node.Group, First: a.position,
-		Epoch: epoch, SaidAt: a.index(), Replayed: replay,
+	for range a.tombstonesOf(name) { // The node may still have a route to that former announcer.
+		replay = replay || a.witnesses()
+		break
 	}
-	a.appendAnnouncer(name, announcer)
+	a.appendAnnouncer(name, Announcer{NodeID: node.ID, Group: node.Group, First: a.position, Epoch: epoch, SaidAt: a.index(), Replayed: replay})
 }
 
 // announceAgain notes another announcement of what a node announces already. It
@@ -143,11 +143,8 @@ func (a *applier) audited(node *Node, audit *slimcppb.Audit) {
 		}
 	}
 	for _, message := range audit.GetKept() {
-		record, at, ok := find(message)
-		if !ok {
-			continue
-		}
-		if kept := record.Announcers[at]; kept.DoubtedAt > 0 && kept.DoubtedAt <= audit.GetAsked() {
+		if record, at, ok := find(message); ok && record.Announcers[at].DoubtedAt > 0 && record.Announcers[at].DoubtedAt <= audit.GetAsked() {
+			kept := record.Announcers[at]
 			kept.DoubtedAt = 0
 			a.setAnnouncer(record, at, kept)
 		}

@@ -164,7 +164,11 @@ func (a *applier) appendAnnouncer(name Name, announcer Announcer) {
 // dropAnnouncer takes an announcer from a name.
 func (a *applier) dropAnnouncer(record *NameRecord, at int) {
 	a.namesOfNode.delete(nodeNameKey{node: record.Announcers[at].NodeID, name: record.Name})
-	a.setAnnouncers(record.Name, slices.Delete(slices.Clone(record.Announcers), at, at+1))
+	left := slices.Delete(slices.Clone(record.Announcers), at, at+1)
+	if len(left) == 1 && a.witnesses() { // It withdraws the name when its route to the other one ends.
+		left[0].Replayed = true
+	}
+	a.setAnnouncers(record.Name, left)
 }
 
 // setAnnouncers stores who announces a name now; the record goes with the last.

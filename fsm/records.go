@@ -311,11 +311,10 @@ type Announcer struct {
 	Epoch uint64
 	// SaidAt is the index at which the node last announced it.
 	SaidAt uint64
-	// Replayed: in this session it was told only by the list that a node repeats
-	// after registering. Repeated: it was announced more than once. In both cases
-	// one withdrawal need not be the last application's (protocol N7).
-	Replayed bool
-	Repeated bool
+	// Replayed: in this session it was told only by the list that a node repeats after registering,
+	// or the name has had another announcer. Repeated: it was announced more than once. In these
+	// cases one withdrawal need not be the last application's (protocol N7).
+	Replayed, Repeated bool
 	// DoubtedAt is the index of a withdrawal that waits for an audit, or 0.
 	DoubtedAt uint64
 }

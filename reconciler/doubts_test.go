@@ -263,3 +263,41 @@ func TestARouteThatIsForgottenBeforeItsAcknowledgementIsNotSetTwice(t *testing.T
 		}
 	})
 }
+
+// A node that loses a peer withdraws the names that it routed there, also one that it serves itself. By then
+// the state may know no other announcer.
+func TestANameStaysWhenASiblingThatServedItTooIsGone(t *testing.T) {
+	for _, when := range []string{"before the fault", "after the departure"} {
+		t.Run("announced "+when, func(t *testing.T) {
+			withSites(t, world.Options{}, []string{"a~b"}, func(t *testing.T, s *sites) {
+				caller, stays, x := s.Join("b", "1"), s.Join("a", "1"), world.Name("x")
+				s.Settle()
+				dies := s.Join("a", "2")
+				dies.Announce(x)
+				if when == "before the fault" {
+					stays.Announce(x)
+				}
+				s.Settle()
+				s.Isolate(dies, true)
+				pass(45 * time.Second)
+				if announced(s.World, dies, x) {
+					t.Fatal("the sibling has not departed")
+				}
+				if when == "after the departure" {
+					stays.Announce(x)
+				}
+				pass(3 * time.Minute) // longer than a tombstone stays
+				dies.Kill()
+				pass(10 * time.Second)
+				if share := s.Network.Share(caller.ID(), x); share != 1 {
+					t.Errorf("a share of %v arrives", share)
+				}
+				stays.Withdraw(x)
+				pass(time.Second)
+				if announced(s.World, stays, x) {
+					t.Error("the name outlasts its application")
+				}
+			})
+		})
+	}
+}

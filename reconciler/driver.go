@@ -210,7 +210,7 @@ func (d *driver) markAll(index uint64) {
 }
 
 // forget takes a withdrawal. It may be that of a lost route, and not of an application, so the node's list
-// is read. The state doubts that only while the name has another announcer (protocol N7).
+// is read. Before schema 6, the state doubts that only while the name has another announcer (protocol N7).
 func (d *driver) forget(name fsm.NameKey) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

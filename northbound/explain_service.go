@@ -70,7 +70,7 @@ func (e *explainer) withheld(record *fsm.NameRecord, group string) slimcppb.Reas
 		e.say("group %s has no route to %v: rule %s does not export it there", group, record.Name, rule.Match)
 		return slimcppb.Reason_REASON_NAME_NOT_EXPORTED
 	case connected && e.cutOff(group, groups):
-		e.say("%s: the way leads over a link that cannot be used, and another instance can serve", lacks)
+		e.say("%s: the way leads over a link that cannot be used", lacks)
 	case lost != "":
 		e.say("%s", lost)
 	case connected && ruled && rule.Nearest:

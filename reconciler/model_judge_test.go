@@ -206,7 +206,12 @@ func (m *model) wedged() []*member {
 	return slices.DeleteFunc(slices.Clone(m.members), func(member *member) bool {
 		node, known := m.w.View().Node(member.node.ID())
 		if member.running && known && node.Connected() && node.Silent { // A new leader does not know the dial in which it hangs.
-			return m.w.Push(node.ID, &controllerpb.ConfigurationCommand{}).Err == nil
+			asked := time.Now()
+			answers := m.w.Push(node.ID, &controllerpb.ConfigurationCommand{}).Err == nil
+			if answers && time.Since(asked) > 0 { // Its dial has ended only now, so the bound begins now.
+				m.pass(repairDeadline())
+			}
+			return answers
 		}
 		return member.node.GaveUp() == nil && member.node.Phase() != dataplane.Registered || known && node.Connected() ||
 			m.w.HasSidecar(member.node) && m.w.SidecarStatus(member.node).NodeConnected
@@ -390,7 +395,7 @@ func (m *model) agrees(s session, answer *slimcppb.Explanation, findings func(gr
 		// A link that has failed is pending again for as long as it has another way to be dialled.
 		own := findings(s.from.Group())
 		failed := len(own["REASON_LINK_FAILED"]) > 0 || strings.Contains(strings.Join(own["REASON_LINK_PENDING"], "\n"), "that failed before")
-		blocked := failed && strings.Contains(said, "no way back: a link between them cannot be used")
+		blocked := failed && (strings.Contains(said, "no way back: a link between them cannot be used") || strings.Contains(said, "over a link that cannot be used"))
 		unknown := slices.ContainsFunc(m.members, func(other *member) bool { // The state has never heard of this group.
 			_, known := m.w.View().Group(other.node.Group())
 			return other.running && !known

@@ -107,7 +107,11 @@ func (m *model) expectCurrent() {
 		})
 	}
 	for _, found := range outdated() {
-		for end := time.Now().Add(lookTime); slices.Contains(outdated(), found); m.pass(judgeStep) {
+		bound := lookTime
+		if m.keptSilent > 0 { // Many nodes that stop together count as silent only after five minutes.
+			bound += 5 * time.Minute
+		}
+		for end := time.Now().Add(bound); slices.Contains(outdated(), found); m.pass(judgeStep) {
 			if !time.Now().Before(end) {
 				m.t.Fatalf("a finding that is no longer true: %+v\n  routes: %s\n  status: %v", found, routesOf(m.members, found.name.String()), m.findings(""))
 			}

@@ -123,6 +123,7 @@ type model struct {
 	meshed     bool // by a remedy
 	stalled    bool // the log
 	unswept    bool // no sweep finds what nodes do not report
+	keptSilent int  // nodes that stay stalled during the first judgement
 	steps      []string
 	rule       *slimcppb.NameRule // of the service; nil: none
 	// mends end the faults that last until the world rests, and that the control plane cannot end.
@@ -538,7 +539,12 @@ func (m *model) rest() {
 	staysSilent := m.random.IntN(4) == 0
 	for _, member := range m.members {
 		if member.stalled && member.running && staysSilent { // It stays silent for the first judgement, as in a dial without a bound.
-			m.mends = append(m.mends, func() { m.note("stall %s false", member.node.ID()); member.node.Stall(false) })
+			m.keptSilent++
+			m.mends = append(m.mends, func() {
+				m.note("stall %s false", member.node.ID())
+				member.node.Stall(false)
+				m.keptSilent--
+			})
 		} else {
 			member.node.Stall(false)
 		}

@@ -72,43 +72,48 @@ func repairDeadline() time.Duration {
 // session works or is explained in the time that the graces allow, and no sweep helps.
 func TestModelWithoutSweeps(t *testing.T) {
 	suite.Heavy(t)
-	for _, seed := range modelSeeds(modelRounds) {
-		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
-			options := noSweep(world.Options{Seed: seed, Log: modelOutput(), Schema: modelSchema(seed)})
-			options.Reconciler.LongList = int(seed % 2)
-			world.Run(t, options, func(t *testing.T, w *world.World) {
-				m := &model{
-					t: t, w: w, random: rand.New(rand.NewPCG(seed, 3)), log: options.Log, counts: map[string]int{}, events: slices.Concat(reportedEvents, moveEvents),
-					shared: true, unswept: true,
-					topologies: [][]*slimcppb.Segment{
-						{world.Segment("star", "g1~*")},
-						{world.Segment("chain", "g1~g2", "g2~g3", "g3~g4", "g4~g5")},
-						{world.Segment("ring", "g1~g2", "g2~g3", "g3~g4", "g4~g5", "g5~g1")},
-					},
-				}
-				if seed%5 < 2 {
-					m.shared, m.topologies = false, [][]*slimcppb.Segment{twoHubs(), twoHubs()[1:], {world.Segment("spoke-$group", "$group~g1")}}
-				}
-				defer m.printSteps()
-				m.populate(withServerKeepalive)
-				m.changeTopology()
-				for range 8 {
-					for range 20 {
-						m.step()
-					}
-					m.judge(repairDeadline())
-				}
-				w.Settle()
-				if !m.shared {
-					m.linkAll() // or the service may need its rule
-				}
-				m.rule = nil
-				w.SetRules()
-				m.judge(repairDeadline()) // A route that a node cannot get rid of does harm once its name moves.
-				w.Settle()
-			})
-		})
+	seeds, counts := modelSeeds(modelRounds), map[string]int{}
+	for _, seed := range seeds {
+		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) { playRoundWithoutSweeps(t, newRound(seed, 8, counts)) })
 	}
+	expectEveryKind(t, slices.Concat(reportedEvents, moveEvents), counts, len(seeds) >= modelRounds, 10)
+}
+
+// playRoundWithoutSweeps plays a round of TestModelWithoutSweeps, and returns its steps.
+func playRoundWithoutSweeps(t *testing.T, r round) (steps []string) {
+	world.Run(t, noSweep(r.worldOptions()), func(t *testing.T, w *world.World) {
+		m := &model{
+			t: t, w: w, random: rand.New(rand.NewPCG(r.seed, 3)), counts: r.counts, events: slices.Concat(reportedEvents, moveEvents),
+			shared: true, unswept: true,
+			topologies: [][]*slimcppb.Segment{
+				{world.Segment("star", "g1~*")},
+				{world.Segment("chain", "g1~g2", "g2~g3", "g3~g4", "g4~g5")},
+				{world.Segment("ring", "g1~g2", "g2~g3", "g3~g4", "g4~g5", "g5~g1")},
+			},
+		}
+		if r.seed%5 < 2 {
+			m.shared, m.topologies = false, [][]*slimcppb.Segment{twoHubs(), twoHubs()[1:], {world.Segment("spoke-$group", "$group~g1")}}
+		}
+		defer m.printStory()
+		m.populate(withServerKeepalive)
+		m.changeTopology()
+		for range r.rests {
+			for range 20 {
+				m.step()
+			}
+			m.judge(repairDeadline())
+		}
+		w.Settle()
+		if !m.shared {
+			m.linkAll() // or the service may need its rule
+		}
+		m.rule = nil
+		w.SetRules()
+		m.judge(repairDeadline()) // A route that a node cannot get rid of does harm once its name moves.
+		w.Settle()
+		steps = m.steps
+	})
+	return steps
 }
 
 // changeRules gives the service a rule, or takes it away.
@@ -144,20 +149,14 @@ func (m *model) powerOff() bool {
 // spoilRoutedLink takes a link over which the source has a route: nodes report the end of no other.
 func (m *model) spoilRoutedLink(what string, spoil func(linkID string) bool) bool {
 	synctest.Wait()
-	links := slices.DeleteFunc(m.w.Network.Links(), func(link dataplane.Link) bool {
+	return m.spoilLink(what, func(link dataplane.Link) bool {
 		for route := range world.Routes(m.w.Network.Node(link.Source)) {
 			if strings.HasSuffix(route, link.ID) {
-				return false
+				return spoil(link.ID)
 			}
 		}
-		return true
-	})
-	if len(links) == 0 {
 		return false
-	}
-	link := links[m.random.IntN(len(links))]
-	m.note("%s %v", what, link)
-	return spoil(link.ID)
+	})
 }
 
 // breakAtBusyNode breaks a link whose accepting end takes up to 20 s to tell its siblings.
@@ -176,14 +175,16 @@ func (m *model) breakAtBusyNode() bool {
 // drain drains a node, or takes its mark away.
 func (m *model) drain() bool {
 	synctest.Wait()
-	return m.setDrained(m.members[m.random.IntN(len(m.members))], m.random.IntN(2) == 0)
+	m.setDrained(m.members[m.random.IntN(len(m.members))], m.random.IntN(2) == 0)
+	return true
 }
 
 func (m *model) setDrained(member *member, drained bool) bool {
+	m.note("drain %s %v", member.node.ID(), drained)
 	if _, known := m.w.View().Node(member.node.ID()); !known {
+		m.miss("the state does not know the node")
 		return false
 	}
-	m.note("drain %s %v", member.node.ID(), drained)
 	m.w.Apply(&slimcppb.Command{Payload: &slimcppb.Command_DrainNode{DrainNode: &slimcppb.DrainNode{NodeId: member.node.ID(), Drained: drained}}})
 	return true
 }
@@ -197,8 +198,10 @@ func (m *model) slowDown() bool {
 }
 
 func (m *model) electDuringMove() bool {
-	if m.random.IntN(2) == 0 || !m.drain() {
+	if m.random.IntN(2) == 0 {
 		m.changeTopology()
+	} else {
+		m.drain()
 	}
 	m.pass(time.Duration(m.random.IntN(300)) * time.Millisecond)
 	return m.changeLeader()

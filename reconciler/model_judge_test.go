@@ -41,6 +41,8 @@ func callerName(node *dataplane.Node) *dataplanepb.Name {
 // judge checks the property, first with the faults that last and then without them.
 func (m *model) judge(deadline time.Duration) {
 	m.note("the last event")
+	m.judging = true
+	defer func() { m.judging = false }()
 	m.finalize() // Before that, the state cannot hold what is found inside a group.
 	if len(m.mends) > 0 {
 		m.pass(repairDeadline())
@@ -105,7 +107,7 @@ func (m *model) applyRemedies(within time.Duration) bool {
 
 // restartFaulty is the remedy for wrong routes between siblings, and for nodes that hang.
 func (m *model) restartFaulty() bool {
-	before := len(m.steps)
+	before := len(m.story)
 	for g := range modelGroups {
 		group := fmt.Sprint("g", g+1)
 		if found := m.findings(group)[siblingRoutes]; len(found) > 0 {
@@ -129,7 +131,7 @@ func (m *model) restartFaulty() bool {
 		}
 	}
 	m.restartAll(wedged, false)
-	return len(m.steps) > before
+	return len(m.story) > before
 }
 
 // preferNearest is the remedy for a service in several segments: a rule, and an instance in each
@@ -140,10 +142,24 @@ func (m *model) preferNearest() bool {
 	m.w.SetRules(m.rule)
 	for _, group := range []string{"g1", "g2", "g3"} {
 		if running := m.runningIn(group); len(running) > 0 {
-			m.announceAt(running[0], instancePrefix+running[0].node.ID()+"-0")
+			m.setRemedied(running[0], true)
 		}
 	}
 	return true
+}
+
+// setRemedied starts or ends the instance of that remedy. It is not among the names that steps draw from.
+func (m *model) setRemedied(member *member, on bool) {
+	if member.remedied == on {
+		return
+	}
+	member.remedied = on
+	m.remark("the remedy's instance at %s runs: %v", member.node.ID(), on)
+	if name := modelName(instancePrefix + member.node.ID() + "-remedy"); on {
+		member.node.Announce(name)
+	} else {
+		member.node.Withdraw(name)
+	}
 }
 
 // unwitnessed returns the held nodes that have died without a witness. Either a link of theirs leads to
@@ -353,8 +369,8 @@ func (m *model) serves(host *member, group string, reaches func(from, to string)
 		return list == nil || slices.Contains(list.GetGroups(), group)
 	}
 	own := host.node.Group()
-	return slices.ContainsFunc(slices.Collect(maps.Keys(host.names)), func(text string) bool { return strings.HasPrefix(text, instancePrefix) }) &&
-		reaches(group, own) && allows(m.rule.GetAnnounce(), own) && allows(m.rule.GetExport(), group)
+	drawn := slices.ContainsFunc(slices.Collect(maps.Keys(host.names)), func(text string) bool { return strings.HasPrefix(text, instancePrefix) })
+	return (drawn || host.remedied) && reaches(group, own) && allows(m.rule.GetAnnounce(), own) && allows(m.rule.GetExport(), group)
 }
 
 // isStranger reports whether a node was cut off before the log had its registration. Nothing can

@@ -52,10 +52,10 @@ func (m *model) pass(d time.Duration) {
 	for ; d > 0; d -= watchStep {
 		pass(min(d, watchStep))
 		view, watch := m.w.View(), &m.siblings
-		if d < watchStep/2 || view.Index() == watch.index && len(m.steps) == watch.steps && !m.stalled {
+		if d < watchStep/2 || view.Index() == watch.index && len(m.story) == watch.steps && !m.stalled {
 			continue
 		}
-		watch.index, watch.steps = view.Index(), len(m.steps)
+		watch.index, watch.steps = view.Index(), len(m.story)
 		watch.sample(view, m.members)
 		for _, found := range foundRoutes(view) {
 			if _, read := watch.whenRead.Load(found); !read && !watch.earlier[found] {

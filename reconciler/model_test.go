@@ -40,19 +40,26 @@ const (
 
 // TestModel lets a fleet live through a random life and checks, whenever it has
 // come to rest, that everything is as topology and applications ask. A round
-// that fails names its seed. -model.seed plays the same steps again, but goroutines may take
-// other turns, so a rare failure needs -count.
+// that fails names its seed, and leaves its journal in a file. -model.seed plays the same steps
+// again, but goroutines may take other turns, so a rare failure needs -count.
 func TestModel(t *testing.T) {
 	suite.Heavy(t)
 	seeds := modelSeeds(sweptRounds)
 	counts := map[string]int{}
 	for _, seed := range seeds {
-		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) { playRound(t, seed, counts) })
+		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) { playRound(t, newRound(seed, modelQuiesces, counts)) })
 	}
-	for _, kind := range slices.Sorted(maps.Keys(counts)) {
-		t.Logf("%6d × %s", counts[kind], kind)
-		if len(seeds) >= sweptRounds && counts[kind] < 20 && kind != "finalize-upgrade" {
-			t.Errorf("only %d events of kind %q", counts[kind], kind)
+	expectEveryKind(t, slices.Concat(events, moveEvents), counts, len(seeds) >= sweptRounds, 20)
+}
+
+// expectEveryKind logs how often each kind of step had an effect. After a full run, each must have had
+// it some times: a step that always misses its target would test nothing.
+func expectEveryKind(t *testing.T, kinds []event, counts map[string]int, full bool, least int) {
+	t.Helper()
+	for _, e := range kinds {
+		t.Logf("%6d × %s", counts[e.kind], e.kind)
+		if full && counts[e.kind] < least && e.kind != "finalize-upgrade" {
+			t.Errorf("only %d events of kind %q", counts[e.kind], e.kind)
 		}
 	}
 }
@@ -81,37 +88,56 @@ func modelOutput() io.Writer {
 	return nil
 }
 
-func playRound(t *testing.T, seed uint64, counts map[string]int) {
-	log := modelOutput()
-	random := rand.New(rand.NewPCG(seed, 2))
-	options := world.Options{Seed: seed, Log: log}
+// round is one life of a fleet.
+type round struct {
+	seed    uint64
+	rests   int
+	options world.Options
+	// counts, if it is not nil, gets the number of steps of each kind that had an effect.
+	counts map[string]int
+}
+
+func newRound(seed uint64, rests int, counts map[string]int) round {
+	return round{seed: seed, rests: rests, options: world.Options{Seed: seed}, counts: counts}
+}
+
+func (r round) worldOptions() world.Options {
+	options := r.options
+	options.Log, options.Journal, options.Schema = modelOutput(), true, modelSchema(r.seed)
+	options.Reconciler.LongList = int(r.seed % 2) // Every other round is played as in a large fleet.
+	return options
+}
+
+// playRound plays a round of TestModel, and returns its steps.
+func playRound(t *testing.T, r round) (steps []string) {
+	random := rand.New(rand.NewPCG(r.seed, 2))
+	options := r.worldOptions()
 	if random.IntN(2) == 0 {
 		options.Teardown = 20 * time.Millisecond
 	}
 	options.Reconciler.OrphanDetection = random.IntN(2) == 0
-	options.Reconciler.LongList = int(seed % 2) // every other round is played as in a large fleet
-	options.Schema = modelSchema(seed)
 	world.Run(t, options, func(t *testing.T, w *world.World) {
-		m := &model{t: t, w: w, random: random, log: log, counts: counts, events: slices.Concat(events, moveEvents)}
-		defer m.printSteps()
+		m := &model{t: t, w: w, random: random, counts: r.counts, events: slices.Concat(events, moveEvents)}
+		defer m.printStory()
 		m.populate()
-		for range modelQuiesces {
+		for range r.rests {
 			m.chooseTopologies()
 			for range modelEvents {
 				m.step()
 			}
 			m.rest()
 		}
+		steps = m.steps
 	})
+	return steps
 }
 
-// model is the driver of one round. What it does depends on its seed and on what
-// it did before, never on what the control plane made of it.
+// model is the driver of one round. Its steps depend on its seed and on its
+// earlier steps, never on what the control plane made of them.
 type model struct {
 	t       *testing.T
 	w       *world.World
 	random  *rand.Rand
-	log     io.Writer
 	counts  map[string]int
 	members []*member
 	events  []event
@@ -119,12 +145,16 @@ type model struct {
 	// announce occur only with topologies of one segment: what a message to one
 	// reaches through several segments is not for the model to say.
 	topologies [][]*slimcppb.Segment
+	topology   []*slimcppb.Segment // The last one that was drawn; a remedy may have replaced it.
 	shared     bool
 	meshed     bool // by a remedy
 	stalled    bool // the log
 	unswept    bool // no sweep finds what nodes do not report
 	keptSilent int  // nodes that stay stalled during the first judgement
 	steps      []string
+	story      []string // the steps and the remarks, with their times
+	judging    bool
+	missed     bool               // The present step has had no effect.
 	rule       *slimcppb.NameRule // of the service; nil: none
 	// mends end the faults that last until the world rests, and that the control plane cannot end.
 	mends    []func()
@@ -138,27 +168,16 @@ type member struct {
 	node     *dataplane.Node
 	running  bool
 	stalled  bool
+	silent   bool // The stall has taken effect.
 	deaf     bool // loses claims
 	mute     bool // drops acknowledgements
 	refusing bool
-	local    bool // its applications live in its process
-	names    map[string]bool
+	local    bool            // its applications live in its process
+	names    map[string]bool // that steps have announced
+	remedied bool            // It has an instance of the service that a remedy has started.
 	port     int
 	isolated bool // from the control plane
 	cut      bool // The model has cut a stream of this process, so it may have given up.
-}
-
-func (m *model) note(format string, args ...any) {
-	step := time.Now().Format("15:04:05.000 ") + fmt.Sprintf(format, args...)
-	if m.steps = append(m.steps, step); m.log != nil {
-		fmt.Fprintln(m.log, "EVENT", step)
-	}
-}
-
-func (m *model) printSteps() {
-	if m.t.Failed() && m.log == nil {
-		m.t.Logf("the steps were:\n  %s", strings.Join(m.steps, "\n  "))
-	}
 }
 
 // modelSchema lets every third round begin before finalize-upgrade.
@@ -223,7 +242,7 @@ func (m *model) chooseTopologies() {
 		}
 	}
 	for _, member := range m.members {
-		for text := range member.names {
+		for _, text := range slices.Sorted(maps.Keys(member.names)) {
 			if !m.shared && strings.HasPrefix(text, "shared") {
 				m.withdraw(member, text)
 			}
@@ -240,7 +259,7 @@ func twoHubs() (segments []*slimcppb.Segment) {
 	return segments
 }
 
-// event is one kind of what may happen. do returns false if it cannot happen now.
+// event is one kind of what may happen. do returns false if the earlier steps rule it out.
 type event struct {
 	kind   string
 	weight int
@@ -277,8 +296,10 @@ func (m *model) step() {
 		at := m.random.IntN(total)
 		for _, e := range m.events {
 			if at -= e.weight; at < 0 {
-				if e.do(m) {
-					m.counts[e.kind]++
+				if m.missed = false; e.do(m) {
+					if m.counts != nil && !m.missed {
+						m.counts[e.kind]++
+					}
 					m.pause()
 					return
 				}
@@ -350,7 +371,7 @@ func (m *model) deregister() bool {
 	defer cancel()
 	// A node without a stream cannot say goodbye; it ends all the same.
 	if err := member.node.Deregister(ctx); err != nil {
-		m.note("%v", err)
+		m.remark("%v", err)
 	}
 	member.running = false
 	return true
@@ -368,13 +389,29 @@ func (m *model) reconnect() bool {
 }
 
 func (m *model) breakLink() bool {
-	links := m.w.Network.Links()
-	if len(links) == 0 {
+	return m.spoilLink("break", func(link dataplane.Link) bool { return m.w.Network.Break(link.ID) })
+}
+
+// spoilLink draws a pair of groups that should be linked, and spoils the connections that it has.
+// spoil reports whether it has done anything.
+func (m *model) spoilLink(what string, spoil func(dataplane.Link) bool) bool {
+	pairs := m.w.LinkedPairs(m.topology)
+	if len(pairs) == 0 {
 		return false
 	}
-	link := links[m.random.IntN(len(links))]
-	m.note("break %v", link)
-	m.w.Network.Break(link.ID)
+	pair := pairs[m.random.IntN(len(pairs))]
+	m.note("%s the link of %s and %s", what, pair[0], pair[1])
+	spoiled := false
+	for _, link := range m.w.Network.Links() {
+		a, b := m.w.Network.Node(link.Source).Group(), m.w.Network.Node(link.Dest).Group()
+		if pair == [2]string{min(a, b), max(a, b)} && spoil(link) {
+			m.remark("that is %v", link)
+			spoiled = true
+		}
+	}
+	if !spoiled {
+		m.miss("there is no such connection")
+	}
 	return true
 }
 
@@ -404,10 +441,6 @@ func (m *model) announce() bool {
 	case 2:
 		text = instancePrefix + text
 	}
-	return m.announceAt(member, text)
-}
-
-func (m *model) announceAt(member *member, text string) bool {
 	if member.names[text] {
 		return false
 	}
@@ -434,10 +467,13 @@ func (m *model) withdraw(member *member, text string) {
 }
 
 func (m *model) changeTopology() {
-	at := m.random.IntN(len(m.topologies))
-	m.note("topology %v", m.topologies[at])
-	m.w.SetTopology(m.topologies[at]...)
+	m.topology = m.topologies[m.random.IntN(len(m.topologies))]
+	m.note("topology %v", m.topology)
+	m.w.SetTopology(m.topology...)
 	m.meshed = false
+	for _, member := range m.members { // The remedy was for the former topology.
+		m.setRemedied(member, false)
+	}
 }
 
 // changeEndpoint restarts a node's process with another address.
@@ -461,14 +497,17 @@ func (m *model) changeEndpoint() bool {
 }
 
 func (m *model) stall() bool {
-	member := m.members[m.random.IntN(len(m.members))]
-	member.stalled = !member.stalled
-	m.note("stall %s %v", member.node.ID(), member.stalled)
-	if member.stalled && member.node.Phase() != dataplane.Registered {
-		member.stalled = false
+	member, ok := m.pick(func(member *member) bool { return member.running || member.stalled })
+	if !ok {
 		return false
 	}
-	member.node.Stall(member.stalled)
+	member.stalled = !member.stalled
+	m.note("stall %s %v", member.node.ID(), member.stalled)
+	member.silent = member.stalled && member.node.Phase() == dataplane.Registered
+	if member.silent != member.stalled {
+		m.miss("the node is not registered")
+	}
+	member.node.Stall(member.silent)
 	return true
 }
 
@@ -538,7 +577,7 @@ func (m *model) rest() {
 	m.w.Replica().Forget(0)
 	staysSilent := m.random.IntN(4) == 0
 	for _, member := range m.members {
-		if member.stalled && member.running && staysSilent { // It stays silent for the first judgement, as in a dial without a bound.
+		if member.silent && member.running && staysSilent { // It stays silent for the first judgement, as in a dial without a bound.
 			m.keptSilent++
 			m.mends = append(m.mends, func() {
 				m.note("stall %s false", member.node.ID())
@@ -548,7 +587,7 @@ func (m *model) rest() {
 		} else {
 			member.node.Stall(false)
 		}
-		member.stalled, member.deaf, member.mute, member.refusing = false, false, false, false
+		member.stalled, member.silent, member.deaf, member.mute, member.refusing = false, false, false, false, false
 		member.node.LoseClaims(false)
 		member.node.DropAcks(false)
 		member.node.RefuseConnections(false)

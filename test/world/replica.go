@@ -21,7 +21,8 @@ const replicaID = "cp-1"
 // raftLog stands for the log of a lone replica: it outlives the replica's boots
 // and applies each command at once.
 type raftLog struct {
-	store *fsm.Store
+	store   *fsm.Store
+	journal *journal
 
 	mu     sync.Mutex
 	index  uint64
@@ -30,8 +31,8 @@ type raftLog struct {
 	last   *slimcppb.Command
 }
 
-func newRaftLog(seed uint64) *raftLog {
-	return &raftLog{store: fsm.New(), random: rand.New(rand.NewPCG(seed, 1))}
+func newRaftLog(seed uint64, journal *journal) *raftLog {
+	return &raftLog{store: fsm.New(), journal: journal, random: rand.New(rand.NewPCG(seed, 1))}
 }
 
 // append applies one command as an entry of the given term, through its bytes,
@@ -56,7 +57,12 @@ func (l *raftLog) append(term uint64, command *slimcppb.Command) (fsm.Result, er
 	}
 	logged.Schema = l.store.View().ActiveSchema()
 	logged.TimeUnixNanos, logged.Seed = time.Now().UnixNano(), l.random.Uint64()
-	return l.store.Apply(l.index, term, &slimcppb.Entry{Commands: []*slimcppb.Command{logged}})[0], nil
+	l.journal.add("LOG %d: %v", l.index, logged)
+	result := l.store.Apply(l.index, term, &slimcppb.Entry{Commands: []*slimcppb.Command{logged}})[0]
+	if result.Err != nil {
+		l.journal.add("LOG %d is refused: %v", l.index, result.Err)
+	}
+	return result, nil
 }
 
 // save returns the state as a snapshot.

@@ -104,7 +104,8 @@ func (t *Taps) note(push Push) {
 // tapped is the southbound service as the reconciler sees it.
 type tapped struct {
 	*southbound.Service
-	taps *Taps
+	taps    *Taps
+	journal *journal
 }
 
 // Reached implements reconciler.Nodes.
@@ -134,11 +135,22 @@ func (s *tapped) Call(call southbound.Call, done func(southbound.Answer)) {
 		command = call.Command
 	}
 	s.taps.note(Push{NodeID: call.NodeID, Command: command, Connections: call.ListConnections})
+	if command != nil {
+		s.journal.add("TO %s: %v", call.NodeID, command)
+	}
 	s.taps.answers.Add(1)
 	s.Service.Call(call, func(answer southbound.Answer) {
 		defer s.taps.answers.Done()
 		if amend != nil {
 			amend(&answer)
+		}
+		switch {
+		case answer.Err != nil:
+			s.journal.add("FROM %s: no answer: %v", call.NodeID, answer.Err)
+		case command != nil:
+			s.journal.add("FROM %s: %v", call.NodeID, answer.Ack)
+		default:
+			s.journal.add("FROM %s: lists of %d connections and %d names", call.NodeID, len(answer.Connections), len(answer.Routes))
 		}
 		done(answer)
 	})

@@ -68,10 +68,23 @@ func (w *World) Reaches() func(from, to string) bool {
 	return func(from, to string) bool { return from == to || reach.Reaches(from, to) }
 }
 
-func (w *World) reach() *reachability {
+// LinkedPairs returns, in order, the pairs of groups that some segments link while the present nodes run.
+func (w *World) LinkedPairs(segments []*slimcppb.Segment) (pairs [][2]string) {
+	for pair := range w.reachIn(segments).pairs {
+		if pair[0] < pair[1] {
+			pairs = append(pairs, pair)
+		}
+	}
+	slices.SortFunc(pairs, func(a, b [2]string) int { return slices.Compare(a[:], b[:]) })
+	return pairs
+}
+
+func (w *World) reach() *reachability { return w.reachIn(w.segments) }
+
+func (w *World) reachIn(segments []*slimcppb.Segment) *reachability {
 	groups, external := w.runningGroups()
 	r := &reachability{pairs: map[[2]string]bool{}, reached: map[[2]string]bool{}}
-	for _, segment := range w.segments {
+	for _, segment := range segments {
 		instances := []string{""}
 		if isTemplate(segment) {
 			instances = slices.DeleteFunc(slices.Clone(groups), func(group string) bool { return mentions(segment, group) })

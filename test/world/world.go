@@ -47,10 +47,13 @@ type Options struct {
 	Enforced *slimcppb.EnforcedConnection
 	// Schema is the one that the cluster starts with; the newest by default.
 	Schema uint32
-	// Seed makes the log's decisions the same in every run.
+	// Seed makes the log's decisions the same in every run whose commands come in the same order.
 	Seed uint64
 	// Log is where the control plane logs to; nil: nowhere.
 	Log io.Writer
+	// Journal keeps the Raft log, the leader's commands to nodes and their answers. It also keeps
+	// what the control plane logs, unless Log is set. A test that fails leaves them in a file.
+	Journal bool
 }
 
 // World is a control plane with its fleet, inside a bubble.
@@ -59,6 +62,7 @@ type World struct {
 	options Options
 	logger  hclog.Logger
 	log     *raftLog
+	journal *journal
 	// Network is the fleet's data plane.
 	Network *dataplane.Network
 	// Taps see and change what the leader sends to nodes.
@@ -93,6 +97,7 @@ func Run(t *testing.T, options Options, play func(t *testing.T, w *World)) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, options)
 		defer w.close()
+		defer w.saveJournalOfFailure()
 		play(t, w)
 	})
 }
@@ -111,12 +116,17 @@ func newWorld(t *testing.T, options Options) *World {
 		options.Reconciler.MaxRequeues = reconciler.DefaultMaxRequeues
 	}
 	w := &World{
-		t: t, options: options, log: newRaftLog(options.Seed), logger: hclog.NewNullLogger(),
+		t: t, options: options, logger: hclog.NewNullLogger(),
 		Network: dataplane.NewNetwork(dataplane.NetworkOptions{
 			Teardown: options.Teardown, DialTime: options.DialTime, StalePeerRoutes: true,
 		}),
 		Taps: &Taps{}, sidecars: map[string]*sidecarMachine{},
 	}
+	if options.Journal {
+		w.journal = &journal{}
+		w.logger = hclog.New(&hclog.LoggerOptions{Output: w.journal, DisableTime: true})
+	}
+	w.log = newRaftLog(options.Seed, w.journal)
 	if options.Log != nil {
 		w.logger = hclog.New(&hclog.LoggerOptions{Output: options.Log, Level: hclog.Debug, TimeFormat: "04:05.000"})
 	}
@@ -135,7 +145,7 @@ func (w *World) initCluster(id string, schema uint32, topology []*slimcppb.Segme
 func (w *World) ReplaceCluster(schema uint32, topology ...*slimcppb.Segment) {
 	w.t.Helper()
 	w.Outage(func() {
-		w.log = newRaftLog(w.options.Seed + uint64(w.boots))
+		w.log = newRaftLog(w.options.Seed+uint64(w.boots), w.journal)
 		w.initCluster(fmt.Sprint("world-", w.boots), schema, topology)
 	})
 }
@@ -185,7 +195,7 @@ func (w *World) start() {
 	})
 	options := w.options.Reconciler
 	options.Proposer, options.Store, options.Logger = b.replica, w.log.store, w.logger.Named("reconciler")
-	options.Nodes = &tapped{Service: b.southbound, taps: w.Taps}
+	options.Nodes = &tapped{Service: b.southbound, taps: w.Taps, journal: w.journal}
 	options.ReconcilePeriod = max(options.ReconcilePeriod, 0)
 	b.reconciler = reconciler.New(options)
 	b.server = grpc.NewServer(b.southbound.ServerOptions()...)

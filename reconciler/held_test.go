@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"net"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -297,7 +298,21 @@ func TestHoldOfALoneNodeOutlastsLeadersAndEnds(t *testing.T) {
 }
 
 func TestHoldWithoutALimitDoesNotEnd(t *testing.T) {
-	withHold(t, holdFor(0), func(_ *testing.T, s *sites, a, _ *dataplane.Node) {
+	// A firewall that drops the dials spares the test most of a day's attempts.
+	dropsDials := func(options *dataplane.NodeOptions) {
+		dial := options.Dialer
+		options.Dialer = func(ctx context.Context, address string) (net.Conn, error) {
+			conn, err := dial(ctx, address)
+			if err != nil {
+				<-ctx.Done()
+			}
+			return conn, err
+		}
+	}
+	withSites(t, holdFor(0), []string{"a~b"}, func(_ *testing.T, s *sites) {
+		s.add("b", "n", withServerKeepalive)
+		a := s.add("a", "n", world.WithSidecar, world.NoExternal, dropsDials)
+		s.Settle()
 		s.steady(func() {
 			s.Isolate(a, true)
 			pass(25 * time.Hour)

@@ -271,7 +271,7 @@ var events = []event{
 	{"crash", 5, (*model).crash},
 	{"deregister", 4, (*model).deregister},
 	{"reconnect", 12, (*model).reconnect},
-	{"break a link", 10, (*model).breakLink},
+	{"break a link", 20, (*model).breakLink}, // About half of the links that are drawn are down already.
 	{"announce", 18, (*model).announce},
 	{"withdraw", 12, (*model).withdrawOne},
 	{"topology", 4, func(m *model) bool { m.changeTopology(); return true }},

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync"
 	"testing/synctest"
 	"time"
 
@@ -31,10 +32,7 @@ const (
 func (w *World) Settle() {
 	w.t.Helper()
 	w.Eventually("the world settles", settleTimeout, func() error {
-		if defects := w.Defects(); len(defects) > 0 {
-			return fmt.Errorf("%d defects:\n  %s", len(defects), strings.Join(defects, "\n  "))
-		}
-		return nil
+		return firstDefects(append([]func() []string{w.leftovers}, w.checks()...))
 	})
 	var index uint64
 	w.Eventually("the log comes to rest", settleTimeout, func() error {
@@ -85,18 +83,31 @@ func (w *World) Eventually(what string, timeout time.Duration, check func() erro
 // is applied; tombstones may be there yet.
 func (w *World) Converge() {
 	w.t.Helper()
-	w.Eventually("the world converges", settleTimeout, func() error {
-		if defects := w.converging(); len(defects) > 0 {
+	w.Eventually("the world converges", settleTimeout, func() error { return firstDefects(w.checks()) })
+}
+
+// firstDefects returns what the first check that fails has found. A wait asks many times, and the
+// later checks cost far more than the world itself.
+func firstDefects(checks []func() []string) error {
+	for _, check := range checks {
+		if defects := check(); len(defects) > 0 {
 			return fmt.Errorf("%d defects:\n  %s", len(defects), strings.Join(defects, "\n  "))
 		}
-		return nil
-	})
+	}
+	return nil
 }
 
 // Defects returns everything that is not as it must be once the control plane
 // has had the time it needs.
-func (w *World) Defects() []string {
-	defects := w.converging()
+func (w *World) Defects() (defects []string) {
+	for _, check := range w.checks() {
+		defects = append(defects, check()...)
+	}
+	return append(defects, w.leftovers()...)
+}
+
+// leftovers returns what a converged world has yet to clear away.
+func (w *World) leftovers() (defects []string) {
 	view := w.View()
 	for tombstone := range view.Tombstones() {
 		defects = append(defects, fmt.Sprintf("tombstone of %s at %s", tombstone.Name, tombstone.Announcer.NodeID))
@@ -153,20 +164,25 @@ func (w *World) strayCall(defect dataplane.Defect) bool {
 	return true
 }
 
-func (w *World) converging() []string {
-	defects, reach := w.DeliveryDefects(), w.reach()
+// checks returns all that must hold in a converged world, the cheapest first.
+func (w *World) checks() []func() []string {
 	view := w.View()
-	if err := view.Check(); err != nil {
-		defects = append(defects, err.Error())
+	return []func() []string{
+		func() []string { return w.linkDefects(view, w.reach()) },
+		func() []string { return w.nodeDefects(view) },
+		func() []string { return w.routeDefects(view) },
+		w.DeliveryDefects,
+		func() []string {
+			if err := view.Check(); err != nil {
+				return []string{err.Error()}
+			}
+			return nil
+		},
 	}
-	for _, check := range []func(*fsm.View, *reachability) []string{w.nodeDefects, w.linkDefects, w.routeDefects} {
-		defects = append(defects, check(view, reach)...)
-	}
-	return defects
 }
 
 // nodeDefects compares the node records with the processes.
-func (w *World) nodeDefects(view *fsm.View, _ *reachability) []string {
+func (w *World) nodeDefects(view *fsm.View) []string {
 	var defects []string
 	add := func(format string, args ...any) { defects = append(defects, fmt.Sprintf(format, args...)) }
 	for _, node := range w.nodes {
@@ -242,7 +258,7 @@ func (w *World) linkDefects(view *fsm.View, reach *reachability) []string {
 }
 
 // routeDefects compares the routes of the state with the nodes' own tables.
-func (w *World) routeDefects(view *fsm.View, _ *reachability) []string {
+func (w *World) routeDefects(view *fsm.View) []string {
 	var defects []string
 	for node := range view.Nodes() {
 		if node.Connected() && node.Acked < view.RulesRevision() && !view.ForwardingLinks(node.ID).Empty() {
@@ -263,9 +279,9 @@ func (w *World) routeDefects(view *fsm.View, _ *reachability) []string {
 		for link, record := range view.NodeRoutes(node.ID()) {
 			wanted[record.Name.String()+" over "+link.ID] = true
 		}
-		held, harmless := Routes(node), harmlessRoutes(view, node, wanted)
+		held, harmless := Routes(node), sync.OnceValue(func() map[string]bool { return harmlessRoutes(view, node, wanted) })
 		for route := range held {
-			if !wanted[route] && !harmless[route] {
+			if !wanted[route] && !harmless()[route] {
 				defects = append(defects, fmt.Sprintf("node %s holds route %s, which is not wanted", node.ID(), route))
 			}
 		}

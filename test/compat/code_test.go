@@ -6,7 +6,6 @@ import (
 	"cmp"
 	"fmt"
 	"os"
-	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -27,17 +26,17 @@ var harmless = regexp.MustCompile(`^- \./(proto/\S+ServiceClient\.\w+: added|` +
 
 func TestCompatGoAPI(t *testing.T) {
 	t.Parallel()
-	for _, folder := range compat.Promised(t) {
+	for _, promise := range compat.Promised(t, "go.zip") {
 		code, stdout, stderr := process.Run(t, process.Spec{
 			Name: "apidiff", Path: cmp.Or(os.Getenv("APIDIFF"), "apidiff"), Dir: "../..", LogLines: 1,
-			Args: []string{"-m", "-incompatible", filepath.Join(folder, "go.zip"), "github.com/slim-cp/slim-cp"},
+			Args: []string{"-m", "-incompatible", promise.Path, "github.com/slim-cp/slim-cp"},
 		}, 10*time.Minute)
 		if code != 0 {
 			t.Fatalf("apidiff: exit code %d: %s", code, stderr)
 		}
 		for line := range strings.Lines(stdout) {
 			if !harmless.MatchString(line) {
-				t.Errorf("BREAK in the Go API of %s: %s", filepath.Base(folder), strings.Trim(line, "- \n"))
+				t.Errorf("BREAK in the Go API of %s: %s", promise.Version, strings.Trim(line, "- \n"))
 			}
 		}
 	}

@@ -2,11 +2,15 @@
 // opens whole. "make compat" runs it.
 //
 // testdata/promised has a folder for each released version, which lists what that version
-// offered. testdata/stored has what a commit of each format version wrote. The script
-// record.sh makes both from commits. Nobody edits them to make a test pass.
+// offered. From 0.3.0 on it also has an invitation, and the files of two sites that have joined.
+// testdata/stored has what a commit of each format version wrote. The script record.sh makes both
+// from commits. Nobody edits them to make a test pass. Their keys and secrets protect nothing.
 //
 // The data of format 5 has rules for names, a refused announcement, a service in three groups,
-// drained nodes, avoided links and scheduled snapshots.
+// drained nodes, avoided links and scheduled snapshots. That of format 6 adds evictions,
+// invitations in each state, old secrets, settings of single groups, a held node and a context with
+// a token command. What is called early is in Raft's snapshot, and what is called late in the log.
+// Its invitations and the old secrets of "group add" are compared until they end in December 2027.
 //
 // Commands and configuration keys are known only inside their packages, so each of those has
 // a file compat_test.go that calls this package.

@@ -3,6 +3,7 @@
 #
 #   record.sh promised COMMIT VERSION      what COMMIT offers is promised from now on
 #   record.sh stored COMMIT NAME [FROM]    testdata/stored/NAME.tar.gz, written by COMMIT's slim-cp;
+#                                          NAME begins with the format and a hyphen;
 #                                          with "encrypted" in NAME: encrypted secrets, and contexts;
 #                                          with FROM: the data of that archive, which COMMIT wrote
 set -euo pipefail
@@ -23,12 +24,13 @@ promised)
   fi
   apidiff=$(make -s apidiff)
   # The tests of today describe the code of that commit.
-  cp --parents test/compat/*.go config/compat_test.go cmd/*/compat_test.go "$source"
+  cp --parents test/compat/{,joined/}*.go config/compat_test.go cmd/*/compat_test.go "$source"
   cd "$source"
   recorded=$source/test/compat/testdata/promised/$name
   mkdir -p "$recorded"
   # Only what each of three runs sees is recorded.
-  go test -count=3 -vet=off -tags compat -run '^TestCompat' -skip 'GoAPI|StoredData' ./test/compat ./config ./cmd/slim-{cp,node} ./cmd/slimctl -args -record "$name"
+  go test -count=3 -vet=off -tags compat -run '^TestCompat' -skip 'GoAPI|StoredData|SiteFiles' ./test/compat ./config ./cmd/slim-{cp,node} ./cmd/{slimctl,operator} -args -record "$name"
+  go test -count=1 -vet=off -tags compat -run '^TestRecordSites$' ./test/compat -args -sites.archive "$recorded/sites.tar.gz"
   mv "$recorded" "$source/.recorded"
   rm -r test scripts docs deploy
   GOFLAGS=-trimpath "$apidiff" -m -w .recorded/go.zip "$(go list -m)"

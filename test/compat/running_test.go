@@ -74,7 +74,31 @@ func TestCompatMetrics(t *testing.T) {
 		Section: fmt.Sprintf("tls: {source: %s, client_ca: {type: file, path: %q}}", issuer.Issue(t, "cp-1"), issuer.CA()),
 	})[0]
 	r.WaitStdout(t, process.StartedLine, commandTime)
-	scraped, _ := scrape.Get(t, r.Admin)
+	surface := metricsAt(t, r.Admin)
+	// A scrape has some metrics of Raft only while there is a peer to send to.
+	for _, metric := range metrics.RaftMetrics {
+		surface.Add(metric.Exported(), "type="+metric.Type)
+	}
+	surface.Keeps(t, "metrics")
+}
+
+// A sidecar without a node has all its metrics, and connects to nobody.
+func TestCompatSidecarMetrics(t *testing.T) {
+	t.Parallel()
+	binaries, admin := present(t), freeAddress(t)
+	process.Start(t, process.Spec{Name: "sidecar", Path: binaries.Path("slim-cp"), Args: []string{
+		"sidecar", "--dir", t.TempDir(), "--server", freeAddress(t), "--listen", freeAddress(t), "--admin", admin,
+	}})
+	metricsAt(t, admin).Keeps(t, "sidecar-metrics")
+}
+
+func metricsAt(t *testing.T, admin string) compat.Surface {
+	t.Helper()
+	var scraped scrape.Scrape
+	eventually(t, "the metrics", func() (ok bool) {
+		scraped, ok = scrape.Get(t, admin)
+		return ok
+	})
 	parser := expfmt.NewTextParser(model.LegacyValidation)
 	families, err := parser.TextToMetricFamilies(strings.NewReader(scraped.Text))
 	must(t, err)
@@ -87,11 +111,7 @@ func TestCompatMetrics(t *testing.T) {
 			}
 		}
 	}
-	// A scrape has some metrics of Raft only while there is a peer to send to.
-	for _, metric := range metrics.RaftMetrics {
-		surface.Add(metric.Exported(), "type="+metric.Type)
-	}
-	surface.Keeps(t, "metrics")
+	return surface
 }
 
 // shell runs commands with "--output json" in one folder, and notes their exit codes and the
@@ -118,6 +138,24 @@ func (s shell) run(t *testing.T, r *process.Replica, line string, values ...stri
 	code, stdout, _ := process.Run(t, s.spec(r, line, values...), commandTime)
 	s.surface.Add(line, fmt.Sprint("exit=", code))
 	s.note(line, stdout)
+}
+
+// await is run for a command that may end otherwise at first. It notes only the run with this exit code.
+func (s shell) await(t *testing.T, r *process.Replica, want int, line string) {
+	t.Helper()
+	eventually(t, fmt.Sprintf("exit code %d of %s", want, line), func() bool {
+		code, stdout, _ := process.Run(t, s.spec(r, line), commandTime)
+		if code == want {
+			s.surface.Add(line, fmt.Sprint("exit=", code))
+			s.note(line, stdout)
+		}
+		return code == want
+	})
+}
+
+// omit takes back what was noted of a command below a path, for parts that differ from run to run.
+func (s shell) omit(line, path string) {
+	s.surface[line] = slices.DeleteFunc(s.surface[line], func(property string) bool { return strings.HasPrefix(property, path) })
 }
 
 // follow notes the first document of a command that does not end, after a change.
@@ -174,7 +212,7 @@ func TestCompatJSON(t *testing.T) {
 	t.Parallel()
 	s := shell{binaries: present(t), dir: t.TempDir(), surface: compat.Surface{}}
 	// A test that fails shows the output of all its processes, which would bury the breaks.
-	if t.Run("commands", s.runAll) && t.Run("nodes and names", s.runNodesAndNames) {
+	if t.Run("commands", s.runAll) && t.Run("nodes and names", s.runNodesAndNames) && t.Run("sites", s.runSites) && t.Run("risks", s.runRisks) {
 		s.surface.Keeps(t, "json")
 	}
 }
@@ -226,7 +264,8 @@ func (s shell) runAll(t *testing.T) {
 	run("slim-cp version", "slimctl version", "slim-cp config check wrong.yaml", "slim-cp config explain admin",
 		"slim-cp node list --timeout 1s", "slim-cp node list --no-such-flag")
 	s.run(t, first, "slim-cp context add c --server $", first.Northbound)
-	run("slim-cp context use c", "slim-cp context list", "slim-cp context remove c")
+	s.run(t, first, "slim-cp context add d --server $ --token-command true", "https://"+first.Northbound)
+	run("slim-cp context use c", "slim-cp context list", "slim-cp context remove c", "slim-cp context remove d")
 	s.previewImport(t, first)
 }
 
@@ -242,6 +281,8 @@ func (s shell) runNodesAndNames(t *testing.T) {
 		"status --stale", "status --expect-nodes 7 --expect-groups group-4", "explain route org/group-1/app-1 group-3",
 		"snapshot save with-rules", "snapshot restore with-rules --dry-run",
 		"topology apply secrets.yaml --dry-run --exit-code", "node show nobody",
+		"whoami", "topology apply secrets.yaml --force --if-index 999999",
+		"snapshot save one.snapshot", "snapshot archive .", "snapshot archive missing",
 	} {
 		s.run(t, r, "slim-cp "+line)
 	}
@@ -260,6 +301,31 @@ func (s shell) runNodesAndNames(t *testing.T) {
 	})
 	s.run(t, r, "slim-cp node forget group-1/node-1")
 	s.run(t, r, "slim-cp group forget group-3")
+}
+
+// runRisks has a row of groups that is too long for messages. That risk lasts, and needs no fault.
+func (s shell) runRisks(t *testing.T) {
+	const groups = 8
+	const links = "enforce_node_connection: {groups: {group-1: {timeout: 20000, backoff: 700, keepalive: {timeout: 45s}}}}\n"
+	r := process.Form(t, s.binaries, process.Member{Name: "cp-1", YAML: quickStop + links})[0]
+	r.WaitStdout(t, process.StartedLine, commandTime)
+	for i := 1; i < groups; i++ {
+		r.MustOperate(t, "link", "add", fmt.Sprint("group-", i), fmt.Sprint("group-", i+1))
+	}
+	fleet, err := dataplane.NewFleet(dataplane.FleetOptions{
+		Groups: groups, NodesPerGroup: 1, Names: 1, Node: dataplane.NodeOptions{Servers: []dataplane.Server{{r.Southbound}}},
+	})
+	must(t, err)
+	t.Cleanup(fleet.Close)
+	must(t, fleet.Start())
+	eventually(t, "all names", func() bool {
+		var list struct{ Names []any }
+		ask(t, r, &list, "name", "list")
+		return len(list.Names) == groups
+	})
+	r.MustOperate(t, "status", "--wait")
+	s.run(t, r, "slim-cp status --strict")
+	s.run(t, r, "slim-cp topology show")
 }
 
 // previewImport puts a script in the place of slim-cp-import, which takes a minute to compile.

@@ -39,6 +39,7 @@ const (
 	fleetFile    = "fleet.yaml" // the configuration without listeners and cluster
 	factsFile    = "facts.txt"  // what the writer listed
 	namesFile    = "names.txt"  // names, their rules and drained nodes, which writers list from schema 5 on
+	sitesFile    = "sites.json" // a siteState, from schema 6 on
 	contextsFile = "contexts.yaml"
 )
 
@@ -53,18 +54,24 @@ func secretOf(group string) string { return "secret-of-" + group + "-0123456789a
 func TestCompatStoredData(t *testing.T) {
 	t.Parallel()
 	archives, _ := filepath.Glob("testdata/stored/*.tar.gz")
-	if len(archives) < 6 {
-		t.Fatalf("want an archive of each of five formats and one with encrypted secrets, have %v", archives)
+	if len(archives) < 7 {
+		t.Fatalf("want an archive of each of six formats and one with encrypted secrets, have %v", archives)
 	}
 	for _, archive := range archives {
 		t.Run(filepath.Base(archive), func(t *testing.T) {
 			dir := t.TempDir()
 			tar(t, "-xzf", archive, "-C", dir)
-			whole := func(t *testing.T, r *process.Replica) {
+			var format int
+			_, err := fmt.Sscanf(filepath.Base(archive), "%d-", &format)
+			must(t, err)
+			whole := func(t *testing.T, r *process.Replica, restored bool) {
 				t.Helper()
 				wantListed(t, read(t, dir, factsFile), facts(t, r))
-				if _, err := os.Stat(filepath.Join(dir, namesFile)); err == nil {
+				if format >= 5 {
 					wantListed(t, read(t, dir, namesFile), nameFacts(t, r))
+				}
+				if format >= 6 {
+					wantSites(t, r, read(t, dir, sitesFile), restored)
 				}
 			}
 			restores := func(file string) func(*testing.T) {
@@ -73,8 +80,8 @@ func TestCompatStoredData(t *testing.T) {
 					r.MustOperate(t, "cluster", "init")
 					r.WaitStdout(t, process.StartedLine, commandTime)
 					r.MustOperate(t, "snapshot", "restore", "--force", file)
-					whole(t, r)
-					wantSecrets(t, r)
+					whole(t, r, true)
+					wantSecrets(t, r, secretsIn(filepath.Base(archive)))
 				}
 			}
 			// This comes first, since a replica on the data directory may replace these files.
@@ -83,12 +90,12 @@ func TestCompatStoredData(t *testing.T) {
 			}
 			part(t, "data directory", func(t *testing.T) {
 				r := process.StartMember(t, present(t), process.Member{Name: "cp-1", DataDir: filepath.Join(dir, dataDir), YAML: read(t, dir, fleetFile)})
-				whole(t, r)
+				whole(t, r, false)
 				r.MustOperate(t, "cluster", "finalize-upgrade")
 				r.Stop(t)
 				r.Start(t)
-				whole(t, r)
-				wantSecrets(t, r)
+				whole(t, r, false)
+				wantSecrets(t, r, secretsIn(filepath.Base(archive)))
 			})
 			part(t, "snapshot", restores(filepath.Join(dir, snapshotFile)))
 			if _, err := os.Stat(filepath.Join(dir, contextsFile)); err == nil {
@@ -100,7 +107,7 @@ func TestCompatStoredData(t *testing.T) {
 
 func wantListed(t *testing.T, stored string, got []string) {
 	t.Helper()
-	want := strings.Split(stored, "\n")
+	want := strings.FieldsFunc(stored, func(r rune) bool { return r == '\n' })
 	for _, fact := range slices.Concat(want, got) {
 		if was, is := slices.Contains(want, fact), slices.Contains(got, fact); was != is {
 			t.Errorf("%s: stored: %t, listed: %t", fact, was, is)
@@ -140,14 +147,15 @@ func contextCommand(t *testing.T, binaries process.Binaries, dir, args string) {
 }
 
 // wantSecrets registers a node with each secret, and so shows that it can be decrypted.
-func wantSecrets(t *testing.T, r *process.Replica) {
+func wantSecrets(t *testing.T, r *process.Replica, secrets []groupSecret) {
 	t.Helper()
-	for _, group := range secretGroups {
+	for i, secret := range secrets {
+		id := fmt.Sprint("n", i)
 		node, err := dataplane.NewNetwork(dataplane.NetworkOptions{}).NewNode(dataplane.NodeOptions{
-			ID: "n", Group: group, Endpoint: "n.internal:46357", Servers: []dataplane.Server{{r.Southbound}}, ReconnectForever: true,
+			ID: id, Group: secret.group, Endpoint: id + ".internal:46357", Servers: []dataplane.Server{{r.Southbound}}, ReconnectForever: true,
 			Credentials: func() string {
-				token := fmt.Sprintf("%s/n_AbCdEf12:%d:%s:", group, time.Now().Unix(), rand.Text())
-				mac := hmac.New(sha256.New, []byte(secretOf(group)))
+				token := fmt.Sprintf("%s/%s_AbCdEf12:%d:%s:", secret.group, id, time.Now().Unix(), rand.Text())
+				mac := hmac.New(sha256.New, []byte(secret.value))
 				mac.Write([]byte(token))
 				return token + ":" + base64.RawURLEncoding.EncodeToString(mac.Sum(nil))
 			},
@@ -219,12 +227,9 @@ func nameFacts(t *testing.T, r *process.Replica) (lines []string) {
 			}
 		}
 	}
-	ask := func(into any, args ...string) {
-		must(t, json.Unmarshal([]byte(r.MustOperate(t, append(args, "-o", "json")...)), into))
-	}
-	ask(&printed, "name", "list")
-	ask(&printed, "node", "list")
-	ask(&printed, "topology", "show")
+	ask(t, r, &printed, "name", "list")
+	ask(t, r, &printed, "node", "list")
+	ask(t, r, &printed, "topology", "show")
 	for _, name := range printed.Names {
 		slices.Sort(name.Nodes)
 		lines = append(lines, fmt.Sprintf("name %s %v rule=%s refused=%t", name.Name, name.Nodes, name.Rule, name.Refusal != ""))
@@ -234,7 +239,7 @@ func nameFacts(t *testing.T, r *process.Replica) (lines []string) {
 	}
 	for _, node := range printed.Nodes {
 		var shown struct{ Drain map[string]any }
-		if ask(&shown, "node", "show", node.ID); len(shown.Drain) > 0 {
+		if ask(t, r, &shown, "node", "show", node.ID); len(shown.Drain) > 0 {
 			lines = append(lines, "drained "+node.ID)
 		}
 	}
@@ -242,13 +247,30 @@ func nameFacts(t *testing.T, r *process.Replica) (lines []string) {
 	return lines
 }
 
-// writeFacts notes what the writer of an archive lists.
-func writeFacts(t *testing.T, r *process.Replica, dir string) {
+// ask decodes the JSON of a command.
+func ask(t *testing.T, r *process.Replica, into any, args ...string) {
 	t.Helper()
-	must(t, os.WriteFile(filepath.Join(dir, factsFile), []byte(strings.Join(facts(t, r), "\n")), 0o600))
-	if r.Status(t).GetSchema() >= 5 {
-		must(t, os.WriteFile(filepath.Join(dir, namesFile), []byte(strings.Join(nameFacts(t, r), "\n")), 0o600))
+	must(t, json.Unmarshal([]byte(r.MustOperate(t, append(args, "-o", "json")...)), into))
+}
+
+// writeFacts notes what the writer of an archive lists, and returns the names of those files.
+func writeFacts(t *testing.T, r *process.Replica, dir string) (files []string) {
+	t.Helper()
+	add := func(name, content string) {
+		write(t, dir, name, content)
+		files = append(files, name)
 	}
+	add(factsFile, strings.Join(facts(t, r), "\n"))
+	schema := r.Status(t).GetSchema()
+	if schema >= 5 {
+		add(namesFile, strings.Join(nameFacts(t, r), "\n"))
+	}
+	if schema >= 6 {
+		text, err := json.MarshalIndent(listSites(t, r), "", " ")
+		must(t, err)
+		add(sitesFile, string(text))
+	}
+	return files
 }
 
 // storeGiven adds the facts to data that was made by other steps than those of TestStore.
@@ -259,8 +281,8 @@ func storeGiven(t *testing.T) {
 	tar(t, "-xzf", *given, "-C", dir)
 	tar(t, "-xzf", *given, "-C", copied)
 	r := process.StartMember(t, process.Binaries(*writer), process.Member{Name: "cp-1", DataDir: filepath.Join(copied, dataDir), YAML: read(t, dir, fleetFile)})
-	writeFacts(t, r, dir)
-	tar(t, "--owner=0", "--group=0", "--sort=name", "-czf", *archive, "-C", dir, dataDir, snapshotFile, fleetFile, factsFile, namesFile, contextsFile)
+	args := []string{"--owner=0", "--group=0", "--sort=name", "-czf", *archive, "-C", dir, dataDir, snapshotFile, fleetFile, contextsFile}
+	tar(t, append(args, writeFacts(t, r, dir)...)...)
 }
 
 // TestStore makes an archive with the binary of a commit.
@@ -334,6 +356,11 @@ func tar(t *testing.T, args ...string) {
 	if code, _, stderr := process.Run(t, process.Spec{Name: "tar", Path: "tar", Args: args}, commandTime); code != 0 {
 		t.Fatalf("tar %v: %s", args, stderr)
 	}
+}
+
+func write(t *testing.T, dir, name, content string) {
+	t.Helper()
+	must(t, os.WriteFile(filepath.Join(dir, name), []byte(content), 0o600))
 }
 
 func read(t *testing.T, dir, name string) string {

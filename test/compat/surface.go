@@ -14,8 +14,6 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
-
-	"github.com/slim-cp/slim-cp/test/process"
 )
 
 var record = flag.String("record", "", "write testdata/promised/VERSION instead of checking; record.sh does that")
@@ -29,26 +27,6 @@ func (s Surface) Add(subject string, properties ...string) {
 	s[subject] = append(s[subject], properties...)
 }
 
-// Promised returns the folder of each version whose offer is promised. A folder is named after
-// its version.
-func Promised(tb testing.TB) []string {
-	tb.Helper()
-	folders, err := filepath.Glob(filepath.Join(promises(tb), "*"))
-	if err != nil || len(folders) == 0 {
-		tb.Fatalf("%s promises nothing: %v", promises(tb), err)
-	}
-	return folders
-}
-
-func promises(tb testing.TB) string {
-	tb.Helper()
-	root, err := process.Root()
-	if err != nil {
-		tb.Fatal(err)
-	}
-	return filepath.Join(root, "test", "compat", "testdata", "promised")
-}
-
 // Keeps fails the test for each subject or property that testdata/promised/VERSION/KIND.txt has
 // and the surface lacks. That file has a line "SUBJECT: PROPERTY ..." for each subject.
 func (s Surface) Keeps(tb testing.TB, kind string) {
@@ -59,14 +37,13 @@ func (s Surface) Keeps(tb testing.TB, kind string) {
 		}
 		return
 	}
-	for _, folder := range Promised(tb) {
-		path := filepath.Join(folder, kind+".txt")
-		promised, err := os.ReadFile(path)
-		if err != nil || len(promised) == 0 {
-			tb.Fatalf("%s promises nothing: %v", path, err)
+	for _, promise := range Promised(tb, kind+".txt") {
+		promised, err := os.ReadFile(promise.Path)
+		if err != nil {
+			tb.Fatal(err)
 		}
 		for _, line := range s.lacks(string(promised)) {
-			tb.Errorf("BREAK in %s of %s: %s", kind, filepath.Base(folder), line)
+			tb.Errorf("BREAK in %s of %s: %s", kind, promise.Version, line)
 		}
 	}
 }

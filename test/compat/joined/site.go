@@ -1,0 +1,144 @@
+package joined
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"net"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"go.yaml.in/yaml/v3"
+
+	"github.com/slim-cp/slim-cp/dataplane"
+	"github.com/slim-cp/slim-cp/test/observer"
+	"github.com/slim-cp/slim-cp/test/process"
+	"github.com/slim-cp/slim-cp/test/scrape"
+)
+
+const (
+	startTime = time.Minute
+	// nodeID is that of every node, since a site has only one.
+	nodeID = "node-1"
+)
+
+// Sites are those whose nodes can reach each other.
+type Sites struct {
+	Network *dataplane.Network
+	apps    sync.Map // It holds the streams of pings, by instance id.
+}
+
+// New returns an empty network of sites. Its dials take a moment, so that a test which polls sees
+// the gap when a link is dialled again.
+func New() *Sites {
+	return &Sites{Network: dataplane.NewNetwork(dataplane.NetworkOptions{DialTime: 200 * time.Millisecond})}
+}
+
+// Site is a node that runs with its sidecar.
+type Site struct {
+	Node  *dataplane.Node
+	Admin string // The sidecar serves probes and metrics here.
+	// Dials counts the connections of the node to its sidecar. With each further one it has lost its stream.
+	Dials atomic.Int64
+}
+
+// Flags returns those of "group join" that let several sites run on one machine.
+func Flags(tb testing.TB, dir string) []string {
+	tb.Helper()
+	return []string{
+		"--dir", dir, "--node-id", nodeID,
+		"--listen", process.Loopback(process.FreePort(tb)), "--sidecar-listen", process.Loopback(process.FreePort(tb)),
+	}
+}
+
+// Start runs the site in a directory, and returns when a replica serves its node.
+func (s *Sites) Start(tb testing.TB, binaries process.Binaries, dir string) *Site {
+	tb.Helper()
+	file, err := os.ReadFile(filepath.Join(dir, "node.yaml"))
+	must(tb, err)
+	admin := process.Loopback(process.FreePort(tb))
+	return s.StartWith(tb, binaries, file, admin, "sidecar", "--config", filepath.Join(dir, "sidecar.yaml"), "--admin", admin)
+}
+
+// StartWith is Start for the text of a node's file, and a sidecar whose arguments name admin.
+func (s *Sites) StartWith(tb testing.TB, binaries process.Binaries, nodeFile []byte, admin string, args ...string) *Site {
+	tb.Helper()
+	sidecar := process.Start(tb, process.Spec{Name: "sidecar", Path: binaries.Path("slim-cp"), Args: args})
+	sidecar.WaitFor(tb, "line that says that it listens", startTime, func(line process.Line) bool {
+		return strings.Contains(line.Text, "waiting for the node")
+	})
+	site, options := &Site{Admin: admin}, nodeOptions(tb, nodeFile)
+	options.Dialer = func(ctx context.Context, address string) (net.Conn, error) {
+		site.Dials.Add(1)
+		return new(net.Dialer).DialContext(ctx, "tcp", address)
+	}
+	node, err := s.Network.NewNode(options)
+	must(tb, err)
+	tb.Cleanup(node.Kill)
+	must(tb, node.Start())
+	s.servePings(tb, node, options.Endpoint)
+	site.Node = node
+	site.WaitAttached(tb)
+	return site
+}
+
+// WaitAttached waits until the sidecar says that a replica serves its node.
+func (s *Site) WaitAttached(tb testing.TB) {
+	tb.Helper()
+	observer.Eventually(tb, "the sidecar of "+s.Node.ID()+" to be attached", func(context.Context) error {
+		if scraped, _ := scrape.Get(tb, s.Admin); scraped.Series["slimcp_sidecar_attached"] != 1 {
+			return errors.New("it is alone")
+		}
+		return nil
+	})
+}
+
+// nodeOptions adds an external endpoint in the simulated network, so that any two sites can be linked.
+func nodeOptions(tb testing.TB, text []byte) dataplane.NodeOptions {
+	tb.Helper()
+	var file struct {
+		Services map[string]struct {
+			Group      string `yaml:"domain_name"`
+			Dataplane  struct{ Servers []struct{ Endpoint string } }
+			Controller struct {
+				Clients []struct {
+					Endpoint string
+					TLS      struct {
+						CA     struct{ Path string } `yaml:"ca_source"`
+						Source struct{ Cert, Key string }
+					}
+				}
+			}
+		}
+	}
+	must(tb, yaml.Unmarshal(text, &file))
+	service := file.Services["slim/0"]
+	if len(service.Dataplane.Servers) == 0 || len(service.Controller.Clients) == 0 {
+		tb.Fatalf("the node's file lacks a listener or a control plane:\n%s", text)
+	}
+	client := service.Controller.Clients[0]
+	authority, err := os.ReadFile(client.TLS.CA.Path)
+	must(tb, err)
+	roots := x509.NewCertPool()
+	roots.AppendCertsFromPEM(authority)
+	pair, err := tls.LoadX509KeyPair(client.TLS.Source.Cert, client.TLS.Source.Key)
+	must(tb, err)
+	return dataplane.NodeOptions{
+		ID: nodeID, Group: service.Group, Endpoint: service.Dataplane.Servers[0].Endpoint, ExternalEndpoint: service.Group + ".example:1",
+		Servers: []dataplane.Server{{strings.TrimPrefix(client.Endpoint, "https://")}},
+		TLS:     &tls.Config{RootCAs: roots, Certificates: []tls.Certificate{pair}, NextProtos: []string{"h2"}},
+	}
+}
+
+func must(tb testing.TB, err error) {
+	tb.Helper()
+	if err != nil {
+		tb.Fatal(err)
+	}
+}

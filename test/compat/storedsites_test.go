@@ -1,0 +1,131 @@
+//go:build compat
+
+package compat_test
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/slim-cp/slim-cp/test/process"
+)
+
+// siteState is what schema 6 adds to the state.
+type siteState struct {
+	Facts       []string // They name evictions and held nodes.
+	Settings    []string
+	Invitations []invitation
+}
+
+type invitation struct {
+	ID, Group, State string
+	Replace          bool
+	Expires          int64 `json:"expires_unix_nanos"`
+}
+
+// lasts reports whether something that ends at a time will outlive the test.
+func lasts(end time.Time) bool { return time.Until(end) > time.Hour }
+
+func listSites(t *testing.T, r *process.Replica) (state siteState) {
+	t.Helper()
+	var printed struct {
+		Evictions []struct {
+			Group       string
+			Node        string `json:"node_id"`
+			UntilSecret bool   `json:"until_secret"`
+			Time        int64  `json:"time_unix_nanos"`
+		}
+		Nodes  []struct{ ID string }
+		Config map[string]any
+	}
+	ask(t, r, &state, "invitation", "list")
+	ask(t, r, &printed, "eviction", "list")
+	ask(t, r, &printed, "node", "list")
+	ask(t, r, &printed, "topology", "show")
+	for _, e := range printed.Evictions {
+		state.Facts = append(state.Facts, fmt.Sprintf("eviction %s node=%s until_secret=%t time=%d", e.Group, e.Node, e.UntilSecret, e.Time))
+	}
+	for _, node := range printed.Nodes {
+		var shown struct{ Held bool }
+		if ask(t, r, &shown, "node", "show", node.ID); shown.Held {
+			state.Facts = append(state.Facts, "held "+node.ID)
+		}
+	}
+	for _, key := range []string{"enforced_connection", "group_connections", "graces", "registration_auth"} {
+		state.Settings = append(state.Settings, settings(key, printed.Config[key])...)
+	}
+	slices.Sort(state.Settings)
+	return state
+}
+
+// settings returns "PATH=VALUE" for each leaf of a document.
+func settings(path string, document any) (leaves []string) {
+	switch value := document.(type) {
+	case nil:
+	case map[string]any:
+		for key, item := range value {
+			leaves = append(leaves, settings(path+"."+key, item)...)
+		}
+	case []any:
+		for i, item := range value {
+			leaves = append(leaves, settings(fmt.Sprintf("%s[%d]", path, i), item)...)
+		}
+	default:
+		leaves = []string{fmt.Sprintf("%s=%v", path, value)}
+	}
+	return leaves
+}
+
+// wantSites lets a later version add settings. An invitation need not outlast its end or a
+// restore, but it must not be open after either.
+func wantSites(t *testing.T, r *process.Replica, text string, restored bool) {
+	t.Helper()
+	var stored siteState
+	must(t, json.Unmarshal([]byte(text), &stored))
+	asked := time.Now()
+	got := listSites(t, r)
+	wantListed(t, strings.Join(stored.Facts, "\n"), got.Facts)
+	for _, setting := range stored.Settings {
+		if !slices.Contains(got.Settings, setting) {
+			t.Errorf("the setting %s is lost", setting)
+		}
+	}
+	for _, was := range stored.Invitations {
+		if !restored && lasts(time.Unix(0, was.Expires)) && !slices.Contains(got.Invitations, was) {
+			t.Errorf("the invitation %+v is lost or changed", was)
+		}
+	}
+	for _, is := range got.Invitations {
+		if is.State == "OPEN" && (restored || is.Expires < asked.UnixNano() || !slices.Contains(stored.Invitations, is)) {
+			t.Errorf("the invitation %+v must not be open", is)
+		}
+	}
+}
+
+type groupSecret struct{ group, value string }
+
+// secretsIn returns the secrets of an archive that are valid today. No command lists them.
+func secretsIn(archive string) (secrets []groupSecret) {
+	for _, group := range secretGroups {
+		secrets = append(secrets, groupSecret{group, secretOf(group)})
+	}
+	if archive != "6-a81c7be.tar.gz" {
+		return secrets
+	}
+	secrets = append(secrets, []groupSecret{
+		// A file has set these two, so the old one never ends.
+		{"rome", secretOf("rome")}, {"rome", secretOf("old-rome")},
+		// Sites have chosen these two when they joined.
+		{"used-early", "BS46PMLSGBDD355B2KBZPT7I7PZ4PXVQ4W6L37VKKIJQUQSRYU3W"},
+		{"used-late", "UNXEKMCG42IJHDW3LU7J4LES7UWDV3RQWHBZGVG2A65OIF4U5P4I"},
+		{"rotated-early", secretOf("rotated-early")}, {"rotated-late", secretOf("rotated-late")},
+	}...)
+	// "group add --keep-old" keeps a secret for a year at most.
+	if lasts(time.Date(2027, time.December, 29, 3, 0, 0, 0, time.UTC)) {
+		secrets = append(secrets, groupSecret{"rotated-early", secretOf("last-year-early")}, groupSecret{"rotated-late", secretOf("last-year-late")})
+	}
+	return secrets
+}

@@ -118,13 +118,22 @@ type upgrade struct {
 
 func newUpgrade(t *testing.T, from, client release) *upgrade {
 	t.Helper()
+	u := newCluster(t, from, client, process.Member{})
+	u.startFleet(t)
+	u.begin(t)
+	return u
+}
+
+// newCluster forms three replicas without nodes. They get the YAML and SouthboundTLS of common.
+func newCluster(t *testing.T, from, client release, common process.Member) *upgrade {
+	t.Helper()
 	u := &upgrade{client: client, saved: t.TempDir()}
 	issuer := authority.New(t)
 	var members []process.Member
 	for i := range 3 {
 		name := fmt.Sprintf("cp-%d", i+1)
 		members = append(members, process.Member{
-			Name: name, YAML: "sessions: {shutdown_delay: 100ms}\n",
+			Name: name, YAML: "sessions: {shutdown_delay: 100ms}\n" + common.YAML, SouthboundTLS: common.SouthboundTLS,
 			Section: fmt.Sprintf("tls: {source: %s, client_ca: {type: file, path: %q}}, autopilot: {stabilization_time: 300ms}",
 				issuer.Issue(t, name), issuer.CA()),
 		})
@@ -133,11 +142,18 @@ func newUpgrade(t *testing.T, from, client release) *upgrade {
 		u.replicas = append(u.replicas, &replica{Replica: r, release: from})
 	}
 	u.operate(t, u.replicas[0], "cluster", "status", "--wait")
-	u.startFleet(t)
+	return u
+}
+
+// begin waits for the links that must be kept, and watches the replicas from then on.
+func (u *upgrade) begin(t *testing.T) {
+	t.Helper()
+	u.delivered(t, "at first")
+	u.operate(t, u.replicas[0], "status", "--wait")
+	u.links = u.linkIDs(t, u.replicas[0])
 	for _, r := range u.replicas {
 		r.watchReady(t)
 	}
-	return u
 }
 
 // startFleet links six groups with each other. Their nodes know all replicas, and those of
@@ -179,9 +195,6 @@ func (u *upgrade) startFleet(t *testing.T) {
 			u.operate(t, u.replicas[0], "link", "add", group, other)
 		}
 	}
-	u.delivered(t, "at first")
-	u.operate(t, u.replicas[0], "status", "--wait")
-	u.links = u.linkIDs(t, u.replicas[0])
 }
 
 // roll gives replicas another release, one after the other. Each then leads.

@@ -55,7 +55,7 @@ func TestReleaseFiles(t *testing.T) {
 	t.Run("systemd", func(t *testing.T) { testPackage(t, base+".deb") })
 }
 
-// The README's first command works, with a git repository of this checkout in the place of the
+// The module can be installed by its path, with a git repository of this checkout in the place of a
 // published one. Other modules come from this machine's module cache.
 func TestReleaseByGoInstall(t *testing.T) {
 	const module = "github.com/slim-cp/slim-cp"

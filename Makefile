@@ -25,12 +25,18 @@ build: ## bin/slim-cp, bin/slimctl and bin/slim-node
 build-import: ## bin/slim-cp-import, which reads upstream's database; SQLite takes a minute to compile
 	go build -o bin/ ./cmd/slim-cp-import
 
-.PHONY: test-short library-faults
-test: ## all tests but those of running binaries: TEST="-count=1"
-	scripts/test.sh $(TEST)
+.PHONY: test-short test-race test-race-ci library-faults
+test: ## all tests but those of running binaries: TEST="-count=1"; SEED=7 gives the property tests other cases
+	@scripts/test.sh plain $(TEST)
 
-test-short: ## the quick ones among them, without the race detector
-	go test -vet=off -short -p 4 $(TEST) $$(go list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' ./...)
+test-short: ## the quick ones among them
+	@scripts/test.sh plain -short $(TEST)
+
+test-race: ## the same as "test" with the race detector, which needs a C compiler
+	@scripts/test.sh race $(TEST)
+
+test-race-ci: ## the detector for the concurrent packages, and for a sample of the simulated worlds
+	@scripts/test.sh race-sample $(TEST)
 
 .PHONY: models
 models: ## the random models of the reconciler with new seeds: ROUNDS=200 of each
@@ -41,7 +47,7 @@ library-faults: ## hashicorp/raft still has the faults that package cluster work
 
 .PHONY: compat apidiff
 compat: $(apidiff) ## what docs/api.md promises: nothing of a released version is gone, and stored data opens
-	APIDIFF=$(apidiff) go test -count=1 -vet=off -parallel 4 -tags compat -run '^TestCompat' ./test/compat ./config ./cmd/slim-cp ./cmd/slimctl ./cmd/slim-node
+	APIDIFF=$(apidiff) go test -count=1 -vet=off -parallel 4 -tags compat -run '^TestCompat' ./test/compat ./config ./cmd/operator ./cmd/slim-cp ./cmd/slimctl ./cmd/slim-node
 
 apidiff: $(apidiff)
 	@echo $<
@@ -49,7 +55,7 @@ apidiff: $(apidiff)
 $(apidiff):
 	GOBIN=$(@D) go install golang.org/x/exp/cmd/apidiff@$(apidiff_version)
 
-e2e: ## the built binaries as processes, beside those of the version before, too
+e2e: build-import ## the built binaries as processes, beside those of the version before, too
 	go test -count=1 -timeout 20m -p 1 -parallel 4 -tags e2e ./test/e2e ./test/attack ./test/upgrade
 
 .PHONY: alerts
@@ -157,7 +163,7 @@ $(golangci):
 vuln: ## known vulnerabilities of dependencies, by an offline database
 	scripts/vuln.sh
 
-verify-all: ## what CI runs, and what needs SPIRE or more time
+verify-all: ## what CI runs, the searches with new seeds, and what needs SPIRE or more time
 	.ci/run all
 
 bench: ## time and memory of the hot paths

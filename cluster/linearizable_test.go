@@ -146,10 +146,11 @@ type operator struct {
 }
 
 func (o *operator) run(ctx context.Context) {
+	random := rand.New(rand.NewPCG(uint64(o.client), 0))
 	for i := 0; ctx.Err() == nil; i++ {
 		input := segments.Call{
-			Kind: []string{segments.Add, segments.Remove, segments.Read, segments.Read}[rand.IntN(4)],
-			Name: fmt.Sprintf("s%d-%d", o.chaos.phase.Load(), rand.IntN(2)),
+			Kind: []string{segments.Add, segments.Remove, segments.Read, segments.Read}[random.IntN(4)],
+			Name: fmt.Sprintf("s%d-%d", o.chaos.phase.Load(), random.IntN(2)),
 		}
 		call := o.chaos.now()
 		output, happened := o.call(ctx, input, fmt.Sprintf("%d-%d", o.client, i))

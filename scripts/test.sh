@@ -1,40 +1,92 @@
 #!/usr/bin/env bash
-# "make test": every test that needs no built binary, with the race detector if there is a C
-# compiler. Arguments are passed to "go test". "make lint" runs vet.
+# Runs the tests that need no built binary. Further arguments go to "go test". "make lint" runs vet.
+#
+#   test.sh plain          all of them, once
+#   test.sh race           all but the heavy ones, with the race detector
+#   test.sh race-sample    the concurrent packages and some simulated worlds, with the race detector
 set -euo pipefail
 cd "$(dirname "$0")/.."
-go_test=(go test -vet=off -timeout 30m "$@")
-# A binary with the race detector would sleep for a second before it exits.
-export GORACE="atexit_sleep_ms=0 ${GORACE:-}"
+usage="usage: test.sh plain|race|race-sample [FLAGS OF GO TEST]"
+mode=${1:?$usage}
+shift
+flags=("$@")
+build_flags=()
 
-# Each line has a package with tests, and all that these link.
-tests=$(go list -test -f '{{if eq .Name "main"}}{{.ImportPath}} {{join .Deps " "}} {{end}}' ./... | sed -n 's/^\([^ ]*\)\.test /\1 /p')
-read -ra bubbles <<<"$(awk '/ testing\/synctest / {print $1}' <<<"$tests" | xargs)"
-read -ra others <<<"$(awk '!/ testing\/synctest / {print $1}' <<<"$tests" | xargs)"
+# The property tests draw the same cases in every run, unless SEED names others. The cache of
+# "go test" does not see that variable.
+export RAPID_SEED=${SEED:-1}
+[[ -z ${SEED:-} ]] || flags=(-count=1 "$@")
+# The compiler, the linker and the tests spend much of their time collecting garbage.
+export GOGC=${GOGC:-300}
 
-if ! command -v "${CC:-gcc}" >/dev/null; then
-  echo "no C compiler: testing without the race detector"
-  CGO_ENABLED=0 exec "${go_test[@]}" -p 4 "${bubbles[@]}" "${others[@]}"
-fi
+# with_tests PATTERN... lists the packages that have tests, each once and in the order of the
+# patterns. "go test" would also compile the others, and one of them links SQLite.
+with_tests() {
+  go list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' "$@" | xargs
+}
 
-# The detector leaves out the accesses of hashicorp/raft's own code: up to 1.8.0,
-# updateLastAppended reads a peer's id without the lock under which startStopReplication
-# writes the same id again when the peer's address changes.
-race=(-race -gcflags=github.com/hashicorp/raft=-race=false)
+# compile PACKAGE... fills the build cache, so that no compiler starves a test with real elections.
+compile() {
+  echo "compiling the tests of $# packages, which takes some minutes the first time"
+  go list ${build_flags[@]+"${build_flags[@]}"} -test -export -v -f '{{""}}' "$@" 2>&1 | show_progress
+  echo "running them; a package is printed when it and those before it have ended"
+}
 
-# The tests that call suite.Heavy skip themselves under the detector, and run without it.
-read -ra files <<<"$(grep -rl --include='*.go' --exclude-dir=node_modules 'suite\.Heavy(' . | xargs)"
-heavy=$(awk -F '[ (]' '/^func / {name = $2} /suite\.Heavy\(/ {
-  if (name !~ /^Test/) { print FILENAME ": suite.Heavy is called outside a test function" >"/dev/stderr"; exit 1 }
-  print name }' "${files[@]}" | paste -sd '|' -)
-read -ra heavy_packages <<<"$(printf '%s\n' "${files[@]%/*}" | sort -u | xargs)"
+# show_progress shortens the compiler's list of packages to one every ten seconds, and passes errors on.
+show_progress() {
+  local line count=0 shown=$SECONDS package='^[^ :#]+( \[[^ ]+\])?$'
+  while IFS= read -r line; do
+    if [[ ! $line =~ $package ]]; then
+      echo "$line"
+    elif ((++count && SECONDS - shown >= 10)); then
+      echo "  $SECONDS s: package $count, ${line%% *}"
+      shown=$SECONDS
+    fi
+  done
+}
 
-# Many tests wait for elections, so the three runs go side by side. Packages with synctest
-# bubbles get one processor: the detector of Go 1.26 crashes when two timers of a bubble
-# fire in parallel (golang/go#78156).
-"${go_test[@]}" "${race[@]}" -p 3 -cpu 1 -parallel 2 "${bubbles[@]}" &
-"${go_test[@]}" "${race[@]}" -p 1 "${others[@]}" &
-"${go_test[@]}" -p 1 -run "^($heavy)\$" "${heavy_packages[@]}" &
-status=0
-for job in $(jobs -p); do wait "$job" || status=1; done
-exit $status
+# Many tests wait for elections, so more packages run side by side than two processors would suggest.
+run() {
+  go test ${build_flags[@]+"${build_flags[@]}"} -vet=off -timeout 60m -p 4 "$@" ${flags[@]+"${flags[@]}"}
+}
+
+use_detector() {
+  # The detector leaves out the accesses of hashicorp/raft's own code: up to 1.8.0,
+  # updateLastAppended reads a peer's id without the lock under which startStopReplication
+  # writes the same id again when the peer's address changes.
+  build_flags=(-race -gcflags=github.com/hashicorp/raft=-race=false)
+  # The detector of Go 1.26 crashes when two timers of a synctest bubble fire in parallel (golang/go#78156).
+  flags=(-cpu 1 -parallel 2 ${flags[@]+"${flags[@]}"})
+  # A binary with the detector would sleep for a second before it exits.
+  export GORACE="atexit_sleep_ms=0 ${GORACE:-}"
+}
+
+# sample prints a pattern for the first test of each file, since a file has one subject.
+sample() {
+  grep -h -m 1 -oE '^func Test[A-Za-z0-9_]+' "$@" | cut -d ' ' -f 2 | paste -sd '|' -
+}
+
+case $mode in
+plain | race)
+  [[ $mode == plain ]] || use_detector
+  # The slowest packages start first, or they would end alone.
+  read -ra packages <<<"$(with_tests ./fsm ./test/ensemble ./cluster ./reconciler ./...)"
+  compile "${packages[@]}"
+  run "${packages[@]}"
+  ;;
+race-sample)
+  use_detector
+  read -ra packages <<<"$(with_tests ./cluster/... ./test/ensemble ./server/... ./southbound/... ./northbound \
+    ./reconciler/internal/... ./internal/sidecar/... ./admin ./auth/... ./budget ./console ./logging ./spire ./watch)"
+  compile ./reconciler "${packages[@]}"
+  run -run "^($(sample reconciler/*_test.go))\$" ./reconciler &
+  worlds=$! status=0
+  run "${packages[@]}" || status=1
+  wait "$worlds" || status=1
+  exit $status
+  ;;
+*)
+  echo "$usage" >&2
+  exit 2
+  ;;
+esac

@@ -2,6 +2,7 @@ package push_test
 
 import (
 	"bytes"
+	"math/rand"
 	"testing"
 	"testing/quick"
 
@@ -20,7 +21,7 @@ func TestRoutesAreEncodedAsProtobufDoes(t *testing.T) {
 		return bytes.Equal(got, want) && len(got) == 2*push.RouteSize(name.Key(), linkID) &&
 			proto.Size(push.FirstRoutes(got, 1)) == len(got)/2 && proto.Size(push.FirstRoutes(got, 3)) == len(got)
 	}
-	if err := quick.Check(same, nil); err != nil || !same(fsm.Name{}, "") {
+	if err := quick.Check(same, &quick.Config{Rand: rand.New(rand.NewSource(1))}); err != nil || !same(fsm.Name{}, "") {
 		t.Errorf("the encodings differ: %v", err)
 	}
 }

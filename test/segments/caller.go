@@ -37,10 +37,11 @@ type Caller struct {
 // and the phase, which names the segments: a new phase bounds what a judge has to
 // look at together.
 func (c *Caller) Run(ctx context.Context, began time.Time, phase *atomic.Int64) {
+	random := rand.New(rand.NewPCG(uint64(c.ID), 0))
 	for ctx.Err() == nil {
 		call := Call{
-			Kind: []string{Add, Remove, Read, Read}[rand.IntN(4)],
-			Name: fmt.Sprintf("s%d-%d", phase.Load(), rand.IntN(2)),
+			Kind: []string{Add, Remove, Read, Read}[random.IntN(4)],
+			Name: fmt.Sprintf("s%d-%d", phase.Load(), random.IntN(2)),
 		}
 		at := int64(time.Since(began))
 		answer, happened := c.call(call)

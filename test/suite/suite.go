@@ -14,8 +14,7 @@ func Slow(tb testing.TB) {
 }
 
 // Heavy is for a test that fills a bound, which takes ten times as long with the race
-// detector. "make test" runs it without. Call it in the test function itself: that is how
-// scripts/test.sh finds the test.
+// detector. Only "make test" runs it.
 func Heavy(tb testing.TB) {
 	tb.Helper()
 	Slow(tb)

@@ -251,7 +251,7 @@ func (c *controller) dial(config ClientConfig) error {
 	if config.own {
 		config.tls12 = c.node.options.TLS12
 	}
-	if !c.node.datapath.network.agreesOnTLS(config) {
+	if d := c.node.datapath; !d.network.agreesOnTLS(config) && !d.network.drops(d, config) { // Only an endpoint that answers can refuse.
 		return fmt.Errorf("%s: %w", config.Endpoint, ErrUnreachable)
 	}
 	return c.datapath.Connect(c.ctx, config)

@@ -30,8 +30,12 @@ func (c *controller) NameAttached(name *dataplanepb.Name) {
 	c.notify(&controllerpb.ConfigurationCommand{RoutesToSet: []*controllerpb.Route{{Name: name}}})
 }
 
-// NameDetached implements Observer.
+// NameDetached implements Observer. A node that withdraws a name forgets that it has set any route
+// of it. So a member that leaves a channel makes the routes to the other members undeletable.
 func (c *controller) NameDetached(name *dataplanepb.Name) {
+	c.mu.Lock()
+	delete(c.tracked, keyOf(name))
+	c.mu.Unlock()
 	c.notify(&controllerpb.ConfigurationCommand{RoutesToDelete: []*controllerpb.Route{{Name: name}}})
 }
 

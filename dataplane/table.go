@@ -162,12 +162,19 @@ func (d *memoryDatapath) erase(p *port, name *dataplanepb.Name, id uint64) error
 
 // strand leaves the peers their routes to the node for a name that it no longer reaches.
 func (d *memoryDatapath) strand(e *entry) {
-	if !d.network.stale || !d.running || e.upstream() {
+	if !e.upstream() {
+		d.leaveWithPeers(e.name)
+	}
+}
+
+// leaveWithPeers makes the peers' routes to the node for a name last as long as their connections.
+func (d *memoryDatapath) leaveWithPeers(name *dataplanepb.Name) {
+	if !d.network.stale || !d.running {
 		return
 	}
 	for _, p := range d.peers {
 		if !p.other.deaf && !p.silent {
-			p.other.keep(e.name)
+			p.other.keep(name)
 		}
 	}
 }

@@ -56,6 +56,7 @@ func (a *applier) addAnnouncer(name Name, node *Node, epoch uint64, replay bool)
 		return
 	}
 	if a.namesFull(node) {
+		a.changes.KeptOut = append(a.changes.KeptOut, node.ID)
 		return
 	}
 	a.tombstones.delete(&Tombstone{Name: name, Announcer: Announcer{NodeID: node.ID}})

@@ -37,6 +37,8 @@ type Changes struct {
 	Forgotten []NodeName
 	// Disputes are links whose end another node claims (protocol L2).
 	Disputes []string
+	// KeptOut has a node's id once for each of its names that a limit has kept out (protocol A12).
+	KeptOut []string
 }
 
 // NameChange is a change of a name's announcers.
@@ -118,7 +120,7 @@ func (f *Feed) push(changes *Changes, view *View) {
 func (c *Changes) merge(more *Changes) {
 	if more == nil || c.size()+more.size() > maxFeedChanges {
 		// Hints are not in the state: they are kept.
-		*c = Changes{All: true, Fleet: true, Resync: c.Resync, Doubts: c.Doubts, Disputes: c.Disputes, Forgotten: c.Forgotten}
+		*c = Changes{All: true, Fleet: true, Resync: c.Resync, Doubts: c.Doubts, Disputes: c.Disputes, Forgotten: c.Forgotten, KeptOut: c.KeptOut}
 	}
 	if more == nil {
 		return
@@ -128,6 +130,7 @@ func (c *Changes) merge(more *Changes) {
 		c.Doubts = append(c.Doubts, more.Doubts...)
 		c.Forgotten = append(c.Forgotten, more.Forgotten...)
 		c.Disputes = append(c.Disputes, more.Disputes...)
+		c.KeptOut = append(c.KeptOut, more.KeptOut...)
 	}
 	if c.All {
 		return
@@ -141,5 +144,5 @@ func (c *Changes) merge(more *Changes) {
 }
 
 func (c *Changes) size() int {
-	return len(c.Names) + len(c.Links) + len(c.Nodes) + len(c.Resync) + len(c.Doubts) + len(c.Forgotten) + len(c.Disputes)
+	return len(c.Names) + len(c.Links) + len(c.Nodes) + len(c.Resync) + len(c.Doubts) + len(c.Forgotten) + len(c.Disputes) + len(c.KeptOut)
 }

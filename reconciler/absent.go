@@ -74,7 +74,7 @@ func (l *leadership) fateOf(node *fsm.Node, absence absence) (grace time.Duratio
 	if node.Held() {
 		return l.fateOfHeld(node, absence, links)
 	}
-	hasSibling, well := links.count > 0 && len(view.LinkCandidates(node.Group)) > 0, links.watched && links.down == 0
+	hasSibling, well := links.count > 0 && len(view.LinkCandidates(node.Group)) > 0, links.watched && len(links.lost) == 0
 	switch unreachable := reason == slimcppb.LossReason_LOSS_REASON_UNREACHABLE; {
 	case unreachable && well && !lacksRoutes(view, node):
 		return milliseconds(graces.GetDetachedMs()), nil // All is well, and a move would cost messages.
@@ -90,10 +90,11 @@ func (l *leadership) fateOf(node *fsm.Node, absence absence) (grace time.Duratio
 
 // linkReport is what the other ends say of the links of a node without a session.
 type linkReport struct {
-	count, down   int
+	count         int
 	watched       bool        // Some link is known to work.
 	irreplaceable bool        // Some link is known to work, and no sibling can take it.
 	movable       []*fsm.Link // A connected sibling could take these.
+	lost          []*fsm.Link // These are known to be down.
 }
 
 func (l *leadership) reportLinks(view *fsm.View, node *fsm.Node) (report linkReport) {
@@ -104,7 +105,7 @@ func (l *leadership) reportLinks(view *fsm.View, node *fsm.Node) (report linkRep
 		down, works := l.seenByPeer(link, node.ID)
 		report.count++
 		if down {
-			report.down++
+			report.lost = append(report.lost, link)
 		}
 		report.watched = report.watched || works
 		if view.CanReplace(link) {

@@ -137,4 +137,8 @@ type absence struct {
 	inherited bool
 	since     time.Time
 	hearing   hearing
+	// outlived: a link of a held node still stood some seconds after its stream had ended.
+	outlived bool
+	// confirmed is nil until a sibling could take the links of a held node.
+	confirmed confirmedRoutes
 }

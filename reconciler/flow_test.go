@@ -115,7 +115,7 @@ func TestLinkCanNoLongerBeDialled(t *testing.T) {
 		s.Network.Block("a", "b", true)
 		s.expectGap(15*time.Second, "a/n", "b/n", "c/n")
 		s.add("c", "late")
-		s.expectGap(5*time.Second, "a/n", "b/n", "c/late")
+		s.expectGap(9*time.Second, "a/n", "b/n", "c/late") // A new route waits for one redial at most (protocol C11).
 		s.Network.Block("a", "b", false)
 		s.Settle()
 	})

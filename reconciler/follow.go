@@ -32,6 +32,7 @@ func (l *leadership) take(changes fsm.Changes, view *fsm.View) {
 		l.forwarders = &forwarderCache{}
 	}
 	l.moves.note(changes, view)
+	l.channels.Follow(changes, view)
 	l.siblings.Changed(changes, view) // It must know a session before its driver reads a list.
 	var marked map[string]struct{}
 	if changes.All {
@@ -168,6 +169,8 @@ func (l *leadership) followNames(changes fsm.Changes, view *fsm.View, former *fo
 // place.
 func (l *leadership) wake(changes fsm.Changes, view *fsm.View) {
 	l.wakeNodes(changes, view)
+	l.keptOut.follow(changes, view)
+	l.late.follow(changes, view)
 	if len(changes.Names)+len(changes.Services) > 0 {
 		l.reviewHarmless(view, changes)
 	}

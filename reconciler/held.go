@@ -18,6 +18,9 @@ import (
 const (
 	// siblingPause is the time between two questions to the siblings of a node that is cut off.
 	siblingPause = 3 * time.Second
+	// outliveTime is how long a link must outlast a node's stream to show that the node did not die
+	// then. The links of a dead node end with its stream or, by their shorter keepalive, before it.
+	outliveTime = 3 * time.Second
 	// noLimit stands for a hold without an end, and can still be added to a time.
 	noLimit = time.Duration(math.MaxInt64 / 2)
 )
@@ -28,6 +31,9 @@ type hearing struct {
 	turn     int  // It picks the sibling that is asked.
 	answered bool // The sibling that was asked last has answered, so it is not cut off too.
 	lost     bool // That sibling has no connection to the node.
+	// sure: that sibling has accepted a connection from the node. A static peer also lists a dead
+	// sibling, if it has dialled that one.
+	sure bool
 }
 
 // fateOfHeld is fateOf for a node that is cut off.
@@ -35,26 +41,48 @@ type hearing struct {
 // Say that the gateway a1 is cut off, and that a2 still has a session. If the whole site is cut off,
 // a2's session ends up to 10 s later. A link that moved to a2 meanwhile could never be dialled. So
 // only a sibling that answers counts.
-func (l *leadership) fateOfHeld(node *fsm.Node, absence absence, links linkReport) (grace time.Duration, moves []*fsm.Link) {
+func (l *leadership) fateOfHeld(node *fsm.Node, away absence, links linkReport) (grace time.Duration, moves []*fsm.Link) {
 	view := l.view()
-	graces := view.Fleet().GetGraces()
-	switch said := absence.hearing; {
-	case links.count > 0 && links.down == links.count && !said.answered:
+	graces, said, allDown := view.Fleet().GetGraces(), away.hearing, len(links.lost) == links.count
+	if !allDown && !away.outlived && l.isDue(node.ID, away.since.Add(outliveTime)) {
+		l.noteAbsence(node, func(a *absence) { a.outlived = true })
+	}
+	switch {
+	case allDown && links.count > 0 && !said.answered:
 		grace = milliseconds(graces.GetDepartureMs())
-	case links.down == links.count && (links.count > 0 || said.lost):
+	case allDown && (said.lost || links.count > 0 && !said.sure && !away.outlived):
 		return milliseconds(graces.GetFailoverMs()), nil
 	case view.Hold() == 0:
 		grace = noLimit
-	case absence.inherited: // A hold outlasts leaders, so the stamp counts (protocol D6).
-		grace = view.Hold() - max(0, absence.since.Sub(node.LastSession.At))
+	case away.inherited: // A hold outlasts leaders, so the stamp counts (protocol D6).
+		grace = view.Hold() - max(0, away.since.Sub(node.LastSession.At))
 	default:
 		grace = view.Hold()
 	}
-	l.askSibling(node, absence, links.down > 0)
-	if absence.hearing.answered && (!links.watched || links.down > 0 || lacksRoutes(view, node)) {
-		moves = links.movable
+	l.askSibling(node, away, len(links.lost) > 0)
+	if !said.answered {
+		return grace, nil
 	}
-	return grace, moves
+	return grace, l.movesOfHeld(node, away, links)
+}
+
+// movesOfHeld returns the links that a sibling takes from a node that is cut off. A move costs
+// messages, and leaves the node a connection that nobody can end. So a link stays unless it is down,
+// its routes are outdated, or the node seems to be dead.
+func (l *leadership) movesOfHeld(node *fsm.Node, away absence, links linkReport) []*fsm.Link {
+	if away.hearing.lost && (!links.watched || len(links.lost) > 0) {
+		return links.movable
+	}
+	view := l.view()
+	if away.confirmed == nil {
+		away.confirmed = confirmedBy(view, node)
+		l.noteAbsence(node, func(a *absence) { a.confirmed = away.confirmed })
+	}
+	outdated := away.confirmed.outdatedLinks(view, node, func(name fsm.Name, link *fsm.Link) bool {
+		verdict, isChannel := l.judgeSurplus(view, name, node, link)
+		return isChannel && verdict.Harm == ""
+	})
+	return slices.DeleteFunc(links.movable, func(link *fsm.Link) bool { return !outdated[link.ID] && !slices.Contains(links.lost, link) })
 }
 
 // askSibling reads the connections of one of the node's siblings, each in turn.
@@ -82,20 +110,27 @@ func (l *leadership) askSibling(node *fsm.Node, absence absence, linkLost bool) 
 	l.noteHearing(node, func(said *hearing) { said.asked, said.turn = time.Now(), said.turn+1 })
 	call := southbound.Call{NodeID: sibling.id, Session: sibling.session.Name, Term: l.term, ListConnections: true, Timeout: southbound.SilentAfter}
 	l.Nodes.Call(call, func(answer southbound.Answer) {
-		sees := slices.ContainsFunc(answer.Connections, func(entry *controllerpb.ConnectionEntry) bool {
+		at := slices.IndexFunc(answer.Connections, func(entry *controllerpb.ConnectionEntry) bool {
 			return entry.GetConnectionType() == controllerpb.ConnectionType_CONNECTION_TYPE_PEER && entry.GetPeerNodeId() == node.LocalID
 		})
-		l.noteHearing(node, func(said *hearing) { said.answered, said.lost = answer.Err == nil, answer.Err == nil && !sees })
+		l.noteHearing(node, func(said *hearing) {
+			said.answered, said.lost = answer.Err == nil, answer.Err == nil && at < 0
+			said.sure = at >= 0 && answer.Connections[at].GetDirection() == controllerpb.ConnectionDirection_CONNECTION_DIRECTION_INCOMING
+		})
 		l.timers.Add(key)
 	})
 }
 
 // noteHearing changes the hearing about a node, unless that absence has ended.
 func (l *leadership) noteHearing(node *fsm.Node, change func(*hearing)) {
+	l.noteAbsence(node, func(a *absence) { change(&a.hearing) })
+}
+
+func (l *leadership) noteAbsence(node *fsm.Node, change func(*absence)) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if absence, ok := l.absences[node.ID]; ok && absence.session == node.LastSession.Name {
-		change(&absence.hearing)
+		change(&absence)
 		l.absences[node.ID] = absence
 	}
 }

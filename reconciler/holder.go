@@ -35,7 +35,7 @@ func (d *driver) releases(view *fsm.View) (found []release, read bool) {
 	add := func(reason slimcppb.WaitReason, linkID string, names iter.Seq[fsm.NameKey], until func() time.Time) (some bool) {
 		r := release{RouteWait: fsm.RouteWait{Reason: reason, NodeID: d.id, LinkID: linkID}, names: map[fsm.NameKey]struct{}{}}
 		for key := range names {
-			if name := lookUp(view, key); name.record != nil && !wanted(forwarding, linkID, name) {
+			if name := lookUp(view, key); name.record != nil && !wanted(forwarding, linkID, name) && !d.keepsSurplus(view, linkID, key) {
 				r.names[key] = struct{}{}
 			}
 		}
@@ -76,6 +76,13 @@ func (d *driver) releases(view *fsm.View) (found []release, read bool) {
 	}
 	slices.SortStableFunc(found, func(a, b release) int { return strings.Compare(a.LinkID, b.LinkID) })
 	return found, d.mirror.listed || d.mirror.assumed
+}
+
+// keepsSurplus reports whether a route is of a channel, over a link that stays. Nothing waits for the
+// end of such a route (protocol N13).
+func (d *driver) keepsSurplus(view *fsm.View, linkID string, name fsm.NameKey) bool {
+	link, ok := view.Link(linkID)
+	return ok && link.UsedBy(d.id) && d.l.channels.Knows(name.Name())
 }
 
 // withFlight returns the mirror's links as they will be if the routes that are being set succeed.
@@ -191,7 +198,7 @@ func (d *driver) ownWait(with *comparison, name markedName) (longest routeWait) 
 		}
 	}
 	for id := range d.clocks[clockStuck] {
-		if held, ok := d.mirror.links[id]; ok && held.routes[name.key].undeletable && !wanted(with.forwarding, id, name) {
+		if held, ok := d.mirror.links[id]; ok && held.routes[name.key].undeletable && !wanted(with.forwarding, id, name) && !d.keepsSurplus(with.view, id, name.key) {
 			add(slimcppb.WaitReason_WAIT_REASON_OLD_CONNECTION, id, d.clocks.start(id, clockStuck))
 		}
 	}

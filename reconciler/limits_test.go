@@ -1,6 +1,8 @@
 package reconciler_test
 
 import (
+	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -37,4 +39,61 @@ func TestLimitLetsANameInWhenThereIsRoom(t *testing.T) {
 		want(2)
 		w.Settle()
 	})
+}
+
+// The room comes from another node, so no command of the waiting node's own shows it.
+func TestLimitLetsANameInWhenAnotherNodeMakesRoom(t *testing.T) {
+	memory := func(w *world.World, names uint64) {
+		limit := &slimcppb.NameLimit{Allowed: names, Capacity: 1000, MemoryBytes: 1 << 20}
+		w.Apply(&slimcppb.Command{Term: w.View().LeaderTerm(), Payload: &slimcppb.Command_NameLimit{NameLimit: limit}})
+	}
+	for name, limit := range map[string]func(*world.World, uint64){
+		"memory": memory,
+		"group": func(w *world.World, names uint64) {
+			config := proto.CloneOf(w.View().Fleet())
+			config.Limits = &slimcppb.Limits{NamesPerGroup: uint32(names)}
+			w.Apply(&slimcppb.Command{Payload: &slimcppb.Command_SetFleetConfig{SetFleetConfig: &slimcppb.SetFleetConfig{Config: config}}})
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			options := noSweep(world.Options{})
+			options.Reconciler.LongList = 1 // A new leader then reads no routes of a node without links.
+			world.Run(t, options, func(t *testing.T, w *world.World) {
+				limit(w, 3)
+				small, large := w.Join("a", "small"), w.Join("a", "large")
+				want := func(names int) {
+					t.Helper()
+					pass(5 * time.Second)
+					if got := len(slices.Collect(w.View().NamesOf(large.ID()))); got != names {
+						t.Fatalf("%d names are known, want %d", got, names)
+					}
+				}
+				w.Settle()
+				for i := range 3 {
+					small.Announce(world.Name(fmt.Sprint("small-", i)))
+				}
+				pass(time.Second)
+				for i := range 5 {
+					large.Announce(world.Name(fmt.Sprint("large-", i)))
+				}
+				want(0)
+				w.Taps.Record()
+				if pass(time.Minute); len(w.Taps.Pushes(large.ID())) > 2 {
+					t.Errorf("a node without room is asked %d times", len(w.Taps.Pushes(large.ID())))
+				}
+				small.Withdraw(world.Name("small-0"))
+				want(1)
+				w.Resign()
+				w.Lead()
+				pass(time.Minute)
+				small.Withdraw(world.Name("small-1"))
+				want(2)
+				small.Withdraw(world.Name("small-2"))
+				pass(time.Millisecond)
+				limit(w, 10) // The fleet is not quite full when the limit rises.
+				want(5)
+				w.Settle()
+			})
+		})
+	}
 }

@@ -177,6 +177,7 @@ func (d *driver) noteRead() {
 	if !d.learned && d.mirror.listed && !d.reading.first() && d.auditing == 0 {
 		d.learned = true
 		d.l.deletions.unread.Add(-1)
+		d.l.late.done(d.id)
 	}
 }
 

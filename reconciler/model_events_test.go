@@ -76,14 +76,14 @@ func TestModelWithoutSweeps(t *testing.T) {
 	for _, seed := range seeds {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) { playRoundWithoutSweeps(t, newRound(seed, 8, counts)) })
 	}
-	expectEveryKind(t, slices.Concat(reportedEvents, moveEvents), counts, len(seeds) >= modelRounds, 10)
+	expectEveryKind(t, slices.Concat(reportedEvents, moveEvents, trafficEvents), counts, len(seeds) >= modelRounds, 10)
 }
 
 // playRoundWithoutSweeps plays a round of TestModelWithoutSweeps, and returns its steps.
 func playRoundWithoutSweeps(t *testing.T, r round) (steps []string) {
 	world.Run(t, noSweep(r.worldOptions()), func(t *testing.T, w *world.World) {
 		m := &model{
-			t: t, w: w, random: rand.New(rand.NewPCG(r.seed, 3)), counts: r.counts, events: slices.Concat(reportedEvents, moveEvents),
+			t: t, w: w, random: rand.New(rand.NewPCG(r.seed, 3)), counts: r.counts, events: slices.Concat(reportedEvents, moveEvents, trafficEvents),
 			shared: true, unswept: true,
 			topologies: [][]*slimcppb.Segment{
 				{world.Segment("star", "g1~*")},
@@ -98,7 +98,7 @@ func playRoundWithoutSweeps(t *testing.T, r round) (steps []string) {
 		m.populate(withServerKeepalive)
 		m.changeTopology()
 		for range r.rests {
-			for range 20 {
+			for range 26 {
 				m.step()
 			}
 			m.judge(repairDeadline())
@@ -319,9 +319,13 @@ func (m *model) cutRegistration() bool {
 func (m *model) killSidecar() bool {
 	member, ok := m.pick(func(member *member) bool { return member.running && m.w.HasSidecar(member.node) })
 	if ok {
-		m.note("kill the sidecar of %s", member.node.ID())
+		how, end := "kill", m.w.KillSidecar
+		if m.random.IntN(2) == 0 {
+			how, end = "stop", m.w.StopSidecar
+		}
+		m.note("%s the sidecar of %s", how, member.node.ID())
 		member.cut = true
-		m.w.KillSidecar(member.node)
+		end(member.node)
 		m.pass(time.Duration(m.random.IntN(3000)) * time.Millisecond)
 		m.w.StartSidecar(member.node)
 	}

@@ -40,6 +40,7 @@ func callerName(node *dataplane.Node) *dataplanepb.Name {
 
 // judge checks the property, first with the faults that last and then without them.
 func (m *model) judge(deadline time.Duration) {
+	m.endClients(0)
 	m.note("the last event")
 	m.judging = true
 	defer func() { m.judging = false }()

@@ -33,7 +33,7 @@ const (
 	modelRounds   = 14
 	sweptRounds   = 6   // of TestModel, whose rounds are five times as long
 	modelQuiesces = 4   // of a round
-	modelEvents   = 200 // before each of them
+	modelEvents   = 240 // before each of them
 	modelGroups   = 5
 	modelMembers  = 3 // of each group
 )
@@ -49,7 +49,7 @@ func TestModel(t *testing.T) {
 	for _, seed := range seeds {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) { playRound(t, newRound(seed, modelQuiesces, counts)) })
 	}
-	expectEveryKind(t, slices.Concat(events, moveEvents), counts, len(seeds) >= sweptRounds, 20)
+	expectEveryKind(t, slices.Concat(events, moveEvents, trafficEvents), counts, len(seeds) >= sweptRounds, 20)
 }
 
 // expectEveryKind logs how often each kind of step had an effect. After a full run, each must have had
@@ -117,7 +117,7 @@ func playRound(t *testing.T, r round) (steps []string) {
 	}
 	options.Reconciler.OrphanDetection = random.IntN(2) == 0
 	world.Run(t, options, func(t *testing.T, w *world.World) {
-		m := &model{t: t, w: w, random: random, counts: r.counts, events: slices.Concat(events, moveEvents)}
+		m := &model{t: t, w: w, random: random, counts: r.counts, events: slices.Concat(events, moveEvents, trafficEvents)}
 		defer m.printStory()
 		m.populate()
 		for range r.rests {
@@ -159,6 +159,7 @@ type model struct {
 	// mends end the faults that last until the world rests, and that the control plane cannot end.
 	mends    []func()
 	siblings siblingWatch
+	traffic  traffic
 	// explained has the answers of "explain" in the state of index explainedAt, by name and caller.
 	explained   map[[2]string]*slimcppb.Explanation
 	explainedAt uint64
@@ -247,6 +248,9 @@ func (m *model) chooseTopologies() {
 				m.withdraw(member, text)
 			}
 		}
+	}
+	for i := 0; i < modelRooms && !m.shared; i++ {
+		m.closeRoom(&m.traffic.rooms[i])
 	}
 	m.changeTopology()
 }

@@ -15,6 +15,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/reconciler/internal/channels"
 	"github.com/slim-cp/slim-cp/reconciler/internal/siblings"
 	"github.com/slim-cp/slim-cp/southbound"
 	"github.com/slim-cp/slim-cp/tracing"
@@ -119,6 +120,7 @@ func (r *Reconciler) Run(ctx context.Context, term uint64) {
 	l.counters = r.counters
 	if l.generations = &r.generations; l.generations.restored(l.view()) {
 		l.deletions.begin(r.options.DepartureHold)
+		l.late.begin(l.view())
 	}
 	r.leader.Store(l)
 	defer r.leader.Store(nil)
@@ -160,6 +162,8 @@ type leadership struct {
 
 	outbox      *outbox
 	undeletable *undeletableLog
+	channels    *channels.Registry
+	keptOut     *keptOut
 	lists       *listLimiter
 	silence     *silenceJudge
 	releases    *releaseBoard
@@ -168,6 +172,7 @@ type leadership struct {
 
 	generations *generations
 	deletions   deletionHold
+	late        lateSites
 
 	// current is the view up to which every change was handed to the drivers.
 	current atomic.Pointer[fsm.View]
@@ -223,6 +228,9 @@ func newLeadership(options Options, term uint64) *leadership {
 	l.current.Store(view)
 	l.outbox = &outbox{l: l, ready: make(chan struct{}, 1), slots: make(chan struct{}, outboxParallel)}
 	l.undeletable = newUndeletableLog()
+	l.channels = channels.New(func(nodeID string) { l.reviewRoutes(nodeID, undeletableInterval) })
+	l.keptOut = &keptOut{names: map[string]int{}, lookLater: func() { l.timers.AddAfter(timerRoom, roomPause) }}
+	l.late.review = l.reviewRoutes
 	l.lists = newListLimiter(func(nodeID string) { l.links.Add(nodeID) })
 	l.releases = &releaseBoard{
 		view: view, ends: map[string]time.Time{}, marked: map[string]*markedNode{},
@@ -236,7 +244,7 @@ func newLeadership(options Options, term uint64) *leadership {
 	}
 	l.silence = newSilenceJudge(options.Logger)
 	l.siblings = siblings.New(siblings.Options{
-		Store: options.Store, Call: options.Nodes.Call, Propose: l.propose, Term: term,
+		Store: options.Store, Call: options.Nodes.Call, Propose: l.propose, Term: term, IsChannel: l.channels.Knows,
 		Period: routeSweeps * options.ReconcilePeriod, LongList: options.LongList, Logger: options.Logger,
 	})
 	return l
@@ -359,6 +367,15 @@ func (l *leadership) wantLists(id string) bool {
 		d.wantLists()
 	}
 	return ok
+}
+
+// reviewRoutes has a node compare all its routes after a delay. It takes no lock.
+func (l *leadership) reviewRoutes(id string, delay time.Duration) {
+	if hasSession(l.view(), id) {
+		l.timers.AddAfter(timerKey(timerMark, id), delay)
+	} else {
+		l.timers.AddAfter(timerKey(timerNode, id), delay)
+	}
 }
 
 // enqueue asks both queues to look at a node.

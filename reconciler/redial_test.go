@@ -122,3 +122,27 @@ func TestNoRedialToAGatewayWithoutPowerDelaysItsSibling(t *testing.T) {
 		s.expectGap(4*time.Second, "b/n", failOver(s))
 	})
 }
+
+// The back-off reaches a minute, so a step that is lost to the wrong version of TLS is a long outage.
+func TestFirstRedialAfterAnOutageMakesATLSLink(t *testing.T) {
+	for name, version := range map[string]func(*dataplane.NodeOptions){"1.3": withTLS, "1.2": withTLS12} {
+		for _, failures := range []uint32{1, 2} {
+			t.Run(fmt.Sprint(name, " after ", failures), func(t *testing.T) {
+				withSites(t, world.Options{}, []string{"a~b"}, func(t *testing.T, s *sites) {
+					b := s.add("b", "n", version)
+					s.add("a", "n", version, world.NoExternal)
+					s.Settle()
+					b.RefuseConnections(true)
+					s.Network.Break(s.Link("a", "b").ID)
+					for end := time.Now().Add(time.Minute); s.arrive("a/n", "b/n") != nil; pass(sampleStep) {
+						link := s.Link("a", "b")
+						if link.Failures > failures || time.Now().After(end) {
+							t.Fatalf("the link is %+v", link)
+						}
+						b.RefuseConnections(link.Failures < failures)
+					}
+				})
+			})
+		}
+	}
+}

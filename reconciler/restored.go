@@ -76,7 +76,7 @@ func (l *leadership) deletionsWait(view *fsm.View) time.Duration {
 		return 0
 	}
 	wait := l.deletions.remaining()
-	if wait == 0 {
+	if wait == 0 && !l.late.waiting() {
 		l.generations.note(view.Generation())
 	}
 	return wait

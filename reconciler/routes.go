@@ -277,7 +277,11 @@ func (d *driver) deleted(key routeKey, ack *controllerpb.RouteAck) {
 	held.routes[key.name] = heldRoute{undeletable: true}
 	d.clocks.rewind(key.linkID, clockStuck) // An earlier refusal must not shorten the wait for this one.
 	d.mirrorChanged(true)
-	d.logger.Info("node cannot delete a route", "route", key.name.Name(), "link", key.linkID, "error", text)
+	log := d.logger.Info
+	if d.l.channels.Knows(key.name.Name()) {
+		log = d.logger.Debug // Nearly every channel ends so.
+	}
+	log("node cannot delete a route", "route", key.name.Name(), "link", key.linkID, "error", text)
 }
 
 // set takes the answer to a route that was set; nil if the node did not mention

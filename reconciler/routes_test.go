@@ -64,9 +64,11 @@ func TestUndeletableRouteOfANameThatIsGoneCostsNoLink(t *testing.T) {
 	})
 }
 
-func TestAThousandUndeletableRoutesCostALink(t *testing.T) {
+func TestAThousandUndeletableRoutesCostALinkWhereMemoryIsShort(t *testing.T) {
 	suite.Heavy(t)
 	world.Run(t, noSweep(world.Options{}), func(t *testing.T, w *world.World) {
+		limit := &slimcppb.NameLimit{Allowed: 5000, Capacity: 5000, MemoryBytes: 64 << 20}
+		w.Apply(&slimcppb.Command{Term: w.View().LeaderTerm(), Payload: &slimcppb.Command_NameLimit{NameLimit: limit}})
 		a, b := w.Join("a", "n", world.NoExternal), w.Join("b", "n")
 		for _, count := range []int{999, 1} {
 			for i := range count {

@@ -167,20 +167,24 @@ func (d *driver) compareHeld(with *comparison, name markedName, next *step) (wor
 		if !ok || wanted(with.forwarding, id, name) {
 			continue
 		}
-		d.batch.relevant = d.batch.relevant || !route.undeletable // Every sweep finds a route that has to stay.
 		link, known := with.view.Link(id)
 		isEnd := known && link.Live() && link.End(d.group) == d.id
+		if isEnd && route.found && d.l.late.mayNeed(with.view, with.node, link, name) {
+			continue
+		}
+		d.batch.relevant = d.batch.relevant || !route.undeletable // Every sweep finds a route that has to stay.
 		if !isEnd && (held.outgoing || !d.manages(with.view, id)) {
 			continue // it goes with its connection, which this node ends, or which is not ours
 		}
 		key, restoring := routeKey{linkID: id, name: name.key}, d.l.deletionsWait(with.view)
 		switch {
 		case restoring > 0: // the name may be one that the state has yet to learn of
-			d.noteStale(with, key)
+			d.noteStale(with, key, misleads(with, key))
 			next.holdBack(waitFor(slimcppb.WaitReason_WAIT_REASON_RESTORE, "", restoring))
 		case route.undeletable:
-			stays := undeletableRoute{link, d.noteStale(with, key)} // Each entry costs a pass over the link's routes.
-			if isEnd && (stays.misleads || !isPing(name.key.Name())) && !slices.Contains(next.undeletable, stays) {
+			stays := undeletableRoute{link, name.key, d.harmOf(with, key)}
+			d.noteStale(with, key, stays.harm != "")
+			if isEnd && (stays.harm != "" || !isPing(name.key.Name())) && !slices.ContainsFunc(next.undeletable, stays.standsFor) {
 				next.undeletable = append(next.undeletable, stays)
 			}
 		case isEnd && link.Status == fsm.LinkApplied && !link.Avoided && !held.duplicate && name.record != nil && !isChannel(name.record):

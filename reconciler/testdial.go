@@ -52,9 +52,19 @@ func (d *driver) dialUnbounded(view *fsm.View, link *fsm.Link) {
 	})
 }
 
-// testDial has the node try a link's endpoint. handle is as in call.
+// testDial has the node try a link's endpoint, with both versions of TLS if need be. handle is as in call.
 func (d *driver) testDial(view *fsm.View, link *fsm.Link, handle func(*controllerpb.ConnectionAck)) {
-	test := push.TestDial(link, push.Enforced(view, link))
+	enforced, began := push.Enforced(view, link), time.Now()
+	d.sendTest(link, push.TestDial(link, enforced), func(ack *controllerpb.ConnectionAck) {
+		if second := push.SecondTestDial(link, enforced, time.Since(began)); second != nil && push.TestFailed(ack) {
+			d.sendTest(link, second, handle)
+		} else {
+			handle(ack)
+		}
+	})
+}
+
+func (d *driver) sendTest(link *fsm.Link, test *controllerpb.Connection, handle func(*controllerpb.ConnectionAck)) {
 	command := &controllerpb.ConfigurationCommand{ConnectionsToCreate: []*controllerpb.Connection{test}}
 	d.call(southbound.Call{Command: command}, func(answer southbound.Answer) {
 		ack := connectionAcks(answer.Ack)[test.GetLinkId()]

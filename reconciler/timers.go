@@ -30,6 +30,7 @@ const (
 	timerNode       = "node"        // look at a node without a session, or leaving
 	timerDrain      = "drain"       // move the next link of a drained node
 	timerRelease    = "release"     // review what the nodes of a group have yet to release
+	timerRoom       = "room"        // look whether names that were kept out fit now; it has no id
 )
 
 // proposeRetryDelay is the wait before what must happen is proposed again.
@@ -48,6 +49,10 @@ func (l *leadership) tick(key string) {
 		l.checkDrain(id)
 	case timerRelease:
 		l.releases.review(id)
+	case timerRoom:
+		for _, nodeID := range l.keptOut.admit(l.view()) {
+			l.wantLists(nodeID)
+		}
 	case timerOrphanLink:
 		l.dropOrphanLinks(id)
 	case timerSource:

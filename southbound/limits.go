@@ -199,9 +199,30 @@ func (p *proposals) takeBatch() *batch {
 		}
 		if over := len(next.changes) - len(kept); over > 0 {
 			p.limited(string(limit), over, "names get no routes")
+			if !p.keptOut.Swap(true) {
+				time.AfterFunc(roomInterval, p.tellWhenRoom)
+			}
 		}
 		if next.changes = kept; len(kept) > 0 {
 			return next
 		}
 	}
+}
+
+// tellWhenRoom has the leader read the node's list as soon as there is room for a name. Only this
+// replica knows that it has dropped some, and the node does not repeat them (protocol A12).
+func (p *proposals) tellWhenRoom() {
+	if p.ctx.Err() != nil {
+		return
+	}
+	view := p.service.store.View()
+	if node, ok := view.Node(p.registration.nodeID); ok {
+		if room, _ := view.NameRoom(node, 1); room > 0 {
+			p.keptOut.Store(false)
+			p.burst.happened.Store(true) // A leader that is not attached now learns it from the session.
+			p.tellBurst()
+			return
+		}
+	}
+	time.AfterFunc(roomInterval, p.tellWhenRoom)
 }

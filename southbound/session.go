@@ -5,6 +5,7 @@ import (
 	"errors"
 	"maps"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/google/uuid"
@@ -35,6 +36,8 @@ type proposals struct {
 	inFlight *batch
 	numbered bool
 	flapping *flappingNode
+	// keptOut: a limit has kept a name out of the log, and the leader has yet to be told.
+	keptOut atomic.Bool
 }
 
 // outcome says why publishing stopped.

@@ -10,8 +10,10 @@ import (
 // hold ends the time for which a node keeps its links without a cluster (protocol H4). A site that
 // is cut off cannot be told of its eviction, so only this limit ever takes it off the network.
 type hold struct {
-	log     hclog.Logger
-	release func()
+	log hclog.Logger
+	// withdraw, if it is set, prepares the node for the end of the time. It may take seconds.
+	withdraw func()
+	release  func()
 
 	mu         sync.Mutex
 	limit      time.Duration // It is 0 if there is none.
@@ -43,8 +45,18 @@ func (h *hold) alone() {
 			time.AfterFunc(limit/2, func() {
 				h.log.Warn("the node will lose its links unless the sidecar reaches the cluster", "in", limit/2)
 			}),
-			time.AfterFunc(limit, func() { h.end("the sidecar has been alone for sessions.hold: restore its way to the cluster") }),
+			time.AfterFunc(limit, h.expire),
 		}
+	}
+}
+
+// expire ends a hold whose time is over, unless the sidecar is attached while the node is prepared.
+func (h *hold) expire() {
+	if h.withdraw != nil {
+		h.withdraw()
+	}
+	if _, alone, limit := h.status(); limit > 0 && alone >= limit {
+		h.end("the sidecar has been alone for sessions.hold: restore its way to the cluster")
 	}
 }
 

@@ -42,6 +42,8 @@ type node struct {
 	pings   ping.Apps
 	// uplink is where the node's messages go. While it is nil they are dropped.
 	uplink atomic.Pointer[uplink]
+	// question is nil unless the sidecar waits for an answer of the node.
+	question atomic.Pointer[question]
 	// served says that some cluster has had the node since it connected. Only stayAttached uses it.
 	served bool
 }
@@ -59,7 +61,7 @@ func greet(stream nodeStream, s *Sidecar) (*node, error) {
 	case first := <-registered:
 		n.request = first.GetRegisterNodeRequest()
 		n.log = s.options.Logger.With("node", fmt.Sprintf("%.253s/%.253s", n.request.GetDomainName(), n.request.GetNodeId()))
-		n.hold = hold{log: n.log, release: n.release, aloneSince: time.Now()}
+		n.hold = hold{log: n.log, withdraw: n.withdrawMoved, release: n.release, aloneSince: time.Now()}
 		return n, n.send(&message{Payload: &controllerpb.ControlMessage_RegisterNodeResponse{
 			RegisterNodeResponse: &controllerpb.RegisterNodeResponse{OriginalMessageId: first.GetMessageId(), Success: true},
 		}})
@@ -84,6 +86,7 @@ func (n *node) read(stream nodeStream, registered chan<- *message) {
 		case registered != nil && m.GetRegisterNodeRequest() != nil:
 			registered <- m
 			registered = nil
+		case n.question.Load().take(m):
 		case up != nil:
 			up.pass(m)
 		case m.GetDeregisterNodeRequest() != nil:

@@ -48,7 +48,8 @@ type Sidecar struct {
 func New(options Options) *Sidecar { return &Sidecar{options: options, turn: make(chan struct{}, 1)} }
 
 // Serve serves nodes until the context ends. It returns when the cluster has been told that the node
-// is gone, or after a second. The caller chooses how the node proves itself.
+// is gone, or after a second. A sidecar that is alone may take withdrawTimeout more.
+// The caller chooses how the node proves itself.
 func (s *Sidecar) Serve(ctx context.Context, listener net.Listener, security grpc.ServerOption) error {
 	server := grpc.NewServer(security, grpc.MaxRecvMsgSize(maxNodeMessage), grpc.MaxConcurrentStreams(1), grpc.WaitForHandlers(true),
 		grpc.ConnectionTimeout(nodePingAfter),
@@ -56,7 +57,12 @@ func (s *Sidecar) Serve(ctx context.Context, listener net.Listener, security grp
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: time.Nanosecond, PermitWithoutStream: true}))
 	controllerpb.RegisterControllerServiceServer(server, service{sidecar: s})
 	defer server.Stop()
-	defer context.AfterFunc(ctx, server.Stop)()
+	defer context.AfterFunc(ctx, func() {
+		if n := s.node.Load(); n != nil {
+			n.withdrawMoved()
+		}
+		server.Stop()
+	})()
 	if err := server.Serve(listener); !errors.Is(err, grpc.ErrServerStopped) {
 		return err
 	}

@@ -100,7 +100,7 @@ func boundedConfig(link *fsm.Link, enforced *slimcppb.EnforcedConnection) client
 		LinkID:         link.ID,
 		ConnectionType: connectionType,
 		TLS:            tlsConfig{Insecure: !link.TLSRequired},
-		ConnectTimeout: durationString(connectTimeout),
+		ConnectTimeout: durationString(dialTimeout(link, enforced)),
 		RequestTimeout: durationString(requestTimeout),
 		Backoff:        backoffConfig{Type: "fixed_interval", Interval: durationString(connectInterval)},
 		Keepalive:      keepaliveOf(enforced),
@@ -109,11 +109,6 @@ func boundedConfig(link *fsm.Link, enforced *slimcppb.EnforcedConnection) client
 	// by itself only where a failure would be news.
 	if link.Failures == 0 {
 		config.Backoff.MaxAttempts = 1
-	} else {
-		config.ConnectTimeout = durationString(redialTimeout)
-	}
-	if enforced.GetTimeoutMs() > 0 {
-		config.ConnectTimeout = durationString(milliseconds(uint64(enforced.GetTimeoutMs())))
 	}
 	if enforced.GetBackoffMs() > 0 {
 		config.Backoff.Interval = durationString(milliseconds(uint64(enforced.GetBackoffMs())))
@@ -121,19 +116,39 @@ func boundedConfig(link *fsm.Link, enforced *slimcppb.EnforcedConnection) client
 	return config
 }
 
+func dialTimeout(link *fsm.Link, enforced *slimcppb.EnforcedConnection) time.Duration {
+	switch {
+	case enforced.GetTimeoutMs() > 0:
+		return milliseconds(uint64(enforced.GetTimeoutMs()))
+	case link.Failures > 0:
+		return redialTimeout
+	}
+	return connectTimeout
+}
+
 // TestDial renders a dial that only finds out whether a link's endpoint answers (protocol C7).
 // Its request times out at once, so it carries no message and needs no trust in the certificate.
-//
-// Which test is next follows from the link's failures, so a new leader goes on where the last one
-// stopped: 2 s with TLS 1.3, then 8 s with 1.3, 1.2, 1.3, 1.2 and so on. Each way to make a link is
-// tried three times (protocol C11), so each gets both versions with the longer time.
 func TestDial(link *fsm.Link, enforced *slimcppb.EnforcedConnection) *controllerpb.Connection {
+	return testDial(link, enforced, "")
+}
+
+// SecondTestDial renders the test that follows one which has failed after some time, or nil. A node
+// speaks only one version of TLS in a dial, and does not say why the dial failed. So the endpoint may
+// have refused TLS 1.3, unless it was silent until the timeout.
+//
+// A detour waits for a link's first failure, so that one is not put off.
+func SecondTestDial(link *fsm.Link, enforced *slimcppb.EnforcedConnection, took time.Duration) *controllerpb.Connection {
+	if !link.TLSRequired || link.Failures == 0 || took >= dialTimeout(link, enforced) {
+		return nil
+	}
+	return testDial(link, enforced, "tls1.2")
+}
+
+func testDial(link *fsm.Link, enforced *slimcppb.EnforcedConnection, tlsVersion string) *controllerpb.Connection {
 	config := boundedConfig(link, enforced)
 	config.LinkID, config.TLS.SkipVerify, config.Keepalive = testLinkPrefix+link.ID, link.TLSRequired, nil
 	config.RequestTimeout, config.Backoff.MaxAttempts = durationString(time.Nanosecond), 0
-	if link.TLSRequired && link.Failures > 0 && link.Failures%2 == 0 {
-		config.TLS.Version = "tls1.2"
-	}
+	config.TLS.Version = tlsVersion
 	return &controllerpb.Connection{LinkId: config.LinkID, ConfigData: marshal(config)}
 }
 

@@ -73,11 +73,11 @@ func (l *raftLog) save() ([]byte, error) {
 }
 
 // restore replaces the state as a leader does.
-func (l *raftLog) restore(saved []byte) error {
+func (l *raftLog) restore(saved []byte, force bool) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	var rewritten bytes.Buffer
-	options := fsm.RestoreOptions{Now: time.Now()}
+	options := fsm.RestoreOptions{Now: time.Now(), Force: force}
 	if _, err := fsm.RewriteSnapshot(&rewritten, bytes.NewReader(saved), l.store.View(), options); err != nil {
 		return err
 	}

@@ -130,7 +130,7 @@ func (w *World) leftovers() (defects []string) {
 // DeliveryDefects returns the messages that do not arrive as they should.
 func (w *World) DeliveryDefects() (defects []string) {
 	for _, defect := range w.Network.Matrix().Complete(w.reach().Reaches) {
-		if w.strayCall(defect) {
+		if cannotHappen(defect) || w.strayCall(defect) {
 			continue
 		}
 		// The topology asks for a path that is too long, and a rule for one that is missing.
@@ -140,7 +140,7 @@ func (w *World) DeliveryDefects() (defects []string) {
 			defects = append(defects, defect.String())
 		}
 	}
-	return defects
+	return append(defects, w.Echoes()...)
 }
 
 // strayCall reports whether a defect is about a service that the sender's group has no instance of
@@ -197,6 +197,7 @@ func (w *World) nodeDefects(view *fsm.View) []string {
 				announced = append(announced, Key(name))
 			}
 			slices.SortFunc(announced, fsm.Name.Compare)
+			announced = slices.Compact(announced) // Several members of a channel may share a node.
 		}
 		if names := slices.Collect(view.NamesOf(node.ID())); !slices.Equal(names, announced) {
 			add("node %s announces %v, the state has %v", node.ID(), announced, names)
@@ -295,7 +296,8 @@ func (w *World) routeDefects(view *fsm.View) []string {
 }
 
 // harmlessRoutes returns the routes that may stay although they are not wanted (protocol N6). The node
-// cannot delete them, and all that is announced of their service is behind the same link.
+// cannot delete them, and all that is announced of their service is behind the same link. The routes of
+// a channel are judged by where its messages arrive.
 func harmlessRoutes(view *fsm.View, node *dataplane.Node, wanted map[string]bool) map[string]bool {
 	harmless := map[string]bool{}
 	for _, entry := range node.Table() {
@@ -303,7 +305,7 @@ func harmlessRoutes(view *fsm.View, node *dataplane.Node, wanted map[string]bool
 			over := " over " + connection.LinkID
 			ok := !node.CanDelete(entry.Name, connection.ID)
 			for instance := range view.Instances(Key(entry.Name)) {
-				ok = ok && wanted[instance.Name.String()+over]
+				ok = ok && (wanted[instance.Name.String()+over] || instance.Name.C1 == channelSpace)
 			}
 			harmless[Key(entry.Name).String()+over] = ok
 		}

@@ -104,7 +104,7 @@ func (w *World) StartSidecar(node *dataplane.Node) {
 	m.process.Store(p)
 	go func() {
 		defer close(p.stopped)
-		if err := p.Serve(ctx, p.listener, grpc.Creds(plain)); err != nil {
+		if err := p.Serve(ctx, p.listener, grpc.Creds(plain)); err != nil && m.process.Load() == p {
 			w.t.Errorf("the sidecar of %s: %v", node.ID(), err)
 		}
 	}()
@@ -184,8 +184,17 @@ func (w *World) KillSidecar(node *dataplane.Node) {
 	p.dead = true
 	p.mu.Unlock()
 	p.cut(false)
+	_ = p.listener.Close() // Unlike the end of its context, this leaves the sidecar no last word.
+	<-p.stopped
+	p.stop()
+}
+
+// StopSidecar ends a node's sidecar, which must run, as SIGTERM does.
+func (w *World) StopSidecar(node *dataplane.Node) {
+	p := w.sidecarOf(node)
 	p.stop()
 	<-p.stopped
+	w.sidecars[node.ID()].process.Store(nil)
 }
 
 // CloseStream cuts the stream on which the control plane serves a node: its sidecar's, if it has one.

@@ -270,8 +270,19 @@ func (w *World) Save() []byte {
 // replica leads anew.
 func (w *World) Restore(saved []byte) {
 	w.t.Helper()
+	w.restore(saved, false)
+}
+
+// ForceRestore is Restore with --force.
+func (w *World) ForceRestore(saved []byte) {
+	w.t.Helper()
+	w.restore(saved, true)
+}
+
+func (w *World) restore(saved []byte, force bool) {
+	w.t.Helper()
 	w.Resign()
-	if err := w.log.restore(saved); err != nil {
+	if err := w.log.restore(saved, force); err != nil {
 		w.t.Fatal("restore:", err)
 	}
 	w.Lead()

@@ -11,13 +11,16 @@ import (
 
 // offers is what the nodes of a group reach without a peer.
 type offers struct {
-	group string
-	read  map[string]bool       // the nodes whose offers are known
-	by    map[fsm.Name][]string // the nodes that offer a name
+	group  string
+	read   map[string]bool       // the nodes whose offers are known
+	by     map[fsm.Name][]string // the nodes that offer a name
+	hosted map[fsm.Name]bool     // the names of the group's own applications
+	// knowsChannel, if it is set, reports the channels that have ordinary ids.
+	knowsChannel func(fsm.Name) bool
 }
 
 func newOffers(group string) *offers {
-	return &offers{group: group, read: map[string]bool{}, by: map[fsm.Name][]string{}}
+	return &offers{group: group, read: map[string]bool{}, by: map[fsm.Name][]string{}, hosted: map[fsm.Name]bool{}}
 }
 
 func (o *offers) add(nodeID string, entries []*controllerpb.RouteEntry) {
@@ -25,8 +28,14 @@ func (o *offers) add(nodeID string, entries []*controllerpb.RouteEntry) {
 	for _, entry := range entries {
 		if name, err := fsm.ParseName(entry.GetName()); err == nil {
 			o.by[name] = append(o.by[name], nodeID)
+			o.hosted[name] = o.hosted[name] || slices.ContainsFunc(entry.GetConnections(), isApplication)
 		}
 	}
+}
+
+func isApplication(connection *controllerpb.ConnectionEntry) bool {
+	kind := connection.GetConnectionType()
+	return kind == controllerpb.ConnectionType_CONNECTION_TYPE_LOCAL || kind == controllerpb.ConnectionType_CONNECTION_TYPE_EDGE
 }
 
 func serviceOf(name fsm.Name) fsm.Name {
@@ -57,6 +66,9 @@ func (o *offers) judge(view *fsm.View, settled func(fsm.Name) bool, nodeID strin
 	f := &faults{missing: routes{}, stale: routes{}}
 	exposed := map[fsm.Name]bool{} // services with an instance that a stale route can take messages from
 	for name, siblings := range o.by {
+		if _, announced := view.NameRecord(name); !announced && !o.hosted[name] {
+			continue // A gateway cannot delete its route of a name that has ended, and no message needs it.
+		}
 		exposed[serviceOf(name)] = exposed[serviceOf(name)] || !preferred[name]
 		for _, sibling := range siblings {
 			if sibling != nodeID && !slices.Contains(heard[name], sibling) && settled(name) {
@@ -79,7 +91,7 @@ func (o *offers) judge(view *fsm.View, settled func(fsm.Name) bool, nodeID strin
 		// session names no instance, so the route of any other instance takes those too. A link for that
 		// other instance does not help, since the message may have come over it. A channel's
 		// message takes every route, so a stale one costs it nothing.
-		if record, ok := view.NameRecord(name); !exposed[serviceOf(name)] || isChannel(name) || ok && len(record.Announcers) > 1 {
+		if record, ok := view.NameRecord(name); !exposed[serviceOf(name)] || o.isChannel(name) || ok && len(record.Announcers) > 1 {
 			continue
 		}
 		for _, sibling := range siblings {
@@ -121,7 +133,7 @@ func (o *offers) cannotOffer(view *fsm.View, sibling string, name fsm.Name) bool
 	record, announced := view.NameRecord(name)
 	node, known := view.Node(sibling)
 	switch {
-	case isChannel(name), known && node.Connected():
+	case o.isChannel(name), known && node.Connected():
 		return false
 	case !announced:
 		return !known || node.State == fsm.NodeDeparted || node.Held()
@@ -140,8 +152,11 @@ func (o *offers) cannotOffer(view *fsm.View, sibling string, name fsm.Name) bool
 	})
 }
 
-// isChannel reports whether a name has one of the reserved ids, which many applications share.
-func isChannel(name fsm.Name) bool { return bytes.HasPrefix(name.ID[:], fsm.NoInstance[1:]) }
+// isChannel reports whether a name is known as a channel's, or has one of the reserved ids, which many
+// applications share.
+func (o *offers) isChannel(name fsm.Name) bool {
+	return bytes.HasPrefix(name.ID[:], fsm.NoInstance[1:]) || o.knowsChannel != nil && o.knowsChannel(name)
+}
 
 // routes are the siblings, by name, to which a node's routes have the same fault.
 type routes map[fsm.Name][]string

@@ -39,6 +39,8 @@ type Options struct {
 	Call    func(southbound.Call, func(southbound.Answer))
 	Propose func(context.Context, *slimcppb.Command) (fsm.Result, error)
 	Term    uint64
+	// IsChannel reports whether the leader knows a name to be that of a channel.
+	IsChannel func(fsm.Name) bool
 	// Period is the time in which sweeps read the routes of every node; 0: there are no sweeps.
 	Period time.Duration
 	// LongList is the number of names from which lists are too long to be read after every change.

@@ -1,0 +1,299 @@
+package reconciler_test
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/slim-cp/slim-cp/dataplane"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/test/world"
+)
+
+// The tests of this file are about the routes that the members of channels leave behind (protocol N13).
+
+var (
+	triangle = []string{"a~b", "a~c", "b~c"}
+	room     = world.NewChannel("room", "host")
+)
+
+// each does something at some nodes, half a second apart.
+func (s *sites) each(do func(*dataplane.Node), ids ...string) {
+	for _, id := range ids {
+		do(s.Network.Node(id))
+		pass(500 * time.Millisecond)
+	}
+}
+
+// visit lets a member join the room and leave again at some nodes, which can then delete none of its routes.
+func (s *sites) visit(ids ...string) {
+	s.each(room.Join, ids...)
+	s.each(room.Leave, ids...)
+}
+
+// replaced returns how many of some links have ended.
+func (s *sites) replaced(before []dataplane.Link) int {
+	now := s.Network.Links()
+	return len(slices.DeleteFunc(slices.Clone(before), func(link dataplane.Link) bool { return slices.Contains(now, link) }))
+}
+
+// routesRoom reports whether a group sends the room's messages to a neighbour.
+func (s *sites) routesRoom(group, peer string) bool {
+	return world.Routes(s.gateway(group, peer))[world.Key(room[0]).String()+" over "+s.Link(group, peer).ID]
+}
+
+func (s *sites) expectNoFinding() {
+	s.t.Helper()
+	status, err := operatorOf(s.World).Convergence(callContext(s.t), &slimcppb.ConvergenceRequest{Verbose: true})
+	if err != nil || !status.GetConverged() || len(status.GetCauses()) > 0 {
+		s.t.Errorf("status says %v, %v", status, err)
+	}
+}
+
+func TestChannelKeepsItsLinkWhenMembersLeave(t *testing.T) {
+	withSites(t, world.Options{}, []string{"a~b"}, func(t *testing.T, s *sites) {
+		s.addGroups("a", "b")
+		s.steady(func() {
+			s.each(room.Join, "a/n")
+			for range 3 {
+				s.visit("a/n", "b/n")
+				pass(time.Minute)
+			}
+		}, "a/n", "b/n")
+		if s.expectNoFinding(); !s.routesRoom("a", "b") {
+			t.Error("the simulated node has deleted a route that a real one cannot")
+		}
+	})
+}
+
+// Whoever leaves first, the tree gets another root for a moment. A name comes back with its old ids, or with new ones.
+func TestChannelsThatComeAndGoInAMeshKeepTheirLinks(t *testing.T) {
+	ids := []string{"a/n", "b/n", "c/n"}
+	withSites(t, world.Options{}, triangle, func(_ *testing.T, s *sites) {
+		s.addGroups("a", "b", "c")
+		s.steady(func() {
+			for i := range 12 {
+				joins, leaves := slices.Concat(ids[i%3:], ids[:i%3]), slices.Concat(ids[i/4:], ids[:i/4])
+				channel := world.NewChannel(fmt.Sprint("call-", i%2), fmt.Sprint("caller-", i))
+				s.each(channel.Join, joins[0])
+				pass(20 * time.Second)
+				s.each(channel.Join, joins[1:]...)
+				s.each(channel.Leave, leaves...)
+			}
+		}, ids...)
+		s.expectNoFinding()
+	})
+}
+
+func TestChannelThatCirclesLosesOneLinkAfterFiveSeconds(t *testing.T) {
+	for name, c := range map[string]struct {
+		links  []string
+		change func(*sites)
+	}{
+		"a new link": {chain, func(s *sites) { s.SetTopology(world.Segment("all", triangle...)) }},
+		"a new root": {triangle, func(s *sites) { room.Leave(s.Network.Node("a/n")) }},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withSites(t, world.Options{}, c.links, func(t *testing.T, s *sites) {
+				s.addGroups("a", "b", "c")
+				before := s.Network.Links()
+				s.each(room.Join, "a/n", "b/n", "c/n")
+				s.visit("a/n", "b/n", "c/n")
+				pass(time.Minute)
+				c.change(s)
+				for range 4 { // Members that come and go must not put the end of the circle off.
+					s.visit("b/n")
+				}
+				if len(s.Echoes()) == 0 || s.replaced(before) > 0 {
+					t.Fatalf("after 4 s, %d links are replaced, and the echoes are %v", s.replaced(before), s.Echoes())
+				}
+				for range 4 {
+					s.visit("b/n")
+				}
+				if echoes := s.Echoes(); len(echoes) > 0 {
+					t.Errorf("after 8 s: %v", echoes)
+				}
+				if s.Settle(); s.replaced(before) != 1 {
+					t.Errorf("%d links are replaced", s.replaced(before))
+				}
+			})
+		})
+	}
+}
+
+// The former root keeps routes to both members, but they send it nothing.
+func TestChannelKeepsARouteThatNoMemberUses(t *testing.T) {
+	withSites(t, world.Options{}, triangle, func(t *testing.T, s *sites) {
+		s.addGroups("a", "b", "c")
+		s.steady(func() {
+			s.each(room.Join, "a/n", "b/n", "c/n")
+			s.each(room.Leave, "a/n")
+		}, "a/n", "b/n", "c/n")
+		if !s.routesRoom("a", "b") || !s.routesRoom("a", "c") {
+			t.Error("the former root has no surplus route")
+		}
+	})
+}
+
+func TestChannelLosesARouteThatIsForbidden(t *testing.T) {
+	only := func(groups ...string) *slimcppb.GroupList { return &slimcppb.GroupList{Groups: groups} }
+	rule := func(announce, export *slimcppb.GroupList) func(*sites) {
+		return func(s *sites) {
+			s.SetRules(&slimcppb.NameRule{Match: "org/channel/*", Announce: announce, Export: export})
+		}
+	}
+	apart := func(s *sites) { s.SetTopology(world.Segment("left", "a~b"), world.Segment("right", "b~c")) }
+	for name, c := range map[string]struct {
+		members  []string
+		change   func(*sites)
+		from, to string
+		goes     bool
+	}{
+		"a rule refuses a member":         {[]string{"a/n", "c/n"}, rule(only("a", "b"), nil), "b", "c", true},
+		"a rule refuses a former member":  {[]string{"a/n"}, rule(only("a", "b"), nil), "b", "c", true},
+		"a rule ends the export":          {[]string{"a/n"}, rule(nil, only("b")), "c", "b", true},
+		"a rule allows the former member": {[]string{"a/n"}, rule(only("a", "c"), only("a", "c")), "a", "b", false},
+		"a segment keeps messages in":     {[]string{"a/n"}, apart, "b", "c", true},
+		"a segment keeps messages out":    {[]string{"a/n"}, apart, "c", "b", true},
+		"the member is in both segments":  {[]string{"b/n"}, apart, "b", "c", false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withSites(t, world.Options{}, chain, func(t *testing.T, s *sites) {
+				s.addGroups("a", "b", "c")
+				s.each(room.Join, c.members...)
+				s.visit("b/n", "a/n", "c/n")
+				if pass(time.Minute); !s.routesRoom(c.from, c.to) {
+					t.Fatal("there is no such route before the change")
+				}
+				before := s.Network.Links()
+				c.change(s)
+				if pass(2 * time.Second); s.routesRoom(c.from, c.to) == c.goes {
+					t.Errorf("the route is there after 2 s: %t", c.goes)
+				}
+				if s.Settle(); s.replaced(before) != map[bool]int{true: 1}[c.goes] {
+					t.Errorf("%d links are replaced", s.replaced(before))
+				}
+			})
+		})
+	}
+}
+
+// While the channel closes, the last tenant's messages could reach the other one for a moment.
+func TestChannelOfAHubAndItsTenantsClosesWithoutANewLink(t *testing.T) {
+	withSites(t, world.Options{}, chain, func(_ *testing.T, s *sites) {
+		s.SetTopology(world.Segment("left", "a~b"), world.Segment("right", "b~c"))
+		s.addGroups("a", "b", "c")
+		s.steady(func() {
+			s.each(room.Join, "b/n", "a/n", "c/n")
+			s.visit("c/n")
+			pass(time.Minute)
+			s.each(room.Leave, "b/n", "a/n")
+			pass(2 * time.Second)
+			s.each(room.Leave, "c/n")
+		}, "a/n", "b/n")
+	})
+}
+
+func TestChannelIsInDoubtAfterAnElection(t *testing.T) {
+	for name, c := range map[string]struct {
+		stay     []string
+		replaced int
+	}{"one member": {[]string{"a/n"}, 1}, "two members": {[]string{"a/n", "b/n"}, 0}, "no member": {nil, 0}} {
+		t.Run(name, func(t *testing.T) {
+			withSites(t, world.Options{}, []string{"a~b", "a~c"}, func(t *testing.T, s *sites) {
+				s.addGroups("a", "b", "c")
+				before := s.Network.Links()
+				s.each(room.Join, c.stay...)
+				s.visit("a/n", "c/n")
+				s.Resign()
+				s.Lead()
+				if s.Settle(); s.replaced(before) != c.replaced {
+					t.Errorf("%d links are replaced, want %d", s.replaced(before), c.replaced)
+				}
+			})
+		})
+	}
+}
+
+// Applications with a fixed identity move from a to b and back, each time with an overlap.
+func TestSharedIdentitiesAreNoChannel(t *testing.T) {
+	for name, c := range map[string]struct {
+		identities int
+		within     time.Duration
+	}{"one": {1, 2 * time.Second}, "two, of which one ends": {2, 14 * time.Second}} {
+		t.Run(name, func(t *testing.T) {
+			withSites(t, world.Options{}, []string{"a~b"}, func(t *testing.T, s *sites) {
+				s.addGroups("a", "b")
+				start := func(node *dataplane.Node) {
+					for _, name := range room[:c.identities] {
+						node.Announce(name)
+					}
+				}
+				s.each(start, "a/n", "b/n")
+				s.each(room.Leave, "a/n")
+				s.each(start, "a/n")
+				s.each(room.Leave, "b/n")
+				s.Network.Node("a/n").Withdraw(room[1])
+				pass(c.within)
+				if share := s.Network.Share("a/n", room[0]); share < 1 {
+					t.Errorf("%v of the messages reach the application", share)
+				}
+			})
+		})
+	}
+}
+
+// A node with siblings would wait for the end of its surplus route before it sets another.
+func TestChannelReachesANewMemberAtOnceBesideASurplusRoute(t *testing.T) {
+	withSites(t, world.Options{}, []string{"h~*"}, func(t *testing.T, s *sites) {
+		s.add("h", "n1")
+		s.addGroups("a", "b")
+		s.add("h", "n2")
+		s.add("h", "n3")
+		s.Apply(&slimcppb.Command{Payload: &slimcppb.Command_DrainNode{DrainNode: &slimcppb.DrainNode{NodeId: "h/n3", Drained: true}}})
+		others := []string{"b", "c", "d", "e", "f", "g"}
+		s.addGroups(others[1:]...)
+		if !slices.ContainsFunc(others, func(group string) bool { return s.gateway("h", group) != s.gateway("h", "a") }) {
+			t.Fatal("the hub has only one gateway")
+		}
+		s.steady(func() {
+			s.each(room.Join, "h/n3")
+			s.visit("h/n1", "a/n")
+			for _, group := range others {
+				if s.each(room.Join, group+"/n"); arrivals(t, s.World, "h/n3", room[0], group+"/n") != 1 {
+					t.Errorf("the member in %s does not hear the moderator", group)
+				}
+			}
+		})
+	})
+}
+
+func TestChannelLeavesNoFindingAboutSiblings(t *testing.T) {
+	withSites(t, world.Options{}, []string{"b~c"}, func(t *testing.T, s *sites) {
+		s.add("c", "n1")
+		s.addGroups("b")
+		s.add("c", "n2")
+		third := s.add("c", "n3")
+		s.Settle()
+		expectQuiet := func() {
+			t.Helper()
+			pass(time.Minute)
+			s.expectNoFinding()
+		}
+		s.steady(func() {
+			s.each(room.Join, "b/n", "c/n1", "c/n2")
+			s.each(room.Abandon, "c/n2", "c/n1")
+			expectQuiet() // One member is left.
+			s.each(room.Abandon, "b/n")
+			expectQuiet()
+			s.Resign()
+			s.Lead()
+			expectQuiet()
+		}, "b/n", "c/n1", "c/n2", "c/n3")
+		if routes := routesOf([]*member{{node: third}}, "org/channel/"); !strings.Contains(routes, "peer(n2)") {
+			t.Errorf("the third node has no dead route to its sibling: %s", routes)
+		}
+	})
+}

@@ -1,0 +1,106 @@
+package reconciler
+
+import (
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/reconciler/internal/channels"
+)
+
+// lateLimit bounds the wait for a site whose hold has no limit.
+const lateLimit = 24 * time.Hour
+
+// lateSites are the held nodes whose lists have not been read since a restore (protocol X3).
+//
+// Say that x started in group b after the backup, and that b returns an hour after a. Messages from a
+// to x flow all that time, since the sidecars keep the link. The state does not know x, so a's route
+// looks superfluous. It stays until b has been read, and a's routes to other groups do not wait.
+type lateSites struct {
+	// review has a node compare its routes after a delay. It must not block.
+	review func(nodeID string, delay time.Duration)
+
+	mu      sync.Mutex
+	until   time.Time
+	unread  map[string]string // the nodes' groups, by node id
+	keepers map[string]bool   // the nodes that keep a route for them
+}
+
+// begin takes the state of a leadership that may follow a restore. A restore clears what nodes have
+// confirmed, so one that has confirmed anything has been read.
+func (s *lateSites) begin(view *fsm.View) {
+	s.until, s.unread, s.keepers = time.Now().Add(lateLimit), map[string]string{}, map[string]bool{}
+	for node := range view.Nodes() {
+		if node.Held() && node.State == fsm.NodePresent && node.Acked == 0 && node.Group != "" {
+			s.unread[node.ID] = node.Group
+		}
+	}
+}
+
+// follow gives up the nodes that have departed.
+func (s *lateSites) follow(changes fsm.Changes, view *fsm.View) {
+	ids := changes.Nodes
+	if changes.All {
+		s.mu.Lock()
+		ids = slices.Collect(maps.Keys(s.unread))
+		s.mu.Unlock()
+	}
+	for _, id := range ids {
+		if node, ok := view.Node(id); !ok || node.State != fsm.NodePresent {
+			s.done(id)
+		}
+	}
+}
+
+// done ends the wait for a node.
+func (s *lateSites) done(nodeID string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if _, waited := s.unread[nodeID]; !waited {
+		return
+	}
+	delete(s.unread, nodeID)
+	for id := range s.keepers {
+		s.review(id, readInterval)
+	}
+	clear(s.keepers)
+}
+
+func (s *lateSites) waiting() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return len(s.unread) > 0 && time.Now().Before(s.until)
+}
+
+// mayNeed reports whether a node's route over a link would be wanted if a late site announced its
+// name. If so, the node is reviewed when that is known.
+func (s *lateSites) mayNeed(view *fsm.View, node *fsm.Node, link *fsm.Link, name markedName) bool {
+	if !s.waiting() {
+		return false
+	}
+	var groups []string
+	if name.record != nil {
+		if !channels.Paired(view, name.record.Name) {
+			return false // The application is known to be elsewhere. Only a channel may have members at the late site too.
+		}
+		groups = name.record.Groups()
+	} else if _, ended := view.LastTombstone(name.key.Name()); ended {
+		return false
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, late := range s.unread {
+		if slices.Contains(groups, late) {
+			continue
+		}
+		paths := view.Paths(view.ClassAlone(name.key.Name(), append(slices.Clip(groups), late)))
+		if _, leads := paths.Hop(node.Group, link.PeerGroup(node.Group)); leads {
+			s.keepers[node.ID] = true
+			s.review(node.ID, time.Until(s.until))
+			return true
+		}
+	}
+	return false
+}

@@ -12,6 +12,7 @@ golangci := $(tools)/golangci-lint/$(golangci_version)/golangci-lint
 apidiff := $(tools)/apidiff/$(apidiff_version)/apidiff
 venv := test/interop/venv
 venv2 := test/interop/v2/venv
+venv_a2a := test/interop/a2a/venv
 
 # What "slim-cp version" says; without git it is what the Go tool knows.
 version = $(shell git describe --tags --always --dirty 2>/dev/null)
@@ -84,18 +85,28 @@ interop: venv venv2 ## real SLIM nodes and applications; those of one replica ag
 	go test -count=1 -timeout 10m -parallel 4 -tags interop ./test/interop -args -releases 2,3
 	go test -count=1 -timeout 10m -parallel 4 -tags interop -run '^TestScenario(0|1|2[0-2])' ./test/interop -args -followers -releases 3
 
-.PHONY: drills drills-ci nemesis nemesis-ci
+.PHONY: a2a
+a2a: venv $(venv_a2a)/.installed ## the example of docs/applications.md: slima2a across two sites
+	go test -count=1 -timeout 10m -tags interop -v -run '^TestA2AExample$$' ./test/interop -args -a2a -releases 3
+
+.PHONY: drills drills-ci nemesis nemesis-ci traffic bench-channels
 drills: venv ## what faults cost the messages between real nodes; as root: DRILLS="-drills.rows 2,5 -drills.runs 3"
-	$(call with_tools,drills) go test -count=1 -timeout 90m -tags drills -v -skip '^TestNemesis' ./test/drills -args $(DRILLS)
+	$(call with_tools,drills) go test -count=1 -timeout 90m -tags drills -v -skip '^Test(Nemesis|Traffic)' ./test/drills -args $(DRILLS)
 
 drills-ci: DRILLS = -drills.rows 1-acceptor-stopped/tls/unbounded,2-dialler-power/tls/default,4-link-blocked/tls/unbounded,6-transit-power/plain/default,9-link-moves/plain/default,held-leader-killed/tls,held-replicas-down-briefly/plain
 drills-ci: drills ## five of the worst faults, and two with sidecars
 
-nemesis: venv ## random faults with real nodes, five minutes at most for a seed; as root: NEMESIS="-nemesis.seed 7 -nemesis.seeds 20"
+nemesis: venv ## random faults with real nodes, some five minutes for a seed; as root: NEMESIS="-nemesis.seed 7 -nemesis.seeds 20"
 	go test -count=1 -timeout 0 -tags drills -v -run '^TestNemesis' ./test/drills -args $(NEMESIS)
 
 nemesis-ci: NEMESIS = -nemesis.seed 3007
 nemesis-ci: nemesis ## one short seed with sidecars and the loss of all replicas
+
+traffic: venv ## multicast calls and channels of real applications harm nobody; as root: TRAFFIC="-traffic.calls 20 -traffic.channels 5"
+	go test -count=1 -timeout 30m -tags drills -v -run '^TestTraffic' ./test/drills -args $(TRAFFIC)
+
+bench-channels: venv ## what 1,000 ended channels cost real nodes and the leader; as root: TRAFFIC="-traffic.ended 5000"
+	go test -run '^$$' -bench EndedChannels -benchtime 1x -timeout 0 -tags drills -v ./test/drills -args $(TRAFFIC)
 
 spire: venv venv2 ## real nodes that register with SPIRE itself, which is built once: some eight minutes
 	go test -count=1 -timeout 10m -tags spire -v ./test/spire -args -spire "$$(scripts/spire.sh)"
@@ -201,4 +212,4 @@ proto: ## generated code from the wire schemas
 	scripts/proto.sh
 
 clean:
-	rm -rf bin dist $(venv) $(venv2) scripts/lint/{node_modules,venv}
+	rm -rf bin dist $(venv) $(venv2) $(venv_a2a) scripts/lint/{node_modules,venv}

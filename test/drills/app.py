@@ -133,24 +133,41 @@ async def ask(app: slim.App, connection: int, tag: str, to: str, sessions: str) 
     report("asked", f"{tag} {sum(answered)}")
 
 
-async def obey(app: slim.App, connection: int) -> None:
+async def input_lines() -> asyncio.StreamReader:
     lines = asyncio.StreamReader()
     loop = asyncio.get_running_loop()
     await loop.connect_read_pipe(lambda: asyncio.StreamReaderProtocol(lines), sys.stdin)
+    return lines
+
+
+async def obey(app: slim.App, connection: int) -> None:
+    lines = await input_lines()
     report("ready", app.id())
     async for line in lines:
         spawn(ask(app, connection, *line.decode().split()))
 
 
-async def main(endpoint: str, name: str, *orders: str) -> None:
+def initialize() -> None:
     slim.uniffi_set_event_loop(asyncio.get_running_loop())
     slim.initialize_with_configs(
         runtime_config=slim.new_runtime_config(),
         tracing_config=slim.new_tracing_config_with("error", False, False, []),
         service_config=[slim.new_service_config()],
     )
+
+
+async def connect(service: slim.Service, endpoint: str) -> int:
+    config = slim.new_insecure_client_config(endpoint)
+    # On a busy machine, the first handshake of a process can take longer than the node waits.
+    with contextlib.suppress(slim.SlimError):
+        return await service.connect_async(config)
+    return await service.connect_async(config)
+
+
+async def main(endpoint: str, name: str, *orders: str) -> None:
+    initialize()
     service = slim.get_global_service()
-    connection = await service.connect_async(slim.new_insecure_client_config(endpoint))
+    connection = await connect(service, endpoint)
     app = service.create_app_with_secret(full_name(name), SECRET)
     await app.subscribe_async(full_name(name), connection)
     for order in orders:

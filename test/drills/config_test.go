@@ -65,6 +65,9 @@ cluster: {name: %[5]s, data_dir: %[6]q, endpoint: "%[2]s:%[7]d", insecure: true,
 admin: {endpoint: "%[2]s:%[8]d"}
 `, l.socket(r), r.address, southboundPort, l.ca.Issue(l.t, r.name, "slim-cp.example.org", r.name+".example.org"),
 		r.name, filepath.Join(l.folder, r.name), clusterPort, adminPort))
+	if l.profiled {
+		config["admin"] = object{"endpoint": "unix://" + l.adminSocket(r)}
+	}
 	if l.sweep != 0 {
 		config["reconciler"] = object{"reconcile_period": l.sweep.String()}
 	}

@@ -9,5 +9,8 @@
 // The nemesis uses the same labs for faults that a seed draws. After them, every pair of
 // applications that should talk must do so, or "status" must name the cause and "explain" agree.
 //
-// "make drills" and "make nemesis" run them. They need Linux, root, iproute2 and haproxy.
+// The traffic tests have no fault: channels and multicast calls must cost other applications nothing.
+//
+// "make drills", "make nemesis" and "make traffic" run them.
+// They need Linux, root, iproute2 and haproxy.
 package drills

@@ -103,7 +103,7 @@ func selectDrills(t *testing.T) (selected []variant) {
 }
 
 // prepare builds what is measured.
-func prepare(t *testing.T) {
+func prepare(t testing.TB) {
 	if _, err := os.Stat(python); err != nil {
 		t.Fatalf("%v: run \"make drills\", which installs it", err)
 	}
@@ -253,7 +253,7 @@ func (v variant) row(results []result) string {
 		median(results, func(r result) int { return r.duplicated }), gaps, seconds(losing), wanted, verdict, strings.Join(status, "; "))
 }
 
-func median[T cmp.Ordered](results []result, of func(result) T) T {
+func median[R any, T cmp.Ordered](results []R, of func(R) T) T {
 	var values []T
 	for _, r := range results {
 		values = append(values, of(r))

@@ -35,7 +35,7 @@ var sharedAddress = netip.MustParseAddr("10.77.255.1")
 // lab is one run of a drill. cp-1 leads, unless the replicas were restarted.
 type lab struct {
 	variant
-	t        *testing.T
+	t        testing.TB
 	folder   string
 	ca       *authority.Authority
 	net      *network
@@ -57,13 +57,15 @@ type machine struct {
 	app  *process.Process
 	// sidecar is nil unless the node has one.
 	sidecar *machine
+	// crowd is nil unless applications come and go on the node.
+	crowd *crowd
 }
 
 func (m *machine) group() string { return m.name[:1] }
 
 func (m *machine) id() string { return m.group() + "/" + m.name }
 
-func check(t *testing.T, err error) {
+func check(t testing.TB, err error) {
 	t.Helper()
 	if err != nil {
 		t.Fatal(err)
@@ -81,7 +83,7 @@ func poll(within time.Duration, holds func() bool) bool {
 	return true
 }
 
-func newLab(t *testing.T, v variant) *lab {
+func newLab(t testing.TB, v variant) *lab {
 	folder, err := os.MkdirTemp("", "drill") //nolint:usetesting // The path of a socket must be short.
 	check(t, err)
 	t.Cleanup(func() { check(t, os.RemoveAll(folder)) })
@@ -89,7 +91,7 @@ func newLab(t *testing.T, v variant) *lab {
 }
 
 // startLab returns when the fleet has converged and its applications were started.
-func startLab(t *testing.T, v variant) *lab {
+func startLab(t testing.TB, v variant) *lab {
 	l := newLab(t, v)
 	l.startReplicas()
 	for pair := range strings.FieldsSeq(l.links) {
@@ -229,6 +231,8 @@ func (l *lab) kept() string { return filepath.Join(cmp.Or(*logs, l.folder+"-logs
 
 func (l *lab) socket(r *machine) string { return "unix://" + filepath.Join(l.folder, r.name+".sock") }
 
+func (l *lab) adminSocket(r *machine) string { return filepath.Join(l.folder, r.name+"-admin.sock") }
+
 // ask runs an operator's command against a replica.
 func (l *lab) ask(r *machine, args ...string) (string, error) {
 	if !slices.Contains(args, "--timeout") {
@@ -260,8 +264,31 @@ func (l *lab) state() string {
 	return status + links
 }
 
+// keepState saves the details of a failure, and what an operator would look at next.
+func (l *lab) keepState(details []string) {
+	commands := [][]string{{"status", "-v"}, {"link", "list", "--all", "-o", "wide"}, {"name", "list"}, {"events"}}
+	for _, m := range running(l.nodes) {
+		commands = append(commands, []string{"route", "list", "-n", m.id()})
+	}
+	text := strings.Join(details, "\n") + "\n"
+	for _, command := range commands {
+		out, _ := l.ask(l.witness, append(command, "--timeout", "1s")...) // A failure is in the output.
+		text += fmt.Sprintf("\n$ slim-cp %s\n%s", strings.Join(command, " "), out)
+	}
+	l.keep("state.txt", text)
+}
+
 func (l *lab) group(name string) []*machine {
 	return slices.DeleteFunc(slices.Clone(l.nodes), func(n *machine) bool { return n.group() != name })
+}
+
+func (l *lab) listLinks() []object {
+	var list struct{ Links []object }
+	l.await("the links", func() bool { // a busy machine may cause an election
+		out, err := l.ask(l.witness, "link", "list", "-o", "json")
+		return err == nil && json.Unmarshal([]byte(out), &list) == nil
+	})
+	return list.Links
 }
 
 // gateway returns the node that holds a group's link.
@@ -270,13 +297,9 @@ func (l *lab) gateway(group string) *machine {
 	if len(nodes) == 1 {
 		return nodes[0]
 	}
-	var list struct{ Links []object }
-	l.await("the links", func() bool { // a busy machine may cause an election
-		out, err := l.ask(l.witness, "link", "list", "-o", "json")
-		return err == nil && json.Unmarshal([]byte(out), &list) == nil
-	})
+	links := l.listLinks()
 	for _, n := range nodes {
-		for _, link := range list.Links {
+		for _, link := range links {
 			if id := group + "/" + n.name; link["source_node_id"] == id || link["dest_node_id"] == id {
 				return n
 			}
@@ -294,6 +317,9 @@ func kill(l *lab, m *machine) {
 	m.Kill(l.t)
 	if m.app != nil {
 		m.app.Kill(l.t)
+	}
+	if m.crowd != nil {
+		m.crowd.Kill(l.t)
 	}
 }
 

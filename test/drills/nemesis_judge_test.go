@@ -21,7 +21,7 @@ import (
 
 // This file has the property. After any faults and changes, and a bound, every pair of applications
 // that should talk does, or "status" names the cause and "explain" agrees. Once the faults are mended
-// and the findings' remedies applied, all pairs talk.
+// and the findings' remedies applied, all pairs talk and channels work.
 
 const (
 	namePrefix, serviceName = "org/drills/", "service"
@@ -102,7 +102,8 @@ func (n *nemesis) judge() {
 	}
 	remedy()
 	n.expectPing(remedy)
-	n.note("all pairs talk, after %v", time.Since(n.began).Round(s))
+	n.expectChannels()
+	n.note("all pairs talk and channels work, after %v", time.Since(n.began).Round(s))
 }
 
 // expectExplained returns the findings once two rounds in a row have shown nothing wrong. The second
@@ -380,15 +381,6 @@ func (n *nemesis) failing(calls []call) []call {
 func (n *nemesis) fail(why string, details []string) {
 	n.t.Errorf("%s:\n  %s\n%s", why, strings.Join(details[:min(len(details), 3)], "\n  "), n.state())
 	n.note("FAILED: %s", why)
-	commands := [][]string{{"status", "-v"}, {"link", "list", "--all", "-o", "wide"}, {"name", "list"}, {"events"}}
-	for _, m := range running(n.nodes) {
-		commands = append(commands, []string{"route", "list", "-n", m.id()})
-	}
-	text := strings.Join(details, "\n") + "\n"
-	for _, command := range commands {
-		out, _ := n.ask(n.witness, append(command, "--timeout", "1s")...) // A failure is in the output.
-		text += fmt.Sprintf("\n$ slim-cp %s\n%s", strings.Join(command, " "), out)
-	}
-	n.keep("state.txt", text)
+	n.keepState(details)
 	n.t.FailNow()
 }

@@ -51,6 +51,11 @@ type nemesis struct {
 	// lasting holds the faults that have not ended, the oldest first.
 	lasting []fault
 	rounds  int // of questions
+
+	habits   *rand.Rand      // draws what the applications do
+	channels []*channel      // those that are open during the faults
+	opened   int             // channels so far
+	visited  map[*crowd]bool // those with a stream of clients
 }
 
 type fault struct {
@@ -80,6 +85,7 @@ func TestNemesis(t *testing.T) {
 func runSeed(t *testing.T, seed uint64) {
 	n := &nemesis{
 		random: rand.New(rand.NewPCG(seed, 0)), segments: map[string][]string{}, lostSidecar: map[*process.Process]bool{},
+		habits: rand.New(rand.NewPCG(seed, 1)), visited: map[*crowd]bool{},
 		services: map[*machine]*process.Process{}, isolated: map[*machine]bool{}, earlier: map[*process.Process]bool{},
 	}
 	n.lab = newLab(t, n.drawFleet())
@@ -95,11 +101,14 @@ func runSeed(t *testing.T, seed uint64) {
 		n.origin = process.Binaries(*earlier)
 	}
 	n.setUp()
+	n.calmRound()
 	for range stepsPerSeed {
+		n.stir()
 		n.step()
 		// Most steps come while the last one is still being repaired.
 		n.pause(pick(n, []time.Duration{0, s / 2, 2 * s, 4 * s, 12 * s}))
 	}
+	n.stopClients()
 	n.judge()
 }
 
@@ -151,9 +160,10 @@ func (n *nemesis) setUp() {
 	n.operate("status", "--wait")
 }
 
-// boot starts nodes, each with an application that has the node's name.
+// boot starts nodes, each with a crowd and an application that has the node's name.
 func (n *nemesis) boot(nodes ...*machine) {
 	n.startNodes(nodes...)
+	n.startCrowds(nodes...)
 	for _, m := range nodes {
 		if m.group() == n.pods && m.app != nil { // The first slice has all pods.
 			n.slice.set(m, true)

@@ -26,7 +26,7 @@ const slowClass = len(delays) - 1
 // network passes IP packets between hosts, with the delay between their sites. It does
 // in the test what netem and a firewall would do, since not every kernel has those.
 type network struct {
-	t      *testing.T
+	t      testing.TB
 	queues [len(delays)]chan packet
 
 	mu          sync.Mutex // guards the following fields
@@ -55,7 +55,7 @@ type packet struct {
 	due  time.Time
 }
 
-func newNetwork(t *testing.T) *network {
+func newNetwork(t testing.TB) *network {
 	n := &network{t: t, hosts: map[netip.Addr]*host{}, blocked: map[[2]*host]int{}, connections: map[connection]bool{}}
 	for i := range n.queues {
 		n.queues[i] = make(chan packet, 4096)
@@ -136,7 +136,7 @@ func (h *host) command(args ...string) []string {
 }
 
 // run runs a short command on the host.
-func (h *host) run(t *testing.T, args ...string) {
+func (h *host) run(t testing.TB, args ...string) {
 	line := h.command(args...)
 	if out, err := exec.CommandContext(t.Context(), line[0], line[1:]...).CombinedOutput(); err != nil {
 		t.Fatalf("%s: %v\n%s", strings.Join(args, " "), err, out)

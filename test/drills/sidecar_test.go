@@ -17,18 +17,23 @@ import (
 // the 140 s after which a node gives a silent connection up.
 const away = 3 * time.Minute
 
+// three has a group of three with two links. Messages start there, end there and pass through.
+var three = layout{fleet: "a1@1 a2@2 a3@3 b1@2 c1@3", links: "ab ac", talk: "ab ac bc", diallers: "c"}
+
 var heldDrills = []drill{
 	{name: "held-follower-killed", layout: held(pair), wanted: noLoss, before: leadElsewhere(1), fault: killReplicaOfDialler},
 	{name: "held-leader-killed", layout: held(pair), wanted: noLoss, before: leadElsewhere(0), fault: killReplicaOfDialler},
 	{name: "held-rolling-restart", layout: held(pair), wanted: noLoss, fault: (*lab).restartReplicas},
 	{name: "held-replicas-down-briefly", layout: held(pair), wanted: noLoss, fault: replicasDown(20 * s)},
 	{name: "held-replicas-down-long", layout: held(chain), wanted: noLoss, fault: replicasDown(away)},
+	{name: "held-three-leader-killed", layout: held(three), wanted: noLoss, before: leadElsewhere(0), fault: keepingLinks(killReplicaOfDialler)},
+	{name: "held-three-replicas-down", layout: held(three), wanted: noLoss, fault: keepingLinks(replicasDown(20 * s))},
 	{name: "held-quorum-recovered", layout: held(pair), wanted: noLoss, fault: recoverQuorum},
 	{name: "held-dialler-cut-off", layout: held(dialling), wanted: noLoss, fault: cutOffSites("a")},
 	{name: "held-acceptor-cut-off", layout: held(accepting), wanted: noLoss, fault: cutOffSites("a")},
 	{name: "held-both-cut-off", layout: held(dialling), wanted: noLoss, fault: cutOffSites("ab")},
-	{name: "held-accepting-gateway-cut-off", layout: held(accepting), wanted: noLoss, fault: cutOffGateway},
-	{name: "held-dialling-gateway-cut-off", layout: held(dialling), wanted: 3 * s, fault: cutOffGateway},
+	{name: "held-accepting-gateway-cut-off", layout: held(accepting), wanted: noLoss, fault: keepingLinks(cutOffGateway)},
+	{name: "held-dialling-gateway-cut-off", layout: held(dialling), wanted: noLoss, fault: keepingLinks(cutOffGateway)},
 	{name: "held-replicas-killed-together", layout: held(hub("a1@2 a2@3", "a")), wanted: noLoss, fault: func(l *lab) {
 		for range 3 {
 			replicasDown(0)(l)
@@ -49,6 +54,17 @@ var heldDrills = []drill{
 func held(fleet layout) layout {
 	fleet.sidecars = "abcdefghijklmnopqrstuvwxyz"
 	return fleet
+}
+
+// keepingLinks fails the drill if a link is replaced or moved during a fault, even without a loss.
+func keepingLinks(fault func(*lab)) func(*lab) {
+	return func(l *lab) {
+		before := l.linkIDs()
+		fault(l)
+		if after := l.linkIDs(); !slices.Equal(before, after) {
+			l.t.Errorf("the links %q have become %q\n    %s", before, after, firstOf(l.replacements()))
+		}
+	}
 }
 
 // sidecarFile returns a file of deploy/ for one node.

@@ -45,6 +45,7 @@ type layout struct {
 	onGateway bool          // an application is on its group's gateway, not on a sibling
 	sidecars  string        // groups whose nodes have sidecars
 	haproxy   bool          // nodes connect through deploy/proxy/haproxy.cfg
+	profiled  bool          // the admin listeners are sockets, and so may serve profiles
 }
 
 type transport string

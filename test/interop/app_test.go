@@ -39,6 +39,7 @@ type event struct {
 	To      string
 	Command string
 	Error   string
+	Answers []string
 	At      int64 // of a message: when it arrived, in Unix milliseconds
 	Sent    int   // in the answer to hush
 }
@@ -46,10 +47,16 @@ type event struct {
 // startApp runs an application on a node and returns when it has subscribed.
 func startApp(t *testing.T, on *node, name string, options ...string) *app {
 	t.Helper()
+	return startScript(t, nextRelease(), "slim_app.py", on, name, options...)
+}
+
+// startScript is startApp for any script that takes commands as slim_app.py does.
+func startScript(t *testing.T, release int, script string, on *node, name string, options ...string) *app {
+	t.Helper()
 	a := &app{name: name, Process: process.Start(t, process.Spec{
 		Name: "application " + name,
-		Path: python(nextRelease()),
-		Args: slices.Concat([]string{"-u", "slim_app.py", "--endpoint", "http://" + on.endpoint(), "--name", name}, options),
+		Path: python(release),
+		Args: slices.Concat([]string{"-u", script, "--endpoint", "http://" + on.endpoint(), "--name", name}, options),
 	})}
 	a.id = a.waitEvent(t, "ready event", appStart, func(e event) bool { return e.Event == "ready" }).ID
 	return a
@@ -64,6 +71,28 @@ func (a *app) waitEvent(t *testing.T, what string, within time.Duration, match f
 		return ok && match(e)
 	})
 	return found
+}
+
+// waitCount waits until there have been so many events of a kind.
+func (a *app) waitCount(t *testing.T, kind string, want int) {
+	t.Helper()
+	count := 0
+	a.waitEvent(t, fmt.Sprintf("%s event %d", kind, want), appAnswer, func(e event) bool {
+		if e.Event == kind {
+			count++
+		}
+		return count >= want
+	})
+}
+
+// texts returns the texts of all events of a kind, in their order.
+func (a *app) texts(kind string) (texts []string) {
+	for _, line := range a.Lines() {
+		if e, ok := parseEvent(line); ok && e.Event == kind {
+			texts = append(texts, e.Text)
+		}
+	}
+	return texts
 }
 
 func parseEvent(line process.Line) (event, bool) {

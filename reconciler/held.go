@@ -47,10 +47,11 @@ func (l *leadership) fateOfHeld(node *fsm.Node, away absence, links linkReport) 
 	if !allDown && !away.outlived && l.isDue(node.ID, away.since.Add(outliveTime)) {
 		l.noteAbsence(node, func(a *absence) { a.outlived = true })
 	}
+	lostLinks, vouched := allDown && links.count > 0, said.sure || away.outlived
 	switch {
-	case allDown && links.count > 0 && !said.answered:
+	case lostLinks && !said.answered:
 		grace = milliseconds(graces.GetDepartureMs())
-	case allDown && (said.lost || links.count > 0 && !said.sure && !away.outlived):
+	case allDown && said.lost, lostLinks && !vouched:
 		return milliseconds(graces.GetFailoverMs()), nil
 	case view.Hold() == 0:
 		grace = noLimit

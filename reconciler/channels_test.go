@@ -248,23 +248,20 @@ func TestSharedIdentitiesAreNoChannel(t *testing.T) {
 // A node with siblings would wait for the end of its surplus route before it sets another.
 func TestChannelReachesANewMemberAtOnceBesideASurplusRoute(t *testing.T) {
 	withSites(t, world.Options{}, []string{"h~*"}, func(t *testing.T, s *sites) {
-		s.add("h", "n1")
-		s.addGroups("a", "b")
+		// Only n2 can be dialled, and b cannot be. So n1 is the gateway to a, and n2 to b.
+		s.add("h", "n1", world.NoExternal)
+		s.addGroups("a")
 		s.add("h", "n2")
-		s.add("h", "n3")
-		s.Apply(&slimcppb.Command{Payload: &slimcppb.Command_DrainNode{DrainNode: &slimcppb.DrainNode{NodeId: "h/n3", Drained: true}}})
-		others := []string{"b", "c", "d", "e", "f", "g"}
-		s.addGroups(others[1:]...)
-		if !slices.ContainsFunc(others, func(group string) bool { return s.gateway("h", group) != s.gateway("h", "a") }) {
+		s.add("h", "n3", world.NoExternal)
+		s.add("b", "n", world.NoExternal)
+		if s.Settle(); s.gateway("h", "a") == s.gateway("h", "b") {
 			t.Fatal("the hub has only one gateway")
 		}
 		s.steady(func() {
 			s.each(room.Join, "h/n3")
 			s.visit("h/n1", "a/n")
-			for _, group := range others {
-				if s.each(room.Join, group+"/n"); arrivals(t, s.World, "h/n3", room[0], group+"/n") != 1 {
-					t.Errorf("the member in %s does not hear the moderator", group)
-				}
+			if s.each(room.Join, "b/n"); arrivals(t, s.World, "h/n3", room[0], "b/n") != 1 {
+				t.Error("the member in b does not hear the moderator")
 			}
 		})
 	})

@@ -91,15 +91,46 @@ func (s *lateSites) mayNeed(view *fsm.View, node *fsm.Node, link *fsm.Link, name
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	peer := link.PeerGroup(node.Group)
+	if len(groups) > 1 && s.isLate(peer) && onRing(view, node.Group, peer) {
+		// The late site still follows the channel's old tree, which may close a circle with the new one.
+		return false
+	}
 	for _, late := range s.unread {
 		if slices.Contains(groups, late) {
 			continue
 		}
 		paths := view.Paths(view.ClassAlone(name.key.Name(), append(slices.Clip(groups), late)))
-		if _, leads := paths.Hop(node.Group, link.PeerGroup(node.Group)); leads {
+		if _, leads := paths.Hop(node.Group, peer); leads {
 			s.keepers[node.ID] = true
 			s.review(node.ID, time.Until(s.until))
 			return true
+		}
+	}
+	return false
+}
+
+// isLate reports whether a group has a node that is unread. s.mu is held.
+func (s *lateSites) isLate(group string) bool {
+	for _, late := range s.unread {
+		if late == group {
+			return true
+		}
+	}
+	return false
+}
+
+// onRing reports whether other links than their own lead from a peer back to a group.
+func onRing(view *fsm.View, group, peer string) bool {
+	seen := map[string]bool{group: true, peer: true}
+	for queue := []string{peer}; len(queue) > 0; queue = queue[1:] {
+		for next := range view.LinkedGroups(queue[0]) {
+			if next == group && queue[0] != peer {
+				return true
+			}
+			if !seen[next] {
+				seen[next], queue = true, append(queue, next)
+			}
 		}
 	}
 	return false

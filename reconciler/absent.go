@@ -38,7 +38,7 @@ func (l *leadership) avoidAbsent(node *fsm.Node, absence absence) {
 		if !link.Live() || link.Avoided || !view.Avoidable(link.SourceGroup, link.DestGroup) {
 			continue
 		}
-		if down, _ := l.seenByPeer(link, node.ID); down || !absence.replicaLost {
+		if l.seenByPeer(link, node.ID).down || !absence.replicaLost {
 			avoid.LinkIds = append(avoid.LinkIds, link.ID)
 		}
 	}
@@ -91,6 +91,7 @@ func (l *leadership) fateOf(node *fsm.Node, absence absence) (grace time.Duratio
 // linkReport is what the other ends say of the links of a node without a session.
 type linkReport struct {
 	count         int
+	standing      bool        // The other end of some link is known to have its connection.
 	watched       bool        // Some link is known to work.
 	irreplaceable bool        // Some link is known to work, and no sibling can take it.
 	movable       []*fsm.Link // A connected sibling could take these.
@@ -102,15 +103,16 @@ func (l *leadership) reportLinks(view *fsm.View, node *fsm.Node) (report linkRep
 		if !link.Live() {
 			continue
 		}
-		down, works := l.seenByPeer(link, node.ID)
+		seen := l.seenByPeer(link, node.ID)
 		report.count++
-		if down {
+		if seen.down {
 			report.lost = append(report.lost, link)
 		}
-		report.watched = report.watched || works
+		report.watched = report.watched || seen.works
+		report.standing = report.standing || seen.stands
 		if view.CanReplace(link) {
 			report.movable = append(report.movable, link)
-		} else if works {
+		} else if seen.works {
 			report.irreplaceable = true
 		}
 	}
@@ -160,19 +162,22 @@ func (l *leadership) awayForFailover(node *fsm.Node, absence absence) bool {
 	return l.isDue(node.ID, due)
 }
 
-// seenByPeer reports whether a link of a node is known to be down, and whether it is known to work.
+// sighting is what one end knows of a link. Nothing is set if that end cannot be asked.
+type sighting struct{ down, stands, works bool }
+
+// seenByPeer returns what the other end knows of a node's link. It stands if that end has its connection.
 // It works if its source would report its end within seconds. That takes a keepalive, and a route
 // over the link, since a node reports the loss of no other.
-func (l *leadership) seenByPeer(link *fsm.Link, nodeID string) (down, works bool) {
+func (l *leadership) seenByPeer(link *fsm.Link, nodeID string) sighting {
 	if link.Status != fsm.LinkApplied {
-		return true, false
+		return sighting{down: true}
 	}
 	d, ok := l.driver(link.PeerOf(nodeID))
 	if !ok {
-		return false, false
+		return sighting{}
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	held, holds := d.mirror.links[link.ID]
-	return !holds && d.mirror.listed, holds && held.keepalive && len(held.routes) > 0
+	return sighting{down: !holds && d.mirror.listed, stands: holds, works: holds && held.keepalive && len(held.routes) > 0}
 }

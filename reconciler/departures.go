@@ -38,6 +38,7 @@ func (l *leadership) scheduleNode(node *fsm.Node, inherited bool) {
 		l.absences[node.ID] = absence{
 			session: node.LastSession.Name, leaving: leaving, inherited: inherited, since: time.Now(),
 			replicaLost: !leaving && (node.Held() || node.LastSession.Reason != slimcppb.LossReason_LOSS_REASON_ENDED),
+			lastDriver:  l.cutOff[node.LastSession.Name],
 		}
 	}
 	l.mu.Unlock()
@@ -141,4 +142,6 @@ type absence struct {
 	outlived bool
 	// confirmed is nil until a sibling could take the links of a held node.
 	confirmed confirmedRoutes
+	// lastDriver knows those routes until then. Most nodes return before anybody needs a copy.
+	lastDriver *driver
 }

@@ -54,6 +54,7 @@ func (l *leadership) take(changes fsm.Changes, view *fsm.View) {
 		l.routes.Add(id)
 	}
 	l.wake(changes, view)
+	clear(l.cutOff)
 	l.noteUnlinked(view)
 	l.logLinks(changes, view)
 }
@@ -302,6 +303,9 @@ func (l *leadership) followNode(id string, view *fsm.View) {
 	l.mu.Unlock()
 	if over {
 		old.stop(ErrSessionOver)
+		if old.session.Held {
+			l.cutOff[old.session.Name] = old
+		}
 	}
 	if created != nil {
 		created.start()

@@ -44,7 +44,7 @@ type hearing struct {
 func (l *leadership) fateOfHeld(node *fsm.Node, away absence, links linkReport) (grace time.Duration, moves []*fsm.Link) {
 	view := l.view()
 	graces, said, allDown := view.Fleet().GetGraces(), away.hearing, len(links.lost) == links.count
-	if !allDown && !away.outlived && l.isDue(node.ID, away.since.Add(outliveTime)) {
+	if links.standing && !away.outlived && l.isDue(node.ID, away.since.Add(outliveTime)) {
 		l.noteAbsence(node, func(a *absence) { a.outlived = true })
 	}
 	lostLinks, vouched := allDown && links.count > 0, said.sure || away.outlived
@@ -76,13 +76,10 @@ func (l *leadership) movesOfHeld(node *fsm.Node, away absence, links linkReport)
 	}
 	view := l.view()
 	if away.confirmed == nil {
-		away.confirmed = confirmedBy(view, node)
-		l.noteAbsence(node, func(a *absence) { a.confirmed = away.confirmed })
+		away.confirmed = confirmedBy(view, node, away.lastDriver)
+		l.noteAbsence(node, func(a *absence) { a.confirmed, a.lastDriver = away.confirmed, nil })
 	}
-	outdated := away.confirmed.outdatedLinks(view, node, func(name fsm.Name, link *fsm.Link) bool {
-		verdict, isChannel := l.judgeSurplus(view, name, node, link)
-		return isChannel && verdict.Harm == ""
-	})
+	outdated := l.outdatedLinks(view, node, away.confirmed)
 	return slices.DeleteFunc(links.movable, func(link *fsm.Link) bool { return !outdated[link.ID] && !slices.Contains(links.lost, link) })
 }
 

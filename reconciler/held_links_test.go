@@ -160,3 +160,23 @@ func TestRestoreKeepsTheRoutesOfASiteThatReturnsLate(t *testing.T) {
 		}, "a/n", "b/n", "c/n") // The fleet settles only if the late site's ended name has lost its routes.
 	})
 }
+
+// While the link's other end has no session, nobody knows whether the link has outlasted the stream.
+func TestKilledGatewayDepartsThoughItsLinkWasUnknownAtFirst(t *testing.T) {
+	withSites(t, world.Options{}, []string{"a~b"}, func(t *testing.T, s *sites) {
+		s.changes = append(s.changes, world.WithSidecar, withServerKeepalive, withStaticPeers)
+		gateway, far := s.add("b", "n"), s.add("a", "n", world.NoExternal)
+		s.Settle()
+		s.add("b", "m")
+		s.Settle()
+		s.Isolate(far, true)
+		pass(time.Second)
+		s.KillSidecar(gateway)
+		gateway.Kill()
+		pass(10 * time.Second)
+		s.Isolate(far, false)
+		if pass(time.Minute); !departed(s.World, gateway.ID()) {
+			t.Errorf("the gateway is %+v", s.Record(gateway.ID()))
+		}
+	})
+}

@@ -184,6 +184,8 @@ type leadership struct {
 	sums       nameSums
 	// forwarders is for the goroutine that follows the state.
 	forwarders *forwarderCache
+	// cutOff is for that goroutine too. It has the drivers of held nodes that the present batch has ended.
+	cutOff map[fsm.SessionName]*driver
 
 	// mu guards the following fields. It is taken before a driver's own lock,
 	// never after.
@@ -218,6 +220,7 @@ func newLeadership(options Options, term uint64) *leadership {
 		returned:   map[string]time.Time{},
 		drains:     map[string]drainWait{},
 		dials:      map[string]dial{},
+		cutOff:     map[fsm.SessionName]*driver{},
 		forwarders: &forwarderCache{},
 		sums:       nameSums{seed: maphash.MakeSeed()},
 	}

@@ -182,7 +182,7 @@ func (d *driver) compareHeld(with *comparison, name markedName, next *step) (wor
 			d.noteStale(with, key, misleads(with, key))
 			next.holdBack(waitFor(slimcppb.WaitReason_WAIT_REASON_RESTORE, "", restoring))
 		case route.undeletable:
-			stays := undeletableRoute{link, name.key, d.harmOf(with, key)}
+			stays := undeletableRoute{link, name.key, d.l.harmOf(with, key)}
 			d.noteStale(with, key, stays.harm != "")
 			if isEnd && (stays.harm != "" || !isPing(name.key.Name())) && !slices.ContainsFunc(next.undeletable, stays.standsFor) {
 				next.undeletable = append(next.undeletable, stays)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/dataplane"
+	"github.com/slim-cp/slim-cp/fsm"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/test/world"
 )
@@ -291,6 +292,61 @@ func TestChannelLeavesNoFindingAboutSiblings(t *testing.T) {
 		}, "b/n", "c/n1", "c/n2", "c/n3")
 		if routes := routesOf([]*member{{node: third}}, "org/channel/"); !strings.Contains(routes, "peer(n2)") {
 			t.Errorf("the third node has no dead route to its sibling: %s", routes)
+		}
+	})
+}
+
+func TestChannelLosesItsSurplusRouteToAnEvictedSite(t *testing.T) {
+	for name, dialler := range map[string]string{"it dials": "c", "it accepts": "b"} {
+		t.Run(name, func(t *testing.T) {
+			withSites(t, world.Options{}, chain, func(t *testing.T, s *sites) {
+				s.changes = append(s.changes, world.WithSidecar, withServerKeepalive)
+				s.add(dialler, "n", world.NoExternal)
+				s.addGroups("a", map[string]string{"b": "c", "c": "b"}[dialler])
+				s.each(room.Join, "a/n")
+				s.visit("b/n", "a/n", "c/n")
+				if pass(time.Minute); !s.routesRoom("b", "c") {
+					t.Fatal("there is no surplus route before the eviction")
+				}
+				before, surplus := s.Network.Links(), world.Key(room[0]).String()+" over "+s.Link("b", "c").ID
+				s.Apply(&slimcppb.Command{Schema: fsm.WitnessSchema, Payload: &slimcppb.Command_Evict{Evict: &slimcppb.Evict{Group: "c"}}})
+				if pass(5 * time.Second); world.Routes(s.Network.Node("b/n"))[surplus] {
+					t.Error("the channel's messages still go to the evicted site")
+				}
+				if s.expectGap(0, "a/n", "b/n"); s.replaced(before) != 1 {
+					t.Errorf("%d links have ended", s.replaced(before))
+				}
+			})
+		})
+	}
+}
+
+// The memory limit lowers the bound to 1,000 routes, which keeps the test short.
+func TestUndeletableRoutesAreBoundedOverAllLinksOfAHub(t *testing.T) {
+	withSites(t, world.Options{}, []string{"h~*"}, func(t *testing.T, s *sites) {
+		limit := &slimcppb.NameLimit{Allowed: 5000, Capacity: 5000, MemoryBytes: 64 << 20}
+		s.Apply(&slimcppb.Command{Term: s.View().LeaderTerm(), Payload: &slimcppb.Command_NameLimit{NameLimit: limit}})
+		hub, a, b := s.Join("h", "n"), s.Join("a", "n", world.NoExternal), s.Join("b", "n", world.NoExternal)
+		s.Settle()
+		before := s.Network.Links()
+		leaveRoutes := func(node *dataplane.Node, count int) {
+			for i := range count {
+				node.Announce(world.Name(fmt.Sprint(count, "-", i)))
+			}
+			pass(5 * time.Second)
+			hub.CloseStream() // The hub can then no longer delete these routes.
+			pass(5 * time.Second)
+			for _, name := range node.Names() {
+				node.Withdraw(name)
+			}
+			pass(10 * time.Second)
+		}
+		leaveRoutes(a, 600)
+		if leaveRoutes(b, 399); len(world.Routes(hub)) != 999 {
+			t.Fatalf("below the bound, the hub keeps %d routes", len(world.Routes(hub)))
+		}
+		if leaveRoutes(b, 1); len(world.Routes(hub)) != 400 || s.replaced(before) != 1 {
+			t.Errorf("at the bound, the hub keeps %d routes, and %d links are replaced", len(world.Routes(hub)), s.replaced(before))
 		}
 	})
 }

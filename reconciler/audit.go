@@ -48,9 +48,7 @@ func (d *driver) audit(view *fsm.View, routes []*controllerpb.RouteEntry) []*sli
 	if node, ok := view.Node(d.id); ok {
 		room, _ = view.NameRoom(node, len(local))
 	}
-	if room < len(local) {
-		d.l.keptOut.add(d.id, len(local)-room)
-	}
+	d.l.keptOut.listed(d.id, len(local)-room, view.Index())
 	for name := range local {
 		if room--; room < 0 {
 			break // a limit keeps the others out

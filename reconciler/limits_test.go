@@ -8,6 +8,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/slim-cp/slim-cp/dataplane"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/test/world"
 )
@@ -92,6 +93,42 @@ func TestLimitLetsANameInWhenAnotherNodeMakesRoom(t *testing.T) {
 				pass(time.Millisecond)
 				limit(w, 10) // The fleet is not quite full when the limit rises.
 				want(5)
+				w.Settle()
+			})
+		})
+	}
+}
+
+func TestLimitLetsAllNamesInAtOnceThatHaveRoom(t *testing.T) {
+	const waiting = 6
+	for name, groups := range map[string]int{"in one group": 1, "each in its own group": waiting} {
+		t.Run(name, func(t *testing.T) {
+			world.Run(t, world.Options{}, func(t *testing.T, w *world.World) {
+				config := proto.CloneOf(w.View().Fleet())
+				config.Limits = &slimcppb.Limits{NamesPerGroup: uint32(2 * waiting / groups)}
+				w.Apply(&slimcppb.Command{Payload: &slimcppb.Command_SetFleetConfig{SetFleetConfig: &slimcppb.SetFleetConfig{Config: config}}})
+				start := func(kind string) (nodes []*dataplane.Node) {
+					for i := range waiting {
+						node := w.Join(fmt.Sprint("g", i%groups), fmt.Sprint(kind, i))
+						node.Announce(world.Name(node.ID() + "-1"))
+						node.Announce(world.Name(node.ID() + "-2"))
+						nodes = append(nodes, node)
+					}
+					pass(time.Minute)
+					return nodes
+				}
+				inside := start("in")
+				start("out")
+				// The replica tells of the first room. Only the leader knows who waits for the second.
+				for _, ending := range []string{"-1", "-2"} {
+					pass(30 * time.Minute) // Each sweep finds the same names missing.
+					for _, node := range inside {
+						node.Withdraw(world.Name(node.ID() + ending))
+					}
+					if pass(3 * time.Second); w.View().NameCount() != 2*waiting {
+						t.Errorf("after %s, %d names are known, want %d", ending, w.View().NameCount(), 2*waiting)
+					}
+				}
 				w.Settle()
 			})
 		})

@@ -232,7 +232,7 @@ func newLeadership(options Options, term uint64) *leadership {
 	l.outbox = &outbox{l: l, ready: make(chan struct{}, 1), slots: make(chan struct{}, outboxParallel)}
 	l.undeletable = newUndeletableLog()
 	l.channels = channels.New(func(nodeID string) { l.reviewRoutes(nodeID, undeletableInterval) })
-	l.keptOut = &keptOut{names: map[string]int{}, lookLater: func() { l.timers.AddAfter(timerRoom, roomPause) }}
+	l.keptOut = &keptOut{names: map[string]outside{}, lookLater: func() { l.timers.AddAfter(timerRoom, roomPause) }}
 	l.late.review = l.reviewRoutes
 	l.lists = newListLimiter(func(nodeID string) { l.links.Add(nodeID) })
 	l.releases = &releaseBoard{

@@ -26,9 +26,9 @@ linters:
   exclusions:
     presets: [std-error-handling]
     rules:
-      # Only what Apply runs must not see the clock, chance or the environment.
+      # Only the diagnosis and what Apply runs must not see the clock, chance or the environment.
       - linters: [forbidigo]
-        path-except: ^(fsm|spt|internal/shorten|internal/unicode15)/
+        path-except: ^(fsm|spt|internal/diagnose|internal/shorten|internal/unicode15)/
       - linters: [forbidigo, unparam]
         path: _test\.go$
       # Tests and development tools run programs and write files of their own choice.
@@ -231,16 +231,23 @@ linters:
             - github.com/slim-cp/slim-cp/auth
             - github.com/slim-cp/slim-cp/watch
             - github.com/slim-cp/slim-cp/tracing
+            - github.com/slim-cp/slim-cp/internal/diagnose
+            - github.com/slim-cp/slim-cp/internal/dialfailure
             - github.com/slim-cp/slim-cp/internal/nearest
             - github.com/slim-cp/slim-cp/internal/sidecar/note
             - github.com/slim-cp/slim-cp/internal/sleep
             - github.com/slim-cp/slim-cp/internal/shorten
-          deny: [{pkg: github.com/slim-cp/slim-cp, desc: "reconciler and northbound use southbound, cluster, keyring, auth, watch, tracing, fsm, segmenttemplate, caller, budget, metrics, logging, internal/fleetdoc, internal/nearest, internal/shorten and proto only"}]
+          deny: [{pkg: github.com/slim-cp/slim-cp, desc: "reconciler and northbound use southbound, cluster, keyring, auth, watch, tracing, fsm, segmenttemplate, caller, budget, metrics, logging, internal/diagnose, internal/dialfailure, internal/fleetdoc, internal/nearest, internal/shorten and proto only"}]
+        diagnose:
+          list-mode: lax
+          files: ["**/internal/diagnose/*.go", "!$test"]
+          allow: [github.com/slim-cp/slim-cp/proto, github.com/slim-cp/slim-cp/fsm, github.com/slim-cp/slim-cp/auth, github.com/slim-cp/slim-cp/keyring, github.com/slim-cp/slim-cp/southbound/push, github.com/slim-cp/slim-cp/internal]
+          deny: [{pkg: github.com/slim-cp/slim-cp, desc: "internal/diagnose reads a view, and asks nobody"}]
         console:
           list-mode: lax
           files: ["**/console/*.go", "!$test"]
-          allow: [github.com/slim-cp/slim-cp/northbound, github.com/slim-cp/slim-cp/watch, github.com/slim-cp/slim-cp/fsm, github.com/slim-cp/slim-cp/internal/nearest, github.com/slim-cp/slim-cp/proto]
-          deny: [{pkg: github.com/slim-cp/slim-cp, desc: "console uses northbound, watch, fsm, internal/nearest and proto only"}]
+          allow: [github.com/slim-cp/slim-cp/northbound, github.com/slim-cp/slim-cp/watch, github.com/slim-cp/slim-cp/fsm, github.com/slim-cp/slim-cp/internal/diagnose, github.com/slim-cp/slim-cp/internal/nearest, github.com/slim-cp/slim-cp/proto]
+          deny: [{pkg: github.com/slim-cp/slim-cp, desc: "console uses northbound, watch, fsm, internal/diagnose, internal/nearest and proto only"}]
         server:
           list-mode: lax
           files: ["**/server/*.go", "**/server/*/*.go", "!$test"]

@@ -54,7 +54,7 @@ func NewAPI(service slimcppb.ClusterServiceServer, store *fsm.Store, _ *watch.Hi
 	state := make(turns, 1)
 	for path, ask := range map[string]query{
 		"/status": api.status, "/explain": api.explain,
-		"/map":   func(context.Context, url.Values) (any, error) { return newMap(store.View()), nil },
+		"/map":   func(context.Context, url.Values) (any, error) { return newMap(withDiagnosis(store.View())), nil },
 		"/group": api.group, "/node": api.node, "/link": api.link, "/name": api.name,
 		"/groups": api.table((*table).groups), "/nodes": api.table((*table).nodes), "/links": api.table((*table).links),
 		"/names": api.table((*table).names), "/instances": api.table((*table).instances), "/routes": api.table((*table).routes),
@@ -101,7 +101,7 @@ func (api *API) explain(ctx context.Context, a url.Values) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return withMentions(api.store.View(), explanation, explanation.GetLines())
+	return withMentions(api.store.View(), explanation, append(textsOf(explanation.GetFindings()), explanation.GetLines()...))
 }
 
 // turns lets one query run at a time.

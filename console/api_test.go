@@ -179,7 +179,7 @@ func TestAnswersAreFreshAndFitTheQuestion(t *testing.T) {
 	})
 }
 
-func TestMapDoubtsTheLinkOfALostGateway(t *testing.T) {
+func TestMapShowsTheLinkOfALostGateway(t *testing.T) {
 	world.Run(t, world.Options{}, func(t *testing.T, w *world.World) {
 		w.Join("a", "1")
 		gateway := w.Join("b", "1", world.NoExternal) // so it is the one that dials
@@ -189,8 +189,8 @@ func TestMapDoubtsTheLinkOfALostGateway(t *testing.T) {
 		if link := w.Link("a", "b"); link.Status != fsm.LinkApplied {
 			t.Fatalf("the link is %v already", link.Status)
 		}
-		// The link is waiting, between a good gateway and a bad one.
-		if got, want := fmt.Sprint(get[struct{ Pairs [][5]int }](t, w, "/map").Pairs), "[[0 1 1 0 3]]"; got != want {
+		// The link is bad, between a good gateway and a bad one.
+		if got, want := fmt.Sprint(get[struct{ Pairs [][5]int }](t, w, "/map").Pairs), "[[0 1 3 0 3]]"; got != want {
 			t.Errorf("%s, want %s", got, want)
 		}
 	})

@@ -13,16 +13,6 @@ const (
 	maxPairs  = 20_000
 )
 
-// health is the colour of something on the map, from the best to the worst.
-type health = int
-
-const (
-	good health = iota
-	waiting
-	absent
-	bad
-)
-
 // fleetMap is the graph of groups.
 type fleetMap struct {
 	Groups []group `json:"groups"`
@@ -43,7 +33,7 @@ type group struct {
 // pair is two positions in Groups, the health of their link, and that of its two gateways.
 type pair [5]int
 
-func newMap(view *fsm.View) *fleetMap {
+func newMap(view *diagnosed) *fleetMap {
 	m := &fleetMap{Groups: []group{}, Pairs: []pair{}, positions: map[string]int{}}
 	for _, name := range slices.SortedFunc(nearest.Names(view.Groups(), func(g *fsm.Group) string { return g.Name }), natural) {
 		if name != "" {
@@ -51,11 +41,9 @@ func newMap(view *fsm.View) *fleetMap {
 		}
 	}
 	for a, b := range view.WantedPairs() {
-		p := pair{m.position(view, a), m.position(view, b), absent, absent, absent}
+		p := pair{m.position(view, a), m.position(view, b), view.pairHealth(a, b), absent, absent}
 		if link, ok := view.LinkBetween(a, b); ok {
-			p[2], p[3], p[4] = pairHealth(view, link), nodeHealth(view, link.End(a)), nodeHealth(view, link.End(b))
-		} else if isDown(view, a) || isDown(view, b) {
-			p[2] = bad
+			p[3], p[4] = view.nodeHealth(link.End(a)), view.nodeHealth(link.End(b))
 		}
 		if min(p[0], p[1]) >= 0 {
 			m.Pairs = append(m.Pairs, p)
@@ -69,7 +57,7 @@ func newMap(view *fsm.View) *fleetMap {
 }
 
 // position adds a group to the map if it is new. It returns -1 if the map is full.
-func (m *fleetMap) position(view *fsm.View, name string) int {
+func (m *fleetMap) position(view *diagnosed, name string) int {
 	if at, ok := m.positions[name]; ok {
 		return at
 	}
@@ -82,47 +70,21 @@ func (m *fleetMap) position(view *fsm.View, name string) int {
 	return m.positions[name]
 }
 
-func newGroup(view *fsm.View, name string) group {
+func newGroup(view *diagnosed, name string) group {
 	g := group{Name: name, Health: absent}
 	if record, ok := view.Group(name); ok {
-		g.Nodes, g.Connected, g.Health = record.Nodes, record.Connected, good
-		for id := range view.Members(name) {
-			if nodeHealth(view, id) != good {
-				g.Health = waiting
-			}
-		}
-		if record.Connected == 0 {
-			g.Health = bad
-		}
+		g.Nodes, g.Connected, g.Health = record.Nodes, record.Connected, colour(view.health().Group(name))
 	}
 	return g
 }
 
-// isDown reports whether a group has nodes, and none is connected.
-func isDown(view *fsm.View, group string) bool {
-	record, ok := view.Group(group)
-	return ok && record.Connected == 0
-}
-
-// pairHealth doubts a link whose gateway is lost: it stays applied until that node is given up.
-func pairHealth(view *fsm.View, link *fsm.Link) health {
+// state is the word for a group's colour.
+func (g group) state() string {
 	switch {
-	case link.Status == fsm.LinkFailed:
-		return bad
-	case link.Status == fsm.LinkApplied && nodeHealth(view, link.SourceNode) != bad && nodeHealth(view, link.DestNode) != bad:
-		return good
+	case g.Connected == 0 && g.Health == bad:
+		return "DOWN"
+	case g.Connected == 0 && g.Health == waiting:
+		return "CUT_OFF"
 	}
-	return waiting
-}
-
-func nodeHealth(view *fsm.View, id string) health {
-	switch node, ok := view.Node(id); {
-	case !ok:
-		return absent
-	case !node.Connected():
-		return bad
-	case node.Silent || len(node.Failures) > 0:
-		return waiting
-	}
-	return good
+	return healthStates[g.Health]
 }

@@ -7,6 +7,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/slim-cp/slim-cp/fsm"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 // mentions has, for each word of some texts that names something with a page, the view of that
@@ -48,4 +49,11 @@ func pageOf(view *fsm.View, word string) row {
 func withMentions(view *fsm.View, message proto.Message, texts []string) (any, error) {
 	encoded, err := encode(message, nil)
 	return row{"answer": json.RawMessage(encoded), "mentions": mentionsIn(view, texts)}, err
+}
+
+func textsOf(findings []*slimcppb.Finding) (texts []string) {
+	for _, finding := range findings {
+		texts = append(texts, finding.GetCause(), finding.GetRemedy())
+	}
+	return texts
 }

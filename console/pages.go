@@ -47,9 +47,9 @@ func (api *API) group(_ context.Context, arguments url.Values) (any, error) {
 	if err := checkGroups(view, name); err != nil {
 		return nil, err
 	}
-	g, count := newGroup(view, name), tallies(view)[name]
+	g, count := newGroup(withDiagnosis(view), name), tallies(view)[name]
 	return row{
-		"state": groupStates[g.Health], "nodes": g.Nodes, "connected": g.Connected,
+		"state": g.state(), "nodes": g.Nodes, "connected": g.Connected,
 		"links": count.links, "applied": count.applied, "names": count.names,
 	}, nil
 }
@@ -66,7 +66,7 @@ func (api *API) node(ctx context.Context, arguments url.Values) (any, error) {
 	// The tables of the page have the rest.
 	info.Names, info.Events = nil, nil
 	info.Links = slices.DeleteFunc(info.Links, func(link *slimcppb.NodeLink) bool { return link.GetStays() == "" })
-	return withMentions(view, info, []string{info.GetDrain().GetWaitsFor()})
+	return withMentions(view, info, append(textsOf(info.GetFindings()), info.GetDrain().GetWaitsFor()))
 }
 
 func (api *API) link(_ context.Context, arguments url.Values) (any, error) {

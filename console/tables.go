@@ -1,7 +1,6 @@
 package console
 
 import (
-	"cmp"
 	"iter"
 	"slices"
 	"strconv"
@@ -18,7 +17,8 @@ const maxListed = 8
 
 func listed(items []string) []string { return items[:min(len(items), maxListed)] }
 
-var groupStates = [...]string{good: "HEALTHY", waiting: "DEGRADED", absent: "NO_NODES", bad: "DOWN"}
+// tinted gives a row the colour of its diagnosis, since a node that is connected can still lose messages.
+func tinted(h health) func(row) { return func(r row) { r["health"] = h } }
 
 // tally counts what a group has beside its nodes.
 type tally struct{ links, applied, names int }
@@ -75,9 +75,9 @@ func (t *table) groups() {
 		if _, found := slices.BinarySearch(segment.Groups, name); asked && !found {
 			continue
 		}
-		g := newGroup(t.view, name)
+		g := newGroup(t.diagnosis, name)
 		finish := func(r row) { r["connected"], r["applied"] = g.Connected, count.applied }
-		if !t.add(g.Health, finish, "group", name, "state", groupStates[g.Health],
+		if !t.add(g.Health, finish, "group", name, "state", g.state(),
 			"nodes", strconv.Itoa(g.Nodes), "links", strconv.Itoa(count.links), "names", strconv.Itoa(count.names)) {
 			return
 		}
@@ -106,10 +106,11 @@ func (t *table) nodes() {
 				mark = "cut off"
 			}
 		}
+		h := t.diagnosis.nodeHealth(node.ID)
 		if node.Drained() {
 			mark = strings.TrimPrefix(mark+", drained", ", ")
 		}
-		if !t.add(nodeHealth(t.view, node.ID), nil, "node", node.ID, "group", node.Group, "state", watch.NodeState(node), "mark", mark,
+		if !t.add(h, tinted(h), "node", node.ID, "group", node.Group, "state", watch.NodeState(node), "mark", mark,
 			"links", strconv.Itoa(links), "names", strconv.Itoa(names),
 			"replica", fsm.ReplicaName(session.Name.ReplicaID), "endpoint", detail.ExternalEndpoint) {
 			return
@@ -127,18 +128,15 @@ func (t *table) links() {
 		if natural(a, b) > 0 && t.arguments.Get("group") != a || t.arguments.Get("group") == b {
 			a, b = b, a
 		}
-		h, state := absent, "PENDING" // The terminal calls a pair without a link so.
-		link, ok := t.view.LinkBetween(a, b)
-		if ok {
-			h, state = pairHealth(t.view, link), link.Status.String()
-		} else if link = (&fsm.Link{}); isDown(t.view, a) || isDown(t.view, b) {
-			h, link.StatusMessage = bad, "a group is down"
+		link, state := &fsm.Link{}, "PENDING" // The terminal calls a pair without a link so.
+		if live, ok := t.view.LinkBetween(a, b); ok {
+			link, state = live, live.Status.String()
 		}
-		detail := link.StatusMessage
-		if link.Status == fsm.LinkApplied && h != good {
-			detail = cmp.Or(detail, "a gateway is not connected")
+		h, detail := t.diagnosis.pairHealth(a, b), ""
+		if worst := t.diagnosis.health().Link(a, b); worst != nil {
+			detail = worst.Cause
 		}
-		if !t.add(h, nil, "a", a, "b", b, "state", state, "source", link.SourceNode, "dest", link.DestNode, "detail", detail, "id", link.ID) {
+		if !t.add(h, tinted(h), "a", a, "b", b, "state", state, "source", link.SourceNode, "dest", link.DestNode, "detail", detail, "id", link.ID) {
 			return
 		}
 	}
@@ -184,14 +182,13 @@ func (t *table) segments() {
 		for _, edge := range segment.Edges {
 			if applied(t.view, edge[0], edge[1]) {
 				working++
-			} else {
-				h = waiting
 			}
+			h = max(h, colour(t.diagnosis.health().Link(edge[0], edge[1])))
 		}
 		finish := func(r row) {
 			r["applied"], r["members"] = working, listed(slices.SortedFunc(slices.Values(segment.Groups), natural))
 		}
-		if !t.add(h, finish, "segment", segment.Name, "state", groupStates[h],
+		if !t.add(h, finish, "segment", segment.Name, "state", healthStates[h],
 			"groups", strconv.Itoa(len(segment.Groups)), "links", strconv.Itoa(len(segment.Edges))) {
 			return
 		}

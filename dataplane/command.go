@@ -210,6 +210,9 @@ func (c *controller) ensureLink(connection *controllerpb.Connection) error {
 	if err != nil {
 		return err
 	}
+	if c.node.options.BoundedDials {
+		config.Backoff.Bounded, config.Backoff.Retries = true, 1
+	}
 	return c.open(config)
 }
 

@@ -9,6 +9,9 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/slim-cp/slim-cp/internal/diagnose"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 var update = flag.Bool("update", false, "write the generated parts of the pages anew")
@@ -63,13 +66,15 @@ func TestGeneratedReasons(t *testing.T) {
 		if m[2] == "" {
 			t.Errorf("the reason %s has no comment", m[1])
 		}
-		rows = append(rows, fmt.Sprintf("| `%s` | %s |\n", m[1], m[2]))
+		worst, section := diagnose.Describe(slimcppb.Reason(slimcppb.Reason_value["REASON_"+m[1]]))
+		impact := strings.ToLower(strings.TrimPrefix(worst.String(), "IMPACT_"))
+		rows = append(rows, fmt.Sprintf("| [`%s`](#%s) | %s | %s |\n", m[1], section, m[2], impact))
 	}
 	if len(rows) < 30 {
 		t.Errorf("%d reasons were found", len(rows))
 	}
 	slices.Sort(rows)
-	wantGenerated(t, "troubleshooting.md", "\n| Reason | Meaning |\n|---|---|\n"+strings.Join(rows, ""))
+	wantGenerated(t, "troubleshooting.md", "\n| Reason | Meaning | Worst impact in `status` |\n|---|---|---|\n"+strings.Join(rows, ""))
 }
 
 // sentences joins the lines of a comment.

@@ -3,7 +3,7 @@ package fsm
 import (
 	"slices"
 
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 // announce applies what a session says about its names (protocol S3, N5).
@@ -78,6 +78,7 @@ func (a *applier) announceAgain(record *NameRecord, at int, epoch uint64, replay
 		changed.Repeated = true
 	}
 	changed.SaidAt, changed.DoubtedAt = a.index(), 0
+	a.serviceReturned(record.Name, changed)
 	a.setAnnouncer(record, at, changed)
 }
 

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 // maxEnded bounds the names of sessions that ended before they were registered.
@@ -101,7 +101,7 @@ func (a *applier) openSession(command *slimcppb.RegisterNode, session Session) (
 		return cmp.Or(cmp.Compare(a.Epoch, b.Epoch), a.Name.Compare(b.Name))
 	})
 	node.State = NodePresent
-	node.LastSession, node.LastNames = LostSession{}, LastNames{}
+	node.LastSession, node.LastNames, node.Lost = LostSession{}, LastNames{}, LostServices{}
 	if newest, _ := node.CommandSession(); newest.Name == session.Name {
 		newCommandSession(node, newest)
 	}
@@ -213,6 +213,7 @@ func (a *applier) departNode(command *slimcppb.DepartNode) Result {
 func (a *applier) depart(old *Node, state NodeState) {
 	node := *old
 	node.State, node.SiblingFaults, node.LastNames = state, nil, a.lastNames(node.ID)
+	node.Lost = a.lostWith(&node)
 	node.Failures, node.StaleLinks = nil, nil
 	a.setNode(&node)
 	a.nodeChanged(node.ID)

@@ -16,10 +16,20 @@ const duplicateAfter = 60 * time.Second
 // their details or the hosts that they come from differ. Neither is ended for it:
 // which of the two is right, nobody here can know (protocol S4).
 func (n *Node) Duplicate(now time.Time) (older, newer Session, ok bool) {
+	return n.overlap(now, func(older, newer Session) bool { return !older.sameProcess(newer) })
+}
+
+// Overlap is Duplicate for any two sessions. Behind a load balancer, those of a machine and its
+// clone look like two streams of one process.
+func (n *Node) Overlap(now time.Time) (older, newer Session, ok bool) {
+	return n.overlap(now, func(Session, Session) bool { return true })
+}
+
+func (n *Node) overlap(now time.Time, counts func(older, newer Session) bool) (older, newer Session, ok bool) {
 	for i, newer := range n.Sessions {
 		for _, older := range n.Sessions[:i] {
 			began := later(newer.RegisteredAt, older.RegisteredAt)
-			if now.Sub(began) > duplicateAfter && !older.sameProcess(newer) {
+			if now.Sub(began) > duplicateAfter && counts(older, newer) {
 				return older, newer, true
 			}
 		}

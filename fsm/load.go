@@ -174,6 +174,7 @@ func (l *loader) finish(outside bool) error {
 	l.applier.loading = true // the topology is expanded once, at the end
 	for node := range scan(l.tables.nodes) {
 		l.applier.indexSessions(nil, node)
+		l.applier.indexLost(nil, node)
 		l.applier.countNode(nil, node)
 	}
 	l.tables.graph = l.tables.expand(l.applier.presentGroups())

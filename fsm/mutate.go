@@ -12,6 +12,7 @@ import (
 func (a *applier) setNode(node *Node) {
 	old, _ := a.Node(node.ID)
 	a.indexSessions(old, node)
+	a.indexLost(old, node)
 	a.nodes.set(node)
 	a.countNode(old, node)
 	if old != nil && old.LastSession.Away != node.LastSession.Away {
@@ -21,6 +22,7 @@ func (a *applier) setNode(node *Node) {
 
 func (a *applier) removeNode(node *Node) {
 	a.indexSessions(node, nil)
+	a.indexLost(node, nil)
 	a.nodes.delete(node)
 	a.countNode(node, nil)
 }
@@ -159,6 +161,7 @@ func (a *applier) appendAnnouncer(name Name, announcer Announcer) {
 	}
 	a.namesOfNode.set(nodeNameKey{node: announcer.NodeID, name: name})
 	a.setAnnouncers(name, append(announcers, announcer))
+	a.serviceReturned(name, announcer)
 }
 
 // dropAnnouncer takes an announcer from a name.

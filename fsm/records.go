@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 // Records are immutable once they are in a table: a command that changes one
@@ -135,6 +135,8 @@ type Node struct {
 	Wait RouteWait
 	// LastNames are empty while the node is present.
 	LastNames LastNames
+	// Lost is empty unless the node has departed.
+	Lost LostServices
 }
 
 // Drained reports whether links are kept away from the node.

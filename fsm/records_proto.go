@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/internal/unicode15"
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 func detailsFromProto(messages []*slimcppb.ConnectionDetail) []ConnectionDetail {
@@ -73,6 +73,8 @@ func (n *Node) proto() *slimcppb.NodeRecord {
 		Wait:             n.Wait.Proto(),
 		LastServices:     n.LastNames.Services,
 		LastNameCount:    n.LastNames.Count,
+
+		LostServices: n.Lost.Services, ServicesLostUnixNanos: timeToProto(n.Lost.At),
 	}
 	for _, session := range n.Sessions {
 		record.Sessions = append(record.Sessions, &slimcppb.SessionRecord{
@@ -109,6 +111,7 @@ func nodeFromProto(record *slimcppb.NodeRecord) (*Node, error) {
 		Releasing:  record.GetReleasing(),
 		Wait:       routeWaitFromProto(record.GetWait()),
 		LastNames:  LastNames{Services: record.GetLastServices(), Count: record.GetLastNameCount()},
+		Lost:       LostServices{Services: record.GetLostServices(), At: timeFromProto(record.GetServicesLostUnixNanos())},
 	}
 	if node.ID != NodeID(node.Group, node.LocalID) {
 		return nil, fmt.Errorf("%w: node %s is not %s in group %s", ErrBadID, unicode15.Quote(node.ID), unicode15.Quote(node.LocalID), unicode15.Quote(node.Group))

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"iter"
 	"slices"
+	"sort"
 	"strings"
 	"time"
 
@@ -298,12 +299,32 @@ func (v *View) deletedRoutesFrom(node *Node, links []*Link, dest string, yield f
 // announcer has confirmed that it no longer does. A removed link and an absent
 // session confirm as well (protocol N9).
 func (v *View) RemovalConfirmed(tombstone *Tombstone) bool {
-	for id := range v.Forwarders(v.formerPaths(tombstone)) {
-		if node, ok := v.Node(id); ok && node.Connected() && node.Acked < tombstone.Revision {
-			return false
+	return len(v.AwaitedBy(tombstone)) == 0
+}
+
+// AwaitedBy returns the nodes that have yet to confirm a withdrawal, the one that has confirmed least
+// first. The caller must not change the slice.
+func (v *View) AwaitedBy(tombstone *Tombstone) []*Node {
+	nodes := v.connectedForwarders(v.formerPaths(tombstone))
+	return nodes[:sort.Search(len(nodes), func(i int) bool { return nodes[i].Acked >= tombstone.Revision })]
+}
+
+// connectedForwarders returns the connected nodes that forward along paths, by the index that they have
+// confirmed. The view remembers them, since a busy fleet has thousands of tombstones with the same paths.
+func (v *View) connectedForwarders(paths *topology.Forest) []*Node {
+	if known, ok := v.forwarders.Load(paths); ok {
+		return known.([]*Node)
+	}
+	var nodes []*Node
+	for id := range v.Forwarders(paths) {
+		if node, ok := v.Node(id); ok && node.Connected() {
+			nodes = append(nodes, node)
 		}
 	}
-	return true
+	slices.SortFunc(nodes, func(a, b *Node) int { return cmp.Or(cmp.Compare(a.Acked, b.Acked), strings.Compare(a.ID, b.ID)) })
+	nodes = slices.Compact(nodes)
+	v.forwarders.Store(paths, nodes)
+	return nodes
 }
 
 // formerPaths returns the paths of a name while a withdrawn announcer announced it. Where the other

@@ -6,11 +6,14 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 // SchemaVersion is the newest schema of commands that this binary knows.
-const SchemaVersion = 6
+const SchemaVersion = 7
+
+// lostServicesSchema is the first in which the state knows the services that ended with their node.
+const lostServicesSchema = 7
 
 // WitnessSchema is the first in which the state knows what a node has yet to release to its
 // siblings, and what the nodes' own tables show of their group.

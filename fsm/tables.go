@@ -125,6 +125,7 @@ type tables struct {
 	groupLinks  table[groupLinkKey] // groups that a group has a live link with
 	linksOfNode table[nodeLinkKey]  // links by each node that holds an end
 	namesOfNode table[nodeNameKey]  // names by announcing node
+	lost        table[lostKey]      // departed nodes by each service that was lost with them
 	present     int                 // groups with a present node
 	blocked     topology.Pairs      // pairs that names are led around
 }
@@ -160,6 +161,7 @@ func newTables() tables {
 		sessions: newTable(func(a, b sessionKey) bool { return a.name.Compare(b.name) < 0 }),
 		members:  newTable(lessGroupNode), connected: newTable(lessGroupNode),
 		pairs: newTable(lessPair),
+		lost:  newTable(lessLost),
 		former: newTable(func(a, b formerKey) bool {
 			return cmp.Or(strings.Compare(a.a, b.a), strings.Compare(a.b, b.b),
 				cmp.Compare(a.revision, b.revision), strings.Compare(a.linkID, b.linkID)) < 0
@@ -199,6 +201,7 @@ func (t *tables) copy() tables {
 	c.sessions, c.members, c.connected = copyOf(t.sessions), copyOf(t.members), copyOf(t.connected)
 	c.pairs, c.former, c.groupLinks = copyOf(t.pairs), copyOf(t.former), copyOf(t.groupLinks)
 	c.linksOfNode, c.namesOfNode, c.services = copyOf(t.linksOfNode), copyOf(t.namesOfNode), copyOf(t.services)
+	c.lost = copyOf(t.lost)
 	return c
 }
 
@@ -374,3 +377,6 @@ func (t *tables) Fleet() *slimcppb.FleetConfig { return t.fleet }
 // FleetRevision returns the index of the last change of the fleet
 // configuration, 0 if there was none.
 func (t *tables) FleetRevision() uint64 { return t.meta.FleetRevision }
+
+// TreesRevision returns the index of the last change after which paths between groups may differ.
+func (t *tables) TreesRevision() uint64 { return t.meta.TreesRevision }

@@ -15,6 +15,8 @@ type View struct {
 	// recentGraph is made when a listing first needs it.
 	recentOnce  sync.Once
 	recentGraph *topology.Graph
+	// forwarders has the results of connectedForwarders, by forest.
+	forwarders sync.Map
 }
 
 // Snapshot returns the view as a snapshot to be written.

@@ -10,7 +10,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/slim-cp/slim-cp/cluster"
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/internal/diagnose"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 // fits reports whether a text says what a reason stands for.
@@ -28,7 +29,7 @@ func fits(reason slimcppb.Reason, text string) bool {
 		slimcppb.Reason_REASON_NOT_IN_TOPOLOGY:     "no segment",
 		slimcppb.Reason_REASON_LINK_PENDING:        "has been dialling|has waited to be dialled|no link yet",
 		slimcppb.Reason_REASON_LINK_UNCLAIMED:      "has claimed the connection",
-		slimcppb.Reason_REASON_LINK_FAILED:         "and failed",
+		slimcppb.Reason_REASON_LINK_FAILED:         "and failed|that failed before",
 		slimcppb.Reason_REASON_LINK_DISPUTED:       "is disputed",
 		slimcppb.Reason_REASON_NAME_NOT_ANNOUNCED:  "nobody announces",
 		slimcppb.Reason_REASON_NO_PATH:             "is isolated|there is no way|belongs to no group",
@@ -94,8 +95,8 @@ func TestCausesCountEveryFinding(t *testing.T) {
 }
 
 func TestVerboseCausesAreBounded(t *testing.T) {
-	got := causes(slices.Repeat([]finding{{text: strings.Repeat("x", 1000)}}, 10_000), &slimcppb.ConvergenceRequest{Verbose: true})[0]
-	if size := proto.Size(got); size > 3<<20 || got.GetCount() != 10_000 {
+	got := causes(slices.Repeat(diagnose.Findings{{Cause: strings.Repeat("x", 1000)}}, 10_000), &slimcppb.ConvergenceRequest{Verbose: true})[0]
+	if size := proto.Size(got); size > 2<<20 || got.GetCount() != 10_000 {
 		t.Errorf("%d findings in %d bytes", got.GetCount(), size)
 	}
 }
@@ -116,7 +117,7 @@ func TestReplicaProblemsHaveReasons(t *testing.T) {
 }
 
 func TestCausesOfAGroupIncludeWhatConcernsEverybody(t *testing.T) {
-	findings := []finding{{text: "all"}, {text: "ours", groups: []string{"a"}}, {text: "theirs", groups: []string{"b"}}}
+	findings := diagnose.Findings{{Cause: "all"}, {Cause: "ours", Groups: []string{"a"}}, {Cause: "theirs", Groups: []string{"b"}}}
 	if got := causes(findings, &slimcppb.ConvergenceRequest{Group: "a"})[0].GetMessages(); !slices.Equal(got, []string{"all", "ours"}) {
 		t.Error(got)
 	}

@@ -11,7 +11,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/cluster"
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 // Cluster is what a replica is part of. cluster.Replica is one.
@@ -245,4 +245,19 @@ func (s *Service) joinProgress(ctx context.Context) *slimcppb.JoinProgress {
 		progress.VoteInMs = new(seen.StabilizationTime.Milliseconds())
 	}
 	return progress
+}
+
+// replicaReason is the reason of a member that is not healthy.
+func replicaReason(member cluster.MemberStatus) slimcppb.Reason {
+	switch {
+	case member.BootID == "":
+		return slimcppb.Reason_REASON_REPLICA_UNREACHABLE
+	case member.Corruption != "":
+		return slimcppb.Reason_REASON_REPLICA_CORRUPT
+	case member.Draining:
+		return slimcppb.Reason_REASON_REPLICA_STOPPING
+	case member.DiskProblem != "":
+		return slimcppb.Reason_REASON_REPLICA_DISK_FAILED
+	}
+	return slimcppb.Reason_REASON_REPLICA_UNHEALTHY
 }

@@ -1,17 +1,34 @@
 package northbound
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
-	"strings"
+
+	"google.golang.org/protobuf/proto"
 
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/diagnose"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// maxConvergenceLines bounds an answer of Convergence.
-const maxConvergenceLines = 100
+const (
+	// maxConvergenceLines bounds each list of lines or findings in an answer.
+	maxConvergenceLines = 100
+	// maxNamed bounds the notes of one kind in an answer.
+	maxNamed = 5
+	// maxExamples is how many findings a cause has in any answer.
+	maxExamples = 10
+	// maxVerboseBytes bounds the further findings of a list of causes. A verbose answer has two such
+	// lists, and must fit into the 4 MiB that gRPC clients accept by default.
+	maxVerboseBytes = 3 << 19
+)
+
+// input returns what a diagnosis of a view needs, but for the replica's notes.
+func (s *Service) input(view *fsm.View) diagnose.Input {
+	return diagnose.Input{View: view, Now: s.now(), Keys: s.keyring}
+}
 
 // Convergence says whether every node holds what the state wants, and what is
 // still missing. It costs the names and links of the fleet, not its routes.
@@ -20,23 +37,30 @@ func (s *Service) Convergence(ctx context.Context, request *slimcppb.Convergence
 	if err != nil {
 		return nil, err
 	}
-	e := s.explainer(view)
-	response := &slimcppb.ConvergenceResponse{Index: view.Index()}
-	notes := e.warnings(slimcppb.Reason_REASON_REPLICA_NOTE, s.notes())
-	notable := e.nodesConverge(response)
-	notable = append(notable, e.drainsConverge()...)
-	waiting := e.pairsConverge(response)
-	e.linksConverge(response)
-	e.routesConverge(response)
-	e.removalsConverge()
-	e.siblingsConverge()
-	response.Converged = len(e.lines) == 0
-	response.Lines = bounded(e.lines, maxConvergenceLines)
-	response.Warnings = bounded(slices.Concat(notes, e.lockoutWarnings(s.keyring), e.riskWarnings(), e.unstableWarnings(), e.deadEndWarnings(), e.ruleWarnings(), e.limitLines(fleetLimits()...),
-		e.memoryWarnings(), e.endpointWarnings(), notable, e.warnings(slimcppb.Reason_REASON_TEMPLATE_FAILED, e.templateProblem()),
-		e.warnings(slimcppb.Reason_REASON_GROUP_CASE_MISMATCH, caseHints(view, view.Fleet())), waiting), maxConvergenceLines)
-	response.Causes, response.Summary = causes(e.findings, request), e.summary(request)
+	in := s.input(view)
+	in.Notes, in.WaitIndex = s.notes(), request.GetWaitIndex()
+	report := diagnose.Fleet(in)
+	response := &slimcppb.ConvergenceResponse{
+		Converged: report.Converged(), Busy: unlessZero(report.Busy()), Index: view.Index(), WaitIndex: unlessZero(report.WaitIndex),
+		Nodes: report.Nodes, ConnectedNodes: report.ConnectedNodes, DepartedNodes: report.DepartedNodes, HeldNodes: unlessZero(report.HeldNodes),
+		Links: report.Links, AppliedLinks: report.AppliedLinks, WaitingPairs: unlessZero(report.WaitingPairs),
+		Routes: report.Routes, AppliedRoutes: report.AppliedRoutes,
+		Causes: causes(report.Findings, request),
+	}
+	response.Lines = bounded(report.Findings.Where(func(f *diagnose.Finding) bool { return f.Blocking }).Texts(), maxConvergenceLines)
+	response.Warnings = warningLines(report.Findings)
+	if impact := report.Findings.Impact(); impact > diagnose.None {
+		response.Summary = &slimcppb.Summary{MessagesAtRisk: true, Impact: &impact, Causes: causes(report.Summary(), request)}
+	}
 	return response, nil
+}
+
+func unlessZero[T comparable](value T) *T {
+	var zero T
+	if value == zero {
+		return nil
+	}
+	return &value
 }
 
 // bounded cuts a list and says in its last line how much was cut.
@@ -47,122 +71,51 @@ func bounded(lines []string, limit int) []string {
 	return append(lines[:limit-1:limit-1], fmt.Sprintf("and %d more", len(lines)-limit+1))
 }
 
-// nodesConverge looks at the nodes that should be connected: one that departed is
-// not missed, one that may yet come back is. It returns what an operator should know
-// of the nodes beside that: which have departed, and which nobody can dial.
-func (e *explainer) nodesConverge(response *slimcppb.ConvergenceResponse) (notable []string) {
-	for node := range e.view.Nodes() {
-		if node.State == fsm.NodeDeparted {
-			gone := e.warning(slimcppb.Reason_REASON_NODE_GONE, e.nodeTrouble(node), node.Group)
-			if response.DepartedNodes++; response.DepartedNodes <= maxNamed {
-				notable = append(notable, gone)
+// warningLines gives each reason the same room, so that many warnings of one hide none of another.
+func warningLines(findings diagnose.Findings) (lines []string) {
+	kinds := byCause(findings.Where(func(f *diagnose.Finding) bool { return !f.Blocking }))
+	slices.SortStableFunc(kinds, func(a, b diagnose.Findings) int { return cmp.Compare(b.Impact(), a.Impact()) })
+	for _, same := range kinds {
+		lines = append(lines, bounded(same.Texts(), maxConvergenceLines/len(kinds))...)
+	}
+	return lines
+}
+
+// byCause groups findings by their reason and whether they block, in the order in which these were found.
+func byCause(findings diagnose.Findings) (kinds []diagnose.Findings) {
+	for _, f := range findings {
+		at := slices.IndexFunc(kinds, func(same diagnose.Findings) bool { return same[0].Reason == f.Reason && same[0].Blocking == f.Blocking })
+		if at < 0 {
+			at, kinds = len(kinds), append(kinds, nil)
+		}
+		kinds[at] = append(kinds[at], f)
+	}
+	return kinds
+}
+
+func causes(findings diagnose.Findings, request *slimcppb.ConvergenceRequest) (all []*slimcppb.Cause) {
+	room := 0
+	if request.GetVerbose() {
+		room = maxVerboseBytes
+	}
+	for _, same := range byCause(findings.Where(func(f *diagnose.Finding) bool { return f.Concerns(request.GetGroup()) })) {
+		cause := &slimcppb.Cause{Reason: same[0].Reason, Warning: !same[0].Blocking, Count: uint64(len(same)), Impact: same.Impact().Enum()}
+		for i, f := range same.WorstFirst() {
+			if i >= maxExamples && room <= 0 {
+				break
 			}
-			continue
+			text, message := f.Text(), f.Proto()
+			cause.Messages, cause.Findings = append(cause.Messages, text), append(cause.Findings, message)
+			room -= len(text) + proto.Size(message)
 		}
-		response.Nodes++
-		if node.Connected() {
-			response.ConnectedNodes++
-		}
-		if node.Held() {
-			response.HeldNodes = new(response.GetHeldNodes() + 1)
-		}
-		if trouble := e.nodeTrouble(node); trouble != "" {
-			e.problem(nodeReason(node), trouble, node.Group)
-		}
-		if problem := undialable(node); problem != "" {
-			notable = append(notable, e.warning(slimcppb.Reason_REASON_ENDPOINT_MALFORMED, problem, node.Group))
-		}
+		all = append(all, cause)
 	}
-	if more := response.DepartedNodes; more > maxNamed {
-		notable = append(notable, fmt.Sprintf("more nodes that have departed: %d", more-maxNamed))
-	}
-	return notable
+	return all
 }
 
-// pairsConverge looks for groups that should be linked and are not. A pair of which
-// a group has no present node is counted and named in the lines that it returns; it
-// keeps nothing from converging, since there is nobody to link.
-func (e *explainer) pairsConverge(response *slimcppb.ConvergenceResponse) (waiting []string) {
-	pairs := newPairs(e.view)
-	for a, b := range e.view.WantedPairs() {
-		if _, linked := e.view.LinkBetween(a, b); linked {
-			continue
-		}
-		line := fmt.Sprintf("groups %s and %s are not linked", a, b)
-		reason, text := pairs.reason(a, b)
-		if text != "" {
-			line += ": " + text
-		}
-		if e.view.Allowed(a, b) {
-			e.problem(reason, line, a, b)
-		} else {
-			waiting = append(waiting, e.warning(reason, line, a, b))
-			response.WaitingPairs = new(uint64(len(waiting)))
-		}
+func findingMessages(findings diagnose.Findings) (messages []*slimcppb.Finding) {
+	for _, f := range atMost(findings, maxConvergenceLines) {
+		messages = append(messages, f.Proto())
 	}
-	return waiting
-}
-
-func (e *explainer) linksConverge(response *slimcppb.ConvergenceResponse) {
-	for link := range e.view.Links() {
-		if !link.Live() {
-			continue
-		}
-		response.Links++
-		if link.Status == fsm.LinkApplied {
-			response.AppliedLinks++
-		}
-		if link.Status != fsm.LinkApplied || link.DisputedBy != "" {
-			e.problem(linkReason(link), fmt.Sprintf("link %s of groups %s and %s is %v: %s",
-				link.ID, link.SourceGroup, link.DestGroup, link.Status, strings.Join(e.linkState(link), "; ")), link.SourceGroup, link.DestGroup)
-		}
-	}
-}
-
-func (e *explainer) routesConverge(response *slimcppb.ConvergenceResponse) {
-	counts := e.countRoutes()
-	response.Routes, response.AppliedRoutes = counts.total, counts.applied
-	for node := range e.view.Nodes() {
-		count, ok := counts.nodes[node.ID]
-		if !ok {
-			continue
-		}
-		if count.pending > 0 {
-			e.problem(slimcppb.Reason_REASON_ROUTE_PENDING,
-				fmt.Sprintf("node %s: routes not applied: %d, among them %s", node.ID, count.pending, count.firstPending), node.Group)
-			e.findings[len(e.findings)-1].consequence = !count.toLiveGroup
-		}
-		if count.failed > 0 {
-			e.problem(slimcppb.Reason_REASON_ROUTE_FAILED,
-				fmt.Sprintf("node %s: routes failed: %d, among them %s", node.ID, count.failed, count.firstFailed), node.Group)
-		}
-	}
-}
-
-// removalsConverge looks at what is gone for us and may not be gone at the nodes.
-func (e *explainer) removalsConverge() {
-	for link := range e.view.Links() {
-		if !link.Live() && !link.Gone {
-			e.problem(slimcppb.Reason_REASON_REMOVAL_PENDING,
-				fmt.Sprintf("node %s still holds the deleted link %s: %s", link.SourceNode, link.ID, link.StatusMessage), link.SourceGroup, link.DestGroup)
-		}
-	}
-	for node := range e.view.Nodes() {
-		if node.Connected() && node.Acked < e.view.RulesRevision() && !e.view.ForwardingLinks(node.ID).Empty() {
-			e.problem(slimcppb.Reason_REASON_REMOVAL_PENDING, fmt.Sprintf("node %s may still hold routes that a rule forbids", node.ID), node.Group)
-		}
-	}
-	unconfirmed, first := 0, ""
-	for tombstone := range e.view.Tombstones() {
-		if e.view.RemovalConfirmed(tombstone) {
-			continue
-		}
-		if unconfirmed++; unconfirmed == 1 {
-			first = fmt.Sprintf("%v of node %s, withdrawn at %s", tombstone.Name, tombstone.Announcer.NodeID, e.at(tombstone.RemovedAt))
-		}
-	}
-	if unconfirmed > 0 {
-		e.problem(slimcppb.Reason_REASON_REMOVAL_PENDING,
-			fmt.Sprintf("withdrawn names whose routes nodes may still hold: %d, among them %s", unconfirmed, first))
-	}
+	return messages
 }

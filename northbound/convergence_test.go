@@ -16,7 +16,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/fsm"
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/test/scrape"
 )
 
@@ -41,6 +41,7 @@ func (f *fleet) wantConvergence(tb testing.TB, counts *slimcppb.ConvergenceRespo
 	counts.Index, counts.Converged = f.index, len(lines) == 0
 	wantCauses(tb, got)
 	got.Lines, got.Causes, got.Summary = nil, nil, nil
+	got.Busy, got.WaitIndex = nil, nil
 	got.Warnings = plain(got.Warnings)
 	if len(got.Warnings) == 0 {
 		got.Warnings = nil
@@ -72,7 +73,8 @@ func TestConvergence(t *testing.T) {
 	f.wantConvergence(t, counts, "link LINK of groups b and a is PENDING: node b/1 has been dialling since TIME")
 	f.reconciled("b/1", dialled(link, "connection refused"))
 	f.wantConvergence(t, counts,
-		"link LINK of groups b and a is FAILED: it was dialled at TIME and failed, 1 in a row: connection refused; the next try is due at TIME")
+		"node b/1 cannot link to group a at a-ext:1: connection refused; link LINK is FAILED; "+
+			"it was dialled at TIME and failed, 1 in a row: connection refused; the next try is due at TIME")
 	scrape.WantRise(t, `slimcp_state_links{status="failed"}`, healthy, f.metrics(t))
 
 	f.claim("a/1", link)
@@ -90,7 +92,7 @@ func TestConvergence(t *testing.T) {
 	f.withdraw("a/1", "app")
 	counts.Routes, counts.AppliedRoutes = 0, 0
 	f.wantConvergence(t, counts,
-		"withdrawn names whose routes nodes may still hold: 1, among them "+app+" of node a/1, withdrawn at TIME")
+		"node b/1 may still hold the routes of 1 withdrawn name; the first is "+app+" of node a/1, withdrawn at TIME")
 	f.reconciled("b/1", nil)
 	f.wantConvergence(t, counts)
 
@@ -115,7 +117,8 @@ func TestConvergenceWarnsOfDoubles(t *testing.T) {
 	scrape.WantRise(t, `slimcp_state_delivery_risks{reason="duplicate_node_id"}`, healthy, f.metrics(t))
 	got := f.convergence()
 	wantLines(t, got.GetWarnings(),
-		"two processes with one id: a/1 has been connected from 192.0.2.1:1 since TIME (2m3s ago) and from 192.0.2.1:2 since TIME (2m2s ago); the later one gets the commands")
+		"two processes with one id: a/1, from 192.0.2.1:1 and 192.0.2.1:2; "+
+			"it has been connected from 192.0.2.1:1 since TIME (2m3s ago) and from 192.0.2.1:2 since TIME (2m2s ago); the later one gets the commands")
 	if !got.GetConverged() {
 		t.Errorf("not converged for it: %q", got.GetLines())
 	}
@@ -160,7 +163,7 @@ func TestConvergenceNamesNodesThatAreGone(t *testing.T) {
 	}
 	warnings := plain(got.GetWarnings())
 	if len(warnings) != 7 || warnings[0] != "group a has no connected node" ||
-		warnings[1] != "node a/0 has departed: it has not been connected since TIME" || warnings[6] != "more nodes that have departed: 1" {
+		warnings[1] != "node a/0 has departed: it has not been connected since TIME" || !strings.HasPrefix(warnings[6], "node a/5 has departed") {
 		t.Errorf("warnings are\n%s", strings.Join(warnings, "\n"))
 	}
 	f.register("a/5")

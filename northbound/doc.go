@@ -19,9 +19,8 @@
 // give a change an id (metadata "slimcp-request-id") and send it again under that id:
 // it is made once.
 //
-// Explanations (ClusterService) are computed from one view like lists, and put
-// into plain words here rather than in a client, so that every client has the
-// same.
+// What is wrong is decided and put into words by internal/diagnose, from one view. This
+// package only serves that.
 //
 // Any replica answers every call. Those that only the leader can answer travel one
 // hop over the cluster port, with who asked for them; the others are answered from

@@ -9,7 +9,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/internal/fleetdoc"
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 // DrainNode marks a node, so that the leader moves its links to its siblings (protocol D7).
@@ -60,7 +60,7 @@ func (s *Service) ForgetNode(ctx context.Context, request *slimcppb.ForgetNodeRe
 	_, err := s.mutate(ctx, mutation{
 		action: "forget node", subject: []any{"node", id},
 		judge: func(view *fsm.View) error {
-			if _, known := view.Node(id); !known && s.explainer(view).lockoutOf(id) == nil {
+			if _, known := view.Node(id); !known && s.lockoutOf(view, id) == nil {
 				return unlessRepeated(ctx, view, unknownNode(view, id))
 			}
 			return cmp.Or(needSchema(view, fsm.FlowSchema), view.MayForgetNode(id))
@@ -116,26 +116,6 @@ func leftOfGroup(view *fsm.View, group string) (notes []string) {
 	return notes
 }
 
-// drainOf says how far a node's links have moved; nil if it is not drained.
-func drainOf(view *fsm.View, node *fsm.Node) *slimcppb.Drain {
-	if !node.Drained() {
-		return nil
-	}
-	drain := &slimcppb.Drain{SinceUnixNanos: unixNanos(node.DrainedAt)}
-	for _, link := range view.GatewayLinks(node) {
-		if view.Obstacle(link, node) == fsm.NoObstacle {
-			drain.Moving++
-		} else {
-			drain.Staying++
-		}
-	}
-	if link, moving := view.Moving(node); moving {
-		drain.Moving++
-		drain.WaitsFor = fmt.Sprintf("the link with group %s is %v: %s", link.PeerGroup(node.Group), link.Status, shown(cmp.Or(link.StatusMessage, "its routes are being set")))
-	}
-	return drain
-}
-
 // whyItStays says why a link does not leave a drained node; empty if it does, or need not.
 func whyItStays(view *fsm.View, link *fsm.Link, node *fsm.Node) string {
 	if !node.Drained() {
@@ -154,19 +134,4 @@ func whyItStays(view *fsm.View, link *fsm.Link, node *fsm.Node) string {
 		return "no sibling could make it, so it came back; drain the node again to try once more"
 	}
 	return ""
-}
-
-// drainsConverge counts the links that have yet to leave drained nodes as missing. It returns
-// a warning for each such node, since a forgotten mark costs a group its spare gateway.
-func (e *explainer) drainsConverge() (drained []string) {
-	for node := range e.view.Nodes() {
-		drain := drainOf(e.view, node)
-		if drain.GetMoving() > 0 {
-			e.problem(slimcppb.Reason_REASON_NODE_DRAINED, fmt.Sprintf("node %s is being drained: links that have yet to move: %d", node.ID, drain.GetMoving()), node.Group)
-		} else if drain != nil {
-			drained = append(drained, e.warning(slimcppb.Reason_REASON_NODE_DRAINED,
-				fmt.Sprintf("node %s has been drained since %s; links that must stay: %d", node.ID, e.at(node.DrainedAt), drain.GetStaying()), node.Group))
-		}
-	}
-	return bounded(drained, maxNamed)
 }

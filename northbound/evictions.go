@@ -10,7 +10,8 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/internal/diagnose"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 // splitNodeID takes a full id apart. Only that of a node with a group has a slash (protocol A8).
@@ -44,7 +45,7 @@ func (s *Service) Evict(ctx context.Context, request *slimcppb.EvictRequest) (*s
 	m.command = &slimcppb.Command{Payload: &slimcppb.Command_Evict{Evict: &slimcppb.Evict{Group: group, Node: node}}}
 	m.judge = func(view *fsm.View) error {
 		response.Notes = evictionNotes(view, group, node)
-		if request.GetForce() || view.Evicted(group, node) || s.explainer(view).lockoutOf(request.GetNodeId()) != nil {
+		if request.GetForce() || view.Evicted(group, node) || s.lockoutOf(view, request.GetNodeId()) != nil {
 			return nil
 		}
 		return checkKnown(view, request.GetNodeId(), request.GetGroup()) // A misspelt name must not pass for an eviction.
@@ -73,7 +74,7 @@ func evictionNotes(view *fsm.View, group, local string) (notes []string) {
 func cutOffNotes(view *fsm.View, group, local string) (notes []string) {
 	for link := range view.Links() {
 		concerned := (link.SourceGroup == group || link.DestGroup == group) && (local == "" || link.End(group) == fsm.NodeID(group, local))
-		if source, ok := view.Node(link.SourceNode); ok && concerned && !link.Gone && isCutOff(source) {
+		if source, ok := view.Node(link.SourceNode); ok && concerned && !link.Gone && diagnose.IsCutOff(source) {
 			notes = append(notes, fmt.Sprintf("node %s is cut off: it keeps its link to group %s until its sidecar reaches a replica, or sessions.hold is over", source.ID, link.DestGroup))
 		}
 	}
@@ -90,7 +91,7 @@ func isLastPresent(view *fsm.View, node *fsm.Node) bool {
 func transitNote(view *fsm.View, group string) []string {
 	for _, class := range view.NameClasses() {
 		forest := view.Paths(class.Class)
-		for _, goal := range atMost(class.Groups, maxGoals) {
+		for _, goal := range atMost(class.Groups, maxNamed) {
 			for from := range view.Groups() {
 				if path := forest.Path(from.Name, goal); len(path) > 2 && slices.Contains(path[1:len(path)-1], group) {
 					return []string{fmt.Sprintf("messages from group %s to group %s have passed through group %s: such messages stop unless the topology has another way", from.Name, goal, group)}

@@ -35,3 +35,36 @@ func BenchmarkStatusOfServices(b *testing.B) {
 		})
 	}
 }
+
+// BenchmarkDiagnosis has 100 groups in a mesh with 10,000 standing names, before and after 4,800 changes.
+func BenchmarkDiagnosis(b *testing.B) {
+	f := newFleet(b, mesh())
+	node := func(i int) string { return fmt.Sprint("g", i%100, "/1") }
+	for i := range 100 {
+		f.register(node(i), gateway(fmt.Sprint("g", i, ":1")))
+	}
+	for link := range f.view().Links() {
+		f.claim(link.EndpointNode, link)
+	}
+	for i := range 10_000 {
+		f.announce(node(i), fmt.Sprint("app-", i))
+	}
+	service := NewService(f.options())
+	measure := func(name string, do func()) {
+		f.confirmAll()
+		b.Run(name, func(b *testing.B) {
+			for b.Loop() {
+				f.reconciled(node(0), nil) // A new view remembers nothing.
+				do()
+			}
+		})
+	}
+	for _, state := range []string{"idle", "churned"} {
+		measure(state+"/status", func() { f.convergence() })
+		measure(state+"/scrape", func() { takeCensus(f.view()); service.takeRouteCensus() })
+		for i := range 2400 {
+			f.announce(node(i), fmt.Sprint("client-", i))
+			f.withdraw(node(i), fmt.Sprint("client-", i))
+		}
+	}
+}

@@ -6,11 +6,12 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"google.golang.org/grpc/codes"
 
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 var (
@@ -190,18 +191,10 @@ func TestExplainShowsTimes(t *testing.T) {
 	const layout = "2006-01-02T15:04:05Z"
 	for i, want := range []string{
 		"dialled at " + failed.Format(layout) + " (2s ago) and failed, 1 in a row: refused",
-		"due at " + failed.Add(redialAfter(1)).Format(layout),
+		"due at " + failed.Add(time.Second).Format(layout),
 	} {
 		if got := lines[len(lines)-2+i]; !strings.HasSuffix(got, want) {
 			t.Errorf("%q does not end in %q", got, want)
-		}
-	}
-}
-
-func TestRedialAfter(t *testing.T) {
-	for failures, want := range map[uint32]int{0: 1, 1: 1, 2: 2, 3: 4, 6: 32, 7: 60, 1 << 31: 60} {
-		if got := redialAfter(failures); got.Seconds() != float64(want) {
-			t.Errorf("after %d failures %v, want %d s", failures, got, want)
 		}
 	}
 }

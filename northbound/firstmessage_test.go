@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/diagnose"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -37,9 +38,9 @@ func TestExplainFollowsAFirstMessageFromInstanceToInstance(t *testing.T) {
 	instances.Siblings = []string{"d/9"}
 	f.wantVerdict(t, "svc", "a", slimcppb.Reason_REASON_UNSPECIFIED)
 	f.setSiblingFaults("d/1", fsm.SiblingFaults{Stale: instances})
-	wanted := namePattern{name: instances.Names[0], any: true}
-	if got := NewService(f.options()).explainer(f.view()).followFirstMessage(nil, wanted, "a"); len(got) != 1 || got[0] != "d/1" {
-		t.Errorf("the first message is misled by %v", got)
+	wanted := diagnose.Query{Name: diagnose.Pattern{Name: instances.Names[0], Any: true}, From: "a"}
+	if got := diagnose.Route(diagnose.Input{View: f.view()}, wanted).Findings; len(got) != 1 || got[0].Subject.Name != "d/1" {
+		t.Errorf("the first message is misled by %v", got.Texts())
 	}
 	f.wantVerdict(t, "svc", "a", slimcppb.Reason_REASON_SIBLING_ROUTES)
 }

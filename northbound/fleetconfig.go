@@ -13,8 +13,9 @@ import (
 
 	"github.com/slim-cp/slim-cp/cluster"
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/diagnose"
 	"github.com/slim-cp/slim-cp/internal/fleetdoc"
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/segmenttemplate"
 )
 
@@ -73,7 +74,7 @@ func (s *Service) ApplyFleetConfig(ctx context.Context, request *slimcppb.ApplyF
 			if summary := fleetdoc.Summary(response.GetKeys()); proto.Size(set)+len(summary) <= maxFleetBytes {
 				command.Caller.Subject = subjectText(subject) + summary
 			}
-			response.Changes = append(change.Lines(), caseHints(view, wanted)...)
+			response.Changes = append(change.Lines(), diagnose.CaseMismatches(view, wanted).Texts()...)
 			if losses := change.Losses(); len(losses) > 0 && view.FleetRevision() > 0 && !request.GetForce() {
 				return refusal(errNeedsForce, "it needs --force: %s", strings.Join(losses, "; "))
 			}
@@ -109,13 +110,13 @@ func (s *Service) PreviewFleetConfig(ctx context.Context, request *slimcppb.Prev
 		}
 		change := view.FleetChange(wanted, rendered)
 		response.Changed, response.Keys = true, fleetdoc.Compare(view.Fleet(), wanted)
-		response.Changes = append(change.Lines(), caseHints(view, wanted)...)
+		response.Changes = append(change.Lines(), diagnose.CaseMismatches(view, wanted).Texts()...)
 		if view.FleetRevision() > 0 {
 			response.Losses = change.Losses()
 		}
 	}
 	response.Warnings = slices.Concat(fleetdoc.Warnings(view, wanted, rendered),
-		hiddenSecrets(view, wanted, ""), newAdmission(view, wanted, s.keyring, s.now()).lines(""))
+		hiddenSecrets(view, wanted, ""), bounded(diagnose.Readmission(s.input(view), wanted, "").Texts(), maxNamed))
 	if active := cmp.Or(view.Fleet().GetRegistrationAuth(), fsm.NoAuth); wanted.GetRegistrationAuth() != active {
 		response.Warnings = append(response.Warnings, "a replica whose own file has a topology with another registration_auth takes no nodes until that file is changed and reloaded")
 	}

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/slim-cp/slim-cp/caller"
 	"github.com/slim-cp/slim-cp/fsm"
@@ -68,6 +69,7 @@ func TestRoutesThatWaitForASiteThatIsDownAreItsConsequences(t *testing.T) {
 		t.Errorf("with a route of h/1 that leads to group a: %v", summary)
 	}
 	f.announce("b/1", "two")
+	f.pass(time.Minute)
 	if summary := f.convergence().GetSummary(); !strings.Contains(summary.String(), "node h/1: routes not applied: 2") {
 		t.Errorf("with one more that leads to group b: %v", summary)
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/slim-cp/slim-cp/budget"
 	"github.com/slim-cp/slim-cp/caller"
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/diagnose"
 	"github.com/slim-cp/slim-cp/internal/fleetdoc"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
@@ -47,7 +48,7 @@ func (s *Service) Invite(ctx context.Context, request *slimcppb.InviteRequest) (
 			}
 			response.FileTopology = view.ConfigManaged()
 			named := slices.Collect(maps.Keys(fleetdoc.NamedGroups(view.Fleet(), nil)))
-			if response.Unlinked = !inTopology(view, group) && !view.MayLink(group, named...); response.Unlinked {
+			if response.Unlinked = !diagnose.InTopology(view, group) && !view.MayLink(group, named...); response.Unlinked {
 				response.Candidates = reachableGroups(view, group)
 			}
 			return nil
@@ -60,9 +61,9 @@ func (s *Service) Invite(ctx context.Context, request *slimcppb.InviteRequest) (
 
 // reachableGroups returns some groups that a site can dial.
 func reachableGroups(view *fsm.View, site string) (groups []string) {
-	pairs := newPairs(view)
+	pairs := diagnose.NewPairs(view)
 	for group := range view.Groups() {
-		if group.Name != "" && group.Name != site && len(groups) < maxNamed && pairs.dialling(group.Name).reachable {
+		if group.Name != "" && group.Name != site && len(groups) < maxNamed && pairs.CanBeDialled(group.Name) {
 			groups = append(groups, group.Name)
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/diagnose"
 	"github.com/slim-cp/slim-cp/metrics"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
@@ -25,22 +26,22 @@ type census struct {
 	connected                 int
 	groups, names, tombstones int
 	links                     map[fsm.LinkStatus]int
-	unlinkedPairs             int
 	refused, reported         int // announcements
-	limits                    map[fsm.Limit][]string
+	limits                    map[fsm.Limit]diagnose.Findings
 	memoryUsed                float64
 	siblingFaults             []*fsm.Node // that have some
 }
 
 // takeCensus counts.
 func takeCensus(view *fsm.View) census {
-	c := census{nodes: map[fsm.NodeState]int{}, names: view.NameCount(), links: map[fsm.LinkStatus]int{}, limits: limitsReached(view), memoryUsed: memoryUsed(view)}
+	c := census{nodes: map[fsm.NodeState]int{}, names: view.NameCount(), links: map[fsm.LinkStatus]int{}}
+	c.limits, c.memoryUsed = diagnose.LimitsReached(diagnose.Input{View: view, Now: view.Clock()}), diagnose.MemoryUsed(view)
 	for node := range view.Nodes() {
 		c.nodes[node.State]++
 		if node.Connected() {
 			c.connected++
 		}
-		if siblingFaults(node) != nil {
+		if diagnose.SiblingFaults(node) != nil {
 			c.siblingFaults = append(c.siblingFaults, node)
 		}
 	}
@@ -60,32 +61,24 @@ func takeCensus(view *fsm.View) census {
 	for link := range view.Links() {
 		c.links[link.Status]++
 	}
-	for a, b := range view.WantedPairs() {
-		if _, linked := view.LinkBetween(a, b); !linked && view.Allowed(a, b) {
-			c.unlinkedPairs++
-		}
-	}
 	return c
 }
 
-// routeCensus are the routes of a view by status.
+// routeCensus is the diagnosis of a view in numbers.
 type routeCensus struct {
-	applied, pending, failed uint64
-	risks                    map[slimcppb.Reason]int
-	counted                  time.Time
+	diagnose.Counts
+	risks   map[slimcppb.Reason]int
+	counted time.Time
 }
 
 func (s *Service) takeRouteCensus() routeCensus {
-	c := routeCensus{counted: s.now(), risks: map[slimcppb.Reason]int{}}
-	e := s.explainer(s.reader.View())
-	for _, risk := range e.risks() {
-		c.risks[risk.reason]++
-	}
-	routes := e.countRoutes()
-	c.applied = routes.applied
-	for _, node := range routes.nodes {
-		c.pending += node.pending
-		c.failed += node.failed
+	in := s.input(s.reader.View())
+	report := diagnose.Faults(in)
+	c := routeCensus{Counts: report.Counts, counted: in.Now, risks: map[slimcppb.Reason]int{}}
+	for _, f := range report.Findings {
+		if f.Impact > diagnose.None {
+			c.risks[f.Reason]++
+		}
 	}
 	return c
 }
@@ -107,7 +100,8 @@ func (s *Service) stateCollector() prometheus.Collector {
 	links := gauges.Add("state", "links", "Links by status.", "status")
 	unlinked := gauges.Add("state", "unlinked_pairs", "Pairs of groups with nodes that the topology links and that have no link.")
 	routes := gauges.Add("state", "routes", "Routes that nodes should hold, by status: applied, pending, or refused by the node (failed).", "status")
-	risks := gauges.Add("state", "delivery_risks", "Findings of status that mean lost messages, by reason.", "reason")
+	risks := gauges.Add("state", "delivery_risks", "Findings of status for which messages are lost or may be, by reason.", "reason")
+	overdue := gauges.Add("state", "overdue_nodes", "Nodes that have refused a route, or have not confirmed a route or a removal for 30 s.")
 	counted := gauges.Add("state", "routes_counted_timestamp_seconds", "When the routes were counted: some 10 s ago, of a large fleet up to a minute.")
 	limits := gauges.Add("state", "limit_reached", "Nodes or groups that have reached a limit; 1 if the fleet has.", "limit")
 	siblings := gauges.Add("state", "faulty_sibling_routes", "Names for which a node lacks its route to a sibling, or keeps a stale one. Only such nodes have a series; the one without a node is always 0.", "node_id")
@@ -127,8 +121,7 @@ func (s *Service) stateCollector() prometheus.Collector {
 			show(refusals, float64(c.refused), "enforce")
 			show(refusals, float64(c.reported), "report")
 			show(tombstones, float64(c.tombstones))
-			show(unlinked, float64(c.unlinkedPairs))
-			for _, limit := range fleetLimits() {
+			for _, limit := range diagnose.Limits() {
 				show(limits, float64(len(c.limits[limit])), string(limit))
 			}
 			show(siblings, 0, "") // so that the metric is there before a fault is
@@ -140,10 +133,12 @@ func (s *Service) stateCollector() prometheus.Collector {
 			}
 		}
 		if c, ok := routeCount.Get(); ok {
-			show(routes, float64(c.applied), "applied")
-			show(routes, float64(c.pending), "pending")
-			show(routes, float64(c.failed), "failed")
-			for _, reason := range riskReasons {
+			show(routes, float64(c.AppliedRoutes), "applied")
+			show(routes, float64(c.PendingRoutes), "pending")
+			show(routes, float64(c.FailedRoutes), "failed")
+			show(overdue, float64(c.OverdueNodes))
+			show(unlinked, float64(c.UnlinkedPairs))
+			for _, reason := range diagnose.RiskReasons() {
 				show(risks, float64(c.risks[reason]), strings.ToLower(strings.TrimPrefix(reason.String(), "REASON_")))
 			}
 			show(counted, float64(c.counted.UnixMilli())/1000)

@@ -1,12 +1,12 @@
 package northbound
 
 import (
-	"cmp"
 	"context"
 	"strings"
 
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/internal/diagnose"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/watch"
 )
 
@@ -22,20 +22,16 @@ func (s *Service) GetNode(ctx context.Context, request *slimcppb.GetNodeRequest)
 	if err != nil {
 		return nil, err
 	}
-	e := s.explainer(view)
 	node, known := view.Node(request.GetNodeId())
 	if !known {
-		return s.nodeOutside(e, request.GetNodeId())
+		return s.nodeOutside(view, request.GetNodeId())
 	}
 	info := &slimcppb.NodeInfo{
 		NodeId: node.ID, Group: node.Group, State: watch.NodeState(node), FirstSeenUnixNanos: unixNanos(node.CreatedAt),
 		SinceUnixNanos: unixNanos(node.LastSession.At), Replica: fsm.ReplicaName(node.LastSession.Name.ReplicaID),
-		Endpoints: node.Endpoints(), Drain: drainOf(view, node),
-		Problem: cmp.Or(e.nodeTrouble(node), undialable(node), newAdmission(view, view.Fleet(), s.keyring, e.now).judge(node).text),
+		Endpoints: node.Endpoints(), Drain: diagnose.Drain(view, node),
 	}
-	if lockout := e.lockoutOf(node.ID); lockout != nil { // It may be that of a stranger who has claimed the id.
-		info.Problem = strings.TrimSuffix(e.lockoutText(lockout)+"; "+info.Problem, "; ")
-	}
+	s.addFindings(view, info)
 	if session, ok := node.CommandSession(); ok {
 		info.SinceUnixNanos, info.Replica, info.Address = unixNanos(session.RegisteredAt), fsm.ReplicaName(session.Name.ReplicaID), session.PeerAddress
 	}
@@ -69,20 +65,38 @@ func (s *Service) GetNode(ctx context.Context, request *slimcppb.GetNodeRequest)
 }
 
 // nodeOutside describes a node that has no record, since it is not let in.
-func (s *Service) nodeOutside(e *explainer, id string) (*slimcppb.NodeInfo, error) {
+func (s *Service) nodeOutside(view *fsm.View, id string) (*slimcppb.NodeInfo, error) {
 	group, local := splitNodeID(id)
 	info := &slimcppb.NodeInfo{NodeId: id, Group: group}
-	eviction, evicted := e.view.Eviction(group, local)
+	eviction, evicted := view.Eviction(group, local)
 	if !evicted {
-		eviction, evicted = e.view.Eviction(group, "")
+		eviction, evicted = view.Eviction(group, "")
 	}
-	switch lockout := e.lockoutOf(id); {
+	switch lockout := s.lockoutOf(view, id); {
 	case evicted && local != "":
 		info.State, info.SinceUnixNanos, info.Problem = "EVICTED", unixNanos(eviction.At), evictionText(eviction)
 	case lockout != nil:
-		info.State, info.SinceUnixNanos, info.Problem = watch.LockoutState(lockout), lockout.GetUnixNanos(), e.lockoutText(lockout)
+		info.State, info.SinceUnixNanos = watch.LockoutState(lockout), lockout.GetUnixNanos()
+		s.addFindings(view, info)
 	default:
-		return nil, s.statusOf(unknownNode(e.view, id))
+		return nil, s.statusOf(unknownNode(view, id))
 	}
 	return info, nil
+}
+
+// addFindings adds the diagnosis of a node. Its problem is what concerns the node itself, and has no field of its own.
+func (s *Service) addFindings(view *fsm.View, info *slimcppb.NodeInfo) {
+	findings := diagnose.Node(s.input(view), info.GetNodeId())
+	problems := findings.Where(func(f *diagnose.Finding) bool {
+		return f.Subject.Name == info.GetNodeId() && f.Reason != slimcppb.Reason_REASON_NODE_DRAINED
+	})
+	info.Findings, info.Problem = findingMessages(findings), strings.Join(problems.Texts(), "; ")
+}
+
+// lockoutOf returns nil if a node was not locked out lately.
+func (s *Service) lockoutOf(view *fsm.View, id string) *slimcppb.Lockout {
+	if id == "" {
+		return nil
+	}
+	return view.Lockouts(s.now()).Of(id, "")
 }

@@ -8,6 +8,7 @@ import (
 	"google.golang.org/grpc/metadata"
 
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/diagnose"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
 )
@@ -23,8 +24,8 @@ const maxDuplicates = 10
 // number in which bit N stands for the Nth entry, for the first maxMarked of them.
 const departedKey, maxMarked = "slimcp-departed-bin", 1 << 14
 
-// drainedKey and heldKey mark the drained nodes and those with a sidecar in the same way.
-const drainedKey, heldKey = "slimcp-drained-bin", "slimcp-held-bin"
+// These mark the drained nodes, those with a sidecar and the silent ones in the same way.
+const drainedKey, heldKey, silentKey = "slimcp-drained-bin", "slimcp-held-bin", "slimcp-silent-bin"
 
 // ListNodes streams all nodes by id.
 func (s *Service) ListNodes(_ *controlplanepb.NodeListRequest, stream grpc.ServerStreamingServer[controlplanepb.NodeEntry]) error {
@@ -33,13 +34,13 @@ func (s *Service) ListNodes(_ *controlplanepb.NodeListRequest, stream grpc.Serve
 		return err
 	}
 	provisional, duplicates := s.provisionalNodes(stream), 0
-	var departed, drained, held big.Int
+	for _, f := range atMost(diagnose.Duplicates(s.input(view)), maxDuplicates) {
+		duplicates++
+		stream.SetTrailer(metadata.Pairs(DuplicateKey, f.Subject.Name))
+	}
+	var departed, drained, held, silent big.Int
 	sent := 0
 	for node := range view.Nodes() {
-		if _, _, duplicate := node.Duplicate(view.Clock()); duplicate && duplicates < maxDuplicates {
-			duplicates++
-			stream.SetTrailer(metadata.Pairs(DuplicateKey, node.ID))
-		}
 		for len(provisional) > 0 && provisional[0] < node.ID {
 			if err := stream.Send(provisionalEntry(provisional[0])); err != nil {
 				return err
@@ -54,6 +55,9 @@ func (s *Service) ListNodes(_ *controlplanepb.NodeListRequest, stream grpc.Serve
 		}
 		if node.Held() && sent < maxMarked {
 			held.SetBit(&held, sent, 1)
+		}
+		if node.Silent && sent < maxMarked {
+			silent.SetBit(&silent, sent, 1)
 		}
 		sent++
 		entry := nodeEntry(node)
@@ -71,7 +75,12 @@ func (s *Service) ListNodes(_ *controlplanepb.NodeListRequest, stream grpc.Serve
 	if drained.Sign() > 0 && duplicates == 0 {
 		stream.SetTrailer(metadata.Pairs(drainedKey, string(drained.Bytes())))
 	}
-	if held.Sign() > 0 && departed.BitLen()+drained.BitLen()+held.BitLen()+duplicates*maxMarked/4 <= 2*maxMarked {
+	room := 2*maxMarked - departed.BitLen() - drained.BitLen() - duplicates*maxMarked/4
+	if silent.Sign() > 0 && silent.BitLen() <= room {
+		room -= silent.BitLen()
+		stream.SetTrailer(metadata.Pairs(silentKey, string(silent.Bytes())))
+	}
+	if held.Sign() > 0 && held.BitLen() <= room {
 		stream.SetTrailer(metadata.Pairs(heldKey, string(held.Bytes())))
 	}
 	for _, id := range provisional {

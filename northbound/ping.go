@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/diagnose"
 	"github.com/slim-cp/slim-cp/internal/sidecar/note"
 	"github.com/slim-cp/slim-cp/internal/sleep"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
@@ -19,6 +20,8 @@ const (
 	defaultPings = 10
 	// pingRoutesTimeout bounds the wait for the routes of a ping's names.
 	pingRoutesTimeout, pingPoll = 5 * time.Second, 50 * time.Millisecond
+	// pingPeersTimeout bounds the questions to the nodes on one way of a ping that has lost messages.
+	pingPeersTimeout = 2 * time.Second
 	// maxPingNodes bounds how many nodes of a group are tried.
 	maxPingNodes = 3
 )
@@ -69,7 +72,7 @@ func (s *Service) ping(ctx context.Context, request *slimcppb.PingRequest) (*sli
 	}
 	defer s.endPing(ctx, from)
 	for began := time.Now(); time.Since(began) < pingRoutesTimeout && sleep.For(ctx, pingPoll); {
-		if works, _ := s.explainPing(from, to); works {
+		if s.tracePing(from, to).Works() && s.tracePing(to, from).Works() {
 			break
 		}
 	}
@@ -82,7 +85,8 @@ func (s *Service) ping(ctx context.Context, request *slimcppb.PingRequest) (*sli
 		Sent: count, RoundTripsUs: atMost(result.GetRoundTripsUs(), int(count)),
 	}
 	if len(response.RoundTripsUs) < int(count) {
-		_, response.Lines = s.explainPing(from, to)
+		s.explainPing(ctx, response, from, to)
+		s.explainPing(ctx, response, to, from)
 	}
 	return response, nil
 }
@@ -95,16 +99,16 @@ func (s *Service) startPing(ctx context.Context, view *fsm.View, where, name, fa
 		return end, s.statusOf(err)
 	}
 	pattern, err := parseName(cmp.Or(name, nodes[0].Group+"/slim-cp/ping"))
-	if err != nil || !pattern.any || slices.Contains([]string{pattern.name.C0, pattern.name.C1, pattern.name.C2}, "") {
+	if err != nil || !pattern.Any || slices.Contains([]string{pattern.Name.C0, pattern.Name.C1, pattern.Name.C2}, "") {
 		return end, s.statusOf(argumentError("name %q: accepted is C0/C1/C2", shown(name)))
 	}
-	for record := range view.Instances(pattern.name) {
+	for record := range view.Instances(pattern.Name) {
 		if !note.IsPingID(record.Name.ID) {
 			return end, s.statusOf(fmt.Errorf("%w as %v: an application has that name, and the ping would take its sessions", errNoPing, pattern))
 		}
 	}
 	for _, node := range nodes {
-		end = pingEnd{node, pattern.name}
+		end = pingEnd{node, pattern.Name}
 		end.name.ID = note.NewPingID()
 		if _, err = s.askPing(ctx, end, &slimcppb.PingStep{}); err == nil {
 			break
@@ -117,7 +121,7 @@ func (s *Service) startPing(ctx context.Context, view *fsm.View, where, name, fa
 func pingNodes(view *fsm.View, where, farNode string) (nodes []*fsm.Node, err error) {
 	ids := []string{where}
 	if !strings.Contains(where, "/") {
-		if hint := evictionHint(view, where); hint != "" {
+		if hint := diagnose.EvictionHint(view, where); hint != "" {
 			return nil, fmt.Errorf("%w at %s%s", errNoPing, where, hint)
 		} else if _, known := view.Group(where); !known || where == "" {
 			return nil, unknownGroup(view, where)
@@ -171,18 +175,31 @@ func (s *Service) endPing(ctx context.Context, end pingEnd) {
 	_, _ = s.askPing(ctx, end, &slimcppb.PingStep{End: true})
 }
 
-// explainPing says how the messages of a ping go there and back.
-func (s *Service) explainPing(from, to pingEnd) (works bool, lines []string) {
-	works = true
-	for _, ends := range [][2]pingEnd{{from, to}, {to, from}} {
-		e, verdict := s.explainer(s.reader.View()), "has its routes"
-		if !e.explainRoute(namePattern{name: ends[1].name}, ends[0].node.ID) {
-			works, verdict = false, fmt.Sprintf("does not work [%s]", strings.TrimPrefix(e.reason.String(), "REASON_"))
-		}
-		lines = append(lines, fmt.Sprintf("%s → %s %s", ends[0].node.ID, ends[1].node.ID, verdict))
-		for _, line := range e.lines {
-			lines = append(lines, "  "+line)
+func (s *Service) tracePing(from, to pingEnd) *diagnose.Trace {
+	return diagnose.Route(s.input(s.reader.View()), diagnose.Query{Name: diagnose.Pattern{Name: to.name}, From: from.node.ID})
+}
+
+// explainPing adds to an answer how the messages of one direction go. Only the nodes know their peers.
+func (s *Service) explainPing(ctx context.Context, response *slimcppb.PingResponse, from, to pingEnd) {
+	ctx, cancel := context.WithTimeout(ctx, pingPeersTimeout)
+	defer cancel()
+	trace := s.tracePing(from, to)
+	for _, step := range trace.Handovers {
+		if connections, err := s.nodes.ListConnections(ctx, step.From); err == nil {
+			trace.CheckPeers(step, connections)
 		}
 	}
-	return works, lines
+	verdict := "has its routes"
+	if !trace.Works() {
+		verdict = fmt.Sprintf("does not work [%s]", strings.TrimPrefix(trace.Reason().String(), "REASON_"))
+	}
+	response.Lines = append(response.Lines, fmt.Sprintf("%s → %s %s", from.node.ID, to.node.ID, verdict))
+	for _, line := range trace.Lines {
+		response.Lines = append(response.Lines, "  "+line)
+	}
+	for _, f := range trace.Findings {
+		if !slices.ContainsFunc(response.Findings, func(known *slimcppb.Finding) bool { return known.GetCause() == f.Cause }) {
+			response.Findings = append(response.Findings, f.Proto())
+		}
+	}
 }

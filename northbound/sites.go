@@ -13,8 +13,9 @@ import (
 
 	"github.com/slim-cp/slim-cp/caller"
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/diagnose"
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 // maxSitePeriod bounds how long an old secret or an invitation lives.
@@ -90,7 +91,7 @@ func (s *Service) SetSecret(ctx context.Context, request *slimcppb.SetSecretRequ
 	if err != nil {
 		return &slimcppb.SiteChange{}, nil //nolint:nilerr // The change is made, and status has the same notes.
 	}
-	notes := newAdmission(view, view.Fleet(), s.keyring, s.now()).lines(group)
+	notes := bounded(diagnose.Readmission(s.input(view), view.Fleet(), group).Texts(), maxNamed)
 	return &slimcppb.SiteChange{Notes: slices.Concat(notes, hiddenSecrets(view, view.Fleet(), group), stillOut(view, group))}, nil
 }
 

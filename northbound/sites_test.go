@@ -20,9 +20,10 @@ import (
 	"github.com/slim-cp/slim-cp/budget"
 	"github.com/slim-cp/slim-cp/caller"
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/diagnose"
 	"github.com/slim-cp/slim-cp/keyring"
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 // as connects a caller with a role to a replica that encrypts secrets.
@@ -190,7 +191,7 @@ func TestRefusalHidesNoTroubleOfANode(t *testing.T) {
 	f.silence("a/1")
 	service := NewService(f.options())
 	node, _ := f.view().Node("a/1")
-	trouble := service.explainer(f.view()).nodeTrouble(node)
+	trouble := strings.Join(diagnose.Node(service.input(f.view()), node.ID).Texts(), "; ")
 	info, err := service.GetNode(handlerContext(), &slimcppb.GetNodeRequest{NodeId: "a/1"})
 	if trouble == "" || !strings.Contains(info.GetProblem(), trouble) || !strings.Contains(info.GetProblem(), "a wrong token") {
 		t.Errorf("want %q and the refusal: %q, %v", trouble, info.GetProblem(), err)

@@ -8,8 +8,9 @@ import (
 	"unicode"
 
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/diagnose"
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 // maxNameBytes bounds the names of segments and groups, in bytes.
@@ -165,13 +166,13 @@ func checkSecretGroup(group string) error {
 
 func missingGroups(view *fsm.View, groups ...string) []string {
 	var warnings []string
-	p := newPairs(view)
+	p := diagnose.NewPairs(view)
 	for _, group := range groups {
 		if _, registered := view.Group(group); !registered {
 			warnings = append(warnings, fmt.Sprintf(
 				"domain '%s' has no registered nodes yet; physical link will be created when nodes register", group))
 		}
-		if other, found := p.otherCase(group); found {
+		if other, found := p.OtherCase(group); found {
 			warnings = append(warnings, fmt.Sprintf("domain '%s' differs from the registered domain '%s' only by case", group, other))
 		}
 	}

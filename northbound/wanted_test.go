@@ -4,7 +4,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 // TestPairsOfAbsentGroupsAreListed: what an operator linked, or a pattern of the
@@ -56,7 +56,8 @@ func TestPairsOfAbsentGroupsAreListed(t *testing.T) {
 				t.Errorf("listed %q, want %q", got, c.want)
 			}
 			answer := f.convergence()
-			if answer.GetWaitingPairs() != uint64(len(c.want)) || len(answer.GetWarnings()) != len(c.want)+int(answer.GetDepartedNodes()) {
+			// A departed node has a warning, and so has the group that it leaves empty.
+			if answer.GetWaitingPairs() != uint64(len(c.want)) || len(answer.GetWarnings()) != len(c.want)+2*int(answer.GetDepartedNodes()) {
 				t.Errorf("status %v", answer)
 			}
 		})

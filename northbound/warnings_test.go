@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/diagnose"
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/test/scrape"
@@ -80,8 +81,8 @@ func TestWarningsAboutLimits(t *testing.T) {
 	f.announce("a/2", "v")
 	f.announce("b/1", "x", "y", "z")
 	names := []string{
-		"group a has reached limits.names_per_group (2): its further names get no routes",
-		"node b/1 has reached limits.names_per_node (2): its further names get no routes",
+		"group a has reached limits.names_per_group (2): its further names get no routes; node a/1 has 1, of which org/ns/u has 1",
+		"node b/1 has reached limits.names_per_node (2): its further names get no routes; node b/1 has 2, of which org/ns/x has 1",
 	}
 	status := f.convergence()
 	wantLines(t, status.GetWarnings(), append([]string{
@@ -105,7 +106,7 @@ func TestWarningsAboutLimits(t *testing.T) {
 	scrape.WantRise(t, `slimcp_state_limit_reached{limit="groups"}`, before, f.metrics(t))
 	f.limitNames(4)
 	log, series := f.loggedWarnings(), f.metrics(t).Series
-	for _, limit := range fleetLimits() {
+	for _, limit := range diagnose.Limits() {
 		if !strings.Contains(log, fmt.Sprintf("limit=%s ", limit)) || series[fmt.Sprintf("slimcp_state_limit_reached{limit=%q}", limit)] != 1 {
 			t.Errorf("%s has no metric, or no line in:\n%s", limit, log)
 		}
@@ -150,7 +151,8 @@ func TestStatusWarnsBeforeNamesFillTheMemory(t *testing.T) {
 	}
 	f.announce("a/1", "y", "z")
 	wantLines(t, f.convergence().GetWarnings(),
-		"the replicas' memory is enough for 5 names, and the fleet has 5: further names get no routes; raise the memory limit of all replicas")
+		"the replicas' memory is enough for 5 names, and the fleet has 5: further names get no routes; "+
+			"node a/1 has 5, of which org/ns/u has 1: raise the memory limit of all replicas")
 	f.apply(&slimcppb.Command{Term: f.view().Term(), Payload: &slimcppb.Command_NameLimit{NameLimit: &slimcppb.NameLimit{Capacity: 4, Allowed: 6}}})
 	wantLines(t, f.convergence().GetWarnings(), "the names take 125% of the replicas' memory for them: raise the memory limit of all replicas")
 }

@@ -6,6 +6,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/dialfailure"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	"github.com/slim-cp/slim-cp/southbound"
 	"github.com/slim-cp/slim-cp/southbound/push"
@@ -18,7 +19,8 @@ const maxFullState = 3_500_000
 
 // sendFullState dials a link in the only form in which the node uses its own credentials
 // (protocol C5). That dial has no bound.
-func (d *driver) sendFullState(view *fsm.View, link *fsm.Link) {
+// The meaning of a failure is as in dialError.
+func (d *driver) sendFullState(view *fsm.View, link *fsm.Link, meaning dialfailure.Kind) {
 	kept := func(id string, held *heldLink) bool { return id != link.ID && (!held.outgoing || d.keeps(view, id)) }
 	dial := push.Connection(link, push.ServerConfig(link, push.Enforced(view, link)))
 	command, cut := d.fullState(kept, nil, d.routesOfDial(view, link), dial)
@@ -28,7 +30,7 @@ func (d *driver) sendFullState(view *fsm.View, link *fsm.Link) {
 	d.call(southbound.Call{Command: command}, func(answer southbound.Answer) {
 		// What the node kept of its links and routes its lists tell.
 		d.needLists()
-		d.linksReconciled(d.linksDialled([]*fsm.Link{link}, connectionAcks(answer.Ack)), nil)
+		d.linksReconciled(d.linksDialled([]*fsm.Link{link}, connectionAcks(answer.Ack), meaning), nil)
 	})
 	d.flight.unbounded = link.ID
 }

@@ -7,8 +7,9 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/dialfailure"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/southbound"
 	"github.com/slim-cp/slim-cp/southbound/push"
 )
@@ -218,7 +219,7 @@ func (d *driver) sendLinks(view *fsm.View, plan linkPlan) {
 	d.call(southbound.Call{Command: command}, func(answer southbound.Answer) {
 		acks := connectionAcks(answer.Ack)
 		d.linksDeleted(plan.deletes, acks)
-		d.linksReconciled(d.linksDialled(plan.creates, acks), nil)
+		d.linksReconciled(d.linksDialled(plan.creates, acks, dialfailure.NoAnswer), nil)
 	})
 }
 
@@ -249,11 +250,11 @@ func (d *driver) linksDeleted(ids []string, acks map[string]*controllerpb.Connec
 }
 
 // linksDialled takes the answers to dials.
-func (d *driver) linksDialled(links []*fsm.Link, acks map[string]*controllerpb.ConnectionAck) []*slimcppb.LinkAck {
+func (d *driver) linksDialled(links []*fsm.Link, acks map[string]*controllerpb.ConnectionAck, meaning dialfailure.Kind) []*slimcppb.LinkAck {
 	var outcome []*slimcppb.LinkAck
 	for _, link := range links {
 		ack := acks[link.ID]
-		result := &slimcppb.LinkAck{LinkId: link.ID, Revision: link.SourceRevision, Success: ack.GetSuccess(), Error: push.DialError(link, ack)}
+		result := &slimcppb.LinkAck{LinkId: link.ID, Revision: link.SourceRevision, Success: ack.GetSuccess(), Error: dialError(link, ack, meaning)}
 		count(d.l.counters.linksDialled, result.Success)
 		if ack == nil {
 			result.Error = "the node's answer does not mention the link"
@@ -317,7 +318,7 @@ func (d *driver) firstAnswered(flight *flight, first southbound.First, answer so
 		}
 		d.inherited = nil
 		d.needLists()
-		d.linksReconciled(d.linksDialled(first.Links, connectionAcks(answer.Ack)), nil)
+		d.linksReconciled(d.linksDialled(first.Links, connectionAcks(answer.Ack), dialfailure.NoAnswer), nil)
 	})
 }
 

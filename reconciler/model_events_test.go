@@ -338,5 +338,6 @@ func (m *model) finalize() bool {
 	}
 	m.note("finalize-upgrade")
 	m.w.FinalizeUpgrade()
+	m.finalizedAt = m.w.View().Index()
 	return true
 }

@@ -15,18 +15,20 @@ import (
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	dataplanepb "github.com/slim-cp/slim-cp/proto/dataplane/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/test/findings"
 	"github.com/slim-cp/slim-cp/test/world"
 )
 
 // This file has the property of both models. After any faults and changes, and a bound, every pair
-// of applications that should talk does, or "status" names the cause and "explain" agrees. Once the
-// faults are mended and the findings' remedies applied, all pairs talk.
+// of applications that should talk does, or "status" names the cause with messages at risk, and "explain"
+// agrees. Once the faults are mended and the findings' remedies applied, all pairs talk.
 
 const (
-	siblingRoutes = "REASON_SIBLING_ROUTES"
-	nodeHung      = "REASON_NODE_HUNG"
-	pathTooLong   = "REASON_PATH_TOO_LONG"
-	noPath        = "REASON_NO_PATH"
+	siblingRoutes = slimcppb.Reason_REASON_SIBLING_ROUTES
+	nodeHung      = slimcppb.Reason_REASON_NODE_HUNG
+	nodeSilent    = slimcppb.Reason_REASON_NODE_SILENT
+	pathTooLong   = slimcppb.Reason_REASON_PATH_TOO_LONG
+	noPath        = slimcppb.Reason_REASON_NO_PATH
 	// maxRemedies bounds the rounds of remedies. A restart is a fault too, and may cause a new finding.
 	maxRemedies = 8
 	judgeStep   = 5 * time.Second
@@ -54,23 +56,23 @@ func (m *model) judge(deadline time.Duration) {
 	}
 	for range maxRemedies {
 		m.pass(repairDeadline())
-		m.expectExplained(deadline-repairDeadline(), []string{siblingRoutes, pathTooLong, noPath})
+		m.expectExplained(deadline-repairDeadline(), []slimcppb.Reason{siblingRoutes, pathTooLong, noPath})
 		if !m.applyRemedies(deadline - repairDeadline()) {
-			m.expectExplained(0, []string{})
+			m.expectExplained(0, []slimcppb.Reason{})
 			m.siblings.forget()
 			return
 		}
 	}
-	m.t.Fatalf("after %d rounds of remedies: %v", maxRemedies, m.findings(""))
+	m.t.Fatalf("after %d rounds of remedies: %v", maxRemedies, m.findings())
 }
 
 // expectExplained fails unless, within some time, each session works or has a cause. Unless causes
 // is nil, no other counts.
-func (m *model) expectExplained(within time.Duration, causes []string) {
+func (m *model) expectExplained(within time.Duration, causes []slimcppb.Reason) {
 	for end := time.Now().Add(within); ; m.pass(judgeStep) {
 		synctest.Wait()
 		allowed := causes
-		if len(m.findings("")[nodeHung])+len(m.unwitnessed())+len(m.wedged()) > 0 {
+		if len(m.findings().With(nodeHung))+len(m.unwitnessed())+len(m.wedged()) > 0 {
 			allowed = nil // These faults last until their remedy, and the next round is strict again.
 		}
 		last := !time.Now().Before(end)
@@ -80,7 +82,7 @@ func (m *model) expectExplained(within time.Duration, causes []string) {
 			return
 		}
 		if last {
-			m.t.Fatalf("%d sessions and their explanations disagree:\n  %s\nstatus: %v", len(failures), strings.Join(failures[:min(len(failures), 4)], "\n  "), m.findings(""))
+			m.t.Fatalf("%d sessions and their explanations disagree:\n  %s\nstatus: %v", len(failures), strings.Join(failures[:min(len(failures), 4)], "\n  "), m.findings())
 		}
 	}
 }
@@ -90,18 +92,18 @@ func (m *model) expectExplained(within time.Duration, causes []string) {
 func (m *model) applyRemedies(within time.Duration) bool {
 	for end := time.Now().Add(within); ; m.pass(judgeStep) {
 		synctest.Wait()
-		if m.forgetDead() || m.restartFaulty() || len(m.findings("")[noPath]) > 0 && m.preferNearest() {
+		if m.forgetDead() || m.restartFaulty() || m.findings().With(noPath).Any() && m.preferNearest() {
 			return true
 		}
 		defects := m.w.DeliveryDefects()
 		if len(defects) == 0 {
 			// This remedy comes last, since it would hide what else is wrong with the topology.
-			found := m.findings("")[pathTooLong]
-			return len(found) > 0 && (m.meshed && strings.HasSuffix(found[0], "or use prefer: nearest") && m.preferNearest() || m.linkAll())
+			found := m.findings().With(pathTooLong)
+			return len(found) > 0 && (m.meshed && found[:1].About(serviceName).Any() && m.preferNearest() || m.linkAll())
 		}
 		if !time.Now().Before(end) {
 			routes := routesOf(slices.DeleteFunc(slices.Clone(m.members), isStopped), nameInText.FindString(defects[0]))
-			m.t.Fatalf("without a finding:\n  %s\nroutes: %s\nstatus: %v", strings.Join(defects, "\n  "), routes, m.findings(""))
+			m.t.Fatalf("without a finding:\n  %s\nroutes: %s\nstatus: %v", strings.Join(defects, "\n  "), routes, m.findings())
 		}
 	}
 }
@@ -111,24 +113,23 @@ func (m *model) restartFaulty() bool {
 	before := len(m.story)
 	for g := range modelGroups {
 		group := fmt.Sprint("g", g+1)
-		if found := m.findings(group)[siblingRoutes]; len(found) > 0 {
-			m.restartAll(m.runningIn(group), strings.HasSuffix(found[0], "drain each for its restart"))
+		if record, _ := m.w.View().Group(group); m.findings().With(siblingRoutes).In(group).Any() {
+			m.restartAll(m.runningIn(group), record.Nodes > 2)
 		}
 	}
 	for link := range m.w.View().Links() {
-		if !link.Gone && link.HungAt > 0 && len(m.findings(link.SourceGroup)[nodeHung]) > 0 {
+		if !link.Gone && link.HungAt > 0 && m.findings().With(nodeHung).In(link.SourceGroup).Any() {
 			m.restartAll(m.runningIn(link.SourceGroup), false)
 		}
 	}
 	wedged := m.wedged()
 	for _, member := range wedged {
-		id, findings := member.node.ID(), m.findings("")
+		id, found := member.node.ID(), m.findings()
 		if err := member.node.GaveUp(); err != nil && !member.cut {
 			m.t.Fatalf("%s has given up, and no fault has cut its stream: %v", id, err)
 		}
-		silent := slices.ContainsFunc(findings["REASON_NODE_SILENT"], func(finding string) bool { return strings.Contains(finding, id) })
-		if !silent && !isNamedAway(id, findings) && !m.isStranger(member.node) {
-			m.t.Fatalf("status does not name %s, which needs a restart: %v", id, findings)
+		if !found.With(nodeSilent).About(id).Any() && !found.Away(id) && !m.isStranger(member.node) {
+			m.t.Fatalf("status does not name %s, which needs a restart: %v", id, found)
 		}
 	}
 	m.restartAll(wedged, false)
@@ -194,19 +195,13 @@ func (m *model) forgetDead() bool {
 	dead := m.unwitnessed()
 	for _, member := range dead {
 		id := member.node.ID()
-		if !isNamedAway(id, m.findings("")) {
-			m.t.Fatalf("status does not name %s: %v", id, m.findings(""))
+		if !m.findings().Away(id) {
+			m.t.Fatalf("status does not name %s: %v", id, m.findings())
 		}
 		m.note("forget %s", id)
 		m.w.Apply(&slimcppb.Command{Payload: &slimcppb.Command_ForgetNode{ForgetNode: &slimcppb.ForgetNode{NodeId: id}}})
 	}
 	return len(dead) > 0
-}
-
-func isNamedAway(id string, findings map[string][]string) bool {
-	return slices.ContainsFunc(slices.Concat(findings["REASON_NODE_GONE"], findings["REASON_NODE_DISCONNECTED"]), func(finding string) bool {
-		return strings.Contains(finding, id)
-	})
 }
 
 // linkAll is the remedy for a path that is too long.
@@ -253,17 +248,14 @@ func (m *model) restartAll(members []*member, drain bool) {
 	}
 }
 
-// findings returns the messages of "status" about a group, or about all, by their reason.
-func (m *model) findings(group string) map[string][]string {
-	status, err := operatorOf(m.w).Convergence(callContext(m.t), &slimcppb.ConvergenceRequest{Group: group, Verbose: true})
+func (m *model) findings() findings.List { return findings.Of(m.status()) }
+
+func (m *model) status() *slimcppb.ConvergenceResponse {
+	status, err := operatorOf(m.w).Convergence(callContext(m.t), &slimcppb.ConvergenceRequest{Verbose: true})
 	if err != nil {
 		m.t.Fatal(err)
 	}
-	found := map[string][]string{}
-	for _, cause := range status.GetCauses() {
-		found[cause.GetReason().String()] = append(found[cause.GetReason().String()], cause.GetMessages()...)
-	}
-	return found
+	return status
 }
 
 // session is one direction between two applications. A reply is a session of its own here, so each
@@ -312,20 +304,22 @@ func (m *model) sessions() (all []session) {
 // unexplained returns the sessions that fail although "explain" says that they work, and those for
 // which it fails with a reason that "status" does not bear out. Unless all are wanted, it stops at the
 // first. Lost sessions come first, which saves most of the time while a fault lasts.
-func (m *model) unexplained(causes []string, all bool) (failures []string) {
-	known := map[string]map[string][]string{}
-	findings := func(group string) map[string][]string {
-		if known[group] == nil {
-			known[group] = m.findings(group)
-		}
-		return known[group]
-	}
+func (m *model) unexplained(causes []slimcppb.Reason, all bool) (failures []string) {
+	status := m.status()
+	found, pages := findings.Of(status), status.GetSummary().GetMessagesAtRisk()
 	m.siblings.sample(m.w.View(), m.members)
 	for _, s := range slices.SortedStableFunc(slices.Values(m.sessions()), func(a, b session) int { return strings.Compare(b.lost, a.lost) }) {
 		answer := m.explain(s)
-		counts := causes == nil || slices.Contains(causes, answer.GetReason().String())
-		if answer.GetWorks() && s.lost == "" || !answer.GetWorks() && (counts || s.lost == "") && m.agrees(s, answer, findings) {
+		counts := causes == nil || slices.Contains(causes, answer.GetReason())
+		explained := !answer.GetWorks() && m.agrees(s, answer, found)
+		switch {
+		case s.lost == "" && (answer.GetWorks() || explained):
 			continue
+		case !explained || !counts:
+		case pages || m.mayStayQuiet(s):
+			continue
+		default:
+			s.lost += `, and "status" has no message at risk`
 		}
 		failures = append(failures, fmt.Sprintf("from %s to %s: %s\n    explain: works %v, %v: %q\n    routes: %s", s.from.ID(), s.name, cmp.Or(s.lost, "all arrive"),
 			answer.GetWorks(), answer.GetReason(), answer.GetLines(), routesOf(slices.DeleteFunc(slices.Clone(m.members), isStopped), s.name)))
@@ -381,52 +375,61 @@ func (m *model) isStranger(node *dataplane.Node) bool {
 	return !known && slices.ContainsFunc(m.members, func(member *member) bool { return member.node == node && (member.isolated || node.GaveUp() != nil) })
 }
 
-var (
-	groupsOnTheWay = regexp.MustCompile(`g\d( → g\d)+`)
-	nameInText     = regexp.MustCompile(`org/\S+`)
-)
+var nameInText = regexp.MustCompile(`org/\S+`)
+
+// mayStayQuiet reports whether a lost session needs a node whose absence pages nobody. Each of these
+// excuses is a line in docs/limits.md.
+func (m *model) mayStayQuiet(s session) bool {
+	view := m.w.View()
+	return slices.ContainsFunc(m.members, func(member *member) bool {
+		if _, known := view.Group(member.node.Group()); !known {
+			return member.running // The state has never heard of this group, and the way may lead through it.
+		}
+		if member.node != s.from && !slices.Contains(s.to, member) {
+			return false
+		}
+		node, known := view.Node(member.node.ID())
+		if !known || node.State != fsm.NodeDeparted {
+			return m.isStranger(member.node)
+		}
+		hadOwnService := slices.Contains(node.LastNames.Services, fsm.ServiceOf(world.Key(callerName(member.node))))
+		beforeUpgrade := node.LastSession.Index < m.finalizedAt
+		return !hadOwnService || node.Drained() || beforeUpgrade || time.Since(node.LastSession.At) > 15*time.Minute
+	})
+}
 
 // agrees reports whether "status" has the reason for which "explain" fails, and has it of something
 // that this session depends on.
-func (m *model) agrees(s session, answer *slimcppb.Explanation, findings func(group string) map[string][]string) bool {
-	names := func(reason, text string) bool {
-		return slices.ContainsFunc(findings("")[reason], func(finding string) bool { return strings.Contains(finding, text) })
-	}
-	away := func(id string) bool { return isNamedAway(id, findings("")) }
-	silent := func(node *dataplane.Node) bool { return names("REASON_NODE_SILENT", node.ID()) }
-	hostIsAway := slices.ContainsFunc(s.to, func(host *member) bool { return away(host.node.ID()) || silent(host.node) || m.isStranger(host.node) })
-	reason, said := answer.GetReason().String(), strings.Join(answer.GetLines(), "\n")
-	switch reason {
-	case "REASON_NODE_DISCONNECTED":
-		return away(s.from.ID()) || slices.ContainsFunc(m.members, func(other *member) bool {
-			id := other.node.ID()
-			return away(id) && (strings.Contains(said, "node "+id+" is cut off, so") || strings.Contains(said, "node "+id+" is not connected, so"))
-		})
-	case "REASON_NAME_NOT_ANNOUNCED", "REASON_NAME_REFUSED", "REASON_NAME_NOT_EXPORTED":
+func (m *model) agrees(s session, answer *slimcppb.Explanation, status findings.List) bool {
+	said := findings.InTheWay(answer).With(answer.GetReason())
+	hostIsAway := slices.ContainsFunc(s.to, func(host *member) bool {
+		return status.Away(host.node.ID()) || status.With(nodeSilent).About(host.node.ID()).Any() || m.isStranger(host.node)
+	})
+	switch answer.GetReason() {
+	case slimcppb.Reason_REASON_NODE_DISCONNECTED:
+		return slices.ContainsFunc(said, func(f *slimcppb.Finding) bool { return status.Away(f.GetSubject().GetName()) })
+	case slimcppb.Reason_REASON_NAME_NOT_ANNOUNCED, slimcppb.Reason_REASON_NAME_REFUSED, slimcppb.Reason_REASON_NAME_NOT_EXPORTED:
 		return hostIsAway // The names of a node that is away are gone, and a silent one reports none.
 	case noPath:
-		// So are the paths through a group whose nodes have all departed.
-		gone := slices.ContainsFunc(m.members, func(other *member) bool {
-			return other.running && names("REASON_GROUP_DISCONNECTED", "group "+other.node.Group()+" has no connected node")
-		})
-		// A link that has failed is pending again for as long as it has another way to be dialled.
-		own := findings(s.from.Group())
-		failed := len(own["REASON_LINK_FAILED"]) > 0 || strings.Contains(strings.Join(own["REASON_LINK_PENDING"], "\n"), "that failed before")
-		blocked := failed && (strings.Contains(said, "no way back: a link between them cannot be used") || strings.Contains(said, "over a link that cannot be used"))
-		unknown := slices.ContainsFunc(m.members, func(other *member) bool { // The state has never heard of this group.
+		// So are the paths through a group whose nodes have all departed, or were never heard of.
+		groupIsGone := slices.ContainsFunc(m.members, func(other *member) bool {
 			_, known := m.w.View().Group(other.node.Group())
-			return other.running && !known
+			return other.running && (!known || status.With(slimcppb.Reason_REASON_GROUP_DISCONNECTED).About(other.node.Group()).Any())
 		})
-		return hostIsAway || blocked || unknown && strings.Contains(said, "is isolated from") || (gone || unknown) && strings.Contains(said, "there is no way") || s.name == serviceName && names(noPath, "no way back")
+		noWay := slices.ContainsFunc(said, func(f *slimcppb.Finding) bool {
+			return f.GetSubject().GetKind() == slimcppb.SubjectKind_SUBJECT_KIND_GROUP
+		})
+		blocked := said.DueTo(status.With(slimcppb.Reason_REASON_LINK_FAILED)).Any()
+		deadEnd := s.name == serviceName && status.With(noPath).About(serviceName).Any()
+		lacksTransit := noWay && groupIsGone
+		return hostIsAway || blocked || deadEnd || lacksTransit
 	case siblingRoutes:
-		return slices.ContainsFunc(findings("")[reason], func(finding string) bool {
+		return slices.ContainsFunc(said.AlsoIn(status), func(f *slimcppb.Finding) bool {
 			// The list of a silent node is not known, so a sibling's finding may be about its routes, or outdated.
-			ofSilent := slices.ContainsFunc(m.members, func(other *member) bool {
-				return silent(other.node) && strings.HasPrefix(finding, "node "+other.node.Group()+"/")
-			})
-			return strings.Contains(said, finding) && (s.lost == "" || ofSilent || m.siblings.misroutes(strings.Fields(finding)[1], s.name))
+			return s.lost == "" || status.With(nodeSilent).In(f.GetGroups()...).Any() || m.siblings.misroutes(f.GetSubject().GetName(), s.name)
 		})
+	case pathTooLong: // "status" names only one way to each name.
+		return status.With(pathTooLong).In(said[0].GetGroups()...).Any()
 	}
-	way := strings.Join(append(groupsOnTheWay.FindAllString(said, -1), s.from.Group()), " → ")
-	return slices.ContainsFunc(strings.Split(way, " → "), func(group string) bool { return len(findings(group)[reason]) > 0 })
+	return said.AlsoIn(status).Any()
 }

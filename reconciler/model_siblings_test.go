@@ -113,7 +113,7 @@ func (m *model) expectCurrent() {
 		}
 		for end := time.Now().Add(bound); slices.Contains(outdated(), found); m.pass(judgeStep) {
 			if !time.Now().Before(end) {
-				m.t.Fatalf("a finding that is no longer true: %+v\n  routes: %s\n  status: %v", found, routesOf(m.members, found.name.String()), m.findings(""))
+				m.t.Fatalf("a finding that is no longer true: %+v\n  routes: %s\n  status: %v", found, routesOf(m.members, found.name.String()), m.findings())
 			}
 		}
 	}

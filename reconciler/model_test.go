@@ -161,6 +161,7 @@ type model struct {
 	// explained has the answers of "explain" in the state of index explainedAt, by name and caller.
 	explained   map[[2]string]*slimcppb.Explanation
 	explainedAt uint64
+	finalizedAt uint64 // It is 0 in a round that began with the newest schema.
 }
 
 type member struct {

@@ -197,8 +197,8 @@ func playRoundWithoutFaults(t *testing.T, r round) {
 			m.endClients(0)
 			m.pass(lookTime + judgeStep)
 			m.expectUndisturbed(links)
-			found := m.findings("")
-			delete(found, pathTooLong) // Two members of a ring can be far apart on the tree of a third.
+			// Two members of a ring can be far apart on the tree of a third.
+			found := m.findings().Where(func(f *slimcppb.Finding) bool { return f.GetReason() != pathTooLong })
 			if defects := w.DeliveryDefects(); len(defects)+len(found) > 0 {
 				t.Fatalf("the defects are %v, and status has %v", defects, found)
 			}

@@ -1,10 +1,11 @@
 package reconciler
 
 import (
-	"fmt"
+	"strings"
 	"time"
 
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/dialfailure"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	"github.com/slim-cp/slim-cp/southbound"
 	"github.com/slim-cp/slim-cp/southbound/push"
@@ -24,8 +25,12 @@ func (d *driver) dialUnbounded(view *fsm.View, link *fsm.Link) {
 		return
 	}
 	justPassed := d.passed(link) && time.Since(d.clocks[clockTested][link.ID]) < testHolds
-	if d.clocks.stop(link.ID, clockTested); justPassed || push.Enforced(view, link).GetNoTestDials() {
-		d.sendFullState(view, link)
+	if d.clocks.stop(link.ID, clockTested); justPassed {
+		d.sendFullState(view, link, dialfailure.Refused)
+		return
+	}
+	if push.Enforced(view, link).GetNoTestDials() {
+		d.sendFullState(view, link, dialfailure.Unknown)
 		return
 	}
 	// A link that has stood and never passed a test may go through the node's proxy. One in its
@@ -36,18 +41,16 @@ func (d *driver) dialUnbounded(view *fsm.View, link *fsm.Link) {
 		view := d.l.view()
 		switch now, ok := view.Link(link.ID); {
 		case push.TestFailed(ack) && !excused:
-			failure := &controllerpb.ConnectionAck{ErrorMsg: fmt.Sprintf(
-				"the endpoint did not answer a test dial (%s); if nodes reach it only through a proxy, set enforce_node_connection.test_dials to false; "+
-					"if its name takes more than 8 s to look up, set enforce_node_connection.timeout",
-				ack.GetErrorMsg())}
-			d.linksReconciled(d.linksDialled([]*fsm.Link{link}, map[string]*controllerpb.ConnectionAck{link.ID: failure}), nil)
+			d.linksReconciled(d.linksDialled([]*fsm.Link{link}, map[string]*controllerpb.ConnectionAck{link.ID: ack}, dialfailure.NoAnswer), nil)
 		case !ok || now.SourceRevision != link.SourceRevision || !hasSession(view, link.EndpointNode):
 			d.linksReconciled(nil, nil)
 		case d.closeWait(view, link) > 0:
 			d.clocks.start(link.ID, clockTested)
 			d.linksReconciled(nil, nil)
+		case push.TestFailed(ack):
+			d.sendFullState(view, link, dialfailure.Unknown)
 		default:
-			d.sendFullState(view, link)
+			d.sendFullState(view, link, dialfailure.Refused)
 		}
 	})
 }
@@ -119,4 +122,16 @@ func (d *driver) hungLinks() (ids []string) {
 		}
 	}
 	return ids
+}
+
+// dialError is a node's answer to a dial, for people. A node has one word for every failure of TCP or
+// TLS, so the caller says what that word means for this dial.
+func dialError(link *fsm.Link, ack *controllerpb.ConnectionAck, meaning dialfailure.Kind) string {
+	switch {
+	case push.TestFailed(ack) && meaning != dialfailure.Unknown:
+		return meaning.Message(ack.GetErrorMsg())
+	case strings.Contains(ack.GetErrorMsg(), "grpc error"): // TCP and TLS have succeeded.
+		return dialfailure.Refused.Message(ack.GetErrorMsg())
+	}
+	return push.DialError(link, ack)
 }

@@ -8,8 +8,9 @@ import (
 
 	"github.com/slim-cp/slim-cp/dataplane"
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/southbound"
+	"github.com/slim-cp/slim-cp/test/findings"
 	"github.com/slim-cp/slim-cp/test/world"
 )
 
@@ -52,8 +53,8 @@ func TestFleetBehindAProxy(t *testing.T) {
 		s.add("b", "n", withTLS)
 		a := s.add("a", "n", proxied, world.NoExternal)
 		pass(10 * time.Second)
-		if link := s.Link("a", "b"); link.Status == fsm.LinkApplied || !strings.Contains(link.StatusMessage, "test_dials") {
-			t.Fatalf("the link does not name the key: %+v", link)
+		if found := failedLink(t, s); !strings.Contains(strings.Join(found.GetDetails(), "\n"), "test_dials") {
+			t.Fatalf("the finding does not name the key: %v", found)
 		}
 		s.Enforce(noTestDials())
 		s.Settle()
@@ -176,8 +177,45 @@ func TestExplainNamesTheDialThatKeepsRoutesFromAnotherLink(t *testing.T) {
 		pass(time.Minute)
 		c.Announce(world.Name("late"))
 		pass(time.Second)
-		if answer := explainRoute(t, s.World, "org/ns/late", "a"); answer.GetReason().String() != nodeHung {
+		if answer := explainRoute(t, s.World, "org/ns/late", "a"); answer.GetReason() != nodeHung {
 			t.Errorf("explain says %v", answer)
 		}
 	})
+}
+
+// failedLink returns what status says of the only link.
+func failedLink(t *testing.T, s *sites) *slimcppb.Finding {
+	t.Helper()
+	status, err := operatorOf(s.World).Convergence(callContext(t), &slimcppb.ConvergenceRequest{})
+	found := findings.Of(status).With(slimcppb.Reason_REASON_LINK_FAILED).WithImpact()
+	if err != nil || len(found) != 1 {
+		t.Fatalf("status says %v, %v", status, err)
+	}
+	return found[0]
+}
+
+func TestFailedLinkTellsAClosedPortFromAWrongCertificate(t *testing.T) {
+	for name, c := range map[string]struct {
+		tls           bool
+		fault         func(*dataplane.Node, bool)
+		cause, remedy string
+	}{
+		"a closed port":       {false, (*dataplane.Node).RefuseConnections, "nothing answers at this address", "firewall"},
+		"a closed TLS port":   {true, (*dataplane.Node).RefuseConnections, "nothing answers at this address", "firewall"},
+		"a wrong certificate": {true, (*dataplane.Node).SpoilCertificate, "the port answers, but the connection is refused", "certificates"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withSites(t, world.Options{}, []string{"a~b"}, func(t *testing.T, s *sites) {
+				c.fault(s.add("b", "n", func(o *dataplane.NodeOptions) { o.TLSRequired = c.tls }), true)
+				s.add("a", "n", world.NoExternal, func(o *dataplane.NodeOptions) { o.BoundedDials = true })
+				pass(5 * time.Second)
+				for range 100 { // The finding stays the same through all ways to dial.
+					if found := failedLink(t, s); !strings.HasSuffix(found.GetCause(), c.cause) || !strings.Contains(found.GetRemedy(), c.remedy) {
+						t.Fatal(found)
+					}
+					pass(time.Second)
+				}
+			})
+		})
+	}
 }

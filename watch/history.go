@@ -36,6 +36,7 @@ var (
 type part struct {
 	after, upTo uint64
 	at          time.Time // by the state's clock
+	seen        time.Time // by this replica's clock
 	last        bool      // of its batch
 	changed     []*slimcppb.Event
 	// touched objects look the same before and after the batch. A watcher that starts later
@@ -86,6 +87,9 @@ func (h *History) Run(ctx context.Context) {
 			h.mu.Unlock()
 			h.add(nil, view)
 		case view.Index() > before.Index():
+			if view.Clock().Before(before.Clock()) {
+				h.setTimesBack(view.Clock())
+			}
 			h.addLosses(lossesIn(changes.Links, view), view.Clock())
 			h.add(batch(changes, before, view), view)
 		}
@@ -99,11 +103,11 @@ func (h *History) Stopped() <-chan struct{} { return h.stopped }
 
 // batch returns the parts between two views, or nil if they do not fit into the history.
 func batch(changes fsm.Changes, before, after *fsm.View) []*part {
-	open := &part{after: before.Index(), upTo: after.Index(), at: after.Clock(), bytes: overhead}
+	open := &part{after: before.Index(), upTo: after.Index(), at: after.Clock(), seen: time.Now(), bytes: overhead}
 	parts := []*part{open}
 	add := func(event *slimcppb.Event, changed bool) {
 		if open.bytes >= partBytes {
-			open = &part{after: open.after, upTo: open.upTo, at: open.at}
+			open = &part{after: open.after, upTo: open.upTo, at: open.at, seen: open.seen}
 			parts = append(parts, open)
 		}
 		event.TimeUnixNanos = after.Clock().UnixNano()

@@ -1,9 +1,13 @@
 package operator
 
 import (
+	"cmp"
 	"fmt"
+	"slices"
 
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"google.golang.org/protobuf/proto"
+
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 // maxFindingLines leaves room in 29 lines of status for a heading, a hint and an error.
@@ -20,37 +24,56 @@ func (t *tree) causesOf(answer *slimcppb.ConvergenceResponse) []*slimcppb.Cause 
 	}, func(cause *slimcppb.Cause) bool { return cause.GetCount() > 0 })
 }
 
-// causeLines lists the findings of each cause while there is room, and gives each other
-// cause one line. Problems come before warnings.
-func causeLines(causes []*slimcppb.Cause, all bool) []string {
-	byWarning := map[bool][]string{}
+// causeLines lists the findings of each cause while there is room, and gives each other cause one
+// line. The worst come first, and get room for their remedies first.
+func causeLines(causes []*slimcppb.Cause, all bool) (lines []string) {
 	spare, summarised := maxFindingLines-len(causes), false
-	for _, cause := range causes {
-		prefix, suffix := "", ""
-		if cause.GetWarning() {
-			prefix = "warning: "
-		}
-		if code := reasonText(cause.GetReason()); code != "" {
-			suffix = " [" + code + "]"
-		}
-		lines := mapped(cause.GetMessages(), func(message string) string { return prefix + message + suffix })
-		switch left := int(cause.GetCount()) - len(lines); {
+	for _, cause := range slices.SortedStableFunc(slices.Values(causes), worseCause) {
+		findings, count := findingsOf(cause), int(cause.GetCount())
+		style := findingStyle{warning: cause.GetWarning(), details: all}
+		own := style.lines(findings)
+		switch left := count - len(findings); {
 		case all && left > 0:
-			lines = append(lines, fmt.Sprintf("%sand %d more; --%s narrows the list%s", prefix, left, groupFlag, suffix))
-		case all, len(lines) == 0:
-		case left == 0 && len(lines)-1 <= spare:
-			spare -= len(lines) - 1
-		default:
-			line := fmt.Sprintf("%s%d like this: %s%s", prefix, cause.GetCount(), cause.GetMessages()[0], suffix)
-			lines, summarised = []string{line}, true
+			more := fmt.Sprintf("and %d more; --%s narrows the list", left, groupFlag)
+			own = append(own, style.headline(&slimcppb.Finding{Reason: cause.GetReason(), Cause: more}))
+		case all, len(findings) == 0:
+		case left > 0 || len(own)-1 > spare:
+			first := proto.CloneOf(findings[0])
+			if count > 1 {
+				first.Cause = fmt.Sprintf("%d like this: %s", count, first.GetCause())
+			}
+			own, summarised = style.lines([]*slimcppb.Finding{first}), true
+			own = own[:min(len(own), max(spare, 0)+1)]
 		}
-		byWarning[cause.GetWarning()] = append(byWarning[cause.GetWarning()], lines...)
+		spare -= len(own) - 1
+		lines = append(lines, own...)
 	}
-	lines := append(byWarning[false], byWarning[true]...)
 	if summarised {
 		lines = append(lines, "--verbose lists them all; --"+groupFlag+" NAME lists those of one group")
 	}
 	return lines
+}
+
+func worseCause(a, b *slimcppb.Cause) int {
+	switch {
+	case a.GetImpact() != b.GetImpact():
+		return cmp.Compare(b.GetImpact(), a.GetImpact())
+	case a.GetWarning() == b.GetWarning():
+		return 0
+	case a.GetWarning():
+		return 1
+	}
+	return -1
+}
+
+// findingsOf returns the findings of a cause. An older replica sends only their messages.
+func findingsOf(cause *slimcppb.Cause) []*slimcppb.Finding {
+	if len(cause.GetFindings()) > 0 {
+		return cause.GetFindings()
+	}
+	return mapped(cause.GetMessages(), func(message string) *slimcppb.Finding {
+		return &slimcppb.Finding{Reason: cause.GetReason(), Cause: message}
+	})
 }
 
 // reasonText is the code of a reason, "" if there is none.

@@ -7,7 +7,7 @@ import (
 	"github.com/spf13/cobra"
 	"google.golang.org/grpc"
 
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 func (t *tree) explainCommand() *cobra.Command {
@@ -33,11 +33,13 @@ func (t *tree) explainCommand() *cobra.Command {
 	route.Flags().StringVar(&caller, "caller", "", "the `name` of the application in GROUP that calls; the way back to it is checked too")
 	completeFlag(route, "caller", offer(t.serviceNames))
 	route.ValidArgsFunction = positions(t.serviceNames, t.groupNames)
-	t.addStaleFlag(link)
-	t.addStaleFlag(route)
+	for _, command := range []*cobra.Command{link, route} {
+		t.addStaleFlag(command)
+		t.addVerboseFlag(command, "also list history, other possible causes and each step of a way that fails")
+	}
 	return nounCommand(&cobra.Command{
 		Use: "explain", Short: "Why a link or a route exists, or does not",
-		Long: "Why a link or a route exists, or does not.\n\nExit codes: 0 it works, 1 no answer, 2 usage, 4 it does not work, or two groups have no link of their own.",
+		Long: "Why a link or a route exists, or does not.\n\nExit codes: 0 it works, 1 no answer, 2 usage, 4 it does not work or cannot be verified, or two groups have no link of their own.",
 	}, link, route)
 }
 
@@ -55,19 +57,21 @@ func explain[Request any](t *tree, command *cobra.Command, subject string, reque
 	if err != nil {
 		return err
 	}
-	verdict := " works"
-	if !answer.GetWorks() {
-		verdict = " does not work"
-	}
-	through := answer.GetThrough()
-	if through != "" {
-		verdict = " does not exist and is not needed: messages go through " + through
+	verdict, through := " does not work", answer.GetThrough()
+	lines := t.traceLines(answer.GetFindings(), answer.GetOutline(), answer.GetLines())
+	switch {
+	case through != "":
+		verdict, lines = " does not exist and is not needed: messages go through "+through, answer.GetLines()
+	case answer.GetWorks():
+		verdict, lines = " works", answer.GetLines()
+	case answer.GetImpact() == slimcppb.Impact_IMPACT_UNKNOWN:
+		verdict = " cannot be verified"
 	}
 	heading, code := subject+verdict, reasonText(answer.GetReason())
 	if code != "" {
 		heading += " [" + code + "]"
 	}
-	err = t.printVerdict(command, answer.GetWorks() || through != "", heading, answer.GetLines(), answer, code)
+	err = t.printVerdict(command, answer.GetWorks() || through != "", heading, lines, answer, code)
 	if through != "" {
 		verdict = " does not exist"
 	}

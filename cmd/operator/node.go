@@ -86,7 +86,7 @@ func (t *tree) listNodes(command *cobra.Command) error {
 func (t *tree) nodeStates(command *cobra.Command, trailer metadata.MD) func(int, *controlplanepb.NodeEntry) string {
 	bits := func(key string) *big.Int { return new(big.Int).SetBytes([]byte(strings.Join(trailer.Get(key), ""))) }
 	departed, drained, held := bits("slimcp-departed-bin"), bits("slimcp-drained-bin"), bits("slimcp-held-bin")
-	asked := 0
+	silent, asked := bits("slimcp-silent-bin"), 0
 	return func(n int, node *controlplanepb.NodeEntry) string {
 		upstream, state := "Unknown", "UNKNOWN"
 		switch node.GetStatus() {
@@ -107,6 +107,9 @@ func (t *tree) nodeStates(command *cobra.Command, trailer metadata.MD) func(int,
 			marks = []string{t.cutOffText(command, node.GetId(), asked <= briefItems)}
 		case departed.Bit(n) == 1 && !connected:
 			state = "DEPARTED"
+		}
+		if silent.Bit(n) == 1 {
+			state = "SILENT"
 		}
 		if drained.Bit(n) == 1 {
 			marks = append(marks, "drained")

@@ -8,7 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 // briefItems is how many links and names of a node are shown without --verbose.
@@ -27,7 +27,7 @@ func (t *tree) showNodeCommand() *cobra.Command {
 		}
 		return t.printMessage(command, t.nodeText(info), info, info.GetNodeId())
 	})
-	t.addVerboseFlag(command, fmt.Sprintf("list more than %d links and names", briefItems))
+	t.addVerboseFlag(command, fmt.Sprintf("list more than %d links and names, and the details of findings", briefItems))
 	t.addStaleFlag(command)
 	return command
 }
@@ -41,7 +41,12 @@ func (t *tree) nodeText(info *slimcppb.NodeInfo) string {
 	}
 	fact("Group", info.GetGroup())
 	fact("State", info.GetState()+" since "+agoText(info.GetSinceUnixNanos()))
-	fact("Problem", info.GetProblem())
+	findings := ""
+	if all := info.GetFindings(); len(all) > 0 {
+		findings = "\n" + indented(fmt.Sprintf("Findings: %d", len(all)), t.findingLines(all))
+	} else {
+		fact("Problem", info.GetProblem())
+	}
 	if info.GetAddress() != "" {
 		fact("Replica", info.GetReplica()+", from "+info.GetAddress())
 	} else {
@@ -61,7 +66,7 @@ func (t *tree) nodeText(info *slimcppb.NodeInfo) string {
 	if info.GetRefusalCount() > 0 {
 		refusals = t.section("Refusals", info.GetRefusals(), info.GetRefusalCount())
 	}
-	return indented("Node "+info.GetNodeId(), facts) +
+	return indented("Node "+info.GetNodeId(), facts) + findings +
 		t.section("Endpoints", mapped(info.GetEndpoints(), endpointText), uint64(len(info.GetEndpoints()))) +
 		t.section("Links", mapped(info.GetLinks(), t.nodeLinkText), info.GetLinkCount()) +
 		t.section("Names", info.GetNames(), info.GetNameCount()) + refusals +

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -36,6 +37,7 @@ func (t *tree) pingCommand() *cobra.Command {
 	}
 	command.Flags().StringArrayVar(&names, "name", nil, "the `name` of both applications; given twice, that at FROM and that at TO (default GROUP/slim-cp/ping)")
 	command.Flags().Uint32Var(&request.Count, "count", 10, "how many messages are sent, 20 a second")
+	t.addVerboseFlag(command, "if messages are lost, also list each step of both ways")
 	completeFlag(command, "name", cobra.NoFileCompletions)
 	return command
 }
@@ -57,7 +59,9 @@ func (t *tree) ping(command *cobra.Command, request *slimcppb.PingRequest) error
 		ms := func(at int) float64 { return float64(trips[at]) / 1000 }
 		lines = append(lines, fmt.Sprintf("round trips: min %.1f ms, median %.1f ms, max %.1f ms", ms(0), ms(n/2), ms(n-1)))
 	}
-	if err := t.printVerdict(command, lost == 0, heading, append(lines, answer.GetLines()...), answer); err != nil || lost == 0 {
+	verdicts := keep(answer.GetLines(), func(line string) bool { return !strings.HasPrefix(line, " ") })
+	lines = append(lines, t.traceLines(answer.GetFindings(), verdicts, answer.GetLines())...)
+	if err := t.printVerdict(command, lost == 0, heading, lines, answer); err != nil || lost == 0 {
 		return err
 	}
 	return notConverged(fmt.Sprintf("%d of %d messages were lost", lost, answer.GetSent()))

@@ -15,7 +15,7 @@ import (
 	"github.com/slim-cp/slim-cp/internal/nearest"
 	"github.com/slim-cp/slim-cp/internal/sleep"
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 const (
@@ -37,7 +37,8 @@ func (t *tree) statusCommand() *cobra.Command {
 		Use:   "status",
 		Short: "Say whether every node holds what it should, or what is missing",
 		Long: "Say whether every node holds what it should, or what is missing.\n\n" +
-			"With --wait it returns as soon as that is so; --" + timeoutFlag + " then limits the whole wait (1m if it is not given).\n\n" +
+			"With --wait it returns as soon as that is so; --" + timeoutFlag + " then limits the whole wait (1m if it is not given). " +
+			"Where names come and go all the time, it returns once the nodes have all changes from before the wait.\n\n" +
 			"Nodes that departed are listed for sessions.node_retention; with --expect-all the fleet is not converged while there are any. " +
 			"An empty fleet is converged, so a script that has just started nodes names them by --expect-nodes or --expect-groups.\n\n" +
 			"Exit codes: 0 all is converged, 1 no answer, 2 usage, 4 not converged or, with --strict, messages are at risk.",
@@ -52,7 +53,7 @@ func (t *tree) statusCommand() *cobra.Command {
 	completeFlag(command, "expect-groups", offer(t.groupNames))
 	t.addStaleFlag(command)
 	t.addGroupFlag(command, "leave out the findings about others than this `group`; the verdict is still that of the fleet")
-	t.addVerboseFlag(command, "list every finding, not one example of many with the same reason")
+	t.addVerboseFlag(command, "list every finding, with its history and other possible causes")
 	return command
 }
 
@@ -122,8 +123,13 @@ func (e *expectation) missingGroups(ctx context.Context, c client) (missing []st
 }
 
 func (t *tree) status(command *cobra.Command, wait bool, expected *expectation) error {
+	request := &slimcppb.ConvergenceRequest{Verbose: t.showsAll(), Group: t.group}
 	last, limit, err := await(t, command, waitIf(wait), "status", func(ctx context.Context, c client) (*verdict, error) {
-		return expected.look(ctx, c, &slimcppb.ConvergenceRequest{Verbose: t.showsAll(), Group: t.group})
+		seen, err := expected.look(ctx, c, request)
+		if err == nil {
+			request.WaitIndex = seen.answer.GetWaitIndex()
+		}
+		return seen, err
 	}, (*verdict).converged)
 	if err != nil {
 		return err
@@ -159,7 +165,13 @@ func (t *tree) printStatus(command *cobra.Command, answer *slimcppb.ConvergenceR
 	if summary != nil && !t.showsAll() {
 		causes = summary.GetCauses()
 	}
-	return t.printVerdict(command, converged && !summary.GetMessagesAtRisk(), t.statusHeading(answer), causeLines(causes, t.showsAll()), answer, reasons...)
+	lines := causeLines(causes, t.showsAll())
+	if answer.GetBusy() && summary == nil {
+		lines = slices.Insert(lines, 0, "only recent changes are on their way to the nodes, and none is overdue")
+	} else if answer.GetConverged() && answer.GetWaitIndex() > 0 {
+		lines = slices.Insert(lines, 0, "names come and go; the nodes have all changes from before this wait")
+	}
+	return t.printVerdict(command, converged && !summary.GetMessagesAtRisk(), t.statusHeading(answer), lines, answer, reasons...)
 }
 
 // waitIf is the limit of await for a command with --wait.

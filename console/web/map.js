@@ -2,9 +2,10 @@
 
 import { follow } from "./api.js";
 import { address, badge, figures, html, link, list, note, number, replace, state } from "./dom.js";
+import { causes, fleetBadge } from "./findings.js";
 import { layout } from "./layout.js";
 import { isDense, matrix } from "./matrix.js";
-import { causes, counted, groupLink, nodeLink, share } from "./parts.js";
+import { counted, groupLink, nodeLink, share } from "./parts.js";
 import { picture } from "./picture.js";
 import { zoomable } from "./zoom.js";
 
@@ -84,7 +85,7 @@ export function map(query, signal) {
   select(query.group);
 
   const legend = html("p", { class: "legend" },
-    badge("good", "working"), badge("waiting", "pending or degraded"), badge("bad", "failed"), badge("absent", "no link or node yet"),
+    badge("good", "working"), badge("waiting", "degraded or unverified"), badge("bad", "losing messages"), badge("absent", "no link or node yet"),
     hint);
   return [totals, html("div", { class: "map" },
     html("div", { class: "card" }, html("div", { class: "tools" }, forms, zoom.buttons), canvas, legend, cut),
@@ -106,8 +107,7 @@ function showStatus({ answer, mentions }, totals, status) {
   const warnings = answer.causes.reduce((sum, cause) => sum + (cause.warning ? Number(cause.count) : 0), 0);
   const aside = (text) => html("small", { class: "aside waiting" }, text);
   replace(totals, figures({
-    Fleet: [atRisk ? badge("bad", "messages at risk") : answer.converged ? badge("good", "converged") : badge("waiting", "not converged"),
-      warnings > 0 && !atRisk && aside(counted(warnings, "warning"))],
+    Fleet: [fleetBadge(answer), warnings > 0 && !atRisk && aside(counted(warnings, "warning"))],
     "Nodes connected": [link("nodes", {}, share(answer.connectedNodes, Number(answer.nodes) + Number(answer.departedNodes))),
       answer.departedNodes > 0 && aside(`${number(answer.departedNodes)} departed`)],
     "Links applied": link("links", {}, share(answer.appliedLinks, Number(answer.links) + Number(answer.waitingPairs ?? 0))),
@@ -115,6 +115,7 @@ function showStatus({ answer, mentions }, totals, status) {
   }));
   replace(status,
     answer.converged && !atRisk && note("Every node holds what it should. Select a group to see its nodes and links."),
+    answer.busy && !atRisk && note("Recent changes are on their way to the nodes, and none is overdue."),
     causes((answer.summary ?? answer).causes, mentions));
 }
 

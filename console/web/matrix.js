@@ -1,7 +1,6 @@
 // Draws the links as a matrix: a row and a column for each group.
 
-import { address, html, replace, svg } from "./dom.js";
-import { healths } from "./picture.js";
+import { address, healths, html, replace, svg } from "./dom.js";
 
 /** @typedef {{name: string, health: number}} Group */
 /** @typedef {{groups: Group[], pairs: number[][]}} Fleet a pair is two positions and the health of their link */

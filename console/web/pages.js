@@ -2,8 +2,9 @@
 
 import { follow } from "./api.js";
 import { address, badge, figures, html, link, list, note, number, replace, state } from "./dom.js";
+import { causes, findings, verdict } from "./findings.js";
 import { listings } from "./lists.js";
-import { causes, counted, groupChoices, groupLink, groupList, nodeLink, prose, ruleLink, share, verdict } from "./parts.js";
+import { counted, groupChoices, groupLink, groupList, nodeLink, prose, ruleLink, share } from "./parts.js";
 import { listing } from "./table.js";
 
 /** @import { Query } from "./parts.js" */
@@ -25,6 +26,9 @@ const facts = (entries) => html("dl", { class: "facts" },
 /** @param {unknown[]} children */
 const card = (...children) => html("div", { class: "card" }, children);
 
+/** @param {unknown[]} sections */
+const findingsCard = (sections) => sections.length > 0 && html("div", { class: "card causes" }, sections);
+
 /** @type {Kind} */
 const group = {
   keys: ["group"],
@@ -35,8 +39,7 @@ const group = {
   }),
   more(subject, signal) {
     const element = html("div");
-    follow("status", subject, signal, ({ answer, mentions }) =>
-      replace(element, answer.causes.length > 0 && html("div", { class: "card causes" }, causes((answer.summary ?? answer).causes, mentions))));
+    follow("status", subject, signal, ({ answer, mentions }) => replace(element, findingsCard(causes((answer.summary ?? answer).causes, mentions))));
     return element;
   },
 };
@@ -56,7 +59,7 @@ const node = {
         answer.drain && [" ", html("span", { class: "tag" }, "drained")]],
       Group: groupLink(answer.group) || "none", Links: number(answer.linkCount), Names: number(answer.nameCount),
     }),
-    answer.problem && html("p", { class: "notice bad" }, answer.problem),
+    findingsCard(findings(answer.findings, mentions)) || answer.problem && html("p", { class: "notice bad" }, answer.problem),
     card(facts({
       [answer.address ? "Connected since" : "Since"]: time(answer.sinceUnixNanos), "First seen": time(answer.firstSeenUnixNanos),
       Replica: answer.replica && link("cluster", {}, answer.replica), "Connected from": answer.address,

@@ -1,15 +1,16 @@
 // Pieces that several views share: links to the pages of things, and texts that have such links.
 
 import { follow } from "./api.js";
-import { badge, html, link, list, note, number, replace } from "./dom.js";
+import { html, link, number, replace } from "./dom.js";
 
 /** @typedef {Record<string, string>} Query */
 /** @typedef {Record<string, Query>} Mentions the view and the arguments of a page, by the word that names it */
 /** @typedef {{groups: string[], count: number}} GroupList */
-/** @typedef {{reason: string, warning: boolean, count: string, messages: string[]}} Cause */
 
-const examples = 3; // of each cause
-const uuid = /([0-9a-f]{8})(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/;
+// All links of a cluster begin alike, so the end of an id stands for a link, as in the terminal.
+const uuid = /([0-9a-f]{8})(?:-[0-9a-f]{4}){3}-[0-9a-f]{4}([0-9a-f]{8})$/;
+/** @type {Record<string, string>} */
+const shortIds = { name: "$1…", link: "…$2" };
 
 /** @param {string} group */
 export const groupLink = (group) => group && link("group", { group }, group);
@@ -62,33 +63,9 @@ export function prose(text, mentions) {
     if (!Object.hasOwn(mentions, word)) return word;
     const { view, ...query } = mentions[word], before = pieces.slice(Math.max(0, i - 2), i).join("");
     const expected = view !== "group" || /^(groups?|and|to|from|through|→) $|, $|[="]$/.test(before) || pieces[i + 2] === "→";
-    return expected ? link(view, query, view === "name" || view === "link" ? word.replace(uuid, "$1…") : word) : word;
+    return expected ? link(view, query, word.replace(uuid, shortIds[view] ?? "$&")) : word;
   });
 }
-
-/**
- * causes lists what is wrong, the warnings last.
- * @param {Cause[]} all
- * @param {Mentions} mentions
- */
-export const causes = (all, mentions) => all.toSorted((a, b) => Number(a.warning) - Number(b.warning)).map(({ reason, warning, count, messages }) => {
-  const title = reason.replace("REASON_", "").replace("NODE_GONE", "NODE_DEPARTED").replaceAll("_", " ").toLowerCase();
-  return html("div", {},
-    html("h2", { class: "row" }, badge(warning ? "waiting" : "bad", title), number(count)),
-    list(messages.slice(0, examples).map((text) => prose(text, mentions))),
-    Number(count) > examples && note(`and ${number(Number(count) - examples)} more`));
-});
-
-/** @param {{groups: string[], hopsWork: boolean[]}} way */
-const wayPicture = ({ groups, hopsWork }) => html("ol", { class: "way", "aria-label": "Path" }, groups.map((group, i) => html("li", {},
-  i > 0 && html("span", { class: `hop ${hopsWork[i - 1] ? "good" : "bad"}` }, hopsWork[i - 1] ? "works" : "no route"), groupLink(group))));
-
-/** @param {{answer: {works: boolean, lines: string[], way?: {groups: string[], hopsWork: boolean[]}}, mentions: Mentions}} explanation */
-export const verdict = ({ answer, mentions }) => [
-  html("h2", {}, answer.works ? badge("good", "It works") : badge("bad", "It does not work")),
-  answer.way && wayPicture(answer.way),
-  list(answer.lines.map((line) => prose(line, mentions))),
-];
 
 /**
  * groupChoices offers the groups to the inputs whose list is "groups".

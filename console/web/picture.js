@@ -1,9 +1,8 @@
 // Draws the map.
 
-import { address, svg } from "./dom.js";
+import { address, healths, svg } from "./dom.js";
 
 // The names of the numbers that the replica sends.
-export const healths = ["good", "waiting", "absent", "bad"];
 const signs = ["", "!", "?", "×"]; // so that colour is never the only signal
 const few = 40; // up to so many groups have labels, and so many links show their gateways
 const labelRoom = 6000; // with so many square pixels for each group, all have labels

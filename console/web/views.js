@@ -2,7 +2,8 @@
 
 import { follow } from "./api.js";
 import { address, badge, figures, html, link, list, note, number, replace } from "./dom.js";
-import { groupChoices, verdict } from "./parts.js";
+import { verdict } from "./findings.js";
+import { groupChoices } from "./parts.js";
 import { grid } from "./table.js";
 
 // illness has the words of "slim-cp cluster status". A member that has answered knows a schema.

@@ -183,13 +183,13 @@ groups:
       - alert: SlimCPMessagesAtRisk
         expr: |
           max by (namespace, job, reason) (
-            slimcp_state_delivery_risks
+            slimcp_state_delivery_risks{reason!="sibling_routes"}
             and ignoring (reason) slimcp_cluster_is_leader == 1
           ) > 0
         for: 1m
         labels: {severity: warning}
         annotations:
-          summary: Messages between applications are being lost.
+          summary: Messages between applications may be lost.
           description: "Findings with the reason {{ $labels.reason }}: {{ $value }}. slim-cp status names them."
           runbook_url: https://github.com/slim-cp/slim-cp/blob/main/docs/troubleshooting.md#messages-do-not-arrive
 
@@ -242,17 +242,13 @@ groups:
           runbook_url: https://github.com/slim-cp/slim-cp/blob/main/docs/troubleshooting.md#two-groups-are-not-linked
 
       - alert: SlimCPRoutesNotApplied
-        expr: |
-          sum by (namespace, job) (
-            slimcp_state_routes{status=~"pending|failed"}
-            and ignoring (status) slimcp_cluster_is_leader == 1
-          ) > 0
+        expr: max by (namespace, job) (slimcp_state_overdue_nodes and slimcp_cluster_is_leader == 1) > 0
         for: 15m
         labels: {severity: warning}
         annotations:
           summary: Nodes lack routes.
-          description: "Routes that are pending or failed: {{ $value }}."
-          runbook_url: https://github.com/slim-cp/slim-cp/blob/main/docs/troubleshooting.md#messages-do-not-arrive
+          description: "Nodes with routes that are overdue or have failed: {{ $value }}."
+          runbook_url: https://github.com/slim-cp/slim-cp/blob/main/docs/troubleshooting.md#routes-are-overdue
 
       - alert: SlimCPNamesFillMemory
         expr: max by (namespace, job) (slimcp_state_names_memory_ratio) >= 0.8

@@ -400,7 +400,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: slim-cp, reason: group_disconnected}
             exp_annotations:
-              summary: Messages between applications are being lost.
+              summary: Messages between applications may be lost.
               description: "Findings with the reason group_disconnected: 1. slim-cp status names them."
               runbook_url: https://github.com/slim-cp/slim-cp/blob/main/docs/troubleshooting.md#messages-do-not-arrive
       - {alertname: SlimCPMessagesAtRisk, eval_time: 20m}
@@ -428,9 +428,9 @@ tests:
 
   - interval: 1m
     input_series:
-      - {series: 'slimcp_state_routes{job="slim-cp", instance="cp-1", status="failed"}', values: 0x9 3x19 0x30}
-      - {series: 'slimcp_state_routes{job="slim-cp", instance="cp-1", status="applied"}', values: 50x60}
-      - {series: 'slimcp_state_routes{job="slim-cp", instance="cp-2", status="pending"}', values: 7x60}
+      - {series: 'slimcp_state_overdue_nodes{job="slim-cp", instance="cp-1"}', values: 0x9 3x19 0x30}
+      - {series: 'slimcp_state_routes{job="slim-cp", instance="cp-1", status="pending"}', values: 50x60}
+      - {series: 'slimcp_state_overdue_nodes{job="slim-cp", instance="cp-2"}', values: 7x60}
       - {series: 'slimcp_cluster_is_leader{job="slim-cp", instance="cp-1"}', values: 1x60}
       - {series: 'slimcp_cluster_is_leader{job="slim-cp", instance="cp-2"}', values: 0x60}
     alert_rule_test:
@@ -441,8 +441,8 @@ tests:
           - exp_labels: {severity: warning, job: slim-cp}
             exp_annotations:
               summary: Nodes lack routes.
-              description: "Routes that are pending or failed: 3."
-              runbook_url: https://github.com/slim-cp/slim-cp/blob/main/docs/troubleshooting.md#messages-do-not-arrive
+              description: "Nodes with routes that are overdue or have failed: 3."
+              runbook_url: https://github.com/slim-cp/slim-cp/blob/main/docs/troubleshooting.md#routes-are-overdue
       - {alertname: SlimCPRoutesNotApplied, eval_time: 30m}
 
   - interval: 1m

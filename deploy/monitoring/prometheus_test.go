@@ -11,9 +11,12 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
+	"github.com/slim-cp/slim-cp/dataplane"
+	dataplanepb "github.com/slim-cp/slim-cp/proto/dataplane/v1"
 	"github.com/slim-cp/slim-cp/test/authority"
 	"github.com/slim-cp/slim-cp/test/process"
 )
@@ -41,6 +44,8 @@ func TestPrometheus(t *testing.T) {
 		}
 	}
 
+	expectQuietUnderChurn(t, ca, replicas, p)
+
 	// ALERTS includes pending ones. The test's certificates expire soon, and its machine may be slow.
 	p.waitForData(t, `ALERTS{alertname="SlimCPCertificateExpiring"}`)
 	p.waitForData(t, `absent(ALERTS{alertname!~"SlimCP(CertificateExpiring|SlowChanges|FrequentElections)"})`)
@@ -51,6 +56,45 @@ func TestPrometheus(t *testing.T) {
 	}
 	replicas[0].Kill(t)
 	p.waitForData(t, `ALERTS{alertname="SlimCPDown"}`)
+}
+
+// expectQuietUnderChurn lets 50 names a second come and go, for longer than work takes to be overdue. No alert
+// about the fleet may be pending at any time, and the check for a pager passes meanwhile.
+func expectQuietUnderChurn(t *testing.T, ca *authority.Authority, replicas []*process.Replica, p prometheus) {
+	t.Helper()
+	fleet, err := dataplane.NewFleet(dataplane.FleetOptions{
+		Groups: 5, NodesPerGroup: 1, Names: 2,
+		Node: dataplane.NodeOptions{Servers: []dataplane.Server{{replicas[1].Southbound}}, TLS: ca.Client(t, "node")},
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(fleet.Close)
+	if err := fleet.Start(); err != nil {
+		t.Fatal(err)
+	}
+	replicas[0].MustOperate(t, "status", "--wait", "--expect-nodes", "5")
+	const clients, lifetime = 50 * 55, 100
+	client := func(i int) *dataplanepb.Name {
+		return dataplane.NewName("org", "jobs", fmt.Sprint("client-", i), 0, uint64(i))
+	}
+	var churn sync.WaitGroup
+	defer churn.Wait()
+	churn.Go(func() {
+		tick := time.Tick(time.Second / 50)
+		for i := range clients {
+			<-tick
+			node := fleet.Nodes()[i%5]
+			if node.Announce(client(i)); i >= lifetime {
+				node.Withdraw(client(i - lifetime))
+			}
+		}
+	})
+	p.waitForData(t, `slimcp_state_tombstones > 100`)
+	replicas[0].MustOperate(t, "status", "--strict", "--wait", "--timeout", "15s")
+	churn.Wait()
+	const alerts = `ALERTS{alertname!~"SlimCP(CertificateExpiring|SlowChanges|FrequentElections)"}`
+	p.waitForData(t, fmt.Sprintf(`absent_over_time(%s[40s] @ %d)`, alerts, time.Now().Unix()))
 }
 
 // startCluster uses TLS and scheduled snapshots, which have metrics of their own.
@@ -67,6 +111,7 @@ func startCluster(t *testing.T, ca *authority.Authority) []*process.Replica {
 		members[i] = process.Member{
 			Name:    fmt.Sprint("cp-", i+1),
 			TLS:     fmt.Sprintf("{source: {type: file, cert: %q, key: %q}, client_ca: {type: file, path: %q}}", ca.Path("leaf.pem"), ca.Path("leaf.key"), ca.CA()),
+			YAML:    `topology: {links: [{group: "*", neighbors: ["*"]}]}`,
 			Section: "insecure: true, autopilot: {stabilization_time: 300ms}, snapshots: {interval: 1s}",
 		}
 	}

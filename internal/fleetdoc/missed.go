@@ -3,6 +3,7 @@ package fleetdoc
 import (
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -13,8 +14,12 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
+// foreignWildcard matches the patterns of NATS, MQTT, SQL, URL templates, shells and regular expressions.
+var foreignWildcard = regexp.MustCompile(`[>#+%?|,{\[(^]|^(\.\.\.|_|:\w+|\$\d+)$`)
+
 // MissedRules names the rules that match no announced name, but nearly match one that no other rule
-// protects. Such a rule fails open: with Acme/Pay/*, anybody may announce acme/pay/ledger.
+// protects. Such a rule fails open: with Acme/Pay/*, anybody may announce acme/pay/ledger. So does
+// one with the wildcards of another system.
 func MissedRules(view *fsm.View, rules *slimcppb.NameRules) (warnings []string) {
 	set, _ := namerules.Compile(rules, func(string) error { return nil }) // Others report the problems.
 	if set == nil {
@@ -34,7 +39,11 @@ func MissedRules(view *fsm.View, rules *slimcppb.NameRules) (warnings []string) 
 	byShape, tried := map[[3]bool]map[string]string{}, 0
 	for _, rule := range rules.GetRules() {
 		match, parts := rule.GetMatch(), strings.Split(rule.GetMatch(), "/")
-		if used[match] || len(parts) != 3 || len(open) == 0 || len(warnings) == maxWarned {
+		if used[match] || len(parts) != 3 || len(warnings) == maxWarned {
+			continue
+		}
+		if at := slices.IndexFunc(parts, foreignWildcard.MatchString); at >= 0 {
+			warnings = append(warnings, fmt.Sprintf(`rule %s matches no name: %q is taken literally, and the only wildcard is "*"`, match, parts[at]))
 			continue
 		}
 		shape := [3]bool{parts[0] == "*" || parts[0] == config.GroupTemplate, parts[1] == "*", parts[2] == "*"}

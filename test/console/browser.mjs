@@ -223,7 +223,7 @@ async function mesh() {
   await count(".rows text", 40);
   cause("a group dies, and a node of another");
   await see(".rows .bad", "group-17");
-  await see(".figures", /messages at risk.*77 of 80.*741 of 780/);
+  await see(".figures", /messages are lost.*77 of 80.*741 of 780/);
   await see(".side", /group group-17 is down: 2 nodes, 39 links, 1 name; no node has been connected since \d\d:\d\d:\d\d \(/);
   await count(".side h2", 2);
   await see(".cell.bad");

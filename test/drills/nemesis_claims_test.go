@@ -5,7 +5,6 @@ package drills_test
 import (
 	"context"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -15,8 +14,11 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/slim-cp/slim-cp/dataplane"
+	"github.com/slim-cp/slim-cp/fsm"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/test/findings"
 	"github.com/slim-cp/slim-cp/test/process"
 )
 
@@ -71,7 +73,7 @@ func (n *nemesis) siblingFaults(ctx context.Context, connection *grpc.ClientConn
 }
 
 // cutOff returns the ids of the nodes that run, and have only lost slim-cp.
-func (n *nemesis) cutOff(found findings) (ids []string) {
+func (n *nemesis) cutOff(found findings.List) (ids []string) {
 	for _, m := range append(n.givenUp(found), where(running(n.nodes), func(m *machine) bool { return n.isolated[m] })...) {
 		ids = append(ids, m.id())
 	}
@@ -98,40 +100,33 @@ func newClaims(start time.Time) *claims {
 	return &claims{start, map[siblingFault]time.Time{}, map[string]bool{}}
 }
 
-var (
-	claimPattern = regexp.MustCompile(`(` + missingRoute + `|` + staleRoute + `) to (.*?) for (.*?)(?:, and |: gracefully restart)`)
-	doubtPattern = regexp.MustCompile(`, as far as can be told while .* has no stream`)
-	nodePattern  = regexp.MustCompile(`\b[a-z]/[a-z]\d\b`)
-	namePattern  = regexp.MustCompile(namePrefix + `[\w/-]+`)
-)
-
 // check returns what findings say against the present faults: outdated if it was true a moment ago,
 // and untrue otherwise. No list tells a dead node from one that is cut off from slim-cp. So a finding
 // may call a route to such a node stale, if it names that exception.
-func (c *claims) check(findings []string, faults []siblingFault, cutOff []string) (outdated, untrue []string) {
+func (c *claims) check(found findings.List, faults []siblingFault, cutOff []string) (outdated, untrue []string) {
 	now := time.Now()
 	for _, fault := range faults {
 		c.lastTrue[fault] = now
 	}
-	for _, finding := range findings {
-		parts := claimPattern.FindAllStringSubmatch(finding, -1)
-		if len(parts) == 0 {
-			untrue = append(untrue, "not understood: "+finding)
+	for _, finding := range found {
+		if finding.GetSiblingFaults() == nil {
+			untrue = append(untrue, "without routes: "+finding.GetCause())
 		}
-		node, doubt := nodePattern.FindString(finding), doubtPattern.FindString(finding)
-		for _, part := range parts {
-			for _, name := range namePattern.FindAllString(part[3], -1) {
+		node, claimed := finding.GetSubject().GetName(), finding.GetSiblingFaults()
+		for kind, routes := range map[string]*slimcppb.FaultyRoutes{missingRoute: claimed.GetMissing(), staleRoute: claimed.GetStale()} {
+			for _, name := range ownNames(routes) {
 				last := c.start
-				for _, sibling := range nodePattern.FindAllString(part[2], -1) {
-					fault := siblingFault{node, part[1], sibling, name}
-					if part[1] == staleRoute && slices.Contains(cutOff, sibling) && strings.Contains(doubt, sibling) {
+				for _, sibling := range routes.GetSiblings() {
+					fault := siblingFault{node, kind, sibling, name}
+					doubted := slices.ContainsFunc(finding.GetRelated(), func(s *slimcppb.Subject) bool { return s.GetName() == sibling })
+					if kind == staleRoute && slices.Contains(cutOff, sibling) && doubted {
 						c.lastTrue[fault] = now
 					}
 					if seen := c.lastTrue[fault]; seen.After(last) {
 						last = seen
 					}
 				}
-				claim := fmt.Sprintf("%s %s to %s for %s", node, part[1], part[2], name)
+				claim := fmt.Sprintf("%s %s to %s for %s", node, kind, routes.GetSiblings(), name)
 				switch age := now.Sub(last); {
 				case age > oldClaimAge || age > newClaimAge && !c.made[claim]:
 					untrue = append(untrue, claim)
@@ -145,15 +140,33 @@ func (c *claims) check(findings []string, faults []siblingFault, cutOff []string
 	return outdated, untrue
 }
 
+// ownNames returns the names of the standing applications among some routes, as a node's list has them.
+func ownNames(routes *slimcppb.FaultyRoutes) (names []string) {
+	for _, listed := range routes.GetNames() {
+		name := fsm.Name{C0: listed.GetComponent0(), C1: listed.GetComponent1(), C2: listed.GetComponent2(), ID: fsm.NoInstance}
+		copy(name.ID[:], listed.GetInstanceId())
+		if strings.HasPrefix(name.String(), namePrefix) {
+			names = append(names, name.String())
+		}
+	}
+	return names
+}
+
 // The nemesis is only as good as its reading of a finding.
 func TestNemesisClaims(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		findings := []string{"node a/a1 has no route to a/a2 for org/drills/x/1, and keeps a stale route to a/a2, a/a3 for org/drills/y/2 and 1 more: gracefully restart the nodes"}
-		faults := []siblingFault{{"a/a1", missingRoute, "a/a2", "org/drills/x/1"}, {"a/a1", staleRoute, "a/a3", "org/drills/y/2"}}
+		routes := func(name string, siblings ...string) *slimcppb.FaultyRoutes {
+			return &slimcppb.FaultyRoutes{Names: []*slimcppb.Name{{Component0: "org", Component1: "drills", Component2: name}}, Siblings: siblings}
+		}
+		found := findings.List{{
+			Subject:       &slimcppb.Subject{Name: "a/a1"},
+			SiblingFaults: &slimcppb.SiblingFaults{Missing: routes("x", "a/a2"), Stale: routes("y", "a/a2", "a/a3")},
+		}}
+		faults := []siblingFault{{"a/a1", missingRoute, "a/a2", "org/drills/x/NULL_COMPONENT"}, {"a/a1", staleRoute, "a/a3", "org/drills/y/NULL_COMPONENT"}}
 		c, late := newClaims(time.Now()), newClaims(time.Now())
 		expect := func(c *claims, after time.Duration, faults []siblingFault, want [2]int) {
 			<-time.After(after)
-			if outdated, untrue := c.check(findings, faults, []string{"a/a3"}); [2]int{len(outdated), len(untrue)} != want {
+			if outdated, untrue := c.check(found, faults, []string{"a/a3"}); [2]int{len(outdated), len(untrue)} != want {
 				t.Errorf("after %v: outdated %q and untrue %q, want %v of them", after, outdated, untrue, want)
 			}
 		}
@@ -161,9 +174,9 @@ func TestNemesisClaims(t *testing.T) {
 		expect(c, 20*s, faults[:1], [2]int{1, 0})
 		expect(late, 0, faults[1:], [2]int{0, 1})
 		expect(c, 30*s, faults[:1], [2]int{0, 1})
-		findings[0] = strings.Replace(findings[0], ": gracefully", ", as far as can be told while a/a2 has no stream (if it runs, mend that first): gracefully", 1)
+		found[0].Related = []*slimcppb.Subject{{Name: "a/a2"}}
 		expect(c, 0, faults[:1], [2]int{0, 1})
-		findings[0] = strings.Replace(findings[0], "while a/a2", "while a/a3", 1)
+		found[0].Related = []*slimcppb.Subject{{Name: "a/a3"}}
 		expect(c, 0, faults[:1], [2]int{0, 0})
 	})
 }

@@ -5,7 +5,6 @@ package drills_test
 import (
 	"context"
 	"fmt"
-	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -16,12 +15,13 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/test/findings"
 	"github.com/slim-cp/slim-cp/test/process"
 )
 
 // This file has the property. After any faults and changes, and a bound, every pair of applications
-// that should talk does, or "status" names the cause and "explain" agrees. Once the faults are mended
-// and the findings' remedies applied, all pairs talk and channels work.
+// that should talk does, or "status --strict" fails with the cause and "explain" agrees. Once the faults
+// are mended and the findings' remedies applied, all pairs talk and channels work.
 
 const (
 	namePrefix, serviceName = "org/drills/", "service"
@@ -48,9 +48,6 @@ const (
 	nodeGone      = slimcppb.Reason_REASON_NODE_GONE
 	disconnected  = slimcppb.Reason_REASON_NODE_DISCONNECTED
 )
-
-// findings holds the messages of "status".
-type findings map[slimcppb.Reason][]string
 
 // call is a session that should work. Without a callee it goes to the service.
 type call struct{ from, to *machine }
@@ -108,7 +105,7 @@ func (n *nemesis) judge() {
 
 // expectExplained returns the findings once two rounds in a row have shown nothing wrong. The second
 // must begin after the quiet time, and the first within the bound.
-func (n *nemesis) expectExplained(quiet, bound time.Duration) findings {
+func (n *nemesis) expectExplained(quiet, bound time.Duration) findings.List {
 	connection, err := grpc.NewClient(n.socket(n.witness), grpc.WithTransportCredentials(insecure.NewCredentials()))
 	check(n.t, err)
 	defer connection.Close()
@@ -123,7 +120,7 @@ func (n *nemesis) expectExplained(quiet, bound time.Duration) findings {
 		found, excused, wrong := n.round(connection, claims, n.calls())
 		switch late := time.Since(n.began) > seedTime-10*s; {
 		case len(wrong) == 0 && good && began.Sub(start) >= quiet:
-			n.note("judged: %d of %d calls fail with a cause %v; status has %v", len(excused), len(n.calls()), excused, slices.Sorted(maps.Keys(found)))
+			n.note("judged: %d of %d calls fail with a cause %v; status has %v", len(excused), len(n.calls()), excused, found)
 			return found
 		case len(wrong) > 0 && began.Sub(start) > bound || late:
 			n.fail(fmt.Sprintf("%v after the last change, with a bound of %v, and %v into the seed", began.Sub(start).Round(s), bound, time.Since(n.began).Round(s)), wrong)
@@ -135,7 +132,7 @@ func (n *nemesis) expectExplained(quiet, bound time.Duration) findings {
 }
 
 // round makes some calls once, and returns what violates the property.
-func (n *nemesis) round(connection *grpc.ClientConn, claims *claims, calls []call) (found findings, excused, wrong []string) {
+func (n *nemesis) round(connection *grpc.ClientConn, claims *claims, calls []call) (found findings.List, excused, wrong []string) {
 	failed := n.failing(calls)
 	ctx, cancel := context.WithTimeout(n.t.Context(), 10*s)
 	defer cancel()
@@ -144,11 +141,8 @@ func (n *nemesis) round(connection *grpc.ClientConn, claims *claims, calls []cal
 	if err != nil {
 		return nil, nil, []string{"status: " + err.Error()}
 	}
-	found = findings{}
-	for _, cause := range status.GetCauses() {
-		found[cause.GetReason()] = append(found[cause.GetReason()], cause.GetMessages()...)
-	}
-	wrong, untrue := claims.check(found[siblingRoutes], n.siblingFaults(ctx, connection), n.cutOff(found))
+	found = findings.Of(status)
+	wrong, untrue := claims.check(found.With(siblingRoutes), n.siblingFaults(ctx, connection), n.cutOff(found))
 	if len(untrue) > 0 {
 		n.fail("a finding is false", untrue)
 	}
@@ -158,21 +152,26 @@ func (n *nemesis) round(connection *grpc.ClientConn, claims *claims, calls []cal
 		asking.Go(func() { objections[i] = n.objection(ctx, operator, c, found) })
 	}
 	asking.Wait()
+	settled := status.GetConverged() || status.GetBusy()
+	strictPasses := settled && !status.GetSummary().GetMessagesAtRisk()
 	for i, c := range failed {
-		if objections[i] == "" {
-			excused = append(excused, c.String())
-		} else {
+		switch {
+		case objections[i] != "":
 			wrong = append(wrong, objections[i])
+		case strictPasses && !n.mayStayQuiet(c, found):
+			wrong = append(wrong, fmt.Sprintf(`%v fails, and "status --strict --wait" passes with %v`, c, found))
+		default:
+			excused = append(excused, c.String())
 		}
 	}
-	if len(n.lasting) == 0 && !status.GetConverged() && len(found[siblingRoutes])+len(n.givenUp(found)) == 0 {
+	if len(n.lasting) == 0 && !status.GetConverged() && len(found.With(siblingRoutes))+len(n.givenUp(found)) == 0 {
 		wrong = append(wrong, fmt.Sprint("not converged without a fault: ", status.GetLines()))
 	}
 	return found, excused, wrong
 }
 
 // objection returns what "explain" says of a failed call, or nothing if that excuses the call.
-func (n *nemesis) objection(ctx context.Context, operator slimcppb.ClusterServiceClient, c call, found findings) string {
+func (n *nemesis) objection(ctx context.Context, operator slimcppb.ClusterServiceClient, c call, found findings.List) string {
 	// A session needs both directions. The replies of the service come from any of its instances.
 	ways := []call{c, {c.to, c.from}}
 	if c.to == nil {
@@ -192,52 +191,55 @@ func (n *nemesis) objection(ctx context.Context, operator slimcppb.ClusterServic
 	return said
 }
 
-// agePattern finds what differs between two answers that were given a second apart.
-var agePattern = regexp.MustCompile(` \(\w+ ago\)`)
+// mayStayQuiet reports whether a failed call needs a node that has departed without paging anybody.
+// It may have departed before the upgrade was finalized, or be drained. Or it has given up at its start,
+// when it had no application yet. Each of these excuses is a line in docs/limits.md.
+func (n *nemesis) mayStayQuiet(c call, found findings.List) bool {
+	return slices.ContainsFunc(running(n.nodes), func(m *machine) bool {
+		needed := m == c.from || m == c.to || c.to == nil && n.serves(m, c.from)
+		if !needed || !found.With(nodeGone).About(m.id()).Any() {
+			return false
+		}
+		return n.origin != "" || found.With(slimcppb.Reason_REASON_NODE_DRAINED).About(m.id()).Any() || slices.Contains(n.givenUp(found), m)
+	})
+}
 
 // agrees reports whether "status" names the cause for which "explain" fails. Once all faults are
 // mended, only a cause with a remedy counts.
-func (n *nemesis) agrees(way call, answer *slimcppb.Explanation, found findings) bool {
-	text := agePattern.ReplaceAllString(strings.Join(answer.GetLines(), "\n"), "")
-	quotes := func(reason slimcppb.Reason) bool {
-		return slices.ContainsFunc(found[reason], func(finding string) bool { return strings.Contains(text, agePattern.ReplaceAllString(finding, "")) })
-	}
-	if quotes(siblingRoutes) || len(found[pathTooLong]) > 0 && strings.Contains(text, "a message passes 6 at most") {
+func (n *nemesis) agrees(way call, answer *slimcppb.Explanation, found findings.List) bool {
+	said := findings.InTheWay(answer)
+	if said.With(siblingRoutes).AlsoIn(found).Any() || said.With(pathTooLong).Any() && found.With(pathTooLong).Any() {
 		return true
 	}
 	// "status" names one group for each service, and the remedy is the same for the others.
-	if way.to == nil && len(found.deadEnds()) > 0 && strings.Contains(text, deadEndRemedy) {
+	if deadEnds(said).Any() && deadEnds(found).Any() {
 		return true
 	}
 	if len(n.lasting)+len(n.givenUp(found)) == 0 {
 		return false
 	}
+	absent := found.With(disconnected, nodeGone, slimcppb.Reason_REASON_NODE_SILENT)
 	switch reason := answer.GetReason(); reason {
 	case slimcppb.Reason_REASON_NAME_NOT_ANNOUNCED: // The names of a node go when it departs.
-		return slices.ContainsFunc(n.nodes, func(m *machine) bool { return found.away(m) && (m == way.to || way.to == nil && n.serves(m, way.from)) })
-	case noPath: // So do the paths through a group.
-		return way.to != nil && !n.reaches(way.from, way.to, where(running(n.nodes), func(m *machine) bool { return !found.away(m) })) ||
-			way.to == nil && slices.ContainsFunc(running(n.nodes), found.away)
-	case slimcppb.Reason_REASON_ROUTE_PENDING, slimcppb.Reason_REASON_LINK_PENDING: // A wait is no cause.
-		diallerIsAway := slices.ContainsFunc(n.nodes, func(m *machine) bool {
-			return found.away(m) && regexp.MustCompile("dialled by node "+m.id()+` since \S+ the node is not connected`).MatchString(text)
+		return slices.ContainsFunc(n.nodes, func(m *machine) bool {
+			return found.Away(m.id()) && (m == way.to || way.to == nil && n.serves(m, way.from))
 		})
-		return diallerIsAway || quotes(disconnected) || quotes(nodeGone) || quotes(slimcppb.Reason_REASON_NODE_SILENT)
+	case noPath: // So do the paths through a group.
+		return way.to != nil && !n.reaches(way.from, way.to, where(running(n.nodes), func(m *machine) bool { return !found.Away(m.id()) })) ||
+			way.to == nil && slices.ContainsFunc(running(n.nodes), func(m *machine) bool { return found.Away(m.id()) })
+	case slimcppb.Reason_REASON_ROUTE_PENDING, slimcppb.Reason_REASON_LINK_PENDING: // A wait is no cause.
+		return said.DueTo(absent).Any() || findings.List(answer.GetFindings()).AlsoIn(absent).Any()
 	case disconnected:
-		return found.away(way.from) || quotes(reason)
+		return found.Away(way.from.id()) || said.With(reason).AlsoIn(found).Any()
 	default:
-		return reason != siblingRoutes && len(found[reason]) > 0
+		return said.With(reason).AlsoIn(found).Any()
 	}
 }
 
-// away reports whether "status" names a node as not connected.
-func (f findings) away(m *machine) bool {
-	return slices.ContainsFunc(slices.Concat(f[disconnected], f[nodeGone]), func(text string) bool { return strings.HasPrefix(text, "node "+m.id()+" ") })
-}
-
 // deadEnds returns the findings of sessions that the segments lead to an instance without a way back.
-func (f findings) deadEnds() []string {
-	return where(f[noPath], func(text string) bool { return strings.HasSuffix(text, deadEndRemedy) })
+// One that a link causes is related to that link.
+func deadEnds(found findings.List) findings.List {
+	return found.With(noPath).About(namePrefix + serviceName).Where(func(f *slimcppb.Finding) bool { return len(f.GetRelated()) == 0 })
 }
 
 // lastWords are those of a node whose replica was killed after the response headers, or before them.
@@ -245,32 +247,32 @@ var lastWords = regexp.MustCompile(`registration handshake|failed to reconnect t
 
 // givenUp returns the nodes that "status" misses, and that were cut off while they registered. By
 // their own word they try no more (protocol A1). Only the death of its sidecar excuses a node that has one.
-func (n *nemesis) givenUp(found findings) []*machine {
+func (n *nemesis) givenUp(found findings.List) []*machine {
 	return where(running(n.nodes), func(m *machine) bool {
-		return (m.sidecar == nil || n.lostSidecar[m.Process]) && found.away(m) && lastWords.MatchString(m.Text(process.Stdout)+m.Text(process.Stderr))
+		return (m.sidecar == nil || n.lostSidecar[m.Process]) && found.Away(m.id()) && lastWords.MatchString(m.Text(process.Stdout)+m.Text(process.Stderr))
 	})
 }
 
 // applyRemedies does what the findings say, and reports whether there was any. A remedy must help
 // the first time.
-func (n *nemesis) applyRemedies(found findings, applied map[string]bool) bool {
+func (n *nemesis) applyRemedies(found findings.List, applied map[string]bool) bool {
 	before := len(applied)
-	once := func(remedy string, texts []string) {
+	once := func(remedy string, cause findings.List) {
 		if applied[remedy] {
-			n.fail("it did not help to "+remedy, texts)
+			n.fail("it did not help to "+remedy, []string{cause.String()})
 		}
 		applied[remedy] = true
-		n.note("remedy: %s, for %q", remedy, texts)
+		n.note("remedy: %s, for %v", remedy, cause)
 	}
 	for _, m := range n.givenUp(found) {
-		once("restart "+m.name, slices.Concat(found[disconnected], found[nodeGone]))
+		once("restart "+m.name, found.About(m.id()))
 		n.restart(m, stopped)
 	}
 	if len(applied) > before {
 		return true // That restart may leave its group in need of another.
 	}
-	if len(found[pathTooLong]) > 0 {
-		once("link the groups directly", found[pathTooLong])
+	if len(found.With(pathTooLong)) > 0 {
+		once("link the groups directly", found.With(pathTooLong))
 		for _, segment := range n.segmentNames() {
 			for _, pair := range pairsOf(members(n.segments[segment])) {
 				if !slices.Contains(n.segments[segment], pair) {
@@ -279,8 +281,8 @@ func (n *nemesis) applyRemedies(found findings, applied map[string]bool) bool {
 			}
 		}
 	}
-	if texts := found.deadEnds(); len(texts) > 0 {
-		once(deadEndRemedy, texts)
+	if cause := deadEnds(found); cause.Any() {
+		once(deadEndRemedy, cause)
 		n.setRule(rule{nearest: true})
 		for _, group := range n.groups {
 			joined := where(n.segmentNames(), func(segment string) bool { return slices.Contains(members(n.segments[segment]), group) })
@@ -291,9 +293,9 @@ func (n *nemesis) applyRemedies(found findings, applied map[string]bool) bool {
 	}
 	for _, group := range n.groups {
 		remedy := "restart the nodes of group " + group + ", lowest id first"
-		if texts := where(found[siblingRoutes], func(text string) bool { return strings.Contains(text, remedy) }); len(texts) > 0 {
-			once(remedy, texts)
-			n.restartGroup(group, strings.HasSuffix(texts[0], "drain each for its restart"))
+		if cause := found.With(siblingRoutes).In(group); cause.Any() {
+			once(remedy, cause)
+			n.restartGroup(group, len(n.group(group)) > 2)
 		}
 	}
 	return len(applied) > before

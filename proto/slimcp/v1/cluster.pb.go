@@ -72,6 +72,8 @@ const (
 	Reason_REASON_NODE_HELD_BACK       Reason = 61 // a node waits for a limit, or until its credentials can be judged
 	Reason_REASON_CREDENTIALS_OUTDATED Reason = 62 // a connected node could not register again
 	Reason_REASON_OLD_SECRET           Reason = 63 // a node uses a secret that is about to end
+	Reason_REASON_SERVICE_LOST         Reason = 64 // the last instance of a service has departed with its node
+	Reason_REASON_PEER_MISSING         Reason = 65 // a ping has found that two nodes of a group are not connected
 )
 
 // Enum value maps for Reason.
@@ -122,6 +124,8 @@ var (
 		61: "REASON_NODE_HELD_BACK",
 		62: "REASON_CREDENTIALS_OUTDATED",
 		63: "REASON_OLD_SECRET",
+		64: "REASON_SERVICE_LOST",
+		65: "REASON_PEER_MISSING",
 	}
 	Reason_value = map[string]int32{
 		"REASON_UNSPECIFIED":          0,
@@ -169,6 +173,8 @@ var (
 		"REASON_NODE_HELD_BACK":       61,
 		"REASON_CREDENTIALS_OUTDATED": 62,
 		"REASON_OLD_SECRET":           63,
+		"REASON_SERVICE_LOST":         64,
+		"REASON_PEER_MISSING":         65,
 	}
 )
 
@@ -197,6 +203,114 @@ func (x Reason) Number() protoreflect.EnumNumber {
 // Deprecated: Use Reason.Descriptor instead.
 func (Reason) EnumDescriptor() ([]byte, []int) {
 	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{0}
+}
+
+type SubjectKind int32
+
+const (
+	SubjectKind_SUBJECT_KIND_FLEET   SubjectKind = 0
+	SubjectKind_SUBJECT_KIND_GROUP   SubjectKind = 1
+	SubjectKind_SUBJECT_KIND_NODE    SubjectKind = 2
+	SubjectKind_SUBJECT_KIND_LINK    SubjectKind = 3
+	SubjectKind_SUBJECT_KIND_SERVICE SubjectKind = 4 // all instances of a name
+	SubjectKind_SUBJECT_KIND_NAME    SubjectKind = 5 // one instance
+)
+
+// Enum value maps for SubjectKind.
+var (
+	SubjectKind_name = map[int32]string{
+		0: "SUBJECT_KIND_FLEET",
+		1: "SUBJECT_KIND_GROUP",
+		2: "SUBJECT_KIND_NODE",
+		3: "SUBJECT_KIND_LINK",
+		4: "SUBJECT_KIND_SERVICE",
+		5: "SUBJECT_KIND_NAME",
+	}
+	SubjectKind_value = map[string]int32{
+		"SUBJECT_KIND_FLEET":   0,
+		"SUBJECT_KIND_GROUP":   1,
+		"SUBJECT_KIND_NODE":    2,
+		"SUBJECT_KIND_LINK":    3,
+		"SUBJECT_KIND_SERVICE": 4,
+		"SUBJECT_KIND_NAME":    5,
+	}
+)
+
+func (x SubjectKind) Enum() *SubjectKind {
+	p := new(SubjectKind)
+	*p = x
+	return p
+}
+
+func (x SubjectKind) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (SubjectKind) Descriptor() protoreflect.EnumDescriptor {
+	return file_proto_slimcp_v1_cluster_proto_enumTypes[1].Descriptor()
+}
+
+func (SubjectKind) Type() protoreflect.EnumType {
+	return &file_proto_slimcp_v1_cluster_proto_enumTypes[1]
+}
+
+func (x SubjectKind) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use SubjectKind.Descriptor instead.
+func (SubjectKind) EnumDescriptor() ([]byte, []int) {
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{1}
+}
+
+// Impact is what a finding means for the messages of applications.
+type Impact int32
+
+const (
+	Impact_IMPACT_NONE    Impact = 0
+	Impact_IMPACT_UNKNOWN Impact = 1 // It cannot be verified that they arrive.
+	Impact_IMPACT_LOSS    Impact = 2
+)
+
+// Enum value maps for Impact.
+var (
+	Impact_name = map[int32]string{
+		0: "IMPACT_NONE",
+		1: "IMPACT_UNKNOWN",
+		2: "IMPACT_LOSS",
+	}
+	Impact_value = map[string]int32{
+		"IMPACT_NONE":    0,
+		"IMPACT_UNKNOWN": 1,
+		"IMPACT_LOSS":    2,
+	}
+)
+
+func (x Impact) Enum() *Impact {
+	p := new(Impact)
+	*p = x
+	return p
+}
+
+func (x Impact) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (Impact) Descriptor() protoreflect.EnumDescriptor {
+	return file_proto_slimcp_v1_cluster_proto_enumTypes[2].Descriptor()
+}
+
+func (Impact) Type() protoreflect.EnumType {
+	return &file_proto_slimcp_v1_cluster_proto_enumTypes[2]
+}
+
+func (x Impact) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use Impact.Descriptor instead.
+func (Impact) EnumDescriptor() ([]byte, []int) {
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{2}
 }
 
 type ReplicaRole int32
@@ -245,11 +359,11 @@ func (x ReplicaRole) String() string {
 }
 
 func (ReplicaRole) Descriptor() protoreflect.EnumDescriptor {
-	return file_proto_slimcp_v1_cluster_proto_enumTypes[1].Descriptor()
+	return file_proto_slimcp_v1_cluster_proto_enumTypes[3].Descriptor()
 }
 
 func (ReplicaRole) Type() protoreflect.EnumType {
-	return &file_proto_slimcp_v1_cluster_proto_enumTypes[1]
+	return &file_proto_slimcp_v1_cluster_proto_enumTypes[3]
 }
 
 func (x ReplicaRole) Number() protoreflect.EnumNumber {
@@ -258,7 +372,7 @@ func (x ReplicaRole) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use ReplicaRole.Descriptor instead.
 func (ReplicaRole) EnumDescriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{1}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{3}
 }
 
 type ExplainLinkRequest struct {
@@ -442,8 +556,13 @@ type Explanation struct {
 	// groups that their messages pass, for people.
 	Through *string `protobuf:"bytes,10,opt,name=through,proto3,oneof" json:"through,omitempty"`
 	// Of ExplainLink. Absent: an older version answers.
-	Losses        *LinkLosses `protobuf:"bytes,11,opt,name=losses,proto3" json:"losses,omitempty"`
-	Way           *Way        `protobuf:"bytes,12,opt,name=way,proto3,oneof" json:"way,omitempty"` // Of ExplainRoute: the first that fails, or else the first.
+	Losses *LinkLosses `protobuf:"bytes,11,opt,name=losses,proto3" json:"losses,omitempty"`
+	Way    *Way        `protobuf:"bytes,12,opt,name=way,proto3,oneof" json:"way,omitempty"` // Of ExplainRoute: the first that fails, or else the first.
+	// What was found on the way, up to 100. The first one with an impact gives the reason.
+	Findings []*Finding `protobuf:"bytes,13,rep,name=findings,proto3" json:"findings,omitempty"`
+	Impact   *Impact    `protobuf:"varint,14,opt,name=impact,proto3,enum=slimcp.v1.Impact,oneof" json:"impact,omitempty"` // Absent: it works, or an older version answers.
+	// The lines without the findings and without history.
+	Outline       []string `protobuf:"bytes,15,rep,name=outline,proto3" json:"outline,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -523,6 +642,27 @@ func (x *Explanation) GetLosses() *LinkLosses {
 func (x *Explanation) GetWay() *Way {
 	if x != nil {
 		return x.Way
+	}
+	return nil
+}
+
+func (x *Explanation) GetFindings() []*Finding {
+	if x != nil {
+		return x.Findings
+	}
+	return nil
+}
+
+func (x *Explanation) GetImpact() Impact {
+	if x != nil && x.Impact != nil {
+		return *x.Impact
+	}
+	return Impact_IMPACT_NONE
+}
+
+func (x *Explanation) GetOutline() []string {
+	if x != nil {
+		return x.Outline
 	}
 	return nil
 }
@@ -657,7 +797,10 @@ type Cause struct {
 	Warning bool   `protobuf:"varint,2,opt,name=warning,proto3" json:"warning,omitempty"`
 	Count   uint64 `protobuf:"varint,3,opt,name=count,proto3" json:"count,omitempty"`
 	// The first ten findings, in plain words.
-	Messages      []string `protobuf:"bytes,4,rep,name=messages,proto3" json:"messages,omitempty"`
+	Messages []string `protobuf:"bytes,4,rep,name=messages,proto3" json:"messages,omitempty"`
+	// There is one for each message, unless an older version answers.
+	Findings      []*Finding `protobuf:"bytes,5,rep,name=findings,proto3" json:"findings,omitempty"`
+	Impact        *Impact    `protobuf:"varint,6,opt,name=impact,proto3,enum=slimcp.v1.Impact,oneof" json:"impact,omitempty"` // The worst of its findings. Absent: an older version answers.
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -720,18 +863,221 @@ func (x *Cause) GetMessages() []string {
 	return nil
 }
 
+func (x *Cause) GetFindings() []*Finding {
+	if x != nil {
+		return x.Findings
+	}
+	return nil
+}
+
+func (x *Cause) GetImpact() Impact {
+	if x != nil && x.Impact != nil {
+		return *x.Impact
+	}
+	return Impact_IMPACT_NONE
+}
+
+// Finding is one thing that is wrong.
+type Finding struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Reason  Reason                 `protobuf:"varint,1,opt,name=reason,proto3,enum=slimcp.v1.Reason" json:"reason,omitempty"`
+	Subject *Subject               `protobuf:"bytes,2,opt,name=subject,proto3" json:"subject,omitempty"`
+	Impact  Impact                 `protobuf:"varint,3,opt,name=impact,proto3,enum=slimcp.v1.Impact" json:"impact,omitempty"`
+	Cause   string                 `protobuf:"bytes,4,opt,name=cause,proto3" json:"cause,omitempty"`     // what is wrong, in plain words
+	Remedy  string                 `protobuf:"bytes,5,opt,name=remedy,proto3" json:"remedy,omitempty"`   // what to do
+	Details []string               `protobuf:"bytes,6,rep,name=details,proto3" json:"details,omitempty"` // its history, and other possible causes
+	Help    string                 `protobuf:"bytes,7,opt,name=help,proto3" json:"help,omitempty"`       // a page of the manual, with its section
+	Groups  []string               `protobuf:"bytes,8,rep,name=groups,proto3" json:"groups,omitempty"`   // whom it concerns; none: everybody
+	// The nodes or links whose trouble has led to it.
+	Related []*Subject `protobuf:"bytes,9,rep,name=related,proto3" json:"related,omitempty"`
+	// It is about work that is under way and not overdue, as in any fleet whose names come and go.
+	Routine       bool           `protobuf:"varint,10,opt,name=routine,proto3" json:"routine,omitempty"`
+	SiblingFaults *SiblingFaults `protobuf:"bytes,11,opt,name=sibling_faults,json=siblingFaults,proto3" json:"sibling_faults,omitempty"` // Of SIBLING_ROUTES.
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Finding) Reset() {
+	*x = Finding{}
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Finding) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Finding) ProtoMessage() {}
+
+func (x *Finding) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Finding.ProtoReflect.Descriptor instead.
+func (*Finding) Descriptor() ([]byte, []int) {
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *Finding) GetReason() Reason {
+	if x != nil {
+		return x.Reason
+	}
+	return Reason_REASON_UNSPECIFIED
+}
+
+func (x *Finding) GetSubject() *Subject {
+	if x != nil {
+		return x.Subject
+	}
+	return nil
+}
+
+func (x *Finding) GetImpact() Impact {
+	if x != nil {
+		return x.Impact
+	}
+	return Impact_IMPACT_NONE
+}
+
+func (x *Finding) GetCause() string {
+	if x != nil {
+		return x.Cause
+	}
+	return ""
+}
+
+func (x *Finding) GetRemedy() string {
+	if x != nil {
+		return x.Remedy
+	}
+	return ""
+}
+
+func (x *Finding) GetDetails() []string {
+	if x != nil {
+		return x.Details
+	}
+	return nil
+}
+
+func (x *Finding) GetHelp() string {
+	if x != nil {
+		return x.Help
+	}
+	return ""
+}
+
+func (x *Finding) GetGroups() []string {
+	if x != nil {
+		return x.Groups
+	}
+	return nil
+}
+
+func (x *Finding) GetRelated() []*Subject {
+	if x != nil {
+		return x.Related
+	}
+	return nil
+}
+
+func (x *Finding) GetRoutine() bool {
+	if x != nil {
+		return x.Routine
+	}
+	return false
+}
+
+func (x *Finding) GetSiblingFaults() *SiblingFaults {
+	if x != nil {
+		return x.SiblingFaults
+	}
+	return nil
+}
+
+// Subject is what a finding is about.
+type Subject struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Kind          SubjectKind            `protobuf:"varint,1,opt,name=kind,proto3,enum=slimcp.v1.SubjectKind" json:"kind,omitempty"`
+	Name          string                 `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"` // Of a link, the first of its groups in the order of bytes.
+	Peer          string                 `protobuf:"bytes,3,opt,name=peer,proto3" json:"peer,omitempty"` // Of a link, its other group.
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Subject) Reset() {
+	*x = Subject{}
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Subject) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Subject) ProtoMessage() {}
+
+func (x *Subject) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Subject.ProtoReflect.Descriptor instead.
+func (*Subject) Descriptor() ([]byte, []int) {
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *Subject) GetKind() SubjectKind {
+	if x != nil {
+		return x.Kind
+	}
+	return SubjectKind_SUBJECT_KIND_FLEET
+}
+
+func (x *Subject) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *Subject) GetPeer() string {
+	if x != nil {
+		return x.Peer
+	}
+	return ""
+}
+
 type Summary struct {
 	state          protoimpl.MessageState `protogen:"open.v1"`
 	MessagesAtRisk bool                   `protobuf:"varint,1,opt,name=messages_at_risk,json=messagesAtRisk,proto3" json:"messages_at_risk,omitempty"`
 	// As the causes of the answer, but a group without a connected node is one finding, and comes first.
 	Causes        []*Cause `protobuf:"bytes,2,rep,name=causes,proto3" json:"causes,omitempty"`
+	Impact        *Impact  `protobuf:"varint,3,opt,name=impact,proto3,enum=slimcp.v1.Impact,oneof" json:"impact,omitempty"` // The worst of all findings. Absent: an older version answers.
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Summary) Reset() {
 	*x = Summary{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[7]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -743,7 +1089,7 @@ func (x *Summary) String() string {
 func (*Summary) ProtoMessage() {}
 
 func (x *Summary) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[7]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -756,7 +1102,7 @@ func (x *Summary) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Summary.ProtoReflect.Descriptor instead.
 func (*Summary) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{7}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Summary) GetMessagesAtRisk() bool {
@@ -773,20 +1119,30 @@ func (x *Summary) GetCauses() []*Cause {
 	return nil
 }
 
+func (x *Summary) GetImpact() Impact {
+	if x != nil && x.Impact != nil {
+		return *x.Impact
+	}
+	return Impact_IMPACT_NONE
+}
+
 type ConvergenceRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The causes have all their messages, up to 2 MiB together.
+	// The causes have all their findings, up to 1.5 MiB together.
 	Verbose bool `protobuf:"varint,1,opt,name=verbose,proto3" json:"verbose,omitempty"`
 	// The causes leave out what concerns only other groups. The rest of the answer is
 	// about the whole fleet.
-	Group         string `protobuf:"bytes,2,opt,name=group,proto3" json:"group,omitempty"`
+	Group string `protobuf:"bytes,2,opt,name=group,proto3" json:"group,omitempty"`
+	// The wait_index of the last answer, from a caller who waits. The fleet then counts as converged
+	// once all nodes have confirmed that index, although names have come and gone since.
+	WaitIndex     uint64 `protobuf:"varint,3,opt,name=wait_index,json=waitIndex,proto3" json:"wait_index,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ConvergenceRequest) Reset() {
 	*x = ConvergenceRequest{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[8]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -798,7 +1154,7 @@ func (x *ConvergenceRequest) String() string {
 func (*ConvergenceRequest) ProtoMessage() {}
 
 func (x *ConvergenceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[8]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -811,7 +1167,7 @@ func (x *ConvergenceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConvergenceRequest.ProtoReflect.Descriptor instead.
 func (*ConvergenceRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{8}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *ConvergenceRequest) GetVerbose() bool {
@@ -826,6 +1182,13 @@ func (x *ConvergenceRequest) GetGroup() string {
 		return x.Group
 	}
 	return ""
+}
+
+func (x *ConvergenceRequest) GetWaitIndex() uint64 {
+	if x != nil {
+		return x.WaitIndex
+	}
+	return 0
 }
 
 type ConvergenceResponse struct {
@@ -851,15 +1214,19 @@ type ConvergenceResponse struct {
 	// What lines and warnings say, by reason and counted in full.
 	Causes []*Cause `protobuf:"bytes,15,rep,name=causes,proto3" json:"causes,omitempty"`
 	// Absent: no message is at risk.
-	Summary       *Summary `protobuf:"bytes,31,opt,name=summary,proto3,oneof" json:"summary,omitempty"`
-	HeldNodes     *uint64  `protobuf:"varint,30,opt,name=held_nodes,json=heldNodes,proto3,oneof" json:"held_nodes,omitempty"` // Of nodes, those with a sidecar. Absent: none.
+	Summary   *Summary `protobuf:"bytes,31,opt,name=summary,proto3,oneof" json:"summary,omitempty"`
+	HeldNodes *uint64  `protobuf:"varint,30,opt,name=held_nodes,json=heldNodes,proto3,oneof" json:"held_nodes,omitempty"` // Of nodes, those with a sidecar. Absent: none.
+	// Only routes and removals are pending, and none is overdue. Absent: false.
+	Busy *bool `protobuf:"varint,32,opt,name=busy,proto3,oneof" json:"busy,omitempty"`
+	// What a caller who waits sends with its next request. Absent: 0.
+	WaitIndex     *uint64 `protobuf:"varint,33,opt,name=wait_index,json=waitIndex,proto3,oneof" json:"wait_index,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ConvergenceResponse) Reset() {
 	*x = ConvergenceResponse{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[9]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -871,7 +1238,7 @@ func (x *ConvergenceResponse) String() string {
 func (*ConvergenceResponse) ProtoMessage() {}
 
 func (x *ConvergenceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[9]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -884,7 +1251,7 @@ func (x *ConvergenceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConvergenceResponse.ProtoReflect.Descriptor instead.
 func (*ConvergenceResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{9}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *ConvergenceResponse) GetConverged() bool {
@@ -992,6 +1359,20 @@ func (x *ConvergenceResponse) GetHeldNodes() uint64 {
 	return 0
 }
 
+func (x *ConvergenceResponse) GetBusy() bool {
+	if x != nil && x.Busy != nil {
+		return *x.Busy
+	}
+	return false
+}
+
+func (x *ConvergenceResponse) GetWaitIndex() uint64 {
+	if x != nil && x.WaitIndex != nil {
+		return *x.WaitIndex
+	}
+	return 0
+}
+
 type ApplyFleetConfigRequest struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Config *FleetConfig           `protobuf:"bytes,1,opt,name=config,proto3" json:"config,omitempty"`
@@ -1006,7 +1387,7 @@ type ApplyFleetConfigRequest struct {
 
 func (x *ApplyFleetConfigRequest) Reset() {
 	*x = ApplyFleetConfigRequest{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[10]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1018,7 +1399,7 @@ func (x *ApplyFleetConfigRequest) String() string {
 func (*ApplyFleetConfigRequest) ProtoMessage() {}
 
 func (x *ApplyFleetConfigRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[10]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1031,7 +1412,7 @@ func (x *ApplyFleetConfigRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApplyFleetConfigRequest.ProtoReflect.Descriptor instead.
 func (*ApplyFleetConfigRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{10}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *ApplyFleetConfigRequest) GetConfig() *FleetConfig {
@@ -1069,7 +1450,7 @@ type ApplyFleetConfigResponse struct {
 
 func (x *ApplyFleetConfigResponse) Reset() {
 	*x = ApplyFleetConfigResponse{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[11]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1081,7 +1462,7 @@ func (x *ApplyFleetConfigResponse) String() string {
 func (*ApplyFleetConfigResponse) ProtoMessage() {}
 
 func (x *ApplyFleetConfigResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[11]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1094,7 +1475,7 @@ func (x *ApplyFleetConfigResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ApplyFleetConfigResponse.ProtoReflect.Descriptor instead.
 func (*ApplyFleetConfigResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{11}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ApplyFleetConfigResponse) GetChanged() bool {
@@ -1138,7 +1519,7 @@ type KeyChange struct {
 
 func (x *KeyChange) Reset() {
 	*x = KeyChange{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[12]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1150,7 +1531,7 @@ func (x *KeyChange) String() string {
 func (*KeyChange) ProtoMessage() {}
 
 func (x *KeyChange) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[12]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1163,7 +1544,7 @@ func (x *KeyChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeyChange.ProtoReflect.Descriptor instead.
 func (*KeyChange) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{12}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *KeyChange) GetKey() string {
@@ -1195,7 +1576,7 @@ type GetFleetConfigRequest struct {
 
 func (x *GetFleetConfigRequest) Reset() {
 	*x = GetFleetConfigRequest{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[13]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1207,7 +1588,7 @@ func (x *GetFleetConfigRequest) String() string {
 func (*GetFleetConfigRequest) ProtoMessage() {}
 
 func (x *GetFleetConfigRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[13]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1220,7 +1601,7 @@ func (x *GetFleetConfigRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetFleetConfigRequest.ProtoReflect.Descriptor instead.
 func (*GetFleetConfigRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{13}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{15}
 }
 
 type GetFleetConfigResponse struct {
@@ -1240,7 +1621,7 @@ type GetFleetConfigResponse struct {
 
 func (x *GetFleetConfigResponse) Reset() {
 	*x = GetFleetConfigResponse{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[14]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1252,7 +1633,7 @@ func (x *GetFleetConfigResponse) String() string {
 func (*GetFleetConfigResponse) ProtoMessage() {}
 
 func (x *GetFleetConfigResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[14]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1265,7 +1646,7 @@ func (x *GetFleetConfigResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetFleetConfigResponse.ProtoReflect.Descriptor instead.
 func (*GetFleetConfigResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{14}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *GetFleetConfigResponse) GetConfig() *FleetConfig {
@@ -1312,7 +1693,7 @@ type PreviewFleetConfigRequest struct {
 
 func (x *PreviewFleetConfigRequest) Reset() {
 	*x = PreviewFleetConfigRequest{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[15]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1324,7 +1705,7 @@ func (x *PreviewFleetConfigRequest) String() string {
 func (*PreviewFleetConfigRequest) ProtoMessage() {}
 
 func (x *PreviewFleetConfigRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[15]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1337,7 +1718,7 @@ func (x *PreviewFleetConfigRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreviewFleetConfigRequest.ProtoReflect.Descriptor instead.
 func (*PreviewFleetConfigRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{15}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *PreviewFleetConfigRequest) GetConfig() *FleetConfig {
@@ -1365,7 +1746,7 @@ type PreviewFleetConfigResponse struct {
 
 func (x *PreviewFleetConfigResponse) Reset() {
 	*x = PreviewFleetConfigResponse{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[16]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1377,7 +1758,7 @@ func (x *PreviewFleetConfigResponse) String() string {
 func (*PreviewFleetConfigResponse) ProtoMessage() {}
 
 func (x *PreviewFleetConfigResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[16]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1390,7 +1771,7 @@ func (x *PreviewFleetConfigResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PreviewFleetConfigResponse.ProtoReflect.Descriptor instead.
 func (*PreviewFleetConfigResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{16}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *PreviewFleetConfigResponse) GetChanged() bool {
@@ -1443,7 +1824,7 @@ type ClusterStatusRequest struct {
 
 func (x *ClusterStatusRequest) Reset() {
 	*x = ClusterStatusRequest{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[17]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1455,7 +1836,7 @@ func (x *ClusterStatusRequest) String() string {
 func (*ClusterStatusRequest) ProtoMessage() {}
 
 func (x *ClusterStatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[17]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1468,7 +1849,7 @@ func (x *ClusterStatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterStatusRequest.ProtoReflect.Descriptor instead.
 func (*ClusterStatusRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{17}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{19}
 }
 
 type ClusterStatusResponse struct {
@@ -1497,7 +1878,7 @@ type ClusterStatusResponse struct {
 
 func (x *ClusterStatusResponse) Reset() {
 	*x = ClusterStatusResponse{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[18]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1509,7 +1890,7 @@ func (x *ClusterStatusResponse) String() string {
 func (*ClusterStatusResponse) ProtoMessage() {}
 
 func (x *ClusterStatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[18]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1522,7 +1903,7 @@ func (x *ClusterStatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClusterStatusResponse.ProtoReflect.Descriptor instead.
 func (*ClusterStatusResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{18}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ClusterStatusResponse) GetClusterId() string {
@@ -1641,7 +2022,7 @@ type ReplicaStatus struct {
 
 func (x *ReplicaStatus) Reset() {
 	*x = ReplicaStatus{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[19]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1653,7 +2034,7 @@ func (x *ReplicaStatus) String() string {
 func (*ReplicaStatus) ProtoMessage() {}
 
 func (x *ReplicaStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[19]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1666,7 +2047,7 @@ func (x *ReplicaStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaStatus.ProtoReflect.Descriptor instead.
 func (*ReplicaStatus) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{19}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ReplicaStatus) GetReplicaId() string {
@@ -1796,7 +2177,7 @@ type InitRequest struct {
 
 func (x *InitRequest) Reset() {
 	*x = InitRequest{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[20]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1808,7 +2189,7 @@ func (x *InitRequest) String() string {
 func (*InitRequest) ProtoMessage() {}
 
 func (x *InitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[20]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1821,7 +2202,7 @@ func (x *InitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InitRequest.ProtoReflect.Descriptor instead.
 func (*InitRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{20}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{22}
 }
 
 type InitResponse struct {
@@ -1834,7 +2215,7 @@ type InitResponse struct {
 
 func (x *InitResponse) Reset() {
 	*x = InitResponse{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[21]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1846,7 +2227,7 @@ func (x *InitResponse) String() string {
 func (*InitResponse) ProtoMessage() {}
 
 func (x *InitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[21]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1859,7 +2240,7 @@ func (x *InitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InitResponse.ProtoReflect.Descriptor instead.
 func (*InitResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{21}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *InitResponse) GetClusterId() string {
@@ -1886,7 +2267,7 @@ type JoinClusterRequest struct {
 
 func (x *JoinClusterRequest) Reset() {
 	*x = JoinClusterRequest{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[22]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1898,7 +2279,7 @@ func (x *JoinClusterRequest) String() string {
 func (*JoinClusterRequest) ProtoMessage() {}
 
 func (x *JoinClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[22]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1911,7 +2292,7 @@ func (x *JoinClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinClusterRequest.ProtoReflect.Descriptor instead.
 func (*JoinClusterRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{22}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *JoinClusterRequest) GetAddress() string {
@@ -1938,7 +2319,7 @@ type JoinProgress struct {
 
 func (x *JoinProgress) Reset() {
 	*x = JoinProgress{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[23]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1950,7 +2331,7 @@ func (x *JoinProgress) String() string {
 func (*JoinProgress) ProtoMessage() {}
 
 func (x *JoinProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[23]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1963,7 +2344,7 @@ func (x *JoinProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinProgress.ProtoReflect.Descriptor instead.
 func (*JoinProgress) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{23}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *JoinProgress) GetLine() string {
@@ -2016,7 +2397,7 @@ type LeaveRequest struct {
 
 func (x *LeaveRequest) Reset() {
 	*x = LeaveRequest{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[24]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2028,7 +2409,7 @@ func (x *LeaveRequest) String() string {
 func (*LeaveRequest) ProtoMessage() {}
 
 func (x *LeaveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[24]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2041,7 +2422,7 @@ func (x *LeaveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveRequest.ProtoReflect.Descriptor instead.
 func (*LeaveRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{24}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{26}
 }
 
 type LeaveResponse struct {
@@ -2053,7 +2434,7 @@ type LeaveResponse struct {
 
 func (x *LeaveResponse) Reset() {
 	*x = LeaveResponse{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[25]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2065,7 +2446,7 @@ func (x *LeaveResponse) String() string {
 func (*LeaveResponse) ProtoMessage() {}
 
 func (x *LeaveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[25]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2078,7 +2459,7 @@ func (x *LeaveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveResponse.ProtoReflect.Descriptor instead.
 func (*LeaveResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{25}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *LeaveResponse) GetReplicaId() string {
@@ -2097,7 +2478,7 @@ type RemoveReplicaRequest struct {
 
 func (x *RemoveReplicaRequest) Reset() {
 	*x = RemoveReplicaRequest{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[26]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2109,7 +2490,7 @@ func (x *RemoveReplicaRequest) String() string {
 func (*RemoveReplicaRequest) ProtoMessage() {}
 
 func (x *RemoveReplicaRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[26]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2122,7 +2503,7 @@ func (x *RemoveReplicaRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveReplicaRequest.ProtoReflect.Descriptor instead.
 func (*RemoveReplicaRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{26}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *RemoveReplicaRequest) GetReplica() string {
@@ -2140,7 +2521,7 @@ type RemoveReplicaResponse struct {
 
 func (x *RemoveReplicaResponse) Reset() {
 	*x = RemoveReplicaResponse{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[27]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2152,7 +2533,7 @@ func (x *RemoveReplicaResponse) String() string {
 func (*RemoveReplicaResponse) ProtoMessage() {}
 
 func (x *RemoveReplicaResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[27]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2165,7 +2546,7 @@ func (x *RemoveReplicaResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveReplicaResponse.ProtoReflect.Descriptor instead.
 func (*RemoveReplicaResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{27}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{29}
 }
 
 type AllowReplicaRequest struct {
@@ -2177,7 +2558,7 @@ type AllowReplicaRequest struct {
 
 func (x *AllowReplicaRequest) Reset() {
 	*x = AllowReplicaRequest{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[28]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2189,7 +2570,7 @@ func (x *AllowReplicaRequest) String() string {
 func (*AllowReplicaRequest) ProtoMessage() {}
 
 func (x *AllowReplicaRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[28]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2202,7 +2583,7 @@ func (x *AllowReplicaRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AllowReplicaRequest.ProtoReflect.Descriptor instead.
 func (*AllowReplicaRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{28}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *AllowReplicaRequest) GetName() string {
@@ -2220,7 +2601,7 @@ type AllowReplicaResponse struct {
 
 func (x *AllowReplicaResponse) Reset() {
 	*x = AllowReplicaResponse{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[29]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2232,7 +2613,7 @@ func (x *AllowReplicaResponse) String() string {
 func (*AllowReplicaResponse) ProtoMessage() {}
 
 func (x *AllowReplicaResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[29]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2245,7 +2626,7 @@ func (x *AllowReplicaResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AllowReplicaResponse.ProtoReflect.Descriptor instead.
 func (*AllowReplicaResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{29}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{31}
 }
 
 type PromoteReplicaRequest struct {
@@ -2257,7 +2638,7 @@ type PromoteReplicaRequest struct {
 
 func (x *PromoteReplicaRequest) Reset() {
 	*x = PromoteReplicaRequest{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[30]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2269,7 +2650,7 @@ func (x *PromoteReplicaRequest) String() string {
 func (*PromoteReplicaRequest) ProtoMessage() {}
 
 func (x *PromoteReplicaRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[30]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2282,7 +2663,7 @@ func (x *PromoteReplicaRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PromoteReplicaRequest.ProtoReflect.Descriptor instead.
 func (*PromoteReplicaRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{30}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *PromoteReplicaRequest) GetReplica() string {
@@ -2300,7 +2681,7 @@ type PromoteReplicaResponse struct {
 
 func (x *PromoteReplicaResponse) Reset() {
 	*x = PromoteReplicaResponse{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[31]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2312,7 +2693,7 @@ func (x *PromoteReplicaResponse) String() string {
 func (*PromoteReplicaResponse) ProtoMessage() {}
 
 func (x *PromoteReplicaResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[31]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2325,7 +2706,7 @@ func (x *PromoteReplicaResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PromoteReplicaResponse.ProtoReflect.Descriptor instead.
 func (*PromoteReplicaResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{31}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{33}
 }
 
 type DemoteReplicaRequest struct {
@@ -2337,7 +2718,7 @@ type DemoteReplicaRequest struct {
 
 func (x *DemoteReplicaRequest) Reset() {
 	*x = DemoteReplicaRequest{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[32]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2349,7 +2730,7 @@ func (x *DemoteReplicaRequest) String() string {
 func (*DemoteReplicaRequest) ProtoMessage() {}
 
 func (x *DemoteReplicaRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[32]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2362,7 +2743,7 @@ func (x *DemoteReplicaRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DemoteReplicaRequest.ProtoReflect.Descriptor instead.
 func (*DemoteReplicaRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{32}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *DemoteReplicaRequest) GetReplica() string {
@@ -2380,7 +2761,7 @@ type DemoteReplicaResponse struct {
 
 func (x *DemoteReplicaResponse) Reset() {
 	*x = DemoteReplicaResponse{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[33]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2392,7 +2773,7 @@ func (x *DemoteReplicaResponse) String() string {
 func (*DemoteReplicaResponse) ProtoMessage() {}
 
 func (x *DemoteReplicaResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[33]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2405,7 +2786,7 @@ func (x *DemoteReplicaResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DemoteReplicaResponse.ProtoReflect.Descriptor instead.
 func (*DemoteReplicaResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{33}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{35}
 }
 
 type TransferLeadershipRequest struct {
@@ -2418,7 +2799,7 @@ type TransferLeadershipRequest struct {
 
 func (x *TransferLeadershipRequest) Reset() {
 	*x = TransferLeadershipRequest{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[34]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2430,7 +2811,7 @@ func (x *TransferLeadershipRequest) String() string {
 func (*TransferLeadershipRequest) ProtoMessage() {}
 
 func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[34]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2443,7 +2824,7 @@ func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeadershipRequest.ProtoReflect.Descriptor instead.
 func (*TransferLeadershipRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{34}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *TransferLeadershipRequest) GetTo() string {
@@ -2462,7 +2843,7 @@ type TransferLeadershipResponse struct {
 
 func (x *TransferLeadershipResponse) Reset() {
 	*x = TransferLeadershipResponse{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[35]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2474,7 +2855,7 @@ func (x *TransferLeadershipResponse) String() string {
 func (*TransferLeadershipResponse) ProtoMessage() {}
 
 func (x *TransferLeadershipResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[35]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2487,7 +2868,7 @@ func (x *TransferLeadershipResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeadershipResponse.ProtoReflect.Descriptor instead.
 func (*TransferLeadershipResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{35}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *TransferLeadershipResponse) GetLeaderId() string {
@@ -2505,7 +2886,7 @@ type FinalizeUpgradeRequest struct {
 
 func (x *FinalizeUpgradeRequest) Reset() {
 	*x = FinalizeUpgradeRequest{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[36]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2517,7 +2898,7 @@ func (x *FinalizeUpgradeRequest) String() string {
 func (*FinalizeUpgradeRequest) ProtoMessage() {}
 
 func (x *FinalizeUpgradeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[36]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2530,7 +2911,7 @@ func (x *FinalizeUpgradeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinalizeUpgradeRequest.ProtoReflect.Descriptor instead.
 func (*FinalizeUpgradeRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{36}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{38}
 }
 
 type FinalizeUpgradeResponse struct {
@@ -2542,7 +2923,7 @@ type FinalizeUpgradeResponse struct {
 
 func (x *FinalizeUpgradeResponse) Reset() {
 	*x = FinalizeUpgradeResponse{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[37]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2554,7 +2935,7 @@ func (x *FinalizeUpgradeResponse) String() string {
 func (*FinalizeUpgradeResponse) ProtoMessage() {}
 
 func (x *FinalizeUpgradeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[37]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2567,7 +2948,7 @@ func (x *FinalizeUpgradeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinalizeUpgradeResponse.ProtoReflect.Descriptor instead.
 func (*FinalizeUpgradeResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{37}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *FinalizeUpgradeResponse) GetSchema() uint32 {
@@ -2593,7 +2974,7 @@ type SnapshotInfo struct {
 
 func (x *SnapshotInfo) Reset() {
 	*x = SnapshotInfo{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[38]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2605,7 +2986,7 @@ func (x *SnapshotInfo) String() string {
 func (*SnapshotInfo) ProtoMessage() {}
 
 func (x *SnapshotInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[38]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2618,7 +2999,7 @@ func (x *SnapshotInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotInfo.ProtoReflect.Descriptor instead.
 func (*SnapshotInfo) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{38}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *SnapshotInfo) GetClusterId() string {
@@ -2688,7 +3069,7 @@ type SnapshotRecords struct {
 
 func (x *SnapshotRecords) Reset() {
 	*x = SnapshotRecords{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[39]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2700,7 +3081,7 @@ func (x *SnapshotRecords) String() string {
 func (*SnapshotRecords) ProtoMessage() {}
 
 func (x *SnapshotRecords) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[39]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2713,7 +3094,7 @@ func (x *SnapshotRecords) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotRecords.ProtoReflect.Descriptor instead.
 func (*SnapshotRecords) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{39}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *SnapshotRecords) GetKind() string {
@@ -2740,7 +3121,7 @@ type SaveSnapshotRequest struct {
 
 func (x *SaveSnapshotRequest) Reset() {
 	*x = SaveSnapshotRequest{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[40]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2752,7 +3133,7 @@ func (x *SaveSnapshotRequest) String() string {
 func (*SaveSnapshotRequest) ProtoMessage() {}
 
 func (x *SaveSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[40]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2765,7 +3146,7 @@ func (x *SaveSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*SaveSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{40}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *SaveSnapshotRequest) GetStale() bool {
@@ -2788,7 +3169,7 @@ type SaveSnapshotResponse struct {
 
 func (x *SaveSnapshotResponse) Reset() {
 	*x = SaveSnapshotResponse{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[41]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2800,7 +3181,7 @@ func (x *SaveSnapshotResponse) String() string {
 func (*SaveSnapshotResponse) ProtoMessage() {}
 
 func (x *SaveSnapshotResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[41]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2813,7 +3194,7 @@ func (x *SaveSnapshotResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveSnapshotResponse.ProtoReflect.Descriptor instead.
 func (*SaveSnapshotResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{41}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *SaveSnapshotResponse) GetPart() isSaveSnapshotResponse_Part {
@@ -2870,7 +3251,7 @@ type RestoreSnapshotRequest struct {
 
 func (x *RestoreSnapshotRequest) Reset() {
 	*x = RestoreSnapshotRequest{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[42]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2882,7 +3263,7 @@ func (x *RestoreSnapshotRequest) String() string {
 func (*RestoreSnapshotRequest) ProtoMessage() {}
 
 func (x *RestoreSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[42]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2895,7 +3276,7 @@ func (x *RestoreSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*RestoreSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{42}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *RestoreSnapshotRequest) GetPart() isRestoreSnapshotRequest_Part {
@@ -2949,7 +3330,7 @@ type RestoreOptions struct {
 
 func (x *RestoreOptions) Reset() {
 	*x = RestoreOptions{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[43]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2961,7 +3342,7 @@ func (x *RestoreOptions) String() string {
 func (*RestoreOptions) ProtoMessage() {}
 
 func (x *RestoreOptions) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[43]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2974,7 +3355,7 @@ func (x *RestoreOptions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreOptions.ProtoReflect.Descriptor instead.
 func (*RestoreOptions) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{43}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *RestoreOptions) GetForce() bool {
@@ -2993,7 +3374,7 @@ type RestoreSnapshotResponse struct {
 
 func (x *RestoreSnapshotResponse) Reset() {
 	*x = RestoreSnapshotResponse{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[44]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3005,7 +3386,7 @@ func (x *RestoreSnapshotResponse) String() string {
 func (*RestoreSnapshotResponse) ProtoMessage() {}
 
 func (x *RestoreSnapshotResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[44]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3018,7 +3399,7 @@ func (x *RestoreSnapshotResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreSnapshotResponse.ProtoReflect.Descriptor instead.
 func (*RestoreSnapshotResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{44}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *RestoreSnapshotResponse) GetInfo() *SnapshotInfo {
@@ -3036,7 +3417,7 @@ type ListChangesRequest struct {
 
 func (x *ListChangesRequest) Reset() {
 	*x = ListChangesRequest{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[45]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3048,7 +3429,7 @@ func (x *ListChangesRequest) String() string {
 func (*ListChangesRequest) ProtoMessage() {}
 
 func (x *ListChangesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[45]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3061,7 +3442,7 @@ func (x *ListChangesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListChangesRequest.ProtoReflect.Descriptor instead.
 func (*ListChangesRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{45}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{47}
 }
 
 type ListChangesResponse struct {
@@ -3073,7 +3454,7 @@ type ListChangesResponse struct {
 
 func (x *ListChangesResponse) Reset() {
 	*x = ListChangesResponse{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[46]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3085,7 +3466,7 @@ func (x *ListChangesResponse) String() string {
 func (*ListChangesResponse) ProtoMessage() {}
 
 func (x *ListChangesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[46]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3098,7 +3479,7 @@ func (x *ListChangesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListChangesResponse.ProtoReflect.Descriptor instead.
 func (*ListChangesResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{46}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *ListChangesResponse) GetChanges() []*ChangeRecord {
@@ -3122,7 +3503,7 @@ const file_proto_slimcp_v1_cluster_proto_rawDesc = "" +
 	"\x06caller\x18\x03 \x01(\tR\x06caller\":\n" +
 	"\x03Way\x12\x16\n" +
 	"\x06groups\x18\x01 \x03(\tR\x06groups\x12\x1b\n" +
-	"\thops_work\x18\x02 \x03(\bR\bhopsWork\"\x93\x02\n" +
+	"\thops_work\x18\x02 \x03(\bR\bhopsWork\"\x98\x03\n" +
 	"\vExplanation\x12\x14\n" +
 	"\x05works\x18\x01 \x01(\bR\x05works\x12\x14\n" +
 	"\x05lines\x18\x02 \x03(\tR\x05lines\x12\x14\n" +
@@ -3131,11 +3512,15 @@ const file_proto_slimcp_v1_cluster_proto_rawDesc = "" +
 	"\athrough\x18\n" +
 	" \x01(\tH\x01R\athrough\x88\x01\x01\x12-\n" +
 	"\x06losses\x18\v \x01(\v2\x15.slimcp.v1.LinkLossesR\x06losses\x12%\n" +
-	"\x03way\x18\f \x01(\v2\x0e.slimcp.v1.WayH\x02R\x03way\x88\x01\x01B\t\n" +
+	"\x03way\x18\f \x01(\v2\x0e.slimcp.v1.WayH\x02R\x03way\x88\x01\x01\x12.\n" +
+	"\bfindings\x18\r \x03(\v2\x12.slimcp.v1.FindingR\bfindings\x12.\n" +
+	"\x06impact\x18\x0e \x01(\x0e2\x11.slimcp.v1.ImpactH\x03R\x06impact\x88\x01\x01\x12\x18\n" +
+	"\aoutline\x18\x0f \x03(\tR\aoutlineB\t\n" +
 	"\a_reasonB\n" +
 	"\n" +
 	"\b_throughB\x06\n" +
-	"\x04_way\"y\n" +
+	"\x04_wayB\t\n" +
+	"\a_impact\"y\n" +
 	"\n" +
 	"LinkLosses\x12\x14\n" +
 	"\x05count\x18\x01 \x01(\x04R\x05count\x12+\n" +
@@ -3144,18 +3529,42 @@ const file_proto_slimcp_v1_cluster_proto_rawDesc = "" +
 	"\bLinkLoss\x12&\n" +
 	"\x0ftime_unix_nanos\x18\x01 \x01(\x03R\rtimeUnixNanos\x12\x17\n" +
 	"\alink_id\x18\x02 \x01(\tR\x06linkId\x12\x16\n" +
-	"\x06reason\x18\x03 \x01(\tR\x06reason\"~\n" +
+	"\x06reason\x18\x03 \x01(\tR\x06reason\"\xe9\x01\n" +
 	"\x05Cause\x12)\n" +
 	"\x06reason\x18\x01 \x01(\x0e2\x11.slimcp.v1.ReasonR\x06reason\x12\x18\n" +
 	"\awarning\x18\x02 \x01(\bR\awarning\x12\x14\n" +
 	"\x05count\x18\x03 \x01(\x04R\x05count\x12\x1a\n" +
-	"\bmessages\x18\x04 \x03(\tR\bmessages\"]\n" +
+	"\bmessages\x18\x04 \x03(\tR\bmessages\x12.\n" +
+	"\bfindings\x18\x05 \x03(\v2\x12.slimcp.v1.FindingR\bfindings\x12.\n" +
+	"\x06impact\x18\x06 \x01(\x0e2\x11.slimcp.v1.ImpactH\x00R\x06impact\x88\x01\x01B\t\n" +
+	"\a_impact\"\x8a\x03\n" +
+	"\aFinding\x12)\n" +
+	"\x06reason\x18\x01 \x01(\x0e2\x11.slimcp.v1.ReasonR\x06reason\x12,\n" +
+	"\asubject\x18\x02 \x01(\v2\x12.slimcp.v1.SubjectR\asubject\x12)\n" +
+	"\x06impact\x18\x03 \x01(\x0e2\x11.slimcp.v1.ImpactR\x06impact\x12\x14\n" +
+	"\x05cause\x18\x04 \x01(\tR\x05cause\x12\x16\n" +
+	"\x06remedy\x18\x05 \x01(\tR\x06remedy\x12\x18\n" +
+	"\adetails\x18\x06 \x03(\tR\adetails\x12\x12\n" +
+	"\x04help\x18\a \x01(\tR\x04help\x12\x16\n" +
+	"\x06groups\x18\b \x03(\tR\x06groups\x12,\n" +
+	"\arelated\x18\t \x03(\v2\x12.slimcp.v1.SubjectR\arelated\x12\x18\n" +
+	"\aroutine\x18\n" +
+	" \x01(\bR\aroutine\x12?\n" +
+	"\x0esibling_faults\x18\v \x01(\v2\x18.slimcp.v1.SiblingFaultsR\rsiblingFaults\"]\n" +
+	"\aSubject\x12*\n" +
+	"\x04kind\x18\x01 \x01(\x0e2\x16.slimcp.v1.SubjectKindR\x04kind\x12\x12\n" +
+	"\x04name\x18\x02 \x01(\tR\x04name\x12\x12\n" +
+	"\x04peer\x18\x03 \x01(\tR\x04peer\"\x98\x01\n" +
 	"\aSummary\x12(\n" +
 	"\x10messages_at_risk\x18\x01 \x01(\bR\x0emessagesAtRisk\x12(\n" +
-	"\x06causes\x18\x02 \x03(\v2\x10.slimcp.v1.CauseR\x06causes\"D\n" +
+	"\x06causes\x18\x02 \x03(\v2\x10.slimcp.v1.CauseR\x06causes\x12.\n" +
+	"\x06impact\x18\x03 \x01(\x0e2\x11.slimcp.v1.ImpactH\x00R\x06impact\x88\x01\x01B\t\n" +
+	"\a_impact\"c\n" +
 	"\x12ConvergenceRequest\x12\x18\n" +
 	"\averbose\x18\x01 \x01(\bR\averbose\x12\x14\n" +
-	"\x05group\x18\x02 \x01(\tR\x05group\"\xb3\x04\n" +
+	"\x05group\x18\x02 \x01(\tR\x05group\x12\x1d\n" +
+	"\n" +
+	"wait_index\x18\x03 \x01(\x04R\twaitIndex\"\x88\x05\n" +
 	"\x13ConvergenceResponse\x12\x1c\n" +
 	"\tconverged\x18\x01 \x01(\bR\tconverged\x12\x14\n" +
 	"\x05lines\x18\x02 \x03(\tR\x05lines\x12\x14\n" +
@@ -3173,11 +3582,16 @@ const file_proto_slimcp_v1_cluster_proto_rawDesc = "" +
 	"\x06causes\x18\x0f \x03(\v2\x10.slimcp.v1.CauseR\x06causes\x121\n" +
 	"\asummary\x18\x1f \x01(\v2\x12.slimcp.v1.SummaryH\x01R\asummary\x88\x01\x01\x12\"\n" +
 	"\n" +
-	"held_nodes\x18\x1e \x01(\x04H\x02R\theldNodes\x88\x01\x01B\x10\n" +
+	"held_nodes\x18\x1e \x01(\x04H\x02R\theldNodes\x88\x01\x01\x12\x17\n" +
+	"\x04busy\x18  \x01(\bH\x03R\x04busy\x88\x01\x01\x12\"\n" +
+	"\n" +
+	"wait_index\x18! \x01(\x04H\x04R\twaitIndex\x88\x01\x01B\x10\n" +
 	"\x0e_waiting_pairsB\n" +
 	"\n" +
 	"\b_summaryB\r\n" +
-	"\v_held_nodes\"z\n" +
+	"\v_held_nodesB\a\n" +
+	"\x05_busyB\r\n" +
+	"\v_wait_index\"z\n" +
 	"\x17ApplyFleetConfigRequest\x12.\n" +
 	"\x06config\x18\x01 \x01(\v2\x16.slimcp.v1.FleetConfigR\x06config\x12\x14\n" +
 	"\x05force\x18\x02 \x01(\bR\x05force\x12\x19\n" +
@@ -3326,7 +3740,7 @@ const file_proto_slimcp_v1_cluster_proto_rawDesc = "" +
 	"\x04info\x18\x01 \x01(\v2\x17.slimcp.v1.SnapshotInfoR\x04info\"\x14\n" +
 	"\x12ListChangesRequest\"H\n" +
 	"\x13ListChangesResponse\x121\n" +
-	"\achanges\x18\x01 \x03(\v2\x17.slimcp.v1.ChangeRecordR\achanges*\xc9\t\n" +
+	"\achanges\x18\x01 \x03(\v2\x17.slimcp.v1.ChangeRecordR\achanges*\xfb\t\n" +
 	"\x06Reason\x12\x16\n" +
 	"\x12REASON_UNSPECIFIED\x10\x00\x12\x1c\n" +
 	"\x18REASON_NODE_DISCONNECTED\x10\x01\x12\x16\n" +
@@ -3373,7 +3787,20 @@ const file_proto_slimcp_v1_cluster_proto_rawDesc = "" +
 	"\x13REASON_NODE_REFUSED\x10<\x12\x19\n" +
 	"\x15REASON_NODE_HELD_BACK\x10=\x12\x1f\n" +
 	"\x1bREASON_CREDENTIALS_OUTDATED\x10>\x12\x15\n" +
-	"\x11REASON_OLD_SECRET\x10?*\xb6\x01\n" +
+	"\x11REASON_OLD_SECRET\x10?\x12\x17\n" +
+	"\x13REASON_SERVICE_LOST\x10@\x12\x17\n" +
+	"\x13REASON_PEER_MISSING\x10A*\x9c\x01\n" +
+	"\vSubjectKind\x12\x16\n" +
+	"\x12SUBJECT_KIND_FLEET\x10\x00\x12\x16\n" +
+	"\x12SUBJECT_KIND_GROUP\x10\x01\x12\x15\n" +
+	"\x11SUBJECT_KIND_NODE\x10\x02\x12\x15\n" +
+	"\x11SUBJECT_KIND_LINK\x10\x03\x12\x18\n" +
+	"\x14SUBJECT_KIND_SERVICE\x10\x04\x12\x15\n" +
+	"\x11SUBJECT_KIND_NAME\x10\x05*>\n" +
+	"\x06Impact\x12\x0f\n" +
+	"\vIMPACT_NONE\x10\x00\x12\x12\n" +
+	"\x0eIMPACT_UNKNOWN\x10\x01\x12\x0f\n" +
+	"\vIMPACT_LOSS\x10\x02*\xb6\x01\n" +
 	"\vReplicaRole\x12\x1c\n" +
 	"\x18REPLICA_ROLE_UNSPECIFIED\x10\x00\x12\x17\n" +
 	"\x13REPLICA_ROLE_LEADER\x10\x01\x12\x16\n" +
@@ -3414,131 +3841,147 @@ func file_proto_slimcp_v1_cluster_proto_rawDescGZIP() []byte {
 	return file_proto_slimcp_v1_cluster_proto_rawDescData
 }
 
-var file_proto_slimcp_v1_cluster_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_proto_slimcp_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 47)
+var file_proto_slimcp_v1_cluster_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
+var file_proto_slimcp_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 49)
 var file_proto_slimcp_v1_cluster_proto_goTypes = []any{
 	(Reason)(0),                        // 0: slimcp.v1.Reason
-	(ReplicaRole)(0),                   // 1: slimcp.v1.ReplicaRole
-	(*ExplainLinkRequest)(nil),         // 2: slimcp.v1.ExplainLinkRequest
-	(*ExplainRouteRequest)(nil),        // 3: slimcp.v1.ExplainRouteRequest
-	(*Way)(nil),                        // 4: slimcp.v1.Way
-	(*Explanation)(nil),                // 5: slimcp.v1.Explanation
-	(*LinkLosses)(nil),                 // 6: slimcp.v1.LinkLosses
-	(*LinkLoss)(nil),                   // 7: slimcp.v1.LinkLoss
-	(*Cause)(nil),                      // 8: slimcp.v1.Cause
-	(*Summary)(nil),                    // 9: slimcp.v1.Summary
-	(*ConvergenceRequest)(nil),         // 10: slimcp.v1.ConvergenceRequest
-	(*ConvergenceResponse)(nil),        // 11: slimcp.v1.ConvergenceResponse
-	(*ApplyFleetConfigRequest)(nil),    // 12: slimcp.v1.ApplyFleetConfigRequest
-	(*ApplyFleetConfigResponse)(nil),   // 13: slimcp.v1.ApplyFleetConfigResponse
-	(*KeyChange)(nil),                  // 14: slimcp.v1.KeyChange
-	(*GetFleetConfigRequest)(nil),      // 15: slimcp.v1.GetFleetConfigRequest
-	(*GetFleetConfigResponse)(nil),     // 16: slimcp.v1.GetFleetConfigResponse
-	(*PreviewFleetConfigRequest)(nil),  // 17: slimcp.v1.PreviewFleetConfigRequest
-	(*PreviewFleetConfigResponse)(nil), // 18: slimcp.v1.PreviewFleetConfigResponse
-	(*ClusterStatusRequest)(nil),       // 19: slimcp.v1.ClusterStatusRequest
-	(*ClusterStatusResponse)(nil),      // 20: slimcp.v1.ClusterStatusResponse
-	(*ReplicaStatus)(nil),              // 21: slimcp.v1.ReplicaStatus
-	(*InitRequest)(nil),                // 22: slimcp.v1.InitRequest
-	(*InitResponse)(nil),               // 23: slimcp.v1.InitResponse
-	(*JoinClusterRequest)(nil),         // 24: slimcp.v1.JoinClusterRequest
-	(*JoinProgress)(nil),               // 25: slimcp.v1.JoinProgress
-	(*LeaveRequest)(nil),               // 26: slimcp.v1.LeaveRequest
-	(*LeaveResponse)(nil),              // 27: slimcp.v1.LeaveResponse
-	(*RemoveReplicaRequest)(nil),       // 28: slimcp.v1.RemoveReplicaRequest
-	(*RemoveReplicaResponse)(nil),      // 29: slimcp.v1.RemoveReplicaResponse
-	(*AllowReplicaRequest)(nil),        // 30: slimcp.v1.AllowReplicaRequest
-	(*AllowReplicaResponse)(nil),       // 31: slimcp.v1.AllowReplicaResponse
-	(*PromoteReplicaRequest)(nil),      // 32: slimcp.v1.PromoteReplicaRequest
-	(*PromoteReplicaResponse)(nil),     // 33: slimcp.v1.PromoteReplicaResponse
-	(*DemoteReplicaRequest)(nil),       // 34: slimcp.v1.DemoteReplicaRequest
-	(*DemoteReplicaResponse)(nil),      // 35: slimcp.v1.DemoteReplicaResponse
-	(*TransferLeadershipRequest)(nil),  // 36: slimcp.v1.TransferLeadershipRequest
-	(*TransferLeadershipResponse)(nil), // 37: slimcp.v1.TransferLeadershipResponse
-	(*FinalizeUpgradeRequest)(nil),     // 38: slimcp.v1.FinalizeUpgradeRequest
-	(*FinalizeUpgradeResponse)(nil),    // 39: slimcp.v1.FinalizeUpgradeResponse
-	(*SnapshotInfo)(nil),               // 40: slimcp.v1.SnapshotInfo
-	(*SnapshotRecords)(nil),            // 41: slimcp.v1.SnapshotRecords
-	(*SaveSnapshotRequest)(nil),        // 42: slimcp.v1.SaveSnapshotRequest
-	(*SaveSnapshotResponse)(nil),       // 43: slimcp.v1.SaveSnapshotResponse
-	(*RestoreSnapshotRequest)(nil),     // 44: slimcp.v1.RestoreSnapshotRequest
-	(*RestoreOptions)(nil),             // 45: slimcp.v1.RestoreOptions
-	(*RestoreSnapshotResponse)(nil),    // 46: slimcp.v1.RestoreSnapshotResponse
-	(*ListChangesRequest)(nil),         // 47: slimcp.v1.ListChangesRequest
-	(*ListChangesResponse)(nil),        // 48: slimcp.v1.ListChangesResponse
-	(*FleetConfig)(nil),                // 49: slimcp.v1.FleetConfig
-	(*Segment)(nil),                    // 50: slimcp.v1.Segment
-	(*PortCounters)(nil),               // 51: slimcp.v1.PortCounters
-	(*ChangeRecord)(nil),               // 52: slimcp.v1.ChangeRecord
+	(SubjectKind)(0),                   // 1: slimcp.v1.SubjectKind
+	(Impact)(0),                        // 2: slimcp.v1.Impact
+	(ReplicaRole)(0),                   // 3: slimcp.v1.ReplicaRole
+	(*ExplainLinkRequest)(nil),         // 4: slimcp.v1.ExplainLinkRequest
+	(*ExplainRouteRequest)(nil),        // 5: slimcp.v1.ExplainRouteRequest
+	(*Way)(nil),                        // 6: slimcp.v1.Way
+	(*Explanation)(nil),                // 7: slimcp.v1.Explanation
+	(*LinkLosses)(nil),                 // 8: slimcp.v1.LinkLosses
+	(*LinkLoss)(nil),                   // 9: slimcp.v1.LinkLoss
+	(*Cause)(nil),                      // 10: slimcp.v1.Cause
+	(*Finding)(nil),                    // 11: slimcp.v1.Finding
+	(*Subject)(nil),                    // 12: slimcp.v1.Subject
+	(*Summary)(nil),                    // 13: slimcp.v1.Summary
+	(*ConvergenceRequest)(nil),         // 14: slimcp.v1.ConvergenceRequest
+	(*ConvergenceResponse)(nil),        // 15: slimcp.v1.ConvergenceResponse
+	(*ApplyFleetConfigRequest)(nil),    // 16: slimcp.v1.ApplyFleetConfigRequest
+	(*ApplyFleetConfigResponse)(nil),   // 17: slimcp.v1.ApplyFleetConfigResponse
+	(*KeyChange)(nil),                  // 18: slimcp.v1.KeyChange
+	(*GetFleetConfigRequest)(nil),      // 19: slimcp.v1.GetFleetConfigRequest
+	(*GetFleetConfigResponse)(nil),     // 20: slimcp.v1.GetFleetConfigResponse
+	(*PreviewFleetConfigRequest)(nil),  // 21: slimcp.v1.PreviewFleetConfigRequest
+	(*PreviewFleetConfigResponse)(nil), // 22: slimcp.v1.PreviewFleetConfigResponse
+	(*ClusterStatusRequest)(nil),       // 23: slimcp.v1.ClusterStatusRequest
+	(*ClusterStatusResponse)(nil),      // 24: slimcp.v1.ClusterStatusResponse
+	(*ReplicaStatus)(nil),              // 25: slimcp.v1.ReplicaStatus
+	(*InitRequest)(nil),                // 26: slimcp.v1.InitRequest
+	(*InitResponse)(nil),               // 27: slimcp.v1.InitResponse
+	(*JoinClusterRequest)(nil),         // 28: slimcp.v1.JoinClusterRequest
+	(*JoinProgress)(nil),               // 29: slimcp.v1.JoinProgress
+	(*LeaveRequest)(nil),               // 30: slimcp.v1.LeaveRequest
+	(*LeaveResponse)(nil),              // 31: slimcp.v1.LeaveResponse
+	(*RemoveReplicaRequest)(nil),       // 32: slimcp.v1.RemoveReplicaRequest
+	(*RemoveReplicaResponse)(nil),      // 33: slimcp.v1.RemoveReplicaResponse
+	(*AllowReplicaRequest)(nil),        // 34: slimcp.v1.AllowReplicaRequest
+	(*AllowReplicaResponse)(nil),       // 35: slimcp.v1.AllowReplicaResponse
+	(*PromoteReplicaRequest)(nil),      // 36: slimcp.v1.PromoteReplicaRequest
+	(*PromoteReplicaResponse)(nil),     // 37: slimcp.v1.PromoteReplicaResponse
+	(*DemoteReplicaRequest)(nil),       // 38: slimcp.v1.DemoteReplicaRequest
+	(*DemoteReplicaResponse)(nil),      // 39: slimcp.v1.DemoteReplicaResponse
+	(*TransferLeadershipRequest)(nil),  // 40: slimcp.v1.TransferLeadershipRequest
+	(*TransferLeadershipResponse)(nil), // 41: slimcp.v1.TransferLeadershipResponse
+	(*FinalizeUpgradeRequest)(nil),     // 42: slimcp.v1.FinalizeUpgradeRequest
+	(*FinalizeUpgradeResponse)(nil),    // 43: slimcp.v1.FinalizeUpgradeResponse
+	(*SnapshotInfo)(nil),               // 44: slimcp.v1.SnapshotInfo
+	(*SnapshotRecords)(nil),            // 45: slimcp.v1.SnapshotRecords
+	(*SaveSnapshotRequest)(nil),        // 46: slimcp.v1.SaveSnapshotRequest
+	(*SaveSnapshotResponse)(nil),       // 47: slimcp.v1.SaveSnapshotResponse
+	(*RestoreSnapshotRequest)(nil),     // 48: slimcp.v1.RestoreSnapshotRequest
+	(*RestoreOptions)(nil),             // 49: slimcp.v1.RestoreOptions
+	(*RestoreSnapshotResponse)(nil),    // 50: slimcp.v1.RestoreSnapshotResponse
+	(*ListChangesRequest)(nil),         // 51: slimcp.v1.ListChangesRequest
+	(*ListChangesResponse)(nil),        // 52: slimcp.v1.ListChangesResponse
+	(*SiblingFaults)(nil),              // 53: slimcp.v1.SiblingFaults
+	(*FleetConfig)(nil),                // 54: slimcp.v1.FleetConfig
+	(*Segment)(nil),                    // 55: slimcp.v1.Segment
+	(*PortCounters)(nil),               // 56: slimcp.v1.PortCounters
+	(*ChangeRecord)(nil),               // 57: slimcp.v1.ChangeRecord
 }
 var file_proto_slimcp_v1_cluster_proto_depIdxs = []int32{
 	0,  // 0: slimcp.v1.Explanation.reason:type_name -> slimcp.v1.Reason
-	6,  // 1: slimcp.v1.Explanation.losses:type_name -> slimcp.v1.LinkLosses
-	4,  // 2: slimcp.v1.Explanation.way:type_name -> slimcp.v1.Way
-	7,  // 3: slimcp.v1.LinkLosses.latest:type_name -> slimcp.v1.LinkLoss
-	0,  // 4: slimcp.v1.Cause.reason:type_name -> slimcp.v1.Reason
-	8,  // 5: slimcp.v1.Summary.causes:type_name -> slimcp.v1.Cause
-	8,  // 6: slimcp.v1.ConvergenceResponse.causes:type_name -> slimcp.v1.Cause
-	9,  // 7: slimcp.v1.ConvergenceResponse.summary:type_name -> slimcp.v1.Summary
-	49, // 8: slimcp.v1.ApplyFleetConfigRequest.config:type_name -> slimcp.v1.FleetConfig
-	14, // 9: slimcp.v1.ApplyFleetConfigResponse.keys:type_name -> slimcp.v1.KeyChange
-	49, // 10: slimcp.v1.GetFleetConfigResponse.config:type_name -> slimcp.v1.FleetConfig
-	50, // 11: slimcp.v1.GetFleetConfigResponse.command_segments:type_name -> slimcp.v1.Segment
-	49, // 12: slimcp.v1.PreviewFleetConfigRequest.config:type_name -> slimcp.v1.FleetConfig
-	14, // 13: slimcp.v1.PreviewFleetConfigResponse.keys:type_name -> slimcp.v1.KeyChange
-	21, // 14: slimcp.v1.ClusterStatusResponse.replicas:type_name -> slimcp.v1.ReplicaStatus
-	1,  // 15: slimcp.v1.ReplicaStatus.role:type_name -> slimcp.v1.ReplicaRole
-	51, // 16: slimcp.v1.ReplicaStatus.ports:type_name -> slimcp.v1.PortCounters
-	0,  // 17: slimcp.v1.ReplicaStatus.reason:type_name -> slimcp.v1.Reason
-	1,  // 18: slimcp.v1.JoinProgress.role:type_name -> slimcp.v1.ReplicaRole
-	41, // 19: slimcp.v1.SnapshotInfo.records:type_name -> slimcp.v1.SnapshotRecords
-	40, // 20: slimcp.v1.SaveSnapshotResponse.info:type_name -> slimcp.v1.SnapshotInfo
-	45, // 21: slimcp.v1.RestoreSnapshotRequest.options:type_name -> slimcp.v1.RestoreOptions
-	40, // 22: slimcp.v1.RestoreSnapshotResponse.info:type_name -> slimcp.v1.SnapshotInfo
-	52, // 23: slimcp.v1.ListChangesResponse.changes:type_name -> slimcp.v1.ChangeRecord
-	2,  // 24: slimcp.v1.ClusterService.ExplainLink:input_type -> slimcp.v1.ExplainLinkRequest
-	3,  // 25: slimcp.v1.ClusterService.ExplainRoute:input_type -> slimcp.v1.ExplainRouteRequest
-	10, // 26: slimcp.v1.ClusterService.Convergence:input_type -> slimcp.v1.ConvergenceRequest
-	12, // 27: slimcp.v1.ClusterService.ApplyFleetConfig:input_type -> slimcp.v1.ApplyFleetConfigRequest
-	17, // 28: slimcp.v1.ClusterService.PreviewFleetConfig:input_type -> slimcp.v1.PreviewFleetConfigRequest
-	15, // 29: slimcp.v1.ClusterService.GetFleetConfig:input_type -> slimcp.v1.GetFleetConfigRequest
-	19, // 30: slimcp.v1.ClusterService.ClusterStatus:input_type -> slimcp.v1.ClusterStatusRequest
-	22, // 31: slimcp.v1.ClusterService.Init:input_type -> slimcp.v1.InitRequest
-	24, // 32: slimcp.v1.ClusterService.Join:input_type -> slimcp.v1.JoinClusterRequest
-	26, // 33: slimcp.v1.ClusterService.Leave:input_type -> slimcp.v1.LeaveRequest
-	28, // 34: slimcp.v1.ClusterService.RemoveReplica:input_type -> slimcp.v1.RemoveReplicaRequest
-	30, // 35: slimcp.v1.ClusterService.AllowReplica:input_type -> slimcp.v1.AllowReplicaRequest
-	32, // 36: slimcp.v1.ClusterService.PromoteReplica:input_type -> slimcp.v1.PromoteReplicaRequest
-	34, // 37: slimcp.v1.ClusterService.DemoteReplica:input_type -> slimcp.v1.DemoteReplicaRequest
-	36, // 38: slimcp.v1.ClusterService.TransferLeadership:input_type -> slimcp.v1.TransferLeadershipRequest
-	38, // 39: slimcp.v1.ClusterService.FinalizeUpgrade:input_type -> slimcp.v1.FinalizeUpgradeRequest
-	47, // 40: slimcp.v1.ClusterService.ListChanges:input_type -> slimcp.v1.ListChangesRequest
-	42, // 41: slimcp.v1.ClusterService.SaveSnapshot:input_type -> slimcp.v1.SaveSnapshotRequest
-	44, // 42: slimcp.v1.ClusterService.RestoreSnapshot:input_type -> slimcp.v1.RestoreSnapshotRequest
-	5,  // 43: slimcp.v1.ClusterService.ExplainLink:output_type -> slimcp.v1.Explanation
-	5,  // 44: slimcp.v1.ClusterService.ExplainRoute:output_type -> slimcp.v1.Explanation
-	11, // 45: slimcp.v1.ClusterService.Convergence:output_type -> slimcp.v1.ConvergenceResponse
-	13, // 46: slimcp.v1.ClusterService.ApplyFleetConfig:output_type -> slimcp.v1.ApplyFleetConfigResponse
-	18, // 47: slimcp.v1.ClusterService.PreviewFleetConfig:output_type -> slimcp.v1.PreviewFleetConfigResponse
-	16, // 48: slimcp.v1.ClusterService.GetFleetConfig:output_type -> slimcp.v1.GetFleetConfigResponse
-	20, // 49: slimcp.v1.ClusterService.ClusterStatus:output_type -> slimcp.v1.ClusterStatusResponse
-	23, // 50: slimcp.v1.ClusterService.Init:output_type -> slimcp.v1.InitResponse
-	25, // 51: slimcp.v1.ClusterService.Join:output_type -> slimcp.v1.JoinProgress
-	27, // 52: slimcp.v1.ClusterService.Leave:output_type -> slimcp.v1.LeaveResponse
-	29, // 53: slimcp.v1.ClusterService.RemoveReplica:output_type -> slimcp.v1.RemoveReplicaResponse
-	31, // 54: slimcp.v1.ClusterService.AllowReplica:output_type -> slimcp.v1.AllowReplicaResponse
-	33, // 55: slimcp.v1.ClusterService.PromoteReplica:output_type -> slimcp.v1.PromoteReplicaResponse
-	35, // 56: slimcp.v1.ClusterService.DemoteReplica:output_type -> slimcp.v1.DemoteReplicaResponse
-	37, // 57: slimcp.v1.ClusterService.TransferLeadership:output_type -> slimcp.v1.TransferLeadershipResponse
-	39, // 58: slimcp.v1.ClusterService.FinalizeUpgrade:output_type -> slimcp.v1.FinalizeUpgradeResponse
-	48, // 59: slimcp.v1.ClusterService.ListChanges:output_type -> slimcp.v1.ListChangesResponse
-	43, // 60: slimcp.v1.ClusterService.SaveSnapshot:output_type -> slimcp.v1.SaveSnapshotResponse
-	46, // 61: slimcp.v1.ClusterService.RestoreSnapshot:output_type -> slimcp.v1.RestoreSnapshotResponse
-	43, // [43:62] is the sub-list for method output_type
-	24, // [24:43] is the sub-list for method input_type
-	24, // [24:24] is the sub-list for extension type_name
-	24, // [24:24] is the sub-list for extension extendee
-	0,  // [0:24] is the sub-list for field type_name
+	8,  // 1: slimcp.v1.Explanation.losses:type_name -> slimcp.v1.LinkLosses
+	6,  // 2: slimcp.v1.Explanation.way:type_name -> slimcp.v1.Way
+	11, // 3: slimcp.v1.Explanation.findings:type_name -> slimcp.v1.Finding
+	2,  // 4: slimcp.v1.Explanation.impact:type_name -> slimcp.v1.Impact
+	9,  // 5: slimcp.v1.LinkLosses.latest:type_name -> slimcp.v1.LinkLoss
+	0,  // 6: slimcp.v1.Cause.reason:type_name -> slimcp.v1.Reason
+	11, // 7: slimcp.v1.Cause.findings:type_name -> slimcp.v1.Finding
+	2,  // 8: slimcp.v1.Cause.impact:type_name -> slimcp.v1.Impact
+	0,  // 9: slimcp.v1.Finding.reason:type_name -> slimcp.v1.Reason
+	12, // 10: slimcp.v1.Finding.subject:type_name -> slimcp.v1.Subject
+	2,  // 11: slimcp.v1.Finding.impact:type_name -> slimcp.v1.Impact
+	12, // 12: slimcp.v1.Finding.related:type_name -> slimcp.v1.Subject
+	53, // 13: slimcp.v1.Finding.sibling_faults:type_name -> slimcp.v1.SiblingFaults
+	1,  // 14: slimcp.v1.Subject.kind:type_name -> slimcp.v1.SubjectKind
+	10, // 15: slimcp.v1.Summary.causes:type_name -> slimcp.v1.Cause
+	2,  // 16: slimcp.v1.Summary.impact:type_name -> slimcp.v1.Impact
+	10, // 17: slimcp.v1.ConvergenceResponse.causes:type_name -> slimcp.v1.Cause
+	13, // 18: slimcp.v1.ConvergenceResponse.summary:type_name -> slimcp.v1.Summary
+	54, // 19: slimcp.v1.ApplyFleetConfigRequest.config:type_name -> slimcp.v1.FleetConfig
+	18, // 20: slimcp.v1.ApplyFleetConfigResponse.keys:type_name -> slimcp.v1.KeyChange
+	54, // 21: slimcp.v1.GetFleetConfigResponse.config:type_name -> slimcp.v1.FleetConfig
+	55, // 22: slimcp.v1.GetFleetConfigResponse.command_segments:type_name -> slimcp.v1.Segment
+	54, // 23: slimcp.v1.PreviewFleetConfigRequest.config:type_name -> slimcp.v1.FleetConfig
+	18, // 24: slimcp.v1.PreviewFleetConfigResponse.keys:type_name -> slimcp.v1.KeyChange
+	25, // 25: slimcp.v1.ClusterStatusResponse.replicas:type_name -> slimcp.v1.ReplicaStatus
+	3,  // 26: slimcp.v1.ReplicaStatus.role:type_name -> slimcp.v1.ReplicaRole
+	56, // 27: slimcp.v1.ReplicaStatus.ports:type_name -> slimcp.v1.PortCounters
+	0,  // 28: slimcp.v1.ReplicaStatus.reason:type_name -> slimcp.v1.Reason
+	3,  // 29: slimcp.v1.JoinProgress.role:type_name -> slimcp.v1.ReplicaRole
+	45, // 30: slimcp.v1.SnapshotInfo.records:type_name -> slimcp.v1.SnapshotRecords
+	44, // 31: slimcp.v1.SaveSnapshotResponse.info:type_name -> slimcp.v1.SnapshotInfo
+	49, // 32: slimcp.v1.RestoreSnapshotRequest.options:type_name -> slimcp.v1.RestoreOptions
+	44, // 33: slimcp.v1.RestoreSnapshotResponse.info:type_name -> slimcp.v1.SnapshotInfo
+	57, // 34: slimcp.v1.ListChangesResponse.changes:type_name -> slimcp.v1.ChangeRecord
+	4,  // 35: slimcp.v1.ClusterService.ExplainLink:input_type -> slimcp.v1.ExplainLinkRequest
+	5,  // 36: slimcp.v1.ClusterService.ExplainRoute:input_type -> slimcp.v1.ExplainRouteRequest
+	14, // 37: slimcp.v1.ClusterService.Convergence:input_type -> slimcp.v1.ConvergenceRequest
+	16, // 38: slimcp.v1.ClusterService.ApplyFleetConfig:input_type -> slimcp.v1.ApplyFleetConfigRequest
+	21, // 39: slimcp.v1.ClusterService.PreviewFleetConfig:input_type -> slimcp.v1.PreviewFleetConfigRequest
+	19, // 40: slimcp.v1.ClusterService.GetFleetConfig:input_type -> slimcp.v1.GetFleetConfigRequest
+	23, // 41: slimcp.v1.ClusterService.ClusterStatus:input_type -> slimcp.v1.ClusterStatusRequest
+	26, // 42: slimcp.v1.ClusterService.Init:input_type -> slimcp.v1.InitRequest
+	28, // 43: slimcp.v1.ClusterService.Join:input_type -> slimcp.v1.JoinClusterRequest
+	30, // 44: slimcp.v1.ClusterService.Leave:input_type -> slimcp.v1.LeaveRequest
+	32, // 45: slimcp.v1.ClusterService.RemoveReplica:input_type -> slimcp.v1.RemoveReplicaRequest
+	34, // 46: slimcp.v1.ClusterService.AllowReplica:input_type -> slimcp.v1.AllowReplicaRequest
+	36, // 47: slimcp.v1.ClusterService.PromoteReplica:input_type -> slimcp.v1.PromoteReplicaRequest
+	38, // 48: slimcp.v1.ClusterService.DemoteReplica:input_type -> slimcp.v1.DemoteReplicaRequest
+	40, // 49: slimcp.v1.ClusterService.TransferLeadership:input_type -> slimcp.v1.TransferLeadershipRequest
+	42, // 50: slimcp.v1.ClusterService.FinalizeUpgrade:input_type -> slimcp.v1.FinalizeUpgradeRequest
+	51, // 51: slimcp.v1.ClusterService.ListChanges:input_type -> slimcp.v1.ListChangesRequest
+	46, // 52: slimcp.v1.ClusterService.SaveSnapshot:input_type -> slimcp.v1.SaveSnapshotRequest
+	48, // 53: slimcp.v1.ClusterService.RestoreSnapshot:input_type -> slimcp.v1.RestoreSnapshotRequest
+	7,  // 54: slimcp.v1.ClusterService.ExplainLink:output_type -> slimcp.v1.Explanation
+	7,  // 55: slimcp.v1.ClusterService.ExplainRoute:output_type -> slimcp.v1.Explanation
+	15, // 56: slimcp.v1.ClusterService.Convergence:output_type -> slimcp.v1.ConvergenceResponse
+	17, // 57: slimcp.v1.ClusterService.ApplyFleetConfig:output_type -> slimcp.v1.ApplyFleetConfigResponse
+	22, // 58: slimcp.v1.ClusterService.PreviewFleetConfig:output_type -> slimcp.v1.PreviewFleetConfigResponse
+	20, // 59: slimcp.v1.ClusterService.GetFleetConfig:output_type -> slimcp.v1.GetFleetConfigResponse
+	24, // 60: slimcp.v1.ClusterService.ClusterStatus:output_type -> slimcp.v1.ClusterStatusResponse
+	27, // 61: slimcp.v1.ClusterService.Init:output_type -> slimcp.v1.InitResponse
+	29, // 62: slimcp.v1.ClusterService.Join:output_type -> slimcp.v1.JoinProgress
+	31, // 63: slimcp.v1.ClusterService.Leave:output_type -> slimcp.v1.LeaveResponse
+	33, // 64: slimcp.v1.ClusterService.RemoveReplica:output_type -> slimcp.v1.RemoveReplicaResponse
+	35, // 65: slimcp.v1.ClusterService.AllowReplica:output_type -> slimcp.v1.AllowReplicaResponse
+	37, // 66: slimcp.v1.ClusterService.PromoteReplica:output_type -> slimcp.v1.PromoteReplicaResponse
+	39, // 67: slimcp.v1.ClusterService.DemoteReplica:output_type -> slimcp.v1.DemoteReplicaResponse
+	41, // 68: slimcp.v1.ClusterService.TransferLeadership:output_type -> slimcp.v1.TransferLeadershipResponse
+	43, // 69: slimcp.v1.ClusterService.FinalizeUpgrade:output_type -> slimcp.v1.FinalizeUpgradeResponse
+	52, // 70: slimcp.v1.ClusterService.ListChanges:output_type -> slimcp.v1.ListChangesResponse
+	47, // 71: slimcp.v1.ClusterService.SaveSnapshot:output_type -> slimcp.v1.SaveSnapshotResponse
+	50, // 72: slimcp.v1.ClusterService.RestoreSnapshot:output_type -> slimcp.v1.RestoreSnapshotResponse
+	54, // [54:73] is the sub-list for method output_type
+	35, // [35:54] is the sub-list for method input_type
+	35, // [35:35] is the sub-list for extension type_name
+	35, // [35:35] is the sub-list for extension extendee
+	0,  // [0:35] is the sub-list for field type_name
 }
 
 func init() { file_proto_slimcp_v1_cluster_proto_init() }
@@ -3548,15 +3991,17 @@ func file_proto_slimcp_v1_cluster_proto_init() {
 	}
 	file_proto_slimcp_v1_types_proto_init()
 	file_proto_slimcp_v1_cluster_proto_msgTypes[3].OneofWrappers = []any{}
+	file_proto_slimcp_v1_cluster_proto_msgTypes[6].OneofWrappers = []any{}
 	file_proto_slimcp_v1_cluster_proto_msgTypes[9].OneofWrappers = []any{}
-	file_proto_slimcp_v1_cluster_proto_msgTypes[19].OneofWrappers = []any{}
-	file_proto_slimcp_v1_cluster_proto_msgTypes[23].OneofWrappers = []any{}
-	file_proto_slimcp_v1_cluster_proto_msgTypes[38].OneofWrappers = []any{}
-	file_proto_slimcp_v1_cluster_proto_msgTypes[41].OneofWrappers = []any{
+	file_proto_slimcp_v1_cluster_proto_msgTypes[11].OneofWrappers = []any{}
+	file_proto_slimcp_v1_cluster_proto_msgTypes[21].OneofWrappers = []any{}
+	file_proto_slimcp_v1_cluster_proto_msgTypes[25].OneofWrappers = []any{}
+	file_proto_slimcp_v1_cluster_proto_msgTypes[40].OneofWrappers = []any{}
+	file_proto_slimcp_v1_cluster_proto_msgTypes[43].OneofWrappers = []any{
 		(*SaveSnapshotResponse_Data)(nil),
 		(*SaveSnapshotResponse_Info)(nil),
 	}
-	file_proto_slimcp_v1_cluster_proto_msgTypes[42].OneofWrappers = []any{
+	file_proto_slimcp_v1_cluster_proto_msgTypes[44].OneofWrappers = []any{
 		(*RestoreSnapshotRequest_Options)(nil),
 		(*RestoreSnapshotRequest_Data)(nil),
 	}
@@ -3565,8 +4010,8 @@ func file_proto_slimcp_v1_cluster_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_slimcp_v1_cluster_proto_rawDesc), len(file_proto_slimcp_v1_cluster_proto_rawDesc)),
-			NumEnums:      2,
-			NumMessages:   47,
+			NumEnums:      4,
+			NumMessages:   49,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

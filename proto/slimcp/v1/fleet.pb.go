@@ -91,8 +91,10 @@ type NodeInfo struct {
 	Drain   *Drain `protobuf:"bytes,15,opt,name=drain,proto3" json:"drain,omitempty"`      // absent: it is not drained
 	Held    *bool  `protobuf:"varint,30,opt,name=held,proto3,oneof" json:"held,omitempty"` // It has a sidecar. If it is not connected, it is cut off. Absent: false.
 	// Its announcements that a rule refuses, in plain words, up to 100 of refusal_count.
-	Refusals      []string `protobuf:"bytes,16,rep,name=refusals,proto3" json:"refusals,omitempty"`
-	RefusalCount  uint64   `protobuf:"varint,17,opt,name=refusal_count,json=refusalCount,proto3" json:"refusal_count,omitempty"`
+	Refusals     []string `protobuf:"bytes,16,rep,name=refusals,proto3" json:"refusals,omitempty"`
+	RefusalCount uint64   `protobuf:"varint,17,opt,name=refusal_count,json=refusalCount,proto3" json:"refusal_count,omitempty"`
+	// What status says of the node and its links, the worst first, up to 100.
+	Findings      []*Finding `protobuf:"bytes,31,rep,name=findings,proto3" json:"findings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -251,6 +253,13 @@ func (x *NodeInfo) GetRefusalCount() uint64 {
 		return x.RefusalCount
 	}
 	return 0
+}
+
+func (x *NodeInfo) GetFindings() []*Finding {
+	if x != nil {
+		return x.Findings
+	}
+	return nil
 }
 
 // NodeLink is a link as one of its ends sees it.
@@ -1166,9 +1175,9 @@ var File_proto_slimcp_v1_fleet_proto protoreflect.FileDescriptor
 
 const file_proto_slimcp_v1_fleet_proto_rawDesc = "" +
 	"\n" +
-	"\x1bproto/slimcp/v1/fleet.proto\x12\tslimcp.v1\x1a\x1dproto/slimcp/v1/monitor.proto\x1a\x1bproto/slimcp/v1/types.proto\")\n" +
+	"\x1bproto/slimcp/v1/fleet.proto\x12\tslimcp.v1\x1a\x1dproto/slimcp/v1/cluster.proto\x1a\x1dproto/slimcp/v1/monitor.proto\x1a\x1bproto/slimcp/v1/types.proto\")\n" +
 	"\x0eGetNodeRequest\x12\x17\n" +
-	"\anode_id\x18\x01 \x01(\tR\x06nodeId\"\xe9\x04\n" +
+	"\anode_id\x18\x01 \x01(\tR\x06nodeId\"\x99\x05\n" +
 	"\bNodeInfo\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\tR\x05group\x12\x14\n" +
@@ -1190,7 +1199,8 @@ const file_proto_slimcp_v1_fleet_proto_rawDesc = "" +
 	"\x05drain\x18\x0f \x01(\v2\x10.slimcp.v1.DrainR\x05drain\x12\x17\n" +
 	"\x04held\x18\x1e \x01(\bH\x00R\x04held\x88\x01\x01\x12\x1a\n" +
 	"\brefusals\x18\x10 \x03(\tR\brefusals\x12#\n" +
-	"\rrefusal_count\x18\x11 \x01(\x04R\frefusalCountB\a\n" +
+	"\rrefusal_count\x18\x11 \x01(\x04R\frefusalCount\x12.\n" +
+	"\bfindings\x18\x1f \x03(\v2\x12.slimcp.v1.FindingR\bfindingsB\a\n" +
 	"\x05_held\"\xe2\x01\n" +
 	"\bNodeLink\x12\x17\n" +
 	"\alink_id\x18\x01 \x01(\tR\x06linkId\x12\x1d\n" +
@@ -1299,38 +1309,40 @@ var file_proto_slimcp_v1_fleet_proto_goTypes = []any{
 	(*ForgetGroupResponse)(nil), // 16: slimcp.v1.ForgetGroupResponse
 	(*ConnectionDetail)(nil),    // 17: slimcp.v1.ConnectionDetail
 	(*Event)(nil),               // 18: slimcp.v1.Event
-	(*Name)(nil),                // 19: slimcp.v1.Name
-	(EventKind)(0),              // 20: slimcp.v1.EventKind
+	(*Finding)(nil),             // 19: slimcp.v1.Finding
+	(*Name)(nil),                // 20: slimcp.v1.Name
+	(EventKind)(0),              // 21: slimcp.v1.EventKind
 }
 var file_proto_slimcp_v1_fleet_proto_depIdxs = []int32{
 	17, // 0: slimcp.v1.NodeInfo.endpoints:type_name -> slimcp.v1.ConnectionDetail
 	2,  // 1: slimcp.v1.NodeInfo.links:type_name -> slimcp.v1.NodeLink
 	18, // 2: slimcp.v1.NodeInfo.events:type_name -> slimcp.v1.Event
 	3,  // 3: slimcp.v1.NodeInfo.drain:type_name -> slimcp.v1.Drain
-	19, // 4: slimcp.v1.ListNamesRequest.after:type_name -> slimcp.v1.Name
-	6,  // 5: slimcp.v1.ListNamesResponse.names:type_name -> slimcp.v1.NameInfo
-	19, // 6: slimcp.v1.ListNamesResponse.next:type_name -> slimcp.v1.Name
-	20, // 7: slimcp.v1.ListEventsRequest.kinds:type_name -> slimcp.v1.EventKind
-	18, // 8: slimcp.v1.ListEventsResponse.events:type_name -> slimcp.v1.Event
-	0,  // 9: slimcp.v1.FleetService.GetNode:input_type -> slimcp.v1.GetNodeRequest
-	4,  // 10: slimcp.v1.FleetService.ListNames:input_type -> slimcp.v1.ListNamesRequest
-	7,  // 11: slimcp.v1.FleetService.ListEvents:input_type -> slimcp.v1.ListEventsRequest
-	9,  // 12: slimcp.v1.FleetService.DrainNode:input_type -> slimcp.v1.DrainNodeRequest
-	11, // 13: slimcp.v1.FleetService.UndrainNode:input_type -> slimcp.v1.UndrainNodeRequest
-	13, // 14: slimcp.v1.FleetService.ForgetNode:input_type -> slimcp.v1.ForgetNodeRequest
-	15, // 15: slimcp.v1.FleetService.ForgetGroup:input_type -> slimcp.v1.ForgetGroupRequest
-	1,  // 16: slimcp.v1.FleetService.GetNode:output_type -> slimcp.v1.NodeInfo
-	5,  // 17: slimcp.v1.FleetService.ListNames:output_type -> slimcp.v1.ListNamesResponse
-	8,  // 18: slimcp.v1.FleetService.ListEvents:output_type -> slimcp.v1.ListEventsResponse
-	10, // 19: slimcp.v1.FleetService.DrainNode:output_type -> slimcp.v1.DrainNodeResponse
-	12, // 20: slimcp.v1.FleetService.UndrainNode:output_type -> slimcp.v1.UndrainNodeResponse
-	14, // 21: slimcp.v1.FleetService.ForgetNode:output_type -> slimcp.v1.ForgetNodeResponse
-	16, // 22: slimcp.v1.FleetService.ForgetGroup:output_type -> slimcp.v1.ForgetGroupResponse
-	16, // [16:23] is the sub-list for method output_type
-	9,  // [9:16] is the sub-list for method input_type
-	9,  // [9:9] is the sub-list for extension type_name
-	9,  // [9:9] is the sub-list for extension extendee
-	0,  // [0:9] is the sub-list for field type_name
+	19, // 4: slimcp.v1.NodeInfo.findings:type_name -> slimcp.v1.Finding
+	20, // 5: slimcp.v1.ListNamesRequest.after:type_name -> slimcp.v1.Name
+	6,  // 6: slimcp.v1.ListNamesResponse.names:type_name -> slimcp.v1.NameInfo
+	20, // 7: slimcp.v1.ListNamesResponse.next:type_name -> slimcp.v1.Name
+	21, // 8: slimcp.v1.ListEventsRequest.kinds:type_name -> slimcp.v1.EventKind
+	18, // 9: slimcp.v1.ListEventsResponse.events:type_name -> slimcp.v1.Event
+	0,  // 10: slimcp.v1.FleetService.GetNode:input_type -> slimcp.v1.GetNodeRequest
+	4,  // 11: slimcp.v1.FleetService.ListNames:input_type -> slimcp.v1.ListNamesRequest
+	7,  // 12: slimcp.v1.FleetService.ListEvents:input_type -> slimcp.v1.ListEventsRequest
+	9,  // 13: slimcp.v1.FleetService.DrainNode:input_type -> slimcp.v1.DrainNodeRequest
+	11, // 14: slimcp.v1.FleetService.UndrainNode:input_type -> slimcp.v1.UndrainNodeRequest
+	13, // 15: slimcp.v1.FleetService.ForgetNode:input_type -> slimcp.v1.ForgetNodeRequest
+	15, // 16: slimcp.v1.FleetService.ForgetGroup:input_type -> slimcp.v1.ForgetGroupRequest
+	1,  // 17: slimcp.v1.FleetService.GetNode:output_type -> slimcp.v1.NodeInfo
+	5,  // 18: slimcp.v1.FleetService.ListNames:output_type -> slimcp.v1.ListNamesResponse
+	8,  // 19: slimcp.v1.FleetService.ListEvents:output_type -> slimcp.v1.ListEventsResponse
+	10, // 20: slimcp.v1.FleetService.DrainNode:output_type -> slimcp.v1.DrainNodeResponse
+	12, // 21: slimcp.v1.FleetService.UndrainNode:output_type -> slimcp.v1.UndrainNodeResponse
+	14, // 22: slimcp.v1.FleetService.ForgetNode:output_type -> slimcp.v1.ForgetNodeResponse
+	16, // 23: slimcp.v1.FleetService.ForgetGroup:output_type -> slimcp.v1.ForgetGroupResponse
+	17, // [17:24] is the sub-list for method output_type
+	10, // [10:17] is the sub-list for method input_type
+	10, // [10:10] is the sub-list for extension type_name
+	10, // [10:10] is the sub-list for extension extendee
+	0,  // [0:10] is the sub-list for field type_name
 }
 
 func init() { file_proto_slimcp_v1_fleet_proto_init() }
@@ -1338,6 +1350,7 @@ func file_proto_slimcp_v1_fleet_proto_init() {
 	if File_proto_slimcp_v1_fleet_proto != nil {
 		return
 	}
+	file_proto_slimcp_v1_cluster_proto_init()
 	file_proto_slimcp_v1_monitor_proto_init()
 	file_proto_slimcp_v1_types_proto_init()
 	file_proto_slimcp_v1_fleet_proto_msgTypes[1].OneofWrappers = []any{}

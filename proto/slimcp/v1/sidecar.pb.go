@@ -112,7 +112,9 @@ type PingResponse struct {
 	// There is one for each message that was answered.
 	RoundTripsUs []uint32 `protobuf:"varint,6,rep,packed,name=round_trips_us,json=roundTripsUs,proto3" json:"round_trips_us,omitempty"`
 	// If a message was lost: what ExplainRoute said of both directions.
-	Lines         []string `protobuf:"bytes,7,rep,name=lines,proto3" json:"lines,omitempty"`
+	Lines []string `protobuf:"bytes,7,rep,name=lines,proto3" json:"lines,omitempty"`
+	// If a message was lost: what is in the way, as far as that is known.
+	Findings      []*Finding `protobuf:"bytes,8,rep,name=findings,proto3" json:"findings,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -192,6 +194,13 @@ func (x *PingResponse) GetRoundTripsUs() []uint32 {
 func (x *PingResponse) GetLines() []string {
 	if x != nil {
 		return x.Lines
+	}
+	return nil
+}
+
+func (x *PingResponse) GetFindings() []*Finding {
+	if x != nil {
+		return x.Findings
 	}
 	return nil
 }
@@ -447,13 +456,13 @@ var File_proto_slimcp_v1_sidecar_proto protoreflect.FileDescriptor
 
 const file_proto_slimcp_v1_sidecar_proto_rawDesc = "" +
 	"\n" +
-	"\x1dproto/slimcp/v1/sidecar.proto\x12\tslimcp.v1\x1a\"proto/dataplane/v1/dataplane.proto\"}\n" +
+	"\x1dproto/slimcp/v1/sidecar.proto\x12\tslimcp.v1\x1a\"proto/dataplane/v1/dataplane.proto\x1a\x1dproto/slimcp/v1/cluster.proto\"}\n" +
 	"\vPingRequest\x12\x12\n" +
 	"\x04from\x18\x01 \x01(\tR\x04from\x12\x0e\n" +
 	"\x02to\x18\x02 \x01(\tR\x02to\x12\x1b\n" +
 	"\tfrom_name\x18\x03 \x01(\tR\bfromName\x12\x17\n" +
 	"\ato_name\x18\x04 \x01(\tR\x06toName\x12\x14\n" +
-	"\x05count\x18\x05 \x01(\rR\x05count\"\xca\x01\n" +
+	"\x05count\x18\x05 \x01(\rR\x05count\"\xfa\x01\n" +
 	"\fPingResponse\x12\x1b\n" +
 	"\tfrom_node\x18\x01 \x01(\tR\bfromNode\x12\x17\n" +
 	"\ato_node\x18\x02 \x01(\tR\x06toNode\x12\x1b\n" +
@@ -461,7 +470,8 @@ const file_proto_slimcp_v1_sidecar_proto_rawDesc = "" +
 	"\ato_name\x18\x04 \x01(\tR\x06toName\x12\x12\n" +
 	"\x04sent\x18\x05 \x01(\rR\x04sent\x12$\n" +
 	"\x0eround_trips_us\x18\x06 \x03(\rR\froundTripsUs\x12\x14\n" +
-	"\x05lines\x18\a \x03(\tR\x05lines\"\xd1\x01\n" +
+	"\x05lines\x18\a \x03(\tR\x05lines\x12.\n" +
+	"\bfindings\x18\b \x03(\v2\x12.slimcp.v1.FindingR\bfindings\"\xd1\x01\n" +
 	"\vSidecarNote\x12*\n" +
 	"\x05terms\x18\x01 \x01(\v2\x14.slimcp.v1.HoldTermsR\x05terms\x12\x18\n" +
 	"\aevicted\x18\x02 \x01(\bR\aevicted\x12\x1b\n" +
@@ -503,21 +513,23 @@ var file_proto_slimcp_v1_sidecar_proto_goTypes = []any{
 	(*HoldTerms)(nil),    // 3: slimcp.v1.HoldTerms
 	(*PingStep)(nil),     // 4: slimcp.v1.PingStep
 	(*PingResult)(nil),   // 5: slimcp.v1.PingResult
-	(*v1.Name)(nil),      // 6: dataplane.proto.v1.Name
+	(*Finding)(nil),      // 6: slimcp.v1.Finding
+	(*v1.Name)(nil),      // 7: dataplane.proto.v1.Name
 }
 var file_proto_slimcp_v1_sidecar_proto_depIdxs = []int32{
-	3, // 0: slimcp.v1.SidecarNote.terms:type_name -> slimcp.v1.HoldTerms
-	4, // 1: slimcp.v1.SidecarNote.ping:type_name -> slimcp.v1.PingStep
-	5, // 2: slimcp.v1.SidecarNote.ping_result:type_name -> slimcp.v1.PingResult
-	6, // 3: slimcp.v1.PingStep.name:type_name -> dataplane.proto.v1.Name
-	6, // 4: slimcp.v1.PingStep.to:type_name -> dataplane.proto.v1.Name
-	0, // 5: slimcp.v1.SidecarService.Ping:input_type -> slimcp.v1.PingRequest
-	1, // 6: slimcp.v1.SidecarService.Ping:output_type -> slimcp.v1.PingResponse
-	6, // [6:7] is the sub-list for method output_type
-	5, // [5:6] is the sub-list for method input_type
-	5, // [5:5] is the sub-list for extension type_name
-	5, // [5:5] is the sub-list for extension extendee
-	0, // [0:5] is the sub-list for field type_name
+	6, // 0: slimcp.v1.PingResponse.findings:type_name -> slimcp.v1.Finding
+	3, // 1: slimcp.v1.SidecarNote.terms:type_name -> slimcp.v1.HoldTerms
+	4, // 2: slimcp.v1.SidecarNote.ping:type_name -> slimcp.v1.PingStep
+	5, // 3: slimcp.v1.SidecarNote.ping_result:type_name -> slimcp.v1.PingResult
+	7, // 4: slimcp.v1.PingStep.name:type_name -> dataplane.proto.v1.Name
+	7, // 5: slimcp.v1.PingStep.to:type_name -> dataplane.proto.v1.Name
+	0, // 6: slimcp.v1.SidecarService.Ping:input_type -> slimcp.v1.PingRequest
+	1, // 7: slimcp.v1.SidecarService.Ping:output_type -> slimcp.v1.PingResponse
+	7, // [7:8] is the sub-list for method output_type
+	6, // [6:7] is the sub-list for method input_type
+	6, // [6:6] is the sub-list for extension type_name
+	6, // [6:6] is the sub-list for extension extendee
+	0, // [0:6] is the sub-list for field type_name
 }
 
 func init() { file_proto_slimcp_v1_sidecar_proto_init() }
@@ -525,6 +537,7 @@ func file_proto_slimcp_v1_sidecar_proto_init() {
 	if File_proto_slimcp_v1_sidecar_proto != nil {
 		return
 	}
+	file_proto_slimcp_v1_cluster_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

@@ -708,27 +708,29 @@ func (x *UnlinkedGroupRecord) GetNextPeer() string {
 }
 
 type NodeRecord struct {
-	state            protoimpl.MessageState `protogen:"open.v1"`
-	NodeId           string                 `protobuf:"bytes,1,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
-	Group            string                 `protobuf:"bytes,2,opt,name=group,proto3" json:"group,omitempty"`
-	Node             string                 `protobuf:"bytes,3,opt,name=node,proto3" json:"node,omitempty"`
-	CreatedUnixNanos int64                  `protobuf:"varint,4,opt,name=created_unix_nanos,json=createdUnixNanos,proto3" json:"created_unix_nanos,omitempty"`
-	State            uint32                 `protobuf:"varint,5,opt,name=state,proto3" json:"state,omitempty"`
-	Sessions         []*SessionRecord       `protobuf:"bytes,6,rep,name=sessions,proto3" json:"sessions,omitempty"`
-	LastSession      *LostSession           `protobuf:"bytes,7,opt,name=last_session,json=lastSession,proto3" json:"last_session,omitempty"`
-	Details          []*ConnectionDetail    `protobuf:"bytes,8,rep,name=details,proto3" json:"details,omitempty"`
-	Acked            uint64                 `protobuf:"varint,9,opt,name=acked,proto3" json:"acked,omitempty"`
-	Failures         []*FailureRecord       `protobuf:"bytes,10,rep,name=failures,proto3" json:"failures,omitempty"`
-	Silent           bool                   `protobuf:"varint,11,opt,name=silent,proto3" json:"silent,omitempty"`
-	StaleLinks       []string               `protobuf:"bytes,12,rep,name=stale_links,json=staleLinks,proto3" json:"stale_links,omitempty"`                      // Schema 5.
-	DrainedUnixNanos int64                  `protobuf:"varint,13,opt,name=drained_unix_nanos,json=drainedUnixNanos,proto3" json:"drained_unix_nanos,omitempty"` // Schema 5.
-	SiblingFaults    *SiblingFaults         `protobuf:"bytes,20,opt,name=sibling_faults,json=siblingFaults,proto3" json:"sibling_faults,omitempty"`             // Schema 6.
-	Releasing        uint64                 `protobuf:"varint,14,opt,name=releasing,proto3" json:"releasing,omitempty"`                                         // Schema 6.
-	Wait             *RouteWait             `protobuf:"bytes,15,opt,name=wait,proto3" json:"wait,omitempty"`                                                    // Schema 6.
-	LastServices     []string               `protobuf:"bytes,30,rep,name=last_services,json=lastServices,proto3" json:"last_services,omitempty"`                // Schema 6.
-	LastNameCount    uint32                 `protobuf:"varint,31,opt,name=last_name_count,json=lastNameCount,proto3" json:"last_name_count,omitempty"`          // Schema 6.
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	state                 protoimpl.MessageState `protogen:"open.v1"`
+	NodeId                string                 `protobuf:"bytes,1,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
+	Group                 string                 `protobuf:"bytes,2,opt,name=group,proto3" json:"group,omitempty"`
+	Node                  string                 `protobuf:"bytes,3,opt,name=node,proto3" json:"node,omitempty"`
+	CreatedUnixNanos      int64                  `protobuf:"varint,4,opt,name=created_unix_nanos,json=createdUnixNanos,proto3" json:"created_unix_nanos,omitempty"`
+	State                 uint32                 `protobuf:"varint,5,opt,name=state,proto3" json:"state,omitempty"`
+	Sessions              []*SessionRecord       `protobuf:"bytes,6,rep,name=sessions,proto3" json:"sessions,omitempty"`
+	LastSession           *LostSession           `protobuf:"bytes,7,opt,name=last_session,json=lastSession,proto3" json:"last_session,omitempty"`
+	Details               []*ConnectionDetail    `protobuf:"bytes,8,rep,name=details,proto3" json:"details,omitempty"`
+	Acked                 uint64                 `protobuf:"varint,9,opt,name=acked,proto3" json:"acked,omitempty"`
+	Failures              []*FailureRecord       `protobuf:"bytes,10,rep,name=failures,proto3" json:"failures,omitempty"`
+	Silent                bool                   `protobuf:"varint,11,opt,name=silent,proto3" json:"silent,omitempty"`
+	StaleLinks            []string               `protobuf:"bytes,12,rep,name=stale_links,json=staleLinks,proto3" json:"stale_links,omitempty"`                                       // Schema 5.
+	DrainedUnixNanos      int64                  `protobuf:"varint,13,opt,name=drained_unix_nanos,json=drainedUnixNanos,proto3" json:"drained_unix_nanos,omitempty"`                  // Schema 5.
+	SiblingFaults         *SiblingFaults         `protobuf:"bytes,20,opt,name=sibling_faults,json=siblingFaults,proto3" json:"sibling_faults,omitempty"`                              // Schema 6.
+	Releasing             uint64                 `protobuf:"varint,14,opt,name=releasing,proto3" json:"releasing,omitempty"`                                                          // Schema 6.
+	Wait                  *RouteWait             `protobuf:"bytes,15,opt,name=wait,proto3" json:"wait,omitempty"`                                                                     // Schema 6.
+	LastServices          []string               `protobuf:"bytes,30,rep,name=last_services,json=lastServices,proto3" json:"last_services,omitempty"`                                 // Schema 6.
+	LastNameCount         uint32                 `protobuf:"varint,31,opt,name=last_name_count,json=lastNameCount,proto3" json:"last_name_count,omitempty"`                           // Schema 6.
+	LostServices          []string               `protobuf:"bytes,32,rep,name=lost_services,json=lostServices,proto3" json:"lost_services,omitempty"`                                 // Schema 7.
+	ServicesLostUnixNanos int64                  `protobuf:"varint,33,opt,name=services_lost_unix_nanos,json=servicesLostUnixNanos,proto3" json:"services_lost_unix_nanos,omitempty"` // Schema 7.
+	unknownFields         protoimpl.UnknownFields
+	sizeCache             protoimpl.SizeCache
 }
 
 func (x *NodeRecord) Reset() {
@@ -883,6 +885,20 @@ func (x *NodeRecord) GetLastServices() []string {
 func (x *NodeRecord) GetLastNameCount() uint32 {
 	if x != nil {
 		return x.LastNameCount
+	}
+	return 0
+}
+
+func (x *NodeRecord) GetLostServices() []string {
+	if x != nil {
+		return x.LostServices
+	}
+	return nil
+}
+
+func (x *NodeRecord) GetServicesLostUnixNanos() int64 {
+	if x != nil {
+		return x.ServicesLostUnixNanos
 	}
 	return 0
 }
@@ -2415,7 +2431,7 @@ const file_proto_slimcp_v1_snapshot_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\fR\x05value\"H\n" +
 	"\x13UnlinkedGroupRecord\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x1b\n" +
-	"\tnext_peer\x18\x02 \x01(\tR\bnextPeer\"\xc4\x05\n" +
+	"\tnext_peer\x18\x02 \x01(\tR\bnextPeer\"\xa2\x06\n" +
 	"\n" +
 	"NodeRecord\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x14\n" +
@@ -2437,7 +2453,9 @@ const file_proto_slimcp_v1_snapshot_proto_rawDesc = "" +
 	"\treleasing\x18\x0e \x01(\x04R\treleasing\x12(\n" +
 	"\x04wait\x18\x0f \x01(\v2\x14.slimcp.v1.RouteWaitR\x04wait\x12#\n" +
 	"\rlast_services\x18\x1e \x03(\tR\flastServices\x12&\n" +
-	"\x0flast_name_count\x18\x1f \x01(\rR\rlastNameCount\"\xed\x02\n" +
+	"\x0flast_name_count\x18\x1f \x01(\rR\rlastNameCount\x12#\n" +
+	"\rlost_services\x18  \x03(\tR\flostServices\x127\n" +
+	"\x18services_lost_unix_nanos\x18! \x01(\x03R\x15servicesLostUnixNanos\"\xed\x02\n" +
 	"\rSessionRecord\x120\n" +
 	"\asession\x18\x01 \x01(\v2\x16.slimcp.v1.SessionNameR\asession\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x1a\n" +

@@ -1,0 +1,10 @@
+// Package diagnose decides what is wrong with a fleet. Each answer is a pure function of a view and
+// a time, so every replica gives the same one, and every reader agrees with every other.
+//
+// A check looks at one node, link, group or service, and returns a Finding or nil. No check depends
+// on what another has found. The table in reasons.go gives a finding its impact, a general remedy and
+// its section of the manual; a check may know better, as for a failed link that has a detour.
+//
+// The checks have two callers. Fleet runs all of them, for status, the metrics and the console. Link
+// and Route follow a message, and run those of what it passes, for explain and ping.
+package diagnose

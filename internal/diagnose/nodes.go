@@ -1,0 +1,241 @@
+package diagnose
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/slim-cp/slim-cp/fsm"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+)
+
+// nodeFaults runs the checks that need only a node's record.
+func (c *checker) nodeFaults(node *fsm.Node) (faults Findings) {
+	faults.add(c.absence(node), c.duplicate(node), c.staleRoutes(node), c.siblingRoutes(node), c.drainUnderWay(node))
+	return append(faults, c.lostServices(node)...)
+}
+
+// absence finds a node that does no work now.
+func (c *checker) absence(node *fsm.Node) *Finding {
+	switch {
+	case node.State == fsm.NodeLeaving:
+		return aboutNode(slimcppb.Reason_REASON_NODE_LEAVING, node, "node %s is leaving: it deregistered or was evicted", node.ID)
+	case node.State == fsm.NodeDeparted:
+		return aboutNode(slimcppb.Reason_REASON_NODE_GONE, node, "node %s has departed: it has not been connected since %s", node.ID, c.at(node.LastSession.At))
+	case !node.Connected():
+		return c.disconnected(node)
+	case node.Silent:
+		return aboutNode(slimcppb.Reason_REASON_NODE_SILENT, node, "node %s is connected but does not answer: it gets no new links", node.ID)
+	}
+	return nil
+}
+
+// disconnected has no impact at first. In a rollout some node is always on its way out, and it departs
+// within its grace. What is lost with it then has a finding of its own.
+func (c *checker) disconnected(node *fsm.Node) *Finding {
+	last := node.LastSession
+	f := aboutNode(slimcppb.Reason_REASON_NODE_DISCONNECTED, node, "node %s has not been connected since %s: %s", node.ID, c.at(last.At), lossReason(last.Reason))
+	if node.Held() {
+		f.Cause = fmt.Sprintf("node %s has been cut off since %s", node.ID, c.at(last.At))
+		f.withDetail("%s", c.outlookOfHeld(node))
+	}
+	grace := time.Duration(c.view.Fleet().GetGraces().GetDepartureMs()) * time.Millisecond
+	if c.isRecent(last.At.Add(grace)) {
+		f.Impact = None
+	}
+	return f
+}
+
+// outlookOfHeld says what is known of a node that is cut off. A sidecar that was killed looks the same
+// until a link is reported down.
+func (c *checker) outlookOfHeld(node *fsm.Node) string {
+	if c.hasLinkDown(node) {
+		return "a link is down, so the node or its sidecar may have stopped"
+	}
+	return "if its sidecar still keeps its links, running applications go on, but it gets no new routes"
+}
+
+func (c *checker) hasLinkDown(node *fsm.Node) bool {
+	for link := range c.view.LinksOf(node.ID) {
+		if link.Live() && link.Status != fsm.LinkApplied {
+			return true
+		}
+	}
+	return false
+}
+
+func lossReason(reason slimcppb.LossReason) string {
+	switch reason {
+	case slimcppb.LossReason_LOSS_REASON_ENDED:
+		return "its stream ended"
+	case slimcppb.LossReason_LOSS_REASON_UNREACHABLE:
+		return "the replica that held its stream cannot be reached"
+	case slimcppb.LossReason_LOSS_REASON_DRAINING:
+		return "the replica that held its stream was shutting down"
+	}
+	return "for an unknown reason"
+}
+
+// IsCutOff reports whether a node stays without a stream, and so with lists that nobody can read.
+func IsCutOff(node *fsm.Node) bool {
+	return node.Held() && !node.Connected() && node.State == fsm.NodePresent
+}
+
+// isUnheard reports whether a node stays although it reports nothing and takes no commands.
+func isUnheard(node *fsm.Node) bool { return IsCutOff(node) || node.Connected() && node.Silent }
+
+// duplicate finds a node whose id seems to be that of two processes (protocol S4). The applications of
+// the earlier process get no routes.
+func (c *checker) duplicate(node *fsm.Node) *Finding {
+	older, newer, certain := node.Duplicate(c.view.Clock())
+	overlap := certain
+	if !certain {
+		older, newer, overlap = node.Overlap(c.view.Clock())
+	}
+	if !overlap {
+		return nil
+	}
+	f := aboutNode(slimcppb.Reason_REASON_DUPLICATE_NODE_ID, node, "two processes with one id: %s", node.ID).
+		withDetail("it has been connected from %s since %s and from %s since %s; the later one gets the commands",
+			older.PeerAddress, c.at(older.RegisteredAt), newer.PeerAddress, c.at(newer.RegisteredAt))
+	switch {
+	case certain:
+		f.Cause += fmt.Sprintf(", from %s and %s", older.PeerAddress, newer.PeerAddress)
+	case older.Held || newer.Held: // A sidecar has only one stream at a time.
+		f.Cause = fmt.Sprintf("node %s has two sidecars attached, so probably two processes have its id", node.ID)
+		f.withImpact(Unknown).withDetail("a proxy that keeps a dead stream open looks the same")
+	default:
+		f.Cause = fmt.Sprintf("node %s has two streams from one address, so its machine may have a clone", node.ID)
+		f.withImpact(None).withRemedy("give a clone another node_id, and each node only one entry in controller.clients")
+	}
+	return f
+}
+
+// Duplicates returns the findings about ids that two processes use. It costs a pass over the nodes.
+func Duplicates(in Input) Findings { return newChecker(in).duplicates() }
+
+func (c *checker) duplicates() Findings {
+	var all Findings
+	for node := range c.view.Nodes() {
+		all.add(c.duplicate(node))
+	}
+	return all.Where(func(f *Finding) bool { return f.Impact > None })
+}
+
+// staleRoutes finds a node that keeps routes which mislead messages.
+func (c *checker) staleRoutes(node *fsm.Node) *Finding {
+	for _, id := range node.StaleLinks {
+		if link, ok := c.view.Link(id); !ok || !link.Live() || link.End(node.Group) != node.ID {
+			return aboutNode(slimcppb.Reason_REASON_ROUTE_STALE, node,
+				"node %s keeps routes over the former link %s, and loses messages until that connection ends", node.ID, shown(id)).
+				withRemedy("set a keepalive on its server, such as keepalive: {time: 3s, timeout: 5s}").
+				withDetail("if the other end runs but is cut off, stop that or block it with a firewall")
+		}
+	}
+	if len(node.StaleLinks) == 0 {
+		return nil
+	}
+	return aboutNode(slimcppb.Reason_REASON_ROUTE_STALE, node,
+		"node %s keeps routes over link %s that are no longer wanted: messages can be lost or arrive twice", node.ID, node.StaleLinks[0]).
+		withImpact(Unknown)
+}
+
+// SiblingFaults returns what is wrong with a node's routes to its siblings, or nil. What a node
+// without a stream holds by now is not known.
+func SiblingFaults(node *fsm.Node) *fsm.SiblingFaults {
+	if !node.Connected() {
+		return nil
+	}
+	return node.SiblingFaults
+}
+
+// siblingRoutes finds a node that has lost track of its siblings (protocol N12).
+func (c *checker) siblingRoutes(node *fsm.Node) *Finding {
+	faults := SiblingFaults(node)
+	if faults == nil {
+		return nil
+	}
+	var parts []string
+	if faults.Missing.Count > 0 {
+		parts = append(parts, "has no route to "+faultyRoutesText(faults.Missing))
+	}
+	if faults.Stale.Count > 0 {
+		parts = append(parts, "keeps a stale route to "+faultyRoutesText(faults.Stale))
+	}
+	f := aboutNode(slimcppb.Reason_REASON_SIBLING_ROUTES, node, "node %s %s", node.ID, strings.Join(parts, ", and ")).
+		withRemedy("gracefully restart the nodes of group %s, lowest id first", node.Group)
+	f.faults = faults
+	// A node that stops with links leaves its routes over them at a third one.
+	if group, ok := c.view.Group(node.Group); ok && group.Nodes > 2 {
+		f.Remedy += ", and drain each for its restart"
+	}
+	// A node lists a dead sibling just as one that has only lost its stream, and may offer anything.
+	var away []string
+	for _, id := range faults.Stale.Siblings {
+		if sibling, known := c.view.Node(id); !known || !sibling.Connected() {
+			away = append(away, id)
+			f.dueTo(ofNode(id))
+		}
+	}
+	if len(away) > 0 {
+		f.Cause += fmt.Sprintf(", as far as can be told while %s has no stream (if it runs, mend that first)", some(away))
+	}
+	if faults.Missing.Count == 0 && len(away) == len(faults.Stale.Siblings) {
+		f.Impact = Unknown
+	}
+	return f
+}
+
+func faultyRoutesText(routes fsm.FaultyRoutes) string {
+	var names []string
+	for _, name := range atMost(routes.Names, maxNamed) {
+		names = append(names, name.String())
+	}
+	text := some(routes.Siblings) + " for " + strings.Join(names, ", ")
+	if more := routes.Count - uint64(len(names)); more > 0 {
+		text += fmt.Sprintf(" and %d more", more)
+	}
+	return text
+}
+
+// Drain says how far a node's links have moved; nil if it is not drained.
+func Drain(view *fsm.View, node *fsm.Node) *slimcppb.Drain {
+	if !node.Drained() {
+		return nil
+	}
+	drain := &slimcppb.Drain{SinceUnixNanos: node.DrainedAt.UnixNano()}
+	for _, link := range view.GatewayLinks(node) {
+		if view.Obstacle(link, node) == fsm.NoObstacle {
+			drain.Moving++
+		} else {
+			drain.Staying++
+		}
+	}
+	if link, moving := view.Moving(node); moving {
+		drain.Moving++
+		drain.WaitsFor = fmt.Sprintf("the link with group %s is %v: %s",
+			link.PeerGroup(node.Group), link.Status, shown(cmp.Or(link.StatusMessage, "its routes are being set")))
+	}
+	return drain
+}
+
+func (c *checker) drainUnderWay(node *fsm.Node) *Finding {
+	moving := Drain(c.view, node).GetMoving()
+	if moving == 0 {
+		return nil
+	}
+	f := aboutNode(slimcppb.Reason_REASON_NODE_DRAINED, node, "node %s is being drained: links that have yet to move: %d", node.ID, moving)
+	f.Blocking = true
+	return f
+}
+
+// drained reminds of a node's mark, since a forgotten one costs a group its spare gateway.
+func (c *checker) drained(node *fsm.Node) *Finding {
+	drain := Drain(c.view, node)
+	if drain == nil || drain.GetMoving() > 0 {
+		return nil
+	}
+	return aboutNode(slimcppb.Reason_REASON_NODE_DRAINED, node,
+		"node %s has been drained since %s; links that must stay: %d", node.ID, c.at(node.DrainedAt), drain.GetStaying())
+}

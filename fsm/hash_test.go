@@ -306,7 +306,7 @@ func TestEveryFieldIsHashed(t *testing.T) {
 	}
 	// These follow from the others.
 	derived := strings.Fields(`graph groups endedOrder tokenExpires requests
-		sessions members connected pairs former groupLinks linksOfNode namesOfNode present blocked rules`)
+		sessions members connected pairs former groupLinks linksOfNode namesOfNode lost present blocked rules`)
 	for i := range reflect.TypeFor[tables]().NumField() {
 		name := reflect.TypeFor[tables]().Field(i).Name
 		check, ok := hashed[name]

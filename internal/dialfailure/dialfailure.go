@@ -15,9 +15,15 @@ const (
 	Refused  Kind = "the port answers, but the connection is refused"
 )
 
-// Message returns the message of a link, with the node's own words.
+var advice = map[Kind]string{
+	NoAnswer: "check the firewall and the external_endpoint",
+	Refused:  "check the certificates and credentials",
+}
+
+// Message returns the message of a link, with the node's own words. Lists, events and the log show
+// nothing else, so it has a short remedy too.
 func (k Kind) Message(nodeError string) string {
-	return fmt.Sprintf("%s (the node says: %s)", k, nodeError)
+	return fmt.Sprintf("%s: %s (the node says: %s)", k, advice[k], nodeError)
 }
 
 // In returns the kind of failure that a link's message names. The message of a link that is dialled

@@ -38,6 +38,8 @@ type API struct {
 	fleet   slimcppb.FleetServiceServer
 	store   *fsm.Store
 	audit   http.Handler
+	// diagnosed is the result of latest.
+	diagnosed *diagnosed
 }
 
 // NewAPI returns the API of one replica. The pages of nodes and the events need a service that
@@ -54,7 +56,7 @@ func NewAPI(service slimcppb.ClusterServiceServer, store *fsm.Store, _ *watch.Hi
 	state := make(turns, 1)
 	for path, ask := range map[string]query{
 		"/status": api.status, "/explain": api.explain,
-		"/map":   func(context.Context, url.Values) (any, error) { return newMap(withDiagnosis(store.View())), nil },
+		"/map":   func(context.Context, url.Values) (any, error) { return newMap(api.latest()), nil },
 		"/group": api.group, "/node": api.node, "/link": api.link, "/name": api.name,
 		"/groups": api.table((*table).groups), "/nodes": api.table((*table).nodes), "/links": api.table((*table).links),
 		"/names": api.table((*table).names), "/instances": api.table((*table).instances), "/routes": api.table((*table).routes),
@@ -71,7 +73,9 @@ func (api *API) Audit() http.Handler { return api.audit }
 
 func (api *API) table(fill func(*table)) query {
 	return func(ctx context.Context, arguments url.Values) (any, error) {
-		t := newTable(ctx, api.store.View(), arguments)
+		view := api.latest()
+		t := newTable(ctx, view.View, arguments)
+		t.diagnosis = view
 		fill(t)
 		t.close()
 		return t, t.err

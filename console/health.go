@@ -33,6 +33,15 @@ func withDiagnosis(view *fsm.View) *diagnosed {
 	})}
 }
 
+// latest returns the present view with its diagnosis. The queries of a page come together, and share one.
+// The caller has the turn for the state.
+func (api *API) latest() *diagnosed {
+	if view := api.store.View(); api.diagnosed == nil || api.diagnosed.View != view {
+		api.diagnosed = withDiagnosis(view)
+	}
+	return api.diagnosed
+}
+
 // colour is that of something whose worst finding this is. It may be nil.
 func colour(worst *diagnose.Finding) health {
 	return [...]health{diagnose.Working: good, diagnose.Degraded: waiting, diagnose.Failing: bad}[worst.Level()]

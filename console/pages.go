@@ -47,7 +47,7 @@ func (api *API) group(_ context.Context, arguments url.Values) (any, error) {
 	if err := checkGroups(view, name); err != nil {
 		return nil, err
 	}
-	g, count := newGroup(withDiagnosis(view), name), tallies(view)[name]
+	g, count := newGroup(api.latest(), name), tallies(view)[name]
 	return row{
 		"state": g.state(), "nodes": g.Nodes, "connected": g.Connected,
 		"links": count.links, "applied": count.applied, "names": count.names,

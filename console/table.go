@@ -71,7 +71,7 @@ func newTable(ctx context.Context, view *fsm.View, arguments url.Values) *table 
 	sort, descending := strings.CutPrefix(arguments.Get("sort"), "-")
 	return &table{
 		Rows: []row{}, Page: min(max(page, 1), maxPages), PageRows: pageRows, States: map[string]int{},
-		ctx: ctx, view: view, diagnosis: withDiagnosis(view), arguments: arguments, words: words[:min(len(words), maxWords)],
+		ctx: ctx, view: view, arguments: arguments, words: words[:min(len(words), maxWords)],
 		state: arguments.Get("state"), sort: sort, descending: descending,
 	}
 }

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 // bumpRevision gives both ends of a link a new revision (protocol L1): the routes
@@ -95,7 +95,7 @@ func (a *applier) connect(old *Link, destination, messageID string) {
 	link.DestNode = destination
 	link.Status, link.StatusMessage, link.Acked = LinkApplied, "", true
 	link.Failures, link.DisputedBy, link.Tried, link.Exhausted = 0, "", nil, false
-	link.ReachedAt, link.Avoided, link.HungAt = a.now(), false, 0
+	link.ReachedAt, link.Avoided, link.HungAt, link.Unclaimed = a.now(), false, 0, false
 	if node, ok := a.Node(destination); ok && node.Drained() && destination != link.EndpointNode && link.MovedFrom != "" {
 		link.LastResort = true // the sibling's address leads to the drained node, too
 	}
@@ -268,6 +268,9 @@ func (a *applier) replace(link *Link, reason string) string {
 	created := a.inherit(a.createLink(link.SourceGroup, link.DestGroup, link.SourceNode), link)
 	if created == nil {
 		return ""
+	}
+	if a.meta.ActiveSchema >= diagnosisSchema && link.Status == LinkConnecting {
+		created = a.changeLink(created, func(l *Link) { l.Unclaimed = true })
 	}
 	return a.keepProof(created, link).ID
 }

@@ -10,7 +10,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/slim-cp/slim-cp/internal/unicode15"
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 // Errors of the commands by which operators change the topology. Their texts reach
@@ -164,6 +164,9 @@ func (t *tables) presentGroups() []string {
 
 func (a *applier) treesChanged() {
 	a.meta.TreesRevision = a.index()
+	if a.meta.ActiveSchema >= diagnosisSchema {
+		a.meta.TreesChangedAt = a.now()
+	}
 	a.changes.Trees = true
 }
 

@@ -28,6 +28,9 @@ func (a *applier) setClockBack(command *slimcppb.SetClockBack) Result {
 		a.invitations = a.closeInvitations(invitationVoid, func(*slimcppb.Invitation) bool { return true })
 	}
 	a.meta.Clock = a.stamped()
+	if a.meta.TreesChangedAt.After(a.meta.Clock) {
+		a.meta.TreesChangedAt = a.meta.Clock
+	}
 	a.setTimesBack(int(min(command.GetPosition(), math.MaxInt32-clockBatch)), clockBatch)
 	return Result{}
 }

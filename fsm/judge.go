@@ -127,6 +127,7 @@ func (j *judge) numbers() {
 		j.say("the leader's term is %d, and the state's term is %d", m.LeaderTerm, m.Term)
 	}
 	j.index(m.TreesRevision, "the revision of the trees")
+	j.since(diagnosisSchema, !m.TreesChangedAt.IsZero(), "the trees have a time")
 	j.index(m.FleetRevision, "the revision of the fleet configuration")
 	if nanos := timeToProto(m.Clock); nanos < 0 || nanos > maxNumber {
 		j.say("the clock is %s", m.Clock.Format(time.RFC3339))
@@ -219,6 +220,7 @@ func (j *judge) judgeLinks() {
 			j.say("link %s has marks that schema %d does not know", link.ID, j.meta.ActiveSchema)
 		}
 		j.since(WitnessSchema, link.Losses != Losses{}, "link %s has losses", link.ID)
+		j.since(diagnosisSchema, link.Unclaimed, "link %s follows an unclaimed one", link.ID)
 		j.at(link.Losses.Last, "the last loss of link %s", link.ID)
 		j.at(link.CreatedAt, "the beginning of link %s", link.ID)
 		j.at(link.UpdatedAt, "the last change of link %s", link.ID)

@@ -186,6 +186,7 @@ func (l *loader) finish(outside bool) error {
 	m.Clock = timeFromProto(l.state.GetClockUnixNanos())
 	m.LeaderTerm, m.LeaderReplica, m.LeaderBoot = l.state.GetLeaderTerm(), l.state.GetLeaderReplica(), l.state.GetLeaderBoot()
 	m.TreesRevision, m.FleetRevision = l.state.GetTreesRevision(), l.state.GetFleetRevision()
+	m.TreesChangedAt = timeFromProto(l.state.GetTreesChangedUnixNanos())
 	m.ImportedDatabase = l.state.GetImportedDatabase()
 	l.tables.membershipKeys, l.tables.lockouts = l.state.GetMembershipKeys(), l.state.GetLockouts()
 	l.tables.invitations, l.tables.nameLimit = l.state.GetInvitations(), l.state.GetNameLimit()

@@ -29,7 +29,7 @@ func lessLost(a, b lostKey) bool {
 // lostWith returns what is lost with a node that is about to lose its names. Nothing is if an operator
 // has drained or evicted the node, or if it has deregistered.
 func (a *applier) lostWith(node *Node) (lost LostServices) {
-	if a.meta.ActiveSchema < lostServicesSchema || node.State != NodeDeparted || node.Drained() {
+	if a.meta.ActiveSchema < diagnosisSchema || node.State != NodeDeparted || node.Drained() {
 		return lost
 	}
 	checked := "" // Names are in order, so the instances of a service follow each other.
@@ -111,7 +111,7 @@ func (a *applier) indexLost(old, node *Node) {
 
 func (j *judge) judgeLostServices(node *Node) {
 	count := len(node.Lost.Services)
-	j.since(lostServicesSchema, count > 0 || !node.Lost.At.IsZero(), "node %q has lost services", node.ID)
+	j.since(diagnosisSchema, count > 0 || !node.Lost.At.IsZero(), "node %q has lost services", node.ID)
 	if count > maxLostServices || count > 0 && node.State != NodeDeparted {
 		j.say("node %q in state %d cannot have lost %d services", node.ID, node.State, count)
 	}

@@ -252,6 +252,8 @@ type Link struct {
 	LastResort bool
 	// Losses are those of the pair's link in close succession. Its successors inherit them.
 	Losses Losses
+	// Unclaimed says that the link replaces one whose connection nobody claimed, and has not been up yet.
+	Unclaimed bool
 }
 
 // Live reports whether the link is wanted.

@@ -89,7 +89,8 @@ func (t *tables) records() iter.Seq[*slimcppb.SnapshotRecord] {
 			ClockUnixNanos: timeToProto(t.meta.Clock),
 			LeaderTerm:     t.meta.LeaderTerm, LeaderReplica: t.meta.LeaderReplica, LeaderBoot: t.meta.LeaderBoot,
 			TreesRevision: t.meta.TreesRevision, FleetRevision: t.meta.FleetRevision, MembershipKeys: t.membershipKeys,
-			ImportedDatabase: t.meta.ImportedDatabase, Lockouts: t.lockouts, Invitations: t.invitations, NameLimit: t.nameLimit,
+			TreesChangedUnixNanos: timeToProto(t.meta.TreesChangedAt),
+			ImportedDatabase:      t.meta.ImportedDatabase, Lockouts: t.lockouts, Invitations: t.invitations, NameLimit: t.nameLimit,
 		}
 		var described *service // at its first instance
 		_ = yield(&slimcppb.SnapshotRecord{Record: &slimcppb.SnapshotRecord_State{State: state}}) &&

@@ -12,8 +12,9 @@ import (
 // SchemaVersion is the newest schema of commands that this binary knows.
 const SchemaVersion = 7
 
-// lostServicesSchema is the first in which the state knows the services that ended with their node.
-const lostServicesSchema = 7
+// diagnosisSchema is the first in which the state knows the services that ended with their node,
+// when paths last changed, and that the predecessor of a link was never claimed.
+const diagnosisSchema = 7
 
 // WitnessSchema is the first in which the state knows what a node has yet to release to its
 // siblings, and what the nodes' own tables show of their group.

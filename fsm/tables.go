@@ -29,6 +29,8 @@ type meta struct {
 	// TreesRevision is the index of the last change after which the path between
 	// two groups that were there before may differ.
 	TreesRevision uint64
+	// TreesChangedAt is the time of that change.
+	TreesChangedAt time.Time
 	// FleetRevision is the index of the last SetFleetConfig.
 	FleetRevision uint64
 	// ActiveSchema is the newest schema that a command may need (protocol X5).
@@ -380,3 +382,6 @@ func (t *tables) FleetRevision() uint64 { return t.meta.FleetRevision }
 
 // TreesRevision returns the index of the last change after which paths between groups may differ.
 func (t *tables) TreesRevision() uint64 { return t.meta.TreesRevision }
+
+// TreesChangedAt returns the time of that change. It is zero for one before schema 7 or a restore.
+func (t *tables) TreesChangedAt() time.Time { return t.meta.TreesChangedAt }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/diagnose"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/test/findings"
 	"github.com/slim-cp/slim-cp/test/scrape"
@@ -101,14 +102,9 @@ func TestStuckNodeIsFoundUnderChurn(t *testing.T) {
 
 func TestOldNamesAreNotOverdueOnANewWay(t *testing.T) {
 	for name, change := range map[string]func(*fleet){
-		"a new site": func(f *fleet) { f.register("d/1"); f.claim("a/1", f.link("a", "d")) },
-		"a new dial": func(f *fleet) { f.cutLink("a", "b"); f.claim("a/1", f.link("a", "b")) },
-		"a new topology": func(f *fleet) {
-			config := &slimcppb.FleetConfig{Topology: &slimcppb.Topology{Segments: []*slimcppb.Segment{spokes("of-$group", "a", "$group")}}}
-			f.apply(&slimcppb.Command{
-				Caller: &slimcppb.Caller{Action: "apply"}, Payload: &slimcppb.Command_SetFleetConfig{SetFleetConfig: &slimcppb.SetFleetConfig{Config: config}},
-			})
-		},
+		"a new site":     func(f *fleet) { f.register("d/1"); f.claim("a/1", f.link("a", "d")) },
+		"a new dial":     func(f *fleet) { f.cutLink("a", "b"); f.claim("a/1", f.link("a", "b")) },
+		"a new topology": func(f *fleet) { f.setTopology(spokes("of-$group", "a", "$group")) },
 		"a new session": func(f *fleet) {
 			f.cutOff("b/1")
 			f.do(&slimcppb.RegisterNode{
@@ -127,5 +123,22 @@ func TestOldNamesAreNotOverdueOnANewWay(t *testing.T) {
 			t.Errorf("a minute after %s, no route is overdue", name)
 		}
 		scrape.WantRise(t, `slimcp_state_overdue_nodes`, before, f.metrics(t))
+	}
+}
+
+func TestWrongClocksNeitherHideNorInventOverdueWork(t *testing.T) {
+	f := newWaiter(t).fleet
+	f.clock = f.clock.Add(9 * time.Hour)
+	f.apply(&slimcppb.Command{
+		Caller: &slimcppb.Caller{Action: "apply"}, Payload: &slimcppb.Command_SetFleetConfig{SetFleetConfig: &slimcppb.SetFleetConfig{Config: f.view().Fleet()}},
+	})
+	f.clock = f.clock.Add(-9 * time.Hour)
+	f.do(&slimcppb.SetClockBack{})
+	f.announce("a/1", "new")
+	if report := diagnose.Fleet(diagnose.Input{View: f.view(), Now: f.clock.Add(time.Minute)}); !report.Busy() {
+		t.Errorf("a replica whose clock is ahead finds %q", report.Findings.Texts())
+	}
+	if f.pass(time.Minute); f.convergence().GetBusy() {
+		t.Error("a change that is dated ahead keeps later ones from being overdue")
 	}
 }

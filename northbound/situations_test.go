@@ -90,8 +90,12 @@ var nodeSituations = []Situation{{
 	change: func(f *fleet) { f.do(&slimcppb.DrainNode{NodeId: "a/1", Drained: true}) },
 }, {
 	Reason: slimcppb.Reason_REASON_DUPLICATE_NODE_ID, Subject: "a/2", Impact: diagnose.Loss, Colours: "a!",
-	Node: "a/2", Explain: toApp, Verdict: isUnverified,
+	Node: "a/2", Explain: toApp, Verdict: works,
 	change: func(f *fleet) { f.register("a/2"); f.register("a/2", inner()); f.pass(2 * time.Minute) },
+}, {
+	Name: "of a caller", Reason: slimcppb.Reason_REASON_DUPLICATE_NODE_ID, Subject: "b/2", Impact: diagnose.Loss, Colours: "b!",
+	Explain: toApp, Verdict: isUnverified,
+	change: func(f *fleet) { f.register("b/2"); f.register("b/2", inner()); f.pass(2 * time.Minute) },
 }, {
 	Name: "a clone with a sidecar", Reason: slimcppb.Reason_REASON_DUPLICATE_NODE_ID, Subject: "a/2", Impact: diagnose.Unknown, Colours: "a?",
 	Node: "a/2", Explain: "route org/ns/gone b", Verdict: fails,
@@ -111,10 +115,10 @@ var nodeSituations = []Situation{{
 
 var admissionSituations = []Situation{{
 	Reason: slimcppb.Reason_REASON_NODE_REFUSED, Subject: "a/9", Node: "a/9", Quiet: true,
-	change: func(f *fleet) { f.lockOut("a/9", false) },
+	change: func(f *fleet) { f.lockOut("a/9", "bad_token", false) },
 }, {
 	Reason: slimcppb.Reason_REASON_NODE_HELD_BACK, Subject: "a/9", Node: "a/9", Quiet: true,
-	change: func(f *fleet) { f.lockOut("a/9", true) },
+	change: func(f *fleet) { f.lockOut("a/9", "login", true) },
 }, {
 	Reason: slimcppb.Reason_REASON_CREDENTIALS_OUTDATED, Subject: "a/1", Node: "a/1", Quiet: true,
 	change: func(f *fleet) { f.configure(&slimcppb.FleetConfig{RegistrationAuth: fsm.SharedSecret}) },
@@ -135,14 +139,17 @@ var admissionSituations = []Situation{{
 	Node: "a/1", Explain: "route org/ns/second b", Verdict: fails,
 	change: func(f *fleet) { f.configure(&slimcppb.FleetConfig{Limits: &slimcppb.Limits{NamesPerNode: 1}}) },
 }, {
-	Name: "of groups", Reason: slimcppb.Reason_REASON_LIMIT_REACHED, Quiet: true,
-	change: func(f *fleet) { f.configure(&slimcppb.FleetConfig{Limits: &slimcppb.Limits{Groups: 2}}) },
-}, {
-	Name: "of groups, and a node waits", Reason: slimcppb.Reason_REASON_LIMIT_REACHED, Impact: diagnose.Unknown,
-	Explain: "link a c", Verdict: fails,
+	Name: "of groups, and a stranger waits", Reason: slimcppb.Reason_REASON_LIMIT_REACHED, Quiet: true,
 	change: func(f *fleet) {
 		f.configure(&slimcppb.FleetConfig{Limits: &slimcppb.Limits{Groups: 2}})
-		f.lockOut("c/1", true)
+		f.lockOut("c/1", "login", true)
+	},
+}, {
+	Name: "of groups, and a node waits", Reason: slimcppb.Reason_REASON_LIMIT_REACHED, Impact: diagnose.Unknown,
+	Colours: "a? b?", Explain: "link a c", Verdict: fails,
+	change: func(f *fleet) {
+		f.configure(&slimcppb.FleetConfig{Limits: &slimcppb.Limits{Groups: 2}})
+		f.lockOut("c/1", "groups", true)
 	},
 }, {
 	Reason: slimcppb.Reason_REASON_REPLICA_NOTE, Quiet: true,
@@ -203,6 +210,14 @@ var linkSituations = []Situation{{
 }, {
 	Reason: slimcppb.Reason_REASON_LINK_UNCLAIMED, Subject: "a~b", Impact: diagnose.Loss, Colours: "a~b!", Node: "b/1", Explain: theLink, Verdict: fails,
 	build: undialled, change: func(f *fleet) { f.reconciled("b/1", dialled(f.link("a", "b"), "")); f.pass(time.Minute) },
+}, {
+	Name: "and replaced", Reason: slimcppb.Reason_REASON_LINK_UNCLAIMED, Subject: "a~b", Impact: diagnose.Loss, Colours: "a~b!", Node: "b/1",
+	build: undialled,
+	change: func(f *fleet) {
+		link := f.link("a", "b")
+		f.reconciled("b/1", dialled(link, ""))
+		f.do(&slimcppb.ReplaceLink{LinkId: link.ID, Revision: link.SourceRevision})
+	},
 }, {
 	Reason: slimcppb.Reason_REASON_LINK_FAILED, Subject: "a~b", Impact: diagnose.Loss, Colours: "a~b!", Node: "a/1", Explain: toApp, Verdict: fails,
 	change: func(f *fleet) { f.failLink("a", "b") },
@@ -324,9 +339,9 @@ func (f *fleet) dieWith(id, app string) {
 	f.confirmAll()
 }
 
-func (f *fleet) lockOut(id string, heldBack bool) {
+func (f *fleet) lockOut(id, code string, heldBack bool) {
 	f.do(&slimcppb.NoteLockouts{Lockouts: []*slimcppb.Lockout{{
-		NodeId: id, Group: id[:1], Address: "192.0.2.9:1", HeldBack: heldBack, Reason: "no", ReplicaId: "r1", Index: f.index,
+		NodeId: id, Group: id[:1], Address: "192.0.2.9:1", Code: code, HeldBack: heldBack, Reason: "no", ReplicaId: "r1", Index: f.index,
 	}}})
 }
 

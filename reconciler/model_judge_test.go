@@ -382,11 +382,9 @@ var nameInText = regexp.MustCompile(`org/\S+`)
 func (m *model) mayStayQuiet(s session) bool {
 	view := m.w.View()
 	return slices.ContainsFunc(m.members, func(member *member) bool {
-		if _, known := view.Group(member.node.Group()); !known {
-			return member.running // The state has never heard of this group, and the way may lead through it.
-		}
 		if member.node != s.from && !slices.Contains(s.to, member) {
-			return false
+			_, known := view.Group(member.node.Group()) // The way may lead through a group that has never registered.
+			return member.running && !known && m.explain(s).GetReason() == noPath
 		}
 		node, known := view.Node(member.node.ID())
 		if !known || node.State != fsm.NodeDeparted {

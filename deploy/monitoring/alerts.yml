@@ -242,7 +242,11 @@ groups:
           runbook_url: https://github.com/slim-cp/slim-cp/blob/main/docs/troubleshooting.md#two-groups-are-not-linked
 
       - alert: SlimCPRoutesNotApplied
-        expr: max by (namespace, job) (slimcp_state_overdue_nodes and slimcp_cluster_is_leader == 1) > 0
+        # New paths give every node 30 s again, so the rule bridges short gaps.
+        expr: |
+          max by (namespace, job) (
+            max_over_time(slimcp_state_overdue_nodes[90s]) and slimcp_cluster_is_leader == 1
+          ) > 0
         for: 15m
         labels: {severity: warning}
         annotations:

@@ -428,7 +428,7 @@ tests:
 
   - interval: 1m
     input_series:
-      - {series: 'slimcp_state_overdue_nodes{job="slim-cp", instance="cp-1"}', values: 0x9 3x19 0x30}
+      - {series: 'slimcp_state_overdue_nodes{job="slim-cp", instance="cp-1"}', values: 0x9 3x8 0 3x9 0x30}
       - {series: 'slimcp_state_routes{job="slim-cp", instance="cp-1", status="pending"}', values: 50x60}
       - {series: 'slimcp_state_overdue_nodes{job="slim-cp", instance="cp-2"}', values: 7x60}
       - {series: 'slimcp_cluster_is_leader{job="slim-cp", instance="cp-1"}', values: 1x60}
@@ -443,7 +443,7 @@ tests:
               summary: Nodes lack routes.
               description: "Nodes with routes that are overdue or have failed: 3."
               runbook_url: https://github.com/slim-cp/slim-cp/blob/main/docs/troubleshooting.md#routes-are-overdue
-      - {alertname: SlimCPRoutesNotApplied, eval_time: 30m}
+      - {alertname: SlimCPRoutesNotApplied, eval_time: 31m}
 
   - interval: 1m
     input_series:

@@ -89,7 +89,7 @@ func (c *checker) rated(f *Finding, node *fsm.Node, oldest uint64) *Finding {
 	session, connected := node.CommandSession()
 	f.secondary = !connected || node.Silent
 	// A new session confirms everything anew, however old that is.
-	if c.isRecent(session.RegisteredAt) || c.isRecent(node.LastSession.At) || !c.isOverdue(oldest) {
+	if c.isRecentChange(session.RegisteredAt) || c.isRecentChange(node.LastSession.At) || !c.isOverdue(oldest) {
 		f.Impact, f.Routine = None, !f.secondary
 		return f
 	}

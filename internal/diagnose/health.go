@@ -21,7 +21,8 @@ type Health struct {
 	outages map[string]*Finding
 }
 
-// Health places each finding at its subject. One that is not about a link also shows at its groups.
+// Health places each finding at its subject. One that is not about a link also shows at its groups,
+// and a risk of the whole fleet at every group.
 func (r *Report) Health() *Health {
 	h := &Health{worst: map[Subject]*Finding{}, outages: map[string]*Finding{}}
 	for _, f := range r.Findings {
@@ -51,7 +52,12 @@ func worse(a, b *Finding) *Finding {
 }
 
 // Group returns the worst finding of a group, or nil.
-func (h *Health) Group(name string) *Finding { return h.worst[ofGroup(name)] }
+func (h *Health) Group(name string) *Finding {
+	if fleet := h.worst[Subject{}]; fleet != nil && fleet.Impact > None {
+		return worse(h.worst[ofGroup(name)], fleet)
+	}
+	return h.worst[ofGroup(name)]
+}
 
 // Node returns the worst finding of a node, or nil. The outage of its group counts too.
 func (h *Health) Node(node *fsm.Node) *Finding {

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"iter"
 	"slices"
+	"time"
 
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/internal/nearest"
@@ -14,6 +15,8 @@ const (
 	moreMemory = "raise the memory limit of all replicas"
 	// memoryWarning is the share of the names that fit into memory at which status warns.
 	memoryWarning = 0.8
+	// waitingRisk is how long a node that a limit has held back counts as waiting. It may have been stopped since.
+	waitingRisk = 15 * time.Minute
 )
 
 // Limits returns the limits of a fleet in the order in which they are reported.
@@ -44,14 +47,15 @@ func (c *checker) limitsReached() map[fsm.Limit]Findings {
 		return f
 	}
 	if c.view.GroupsFull() {
-		c.rateAdmissionLimit(add(fsm.LimitGroups, Subject{}, "the fleet", "nodes of further groups wait"))
+		c.rateAdmissionLimit(fsm.LimitGroups, add(fsm.LimitGroups, Subject{}, "the fleet", "nodes of further groups wait"))
 	}
 	if c.view.LinksFull() { // Each pair that lacks its link has a finding of its own.
 		add(fsm.LimitLinks, Subject{}, "the fleet", "further pairs of groups get no link").withImpact(None)
 	}
 	for group := range c.view.Groups() {
 		if group.Present >= c.view.Max(fsm.LimitSessionsPerGroup) {
-			c.rateAdmissionLimit(add(fsm.LimitSessionsPerGroup, ofGroup(group.Name), "group "+group.Name, "further nodes wait").in(group.Name))
+			f := add(fsm.LimitSessionsPerGroup, ofGroup(group.Name), "group "+group.Name, "further nodes wait")
+			c.rateAdmissionLimit(fsm.LimitSessionsPerGroup, f.in(group.Name))
 		}
 	}
 	const noRoutes = "its further names get no routes"
@@ -79,10 +83,11 @@ func (c *checker) limitsReached() map[fsm.Limit]Findings {
 
 // rateAdmissionLimit gives a limit on nodes an impact only while a node waits. A fleet may well be
 // sized to fill it exactly.
-func (c *checker) rateAdmissionLimit(f *Finding) {
+func (c *checker) rateAdmissionLimit(limit fsm.Limit, f *Finding) {
 	f.Impact = None
 	for _, lockout := range c.view.Lockouts(c.now) {
-		if lockout.GetHeldBack() && f.Concerns(lockout.GetGroup()) {
+		waits := lockout.GetCode() == string(limit) && c.now.Sub(time.Unix(0, lockout.GetUnixNanos())) < waitingRisk
+		if waits && (f.Groups == nil || f.Subject == ofGroup(lockout.GetGroup())) {
 			f.Impact = Unknown
 		}
 	}

@@ -35,7 +35,7 @@ func (c *checker) linkDown(link *fsm.Link) *Finding {
 	} else {
 		f = aboutLink(reason, link, "link %s of groups %s and %s is %v: %s", link.ID, link.SourceGroup, link.DestGroup, link.Status, state[0])
 		f.Details = state[1:]
-		if c.isRecent(link.UpdatedAt) && !hasFailed(link) {
+		if c.isRecent(link.UpdatedAt) && !hasFailed(link) && !link.Unclaimed {
 			f.Impact = None
 		}
 	}
@@ -55,8 +55,8 @@ func hasFailed(link *fsm.Link) bool {
 	return link.Failures > 0 || len(link.Tried) > 0 || link.Exhausted
 }
 
-// linkReason is the reason of a live link that does not work. A failed link is pending whenever another
-// way is tried. It keeps its reason meanwhile, or an alert would begin to wait anew each time.
+// linkReason is the reason of a live link that does not work. A failed or unclaimed link is pending
+// whenever it is tried again. It keeps its reason meanwhile, or an alert would begin to wait anew each time.
 func (c *checker) linkReason(link *fsm.Link) slimcppb.Reason {
 	switch {
 	case link.DisputedBy != "":
@@ -65,6 +65,8 @@ func (c *checker) linkReason(link *fsm.Link) slimcppb.Reason {
 		return slimcppb.Reason_REASON_LINK_UNCLAIMED
 	case link.Status == fsm.LinkFailed, hasFailed(link) && c.notDialledReason(link) == "":
 		return slimcppb.Reason_REASON_LINK_FAILED
+	case link.Unclaimed && c.notDialledReason(link) == "":
+		return slimcppb.Reason_REASON_LINK_UNCLAIMED
 	}
 	return slimcppb.Reason_REASON_LINK_PENDING
 }

@@ -19,6 +19,13 @@ const (
 
 func (c *checker) isRecent(t time.Time) bool { return c.now.Sub(t) < overdueAfter }
 
+// isRecentChange is isRecent by the state's own clock. In a busy fleet that clock is exact, while a replica
+// whose clock is ahead would take all work for overdue. The audit list can keep times from the future.
+func (c *checker) isRecentChange(t time.Time) bool {
+	age := c.view.Clock().Sub(t)
+	return age >= 0 && age < overdueAfter
+}
+
 // isOverdue reports whether the change at a log index should have reached the nodes by now.
 func (c *checker) isOverdue(index uint64) bool {
 	if c.recentFrom == 0 {
@@ -27,16 +34,17 @@ func (c *checker) isOverdue(index uint64) bool {
 	return index < c.recentFrom
 }
 
-// firstRecentIndex dates the log by the records that have both an index and a time. New paths have
-// only an index, but they follow from a change that has left such a record.
+// firstRecentIndex dates the log by the records that have both an index and a time. The new paths
+// of a service have only an index, but they follow from a change that has left such a record.
 func (c *checker) firstRecentIndex() uint64 {
 	first := uint64(math.MaxUint64)
 	note := func(index uint64, at time.Time) {
-		if index < first && c.isRecent(at) {
+		if index < first && c.isRecentChange(at) {
 			first = index
 		}
 	}
 	note(c.view.Index(), c.view.Clock())
+	note(c.view.TreesRevision(), c.view.TreesChangedAt())
 	for record := range c.view.Names() {
 		note(record.Revision, record.UpdatedAt)
 	}
@@ -90,7 +98,7 @@ func (c *checker) lastChangeBesidesNames() (index uint64, starting bool) {
 	for node := range c.view.Nodes() {
 		session, _ := node.CommandSession()
 		index = max(index, session.Epoch, node.LastSession.Index)
-		starting = starting || c.now.Sub(session.RegisteredAt) < startTime
+		starting = starting || c.view.Clock().Sub(session.RegisteredAt) < startTime
 	}
 	for link := range c.view.Links() {
 		index = max(index, link.SourceRevision, link.DestRevision)

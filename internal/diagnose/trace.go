@@ -172,8 +172,15 @@ func (t *tracer) passNodes(ids iter.Seq[string]) {
 	for _, f := range t.ofNodes(ids, t.staleRoutes) {
 		t.risk(f)
 	}
-	// Only the applications of one of the two processes lose their messages.
 	for _, f := range t.ofNodes(ids, t.duplicate) {
+		t.mention(f)
+	}
+}
+
+// needNodes checks the nodes that a message must pass. If two processes have such an id, nothing shows
+// which of them it gets to.
+func (t *tracer) needNodes(ids ...string) {
+	for _, f := range t.ofNodes(slices.Values(ids), t.duplicate) {
 		t.risk(f.withImpact(min(f.Impact, Unknown)))
 	}
 }

@@ -105,6 +105,7 @@ func (t *tracer) passEnds(link *fsm.Link) {
 	t.risk(t.hungDial(link))
 	t.risk(t.unwatched(link))
 	t.passNodes(slices.Values([]string{link.SourceNode, link.DestNode}))
+	t.needNodes(link.SourceNode, link.DestNode)
 }
 
 // unwatched finds a link of which neither end could report the loss.

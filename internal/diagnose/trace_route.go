@@ -66,6 +66,7 @@ func (t *tracer) explainRoute(wanted Pattern, from string) {
 	}
 	t.explainNames(wanted, group)
 	t.explainSiblings(wanted, group, callers)
+	t.needNodes(callers...)
 }
 
 // callers returns the group that an operator means, and the nodes from which messages start: those

@@ -192,15 +192,15 @@ func (n *nemesis) objection(ctx context.Context, operator slimcppb.ClusterServic
 }
 
 // mayStayQuiet reports whether a failed call needs a node that has departed without paging anybody.
-// It may have departed before the upgrade was finalized, or be drained. Or it has given up at its start,
-// when it had no application yet. Each of these excuses is a line in docs/limits.md.
+// It may have departed before the upgrade was finalized, or be drained. Or it has started during a fault,
+// and never announced its application. Each of these excuses is a line in docs/limits.md.
 func (n *nemesis) mayStayQuiet(c call, found findings.List) bool {
 	return slices.ContainsFunc(running(n.nodes), func(m *machine) bool {
 		needed := m == c.from || m == c.to || c.to == nil && n.serves(m, c.from)
 		if !needed || !found.With(nodeGone).About(m.id()).Any() {
 			return false
 		}
-		return n.origin != "" || found.With(slimcppb.Reason_REASON_NODE_DRAINED).About(m.id()).Any() || slices.Contains(n.givenUp(found), m)
+		return n.unheard[m.Process] || found.With(slimcppb.Reason_REASON_NODE_DRAINED).About(m.id()).Any()
 	})
 }
 

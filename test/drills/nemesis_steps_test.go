@@ -435,6 +435,11 @@ func (n *nemesis) finalize() bool {
 	n.note("finalize-upgrade")
 	n.operate("cluster", "finalize-upgrade")
 	n.origin = ""
+	for _, m := range running(n.nodes) {
+		if n.isolated[m] || lastWords.MatchString(m.Text(process.Stdout)+m.Text(process.Stderr)) {
+			n.unheard[m.Process] = true
+		}
+	}
 	return true
 }
 

@@ -48,6 +48,8 @@ type nemesis struct {
 	earlier  map[*process.Process]bool     // replicas of an earlier version
 	// lostSidecar holds the nodes whose sidecar has been killed.
 	lostSidecar map[*process.Process]bool
+	// unheard holds the nodes that may have departed without a record of their services.
+	unheard map[*process.Process]bool
 	// lasting holds the faults that have not ended, the oldest first.
 	lasting []fault
 	rounds  int // of questions
@@ -85,7 +87,8 @@ func TestNemesis(t *testing.T) {
 func runSeed(t *testing.T, seed uint64) {
 	n := &nemesis{
 		random: rand.New(rand.NewPCG(seed, 0)), segments: map[string][]string{}, lostSidecar: map[*process.Process]bool{},
-		habits: rand.New(rand.NewPCG(seed, 1)), visited: map[*crowd]bool{},
+		unheard: map[*process.Process]bool{},
+		habits:  rand.New(rand.NewPCG(seed, 1)), visited: map[*crowd]bool{},
 		services: map[*machine]*process.Process{}, isolated: map[*machine]bool{}, earlier: map[*process.Process]bool{},
 	}
 	n.lab = newLab(t, n.drawFleet())
@@ -172,6 +175,7 @@ func (n *nemesis) boot(nodes ...*machine) {
 	}
 	for _, m := range nodes {
 		m.app.WaitStdout(n.t, "ready", setupTime)
+		n.unheard[m.Process] = n.isolated[m] || len(running(n.replicas)) < len(n.replicas)
 	}
 }
 

@@ -477,20 +477,21 @@ func (x *SnapshotTrailer) GetSha256() []byte {
 
 // StateRecord holds the state's single values.
 type StateRecord struct {
-	state            protoimpl.MessageState `protogen:"open.v1"`
-	ClockUnixNanos   int64                  `protobuf:"varint,1,opt,name=clock_unix_nanos,json=clockUnixNanos,proto3" json:"clock_unix_nanos,omitempty"`
-	LeaderTerm       uint64                 `protobuf:"varint,2,opt,name=leader_term,json=leaderTerm,proto3" json:"leader_term,omitempty"`
-	LeaderReplica    string                 `protobuf:"bytes,3,opt,name=leader_replica,json=leaderReplica,proto3" json:"leader_replica,omitempty"`
-	LeaderBoot       string                 `protobuf:"bytes,4,opt,name=leader_boot,json=leaderBoot,proto3" json:"leader_boot,omitempty"`
-	TreesRevision    uint64                 `protobuf:"varint,5,opt,name=trees_revision,json=treesRevision,proto3" json:"trees_revision,omitempty"`
-	FleetRevision    uint64                 `protobuf:"varint,6,opt,name=fleet_revision,json=fleetRevision,proto3" json:"fleet_revision,omitempty"`
-	MembershipKeys   []*MembershipKey       `protobuf:"bytes,7,rep,name=membership_keys,json=membershipKeys,proto3" json:"membership_keys,omitempty"`       // the oldest first. Schema 3.
-	ImportedDatabase string                 `protobuf:"bytes,8,opt,name=imported_database,json=importedDatabase,proto3" json:"imported_database,omitempty"` // ImportDatabase.sha256. Schema 4.
-	Lockouts         []*Lockout             `protobuf:"bytes,20,rep,name=lockouts,proto3" json:"lockouts,omitempty"`                                        // the oldest first. Schema 6.
-	Invitations      []*Invitation          `protobuf:"bytes,21,rep,name=invitations,proto3" json:"invitations,omitempty"`                                  // the oldest first. Schema 6.
-	NameLimit        *NameLimit             `protobuf:"bytes,30,opt,name=name_limit,json=nameLimit,proto3" json:"name_limit,omitempty"`                     // Schema 6.
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	state                 protoimpl.MessageState `protogen:"open.v1"`
+	ClockUnixNanos        int64                  `protobuf:"varint,1,opt,name=clock_unix_nanos,json=clockUnixNanos,proto3" json:"clock_unix_nanos,omitempty"`
+	LeaderTerm            uint64                 `protobuf:"varint,2,opt,name=leader_term,json=leaderTerm,proto3" json:"leader_term,omitempty"`
+	LeaderReplica         string                 `protobuf:"bytes,3,opt,name=leader_replica,json=leaderReplica,proto3" json:"leader_replica,omitempty"`
+	LeaderBoot            string                 `protobuf:"bytes,4,opt,name=leader_boot,json=leaderBoot,proto3" json:"leader_boot,omitempty"`
+	TreesRevision         uint64                 `protobuf:"varint,5,opt,name=trees_revision,json=treesRevision,proto3" json:"trees_revision,omitempty"`
+	TreesChangedUnixNanos int64                  `protobuf:"varint,31,opt,name=trees_changed_unix_nanos,json=treesChangedUnixNanos,proto3" json:"trees_changed_unix_nanos,omitempty"` // Schema 7.
+	FleetRevision         uint64                 `protobuf:"varint,6,opt,name=fleet_revision,json=fleetRevision,proto3" json:"fleet_revision,omitempty"`
+	MembershipKeys        []*MembershipKey       `protobuf:"bytes,7,rep,name=membership_keys,json=membershipKeys,proto3" json:"membership_keys,omitempty"`       // the oldest first. Schema 3.
+	ImportedDatabase      string                 `protobuf:"bytes,8,opt,name=imported_database,json=importedDatabase,proto3" json:"imported_database,omitempty"` // ImportDatabase.sha256. Schema 4.
+	Lockouts              []*Lockout             `protobuf:"bytes,20,rep,name=lockouts,proto3" json:"lockouts,omitempty"`                                        // the oldest first. Schema 6.
+	Invitations           []*Invitation          `protobuf:"bytes,21,rep,name=invitations,proto3" json:"invitations,omitempty"`                                  // the oldest first. Schema 6.
+	NameLimit             *NameLimit             `protobuf:"bytes,30,opt,name=name_limit,json=nameLimit,proto3" json:"name_limit,omitempty"`                     // Schema 6.
+	unknownFields         protoimpl.UnknownFields
+	sizeCache             protoimpl.SizeCache
 }
 
 func (x *StateRecord) Reset() {
@@ -554,6 +555,13 @@ func (x *StateRecord) GetLeaderBoot() string {
 func (x *StateRecord) GetTreesRevision() uint64 {
 	if x != nil {
 		return x.TreesRevision
+	}
+	return 0
+}
+
+func (x *StateRecord) GetTreesChangedUnixNanos() int64 {
+	if x != nil {
+		return x.TreesChangedUnixNanos
 	}
 	return 0
 }
@@ -1283,6 +1291,7 @@ type LinkRecord struct {
 	Losses           uint32                 `protobuf:"varint,35,opt,name=losses,proto3" json:"losses,omitempty"`                                      // Schema 6.
 	LostUnixNanos    int64                  `protobuf:"varint,36,opt,name=lost_unix_nanos,json=lostUnixNanos,proto3" json:"lost_unix_nanos,omitempty"` // Schema 6.
 	LostNodeId       string                 `protobuf:"bytes,37,opt,name=lost_node_id,json=lostNodeId,proto3" json:"lost_node_id,omitempty"`           // Schema 6.
+	Unclaimed        bool                   `protobuf:"varint,38,opt,name=unclaimed,proto3" json:"unclaimed,omitempty"`                                // Schema 7.
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
@@ -1546,6 +1555,13 @@ func (x *LinkRecord) GetLostNodeId() string {
 		return x.LostNodeId
 	}
 	return ""
+}
+
+func (x *LinkRecord) GetUnclaimed() bool {
+	if x != nil {
+		return x.Unclaimed
+	}
+	return false
 }
 
 type NameRecord struct {
@@ -2410,7 +2426,7 @@ const file_proto_slimcp_v1_snapshot_proto_rawDesc = "" +
 	"\x06record\"C\n" +
 	"\x0fSnapshotTrailer\x12\x18\n" +
 	"\arecords\x18\x01 \x01(\x04R\arecords\x12\x16\n" +
-	"\x06sha256\x18\x02 \x01(\fR\x06sha256\"\xfc\x03\n" +
+	"\x06sha256\x18\x02 \x01(\fR\x06sha256\"\xb5\x04\n" +
 	"\vStateRecord\x12(\n" +
 	"\x10clock_unix_nanos\x18\x01 \x01(\x03R\x0eclockUnixNanos\x12\x1f\n" +
 	"\vleader_term\x18\x02 \x01(\x04R\n" +
@@ -2418,7 +2434,8 @@ const file_proto_slimcp_v1_snapshot_proto_rawDesc = "" +
 	"\x0eleader_replica\x18\x03 \x01(\tR\rleaderReplica\x12\x1f\n" +
 	"\vleader_boot\x18\x04 \x01(\tR\n" +
 	"leaderBoot\x12%\n" +
-	"\x0etrees_revision\x18\x05 \x01(\x04R\rtreesRevision\x12%\n" +
+	"\x0etrees_revision\x18\x05 \x01(\x04R\rtreesRevision\x127\n" +
+	"\x18trees_changed_unix_nanos\x18\x1f \x01(\x03R\x15treesChangedUnixNanos\x12%\n" +
 	"\x0efleet_revision\x18\x06 \x01(\x04R\rfleetRevision\x12A\n" +
 	"\x0fmembership_keys\x18\a \x03(\v2\x18.slimcp.v1.MembershipKeyR\x0emembershipKeys\x12+\n" +
 	"\x11imported_database\x18\b \x01(\tR\x10importedDatabase\x12.\n" +
@@ -2487,7 +2504,7 @@ const file_proto_slimcp_v1_snapshot_proto_rawDesc = "" +
 	"\x04name\x18\x02 \x01(\v2\x0f.slimcp.v1.NameR\x04name\x12\x1a\n" +
 	"\brevision\x18\x03 \x01(\x04R\brevision\x12\x14\n" +
 	"\x05error\x18\x04 \x01(\tR\x05error\x12,\n" +
-	"\x12updated_unix_nanos\x18\x05 \x01(\x03R\x10updatedUnixNanos\"\xe1\b\n" +
+	"\x12updated_unix_nanos\x18\x05 \x01(\x03R\x10updatedUnixNanos\"\xff\b\n" +
 	"\n" +
 	"LinkRecord\x12\x17\n" +
 	"\alink_id\x18\x01 \x01(\tR\x06linkId\x12$\n" +
@@ -2532,7 +2549,8 @@ const file_proto_slimcp_v1_snapshot_proto_rawDesc = "" +
 	"\x06losses\x18# \x01(\rR\x06losses\x12&\n" +
 	"\x0flost_unix_nanos\x18$ \x01(\x03R\rlostUnixNanos\x12 \n" +
 	"\flost_node_id\x18% \x01(\tR\n" +
-	"lostNodeId\"\x85\x02\n" +
+	"lostNodeId\x12\x1c\n" +
+	"\tunclaimed\x18& \x01(\bR\tunclaimed\"\x85\x02\n" +
 	"\n" +
 	"NameRecord\x12#\n" +
 	"\x04name\x18\x01 \x01(\v2\x0f.slimcp.v1.NameR\x04name\x12\x1a\n" +

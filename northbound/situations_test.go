@@ -181,7 +181,7 @@ var groupSituations = []Situation{{
 		f.register("a/2", &slimcppb.ConnectionDetail{ExternalEndpoint: new("no port"), ExternalEndpointMalformed: true})
 	},
 }, {
-	Reason: slimcppb.Reason_REASON_ENDPOINT_SHARED, Subject: "b/2", Node: "b/2", Quiet: true,
+	Reason: slimcppb.Reason_REASON_ENDPOINT_SHARED, Subject: "b/2", Node: "a/1", Quiet: true,
 	change: func(f *fleet) { f.register("b/2", gateway("a-ext:1")) },
 }, {
 	Reason: slimcppb.Reason_REASON_ENDPOINT_LOCAL, Subject: "b/2", Node: "b/2", Quiet: true,

@@ -144,7 +144,9 @@ func (t *tree) status(command *cobra.Command, wait bool, expected *expectation) 
 	if len(last.missing) > 0 {
 		problem = "not all nodes are there: " + strings.Join(last.missing, ", ")
 	}
-	if wait {
+	if wait && last.atRisk && len(last.missing) == 0 {
+		problem += fmt.Sprintf(" after a wait of %v", limit)
+	} else if wait {
 		problem += fmt.Sprintf(" within %v", limit)
 	}
 	return notConverged(problem)
@@ -167,7 +169,7 @@ func (t *tree) printStatus(command *cobra.Command, answer *slimcppb.ConvergenceR
 	}
 	lines := causeLines(causes, t.showsAll())
 	if answer.GetBusy() && summary == nil {
-		lines = slices.Insert(lines, 0, "only recent changes are on their way to the nodes, and none is overdue")
+		lines = slices.Insert(lines, 0, "no fault: recent changes are on their way to the nodes, and --wait waits for them")
 	} else if answer.GetConverged() && answer.GetWaitIndex() > 0 {
 		lines = slices.Insert(lines, 0, "names come and go; the nodes have all changes from before this wait")
 	}

@@ -43,7 +43,7 @@ const fold = (key, label, lines, mentions) => lines.length > 0 &&
  * @param {Mentions} mentions
  */
 const section = (same, count, mentions) => html("div", { class: "findings" },
-  html("h2", { class: "row" }, title(same[0]), number(count)),
+  html("h2", { class: "row" }, title(same[0]), count > 1 && `${number(count)} times`),
   list(same.slice(0, examples).map(({ reason, subject, cause, remedy, details }, i, shown) => [
     prose(cause, mentions),
     remedy !== shown[i + 1]?.remedy && html("p", {}, html("strong", {}, "Fix: "), prose(remedy, mentions)),

@@ -34,7 +34,7 @@ function lines(pairs, at, emphasis = 0) {
   return healths.map((health, value) => {
     const some = pairs.filter((pair) => pair[2] === value), many = some.length > few;
     return some.length > 0 && svg("path", {
-      class: `link ${health}`, "stroke-width": (many ? 1 : 2) + emphasis, "stroke-opacity": many ? Math.max(0.04, 4 / Math.sqrt(some.length)) : 0.9,
+      class: `link ${health}`, "stroke-width": (many ? 1 : health === "bad" ? 4 : 2) + emphasis, "stroke-opacity": many ? Math.max(0.04, 4 / Math.sqrt(some.length)) : 0.9,
       d: some.map(([a, b]) => `M${at[a].x} ${at[a].y}L${at[b].x} ${at[b].y}`).join(""),
     });
   });

@@ -39,7 +39,7 @@ func (c *checker) suspectEndpoints() Findings {
 			users[net.JoinHostPort(host, port)] = node
 		} else if first.Group != node.Group {
 			shared.add(aboutNode(slimcppb.Reason_REASON_ENDPOINT_SHARED, node, "node %s has the external endpoint %q, which node %s of another group already uses",
-				node.ID, shown(detail.ExternalEndpoint), first.ID).in(node.Group, first.Group))
+				node.ID, shown(detail.ExternalEndpoint), first.ID).in(node.Group, first.Group).dueTo(ofNode(first.ID)))
 		}
 		session, _ := node.CommandSession()
 		from, err := netip.ParseAddrPort(session.PeerAddress) // It fails for a Unix socket, which is on this host.

@@ -202,7 +202,9 @@ func Node(in Input, id string) Findings {
 		}
 	}
 	all.add(c.nodeBacklog(node).Where(func(f *Finding) bool { return !f.Routine && !f.secondary })...)
-	isOwn := func(f *Finding) bool { return f.Subject == ofNode(id) || f.Subject == ofGroup(node.Group) }
+	isOwn := func(f *Finding) bool {
+		return f.Subject == ofNode(id) || f.Subject == ofGroup(node.Group) || slices.Contains(f.Related, ofNode(id))
+	}
 	all.add(append(c.limits(Limits()...), c.suspectEndpoints()...).Where(isOwn)...)
 	all.add(undialable(node), c.admission(c.view.Fleet()).check(node), c.drained(node))
 	return all.WorstFirst()

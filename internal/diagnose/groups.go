@@ -43,8 +43,8 @@ func (c *checker) outage(group *fsm.Group) *Finding {
 		f.Impact = Unknown
 	}
 	if held != nil {
-		f.incident = fmt.Sprintf("group %s has been cut off since %s: %s", group.Name, c.at(since), counts)
-		f.withDetail("%s", c.outlookOfHeld(held))
+		f.incident = fmt.Sprintf("group %s has been cut off since %s: %s", group.Name, c.at(since), c.outlookOfHeld(held))
+		f.withRemedy(mendSidecar, held.ID).withDetail("it has %s", counts)
 	}
 	return f
 }

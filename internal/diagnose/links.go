@@ -30,12 +30,19 @@ func (c *checker) linkDown(link *fsm.Link) *Finding {
 	}
 	var f *Finding
 	state := c.linkState(link)
-	if reason := c.linkReason(link); reason == slimcppb.Reason_REASON_LINK_FAILED {
+	lasting := !c.isRecent(link.UpdatedAt) || hasFailed(link) || link.Unclaimed
+	switch reason := c.linkReason(link); {
+	case reason == slimcppb.Reason_REASON_LINK_FAILED:
 		f = failedDial(link, state)
-	} else {
+	case reason == slimcppb.Reason_REASON_LINK_UNCLAIMED && link.Unclaimed:
+		f = aboutLink(reason, link, "node %s connects to %s again and again, but no node of group %s gets the connection",
+			link.SourceNode, shown(link.Endpoint), link.DestGroup).
+			withRemedy("check that the external_endpoint of node %s leads to its own group", link.EndpointNode)
+		f.Details = state
+	default:
 		f = aboutLink(reason, link, "link %s of groups %s and %s is %v: %s", link.ID, link.SourceGroup, link.DestGroup, link.Status, state[0])
 		f.Details = state[1:]
-		if c.isRecent(link.UpdatedAt) && !hasFailed(link) && !link.Unclaimed {
+		if !lasting {
 			f.Impact = None
 		}
 	}

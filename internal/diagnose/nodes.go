@@ -10,6 +10,9 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
+// mendSidecar is the remedy for a node that is cut off. To forget it would end links that may work.
+const mendSidecar = "check that the sidecar of node %s runs; its log says why it reaches no replica"
+
 // nodeFaults runs the checks that need only a node's record.
 func (c *checker) nodeFaults(node *fsm.Node) (faults Findings) {
 	faults.add(c.absence(node), c.duplicate(node), c.staleRoutes(node), c.siblingRoutes(node), c.drainUnderWay(node))
@@ -37,8 +40,8 @@ func (c *checker) disconnected(node *fsm.Node) *Finding {
 	last := node.LastSession
 	f := aboutNode(slimcppb.Reason_REASON_NODE_DISCONNECTED, node, "node %s has not been connected since %s: %s", node.ID, c.at(last.At), lossReason(last.Reason))
 	if node.Held() {
-		f.Cause = fmt.Sprintf("node %s has been cut off since %s", node.ID, c.at(last.At))
-		f.withDetail("%s", c.outlookOfHeld(node))
+		f.Cause = fmt.Sprintf("node %s has been cut off since %s: %s", node.ID, c.at(last.At), c.outlookOfHeld(node))
+		f.withRemedy(mendSidecar, node.ID)
 	}
 	grace := time.Duration(c.view.Fleet().GetGraces().GetDepartureMs()) * time.Millisecond
 	if c.isRecent(last.At.Add(grace)) {
@@ -53,7 +56,7 @@ func (c *checker) outlookOfHeld(node *fsm.Node) string {
 	if c.hasLinkDown(node) {
 		return "a link is down, so the node or its sidecar may have stopped"
 	}
-	return "if its sidecar still keeps its links, running applications go on, but it gets no new routes"
+	return "it reaches no replica and gets no new routes; running applications may go on"
 }
 
 func (c *checker) hasLinkDown(node *fsm.Node) bool {

@@ -89,7 +89,7 @@ var reasons = map[slimcppb.Reason]row{
 
 	slimcppb.Reason_REASON_GROUP_DISCONNECTED: {
 		impact: Loss, followsOutage: true, section: helpSite,
-		remedy: `check that the group's nodes run and reach a replica, or run "slim-cp group forget"`,
+		remedy: `check that the group's nodes run and reach a replica, or "slim-cp group forget" a closed site`,
 	},
 	slimcppb.Reason_REASON_GROUP_SILENT: {
 		impact: Loss, blocks: true, section: helpUnlinked,
@@ -187,7 +187,7 @@ var reasons = map[slimcppb.Reason]row{
 	},
 	slimcppb.Reason_REASON_REPLICA_NOTE: {
 		section: helpOthers,
-		remedy:  `"slim-cp cluster status" and the replica's log have more`,
+		remedy:  `do what the note says; "slim-cp cluster status" shows which replicas are well`,
 	},
 
 	// Only a trace has these. They are no fault unless somebody needs that way.

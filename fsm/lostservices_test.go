@@ -66,3 +66,27 @@ func TestLostServicesAreBoundedAndNeedTheirSchema(t *testing.T) {
 		}
 	}
 }
+
+func TestNewInstanceEndsOnlyTheLossOfItsService(t *testing.T) {
+	h := newHistoryOf(t, SchemaVersion)
+	own, other := h.register("a", "n"), h.register("b", "n")
+	h.announce(own, appName("x", 1), appName("y", 1))
+	h.depart("a/n", own)
+	h.announce(other, appName("x", 2))
+	if lost := h.node("a/n").Lost.Services; !slices.Equal(lost, []string{"org/ns/y"}) {
+		t.Errorf("%q are lost", lost)
+	}
+}
+
+func TestDoubtedInstanceOfAConnectedNodePreventsALoss(t *testing.T) {
+	h := newHistoryOf(t, SchemaVersion)
+	own, other := h.register("a", "n"), h.register("b", "n")
+	h.announce(own, appName("x", 1))
+	h.announce(other, appName("x", 2))
+	h.announce(other, appName("x", 2))
+	h.withdraw(other, appName("x", 2))
+	h.depart("a/n", own)
+	if lost := h.node("a/n").Lost.Services; len(lost) > 0 {
+		t.Errorf("%q are lost", lost)
+	}
+}

@@ -109,3 +109,20 @@ func TestCutOffGatewayLosesAnOlderSurplusRouteThatARuleForbids(t *testing.T) {
 		s.Settle()
 	})
 }
+
+// No route of the gateway is outdated, since b announces nothing.
+func TestCutOffGatewayLosesABrokenLinkWithoutRoutes(t *testing.T) {
+	withGatewayOfThree(t, world.Options{}, func(t *testing.T, s *sites, gateway *dataplane.Node) {
+		peer := s.Network.Node("b/n")
+		for _, name := range peer.Names() {
+			peer.Withdraw(name)
+		}
+		s.Settle()
+		s.Isolate(gateway, true)
+		pass(time.Minute)
+		s.Network.Break(s.Link("a", "b").ID)
+		if pass(time.Minute); s.gateway("a", "b") == gateway || s.gateway("a", "c") != gateway {
+			t.Errorf("the links are %v", s.Network.Links())
+		}
+	})
+}

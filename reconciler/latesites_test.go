@@ -38,3 +38,32 @@ func TestRestoreClosesNoCircleThroughALateSite(t *testing.T) {
 		})
 	}
 }
+
+// The late node is no gateway, so its end changes no link.
+func TestRoutesKeptForALateNodeGoWhenItDeparts(t *testing.T) {
+	withSites(t, world.Options{}, []string{"a~b", "a~c"}, func(t *testing.T, s *sites) {
+		s.changes = append(s.changes, world.WithSidecar, withServerKeepalive)
+		s.addGroups("a", "b", "c")
+		late := s.add("b", "o", world.NoExternal)
+		s.Settle()
+		saved, name := s.Save(), world.Name("newer")
+		late.Announce(name)
+		s.Settle()
+		s.Isolate(late, true)
+		s.Outage(func() { late.Withdraw(name) })
+		s.ForceRestore(saved)
+		pass(2 * time.Minute)
+		route := world.Key(name).String() + " over " + s.Link("a", "c").ID
+		if !world.Routes(s.Network.Node("c/n"))[route] {
+			t.Fatal("the route is not kept")
+		}
+		s.KillSidecar(late)
+		late.Kill()
+		if pass(30 * time.Second); !departed(s.World, late.ID()) {
+			t.Fatal("the late node has not departed")
+		}
+		if world.Routes(s.Network.Node("c/n"))[route] {
+			t.Error("the route outlasts the node")
+		}
+	})
+}

@@ -36,7 +36,7 @@ func (c *checker) surveyBacklogs(r *Report, classes []*fsm.NameClass) (confirmed
 	all := backlogs{}
 	for _, class := range classes {
 		for id, link := range c.view.Forwarders(c.view.Paths(class.Class)) {
-			if node, ok := c.view.Node(id); ok {
+			if node, ok := c.node(id); ok {
 				c.countRoutes(&r.Counts, all, class, link, node)
 			}
 		}

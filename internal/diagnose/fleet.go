@@ -27,12 +27,23 @@ type checker struct {
 	now   time.Time
 	keys  keyring.Keyring
 	pairs *Pairs
+	nodes map[string]*fsm.Node
 	// recentFrom is the result of firstRecentIndex, once that has been needed.
 	recentFrom uint64
 }
 
 func newChecker(in Input) *checker {
-	return &checker{view: in.View, now: in.Now, keys: in.Keys, pairs: NewPairs(in.View)}
+	return &checker{view: in.View, now: in.Now, keys: in.Keys, pairs: NewPairs(in.View), nodes: map[string]*fsm.Node{}}
+}
+
+// node remembers what it has looked up, since a gateway is needed for each of its links and classes of names.
+func (c *checker) node(id string) (*fsm.Node, bool) {
+	node, known := c.nodes[id]
+	if !known {
+		node, _ = c.view.Node(id)
+		c.nodes[id] = node
+	}
+	return node, node != nil
 }
 
 // Counts say how much of a fleet is as it should be.

@@ -47,7 +47,7 @@ func (c *checker) linkDown(link *fsm.Link) *Finding {
 		}
 	}
 	for _, id := range []string{link.SourceNode, link.EndpointNode} {
-		if node, ok := c.view.Node(id); ok && c.absence(node) != nil {
+		if node, ok := c.node(id); ok && c.absence(node) != nil {
 			f.dueTo(ofNode(id))
 		}
 	}
@@ -113,7 +113,7 @@ func (c *checker) endGone(link *fsm.Link) *Finding {
 		return nil
 	}
 	for _, id := range []string{link.SourceNode, link.DestNode} {
-		node, ok := c.view.Node(id)
+		node, ok := c.node(id)
 		if !ok || node.Connected() || node.Held() {
 			continue
 		}
@@ -132,7 +132,7 @@ func (c *checker) hungDial(link *fsm.Link) *Finding {
 	}
 	const mend = "give that endpoint a certificate that the node trusts, and the node's tls_version"
 	var f *Finding
-	switch source, ok := c.view.Node(link.SourceNode); {
+	switch source, ok := c.node(link.SourceNode); {
 	case ok && source.Silent:
 		f = aboutNode(slimcppb.Reason_REASON_NODE_HUNG, source, "node %s hangs in a dial to %s and takes no routes", source.ID, shown(push.EndpointURL(link))).
 			withRemedy(mend).withDetail("or restart all nodes of its group with a bounded backoff in their outbound_clients")
@@ -152,7 +152,7 @@ func (c *checker) unstable(link *fsm.Link) *Finding {
 		return nil
 	}
 	for _, id := range []string{link.SourceNode, link.Losses.Node} {
-		if node, ok := c.view.Node(id); !ok || c.absence(node) != nil {
+		if node, ok := c.node(id); !ok || c.absence(node) != nil {
 			return nil
 		}
 	}
@@ -215,7 +215,7 @@ func (c *checker) linkState(link *fsm.Link) (lines []string) {
 
 // notDialledReason says why a pending link is not dialled now, empty if it is.
 func (c *checker) notDialledReason(link *fsm.Link) string {
-	source, ok := c.view.Node(link.SourceNode)
+	source, ok := c.node(link.SourceNode)
 	switch group, _ := c.view.Group(link.DestGroup); {
 	case !ok || !source.Connected():
 		return "the node is not connected"

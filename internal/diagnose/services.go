@@ -22,7 +22,7 @@ const (
 
 // lostServices finds the services whose last instance has departed with a node (protocol D8).
 func (c *checker) lostServices(node *fsm.Node) (lost Findings) {
-	if node.State != fsm.NodeDeparted || node.Drained() || c.view.Evicted(node.Group, node.LocalID) {
+	if node.State != fsm.NodeDeparted || node.Drained() {
 		return nil
 	}
 	for _, service := range node.Lost.Services {

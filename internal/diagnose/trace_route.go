@@ -138,7 +138,7 @@ func (t *tracer) explainName(record *fsm.NameRecord, group string) {
 		case t.view.Forest([]string{goal}).Path(group, goal) != nil:
 			t.explainNoRoute(record, group, goal)
 		default:
-			t.sayIsolated(group, goal)
+			t.detail("%s", t.isolation(group, goal))
 		}
 	}
 }
@@ -162,16 +162,15 @@ func (t *tracer) sayAnnouncers(record *fsm.NameRecord) {
 	}
 }
 
-// sayIsolated says why messages do not get from one group to another.
-func (t *tracer) sayIsolated(from, to string) {
+// isolation says why messages do not get from one group to another.
+func (t *tracer) isolation(from, to string) string {
 	both := t.segmentsWith(func(s fsm.SegmentInfo) bool {
 		return slices.Contains(s.Groups, from) && slices.Contains(s.Groups, to)
 	})
 	if len(both) == 0 {
-		t.say("group %s is isolated from group %s: no segment holds both", from, to)
-		return
+		return fmt.Sprintf("group %s is isolated from group %s: no segment holds both", from, to)
 	}
-	t.say("there is no way from group %s to group %s within %s: groups between them have no node, or nothing links them",
+	return fmt.Sprintf("there is no way from group %s to group %s within %s: groups between them have no node, or nothing links them",
 		from, to, inSegments(both))
 }
 

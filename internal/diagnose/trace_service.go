@@ -78,7 +78,7 @@ func (t *tracer) withheld(record *fsm.NameRecord, group string) *Finding {
 	default:
 		t.explainName(record, group)
 		if len(groups) > 0 && !connected { // No way leads to that group, whatever the name.
-			f.Subject = ofGroup(groups[0])
+			f.Subject, f.Cause = ofGroup(groups[0]), t.isolation(group, groups[0])
 		}
 		return f
 	}

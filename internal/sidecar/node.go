@@ -52,6 +52,7 @@ type node struct {
 // (protocol A1).
 func greet(stream nodeStream, s *Sidecar) (*node, error) {
 	n := &node{sidecar: s, queue: make(chan *message, queuedMessages), unread: make(chan struct{})}
+	n.pings.Open = s.options.OpenPing
 	n.ctx, n.end = context.WithCancelCause(context.WithoutCancel(stream.Context()))
 	registered := make(chan *message, 1)
 	go n.read(stream, registered)

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/status"
 
+	"github.com/slim-cp/slim-cp/internal/sidecar/ping"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 )
 
@@ -32,6 +33,8 @@ type Options struct {
 	// token would open only the first session.
 	Token  func(ctx context.Context, group, node string) (string, error)
 	Logger hclog.Logger
+	// OpenPing is how a ping reaches a simulated node. If it is nil, a ping dials the node's listeners.
+	OpenPing ping.Opener
 }
 
 // Sidecar serves one node at a time.

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/internal/sidecar/note"
-	"github.com/slim-cp/slim-cp/internal/sidecar/ping/wire"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	dataplanepb "github.com/slim-cp/slim-cp/proto/dataplane/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
@@ -30,13 +29,16 @@ const (
 
 // Apps are the applications at one node. The zero value has none.
 type Apps struct {
+	// Open, if it is set, takes the place of the node's listeners.
+	Open Opener
+
 	mu   sync.Mutex
 	byID map[[2]uint64]*app
 }
 
 // app is one application. Its messages carry their numbers, of which 0 is not counted.
 type app struct {
-	*channel
+	port    Port
 	name    *dataplanepb.Name
 	end     context.CancelFunc
 	answers chan uint32
@@ -67,6 +69,10 @@ func (a *Apps) Do(ctx context.Context, listeners []*controllerpb.ConnectionDetai
 
 // start makes an application at the first listener that takes it.
 func (a *Apps) start(ctx context.Context, listeners []*controllerpb.ConnectionDetails, key [2]uint64, name *dataplanepb.Name) error {
+	if a.Open != nil {
+		life, end := context.WithTimeout(ctx, lifetime)
+		return a.add(key, name, a.Open(life), end)
+	}
 	problems := []string{}
 	for _, listener := range listeners[:min(len(listeners), maxListeners)] {
 		life, end := context.WithTimeout(ctx, lifetime)
@@ -80,23 +86,7 @@ func (a *Apps) start(ctx context.Context, listeners []*controllerpb.ConnectionDe
 			problems = append(problems, fmt.Sprintf("listener %s: %v", listener.GetEndpoint(), err))
 			continue
 		}
-		made := &app{channel: c, name: name, end: end, answers: make(chan uint32, 2*note.MaxPings)}
-		a.mu.Lock()
-		defer a.mu.Unlock()
-		if len(a.byID) >= maxApps {
-			end()
-			return fmt.Errorf("%d other pings are under way", maxApps)
-		} else if a.byID == nil {
-			a.byID = map[[2]uint64]*app{}
-		}
-		a.byID[key] = made
-		go func() {
-			made.serve()
-			a.mu.Lock()
-			defer a.mu.Unlock()
-			delete(a.byID, key)
-		}()
-		return nil
+		return a.add(key, name, c, end)
 	}
 	if len(problems) == 0 {
 		return errors.New("it has no listener for applications")
@@ -104,29 +94,39 @@ func (a *Apps) start(ctx context.Context, listeners []*controllerpb.ConnectionDe
 	return errors.New(strings.Join(problems, "; "))
 }
 
-// serve announces the name and answers until the channel ends. The node then withdraws the name.
-func (a *app) serve() {
-	defer a.end()
-	// A node drops an announcement whose id it has passed to a peer before. The instance id ends at random.
-	a.send(&wire.Message{Subscribe: &wire.Subscribe{Header: a.header(a.name, a.name), Id: a.name.GetName().GetNameId().GetId_1() | 1}})
-	for m := new(wire.Message); a.stream.RecvMsg(m) == nil; {
-		header, number := m.GetPublish().GetHeader(), m.GetPublish().GetSession().GetMessageId()
-		switch kind := m.GetPublish().GetContent().GetPayload().GetType(); {
-		case header.GetError():
-		case kind == question:
-			a.publish(header.GetSource(), answer, number)
-		case kind == answer && len(a.answers) < cap(a.answers):
-			a.answers <- number
-		}
+// add runs an application until its port ends.
+func (a *Apps) add(key [2]uint64, name *dataplanepb.Name, port Port, end context.CancelFunc) error {
+	made := &app{port: port, name: name, end: end, answers: make(chan uint32, 2*note.MaxPings)}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if len(a.byID) >= maxApps {
+		end()
+		return fmt.Errorf("%d other pings are under way", maxApps)
+	} else if a.byID == nil {
+		a.byID = map[[2]uint64]*app{}
+	}
+	a.byID[key] = made
+	go func() {
+		port.Serve(name, made.take)
+		end()
+		a.mu.Lock()
+		defer a.mu.Unlock()
+		delete(a.byID, key)
+	}()
+	return nil
+}
+
+func (a *app) take(m Message) {
+	switch {
+	case m.Kind == question:
+		a.publish(m.From, answer, m.Number)
+	case m.Kind == answer && len(a.answers) < cap(a.answers):
+		a.answers <- m.Number
 	}
 }
 
 func (a *app) publish(to *dataplanepb.Name, kind string, number uint32) {
-	const pointToPoint, plainMessage = 1, 1
-	a.send(&wire.Message{Publish: &wire.Publish{
-		Header: a.header(a.name, to), Session: &wire.Session{Type: pointToPoint, MessageType: plainMessage, MessageId: number},
-		Content: &wire.Content{Payload: &wire.Payload{Type: kind}},
-	}})
+	a.port.Send(Message{From: a.name, To: to, Kind: kind, Number: number})
 }
 
 // ping returns the round trips of the messages that are answered, in microseconds.

@@ -92,7 +92,7 @@ func (c *channel) negotiate() error {
 		return err
 	}
 	offer := &wire.Negotiation{LinkId: c.linkID, Version: version, PublicKey: private.PublicKey().Bytes(), ConnectionType: edge}
-	c.send(&wire.Message{Link: &wire.Link{Negotiation: offer}})
+	c.write(&wire.Message{Link: &wire.Link{Negotiation: offer}})
 	reply := &wire.Message{}
 	if err := c.stream.RecvMsg(reply); err != nil {
 		return err
@@ -109,7 +109,27 @@ func (c *channel) negotiate() error {
 	return err
 }
 
-func (c *channel) send(m *wire.Message) {
+// Serve implements Port.
+func (c *channel) Serve(name *dataplanepb.Name, take func(Message)) {
+	// A node drops an announcement whose id it has passed to a peer before. The instance id ends at random.
+	c.write(&wire.Message{Subscribe: &wire.Subscribe{Header: c.header(name, name), Id: name.GetName().GetNameId().GetId_1() | 1}})
+	for m := new(wire.Message); c.stream.RecvMsg(m) == nil; {
+		if p := m.GetPublish(); !p.GetHeader().GetError() {
+			take(Message{From: p.GetHeader().GetSource(), To: name, Kind: p.GetContent().GetPayload().GetType(), Number: p.GetSession().GetMessageId()})
+		}
+	}
+}
+
+// Send implements Port.
+func (c *channel) Send(m Message) {
+	const pointToPoint, plainMessage = 1, 1
+	c.write(&wire.Message{Publish: &wire.Publish{
+		Header: c.header(m.From, m.To), Session: &wire.Session{Type: pointToPoint, MessageType: plainMessage, MessageId: m.Number},
+		Content: &wire.Content{Payload: &wire.Payload{Type: m.Kind}},
+	}})
+}
+
+func (c *channel) write(m *wire.Message) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	_ = c.stream.SendMsg(m) // The reader learns why the stream has ended.

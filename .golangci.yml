@@ -197,6 +197,11 @@ linters:
           files: ["**/internal/sidecar/note/*.go", "**/internal/sidecar/ping/*.go", "**/internal/sidecar/*.go", "!$test"]
           allow: [github.com/slim-cp/slim-cp/proto, github.com/slim-cp/slim-cp/internal/sidecar/, github.com/slim-cp/slim-cp/internal/sleep, github.com/slim-cp/slim-cp/southbound/retry]
           deny: [{pkg: github.com/slim-cp/slim-cp, desc: "internal/sidecar uses its own parts, southbound/retry, internal/sleep and proto only"}]
+        simfleet:
+          list-mode: lax
+          files: ["**/internal/dev/simfleet/*.go", "!$test"]
+          allow: [github.com/slim-cp/slim-cp/proto, github.com/slim-cp/slim-cp/dataplane, github.com/slim-cp/slim-cp/internal/sidecar, github.com/slim-cp/slim-cp/internal/sleep]
+          deny: [{pkg: github.com/slim-cp/slim-cp, desc: "internal/dev/simfleet uses dataplane, internal/sidecar, internal/sleep and proto only"}]
         relay:
           list-mode: lax
           files: ["**/southbound/relay/*.go", "!$test"]

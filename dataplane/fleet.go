@@ -20,6 +20,8 @@ type FleetOptions struct {
 	GroupPrefix   string // empty: "group-"; a number follows, from 1
 	// Node holds what all nodes share. Ids, group and endpoints are filled in.
 	Node NodeOptions
+	// Adjust, if it is set, changes the options of each node after they are filled in.
+	Adjust func(*NodeOptions)
 	// Network is the network to use; nil: a new one.
 	Network *Network
 }
@@ -56,7 +58,10 @@ func (f *Fleet) addGroup(options FleetOptions, group string) error {
 		node := options.Node
 		node.Group, node.ID = group, fmt.Sprintf("node-%d", i)
 		node.Endpoint = fmt.Sprintf("%s.%s.internal:46357", node.ID, group)
-		node.ExternalEndpoint = fmt.Sprintf("%s.%s.example:46357", node.ID, group)
+		node.ExternalEndpoint = FleetEndpoint(group, node.ID)
+		if options.Adjust != nil {
+			options.Adjust(&node)
+		}
 		member, err := f.Network.NewNode(node)
 		if err != nil {
 			return err
@@ -69,6 +74,9 @@ func (f *Fleet) addGroup(options FleetOptions, group string) error {
 	f.nodes = append(f.nodes, members...)
 	return nil
 }
+
+// FleetEndpoint is the external endpoint of a fleet's node. Its domain is reserved, so no real node has it.
+func FleetEndpoint(group, id string) string { return fmt.Sprintf("%s.%s.example:46357", id, group) }
 
 // FleetName is the name of a fleet's application, numbered from 1 in its group.
 // The same number always gives the same instance id.

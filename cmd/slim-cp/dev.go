@@ -24,12 +24,16 @@ import (
 // maxDevGroups keeps a mesh of them within the default limit of links.
 const maxDevGroups = 400
 
+// simulatedMessages keeps anybody from taking a ping's round trips for those of SLIM.
+const simulatedMessages = `Messages are simulated: "ping" follows the nodes' tables, and crosses no network.`
+
 func newDev() *cobra.Command {
 	var options dev.Options
 	command := &cobra.Command{
 		Use:   "dev",
 		Short: "Run three replicas and a simulated fleet on this machine until Ctrl-C",
 		Long: "Run three replicas and a simulated fleet on this machine until Ctrl-C. It needs no file, and leaves none without --data-dir.\n\n" +
+			"Each simulated node has a sidecar. " + simulatedMessages + "\n\n" +
 			"Everything listens on 127.0.0.1. Nodes and replicas connect with TLS; operators need no credentials, " +
 			"so every user of the machine can administer the cluster.\n\n" +
 			"Your other commands ask this cluster if no server or context is set and " + operator.DefaultServer + " refuses; " +
@@ -105,27 +109,29 @@ func devBanner(cluster *dev.Cluster, found, kept bool) string {
 	}
 	fmt.Fprintf(&text, "  Nodes      %s, with TLS\n", described.Nodes)
 	if cluster.Groups() > 0 {
-		fmt.Fprintf(&text, "  Fleet      %d simulated nodes in %d group(s), which \"dev kill\" takes too\n  Socket     %s\n",
+		fmt.Fprintf(&text, "  Fleet      %d simulated nodes with sidecars in %d group(s), which \"dev kill\" takes too\n  Socket     %s\n",
 			cluster.Groups()*dev.NodesPerGroup, cluster.Groups(), described.Fleet)
 	}
 	fmt.Fprintf(&text, "  Logs       %s\n\n", described.Folder)
 	if cluster.Groups() == 0 {
 		fmt.Fprintf(&text, "The configuration for a real node, also in %s/%s.\nGive each further node its own group or id, and its own port.\n\n%s\n",
 			described.Folder, dev.NodeFile, cluster.NodeConfig())
+	} else {
+		text.WriteString(simulatedMessages + "\n\n")
 	}
 
 	server, port := "", ""
 	if !found {
 		server, port = " --server http://"+strings.Join(described.Servers(), ",http://"), " --port "+strconv.Itoa(described.Port)
 	}
-	look := "status"
+	looks := []string{"node list" + server, "status" + server}
 	if cluster.Linked() {
-		look = "explain route org/group-2/app-1 group-1"
+		looks = []string{"node list" + server, "ping group-1 group-2" + server, "explain route org/group-2/app-1 group-1" + server}
 	}
 	// The lines have no comments, which an interactive zsh would take for arguments.
 	text.WriteString("Try these in another terminal. \"dev kill\" kills the leader, \"dev start\" brings it back.\n\n")
 	program := programName()
-	for _, try := range []string{"node list" + server, look + server, "dev kill" + port, "cluster status" + server, "dev start" + port} {
+	for _, try := range append(looks, "dev kill"+port, "cluster status"+server, "dev start"+port) {
 		fmt.Fprintf(&text, "  %s %s\n", program, try)
 	}
 	if kept {

@@ -19,6 +19,7 @@ import (
 	"github.com/slim-cp/slim-cp/config/fleetconfig"
 	"github.com/slim-cp/slim-cp/dataplane"
 	"github.com/slim-cp/slim-cp/internal/dev/devsocket"
+	"github.com/slim-cp/slim-cp/internal/dev/simfleet"
 	"github.com/slim-cp/slim-cp/internal/fleetcontrol"
 	"github.com/slim-cp/slim-cp/internal/input"
 	"github.com/slim-cp/slim-cp/internal/selfsigned"
@@ -61,7 +62,8 @@ type Cluster struct {
 	kept            kept
 	processes       [3]atomic.Pointer[process]
 	ready           atomic.Bool
-	fleet           atomic.Pointer[dataplane.Fleet] // It is nil without simulated nodes.
+	fleet           atomic.Pointer[simfleet.Fleet] // It is nil without simulated nodes.
+	forSidecars     simfleet.Cluster
 	running         sync.WaitGroup
 }
 
@@ -80,6 +82,7 @@ func Run(ctx context.Context, options Options, ready func(*Cluster) error) (err 
 			return err
 		}
 	}
+	earlierRun := c.kept.Port != 0
 	life, end := context.WithCancel(ctx)
 	defer func() {
 		end()
@@ -102,6 +105,7 @@ func Run(ctx context.Context, options Options, ready func(*Cluster) error) (err 
 	if life.Err() != nil {
 		return nil
 	}
+	c.running.Go(func() { c.watchDepartures(life, earlierRun) })
 	c.ready.Store(true)
 	if err := ready(c); err != nil {
 		return err
@@ -128,6 +132,11 @@ func (c *Cluster) start(life context.Context) error {
 	if err := c.writeFiles(); err != nil {
 		return fmt.Errorf("write the cluster's files: %w", err)
 	}
+	authority, err := input.ReadCertificates(life, filepath.Join(c.folder, selfsigned.AuthorityFile))
+	if err != nil {
+		return err
+	}
+	c.forSidecars = simfleet.Cluster{Address: taken.nodes(), TLS: &tls.Config{RootCAs: input.Pool(authority), MinVersion: tls.VersionTLS13}}
 	if _, err := c.revive(life, ""); err != nil {
 		return err
 	}
@@ -204,21 +213,13 @@ func (c *Cluster) operate(ctx context.Context, output io.Writer, args ...string)
 // startFleet returns when the simulated nodes are registered and, unless something keeps them
 // from it, hold their links and routes.
 func (c *Cluster) startFleet(ctx context.Context) (stop func(), err error) {
-	authority, err := input.ReadCertificates(ctx, filepath.Join(c.folder, selfsigned.AuthorityFile))
+	fleet, err := simfleet.New(dataplane.FleetOptions{Groups: c.kept.Groups, NodesPerGroup: NodesPerGroup, Names: namesPerGroup}, c.forSidecars)
 	if err != nil {
 		return nil, err
 	}
-	fleet, err := dataplane.NewFleet(dataplane.FleetOptions{
-		Groups: c.kept.Groups, NodesPerGroup: NodesPerGroup, Names: namesPerGroup,
-		Node: dataplane.NodeOptions{
-			Servers: []dataplane.Server{{c.ports.nodes()}}, TLS: &tls.Config{RootCAs: input.Pool(authority), MinVersion: tls.VersionTLS13},
-		},
-	})
+	stopControl, err := fleetcontrol.Serve(c.Describe().Fleet, fleet.Fleet, dataplane.Everything, false)
 	if err != nil {
-		return nil, err
-	}
-	stopControl, err := fleetcontrol.Serve(c.Describe().Fleet, fleet, dataplane.Everything, false)
-	if err != nil {
+		fleet.Close()
 		return nil, err
 	}
 	c.fleet.Store(fleet)
@@ -229,6 +230,7 @@ func (c *Cluster) startFleet(ctx context.Context) (stop func(), err error) {
 		stop()
 		return nil, err
 	}
+	fleet.WaitAttached(ctx)
 	// A fleet that does not converge, as with the nodes of an earlier run missing, is still one
 	// to look at. A node announces its names after it has registered.
 	ctx, cancel = context.WithTimeout(ctx, patience/3)

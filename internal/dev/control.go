@@ -32,6 +32,7 @@ func (c *Cluster) serveControl(life context.Context, listener net.Listener) {
 					toNode(node)
 					outcome.Nodes = append(outcome.Nodes, node.ID())
 				}
+				c.awaitSidecars(life)
 				_ = json.NewEncoder(w).Encode(outcome) // the caller may be gone
 			case name != "" && !slices.Contains(replicaNames, name):
 				http.Error(w, fmt.Sprintf("replica %.64q not found; there are %s, and the groups and nodes of \"node list\"", name, strings.Join(replicaNames, ", ")), http.StatusNotFound)
@@ -41,6 +42,7 @@ func (c *Cluster) serveControl(life context.Context, listener net.Listener) {
 					http.Error(w, err.Error(), http.StatusConflict)
 					return
 				}
+				c.awaitSidecars(life)
 				_ = json.NewEncoder(w).Encode(outcome) // the caller may be gone
 			}
 		}
@@ -58,6 +60,15 @@ func (c *Cluster) serveControl(life context.Context, listener net.Listener) {
 		defer acting.Unlock()
 		c.ready.Store(false)
 	})
+}
+
+// awaitSidecars gives the sidecars time to attach, so that a ping works right after an action.
+func (c *Cluster) awaitSidecars(ctx context.Context) {
+	if fleet := c.fleet.Load(); fleet != nil && len(c.alive()) > len(replicaNames)/2 {
+		ctx, cancel := context.WithTimeout(ctx, patience/5)
+		defer cancel()
+		fleet.WaitAttached(ctx)
+	}
 }
 
 // nodesOf returns the simulated nodes that the name of a group or a node stands for.

@@ -127,10 +127,15 @@ func (c *Cluster) settle(ctx context.Context, must ...int) (leader string, err e
 	}
 }
 
+// connect prepares a connection to the operators' API of a replica.
+func (c *Cluster) connect(replica int) (*grpc.ClientConn, error) {
+	return grpc.NewClient("passthrough:///"+c.ports.of(northbound)[replica],
+		grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithNoProxy())
+}
+
 // leaderOf asks the first of some replicas who leads them.
 func (c *Cluster) leaderOf(ctx context.Context, replicas []int) (leader string, err error) {
-	connection, err := grpc.NewClient("passthrough:///"+c.ports.of(northbound)[replicas[0]],
-		grpc.WithTransportCredentials(insecure.NewCredentials()), grpc.WithNoProxy())
+	connection, err := c.connect(replicas[0])
 	if err != nil {
 		return "", err
 	}

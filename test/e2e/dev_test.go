@@ -89,7 +89,7 @@ func TestDevThatIsKilledLeavesOnlyItsDataDirectory(t *testing.T) {
 	wantAtDesk(t, d, `"$CP" dev kill`, 1, "no dev cluster runs")
 
 	dev, _ = d.Dev(t, "--data-dir 'my state'")
-	wantAtDesk(t, d, `"$CP" status --wait`, 0, "4 of 4 nodes connected, 1 of 1 links")
+	wantAtDesk(t, d, `"$CP" status --wait`, 0, "4 of 4 nodes connected, 4 with a sidecar, 1 of 1 links")
 	wantAtDesk(t, d, `"$CP" link remove group-1 group-2`, 0, "port 15000")
 	dev.Terminate(t, commandTime)
 	if left := d.Run(t, `ls -A "$TMPDIR"`); left != "" {

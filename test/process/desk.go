@@ -67,7 +67,7 @@ func (d *Desk) Start(tb testing.TB, command string) *Process {
 	return Start(tb, d.spec("exec "+command))
 }
 
-// Dev starts "slim-cp dev", and returns once it has printed its five commands.
+// Dev starts "slim-cp dev", and returns once it has printed its commands: five, and a ping if groups are linked.
 func (d *Desk) Dev(tb testing.TB, flags string) (dev *Process, commands []string) {
 	tb.Helper()
 	dev = d.Start(tb, `"$CP" dev `+flags)
@@ -78,7 +78,7 @@ func (d *Desk) Dev(tb testing.TB, flags string) (dev *Process, commands []string
 			commands = append(commands, strings.TrimSpace(line))
 		}
 	}
-	if len(commands) != 5 {
+	if len(commands) != 5+strings.Count(tries, " ping ") {
 		tb.Fatalf("it prints the commands %q", commands)
 	}
 	return dev, commands
@@ -110,7 +110,7 @@ func TryDev(tb testing.TB, program string) {
 	d := NewDesk(tb, program)
 	dev, commands := d.Dev(tb, "")
 	console := regexp.MustCompile(`http://\S+`).FindString(dev.Text(Stdout))
-	for i, want := range []string{"8 node(s) registered\n", " works\n", " leads\n", "failure tolerance: 0\n", "Started cp-"} {
+	for i, want := range []string{"8 node(s) registered\n", "10 of 10 answered", " works\n", " leads\n", "failure tolerance: 0\n", "Started cp-"} {
 		if got := d.Run(tb, commands[i]); !strings.Contains(got, want) {
 			tb.Errorf("%s: no %q in\n%s", commands[i], want, got)
 		}
@@ -120,7 +120,7 @@ func TryDev(tb testing.TB, program string) {
 	if running := Running(pids); len(pids) != 3 || running != 2 {
 		tb.Errorf("of the processes %v, %d run after the kill", pids, running)
 	}
-	if got := d.Run(tb, `"$CP" cluster status --wait; "$CP" status --wait`); !strings.Contains(got, "8 of 8 nodes connected, 6 of 6 links") {
+	if got := d.Run(tb, `"$CP" cluster status --wait; "$CP" status --wait`); !strings.Contains(got, "8 of 8 nodes connected, 8 with a sidecar, 6 of 6 links") {
 		tb.Errorf("after the replica is back:\n%s", got)
 	}
 	dev.Signal(tb, syscall.SIGINT)

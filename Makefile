@@ -189,7 +189,7 @@ bench-long: ## ten minutes of full load with each of the timings: no election th
 fuzz: ## every decoder of bytes from outside, 10 s each
 	scripts/fuzz.sh 10s
 
-demo: build ## three replicas and a simulated fleet: the leader and a site are killed, a state restored
+demo: build ## three replicas and a simulated fleet: the leader, all replicas and a site are killed, a state restored
 	scripts/demo.sh
 
 up: build ## "slim-cp dev" until Ctrl-C: DEV="--groups 20"

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
-# A tour of a dev cluster. The leader is killed, and the fleet goes on; a site dies, and
-# messages take a detour; a saved state is restored, and the fleet follows. Succeeds only
-# if everything that it checks on the way holds. Needs the binaries ("make build").
+# A tour of a dev cluster. The leader is killed, then all replicas, and the fleet goes on; a site
+# dies, and messages take a detour; a saved state is restored, and the fleet follows. Succeeds
+# only if everything that it checks on the way holds. Needs the binaries ("make build").
 set -euo pipefail
 cd "$(dirname "$0")/.."
 unset "${!SLIM_CP_@}"
@@ -42,11 +42,13 @@ eventually grep -q '^}' "$dir/cluster"
 SLIM_CP_SERVER=$(field server | paste -sd, -)
 export SLIM_CP_SERVER SLIM_CP_CONTEXTS_FILE=/dev/null
 
-heading "Three replicas and four groups of two nodes. Who reaches how many names of whom?"
+heading "Three replicas and four groups of two nodes with sidecars. Who reaches how many names of whom?"
+echo "Nodes and messages are simulated; replicas and sidecars are real."
 show slim-cp cluster status
 matrix
+show slim-cp ping group-1 group-2
 
-heading "The leader is killed (SIGKILL), and its nodes move to the other replicas"
+heading "The leader is killed (SIGKILL), and its sidecars move to the other replicas"
 before=$(link_ids)
 show slim-cp dev kill --port "$(field port)"
 matrix
@@ -59,6 +61,25 @@ heading "Without it, an operator makes group-3 and group-4 hubs. Then it comes b
 apply '[{group: group-3, neighbors: ["*"]}, {group: group-4, neighbors: ["*"]}]'
 show slim-cp dev start --port "$(field port)"
 matrix
+
+heading "All replicas are killed. The sidecars hold the nodes, and messages go on"
+show slim-cp status --wait
+before=$(link_ids)
+for replica in cp-1 cp-2 cp-3; do show slim-cp dev kill $replica --port "$(field port)"; done
+if slim-cp cluster status --timeout 2s >/dev/null 2>&1; then fail "a replica still answers"; fi
+# These checks do not wait for a repair, so that one lost message fails the tour.
+for _ in $(seq 10); do
+  ctl matrix >/dev/null || fail "messages are lost without replicas"
+  sleep 0.2
+done
+ctl matrix
+
+heading "The replicas come back"
+show slim-cp dev start --port "$(field port)"
+show slim-cp status --wait
+[ "$(link_ids)" = "$before" ] || fail "links were replaced"
+echo "No link was replaced."
+show slim-cp ping group-1 group-2
 
 way() { slim-cp explain route org/group-2/app-1 group-1; }
 hub=$(way | sed -n 's/.* go group-1 → \(group-[34]\) → group-2$/\1/p')

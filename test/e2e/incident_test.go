@@ -15,6 +15,8 @@ func TestStatusIsAVerdictToPageOn(t *testing.T) {
 	desk.Dev(t, "--groups 4")
 	desk.Run(t, `set -ex
 		"$CP" whoami | grep 'Role:  admin'
+		# The group still serves only if the node's one service has another instance.
+		"${CP%cp}node" ctl --control "$TMPDIR"/*/fleet.sock announce group-1/node-1 org/group-1/app-2/11111111-1111-4111-8111-111111111111
 		"$CP" dev kill group-1/node-2
 		for _ in $(seq 200); do "$CP" status --wait --strict | grep ': 7 of 8 nodes connected, 1 departed' && break; sleep 0.1; done
 		"$CP" status --strict

@@ -16,6 +16,7 @@ func TestEventsFollowAClockThatIsSetBack(t *testing.T) {
 		history := watch.New(store)
 		go history.Run(t.Context())
 		apply := func(ahead time.Duration, command *slimcppb.Command) {
+			command.Generation = 1
 			command.Schema, command.Term, command.TimeUnixNanos = store.View().ActiveSchema(), 1, time.Now().Add(ahead).UnixNano()
 			if err := store.Apply(store.View().Index()+1, 1, &slimcppb.Entry{Commands: []*slimcppb.Command{command}})[0].Err; err != nil {
 				t.Fatal(err)

@@ -64,7 +64,7 @@ func expectQuietUnderChurn(t *testing.T, ca *authority.Authority, replicas []*pr
 	t.Helper()
 	fleet, err := dataplane.NewFleet(dataplane.FleetOptions{
 		Groups: 5, NodesPerGroup: 1, Names: 2,
-		Node: dataplane.NodeOptions{Servers: []dataplane.Server{{replicas[1].Southbound}}, TLS: ca.Client(t, "node")},
+		Node: dataplane.NodeOptions{Servers: []dataplane.Server{{replicas[1].Southbound}}, TLS: ca.Client(t, "leaf")},
 	})
 	if err != nil {
 		t.Fatal(err)

@@ -21,7 +21,7 @@ import (
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
 	dataplanepb "github.com/slim-cp/slim-cp/proto/dataplane/v1"
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 // stub is a control plane with fixed answers. It notes what it was asked.
@@ -369,11 +369,13 @@ func serveUntil(t *testing.T, s services, options ...grpc.ServerOption) (string,
 		defer close(stopped)
 		_ = server.Serve(listener)
 	}()
-	t.Cleanup(func() {
+	// Stop does not close a listener that Serve has not taken yet. Serve closes it then.
+	stop := func() {
 		server.Stop()
 		<-stopped
-	})
-	return listener.Addr().String(), server.Stop
+	}
+	t.Cleanup(stop)
+	return listener.Addr().String(), stop
 }
 
 // listen takes a free port below the range that the system hands out by itself.

@@ -40,6 +40,8 @@ type joining struct {
 	site.Site
 	linkCAFile       string
 	noSidecar, force bool
+	// redeemed is the cluster's answer.
+	redeemed *slimcppb.RedeemResponse
 }
 
 func (t *tree) joinGroupCommand() *cobra.Command {

@@ -38,8 +38,8 @@ func (j *joining) redeem(ctx context.Context, line *slimcppb.InvitationLine) (re
 	limit := time.Until(deadline).Round(time.Second)
 	replicas := newServers(mapped(j.Addresses, func(address string) endpoint { return endpoint{address: address, tls: security, userAgent: "slim-cp"} }), limit)
 	defer replicas.close()
-	err = replicas.call(ctx, func(ctx context.Context, c client) error {
-		_, err := c.Redeem(ctx, &slimcppb.RedeemRequest{Code: line.GetCode(), Secret: j.Secret})
+	err = replicas.call(ctx, func(ctx context.Context, c client) (err error) {
+		j.redeemed, err = c.Redeem(ctx, &slimcppb.RedeemRequest{Code: line.GetCode(), Secret: j.Secret})
 		return err
 	})
 	// The hints of a callError are about flags that this command does not use.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/internal/input"
 	"github.com/slim-cp/slim-cp/internal/sidecar/credential"
+	"github.com/slim-cp/slim-cp/internal/sidecar/links"
 )
 
 // sidecarFile holds the settings of a sidecar. Controller and Auth have the keys of a node's file.
@@ -26,7 +27,8 @@ type sidecarFile struct {
 		Origin     string            `yaml:"origin"`
 		Headers    map[string]string `yaml:"headers"`
 	} `yaml:"controller"`
-	Auth credential.Registration `yaml:"auth"`
+	Auth  credential.Registration `yaml:"auth"`
+	Links links.Settings          `yaml:"links"`
 }
 
 // sidecarTLS is tlsSettings with SPIRE as a further source.

@@ -190,7 +190,7 @@ linters:
         southbound:
           list-mode: lax
           files: ["**/southbound/*.go", "!$test"]
-          allow: [github.com/slim-cp/slim-cp/proto, github.com/slim-cp/slim-cp/fsm, github.com/slim-cp/slim-cp/cluster, github.com/slim-cp/slim-cp/auth, github.com/slim-cp/slim-cp/keyring, github.com/slim-cp/slim-cp/budget, github.com/slim-cp/slim-cp/metrics, github.com/slim-cp/slim-cp/tracing, github.com/slim-cp/slim-cp/southbound/brief, github.com/slim-cp/slim-cp/southbound/listener, github.com/slim-cp/slim-cp/southbound/push, github.com/slim-cp/slim-cp/southbound/retry, github.com/slim-cp/slim-cp/internal/shorten, github.com/slim-cp/slim-cp/internal/sidecar/note, github.com/slim-cp/slim-cp/internal/sleep]
+          allow: [github.com/slim-cp/slim-cp/proto, github.com/slim-cp/slim-cp/fsm, github.com/slim-cp/slim-cp/cluster, github.com/slim-cp/slim-cp/auth, github.com/slim-cp/slim-cp/keyring, github.com/slim-cp/slim-cp/budget, github.com/slim-cp/slim-cp/metrics, github.com/slim-cp/slim-cp/tracing, github.com/slim-cp/slim-cp/southbound/internal, github.com/slim-cp/slim-cp/southbound/brief, github.com/slim-cp/slim-cp/southbound/listener, github.com/slim-cp/slim-cp/southbound/push, github.com/slim-cp/slim-cp/southbound/retry, github.com/slim-cp/slim-cp/internal/shorten, github.com/slim-cp/slim-cp/internal/sidecar/note, github.com/slim-cp/slim-cp/internal/sleep]
           deny: [{pkg: github.com/slim-cp/slim-cp, desc: "southbound uses its brief, listener, push and retry, cluster, auth, keyring, fsm, budget, metrics, tracing, small internal packages and proto only"}]
         sidecar:
           list-mode: lax

@@ -49,6 +49,7 @@ func (a *applier) registerNode(command *slimcppb.RegisterNode) Result {
 		RegisteredAt: a.now(),
 		Held:         command.GetHeld() && a.witnesses(),
 		Continued:    command.GetContinued() && a.witnesses(),
+		LinkKey:      command.GetLinkKey() && a.meta.ActiveSchema >= LinkKeySchema,
 	}
 	if a.witnesses() {
 		session.Credential = command.GetCredential()
@@ -75,6 +76,7 @@ func (a *applier) details(command *slimcppb.RegisterNode) []ConnectionDetail {
 	details := detailsFromProto(command.GetDetails())
 	for i := range details {
 		details[i].Malformed = details[i].Malformed && a.meta.ActiveSchema >= HistorySchema
+		details[i].MTLS = details[i].MTLS && a.meta.ActiveSchema >= LinkKeySchema
 	}
 	return details
 }

@@ -168,6 +168,7 @@ func (j *judge) judgeNodes() {
 			j.at(session.RegisteredAt, "the registration of node %q", node.ID)
 			j.details(session.Details, node.ID)
 			j.since(WitnessSchema, session.Credential != "", "a session of node %q has a credential", node.ID)
+			j.since(LinkKeySchema, session.LinkKey, "a session of node %q has a link key", node.ID)
 		}
 		if last := node.LastSession; !last.Name.IsZero() {
 			j.session(last.Name, node.ID)
@@ -196,6 +197,7 @@ func (j *judge) session(name SessionName, nodeID string) {
 
 func (j *judge) details(details []ConnectionDetail, nodeID string) {
 	for _, detail := range details {
+		j.since(LinkKeySchema, detail.MTLS, "the sidecar of node %q accepts links", nodeID)
 		if _, known := slimcppb.AuthMethod_name[int32(detail.AuthMethod)]; !known {
 			j.say("a connection of node %q has the authentication method %d, which there is not", nodeID, detail.AuthMethod)
 		}

@@ -50,6 +50,8 @@ type ConnectionDetail struct {
 	TLSRequired bool
 	AuthMethod  slimcppb.AuthMethod
 	TrustDomain string
+	// MTLS says that the node's sidecar accepts links at the external endpoint (protocol H6).
+	MTLS bool
 }
 
 // NodeState is where a node stands in its life.
@@ -77,6 +79,8 @@ type Session struct {
 	// Held says that a sidecar holds the node's stream, and Continued that the node has kept what
 	// it was told in an earlier session (protocol H2).
 	Held, Continued bool
+	// LinkKey says that the sidecar gives the node the files for links with mTLS (protocol H6).
+	LinkKey bool
 	// Credential is the kind of token that the node has presented: NoAuth, SPIREAuth or SharedSecret.
 	// If a secret has proved it, a colon and that secret's fingerprint follow. It is empty for a
 	// session from before schema 6.

@@ -19,6 +19,7 @@ func detailsFromProto(messages []*slimcppb.ConnectionDetail) []ConnectionDetail 
 			AuthMethod:       message.GetAuthMethod(),
 			TrustDomain:      message.GetTrustDomain(),
 			Malformed:        message.GetExternalEndpointMalformed(),
+			MTLS:             message.GetMtls(),
 		})
 	}
 	return details
@@ -32,6 +33,7 @@ func detailsToProto(details []ConnectionDetail) []*slimcppb.ConnectionDetail {
 			TlsRequired: detail.TLSRequired,
 			AuthMethod:  detail.AuthMethod,
 			TrustDomain: detail.TrustDomain,
+			Mtls:        detail.MTLS,
 
 			ExternalEndpointMalformed: detail.Malformed,
 		}
@@ -81,7 +83,7 @@ func (n *Node) proto() *slimcppb.NodeRecord {
 			Session: session.Name.Proto(), Epoch: session.Epoch, Sequence: session.Sequence,
 			Details: detailsToProto(session.Details), PeerAddress: session.PeerAddress,
 			Resumed: session.Resumed, RegisteredUnixNanos: timeToProto(session.RegisteredAt),
-			Held: session.Held, Continued: session.Continued, Credential: session.Credential,
+			Held: session.Held, Continued: session.Continued, Credential: session.Credential, LinkKey: session.LinkKey,
 		})
 	}
 	if last := n.LastSession; !last.Name.IsZero() {
@@ -126,6 +128,7 @@ func nodeFromProto(record *slimcppb.NodeRecord) (*Node, error) {
 			Details: detailsFromProto(session.GetDetails()), PeerAddress: session.GetPeerAddress(),
 			Resumed: session.GetResumed(), RegisteredAt: timeFromProto(session.GetRegisteredUnixNanos()),
 			Held: session.GetHeld(), Continued: session.GetContinued(), Credential: session.GetCredential(),
+			LinkKey: session.GetLinkKey(),
 		})
 	}
 	if last := record.GetLastSession(); last != nil {

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"github.com/slim-cp/slim-cp/internal/unicode15"
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 // Errors of the commands about replicas.
@@ -249,9 +249,9 @@ func (a *applier) finalizeUpgrade(command *slimcppb.FinalizeUpgrade) Result {
 		a.rulesChanged()
 	}
 	if a.witnesses() != witnessed {
-		a.treesChanged()       // services leave their dead ends
-		a.changes.Fleet = true // sidecars may hold
+		a.treesChanged() // services leave their dead ends
 	}
+	a.changes.Fleet = true // The terms of sidecars depend on the schema.
 	a.addMembershipKey(command.GetMembershipKey())
 	return Result{}
 }

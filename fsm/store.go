@@ -16,6 +16,9 @@ const SchemaVersion = 7
 // when paths last changed, and that the predecessor of a link was never claimed.
 const diagnosisSchema = 7
 
+// LinkKeySchema is the first in which the state knows whose links have mTLS by their sidecars.
+const LinkKeySchema = 7
+
 // WitnessSchema is the first in which the state knows what a node has yet to release to its
 // siblings, and what the nodes' own tables show of their group.
 const WitnessSchema = 6

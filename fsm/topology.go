@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"github.com/slim-cp/slim-cp/fsm/topology"
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 // DefaultSegment is the segment of a topology that is written as links.
@@ -39,6 +39,10 @@ func (t *tables) expand(groups []string) *topology.Graph {
 	}
 	return topology.Build(segments, groups, t.blocked, options)
 }
+
+// GraphOver returns the topology as it would be if just these groups, which must be in order, were
+// present. It costs as much as a change of the topology.
+func (v *View) GraphOver(groups []string) *topology.Graph { return v.expand(groups) }
 
 // asInFile returns a segment of the API-managed topology as a file would give it. Its names are
 // groups whatever they look like, and no group has the wildcard's name.

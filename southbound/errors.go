@@ -50,6 +50,7 @@ var (
 	errEvicted         = errors.New("node was evicted")
 	errDeregistered    = errors.New("node deregistered")
 	errNodeGone        = errors.New("the sidecar has lost its node")
+	errUpgraded        = errors.New("the cluster has been upgraded: register again")
 	errDraining        = errors.New("replica is shutting down")
 	errOrphaned        = errors.New("replica has no leader, but others have one")
 	errCorrupt         = errors.New("replica is out of service")
@@ -72,6 +73,7 @@ var statusCodes = []struct {
 	{errNotConfirmed, codes.PermissionDenied},
 	{errNotRegistered, codes.DeadlineExceeded},
 	{errEvicted, codes.Aborted},
+	{errUpgraded, codes.Unavailable},
 	{errDraining, codes.Unavailable},
 	{errOrphaned, codes.Unavailable},
 	{errCorrupt, codes.Unavailable},

@@ -2,6 +2,7 @@ package southbound
 
 import (
 	"context"
+	"sync"
 	"sync/atomic"
 
 	"google.golang.org/grpc/metadata"
@@ -20,6 +21,8 @@ type sidecar struct {
 	nodeGone  atomic.Bool
 	// told are the terms that the sidecar was sent last. stream.mu guards them.
 	told *slimcppb.HoldTerms
+	// watching begins the lists of neighbours.
+	watching sync.Once
 }
 
 // sidecarOf returns nil for the stream of a node that connects by itself.
@@ -47,7 +50,10 @@ func (st *stream) tellTerms() {
 	if st.sidecar == nil || view.ActiveSchema() < fsm.WitnessSchema {
 		return
 	}
-	terms := &slimcppb.HoldTerms{HoldMs: uint64(view.Hold().Milliseconds())}
+	terms := &slimcppb.HoldTerms{
+		HoldMs:          uint64(view.Hold().Milliseconds()),
+		ListsNeighbours: st.registration.command.GetLinkKey() && view.ActiveSchema() >= fsm.LinkKeySchema,
+	}
 	st.mu.Lock()
 	defer st.mu.Unlock()
 	if !proto.Equal(terms, st.sidecar.told) && st.outbox.offerNoted(note.Message(&slimcppb.SidecarNote{Terms: terms}), nil) {
@@ -69,6 +75,8 @@ func (p *proposals) renewTerms(ctx context.Context) bool {
 		}
 		if view.SessionHeld(name) {
 			p.tellTerms()
+			p.sendNeighbours()
+			p.renewLinkKey(view)
 			return true
 		}
 		hold := &slimcppb.Command_HoldSession{HoldSession: &slimcppb.HoldSession{Session: name.Proto()}}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/internal/shorten"
+	"github.com/slim-cp/slim-cp/internal/sidecar/note"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/southbound/push"
@@ -74,12 +75,15 @@ func parseRegistration(view *fsm.View, message *controllerpb.ControlMessage, pee
 	if peer != nil {
 		r.command.PeerAddress = peer.String()
 	}
-	r.readDetails(request.GetConnectionDetails(), peer)
+	offer := note.Of(request).GetMtls()
+	r.command.LinkKey = offer != nil
+	r.readDetails(request.GetConnectionDetails(), peer, offer.GetListener())
 	r.readLinks(view, request.GetConnections())
 	return r, nil
 }
 
-func (r *registration) readDetails(details []*controllerpb.ConnectionDetails, peer net.Addr) {
+// readDetails marks the listener for which a sidecar accepts links, if one is named.
+func (r *registration) readDetails(details []*controllerpb.ConnectionDetails, peer net.Addr, behindSidecar string) {
 	size := 0
 	for _, detail := range details {
 		converted, err := convertDetail(detail, peer)
@@ -92,6 +96,7 @@ func (r *registration) readDetails(details []*controllerpb.ConnectionDetails, pe
 			r.skipped = append(r.skipped, err)
 			continue
 		}
+		converted.Mtls = behindSidecar != "" && detail.GetEndpoint() == behindSidecar
 		r.command.Details = append(r.command.Details, converted)
 		if external := converted.GetExternalEndpoint(); external != "" && !push.CanDial(external) {
 			converted.ExternalEndpointMalformed = true

@@ -18,6 +18,7 @@ import (
 	"github.com/slim-cp/slim-cp/keyring"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/southbound/internal/neighbours"
 	"github.com/slim-cp/slim-cp/tracing"
 )
 
@@ -112,6 +113,7 @@ type Service struct {
 	loggedHeldBack atomic.Bool
 	lostSessions   *LostSessions
 	lockouts       lockouts
+	neighbours     *neighbours.Directory
 	quarantine     *room
 	flapping       flappingNodes
 	batcher        registrationBatcher
@@ -160,6 +162,7 @@ func New(options Options) *Service {
 		limits:          newLimiter(options.Limits),
 		created:         time.Now(),
 		lockouts:        lockouts{store: options.Store, ready: make(chan struct{}, 1)},
+		neighbours:      neighbours.New(options.Store.View, options.Keyring),
 		quarantine:      newRoom(maxQuarantined),
 		unregistered:    newRoom(maxUnregistered),
 		sessions:        map[fsm.SessionName]*stream{},
@@ -175,6 +178,7 @@ func New(options Options) *Service {
 	feed := s.store.Subscribe()
 	s.running.Go(func() { s.follow(feed) })
 	s.running.Go(s.routeWithoutLeader)
+	s.running.Go(func() { s.neighbours.Run(s.background) })
 	s.running.Go(func() { s.lockouts.run(s.background, s.propose) })
 	return s
 }

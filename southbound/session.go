@@ -428,6 +428,9 @@ func (s *Service) follow(feed *fsm.Feed) {
 		if err != nil {
 			return
 		}
+		if changes.Fleet || changes.Trees || len(changes.Nodes) > 0 {
+			s.neighbours.Changed()
+		}
 		for _, st := range s.streamsOf(changes) {
 			if st.needsSession() {
 				sleep.Wake(st.sessionLost)

@@ -332,6 +332,7 @@ func (st *stream) answer() error {
 		first.Links, first.Command = push.First(view, st.registration.nodeID)
 	}
 	st.tellTerms()
+	st.sendNeighbours()
 	messages := firstMessages(first.Command)
 	first.MessageID = messages[0].GetMessageId()
 

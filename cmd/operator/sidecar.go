@@ -70,6 +70,7 @@ func (s *sidecarSettings) run(command *cobra.Command, version string) error {
 	return process.Run(ctx, process.Options{
 		Options: sidecar.Options{Connect: s.connect, Token: s.token, Logger: logger},
 		Listen:  file.Listen, Admin: file.Admin, Dir: file.Dir, Version: version,
+		LinkSettings: file.Links, Secret: s.secret,
 	})
 }
 
@@ -145,4 +146,9 @@ func (s *sidecarSettings) token(ctx context.Context, group, node string) (string
 		return "", err
 	}
 	return file.Auth.Token(ctx, group, node)
+}
+
+func (s *sidecarSettings) secret(ctx context.Context) (string, error) {
+	file, _, err := s.read(ctx)
+	return file.Auth.Secret, err
 }

@@ -48,7 +48,7 @@ func (c *checker) suspectEndpoints() Findings {
 				node.ID, from.Addr(), shown(detail.ExternalEndpoint), kind))
 		}
 	}
-	return append(shared, local...)
+	return slices.Concat(shared, local, c.overlappingHosts())
 }
 
 // splitEndpoint returns host and port in one spelling.

@@ -31,9 +31,13 @@ func (c *checker) linkDown(link *fsm.Link) *Finding {
 	var f *Finding
 	state := c.linkState(link)
 	lasting := !c.isRecent(link.UpdatedAt) || hasFailed(link) || link.Unclaimed
-	switch reason := c.linkReason(link); {
+	switch reason, keyFault := c.linkReason(link), c.keyFault(link); {
+	case keyFault != nil:
+		f = keyFault
+		f.Details = state
 	case reason == slimcppb.Reason_REASON_LINK_FAILED:
 		f = failedDial(link, state)
+		c.adviseOnMTLS(f, link)
 	case reason == slimcppb.Reason_REASON_LINK_UNCLAIMED && link.Unclaimed:
 		f = aboutLink(reason, link, "node %s connects to %s again and again, but no node of group %s gets the connection",
 			link.SourceNode, shown(link.Endpoint), link.DestGroup).

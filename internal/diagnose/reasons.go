@@ -115,6 +115,10 @@ var reasons = map[slimcppb.Reason]row{
 		section: helpUnlinked,
 		remedy:  "give each group an endpoint of its own, unless a proxy tells them apart",
 	},
+	slimcppb.Reason_REASON_HOSTS_OVERLAP: {
+		section: helpUnlinked,
+		remedy:  "give each group a host name of its own, which is not below that of another",
+	},
 	slimcppb.Reason_REASON_ENDPOINT_LOCAL: {
 		section: helpUnlinked,
 		remedy:  "set metadata.external_endpoint to an address that other sites can dial",

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/google/uuid"
@@ -15,6 +16,7 @@ import (
 	"google.golang.org/grpc/peer"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/slim-cp/slim-cp/internal/sidecar/links"
 	"github.com/slim-cp/slim-cp/internal/sidecar/note"
 	"github.com/slim-cp/slim-cp/internal/sleep"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
@@ -64,6 +66,10 @@ func (n *node) stayAttached() {
 			return
 		}
 		n.hold.alone()
+		if errors.Is(err, errNewSecret) {
+			n.log.Info("registering with the new secret")
+			continue
+		}
 		n.sidecar.failures.Add(1)
 		if a.attached || time.Since(loggedAt) >= repeatAfter || err.Error() != logged && time.Since(loggedAt) >= refusalPause {
 			logged, loggedAt = err.Error(), time.Now()
@@ -72,6 +78,7 @@ func (n *node) stayAttached() {
 		switch {
 		case errors.Is(err, errEvicted):
 			n.hold.end("it is evicted: stop it, or let it in again")
+			n.sidecar.disconnectLinks("this node is evicted")
 			fallthrough
 		case errors.Is(err, errRefused):
 			sleep.For(n.ctx, refusalPause)
@@ -109,6 +116,9 @@ type attempt struct {
 	attached bool
 	// holds says that the cluster has sent its terms.
 	holds bool
+	// identity is nil unless the node's links have mTLS, and listed says that a list of neighbours has come.
+	identity *links.Identity
+	listed   atomic.Bool
 }
 
 // run returns why the stream has ended.
@@ -136,6 +146,7 @@ func (a *attempt) run() (err error) {
 	}
 	abandon() // The cluster may hold the node from now on, also if its answer never comes.
 	defer context.AfterFunc(a.ctx, func() { a.part(ctx); cancel(nil) })()
+	go a.followFiles(ctx, cancel)
 	for {
 		m, err := a.up.stream.Recv()
 		if err == nil {
@@ -157,8 +168,11 @@ func (a *attempt) register(ctx context.Context, connection *grpc.ClientConn) err
 	}
 	// Only the sidecar's own headers go out, never the node's.
 	outgoing := metadata.NewOutgoingContext(ctx, metadata.Pairs(note.Header, kind))
-	stream, err := controllerpb.NewControllerServiceClient(connection).OpenControlChannel(outgoing)
+	stream, err := controllerpb.NewControllerServiceClient(connection).OpenControlChannel(outgoing, grpc.MaxCallRecvMsgSize(note.MaxReplicaBytes))
 	if err != nil {
+		return err
+	}
+	if err := a.offerMTLS(ctx, request); err != nil {
 		return err
 	}
 	if request.Credentials = ""; a.sidecar.options.Token != nil {
@@ -174,12 +188,15 @@ func (a *attempt) register(ctx context.Context, connection *grpc.ClientConn) err
 
 // take handles a message of the replica.
 func (a *attempt) take(m *message) error {
-	switch said := note.Of(m.GetAck()); {
+	switch said := note.OfReplica(m.GetAck()); {
 	case said.GetEvicted():
 		return errEvicted
 	case said.GetTerms() != nil:
 		a.holds = true
-		a.setAttached(time.Duration(said.GetTerms().GetHoldMs()) * time.Millisecond)
+		a.setAttached(said.GetTerms())
+		return nil
+	case said.GetNeighbours() != nil:
+		a.takeNeighbours(said.GetNeighbours())
 		return nil
 	case m.GetAck() != nil:
 		return nil
@@ -198,20 +215,22 @@ func (a *attempt) take(m *message) error {
 		a.end(errCannotHold) // Such a cluster would set every route a second time.
 		return errCannotHold
 	case !a.attached:
-		a.setAttached(0)
+		a.setAttached(nil)
 	}
 	return a.send(m)
 }
 
 // answerNote answers a command that is meant for the sidecar.
 func (a *attempt) answerNote(m *message) {
-	result := a.pings.Do(a.ctx, a.request.GetConnectionDetails(), note.Of(m.GetConfigCommand()).GetPing())
+	result := a.pings.Do(a.ctx, a.listeners(), note.Of(m.GetConfigCommand()).GetPing())
 	ack := note.Attach(&controllerpb.ConfigurationCommandAck{OriginalMessageId: m.GetMessageId()}, &slimcppb.SidecarNote{PingResult: result})
 	a.up.pass(&message{MessageId: uuid.NewString(), Payload: &controllerpb.ControlMessage_ConfigCommandAck{ConfigCommandAck: ack}})
 }
 
-func (a *attempt) setAttached(limit time.Duration) {
+func (a *attempt) setAttached(terms *slimcppb.HoldTerms) {
+	limit := time.Duration(terms.GetHoldMs()) * time.Millisecond
 	a.hold.attached(limit)
+	a.useIdentity(terms)
 	if !a.attached {
 		a.sidecar.attachments.Add(1)
 	}

@@ -122,9 +122,11 @@ func (n *node) send(m *message) error {
 	}
 }
 
-// release takes the node's routes and dialled links away, by an empty full state.
+// release takes the node's routes and dialled links away, by an empty full state. The list of
+// neighbours is too old by then to admit anybody.
 func (n *node) release() {
 	n.sidecar.releases.Add(1)
+	n.sidecar.shutLinks()
 	empty := &controllerpb.ControlMessage_ConfigCommand{ConfigCommand: &controllerpb.ConfigurationCommand{Reconcile: true}}
 	if err := n.send(&message{MessageId: uuid.NewString(), Payload: empty}); err != nil {
 		n.end(err) // The end of its stream drops the links too.

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/status"
 
+	"github.com/slim-cp/slim-cp/internal/sidecar/links"
 	"github.com/slim-cp/slim-cp/internal/sidecar/ping"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 )
@@ -35,6 +36,8 @@ type Options struct {
 	Logger hclog.Logger
 	// OpenPing is how a ping reaches a simulated node. If it is nil, a ping dials the node's listeners.
 	OpenPing ping.Opener
+	// Links gives the node's links mTLS. If it is nil, the node secures them by itself.
+	Links *links.Trust
 }
 
 // Sidecar serves one node at a time.
@@ -59,6 +62,7 @@ func (s *Sidecar) Serve(ctx context.Context, listener net.Listener, security grp
 		grpc.KeepaliveParams(keepalive.ServerParameters{Time: nodePingAfter, Timeout: nodePingTimeout}),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: time.Nanosecond, PermitWithoutStream: true}))
 	controllerpb.RegisterControllerServiceServer(server, service{sidecar: s})
+	defer s.disconnectLinks("the sidecar stops")
 	defer server.Stop()
 	defer context.AfterFunc(ctx, func() {
 		if n := s.node.Load(); n != nil {
@@ -100,6 +104,7 @@ func (v service) OpenControlChannel(stream nodeStream) error {
 	s.node.Store(n)
 	n.log.Info("node connected")
 	n.stayAttached()
+	s.shutLinks()
 	n.log.Info("the node's stream ended", "reason", context.Cause(n.ctx))
 	return status.Error(codes.Unavailable, context.Cause(n.ctx).Error())
 }

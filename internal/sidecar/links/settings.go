@@ -41,3 +41,10 @@ func (s Settings) Check(authType string) error {
 	}
 	return nil
 }
+
+// passesTo reports whether accepted links go to the node's listener with this endpoint.
+func (s Settings) passesTo(endpoint string) bool {
+	node, err := netip.ParseAddrPort(s.Node)
+	listener, _ := netip.ParseAddrPort(endpoint)
+	return err == nil && node == listener
+}

@@ -25,6 +25,9 @@ const (
 	// MaxPings bounds the messages of one ping.
 	MaxPings = 100
 
+	// MaxReplicaBytes bounds a replica's message to a sidecar. A neighbour takes about 100 bytes of a list.
+	MaxReplicaBytes = 16 << 20
+
 	field = 46360
 	// maxBytes bounds a note before it is decoded.
 	maxBytes = 64 << 10
@@ -40,10 +43,15 @@ func Attach[M proto.Message](carrier M, note *slimcppb.SidecarNote) M {
 }
 
 // Of returns the note in a message, or nil.
-func Of(carrier proto.Message) *slimcppb.SidecarNote {
+func Of(carrier proto.Message) *slimcppb.SidecarNote { return decode(carrier, maxBytes) }
+
+// OfReplica is Of for a replica's Ack, which may carry a list of neighbours.
+func OfReplica(ack *controllerpb.Ack) *slimcppb.SidecarNote { return decode(ack, MaxReplicaBytes) }
+
+func decode(carrier proto.Message, limit int) *slimcppb.SidecarNote {
 	unknown := carrier.ProtoReflect().GetUnknown()
 	number, kind, size := protowire.ConsumeTag(unknown)
-	if number != field || kind != protowire.BytesType || len(unknown) > maxBytes {
+	if number != field || kind != protowire.BytesType || len(unknown) > limit {
 		return nil
 	}
 	note := &slimcppb.SidecarNote{}

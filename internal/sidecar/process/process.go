@@ -16,12 +16,16 @@ import (
 
 	"github.com/slim-cp/slim-cp/admin"
 	"github.com/slim-cp/slim-cp/internal/sidecar"
+	"github.com/slim-cp/slim-cp/internal/sidecar/links"
 	"github.com/slim-cp/slim-cp/internal/systemd"
 	"github.com/slim-cp/slim-cp/metrics"
 )
 
 // maxAdminConnections is plenty for a kubelet and some Prometheus servers.
 const maxAdminConnections = 32
+
+// subsystem begins the names of the sidecar's metrics.
+const subsystem = "sidecar"
 
 // Options are what a process needs.
 type Options struct {
@@ -31,6 +35,9 @@ type Options struct {
 	// Dir holds the certificates of node and sidecar.
 	Dir     string
 	Version string
+	// LinkSettings say whether the node's links have mTLS, by a key that follows from Secret.
+	LinkSettings links.Settings
+	Secret       func(context.Context) (string, error)
 }
 
 // Run serves until the context ends.
@@ -46,6 +53,11 @@ func Run(ctx context.Context, options Options) error {
 	security, err := loadOrMake(ctx, options.Dir, listener.Addr().(*net.TCPAddr).IP)
 	if err != nil {
 		return fmt.Errorf("dir: %w", err)
+	}
+	if options.LinkSettings.MTLS {
+		if options.Links, err = newTrust(options); err != nil {
+			return err
+		}
 	}
 	s := sidecar.New(options.Options)
 	if options.Admin != "" {
@@ -81,7 +93,6 @@ func (w *watchedTLS) ServerHandshake(conn net.Conn) (net.Conn, credentials.AuthI
 // serveAdmin serves probes that never depend on the cluster or the node. Kubernetes would take an
 // unready pod away from its peers, and it starts the node only when the sidecar has started.
 func serveAdmin(listener net.Listener, s *sidecar.Sidecar, options Options) *admin.Server {
-	const subsystem = "sidecar"
 	registry := metrics.NewRegistry(options.Version)
 	registry.MustRegister(
 		metrics.Gauge(subsystem, "node_connected", "1 if the node has a stream to the sidecar.", nil, func() int { return metrics.Flag(s.Status().NodeConnected) }),
@@ -92,6 +103,9 @@ func serveAdmin(listener net.Listener, s *sidecar.Sidecar, options Options) *adm
 		metrics.Counter(subsystem, "failures_total", "Streams to replicas that have failed or ended.", nil, func() uint64 { return s.Status().Failures }),
 		metrics.Counter(subsystem, "releases_total", "Times that the sidecar has taken the node's links away.", nil, func() uint64 { return s.Status().Releases }),
 	)
+	if options.LinkSettings.Listen != "" {
+		registry.MustRegister(linkMetrics(options.Links.Status)...)
+	}
 	listening := func() []admin.Check { return []admin.Check{{Name: "listening"}} }
 	return admin.Serve(listener, admin.Options{
 		Live: listening, Ready: listening, Metrics: registry, Logger: options.Logger, Limit: maxAdminConnections,

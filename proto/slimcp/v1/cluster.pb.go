@@ -74,6 +74,7 @@ const (
 	Reason_REASON_OLD_SECRET           Reason = 63 // a node uses a secret that is about to end
 	Reason_REASON_SERVICE_LOST         Reason = 64 // the last instance of a service has departed with its node
 	Reason_REASON_PEER_MISSING         Reason = 65 // a ping has found that two nodes of a group are not connected
+	Reason_REASON_HOSTS_OVERLAP        Reason = 66 // two neighbours of a site have equal or nested hosts, so one could pose as the other
 )
 
 // Enum value maps for Reason.
@@ -126,6 +127,7 @@ var (
 		63: "REASON_OLD_SECRET",
 		64: "REASON_SERVICE_LOST",
 		65: "REASON_PEER_MISSING",
+		66: "REASON_HOSTS_OVERLAP",
 	}
 	Reason_value = map[string]int32{
 		"REASON_UNSPECIFIED":          0,
@@ -175,6 +177,7 @@ var (
 		"REASON_OLD_SECRET":           63,
 		"REASON_SERVICE_LOST":         64,
 		"REASON_PEER_MISSING":         65,
+		"REASON_HOSTS_OVERLAP":        66,
 	}
 )
 
@@ -3740,7 +3743,8 @@ const file_proto_slimcp_v1_cluster_proto_rawDesc = "" +
 	"\x04info\x18\x01 \x01(\v2\x17.slimcp.v1.SnapshotInfoR\x04info\"\x14\n" +
 	"\x12ListChangesRequest\"H\n" +
 	"\x13ListChangesResponse\x121\n" +
-	"\achanges\x18\x01 \x03(\v2\x17.slimcp.v1.ChangeRecordR\achanges*\xfb\t\n" +
+	"\achanges\x18\x01 \x03(\v2\x17.slimcp.v1.ChangeRecordR\achanges*\x95\n" +
+	"\n" +
 	"\x06Reason\x12\x16\n" +
 	"\x12REASON_UNSPECIFIED\x10\x00\x12\x1c\n" +
 	"\x18REASON_NODE_DISCONNECTED\x10\x01\x12\x16\n" +
@@ -3789,7 +3793,8 @@ const file_proto_slimcp_v1_cluster_proto_rawDesc = "" +
 	"\x1bREASON_CREDENTIALS_OUTDATED\x10>\x12\x15\n" +
 	"\x11REASON_OLD_SECRET\x10?\x12\x17\n" +
 	"\x13REASON_SERVICE_LOST\x10@\x12\x17\n" +
-	"\x13REASON_PEER_MISSING\x10A*\x9c\x01\n" +
+	"\x13REASON_PEER_MISSING\x10A\x12\x18\n" +
+	"\x14REASON_HOSTS_OVERLAP\x10B*\x9c\x01\n" +
 	"\vSubjectKind\x12\x16\n" +
 	"\x12SUBJECT_KIND_FLEET\x10\x00\x12\x16\n" +
 	"\x12SUBJECT_KIND_GROUP\x10\x01\x12\x15\n" +

@@ -1023,7 +1023,9 @@ type RegisterNode struct {
 	// (protocol H2). Schema 6.
 	Continued bool `protobuf:"varint,13,opt,name=continued,proto3" json:"continued,omitempty"`
 	// What the node has presented: see fsm.Session.Credential. Schema 6.
-	Credential    string `protobuf:"bytes,20,opt,name=credential,proto3" json:"credential,omitempty"`
+	Credential string `protobuf:"bytes,20,opt,name=credential,proto3" json:"credential,omitempty"`
+	// The sidecar gives the node the files for links with mTLS (protocol H6). Schema 7.
+	LinkKey       bool `protobuf:"varint,21,opt,name=link_key,json=linkKey,proto3" json:"link_key,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1154,6 +1156,13 @@ func (x *RegisterNode) GetCredential() string {
 		return x.Credential
 	}
 	return ""
+}
+
+func (x *RegisterNode) GetLinkKey() bool {
+	if x != nil {
+		return x.LinkKey
+	}
+	return false
 }
 
 // HoldSession marks a session that a sidecar opened before schema 6 (protocol H1). Schema 6.
@@ -4662,7 +4671,7 @@ const file_proto_slimcp_v1_entry_proto_rawDesc = "" +
 	"\x0eset_clock_back\x18Z \x01(\v2\x17.slimcp.v1.SetClockBackH\x00R\fsetClockBack\x125\n" +
 	"\n" +
 	"name_limit\x18[ \x01(\v2\x14.slimcp.v1.NameLimitH\x00R\tnameLimitB\t\n" +
-	"\apayload\"\x87\x04\n" +
+	"\apayload\"\xa2\x04\n" +
 	"\fRegisterNode\x120\n" +
 	"\asession\x18\x01 \x01(\v2\x16.slimcp.v1.SessionNameR\asession\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\tR\x05group\x12\x12\n" +
@@ -4681,7 +4690,8 @@ const file_proto_slimcp_v1_entry_proto_rawDesc = "" +
 	"\tcontinued\x18\r \x01(\bR\tcontinued\x12\x1e\n" +
 	"\n" +
 	"credential\x18\x14 \x01(\tR\n" +
-	"credential\"?\n" +
+	"credential\x12\x19\n" +
+	"\blink_key\x18\x15 \x01(\bR\alinkKey\"?\n" +
 	"\vHoldSession\x120\n" +
 	"\asession\x18\x01 \x01(\v2\x16.slimcp.v1.SessionNameR\asession\"C\n" +
 	"\fReportedLink\x12\x17\n" +

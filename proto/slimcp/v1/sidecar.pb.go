@@ -4,7 +4,7 @@
 // 	protoc        v3.21.12
 // source: proto/slimcp/v1/sidecar.proto
 
-// What sidecars do for the cluster and for operators (protocol H1 and H5).
+// What sidecars do for the cluster and for operators (protocol H1, H5 and H6).
 
 package slimcppb
 
@@ -215,8 +215,12 @@ type SidecarNote struct {
 	// To the replica: the node's own stream has ended, so the node has dropped the links that it dialled.
 	NodeGone bool `protobuf:"varint,3,opt,name=node_gone,json=nodeGone,proto3" json:"node_gone,omitempty"`
 	// To the sidecar, in a command. The acknowledgement carries the result.
-	Ping          *PingStep   `protobuf:"bytes,4,opt,name=ping,proto3" json:"ping,omitempty"`
-	PingResult    *PingResult `protobuf:"bytes,5,opt,name=ping_result,json=pingResult,proto3" json:"ping_result,omitempty"`
+	Ping       *PingStep   `protobuf:"bytes,4,opt,name=ping,proto3" json:"ping,omitempty"`
+	PingResult *PingResult `protobuf:"bytes,5,opt,name=ping_result,json=pingResult,proto3" json:"ping_result,omitempty"`
+	// To the replica, in the registration: the node's links have mTLS.
+	Mtls *MTLSOffer `protobuf:"bytes,6,opt,name=mtls,proto3" json:"mtls,omitempty"`
+	// To such a sidecar: whom to trust. Each list replaces the one before.
+	Neighbours    *NeighbourList `protobuf:"bytes,7,opt,name=neighbours,proto3" json:"neighbours,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -286,16 +290,209 @@ func (x *SidecarNote) GetPingResult() *PingResult {
 	return nil
 }
 
-type HoldTerms struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	HoldMs        uint64                 `protobuf:"varint,1,opt,name=hold_ms,json=holdMs,proto3" json:"hold_ms,omitempty"` // how long the sidecar may be alone; 0: no limit
+func (x *SidecarNote) GetMtls() *MTLSOffer {
+	if x != nil {
+		return x.Mtls
+	}
+	return nil
+}
+
+func (x *SidecarNote) GetNeighbours() *NeighbourList {
+	if x != nil {
+		return x.Neighbours
+	}
+	return nil
+}
+
+type MTLSOffer struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The endpoint of the node's listener for which the sidecar accepts links; empty: the node only dials.
+	Listener      string `protobuf:"bytes,1,opt,name=listener,proto3" json:"listener,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
+func (x *MTLSOffer) Reset() {
+	*x = MTLSOffer{}
+	mi := &file_proto_slimcp_v1_sidecar_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MTLSOffer) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MTLSOffer) ProtoMessage() {}
+
+func (x *MTLSOffer) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_slimcp_v1_sidecar_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MTLSOffer.ProtoReflect.Descriptor instead.
+func (*MTLSOffer) Descriptor() ([]byte, []int) {
+	return file_proto_slimcp_v1_sidecar_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *MTLSOffer) GetListener() string {
+	if x != nil {
+		return x.Listener
+	}
+	return ""
+}
+
+// NeighbourList has public keys alone. Each is an uncompressed point of P-256.
+type NeighbourList struct {
+	state      protoimpl.MessageState `protogen:"open.v1"`
+	Neighbours []*Neighbour           `protobuf:"bytes,1,rep,name=neighbours,proto3" json:"neighbours,omitempty"`
+	// The groups whose connections must be closed.
+	Evicted []string `protobuf:"bytes,2,rep,name=evicted,proto3" json:"evicted,omitempty"`
+	// The keys by which others know the sidecar's own group.
+	OwnKeys       [][]byte `protobuf:"bytes,3,rep,name=own_keys,json=ownKeys,proto3" json:"own_keys,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *NeighbourList) Reset() {
+	*x = NeighbourList{}
+	mi := &file_proto_slimcp_v1_sidecar_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *NeighbourList) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*NeighbourList) ProtoMessage() {}
+
+func (x *NeighbourList) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_slimcp_v1_sidecar_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use NeighbourList.ProtoReflect.Descriptor instead.
+func (*NeighbourList) Descriptor() ([]byte, []int) {
+	return file_proto_slimcp_v1_sidecar_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *NeighbourList) GetNeighbours() []*Neighbour {
+	if x != nil {
+		return x.Neighbours
+	}
+	return nil
+}
+
+func (x *NeighbourList) GetEvicted() []string {
+	if x != nil {
+		return x.Evicted
+	}
+	return nil
+}
+
+func (x *NeighbourList) GetOwnKeys() [][]byte {
+	if x != nil {
+		return x.OwnKeys
+	}
+	return nil
+}
+
+// Neighbour is a group that the topology links with the sidecar's.
+type Neighbour struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Group string                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
+	Keys  [][]byte               `protobuf:"bytes,2,rep,name=keys,proto3" json:"keys,omitempty"`   // two while an old secret is valid
+	Hosts []string               `protobuf:"bytes,3,rep,name=hosts,proto3" json:"hosts,omitempty"` // where its sidecars accept links
+	// The replica cannot decrypt a secret of the group, so the keys of the list before stay valid.
+	KeysIncomplete bool `protobuf:"varint,4,opt,name=keys_incomplete,json=keysIncomplete,proto3" json:"keys_incomplete,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
+}
+
+func (x *Neighbour) Reset() {
+	*x = Neighbour{}
+	mi := &file_proto_slimcp_v1_sidecar_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Neighbour) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Neighbour) ProtoMessage() {}
+
+func (x *Neighbour) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_slimcp_v1_sidecar_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Neighbour.ProtoReflect.Descriptor instead.
+func (*Neighbour) Descriptor() ([]byte, []int) {
+	return file_proto_slimcp_v1_sidecar_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *Neighbour) GetGroup() string {
+	if x != nil {
+		return x.Group
+	}
+	return ""
+}
+
+func (x *Neighbour) GetKeys() [][]byte {
+	if x != nil {
+		return x.Keys
+	}
+	return nil
+}
+
+func (x *Neighbour) GetHosts() []string {
+	if x != nil {
+		return x.Hosts
+	}
+	return nil
+}
+
+func (x *Neighbour) GetKeysIncomplete() bool {
+	if x != nil {
+		return x.KeysIncomplete
+	}
+	return false
+}
+
+type HoldTerms struct {
+	state           protoimpl.MessageState `protogen:"open.v1"`
+	HoldMs          uint64                 `protobuf:"varint,1,opt,name=hold_ms,json=holdMs,proto3" json:"hold_ms,omitempty"`                            // how long the sidecar may be alone; 0: no limit
+	ListsNeighbours bool                   `protobuf:"varint,2,opt,name=lists_neighbours,json=listsNeighbours,proto3" json:"lists_neighbours,omitempty"` // The cluster is new enough to answer the sidecar's MTLSOffer.
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
+}
+
 func (x *HoldTerms) Reset() {
 	*x = HoldTerms{}
-	mi := &file_proto_slimcp_v1_sidecar_proto_msgTypes[3]
+	mi := &file_proto_slimcp_v1_sidecar_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -307,7 +504,7 @@ func (x *HoldTerms) String() string {
 func (*HoldTerms) ProtoMessage() {}
 
 func (x *HoldTerms) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_sidecar_proto_msgTypes[3]
+	mi := &file_proto_slimcp_v1_sidecar_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -320,7 +517,7 @@ func (x *HoldTerms) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldTerms.ProtoReflect.Descriptor instead.
 func (*HoldTerms) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_sidecar_proto_rawDescGZIP(), []int{3}
+	return file_proto_slimcp_v1_sidecar_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *HoldTerms) GetHoldMs() uint64 {
@@ -328,6 +525,13 @@ func (x *HoldTerms) GetHoldMs() uint64 {
 		return x.HoldMs
 	}
 	return 0
+}
+
+func (x *HoldTerms) GetListsNeighbours() bool {
+	if x != nil {
+		return x.ListsNeighbours
+	}
+	return false
 }
 
 // PingStep makes an application with a name, unless it exists. That answers pings for half a minute.
@@ -344,7 +548,7 @@ type PingStep struct {
 
 func (x *PingStep) Reset() {
 	*x = PingStep{}
-	mi := &file_proto_slimcp_v1_sidecar_proto_msgTypes[4]
+	mi := &file_proto_slimcp_v1_sidecar_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -356,7 +560,7 @@ func (x *PingStep) String() string {
 func (*PingStep) ProtoMessage() {}
 
 func (x *PingStep) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_sidecar_proto_msgTypes[4]
+	mi := &file_proto_slimcp_v1_sidecar_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -369,7 +573,7 @@ func (x *PingStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PingStep.ProtoReflect.Descriptor instead.
 func (*PingStep) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_sidecar_proto_rawDescGZIP(), []int{4}
+	return file_proto_slimcp_v1_sidecar_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *PingStep) GetName() *v1.Name {
@@ -410,7 +614,7 @@ type PingResult struct {
 
 func (x *PingResult) Reset() {
 	*x = PingResult{}
-	mi := &file_proto_slimcp_v1_sidecar_proto_msgTypes[5]
+	mi := &file_proto_slimcp_v1_sidecar_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -422,7 +626,7 @@ func (x *PingResult) String() string {
 func (*PingResult) ProtoMessage() {}
 
 func (x *PingResult) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_sidecar_proto_msgTypes[5]
+	mi := &file_proto_slimcp_v1_sidecar_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -435,7 +639,7 @@ func (x *PingResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PingResult.ProtoReflect.Descriptor instead.
 func (*PingResult) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_sidecar_proto_rawDescGZIP(), []int{5}
+	return file_proto_slimcp_v1_sidecar_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *PingResult) GetProblem() string {
@@ -471,16 +675,34 @@ const file_proto_slimcp_v1_sidecar_proto_rawDesc = "" +
 	"\x04sent\x18\x05 \x01(\rR\x04sent\x12$\n" +
 	"\x0eround_trips_us\x18\x06 \x03(\rR\froundTripsUs\x12\x14\n" +
 	"\x05lines\x18\a \x03(\tR\x05lines\x12.\n" +
-	"\bfindings\x18\b \x03(\v2\x12.slimcp.v1.FindingR\bfindings\"\xd1\x01\n" +
+	"\bfindings\x18\b \x03(\v2\x12.slimcp.v1.FindingR\bfindings\"\xb5\x02\n" +
 	"\vSidecarNote\x12*\n" +
 	"\x05terms\x18\x01 \x01(\v2\x14.slimcp.v1.HoldTermsR\x05terms\x12\x18\n" +
 	"\aevicted\x18\x02 \x01(\bR\aevicted\x12\x1b\n" +
 	"\tnode_gone\x18\x03 \x01(\bR\bnodeGone\x12'\n" +
 	"\x04ping\x18\x04 \x01(\v2\x13.slimcp.v1.PingStepR\x04ping\x126\n" +
 	"\vping_result\x18\x05 \x01(\v2\x15.slimcp.v1.PingResultR\n" +
-	"pingResult\"$\n" +
+	"pingResult\x12(\n" +
+	"\x04mtls\x18\x06 \x01(\v2\x14.slimcp.v1.MTLSOfferR\x04mtls\x128\n" +
+	"\n" +
+	"neighbours\x18\a \x01(\v2\x18.slimcp.v1.NeighbourListR\n" +
+	"neighbours\"'\n" +
+	"\tMTLSOffer\x12\x1a\n" +
+	"\blistener\x18\x01 \x01(\tR\blistener\"z\n" +
+	"\rNeighbourList\x124\n" +
+	"\n" +
+	"neighbours\x18\x01 \x03(\v2\x14.slimcp.v1.NeighbourR\n" +
+	"neighbours\x12\x18\n" +
+	"\aevicted\x18\x02 \x03(\tR\aevicted\x12\x19\n" +
+	"\bown_keys\x18\x03 \x03(\fR\aownKeys\"t\n" +
+	"\tNeighbour\x12\x14\n" +
+	"\x05group\x18\x01 \x01(\tR\x05group\x12\x12\n" +
+	"\x04keys\x18\x02 \x03(\fR\x04keys\x12\x14\n" +
+	"\x05hosts\x18\x03 \x03(\tR\x05hosts\x12'\n" +
+	"\x0fkeys_incomplete\x18\x04 \x01(\bR\x0ekeysIncomplete\"O\n" +
 	"\tHoldTerms\x12\x17\n" +
-	"\ahold_ms\x18\x01 \x01(\x04R\x06holdMs\"\x8a\x01\n" +
+	"\ahold_ms\x18\x01 \x01(\x04R\x06holdMs\x12)\n" +
+	"\x10lists_neighbours\x18\x02 \x01(\bR\x0flistsNeighbours\"\x8a\x01\n" +
 	"\bPingStep\x12,\n" +
 	"\x04name\x18\x01 \x01(\v2\x18.dataplane.proto.v1.NameR\x04name\x12(\n" +
 	"\x02to\x18\x02 \x01(\v2\x18.dataplane.proto.v1.NameR\x02to\x12\x14\n" +
@@ -505,31 +727,37 @@ func file_proto_slimcp_v1_sidecar_proto_rawDescGZIP() []byte {
 	return file_proto_slimcp_v1_sidecar_proto_rawDescData
 }
 
-var file_proto_slimcp_v1_sidecar_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
+var file_proto_slimcp_v1_sidecar_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
 var file_proto_slimcp_v1_sidecar_proto_goTypes = []any{
-	(*PingRequest)(nil),  // 0: slimcp.v1.PingRequest
-	(*PingResponse)(nil), // 1: slimcp.v1.PingResponse
-	(*SidecarNote)(nil),  // 2: slimcp.v1.SidecarNote
-	(*HoldTerms)(nil),    // 3: slimcp.v1.HoldTerms
-	(*PingStep)(nil),     // 4: slimcp.v1.PingStep
-	(*PingResult)(nil),   // 5: slimcp.v1.PingResult
-	(*Finding)(nil),      // 6: slimcp.v1.Finding
-	(*v1.Name)(nil),      // 7: dataplane.proto.v1.Name
+	(*PingRequest)(nil),   // 0: slimcp.v1.PingRequest
+	(*PingResponse)(nil),  // 1: slimcp.v1.PingResponse
+	(*SidecarNote)(nil),   // 2: slimcp.v1.SidecarNote
+	(*MTLSOffer)(nil),     // 3: slimcp.v1.MTLSOffer
+	(*NeighbourList)(nil), // 4: slimcp.v1.NeighbourList
+	(*Neighbour)(nil),     // 5: slimcp.v1.Neighbour
+	(*HoldTerms)(nil),     // 6: slimcp.v1.HoldTerms
+	(*PingStep)(nil),      // 7: slimcp.v1.PingStep
+	(*PingResult)(nil),    // 8: slimcp.v1.PingResult
+	(*Finding)(nil),       // 9: slimcp.v1.Finding
+	(*v1.Name)(nil),       // 10: dataplane.proto.v1.Name
 }
 var file_proto_slimcp_v1_sidecar_proto_depIdxs = []int32{
-	6, // 0: slimcp.v1.PingResponse.findings:type_name -> slimcp.v1.Finding
-	3, // 1: slimcp.v1.SidecarNote.terms:type_name -> slimcp.v1.HoldTerms
-	4, // 2: slimcp.v1.SidecarNote.ping:type_name -> slimcp.v1.PingStep
-	5, // 3: slimcp.v1.SidecarNote.ping_result:type_name -> slimcp.v1.PingResult
-	7, // 4: slimcp.v1.PingStep.name:type_name -> dataplane.proto.v1.Name
-	7, // 5: slimcp.v1.PingStep.to:type_name -> dataplane.proto.v1.Name
-	0, // 6: slimcp.v1.SidecarService.Ping:input_type -> slimcp.v1.PingRequest
-	1, // 7: slimcp.v1.SidecarService.Ping:output_type -> slimcp.v1.PingResponse
-	7, // [7:8] is the sub-list for method output_type
-	6, // [6:7] is the sub-list for method input_type
-	6, // [6:6] is the sub-list for extension type_name
-	6, // [6:6] is the sub-list for extension extendee
-	0, // [0:6] is the sub-list for field type_name
+	9,  // 0: slimcp.v1.PingResponse.findings:type_name -> slimcp.v1.Finding
+	6,  // 1: slimcp.v1.SidecarNote.terms:type_name -> slimcp.v1.HoldTerms
+	7,  // 2: slimcp.v1.SidecarNote.ping:type_name -> slimcp.v1.PingStep
+	8,  // 3: slimcp.v1.SidecarNote.ping_result:type_name -> slimcp.v1.PingResult
+	3,  // 4: slimcp.v1.SidecarNote.mtls:type_name -> slimcp.v1.MTLSOffer
+	4,  // 5: slimcp.v1.SidecarNote.neighbours:type_name -> slimcp.v1.NeighbourList
+	5,  // 6: slimcp.v1.NeighbourList.neighbours:type_name -> slimcp.v1.Neighbour
+	10, // 7: slimcp.v1.PingStep.name:type_name -> dataplane.proto.v1.Name
+	10, // 8: slimcp.v1.PingStep.to:type_name -> dataplane.proto.v1.Name
+	0,  // 9: slimcp.v1.SidecarService.Ping:input_type -> slimcp.v1.PingRequest
+	1,  // 10: slimcp.v1.SidecarService.Ping:output_type -> slimcp.v1.PingResponse
+	10, // [10:11] is the sub-list for method output_type
+	9,  // [9:10] is the sub-list for method input_type
+	9,  // [9:9] is the sub-list for extension type_name
+	9,  // [9:9] is the sub-list for extension extendee
+	0,  // [0:9] is the sub-list for field type_name
 }
 
 func init() { file_proto_slimcp_v1_sidecar_proto_init() }
@@ -544,7 +772,7 @@ func file_proto_slimcp_v1_sidecar_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_slimcp_v1_sidecar_proto_rawDesc), len(file_proto_slimcp_v1_sidecar_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   6,
+			NumMessages:   9,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

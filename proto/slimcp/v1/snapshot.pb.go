@@ -920,9 +920,10 @@ type SessionRecord struct {
 	PeerAddress         string                 `protobuf:"bytes,5,opt,name=peer_address,json=peerAddress,proto3" json:"peer_address,omitempty"`
 	Resumed             bool                   `protobuf:"varint,6,opt,name=resumed,proto3" json:"resumed,omitempty"`
 	RegisteredUnixNanos int64                  `protobuf:"varint,7,opt,name=registered_unix_nanos,json=registeredUnixNanos,proto3" json:"registered_unix_nanos,omitempty"`
-	Held                bool                   `protobuf:"varint,8,opt,name=held,proto3" json:"held,omitempty"`             // Schema 6.
-	Continued           bool                   `protobuf:"varint,9,opt,name=continued,proto3" json:"continued,omitempty"`   // Schema 6.
-	Credential          string                 `protobuf:"bytes,20,opt,name=credential,proto3" json:"credential,omitempty"` // Schema 6.
+	Held                bool                   `protobuf:"varint,8,opt,name=held,proto3" json:"held,omitempty"`                       // Schema 6.
+	Continued           bool                   `protobuf:"varint,9,opt,name=continued,proto3" json:"continued,omitempty"`             // Schema 6.
+	Credential          string                 `protobuf:"bytes,20,opt,name=credential,proto3" json:"credential,omitempty"`           // Schema 6.
+	LinkKey             bool                   `protobuf:"varint,21,opt,name=link_key,json=linkKey,proto3" json:"link_key,omitempty"` // Schema 7.
 	unknownFields       protoimpl.UnknownFields
 	sizeCache           protoimpl.SizeCache
 }
@@ -1025,6 +1026,13 @@ func (x *SessionRecord) GetCredential() string {
 		return x.Credential
 	}
 	return ""
+}
+
+func (x *SessionRecord) GetLinkKey() bool {
+	if x != nil {
+		return x.LinkKey
+	}
+	return false
 }
 
 type LostSession struct {
@@ -2472,7 +2480,7 @@ const file_proto_slimcp_v1_snapshot_proto_rawDesc = "" +
 	"\rlast_services\x18\x1e \x03(\tR\flastServices\x12&\n" +
 	"\x0flast_name_count\x18\x1f \x01(\rR\rlastNameCount\x12#\n" +
 	"\rlost_services\x18  \x03(\tR\flostServices\x127\n" +
-	"\x18services_lost_unix_nanos\x18! \x01(\x03R\x15servicesLostUnixNanos\"\xed\x02\n" +
+	"\x18services_lost_unix_nanos\x18! \x01(\x03R\x15servicesLostUnixNanos\"\x88\x03\n" +
 	"\rSessionRecord\x120\n" +
 	"\asession\x18\x01 \x01(\v2\x16.slimcp.v1.SessionNameR\asession\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x1a\n" +
@@ -2485,7 +2493,8 @@ const file_proto_slimcp_v1_snapshot_proto_rawDesc = "" +
 	"\tcontinued\x18\t \x01(\bR\tcontinued\x12\x1e\n" +
 	"\n" +
 	"credential\x18\x14 \x01(\tR\n" +
-	"credential\"\xd4\x01\n" +
+	"credential\x12\x19\n" +
+	"\blink_key\x18\x15 \x01(\bR\alinkKey\"\xd4\x01\n" +
 	"\vLostSession\x120\n" +
 	"\asession\x18\x01 \x01(\v2\x16.slimcp.v1.SessionNameR\asession\x12-\n" +
 	"\x06reason\x18\x02 \x01(\x0e2\x15.slimcp.v1.LossReasonR\x06reason\x12&\n" +

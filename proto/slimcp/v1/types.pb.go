@@ -348,8 +348,10 @@ type ConnectionDetail struct {
 	// The external endpoint cannot be dialled, whatever listens: nobody is sent to it
 	// (from schema 2 on).
 	ExternalEndpointMalformed bool `protobuf:"varint,6,opt,name=external_endpoint_malformed,json=externalEndpointMalformed,proto3" json:"external_endpoint_malformed,omitempty"`
-	unknownFields             protoimpl.UnknownFields
-	sizeCache                 protoimpl.SizeCache
+	// The node's sidecar accepts links at the external endpoint, with mTLS (protocol H6). Schema 7.
+	Mtls          bool `protobuf:"varint,7,opt,name=mtls,proto3" json:"mtls,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ConnectionDetail) Reset() {
@@ -420,6 +422,13 @@ func (x *ConnectionDetail) GetTrustDomain() string {
 func (x *ConnectionDetail) GetExternalEndpointMalformed() bool {
 	if x != nil {
 		return x.ExternalEndpointMalformed
+	}
+	return false
+}
+
+func (x *ConnectionDetail) GetMtls() bool {
+	if x != nil {
+		return x.Mtls
 	}
 	return false
 }
@@ -2214,7 +2223,7 @@ const file_proto_slimcp_v1_types_proto_rawDesc = "" +
 	"component2\x18\x03 \x01(\tR\n" +
 	"component2\x12\x1f\n" +
 	"\vinstance_id\x18\x04 \x01(\fR\n" +
-	"instanceId\"\xb4\x02\n" +
+	"instanceId\"\xc8\x02\n" +
 	"\x10ConnectionDetail\x12\x1a\n" +
 	"\bendpoint\x18\x01 \x01(\tR\bendpoint\x120\n" +
 	"\x11external_endpoint\x18\x02 \x01(\tH\x00R\x10externalEndpoint\x88\x01\x01\x12!\n" +
@@ -2222,7 +2231,8 @@ const file_proto_slimcp_v1_types_proto_rawDesc = "" +
 	"\vauth_method\x18\x04 \x01(\x0e2\x15.slimcp.v1.AuthMethodR\n" +
 	"authMethod\x12!\n" +
 	"\ftrust_domain\x18\x05 \x01(\tR\vtrustDomain\x12>\n" +
-	"\x1bexternal_endpoint_malformed\x18\x06 \x01(\bR\x19externalEndpointMalformedB\x14\n" +
+	"\x1bexternal_endpoint_malformed\x18\x06 \x01(\bR\x19externalEndpointMalformed\x12\x12\n" +
+	"\x04mtls\x18\a \x01(\bR\x04mtlsB\x14\n" +
 	"\x12_external_endpoint\"\xb8\x03\n" +
 	"\vFleetConfig\x12/\n" +
 	"\btopology\x18\x01 \x01(\v2\x13.slimcp.v1.TopologyR\btopology\x12N\n" +

@@ -1,0 +1,128 @@
+package diagnose
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/dialfailure"
+	"github.com/slim-cp/slim-cp/internal/linkkey"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+)
+
+// hasLinkKey reports whether the sidecar of a connected node gives it the files for links with mTLS.
+func hasLinkKey(node *fsm.Node) bool {
+	session, _ := node.CommandSession()
+	return session.LinkKey
+}
+
+// mtlsEnds returns the two nodes of a link that a sidecar accepts (protocol H6).
+func (c *checker) mtlsEnds(link *fsm.Link) (source, acceptor *fsm.Node, ok bool) {
+	source, hasSource := c.node(link.SourceNode)
+	acceptor, hasAcceptor := c.node(link.EndpointNode)
+	if !hasSource || !hasAcceptor {
+		return nil, nil, false
+	}
+	detail, _ := acceptor.ExternalDetail()
+	return source, acceptor, detail.MTLS
+}
+
+// keyFault finds a link that cannot come up, since one end has no key that the other trusts. The state
+// shows that before a dial fails, and a node may never report the failure.
+func (c *checker) keyFault(link *fsm.Link) *Finding {
+	source, acceptor, ok := c.mtlsEnds(link)
+	if !ok || link.Status != fsm.LinkPending && link.Status != fsm.LinkFailed {
+		return nil
+	}
+	cannotLink := func(why string, args ...any) *Finding {
+		return aboutLink(slimcppb.Reason_REASON_LINK_FAILED, link, "node %s cannot link to group %s at %s: %s",
+			source.ID, link.DestGroup, shown(link.Endpoint), fmt.Sprintf(why, args...))
+	}
+	if source.Connected() && !hasLinkKey(source) {
+		return cannotLink("that port asks for mTLS, and the node has no link key").
+			withRemedy("give node %s a sidecar with links: {mtls: true}, and that sidecar's files in outbound_clients", source.ID)
+	}
+	for _, node := range []*fsm.Node{source, acceptor} {
+		secret, ok := c.view.Secret(node.Group)
+		if !ok {
+			return cannotLink("group %s has no secret, from which its link key would follow", node.Group).
+				withRemedy("give the cluster the secret of that group's sidecars, with \"slim-cp group add\"")
+		}
+		if c.hasOutdatedSecret(node, secret) {
+			return cannotLink("the link key of node %s is of a secret that its group no longer has", node.ID).
+				withRemedy("give its sidecar the group's secret, or give the cluster the sidecar's with \"slim-cp group add\"")
+		}
+	}
+	return nil
+}
+
+func (c *checker) hasOutdatedSecret(node *fsm.Node, secret fsm.Secret) bool {
+	f := admission{
+		view: c.view, keys: c.keys, now: c.now,
+		kind: fsm.SharedSecret, secrets: map[string]*slimcppb.GroupSecret{node.Group: secret.Proto()},
+	}.check(node)
+	return f != nil && f.Reason == slimcppb.Reason_REASON_CREDENTIALS_OUTDATED
+}
+
+// adviseOnMTLS replaces the remedy of a failed dial to a sidecar, where there is no certificate to check.
+func (c *checker) adviseOnMTLS(f *Finding, link *fsm.Link) {
+	source, acceptor, ok := c.mtlsEnds(link)
+	switch kind := dialfailure.In(link.StatusMessage); {
+	case ok && kind == dialfailure.Refused:
+		f.withRemedy("check that no proxy terminates TLS at that address, and that outbound_clients of node %s "+
+			"names its sidecar's link.pem, link.key and neighbours.pem", source.ID)
+	case ok && kind == dialfailure.NoAnswer:
+		f.withRemedy("check the firewall, DNS, and that this address leads to links.listen of the sidecar of node %s", acceptor.ID)
+	}
+}
+
+// overlappingHosts finds the nodes as which another group could pose. A link key is trusted for its
+// group's hosts and all names below them: that of example.org also passes for hub.example.org.
+func (c *checker) overlappingHosts() (all Findings) {
+	type groupHost struct{ group, host string }
+	type endpoint struct {
+		node *fsm.Node
+		host string
+	}
+	var endpoints []endpoint
+	seen := map[groupHost]bool{}
+	trustedFor := map[string][]*fsm.Node{} // By host, one node of each group whose key is trusted for it.
+	for node := range c.view.Nodes() {
+		detail, _ := node.ExternalDetail()
+		if !detail.TLSRequired || node.State != fsm.NodePresent {
+			continue
+		}
+		host, ok := linkkey.Host(detail.ExternalEndpoint)
+		if !ok || seen[groupHost{node.Group, host}] {
+			continue
+		}
+		seen[groupHost{node.Group, host}] = true
+		endpoints = append(endpoints, endpoint{node, host})
+		if detail.MTLS {
+			trustedFor[host] = append(trustedFor[host], node)
+		}
+	}
+	for _, e := range endpoints {
+		all.add(c.overlap(e.node, e.host, trustedFor))
+	}
+	return all
+}
+
+// overlap returns the first case of a site that would take another group's key for that of a node.
+func (c *checker) overlap(node *fsm.Node, host string, trustedFor map[string][]*fsm.Node) *Finding {
+	for domain := host; domain != ""; _, domain, _ = strings.Cut(domain, ".") {
+		for _, other := range trustedFor[domain] {
+			if other.Group == node.Group {
+				continue
+			}
+			for site := range c.view.LinkedGroups(node.Group) {
+				if c.view.Allowed(site, other.Group) && c.view.AnyMember(site, hasLinkKey) {
+					return aboutNode(slimcppb.Reason_REASON_HOSTS_OVERLAP, node,
+						"group %s also trusts the key of group %s for the host %q of node %s", site, other.Group, host, node.ID).
+						withDetail("node %s has the host %q", other.ID, domain).in(node.Group, other.Group)
+				}
+			}
+		}
+	}
+	return nil
+}

@@ -1,0 +1,52 @@
+package linkkey
+
+import (
+	"crypto/ecdsa"
+	"crypto/elliptic"
+	"crypto/hkdf"
+	"crypto/sha256"
+	"crypto/x509"
+	"errors"
+	"fmt"
+)
+
+const (
+	scalarBytes = 32
+	// maxCandidates bounds a derivation. One candidate in 2^32 is not a valid key.
+	maxCandidates = 8
+)
+
+// Key is the private key of a group.
+type Key struct {
+	private *ecdsa.PrivateKey
+	public  []byte
+}
+
+// Derive returns the key of a group with a secret. Replicas and sidecars of all versions must agree on
+// the result. It does not depend on the cluster's id, which a rebuild changes.
+func Derive(group string, secret []byte) (*Key, error) {
+	for candidate := range maxCandidates {
+		scalar, err := hkdf.Key(sha256.New, secret, nil, fmt.Sprintf("slim-cp link key 1/%d/%s", candidate, group), scalarBytes)
+		if err != nil {
+			return nil, fmt.Errorf("derive the link key: %w", err)
+		}
+		if private, err := ecdsa.ParseRawPrivateKey(elliptic.P256(), scalar); err == nil {
+			public, err := private.PublicKey.Bytes()
+			return &Key{private: private, public: public}, err
+		}
+	}
+	return nil, errors.New("derive the link key: no candidate is valid")
+}
+
+// Public returns the public key, as an uncompressed point of P-256.
+func (k *Key) Public() []byte { return k.public }
+
+// PublicOf returns the key of a certificate as Public does, or nil for a key of another kind.
+func PublicOf(certificate *x509.Certificate) []byte {
+	key, ok := certificate.PublicKey.(*ecdsa.PublicKey)
+	if !ok || key.Curve != elliptic.P256() {
+		return nil
+	}
+	public, _ := key.Bytes() // An invalid point gives nil.
+	return public
+}

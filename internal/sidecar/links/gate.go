@@ -1,0 +1,236 @@
+package links
+
+import (
+	"crypto/tls"
+	"errors"
+	"io"
+	"net"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/slim-cp/slim-cp/internal/linkkey"
+)
+
+const (
+	handshakeTimeout = 10 * time.Second
+	// A refused connection is read for a moment. To close it with unread bytes would reset it, and then
+	// the leader's test dial, which has no certificate, could take the port for dead (protocol C7).
+	lingerTimeout, lingerBytes = time.Second, 64 << 10
+	// maxGroupConnections keeps a neighbour from using up the sidecar's files. A link needs one.
+	maxGroupConnections = 64
+	nodeDialTimeout     = 3 * time.Second
+	// writeTimeout ends a connection of which one side takes nothing. The nodes' keepalives end an idle one.
+	writeTimeout = time.Minute
+	acceptPause  = 100 * time.Millisecond
+)
+
+var (
+	errUnknownKey = errors.New("the key is not that of a neighbour")
+	errTooMany    = errors.New("the group has too many connections")
+)
+
+// gate accepts links in the node's place. Its connections outlast its listener.
+type gate struct {
+	log        hclog.Logger
+	listen     func() (net.Listener, error)
+	dialNode   func() (net.Conn, error)
+	handshakes handshakes
+
+	unknownKeys, failedHandshakes atomic.Uint64
+
+	mu          sync.Mutex
+	listener    net.Listener // It is nil while the gate is shut.
+	certificate tls.Certificate
+	groupOfKey  map[string]string
+	connections map[net.Conn]string // Each has the group whose key opened it.
+}
+
+// open admits these keys from now on. A connection whose key is no longer among them stays.
+func (g *gate) open(certificate tls.Certificate, groupOfKey map[string]string) error {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.certificate, g.groupOfKey = certificate, groupOfKey
+	if g.listener != nil {
+		return nil
+	}
+	listener, err := g.listen()
+	if err != nil {
+		return err
+	}
+	g.listener = listener
+	g.log.Info("accepting links", "listen", listener.Addr())
+	go g.accept(listener)
+	return nil
+}
+
+// shut closes the port, so that test dials and load balancers do not take it for healthy.
+func (g *gate) shut() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if g.listener != nil {
+		_ = g.listener.Close() // Nothing is lost if this fails.
+	}
+	g.listener, g.groupOfKey = nil, nil
+	g.handshakes.endAll()
+}
+
+// disconnect closes the connections of some groups.
+func (g *gate) disconnect(reason string, concerns func(group string) bool) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	for conn, group := range g.connections {
+		if concerns(group) {
+			g.log.Info("closing the connection of a group", "group", group, "reason", reason)
+			_ = conn.Close()
+			delete(g.connections, conn)
+		}
+	}
+}
+
+func (g *gate) accept(listener net.Listener) {
+	for {
+		conn, err := listener.Accept()
+		switch {
+		case err == nil:
+			g.handshakes.begin(conn)
+			go g.serve(conn)
+		case errors.Is(err, net.ErrClosed):
+			return
+		default:
+			time.Sleep(acceptPause) // The process may be out of files for a moment.
+		}
+	}
+}
+
+func (g *gate) serve(conn net.Conn) {
+	defer conn.Close()
+	secured, group, err := g.handshake(conn)
+	if err != nil {
+		return
+	}
+	defer g.forget(conn)
+	node, err := g.dialNode()
+	if err != nil {
+		g.log.Warn("cannot pass a link on to the node", "group", group, "error", err)
+		return
+	}
+	defer node.Close()
+	g.log.Debug("accepted a connection", "group", group, "remote", conn.RemoteAddr())
+	// Either side's end is the link's end, and the nodes report it.
+	ended := make(chan struct{}, 2)
+	pass := func(to, from net.Conn) {
+		_, _ = io.Copy(boundedWriter{to}, from)
+		ended <- struct{}{}
+	}
+	go pass(node, secured)
+	go pass(secured, node)
+	<-ended
+}
+
+// handshake admits a neighbour. Anybody else only raises a counter, since strangers must not fill the log.
+func (g *gate) handshake(conn net.Conn) (secured *tls.Conn, group string, err error) {
+	defer g.handshakes.end(conn)
+	secured = tls.Server(conn, g.security())
+	_ = conn.SetDeadline(time.Now().Add(handshakeTimeout)) // It fails only if the handshake will.
+	if err = secured.Handshake(); err == nil {
+		group, err = g.admit(conn, secured.ConnectionState())
+	}
+	switch {
+	case err == nil:
+		_ = conn.SetDeadline(time.Time{})
+		return secured, group, nil
+	case errors.Is(err, errUnknownKey):
+		g.unknownKeys.Add(1)
+	default:
+		g.failedHandshakes.Add(1)
+	}
+	_ = conn.SetDeadline(time.Now().Add(lingerTimeout))
+	_, _ = io.CopyN(io.Discard, conn, lingerBytes)
+	return nil, "", err
+}
+
+func (g *gate) security() *tls.Config {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return &tls.Config{
+		MinVersion: tls.VersionTLS13, NextProtos: []string{"h2"},
+		Certificates: []tls.Certificate{g.certificate}, ClientAuth: tls.RequireAnyClientCert,
+		SessionTicketsDisabled: true, // Each connection must prove its key.
+		// This check gives a stranger its alert. It runs before the client has proved that the key is its own.
+		VerifyConnection: func(state tls.ConnectionState) error {
+			g.mu.Lock()
+			defer g.mu.Unlock()
+			_, err := g.groupOf(state)
+			return err
+		},
+	}
+}
+
+// groupOf needs g.mu.
+func (g *gate) groupOf(state tls.ConnectionState) (string, error) {
+	if len(state.PeerCertificates) > 0 {
+		key := linkkey.PublicOf(state.PeerCertificates[0])
+		if group, ok := g.groupOfKey[string(key)]; ok && key != nil {
+			return group, nil
+		}
+	}
+	return "", errUnknownKey
+}
+
+// admit looks the key up again, or a group that was evicted during its handshake would stay connected.
+func (g *gate) admit(conn net.Conn, state tls.ConnectionState) (string, error) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	group, err := g.groupOf(state)
+	if err != nil {
+		return "", err
+	}
+	open := 0
+	for _, other := range g.connections {
+		if other == group {
+			open++
+		}
+	}
+	if open >= maxGroupConnections {
+		return "", errTooMany
+	}
+	g.connections[conn] = group
+	return group, nil
+}
+
+func (g *gate) forget(conn net.Conn) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	delete(g.connections, conn)
+}
+
+// Status is where the port for links stands.
+type Status struct {
+	Listening   bool
+	Connections int
+	// These count refused connections since the start. FailedHandshakes has all but those with an
+	// unknown key: scans, health checks, and the leader's test dials.
+	UnknownKeys, FailedHandshakes uint64
+}
+
+func (g *gate) status() Status {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return Status{
+		Listening: g.listener != nil, Connections: len(g.connections),
+		UnknownKeys: g.unknownKeys.Load(), FailedHandshakes: g.failedHandshakes.Load(),
+	}
+}
+
+// boundedWriter gives each write a deadline.
+type boundedWriter struct{ conn net.Conn }
+
+func (w boundedWriter) Write(p []byte) (int, error) {
+	if err := w.conn.SetWriteDeadline(time.Now().Add(writeTimeout)); err != nil {
+		return 0, err
+	}
+	return w.conn.Write(p)
+}

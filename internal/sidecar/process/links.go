@@ -1,0 +1,37 @@
+package process
+
+import (
+	"os"
+	"path/filepath"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/slim-cp/slim-cp/internal/sidecar/links"
+	"github.com/slim-cp/slim-cp/metrics"
+)
+
+// newTrust lets whoever can read the node's key for the sidecar read its key for links.
+func newTrust(options Options) (*links.Trust, error) {
+	nodeKey, err := os.Stat(filepath.Join(options.Dir, "node.key"))
+	if err != nil {
+		return nil, err
+	}
+	return links.New(links.Options{
+		Settings: options.LinkSettings, Dir: options.Dir, FileMode: nodeKey.Mode().Perm(),
+		Secret: options.Secret, Logger: options.Logger,
+	})
+}
+
+// linkMetrics are those of a sidecar that accepts links.
+func linkMetrics(status func() links.Status) []prometheus.Collector {
+	return []prometheus.Collector{
+		metrics.Gauge(subsystem, "links_listening", "1 if the port for links is open.", nil,
+			func() int { return metrics.Flag(status().Listening) }),
+		metrics.Gauge(subsystem, "links_connections", "Connections of neighbours that the sidecar passes to its node.", nil,
+			func() int { return status().Connections }),
+		metrics.Counter(subsystem, "links_unknown_keys_total", "Connections that were refused for a key of no neighbour.", nil,
+			func() uint64 { return status().UnknownKeys }),
+		metrics.Counter(subsystem, "links_failed_handshakes_total", "Other connections that were refused, test dials among them.", nil,
+			func() uint64 { return status().FailedHandshakes }),
+	}
+}

@@ -93,8 +93,8 @@ a2a: venv $(venv_a2a)/.installed ## the example of docs/applications.md: slima2a
 drills: venv ## what faults cost the messages between real nodes; as root: DRILLS="-drills.rows 2,5 -drills.runs 3"
 	$(call with_tools,drills) go test -count=1 -timeout 90m -tags drills -v -skip '^Test(Nemesis|Traffic)' ./test/drills -args $(DRILLS)
 
-drills-ci: DRILLS = -drills.rows 1-acceptor-stopped/tls/unbounded,2-dialler-power/tls/default,4-link-blocked/tls/unbounded,6-transit-power/plain/default,9-link-moves/plain/default,held-leader-killed/tls,held-replicas-down-briefly/plain
-drills-ci: drills ## five of the worst faults, and two with sidecars
+drills-ci: DRILLS = -drills.rows 1-acceptor-stopped/tls/unbounded,2-dialler-power/tls/default,4-link-blocked/tls/unbounded,6-transit-power/plain/default,9-link-moves/plain/default,held-leader-killed/tls,held-replicas-down-briefly/plain,held-accepting-sidecar-killed/mtls
+drills-ci: drills ## five of the worst faults, and three with sidecars
 
 nemesis: venv ## random faults with real nodes, some five minutes for a seed; as root: NEMESIS="-nemesis.seed 7 -nemesis.seeds 20"
 	go test -count=1 -timeout 0 -tags drills -v -run '^TestNemesis' ./test/drills -args $(NEMESIS)

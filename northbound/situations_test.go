@@ -55,7 +55,7 @@ const (
 )
 
 // Situations has at least one row for each reason that a view can show.
-var Situations = slices.Concat(nodeSituations, admissionSituations, groupSituations, linkSituations, routeSituations)
+var Situations = slices.Concat(nodeSituations, admissionSituations, groupSituations, linkSituations, mtlsSituations, routeSituations)
 
 var nodeSituations = []Situation{{
 	Name: "a spare node has just stopped", Reason: slimcppb.Reason_REASON_NODE_DISCONNECTED, Subject: "a/2", Colours: "a?",

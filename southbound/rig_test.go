@@ -19,6 +19,7 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/status"
 	"google.golang.org/grpc/test/bufconn"
 	"google.golang.org/protobuf/proto"
@@ -49,9 +50,11 @@ type replica struct {
 	catchUp func()
 }
 
-func newReplica() *replica {
+func newReplica() *replica { return replicaWithSchema(fsm.SchemaVersion) }
+
+func replicaWithSchema(schema uint32) *replica {
 	r := &replica{store: fsm.New(), leader: true}
-	r.apply(&slimcppb.Command{Payload: &slimcppb.Command_InitCluster{InitCluster: &slimcppb.InitCluster{ClusterId: "test", ActiveSchema: fsm.SchemaVersion}}})
+	r.apply(&slimcppb.Command{Payload: &slimcppb.Command_InitCluster{InitCluster: &slimcppb.InitCluster{ClusterId: "test", ActiveSchema: schema}}})
 	r.apply(&slimcppb.Command{Generation: 1, Payload: &slimcppb.Command_SetFleetConfig{SetFleetConfig: &slimcppb.SetFleetConfig{
 		Config: &slimcppb.FleetConfig{Topology: &slimcppb.Topology{Segments: []*slimcppb.Segment{{
 			Name: "default", Links: []*slimcppb.Adjacency{{Group: "*", Neighbors: []string{"*"}}},
@@ -242,7 +245,12 @@ func runWith(t *testing.T, options southbound.Options, play func(t *testing.T, r
 
 func playIn(t *testing.T, options southbound.Options, play func(t *testing.T, r *rig)) {
 	t.Helper()
-	r := &rig{t: t, replica: newReplica(), logs: &logBuffer{}, conns: bufconn.Listen(1 << 20)}
+	playOn(t, newReplica(), options, play)
+}
+
+func playOn(t *testing.T, replica *replica, options southbound.Options, play func(t *testing.T, r *rig)) {
+	t.Helper()
+	r := &rig{t: t, replica: replica, logs: &logBuffer{}, conns: bufconn.Listen(1 << 20)}
 	options.Proposer, options.Store = r.replica, r.replica.store
 	options.Logger = hclog.New(&hclog.LoggerOptions{Output: r.logs, Level: hclog.Debug})
 	r.service = southbound.New(options)
@@ -272,7 +280,7 @@ type node struct {
 }
 
 // open connects a node and opens its stream. With read false it never reads.
-func (r *rig) open(read bool) *node {
+func (r *rig) open(read bool, headers ...string) *node {
 	r.t.Helper()
 	conn, err := grpc.NewClient("passthrough:///southbound",
 		grpc.WithContextDialer(r.dial),
@@ -283,7 +291,7 @@ func (r *rig) open(read bool) *node {
 	ctx, cancel := context.WithCancel(r.t.Context())
 	n := &node{t: r.t, conn: conn, hangUp: cancel, inbox: make(chan *controllerpb.ControlMessage, 4096), ended: make(chan error, 1)}
 	r.t.Cleanup(func() { cancel(); _ = conn.Close() })
-	n.stream, err = controllerpb.NewControllerServiceClient(conn).OpenControlChannel(ctx)
+	n.stream, err = controllerpb.NewControllerServiceClient(conn).OpenControlChannel(metadata.AppendToOutgoingContext(ctx, headers...))
 	if err != nil {
 		r.t.Fatal(err)
 	}

@@ -106,11 +106,14 @@ func (l *lab) nodeConfig(n *machine) string {
 		external = sharedAddress
 	}
 	server["metadata"] = object{"external_endpoint": fmt.Sprintf("%s:%d", external, linkPort)}
-	if strings.Contains(l.diallers, n.group()) {
+	if l.onlyDials(n) {
 		delete(server, "metadata")
 	}
 	if l.transport == plain {
 		server["tls"] = object{"insecure": true}
+	}
+	if l.transport == mutual {
+		l.nodeWithMTLS(n, service)
 	}
 
 	var peers []object
@@ -134,6 +137,8 @@ func (l *lab) nodeConfig(n *machine) string {
 	}
 	return l.render(config)
 }
+
+func (l *lab) onlyDials(n *machine) bool { return strings.Contains(l.diallers, n.group()) }
 
 // haproxyConfig sends all nodes to the last replica while that is up.
 func (l *lab) haproxyConfig() string {

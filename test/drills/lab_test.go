@@ -154,6 +154,9 @@ func (l *lab) addNodes() {
 		n.run(l.t, "ip", "addr", "add", sharedAddress.String(), "dev", "lo")
 		l.net.lead(sharedAddress, n.host)
 	}
+	if l.transport == mutual {
+		l.giveSecrets()
+	}
 	l.startKubernetes()
 	for _, n := range l.nodes {
 		n.args = append(n.args, l.write(n.name+".yaml", l.nodeConfig(n)))

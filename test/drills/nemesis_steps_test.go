@@ -311,7 +311,11 @@ func (n *nemesis) setRule(r rule) {
 	}
 	n.rule = r
 	n.note("the rule becomes %v", entry)
-	n.operate("topology", "apply", "--force", n.write("fleet.yaml", n.render(object{"names": object{"rules": []object{entry}}})))
+	fleet := object{"names": object{"rules": []object{entry}}}
+	if n.transport == mutual {
+		fleet["topology"] = n.parse(withSecrets)
+	}
+	n.operate("topology", "apply", "--force", n.write("fleet.yaml", n.render(fleet)))
 }
 
 func (n *nemesis) slowDown() bool {

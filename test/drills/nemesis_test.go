@@ -103,6 +103,9 @@ func runSeed(t *testing.T, seed uint64) {
 	if seed%3 == 0 {
 		n.origin = process.Binaries(*earlier)
 	}
+	if seed%3 == 2 {
+		n.transport, n.sidecars = mutual, strings.Join(n.groups, "")
+	}
 	n.setUp()
 	n.calmRound()
 	for range stepsPerSeed {

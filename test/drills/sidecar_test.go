@@ -43,16 +43,19 @@ var heldDrills = []drill{
 	{name: "held-acceptor-killed", layout: held(accepting), wanted: 3 * s, wantedTLS: 5 * s, fault: onGateway("a", kill)},
 	{name: "held-dialler-power", layout: held(dialling), wanted: 20 * s, fault: onGateway("a", cutPower)},
 	{name: "held-acceptor-power", layout: held(accepting), wanted: 20 * s, fault: onGateway("a", cutPower)},
-	{name: "held-sidecar-killed", layout: held(pair), wanted: 2 * s, fault: func(l *lab) {
-		l.killSidecar(l.gateway("a"))
-		l.startSidecar(l.gateway("a"))
-	}},
+	{name: "held-sidecar-killed", layout: held(pair), wanted: 2 * s, fault: onGateway("a", restartSidecar)},
+	// With mTLS the accepting sidecar is in the path of the messages.
+	{name: "held-accepting-sidecar-killed", layout: held(pair), wanted: 3 * s, only: mutual, fault: onGateway("b", restartSidecar)},
+	{name: "held-accepting-sidecar-lost", layout: held(accepting), wanted: 20 * s, only: mutual, fault: onGateway("a", (*lab).killSidecar)},
+	{name: "held-link-silent", layout: held(pair), wanted: 15 * s, only: mutual, fault: forgetLink},
 	// Only the node that dials needs a sidecar to keep a link.
 	{name: "held-mixed-replicas-down", layout: layout{fleet: "a1@1 b1@2", links: "ab", talk: "ab", diallers: "a", sidecars: "a"}, wanted: noLoss, fault: replicasDown(20 * s)},
 }
 
+const allGroups = "abcdefghijklmnopqrstuvwxyz"
+
 func held(fleet layout) layout {
-	fleet.sidecars = "abcdefghijklmnopqrstuvwxyz"
+	fleet.sidecars = allGroups
 	return fleet
 }
 
@@ -76,7 +79,11 @@ func (l *lab) sidecarFile(n *machine, path string) string {
 func (l *lab) addSidecar(n *machine) {
 	if strings.Contains(l.sidecars, n.group()) {
 		name := n.name + "-sidecar"
-		file := l.write(name+".yaml", l.sidecarFile(n, "node/sidecar.yaml"))
+		text := l.sidecarFile(n, "node/sidecar.yaml")
+		if l.transport == mutual {
+			text = l.sidecarWithMTLS(n, text)
+		}
+		file := l.write(name+".yaml", text)
 		n.sidecar = &machine{host: n.host, name: name, args: append(slices.Clone(n.args), binaries.Path("slim-cp"), "sidecar", "--config", file)}
 	}
 }
@@ -93,6 +100,11 @@ func (l *lab) killSidecar(n *machine) {
 	if n.sidecar != nil {
 		n.sidecar.Kill(l.t)
 	}
+}
+
+func restartSidecar(l *lab, n *machine) {
+	l.killSidecar(n)
+	l.startSidecar(n)
 }
 
 // replicaOf returns the index of the replica that has a node's stream. A sidecar picks any.

@@ -53,6 +53,7 @@ type transport string
 const (
 	plain  transport = "plain"
 	secure transport = "tls"
+	mutual transport = "mtls" // It needs a sidecar at every node.
 )
 
 // profile says how replicas and nodes are configured, and what they have been through.
@@ -93,9 +94,7 @@ var drills = []drill{
 	{name: "1-acceptor-killed", layout: accepting, wanted: 3 * s, wantedTLS: 5 * s, fault: onGateway("a", kill)},
 	{name: "2-dialler-power", layout: dialling, wanted: 20 * s, profiles: silent, fault: onGateway("a", cutPower)},
 	{name: "2-acceptor-power", layout: accepting, wanted: 20 * s, profiles: silent, fault: onGateway("a", cutPower)},
-	{name: "3-link-silent", layout: pair, wanted: 15 * s, profiles: silent, fault: func(l *lab) {
-		l.net.forget(l.gateway("a").host, l.gateway("b").host)
-	}},
+	{name: "3-link-silent", layout: pair, wanted: 15 * s, profiles: silent, fault: forgetLink},
 	{name: "4-link-blocked", layout: triangle, wanted: 15 * s, watch: 25 * s, only: secure, profiles: []profile{fast, unbounded}, fault: func(l *lab) {
 		a, b := l.gateway("a"), l.gateway("b")
 		l.net.block(a.host, b.host)
@@ -172,6 +171,8 @@ var drills = []drill{
 	}},
 }
 
+func forgetLink(l *lab) { l.net.forget(l.gateway("a").host, l.gateway("b").host) }
+
 func onGateway(group string, fault func(*lab, *machine)) func(*lab) {
 	return func(l *lab) { fault(l, l.gateway(group)) }
 }
@@ -192,14 +193,17 @@ func (v variant) String() string { return fmt.Sprintf("%s/%s/%s", v.name, v.tran
 func variants() (all []variant) {
 	for _, d := range slices.Concat(drills, heldDrills) {
 		for _, p := range append([]profile{standard}, d.profiles...) {
-			for _, links := range []transport{plain, secure} {
+			for _, links := range []transport{plain, secure, mutual} {
+				if links == mutual && d.sidecars != allGroups {
+					continue
+				}
 				v := variant{d, links, p}
 				switch {
 				case p == bare:
 					v.wanted = 0
 				case p == fast:
 					v.wanted = wantedFast
-				case links == secure && d.wantedTLS != 0:
+				case links != plain && d.wantedTLS != 0:
 					v.wanted = d.wantedTLS
 				}
 				if d.only == "" || d.only == links {

@@ -1,0 +1,288 @@
+package links
+
+import (
+	"bytes"
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"io"
+	"net"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+	"google.golang.org/grpc/test/bufconn"
+
+	"github.com/slim-cp/slim-cp/internal/linkkey"
+	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/test/authority"
+)
+
+const hubHost, nodeListener = "hub.example.org", "127.0.0.1:26358"
+
+func must[T any](value T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return value
+}
+
+// site is a Trust in fake time. Its port is in memory, and its node echoes what it gets.
+type site struct {
+	*Trust
+	t             *testing.T
+	group, secret string
+	port          *bufconn.Listener
+	log           bytes.Buffer
+}
+
+type memoryPort struct{ *bufconn.Listener }
+
+func (p memoryPort) Accept() (net.Conn, error) {
+	if conn, err := p.Listener.Accept(); err == nil {
+		return conn, nil
+	}
+	return nil, net.ErrClosed
+}
+
+func newSite(t *testing.T, group, dir string) *site {
+	t.Helper()
+	s := &site{t: t, group: group, secret: "first"}
+	s.Trust = must(New(Options{
+		Settings: Settings{MTLS: true}, Dir: dir, FileMode: 0o640, Logger: hclog.New(&hclog.LoggerOptions{Output: &s.log}),
+		Secret: func(context.Context) (string, error) { return s.secret, nil },
+	}))
+	if group == "hub" {
+		s.options.Listen, s.options.Node = ":26359", nodeListener
+	}
+	s.gate.listen = func() (net.Listener, error) {
+		s.port = bufconn.Listen(64 << 10)
+		return memoryPort{s.port}, nil
+	}
+	s.gate.dialNode = func() (net.Conn, error) {
+		conn, node := net.Pipe()
+		go func() { _, _ = io.Copy(node, node) }()
+		return conn, nil
+	}
+	t.Cleanup(func() { s.Disconnect("the test ends") })
+	s.register()
+	return s
+}
+
+func (s *site) register() {
+	s.Registered(must(s.Identify(s.t.Context(), &controllerpb.RegisterNodeRequest{
+		DomainName:        &s.group,
+		ConnectionDetails: []*controllerpb.ConnectionDetails{{Endpoint: nodeListener, ExternalEndpoint: new(hubHost + ":443"), TlsRequired: true}},
+	})))
+}
+
+func (s *site) trust(neighbours ...*slimcppb.Neighbour) {
+	s.SetNeighbours(&slimcppb.NeighbourList{Neighbours: neighbours})
+}
+
+func neighbour(group string, secrets ...string) *slimcppb.Neighbour {
+	n := &slimcppb.Neighbour{Group: group}
+	for _, secret := range secrets {
+		n.Keys = append(n.Keys, must(linkkey.Derive(group, []byte(secret))).Public())
+	}
+	if group == "hub" {
+		n.Hosts = []string{hubHost}
+	}
+	return n
+}
+
+func (s *site) path(name string) string { return filepath.Join(s.options.Dir, name) }
+
+// security reads the files as a node does at each dial.
+func (s *site) security() *tls.Config {
+	roots := x509.NewCertPool()
+	if !roots.AppendCertsFromPEM(must(os.ReadFile(s.path(neighboursFile)))) {
+		s.t.Error("the file of neighbours is empty")
+	}
+	own := must(tls.LoadX509KeyPair(s.path(certificateFile), s.path(keyFile)))
+	return &tls.Config{MinVersion: tls.VersionTLS12, ServerName: hubHost, RootCAs: roots, Certificates: []tls.Certificate{own}}
+}
+
+func (s *site) dial(hub *site) net.Conn { return tls.Client(must(hub.port.Dial()), s.security()) }
+
+func reachesNode(conn net.Conn) bool {
+	defer synctest.Wait()
+	answer := make([]byte, 1)
+	_, _ = conn.Write([]byte("x")) // The read fails too.
+	_, err := conn.Read(answer)
+	return err == nil && answer[0] == 'x'
+}
+
+func expect(t *testing.T, what string, holds bool) {
+	t.Helper()
+	if !holds {
+		t.Errorf("it is not true that %s", what)
+	}
+}
+
+// withStar has a hub and two sites that trust each other.
+func withStar(t *testing.T, play func(t *testing.T, hub, a, b *site)) {
+	t.Helper()
+	synctest.Test(t, func(t *testing.T) {
+		hub, a, b := newSite(t, "hub", t.TempDir()), newSite(t, "a", t.TempDir()), newSite(t, "b", t.TempDir())
+		expect(t, "the port is shut before the first list", !hub.Status().Listening)
+		hub.trust(neighbour("a", "first"), neighbour("b", "first"))
+		a.trust(neighbour("hub", "first"))
+		b.trust(neighbour("hub", "first"))
+		play(t, hub, a, b)
+	})
+}
+
+func TestStrangersOnlyRaiseACounter(t *testing.T) {
+	withStar(t, func(t *testing.T, hub, a, _ *site) {
+		logged, stranger := hub.log.Len(), newSite(t, "c", t.TempDir()).security().Certificates
+		for who, change := range map[string]func(*tls.Config){
+			"a client without a key":     func(c *tls.Config) { c.Certificates = nil },
+			"another group":              func(c *tls.Config) { c.Certificates = stranger },
+			"the thief of a certificate": func(c *tls.Config) { c.Certificates[0].PrivateKey = stranger[0].PrivateKey },
+			"TLS 1.2":                    func(c *tls.Config) { c.MaxVersion = tls.VersionTLS12 },
+		} {
+			security := a.security()
+			change(security)
+			expect(t, who+" is refused", !reachesNode(tls.Client(must(hub.port.Dial()), security)))
+		}
+		expect(t, "a neighbour gets in", reachesNode(a.dial(hub)))
+		if got, want := hub.Status(), (Status{Listening: true, Connections: 1, UnknownKeys: 1, FailedHandshakes: 3}); got != want {
+			t.Errorf("got %+v, want %+v", got, want)
+		}
+		expect(t, "the log is quiet", hub.log.Len() == logged)
+	})
+}
+
+func TestOnlyAnEvictionClosesAConnection(t *testing.T) {
+	withStar(t, func(t *testing.T, hub, a, b *site) {
+		ofA, ofB := a.dial(hub), b.dial(hub)
+		expect(t, "both get in", reachesNode(ofA) && reachesNode(ofB))
+		hub.trust()
+		<-time.After(time.Hour)
+		expect(t, "connections outlast their keys", reachesNode(ofA) && reachesNode(ofB))
+		expect(t, "a new one is refused", !reachesNode(a.dial(hub)))
+		hub.SetNeighbours(&slimcppb.NeighbourList{Evicted: []string{"a"}})
+		expect(t, "only the evicted group is cut off", !reachesNode(ofA) && reachesNode(ofB))
+		hub.Shut()
+		hub.Refresh()
+		expect(t, "a connection outlasts the port", !hub.Status().Listening && reachesNode(ofB))
+		hub.Disconnect("the hub is evicted")
+		expect(t, "an evicted hub has no connection", !reachesNode(ofB))
+	})
+}
+
+func TestReplicaThatCannotDecryptLocksNobodyOut(t *testing.T) {
+	withStar(t, func(t *testing.T, hub, a, b *site) {
+		for range 2 {
+			hub.trust(&slimcppb.Neighbour{Group: "a", KeysIncomplete: true}, &slimcppb.Neighbour{Group: "b"})
+			expect(t, "only the key that is in doubt stays", reachesNode(a.dial(hub)) && !reachesNode(b.dial(hub)))
+		}
+	})
+}
+
+func TestNewSecretIsUsedOnceTheClusterKnowsIt(t *testing.T) {
+	withStar(t, func(t *testing.T, hub, a, b *site) {
+		up, both := a.dial(hub), neighbour("hub", "second", "first")
+		hub.secret = "second"
+		hub.Refresh()
+		expect(t, "an unknown secret changes nothing", !hub.HasNewSecret(t.Context()) && reachesNode(up))
+		a.trust(both)
+		hub.SetNeighbours(&slimcppb.NeighbourList{Neighbours: hub.list.GetNeighbours(), OwnKeys: both.GetKeys()})
+		expect(t, "the new secret is noticed", hub.HasNewSecret(t.Context()))
+		hub.register()
+		expect(t, "it is noticed once", !hub.HasNewSecret(t.Context()))
+		expect(t, "old and new connections work", reachesNode(up) && reachesNode(a.dial(hub)))
+		expect(t, "the hub shows its new key", !reachesNode(b.dial(hub)))
+	})
+}
+
+func TestHandshakesAndConnectionsAreBounded(t *testing.T) {
+	withStar(t, func(t *testing.T, hub, a, b *site) {
+		for range 3 * maxHandshakes {
+			must(hub.port.Dial())
+		}
+		synctest.Wait()
+		expect(t, "the oldest handshakes have made room", hub.Status().FailedHandshakes == 2*maxHandshakes)
+		var last net.Conn
+		for range maxGroupConnections {
+			last = a.dial(hub)
+			expect(t, "a neighbour gets in beside strangers", reachesNode(last))
+		}
+		<-time.After(handshakeTimeout + 2*lingerTimeout)
+		expect(t, "all idle handshakes have ended", hub.Status().FailedHandshakes == 3*maxHandshakes)
+		expect(t, "each group has its own bound", !reachesNode(a.dial(hub)) && reachesNode(b.dial(hub)))
+		_ = last.Close()
+		synctest.Wait()
+		expect(t, "a closed connection makes room", reachesNode(a.dial(hub)))
+	})
+}
+
+type remoteConn struct {
+	net.Conn
+	from   net.IP
+	closed bool
+}
+
+func (c *remoteConn) RemoteAddr() net.Addr { return &net.TCPAddr{IP: c.from, Port: 1} }
+func (c *remoteConn) Close() error         { c.closed = true; return nil }
+
+func TestFloodPushesOutOnlyItsOwnHandshakes(t *testing.T) {
+	var h handshakes
+	honest := &remoteConn{from: net.ParseIP("192.0.2.1")}
+	h.begin(honest)
+	for i := range 2 * maxHandshakes {
+		h.begin(&remoteConn{from: append(net.ParseIP("2001:db8::")[:14], byte(i>>8), byte(i))})
+	}
+	expect(t, "the slow site keeps its place", !honest.closed && len(h.pending) == maxHandshakes)
+}
+
+func TestFilesFollowTheCAFileAndOutlastARestart(t *testing.T) {
+	withStar(t, func(t *testing.T, hub, a, _ *site) {
+		first, second := authority.New(t).CA(), authority.New(t).CA()
+		firstCA, secondCA := must(os.ReadFile(first)), must(os.ReadFile(second))
+		has := func(ca []byte) bool { return bytes.Contains(must(os.ReadFile(a.path(neighboursFile))), ca) }
+		for _, a.files.caFile = range []string{first, second, "missing.pem"} {
+			a.Refresh()
+		}
+		expect(t, "the last readable CAs count", has(secondCA) && !has(firstCA))
+		expect(t, "the log names the setting", strings.Contains(a.log.String(), "links.ca_file"))
+		expect(t, "the key has its mode", must(os.Stat(a.path(keyFile))).Mode() == 0o640)
+
+		a = newSite(t, "a", a.options.Dir)
+		expect(t, "neighbours stay until a list comes, and CAs do not", reachesNode(a.dial(hub)) && !has(secondCA))
+		a.trust()
+		expect(t, "a hub that has left the list is not trusted", !reachesNode(a.dial(hub)))
+	})
+}
+
+func TestPortStaysShutWithoutTheNodesListener(t *testing.T) {
+	hub := newSite(t, "hub", t.TempDir())
+	hub.options.Node = "127.0.0.1:26357"
+	hub.register()
+	hub.trust()
+	expect(t, "the log says why the port is shut", !hub.Status().Listening && strings.Contains(hub.log.String(), "links.node"))
+}
+
+func TestSettings(t *testing.T) {
+	for settings, want := range map[Settings]string{
+		{}:                               "",
+		{MTLS: true}:                     "",
+		{true, "", ":443", "[::1]:1"}:    "",
+		{Listen: ":443"}:                 "need mtls",
+		{true, "", "443", nodeListener}:  "listen",
+		{true, "", ":0", nodeListener}:   "listen",
+		{true, "", ":443", ""}:           "node",
+		{true, "", ":443", "10.0.0.1:1"}: "loopback",
+	} {
+		if err := settings.Check("shared_secret"); (err == nil) != (want == "") || err != nil && !strings.Contains(err.Error(), want) {
+			t.Errorf("%+v: got %v, want %q", settings, err, want)
+		}
+	}
+	expect(t, "mtls needs a secret", Settings{MTLS: true}.Check("spire") != nil)
+}

@@ -1,0 +1,148 @@
+package southbound_test
+
+import (
+	"bytes"
+	"fmt"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"google.golang.org/grpc/codes"
+
+	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/linkkey"
+	"github.com/slim-cp/slim-cp/internal/sidecar/note"
+	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/southbound"
+)
+
+// star links a hub with the groups a and b. These three and c have the secret A.
+func (r *rig) star() {
+	r.require(map[string]string{"hub": secretOfA, "a": secretOfA, "b": secretOfA, "c": secretOfA})
+	r.linkWithHub("a")
+	r.linkWithHub("b")
+}
+
+func (r *rig) linkWithHub(group string) {
+	edge := &slimcppb.AddEdge{Segment: fsm.DefaultSegment, GroupA: "hub", GroupB: group}
+	r.replica.as(r.t, &slimcppb.Command{Payload: &slimcppb.Command_AddEdge{AddEdge: edge}})
+}
+
+func (r *rig) setSecret(secret *slimcppb.GroupSecret, keepOld time.Duration) {
+	change := &slimcppb.AddGroup{Secret: secret, KeepOldNanos: int64(keepOld)}
+	r.replica.as(r.t, &slimcppb.Command{Payload: &slimcppb.Command_AddGroup{AddGroup: change}})
+}
+
+// withLinkKey registers a node as a sidecar does whose links have mTLS. That of the hub accepts links.
+func (r *rig) withLinkKey(group string) *node {
+	asked, offer := proven(group, "1", token(r.t, secretOfA, group, "1", 0)), &slimcppb.MTLSOffer{}
+	asked.ConnectionDetails = []*controllerpb.ConnectionDetails{external(group + ".example.org:443")}
+	if group == "hub" {
+		offer.Listener = asked.GetConnectionDetails()[0].GetEndpoint()
+	}
+	n := r.open(true, note.Header, note.New)
+	n.send(registerMessage(note.Attach(asked, &slimcppb.SidecarNote{Mtls: offer})))
+	synctest.Wait()
+	return n
+}
+
+// expectLists compares the lists and commands that come within a time. A key is the letter of its secret.
+func (n *node) expectLists(within time.Duration, want string) {
+	n.t.Helper()
+	<-time.After(within)
+	synctest.Wait()
+	var got []string
+	for len(n.inbox) > 0 {
+		m := <-n.inbox
+		if list := note.OfReplica(m.GetAck()).GetNeighbours(); list != nil {
+			got = append(got, describeList(list))
+		} else if m.GetAck() == nil && m.GetRegisterNodeResponse() == nil {
+			n.answer(m)
+			got = append(got, "command")
+		}
+	}
+	if got := strings.Join(got, " "); got != want {
+		n.t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func describeList(list *slimcppb.NeighbourList) string {
+	var words []string
+	for _, neighbour := range list.GetNeighbours() {
+		word := neighbour.GetGroup() + ":"
+		for _, public := range neighbour.GetKeys() {
+			for letter, secret := range map[string]string{"A": secretOfA, "B": secretOfB} {
+				if key, _ := linkkey.Derive(neighbour.GetGroup(), []byte(secret)); bytes.Equal(key.Public(), public) {
+					word += letter
+				}
+			}
+		}
+		if neighbour.GetKeysIncomplete() {
+			word += "?"
+		}
+		words = append(words, strings.Join(append([]string{word}, neighbour.GetHosts()...), "@"))
+	}
+	for _, group := range list.GetEvicted() {
+		words = append(words, "evicted:"+group)
+	}
+	return fmt.Sprint(words)
+}
+
+func TestListsOfNeighboursFollowTheState(t *testing.T) {
+	run(t, func(t *testing.T, r *rig) {
+		r.star()
+		a := r.withLinkKey("a")
+		a.expectLists(0, "[] command")
+		hub := r.withLinkKey("hub")
+		hub.expectLists(0, "[a:A b:A] command")
+		a.expectLists(0, "[hub:A@hub.example.org]")
+
+		r.linkWithHub("c")
+		hub.expectLists(time.Second, "[a:A b:A c:A]")
+		r.setSecret(&slimcppb.GroupSecret{Group: "b", Secret: []byte(secretOfB)}, 5*time.Second)
+		hub.expectLists(4*time.Second, "[a:A b:BA c:A]")
+		hub.expectLists(2*time.Second, "[a:A b:B c:A]")
+		r.setSecret(&slimcppb.GroupSecret{Group: "b", Secret: []byte(secretOfA), KeyId: "unknown"}, 0)
+		hub.expectLists(time.Second, "[a:A b:? c:A]")
+		a.expectLists(0, "")
+
+		r.replica.as(t, &slimcppb.Command{Payload: &slimcppb.Command_Evict{Evict: &slimcppb.Evict{Group: "a", Node: "2"}}})
+		hub.expectLists(time.Second, "")
+		r.replica.as(t, &slimcppb.Command{Payload: &slimcppb.Command_Evict{Evict: &slimcppb.Evict{Group: "a"}}})
+		hub.expectLists(0, "[b:? c:A evicted:a]")
+	})
+}
+
+// Such a replica may not know of an eviction of which the sidecar has heard.
+func TestReplicaWithoutALeaderSendsNoList(t *testing.T) {
+	run(t, func(_ *testing.T, r *rig) {
+		r.star()
+		r.replica.setLeader(false)
+		hub := r.withLinkKey("hub")
+		hub.expectLists(3*time.Second, "command")
+		r.replica.setLeader(true)
+		hub.expectLists(5*time.Second, "[a:A b:A]")
+	})
+}
+
+func TestSidecarWithALinkKeyRegistersAgainAfterAnUpgrade(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		playOn(t, replicaWithSchema(fsm.LinkKeySchema-1), southbound.Options{}, func(t *testing.T, r *rig) {
+			r.star()
+			hub := r.withLinkKey("hub")
+			hub.expectLists(3*time.Second, "command")
+			r.replica.as(t, &slimcppb.Command{Payload: &slimcppb.Command_RecordReplica{RecordReplica: &slimcppb.RecordReplica{
+				ReplicaId: "cp-1", Schema: fsm.LinkKeySchema,
+			}}})
+			r.replica.as(t, &slimcppb.Command{Payload: &slimcppb.Command_FinalizeUpgrade{FinalizeUpgrade: &slimcppb.FinalizeUpgrade{
+				Schema: fsm.LinkKeySchema,
+			}}})
+			if !note.Of(hub.next().GetAck()).GetTerms().GetListsNeighbours() || hub.end() != codes.Unavailable {
+				t.Error("want new terms, and then the end of the stream")
+			}
+			r.withLinkKey("hub").expectLists(0, "[a:A b:A] command")
+		})
+	})
+}

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 // Pods with fresh ids come and go in a group that stays.
@@ -26,10 +26,8 @@ func TestAbsencesOfDepartedNodesAreDropped(t *testing.T) {
 			wait(time.Minute)
 		}
 		group, _ := log.store.View().Group("a")
-		l.mu.Lock()
-		defer l.mu.Unlock()
-		if len(l.absences) > 0 {
-			t.Errorf("%d node is present, and %d absences are kept", group.Present, len(l.absences))
+		if l.liveness.Absences() > 0 {
+			t.Errorf("%d node is present, and %d absences are kept", group.Present, l.liveness.Absences())
 		}
 	})
 }

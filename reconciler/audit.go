@@ -1,14 +1,15 @@
 package reconciler
 
 import (
-	"slices"
 	"time"
 
 	"google.golang.org/protobuf/proto"
 
 	"github.com/slim-cp/slim-cp/fsm"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/reconciler/internal/desired"
+	"github.com/slim-cp/slim-cp/reconciler/internal/resync"
 )
 
 const (
@@ -69,17 +70,8 @@ func servedLocally(entry *controllerpb.RouteEntry) bool {
 	return false
 }
 
-func announcerOf(view *fsm.View, nodeID string, name fsm.Name) (fsm.Announcer, bool) {
-	if record, ok := view.NameRecord(name); ok {
-		if at := slices.IndexFunc(record.Announcers, func(a fsm.Announcer) bool { return a.NodeID == nodeID }); at >= 0 {
-			return record.Announcers[at], true
-		}
-	}
-	return fsm.Announcer{}, false
-}
-
 func doubted(view *fsm.View, nodeID string, name fsm.Name) bool {
-	announcer, _ := announcerOf(view, nodeID, name)
+	announcer, _ := desired.AnnouncerOf(view, nodeID, name)
 	return announcer.DoubtedAt > 0
 }
 
@@ -124,14 +116,14 @@ func (d *driver) settleDoubts() {
 		return
 	}
 	if d.settling > 0 || view.Index() < d.minIndex {
-		d.l.timers.AddAfter(timerKey(timerDoubts, d.id), doubtInterval)
+		d.after(timerDoubts, doubtInterval)
 		return
 	}
 	d.listWithdrawn(view)
 	chunks := &auditChunks{asked: view.Index()}
 	open := map[fsm.Name]doubt{}
 	for name := range view.NamesOf(d.id) {
-		announcer, _ := announcerOf(view, d.id, name)
+		announcer, _ := desired.AnnouncerOf(view, d.id, name)
 		if announcer.DoubtedAt == 0 {
 			continue
 		}
@@ -145,7 +137,7 @@ func (d *driver) settleDoubts() {
 		}
 	}
 	if d.doubts = open; len(open) > 0 {
-		d.l.timers.AddAfter(timerKey(timerDoubts, d.id), doubtInterval)
+		d.after(timerDoubts, doubtInterval)
 	}
 	d.settling = len(chunks.done)
 	for _, audit := range chunks.done {
@@ -160,7 +152,7 @@ func (d *driver) settled(result fsm.Result, err error) {
 	d.settling--
 	if d.stopped == nil && err == nil {
 		d.minIndex = max(d.minIndex, result.Index)
-		d.l.timers.AddAfter(timerKey(timerDoubts, d.id), viewDelay)
+		d.after(timerDoubts, viewDelay)
 	}
 }
 
@@ -169,9 +161,8 @@ func (d *driver) settled(result fsm.Result, err error) {
 // after all. d.mu is held.
 func (d *driver) listWithdrawn(view *fsm.View) {
 	for name, known := range d.doubts {
-		if _, announced := announcerOf(view, d.id, name); !announced && known.over() {
-			d.reading.wantBoth()
-			d.l.links.Add(d.id)
+		if _, announced := desired.AnnouncerOf(view, d.id, name); !announced && known.over() {
+			d.read(resync.UnconfirmedWithdrawal)
 			return
 		}
 	}

@@ -5,21 +5,8 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/reconciler/internal/desired"
 )
-
-// markedName is a name to compare, with its record in some view; nil: nobody
-// announces it.
-type markedName struct {
-	key    fsm.NameKey
-	record *fsm.NameRecord
-}
-
-func compareNames(a, b markedName) int { return a.key.Name().Compare(b.key.Name()) }
-
-func lookUp(view *fsm.View, key fsm.NameKey) markedName {
-	record, _ := view.NameRecord(key.Name())
-	return markedName{key, record}
-}
 
 // batch is the routes that a driver compares. What is marked while a batch is
 // worked off waits for the next one, so that a batch ends, and with it the index
@@ -33,7 +20,7 @@ type batch struct {
 
 	open     bool
 	index    uint64 // of the view when the batch was opened
-	names    []markedName
+	names    []desired.Name
 	at       int  // names before it are done
 	relevant bool // there is something to confirm
 	// blocked: a route waits for its connection, so the index is not confirmed. That
@@ -81,11 +68,13 @@ func (b *batch) markAll() {
 
 func (b *batch) waiting() bool { return b.nextAll || len(b.next) > 0 }
 
+func (b *batch) atRest() bool { return !b.open && !b.waiting() && !b.blocked }
+
 // start opens a batch of what is marked. If that is everything, or so much that one pass over
 // all names is cheaper than looking each up, all says which names differ and whether there is
 // something to confirm.
-func (b *batch) start(view *fsm.View, all func() (names []markedName, relevant bool)) {
-	var names []markedName
+func (b *batch) start(view *fsm.View, all func() (names []desired.Name, relevant bool)) {
+	var names []desired.Name
 	relevant := false
 	if b.nextAll || len(b.next) > max(fewMarked, view.NameCount()/lookUpCost) {
 		names, relevant = all()
@@ -96,9 +85,9 @@ func (b *batch) start(view *fsm.View, all func() (names []markedName, relevant b
 		clear(b.stale)
 	} else {
 		for key := range b.next {
-			names = append(names, lookUp(view, key))
+			names = append(names, desired.LookUp(view, key))
 		}
-		slices.SortFunc(names, compareNames)
+		slices.SortFunc(names, desired.Compare)
 	}
 	b.next, b.nextAll, b.trySums, b.unfinished, b.refused = map[fsm.NameKey]struct{}{}, false, false, false, false
 	b.open, b.index, b.names, b.at, b.relevant = true, view.Index(), names, 0, relevant
@@ -128,13 +117,13 @@ func (b *batch) reportedWait(view *fsm.View) fsm.RouteWait {
 
 // current returns a name of the batch as a view has it. A driver is marked before it sees a
 // view, so a name that is not marked again has not changed for its node.
-func (b *batch) current(view *fsm.View, name markedName) markedName {
-	if _, again := b.next[name.key]; view.Index() != b.index && (again || b.nextAll) {
-		return lookUp(view, name.key)
+func (b *batch) current(view *fsm.View, name desired.Name) desired.Name {
+	if _, again := b.next[name.Key]; view.Index() != b.index && (again || b.nextAll) {
+		return desired.LookUp(view, name.Key)
 	}
 	return name
 }
 
-func (b *batch) rest() []markedName { return b.names[b.at:] }
+func (b *batch) rest() []desired.Name { return b.names[b.at:] }
 
 func (b *batch) close() { b.open, b.names = false, nil }

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/reconciler/internal/desired"
 )
 
 // What is marked while a node answers nothing is bounded: beyond the bound all is
@@ -28,7 +29,7 @@ func TestABatchIsBounded(t *testing.T) {
 // A later batch would confirm the routes that an earlier one had to leave out.
 func TestBatchesStayBlockedUntilAllNamesAreCompared(t *testing.T) {
 	b, view := newBatch(), fsm.New().View()
-	all := func() ([]markedName, bool) { return nil, false }
+	all := func() ([]desired.Name, bool) { return nil, false }
 	b.blocked = true
 	b.mark(timerName.Key())
 	if b.start(view, all); !b.blocked {
@@ -41,14 +42,14 @@ func TestBatchesStayBlockedUntilAllNamesAreCompared(t *testing.T) {
 }
 
 func TestANameThatIsMarkedAgainIsLookedUpAgain(t *testing.T) {
-	view, gone := fsm.New().View(), markedName{timerName.Key(), &fsm.NameRecord{}}
+	view, gone := fsm.New().View(), desired.Name{Key: timerName.Key(), Record: &fsm.NameRecord{}}
 	for what, mark := range map[string]func(*batch){
-		"alone":           func(b *batch) { b.mark(gone.key) },
+		"alone":           func(b *batch) { b.mark(gone.Key) },
 		"with all others": (*batch).markAll,
 	} {
 		b := newBatch()
 		b.index = view.Index() + 1 // of another view
-		if mark(&b); b.current(view, gone).record != nil {
+		if mark(&b); b.current(view, gone).Record != nil {
 			t.Errorf("marked %s, a name that is gone counts as announced", what)
 		}
 	}

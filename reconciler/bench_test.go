@@ -8,7 +8,8 @@ import (
 
 	"github.com/slim-cp/slim-cp/fsm"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/reconciler/internal/mirror"
 	"github.com/slim-cp/slim-cp/southbound"
 )
 
@@ -29,7 +30,7 @@ type desk struct {
 	sequence uint64
 
 	answers  []func() // of nodes that were asked
-	held     map[string]map[routeKey]*controllerpb.Route
+	held     map[string]map[mirror.Key]*controllerpb.Route
 	commands int // to nodes
 	routes   int // in them
 	bytes    int // of them
@@ -40,7 +41,7 @@ func newDesk(tb testing.TB) *desk {
 	tb.Helper()
 	d := &desk{
 		tb: tb, store: fsm.New(), sessions: map[string]fsm.SessionName{},
-		held: map[string]map[routeKey]*controllerpb.Route{},
+		held: map[string]map[mirror.Key]*controllerpb.Route{},
 	}
 	d.apply(&slimcppb.Command{Payload: &slimcppb.Command_InitCluster{InitCluster: &slimcppb.InitCluster{ClusterId: "c", ActiveSchema: fsm.SchemaVersion}}})
 	d.apply(&slimcppb.Command{Payload: &slimcppb.Command_SetFleetConfig{SetFleetConfig: &slimcppb.SetFleetConfig{
@@ -52,7 +53,7 @@ func newDesk(tb testing.TB) *desk {
 		session := fsm.SessionName{ReplicaID: "cp", BootID: "boot", Counter: uint64(i + 1)}
 		endpoint := group + ":1"
 		d.sessions[group+"/n"] = session
-		d.held[group+"/n"] = map[routeKey]*controllerpb.Route{}
+		d.held[group+"/n"] = map[mirror.Key]*controllerpb.Route{}
 		d.apply(&slimcppb.Command{Payload: &slimcppb.Command_RegisterNode{RegisterNode: &slimcppb.RegisterNode{
 			// Its first command was answered under an earlier leadership.
 			Session: session.Proto(), Group: group, Node: "n", Resumed: true,
@@ -63,9 +64,7 @@ func newDesk(tb testing.TB) *desk {
 	d.feed = d.store.Subscribe()
 	tb.Cleanup(func() {
 		d.feed.Close()
-		for _, q := range []queue{d.l.links, d.l.routes, d.l.timers} {
-			q.ShutDown()
-		}
+		d.l.shutDownQueues()
 	})
 	return d
 }
@@ -191,7 +190,7 @@ func (d *desk) obey(node string, command *controllerpb.ConfigurationCommand) *co
 	for _, link := range command.GetConnectionsToCreate() {
 		ack.ConnectionsStatus = append(ack.ConnectionsStatus, &controllerpb.ConnectionAck{LinkId: link.GetLinkId(), Success: true})
 	}
-	acknowledge := func(route *controllerpb.Route) routeKey {
+	acknowledge := func(route *controllerpb.Route) mirror.Key {
 		d.routes++
 		status := &controllerpb.RouteAck{Route: route, Success: true}
 		ack.RoutesStatus = append(ack.RoutesStatus, status)
@@ -199,7 +198,7 @@ func (d *desk) obey(node string, command *controllerpb.ConfigurationCommand) *co
 			return key
 		}
 		d.tb.Fatalf("a route without a name or a link: %v", route)
-		return routeKey{}
+		return mirror.Key{}
 	}
 	for _, route := range command.GetRoutesToSet() {
 		d.held[node][acknowledge(route)] = route
@@ -234,7 +233,7 @@ func (d *desk) table(node string) []*controllerpb.RouteEntry {
 	var entries []*controllerpb.RouteEntry
 	for _, connection := range d.connections(node) {
 		for key, route := range d.held[node] {
-			if key.linkID == connection.GetLinkId() {
+			if key.LinkID == connection.GetLinkId() {
 				entries = append(entries, &controllerpb.RouteEntry{Name: route.GetName(), Connections: []*controllerpb.ConnectionEntry{connection}})
 			}
 		}

@@ -6,6 +6,9 @@ import (
 
 	"github.com/slim-cp/slim-cp/fsm"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
+	"github.com/slim-cp/slim-cp/reconciler/internal/desired"
+	"github.com/slim-cp/slim-cp/reconciler/internal/mirror"
+	"github.com/slim-cp/slim-cp/reconciler/internal/resync"
 	"github.com/slim-cp/slim-cp/southbound"
 	"github.com/slim-cp/slim-cp/southbound/push"
 )
@@ -23,7 +26,7 @@ const deadPeerWait = 4 * time.Second
 
 // callRoutes is callAll for the increments that delete and set routes. While a sibling may be dead it
 // sends one full state in their place, and handle gets an answer for each increment all the same.
-func (d *driver) callRoutes(increments []southbound.Call, deletes, sets []routeKey, handle func([]southbound.Answer)) {
+func (d *driver) callRoutes(increments []southbound.Call, deletes, sets []mirror.Key, handle func([]southbound.Answer)) {
 	view, sent := d.l.view(), time.Now()
 	command, ok := d.routesAsFullState(deletes, sets)
 	if !ok {
@@ -36,15 +39,15 @@ func (d *driver) callRoutes(increments []southbound.Call, deletes, sets []routeK
 		return
 	}
 	// The node tells its peers only of a name that it did not offer yet.
-	told := slices.IndexFunc(sets, func(route routeKey) bool {
-		_, own := announcerOf(view, d.id, route.name.Name())
-		return !own && !d.mirror.routesName(route.name)
+	told := slices.IndexFunc(sets, func(route mirror.Key) bool {
+		_, own := desired.AnnouncerOf(view, d.id, route.Name.Name())
+		return !own && !d.mirror.RoutesName(route.Name)
 	})
 	d.call(southbound.Call{Command: command}, func(answer southbound.Answer) {
 		if told >= 0 && time.Since(sent) < deadPeerWait && routeAcks(answer.Ack)[sets[told]].GetSuccess() {
 			d.peersAnswered = view.Index()
 		}
-		d.needLists() // They show a route that the mirror took for forgotten, and that has now gone.
+		d.reads.Request(resync.FullState) // They show a route that the mirror took for forgotten, and that has now gone.
 		answers := []southbound.Answer{{Ack: deletionAcks(answer.Ack, deletes)}, answer}
 		if len(sets) == 0 {
 			answers = answers[:1]
@@ -54,22 +57,22 @@ func (d *driver) callRoutes(increments []southbound.Call, deletes, sets []routeK
 }
 
 // routesAsFullState returns false if increments are to be sent.
-func (d *driver) routesAsFullState(deletes, sets []routeKey) (*controllerpb.ConfigurationCommand, bool) {
-	if len(deletes) <= 1 && len(sets) <= 1 || d.mirror.assumed || !push.SiblingMayBeDead(d.l.view(), d.id, d.peersAnswered) {
+func (d *driver) routesAsFullState(deletes, sets []mirror.Key) (*controllerpb.ConfigurationCommand, bool) {
+	if len(deletes) <= 1 && len(sets) <= 1 || d.mirror.Assumed || !push.SiblingMayBeDead(d.l.view(), d.id, d.peersAnswered) {
 		return nil, false
 	}
 	for _, route := range sets {
-		if d.mirror.holds(route.linkID, route.name) {
+		if d.mirror.Holds(route.LinkID, route.Name) {
 			return nil, false // A full state cannot delete a route and set it again.
 		}
 	}
-	command, cut := d.fullState(func(string, *heldLink) bool { return true }, deletes, sets)
+	command, cut := d.fullState(func(string, *mirror.Link) bool { return true }, deletes, sets)
 	return command, cut == 0
 }
 
 // deletionAcks returns what a full state's answer says of deleted routes, in the form of an
 // increment's. The node names no link there, and does not mention a route that it has forgotten.
-func deletionAcks(ack *controllerpb.ConfigurationCommandAck, deletes []routeKey) *controllerpb.ConfigurationCommandAck {
+func deletionAcks(ack *controllerpb.ConfigurationCommandAck, deletes []mirror.Key) *controllerpb.ConfigurationCommandAck {
 	removed := map[fsm.NameKey]int{}
 	for _, status := range ack.GetRoutesStatus() {
 		if name, err := fsm.ParseName(status.GetRoute().GetName()); err == nil && status.GetSuccess() && status.GetRoute().GetLinkId() == "" {
@@ -78,8 +81,8 @@ func deletionAcks(ack *controllerpb.ConfigurationCommandAck, deletes []routeKey)
 	}
 	acks := &controllerpb.ConfigurationCommandAck{}
 	for _, route := range deletes {
-		if removed[route.name]--; removed[route.name] >= 0 {
-			acks.RoutesStatus = append(acks.RoutesStatus, &controllerpb.RouteAck{Route: push.Route(route.name.Name(), route.linkID), Success: true})
+		if removed[route.Name]--; removed[route.Name] >= 0 {
+			acks.RoutesStatus = append(acks.RoutesStatus, &controllerpb.RouteAck{Route: push.Route(route.Name.Name(), route.LinkID), Success: true})
 		}
 	}
 	return acks

@@ -7,10 +7,14 @@
 // at a time, and reports the outcome to the log. A worker never waits for a
 // node: the answer queues the node again.
 //
-// Beside the drivers it keeps the timers of a leadership: when a node without a
-// session departs (protocol D), when an unclaimed link is looked at and when it
-// is replaced (protocol L2), when a failed link is dialled again (protocol
-// C11), when tombstones go (protocol N9).
+// The decisions have packages of their own, under internal:
+//
+//   - resync says why and when a node's lists are read.
+//   - release says why a route waits.
+//   - liveness says when a node without a session departs.
+//   - channels says which surplus routes of a channel may stay.
+//   - siblings finds wrong routes between the nodes of a group.
+//   - housekeeping tidies the state.
 //
 // Everything here is a cache of the state: it is made when a leadership starts
 // and dropped when it ends. Every proposal carries the term of the leadership,

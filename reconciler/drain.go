@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 // The links of a drained node move one at a time (protocol D7). A move is a replaced link like any
@@ -28,6 +28,23 @@ const (
 type drainWait struct {
 	linkID string
 	since  time.Time
+}
+
+// followDrains has the drained nodes checked that have changed.
+func (l *leadership) followDrains(changes fsm.Changes, view *fsm.View) {
+	check := func(node *fsm.Node, known bool) {
+		if known && node.Drained() {
+			l.timers.Add(timerKey(timerDrain, node.ID))
+		}
+	}
+	for _, id := range changes.Nodes {
+		check(view.Node(id))
+	}
+	if changes.All {
+		for node := range view.Nodes() {
+			check(node, true)
+		}
+	}
 }
 
 // awaitsMove reports whether the next link of a drained node has to wait for the last one. A link
@@ -92,5 +109,5 @@ func (d *driver) closeWait(view *fsm.View, link *fsm.Link) time.Duration {
 	if !closing || former.SourceNode == d.id || d.l.lastClosed.Load() == former.ID {
 		return 0
 	}
-	return min(time.Until(d.clocks.start(link.ID, clockMoved).Add(closeLimit)), closePause)
+	return min(time.Until(d.linkStates.Of(link.ID).Moved.Start().Add(closeLimit)), closePause)
 }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"hash/fnv"
-	"maps"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -12,6 +11,10 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/reconciler/internal/linkstate"
+	"github.com/slim-cp/slim-cp/reconciler/internal/mirror"
+	"github.com/slim-cp/slim-cp/reconciler/internal/release"
+	"github.com/slim-cp/slim-cp/reconciler/internal/resync"
 	"github.com/slim-cp/slim-cp/southbound"
 )
 
@@ -22,8 +25,7 @@ var ErrSessionOver = errors.New("the node's session is over")
 const viewDelay = 2 * time.Millisecond
 
 // driver brings one node, in one session, to the state that the view wants
-// (protocol C1). It has one slot: while something is out, whoever looks only
-// leaves a note.
+// (protocol C1). It has one slot: while a request is in flight, reconcile only marks work as pending.
 type driver struct {
 	l       *leadership
 	id      string
@@ -42,22 +44,15 @@ type driver struct {
 	// marked for. A mark that is used up with an older view is lost.
 	minIndex uint64
 	stage    stage
-	since    time.Time // when the first command was taken over
 	flight   *flight
-	mirror   *mirror
+	mirror   *mirror.Mirror
 
-	// commandsUntil is the time before which lists that can wait are not asked for.
-	commandsUntil time.Time
-
-	reading reading // planFirstLists sets it, and at most one of the next three fields
+	reads resync.Schedule // planFirstLists begins it, and sets at most one of the next two fields.
 	// inherited is what earlier leaders knew, until the mirror is made of it or of a list.
 	inherited *fsm.View
 	// replayed: the node's own announcements stand in for its route list, until one is read.
 	replayed bool
-	// readLater is when both lists are read of a node without links that registered
-	// just before this leadership; 0: sweeps do it.
-	readLater time.Duration
-	sweeps    int
+	sweeps   int
 	// sweeping: the node was at rest at the last sweep and no event has concerned it since, so
 	// what is repaired now the sweep has found.
 	sweeping    bool
@@ -65,7 +60,7 @@ type driver struct {
 	routesNoted bool
 
 	auditing int  // parts of an audit that are on their way to the log
-	learned  bool // The state has what the node's lists say. deletionHold.unread counts the drivers without that.
+	learned  bool // The state has what the node's lists say. RestoreHold.Unread counts the drivers without that.
 
 	doubts   map[fsm.Name]doubt // when they were last looked through
 	settling int                // proposals under way that let withdrawals stand
@@ -77,15 +72,10 @@ type driver struct {
 	// peersAnswered is an index at which the node had no dead peer; 0 if none is known.
 	peersAnswered uint64
 
-	batch    batch
-	failures map[routeKey]fsm.RouteFailure
-	retries  map[string]retry  // dials of failed links, by link id
-	missing  map[string]int    // "connection not found" in a row, by link id
-	held     map[string]hold   // links whose routes wait
-	tests    map[string]string // by link id, the endpoint that answered a test dial; empty: none did
-	clocks   clocks
-	ended    map[string]*endedLink // by link id
-	endedAt  time.Time             // when a connection last ended
+	batch      batch
+	failures   map[mirror.Key]fsm.RouteFailure
+	linkStates linkstate.Table
+	endedAt    time.Time // when a connection last ended
 	// attempts and routeAttempts count failures in a row, for the back-off.
 	attempts        int
 	pausedUntil     time.Time // nothing but operators' requests before
@@ -96,12 +86,6 @@ type driver struct {
 	report          silenceReport
 	orphansSearched time.Time // sources of orphan connections were looked for
 	requests        []*listRequest
-}
-
-// routeKey is a route of the node.
-type routeKey struct {
-	linkID string
-	name   fsm.NameKey
 }
 
 // flight is what occupies a driver's slot: a request to the node, or a proposal
@@ -116,31 +100,26 @@ type flight struct {
 	// unbounded is the id of the link that the request dials without a bound, if it does.
 	unbounded string
 	// sets are the routes that the request sets. The mirror has them only after the answer.
-	sets []routeKey
+	sets []mirror.Key
 	// withdrawn are those of them whose name the node has withdrawn meanwhile (protocol N6).
-	withdrawn []routeKey
+	withdrawn []mirror.Key
 }
 
 func newDriver(l *leadership, node *fsm.Node, session fsm.Session, view *fsm.View) *driver {
-	l.deletions.unread.Add(1)
+	l.deletions.Unread.Add(1)
 	d := &driver{
-		l:        l,
-		id:       node.ID,
-		group:    node.Group,
-		session:  session,
-		logger:   l.Logger.With("node", node.ID),
-		created:  time.Now(),
-		minIndex: view.Index(),
-		mirror:   newMirror(),
-		reading:  readBothFirst,
-		silent:   node.Silent,
-		batch:    newBatch(),
-		failures: map[routeKey]fsm.RouteFailure{},
-		retries:  map[string]retry{},
-		missing:  map[string]int{},
-		held:     map[string]hold{},
-		tests:    map[string]string{},
-		ended:    map[string]*endedLink{},
+		l:          l,
+		id:         node.ID,
+		group:      node.Group,
+		session:    session,
+		logger:     l.Logger.With("node", node.ID),
+		created:    time.Now(),
+		minIndex:   view.Index(),
+		mirror:     mirror.New(),
+		silent:     node.Silent,
+		batch:      newBatch(),
+		failures:   map[mirror.Key]fsm.RouteFailure{},
+		linkStates: linkstate.Table{},
 	}
 	d.slice, d.sweeps = sweepPlace(node.ID)
 	d.planFirstLists(view, node)
@@ -166,11 +145,13 @@ func (d *driver) hasDoubts(view *fsm.View) bool {
 
 func (d *driver) start() {
 	d.l.enqueue(d.id)
-	d.l.timers.AddAfter(timerKey(timerDoubts, d.id), doubtInterval) // the state may have some
-	d.l.timers.AddAfter(timerKey(timerReplay, d.id), laterAfter)
-	if d.readLater > 0 {
-		d.l.timers.AddAfter(timerKey(timerRecent, d.id), d.readLater)
-	}
+	d.after(timerDoubts, doubtInterval) // the state may have some
+	d.after(timerReads, 0)              // planFirstLists may have planned some.
+}
+
+// after sets one of the driver's timers.
+func (d *driver) after(kind timerKind, delay time.Duration) {
+	d.l.timers.AddAfter(timerKey(kind, d.id), delay)
 }
 
 // stop ends the driver: answers that come later are ignored.
@@ -178,10 +159,10 @@ func (d *driver) stop(why error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.stopped == nil && !d.learned {
-		d.l.deletions.unread.Add(-1)
+		d.l.deletions.Unread.Add(-1)
 	}
 	d.stopped = why
-	d.l.lists.leave(d)
+	d.l.lists.Leave(d.reader())
 	d.l.silence.forget(d.id)
 	if d.flight != nil && d.flight.request != nil {
 		d.flight.request.finish(why)
@@ -209,51 +190,28 @@ func (d *driver) markAll(index uint64) {
 	d.minIndex, d.sweeping = max(d.minIndex, index), false
 }
 
-// forget takes a withdrawal. It may be that of a lost route, and not of an application, so the node's list
-// is read. Before schema 6, the state doubts that only while the name has another announcer (protocol N7).
-func (d *driver) forget(name fsm.NameKey) {
+// onWithdrawal records that the node may be unable to delete this name's routes.
+// The withdrawal may be that of a lost route, and not of an application, so the node's list is read.
+// Before schema 6, the state doubts that only while the name has another announcer (protocol N7).
+func (d *driver) onWithdrawal(name fsm.NameKey) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.mirror.routesName(name) || time.Since(d.endedAt) < keepaliveLimit {
-		d.l.timers.AddAfter(timerKey(timerRecent, d.id), doubtInterval) // One list serves a second's withdrawals.
+	if d.mirror.RoutesName(name) || time.Since(d.endedAt) < release.KeepaliveLimit {
+		d.readAfter(resync.LostRoute, doubtInterval) // One list serves a second's withdrawals.
 	}
-	d.mirror.forget(name)
+	d.mirror.OnWithdrawal(name)
 	if d.flight != nil {
 		for _, route := range d.flight.sets {
-			if route.name == name {
-				d.mirror.link(route.linkID).reported = time.Now()
+			if route.Name == name {
+				d.mirror.Add(route.LinkID).Reported = time.Now()
 				d.flight.withdrawn = append(d.flight.withdrawn, route)
 			}
 		}
 	}
-	maps.DeleteFunc(d.ended, func(id string, ended *endedLink) bool {
-		_, had := ended.names[name]
-		if had {
-			d.l.timers.Add(timerKey(timerMark, d.id)) // Its own routes may have waited for the report.
-			d.mirror.noteReported(id)
-		}
-		return had
-	})
+	if d.releasing().OnWithdrawal(name) {
+		d.after(timerMark, 0) // Its own routes may have waited for the report.
+	}
 	d.mirrorChanged(false)
-}
-
-// wantLists wakes the driver to read the node's lists as soon as they have their turn.
-func (d *driver) wantLists() {
-	d.mu.Lock()
-	d.reading.wantBoth()
-	d.sweeping = false
-	d.mu.Unlock()
-	d.l.links.Add(d.id)
-}
-
-// needLists makes the driver read the node's lists before it sends anything. d.mu is
-// held.
-func (d *driver) needLists() { d.reading = readBothFirst }
-
-// relist is needLists for a driver that nothing else would wake. d.mu is held.
-func (d *driver) relist() {
-	d.needLists()
-	d.l.links.Add(d.id)
 }
 
 // reconcile does the next thing for the node, if the slot is free. It never blocks.
@@ -299,7 +257,7 @@ func (d *driver) next(view *fsm.View, node *fsm.Node, what workKind) {
 	case d.listsTurn(view):
 		d.markPending(what)
 		d.askLists()
-	case d.reading.first():
+	case d.reads.BlocksCommands():
 		d.markPending(what) // the turn of the lists wakes us
 	case what != linkWork && (d.batch.open || !d.batch.waiting()): // no pass begins
 		d.reconcileRoutes(view, node)
@@ -339,10 +297,10 @@ func (d *driver) requeue(what workKind, delay time.Duration) {
 func (d *driver) begin() bool {
 	first, ok := d.l.Nodes.FirstCommand(d.session.Name)
 	if first.Burst && d.inherited == nil { // a takeover reads them anyway
-		d.needLists() // whether a predecessor has read them since is not known
+		d.reads.Request(resync.NewSession) // whether a predecessor has read them since is not known
 	}
 	if first.Continued && d.replayed {
-		d.needLists() // the node knows of no new session, and announces nothing again (protocol S5)
+		d.reads.Request(resync.NewSession) // the node knows of no new session, and announces nothing again (protocol S5)
 	}
 	if !ok {
 		if first.Continued {
@@ -356,31 +314,11 @@ func (d *driver) begin() bool {
 		func() { d.lateAnswer(flight) },
 		func() { d.unanswered(flight) },
 	)
-	d.stage, d.since = stageBegun, time.Now()
-	d.l.timers.AddAfter(timerKey(timerSoon, d.id), soonAfter)
-	d.l.timers.AddAfter(timerKey(timerLater, d.id), laterAfter)
+	d.stage = stageBegun
+	d.readAfter(resync.SoonAfterRegistration, soonAfter)
+	d.readAfter(resync.LaterAfterRegistration, laterAfter)
 	return true
 }
-
-// lookAgain makes the driver read the connections of a node with links some time after its
-// registration, and its routes if these are not as they were. It returns how long it is
-// until then: the timer may be that of the session before.
-func (d *driver) lookAgain(after time.Duration) (wait time.Duration) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if wait = time.Until(d.since.Add(after)); wait <= 0 && (len(d.mirror.links) > 0 || d.holdsLinks(d.l.view())) {
-		d.reading.wantConnections()
-	}
-	return wait
-}
-
-// soonAfter and laterAfter a registration the lists are read again: an old
-// connection dies without a word, and dialling an id that is still dying is
-// acknowledged as success (protocol C3).
-const (
-	soonAfter  = time.Second
-	laterAfter = 5 * time.Second
-)
 
 // occupy takes the slot.
 func (d *driver) occupy() *flight {
@@ -388,10 +326,10 @@ func (d *driver) occupy() *flight {
 	return d.flight
 }
 
-// release frees the slot and looks at what was noted meanwhile.
-func (d *driver) release() {
+// freeSlot frees the slot and queues the work that became pending meanwhile.
+func (d *driver) freeSlot() {
 	d.flight = nil
-	if d.linksNoted || d.reading != readNothing || len(d.requests) > 0 {
+	if d.linksNoted || d.reads.Wanted() || len(d.requests) > 0 {
 		d.linksNoted = false
 		d.l.links.Add(d.id)
 	}
@@ -465,7 +403,7 @@ func (d *driver) succeeded(err error) bool {
 // failed frees the slot after a request that did not reach the node, or whose
 // stream ended. What the node holds now is not known.
 func (d *driver) failed(err error) {
-	d.needLists()
+	d.reads.Request(resync.RequestFailed)
 	d.flight = nil
 	if isUnreached(err) {
 		// Not the node's failure: no attempt is counted (protocol C9). The end of

@@ -6,7 +6,11 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/reconciler/internal/resync"
 )
+
+// absentPause is how long changes of names gather before an absent gateway is checked.
+const absentPause = time.Second
 
 // follow hands the changes of the state to the drivers that they concern.
 func (l *leadership) follow(ctx context.Context, feed *fsm.Feed) {
@@ -23,7 +27,7 @@ func (l *leadership) follow(ctx context.Context, feed *fsm.Feed) {
 func (l *leadership) take(changes fsm.Changes, view *fsm.View) {
 	for _, forgotten := range changes.Forgotten {
 		if d, ok := l.driver(forgotten.NodeID); ok {
-			d.forget(view.NameKey(forgotten.Name))
+			d.onWithdrawal(view.NameKey(forgotten.Name))
 		}
 	}
 	pathsChanged := changes.All || changes.Trees || len(changes.Links) > 0
@@ -31,7 +35,7 @@ func (l *leadership) take(changes fsm.Changes, view *fsm.View) {
 	if pathsChanged || len(changes.Nodes) > 0 { // a group comes with its first node
 		l.forwarders = &forwarderCache{}
 	}
-	l.moves.note(changes, view)
+	l.moves.Follow(changes, view)
 	l.channels.Follow(changes, view)
 	l.siblings.Changed(changes, view) // It must know a session before its driver reads a list.
 	var marked map[string]struct{}
@@ -40,7 +44,7 @@ func (l *leadership) take(changes fsm.Changes, view *fsm.View) {
 	} else {
 		marked = l.followSome(changes, view, former)
 	}
-	l.releases.follow(changes, view)
+	l.releases.Follow(changes, view)
 	l.inherited = nil
 	if pathsChanged || len(changes.Names)+len(changes.Services) > 0 {
 		l.changedAt.Store(view.Index()) // before the view is published: classSums relies on it
@@ -54,8 +58,7 @@ func (l *leadership) take(changes fsm.Changes, view *fsm.View) {
 		l.routes.Add(id)
 	}
 	l.wake(changes, view)
-	clear(l.cutOff)
-	l.noteUnlinked(view)
+	l.housekeeping.Follow(view)
 	l.logLinks(changes, view)
 }
 
@@ -119,7 +122,7 @@ func (l *leadership) followAcceptingEnd(change fsm.LinkChange, view *fsm.View) {
 	if d, ok := l.driver(before.DestNode); ok {
 		d.mu.Lock()
 		defer d.mu.Unlock()
-		d.reading.wantConnections()
+		d.reads.Request(resync.LinkLeft)
 	}
 }
 
@@ -169,7 +172,8 @@ func (l *leadership) followNames(changes fsm.Changes, view *fsm.View, former *fo
 // wake starts what the changes ask for beside a comparison, once the view is in
 // place.
 func (l *leadership) wake(changes fsm.Changes, view *fsm.View) {
-	l.wakeNodes(changes, view)
+	l.liveness.Follow(changes, view)
+	l.followDrains(changes, view)
 	l.keptOut.follow(changes, view)
 	l.late.follow(changes, view)
 	if len(changes.Names)+len(changes.Services) > 0 {
@@ -181,62 +185,17 @@ func (l *leadership) wake(changes fsm.Changes, view *fsm.View) {
 		}
 	}
 	for _, id := range changes.Resync {
-		l.wantLists(id)
+		l.read(id, resync.LostRoute)
 	}
 	for _, id := range changes.Doubts {
-		if l.wantLists(id) {
+		if l.read(id, resync.UnconfirmedWithdrawal) {
 			l.timers.AddAfter(timerKey(timerDoubts, id), doubtInterval)
 		}
 	}
 	for _, id := range changes.Disputes {
-		if link, ok := view.Link(id); ok {
-			l.listSource(link)
-		}
+		l.readSubject(resync.LinkInDoubt, id)
 	}
 	l.scheduleLinks(changes, view)
-}
-
-// wakeNodes looks after nodes that lost their session, came back or are leaving.
-func (l *leadership) wakeNodes(changes fsm.Changes, view *fsm.View) {
-	if changes.All {
-		for node := range view.Nodes() {
-			l.scheduleNode(node, true)
-		}
-		return
-	}
-	for _, id := range changes.Nodes {
-		node, ok := view.Node(id)
-		if !ok {
-			l.forgetAbsence(id)
-			continue
-		}
-		l.scheduleNode(node, false)
-		if node.Connected() {
-			l.scheduleAbsent(node.Group, view)
-		}
-	}
-	if changes.Trees || changes.Fleet { // a path may now lead through an absent node, or its grace be shorter
-		l.mu.Lock()
-		for id := range l.absences {
-			l.timers.Add(timerKey(timerNode, id))
-		}
-		l.mu.Unlock()
-	}
-	for _, change := range changes.Links { // what becomes of an absent node depends on its links
-		for _, id := range ends(change, view) {
-			if node, ok := view.Node(id); ok && !node.Connected() {
-				l.timers.Add(timerKey(timerNode, id))
-			}
-		}
-	}
-}
-
-// listSource asks for the lists of a link's source: they are the truth about
-// its other end (protocol L2).
-func (l *leadership) listSource(link *fsm.Link) {
-	if !l.wantLists(link.SourceNode) {
-		l.timers.Add(timerKey(timerNode, link.SourceNode)) // the other end's word has to do
-	}
 }
 
 // ends returns the nodes that hold or held an end of a changed link.
@@ -294,20 +253,18 @@ func (l *leadership) followNode(id string, view *fsm.View) {
 	if wanted && (!had || over) {
 		created = newDriver(l, node, session, view)
 		l.drivers[id] = created
-		if had && old.session.Name.ReplicaID != session.Name.ReplicaID {
-			l.returned[old.session.Name.ReplicaID] = time.Now()
-		} else if absence := l.absences[id]; !had && absence.replicaLost {
-			l.returned[absence.session.ReplicaID] = time.Now()
-		}
 	}
 	l.mu.Unlock()
+	var replaced fsm.SessionName
 	if over {
+		replaced = old.session.Name
 		old.stop(ErrSessionOver)
 		if old.session.Held {
-			l.cutOff[old.session.Name] = old
+			l.liveness.OnHeldSessionEnded(replaced, old.lastRoutes)
 		}
 	}
 	if created != nil {
+		l.liveness.OnRegistered(id, session.Name, replaced)
 		created.start()
 		l.wakePeers(node, view)
 	}

@@ -8,6 +8,9 @@ import (
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/internal/dialfailure"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
+	"github.com/slim-cp/slim-cp/reconciler/internal/desired"
+	"github.com/slim-cp/slim-cp/reconciler/internal/mirror"
+	"github.com/slim-cp/slim-cp/reconciler/internal/resync"
 	"github.com/slim-cp/slim-cp/southbound"
 	"github.com/slim-cp/slim-cp/southbound/push"
 )
@@ -21,7 +24,7 @@ const maxFullState = 3_500_000
 // (protocol C5). That dial has no bound.
 // The meaning of a failure is as in dialError.
 func (d *driver) sendFullState(view *fsm.View, link *fsm.Link, meaning dialfailure.Kind) {
-	kept := func(id string, held *heldLink) bool { return id != link.ID && (!held.outgoing || d.keeps(view, id)) }
+	kept := func(id string, held *mirror.Link) bool { return id != link.ID && (!held.Outgoing || d.keeps(view, id)) }
 	dial := push.Connection(link, push.ServerConfig(link, push.Enforced(view, link)))
 	command, cut := d.fullState(kept, nil, d.routesOfDial(view, link), dial)
 	if cut > 0 {
@@ -29,7 +32,7 @@ func (d *driver) sendFullState(view *fsm.View, link *fsm.Link, meaning dialfailu
 	}
 	d.call(southbound.Call{Command: command}, func(answer southbound.Answer) {
 		// What the node kept of its links and routes its lists tell.
-		d.needLists()
+		d.reads.Request(resync.FullState)
 		d.linksReconciled(d.linksDialled([]*fsm.Link{link}, connectionAcks(answer.Ack), meaning), nil)
 	})
 	d.flight.unbounded = link.ID
@@ -37,18 +40,18 @@ func (d *driver) sendFullState(view *fsm.View, link *fsm.Link, meaning dialfailu
 
 // routesOfDial returns the routes that go out with the dial of a link. The others follow as
 // increments, in the order of protocol C16.
-func (d *driver) routesOfDial(view *fsm.View, link *fsm.Link) (routes []routeKey) {
+func (d *driver) routesOfDial(view *fsm.View, link *fsm.Link) (routes []mirror.Key) {
 	node, ok := view.Node(d.id)
 	if !ok {
 		return nil
 	}
 	with := d.compareWith(view, node, view.ForwardingLinks(d.id))
 	for over, record := range view.NodeRoutes(d.id) {
-		if over.ID != link.ID || with.hasPeers && d.mirror.canDelete(record.Key) {
+		if over.ID != link.ID || with.hasPeers && d.mirror.CanDelete(record.Key) {
 			continue
 		}
-		if d.releaseWait(&with, markedName{record.Key, record}).left <= 0 {
-			routes = append(routes, routeKey{linkID: link.ID, name: record.Key})
+		if with.waits.ForRelease(desired.Of(record)).Left <= 0 {
+			routes = append(routes, mirror.Key{LinkID: link.ID, Name: record.Key})
 		}
 	}
 	return routes
@@ -57,36 +60,36 @@ func (d *driver) routesOfDial(view *fsm.View, link *fsm.Link) (routes []routeKey
 // fullState is what the node holds over the links that are kept, less some routes and with others,
 // and the links to dial. It names links that are only kept without a configuration, so that a dead
 // one is refused at once instead of dialled (protocol C6). cut counts the routes that do not fit.
-func (d *driver) fullState(kept func(id string, held *heldLink) bool, deletes, sets []routeKey, dials ...*controllerpb.Connection) (
+func (d *driver) fullState(kept func(id string, held *mirror.Link) bool, deletes, sets []mirror.Key, dials ...*controllerpb.Connection) (
 	command *controllerpb.ConfigurationCommand, cut int,
 ) {
 	command = &controllerpb.ConfigurationCommand{Reconcile: true}
-	deleted := make(map[routeKey]bool, len(deletes))
+	deleted := make(map[mirror.Key]bool, len(deletes))
 	for _, route := range deletes {
 		deleted[route] = true
 	}
-	var routes []routeKey
-	for id, held := range d.mirror.links {
+	var routes []mirror.Key
+	for id, held := range d.mirror.Links() {
 		if !kept(id, held) {
 			continue
 		}
-		if held.outgoing {
+		if held.Outgoing {
 			command.ConnectionsToCreate = append(command.ConnectionsToCreate, &controllerpb.Connection{LinkId: id, ConfigData: push.KeepConfig})
 		}
-		for name := range held.routes {
-			if route := (routeKey{linkID: id, name: name}); !deleted[route] {
+		for name := range held.Routes {
+			if route := (mirror.Key{LinkID: id, Name: name}); !deleted[route] {
 				routes = append(routes, route)
 			}
 		}
 	}
 	command.ConnectionsToCreate = append(command.ConnectionsToCreate, dials...)
-	routes = slices.DeleteFunc(append(routes, sets...), func(route routeKey) bool { return !d.mirror.repeat(route.linkID, route.name) })
+	routes = slices.DeleteFunc(append(routes, sets...), func(route mirror.Key) bool { return !d.mirror.Repeat(route.LinkID, route.Name) })
 	size := proto.Size(command)
 	for i, route := range routes {
-		if size += push.RouteSize(route.name, route.linkID); size > maxFullState {
+		if size += push.RouteSize(route.Name, route.LinkID); size > maxFullState {
 			return command, len(routes) - i
 		}
-		command.RoutesToSet = append(command.RoutesToSet, push.Route(route.name.Name(), route.linkID))
+		command.RoutesToSet = append(command.RoutesToSet, push.Route(route.Name.Name(), route.LinkID))
 	}
 	return command, 0
 }

@@ -8,6 +8,8 @@ import (
 
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/reconciler/internal/channels"
+	"github.com/slim-cp/slim-cp/reconciler/internal/desired"
+	"github.com/slim-cp/slim-cp/reconciler/internal/release"
 )
 
 // lateLimit bounds the wait for a site whose hold has no limit.
@@ -63,7 +65,7 @@ func (s *lateSites) done(nodeID string) {
 	}
 	delete(s.unread, nodeID)
 	for id := range s.keepers {
-		s.review(id, readInterval)
+		s.review(id, release.ReadInterval)
 	}
 	clear(s.keepers)
 }
@@ -76,17 +78,17 @@ func (s *lateSites) waiting() bool {
 
 // mayNeed reports whether a node's route over a link would be wanted if a late site announced its
 // name. If so, the node is reviewed when that is known.
-func (s *lateSites) mayNeed(view *fsm.View, node *fsm.Node, link *fsm.Link, name markedName) bool {
+func (s *lateSites) mayNeed(view *fsm.View, node *fsm.Node, link *fsm.Link, name desired.Name) bool {
 	if !s.waiting() {
 		return false
 	}
 	var groups []string
-	if name.record != nil {
-		if !channels.Paired(view, name.record.Name) {
+	if name.Record != nil {
+		if !channels.Paired(view, name.Record.Name) {
 			return false // The application is known to be elsewhere. Only a channel may have members at the late site too.
 		}
-		groups = name.record.Groups()
-	} else if _, ended := view.LastTombstone(name.key.Name()); ended {
+		groups = name.Record.Groups()
+	} else if _, ended := view.LastTombstone(name.Key.Name()); ended {
 		return false
 	}
 	s.mu.Lock()
@@ -100,7 +102,7 @@ func (s *lateSites) mayNeed(view *fsm.View, node *fsm.Node, link *fsm.Link, name
 		if slices.Contains(groups, late) {
 			continue
 		}
-		paths := view.Paths(view.ClassAlone(name.key.Name(), append(slices.Clip(groups), late)))
+		paths := view.Paths(view.ClassAlone(name.Key.Name(), append(slices.Clip(groups), late)))
 		if _, leads := paths.Hop(node.Group, peer); leads {
 			s.keepers[node.ID] = true
 			s.review(node.ID, time.Until(s.until))

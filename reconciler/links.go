@@ -10,15 +10,11 @@ import (
 	"github.com/slim-cp/slim-cp/internal/dialfailure"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/reconciler/internal/linkstate"
+	"github.com/slim-cp/slim-cp/reconciler/internal/resync"
 	"github.com/slim-cp/slim-cp/southbound"
 	"github.com/slim-cp/slim-cp/southbound/push"
 )
-
-// retry is when a failed link may be dialled again.
-type retry struct {
-	failures uint32 // that the wait belongs to
-	due      time.Time
-}
 
 // linkPlan is one command about links (protocol C4).
 type linkPlan struct {
@@ -30,7 +26,7 @@ type linkPlan struct {
 	untested *fsm.Link
 	// keepsForFarEnd: the deletions wait for the group at their other end, and the dials with them.
 	keepsForFarEnd bool
-	agenda
+	effects
 }
 
 // reconcileLinks sends the next difference between the links that the node dialled
@@ -38,11 +34,11 @@ type linkPlan struct {
 // free.
 func (d *driver) reconcileLinks(view *fsm.View) {
 	plan := d.planLinks(view)
-	d.attend(view, plan.agenda, linkWork)
+	d.applyEffects(view, plan.effects, linkWork)
 	if routes := d.routesToWithdraw(view, plan.deletes); len(routes) > 0 {
 		d.sendRoutes(routes, nil, func(ackOf) {
 			d.linksNoted = true
-			d.release()
+			d.freeSlot()
 		})
 		return
 	}
@@ -74,22 +70,22 @@ func (d *driver) planLinks(view *fsm.View) linkPlan {
 			continue
 		}
 		if !link.Live() {
-			if _, held := d.mirror.links[link.ID]; !held && !link.Gone {
+			if _, held := d.mirror.Link(link.ID); !held && !link.Gone {
 				plan.gone = append(plan.gone, link.ID)
 			}
 			continue
 		}
 		if d.seemsToStand(link) {
 			plan.relist = true
-		} else if d.dialDue(view, link, &plan.agenda) {
+		} else if d.dialDue(view, link, &plan.effects) {
 			due = append(due, link)
 		} else if d.untested(view, link) {
 			plan.untested = link
 		}
 	}
-	plan.creates = d.selectDials(view, due, &plan.agenda)
-	plan.deletes = d.superfluous(view, &plan.agenda)
-	plan.keepsForFarEnd = plan.after(min(d.farEndWait(view, plan.deletes), closePause))
+	plan.creates = d.selectDials(view, due, &plan.effects)
+	plan.deletes = d.superfluous(view, &plan.effects)
+	plan.keepsForFarEnd = plan.after(min(d.releasing().FarEndWait(view, plan.deletes, d.l.releases.Plan), closePause))
 	d.pace.planned(plan, due)
 	return plan
 }
@@ -97,13 +93,13 @@ func (d *driver) planLinks(view *fsm.View) linkPlan {
 // seemsToStand reports whether a link stands by the state, and the node does not hold it:
 // a claim of an older connection came late. The lists tell.
 func (d *driver) seemsToStand(link *fsm.Link) bool {
-	held, ok := d.mirror.links[link.ID]
-	return link.Status == fsm.LinkApplied && (!ok || !held.outgoing)
+	held, ok := d.mirror.Link(link.ID)
+	return link.Status == fsm.LinkApplied && (!ok || !held.Outgoing)
 }
 
-// dialDue reports whether a link is to be dialled now. If not, it adds to the agenda what has to
+// dialDue reports whether a link is to be dialled now. If not, it adds to the effects what has to
 // happen first.
-func (d *driver) dialDue(view *fsm.View, link *fsm.Link, a *agenda) bool {
+func (d *driver) dialDue(view *fsm.View, link *fsm.Link, a *effects) bool {
 	if !push.GroupConnected(view, link.DestGroup) {
 		return false // protocol C7; the group's next registration wakes us
 	}
@@ -123,21 +119,20 @@ func (d *driver) dialDue(view *fsm.View, link *fsm.Link, a *agenda) bool {
 	switch link.Status {
 	case fsm.LinkPending:
 		// A test dial makes no connection, so the first one need not wait for the end of another.
-		_, tested := d.tests[link.ID]
+		tested := d.linkStates.Of(link.ID).Tested
 		return !a.after(d.closeWait(view, link)) || !tested && link.NeedsCredentials() && !push.Enforced(view, link).GetNoTestDials()
 	case fsm.LinkFailed:
 		if node, ok := view.Node(link.EndpointNode); ok && node.State == fsm.NodePresent && !node.Connected() {
 			return false // it returns or departs soon, and a dial would hold up the link to its sibling
 		}
-		waiting, ok := d.retries[link.ID]
-		if !ok || waiting.failures != link.Failures {
-			waiting = retry{failures: link.Failures, due: time.Now().Add(dialDelay(link.Failures))}
-			d.retries[link.ID] = waiting
+		retry := &d.linkStates.Of(link.ID).Retry
+		if retry.Due.IsZero() || retry.Failures != link.Failures {
+			*retry = linkstate.Retry{Failures: link.Failures, Due: time.Now().Add(dialDelay(link.Failures))}
 			if link.Failures%rerouteAfter == 0 {
 				a.reroute = append(a.reroute, link)
 			}
 		}
-		return !a.after(time.Until(waiting.due))
+		return !a.after(time.Until(retry.Due))
 	}
 	return false
 }
@@ -149,7 +144,7 @@ func (l *leadership) replaceWithoutEndpoint(view *fsm.View, link *fsm.Link) bool
 		return false
 	}
 	if link.Status == fsm.LinkPending || link.Status == fsm.LinkFailed {
-		l.replaceLink(link, "the node that it dials has left", timerKey(timerSource, link.ID))
+		l.replaceLink(link, "the node that it dials has left", readTimer(resync.LinkInDoubt, link.ID))
 	}
 	return true
 }
@@ -195,11 +190,11 @@ func (d *driver) keeps(view *fsm.View, id string) bool {
 }
 
 // superfluous returns the outgoing connections that the node is not to keep.
-func (d *driver) superfluous(view *fsm.View, a *agenda) []string {
+func (d *driver) superfluous(view *fsm.View, a *effects) []string {
 	var ids []string
-	for id, held := range d.mirror.links {
+	for id, held := range d.mirror.Links() {
 		// The accepting end cannot end a connection (protocol C12).
-		if held.outgoing && !d.keeps(view, id) && !a.after(time.Until(d.retries[id].due)) {
+		if held.Outgoing && !d.keeps(view, id) && !a.after(time.Until(d.linkStates.Of(id).Retry.Due)) {
 			ids = append(ids, id)
 		}
 	}
@@ -237,15 +232,14 @@ func (d *driver) linksDeleted(ids []string, acks map[string]*controllerpb.Connec
 		ack := acks[id]
 		if !ack.GetSuccess() && !connectionMissing(ack.GetErrorMsg()) {
 			d.logger.Warn("node refused to end a link", "link", id, "error", ack.GetErrorMsg())
-			again := retry{failures: d.retries[id].failures + 1}
-			again.due = time.Now().Add(dialDelay(again.failures))
-			d.retries[id] = again // the next plan waits for it
+			retry := &d.linkStates.Of(id).Retry
+			retry.Failures++
+			retry.Due = time.Now().Add(dialDelay(retry.Failures)) // The next plan waits for it.
 			continue
 		}
-		d.noteEnded(id, maps.Keys(d.mirror.link(id).routes))
+		d.noteEnded(id, maps.Keys(d.mirror.Add(id).Routes))
 		d.l.lastClosed.Store(id)
-		d.clocks.stop(id, clockClosing) // The link may come back to this node under its id.
-		delete(d.mirror.links, id)      // the next plan finds the link gone
+		d.releasing().OnLinkClosed(id) // The next plan finds the link gone.
 	}
 }
 
@@ -261,9 +255,9 @@ func (d *driver) linksDialled(links []*fsm.Link, acks map[string]*controllerpb.C
 		}
 		if result.Success {
 			d.linkHeld(link)
-			delete(d.retries, link.ID)
+			d.linkStates.Of(link.ID).Retry = linkstate.Retry{}
 		} else {
-			delete(d.mirror.links, link.ID)
+			d.mirror.Drop(link.ID)
 			d.logger.Warn("link failed", "link", link.ID, "endpoint", link.Endpoint, "error", result.Error)
 		}
 		outcome = append(outcome, result)
@@ -274,12 +268,12 @@ func (d *driver) linksDialled(links []*fsm.Link, acks map[string]*controllerpb.C
 // linkHeld notes a dialled link. If routes are known over an older connection of
 // it, what the new one has must be listed (protocol L1).
 func (d *driver) linkHeld(link *fsm.Link) {
-	held := d.mirror.link(link.ID)
-	if !held.outgoing { // A node does not dial an id that it holds.
-		held.outgoing, held.keepalive = true, push.Enforced(d.l.view(), link).GetKeepalive() != nil
+	held := d.mirror.Add(link.ID)
+	if !held.Outgoing { // A node does not dial an id that it holds.
+		held.Outgoing, held.Keepalive = true, push.Enforced(d.l.view(), link).GetKeepalive() != nil
 	}
-	if len(held.routes) == 0 {
-		held.revision = link.SourceRevision
+	if len(held.Routes) == 0 {
+		held.Revision = link.SourceRevision
 	}
 }
 
@@ -289,7 +283,7 @@ func (d *driver) linksReconciled(acks []*slimcppb.LinkAck, gone []string) {
 	view := d.l.view()
 	tested := d.newlyTested(view)
 	if len(acks)+len(gone)+len(tested) == 0 {
-		d.release()
+		d.freeSlot()
 		return
 	}
 	command := &slimcppb.NodeReconciled{
@@ -309,15 +303,15 @@ func (d *driver) firstAnswered(flight *flight, first southbound.First, answer so
 	d.answered(flight, answer.Err, func() {
 		d.linksNoted, d.routesNoted = true, true
 		if first.Command == nil {
-			d.release() // what a new driver wants is still wanted
+			d.freeSlot() // what a new driver wants is still wanted
 			return
 		}
 		if d.inherited != nil && d.dialsRecorded(first.Links) {
-			d.release() // an earlier leader has taken the answer
+			d.freeSlot() // an earlier leader has taken the answer
 			return
 		}
 		d.inherited = nil
-		d.needLists()
+		d.reads.Request(resync.NewSession)
 		d.linksReconciled(d.linksDialled(first.Links, connectionAcks(answer.Ack), dialfailure.NoAnswer), nil)
 	})
 }
@@ -331,74 +325,43 @@ const disagreeAfter = 3
 // view by which the command was made. The lists of both ends tell what is left of
 // it; the routes over it wait.
 func (d *driver) connectionMissing(sent *fsm.View, linkID string) {
-	view := d.l.view()
-	dialled := sourceSession(sent, linkID)
+	view, state := d.l.view(), d.linkStates.Of(linkID)
+	dialled := linkstate.DialledBy(sent, linkID)
 	link, ok := view.Link(linkID)
-	if ok && dialled != sourceSession(view, linkID) {
+	if ok && dialled != linkstate.DialledBy(view, linkID) {
 		// The source has registered again since, and dials the link anew: of that
 		// connection nothing was said. The link's change has marked its routes.
-		delete(d.missing, linkID)
+		state.Missing = 0
 		return
 	}
 	if ok && !hasSession(view, link.SourceNode) {
 		// The ends do not disagree. The source comes back, or who takes over from
 		// it dials the same link.
-		d.holdRoutes(linkID, time.Second, dialled)
+		d.backOffRoutes(linkID, time.Second, dialled)
 		return
 	}
-	asked := d.held[linkID].since
-	d.missing[linkID]++
-	d.holdRoutes(linkID, min(time.Second<<(min(d.missing[linkID], 6)-1), 30*time.Second), dialled)
+	asked := state.RouteBackoff.Since
+	state.Missing++
+	d.backOffRoutes(linkID, min(time.Second<<(min(state.Missing, 6)-1), 30*time.Second), dialled)
 	if !ok {
 		return
 	}
-	d.logger.Info("node has no connection for a link", "link", linkID, "times", d.missing[linkID])
+	d.logger.Info("node has no connection for a link", "link", linkID, "times", state.Missing)
 	// A source that has said nothing since it was asked does not disagree: it may have lost power.
-	if d.missing[linkID] >= disagreeAfter && d.l.silence.answeredSince(link.SourceNode, asked) {
+	if state.Missing >= disagreeAfter && d.l.silence.answeredSince(link.SourceNode, asked) {
 		d.l.replaceLink(link, fmt.Sprintf("ends disagree: %s lists no connection, %s does", d.id, link.PeerOf(d.id)), timerKey(timerMark, d.id))
 		return
 	}
 	if link.SourceNode != d.id {
-		d.l.timers.Add(timerKey(timerSource, linkID))
+		d.l.timers.Add(readTimer(resync.LinkInDoubt, linkID))
 	}
 }
 
-// hold keeps the routes over a link back: for some time, but not once the link is
-// dialled by another session of its source, or by another node. After the end of
-// a replica that would be the longest part of the outage.
-type hold struct {
-	since, until time.Time
-	dialled      fsm.SessionName
-}
-
-// sourceSession returns the session that a link was dialled on, by a view; none if
-// the link or its source has none.
-func sourceSession(view *fsm.View, linkID string) fsm.SessionName {
-	link, ok := view.Link(linkID)
-	if !ok {
-		return fsm.SessionName{}
-	}
-	session, _ := commandSession(view, link.SourceNode)
-	return session.Name
-}
-
-// connectionWait returns how long routes over a link are held back because the node said that
-// it has no such connection (protocol C10), or has two (protocol C12).
-func (d *driver) connectionWait(view *fsm.View, linkID string) routeWait {
-	if held, ok := d.mirror.links[linkID]; ok && held.duplicate {
-		return waitFor(slimcppb.WaitReason_WAIT_REASON_TWO_CONNECTIONS, linkID, duplicateWait)
-	}
-	if held, ok := d.held[linkID]; ok && held.dialled == sourceSession(view, linkID) {
-		return waitFor(slimcppb.WaitReason_WAIT_REASON_NO_CONNECTION, linkID, time.Until(held.until))
-	}
-	return routeWait{}
-}
-
-// holdRoutes keeps routes over a link back for a while. The lists come first.
-func (d *driver) holdRoutes(linkID string, delay time.Duration, dialled fsm.SessionName) {
-	d.held[linkID] = hold{since: time.Now(), until: time.Now().Add(delay), dialled: dialled}
-	d.l.timers.AddAfter(timerKey(timerMark, d.id), delay)
-	d.needLists()
+// backOffRoutes keeps routes over a link back for a while. The lists come first.
+func (d *driver) backOffRoutes(linkID string, delay time.Duration, dialled fsm.SessionName) {
+	d.linkStates.Of(linkID).RouteBackoff = linkstate.RouteBackoff{Since: time.Now(), Until: time.Now().Add(delay), Dialled: dialled}
+	d.after(timerMark, delay)
+	d.reads.Request(resync.ConnectionMissing)
 }
 
 func hasSession(view *fsm.View, nodeID string) bool {

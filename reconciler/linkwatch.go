@@ -5,7 +5,8 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/reconciler/internal/resync"
 )
 
 const (
@@ -87,7 +88,7 @@ func (l *leadership) checkLink(id string) {
 		l.replaceLink(link, "nobody claimed the connection", timerKey(timerLink, id))
 		return
 	}
-	l.listSource(link)
+	l.readSubject(resync.LinkInDoubt, id)
 	l.timers.AddAfter(timerKey(timerLink, id), unclaimedReplace-waited)
 }
 
@@ -96,8 +97,9 @@ const replacePause = 5 * time.Second
 
 // replaceLink proposes a new link for a pair. The state refuses while no other link can be made, as
 // when a group is cut off. The end of that need not change any link, so the key's timer looks again.
-func (l *leadership) replaceLink(link *fsm.Link, reason, key string) {
-	if l.timers.AddAfter(key, replacePause); !l.view().CanReplace(link) {
+func (l *leadership) replaceLink(link *fsm.Link, reason string, key timer) {
+	l.timers.AddAfter(key, replacePause)
+	if !l.view().CanReplace(link) {
 		return
 	}
 	l.Logger.Info("replacing a link", "link", link.ID, "source", link.SourceNode, "destination", link.DestGroup, "reason", reason)

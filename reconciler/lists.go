@@ -2,20 +2,17 @@ package reconciler
 
 import (
 	"errors"
-	"maps"
 	"time"
 
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/reconciler/internal/mirror"
+	"github.com/slim-cp/slim-cp/reconciler/internal/release"
+	"github.com/slim-cp/slim-cp/reconciler/internal/resync"
 	"github.com/slim-cp/slim-cp/southbound"
 	"github.com/slim-cp/slim-cp/southbound/push"
-
-	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 )
-
-// slowLists is how long lists may take before commands get as long a turn after them. Others may ask
-// for a node's lists each second, so a slow node would be listed for ever and told nothing.
-const slowLists = 500 * time.Millisecond
 
 // listPair gathers the two answers to a pair of list requests.
 type listPair struct {
@@ -40,9 +37,7 @@ func (d *driver) gotList(p *listPair, field **southbound.Answer, answer southbou
 		return
 	}
 	d.endList()
-	if time.Since(p.flight.since) > slowLists {
-		d.commandsUntil = time.Now().Add(slowLists)
-	}
+	d.reads.End(p.flight.since, time.Now())
 	err := p.connections.Err
 	if p.routes != nil {
 		err = errors.Join(err, p.routes.Err)
@@ -59,19 +54,17 @@ func (d *driver) gotList(p *listPair, field **southbound.Answer, answer southbou
 // listsTurn reports whether lists are wanted and have their turn: those under way are
 // bounded over the whole fleet.
 func (d *driver) listsTurn(view *fsm.View) bool {
-	if d.reading == readNothing {
+	if !d.reads.Wanted() {
 		return false
 	}
-	if wait := time.Until(d.commandsUntil); wait > 0 && !d.reading.first() {
+	if wait := d.reads.Delay(time.Now()); wait > 0 {
 		d.l.links.AddAfter(d.id, wait)
 		return false
 	}
-	bytes := connectionListBytes
-	if d.reading.both() {
-		bytes += view.NameCount() * nameBytes
-	}
-	return d.l.lists.acquire(d, d.holdsLinks(view), bytes)
+	return d.l.lists.Acquire(d.reader(), d.holdsLinks(view), d.reads.Bytes(view.NameCount()))
 }
+
+func (d *driver) reader() resync.Reader { return resync.Reader{NodeID: d.id, Session: d.session.Name} }
 
 // holdsLinks reports whether the node is an end of a link.
 func (d *driver) holdsLinks(view *fsm.View) bool {
@@ -87,14 +80,14 @@ func (d *driver) holdsLinks(view *fsm.View) bool {
 func (d *driver) endList() {
 	if d.flight != nil && d.flight.phase == flightListing {
 		d.flight.phase = flightAsking
-		d.l.lists.leave(d)
+		d.l.lists.Leave(d.reader())
 	}
 }
 
 // yieldList gives a turn back that the driver cannot use now. d.mu is held.
 func (d *driver) yieldList() {
 	if d.flight == nil || d.flight.phase != flightListing {
-		d.l.lists.yield(d)
+		d.l.lists.Yield(d.reader())
 	}
 }
 
@@ -102,24 +95,46 @@ func (d *driver) yieldList() {
 func (d *driver) askLists() {
 	flight := d.occupy()
 	flight.phase = flightListing
-	d.requestLists(flight, 0, d.reading.ask(d.inherited != nil))
+	connectionsOnly, why := d.reads.Begin(d.inherited != nil)
+	d.l.countRead(d.id, why...)
+	d.requestLists(flight, 0, connectionsOnly)
+}
+
+// requestLists asks for both lists, or for the connections alone, on behalf of a flight.
+func (d *driver) requestLists(flight *flight, timeout time.Duration, connectionsOnly bool) {
+	pair := &listPair{flight: flight, asked: d.l.view(), connectionsOnly: connectionsOnly}
+	call := southbound.Call{NodeID: d.id, Session: d.session.Name, Term: d.l.term, Timeout: timeout, Brief: true}
+	call.Late = func() { d.lateAnswer(flight) }
+	call.Silent = func() { d.unanswered(flight) }
+	connections, routes := call, call
+	connections.ListConnections, routes.ListRoutes = true, true
+	d.l.Nodes.Call(connections, func(answer southbound.Answer) { d.gotList(pair, &pair.connections, answer) })
+	if !connectionsOnly {
+		routes.Digest = d.mirror.DigestRequest()
+		pair.seed = routes.Digest.GetSeed()
+		routes.PeerSeed = d.l.siblings.Seed()
+		d.l.Nodes.Call(routes, func(answer southbound.Answer) {
+			d.gotList(pair, &pair.routes, answer)
+			d.l.siblings.Listed(d.id, answer.PeerSums)
+		})
+	}
 }
 
 // knowledge is what a view says of the links in the node's lists.
-func (d *driver) knowledge(view *fsm.View) knowledge {
-	known := knowledge{forgotten: func(linkID string, name fsm.Name) bool { return d.forgotten(view, linkID, name) }}
-	known.key = view.NameKey
-	known.revision = func(linkID string) uint64 {
+func (d *driver) knowledge(view *fsm.View) mirror.Knowledge {
+	known := mirror.Knowledge{Forgotten: func(linkID string, name fsm.Name) bool { return d.forgotten(view, linkID, name) }}
+	known.Key = view.NameKey
+	known.Revision = func(linkID string) uint64 {
 		if link, ok := view.Link(linkID); ok {
 			return link.RevisionAt(d.id)
 		}
 		return 0
 	}
-	known.keepalive = func(linkID string) bool {
+	known.Keepalive = func(linkID string) bool {
 		link, ok := view.Link(linkID)
 		return ok && push.Enforced(view, link).GetKeepalive() != nil
 	}
-	known.peer = func(linkID string) string {
+	known.Peer = func(linkID string) string {
 		if link, ok := view.Link(linkID); ok {
 			if peer, ok := view.Node(link.PeerOf(d.id)); ok {
 				return peer.LocalID
@@ -161,22 +176,22 @@ func (d *driver) connectionsListed(view *fsm.View, connections []*controllerpb.C
 	switch {
 	case d.inherited != nil:
 		d.takeOver(connections)
-	case d.mirror.differs(connections, d.knowledge(view)):
-		d.needLists()
-	case !d.mirror.assumed:
-		d.mirror.listed = true // without links there are no routes
+	case d.mirror.Differs(connections, d.knowledge(view)):
+		d.reads.Request(resync.ConnectionsDiffer)
+	case !d.mirror.Assumed:
+		d.mirror.Listed = true // without links there are no routes
 		d.mirrorChanged(false)
 	}
-	d.release()
+	d.freeSlot()
 }
 
 // noteRead notes that the state has what the node's lists say of it, in the view of the
 // look and in all later ones. Until then names that are newer than a backup may look as
 // if nobody announced them.
 func (d *driver) noteRead() {
-	if !d.learned && d.mirror.listed && !d.reading.first() && d.auditing == 0 {
+	if !d.learned && d.mirror.Listed && !d.reads.BlocksCommands() && d.auditing == 0 {
 		d.learned = true
-		d.l.deletions.unread.Add(-1)
+		d.l.deletions.Unread.Add(-1)
 		d.l.late.done(d.id)
 	}
 }
@@ -189,7 +204,7 @@ func (d *driver) audited(result fsm.Result, err error) {
 	if d.stopped == nil && err == nil {
 		d.minIndex = max(d.minIndex, result.Index)
 	} else {
-		d.l.timers.AddAfter(timerKey(timerRecent, d.id), proposeRetryDelay)
+		d.l.timers.AddAfter(readTimer(resync.AuditNotRecorded, d.id), proposeRetryDelay) // It may reach the node's next driver.
 	}
 	d.l.links.Add(d.id)
 }
@@ -197,23 +212,23 @@ func (d *driver) audited(result fsm.Result, err error) {
 // listed takes the node's lists: they replace the mirror, and what they say of
 // the node's own links and names goes to the log.
 func (d *driver) listed(view *fsm.View, connections []*controllerpb.ConnectionEntry, list *southbound.Answer, seed uint64) {
-	fresh := d.mirror.read(connections, list.Routes, d.knowledge(view))
+	fresh := d.mirror.Read(connections, list.Routes, d.knowledge(view))
 	switch {
 	case list.Digest == nil:
 		d.l.counters.routeLists.WithLabelValues(resultDecoded).Inc()
-	case d.mirror.matches(fresh, list.Digest, seed):
+	case d.mirror.Matches(fresh, list.Digest, seed):
 		d.l.counters.routeLists.WithLabelValues(resultMatched).Inc()
-		d.mirror.complete(fresh, list.Digest)
+		d.mirror.Complete(fresh, list.Digest)
 	default:
 		d.l.counters.routeLists.WithLabelValues(resultDiffered).Inc()
-		d.mirror.mismatched = true
-		d.needLists()
-		d.release()
+		d.mirror.Mismatched = true
+		d.reads.Request(resync.DigestDiffers)
+		d.freeSlot()
 		return
 	}
 	d.watchDuplicates(view, fresh)
 	d.noteEndedLinks(view, fresh)
-	drifted := d.mirror.load(fresh)
+	drifted := d.mirror.Load(fresh)
 	d.inherited, d.replayed = nil, false
 	d.forgetLinks(view)
 	d.askSources(view)
@@ -226,13 +241,13 @@ func (d *driver) listed(view *fsm.View, connections []*controllerpb.ConnectionEn
 			d.orphansSearched = time.Now()
 		}
 		for _, peer := range peers {
-			d.l.timers.AddAfter(timerKey(timerOrphanLink, peer), wait)
+			d.l.timers.AddAfter(readTimer(resync.OrphanLink, peer), wait)
 		}
 	}
 	observed := &slimcppb.Observed{Links: d.observe(view), DriftedLinks: d.standing(view, drifted)}
 	audits := d.audit(view, list.Routes)
 	if len(observed.Links)+len(observed.DriftedLinks)+len(audits) == 0 {
-		d.release()
+		d.freeSlot()
 		return
 	}
 	d.repairs()
@@ -250,9 +265,9 @@ func (d *driver) listed(view *fsm.View, connections []*controllerpb.ConnectionEn
 // state and not by its own list: whether they stand only their sources know (protocol L2).
 func (d *driver) askSources(view *fsm.View) {
 	for link := range view.LinksOf(d.id) {
-		held, ok := d.mirror.links[link.ID]
-		if link.Status == fsm.LinkApplied && link.DestNode == d.id && (!ok || held.outgoing) {
-			d.l.timers.Add(timerKey(timerSource, link.ID))
+		held, ok := d.mirror.Link(link.ID)
+		if link.Status == fsm.LinkApplied && link.DestNode == d.id && (!ok || held.Outgoing) {
+			d.l.timers.Add(readTimer(resync.LinkInDoubt, link.ID))
 		}
 	}
 }
@@ -261,15 +276,22 @@ func (d *driver) askSources(view *fsm.View) {
 // a session lasts.
 func (d *driver) forgetLinks(view *fsm.View) {
 	gone := func(id string) bool {
-		_, held := d.mirror.links[id]
+		_, held := d.mirror.Link(id)
 		link, ok := view.Link(id)
 		return !held && (!ok || !link.Live())
 	}
-	d.clocks.forget(gone)
-	maps.DeleteFunc(d.retries, func(id string, _ retry) bool { return gone(id) })
-	maps.DeleteFunc(d.missing, func(id string, _ int) bool { return gone(id) })
-	maps.DeleteFunc(d.tests, func(id, _ string) bool { return gone(id) })
-	maps.DeleteFunc(d.held, func(id string, _ hold) bool { return gone(id) })
+	d.linkStates.Forget(gone)
+}
+
+// onlyWitnessOfLoss reports whether the node has refused a route for lack of a link's connection and
+// lists none, or lists only another node's, while the link's source cannot say so (protocol L5).
+// As long as such a link counts as applied, its routes keep the node from confirming any others. d.mu is held.
+func (d *driver) onlyWitnessOfLoss(view *fsm.View, link *fsm.Link) bool {
+	refused := !d.linkStates.Of(link.ID).RouteBackoff.Since.IsZero()
+	held, listed := d.mirror.Link(link.ID)
+	// A former source's dial may have ended late.
+	foreign := listed && held.Peer != "" && held.Peer != d.knowledge(view).Peer(link.ID)
+	return (refused && !listed || foreign) && view.SpeaksForSource(link, d.id)
 }
 
 // observe compares the links that the node dialled with its connection list,
@@ -280,12 +302,12 @@ func (d *driver) observe(view *fsm.View) (observed []*slimcppb.LinkObservation) 
 			continue
 		}
 		seen := &slimcppb.LinkObservation{LinkId: link.ID, Revision: link.SourceRevision}
-		held, listed := d.mirror.links[link.ID]
-		switch live := listed && held.outgoing; {
+		held, listed := d.mirror.Link(link.ID)
+		switch live := listed && held.Outgoing; {
 		case !live && (link.Status == fsm.LinkApplied || link.Status == fsm.LinkConnecting):
 			seen.Seen = &slimcppb.LinkObservation_Down{Down: "the source no longer holds the connection"}
-		case live && held.peer != "" && d.differs(view, link, held):
-			seen.Seen = &slimcppb.LinkObservation_Up{Up: held.peer}
+		case live && held.Peer != "" && d.differs(view, link, held):
+			seen.Seen = &slimcppb.LinkObservation_Up{Up: held.Peer}
 		default:
 			continue
 		}
@@ -296,8 +318,8 @@ func (d *driver) observe(view *fsm.View) (observed []*slimcppb.LinkObservation) 
 
 // differs reports whether the source's list tells more about a link that stands
 // than the state knows.
-func (d *driver) differs(view *fsm.View, link *fsm.Link, held *heldLink) bool {
-	destination := fsm.NodeID(link.DestGroup, held.peer)
+func (d *driver) differs(view *fsm.View, link *fsm.Link, held *mirror.Link) bool {
+	destination := fsm.NodeID(link.DestGroup, held.Peer)
 	_, known := view.Node(destination)
 	otherEnd := link.Status == fsm.LinkApplied && (link.DestNode != destination || link.DisputedBy != "")
 	return known && (link.Status == fsm.LinkConnecting || otherEnd) // In any other status it is dialled first.
@@ -310,39 +332,35 @@ const orphanSearchInterval = time.Second
 // orphanLinks returns the own ids of nodes that hold the other end of a connection
 // with an id of this cluster which no link has any more (protocol L4).
 func (d *driver) orphanLinks(view *fsm.View) (peers []string) {
-	for id, held := range d.mirror.links {
-		if link, ok := view.Link(id); !held.outgoing && d.manages(view, id) && (!ok || !link.Live()) {
-			peers = append(peers, held.peer)
+	for id, held := range d.mirror.Links() {
+		if link, ok := view.Link(id); !held.Outgoing && d.manages(view, id) && (!ok || !link.Live()) {
+			peers = append(peers, held.Peer)
 		}
 	}
 	return peers
 }
 
-const (
-	// duplicateWait is the time between two looks whether the older of two connections has ended. It
-	// counts from the first look, so that the round trips of the looks do not lengthen the outage.
-	duplicateWait = time.Second
-	// duplicateLimit is how long it may take to end. One that was closed goes in moments; one that
-	// fell silent stays for minutes.
-	duplicateLimit = 2 * time.Second
-)
+// duplicateLimit is how long the older of two connections may take to end. One that was closed goes in
+// moments; one that fell silent stays for minutes.
+const duplicateLimit = 2 * time.Second
 
 // watchDuplicates gives a link a new id if the node goes on listing its old connection beside
 // the new one. Every route that it set under that id would go to the old one (protocol C12).
-func (d *driver) watchDuplicates(view *fsm.View, fresh map[string]*heldLink) {
+func (d *driver) watchDuplicates(view *fsm.View, fresh map[string]*mirror.Link) {
 	for id, held := range fresh {
 		link, ok := view.Link(id)
-		if !held.duplicate || !ok || !link.Live() {
+		if !held.Duplicate || !ok || !link.Live() {
 			continue
 		}
-		held.duplicateSince = time.Now()
-		if before, ok := d.mirror.links[id]; ok && before.duplicate {
-			held.duplicateSince = before.duplicateSince
+		held.DuplicateSince = time.Now()
+		if before, ok := d.mirror.Link(id); ok && before.Duplicate {
+			held.DuplicateSince = before.DuplicateSince
 		}
-		if time.Since(held.duplicateSince) >= duplicateLimit {
-			d.l.replaceLink(link, "node "+d.id+" still holds a dead connection with its id", timerKey(timerDuplicate, d.id))
+		if time.Since(held.DuplicateSince) >= duplicateLimit {
+			d.l.replaceLink(link, "node "+d.id+" still holds a dead connection with its id", timerKey(timerReads, d.id))
 		}
-		d.l.timers.AddAfter(timerKey(timerDuplicate, d.id), duplicateWait-time.Since(held.duplicateSince)%duplicateWait)
+		// The reads keep their beat, so that their round trips do not lengthen the outage.
+		d.readAfter(resync.DuplicateConnection, release.DuplicateWait-time.Since(held.DuplicateSince)%release.DuplicateWait)
 	}
 }
 

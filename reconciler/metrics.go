@@ -7,6 +7,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/slim-cp/slim-cp/metrics"
+	"github.com/slim-cp/slim-cp/reconciler/internal/mirror"
+	"github.com/slim-cp/slim-cp/reconciler/internal/resync"
 	"github.com/slim-cp/slim-cp/southbound"
 	"github.com/slim-cp/slim-cp/southbound/push"
 )
@@ -14,7 +16,7 @@ import (
 // counters are what the leaderships of this replica have done.
 type counters struct {
 	requests, routesSet, routesDeleted, linksDialled, records *prometheus.CounterVec
-	routeLists, routeAcks                                     *prometheus.CounterVec
+	routeLists, routeAcks, listReads                          *prometheus.CounterVec
 	abandoned, undeletable, sweepRepairs                      atomic.Uint64
 }
 
@@ -47,6 +49,9 @@ func newCounters() *counters {
 		routeLists: metrics.NewCounterVec(subsystem, "route_lists_total",
 			"Route lists of nodes, by result. matched: the digest was as expected; differed: it was not; decoded: the routes over links were read one by one, as after a registration or a difference.",
 			"result", resultMatched, resultDiffered, resultDecoded),
+		listReads: metrics.NewCounterVec(subsystem, "list_reads_total",
+			"Reads of the lists of nodes, by reason. A read that serves several reasons counts for each.",
+			"reason", resync.Labels()...),
 		routeAcks: metrics.NewCounterVec(subsystem, "route_acks_total",
 			"Acknowledgements of commands with routes, by result. matched: all routes were done; decoded: they were read one by one.",
 			"result", resultMatched, resultDecoded),
@@ -70,7 +75,7 @@ func (c *counters) answered(err error) {
 }
 
 // acknowledged counts the answer to a command with routes.
-func (c *counters) acknowledged(section push.Section, routes []routeKey, of ackOf, matched bool) {
+func (c *counters) acknowledged(section push.Section, routes []mirror.Key, of ackOf, matched bool) {
 	vec := c.routesSet
 	if section == push.RoutesToDelete {
 		vec = c.routesDeleted
@@ -108,13 +113,13 @@ func (r *Reconciler) Collectors() []prometheus.Collector {
 		}
 	}
 	list := []prometheus.Collector{
-		c.requests, c.routesSet, c.routesDeleted, c.linksDialled, c.records, c.routeLists, c.routeAcks,
+		c.requests, c.routesSet, c.routesDeleted, c.linksDialled, c.records, c.routeLists, c.routeAcks, c.listReads,
 		metrics.Counter(subsystem, "abandoned_nodes_total", "Times that a node failed so often that it waits for its next event or a sweep.", nil, c.abandoned.Load),
 		metrics.Counter(subsystem, "undeletable_routes_total", "Routes that a node could not delete.", nil, c.undeletable.Load),
 		metrics.Counter(subsystem, "sweep_repairs_total", "Times that a sweep found a node to differ from the state although no event had said so.", nil, c.sweepRepairs.Load),
 		metrics.Gauge(subsystem, "drivers", "Nodes that this leader brings to the wanted state.", nil, read((*leadership).driverCount)),
 		metrics.Gauge(subsystem, "outcomes_waiting", "Outcomes that wait to be proposed.", nil, read(func(l *leadership) int { return l.outbox.size() })),
-		metrics.Gauge(subsystem, "unread_nodes", "Nodes whose lists were not read yet in their session.", nil, read(func(l *leadership) int { return int(l.deletions.unread.Load()) })),
+		metrics.Gauge(subsystem, "unread_nodes", "Nodes whose lists were not read yet in their session.", nil, read(func(l *leadership) int { return int(l.deletions.Unread.Load()) })),
 	}
 	for _, cause := range []string{heldByTakeover, heldByMany} {
 		list = append(list, metrics.Gauge(subsystem, "silence_held",
@@ -126,13 +131,13 @@ func (r *Reconciler) Collectors() []prometheus.Collector {
 				return 0
 			})))
 	}
-	for name, of := range map[string]func(*leadership) queue{
-		"links":  func(l *leadership) queue { return l.links },
-		"routes": func(l *leadership) queue { return l.routes },
-		"timers": func(l *leadership) queue { return l.timers },
+	for name, length := range map[string]func(*leadership) int{
+		"links":  func(l *leadership) int { return l.links.Len() },
+		"routes": func(l *leadership) int { return l.routes.Len() },
+		"timers": func(l *leadership) int { return l.timers.Len() },
 	} {
 		list = append(list, metrics.Gauge(subsystem, "queue_depth", "Nodes that wait for a worker; timers: things that are due.",
-			metrics.Labels{"queue": name}, read(func(l *leadership) int { return of(l).Len() })))
+			metrics.Labels{"queue": name}, read(length)))
 	}
 	return list
 }

@@ -29,7 +29,9 @@ type outgoing struct {
 // outbox gathers proposals for a window and makes them together. What waits in
 // it is bounded by the drivers, each of which waits for its own proposal.
 type outbox struct {
-	l     *leadership
+	view    func() *fsm.View
+	propose func(context.Context, *slimcppb.Command) (fsm.Result, error)
+
 	ready chan struct{} // holds a token while something waits
 	slots chan struct{}
 
@@ -40,7 +42,7 @@ type outbox struct {
 // send hands a proposal over. It does not block.
 func (o *outbox) send(proposal outgoing) {
 	if proposal.command.Generation == 0 { // of the view by which it was decided
-		proposal.command.Generation = o.l.view().Generation()
+		proposal.command.Generation = o.view().Generation()
 	}
 	o.mu.Lock()
 	o.waiting = append(o.waiting, proposal)
@@ -74,7 +76,7 @@ func (o *outbox) run(ctx context.Context) {
 			// The replica puts proposals that wait at the same time into one entry.
 			underWay.Go(func() {
 				defer func() { <-o.slots }()
-				if result, err := o.l.propose(ctx, proposal.command); proposal.done != nil {
+				if result, err := o.propose(ctx, proposal.command); proposal.done != nil {
 					proposal.done(result, err)
 				}
 			})

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
+	"github.com/slim-cp/slim-cp/reconciler/internal/resync"
 	"github.com/slim-cp/slim-cp/southbound"
 )
 
@@ -32,6 +33,7 @@ func (e *BusyError) Error() string {
 // listRequest is a request for one of a node's own tables in full, as operators make it. It goes
 // out next after what is in flight, so that it is not starved.
 type listRequest struct {
+	why         resync.Reason
 	connections bool
 	// deliver takes the answer, with the driver's lock held. It must not block, and may be called again.
 	deliver func(southbound.Answer)
@@ -61,7 +63,7 @@ func (r *Reconciler) list(ctx context.Context, nodeID string, connections bool) 
 	ctx, cancel := context.WithTimeout(ctx, passThroughTimeout)
 	defer cancel()
 	answers := make(chan southbound.Answer, 1)
-	request := &listRequest{connections: connections, deliver: func(answer southbound.Answer) {
+	request := &listRequest{why: resync.Operator, connections: connections, deliver: func(answer southbound.Answer) {
 		select {
 		case answers <- answer:
 		default:
@@ -116,10 +118,11 @@ func (d *driver) withdraw(request *listRequest) error {
 func (d *driver) serve() {
 	request := d.requests[0]
 	d.requests = d.requests[1:]
+	d.l.countRead(d.id, request.why)
 	call := southbound.Call{ListConnections: request.connections, ListRoutes: !request.connections}
 	d.call(call, func(answer southbound.Answer) {
 		request.deliver(answer)
-		d.release()
+		d.freeSlot()
 	})
 	d.flight.request = request
 }

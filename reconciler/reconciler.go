@@ -14,8 +14,12 @@ import (
 	"k8s.io/client-go/util/workqueue"
 
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/reconciler/internal/channels"
+	"github.com/slim-cp/slim-cp/reconciler/internal/housekeeping"
+	"github.com/slim-cp/slim-cp/reconciler/internal/liveness"
+	"github.com/slim-cp/slim-cp/reconciler/internal/release"
+	"github.com/slim-cp/slim-cp/reconciler/internal/resync"
 	"github.com/slim-cp/slim-cp/reconciler/internal/siblings"
 	"github.com/slim-cp/slim-cp/southbound"
 	"github.com/slim-cp/slim-cp/tracing"
@@ -119,7 +123,7 @@ func (r *Reconciler) Run(ctx context.Context, term uint64) {
 	l := newLeadership(r.options, term)
 	l.counters = r.counters
 	if l.generations = &r.generations; l.generations.restored(l.view()) {
-		l.deletions.begin(r.options.DepartureHold)
+		l.deletions.Begin(r.options.DepartureHold)
 		l.late.begin(l.view())
 	}
 	r.leader.Store(l)
@@ -156,22 +160,22 @@ type leadership struct {
 
 	links  queue
 	routes queue
-	timers queue // nodes and links that wait for a time, by their own keys
+	timers workqueue.TypedDelayingInterface[timer]
 
-	unlinked chan struct{} // holds a token while links are left over in the state
-
-	outbox      *outbox
-	undeletable *undeletableLog
-	channels    *channels.Registry
-	keptOut     *keptOut
-	lists       *listLimiter
-	silence     *silenceJudge
-	releases    *releaseBoard
-	moves       moveClock
-	siblings    *siblings.Watcher
+	outbox       *outbox
+	undeletable  *undeletableLog
+	channels     *channels.Registry
+	keptOut      *keptOut
+	lists        *resync.Limiter
+	liveness     *liveness.Tracker
+	housekeeping *housekeeping.Keeper
+	silence      *silenceJudge
+	releases     *release.Board
+	moves        release.MoveClock
+	siblings     *siblings.Watcher
 
 	generations *generations
-	deletions   deletionHold
+	deletions   release.RestoreHold
 	late        lateSites
 
 	// current is the view up to which every change was handed to the drivers.
@@ -184,72 +188,44 @@ type leadership struct {
 	sums       nameSums
 	// forwarders is for the goroutine that follows the state.
 	forwarders *forwarderCache
-	// cutOff is for that goroutine too. It has the drivers of held nodes that the present batch has ended.
-	cutOff map[fsm.SessionName]*driver
 
 	// mu guards the following fields. It is taken before a driver's own lock,
 	// never after.
 	mu      sync.Mutex
 	drivers map[string]*driver
-	// absences are of nodes without a session, and of leaving ones.
-	absences map[string]absence
-	// returned is when a node that had lost a replica last registered, by that replica's id.
-	returned map[string]time.Time
 	// dials are of links that are connecting, by link id.
 	dials map[string]dial
 	// drains has the link that each drained node's next move waits for, by node id.
 	drains map[string]drainWait
-	// heldUntil: nobody departs before, and no absence began earlier (protocol D3).
-	heldUntil time.Time
 }
 
 func newLeadership(options Options, term uint64) *leadership {
-	newQueue := func(name string) queue {
-		return workqueue.NewTypedDelayingQueueWithConfig(workqueue.TypedDelayingQueueConfig[string]{Name: name})
-	}
 	l := &leadership{
 		Options:    options,
 		counters:   newCounters(),
 		term:       term,
-		links:      newQueue("links"),
-		routes:     newQueue("routes"),
-		timers:     newQueue("timers"),
-		unlinked:   make(chan struct{}, 1),
+		links:      newQueue[string]("links"),
+		routes:     newQueue[string]("routes"),
+		timers:     newQueue[timer]("timers"),
 		drivers:    map[string]*driver{},
-		absences:   map[string]absence{},
-		returned:   map[string]time.Time{},
 		drains:     map[string]drainWait{},
 		dials:      map[string]dial{},
-		cutOff:     map[fsm.SessionName]*driver{},
 		forwarders: &forwarderCache{},
 		sums:       nameSums{seed: maphash.MakeSeed()},
 	}
-	l.heldUntil = time.Now().Add(options.DepartureHold)
 	l.inherited = options.Store.TakeInherited(term)
 	view := options.Store.View()
 	l.found = sessions(view)
 	l.current.Store(view)
-	l.outbox = &outbox{l: l, ready: make(chan struct{}, 1), slots: make(chan struct{}, outboxParallel)}
+	l.outbox = &outbox{view: l.view, propose: l.propose, ready: make(chan struct{}, 1), slots: make(chan struct{}, outboxParallel)}
 	l.undeletable = newUndeletableLog()
 	l.channels = channels.New(func(nodeID string) { l.reviewRoutes(nodeID, undeletableInterval) })
-	l.keptOut = &keptOut{names: map[string]outside{}, lookLater: func() { l.timers.AddAfter(timerRoom, roomPause) }}
+	l.keptOut = &keptOut{names: map[string]outside{}, lookLater: func() { l.timers.AddAfter(timer{kind: timerRoom}, roomPause) }}
 	l.late.review = l.reviewRoutes
-	l.lists = newListLimiter(func(nodeID string) { l.links.Add(nodeID) })
-	l.releases = &releaseBoard{
-		view: view, ends: map[string]time.Time{}, marked: map[string]*markedNode{},
-		holder:      func(nodeID string) (holder, bool) { return l.driver(nodeID) },
-		wake:        func(nodeID string) { l.timers.Add(timerKey(timerMark, nodeID)) },
-		reviewAfter: func(group string, delay time.Duration) { l.timers.AddAfter(timerKey(timerRelease, group), delay) },
-		released: func(nodeID string, index uint64) {
-			released := &slimcppb.Command_Released{Released: &slimcppb.Released{NodeId: nodeID, Index: index}}
-			l.outbox.send(outgoing{command: &slimcppb.Command{Schema: fsm.WitnessSchema, Payload: released}})
-		},
-	}
+	l.lists = resync.NewLimiter(func(nodeID string) { l.links.Add(nodeID) })
+	l.releases, l.liveness, l.siblings = l.newBoard(view), l.newTracker(), l.newSiblingWatcher()
+	l.housekeeping = housekeeping.New(housekeeping.Options{Store: options.Store, Propose: l.propose, Logger: options.Logger})
 	l.silence = newSilenceJudge(options.Logger)
-	l.siblings = siblings.New(siblings.Options{
-		Store: options.Store, Call: options.Nodes.Call, Propose: l.propose, Term: term, IsChannel: l.channels.Knows,
-		Period: routeSweeps * options.ReconcilePeriod, LongList: options.LongList, Logger: options.Logger,
-	})
 	return l
 }
 
@@ -270,26 +246,22 @@ func (l *leadership) run(ctx context.Context) {
 	defer l.Nodes.Observe(&southbound.Hooks{
 		Ready: l.sessionReady,
 		// A node drops announcements when it has many at once (protocol N8).
-		Burst:    func(nodeID string, _ fsm.SessionName) { l.wantLists(nodeID) },
-		Attached: func(string) { l.holdDepartures() },
+		Burst:    func(nodeID string, _ fsm.SessionName) { l.read(nodeID, resync.Burst) },
+		Attached: func(string) { l.liveness.Postpone() },
 	})()
 	var group sync.WaitGroup
 	group.Go(func() { l.follow(ctx, feed) })
 	group.Go(func() { l.outbox.run(ctx) })
 	group.Go(func() { l.sweep(ctx) })
 	group.Go(func() { l.siblings.Run(ctx) })
-	group.Go(func() { l.purge(ctx) })
-	group.Go(func() { l.makeLinks(ctx) })
-	group.Go(func() { l.renderSegments(ctx) })
+	group.Go(func() { l.housekeeping.Run(ctx) })
 	for range l.Workers {
 		group.Go(func() { work(l.links, func(id string) { l.reconcile(id, linkWork) }) })
 		group.Go(func() { work(l.routes, func(id string) { l.reconcile(id, routeWork) }) })
 	}
 	group.Go(func() { work(l.timers, l.tick) })
 	<-ctx.Done()
-	for _, q := range []queue{l.links, l.routes, l.timers} {
-		q.ShutDown()
-	}
+	l.shutDownQueues()
 	group.Wait()
 	l.stopDrivers()
 }
@@ -303,8 +275,18 @@ func (l *leadership) sessionReady(nodeID string, session fsm.SessionName) {
 	l.enqueue(nodeID)
 }
 
+func newQueue[K comparable](name string) workqueue.TypedDelayingInterface[K] {
+	return workqueue.NewTypedDelayingQueueWithConfig(workqueue.TypedDelayingQueueConfig[K]{Name: name})
+}
+
+func (l *leadership) shutDownQueues() {
+	l.links.ShutDown()
+	l.routes.ShutDown()
+	l.timers.ShutDown()
+}
+
 // work serves a queue until it is shut down.
-func work(q queue, serve func(id string)) {
+func work[K comparable](q workqueue.TypedDelayingInterface[K], serve func(K)) {
 	for {
 		id, shutdown := q.Get()
 		if shutdown {
@@ -361,15 +343,6 @@ func (l *leadership) reconcile(id string, what workKind) {
 	if d, ok := l.driver(id); ok {
 		d.reconcile(what)
 	}
-}
-
-// wantLists has the lists of a node read, and reports whether it has a driver to do that.
-func (l *leadership) wantLists(id string) bool {
-	d, ok := l.driver(id)
-	if ok {
-		d.wantLists()
-	}
-	return ok
 }
 
 // reviewRoutes has a node compare all its routes after a delay. It takes no lock.

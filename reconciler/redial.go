@@ -23,7 +23,7 @@ const (
 
 // selectDials returns those of the due links that the next command dials. A redial waits while the
 // node has routes to change, such as those of the detour around that link.
-func (d *driver) selectDials(view *fsm.View, due []*fsm.Link, a *agenda) []*fsm.Link {
+func (d *driver) selectDials(view *fsm.View, due []*fsm.Link, a *effects) []*fsm.Link {
 	dials := push.Select(view, slices.DeleteFunc(slices.Clone(due), func(link *fsm.Link) bool { return d.awaitsSignOfLife(view, link, a) }))
 	if len(dials) > 0 && dials[0].Failures > 0 && (d.batch.open || d.batch.waiting()) {
 		if d.redialBy.IsZero() {
@@ -42,27 +42,18 @@ func (d *driver) selectDials(view *fsm.View, due []*fsm.Link, a *agenda) []*fsm.
 //
 // Say b1 loses power. a1 notices after 8 s, and its first dial has failed after 12 s. At 16 s the link
 // moves to b2. A redial to b1 at 13 s would keep a1 from dialling b2 until 21 s.
-func (d *driver) awaitsSignOfLife(view *fsm.View, link *fsm.Link, a *agenda) bool {
+func (d *driver) awaitsSignOfLife(view *fsm.View, link *fsm.Link, a *effects) bool {
 	dialled, ok := view.Node(link.EndpointNode)
 	if link.Status != fsm.LinkFailed || !ok || !dialled.Connected() {
 		return false
 	}
-	failed := d.retries[link.ID].due.Add(-dialDelay(link.Failures))
-	if d.l.silence.answeredSince(dialled.ID, failed) || time.Since(d.retries[link.ID].due) >= signOfLifeWait {
+	due := d.linkStates.Of(link.ID).Retry.Due
+	failed := due.Add(-dialDelay(link.Failures))
+	if d.l.silence.answeredSince(dialled.ID, failed) || time.Since(due) >= signOfLifeWait {
 		return false
 	}
 	a.ask = append(a.ask, dialled.ID)
 	return a.after(redialPause)
-}
-
-// askForSignOfLife has the node asked for its connections, which is the cheapest request.
-func (d *driver) askForSignOfLife() {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if d.flight == nil {
-		d.reading.wantConnections()
-		d.l.links.Add(d.id)
-	}
 }
 
 // mayStillDial reports whether the request that is out is younger than the timeout that an operator
@@ -71,7 +62,7 @@ func (d *driver) mayStillDial() bool {
 	view, waited := d.l.view(), time.Since(d.flight.since)-silenceSettle
 	for link := range view.LinksOf(d.id) {
 		unmade := link.SourceNode == d.id && (link.Status == fsm.LinkPending || link.Status == fsm.LinkFailed)
-		if unmade && waited < milliseconds(uint64(push.Enforced(view, link).GetTimeoutMs())) {
+		if unmade && waited < time.Duration(push.Enforced(view, link).GetTimeoutMs())*time.Millisecond {
 			return true
 		}
 	}

@@ -1,137 +1,116 @@
 package reconciler
 
 import (
+	"iter"
+	"maps"
 	"slices"
 	"time"
 
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
+	"github.com/slim-cp/slim-cp/reconciler/internal/mirror"
+	"github.com/slim-cp/slim-cp/reconciler/internal/release"
+	"github.com/slim-cp/slim-cp/reconciler/internal/resync"
+	"github.com/slim-cp/slim-cp/southbound"
+	"github.com/slim-cp/slim-cp/southbound/push"
 )
 
-// When a connection ends, its node withdraws each name from its siblings, but not a name that it
-// can still reach. Say n1 routes x over link L, and n2 now routes x too. If L ends now, n1 reaches x
-// through n2 and stays quiet. So n3 keeps its route to n1, and loses half of x's messages for good.
-//
-// Therefore a node releases a name before another one gets it (protocol C16):
-//
-//  1. No node sets a name that a node of its group has yet to release.
-//  2. If that node cannot delete its route, its siblings give the name up until the connection ends.
-//  3. The source of a removed link ends the connection only when that can do no harm at either end.
-//
-// This file has these decisions. They follow from the state and the mirrors, and remember nothing.
+// This file is the driver's part of protocol C16: what its mirror says to the plan of its group.
 
-const (
-	// releaseLimit bounds a wait for a connection that its node cannot end. Without a keepalive on
-	// its server, a node gives a silent connection up after 140 s.
-	releaseLimit = 150 * time.Second
-	// keepaliveLimit bounds most other waits. The recommended keepalives end a silent connection in 10 s.
-	keepaliveLimit = 12 * time.Second
-	// briefLimit bounds a wait for a few round trips. It is also the bound in a group of two, where
-	// a stale route misleads nothing until a third node comes.
-	briefLimit = time.Second
-)
-
-// release is what one node has yet to give up over one link.
-type release struct {
-	fsm.RouteWait
-	// names is nil if nothing is known of the node's routes. It then stands for every name.
-	names map[fsm.NameKey]struct{}
-	until time.Time
+// releasing returns what package release needs to know of the node. d.mu is held.
+func (d *driver) releasing() release.Node {
+	return release.Node{ID: d.id, Group: d.group, Mirror: d.mirror, Links: d.linkStates, Channels: d.l.channels}
 }
 
-func (r *release) covers(name fsm.NameKey) bool {
-	_, listed := r.names[name]
-	return listed || r.names == nil
-}
-
-// recalls reports whether the release takes its names from the siblings that have them.
-func (r *release) recalls() bool { return r.Reason == slimcppb.WaitReason_WAIT_REASON_OLD_CONNECTION }
-
-// groupPlan is what the nodes of one group wait for. It is immutable. The zero value waits for nothing.
-type groupPlan struct {
-	releases []release
-	// kept are the ids of the links whose end would leave a stale route in the group.
-	kept map[string]bool
-}
-
-func (p groupPlan) waits() bool { return len(p.releases) > 0 }
-
-// waitOf returns how long at most a node holds its route of a name back for a sibling.
-func (p groupPlan) waitOf(nodeID string, name fsm.NameKey) (longest routeWait) {
-	for i := range p.releases {
-		if r := &p.releases[i]; r.NodeID != nodeID && r.covers(name) {
-			longest = longest.orLonger(routeWait{r.RouteWait, time.Until(r.until)})
-		}
+// Pending implements release.Member.
+func (d *driver) Pending(view *fsm.View) (found []release.Pending, read bool) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	var setting []mirror.Key
+	if d.flight != nil {
+		setting = d.flight.sets
 	}
-	return longest
+	return d.releasing().Pending(view, setting, func(linkID string) bool { return d.manages(view, linkID) })
 }
 
-// recalled reports whether a node has to give a name up for now. Several gateways hold a channel
-// by right, so channels stay.
-func (p groupPlan) recalled(nodeID string, name markedName) bool {
-	return name.record != nil && !isChannel(name.record) && slices.ContainsFunc(p.releases, func(r release) bool {
-		return r.recalls() && r.NodeID != nodeID && r.covers(name.key) && time.Now().Before(r.until)
-	})
+// Offers implements release.Member.
+func (d *driver) Offers(name fsm.NameKey) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.mirror.CanDelete(name) || d.flight != nil && slices.ContainsFunc(d.flight.sets, func(route mirror.Key) bool { return route.Name == name })
 }
 
-// recalledFrom returns the recalled names that a node holds and can delete.
-func (p groupPlan) recalledFrom(view *fsm.View, nodeID string, holds func(fsm.NameKey) bool) (names []markedName) {
-	for _, r := range p.releases {
-		if !r.recalls() || r.NodeID == nodeID {
-			continue
-		}
-		for key := range r.names {
-			if name := lookUp(view, key); holds(key) && p.recalled(nodeID, name) {
-				names = append(names, name)
+// PeerRoutes implements release.Member.
+func (d *driver) PeerRoutes(sibling *fsm.Node, done func(map[fsm.NameKey]struct{}, error)) {
+	toSibling := func(over *controllerpb.ConnectionEntry) bool {
+		return over.GetConnectionType() == controllerpb.ConnectionType_CONNECTION_TYPE_PEER && over.GetPeerNodeId() == sibling.LocalID
+	}
+	err := d.ask(&listRequest{why: resync.PeerQuery, deliver: func(answer southbound.Answer) {
+		names := map[fsm.NameKey]struct{}{}
+		for _, entry := range answer.Routes {
+			if name, err := fsm.ParseName(entry.GetName()); err == nil && slices.ContainsFunc(entry.GetConnections(), toSibling) {
+				names[name.Key()] = struct{}{}
 			}
 		}
+		done(names, answer.Err)
+	}})
+	if err != nil {
+		done(nil, err)
 	}
-	return names
 }
 
-// keeps reports whether the source of a removed link has to keep its connection for now.
-func (p groupPlan) keeps(link *fsm.Link) bool {
-	return p.kept[link.ID] || slices.ContainsFunc(p.releases, func(r release) bool { return r.NodeID == link.DestNode && r.names == nil })
+// mirrorChanged has the plan of the group made anew, if the mirror can matter to it. d.mu is held.
+func (d *driver) mirrorChanged(oldRoutes bool) {
+	if oldRoutes || d.l.releases.Plan(d.group).Waits() {
+		d.l.timers.Add(timerKey(timerRelease, d.group))
+	}
 }
 
-// holder is a node with a session, as the plan of its group needs it. Its methods take its lock.
-type holder interface {
-	// releases returns what the node has yet to give up. read is false while its routes are not known.
-	releases(view *fsm.View) (found []release, read bool)
-	// offers reports whether the node has, or is being given, a route of the name that it can delete.
-	offers(name fsm.NameKey) bool
-	// peerRoutes asks the node which names it routes to a sibling. done must not block.
-	peerRoutes(sibling *fsm.Node, done func(names map[fsm.NameKey]struct{}, err error))
+// noteEnded notes that routes have gone with their connection, unless the node has reported that.
+func (d *driver) noteEnded(linkID string, names iter.Seq[fsm.NameKey]) {
+	d.endedAt = time.Now()
+	if d.releasing().OnLinkEnded(d.l.view(), linkID, names) {
+		d.mirrorChanged(true)
+	}
 }
 
-// planGroup makes the plan of a group from the releases of its nodes. holders are by node id.
-func planGroup(view *fsm.View, releases []release, holders map[string]holder) groupPlan {
-	plan := groupPlan{releases: releases, kept: map[string]bool{}}
-	for i, r := range releases {
-		alone := groupPlan{releases: releases[i : i+1]}
-		for id, sibling := range holders {
-			if r.Reason == slimcppb.WaitReason_WAIT_REASON_OLD_ROUTE || len(alone.recalledFrom(view, id, sibling.offers)) > 0 {
-				plan.kept[r.LinkID] = true
+// noteEndedLinks takes the connections of the mirror that a list no longer shows. A loss that was
+// reported while the list was on its way is not reported again, so it is kept.
+func (d *driver) noteEndedLinks(view *fsm.View, fresh map[string]*mirror.Link) {
+	for id, before := range d.mirror.Links() {
+		switch after, held := fresh[id]; {
+		case !held:
+			if d.noteEnded(id, maps.Keys(before.Routes)); len(before.Routes) > 0 {
+				d.l.siblings.RoutesEnded(d.group)
 			}
+		case before.Number != 0 && before.Number != after.Number:
+			// The report was about the connection before this one. The number is 0 until a list has shown it.
+		case d.flight != nil && !before.Reported.Before(d.flight.since):
+			after.Reported = before.Reported
 		}
 	}
-	return plan
+	unused := false
+	for id, held := range fresh {
+		link, known := view.Link(id)
+		unused = unused || len(held.Routes) > 0 && (!known || !link.UsedBy(d.id))
+	}
+	d.mirrorChanged(unused)
 }
 
-// limitIn shortens a limit for a node that has only one sibling. It is 0 for a node without any.
-func limitIn(view *fsm.View, node *fsm.Node, limit time.Duration) time.Duration {
-	siblings := 0
-	if group, ok := view.Group(node.Group); ok && node.Group != "" {
-		siblings = group.Present
+// routesToWithdraw returns routes over connections that the node is about to end. A sibling may
+// offer their names already, so a node with siblings deletes them first.
+func (d *driver) routesToWithdraw(view *fsm.View, linkIDs []string) (routes []mirror.Key) {
+	if group, ok := view.Group(d.group); !ok || group.Present < 2 {
+		return nil
 	}
-	if node.State == fsm.NodePresent {
-		siblings--
+	size := 0
+	for _, id := range linkIDs {
+		for name := range d.mirror.Add(id).Names(false) {
+			if size += push.RouteSize(name, id); size > push.MaxBytes || len(routes) == push.MaxRoutes {
+				return routes
+			}
+			routes = append(routes, mirror.Key{LinkID: id, Name: name})
+		}
 	}
-	switch {
-	case siblings < 1:
-		return 0
-	case siblings == 1:
-		return min(limit, briefLimit)
-	}
-	return limit
+	return routes
 }

@@ -2,10 +2,9 @@ package reconciler
 
 import (
 	"slices"
-	"strings"
 
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 // rerouteAfter is how often in a row a dial may fail until another one is tried
@@ -100,13 +99,4 @@ func firstUntried(link *fsm.Link, dialling, dialled []*fsm.Node) (string, string
 		}
 	}
 	return "", "", false
-}
-
-// dropOrphanLinks reads the lists of the nodes with an own id that another node's
-// list names as the source of a connection which no link has any more. Only its
-// source can end a connection (protocol L4).
-func (l *leadership) dropOrphanLinks(peer string) {
-	for _, d := range l.driversWhere(func(d *driver) bool { return strings.HasSuffix(d.id, "/"+peer) }) {
-		d.wantLists()
-	}
 }

@@ -8,7 +8,10 @@ import (
 
 	"github.com/slim-cp/slim-cp/fsm"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/reconciler/internal/desired"
+	"github.com/slim-cp/slim-cp/reconciler/internal/mirror"
+	"github.com/slim-cp/slim-cp/reconciler/internal/resync"
 	"github.com/slim-cp/slim-cp/southbound"
 	"github.com/slim-cp/slim-cp/southbound/push"
 )
@@ -16,9 +19,9 @@ import (
 // reconcileRoutes sends the next difference between what the node holds and what
 // it should hold. Called with the lock held and the slot free.
 func (d *driver) reconcileRoutes(view *fsm.View, node *fsm.Node) {
-	d.clocks.resume(view, d.id)
+	d.releasing().ResumeLinks(view)
 	if d.staleMirror(view) {
-		d.listBeforeRoutes()
+		d.listBeforeRoutes(resync.LinkRedialled)
 		return
 	}
 	if !d.batch.open && !d.batch.waiting() {
@@ -26,11 +29,11 @@ func (d *driver) reconcileRoutes(view *fsm.View, node *fsm.Node) {
 	}
 	forwarding := view.ForwardingLinks(d.id)
 	if !d.batch.open {
-		d.batch.start(view, func() ([]markedName, bool) {
+		d.batch.start(view, func() ([]desired.Name, bool) {
 			d.l.undeletable.forget(d.id)
 			names, stamped := d.differing(view, node, forwarding)
-			if recalled := d.l.releases.plan(d.group).recalledFrom(view, d.id, d.mirror.canDelete); len(recalled) > 0 {
-				names = slices.Compact(slices.SortedFunc(slices.Values(append(names, recalled...)), compareNames))
+			if recalled := d.l.releases.Plan(d.group).RecalledFrom(view, d.id, d.mirror.CanDelete); len(recalled) > 0 {
+				names = slices.Compact(slices.SortedFunc(slices.Values(append(names, recalled...)), desired.Compare))
 			}
 			d.comparedAt = 0
 			if len(names) == 0 && !stamped {
@@ -40,51 +43,51 @@ func (d *driver) reconcileRoutes(view *fsm.View, node *fsm.Node) {
 		})
 	}
 	next := d.nextStep(view, node, forwarding)
-	d.attend(view, next.agenda, routeWork)
+	d.applyEffects(view, next.effects, routeWork)
 	switch {
-	case len(next.sets) > 0 && len(d.superfluous(view, &agenda{})) > 0:
+	case len(next.sets) > 0 && len(d.superfluous(view, &effects{})) > 0:
 		// The routes over those connections go only with them, and no name may have two (E15).
 		d.routesNoted = true
 		d.reconcileLinks(view)
 	case len(next.deletes)+len(next.sets) == 0:
 		d.confirm(view, node, forwarding)
-	case d.mirror.assumed && push.SiblingMayBeDead(view, d.id, d.peersAnswered):
-		d.listBeforeRoutes() // The step goes out as a full state, which removes what it does not name.
+	case d.mirror.Assumed && push.SiblingMayBeDead(view, d.id, d.peersAnswered):
+		d.listBeforeRoutes(resync.FullState) // The step goes out as a full state, which removes what it does not name.
 	default:
 		d.sendStep(view, node, next)
 	}
 }
 
-func (d *driver) listBeforeRoutes() {
+func (d *driver) listBeforeRoutes(why resync.Reason) {
 	d.routesNoted = true
-	d.relist()
+	d.read(why)
 }
 
 // staleMirror reports whether a link over which the node holds routes was made again
 // since they were known, or one whose old connection it may still have: then its lists must be
 // read before a route is set (protocol L1, C12). It brings the others up to date.
 func (d *driver) staleMirror(view *fsm.View) bool {
-	for id, held := range d.mirror.links {
+	for id, held := range d.mirror.Links() {
 		link, ok := view.Link(id)
 		if !ok || !link.Live() {
 			continue
 		}
 		revision := link.RevisionAt(d.id)
-		if revision == held.revision {
+		if revision == held.Revision {
 			continue
 		}
-		if len(held.routes) > 0 || !held.outgoing {
+		if len(held.Routes) > 0 || !held.Outgoing {
 			return true
 		}
-		held.revision = revision
+		held.Revision = revision
 	}
 	return false
 }
 
 // differing returns every name of which the node holds too many or too few
 // routes, and whether something was stamped since the node's last confirmation.
-func (d *driver) differing(view *fsm.View, node *fsm.Node, forwarding fsm.ForwardingLinks) (names []markedName, stamped bool) {
-	held := d.mirror.routeCount()
+func (d *driver) differing(view *fsm.View, node *fsm.Node, forwarding fsm.ForwardingLinks) (names []desired.Name, stamped bool) {
+	held := d.mirror.RouteCount()
 	if forwarding.Empty() && held == 0 {
 		return nil, false
 	}
@@ -96,17 +99,17 @@ func (d *driver) differing(view *fsm.View, node *fsm.Node, forwarding fsm.Forwar
 		return nil, stamped
 	}
 	var last *fsm.Link // most nodes have one link
-	var routes map[fsm.NameKey]heldRoute
+	var routes map[fsm.NameKey]mirror.Route
 	for link, record := range view.NodeRoutes(node.ID) {
 		if link != last {
-			last, routes = link, d.mirror.routesOver(link.ID)
+			last, routes = link, d.mirror.RoutesOver(link.ID)
 		}
 		stamped = stamped || view.RouteRevision(link, node.ID, record) > node.Acked
 		switch _, holds := routes[record.Key]; {
 		case holds:
 			held--
-		case link.Status == fsm.LinkApplied && (len(names) == 0 || names[len(names)-1].key != record.Key):
-			names = append(names, markedName{record.Key, record})
+		case link.Status == fsm.LinkApplied && (len(names) == 0 || names[len(names)-1].Key != record.Key):
+			names = append(names, desired.Of(record))
 		}
 	}
 	if held > 0 {
@@ -116,28 +119,22 @@ func (d *driver) differing(view *fsm.View, node *fsm.Node, forwarding fsm.Forwar
 }
 
 // withSurplus adds the names of which the node holds a route that it should not.
-func (d *driver) withSurplus(view *fsm.View, forwarding fsm.ForwardingLinks, names []markedName) []markedName {
-	for id, held := range d.mirror.links {
-		for key := range held.routes {
-			if name := lookUp(view, key); !wanted(forwarding, id, name) {
+func (d *driver) withSurplus(view *fsm.View, forwarding fsm.ForwardingLinks, names []desired.Name) []desired.Name {
+	for id, held := range d.mirror.Links() {
+		for key := range held.Routes {
+			if name := desired.LookUp(view, key); !desired.Over(forwarding, id, name) {
 				names = append(names, name)
 			}
 		}
 	}
-	slices.SortFunc(names, compareNames)
+	slices.SortFunc(names, desired.Compare)
 	return slices.Compact(names)
 }
 
 // lacks reports whether a route is to be set that the node should hold: while its link
 // is not applied it waits (protocol L5).
 func (d *driver) lacks(link *fsm.Link, name fsm.NameKey) bool {
-	return link.Status == fsm.LinkApplied && !d.mirror.holds(link.ID, name)
-}
-
-// wanted reports whether the node should hold a route, whatever the state of its
-// link.
-func wanted(forwarding fsm.ForwardingLinks, linkID string, name markedName) bool {
-	return name.record != nil && slices.ContainsFunc(forwarding.Links(name.record), func(link *fsm.Link) bool { return link.ID == linkID })
+	return link.Status == fsm.LinkApplied && !d.mirror.Holds(link.ID, name)
 }
 
 // sendStep sends the deletions and the sets of a step, as two commands with no wait between
@@ -150,10 +147,10 @@ func (d *driver) sendStep(view *fsm.View, node *fsm.Node, next step) {
 		for _, key := range next.sets {
 			ack := of(key)
 			if !ack.GetSuccess() {
-				unset[key.name] = true
+				unset[key.Name] = true
 			}
 			if connectionMissing(ack.GetErrorMsg()) {
-				missing[key.linkID] = struct{}{}
+				missing[key.LinkID] = struct{}{}
 				continue
 			}
 			d.set(view, node, key, ack)
@@ -167,20 +164,20 @@ func (d *driver) sendStep(view *fsm.View, node *fsm.Node, next step) {
 			d.batch.mark(name)
 			d.batch.unfinished = true
 		}
-		if replaced := slices.DeleteFunc(next.replaced, func(key routeKey) bool { return unset[key.name] }); len(replaced) > 0 {
-			d.sendRoutes(replaced, nil, func(ackOf) { d.release() })
+		if replaced := slices.DeleteFunc(next.replaced, func(key mirror.Key) bool { return unset[key.Name] }); len(replaced) > 0 {
+			d.sendRoutes(replaced, nil, func(ackOf) { d.freeSlot() })
 		} else {
-			d.release()
+			d.freeSlot()
 		}
 	})
 }
 
 // ackOf returns what a node answered about a route; nil if it did not mention the route.
-type ackOf func(routeKey) *controllerpb.RouteAck
+type ackOf func(mirror.Key) *controllerpb.RouteAck
 
 // sendRoutes sends a command for each list that is not empty, and takes the answers to the
 // deletions. handle is as in call, and gets the answers to the sets.
-func (d *driver) sendRoutes(deletes, sets []routeKey, handle func(ackOf)) {
+func (d *driver) sendRoutes(deletes, sets []mirror.Key, handle func(ackOf)) {
 	var calls []southbound.Call
 	if len(deletes) > 0 {
 		calls = append(calls, routeCall(push.RoutesToDelete, deletes))
@@ -204,18 +201,18 @@ func (d *driver) sendRoutes(deletes, sets []routeKey, handle func(ackOf)) {
 	d.flight.sets = sets
 }
 
-func routeCall(section push.Section, routes []routeKey) southbound.Call {
+func routeCall(section push.Section, routes []mirror.Key) southbound.Call {
 	command := make([]byte, 0, commandSize(routes))
 	for _, route := range routes {
-		command = push.AppendRoute(command, section, route.name, route.linkID)
+		command = push.AppendRoute(command, section, route.Name, route.LinkID)
 	}
 	return southbound.Call{Encoded: command, Brief: true}
 }
 
 // readAcks counts the answer to a command with routes, and returns what it says of each.
-func (d *driver) readAcks(section push.Section, routes []routeKey, answer southbound.Answer) ackOf {
+func (d *driver) readAcks(section push.Section, routes []mirror.Key, answer southbound.Answer) ackOf {
 	success, acks := &controllerpb.RouteAck{Success: true}, routeAcks(answer.Ack)
-	of := func(key routeKey) *controllerpb.RouteAck {
+	of := func(key mirror.Key) *controllerpb.RouteAck {
 		if answer.AllRoutesDone {
 			return success
 		}
@@ -227,14 +224,14 @@ func (d *driver) readAcks(section push.Section, routes []routeKey, answer southb
 
 // routeAcks reads an answer. Acks without a link are of routes that the node
 // dropped by itself.
-func routeAcks(ack *controllerpb.ConfigurationCommandAck) map[routeKey]*controllerpb.RouteAck {
-	acks := map[routeKey]*controllerpb.RouteAck{}
+func routeAcks(ack *controllerpb.ConfigurationCommandAck) map[mirror.Key]*controllerpb.RouteAck {
+	acks := map[mirror.Key]*controllerpb.RouteAck{}
 	for _, status := range ack.GetRoutesStatus() {
 		name, err := fsm.ParseName(status.GetRoute().GetName())
 		if err != nil || status.GetRoute().GetLinkId() == "" {
 			continue
 		}
-		acks[routeKey{linkID: status.GetRoute().GetLinkId(), name: name.Key()}] = status
+		acks[mirror.Key{LinkID: status.GetRoute().GetLinkId(), Name: name.Key()}] = status
 	}
 	return acks
 }
@@ -242,60 +239,60 @@ func routeAcks(ack *controllerpb.ConfigurationCommandAck) map[routeKey]*controll
 // checkInherited plans a list after the deletion of a route that an earlier leader may have set twice.
 // The route of a name that moves loses messages at once. A long list must serve many deletions.
 func (d *driver) checkInherited(view *fsm.View, name fsm.NameKey) {
-	if moves, short := lookUp(view, name).record != nil, view.NameCount() < d.l.LongList; moves && short {
-		d.l.timers.AddAfter(timerKey(timerRecent, d.id), doubtInterval)
+	if moves, short := desired.LookUp(view, name).Record != nil, view.NameCount() < d.l.LongList; moves && short {
+		d.readAfter(resync.InheritedRoute, doubtInterval)
 	} else if moves || short {
-		d.l.timers.AddAfter(timerKey(timerRecent, d.id), 15*time.Second)
+		d.readAfter(resync.InheritedRoute, 15*time.Second)
 	}
 }
 
 // deleted takes the answer to a deletion; nil if the node did not mention it.
-func (d *driver) deleted(key routeKey, ack *controllerpb.RouteAck) {
-	held, ok := d.mirror.links[key.linkID]
+func (d *driver) deleted(key mirror.Key, ack *controllerpb.RouteAck) {
+	held, ok := d.mirror.Link(key.LinkID)
 	if !ok {
 		return
 	}
 	text := ack.GetErrorMsg()
 	missing := connectionMissing(text)
 	if ack.GetSuccess() || missing {
-		if route := held.routes[key.name]; missing || route.repeated || route.doubtful {
-			d.needLists() // the answer proves nothing if the node set it twice
-		} else if route.found {
-			d.checkInherited(d.l.view(), key.name)
+		if route := held.Routes[key.Name]; missing || route.Repeated || route.Doubtful {
+			d.reads.Request(resync.DeletionUnproven) // the answer proves nothing if the node set it twice
+		} else if route.Found {
+			d.checkInherited(d.l.view(), key.Name)
 		}
 		if missing {
-			d.noteEnded(key.linkID, slices.Values([]fsm.NameKey{key.name}))
+			d.noteEnded(key.LinkID, slices.Values([]fsm.NameKey{key.Name}))
 		}
-		delete(held.routes, key.name)
+		delete(held.Routes, key.Name)
 		return
 	}
 	// The node will not delete it: only the end of the connection will. The lists tell
 	// whether that has come already.
-	d.needLists()
+	d.reads.Request(resync.DeletionUnproven)
 	d.batch.blocked = true
 	d.l.counters.undeletable.Add(1)
-	held.routes[key.name] = heldRoute{undeletable: true}
-	d.clocks.rewind(key.linkID, clockStuck) // An earlier refusal must not shorten the wait for this one.
+	held.Routes[key.Name] = mirror.Route{Undeletable: true}
+	d.releasing().OnDeletionRefused(key.LinkID)
 	d.mirrorChanged(true)
 	log := d.logger.Info
-	if d.l.channels.Knows(key.name.Name()) {
+	if d.l.channels.Knows(key.Name.Name()) {
 		log = d.logger.Debug // Nearly every channel ends so.
 	}
-	log("node cannot delete a route", "route", key.name.Name(), "link", key.linkID, "error", text)
+	log("node cannot delete a route", "route", key.Name.Name(), "link", key.LinkID, "error", text)
 }
 
 // set takes the answer to a route that was set; nil if the node did not mention
 // it.
-func (d *driver) set(view *fsm.View, node *fsm.Node, key routeKey, ack *controllerpb.RouteAck) {
+func (d *driver) set(view *fsm.View, node *fsm.Node, key mirror.Key, ack *controllerpb.RouteAck) {
 	switch text := ack.GetErrorMsg(); {
 	case ack.GetSuccess():
-		held := d.mirror.link(key.linkID)
-		if len(held.routes) == 0 {
-			held.revision = d.knowledge(view).revision(key.linkID)
+		held := d.mirror.Add(key.LinkID)
+		if len(held.Routes) == 0 {
+			held.Revision = d.knowledge(view).Revision(key.LinkID)
 		}
-		held.routes[key.name] = heldRoute{repeated: d.mirror.assumed, doubtful: slices.Contains(d.flight.withdrawn, key)}
+		held.Routes[key.Name] = mirror.Route{Repeated: d.mirror.Assumed, Doubtful: slices.Contains(d.flight.withdrawn, key)}
 		delete(d.failures, key)
-		delete(d.missing, key.linkID)
+		d.linkStates.Of(key.LinkID).Missing = 0
 	case ack == nil:
 		d.routeFailed(view, node, key, "the node's answer does not mention the route")
 	default:
@@ -313,25 +310,25 @@ func connectionMissing(text string) bool {
 }
 
 // routeFailed remembers a refused route and tries it again later.
-func (d *driver) routeFailed(view *fsm.View, node *fsm.Node, key routeKey, text string) {
-	link, linked := view.Link(key.linkID)
-	record, announced := view.NameRecord(key.name.Name())
+func (d *driver) routeFailed(view *fsm.View, node *fsm.Node, key mirror.Key, text string) {
+	link, linked := view.Link(key.LinkID)
+	record, announced := view.NameRecord(key.Name.Name())
 	if !linked || !announced {
 		return
 	}
 	d.failures[key] = fsm.RouteFailure{
-		LinkID: key.linkID, Name: key.name.Name(), Error: text,
+		LinkID: key.LinkID, Name: key.Name.Name(), Error: text,
 		Revision: view.RouteRevision(link, node.ID, record),
 	}
 	d.batch.refused = true
-	d.logger.Warn("node refused a route", "route", key.name.Name(), "link", key.linkID, "error", text)
+	d.logger.Warn("node refused a route", "route", key.Name.Name(), "link", key.LinkID, "error", text)
 }
 
 // confirm ends a batch: the node holds everything that the view wanted when the
 // batch was opened, apart from what it refused.
 func (d *driver) confirm(view *fsm.View, node *fsm.Node, forwarding fsm.ForwardingLinks) {
 	index, relevant, refused := d.batch.index, d.batch.relevant, d.batch.refused
-	if d.batch.blocked || d.batch.unfinished || len(d.mirror.unconfirmed) > 0 {
+	if d.batch.blocked || d.batch.unfinished || len(d.mirror.Unconfirmed) > 0 {
 		index = 0
 	}
 	d.batch.close()
@@ -361,7 +358,7 @@ func (d *driver) confirm(view *fsm.View, node *fsm.Node, forwarding fsm.Forwardi
 func (d *driver) currentFailures(view *fsm.View, forwarding fsm.ForwardingLinks) []*slimcppb.RouteFailure {
 	var current []fsm.RouteFailure
 	for key, failure := range d.failures {
-		if !wanted(forwarding, key.linkID, lookUp(view, key.name)) {
+		if !desired.Over(forwarding, key.LinkID, desired.LookUp(view, key.Name)) {
 			delete(d.failures, key)
 			continue
 		}
@@ -392,7 +389,7 @@ func (d *driver) retryFailures() {
 		d.routeAttempts = 0
 		return
 	}
-	d.l.timers.AddAfter(timerKey(timerFailures, d.id), retryDelay(d.l.BaseRetryDelay, d.routeAttempts))
+	d.after(timerFailures, retryDelay(d.l.BaseRetryDelay, d.routeAttempts))
 }
 
 // markFailures makes the driver try the refused routes again.
@@ -401,7 +398,7 @@ func (d *driver) markFailures() {
 	defer d.mu.Unlock()
 	d.sweeping = false
 	for key := range d.failures {
-		d.batch.mark(key.name)
+		d.batch.mark(key.Name)
 	}
 }
 
@@ -428,12 +425,12 @@ func (d *driver) proposed(flight *flight, result fsm.Result, err error) {
 		d.l.counters.records.WithLabelValues(resultError).Inc()
 		// Not the node's failure: no attempt is counted.
 		d.logger.Debug("outcome was not recorded", "error", err)
-		d.needLists()
+		d.reads.Request(resync.OutcomeNotRecorded)
 		d.flight = nil
 		d.l.links.AddAfter(d.id, proposeRetryDelay)
 		return
 	}
 	d.l.counters.records.WithLabelValues(resultDone).Inc()
 	d.minIndex = max(d.minIndex, result.Index)
-	d.release()
+	d.freeSlot()
 }

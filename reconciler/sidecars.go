@@ -29,6 +29,12 @@ func (r *Reconciler) AskSidecar(ctx context.Context, nodeID string, question *sl
 	}
 }
 
-// isPing reports whether a name is that of a ping. No link is replaced for its sake, since that
-// would cost real messages (protocol H5).
-func isPing(name fsm.Name) bool { return note.IsPingID(name.ID) }
+// manages reports whether the driver removes a connection, and the routes over it, if the state does
+// not know them. A held node keeps what another cluster made it dial (protocol H2).
+func (d *driver) manages(view *fsm.View, linkID string) bool {
+	return view.OwnLinkID(linkID) || d.session.Held && fsm.IsLinkID(linkID)
+}
+
+// keptRoutes reports whether the node's own stream is older than the session, so that the node can
+// still delete the routes that it had before (protocol N6).
+func (d *driver) keptRoutes() bool { return d.stage == stageContinued || d.session.Continued }

@@ -8,7 +8,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/reconciler/internal/resync"
 	"github.com/slim-cp/slim-cp/southbound"
 )
 
@@ -134,7 +135,7 @@ func (d *driver) unanswered(flight *flight) {
 	flight.phase = flightUnanswered
 	d.l.silence.note(d.id)
 	// Its answer may be under way, and so may be the same word about others.
-	d.l.timers.AddAfter(timerKey(timerSilence, d.id), silenceSettle)
+	d.after(timerSilence, silenceSettle)
 }
 
 // checkSilence runs when a node has left a request unanswered for long.
@@ -193,7 +194,7 @@ func (d *driver) reportSilence() {
 		case d.stopped != nil:
 		case err != nil && result.Err == nil:
 			d.report = reportDue
-			d.l.timers.AddAfter(timerKey(timerSilence, d.id), proposeRetryDelay)
+			d.after(timerSilence, proposeRetryDelay)
 		case d.silent != silent:
 			d.reportSilence()
 		}
@@ -210,6 +211,7 @@ func (d *driver) overdue(flight *flight) {
 	flight.overdue = true
 	d.logger.Warn("node is overdue: it has not answered a command", "since", flight.since)
 	d.endList()
+	d.l.countRead(d.id, resync.Overdue)
 	d.requestLists(flight, probeTimeout, false)
 }
 
@@ -223,26 +225,6 @@ func (d *driver) lateAnswer(flight *flight) {
 	}
 	d.heard()
 	d.endList()
-	d.needLists()
-	d.release()
-}
-
-// requestLists asks for both lists, or for the connections alone, on behalf of a flight.
-func (d *driver) requestLists(flight *flight, timeout time.Duration, connectionsOnly bool) {
-	pair := &listPair{flight: flight, asked: d.l.view(), connectionsOnly: connectionsOnly}
-	call := southbound.Call{NodeID: d.id, Session: d.session.Name, Term: d.l.term, Timeout: timeout, Brief: true}
-	call.Late = func() { d.lateAnswer(flight) }
-	call.Silent = func() { d.unanswered(flight) }
-	connections, routes := call, call
-	connections.ListConnections, routes.ListRoutes = true, true
-	d.l.Nodes.Call(connections, func(answer southbound.Answer) { d.gotList(pair, &pair.connections, answer) })
-	if !connectionsOnly {
-		routes.Digest = d.mirror.digestRequest()
-		pair.seed = routes.Digest.GetSeed()
-		routes.PeerSeed = d.l.siblings.Seed()
-		d.l.Nodes.Call(routes, func(answer southbound.Answer) {
-			d.gotList(pair, &pair.routes, answer)
-			d.l.siblings.Listed(d.id, answer.PeerSums)
-		})
-	}
+	d.reads.Request(resync.RequestFailed)
+	d.freeSlot()
 }

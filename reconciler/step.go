@@ -4,7 +4,9 @@ import (
 	"slices"
 
 	"github.com/slim-cp/slim-cp/fsm"
-	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/reconciler/internal/desired"
+	"github.com/slim-cp/slim-cp/reconciler/internal/mirror"
+	"github.com/slim-cp/slim-cp/reconciler/internal/release"
 	"github.com/slim-cp/slim-cp/southbound/push"
 )
 
@@ -14,14 +16,14 @@ const maxSwaps = 100
 
 // step is what is sent next about the names up to a place in the batch (protocol C4).
 type step struct {
-	deletes  []routeKey
-	sets     []routeKey
-	replaced []routeKey // deleted once the set of their name is acknowledged
-	swaps    int        // how many of the deletes still carry messages
-	upTo     int        // the batch is done up to here once the sets are answered
+	deletes  []mirror.Key
+	sets     []mirror.Key
+	replaced []mirror.Key // deleted once the set of their name is acknowledged
+	swaps    int          // how many of the deletes still carry messages
+	upTo     int          // the batch is done up to here once the sets are answered
 	// again are names whose new routes are set only after the answer to these deletions.
 	again []fsm.NameKey
-	agenda
+	effects
 }
 
 // comparison is what all names of one step are compared with.
@@ -29,31 +31,27 @@ type comparison struct {
 	view       *fsm.View
 	node       *fsm.Node
 	forwarding fsm.ForwardingLinks
-	turns      turns
-	plan       groupPlan
+	turns      release.Turns
+	waits      release.Waits
 	hasPeers   bool
 	// otherGateways: names may move between this node and others of its group.
 	otherGateways bool
 }
 
 func (d *driver) compareWith(view *fsm.View, node *fsm.Node, forwarding fsm.ForwardingLinks) comparison {
-	with := comparison{view: view, node: node, forwarding: forwarding, turns: d.l.moves.turns(), plan: d.l.releases.plan(d.group)}
+	with := comparison{view: view, node: node, forwarding: forwarding, turns: d.l.moves.Turns()}
+	with.waits = d.releasing().Waits(view, forwarding, d.l.releases.Plan(d.group), with.turns)
 	if group, ok := view.Group(d.group); ok && group.Present > 1 {
-		with.hasPeers, with.otherGateways = true, with.turns.planned && otherGateways(view, node)
+		with.hasPeers, with.otherGateways = true, with.turns.Planned && otherGateways(view, node)
 	}
 	return with
-}
-
-// releaseWait returns how long at most a name waits until the node and its siblings have released it.
-func (d *driver) releaseWait(with *comparison, name markedName) routeWait {
-	return with.plan.waitOf(d.id, name.key).orLonger(d.ownWait(with, name))
 }
 
 // nextStep compares names of the batch until a command is full.
 func (d *driver) nextStep(view *fsm.View, node *fsm.Node, forwarding fsm.ForwardingLinks) step {
 	with := d.compareWith(view, node, forwarding)
 	most := routesPerCommand(view)
-	next := step{sets: make([]routeKey, 0, min(len(d.batch.rest()), most+1))}
+	next := step{sets: make([]mirror.Key, 0, min(len(d.batch.rest()), most+1))}
 	size := 0
 	for i, name := range d.batch.rest() {
 		before := next
@@ -77,9 +75,9 @@ func routesPerCommand(view *fsm.View) int {
 	return push.MaxRoutes
 }
 
-func commandSize(routes []routeKey) (bytes int) {
+func commandSize(routes []mirror.Key) (bytes int) {
 	for _, route := range routes {
-		bytes += push.RouteSize(route.name, route.linkID)
+		bytes += push.RouteSize(route.Name, route.LinkID)
 	}
 	return bytes
 }
@@ -95,59 +93,56 @@ func otherGateways(view *fsm.View, node *fsm.Node) bool {
 }
 
 // compare adds to a step what of a name the node must delete and set.
-func (d *driver) compare(with *comparison, name markedName, next *step) {
-	if _, unknown := d.mirror.unconfirmed[name.key]; unknown {
+func (d *driver) compare(with *comparison, name desired.Name, next *step) {
+	if _, unknown := d.mirror.Unconfirmed[name.Key]; unknown {
 		d.batch.blocked = true // the list is on its way
 		return
 	}
-	if name.record != nil {
-		d.batch.relevant = d.batch.relevant || with.view.NameRevision(name.record) > with.node.Acked
-	} else if gone, ok := with.view.LastTombstone(name.key.Name()); ok {
+	if name.Record != nil {
+		d.batch.relevant = d.batch.relevant || with.view.NameRevision(name.Record) > with.node.Acked
+	} else if gone, ok := with.view.LastTombstone(name.Key.Name()); ok {
 		d.batch.relevant = d.batch.relevant || gone.Revision > with.node.Acked
 	}
 	firstDelete, firstSet := len(next.deletes), len(next.sets)
 	working := d.compareHeld(with, name, next)
-	if name.record == nil {
+	if name.Record == nil {
 		return
 	}
 	heldBack := d.compareWanted(with, name, next)
 	setting := len(next.sets) > firstSet
-	fromSibling := setting && with.otherGateways && name.record.Revision < with.turns.index
+	fromSibling := setting && with.otherGateways && name.Record.Revision < with.turns.Index
 	if len(working) > 0 || fromSibling {
-		turn := with.turns.ofMove(with.view, d.group, name.record, setting || heldBack)
 		switch {
-		case next.holdBack(waitFor(slimcppb.WaitReason_WAIT_REASON_TURN, "", turn)):
+		case next.holdBack(with.waits.ToMove(name, setting || heldBack)):
 			next.sets = next.sets[:firstSet]
 		case heldBack: // the old route serves until the new one can be set
 		case setting && !with.hasPeers:
 			next.replaced = append(next.replaced, working...)
 		default:
-			// With both routes at once, the node's siblings would keep theirs for good (see ownWait).
+			// With both routes at once, the node's siblings would keep theirs for good (E15).
 			next.deletes = append(next.deletes, working...)
 			if setting {
 				next.swaps += len(working)
 			}
 		}
 	}
-	if with.hasPeers && len(next.sets) > firstSet && slices.ContainsFunc(next.deletes[firstDelete:], d.mirror.mayRefuse) {
-		next.sets, next.again = next.sets[:firstSet], append(next.again, name.key)
+	if with.hasPeers && len(next.sets) > firstSet && slices.ContainsFunc(next.deletes[firstDelete:], d.mirror.MayRefuse) {
+		next.sets, next.again = next.sets[:firstSet], append(next.again, name.Key)
 	}
 }
 
 // compareWanted adds the routes of an announced name that the node lacks or a sibling has recalled,
 // and reports whether one of them is held back.
-func (d *driver) compareWanted(with *comparison, name markedName, next *step) (heldBack bool) {
-	for _, link := range with.forwarding.Links(name.record) {
-		key := routeKey{linkID: link.ID, name: name.key}
-		route, held := d.mirror.routesOver(link.ID)[name.key]
-		recalled := held && !route.undeletable && with.plan.recalled(d.id, name)
-		if !recalled && !d.lacks(link, name.key) {
+func (d *driver) compareWanted(with *comparison, name desired.Name, next *step) (heldBack bool) {
+	for _, link := range with.forwarding.Links(name.Record) {
+		key := mirror.Key{LinkID: link.ID, Name: name.Key}
+		route, held := d.mirror.RoutesOver(link.ID)[name.Key]
+		recalled := held && !route.Undeletable && with.waits.Recalled(name)
+		if !recalled && !d.lacks(link, name.Key) {
 			continue
 		}
 		d.batch.relevant = true
-		longest := d.connectionWait(with.view, link.ID).orLonger(d.releaseWait(with, name)).
-			orLonger(waitFor(slimcppb.WaitReason_WAIT_REASON_TURN, "", with.turns.ofChannel(name.record)))
-		switch waits := next.holdBack(longest); {
+		switch waits := next.holdBack(with.waits.ToSet(link.ID, name)); {
 		case waits && recalled:
 			heldBack, next.deletes = true, append(next.deletes, key)
 		case waits:
@@ -161,42 +156,37 @@ func (d *driver) compareWanted(with *comparison, name markedName, next *step) (h
 
 // compareHeld adds the deletions of a name's routes that are of no use. It returns the routes
 // that are no longer wanted but still carry the name's messages.
-func (d *driver) compareHeld(with *comparison, name markedName, next *step) (working []routeKey) {
-	for id, held := range d.mirror.links {
-		route, ok := held.routes[name.key]
-		if !ok || wanted(with.forwarding, id, name) {
+func (d *driver) compareHeld(with *comparison, name desired.Name, next *step) (working []mirror.Key) {
+	for id, held := range d.mirror.Links() {
+		route, ok := held.Routes[name.Key]
+		if !ok || desired.Over(with.forwarding, id, name) {
 			continue
 		}
 		link, known := with.view.Link(id)
 		isEnd := known && link.Live() && link.End(d.group) == d.id
-		if isEnd && route.found && d.l.late.mayNeed(with.view, with.node, link, name) {
+		if isEnd && route.Found && d.l.late.mayNeed(with.view, with.node, link, name) {
 			continue
 		}
-		d.batch.relevant = d.batch.relevant || !route.undeletable // Every sweep finds a route that has to stay.
-		if !isEnd && (held.outgoing || !d.manages(with.view, id)) {
+		d.batch.relevant = d.batch.relevant || !route.Undeletable // Every sweep finds a route that has to stay.
+		if !isEnd && (held.Outgoing || !d.manages(with.view, id)) {
 			continue // it goes with its connection, which this node ends, or which is not ours
 		}
-		key, restoring := routeKey{linkID: id, name: name.key}, d.l.deletionsWait(with.view)
+		key, restoring := mirror.Key{LinkID: id, Name: name.Key}, d.l.deletionsWait(with.view)
 		switch {
-		case restoring > 0: // the name may be one that the state has yet to learn of
+		case restoring.Left > 0: // the name may be one that the state has yet to learn of
 			d.noteStale(with, key, misleads(with, key))
-			next.holdBack(waitFor(slimcppb.WaitReason_WAIT_REASON_RESTORE, "", restoring))
-		case route.undeletable:
-			stays := undeletableRoute{link, name.key, d.l.harmOf(with, key)}
+			next.holdBack(restoring)
+		case route.Undeletable:
+			stays := undeletableRoute{link, name.Key, d.l.harmOf(with, key)}
 			d.noteStale(with, key, stays.harm != "")
-			if isEnd && (stays.harm != "" || !isPing(name.key.Name())) && !slices.ContainsFunc(next.undeletable, stays.standsFor) {
+			if isEnd && (stays.harm != "" || !desired.IsPing(name.Key.Name())) && !slices.ContainsFunc(next.undeletable, stays.standsFor) {
 				next.undeletable = append(next.undeletable, stays)
 			}
-		case isEnd && link.Status == fsm.LinkApplied && !link.Avoided && !held.duplicate && name.record != nil && !isChannel(name.record):
+		case isEnd && link.Status == fsm.LinkApplied && !link.Avoided && !held.Duplicate && name.Record != nil && !desired.IsChannel(name.Record):
 			working = append(working, key)
 		default:
 			next.deletes = append(next.deletes, key)
 		}
 	}
 	return working
-}
-
-// isChannel reports whether several groups announce a name.
-func isChannel(record *fsm.NameRecord) bool {
-	return len(record.Announcers) > 1 && len(record.Groups()) > 1
 }

@@ -2,7 +2,6 @@ package reconciler
 
 import (
 	"hash/maphash"
-	"maps"
 	"sync"
 
 	"github.com/slim-cp/slim-cp/fsm"
@@ -69,16 +68,20 @@ func (d *driver) settledBySums(view *fsm.View, node *fsm.Node, forwarding fsm.Fo
 			balance[link.ID] += class.sum
 		}
 	}
-	for id, held := range d.mirror.links {
-		if held.duplicate {
+	for id, held := range d.mirror.Links() {
+		if held.Duplicate {
 			return false
 		}
 		var sum uint64
-		for name := range held.routes {
+		for name := range held.Routes {
 			sum += d.l.sums.hash(name)
 		}
 		balance[id] -= sum
 	}
-	maps.DeleteFunc(balance, func(_ string, rest uint64) bool { return rest == 0 })
-	return len(balance) == 0
+	for _, rest := range balance {
+		if rest != 0 {
+			return false
+		}
+	}
+	return true
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/internal/sleep"
+	"github.com/slim-cp/slim-cp/reconciler/internal/resync"
 )
 
 const (
@@ -43,12 +44,12 @@ func (d *driver) swept() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.sweeps++
-	d.sweeping = d.flight == nil && d.reading == readNothing && !d.batch.open && !d.batch.waiting() && !d.batch.blocked && len(d.failures) == 0
-	d.reading.wantConnections()
+	d.sweeping = d.flight == nil && !d.reads.Wanted() && d.batch.atRest() && len(d.failures) == 0
 	if d.sweeps%routeSweeps == 0 {
-		d.reading.wantBoth()
+		d.read(resync.RouteSweep)
+	} else {
+		d.read(resync.Sweep)
 	}
-	d.l.links.Add(d.id)
 	if d.comparedAt < d.l.changedAt.Load() {
 		d.batch.markAll()
 		d.batch.trySums = true

@@ -7,7 +7,9 @@ import (
 
 	"github.com/slim-cp/slim-cp/fsm"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/reconciler/internal/mirror"
+	"github.com/slim-cp/slim-cp/reconciler/internal/resync"
 	"github.com/slim-cp/slim-cp/southbound"
 )
 
@@ -20,9 +22,9 @@ func (l *lagging) sweepSource() (compared bool) {
 	rest()
 	d.swept()
 	d.mu.Lock()
-	compared, d.sweeps, d.reading = d.batch.waiting(), 0, readNothing
+	compared, d.sweeps, d.reads = d.batch.waiting(), 0, resync.Schedule{}
 	var connections []*controllerpb.ConnectionEntry
-	for id := range d.mirror.links {
+	for id := range d.mirror.Links() {
 		connections = append(connections, &controllerpb.ConnectionEntry{
 			LinkId: &id, ConnectionType: controllerpb.ConnectionType_CONNECTION_TYPE_REMOTE,
 			Direction: controllerpb.ConnectionDirection_CONNECTION_DIRECTION_OUTGOING,
@@ -39,8 +41,7 @@ func (l *lagging) sweepSource() (compared bool) {
 func (d *driver) wantConnections() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.reading.wantConnections()
-	d.l.links.Add(d.id)
+	d.read(resync.Sweep)
 }
 
 // missMarks hands over changes as a leader with a bug would: no driver is marked.
@@ -91,7 +92,7 @@ func TestASweepComparesRoutesAfterACommandOrNewTrees(t *testing.T) {
 		d, _ := l.driver(link.SourceNode)
 		l.sweepSource()
 		d.mu.Lock()
-		d.call(southbound.Call{}, func(southbound.Answer) { d.release() })
+		d.call(southbound.Call{}, func(southbound.Answer) { d.freeSlot() })
 		d.mu.Unlock()
 		l.asked(d.id, func(southbound.Call) bool { return true })[0].answer(southbound.Answer{})
 		if !l.sweepSource() {
@@ -164,11 +165,11 @@ func TestSumsTellWhetherANodeHoldsItsRoutes(t *testing.T) {
 			d := l.routed()
 			link, _ := l.pair()
 			d.mu.Lock()
-			d.mirror = newMirror()
+			d.mirror = mirror.New()
 			for id, names := range test.routes {
-				held := d.mirror.link(cmp.Or(id, link.ID))
+				held := d.mirror.Add(cmp.Or(id, link.ID))
 				for _, name := range names {
-					held.routes[name] = heldRoute{}
+					held.Routes[name] = mirror.Route{}
 				}
 			}
 			d.mu.Unlock()

@@ -6,6 +6,9 @@ import (
 
 	"github.com/slim-cp/slim-cp/fsm"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
+	"github.com/slim-cp/slim-cp/reconciler/internal/desired"
+	"github.com/slim-cp/slim-cp/reconciler/internal/mirror"
+	"github.com/slim-cp/slim-cp/reconciler/internal/resync"
 )
 
 const (
@@ -29,47 +32,36 @@ const (
 func (d *driver) planFirstLists(view *fsm.View, node *fsm.Node) {
 	_, found := d.l.found[d.session.Name]
 	long, linked := view.NameCount() >= d.l.LongList, d.holdsLinks(view)
+	first := resync.ShortStart
 	switch {
-	case d.l.deletionsWait(view) > 0 || d.hasDoubts(view) || node.MayHoldOldRoutes():
-		return
+	case d.l.deletionsWait(view).Left > 0 || d.hasDoubts(view) || node.MayHoldOldRoutes():
+		first = resync.NewSession
 	case linked && found && long && d.l.inherited != nil:
 		d.inherited = d.l.inherited
 	case !linked && long && d.l.ReconcilePeriod > 0:
 		d.replayed = true
+		d.reads.RequestAt(resync.NamesNotRepeated, d.created.Add(laterAfter))
 	case !linked && found:
 		if view.Clock().Sub(d.session.RegisteredAt) < recentRegistration {
-			d.readLater = time.Duration(1+spread(d.id, readLaterSpread)) * time.Second
+			d.reads.RequestAt(resync.RecentRegistration, d.created.Add(time.Duration(1+spread(d.id, readLaterSpread))*time.Second))
 		}
 	default:
-		return
+		first = resync.NewSession
 	}
-	d.reading = readConnectionsFirst
+	d.reads.Request(first)
 }
 
-// checkReplay has the lists read if the state has a name of the node that it has not
-// announced again in this session. A node tells all its names when it registers, but not
-// those that ended while it had no stream.
-func (d *driver) checkReplay(view *fsm.View) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if !d.replayed {
-		return
-	}
-	if wait := time.Until(d.created.Add(laterAfter)); wait > 0 { // the timer of an earlier session
-		d.l.timers.AddAfter(timerKey(timerReplay, d.id), wait)
-		return
-	}
-	suspect := d.session.Resumed // its names may have gone with the session before
+// hasUnrepeatedName reports whether the state has a name of the node that it has not announced again in
+// this session. A node tells all its names when it registers, but not those that ended while it had no stream.
+func (d *driver) hasUnrepeatedName(view *fsm.View) bool {
+	hasNames := false
 	for name := range view.NamesOf(d.id) {
-		announcer, _ := announcerOf(view, d.id, name)
-		if suspect = announcer.Epoch != d.session.Epoch; suspect {
-			break
+		if announcer, _ := desired.AnnouncerOf(view, d.id, name); announcer.Epoch != d.session.Epoch {
+			return true
 		}
+		hasNames = true
 	}
-	if suspect {
-		d.reading.wantBoth()
-		d.l.links.Add(d.id)
-	}
+	return d.session.Resumed && !hasNames // Its names may have gone with the session before.
 }
 
 // takeOver fills the mirror with what the node has confirmed to earlier leaders, so that
@@ -78,41 +70,31 @@ func (d *driver) takeOver(connections []*controllerpb.ConnectionEntry) {
 	assumed, ok := d.confirmed(d.inherited, connections)
 	d.inherited = nil
 	if !ok {
-		d.needLists()
+		d.reads.Request(resync.NewSession)
 		return
 	}
 	d.mirror = assumed
-	d.reading.assume()
-	if len(assumed.unconfirmed) > 0 {
-		d.reading.wantBoth()
+	d.reads.Assume()
+	if len(assumed.Unconfirmed) > 0 {
+		d.reads.Request(resync.AssumedRoutes)
 	}
-	d.l.timers.AddAfter(timerKey(timerVerify, d.id), verifyAfter+time.Duration(spread(d.id, verifySpread*1000))*time.Millisecond)
-}
-
-// verify has the lists read unless that was done since the takeover.
-func (d *driver) verify() {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if d.mirror.assumed {
-		d.reading.wantBoth()
-	}
+	d.readAfter(resync.AssumedRoutes, verifyAfter+time.Duration(spread(d.id, verifySpread*1000))*time.Millisecond)
 }
 
 // confirmed returns the mirror of a node by a view. It is false unless the node holds exactly
 // the links that it has confirmed, has refused no route, and was not silent.
-func (d *driver) confirmed(view *fsm.View, connections []*controllerpb.ConnectionEntry) (*mirror, bool) {
+func (d *driver) confirmed(view *fsm.View, connections []*controllerpb.ConnectionEntry) (*mirror.Mirror, bool) {
 	node, ok := view.Node(d.id)
 	if !ok || node.Silent || len(node.Failures) > 0 {
 		return nil, false
 	}
-	m := &mirror{assumed: true, unconfirmed: map[fsm.NameKey]struct{}{}}
-	m.links = m.loadConnections(connections, d.knowledge(view))
+	m := mirror.Assume(connections, d.knowledge(view))
 	if session, _ := node.CommandSession(); session.Name != d.session.Name || !d.linksConfirmed(view, node, m) {
 		return nil, false
 	}
 	room := maxUnconfirmedBytes
 	unconfirmed := func(name fsm.NameKey) (fits bool) {
-		m.unconfirmed[name] = struct{}{}
+		m.Unconfirmed[name] = struct{}{}
 		room -= len(name.Encoded())
 		return room >= 0
 	}
@@ -133,8 +115,8 @@ func (d *driver) confirmed(view *fsm.View, connections []*controllerpb.Connectio
 			continue
 		}
 		for _, link := range forwarding.Links(record) {
-			held := m.links[link.ID]
-			held.routes[record.Key] = heldRoute{found: true, doubtful: !held.outgoing && !d.keptRoutes() && d.predatesSession(link, record)}
+			held := m.Add(link.ID)
+			held.Routes[record.Key] = mirror.Route{Found: true, Doubtful: !held.Outgoing && !d.keptRoutes() && d.predatesSession(link, record)}
 		}
 	}
 	return m, true
@@ -142,20 +124,20 @@ func (d *driver) confirmed(view *fsm.View, connections []*controllerpb.Connectio
 
 // linksConfirmed reports whether the node's connections are its links in a view, and neither
 // these nor the trees have changed since it confirmed its routes.
-func (d *driver) linksConfirmed(view *fsm.View, node *fsm.Node, m *mirror) bool {
+func (d *driver) linksConfirmed(view *fsm.View, node *fsm.Node, m *mirror.Mirror) bool {
 	known, live := d.knowledge(view), 0
 	for link := range view.LinksOf(d.id) {
 		if !link.Live() {
 			continue
 		}
 		live++
-		held, ok := m.links[link.ID]
-		if !ok || held.duplicate || held.outgoing != (link.SourceNode == d.id) || held.peer != known.peer(link.ID) ||
+		held, ok := m.Link(link.ID)
+		if !ok || held.Duplicate || held.Outgoing != (link.SourceNode == d.id) || held.Peer != known.Peer(link.ID) ||
 			link.Status != fsm.LinkApplied || view.RouteRevision(link, d.id, &fsm.NameRecord{}) > node.Acked {
 			return false
 		}
 	}
-	return live == len(m.links)
+	return live == m.LinkCount()
 }
 
 // dialsRecorded reports whether none of the links of a first command waits for its outcome.

@@ -7,6 +7,7 @@ import (
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/internal/dialfailure"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
+	"github.com/slim-cp/slim-cp/reconciler/internal/resync"
 	"github.com/slim-cp/slim-cp/southbound"
 	"github.com/slim-cp/slim-cp/southbound/push"
 )
@@ -20,12 +21,14 @@ const testHolds = 150 * time.Millisecond
 
 // dialUnbounded makes a link that needs the node's own settings.
 func (d *driver) dialUnbounded(view *fsm.View, link *fsm.Link) {
-	if d.mirror.assumed { // a full state would repeat routes that the mirror does not know
-		d.relist()
+	if d.mirror.Assumed { // a full state would repeat routes that the mirror does not know
+		d.read(resync.FullState)
 		return
 	}
-	justPassed := d.passed(link) && time.Since(d.clocks[clockTested][link.ID]) < testHolds
-	if d.clocks.stop(link.ID, clockTested); justPassed {
+	clock := &d.linkStates.Of(link.ID).Passed
+	justPassed := d.passed(link) && clock.Running() && time.Since(clock.Start()) < testHolds
+	clock.Stop()
+	if justPassed {
 		d.sendFullState(view, link, dialfailure.Refused)
 		return
 	}
@@ -45,7 +48,7 @@ func (d *driver) dialUnbounded(view *fsm.View, link *fsm.Link) {
 		case !ok || now.SourceRevision != link.SourceRevision || !hasSession(view, link.EndpointNode):
 			d.linksReconciled(nil, nil)
 		case d.closeWait(view, link) > 0:
-			d.clocks.start(link.ID, clockTested)
+			d.linkStates.Of(link.ID).Passed.Start()
 			d.linksReconciled(nil, nil)
 		case push.TestFailed(ack):
 			d.sendFullState(view, link, dialfailure.Unknown)
@@ -71,25 +74,29 @@ func (d *driver) sendTest(link *fsm.Link, test *controllerpb.Connection, handle 
 	command := &controllerpb.ConfigurationCommand{ConnectionsToCreate: []*controllerpb.Connection{test}}
 	d.call(southbound.Call{Command: command}, func(answer southbound.Answer) {
 		ack := connectionAcks(answer.Ack)[test.GetLinkId()]
+		state := d.linkStates.Of(link.ID)
+		state.Tested = true
 		if !push.TestFailed(ack) {
-			d.tests[link.ID] = link.Endpoint
+			state.Answered = link.Endpoint
 		} else if !d.passed(link) {
-			d.tests[link.ID] = ""
+			state.Answered = ""
 		}
 		if ack.GetSuccess() {
-			d.mirror.link(test.GetLinkId()).outgoing = true // so that it is ended
+			d.mirror.Add(test.GetLinkId()).Outgoing = true // so that it is ended
 		}
 		handle(ack)
 	})
 }
 
 // passed reports whether a link's endpoint has answered a test dial of this session.
-func (d *driver) passed(link *fsm.Link) bool { return d.tests[link.ID] == link.Endpoint }
+func (d *driver) passed(link *fsm.Link) bool {
+	return d.linkStates.Of(link.ID).Answered == link.Endpoint
+}
 
 // untested reports whether a link that stands is to be tested now. One from before the upgrade
 // would otherwise be excused from the test when its endpoint has died.
 func (d *driver) untested(view *fsm.View, link *fsm.Link) bool {
-	_, tried := d.tests[link.ID]
+	tried := d.linkStates.Of(link.ID).Tested
 	return link.Status == fsm.LinkApplied && link.NeedsCredentials() && !link.Tested && !tried &&
 		view.ActiveSchema() >= fsm.FlowSchema && !push.Enforced(view, link).GetNoTestDials()
 }
@@ -99,7 +106,10 @@ func (d *driver) newlyTested(view *fsm.View) (ids []string) {
 	if view.ActiveSchema() < fsm.FlowSchema {
 		return nil
 	}
-	for id := range d.tests {
+	for id, state := range d.linkStates {
+		if !state.Tested {
+			continue
+		}
 		if link, ok := view.Link(id); ok && link.Live() && link.SourceNode == d.id && !link.Tested && d.passed(link) {
 			ids = append(ids, id)
 		}
@@ -113,7 +123,7 @@ func (d *driver) hungLinks() (ids []string) {
 	if d.flight != nil && d.flight.unbounded != "" {
 		return []string{d.flight.unbounded}
 	}
-	if _, found := d.l.found[d.session.Name]; !found || d.mirror.listed {
+	if _, found := d.l.found[d.session.Name]; !found || d.mirror.Listed {
 		return nil
 	}
 	for link := range d.l.view().LinksOf(d.id) {

@@ -13,7 +13,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/fsm"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/southbound"
 )
 
@@ -80,9 +80,7 @@ func lag(t *testing.T, play func(l *lagging)) {
 		running.Go(func() { work(l.timers, l.tick) })
 		defer func() {
 			cancel()
-			for _, q := range []queue{l.links, l.routes, l.timers} {
-				q.ShutDown()
-			}
+			l.shutDownQueues()
 			running.Wait()
 			l.stopDrivers()
 		}()
@@ -335,7 +333,7 @@ func TestDeletionsWaitForTheWholeOfALongList(t *testing.T) {
 				<-taken
 			}
 		}
-		l.deletions.begin(time.Millisecond)
+		l.deletions.Begin(time.Millisecond)
 		l.catchUp()
 		var names []fsm.Name
 		for i := range auditNames + 10 {
@@ -347,11 +345,11 @@ func TestDeletionsWaitForTheWholeOfALongList(t *testing.T) {
 		l.catchUp() // with the first part of the list
 		close(taken)
 		rest()
-		if l.deletionsWait(l.view()) == 0 {
+		if l.deletionsWait(l.view()).Left == 0 {
 			t.Error("routes are deleted by a view that lacks names of a list")
 		}
 		l.catchUp()
-		if wait := l.deletionsWait(l.view()); wait > 0 {
+		if wait := l.deletionsWait(l.view()).Left; wait > 0 {
 			t.Errorf("deletions wait for %v when every list is in the view", wait)
 		}
 	})

@@ -6,23 +6,25 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/reconciler/internal/mirror"
+	"github.com/slim-cp/slim-cp/reconciler/internal/release"
 )
 
 // A route list holds every name of the fleet, so only a withdrawal that may be of a lost route
 // costs one. Many such withdrawals share it (protocol N7).
 func TestWhichWithdrawalsAreAuditedAfterwards(t *testing.T) {
 	lose := func(d *driver) {
-		d.noteEnded("old", maps.Keys(d.mirror.link("old").routes))
-		delete(d.mirror.links, "old")
+		d.noteEnded("old", maps.Keys(d.mirror.Add("old").Routes))
+		d.mirror.Drop("old")
 	}
 	for name, c := range map[string]struct {
 		before  func(*driver)
 		audited bool
 	}{
 		"an application has ended":   {func(*driver) {}, false},
-		"the node routes the name":   {func(d *driver) { d.mirror.link("old").routes[timerName.Key()] = heldRoute{} }, true},
-		"it has just lost a link":    {func(d *driver) { lose(d); wait(keepaliveLimit - time.Second) }, true},
-		"it lost a link a while ago": {func(d *driver) { lose(d); wait(keepaliveLimit) }, false},
+		"the node routes the name":   {func(d *driver) { d.mirror.Add("old").Routes[timerName.Key()] = mirror.Route{} }, true},
+		"it has just lost a link":    {func(d *driver) { lose(d); wait(release.KeepaliveLimit - time.Second) }, true},
+		"it lost a link a while ago": {func(d *driver) { lose(d); wait(release.KeepaliveLimit) }, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			withSource(t, func(t *testing.T, d *driver, _ *fsm.View, _ *fsm.Link) {
@@ -33,7 +35,7 @@ func TestWhichWithdrawalsAreAuditedAfterwards(t *testing.T) {
 				c.before(d)
 				others := d.l.timers.Len()
 				for range 10 {
-					d.forget(timerName.Key())
+					d.onWithdrawal(timerName.Key())
 				}
 				wait(2 * doubtInterval)
 				if audits := d.l.timers.Len() - others; (audits == 1) != c.audited || audits > 1 {

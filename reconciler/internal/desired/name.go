@@ -1,0 +1,51 @@
+package desired
+
+import (
+	"slices"
+
+	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/sidecar/note"
+)
+
+// Name is a name with its record in some view. The record is nil if nobody announces the name.
+type Name struct {
+	Key    fsm.NameKey
+	Record *fsm.NameRecord
+}
+
+// LookUp returns a name as a view has it.
+func LookUp(view *fsm.View, key fsm.NameKey) Name {
+	record, _ := view.NameRecord(key.Name())
+	return Name{key, record}
+}
+
+// Of returns an announced name.
+func Of(record *fsm.NameRecord) Name { return Name{record.Key, record} }
+
+// Compare orders names as the state does.
+func Compare(a, b Name) int { return a.Key.Name().Compare(b.Key.Name()) }
+
+// Over reports whether a node should route a name over a link, whether or not that link is up.
+func Over(forwarding fsm.ForwardingLinks, linkID string, name Name) bool {
+	isLink := func(link *fsm.Link) bool { return link.ID == linkID }
+	return name.Record != nil && slices.ContainsFunc(forwarding.Links(name.Record), isLink)
+}
+
+// AnnouncerOf returns a node's announcement of a name.
+func AnnouncerOf(view *fsm.View, nodeID string, name fsm.Name) (fsm.Announcer, bool) {
+	if record, ok := view.NameRecord(name); ok {
+		if at := slices.IndexFunc(record.Announcers, func(a fsm.Announcer) bool { return a.NodeID == nodeID }); at >= 0 {
+			return record.Announcers[at], true
+		}
+	}
+	return fsm.Announcer{}, false
+}
+
+// IsChannel reports whether several groups announce a name.
+func IsChannel(record *fsm.NameRecord) bool {
+	return len(record.Announcers) > 1 && len(record.Groups()) > 1
+}
+
+// IsPing reports whether a name is that of a ping. No link is replaced for its sake, since that
+// would cost real messages (protocol H5).
+func IsPing(name fsm.Name) bool { return note.IsPingID(name.ID) }

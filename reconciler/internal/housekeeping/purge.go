@@ -1,0 +1,138 @@
+package housekeeping
+
+import (
+	"context"
+	"iter"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/sleep"
+	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+)
+
+const (
+	// purgePeriod is how often tombstones are checked, at most.
+	purgePeriod = 5 * time.Second
+	// purgeLimit bounds one command.
+	purgeLimit = 1000
+	// maxDeparted nodes stay listed. Whoever can register can make up ids.
+	maxDeparted = 10_000
+	// confirmLimit is how long a tombstone waits for the nodes that forwarded its
+	// name. One of them may keep its stream and obey nothing.
+	confirmLimit = time.Minute
+)
+
+// tombstoneID tells tombstones apart, also of one name and node.
+type tombstoneID struct {
+	name     fsm.Name
+	nodeID   string
+	linkID   string
+	revision uint64
+}
+
+// purge drops tombstones that have been listed for the retention, by this leader's
+// clock, and whose removal is confirmed or was waited for long enough (protocol N9).
+func (k *Keeper) purge(ctx context.Context) {
+	seen := map[tombstoneID]time.Time{}
+	for {
+		retention := time.Duration(k.Store.View().Fleet().GetGraces().GetTombstoneMs()) * time.Millisecond
+		if !sleep.For(ctx, min(max(retention/4, 100*time.Millisecond), purgePeriod)) {
+			return
+		}
+		k.expire(ctx)
+		for k.purgeSome(ctx, seen, retention) { // It goes on until less than a full command is left.
+		}
+	}
+}
+
+// purgeSome drops what may go, up to the limit of one command, and reports whether
+// there may be more.
+func (k *Keeper) purgeSome(ctx context.Context, seen map[tombstoneID]time.Time, retention time.Duration) (more bool) {
+	view := k.Store.View()
+	command := k.purgeable(view, seen, retention)
+	if len(command.GetKeys())+len(command.GetLinkIds()) == 0 {
+		return false
+	}
+	payload := &slimcppb.Command_PurgeTombstones{PurgeTombstones: command}
+	if _, err := k.Propose(ctx, &slimcppb.Command{Payload: payload}); err != nil {
+		k.Logger.Debug("tombstones were not purged", "error", err)
+		return false
+	}
+	return len(command.GetKeys()) == purgeLimit || len(command.GetLinkIds()) == purgeLimit
+}
+
+// purgeable returns what may go, and keeps in seen when the rest was first seen.
+func (k *Keeper) purgeable(view *fsm.View, seen map[tombstoneID]time.Time, retention time.Duration) *slimcppb.PurgeTombstones {
+	command := &slimcppb.PurgeTombstones{}
+	now := time.Now()
+	present := map[tombstoneID]bool{}
+	age := func(id tombstoneID) time.Duration {
+		present[id] = true
+		if _, ok := seen[id]; !ok {
+			seen[id] = now
+		}
+		return now.Sub(seen[id])
+	}
+	for tombstone := range view.Tombstones() {
+		id := tombstoneID{name: tombstone.Name, nodeID: tombstone.Announcer.NodeID, revision: tombstone.Revision}
+		listed := age(id)
+		if listed < retention || len(command.Keys) == purgeLimit {
+			continue
+		}
+		// A node that has not confirmed by then needs no tombstone to be told: its driver
+		// keeps the name marked, and a new driver reads the node's lists.
+		if listed < confirmLimit && !view.RemovalConfirmed(tombstone) {
+			continue
+		}
+		command.Keys = append(command.Keys, &slimcppb.TombstoneKey{
+			Name: tombstone.Name.Proto(), NodeId: tombstone.Announcer.NodeID, Revision: tombstone.Revision,
+		})
+	}
+	for link := range view.Links() {
+		if !link.Gone {
+			continue
+		}
+		listed := age(tombstoneID{linkID: link.ID, revision: link.SourceRevision})
+		if listed >= retention && len(command.LinkIds) < purgeLimit {
+			command.LinkIds = append(command.LinkIds, link.ID)
+		}
+	}
+	maps.DeleteFunc(seen, func(id tombstoneID, _ time.Time) bool { return !present[id] })
+	return command
+}
+
+// expire removes the records of nodes that departed long ago, and the oldest of too many.
+// Days are counted by stamped time (protocol D6).
+func (k *Keeper) expire(ctx context.Context) {
+	view := k.Store.View()
+	expired := expiredNodes(view.Nodes(), time.Duration(view.Fleet().GetGraces().GetNodeRetentionMs())*time.Millisecond)
+	for ids := range slices.Chunk(expired, purgeLimit) {
+		k.Logger.Info("forgetting nodes that departed long ago", "nodes", len(ids))
+		payload := &slimcppb.Command_ExpireNodes{ExpireNodes: &slimcppb.ExpireNodes{NodeIds: ids}}
+		if _, err := k.Propose(ctx, &slimcppb.Command{Payload: payload}); err != nil {
+			k.Logger.Debug("nodes were not forgotten", "error", err)
+			return
+		}
+	}
+}
+
+// expiredNodes returns the ids of the nodes to forget. A retention of 0 is for ever, and
+// a drained node is kept for its mark.
+func expiredNodes(nodes iter.Seq[*fsm.Node], retention time.Duration) []string {
+	var departed []*fsm.Node
+	for node := range nodes {
+		if node.State == fsm.NodeDeparted && !node.Connected() && !node.Drained() {
+			departed = append(departed, node)
+		}
+	}
+	slices.SortFunc(departed, func(a, b *fsm.Node) int { return a.LastSession.At.Compare(b.LastSession.At) })
+	var expired []string
+	for i, node := range departed {
+		if i < len(departed)-maxDeparted || retention > 0 && time.Since(node.LastSession.At) > retention {
+			expired = append(expired, node.ID)
+		}
+	}
+	return expired
+}

@@ -1,0 +1,91 @@
+package housekeeping
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/sleep"
+	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/segmenttemplate"
+)
+
+const (
+	// renderInterval is the least time between two renderings: groups that come in a
+	// burst are rendered together.
+	renderInterval = 100 * time.Millisecond
+	// A rendering costs all groups. So the wait after it is renderShare times as long as it took, up
+	// to maxRenderInterval, or a burst would cost the square of its groups.
+	renderShare       = 20
+	maxRenderInterval = 2 * time.Second
+	// renderRetryInterval is the wait before another attempt where the next one may
+	// succeed with the same groups.
+	renderRetryInterval = 5 * time.Second
+)
+
+// errNoSegments keeps a template from taking the topology away by accident (protocol T2).
+var errNoSegments = errors.New("segments-template rendered no segments, and there are some: slim-cp topology apply --force makes the topology empty")
+
+// renderSegments keeps the segments of the topology's template up to date with the
+// groups. It renders outside of Apply and holds no lock.
+func (k *Keeper) renderSegments(ctx context.Context) {
+	feed := k.Store.Subscribe()
+	defer feed.Close()
+	retry := true // An earlier leader may have failed to render.
+	for {
+		_, view, err := feed.Next(ctx)
+		for err == nil && fsm.UsesTemplate(view.Fleet()) {
+			begun := time.Now()
+			due := view.TemplateOutdated() || retry && view.Rendered().GetError() != ""
+			retry = due && !k.render(ctx, view)
+			wait := min(max(renderInterval, renderShare*time.Since(begun)), maxRenderInterval)
+			if retry {
+				wait = renderRetryInterval
+			}
+			if !sleep.For(ctx, wait) {
+				return
+			}
+			if view = k.Store.View(); !retry && !view.TemplateOutdated() {
+				break
+			}
+		}
+		if err != nil {
+			return
+		}
+	}
+}
+
+// render renders the template for the groups of a view and proposes the segments, or
+// why there are none. It reports false if it is to be done again.
+func (k *Keeper) render(ctx context.Context, view *fsm.View) (done bool) {
+	source, groups := view.Fleet().GetTopology().GetSegmentsTemplate(), view.TemplateGroups()
+	segments, err := segmenttemplate.Segments(ctx, source, groups)
+	if err == nil && len(segments) == 0 && len(view.Rendered().GetSegments()) > 0 {
+		err = errNoSegments
+	}
+	var rendered *slimcppb.RenderedSegments
+	if err == nil {
+		rendered, err = fsm.NewRenderedSegments(source, groups, segments)
+	}
+	if ctx.Err() != nil {
+		return true
+	}
+	slow := errors.Is(err, context.DeadlineExceeded) // The machine may only be busy.
+	if err != nil {
+		rendered = fsm.FailedSegments(source, groups, err)
+		if !view.TemplateOutdated() && view.Rendered().GetError() == rendered.GetError() {
+			return !slow
+		}
+		k.Logger.Error("cannot render topology.segments-template: the last segments stay active; correct the template and apply it", "error", err)
+	}
+	_, err = k.Propose(ctx, &slimcppb.Command{
+		Schema: fsm.HistorySchema, Generation: view.Generation(),
+		Payload: &slimcppb.Command_SetRenderedSegments{SetRenderedSegments: rendered},
+	})
+	if err != nil && !errors.Is(err, fsm.ErrGroupsChanged) && !errors.Is(err, fsm.ErrStale) {
+		k.Logger.Warn("could not propose the rendered segments, retrying", "error", err)
+		return false
+	}
+	return !slow
+}

@@ -1,0 +1,77 @@
+package liveness
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/slim-cp/slim-cp/fsm"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+)
+
+func TestDecide(t *testing.T) {
+	g := graces{failover: time.Second, departure: 10 * time.Second, detached: 5 * time.Minute, hold: time.Hour}
+	absent := func(last fsm.LostSession) *fsm.Node { return &fsm.Node{State: fsm.NodePresent, LastSession: last} }
+	var (
+		ended       = absent(fsm.LostSession{Reason: slimcppb.LossReason_LOSS_REASON_ENDED})
+		draining    = absent(fsm.LostSession{Reason: slimcppb.LossReason_LOSS_REASON_DRAINING})
+		unreachable = absent(fsm.LostSession{Reason: slimcppb.LossReason_LOSS_REASON_UNREACHABLE})
+		held        = absent(fsm.LostSession{Held: true})
+
+		xy       = []*fsm.Link{{ID: "x"}, {ID: "y"}}
+		working  = linkReport{count: 2, someWork: true, movable: xy}
+		unknown  = linkReport{count: 2, movable: xy}
+		halfDown = linkReport{count: 2, someWork: true, movable: xy, down: xy[:1]}
+		down     = linkReport{count: 2, movable: xy, down: xy}
+		needed   = linkReport{count: 2, someWork: true, irreplaceable: true, movable: xy[:1]}
+
+		lists, sees, lost = siblingReport{answered: true}, siblingReport{answered: true, accepted: true}, siblingReport{answered: true, lost: true}
+	)
+	for _, c := range []struct {
+		name string
+		node *fsm.Node
+		evidence
+		outdated string // This link lacks a route.
+		grace    time.Duration
+		moves    string
+	}{
+		{"has left", &fsm.Node{State: fsm.NodeLeaving}, evidence{}, "", 0, ""},
+		{"is leaving", &fsm.Node{State: fsm.NodeLeaving, Sessions: []fsm.Session{{}}}, evidence{}, "", leavingTimeout, ""},
+		{"ended alone", ended, evidence{links: down}, "", g.departure, ""},
+		{"ended beside a sibling", ended, evidence{links: down, hasSibling: true}, "", g.failover, ""},
+		{"its replica stops", draining, evidence{links: down, hasSibling: true}, "", g.departure, ""},
+		{"ended, with a link that only it can hold", ended, evidence{links: needed, hasSibling: true}, "", g.detached, "x"},
+		{"unreachable and well", unreachable, evidence{links: working, hasSibling: true}, "", g.detached, ""},
+		{"unreachable and outdated", unreachable, evidence{links: working, hasSibling: true}, "y", g.detached, "xy"},
+		{"unreachable, a link down", unreachable, evidence{links: halfDown, hasSibling: true}, "", 0, ""},
+		{"unreachable alone", unreachable, evidence{}, "", g.detached, ""},
+
+		{"cut off with its site", held, evidence{links: halfDown}, "y", g.hold, ""},
+		{"cut off under an earlier leader", held, evidence{awayBefore: time.Minute}, "", g.hold - time.Minute, ""},
+		{"cut off and well", held, evidence{links: working, sibling: sees}, "", g.hold, ""},
+		{"cut off and outdated", held, evidence{links: working, sibling: sees}, "y", g.hold, "y"},
+		{"cut off, a link down", held, evidence{links: halfDown, sibling: sees}, "", g.hold, "x"},
+		{"links down, no sibling answers", held, evidence{links: down}, "", g.departure, ""},
+		{"links down, a static peer lists it", held, evidence{links: down, sibling: lists}, "", g.failover, ""},
+		{"links down, but later than its stream", held, evidence{links: down, sibling: lists, outlived: true}, "", g.hold, "xy"},
+		{"links down, a sibling sees it", held, evidence{links: down, sibling: sees}, "", g.hold, "xy"},
+		{"no links, a sibling has lost it", held, evidence{sibling: lost}, "", g.failover, ""},
+		{"links work, a sibling has lost it", held, evidence{links: working, sibling: lost}, "", g.hold, ""},
+		{"links unknown, a sibling has lost it", held, evidence{links: unknown, sibling: lost}, "", g.hold, "xy"},
+		{"a link down, a sibling has lost it", held, evidence{links: halfDown, sibling: lost}, "", g.hold, "xy"},
+	} {
+		c.lacksRoutes = func() bool { return c.outdated != "" }
+		c.outdatedLinks = func() map[string]bool { return map[string]bool{c.outdated: true} }
+		got := decide(c.node, g, c.evidence)
+		var moves strings.Builder
+		for _, link := range got.moves {
+			moves.WriteString(link.ID)
+		}
+		if got.grace != c.grace || moves.String() != c.moves {
+			t.Errorf("%s: it departs after %v, and %q move; want %v and %q", c.name, got.grace, &moves, c.grace, c.moves)
+		}
+	}
+	if got := decide(held, graces{}, evidence{}); got.grace != noLimit || !got.askSiblings {
+		t.Errorf("with a hold of 0: %+v", got)
+	}
+}

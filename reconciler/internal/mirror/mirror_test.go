@@ -1,0 +1,155 @@
+package mirror
+
+import (
+	"testing"
+
+	"google.golang.org/protobuf/proto"
+
+	"github.com/slim-cp/slim-cp/fsm"
+	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
+	"github.com/slim-cp/slim-cp/reconciler/internal/statetest"
+	"github.com/slim-cp/slim-cp/southbound/push"
+)
+
+const remote = controllerpb.ConnectionType_CONNECTION_TYPE_REMOTE
+
+func incoming(number uint64, linkID, peer string) *controllerpb.ConnectionEntry {
+	entry := &controllerpb.ConnectionEntry{Id: number, LinkId: &linkID, ConnectionType: remote}
+	entry.Direction = controllerpb.ConnectionDirection_CONNECTION_DIRECTION_INCOMING
+	if peer != "" {
+		entry.PeerNodeId = proto.String(peer)
+	}
+	return entry
+}
+
+func dialled(number uint64, linkID, peer string) *controllerpb.ConnectionEntry {
+	entry := incoming(number, linkID, peer)
+	entry.Direction = controllerpb.ConnectionDirection_CONNECTION_DIRECTION_OUTGOING
+	return entry
+}
+
+// knows says that each link's present source has an own id.
+func knows(peer string) Knowledge {
+	return Knowledge{
+		Keepalive: func(string) bool { return false },
+		Key:       fsm.Name.Key,
+		Revision:  func(string) uint64 { return 1 },
+		Peer:      func(string) string { return peer },
+		Forgotten: func(string, fsm.Name) bool { return false },
+	}
+}
+
+// The connections alone are read often. The routes are read as well if anything says
+// that a link is another connection than before: a node gives a number that is free
+// to the next one, and a sibling dials under the same link id.
+func TestConnectionsThatAreNotAsBefore(t *testing.T) {
+	known := knows("n1")
+	before := []*controllerpb.ConnectionEntry{
+		incoming(1, "x", "n1"), dialled(2, "y", "n1"), dialled(3, "z", ""),
+	}
+	tests := map[string]struct {
+		now  []*controllerpb.ConnectionEntry
+		want bool
+	}{
+		"nothing has changed": {before, false},
+		"in another order":    {[]*controllerpb.ConnectionEntry{before[2], before[0], before[1]}, false},
+		"one has ended":       {before[:2], true},
+		"there is one more":   {append(before[:3:3], dialled(4, "v", "n1")), true},
+		"one under another link's id": {
+			[]*controllerpb.ConnectionEntry{before[0], before[1], dialled(3, "v", "")}, true,
+		},
+		"another number": {[]*controllerpb.ConnectionEntry{incoming(4, "x", "n1"), before[1], before[2]}, true},
+		"another peer":   {[]*controllerpb.ConnectionEntry{incoming(1, "x", "n2"), before[1], before[2]}, true},
+		"another direction": {
+			[]*controllerpb.ConnectionEntry{dialled(1, "x", "n1"), before[1], before[2]}, true,
+		},
+		"a peer that was not known":       {[]*controllerpb.ConnectionEntry{before[0], before[1], dialled(3, "z", "n1")}, true},
+		"a second one of a link, before":  {append([]*controllerpb.ConnectionEntry{incoming(4, "x", "n2")}, before...), true},
+		"a second one of a link, behind":  {append(before[:3:3], incoming(4, "x", "n2")), true},
+		"one that is no link":             {append(before[:3:3], &controllerpb.ConnectionEntry{Id: 4, ConnectionType: remote}), false},
+		"one of an application or a peer": {append(before[:3:3], &controllerpb.ConnectionEntry{Id: 4, LinkId: proto.String("v")}), false},
+	}
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
+			m := New()
+			m.Load(m.Read(before, nil, known))
+			if got := m.Differs(test.now, known); got != test.want {
+				t.Errorf("they differ: %v", got)
+			}
+		})
+	}
+}
+
+// Of two connections with one link id the present source's counts (protocol C12),
+// whatever their order. No route counts as held, and all are known, so that they can be deleted.
+func TestOfTwoConnectionsThePresentSourcesCounts(t *testing.T) {
+	x, y := fsm.Name{C0: "org", C1: "ns", C2: "x", ID: fsm.NoInstance}, fsm.Name{C0: "org", C1: "ns", C2: "y", ID: fsm.NoInstance}
+	over := func(name fsm.Name, number uint64) *controllerpb.RouteEntry {
+		return &controllerpb.RouteEntry{Name: name.Wire(), Connections: []*controllerpb.ConnectionEntry{incoming(number, "l", "")}}
+	}
+	routes := []*controllerpb.RouteEntry{over(x, 1), over(y, 2)}
+	old, present := incoming(1, "l", "n1"), incoming(2, "l", "n2")
+	for name, connections := range map[string][]*controllerpb.ConnectionEntry{
+		"the older first": {old, present}, "the older last": {present, old},
+	} {
+		t.Run(name, func(t *testing.T) {
+			m := New()
+			m.Load(m.Read(connections, routes, knows("n2")))
+			if held := m.links["l"]; held.Number != 2 || held.Peer != "n2" || !held.Duplicate {
+				t.Errorf("the mirror has %+v", held)
+			}
+			if m.Holds("l", x.Key()) || m.Holds("l", y.Key()) || m.RouteCount() != 2 {
+				t.Errorf("held are %v", m.links["l"].Routes)
+			}
+		})
+	}
+}
+
+// Routes have gone without a word if the same connection no longer has them.
+func TestRoutesThatGoWithoutAWord(t *testing.T) {
+	name := fsm.Name{C0: "org", C1: "ns", C2: "x", ID: fsm.NoInstance}
+	first := incoming(1, "l", "n1")
+	routes := []*controllerpb.RouteEntry{{Name: name.Wire(), Connections: []*controllerpb.ConnectionEntry{first}}}
+	later := knows("n1")
+	later.Revision = func(string) uint64 { return 2 }
+	for what, test := range map[string]struct {
+		now    []*controllerpb.ConnectionEntry
+		routes []*controllerpb.RouteEntry
+		known  Knowledge
+		want   int
+	}{
+		"the route is there":         {[]*controllerpb.ConnectionEntry{first}, routes, knows("n1"), 0},
+		"the route has gone":         {[]*controllerpb.ConnectionEntry{first}, nil, knows("n1"), 1},
+		"the connection has gone":    {nil, nil, knows("n1"), 0},
+		"it is another connection":   {[]*controllerpb.ConnectionEntry{incoming(2, "l", "n1")}, nil, knows("n1"), 0},
+		"it is another's connection": {[]*controllerpb.ConnectionEntry{incoming(1, "l", "n2")}, nil, knows("n1"), 0},
+		"the link was made again":    {[]*controllerpb.ConnectionEntry{first}, nil, later, 0},
+	} {
+		t.Run(what, func(t *testing.T) {
+			m := New()
+			m.Load(m.Read([]*controllerpb.ConnectionEntry{first}, routes, knows("n1")))
+			if drifted := m.Load(m.Read(test.now, test.routes, test.known)); len(drifted) != test.want {
+				t.Errorf("drifted: %v", drifted)
+			}
+		})
+	}
+}
+
+// A node that has a route twice acknowledges its deletion, and lists it all the same (E5). The next
+// deletion proves nothing either, if a full state has repeated the route meanwhile.
+func TestARouteThatOutlivesItsDeletionIsNotTrusted(t *testing.T) {
+	connections := []*controllerpb.ConnectionEntry{dialled(1, "x", "n1")}
+	routes := []*controllerpb.RouteEntry{{Name: push.Route(statetest.Name, "").GetName(), Connections: connections}}
+	m := New()
+	m.Load(m.Read(nil, nil, knows("n1")))
+	m.Add("x") // It was dialled, together with its route.
+	for _, deleted := range []bool{false, true} {
+		if deleted {
+			delete(m.Add("x").Routes, statetest.Name.Key())
+		}
+		m.Load(m.Read(connections, routes, knows("n1")))
+		if m.Repeat("x", statetest.Name.Key()); m.Add("x").Routes[statetest.Name.Key()].Repeated != deleted {
+			t.Errorf("after a deletion: %v; the route is %+v", deleted, m.Add("x").Routes[statetest.Name.Key()])
+		}
+	}
+}

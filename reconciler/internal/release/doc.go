@@ -1,0 +1,16 @@
+// Package release decides how long a route waits before a node sets, moves or deletes it.
+//
+// A driver asks Waits, which has every reason that "explain route" can show:
+//
+//	OLD_ROUTE        a sibling has yet to delete its route of the name       plan.go, node.go
+//	OLD_CONNECTION   a node cannot delete that route until its link ends     plan.go, node.go
+//	REPORT           a node has lost a link, and is still telling its peers  node.go
+//	UNREAD           a sibling's routes are unknown, so a third is asked     query.go
+//	TURN             groups nearer to the announcer move first               turns.go
+//	NO_CONNECTION    the node has answered that it lacks the link            waits.go
+//	TWO_CONNECTIONS  the node lists an old and a new connection of the link  waits.go
+//	RESTORE          a restored state may not know the name yet              restore.go
+//
+// The first four are the release of a name inside a group (protocol C16). Each Node says what it has yet
+// to release, and the Board makes a Plan of that for each group. Every wait is bounded.
+package release

@@ -1,0 +1,44 @@
+package release
+
+import (
+	"testing"
+	"time"
+
+	"github.com/slim-cp/slim-cp/fsm"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/reconciler/internal/desired"
+	"github.com/slim-cp/slim-cp/reconciler/internal/statetest"
+)
+
+// offering is a sibling that has a route of every name.
+type offering struct{ listing }
+
+func (offering) Offers(fsm.NameKey) bool { return true }
+
+func TestALinkIsKeptForASiblingWithARecalledNameUntilTheWaitEnds(t *testing.T) {
+	withSource(t, func(t *testing.T, _ Node, view *fsm.View, link *fsm.Link) {
+		releases := []Pending{{
+			RouteWait: fsm.RouteWait{Reason: slimcppb.WaitReason_WAIT_REASON_OLD_CONNECTION, NodeID: link.SourceNode, LinkID: link.ID},
+			names:     onlyName(), until: time.Now().Add(KeepaliveLimit),
+		}}
+		sibling := fsm.NodeID(link.SourceGroup, "x")
+		plan := planGroup(view, releases, map[string]Member{sibling: offering{}})
+		if !plan.keeps(link) {
+			t.Error("the link may end while a sibling has its name")
+		}
+		if wait(KeepaliveLimit); plan.recalled(sibling, desired.LookUp(view, statetest.Name.Key())) {
+			t.Error("the sibling gives the name up after the end of the wait")
+		}
+	})
+}
+
+func TestAnUnreadNodeNeedNotGiveUpANameThatItsLinkCarries(t *testing.T) {
+	withSource(t, func(t *testing.T, _ Node, view *fsm.View, link *fsm.Link) {
+		for id, want := range map[string]int{link.SourceNode: 0, fsm.NodeID(link.SourceGroup, "x"): 1} {
+			node, _ := view.Node(id)
+			if got := len(givenUp(view, node, onlyName())); got != want {
+				t.Errorf("%s has to give up %d names, want %d", id, got, want)
+			}
+		}
+	})
+}

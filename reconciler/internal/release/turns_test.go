@@ -1,0 +1,33 @@
+package release
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/slim-cp/slim-cp/fsm"
+)
+
+func TestChangesWithoutEndDoNotHoldRoutesBackForEver(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var clock MoveClock
+		view := fsm.New().View()
+		for i := range 4 * maxTurns {
+			clock.Follow(fsm.Changes{Trees: true}, view)
+			if planned := clock.Turns().Planned; planned != (i < 3*maxTurns) {
+				t.Fatalf("after %d changes, turns are taken: %v", i, planned)
+			}
+			<-time.After(turnLength)
+		}
+	})
+}
+
+// Messages are lost until the routes have moved, so none of them waits.
+func TestNoTurnsAreTakenAfterALinkIsLost(t *testing.T) {
+	var clock MoveClock
+	lost := fsm.LinkChange{LinkID: "lost", Before: &fsm.Link{ID: "lost", Status: fsm.LinkApplied}}
+	clock.Follow(fsm.Changes{Trees: true, Links: []fsm.LinkChange{lost}}, fsm.New().View())
+	if clock.Turns().Planned {
+		t.Error("turns are taken")
+	}
+}

@@ -1,0 +1,123 @@
+package resync
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// line is a limiter and the drivers that it woke.
+type line struct {
+	*Limiter
+	woken []string
+}
+
+func newLine() *line {
+	l := &line{}
+	l.Limiter = NewLimiter(func(nodeID string) { l.woken = append(l.woken, nodeID) })
+	return l
+}
+
+func fleetOf(count int) []Reader {
+	drivers := make([]Reader, count)
+	for i := range drivers {
+		drivers[i] = Reader{NodeID: fmt.Sprint("n", i)}
+	}
+	return drivers
+}
+
+func TestListsUnderWayAreBounded(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, fleet := newLine(), fleetOf(2000)
+		reading := map[Reader]bool{}
+		for _, reader := range fleet {
+			if l.Acquire(reader, false, 1) {
+				reading[reader] = true
+			}
+		}
+		if len(reading) != maxLists {
+			t.Fatalf("%d lists at once, want %d", len(reading), maxLists)
+		}
+		// Each that ends makes room for the one that waits longest.
+		l.Leave(fleet[0])
+		if !slices.Equal(l.woken, []string{fleet[maxLists].NodeID}) {
+			t.Errorf("woken %v", l.woken)
+		}
+		for _, reader := range fleet {
+			l.Leave(reader)
+		}
+		if l.reading != 0 || l.slow != 0 || l.bytes != 0 {
+			t.Errorf("at the end %d lists, %d slow ones, %d bytes", l.reading, l.slow, l.bytes)
+		}
+	})
+}
+
+func TestLargeListsAreBoundedByBytes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, fleet := newLine(), fleetOf(3)
+		if !l.Acquire(fleet[0], false, 2*maxListBytes) {
+			t.Error("no list at all, since it is large")
+		}
+		if l.Acquire(fleet[1], false, 1) {
+			t.Error("a second list beside a very large one")
+		}
+		l.Leave(fleet[0])
+		if !l.Acquire(fleet[1], false, maxListBytes/2) || !l.Acquire(fleet[2], false, maxListBytes/2) {
+			t.Error("two lists that fit are not read at once")
+		}
+		l.Leave(fleet[1])
+		l.Leave(fleet[2])
+	})
+}
+
+func TestGatewaysAreListedFirst(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, fleet := newLine(), fleetOf(maxLists+3)
+		for _, reader := range fleet {
+			l.Acquire(reader, false, 1)
+		}
+		gateway, became := Reader{NodeID: "gateway"}, fleet[maxLists+2]
+		l.Acquire(gateway, true, 1)
+		l.Acquire(became, true, 1) // it holds a link since it asked first
+		for _, reader := range fleet[:4] {
+			l.Leave(reader)
+		}
+		want := []string{gateway.NodeID, became.NodeID, fleet[maxLists].NodeID, fleet[maxLists+1].NodeID}
+		if !slices.Equal(l.woken, want) {
+			t.Errorf("woken %v, want %v", l.woken, want)
+		}
+		for reader := range l.places {
+			l.Leave(reader)
+		}
+	})
+}
+
+// Nodes that do not answer hold up the lists of others for moments only, and however
+// many they are, the lists under way stay bounded.
+func TestSilentNodesDoNotHoldUpLists(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, fleet := newLine(), fleetOf(2000)
+		for _, reader := range fleet {
+			l.Acquire(reader, false, 1)
+		}
+		counts := func() (reading, slow int) {
+			synctest.Wait()
+			l.mu.Lock()
+			defer l.mu.Unlock()
+			return l.reading, l.slow
+		}
+		<-time.After(listTime)
+		if reading, slow := counts(); reading != maxLists || slow != maxLists {
+			t.Errorf("%d lists and %d slow ones", reading, slow)
+		}
+		<-time.After(time.Minute)
+		if reading, slow := counts(); reading != maxLists || slow != maxSlowLists {
+			t.Errorf("a minute later %d lists and %d slow ones", reading, slow)
+		}
+		for _, reader := range fleet {
+			l.Leave(reader)
+		}
+	})
+}

@@ -1,0 +1,85 @@
+package resync
+
+import (
+	"slices"
+	"testing"
+	"time"
+)
+
+func TestTransitionsOfReading(t *testing.T) {
+	const (
+		nothing, connections, both  = readNothing, readConnections, readBoth
+		connectionsFirst, bothFirst = readConnectionsFirst, readBothFirst
+	)
+	// Each row has a column for each of the states above, in their order.
+	for name, test := range map[string]struct {
+		move func(*Schedule)
+		want [5]reading
+	}{
+		"a sweep":             {func(s *Schedule) { s.Request(Sweep) }, [...]reading{connections, connections, both, connectionsFirst, bothFirst}},
+		"a burst":             {func(s *Schedule) { s.Request(Burst) }, [...]reading{both, both, both, bothFirst, bothFirst}},
+		"assume":              {(*Schedule).Assume, [...]reading{nothing, connections, both, both, both}},
+		"begin":               {func(s *Schedule) { s.Begin(false) }, [...]reading{nothing, nothing, nothing, nothing, nothing}},
+		"begin in a takeover": {func(s *Schedule) { s.Begin(true) }, [...]reading{nothing, nothing, both, nothing, bothFirst}},
+	} {
+		for i, from := range []reading{nothing, connections, both, connectionsFirst, bothFirst} {
+			got := Schedule{wanted: from}
+			if test.move(&got); got.wanted != test.want[i] {
+				t.Errorf("%s leads from state %d to %d, want %d", name, from, got.wanted, test.want[i])
+			}
+		}
+	}
+}
+
+func TestWhatEachReadingAsksFor(t *testing.T) {
+	for why, want := range map[Reason]struct{ commandsWait, connectionsOnly bool }{
+		Sweep: {false, true}, Burst: {false, false}, ShortStart: {true, true}, NewSession: {true, false},
+	} {
+		var s Schedule
+		s.Request(why)
+		s.Request(why)
+		blocks := s.BlocksCommands()
+		if only, served := s.Begin(false); blocks != want.commandsWait || only != want.connectionsOnly || !slices.Equal(served, []Reason{why}) {
+			t.Errorf("%v is not %+v, or is counted as %v", why, want, served)
+		}
+		s.Request(why)
+		if only, _ := s.Begin(true); !only {
+			t.Errorf("%v asks for the routes ahead of a takeover", why)
+		}
+	}
+}
+
+func TestEachReasonKeepsItsEarliestDeadline(t *testing.T) {
+	var s Schedule
+	second := func(n int64) time.Time { return time.Unix(n, 0) }
+	for _, n := range []int64{3, 1, 2} {
+		s.RequestAt(LostRoute, second(n))
+	}
+	s.RequestAt(AssumedRoutes, second(5))
+	s.RequestAt(InheritedRoute, second(9))
+	if due, next := s.Due(second(1)); !slices.Equal(due, []Reason{LostRoute}) || !next.Equal(second(5)) {
+		t.Errorf("%v are due, and the next at %v", due, next)
+	}
+	if due, next := s.Due(second(9)); !slices.Equal(due, []Reason{AssumedRoutes, InheritedRoute}) || !next.IsZero() || s.Wanted() {
+		t.Errorf("%v are due, and the next at %v", due, next)
+	}
+}
+
+func TestRequestDuringASlowReadWaitsForCommandsUnlessTheyWaitForIt(t *testing.T) {
+	var s Schedule
+	now := time.Now()
+	s.Request(Burst)
+	s.End(now.Add(-time.Second), now)
+	if !s.Wanted() || s.Delay(now) != slowRead {
+		t.Errorf("wanted: %v, after %v", s.Wanted(), s.Delay(now))
+	}
+	if s.Request(RequestFailed); s.Delay(now) != 0 {
+		t.Error("commands and lists wait for each other")
+	}
+}
+
+func TestEachReasonHasALabelOfItsOwn(t *testing.T) {
+	if labels := slices.Compact(slices.Sorted(slices.Values(Labels()))); len(labels) != int(reasonCount) || labels[0] == "" {
+		t.Errorf("the labels are %q", labels)
+	}
+}

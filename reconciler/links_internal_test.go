@@ -1,0 +1,35 @@
+package reconciler
+
+import (
+	"testing"
+	"time"
+)
+
+// What nodes say about a connection that they do not have, by release and command.
+func TestConnectionMissing(t *testing.T) {
+	for text, want := range map[string]bool{
+		"Connection with link_id 5f3c not found": true,
+		"connection not found":                   true,
+		"No such connection: 7":                  true,
+		"":                                       false,
+		"link_id cannot be empty":                false,
+		"name not found":                         false,
+		"Connection failed: configuration error": false,
+		"Failed to subscribe: subscription ack timed out":                                  false,
+		"Failed to unsubscribe: ack rejected by datapath: subscription id not found: 4711": false,
+		"subscription of connection 7 not found":                                           false,
+	} {
+		if got := connectionMissing(text); got != want {
+			t.Errorf("%q says that the connection is missing: %v", text, got)
+		}
+	}
+}
+
+func TestDialsBackOff(t *testing.T) {
+	want := []time.Duration{1, 2, 4, 8, 16, 32, 60, 60, 60}
+	for i, seconds := range want {
+		if delay := dialDelay(uint32(i + 1)); delay != seconds*time.Second {
+			t.Errorf("%v after failure %d, want %v", delay, i+1, seconds*time.Second)
+		}
+	}
+}

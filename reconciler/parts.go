@@ -1,0 +1,88 @@
+package reconciler
+
+import (
+	"time"
+
+	"github.com/slim-cp/slim-cp/fsm"
+	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/reconciler/internal/desired"
+	"github.com/slim-cp/slim-cp/reconciler/internal/liveness"
+	"github.com/slim-cp/slim-cp/reconciler/internal/mirror"
+	"github.com/slim-cp/slim-cp/reconciler/internal/release"
+	"github.com/slim-cp/slim-cp/reconciler/internal/resync"
+	"github.com/slim-cp/slim-cp/reconciler/internal/siblings"
+	"github.com/slim-cp/slim-cp/southbound"
+)
+
+// This file gives each part under internal what it needs of a leadership.
+
+func (l *leadership) newBoard(view *fsm.View) *release.Board {
+	return release.NewBoard(view, release.BoardOptions{
+		Member:      func(nodeID string) (release.Member, bool) { return l.driver(nodeID) },
+		Wake:        func(nodeID string) { l.timers.Add(timerKey(timerMark, nodeID)) },
+		ReviewAfter: func(group string, delay time.Duration) { l.timers.AddAfter(timerKey(timerRelease, group), delay) },
+		Released: func(nodeID string, index uint64) {
+			released := &slimcppb.Command_Released{Released: &slimcppb.Released{NodeId: nodeID, Index: index}}
+			l.outbox.send(outgoing{command: &slimcppb.Command{Schema: fsm.WitnessSchema, Payload: released}})
+		},
+	})
+}
+
+func (l *leadership) newTracker() *liveness.Tracker {
+	return liveness.New(liveness.Options{
+		View: l.view, Logger: l.Logger, DepartureHold: l.DepartureHold,
+		Witnesses:  liveness.Witnesses{WithMirror: l.withMirror, Sibling: l.sibling, Harms: l.harms},
+		CheckAfter: func(nodeID string, delay time.Duration) { l.timers.AddAfter(timerKey(timerNode, nodeID), delay) },
+		Propose: func(nodeID string, command *slimcppb.Command) {
+			l.proposeWithRetry(command, timerKey(timerNode, nodeID))
+		},
+		EndSession: func(session fsm.SessionName) { l.Nodes.End(l.term, session, true, func(error) {}) },
+		ReplaceLink: func(nodeID string, link *fsm.Link, reason string) {
+			l.replaceLink(link, reason, timerKey(timerNode, nodeID))
+		},
+	})
+}
+
+func (l *leadership) withMirror(nodeID string, read func(*mirror.Mirror)) {
+	if d, ok := l.driver(nodeID); ok {
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		read(d.mirror)
+	}
+}
+
+// sibling asks a node past its driver, whose slot may be taken for long.
+func (l *leadership) sibling(nodeID string) (liveness.Sibling, bool) {
+	d, ok := l.driver(nodeID)
+	if !ok {
+		return liveness.Sibling{}, false
+	}
+	call := southbound.Call{NodeID: nodeID, Session: d.session.Name, Term: l.term, ListConnections: true, Timeout: southbound.SilentAfter}
+	return liveness.Sibling{Since: d.created, ListConnections: func(done func([]*controllerpb.ConnectionEntry, error)) {
+		l.countRead(nodeID, resync.SiblingCutOff)
+		l.Nodes.Call(call, func(answer southbound.Answer) { done(answer.Connections, answer.Err) })
+	}}, true
+}
+
+func (l *leadership) harms(view *fsm.View, node *fsm.Node, forwarding fsm.ForwardingLinks, link *fsm.Link, name desired.Name) bool {
+	with := &comparison{view: view, node: node, forwarding: forwarding}
+	return !l.late.mayNeed(view, node, link, name) && l.harmOf(with, mirror.Key{LinkID: link.ID, Name: name.Key}) != ""
+}
+
+func (d *driver) lastRoutes() map[mirror.Key]struct{} {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.mirror.KnownRoutes()
+}
+
+func (l *leadership) newSiblingWatcher() *siblings.Watcher {
+	return siblings.New(siblings.Options{
+		Store: l.Store, Propose: l.propose, Term: l.term, IsChannel: l.channels.Knows,
+		Period: routeSweeps * l.ReconcilePeriod, LongList: l.LongList, Logger: l.Logger,
+		Call: func(call southbound.Call, done func(southbound.Answer)) {
+			l.countRead(call.NodeID, resync.SiblingCheck)
+			l.Nodes.Call(call, done)
+		},
+	})
+}

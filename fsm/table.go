@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"iter"
+	"sync"
 
 	"github.com/tidwall/btree"
 )
@@ -35,6 +36,20 @@ func (t table[T]) set(record T)        { t.tree.Set(record) }
 func (t table[T]) delete(key T)        { t.tree.Delete(key) }
 func (t table[T]) has(key T) bool      { _, ok := t.tree.Get(key); return ok }
 func (t table[T]) first() (T, bool)    { return t.tree.Min() }
+
+// The key of a lookup is a whole record of some hundred bytes, which would be allocated each time.
+var nodeKeys, linkKeys, recordKeys sync.Pool
+
+// lookUp is get with a key from a pool. The function fill must set every field by which the table is ordered.
+func lookUp[R any](t table[*R], keys *sync.Pool, fill func(key *R)) (*R, bool) {
+	key, ok := keys.Get().(*R)
+	if !ok {
+		key = new(R)
+	}
+	defer keys.Put(key)
+	fill(key)
+	return t.get(key)
+}
 
 // keepIf sets or deletes a record.
 func keepIf[T any](kept bool, t table[T], record T) {

@@ -208,7 +208,9 @@ func (t *tables) copy() tables {
 }
 
 // Node returns a node by its full id.
-func (t *tables) Node(id string) (*Node, bool) { return t.nodes.get(&Node{ID: id}) }
+func (t *tables) Node(id string) (*Node, bool) {
+	return lookUp(t.nodes, &nodeKeys, func(key *Node) { key.ID = id })
+}
 
 // Nodes yields all nodes by id.
 func (t *tables) Nodes() iter.Seq[*Node] { return scan(t.nodes) }
@@ -217,7 +219,9 @@ func (t *tables) Nodes() iter.Seq[*Node] { return scan(t.nodes) }
 func (t *tables) NodeCount() int { return t.nodes.len() }
 
 // Link returns a link by its id, also one that is being deleted.
-func (t *tables) Link(id string) (*Link, bool) { return t.links.get(&Link{ID: id}) }
+func (t *tables) Link(id string) (*Link, bool) {
+	return lookUp(t.links, &linkKeys, func(key *Link) { key.ID = id })
+}
 
 // Links yields all links by id, also those being deleted.
 func (t *tables) Links() iter.Seq[*Link] { return scan(t.links) }
@@ -259,7 +263,7 @@ func (t *tables) LinksOf(nodeID string) iter.Seq[*Link] {
 
 // NameRecord returns an announced name.
 func (t *tables) NameRecord(name Name) (*NameRecord, bool) {
-	return t.names.get(&NameRecord{Name: name})
+	return lookUp(t.names, &recordKeys, func(key *NameRecord) { key.Name = name })
 }
 
 // Names yields all announced names in order.

@@ -14,6 +14,8 @@ import (
 type batch struct {
 	next    map[fsm.NameKey]struct{}
 	nextAll bool
+	// nextConfirms asks for a batch even if no name is marked, for the sake of its confirmation.
+	nextConfirms bool
 	// trySums: a sweep or a matching digest has marked all names, so probably nothing differs.
 	// It is only a hint.
 	trySums bool
@@ -23,6 +25,8 @@ type batch struct {
 	names    []desired.Name
 	at       int  // names before it are done
 	relevant bool // there is something to confirm
+	// routine says that nothing but changes of names has led to the batch.
+	routine bool
 	// blocked: a route waits for its connection, so the index is not confirmed. That
 	// lasts until all names are compared again.
 	blocked bool
@@ -66,7 +70,7 @@ func (b *batch) markAll() {
 	clear(b.next)
 }
 
-func (b *batch) waiting() bool { return b.nextAll || len(b.next) > 0 }
+func (b *batch) waiting() bool { return b.nextAll || b.nextConfirms || len(b.next) > 0 }
 
 func (b *batch) atRest() bool { return !b.open && !b.waiting() && !b.blocked }
 
@@ -84,12 +88,18 @@ func (b *batch) start(view *fsm.View, all func() (names []desired.Name, relevant
 		b.blocked, b.cause = false, fsm.RouteWait{}
 		clear(b.stale)
 	} else {
+		names = make([]desired.Name, 0, len(b.next))
 		for key := range b.next {
 			names = append(names, desired.LookUp(view, key))
 		}
 		slices.SortFunc(names, desired.Compare)
 	}
-	b.next, b.nextAll, b.trySums, b.unfinished, b.refused = map[fsm.NameKey]struct{}{}, false, false, false, false
+	if len(b.next) > fewMarked || b.nextAll {
+		b.next = map[fsm.NameKey]struct{}{} // A map never shrinks.
+	}
+	clear(b.next)
+	b.routine = !b.nextAll
+	b.nextAll, b.nextConfirms, b.trySums, b.unfinished, b.refused = false, false, false, false, false
 	b.open, b.index, b.names, b.at, b.relevant = true, view.Index(), names, 0, relevant
 }
 

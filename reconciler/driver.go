@@ -80,6 +80,7 @@ type driver struct {
 	attempts        int
 	pausedUntil     time.Time // nothing but operators' requests before
 	pace            pace
+	churn           churn
 	redialBy        time.Time // A redial leaves the slot to routes until then; zero if none waits.
 	routeAttempts   int
 	silent          bool
@@ -262,7 +263,7 @@ func (d *driver) next(view *fsm.View, node *fsm.Node, what workKind) {
 	case what != linkWork && (d.batch.open || !d.batch.waiting()): // no pass begins
 		d.reconcileRoutes(view, node)
 	default:
-		if wait := d.pace.wait(what); wait > 0 {
+		if wait := d.passWait(view, what); wait > 0 {
 			if d.requeue(what, wait); what == linkWork {
 				d.dialDuringPause(view)
 			}
@@ -272,6 +273,14 @@ func (d *driver) next(view *fsm.View, node *fsm.Node, what workKind) {
 			d.reconcileRoutes(view, node)
 		}
 	}
+}
+
+// passWait returns the time until the driver may begin a pass. A hub's own pause gathers names too.
+func (d *driver) passWait(view *fsm.View, what workKind) time.Duration {
+	if what == routeWork && len(d.batch.next) > 0 && d.pace.links < pacedLinks {
+		return d.churn.passWait(time.Now(), len(d.batch.next), view.NodeCount())
+	}
+	return d.pace.wait(what)
 }
 
 func (d *driver) markPending(what workKind) {

@@ -1,14 +1,12 @@
 package reconciler
 
 import (
-	"cmp"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/slim-cp/slim-cp/fsm"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
-	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/reconciler/internal/desired"
 	"github.com/slim-cp/slim-cp/reconciler/internal/mirror"
 	"github.com/slim-cp/slim-cp/reconciler/internal/resync"
@@ -84,6 +82,9 @@ func (d *driver) staleMirror(view *fsm.View) bool {
 	return false
 }
 
+// manyMissing is how many missing routes suggest that a node lacks nearly all. Their list then grows once.
+const manyMissing = 256
+
 // differing returns every name of which the node holds too many or too few
 // routes, and whether something was stamped since the node's last confirmation.
 func (d *driver) differing(view *fsm.View, node *fsm.Node, forwarding fsm.ForwardingLinks) (names []desired.Name, stamped bool) {
@@ -91,10 +92,13 @@ func (d *driver) differing(view *fsm.View, node *fsm.Node, forwarding fsm.Forwar
 	if forwarding.Empty() && held == 0 {
 		return nil, false
 	}
-	stamped = view.RulesRevision() > node.Acked
+	var withdrawn []*fsm.Tombstone
 	for tombstone := range view.Tombstones() {
-		stamped = stamped || tombstone.Revision > node.Acked
+		if tombstone.Revision > node.Acked {
+			withdrawn = append(withdrawn, tombstone)
+		}
 	}
+	stamped = view.RulesRevision() > node.Acked || len(withdrawn) > 0
 	if d.batch.trySums && d.settledBySums(view, node, forwarding) {
 		return nil, stamped
 	}
@@ -109,26 +113,44 @@ func (d *driver) differing(view *fsm.View, node *fsm.Node, forwarding fsm.Forwar
 		case holds:
 			held--
 		case link.Status == fsm.LinkApplied && (len(names) == 0 || names[len(names)-1].Key != record.Key):
+			if len(names) == manyMissing {
+				names = slices.Grow(names, max(0, view.NameCount()-d.mirror.RouteCount()-len(names)))
+			}
 			names = append(names, desired.Of(record))
 		}
 	}
 	if held > 0 {
-		names = d.withSurplus(view, forwarding, names)
+		names = append(names, d.surplus(view, forwarding, withdrawn, held)...)
+		slices.SortFunc(names, desired.Compare)
+		names = slices.Compact(names)
 	}
 	return names, stamped
 }
 
-// withSurplus adds the names of which the node holds a route that it should not.
-func (d *driver) withSurplus(view *fsm.View, forwarding fsm.ForwardingLinks, names []desired.Name) []desired.Name {
-	for id, held := range d.mirror.Links() {
-		for key := range held.Routes {
-			if name := desired.LookUp(view, key); !desired.Over(forwarding, id, name) {
-				names = append(names, name)
+// surplus returns the name of each route that the node holds and should not, of which there are so many at
+// most. To look up all its routes costs several passes. So those come first that nearly always are the
+// surplus: the routes of withdrawn names, and those that the node cannot delete.
+func (d *driver) surplus(view *fsm.View, forwarding fsm.ForwardingLinks, withdrawn []*fsm.Tombstone, most int) (names []desired.Name) {
+	isWithdrawn := make(map[fsm.NameKey]bool, len(withdrawn))
+	for _, tombstone := range withdrawn {
+		isWithdrawn[tombstone.Name.Key()] = true
+	}
+	for _, likely := range []bool{true, false} {
+		for id, held := range d.mirror.Links() {
+			for key, route := range held.Routes {
+				if (route.Undeletable || isWithdrawn[key]) != likely {
+					continue
+				}
+				if name := desired.LookUp(view, key); !desired.Over(forwarding, id, name) {
+					names = append(names, name)
+				}
 			}
 		}
+		if len(names) >= most {
+			break
+		}
 	}
-	slices.SortFunc(names, desired.Compare)
-	return slices.Compact(names)
+	return names
 }
 
 // lacks reports whether a route is to be set that the node should hold: while its link
@@ -289,6 +311,9 @@ func (d *driver) set(view *fsm.View, node *fsm.Node, key mirror.Key, ack *contro
 		held := d.mirror.Add(key.LinkID)
 		if len(held.Routes) == 0 {
 			held.Revision = d.knowledge(view).Revision(key.LinkID)
+			if d.mirror.LinkCount() == 1 { // The whole batch goes over this link.
+				held.Routes = make(map[fsm.NameKey]mirror.Route, len(d.batch.rest()))
+			}
 		}
 		held.Routes[key.Name] = mirror.Route{Repeated: d.mirror.Assumed, Doubtful: slices.Contains(d.flight.withdrawn, key)}
 		delete(d.failures, key)
@@ -322,115 +347,4 @@ func (d *driver) routeFailed(view *fsm.View, node *fsm.Node, key mirror.Key, tex
 	}
 	d.batch.refused = true
 	d.logger.Warn("node refused a route", "route", key.Name.Name(), "link", key.LinkID, "error", text)
-}
-
-// confirm ends a batch: the node holds everything that the view wanted when the
-// batch was opened, apart from what it refused.
-func (d *driver) confirm(view *fsm.View, node *fsm.Node, forwarding fsm.ForwardingLinks) {
-	index, relevant, refused := d.batch.index, d.batch.relevant, d.batch.refused
-	if d.batch.blocked || d.batch.unfinished || len(d.mirror.Unconfirmed) > 0 {
-		index = 0
-	}
-	d.batch.close()
-	d.routesNoted = d.routesNoted || d.batch.waiting()
-	failed := d.currentFailures(view, forwarding)
-	switch {
-	case refused && len(failed) > 0:
-		d.retryFailures()
-	case len(failed) == 0:
-		d.routeAttempts = 0
-	}
-	if len(failed) > fsm.MaxFailures {
-		index, failed = 0, failed[:fsm.MaxFailures] // too many to tell one by one
-	}
-	stale, wait := d.staleLinks(view), d.batch.reportedWait(view)
-	if (index == 0 || !relevant) && slices.EqualFunc(node.Failures, failed, sameFailure) && slices.Equal(node.StaleLinks, stale) && node.Wait == wait {
-		d.queueNotedRoutes()
-		return // a write that changes nothing would only wake others
-	}
-	d.propose(&slimcppb.Command{Payload: &slimcppb.Command_NodeReconciled{NodeReconciled: &slimcppb.NodeReconciled{
-		NodeId: d.id, Session: d.session.Name.Proto(), Index: index, Failures: failed, StaleLinks: stale, Wait: wait.Proto(),
-	}}})
-}
-
-// currentFailures are the refused routes that are still wanted, for the state to
-// keep, by link and name.
-func (d *driver) currentFailures(view *fsm.View, forwarding fsm.ForwardingLinks) []*slimcppb.RouteFailure {
-	var current []fsm.RouteFailure
-	for key, failure := range d.failures {
-		if !desired.Over(forwarding, key.LinkID, desired.LookUp(view, key.Name)) {
-			delete(d.failures, key)
-			continue
-		}
-		current = append(current, failure)
-	}
-	slices.SortFunc(current, func(a, b fsm.RouteFailure) int {
-		return cmp.Or(strings.Compare(a.LinkID, b.LinkID), a.Name.Compare(b.Name))
-	})
-	var failed []*slimcppb.RouteFailure
-	for _, failure := range current {
-		failed = append(failed, &slimcppb.RouteFailure{
-			Name: failure.Name.Proto(), LinkId: failure.LinkID, Revision: failure.Revision, Error: failure.Error,
-		})
-	}
-	return failed
-}
-
-func sameFailure(known fsm.RouteFailure, failed *slimcppb.RouteFailure) bool {
-	return known.LinkID == failed.GetLinkId() && known.Revision == failed.GetRevision() && known.Error == failed.GetError()
-}
-
-// retryFailures tries refused routes again after a back-off, until the attempts
-// are used up.
-func (d *driver) retryFailures() {
-	d.routeAttempts++
-	if d.routeAttempts > d.l.MaxRequeues {
-		d.logger.Warn("gave up on refused routes until the node's next event", "attempts", d.routeAttempts-1)
-		d.routeAttempts = 0
-		return
-	}
-	d.after(timerFailures, retryDelay(d.l.BaseRetryDelay, d.routeAttempts))
-}
-
-// markFailures makes the driver try the refused routes again.
-func (d *driver) markFailures() {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	d.sweeping = false
-	for key := range d.failures {
-		d.batch.mark(key.Name)
-	}
-}
-
-// propose commits what an answer told; the slot stays taken until it is applied
-// here, so that the next look sees its effect (protocol C1).
-func (d *driver) propose(command *slimcppb.Command) {
-	if d.flight == nil {
-		d.occupy()
-	}
-	flight := d.flight
-	flight.phase = flightProposing
-	d.l.outbox.send(outgoing{command: command, done: func(result fsm.Result, err error) {
-		d.proposed(flight, result, err)
-	}})
-}
-
-func (d *driver) proposed(flight *flight, result fsm.Result, err error) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if d.stopped != nil || d.flight != flight {
-		return
-	}
-	if err != nil {
-		d.l.counters.records.WithLabelValues(resultError).Inc()
-		// Not the node's failure: no attempt is counted.
-		d.logger.Debug("outcome was not recorded", "error", err)
-		d.reads.Request(resync.OutcomeNotRecorded)
-		d.flight = nil
-		d.l.links.AddAfter(d.id, proposeRetryDelay)
-		return
-	}
-	d.l.counters.records.WithLabelValues(resultDone).Inc()
-	d.minIndex = max(d.minIndex, result.Index)
-	d.freeSlot()
 }

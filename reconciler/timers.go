@@ -25,6 +25,7 @@ const (
 	timerSilence                     // It checks whether the node still owes an answer.
 	timerFailures                    // It tries the node's refused routes again.
 	timerMark                        // It compares all of the node's routes.
+	timerConfirm                     // It proposes a confirmation that has waited.
 	timerDoubts                      // It checks the node's unconfirmed withdrawals.
 	timerNode                        // It checks a node that has no session, or is leaving.
 	timerDrain                       // It moves the next link of a drained node.
@@ -70,6 +71,8 @@ func (l *leadership) tickDriver(d *driver, kind timerKind) {
 	case timerFailures:
 		d.markFailures()
 		l.routes.Add(d.id)
+	case timerConfirm:
+		d.confirmNow()
 	case timerDoubts:
 		d.settleDoubts()
 	case timerMark:

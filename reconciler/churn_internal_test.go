@@ -56,6 +56,7 @@ func TestConfirmationsUnderChurnAreFewAndTheLastIsNotLost(t *testing.T) {
 			l.changeSecond(sequence, sequence%2 == 0)
 			index = l.store.View().Index()
 			l.catchUp()
+			follow() // The driver may wait to see a confirmation of its own.
 			asked := l.asked(d.id, func(southbound.Call) bool { return true })
 			if len(asked) != 1 || lists(asked[0].Call) {
 				t.Fatalf("one change takes the requests %v", asked)

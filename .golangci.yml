@@ -195,8 +195,13 @@ linters:
         sidecar:
           list-mode: lax
           files: ["**/internal/sidecar/note/*.go", "**/internal/sidecar/ping/*.go", "**/internal/sidecar/*.go", "!$test"]
-          allow: [github.com/slim-cp/slim-cp/proto, github.com/slim-cp/slim-cp/internal/sidecar/, github.com/slim-cp/slim-cp/internal/sleep, github.com/slim-cp/slim-cp/southbound/retry]
-          deny: [{pkg: github.com/slim-cp/slim-cp, desc: "internal/sidecar uses its own parts, southbound/retry, internal/sleep and proto only"}]
+          allow: [github.com/slim-cp/slim-cp/proto, github.com/slim-cp/slim-cp/internal/sidecar/, github.com/slim-cp/slim-cp/internal/dial, github.com/slim-cp/slim-cp/internal/sleep, github.com/slim-cp/slim-cp/southbound/retry]
+          deny: [{pkg: github.com/slim-cp/slim-cp, desc: "internal/sidecar uses its own parts, southbound/retry, internal/dial, internal/sleep and proto only"}]
+        dial:
+          list-mode: lax
+          files: ["**/internal/dial/*.go", "!$test"]
+          allow: [github.com/slim-cp/slim-cp/internal/input, github.com/slim-cp/slim-cp/internal/sleep]
+          deny: [{pkg: github.com/slim-cp/slim-cp, desc: internal/dial uses internal/input and internal/sleep only}]
         simfleet:
           list-mode: lax
           files: ["**/internal/dev/simfleet/*.go", "!$test"]

@@ -48,7 +48,7 @@ library-faults: ## hashicorp/raft still has the faults that package cluster work
 
 .PHONY: compat apidiff
 compat: $(apidiff) ## what docs/api.md promises: nothing of a released version is gone, and stored data opens
-	APIDIFF=$(apidiff) go test -count=1 -vet=off -parallel 4 -tags compat -run '^TestCompat' ./test/compat ./config ./cmd/operator ./cmd/slim-cp ./cmd/slimctl ./cmd/slim-node
+	APIDIFF=$(apidiff) go test -count=1 -vet=off -parallel 4 -tags compat -run '^TestCompat' ./test/compat ./config ./internal/sidecar/process ./cmd/slim-cp ./cmd/slimctl ./cmd/slim-node
 
 apidiff: $(apidiff)
 	@echo $<

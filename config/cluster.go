@@ -11,6 +11,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/slim-cp/slim-cp/internal/input"
 )
 
 func cluster(to **Cluster) decode {
@@ -145,7 +147,7 @@ func isUnspecified(address string) bool {
 // checkClusterTLS refuses a cluster port that is neither mutual TLS nor plaintext
 // by the operator's own word.
 func (o object) checkClusterTLS(c *Cluster) {
-	key := keyPath(o.path, "tls")
+	key := input.KeyPath(o.path, "tls")
 	insecure := c.Insecure || c.TLS.Insecure
 	c.Insecure, c.TLS.Insecure = insecure, insecure
 	certified, verified := c.TLS.Source.Type != SourceNone, c.TLS.ClientCA.Type != SourceNone
@@ -158,7 +160,7 @@ func (o object) checkClusterTLS(c *Cluster) {
 	case !certified || !verified:
 		o.failAt("tls", "the replicas prove themselves to each other: name a certificate and its authority, "+
 			key+": {source: {type: file, cert: …, key: …}, client_ca: {type: file, path: …}}, or write "+
-			keyPath(o.path, "insecure")+": true for plaintext")
+			input.KeyPath(o.path, "insecure")+": true for plaintext")
 	case c.TLS.ClientCA.Type == SourceSPIRE && !slices.ContainsFunc(c.PeerIdentity.Names, func(name string) bool { return strings.HasPrefix(name, "spiffe://") }):
 		o.failAt("tls", "peer_identity.names has no SPIFFE id, and SPIRE vouches for nodes, too: accepted: those of replicas, like spiffe://example.org/slim-cp/{name}")
 	}

@@ -6,10 +6,10 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"unicode"
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/slim-cp/slim-cp/internal/input"
 	"github.com/slim-cp/slim-cp/internal/shorten"
 )
 
@@ -18,8 +18,6 @@ const (
 	maxProblems = 1000
 	// maxUnknown bounds the unknown keys of a file, since each is compared with the known ones.
 	maxUnknown = 50_000
-	// maxShownKey bounds a key in a message, in bytes.
-	maxShownKey = 256
 )
 
 // decoder collects what there is to say about one file.
@@ -27,7 +25,7 @@ type decoder struct {
 	hasSection bool // The file sets some section that only a configuration has.
 
 	file     string
-	spelled  map[*yaml.Node]string // see resolver
+	spelled  map[*yaml.Node]string // see input.Resolver
 	problems []Problem
 	warnings []Problem
 	unserved []Problem
@@ -58,19 +56,6 @@ type decode func(value)
 
 // fields are the known keys of an object.
 type fields map[string]decode
-
-func keyPath(path, key string) string {
-	key = shorten.Text(key, maxShownKey, "…")
-	if key == "" || strings.ContainsFunc(key, func(r rune) bool { return !unicode.IsGraphic(r) || unicode.IsSpace(r) }) {
-		key = strconv.Quote(key)
-	}
-	if path == "" {
-		return key
-	}
-	return path + "." + key
-}
-
-func itemPath(path string, i int) string { return fmt.Sprintf("%s[%d]", path, i) }
 
 func (v value) problem(text string) Problem {
 	return Problem{File: v.file, Line: v.node.Line, Key: v.path, Text: text}
@@ -174,7 +159,7 @@ func (v value) readObject() object {
 	}
 	for i := 0; i+1 < len(v.node.Content); i += 2 {
 		key, node := v.node.Content[i], v.node.Content[i+1]
-		child := value{v.decoder, new(*node), keyPath(v.path, key.Value)}
+		child := value{v.decoder, new(*node), input.KeyPath(v.path, key.Value)}
 		// The line of a map or a list below, or of a value that an alias put here, would lead astray.
 		child.node.Line = key.Line
 		if text, ok := v.spelled[node]; ok {
@@ -210,7 +195,7 @@ func (o object) given(key string) bool { return o.has(key) && !o.keys[key].isNul
 // failAt adds a problem at a key that need not be there.
 func (o object) failAt(key, text string) {
 	p := o.problem(text)
-	p.Key = keyPath(o.path, key)
+	p.Key = input.KeyPath(o.path, key)
 	if o.has(key) {
 		p.Line = o.keys[key].node.Line
 	}

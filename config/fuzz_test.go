@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/slim-cp/slim-cp/internal/input"
 )
 
 // A file, whatever is in it, yields a configuration that a replica can work
@@ -25,7 +27,7 @@ func FuzzParse(f *testing.F) {
 	}
 	echo := func(argument string) (string, error) { return argument, nil }
 	f.Fuzz(func(t *testing.T, data []byte) {
-		c, err := parse("x.yaml", data, map[string]source{"env": echo, "file": echo})
+		c, err := parse("x.yaml", data, map[string]input.Source{"env": echo, "file": echo})
 		if err != nil {
 			checkErrors(t, err)
 			return

@@ -10,6 +10,8 @@ import (
 	"testing"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/slim-cp/slim-cp/internal/input"
 )
 
 var updateDocs = flag.Bool("update", false, "write the table of docs/config.md anew")
@@ -26,7 +28,7 @@ func decodedKeys() []string {
 			return // another way to write a value
 		}
 		for key, decodeKey := range known {
-			below := keyPath(listIndex.ReplaceAllString(path, ""), key)
+			below := input.KeyPath(listIndex.ReplaceAllString(path, ""), key)
 			paths = append(paths, below)
 			decodeKey(value{d, empty, below})
 			decodeKey(value{d, list, below})

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/slim-cp/slim-cp/internal/input"
 )
 
 // maxListeners bounds those of one API.
@@ -176,7 +178,7 @@ func sourceType(kind string) SourceType {
 // checkTransport refuses a listener that could not start, and warns about one
 // whose keys contradict each other.
 func (o object) checkTransport(l Listener) {
-	key := keyPath(o.path, "tls")
+	key := input.KeyPath(o.path, "tls")
 	certified := l.TLS.Source.Type != SourceNone
 	switch {
 	case l.TLS.Insecure:
@@ -193,6 +195,6 @@ func (o object) checkTransport(l Listener) {
 
 // failedBelow reports whether the value at a key has problems of its own.
 func (o object) failedBelow(key string) bool {
-	prefix := keyPath(o.path, key)
+	prefix := input.KeyPath(o.path, key)
 	return slices.ContainsFunc(o.problems, func(p Problem) bool { return p.Key == prefix || strings.HasPrefix(p.Key, prefix+".") })
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 
 	"go.yaml.in/yaml/v3"
@@ -22,7 +21,7 @@ func LoadContext(ctx context.Context, path string) (*Config, error) {
 	if err != nil {
 		return nil, fmt.Errorf("failed to read config file: %w", err)
 	}
-	return parse(path, data, systemSources(ctx))
+	return parse(path, data, input.SystemSources(ctx))
 }
 
 // LoadNotBlank is LoadContext that refuses a file without any key that it knows. Such a file stands
@@ -33,7 +32,7 @@ func LoadNotBlank(ctx context.Context, path string) (*Config, error) {
 		return nil, fmt.Errorf("failed to read config file: %w", err)
 	}
 	d := newDecoder(path)
-	config, err := d.parse(data, systemSources(ctx))
+	config, err := d.parse(data, input.SystemSources(ctx))
 	if err == nil && !d.hasSection {
 		return nil, fmt.Errorf(`%s is no fleet configuration: it has no section such as topology or names. "topology show" without -o prints one; {} stands for all defaults`, path)
 	}
@@ -44,7 +43,7 @@ func LoadNotBlank(ctx context.Context, path string) (*Config, error) {
 // the file, for messages. It reads the environment and the files that
 // references name. The error is Errors.
 func Parse(name string, data []byte) (*Config, error) {
-	return parse(name, data, systemSources(context.Background()))
+	return parse(name, data, input.SystemSources(context.Background()))
 }
 
 // Check returns all errors and warnings of a file, in the order of its lines. What
@@ -62,27 +61,12 @@ func Inspect(ctx context.Context, path string) (*Config, []Problem) {
 		return nil, []Problem{{File: path, Text: err.Error()}}
 	}
 	d := newDecoder(path)
-	config, _ := d.parse(data, systemSources(ctx)) // The decoder has all problems.
+	config, _ := d.parse(data, input.SystemSources(ctx)) // The decoder has all problems.
 	d.problems = append(d.problems, d.unserved...)
 	return config, d.refusal()
 }
 
-func systemSources(ctx context.Context) map[string]source {
-	return map[string]source{"env": readEnvironment, "file": func(path string) (string, error) {
-		content, err := input.Read(ctx, path, input.Reference)
-		return string(content), err
-	}}
-}
-
-func readEnvironment(name string) (string, error) {
-	content, ok := os.LookupEnv(name)
-	if !ok {
-		return "", errors.New("the environment variable is not set")
-	}
-	return content, nil
-}
-
-func parse(name string, data []byte, sources map[string]source) (*Config, error) {
+func parse(name string, data []byte, sources map[string]input.Source) (*Config, error) {
 	return newDecoder(name).parse(data, sources)
 }
 
@@ -90,7 +74,7 @@ func newDecoder(file string) *decoder {
 	return &decoder{file: file, endpoints: make(map[string]Problem)}
 }
 
-func (d *decoder) parse(data []byte, sources map[string]source) (*Config, error) {
+func (d *decoder) parse(data []byte, sources map[string]input.Source) (*Config, error) {
 	config := Default()
 	root := d.readTree(data, sources)
 	if len(d.problems) > 0 {
@@ -131,8 +115,8 @@ func inOrderOfLines(problems []Problem) Errors {
 
 // readTree returns the file's tree with aliases and references replaced. An
 // empty file is null.
-func (d *decoder) readTree(data []byte, sources map[string]source) *yaml.Node {
-	into := func(list *[]Problem) report {
+func (d *decoder) readTree(data []byte, sources map[string]input.Source) *yaml.Node {
+	into := func(list *[]Problem) input.Report {
 		return func(line int, key, text string) {
 			if len(*list) < maxProblems {
 				*list = append(*list, Problem{File: d.file, Line: line, Key: key, Text: text})
@@ -144,9 +128,9 @@ func (d *decoder) readTree(data []byte, sources map[string]source) *yaml.Node {
 		into(&d.problems)(wrong.Line, "", wrong.Text)
 	}
 	if root == nil {
-		return empty(&yaml.Node{})
+		return &yaml.Node{Kind: yaml.ScalarNode, Tag: "!!null"}
 	}
-	d.spelled = map[*yaml.Node]string{}
-	r := &resolver{sources: sources, spelled: d.spelled, fail: into(&d.problems), warn: into(&d.warnings), open: map[*yaml.Node]bool{}}
-	return r.copy(root, false)
+	resolver := input.Resolver{Sources: sources, Verbatim: isGroupSecret, Fail: into(&d.problems), Warn: into(&d.warnings)}
+	root, d.spelled = resolver.Resolve(root)
+	return root
 }

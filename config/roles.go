@@ -5,6 +5,8 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"github.com/slim-cp/slim-cp/internal/input"
 )
 
 // rolesOfCallers are the keys of a northbound listener about what its callers may do.
@@ -83,7 +85,7 @@ func (o object) checkRoles(l Listener) {
 	case len(l.Roles) > 0 && l.AllowAnonymousAdmin:
 		o.failAt("allow_anonymous_admin", "roles say who has the role admin: accepted: one of roles, allow_anonymous_admin")
 	case len(l.Roles) > 0 && !proves && o.has("endpoint"):
-		o.failAt("roles", fmt.Sprintf("callers prove nothing on this listener: accepted: with %s or %s", keyPath(o.path, "auth"), keyPath(o.path, "tls.client_ca")))
+		o.failAt("roles", fmt.Sprintf("callers prove nothing on this listener: accepted: with %s or %s", input.KeyPath(o.path, "auth"), input.KeyPath(o.path, "tls.client_ca")))
 	case l.AllowAnonymousAdmin && l.Auth.Type != AuthNone:
 		o.failAt("allow_anonymous_admin", "there are no anonymous callers on a listener with auth: accepted: roles")
 	}

@@ -25,7 +25,7 @@ func (v value) list(accepted string, each decode) {
 			if i > 0 && len(v.problems) >= maxProblems {
 				return
 			}
-			each(value{v.decoder, node, itemPath(v.path, i)})
+			each(value{v.decoder, node, input.ItemPath(v.path, i)})
 		}
 	}
 }

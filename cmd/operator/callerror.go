@@ -53,7 +53,7 @@ func (e *callError) Error() string {
 
 // outcome says what came of asking one control plane.
 func (e *callError) outcome() string {
-	text := fmt.Sprintf(" at %s: %s", e.asked.address, e.reason())
+	text := fmt.Sprintf(" at %s: %s", e.asked.Address, e.reason())
 	if hint := e.hint(); hint != "" {
 		text += " (" + hint + ")"
 	}
@@ -126,17 +126,17 @@ func atTheBeginning(problem string) bool {
 func (e endpoint) connectionHint(problem string) string {
 	hungUp := containsAny(problem, "server preface", "EOF", "connection reset by peer", "broken pipe", "certificate required")
 	switch {
-	case e.tls == nil && hungUp:
+	case e.TLS == nil && hungUp:
 		return fmt.Sprintf("the server may want TLS: see --%s, or this is not its northbound port", caFileFlag)
-	case e.tls == nil:
+	case e.TLS == nil:
 		return ""
 	case containsAny(problem, "first record does not look like a TLS handshake", "handshake failed: EOF"):
-		return "the server may not speak TLS: ask http://" + e.address
+		return "the server may not speak TLS: ask http://" + e.Address
 	case containsAny(problem, "certificate is valid for", "not valid for any names", "any IP SANs"):
 		return fmt.Sprintf("--%s names what the certificate has to hold, if that is not the host", serverNameFlag)
 	case strings.Contains(problem, "unknown authority"):
 		return fmt.Sprintf("--%s names the file with the authority to trust", caFileFlag)
-	case hungUp && len(e.tls.Certificates) == 0:
+	case hungUp && len(e.TLS.Certificates) == 0:
 		return fmt.Sprintf("the server may want a client certificate: see --%s and --%s", certFileFlag, keyFileFlag)
 	}
 	return ""

@@ -10,6 +10,8 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/status"
+
+	"github.com/slim-cp/slim-cp/internal/dial"
 )
 
 // hanger accepts connections and hangs up: it wants something that the client does
@@ -105,7 +107,7 @@ func TestReasons(t *testing.T) {
 		{codes.Unavailable, reset, "x at h:1: UNAVAILABLE: the call was cut off"},
 		{codes.Unavailable, "save: rpc error: code = Unavailable desc = no leader", "x at h:1: UNAVAILABLE: save: no leader"},
 	} {
-		asked := newServers([]endpoint{{address: "h:1"}}, 0)
+		asked := newServers([]endpoint{{Endpoint: dial.Endpoint{Address: "h:1"}}}, 0)
 		asked.limit = defaultLongWait
 		err := (&tree{}).newCallError("x", asked, status.Error(c.code, c.text))
 		if err.Error() != c.want {

@@ -92,6 +92,8 @@ func (p *callProgress) unknown(err error) bool {
 
 func (p *callProgress) note(event stats.RPCStats) {
 	switch event.(type) {
+	case *stats.Begin: // The answer to a question before the change says nothing about it.
+		p.answered.Store(false)
 	case *stats.OutPayload:
 		p.sent.Store(true)
 	case *stats.InTrailer:

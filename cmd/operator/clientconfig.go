@@ -2,6 +2,7 @@ package operator
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -15,6 +16,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/slim-cp/slim-cp/cluster/durable"
+	"github.com/slim-cp/slim-cp/internal/dial"
 	"github.com/slim-cp/slim-cp/internal/input"
 )
 
@@ -94,7 +96,7 @@ func clientSettings() []clientSetting {
 func settingsPath(command *cobra.Command) (path string, named bool) {
 	path, _ = command.Flags().GetString(configFlag) // Without the flag it is empty.
 	path = cmp.Or(path, os.Getenv(Slimctl.vocabulary().configVariable))
-	return clientFilePath(path), path != ""
+	return dial.ClientFilePath(path), path != ""
 }
 
 // readSettings reads the file as a YAML mapping, so that comments and references stay.
@@ -250,4 +252,21 @@ func hide(value *yaml.Node) {
 	case value.ShortTag() != "!!null" && (value.Kind != yaml.ScalarNode || value.Value != ""):
 		*value = yaml.Node{Kind: yaml.ScalarNode, Value: redacted}
 	}
+}
+
+// readYAML returns the document of a client's file, nil if it is empty. The error names the file.
+func readYAML(ctx context.Context, path string) (*yaml.Node, error) {
+	text, err := input.Read(ctx, path, input.Settings)
+	if err != nil {
+		return nil, err
+	}
+	document, err := input.YAML(text, input.Settings)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", path, err)
+	}
+	return document, nil
+}
+
+func doubtsAbout(path string, document *yaml.Node) []string {
+	return mapped(input.Doubts(document), func(doubt error) string { return path + ": " + doubt.Error() })
 }

@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"github.com/spf13/cobra"
+
+	"github.com/slim-cp/slim-cp/internal/dial"
 )
 
 // runConfig runs "slimctl config" with a file.
@@ -59,7 +61,7 @@ func TestConfigSetChangesOneSetting(t *testing.T) {
 		t.Errorf("mode %v, %v", info.Mode(), err)
 	}
 	t.Setenv("WHERE", "cp.example:1")
-	file, err := findClientFile(t.Context(), path)
+	file, err := dial.ReadClientFile(t.Context(), path)
 	if err != nil || file.Endpoint != "cp.example:1" || file.Auth.Password != "p:w" || file.TLS.CASource.Path != "ca.pem" ||
 		file.TLS.Source.Key != "k.pem" || !file.TLS.InsecureSkipVerify {
 		t.Errorf("read back %+v, %v", file, err)

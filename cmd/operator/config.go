@@ -1,6 +1,7 @@
 package operator
 
 import (
+	"context"
 	"fmt"
 	"regexp"
 	"strings"
@@ -8,7 +9,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/slim-cp/slim-cp/config"
+	"github.com/slim-cp/slim-cp/internal/input"
 	"github.com/slim-cp/slim-cp/internal/preflight"
+	"github.com/slim-cp/slim-cp/internal/sidecar/process"
 )
 
 // replicaConfigCommand is slim-cp's "config". That of slimctl is about the client's own file.
@@ -21,6 +24,7 @@ func (t *tree) replicaConfigCommand() *cobra.Command {
 		Long: "Report all errors and warnings of a configuration file, as a replica does when it starts. " +
 			"The variables and files that ${env:NAME} and ${file:PATH} name must exist. " +
 			"It does not open files of certificates or keys, ports or the data directory.\n\n" +
+			"A sidecar's file is known by its keys. It is checked with the certificates and tokens that it names.\n\n" +
 			"Exit codes: 0 the file is valid, 1 it has errors (with --strict: or warnings), 2 usage.",
 		RunE: func(command *cobra.Command, _ []string) error { return checkConfig(command, file, strict) },
 	}
@@ -53,12 +57,21 @@ func takeFile(command *cobra.Command, file *string) {
 
 func keyNames(*cobra.Command, string) []string { return config.KeyNames() }
 
-func checkConfig(command *cobra.Command, path string, strict bool) error {
-	settings, problems := config.Inspect(command.Context(), path)
+// inspectConfig also returns what to say of the file if it is valid.
+func inspectConfig(ctx context.Context, path string) (problems []config.Problem, verdict string) {
+	if text, err := input.Read(ctx, path, input.Configuration); err == nil && process.IsFile(text) {
+		return sidecarProblems(ctx, path, text), " is valid as a sidecar's file"
+	}
+	settings, problems := config.Inspect(ctx, path)
 	if settings != nil {
 		problems = append(problems, preflight.Check(path, settings)...)
-		problems = append(problems, preflight.SharedAuthorities(command.Context(), path, settings)...)
+		problems = append(problems, preflight.SharedAuthorities(ctx, path, settings)...)
 	}
+	return problems, " is valid"
+}
+
+func checkConfig(command *cobra.Command, path string, strict bool) error {
+	problems, verdict := inspectConfig(command.Context(), path)
 	colours := paletteOf(command.OutOrStdout())
 	var text strings.Builder
 	documents, warnings := []any{}, 0
@@ -75,7 +88,7 @@ func checkConfig(command *cobra.Command, path string, strict bool) error {
 	}
 	valid := len(problems) == 0 || len(problems) == warnings && !strict
 	if valid {
-		text.WriteString(colours.paint(green, printable(path)+" is valid") + "\n")
+		text.WriteString(colours.paint(green, printable(path)+verdict) + "\n")
 	}
 	keys := mapped(problems, func(p config.Problem) string { return p.Key })
 	if err := write(command, text.String(), map[string]any{"file": path, "valid": valid, "problems": documents}, keys); err != nil || valid {

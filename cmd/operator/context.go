@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/slim-cp/slim-cp/internal/dial"
 	"github.com/slim-cp/slim-cp/internal/input"
 )
 
@@ -59,7 +60,7 @@ func checkContext(name string, saved savedContext) error {
 		return usageErrorf("a context saves the paths of files, so it cannot name standard input")
 	}
 	for _, server := range splitServers(saved.Server) {
-		if _, _, err := parseEndpoint(server); err != nil {
+		if _, _, err := dial.Parse(server); err != nil {
 			return usageErrorf("--%s %q: %w", serverFlag, saved.Server, err)
 		}
 	}
@@ -135,7 +136,8 @@ func (t *tree) listContexts(command *cobra.Command) error {
 		return err
 	}
 	list := listing{
-		key: "contexts", columns: "NAME CURRENT SERVER USER TOKEN_FILE CA_FILE CERT_FILE", wide: "USER TOKEN_FILE CA_FILE CERT_FILE",
+		key: "contexts", columns: "NAME CURRENT SERVER USER TOKEN_FILE CA_FILE CERT_FILE TOKEN_COMMAND SERVER_NAME",
+		wide:    "USER TOKEN_FILE CA_FILE CERT_FILE TOKEN_COMMAND SERVER_NAME",
 		heading: counted(len(file.Contexts), "context"),
 	}
 	for _, name := range file.names() {
@@ -147,10 +149,14 @@ func (t *tree) listContexts(command *cobra.Command) error {
 		servers := strings.Join(splitServers(saved.Server), ", ") // The spaces let a long list wrap.
 		list.add(map[string]any{
 			"name": name, "current": name == file.Current, "server": saved.Server, "user": user, "token_file": saved.TokenFile,
+			"token_command": saved.TokenCommand,
 			"tls": map[string]any{
 				"ca_file": saved.TLS.CAFile, "cert_file": saved.TLS.CertFile, "key_file": saved.TLS.KeyFile, "insecure_skip_verify": saved.TLS.SkipVerify,
+				"server_name": saved.TLS.ServerName,
 			},
-		}, mapped([]string{name, mark, servers, user, saved.TokenFile, saved.TLS.CAFile, saved.TLS.CertFile}, orAbsent)...)
+		}, mapped([]string{
+			name, mark, servers, user, saved.TokenFile, saved.TLS.CAFile, saved.TLS.CertFile, saved.TokenCommand, saved.TLS.ServerName,
+		}, orAbsent)...)
 	}
 	return t.print(command, list)
 }

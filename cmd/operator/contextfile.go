@@ -10,11 +10,10 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
-	"reflect"
 	"slices"
 	"strings"
 
-	"go.yaml.in/yaml/v3"
+	"github.com/slim-cp/slim-cp/internal/input"
 )
 
 // contextsVariable names the file of contexts in the environment.
@@ -54,65 +53,12 @@ func contextsPath() string {
 // readContexts reads the file. Without one there are no contexts.
 func readContexts() (contextsFile, error) {
 	contexts := contextsFile{path: contextsPath()}
-	document, err := readYAML(context.Background(), contexts.path)
-	switch {
-	case err != nil && !errors.Is(err, fs.ErrNotExist):
+	warnings, err := input.Format{Syntax: input.Nowhere}.Read(context.Background(), contexts.path, &contexts)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return contextsFile{}, fmt.Errorf("read contexts: %w", err)
-	case document == nil:
-		return contexts, nil
 	}
-	contexts.doubts = doubtsAbout(contexts.path, document)
-	if err := decodeStrictly(document, &contexts); err != nil { // A misspelled tls would mean plaintext.
-		return contextsFile{}, fmt.Errorf("read contexts: %s: %w", contexts.path, err)
-	}
+	contexts.doubts = warnings
 	return contexts, nil
-}
-
-// decodeStrictly refuses unknown keys, which the library does only when it reads text.
-func decodeStrictly(document *yaml.Node, to any) error {
-	if err := document.Decode(to); err != nil {
-		return err
-	}
-	return checkKeys(document, reflect.TypeOf(to))
-}
-
-// typeOfKey returns the type of the field that a key is decoded into, or nil.
-func typeOfKey(of reflect.Type, key string) reflect.Type {
-	for field := range of.Fields() {
-		switch name, option, _ := strings.Cut(field.Tag.Get("yaml"), ","); {
-		case option == "inline" && typeOfKey(field.Type, key) != nil:
-			return typeOfKey(field.Type, key)
-		case name == key && name != "":
-			return field.Type
-		}
-	}
-	return nil
-}
-
-// checkKeys returns an error for the first key of a decoded node that its type lacks.
-func checkKeys(node *yaml.Node, of reflect.Type) error {
-	if node.Alias != nil {
-		node = node.Alias
-	}
-	if of.Kind() == reflect.Pointer {
-		of = of.Elem()
-	}
-	for i := 0; node.Kind == yaml.MappingNode && i+1 < len(node.Content); i += 2 {
-		key, below := node.Content[i], of
-		switch {
-		case key.ShortTag() == "!!merge", of.Kind() == reflect.Interface:
-		case of.Kind() == reflect.Map:
-			below = of.Elem()
-		default:
-			if below = typeOfKey(of, key.Value); below == nil {
-				return fmt.Errorf("line %d: field %.64s not found: correct or remove it", key.Line, key.Value)
-			}
-		}
-		if err := checkKeys(node.Content[i+1], below); err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 // changeContexts reads the file, and replaces it by what change makes of it.

@@ -39,7 +39,7 @@ func (t *tree) endpoints(command *cobra.Command) ([]endpoint, error) {
 	t.dev.once.Do(func() {
 		if cluster, found := devCluster(command.Context(), endpoints[0]); found {
 			t.dev.servers = cluster.Servers()
-			t.dev.notice = fmt.Sprintf("Using the dev cluster on port %d, since no server is set and %s refuses\n", cluster.Port, endpoints[0].address)
+			t.dev.notice = fmt.Sprintf("Using the dev cluster on port %d, since no server is set and %s refuses\n", cluster.Port, endpoints[0].Address)
 		}
 	})
 	if t.dev.servers == nil {
@@ -51,7 +51,7 @@ func (t *tree) endpoints(command *cobra.Command) ([]endpoint, error) {
 	}
 	return mapped(t.dev.servers, func(address string) endpoint {
 		replica := endpoints[0]
-		replica.address, replica.authorization = address, "" // credentials are meant for another control plane
+		replica.Address, replica.Authorization = address, "" // credentials are meant for another control plane
 		return replica
 	}), nil
 }
@@ -59,14 +59,14 @@ func (t *tree) endpoints(command *cobra.Command) ([]endpoint, error) {
 // devCluster returns the dev cluster that stands in for an endpoint: only for the default one,
 // and only if nothing listens there.
 func devCluster(ctx context.Context, usual endpoint) (devsocket.Cluster, bool) {
-	if !usual.unnamed || usual.tls != nil {
+	if !usual.unnamed || usual.TLS != nil {
 		return devsocket.Cluster{}, false
 	}
 	clusters := devsocket.Find(ctx)
 	if len(clusters) == 0 {
 		return devsocket.Cluster{}, false
 	}
-	conn, err := (&net.Dialer{Timeout: connectTimeout}).DialContext(ctx, "tcp", usual.address)
+	conn, err := (&net.Dialer{Timeout: connectTimeout}).DialContext(ctx, "tcp", usual.Address)
 	if err == nil {
 		_ = conn.Close()
 	}

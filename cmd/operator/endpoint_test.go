@@ -20,6 +20,8 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
 	"pgregory.net/rapid"
+
+	"github.com/slim-cp/slim-cp/internal/dial"
 )
 
 // resolveLine parses connection flags as slimctl does and resolves them to one
@@ -99,8 +101,8 @@ func TestServerAndScheme(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if got.address != c.address || (got.tls != nil) != c.secure {
-				t.Errorf("asks %s with TLS %t; want %s with TLS %t", got.address, got.tls != nil, c.address, c.secure)
+			if got.Address != c.address || (got.TLS != nil) != c.secure {
+				t.Errorf("asks %s with TLS %t; want %s with TLS %t", got.Address, got.TLS != nil, c.address, c.secure)
 			}
 		})
 	}
@@ -112,8 +114,8 @@ func TestMalformedEndpoints(t *testing.T) {
 		"http://host:0", "http://user:secret@host:1", "host:1/path", "http://host:1?q", "a b:1", "::1:50051", "http://[::1",
 		"", "unix:", "unix://", "unix://n.sock", "unix:n.sock", "unix:///n.sock?q",
 	} {
-		if address, _, err := parseEndpoint(text); err == nil {
-			t.Errorf("parseEndpoint(%q) = %q, want an error", text, address)
+		if address, _, err := dial.Parse(text); err == nil {
+			t.Errorf("dial.Parse(%q) = %q, want an error", text, address)
 		}
 	}
 }
@@ -137,11 +139,11 @@ func TestEveryVariable(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got.address != "env.example:2" || got.timeout != 90*time.Second || got.authorization != basicAuthorization("ann", "pass:word") {
-		t.Errorf("resolved %q, %v, %q", got.address, got.timeout, got.authorization)
+	if got.Address != "env.example:2" || got.timeout != 90*time.Second || got.Authorization != dial.Basic("ann", "pass:word") {
+		t.Errorf("resolved %q, %v, %q", got.Address, got.timeout, got.Authorization)
 	}
-	if got.tls == nil || !got.tls.InsecureSkipVerify || got.tls.RootCAs == nil || len(got.tls.Certificates) != 1 {
-		t.Errorf("TLS settings are %+v", got.tls)
+	if got.TLS == nil || !got.TLS.InsecureSkipVerify || got.TLS.RootCAs == nil || len(got.TLS.Certificates) != 1 {
+		t.Errorf("TLS settings are %+v", got.TLS)
 	}
 
 	t.Setenv("SLIMCTL_COMMON_OPTS_TLS_INSECURE_SKIP_VERIFY", "perhaps")
@@ -180,8 +182,8 @@ func TestClientFilePlaces(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got.address != address {
-			t.Errorf("asks %s, want %s", got.address, address)
+		if got.Address != address {
+			t.Errorf("asks %s, want %s", got.Address, address)
 		}
 	}
 	expect("", DefaultServer)

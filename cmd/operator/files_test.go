@@ -239,3 +239,23 @@ func TestABlockThatCannotBeReadInAClientsBundleIsAWarning(t *testing.T) {
 	writeFile(t, "bundle.pem", damaged)
 	wantParts(t, runLine(t, address, line, ExitFailed).stderr, "bundle.pem")
 }
+
+// The YAML library reports each pair of equal keys, which takes the square of their number.
+func TestARepeatedKeyGivesAShortError(t *testing.T) {
+	isolate(t)
+	t.Setenv(contextsVariable, "config.yaml")
+	for _, c := range []struct {
+		dialect   Dialect
+		line, key string
+	}{
+		{Slimctl, "c n ls", "endpoint"},
+		{SlimCP, "context list", "current_context"},
+		{SlimCP, "config check config.yaml", "dir"},
+	} {
+		writeFile(t, "config.yaml", strings.Repeat(c.key+": a\n", 500))
+		got := run(t, Options{Dialect: c.dialect}, strings.Fields(c.line)...)
+		if said := got.stdout + got.stderr; len(said) > 500 || !strings.Contains(said, c.key+": the key is there twice") {
+			t.Errorf("%s says %d bytes: %.200s", c.line, len(said), said)
+		}
+	}
+}

@@ -3,7 +3,6 @@ package operator
 import (
 	"cmp"
 	"context"
-	"encoding/base64"
 	"fmt"
 	"os"
 	"slices"
@@ -15,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/slim-cp/slim-cp/internal/dial"
 	"github.com/slim-cp/slim-cp/internal/input"
 )
 
@@ -131,30 +131,31 @@ func (c *connectionFlags) resolve(ctx context.Context, flags *pflag.FlagSet, v v
 	}
 	ctx, cancel := c.reading(ctx)
 	defer cancel()
-	var file clientFile
+	var file dial.ClientFile
 	var err error
 	if v.configVariable != "" {
-		file, err = findClientFile(ctx, c.config)
+		file, err = dial.ReadClientFile(ctx, c.config)
 	} else {
 		err = c.applyContext()
 		contexts, _ := c.contexts() // The error counts only if a context is used.
-		file.doubts = contexts.doubts
+		file.Warnings = contexts.doubts
 	}
 	if err != nil {
 		return nil, err
 	}
-	common := endpoint{userAgent: v.userAgent, timeoutGiven: c.timeout != "", headers: file.Headers, doubts: file.doubts}
+	common := endpoint{timeoutGiven: c.timeout != "", doubts: file.Warnings}
+	common.UserAgent, common.Headers = v.userAgent, file.Headers
 	if common.timeout, err = c.resolveTimeout(file, v); err != nil {
 		return nil, err
 	}
-	if common.authorization, err = c.resolveAuthorization(ctx, file, v); err != nil {
+	if common.Authorization, err = c.resolveAuthorization(ctx, file, v); err != nil {
 		return nil, err
 	}
-	if common.authorization == "Bearer " {
+	if common.Authorization == "Bearer " {
 		common.doubts = append(slices.Clip(common.doubts), "the file of the token is empty")
 	}
-	if common.authority, err = file.authority(); err != nil {
-		return nil, err
+	if common.Authority, err = dial.Authority(file.Origin); err != nil {
+		return nil, fmt.Errorf("%s: %w", file.Path, err)
 	}
 	return c.resolveServers(ctx, common, file, defaultServer)
 }
@@ -179,36 +180,36 @@ func (t *tree) reading(command *cobra.Command) (context.Context, context.CancelF
 // is TLS. Without one, a TLS flag means TLS, and so does an endpoint in the file
 // unless the file says insecure; an endpoint from elsewhere is plain text unless the
 // file has TLS settings.
-func (c *connectionFlags) resolveServers(ctx context.Context, common endpoint, file clientFile, defaultServer string) ([]endpoint, error) {
+func (c *connectionFlags) resolveServers(ctx context.Context, common endpoint, file dial.ClientFile, defaultServer string) ([]endpoint, error) {
 	text, source, fromFile := defaultServer, "default server", false
 	switch {
 	case c.server != "":
 		text, source = c.server, c.places[serverFlag]
 	case file.Endpoint != "":
-		text, source, fromFile = file.Endpoint, file.path+": endpoint", true
+		text, source, fromFile = file.Endpoint, file.Path+": endpoint", true
 	}
 	security, err := c.overlayTLS(file.TLS)
 	if err != nil {
 		return nil, err
 	}
 	given := c.contextTLS || c.skipVerify || c.caFile != "" || c.certFile != "" || c.serverName != ""
-	common.serverName = cmp.Or(c.serverName, file.ServerName)
-	byDefault := given || !file.TLS.Insecure && (fromFile || file.TLS != tlsSettings{})
+	common.ServerName = cmp.Or(c.serverName, file.ServerName)
+	byDefault := given || !file.TLS.Insecure && (fromFile || file.TLS != dial.TLSSettings{})
 	var resolved []endpoint
 	for each := range strings.SplitSeq(text, ",") {
 		server := common
 		server.unnamed = c.server == "" && !fromFile
-		var s scheme
-		if server.address, s, err = parseEndpoint(strings.TrimSpace(each)); err != nil {
+		var s dial.Scheme
+		if server.Address, s, err = dial.Parse(strings.TrimSpace(each)); err != nil {
 			return nil, usageErrorf("%s %q: %w", source, text, err)
 		}
-		if s == schemeTLS || s == schemeNone && byDefault {
-			if server.tls, err = security.clientConfig(ctx, &server.doubts); err != nil {
+		if s == dial.SchemeTLS || s == dial.SchemeNone && byDefault {
+			if server.TLS, err = security.Config(ctx, &server.doubts); err != nil {
 				return nil, err
 			}
 		}
-		if server.proxy, err = file.Proxy.proxyFor(ctx, server, &server.doubts); err != nil {
-			return nil, fmt.Errorf("%s: %w", file.path, err)
+		if server.Proxy, err = file.Proxy.For(ctx, server.Endpoint, &server.doubts); err != nil {
+			return nil, fmt.Errorf("%s: %w", file.Path, err)
 		}
 		resolved = append(resolved, server)
 	}
@@ -216,7 +217,7 @@ func (c *connectionFlags) resolveServers(ctx context.Context, common endpoint, f
 }
 
 // overlayTLS puts the flags over the file's settings.
-func (c *connectionFlags) overlayTLS(security tlsSettings) (tlsSettings, error) {
+func (c *connectionFlags) overlayTLS(security dial.TLSSettings) (dial.TLSSettings, error) {
 	if (c.certFile == "") != (c.keyFile == "") {
 		return security, usageErrorf("--%s and --%s: give both or none", certFileFlag, keyFileFlag)
 	}
@@ -224,15 +225,15 @@ func (c *connectionFlags) overlayTLS(security tlsSettings) (tlsSettings, error) 
 		security.InsecureSkipVerify = true
 	}
 	if c.caFile != "" {
-		security.CAFile, security.CASource = c.caFile, caSource{}
+		security.CAFile, security.CASource = c.caFile, dial.CASource{}
 	}
 	if c.certFile != "" {
-		security.CertFile, security.KeyFile, security.Source = c.certFile, c.keyFile, keyPairSource{}
+		security.CertFile, security.KeyFile, security.Source = c.certFile, c.keyFile, dial.KeyPairSource{}
 	}
 	return security, nil
 }
 
-func (c *connectionFlags) resolveTimeout(file clientFile, v vocabulary) (time.Duration, error) {
+func (c *connectionFlags) resolveTimeout(file dial.ClientFile, v vocabulary) (time.Duration, error) {
 	if c.timeout != "" {
 		limit, err := parseDuration(c.timeout)
 		if err == nil && limit == 0 && v.configVariable != "" {
@@ -243,15 +244,15 @@ func (c *connectionFlags) resolveTimeout(file clientFile, v vocabulary) (time.Du
 		}
 		return limit, nil
 	}
-	if file.requestTimeout > 0 {
-		return file.requestTimeout, nil
+	if file.Timeout > 0 {
+		return file.Timeout, nil
 	}
 	return defaultTimeout, nil
 }
 
 // resolveAuthorization returns the header's value: from the flag, else from the
 // file, else the token that a login left behind.
-func (c *connectionFlags) resolveAuthorization(ctx context.Context, file clientFile, v vocabulary) (string, error) {
+func (c *connectionFlags) resolveAuthorization(ctx context.Context, file dial.ClientFile, v vocabulary) (string, error) {
 	if c.basicAuth != "" && c.tokenFile != "" {
 		return "", usageErrorf("%s and %s: give one of them", c.places[basicAuthFlag], c.places[tokenFileFlag])
 	}
@@ -266,7 +267,7 @@ func (c *connectionFlags) resolveAuthorization(ctx context.Context, file clientF
 		return header, nil
 	}
 	if c.tokenFile != "" {
-		return bearerAuthorization(ctx, c.tokenFile)
+		return dial.Bearer(ctx, c.tokenFile)
 	}
 	if c.basicAuth != "" {
 		username, password, found := strings.Cut(c.basicAuth, ":")
@@ -274,30 +275,12 @@ func (c *connectionFlags) resolveAuthorization(ctx context.Context, file clientF
 			// The value may be a password: it is not repeated.
 			return "", usageErrorf("%s: accepted is USERNAME:PASSWORD", c.places[basicAuthFlag])
 		}
-		return basicAuthorization(username, password), nil
+		return dial.Basic(username, password), nil
 	}
 	if v.configVariable == "" {
 		return "", nil
 	}
-	return file.authorization(ctx)
-}
-
-func basicAuthorization(username, password string) string {
-	return "Basic " + base64.StdEncoding.EncodeToString([]byte(username+":"+password))
-}
-
-func bearerAuthorization(ctx context.Context, path string) (string, error) {
-	text, err := input.ReadText(ctx, path, input.Token)
-	if err != nil {
-		return "", fmt.Errorf("read token: %w", err)
-	}
-	token := strings.TrimSpace(string(text))
-	for _, r := range token {
-		if r < ' ' || r > '~' {
-			return "", fmt.Errorf("read token: %s has the character %U: accepted is a token alone, on one line and without quotes", path, r)
-		}
-	}
-	return "Bearer " + token, nil
+	return file.Authorization(ctx)
 }
 
 func parseDuration(text string) (time.Duration, error) {

@@ -84,7 +84,7 @@ func (f *follower) attempt(ctx context.Context, action string, read streamReader
 	err = servers.call(ctx, func(ctx context.Context, c client) error {
 		err := read(ctx, c, func() {
 			timer.Stop()
-			opened(servers.asked().address)
+			opened(servers.asked().Address)
 		})
 		if status.Code(err) == codes.Unimplemented { // during an upgrade, another replica can
 			return status.Error(codes.Unavailable, "this version of the control plane cannot be followed")

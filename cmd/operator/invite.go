@@ -16,6 +16,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/slim-cp/slim-cp/internal/dial"
 	"github.com/slim-cp/slim-cp/internal/input"
 	"github.com/slim-cp/slim-cp/internal/site"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
@@ -61,7 +62,7 @@ func (t *tree) inviteCommand() *cobra.Command {
 // tlsAddresses returns at least one HOST:PORT.
 func tlsAddresses(texts []string) (addresses []string, err error) {
 	for _, text := range texts {
-		if address, scheme, err := parseEndpoint(text); err == nil && scheme != schemePlain && !strings.HasPrefix(address, unixScheme) {
+		if address, scheme, err := dial.Parse(text); err == nil && scheme != dial.SchemePlain && !dial.IsUnix(address) {
 			addresses = append(addresses, address)
 		}
 	}

@@ -22,6 +22,7 @@ import (
 	"github.com/slim-cp/slim-cp/auth"
 	"github.com/slim-cp/slim-cp/cluster/durable"
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/dial"
 	"github.com/slim-cp/slim-cp/internal/input"
 	"github.com/slim-cp/slim-cp/internal/sidecar/process"
 	"github.com/slim-cp/slim-cp/internal/site"
@@ -42,6 +43,8 @@ type joining struct {
 	noSidecar, force bool
 	// redeemed is the cluster's answer.
 	redeemed *slimcppb.RedeemResponse
+	// route says how the cluster was reached.
+	route string
 }
 
 func (t *tree) joinGroupCommand() *cobra.Command {
@@ -66,6 +69,7 @@ func (t *tree) joinGroupCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
+			j.sayRoute(command)
 			commands := j.commands()
 			heading := fmt.Sprintf("Group %s has joined, and its files are in %s. Start its node:", j.Group, j.Dir)
 			return Print(command, indented(heading, commands), map[string]any{"group": j.Group, "dir": j.Dir, "commands": commands}, j.Group)
@@ -109,7 +113,7 @@ func (j *joining) checkFlags() error {
 	given := j.NodeID
 	j.NodeID, j.Listen = cmp.Or(j.NodeID, host), cmp.Or(j.Listen, listen)
 	_, badToken := auth.SignToken(make([]byte, auth.MinSecretBytes), j.Group, j.NodeID, time.Now())
-	_, _, badExternal := checkAddress(j.External, schemeTLS)
+	badExternal := dial.CheckAddress(j.External)
 	applications, _ := netip.ParseAddrPort(j.Listen)
 	sidecar, _ := netip.ParseAddrPort(j.Sidecar)
 	switch {

@@ -36,3 +36,28 @@ func TestAnOlderReplicaDoesNotAnswerForWhatItIgnores(t *testing.T) {
 		}
 	}
 }
+
+func TestAnOlderReplicaGetsNoKeyThatItWouldDrop(t *testing.T) {
+	isolate(t)
+	secrets := "{a: [" + strings.Repeat("s", 32) + ", keep]}"
+	for key, file := range map[string]string{
+		"sessions.hold":                  "sessions: {hold: 1h}",
+		"enforce_node_connection.groups": "enforce_node_connection: {groups: {a: {timeout: 20000}}}",
+		"a second secret":                "topology: {registration_auth: {type: shared_secret, secrets: " + secrets + "}}",
+	} {
+		writeFile(t, "fleet.yaml", file)
+		older := &stub{}
+		for _, flags := range []string{"", "--force", "--dry-run"} {
+			line := "topology apply fleet.yaml " + flags + " --server " + serve(t, older)
+			if got := run(t, Options{}, strings.Fields(line)...); got.code != ExitFailed || !strings.Contains(got.stderr, key) {
+				t.Errorf("%s %s: %+v", key, flags, got)
+			}
+			if got := run(t, Options{}, strings.Fields(line+","+serve(t, &currentStub{}))...); got.code != ExitDone {
+				t.Errorf("%s %s beside a current replica: %+v", key, flags, got)
+			}
+		}
+		if older.calls() > 0 {
+			t.Errorf("%s: the older replica got %s", key, older.lastMethod())
+		}
+	}
+}

@@ -2,17 +2,15 @@ package operator
 
 import (
 	"context"
-	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
+	"github.com/spf13/cobra"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/slim-cp/slim-cp/internal/input"
+	"github.com/slim-cp/slim-cp/internal/dial"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -21,14 +19,6 @@ const joinTimeout = 30 * time.Second
 
 // redeem also reports whether the cluster has refused the invitation for certain.
 func (j *joining) redeem(ctx context.Context, line *slimcppb.InvitationLine) (refused bool, err error) {
-	security := &tls.Config{MinVersion: tls.VersionTLS12}
-	if len(j.Authorities) > 0 {
-		authorities, err := x509.ParseCertificates(slices.Concat(j.Authorities...))
-		if err != nil {
-			return false, fmt.Errorf("the authority in the invitation: %w", err)
-		}
-		security.RootCAs = input.Pool(authorities)
-	}
 	if _, limited := ctx.Deadline(); !limited {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, joinTimeout)
@@ -36,14 +26,13 @@ func (j *joining) redeem(ctx context.Context, line *slimcppb.InvitationLine) (re
 	}
 	deadline, _ := ctx.Deadline()
 	limit := time.Until(deadline).Round(time.Second)
-	replicas := newServers(mapped(j.Addresses, func(address string) endpoint { return endpoint{address: address, tls: security, userAgent: "slim-cp"} }), limit)
-	defer replicas.close()
-	err = replicas.call(ctx, func(ctx context.Context, c client) (err error) {
-		j.redeemed, err = c.Redeem(ctx, &slimcppb.RedeemRequest{Code: line.GetCode(), Secret: j.Secret})
-		return err
-	})
+	last, err := j.Redeem(ctx, line.GetCode())
+	if _, asked := status.FromError(err); !asked {
+		return false, err
+	}
+	j.redeemed, j.route = last.Answer, last.Route
 	// The hints of a callError are about flags that this command does not use.
-	failed := "redeem the invitation at " + replicas.asked().address + ": " + (&callError{limit: limit, cause: err}).reason()
+	failed := "redeem the invitation at " + last.Address + ": " + (&callError{limit: limit, cause: err}).reason()
 	switch status.Code(err) {
 	case codes.OK:
 		return false, nil
@@ -55,4 +44,11 @@ func (j *joining) redeem(ctx context.Context, line *slimcppb.InvitationLine) (re
 		return false, &exitError{ExitUnknownOutcome, errors.New(failed + " (run the same command again)")}
 	}
 	return false, errors.New(failed + " (the same command can be run again)")
+}
+
+// sayRoute names a proxy that the redemption has needed, since a service does not get the shell's variables.
+func (j *joining) sayRoute(command *cobra.Command) {
+	if j.route != "" && j.route != dial.Directly {
+		fmt.Fprintf(command.ErrOrStderr(), "Reached the cluster %s. The site needs that proxy in its environment too.\n", printable(j.route))
+	}
 }

@@ -11,11 +11,26 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+
+	"github.com/slim-cp/slim-cp/internal/dial"
 )
 
 // connectTimeout is how long one of several control planes has to take a connection
 // before the next one is asked.
 const connectTimeout = 2 * time.Second
+
+// endpoint is a control plane that a command asks.
+type endpoint struct {
+	dial.Endpoint
+	// doubts are warnings about the file that describes the endpoint.
+	doubts []string
+	// timeout covers connecting and the whole answer.
+	timeout time.Duration
+	// timeoutGiven: a flag or a variable says so, and it holds for long calls too.
+	timeoutGiven bool
+	// unnamed: no flag, variable, file or context names a server, so this is the default one.
+	unnamed bool
+}
 
 // servers are the control planes to ask, the first one that answers. One goroutine
 // uses them.
@@ -76,7 +91,7 @@ func (s *servers) connection(at int) (*grpc.ClientConn, error) {
 	if len(s.endpoints) > 1 {
 		options = append(options, grpc.WithConnectParams(grpc.ConnectParams{MinConnectTimeout: connectTimeout}))
 	}
-	connection, err := s.endpoints[at].dial(options...)
+	connection, err := s.endpoints[at].Dial(options...)
 	s.connections[at] = connection
 	return connection, err
 }
@@ -103,6 +118,6 @@ func checkOne(command *cobra.Command, endpoints []endpoint) error {
 	if _, one := command.Annotations[aboutTheReplica]; !one || len(endpoints) == 1 {
 		return nil
 	}
-	addresses := mapped(endpoints, func(each endpoint) string { return each.address })
+	addresses := mapped(endpoints, func(each endpoint) string { return each.Address })
 	return usageErrorf("%q is about the replica that is asked: name one instead of %s", command.CommandPath(), strings.Join(addresses, ","))
 }

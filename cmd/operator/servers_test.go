@@ -17,7 +17,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/test/suite"
 )
 
@@ -135,8 +135,8 @@ func TestSeveralSchemes(t *testing.T) {
 	}
 	var shown []string
 	for _, each := range got {
-		text := each.address
-		if each.tls != nil {
+		text := each.Address
+		if each.TLS != nil {
 			text += " TLS"
 		}
 		shown = append(shown, text)

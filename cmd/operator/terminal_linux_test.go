@@ -4,9 +4,11 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"os/exec"
 	"regexp"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/spf13/cobra"
@@ -18,22 +20,7 @@ import (
 // onTerminal runs a command line on a pseudo-terminal and returns what that received.
 func onTerminal(t *testing.T, options Options, line string) string {
 	t.Helper()
-	screen, err := os.OpenFile("/dev/ptmx", os.O_RDWR|unix.O_NOCTTY, 0)
-	if err != nil {
-		t.Skipf("no pseudo-terminal: %v", err)
-	}
-	defer screen.Close()
-	if err := unix.IoctlSetPointerInt(int(screen.Fd()), unix.TIOCSPTLCK, 0); err != nil {
-		t.Fatal(err)
-	}
-	number, err := unix.IoctlGetUint32(int(screen.Fd()), unix.TIOCGPTN)
-	if err != nil {
-		t.Fatal(err)
-	}
-	terminal, err := os.OpenFile(fmt.Sprint("/dev/pts/", number), os.O_RDWR|unix.O_NOCTTY, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
+	screen, terminal := openTerminal(t)
 	go func() {
 		defer terminal.Close()
 		stderr := logging.NewWriter(terminal) // as in slim-cp
@@ -102,5 +89,47 @@ func TestOnlyATerminalGetsSentencesWrapped(t *testing.T) {
 	shown, piped := onTerminal(t, Options{}, line), run(t, Options{}, strings.Fields(line)...).stdout
 	if longest(shown) > lineWidth || longest(piped) <= lineWidth || !slices.Equal(strings.Fields(shown), strings.Fields(piped)) {
 		t.Errorf("a terminal got\n%s\nand a pipe\n%s", shown, piped)
+	}
+}
+
+// openTerminal returns both ends of a pseudo-terminal.
+func openTerminal(t *testing.T) (screen, terminal *os.File) {
+	t.Helper()
+	screen, err := os.OpenFile("/dev/ptmx", os.O_RDWR|unix.O_NOCTTY, 0)
+	if err != nil {
+		t.Skipf("no pseudo-terminal: %v", err)
+	}
+	t.Cleanup(func() { _ = screen.Close() })
+	if err := unix.IoctlSetPointerInt(int(screen.Fd()), unix.TIOCSPTLCK, 0); err != nil {
+		t.Fatal(err)
+	}
+	number, err := unix.IoctlGetUint32(int(screen.Fd()), unix.TIOCGPTN)
+	if err != nil {
+		t.Fatal(err)
+	}
+	terminal, err = os.OpenFile(fmt.Sprint("/dev/pts/", number), os.O_RDWR|unix.O_NOCTTY, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return screen, terminal
+}
+
+// The test runs itself at a terminal, with a file on its standard input.
+func TestLoginProgramAsksAtTheTerminal(t *testing.T) {
+	const inside = "OPERATOR_TEST_AT_TERMINAL"
+	if os.Getenv(inside) != "" {
+		if got, err := new(tokenProgram).authorization(t.Context(), "read answer; echo $answer"); got != "Bearer typed" {
+			t.Errorf("got %q, %v", got, err)
+		}
+		return
+	}
+	screen, terminal := openTerminal(t)
+	defer terminal.Close()
+	fmt.Fprintln(screen, "typed")
+	child := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^"+t.Name()+"$", "-test.timeout=1m")
+	child.Env, child.Stdin, child.ExtraFiles = append(os.Environ(), inside+"=1"), strings.NewReader("piped\n"), []*os.File{terminal}
+	child.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Setctty: true, Ctty: 3}
+	if output, err := child.CombinedOutput(); err != nil {
+		t.Errorf("%v: %s", err, output)
 	}
 }

@@ -2,17 +2,20 @@ package operator
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
 	"github.com/slim-cp/slim-cp/config"
 	"github.com/slim-cp/slim-cp/config/fleetconfig"
+	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/internal/fleetdoc"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
@@ -98,7 +101,8 @@ func (t *tree) applyTopology(command *cobra.Command, flags topologyApply) error 
 	if changes := changeLines(preview); t.format.forPeople() && len(changes) > 0 {
 		fmt.Fprint(command.OutOrStdout(), t.report(command.OutOrStdout(), indented("Fleet configuration changes:", changes)))
 	}
-	answer, err := submit(t, command, "apply "+flags.file, &slimcppb.ApplyFleetConfigRequest{Config: wanted, Force: flags.force, IfIndex: flags.ifIndex}, client.ApplyFleetConfig)
+	answer, err := submit(t, command, "apply "+flags.file, &slimcppb.ApplyFleetConfigRequest{Config: wanted, Force: flags.force, IfIndex: flags.ifIndex},
+		knowing(wanted, client.ApplyFleetConfig))
 	if err != nil {
 		return err
 	}
@@ -112,7 +116,8 @@ func (t *tree) applyTopology(command *cobra.Command, flags topologyApply) error 
 // previewTopology asks what a fleet configuration would change. For a dry run it
 // prints the answer. An older replica cannot tell.
 func (t *tree) previewTopology(command *cobra.Command, flags topologyApply, wanted *slimcppb.FleetConfig) (*slimcppb.PreviewFleetConfigResponse, error) {
-	answer, err := fetch(t, command, "compare "+flags.file, &slimcppb.PreviewFleetConfigRequest{Config: wanted}, client.PreviewFleetConfig)
+	answer, err := fetch(t, command, "compare "+flags.file, &slimcppb.PreviewFleetConfigRequest{Config: wanted},
+		knowing(wanted, client.PreviewFleetConfig))
 	if status.Code(err) == codes.Unimplemented && !flags.dryRun {
 		return answer, nil
 	}
@@ -134,4 +139,19 @@ func (t *tree) previewTopology(command *cobra.Command, flags topologyApply, want
 		err = &exitError{ExitNotConverged, cmp.Or(err, errors.New("the file differs from the active fleet configuration"))}
 	}
 	return answer, err
+}
+
+// knowing keeps a configuration from a replica that would drop some of its keys without a word.
+// Replicas from 0.3.0 on know all keys, and refuse those that the cluster's schema does not allow.
+func knowing[Request, Response any](wanted *slimcppb.FleetConfig, call method[Request, Response]) method[Request, Response] {
+	schema, key := fsm.FleetSchema(wanted)
+	if schema < fsm.WitnessSchema {
+		return call
+	}
+	return func(c client, ctx context.Context, request *Request, options ...grpc.CallOption) (*Response, error) {
+		if err := needCurrent(ctx, c, "a file with "+key+": upgrade it first"); err != nil {
+			return nil, err
+		}
+		return call(c, ctx, request, options...)
+	}
 }

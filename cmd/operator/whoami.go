@@ -64,12 +64,15 @@ func (p *tokenProgram) authorization(ctx context.Context, line string) (string, 
 	ctx, cancel := context.WithTimeout(ctx, loginTimeout)
 	defer cancel()
 	program := exec.CommandContext(ctx, "sh", "-c", line) //nolint:gosec // The user has named the program.
-	// It gets no standard input, which may hold the file of "topology apply". A child that it leaves
-	// behind, such as a browser, may keep its output open.
+	if terminal := loginTerminal(); terminal != nil {
+		defer terminal.Close()
+		program.Stdin = terminal
+	}
+	// A child that it leaves behind, such as a browser, may keep its output open.
 	var text tokenOutput
 	program.Stdout, program.Stderr, program.WaitDelay = &text, os.Stderr, time.Second
 	if err := program.Run(); err != nil && !errors.Is(err, exec.ErrWaitDelay) {
-		return "", cmp.Or(ctx.Err(), err)
+		return "", cmp.Or(ctx.Err(), errors.New(err.Error())) // Wrapped, its exit code would become ours.
 	}
 	var credential struct{ Status struct{ Token string } }
 	if json.Unmarshal(text, &credential) == nil {

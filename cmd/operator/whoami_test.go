@@ -42,3 +42,25 @@ func TestDevClusterAsksNobodyToLogIn(t *testing.T) {
 		t.Errorf("the program has run, or the port is %d", port)
 	}
 }
+
+// The exit codes 3 and 4 say something about the cluster, which nobody has asked.
+func TestFailedLoginIsAnOrdinaryFailure(t *testing.T) {
+	isolate(t)
+	address := serve(t, &stub{})
+	for _, line := range []string{"exit 2", "exit 3", "exit 4", "no-such-login-program 2> /dev/null", "kill $$"} {
+		if got := run(t, Options{}, "link", "add", "a", "b", "--server", address, "--token-command", line); got.code != ExitFailed {
+			t.Errorf("%s: exit code %d", line, got.code)
+		}
+	}
+}
+
+func TestContextListShowsHowEachContextLogsIn(t *testing.T) {
+	isolate(t)
+	run(t, Options{}, "context", "add", "sso", "--server", "127.0.0.1:1", "--token-command", "login-${USER}", "--tls.server_name", "cp.test")
+	for _, format := range []string{"wide", "json"} {
+		got := run(t, Options{}, "context", "list", "-o", format)
+		if !strings.Contains(got.stdout, "login-${USER}") || !strings.Contains(got.stdout, "cp.test") {
+			t.Errorf("-o %s: %+v", format, got)
+		}
+	}
+}

@@ -50,7 +50,8 @@ func runReader(ctx context.Context, dir string) ([]byte, error) {
 	case ctx.Err() != nil:
 		return nil, fmt.Errorf("%s did not finish in time", program)
 	case err != nil:
-		return nil, fmt.Errorf("%s: %w: %q", program, err, strings.TrimSpace(string(stderr.data)))
+		// Wrapped, the reader's exit code would become ours.
+		return nil, fmt.Errorf("%s: %s: %q", program, err.Error(), strings.TrimSpace(string(stderr.data)))
 	}
 	return stdout.data, nil
 }

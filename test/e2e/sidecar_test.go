@@ -314,8 +314,9 @@ func TestSidecarServesOnlyItsNode(t *testing.T) {
 	stranger := authority.New(t)
 	stranger.Issue(t, "node")
 	for name, certificates := range map[string][]tls.Certificate{
-		"no certificate": nil, "another authority's": stranger.Client(t, "node").Certificates,
-		"the sidecar's own": {must(tls.LoadX509KeyPair(filepath.Join(n.dir, "sidecar.pem"), filepath.Join(n.dir, "sidecar.key")))},
+		"no certificate":      nil,
+		"another authority's": {must(tls.LoadX509KeyPair(stranger.Path("node.pem"), stranger.Path("node.key")))},
+		"the sidecar's own":   {must(tls.LoadX509KeyPair(filepath.Join(n.dir, "sidecar.pem"), filepath.Join(n.dir, "sidecar.key")))},
 	} {
 		security := n.trust()
 		security.Certificates = certificates
@@ -348,7 +349,7 @@ func TestSidecarRefusesBadSettingsAtItsStart(t *testing.T) {
 		{good + "}", "--admin=nowhere", "admin:"},
 		{good + "}", "--dir=" + damaged, "remove " + damaged},
 		{good + "}", "--server=http://127.0.0.1:1,https://127.0.0.1:2", "the same scheme"},
-		{good + ", tls: {ca_sorce: {}}}", "", "line 1: field ca_sorce not found"},
+		{good + ", tls: {ca_sorce: {}}}", "", "line 1: controller.tls.ca_sorce: unknown key; did you mean ca_source?"},
 		{good + ", tls: {ca_source: {type: file, path: /missing}}}", "", "/missing"},
 		{good + ", tls: {ca_source: {type: spire, socket_path: agent}}}", "", "socket_path"},
 		{"controller: {endpoint: http://127.0.0.1:1, tls: {ca_source: {type: file, path: ca}}}", "", "plaintext"},

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"crypto/x509"
-	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -14,6 +13,7 @@ import (
 	"github.com/go-jose/go-jose/v4"
 	"github.com/go-jose/go-jose/v4/jwt"
 
+	"github.com/slim-cp/slim-cp/internal/dial"
 	"github.com/slim-cp/slim-cp/internal/input"
 )
 
@@ -51,7 +51,7 @@ func (l Login) Header(ctx context.Context, issued *Issued) (string, error) {
 		}
 		return "", nil
 	case "basic":
-		return "Basic " + base64.StdEncoding.EncodeToString([]byte(l.Username+":"+l.Password)), nil
+		return dial.Basic(l.Username, l.Password), nil
 	case "static_jwt":
 		token, err = readToken(ctx, l.File)
 	case "jwt":

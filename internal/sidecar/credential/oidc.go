@@ -10,12 +10,10 @@ import (
 	"net/http"
 	"net/url"
 	"strings"
-	"time"
 
 	"golang.org/x/oauth2"
 	"golang.org/x/oauth2/clientcredentials"
 
-	"github.com/slim-cp/slim-cp/cluster/durable"
 	"github.com/slim-cp/slim-cp/config"
 )
 
@@ -50,40 +48,9 @@ func checkSafe(what, address string) error {
 	return nil
 }
 
-// Issued keeps the last token of an issuer for a minute at most. So the attempts to connect do not each
-// ask for one, and one that the listener refuses is soon replaced. One goroutine uses it at a time.
-type Issued struct {
-	settings OIDC
-	inFile   string // It is what the file of the refresh token held when it was read last.
-	last     *oauth2.Token
-	at       time.Time
-}
-
-func (i *Issued) token(ctx context.Context, o OIDC) (token string, err error) {
-	inFile := ""
-	if o.RefreshTokenFile != "" {
-		if inFile, err = readToken(ctx, o.RefreshTokenFile); err != nil {
-			return "", err
-		}
-	}
-	if i.settings != o || i.inFile != inFile {
-		*i = Issued{settings: o, inFile: inFile, last: &oauth2.Token{RefreshToken: cmp.Or(inFile, o.RefreshToken)}}
-	}
-	if !i.last.Valid() || time.Since(i.at) > time.Minute {
-		fetched, err := o.fetch(ctx, i.last.RefreshToken)
-		if err != nil {
-			return "", fmt.Errorf("issuer %s: %.500s", o.IssuerURL, err.Error()) // It may quote a long answer.
-		}
-		// An issuer may replace the refresh token. If its file is read-only, the new one lasts as long as the process.
-		if i.last, i.at = fetched, time.Now(); inFile != "" && inFile != fetched.RefreshToken && durable.WriteFile(o.RefreshTokenFile, []byte(fetched.RefreshToken)) == nil {
-			i.inFile = fetched.RefreshToken
-		}
-	}
-	return i.last.AccessToken, nil
-}
-
-func (o OIDC) fetch(ctx context.Context, refresh string) (*oauth2.Token, error) {
-	endpoint, err := o.tokenEndpoint(ctx)
+func (o OIDC) fetch(ctx context.Context, web *http.Client, refresh string) (*oauth2.Token, error) {
+	ctx = context.WithValue(ctx, oauth2.HTTPClient, web)
+	endpoint, err := o.tokenEndpoint(ctx, web)
 	if err != nil {
 		return nil, err
 	}
@@ -98,12 +65,12 @@ func (o OIDC) fetch(ctx context.Context, refresh string) (*oauth2.Token, error) 
 	return client.TokenSource(ctx, &oauth2.Token{RefreshToken: refresh}).Token()
 }
 
-func (o OIDC) tokenEndpoint(ctx context.Context) (string, error) {
+func (o OIDC) tokenEndpoint(ctx context.Context, web *http.Client) (string, error) {
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, strings.TrimSuffix(o.IssuerURL, "/")+"/.well-known/openid-configuration", nil)
 	if err != nil {
 		return "", err
 	}
-	answer, err := http.DefaultClient.Do(request)
+	answer, err := web.Do(request)
 	if err != nil {
 		return "", err
 	}

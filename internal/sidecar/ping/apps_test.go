@@ -29,6 +29,7 @@ func TestNodeThatCannotBeSpokenToIsNamedAsSuch(t *testing.T) {
 			return stream.SendMsg(&wire.Message{Link: &wire.Link{Negotiation: &wire.Negotiation{Version: "2.0.0"}}})
 		},
 		"asks for authentication":        func(grpc.ServerStream) error { return status.Error(codes.Unauthenticated, "") },
+		"enforce_pqc":                    func(grpc.ServerStream) error { return nil },
 		"does not answer an application": func(stream grpc.ServerStream) error { <-stream.Context().Done(); return nil },
 	} {
 		listener, err := net.Listen("tcp", process.Loopback(process.FreePort(t)))

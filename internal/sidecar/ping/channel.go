@@ -11,17 +11,16 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"net"
+	"io"
 	"strings"
 	"sync"
 
 	"github.com/google/uuid"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/credentials"
-	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/status"
 
+	"github.com/slim-cp/slim-cp/internal/dial"
 	"github.com/slim-cp/slim-cp/internal/sidecar/ping/wire"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	dataplanepb "github.com/slim-cp/slim-cp/proto/dataplane/v1"
@@ -54,36 +53,57 @@ func open(ctx context.Context, listener *controllerpb.ConnectionDetails) (*chann
 	if listener.GetAuthMethod() != controllerpb.AuthMethod_AUTH_METHOD_NONE {
 		return nil, errLogin
 	}
-	transport := insecure.NewCredentials()
-	if listener.GetTlsRequired() {
-		// The certificate is for other sites. The node itself has named this address, and a ping holds no secret.
-		transport = credentials.NewTLS(&tls.Config{InsecureSkipVerify: true}) //nolint:gosec // See above.
-	}
-	connection, err := grpc.NewClient("passthrough:///"+localAddress(listener.GetEndpoint()), grpc.WithTransportCredentials(transport), grpc.WithNoProxy())
+	address, err := localAddress(listener.GetEndpoint())
 	if err != nil {
 		return nil, err
 	}
-	context.AfterFunc(ctx, func() { _ = connection.Close() })
+	c, err := connect(ctx, address, listener.GetTlsRequired())
+	if status.Code(err) == codes.Unavailable {
+		// A node reports how other sites dial it, and something in between may terminate TLS.
+		if other, failure := connect(ctx, address, !listener.GetTlsRequired()); status.Code(failure) != codes.Unavailable {
+			return other, failure
+		}
+	}
+	return c, err
+}
+
+func connect(ctx context.Context, address string, secure bool) (*channel, error) {
+	node := dial.Endpoint{Address: address}
+	if secure {
+		// The certificate is for other sites. The node itself has named this address, and a ping holds no secret.
+		node.TLS = &tls.Config{InsecureSkipVerify: true} //nolint:gosec // See above.
+	}
+	connection, err := node.Dial()
+	if err != nil {
+		return nil, err
+	}
 	c := &channel{linkID: uuid.NewString()}
 	c.stream, err = connection.NewStream(ctx, &grpc.StreamDesc{ClientStreams: true, ServerStreams: true}, method, grpc.MaxCallRecvMsgSize(maxMessage))
 	if err == nil {
 		err = c.negotiate()
 	}
+	if err == nil {
+		context.AfterFunc(ctx, func() { _ = connection.Close() })
+		return c, nil
+	}
+	_ = connection.Close()
 	if status.Code(err) == codes.Unauthenticated || strings.Contains(fmt.Sprint(err), "certificate required") {
 		return nil, errLogin
 	}
-	return c, err
+	return nil, err
 }
 
-// localAddress returns where a listener is reached from its own machine.
-func localAddress(endpoint string) string {
-	if _, rest, ok := strings.Cut(endpoint, "://"); ok {
-		endpoint = rest
+// localAddress returns where a listener is reached from its own machine. Go dials 0.0.0.0 and :: there.
+func localAddress(endpoint string) (string, error) {
+	switch scheme, rest, found := strings.Cut(endpoint, "://"); {
+	case scheme == "ws", scheme == "wss":
+		return "", errors.New("a ping cannot speak WebSocket: add a gRPC listener on loopback")
+	case scheme == "unix":
+		return "", errors.New("a ping cannot use a Unix socket: add a TCP listener on loopback")
+	case found:
+		return strings.TrimSuffix(rest, "/"), nil
 	}
-	if host, port, err := net.SplitHostPort(endpoint); err == nil && net.ParseIP(host).IsUnspecified() {
-		return net.JoinHostPort("", port)
-	}
-	return endpoint
+	return endpoint, nil
 }
 
 func (c *channel) negotiate() error {
@@ -94,7 +114,9 @@ func (c *channel) negotiate() error {
 	offer := &wire.Negotiation{LinkId: c.linkID, Version: version, PublicKey: private.PublicKey().Bytes(), ConnectionType: edge}
 	c.write(&wire.Message{Link: &wire.Link{Negotiation: offer}})
 	reply := &wire.Message{}
-	if err := c.stream.RecvMsg(reply); err != nil {
+	if err := c.stream.RecvMsg(reply); errors.Is(err, io.EOF) {
+		return errors.New("it has refused the key exchange, as a node with enforce_pqc does: a ping has no post-quantum keys")
+	} else if err != nil {
 		return err
 	}
 	answer := reply.GetLink().GetNegotiation()

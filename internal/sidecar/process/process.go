@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"net"
 	"net/http"
-	"net/netip"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -38,13 +38,12 @@ type Options struct {
 	// LinkSettings say whether the node's links have mTLS, by a key that follows from Secret.
 	LinkSettings links.Settings
 	Secret       func(context.Context) (string, error)
+	// Background runs once the ports are taken, so that a sidecar started twice uses up no refresh token.
+	Background func(context.Context)
 }
 
 // Run serves until the context ends.
 func Run(ctx context.Context, options Options) error {
-	if address, err := netip.ParseAddrPort(options.Listen); err != nil || !address.Addr().IsLoopback() {
-		return fmt.Errorf("listen %q: accepted is a loopback address with a port, such as 127.0.0.1:46360", options.Listen)
-	}
 	listener, err := net.Listen("tcp", options.Listen)
 	if err != nil {
 		return fmt.Errorf("listen: %w", err)
@@ -71,6 +70,11 @@ func Run(ctx context.Context, options Options) error {
 	if err := systemd.Notify("READY=1"); err != nil {
 		options.Logger.Warn("cannot notify systemd", "error", err)
 	}
+	var background sync.WaitGroup
+	defer background.Wait()
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	background.Go(func() { options.Background(ctx) })
 	return s.Serve(ctx, listener, grpc.Creds(&watchedTLS{TransportCredentials: credentials.NewTLS(security), options: options}))
 }
 

@@ -1,4 +1,4 @@
-package sidecar_test
+package dial
 
 import (
 	"context"
@@ -13,8 +13,6 @@ import (
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/test/bufconn"
-
-	"github.com/slim-cp/slim-cp/internal/sidecar"
 )
 
 var errNoSuchHost = errors.New("no such host")
@@ -54,7 +52,7 @@ func connects(t *testing.T, within time.Duration, patient bool, addresses ...str
 		defer server.Stop()
 		ctx, cancel := context.WithTimeout(t.Context(), within)
 		defer cancel()
-		options, err := sidecar.AnyOf(ctx, addresses, patient, lookUp)
+		options, err := anyOf(ctx, addresses, patient, lookUp)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -75,7 +73,7 @@ func connects(t *testing.T, within time.Duration, patient bool, addresses ...str
 				t.Fatalf("the connection is %v", state)
 			}
 		}
-		if _, err := sidecar.AnyOf(ctx, []string{"unknown:1"}, false, lookUp); !errors.Is(err, errNoSuchHost) {
+		if _, err := anyOf(ctx, []string{"unknown:1"}, false, lookUp); !errors.Is(err, errNoSuchHost) {
 			t.Errorf("an unknown name gives %v", err)
 		}
 	})
@@ -97,7 +95,7 @@ func TestEachReplicaIsVerifiedUnderItsOwnName(t *testing.T) {
 		listener, server := bufconn.Listen(1<<10), grpc.NewServer()
 		go func() { _ = server.Serve(listener) }()
 		defer server.Stop()
-		options, err := sidecar.AnyOf(t.Context(), []string{"unknown:1", "all:1"}, false, lookUp)
+		options, err := anyOf(t.Context(), []string{"unknown:1", "all:1"}, false, lookUp)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -109,7 +107,7 @@ func TestEachReplicaIsVerifiedUnderItsOwnName(t *testing.T) {
 		}
 		defer connection.Close()
 		connection.Connect()
-		if name := within(t, asked.names); name != "all:1" {
+		if name := <-asked.names; name != "all:1" {
 			t.Errorf("the replica is verified as %q", name)
 		}
 	})

@@ -1,4 +1,4 @@
-package operator
+package dial
 
 import (
 	"bufio"
@@ -12,50 +12,63 @@ import (
 	"net/http"
 	"net/url"
 	"strings"
+
+	"golang.org/x/net/http/httpproxy"
 )
 
 // maxProxyAnswer bounds a proxy's answer to CONNECT, in bytes.
 const maxProxyAnswer = 64 << 10
 
-// proxySettings is the proxy block of the client file. Without a URL the environment names
+// ProxySettings is the proxy block of the client file. Without a URL the environment names
 // the proxy.
-type proxySettings struct {
+type ProxySettings struct {
 	URL      string            `yaml:"url"`
 	Username string            `yaml:"username"`
 	Password string            `yaml:"password"`
 	Headers  map[string]string `yaml:"headers"`
-	TLS      tlsSettings       `yaml:"tls"`
+	TLS      TLSSettings       `yaml:"tls"`
 }
 
-// proxy opens connections through an HTTP proxy.
-type proxy struct {
+// Proxy opens connections through an HTTP proxy.
+type Proxy struct {
 	address string
 	tls     *tls.Config // nil: plaintext
 	headers http.Header
 }
 
-// proxyFor returns the proxy through which an endpoint is reached, nil if there is none.
-func (s *proxySettings) proxyFor(ctx context.Context, to endpoint, doubts *[]string) (*proxy, error) {
-	if s == nil || strings.HasPrefix(to.address, unixScheme) {
+// For returns the proxy that the settings prescribe for an endpoint, nil if there is none.
+func (s *ProxySettings) For(ctx context.Context, to Endpoint, warnings *[]string) (*Proxy, error) {
+	if s == nil || IsUnix(to.Address) {
 		return nil, nil
 	}
 	at, err := s.locate(to)
-	if err != nil || at != nil && (at.Hostname() == "" || at.Scheme != "http" && at.Scheme != "https") {
-		return nil, errors.New("proxy.url: accepted are http://HOST:PORT and https://HOST:PORT") // The URL may hold a password.
+	if err != nil || at != nil && !isHTTP(at) {
+		return nil, fmt.Errorf("proxy.url: %w", errProxyURL)
 	}
 	if at == nil {
 		return nil, nil
 	}
-	p, port := &proxy{headers: http.Header{}}, "80"
+	return s.proxyAt(ctx, at, warnings)
+}
+
+// errProxyURL does not show the URL, which may hold a password.
+var errProxyURL = errors.New("accepted are http://HOST:PORT and https://HOST:PORT")
+
+func isHTTP(at *url.URL) bool {
+	return at.Hostname() != "" && (at.Scheme == "http" || at.Scheme == "https")
+}
+
+func (s *ProxySettings) proxyAt(ctx context.Context, at *url.URL, warnings *[]string) (_ *Proxy, err error) {
+	p, port := &Proxy{headers: http.Header{}}, "80"
 	if at.Scheme == "https" {
-		if p.tls, err = s.TLS.clientConfig(ctx, doubts); err != nil {
+		if p.tls, err = s.TLS.Config(ctx, warnings); err != nil {
 			return nil, fmt.Errorf("proxy: %w", err)
 		}
 		p.tls.ServerName, port = at.Hostname(), "443"
 	}
 	p.address = net.JoinHostPort(at.Hostname(), cmp.Or(at.Port(), port))
 	if password, _ := at.User.Password(); at.User != nil || s.Username != "" {
-		p.headers.Set("Proxy-Authorization", basicAuthorization(cmp.Or(s.Username, at.User.Username()), cmp.Or(s.Password, password)))
+		p.headers.Set("Proxy-Authorization", Basic(cmp.Or(s.Username, at.User.Username()), cmp.Or(s.Password, password)))
 	}
 	for name, value := range s.Headers {
 		p.headers.Set(name, value)
@@ -63,20 +76,18 @@ func (s *proxySettings) proxyFor(ctx context.Context, to endpoint, doubts *[]str
 	return p, nil
 }
 
-func (s *proxySettings) locate(to endpoint) (*url.URL, error) {
+func (s *ProxySettings) locate(to Endpoint) (*url.URL, error) {
 	switch {
 	case strings.Contains(s.URL, "://"):
 		return url.Parse(s.URL)
 	case s.URL != "":
 		return url.Parse("http://" + s.URL)
-	case to.tls != nil:
-		return http.ProxyFromEnvironment(&http.Request{URL: &url.URL{Scheme: "https", Host: to.address}})
 	}
-	return http.ProxyFromEnvironment(&http.Request{URL: &url.URL{Scheme: "http", Host: to.address}})
+	return proxyIn(httpproxy.FromEnvironment(), to)
 }
 
 // dial asks the proxy for a tunnel to an address. It blocks until the context ends at most.
-func (p *proxy) dial(ctx context.Context, address string) (net.Conn, error) {
+func (p *Proxy) dial(ctx context.Context, address string) (net.Conn, error) {
 	raw, err := (&net.Dialer{}).DialContext(ctx, "tcp", p.address)
 	if err != nil {
 		return nil, fmt.Errorf("proxy: %w", err)

@@ -1,6 +1,6 @@
 //go:build compat
 
-package operator
+package process
 
 import (
 	"reflect"
@@ -13,7 +13,7 @@ import (
 // A sidecar does not start with a key that it does not know.
 func TestCompatSidecarKeys(t *testing.T) {
 	surface := compat.Surface{}
-	addKeys(surface, "sidecar", reflect.TypeFor[sidecarFile]())
+	addKeys(surface, "sidecar", reflect.TypeFor[file]())
 	surface.Keeps(t, "sidecar-configuration")
 }
 

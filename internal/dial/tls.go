@@ -1,4 +1,4 @@
-package operator
+package dial
 
 import (
 	"context"
@@ -10,45 +10,47 @@ import (
 	"github.com/slim-cp/slim-cp/internal/input"
 )
 
-// tlsSettings is the tls block of the client file. Certificates can be named in
+// TLSSettings is the tls block of the client file. Certificates can be named in
 // upstream's older form (ca_file, cert_file, key_file) or in its newer one
 // (ca_source, source).
-type tlsSettings struct {
+type TLSSettings struct {
 	Insecure            bool          `yaml:"insecure"`
 	InsecureSkipVerify  bool          `yaml:"insecure_skip_verify"`
 	CAFile              string        `yaml:"ca_file"`
 	CertFile            string        `yaml:"cert_file"`
 	KeyFile             string        `yaml:"key_file"`
-	CASource            caSource      `yaml:"ca_source"`
-	Source              keyPairSource `yaml:"source"`
+	CASource            CASource      `yaml:"ca_source"`
+	Source              KeyPairSource `yaml:"source"`
 	IncludeSystemCAPool *bool         `yaml:"include_system_ca_certs_pool"`
 }
 
-type caSource struct {
+// CASource says where the CAs are.
+type CASource struct {
 	Type string `yaml:"type"`
 	Path string `yaml:"path"`
 	Data string `yaml:"data"`
 }
 
-type keyPairSource struct {
+// KeyPairSource says where the client certificate and its key are.
+type KeyPairSource struct {
 	Type string `yaml:"type"`
 	Cert string `yaml:"cert"`
 	Key  string `yaml:"key"`
 }
 
-// clientConfig reads the certificates. Errors name the setting and the file, and so do the doubts
+// Config reads the certificates. Errors name the setting and the file, and so do the warnings
 // that it adds about blocks which it has left out.
-func (s tlsSettings) clientConfig(ctx context.Context, doubts *[]string) (*tls.Config, error) {
+func (s TLSSettings) Config(ctx context.Context, warnings *[]string) (*tls.Config, error) {
 	config := &tls.Config{
 		MinVersion: tls.VersionTLS12,
 		// Only where the operator asked for it by name.
 		InsecureSkipVerify: s.InsecureSkipVerify,
 	}
 	var err error
-	if config.RootCAs, err = s.roots(ctx, doubts); err != nil {
+	if config.RootCAs, err = s.roots(ctx, warnings); err != nil {
 		return nil, err
 	}
-	certificate, err := s.certificate(ctx, doubts)
+	certificate, err := s.certificate(ctx, warnings)
 	if err != nil {
 		return nil, err
 	}
@@ -59,10 +61,10 @@ func (s tlsSettings) clientConfig(ctx context.Context, doubts *[]string) (*tls.C
 }
 
 // roots returns nil for the system's certificate authorities alone.
-func (s tlsSettings) roots(ctx context.Context, doubts *[]string) (*x509.CertPool, error) {
+func (s TLSSettings) roots(ctx context.Context, warnings *[]string) (*x509.CertPool, error) {
 	source, where := s.CASource, "tls.ca_source"
 	if s.CAFile != "" {
-		source, where = caSource{Type: "file", Path: s.CAFile}, "tls.ca_file"
+		source, where = CASource{Type: "file", Path: s.CAFile}, "tls.ca_file"
 	}
 	var authorities []*x509.Certificate
 	var err error
@@ -76,7 +78,7 @@ func (s tlsSettings) roots(ctx context.Context, doubts *[]string) (*x509.CertPoo
 	default:
 		return nil, fmt.Errorf("tls.ca_source.type %q: accepted are none, file and pem", source.Type)
 	}
-	if err := unlessSkipped(where, err, doubts); err != nil {
+	if err := unlessSkipped(where, err, warnings); err != nil {
 		return nil, err
 	}
 	pool := x509.NewCertPool()
@@ -93,10 +95,10 @@ func (s tlsSettings) roots(ctx context.Context, doubts *[]string) (*x509.CertPoo
 }
 
 // certificate returns nil if there is no client certificate.
-func (s tlsSettings) certificate(ctx context.Context, doubts *[]string) (*tls.Certificate, error) {
+func (s TLSSettings) certificate(ctx context.Context, warnings *[]string) (*tls.Certificate, error) {
 	source := s.Source
 	if s.CertFile != "" || s.KeyFile != "" {
-		source = keyPairSource{Type: "file", Cert: s.CertFile, Key: s.KeyFile}
+		source = KeyPairSource{Type: "file", Cert: s.CertFile, Key: s.KeyFile}
 	}
 	var (
 		pair tls.Certificate
@@ -112,15 +114,15 @@ func (s tlsSettings) certificate(ctx context.Context, doubts *[]string) (*tls.Ce
 	default:
 		return nil, fmt.Errorf("tls.source.type %q: accepted are none, file and pem", source.Type)
 	}
-	return &pair, unlessSkipped("tls client certificate", err, doubts)
+	return &pair, unlessSkipped("tls client certificate", err, warnings)
 }
 
 // unlessSkipped names the setting in an error. One that only names a block which was left out
-// becomes a doubt.
-func unlessSkipped(setting string, err error, doubts *[]string) error {
+// becomes a warning.
+func unlessSkipped(setting string, err error, warnings *[]string) error {
 	switch {
 	case input.Skipped(err):
-		*doubts = append(slices.Clip(*doubts), setting+": "+err.Error())
+		*warnings = append(slices.Clip(*warnings), setting+": "+err.Error())
 	case err != nil:
 		return fmt.Errorf("%s: %w", setting, err)
 	}

@@ -1,4 +1,4 @@
-package sidecar
+package dial
 
 import (
 	"context"
@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/attributes"
 	"google.golang.org/grpc/resolver"
 	"google.golang.org/grpc/resolver/manual"
 )
@@ -19,9 +20,9 @@ const (
 	anyReplica = `{"loadBalancingConfig": [{"pick_first": {"shuffleAddressList": true}}]}`
 )
 
-// AnyOf returns the options with which a connection to a target of the scheme "dns" or "passthrough"
+// anyOf returns the options with which a connection to a target of the scheme "dns" or "passthrough"
 // goes to any of the addresses instead. Each is HOST:PORT. Without lookUp a proxy resolves the names.
-func AnyOf(ctx context.Context, addresses []string, patient bool, lookUp func(context.Context, string) ([]string, error)) ([]grpc.DialOption, error) {
+func anyOf(ctx context.Context, addresses []string, patient bool, lookUp func(context.Context, string) ([]string, error)) ([]grpc.DialOption, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	type result struct {
@@ -38,7 +39,9 @@ func AnyOf(ctx context.Context, addresses []string, patient bool, lookUp func(co
 			}
 			r := result{err: err}
 			for _, each := range hosts {
-				r.found = append(r.found, resolver.Address{Addr: net.JoinHostPort(each, port), ServerName: address})
+				r.found = append(r.found, resolver.Address{
+					Addr: net.JoinHostPort(each, port), ServerName: address, Attributes: attributes.New(dialledAs{}, address),
+				})
 			}
 			results <- r
 		}()

@@ -1,0 +1,8 @@
+//go:build !unix
+
+package operator
+
+import "os"
+
+// loginTerminal returns nil, since this system has no /dev/tty.
+func loginTerminal() *os.File { return nil }

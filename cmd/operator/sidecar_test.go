@@ -1,0 +1,35 @@
+package operator
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestConfigCheckKnowsASidecarsFile(t *testing.T) {
+	isolate(t)
+	const good = "dir: d\ncontroller: {endpoint: ['https://127.0.0.1:1', '[::1]:2']}\n"
+	const secret = "auth: {type: shared_secret, secret: 'the secret of a site, 32 bytes or more'}\n"
+	for _, c := range []struct {
+		file, want string
+		code       int
+	}{
+		{good, "is valid as a sidecar's file", ExitDone},
+		{"controller: {endpoint: '127.0.0.1:1'}", "give --dir", ExitDone},
+		{"dir: d", "give --server", ExitDone},
+		{good + "log_levl: info", "s.yaml:3: log_levl: unknown key; did you mean log_level?", ExitFailed},
+		{good + "listen: 0.0.0.0:1", "a loopback address", ExitFailed},
+		{good + "admin: 46361", "admin: ", ExitFailed},
+		{"dir: d\ncontroller: {endpoint: '::1:2'}", "brackets", ExitFailed},
+		{good + secret + "links: {mtls: true}", "is valid", ExitDone},
+		{good + "links: {mtls: true}", "links: mtls needs auth", ExitFailed},
+		{good + secret + "links: {mtls: true, ca_file: s.yaml}", "links: ca_file: ", ExitFailed},
+	} {
+		writeFile(t, "s.yaml", c.file)
+		if got := run(t, Options{}, "config", "check", "s.yaml"); got.code != c.code || !strings.Contains(got.stdout, c.want) {
+			t.Errorf("%s\nwant %q, got %+v", c.file, c.want, got)
+		}
+	}
+	if got := runWith(t, good, Options{}, "config", "check", "-", "--strict"); got.code != ExitDone {
+		t.Errorf("from standard input: %+v", got)
+	}
+}

@@ -1,0 +1,195 @@
+package input
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"reflect"
+	"slices"
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+
+	"github.com/slim-cp/slim-cp/internal/nearest"
+	"github.com/slim-cp/slim-cp/internal/shorten"
+)
+
+// maxProblems bounds the errors about a file of settings, and the warnings.
+const maxProblems = 100
+
+// Problem is what there is to say about a key of a file.
+type Problem struct {
+	Line      int // It is 0 if no line is known.
+	Key, Text string
+}
+
+func (p Problem) Error() string {
+	text := p.Text
+	if p.Key != "" {
+		text = p.Key + ": " + text
+	}
+	return (&LineError{p.Line, text}).Error()
+}
+
+// Commas is a text with commas between its items. A file may give it as a list too.
+type Commas string
+
+// UnmarshalYAML implements yaml.Unmarshaler.
+func (c *Commas) UnmarshalYAML(node *yaml.Node) error {
+	if node.Kind != yaml.SequenceNode {
+		return node.Decode((*string)(c))
+	}
+	var items []string
+	err := node.Decode(&items)
+	*c = Commas(strings.Join(items, ","))
+	return err
+}
+
+// Format says how a file of settings is read into a struct with yaml tags.
+type Format struct {
+	Syntax Syntax
+	// IgnoreUnknown is for a file that other programs read too. Elsewhere a misspelt key could turn TLS off.
+	IgnoreUnknown bool
+}
+
+// Read is Decode for a file. It returns the first error. That and the warnings name the file.
+func (f Format) Read(ctx context.Context, path string, to any) (warnings []string, err error) {
+	content, err := Read(ctx, path, Settings)
+	if err != nil {
+		return nil, err
+	}
+	failures, doubts := f.Decode(ctx, content, to)
+	if len(failures) > 0 {
+		return nil, fmt.Errorf("%s: %w", path, failures[0])
+	}
+	for _, doubt := range doubts {
+		warnings = append(warnings, path+": "+doubt.Error())
+	}
+	return warnings, nil
+}
+
+// Decode fills a struct, with what the references stand for now. An empty file leaves it as it is.
+func (f Format) Decode(ctx context.Context, content []byte, to any) (failures, warnings []Problem) {
+	root, err := YAML(content, Settings)
+	if wrong, ok := errors.AsType[*LineError](err); ok {
+		return []Problem{{Line: wrong.Line, Text: wrong.Text}}, nil
+	}
+	if root == nil {
+		return nil, nil
+	}
+	resolver := Resolver{Syntax: f.Syntax, Sources: SystemSources(ctx), Fail: into(&failures), Warn: into(&warnings)}
+	root, _ = resolver.Resolve(root)
+	shape{Format: f, fail: resolver.Fail}.check(root, reflect.TypeOf(to), "")
+	if len(failures) > 0 {
+		return failures, warnings
+	}
+	if err := root.Decode(to); err != nil {
+		resolver.Fail(0, "", fmt.Sprintf("%.200s", err))
+	}
+	return failures, warnings
+}
+
+func into(list *[]Problem) Report {
+	return func(line int, key, text string) {
+		if len(*list) < maxProblems {
+			*list = append(*list, Problem{line, key, text})
+		}
+	}
+}
+
+// shape compares a tree with a type before the library decodes it. The library's errors name Go's
+// types and no key, they show values, and there is one for each pair of equal keys.
+type shape struct {
+	Format
+	fail Report
+}
+
+func (s shape) check(node *yaml.Node, of reflect.Type, path string) {
+	if of.Kind() == reflect.Pointer {
+		of = of.Elem()
+	}
+	if of == reflect.TypeFor[Commas]() && node.Kind == yaml.SequenceNode {
+		of = reflect.TypeFor[[]string]()
+	}
+	kind, accepted := kindFor(of)
+	switch {
+	case node.Kind == yaml.ScalarNode:
+		if node.Decode(reflect.New(of).Interface()) != nil {
+			s.fail(node.Line, path, "accepted is "+accepted)
+		}
+	case node.Kind != kind && of.Kind() != reflect.Interface:
+		s.fail(node.Line, path, "accepted is "+accepted)
+	case node.Kind == yaml.SequenceNode:
+		for i, item := range node.Content {
+			s.check(item, elementOf(of), ItemPath(path, i))
+		}
+	default:
+		s.checkMap(node, of, path)
+	}
+}
+
+func (s shape) checkMap(node *yaml.Node, of reflect.Type, path string) {
+	known, lines := fieldsOf(of), map[string][]int{}
+	for pair := range slices.Chunk(node.Content, 2) {
+		key, value := pair[0], pair[1]
+		lines[key.Value] = append(lines[key.Value], key.Line)
+		// Below a key that takes anything, long paths would cost the square of the depth.
+		below := KeyPath(shorten.Text(path, maxShownKey, "…"), key.Value)
+		switch seen := lines[key.Value]; {
+		case len(seen) > 2: // It is reported.
+		case key.Kind != yaml.ScalarNode:
+			s.fail(key.Line, path, "a key that is no word")
+		case len(seen) == 2:
+			s.fail(key.Line, below, fmt.Sprintf("the key is there twice, first on line %d", seen[0]))
+		case key.ShortTag() == "!!merge" && value.Kind == yaml.SequenceNode:
+			s.check(value, reflect.SliceOf(of), below)
+		case key.ShortTag() == "!!merge":
+			s.check(value, of, path)
+		case of.Kind() != reflect.Struct:
+			s.check(value, elementOf(of), below)
+		case known[key.Value] != nil:
+			s.check(value, known[key.Value], below)
+		case !s.IgnoreUnknown:
+			hint := nearest.Hint(key.Value, slices.Values(slices.Sorted(maps.Keys(known))))
+			s.fail(key.Line, below, "unknown key"+cmp.Or(hint, ": correct or remove it"))
+		}
+	}
+}
+
+func kindFor(of reflect.Type) (kind yaml.Kind, accepted string) {
+	switch of.Kind() {
+	case reflect.Struct, reflect.Map:
+		return yaml.MappingNode, "a map"
+	case reflect.Slice:
+		return yaml.SequenceNode, "a list"
+	case reflect.Bool:
+		return yaml.ScalarNode, "true or false, without quotes"
+	default:
+		return yaml.ScalarNode, "a single value"
+	}
+}
+
+func elementOf(of reflect.Type) reflect.Type {
+	if of.Kind() == reflect.Interface {
+		return of
+	}
+	return of.Elem()
+}
+
+// fieldsOf returns the keys of a struct with their types, and nil for another type.
+func fieldsOf(of reflect.Type) map[string]reflect.Type {
+	if of.Kind() != reflect.Struct {
+		return nil
+	}
+	known := map[string]reflect.Type{}
+	for field := range of.Fields() {
+		if name, option, _ := strings.Cut(field.Tag.Get("yaml"), ","); option == "inline" {
+			maps.Copy(known, fieldsOf(field.Type))
+		} else if name != "" && name != "-" {
+			known[name] = field.Type
+		}
+	}
+	return known
+}

@@ -1,0 +1,62 @@
+package input_test
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/slim-cp/slim-cp/internal/input"
+)
+
+type sample struct {
+	Text  string         `yaml:"text"`
+	List  input.Commas   `yaml:"list"`
+	Flag  bool           `yaml:"flag"`
+	Inner *sample        `yaml:"inner"`
+	Any   map[string]any `yaml:"any"`
+}
+
+func TestDecodeReads(t *testing.T) {
+	t.Setenv("A", "x")
+	t.Setenv("B}", "y")
+	for _, c := range []struct {
+		syntax     input.Syntax
+		file, want string
+		warnings   int
+	}{
+		{input.WhereNamed, "list: [a, '${env:A}']", "a,x", 0},
+		{input.WhereNamed, "text: ${env:A}/${env:A}", "x/x", 0},
+		{input.WhereNamed, "text: ${env:B}}", "y", 0},
+		{input.WhereNamed, "text: $${env:A}", "${env:A}", 0},
+		{input.WhereNamed, "text: pa$${word", "pa$${word", 1},
+		{input.WhereNamed, "text: ${A}/d", "${A}/d", 1},
+		{input.WhereNamed, "inner: &a {text: 007}\n<<: [*a]\nany:", "007", 0},
+		{input.WholeValues, "text: ${env:A}/d", "${env:A}/d", 0},
+		{input.Nowhere, "text: ${env:A}", "${env:A}", 0},
+	} {
+		var got sample
+		failures, warnings := input.Format{Syntax: c.syntax}.Decode(t.Context(), []byte(c.file), &got)
+		if failures != nil || len(warnings) != c.warnings || got.Text+string(got.List) != c.want {
+			t.Errorf("%s: %+v, %v, %v", c.file, got, failures, warnings)
+		}
+	}
+}
+
+func TestDecodeRefusesWithTheKeyAndWithoutTheValue(t *testing.T) {
+	repeated := "{" + strings.Repeat("text: a, ", 5000) + "}"
+	for file, want := range map[string]string{
+		"inner: s3cret":                "inner: accepted is a map",
+		"flag: s3cret":                 "flag: accepted is true or false, without quotes",
+		"list: [[a]]":                  "list[0]: accepted is a single value",
+		"<<: [{flg: true}]":            "<<[0].flg: unknown key; did you mean flag?",
+		"inner: &a {inner: *a}":        "inner.inner: alias *a stands inside its own anchor",
+		repeated:                       "text: the key is there twice, first on line 1",
+		"any: {a: [" + repeated + "]}": "any.a[0].text: the key is there twice, first on line 1",
+		"text: " + repeated:            "text: accepted is a single value",
+		"? " + repeated:                "a key that is no word",
+	} {
+		failures, _ := input.Format{}.Decode(t.Context(), []byte(file), new(sample))
+		if len(failures) != 1 || failures[0].Error() != "line 1: "+want {
+			t.Errorf("%.40s: %v", file, failures)
+		}
+	}
+}

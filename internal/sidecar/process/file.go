@@ -1,0 +1,135 @@
+package process
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+
+	"github.com/slim-cp/slim-cp/internal/dial"
+	"github.com/slim-cp/slim-cp/internal/input"
+	"github.com/slim-cp/slim-cp/internal/sidecar/credential"
+	"github.com/slim-cp/slim-cp/internal/sidecar/links"
+)
+
+// file holds the settings of a sidecar. Controller and Auth have the keys of a node's file.
+type file struct {
+	Dir        string `yaml:"dir"`
+	Listen     string `yaml:"listen"`
+	Admin      string `yaml:"admin"`
+	LogLevel   string `yaml:"log_level"`
+	LogFormat  string `yaml:"log_format"`
+	Controller struct {
+		Endpoint   input.Commas        `yaml:"endpoint"`
+		TLS        sidecarTLS          `yaml:"tls"`
+		Auth       credential.Login    `yaml:"auth"`
+		Proxy      *dial.ProxySettings `yaml:"proxy"`
+		ServerName string              `yaml:"server_name"`
+		Origin     string              `yaml:"origin"`
+		Headers    map[string]string   `yaml:"headers"`
+	} `yaml:"controller"`
+	Auth  credential.Registration `yaml:"auth"`
+	Links links.Settings          `yaml:"links"`
+}
+
+// sidecarTLS is dial.TLSSettings with SPIRE as a further source.
+type sidecarTLS struct {
+	Insecure            bool  `yaml:"insecure"`
+	InsecureSkipVerify  bool  `yaml:"insecure_skip_verify"`
+	IncludeSystemCAPool *bool `yaml:"include_system_ca_certs_pool"`
+	CASource            struct {
+		Given dial.CASource    `yaml:",inline"`
+		SPIRE credential.SPIRE `yaml:",inline"`
+	} `yaml:"ca_source"`
+	Source struct {
+		Given dial.KeyPairSource `yaml:",inline"`
+		SPIRE credential.SPIRE   `yaml:",inline"`
+	} `yaml:"source"`
+}
+
+// IsFile reports whether a text is meant as a sidecar's file, and not as a replica's.
+func IsFile(text []byte) bool {
+	root, _ := input.YAML(text, input.Settings) // Both readers report such an error alike.
+	if root == nil || root.Kind != yaml.MappingNode {
+		return false
+	}
+	found := false
+	for pair := range slices.Chunk(root.Content, 2) {
+		switch pair[0].Value {
+		case "northbound", "southbound", "database", "cluster", "topology", "services":
+			return false
+		case "controller", "dir", "listen", "auth":
+			found = true
+		}
+	}
+	return found
+}
+
+// settings puts what SPIRE says in the place of its sources. Unless ask is set it only checks them.
+func (s sidecarTLS) settings(ctx context.Context, ask bool) (dial.TLSSettings, error) {
+	settings := dial.TLSSettings{
+		Insecure: s.Insecure, InsecureSkipVerify: s.InsecureSkipVerify, IncludeSystemCAPool: s.IncludeSystemCAPool,
+		CASource: s.CASource.Given, Source: s.Source.Given,
+	}
+	var ofAuthorities, ofCertificate error
+	if settings.CASource.Type == "spire" {
+		if settings.CASource, ofAuthorities = (dial.CASource{}), s.CASource.SPIRE.Check(); ask {
+			settings.CASource.Type = "pem"
+			_, _, settings.CASource.Data, ofAuthorities = s.CASource.SPIRE.PEM(ctx)
+		}
+	}
+	if settings.Source.Type == "spire" {
+		if settings.Source, ofCertificate = (dial.KeyPairSource{}), s.Source.SPIRE.Check(); ask {
+			settings.Source.Type = "pem"
+			settings.Source.Cert, settings.Source.Key, _, ofCertificate = s.Source.SPIRE.PEM(ctx)
+		}
+	}
+	return settings, errors.Join(ofAuthorities, ofCertificate)
+}
+
+// addresses returns those of the replicas, and whether each has TLS.
+func (f file) addresses() (addresses []string, secure []bool, err error) {
+	for each := range strings.SplitSeq(string(f.Controller.Endpoint), ",") {
+		address, scheme, err := dial.Parse(strings.TrimSpace(each))
+		if err != nil {
+			return nil, nil, fmt.Errorf("endpoint %.200q: %w", each, err)
+		}
+		addresses = append(addresses, address)
+		secure = append(secure, scheme == dial.SchemeTLS || scheme == dial.SchemeNone && !f.Controller.TLS.Insecure)
+	}
+	return addresses, secure, nil
+}
+
+// cluster reads the files that the block "controller" names. It asks SPIRE only if ask is set.
+func (f file) cluster(ctx context.Context, ask bool) (cluster dial.Cluster, warnings []string, err error) {
+	c := f.Controller
+	addresses, secure, err := f.addresses()
+	switch {
+	case err != nil:
+		return cluster, nil, err
+	case slices.Contains(secure, !secure[0]), len(addresses) > 1 && slices.ContainsFunc(addresses, dial.IsUnix):
+		return cluster, nil, errors.New("endpoint: all addresses must have the same scheme")
+	case !secure[0] && c.TLS.CASource.Given.Type+c.TLS.Source.Given.Type != "":
+		return cluster, nil, errors.New("tls names certificates, but the endpoint is plaintext: write https://, and leave out insecure")
+	}
+	common := dial.Endpoint{Address: addresses[0], ServerName: c.ServerName, Headers: c.Headers, UserAgent: "slim-cp-sidecar"}
+	if common.Authority, err = dial.Authority(c.Origin); err != nil {
+		return cluster, nil, err
+	}
+	if secure[0] {
+		security, err := c.TLS.settings(ctx, ask)
+		if err != nil {
+			return cluster, nil, fmt.Errorf("tls: %w", err)
+		}
+		if common.TLS, err = security.Config(ctx, &warnings); err != nil {
+			return cluster, nil, err
+		}
+	}
+	if _, err := c.Proxy.For(ctx, common, &warnings); err != nil {
+		return cluster, nil, err
+	}
+	return dial.Cluster{Addresses: addresses, Common: common, Proxy: c.Proxy}, warnings, nil
+}

@@ -84,7 +84,7 @@ func TestClientFilesAsPeopleSaveThem(t *testing.T) {
 	wantParts(t, runLine(t, server, "node list --token-file token", ExitFailed).stderr, "U+201C")
 
 	writeFile(t, "config.yaml", "---\n---\nauth: {type: basic, username: a, password: “b”}\n---\n")
-	wantOutcome(t, run(t, Options{Dialect: Slimctl}, "c", "node", "list", "--server", server), ExitDone, "config.yaml: line 3: curly quotes")
+	wantOutcome(t, run(t, Options{Dialect: Slimctl}, "c", "node", "list", "--server", server), ExitDone, "config.yaml: line 3: auth.password: curly quotes")
 
 	if err := os.Truncate("config.yaml", 32<<20); err != nil {
 		t.Fatal(err)

@@ -46,13 +46,14 @@ func TestAnOlderReplicaGetsNoKeyThatItWouldDrop(t *testing.T) {
 		"a second secret":                "topology: {registration_auth: {type: shared_secret, secrets: " + secrets + "}}",
 	} {
 		writeFile(t, "fleet.yaml", file)
-		older := &stub{}
+		older, current := &stub{}, &currentStub{}
+		current.preview = &slimcppb.PreviewFleetConfigResponse{}
 		for _, flags := range []string{"", "--force", "--dry-run"} {
 			line := "topology apply fleet.yaml " + flags + " --server " + serve(t, older)
 			if got := run(t, Options{}, strings.Fields(line)...); got.code != ExitFailed || !strings.Contains(got.stderr, key) {
 				t.Errorf("%s %s: %+v", key, flags, got)
 			}
-			if got := run(t, Options{}, strings.Fields(line+","+serve(t, &currentStub{}))...); got.code != ExitDone {
+			if got := run(t, Options{}, strings.Fields(line+","+serve(t, current))...); got.code != ExitDone {
 				t.Errorf("%s %s beside a current replica: %+v", key, flags, got)
 			}
 		}

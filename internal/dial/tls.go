@@ -42,9 +42,8 @@ type KeyPairSource struct {
 // that it adds about blocks which it has left out.
 func (s TLSSettings) Config(ctx context.Context, warnings *[]string) (*tls.Config, error) {
 	config := &tls.Config{
-		MinVersion: tls.VersionTLS12,
-		// Only where the operator asked for it by name.
-		InsecureSkipVerify: s.InsecureSkipVerify,
+		MinVersion:         tls.VersionTLS12,
+		InsecureSkipVerify: s.InsecureSkipVerify, //nolint:gosec // The operator has asked for it by name.
 	}
 	var err error
 	if config.RootCAs, err = s.roots(ctx, warnings); err != nil {

@@ -50,10 +50,6 @@ linters:
       - linters: [gosec]
         path: ^cluster/internal/datadir/disk\.go$
         text: G302
-      # The user has asked not to verify the server.
-      - linters: [gosec]
-        path: ^cmd/operator/tls\.go$
-        text: G402
       # A scenario need not use every part of the rig that it gets.
       - linters: [revive]
         path: _test\.go$

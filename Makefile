@@ -183,6 +183,10 @@ bench: ## time and memory of the hot paths
 bench-scale: ## what fleets of up to 10,000 nodes cost: FLEET=2000-nodes SCALE="-before DIR_WITH_BINARIES"
 	go test -run '^$$' -bench 'Scale/$(FLEET)' -benchtime 1x -timeout 120m -tags e2e ./test/scale -args $(SCALE)
 
+.PHONY: bench-links
+bench-links: venv ## a link of real nodes whose TLS the hub's sidecar terminates, beside one with the node's own TLS
+	go test -run '^$$' -bench Links -benchtime 1x -timeout 15m -tags e2e ./test/scale
+
 bench-long: ## ten minutes of full load with each of the timings: no election that nobody asked for
 	go test -run '^$$' -bench SteadyLeadership -benchtime 1x -timeout 40m ./test/load -steady.time 10m
 

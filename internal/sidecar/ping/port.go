@@ -23,3 +23,12 @@ type Port interface {
 
 // Opener connects to a node in the same process. The port ends with the context.
 type Opener func(context.Context) Port
+
+// Dial connects to a node's listener that has neither TLS nor a login. The port ends with the context.
+func Dial(ctx context.Context, address string) (Port, error) {
+	c, err := connect(ctx, address, false)
+	if err != nil {
+		return nil, err
+	}
+	return c, nil
+}

@@ -71,7 +71,7 @@ func (b *bridge) dial(ctx context.Context, source *memoryDatapath, config Client
 		}
 		_ = json.NewEncoder(conn).Encode(greeting{source.id, config.address(), config.LinkID, config.tls()}) // the read fails too
 		answer, err := readGreeting(conn)
-		if err == nil && b.attach(source, conn, Connection{Type: remote, Direction: outgoing, LinkID: config.LinkID, Peer: answer.Node, Config: config.describe()}) {
+		if err == nil && b.attach(source, conn, Connection{Type: remote, Direction: outgoing, LinkID: config.LinkID, Peer: answer.Node, Config: source.network.describe(config)}) {
 			return true
 		}
 		_ = conn.Close()

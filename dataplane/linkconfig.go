@@ -251,6 +251,17 @@ func parseError(err error) error {
 	return fmt.Errorf("Failed to parse config: %w", err) //nolint:staticcheck // a node's own words
 }
 
+// realSettingsBytes is how long the settings are that a real node lists for a link without TLS.
+const realSettingsBytes = 930
+
+// describe returns the config_data of a dialled connection. Spaces stand for what is not simulated.
+func (w *Network) describe(config ClientConfig) string {
+	if w.fullSettings {
+		return fmt.Sprintf("%-*s", realSettingsBytes, config.describe())
+	}
+	return config.describe()
+}
+
 // describe is the config_data that a node lists for a connection it dialled.
 func (c ClientConfig) describe() string {
 	type tls struct {

@@ -19,13 +19,14 @@ import (
 // Network is the in-memory datapath network that simulated nodes share. Nodes
 // of one group are peers of each other without a control plane's doing.
 type Network struct {
-	teardown time.Duration
-	dialTime time.Duration
-	stale    bool // NetworkOptions.StalePeerRoutes
-	onRoute  func(node string, name *dataplanepb.Name)
-	names    nameCache
-	turn     chan struct{} // holds a token while a node sets many routes
-	bridge   *bridge       // nil: all nodes are in this process
+	teardown     time.Duration
+	dialTime     time.Duration
+	stale        bool // NetworkOptions.StalePeerRoutes
+	fullSettings bool
+	onRoute      func(node string, name *dataplanepb.Name)
+	names        nameCache
+	turn         chan struct{} // holds a token while a node sets many routes
+	bridge       *bridge       // nil: all nodes are in this process
 
 	mu        sync.RWMutex // guards the following and all tables of the datapaths
 	listeners map[string]*memoryDatapath
@@ -49,6 +50,9 @@ type NetworkOptions struct {
 	// name's link ends while a peer offers the name, or if the name got a second link before
 	// it lost its first. Only the end of their connection removes such a route.
 	StalePeerRoutes bool
+	// FullSettings makes the listed settings of a dialled connection as long as a real node's. A route
+	// over it then takes about 1,100 bytes of a list.
+	FullSettings bool
 	// OnRoute, if not nil, is told of each route that a node sets. It must not block or call the network.
 	OnRoute func(node string, name *dataplanepb.Name)
 }
@@ -56,18 +60,19 @@ type NetworkOptions struct {
 // NewNetwork makes an empty network.
 func NewNetwork(options NetworkOptions) *Network {
 	return &Network{
-		teardown:  options.Teardown,
-		dialTime:  options.DialTime,
-		stale:     options.StalePeerRoutes,
-		blocked:   make(map[[2]string]bool),
-		cutPeers:  make(map[[2]*memoryDatapath]bool),
-		powerless: make(map[string]bool),
-		onRoute:   options.OnRoute,
-		turn:      make(chan struct{}, 1),
-		listeners: make(map[string]*memoryDatapath),
-		datapaths: make(map[string]*memoryDatapath),
-		nodes:     make(map[string]*Node),
-		exchanges: make(map[string]*exchange),
+		teardown:     options.Teardown,
+		dialTime:     options.DialTime,
+		stale:        options.StalePeerRoutes,
+		blocked:      make(map[[2]string]bool),
+		cutPeers:     make(map[[2]*memoryDatapath]bool),
+		powerless:    make(map[string]bool),
+		fullSettings: options.FullSettings,
+		onRoute:      options.OnRoute,
+		turn:         make(chan struct{}, 1),
+		listeners:    make(map[string]*memoryDatapath),
+		datapaths:    make(map[string]*memoryDatapath),
+		nodes:        make(map[string]*Node),
+		exchanges:    make(map[string]*exchange),
 	}
 }
 
@@ -242,7 +247,7 @@ func (d *memoryDatapath) reachableFrom(from *memoryDatapath, address string) boo
 func (w *Network) join(source, target *memoryDatapath, config ClientConfig) {
 	w.sequence++
 	near := source.addPort(Connection{
-		Type: config.Type, Direction: outgoing, LinkID: config.LinkID, Peer: target.id, Config: config.describe(),
+		Type: config.Type, Direction: outgoing, LinkID: config.LinkID, Peer: target.id, Config: w.describe(config),
 	})
 	far := target.addPort(Connection{
 		Type: config.Type, Direction: incoming, LinkID: config.LinkID, Peer: source.id, Config: "{}",

@@ -29,6 +29,7 @@ const (
 	// watched begins the names whose routes are timed.
 	watched            = "watched"
 	registrationsTotal = "slimcp_southbound_registrations_total"
+	allocatedTotal     = "go_memstats_alloc_bytes_total"
 )
 
 type figure struct {
@@ -46,7 +47,12 @@ type run struct {
 	fleet   *dataplane.Fleet
 	routed  chan time.Time // when a node set the route of a watched name
 	routes  atomic.Int64   // that nodes have set
-	added   int            // watched names
+	added   int            // names beyond those of each group
+
+	arrivals atomic.Pointer[arrivals] // It is nil unless the routes of agents are timed.
+	attempts atomic.Int64             // of the sidecars in this process
+	metered  []*sidecarProcess
+	sent     meter // by the metered sidecars
 
 	emptyMemory, emptyGoroutines float64
 
@@ -58,6 +64,10 @@ func (r *run) measure(b *testing.B, binaries process.Binaries) {
 	r.B = b
 	r.start(binaries)
 	r.emptyMemory, r.emptyGoroutines = r.memory(), r.metric("go_goroutines")
+	allocated := r.metric(allocatedTotal)
+	if r.afterwards == nil {
+		defer r.profileLeader()()
+	}
 	terms, begun := r.metric("slimcp_cluster_term"), time.Now()
 	if err := cmp.Or(r.fleet.Start(), r.fleet.WaitRegistered(b.Context())); err != nil {
 		b.Fatal(err)
@@ -67,6 +77,7 @@ func (r *run) measure(b *testing.B, binaries process.Binaries) {
 	r.note("converged after, s", time.Since(begun).Seconds())
 	r.quiet()
 	r.note("processor time until quiet, s", r.processorTime())
+	r.note("allocated until quiet, MB", (r.metric(allocatedTotal)-allocated)/1e6)
 	r.note("peak memory, MB", r.sum(func(member *process.Replica) float64 { _, peak := member.Megabytes(r); return peak }))
 	r.note("log entries", r.metric("slimcp_cluster_last_index")/float64(r.replicas))
 	r.noteHits("")
@@ -89,7 +100,10 @@ func (r *run) start(binaries process.Binaries) {
 	node := dataplane.NodeOptions{DialTimeout: time.Minute}
 	for i := range members {
 		// With the default stabilization time: a short one makes the leader poll the members.
-		members[i] = process.Member{Name: fmt.Sprint("cp-", i+1), Section: "insecure: true", YAML: cmp.Or(r.yaml, settings)}
+		members[i] = process.Member{
+			Name: fmt.Sprint("cp-", i+1), Section: "insecure: true" + r.moreCluster,
+			YAML: cmp.Or(r.yaml, settings) + r.moreYAML,
+		}
 		if r.tls {
 			source := ca.Issue(r, members[i].Name)
 			members[i].SouthboundTLS = fmt.Sprintf("{source: %s}", source)
@@ -111,10 +125,15 @@ func (r *run) start(binaries process.Binaries) {
 	node.Servers = []dataplane.Server{{r.members[r.holder].Southbound, survivor.Southbound}}
 	r.fleet, err = dataplane.NewFleet(dataplane.FleetOptions{
 		Groups: r.groups, NodesPerGroup: r.nodes, Names: r.names, Node: node,
-		Network: dataplane.NewNetwork(dataplane.NetworkOptions{OnRoute: r.onRoute}),
+		Network: dataplane.NewNetwork(dataplane.NetworkOptions{OnRoute: r.onRoute, FullSettings: r.realistic}),
+		Adjust:  func(node *dataplane.NodeOptions) { r.adjust(binaries, node) },
 	})
 	if err != nil {
 		r.Fatal(err)
+	}
+	for range r.hubNames {
+		r.added++
+		r.fleet.Nodes()[0].Announce(dataplane.FleetName(hubGroup, r.names+r.added))
 	}
 	r.Cleanup(func() {
 		r.fleet.Close()
@@ -122,8 +141,11 @@ func (r *run) start(binaries process.Binaries) {
 	})
 }
 
-func (r *run) onRoute(_ string, name *dataplanepb.Name) {
+func (r *run) onRoute(node string, name *dataplanepb.Name) {
 	r.routes.Add(1)
+	if timed := r.arrivals.Load(); timed != nil && name.GetStrName().GetStrComponent_0() == agents {
+		timed.add(node, name)
+	}
 	if name.GetStrName().GetStrComponent_0() == watched {
 		select {
 		case r.routed <- time.Now():
@@ -183,8 +205,10 @@ func (r *run) converge() {
 // quiet waits until each replica uses less than a tenth of a processor, or that much for each
 // 2,500 nodes: lists are still read after the last route is confirmed, some of them 5 s after a
 // registration. After a minute it notes harm and returns: an older build may never get there.
-func (r *run) quiet() {
-	const interval, timeout = 5 * time.Second, time.Minute
+func (r *run) quiet() { r.quietFor(5 * time.Second) }
+
+func (r *run) quietFor(interval time.Duration) {
+	const timeout = time.Minute
 	last, begun := -deadline.Seconds(), time.Now()
 	r.until("quiet", interval, func() bool {
 		if time.Since(begun) > timeout {
@@ -206,14 +230,22 @@ func (r *run) memory() float64 {
 }
 
 func (r *run) metric(series string) float64 {
-	return r.sum(func(member *process.Replica) float64 {
-		var metrics scrape.Scrape
-		r.until("scraped", 100*time.Millisecond, func() (ok bool) {
-			metrics, ok = scrape.Get(r, member.Admin)
-			return ok
-		})
-		return metrics.Series[series]
+	return r.sum(func(member *process.Replica) float64 { return r.metricOf(member, series) })
+}
+
+// metricOf adds up all series of a metric that is named without labels.
+func (r *run) metricOf(member *process.Replica, series string) (total float64) {
+	var metrics scrape.Scrape
+	r.until("scraped", 100*time.Millisecond, func() (ok bool) {
+		metrics, ok = scrape.Get(r, member.Admin)
+		return ok
 	})
+	for name, value := range metrics.Series {
+		if name == series || strings.HasPrefix(name, series+"{") {
+			total += value
+		}
+	}
+	return total
 }
 
 func (r *run) sum(of func(*process.Replica) float64) (total float64) {

@@ -17,6 +17,12 @@ import (
 var (
 	before = flag.String("before", "", "folder with the binaries to compare with")
 	idle   = flag.Duration("idle", 100*time.Second, "how long a converged fleet is watched")
+
+	fleetGroups = flag.Int("groups", 100, "groups in the cases cold-start, churn and site, and in the soak")
+	fleetNames  = flag.Int("names", 10000, "standing names of all those groups together")
+	churnTime   = flag.Duration("churn", 10*time.Second, "how long agents start, and how long a profile lasts")
+	sweepPeriod = flag.Duration("period", 3*time.Second, "reconcile_period in the case site-idle, which takes ten")
+	profiles    = flag.String("profile", "", "folder for the leader's CPU profiles of churn and of cold starts")
 )
 
 type scenario struct {
@@ -25,6 +31,42 @@ type scenario struct {
 	replicas, holder     int // holder has the streams; the first replica leads
 	tls                  bool
 	afterwards           func(*run)
+
+	// realistic makes all sites dial the hub, and their lists as long as those of real nodes.
+	realistic bool
+	sidecars  bool
+	hubNames  int // beyond those of each group
+	// These are appended to a replica's file, and to its cluster section.
+	moreYAML, moreCluster string
+}
+
+func fleetScenarios() []scenario {
+	return []scenario{
+		{name: "2000-nodes-alone", groups: 100, nodes: 20, names: 100, replicas: 1, afterwards: (*run).rest},
+		{
+			name: "2000-nodes-follower", groups: 100, nodes: 20, names: 100, replicas: 3, holder: 2,
+			afterwards: (*run).announce,
+		},
+		{
+			name: "2000-nodes-leader-killed", groups: 100, nodes: 20, names: 100, replicas: 3, holder: 2, tls: true,
+			afterwards: (*run).killLeader,
+		},
+		{
+			name: "2000-nodes-holder-killed", groups: 100, nodes: 20, names: 100, replicas: 3, holder: 2, tls: true,
+			afterwards: (*run).killHolder,
+		},
+		{name: "5000-nodes-alone", groups: 100, nodes: 50, names: 1, replicas: 1},
+		{name: "5000-nodes-leader", groups: 100, nodes: 50, names: 1, replicas: 3},
+		{name: "5000-nodes-follower", groups: 100, nodes: 50, names: 1, replicas: 3, holder: 2},
+		{name: "2500-nodes-alone", groups: 100, nodes: 25, names: 100, replicas: 1}, // a quarter of the next one's nodes and routes
+		{name: "10000-nodes-alone", groups: 200, nodes: 50, names: 100, replicas: 1},
+		{name: "sessions-plain", groups: 200, nodes: 50, names: 0, replicas: 1, afterwards: (*run).weighSessions},
+		{
+			name: "sessions-tls", groups: 200, nodes: 50, names: 0, replicas: 1, tls: true,
+			afterwards: (*run).weighSessions,
+		},
+		agentFleet("cold-start", 1),
+	}
 }
 
 func BenchmarkScale(b *testing.B) {
@@ -33,19 +75,7 @@ func BenchmarkScale(b *testing.B) {
 		b.Fatal(err)
 	}
 	defer debug.SetGCPercent(debug.SetGCPercent(200)) // the fleet takes the replicas' processors
-	for _, s := range []scenario{
-		{"2000-nodes-alone", 100, 20, 100, 1, 0, false, (*run).rest},
-		{"2000-nodes-follower", 100, 20, 100, 3, 2, false, (*run).announce},
-		{"2000-nodes-leader-killed", 100, 20, 100, 3, 2, true, (*run).killLeader},
-		{"2000-nodes-holder-killed", 100, 20, 100, 3, 2, true, (*run).killHolder},
-		{"5000-nodes-alone", 100, 50, 1, 1, 0, false, nil},
-		{"5000-nodes-leader", 100, 50, 1, 3, 0, false, nil},
-		{"5000-nodes-follower", 100, 50, 1, 3, 2, false, nil},
-		{"2500-nodes-alone", 100, 25, 100, 1, 0, false, nil}, // a quarter of the next one's nodes and routes
-		{"10000-nodes-alone", 200, 50, 100, 1, 0, false, nil},
-		{"sessions-plain", 200, 50, 0, 1, 0, false, (*run).weighSessions},
-		{"sessions-tls", 200, 50, 0, 1, 0, true, (*run).weighSessions},
-	} {
+	for _, s := range slices.Concat(fleetScenarios(), churnScenarios(), siteScenarios()) {
 		b.Run(s.name, func(b *testing.B) {
 			old, now := &run{scenario: s}, &run{scenario: s}
 			if *before != "" {
@@ -57,9 +87,12 @@ func BenchmarkScale(b *testing.B) {
 				}
 			})
 			for i, f := range now.figures {
-				fmt.Printf("  %-52s %8.1f", f.what, f.value)
+				fmt.Printf("  %-52s %10.2f", f.what, f.value)
+				if i < len(old.figures) {
+					fmt.Printf("   before %10.2f", old.figures[i].value)
+				}
 				if i < len(old.figures) && old.figures[i].value > 0 {
-					fmt.Printf("   before %8.1f   ratio %.2f", old.figures[i].value, f.value/old.figures[i].value)
+					fmt.Printf("   ratio %.3f", f.value/old.figures[i].value)
 				}
 				fmt.Println()
 			}

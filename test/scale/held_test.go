@@ -1,0 +1,77 @@
+//go:build e2e
+
+package scale_test
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/hashicorp/go-hclog"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/test/bufconn"
+
+	"github.com/slim-cp/slim-cp/dataplane"
+	"github.com/slim-cp/slim-cp/internal/sidecar"
+	"github.com/slim-cp/slim-cp/test/process"
+)
+
+// adjust fits a node to the scenario. Only the metered site has processes of the measured binaries as
+// its sidecars, since hundreds of them would take the replicas' processors.
+func (r *run) adjust(binaries process.Binaries, node *dataplane.NodeOptions) {
+	if r.realistic && node.Group != hubGroup {
+		node.ExternalEndpoint = ""
+	}
+	switch {
+	case r.sidecars && node.Group == meteredGroup:
+		r.holdByProcess(binaries, node)
+	case r.sidecars:
+		r.holdInProcess(node)
+	}
+}
+
+func (r *run) holdByProcess(binaries process.Binaries, node *dataplane.NodeOptions) {
+	var endpoints []string
+	for _, member := range r.members {
+		endpoints = append(endpoints, "http://"+r.sent.proxy(r, member.Southbound))
+	}
+	s := startSidecar(r, binaries, fmt.Sprintf("controller: {endpoint: %q}", strings.Join(endpoints, ",")))
+	r.metered = append(r.metered, s)
+	own, err := tls.LoadX509KeyPair(filepath.Join(s.dir, "node.pem"), filepath.Join(s.dir, "node.key"))
+	if err != nil {
+		r.Fatal(err)
+	}
+	ca, err := os.ReadFile(filepath.Join(s.dir, "ca.pem"))
+	if err != nil {
+		r.Fatal(err)
+	}
+	node.Servers = []dataplane.Server{{s.listen}}
+	node.TLS = &tls.Config{RootCAs: x509.NewCertPool(), Certificates: []tls.Certificate{own}, NextProtos: []string{"h2"}}
+	node.TLS.RootCAs.AppendCertsFromPEM(ca)
+}
+
+// holdInProcess gives a node a sidecar of this version. The sidecars' attempts go to the replicas in turn.
+func (r *run) holdInProcess(node *dataplane.NodeOptions) {
+	listener, plain := bufconn.Listen(64<<10), insecure.NewCredentials()
+	s := sidecar.New(sidecar.Options{
+		Logger: hclog.NewNullLogger(),
+		Connect: func(_ context.Context, options ...grpc.DialOption) (*grpc.ClientConn, error) {
+			member := r.members[int(r.attempts.Add(1))%r.replicas]
+			return grpc.NewClient(member.Southbound, append(options, grpc.WithTransportCredentials(plain))...)
+		},
+	})
+	ended := make(chan error)
+	go func() { ended <- s.Serve(r.Context(), listener, grpc.Creds(plain)) }()
+	r.Cleanup(func() {
+		if err := <-ended; err != nil {
+			r.Error(err)
+		}
+	})
+	node.Dialer = func(ctx context.Context, _ string) (net.Conn, error) { return listener.DialContext(ctx) }
+}

@@ -22,6 +22,8 @@ const (
 	invitationRetention = 24 * time.Hour
 	// invitationIDBytes of a code's hash name its invitation.
 	invitationIDBytes = 6
+	// replacementSchema is the first in which a site can take the place of an evicted one.
+	replacementSchema = 7
 )
 
 // The states of an invitation.
@@ -74,8 +76,10 @@ func (t *tables) MayInvite(group string, replace bool) error {
 		return ErrInactiveSchema
 	case authOf(t.fleet) != SharedSecret:
 		return fmt.Errorf("%w needs topology.registration_auth of type %s, and it is %s", ErrInvitation, SharedSecret, authOf(t.fleet))
-	case evicted && !eviction.UntilSecret:
+	case evicted && !eviction.UntilSecret && t.meta.ActiveSchema < replacementSchema:
 		return fmt.Errorf(`%w is for group %s, which is evicted until "slim-cp group allow"`, ErrInvitation, group)
+	case evicted && !eviction.UntilSecret && !replace:
+		return fmt.Errorf("%w is for group %s, which is evicted: only one made with --replace lets a new site in", ErrInvitation, group)
 	case hasSecret && !replace:
 		return fmt.Errorf("%w is for group %s, which has a secret: only one made with --replace can replace that", ErrInvitation, group)
 	}
@@ -165,6 +169,11 @@ func (a *applier) redeem(command *slimcppb.Redeem) Result {
 	result := a.setSecret(secret, 0)
 	if result.Err == nil {
 		a.invitations = a.closeInvitations(InvitationUsed, func(invitation *slimcppb.Invitation) bool { return invitation == used })
+		if a.meta.ActiveSchema >= replacementSchema {
+			// The evicted machines' secret ends in the same step. An eviction revokes the open
+			// invitations, so this one was made after it.
+			a.evictions.delete(Eviction{Group: secret.Group})
+		}
 	}
 	return result
 }

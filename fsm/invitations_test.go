@@ -93,7 +93,7 @@ func TestClosedInvitationChangesNothing(t *testing.T) {
 	}
 }
 
-func TestInvitationEndsAnEvictionOnlyForLackOfASecret(t *testing.T) {
+func TestInvitationEndsAnEvictionForLackOfASecret(t *testing.T) {
 	h := invited(t)
 	h.fileWith(SharedSecret)
 	h.must(inviteCommand("hub", "again", false))
@@ -101,8 +101,32 @@ func TestInvitationEndsAnEvictionOnlyForLackOfASecret(t *testing.T) {
 	if h.view().Evicted("hub", "1") {
 		t.Error("the group is still evicted")
 	}
+}
+
+func TestReplacementEndsEvictionAndSecretsInOneStep(t *testing.T) {
+	h := invited(t)
+	h.must(setSecretCommand("hub", "n", time.Hour))
+	h.must(evictCommand("hub", "stolen"))
 	h.must(evictCommand("hub", ""))
-	h.refuse(inviteCommand("hub", "third", true), ErrInvitation)
+	h.refuse(inviteCommand("hub", "new", false), ErrInvitation)
+	h.must(inviteCommand("hub", "new", true))
+	equal(t, "evicted while the invitation is open", h.view().Evicted("hub", "1"), true)
+	h.must(redeemCommand("hub", "new", "x"))
+	equal(t, "evicted when it is used", h.view().Evicted("hub", "1"), false)
+	equal(t, "the single node is evicted", h.view().Evicted("hub", "stolen"), true)
+	if secret, _ := h.view().Secret("hub"); secret.Old != nil {
+		t.Error("an old secret is still valid")
+	}
+	h.must(evictCommand("hub", ""))
+	h.must(redeemCommand("hub", "new", "x"))
+	equal(t, "evicted after a repeated join", h.view().Evicted("hub", "1"), true)
+}
+
+func TestEvictedGroupCannotBeInvitedUnderAnOlderSchema(t *testing.T) {
+	h := newHistoryOf(t, replacementSchema-1)
+	h.fileWith(SharedSecret, "hub")
+	h.must(evictCommand("hub", ""))
+	h.refuse(inviteCommand("hub", "new", true), ErrInvitation)
 }
 
 func TestInvitationsAreBounded(t *testing.T) {

@@ -42,6 +42,8 @@ type SnapshotInfo struct {
 	Distrusted string        // why the replica that saved it did not use this state; empty if it did
 	Records    []RecordCount // every kind, in the order of the file
 	Secrets    []RecordCount // those of the fleet configuration too, by how they are stored
+	// SecretsTakenBack names, after a restore, the groups whose secrets were newer than the snapshot.
+	SecretsTakenBack []string
 }
 
 // RecordCount is the number of records of a kind.
@@ -151,7 +153,9 @@ func rewriteSnapshot(w io.Writer, r io.Reader, present *View, options RestoreOpt
 	if err := rewritten.Write(w); err != nil {
 		return SnapshotInfo{}, fmt.Errorf("write the snapshot: %w", err)
 	}
-	return rewritten.Info(), nil
+	info := rewritten.Info()
+	info.SecretsTakenBack = file.tables.secretsTakenBack(present, options)
+	return info, nil
 }
 
 func fits(file *tables, present *View, options RestoreOptions) error {

@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"iter"
@@ -173,6 +174,26 @@ func (t *tables) importSecrets(present *View, convert SecretImporter) (first err
 		return secret
 	})
 	return first
+}
+
+// secretsTakenBack returns the groups whose present secret a file with imported secrets lacks, and
+// those to which it gives back an old secret that was ended.
+func (t *tables) secretsTakenBack(present *View, options RestoreOptions) (groups []string) {
+	for _, group := range present.SecretGroups() {
+		active, _ := present.Secret(group)
+		if options.Secrets != nil { // Equal secrets look alike only under the same key.
+			if converted, err := options.Secrets(present, active.Proto()); err == nil {
+				active.Value = converted.GetSecret()
+			}
+		}
+		saved, _ := t.Secret(group)
+		until := saved.Old.GetUntilUnixNanos()
+		oldIsValid := saved.Old != nil && (until == 0 || until > options.Now.UnixNano())
+		if !bytes.Equal(active.Value, saved.Value) || oldIsValid && active.Old == nil {
+			groups = append(groups, group)
+		}
+	}
+	return groups
 }
 
 // SecretImporter returns a secret of a snapshot as a cluster has to store it, or says why

@@ -115,6 +115,9 @@ func (s *Service) Allow(ctx context.Context, request *slimcppb.AllowRequest) (*s
 		response.Notes = []string{"restart the nodes that have no sidecar: they do not try again"}
 		if _, has := view.Secret(group); !has && needSecrets(view) == nil {
 			response.Notes = append(response.Notes, fmt.Sprintf("group %s has no secret, so its nodes are still refused", group))
+		} else if node == "" && needSecrets(view) == nil {
+			response.Notes = append(response.Notes, "every machine that has the group's secret can return: "+
+				`to replace a lost one, evict the group and use "slim-cp group invite --replace"`)
 		}
 		if node != "" {
 			response.Notes = append(response.Notes, stillOut(view, group)...)

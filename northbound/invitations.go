@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/hmac"
 	"crypto/sha256"
+	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -41,8 +42,9 @@ func (s *Service) Invite(ctx context.Context, request *slimcppb.InviteRequest) (
 		refused: cmp.Or(checkSecretGroup(group), checkPeriod(life)),
 		judge: func(view *fsm.View) error {
 			if err := view.MayInvite(group, request.GetReplace()); err != nil {
-				return err
+				return adviseOnReplacement(view, group, err)
 			}
+			response.Evicted = view.Evicted(group, "")
 			if s.cannotInvite != "" {
 				return refusal(errState, "an invitation needs a southbound listener with TLS and without client_ca, auth or SPIRE: %s", s.cannotInvite)
 			}
@@ -57,6 +59,15 @@ func (s *Service) Invite(ctx context.Context, request *slimcppb.InviteRequest) (
 			Group: group, CodeHash: request.GetCodeHash(), LifeNanos: int64(life), Replace: request.GetReplace(),
 		}}},
 	})
+}
+
+// adviseOnReplacement completes a refusal that asks for "group allow", as those before schema 7 do.
+// The state stores the texts of its errors, so it cannot say this itself.
+func adviseOnReplacement(view *fsm.View, group string, refused error) error {
+	if needSecrets(view) != nil || !view.Evicted(group, "") || view.MayInvite(group, true) == nil {
+		return refused
+	}
+	return fmt.Errorf(`%w; first drop its secret with "slim-cp group remove", or the evicted machines return`, refused)
 }
 
 // reachableGroups returns some groups that a site can dial.
@@ -155,5 +166,5 @@ func (s *Service) Redeem(ctx context.Context, request *slimcppb.RedeemRequest) (
 		},
 		command: &slimcppb.Command{Schema: fsm.WitnessSchema, Payload: &slimcppb.Command_Redeem{Redeem: redeem}},
 	})
-	return &slimcppb.RedeemResponse{Group: group}, err
+	return &slimcppb.RedeemResponse{Group: group, ListsNeighbours: view.ActiveSchema() >= fsm.LinkKeySchema}, err
 }

@@ -51,9 +51,9 @@ func (t *tree) inviteCommand() *cobra.Command {
 	}
 	flags := command.Flags()
 	flags.StringSliceVar(&addresses, "address", nil, "`HOST:PORT` at which the site reaches the southbound port, or those of all replicas (required)")
-	flags.StringVar(&caFile, "ca-file", "", "`file` with the authority of that port's certificate (default: the site's system has it)")
+	flags.StringVar(&caFile, "ca-file", "", "`file` with the CA of that port's certificate (default: the site's system has it)")
 	flags.Var(&life, "expires", "how long the invitation can be redeemed")
-	flags.BoolVar(&replace, "replace", false, "let the site replace the secret that the group has")
+	flags.BoolVar(&replace, "replace", false, "let the site replace the secret that the group has, and so take the place of an evicted site")
 	completeFlag(command, "address", cobra.NoFileCompletions)
 	return command
 }
@@ -93,6 +93,9 @@ func (t *tree) invite(command *cobra.Command, line *slimcppb.InvitationLine, req
 	}
 	id, expires := answer.GetInvitation().GetId(), answer.GetInvitation().GetExpiresUnixNanos()
 	notes, links := []string{"At the site, run: slim-cp group join - < FILE_WITH_THE_INVITATION"}, []string{}
+	if answer.GetEvicted() {
+		notes = append(notes, "The group stays evicted until the new site joins. Its former secret then lets nobody in.")
+	}
 	switch {
 	case answer.GetUnlinked() && answer.GetFileTopology():
 		notes = append(notes, `The topology links the group with nobody. Add it to the file, and run "slim-cp topology apply".`)

@@ -467,7 +467,9 @@ type InviteResponse struct {
 	// A file manages the topology.
 	FileTopology bool `protobuf:"varint,3,opt,name=file_topology,json=fileTopology,proto3" json:"file_topology,omitempty"`
 	// Of an unlinked group: some groups that it could dial.
-	Candidates    []string `protobuf:"bytes,4,rep,name=candidates,proto3" json:"candidates,omitempty"`
+	Candidates []string `protobuf:"bytes,4,rep,name=candidates,proto3" json:"candidates,omitempty"`
+	// The group is evicted, and stays so until the invitation is redeemed.
+	Evicted       bool `protobuf:"varint,5,opt,name=evicted,proto3" json:"evicted,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -528,6 +530,13 @@ func (x *InviteResponse) GetCandidates() []string {
 		return x.Candidates
 	}
 	return nil
+}
+
+func (x *InviteResponse) GetEvicted() bool {
+	if x != nil {
+		return x.Evicted
+	}
+	return false
 }
 
 type ListInvitationsRequest struct {
@@ -707,10 +716,12 @@ func (x *RedeemRequest) GetSecret() string {
 }
 
 type RedeemResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Group         string                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Group string                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
+	// The cluster sends sidecars the keys of their neighbours, so a sidecar can accept links.
+	ListsNeighbours bool `protobuf:"varint,2,opt,name=lists_neighbours,json=listsNeighbours,proto3" json:"lists_neighbours,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *RedeemResponse) Reset() {
@@ -748,6 +759,13 @@ func (x *RedeemResponse) GetGroup() string {
 		return x.Group
 	}
 	return ""
+}
+
+func (x *RedeemResponse) GetListsNeighbours() bool {
+	if x != nil {
+		return x.ListsNeighbours
+	}
+	return false
 }
 
 // InvitationLine is what "group invite" prints for the site, encoded. No call carries it.
@@ -851,7 +869,7 @@ const file_proto_slimcp_v1_site_proto_rawDesc = "" +
 	"\tcode_hash\x18\x02 \x01(\fR\bcodeHash\x12\x1d\n" +
 	"\n" +
 	"life_nanos\x18\x03 \x01(\x03R\tlifeNanos\x12\x18\n" +
-	"\areplace\x18\x04 \x01(\bR\areplace\"\xa8\x01\n" +
+	"\areplace\x18\x04 \x01(\bR\areplace\"\xc2\x01\n" +
 	"\x0eInviteResponse\x125\n" +
 	"\n" +
 	"invitation\x18\x01 \x01(\v2\x15.slimcp.v1.InvitationR\n" +
@@ -860,7 +878,8 @@ const file_proto_slimcp_v1_site_proto_rawDesc = "" +
 	"\rfile_topology\x18\x03 \x01(\bR\ffileTopology\x12\x1e\n" +
 	"\n" +
 	"candidates\x18\x04 \x03(\tR\n" +
-	"candidates\"\x18\n" +
+	"candidates\x12\x18\n" +
+	"\aevicted\x18\x05 \x01(\bR\aevicted\"\x18\n" +
 	"\x16ListInvitationsRequest\"R\n" +
 	"\x17ListInvitationsResponse\x127\n" +
 	"\vinvitations\x18\x01 \x03(\v2\x15.slimcp.v1.InvitationR\vinvitations\")\n" +
@@ -868,9 +887,10 @@ const file_proto_slimcp_v1_site_proto_rawDesc = "" +
 	"\x02id\x18\x01 \x01(\tR\x02id\";\n" +
 	"\rRedeemRequest\x12\x12\n" +
 	"\x04code\x18\x01 \x01(\fR\x04code\x12\x16\n" +
-	"\x06secret\x18\x02 \x01(\tR\x06secret\"&\n" +
+	"\x06secret\x18\x02 \x01(\tR\x06secret\"Q\n" +
 	"\x0eRedeemResponse\x12\x14\n" +
-	"\x05group\x18\x01 \x01(\tR\x05group\"z\n" +
+	"\x05group\x18\x01 \x01(\tR\x05group\x12)\n" +
+	"\x10lists_neighbours\x18\x02 \x01(\bR\x0flistsNeighbours\"z\n" +
 	"\x0eInvitationLine\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x12\n" +
 	"\x04code\x18\x02 \x01(\fR\x04code\x12\x1c\n" +

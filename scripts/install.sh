@@ -47,7 +47,7 @@ uninstall)
   for name in "${@:2}"; do
     rm -f "$root/bin/$name" "$root"/share/man/man?/"$name"{,[.-]*}.[1-8]
   done
-  rm -rf "$root/share/doc/slim-cp" "$root/lib/sysusers.d/slim-cp.conf" "$units"/slim-cp{,-sidecar}.service
+  rm -rf "$root/share/doc/slim-cp" "$root/lib/sysusers.d/slim-cp.conf" "$units"/slim-cp{,-sidecar,-node}.service
   ;;
 *) echo "usage: install.sh install|uninstall BINARY..." >&2; exit 2 ;;
 esac

@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
-	"net"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -19,7 +18,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/slim-cp/slim-cp/auth"
 	"github.com/slim-cp/slim-cp/cluster/durable"
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/internal/input"
@@ -28,12 +26,8 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-const (
-	// The sidecar of a pod listens where its patch says.
-	defaultSidecar = "127.0.0.1:46360"
-	// draftPrefix and an invitation's id name the file of the secret that was made for it.
-	draftPrefix = ".secret-"
-)
+// draftPrefix and an invitation's id name the file of the secret that was made for it.
+const draftPrefix = ".secret-"
 
 // joining is one run of "group join".
 type joining struct {
@@ -42,6 +36,7 @@ type joining struct {
 	noSidecar, force bool
 	// redeemed is the cluster's answer.
 	redeemed *slimcppb.RedeemResponse
+	warnings []string
 }
 
 func (t *tree) joinGroupCommand() *cobra.Command {
@@ -49,9 +44,11 @@ func (t *tree) joinGroupCommand() *cobra.Command {
 	command := &cobra.Command{
 		Use:   "join INVITATION",
 		Short: "Redeem an invitation at the site, and write the files of its node",
-		Long: "Redeem an invitation at the site, and write the files of its node and of a sidecar. With \"-\" the invitation is read from standard input, " +
-			"where other users cannot see it. The command asks the address in the invitation, and needs no other credentials.\n\n" +
-			"It makes and saves the group's secret first. So if it fails halfway, run it again with the same --dir.",
+		Long: "Redeem an invitation at the site, and write the files of its node and of a sidecar. " +
+			"INVITATION is the line, a file that has it, or \"-\" for standard input. Other users can see a line that is an argument. " +
+			"The command asks the address in the invitation, and needs no other credentials.\n\n" +
+			"As root and with --dir " + site.ServiceDir + ", it sets the files up for the systemd units of the package.\n\n" +
+			"It makes and saves the group's secret first. So if it fails halfway, run it again with the same --dir. That undoes no edit.",
 		Args: exactly("INVITATION"), ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(command *cobra.Command, args []string) error {
 			ctx, cancel := t.reading(command)
@@ -66,20 +63,20 @@ func (t *tree) joinGroupCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			commands := j.commands()
-			heading := fmt.Sprintf("Group %s has joined, and its files are in %s. Start its node:", j.Group, j.Dir)
-			return Print(command, indented(heading, commands), map[string]any{"group": j.Group, "dir": j.Dir, "commands": commands}, j.Group)
+			return j.print(command)
 		},
 	}
 	flags := command.Flags()
 	flags.StringVar(&j.Dir, "dir", "slim-site", "the `directory` for the files")
-	flags.BoolVar(&j.force, "force", false, "overwrite the files that another invitation has left there")
+	flags.BoolVar(&j.force, "force", false, "overwrite files that were edited, or that another invitation has left there")
 	flags.StringVar(&j.NodeID, "node-id", "", "the node's `id` in its group (default: the name of the host, or of the pod)")
 	flags.StringVar(&j.Listen, "listen", "", "`IP:PORT` at which applications connect (default 127.0.0.1:46357; in a pod 0.0.0.0:46357)")
-	flags.StringVar(&j.External, "external-endpoint", "", "`HOST:PORT` at which other groups dial the node; it listens on that port (default: it only dials)")
-	flags.StringVar(&j.CertFile, "cert-file", "", "`file` with the node's certificate for the external endpoint")
+	flags.StringVar(&j.External, "external-endpoint", "", "`HOST:PORT` at which other groups dial this site; the sidecar listens on that port, with mTLS (default: it only dials)")
+	flags.StringVar(&j.LinkListen, "link-listen", "",
+		"loopback `IP:PORT` at which the node takes those links from the sidecar (default "+defaultLinkListen+", or one that follows from --sidecar-listen)")
+	flags.StringVar(&j.CertFile, "cert-file", "", "`file` with a certificate by which the node serves the external endpoint itself, without mTLS")
 	flags.StringVar(&j.KeyFile, "key-file", "", "`file` with the key of that certificate")
-	flags.StringVar(&j.linkCAFile, "link-ca-file", "", "`file` with the authority of the nodes that it dials (default: that of the invitation)")
+	flags.StringVar(&j.linkCAFile, "link-ca-file", "", "`file` with the CA of the sites that use --cert-file (default: that of the invitation)")
 	flags.BoolVar(&j.noSidecar, "no-sidecar", false, "let the node connect to the control plane by itself")
 	flags.StringVar(&j.Sidecar, "sidecar-listen", defaultSidecar, "loopback `IP:PORT` at which the sidecar serves the node")
 	flags.BoolVar(&j.Kubernetes, "kubernetes", false, "write a Secret, values for upstream's chart and a kustomization instead")
@@ -87,51 +84,20 @@ func (t *tree) joinGroupCommand() *cobra.Command {
 	return command
 }
 
-func readInvitation(ctx context.Context, text string) (*slimcppb.InvitationLine, error) {
-	if text == input.Stdin {
-		content, err := input.ReadText(ctx, text, input.Token)
-		if err != nil {
-			return nil, fmt.Errorf("read the invitation: %w", err)
+// readInvitation takes the line itself, the name of a file, or "-".
+func readInvitation(ctx context.Context, argument string) (*slimcppb.InvitationLine, error) {
+	if _, err := os.Stat(argument); err != nil && argument != input.Stdin {
+		line, err := site.Decode(argument)
+		if errors.Is(err, site.ErrNoInvitation) { // The argument may be most of a line, so it is not shown.
+			err = fmt.Errorf("the argument names no file that can be read, and %w", err)
 		}
-		text = string(content)
+		return line, err
 	}
-	return site.Decode(text)
-}
-
-// checkFlags completes the flags, and refuses those with which the node would not start.
-func (j *joining) checkFlags() error {
-	host, _ := os.Hostname() // Without one, the id is refused below.
-	host, _, _ = strings.Cut(host, ".")
-	listen := "127.0.0.1:46357"
-	if j.Kubernetes {
-		listen = "0.0.0.0:46357" // The chart probes the pod's address, and applications are in other pods.
+	content, err := input.ReadText(ctx, argument, input.Token)
+	if err != nil {
+		return nil, fmt.Errorf("read the invitation: %w", err)
 	}
-	given := j.NodeID
-	j.NodeID, j.Listen = cmp.Or(j.NodeID, host), cmp.Or(j.Listen, listen)
-	_, badToken := auth.SignToken(make([]byte, auth.MinSecretBytes), j.Group, j.NodeID, time.Now())
-	_, _, badExternal := checkAddress(j.External, schemeTLS)
-	applications, _ := netip.ParseAddrPort(j.Listen)
-	sidecar, _ := netip.ParseAddrPort(j.Sidecar)
-	switch {
-	case badToken != nil || fsm.CheckNodeID(j.Group, j.NodeID) != nil:
-		return usageErrorf("--node-id %q: accepted is a name without ':' or white space", j.NodeID)
-	case applications.Port() == 0:
-		return usageErrorf("--listen: accepted is IP:PORT")
-	case sidecar.Port() == 0 || !sidecar.Addr().IsLoopback() || sidecar.Port() == applications.Port():
-		return usageErrorf("--sidecar-listen: accepted is a loopback IP:PORT, with a port of its own")
-	case (j.External == "") != (j.CertFile == "") || (j.External == "") != (j.KeyFile == ""):
-		return usageErrorf("give all of --external-endpoint, --cert-file and --key-file, or none")
-	case j.External != "" && (badExternal != nil || strings.HasSuffix(j.External, fmt.Sprint(":", applications.Port()))):
-		return usageErrorf("--external-endpoint: accepted is HOST:PORT, with another port than that of --listen")
-	case j.Kubernetes && (given != "" || j.Sidecar != defaultSidecar):
-		return usageErrorf("--node-id and --sidecar-listen do not apply to --kubernetes")
-	case (j.Kubernetes && !j.noSidecar) != (j.Image != ""):
-		return usageErrorf("give --image with --kubernetes, unless there is no sidecar")
-	}
-	if j.noSidecar {
-		j.Sidecar = ""
-	}
-	return nil
+	return site.Decode(string(content))
 }
 
 // prepare does all that can fail for the caller's input, while the invitation is still unused.
@@ -148,14 +114,16 @@ func (j *joining) prepare(ctx context.Context, line *slimcppb.InvitationLine) (e
 			return fmt.Errorf("--link-ca-file: %w", err)
 		}
 	}
-	if j.External != "" {
+	if j.CertFile != "" {
 		if err := j.readCertificate(ctx); err != nil {
 			return fmt.Errorf("--cert-file and --key-file: %w", err)
 		}
 	}
-	if j.Dir, err = filepath.Abs(j.Dir); err == nil {
-		_, err = j.Files()
+	if j.Dir, err = filepath.Abs(j.Dir); err != nil {
+		return err
 	}
+	j.FitToMachine()
+	_, err = j.Files()
 	return err
 }
 
@@ -173,8 +141,8 @@ func (j *joining) readCertificate(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	host, _, _ := net.SplitHostPort(j.External)
-	return pair.Leaf.VerifyHostname(host)
+	j.warnings, err = j.JudgeCertificate(pair, time.Now())
+	return err
 }
 
 // run saves the secret as a draft, redeems, and only then touches the files of a node that may run.
@@ -193,6 +161,8 @@ func (j *joining) run(ctx context.Context, line *slimcppb.InvitationLine) error 
 	if refused, err := j.redeem(ctx, line); err != nil {
 		if refused && isNew {
 			_, _ = os.Remove(draft), os.Remove(j.Dir) // The second fails unless the directory is empty.
+		} else if refused {
+			err = fmt.Errorf("%w (the files of an earlier run in %s are unchanged)", err, j.Dir)
 		}
 		return err
 	}
@@ -223,14 +193,55 @@ func (j *joining) draftSecret(path string) (isNew bool, err error) {
 }
 
 func (j *joining) write() error {
-	files, err := j.Files()
-	for name, content := range files {
-		err = cmp.Or(err, durable.WriteFile(filepath.Join(j.Dir, name), content))
-	}
-	if err != nil || j.Kubernetes || j.noSidecar {
+	outcome, err := j.Save(j.force)
+	if err != nil {
 		return err
 	}
+	if len(outcome.Edited) > 0 {
+		j.warnf("no file was replaced, since these were edited: %s; --force writes all anew from the flags", strings.Join(outcome.Edited, ", "))
+	}
+	if len(outcome.Replaced) > 0 {
+		j.warnf("these files were replaced: %s; restart the site if it runs", strings.Join(outcome.Replaced, ", "))
+	}
+	if j.Kubernetes || j.noSidecar || j.Service != nil {
+		return nil
+	}
 	return process.Prepare(filepath.Join(j.Dir, site.SidecarDir), netip.MustParseAddrPort(j.Sidecar).Addr().AsSlice())
+}
+
+func (j *joining) warnf(format string, args ...any) {
+	j.warnings = append(j.warnings, fmt.Sprintf(format, args...))
+}
+
+// print says what keeps the site from working, and how to start it.
+func (j *joining) print(command *cobra.Command) error {
+	if j.LinkListen != "" && !j.redeemed.GetListsNeighbours() {
+		j.warnf("no site can link to this one yet, since the cluster is too old for links with mTLS: upgrade all replicas " +
+			`to 0.4.0 or later and run "slim-cp cluster finalize-upgrade", or repeat this command with --cert-file and --key-file`)
+	}
+	if j.Service != nil && j.CertFile != "" {
+		j.warnf("the node's unit must be able to read --cert-file and --key-file: give them to the group %s, outside of home directories", site.ServiceUser)
+	}
+	if j.Service == nil && j.HasPrivilegedPort() {
+		j.warnf("listening on port %d needs root or CAP_NET_BIND_SERVICE", j.LinkPort())
+	}
+	warn(command, j.warnings...)
+	commands := j.commands()
+	text := fmt.Sprintf("Group %s has joined, and its files are in %s.\n", printable(j.Group), printable(j.Dir))
+	text += j.serviceHint() + indented("Start its node:", commands)
+	return Print(command, text, map[string]any{"group": j.Group, "dir": j.Dir, "commands": commands}, j.Group)
+}
+
+// serviceHint says how the site can run under systemd, unless it is set up for that.
+func (j *joining) serviceHint() string {
+	const install = "To run it under systemd, install the package of slim-cp"
+	switch {
+	case j.Service != nil || j.Kubernetes || j.noSidecar:
+		return ""
+	case j.Dir == site.ServiceDir:
+		return install + " and repeat this command as root.\n"
+	}
+	return fmt.Sprintf("%s, rename that directory to %s,\nand repeat this command as root with --dir %[2]s.\n", install, site.ServiceDir)
 }
 
 // commands start the node.
@@ -242,6 +253,8 @@ func (j *joining) commands() []string {
 			"helm template slim UPSTREAM_CHART --namespace slim --values " + path("values.yaml") + " > " + path("chart.yaml"),
 			"kubectl create namespace slim", "kubectl apply --namespace slim --kustomize " + path(""),
 		}
+	case j.Service != nil:
+		return j.ServiceCommands()
 	case j.noSidecar:
 		return []string{node}
 	default:

@@ -107,7 +107,7 @@ func (s *sidecarSettings) read(ctx context.Context) (sidecarFile, []string, erro
 	if err != nil {
 		return f, nil, fmt.Errorf("%s: %w", s.path, err)
 	}
-	f.Dir, f.Listen, f.Admin = cmp.Or(s.dir, f.Dir), cmp.Or(s.listen, f.Listen, defaultSidecarListen), cmp.Or(s.admin, f.Admin)
+	f.Dir, f.Listen, f.Admin = cmp.Or(s.dir, process.ChooseDir(f.Dir)), cmp.Or(s.listen, f.Listen, defaultSidecarListen), cmp.Or(s.admin, f.Admin)
 	f.Controller.Endpoint, f.LogLevel, f.LogFormat = cmp.Or(s.server, f.Controller.Endpoint), cmp.Or(f.LogLevel, "info"), cmp.Or(f.LogFormat, "text")
 	return f, doubts, nil
 }

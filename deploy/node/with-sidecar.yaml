@@ -32,6 +32,7 @@ services:
             source: {type: file, cert: /var/lib/slim-cp-sidecar/node.pem, key: /var/lib/slim-cp-sidecar/node.key}
           # The node finds a sidecar that has restarted within this time.
           backoff: {type: fixed_interval, interval: 200ms}
+          proxy: {url: ""} # Otherwise HTTPS_PROXY would apply to the sidecar too.
       # The entry without an endpoint holds for every link. A node takes no command while
       # it dials, and by default it dials for ever. slim-cp's enforce_node_connection.backoff
       # would lift this bound again.

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"maps"
 	"net"
+	"net/netip"
 	"slices"
 	"strconv"
 	"strings"
@@ -27,6 +28,12 @@ type Site struct {
 	Listen, Sidecar string
 	// External is where other groups connect; empty: the node only dials.
 	External, CertFile, KeyFile string
+	// LinkListen is the node's listener behind a sidecar that accepts links. It is empty with CertFile.
+	LinkListen string
+	// DualStack says that a listener for IPv6 on this machine also takes IPv4.
+	DualStack bool
+	// Service is the user of the packaged units, if they are to run the site.
+	Service *Account
 	// Kubernetes asks for manifests. They hold Cert and Key, and name the sidecar's Image.
 	Kubernetes bool
 	Cert, Key  []byte
@@ -46,8 +53,48 @@ type layout struct {
 	NodeFile                         string
 }
 
-// SidecarDir is the directory below Dir for the certificates of node and sidecar.
-const SidecarDir = "sidecar"
+const (
+	// SidecarDir is the directory below Dir for the certificates of node and sidecar.
+	SidecarDir = "sidecar"
+	// stateDir takes its place under systemd and in a pod.
+	stateDir = "/var/lib/slim-cp-sidecar"
+
+	secretFile = "secret"
+
+	firstUnprivilegedPort = 1024
+	// podLinkPort is where a pod accepts links. Its Service has the port of the external endpoint.
+	podLinkPort = 46359
+)
+
+// LinkPort returns the port on which the site listens for links, or 0.
+func (s Site) LinkPort() uint16 {
+	if s.Kubernetes && s.External != "" {
+		return podLinkPort
+	}
+	return portOf(s.External)
+}
+
+// HasPrivilegedPort reports whether listening for links needs a capability.
+func (s Site) HasPrivilegedPort() bool {
+	return s.External != "" && s.LinkPort() < firstUnprivilegedPort
+}
+
+// portOf returns 0 for a wrong address.
+func portOf(address string) uint16 {
+	_, port, _ := net.SplitHostPort(address)
+	number, _ := strconv.ParseUint(port, 10, 16)
+	return uint16(number)
+}
+
+// AnyAddress is where a node that terminates TLS itself listens. A name may stand for addresses of
+// either family.
+func (l layout) AnyAddress() string {
+	host, _, _ := net.SplitHostPort(l.External)
+	if address, err := netip.ParseAddr(host); address.Is6() || err != nil && l.DualStack {
+		return "[::]"
+	}
+	return "0.0.0.0"
+}
 
 // Files returns all files of the site.
 func (s Site) Files() (Files, error) {
@@ -61,22 +108,29 @@ func (s Site) Files() (Files, error) {
 		return s.manifests()
 	}
 	l := layout{Site: s, NodeDir: s.Dir, SettingsDir: s.Dir, SidecarDir: s.Dir + "/" + SidecarDir}
-	files := Files{"secret": []byte(s.Secret)}
+	files := Files{secretFile: []byte(s.Secret)}
 	files.addAuthorities("ca.pem", s.Authorities)
 	files.addAuthorities("link-ca.pem", s.LinkAuthorities)
-	if s.Sidecar == "" {
-		return files, l.render(files, "node.yaml")
+	names := []string{"node.yaml"}
+	if s.Sidecar != "" {
+		names = append(names, "sidecar.yaml")
 	}
-	return files, l.render(files, "node.yaml", "sidecar.yaml")
+	if s.Service != nil {
+		l.SidecarDir = stateDir
+		if s.HasPrivilegedPort() {
+			names = append(names, dropInFile)
+		}
+	}
+	return files, l.render(files, names...)
 }
 
 // manifests gives the group's secret to the sidecar alone, if there is one.
 func (s Site) manifests() (Files, error) {
-	l := layout{Site: s, NodeDir: "/etc/slim", SettingsDir: "/etc/slim-cp-sidecar", SidecarDir: "/var/lib/slim-cp-sidecar"}
-	files, ofNode, credentials := Files{}, Files{}, Files{"secret": []byte(s.Secret)}
+	l := layout{Site: s, NodeDir: "/etc/slim", SettingsDir: "/etc/slim-cp-sidecar", SidecarDir: stateDir}
+	files, ofNode, credentials := Files{}, Files{}, Files{secretFile: []byte(s.Secret)}
 	credentials.addAuthorities("ca.pem", s.Authorities)
-	ofNode.addAuthorities("link-ca.pem", s.LinkAuthorities)
-	if s.External != "" {
+	credentials.addAuthorities("link-ca.pem", s.LinkAuthorities)
+	if s.CertFile != "" {
 		l.CertFile, l.KeyFile, ofNode["node.pem"], ofNode["node.key"] = l.NodeDir+"/node.pem", l.NodeDir+"/node.key", s.Cert, s.Key
 	}
 	var err error
@@ -87,6 +141,9 @@ func (s Site) manifests() (Files, error) {
 		files["secret.yaml"] = credentials.asSecret("slim-cp-sidecar")
 	}
 	files["secret.yaml"] = append(files["secret.yaml"], ofNode.asSecret("slim-site")...)
+	if s.External != "" {
+		err = errors.Join(err, l.render(files, "links.yaml"))
+	}
 	node := Files{}
 	err = errors.Join(err, l.render(node, "node.yaml"))
 	l.NodeFile = string(node["node.yaml"])
@@ -112,10 +169,7 @@ func (l layout) render(files Files, names ...string) error {
 	parsed, err := template.New("").Funcs(template.FuncMap{
 		"quote": strconv.Quote, "join": strings.Join, // Go's escapes are also YAML's.
 		"indent": func(text string) string { return strings.ReplaceAll(strings.TrimSpace(text), "\n", "\n    ") },
-		"port": func(address string) (string, error) {
-			_, port, err := net.SplitHostPort(address)
-			return port, err
-		},
+		"port":   portOf,
 		"trust": func(authorities [][]byte, dir, name string) string {
 			if len(authorities) == 0 {
 				return "{include_system_ca_certs_pool: true}"

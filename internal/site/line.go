@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"hash/crc32"
+	"regexp"
 	"strings"
 
 	"google.golang.org/protobuf/proto"
@@ -18,7 +19,16 @@ const CodeBytes = 16
 // prefix begins every line, so that people and scanners for secrets can tell one.
 const prefix = "slimcp1-"
 
-var errMistyped = errors.New("the invitation is mistyped or cut off: copy the whole line, which begins with " + prefix)
+// ErrNoInvitation says that a text has not even the beginning of an invitation.
+var ErrNoInvitation = errors.New("no invitation was found: it is a long word that begins with " + prefix)
+
+var (
+	errMistyped = errors.New("the invitation is mistyped or cut off: copy the whole line, which begins with " + prefix)
+	errSeveral  = errors.New("the text has several invitations: give only that of this site")
+)
+
+// foreign matches what no invitation contains.
+var foreign = regexp.MustCompile(`[^\w-]+`)
 
 // Encode returns an invitation as one word that a shell leaves alone. It ends in a checksum.
 func Encode(line *slimcppb.InvitationLine) (string, error) {
@@ -26,14 +36,42 @@ func Encode(line *slimcppb.InvitationLine) (string, error) {
 	return prefix + base64.RawURLEncoding.EncodeToString(binary.BigEndian.AppendUint32(data, crc32.ChecksumIEEE(data))), err
 }
 
-// Decode undoes Encode. White space does not count, since mail breaks long lines. No error shows the text.
+// Decode finds the invitation in a text. Mail and chat break long lines, quote them and put words
+// around them, so only the characters of the encoding count. No error shows the text.
 func Decode(text string) (*slimcppb.InvitationLine, error) {
-	text, ours := strings.CutPrefix(strings.Join(strings.Fields(text), ""), prefix)
-	data, err := base64.RawURLEncoding.Strict().DecodeString(text)
-	end, line := len(data)-crc32.Size, &slimcppb.InvitationLine{}
-	if !ours || err != nil || end < 0 || binary.BigEndian.Uint32(data[end:]) != crc32.ChecksumIEEE(data[:end]) ||
-		proto.Unmarshal(data[:end], line) != nil || len(line.GetCode()) != CodeBytes || len(line.GetAddresses()) == 0 {
+	_, rest, ok := strings.Cut(foreign.ReplaceAllString(text, ""), prefix)
+	if !ok {
+		return nil, ErrNoInvitation
+	}
+	var found *slimcppb.InvitationLine
+	for candidate := range strings.SplitSeq(rest, prefix) {
+		switch line := decodeBeginning(candidate); {
+		case found == nil:
+			found = line
+		case line != nil && !proto.Equal(line, found):
+			return nil, errSeveral
+		}
+	}
+	if len(found.GetCode()) != CodeBytes || len(found.GetAddresses()) == 0 {
 		return nil, errMistyped
 	}
-	return line, nil
+	return found, nil
+}
+
+// decodeBeginning returns the invitation with which a text begins, or nil. It ends where four bytes
+// are the checksum of all before them.
+func decodeBeginning(text string) *slimcppb.InvitationLine {
+	data, _ := base64.RawURLEncoding.DecodeString(text) // Only a single last character can be left over.
+	var sum uint32
+	for end := 1; end+crc32.Size <= len(data); end++ {
+		if sum = crc32.Update(sum, crc32.IEEETable, data[end-1:end]); sum != binary.BigEndian.Uint32(data[end:]) {
+			continue
+		}
+		line := &slimcppb.InvitationLine{}
+		exact := strings.HasPrefix(text, base64.RawURLEncoding.EncodeToString(data[:end+crc32.Size]))
+		if exact && proto.Unmarshal(data[:end], line) == nil {
+			return line
+		}
+	}
+	return nil
 }

@@ -189,7 +189,7 @@ func TestBadInvitationChangesNothing(t *testing.T) {
 	for line, want := range map[string]string{expired: "has expired", revoked: "has been revoked", open[:len(open)-1]: "mistyped", unknown: "is not known"} {
 		e.says(joinAt(dir, line), want, "!"+line)
 	}
-	e.says(joinAt(dir, open, "--external-endpoint", "node.example:46358"), "--cert-file")
+	e.says(joinAt(dir, open[3:]), "no invitation was found", "!"+open[10:])
 	e.says(joinAt(dir, open, "--external-endpoint", "node.example:46358", "--cert-file", e.ca.Path("southbound.pem"), "--key-file", e.ca.Path("southbound.key")), "node.example")
 	e.says(joinAt(dir, open, "--kubernetes"), "--image")
 	e.says(joinAt(dir, open, "--sidecar-listen", "0.0.0.0:21360"), "accepted is a loopback")

@@ -6,3 +6,5 @@ images: [{name: slim-cp, newName: slim-cp, newTag: 0.4.0}] # where you pushed th
 patches:
   - path: patch.yaml
     target: {kind: Deployment|DaemonSet}
+  # With spire.enabled in values.yaml, add:
+  # - {path: spire.yaml, target: {kind: Deployment|DaemonSet}}

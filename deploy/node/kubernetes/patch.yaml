@@ -7,8 +7,8 @@
       restartPolicy: Always
       args: [sidecar, --config, /etc/slim-cp-sidecar/sidecar.yaml, --dir, /var/lib/slim-cp-sidecar, --listen, "127.0.0.1:46360", --admin, ":46361"]
       ports: [{name: sidecar-admin, containerPort: 46361}]
-      # The node needs the certificates at its start. There is no readiness probe: while the sidecar
-      # restarts, the pod must stay among its peers.
+      # The node needs the certificates at its start. While the sidecar restarts, the pod is not ready and
+      # leaves its Services and its peers. So no probe depends on the control plane.
       startupProbe: {httpGet: {path: /readyz, port: 46361}, periodSeconds: 1, failureThreshold: 60}
       livenessProbe: {httpGet: {path: /livez, port: 46361}, periodSeconds: 10, timeoutSeconds: 5, failureThreshold: 6}
       resources: {requests: {cpu: 10m, memory: 64Mi}}
@@ -26,7 +26,7 @@
   value: {name: sidecar-certificates, mountPath: /var/lib/slim-cp-sidecar, readOnly: true}
 - op: add
   path: /spec/template/spec/volumes/-
-  value: {name: sidecar-certificates, emptyDir: {medium: Memory, sizeLimit: 1Mi}}
+  value: {name: sidecar-certificates, emptyDir: {medium: Memory, sizeLimit: 8Mi}}
 # It holds sidecar.yaml and the files that this names. The node cannot read it.
 - op: add
   path: /spec/template/spec/volumes/-

@@ -21,6 +21,7 @@ slim:
                 ca_source: {type: file, path: /var/lib/slim-cp-sidecar/ca.pem}
                 source: {type: file, cert: /var/lib/slim-cp-sidecar/node.pem, key: /var/lib/slim-cp-sidecar/node.key}
               backoff: {type: fixed_interval, interval: 200ms}
+              proxy: {url: ""} # Otherwise HTTPS_PROXY would apply to the sidecar too.
           outbound_clients:
             - endpoint: ""
               connect_timeout: 2s

@@ -9,10 +9,25 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"strings"
 
 	"github.com/slim-cp/slim-cp/internal/input"
 	"github.com/slim-cp/slim-cp/internal/selfsigned"
 )
+
+// ChooseDir returns the directory for the certificates, given the one that the sidecar's file names.
+// The default is the state directory of its systemd unit. Certificates that are there stay in use
+// whatever the file says: the unit of 0.3.0 overrode the file, and the node trusts them.
+func ChooseDir(ofFile string) string {
+	ofUnit, _, _ := strings.Cut(os.Getenv("STATE_DIRECTORY"), ":")
+	if ofUnit == "" {
+		return ofFile
+	}
+	if _, err := os.Stat(filepath.Join(ofUnit, "sidecar.key")); err == nil || ofFile == "" {
+		return ofUnit
+	}
+	return ofFile
+}
 
 // Prepare makes the certificates of a sidecar and its node, unless a directory has them. With them
 // the node can start first.

@@ -40,3 +40,18 @@ func TestKeyThatEveryUserCanReadIsRefused(t *testing.T) {
 		}
 	}
 }
+
+func TestDirectoryOfTheUnitIsTheDefaultAndStaysInUse(t *testing.T) {
+	empty, used := t.TempDir(), t.TempDir()
+	if err := Prepare(used, net.IPv6loopback); err != nil {
+		t.Fatal(err)
+	}
+	for _, c := range []struct{ ofUnit, ofFile, want string }{
+		{"", "own", "own"}, {empty, "own", "own"}, {empty + ":second", "", empty}, {used, "own", used},
+	} {
+		t.Setenv("STATE_DIRECTORY", c.ofUnit)
+		if got := ChooseDir(c.ofFile); got != c.want {
+			t.Errorf("%+v: got %s", c, got)
+		}
+	}
+}

@@ -13,9 +13,15 @@ services:
         - endpoint: {{quote .Listen}}
           tls: {insecure: true}
           keepalive: {time: 5s, timeout: 5s}
-{{- if .External}}
-        # Other groups connect here. Add client_ca or auth to keep strangers out.
-        - endpoint: "0.0.0.0:{{port .External}}"
+{{- if .LinkListen}}
+        # The sidecar checks the keys of other groups, and passes their links on to this listener.
+        - endpoint: {{quote .LinkListen}}
+          tls: {insecure: true}
+          keepalive: {time: 5s, timeout: 5s}
+          metadata: {external_endpoint: {{quote .External}}, client_config: {tls: {insecure: false}}}
+{{- else if .External}}
+        # Other groups connect here, and so can strangers. The node reads the certificate only at its start.
+        - endpoint: "{{.AnyAddress}}:{{.LinkPort}}"
           tls: {source: {type: file, cert: {{quote .CertFile}}, key: {{quote .KeyFile}}}}
           keepalive: {time: 5s, timeout: 5s}
           metadata: {external_endpoint: {{quote .External}}}
@@ -29,6 +35,7 @@ services:
             ca_source: {type: file, path: {{printf "%s/ca.pem" .SidecarDir | quote}}}
             source: {type: file, cert: {{printf "%s/node.pem" .SidecarDir | quote}}, key: {{printf "%s/node.key" .SidecarDir | quote}}}
           backoff: {type: fixed_interval, interval: 200ms}
+          proxy: {url: ""} # Otherwise HTTPS_PROXY would apply to the sidecar too.
 {{- else}}
         - endpoint: {{index .Addresses 0 | printf "https://%s" | quote}}
           tls: {{trust .Authorities .NodeDir "ca.pem"}}
@@ -38,6 +45,14 @@ services:
       # The entry without an endpoint holds for every link. By default a node dials for ever.
       outbound_clients:
         - endpoint: ""
+{{- if .Sidecar}}
+          # The sidecar keeps these files up to date, and the node reads them whenever it dials.
+          tls:
+            ca_source: {type: file, path: {{printf "%s/neighbours.pem" .SidecarDir | quote}}}
+            source: {type: file, cert: {{printf "%s/link.pem" .SidecarDir | quote}}, key: {{printf "%s/link.key" .SidecarDir | quote}}}
+            include_system_ca_certs_pool: {{not .LinkAuthorities}}
+{{- else}}
           tls: {{trust .LinkAuthorities .NodeDir "link-ca.pem"}}
+{{- end}}
           connect_timeout: 2s
           backoff: {type: fixed_interval, interval: 500ms, max_attempts: 2}

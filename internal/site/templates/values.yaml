@@ -3,11 +3,8 @@ slim:
   image: {tag: 3.3.9} # The chart's default is a 2.x.
   service:
     control: [] # The chart's controller server takes commands from anybody.
-    data:
+    data: # This port has no authentication, so do not expose the chart's Service.
       - {name: applications, port: {{port .Listen}}}
-{{- if .External}}
-      - {name: links, port: {{port .External}}}
-{{- end}}
   extraVolumes: [{name: site, secret: {secretName: slim-site, defaultMode: 0440}}]
   extraVolumeMounts: [{name: site, mountPath: {{.NodeDir}}, readOnly: true}]
   config:

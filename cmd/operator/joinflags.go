@@ -1,0 +1,111 @@
+package operator
+
+import (
+	"cmp"
+	"net"
+	"net/netip"
+	"os"
+	"runtime"
+	"strings"
+	"time"
+
+	"github.com/slim-cp/slim-cp/auth"
+	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/linkkey"
+)
+
+const (
+	// The sidecar of a pod listens where its patch says.
+	defaultSidecar    = "127.0.0.1:46360"
+	defaultLinkListen = "127.0.0.1:46358"
+)
+
+// checkFlags completes the flags, and refuses those with which the node would not start.
+func (j *joining) checkFlags() error {
+	host, _ := os.Hostname() // Without one, the id is refused below.
+	host, _, _ = strings.Cut(host, ".")
+	listen := "127.0.0.1:46357"
+	if j.Kubernetes {
+		listen = "0.0.0.0:46357" // The chart probes the pod's address, and applications are in other pods.
+	}
+	given := j.NodeID
+	j.NodeID, j.Listen = cmp.Or(j.NodeID, host), cmp.Or(j.Listen, listen)
+	_, badToken := auth.SignToken(make([]byte, auth.MinSecretBytes), j.Group, j.NodeID, time.Now())
+	applications, _ := netip.ParseAddrPort(j.Listen)
+	sidecar, _ := netip.ParseAddrPort(j.Sidecar)
+	switch {
+	case badToken != nil || fsm.CheckNodeID(j.Group, j.NodeID) != nil:
+		return usageErrorf("--node-id %q: accepted is a name without ':' or white space", j.NodeID)
+	case applications.Port() == 0:
+		return usageErrorf("--listen: accepted is IP:PORT")
+	case sidecar.Port() == 0 || !sidecar.Addr().IsLoopback() || sidecar.Port() == applications.Port():
+		return usageErrorf("--sidecar-listen: accepted is a loopback IP:PORT, with a port of its own")
+	case j.Kubernetes && (given != "" || j.Sidecar != defaultSidecar):
+		return usageErrorf("--node-id and --sidecar-listen do not apply to --kubernetes")
+	case (j.Kubernetes && !j.noSidecar) != (j.Image != ""):
+		return usageErrorf("give --image with --kubernetes, unless there is no sidecar")
+	}
+	if j.noSidecar {
+		j.Sidecar, sidecar = "", netip.AddrPort{}
+	}
+	if j.External != "" {
+		return j.checkHubFlags(applications, sidecar)
+	}
+	if cmp.Or(j.CertFile, j.KeyFile, j.LinkListen) != "" {
+		return usageErrorf("--cert-file, --key-file and --link-listen need --external-endpoint")
+	}
+	return nil
+}
+
+// checkHubFlags is checkFlags for the flags of a site that accepts links.
+func (j *joining) checkHubFlags(applications, sidecar netip.AddrPort) error {
+	switch _, _, err := checkAddress(j.External, schemeTLS); {
+	case err != nil:
+		return usageErrorf("--external-endpoint: accepted is HOST:PORT, with an IPv6 address in brackets")
+	case j.LinkPort() == applications.Port() || j.LinkPort() == sidecar.Port():
+		return usageErrorf("--external-endpoint needs a port of its own, and --listen or --sidecar-listen has %d", j.LinkPort())
+	case (j.CertFile == "") != (j.KeyFile == ""):
+		return usageErrorf("give both of --cert-file and --key-file, or none")
+	case j.CertFile != "" && j.LinkListen != "":
+		return usageErrorf("--link-listen does not apply to --cert-file")
+	case j.CertFile != "":
+		return nil
+	case j.noSidecar:
+		return usageErrorf("without a sidecar, --external-endpoint needs --cert-file and --key-file")
+	case !isDiallable(j.External):
+		return usageErrorf("--external-endpoint %q: accepted is a DNS name in ASCII or an address that other sites can dial", j.External)
+	}
+	taken := func(address netip.AddrPort) bool {
+		return address == sidecar || address.Port() == applications.Port() || address.Port() == j.LinkPort()
+	}
+	defaultFits := j.Sidecar == defaultSidecar && !taken(netip.MustParseAddrPort(defaultLinkListen))
+	if !defaultFits && runtime.GOOS == "linux" { // Other systems have only one loopback address.
+		j.LinkListen = cmp.Or(j.LinkListen, besideSidecar(sidecar).String())
+	}
+	j.LinkListen = cmp.Or(j.LinkListen, defaultLinkListen)
+	if node, _ := netip.ParseAddrPort(j.LinkListen); node.Port() == 0 || !node.Addr().IsLoopback() || taken(node) {
+		return usageErrorf("--link-listen %q: accepted is a loopback IP:PORT, with a port of its own", j.LinkListen)
+	}
+	return nil
+}
+
+// besideSidecar returns the sidecar's port at another loopback address: 127.1.0.1 for 127.0.0.1. Hubs
+// on one machine differ in their sidecars' addresses, so they differ in this one too.
+func besideSidecar(sidecar netip.AddrPort) netip.AddrPort {
+	address := [4]byte{127, 0, 0, 1}
+	if sidecar.Addr().Is4() {
+		address = sidecar.Addr().As4()
+	}
+	address[1]++
+	return netip.AddrPortFrom(netip.AddrFrom4(address), sidecar.Port())
+}
+
+// isDiallable reports whether another machine could dial an endpoint, and a link key be trusted for its host.
+func isDiallable(endpoint string) bool {
+	host, _, _ := net.SplitHostPort(endpoint)
+	if address, err := netip.ParseAddr(host); err == nil {
+		return !address.IsUnspecified() && address.Zone() == ""
+	}
+	certified, ok := linkkey.Host(endpoint)
+	return ok && strings.EqualFold(certified, strings.TrimSuffix(host, "."))
+}

@@ -1,0 +1,54 @@
+package site
+
+import (
+	"fmt"
+	"os"
+	"os/user"
+	"strconv"
+)
+
+const (
+	// ServiceDir is where the packaged units read a site's files.
+	ServiceDir = "/etc/slim"
+	// ServiceUser runs the sidecar's unit. The node's unit is in the group of that name.
+	ServiceUser = "slim-cp-sidecar"
+
+	sidecarUnit, nodeUnit = "slim-cp-sidecar", "slim-cp-node"
+	dropInFile            = "low-port.conf"
+)
+
+// Account is a user of the system, with its group.
+type Account struct{ UID, GID int }
+
+// FitToMachine sets DualStack and Service for a site that will run on this machine.
+func (s *Site) FitToMachine() {
+	if s.Kubernetes {
+		return
+	}
+	only, _ := os.ReadFile("/proc/sys/net/ipv6/bindv6only") // A kernel without IPv6 lacks the file.
+	s.DualStack = string(only) == "0\n"
+	if s.Dir != ServiceDir || s.Sidecar == "" || os.Geteuid() != 0 {
+		return
+	}
+	if account, err := user.Lookup(ServiceUser); err == nil {
+		uid, _ := strconv.Atoi(account.Uid) // They are numbers on every system that has a root.
+		gid, _ := strconv.Atoi(account.Gid)
+		s.Service = &Account{UID: uid, GID: gid}
+	}
+}
+
+// ServiceCommands start the site under systemd.
+func (s Site) ServiceCommands() []string {
+	start := "systemctl enable --now " + sidecarUnit + " " + nodeUnit
+	if !s.HasPrivilegedPort() {
+		return []string{start}
+	}
+	listener := sidecarUnit
+	if s.CertFile != "" {
+		listener = nodeUnit
+	}
+	return []string{
+		fmt.Sprintf("install -D -m 644 -t /etc/systemd/system/%s.service.d %s/%s", listener, ServiceDir, dropInFile),
+		"systemctl daemon-reload", start,
+	}
+}

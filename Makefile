@@ -155,7 +155,7 @@ deploy-test: ## "make install", the chart against a Kubernetes API server, hapro
 kube-test: venv ## the chart under a real kubelet, while real nodes exchange messages; as root: KUBE="-run /console"
 	$(call with_tools,kube) go test -count=1 -timeout 45m -parallel 2 -tags kube -v ./test/kube $(KUBE)
 
-release-test: ## "go install", archives, the .deb under systemd, the image, the compose file and the chart's pods; as root
+release-test: venv ## "go install", archives, the .deb and a joined site under systemd, the image, the compose file and the chart's pods; as root
 	$(call with_tools,release containers) go test -count=1 -timeout 40m -tags deploy -v -run '^TestRelease' ./test/deploy
 
 lint: $(golangci) lint-scripts

@@ -105,3 +105,67 @@ func TestPatchIsTheShippedOne(t *testing.T) {
 		t.Errorf("copy deploy/node/kubernetes/patch.yaml to internal/site/templates (%v)", err)
 	}
 }
+
+func TestInvitationIsFoundAsPeoplePasteIt(t *testing.T) {
+	var all []string
+	for _, group := range []string{"a", "ab", "abc"} { // The encoding can end in three ways.
+		line := &slimcppb.InvitationLine{Group: group, Code: make([]byte, site.CodeBytes), Addresses: []string{"cp:1"}}
+		text, _ := site.Encode(line)
+		all = append(all, text)
+		for _, form := range []string{
+			`"AZ"`, "`AZ`", "“AZ”.", "> > A\r\n> > Z", "A=\nZ", "A\u200b\u00adZ", "A\\\nZ", "AZ\n> AZ", `{"invitation": "AZ", "n": 1}`,
+			"It begins with slimcp1-:\nAZ\n-- \nJo", "AZ x", "AZ xx", "AZ xxx", "\x1b[200~AZ\x1b[201~",
+		} {
+			pasted := strings.NewReplacer("A", text[:20], "Z", text[20:]).Replace(form)
+			if read, err := site.Decode(pasted); !proto.Equal(read, line) {
+				t.Errorf("%q: %v", pasted, err)
+			}
+		}
+	}
+	if _, err := site.Decode(strings.Join(all, "\n")); err == nil || !strings.Contains(err.Error(), "several") {
+		t.Errorf("three invitations: %v", err)
+	}
+}
+
+func TestNodeListensInTheFamilyOfItsEndpoint(t *testing.T) {
+	for _, c := range []struct {
+		external  string
+		dualStack bool
+		want      string
+	}{
+		{"[fd00::1]:7", false, "[::]:7"},
+		{"192.0.2.1:7", true, "0.0.0.0:7"},
+		{"hub.example:7", true, "[::]:7"},
+		{"hub.example:7", false, "0.0.0.0:7"},
+	} {
+		s := example()
+		s.External, s.DualStack, s.CertFile, s.KeyFile = c.external, c.dualStack, "/c", "/k"
+		if files, err := s.Files(); !strings.Contains(string(files["node.yaml"]), c.want) {
+			t.Errorf("%+v: %v\n%s", c, err, files["node.yaml"])
+		}
+	}
+}
+
+func TestLinksOfAPodHaveTheirOwnService(t *testing.T) {
+	s := example()
+	s.Kubernetes, s.External, s.LinkListen, s.LinkAuthorities = true, "hub.example:443", "127.0.0.1:46358", s.Authorities
+	files, err := s.Files()
+	if err != nil {
+		t.Fatal(err)
+	}
+	encoded, _ := at(t, files["secret.yaml"], "data", "sidecar.yaml").(string)
+	sidecar, _ := base64.StdEncoding.DecodeString(encoded)
+	ofChart, _ := at(t, files["values.yaml"], "slim", "service", "data").([]any)
+	for want, got := range map[any]any{
+		1:                                  len(ofChart),
+		443:                                at(t, files["links.yaml"], "spec", "ports", "port"),
+		46359:                              at(t, files["links.yaml"], "spec", "ports", "targetPort"),
+		":46359":                           at(t, sidecar, "links", "listen"),
+		"/etc/slim-cp-sidecar/link-ca.pem": at(t, sidecar, "links", "ca_file"),
+		true:                               at(t, files["secret.yaml"], "data", "link-ca.pem") != nil,
+	} {
+		if got != want {
+			t.Errorf("got %v, want %v", got, want)
+		}
+	}
+}

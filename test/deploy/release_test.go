@@ -53,6 +53,7 @@ func TestReleaseFiles(t *testing.T) {
 		run(t, "cmp", base+".deb", again+".deb")
 	})
 	t.Run("systemd", func(t *testing.T) { testPackage(t, base+".deb") })
+	t.Run("site", func(t *testing.T) { testJoinedSite(t, base+".deb") })
 }
 
 // The module can be installed by its path, with a git repository of this checkout in the place of a
@@ -87,20 +88,29 @@ func wantModulesListed(t *testing.T, file, folder string) {
 	}
 }
 
-// testPackage installs, runs, upgrades and purges the package on a Debian that systemd runs.
-func testPackage(t *testing.T, deb string) {
+// startMachine boots a Debian with systemd that has a package as /slim-cp.deb, and returns its shell.
+// The flags are those of "docker run".
+func startMachine(t *testing.T, deb string, flags ...string) (shell func(script string) string) {
+	t.Helper()
 	startEngine(t)
 	run(t, "docker", "import", strings.TrimSpace(run(t, "scripts/debian-root.sh")), "debian")
 	// systemd needs its own control group to be writable, and SYS_ADMIN for the unit's sandbox.
-	run(t, "docker", "run", "--detach", "--tty", "--name", "machine", "--env", "container=docker", "--cgroupns", "private",
+	run(t, slices.Concat([]string{"docker", "run"}, flags, []string{
+		"--detach", "--tty", "--name", "machine", "--env", "container=docker", "--cgroupns", "private",
 		"--cap-add", "SYS_ADMIN", "--security-opt", "apparmor=unconfined", "--tmpfs", "/run", "--tmpfs", "/run/lock",
-		"--volume", deb+":/slim-cp.deb:ro", "debian", "sh", "-c",
-		"mount -o remount,bind,rw /sys/fs/cgroup/systemd || mount -o remount,bind,rw /sys/fs/cgroup; exec /lib/systemd/systemd --unit=basic.target")
+		"--volume", deb + ":/slim-cp.deb:ro", "debian", "sh", "-c",
+		"mount -o remount,bind,rw /sys/fs/cgroup/systemd || mount -o remount,bind,rw /sys/fs/cgroup; exec /lib/systemd/systemd --unit=basic.target",
+	})...)
 	waitOutput(t, "active", "docker", "exec", "machine", "systemctl", "is-active", "basic.target")
-	shell := func(script string) string {
+	return func(script string) string {
 		t.Helper()
 		return run(t, "docker", "exec", "machine", "sh", "-c", "("+script+") || { journalctl -n 40; exit 1; }")
 	}
+}
+
+// testPackage installs, runs, upgrades and purges the package on a Debian that systemd runs.
+func testPackage(t *testing.T, deb string) {
+	shell := startMachine(t, deb)
 	const show = "systemctl show slim-cp -p ActiveState -p StatusText"
 
 	wantText(t, shell("dpkg -i /slim-cp.deb && "+show), "ActiveState=inactive")

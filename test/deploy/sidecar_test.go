@@ -4,6 +4,7 @@ package deploy_test
 
 import (
 	"os"
+	"strings"
 	"testing"
 
 	"github.com/slim-cp/slim-cp/internal/site"
@@ -37,7 +38,19 @@ func patchNodeChart(t *testing.T, api apiServer) {
 	if field(pod, "initContainers 0 restartPolicy") != "Always" || at(pod, "containers slim volumeMounts sidecar-settings") != nil {
 		t.Errorf("the sidecar does not run beside the node, or the node can read its secrets: %v", pod)
 	}
+	mountSPIRE(t, api, folder)
 	applyJoinedSite(t, api)
+}
+
+// mountSPIRE turns on the patch that the kustomization offers for a chart with spire.enabled.
+func mountSPIRE(t *testing.T, api apiServer, folder string) {
+	t.Helper()
+	const volume = "{name: spire-agent-socket, hostPath: {path: /run/spire/agent-sockets}}, "
+	write(t, folder, "chart.yaml", strings.Replace(nodeChart, "volumes: [", "volumes: ["+volume, 1))
+	write(t, folder, "kustomization.yaml", strings.Replace(read(t, folder, "kustomization.yaml"), "# - ", "- ", 1))
+	patched := parseObjects(t, run(t, "kubectl", "kustomize", folder))["Deployment/slim"]
+	check(t, api.validate(namespace, patched))
+	wantText(t, field(patched, "spec template spec initContainers 0 volumeMounts spire-agent-socket mountPath"), "/tmp/spire-agent/public")
 }
 
 // applyJoinedSite checks what "group join --kubernetes" writes.
@@ -45,7 +58,7 @@ func applyJoinedSite(t *testing.T, api apiServer) {
 	t.Helper()
 	files, err := site.Site{
 		Group: "berlin", Secret: "secret", Addresses: []string{"cp.example.org:50052"}, Listen: "0.0.0.0:46357", Sidecar: "127.0.0.1:46360",
-		Kubernetes: true, Image: "registry.example.org:5000/slim-cp:1",
+		Kubernetes: true, Image: "registry.example.org:5000/slim-cp:1", External: "hub.example.org:443", LinkListen: "127.0.0.1:46358",
 	}.Files()
 	check(t, err)
 	folder := t.TempDir()
@@ -54,7 +67,7 @@ func applyJoinedSite(t *testing.T, api apiServer) {
 	}
 	write(t, folder, "chart.yaml", nodeChart)
 	objects := parseObjects(t, run(t, "kubectl", "kustomize", folder))
-	for _, name := range []string{"Deployment/slim", "Secret/slim-site", "Secret/slim-cp-sidecar"} {
+	for _, name := range []string{"Deployment/slim", "Secret/slim-site", "Secret/slim-cp-sidecar", "Service/slim-links"} {
 		check(t, api.validate(namespace, objects[name]))
 	}
 	wantText(t, field(objects["Deployment/slim"], "spec template spec initContainers 0 image"), "registry.example.org:5000/slim-cp:1")

@@ -30,21 +30,20 @@ func TestSites(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			l := startSiteLab(t, topology)
-			guide := map[string][]string{}
-			for _, block := range page.Blocks(t, "sites.md") {
-				if block.Language == "bash" {
-					guide[block.Heading] = append(guide[block.Heading], strings.ReplaceAll(block.Text, "5005", "2005"))
-				}
-			}
-			invite, join, verify := guide["Add a site"][0], guide["Add a site"][1], guide["Add a site"][2]
+			guide := sitesGuide(t)
+			verify := guide["Add a site"][2]
 
-			hub := l.addSite("hub", invite, join, func(s *site) string {
-				l.ca.IssueWith(t, "hub", func(c *x509.Certificate) { c.IPAddresses = append(c.IPAddresses, s.address.AsSlice()) })
-				return fmt.Sprintf("--external-endpoint %s:%d --cert-file %s --key-file %s", s.address, linkPort, l.ca.Path("hub.pem"), l.ca.Path("hub.key"))
-			})
-			berlin := l.addSite("berlin", invite, join, func(*site) string { return "" })
+			// One hub has mTLS. The other has a certificate, so that a site without a sidecar can dial it.
+			var ofHub, ofParis string
+			if name == "commands" {
+				l.ca.IssueWith(t, "hub", func(c *x509.Certificate) { c.DNSNames = []string{"hub.example.org"} })
+				ofHub = fmt.Sprintf("--cert-file %s --key-file %s", l.ca.Path("hub.pem"), l.ca.Path("hub.key"))
+				ofParis = "--no-sidecar --link-ca-file ca.pem"
+			}
+			hub := l.addSite("hub", guide["Add the hub"], ofHub)
+			berlin := l.addSite("berlin", guide["Add a site"], "")
 			t.Log(l.shell(nil, verify))
-			paris := l.addSite("paris", invite, join, func(*site) string { return "--no-sidecar --link-ca-file ca.pem" })
+			paris := l.addSite("paris", guide["Add a site"], ofParis)
 
 			for s, peer := range map[*site]string{hub: "berlin", berlin: "hub", paris: "hub"} {
 				l.spawn("app-"+s.name, s.command(python, "app.py", fmt.Sprint("http://127.0.0.1:", localPort), s.name, "talk:"+peer))
@@ -75,6 +74,49 @@ func TestSites(t *testing.T) {
 			l.shell(nil, "slim-cp group allow berlin\n"+verify)
 		})
 	}
+}
+
+func TestSiteGetsASecondNodeAndANewSecret(t *testing.T) {
+	prepare(t)
+	l := startSiteLab(t, `registration_auth: {type: shared_secret}, links: [{group: hub, neighbors: ["*"]}]`)
+	guide := sitesGuide(t)
+	l.addSite("hub", guide["Add the hub"], "")
+	first := l.addSite("berlin", guide["Add a site"], "--node-id node-1")
+	second := &site{machine: &machine{host: l.net.add(0), name: "second"}}
+	l.nameHost(first, "node-1.berlin.example")
+	l.nameHost(second, "node-2.berlin.example")
+
+	// The two machines share a disk, and so all files but that of the node.
+	file, verify := guide["Add a second node"][0], guide["Add a second node"][1]
+	file = strings.ReplaceAll(file, "/var/lib/slim-cp-sidecar", filepath.Join(l.folder, "berlin/sidecar"))
+	second.commands = []string{first.commands[0], "slim --config " + l.write("second.yaml", file)}
+	l.write("berlin/node.yaml", strings.NewReplacer("node-1", "node-2", "node-2", "node-1").Replace(file))
+	l.startSite(second)
+	first.stop(t)
+	l.startSite(first)
+	t.Log(l.shell(nil, verify))
+
+	usesOld := func() bool { return strings.Contains(l.must("status", "-o", "json"), "OLD_SECRET") }
+	l.shell(nil, guide["Change a secret"][0])
+	l.await("the warning of the old secret", usesOld)
+	l.shell(first, strings.ReplaceAll(guide["Change a secret"][1], "/etc/slim", "berlin"))
+	l.await("the new secret", func() bool { return !usesOld() })
+	l.shell(nil, verify)
+}
+
+// sitesGuide returns the blocks of docs/sites.md by heading, with ports below the range that clients
+// get. One name stands for all replicas.
+func sitesGuide(t *testing.T) map[string][]string {
+	inLab := strings.NewReplacer("$replicas", fmt.Sprint("slim-cp.example.org:", southboundPort), ":463", ":263", "sudo ", "")
+	guide := map[string][]string{}
+	for _, block := range page.Blocks(t, "sites.md") {
+		guide[block.Heading] = append(guide[block.Heading], inLab.Replace(block.Text))
+	}
+	return guide
+}
+
+func (l *lab) nameHost(s *site, name string) {
+	l.shell(nil, fmt.Sprintf("echo %s %s >> hosts", s.address, name))
 }
 
 // site is a host on which "group join" has run.
@@ -130,15 +172,18 @@ func (l *lab) shell(s *site, text string) string {
 }
 
 // addSite runs the guide's commands for a group, and those that they print. The sites share a disk and
-// the name of their host, and their ports are moved below the range that clients get.
-func (l *lab) addSite(group, invite, join string, flags func(*site) string) *site {
+// the name of their host, and have no systemd.
+func (l *lab) addSite(group string, blocks []string, flags string) *site {
+	invite := blocks[0]
+	join, _, _ := strings.Cut(strings.ReplaceAll(blocks[1], " --dir /etc/slim", ""), "\n")
 	s := &site{machine: &machine{host: l.net.add(len(group) % 3), name: group}}
+	l.nameHost(s, group+".example.org")
 	printed := l.shell(nil, strings.ReplaceAll(invite, "berlin", group))
 	for _, command := range regexp.MustCompile(`slim-cp link add \w+ hub`).FindAllString(printed, -1) {
 		l.shell(nil, command)
 	}
-	more := fmt.Sprintf(" --dir %s --node-id node --listen 127.0.0.1:%d --sidecar-listen 127.0.0.1:26360 %s", group, localPort, flags(s))
-	printed = l.shell(s, strings.ReplaceAll(strings.TrimSpace(join), "berlin", group)+more)
+	more := fmt.Sprintf(" --dir %s --node-id node --listen 127.0.0.1:%d --sidecar-listen 127.0.0.1:26360 %s", group, localPort, flags)
+	printed = l.shell(s, strings.ReplaceAll(join, "berlin", group)+more)
 	s.commands = strings.Split(strings.TrimSpace(printed), "\n  ")[1:]
 	l.startSite(s)
 	l.must("status", "--wait", "--expect-groups", group, "--timeout", setupTime.String())

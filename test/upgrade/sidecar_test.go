@@ -8,9 +8,12 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/slim-cp/slim-cp/dataplane"
+	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/test/authority"
 	"github.com/slim-cp/slim-cp/test/compat/joined"
 	"github.com/slim-cp/slim-cp/test/observer"
@@ -46,6 +49,11 @@ func TestSitesOfBothVersionsOutlastAnUpgrade(t *testing.T) {
 	}
 
 	older, newer := join(before, invite(before, "older")), join(present, invite(before, "newer"))
+	hub := []string{"group", "join", invite(present, "hub"), "--dir", t.TempDir(), "--external-endpoint", "hub.example:21001"}
+	_, _, said := process.Run(t, process.Spec{Name: "join", Path: present.binaries.Path("slim-cp"), Args: hub}, time.Minute)
+	if strings.Contains(said, "too old for links with mTLS") != (before.schema(t) < fsm.LinkKeySchema) {
+		t.Errorf("under schema %d, a new hub says %q", before.schema(t), said)
+	}
 	open := invite(present, "late")
 	u.operate(t, first, "link", "add", "older", "newer")
 	u.announce()

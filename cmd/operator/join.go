@@ -198,7 +198,8 @@ func (j *joining) write() error {
 		return err
 	}
 	if len(outcome.Edited) > 0 {
-		j.warnf("no file was replaced, since these were edited: %s; --force writes all anew from the flags", strings.Join(outcome.Edited, ", "))
+		j.warnf("no file was replaced, since these are from an older version or were edited: %s; --force replaces them",
+			strings.Join(outcome.Edited, ", "))
 	}
 	if len(outcome.Replaced) > 0 {
 		j.warnf("these files were replaced: %s; restart the site if it runs", strings.Join(outcome.Replaced, ", "))

@@ -96,7 +96,7 @@ func TestSiteGetsASecondNodeAndANewSecret(t *testing.T) {
 	l.startSite(first)
 	t.Log(l.shell(nil, verify))
 
-	usesOld := func() bool { return strings.Contains(l.must("status", "-o", "json"), "OLD_SECRET") }
+	usesOld := func() bool { return strings.Contains(l.must("status", "--wait", "-o", "json"), "OLD_SECRET") }
 	l.shell(nil, guide["Change a secret"][0])
 	l.await("the warning of the old secret", usesOld)
 	l.shell(first, strings.ReplaceAll(guide["Change a secret"][1], "/etc/slim", "berlin"))

@@ -36,6 +36,8 @@ type joining struct {
 	noSidecar, force bool
 	// redeemed is the cluster's answer.
 	redeemed *slimcppb.RedeemResponse
+	// route says how the cluster was reached.
+	route    string
 	warnings []string
 }
 
@@ -63,6 +65,7 @@ func (t *tree) joinGroupCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
+			j.sayRoute(command)
 			return j.print(command)
 		},
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/auth"
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/dial"
 	"github.com/slim-cp/slim-cp/internal/linkkey"
 )
 
@@ -59,8 +60,8 @@ func (j *joining) checkFlags() error {
 
 // checkHubFlags is checkFlags for the flags of a site that accepts links.
 func (j *joining) checkHubFlags(applications, sidecar netip.AddrPort) error {
-	switch _, _, err := checkAddress(j.External, schemeTLS); {
-	case err != nil:
+	switch {
+	case dial.CheckAddress(j.External) != nil:
 		return usageErrorf("--external-endpoint: accepted is HOST:PORT, with an IPv6 address in brackets")
 	case j.LinkPort() == applications.Port() || j.LinkPort() == sidecar.Port():
 		return usageErrorf("--external-endpoint needs a port of its own, and --listen or --sidecar-listen has %d", j.LinkPort())

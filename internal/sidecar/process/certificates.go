@@ -15,10 +15,10 @@ import (
 	"github.com/slim-cp/slim-cp/internal/selfsigned"
 )
 
-// ChooseDir returns the directory for the certificates, given the one that the sidecar's file names.
+// chooseDir returns the directory for the certificates, given the one that the sidecar's file names.
 // The default is the state directory of its systemd unit. Certificates that are there stay in use
 // whatever the file says: the unit of 0.3.0 overrode the file, and the node trusts them.
-func ChooseDir(ofFile string) string {
+func chooseDir(ofFile string) string {
 	ofUnit, _, _ := strings.Cut(os.Getenv("STATE_DIRECTORY"), ":")
 	if ofUnit == "" {
 		return ofFile

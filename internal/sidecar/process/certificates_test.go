@@ -50,7 +50,7 @@ func TestDirectoryOfTheUnitIsTheDefaultAndStaysInUse(t *testing.T) {
 		{"", "own", "own"}, {empty, "own", "own"}, {empty + ":second", "", empty}, {used, "own", used},
 	} {
 		t.Setenv("STATE_DIRECTORY", c.ofUnit)
-		if got := ChooseDir(c.ofFile); got != c.want {
+		if got := chooseDir(c.ofFile); got != c.want {
 			t.Errorf("%+v: got %s", c, got)
 		}
 	}

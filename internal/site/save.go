@@ -87,5 +87,5 @@ func (a *Account) letEnter(dir string) error {
 	if info, err := os.Stat(dir); err != nil || info.Mode()&0o001 != 0 {
 		return err
 	}
-	return errors.Join(os.Chown(dir, os.Geteuid(), a.GID), os.Chmod(dir, 0o750))
+	return errors.Join(os.Chown(dir, os.Geteuid(), a.GID), os.Chmod(dir, 0o750)) //nolint:gosec // It is a directory.
 }

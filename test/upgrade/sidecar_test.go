@@ -13,12 +13,14 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/dataplane"
-	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/test/authority"
 	"github.com/slim-cp/slim-cp/test/compat/joined"
 	"github.com/slim-cp/slim-cp/test/observer"
 	"github.com/slim-cp/slim-cp/test/process"
 )
+
+// linkKeySchema is the first under which a sidecar can accept links.
+const linkKeySchema = 7
 
 // Sites are upgraded by other people than the cluster, so either may be first. A site of each
 // version joins the older replicas, and keeps its link while those are upgraded.
@@ -51,7 +53,7 @@ func TestSitesOfBothVersionsOutlastAnUpgrade(t *testing.T) {
 	older, newer := join(before, invite(before, "older")), join(present, invite(before, "newer"))
 	hub := []string{"group", "join", invite(present, "hub"), "--dir", t.TempDir(), "--external-endpoint", "hub.example:21001"}
 	_, _, said := process.Run(t, process.Spec{Name: "join", Path: present.binaries.Path("slim-cp"), Args: hub}, time.Minute)
-	if strings.Contains(said, "too old for links with mTLS") != (before.schema(t) < fsm.LinkKeySchema) {
+	if strings.Contains(said, "too old for links with mTLS") != (before.schema(t) < linkKeySchema) {
 		t.Errorf("under schema %d, a new hub says %q", before.schema(t), said)
 	}
 	open := invite(present, "late")

@@ -22,7 +22,12 @@ const reachTimeout = 3 * time.Second
 func (m *membership) init(ctx context.Context) error {
 	for _, address := range m.options.Peers.Join {
 		description, err := m.describeAddress(ctx, address, address)
-		if err == nil && description.GetReplicaId() != m.raft.ownID && description.GetClusterId() != "" && m.dir.ClusterID() == "" {
+		switch {
+		case m.dir.ClusterID() != "": // On a member, init does nothing.
+		case err != nil && m.options.Peers.StrictInit && address != m.options.Peers.Advertise:
+			return fmt.Errorf("%w: %s does not answer, and may have a cluster: start it, or turn cluster.strict_init off: %w",
+				ErrMembership, address, err)
+		case err == nil && description.GetReplicaId() != m.raft.ownID && description.GetClusterId() != "":
 			return fmt.Errorf("%w: %s is a member of cluster %s: join it instead", ErrMembership, address, description.GetClusterId())
 		}
 	}
@@ -38,6 +43,9 @@ func (m *membership) bootstrap(ctx context.Context) error {
 	if len(m.raft.members()) == 0 {
 		if joining := m.dir.OwnCluster(); joining != "" {
 			return fmt.Errorf("%w: this replica is joining cluster %s: let it join that, or set its data directory aside", ErrMembership, joining)
+		}
+		if held := m.promised; held.replicaID != m.raft.ownID && time.Now().Before(held.until) {
+			return fmt.Errorf("%w: %s is forming the cluster, and this replica will join it", ErrMembership, held.replicaID)
 		}
 		configuration := raft.Configuration{Servers: []raft.Server{{
 			Suffrage: raft.Voter, ID: raft.ServerID(m.raft.ownID), Address: raft.ServerAddress(m.options.Peers.Advertise),
@@ -75,8 +83,8 @@ func (m *membership) joinVia(ctx context.Context, address, via string) error {
 	case clusterID == "":
 		return fmt.Errorf("%w: %s is not a member of a cluster: initialise one first", ErrMembership, address)
 	case own != "" && own != clusterID:
-		return fmt.Errorf("%w: this replica belongs to cluster %s, %s to %s; set its data directory aside to let it join",
-			ErrMembership, own, address, clusterID)
+		return fmt.Errorf("%w: this replica belongs to cluster %s, %s to %s; %s",
+			ErrMembership, own, address, clusterID, adviceForTwoClusters(len(m.raft.members())))
 	}
 	conn, err := m.network.ConnVia(address, via)
 	if err == nil {
@@ -87,6 +95,16 @@ func (m *membership) joinVia(ctx context.Context, address, via string) error {
 		m.logger.Info("joined a cluster", "cluster", clusterID, "through", address)
 	}
 	return err
+}
+
+// adviceForTwoClusters goes by the size of this replica's cluster: one that was made by mistake, on a
+// rebuilt machine, usually has a single member.
+func adviceForTwoClusters(members int) string {
+	if members > 1 {
+		return fmt.Sprintf("this cluster has %d members: if the other was made by mistake, keep this replica's data, "+
+			"and let the other replica join with an empty data directory", members)
+	}
+	return "if this replica's cluster was made by mistake, set its data directory aside to let it join"
 }
 
 // enterSoon is enter that waits for a leader, as other changes do.

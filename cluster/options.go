@@ -207,8 +207,10 @@ type Peers struct {
 	// 0: the replica waits for Init or Join.
 	BootstrapExpect int
 	// Join are HOST:PORT of members or members to be.
-	Join      []string
-	Autopilot Autopilot
+	Join []string
+	// StrictInit refuses Init unless every address of Join answers.
+	StrictInit bool
+	Autopilot  Autopilot
 	// Dial opens a TCP connection; nil: the system's.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
 	// Memory is for the calls of other replicas; nil: as much as without a limit of memory.

@@ -24,6 +24,7 @@ func cluster(to **Cluster) decode {
 			"insecure":         boolean(&c.Insecure),
 			"tls":              optional(func(v value) { serverTLS(&c.TLS, v, fields{"peer_identity": optional(c.PeerIdentity.decode)}) }),
 			"bootstrap_expect": integer(&c.BootstrapExpect, 0, math.MaxInt32),
+			"strict_init":      boolean(&c.StrictInit),
 			"join":             listOf(&c.Join, "a list of "+acceptedHostPort, hostPort),
 			"raft":             optional(c.Raft.decode),
 			"autopilot":        optional(c.Autopilot.decode),

@@ -182,9 +182,11 @@ type Cluster struct {
 	PeerIdentity    PeerIdentity
 	BootstrapExpect int      // replicas, found through Join, form a cluster on their own; 0: an operator does it
 	Join            []string // host:port of members
-	Raft            RaftTimes
-	Autopilot       Autopilot
-	Snapshots       Snapshots
+	// StrictInit refuses "cluster init" unless every address of Join answers.
+	StrictInit bool
+	Raft       RaftTimes
+	Autopilot  Autopilot
+	Snapshots  Snapshots
 }
 
 // IdentityMode says what becomes of a replica whose certificate does not bear its name.

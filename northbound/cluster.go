@@ -139,15 +139,22 @@ func (s *Service) membershipStatus(err error) error {
 // Init makes this replica the first member of a new cluster. On a member it does
 // nothing.
 func (s *Service) Init(ctx context.Context, _ *slimcppb.InitRequest) (*slimcppb.InitResponse, error) {
+	var wasMember bool
 	err := s.own(ctx, "init cluster", nil, func(ctx context.Context) error {
 		ctx, cancel := context.WithTimeout(ctx, initTimeout)
 		defer cancel()
+		wasMember = s.cluster.ClusterID() != ""
 		return s.cluster.Init(ctx)
 	})
 	if err != nil {
 		return nil, err
 	}
-	return &slimcppb.InitResponse{ClusterId: s.cluster.ClusterID(), ReplicaId: s.cluster.ReplicaID()}, nil
+	response := &slimcppb.InitResponse{ClusterId: s.cluster.ClusterID(), ReplicaId: s.cluster.ReplicaID()}
+	// A replica that has joined by itself during the call does not lead.
+	if !wasMember && s.cluster.Status(ctx).LeaderID == s.cluster.ReplicaID() {
+		response.Created = new(true)
+	}
+	return response, nil
 }
 
 // Leave removes this replica from its cluster. The process ends soon after.

@@ -36,6 +36,7 @@ func (s *Server) clusterOptions() (cluster.Options, error) {
 			Advertise:       section.Advertise,
 			BootstrapExpect: section.BootstrapExpect,
 			Join:            section.Join,
+			StrictInit:      section.StrictInit,
 			Identity:        peerIdentity(section.PeerIdentity),
 			Dial:            s.options.Overrides.Dial,
 			Autopilot: cluster.Autopilot{

@@ -37,14 +37,20 @@ func (t *tree) initCommand() *cobra.Command {
 		Annotations: map[string]string{aboutTheReplica: ""},
 		Short:       "Create a new cluster from this replica",
 		Long: "Create a new cluster from the replica at --server. Run it once, on one replica; the others join it. " +
-			"On a member it changes nothing.",
+			"On a member it changes nothing. It is refused if a replica of cluster.join has a cluster.",
 		Args: cobra.NoArgs,
 		RunE: func(command *cobra.Command, _ []string) error {
 			answer, err := submit(t, command, "init", &slimcppb.InitRequest{}, client.Init)
 			if err != nil {
 				return err
 			}
-			return t.printMessage(command, fmt.Sprintf("Replica %s is a member of the cluster%s\n", t.replicaText(answer.GetReplicaId()), t.onlyWide(" %s", answer.GetClusterId())), answer, answer.GetReplicaId())
+			replica := answer.GetReplicaId()
+			text := fmt.Sprintf("Replica %s is a member of the cluster%s\n", t.replicaText(replica), t.onlyWide(" %s", answer.GetClusterId()))
+			if answer.GetCreated() {
+				text += "It has made a new cluster. If it was meant to return to an existing one, " +
+					"stop it, set its data directory aside, and use \"cluster join\".\n"
+			}
+			return t.printMessage(command, text, answer, replica)
 		},
 	}
 }

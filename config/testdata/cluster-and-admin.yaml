@@ -7,6 +7,7 @@ cluster:
     source: {type: file, cert: /c, key: /k}
     client_ca: {type: file, path: /ca}
   bootstrap_expect: 3
+  strict_init: true
   join: [cp-2.example:20053]
   raft: {heartbeat_timeout: 250ms, election_timeout: 250ms, leader_lease_timeout: 200ms, snapshot_threshold: 100}
   autopilot: {stabilization_time: 1s, dead_server_cleanup: false, dead_after: 2h, min_quorum: 5}

@@ -2209,9 +2209,11 @@ func (*InitRequest) Descriptor() ([]byte, []int) {
 }
 
 type InitResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	ClusterId     string                 `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
-	ReplicaId     string                 `protobuf:"bytes,2,opt,name=replica_id,json=replicaId,proto3" json:"replica_id,omitempty"`
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	ClusterId string                 `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
+	ReplicaId string                 `protobuf:"bytes,2,opt,name=replica_id,json=replicaId,proto3" json:"replica_id,omitempty"`
+	// Set if this call has made a new, empty cluster.
+	Created       *bool `protobuf:"varint,3,opt,name=created,proto3,oneof" json:"created,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2258,6 +2260,13 @@ func (x *InitResponse) GetReplicaId() string {
 		return x.ReplicaId
 	}
 	return ""
+}
+
+func (x *InitResponse) GetCreated() bool {
+	if x != nil && x.Created != nil {
+		return *x.Created
+	}
+	return false
 }
 
 type JoinClusterRequest struct {
@@ -3668,12 +3677,15 @@ const file_proto_slimcp_v1_cluster_proto_rawDesc = "" +
 	"\x06_readyB\x16\n" +
 	"\x14_certificate_unnamedB\t\n" +
 	"\a_reason\"\r\n" +
-	"\vInitRequest\"L\n" +
+	"\vInitRequest\"w\n" +
 	"\fInitResponse\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x1d\n" +
 	"\n" +
-	"replica_id\x18\x02 \x01(\tR\treplicaId\".\n" +
+	"replica_id\x18\x02 \x01(\tR\treplicaId\x12\x1d\n" +
+	"\acreated\x18\x03 \x01(\bH\x00R\acreated\x88\x01\x01B\n" +
+	"\n" +
+	"\b_created\".\n" +
 	"\x12JoinClusterRequest\x12\x18\n" +
 	"\aaddress\x18\x01 \x01(\tR\aaddress\"\xd2\x01\n" +
 	"\fJoinProgress\x12\x12\n" +
@@ -4000,6 +4012,7 @@ func file_proto_slimcp_v1_cluster_proto_init() {
 	file_proto_slimcp_v1_cluster_proto_msgTypes[9].OneofWrappers = []any{}
 	file_proto_slimcp_v1_cluster_proto_msgTypes[11].OneofWrappers = []any{}
 	file_proto_slimcp_v1_cluster_proto_msgTypes[21].OneofWrappers = []any{}
+	file_proto_slimcp_v1_cluster_proto_msgTypes[23].OneofWrappers = []any{}
 	file_proto_slimcp_v1_cluster_proto_msgTypes[25].OneofWrappers = []any{}
 	file_proto_slimcp_v1_cluster_proto_msgTypes[40].OneofWrappers = []any{}
 	file_proto_slimcp_v1_cluster_proto_msgTypes[43].OneofWrappers = []any{

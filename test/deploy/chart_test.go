@@ -304,3 +304,11 @@ func upgradeChart(t *testing.T, api apiServer) {
 		}
 	}
 }
+
+func TestChartLetsArgoPruneLast(t *testing.T) {
+	rendered := render(t, "--set", "serviceAccount.create=true,serviceAccount.annotations.own=kept")
+	for _, object := range []string{rendered.configMap(), "Secret/slim-control-cluster-tls", "ServiceAccount/slim-control"} {
+		wantText(t, field(rendered, object+" metadata annotations argocd.argoproj.io/sync-options"), "PruneLast=true")
+	}
+	wantText(t, field(rendered, "ServiceAccount/slim-control metadata annotations own"), "kept")
+}

@@ -28,6 +28,11 @@ labels:
   app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{- end }}
 
+{{/* Argo CD cannot render in-use.yaml. With this it keeps what old pods need until the rollout is done. */}}
+{{- define "slim-cp.pruneLast" -}}
+argocd.argoproj.io/sync-options: PruneLast=true
+{{- end }}
+
 {{- define "slim-cp.serviceAccount" -}}
 {{ .Values.serviceAccount.name | default (ternary (include "slim-cp.name" .) "default" .Values.serviceAccount.create) }}
 {{- end }}

@@ -4,6 +4,7 @@ apiVersion: v1
 kind: Secret
 metadata:
   {{- include "slim-cp.metadata" (list . "-cluster-tls") | nindent 2 }}
+  annotations: {{- include "slim-cp.pruneLast" . | nindent 4 }}
 type: kubernetes.io/tls
 data:
   {{- with (lookup "v1" "Secret" .Release.Namespace $name).data }}

@@ -4,7 +4,6 @@ kind: ServiceAccount
 metadata:
   name: {{ include "slim-cp.serviceAccount" . }}
   {{- include "slim-cp.namespaceAndLabels" . | nindent 2 }}
-  {{- with .Values.serviceAccount.annotations }}
-  annotations: {{ include "slim-cp.texts" . }}
-  {{- end }}
+  {{- $own := .Values.serviceAccount.annotations | default dict }}
+  annotations: {{ include "slim-cp.texts" (merge (deepCopy $own) (include "slim-cp.pruneLast" . | fromYaml)) }}
 {{- end }}

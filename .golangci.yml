@@ -131,6 +131,11 @@ linters:
           files: ["**/auth/*.go", "**/auth/login/*.go", "!$test"]
           allow: [github.com/slim-cp/slim-cp/config, github.com/slim-cp/slim-cp/caller, github.com/slim-cp/slim-cp/spire, github.com/slim-cp/slim-cp/logging, github.com/slim-cp/slim-cp/internal/input, github.com/slim-cp/slim-cp/internal/sleep]
           deny: [{pkg: github.com/slim-cp/slim-cp, desc: "auth uses config, caller, logging, spire, internal/input and internal/sleep only"}]
+        clusterfiles:
+          list-mode: lax
+          files: ["**/internal/clusterfiles/*.go", "!$test"]
+          allow: [github.com/slim-cp/slim-cp/cluster/durable, github.com/slim-cp/slim-cp/internal/input]
+          deny: [{pkg: github.com/slim-cp/slim-cp, desc: internal/clusterfiles uses cluster/durable and internal/input only}]
         caller:
           list-mode: lax
           files: ["**/caller/*.go", "!$test"]

@@ -104,6 +104,10 @@ slim-cp config check slim-cp.yaml
 slim-cp config check slim-cp.yaml --strict -o json   # in CI
 slim-cp config explain sessions.failover_grace
 slim-cp config explain cluster.raft   # a whole section
+slim-cp config generate cp-1.example.org cp-2.example.org cp-3.example.org
+slim-cp config generate cp-4.example.org --remove cp-3   # replace a replica
+slim-cp config generate --operator alice
+slim-cp config generate --renew
 `
 	slimctlExamples = `
 slimctl controller node list

@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/slim-cp/slim-cp/test/authority"
+	"github.com/slim-cp/slim-cp/test/page"
 	"github.com/slim-cp/slim-cp/test/scrape"
 )
 
@@ -121,10 +122,20 @@ func (e engine) testCompose(t *testing.T) {
 	compose := func(args string) []string {
 		return append([]string{"docker-compose", "--file", folder + "/docker-compose.yaml"}, strings.Fields(args)...)
 	}
-	run(t, folder+"/certificates.sh")
-	run(t, compose("up -d")...)
+	shell := func(script string) string {
+		path := "PATH=" + string(binaries) + ":" + os.Getenv("PATH")
+		return run(t, e.onHost("env", "--chdir", folder, path, "bash", "-ec", script)...)
+	}
+	shell(page.Section(t, "deploy.md", "Containers")[0].Text)
+	shell("slim-cp group join - < private/hub.invitation")
 	waitOutput(t, "failure tolerance: 1", compose("exec -T cp-1 slim-cp cluster status")...)
 	waitOutput(t, "+\n+\n+\n", "docker", "ps", "--filter", "health=healthy", "--format", "+")
+
+	// The simulated fleet presents no secrets.
+	shell(`sed -i '/^topology:/,$d' private/replicas/*/slim-cp.yaml
+		docker-compose restart
+		docker-compose exec -T cp-1 slim-cp cluster status --wait
+		echo '` + fullMesh + `' | docker-compose exec -T cp-1 slim-cp topology apply --force -`)
 	f := startFleet(t, "127.0.0.1:11052,127.0.0.1:12052,127.0.0.1:13052", folder+"/private/ca.pem", e.onHost()...)
 
 	run(t, compose("kill cp-1")...)
@@ -136,7 +147,8 @@ func (e engine) testCompose(t *testing.T) {
 	run(t, compose("down")...)
 	run(t, compose("up -d")...)
 	waitOutput(t, "failure tolerance: 1", compose("exec -T cp-1 slim-cp cluster status")...)
-	wantText(t, run(t, e.onHost(binaries.Path("slim-cp"), "node", "list", "--server", "127.0.0.1:11051")...), "group-1")
+	wantText(t, shell(`export SLIM_CP_CONTEXT=admin SLIM_CP_CONTEXTS_FILE=private/operators/admin/contexts.yaml
+		slim-cp node list --server 127.0.0.1:11051`), "group-1")
 }
 
 // The test is the kubelet and the StatefulSet controller here.

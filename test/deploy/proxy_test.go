@@ -193,7 +193,7 @@ func TestHaproxyFindsTheReplicaThatTakesNodes(t *testing.T) {
 	p.wantFleetOn(t, p.replicas)
 }
 
-// What docs/deploy.md says: a restart is harmless, and an outage loses nodes.
+// What docs/variations.md says: a restart is harmless, and an outage loses nodes.
 func TestProxiesThatEndTLS(t *testing.T) {
 	t.Parallel()
 	for program, example := range map[string]string{"nginx": "nginx-grpc.conf", "envoy": "envoy-grpc.yaml"} {

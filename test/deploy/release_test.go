@@ -120,5 +120,7 @@ func testPackage(t *testing.T, deb string) {
 	waitOutput(t, "1", "docker", "exec", "machine", "systemctl", "show", "slim-cp", "-p", "NRestarts")
 	wantText(t, shell("systemctl restart slim-cp && "+show), "StatusText=serving nodes")
 
+	wantGeneratedFolderServed(t, shell)
+
 	shell("dpkg --purge slim-cp && ! pgrep -x slim-cp && test ! -e /etc/slim-cp && ls /var/lib/slim-cp/*")
 }

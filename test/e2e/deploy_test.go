@@ -3,140 +3,97 @@
 package e2e_test
 
 import (
-	"fmt"
-	"os"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"testing"
 
-	"github.com/slim-cp/slim-cp/test/process"
+	"github.com/slim-cp/slim-cp/test/page"
 )
 
-// guide is docs/deploy.md, with ports of this machine in the place of three
-// machines.
-type guide struct {
-	text      string
-	machines  *strings.Replacer // names of machines with their ports
-	addresses map[string]string // the same, one by one
-	folder    string            // where certificates are made and commands are run
-}
+const initFirst = "slim-cp cluster init --server cp-1.example.org:50051"
 
-func readGuide(t *testing.T) *guide {
-	t.Helper()
-	text, err := os.ReadFile(filepath.Join("..", "..", "docs", "deploy.md"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	g := &guide{text: string(text), addresses: map[string]string{}, folder: t.TempDir()}
-	var pairs []string
-	for machine := 1; machine <= 3; machine++ {
-		for _, port := range []string{"50051", "50052", "50053", "50054"} {
-			name, here := fmt.Sprintf("cp-%d.example.org:%s", machine, port), process.Loopback(process.FreePort(t))
-			g.addresses[name] = here
-			pairs = append(pairs, name, here)
-		}
-	}
-	// The machines are all here; the names in the certificates stay.
-	g.machines = strings.NewReplacer(append(pairs, "DNS:$name.example.org\"", "DNS:$name.example.org,IP:127.0.0.1\"")...)
-	return g
-}
-
-// block is the fenced block that begins with these words.
-func (g *guide) block(t *testing.T, start string) string {
-	t.Helper()
-	match := regexp.MustCompile("(?ms)^```[a-z]+\n(" + regexp.QuoteMeta(start) + ".*?)^```$").FindStringSubmatch(g.text)
-	if match == nil {
-		t.Fatalf("docs/deploy.md has no block that starts with %q", start)
-	}
-	return match[1]
-}
-
-// script runs a block of shell commands.
-func (g *guide) script(t *testing.T, start string) string {
-	t.Helper()
-	commands := g.machines.Replace(g.block(t, start))
-	if filepath.Base(binaries.Path("slim-cp")) != "slim-cp" {
-		t.Fatal("the binary has another name than in the guide")
-	}
-	t.Setenv("PATH", filepath.Dir(binaries.Path("slim-cp"))+string(os.PathListSeparator)+os.Getenv("PATH"))
-	code, stdout, stderr := process.Run(t, process.Spec{Name: start, Path: "/bin/bash", Args: []string{"-c", commands}, Dir: g.folder}, 2*clusterTime)
-	if code != 0 {
-		t.Fatalf("%s: exit code %d\n%s%s", start, code, stdout, stderr)
-	}
-	return stdout
-}
-
-// configure writes the file of a machine.
-func (g *guide) configure(t *testing.T, name string) string {
-	t.Helper()
-	text := strings.ReplaceAll(g.block(t, "# /etc/slim-cp/slim-cp.yaml on cp-1"), "cp-1", name)
-	for _, port := range []string{"50051", "50052", "50053", "50054"} {
-		text = strings.ReplaceAll(text, "0.0.0.0:"+port, g.addresses[name+".example.org:"+port])
-	}
-	text = strings.NewReplacer("/etc/slim-cp", g.folder, "/var/lib/slim-cp", filepath.Join(g.folder, name),
-		"\ncluster:", "\ncluster:\n  autopilot: {stabilization_time: 300ms}").Replace(g.machines.Replace(text))
-	file := filepath.Join(g.folder, name+".yaml")
-	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	return file
-}
-
-// operator are the flags with which an operator proves himself.
-func (g *guide) operator() []string {
-	return []string{
-		"--tls.ca_file", filepath.Join(g.folder, "ca.pem"),
-		"--tls.cert_file", filepath.Join(g.folder, "operator.pem"), "--tls.key_file", filepath.Join(g.folder, "operator.key"),
+// want runs commands on the workstation, which must print some texts.
+func (s *site) want(script string, texts ...string) {
+	s.t.Helper()
+	if printed := s.shell(workstation, script); !containsAll(printed, texts) {
+		s.t.Errorf("%s: want %q in\n%s", script, texts, printed)
 	}
 }
 
-// The guide works as it is written, from the certificates to a fleet that is
-// served.
+// The guide works as it is written, from nothing to a site that has its secret.
 func TestDeployGuide(t *testing.T) {
-	g := readGuide(t)
-	g.script(t, "# certificates.sh")
-	var south []string
-	for machine := 1; machine <= 3; machine++ {
-		name := fmt.Sprintf("cp-%d", machine)
-		p := process.Start(t, process.Spec{Name: name, Path: binaries.Path("slim-cp"), Args: []string{"serve", "--config", g.configure(t, name)}})
-		(&process.Replica{Process: p}).WaitRunning(t)
-		south = append(south, g.addresses[name+".example.org:50052"])
-	}
-	g.script(t, "# form.sh")
-	g.script(t, "# topology.sh")
-	third := g.addresses["cp-3.example.org:50051"]
-	eventually(t, "failure tolerance of 1", func() bool {
-		status := succeed(t, "slim-cp", append([]string{"cluster", "status", "--server", third}, g.operator()...)...)
-		return strings.Contains(status, "failure tolerance: 1\n")
-	})
-	f := &fleet{socket: filepath.Join(t.TempDir(), "fleet.sock")}
-	f.Process = process.Start(t, process.Spec{Name: "fleet", Path: binaries.Path("slim-node"), Args: []string{
-		"fleet", "--server", strings.Join(south, ","), "--control", f.socket, "--tls-ca", filepath.Join(g.folder, "ca.pem"),
-	}})
-	f.WaitStdout(t, "fleet started", commandTime)
-	f.wantDelivery(t)
-
-	// Operators prove themselves.
-	succeed(t, "slim-cp", append([]string{"node", "list", "--server", third}, g.operator()...)...)
-	if code, _, _ := run(t, "slim-cp", "node", "list", "--server", third, "--tls.ca_file", filepath.Join(g.folder, "ca.pem")); code != 1 {
-		t.Errorf("an operator without a certificate: exit code %d", code)
+	t.Parallel()
+	s := installSite(t)
+	s.shell("cp-1", "slim-cp config check --strict /etc/slim-cp/slim-cp.yaml")
+	s.section("deploy.md", "3. Start the replicas")
+	s.section("deploy.md", "4. Connect")
+	s.want("slim-cp topology show", "shared_secret")
+	s.want("cat fleet.yaml", page.Section(t, "deploy.md", "5. Say which groups to link")[0].Text)
+	s.section("deploy.md", "5. Say which groups to link")
+	s.section("deploy.md", "6. Invite the hub")
+	s.want("slim-cp group join - < hub.invitation; slim-cp snapshot save saved", "secrets with key")
+	s.section("../README.md", "Run a cluster")
+	if status := s.shell(workstation, "slim-cp cluster status --wait"); strings.Contains(status, "differs") {
+		t.Errorf("the replicas' files are at odds with the topology:\n%s", status)
 	}
 
-	// A certificate of the sites' authority makes no administrator, and a file in which it would gets a warning.
-	in := func(name string) string { return filepath.Join(g.folder, name) }
-	if code, _, stderr := run(t, "slim-cp", "snapshot", "save", in("saved"), "--server", third,
-		"--tls.ca_file", in("ca.pem"), "--tls.cert_file", in("cp-1.pem"), "--tls.key_file", in("cp-1.key")); code != 1 || !strings.Contains(stderr, "UNAVAILABLE") {
-		t.Errorf("a certificate of ca.pem: exit code %d, %s", code, stderr)
+	s.shell(workstation, "slim-cp config generate --operator alice")
+	s.want("mv operators/alice moved; SLIM_CP_CONTEXTS_FILE=moved/contexts.yaml slim-cp whoami --context alice", "alice", "admin")
+	s.want("unset ${!SLIM_CP_@}; ! slim-cp node list --server cp-1.example.org:50051 --tls.ca_file ca.pem", "certificate")
+	for _, stem := range []string{"replicas/cp-1/server", "replicas/cp-1/cluster"} {
+		s.want("! slim-cp node list --tls.cert_file "+stem+".pem --tls.key_file "+stem+".key", "UNAVAILABLE")
 	}
-	settings, err := os.ReadFile(g.configure(t, "cp-1"))
-	if err != nil {
-		t.Fatal(err)
+	shared := s.shell("cp-1", `sed "s|path: .*/operator-ca.pem|path: $PWD/ca.pem|" /etc/slim-cp/slim-cp.yaml | slim-cp config check -`)
+	if !strings.Contains(shared, "has the role admin") {
+		t.Errorf("with one CA for sites and operators, config check says: %s", shared)
 	}
-	for authority, warns := range map[string]bool{"operator-ca.pem": false, "ca.pem": true} {
-		_, stdout, _ := run(t, "slim-cp", "config", "check", writeConfig(t, strings.ReplaceAll(string(settings), "operator-ca.pem", authority)))
-		if strings.Contains(stdout, "has the role admin") != warns {
-			t.Errorf("with %s, config check says: %s", authority, stdout)
+}
+
+func TestRebuiltMachineFormsNoSecondCluster(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	s.kill(siteMachines...)
+	s.shell("cp-1", "rm -r /var/lib/slim-cp")
+	s.service("cp-1", "start")
+	s.want("! "+initFirst, "may have a cluster")
+	s.service("cp-2", "start")
+	s.want("! "+initFirst, "join it instead")
+	s.service("cp-3", "start")
+	s.awaitOutput("cluster status --server cp-1.example.org:50051", "failure tolerance: 1")
+	s.want("slim-cp topology show --server cp-1.example.org:50051", "hub")
+}
+
+func TestDeployWithOwnFiles(t *testing.T) {
+	t.Parallel()
+	s := installSite(t)
+	settings := page.Section(t, "variations.md", "Your own files")[0].Text
+	for _, name := range siteMachines {
+		own := strings.NewReplacer("name: cp-1", "name: "+name, `advertise: "cp-1`, `advertise: "`+name).Replace(settings)
+		s.write(filepath.Join(s.root, name, "etc/slim-cp/slim-cp.yaml"), own)
+		s.service(name, "start")
+	}
+	s.environment = definition.FindString(page.Section(t, "deploy.md", "4. Connect")[0].Text)
+	form := page.Section(t, "deploy.md", "Form a cluster by hand")[0].Text
+	s.want(form, "has made a new cluster")
+	if again := s.shell(workstation, form); strings.Contains(again, "new cluster") {
+		t.Errorf("the second time:\n%s", again)
+	}
+	s.awaitOutput("cluster status", "failure tolerance: 1")
+}
+
+// The printed commands can be pasted, whatever the directory is called.
+func TestGeneratePrintsCommands(t *testing.T) {
+	t.Parallel()
+	s := installSite(t)
+	printed := s.shell(workstation, `slim-cp config generate 2001:db8::1 192.0.2.1 cp-3 --dir "it's \$a dir"`)
+	var script strings.Builder
+	script.WriteString(`shopt -s failglob; for c in ssh scp chmod systemctl slim-cp; do eval "$c() { echo \"\$*\" >&2; }"; done` + "\n")
+	for line := range strings.Lines(printed) {
+		if strings.HasPrefix(line, "  ") {
+			script.WriteString(line)
 		}
 	}
+	s.want(script.String()+"pwd", "/it's $a dir\n", "replicas/ip-2001-db8--1/slim-cp.yaml root@[2001:db8::1]:/etc/slim-cp/",
+		"group invite hub --address [2001:db8::1]:50052,192.0.2.1:50052,cp-3:50052 --ca-file ca.pem")
+	s.want("slim-cp config generate cp-1 --renew --dir mistyped || echo exit $?; test ! -e mistyped", "exit 2")
 }

@@ -11,20 +11,18 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/slim-cp/slim-cp/test/page"
 	"github.com/slim-cp/slim-cp/test/process"
 )
 
 // The how-to guides work as printed, one after the other on one cluster with a fleet.
 func TestHowTos(t *testing.T) {
 	t.Parallel() // it mostly waits for restarts
-	s := newSite(t)
+	s := installSite(t)
+	s.open = true
+	s.write(filepath.Join(s.folder, "fleet.yaml"), `topology: {links: [{group: "*", neighbors: ["*"]}]}`)
+	s.start()
 	f := s.startFleet()
-	for _, block := range page.Blocks(t, "deploy.md") {
-		if block.Heading == "Check" {
-			s.shell(workstation, block.Text)
-		}
-	}
+	s.section("deploy.md", "Check")
 	s.follow("troubleshooting.md", nil)
 	s.follow("monitor.md", nil)
 
@@ -61,10 +59,10 @@ func TestHowTos(t *testing.T) {
 	s.wantServed(f, links)
 
 	s.kill("cp-3")
-	s.follow("replace.md", map[string]func(){"Replace a working replica": func() { s.service("cp-4", "start") }})
+	s.follow("replace.md", nil)
 	s.wantServed(f, links)
 	if status := s.shell(workstation, "slim-cp cluster status -o wide"); strings.Contains(status, "cp-3") ||
-		!containsAll(status, []string{"cp-4", s.addresses["cp-2.example.org:50063"]}) {
+		!containsAll(status, []string{"cp-4", s.localize(workstation, "cp-2.example.org:50063")}) {
 		t.Errorf("cp-3 was not replaced, or cp-2 has not moved:\n%s", status)
 	}
 }
@@ -73,8 +71,7 @@ func TestHowTos(t *testing.T) {
 func TestHowToRotate(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
-	s.shell(workstation, "echo '  registration_auth: {type: shared_secret}' >> fleet.yaml; slim-cp topology apply fleet.yaml")
-	s.shell(workstation, "slim-cp group add paris "+strings.Repeat("x", 32)+"; mkdir old; cp operator.* old")
+	s.shell(workstation, "slim-cp group add paris "+strings.Repeat("x", 32)+"; mkdir old; cp operators/admin/operator.* old")
 	keys := func() []string {
 		return regexp.MustCompile(`secrets with key "\w+"`).FindAllString(s.shell(workstation, "rm -f keys; slim-cp snapshot save keys"), -1)
 	}

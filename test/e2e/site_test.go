@@ -19,12 +19,14 @@ import (
 )
 
 // site is the installation of docs/deploy.md. Folders and ports stand in for its machines,
-// and the test for systemd.
+// and the test for systemd and ssh.
 type site struct {
 	t           *testing.T
+	root        string            // holds a folder for each machine
 	folder      string            // the working directory, the same on all machines
 	addresses   map[string]string // by the HOST:PORT of the pages
-	environment string            // of the operator
+	environment string            // the variables and functions that the pages have defined
+	open        bool              // nodes need no secret, because the simulated fleet has none
 	replicas    map[string]*process.Replica
 	watchers    []*process.Process // commands that run until Ctrl-C
 }
@@ -32,61 +34,114 @@ type site struct {
 // workstation is the machine of the operator.
 const workstation = ""
 
+// standIns are the commands of the pages that need real machines.
+const standIns = `
+systemd-sysusers() { :; }
+chown() { :; }
+ssh() { local host=${1#root@}; "${@:2:$#-2}" "$MACHINES/${host%%.*}${!#}"; }
+scp() { local to=${!#}; local host=${to#root@}; cp "${@:1:$#-1}" "$MACHINES/${host%%.*}${to#*:}"; }
+`
+
 var (
 	siteMachines = []string{"cp-1", "cp-2", "cp-3"}
 	siteAddress  = regexp.MustCompile(`(cp-\d\.example\.org|0\.0\.0\.0|127\.0\.0\.1):500\d\d`)
 	sitePath     = regexp.MustCompile(`/(etc|var/lib|usr/local/bin)/slim-cp`)
-	systemctl    = regexp.MustCompile(`(?m)^systemctl (\w+) slim-cp$`)
+	systemctl    = regexp.MustCompile(`(?m)^systemctl (\w+|enable --now) slim-cp$`)
+	definition   = regexp.MustCompile(`(?m)^export .*\n|^\w+\(\) \{\n(?s:.*)^\}\n`)
 )
 
-// newSite forms a cluster of three, and installs cp-4 without starting it.
+// newSite follows the guide until a cluster of three has its topology.
 func newSite(t *testing.T) *site {
 	t.Helper()
-	s := &site{t: t, folder: t.TempDir(), addresses: map[string]string{}, replicas: map[string]*process.Replica{}}
-	g := readGuide(t)
-	s.environment = g.block(t, "# operator.sh")
-	certificates := strings.Replace(g.machines.Replace(g.block(t, "# certificates.sh")), "cp-3", "cp-3 cp-4", 1)
-	s.shell(workstation, "cat > certificates.sh <<'END'\n"+certificates+"END\nbash certificates.sh\nopenssl rand -base64 32 > key-1")
-
-	settings := strings.Replace(g.block(t, "# /etc/slim-cp/slim-cp.yaml on cp-1"), "\ncluster:", `
-sessions: {shutdown_delay: 0s}
-encryption: {keys: ["${file:/etc/slim-cp/key-1}"]}
-cluster:
-  autopilot: {stabilization_time: 300ms}
-  snapshots: {interval: 1s}`, 1)
-	for _, name := range append([]string{"cp-4"}, siteMachines...) {
-		s.shell(name, fmt.Sprintf(`mkdir -p /etc/slim-cp /var/lib/slim-cp "$(dirname /usr/local/bin/slim-cp)"
-			ln -s %q /usr/local/bin/slim-cp
-			cp %s{,-cluster}.{pem,key} ca.pem operator-ca.pem cluster-ca.pem key-1 /etc/slim-cp`, binaries.Path("slim-cp"), name))
-		s.shell(name, "cat > /etc/slim-cp/slim-cp.yaml <<'END'\n"+strings.ReplaceAll(settings, "cp-1", name)+"END")
-	}
-	for _, name := range siteMachines {
-		s.service(name, "start")
-	}
-	s.shell(workstation, g.block(t, "# form.sh"))
-	s.shell(workstation, g.block(t, "# topology.sh"))
+	s := installSite(t)
+	s.start()
 	return s
 }
 
-// localize replaces the addresses and paths in a text for a machine.
+// installSite follows the guide until the machines have their files.
+func installSite(t *testing.T) *site {
+	t.Helper()
+	root := t.TempDir()
+	s := &site{t: t, root: root, folder: root, addresses: map[string]string{}, replicas: map[string]*process.Replica{}}
+	s.write(filepath.Join(root, "hosts"), "127.0.0.1 localhost cp-1.example.org cp-2.example.org cp-3.example.org cp-4.example.org\n")
+	for _, name := range append([]string{"cp-4"}, siteMachines...) {
+		s.shell(name, fmt.Sprintf(`mkdir -p /var/lib/slim-cp "$(dirname /usr/local/bin/slim-cp)"
+			ln -s %q /usr/local/bin/slim-cp`, binaries.Path("slim-cp")))
+	}
+	s.section("deploy.md", "1. Generate the files")
+	s.folder = filepath.Join(root, "slim-cluster")
+	s.section("deploy.md", "2. Copy the folders")
+	return s
+}
+
+func (s *site) start() {
+	s.t.Helper()
+	for _, heading := range []string{"3. Start the replicas", "4. Connect", "5. Say which groups to link"} {
+		s.section("deploy.md", heading)
+	}
+	s.awaitOutput("cluster status", "failure tolerance: 1")
+}
+
+func (s *site) write(path, text string) {
+	s.t.Helper()
+	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+		s.t.Fatal(err)
+	}
+}
+
+// localize replaces the ports and paths in a text for a machine.
 func (s *site) localize(machine, text string) string {
 	text = siteAddress.ReplaceAllStringFunc(text, func(address string) string {
-		if host, port, _ := strings.Cut(address, ":"); !strings.HasPrefix(host, "cp-") {
-			address = machine + ".example.org:" + port
+		host, port, _ := strings.Cut(address, ":")
+		if !strings.HasPrefix(host, "cp-") {
+			host, address = "127.0.0.1", machine+".example.org:"+port
 		}
 		if s.addresses[address] == "" {
 			s.addresses[address] = process.Loopback(process.FreePort(s.t))
 		}
-		return s.addresses[address]
+		return strings.Replace(s.addresses[address], "127.0.0.1", host, 1)
 	})
-	return sitePath.ReplaceAllString(text, filepath.Join(s.folder, machine)+"$0")
+	if machine != workstation {
+		text = sitePath.ReplaceAllString(text, filepath.Join(s.root, machine)+"$0")
+	}
+	return strings.ReplaceAll(text, "contexts.yaml", "contexts.yaml.local")
 }
 
+// localizeFiles adapts copies of the generated files, so that "config generate" sees no edit.
+func (s *site) localizeFiles(machine string) {
+	contexts, _ := filepath.Glob(filepath.Join(s.folder, "operators/*/contexts.yaml")) // The pattern is valid.
+	for _, path := range contexts {
+		if text, err := os.ReadFile(path); err == nil {
+			s.write(path+".next", s.localize(workstation, string(text)))
+			if err := os.Rename(path+".next", path+".local"); err != nil { // A watcher may be reading it.
+				s.t.Fatal(err)
+			}
+		}
+	}
+	path := filepath.Join(s.root, machine, "etc/slim-cp/slim-cp.yaml")
+	content, err := os.ReadFile(path)
+	if err != nil || strings.Contains(string(content), s.root) {
+		return
+	}
+	text := strings.Replace(string(content), "\ncluster:", `
+sessions: {shutdown_delay: 0s}
+cluster:
+  autopilot: {stabilization_time: 300ms}
+  snapshots: {interval: 1s}`, 1)
+	if s.open {
+		text, _, _ = strings.Cut(text, "\ntopology:")
+	}
+	s.write(path, s.localize(machine, text))
+}
+
+// spec runs a script in a mount namespace of its own, where the names of the machines lead to loopback.
 func (s *site) spec(machine, script string) process.Spec {
-	prelude := s.environment + "hostname() { echo " + machine + "; }\n"
+	s.localizeFiles(machine)
+	prelude := `mount --bind "$MACHINES/hosts" /etc/hosts` + standIns + s.environment
 	return process.Spec{
-		Name: script, Path: "bash", Args: []string{"-euo", "pipefail", "-c", s.localize(machine, prelude+script)}, Dir: s.folder,
-		Env: []string{"PATH=" + string(binaries) + string(os.PathListSeparator) + os.Getenv("PATH")},
+		Name: script, Path: "unshare", Dir: s.folder,
+		Args: []string{"--map-root-user", "--mount", "bash", "-euo", "pipefail", "-c", s.localize(machine, prelude+script)},
+		Env:  []string{"MACHINES=" + s.root, "PATH=" + string(binaries) + string(os.PathListSeparator) + os.Getenv("PATH")},
 	}
 }
 
@@ -110,7 +165,7 @@ func (s *site) shell(machine, script string) string {
 func (s *site) service(machine, verb string) {
 	s.t.Helper()
 	switch verb {
-	case "start":
+	case "start", "enable --now":
 		spec := s.spec(machine, "exec /usr/local/bin/slim-cp serve --config /etc/slim-cp/slim-cp.yaml")
 		spec.Name = machine
 		s.replicas[machine] = &process.Replica{Process: process.Start(s.t, spec)}
@@ -121,6 +176,7 @@ func (s *site) service(machine, verb string) {
 		s.service(machine, "stop")
 		s.service(machine, "start")
 	case "reload":
+		s.localizeFiles(machine)
 		s.replicas[machine].Signal(s.t, syscall.SIGHUP)
 	default:
 		s.t.Fatalf("unknown command: systemctl %s", verb)
@@ -136,26 +192,40 @@ func (s *site) follow(name string, before map[string]func()) {
 			happen()
 			delete(before, block.Heading)
 		}
-		if block.Language != "bash" {
-			continue
-		}
-		if strings.HasSuffix(block.Text, "# until Ctrl-C\n") {
-			s.watchers = append(s.watchers, process.Start(s.t, s.spec(workstation, "exec "+block.Text)))
-			continue
-		}
-		for _, machine := range machinesOf(block.Text) {
-			verbs := systemctl.FindAllStringSubmatch(block.Text, -1)
-			for i, script := range systemctl.Split(block.Text, -1) {
-				s.shell(machine, script)
-				if i < len(verbs) {
-					s.service(machine, verbs[i][1])
-				}
-			}
-		}
+		s.run(block)
 	}
 	for heading := range before {
 		s.t.Fatalf("%s has no commands under %q", name, heading)
 	}
+}
+
+// section runs the bash blocks under one heading of a page.
+func (s *site) section(name, heading string) {
+	s.t.Helper()
+	for _, block := range page.Section(s.t, name, heading) {
+		s.run(block)
+	}
+}
+
+func (s *site) run(block page.Block) {
+	s.t.Helper()
+	if block.Language != "bash" {
+		return
+	}
+	if strings.HasSuffix(block.Text, "# until Ctrl-C\n") {
+		s.watchers = append(s.watchers, process.Start(s.t, s.spec(workstation, "exec "+block.Text)))
+		return
+	}
+	for _, machine := range machinesOf(block.Text) {
+		verbs := systemctl.FindAllStringSubmatch(block.Text, -1)
+		for i, script := range systemctl.Split(block.Text, -1) {
+			s.shell(machine, script)
+			if i < len(verbs) {
+				s.service(machine, verbs[i][1])
+			}
+		}
+	}
+	s.environment += definition.FindString(block.Text)
 }
 
 // machinesOf says where a block runs, by its first line.

@@ -20,14 +20,7 @@ func TestHowToPlatformWithTenants(t *testing.T) {
 	s := newSite(t)
 	guide := slices.DeleteFunc(page.Blocks(t, "tenants.md"), func(block page.Block) bool { return block.Heading != "A platform with tenants" })
 	s.shell(workstation, "cat > platform.yaml <<'END'\n"+guide[0].Text+"END\n")
-	if printed := s.shell(workstation, guide[1].Text); !strings.Contains(printed, "takes no nodes until that file is changed") {
-		t.Errorf("nothing warns of the replicas' files:\n%s", printed)
-	}
-	for _, name := range siteMachines {
-		s.shell(name, "sed -i '/^topology:/,$d' /etc/slim-cp/slim-cp.yaml")
-		s.service(name, "reload")
-	}
-	s.shell(workstation, "slim-cp cluster status --wait")
+	s.shell(workstation, guide[1].Text)
 
 	network, secrets := dataplane.NewNetwork(dataplane.NetworkOptions{}), map[string]string{}
 	for _, group := range []string{"hub", "acme", "globex"} {
@@ -56,7 +49,7 @@ func TestHowToPlatformWithTenants(t *testing.T) {
 // startNode starts a simulated node that presents a secret. "slim-node fleet" cannot do that.
 func (s *site) startNode(network *dataplane.Network, options dataplane.NodeOptions, secret string, names ...string) *dataplane.Node {
 	s.t.Helper()
-	options.Servers = []dataplane.Server{{s.localize(workstation, "cp-2.example.org:50052")}}
+	options.Servers = []dataplane.Server{{s.addresses["cp-2.example.org:50052"]}}
 	options.Endpoint, options.TLS = options.ID+"."+options.Group+".internal:1", &tls.Config{RootCAs: x509.NewCertPool(), ServerName: "127.0.0.1"}
 	options.TLS.RootCAs.AppendCertsFromPEM([]byte(s.shell(workstation, "cat ca.pem")))
 	options.Credentials = func() string { return signed(secret, options.Group, options.ID) }

@@ -4,6 +4,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"testing"
 
 	"github.com/slim-cp/slim-cp/test/process"
@@ -39,6 +40,16 @@ func Blocks(tb testing.TB, name string) (blocks []Block) {
 	}
 	if blocks == nil {
 		tb.Fatalf("%s has no code blocks", name)
+	}
+	return blocks
+}
+
+// Section returns the blocks under one heading of a page, and fails the test if it has none.
+func Section(tb testing.TB, name, heading string) []Block {
+	tb.Helper()
+	blocks := slices.DeleteFunc(Blocks(tb, name), func(block Block) bool { return block.Heading != heading })
+	if len(blocks) == 0 {
+		tb.Fatalf("%s has no code blocks under %q", name, heading)
 	}
 	return blocks
 }

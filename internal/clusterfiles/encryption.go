@@ -1,0 +1,64 @@
+package clusterfiles
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/slim-cp/slim-cp/internal/input"
+)
+
+// These are what encryption.keys accepts.
+const (
+	encryptionKeyBytes = 32
+	maxEncryptionKeys  = 8
+)
+
+var encryptionKeyName = regexp.MustCompile(`^key-[1-9][0-9]*$`)
+
+// openEncryptionKeys returns the files key-N, the highest N first. In a new directory it makes key-1.
+func (d *directory) openEncryptionKeys(ctx context.Context) (keys []file, err error) {
+	entries, err := os.ReadDir(d.root)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, err
+	}
+	for _, entry := range entries {
+		if !encryptionKeyName.MatchString(entry.Name()) {
+			continue
+		}
+		text, err := input.ReadText(ctx, d.path(entry.Name()), input.Secret)
+		if err != nil {
+			return nil, err
+		}
+		key, err := base64.StdEncoding.DecodeString(strings.TrimSpace(string(text)))
+		if err != nil || len(key) != encryptionKeyBytes {
+			return nil, fmt.Errorf("%s is not an encryption key: accepted are 32 bytes in base64", d.path(entry.Name()))
+		}
+		keys = append(keys, keyFile(entry.Name(), key))
+	}
+	switch {
+	case len(keys) > maxEncryptionKeys:
+		return nil, fmt.Errorf("%s has more than %d encryption keys: move the oldest elsewhere", d.root, maxEncryptionKeys)
+	case len(keys) == 0 && d.used:
+		return nil, fmt.Errorf("%s has no encryption key, such as key-1: copy it back from a replica", d.root)
+	case len(keys) == 0:
+		key := make([]byte, encryptionKeyBytes)
+		_, _ = rand.Read(key) // It never fails.
+		keys = []file{keyFile("key-1", key)}
+		d.sources = append(d.sources, keys...)
+	}
+	slices.SortFunc(keys, func(a, b file) int { return cmp.Or(len(b.name)-len(a.name), cmp.Compare(b.name, a.name)) })
+	return keys, nil
+}
+
+func keyFile(name string, key []byte) file {
+	return file{name, []byte(base64.StdEncoding.EncodeToString(key) + "\n")}
+}

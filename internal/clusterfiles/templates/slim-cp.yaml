@@ -1,0 +1,37 @@
+# The replica {{.Name}}. This folder belongs at /etc/slim-cp on {{.Host}}.
+# "slim-cp config generate" updates this file until you edit it. 0.0.0.0 includes IPv6.
+northbound:
+  endpoint: "0.0.0.0:50051"
+  tls:
+    source: {type: file, cert: /etc/slim-cp/server.pem, key: /etc/slim-cp/server.key}
+    client_ca: {type: file, path: /etc/slim-cp/operator-ca.pem}
+southbound:
+  endpoint: "0.0.0.0:50052"
+  tls:
+    source: {type: file, cert: /etc/slim-cp/server.pem, key: /etc/slim-cp/server.key}
+cluster:
+  name: "{{.Name}}"
+  data_dir: /var/lib/slim-cp
+  endpoint: "0.0.0.0:50053"
+  advertise: "{{.Advertise}}"
+  tls:
+    source: {type: file, cert: /etc/slim-cp/cluster.pem, key: /etc/slim-cp/cluster.key}
+    client_ca: {type: file, path: /etc/slim-cp/cluster-ca.pem}
+    peer_identity: {mode: require}
+  # A new cluster forms only if all these replicas answer, and none of them is a member of one.
+  bootstrap_expect: {{len .Join}}
+  strict_init: true
+  join:
+{{- range .Join}}
+    - "{{.}}"
+{{- end}}
+admin:
+  endpoint: "0.0.0.0:50054"
+encryption:
+  keys:
+{{- range .Keys}}
+    - "${file:/etc/slim-cp/{{.}}}"
+{{- end}}
+# No stranger can register, even before fleet.yaml is applied.
+topology:
+  registration_auth: {type: shared_secret}

@@ -19,7 +19,10 @@ import (
 
 // engine is a Docker engine of one test. Its bridges, firewall rules, published ports and
 // mounts are in namespaces of its own.
-type engine struct{ pid int }
+type engine struct {
+	pid         int
+	credentials []string // flags of curl
+}
 
 // startEngine points DOCKER_HOST at a new engine.
 func startEngine(t *testing.T) engine {
@@ -37,7 +40,7 @@ func startEngine(t *testing.T) engine {
 	t.Cleanup(func() { daemon.Terminate(t, waitTime) })
 	waitOutput(t, "", "docker", "ps")
 	removeContainersAfter(t)
-	return engine{daemon.Pid()}
+	return engine{pid: daemon.Pid()}
 }
 
 // removeContainersAfter also shows their logs if the test failed.
@@ -59,7 +62,8 @@ func (e engine) onHost(command ...string) []string {
 }
 
 func (e engine) get(url string) []string {
-	return e.onHost("curl", "--silent", "--show-error", "--fail-with-body", "--noproxy", "*", "--max-time", "10", url)
+	curl := e.onHost("curl", "--silent", "--show-error", "--fail-with-body", "--noproxy", "*", "--max-time", "10", url)
+	return append(curl, e.credentials...)
 }
 
 // waitMetric waits until a metric of the admin listeners adds up to a value.
@@ -139,7 +143,9 @@ func (e engine) testCompose(t *testing.T) {
 	f := startFleet(t, "127.0.0.1:11052,127.0.0.1:12052,127.0.0.1:13052", folder+"/private/ca.pem", e.onHost()...)
 
 	run(t, compose("kill cp-1")...)
-	e.waitMetric(t, "slimcp_southbound_sessions", fleetSize, "127.0.0.1:12054", "127.0.0.1:13054")
+	admin := folder + "/private/operators/admin/"
+	e.credentials = []string{"--cacert", admin + "ca.pem", "--cert", admin + "operator.pem", "--key", admin + "operator.key"}
+	e.waitMetric(t, "slimcp_southbound_sessions", fleetSize, "https://127.0.0.1:12054", "https://127.0.0.1:13054")
 	f.wantDelivery(t)
 
 	// The volumes outlive the containers.

@@ -36,6 +36,7 @@ func TestDeployGuide(t *testing.T) {
 	if status := s.shell(workstation, "slim-cp cluster status --wait"); strings.Contains(status, "differs") {
 		t.Errorf("the replicas' files are at odds with the topology:\n%s", status)
 	}
+	s.want("grep -v registration_auth fleet.yaml | slim-cp topology apply - --dry-run --force", "takes no nodes until that file is changed")
 
 	s.shell(workstation, "slim-cp config generate --operator alice")
 	s.want("mv operators/alice moved; SLIM_CP_CONTEXTS_FILE=moved/contexts.yaml slim-cp whoami --context alice", "alice", "admin")

@@ -18,4 +18,5 @@ func wantGeneratedFolderServed(t *testing.T, shell func(string) string) {
 	shell("cd /root/files && " + step("4. Connect") + "slim-cp topology apply fleet.yaml")
 	shell("slim-cp config generate --renew --dir /root/files && cp /root/files/replicas/localhost/* /etc/slim-cp/")
 	wantText(t, shell("systemctl restart slim-cp && systemctl show slim-cp -p StatusText"), "serving nodes")
+	shell("rm /etc/slim-cp/*.pem /etc/slim-cp/*.key /etc/slim-cp/key-1") // A purge leaves what is not the package's.
 }

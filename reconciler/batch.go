@@ -25,6 +25,8 @@ type batch struct {
 	names    []desired.Name
 	at       int  // names before it are done
 	relevant bool // there is something to confirm
+	// noSurplus says that a pass over all names has found only missing routes, as at a new gateway.
+	noSurplus bool
 	// routine says that nothing but changes of names has led to the batch.
 	routine bool
 	// blocked: a route waits for its connection, so the index is not confirmed. That
@@ -80,6 +82,7 @@ func (b *batch) atRest() bool { return !b.open && !b.waiting() && !b.blocked }
 func (b *batch) start(view *fsm.View, all func() (names []desired.Name, relevant bool)) {
 	var names []desired.Name
 	relevant := false
+	b.noSurplus = false
 	if b.nextAll || len(b.next) > max(fewMarked, view.NameCount()/lookUpCost) {
 		names, relevant = all()
 		if b.cause == (fsm.RouteWait{}) {
@@ -132,6 +135,12 @@ func (b *batch) current(view *fsm.View, name desired.Name) desired.Name {
 		return desired.LookUp(view, name.Key)
 	}
 	return name
+}
+
+// mayHaveSurplus reports whether the node may hold an unwanted route of a name of the batch.
+func (b *batch) mayHaveSurplus(name fsm.NameKey) bool {
+	_, again := b.next[name]
+	return !b.noSurplus || again || b.nextAll
 }
 
 func (b *batch) rest() []desired.Name { return b.names[b.at:] }

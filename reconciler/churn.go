@@ -30,6 +30,8 @@ type churn struct {
 	// rate is the names of about the last second, as of the last pass.
 	rate     float64
 	lastPass time.Time
+	// awaitsBeat says that the driver's last reconcile has queued it for the next beat.
+	awaitsBeat bool
 
 	// refilled is when the whole burst of confirmations is available again.
 	refilled time.Time
@@ -42,6 +44,7 @@ type churn struct {
 func (c *churn) passWait(now time.Time, names, nodes int) time.Duration {
 	beat := min(time.Duration(nodes)*beatPerNode, maxBeat)
 	if wait := untilNext(beat, c.lastPass, now); c.rate > busyNames && wait > 0 {
+		c.awaitsBeat = true
 		return wait
 	}
 	c.rate = c.rate*math.Exp(-now.Sub(c.lastPass).Seconds()) + float64(min(names, maxCounted))

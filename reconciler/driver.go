@@ -174,12 +174,14 @@ func (d *driver) stop(why error) {
 	d.requests = nil
 }
 
-// mark makes the driver compare a name, in a view of that index or a later one.
-func (d *driver) mark(name fsm.NameKey, index uint64) {
+// mark makes the driver compare a name, in a view of that index or a later one. It returns false if the
+// driver need not be woken for that, since it is queued for its next beat.
+func (d *driver) mark(name fsm.NameKey, index uint64) (wake bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.batch.mark(name)
 	d.minIndex, d.sweeping = max(d.minIndex, index), false
+	return !d.churn.awaitsBeat
 }
 
 // markAll makes the driver compare every name, in a view of that index or a
@@ -220,6 +222,7 @@ func (d *driver) reconcile(what workKind) {
 	view := d.l.view()
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	d.churn.awaitsBeat = false
 	switch {
 	case d.stopped != nil:
 		return

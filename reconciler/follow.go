@@ -127,17 +127,16 @@ func (l *leadership) followAcceptingEnd(change fsm.LinkChange, view *fsm.View) {
 }
 
 // followNames marks each changed name in the drivers that forwarded it or are to forward it, and
-// adds their nodes to marked.
+// adds the nodes that have to be woken to marked.
 func (l *leadership) followNames(changes fsm.Changes, view *fsm.View, former *forwarderCache, marked map[string]struct{}) {
 	// Only the view before knows who forwarded a name to a group that has left since.
 	before := l.view()
 	mark := func(key fsm.NameKey, ids []string) {
 		for _, id := range ids {
-			if d, ok := l.driver(id); ok {
-				d.mark(key, view.Index())
-				marked[id] = struct{}{}
-			} else {
+			if d, ok := l.driver(id); !ok {
 				l.timers.AddAfter(timerKey(timerNode, id), absentPause) // Its link may have to move now.
+			} else if d.mark(key, view.Index()) {
+				marked[id] = struct{}{}
 			}
 		}
 	}

@@ -119,6 +119,7 @@ func (d *driver) differing(view *fsm.View, node *fsm.Node, forwarding fsm.Forwar
 			names = append(names, desired.Of(record))
 		}
 	}
+	d.batch.noSurplus = held == 0
 	if held > 0 {
 		names = append(names, d.surplus(view, forwarding, withdrawn, held)...)
 		slices.SortFunc(names, desired.Compare)

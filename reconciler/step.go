@@ -98,11 +98,7 @@ func (d *driver) compare(with *comparison, name desired.Name, next *step) {
 		d.batch.blocked = true // the list is on its way
 		return
 	}
-	if name.Record != nil {
-		d.batch.relevant = d.batch.relevant || with.view.NameRevision(name.Record) > with.node.Acked
-	} else if gone, ok := with.view.LastTombstone(name.Key.Name()); ok {
-		d.batch.relevant = d.batch.relevant || gone.Revision > with.node.Acked
-	}
+	d.batch.relevant = d.batch.relevant || changedSince(with.view, name, with.node.Acked)
 	firstDelete, firstSet := len(next.deletes), len(next.sets)
 	working := d.compareHeld(with, name, next)
 	if name.Record == nil {
@@ -131,6 +127,15 @@ func (d *driver) compare(with *comparison, name desired.Name, next *step) {
 	}
 }
 
+// changedSince reports whether a name was announced, changed or withdrawn after an index.
+func changedSince(view *fsm.View, name desired.Name, index uint64) bool {
+	if name.Record != nil {
+		return view.NameRevision(name.Record) > index
+	}
+	gone, ok := view.LastTombstone(name.Key.Name())
+	return ok && gone.Revision > index
+}
+
 // compareWanted adds the routes of an announced name that the node lacks or a sibling has recalled,
 // and reports whether one of them is held back.
 func (d *driver) compareWanted(with *comparison, name desired.Name, next *step) (heldBack bool) {
@@ -157,6 +162,9 @@ func (d *driver) compareWanted(with *comparison, name desired.Name, next *step) 
 // compareHeld adds the deletions of a name's routes that are of no use. It returns the routes
 // that are no longer wanted but still carry the name's messages.
 func (d *driver) compareHeld(with *comparison, name desired.Name, next *step) (working []mirror.Key) {
+	if !d.batch.mayHaveSurplus(name.Key) {
+		return nil
+	}
 	for id, held := range d.mirror.Links() {
 		route, ok := held.Routes[name.Key]
 		if !ok || desired.Over(with.forwarding, id, name) {

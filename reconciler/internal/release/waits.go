@@ -39,6 +39,8 @@ type Waits struct {
 	turns      Turns
 	// oldLinks are the ids of the links over which the node may still offer names to its siblings.
 	oldLinks []string
+	// connections has the waits that hold for all routes over a link, by its id. It is nil for most nodes.
+	connections map[string]Wait
 }
 
 // Waits combines what is known of the node with the plan of its group and the turns of the fleet.
@@ -49,13 +51,14 @@ func (n Node) Waits(view *fsm.View, forwarding fsm.ForwardingLinks, plan Plan, t
 			w.oldLinks = append(w.oldLinks, id)
 		}
 	}
+	w.addConnections()
 	return w
 }
 
 // ToSet returns the longest wait before the node may route an announced name over a link.
 func (w *Waits) ToSet(linkID string, name desired.Name) Wait {
 	turn := waitFor(slimcppb.WaitReason_WAIT_REASON_TURN, "", w.turns.ofChannel(name.Record))
-	return w.forConnection(linkID).OrLonger(w.ForRelease(name)).OrLonger(turn)
+	return w.connections[linkID].OrLonger(w.ForRelease(name)).OrLonger(turn)
 }
 
 // ToMove returns the wait before the node may change the way of a name whose old way still works.
@@ -96,15 +99,23 @@ func (w *Waits) forOwnRoute(name desired.Name) (longest Wait) {
 	return longest
 }
 
-// forConnection returns how long the routes over a link wait because the node has said that it has no
-// such connection (protocol C10), or lists two (protocol C12).
-func (w *Waits) forConnection(linkID string) Wait {
-	if link, ok := w.node.Mirror.Link(linkID); ok && link.Duplicate {
-		return waitFor(slimcppb.WaitReason_WAIT_REASON_TWO_CONNECTIONS, linkID, DuplicateWait)
+// addConnections makes the routes over a link wait if the node has said that it has no such connection
+// (protocol C10), or lists two (protocol C12).
+func (w *Waits) addConnections() {
+	add := func(reason slimcppb.WaitReason, linkID string, left time.Duration) {
+		if w.connections == nil {
+			w.connections = map[string]Wait{}
+		}
+		w.connections[linkID] = waitFor(reason, linkID, left)
 	}
-	backoff := &w.node.Links.Of(linkID).RouteBackoff
-	if !backoff.Until.IsZero() && backoff.Dialled == linkstate.DialledBy(w.view, linkID) {
-		return waitFor(slimcppb.WaitReason_WAIT_REASON_NO_CONNECTION, linkID, time.Until(backoff.Until))
+	for id, state := range w.node.Links {
+		if backoff := &state.RouteBackoff; !backoff.Until.IsZero() && backoff.Dialled == linkstate.DialledBy(w.view, id) {
+			add(slimcppb.WaitReason_WAIT_REASON_NO_CONNECTION, id, time.Until(backoff.Until))
+		}
 	}
-	return Wait{}
+	for id, link := range w.node.Mirror.Links() {
+		if link.Duplicate {
+			add(slimcppb.WaitReason_WAIT_REASON_TWO_CONNECTIONS, id, DuplicateWait)
+		}
+	}
 }

@@ -49,6 +49,27 @@ func (t *tables) Evicted(group, node string) bool {
 	return t.evictions.has(Eviction{Group: group}) || t.evictions.has(Eviction{Group: group, Node: node})
 }
 
+// evictionCount outlasts the evictions of a group, so that a hub which has missed one still learns of it
+// (protocol H6).
+type evictionCount struct {
+	group string
+	count uint64
+}
+
+func lessEvictionCount(a, b evictionCount) bool { return a.group < b.group }
+
+// EvictionCount returns how often a whole group has been evicted since schema 7.
+func (t *tables) EvictionCount(group string) uint64 {
+	record, _ := t.evictionCounts.get(evictionCount{group: group})
+	return record.count
+}
+
+func (a *applier) countEviction(group string) {
+	if a.meta.ActiveSchema >= LinkKeySchema {
+		a.evictionCounts.set(evictionCount{group, a.EvictionCount(group) + 1})
+	}
+}
+
 // CheckEviction says why nobody can be evicted by these names.
 func CheckEviction(group, node string) error {
 	if node == "" {
@@ -65,6 +86,7 @@ func (a *applier) evict(command *slimcppb.Evict) Result {
 	a.evictions.set(Eviction{Group: group, Node: node, At: a.now()})
 	a.expel(group, node)
 	if node == "" {
+		a.countEviction(group)
 		a.revokeInvitations(group)
 	}
 	return Result{}
@@ -145,6 +167,7 @@ func (a *applier) followSecrets(before *slimcppb.FleetConfig) {
 func (a *applier) secretLost(group string) {
 	if a.witnesses() && !a.evictions.has(Eviction{Group: group}) {
 		a.evictions.set(Eviction{Group: group, UntilSecret: true, At: a.now()})
+		a.countEviction(group)
 	}
 }
 
@@ -162,6 +185,9 @@ func (t *tables) keepEvictions(present *tables) {
 	if t.meta.ClusterID == present.meta.ClusterID {
 		t.evictions = newTable(lessEviction)
 	}
+	for record := range scan(present.evictionCounts) {
+		t.evictionCounts.set(record)
+	}
 	for eviction := range scan(present.evictions) {
 		t.evictions.set(eviction)
 		if _, has := present.Secret(eviction.Group); !has && eviction.Node == "" {
@@ -172,6 +198,10 @@ func (t *tables) keepEvictions(present *tables) {
 }
 
 func (j *judge) judgeEvictions() {
+	for record := range scan(j.evictionCounts) {
+		j.since(LinkKeySchema, true, "the evictions of group %q are counted", record.group)
+		j.number(record.count, "the count of evictions of group %q", record.group)
+	}
 	for eviction := range scan(j.evictions) {
 		j.at(eviction.At, "the eviction of %q", NodeID(eviction.Group, eviction.Node))
 		if err := CheckEviction(eviction.Group, eviction.Node); err != nil || !j.witnesses() {

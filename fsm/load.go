@@ -22,7 +22,7 @@ type loader struct {
 // recordKinds are the kinds of records of which a state has many, for people.
 var recordKinds = [...]string{
 	"nodes", "links", "names", "tombstones", "ended sessions", "segments", "secrets", "tokens", "replicas", "requests", "unlinked groups",
-	"changes", "evictions",
+	"changes", "evictions", "eviction counts",
 }
 
 // sizes returns how many records of each kind a state has.
@@ -30,7 +30,7 @@ func (t *tables) sizes() [len(recordKinds)]int {
 	return [...]int{
 		t.nodes.len(), t.links.len(), t.names.len(), t.tombstones.len(), t.ended.len(),
 		t.segments.len(), t.secrets.len(), t.tokens.len(), t.replicas.len(), t.requestOrder.len(), t.unlinked.len(),
-		len(t.history), t.evictions.len(),
+		len(t.history), t.evictions.len(), t.evictionCounts.len(),
 	}
 }
 
@@ -118,6 +118,8 @@ func (l *loader) add(record *slimcppb.SnapshotRecord) error {
 		l.tables.unlinked.set(UnlinkedGroup{Group: r.UnlinkedGroup.GetGroup(), NextPeer: r.UnlinkedGroup.GetNextPeer()})
 	case *slimcppb.SnapshotRecord_Eviction:
 		l.tables.evictions.set(evictionFromProto(r.Eviction))
+	case *slimcppb.SnapshotRecord_EvictionCount:
+		l.tables.evictionCounts.set(evictionCount{r.EvictionCount.GetGroup(), r.EvictionCount.GetCount()})
 	case *slimcppb.SnapshotRecord_Change:
 		l.tables.history = append(l.tables.history, changeFromProto(r.Change))
 	default:

@@ -86,7 +86,7 @@ func (t *tables) recordCounts() []RecordCount {
 			counts = append(counts, RecordCount{name, count - removed}, RecordCount{"removed replicas", removed})
 		case "segments": // those of a file have no records
 			counts = append(counts, RecordCount{name, t.segmentCount()})
-		case "evictions":
+		case "evictions", "eviction counts":
 			if count > 0 {
 				counts = append(counts, RecordCount{name, count})
 			}

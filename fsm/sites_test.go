@@ -10,7 +10,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 func evictCommand(group, node string) *slimcppb.Command {
@@ -98,6 +98,10 @@ func TestEvictedNodeOrGroupStaysOutUntilAllowed(t *testing.T) {
 			t.Errorf("after the eviction of a/%s, a/2 is evicted: %t", node, got)
 		}
 		h.must(readmitCommand("a", node))
+		h.reopen()
+		if got := h.view().EvictionCount("a"); (got == 1) != (node == "") {
+			t.Errorf("after the eviction of a/%s, the group has been evicted %d times", node, got)
+		}
 		h.register("a", "1")
 		h.between("a", "b")
 	}

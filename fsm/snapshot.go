@@ -142,6 +142,10 @@ func (t *tables) records() iter.Seq[*slimcppb.SnapshotRecord] {
 			each(t.evictions, yield, func(e Eviction) *slimcppb.SnapshotRecord {
 				return &slimcppb.SnapshotRecord{Record: &slimcppb.SnapshotRecord_Eviction{Eviction: e.record()}}
 			}) &&
+			each(t.evictionCounts, yield, func(e evictionCount) *slimcppb.SnapshotRecord {
+				record := &slimcppb.EvictionCountRecord{Group: e.group, Count: e.count}
+				return &slimcppb.SnapshotRecord{Record: &slimcppb.SnapshotRecord_EvictionCount{EvictionCount: record}}
+			}) &&
 			!slices.ContainsFunc(t.history, func(r *ChangeRecord) bool {
 				return !yield(&slimcppb.SnapshotRecord{Record: &slimcppb.SnapshotRecord_Change{Change: r.Proto()}})
 			})

@@ -101,6 +101,8 @@ type tables struct {
 	secrets    table[*Secret]      // set through the API
 	replicas   table[*Replica]
 	evictions  table[Eviction]
+	// evictionCounts also has the groups whose evictions have ended.
+	evictionCounts table[evictionCount]
 	// tokens that were used, by hash, and by time of expiry.
 	tokens       table[usedToken]
 	tokenExpires table[usedToken]
@@ -155,7 +157,10 @@ func newTables() tables {
 		tokenExpires: newTable(func(a, b usedToken) bool {
 			return cmp.Or(a.expires.Compare(b.expires), strings.Compare(a.hash, b.hash)) < 0
 		}),
-		evictions:    newTable(lessEviction),
+		evictions: newTable(lessEviction),
+
+		evictionCounts: newTable(lessEvictionCount),
+
 		requests:     newTable(lessRequestByID),
 		requestOrder: newTable(lessRequestByAge),
 		unlinked:     newTable(func(a, b UnlinkedGroup) bool { return a.Group < b.Group }),
@@ -199,6 +204,7 @@ func (t *tables) copy() tables {
 	c.tombstones, c.groups, c.ended, c.endedOrder = copyOf(t.tombstones), copyOf(t.groups), copyOf(t.ended), copyOf(t.endedOrder)
 	c.segments, c.secrets, c.replicas = copyOf(t.segments), copyOf(t.secrets), copyOf(t.replicas)
 	c.tokens, c.tokenExpires, c.evictions = copyOf(t.tokens), copyOf(t.tokenExpires), copyOf(t.evictions)
+	c.evictionCounts = copyOf(t.evictionCounts)
 	c.requests, c.requestOrder, c.unlinked = copyOf(t.requests), copyOf(t.requestOrder), copyOf(t.unlinked)
 	c.sessions, c.members, c.connected = copyOf(t.sessions), copyOf(t.members), copyOf(t.connected)
 	c.pairs, c.former, c.groupLinks = copyOf(t.pairs), copyOf(t.former), copyOf(t.groupLinks)

@@ -101,7 +101,7 @@ func (b *batch) start(view *fsm.View, all func() (names []desired.Name, relevant
 		b.next = map[fsm.NameKey]struct{}{} // A map never shrinks.
 	}
 	clear(b.next)
-	b.routine = !b.nextAll
+	b.routine = !b.nextAll && (b.routine || !b.unfinished) // A batch that finishes another is as urgent.
 	b.nextAll, b.nextConfirms, b.trySums, b.unfinished, b.refused = false, false, false, false, false
 	b.open, b.index, b.names, b.at, b.relevant = true, view.Index(), names, 0, relevant
 }

@@ -22,7 +22,7 @@ const (
 	// confirmInterval is how often the log hears that a node has only kept up with names, once it has used
 	// up confirmBurst confirmations.
 	confirmInterval = time.Second
-	confirmBurst    = 3
+	confirmBurst    = 8
 )
 
 // churn is a driver's memory of how fast its names change.
@@ -30,7 +30,7 @@ type churn struct {
 	// rate is the names of about the last second, as of the last pass.
 	rate     float64
 	lastPass time.Time
-	// awaitsBeat says that the driver's last reconcile has queued it for the next beat.
+	// awaitsBeat says that the driver's last pass over routes has queued it for the next beat.
 	awaitsBeat bool
 
 	// refilled is when the whole burst of confirmations is available again.

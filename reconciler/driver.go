@@ -222,7 +222,9 @@ func (d *driver) reconcile(what workKind) {
 	view := d.l.view()
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.churn.awaitsBeat = false
+	if what == routeWork {
+		d.churn.awaitsBeat = false
+	}
 	switch {
 	case d.stopped != nil:
 		return

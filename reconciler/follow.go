@@ -258,9 +258,7 @@ func (l *leadership) followNode(id string, view *fsm.View) {
 	if over {
 		replaced = old.session.Name
 		old.stop(ErrSessionOver)
-		if old.session.Held {
-			l.liveness.OnHeldSessionEnded(replaced, old.lastRoutes)
-		}
+		l.liveness.OnSessionEnded(replaced, old.lastRoutes)
 	}
 	if created != nil {
 		l.liveness.OnRegistered(id, session.Name, replaced)

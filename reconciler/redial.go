@@ -25,7 +25,9 @@ const (
 // node has routes to change, such as those of the detour around that link.
 func (d *driver) selectDials(view *fsm.View, due []*fsm.Link, a *effects) []*fsm.Link {
 	dials := push.Select(view, slices.DeleteFunc(slices.Clone(due), func(link *fsm.Link) bool { return d.awaitsSignOfLife(view, link, a) }))
-	if len(dials) > 0 && dials[0].Failures > 0 && (d.batch.open || d.batch.waiting()) {
+	// A busy node always has names that await its beat.
+	hasRoutes := d.batch.open || d.batch.nextAll || d.batch.waiting() && !d.churn.awaitsBeat
+	if len(dials) > 0 && dials[0].Failures > 0 && hasRoutes {
 		if d.redialBy.IsZero() {
 			d.redialBy = time.Now().Add(routesFirst)
 		}

@@ -48,7 +48,8 @@ func (r *rig) withLinkKey(group string) *node {
 	return n
 }
 
-// expectLists compares the lists and commands that come within a time. A key is the letter of its secret.
+// expectLists compares the lists and commands that come within a time. A key is the letter of its secret,
+// and "!" stands for an earlier eviction.
 func (n *node) expectLists(within time.Duration, want string) {
 	n.t.Helper()
 	<-time.After(within)
@@ -71,7 +72,7 @@ func (n *node) expectLists(within time.Duration, want string) {
 func describeList(list *slimcppb.NeighbourList) string {
 	var words []string
 	for _, neighbour := range list.GetNeighbours() {
-		word := neighbour.GetGroup() + ":"
+		word := neighbour.GetGroup() + ":" + strings.Repeat("!", int(neighbour.GetEvictions()))
 		for _, public := range neighbour.GetKeys() {
 			for letter, secret := range map[string]string{"A": secretOfA, "B": secretOfB} {
 				if key, _ := linkkey.Derive(neighbour.GetGroup(), []byte(secret)); bytes.Equal(key.Public(), public) {
@@ -112,6 +113,8 @@ func TestListsOfNeighboursFollowTheState(t *testing.T) {
 		hub.expectLists(time.Second, "")
 		r.replica.as(t, &slimcppb.Command{Payload: &slimcppb.Command_Evict{Evict: &slimcppb.Evict{Group: "a"}}})
 		hub.expectLists(0, "[b:? c:A evicted:a]")
+		r.replica.as(t, &slimcppb.Command{Payload: &slimcppb.Command_Allow{Allow: &slimcppb.Allow{Group: "a"}}})
+		hub.expectLists(time.Second, "[a:!A b:? c:A]")
 	})
 }
 

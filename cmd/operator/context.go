@@ -146,16 +146,21 @@ func (t *tree) listContexts(command *cobra.Command) error {
 			mark = "*"
 		}
 		user := saved.BasicAuth[:max(strings.Index(saved.BasicAuth, ":"), 0)]
+		// The arguments may hold a secret, and so may a variable ahead of the program.
+		program := saved.TokenCommand
+		if end := strings.IndexAny(program, " \t\n="); end >= 0 {
+			program = program[:end] + " …"
+		}
 		servers := strings.Join(splitServers(saved.Server), ", ") // The spaces let a long list wrap.
 		list.add(map[string]any{
 			"name": name, "current": name == file.Current, "server": saved.Server, "user": user, "token_file": saved.TokenFile,
-			"token_command": saved.TokenCommand,
+			"token_command": program,
 			"tls": map[string]any{
 				"ca_file": saved.TLS.CAFile, "cert_file": saved.TLS.CertFile, "key_file": saved.TLS.KeyFile, "insecure_skip_verify": saved.TLS.SkipVerify,
 				"server_name": saved.TLS.ServerName,
 			},
 		}, mapped([]string{
-			name, mark, servers, user, saved.TokenFile, saved.TLS.CAFile, saved.TLS.CertFile, saved.TokenCommand, saved.TLS.ServerName,
+			name, mark, servers, user, saved.TokenFile, saved.TLS.CAFile, saved.TLS.CertFile, program, saved.TLS.ServerName,
 		}, orAbsent)...)
 	}
 	return t.print(command, list)

@@ -90,6 +90,7 @@ func printGenerated(command *cobra.Command, dir string, result clusterfiles.Resu
 	switch {
 	case result.First:
 		fmt.Fprintf(&text, "Wrote the files of a new cluster of %s.\n", counted(len(result.Replicas), "replica"))
+		text.WriteString("Never copy them over those of a running cluster, which would lose its encryption key.\n")
 	case len(result.Written) == 0:
 		text.WriteString("No file has changed.\n")
 	default:

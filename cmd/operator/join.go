@@ -71,7 +71,7 @@ func (t *tree) joinGroupCommand() *cobra.Command {
 	}
 	flags := command.Flags()
 	flags.StringVar(&j.Dir, "dir", "slim-site", "the `directory` for the files")
-	flags.BoolVar(&j.force, "force", false, "overwrite files that were edited, or that another invitation has left there")
+	flags.BoolVar(&j.force, "force", false, "replace files that were edited, keeping NAME.old, or that another invitation has left there")
 	flags.StringVar(&j.NodeID, "node-id", "", "the node's `id` in its group (default: the name of the host, or of the pod)")
 	flags.StringVar(&j.Listen, "listen", "", "`IP:PORT` at which applications connect (default 127.0.0.1:46357; in a pod 0.0.0.0:46357)")
 	flags.StringVar(&j.External, "external-endpoint", "", "`HOST:PORT` at which other groups dial this site; the sidecar listens on that port, with mTLS (default: it only dials)")

@@ -113,6 +113,21 @@ func TestBadNamesAreRefused(t *testing.T) {
 	}
 }
 
+func TestAllReplicasOrOperatorsCannotGoAtOnce(t *testing.T) {
+	t.Chdir(t.TempDir())
+	generate(t, three)
+	before := contents(t)
+	for want, request := range map[string]Request{
+		"second cluster": {Hosts: []string{"cp-4"}, Remove: []string{"cp-1", "cp-2", "cp-3"}},
+		"no operator":    {Remove: []string{"admin"}},
+	} {
+		_, err := Generate(t.Context(), ".", request)
+		if err == nil || !strings.Contains(err.Error(), want) || !maps.Equal(before, contents(t)) {
+			t.Errorf("%+v: got %v, want %q and no change", request, err, want)
+		}
+	}
+}
+
 func TestLaterRunsChangeOnlyWhatTheyMust(t *testing.T) {
 	for name, test := range map[string]struct {
 		request Request

@@ -50,6 +50,7 @@ func (v *inventory) hosts() (hosts []string) {
 
 // change removes before it adds, so that a replica can keep its name on another host.
 func (v *inventory) change(request Request) (warnings []string, err error) {
+	before := slices.Clone(v.Replicas)
 	for _, name := range request.Remove {
 		if !v.remove(name) {
 			warnings = append(warnings, fmt.Sprintf("there is no replica, address or operator %.80q to remove", name))
@@ -70,8 +71,17 @@ func (v *inventory) change(request Request) (warnings []string, err error) {
 	if len(v.Replicas) == 0 {
 		return nil, ErrNoReplicas
 	}
+	stays := func(old Replica) bool {
+		return slices.ContainsFunc(v.Replicas, func(replica Replica) bool { return replica.Name == old.Name })
+	}
+	if len(before) > 0 && !slices.ContainsFunc(before, stays) {
+		return nil, errors.New("the new replicas would form a second cluster: add them first, and remove the others when they have joined")
+	}
 	v.Addresses, v.Operators = union(v.Addresses, request.Addresses), union(v.Operators, request.Operators)
 	if len(v.Operators) == 0 {
+		if len(before) > 0 {
+			return nil, errors.New("no operator would be left: add another one first")
+		}
 		v.Operators = []string{firstOperator}
 	}
 	if count := len(v.Replicas); count%2 == 0 {

@@ -8,6 +8,8 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+
+	"github.com/slim-cp/slim-cp/internal/input"
 )
 
 const (
@@ -23,8 +25,10 @@ type Key struct {
 }
 
 // Derive returns the key of a group with a secret. Replicas and sidecars of all versions must agree on
-// the result. It does not depend on the cluster's id, which a rebuild changes.
+// the result. It does not depend on the cluster's id, which a rebuild changes. Nor does it depend on how
+// the secret was saved: the cluster may have it with a file's last newline, and the sidecar without.
 func Derive(group string, secret []byte) (*Key, error) {
+	secret = []byte(input.Bare(string(input.Text(secret))))
 	for candidate := range maxCandidates {
 		scalar, err := hkdf.Key(sha256.New, secret, nil, fmt.Sprintf("slim-cp link key 1/%d/%s", candidate, group), scalarBytes)
 		if err != nil {

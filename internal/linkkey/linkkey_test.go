@@ -27,6 +27,11 @@ func TestDerivationNeverChanges(t *testing.T) {
 	if got := hex.EncodeToString(key); got != want {
 		t.Errorf("got the key %s, want %s", got, want)
 	}
+	for _, saved := range []string{secret + "\n", secret + "\r\n", "\ufeff" + secret + "\r\n"} {
+		if !bytes.Equal(key, must(linkkey.Derive("hub", []byte(saved))).Public()) {
+			t.Errorf("%q gives another key", saved)
+		}
+	}
 	if bytes.Equal(key, must(linkkey.Derive("berlin", []byte(secret))).Public()) {
 		t.Error("two groups with one secret have one key")
 	}

@@ -20,8 +20,8 @@ const sumsFile = ".sha256sums"
 // Outcome names the files that Save found with another content.
 type Outcome struct{ Edited, Replaced []string }
 
-// Save writes the files into Dir. If any was edited, it only adds the missing ones unless it is
-// forced: the files of node and sidecar must fit each other.
+// Save writes the files into Dir. If any was edited, it writes only the secret and the missing ones,
+// since the files of node and sidecar must fit each other. If it is forced, it keeps an edit as NAME.old.
 func (s Site) Save(force bool) (Outcome, error) {
 	files, err := s.Files()
 	if err != nil {
@@ -40,13 +40,21 @@ func (s Site) Save(force bool) (Outcome, error) {
 		case err != nil:
 			return Outcome{}, err
 		case bytes.Equal(present, files[name]):
-		case force || bytes.Contains(written, sumLine(name, present)):
+		case bytes.Contains(written, sumLine(name, present)):
+			replaced = append(replaced, name)
+		case force:
+			if err := durable.WriteFile(filepath.Join(s.Dir, name+".old"), present); err != nil {
+				return Outcome{}, err
+			}
 			replaced = append(replaced, name)
 		default:
 			edited = append(edited, name)
 		}
 	}
 	if len(edited) > 0 {
+		if slices.Contains(replaced, secretFile) { // The cluster has just accepted the new one.
+			missing = append(missing, secretFile)
+		}
 		return Outcome{Edited: edited}, s.write(files, missing)
 	}
 	// A file that stays as it is keeps its owner and mode, unless the site is being handed to the units.

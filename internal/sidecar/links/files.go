@@ -90,7 +90,7 @@ func (f *files) readCAs(ctx context.Context) error {
 		return nil
 	}
 	cas, err := input.ReadCertificates(ctx, f.caFile)
-	if err != nil {
+	if err != nil && !input.Skipped(err) { // The start has warned of a block that cannot be read.
 		return fmt.Errorf("links.ca_file: %w", err)
 	}
 	f.cas = nil

@@ -45,8 +45,11 @@ type gate struct {
 	listener    net.Listener // It is nil while the gate is shut.
 	certificate tls.Certificate
 	groupOfKey  map[string]string
-	connections map[net.Conn]string // Each has the group whose key opened it.
+	connections map[net.Conn]peer
 }
+
+// peer is who has opened a connection.
+type peer struct{ group, key string }
 
 // open admits these keys from now on. A connection whose key is no longer among them stays.
 func (g *gate) open(certificate tls.Certificate, groupOfKey map[string]string) error {
@@ -77,13 +80,13 @@ func (g *gate) shut() {
 	g.handshakes.endAll()
 }
 
-// disconnect closes the connections of some groups.
-func (g *gate) disconnect(reason string, concerns func(group string) bool) {
+// disconnect closes the connections of some peers.
+func (g *gate) disconnect(reason string, concerns func(peer) bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	for conn, group := range g.connections {
-		if concerns(group) {
-			g.log.Info("closing the connection of a group", "group", group, "reason", reason)
+	for conn, from := range g.connections {
+		if concerns(from) {
+			g.log.Info("closing the connection of a group", "group", from.group, "reason", reason)
 			_ = conn.Close()
 			delete(g.connections, conn)
 		}
@@ -190,14 +193,14 @@ func (g *gate) admit(conn net.Conn, state tls.ConnectionState) (string, error) {
 	}
 	open := 0
 	for _, other := range g.connections {
-		if other == group {
+		if other.group == group {
 			open++
 		}
 	}
 	if open >= maxGroupConnections {
 		return "", errTooMany
 	}
-	g.connections[conn] = group
+	g.connections[conn] = peer{group, string(linkkey.PublicOf(state.PeerCertificates[0]))}
 	return group, nil
 }
 

@@ -177,6 +177,22 @@ func TestOnlyAnEvictionClosesAConnection(t *testing.T) {
 	})
 }
 
+// The site is evicted and replaced while the hub's sidecar is not attached.
+func TestEvictionThatHasEndedStillClosesTheOldKeysConnections(t *testing.T) {
+	withStar(t, func(t *testing.T, hub, a, b *site) {
+		ofA, ofB := a.dial(hub), b.dial(hub)
+		expect(t, "both get in", reachesNode(ofA) && reachesNode(ofB))
+		replaced, allowed := neighbour("a", "second"), neighbour("b", "first")
+		replaced.Evictions, allowed.Evictions = 1, 1
+		hub.Shut()
+		hub.trust(replaced, allowed)
+		expect(t, "only the site that was allowed again stays", !reachesNode(ofA) && reachesNode(ofB))
+		allowed.Keys = neighbour("b", "second").GetKeys()
+		hub.trust(allowed)
+		expect(t, "a later change of its secret is no eviction", reachesNode(ofB))
+	})
+}
+
 func TestReplicaThatCannotDecryptLocksNobodyOut(t *testing.T) {
 	withStar(t, func(t *testing.T, hub, a, b *site) {
 		for range 2 {
@@ -246,6 +262,7 @@ func TestFilesFollowTheCAFileAndOutlastARestart(t *testing.T) {
 	withStar(t, func(t *testing.T, hub, a, _ *site) {
 		first, second := authority.New(t).CA(), authority.New(t).CA()
 		firstCA, secondCA := must(os.ReadFile(first)), must(os.ReadFile(second))
+		expect(t, "a bad block is added", os.WriteFile(second, appendCertificate(secondCA, []byte("bad")), 0o600) == nil)
 		has := func(ca []byte) bool { return bytes.Contains(must(os.ReadFile(a.path(neighboursFile))), ca) }
 		for _, a.files.caFile = range []string{first, second, "missing.pem"} {
 			a.Refresh()

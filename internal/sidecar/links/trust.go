@@ -46,7 +46,9 @@ type Trust struct {
 	files    files
 	identity *Identity               // It is nil until the first registration has succeeded.
 	list     *slimcppb.NeighbourList // It is nil while the port must be shut.
-	loggedAt time.Time
+	// evictions has the last count of each neighbour's evictions. It outlasts the list, as connections do.
+	evictions map[string]uint64
+	loggedAt  time.Time
 }
 
 // Identity is how a node's site proves itself on links.
@@ -62,10 +64,11 @@ type Identity struct {
 func New(options Options) (*Trust, error) {
 	t := &Trust{options: options, files: files{dir: options.Dir, mode: options.FileMode, caFile: options.CAFile}}
 	t.gate = &gate{
-		log: options.Logger, connections: map[net.Conn]string{},
+		log: options.Logger, connections: map[net.Conn]peer{},
 		listen:   func() (net.Listener, error) { return net.Listen("tcp", options.Listen) },
 		dialNode: func() (net.Conn, error) { return net.DialTimeout("tcp", options.Node, nodeDialTimeout) },
 	}
+	t.evictions = map[string]uint64{}
 	t.files.loadAnchors()
 	if options.Listen == "" {
 		return t, nil
@@ -156,7 +159,7 @@ func (t *Trust) Refresh() {
 	}
 }
 
-// apply serves the port first, so that an eviction does not wait for the disk.
+// apply serves the port first, since an eviction is more urgent than the files.
 func (t *Trust) apply() error {
 	ctx, cancel := context.WithTimeout(context.Background(), readTimeout)
 	defer cancel()
@@ -178,11 +181,27 @@ func (t *Trust) applyToGate() error {
 		}
 	}
 	err := t.gate.open(t.identity.certificate, groupOfKey)
-	t.gate.disconnect("it is evicted", func(group string) bool { return slices.Contains(t.list.GetEvicted(), group) })
+	t.disconnectEvicted(groupOfKey)
 	if err != nil {
 		return fmt.Errorf("links.listen: %w", err)
 	}
 	return nil
+}
+
+// disconnectEvicted also finds an eviction that has begun and ended between two lists, as when a stolen
+// machine is replaced at once. A key that is valid again after that keeps its connections.
+func (t *Trust) disconnectEvicted(groupOfKey map[string]string) {
+	wasEvicted := map[string]bool{}
+	for _, neighbour := range t.list.GetNeighbours() {
+		if group := neighbour.GetGroup(); !neighbour.GetKeysIncomplete() {
+			wasEvicted[group] = neighbour.GetEvictions() > t.evictions[group]
+			t.evictions[group] = neighbour.GetEvictions()
+		}
+	}
+	t.gate.disconnect("it is evicted", func(from peer) bool {
+		_, valid := groupOfKey[from.key]
+		return slices.Contains(t.list.GetEvicted(), from.group) || wasEvicted[from.group] && !valid
+	})
 }
 
 func (t *Trust) report(err error) {
@@ -217,7 +236,7 @@ func (t *Trust) Shut() {
 // Disconnect is Shut, and closes all accepted links too.
 func (t *Trust) Disconnect(reason string) {
 	t.Shut()
-	t.gate.disconnect(reason, func(string) bool { return true })
+	t.gate.disconnect(reason, func(peer) bool { return true })
 }
 
 // Status does not wait for the disk.

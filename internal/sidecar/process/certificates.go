@@ -26,6 +26,9 @@ func chooseDir(ofFile string) string {
 	if _, err := os.Stat(filepath.Join(ofUnit, "sidecar.key")); err == nil || ofFile == "" {
 		return ofUnit
 	}
+	if os.MkdirAll(ofFile, 0o700) != nil { // Such a file has only worked through that override.
+		return ofUnit
+	}
 	return ofFile
 }
 

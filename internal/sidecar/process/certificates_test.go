@@ -42,12 +42,14 @@ func TestKeyThatEveryUserCanReadIsRefused(t *testing.T) {
 }
 
 func TestDirectoryOfTheUnitIsTheDefaultAndStaysInUse(t *testing.T) {
+	t.Chdir(t.TempDir())
 	empty, used := t.TempDir(), t.TempDir()
 	if err := Prepare(used, net.IPv6loopback); err != nil {
 		t.Fatal(err)
 	}
 	for _, c := range []struct{ ofUnit, ofFile, want string }{
 		{"", "own", "own"}, {empty, "own", "own"}, {empty + ":second", "", empty}, {used, "own", used},
+		{empty, used + "/ca.pem/cannot-be-made", empty},
 	} {
 		t.Setenv("STATE_DIRECTORY", c.ofUnit)
 		if got := chooseDir(c.ofFile); got != c.want {

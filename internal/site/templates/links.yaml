@@ -5,6 +5,7 @@ metadata: {name: slim-links}
 spec:
 {{- if .LinkListen}}
   type: LoadBalancer # It must pass TCP through, since the sidecar terminates TLS.
+  externalTrafficPolicy: Local # By their addresses the sidecar keeps a flood from crowding sites out.
 {{- else}}
   type: ClusterIP # The node admits anybody, so expose this only to your sites.
 {{- end}}

@@ -420,8 +420,10 @@ type Neighbour struct {
 	Hosts []string               `protobuf:"bytes,3,rep,name=hosts,proto3" json:"hosts,omitempty"` // where its sidecars accept links
 	// The replica cannot decrypt a secret of the group, so the keys of the list before stay valid.
 	KeysIncomplete bool `protobuf:"varint,4,opt,name=keys_incomplete,json=keysIncomplete,proto3" json:"keys_incomplete,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// How often the group has been evicted. If this rises, the connections of its former keys must be closed.
+	Evictions     uint64 `protobuf:"varint,5,opt,name=evictions,proto3" json:"evictions,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Neighbour) Reset() {
@@ -480,6 +482,13 @@ func (x *Neighbour) GetKeysIncomplete() bool {
 		return x.KeysIncomplete
 	}
 	return false
+}
+
+func (x *Neighbour) GetEvictions() uint64 {
+	if x != nil {
+		return x.Evictions
+	}
+	return 0
 }
 
 type HoldTerms struct {
@@ -694,12 +703,13 @@ const file_proto_slimcp_v1_sidecar_proto_rawDesc = "" +
 	"neighbours\x18\x01 \x03(\v2\x14.slimcp.v1.NeighbourR\n" +
 	"neighbours\x12\x18\n" +
 	"\aevicted\x18\x02 \x03(\tR\aevicted\x12\x19\n" +
-	"\bown_keys\x18\x03 \x03(\fR\aownKeys\"t\n" +
+	"\bown_keys\x18\x03 \x03(\fR\aownKeys\"\x92\x01\n" +
 	"\tNeighbour\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x12\n" +
 	"\x04keys\x18\x02 \x03(\fR\x04keys\x12\x14\n" +
 	"\x05hosts\x18\x03 \x03(\tR\x05hosts\x12'\n" +
-	"\x0fkeys_incomplete\x18\x04 \x01(\bR\x0ekeysIncomplete\"O\n" +
+	"\x0fkeys_incomplete\x18\x04 \x01(\bR\x0ekeysIncomplete\x12\x1c\n" +
+	"\tevictions\x18\x05 \x01(\x04R\tevictions\"O\n" +
 	"\tHoldTerms\x12\x17\n" +
 	"\ahold_ms\x18\x01 \x01(\x04R\x06holdMs\x12)\n" +
 	"\x10lists_neighbours\x18\x02 \x01(\bR\x0flistsNeighbours\"\x8a\x01\n" +

@@ -136,6 +136,7 @@ type SnapshotRecord struct {
 	//	*SnapshotRecord_UnlinkedGroup
 	//	*SnapshotRecord_Change
 	//	*SnapshotRecord_Eviction
+	//	*SnapshotRecord_EvictionCount
 	//	*SnapshotRecord_RenderedSegments
 	Record        isSnapshotRecord_Record `protobuf_oneof:"record"`
 	unknownFields protoimpl.UnknownFields
@@ -314,6 +315,15 @@ func (x *SnapshotRecord) GetEviction() *EvictionRecord {
 	return nil
 }
 
+func (x *SnapshotRecord) GetEvictionCount() *EvictionCountRecord {
+	if x != nil {
+		if x, ok := x.Record.(*SnapshotRecord_EvictionCount); ok {
+			return x.EvictionCount
+		}
+	}
+	return nil
+}
+
 func (x *SnapshotRecord) GetRenderedSegments() *RenderedSegments {
 	if x != nil {
 		if x, ok := x.Record.(*SnapshotRecord_RenderedSegments); ok {
@@ -387,6 +397,10 @@ type SnapshotRecord_Eviction struct {
 	Eviction *EvictionRecord `protobuf:"bytes,15,opt,name=eviction,proto3,oneof"`
 }
 
+type SnapshotRecord_EvictionCount struct {
+	EvictionCount *EvictionCountRecord `protobuf:"bytes,16,opt,name=eviction_count,json=evictionCount,proto3,oneof"`
+}
+
 type SnapshotRecord_RenderedSegments struct {
 	RenderedSegments *RenderedSegments `protobuf:"bytes,20,opt,name=rendered_segments,json=renderedSegments,proto3,oneof"`
 }
@@ -420,6 +434,8 @@ func (*SnapshotRecord_UnlinkedGroup) isSnapshotRecord_Record() {}
 func (*SnapshotRecord_Change) isSnapshotRecord_Record() {}
 
 func (*SnapshotRecord_Eviction) isSnapshotRecord_Record() {}
+
+func (*SnapshotRecord_EvictionCount) isSnapshotRecord_Record() {}
 
 func (*SnapshotRecord_RenderedSegments) isSnapshotRecord_Record() {}
 
@@ -1188,6 +1204,59 @@ func (x *EvictionRecord) GetUnixNanos() int64 {
 	return 0
 }
 
+// EvictionCountRecord says how often a whole group has been evicted. Schema 7.
+type EvictionCountRecord struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Group         string                 `protobuf:"bytes,1,opt,name=group,proto3" json:"group,omitempty"`
+	Count         uint64                 `protobuf:"varint,2,opt,name=count,proto3" json:"count,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *EvictionCountRecord) Reset() {
+	*x = EvictionCountRecord{}
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *EvictionCountRecord) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*EvictionCountRecord) ProtoMessage() {}
+
+func (x *EvictionCountRecord) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use EvictionCountRecord.ProtoReflect.Descriptor instead.
+func (*EvictionCountRecord) Descriptor() ([]byte, []int) {
+	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *EvictionCountRecord) GetGroup() string {
+	if x != nil {
+		return x.Group
+	}
+	return ""
+}
+
+func (x *EvictionCountRecord) GetCount() uint64 {
+	if x != nil {
+		return x.Count
+	}
+	return 0
+}
+
 type FailureRecord struct {
 	state            protoimpl.MessageState `protogen:"open.v1"`
 	LinkId           string                 `protobuf:"bytes,1,opt,name=link_id,json=linkId,proto3" json:"link_id,omitempty"`
@@ -1201,7 +1270,7 @@ type FailureRecord struct {
 
 func (x *FailureRecord) Reset() {
 	*x = FailureRecord{}
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[10]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1213,7 +1282,7 @@ func (x *FailureRecord) String() string {
 func (*FailureRecord) ProtoMessage() {}
 
 func (x *FailureRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[10]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1226,7 +1295,7 @@ func (x *FailureRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailureRecord.ProtoReflect.Descriptor instead.
 func (*FailureRecord) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{10}
+	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *FailureRecord) GetLinkId() string {
@@ -1306,7 +1375,7 @@ type LinkRecord struct {
 
 func (x *LinkRecord) Reset() {
 	*x = LinkRecord{}
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[11]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1318,7 +1387,7 @@ func (x *LinkRecord) String() string {
 func (*LinkRecord) ProtoMessage() {}
 
 func (x *LinkRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[11]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1331,7 +1400,7 @@ func (x *LinkRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LinkRecord.ProtoReflect.Descriptor instead.
 func (*LinkRecord) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{11}
+	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *LinkRecord) GetLinkId() string {
@@ -1587,7 +1656,7 @@ type NameRecord struct {
 
 func (x *NameRecord) Reset() {
 	*x = NameRecord{}
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[12]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1599,7 +1668,7 @@ func (x *NameRecord) String() string {
 func (*NameRecord) ProtoMessage() {}
 
 func (x *NameRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[12]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1612,7 +1681,7 @@ func (x *NameRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NameRecord.ProtoReflect.Descriptor instead.
 func (*NameRecord) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{12}
+	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *NameRecord) GetName() *Name {
@@ -1674,7 +1743,7 @@ type AnnouncerRecord struct {
 
 func (x *AnnouncerRecord) Reset() {
 	*x = AnnouncerRecord{}
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[13]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1686,7 +1755,7 @@ func (x *AnnouncerRecord) String() string {
 func (*AnnouncerRecord) ProtoMessage() {}
 
 func (x *AnnouncerRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[13]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1699,7 +1768,7 @@ func (x *AnnouncerRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AnnouncerRecord.ProtoReflect.Descriptor instead.
 func (*AnnouncerRecord) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{13}
+	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *AnnouncerRecord) GetNodeId() string {
@@ -1781,7 +1850,7 @@ type TombstoneRecord struct {
 
 func (x *TombstoneRecord) Reset() {
 	*x = TombstoneRecord{}
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[14]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1793,7 +1862,7 @@ func (x *TombstoneRecord) String() string {
 func (*TombstoneRecord) ProtoMessage() {}
 
 func (x *TombstoneRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[14]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1806,7 +1875,7 @@ func (x *TombstoneRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TombstoneRecord.ProtoReflect.Descriptor instead.
 func (*TombstoneRecord) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{14}
+	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *TombstoneRecord) GetName() *Name {
@@ -1875,7 +1944,7 @@ type EndedSessionRecord struct {
 
 func (x *EndedSessionRecord) Reset() {
 	*x = EndedSessionRecord{}
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[15]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1887,7 +1956,7 @@ func (x *EndedSessionRecord) String() string {
 func (*EndedSessionRecord) ProtoMessage() {}
 
 func (x *EndedSessionRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[15]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1900,7 +1969,7 @@ func (x *EndedSessionRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndedSessionRecord.ProtoReflect.Descriptor instead.
 func (*EndedSessionRecord) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{15}
+	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *EndedSessionRecord) GetSession() *SessionName {
@@ -1928,7 +1997,7 @@ type SegmentRecord struct {
 
 func (x *SegmentRecord) Reset() {
 	*x = SegmentRecord{}
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[16]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1940,7 +2009,7 @@ func (x *SegmentRecord) String() string {
 func (*SegmentRecord) ProtoMessage() {}
 
 func (x *SegmentRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[16]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1953,7 +2022,7 @@ func (x *SegmentRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SegmentRecord.ProtoReflect.Descriptor instead.
 func (*SegmentRecord) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{16}
+	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *SegmentRecord) GetName() string {
@@ -1980,7 +2049,7 @@ type EdgeRecord struct {
 
 func (x *EdgeRecord) Reset() {
 	*x = EdgeRecord{}
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[17]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1992,7 +2061,7 @@ func (x *EdgeRecord) String() string {
 func (*EdgeRecord) ProtoMessage() {}
 
 func (x *EdgeRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[17]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2005,7 +2074,7 @@ func (x *EdgeRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EdgeRecord.ProtoReflect.Descriptor instead.
 func (*EdgeRecord) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{17}
+	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *EdgeRecord) GetGroupA() string {
@@ -2033,7 +2102,7 @@ type SecretRecord struct {
 
 func (x *SecretRecord) Reset() {
 	*x = SecretRecord{}
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[18]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2045,7 +2114,7 @@ func (x *SecretRecord) String() string {
 func (*SecretRecord) ProtoMessage() {}
 
 func (x *SecretRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[18]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2058,7 +2127,7 @@ func (x *SecretRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecretRecord.ProtoReflect.Descriptor instead.
 func (*SecretRecord) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{18}
+	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *SecretRecord) GetSecret() *GroupSecret {
@@ -2087,7 +2156,7 @@ type TokenRecord struct {
 
 func (x *TokenRecord) Reset() {
 	*x = TokenRecord{}
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[19]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2099,7 +2168,7 @@ func (x *TokenRecord) String() string {
 func (*TokenRecord) ProtoMessage() {}
 
 func (x *TokenRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[19]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2112,7 +2181,7 @@ func (x *TokenRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TokenRecord.ProtoReflect.Descriptor instead.
 func (*TokenRecord) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{19}
+	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *TokenRecord) GetHash() []byte {
@@ -2160,7 +2229,7 @@ type ReplicaRecord struct {
 
 func (x *ReplicaRecord) Reset() {
 	*x = ReplicaRecord{}
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[20]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2172,7 +2241,7 @@ func (x *ReplicaRecord) String() string {
 func (*ReplicaRecord) ProtoMessage() {}
 
 func (x *ReplicaRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[20]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2185,7 +2254,7 @@ func (x *ReplicaRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplicaRecord.ProtoReflect.Descriptor instead.
 func (*ReplicaRecord) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{20}
+	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ReplicaRecord) GetReplicaId() string {
@@ -2311,7 +2380,7 @@ type RequestRecord struct {
 
 func (x *RequestRecord) Reset() {
 	*x = RequestRecord{}
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[21]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2323,7 +2392,7 @@ func (x *RequestRecord) String() string {
 func (*RequestRecord) ProtoMessage() {}
 
 func (x *RequestRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[21]
+	mi := &file_proto_slimcp_v1_snapshot_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2336,7 +2405,7 @@ func (x *RequestRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RequestRecord.ProtoReflect.Descriptor instead.
 func (*RequestRecord) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{21}
+	return file_proto_slimcp_v1_snapshot_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *RequestRecord) GetRequestId() string {
@@ -2412,7 +2481,7 @@ const file_proto_slimcp_v1_snapshot_proto_rawDesc = "" +
 	"\x04term\x18\x06 \x01(\x04R\x04term\x12\x1e\n" +
 	"\n" +
 	"distrusted\x18\a \x01(\tR\n" +
-	"distrusted\"\x89\a\n" +
+	"distrusted\"\xd2\a\n" +
 	"\x0eSnapshotRecord\x12.\n" +
 	"\x05state\x18\x01 \x01(\v2\x16.slimcp.v1.StateRecordH\x00R\x05state\x12.\n" +
 	"\x05fleet\x18\x02 \x01(\v2\x16.slimcp.v1.FleetConfigH\x00R\x05fleet\x12+\n" +
@@ -2429,7 +2498,8 @@ const file_proto_slimcp_v1_snapshot_proto_rawDesc = "" +
 	"\arequest\x18\f \x01(\v2\x18.slimcp.v1.RequestRecordH\x00R\arequest\x12G\n" +
 	"\x0eunlinked_group\x18\r \x01(\v2\x1e.slimcp.v1.UnlinkedGroupRecordH\x00R\runlinkedGroup\x121\n" +
 	"\x06change\x18\x0e \x01(\v2\x17.slimcp.v1.ChangeRecordH\x00R\x06change\x127\n" +
-	"\beviction\x18\x0f \x01(\v2\x19.slimcp.v1.EvictionRecordH\x00R\beviction\x12J\n" +
+	"\beviction\x18\x0f \x01(\v2\x19.slimcp.v1.EvictionRecordH\x00R\beviction\x12G\n" +
+	"\x0eeviction_count\x18\x10 \x01(\v2\x1e.slimcp.v1.EvictionCountRecordH\x00R\revictionCount\x12J\n" +
 	"\x11rendered_segments\x18\x14 \x01(\v2\x1b.slimcp.v1.RenderedSegmentsH\x00R\x10renderedSegmentsB\b\n" +
 	"\x06record\"C\n" +
 	"\x0fSnapshotTrailer\x12\x18\n" +
@@ -2507,7 +2577,10 @@ const file_proto_slimcp_v1_snapshot_proto_rawDesc = "" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12!\n" +
 	"\funtil_secret\x18\x03 \x01(\bR\vuntilSecret\x12\x1d\n" +
 	"\n" +
-	"unix_nanos\x18\x04 \x01(\x03R\tunixNanos\"\xad\x01\n" +
+	"unix_nanos\x18\x04 \x01(\x03R\tunixNanos\"A\n" +
+	"\x13EvictionCountRecord\x12\x14\n" +
+	"\x05group\x18\x01 \x01(\tR\x05group\x12\x14\n" +
+	"\x05count\x18\x02 \x01(\x04R\x05count\"\xad\x01\n" +
 	"\rFailureRecord\x12\x17\n" +
 	"\alink_id\x18\x01 \x01(\tR\x06linkId\x12#\n" +
 	"\x04name\x18\x02 \x01(\v2\x0f.slimcp.v1.NameR\x04name\x12\x1a\n" +
@@ -2651,7 +2724,7 @@ func file_proto_slimcp_v1_snapshot_proto_rawDescGZIP() []byte {
 	return file_proto_slimcp_v1_snapshot_proto_rawDescData
 }
 
-var file_proto_slimcp_v1_snapshot_proto_msgTypes = make([]protoimpl.MessageInfo, 22)
+var file_proto_slimcp_v1_snapshot_proto_msgTypes = make([]protoimpl.MessageInfo, 23)
 var file_proto_slimcp_v1_snapshot_proto_goTypes = []any{
 	(*SnapshotHeader)(nil),      // 0: slimcp.v1.SnapshotHeader
 	(*SnapshotRecord)(nil),      // 1: slimcp.v1.SnapshotRecord
@@ -2663,78 +2736,80 @@ var file_proto_slimcp_v1_snapshot_proto_goTypes = []any{
 	(*SessionRecord)(nil),       // 7: slimcp.v1.SessionRecord
 	(*LostSession)(nil),         // 8: slimcp.v1.LostSession
 	(*EvictionRecord)(nil),      // 9: slimcp.v1.EvictionRecord
-	(*FailureRecord)(nil),       // 10: slimcp.v1.FailureRecord
-	(*LinkRecord)(nil),          // 11: slimcp.v1.LinkRecord
-	(*NameRecord)(nil),          // 12: slimcp.v1.NameRecord
-	(*AnnouncerRecord)(nil),     // 13: slimcp.v1.AnnouncerRecord
-	(*TombstoneRecord)(nil),     // 14: slimcp.v1.TombstoneRecord
-	(*EndedSessionRecord)(nil),  // 15: slimcp.v1.EndedSessionRecord
-	(*SegmentRecord)(nil),       // 16: slimcp.v1.SegmentRecord
-	(*EdgeRecord)(nil),          // 17: slimcp.v1.EdgeRecord
-	(*SecretRecord)(nil),        // 18: slimcp.v1.SecretRecord
-	(*TokenRecord)(nil),         // 19: slimcp.v1.TokenRecord
-	(*ReplicaRecord)(nil),       // 20: slimcp.v1.ReplicaRecord
-	(*RequestRecord)(nil),       // 21: slimcp.v1.RequestRecord
-	(*FleetConfig)(nil),         // 22: slimcp.v1.FleetConfig
-	(*ChangeRecord)(nil),        // 23: slimcp.v1.ChangeRecord
-	(*RenderedSegments)(nil),    // 24: slimcp.v1.RenderedSegments
-	(*Lockout)(nil),             // 25: slimcp.v1.Lockout
-	(*Invitation)(nil),          // 26: slimcp.v1.Invitation
-	(*NameLimit)(nil),           // 27: slimcp.v1.NameLimit
-	(*ConnectionDetail)(nil),    // 28: slimcp.v1.ConnectionDetail
-	(*SiblingFaults)(nil),       // 29: slimcp.v1.SiblingFaults
-	(*RouteWait)(nil),           // 30: slimcp.v1.RouteWait
-	(*SessionName)(nil),         // 31: slimcp.v1.SessionName
-	(LossReason)(0),             // 32: slimcp.v1.LossReason
-	(*Name)(nil),                // 33: slimcp.v1.Name
-	(AuthMethod)(0),             // 34: slimcp.v1.AuthMethod
-	(*GroupSecret)(nil),         // 35: slimcp.v1.GroupSecret
+	(*EvictionCountRecord)(nil), // 10: slimcp.v1.EvictionCountRecord
+	(*FailureRecord)(nil),       // 11: slimcp.v1.FailureRecord
+	(*LinkRecord)(nil),          // 12: slimcp.v1.LinkRecord
+	(*NameRecord)(nil),          // 13: slimcp.v1.NameRecord
+	(*AnnouncerRecord)(nil),     // 14: slimcp.v1.AnnouncerRecord
+	(*TombstoneRecord)(nil),     // 15: slimcp.v1.TombstoneRecord
+	(*EndedSessionRecord)(nil),  // 16: slimcp.v1.EndedSessionRecord
+	(*SegmentRecord)(nil),       // 17: slimcp.v1.SegmentRecord
+	(*EdgeRecord)(nil),          // 18: slimcp.v1.EdgeRecord
+	(*SecretRecord)(nil),        // 19: slimcp.v1.SecretRecord
+	(*TokenRecord)(nil),         // 20: slimcp.v1.TokenRecord
+	(*ReplicaRecord)(nil),       // 21: slimcp.v1.ReplicaRecord
+	(*RequestRecord)(nil),       // 22: slimcp.v1.RequestRecord
+	(*FleetConfig)(nil),         // 23: slimcp.v1.FleetConfig
+	(*ChangeRecord)(nil),        // 24: slimcp.v1.ChangeRecord
+	(*RenderedSegments)(nil),    // 25: slimcp.v1.RenderedSegments
+	(*Lockout)(nil),             // 26: slimcp.v1.Lockout
+	(*Invitation)(nil),          // 27: slimcp.v1.Invitation
+	(*NameLimit)(nil),           // 28: slimcp.v1.NameLimit
+	(*ConnectionDetail)(nil),    // 29: slimcp.v1.ConnectionDetail
+	(*SiblingFaults)(nil),       // 30: slimcp.v1.SiblingFaults
+	(*RouteWait)(nil),           // 31: slimcp.v1.RouteWait
+	(*SessionName)(nil),         // 32: slimcp.v1.SessionName
+	(LossReason)(0),             // 33: slimcp.v1.LossReason
+	(*Name)(nil),                // 34: slimcp.v1.Name
+	(AuthMethod)(0),             // 35: slimcp.v1.AuthMethod
+	(*GroupSecret)(nil),         // 36: slimcp.v1.GroupSecret
 }
 var file_proto_slimcp_v1_snapshot_proto_depIdxs = []int32{
 	3,  // 0: slimcp.v1.SnapshotRecord.state:type_name -> slimcp.v1.StateRecord
-	22, // 1: slimcp.v1.SnapshotRecord.fleet:type_name -> slimcp.v1.FleetConfig
+	23, // 1: slimcp.v1.SnapshotRecord.fleet:type_name -> slimcp.v1.FleetConfig
 	6,  // 2: slimcp.v1.SnapshotRecord.node:type_name -> slimcp.v1.NodeRecord
-	11, // 3: slimcp.v1.SnapshotRecord.link:type_name -> slimcp.v1.LinkRecord
-	12, // 4: slimcp.v1.SnapshotRecord.name:type_name -> slimcp.v1.NameRecord
-	14, // 5: slimcp.v1.SnapshotRecord.tombstone:type_name -> slimcp.v1.TombstoneRecord
-	15, // 6: slimcp.v1.SnapshotRecord.ended_session:type_name -> slimcp.v1.EndedSessionRecord
-	16, // 7: slimcp.v1.SnapshotRecord.segment:type_name -> slimcp.v1.SegmentRecord
-	18, // 8: slimcp.v1.SnapshotRecord.secret:type_name -> slimcp.v1.SecretRecord
-	19, // 9: slimcp.v1.SnapshotRecord.token:type_name -> slimcp.v1.TokenRecord
-	20, // 10: slimcp.v1.SnapshotRecord.replica:type_name -> slimcp.v1.ReplicaRecord
-	21, // 11: slimcp.v1.SnapshotRecord.request:type_name -> slimcp.v1.RequestRecord
+	12, // 3: slimcp.v1.SnapshotRecord.link:type_name -> slimcp.v1.LinkRecord
+	13, // 4: slimcp.v1.SnapshotRecord.name:type_name -> slimcp.v1.NameRecord
+	15, // 5: slimcp.v1.SnapshotRecord.tombstone:type_name -> slimcp.v1.TombstoneRecord
+	16, // 6: slimcp.v1.SnapshotRecord.ended_session:type_name -> slimcp.v1.EndedSessionRecord
+	17, // 7: slimcp.v1.SnapshotRecord.segment:type_name -> slimcp.v1.SegmentRecord
+	19, // 8: slimcp.v1.SnapshotRecord.secret:type_name -> slimcp.v1.SecretRecord
+	20, // 9: slimcp.v1.SnapshotRecord.token:type_name -> slimcp.v1.TokenRecord
+	21, // 10: slimcp.v1.SnapshotRecord.replica:type_name -> slimcp.v1.ReplicaRecord
+	22, // 11: slimcp.v1.SnapshotRecord.request:type_name -> slimcp.v1.RequestRecord
 	5,  // 12: slimcp.v1.SnapshotRecord.unlinked_group:type_name -> slimcp.v1.UnlinkedGroupRecord
-	23, // 13: slimcp.v1.SnapshotRecord.change:type_name -> slimcp.v1.ChangeRecord
+	24, // 13: slimcp.v1.SnapshotRecord.change:type_name -> slimcp.v1.ChangeRecord
 	9,  // 14: slimcp.v1.SnapshotRecord.eviction:type_name -> slimcp.v1.EvictionRecord
-	24, // 15: slimcp.v1.SnapshotRecord.rendered_segments:type_name -> slimcp.v1.RenderedSegments
-	4,  // 16: slimcp.v1.StateRecord.membership_keys:type_name -> slimcp.v1.MembershipKey
-	25, // 17: slimcp.v1.StateRecord.lockouts:type_name -> slimcp.v1.Lockout
-	26, // 18: slimcp.v1.StateRecord.invitations:type_name -> slimcp.v1.Invitation
-	27, // 19: slimcp.v1.StateRecord.name_limit:type_name -> slimcp.v1.NameLimit
-	7,  // 20: slimcp.v1.NodeRecord.sessions:type_name -> slimcp.v1.SessionRecord
-	8,  // 21: slimcp.v1.NodeRecord.last_session:type_name -> slimcp.v1.LostSession
-	28, // 22: slimcp.v1.NodeRecord.details:type_name -> slimcp.v1.ConnectionDetail
-	10, // 23: slimcp.v1.NodeRecord.failures:type_name -> slimcp.v1.FailureRecord
-	29, // 24: slimcp.v1.NodeRecord.sibling_faults:type_name -> slimcp.v1.SiblingFaults
-	30, // 25: slimcp.v1.NodeRecord.wait:type_name -> slimcp.v1.RouteWait
-	31, // 26: slimcp.v1.SessionRecord.session:type_name -> slimcp.v1.SessionName
-	28, // 27: slimcp.v1.SessionRecord.details:type_name -> slimcp.v1.ConnectionDetail
-	31, // 28: slimcp.v1.LostSession.session:type_name -> slimcp.v1.SessionName
-	32, // 29: slimcp.v1.LostSession.reason:type_name -> slimcp.v1.LossReason
-	33, // 30: slimcp.v1.FailureRecord.name:type_name -> slimcp.v1.Name
-	34, // 31: slimcp.v1.LinkRecord.auth_method:type_name -> slimcp.v1.AuthMethod
-	33, // 32: slimcp.v1.NameRecord.name:type_name -> slimcp.v1.Name
-	13, // 33: slimcp.v1.NameRecord.announcers:type_name -> slimcp.v1.AnnouncerRecord
-	33, // 34: slimcp.v1.TombstoneRecord.name:type_name -> slimcp.v1.Name
-	31, // 35: slimcp.v1.EndedSessionRecord.session:type_name -> slimcp.v1.SessionName
-	17, // 36: slimcp.v1.SegmentRecord.edges:type_name -> slimcp.v1.EdgeRecord
-	35, // 37: slimcp.v1.SecretRecord.secret:type_name -> slimcp.v1.GroupSecret
-	31, // 38: slimcp.v1.TokenRecord.session:type_name -> slimcp.v1.SessionName
-	39, // [39:39] is the sub-list for method output_type
-	39, // [39:39] is the sub-list for method input_type
-	39, // [39:39] is the sub-list for extension type_name
-	39, // [39:39] is the sub-list for extension extendee
-	0,  // [0:39] is the sub-list for field type_name
+	10, // 15: slimcp.v1.SnapshotRecord.eviction_count:type_name -> slimcp.v1.EvictionCountRecord
+	25, // 16: slimcp.v1.SnapshotRecord.rendered_segments:type_name -> slimcp.v1.RenderedSegments
+	4,  // 17: slimcp.v1.StateRecord.membership_keys:type_name -> slimcp.v1.MembershipKey
+	26, // 18: slimcp.v1.StateRecord.lockouts:type_name -> slimcp.v1.Lockout
+	27, // 19: slimcp.v1.StateRecord.invitations:type_name -> slimcp.v1.Invitation
+	28, // 20: slimcp.v1.StateRecord.name_limit:type_name -> slimcp.v1.NameLimit
+	7,  // 21: slimcp.v1.NodeRecord.sessions:type_name -> slimcp.v1.SessionRecord
+	8,  // 22: slimcp.v1.NodeRecord.last_session:type_name -> slimcp.v1.LostSession
+	29, // 23: slimcp.v1.NodeRecord.details:type_name -> slimcp.v1.ConnectionDetail
+	11, // 24: slimcp.v1.NodeRecord.failures:type_name -> slimcp.v1.FailureRecord
+	30, // 25: slimcp.v1.NodeRecord.sibling_faults:type_name -> slimcp.v1.SiblingFaults
+	31, // 26: slimcp.v1.NodeRecord.wait:type_name -> slimcp.v1.RouteWait
+	32, // 27: slimcp.v1.SessionRecord.session:type_name -> slimcp.v1.SessionName
+	29, // 28: slimcp.v1.SessionRecord.details:type_name -> slimcp.v1.ConnectionDetail
+	32, // 29: slimcp.v1.LostSession.session:type_name -> slimcp.v1.SessionName
+	33, // 30: slimcp.v1.LostSession.reason:type_name -> slimcp.v1.LossReason
+	34, // 31: slimcp.v1.FailureRecord.name:type_name -> slimcp.v1.Name
+	35, // 32: slimcp.v1.LinkRecord.auth_method:type_name -> slimcp.v1.AuthMethod
+	34, // 33: slimcp.v1.NameRecord.name:type_name -> slimcp.v1.Name
+	14, // 34: slimcp.v1.NameRecord.announcers:type_name -> slimcp.v1.AnnouncerRecord
+	34, // 35: slimcp.v1.TombstoneRecord.name:type_name -> slimcp.v1.Name
+	32, // 36: slimcp.v1.EndedSessionRecord.session:type_name -> slimcp.v1.SessionName
+	18, // 37: slimcp.v1.SegmentRecord.edges:type_name -> slimcp.v1.EdgeRecord
+	36, // 38: slimcp.v1.SecretRecord.secret:type_name -> slimcp.v1.GroupSecret
+	32, // 39: slimcp.v1.TokenRecord.session:type_name -> slimcp.v1.SessionName
+	40, // [40:40] is the sub-list for method output_type
+	40, // [40:40] is the sub-list for method input_type
+	40, // [40:40] is the sub-list for extension type_name
+	40, // [40:40] is the sub-list for extension extendee
+	0,  // [0:40] is the sub-list for field type_name
 }
 
 func init() { file_proto_slimcp_v1_snapshot_proto_init() }
@@ -2759,6 +2834,7 @@ func file_proto_slimcp_v1_snapshot_proto_init() {
 		(*SnapshotRecord_UnlinkedGroup)(nil),
 		(*SnapshotRecord_Change)(nil),
 		(*SnapshotRecord_Eviction)(nil),
+		(*SnapshotRecord_EvictionCount)(nil),
 		(*SnapshotRecord_RenderedSegments)(nil),
 	}
 	type x struct{}
@@ -2767,7 +2843,7 @@ func file_proto_slimcp_v1_snapshot_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_slimcp_v1_snapshot_proto_rawDesc), len(file_proto_slimcp_v1_snapshot_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   22,
+			NumMessages:   23,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

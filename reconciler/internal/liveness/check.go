@@ -12,8 +12,7 @@ func (t *Tracker) Check(nodeID string) {
 	view := t.View()
 	node, ok := view.Node(nodeID)
 	if !ok || !isTracked(node) {
-		t.forget(nodeID)
-		return
+		return // Only Follow ends an absence. It may just have begun one, by a newer view.
 	}
 	away, known := t.absenceOf(nodeID)
 	if !known {

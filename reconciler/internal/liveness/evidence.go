@@ -52,7 +52,7 @@ func (t *Tracker) gather(view *fsm.View, node *fsm.Node, away absence) evidence 
 	}
 	e := evidence{
 		links: t.reportLinks(view, node), sibling: away.poll.report, outlived: away.outlived,
-		lacksRoutes:   func() bool { return lacksRoutes(view, node) },
+		lacksRoutes:   func() bool { return lacksRoutes(view, node, t.routesOf(view, node, away)) },
 		outdatedLinks: func() map[string]bool { return t.outdatedLinks(view, node, t.routesOf(view, node, away)) },
 	}
 	e.hasSibling = e.links.count > 0 && len(view.LinkCandidates(node.Group)) > 0

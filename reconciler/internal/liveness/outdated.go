@@ -6,9 +6,14 @@ import (
 	"github.com/slim-cp/slim-cp/reconciler/internal/mirror"
 )
 
-// lacksRoutes reports whether the state wants a route at a node that the node has not confirmed.
-func lacksRoutes(view *fsm.View, node *fsm.Node) bool {
+// lacksRoutes reports whether the state wants a route at a node that the node has not confirmed. The
+// confirmation of a new name may have been waiting (protocol C8), so for that its last routes count too.
+func lacksRoutes(view *fsm.View, node *fsm.Node, routes map[mirror.Key]struct{}) bool {
 	for link, record := range view.NodeRoutes(node.ID) {
+		_, had := routes[mirror.Key{LinkID: link.ID, Name: record.Key}]
+		if had && max(view.TreesRevision(), link.RevisionAt(node.ID)) <= node.Acked {
+			continue
+		}
 		if view.RouteRevision(link, node.ID, record) > node.Acked && !desired.IsPing(record.Name) {
 			return true
 		}

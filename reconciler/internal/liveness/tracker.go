@@ -39,7 +39,7 @@ type Options struct {
 // Tracker follows the absent and leaving nodes of one leadership. Create it with New.
 type Tracker struct {
 	Options
-	// ended has the mirrors of the held nodes whose sessions the present batch of changes has ended.
+	// ended has the mirrors of the nodes whose sessions the present batch of changes has ended.
 	// Only the goroutine that follows the state uses it.
 	ended map[fsm.SessionName]LastRoutes
 
@@ -63,7 +63,7 @@ type absence struct {
 
 	poll     siblingPoll
 	outlived bool
-	// routes is nil until a sibling could take the links of a held node, and lastRoutes knows them until
+	// routes is nil until a decision needs them, and lastRoutes knows them until
 	// then. Most nodes return before anybody needs a copy.
 	routes     map[mirror.Key]struct{}
 	lastRoutes LastRoutes
@@ -84,8 +84,8 @@ func (t *Tracker) Absences() int {
 	return len(t.absences)
 }
 
-// OnHeldSessionEnded takes what is known of a node's routes. The caller then calls Follow.
-func (t *Tracker) OnHeldSessionEnded(session fsm.SessionName, routes LastRoutes) {
+// OnSessionEnded takes what is known of a node's routes. The caller then calls Follow.
+func (t *Tracker) OnSessionEnded(session fsm.SessionName, routes LastRoutes) {
 	t.ended[session] = routes
 }
 
@@ -112,6 +112,7 @@ func (t *Tracker) Postpone() {
 func (t *Tracker) Follow(changes fsm.Changes, view *fsm.View) {
 	defer clear(t.ended)
 	if changes.All {
+		t.forgetUnknown(view)
 		for node := range view.Nodes() {
 			t.followNode(node, true)
 		}
@@ -215,6 +216,16 @@ func (t *Tracker) forget(nodeID string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	delete(t.absences, nodeID)
+}
+
+func (t *Tracker) forgetUnknown(view *fsm.View) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	for id := range t.absences {
+		if _, known := view.Node(id); !known {
+			delete(t.absences, id)
+		}
+	}
 }
 
 // dueAt is when an absence has lasted for a grace.

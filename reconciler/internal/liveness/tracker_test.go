@@ -9,6 +9,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/fsm"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/reconciler/internal/mirror"
 	"github.com/slim-cp/slim-cp/reconciler/internal/statetest"
 )
 
@@ -34,5 +35,29 @@ func TestGraceStartsAfterTheHoldOfANewLeader(t *testing.T) {
 				t.Errorf("lost %v after the election, it departs %v later, want %v", lostAfter, got, want)
 			}
 		})
+	}
+}
+
+func TestCheckByAnOlderViewEndsNoAbsence(t *testing.T) {
+	log, _ := statetest.Linked(t, nil)
+	older := log.View()
+	tracker := New(Options{View: func() *fsm.View { return older }, CheckAfter: func(string, time.Duration) {}})
+	log.Do(&slimcppb.SessionLost{Session: statetest.Session("a/x")})
+	tracker.Follow(fsm.Changes{Nodes: []string{"a/x"}}, log.View())
+	if tracker.Check("a/x"); tracker.Absences() != 1 {
+		t.Error("the node would never depart")
+	}
+	if tracker.Follow(fsm.Changes{All: true}, fsm.New().View()); tracker.Absences() != 0 {
+		t.Error("a node that is gone is still tracked")
+	}
+}
+
+func TestRouteWhoseConfirmationWaitedIsNotLacking(t *testing.T) {
+	log, link := statetest.Linked(t, nil)
+	log.Do(&slimcppb.NodeReconciled{NodeId: link.SourceNode, Session: statetest.Session(link.SourceNode), Index: log.View().Index() - 1})
+	node, _ := log.View().Node(link.SourceNode)
+	set := map[mirror.Key]struct{}{{LinkID: link.ID, Name: statetest.Name.Key()}: {}}
+	if !lacksRoutes(log.View(), node, nil) || lacksRoutes(log.View(), node, set) {
+		t.Error("the last mirror does not decide")
 	}
 }

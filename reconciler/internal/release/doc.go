@@ -13,4 +13,7 @@
 //
 // The first four are the release of a name inside a group (protocol C16). Each Node says what it has yet
 // to release, and the Board makes a Plan of that for each group. Every wait is bounded.
+//
+// A route without such a reason waits for its link to come up, or for its driver: that sends one request
+// at a time, and takes the names of a busy node together for up to 80 ms (protocol C8).
 package release

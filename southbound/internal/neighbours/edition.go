@@ -34,10 +34,9 @@ type edition struct {
 
 // groupKeys are the public keys of a stored secret.
 type groupKeys struct {
-	secret       fsm.Secret
+	secret fsm.Secret
+	// A key is nil if this replica cannot decrypt its secret.
 	current, old []byte
-	// unreadable says that this replica lacks the encryption key of one of the two.
-	unreadable bool
 }
 
 // next returns the edition that follows. It takes over what is costly and unchanged: keys and graph.
@@ -82,7 +81,6 @@ func deriveKeys(secret fsm.Secret, ring keyring.Keyring) groupKeys {
 				return key.Public()
 			}
 		}
-		keys.unreadable = true
 		return nil
 	}
 	keys.current = public(secret.Proto())
@@ -126,13 +124,13 @@ func (e *edition) entry(group string) *slimcppb.Neighbour {
 		return entry
 	}
 	keys := e.keys[group]
-	entry := &slimcppb.Neighbour{Group: group, Hosts: e.hosts(group), KeysIncomplete: keys.unreadable}
-	if keys.current != nil {
-		entry.Keys = append(entry.Keys, keys.current)
+	valid := [][]byte{keys.current}
+	if until := keys.secret.Old.GetUntilUnixNanos(); keys.secret.Old != nil && (until == 0 || e.at.UnixNano() < until) {
+		valid = append(valid, keys.old)
 	}
-	if until := keys.secret.Old.GetUntilUnixNanos(); keys.old != nil && (until == 0 || e.at.UnixNano() < until) {
-		entry.Keys = append(entry.Keys, keys.old)
-	}
+	entry := &slimcppb.Neighbour{Group: group, Hosts: e.hosts(group), Evictions: e.view.EvictionCount(group)}
+	entry.Keys = slices.DeleteFunc(valid, func(key []byte) bool { return key == nil })
+	entry.KeysIncomplete = len(entry.GetKeys()) < len(valid)
 	e.entries[group] = entry
 	return entry
 }
@@ -167,5 +165,6 @@ func sameList(a, b *slimcppb.NeighbourList) bool {
 
 func sameNeighbour(a, b *slimcppb.Neighbour) bool {
 	sameKeys := a.GetKeysIncomplete() == b.GetKeysIncomplete() && slices.EqualFunc(a.GetKeys(), b.GetKeys(), bytes.Equal)
-	return a.GetGroup() == b.GetGroup() && sameKeys && slices.Equal(a.GetHosts(), b.GetHosts())
+	sameGroup := a.GetGroup() == b.GetGroup() && a.GetEvictions() == b.GetEvictions()
+	return sameGroup && sameKeys && slices.Equal(a.GetHosts(), b.GetHosts())
 }

@@ -1,0 +1,31 @@
+package site
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+)
+
+func TestEditKeepsNoNewSecretOutAndOutlastsForce(t *testing.T) {
+	s := Site{Group: "a", NodeID: "n", Addresses: []string{"cp:1"}, Dir: t.TempDir(), Listen: "127.0.0.1:1"}
+	save := func(secret string, force bool) {
+		s.Secret = secret
+		if _, err := s.Save(force); err != nil {
+			t.Fatal(err)
+		}
+	}
+	read := func(name string) string {
+		content, _ := os.ReadFile(filepath.Join(s.Dir, name)) // A missing file fails the comparison.
+		return string(content)
+	}
+	save("first", false)
+	if err := os.WriteFile(filepath.Join(s.Dir, "node.yaml"), []byte("edited"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if save("second", false); read(secretFile) != "second" || read("node.yaml") != "edited" {
+		t.Errorf("the secret is %q, and the node's file %q", read(secretFile), read("node.yaml"))
+	}
+	if save("second", true); read("node.yaml") == "edited" || read("node.yaml.old") != "edited" {
+		t.Error("the edit is still in use, or lost")
+	}
+}

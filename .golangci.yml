@@ -191,8 +191,8 @@ linters:
         sidecar:
           list-mode: lax
           files: ["**/internal/sidecar/note/*.go", "**/internal/sidecar/ping/*.go", "**/internal/sidecar/*.go", "!$test"]
-          allow: [github.com/slim-cp/slim-cp/proto, github.com/slim-cp/slim-cp/internal/sidecar/, github.com/slim-cp/slim-cp/internal/dial, github.com/slim-cp/slim-cp/internal/sleep, github.com/slim-cp/slim-cp/southbound/retry]
-          deny: [{pkg: github.com/slim-cp/slim-cp, desc: "internal/sidecar uses its own parts, southbound/retry, internal/dial, internal/sleep and proto only"}]
+          allow: [github.com/slim-cp/slim-cp/proto, github.com/slim-cp/slim-cp/internal/sidecar/, github.com/slim-cp/slim-cp/internal/dial, github.com/slim-cp/slim-cp/internal/sleep, github.com/slim-cp/slim-cp/budget, github.com/slim-cp/slim-cp/southbound/brief, github.com/slim-cp/slim-cp/southbound/retry]
+          deny: [{pkg: github.com/slim-cp/slim-cp, desc: "internal/sidecar uses its own parts, budget, southbound/brief, southbound/retry, internal/dial, internal/sleep and proto only"}]
         dial:
           list-mode: lax
           files: ["**/internal/dial/*.go", "!$test"]
@@ -211,8 +211,8 @@ linters:
         push:
           list-mode: lax
           files: ["**/southbound/push/*.go", "**/southbound/brief/*.go", "!$test"]
-          allow: [github.com/slim-cp/slim-cp/proto, github.com/slim-cp/slim-cp/fsm]
-          deny: [{pkg: github.com/slim-cp/slim-cp, desc: southbound/push and southbound/brief use fsm and proto only}]
+          allow: [github.com/slim-cp/slim-cp/proto, github.com/slim-cp/slim-cp/fsm, github.com/slim-cp/slim-cp/southbound/push]
+          deny: [{pkg: github.com/slim-cp/slim-cp, desc: "southbound/push uses fsm and proto only, and southbound/brief also push"}]
         listener:
           list-mode: lax
           files: ["**/southbound/listener/*.go", "**/southbound/retry/*.go", "!$test"]

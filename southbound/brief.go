@@ -1,13 +1,14 @@
 package southbound
 
 import (
-	"slices"
+	"google.golang.org/protobuf/proto"
 
 	"github.com/slim-cp/slim-cp/budget"
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/sidecar/note"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/southbound/brief"
-	"github.com/slim-cp/slim-cp/southbound/push"
 )
 
 // incoming is a message of a node that is about to be decoded.
@@ -27,7 +28,7 @@ func (m incoming) Trim(encoded []byte) []byte {
 	m.stream.mu.Lock()
 	w := m.stream.waiters[chunk.RequestID]
 	m.stream.mu.Unlock()
-	if w == nil || w.brief == nil {
+	if w == nil || w.brief == nil || w.summed {
 		return encoded
 	}
 	return w.brief.Trim(chunk)
@@ -51,7 +52,7 @@ func (m opening) Trim(encoded []byte) []byte {
 func (w *waiter) addConnections(entries []*controllerpb.ConnectionEntry) {
 	w.entries += len(entries)
 	if w.brief != nil {
-		entries = briefly(entries)
+		entries = brief.Connections(entries)
 	}
 	w.answer.Connections = append(w.answer.Connections, entries...)
 }
@@ -61,21 +62,32 @@ func (w *waiter) addRoutes(entries []*controllerpb.RouteEntry) {
 		w.entries += max(1, len(entry.GetConnections())) // each takes memory, even if it is empty
 	}
 	if w.brief != nil {
-		entries = slices.DeleteFunc(entries, func(entry *controllerpb.RouteEntry) bool {
-			entry.Connections = briefly(entry.GetConnections())
-			return len(entry.GetConnections()) == 0
-		})
+		entries = brief.Routes(entries)
 	}
 	w.answer.Routes = append(w.answer.Routes, entries...)
 }
 
-// briefly leaves out the connections to peers, and of a configuration all but whether it has a keepalive.
-func briefly(entries []*controllerpb.ConnectionEntry) []*controllerpb.ConnectionEntry {
-	kept := slices.DeleteFunc(entries, func(entry *controllerpb.ConnectionEntry) bool {
-		return entry.GetConnectionType() == controllerpb.ConnectionType_CONNECTION_TYPE_PEER
-	})
-	for _, entry := range kept {
-		entry.ConfigData = push.BriefConfig(entry.GetConfigData())
+// askForSums notes in a brief request for routes that the sidecar is to sum the list, if it can
+// (protocol H7). It reports whether it has done so.
+func (s *sidecar) askForSums(call Call, request *controllerpb.RouteListRequest) bool {
+	if s == nil || !s.sums || !call.Brief || request == nil {
+		return false
 	}
-	return kept
+	note.Attach(request, &slimcppb.SidecarNote{SumRoutes: &slimcppb.SumRoutes{Digest: call.Digest, PeerSeed: call.PeerSeed}})
+	if proto.Size(request) > note.MaxListBytes {
+		request.Reset()
+		return false
+	}
+	return true
+}
+
+// takeSums completes a list that a sidecar has summed. Without its sums the list would pass for a
+// whole one, so the call fails then. Only a bound, here or in the sidecar, takes them away.
+func (w *waiter) takeSums(last *controllerpb.RouteListResponse) {
+	sums := note.OfList(last).GetRouteSums()
+	if sums == nil || !brief.Bounded(sums) {
+		w.answer = Answer{Err: ErrAnswerTooLarge, MessageID: w.answer.MessageID}
+		return
+	}
+	w.answer.Digest, w.answer.PeerSums = sums.GetDigest(), sums.GetPeers()
 }

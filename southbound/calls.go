@@ -117,7 +117,10 @@ func (s *Service) call(call Call, message *controllerpb.ControlMessage, done fun
 	}
 	st.called.Store(true)
 	timeout := cmp.Or(call.Timeout, DefaultCallTimeout)
-	return st.request(message, request{timeout: timeout, done: done, late: call.Late, silent: call.Silent, brief: reader})
+	return st.request(message, request{
+		timeout: timeout, done: done, late: call.Late, silent: call.Silent,
+		brief: reader, summed: st.sidecar.askForSums(call, message.GetRouteListRequest()),
+	})
 }
 
 // fence refuses what an older leader decided (protocol C14). s.mu is held.

@@ -2,6 +2,7 @@ package southbound
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -18,7 +19,9 @@ import (
 type sidecar struct {
 	// continued says that the node has kept its links and routes, and that the log can record this.
 	continued bool
-	nodeGone  atomic.Bool
+	// sums says that the sidecar sums route lists as this replica would.
+	sums     bool
+	nodeGone atomic.Bool
 	// told are the terms that the sidecar was sent last. stream.mu guards them.
 	told *slimcppb.HoldTerms
 	// watching begins the lists of neighbours.
@@ -31,7 +34,10 @@ func sidecarOf(ctx context.Context, view *fsm.View) *sidecar {
 	if len(values) == 0 {
 		return nil
 	}
-	return &sidecar{continued: values[0] == note.Continued && view.ActiveSchema() >= fsm.WitnessSchema}
+	return &sidecar{
+		continued: values[0] == note.Continued && view.ActiveSchema() >= fsm.WitnessSchema,
+		sums:      slices.Contains(metadata.ValueFromIncomingContext(ctx, note.SumsHeader), note.SumsVersion),
+	}
 }
 
 func (s *sidecar) continues() bool { return s != nil && s.continued }

@@ -36,6 +36,8 @@ type request struct {
 	late    func()
 	silent  func()
 	brief   *brief.Reader
+	// summed says that the sidecar shortens the list, and sends the sums.
+	summed bool
 }
 
 // waiter gathers the answer to one request. stream.mu guards it.
@@ -191,6 +193,9 @@ func (w *waiter) add(message *controllerpb.ControlMessage) bool {
 	if w.bytes > maxAnswerBytes || entries > maxAnswerEntries {
 		w.answer = Answer{Err: ErrAnswerTooLarge, MessageID: w.answer.MessageID}
 		return true
+	}
+	if done && w.summed {
+		w.takeSums(message.GetRouteListResponse())
 	}
 	return done
 }

@@ -167,7 +167,7 @@ func (a *attempt) register(ctx context.Context, connection *grpc.ClientConn) err
 		request.Connections, kind = nil, note.Continued // That report is old.
 	}
 	// Only the sidecar's own headers go out, never the node's.
-	outgoing := metadata.NewOutgoingContext(ctx, metadata.Pairs(note.Header, kind))
+	outgoing := metadata.NewOutgoingContext(ctx, metadata.Pairs(note.Header, kind, note.SumsHeader, note.SumsVersion))
 	stream, err := controllerpb.NewControllerServiceClient(connection).OpenControlChannel(outgoing, grpc.MaxCallRecvMsgSize(note.MaxReplicaBytes))
 	if err != nil {
 		return err
@@ -204,6 +204,8 @@ func (a *attempt) take(m *message) error {
 		if !m.GetRegisterNodeResponse().GetSuccess() {
 			return errRefused
 		}
+		// The uplink needs only the names of applications, and a digest keeps the rest from being decoded.
+		a.up.summed.expect(a.up.listID, &slimcppb.SumRoutes{Digest: &slimcppb.DigestRequest{}})
 		a.uplink.Store(a.up)
 		return a.send(&message{MessageId: a.up.listID, Payload: &controllerpb.ControlMessage_RouteListRequest{RouteListRequest: &controllerpb.RouteListRequest{}}})
 	case m.GetDeregisterNodeResponse() != nil:
@@ -216,6 +218,10 @@ func (a *attempt) take(m *message) error {
 		return errCannotHold
 	case !a.attached:
 		a.setAttached(nil)
+	}
+	if asked := note.OfList(m.GetRouteListRequest()).GetSumRoutes(); asked != nil {
+		a.up.summed.expect(m.GetMessageId(), asked)
+		m.GetRouteListRequest().ProtoReflect().SetUnknown(nil)
 	}
 	return a.send(m)
 }

@@ -79,7 +79,8 @@ func (n *node) read(stream nodeStream, registered chan<- *message) {
 	defer close(n.unread)
 	context.AfterFunc(stream.Context(), func() { n.end(errors.New("the connection to the node has ended")) })
 	for {
-		m, err := stream.Recv()
+		m := &message{}
+		err := stream.RecvMsg(incoming{m, n})
 		switch up := n.uplink.Load(); {
 		case err != nil:
 			n.end(err)

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/keepalive"
 	"google.golang.org/grpc/status"
 
+	"github.com/slim-cp/slim-cp/budget"
 	"github.com/slim-cp/slim-cp/internal/sidecar/links"
 	"github.com/slim-cp/slim-cp/internal/sidecar/ping"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
@@ -58,7 +59,7 @@ func New(options Options) *Sidecar { return &Sidecar{options: options, turn: mak
 // The caller chooses how the node proves itself.
 func (s *Sidecar) Serve(ctx context.Context, listener net.Listener, security grpc.ServerOption) error {
 	server := grpc.NewServer(security, grpc.MaxRecvMsgSize(maxNodeMessage), grpc.MaxConcurrentStreams(1), grpc.WaitForHandlers(true),
-		grpc.ConnectionTimeout(nodePingAfter),
+		grpc.ConnectionTimeout(nodePingAfter), grpc.ForceServerCodecV2(budget.Codec()),
 		grpc.KeepaliveParams(keepalive.ServerParameters{Time: nodePingAfter, Timeout: nodePingTimeout}),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: time.Nanosecond, PermitWithoutStream: true}))
 	controllerpb.RegisterControllerServiceServer(server, service{sidecar: s})

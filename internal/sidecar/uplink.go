@@ -19,10 +19,14 @@ type uplink struct {
 	stream controllerpb.ControllerService_OpenControlChannelClient
 	listID string
 	names  []*controllerpb.Route
+	summed summedLists
 }
 
 // pass blocks while the replica does not read, until the stream ends.
 func (u *uplink) pass(m *message) {
+	if chunk := m.GetRouteListResponse(); chunk != nil && !u.summed.shorten(chunk) {
+		return
+	}
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if list := m.GetRouteListResponse(); list.GetOriginalMessageId() == u.listID {

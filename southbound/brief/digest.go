@@ -13,8 +13,8 @@ import (
 const maxConnections = 1 << 14
 
 // Hash returns what one route adds to the sum of its connection. A sum does not depend on the
-// order of a list, and a route that is listed twice counts twice. Replicas of different
-// versions must agree on it, or they read every list in full.
+// order of a list, and a route that is listed twice counts twice. Replicas and sidecars of different
+// versions must agree on it, or they read every list in full (protocol H7).
 func Hash(seed uint64, encodedName, linkID string) uint64 {
 	return hashString(hashString(seed, encodedName), linkID)
 }
@@ -90,4 +90,10 @@ func (r *Reader) Digest() *slimcppb.Digest {
 		}
 	}
 	return result
+}
+
+// Bounded reports whether a sidecar's sums are no more than a Reader makes.
+func Bounded(sums *slimcppb.RouteSums) bool {
+	links := sums.GetDigest()
+	return max(len(links.GetConnections()), len(links.GetSums()), len(sums.GetPeers().GetHeard())) <= maxConnections
 }

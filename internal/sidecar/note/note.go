@@ -21,12 +21,19 @@ const (
 	New = "new"
 	// Continued says that the node still has what it was told on an earlier stream of the sidecar.
 	Continued = "continued"
+	// SumsHeader marks the stream of a sidecar that sums route lists (protocol H7).
+	SumsHeader = "slim-cp-sidecar-sums"
+	// SumsVersion is its value. It stands for the hashes, and for what is left out of a list.
+	SumsVersion = "1"
 
 	// MaxPings bounds the messages of one ping.
 	MaxPings = 100
 
 	// MaxReplicaBytes bounds a replica's message to a sidecar. A neighbour takes about 100 bytes of a list.
 	MaxReplicaBytes = 16 << 20
+
+	// MaxListBytes bounds a note about a route list. The most sums of one list take 620 KB.
+	MaxListBytes = 1 << 20
 
 	field = 46360
 	// maxBytes bounds a note before it is decoded.
@@ -47,6 +54,9 @@ func Of(carrier proto.Message) *slimcppb.SidecarNote { return decode(carrier, ma
 
 // OfReplica is Of for a replica's Ack, which may carry a list of neighbours.
 func OfReplica(ack *controllerpb.Ack) *slimcppb.SidecarNote { return decode(ack, MaxReplicaBytes) }
+
+// OfList is Of for a request for the route list, and for the last chunk of its answer.
+func OfList(carrier proto.Message) *slimcppb.SidecarNote { return decode(carrier, MaxListBytes) }
 
 func decode(carrier proto.Message, limit int) *slimcppb.SidecarNote {
 	unknown := carrier.ProtoReflect().GetUnknown()

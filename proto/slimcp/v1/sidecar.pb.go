@@ -4,7 +4,7 @@
 // 	protoc        v3.21.12
 // source: proto/slimcp/v1/sidecar.proto
 
-// What sidecars do for the cluster and for operators (protocol H1, H5 and H6).
+// What sidecars do for the cluster and for operators (protocol H1, and H5 to H7).
 
 package slimcppb
 
@@ -220,7 +220,10 @@ type SidecarNote struct {
 	// To the replica, in the registration: the node's links have mTLS.
 	Mtls *MTLSOffer `protobuf:"bytes,6,opt,name=mtls,proto3" json:"mtls,omitempty"`
 	// To such a sidecar: whom to trust. Each list replaces the one before.
-	Neighbours    *NeighbourList `protobuf:"bytes,7,opt,name=neighbours,proto3" json:"neighbours,omitempty"`
+	Neighbours *NeighbourList `protobuf:"bytes,7,opt,name=neighbours,proto3" json:"neighbours,omitempty"`
+	// To the sidecar, in a request for the route list. The last chunk of the answer carries the sums.
+	SumRoutes     *SumRoutes `protobuf:"bytes,8,opt,name=sum_routes,json=sumRoutes,proto3" json:"sum_routes,omitempty"`
+	RouteSums     *RouteSums `protobuf:"bytes,9,opt,name=route_sums,json=routeSums,proto3" json:"route_sums,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -304,6 +307,126 @@ func (x *SidecarNote) GetNeighbours() *NeighbourList {
 	return nil
 }
 
+func (x *SidecarNote) GetSumRoutes() *SumRoutes {
+	if x != nil {
+		return x.SumRoutes
+	}
+	return nil
+}
+
+func (x *SidecarNote) GetRouteSums() *RouteSums {
+	if x != nil {
+		return x.RouteSums
+	}
+	return nil
+}
+
+// SumRoutes asks for a route list without the routes to peers, and without the settings of connections.
+type SumRoutes struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Digest        *DigestRequest         `protobuf:"bytes,1,opt,name=digest,proto3" json:"digest,omitempty"`                       // If it is set, the routes over links are left out too.
+	PeerSeed      uint64                 `protobuf:"fixed64,2,opt,name=peer_seed,json=peerSeed,proto3" json:"peer_seed,omitempty"` // 0: no PeerSums
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SumRoutes) Reset() {
+	*x = SumRoutes{}
+	mi := &file_proto_slimcp_v1_sidecar_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SumRoutes) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SumRoutes) ProtoMessage() {}
+
+func (x *SumRoutes) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_slimcp_v1_sidecar_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SumRoutes.ProtoReflect.Descriptor instead.
+func (*SumRoutes) Descriptor() ([]byte, []int) {
+	return file_proto_slimcp_v1_sidecar_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *SumRoutes) GetDigest() *DigestRequest {
+	if x != nil {
+		return x.Digest
+	}
+	return nil
+}
+
+func (x *SumRoutes) GetPeerSeed() uint64 {
+	if x != nil {
+		return x.PeerSeed
+	}
+	return 0
+}
+
+// RouteSums has what was asked for, over all chunks of the node's list.
+type RouteSums struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Digest        *Digest                `protobuf:"bytes,1,opt,name=digest,proto3" json:"digest,omitempty"`
+	Peers         *PeerSums              `protobuf:"bytes,2,opt,name=peers,proto3" json:"peers,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RouteSums) Reset() {
+	*x = RouteSums{}
+	mi := &file_proto_slimcp_v1_sidecar_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RouteSums) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RouteSums) ProtoMessage() {}
+
+func (x *RouteSums) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_slimcp_v1_sidecar_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RouteSums.ProtoReflect.Descriptor instead.
+func (*RouteSums) Descriptor() ([]byte, []int) {
+	return file_proto_slimcp_v1_sidecar_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *RouteSums) GetDigest() *Digest {
+	if x != nil {
+		return x.Digest
+	}
+	return nil
+}
+
+func (x *RouteSums) GetPeers() *PeerSums {
+	if x != nil {
+		return x.Peers
+	}
+	return nil
+}
+
 type MTLSOffer struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The endpoint of the node's listener for which the sidecar accepts links; empty: the node only dials.
@@ -314,7 +437,7 @@ type MTLSOffer struct {
 
 func (x *MTLSOffer) Reset() {
 	*x = MTLSOffer{}
-	mi := &file_proto_slimcp_v1_sidecar_proto_msgTypes[3]
+	mi := &file_proto_slimcp_v1_sidecar_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -326,7 +449,7 @@ func (x *MTLSOffer) String() string {
 func (*MTLSOffer) ProtoMessage() {}
 
 func (x *MTLSOffer) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_sidecar_proto_msgTypes[3]
+	mi := &file_proto_slimcp_v1_sidecar_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -339,7 +462,7 @@ func (x *MTLSOffer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MTLSOffer.ProtoReflect.Descriptor instead.
 func (*MTLSOffer) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_sidecar_proto_rawDescGZIP(), []int{3}
+	return file_proto_slimcp_v1_sidecar_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *MTLSOffer) GetListener() string {
@@ -363,7 +486,7 @@ type NeighbourList struct {
 
 func (x *NeighbourList) Reset() {
 	*x = NeighbourList{}
-	mi := &file_proto_slimcp_v1_sidecar_proto_msgTypes[4]
+	mi := &file_proto_slimcp_v1_sidecar_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -375,7 +498,7 @@ func (x *NeighbourList) String() string {
 func (*NeighbourList) ProtoMessage() {}
 
 func (x *NeighbourList) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_sidecar_proto_msgTypes[4]
+	mi := &file_proto_slimcp_v1_sidecar_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -388,7 +511,7 @@ func (x *NeighbourList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NeighbourList.ProtoReflect.Descriptor instead.
 func (*NeighbourList) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_sidecar_proto_rawDescGZIP(), []int{4}
+	return file_proto_slimcp_v1_sidecar_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *NeighbourList) GetNeighbours() []*Neighbour {
@@ -426,7 +549,7 @@ type Neighbour struct {
 
 func (x *Neighbour) Reset() {
 	*x = Neighbour{}
-	mi := &file_proto_slimcp_v1_sidecar_proto_msgTypes[5]
+	mi := &file_proto_slimcp_v1_sidecar_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -438,7 +561,7 @@ func (x *Neighbour) String() string {
 func (*Neighbour) ProtoMessage() {}
 
 func (x *Neighbour) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_sidecar_proto_msgTypes[5]
+	mi := &file_proto_slimcp_v1_sidecar_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -451,7 +574,7 @@ func (x *Neighbour) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Neighbour.ProtoReflect.Descriptor instead.
 func (*Neighbour) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_sidecar_proto_rawDescGZIP(), []int{5}
+	return file_proto_slimcp_v1_sidecar_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Neighbour) GetGroup() string {
@@ -492,7 +615,7 @@ type HoldTerms struct {
 
 func (x *HoldTerms) Reset() {
 	*x = HoldTerms{}
-	mi := &file_proto_slimcp_v1_sidecar_proto_msgTypes[6]
+	mi := &file_proto_slimcp_v1_sidecar_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -504,7 +627,7 @@ func (x *HoldTerms) String() string {
 func (*HoldTerms) ProtoMessage() {}
 
 func (x *HoldTerms) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_sidecar_proto_msgTypes[6]
+	mi := &file_proto_slimcp_v1_sidecar_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -517,7 +640,7 @@ func (x *HoldTerms) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldTerms.ProtoReflect.Descriptor instead.
 func (*HoldTerms) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_sidecar_proto_rawDescGZIP(), []int{6}
+	return file_proto_slimcp_v1_sidecar_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *HoldTerms) GetHoldMs() uint64 {
@@ -548,7 +671,7 @@ type PingStep struct {
 
 func (x *PingStep) Reset() {
 	*x = PingStep{}
-	mi := &file_proto_slimcp_v1_sidecar_proto_msgTypes[7]
+	mi := &file_proto_slimcp_v1_sidecar_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -560,7 +683,7 @@ func (x *PingStep) String() string {
 func (*PingStep) ProtoMessage() {}
 
 func (x *PingStep) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_sidecar_proto_msgTypes[7]
+	mi := &file_proto_slimcp_v1_sidecar_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -573,7 +696,7 @@ func (x *PingStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PingStep.ProtoReflect.Descriptor instead.
 func (*PingStep) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_sidecar_proto_rawDescGZIP(), []int{7}
+	return file_proto_slimcp_v1_sidecar_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *PingStep) GetName() *v1.Name {
@@ -614,7 +737,7 @@ type PingResult struct {
 
 func (x *PingResult) Reset() {
 	*x = PingResult{}
-	mi := &file_proto_slimcp_v1_sidecar_proto_msgTypes[8]
+	mi := &file_proto_slimcp_v1_sidecar_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -626,7 +749,7 @@ func (x *PingResult) String() string {
 func (*PingResult) ProtoMessage() {}
 
 func (x *PingResult) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_sidecar_proto_msgTypes[8]
+	mi := &file_proto_slimcp_v1_sidecar_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -639,7 +762,7 @@ func (x *PingResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PingResult.ProtoReflect.Descriptor instead.
 func (*PingResult) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_sidecar_proto_rawDescGZIP(), []int{8}
+	return file_proto_slimcp_v1_sidecar_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *PingResult) GetProblem() string {
@@ -660,7 +783,7 @@ var File_proto_slimcp_v1_sidecar_proto protoreflect.FileDescriptor
 
 const file_proto_slimcp_v1_sidecar_proto_rawDesc = "" +
 	"\n" +
-	"\x1dproto/slimcp/v1/sidecar.proto\x12\tslimcp.v1\x1a\"proto/dataplane/v1/dataplane.proto\x1a\x1dproto/slimcp/v1/cluster.proto\"}\n" +
+	"\x1dproto/slimcp/v1/sidecar.proto\x12\tslimcp.v1\x1a\"proto/dataplane/v1/dataplane.proto\x1a\x1dproto/slimcp/v1/cluster.proto\x1a\x1bproto/slimcp/v1/relay.proto\"}\n" +
 	"\vPingRequest\x12\x12\n" +
 	"\x04from\x18\x01 \x01(\tR\x04from\x12\x0e\n" +
 	"\x02to\x18\x02 \x01(\tR\x02to\x12\x1b\n" +
@@ -675,7 +798,7 @@ const file_proto_slimcp_v1_sidecar_proto_rawDesc = "" +
 	"\x04sent\x18\x05 \x01(\rR\x04sent\x12$\n" +
 	"\x0eround_trips_us\x18\x06 \x03(\rR\froundTripsUs\x12\x14\n" +
 	"\x05lines\x18\a \x03(\tR\x05lines\x12.\n" +
-	"\bfindings\x18\b \x03(\v2\x12.slimcp.v1.FindingR\bfindings\"\xb5\x02\n" +
+	"\bfindings\x18\b \x03(\v2\x12.slimcp.v1.FindingR\bfindings\"\x9f\x03\n" +
 	"\vSidecarNote\x12*\n" +
 	"\x05terms\x18\x01 \x01(\v2\x14.slimcp.v1.HoldTermsR\x05terms\x12\x18\n" +
 	"\aevicted\x18\x02 \x01(\bR\aevicted\x12\x1b\n" +
@@ -686,7 +809,17 @@ const file_proto_slimcp_v1_sidecar_proto_rawDesc = "" +
 	"\x04mtls\x18\x06 \x01(\v2\x14.slimcp.v1.MTLSOfferR\x04mtls\x128\n" +
 	"\n" +
 	"neighbours\x18\a \x01(\v2\x18.slimcp.v1.NeighbourListR\n" +
-	"neighbours\"'\n" +
+	"neighbours\x123\n" +
+	"\n" +
+	"sum_routes\x18\b \x01(\v2\x14.slimcp.v1.SumRoutesR\tsumRoutes\x123\n" +
+	"\n" +
+	"route_sums\x18\t \x01(\v2\x14.slimcp.v1.RouteSumsR\trouteSums\"Z\n" +
+	"\tSumRoutes\x120\n" +
+	"\x06digest\x18\x01 \x01(\v2\x18.slimcp.v1.DigestRequestR\x06digest\x12\x1b\n" +
+	"\tpeer_seed\x18\x02 \x01(\x06R\bpeerSeed\"a\n" +
+	"\tRouteSums\x12)\n" +
+	"\x06digest\x18\x01 \x01(\v2\x11.slimcp.v1.DigestR\x06digest\x12)\n" +
+	"\x05peers\x18\x02 \x01(\v2\x13.slimcp.v1.PeerSumsR\x05peers\"'\n" +
 	"\tMTLSOffer\x12\x1a\n" +
 	"\blistener\x18\x01 \x01(\tR\blistener\"z\n" +
 	"\rNeighbourList\x124\n" +
@@ -727,37 +860,47 @@ func file_proto_slimcp_v1_sidecar_proto_rawDescGZIP() []byte {
 	return file_proto_slimcp_v1_sidecar_proto_rawDescData
 }
 
-var file_proto_slimcp_v1_sidecar_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
+var file_proto_slimcp_v1_sidecar_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
 var file_proto_slimcp_v1_sidecar_proto_goTypes = []any{
 	(*PingRequest)(nil),   // 0: slimcp.v1.PingRequest
 	(*PingResponse)(nil),  // 1: slimcp.v1.PingResponse
 	(*SidecarNote)(nil),   // 2: slimcp.v1.SidecarNote
-	(*MTLSOffer)(nil),     // 3: slimcp.v1.MTLSOffer
-	(*NeighbourList)(nil), // 4: slimcp.v1.NeighbourList
-	(*Neighbour)(nil),     // 5: slimcp.v1.Neighbour
-	(*HoldTerms)(nil),     // 6: slimcp.v1.HoldTerms
-	(*PingStep)(nil),      // 7: slimcp.v1.PingStep
-	(*PingResult)(nil),    // 8: slimcp.v1.PingResult
-	(*Finding)(nil),       // 9: slimcp.v1.Finding
-	(*v1.Name)(nil),       // 10: dataplane.proto.v1.Name
+	(*SumRoutes)(nil),     // 3: slimcp.v1.SumRoutes
+	(*RouteSums)(nil),     // 4: slimcp.v1.RouteSums
+	(*MTLSOffer)(nil),     // 5: slimcp.v1.MTLSOffer
+	(*NeighbourList)(nil), // 6: slimcp.v1.NeighbourList
+	(*Neighbour)(nil),     // 7: slimcp.v1.Neighbour
+	(*HoldTerms)(nil),     // 8: slimcp.v1.HoldTerms
+	(*PingStep)(nil),      // 9: slimcp.v1.PingStep
+	(*PingResult)(nil),    // 10: slimcp.v1.PingResult
+	(*Finding)(nil),       // 11: slimcp.v1.Finding
+	(*DigestRequest)(nil), // 12: slimcp.v1.DigestRequest
+	(*Digest)(nil),        // 13: slimcp.v1.Digest
+	(*PeerSums)(nil),      // 14: slimcp.v1.PeerSums
+	(*v1.Name)(nil),       // 15: dataplane.proto.v1.Name
 }
 var file_proto_slimcp_v1_sidecar_proto_depIdxs = []int32{
-	9,  // 0: slimcp.v1.PingResponse.findings:type_name -> slimcp.v1.Finding
-	6,  // 1: slimcp.v1.SidecarNote.terms:type_name -> slimcp.v1.HoldTerms
-	7,  // 2: slimcp.v1.SidecarNote.ping:type_name -> slimcp.v1.PingStep
-	8,  // 3: slimcp.v1.SidecarNote.ping_result:type_name -> slimcp.v1.PingResult
-	3,  // 4: slimcp.v1.SidecarNote.mtls:type_name -> slimcp.v1.MTLSOffer
-	4,  // 5: slimcp.v1.SidecarNote.neighbours:type_name -> slimcp.v1.NeighbourList
-	5,  // 6: slimcp.v1.NeighbourList.neighbours:type_name -> slimcp.v1.Neighbour
-	10, // 7: slimcp.v1.PingStep.name:type_name -> dataplane.proto.v1.Name
-	10, // 8: slimcp.v1.PingStep.to:type_name -> dataplane.proto.v1.Name
-	0,  // 9: slimcp.v1.SidecarService.Ping:input_type -> slimcp.v1.PingRequest
-	1,  // 10: slimcp.v1.SidecarService.Ping:output_type -> slimcp.v1.PingResponse
-	10, // [10:11] is the sub-list for method output_type
-	9,  // [9:10] is the sub-list for method input_type
-	9,  // [9:9] is the sub-list for extension type_name
-	9,  // [9:9] is the sub-list for extension extendee
-	0,  // [0:9] is the sub-list for field type_name
+	11, // 0: slimcp.v1.PingResponse.findings:type_name -> slimcp.v1.Finding
+	8,  // 1: slimcp.v1.SidecarNote.terms:type_name -> slimcp.v1.HoldTerms
+	9,  // 2: slimcp.v1.SidecarNote.ping:type_name -> slimcp.v1.PingStep
+	10, // 3: slimcp.v1.SidecarNote.ping_result:type_name -> slimcp.v1.PingResult
+	5,  // 4: slimcp.v1.SidecarNote.mtls:type_name -> slimcp.v1.MTLSOffer
+	6,  // 5: slimcp.v1.SidecarNote.neighbours:type_name -> slimcp.v1.NeighbourList
+	3,  // 6: slimcp.v1.SidecarNote.sum_routes:type_name -> slimcp.v1.SumRoutes
+	4,  // 7: slimcp.v1.SidecarNote.route_sums:type_name -> slimcp.v1.RouteSums
+	12, // 8: slimcp.v1.SumRoutes.digest:type_name -> slimcp.v1.DigestRequest
+	13, // 9: slimcp.v1.RouteSums.digest:type_name -> slimcp.v1.Digest
+	14, // 10: slimcp.v1.RouteSums.peers:type_name -> slimcp.v1.PeerSums
+	7,  // 11: slimcp.v1.NeighbourList.neighbours:type_name -> slimcp.v1.Neighbour
+	15, // 12: slimcp.v1.PingStep.name:type_name -> dataplane.proto.v1.Name
+	15, // 13: slimcp.v1.PingStep.to:type_name -> dataplane.proto.v1.Name
+	0,  // 14: slimcp.v1.SidecarService.Ping:input_type -> slimcp.v1.PingRequest
+	1,  // 15: slimcp.v1.SidecarService.Ping:output_type -> slimcp.v1.PingResponse
+	15, // [15:16] is the sub-list for method output_type
+	14, // [14:15] is the sub-list for method input_type
+	14, // [14:14] is the sub-list for extension type_name
+	14, // [14:14] is the sub-list for extension extendee
+	0,  // [0:14] is the sub-list for field type_name
 }
 
 func init() { file_proto_slimcp_v1_sidecar_proto_init() }
@@ -766,13 +909,14 @@ func file_proto_slimcp_v1_sidecar_proto_init() {
 		return
 	}
 	file_proto_slimcp_v1_cluster_proto_init()
+	file_proto_slimcp_v1_relay_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_slimcp_v1_sidecar_proto_rawDesc), len(file_proto_slimcp_v1_sidecar_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   9,
+			NumMessages:   11,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -4,7 +4,7 @@
 // - protoc             v3.21.12
 // source: proto/slimcp/v1/sidecar.proto
 
-// What sidecars do for the cluster and for operators (protocol H1, H5 and H6).
+// What sidecars do for the cluster and for operators (protocol H1, and H5 to H7).
 
 package slimcppb
 

@@ -90,3 +90,24 @@ func TestTrafficOfAnIdleSite(t *testing.T) {
 		newMeteredSite(w).wantCost(t, "a round of ten sweeps", 1, 12_000, func() { pass(580 * time.Second) })
 	})
 }
+
+func TestTrafficOfAnElectionHasNoListForABurstThatWasRead(t *testing.T) {
+	for since, want := range map[time.Duration]int{5 * time.Second: 1, 3 * time.Minute: 0} {
+		world.Run(t, world.Options{}, func(t *testing.T, w *world.World) {
+			node := w.Join("a", "n")
+			pass(3 * time.Minute)
+			for i := range 70 {
+				node.Announce(world.Name(fmt.Sprint(i)))
+				pass(time.Millisecond)
+			}
+			pass(since)
+			w.Resign()
+			w.Taps.Record()
+			w.Lead()
+			pass(50 * time.Second)
+			if lists := routeListsOf(w, node); lists != want {
+				t.Errorf("%v after a burst, a new leader reads %d route lists, want %d", since, lists, want)
+			}
+		})
+	}
+}

@@ -12,18 +12,24 @@ const (
 	burstMessages = 64
 	// burstQuiet ends a burst.
 	burstQuiet = time.Second
+	// burstSettledAfter is ample time for a leader to commit what a route list has shown it.
+	burstSettledAfter = time.Minute
 )
 
 // burst notices when a node has said very much without a pause. One goroutine,
 // the reader, calls begin and end around each message.
 type burst struct {
 	over     func()      // called from another goroutine when a burst has ended
-	happened atomic.Bool // since the stream began
+	happened atomic.Bool // It is true until a leader has made up for the burst.
 
-	mu    sync.Mutex
-	count int
-	last  time.Time   // when the last message was dealt with
-	quiet *time.Timer // runs between the messages of a burst
+	mu       sync.Mutex
+	count    int
+	last     time.Time   // when the last message was dealt with
+	quiet    *time.Timer // runs between the messages of a burst
+	markedAt time.Time   // when something may last have been dropped
+	// listedAt is when the leader of listedTerm first got a route list that is newer than that.
+	listedAt   time.Time
+	listedTerm uint64
 }
 
 // begin counts a message that was read. The time for which the reader was held
@@ -55,11 +61,50 @@ func (b *burst) end() {
 	if b.count <= burstMessages {
 		return
 	}
-	b.happened.Store(true)
+	b.markLocked()
 	if b.quiet == nil {
 		b.quiet = time.AfterFunc(burstQuiet, b.over)
 	} else {
 		b.quiet.Reset(burstQuiet)
+	}
+}
+
+// mark notes that the state may lack something that only the node's route list shows.
+func (b *burst) mark() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.markLocked()
+}
+
+func (b *burst) markLocked() {
+	b.happened.Store(true)
+	b.markedAt, b.listedAt = time.Now(), time.Time{}
+}
+
+// answered forgets the burst once a leader has got a later route list, and has gone on leading for
+// burstSettledAfter. Otherwise each election would read the lists of all nodes that were ever busy.
+func (b *burst) answered(term uint64, askedAt time.Time, routes bool) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	switch listed := !b.listedAt.IsZero() && term == b.listedTerm; {
+	case listed && askedAt.Sub(b.listedAt) >= burstSettledAfter:
+		b.happened.Store(false)
+	case !listed && routes && askedAt.After(b.markedAt):
+		b.listedAt, b.listedTerm = time.Now(), term
+	}
+}
+
+// watch returns what to call in place of done. Only the reconciler makes brief calls.
+func (b *burst) watch(call Call, done func(Answer)) func(Answer) {
+	if !call.Brief || !b.happened.Load() {
+		return done
+	}
+	term, askedAt, routes := call.Term, time.Now(), call.ListRoutes
+	return func(answer Answer) {
+		if answer.Err == nil {
+			b.answered(term, askedAt, routes)
+		}
+		done(answer)
 	}
 }
 

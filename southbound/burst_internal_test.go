@@ -30,3 +30,24 @@ func TestBurstThatIsHeldUp(t *testing.T) {
 		}
 	})
 }
+
+func TestBurstIsForgottenOnlyBehindALaterListOfTheSameLeader(t *testing.T) {
+	soon, later := time.Now().Add(time.Hour), time.Now().Add(2*time.Hour)
+	for what, test := range map[string]struct {
+		meanwhile func(*burst)
+		kept      bool
+	}{
+		"a list":           {func(b *burst) { b.answered(2, soon, true) }, false},
+		"no list":          {func(b *burst) { b.answered(2, soon, false) }, true},
+		"an earlier list":  {func(b *burst) { b.answered(2, time.Time{}, true) }, true},
+		"another leader's": {func(b *burst) { b.answered(1, soon, true) }, true},
+		"a second burst":   {func(b *burst) { b.answered(2, soon, true); b.mark() }, true},
+	} {
+		b := &burst{}
+		b.mark()
+		test.meanwhile(b)
+		if b.answered(2, later, false); b.happened.Load() != test.kept {
+			t.Errorf("%s: the burst is kept: %v", what, !test.kept)
+		}
+	}
+}

@@ -118,7 +118,7 @@ func (s *Service) call(call Call, message *controllerpb.ControlMessage, done fun
 	st.called.Store(true)
 	timeout := cmp.Or(call.Timeout, DefaultCallTimeout)
 	return st.request(message, request{
-		timeout: timeout, done: done, late: call.Late, silent: call.Silent,
+		timeout: timeout, done: st.burst.watch(call, done), late: call.Late, silent: call.Silent,
 		brief: reader, summed: st.sidecar.askForSums(call, message.GetRouteListRequest()),
 	})
 }

@@ -219,7 +219,7 @@ func (p *proposals) tellWhenRoom() {
 	if node, ok := view.Node(p.registration.nodeID); ok {
 		if room, _ := view.NameRoom(node, 1); room > 0 {
 			p.keptOut.Store(false)
-			p.burst.happened.Store(true) // A leader that is not attached now learns it from the session.
+			p.burst.mark() // A leader that is not attached now learns it from the session.
 			p.tellBurst()
 			return
 		}

@@ -55,6 +55,7 @@ slim-cp group allow berlin
 slim-cp eviction list
 slim-cp group invite berlin --address slim-cp.example.org:50052 --ca-file ca.pem > berlin.invitation
 slim-cp group join -   # reads the invitation from standard input
+slim-cp group join hub.invitation --dir /etc/slim --external-endpoint hub.example.org:46359
 slim-cp group join - --kubernetes --image registry.example.org/slim-cp:0.4.0
 slim-cp invitation list
 slim-cp invitation revoke 5d41402abc4b
@@ -104,6 +105,10 @@ slim-cp config check slim-cp.yaml
 slim-cp config check slim-cp.yaml --strict -o json   # in CI
 slim-cp config explain sessions.failover_grace
 slim-cp config explain cluster.raft   # a whole section
+slim-cp config generate cp-1.example.org cp-2.example.org cp-3.example.org
+slim-cp config generate cp-4.example.org --remove cp-3   # replace a replica
+slim-cp config generate --operator alice
+slim-cp config generate --renew
 `
 	slimctlExamples = `
 slimctl controller node list

@@ -13,12 +13,16 @@ import (
 	"testing"
 
 	"github.com/slim-cp/slim-cp/test/authority"
+	"github.com/slim-cp/slim-cp/test/page"
 	"github.com/slim-cp/slim-cp/test/scrape"
 )
 
 // engine is a Docker engine of one test. Its bridges, firewall rules, published ports and
 // mounts are in namespaces of its own.
-type engine struct{ pid int }
+type engine struct {
+	pid         int
+	credentials []string // flags of curl
+}
 
 // startEngine points DOCKER_HOST at a new engine.
 func startEngine(t *testing.T) engine {
@@ -36,7 +40,7 @@ func startEngine(t *testing.T) engine {
 	t.Cleanup(func() { daemon.Terminate(t, waitTime) })
 	waitOutput(t, "", "docker", "ps")
 	removeContainersAfter(t)
-	return engine{daemon.Pid()}
+	return engine{pid: daemon.Pid()}
 }
 
 // removeContainersAfter also shows their logs if the test failed.
@@ -58,7 +62,8 @@ func (e engine) onHost(command ...string) []string {
 }
 
 func (e engine) get(url string) []string {
-	return e.onHost("curl", "--silent", "--show-error", "--fail-with-body", "--noproxy", "*", "--max-time", "10", url)
+	curl := e.onHost("curl", "--silent", "--show-error", "--fail-with-body", "--noproxy", "*", "--max-time", "10", url)
+	return append(curl, e.credentials...)
 }
 
 // waitMetric waits until a metric of the admin listeners adds up to a value.
@@ -121,14 +126,26 @@ func (e engine) testCompose(t *testing.T) {
 	compose := func(args string) []string {
 		return append([]string{"docker-compose", "--file", folder + "/docker-compose.yaml"}, strings.Fields(args)...)
 	}
-	run(t, folder+"/certificates.sh")
-	run(t, compose("up -d")...)
+	shell := func(script string) string {
+		path := "PATH=" + string(binaries) + ":" + os.Getenv("PATH")
+		return run(t, e.onHost("env", "--chdir", folder, path, "bash", "-ec", script)...)
+	}
+	shell(page.Section(t, "deploy.md", "Containers")[0].Text)
+	shell("slim-cp group join - < private/hub.invitation")
 	waitOutput(t, "failure tolerance: 1", compose("exec -T cp-1 slim-cp cluster status")...)
 	waitOutput(t, "+\n+\n+\n", "docker", "ps", "--filter", "health=healthy", "--format", "+")
+
+	// The simulated fleet presents no secrets.
+	shell(`sed -i '/^topology:/,$d' private/replicas/*/slim-cp.yaml
+		docker-compose restart
+		docker-compose exec -T cp-1 slim-cp cluster status --wait
+		echo '` + fullMesh + `' | docker-compose exec -T cp-1 slim-cp topology apply --force -`)
 	f := startFleet(t, "127.0.0.1:11052,127.0.0.1:12052,127.0.0.1:13052", folder+"/private/ca.pem", e.onHost()...)
 
 	run(t, compose("kill cp-1")...)
-	e.waitMetric(t, "slimcp_southbound_sessions", fleetSize, "127.0.0.1:12054", "127.0.0.1:13054")
+	admin := folder + "/private/operators/admin/"
+	e.credentials = []string{"--cacert", admin + "ca.pem", "--cert", admin + "operator.pem", "--key", admin + "operator.key"}
+	e.waitMetric(t, "slimcp_southbound_sessions", fleetSize, "https://127.0.0.1:12054", "https://127.0.0.1:13054")
 	f.wantDelivery(t)
 
 	// The volumes outlive the containers.
@@ -136,7 +153,8 @@ func (e engine) testCompose(t *testing.T) {
 	run(t, compose("down")...)
 	run(t, compose("up -d")...)
 	waitOutput(t, "failure tolerance: 1", compose("exec -T cp-1 slim-cp cluster status")...)
-	wantText(t, run(t, e.onHost(binaries.Path("slim-cp"), "node", "list", "--server", "127.0.0.1:11051")...), "group-1")
+	wantText(t, shell(`export SLIM_CP_CONTEXT=admin SLIM_CP_CONTEXTS_FILE=private/operators/admin/contexts.yaml
+		slim-cp node list --server 127.0.0.1:11051`), "group-1")
 }
 
 // The test is the kubelet and the StatefulSet controller here.

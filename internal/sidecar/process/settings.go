@@ -27,7 +27,7 @@ type Flags struct{ Config, Server, Dir, Listen, Admin string }
 
 func (g Flags) decode(ctx context.Context, text []byte) (f file, failures, warnings []input.Problem) {
 	failures, warnings = input.Format{Syntax: input.WhereNamed}.Decode(ctx, text, &f)
-	f.Dir, f.Listen, f.Admin = cmp.Or(g.Dir, f.Dir), cmp.Or(g.Listen, f.Listen, DefaultListen), cmp.Or(g.Admin, f.Admin)
+	f.Dir, f.Listen, f.Admin = cmp.Or(g.Dir, chooseDir(f.Dir)), cmp.Or(g.Listen, f.Listen, DefaultListen), cmp.Or(g.Admin, f.Admin)
 	f.Controller.Endpoint = cmp.Or(input.Commas(g.Server), f.Controller.Endpoint)
 	f.LogLevel, f.LogFormat = cmp.Or(f.LogLevel, "info"), cmp.Or(f.LogFormat, "text")
 	return f, failures, warnings

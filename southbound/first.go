@@ -23,8 +23,8 @@ type First struct {
 	// Continued: the stream was registered before under another name and has
 	// answered its first message then, so that there is none to take over.
 	Continued bool
-	// Burst: the node may have dropped some of what it had to say since its stream
-	// began (see Hooks).
+	// Burst: the node may have dropped some of what it had to say, and no leader is
+	// known to have made up for it (see Hooks).
 	Burst bool
 
 	// OnAnswer has done called once, from another goroutine, with the node's answer

@@ -13,8 +13,8 @@
 // leadership takes effect under another.
 //
 // Replica holds parts together, which Open makes. Those that stand alone are
-// packages under internal; docs/architecture.md shows them.
+// packages under internal; docs/internals/architecture.md shows them.
 //
 // The library underneath, hashicorp/raft, has public faults. Each one that this
-// package steers around is named where it does so; docs/cluster.md lists them.
+// package steers around is named where it does so; docs/internals/cluster.md lists them.
 package cluster

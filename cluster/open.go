@@ -61,7 +61,7 @@ func Open(ctx context.Context, options Options, store *fsm.Store, logger hclog.L
 	return r, nil
 }
 
-// raftConfig assembles the library's settings; docs/cluster.md says why.
+// raftConfig assembles the library's settings; docs/internals/cluster.md says why.
 func raftConfig(options Options, replicaID string, logger hclog.Logger) *raft.Config {
 	config := raft.DefaultConfig()
 	config.LocalID = raft.ServerID(replicaID)

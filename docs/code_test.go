@@ -19,11 +19,7 @@ var (
 
 // The files that the pages name are there, and say what the pages say is in them.
 func TestPagesNameCodeThatExists(t *testing.T) {
-	pages, err := filepath.Glob("*.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, page := range pages {
+	for _, page := range pagesLike(t, "*.md", "internals/*.md") {
 		text, err := os.ReadFile(page)
 		if err != nil {
 			t.Fatal(err)

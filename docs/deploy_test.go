@@ -37,7 +37,7 @@ func configurations(t *testing.T, page string) []string {
 }
 
 func TestDocumentedConfigurationsAreAccepted(t *testing.T) {
-	for page, want := range map[string]int{"variations.md": 3, "quickstart.md": 1, "security.md": 6} {
+	for page, want := range map[string]int{"variations.md": 3, "security.md": 6} {
 		found := configurations(t, page)
 		if len(found) != want {
 			t.Errorf("%s: %d configurations, want %d", page, len(found), want)

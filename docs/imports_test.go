@@ -53,7 +53,7 @@ func of(rank map[string]int, name string) (int, bool) {
 
 // Imports point downwards in the table that says so.
 func TestImportsPointDownwards(t *testing.T) {
-	for page, head := range map[string]string{"architecture.md": "| Package |"} {
+	for page, head := range map[string]string{"internals/architecture.md": "| Package |"} {
 		rank := ranks(t, page, head)
 		err := filepath.WalkDir("..", func(file string, entry fs.DirEntry, err error) error {
 			switch {

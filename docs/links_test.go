@@ -2,9 +2,11 @@
 package docs_test
 
 import (
+	"io/fs"
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -31,15 +33,20 @@ func anchors(text string) map[string]bool {
 	return found
 }
 
-func TestLinksLeadSomewhere(t *testing.T) {
-	var pages []string
-	for _, pattern := range []string{"../*.md", "*.md", "cli/*.md", "../test/*.md"} {
+func pagesLike(t *testing.T, patterns ...string) (pages []string) {
+	t.Helper()
+	for _, pattern := range patterns {
 		found, err := filepath.Glob(pattern)
-		if err != nil {
-			t.Fatal(err)
+		if err != nil || len(found) == 0 {
+			t.Fatalf("no page matches %s: %v", pattern, err)
 		}
 		pages = append(pages, found...)
 	}
+	return pages
+}
+
+func TestLinksLeadSomewhere(t *testing.T) {
+	pages := pagesLike(t, "../*.md", "*.md", "*/*.md", "../test/*.md")
 	links, parts := 0, map[string]map[string]bool{} // by page
 	for _, page := range pages {
 		text, err := os.ReadFile(page)
@@ -77,19 +84,47 @@ func TestLinksLeadSomewhere(t *testing.T) {
 	}
 }
 
-// Every page is in the README's table of pages.
-func TestEveryPageIsListed(t *testing.T) {
-	index, err := os.ReadFile("../README.md")
+// Comments, messages and alerts name pages by their path in the repository.
+func TestCodeNamesPagesThatExist(t *testing.T) {
+	source := regexp.MustCompile(`\.(go|proto|ya?ml|json|sh|conf|service)$`)
+	mention := regexp.MustCompile(`\bdocs/([\w/-]+\.md)(?:#([\w-]+))?`)
+	foreign := []string{".git", "bin", "dist", "node_modules", "testdata", "venv"}
+	err := filepath.WalkDir("..", func(file string, entry fs.DirEntry, err error) error {
+		switch {
+		case err != nil:
+			return err
+		case entry.IsDir() && slices.Contains(foreign, entry.Name()):
+			return fs.SkipDir
+		case entry.IsDir() || !source.MatchString(file):
+			return nil
+		}
+		for _, match := range mention.FindAllStringSubmatch(contentOf(t, file), -1) {
+			text, err := os.ReadFile(match[1])
+			if err != nil || match[2] != "" && !anchors(string(text))[match[2]] {
+				t.Errorf("%s: there is no %s", file, match[0])
+			}
+		}
+		return nil
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	pages, err := filepath.Glob("*.md")
-	if err != nil {
-		t.Fatal(err)
+}
+
+func TestEveryPageIsInTheIndex(t *testing.T) {
+	index := contentOf(t, "README.md")
+	for _, page := range pagesLike(t, "[a-z]*.md", "internals/*.md") {
+		if !strings.Contains(index, "]("+page+")") {
+			t.Errorf("the index does not list %s", page)
+		}
 	}
-	for _, page := range pages {
-		if !strings.Contains(string(index), "](docs/"+page+")") {
-			t.Errorf("README.md does not list %s", page)
+}
+
+// An operator should not need the numbered rules to follow a guide.
+func TestGuidesCiteNoRule(t *testing.T) {
+	for _, page := range pagesLike(t, "[a-z]*.md") {
+		if strings.Contains(contentOf(t, page), "protocol.md#") {
+			t.Errorf("%s links to a rule of the protocol: state the fact there instead", page)
 		}
 	}
 }

@@ -18,10 +18,10 @@ func TestTablesAreComplete(t *testing.T) {
 		least      int
 	}{
 		{
-			"command of the log", "fsm.md", "../proto/slimcp/v1/entry.proto",
+			"command of the log", "internals/fsm.md", "../proto/slimcp/v1/entry.proto",
 			regexp.MustCompile(`(?m)^    (?:RenderedSegments (set_rendered_segments)|([A-Z]\w+) [a-z_]+) = \d+;`), "", 25,
 		},
-		{"file of the data directory", "cluster.md", "../cluster/internal/datadir/*.go", regexp.MustCompile(`(?m)^(?:const )?\t?\w*(?:File|Dir) += "([^"]+)"`), "`", 7},
+		{"file of the data directory", "internals/cluster.md", "../cluster/internal/datadir/*.go", regexp.MustCompile(`(?m)^(?:const )?\t?\w*(?:File|Dir) += "([^"]+)"`), "`", 7},
 		{"check of /readyz", "troubleshooting.md", "../server/readiness.go", regexp.MustCompile(`(?m)^\t\{"([a-z-]+)", (?:true|false), func`), "`", 10},
 		{"reason for a refusal", "troubleshooting.md", "../southbound/metrics.go", regexp.MustCompile(`(?m)^\t\{"([a-z_]+)", `), "`", 9},
 		{"metadata key", "api.md", "../northbound/*.go", regexp.MustCompile(`\b[A-Z]\w*Key += "(slimcp-[a-z-]+)"`), "`", 5},

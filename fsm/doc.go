@@ -15,5 +15,5 @@
 // its revision; a node confirms an index, and a route is applied when its
 // revision is not newer than that.
 //
-// docs/fsm.md explains the revisions, the snapshot file and the invariants.
+// docs/internals/fsm.md explains the revisions, the snapshot file and the invariants.
 package fsm

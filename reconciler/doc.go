@@ -20,5 +20,5 @@
 // and dropped when it ends. Every proposal carries the term of the leadership,
 // so that one decided under an old leadership changes nothing (protocol C14).
 //
-// Section C of docs/protocol.md has the driver's rules.
+// Section C of docs/internals/protocol.md has the driver's rules.
 package reconciler

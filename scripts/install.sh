@@ -33,6 +33,7 @@ install)
   put 644 share/doc/slim-cp LICENSE README.md CHANGELOG.md CONTRIBUTING.md SECURITY.md
   put 644 share/doc/slim-cp/docs docs/*.{md,svg}
   put 644 share/doc/slim-cp/docs/cli docs/cli/*.md
+  put 644 share/doc/slim-cp/docs/internals docs/internals/*.md
   put 644 share/doc/slim-cp/docs/images docs/images/*
   put 644 share/doc/slim-cp/examples deploy/systemd/slim-cp.yaml deploy/proxy/*
   put 644 lib/sysusers.d deploy/systemd/slim-cp.conf

@@ -14,5 +14,5 @@
 // A node that loses its stream cuts its own outgoing links, and one that is
 // refused or cut off while it registers never comes back. So streams are ended
 // only where a rule says so, and a registration is answered even when no leader
-// is known. docs/protocol.md has the rules.
+// is known. docs/internals/protocol.md has the rules.
 package southbound

@@ -30,7 +30,10 @@ func wantInstalled(t *testing.T, folder, prefix, suffix string) {
 		"\nExecStart="+prefix+"/bin/slim-cp serve", "\nType=notify\n", "\nNotifyAccess=main\n")
 	wantText(t, read(t, folder, "lib/systemd/system/slim-cp-sidecar.service"), "\nExecStart="+prefix+"/bin/slim-cp sidecar", "\nType=notify\n")
 	wantText(t, read(t, folder, "lib/sysusers.d/slim-cp.conf"), "\nu slim-cp ", "\nu slim-cp-sidecar ")
-	for _, page := range []string{"README.md", "docs/config.md", "docs/cli/slim-cp.md", "docs/images/map-light.png"} {
+	for _, page := range []string{
+		"README.md", "docs/config.md", "docs/cli/slim-cp.md", "docs/internals/protocol.md",
+		"docs/deploy.svg", "docs/images/map-light.png",
+	} {
 		read(t, folder, "share/doc/slim-cp", page)
 	}
 	_, err = config.Load(filepath.Join(folder, "share/doc/slim-cp/examples/slim-cp.yaml"))

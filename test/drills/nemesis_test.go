@@ -63,7 +63,7 @@ type nemesis struct {
 type fault struct {
 	name string
 	mend func()
-	// hidden is true for a cut between pods without a keepalive, which docs/limits.md states as a limit.
+	// hidden is true for a cut between pods without a keepalive, which docs/internals/faults.md describes.
 	hidden bool
 }
 

@@ -164,10 +164,8 @@ func TestReadinessNamesTheReason(t *testing.T) {
 // is sent to a peer only now and then.
 func wantDocumented(t *testing.T, replicas []*process.Replica) {
 	t.Helper()
-	page, err := os.ReadFile("../../docs/metrics.md")
-	if err != nil {
-		t.Fatal(err)
-	}
+	page := must(os.ReadFile("../../docs/metrics.md"))
+	page = append(page, must(os.ReadFile("../../docs/internals/raft-metrics.md"))...)
 	var text strings.Builder
 	for _, r := range replicas {
 		s, _ := scrape.Get(t, r.Admin)

@@ -14,7 +14,7 @@ import (
 	"github.com/slim-cp/slim-cp/dataplane"
 )
 
-// The quick start: three replicas become a cluster, a fleet comes, messages
+// Three replicas become a cluster, a fleet comes, messages
 // arrive. The replica that holds all streams stops, and is brought back.
 func TestQuickStart(t *testing.T) {
 	with := defaults()

@@ -233,7 +233,7 @@ func (c *credentials) check(key string, now time.Time) error {
 	case now.After(c.leaf.NotAfter):
 		return fmt.Errorf("%s.source: the certificate expired at %s%s", key, c.leaf.NotAfter.Format(time.RFC3339), c.trouble)
 	case c.authority != nil && now.After(c.authority.NotAfter):
-		return fmt.Errorf("%s.client_ca: the last authority expired at %s", key, c.authority.NotAfter.Format(time.RFC3339))
+		return fmt.Errorf("%s.client_ca: the last CA expired at %s", key, c.authority.NotAfter.Format(time.RFC3339))
 	}
 	return nil
 }

@@ -159,7 +159,7 @@ func (o object) checkClusterTLS(c *Cluster) {
 		}
 	case o.failedBelow("tls"):
 	case !certified || !verified:
-		o.failAt("tls", "the replicas prove themselves to each other: name a certificate and its authority, "+
+		o.failAt("tls", "the replicas prove themselves to each other: name a certificate and its CA, "+
 			key+": {source: {type: file, cert: …, key: …}, client_ca: {type: file, path: …}}, or write "+
 			input.KeyPath(o.path, "insecure")+": true for plaintext")
 	case c.TLS.ClientCA.Type == SourceSPIRE && !slices.ContainsFunc(c.PeerIdentity.Names, func(name string) bool { return strings.HasPrefix(name, "spiffe://") }):

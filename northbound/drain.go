@@ -123,15 +123,15 @@ func whyItStays(view *fsm.View, link *fsm.Link, node *fsm.Node) string {
 	}
 	switch peer := link.PeerGroup(node.Group); view.Obstacle(link, node) {
 	case fsm.NoSibling:
-		return fmt.Sprintf("no sibling: group %s has no other node that is connected, answers and is not drained", node.Group)
+		return fmt.Sprintf("no peer: group %s has no other node that is connected, answers and is not drained", node.Group)
 	case fsm.NoPeer:
 		return fmt.Sprintf("group %s has no connected node that answers", peer)
 	case fsm.NoEndpoint:
-		return fmt.Sprintf("no sibling has an external endpoint, and group %s has none to dial", peer)
+		return fmt.Sprintf("no peer has an external endpoint, and group %s has none to dial", peer)
 	case fsm.SharedAddress:
 		return fmt.Sprintf("a shared address: %s leads to this node too; take the node out of the load balancer and stop it", shown(link.Endpoint))
 	case fsm.SiblingFailed:
-		return "no sibling could make it, so it came back; drain the node again to try once more"
+		return "no peer could make it, so it came back; drain the node again to try once more"
 	}
 	return ""
 }

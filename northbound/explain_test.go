@@ -163,7 +163,7 @@ func TestExplainLinkOfLastResort(t *testing.T) {
 		LinkId: link.ID, Revision: link.SourceRevision, FullState: true,
 	}}})
 	f.wantLink(t, false, allowed, dials, "node b/2 has been dialling since TIME",
-		"reason for dialling: "+f.link("a", "b").StatusMessage, "no other way being left, it is dialled with the node's own settings")
+		"reason for dialling: "+f.link("a", "b").StatusMessage, "as a last resort, the node dials it with the settings in its own file")
 }
 
 func TestExplainDeletedLink(t *testing.T) {
@@ -433,7 +433,7 @@ func TestExplainDetourAroundADeadLink(t *testing.T) {
 	f.wantLink(t, false, allowed, "names are led around groups a and b: "+vain,
 		"link LINK: node b/1 dials http://a-ext:1, which node a/1 offers",
 		"it was dialled at TIME and failed, 1 in a row: connection refused", "the next try is due at TIME",
-		"it has not stood since every way to dial it failed")
+		"every way to dial it has failed, and it has been down since")
 	answer, err := f.operator(t).ExplainRoute(t.Context(), &slimcppb.ExplainRouteRequest{Name: app, Group: "b"})
 	if err != nil {
 		t.Fatal(err)

@@ -104,7 +104,7 @@ func (s *Service) stateCollector() prometheus.Collector {
 	overdue := gauges.Add("state", "overdue_nodes", "Nodes that have refused a route, or have not confirmed a route or a removal for 30 s.")
 	counted := gauges.Add("state", "routes_counted_timestamp_seconds", "When the routes were counted: some 10 s ago, of a large fleet up to a minute.")
 	limits := gauges.Add("state", "limit_reached", "Nodes or groups that have reached a limit; 1 if the fleet has.", "limit")
-	siblings := gauges.Add("state", "faulty_sibling_routes", "Names for which a node lacks its route to a sibling, or keeps a stale one. Only such nodes have a series; the one without a node is always 0.", "node_id")
+	siblings := gauges.Add("state", "faulty_sibling_routes", "Names for which a node lacks its route to a peer, or keeps a stale one. Only such nodes have a series; the one without a node is always 0.", "node_id")
 	memory := gauges.Add("state", "names_memory_ratio", "Names as a share of those that fit into the memory of the replicas; 0: no memory limit is known.")
 	names := gauges.Add("state", "names", "Names that nodes announce.")
 	refusals := gauges.Add("state", "refused_announcements", "Announcements that a rule for names does not allow, by the mode of the rules.", "mode")

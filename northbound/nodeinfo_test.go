@@ -206,7 +206,7 @@ func TestDrainSaysWhyALinkStays(t *testing.T) {
 	if _, err := f.DrainNode(t.Context(), &slimcppb.DrainNodeRequest{NodeId: "b/1"}); err != nil {
 		t.Fatal(err)
 	}
-	expect(0, 1, "no sibling")
+	expect(0, 1, "no peer")
 	f.register("b/2", gateway("b:1"))
 	expect(0, 1, "a shared address")
 	f.register("b/3", gateway("b:3"))

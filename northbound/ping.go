@@ -128,7 +128,7 @@ func pingNodes(view *fsm.View, where, farNode string) (nodes []*fsm.Node, err er
 		}
 		ids = slices.Collect(view.ConnectedMembers(where))
 	}
-	problem := "no node is connected, and a ping needs both sidecars attached"
+	problem := "no node is connected, and a ping needs both sidecars connected"
 	for _, id := range ids {
 		switch node, known := view.Node(id); {
 		case !known:

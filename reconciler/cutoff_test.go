@@ -133,7 +133,7 @@ func TestNamesOfAGatewayWithoutAStreamWaitForASiblingsList(t *testing.T) {
 		if wait := s.Record(s.gateway("g", "b").ID()).Wait; wait != want {
 			t.Errorf("the new gateway waits for %+v", wait)
 		}
-		expectExplained(t, s.World, world.Name("far"), "g", "a sibling's route list shows that node g/n3")
+		expectExplained(t, s.World, world.Name("far"), "g", "a peer's route list shows that node g/n3")
 		s.expectGap(4*time.Second, others...)
 		s.Isolate(gateway, false)
 		s.Settle()

@@ -143,7 +143,7 @@ func (c *certificates) notes() []string {
 func (c *certificates) collector() prometheus.Collector {
 	gauges := &metrics.Gauges{}
 	expiry := gauges.Add("tls", "certificate_expiry_timestamp_seconds",
-		"When the certificate of a listener, or the last authority of its clients, expires; 0 without a valid one.", "listener")
+		"When the certificate of a listener, or the last CA of its clients, expires; 0 without a valid one.", "listener")
 	gauges.Find = func(show metrics.Show) {
 		for _, each := range c.all() {
 			show(expiry, float64(max(0, each.security.Expires().Unix())), each.listener)

@@ -33,7 +33,7 @@ func (s *Server) beginTracing() (err error) {
 		}
 		if settings.CA.Type == config.SourceFile {
 			if _, err := input.ReadCertificates(s.background, settings.CA.File); err != nil {
-				s.logger.Warn("an authority of the tracing collector is left out", "error", err)
+				s.logger.Warn("a CA of the tracing collector is left out", "error", err)
 			}
 		}
 	}

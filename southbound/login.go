@@ -83,7 +83,7 @@ func (st *stream) awaitLogin(login Login) (judged bool, err error) {
 			return false, err
 		}
 		if !waited && ctx.Err() == nil {
-			st.log.Warn("node held back: it waits until its login is accepted", "address", st.host(), "reason", err)
+			st.log.Warn("node kept waiting until its login is accepted", "address", st.host(), "reason", err)
 			st.lockedOut(true, "login", "its login is not accepted yet: "+err.Error())
 		}
 		if !retry.Pause(ctx, loginPause) {

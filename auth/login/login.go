@@ -49,7 +49,7 @@ type Login struct {
 // a key that cannot be read.
 func New(key string, settings config.Auth, agents *spire.Agents, logger hclog.Logger) (*Login, error) {
 	if _, err := transportFor(cmp.Or(settings.JWT.CAFile, settings.OIDC.CAFile)); input.Skipped(err) {
-		logger.Warn("an authority of the issuer is left out", "listener", key, "error", err)
+		logger.Warn("a CA of the issuer is left out", "listener", key, "error", err)
 	} else if err != nil {
 		return nil, fmt.Errorf("%s.ca_file: %w", key, err)
 	}

@@ -135,7 +135,7 @@ func (e endpoint) connectionHint(problem string) string {
 	case containsAny(problem, "certificate is valid for", "not valid for any names", "any IP SANs"):
 		return fmt.Sprintf("--%s names what the certificate has to hold, if that is not the host", serverNameFlag)
 	case strings.Contains(problem, "unknown authority"):
-		return fmt.Sprintf("--%s names the file with the authority to trust", caFileFlag)
+		return fmt.Sprintf("--%s names the file with the CA to trust", caFileFlag)
 	case hungUp && len(e.TLS.Certificates) == 0:
 		return fmt.Sprintf("the server may want a client certificate: see --%s and --%s", certFileFlag, keyFileFlag)
 	}

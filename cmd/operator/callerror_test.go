@@ -59,7 +59,7 @@ func TestConnectionHints(t *testing.T) {
 		},
 		"another authority": {
 			func(t *testing.T) string { return secured(t, tls.NoClientCert) },
-			"--tls.ca_file " + newAuthority(t).file, "--tls.ca_file names the file with the authority to trust",
+			"--tls.ca_file " + newAuthority(t).file, "--tls.ca_file names the file with the CA to trust",
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

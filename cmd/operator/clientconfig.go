@@ -76,7 +76,7 @@ func clientSettings() []clientSetting {
 			}
 			return errors.Join(put(document, "connect_timeout", values[0]), put(document, "request_timeout", values[0]))
 		}},
-		{"tls-ca-file FILE", "Set the certificate authorities to trust", func(document *yaml.Node, values []string) error {
+		{"tls-ca-file FILE", "Set the CAs to trust", func(document *yaml.Node, values []string) error {
 			return putTLS(document, "ca_source", map[string]string{"type": "file", "path": values[0]}, "ca_file")
 		}},
 		{"tls-cert CERT_FILE KEY_FILE", "Set the client certificate and its key", func(document *yaml.Node, values []string) error {

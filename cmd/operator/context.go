@@ -35,7 +35,7 @@ func addContextCommand() *cobra.Command {
 	flags.StringVarP(&saved.BasicAuth, basicAuthFlag, "b", "", "credentials as `USERNAME:PASSWORD`; they are saved as plain text")
 	flags.StringVar(&saved.TokenFile, tokenFileFlag, "", "`file` with a bearer token")
 	flags.StringVar(&saved.TokenCommand, tokenCommandFlag, "", tokenCommandUsage)
-	flags.StringVar(&saved.TLS.CAFile, caFileFlag, "", "use TLS and trust the certificate authorities in this `file`")
+	flags.StringVar(&saved.TLS.CAFile, caFileFlag, "", "use TLS and trust the CAs in this `file`")
 	flags.StringVar(&saved.TLS.CertFile, certFileFlag, "", "use TLS with the client certificate in this `file`")
 	flags.StringVar(&saved.TLS.KeyFile, keyFileFlag, "", "`file` with the client certificate's key")
 	flags.StringVar(&saved.TLS.ServerName, serverNameFlag, "", "use TLS and expect this `name` in the server's certificate, instead of its host")

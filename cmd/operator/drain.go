@@ -18,7 +18,7 @@ const drainWait = 10 * time.Minute
 
 func (t *tree) drainCommand() *cobra.Command {
 	var detach bool
-	command := t.nodeVerb("drain", "Move a node's links to its siblings, so that it can be stopped", func(command *cobra.Command, id string) error {
+	command := t.nodeVerb("drain", "Move a node's links to its peers, so that it can be stopped", func(command *cobra.Command, id string) error {
 		answer, err := submit(t, command, "drain node", &slimcppb.DrainNodeRequest{NodeId: id}, client.DrainNode)
 		switch {
 		case err != nil:
@@ -33,7 +33,7 @@ func (t *tree) drainCommand() *cobra.Command {
 		return t.printDrain(command, info)
 	})
 	command.Long = command.Short + ".\n\n" +
-		"The links move one at a time, and the node gets no new ones while a sibling can take them. Its applications keep their names. " +
+		"The links move one at a time, and the node gets no new ones while a peer can take them. Its applications keep their names. " +
 		"The mark stays until \"node undrain\", also if the node or the cluster restarts.\n\n" +
 		"The command returns when no link is left, or says why one must stay. --" + timeoutFlag + " limits the wait (10m if it is not given); " +
 		"neither its end nor Ctrl-C stops the drain.\n\n" +
@@ -100,7 +100,7 @@ func (t *tree) undrainCommand() *cobra.Command {
 }
 
 func (t *tree) forgetNodeCommand() *cobra.Command {
-	return t.nodeVerb("forget", "Drop the record of a node that is gone for good", func(command *cobra.Command, id string) error {
+	return t.nodeVerb("forget", "Drop the record of a node that will not return", func(command *cobra.Command, id string) error {
 		return commit(t, command, "forget node", &slimcppb.ForgetNodeRequest{NodeId: id}, client.ForgetNode, "Node "+id+" forgotten", id)
 	})
 }
@@ -108,8 +108,8 @@ func (t *tree) forgetNodeCommand() *cobra.Command {
 func (t *tree) forgetGroupCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "forget NAME",
-		Short: "Drop the records of a group that is gone for good",
-		Long: "Drop the records of a group that is gone for good: its nodes, and its links in a topology that commands manage. " +
+		Short: "Drop the records of a group that will not return",
+		Long: "Drop the records of a group that will not return: its nodes, and its links in a topology that commands manage. " +
 			"No node of it may be connected. Its secret stays; \"group remove\" drops that.",
 		Args: exactly("NAME"), ValidArgsFunction: positions(t.groupNames),
 		RunE: func(command *cobra.Command, args []string) error {

@@ -91,7 +91,7 @@ func eventListing() listing { return listing{key: "events", columns: "TIME KIND 
 func (t *tree) eventRow(event *slimcppb.Event) []string {
 	id, detail := event.GetId(), event.GetDetail()
 	if groups := event.GetGroups(); event.GetKind() == slimcppb.EventKind_EVENT_KIND_LINK && len(groups) >= 2 && t.format == formatTable {
-		id, detail = pairText(groups[0], groups[1]), cmp.Or(detail, "an ended link's record; a newer link may stand") // Only REMOVED has no detail.
+		id, detail = pairText(groups[0], groups[1]), cmp.Or(detail, "an ended link's record; a newer link may be up") // Only REMOVED has no detail.
 	} else if event.GetKind() == slimcppb.EventKind_EVENT_KIND_CLUSTER {
 		id = t.replicaText(id)
 	}

@@ -80,7 +80,7 @@ func (c *connectionFlags) define(flags *pflag.FlagSet, v vocabulary, defaultServ
 	flags.StringVar(&c.timeout, timeoutFlag, "", withDefault(timeoutFlag, "`limit` for connecting and the whole answer, like 30s or 1m",
 		limitText(defaultTimeout)+" if the command names no other"))
 	flags.BoolVar(&c.skipVerify, skipVerifyFlag, false, usage(skipVerifyFlag, "use TLS without verifying the server"))
-	flags.StringVar(&c.caFile, caFileFlag, "", usage(caFileFlag, "use TLS and trust the certificate authorities in this `file`"))
+	flags.StringVar(&c.caFile, caFileFlag, "", usage(caFileFlag, "use TLS and trust the CAs in this `file`"))
 	flags.StringVar(&c.certFile, certFileFlag, "", usage(certFileFlag, "use TLS with the client certificate in this `file`"))
 	flags.StringVar(&c.keyFile, keyFileFlag, "", usage(keyFileFlag, "`file` with the client certificate's key"))
 	flags.StringVar(&c.serverName, serverNameFlag, "", usage(serverNameFlag, "use TLS and expect this `name` in the server's certificate, instead of its host"))

@@ -89,7 +89,7 @@ func TestDrainWaitsOrSaysWhyNot(t *testing.T) {
 		{&fleetStub{moving: 3}, "", ExitDone, "is drained: no link is left"},
 		{&fleetStub{moving: 1000}, "--detach", ExitDone, "is being drained"},
 		{&fleetStub{moving: 1000}, "--timeout 2s", ExitNotConverged, "still a gateway\n  a dial"},
-		{&fleetStub{moving: 2, text: "b", stays: "no sibling"}, "", ExitNotConverged, "the link with group b stays: no sibling"},
+		{&fleetStub{moving: 2, text: "b", stays: "no peer"}, "", ExitNotConverged, "the link with group b stays: no peer"},
 	} {
 		wantParts(t, runLine(t, serve(t, c.server), "node drain a/1 "+c.flags, c.code).stdout, c.want)
 	}

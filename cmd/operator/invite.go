@@ -84,7 +84,7 @@ func readAuthorities(ctx context.Context, path string) ([][]byte, error) {
 func (t *tree) invite(command *cobra.Command, line *slimcppb.InvitationLine, request *slimcppb.InviteRequest) error {
 	text, err := site.Encode(line)
 	if err != nil || len(text) > maxInvitationBytes {
-		return cmp.Or(err, errors.New("--ca-file has too many certificates for an invitation: give only the authority of the southbound port"))
+		return cmp.Or(err, errors.New("--ca-file has too many certificates for an invitation: give only the CA of the southbound port"))
 	}
 	hash := sha256.Sum256(line.GetCode())
 	request.CodeHash = hash[:]

@@ -62,7 +62,7 @@ func TestNoLeaderPointsToStale(t *testing.T) {
 // The record of an ended link is purged long after the next link of its groups has come up.
 func TestAPurgedLinkDoesNotReadAsItsGroupsLosingTheirs(t *testing.T) {
 	event := &slimcppb.Event{Kind: slimcppb.EventKind_EVENT_KIND_LINK, Id: "old", State: "REMOVED", Groups: []string{"a", "b"}}
-	for output, want := range map[format]string{formatTable: "a↔b REMOVED an ended link's record; a newer link may stand", formatWide: "old REMOVED"} {
+	for output, want := range map[format]string{formatTable: "a↔b REMOVED an ended link's record; a newer link may be up", formatWide: "old REMOVED"} {
 		if got := (&tree{format: output}).eventText(event); !strings.HasSuffix(got, want) {
 			t.Errorf("-o %v: got %q, want it to end with %q", output, got, want)
 		}

@@ -66,7 +66,7 @@ const node = {
       Endpoints: answer.endpoints.length > 0 && answer.endpoints.map(endpoint),
     })),
     answer.drain && card(html("h2", {}, "Drained since ", time(answer.drain.sinceUnixNanos)), list([
-      ["It is no gateway while a sibling can be one.",
+      ["It is no gateway while a peer can be one.",
         answer.drain.moving > 0 && ` ${counted(answer.drain.moving, "link")} must still move.`,
         answer.drain.staying > 0 && ` ${counted(answer.drain.staying, "link")} cannot move.`],
       answer.drain.waitsFor && ["The drain waits: ", prose(answer.drain.waitsFor, mentions)],

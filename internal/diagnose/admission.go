@@ -21,7 +21,7 @@ func (c *checker) lockedOut(lockout *slimcppb.Lockout) *Finding {
 	}
 	reason, what := slimcppb.Reason_REASON_NODE_REFUSED, "refused"
 	if lockout.GetHeldBack() {
-		reason, what = slimcppb.Reason_REASON_NODE_HELD_BACK, "held back"
+		reason, what = slimcppb.Reason_REASON_NODE_HELD_BACK, "kept waiting"
 	}
 	return found(reason, subject, "%s from %s was %s by %s at %s: %s", who, lockout.GetAddress(), what,
 		fsm.ReplicaName(lockout.GetReplicaId()), c.at(time.Unix(0, lockout.GetUnixNanos())), lockout.GetReason()).in(lockout.GetGroup())

@@ -268,9 +268,9 @@ func waitText(wait fsm.RouteWait) string {
 	case slimcppb.WaitReason_WAIT_REASON_OLD_CONNECTION:
 		return fmt.Sprintf("until the connection of link %s has ended at node %s, which cannot delete its old routes", link, node)
 	case slimcppb.WaitReason_WAIT_REASON_REPORT:
-		return fmt.Sprintf("until node %s has told its siblings that it has lost link %s", node, link)
+		return fmt.Sprintf("until node %s has told its peers that it has lost link %s", node, link)
 	case slimcppb.WaitReason_WAIT_REASON_UNREAD:
-		return fmt.Sprintf("until a sibling's route list shows that node %s has given up its old routes", node)
+		return fmt.Sprintf("until a peer's route list shows that node %s has given up its old routes", node)
 	}
 	return ""
 }

@@ -52,7 +52,7 @@ func (c *checker) tooLong(messages string, path []string, records []*fsm.NameRec
 	}
 	from := "group " + path[0]
 	if group, ok := c.view.Group(path[0]); ok && group.Present > 1 && count <= maxPathNodes {
-		count, from = count+1, "the siblings of node "+first
+		count, from = count+1, "the peers of node "+first
 	}
 	if count <= maxPathNodes {
 		return nil

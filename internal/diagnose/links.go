@@ -141,7 +141,7 @@ func (c *checker) hungDial(link *fsm.Link) *Finding {
 		f = aboutNode(slimcppb.Reason_REASON_NODE_HUNG, source, "node %s hangs in a dial to %s and takes no routes", source.ID, shown(push.EndpointURL(link))).
 			withRemedy(mend).withDetail("or restart all nodes of its group with a bounded backoff in their outbound_clients")
 	case link.Live() && c.view.Withheld(link):
-		f = aboutLink(slimcppb.Reason_REASON_NODE_HUNG, link, "node %s does not dial %s, since a sibling hung in that dial", link.SourceNode, shown(push.EndpointURL(link))).
+		f = aboutLink(slimcppb.Reason_REASON_NODE_HUNG, link, "node %s does not dial %s, since a peer hung in that dial", link.SourceNode, shown(push.EndpointURL(link))).
 			withRemedy(mend+", then restart this node or node %s", link.EndpointNode)
 	default:
 		return nil
@@ -205,10 +205,10 @@ func (c *checker) linkState(link *fsm.Link) (lines []string) {
 		say("other ways to dial it that failed before: %d", len(link.Tried))
 	}
 	if link.Exhausted {
-		say("it has not stood since every way to dial it failed")
+		say("every way to dial it has failed, and it has been down since")
 	}
 	if link.FullState {
-		say("no other way being left, it is dialled with the node's own settings")
+		say("as a last resort, the node dials it with the settings in its own file")
 	}
 	if link.DisputedBy != "" {
 		say("its end at node %s is disputed by node %s; the connection list of node %s will tell",
@@ -226,7 +226,7 @@ func (c *checker) notDialledReason(link *fsm.Link) string {
 	case source.Silent:
 		return "the node does not answer"
 	case c.view.Withheld(link):
-		return "a sibling hung in that dial"
+		return "a peer hung in that dial"
 	case group == nil || group.Connected == 0:
 		return fmt.Sprintf("group %s has no connected node", link.DestGroup)
 	}

@@ -106,7 +106,7 @@ func (c *checker) duplicate(node *fsm.Node) *Finding {
 	case certain:
 		f.Cause += fmt.Sprintf(", from %s and %s", older.PeerAddress, newer.PeerAddress)
 	case older.Held || newer.Held: // A sidecar has only one stream at a time.
-		f.Cause = fmt.Sprintf("node %s has two sidecars attached, so probably two processes have its id", node.ID)
+		f.Cause = fmt.Sprintf("node %s has two sidecars connected, so probably two processes have its id", node.ID)
 		f.withImpact(Unknown).withDetail("a proxy that keeps a dead stream open looks the same")
 	default:
 		f.Cause = fmt.Sprintf("node %s has two streams from one address, so its machine may have a clone", node.ID)

@@ -142,7 +142,7 @@ var reasons = map[slimcppb.Reason]row{
 	},
 	slimcppb.Reason_REASON_LINK_END_GONE: {
 		impact: Loss, followsOutage: true, section: helpSite,
-		remedy: "start the node again; a sibling takes the link by itself",
+		remedy: "start the node again; a peer takes the link by itself",
 	},
 	slimcppb.Reason_REASON_LINK_UNSTABLE: {
 		impact: Unknown, section: helpLink,

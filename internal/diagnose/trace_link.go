@@ -140,7 +140,7 @@ func (t *tracer) blockedBy(a, b string) string {
 	case linked && link.Status == fsm.LinkApplied:
 		return fmt.Sprintf("a node at an end of link %s is not connected", link.ID)
 	case linked:
-		return fmt.Sprintf("link %s does not stand", link.ID)
+		return fmt.Sprintf("link %s is not up", link.ID)
 	case !push.GroupConnected(t.view, a) || !push.GroupConnected(t.view, b):
 		return "one of them has no connected node, so there is no link"
 	}

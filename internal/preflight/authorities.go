@@ -33,7 +33,7 @@ func SharedAuthorities(ctx context.Context, file string, settings *config.Config
 				})
 			}) {
 				warnings = append(warnings, config.Problem{File: file, Key: north.Key + ".tls.client_ca", Warning: true, Text: fmt.Sprintf(
-					"%s uses this authority too, so a site's certificate from it has the role admin: give operators an authority of their own, or set %s.roles", south.Key, north.Key)})
+					"%s uses this CA too, so a site's certificate from it has the role admin: give operators a CA of their own, or set %s.roles", south.Key, north.Key)})
 				break
 			}
 		}

@@ -73,7 +73,7 @@ func (n *node) stayAttached() {
 		n.sidecar.failures.Add(1)
 		if a.attached || time.Since(loggedAt) >= repeatAfter || err.Error() != logged && time.Since(loggedAt) >= refusalPause {
 			logged, loggedAt = err.Error(), time.Now()
-			n.log.Warn("not attached to the cluster, trying again", "reason", withHint(err))
+			n.log.Warn("not connected to the cluster, trying again", "reason", withHint(err))
 		}
 		switch {
 		case errors.Is(err, errEvicted):
@@ -95,7 +95,7 @@ func (n *node) stayAttached() {
 // withHint adds what to do to the errors by which gRPC and TLS report a wrong setting.
 func withHint(err error) string {
 	for _, known := range [][2]string{
-		{"unknown authority", "name the replicas' authority in controller.tls.ca_source"},
+		{"unknown authority", "name the replicas' CA in controller.tls.ca_source"},
 		{"server preface", "the endpoint must be a southbound port, and one with TLS needs https://"},
 		{"does not look like a TLS handshake", "a port without TLS needs http://"},
 		{"tls: internal error", "the endpoint must be a southbound port"},
@@ -242,7 +242,7 @@ func (a *attempt) setAttached(terms *slimcppb.HoldTerms) {
 	}
 	a.attached, a.served = true, true
 	replica, _ := peer.FromContext(a.up.stream.Context())
-	a.log.Info("attached to the cluster", "replica", replica.Addr, "holds", a.holds, "hold", limit)
+	a.log.Info("connected to the cluster", "replica", replica.Addr, "holds", a.holds, "hold", limit)
 }
 
 // part tells the cluster that the node is gone, behind the node's last words. The end of the stream

@@ -56,7 +56,7 @@ func (h *hold) expire() {
 		h.withdraw()
 	}
 	if _, alone, limit := h.status(); limit > 0 && alone >= limit {
-		h.end("the sidecar has been alone for sessions.hold: restore its way to the cluster")
+		h.end("the sidecar has been cut off for sessions.hold: restore its way to the cluster")
 	}
 }
 

@@ -79,7 +79,7 @@ func (n *node) withdrawMoved() {
 	for routes := range slices.Chunk(moved, routesPerCommand) {
 		command := &controllerpb.ControlMessage_ConfigCommand{ConfigCommand: &controllerpb.ConfigurationCommand{RoutesToDelete: routes}}
 		if !n.ask(ctx, &message{Payload: command}, func(*message) bool { return true }) {
-			n.log.Warn("the node has not deleted all routes that a sibling has taken over", "routes", len(moved))
+			n.log.Warn("the node has not deleted all routes that a peer has taken over", "routes", len(moved))
 			return
 		}
 	}

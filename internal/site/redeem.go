@@ -34,7 +34,7 @@ func (s Site) Redeem(ctx context.Context, code []byte) (last Redemption, err err
 	if len(s.Authorities) > 0 {
 		authorities, err := x509.ParseCertificates(slices.Concat(s.Authorities...))
 		if err != nil {
-			return last, fmt.Errorf("the authority in the invitation: %w", err)
+			return last, fmt.Errorf("the CA in the invitation: %w", err)
 		}
 		common.TLS.RootCAs = input.Pool(authorities)
 	}

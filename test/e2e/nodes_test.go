@@ -30,7 +30,7 @@ func TestNodesAreDrainedAndForgotten(t *testing.T) {
 
 	r.MustOperate(t, "node", "drain", "group-1/node-2")
 	fails(t, r, 4, []string{"3 link(s) must stay"}, "node", "drain", node)
-	shows("node show "+node, "Links: 3", "stays: no sibling")
+	shows("node show "+node, "Links: 3", "stays: no peer")
 	r.MustOperate(t, "node", "undrain", "group-1/node-2")
 	r.MustOperate(t, "node", "drain", node)
 	f.wantDelivery(t)

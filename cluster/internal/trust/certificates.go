@@ -75,7 +75,7 @@ func (c *Certificates) Judge(leaf *x509.Certificate, replicaID string) error {
 	case err != nil && c.Require:
 		return err
 	case err != nil && c.logged.Set(replicaID, true):
-		c.Logger.Warn("anybody with a certificate of the cluster's authority may speak for a replica whose certificate does not bear its name (cluster.tls.peer_identity)",
+		c.Logger.Warn("anybody with a certificate of the cluster's CA may speak for a replica whose certificate does not bear its name (cluster.tls.peer_identity)",
 			"replica", replicaID, "reason", err)
 	}
 	return nil

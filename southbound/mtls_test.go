@@ -118,6 +118,17 @@ func TestListsOfNeighboursFollowTheState(t *testing.T) {
 	})
 }
 
+// A group that has left the topology may still have a connection.
+func TestListNamesAnEvictedGroupThatIsNoNeighbour(t *testing.T) {
+	run(t, func(t *testing.T, r *rig) {
+		r.star()
+		hub := r.withLinkKey("hub")
+		hub.expectLists(0, "[a:A b:A] command")
+		r.replica.as(t, &slimcppb.Command{Payload: &slimcppb.Command_Evict{Evict: &slimcppb.Evict{Group: "c"}}})
+		hub.expectLists(time.Second, "[a:A b:A evicted:c]")
+	})
+}
+
 // Such a replica may not know of an eviction of which the sidecar has heard.
 func TestReplicaWithoutALeaderSendsNoList(t *testing.T) {
 	run(t, func(_ *testing.T, r *rig) {

@@ -16,6 +16,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/internal/sidecar"
+	"github.com/slim-cp/slim-cp/internal/sidecar/links"
 	"github.com/slim-cp/slim-cp/internal/sidecar/note"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
@@ -84,6 +85,11 @@ func pass(d time.Duration) {
 
 func withRig(t *testing.T, play func(*testing.T, *rig)) {
 	t.Helper()
+	withLinks(t, nil, play)
+}
+
+func withLinks(t *testing.T, trust *links.Trust, play func(*testing.T, *rig)) {
+	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		r := &rig{t: t, listener: bufconn.Listen(64 << 10), streams: make(chan *end, 64)}
 		southbound, server, plain := bufconn.Listen(64<<10), grpc.NewServer(), insecure.NewCredentials()
@@ -92,6 +98,7 @@ func withRig(t *testing.T, play func(*testing.T, *rig)) {
 		t.Cleanup(server.Stop)
 		r.Sidecar = sidecar.New(sidecar.Options{
 			Logger: hclog.NewNullLogger(),
+			Links:  trust,
 			Connect: func(context.Context, ...grpc.DialOption) (*grpc.ClientConn, error) {
 				return grpc.NewClient("passthrough:///replica", grpc.WithTransportCredentials(plain),
 					grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return southbound.DialContext(ctx) }))

@@ -193,6 +193,16 @@ func TestEvictionThatHasEndedStillClosesTheOldKeysConnections(t *testing.T) {
 	})
 }
 
+func TestGroupEvictedDuringItsHandshakeIsNotAdmitted(t *testing.T) {
+	withStar(t, func(t *testing.T, hub, a, _ *site) {
+		state := tls.ConnectionState{PeerCertificates: []*x509.Certificate{a.security().Certificates[0].Leaf}}
+		expect(t, "the handshake accepts the key", hub.gate.security().VerifyConnection(state) == nil)
+		hub.SetNeighbours(&slimcppb.NeighbourList{Evicted: []string{"a"}})
+		_, err := hub.gate.admit(&remoteConn{}, state)
+		expect(t, "the connection is refused", err != nil && hub.Status().Connections == 0)
+	})
+}
+
 func TestReplicaThatCannotDecryptLocksNobodyOut(t *testing.T) {
 	withStar(t, func(t *testing.T, hub, a, b *site) {
 		for range 2 {

@@ -7,7 +7,9 @@ import (
 
 	"github.com/slim-cp/slim-cp/fsm"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/reconciler/internal/statetest"
+	"github.com/slim-cp/slim-cp/southbound/brief"
 	"github.com/slim-cp/slim-cp/southbound/push"
 )
 
@@ -150,6 +152,34 @@ func TestARouteThatOutlivesItsDeletionIsNotTrusted(t *testing.T) {
 		m.Load(m.Read(connections, routes, knows("n1")))
 		if m.Repeat("x", statetest.Name.Key()); m.Add("x").Routes[statetest.Name.Key()].Repeated != deleted {
 			t.Errorf("after a deletion: %v; the route is %+v", deleted, m.Add("x").Routes[statetest.Name.Key()])
+		}
+	}
+}
+
+// A link may be dialled again between the two lists.
+func TestARouteOverAnotherConnectionOfItsLinkIsNotHeld(t *testing.T) {
+	over := []*controllerpb.ConnectionEntry{dialled(1, "x", "n1")}
+	routes := []*controllerpb.RouteEntry{{Name: statetest.Name.Wire(), Connections: over}}
+	for number, want := range map[uint64]bool{1: true, 2: false} {
+		m := New()
+		m.Load(m.Read([]*controllerpb.ConnectionEntry{dialled(number, "x", "n1")}, routes, knows("n1")))
+		if got := m.Holds("x", statetest.Name.Key()); got != want {
+			t.Errorf("with the connection %d the route is held: %t", number, got)
+		}
+	}
+}
+
+func TestADigestMatchesOnlyTheMirrorsRoutes(t *testing.T) {
+	const seed = 7
+	connections := []*controllerpb.ConnectionEntry{dialled(1, "x", "n1")}
+	routes := []*controllerpb.RouteEntry{{Name: statetest.Name.Wire(), Connections: connections}}
+	m := New()
+	m.Load(m.Read(connections, routes, knows("n1")))
+	held, other := brief.Hash(seed, statetest.Name.Key().Encoded(), "x"), brief.Hash(seed, "other", "x")
+	for name, sum := range map[string]uint64{"the same route": held, "another": other, "one more": held + other} {
+		digest := &slimcppb.Digest{Connections: []uint64{1}, Sums: []uint64{sum}}
+		if got := m.Matches(m.Read(connections, nil, knows("n1")), digest, seed); got != (sum == held) {
+			t.Errorf("%s matches: %t", name, got)
 		}
 	}
 }

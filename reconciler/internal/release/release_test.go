@@ -112,3 +112,11 @@ func TestAWitnessEndsAWaitOnlyByItsList(t *testing.T) {
 		}
 	})
 }
+
+func TestAnUnreadNodeHoldsEveryNameBackFromItsSiblings(t *testing.T) {
+	unread := fsm.RouteWait{Reason: slimcppb.WaitReason_WAIT_REASON_UNREAD, NodeID: "a/1"}
+	plan := Plan{releases: []Pending{{RouteWait: unread, until: time.Now().Add(time.Hour)}}}
+	if got := plan.waitOf("a/2", statetest.Name.Key()); got.Left <= 0 {
+		t.Errorf("the sibling waits for %v", got.Left)
+	}
+}

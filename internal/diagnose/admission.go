@@ -13,6 +13,17 @@ import (
 
 // The findings of this file have no impact: a stranger must not be able to page anybody.
 
+const checkClocks = "check the token's age and the clocks of node and replica, then restart the node unless it has a sidecar"
+
+// refusalRemedies are for the refusals that other credentials would not cure, by the code of the lockout.
+var refusalRemedies = map[string]string{
+	"evicted":        "stop the node; to let it in again, end its eviction and restart it unless it has a sidecar",
+	"no_secret":      `if the site is yours, set its secret with "slim-cp group add", then restart the node unless it has a sidecar`,
+	"expired_token":  checkClocks,
+	"future_token":   checkClocks,
+	"replayed_token": "find out who has that address, since the token may have been stolen",
+}
+
 // lockedOut says that a node was refused or held back, and why.
 func (c *checker) lockedOut(lockout *slimcppb.Lockout) *Finding {
 	who, subject := "a node", Subject{}
@@ -23,8 +34,12 @@ func (c *checker) lockedOut(lockout *slimcppb.Lockout) *Finding {
 	if lockout.GetHeldBack() {
 		reason, what = slimcppb.Reason_REASON_NODE_HELD_BACK, "held back"
 	}
-	return found(reason, subject, "%s from %s was %s by %s at %s: %s", who, lockout.GetAddress(), what,
-		fsm.ReplicaName(lockout.GetReplicaId()), c.at(time.Unix(0, lockout.GetUnixNanos())), lockout.GetReason()).in(lockout.GetGroup())
+	f := found(reason, subject, "%s from %s was %s by %s at %s: %s", who, lockout.GetAddress(), what,
+		fsm.ReplicaName(lockout.GetReplicaId()), c.at(time.Unix(0, lockout.GetUnixNanos())), lockout.GetReason())
+	if !lockout.GetHeldBack() {
+		f.Remedy = refusalRemedies[lockout.GetCode()]
+	}
+	return f.in(lockout.GetGroup())
 }
 
 // Readmission returns the findings about nodes that could not register again under a fleet configuration,
@@ -86,7 +101,8 @@ func (a admission) check(node *fsm.Node) *Finding {
 	case kind != fsm.SharedSecret:
 		return nil
 	case secret == nil:
-		return outdated("its group has no secret")
+		return outdated("its group has no secret").
+			withRemedy(`give the cluster the node's secret, with "slim-cp group add" or in the topology's file`)
 	case fingerprint == "" || a.mayBe(secret, fingerprint):
 		return nil
 	case secret.GetOld() == nil || !a.mayBe(secret.GetOld(), fingerprint):

@@ -69,11 +69,21 @@ func (c *checker) adviseOnMTLS(f *Finding, link *fsm.Link) {
 	source, acceptor, ok := c.mtlsEnds(link)
 	switch kind := dialfailure.In(link.StatusMessage); {
 	case ok && kind == dialfailure.Refused:
-		f.withRemedy("check that no proxy terminates TLS at that address, and that outbound_clients of node %s "+
-			"names its sidecar's link.pem, link.key and neighbours.pem", source.ID)
+		f.withRemedy("check that this address leads to the sidecar of node %s, that no proxy terminates TLS there, and that "+
+			"outbound_clients of node %s names its sidecar's link.pem, link.key and neighbours.pem", acceptor.ID, source.ID)
 	case ok && kind == dialfailure.NoAnswer:
 		f.withRemedy("check the firewall, DNS, and that this address leads to links.listen of the sidecar of node %s", acceptor.ID)
+	case acceptor != nil && kind != dialfailure.Refused && c.mayAwaitUpgrade(acceptor):
+		f.withRemedy("if the sidecar of node %s has links.listen, upgrade all replicas and run \"slim-cp cluster finalize-upgrade\"; "+
+			"otherwise check the firewall, DNS, the certificates and the external_endpoint", acceptor.ID)
 	}
+}
+
+// mayAwaitUpgrade reports whether a node's sidecar may keep its port shut for want of a list of neighbours.
+// An older schema does not record which sidecars accept links.
+func (c *checker) mayAwaitUpgrade(node *fsm.Node) bool {
+	detail, _ := node.ExternalDetail()
+	return c.view.ActiveSchema() < fsm.LinkKeySchema && node.Held() && detail.TLSRequired
 }
 
 // overlappingHosts finds the nodes as which another group could pose. A link key is trusted for its

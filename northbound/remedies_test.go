@@ -1,0 +1,65 @@
+package northbound
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/dialfailure"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+)
+
+func (f *fleet) remedyOf(reason slimcppb.Reason) string {
+	for _, finding := range f.diagnosis().Findings {
+		if finding.Reason == reason {
+			return finding.Remedy
+		}
+	}
+	f.tb.Fatalf("no finding has the reason %v", reason)
+	return ""
+}
+
+func TestRemedyOfARefusalFitsItsCause(t *testing.T) {
+	for code, want := range map[string]string{
+		"evicted": "stop the node", "no_secret": "group add", "expired_token": "clock", "future_token": "clock",
+		"replayed_token": "who has that address",
+	} {
+		f := working(t)
+		f.lockOut("a/9", code, false)
+		if got := f.remedyOf(slimcppb.Reason_REASON_NODE_REFUSED); !strings.Contains(got, want) {
+			t.Errorf("%s: the remedy %q lacks %q", code, got, want)
+		}
+	}
+}
+
+// A restore of an older snapshot leaves a site so.
+func TestRemedyOfAGroupWithoutASecret(t *testing.T) {
+	f := emptyMesh(t)
+	f.registerWithLinkKey("a", "")
+	f.configure(&slimcppb.FleetConfig{RegistrationAuth: fsm.SharedSecret})
+	if got := f.remedyOf(slimcppb.Reason_REASON_CREDENTIALS_OUTDATED); !strings.Contains(got, "group add") {
+		t.Errorf("the remedy %q does not set the secret", got)
+	}
+}
+
+func TestRemedyOfAFailedDialToASidecar(t *testing.T) {
+	for _, c := range []struct {
+		schema uint32
+		kind   dialfailure.Kind
+		want   string
+	}{
+		{fsm.LinkKeySchema, dialfailure.Refused, "leads to the sidecar of node a/1"},
+		{fsm.LinkKeySchema, dialfailure.NoAnswer, "links.listen of the sidecar of node a/1"},
+		{fsm.LinkKeySchema - 1, dialfailure.NoAnswer, "finalize-upgrade"},
+		{fsm.LinkKeySchema - 1, dialfailure.Unknown, "finalize-upgrade"}, // A leader of 0.3.0 has judged the dial.
+	} {
+		f := newFleetOfSchema(t, c.schema, mesh())
+		f.registerWithLinkKey("a", "a.example.org:1")
+		f.registerWithLinkKey("b", "")
+		f.giveSecrets(goodSecret, "a", "b")
+		f.reconciled("b/1", dialled(f.link("a", "b"), c.kind.Message("no")))
+		if got := f.remedyOf(slimcppb.Reason_REASON_LINK_FAILED); !strings.Contains(got, c.want) {
+			t.Errorf("schema %d, %q: the remedy %q lacks %q", c.schema, c.kind, got, c.want)
+		}
+	}
+}

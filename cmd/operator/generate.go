@@ -168,9 +168,9 @@ func operatorSteps(result clusterfiles.Result) (steps []nextStep) {
 	return append(steps,
 		nextStep{"Apply the topology", []string{"slim-cp topology apply " + clusterfiles.TopologyFile}},
 		nextStep{"Invite the hub, and then each other site by its own name", []string{invite("hub")}},
-		nextStep{
-			"Join at the site; only the hub needs an external endpoint",
-			[]string{"slim-cp group join - --external-endpoint HOST:46359 < hub.invitation"},
-		},
+		nextStep{"Copy the invitation to the site, and join there; only the hub needs an external endpoint", []string{
+			"sudo slim-cp group join hub.invitation --dir /etc/slim --external-endpoint HOST:46359",
+			"sudo systemctl enable --now slim-cp-sidecar slim-cp-node",
+		}},
 	)
 }

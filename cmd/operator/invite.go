@@ -93,7 +93,7 @@ func (t *tree) invite(command *cobra.Command, line *slimcppb.InvitationLine, req
 		return err
 	}
 	id, expires := answer.GetInvitation().GetId(), answer.GetInvitation().GetExpiresUnixNanos()
-	notes, links := []string{"At the site, run: slim-cp group join - < FILE_WITH_THE_INVITATION"}, []string{}
+	notes, links := []string{"At the site, run: sudo slim-cp group join INVITATION_FILE --dir /etc/slim"}, []string{}
 	if answer.GetEvicted() {
 		notes = append(notes, "The group stays evicted until the new site joins. Its former secret then lets nobody in.")
 	}

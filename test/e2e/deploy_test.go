@@ -88,7 +88,7 @@ func TestGeneratePrintsCommands(t *testing.T) {
 	s := installSite(t)
 	printed := s.shell(workstation, `slim-cp config generate 2001:db8::1 192.0.2.1 cp-3 --dir "it's \$a dir"`)
 	var script strings.Builder
-	script.WriteString(`shopt -s failglob; for c in ssh scp chmod systemctl slim-cp; do eval "$c() { echo \"\$*\" >&2; }"; done` + "\n")
+	script.WriteString(`shopt -s failglob; for c in ssh scp sudo chmod systemctl slim-cp; do eval "$c() { echo \"\$*\" >&2; }"; done` + "\n")
 	for line := range strings.Lines(printed) {
 		if strings.HasPrefix(line, "  ") {
 			script.WriteString(line)

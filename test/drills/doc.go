@@ -11,6 +11,8 @@
 //
 // The traffic tests have no fault: channels and multicast calls must cost other applications nothing.
 //
+// TestGuides runs the blocks of the guides unchanged, from "config generate" to a renewal.
+//
 // "make drills", "make nemesis" and "make traffic" run them.
 // They need Linux, root, iproute2 and haproxy.
 package drills

@@ -5,6 +5,7 @@ package drills_test
 import (
 	"errors"
 	"fmt"
+	"net"
 	"net/netip"
 	"os"
 	"os/exec"
@@ -80,7 +81,7 @@ func (n *network) add(site int) *host {
 	h := &host{site: site, address: netip.AddrFrom4([4]byte{10, 77, byte(site), byte(len(n.hosts) + 1)})}
 	n.hosts[h.address] = h
 	n.mu.Unlock()
-	if err := h.create(); err != nil {
+	if err := visit(h.create); err != nil {
 		n.t.Fatalf("make a network namespace, which needs root: %v", err)
 	}
 	n.t.Cleanup(func() { check(n.t, errors.Join(h.device.Close(), h.namespace.Close())) })
@@ -99,9 +100,9 @@ func (n *network) add(site int) *host {
 	return h
 }
 
-// create makes the namespace and its device. The thread returns to its own namespace and
-// lives on: the programs that it has started would die with it.
-func (h *host) create() (err error) {
+// visit runs a function that changes its thread's namespace. The thread returns to its own
+// namespace and lives on: the programs that it has started would die with it.
+func visit(work func() error) error {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
 	own, err := os.Open("/proc/thread-self/ns/net")
@@ -109,10 +110,14 @@ func (h *host) create() (err error) {
 		return err
 	}
 	defer own.Close()
+	return errors.Join(work(), unix.Setns(int(own.Fd()), unix.CLONE_NEWNET))
+}
+
+// create makes the namespace and its device. It must run in visit.
+func (h *host) create() (err error) {
 	if err := unix.Unshare(unix.CLONE_NEWNET); err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, unix.Setns(int(own.Fd()), unix.CLONE_NEWNET)) }()
 	if h.namespace, err = os.Open("/proc/thread-self/ns/net"); err != nil {
 		return err
 	}
@@ -128,6 +133,18 @@ func (h *host) create() (err error) {
 	err = unix.IoctlIfreq(device, unix.TUNSETIFF, request) // Go can poll the device only afterwards
 	h.device = os.NewFile(uintptr(device), "tun0")
 	return err
+}
+
+// dial opens a TCP connection from the host.
+func (h *host) dial(to netip.AddrPort) (conn net.Conn, err error) {
+	err = visit(func() error {
+		if err := unix.Setns(int(h.namespace.Fd()), unix.CLONE_NEWNET); err != nil {
+			return err
+		}
+		conn, err = net.DialTimeout("tcp", to.String(), setupTime)
+		return err
+	})
+	return conn, err
 }
 
 // command returns a command line that runs a program on the host.

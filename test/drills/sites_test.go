@@ -21,59 +21,48 @@ import (
 // evictionTime is how soon an evicted site has no route.
 const evictionTime = 5 * time.Second
 
-// Real nodes in namespaces of their own join and leave by the commands of docs/sites.md, and by those
-// that these print.
+// Real nodes join and leave in the other ways of docs/sites.md, by the commands that these print:
+// commands manage the links, the hub has a certificate, and one site has no sidecar.
 func TestSites(t *testing.T) {
 	prepare(t)
-	const secrets = "registration_auth: {type: shared_secret}"
-	for name, topology := range map[string]string{"commands": secrets, "file": secrets + `, links: [{group: hub, neighbors: ["*"]}]`} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			l := startSiteLab(t, topology)
-			guide := sitesGuide(t)
-			verify := guide["Add a site"][2]
+	l := startSiteLab(t, withSecrets)
+	guide := sitesGuide(t)
+	verify := guide["Add a site"][2]
 
-			// One hub has mTLS. The other has a certificate, so that a site without a sidecar can dial it.
-			var ofHub, ofParis string
-			if name == "commands" {
-				l.ca.IssueWith(t, "hub", func(c *x509.Certificate) { c.DNSNames = []string{"hub.example.org"} })
-				ofHub = fmt.Sprintf("--cert-file %s --key-file %s", l.ca.Path("hub.pem"), l.ca.Path("hub.key"))
-				ofParis = "--no-sidecar --link-ca-file ca.pem"
-			}
-			hub := l.addSite("hub", guide["Add the hub"], ofHub)
-			berlin := l.addSite("berlin", guide["Add a site"], "")
-			t.Log(l.shell(nil, verify))
-			paris := l.addSite("paris", guide["Add a site"], ofParis)
+	l.ca.IssueWith(t, "hub", func(c *x509.Certificate) { c.DNSNames = []string{"hub.example.org"} })
+	ofHub := fmt.Sprintf("--cert-file %s --key-file %s", l.ca.Path("hub.pem"), l.ca.Path("hub.key"))
+	hub := l.addSite("hub", guide["Add the hub"], ofHub)
+	berlin := l.addSite("berlin", guide["Add a site"], "")
+	t.Log(l.shell(nil, verify))
+	paris := l.addSite("paris", guide["Add a site"], "--no-sidecar --link-ca-file ca.pem")
 
-			for s, peer := range map[*site]string{hub: "berlin", berlin: "hub", paris: "hub"} {
-				l.spawn("app-"+s.name, s.command(python, "app.py", fmt.Sprint("http://127.0.0.1:", localPort), s.name, "talk:"+peer))
-			}
-			l.await("the routes of the applications", func() bool {
-				_, err := l.ask(l.witness, "status", "--wait")
-				routes := l.must("route", "list", "-n", "hub/node")
-				return err == nil && strings.Contains(routes, "berlin") && strings.Contains(routes, "paris")
-			})
-
-			l.shell(nil, guide["Remove a site"][0])
-			if !poll(evictionTime, func() bool { return l.traces("berlin") == "" }) {
-				t.Fatalf("%v after the eviction:\n%s", evictionTime, l.traces("berlin"))
-			}
-			berlin.stop(t)
-			l.startSite(berlin)
-			l.expectOut(berlin)
-			for _, r := range l.replicas {
-				kill(l, r)
-			}
-			berlin.stop(t)
-			for _, r := range l.replicas {
-				l.start(r)
-			}
-			l.startSite(berlin)
-			l.expectOut(berlin)
-
-			l.shell(nil, "slim-cp group allow berlin\n"+verify)
-		})
+	for s, peer := range map[*site]string{hub: "berlin", berlin: "hub", paris: "hub"} {
+		l.spawn("app-"+s.name, s.command(python, "app.py", fmt.Sprint("http://127.0.0.1:", localPort), s.name, "talk:"+peer))
 	}
+	l.await("the routes of the applications", func() bool {
+		_, err := l.ask(l.witness, "status", "--wait")
+		routes := l.must("route", "list", "-n", "hub/node")
+		return err == nil && strings.Contains(routes, "berlin") && strings.Contains(routes, "paris")
+	})
+
+	l.shell(nil, guide["Remove a site"][0])
+	if !poll(evictionTime, func() bool { return l.traces("berlin") == "" }) {
+		t.Fatalf("%v after the eviction:\n%s", evictionTime, l.traces("berlin"))
+	}
+	berlin.stop(t)
+	l.startSite(berlin)
+	l.expectOut(berlin)
+	for _, r := range l.replicas {
+		kill(l, r)
+	}
+	berlin.stop(t)
+	for _, r := range l.replicas {
+		l.start(r)
+	}
+	l.startSite(berlin)
+	l.expectOut(berlin)
+
+	l.shell(nil, "slim-cp group allow berlin\n"+verify)
 }
 
 func TestSiteGetsASecondNodeAndANewSecret(t *testing.T) {
@@ -146,11 +135,16 @@ func startSiteLab(t *testing.T, topology string) *lab {
 	}
 	l.write("hosts", hosts)
 	check(t, os.Symlink(l.ca.CA(), filepath.Join(folder, "ca.pem")))
-	// This stands for upstream's program, whose node the bindings contain.
-	here, err := os.Getwd()
-	check(t, err)
-	check(t, os.Chmod(l.write("slim", fmt.Sprintf("#!/bin/sh\nexec '%s/%s' '%[1]s/../interop/slim_node.py' \"$2\"\n", here, python)), 0o700))
+	l.installNode()
 	return l
+}
+
+// installNode writes a stand-in for upstream's program, whose node the bindings contain.
+func (l *lab) installNode() {
+	here, err := os.Getwd()
+	check(l.t, err)
+	script := fmt.Sprintf("#!/bin/sh\nexec '%s/%s' '%[1]s/../interop/slim_node.py' \"$2\"\n", here, python)
+	check(l.t, os.Chmod(l.write("slim", script), 0o700))
 }
 
 // script returns the command line of a script at a site, or with nil at the operator's desk.

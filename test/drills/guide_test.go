@@ -1,0 +1,298 @@
+//go:build drills
+
+package drills_test
+
+import (
+	"crypto/tls"
+	"fmt"
+	"io"
+	"net"
+	"net/netip"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/slim-cp/slim-cp/test/page"
+	"github.com/slim-cp/slim-cp/test/process"
+)
+
+// These are the ports of the guides.
+const guideSouthboundPort, guideLocalPort, guideLinkPort = 50052, 46357, 46359
+
+// chore matches the lines of a guide that do not count as commands.
+var chore = regexp.MustCompile(`^\s*(sudo )?(` + strings.Join([]string{
+	`#|cd |export |\w+=\S+$|for .*; do$|done$`,           // the shell's own
+	`ssh \S+ mkdir |scp `,                                // copying folders
+	`systemd-sysusers |chown -R root:slim-cp|systemctl `, // starting services
+	`slim-cp (cluster status|status|ping) `,              // checks
+}, "|") + `)`)
+
+// The guides lead from nothing to sites that talk, and through the faults and chores of a fleet.
+func TestGuides(t *testing.T) {
+	prepare(t)
+	g := newGuideLab(t)
+	g.deploy()
+	g.expectCommands("the cluster", 3)
+	hub := g.addSite("hub", "Add the hub")
+	berlin := g.addSite("berlin", "Add a site")
+	paris := g.addSite("paris", "Add a site")
+	g.shell(g.desk, "slim-cp ping berlin paris")
+	secrets := g.secrets()
+
+	g.startApp(hub)
+	evicted := g.startApp(berlin, "hub")
+	bystander := g.startApp(paris, "hub")
+	g.await("messages", func() bool { return g.lab.traffic.steady(time.Second) })
+	start := time.Now()
+
+	g.refuseStrangers(hub, berlin)
+	g.killAllReplicas()
+	g.expectNoLoss("the death of all replicas", start)
+	g.restore(berlin)
+	g.expectNoLoss("the restore", start)
+	g.evictCutOffSite(hub, berlin, evicted)
+	g.renewCertificates()
+	g.expectNoLoss("the eviction of another site, and the renewal", start)
+	if !g.getsReplies(bystander, "hub") {
+		t.Error("the remaining site gets no replies")
+	}
+	g.expectNoLeak(append(secrets, g.secrets()...))
+}
+
+func (g *guideLab) deploy() {
+	printed := g.follow("deploy.md",
+		"1. Generate the files", "2. Copy the folders", "3. Start the replicas", "4. Connect", "5. Say which groups to link")
+	for line := range strings.Lines(page.Section(g.t, "sites.md", "Add the hub")[1].Text) {
+		if line = strings.ReplaceAll(line, "hub.example.org", "HOST"); !strings.Contains(printed, line) {
+			g.t.Errorf("\"config generate\" does not print the guide's %q", line)
+		}
+	}
+}
+
+// addSite follows a section of docs/sites.md: it invites, joins, and checks if the section does.
+func (g *guideLab) addSite(group, heading string) *computer {
+	var blocks []string
+	for _, block := range page.Section(g.t, "sites.md", heading) {
+		blocks = append(blocks, strings.ReplaceAll(block.Text, "berlin", group))
+	}
+	c := g.addComputer(group, len(group))
+	g.enter(g.desk, blocks[0])
+	g.shell(g.desk, fmt.Sprintf("cp %s.invitation %q", group, c.path("home")))
+	g.enter(c, blocks[1])
+	for _, block := range blocks[2:] {
+		g.enter(g.desk, block)
+	}
+	g.expectCommands(group, 2)
+	return c
+}
+
+// expectCommands counts the commands since its last call.
+func (g *guideLab) expectCommands(what string, most int) {
+	commands := slices.DeleteFunc(g.typed, chore.MatchString)
+	g.typed = nil
+	g.t.Logf("%s took %d commands", what, len(commands))
+	if len(commands) > most {
+		g.t.Errorf("want at most %d:\n%s", most, strings.Join(commands, "\n"))
+	}
+}
+
+// startApp runs an application that has the name of its site, and sends numbered messages to its peers.
+func (g *guideLab) startApp(c *computer, peers ...string) *process.Process {
+	line := c.command(python, "app.py", fmt.Sprint("http://127.0.0.1:", guideLocalPort), c.name)
+	for _, peer := range peers {
+		line = append(line, "talk:"+peer)
+		g.lab.traffic.flows[c.name+">"+peer] = &flow{}
+	}
+	p := g.lab.spawn("app-"+c.name, line)
+	g.lab.traffic.apps = append(g.lab.traffic.apps, &app{Process: p})
+	p.WaitStdout(g.t, "ready", setupTime)
+	return p
+}
+
+// getsReplies has a running application ask questions on a new session.
+func (g *guideLab) getsReplies(asker *process.Process, peer string) bool {
+	tag := fmt.Sprint(time.Now().UnixNano())
+	asker.WriteLine(g.t, tag+" "+peer+" 1")
+	return strings.Contains(asker.WaitStdout(g.t, "asked "+tag, setupTime).Text, tag+" 1 ")
+}
+
+// expectNoLoss waits for every message up to now. None is sent twice, so patience hides no loss.
+func (g *guideLab) expectNoLoss(after string, start time.Time) {
+	now, traffic := time.Now(), &g.lab.traffic
+	arrived := poll(setupTime, func() bool { return traffic.flowing(start, now) && traffic.steady(time.Second) })
+	cost := traffic.measure(start, start, now)
+	g.t.Logf("after %s, %d of %d messages are lost", after, cost.lost, cost.sent)
+	if !arrived {
+		g.t.Fatal(g.status())
+	}
+}
+
+// dialTLS trusts any server. It presents the files stem.pem and stem.key, unless stem is empty.
+func (g *guideLab) dialTLS(from, to *computer, port uint16, stem string) *tls.Conn {
+	config := &tls.Config{InsecureSkipVerify: true, NextProtos: []string{"h2"}}
+	if stem != "" {
+		pair, err := tls.LoadX509KeyPair(stem+".pem", stem+".key")
+		check(g.t, err)
+		config.Certificates = []tls.Certificate{pair}
+	}
+	conn, err := from.dial(netip.AddrPortFrom(to.address, port))
+	check(g.t, err)
+	check(g.t, conn.SetDeadline(time.Now().Add(setupTime)))
+	return tls.Client(conn, config)
+}
+
+// greet returns nil if an HTTP/2 server answers, and closes the connection.
+func greet(conn net.Conn) error {
+	defer conn.Close()
+	if _, err := io.WriteString(conn, "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"); err != nil {
+		return err
+	}
+	const frameHeaderBytes = 9
+	_, err := io.ReadFull(conn, make([]byte, frameHeaderBytes))
+	return err
+}
+
+func (c *computer) linkKey() string { return c.path("lib/slim-cp-sidecar/link") }
+
+func (g *guideLab) expectRefusal(from, hub *computer, stem string) {
+	if err := greet(g.dialTLS(from, hub, guideLinkPort, stem)); !strings.Contains(fmt.Sprint(err), "remote error: tls") {
+		g.t.Errorf("%s with the key %q: got %v, want the hub's TLS alert", from.name, stem, err)
+	}
+}
+
+func (g *guideLab) refuseStrangers(hub, neighbour *computer) {
+	check(g.t, greet(g.dialTLS(neighbour, hub, guideLinkPort, neighbour.linkKey())))
+	stranger := g.addComputer("stranger", 1)
+	g.expectRefusal(stranger, hub, "")
+	g.expectRefusal(stranger, hub, g.cluster[0].path("etc/slim-cp/server")) // The sites trust its CA.
+	if greet(g.dialTLS(stranger, hub, guideLinkPort, "").NetConn()) == nil {
+		g.t.Error("the hub answers without TLS")
+	}
+	if open := g.shell(hub, "ss -Hltn not src 127.0.0.0/8"); strings.Count(open, "\n") != 1 {
+		g.t.Errorf("the hub has more open ports than that for links:\n%s", open)
+	}
+	if log := hub.units["slim-cp-sidecar"].Text(process.Stderr); strings.Contains(log, stranger.address.String()) {
+		g.t.Errorf("a stranger can write to the hub's log:\n%s", log)
+	}
+}
+
+func (g *guideLab) killAllReplicas() {
+	for _, replica := range g.cluster {
+		replica.units["slim-cp"].Kill(g.t)
+	}
+	killed := time.Now()
+	g.await("messages without replicas", func() bool { return time.Since(killed) > minWatch && g.lab.traffic.steady(time.Second) })
+	for _, replica := range g.cluster {
+		g.startUnit(replica, "slim-cp")
+	}
+	g.follow("deploy.md", "Check")
+}
+
+// restore takes back a later secret of a site, which shows that the snapshot has the one that the site uses.
+func (g *guideLab) restore(site *computer) {
+	g.follow("backup.md", "Save a snapshot")
+	g.follow("rotate.md", "Change the secret of a group")
+	g.await("the warning of the old secret", func() bool { return g.finds("OLD_SECRET") })
+	if printed := g.follow("backup.md", "Restore into a running cluster"); !strings.Contains(printed, site.name) {
+		g.t.Errorf("the restore does not name the group whose secret it takes back:\n%s", printed)
+	}
+	g.await("the snapshot's secrets", func() bool { return !g.finds("OLD_SECRET") && !g.finds("CREDENTIALS_OUTDATED") })
+	g.shell(g.desk, "slim-cp ping hub "+site.name)
+}
+
+func (g *guideLab) finds(reason string) bool {
+	return strings.Contains(g.shell(g.desk, "slim-cp status --wait -o json"), reason)
+}
+
+// evictCutOffSite evicts a site that never learns of it, so that only the hub can keep it out.
+func (g *guideLab) evictCutOffSite(hub, site *computer, itsApp *process.Process) {
+	for _, replica := range g.cluster {
+		g.lab.net.block(site.host, replica.host)
+	}
+	if !g.getsReplies(itsApp, hub.name) {
+		g.t.Fatal("the site gets no replies even before its eviction")
+	}
+	g.follow("sites.md", "Remove a site")
+	deadline := time.Now().Add(evictionTime)
+	g.await("the time that an eviction may take", func() bool { return time.Now().After(deadline) })
+	if g.getsReplies(itsApp, hub.name) {
+		g.t.Error("the evicted site gets replies")
+	}
+	g.expectRefusal(site, hub, site.linkKey())
+
+	// The hub's routes alone would stop the replies, but not the site's own messages.
+	g.lab.traffic.update()
+	name := site.name + ">" + hub.name
+	late := g.lab.traffic.flows[name].between(deadline, time.Now())
+	if len(late) == 0 || slices.ContainsFunc(late, func(m message) bool { return m.copies > 0 }) {
+		g.t.Errorf("the evicted site has sent %d messages: want some, and none to arrive", len(late))
+	}
+	delete(g.lab.traffic.flows, name)
+}
+
+func (g *guideLab) renewCertificates() {
+	serial := func(replica *computer) string {
+		conn := g.dialTLS(g.desk, replica, guideSouthboundPort, "")
+		check(g.t, greet(conn))
+		return conn.ConnectionState().PeerCertificates[0].SerialNumber.String()
+	}
+	before := map[*computer]string{}
+	for _, replica := range g.cluster {
+		before[replica] = serial(replica)
+	}
+	g.follow("rotate.md", "Rotate certificates, keys and secrets", "Renew certificates")
+	for _, replica := range g.cluster {
+		g.await("the new certificate of "+replica.name, func() bool { return serial(replica) != before[replica] })
+	}
+	g.follow("deploy.md", "Check")
+}
+
+// secret is a text that must not leave its file.
+type secret struct{ path, text string }
+
+// secrets returns the private keys, secrets and invitations that are on the computers now.
+func (g *guideLab) secrets() (all []secret) {
+	for _, pattern := range []string{
+		"etc/slim/secret", "etc/slim-cp/key-1", "etc/slim-cp/*.key", "lib/slim-cp-sidecar/*.key",
+		"home/*.invitation", "home/slim-cluster/*.key", "home/slim-cluster/operators/*/*.key",
+	} {
+		paths, err := filepath.Glob(filepath.Join(g.lab.folder, "*", pattern))
+		if len(paths) == 0 {
+			g.t.Fatalf("no computer has %s: %v", pattern, err)
+		}
+		for _, path := range paths {
+			// A log would escape the line breaks of PEM, so each long line counts alone.
+			for _, text := range regexp.MustCompile(`\S{32,}`).FindAllString(g.read(path), -1) {
+				all = append(all, secret{path, text})
+			}
+		}
+	}
+	return all
+}
+
+func (g *guideLab) expectNoLeak(secrets []secret) {
+	secrets = append(secrets, secret{"any key", "PRIVATE KEY"},
+		secret{"berlin.secret", strings.TrimSpace(g.shell(g.desk, "cat berlin.secret"))})
+	texts := map[string]string{
+		"the events":     g.shell(g.desk, "slim-cp events --limit 0 -o json"),
+		"the audit list": g.shell(g.desk, "slim-cp audit list -o json"),
+		"the debug bundle": g.shell(g.desk, `slim-cp debug bundle bundle.tar.gz
+			mkdir bundle; tar -C bundle -xf bundle.tar.gz; find bundle -type f -exec gzip -cdf {} +`),
+	}
+	for _, p := range g.programs {
+		texts["the logs"] += p.Text(process.Stdout) + p.Text(process.Stderr)
+	}
+	for where, text := range texts {
+		if !strings.Contains(text, "berlin") {
+			g.t.Errorf("the evicted site is not in %s, so that search shows nothing", where)
+		}
+		for _, s := range secrets {
+			if strings.Contains(text, s.text) {
+				g.t.Errorf("the content of %s is in %s", s.path, where)
+			}
+		}
+	}
+}

@@ -63,3 +63,13 @@ func TestRemedyOfAFailedDialToASidecar(t *testing.T) {
 		}
 	}
 }
+
+// A sidecar of 0.3.0 does not start with the key that the remedy adds.
+func TestRemedyOfAMissingLinkKeyNamesTheVersion(t *testing.T) {
+	f := emptyMesh(t)
+	f.registerWithLinkKey("a", "a.example.org:1")
+	f.register("b/1")
+	if got := f.remedyOf(slimcppb.Reason_REASON_LINK_FAILED); !strings.Contains(got, "0.4.0 or later") {
+		t.Errorf("the remedy %q names no version", got)
+	}
+}

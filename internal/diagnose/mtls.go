@@ -40,7 +40,8 @@ func (c *checker) keyFault(link *fsm.Link) *Finding {
 	}
 	if source.Connected() && !hasLinkKey(source) {
 		return cannotLink("that port asks for mTLS, and the node has no link key").
-			withRemedy("give node %s a sidecar with links: {mtls: true}, and that sidecar's files in outbound_clients", source.ID)
+			withRemedy("give node %s a sidecar of 0.4.0 or later with links: {mtls: true}, "+
+				"and that sidecar's files in outbound_clients", source.ID)
 	}
 	for _, node := range []*fsm.Node{source, acceptor} {
 		secret, ok := c.view.Secret(node.Group)

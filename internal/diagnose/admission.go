@@ -16,7 +16,7 @@ import (
 const checkClocks = "check the token's age and the clocks of node and replica, then restart the node unless it has a sidecar"
 
 // refusalRemedies are for the refusals that other credentials would not cure, by the code of the lockout.
-var refusalRemedies = map[string]string{
+var refusalRemedies = map[string]string{ //nolint:gosec // These are no credentials.
 	"evicted":        "stop the node; to let it in again, end its eviction and restart it unless it has a sidecar",
 	"no_secret":      `if the site is yours, set its secret with "slim-cp group add", then restart the node unless it has a sidecar`,
 	"expired_token":  checkClocks,

@@ -40,7 +40,8 @@ func (c *checker) keyFault(link *fsm.Link) *Finding {
 	}
 	if source.Connected() && !hasLinkKey(source) {
 		return cannotLink("that port asks for mTLS, and the node has no link key").
-			withRemedy("give node %s a sidecar with links: {mtls: true}, and that sidecar's files in outbound_clients", source.ID)
+			withRemedy("give node %s a sidecar of 0.4.0 or later with links: {mtls: true}, "+
+				"and that sidecar's files in outbound_clients", source.ID)
 	}
 	for _, node := range []*fsm.Node{source, acceptor} {
 		secret, ok := c.view.Secret(node.Group)
@@ -69,11 +70,21 @@ func (c *checker) adviseOnMTLS(f *Finding, link *fsm.Link) {
 	source, acceptor, ok := c.mtlsEnds(link)
 	switch kind := dialfailure.In(link.StatusMessage); {
 	case ok && kind == dialfailure.Refused:
-		f.withRemedy("check that no proxy terminates TLS at that address, and that outbound_clients of node %s "+
-			"names its sidecar's link.pem, link.key and neighbours.pem", source.ID)
+		f.withRemedy("check that this address leads to the sidecar of node %s, that no proxy terminates TLS there, and that "+
+			"outbound_clients of node %s names its sidecar's link.pem, link.key and neighbours.pem", acceptor.ID, source.ID)
 	case ok && kind == dialfailure.NoAnswer:
 		f.withRemedy("check the firewall, DNS, and that this address leads to links.listen of the sidecar of node %s", acceptor.ID)
+	case acceptor != nil && kind != dialfailure.Refused && c.mayAwaitUpgrade(acceptor):
+		f.withRemedy("if the sidecar of node %s has links.listen, upgrade all replicas and run \"slim-cp cluster finalize-upgrade\"; "+
+			"otherwise check the firewall, DNS, the certificates and the external_endpoint", acceptor.ID)
 	}
+}
+
+// mayAwaitUpgrade reports whether a node's sidecar may keep its port shut for want of a list of neighbours.
+// An older schema does not record which sidecars accept links.
+func (c *checker) mayAwaitUpgrade(node *fsm.Node) bool {
+	detail, _ := node.ExternalDetail()
+	return c.view.ActiveSchema() < fsm.LinkKeySchema && node.Held() && detail.TLSRequired
 }
 
 // overlappingHosts finds the nodes as which another group could pose. A link key is trusted for its

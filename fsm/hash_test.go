@@ -249,6 +249,9 @@ func TestEveryFieldIsHashed(t *testing.T) {
 		"replicas":   func() { expectTableHashed(t, "replicas", func(s *tables) table[*Replica] { return s.replicas }) },
 		"unlinked":   func() { expectTableHashed(t, "unlinked", func(s *tables) table[UnlinkedGroup] { return s.unlinked }) },
 		"evictions":  func() { expectTableHashed(t, "evictions", func(s *tables) table[Eviction] { return s.evictions }) },
+		"evictionCounts": func() {
+			expectTableHashed(t, "evictionCounts", func(s *tables) table[evictionCount] { return s.evictionCounts })
+		},
 		"services": func() {
 			hashes := map[[32]byte]bool{}
 			for _, s := range []*service{{}, {revision: 1}, {root: "a"}} { // the rest follows from the names

@@ -201,7 +201,7 @@ func (j *joining) write() error {
 		return err
 	}
 	if len(outcome.Edited) > 0 {
-		j.warnf("no file was replaced, since these are from an older version or were edited: %s; --force replaces them",
+		j.warnf("the settings stay as they are, since these files are from an older version or were edited: %s; --force replaces them",
 			strings.Join(outcome.Edited, ", "))
 	}
 	if len(outcome.Replaced) > 0 {

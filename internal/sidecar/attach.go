@@ -73,7 +73,7 @@ func (n *node) stayAttached() {
 		n.sidecar.failures.Add(1)
 		if a.attached || time.Since(loggedAt) >= repeatAfter || err.Error() != logged && time.Since(loggedAt) >= refusalPause {
 			logged, loggedAt = err.Error(), time.Now()
-			n.log.Warn("not connected to the cluster, trying again", "reason", withHint(err))
+			n.log.Warn("not attached to the cluster, trying again", "reason", withHint(err))
 		}
 		switch {
 		case errors.Is(err, errEvicted):
@@ -242,7 +242,7 @@ func (a *attempt) setAttached(terms *slimcppb.HoldTerms) {
 	}
 	a.attached, a.served = true, true
 	replica, _ := peer.FromContext(a.up.stream.Context())
-	a.log.Info("connected to the cluster", "replica", replica.Addr, "holds", a.holds, "hold", limit)
+	a.log.Info("attached to the cluster", "replica", replica.Addr, "holds", a.holds, "hold", limit)
 }
 
 // part tells the cluster that the node is gone, behind the node's last words. The end of the stream

@@ -55,7 +55,10 @@ func (s Site) Save(force bool) (Outcome, error) {
 		if slices.Contains(replaced, secretFile) { // The cluster has just accepted the new one.
 			missing = append(missing, secretFile)
 		}
-		return Outcome{Edited: edited}, s.write(files, missing)
+		for _, name := range missing {
+			written = append(written, sumLine(name, files[name])...)
+		}
+		return Outcome{Edited: edited}, errors.Join(s.write(files, missing), durable.WriteFile(sumsPath, written))
 	}
 	// A file that stays as it is keeps its owner and mode, unless the site is being handed to the units.
 	due := slices.Concat(missing, replaced)

@@ -22,10 +22,11 @@ func TestEditKeepsNoNewSecretOutAndOutlastsForce(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(s.Dir, "node.yaml"), []byte("edited"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if save("second", false); read(secretFile) != "second" || read("node.yaml") != "edited" {
+	save("second", false)
+	if save("third", false); read(secretFile) != "third" || read("node.yaml") != "edited" {
 		t.Errorf("the secret is %q, and the node's file %q", read(secretFile), read("node.yaml"))
 	}
-	if save("second", true); read("node.yaml") == "edited" || read("node.yaml.old") != "edited" {
+	if save("third", true); read("node.yaml") == "edited" || read("node.yaml.old") != "edited" {
 		t.Error("the edit is still in use, or lost")
 	}
 }

@@ -62,7 +62,8 @@ func (d *driver) dialDuringPause(view *fsm.View) {
 	for len(d.pace.dials) > 0 {
 		link, ok := view.Link(d.pace.dials[0].ID)
 		d.pace.dials = d.pace.dials[1:]
-		if ok && link.SourceNode == d.id && isFirstPlainDial(link) && !d.seemsToStand(link) && d.dialDue(view, link, &effects{}) {
+		ownFirstDial := ok && link.SourceNode == d.id && isFirstPlainDial(link)
+		if ownFirstDial && !d.seemsToStand(link) && d.dialDue(view, link, &effects{}) {
 			d.sendLinks(view, linkPlan{creates: []*fsm.Link{link}})
 			return
 		}

@@ -190,11 +190,15 @@ func (d *driver) compareHeld(with *comparison, name desired.Name, next *step) (w
 			if isEnd && (stays.harm != "" || !desired.IsPing(name.Key.Name())) && !slices.ContainsFunc(next.undeletable, stays.standsFor) {
 				next.undeletable = append(next.undeletable, stays)
 			}
-		case isEnd && link.Status == fsm.LinkApplied && !link.Avoided && !held.Duplicate && name.Record != nil && !desired.IsChannel(name.Record):
+		case isEnd && carriesMessages(link, held) && name.Record != nil && !desired.IsChannel(name.Record):
 			working = append(working, key)
 		default:
 			next.deletes = append(next.deletes, key)
 		}
 	}
 	return working
+}
+
+func carriesMessages(link *fsm.Link, held *mirror.Link) bool {
+	return link.Status == fsm.LinkApplied && !link.Avoided && !held.Duplicate
 }

@@ -132,8 +132,8 @@ func (d *driver) linksConfirmed(view *fsm.View, node *fsm.Node, m *mirror.Mirror
 		}
 		live++
 		held, ok := m.Link(link.ID)
-		if !ok || held.Duplicate || held.Outgoing != (link.SourceNode == d.id) || held.Peer != known.Peer(link.ID) ||
-			link.Status != fsm.LinkApplied || view.RouteRevision(link, d.id, &fsm.NameRecord{}) > node.Acked {
+		sameConnection := ok && !held.Duplicate && held.Outgoing == (link.SourceNode == d.id) && held.Peer == known.Peer(link.ID)
+		if !sameConnection || link.Status != fsm.LinkApplied || view.RouteRevision(link, d.id, &fsm.NameRecord{}) > node.Acked {
 			return false
 		}
 	}

@@ -39,7 +39,7 @@ func Parse(text string) (string, Scheme, error) {
 		return text, SchemeNone, CheckAddress(text)
 	}
 	parsed, err := url.Parse(text)
-	if err != nil || parsed.Hostname() == "" || strings.Trim(parsed.Path, "/") != "" || parsed.RawQuery != "" || parsed.User != nil {
+	if err != nil || parsed.Hostname() == "" || hasMoreThanAddress(parsed) {
 		return "", SchemeNone, errEndpoint
 	}
 	switch parsed.Scheme {
@@ -52,6 +52,10 @@ func Parse(text string) (string, Scheme, error) {
 	default:
 		return "", SchemeNone, errEndpoint
 	}
+}
+
+func hasMoreThanAddress(parsed *url.URL) bool {
+	return strings.Trim(parsed.Path, "/") != "" || parsed.RawQuery != "" || parsed.User != nil
 }
 
 // CheckAddress returns an error unless an address is HOST:PORT.

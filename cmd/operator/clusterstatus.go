@@ -12,33 +12,36 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 func (t *tree) clusterStatusCommand() *cobra.Command {
 	var wait, exitCode bool
+	var expected uint
 	command := &cobra.Command{
 		Use:   "status",
 		Short: "Show the replicas, who leads, and how many may fail",
 		Long: "Show the replicas, who leads, and how many may fail, as the replica at --server sees it. It needs no leader.\n\n" +
 			"With --wait it returns as soon as somebody leads and every replica is healthy, ready and, unless an operator demoted it, " +
-			"votes, which is when the next one may be restarted; --" + timeoutFlag + " then limits the whole wait (1m if it is not given).\n\n" +
+			"votes, which is when the next one may be restarted; --" + timeoutFlag + " then limits the whole wait (1m if it is not given). " +
+			"A replica that has not joined yet is not missed, so a script that has just started replicas gives --expect-replicas.\n\n" +
 			"Exit codes: 0 whatever the answer says; with --wait or --exit-code 4 if nobody leads, or a replica is not healthy, not ready " +
 			"or does not vote yet. The message says which.",
 		Args: cobra.NoArgs,
 		RunE: func(command *cobra.Command, _ []string) error {
-			return t.showClusterStatus(command, wait, exitCode || wait)
+			return t.showClusterStatus(command, wait, exitCode || wait || expected > 0, expected)
 		},
 	}
 	command.Flags().BoolVar(&wait, "wait", false, "wait until somebody leads and every replica is healthy, ready and votes")
 	command.Flags().BoolVar(&exitCode, "exit-code", false, "exit with 4 unless somebody leads and every replica is healthy, ready and votes")
+	command.Flags().UintVar(&expected, "expect-replicas", 0, "also need at least this `number` of members; implies --exit-code")
 	return command
 }
 
-func (t *tree) showClusterStatus(command *cobra.Command, wait, judged bool) error {
+func (t *tree) showClusterStatus(command *cobra.Command, wait, judged bool, expected uint) error {
 	answer, _, err := await(t, command, waitIf(wait), "cluster status", func(ctx context.Context, c client) (*slimcppb.ClusterStatusResponse, error) {
 		return c.ClusterStatus(ctx, &slimcppb.ClusterStatusRequest{})
-	}, func(answer *slimcppb.ClusterStatusResponse) bool { return clusterProblem(answer) == "" })
+	}, func(answer *slimcppb.ClusterStatusResponse) bool { return clusterProblem(answer, expected) == "" })
 	if err != nil {
 		return err
 	}
@@ -48,14 +51,14 @@ func (t *tree) showClusterStatus(command *cobra.Command, wait, judged bool) erro
 	} else {
 		err = t.printMessage(command, "", answer)
 	}
-	if problem := clusterProblem(answer); err == nil && judged && problem != "" {
+	if problem := clusterProblem(answer, expected); err == nil && judged && problem != "" {
 		return notConverged(problem)
 	}
 	return err
 }
 
 // clusterProblem says why the cluster is not as well as it can be, "" if it is.
-func clusterProblem(answer *slimcppb.ClusterStatusResponse) string {
+func clusterProblem(answer *slimcppb.ClusterStatusResponse, expected uint) string {
 	switch {
 	case len(answer.GetReplicas()) == 0:
 		return "the replica asked is not a member of a cluster"
@@ -63,6 +66,8 @@ func clusterProblem(answer *slimcppb.ClusterStatusResponse) string {
 		return "the quorum is lost"
 	case answer.GetLeaderId() == "":
 		return "nobody leads"
+	case uint(len(answer.GetReplicas())) < expected:
+		return fmt.Sprintf("%d of %d expected replicas are members", len(answer.GetReplicas()), expected)
 	}
 	for _, replica := range answer.GetReplicas() {
 		switch {

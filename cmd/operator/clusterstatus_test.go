@@ -12,7 +12,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 // clusterServer is a control plane that answers cluster status as the test says.
@@ -105,6 +105,23 @@ func TestClusterStatusWaits(t *testing.T) {
 	got = run(t, Options{}, "cluster", "status", "--wait", "--timeout", "1s", "--server", serve(t, never))
 	if got.code != ExitNotConverged || never.asked.Load() < 2 || !strings.Contains(got.stderr, "cp-1-1 is not ready") {
 		t.Errorf("exit code %d after %d looks: %s", got.code, never.asked.Load(), got.stderr)
+	}
+}
+
+// A new cluster begins with one member, who is healthy before the others have joined.
+func TestClusterStatusWaitsForExpectedReplicas(t *testing.T) {
+	isolate(t)
+	server := &clusterServer{answer: func(asked int32) (*slimcppb.ClusterStatusResponse, error) {
+		return threeReplicas(func(a *slimcppb.ClusterStatusResponse) { a.Replicas = a.Replicas[:min(asked, 3)] }), nil
+	}}
+	args := []string{"cluster", "status", "--expect-replicas", "3", "--server", serve(t, server)}
+	got := run(t, Options{}, args...)
+	if got.code != ExitNotConverged || !strings.Contains(got.stderr, "1 of 3 expected replicas") {
+		t.Errorf("with one member: exit code %d, %s", got.code, got.stderr)
+	}
+	got = run(t, Options{}, append(args, "--wait")...)
+	if got.code != 0 || server.asked.Load() != 3 {
+		t.Errorf("exit code %d after %d looks: %s", got.code, server.asked.Load(), got.stderr)
 	}
 }
 

@@ -155,7 +155,7 @@ func operatorSteps(result clusterfiles.Result) (steps []nextStep) {
 		if folder := clusterfiles.OperatorFolder(name); i == 0 || result.Changed(folder) {
 			steps = append(steps, nextStep{"Connect as " + name + ", who needs only the folder " + folder, []string{
 				fmt.Sprintf(`export SLIM_CP_CONTEXT=%s %s="$PWD/%s/%s"`, name, contextsVariable, folder, clusterfiles.ContextsFile),
-				"slim-cp cluster status --wait",
+				fmt.Sprint("slim-cp cluster status --wait --expect-replicas ", len(result.Replicas)),
 			}})
 		}
 	}

@@ -194,7 +194,7 @@ func (g *guideLab) killAllReplicas() {
 // restore takes back a later secret of a site, which shows that the snapshot has the one that the site uses.
 func (g *guideLab) restore(site *computer) {
 	g.follow("backup.md", "Save a snapshot")
-	g.follow("rotate.md", "Change the secret of a group")
+	g.enter(g.desk, page.Section(g.t, "sites.md", "Change a secret")[0].Text)
 	g.await("the warning of the old secret", func() bool { return g.finds("OLD_SECRET") })
 	if printed := g.follow("backup.md", "Restore into a running cluster"); !strings.Contains(printed, site.name) {
 		g.t.Errorf("the restore does not name the group whose secret it takes back:\n%s", printed)
@@ -275,7 +275,7 @@ func (g *guideLab) secrets() (all []secret) {
 
 func (g *guideLab) expectNoLeak(secrets []secret) {
 	secrets = append(secrets, secret{"any key", "PRIVATE KEY"},
-		secret{"berlin.secret", strings.TrimSpace(g.shell(g.desk, "cat berlin.secret"))})
+		secret{"new.secret", strings.TrimSpace(g.shell(g.desk, "cat new.secret"))})
 	texts := map[string]string{
 		"the events":     g.shell(g.desk, "slim-cp events --limit 0 -o json"),
 		"the audit list": g.shell(g.desk, "slim-cp audit list -o json"),

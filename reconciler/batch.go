@@ -51,6 +51,9 @@ const maxMarked = 10_000
 const (
 	// lookUpCost is how many names a pass visits in the time that it takes to look one up.
 	lookUpCost = 20
+	// surplusCost is how many names a pass visits in the time that it spends on a route that the node holds,
+	// if some of those are unwanted. Under churn some always are.
+	surplusCost = 5
 	// fewMarked names are always looked up.
 	fewMarked = 100
 )
@@ -76,14 +79,19 @@ func (b *batch) waiting() bool { return b.nextAll || b.nextConfirms || len(b.nex
 
 func (b *batch) atRest() bool { return !b.open && !b.waiting() && !b.blocked }
 
-// start opens a batch of what is marked. If that is everything, or so much that one pass over
-// all names is cheaper than looking each up, all says which names differ and whether there is
-// something to confirm.
-func (b *batch) start(view *fsm.View, all func() (names []desired.Name, relevant bool)) {
+// passIsCheaper reports whether one pass over all names costs less than looking up the marked ones. If a
+// driver that has fallen behind took the dearer way, it would fall further behind.
+func (b *batch) passIsCheaper(names, held int) bool {
+	return len(b.next) > max(fewMarked, (names+held*surplusCost)/lookUpCost)
+}
+
+// start opens a batch of what is marked, for a node that holds so many routes. If everything is marked, or a
+// pass is cheaper, all says which names differ and whether there is something to confirm.
+func (b *batch) start(view *fsm.View, held int, all func() (names []desired.Name, relevant bool)) {
 	var names []desired.Name
 	relevant := false
 	b.noSurplus = false
-	if b.nextAll || len(b.next) > max(fewMarked, view.NameCount()/lookUpCost) {
+	if b.nextAll || b.passIsCheaper(view.NameCount(), held) {
 		names, relevant = all()
 		if b.cause == (fsm.RouteWait{}) {
 			b.waitingSince = time.Time{}

@@ -32,12 +32,29 @@ func TestBatchesStayBlockedUntilAllNamesAreCompared(t *testing.T) {
 	all := func() ([]desired.Name, bool) { return nil, false }
 	b.blocked = true
 	b.mark(timerName.Key())
-	if b.start(view, all); !b.blocked {
+	if b.start(view, 0, all); !b.blocked {
 		t.Error("a batch of one name may confirm")
 	}
 	b.markAll()
-	if b.start(view, all); b.blocked {
+	if b.start(view, 0, all); b.blocked {
 		t.Error("a batch of all names may not confirm")
+	}
+}
+
+// A gateway that is a second behind the churn must not compare all its routes to catch up.
+func TestOnlyANodeThatLacksMostRoutesGetsAPassForManyNames(t *testing.T) {
+	for held, wantPass := range map[int]bool{0: true, 10_000: false} {
+		b, passed := newBatch(), false
+		for i := range 1000 {
+			b.mark(fsm.Name{C0: strconv.Itoa(i)}.Key())
+		}
+		b.start(fsm.New().View(), held, func() ([]desired.Name, bool) {
+			passed = true
+			return nil, false
+		})
+		if passed != wantPass {
+			t.Errorf("with %d routes: a pass %v, want %v", held, passed, wantPass)
+		}
 	}
 }
 

@@ -27,7 +27,7 @@ func (d *driver) reconcileRoutes(view *fsm.View, node *fsm.Node) {
 	}
 	forwarding := view.ForwardingLinks(d.id)
 	if !d.batch.open {
-		d.batch.start(view, func() ([]desired.Name, bool) {
+		d.batch.start(view, d.mirror.RouteCount(), func() ([]desired.Name, bool) {
 			d.l.undeletable.forget(d.id)
 			names, stamped := d.differing(view, node, forwarding)
 			if recalled := d.l.releases.Plan(d.group).RecalledFrom(view, d.id, d.mirror.CanDelete); len(recalled) > 0 {

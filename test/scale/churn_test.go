@@ -30,7 +30,7 @@ func agentFleet(name string, replicas int) scenario {
 }
 
 func churnScenarios() (all []scenario) {
-	for _, rate := range []int{20, 200, 1000} {
+	for _, rate := range []int{20, 200, 500, 1000} {
 		for _, replicas := range []int{1, 3} {
 			for _, way := range []string{"direct", "sidecars"} {
 				s := agentFleet(fmt.Sprintf("churn-%d-replicas-%d-%s", rate, replicas, way), replicas)
@@ -75,6 +75,13 @@ type agentRoute struct {
 	agent uint64
 }
 
+// timeArrivals times the routes that are set from now until its next call.
+func (r *run) timeArrivals() *arrivals {
+	timed := &arrivals{delays: map[agentRoute]time.Duration{}}
+	r.arrivals.Store(timed)
+	return timed
+}
+
 func (a *arrivals) add(node string, name *dataplanepb.Name) {
 	id := name.GetName().GetNameId()
 	route := agentRoute{node, id.GetId_1()}
@@ -107,8 +114,7 @@ func (r *run) totals() []figure {
 
 // measureChurn asks the replicas nothing while it takes their processor time.
 func (r *run) measureChurn(rate int) {
-	timed := &arrivals{delays: map[agentRoute]time.Duration{}}
-	r.arrivals.Store(timed)
+	timed := r.timeArrivals()
 	earlier, saveProfile := r.totals(), r.profileLeader()
 	ctx, cancel := context.WithTimeout(r.Context(), *churnTime)
 	defer cancel()

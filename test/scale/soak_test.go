@@ -72,17 +72,22 @@ func (r *run) soak(gauges []*gauge) {
 	for _, g := range gauges {
 		fmt.Print("  ", g.what)
 	}
-	fmt.Println()
+	fmt.Println("  routes set, and their delay")
 	samples := max(int(*soakTime/time.Minute), 12)
 	tick, begun := time.Tick(*soakTime/time.Duration(samples)), time.Now()
 	for i := 1; i <= samples; i++ {
+		timed := r.timeArrivals()
 		<-tick
+		delays := timed.milliseconds()
+		if len(delays) == 0 {
+			r.Fatal("no agent has got a route since the last sample")
+		}
 		fmt.Printf("%6.1f", time.Since(begun).Minutes())
 		for _, g := range gauges {
 			g.samples = append(g.samples, g.read())
 			fmt.Printf("  %*.1f", len(g.what), g.samples[i-1])
 		}
-		fmt.Println()
+		fmt.Printf("  %d, median %.0f ms, p99 %.0f ms\n", len(delays), percentile(delays, 50), percentile(delays, 99))
 		if i == samples/6 || i == samples/3 {
 			leader := r.leader()
 			fmt.Printf("the leader %s is killed, and starts again\n", leader.Member.Name)

@@ -55,7 +55,7 @@ func TestDamagedFileDoesNotReplaceAGoodOne(t *testing.T) {
 		t.Fatal(unused, err)
 	}
 	change(ca.CA(), "", "-----BEGIN CERTIFICATE-----\nMIIB")
-	if unused, err := security.Refresh(time.Now()); unused == nil || !strings.Contains(unused.Error(), "cut off") || err != nil {
+	if unused, err := security.Refresh(time.Now()); unused == nil || !strings.Contains(unused.Error(), "incomplete") || err != nil {
 		t.Error(unused, err)
 	}
 }

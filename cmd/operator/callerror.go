@@ -80,7 +80,7 @@ func (e *callError) reason() string {
 		return "no answer within " + limitText(e.limit)
 	}
 	if reset {
-		text = "the call was cut off"
+		text = "the call was interrupted"
 	}
 	return code.Code(answer.Code()).String() + ": " + e.vocabulary.say(text)
 }

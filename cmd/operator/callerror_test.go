@@ -104,7 +104,7 @@ func TestReasons(t *testing.T) {
 			codes.Unavailable, `connection error: desc = "error reading from server: EOF", received prior goaway`,
 			`x at h:1: UNAVAILABLE: connection error: desc = "error reading from server: EOF", received prior goaway`,
 		},
-		{codes.Unavailable, reset, "x at h:1: UNAVAILABLE: the call was cut off"},
+		{codes.Unavailable, reset, "x at h:1: UNAVAILABLE: the call was interrupted"},
 		{codes.Unavailable, "save: rpc error: code = Unavailable desc = no leader", "x at h:1: UNAVAILABLE: save: no leader"},
 	} {
 		asked := newServers([]endpoint{{Endpoint: dial.Endpoint{Address: "h:1"}}}, 0)

@@ -18,8 +18,8 @@ func NewSidecarCommand(version string) *cobra.Command {
 	var given process.Flags
 	command := &cobra.Command{
 		Use:   "sidecar",
-		Short: "Keep a node's links while the control plane is away",
-		Long: "Keep a node's links while the control plane is away. The sidecar runs beside one node, holds its stream and passes it on to any replica. " +
+		Short: "Keep a node's links while no replica answers",
+		Long: "Keep a node's links while no replica answers. The sidecar runs beside one node, holds its stream and passes it on to any replica. " +
 			"The flags replace keys of the file.\n\nExit codes: 0 stopped, 1 did not start, 2 wrong command line.",
 		Example: "  slim-cp sidecar --config /etc/slim/sidecar.yaml\n  slim-cp sidecar --dir ./sidecar --server http://127.0.0.1:50052,http://127.0.0.1:50062",
 		Args:    cobra.NoArgs,

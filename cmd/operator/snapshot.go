@@ -167,7 +167,7 @@ func isTerminal(w io.Writer) bool {
 	return file != nil && isatty.IsTerminal(file.Fd())
 }
 
-var errCutSnapshot = errors.New("the snapshot was cut off on its way")
+var errCutSnapshot = errors.New("the snapshot was truncated on its way")
 
 // receiveSnapshot writes what a stream brings, to its last part.
 func receiveSnapshot(w io.Writer, stream grpc.ServerStreamingClient[slimcppb.SaveSnapshotResponse]) error {

@@ -89,7 +89,7 @@ func sayRecovery(to io.Writer, recovery cluster.Recovery, options cluster.Recove
 		fmt.Fprintf(to, "  %s at %s (%s): %s\n", member.ReplicaID, member.Address, role, fate)
 	}
 	if recovery.Cut > 0 {
-		what, verb := "are", "cut off"
+		what, verb := "are", "dropped"
 		if recovery.Cut == 1 {
 			what = "is"
 		}

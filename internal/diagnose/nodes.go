@@ -182,7 +182,7 @@ func (c *checker) siblingRoutes(node *fsm.Node) *Finding {
 		}
 	}
 	if len(away) > 0 {
-		f.Cause += fmt.Sprintf(", as far as can be told while %s has no stream (if it runs, mend that first)", some(away))
+		f.Cause += fmt.Sprintf(", as far as can be told while %s is not connected (if it runs, fix that first)", some(away))
 	}
 	if faults.Missing.Count == 0 && len(away) == len(faults.Stale.Siblings) {
 		f.Impact = Unknown

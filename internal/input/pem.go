@@ -50,7 +50,7 @@ func PEM(content []byte) ([]Block, error) {
 	number, began := 0, 0
 	var err error
 	damaged := func(line int) {
-		err = cmp.Or[error](err, &LineError{line, "a PEM block is damaged or cut off: copy it again, or remove it"})
+		err = cmp.Or[error](err, &LineError{line, "a PEM block is damaged or incomplete: copy it again, or remove it"})
 	}
 	for whole := range strings.Lines(text) {
 		number++

@@ -23,7 +23,7 @@ const prefix = "slimcp1-"
 var ErrNoInvitation = errors.New("no invitation was found: it is a long word that begins with " + prefix)
 
 var (
-	errMistyped = errors.New("the invitation is mistyped or cut off: copy the whole line, which begins with " + prefix)
+	errMistyped = errors.New("the invitation is mistyped or incomplete: copy the whole line, which begins with " + prefix)
 	errSeveral  = errors.New("the text has several invitations: give only that of this site")
 )
 

@@ -67,7 +67,7 @@ const (
 	Reason_REASON_RULES_UNPROTECTED    Reason = 37 // there are rules for names, but nodes do not prove their group
 	Reason_REASON_NODE_DRAINED         Reason = 38 // a node is drained, or its links still move
 	Reason_REASON_LINK_UNSTABLE        Reason = 39 // a link is lost again and again while both its nodes are well
-	Reason_REASON_SIBLING_ROUTES       Reason = 45 // a node lacks routes to a sibling, or keeps some that lead nowhere
+	Reason_REASON_SIBLING_ROUTES       Reason = 45 // a node lacks routes to a peer, or keeps some that lead nowhere
 	Reason_REASON_NODE_REFUSED         Reason = 60 // a replica has refused a node
 	Reason_REASON_NODE_HELD_BACK       Reason = 61 // a node waits for a limit, or until its credentials can be judged
 	Reason_REASON_CREDENTIALS_OUTDATED Reason = 62 // a connected node could not register again

@@ -369,7 +369,7 @@ type Drain struct {
 	state          protoimpl.MessageState `protogen:"open.v1"`
 	SinceUnixNanos int64                  `protobuf:"varint,1,opt,name=since_unix_nanos,json=sinceUnixNanos,proto3" json:"since_unix_nanos,omitempty"`
 	Moving         uint64                 `protobuf:"varint,2,opt,name=moving,proto3" json:"moving,omitempty"`   // links that have yet to move, or are on their way
-	Staying        uint64                 `protobuf:"varint,3,opt,name=staying,proto3" json:"staying,omitempty"` // links that no sibling can take
+	Staying        uint64                 `protobuf:"varint,3,opt,name=staying,proto3" json:"staying,omitempty"` // links that no peer can take
 	// What the drain waits for now, in plain words.
 	WaitsFor      string `protobuf:"bytes,4,opt,name=waits_for,json=waitsFor,proto3" json:"waits_for,omitempty"`
 	unknownFields protoimpl.UnknownFields

@@ -93,7 +93,11 @@ func (t *tree) invite(command *cobra.Command, line *slimcppb.InvitationLine, req
 		return err
 	}
 	id, expires := answer.GetInvitation().GetId(), answer.GetInvitation().GetExpiresUnixNanos()
-	notes, links := []string{"At the site, run: sudo slim-cp group join INVITATION_FILE --dir /etc/slim"}, []string{}
+	notes := []string{
+		"At the site, run: sudo slim-cp group join INVITATION_FILE --dir /etc/slim",
+		"If other sites dial it, add: --external-endpoint HOST:46359",
+	}
+	links := []string{}
 	if answer.GetEvicted() {
 		notes = append(notes, "The group stays evicted until the new site joins. Its former secret then lets nobody in.")
 	}

@@ -232,7 +232,11 @@ func (j *joining) print(command *cobra.Command) error {
 	warn(command, j.warnings...)
 	commands := j.commands()
 	text := fmt.Sprintf("Group %s has joined, and its files are in %s.\n", printable(j.Group), printable(j.Dir))
-	text += j.serviceHint() + indented("Start its node:", commands)
+	heading := "Start its node:"
+	if j.Service != nil {
+		heading = "Start its node, as root:"
+	}
+	text += j.serviceHint() + indented(heading, commands)
 	return Print(command, text, map[string]any{"group": j.Group, "dir": j.Dir, "commands": commands}, j.Group)
 }
 

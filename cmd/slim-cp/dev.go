@@ -187,7 +187,7 @@ func newDevAction(action, short, done string) *cobra.Command {
 			if len(outcome.Nodes) > 0 {
 				return operator.Print(command, done+" "+strings.Join(outcome.Nodes, ", ")+"\n", outcome, outcome.Nodes...)
 			}
-			text := "Nothing to start"
+			text := "All replicas run (to start a node or a group, name it)"
 			if len(outcome.Replicas) > 0 {
 				text = done + " " + strings.Join(outcome.Replicas, ", ")
 			}

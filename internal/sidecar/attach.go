@@ -95,7 +95,7 @@ func (n *node) stayAttached() {
 // withHint adds what to do to the errors by which gRPC and TLS report a wrong setting.
 func withHint(err error) string {
 	for _, known := range [][2]string{
-		{"unknown authority", "name the replicas' CA in controller.tls.ca_source"},
+		{"unknown authority", "controller.tls.ca_source lacks the replicas' CA: see docs/troubleshooting.md#a-ca-is-wrong"},
 		{"server preface", "the endpoint must be a southbound port, and one with TLS needs https://"},
 		{"does not look like a TLS handshake", "a port without TLS needs http://"},
 		{"tls: internal error", "the endpoint must be a southbound port"},

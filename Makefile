@@ -184,8 +184,8 @@ bench-scale: ## what fleets of up to 10,000 nodes cost, and churn: FLEET=2000-no
 	go test -run '^$$' -bench 'Scale/$(FLEET)' -benchtime 1x -timeout 120m -tags e2e ./test/scale -args $(SCALE)
 
 .PHONY: bench-links soak
-soak: ## 30 minutes of churn, in which heap, goroutines and disk must level off: SOAK="-soak.time 1h -soak.rate 50 -groups 20 -names 2000"
-	go test -run '^$$' -bench Soak -benchtime 1x -timeout 0 -tags e2e ./test/scale -args $(SOAK)
+soak: ## 30 minutes of churn, in which heap, goroutines and disk must level off: SOAK="-soak.time 1h -soak.rate 50 -groups 100"
+	go test -run '^$$' -bench Soak -benchtime 1x -timeout 0 -tags e2e ./test/scale -args -groups 10 $(SOAK)
 
 bench-links: venv ## a link of real nodes whose TLS the hub's sidecar terminates, beside one with the node's own TLS
 	go test -run '^$$' -bench Links -benchtime 1x -timeout 15m -tags e2e ./test/scale

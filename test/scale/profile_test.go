@@ -50,8 +50,14 @@ func (r *run) profileLeader() (wait func()) {
 	}
 }
 
-// liveHeap returns the megabytes that are left after a collection. A replica pauses between two profiles.
+// liveHeap returns the megabytes that a replica keeps. One collection also leaves whatever was allocated
+// while it ran, such as the buffers of a snapshot, so this takes the least of three.
 func (r *run) liveHeap(member *process.Replica) float64 {
+	return min(r.heapAfterCollection(member), r.heapAfterCollection(member), r.heapAfterCollection(member))
+}
+
+// heapAfterCollection is in megabytes. A replica pauses between two profiles.
+func (r *run) heapAfterCollection(member *process.Replica) float64 {
 	var bytes float64
 	r.until("profiled", time.Second, func() bool {
 		profile, _ := profileOf(member, "heap?gc=1&debug=1")

@@ -75,10 +75,11 @@ func (r *run) soak(gauges []*gauge) {
 	fmt.Println("  routes set, and their delay")
 	samples := max(int(*soakTime/time.Minute), 12)
 	tick, begun := time.Tick(*soakTime/time.Duration(samples)), time.Now()
+	timed := r.timeArrivals()
 	for i := 1; i <= samples; i++ {
-		timed := r.timeArrivals()
 		<-tick
 		delays := timed.milliseconds()
+		timed = r.timeArrivals()
 		if len(delays) == 0 {
 			r.Fatal("no agent has got a route since the last sample")
 		}

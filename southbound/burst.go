@@ -10,20 +10,29 @@ const (
 	// burstMessages come in a row, at least, when a node has dropped some: it queues
 	// 128 for a stream, answers among them, and drops what comes then (protocol N8).
 	burstMessages = 64
-	// burstQuiet ends a burst.
+	// burstQuiet ends a burst. It is also the length of the windows in which messages are counted.
 	burstQuiet = time.Second
+	// longestBurst is when the leader is told of a burst that still goes on.
+	longestBurst = time.Minute
 	// burstSettledAfter is ample time for a leader to commit what a route list has shown it.
 	burstSettledAfter = time.Minute
 )
 
-// burst notices when a node has said very much without a pause. One goroutine,
-// the reader, calls begin and end around each message.
+// burst notices when a node has said very much at once. A full queue arrives within a second, so two
+// windows hold all of it. A node that changes ten names each second never pauses, but drops nothing, and
+// has only 20 messages in them. One goroutine, the reader, calls begin and end around each message.
 type burst struct {
-	over     func()      // called from another goroutine when a burst has ended
+	over     func()      // called from another goroutine when a burst has ended, or has lasted long
 	happened atomic.Bool // It is true until a leader has made up for the burst.
 
-	mu       sync.Mutex
-	count    int
+	mu sync.Mutex
+	// count and previous are the messages of this window and of the one before.
+	count, previous int
+	// waited is how long the reader has waited for messages in this window.
+	waited time.Duration
+	// untoldSince is when the burst began, or when the leader was last told of it; zero outside of one.
+	untoldSince time.Time
+
 	last     time.Time   // when the last message was dealt with
 	quiet    *time.Timer // runs between the messages of a burst
 	markedAt time.Time   // when something may last have been dropped
@@ -37,14 +46,22 @@ type burst struct {
 func (b *burst) begin() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if b.quiet != nil {
-		b.quiet.Stop()
-	}
-	if time.Since(b.last) >= burstQuiet {
-		b.count = 0
+	switch gap := time.Since(b.last); {
+	case gap >= burstQuiet:
+		b.count, b.previous, b.waited = 0, 0, 0
+	case b.waited+gap >= burstQuiet:
+		b.count, b.previous, b.waited = 0, b.count, 0
+	default:
+		b.waited += gap
 	}
 	b.count++
+	if b.goesOn() && b.quiet != nil {
+		b.quiet.Stop()
+	}
 }
+
+// goesOn reports whether the present message belongs to a burst. b.mu is held.
+func (b *burst) goesOn() bool { return b.count+b.previous > burstMessages }
 
 // dropped makes a burst of the present message: this replica drops a part of it.
 func (b *burst) dropped() {
@@ -58,15 +75,28 @@ func (b *burst) end() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.last = time.Now()
-	if b.count <= burstMessages {
+	if !b.goesOn() {
 		return
 	}
 	b.markLocked()
+	if b.untoldSince.IsZero() {
+		b.untoldSince = b.last
+	} else if b.last.Sub(b.untoldSince) >= longestBurst {
+		b.untoldSince = b.last
+		go b.over()
+	}
 	if b.quiet == nil {
-		b.quiet = time.AfterFunc(burstQuiet, b.over)
+		b.quiet = time.AfterFunc(burstQuiet, b.ended)
 	} else {
 		b.quiet.Reset(burstQuiet)
 	}
+}
+
+func (b *burst) ended() {
+	b.mu.Lock()
+	b.untoldSince = time.Time{}
+	b.mu.Unlock()
+	b.over()
 }
 
 // mark notes that the state may lack something that only the node's route list shows.

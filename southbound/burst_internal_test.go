@@ -52,3 +52,51 @@ func TestBurstIsForgottenOnlyBehindALaterListOfTheSameLeader(t *testing.T) {
 		}
 	}
 }
+
+// Agents that come and go leave a node no pause of a second.
+func TestBurstsOfANodeWithChurn(t *testing.T) {
+	for what, test := range map[string]struct {
+		atOnce    int
+		gap, time time.Duration
+		pause     time.Duration
+		want      int32
+	}{
+		"steady churn is no burst":      {gap: 50 * time.Millisecond, time: time.Minute, pause: time.Minute},
+		"a burst ends amid churn":       {atOnce: 128, gap: 50 * time.Millisecond, time: 4 * time.Second, want: 1},
+		"a burst without end is told":   {gap: 10 * time.Millisecond, time: 150 * time.Second, want: 2},
+		"and once more when it is over": {gap: 10 * time.Millisecond, time: 150 * time.Second, pause: time.Minute, want: 3},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			var told atomic.Int32
+			b := &burst{over: func() { told.Add(1) }}
+			hear(b, test.atOnce, 0)
+			hear(b, int(test.time/test.gap), test.gap)
+			pass(test.pause)
+			synctest.Wait()
+			if told.Load() != test.want {
+				t.Errorf("%s: told %d times, want %d", what, told.Load(), test.want)
+			}
+		})
+	}
+}
+
+func TestABurstIsNoticedWheneverItBegins(t *testing.T) {
+	for earlier := range 20 {
+		synctest.Test(t, func(t *testing.T) {
+			b := &burst{over: func() {}}
+			hear(b, earlier, 100*time.Millisecond)
+			hear(b, burstMessages+1, 15*time.Millisecond)
+			if !b.happened.Load() {
+				t.Errorf("not after %d slow messages", earlier)
+			}
+		})
+	}
+}
+
+func hear(b *burst, messages int, gap time.Duration) {
+	for range messages {
+		b.begin()
+		b.end()
+		pass(gap)
+	}
+}

@@ -12,8 +12,8 @@ const (
 	burstMessages = 64
 	// burstQuiet ends a burst. It is also the length of the windows in which messages are counted.
 	burstQuiet = time.Second
-	// longestBurst is when the leader is told of a burst that still goes on.
-	longestBurst = time.Minute
+	// burstInterval is how often the leader is told of the bursts of a node that never pauses.
+	burstInterval = time.Minute
 	// burstSettledAfter is ample time for a leader to commit what a route list has shown it.
 	burstSettledAfter = time.Minute
 )
@@ -30,11 +30,13 @@ type burst struct {
 	count, previous int
 	// waited is how long the reader has waited for messages in this window.
 	waited time.Duration
-	// untoldSince is when the burst began, or when the leader was last told of it; zero outside of one.
+	// untoldSince is the time of the first message of a burst since toldAt, or zero.
 	untoldSince time.Time
+	// toldAt is when the leader was last told of a burst.
+	toldAt time.Time
 
 	last     time.Time   // when the last message was dealt with
-	quiet    *time.Timer // runs between the messages of a burst
+	quiet    *time.Timer // runs between messages while a burst is untold
 	markedAt time.Time   // when something may last have been dropped
 	// listedAt is when the leader of listedTerm first got a route list that is newer than that.
 	listedAt   time.Time
@@ -55,7 +57,7 @@ func (b *burst) begin() {
 		b.waited += gap
 	}
 	b.count++
-	if b.goesOn() && b.quiet != nil {
+	if b.quiet != nil {
 		b.quiet.Stop()
 	}
 }
@@ -75,28 +77,39 @@ func (b *burst) end() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.last = time.Now()
-	if !b.goesOn() {
-		return
+	if b.goesOn() {
+		b.markLocked()
+		if b.untoldSince.IsZero() {
+			b.untoldSince = b.last
+		}
 	}
-	b.markLocked()
-	if b.untoldSince.IsZero() {
-		b.untoldSince = b.last
-	} else if b.last.Sub(b.untoldSince) >= longestBurst {
-		b.untoldSince = b.last
-		go b.over()
-	}
-	if b.quiet == nil {
-		b.quiet = time.AfterFunc(burstQuiet, b.ended)
-	} else {
+	switch {
+	case b.untoldSince.IsZero():
+	case b.dueWithoutPause():
+		b.tellLocked()
+	case b.quiet == nil:
+		b.quiet = time.AfterFunc(burstQuiet, b.paused)
+	default:
 		b.quiet.Reset(burstQuiet)
 	}
 }
 
-func (b *burst) ended() {
+// dueWithoutPause reports whether to tell of a burst although the node goes on talking. That must be rare:
+// announcements bunch up behind the list that the leader then reads, and look like the next burst. b.mu is held.
+func (b *burst) dueWithoutPause() bool {
+	ended, long := time.Since(b.markedAt) >= burstQuiet, time.Since(b.untoldSince) >= burstInterval
+	return (ended || long) && time.Since(b.toldAt) >= burstInterval
+}
+
+func (b *burst) paused() {
 	b.mu.Lock()
-	b.untoldSince = time.Time{}
-	b.mu.Unlock()
-	b.over()
+	defer b.mu.Unlock()
+	b.tellLocked()
+}
+
+func (b *burst) tellLocked() {
+	b.untoldSince, b.toldAt = time.Time{}, time.Now()
+	go b.over()
 }
 
 // mark notes that the state may lack something that only the node's route list shows.

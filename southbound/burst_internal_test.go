@@ -80,6 +80,29 @@ func TestBurstsOfANodeWithChurn(t *testing.T) {
 	}
 }
 
+// Announcements bunch up behind a long list. If each bunch caused another list, that would never end.
+func TestBurstsAmidChurnAreToldOnceAMinute(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var told atomic.Int32
+		b := &burst{over: func() { told.Add(1) }}
+		wantTold := func(when string, want int32) {
+			if synctest.Wait(); told.Load() != want {
+				t.Errorf("%s: told %d times, want %d", when, told.Load(), want)
+			}
+		}
+		for range 5 {
+			hear(b, 80, 0)
+			hear(b, 50, 100*time.Millisecond)
+		}
+		wantTold("after five bursts", 1)
+		hear(b, 400, 100*time.Millisecond)
+		wantTold("a minute after the first", 2)
+		hear(b, 80, 0)
+		pass(burstQuiet)
+		wantTold("after a burst and a pause", 3)
+	})
+}
+
 func TestABurstIsNoticedWheneverItBegins(t *testing.T) {
 	for earlier := range 20 {
 		synctest.Test(t, func(t *testing.T) {

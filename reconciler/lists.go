@@ -61,7 +61,7 @@ func (d *driver) listsTurn(view *fsm.View) bool {
 		d.l.links.AddAfter(d.id, wait)
 		return false
 	}
-	return d.l.lists.Acquire(d.reader(), d.holdsLinks(view), d.reads.Bytes(view.NameCount()))
+	return d.l.lists.Acquire(d.reader(), d.reads.Rank(d.holdsLinks(view)), d.reads.Bytes(view.NameCount()))
 }
 
 func (d *driver) reader() resync.Reader { return resync.Reader{NodeID: d.id, Session: d.session.Name} }

@@ -269,6 +269,16 @@ func (d *driver) checkInherited(view *fsm.View, name fsm.NameKey) {
 	}
 }
 
+// needsProof reports whether commands must wait for a list that shows a deleted route gone. A route that
+// was set during a takeover needs that only if its name moves, or is a channel's, since channels leave
+// routes behind. Otherwise each agent that started then would stop all gateways when it ends.
+func (d *driver) needsProof(name fsm.NameKey, route mirror.Route) bool {
+	if route.Repeated || route.Doubtful {
+		return true
+	}
+	return route.SetUnread && (desired.LookUp(d.l.view(), name).Record != nil || d.l.channels.Knows(name.Name()))
+}
+
 // deleted takes the answer to a deletion; nil if the node did not mention it.
 func (d *driver) deleted(key mirror.Key, ack *controllerpb.RouteAck) {
 	held, ok := d.mirror.Link(key.LinkID)
@@ -278,9 +288,9 @@ func (d *driver) deleted(key mirror.Key, ack *controllerpb.RouteAck) {
 	text := ack.GetErrorMsg()
 	missing := connectionMissing(text)
 	if ack.GetSuccess() || missing {
-		if route := held.Routes[key.Name]; missing || route.Repeated || route.Doubtful {
+		if route := held.Routes[key.Name]; missing || d.needsProof(key.Name, route) {
 			d.reads.Request(resync.DeletionUnproven) // the answer proves nothing if the node set it twice
-		} else if route.Found {
+		} else if route.Found || route.SetUnread {
 			d.checkInherited(d.l.view(), key.Name)
 		}
 		if missing {
@@ -316,7 +326,7 @@ func (d *driver) set(view *fsm.View, node *fsm.Node, key mirror.Key, ack *contro
 				held.Routes = make(map[fsm.NameKey]mirror.Route, len(d.batch.rest()))
 			}
 		}
-		held.Routes[key.Name] = mirror.Route{Repeated: d.mirror.Assumed, Doubtful: slices.Contains(d.flight.withdrawn, key)}
+		held.Routes[key.Name] = mirror.Route{SetUnread: d.mirror.Assumed, Doubtful: slices.Contains(d.flight.withdrawn, key)}
 		delete(d.failures, key)
 		d.linkStates.Of(key.LinkID).Missing = 0
 	case ack == nil:

@@ -70,6 +70,47 @@ func TestChangesGoOnBeforeANewLeaderHasReadAnyRoutes(t *testing.T) {
 	})
 }
 
+// In a busy fleet each gateway would stand in line for its list, again and again, and set no route meanwhile.
+func TestAgentsThatStartDuringATakeoverEndWithoutAList(t *testing.T) {
+	large(t, func(t *testing.T, w *world.World, a, _ *dataplane.Node) {
+		w.Resign()
+		w.Lead()
+		wantLists := countLists(t, w)
+		a.Announce(world.Name("brief"))
+		a.Announce(world.Name("lasting"))
+		pass(500 * time.Millisecond)
+		a.Withdraw(world.Name("brief"))
+		pass(500 * time.Millisecond)
+		wantLists(0, 0, 0)
+		pass(time.Minute)
+		a.Withdraw(world.Name("lasting"))
+		pass(time.Minute)
+		wantLists(2, 0, 0)
+	})
+}
+
+func TestANameThatWasRoutedDuringATakeoverMovesOnlyWithAList(t *testing.T) {
+	large(t, func(t *testing.T, w *world.World, a, b *dataplane.Node) {
+		w.Resign()
+		w.Lead()
+		a.Announce(world.Name("new"))
+		pass(time.Minute)
+		c := w.Join("c", "n")
+		pass(time.Minute)
+		c.Announce(world.Name("new"))
+		pass(time.Minute)
+		w.Taps.Record()
+		a.Withdraw(world.Name("new"))
+		pass(time.Second)
+		for _, push := range w.Taps.Pushes(b.ID()) {
+			if push.Command == nil && !push.Connections {
+				return
+			}
+		}
+		t.Error("the routes of node b were not read")
+	})
+}
+
 func TestANewLeaderFindsRoutesThatWereLost(t *testing.T) {
 	large(t, func(t *testing.T, w *world.World, _, b *dataplane.Node) {
 		w.Resign()

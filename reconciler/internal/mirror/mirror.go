@@ -68,9 +68,12 @@ type Route struct {
 	// Found says that it was there before the driver was, or has outlived its deletion. The driver
 	// does not know whether the node can still delete it.
 	Found bool
-	// Repeated says that a full state set it although it was found, or it was set before any list
-	// was read. There may be two, so an acknowledged deletion proves nothing.
+	// Repeated says that a full state set it although it was found. There may be two, so an
+	// acknowledged deletion proves nothing.
 	Repeated bool
+	// SetUnread says that it was set before any list was read. There are two only if an earlier
+	// leader has left a route of that name behind.
+	SetUnread bool
 }
 
 // Names yields the names whose routes the node has refused to delete, or all others.

@@ -15,5 +15,7 @@
 // to release, and the Board makes a Plan of that for each group. Every wait is bounded.
 //
 // A route without such a reason waits for its link to come up, or for its driver: that sends one request
-// at a time, and takes the names of a busy node together for up to 80 ms (protocol C8).
+// at a time, and takes the names of a busy node together for up to 80 ms (protocol C8). A driver that
+// does not know what its node holds, as in a new session, sends nothing until it has read the node's lists.
+// After an election in a large fleet, only the names that the node had not yet confirmed wait for that (C15).
 package release

@@ -39,27 +39,48 @@ func (s *Schedule) Bytes(names int) int {
 	return connectionListBytes
 }
 
-// Limiter bounds the lists under way. Drivers ask for a place, and are woken when
-// they have one. Nodes that hold links come first: others have no routes to wait for.
+// Rank orders the reads that wait for a place. The lowest comes first.
+type Rank uint8
+
+const (
+	rankBlockedGateway Rank = iota // No route is set at that node until it is read.
+	rankGateway
+	rankOther // A node without links has no routes to wait for.
+	rankCount
+)
+
+// Rank returns that of the read that a schedule wants.
+func (s *Schedule) Rank(holdsLinks bool) Rank {
+	switch {
+	case !holdsLinks:
+		return rankOther
+	case s.BlocksCommands():
+		return rankBlockedGateway
+	default:
+		return rankGateway
+	}
+}
+
+// Limiter bounds the lists under way. Drivers ask for a place, and are woken when they have one.
 type Limiter struct {
 	wake func(nodeID string)
 
 	mu     sync.Mutex
 	places map[Reader]*listPlace
-	// gateways and others wait, in the order in which they came. Places that wait no
+	// lines has those who wait, by rank and in the order in which they came. Places that wait no
 	// more, or not there, are skipped.
-	gateways, others []*listPlace
-	reading, slow    int
-	bytes            int // of those that are read and not slow
+	lines         [rankCount][]*listPlace
+	reading, slow int
+	bytes         int // of those that are read and not slow
 }
 
 // listPlace is a driver's place in the line, or among those whose list is read.
 type listPlace struct {
-	reader  Reader
-	gateway bool
-	bytes   int
-	state   placeState
-	timer   *time.Timer // while reading
+	reader Reader
+	rank   Rank
+	bytes  int
+	state  placeState
+	timer  *time.Timer // while reading
 }
 
 type placeState int
@@ -78,17 +99,17 @@ func NewLimiter(wake func(nodeID string)) *Limiter {
 
 // Acquire reports whether the driver may read a list of about that size now. If not,
 // it is woken later, and has to ask again. It gives its place back by Leave.
-func (l *Limiter) Acquire(reader Reader, gateway bool, bytes int) bool {
+func (l *Limiter) Acquire(reader Reader, rank Rank, bytes int) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	place, ok := l.places[reader]
 	switch {
 	case !ok:
-		place = &listPlace{reader: reader, gateway: gateway, bytes: bytes}
+		place = &listPlace{reader: reader, rank: rank, bytes: bytes}
 		l.places[reader] = place
 		l.enqueue(place)
-	case place.state == placeWaiting && gateway && !place.gateway:
-		place.gateway = true
+	case place.state == placeWaiting && rank < place.rank:
+		place.rank = rank
 		l.enqueue(place)
 	}
 	l.grant(reader)
@@ -129,11 +150,7 @@ func (l *Limiter) Yield(reader Reader) {
 }
 
 func (l *Limiter) enqueue(place *listPlace) {
-	if place.gateway {
-		l.gateways = append(l.gateways, place)
-	} else {
-		l.others = append(l.others, place)
-	}
+	l.lines[place.rank] = append(l.lines[place.rank], place)
 }
 
 // grant gives places away while there is room, and wakes who gets one, apart from the
@@ -156,17 +173,14 @@ func (l *Limiter) grant(asking Reader) {
 
 // next returns who waits longest of the most urgent.
 func (l *Limiter) next() *listPlace {
-	for _, line := range []struct {
-		places  *[]*listPlace
-		gateway bool
-	}{{&l.gateways, true}, {&l.others, false}} {
-		for len(*line.places) > 0 {
-			first := (*line.places)[0]
-			if first.state == placeWaiting && first.gateway == line.gateway {
+	for rank := range rankCount {
+		for len(l.lines[rank]) > 0 {
+			first := l.lines[rank][0]
+			if first.state == placeWaiting && first.rank == rank {
 				return first
 			}
-			(*line.places)[0] = nil
-			*line.places = (*line.places)[1:]
+			l.lines[rank][0] = nil
+			l.lines[rank] = l.lines[rank][1:]
 		}
 	}
 	return nil

@@ -33,7 +33,7 @@ func TestListsUnderWayAreBounded(t *testing.T) {
 		l, fleet := newLine(), fleetOf(2000)
 		reading := map[Reader]bool{}
 		for _, reader := range fleet {
-			if l.Acquire(reader, false, 1) {
+			if l.Acquire(reader, rankOther, 1) {
 				reading[reader] = true
 			}
 		}
@@ -57,14 +57,14 @@ func TestListsUnderWayAreBounded(t *testing.T) {
 func TestLargeListsAreBoundedByBytes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, fleet := newLine(), fleetOf(3)
-		if !l.Acquire(fleet[0], false, 2*maxListBytes) {
+		if !l.Acquire(fleet[0], rankOther, 2*maxListBytes) {
 			t.Error("no list at all, since it is large")
 		}
-		if l.Acquire(fleet[1], false, 1) {
+		if l.Acquire(fleet[1], rankOther, 1) {
 			t.Error("a second list beside a very large one")
 		}
 		l.Leave(fleet[0])
-		if !l.Acquire(fleet[1], false, maxListBytes/2) || !l.Acquire(fleet[2], false, maxListBytes/2) {
+		if !l.Acquire(fleet[1], rankOther, maxListBytes/2) || !l.Acquire(fleet[2], rankOther, maxListBytes/2) {
 			t.Error("two lists that fit are not read at once")
 		}
 		l.Leave(fleet[1])
@@ -76,11 +76,11 @@ func TestGatewaysAreListedFirst(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, fleet := newLine(), fleetOf(maxLists+3)
 		for _, reader := range fleet {
-			l.Acquire(reader, false, 1)
+			l.Acquire(reader, rankOther, 1)
 		}
 		gateway, became := Reader{NodeID: "gateway"}, fleet[maxLists+2]
-		l.Acquire(gateway, true, 1)
-		l.Acquire(became, true, 1) // it holds a link since it asked first
+		l.Acquire(gateway, rankGateway, 1)
+		l.Acquire(became, rankGateway, 1) // it holds a link since it asked first
 		for _, reader := range fleet[:4] {
 			l.Leave(reader)
 		}
@@ -94,13 +94,30 @@ func TestGatewaysAreListedFirst(t *testing.T) {
 	})
 }
 
+func TestAGatewayWhoseCommandsWaitIsListedBeforeOneThatIsOnlyChecked(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var checked, blocked Schedule
+		checked.Request(AssumedRoutes)
+		blocked.Request(NewSession)
+		l, first := newLine(), Reader{NodeID: "first"}
+		l.Acquire(first, rankOther, maxListBytes)
+		l.Acquire(Reader{NodeID: "without links"}, blocked.Rank(false), 1)
+		l.Acquire(Reader{NodeID: "checked"}, checked.Rank(true), 1)
+		l.Acquire(Reader{NodeID: "blocked"}, blocked.Rank(true), 1)
+		l.Leave(first)
+		if want := []string{"blocked", "checked", "without links"}; !slices.Equal(l.woken, want) {
+			t.Errorf("woken %v, want %v", l.woken, want)
+		}
+	})
+}
+
 // Nodes that do not answer hold up the lists of others for moments only, and however
 // many they are, the lists under way stay bounded.
 func TestSilentNodesDoNotHoldUpLists(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, fleet := newLine(), fleetOf(2000)
 		for _, reader := range fleet {
-			l.Acquire(reader, false, 1)
+			l.Acquire(reader, rankOther, 1)
 		}
 		counts := func() (reading, slow int) {
 			synctest.Wait()

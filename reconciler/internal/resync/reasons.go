@@ -5,7 +5,8 @@ type Reason uint8
 
 // For these reasons the leader does not know what the node holds. Both lists are read before any command.
 const (
-	// NewSession is the first read of a session, or the one after its first command (protocol C3).
+	// NewSession is the first read of a session, or the one after its first command (protocol C3). It is
+	// also a new leader's first read of a node that allows no short start.
 	NewSession Reason = iota
 	// RequestFailed follows a request that failed, or whose answer came too late (protocol C9).
 	RequestFailed

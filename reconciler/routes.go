@@ -195,6 +195,9 @@ func (d *driver) sendStep(view *fsm.View, node *fsm.Node, next step) {
 	})
 }
 
+// notMentioned stands in for the error of a route without an acknowledgement.
+const notMentioned = "the node's answer does not mention the route"
+
 // ackOf returns what a node answered about a route; nil if it did not mention the route.
 type ackOf func(mirror.Key) *controllerpb.RouteAck
 
@@ -286,6 +289,9 @@ func (d *driver) deleted(key mirror.Key, ack *controllerpb.RouteAck) {
 		return
 	}
 	text := ack.GetErrorMsg()
+	if ack == nil {
+		text = notMentioned
+	}
 	missing := connectionMissing(text)
 	if ack.GetSuccess() || missing {
 		if route := held.Routes[key.Name]; missing || d.needsProof(key.Name, route) {
@@ -330,7 +336,7 @@ func (d *driver) set(view *fsm.View, node *fsm.Node, key mirror.Key, ack *contro
 		delete(d.failures, key)
 		d.linkStates.Of(key.LinkID).Missing = 0
 	case ack == nil:
-		d.routeFailed(view, node, key, "the node's answer does not mention the route")
+		d.routeFailed(view, node, key, notMentioned)
 	default:
 		d.routeFailed(view, node, key, text)
 	}

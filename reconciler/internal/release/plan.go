@@ -28,7 +28,7 @@ const (
 	// KeepaliveLimit bounds most other waits. The recommended keepalives end a silent connection in 10 s.
 	KeepaliveLimit = 12 * time.Second
 	// briefLimit bounds a wait for a few round trips. It is also the bound in a group of two, where
-	// a stale route misleads nothing until a third node comes.
+	// a stale route misleads nothing until a third node comes, or its name connects to the node that has it.
 	briefLimit = time.Second
 )
 

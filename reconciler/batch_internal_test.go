@@ -71,3 +71,29 @@ func TestANameThatIsMarkedAgainIsLookedUpAgain(t *testing.T) {
 		}
 	}
 }
+
+func TestFinishingAnUrgentBatchIsNotRoutine(t *testing.T) {
+	view, all := fsm.New().View(), func() ([]desired.Name, bool) { return nil, false }
+	for _, unfinished := range []bool{false, true} {
+		b := newBatch()
+		b.markAll()
+		b.start(view, 0, all)
+		b.unfinished = unfinished
+		b.mark(timerName.Key())
+		if b.start(view, 0, all); b.routine == unfinished {
+			t.Errorf("the first batch is unfinished: %v; the second is routine: %v", unfinished, b.routine)
+		}
+	}
+}
+
+// Otherwise a name that moves during a long batch would get its new route beside the old one.
+func TestANameThatChangesDuringAPassMayHaveSurplusRoutes(t *testing.T) {
+	b := newBatch()
+	b.noSurplus = true
+	if b.mayHaveSurplus(timerName.Key()) {
+		t.Error("the routes of an unchanged name are searched again")
+	}
+	if b.mark(timerName.Key()); !b.mayHaveSurplus(timerName.Key()) {
+		t.Error("the routes of a changed name are not searched")
+	}
+}

@@ -2,6 +2,7 @@ package reconciler
 
 import (
 	"testing"
+	"testing/synctest"
 	"time"
 
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
@@ -82,6 +83,83 @@ func TestConfirmationsUnderChurnAreFewAndTheLastIsNotLost(t *testing.T) {
 			if follow(); !confirmed(last) || proposals > confirmBurst+7 {
 				t.Errorf("5 s of changes take %d proposals; the last change is confirmed: %v", proposals, confirmed(last))
 			}
+		}
+	})
+}
+
+// makeBusy has a driver wait for the next beat, as if a pass under heavy churn had just begun.
+func (d *driver) makeBusy() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.churn.rate, d.churn.lastPass = 2*busyNames, time.Now()
+}
+
+func TestABusyDriverSleepsUntilItsBeatAndNoLonger(t *testing.T) {
+	lag(t, func(l *lagging) {
+		d := l.routed()
+		l.changeSecond(3, false)
+		d.makeBusy()
+		l.take(l.changes())
+		synctest.Wait()
+		if len(l.asked(d.id, setsRoutes)) > 0 {
+			t.Fatal("a route is sent before the beat")
+		}
+		if d.mark(timerName.Key(), 0) {
+			t.Error("a name wakes a driver that is queued for its beat")
+		}
+		wait(maxBeat)
+		l.setRoutes()
+		if !d.mark(timerName.Key(), 0) {
+			t.Error("a name does not wake the driver after its beat")
+		}
+	})
+}
+
+// deferConfirmation has a node set a route whose confirmation must wait for confirmInterval. The
+// result reports whether the log has that confirmation.
+func (l *lagging) deferConfirmation(d *driver) (confirmed func() bool) {
+	l.t.Helper()
+	d.mu.Lock()
+	d.churn.refilled = time.Now().Add(confirmBurst * confirmInterval)
+	d.mu.Unlock()
+	l.changeSecond(3, false)
+	index := l.store.View().Index()
+	confirmed = func() bool {
+		node, _ := l.store.View().Node(d.id)
+		return node.Acked >= index
+	}
+	l.catchUp()
+	for _, asked := range l.asked(d.id, setsRoutes) {
+		asked.answer(southbound.Answer{AllRoutesDone: true})
+	}
+	if rest(); confirmed() {
+		l.t.Fatal("the confirmation has not waited")
+	}
+	return confirmed
+}
+
+// A change of links or paths marks all names, and a drain waits for its confirmation.
+func TestAPassOverAllNamesIsConfirmedAtOnceDespiteChurn(t *testing.T) {
+	lag(t, func(l *lagging) {
+		d := l.routed()
+		confirmed := l.deferConfirmation(d)
+		d.markAll(0)
+		l.enqueue(d.id)
+		if rest(); !confirmed() {
+			t.Error("the confirmation waits like a routine one")
+		}
+	})
+}
+
+func TestALaterRouteThatWaitsHoldsBackNoEarlierConfirmation(t *testing.T) {
+	lag(t, func(l *lagging) {
+		d := l.routed()
+		confirmed := l.deferConfirmation(d)
+		d.mu.Lock()
+		d.batch.blocked = true
+		d.mu.Unlock()
+		if wait(confirmInterval); !confirmed() {
+			t.Error("the log is not told of the route that the node has set")
 		}
 	})
 }

@@ -1,6 +1,7 @@
 package southbound
 
 import (
+	"context"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -121,5 +122,44 @@ func hear(b *burst, messages int, gap time.Duration) {
 		b.begin()
 		b.end()
 		pass(gap)
+	}
+}
+
+func TestALaterBurstIsNotTakenForALongOne(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var told atomic.Int32
+		b := &burst{over: func() { told.Add(1) }}
+		for range 2 {
+			hear(b, burstMessages+1, 0)
+			pass(2 * burstInterval)
+		}
+		if told.Load() != 2 {
+			t.Errorf("two bursts are told %d times", told.Load())
+		}
+	})
+}
+
+// Otherwise the next leader would not look for the names that the node has dropped.
+func TestBurstIsKeptUntilAListHasHadTimeToBeCommitted(t *testing.T) {
+	for what, test := range map[string]struct {
+		list Answer
+		age  time.Duration
+		kept bool
+	}{
+		"an old list":   {Answer{}, burstSettledAfter, false},
+		"a recent list": {Answer{}, burstSettledAfter - time.Second, true},
+		"a failed list": {Answer{Err: context.DeadlineExceeded}, burstSettledAfter, true},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			b, ignore := &burst{}, func(Answer) {}
+			b.mark()
+			pass(time.Second)
+			b.watch(Call{Brief: true, ListRoutes: true}, ignore)(test.list)
+			pass(test.age)
+			b.watch(Call{Brief: true}, ignore)(Answer{})
+			if b.happened.Load() != test.kept {
+				t.Errorf("%s: the burst is kept: %v", what, !test.kept)
+			}
+		})
 	}
 }

@@ -104,3 +104,31 @@ func TestSumsAreMadeOnlyForTheNewestOpenRequests(t *testing.T) {
 		wantWhole("1", true) // It has been answered.
 	})
 }
+
+func TestSumsDropNoChunkThatStillHasEntries(t *testing.T) {
+	withAttached(t, func(t *testing.T, replica, node *end) {
+		askRoutes(replica, node, "list", &slimcppb.SumRoutes{})
+		node.send(routeChunk("list", false))
+		node.send(routeChunk("list", true))
+		if first := replica.next().GetRouteListResponse(); first.GetDone() || len(first.GetEntries()) != 1 {
+			t.Errorf("the first chunk is %v", first)
+		}
+	})
+}
+
+func TestSumsOfTwoOpenRequestsHaveTheirOwnSeeds(t *testing.T) {
+	withAttached(t, func(t *testing.T, replica, node *end) {
+		seeds := map[string]uint64{"one": 1, "other": 2}
+		for id, seed := range seeds {
+			askRoutes(replica, node, id, &slimcppb.SumRoutes{Digest: withDigest.GetDigest(), PeerSeed: seed})
+		}
+		for id, seed := range seeds {
+			node.send(routeChunk(id, true))
+			got := note.OfList(replica.next().GetRouteListResponse()).GetRouteSums().GetPeers().GetOffered()
+			want := brief.PeerKey(seed, routedName.Key().Encoded()) // Names and peers have the same hash.
+			if got != want {
+				t.Errorf("the list %q offers %d, want %d", id, got, want)
+			}
+		}
+	})
+}

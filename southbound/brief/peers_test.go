@@ -1,8 +1,10 @@
 package brief_test
 
 import (
+	"strconv"
 	"testing"
 
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/southbound/brief"
 )
 
@@ -23,5 +25,17 @@ func TestWhatANodeOffersHasTheSumOfWhatItsPeerHeard(t *testing.T) {
 	}
 	if trim(t, unasked, list(entry("x", peer))); unasked.PeerSums() != nil {
 		t.Error("sums that nobody asked for")
+	}
+}
+
+func TestSumsOfPeersStayWithinWhatAReplicaAccepts(t *testing.T) {
+	r, e := brief.NewReader(nil, nil), entry("x", peer)
+	r.SumPeers(seed)
+	for i := range 20_000 {
+		e.Connections[0].PeerNodeId = new(strconv.Itoa(i))
+		trim(t, r, list(e))
+	}
+	if !brief.Bounded(&slimcppb.RouteSums{Peers: r.PeerSums()}) {
+		t.Errorf("there are sums of %d peers", len(r.PeerSums().GetHeard()))
 	}
 }

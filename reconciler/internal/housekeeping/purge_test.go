@@ -18,3 +18,23 @@ func TestLimitOfDepartedNodes(t *testing.T) {
 		t.Errorf("forgotten: %v", expired)
 	}
 }
+
+func TestADrainedNodeOutlivesTheRetention(t *testing.T) {
+	old := fsm.LostSession{At: time.Now().Add(-2 * time.Hour)}
+	nodes := []*fsm.Node{
+		{ID: "old", State: fsm.NodeDeparted, LastSession: old},
+		{ID: "drained", State: fsm.NodeDeparted, LastSession: old, DrainedAt: old.At},
+		{ID: "recent", State: fsm.NodeDeparted, LastSession: fsm.LostSession{At: time.Now()}},
+	}
+	if expired := expiredNodes(slices.Values(nodes), time.Hour); !slices.Equal(expired, []string{"old"}) {
+		t.Errorf("forgotten: %v", expired)
+	}
+}
+
+// Otherwise the leader's heap would grow with each name that ends.
+func TestThePurgeForgetsTombstonesThatAreGone(t *testing.T) {
+	seen := map[tombstoneID]time.Time{{nodeID: "a/n1"}: time.Now()}
+	if New(Options{}).purgeable(fsm.New().View(), seen, time.Second); len(seen) > 0 {
+		t.Errorf("it remembers %v", seen)
+	}
+}

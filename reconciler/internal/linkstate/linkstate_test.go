@@ -4,6 +4,9 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/reconciler/internal/statetest"
 )
 
 func TestOnlyAnUnreportedLossOutlivesItsLink(t *testing.T) {
@@ -28,4 +31,20 @@ func TestAClockRunsFromItsFirstStart(t *testing.T) {
 			t.Errorf("the next wait has lasted %v", got)
 		}
 	})
+}
+
+func TestALostConnectionHasOnlyTheNamesThatItCarried(t *testing.T) {
+	carried, other := fsm.Name{C0: "carried"}.Key(), fsm.Name{C0: "other"}.Key()
+	ended := &Ended{Names: map[fsm.NameKey]struct{}{carried: {}}}
+	if !ended.Has(carried) || ended.Has(other) {
+		t.Errorf("it has its own name: %v; another: %v", ended.Has(carried), ended.Has(other))
+	}
+}
+
+func TestALinkIsDialledByTheSessionOfItsSource(t *testing.T) {
+	log, link := statetest.Linked(t, nil)
+	source, _ := log.View().Node(link.SourceNode)
+	if got, want := DialledBy(log.View(), link.ID), source.Sessions[0].Name; got != want {
+		t.Errorf("it is dialled by %v, want %v", got, want)
+	}
 }

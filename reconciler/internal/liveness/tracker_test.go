@@ -61,3 +61,73 @@ func TestRouteWhoseConfirmationWaitedIsNotLacking(t *testing.T) {
 		t.Error("the last mirror does not decide")
 	}
 }
+
+// One batch of changes may have both a node's return and the end of its new session.
+func TestEachLostSessionBeginsANewAbsence(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		log, _ := statetest.Linked(t, nil)
+		tracker := New(Options{View: log.View, CheckAfter: func(string, time.Duration) {}})
+		log.Do(&slimcppb.SessionLost{Session: statetest.Session("a/x")})
+		tracker.Follow(fsm.Changes{Nodes: []string{"a/x"}}, log.View())
+		<-time.After(time.Second)
+		second := statetest.Session("a/x")
+		second.Counter++
+		log.Do(&slimcppb.RegisterNode{Session: second, Group: "a", Node: "x"})
+		log.Do(&slimcppb.SessionLost{Session: second})
+		tracker.Follow(fsm.Changes{Nodes: []string{"a/x"}}, log.View())
+		if away, _ := tracker.absenceOf("a/x"); time.Since(away.since) != 0 {
+			t.Errorf("%v of its grace are used up", time.Since(away.since))
+		}
+	})
+}
+
+func TestNewGracesOrPathsHaveAbsentNodesChecked(t *testing.T) {
+	log, _ := statetest.Linked(t, nil)
+	var checked string
+	tracker := New(Options{View: log.View, CheckAfter: func(id string, _ time.Duration) { checked = id }})
+	log.Do(&slimcppb.SessionLost{Session: statetest.Session("a/x")})
+	tracker.Follow(fsm.Changes{Nodes: []string{"a/x"}}, log.View())
+	for what, changes := range map[string]fsm.Changes{"graces": {Fleet: true}, "paths": {Trees: true}} {
+		checked = ""
+		if tracker.Follow(changes, log.View()); checked != "a/x" {
+			t.Errorf("after a change of %s, %q is checked", what, checked)
+		}
+	}
+}
+
+func TestNodesThatKeepReturningDoNotDelayADepartureForEver(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		tracker, lost := New(Options{}), fsm.SessionName{ReplicaID: "lost", Counter: 1}
+		away := absence{session: lost, since: time.Now(), replicaLost: true}
+		<-time.After(returnLimit - time.Second)
+		tracker.OnRegistered("a/y", fsm.SessionName{ReplicaID: "other", Counter: 1}, lost)
+		if got := tracker.dueAt(away, time.Second).Sub(away.since); got != returnLimit {
+			t.Errorf("it departs after %v, want %v", got, returnLimit)
+		}
+	})
+}
+
+// A sibling may answer when the node has returned and is away again.
+func TestEvidenceOfAnEarlierAbsenceIsDropped(t *testing.T) {
+	tracker := New(Options{})
+	tracker.absences["a/x"] = absence{session: fsm.SessionName{Counter: 2}}
+	earlier := &fsm.Node{ID: "a/x", LastSession: fsm.LostSession{Name: fsm.SessionName{Counter: 1}}}
+	tracker.update(earlier, func(a *absence) { a.poll.report.lost = true })
+	if away, _ := tracker.absenceOf("a/x"); away.poll.report.lost {
+		t.Error("the old answer counts against the node")
+	}
+}
+
+// A new leader's mirrors are empty, and a node that is cut off must not depart for that.
+func TestALinkIsNotDownUntilItsOtherEndHasBeenListed(t *testing.T) {
+	_, link := statetest.Linked(t, nil)
+	otherEnd := mirror.New()
+	withMirror := func(_ string, read func(*mirror.Mirror)) { read(otherEnd) }
+	tracker := New(Options{Witnesses: Witnesses{WithMirror: withMirror}})
+	for _, listed := range []bool{false, true} {
+		otherEnd.Listed = listed
+		if seen := tracker.seenByOtherEnd(link, link.SourceNode); seen.down != listed {
+			t.Errorf("the other end is listed: %v; the link is down: %v", listed, seen.down)
+		}
+	}
+}

@@ -209,7 +209,7 @@ func (m *Mirror) Repeat(linkID string, name fsm.NameKey) bool {
 	return !route.Undeletable && !route.Doubtful
 }
 
-// OnWithdrawal notes that the node sent a withdrawal of a name: what it link of that name
+// OnWithdrawal notes that the node sent a withdrawal of a name: what it held of that name
 // then it can no longer delete, on any link (protocol N6).
 func (m *Mirror) OnWithdrawal(name fsm.NameKey) {
 	for _, link := range m.links {

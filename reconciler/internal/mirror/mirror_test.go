@@ -1,6 +1,7 @@
 package mirror
 
 import (
+	"maps"
 	"testing"
 
 	"google.golang.org/protobuf/proto"
@@ -181,5 +182,42 @@ func TestADigestMatchesOnlyTheMirrorsRoutes(t *testing.T) {
 		if got := m.Matches(m.Read(connections, nil, knows("n1")), digest, seed); got != (sum == held) {
 			t.Errorf("%s matches: %t", name, got)
 		}
+	}
+}
+
+func TestAMatchingDigestLeavesTheRoutesThatTheNodeHas(t *testing.T) {
+	const seed = 7
+	name := statetest.Name.Key()
+	connections := []*controllerpb.ConnectionEntry{dialled(1, "x", "n1")}
+	routes := []*controllerpb.RouteEntry{{Name: statetest.Name.Wire(), Connections: connections}}
+	summed := &slimcppb.Digest{Connections: []uint64{1}, Sums: []uint64{brief.Hash(seed, name.Encoded(), "x")}}
+	for what, test := range map[string]struct {
+		digest *slimcppb.Digest
+		listed []*controllerpb.RouteEntry
+		held   bool
+	}{
+		"summed":            {summed, nil, true},
+		"summed and listed": {summed, routes, true},
+		"lost":              {&slimcppb.Digest{}, nil, false},
+	} {
+		m := New()
+		m.Load(m.Read(connections, routes, knows("n1")))
+		fresh := m.Read(connections, test.listed, knows("n1"))
+		if !m.Matches(fresh, test.digest, seed) {
+			t.Errorf("a route that is %s costs a full list", what)
+		}
+		m.Complete(fresh, test.digest)
+		if m.Load(fresh); m.Holds("x", name) != test.held {
+			t.Errorf("a route that is %s is held: %t", what, !test.held)
+		}
+	}
+}
+
+func TestARouteThatIsBeingSetIsNotHeldYet(t *testing.T) {
+	m, name := New(), statetest.Name.Key()
+	m.Add("x")
+	links := maps.Collect(m.LinksWith([]Key{{LinkID: "x", Name: name}}))
+	if _, expected := links["x"].Routes[name]; !expected || m.Holds("x", name) {
+		t.Errorf("the route is expected: %v; it is held: %v", expected, m.Holds("x", name))
 	}
 }

@@ -24,3 +24,12 @@ func TestDeletionsAfterARestoreWaitForTheLastNode(t *testing.T) {
 		})
 	}
 }
+
+func TestANewNodeDoesNotRenewAHoldThatIsOver(t *testing.T) {
+	var hold RestoreHold
+	hold.Begin(0)
+	hold.ToDelete()
+	if hold.Unread.Store(1); hold.ToDelete().Left > 0 {
+		t.Error("deletions wait again")
+	}
+}

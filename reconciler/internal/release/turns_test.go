@@ -31,3 +31,15 @@ func TestNoTurnsAreTakenAfterALinkIsLost(t *testing.T) {
 		t.Error("turns are taken")
 	}
 }
+
+func TestTurnsAreTakenAgainAfterAQuietTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var clock MoveClock
+		for hour := range 2 {
+			if clock.Follow(fsm.Changes{Trees: true}, fsm.New().View()); !clock.Turns().Planned {
+				t.Errorf("no turns are taken in hour %d", hour)
+			}
+			wait(time.Hour)
+		}
+	})
+}

@@ -136,5 +136,23 @@ func TestSilentNodesDoNotHoldUpLists(t *testing.T) {
 		for _, reader := range fleet {
 			l.Leave(reader)
 		}
+		if reading, slow := counts(); reading != 0 || slow != 0 {
+			t.Errorf("at the end %d lists and %d slow ones", reading, slow)
+		}
+	})
+}
+
+func TestADriverThatYieldsWhileItWaitsKeepsItsPlace(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, fleet := newLine(), fleetOf(maxLists+2)
+		for _, reader := range fleet {
+			l.Acquire(reader, rankOther, 1)
+		}
+		next := fleet[maxLists]
+		l.Yield(next)
+		l.Yield(fleet[0])
+		if !slices.Equal(l.woken, []string{next.NodeID}) {
+			t.Errorf("woken %v, want %s", l.woken, next.NodeID)
+		}
 	})
 }

@@ -83,3 +83,17 @@ func TestEachReasonHasALabelOfItsOwn(t *testing.T) {
 		t.Errorf("the labels are %q", labels)
 	}
 }
+
+func TestAQuickReadLeavesNeitherADelayNorItsReasons(t *testing.T) {
+	var s Schedule
+	now := time.Now()
+	s.Request(Burst)
+	s.Begin(false)
+	s.End(now.Add(-slowRead/2), now)
+	if s.Request(Sweep); s.Delay(now) != 0 {
+		t.Errorf("the next read waits for %v", s.Delay(now))
+	}
+	if _, why := s.Begin(false); !slices.Equal(why, []Reason{Sweep}) {
+		t.Errorf("the next read is counted as %v", why)
+	}
+}

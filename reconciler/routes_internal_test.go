@@ -1,0 +1,25 @@
+package reconciler
+
+import (
+	"testing"
+
+	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/reconciler/internal/mirror"
+)
+
+func TestAnUndeletableRouteHidesNoOtherSurplus(t *testing.T) {
+	lag(t, func(l *lagging) {
+		d := l.routed()
+		link, _ := l.pair()
+		view := l.view()
+		node, _ := view.Node(d.id)
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		routes := d.mirror.RoutesOver(link.ID)
+		routes[fsm.Name{C0: "undeletable"}.Key()] = mirror.Route{Undeletable: true}
+		routes[fsm.Name{C0: "stray"}.Key()] = mirror.Route{}
+		if names, _ := d.differing(view, node, view.ForwardingLinks(d.id)); len(names) != 2 {
+			t.Errorf("%d names differ, want 2", len(names))
+		}
+	})
+}

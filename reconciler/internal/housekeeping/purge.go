@@ -9,7 +9,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/internal/sleep"
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 const (
@@ -24,10 +24,8 @@ const (
 	confirmLimit = time.Minute
 )
 
-// tombstoneID tells tombstones apart, also of one name and node.
-type tombstoneID struct {
-	name     fsm.Name
-	nodeID   string
+// removal identifies what ages together: the tombstones of one log entry, or one deleted link.
+type removal struct {
 	linkID   string
 	revision uint64
 }
@@ -35,40 +33,42 @@ type tombstoneID struct {
 // purge drops tombstones that have been listed for the retention, by this leader's
 // clock, and whose removal is confirmed or was waited for long enough (protocol N9).
 func (k *Keeper) purge(ctx context.Context) {
-	seen := map[tombstoneID]time.Time{}
+	seen := map[removal]time.Time{}
 	for {
 		retention := time.Duration(k.Store.View().Fleet().GetGraces().GetTombstoneMs()) * time.Millisecond
 		if !sleep.For(ctx, min(max(retention/4, 100*time.Millisecond), purgePeriod)) {
 			return
 		}
 		k.expire(ctx)
-		for k.purgeSome(ctx, seen, retention) { // It goes on until less than a full command is left.
+		k.drop(ctx, k.purgeable(k.Store.View(), seen, retention))
+	}
+}
+
+// drop splits what one search has found into commands. With a search for each command, a backlog would
+// slow its own removal down, and could grow without end.
+func (k *Keeper) drop(ctx context.Context, all *slimcppb.PurgeTombstones) {
+	var commands []*slimcppb.PurgeTombstones
+	for ids := range slices.Chunk(all.GetLinkIds(), purgeLimit) {
+		commands = append(commands, &slimcppb.PurgeTombstones{LinkIds: ids})
+	}
+	for keys := range slices.Chunk(all.GetKeys(), purgeLimit) {
+		commands = append(commands, &slimcppb.PurgeTombstones{Keys: keys})
+	}
+	for _, command := range commands {
+		payload := &slimcppb.Command_PurgeTombstones{PurgeTombstones: command}
+		if _, err := k.Propose(ctx, &slimcppb.Command{Payload: payload}); err != nil {
+			k.Logger.Debug("tombstones were not purged", "error", err)
+			return
 		}
 	}
 }
 
-// purgeSome drops what may go, up to the limit of one command, and reports whether
-// there may be more.
-func (k *Keeper) purgeSome(ctx context.Context, seen map[tombstoneID]time.Time, retention time.Duration) (more bool) {
-	view := k.Store.View()
-	command := k.purgeable(view, seen, retention)
-	if len(command.GetKeys())+len(command.GetLinkIds()) == 0 {
-		return false
-	}
-	payload := &slimcppb.Command_PurgeTombstones{PurgeTombstones: command}
-	if _, err := k.Propose(ctx, &slimcppb.Command{Payload: payload}); err != nil {
-		k.Logger.Debug("tombstones were not purged", "error", err)
-		return false
-	}
-	return len(command.GetKeys()) == purgeLimit || len(command.GetLinkIds()) == purgeLimit
-}
-
-// purgeable returns what may go, and keeps in seen when the rest was first seen.
-func (k *Keeper) purgeable(view *fsm.View, seen map[tombstoneID]time.Time, retention time.Duration) *slimcppb.PurgeTombstones {
+// purgeable returns all that may go, and keeps in seen when the rest was first seen.
+func (k *Keeper) purgeable(view *fsm.View, seen map[removal]time.Time, retention time.Duration) *slimcppb.PurgeTombstones {
 	command := &slimcppb.PurgeTombstones{}
 	now := time.Now()
-	present := map[tombstoneID]bool{}
-	age := func(id tombstoneID) time.Duration {
+	present := map[removal]bool{}
+	age := func(id removal) time.Duration {
 		present[id] = true
 		if _, ok := seen[id]; !ok {
 			seen[id] = now
@@ -76,9 +76,8 @@ func (k *Keeper) purgeable(view *fsm.View, seen map[tombstoneID]time.Time, reten
 		return now.Sub(seen[id])
 	}
 	for tombstone := range view.Tombstones() {
-		id := tombstoneID{name: tombstone.Name, nodeID: tombstone.Announcer.NodeID, revision: tombstone.Revision}
-		listed := age(id)
-		if listed < retention || len(command.Keys) == purgeLimit {
+		listed := age(removal{revision: tombstone.Revision})
+		if listed < retention {
 			continue
 		}
 		// A node that has not confirmed by then needs no tombstone to be told: its driver
@@ -94,12 +93,12 @@ func (k *Keeper) purgeable(view *fsm.View, seen map[tombstoneID]time.Time, reten
 		if !link.Gone {
 			continue
 		}
-		listed := age(tombstoneID{linkID: link.ID, revision: link.SourceRevision})
-		if listed >= retention && len(command.LinkIds) < purgeLimit {
+		listed := age(removal{linkID: link.ID, revision: link.SourceRevision})
+		if listed >= retention {
 			command.LinkIds = append(command.LinkIds, link.ID)
 		}
 	}
-	maps.DeleteFunc(seen, func(id tombstoneID, _ time.Time) bool { return !present[id] })
+	maps.DeleteFunc(seen, func(id removal, _ time.Time) bool { return !present[id] })
 	return command
 }
 

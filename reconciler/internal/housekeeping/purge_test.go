@@ -1,12 +1,17 @@
 package housekeeping
 
 import (
+	"context"
 	"fmt"
+	"runtime"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/slim-cp/slim-cp/fsm"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/reconciler/internal/statetest"
 )
 
 func TestLimitOfDepartedNodes(t *testing.T) {
@@ -33,8 +38,42 @@ func TestADrainedNodeOutlivesTheRetention(t *testing.T) {
 
 // Otherwise the leader's heap would grow with each name that ends.
 func TestThePurgeForgetsTombstonesThatAreGone(t *testing.T) {
-	seen := map[tombstoneID]time.Time{{nodeID: "a/n1"}: time.Now()}
+	seen := map[removal]time.Time{{revision: 1}: time.Now()}
 	if New(Options{}).purgeable(fsm.New().View(), seen, time.Second); len(seen) > 0 {
 		t.Errorf("it remembers %v", seen)
 	}
+}
+
+// Otherwise a leader that has once fallen behind would purge ever more slowly, until its memory is full.
+func TestABacklogDoesNotRaiseTheCostOfATombstone(t *testing.T) {
+	few, many := bytesToPurgeEach(t, 2*purgeLimit), bytesToPurgeEach(t, 30*purgeLimit)
+	if many > few*3/2 {
+		t.Errorf("a tombstone costs %d bytes among few, and %d among many", few, many)
+	}
+}
+
+func bytesToPurgeEach(t *testing.T, tombstones int) int {
+	var before, after runtime.MemStats
+	synctest.Test(t, func(t *testing.T) {
+		log, _ := statetest.Linked(t, &slimcppb.Graces{TombstoneMs: 60_000})
+		ended := &slimcppb.Announce{Session: statetest.Session("b/z"), Sequence: 3}
+		for i := range tombstones {
+			name := fsm.Name{C0: "org", C1: "ns", C2: fmt.Sprint(i), ID: fsm.NoInstance}.Proto()
+			ended.Changes = append(ended.Changes, &slimcppb.NameChange{Name: name}, &slimcppb.NameChange{Name: name, Withdraw: true})
+		}
+		log.Do(ended)
+		count := func() int { return len(slices.Collect(log.View().Tombstones())) }
+		if count() != tombstones {
+			t.Fatalf("there are %d tombstones, want %d", count(), tombstones)
+		}
+		ctx, cancel := context.WithTimeout(t.Context(), 2*confirmLimit)
+		defer cancel()
+		runtime.ReadMemStats(&before)
+		New(Options{Store: log.Store, Propose: log.Propose}).purge(ctx)
+		runtime.ReadMemStats(&after)
+		if count() > 0 {
+			t.Errorf("%d tombstones are left", count())
+		}
+	})
+	return int(after.TotalAlloc-before.TotalAlloc) / tombstones
 }

@@ -77,16 +77,16 @@ type driver struct {
 	linkStates linkstate.Table
 	endedAt    time.Time // when a connection last ended
 	// attempts and routeAttempts count failures in a row, for the back-off.
-	attempts        int
-	pausedUntil     time.Time // nothing but operators' requests before
-	pace            pace
-	churn           churn
-	redialBy        time.Time // A redial leaves the slot to routes until then; zero if none waits.
-	routeAttempts   int
-	silent          bool
-	report          silenceReport
-	orphansSearched time.Time // sources of orphan connections were looked for
-	requests        []*listRequest
+	attempts       int
+	pausedUntil    time.Time // nothing but operators' requests before
+	pace           pace
+	churn          churn
+	redialBy       time.Time // A redial leaves the slot to routes until then; zero if none waits.
+	routeAttempts  int
+	silent         bool
+	report         silenceReport
+	orphanSearchAt time.Time // The sources of orphan connections were last read then, or will be.
+	requests       []*listRequest
 }
 
 // flight is what occupies a driver's slot: a request to the node, or a proposal

@@ -236,12 +236,11 @@ func (d *driver) listed(view *fsm.View, connections []*controllerpb.ConnectionEn
 	d.batch.trySums = d.batch.trySums || list.Digest != nil
 	d.linksNoted, d.routesNoted = true, true
 	if peers := d.orphanLinks(view); len(peers) > 0 {
-		wait := time.Until(d.orphansSearched.Add(orphanSearchInterval))
-		if wait <= 0 {
-			d.orphansSearched = time.Now()
+		if since := time.Since(d.orphanSearchAt); since >= 0 { // Otherwise a search is planned already.
+			d.orphanSearchAt = time.Now().Add(max(orphanSearchInterval-since, 0))
 		}
 		for _, peer := range peers {
-			d.l.timers.AddAfter(readTimer(resync.OrphanLink, peer), wait)
+			d.l.timers.AddAfter(readTimer(resync.OrphanLink, peer), time.Until(d.orphanSearchAt))
 		}
 	}
 	observed := &slimcppb.Observed{Links: d.observe(view), DriftedLinks: d.standing(view, drifted)}

@@ -83,3 +83,20 @@ func TestInheritedNamesThatMoveCostALargeFleetFewLists(t *testing.T) {
 		}
 	})
 }
+
+func TestTheDeletionOfATakeoversRouteIsCheckedIfItsServiceHasAnotherInstance(t *testing.T) {
+	large(t, func(t *testing.T, w *world.World, a, b *dataplane.Node) {
+		ended := dataplane.NewName("org", "ns", "service", 0, 1)
+		a.Announce(dataplane.NewName("org", "ns", "service", 0, 2))
+		pass(10 * time.Second)
+		w.Resign()
+		w.Lead()
+		a.Announce(ended)
+		pass(time.Minute)
+		w.Taps.Record()
+		a.Withdraw(ended)
+		if pass(20 * time.Second); lists(w, b.ID()) != 1 {
+			t.Errorf("the routes of node b were read %d times, want once", lists(w, b.ID()))
+		}
+	})
+}

@@ -264,12 +264,20 @@ func routeAcks(ack *controllerpb.ConfigurationCommandAck) map[mirror.Key]*contro
 
 // checkInherited plans a list after the deletion of a route that an earlier leader may have set twice.
 // The route of a name that moves loses messages at once. A long list must serve many deletions.
-func (d *driver) checkInherited(view *fsm.View, name fsm.NameKey) {
+func (d *driver) checkInherited(view *fsm.View, name fsm.NameKey, route mirror.Route) {
 	if moves, short := desired.LookUp(view, name).Record != nil, view.NameCount() < d.l.LongList; moves && short {
 		d.readAfter(resync.InheritedRoute, doubtInterval)
-	} else if moves || short {
+	} else if moves || short || route.SetUnread && hasInstance(view, name) {
 		d.readAfter(resync.InheritedRoute, 15*time.Second)
 	}
+}
+
+// hasInstance reports whether the service of a name has an instance, whose sessions a stale route could take.
+func hasInstance(view *fsm.View, name fsm.NameKey) bool {
+	for range view.Instances(name.Name()) {
+		return true
+	}
+	return false
 }
 
 // needsProof reports whether commands must wait for a list that shows a deleted route gone. A route that
@@ -297,7 +305,7 @@ func (d *driver) deleted(key mirror.Key, ack *controllerpb.RouteAck) {
 		if route := held.Routes[key.Name]; missing || d.needsProof(key.Name, route) {
 			d.reads.Request(resync.DeletionUnproven) // the answer proves nothing if the node set it twice
 		} else if route.Found || route.SetUnread {
-			d.checkInherited(d.l.view(), key.Name)
+			d.checkInherited(d.l.view(), key.Name, route)
 		}
 		if missing {
 			d.noteEnded(key.LinkID, slices.Values([]fsm.NameKey{key.Name}))

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/internal/sleep"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
@@ -15,8 +17,9 @@ import (
 const (
 	// purgePeriod is how often tombstones are checked, at most.
 	purgePeriod = 5 * time.Second
-	// purgeLimit bounds one command.
+	// purgeLimit bounds one command. That many ids always fit into it, but a name may have 3 KiB.
 	purgeLimit = 1000
+	purgeBytes = 256 << 10
 	// maxDeparted nodes stay listed. Whoever can register can make up ids.
 	maxDeparted = 10_000
 	// confirmLimit is how long a tombstone waits for the nodes that forwarded its
@@ -51,8 +54,10 @@ func (k *Keeper) drop(ctx context.Context, all *slimcppb.PurgeTombstones) {
 	for ids := range slices.Chunk(all.GetLinkIds(), purgeLimit) {
 		commands = append(commands, &slimcppb.PurgeTombstones{LinkIds: ids})
 	}
-	for keys := range slices.Chunk(all.GetKeys(), purgeLimit) {
-		commands = append(commands, &slimcppb.PurgeTombstones{Keys: keys})
+	for keys := all.GetKeys(); len(keys) > 0; {
+		count := keysThatFit(keys)
+		commands = append(commands, &slimcppb.PurgeTombstones{Keys: keys[:count]})
+		keys = keys[count:]
 	}
 	for _, command := range commands {
 		payload := &slimcppb.Command_PurgeTombstones{PurgeTombstones: command}
@@ -61,6 +66,14 @@ func (k *Keeper) drop(ctx context.Context, all *slimcppb.PurgeTombstones) {
 			return
 		}
 	}
+}
+
+// keysThatFit returns how many of the first keys make one command, and at least one.
+func keysThatFit(keys []*slimcppb.TombstoneKey) (count int) {
+	for bytes := 0; count < min(len(keys), purgeLimit) && bytes < purgeBytes; count++ {
+		bytes += proto.Size(keys[count])
+	}
+	return count
 }
 
 // purgeable returns all that may go, and keeps in seen when the rest was first seen.

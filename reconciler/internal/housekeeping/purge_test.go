@@ -5,10 +5,15 @@ import (
 	"fmt"
 	"runtime"
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/slim-cp/slim-cp/cluster"
 	"github.com/slim-cp/slim-cp/fsm"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/reconciler/internal/statetest"
@@ -55,25 +60,46 @@ func TestABacklogDoesNotRaiseTheCostOfATombstone(t *testing.T) {
 func bytesToPurgeEach(t *testing.T, tombstones int) int {
 	var before, after runtime.MemStats
 	synctest.Test(t, func(t *testing.T) {
-		log, _ := statetest.Linked(t, &slimcppb.Graces{TombstoneMs: 60_000})
-		ended := &slimcppb.Announce{Session: statetest.Session("b/z"), Sequence: 3}
-		for i := range tombstones {
-			name := fsm.Name{C0: "org", C1: "ns", C2: fmt.Sprint(i), ID: fsm.NoInstance}.Proto()
-			ended.Changes = append(ended.Changes, &slimcppb.NameChange{Name: name}, &slimcppb.NameChange{Name: name, Withdraw: true})
-		}
-		log.Do(ended)
-		count := func() int { return len(slices.Collect(log.View().Tombstones())) }
-		if count() != tombstones {
-			t.Fatalf("there are %d tombstones, want %d", count(), tombstones)
-		}
-		ctx, cancel := context.WithTimeout(t.Context(), 2*confirmLimit)
-		defer cancel()
+		log := withTombstones(t, "org", tombstones)
 		runtime.ReadMemStats(&before)
-		New(Options{Store: log.Store, Propose: log.Propose}).purge(ctx)
+		purgeAll(t, log)
 		runtime.ReadMemStats(&after)
-		if count() > 0 {
-			t.Errorf("%d tombstones are left", count())
-		}
 	})
 	return int(after.TotalAlloc-before.TotalAlloc) / tombstones
+}
+
+func TestTombstonesOfLongNamesArePurged(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		purgeAll(t, withTombstones(t, strings.Repeat("x", 1024), purgeLimit))
+	})
+}
+
+func withTombstones(t *testing.T, organisation string, count int) *statetest.Log {
+	log, _ := statetest.Linked(t, &slimcppb.Graces{TombstoneMs: 60_000})
+	ended := &slimcppb.Announce{Session: statetest.Session("b/z"), Sequence: 3}
+	for i := range count {
+		name := fsm.Name{C0: organisation, C1: "ns", C2: fmt.Sprint(i), ID: fsm.NoInstance}.Proto()
+		ended.Changes = append(ended.Changes, &slimcppb.NameChange{Name: name}, &slimcppb.NameChange{Name: name, Withdraw: true})
+	}
+	log.Do(ended)
+	if made := len(slices.Collect(log.View().Tombstones())); made != count {
+		t.Fatalf("there are %d tombstones, want %d", made, count)
+	}
+	return log
+}
+
+// purgeAll runs the purge against a log that refuses large commands, as a replica does.
+func purgeAll(t *testing.T, log *statetest.Log) {
+	propose := func(ctx context.Context, command *slimcppb.Command) (fsm.Result, error) {
+		if proto.Size(command) > cluster.MaxCommandBytes {
+			return fsm.Result{}, cluster.ErrTooLarge
+		}
+		return log.Propose(ctx, command)
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), 2*confirmLimit)
+	defer cancel()
+	New(Options{Store: log.Store, Propose: propose, Logger: hclog.NewNullLogger()}).purge(ctx)
+	if left := len(slices.Collect(log.View().Tombstones())); left > 0 {
+		t.Errorf("%d tombstones are left", left)
+	}
 }

@@ -1,6 +1,7 @@
 package resync
 
 import (
+	"slices"
 	"sync"
 	"time"
 
@@ -89,6 +90,7 @@ const (
 	placeWaiting placeState = iota
 	placeReading            // or about to
 	placeSlow
+	placeYielded // The driver was busy when its turn came.
 	placeLeft
 )
 
@@ -105,12 +107,19 @@ func (l *Limiter) Acquire(reader Reader, rank Rank, bytes int) bool {
 	place, ok := l.places[reader]
 	switch {
 	case !ok:
-		place = &listPlace{reader: reader, rank: rank, bytes: bytes}
+		place = &listPlace{reader: reader, rank: rank}
 		l.places[reader] = place
 		l.enqueue(place)
+	case place.state == placeYielded:
+		place = &listPlace{reader: reader, rank: rank}
+		l.places[reader] = place
+		l.lines[rank] = slices.Insert(l.lines[rank], 0, place)
 	case place.state == placeWaiting && rank < place.rank:
 		place.rank = rank
 		l.enqueue(place)
+	}
+	if place.state == placeWaiting {
+		place.bytes = bytes // A read of the connections may have become one of both lists.
 	}
 	l.grant(reader)
 	return place.state != placeWaiting
@@ -120,11 +129,24 @@ func (l *Limiter) Acquire(reader Reader, rank Rank, bytes int) bool {
 func (l *Limiter) Leave(reader Reader) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	place, ok := l.places[reader]
-	if !ok {
-		return
+	if place, ok := l.places[reader]; ok {
+		delete(l.places, reader)
+		l.vacate(place, placeLeft)
 	}
-	delete(l.places, reader)
+}
+
+// Yield passes on a turn that the driver cannot use now. When it asks again it is first in its line, or a
+// busy node might never be read. One that waits keeps its place.
+func (l *Limiter) Yield(reader Reader) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if place, ok := l.places[reader]; ok && place.state != placeWaiting {
+		l.vacate(place, placeYielded)
+	}
+}
+
+// vacate gives the room that a place has taken to others. l.mu is held.
+func (l *Limiter) vacate(place *listPlace, state placeState) {
 	switch place.state {
 	case placeReading:
 		place.timer.Stop()
@@ -133,20 +155,8 @@ func (l *Limiter) Leave(reader Reader) {
 	case placeSlow:
 		l.slow--
 	}
-	place.state = placeLeft
+	place.state = state
 	l.grant(Reader{})
-}
-
-// Yield is Leave for a driver that was given a place and cannot use it now. One that
-// waits keeps its place in the line.
-func (l *Limiter) Yield(reader Reader) {
-	l.mu.Lock()
-	place, ok := l.places[reader]
-	unused := ok && place.state != placeWaiting
-	l.mu.Unlock()
-	if unused {
-		l.Leave(reader)
-	}
 }
 
 func (l *Limiter) enqueue(place *listPlace) {

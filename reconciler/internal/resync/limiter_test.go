@@ -156,3 +156,36 @@ func TestADriverThatYieldsWhileItWaitsKeepsItsPlace(t *testing.T) {
 		}
 	})
 }
+
+// Under churn a driver often has a command in flight when its turn comes.
+func TestADriverThatMissesItsTurnIsNext(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, fleet := newLine(), fleetOf(4)
+		for _, reader := range fleet {
+			l.Acquire(reader, rankOther, maxListBytes)
+		}
+		l.Leave(fleet[0])
+		l.Yield(fleet[1])
+		l.Yield(fleet[1])
+		if l.Acquire(fleet[1], rankOther, maxListBytes) {
+			t.Error("it reads beside the one that took its turn")
+		}
+		l.Leave(fleet[2])
+		if want := []string{"n1", "n2", "n1"}; !slices.Equal(l.woken, want) {
+			t.Errorf("woken %v, want %v", l.woken, want)
+		}
+	})
+}
+
+func TestAReadThatGrowsWhileItWaitsCountsInFull(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, fleet := newLine(), fleetOf(3)
+		l.Acquire(fleet[0], rankOther, maxListBytes)
+		l.Acquire(fleet[1], rankOther, 1)
+		l.Acquire(fleet[1], rankOther, maxListBytes)
+		l.Leave(fleet[0])
+		if l.Acquire(fleet[2], rankOther, 1) {
+			t.Error("a second list beside a very large one")
+		}
+	})
+}

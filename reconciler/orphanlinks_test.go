@@ -152,11 +152,33 @@ func TestTheSourceOfALeftoverIsNotListedAgainAndAgain(t *testing.T) {
 			}
 			pass(100 * time.Millisecond)
 		}
-		if n, m := lists(w, b.ID()), lists(w, a.ID()); n < 10 || m < 2 || m > 4 {
-			t.Errorf("the accepting end was listed %d times in two seconds, the source %d times", n, m)
+		reads := 0 // Every read asks for the connections.
+		for _, push := range w.Taps.Pushes(a.ID()) {
+			if push.Connections {
+				reads++
+			}
+		}
+		if n := lists(w, b.ID()); n < 10 || reads < 2 || reads > 4 {
+			t.Errorf("the accepting end was listed %d times in two seconds, the source %d times", n, reads)
 		}
 		w.Taps.Set(nil)
 		a.CloseStream()
+		w.Settle()
+	})
+}
+
+// A list names the source without its group, and the first pod of each site may be called slim-0.
+func TestALeftoverCostsTheNamesakesOfItsSourceNoRouteList(t *testing.T) {
+	world.Run(t, noSweep(world.Options{}), func(t *testing.T, w *world.World) {
+		source, namesake := w.Join("a", "n"), w.Join("c", "n")
+		w.Join("b", "n")
+		w.Settle()
+		source.LoseClaims(true)
+		w.Taps.Record()
+		dialBehindItsBack(t, w, source.ID(), leftover(w))
+		if pass(3 * time.Second); lists(w, namesake.ID()) > 0 {
+			t.Errorf("a node of another group was listed %d times", lists(w, namesake.ID()))
+		}
 		w.Settle()
 	})
 }

@@ -55,8 +55,6 @@ const (
 	// LinkInDoubt asks the source of a link that is unclaimed, disputed, missing at its other end or about
 	// to be replaced. Only the source knows whether a link is up (protocol L2).
 	LinkInDoubt
-	// OrphanLink asks the source of a connection that belongs to no link. Only it can end that (protocol L4).
-	OrphanLink
 	// RoomForNames brings in the names that a limit has kept out (protocol A12).
 	RoomForNames
 	// RouteSweep is every tenth sweep. It finds what no event has reported (protocol C15).
@@ -73,6 +71,9 @@ const (
 	LaterAfterRegistration
 	// LinkLeft asks the accepting end of a link that the source has let go of.
 	LinkLeft
+	// OrphanLink asks the source of a connection that belongs to no link. Only it can end that (protocol L4).
+	// The other end names the source without its group, so all nodes with that id are asked.
+	OrphanLink
 	// SignOfLife asks a node at whose endpoint a dial has failed, before it is dialled again (protocol C7).
 	SignOfLife
 
@@ -117,13 +118,13 @@ var reasons = [reasonCount]struct {
 	InheritedRoute:         {"inherited_route", readBoth},
 	DuplicateConnection:    {"duplicate_connection", readBoth},
 	LinkInDoubt:            {"link_in_doubt", readBoth},
-	OrphanLink:             {"orphan_link", readBoth},
 	RoomForNames:           {"room_for_names", readBoth},
 	RouteSweep:             {"route_sweep", readBoth},
 	Sweep:                  {"sweep", readConnections},
 	SoonAfterRegistration:  {"soon_after_registration", readConnections},
 	LaterAfterRegistration: {"later_after_registration", readConnections},
 	LinkLeft:               {"link_left", readConnections},
+	OrphanLink:             {"orphan_link", readConnections},
 	SignOfLife:             {"sign_of_life", readConnections},
 	Overdue:                {label: "overdue"},
 	Operator:               {label: "operator"},

@@ -24,6 +24,8 @@ const (
 type burst struct {
 	over     func()      // called from another goroutine when a burst has ended, or has lasted long
 	happened atomic.Bool // It is true until a leader has made up for the burst.
+	// listedWithin reports whether the node has been sending a route list. It may be nil.
+	listedWithin func(time.Duration) bool
 
 	mu sync.Mutex
 	// count and previous are the messages of this window and of the one before.
@@ -101,10 +103,18 @@ func (b *burst) dueWithoutPause() bool {
 	return (ended || long) && time.Since(b.toldAt) >= burstInterval
 }
 
+// paused runs after a second without an announcement. That is no pause if they wait behind a route list.
 func (b *burst) paused() {
+	listing := b.listedWithin != nil && b.listedWithin(burstQuiet)
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.tellLocked()
+	switch {
+	case b.untoldSince.IsZero():
+	case listing && time.Since(b.untoldSince) < burstInterval:
+		b.quiet.Reset(burstQuiet)
+	default:
+		b.tellLocked()
+	}
 }
 
 func (b *burst) tellLocked() {

@@ -172,3 +172,23 @@ func TestAnIgnoredWithdrawalCountsAsABurst(t *testing.T) {
 		}
 	})
 }
+
+// Otherwise the announcements that bunch up amid a slow list would cause the next list, without end.
+func TestASlowListIsNoPause(t *testing.T) {
+	run(t, func(t *testing.T, r *rig) {
+		told, n := r.bursts(), r.join("a", "n")
+		answers := r.call(southbound.Call{NodeID: "a/n", Session: r.session("a/n"), Term: 1, ListRoutes: true, Timeout: time.Minute})
+		asked := n.next().GetMessageId()
+		for _, text := range names("n", 0, 65) {
+			n.announce(text)
+		}
+		pass(4900 * time.Millisecond)
+		n.send(routeList(asked, true))
+		<-answers
+		pass(900 * time.Millisecond)
+		none(t, told)
+		if pass(2 * time.Second); len(told) != 1 {
+			t.Errorf("after a real pause, told of %d bursts", len(told))
+		}
+	})
+}

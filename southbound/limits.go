@@ -40,6 +40,8 @@ const (
 	// roomInterval is how often a node that waits for room in the state checks again. It
 	// draws between one and two of it.
 	roomInterval = time.Second
+	// maxRoomDelay bounds the back-off of a node whose names are kept out again and again.
+	maxRoomDelay = 30 * time.Second
 	// maxWaitingPerGroup nodes wait so. The streams of further ones end after one interval.
 	maxWaitingPerGroup = 1000
 	// fullTimeout is how long a node waits for a replica that is full. Then it is sent
@@ -199,13 +201,24 @@ func (p *proposals) takeBatch() *batch {
 		}
 		if over := len(next.changes) - len(kept); over > 0 {
 			p.limited(string(limit), over, "names get no routes")
-			if !p.keptOut.Swap(true) {
-				time.AfterFunc(roomInterval, p.tellWhenRoom)
-			}
+			p.noteKeptOut()
 		}
 		if next.changes = kept; len(kept) > 0 {
 			return next
 		}
+	}
+}
+
+// noteKeptOut begins to look for room. It backs off, because churn in a full fleet makes room and keeps
+// names out all the time, and every node would have its list read each second.
+func (p *proposals) noteKeptOut() {
+	if time.Since(p.keptOutAt) > maxRoomDelay {
+		p.roomDelay = roomInterval
+	}
+	p.keptOutAt = time.Now()
+	if !p.keptOut.Swap(true) {
+		time.AfterFunc(p.roomDelay, p.tellWhenRoom)
+		p.roomDelay = min(2*p.roomDelay, maxRoomDelay)
 	}
 }
 

@@ -13,7 +13,7 @@ import (
 	"github.com/slim-cp/slim-cp/budget"
 	"github.com/slim-cp/slim-cp/fsm"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/southbound"
 	"github.com/slim-cp/slim-cp/test/scrape"
 )
@@ -209,6 +209,30 @@ func TestLimitsKeepNamesOutOfTheLog(t *testing.T) {
 		first.announce("f")
 		if synctest.Wait(); r.announced("a/1") != "b f" || r.announced("a/2") != "d" {
 			t.Errorf("announced are %q and %q", r.announced("a/1"), r.announced("a/2"))
+		}
+	})
+}
+
+func TestChurnAtALimitDoesNotCauseAListEachSecond(t *testing.T) {
+	run(t, func(t *testing.T, r *rig) {
+		r.setLimits(&slimcppb.Limits{NamesPerNode: 1})
+		told, n := r.bursts(), r.join("a", "n")
+		overflow := func() {
+			n.announce("fits", "is-kept-out")
+			synctest.Wait()
+			n.withdraw("fits")
+			pass(1501 * time.Millisecond)
+		}
+		for range 80 {
+			overflow()
+		}
+		if len(told) < 7 || len(told) > 9 {
+			t.Errorf("the leader was told %d times in two minutes", len(told))
+		}
+		pass(2 * time.Minute)
+		before := len(told)
+		if overflow(); len(told) != before+1 {
+			t.Error("after a quiet time, the leader is not told at once")
 		}
 	})
 }

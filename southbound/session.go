@@ -38,6 +38,9 @@ type proposals struct {
 	flapping *flappingNode
 	// keptOut: a limit has kept a name out of the log, and the leader has yet to be told.
 	keptOut atomic.Bool
+	// keptOutAt is when that last happened, and roomDelay is the next wait before looking for room.
+	keptOutAt time.Time
+	roomDelay time.Duration
 }
 
 // outcome says why publishing stopped.

@@ -140,7 +140,7 @@ func (s *Service) newStream(ctx context.Context) *stream {
 		sessionLost: make(chan struct{}, 1),
 	}
 	st.outbox = &outbox{send: st.send}
-	st.burst = &burst{over: st.tellBurst}
+	st.burst = &burst{over: st.tellBurst, listedWithin: st.listedWithin}
 	st.ctx, st.cancel = context.WithCancelCause(ctx)
 	return st
 }

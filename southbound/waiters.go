@@ -147,10 +147,13 @@ func (st *stream) forget(id string, w *waiter) {
 
 // audited reports whether the node's names are being compared with its list, or
 // were a moment ago: the outcome may be under way to the log (protocol N8).
-func (st *stream) audited() bool {
+func (st *stream) audited() bool { return st.listedWithin(auditTime) }
+
+// listedWithin reports whether a route list is under way, or has ended less than that time ago.
+func (st *stream) listedWithin(period time.Duration) bool {
 	st.mu.Lock()
 	defer st.mu.Unlock()
-	return st.routeLists > 0 || !st.routesListed.IsZero() && time.Since(st.routesListed) < auditTime
+	return st.routeLists > 0 || !st.routesListed.IsZero() && time.Since(st.routesListed) < period
 }
 
 // failCalls ends all calls of a stream that has ended, and refuses new ones.

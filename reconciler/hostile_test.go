@@ -12,7 +12,7 @@ import (
 	"github.com/slim-cp/slim-cp/fsm"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	dataplanepb "github.com/slim-cp/slim-cp/proto/dataplane/v1"
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/southbound"
 	"github.com/slim-cp/slim-cp/test/world"
 )
@@ -169,5 +169,28 @@ func TestRemovedGroupIsEvicted(t *testing.T) {
 		if a.Phase() != dataplane.Registered {
 			t.Errorf("a node of another group is %s", a.Phase())
 		}
+	})
+}
+
+func TestADialErrorThatIsLongerThanACommandIsShown(t *testing.T) {
+	world.Run(t, world.Options{}, func(t *testing.T, w *world.World) {
+		w.Taps.Set(func(call *southbound.Call) func(*southbound.Answer) {
+			dials := call.Command.GetConnectionsToCreate()
+			if len(dials) == 0 {
+				return nil
+			}
+			call.Command = &controllerpb.ConfigurationCommand{}
+			refusal := &controllerpb.ConnectionAck{LinkId: dials[0].GetLinkId(), ErrorMsg: strings.Repeat("no ", 200_000)}
+			return func(answer *southbound.Answer) {
+				answer.Ack = &controllerpb.ConfigurationCommandAck{ConnectionsStatus: []*controllerpb.ConnectionAck{refusal}}
+			}
+		})
+		w.Join("a", "n")
+		w.Join("b", "n")
+		if pass(time.Second); !strings.Contains(w.Link("a", "b").StatusMessage, "no no") {
+			t.Errorf("the link says %q", w.Link("a", "b").StatusMessage)
+		}
+		w.Taps.Set(nil)
+		w.Settle()
 	})
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/internal/dialfailure"
+	"github.com/slim-cp/slim-cp/internal/shorten"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/reconciler/internal/linkstate"
@@ -248,7 +249,8 @@ func (d *driver) linksDialled(links []*fsm.Link, acks map[string]*controllerpb.C
 	var outcome []*slimcppb.LinkAck
 	for _, link := range links {
 		ack := acks[link.ID]
-		result := &slimcppb.LinkAck{LinkId: link.ID, Revision: link.SourceRevision, Success: ack.GetSuccess(), Error: dialError(link, ack, meaning)}
+		result := &slimcppb.LinkAck{LinkId: link.ID, Revision: link.SourceRevision, Success: ack.GetSuccess()}
+		result.Error = shorten.Text(dialError(link, ack, meaning), maxRefusalBytes, "...")
 		count(d.l.counters.linksDialled, result.Success)
 		if ack == nil {
 			result.Error = "the node's answer does not mention the link"

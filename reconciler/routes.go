@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/shorten"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	"github.com/slim-cp/slim-cp/reconciler/internal/desired"
 	"github.com/slim-cp/slim-cp/reconciler/internal/mirror"
@@ -359,6 +360,9 @@ func connectionMissing(text string) bool {
 		strings.Contains(text, "connection") && strings.Contains(text, "not found"))
 }
 
+// maxRefusalBytes bounds a node's text, so that a hundred refusals of the longest names fit into one command.
+const maxRefusalBytes = 1000
+
 // routeFailed remembers a refused route and tries it again later.
 func (d *driver) routeFailed(view *fsm.View, node *fsm.Node, key mirror.Key, text string) {
 	link, linked := view.Link(key.LinkID)
@@ -366,6 +370,7 @@ func (d *driver) routeFailed(view *fsm.View, node *fsm.Node, key mirror.Key, tex
 	if !linked || !announced {
 		return
 	}
+	text = shorten.Text(text, maxRefusalBytes, "...")
 	d.failures[key] = fsm.RouteFailure{
 		LinkID: key.LinkID, Name: key.Name.Name(), Error: text,
 		Revision: view.RouteRevision(link, node.ID, record),

@@ -403,6 +403,22 @@ func TestRefusedRoute(t *testing.T) {
 	})
 }
 
+func TestARefusalThatIsLongerThanACommandIsShown(t *testing.T) {
+	world.Run(t, noSweep(world.Options{}), func(t *testing.T, w *world.World) {
+		a, b := w.Join("a", "n"), w.Join("b", "n")
+		w.Settle()
+		bad := world.Name("bad")
+		refuse(w, b.ID(), bad, strings.Repeat("no ", 200_000))
+		a.Announce(bad)
+		pass(time.Second)
+		if route, err := routeAt(w, b.ID(), bad); err != nil || !strings.HasPrefix(route.Message, "no no") {
+			t.Errorf("the route is %+v: %v", route, err)
+		}
+		w.Taps.Set(nil)
+		w.Settle()
+	})
+}
+
 func TestRefusedRouteIsGivenUpUntilTheNextEvent(t *testing.T) {
 	options := noSweep(world.Options{})
 	options.Reconciler.MaxRequeues = 3

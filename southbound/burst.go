@@ -110,7 +110,7 @@ func (b *burst) paused() {
 	defer b.mu.Unlock()
 	switch {
 	case b.untoldSince.IsZero():
-	case listing && time.Since(b.untoldSince) < burstInterval:
+	case listing && time.Since(b.toldAt) < burstInterval:
 		b.quiet.Reset(burstQuiet)
 	default:
 		b.tellLocked()

@@ -179,6 +179,13 @@ func TestASlowListIsNoPause(t *testing.T) {
 		told, n := r.bursts(), r.join("a", "n")
 		answers := r.call(southbound.Call{NodeID: "a/n", Session: r.session("a/n"), Term: 1, ListRoutes: true, Timeout: time.Minute})
 		asked := n.next().GetMessageId()
+		for _, text := range names("first", 0, 65) {
+			n.announce(text)
+		}
+		if pass(2 * time.Second); len(told) != 1 {
+			t.Fatal("the first burst waits for a list that it has not caused")
+		}
+		<-told
 		for _, text := range names("n", 0, 65) {
 			n.announce(text)
 		}

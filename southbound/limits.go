@@ -42,6 +42,8 @@ const (
 	roomInterval = time.Second
 	// maxRoomDelay bounds the back-off of a node whose names are kept out again and again.
 	maxRoomDelay = 30 * time.Second
+	// roomResetAfter is the time without such a name after which the back-off starts anew.
+	roomResetAfter = 10 * time.Second
 	// maxWaitingPerGroup nodes wait so. The streams of further ones end after one interval.
 	maxWaitingPerGroup = 1000
 	// fullTimeout is how long a node waits for a replica that is full. Then it is sent
@@ -212,7 +214,7 @@ func (p *proposals) takeBatch() *batch {
 // noteKeptOut begins to look for room. It backs off, because churn in a full fleet makes room and keeps
 // names out all the time, and every node would have its list read each second.
 func (p *proposals) noteKeptOut() {
-	if time.Since(p.keptOutAt) > maxRoomDelay {
+	if time.Since(p.keptOutAt) > roomResetAfter {
 		p.roomDelay = roomInterval
 	}
 	p.keptOutAt = time.Now()

@@ -230,9 +230,12 @@ func TestChurnAtALimitDoesNotCauseAListEachSecond(t *testing.T) {
 			t.Errorf("the leader was told %d times in two minutes", len(told))
 		}
 		pass(2 * time.Minute)
-		before := len(told)
-		if overflow(); len(told) != before+1 {
-			t.Error("after a quiet time, the leader is not told at once")
+		for range 3 {
+			before := len(told)
+			if overflow(); len(told) != before+1 {
+				t.Error("the leader is not told at once of a rare overflow")
+			}
+			pass(10 * time.Second)
 		}
 	})
 }

@@ -135,8 +135,8 @@ func (l *Limiter) Leave(reader Reader) {
 	}
 }
 
-// Yield passes on a turn that the driver cannot use now. When it asks again it is first in its line, or a
-// busy node might never be read. One that waits keeps its place.
+// Yield passes on a turn that the driver cannot use now. When it asks again it is first in its line, so that
+// a busy node does not wait for the whole fleet each time. One that waits keeps its place.
 func (l *Limiter) Yield(reader Reader) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

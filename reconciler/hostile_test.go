@@ -2,6 +2,7 @@ package reconciler_test
 
 import (
 	"errors"
+	"fmt"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -174,6 +175,8 @@ func TestRemovedGroupIsEvicted(t *testing.T) {
 
 func TestADialErrorThatIsLongerThanACommandIsShown(t *testing.T) {
 	world.Run(t, world.Options{}, func(t *testing.T, w *world.World) {
+		w.Join("a", "n", world.NoExternal)
+		w.Settle() // A session's first command would pass by the tap.
 		w.Taps.Set(func(call *southbound.Call) func(*southbound.Answer) {
 			dials := call.Command.GetConnectionsToCreate()
 			if len(dials) == 0 {
@@ -185,11 +188,13 @@ func TestADialErrorThatIsLongerThanACommandIsShown(t *testing.T) {
 				answer.Ack = &controllerpb.ConfigurationCommandAck{ConnectionsStatus: []*controllerpb.ConnectionAck{refusal}}
 			}
 		})
-		w.Join("a", "n")
 		w.Join("b", "n")
-		if pass(time.Second); !strings.Contains(w.Link("a", "b").StatusMessage, "no no") {
-			t.Errorf("the link says %q", w.Link("a", "b").StatusMessage)
-		}
+		w.Eventually("the refusal is shown", 10*time.Second, func() error {
+			if link := w.Link("a", "b"); !strings.Contains(link.StatusMessage, "no no") {
+				return fmt.Errorf("the link is %+v", link)
+			}
+			return nil
+		})
 		w.Taps.Set(nil)
 		w.Settle()
 	})

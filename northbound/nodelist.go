@@ -62,13 +62,14 @@ func (s *Service) listOf(ctx context.Context, request *slimcppb.NodeListRequest)
 }
 
 // listAtLeader answers a question about a node: here, or by one hop to the leader, from
-// which the answer comes in parts. Memory for it is taken before it is read.
+// which the answer comes in parts. Memory for it is taken before it is read. The leader's answer is
+// masked here too, since a leader before 0.5.0 passes the node's credentials on.
 func listAtLeader[Response any, Pointer interface {
 	*Response
 	proto.Message
 }](
 	ctx context.Context, s *Service, method string, node *controlplanepb.Node, routes bool,
-	local func(context.Context, *controlplanepb.Node) (Pointer, error),
+	local func(context.Context, *controlplanepb.Node) (Pointer, error), mask func(Pointer),
 ) (Pointer, error) {
 	if len(node.GetId()) > maxNodeIDBytes { // no node has it, and the leader does not take it
 		return local(ctx, node)
@@ -86,12 +87,18 @@ func listAtLeader[Response any, Pointer interface {
 	response := Pointer(new(Response))
 	headers, err := s.receiveList(ctx, conn, &slimcppb.NodeListRequest{NodeId: node.GetId(), Routes: routes}, response)
 	if status.Code(err) == codes.Unimplemented { // an older leader answers in one message
-		return wholeFromLeader[Response](ctx, s, conn, method, node)
+		whole, err := wholeFromLeader[Response](ctx, s, conn, method, node)
+		if err != nil {
+			return nil, err
+		}
+		mask(whole)
+		return whole, nil
 	}
 	if err != nil {
 		return nil, fromLeader(err, headers)
 	}
 	passIndexOn(ctx, headers)
+	mask(response)
 	return response, nil
 }
 

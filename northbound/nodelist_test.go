@@ -21,7 +21,7 @@ func TestFollowerPassesLongListsOn(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			p := newPair(t)
 			for range 3_000 { // 3 MB, of which a part has 64 KiB
-				p.nodes.connections = append(p.nodes.connections, &controllerpb.ConnectionEntry{ConfigData: strings.Repeat("x", 1000)})
+				p.nodes.connections = append(p.nodes.connections, &controllerpb.ConnectionEntry{PeerNodeId: new(strings.Repeat("x", 1000))})
 			}
 			p.nodes.routes = []*controllerpb.RouteEntry{{Connections: p.nodes.connections}}
 			var headers metadata.MD
@@ -37,7 +37,7 @@ func TestFollowerPassesLongListsOn(t *testing.T) {
 			if err != nil || !proto.Equal(routes, &controllerpb.RouteListResponse{Entries: p.nodes.routes, Done: true}) {
 				t.Errorf("%d routes, %v", len(routes.GetEntries()), err)
 			}
-			p.nodes.connections = []*controllerpb.ConnectionEntry{{ConfigData: strings.Repeat("x", maxAnswerBytes)}}
+			p.nodes.connections = []*controllerpb.ConnectionEntry{{PeerNodeId: new(strings.Repeat("x", maxAnswerBytes))}}
 			if _, err := p.ListConnections(t.Context(), node); status.Code(err) != codes.ResourceExhausted {
 				t.Errorf("a list that is too long: %v", err)
 			}

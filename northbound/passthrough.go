@@ -17,10 +17,10 @@ import (
 // may be working on.
 const listTimeout = 10 * time.Second
 
-// ListConnections answers with the connections that a node reports now. Only
+// ListConnections answers with the connections that a node reports now, without its credentials. Only
 // the leader asks nodes.
 func (s *Service) ListConnections(ctx context.Context, request *controlplanepb.Node) (*controllerpb.ConnectionListResponse, error) {
-	return listAtLeader(ctx, s, controlplanepb.ControlPlaneService_ListConnections_FullMethodName, request, false, s.listConnections)
+	return listAtLeader(ctx, s, controlplanepb.ControlPlaneService_ListConnections_FullMethodName, request, false, s.listConnections, maskConnections)
 }
 
 func (s *Service) listConnections(ctx context.Context, request *controlplanepb.Node) (*controllerpb.ConnectionListResponse, error) {
@@ -33,13 +33,15 @@ func (s *Service) listConnections(ctx context.Context, request *controlplanepb.N
 		return nil, err
 	}
 	asked.namePeers(entries)
-	return &controllerpb.ConnectionListResponse{Entries: entries, Done: true}, nil
+	list := &controllerpb.ConnectionListResponse{Entries: entries, Done: true}
+	maskConnections(list)
+	return list, nil
 }
 
-// ListNodeRoutes answers with the routes that a node reports now. Only
+// ListNodeRoutes answers with the routes that a node reports now, without its credentials. Only
 // the leader asks nodes.
 func (s *Service) ListNodeRoutes(ctx context.Context, request *controlplanepb.Node) (*controllerpb.RouteListResponse, error) {
-	return listAtLeader(ctx, s, controlplanepb.ControlPlaneService_ListNodeRoutes_FullMethodName, request, true, s.listNodeRoutes)
+	return listAtLeader(ctx, s, controlplanepb.ControlPlaneService_ListNodeRoutes_FullMethodName, request, true, s.listNodeRoutes, maskRoutes)
 }
 
 func (s *Service) listNodeRoutes(ctx context.Context, request *controlplanepb.Node) (*controllerpb.RouteListResponse, error) {
@@ -54,7 +56,9 @@ func (s *Service) listNodeRoutes(ctx context.Context, request *controlplanepb.No
 	for _, entry := range entries {
 		asked.namePeers(entry.GetConnections())
 	}
-	return &controllerpb.RouteListResponse{Entries: entries, Done: true}, nil
+	list := &controllerpb.RouteListResponse{Entries: entries, Done: true}
+	maskRoutes(list)
+	return list, nil
 }
 
 // askedNode is a node in the view in which it was found.

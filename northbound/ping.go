@@ -11,6 +11,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/internal/diagnose"
+	"github.com/slim-cp/slim-cp/internal/redact"
 	"github.com/slim-cp/slim-cp/internal/sidecar/note"
 	"github.com/slim-cp/slim-cp/internal/sleep"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
@@ -163,7 +164,7 @@ func (s *Service) askPing(ctx context.Context, end pingEnd, step *slimcppb.PingS
 	})
 	result := answer.GetPingResult()
 	if err == nil && (result == nil || result.GetProblem() != "") {
-		err = s.statusOf(fmt.Errorf("%w at node %s: %.1000s", errNoPing, end.node.ID, cmp.Or(result.GetProblem(), "it has no sidecar")))
+		err = s.statusOf(fmt.Errorf("%w at node %s: %.1000s", errNoPing, end.node.ID, cmp.Or(redact.Text(result.GetProblem()), "it has no sidecar")))
 	}
 	return result, err
 }

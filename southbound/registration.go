@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/redact"
 	"github.com/slim-cp/slim-cp/internal/shorten"
 	"github.com/slim-cp/slim-cp/internal/sidecar/note"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
@@ -98,7 +99,7 @@ func (r *registration) readDetails(details []*controllerpb.ConnectionDetails, pe
 		}
 		converted.Mtls = behindSidecar != "" && detail.GetEndpoint() == behindSidecar
 		r.command.Details = append(r.command.Details, converted)
-		if external := converted.GetExternalEndpoint(); external != "" && !push.CanDial(external) {
+		if external := converted.GetExternalEndpoint(); external == redact.Mask || external != "" && !push.CanDial(external) {
 			converted.ExternalEndpointMalformed = true
 			r.undialable = append(r.undialable, fmt.Errorf("external endpoint %q: accepted is HOST:PORT", logged(external)))
 		}
@@ -106,14 +107,20 @@ func (r *registration) readDetails(details []*controllerpb.ConnectionDetails, pe
 	slices.SortFunc(r.command.Details, compareDetails)
 }
 
+// convertDetail leaves out the metadata, and the logins in addresses: every reader sees the state. No
+// dial needs such a login, since a node takes its credentials from its own configuration.
 func convertDetail(detail *controllerpb.ConnectionDetails, peer net.Addr) (*slimcppb.ConnectionDetail, error) {
+	endpoint, external := redact.URL(detail.GetEndpoint()), detail.ExternalEndpoint
+	if external != nil {
+		external = new(redact.URL(*external))
+	}
 	method := slimcppb.AuthMethod(detail.GetAuthMethod())
 	if _, known := slimcppb.AuthMethod_name[int32(method)]; !known {
-		return nil, fmt.Errorf("connection detail %q has unknown auth method %d", logged(detail.GetEndpoint()), method)
+		return nil, fmt.Errorf("connection detail %q has unknown auth method %d", logged(endpoint), method)
 	}
 	return &slimcppb.ConnectionDetail{
-		Endpoint:         resolveWildcard(detail.GetEndpoint(), peer),
-		ExternalEndpoint: detail.ExternalEndpoint,
+		Endpoint:         resolveWildcard(endpoint, peer),
+		ExternalEndpoint: external,
 		TlsRequired:      detail.GetTlsRequired(),
 		AuthMethod:       method,
 		TrustDomain:      detail.GetSpireTrustDomain(),

@@ -5,6 +5,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/slim-cp/slim-cp/internal/redact"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	"github.com/slim-cp/slim-cp/southbound/brief"
 )
@@ -171,6 +172,17 @@ func (st *stream) failCalls() {
 	st.late, st.lateIDs = nil, nil
 }
 
+// redactErrors takes credentials out of a node's refusals, which go on into the state, events, logs
+// and traces.
+func redactErrors(ack *controllerpb.ConfigurationCommandAck) {
+	for _, connection := range ack.GetConnectionsStatus() {
+		connection.ErrorMsg = redact.Text(connection.GetErrorMsg())
+	}
+	for _, route := range ack.GetRoutesStatus() {
+		route.ErrorMsg = redact.Text(route.GetErrorMsg())
+	}
+}
+
 // add takes one message and reports whether the answer is complete.
 func (w *waiter) add(message *controllerpb.ControlMessage) bool {
 	done := true
@@ -178,6 +190,7 @@ func (w *waiter) add(message *controllerpb.ControlMessage) bool {
 	switch payload := message.GetPayload().(type) {
 	case *controllerpb.ControlMessage_ConfigCommandAck:
 		w.answer.Ack = payload.ConfigCommandAck
+		redactErrors(w.answer.Ack)
 	case *controllerpb.ControlMessage_ConnectionListResponse:
 		w.addConnections(payload.ConnectionListResponse.GetEntries())
 		done = payload.ConnectionListResponse.GetDone()

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/internal/sidecar/note"
+	"github.com/slim-cp/slim-cp/internal/redact"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	dataplanepb "github.com/slim-cp/slim-cp/proto/dataplane/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
@@ -83,7 +84,7 @@ func (a *Apps) start(ctx context.Context, listeners []*controllerpb.ConnectionDe
 		}
 		if err != nil {
 			end()
-			problems = append(problems, fmt.Sprintf("listener %s: %v", listener.GetEndpoint(), err))
+			problems = append(problems, fmt.Sprintf("listener %s: %v", redact.URL(listener.GetEndpoint()), err))
 			continue
 		}
 		return a.add(key, name, c, end)

@@ -22,6 +22,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/internal/dial"
 	"github.com/slim-cp/slim-cp/internal/sidecar/ping/wire"
+	"github.com/slim-cp/slim-cp/internal/redact"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	dataplanepb "github.com/slim-cp/slim-cp/proto/dataplane/v1"
 )
@@ -53,7 +54,7 @@ func open(ctx context.Context, listener *controllerpb.ConnectionDetails) (*chann
 	if listener.GetAuthMethod() != controllerpb.AuthMethod_AUTH_METHOD_NONE {
 		return nil, errLogin
 	}
-	address, err := localAddress(listener.GetEndpoint())
+	address, err := localAddress(redact.URL(listener.GetEndpoint())) // Errors quote the address.
 	if err != nil {
 		return nil, err
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/internal/dial"
 	"github.com/slim-cp/slim-cp/internal/input"
+	"github.com/slim-cp/slim-cp/internal/redact"
 	"github.com/slim-cp/slim-cp/internal/sidecar/credential"
 	"github.com/slim-cp/slim-cp/internal/sidecar/links"
 )
@@ -94,6 +95,9 @@ func (s sidecarTLS) settings(ctx context.Context, ask bool) (dial.TLSSettings, e
 func (f file) addresses() (addresses []string, secure []bool, err error) {
 	for each := range strings.SplitSeq(string(f.Controller.Endpoint), ",") {
 		address, scheme, err := dial.Parse(strings.TrimSpace(each))
+		if shown := redact.URL(each); err != nil && shown != each {
+			return nil, nil, fmt.Errorf("endpoint %.200q has a login or a query: credentials belong into controller.auth", shown)
+		}
 		if err != nil {
 			return nil, nil, fmt.Errorf("endpoint %.200q: %w", each, err)
 		}

@@ -27,6 +27,9 @@ const departedKey, maxMarked = "slimcp-departed-bin", 1 << 14
 // These mark the drained nodes, those with a sidecar and the silent ones in the same way.
 const drainedKey, heldKey, silentKey = "slimcp-drained-bin", "slimcp-held-bin", "slimcp-silent-bin"
 
+// mtlsKey marks the nodes whose links have mTLS by their sidecars.
+const mtlsKey = "slimcp-mtls-bin"
+
 // ListNodes streams all nodes by id.
 func (s *Service) ListNodes(_ *controlplanepb.NodeListRequest, stream grpc.ServerStreamingServer[controlplanepb.NodeEntry]) error {
 	view, err := s.view(stream.Context())
@@ -38,7 +41,7 @@ func (s *Service) ListNodes(_ *controlplanepb.NodeListRequest, stream grpc.Serve
 		duplicates++
 		stream.SetTrailer(metadata.Pairs(DuplicateKey, f.Subject.Name))
 	}
-	var departed, drained, held, silent big.Int
+	var departed, drained, held, silent, mtls big.Int
 	sent := 0
 	for node := range view.Nodes() {
 		for len(provisional) > 0 && provisional[0] < node.ID {
@@ -58,6 +61,9 @@ func (s *Service) ListNodes(_ *controlplanepb.NodeListRequest, stream grpc.Serve
 		}
 		if node.Silent && sent < maxMarked {
 			silent.SetBit(&silent, sent, 1)
+		}
+		if sent < maxMarked && linksWithMTLS(view, node) {
+			mtls.SetBit(&mtls, sent, 1)
 		}
 		sent++
 		entry := nodeEntry(node)
@@ -81,7 +87,11 @@ func (s *Service) ListNodes(_ *controlplanepb.NodeListRequest, stream grpc.Serve
 		stream.SetTrailer(metadata.Pairs(silentKey, string(silent.Bytes())))
 	}
 	if held.Sign() > 0 && held.BitLen() <= room {
+		room -= held.BitLen()
 		stream.SetTrailer(metadata.Pairs(heldKey, string(held.Bytes())))
+	}
+	if mtls.Sign() > 0 && mtls.BitLen() <= room {
+		stream.SetTrailer(metadata.Pairs(mtlsKey, string(mtls.Bytes())))
 	}
 	for _, id := range provisional {
 		if err := stream.Send(provisionalEntry(id)); err != nil {

@@ -55,6 +55,7 @@ func (t *tree) listNodes(command *cobra.Command) error {
 		warn(command, "two processes use the id "+printable(id)+`; "slim-cp status" shows their addresses`)
 	}
 	list, connected, stateOf := t.nodeListing(), 0, t.nodeStates(command, trailer)
+	mtls := marksIn(trailer, "slimcp-mtls-bin")
 	for i, node := range nodes {
 		if !t.inGroup(node.GetId()) {
 			continue
@@ -70,6 +71,9 @@ func (t *tree) listNodes(command *cobra.Command) error {
 			}
 			endpoint, public = first.GetEndpoint(), optional(first.ExternalEndpoint)
 			tls, auth = strconv.FormatBool(first.GetTlsRequired()), enumText(first.GetAuthMethod())
+			if mtls.Bit(i) == 1 && t.vocabulary.ownTables {
+				auth = withMTLS(first)
+			}
 		}
 		list.add(node, node.GetId(), t.orAbsent(node.GetDomain()), stateOf(i, node), t.orAbsent(endpoint), t.orAbsent(public), tls, auth)
 	}
@@ -80,11 +84,29 @@ func (t *tree) listNodes(command *cobra.Command) error {
 	return t.print(command, list)
 }
 
+// withMTLS is the column AUTH of a node whose links have mTLS by its sidecar. If no other group dials the
+// listener, mTLS does not protect that.
+func withMTLS(listener *controllerpb.ConnectionDetails) string {
+	text := "MTLS"
+	if listener.GetExternalEndpoint() == "" {
+		text += " (dials only)"
+	}
+	if method := listener.GetAuthMethod(); method != controllerpb.AuthMethod_AUTH_METHOD_NONE {
+		text += ", " + enumText(method)
+	}
+	return text
+}
+
+// marksIn returns a number of the trailer, whose bit N says something of the Nth node.
+func marksIn(trailer metadata.MD, key string) *big.Int {
+	return new(big.Int).SetBytes([]byte(strings.Join(trailer.Get(key), "")))
+}
+
 // nodeStates returns what names the state of the Nth node of a list. slim-cp has the words of its
 // events and its console. Upstream's entries only say that a node is not connected, so the trailer
 // has numbers whose bit N says more.
 func (t *tree) nodeStates(command *cobra.Command, trailer metadata.MD) func(int, *controlplanepb.NodeEntry) string {
-	bits := func(key string) *big.Int { return new(big.Int).SetBytes([]byte(strings.Join(trailer.Get(key), ""))) }
+	bits := func(key string) *big.Int { return marksIn(trailer, key) }
 	departed, drained, held := bits("slimcp-departed-bin"), bits("slimcp-drained-bin"), bits("slimcp-held-bin")
 	silent, asked := bits("slimcp-silent-bin"), 0
 	return func(n int, node *controlplanepb.NodeEntry) string {

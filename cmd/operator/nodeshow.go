@@ -89,7 +89,9 @@ func endpointText(detail *slimcppb.ConnectionDetail) string {
 	if external := detail.GetExternalEndpoint(); external != "" {
 		words[1] = "for other groups " + external
 	}
-	if detail.GetTlsRequired() {
+	if detail.GetMtls() {
+		words = append(words, "mTLS")
+	} else if detail.GetTlsRequired() {
 		words = append(words, "TLS")
 	}
 	if method := detail.GetAuthMethod(); method != slimcppb.AuthMethod_AUTH_METHOD_NONE {

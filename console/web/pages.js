@@ -44,9 +44,9 @@ const group = {
   },
 };
 
-/** @param {{endpoint: string, externalEndpoint?: string, tlsRequired: boolean}} detail */
-const endpoint = ({ endpoint, externalEndpoint, tlsRequired }) =>
-  html("div", {}, externalEndpoint || endpoint, html("small", {}, externalEndpoint ? " external" : " internal", tlsRequired && ", TLS"),
+/** @param {{endpoint: string, externalEndpoint?: string, tlsRequired: boolean, mtls?: boolean}} detail */
+const endpoint = ({ endpoint, externalEndpoint, tlsRequired, mtls }) =>
+  html("div", {}, externalEndpoint || endpoint, html("small", {}, externalEndpoint ? " external" : " internal", mtls ? ", mTLS" : tlsRequired && ", TLS"),
     externalEndpoint && endpoint && endpoint !== externalEndpoint && html("div", {}, endpoint, html("small", {}, " internal")));
 
 /** @type {Kind} */

@@ -1,14 +1,21 @@
 # Prometheus alert rules for slim-cp; see docs/monitor.md. "make alerts" tests them.
 #
 # The replicas of one cluster share the labels job and, if there is one, namespace.
-# The name of the job contains "slim-cp".
+# The name of the job contains "slim-cp", and not "sidecar". A sidecar in a job with
+# such a name is known by its metrics, for a day after its last answer.
 groups:
   - name: slim-cp-cluster
     rules:
       - alert: SlimCPDown
         expr: |
-          max by (namespace, job) (up{job=~".*slim-cp.*"}) == 0
-          or absent(up{job=~".*slim-cp.*"})
+          max by (namespace, job) (
+            up{job=~".*slim-cp.*", job!~".*sidecar.*"}
+            unless on (namespace, job, instance) last_over_time(slimcp_sidecar_attached{job=~".*slim-cp.*", job!~".*sidecar.*"}[1d])
+          ) == 0
+          or absent(
+            up{job=~".*slim-cp.*", job!~".*sidecar.*"}
+            unless on (namespace, job, instance) last_over_time(slimcp_sidecar_attached{job=~".*slim-cp.*", job!~".*sidecar.*"}[1d])
+          )
         for: 2m
         labels: {severity: critical}
         annotations:
@@ -79,7 +86,9 @@ groups:
   - name: slim-cp-replicas
     rules:
       - alert: SlimCPReplicaDown
-        expr: up{job=~".*slim-cp.*"} == 0
+        expr: |
+          up{job=~".*slim-cp.*", job!~".*sidecar.*"} == 0
+          unless on (namespace, job, instance) last_over_time(slimcp_sidecar_attached{job=~".*slim-cp.*", job!~".*sidecar.*"}[1d])
         for: 5m
         labels: {severity: warning}
         annotations:

@@ -35,6 +35,34 @@ tests:
               runbook_url: https://github.com/slim-cp/slim-cp/blob/main/docs/troubleshooting.md#a-replica-is-down
       - {alertname: SlimCPDown, eval_time: 30m}
 
+  # Sidecars that are down are no replicas, whether their job's name or their metrics show it.
+  - interval: 1m
+    input_series:
+      - {series: 'up{job="slim-cp", instance="cp-1"}', values: 1x60}
+      - {series: 'up{job="slim-cp-sidecar", instance="paris"}', values: 0x60}
+      - {series: 'up{job="slim-cp-sites", instance="berlin"}', values: 1x9 0x50}
+      - {series: 'slimcp_sidecar_attached{job="slim-cp-sites", instance="berlin"}', values: 1x9 stale}
+    alert_rule_test:
+      - {alertname: SlimCPDown, eval_time: 50m}
+      - {alertname: SlimCPReplicaDown, eval_time: 50m}
+
+  # Sidecars that are up do not hide that no replica is scraped, not even one in the replicas' job.
+  - interval: 1m
+    input_series:
+      - {series: 'up{job="slim-cp", instance="cp-1"}', values: 1x9 stale}
+      - {series: 'up{job="slim-cp-sidecar", instance="paris"}', values: 1x60}
+      - {series: 'up{job="slim-cp", instance="berlin"}', values: 1x60}
+      - {series: 'slimcp_sidecar_attached{job="slim-cp", instance="berlin"}', values: 1x60}
+    alert_rule_test:
+      - alertname: SlimCPDown
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: {severity: critical}
+            exp_annotations:
+              summary: Prometheus reaches no replica.
+              description: "Either all replicas are down, or they are not scraped. No other alert can fire."
+              runbook_url: https://github.com/slim-cp/slim-cp/blob/main/docs/troubleshooting.md#a-replica-is-down
+
   # From minute 40 the quorum is lost, which has its own alert.
   - interval: 1m
     input_series:

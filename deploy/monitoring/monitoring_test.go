@@ -102,7 +102,7 @@ func exported(t *testing.T) map[string][]string {
 	t.Helper()
 	labels := map[string][]string{ // these have no row
 		"up": nil, "process_cpu_seconds_total": nil, "process_resident_memory_bytes": nil,
-		"slimcp_tls_certificate_expiry_timestamp_seconds": {"listener"},
+		"slimcp_tls_certificate_expiry_timestamp_seconds": {"listener"}, "slimcp_sidecar_attached": nil,
 	}
 	row := regexp.MustCompile("(?m)^\\| `(\\w+)` \\| (\\w+) \\| (`[^|]*)?")
 	for _, m := range row.FindAllStringSubmatch(read(t, "../../docs/metrics.md"), -1) {
@@ -194,7 +194,8 @@ func TestAlertsAreTestedOverTime(t *testing.T) {
 
 // A rule is useless if the fault does not reach its metric.
 func TestMetricsOfAlertsAreMovedByFaults(t *testing.T) {
-	moved := map[string]bool{"up": true} // by Prometheus, in TestPrometheus
+	// Prometheus moves "up", in TestPrometheus. Of a sidecar's metric, the rules ask only whether it exists.
+	moved := map[string]bool{"up": true, "slimcp_sidecar_attached": true}
 	assertion := regexp.MustCompile("(?m)^\t+scrape\\.Want(?:Rise|Fall)\\(t, [`\"](\\w+)")
 	err := filepath.WalkDir("../..", func(path string, entry fs.DirEntry, err error) error {
 		switch {

@@ -4,6 +4,7 @@ rule_files: [alerts.yml]
 scrape_configs:
   - job_name: slim-cp
     scheme: https
-    tls_config: {ca_file: ca.pem, cert_file: prometheus.pem, key_file: prometheus.key}
+    # The files of operators/prometheus, from "slim-cp config generate --reader prometheus".
+    tls_config: {ca_file: ca.pem, cert_file: operator.pem, key_file: operator.key}
     static_configs:
       - targets: ["cp-1.example.org:50054", "cp-2.example.org:50054", "cp-3.example.org:50054"]

@@ -124,7 +124,7 @@ type prometheus string
 func startPrometheus(t *testing.T, ca *authority.Authority, replicas []*process.Replica) prometheus {
 	t.Helper()
 	folder, address := t.TempDir(), process.Loopback(process.FreePort(t))
-	settings := strings.NewReplacer("15s", "1s", "ca.pem", ca.CA(), "prometheus.pem", ca.Path("leaf.pem"), "prometheus.key", ca.Path("leaf.key")).
+	settings := strings.NewReplacer("15s", "1s", "ca.pem", ca.CA(), "operator.pem", ca.Path("leaf.pem"), "operator.key", ca.Path("leaf.key")).
 		Replace(read(t, "prometheus.yml"))
 	for _, r := range replicas {
 		settings = strings.ReplaceAll(settings, r.Member.Name+".example.org:50054", r.Admin)

@@ -105,8 +105,8 @@ linters:
         admin:
           list-mode: lax
           files: ["**/admin/*.go", "!$test"]
-          allow: [github.com/slim-cp/slim-cp/budget]
-          deny: [{pkg: github.com/slim-cp/slim-cp, desc: admin uses budget only}]
+          allow: [github.com/slim-cp/slim-cp/budget, github.com/slim-cp/slim-cp/internal/sameorigin]
+          deny: [{pkg: github.com/slim-cp/slim-cp, desc: admin uses budget and internal/sameorigin only}]
         segmenttemplate:
           list-mode: lax
           files: ["**/segmenttemplate/*.go", "!$test"]
@@ -191,12 +191,12 @@ linters:
         southbound:
           list-mode: lax
           files: ["**/southbound/*.go", "!$test"]
-          allow: [github.com/slim-cp/slim-cp/proto, github.com/slim-cp/slim-cp/fsm, github.com/slim-cp/slim-cp/cluster, github.com/slim-cp/slim-cp/auth, github.com/slim-cp/slim-cp/keyring, github.com/slim-cp/slim-cp/budget, github.com/slim-cp/slim-cp/metrics, github.com/slim-cp/slim-cp/tracing, github.com/slim-cp/slim-cp/southbound/internal, github.com/slim-cp/slim-cp/southbound/brief, github.com/slim-cp/slim-cp/southbound/listener, github.com/slim-cp/slim-cp/southbound/push, github.com/slim-cp/slim-cp/southbound/retry, github.com/slim-cp/slim-cp/internal/shorten, github.com/slim-cp/slim-cp/internal/sidecar/note, github.com/slim-cp/slim-cp/internal/sleep]
+          allow: [github.com/slim-cp/slim-cp/proto, github.com/slim-cp/slim-cp/fsm, github.com/slim-cp/slim-cp/cluster, github.com/slim-cp/slim-cp/auth, github.com/slim-cp/slim-cp/keyring, github.com/slim-cp/slim-cp/budget, github.com/slim-cp/slim-cp/metrics, github.com/slim-cp/slim-cp/tracing, github.com/slim-cp/slim-cp/southbound/internal, github.com/slim-cp/slim-cp/southbound/brief, github.com/slim-cp/slim-cp/southbound/listener, github.com/slim-cp/slim-cp/southbound/push, github.com/slim-cp/slim-cp/southbound/retry, github.com/slim-cp/slim-cp/internal/redact, github.com/slim-cp/slim-cp/internal/shorten, github.com/slim-cp/slim-cp/internal/sidecar/note, github.com/slim-cp/slim-cp/internal/sleep]
           deny: [{pkg: github.com/slim-cp/slim-cp, desc: "southbound uses its brief, listener, push and retry, cluster, auth, keyring, fsm, budget, metrics, tracing, small internal packages and proto only"}]
         sidecar:
           list-mode: lax
           files: ["**/internal/sidecar/note/*.go", "**/internal/sidecar/ping/*.go", "**/internal/sidecar/*.go", "!$test"]
-          allow: [github.com/slim-cp/slim-cp/proto, github.com/slim-cp/slim-cp/internal/sidecar/, github.com/slim-cp/slim-cp/internal/dial, github.com/slim-cp/slim-cp/internal/sleep, github.com/slim-cp/slim-cp/budget, github.com/slim-cp/slim-cp/southbound/brief, github.com/slim-cp/slim-cp/southbound/retry]
+          allow: [github.com/slim-cp/slim-cp/proto, github.com/slim-cp/slim-cp/internal/sidecar/, github.com/slim-cp/slim-cp/internal/dial, github.com/slim-cp/slim-cp/internal/redact, github.com/slim-cp/slim-cp/internal/sleep, github.com/slim-cp/slim-cp/budget, github.com/slim-cp/slim-cp/southbound/brief, github.com/slim-cp/slim-cp/southbound/retry]
           deny: [{pkg: github.com/slim-cp/slim-cp, desc: "internal/sidecar uses its own parts, budget, southbound/brief, southbound/retry, internal/dial, internal/sleep and proto only"}]
         dial:
           list-mode: lax

@@ -5,7 +5,8 @@ import (
 	"net/http"
 	"net/netip"
 	"path"
-	"strings"
+
+	"github.com/slim-cp/slim-cp/internal/sameorigin"
 )
 
 // Resource is what a caller needs a role for. Probes and the files of the console need none.
@@ -57,9 +58,9 @@ func guard(next http.Handler, loopback bool) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		r.TLS = connOf(r).tlsState()
 		switch {
-		case loopback && r.TLS == nil && !namesLoopback(r.Host):
+		case loopback && r.TLS == nil && !sameorigin.NamesLoopback(r.Host):
 			http.Error(w, "the Host header must name a loopback address or localhost", http.StatusForbidden)
-		case fromOtherSite(r.Header) && !isConsoleFile(r.URL.Path):
+		case sameorigin.FromOtherSite(r.Header) && !isConsoleFile(r.URL.Path):
 			http.Error(w, "requests of other sites are refused", http.StatusForbidden)
 		case r.Method != http.MethodGet && r.Method != http.MethodHead:
 			w.Header().Set("Allow", "GET, HEAD")
@@ -68,33 +69,6 @@ func guard(next http.Handler, loopback bool) http.Handler {
 			next.ServeHTTP(w, r)
 		}
 	})
-}
-
-// namesLoopback reports whether the host of a request, with or without a port, is a
-// loopback address or localhost. Only old clients name none; browsers always do.
-func namesLoopback(host string) bool {
-	if host == "" {
-		return true
-	}
-	if name, _, err := net.SplitHostPort(host); err == nil {
-		host = name
-	}
-	host = strings.TrimSuffix(strings.TrimPrefix(host, "["), "]")
-	if strings.EqualFold(strings.TrimSuffix(host, "."), "localhost") {
-		return true
-	}
-	address, err := netip.ParseAddr(host)
-	return err == nil && address.Unmap().IsLoopback()
-}
-
-// fromOtherSite reports whether a browser made the request for a page of another site.
-// Others than browsers do not send these headers.
-func fromOtherSite(header http.Header) bool {
-	if header.Get("Origin") != "" { // a GET of the console itself has none
-		return true
-	}
-	site := header.Get("Sec-Fetch-Site")
-	return site != "" && site != "none" && site != "same-origin"
 }
 
 // isConsoleFile reports whether a path is that of the console's page or one of its files.

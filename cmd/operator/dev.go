@@ -20,6 +20,7 @@ import (
 type devFallback struct {
 	once    sync.Once
 	servers []string
+	console string // the URL of its console
 	// notice says which cluster is asked. It is printed once, before a change or with -o wide.
 	notice   string
 	changing bool
@@ -38,7 +39,7 @@ func (t *tree) endpoints(command *cobra.Command) ([]endpoint, error) {
 	}
 	t.dev.once.Do(func() {
 		if cluster, found := devCluster(command.Context(), endpoints[0]); found {
-			t.dev.servers = cluster.Servers()
+			t.dev.servers, t.dev.console = cluster.Servers(), cluster.Console
 			t.dev.notice = fmt.Sprintf("Using the dev cluster on port %d, since no server is set and %s refuses\n", cluster.Port, endpoints[0].Address)
 		}
 	})

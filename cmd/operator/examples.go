@@ -94,6 +94,9 @@ slim-cp monitor --replica cp-2 --level debug --filter berlin/node-1
 slim-cp monitor --no-logs -o json
 slim-cp log-level
 slim-cp log-level debug --replica cp-2
+slim-cp console
+slim-cp console --admin 127.0.0.1:50054   # through kubectl port-forward
+slim-cp console --no-browser --port 8054   # behind ssh -L 8054:127.0.0.1:8054
 slim-cp debug bundle
 slim-cp debug bundle report.tar.gz
 slim-cp context add local --server 127.0.0.1:50051

@@ -56,7 +56,7 @@ func NewCommands(options Options) []*cobra.Command {
 	if options.Dialect == SlimCP {
 		commands = append(commands, t.invitationCommand(), t.evictionCommand(), t.nameCommand(), t.topologyCommand(), t.explainCommand(), t.statusCommand(), t.eventsCommand(),
 			t.clusterCommand(options.Offline...), t.snapshotCommand(), t.auditCommand(),
-			t.monitorCommand(), t.logLevelCommand(), t.debugCommand(), t.pingCommand(), t.whoamiCommand())
+			t.monitorCommand(), t.logLevelCommand(), t.debugCommand(), t.pingCommand(), t.whoamiCommand(), t.consoleCommand())
 		t.addListFlags(commands)
 	}
 	for _, command := range commands {

@@ -81,7 +81,7 @@ func groupCommands(root *cobra.Command) {
 	for _, group := range [][2]string{
 		{"Start", "dev serve import"},
 		{"Sites and tenants", "group invitation eviction node sidecar topology link segment"},
-		{"Find out whether messages arrive", "status ping explain events name route connection"},
+		{"Find out whether messages arrive", "status console ping explain events name route connection"},
 		{"Run the cluster", "cluster snapshot config context whoami audit monitor log-level debug"},
 	} {
 		root.AddGroup(&cobra.Group{ID: group[0], Title: group[0] + ":"})

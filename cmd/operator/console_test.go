@@ -1,0 +1,60 @@
+package operator
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/spf13/cobra"
+)
+
+func TestAdminListenersOfTheConsole(t *testing.T) {
+	isolate(t)
+	for _, c := range []struct{ servers, admin, want string }{
+		{"https://cp-1:50051,https://[::1]:443", defaultAdmin, "cp-1:50054 TLS, [::1]:50054 TLS"},
+		{"127.0.0.1:11051,127.0.0.1:12051", defaultAdmin, "127.0.0.1:50054"},
+		{"cp-1:50051,cp-2:50051", ":8054", "cp-1:8054, cp-2:8054"},
+		{"https://127.0.0.1:11051,https://127.0.0.1:12051", ":11054, :12054", "127.0.0.1:11054 TLS, 127.0.0.1:12054 TLS"},
+		{"https://cp-1:50051,https://cp-2:50051", "localhost:8054", "localhost:8054 TLS"},
+		{"https://cp-1:50051", "http://localhost:8054", "localhost:8054"},
+		{"cp-1:50051", "https://console.example", "console.example:443 TLS"},
+		{"unix:///run/north.sock", "unix:///run/admin.sock", "unix:///run/admin.sock"},
+		{"unix:///run/north.sock", defaultAdmin, "wrong usage"},
+		{"cp-1:50051", "cp-1", "wrong usage"},
+		{"cp-1:50051", ":0", "wrong usage"},
+	} {
+		commands, command := &tree{vocabulary: SlimCP.vocabulary()}, &cobra.Command{}
+		command.SetContext(t.Context())
+		commands.connection.define(command.Flags(), commands.vocabulary, DefaultServer)
+		if err := command.Flags().Set(serverFlag, c.servers); err != nil {
+			t.Fatal(err)
+		}
+		endpoints, err := commands.adminEndpoints(command, c.admin)
+		var got []string
+		for _, each := range endpoints {
+			if each.TLS != nil {
+				each.Address += " TLS"
+			}
+			got = append(got, each.Address)
+		}
+		if ExitCode(err) == ExitUsage {
+			got = append(got, "wrong usage")
+		}
+		if strings.Join(got, ", ") != c.want {
+			t.Errorf("--server %s --admin %s: %q, %v, want %s", c.servers, c.admin, got, err, c.want)
+		}
+	}
+}
+
+func TestConsoleWithoutAReplicaFails(t *testing.T) {
+	isolate(t)
+	closed := listen(t)
+	if err := closed.Close(); err != nil {
+		t.Fatal(err)
+	}
+	got := runLine(t, DefaultServer, fmt.Sprintf("console --server %s --admin %[1]s", closed.Addr()), ExitFailed)
+	wantParts(t, got.stderr, "no replica serves the console", closed.Addr().String(), "refused")
+	if got.stdout != "" {
+		t.Errorf("it prints %s", got.stdout)
+	}
+}

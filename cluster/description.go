@@ -18,6 +18,7 @@ type reports struct {
 	serving  atomic.Pointer[func() bool]
 	ports    atomic.Pointer[func() *slimcppb.PortCounters]
 	notes    atomic.Pointer[func() []string]
+	roles    atomic.Pointer[func() []string]
 }
 
 // CountSessions sets what counts the sessions on this replica, for its status.
@@ -33,6 +34,9 @@ func (r *Replica) ReportPorts(count func() *slimcppb.PortCounters) { r.reports.p
 
 // ReportNotes sets what the status of every member tells about this replica.
 func (r *Replica) ReportNotes(notes func() []string) { r.reports.notes.Store(&notes) }
+
+// ReportRoles sets what returns the digests of the roles that this replica grants to operators.
+func (r *Replica) ReportRoles(digests func() []string) { r.reports.roles.Store(&digests) }
 
 // serves reports whether this replica has caught up and serves nodes.
 func (r *Replica) serves() bool {
@@ -60,6 +64,9 @@ func (r *Replica) describe() *slimcppb.ReplicaDescription {
 	}
 	if notes := r.reports.notes.Load(); notes != nil {
 		d.Notes = (*notes)()
+	}
+	if digests := r.reports.roles.Load(); digests != nil {
+		d.Roles = (*digests)()
 	}
 	var last raft.Log
 	if err := r.dir.Log.Logs.GetLog(r.raft.LastIndex(), &last); err == nil {
@@ -93,10 +100,8 @@ const maxRemarks = 16
 // is received: it is kept and shown.
 func shortenDescription(d *slimcppb.ReplicaDescription) {
 	d.Corruption, d.DiskProblem, d.Problem = peer.Shorten(d.GetCorruption()), peer.Shorten(d.GetDiskProblem()), peer.Shorten(d.GetProblem())
-	d.Notes, d.DialFailures = d.GetNotes()[:min(len(d.GetNotes()), maxRemarks)], d.GetDialFailures()[:min(len(d.GetDialFailures()), maxRemarks)]
-	for i, note := range d.GetNotes() {
-		d.Notes[i] = peer.Shorten(note)
-	}
+	d.Notes, d.Roles = shortenRemarks(d.GetNotes()), shortenRemarks(d.GetRoles())
+	d.DialFailures = d.GetDialFailures()[:min(len(d.GetDialFailures()), maxRemarks)]
 	for _, failure := range d.GetDialFailures() {
 		failure.ReplicaId, failure.Reason = peer.Shorten(failure.GetReplicaId()), peer.Shorten(failure.GetReason())
 	}
@@ -104,6 +109,14 @@ func shortenDescription(d *slimcppb.ReplicaDescription) {
 		d.Hashes = d.GetHashes()[excess:]
 	}
 	d.Hashes = slices.DeleteFunc(d.GetHashes(), func(hash *slimcppb.StateHash) bool { return len(hash.GetHash()) > maxHashBytes })
+}
+
+// shortenRemarks bounds a list of texts, and each of them.
+func shortenRemarks(remarks []string) (short []string) {
+	for _, remark := range remarks[:min(len(remarks), maxRemarks)] {
+		short = append(short, peer.Shorten(remark))
+	}
+	return short
 }
 
 // checkDescription returns an error if a replica names something that no replica has.

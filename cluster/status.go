@@ -47,6 +47,8 @@ type MemberStatus struct {
 	Corruption string
 	// Notes are what it wants an operator to know; they leave it healthy.
 	Notes []string
+	// Roles are digests of the roles that it grants to operators. An older version reports none.
+	Roles []string
 
 	time         time.Time // by its machine's clock
 	memoryLimit  int64     // in bytes; 0: none is known

@@ -171,12 +171,20 @@ func (g guarded) require(ctx context.Context, method string, needed caller.Role)
 		g.service.denied(ctx, method, c, status.Convert(err).Message())
 		return nil, err
 	}
+	if err := g.service.permit(ctx, c, method, needed); err != nil {
+		return nil, err
+	}
+	return caller.NewContext(ctx, c), nil
+}
+
+// permit refuses a caller who lacks a role, and records that.
+func (s *Service) permit(ctx context.Context, c caller.Caller, method string, needed caller.Role) error {
 	if c.Role >= needed {
-		return caller.NewContext(ctx, c), nil
+		return nil
 	}
 	reason := fmt.Sprintf("%s requires the role %s, and %s", method[strings.LastIndexByte(method, '/')+1:], needed, describeRole(c))
-	g.service.denied(ctx, method, c, reason)
-	return nil, status.Error(codes.PermissionDenied, reason+": "+g.service.remedy(ctx, needed, c))
+	s.denied(ctx, method, c, reason)
+	return status.Error(codes.PermissionDenied, reason+": "+s.remedy(ctx, needed, c))
 }
 
 // describeRole says which role a caller has.

@@ -74,6 +74,7 @@ func (s *Service) ClusterStatus(ctx context.Context, _ *slimcppb.ClusterStatusRe
 			}
 		}
 	}
+	response.Notes = append(response.Notes, rolesNotes(seen.Members)...)
 	return response, nil
 }
 

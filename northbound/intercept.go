@@ -31,6 +31,25 @@ func (i intercepted) RegisterService(description *grpc.ServiceDesc, implementati
 	i.Server.RegisterService(description, implementation)
 }
 
+// answerStreams registers services whose streams of answers go through one more interceptor, behind
+// all others.
+type answerStreams struct {
+	grpc.ServiceRegistrar
+	around interceptor
+}
+
+// RegisterService implements grpc.ServiceRegistrar.
+func (a answerStreams) RegisterService(description *grpc.ServiceDesc, implementation any) {
+	changed := intercept(description, a.around)
+	changed.Methods = description.Methods
+	for i, stream := range description.Streams {
+		if !stream.ServerStreams {
+			changed.Streams[i] = stream
+		}
+	}
+	a.ServiceRegistrar.RegisterService(changed, implementation)
+}
+
 // intercept returns a service whose calls, unary or not, go through an interceptor.
 func intercept(description *grpc.ServiceDesc, around interceptor) *grpc.ServiceDesc {
 	changed := *description

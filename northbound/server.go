@@ -41,6 +41,11 @@ const (
 // Access says who may do what; health and reflection are for everybody. The options come
 // on top, for instance the transport's credentials.
 func NewServer(service *Service, health *Health, access Access, options ...grpc.ServerOption) *grpc.Server {
+	return NewLiveServer(service, health, NewLiveAccess(access), options...)
+}
+
+// NewLiveServer is NewServer for a listener whose roles may be replaced.
+func NewLiveServer(service *Service, health *Health, access *LiveAccess, options ...grpc.ServerOption) *grpc.Server {
 	server := grpc.NewServer(append([]grpc.ServerOption{
 		grpc.ChainUnaryInterceptor(unaryWords),
 		grpc.ChainStreamInterceptor(streamWords),
@@ -62,7 +67,8 @@ func NewServer(service *Service, health *Health, access Access, options ...grpc.
 	// Strangers must not use up the operators' calls: a call counts for all only after its
 	// login, and health and reflection are counted apart.
 	guard := guarded{server, service, access.callerOf}
-	service.register(intercepted{server, []interceptor{service.limitHosts(), guard.serve, service.limitAll(), service.limitLists()}})
+	calls := intercepted{server, []interceptor{service.limitHosts(), guard.serve, access.recheck(service), service.limitAll(), service.limitLists()}}
+	service.register(answerStreams{calls, access.endRevoked(service)})
 	RegisterIntrospection(intercepted{server, []interceptor{service.limitHosts(), service.limitAll()}}, health)
 	return server
 }

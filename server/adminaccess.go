@@ -100,7 +100,7 @@ func (s *Server) authorizeAdmin(r *http.Request, from net.Addr, resource admin.R
 		client.AuthInfo = credentials.TLSInfo{State: *r.TLS}
 	}
 	ctx := metadata.NewIncomingContext(peer.NewContext(r.Context(), client), metadata.MD{"authorization": r.Header.Values("Authorization")})
-	rules := access(north, s.grpcServers.north[at].users)
+	rules := s.grpcServers.north[at].roles.access.Load()
 	rules.Loopback = exposed != anyHost
 	role := caller.Reader
 	switch resource {

@@ -1,7 +1,6 @@
 package server
 
 import (
-	"context"
 	"errors"
 	"io"
 	"net"
@@ -15,7 +14,6 @@ import (
 
 	"github.com/slim-cp/slim-cp/auth"
 	"github.com/slim-cp/slim-cp/cluster/peer"
-	"github.com/slim-cp/slim-cp/internal/sleep"
 	"github.com/slim-cp/slim-cp/metrics"
 )
 
@@ -63,22 +61,6 @@ func (c *certificates) add(listener string, security *auth.Security, open func(v
 	each := &certificate{listener: listener, security: security, open: open, clients: &clients{}}
 	c.list = append(c.list, each)
 	return each.clients
-}
-
-// followCertificates keeps the certificates up to date until the context ends. It takes
-// SIGHUP first: a replica may need a new certificate before it can reach a leader.
-func (s *Server) followCertificates(ctx context.Context) {
-	for ticks := time.Tick(certificateInterval); ; {
-		select {
-		case <-ctx.Done():
-			return
-		case <-ticks:
-		case <-s.agents.Renewed():
-		case <-s.options.Hangups:
-			sleep.Wake(s.reload)
-		}
-		s.certificates.update(time.Now())
-	}
 }
 
 // update reads the files, and opens or closes listeners. One goroutine at a time calls it.

@@ -30,9 +30,9 @@ type grpcServer struct {
 	pausable *listener.Listener // nil: it is always open
 	settings config.Listener
 	forNodes bool
-	// Of a northbound listener, which the admin listener may follow. Both may be nil.
+	// Of a northbound listener, which the admin listener may follow. Plaintext has no security.
 	security *auth.Security
-	users    *login.Login
+	roles    *listenerRoles
 	// uncertified: there is no valid certificate. Guarded by grpcServers.mu.
 	uncertified bool
 }
@@ -80,13 +80,13 @@ func (s *Server) listen() (*grpcServers, error) {
 		if err != nil {
 			return nil, errors.Join(err, all.close())
 		}
-		each := &grpcServer{settings: settings, security: security, users: users}
+		each := &grpcServer{settings: settings, security: security, roles: newListenerRoles(settings, users)}
 		port, err := each.listenNorth(s.networkOf(settings.Endpoint), security != nil)
 		if err != nil {
 			return nil, errors.Join(fmt.Errorf("%s.endpoint: %w", settings.Key, err), all.close())
 		}
 		clients := s.certificates.add(settings.Key, security, func(valid bool) error { return all.certify(each, valid) })
-		each.grpc = northbound.NewServer(service, s.health, access(settings, users), s.listenerOptions(settings, security, clients)...)
+		each.grpc = northbound.NewLiveServer(service, s.health, each.roles.access, s.listenerOptions(settings, security, clients)...)
 		each.listener = s.operatorConns.ListenBehind(s.proxies(settings), port)
 		s.logger.Info("operators' listener", "listener", settings.Key, "address", port.Addr().String(), "admin", admins(settings))
 		all.north = append(all.north, each)

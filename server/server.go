@@ -52,7 +52,8 @@ const startedLine = "control plane started"
 // Options configure a server.
 type Options struct {
 	Config *config.Config
-	// Reload reads the configuration file again, upon each value of Hangups.
+	// Reload reads the configuration file again. What it returns is used upon each value of
+	// Hangups; at other times it only tells whether a restart would work.
 	Reload  func() (*config.Config, error)
 	Hangups <-chan os.Signal
 	Version string // of the binary, for people and for the other replicas
@@ -205,7 +206,7 @@ func (s *Server) Start(ctx context.Context) error {
 		}
 	})
 	s.running.Go(func() { s.history.Run(s.background) })
-	s.running.Go(func() { s.followCertificates(s.background) })
+	s.running.Go(func() { s.followFiles(s.background) })
 	s.running.Go(func() { watchOperators(s.background, s.operatorConns, s.plan.Operators, s.logger) })
 	s.running.Go(func() {
 		if err := s.serveNodes(s.background); err != nil {
@@ -265,8 +266,12 @@ func (s *Server) wire() (err error) {
 	s.snapshots = snapshots.NewSchedule(s.replica, schedule, s.logger.Named("snapshots"))
 	s.history = watch.New(s.store)
 	s.grpcServers, err = s.listen()
+	if err != nil {
+		return err
+	}
+	s.replica.ReportRoles(s.grantedRoles)
 	s.console = console.NewAPI(s.operators, s.store, s.history)
-	return err
+	return nil
 }
 
 // reloadFile reads the configuration file again, and takes its log level.

@@ -717,12 +717,14 @@ type ReplicaDescription struct {
 	Ports *PortCounters `protobuf:"bytes,35,opt,name=ports,proto3" json:"ports,omitempty"`
 	// The voters to which it cannot open a new connection.
 	DialFailures []*DialFailure `protobuf:"bytes,36,rep,name=dial_failures,json=dialFailures,proto3" json:"dial_failures,omitempty"`
-	// What is wrong with the certificates of its listeners.
+	// What is wrong with its certificates, and with the files that it would read at a restart.
 	Notes            []string `protobuf:"bytes,37,rep,name=notes,proto3" json:"notes,omitempty"`
 	TimeUnixNanos    int64    `protobuf:"varint,38,opt,name=time_unix_nanos,json=timeUnixNanos,proto3" json:"time_unix_nanos,omitempty"`          // by its machine's clock; 0: an older version does not say
 	MemoryLimitBytes int64    `protobuf:"varint,39,opt,name=memory_limit_bytes,json=memoryLimitBytes,proto3" json:"memory_limit_bytes,omitempty"` // 0: none is known
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// Digests of the roles on its listeners for operators. Empty: an older version does not say.
+	Roles         []string `protobuf:"bytes,40,rep,name=roles,proto3" json:"roles,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ReplicaDescription) Reset() {
@@ -949,6 +951,13 @@ func (x *ReplicaDescription) GetMemoryLimitBytes() int64 {
 		return x.MemoryLimitBytes
 	}
 	return 0
+}
+
+func (x *ReplicaDescription) GetRoles() []string {
+	if x != nil {
+		return x.Roles
+	}
+	return nil
 }
 
 type DialFailure struct {
@@ -1972,7 +1981,7 @@ const file_proto_slimcp_v1_replica_proto_rawDesc = "" +
 	"\x0fNodeListRequest\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x16\n" +
 	"\x06routes\x18\x02 \x01(\bR\x06routes\"\x11\n" +
-	"\x0fDescribeRequest\"\xf9\a\n" +
+	"\x0fDescribeRequest\"\x8f\b\n" +
 	"\x12ReplicaDescription\x12\x1d\n" +
 	"\n" +
 	"replica_id\x18\x01 \x01(\tR\treplicaId\x12\x17\n" +
@@ -2009,7 +2018,8 @@ const file_proto_slimcp_v1_replica_proto_rawDesc = "" +
 	"\rdial_failures\x18$ \x03(\v2\x16.slimcp.v1.DialFailureR\fdialFailures\x12\x14\n" +
 	"\x05notes\x18% \x03(\tR\x05notes\x12&\n" +
 	"\x0ftime_unix_nanos\x18& \x01(\x03R\rtimeUnixNanos\x12,\n" +
-	"\x12memory_limit_bytes\x18' \x01(\x03R\x10memoryLimitBytesB\x12\n" +
+	"\x12memory_limit_bytes\x18' \x01(\x03R\x10memoryLimitBytes\x12\x14\n" +
+	"\x05roles\x18( \x03(\tR\x05rolesB\x12\n" +
 	"\x10_last_contact_msB\x10\n" +
 	"\x0e_last_write_msB\b\n" +
 	"\x06_ready\"D\n" +

@@ -1,0 +1,114 @@
+package server
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"fmt"
+	"reflect"
+	"slices"
+	"sync/atomic"
+
+	"github.com/slim-cp/slim-cp/auth/login"
+	"github.com/slim-cp/slim-cp/caller"
+	"github.com/slim-cp/slim-cp/config"
+	"github.com/slim-cp/slim-cp/northbound"
+)
+
+// listenerRoles are the roles that a northbound listener grants now. One goroutine replaces them.
+type listenerRoles struct {
+	users    *login.Login
+	access   *northbound.LiveAccess
+	settings atomic.Pointer[config.Listener] // as at the start, but with the roles in use
+}
+
+func newListenerRoles(settings config.Listener, users *login.Login) *listenerRoles {
+	r := &listenerRoles{users: users, access: northbound.NewLiveAccess(access(settings, users))}
+	r.settings.Store(&settings)
+	return r
+}
+
+func (r *listenerRoles) replace(roles map[string]config.Role) {
+	settings := *r.settings.Load()
+	settings.Roles = roles
+	r.access.Replace(access(settings, r.users))
+	r.settings.Store(&settings)
+}
+
+// reloadRoles gives each northbound listener the roles that a file has for it. It needs no leader:
+// an operator's access must end also on a replica that is cut off.
+func (s *Server) reloadRoles(file *config.Config) {
+	for _, each := range s.grpcServers.north {
+		running := *each.roles.settings.Load()
+		switch roles, obstacle := rolesFor(running, file); {
+		case obstacle != "":
+			s.logger.Warn("the roles of a listener stay as they are until a restart", "listener", running.Key, "reason", obstacle)
+		case rolesDigest(roles) != rolesDigest(running.Roles):
+			each.roles.replace(roles)
+			s.logger.Info("the roles of the file are active", "listener", running.Key,
+				"roles", rolesDigest(roles), "admin", admins(*each.roles.settings.Load()))
+		}
+	}
+}
+
+// rolesFor returns the roles that a file has for a running listener, or else what keeps that listener
+// from taking them. A listener keeps its TLS and auth until a restart, and roles that were written for
+// others could let the wrong callers in. An empty file, for example, describes a plaintext listener on
+// port 50051 without roles. On the running one, that would make every certificate an administrator's.
+func rolesFor(running config.Listener, file *config.Config) (roles map[string]config.Role, obstacle string) {
+	at := slices.IndexFunc(file.Northbound, func(l config.Listener) bool { return l.Endpoint == running.Endpoint })
+	if at < 0 {
+		return nil, "the file has no northbound listener with its endpoint"
+	}
+	next := file.Northbound[at]
+	sameProof := next.Auth.Type == running.Auth.Type && next.TLS.Insecure == running.TLS.Insecure &&
+		next.TLS.ClientCA.Type == running.TLS.ClientCA.Type && next.AllowAnonymousAdmin == running.AllowAnonymousAdmin
+	sameCallers := reflect.DeepEqual(next.Auth, running.Auth) && reflect.DeepEqual(next.TLS.ClientCA, running.TLS.ClientCA)
+	switch {
+	case len(next.Roles) == 0 && len(running.Roles) == 0:
+	case !sameProof:
+		return nil, "the file also changes how its callers prove who they are"
+	case len(next.Roles) == 0 && !sameCallers:
+		return nil, "the file removes its roles, and also changes its auth or tls.client_ca"
+	}
+	return next.Roles, ""
+}
+
+// rolesDigest is equal for roles that name the same callers, in whatever order. Readers see it, so it
+// reveals no name.
+func rolesDigest(roles map[string]config.Role) string {
+	if len(roles) == 0 {
+		return northbound.NoRoles
+	}
+	highest := map[string]caller.Role{}
+	for name, given := range roles {
+		role, _ := caller.ParseRole(name) // The file was checked.
+		grant := func(claim string, values []string) {
+			for _, value := range values {
+				key := fmt.Sprintf("%q=%q", claim, value)
+				highest[key] = max(highest[key], role)
+			}
+		}
+		grant("", given.Names)
+		for claim, values := range given.Claims {
+			grant("claim "+claim, values)
+		}
+	}
+	sum := sha256.Sum256(fmt.Append(nil, highest)) // fmt sorts the keys of a map.
+	return hex.EncodeToString(sum[:4])
+}
+
+// grantedRoles returns the distinct digests of the roles on the listeners with the widest reach. So a
+// replica does not differ from the others by a socket for its own machine.
+func (s *Server) grantedRoles() (digests []string) {
+	widest := socketUsers
+	for _, settings := range s.settings.Northbound {
+		widest = max(widest, reachOf(settings))
+	}
+	for _, each := range s.grpcServers.north {
+		if reachOf(each.settings) == widest {
+			digests = append(digests, rolesDigest(each.roles.settings.Load().Roles))
+		}
+	}
+	slices.Sort(digests)
+	return slices.Compact(digests)
+}

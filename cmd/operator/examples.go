@@ -56,7 +56,7 @@ slim-cp eviction list
 slim-cp group invite berlin --address slim-cp.example.org:50052 --ca-file ca.pem > berlin.invitation
 slim-cp group join -   # reads the invitation from standard input
 slim-cp group join hub.invitation --dir /etc/slim --external-endpoint hub.example.org:46359
-slim-cp group join - --kubernetes --image registry.example.org/slim-cp:0.4.0
+slim-cp group join - --kubernetes --image registry.example.org/slim-cp:0.5.0
 slim-cp invitation list
 slim-cp invitation revoke 5d41402abc4b
 slim-cp group forget berlin

@@ -349,6 +349,7 @@ func TestSidecarRefusesBadSettingsAtItsStart(t *testing.T) {
 		{good + "}", "--admin=nowhere", "admin:"},
 		{good + "}", "--dir=" + damaged, "remove " + damaged},
 		{good + "}", "--server=http://127.0.0.1:1,https://127.0.0.1:2", "the same scheme"},
+		{good + "}", "--server=https://site:hunter2@127.0.0.1:1", `endpoint "https://127.0.0.1:1" has a login`},
 		{good + ", tls: {ca_sorce: {}}}", "", "line 1: controller.tls.ca_sorce: unknown key; did you mean ca_source?"},
 		{good + ", tls: {ca_source: {type: file, path: /missing}}}", "", "/missing"},
 		{good + ", tls: {ca_source: {type: spire, socket_path: agent}}}", "", "socket_path"},

@@ -117,8 +117,14 @@ func startNode(t *testing.T, spec nodeSpec) *node {
 // launchNode starts a node and does not wait: several start at once.
 func launchNode(t *testing.T, spec nodeSpec) *node {
 	t.Helper()
+	return launchNodeWith(t, spec, spec.yaml())
+}
+
+// launchNodeWith is launchNode for a node with a configuration file of its own.
+func launchNodeWith(t *testing.T, spec nodeSpec, config string) *node {
+	t.Helper()
 	file := filepath.Join(t.TempDir(), "node.yaml")
-	if err := os.WriteFile(file, []byte(spec.yaml()), 0o600); err != nil {
+	if err := os.WriteFile(file, []byte(config), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	return &node{spec, process.Start(t, process.Spec{

@@ -19,6 +19,13 @@ const siteSecret = "a secret of 32 characters or more"
 // node that belongs to it.
 func (c *cluster) withSidecar(t *testing.T, group string, release int) nodeSpec {
 	t.Helper()
+	spec, _ := c.startSidecar(t, group, release)
+	return spec
+}
+
+// startSidecar is withSidecar for a test that reads the sidecar's log.
+func (c *cluster) startSidecar(t *testing.T, group string, release int) (nodeSpec, *process.Process) {
+	t.Helper()
 	spec := c.spec(t, group, "node", c.replicas...)
 	var addresses []string
 	for _, r := range c.replicas {
@@ -31,10 +38,11 @@ func (c *cluster) withSidecar(t *testing.T, group string, release int) nodeSpec 
 	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	process.Start(t, process.Spec{
+	sidecar := process.Start(t, process.Spec{
 		Name: "sidecar of " + group, Path: binaries.Path("slim-cp"), Args: []string{"sidecar", "-c", file, "--dir", spec.sidecarDir, "--listen", spec.controlPlane},
-	}).WaitFor(t, "its start", nodeStart, func(line process.Line) bool { return strings.Contains(line.Text, "waiting for the node") })
-	return spec
+	})
+	sidecar.WaitFor(t, "its start", nodeStart, func(line process.Line) bool { return strings.Contains(line.Text, "waiting for the node") })
+	return spec, sidecar
 }
 
 func secretsOf(groups ...string) string {

@@ -33,6 +33,14 @@ func TestOtherTransportsAreNamed(t *testing.T) {
 	}
 }
 
+func TestProblemsLackTheLoginOfAListener(t *testing.T) {
+	closed := process.Loopback(process.FreePort(t))
+	got := problemAt(t, &controllerpb.ConnectionDetails{Endpoint: "site:hunter2@" + closed})
+	if strings.Contains(got, "hunter2") || !strings.Contains(got, closed) {
+		t.Errorf("the problem is %q", got)
+	}
+}
+
 // A node selects no ALPN protocol, and its tls_required may describe a proxy in front of it.
 func TestListenerIsReachedWithOrWithoutTLS(t *testing.T) {
 	key, err := ecdh.X25519().GenerateKey(rand.Reader)

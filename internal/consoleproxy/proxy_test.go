@@ -2,9 +2,12 @@ package consoleproxy
 
 import (
 	"context"
+	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"io"
+	"log"
 	"net"
 	"net/http"
 	"net/http/httptest"
@@ -233,6 +236,25 @@ func TestCheckSaysWhyThereIsNoConsole(t *testing.T) {
 	admin.fail(func(w http.ResponseWriter, _ *http.Request) { http.Error(w, "alice has no role", http.StatusForbidden) })
 	if _, err := fixed(admin.endpoint(login)).Check(t.Context()); errors.Is(err, ErrUnavailable) || !strings.Contains(fmt.Sprint(err), "no role") {
 		t.Errorf("no role: %v", err)
+	}
+}
+
+func TestCheckSaysThatACertificateIsMissing(t *testing.T) {
+	listener, err := net.Listen("tcp", process.Loopback(process.FreePort(t)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	server := &httptest.Server{
+		Listener: listener, Config: &http.Server{ReadHeaderTimeout: time.Second, ErrorLog: log.New(io.Discard, "", 0)},
+		// With TLS 1.2 the refusal is part of the handshake, and no write of the client can overtake it.
+		TLS: &tls.Config{ClientAuth: tls.RequireAnyClientCert, MinVersion: tls.VersionTLS12, MaxVersion: tls.VersionTLS12},
+	}
+	server.StartTLS()
+	defer server.Close()
+	trust := &tls.Config{RootCAs: x509.NewCertPool(), MinVersion: tls.VersionTLS12}
+	trust.RootCAs.AddCert(server.Certificate())
+	if _, err := fixed(dial.Endpoint{Address: listener.Addr().String(), TLS: trust}).Check(t.Context()); !errors.Is(err, errRefused) {
+		t.Errorf("the user is told: %v", err)
 	}
 }
 

@@ -87,7 +87,7 @@ func (r *replica) get(ctx context.Context, limit time.Duration, path, query stri
 	}
 	response, err := r.transport.RoundTrip(request.WithContext(ctx))
 	if err != nil {
-		return nil, err
+		return nil, explained(err)
 	}
 	defer response.Body.Close()
 	got := &answer{from: r.endpoint.Address, status: response.StatusCode, header: response.Header}
@@ -103,4 +103,15 @@ func (r *replica) get(ctx context.Context, limit time.Duration, path, query stri
 		return nil, errors.New(got.text())
 	}
 	return got, nil
+}
+
+// explained says what the failure of a request means, where its own words do not.
+func explained(err error) error {
+	if alert, ok := errors.AsType[*net.OpError](err); ok && alert.Op == "remote error" { // The replica has ended TLS.
+		return fmt.Errorf("%w: %w", errLogin, alert.Err)
+	}
+	if errors.Is(err, io.EOF) {
+		return errors.New("it has closed the connection, as a port for gRPC would")
+	}
+	return err
 }

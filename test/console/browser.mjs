@@ -13,7 +13,9 @@ page.setDefaultTimeout(60000);
 const faults = [];
 page.on("pageerror", (error) => faults.push(error.message));
 page.on("console", (message) => message.text().includes("Content Security Policy") && faults.push(message.text()));
-page.on("request", (request) => (request.method() === "GET" && request.url().startsWith(origin)) || faults.push(request.url()));
+// "slim-cp console" gives a browser a file, which leads to loopback.
+const own = origin.startsWith("file:") ? [origin, "http://127.0.0.1:"] : [origin];
+page.on("request", (request) => (request.method() === "GET" && own.some((start) => request.url().startsWith(start))) || faults.push(request.url()));
 
 let steps = 0;
 const cause = (what) => console.log(`step ${++steps}: ${what}`);
@@ -296,8 +298,24 @@ async function token() {
   await see("main", "There are no changes");
 }
 
+async function proxied() {
+  await page.goto(origin, { waitUntil: "commit" });
+  await count(".group.good", 4);
+  await see(".figures", "8 of 8");
+  await inspect("proxied");
+  await open("Cluster");
+  await see(".figures", "Failure tolerance1");
+  cause("the replica that is asked dies");
+  await see(".figures", "Failure tolerance0");
+  await open("Audit");
+  await see("h1", "Audit");
+  await open("Map");
+  await page.reload();
+  await count(".group.good", 4);
+}
+
 try {
-  await { small, pages, mesh, star, large, token }[scenario]();
+  await { small, pages, mesh, star, large, token, proxied }[scenario]();
 } catch (error) {
   faults.push((await page.locator("body").innerText()).replace(/\s+/g, " "), error.stack);
 }

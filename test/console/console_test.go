@@ -48,14 +48,19 @@ func startFleet(t *testing.T, r *process.Replica, options dataplane.FleetOptions
 	return fleet
 }
 
-// browse plays a scenario of browser.mjs. It takes each step when the scenario asks for the next.
-func browse(t *testing.T, r *process.Replica, scenario string, steps ...func()) {
+func findChromium(t *testing.T) string {
 	t.Helper()
 	chromium, err := exec.LookPath(cmp.Or(os.Getenv("CHROMIUM"), "chromium"))
 	if err != nil {
 		t.Fatalf("install Chromium, or name it in CHROMIUM: %v", err)
 	}
-	browser := process.Start(t, process.Spec{Name: "browser", Path: "node", Args: []string{"browser.mjs", chromium, "http://" + r.Admin, scenario, *pictures}})
+	return chromium
+}
+
+// browse plays a scenario of browser.mjs. It takes each step when the scenario asks for the next.
+func browse(t *testing.T, r *process.Replica, scenario string, steps ...func()) {
+	t.Helper()
+	browser := process.Start(t, process.Spec{Name: "browser", Path: "node", Args: []string{"browser.mjs", findChromium(t), "http://" + r.Admin, scenario, *pictures}})
 	for i, step := range steps {
 		browser.WaitStdout(t, fmt.Sprint("step ", i+1), browserTime)
 		step()

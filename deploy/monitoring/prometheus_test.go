@@ -32,6 +32,9 @@ func TestPrometheus(t *testing.T) {
 	}
 	for _, q := range allQueries(t) {
 		for _, s := range selector.FindAllStringSubmatch(q.expr, -1) {
+			if s[1] == "slimcp_sidecar_attached" {
+				continue // The rules leave out the targets that have it, so no replica may.
+			}
 			p.waitForData(t, s[0])
 			for _, m := range matcher.FindAllStringSubmatch(s[2], -1) {
 				if slices.Contains(targetLabels, m[1]) {

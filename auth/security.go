@@ -13,19 +13,12 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/config"
+	"github.com/slim-cp/slim-cp/internal/expiry"
 	"github.com/slim-cp/slim-cp/spire"
 )
 
 // errNoCertificate ends a handshake for which there is no valid certificate.
 var errNoCertificate = errors.New("there is no valid certificate")
-
-const (
-	// expiryWarning is how long before its end a certificate from a file expires soon.
-	expiryWarning = 14 * 24 * time.Hour
-	// lateRenewal is the part of its life that is left of a certificate that SPIRE should
-	// have renewed: it does so after half of it.
-	lateRenewal = 4
-)
 
 // Security is the TLS of a listener for as long as it is bound: its files may be
 // missing at first, expire, and be replaced. Any goroutine may use it.
@@ -140,24 +133,39 @@ func (s *Security) Expires() time.Time {
 
 // ExpiresSoon reports whether somebody should see to the renewal of what Expires is of.
 func (s *Security) ExpiresSoon(now time.Time) bool {
+	own, authority := s.Expiring(now)
+	return own != nil || authority != nil
+}
+
+// Expiring returns the certificate of the listener's chain that expires first, and the last of its
+// clients' authorities. Each is nil unless somebody should see to its renewal.
+func (s *Security) Expiring(now time.Time) (own, authority *x509.Certificate) {
 	current := s.current.Load()
 	if current == nil {
-		return false
+		return nil, nil
 	}
-	soon := func(certificate *x509.Certificate, source config.SourceType) bool {
-		left := certificate.NotAfter.Sub(now)
-		if source == config.SourceSPIRE {
-			return left < certificate.NotAfter.Sub(certificate.NotBefore)/lateRenewal
+	ifSoon := func(certificate *x509.Certificate, source config.SourceType) *x509.Certificate {
+		soon := expiry.Soon
+		if source == config.SourceSPIRE { // It renews after half of a life, however long that is.
+			soon = expiry.InLastQuarter
 		}
-		return left <= expiryWarning
+		if certificate == nil || !soon(certificate, now) {
+			return nil
+		}
+		return certificate
 	}
 	// SPIRE replaces its authorities late in their lives, and the leaves by itself.
 	first := current.first
 	if s.settings.Source.Type == config.SourceSPIRE || s.settings.ClientCA.Type == config.SourceSPIRE {
 		first = current.leaf
 	}
-	return soon(first, s.settings.Source.Type) ||
-		current.authority != nil && soon(current.authority, s.settings.ClientCA.Type)
+	return ifSoon(first, s.settings.Source.Type), ifSoon(current.authority, s.settings.ClientCA.Type)
+}
+
+// Holds reports whether the certificate in use is good for a host name or an IP address.
+func (s *Security) Holds(host string) bool {
+	current := s.current.Load()
+	return current != nil && current.leaf.VerifyHostname(host) == nil
 }
 
 // Server returns the settings of a server, which uses what Refresh read last in each

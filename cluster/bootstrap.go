@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -51,6 +53,29 @@ func (m *membership) promise(ctx context.Context, request *slimcppb.BootstrapPro
 type automaticBootstrap struct {
 	*membership
 	waits hclog.Logger // limited: it tries every few seconds, for hours if need be
+	// obstacles gets what stood in the way of the last attempt, for the status.
+	obstacles *atomic.Pointer[joinObstacles]
+}
+
+// joinObstacles say which replicas of the join list did not answer, or did not let this one join.
+type joinObstacles []string
+
+// waiting says what a replica that is not a member waits for, "" if it waits for an operator.
+func waiting(peers *Peers, obstacles *joinObstacles) string {
+	if len(peers.Join) == 0 {
+		return ""
+	}
+	parts := []string{"it joins as soon as a replica of cluster.join is a member of one"}
+	if peers.BootstrapExpect > 0 {
+		parts[0] = fmt.Sprintf("it forms one as soon as %d replicas answer, or joins the one that they have", peers.BootstrapExpect)
+	}
+	if obstacles != nil {
+		parts = append(parts, *obstacles...)
+	}
+	if peers.BootstrapExpect == 0 && (len(parts) == 1 || !peers.StrictInit) {
+		parts = append(parts, `if there is no cluster yet, "slim-cp cluster init" makes one`)
+	}
+	return peer.Shorten(strings.Join(parts, "; "))
 }
 
 // try looks for a cluster to join, else, with bootstrap_expect, for enough
@@ -63,17 +88,21 @@ func (u *automaticBootstrap) try(ctx context.Context) {
 	}
 	others := map[string]joinTarget{} // by replica id
 	met := false                      // a member of a cluster
+	var found joinObstacles
+	defer u.obstacles.Store(&found)
 	for _, to := range u.targets(ctx) {
 		address := to.via
 		description, err := u.describeAddress(ctx, to.address, to.via)
 		switch {
 		case err != nil:
 			u.waits.Info("waiting for a cluster: no answer", "address", address, "error", err)
+			found = append(found, fmt.Sprintf("%s does not answer (%v)", address, err))
 		case description.GetReplicaId() == u.raft.ownID:
 		case description.GetClusterId() != "":
 			met = true
 			if err := u.joinVia(ctx, to.address, to.via); err != nil {
 				u.waits.Info("waiting for a cluster: cannot join", "address", address, "error", err)
+				found = append(found, fmt.Sprintf("it cannot join the cluster of %s (%v)", address, err))
 				continue
 			}
 			return

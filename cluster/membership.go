@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -48,7 +49,8 @@ type membership struct {
 	bootID           string
 	logger, repeated hclog.Logger
 
-	joins joins
+	joins     joins
+	obstacles *atomic.Pointer[joinObstacles]
 
 	changes  *changeLock // guards the following fields
 	promised promise

@@ -104,6 +104,9 @@ func TestAutomaticBootstrapWaitsForEnoughReplicas(t *testing.T) {
 		if err := e.replicas["a"].WaitReady(ctx); err == nil {
 			t.Error("two of three have formed a cluster")
 		}
+		if got := e.replicas["a"].Status(t.Context()).Waiting; !strings.Contains(got, "c:1 does not answer") || strings.Contains(got, "b:1") || strings.Contains(got, "init") {
+			t.Errorf("it says that it waits for this: %s", got)
+		}
 		e.start("c", expect)
 		e.waitVoters("a", "b", "c")
 	})

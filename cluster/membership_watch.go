@@ -28,7 +28,7 @@ const (
 // keepMembership watches this replica's place in the cluster until the context
 // ends.
 func (m *membership) keepMembership(ctx context.Context, recorder *recorder, adoptCluster func()) {
-	automaticBootstrap := &automaticBootstrap{membership: m, waits: logging.Limit(m.logger, hclog.Info)}
+	automaticBootstrap := &automaticBootstrap{membership: m, waits: logging.Limit(m.logger, hclog.Info), obstacles: m.obstacles}
 	var retaken time.Time
 	sleep.Every(ctx, membershipInterval, func() {
 		adoptCluster()

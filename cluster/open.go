@@ -49,7 +49,7 @@ func Open(ctx context.Context, options Options, store *fsm.Store, logger hclog.L
 	}
 	r.certificates = trust.Certificates{
 		Names: r.peers.Identity.Names, Off: r.peers.Identity.Mode == IdentityOff, Require: r.peers.Identity.Mode == IdentityRequire,
-		OwnID: r.ReplicaID(), Logger: logger,
+		OwnID: r.ReplicaID(), OwnName: options.Name, Logger: logger,
 	}
 	if err = ctx.Err(); err == nil {
 		err = start(raftConfig(options, r.ReplicaID(), raftLogger))

@@ -102,7 +102,7 @@ func (r *Replica) startAmongPeers(config *raft.Config) error {
 	members := &membership{
 		raft: r.raft, leaders: r.leaders, toLeader: r.toLeader, store: r.store, dir: r.dir, life: r.life, leader: r.leader, readiness: r.readiness,
 		survey: r.survey, trust: p.trust, network: p.Network, dials: &r.dials, options: r.options, bootID: r.bootID,
-		logger: r.logger, repeated: r.repeated, changes: r.changes, refused: map[string]uint64{},
+		logger: r.logger, repeated: r.repeated, changes: r.changes, refused: map[string]uint64{}, obstacles: &r.obstacles,
 	}
 	recorder := &recorder{
 		store: r.store, dir: r.dir, keys: p.trust.Keys, peers: peers, life: r.life,

@@ -34,6 +34,7 @@ type Replica struct {
 	dials        dials
 	hashes       stateHashes
 	reports      reports
+	obstacles    atomic.Pointer[joinObstacles]
 
 	// These parts need Raft.
 	raft        consensus

@@ -49,6 +49,8 @@ type MemberStatus struct {
 	Notes []string
 	// Roles are digests of the roles that it grants to operators. An older version reports none.
 	Roles []string
+	// EncryptionKeys are the ids of the keys with which it has started; nil: they are not known.
+	EncryptionKeys *slimcppb.EncryptionKeyIDs
 
 	time         time.Time // by its machine's clock
 	memoryLimit  int64     // in bytes; 0: none is known
@@ -82,6 +84,8 @@ type Status struct {
 	// StabilizationTime is how long a new member must be healthy before it votes, by this
 	// replica's options.
 	StabilizationTime time.Duration
+	// Waiting says what a replica that is not a member waits for; "" if it waits for an operator.
+	Waiting string
 }
 
 // Status asks every member how it is doing.
@@ -94,8 +98,14 @@ func (r *Replica) Status(ctx context.Context) Status {
 	s.LeaderWorks = r.Ready()
 	s.StabilizationTime = r.peers.Autopilot.StabilizationTime
 	s.Members = r.survey.all(ctx)
+	if len(s.Members) == 0 {
+		s.Waiting = waiting(r.peers, r.obstacles.Load())
+	}
 	for i, member := range s.Members {
 		s.Members[i].CertificateUnnamed = r.certificates.Unnamed(member.ReplicaID)
+		if member.ReplicaID == s.ReplicaID { // The state may have no record of a lone replica.
+			s.Members[i].EncryptionKeys = &slimcppb.EncryptionKeyIDs{Ids: r.options.EncryptionKeys}
+		}
 	}
 	if r.raft.leaderID() == "" {
 		s.LeaderID = "" // it was lost while the members were asked

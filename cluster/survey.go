@@ -82,6 +82,9 @@ func (s *survey) judge(status *MemberStatus, view *fsm.View, newest uint64) {
 	if record, ok := view.Replica(status.ReplicaID); ok {
 		status.Demoted = record.Demoted
 		status.Version = cmp.Or(status.Version, record.Version) // what it said when it started
+		if record.BootID != "" {
+			status.EncryptionKeys = &slimcppb.EncryptionKeyIDs{Ids: record.EncryptionKeys}
+		}
 	}
 	if status.Problem != "" { // it cannot be reached
 		return

@@ -80,6 +80,22 @@ func (t *tables) countSecrets() (counts []RecordCount) {
 	return counts
 }
 
+// SecretKeys returns what a restore needs for the secrets of a snapshot: the id of the key of each group
+// whose secret is encrypted, and the groups whose secrets are redacted.
+func (s *Snapshot) SecretKeys() (keyOf map[string]string, redacted []string) {
+	keyOf = map[string]string{}
+	for secret := range s.tables.Secrets() {
+		switch secret.KeyID {
+		case "":
+		case redactedKey:
+			redacted = append(redacted, secret.Group)
+		default:
+			keyOf[secret.Group] = secret.KeyID
+		}
+	}
+	return keyOf, redacted
+}
+
 // Proto returns the secret as commands carry it.
 func (s *Secret) Proto() *slimcppb.GroupSecret {
 	return &slimcppb.GroupSecret{Group: s.Group, Secret: s.Value, KeyId: s.KeyID, Old: s.Old}

@@ -143,6 +143,17 @@ func (k Keyring) Check(view *fsm.View) error {
 	return nil
 }
 
+// Lacks returns the id of a key that some secret needs and the keyring does not have, "" if there is none.
+func (k Keyring) Lacks(view *fsm.View) string {
+	ids := k.IDs()
+	for secret := range view.Secrets() {
+		if secret.KeyID != "" && !slices.Contains(ids, secret.KeyID) {
+			return secret.KeyID
+		}
+	}
+	return ""
+}
+
 // Note tells an operator what is left until the first key encrypts every secret, "" if
 // nothing is.
 func (k Keyring) Note(view *fsm.View) string {

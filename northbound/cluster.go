@@ -64,7 +64,7 @@ func (s *Service) ClusterStatus(ctx context.Context, _ *slimcppb.ClusterStatusRe
 		ClusterId: seen.ClusterID, ReplicaId: seen.ReplicaID, LeaderId: seen.LeaderID, Term: seen.Term,
 		Generation: seen.Generation, Index: seen.Index, Schema: seen.Schema,
 		FailureTolerance: uint32(seen.FailureTolerance), Notes: s.notes(), LeaderWorks: seen.LeaderWorks,
-		QuorumLost: seen.QuorumLost,
+		QuorumLost: seen.QuorumLost, Waiting: unlessZero(seen.Waiting),
 	}
 	for _, member := range seen.Members {
 		response.Replicas = append(response.Replicas, replicaStatus(member, seen.LeaderID))
@@ -83,7 +83,7 @@ func replicaStatus(member cluster.MemberStatus, leaderID string) *slimcppb.Repli
 		ReplicaId: member.ReplicaID, Name: fsm.ReplicaName(member.ReplicaID), Address: member.Address,
 		Role: roleOf(member, leaderID), Healthy: member.Healthy, Problem: member.Problem,
 		AppliedIndex: member.Applied, Lag: member.Lag, Version: member.Version, Schema: member.Schema,
-		Sessions: member.Sessions, Draining: member.Draining, Ready: &member.Ready, Ports: member.Ports,
+		Sessions: member.Sessions, Draining: member.Draining, Ready: &member.Ready, Ports: member.Ports, EncryptionKeys: member.EncryptionKeys,
 	}
 	if member.Problem != "" {
 		shown.Reason = replicaReason(member).Enum()

@@ -30,10 +30,12 @@ import (
 func TestAllReadersAgree(t *testing.T) {
 	t.Setenv("XDG_CONFIG_HOME", t.TempDir())
 	socket := filepath.Join(t.TempDir(), "api") // The folder of a subtest has too long a path.
-	// No view shows these. They are in TestReplicaProblemsHaveReasons and TestPingAsksForPeers.
+	// No view shows these. They are in TestReplicaProblemsHaveReasons, TestPingAsksForPeers and
+	// TestStatusWarnsOfTheCallersCertificates.
 	covered := []slimcppb.Reason{
 		slimcppb.Reason_REASON_REPLICA_UNREACHABLE, slimcppb.Reason_REASON_REPLICA_CORRUPT, slimcppb.Reason_REASON_REPLICA_STOPPING,
 		slimcppb.Reason_REASON_REPLICA_DISK_FAILED, slimcppb.Reason_REASON_REPLICA_UNHEALTHY, slimcppb.Reason_REASON_PEER_MISSING,
+		slimcppb.Reason_REASON_CALLER_CERTIFICATE,
 	}
 	for _, s := range northbound.Situations {
 		covered = append(covered, s.Reason)

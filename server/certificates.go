@@ -3,7 +3,10 @@ package server
 import (
 	"errors"
 	"io"
+	"maps"
 	"net"
+	"slices"
+	"strings"
 	"sync"
 	"syscall"
 	"time"
@@ -14,6 +17,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/auth"
 	"github.com/slim-cp/slim-cp/cluster/peer"
+	"github.com/slim-cp/slim-cp/internal/expiry"
 	"github.com/slim-cp/slim-cp/metrics"
 )
 
@@ -47,6 +51,8 @@ type certificate struct {
 	unused   string // why the newest files are not used
 	doubt    string // why the other side would not accept the one in use
 	stranded string // which clients could not connect again
+	// expiring says which certificates of its own chain and of its clients' CAs end soon.
+	expiring []string
 	warned   time.Time
 }
 
@@ -71,6 +77,7 @@ func (c *certificates) update(now time.Time) {
 		c.mu.Lock()
 		was := *each
 		each.closed, each.unused, each.doubt, each.stranded = text(err), text(unused), text(each.security.Doubt()), stranded
+		each.expiring = expiring(each.security, now)
 		c.mu.Unlock()
 		switch {
 		case err != nil && each.closed != was.closed:
@@ -105,12 +112,28 @@ func (c *certificates) warn(each *certificate, now time.Time) {
 	c.logger.Warn("certificate expires soon", "listener", each.listener, "expires", each.security.Expires().Format(time.RFC3339))
 }
 
+// expiring describes the certificates of a listener that somebody should renew.
+func expiring(security *auth.Security, now time.Time) (texts []string) {
+	own, authority := security.Expiring(now)
+	if own != nil {
+		texts = append(texts, "the certificate "+expiry.Text(own, now))
+	}
+	if authority != nil && !authority.Equal(own) {
+		texts = append(texts, "the clients' CA "+expiry.Text(authority, now))
+	}
+	return texts
+}
+
 // notes say what is wrong with the certificates of listeners.
 func (c *certificates) notes() []string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	var notes []string
+	users := map[string][]string{} // Listeners often share a certificate, which gets one note.
 	for _, each := range c.list {
+		for _, text := range each.expiring {
+			users[text] = append(users[text], each.listener)
+		}
 		for _, note := range [][2]string{
 			{" is closed: ", each.closed}, {" keeps its previous certificate: ", each.unused}, {": ", each.doubt}, {": ", each.stranded},
 		} {
@@ -118,6 +141,9 @@ func (c *certificates) notes() []string {
 				notes = append(notes, "listener "+each.listener+note[0]+note[1])
 			}
 		}
+	}
+	for _, text := range slices.Sorted(maps.Keys(users)) {
+		notes = append(notes, text+": renew it, or these listeners close: "+strings.Join(users[text], ", "))
 	}
 	return notes
 }

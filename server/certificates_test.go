@@ -3,6 +3,7 @@ package server
 import (
 	"bytes"
 	"crypto/tls"
+	"crypto/x509"
 	"io"
 	"net"
 	"os"
@@ -114,7 +115,7 @@ func TestListenerWithoutAValidCertificateIsClosed(t *testing.T) {
 	if err := c.servers.pause(); err != nil {
 		t.Fatal(err)
 	}
-	c.authority.IssueUntil(t, c.now.Add(time.Hour), "south")
+	c.authority.IssueUntil(t, c.now.Add(24*time.Hour), "south")
 	c.update(0)
 	c.want("when nodes must not come", false, false)
 	if err := c.servers.resume(); err != nil {
@@ -182,15 +183,18 @@ func TestCertificateStaysUntilItsFilesAreGood(t *testing.T) {
 func TestCertificateThatExpiresSoonIsNamedOnceADay(t *testing.T) {
 	const day = 24 * time.Hour
 	c := newCertified(t)
-	c.authority.IssueUntil(t, c.now.Add(15*day), "south")
+	c.authority.IssueWith(t, "south", func(leaf *x509.Certificate) { leaf.NotBefore, leaf.NotAfter = c.now.Add(-334*day), c.now.Add(31*day) })
 	c.update(0)
-	if len(c.lines("[WARN]")) != 0 {
-		t.Errorf("15 days before:\n%s", &c.log)
+	if len(c.lines("[WARN]")) != 0 || len(c.certificates.notes()) != 0 {
+		t.Errorf("31 days before:\n%s", &c.log)
 	}
 	c.update(day + time.Hour)
 	c.update(10 * time.Second)
 	if lines := c.lines("[WARN]"); len(lines) != 1 || !strings.Contains(lines[0], "listener=southbound[0]") {
-		t.Errorf("less than 14 days before: %q", lines)
+		t.Errorf("less than 30 days before: %q", lines)
+	}
+	if notes := c.certificates.notes(); len(notes) != 1 || !strings.Contains(notes[0], `"CN=south" expires on `) {
+		t.Errorf("less than 30 days before, the notes are %q", notes)
 	}
 	c.update(day)
 	if lines := c.lines("[WARN]"); len(lines) != 2 {
@@ -198,7 +202,7 @@ func TestCertificateThatExpiresSoonIsNamedOnceADay(t *testing.T) {
 	}
 	c.authority.IssueUntil(t, c.now.Add(90*day), "south")
 	c.update(day)
-	if lines := c.lines("[WARN]"); len(lines) != 2 {
+	if lines := c.lines("[WARN]"); len(lines) != 2 || len(c.certificates.notes()) != 0 {
 		t.Errorf("when it was renewed: %q", lines)
 	}
 }
@@ -240,4 +244,5 @@ func TestClientsThatCouldNotConnectAgainAreNamed(t *testing.T) {
 	want(0, "no longer vouches for")
 	_ = conn.Close()
 	want(0, "")
+	want(45*time.Minute, `the clients' CA "CN=authority" expires on `)
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/slim-cp/slim-cp/config"
 	"github.com/slim-cp/slim-cp/internal/sleep"
 	"github.com/slim-cp/slim-cp/keyring"
 )
@@ -12,9 +13,9 @@ import (
 // rotationInterval is how often the leader looks for secrets that need another key.
 const rotationInterval = time.Second
 
-func (s *Server) newKeyring() keyring.Keyring {
+func (s *Server) newKeyring(settings *config.Config) keyring.Keyring {
 	var keys [][]byte
-	for _, key := range s.settings.EncryptionKeys {
+	for _, key := range settings.EncryptionKeys {
 		keys = append(keys, []byte(key.Reveal()))
 	}
 	return keyring.New(func() string { return s.replica.ReplicaID() }, keys...)

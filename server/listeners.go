@@ -107,7 +107,8 @@ func (s *Server) listen() (*grpcServers, error) {
 		port.LimitBacklog(s.nodeConns.Reserve())
 		each := &grpcServer{listener: s.nodeConns.ListenBehind(s.proxies(settings), port), pausable: port, settings: settings, forNodes: true}
 		clients := s.certificates.add(settings.Key, security, func(valid bool) error { return all.certify(each, valid) })
-		each.grpc = grpc.NewServer(append(s.nodes.ServerOptions(), s.listenerOptions(settings, security, clients)...)...)
+		options := append(s.nodes.ServerOptions(), s.listenerOptions(settings, security, clients)...)
+		each.grpc = grpc.NewServer(append(options, markStreams(settings.Key, security))...)
 		s.nodes.Register(each.grpc, nodesLogin(users))
 		if cannotRedeem(settings) == "" {
 			service.RegisterRedeem(each.grpc)
@@ -177,8 +178,14 @@ func (s *grpcServers) uncertified() bool {
 // notes are what an operator should know of this replica beside the status of the
 // cluster.
 func (s *Server) notes() []string {
-	notes := []string{s.publisher.Note(), s.replica.Alarm(), s.replica.ClockNote(), s.keyring.Note(s.store.View())}
-	return append(slices.DeleteFunc(notes, func(note string) bool { return note == "" }), s.certificates.notes()...)
+	notes := []string{s.publisher.Note(), s.replica.Alarm(), s.replica.ClockNote()}
+	if s.isMember() { // Before that, the empty state would look like one that needs an upgrade.
+		notes = append(notes, s.keyring.Note(s.store.View()))
+	}
+	for _, note := range s.fileNotes() { // They are named like those of the other members: an operator has to find the machine.
+		notes = append(notes, s.replica.ReplicaID()+": "+note)
+	}
+	return slices.DeleteFunc(notes, func(note string) bool { return note == "" })
 }
 
 func (s *Server) listenerOptions(settings config.Listener, security *auth.Security, clients *clients) []grpc.ServerOption {

@@ -56,6 +56,10 @@ func (s *Server) reloadRoles(file *config.Config) {
 // port 50051 without roles. On the running one, that would make every certificate an administrator's.
 func rolesFor(running config.Listener, file *config.Config) (roles map[string]config.Role, obstacle string) {
 	at := slices.IndexFunc(file.Northbound, func(l config.Listener) bool { return l.Endpoint == running.Endpoint })
+	hasRoles := func(l config.Listener) bool { return len(l.Roles) > 0 }
+	if !hasRoles(running) && !slices.ContainsFunc(file.Northbound, hasRoles) {
+		return nil, ""
+	}
 	if at < 0 {
 		return nil, "the file has no northbound listener with its endpoint"
 	}
@@ -64,10 +68,10 @@ func rolesFor(running config.Listener, file *config.Config) (roles map[string]co
 		next.TLS.ClientCA.Type == running.TLS.ClientCA.Type && next.AllowAnonymousAdmin == running.AllowAnonymousAdmin
 	sameCallers := reflect.DeepEqual(next.Auth, running.Auth) && reflect.DeepEqual(next.TLS.ClientCA, running.TLS.ClientCA)
 	switch {
-	case len(next.Roles) == 0 && len(running.Roles) == 0:
+	case !hasRoles(next) && !hasRoles(running):
 	case !sameProof:
 		return nil, "the file also changes how its callers prove who they are"
-	case len(next.Roles) == 0 && !sameCallers:
+	case !hasRoles(next) && !sameCallers:
 		return nil, "the file removes its roles, and also changes its auth or tls.client_ca"
 	}
 	return next.Roles, ""

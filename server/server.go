@@ -113,6 +113,9 @@ type Server struct {
 	console      *console.API
 	tracer       *tracing.Tracer // nil: no traces
 
+	dialled      dialledNames
+	restartNotes atomic.Pointer[[]string] // what checkRestart has found last
+
 	// How far this server is, for who watches it from its first moment.
 	opened   atomic.Bool          // the fields above are set
 	caughtUp atomic.Bool          // with the leader, once
@@ -183,7 +186,7 @@ func New(options Options) *Server {
 // registered. After an error nothing is left that would have to be stopped.
 func (s *Server) Start(ctx context.Context) error {
 	s.planBudget()
-	s.keyring = s.newKeyring()
+	s.keyring = s.newKeyring(s.settings)
 	openReplica := func() error { return s.openReplica(ctx) }
 	for _, step := range []func() error{s.beginMetrics, s.listenAdmin, openReplica, s.openAudit, s.beginTracing, s.wire} {
 		if err := step(); err != nil {
@@ -235,6 +238,7 @@ func (s *Server) wire() (err error) {
 			RegistrationsPerSecond: limits.RegistrationsPerSecond, ConnectionDetails: limits.ConnectionDetails,
 		},
 	})
+	s.dialled.follow(s.nodes)
 	s.relay = newRelay(s)
 	s.router = relay.NewRouter(relay.RouterOptions{
 		Service: s.nodes, Proposer: s.replica, Store: s.store, Logger: s.logger.Named("router"), Memory: s.answersMemory,
@@ -242,7 +246,7 @@ func (s *Server) wire() (err error) {
 	s.replica.RegisterPeerService(s.router.Register)
 	s.replica.CountSessions(s.nodes.SessionCount)
 	s.replica.ReportPorts(s.portCounters)
-	s.replica.ReportNotes(s.certificates.notes)
+	s.replica.ReportNotes(s.fileNotes)
 	s.replica.ReportServing(s.Serving)
 	s.reconciler = reconciler.New(reconciler.Options{
 		Proposer:        s.replica,

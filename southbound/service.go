@@ -207,6 +207,18 @@ func (s *Service) Sessions() []fsm.SessionName {
 	return slices.AppendSeq([]fsm.SessionName{}, maps.Keys(s.sessions))
 }
 
+// StreamContext returns the context of a session's call, with its peer and headers. It reports false
+// if the session cannot be called.
+func (s *Service) StreamContext(session fsm.SessionName) (context.Context, bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	st, ok := s.sessions[session]
+	if !ok {
+		return nil, false
+	}
+	return st.ctx, true
+}
+
 // SessionCount returns how many sessions can be called.
 func (s *Service) SessionCount() int {
 	s.mu.Lock()

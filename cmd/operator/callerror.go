@@ -12,6 +12,8 @@ import (
 	"google.golang.org/genproto/googleapis/rpc/code"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+
+	"github.com/slim-cp/slim-cp/internal/expiry"
 )
 
 // callError is a call that the control plane refused or did not answer.
@@ -125,11 +127,14 @@ func atTheBeginning(problem string) bool {
 // up.
 func (e endpoint) connectionHint(problem string) string {
 	hungUp := containsAny(problem, "server preface", "EOF", "connection reset by peer", "broken pipe", "certificate required")
+	own, now := e.certificate(), time.Now()
 	switch {
 	case e.TLS == nil && hungUp:
 		return fmt.Sprintf("the server may want TLS: see --%s, or this is not its northbound port", caFileFlag)
 	case e.TLS == nil:
 		return ""
+	case own != nil && now.After(own.NotAfter) && !containsAny(problem, "while dialing", "x509: "): // Those fail before it is shown.
+		return fmt.Sprintf("your client certificate %s: get a new one; see --%s", expiry.Text(own, now), certFileFlag)
 	case containsAny(problem, "first record does not look like a TLS handshake", "handshake failed: EOF"):
 		return "the server may not speak TLS: ask http://" + e.Address
 	case containsAny(problem, "certificate is valid for", "not valid for any names", "any IP SANs"):
@@ -138,6 +143,10 @@ func (e endpoint) connectionHint(problem string) string {
 		return fmt.Sprintf("--%s names the file with the CA to trust", caFileFlag)
 	case hungUp && len(e.TLS.Certificates) == 0:
 		return fmt.Sprintf("the server may want a client certificate: see --%s and --%s", certFileFlag, keyFileFlag)
+	case own != nil && now.Before(own.NotBefore) && (hungUp || strings.Contains(problem, "remote error")):
+		return fmt.Sprintf("your client certificate is not valid before %s: check the clocks", own.NotBefore.UTC().Format(time.RFC1123))
+	case own != nil && (hungUp || strings.Contains(problem, "remote error")):
+		return "the server may not accept your client certificate: its log says why"
 	}
 	return ""
 }

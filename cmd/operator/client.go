@@ -26,9 +26,11 @@ type client struct {
 	slimcppb.AccessServiceClient
 	slimcppb.MonitorServiceClient
 	slimcppb.SidecarServiceClient
+
+	asked endpoint
 }
 
-func newClient(connection *grpc.ClientConn) client {
+func newClient(connection *grpc.ClientConn, asked endpoint) client {
 	return client{
 		controlplanepb.NewControlPlaneServiceClient(connection),
 		slimcppb.NewClusterServiceClient(connection),
@@ -37,6 +39,7 @@ func newClient(connection *grpc.ClientConn) client {
 		slimcppb.NewAccessServiceClient(connection),
 		slimcppb.NewMonitorServiceClient(connection),
 		slimcppb.NewSidecarServiceClient(connection),
+		asked,
 	}
 }
 

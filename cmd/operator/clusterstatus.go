@@ -40,7 +40,11 @@ func (t *tree) clusterStatusCommand() *cobra.Command {
 
 func (t *tree) showClusterStatus(command *cobra.Command, wait, judged bool, expected uint) error {
 	answer, _, err := await(t, command, waitIf(wait), "cluster status", func(ctx context.Context, c client) (*slimcppb.ClusterStatusResponse, error) {
-		return c.ClusterStatus(ctx, &slimcppb.ClusterStatusRequest{})
+		answer, warnings, err := clusterStatusWithExpiry(ctx, c)
+		if err == nil {
+			answer.Notes = append(answer.Notes, warnings...)
+		}
+		return answer, err
 	}, func(answer *slimcppb.ClusterStatusResponse) bool { return clusterProblem(answer, expected) == "" })
 	if err != nil {
 		return err
@@ -152,9 +156,13 @@ func (t *tree) clusterListing(answer *slimcppb.ClusterStatusResponse) listing {
 }
 
 func (t *tree) clusterHeading(answer *slimcppb.ClusterStatusResponse) string {
+	notes := ""
+	for _, note := range answer.GetNotes() {
+		notes += "\n" + printable(note)
+	}
 	if len(answer.GetReplicas()) == 0 {
-		return fmt.Sprintf("Replica %s is not a member of a cluster: \"slim-cp cluster init\" makes one of it, "+
-			"\"slim-cp cluster join HOST:PORT\" has it join one", t.replicaText(answer.GetReplicaId()))
+		advice := cmp.Or(printable(answer.GetWaiting()), `"slim-cp cluster init" makes one of it, "slim-cp cluster join HOST:PORT" has it join one`)
+		return fmt.Sprintf("Replica %s is not a member of a cluster: %s%s", t.replicaText(answer.GetReplicaId()), advice, notes)
 	}
 	leader := "leader: " + t.replicaText(answer.GetLeaderId())
 	switch at := slices.IndexFunc(answer.GetReplicas(), func(r *slimcppb.ReplicaStatus) bool { return r.GetReplicaId() == answer.GetLeaderId() }); {
@@ -165,9 +173,7 @@ func (t *tree) clusterHeading(answer *slimcppb.ClusterStatusResponse) string {
 	}
 	heading := t.onlyWide("cluster: %s\n", orAbsent(answer.GetClusterId())) + fmt.Sprintf("%s\nfailure tolerance: %d", leader, answer.GetFailureTolerance()) +
 		t.onlyWide("\nterm: %d, generation: %d, index: %d, schema: %d", answer.GetTerm(), answer.GetGeneration(), answer.GetIndex(), answer.GetSchema())
-	for _, note := range answer.GetNotes() {
-		heading += "\n" + printable(note)
-	}
+	heading += notes
 	if ahead, behind := schemaSides(answer, answer.GetSchema()); len(ahead) > 0 && len(behind) == 0 {
 		heading += "\nAll replicas are upgraded: \"cluster finalize-upgrade\" activates what is new, and ends the way back."
 	}

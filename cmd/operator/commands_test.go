@@ -85,6 +85,12 @@ func TestSpellings(t *testing.T) {
 			if got := run(t, Options{Dialect: c.dialect}, arguments...); got.code != want {
 				t.Fatalf("exit code %d: %s", got.code, got.stderr)
 			}
+			if c.method == "Convergence" { // The notes of the other replicas are asked for afterwards.
+				if server.lastMethod() != "ClusterStatus" {
+					t.Fatalf("asked %v", server.methods)
+				}
+				server.methods, server.requests = server.methods[:1], server.requests[:1]
+			}
 			if server.lastMethod() != c.method || !proto.Equal(server.lastRequest(), c.request) {
 				t.Errorf("asked %s(%v); want %s(%v)", server.lastMethod(), server.lastRequest(), c.method, c.request)
 			}

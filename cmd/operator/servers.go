@@ -74,7 +74,7 @@ func (s *servers) call(ctx context.Context, call func(context.Context, client) e
 		if err != nil {
 			return err
 		}
-		err = call(ctx, newClient(connection))
+		err = call(ctx, newClient(connection, s.asked()))
 		if len(s.passed) == len(s.endpoints)-1 || ctx.Err() != nil || !elsewhere(err) {
 			return err
 		}

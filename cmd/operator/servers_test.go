@@ -85,7 +85,11 @@ func TestServersAreAskedInTurn(t *testing.T) {
 				second, third := &stub{}, &stub{}
 				list := first(t) + ", " + serve(t, second) + "," + serve(t, third)
 				got := run(t, Options{}, append(strings.Fields(line), "--timeout", "15s", "--server", list)...)
-				if got.code != ExitDone || got.stderr != "" || second.calls() != 1 || third.calls() != 0 {
+				calls := 1
+				if strings.HasPrefix(line, "status") {
+					calls += notesCall
+				}
+				if got.code != ExitDone || got.stderr != "" || second.calls() != calls || third.calls() != 0 {
 					t.Errorf("exit code %d, stderr %q, %d and %d calls", got.code, got.stderr, second.calls(), third.calls())
 				}
 			})
@@ -98,7 +102,7 @@ func TestAWaitStaysWithWhoAnswers(t *testing.T) {
 	isolate(t)
 	first, second := &stub{fail: status.Error(codes.Unavailable, "no leader")}, &stub{unconverged: 2}
 	got := run(t, Options{}, "status", "--wait", "--server", serve(t, first)+","+serve(t, second))
-	if got.code != ExitDone || first.calls() != 1 || second.calls() != 3 {
+	if got.code != ExitDone || first.calls() != 1 || second.calls() != 3+notesCall {
 		t.Errorf("exit code %d, %d and %d calls", got.code, first.calls(), second.calls())
 	}
 }

@@ -81,13 +81,13 @@ func (t *tree) snapshotCommand() *cobra.Command {
 			}
 			defer file.close()
 			if dryRun {
-				return t.previewRestore(command, args[0], file.info, force)
+				return t.previewRestore(command, args[0], file, force)
 			}
 			return t.restoreSnapshot(command, args[0], file, force)
 		},
 	}
 	restore.Flags().BoolVar(&force, "force", false, "accept the saved state of another cluster, one that its replica distrusted, or one that lacks links or names of a node that is cut off")
-	restore.Flags().BoolVar(&dryRun, "dry-run", false, "only check the file, its cluster and its schema, and print what it holds; keys of secrets are not checked")
+	restore.Flags().BoolVar(&dryRun, "dry-run", false, "only check the file, its cluster, its schema and the keys of its secrets, and print what it holds")
 	return nounCommand(&cobra.Command{Use: "snapshot", Short: "The state of the cluster as a file"}, save, inspect, restore, archiveCommand())
 }
 
@@ -227,28 +227,6 @@ func (t *tree) openSnapshot(command *cobra.Command, path string) (file savedFile
 		return file, fmt.Errorf("%s: %w", path, err)
 	}
 	return file, nil
-}
-
-// previewRestore compares a file with the cluster's status. The file is not sent: an older
-// replica would ignore the wish for a dry run, and restore it.
-func (t *tree) previewRestore(command *cobra.Command, path string, info fsm.SnapshotInfo, force bool) error {
-	now, err := t.clusterStatus(command, "compare "+path)
-	switch {
-	case err != nil:
-		return err
-	case now.GetClusterId() == "":
-		return fmt.Errorf(`%s: the replica is not a member of a cluster: run "slim-cp cluster init" first`, path)
-	case info.ClusterID != now.GetClusterId() && !force:
-		return fmt.Errorf("%s: %w: it is of %q, this cluster is %q; --force restores it all the same", path, fsm.ErrOtherCluster, info.ClusterID, now.GetClusterId())
-	case info.Distrusted != "" && !force:
-		return fmt.Errorf("%s: %s", path, messageOf(info).GetWarning())
-	case info.Schema > now.GetSchema():
-		return fmt.Errorf("%s needs schema %d, the cluster uses %d: finalize its upgrade first", path, info.Schema, now.GetSchema())
-	case now.GetLeaderId() == "":
-		return fmt.Errorf("%s: the cluster has no leader, which a restore needs", path)
-	}
-	at := t.onlyWide(" at generation %d, index %d", now.GetGeneration(), now.GetIndex())
-	return t.printSnapshot(command, path, "Nothing was changed. Would replace the state"+at+" by "+path, messageOf(info))
 }
 
 func (t *tree) restoreSnapshot(command *cobra.Command, path string, file savedFile, force bool) error {

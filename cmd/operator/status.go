@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/slim-cp/slim-cp/internal/diagnose"
 	"github.com/slim-cp/slim-cp/internal/nearest"
 	"github.com/slim-cp/slim-cp/internal/sleep"
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
@@ -124,16 +125,23 @@ func (e *expectation) missingGroups(ctx context.Context, c client) (missing []st
 
 func (t *tree) status(command *cobra.Command, wait bool, expected *expectation) error {
 	request := &slimcppb.ConvergenceRequest{Verbose: t.showsAll(), Group: t.group}
+	var warnings diagnose.Findings
+	looked := false
 	last, limit, err := await(t, command, waitIf(wait), "status", func(ctx context.Context, c client) (*verdict, error) {
 		seen, err := expected.look(ctx, c, request)
-		if err == nil {
-			request.WaitIndex = seen.answer.GetWaitIndex()
+		if err != nil {
+			return nil, err
 		}
-		return seen, err
+		request.WaitIndex = seen.answer.GetWaitIndex()
+		if !looked { // Once is enough, and each time may cost a second while a replica is down.
+			warnings, looked = furtherWarnings(ctx, c), true
+		}
+		return seen, nil
 	}, (*verdict).converged)
 	if err != nil {
 		return err
 	}
+	addWarnings(last.answer, warnings)
 	if err := t.printStatus(command, last.answer, last.converged()); err != nil || last.converged() {
 		return err
 	}

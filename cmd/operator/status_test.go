@@ -19,6 +19,9 @@ const (
 		"  node a/1 does not answer\n  node b/1: 5 routes are not applied\n"
 )
 
+// notesCall counts the one call in which status asks for the notes of the other replicas.
+const notesCall = 1
+
 func TestStatus(t *testing.T) {
 	isolate(t)
 	server := &stub{unconverged: 1}
@@ -60,7 +63,7 @@ func TestStatusExpectsAll(t *testing.T) {
 	}
 	server := &stub{departed: 2}
 	got := run(t, Options{}, "status", "--expect-all", "--wait", "--server", serve(t, server))
-	if got.code != ExitDone || got.stdout != convergedText || server.calls() != 3 {
+	if got.code != ExitDone || got.stdout != convergedText || server.calls() != 3+notesCall {
 		t.Errorf("waiting: exit code %d after %d calls, stdout\n%s", got.code, server.calls(), got.stdout)
 	}
 	got = run(t, Options{}, "status", "--expect-all", "--wait", "--timeout", "1s", "--server", serve(t, &stub{departed: 1 << 40}))
@@ -73,7 +76,7 @@ func TestStatusWaits(t *testing.T) {
 	isolate(t)
 	server := &stub{unconverged: 3}
 	got := run(t, Options{}, "status", "--wait", "--server", serve(t, server))
-	if got.code != ExitDone || got.stdout != convergedText || server.calls() != 4 {
+	if got.code != ExitDone || got.stdout != convergedText || server.calls() != 4+notesCall {
 		t.Errorf("exit code %d after %d calls, stdout\n%s", got.code, server.calls(), got.stdout)
 	}
 }

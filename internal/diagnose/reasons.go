@@ -23,6 +23,7 @@ const (
 	helpLimit     = "a-limit-is-reached"
 	helpReplica   = "a-replica-is-down"
 	helpNotReady  = "a-replica-is-not-ready"
+	helpExpiry    = "a-certificate-expires"
 	helpOthers    = "reasons"
 )
 
@@ -192,6 +193,12 @@ var reasons = map[slimcppb.Reason]row{
 	slimcppb.Reason_REASON_REPLICA_NOTE: {
 		section: helpOthers,
 		remedy:  `do what the note says; "slim-cp cluster status" shows which replicas are well`,
+	},
+
+	// Only the command that asks can find this.
+	slimcppb.Reason_REASON_CALLER_CERTIFICATE: {
+		section: helpExpiry,
+		remedy:  "renew it, or ask the administrator who issues the certificates",
 	},
 
 	// Only a trace has these. They are no fault unless somebody needs that way.

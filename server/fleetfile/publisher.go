@@ -154,13 +154,13 @@ func (p *Publisher) Reload(ctx context.Context) {
 	err = p.replace(ctx, fleetconfig.FromSettings(settings))
 	switch {
 	case errors.Is(err, errUnchanged):
-		p.logger.Info("configuration file reloaded; its fleet configuration has not changed, so the active one stays; the log level and the roles are active now; all else takes effect at the next start")
+		p.logger.Info("configuration file reloaded; its fleet configuration has not changed, so the active one stays; the log level is active now; all else but roles takes effect at the next start")
 	case errors.Is(err, errPending):
 		p.logger.Error("configuration file loaded but not active: confirm it, or restore the file", "reason", err)
 	case err != nil:
 		p.logger.Error("configuration file loaded but not active: send SIGHUP again", "error", err)
 	default:
-		p.logger.Info("configuration file reloaded; the fleet configuration is active now, and so are the log level and the roles; all else takes effect at the next start")
+		p.logger.Info("configuration file reloaded; the fleet configuration is active now, and so is the log level; all else but roles takes effect at the next start")
 	}
 }
 

@@ -23,6 +23,7 @@ type Certificates struct {
 	Off     bool     // certificates are not looked at
 	Require bool     // one that does not bear its name is refused, not only logged
 	OwnID   string
+	OwnName string // by the configuration; the id has the name with which the data directory was made
 	Logger  hclog.Logger
 
 	logged  callers.ByID[bool] // the replicas that were named in the log
@@ -95,10 +96,15 @@ func (c *Certificates) CheckOwn(clientTLS func() *tls.Config) error {
 	if err != nil {
 		return fmt.Errorf("the certificate of the cluster port: %w", err)
 	}
-	if err := c.Judge(leaf, c.OwnID); err != nil {
+	switch err, old := c.Judge(leaf, c.OwnID), fsm.ReplicaName(c.OwnID); {
+	case err == nil:
+		return nil
+	case c.bears(leaf, c.OwnName+"-id") == nil: // The files are in order, but for a replica of another name.
+		return fmt.Errorf("%w; the data directory belongs to replica %s, and cannot be renamed to %s: start with an empty data directory, "+
+			`and run "slim-cp cluster remove %[2]s" (docs/replace.md#move-a-replica-to-another-address)`, err, old, c.OwnName)
+	default:
 		return fmt.Errorf("%w; give it one of these names, or let cluster.tls.peer_identity.mode be warn", err)
 	}
-	return nil
 }
 
 // Check says why the others would refuse this replica for the names in a certificate, nil

@@ -52,7 +52,7 @@ const (
 	Reason_REASON_ROUTE_FAILED         Reason = 22 // a node refused a route
 	Reason_REASON_REMOVAL_PENDING      Reason = 23 // a node may still hold a deleted link or route
 	Reason_REASON_LIMIT_REACHED        Reason = 24 // a limit of the fleet is reached
-	Reason_REASON_REPLICA_NOTE         Reason = 25 // the replica asked has a note about its file, keys, certificates or state
+	Reason_REASON_REPLICA_NOTE         Reason = 25 // a replica has a note about its file, keys, certificates or state
 	Reason_REASON_REPLICA_UNREACHABLE  Reason = 26 // a replica does not answer
 	Reason_REASON_REPLICA_CORRUPT      Reason = 27 // the state of a replica must not be used
 	Reason_REASON_REPLICA_STOPPING     Reason = 28 // a replica is shutting down
@@ -75,6 +75,7 @@ const (
 	Reason_REASON_SERVICE_LOST         Reason = 64 // the last instance of a service has departed with its node
 	Reason_REASON_PEER_MISSING         Reason = 65 // a ping has found that two nodes of a group are not connected
 	Reason_REASON_HOSTS_OVERLAP        Reason = 66 // two neighbours of a site have equal or nested hosts, so one could pose as the other
+	Reason_REASON_CALLER_CERTIFICATE   Reason = 67 // the certificate of who asks, or the CA that it trusts, expires soon; the command adds this itself
 )
 
 // Enum value maps for Reason.
@@ -128,6 +129,7 @@ var (
 		64: "REASON_SERVICE_LOST",
 		65: "REASON_PEER_MISSING",
 		66: "REASON_HOSTS_OVERLAP",
+		67: "REASON_CALLER_CERTIFICATE",
 	}
 	Reason_value = map[string]int32{
 		"REASON_UNSPECIFIED":          0,
@@ -178,6 +180,7 @@ var (
 		"REASON_SERVICE_LOST":         64,
 		"REASON_PEER_MISSING":         65,
 		"REASON_HOSTS_OVERLAP":        66,
+		"REASON_CALLER_CERTIFICATE":   67,
 	}
 )
 
@@ -1874,7 +1877,10 @@ type ClusterStatusResponse struct {
 	LeaderWorks bool `protobuf:"varint,11,opt,name=leader_works,json=leaderWorks,proto3" json:"leader_works,omitempty"`
 	// Nobody leads for the replica that answers, and it reaches fewer voters than a
 	// leader needs: no change is possible.
-	QuorumLost    bool `protobuf:"varint,12,opt,name=quorum_lost,json=quorumLost,proto3" json:"quorum_lost,omitempty"`
+	QuorumLost bool `protobuf:"varint,12,opt,name=quorum_lost,json=quorumLost,proto3" json:"quorum_lost,omitempty"`
+	// Of a replica that is not a member: what it waits for, in plain words. Absent: it waits for
+	// Init or Join, or an older version answers.
+	Waiting       *string `protobuf:"bytes,13,opt,name=waiting,proto3,oneof" json:"waiting,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1993,6 +1999,13 @@ func (x *ClusterStatusResponse) GetQuorumLost() bool {
 	return false
 }
 
+func (x *ClusterStatusResponse) GetWaiting() string {
+	if x != nil && x.Waiting != nil {
+		return *x.Waiting
+	}
+	return ""
+}
+
 type ReplicaStatus struct {
 	state        protoimpl.MessageState `protogen:"open.v1"`
 	ReplicaId    string                 `protobuf:"bytes,1,opt,name=replica_id,json=replicaId,proto3" json:"replica_id,omitempty"`
@@ -2018,9 +2031,11 @@ type ReplicaStatus struct {
 	// or nobody checks.
 	CertificateUnnamed *bool `protobuf:"varint,16,opt,name=certificate_unnamed,json=certificateUnnamed,proto3,oneof" json:"certificate_unnamed,omitempty"`
 	// The code of problem. Absent: it is healthy, or an older version answers.
-	Reason        *Reason `protobuf:"varint,17,opt,name=reason,proto3,enum=slimcp.v1.Reason,oneof" json:"reason,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Reason *Reason `protobuf:"varint,17,opt,name=reason,proto3,enum=slimcp.v1.Reason,oneof" json:"reason,omitempty"`
+	// The keys with which it has started. Absent: they are not known, or an older version answers.
+	EncryptionKeys *EncryptionKeyIDs `protobuf:"bytes,18,opt,name=encryption_keys,json=encryptionKeys,proto3,oneof" json:"encryption_keys,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *ReplicaStatus) Reset() {
@@ -2172,6 +2187,58 @@ func (x *ReplicaStatus) GetReason() Reason {
 	return Reason_REASON_UNSPECIFIED
 }
 
+func (x *ReplicaStatus) GetEncryptionKeys() *EncryptionKeyIDs {
+	if x != nil {
+		return x.EncryptionKeys
+	}
+	return nil
+}
+
+// EncryptionKeyIDs name keys, the preferred one first. They reveal nothing about the keys.
+type EncryptionKeyIDs struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Ids           []string               `protobuf:"bytes,1,rep,name=ids,proto3" json:"ids,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *EncryptionKeyIDs) Reset() {
+	*x = EncryptionKeyIDs{}
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[22]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *EncryptionKeyIDs) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*EncryptionKeyIDs) ProtoMessage() {}
+
+func (x *EncryptionKeyIDs) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[22]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use EncryptionKeyIDs.ProtoReflect.Descriptor instead.
+func (*EncryptionKeyIDs) Descriptor() ([]byte, []int) {
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{22}
+}
+
+func (x *EncryptionKeyIDs) GetIds() []string {
+	if x != nil {
+		return x.Ids
+	}
+	return nil
+}
+
 type InitRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -2180,7 +2247,7 @@ type InitRequest struct {
 
 func (x *InitRequest) Reset() {
 	*x = InitRequest{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[22]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2192,7 +2259,7 @@ func (x *InitRequest) String() string {
 func (*InitRequest) ProtoMessage() {}
 
 func (x *InitRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[22]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2205,7 +2272,7 @@ func (x *InitRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InitRequest.ProtoReflect.Descriptor instead.
 func (*InitRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{22}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{23}
 }
 
 type InitResponse struct {
@@ -2220,7 +2287,7 @@ type InitResponse struct {
 
 func (x *InitResponse) Reset() {
 	*x = InitResponse{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[23]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2232,7 +2299,7 @@ func (x *InitResponse) String() string {
 func (*InitResponse) ProtoMessage() {}
 
 func (x *InitResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[23]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2245,7 +2312,7 @@ func (x *InitResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InitResponse.ProtoReflect.Descriptor instead.
 func (*InitResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{23}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *InitResponse) GetClusterId() string {
@@ -2279,7 +2346,7 @@ type JoinClusterRequest struct {
 
 func (x *JoinClusterRequest) Reset() {
 	*x = JoinClusterRequest{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[24]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2291,7 +2358,7 @@ func (x *JoinClusterRequest) String() string {
 func (*JoinClusterRequest) ProtoMessage() {}
 
 func (x *JoinClusterRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[24]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2304,7 +2371,7 @@ func (x *JoinClusterRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinClusterRequest.ProtoReflect.Descriptor instead.
 func (*JoinClusterRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{24}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *JoinClusterRequest) GetAddress() string {
@@ -2331,7 +2398,7 @@ type JoinProgress struct {
 
 func (x *JoinProgress) Reset() {
 	*x = JoinProgress{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[25]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2343,7 +2410,7 @@ func (x *JoinProgress) String() string {
 func (*JoinProgress) ProtoMessage() {}
 
 func (x *JoinProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[25]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2356,7 +2423,7 @@ func (x *JoinProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use JoinProgress.ProtoReflect.Descriptor instead.
 func (*JoinProgress) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{25}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *JoinProgress) GetLine() string {
@@ -2409,7 +2476,7 @@ type LeaveRequest struct {
 
 func (x *LeaveRequest) Reset() {
 	*x = LeaveRequest{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[26]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2421,7 +2488,7 @@ func (x *LeaveRequest) String() string {
 func (*LeaveRequest) ProtoMessage() {}
 
 func (x *LeaveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[26]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2434,7 +2501,7 @@ func (x *LeaveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveRequest.ProtoReflect.Descriptor instead.
 func (*LeaveRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{26}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{27}
 }
 
 type LeaveResponse struct {
@@ -2446,7 +2513,7 @@ type LeaveResponse struct {
 
 func (x *LeaveResponse) Reset() {
 	*x = LeaveResponse{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[27]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2458,7 +2525,7 @@ func (x *LeaveResponse) String() string {
 func (*LeaveResponse) ProtoMessage() {}
 
 func (x *LeaveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[27]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2471,7 +2538,7 @@ func (x *LeaveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaveResponse.ProtoReflect.Descriptor instead.
 func (*LeaveResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{27}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *LeaveResponse) GetReplicaId() string {
@@ -2490,7 +2557,7 @@ type RemoveReplicaRequest struct {
 
 func (x *RemoveReplicaRequest) Reset() {
 	*x = RemoveReplicaRequest{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[28]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2502,7 +2569,7 @@ func (x *RemoveReplicaRequest) String() string {
 func (*RemoveReplicaRequest) ProtoMessage() {}
 
 func (x *RemoveReplicaRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[28]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2515,7 +2582,7 @@ func (x *RemoveReplicaRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveReplicaRequest.ProtoReflect.Descriptor instead.
 func (*RemoveReplicaRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{28}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *RemoveReplicaRequest) GetReplica() string {
@@ -2533,7 +2600,7 @@ type RemoveReplicaResponse struct {
 
 func (x *RemoveReplicaResponse) Reset() {
 	*x = RemoveReplicaResponse{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[29]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2545,7 +2612,7 @@ func (x *RemoveReplicaResponse) String() string {
 func (*RemoveReplicaResponse) ProtoMessage() {}
 
 func (x *RemoveReplicaResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[29]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2558,7 +2625,7 @@ func (x *RemoveReplicaResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveReplicaResponse.ProtoReflect.Descriptor instead.
 func (*RemoveReplicaResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{29}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{30}
 }
 
 type AllowReplicaRequest struct {
@@ -2570,7 +2637,7 @@ type AllowReplicaRequest struct {
 
 func (x *AllowReplicaRequest) Reset() {
 	*x = AllowReplicaRequest{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[30]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2582,7 +2649,7 @@ func (x *AllowReplicaRequest) String() string {
 func (*AllowReplicaRequest) ProtoMessage() {}
 
 func (x *AllowReplicaRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[30]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2595,7 +2662,7 @@ func (x *AllowReplicaRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AllowReplicaRequest.ProtoReflect.Descriptor instead.
 func (*AllowReplicaRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{30}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *AllowReplicaRequest) GetName() string {
@@ -2613,7 +2680,7 @@ type AllowReplicaResponse struct {
 
 func (x *AllowReplicaResponse) Reset() {
 	*x = AllowReplicaResponse{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[31]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2625,7 +2692,7 @@ func (x *AllowReplicaResponse) String() string {
 func (*AllowReplicaResponse) ProtoMessage() {}
 
 func (x *AllowReplicaResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[31]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2638,7 +2705,7 @@ func (x *AllowReplicaResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AllowReplicaResponse.ProtoReflect.Descriptor instead.
 func (*AllowReplicaResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{31}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{32}
 }
 
 type PromoteReplicaRequest struct {
@@ -2650,7 +2717,7 @@ type PromoteReplicaRequest struct {
 
 func (x *PromoteReplicaRequest) Reset() {
 	*x = PromoteReplicaRequest{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[32]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2662,7 +2729,7 @@ func (x *PromoteReplicaRequest) String() string {
 func (*PromoteReplicaRequest) ProtoMessage() {}
 
 func (x *PromoteReplicaRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[32]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2675,7 +2742,7 @@ func (x *PromoteReplicaRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PromoteReplicaRequest.ProtoReflect.Descriptor instead.
 func (*PromoteReplicaRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{32}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *PromoteReplicaRequest) GetReplica() string {
@@ -2693,7 +2760,7 @@ type PromoteReplicaResponse struct {
 
 func (x *PromoteReplicaResponse) Reset() {
 	*x = PromoteReplicaResponse{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[33]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2705,7 +2772,7 @@ func (x *PromoteReplicaResponse) String() string {
 func (*PromoteReplicaResponse) ProtoMessage() {}
 
 func (x *PromoteReplicaResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[33]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2718,7 +2785,7 @@ func (x *PromoteReplicaResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PromoteReplicaResponse.ProtoReflect.Descriptor instead.
 func (*PromoteReplicaResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{33}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{34}
 }
 
 type DemoteReplicaRequest struct {
@@ -2730,7 +2797,7 @@ type DemoteReplicaRequest struct {
 
 func (x *DemoteReplicaRequest) Reset() {
 	*x = DemoteReplicaRequest{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[34]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2742,7 +2809,7 @@ func (x *DemoteReplicaRequest) String() string {
 func (*DemoteReplicaRequest) ProtoMessage() {}
 
 func (x *DemoteReplicaRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[34]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2755,7 +2822,7 @@ func (x *DemoteReplicaRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DemoteReplicaRequest.ProtoReflect.Descriptor instead.
 func (*DemoteReplicaRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{34}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *DemoteReplicaRequest) GetReplica() string {
@@ -2773,7 +2840,7 @@ type DemoteReplicaResponse struct {
 
 func (x *DemoteReplicaResponse) Reset() {
 	*x = DemoteReplicaResponse{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[35]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2785,7 +2852,7 @@ func (x *DemoteReplicaResponse) String() string {
 func (*DemoteReplicaResponse) ProtoMessage() {}
 
 func (x *DemoteReplicaResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[35]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2798,7 +2865,7 @@ func (x *DemoteReplicaResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DemoteReplicaResponse.ProtoReflect.Descriptor instead.
 func (*DemoteReplicaResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{35}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{36}
 }
 
 type TransferLeadershipRequest struct {
@@ -2811,7 +2878,7 @@ type TransferLeadershipRequest struct {
 
 func (x *TransferLeadershipRequest) Reset() {
 	*x = TransferLeadershipRequest{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[36]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2823,7 +2890,7 @@ func (x *TransferLeadershipRequest) String() string {
 func (*TransferLeadershipRequest) ProtoMessage() {}
 
 func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[36]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2836,7 +2903,7 @@ func (x *TransferLeadershipRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeadershipRequest.ProtoReflect.Descriptor instead.
 func (*TransferLeadershipRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{36}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *TransferLeadershipRequest) GetTo() string {
@@ -2855,7 +2922,7 @@ type TransferLeadershipResponse struct {
 
 func (x *TransferLeadershipResponse) Reset() {
 	*x = TransferLeadershipResponse{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[37]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2867,7 +2934,7 @@ func (x *TransferLeadershipResponse) String() string {
 func (*TransferLeadershipResponse) ProtoMessage() {}
 
 func (x *TransferLeadershipResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[37]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2880,7 +2947,7 @@ func (x *TransferLeadershipResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeadershipResponse.ProtoReflect.Descriptor instead.
 func (*TransferLeadershipResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{37}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *TransferLeadershipResponse) GetLeaderId() string {
@@ -2898,7 +2965,7 @@ type FinalizeUpgradeRequest struct {
 
 func (x *FinalizeUpgradeRequest) Reset() {
 	*x = FinalizeUpgradeRequest{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[38]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2910,7 +2977,7 @@ func (x *FinalizeUpgradeRequest) String() string {
 func (*FinalizeUpgradeRequest) ProtoMessage() {}
 
 func (x *FinalizeUpgradeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[38]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2923,7 +2990,7 @@ func (x *FinalizeUpgradeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinalizeUpgradeRequest.ProtoReflect.Descriptor instead.
 func (*FinalizeUpgradeRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{38}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{39}
 }
 
 type FinalizeUpgradeResponse struct {
@@ -2935,7 +3002,7 @@ type FinalizeUpgradeResponse struct {
 
 func (x *FinalizeUpgradeResponse) Reset() {
 	*x = FinalizeUpgradeResponse{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[39]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2947,7 +3014,7 @@ func (x *FinalizeUpgradeResponse) String() string {
 func (*FinalizeUpgradeResponse) ProtoMessage() {}
 
 func (x *FinalizeUpgradeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[39]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2960,7 +3027,7 @@ func (x *FinalizeUpgradeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinalizeUpgradeResponse.ProtoReflect.Descriptor instead.
 func (*FinalizeUpgradeResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{39}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *FinalizeUpgradeResponse) GetSchema() uint32 {
@@ -2986,7 +3053,7 @@ type SnapshotInfo struct {
 
 func (x *SnapshotInfo) Reset() {
 	*x = SnapshotInfo{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[40]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2998,7 +3065,7 @@ func (x *SnapshotInfo) String() string {
 func (*SnapshotInfo) ProtoMessage() {}
 
 func (x *SnapshotInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[40]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3011,7 +3078,7 @@ func (x *SnapshotInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotInfo.ProtoReflect.Descriptor instead.
 func (*SnapshotInfo) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{40}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *SnapshotInfo) GetClusterId() string {
@@ -3081,7 +3148,7 @@ type SnapshotRecords struct {
 
 func (x *SnapshotRecords) Reset() {
 	*x = SnapshotRecords{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[41]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3093,7 +3160,7 @@ func (x *SnapshotRecords) String() string {
 func (*SnapshotRecords) ProtoMessage() {}
 
 func (x *SnapshotRecords) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[41]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3106,7 +3173,7 @@ func (x *SnapshotRecords) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotRecords.ProtoReflect.Descriptor instead.
 func (*SnapshotRecords) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{41}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *SnapshotRecords) GetKind() string {
@@ -3133,7 +3200,7 @@ type SaveSnapshotRequest struct {
 
 func (x *SaveSnapshotRequest) Reset() {
 	*x = SaveSnapshotRequest{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[42]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3145,7 +3212,7 @@ func (x *SaveSnapshotRequest) String() string {
 func (*SaveSnapshotRequest) ProtoMessage() {}
 
 func (x *SaveSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[42]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3158,7 +3225,7 @@ func (x *SaveSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*SaveSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{42}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *SaveSnapshotRequest) GetStale() bool {
@@ -3181,7 +3248,7 @@ type SaveSnapshotResponse struct {
 
 func (x *SaveSnapshotResponse) Reset() {
 	*x = SaveSnapshotResponse{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[43]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3193,7 +3260,7 @@ func (x *SaveSnapshotResponse) String() string {
 func (*SaveSnapshotResponse) ProtoMessage() {}
 
 func (x *SaveSnapshotResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[43]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3206,7 +3273,7 @@ func (x *SaveSnapshotResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SaveSnapshotResponse.ProtoReflect.Descriptor instead.
 func (*SaveSnapshotResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{43}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *SaveSnapshotResponse) GetPart() isSaveSnapshotResponse_Part {
@@ -3263,7 +3330,7 @@ type RestoreSnapshotRequest struct {
 
 func (x *RestoreSnapshotRequest) Reset() {
 	*x = RestoreSnapshotRequest{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[44]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3275,7 +3342,7 @@ func (x *RestoreSnapshotRequest) String() string {
 func (*RestoreSnapshotRequest) ProtoMessage() {}
 
 func (x *RestoreSnapshotRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[44]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3288,7 +3355,7 @@ func (x *RestoreSnapshotRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreSnapshotRequest.ProtoReflect.Descriptor instead.
 func (*RestoreSnapshotRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{44}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *RestoreSnapshotRequest) GetPart() isRestoreSnapshotRequest_Part {
@@ -3342,7 +3409,7 @@ type RestoreOptions struct {
 
 func (x *RestoreOptions) Reset() {
 	*x = RestoreOptions{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[45]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3354,7 +3421,7 @@ func (x *RestoreOptions) String() string {
 func (*RestoreOptions) ProtoMessage() {}
 
 func (x *RestoreOptions) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[45]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3367,7 +3434,7 @@ func (x *RestoreOptions) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreOptions.ProtoReflect.Descriptor instead.
 func (*RestoreOptions) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{45}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *RestoreOptions) GetForce() bool {
@@ -3386,7 +3453,7 @@ type RestoreSnapshotResponse struct {
 
 func (x *RestoreSnapshotResponse) Reset() {
 	*x = RestoreSnapshotResponse{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[46]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3398,7 +3465,7 @@ func (x *RestoreSnapshotResponse) String() string {
 func (*RestoreSnapshotResponse) ProtoMessage() {}
 
 func (x *RestoreSnapshotResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[46]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3411,7 +3478,7 @@ func (x *RestoreSnapshotResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreSnapshotResponse.ProtoReflect.Descriptor instead.
 func (*RestoreSnapshotResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{46}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *RestoreSnapshotResponse) GetInfo() *SnapshotInfo {
@@ -3429,7 +3496,7 @@ type ListChangesRequest struct {
 
 func (x *ListChangesRequest) Reset() {
 	*x = ListChangesRequest{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[47]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3441,7 +3508,7 @@ func (x *ListChangesRequest) String() string {
 func (*ListChangesRequest) ProtoMessage() {}
 
 func (x *ListChangesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[47]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3454,7 +3521,7 @@ func (x *ListChangesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListChangesRequest.ProtoReflect.Descriptor instead.
 func (*ListChangesRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{47}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{48}
 }
 
 type ListChangesResponse struct {
@@ -3466,7 +3533,7 @@ type ListChangesResponse struct {
 
 func (x *ListChangesResponse) Reset() {
 	*x = ListChangesResponse{}
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[48]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3478,7 +3545,7 @@ func (x *ListChangesResponse) String() string {
 func (*ListChangesResponse) ProtoMessage() {}
 
 func (x *ListChangesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[48]
+	mi := &file_proto_slimcp_v1_cluster_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3491,7 +3558,7 @@ func (x *ListChangesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListChangesResponse.ProtoReflect.Descriptor instead.
 func (*ListChangesResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{48}
+	return file_proto_slimcp_v1_cluster_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *ListChangesResponse) GetChanges() []*ChangeRecord {
@@ -3633,7 +3700,7 @@ const file_proto_slimcp_v1_cluster_proto_rawDesc = "" +
 	"\x06losses\x18\x04 \x03(\tR\x06losses\x12(\n" +
 	"\x04keys\x18\x05 \x03(\v2\x14.slimcp.v1.KeyChangeR\x04keys\x12\x1a\n" +
 	"\bwarnings\x18\x06 \x03(\tR\bwarnings\"\x16\n" +
-	"\x14ClusterStatusRequest\"\x91\x03\n" +
+	"\x14ClusterStatusRequest\"\xbc\x03\n" +
 	"\x15ClusterStatusResponse\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x1d\n" +
@@ -3652,7 +3719,10 @@ const file_proto_slimcp_v1_cluster_proto_rawDesc = "" +
 	" \x03(\tR\x05notes\x12!\n" +
 	"\fleader_works\x18\v \x01(\bR\vleaderWorks\x12\x1f\n" +
 	"\vquorum_lost\x18\f \x01(\bR\n" +
-	"quorumLost\"\xfb\x04\n" +
+	"quorumLost\x12\x1d\n" +
+	"\awaiting\x18\r \x01(\tH\x00R\awaiting\x88\x01\x01B\n" +
+	"\n" +
+	"\b_waiting\"\xda\x05\n" +
 	"\rReplicaStatus\x12\x1d\n" +
 	"\n" +
 	"replica_id\x18\x01 \x01(\tR\treplicaId\x12\x12\n" +
@@ -3672,11 +3742,15 @@ const file_proto_slimcp_v1_cluster_proto_rawDesc = "" +
 	"\x05ready\x18\x0e \x01(\bH\x01R\x05ready\x88\x01\x01\x12-\n" +
 	"\x05ports\x18\x0f \x01(\v2\x17.slimcp.v1.PortCountersR\x05ports\x124\n" +
 	"\x13certificate_unnamed\x18\x10 \x01(\bH\x02R\x12certificateUnnamed\x88\x01\x01\x12.\n" +
-	"\x06reason\x18\x11 \x01(\x0e2\x11.slimcp.v1.ReasonH\x03R\x06reason\x88\x01\x01B\x12\n" +
+	"\x06reason\x18\x11 \x01(\x0e2\x11.slimcp.v1.ReasonH\x03R\x06reason\x88\x01\x01\x12I\n" +
+	"\x0fencryption_keys\x18\x12 \x01(\v2\x1b.slimcp.v1.EncryptionKeyIDsH\x04R\x0eencryptionKeys\x88\x01\x01B\x12\n" +
 	"\x10_last_contact_msB\b\n" +
 	"\x06_readyB\x16\n" +
 	"\x14_certificate_unnamedB\t\n" +
-	"\a_reason\"\r\n" +
+	"\a_reasonB\x12\n" +
+	"\x10_encryption_keys\"$\n" +
+	"\x10EncryptionKeyIDs\x12\x10\n" +
+	"\x03ids\x18\x01 \x03(\tR\x03ids\"\r\n" +
 	"\vInitRequest\"w\n" +
 	"\fInitResponse\x12\x1d\n" +
 	"\n" +
@@ -3755,7 +3829,7 @@ const file_proto_slimcp_v1_cluster_proto_rawDesc = "" +
 	"\x04info\x18\x01 \x01(\v2\x17.slimcp.v1.SnapshotInfoR\x04info\"\x14\n" +
 	"\x12ListChangesRequest\"H\n" +
 	"\x13ListChangesResponse\x121\n" +
-	"\achanges\x18\x01 \x03(\v2\x17.slimcp.v1.ChangeRecordR\achanges*\x95\n" +
+	"\achanges\x18\x01 \x03(\v2\x17.slimcp.v1.ChangeRecordR\achanges*\xb4\n" +
 	"\n" +
 	"\x06Reason\x12\x16\n" +
 	"\x12REASON_UNSPECIFIED\x10\x00\x12\x1c\n" +
@@ -3806,7 +3880,8 @@ const file_proto_slimcp_v1_cluster_proto_rawDesc = "" +
 	"\x11REASON_OLD_SECRET\x10?\x12\x17\n" +
 	"\x13REASON_SERVICE_LOST\x10@\x12\x17\n" +
 	"\x13REASON_PEER_MISSING\x10A\x12\x18\n" +
-	"\x14REASON_HOSTS_OVERLAP\x10B*\x9c\x01\n" +
+	"\x14REASON_HOSTS_OVERLAP\x10B\x12\x1d\n" +
+	"\x19REASON_CALLER_CERTIFICATE\x10C*\x9c\x01\n" +
 	"\vSubjectKind\x12\x16\n" +
 	"\x12SUBJECT_KIND_FLEET\x10\x00\x12\x16\n" +
 	"\x12SUBJECT_KIND_GROUP\x10\x01\x12\x15\n" +
@@ -3859,7 +3934,7 @@ func file_proto_slimcp_v1_cluster_proto_rawDescGZIP() []byte {
 }
 
 var file_proto_slimcp_v1_cluster_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
-var file_proto_slimcp_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 49)
+var file_proto_slimcp_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 50)
 var file_proto_slimcp_v1_cluster_proto_goTypes = []any{
 	(Reason)(0),                        // 0: slimcp.v1.Reason
 	(SubjectKind)(0),                   // 1: slimcp.v1.SubjectKind
@@ -3887,38 +3962,39 @@ var file_proto_slimcp_v1_cluster_proto_goTypes = []any{
 	(*ClusterStatusRequest)(nil),       // 23: slimcp.v1.ClusterStatusRequest
 	(*ClusterStatusResponse)(nil),      // 24: slimcp.v1.ClusterStatusResponse
 	(*ReplicaStatus)(nil),              // 25: slimcp.v1.ReplicaStatus
-	(*InitRequest)(nil),                // 26: slimcp.v1.InitRequest
-	(*InitResponse)(nil),               // 27: slimcp.v1.InitResponse
-	(*JoinClusterRequest)(nil),         // 28: slimcp.v1.JoinClusterRequest
-	(*JoinProgress)(nil),               // 29: slimcp.v1.JoinProgress
-	(*LeaveRequest)(nil),               // 30: slimcp.v1.LeaveRequest
-	(*LeaveResponse)(nil),              // 31: slimcp.v1.LeaveResponse
-	(*RemoveReplicaRequest)(nil),       // 32: slimcp.v1.RemoveReplicaRequest
-	(*RemoveReplicaResponse)(nil),      // 33: slimcp.v1.RemoveReplicaResponse
-	(*AllowReplicaRequest)(nil),        // 34: slimcp.v1.AllowReplicaRequest
-	(*AllowReplicaResponse)(nil),       // 35: slimcp.v1.AllowReplicaResponse
-	(*PromoteReplicaRequest)(nil),      // 36: slimcp.v1.PromoteReplicaRequest
-	(*PromoteReplicaResponse)(nil),     // 37: slimcp.v1.PromoteReplicaResponse
-	(*DemoteReplicaRequest)(nil),       // 38: slimcp.v1.DemoteReplicaRequest
-	(*DemoteReplicaResponse)(nil),      // 39: slimcp.v1.DemoteReplicaResponse
-	(*TransferLeadershipRequest)(nil),  // 40: slimcp.v1.TransferLeadershipRequest
-	(*TransferLeadershipResponse)(nil), // 41: slimcp.v1.TransferLeadershipResponse
-	(*FinalizeUpgradeRequest)(nil),     // 42: slimcp.v1.FinalizeUpgradeRequest
-	(*FinalizeUpgradeResponse)(nil),    // 43: slimcp.v1.FinalizeUpgradeResponse
-	(*SnapshotInfo)(nil),               // 44: slimcp.v1.SnapshotInfo
-	(*SnapshotRecords)(nil),            // 45: slimcp.v1.SnapshotRecords
-	(*SaveSnapshotRequest)(nil),        // 46: slimcp.v1.SaveSnapshotRequest
-	(*SaveSnapshotResponse)(nil),       // 47: slimcp.v1.SaveSnapshotResponse
-	(*RestoreSnapshotRequest)(nil),     // 48: slimcp.v1.RestoreSnapshotRequest
-	(*RestoreOptions)(nil),             // 49: slimcp.v1.RestoreOptions
-	(*RestoreSnapshotResponse)(nil),    // 50: slimcp.v1.RestoreSnapshotResponse
-	(*ListChangesRequest)(nil),         // 51: slimcp.v1.ListChangesRequest
-	(*ListChangesResponse)(nil),        // 52: slimcp.v1.ListChangesResponse
-	(*SiblingFaults)(nil),              // 53: slimcp.v1.SiblingFaults
-	(*FleetConfig)(nil),                // 54: slimcp.v1.FleetConfig
-	(*Segment)(nil),                    // 55: slimcp.v1.Segment
-	(*PortCounters)(nil),               // 56: slimcp.v1.PortCounters
-	(*ChangeRecord)(nil),               // 57: slimcp.v1.ChangeRecord
+	(*EncryptionKeyIDs)(nil),           // 26: slimcp.v1.EncryptionKeyIDs
+	(*InitRequest)(nil),                // 27: slimcp.v1.InitRequest
+	(*InitResponse)(nil),               // 28: slimcp.v1.InitResponse
+	(*JoinClusterRequest)(nil),         // 29: slimcp.v1.JoinClusterRequest
+	(*JoinProgress)(nil),               // 30: slimcp.v1.JoinProgress
+	(*LeaveRequest)(nil),               // 31: slimcp.v1.LeaveRequest
+	(*LeaveResponse)(nil),              // 32: slimcp.v1.LeaveResponse
+	(*RemoveReplicaRequest)(nil),       // 33: slimcp.v1.RemoveReplicaRequest
+	(*RemoveReplicaResponse)(nil),      // 34: slimcp.v1.RemoveReplicaResponse
+	(*AllowReplicaRequest)(nil),        // 35: slimcp.v1.AllowReplicaRequest
+	(*AllowReplicaResponse)(nil),       // 36: slimcp.v1.AllowReplicaResponse
+	(*PromoteReplicaRequest)(nil),      // 37: slimcp.v1.PromoteReplicaRequest
+	(*PromoteReplicaResponse)(nil),     // 38: slimcp.v1.PromoteReplicaResponse
+	(*DemoteReplicaRequest)(nil),       // 39: slimcp.v1.DemoteReplicaRequest
+	(*DemoteReplicaResponse)(nil),      // 40: slimcp.v1.DemoteReplicaResponse
+	(*TransferLeadershipRequest)(nil),  // 41: slimcp.v1.TransferLeadershipRequest
+	(*TransferLeadershipResponse)(nil), // 42: slimcp.v1.TransferLeadershipResponse
+	(*FinalizeUpgradeRequest)(nil),     // 43: slimcp.v1.FinalizeUpgradeRequest
+	(*FinalizeUpgradeResponse)(nil),    // 44: slimcp.v1.FinalizeUpgradeResponse
+	(*SnapshotInfo)(nil),               // 45: slimcp.v1.SnapshotInfo
+	(*SnapshotRecords)(nil),            // 46: slimcp.v1.SnapshotRecords
+	(*SaveSnapshotRequest)(nil),        // 47: slimcp.v1.SaveSnapshotRequest
+	(*SaveSnapshotResponse)(nil),       // 48: slimcp.v1.SaveSnapshotResponse
+	(*RestoreSnapshotRequest)(nil),     // 49: slimcp.v1.RestoreSnapshotRequest
+	(*RestoreOptions)(nil),             // 50: slimcp.v1.RestoreOptions
+	(*RestoreSnapshotResponse)(nil),    // 51: slimcp.v1.RestoreSnapshotResponse
+	(*ListChangesRequest)(nil),         // 52: slimcp.v1.ListChangesRequest
+	(*ListChangesResponse)(nil),        // 53: slimcp.v1.ListChangesResponse
+	(*SiblingFaults)(nil),              // 54: slimcp.v1.SiblingFaults
+	(*FleetConfig)(nil),                // 55: slimcp.v1.FleetConfig
+	(*Segment)(nil),                    // 56: slimcp.v1.Segment
+	(*PortCounters)(nil),               // 57: slimcp.v1.PortCounters
+	(*ChangeRecord)(nil),               // 58: slimcp.v1.ChangeRecord
 }
 var file_proto_slimcp_v1_cluster_proto_depIdxs = []int32{
 	0,  // 0: slimcp.v1.Explanation.reason:type_name -> slimcp.v1.Reason
@@ -3934,71 +4010,72 @@ var file_proto_slimcp_v1_cluster_proto_depIdxs = []int32{
 	12, // 10: slimcp.v1.Finding.subject:type_name -> slimcp.v1.Subject
 	2,  // 11: slimcp.v1.Finding.impact:type_name -> slimcp.v1.Impact
 	12, // 12: slimcp.v1.Finding.related:type_name -> slimcp.v1.Subject
-	53, // 13: slimcp.v1.Finding.sibling_faults:type_name -> slimcp.v1.SiblingFaults
+	54, // 13: slimcp.v1.Finding.sibling_faults:type_name -> slimcp.v1.SiblingFaults
 	1,  // 14: slimcp.v1.Subject.kind:type_name -> slimcp.v1.SubjectKind
 	10, // 15: slimcp.v1.Summary.causes:type_name -> slimcp.v1.Cause
 	2,  // 16: slimcp.v1.Summary.impact:type_name -> slimcp.v1.Impact
 	10, // 17: slimcp.v1.ConvergenceResponse.causes:type_name -> slimcp.v1.Cause
 	13, // 18: slimcp.v1.ConvergenceResponse.summary:type_name -> slimcp.v1.Summary
-	54, // 19: slimcp.v1.ApplyFleetConfigRequest.config:type_name -> slimcp.v1.FleetConfig
+	55, // 19: slimcp.v1.ApplyFleetConfigRequest.config:type_name -> slimcp.v1.FleetConfig
 	18, // 20: slimcp.v1.ApplyFleetConfigResponse.keys:type_name -> slimcp.v1.KeyChange
-	54, // 21: slimcp.v1.GetFleetConfigResponse.config:type_name -> slimcp.v1.FleetConfig
-	55, // 22: slimcp.v1.GetFleetConfigResponse.command_segments:type_name -> slimcp.v1.Segment
-	54, // 23: slimcp.v1.PreviewFleetConfigRequest.config:type_name -> slimcp.v1.FleetConfig
+	55, // 21: slimcp.v1.GetFleetConfigResponse.config:type_name -> slimcp.v1.FleetConfig
+	56, // 22: slimcp.v1.GetFleetConfigResponse.command_segments:type_name -> slimcp.v1.Segment
+	55, // 23: slimcp.v1.PreviewFleetConfigRequest.config:type_name -> slimcp.v1.FleetConfig
 	18, // 24: slimcp.v1.PreviewFleetConfigResponse.keys:type_name -> slimcp.v1.KeyChange
 	25, // 25: slimcp.v1.ClusterStatusResponse.replicas:type_name -> slimcp.v1.ReplicaStatus
 	3,  // 26: slimcp.v1.ReplicaStatus.role:type_name -> slimcp.v1.ReplicaRole
-	56, // 27: slimcp.v1.ReplicaStatus.ports:type_name -> slimcp.v1.PortCounters
+	57, // 27: slimcp.v1.ReplicaStatus.ports:type_name -> slimcp.v1.PortCounters
 	0,  // 28: slimcp.v1.ReplicaStatus.reason:type_name -> slimcp.v1.Reason
-	3,  // 29: slimcp.v1.JoinProgress.role:type_name -> slimcp.v1.ReplicaRole
-	45, // 30: slimcp.v1.SnapshotInfo.records:type_name -> slimcp.v1.SnapshotRecords
-	44, // 31: slimcp.v1.SaveSnapshotResponse.info:type_name -> slimcp.v1.SnapshotInfo
-	49, // 32: slimcp.v1.RestoreSnapshotRequest.options:type_name -> slimcp.v1.RestoreOptions
-	44, // 33: slimcp.v1.RestoreSnapshotResponse.info:type_name -> slimcp.v1.SnapshotInfo
-	57, // 34: slimcp.v1.ListChangesResponse.changes:type_name -> slimcp.v1.ChangeRecord
-	4,  // 35: slimcp.v1.ClusterService.ExplainLink:input_type -> slimcp.v1.ExplainLinkRequest
-	5,  // 36: slimcp.v1.ClusterService.ExplainRoute:input_type -> slimcp.v1.ExplainRouteRequest
-	14, // 37: slimcp.v1.ClusterService.Convergence:input_type -> slimcp.v1.ConvergenceRequest
-	16, // 38: slimcp.v1.ClusterService.ApplyFleetConfig:input_type -> slimcp.v1.ApplyFleetConfigRequest
-	21, // 39: slimcp.v1.ClusterService.PreviewFleetConfig:input_type -> slimcp.v1.PreviewFleetConfigRequest
-	19, // 40: slimcp.v1.ClusterService.GetFleetConfig:input_type -> slimcp.v1.GetFleetConfigRequest
-	23, // 41: slimcp.v1.ClusterService.ClusterStatus:input_type -> slimcp.v1.ClusterStatusRequest
-	26, // 42: slimcp.v1.ClusterService.Init:input_type -> slimcp.v1.InitRequest
-	28, // 43: slimcp.v1.ClusterService.Join:input_type -> slimcp.v1.JoinClusterRequest
-	30, // 44: slimcp.v1.ClusterService.Leave:input_type -> slimcp.v1.LeaveRequest
-	32, // 45: slimcp.v1.ClusterService.RemoveReplica:input_type -> slimcp.v1.RemoveReplicaRequest
-	34, // 46: slimcp.v1.ClusterService.AllowReplica:input_type -> slimcp.v1.AllowReplicaRequest
-	36, // 47: slimcp.v1.ClusterService.PromoteReplica:input_type -> slimcp.v1.PromoteReplicaRequest
-	38, // 48: slimcp.v1.ClusterService.DemoteReplica:input_type -> slimcp.v1.DemoteReplicaRequest
-	40, // 49: slimcp.v1.ClusterService.TransferLeadership:input_type -> slimcp.v1.TransferLeadershipRequest
-	42, // 50: slimcp.v1.ClusterService.FinalizeUpgrade:input_type -> slimcp.v1.FinalizeUpgradeRequest
-	51, // 51: slimcp.v1.ClusterService.ListChanges:input_type -> slimcp.v1.ListChangesRequest
-	46, // 52: slimcp.v1.ClusterService.SaveSnapshot:input_type -> slimcp.v1.SaveSnapshotRequest
-	48, // 53: slimcp.v1.ClusterService.RestoreSnapshot:input_type -> slimcp.v1.RestoreSnapshotRequest
-	7,  // 54: slimcp.v1.ClusterService.ExplainLink:output_type -> slimcp.v1.Explanation
-	7,  // 55: slimcp.v1.ClusterService.ExplainRoute:output_type -> slimcp.v1.Explanation
-	15, // 56: slimcp.v1.ClusterService.Convergence:output_type -> slimcp.v1.ConvergenceResponse
-	17, // 57: slimcp.v1.ClusterService.ApplyFleetConfig:output_type -> slimcp.v1.ApplyFleetConfigResponse
-	22, // 58: slimcp.v1.ClusterService.PreviewFleetConfig:output_type -> slimcp.v1.PreviewFleetConfigResponse
-	20, // 59: slimcp.v1.ClusterService.GetFleetConfig:output_type -> slimcp.v1.GetFleetConfigResponse
-	24, // 60: slimcp.v1.ClusterService.ClusterStatus:output_type -> slimcp.v1.ClusterStatusResponse
-	27, // 61: slimcp.v1.ClusterService.Init:output_type -> slimcp.v1.InitResponse
-	29, // 62: slimcp.v1.ClusterService.Join:output_type -> slimcp.v1.JoinProgress
-	31, // 63: slimcp.v1.ClusterService.Leave:output_type -> slimcp.v1.LeaveResponse
-	33, // 64: slimcp.v1.ClusterService.RemoveReplica:output_type -> slimcp.v1.RemoveReplicaResponse
-	35, // 65: slimcp.v1.ClusterService.AllowReplica:output_type -> slimcp.v1.AllowReplicaResponse
-	37, // 66: slimcp.v1.ClusterService.PromoteReplica:output_type -> slimcp.v1.PromoteReplicaResponse
-	39, // 67: slimcp.v1.ClusterService.DemoteReplica:output_type -> slimcp.v1.DemoteReplicaResponse
-	41, // 68: slimcp.v1.ClusterService.TransferLeadership:output_type -> slimcp.v1.TransferLeadershipResponse
-	43, // 69: slimcp.v1.ClusterService.FinalizeUpgrade:output_type -> slimcp.v1.FinalizeUpgradeResponse
-	52, // 70: slimcp.v1.ClusterService.ListChanges:output_type -> slimcp.v1.ListChangesResponse
-	47, // 71: slimcp.v1.ClusterService.SaveSnapshot:output_type -> slimcp.v1.SaveSnapshotResponse
-	50, // 72: slimcp.v1.ClusterService.RestoreSnapshot:output_type -> slimcp.v1.RestoreSnapshotResponse
-	54, // [54:73] is the sub-list for method output_type
-	35, // [35:54] is the sub-list for method input_type
-	35, // [35:35] is the sub-list for extension type_name
-	35, // [35:35] is the sub-list for extension extendee
-	0,  // [0:35] is the sub-list for field type_name
+	26, // 29: slimcp.v1.ReplicaStatus.encryption_keys:type_name -> slimcp.v1.EncryptionKeyIDs
+	3,  // 30: slimcp.v1.JoinProgress.role:type_name -> slimcp.v1.ReplicaRole
+	46, // 31: slimcp.v1.SnapshotInfo.records:type_name -> slimcp.v1.SnapshotRecords
+	45, // 32: slimcp.v1.SaveSnapshotResponse.info:type_name -> slimcp.v1.SnapshotInfo
+	50, // 33: slimcp.v1.RestoreSnapshotRequest.options:type_name -> slimcp.v1.RestoreOptions
+	45, // 34: slimcp.v1.RestoreSnapshotResponse.info:type_name -> slimcp.v1.SnapshotInfo
+	58, // 35: slimcp.v1.ListChangesResponse.changes:type_name -> slimcp.v1.ChangeRecord
+	4,  // 36: slimcp.v1.ClusterService.ExplainLink:input_type -> slimcp.v1.ExplainLinkRequest
+	5,  // 37: slimcp.v1.ClusterService.ExplainRoute:input_type -> slimcp.v1.ExplainRouteRequest
+	14, // 38: slimcp.v1.ClusterService.Convergence:input_type -> slimcp.v1.ConvergenceRequest
+	16, // 39: slimcp.v1.ClusterService.ApplyFleetConfig:input_type -> slimcp.v1.ApplyFleetConfigRequest
+	21, // 40: slimcp.v1.ClusterService.PreviewFleetConfig:input_type -> slimcp.v1.PreviewFleetConfigRequest
+	19, // 41: slimcp.v1.ClusterService.GetFleetConfig:input_type -> slimcp.v1.GetFleetConfigRequest
+	23, // 42: slimcp.v1.ClusterService.ClusterStatus:input_type -> slimcp.v1.ClusterStatusRequest
+	27, // 43: slimcp.v1.ClusterService.Init:input_type -> slimcp.v1.InitRequest
+	29, // 44: slimcp.v1.ClusterService.Join:input_type -> slimcp.v1.JoinClusterRequest
+	31, // 45: slimcp.v1.ClusterService.Leave:input_type -> slimcp.v1.LeaveRequest
+	33, // 46: slimcp.v1.ClusterService.RemoveReplica:input_type -> slimcp.v1.RemoveReplicaRequest
+	35, // 47: slimcp.v1.ClusterService.AllowReplica:input_type -> slimcp.v1.AllowReplicaRequest
+	37, // 48: slimcp.v1.ClusterService.PromoteReplica:input_type -> slimcp.v1.PromoteReplicaRequest
+	39, // 49: slimcp.v1.ClusterService.DemoteReplica:input_type -> slimcp.v1.DemoteReplicaRequest
+	41, // 50: slimcp.v1.ClusterService.TransferLeadership:input_type -> slimcp.v1.TransferLeadershipRequest
+	43, // 51: slimcp.v1.ClusterService.FinalizeUpgrade:input_type -> slimcp.v1.FinalizeUpgradeRequest
+	52, // 52: slimcp.v1.ClusterService.ListChanges:input_type -> slimcp.v1.ListChangesRequest
+	47, // 53: slimcp.v1.ClusterService.SaveSnapshot:input_type -> slimcp.v1.SaveSnapshotRequest
+	49, // 54: slimcp.v1.ClusterService.RestoreSnapshot:input_type -> slimcp.v1.RestoreSnapshotRequest
+	7,  // 55: slimcp.v1.ClusterService.ExplainLink:output_type -> slimcp.v1.Explanation
+	7,  // 56: slimcp.v1.ClusterService.ExplainRoute:output_type -> slimcp.v1.Explanation
+	15, // 57: slimcp.v1.ClusterService.Convergence:output_type -> slimcp.v1.ConvergenceResponse
+	17, // 58: slimcp.v1.ClusterService.ApplyFleetConfig:output_type -> slimcp.v1.ApplyFleetConfigResponse
+	22, // 59: slimcp.v1.ClusterService.PreviewFleetConfig:output_type -> slimcp.v1.PreviewFleetConfigResponse
+	20, // 60: slimcp.v1.ClusterService.GetFleetConfig:output_type -> slimcp.v1.GetFleetConfigResponse
+	24, // 61: slimcp.v1.ClusterService.ClusterStatus:output_type -> slimcp.v1.ClusterStatusResponse
+	28, // 62: slimcp.v1.ClusterService.Init:output_type -> slimcp.v1.InitResponse
+	30, // 63: slimcp.v1.ClusterService.Join:output_type -> slimcp.v1.JoinProgress
+	32, // 64: slimcp.v1.ClusterService.Leave:output_type -> slimcp.v1.LeaveResponse
+	34, // 65: slimcp.v1.ClusterService.RemoveReplica:output_type -> slimcp.v1.RemoveReplicaResponse
+	36, // 66: slimcp.v1.ClusterService.AllowReplica:output_type -> slimcp.v1.AllowReplicaResponse
+	38, // 67: slimcp.v1.ClusterService.PromoteReplica:output_type -> slimcp.v1.PromoteReplicaResponse
+	40, // 68: slimcp.v1.ClusterService.DemoteReplica:output_type -> slimcp.v1.DemoteReplicaResponse
+	42, // 69: slimcp.v1.ClusterService.TransferLeadership:output_type -> slimcp.v1.TransferLeadershipResponse
+	44, // 70: slimcp.v1.ClusterService.FinalizeUpgrade:output_type -> slimcp.v1.FinalizeUpgradeResponse
+	53, // 71: slimcp.v1.ClusterService.ListChanges:output_type -> slimcp.v1.ListChangesResponse
+	48, // 72: slimcp.v1.ClusterService.SaveSnapshot:output_type -> slimcp.v1.SaveSnapshotResponse
+	51, // 73: slimcp.v1.ClusterService.RestoreSnapshot:output_type -> slimcp.v1.RestoreSnapshotResponse
+	55, // [55:74] is the sub-list for method output_type
+	36, // [36:55] is the sub-list for method input_type
+	36, // [36:36] is the sub-list for extension type_name
+	36, // [36:36] is the sub-list for extension extendee
+	0,  // [0:36] is the sub-list for field type_name
 }
 
 func init() { file_proto_slimcp_v1_cluster_proto_init() }
@@ -4011,15 +4088,16 @@ func file_proto_slimcp_v1_cluster_proto_init() {
 	file_proto_slimcp_v1_cluster_proto_msgTypes[6].OneofWrappers = []any{}
 	file_proto_slimcp_v1_cluster_proto_msgTypes[9].OneofWrappers = []any{}
 	file_proto_slimcp_v1_cluster_proto_msgTypes[11].OneofWrappers = []any{}
+	file_proto_slimcp_v1_cluster_proto_msgTypes[20].OneofWrappers = []any{}
 	file_proto_slimcp_v1_cluster_proto_msgTypes[21].OneofWrappers = []any{}
-	file_proto_slimcp_v1_cluster_proto_msgTypes[23].OneofWrappers = []any{}
-	file_proto_slimcp_v1_cluster_proto_msgTypes[25].OneofWrappers = []any{}
-	file_proto_slimcp_v1_cluster_proto_msgTypes[40].OneofWrappers = []any{}
-	file_proto_slimcp_v1_cluster_proto_msgTypes[43].OneofWrappers = []any{
+	file_proto_slimcp_v1_cluster_proto_msgTypes[24].OneofWrappers = []any{}
+	file_proto_slimcp_v1_cluster_proto_msgTypes[26].OneofWrappers = []any{}
+	file_proto_slimcp_v1_cluster_proto_msgTypes[41].OneofWrappers = []any{}
+	file_proto_slimcp_v1_cluster_proto_msgTypes[44].OneofWrappers = []any{
 		(*SaveSnapshotResponse_Data)(nil),
 		(*SaveSnapshotResponse_Info)(nil),
 	}
-	file_proto_slimcp_v1_cluster_proto_msgTypes[44].OneofWrappers = []any{
+	file_proto_slimcp_v1_cluster_proto_msgTypes[45].OneofWrappers = []any{
 		(*RestoreSnapshotRequest_Options)(nil),
 		(*RestoreSnapshotRequest_Data)(nil),
 	}
@@ -4029,7 +4107,7 @@ func file_proto_slimcp_v1_cluster_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_slimcp_v1_cluster_proto_rawDesc), len(file_proto_slimcp_v1_cluster_proto_rawDesc)),
 			NumEnums:      4,
-			NumMessages:   49,
+			NumMessages:   50,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -1,0 +1,120 @@
+package operator
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/slim-cp/slim-cp/fsm"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+)
+
+// previewRestore compares a file with the cluster's status. The file is not sent: an older
+// replica would ignore the wish for a dry run, and restore it.
+func (t *tree) previewRestore(command *cobra.Command, path string, file savedFile, force bool) error {
+	info := file.info
+	now, err := t.clusterStatus(command, "compare "+path)
+	switch {
+	case err != nil:
+		return err
+	case now.GetWaiting() != "":
+		return fmt.Errorf("%s: the replica is not a member of a cluster yet: %s", path, now.GetWaiting())
+	case now.GetClusterId() == "":
+		return fmt.Errorf(`%s: the replica is not a member of a cluster: run "slim-cp cluster init" first`, path)
+	case info.ClusterID != now.GetClusterId() && !force:
+		return fmt.Errorf("%s: %w: it is of %q, this cluster is %q; --force restores it all the same", path, fsm.ErrOtherCluster, info.ClusterID, now.GetClusterId())
+	case info.Distrusted != "" && !force:
+		return fmt.Errorf("%s: %s", path, messageOf(info).GetWarning())
+	case info.Schema > now.GetSchema():
+		return fmt.Errorf("%s needs schema %d, the cluster uses %d: finalize its upgrade first", path, info.Schema, now.GetSchema())
+	case now.GetLeaderId() == "":
+		return fmt.Errorf("%s: the cluster has no leader, which a restore needs", path)
+	}
+	if err := t.checkSecrets(command, file, now); err != nil {
+		return fmt.Errorf("%s: %w", path, err)
+	}
+	at := t.onlyWide(" at generation %d, index %d", now.GetGeneration(), now.GetIndex())
+	return t.printSnapshot(command, path, "Nothing was changed. Would replace the state"+at+" by "+path, messageOf(info))
+}
+
+// checkSecrets returns an error if a restore would refuse a secret of the file.
+func (t *tree) checkSecrets(command *cobra.Command, file savedFile, now *slimcppb.ClusterStatusResponse) error {
+	snapshot, err := fsm.ReadSnapshot(file.reader())
+	if err != nil {
+		return err
+	}
+	keyOf, redacted := snapshot.SecretKeys()
+	if len(keyOf)+len(redacted) == 0 {
+		return nil
+	}
+	present, dropped, err := t.secretGroups(command)
+	if err != nil {
+		return err
+	}
+	for _, group := range redacted {
+		if !present[group] && !dropped[group] {
+			return fmt.Errorf("a restore would be refused: the secret of group %q is redacted, and the cluster has none: give the group a secret first", group)
+		}
+	}
+	maps.DeleteFunc(keyOf, func(group, _ string) bool { return dropped[group] })
+	for _, key := range slices.Compact(slices.Sorted(maps.Values(keyOf))) {
+		warning, err := checkKey(now, key)
+		if err != nil {
+			return err
+		}
+		if warning != "" {
+			warn(command, warning)
+		}
+	}
+	return nil
+}
+
+// secretGroups returns the groups that have a secret now, and those whose secret a restore leaves out
+// because they were evicted.
+func (t *tree) secretGroups(command *cobra.Command) (present, dropped map[string]bool, err error) {
+	fleet, err := fetch(t, command, "list secrets", &slimcppb.GetFleetConfigRequest{}, client.GetFleetConfig)
+	if err != nil {
+		return nil, nil, err
+	}
+	present, dropped = map[string]bool{}, map[string]bool{}
+	for _, group := range append(mapped(fleet.GetConfig().GetSecrets(), (*slimcppb.GroupSecret).GetGroup), fleet.GetCommandSecrets()...) {
+		present[group] = true
+	}
+	evictions, _, err := fetchAll(t, command, "list evictions", &slimcppb.ListEvictionsRequest{}, client.ListEvictions)
+	for _, eviction := range evictions {
+		if eviction.GetNodeId() == "" && !present[eviction.GetGroup()] {
+			dropped[eviction.GetGroup()] = true
+		}
+	}
+	return present, dropped, err
+}
+
+// checkKey judges a key that a file needs. The leader opens the secrets, and encrypts them anew with a
+// key that all replicas have. So the lack on another replica matters only when that one leads.
+func checkKey(now *slimcppb.ClusterStatusResponse, key string) (warning string, err error) {
+	var lacking []string
+	var leader *slimcppb.EncryptionKeyIDs
+	for _, replica := range now.GetReplicas() {
+		keys := replica.GetEncryptionKeys()
+		if keys != nil && !slices.Contains(keys.GetIds(), key) {
+			lacking = append(lacking, replica.GetName())
+		}
+		if replica.GetReplicaId() == now.GetLeaderId() {
+			leader = keys
+		}
+	}
+	slices.Sort(lacking)
+	missing := fmt.Sprintf("the encryption key %.32q is missing on %s: add it to encryption.keys, and restart them", key, strings.Join(lacking, ", "))
+	switch {
+	case leader == nil:
+		return fmt.Sprintf("a restore needs the encryption key %.32q, and this version of the control plane does not say whether it has that", key), nil
+	case !slices.Contains(leader.GetIds(), key):
+		return "", fmt.Errorf("a restore would be refused: %s", missing)
+	case len(lacking) > 0:
+		return "a restore would be refused under another leader: " + missing, nil
+	}
+	return "", nil
+}

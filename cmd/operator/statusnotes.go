@@ -1,0 +1,65 @@
+package operator
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/slim-cp/slim-cp/internal/diagnose"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+)
+
+// notesTimeout bounds the question for the replicas' notes. A replica waits a second for the others.
+const notesTimeout = 2 * time.Second
+
+// furtherWarnings returns what the replica does not know when it judges the fleet: the notes of the other
+// replicas, and the end of the caller's certificates. They change no verdict, so a failure is no error.
+func furtherWarnings(ctx context.Context, c client) (warnings diagnose.Findings) {
+	limit := notesTimeout
+	if deadline, ok := ctx.Deadline(); ok {
+		limit = min(limit, time.Until(deadline)/2)
+	}
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	cluster, own, _ := clusterStatusWithExpiry(ctx, c)
+	for _, note := range cluster.GetNotes() {
+		if slices.ContainsFunc(cluster.GetReplicas(), func(r *slimcppb.ReplicaStatus) bool {
+			return r.GetReplicaId() != cluster.GetReplicaId() && strings.HasPrefix(note, r.GetReplicaId()+": ")
+		}) {
+			warnings = append(warnings, &diagnose.Finding{Reason: slimcppb.Reason_REASON_REPLICA_NOTE, Cause: note})
+		}
+	}
+	for _, text := range own {
+		warnings = append(warnings, &diagnose.Finding{Reason: slimcppb.Reason_REASON_CALLER_CERTIFICATE, Cause: text})
+	}
+	return warnings
+}
+
+// addWarnings puts warnings into each list of an answer that would have them if the replica had found them.
+func addWarnings(answer *slimcppb.ConvergenceResponse, warnings diagnose.Findings) {
+	onlyLines := len(answer.GetCauses()) == 0 && len(answer.GetLines())+len(answer.GetWarnings()) > 0 // An older replica answers so.
+	for _, warning := range warnings {
+		if slices.Contains(answer.GetWarnings(), warning.Text()) { // A wait may have moved on to the replica that it is about.
+			continue
+		}
+		answer.Warnings = append(answer.Warnings, warning.Text())
+		if !onlyLines {
+			answer.Causes = withWarning(answer.GetCauses(), warning)
+		}
+		if summary := answer.GetSummary(); summary != nil {
+			summary.Causes = withWarning(summary.GetCauses(), warning)
+		}
+	}
+}
+
+func withWarning(causes []*slimcppb.Cause, warning *diagnose.Finding) []*slimcppb.Cause {
+	at := slices.IndexFunc(causes, func(c *slimcppb.Cause) bool { return c.GetReason() == warning.Reason && c.GetWarning() })
+	if at < 0 {
+		at, causes = len(causes), append(causes, &slimcppb.Cause{Reason: warning.Reason, Warning: true, Impact: warning.Impact.Enum()})
+	}
+	cause := causes[at]
+	cause.Count++
+	cause.Messages, cause.Findings = append(cause.Messages, warning.Text()), append(cause.Findings, warning.Proto())
+	return causes
+}

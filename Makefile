@@ -4,6 +4,9 @@ SHELL := bash
 .SHELLFLAGS := -eu -o pipefail -c
 .DEFAULT_GOAL := build
 
+# The installed Go builds everything. One that is too old says so, and downloads no other.
+export GOTOOLCHAIN ?= local
+
 golangci_version := v2.15.0
 apidiff_version := v0.0.0-20261211212107-2c960c75c82f
 # Tools are built once for a machine, not for each checkout.

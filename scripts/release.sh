@@ -2,7 +2,8 @@
 # release.sh files|image COMMAND...
 #
 # "files" writes a release to $DIST/$VERSION. It needs GNU tar, nfpm, syft and helm.
-# "image" builds the container image $IMAGE. Neither publishes anything.
+# "image" builds the container image $IMAGE. Neither publishes anything. Both end by saying
+# whether the Go that has built the binaries has known vulnerabilities.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 umask 022
@@ -82,7 +83,13 @@ image() {
   docker build --file deploy/docker/Dockerfile --platform "linux/$arch" --build-arg "VERSION=$version" --tag "${IMAGE:-slim-cp}" "$work"
 }
 
+# The binaries contain Go's library, so its vulnerabilities ship with them. The check needs the
+# module proxy and Python, and a build without them is still of use.
+check_go() {
+  scripts/vuln.sh go >&2 || echo "WARNING: cannot tell whether $(go env GOVERSION) has known vulnerabilities" >&2
+}
+
 case $1 in
-files | image) "$1" ;;
+files | image) "$1"; check_go ;;
 *) echo "usage: release.sh files|image COMMAND..." >&2; exit 2 ;;
 esac

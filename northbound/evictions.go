@@ -70,15 +70,43 @@ func evictionNotes(view *fsm.View, group, local string) (notes []string) {
 	return bounded(notes, maxNamed)
 }
 
-// cutOffNotes names the links of a node or group that outlast its eviction, since only a dialler can end one.
+// cutOffNotes names the nodes that cannot learn of the eviction of a node or group, and what they keep.
 func cutOffNotes(view *fsm.View, group, local string) (notes []string) {
+	note := func(node *fsm.Node, keeps, whose string) {
+		notes = append(notes, fmt.Sprintf("node %s is cut off: it %s group %s until its sidecar reaches a replica, or sessions.hold is over", node.ID, keeps, whose))
+	}
+	// A hub admits the key of a neighbour also while the two have no link. One node has no key of its own.
+	for node := range view.Nodes() {
+		if local == "" && node.Group != group && hasMTLS(node) && diagnose.IsCutOff(node) && view.Allowed(node.Group, group) {
+			note(node, "admits the key of", group)
+		}
+	}
 	for link := range view.Links() {
 		concerned := (link.SourceGroup == group || link.DestGroup == group) && (local == "" || link.End(group) == fsm.NodeID(group, local))
-		if source, ok := view.Node(link.SourceNode); ok && concerned && !link.Gone && diagnose.IsCutOff(source) {
-			notes = append(notes, fmt.Sprintf("node %s is cut off: it keeps its link to group %s until its sidecar reaches a replica, or sessions.hold is over", source.ID, link.DestGroup))
+		source, ok := view.Node(link.SourceNode)
+		switch {
+		case !ok || !concerned || link.Gone || !diagnose.IsCutOff(source):
+		case !isClosedByAcceptor(view, link, local == "" || link.DestGroup == group):
+			note(source, "keeps its link to", link.DestGroup)
+		case link.DestGroup == group && local == "": // An evicted hub that disobeys can accept it again.
+			note(source, "trusts the key of", group)
 		}
 	}
 	return notes
+}
+
+// isClosedByAcceptor reports whether the accepting end closes a link at an eviction. A node cannot do
+// that. A sidecar with mTLS does, if it hears of an eviction that concerns it: that of a whole
+// neighbour, or its own.
+func isClosedByAcceptor(view *fsm.View, link *fsm.Link, concernsAcceptor bool) bool {
+	acceptor, ok := view.Node(cmp.Or(link.DestNode, link.EndpointNode))
+	return ok && concernsAcceptor && hasMTLS(acceptor) && !diagnose.IsCutOff(acceptor)
+}
+
+// hasMTLS reports whether the sidecar of a node accepts its links.
+func hasMTLS(node *fsm.Node) bool {
+	detail, _ := node.ExternalDetail()
+	return detail.MTLS
 }
 
 func isLastPresent(view *fsm.View, node *fsm.Node) bool {

@@ -239,3 +239,37 @@ func TestEvictionOfEitherEndNamesTheCutOffDialler(t *testing.T) {
 		}
 	}
 }
+
+func TestEvictionWithMTLSNamesTheEndThatKeepsTrusting(t *testing.T) {
+	const (
+		keeps  = "node a/1 is cut off: it keeps its link to group hub"
+		trusts = "node a/1 is cut off: it trusts the key of group hub"
+		admits = "node hub/1 is cut off: it admits the key of group "
+	)
+	for _, c := range []struct {
+		cutOff, group, node string
+		want                []string
+	}{
+		{"a/1", "a", "", nil},
+		{"a/1", "a", "1", []string{keeps}},
+		{"a/1", "hub", "", []string{trusts}},
+		{"a/1", "hub", "1", nil},
+		{"hub/1", "a", "", []string{admits + "a"}},
+		{"hub/1", "unlinked", "", []string{admits + "unlinked"}},
+		{"hub/1", "a", "1", nil},
+		{"hub/1", "hub", "", nil},
+		{"a/1 hub/1", "a", "", []string{admits + "a", keeps}},
+	} {
+		f := newFleet(t, star("hub"))
+		f.registerWithLinkKey("hub", "hub.example.org:1")
+		f.registerWithLinkKey("a", "")
+		f.claim("hub/1", f.link("a", "hub"))
+		f.registerWithLinkKey("unlinked", "")
+		for id := range strings.FieldsSeq(c.cutOff) {
+			f.lose(id)
+		}
+		if notes := cutOffNotes(f.view(), c.group, c.node); !slices.EqualFunc(notes, c.want, strings.HasPrefix) {
+			t.Errorf("with %s cut off, the eviction of %s/%s says %q, want %q", c.cutOff, c.group, c.node, notes, c.want)
+		}
+	}
+}

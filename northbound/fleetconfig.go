@@ -116,6 +116,7 @@ func (s *Service) PreviewFleetConfig(ctx context.Context, request *slimcppb.Prev
 		}
 	}
 	response.Warnings = slices.Concat(fleetdoc.Warnings(view, wanted, rendered),
+		s.unsafeSecrets(view, wanted, groupsWithGivenSecret(request.GetConfig())...),
 		hiddenSecrets(view, wanted, ""), bounded(diagnose.Readmission(s.input(view), wanted, "").Texts(), maxNamed))
 	if active := cmp.Or(view.Fleet().GetRegistrationAuth(), fsm.NoAuth); wanted.GetRegistrationAuth() != active {
 		response.Warnings = append(response.Warnings, "a replica whose own file has a topology with another registration_auth takes no nodes until that file is changed and reloaded")

@@ -105,6 +105,8 @@ type Service struct {
 	limits        Limits
 	limited       *prometheus.CounterVec
 	denials       atomic.Uint64
+	// loggedSecrets is the text of the last warning about unsafe secrets.
+	loggedSecrets atomic.Value
 	// saves holds one value for each snapshot that is on its way to an operator.
 	saves chan struct{}
 	now   func() time.Time

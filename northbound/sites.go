@@ -89,10 +89,12 @@ func (s *Service) SetSecret(ctx context.Context, request *slimcppb.SetSecretRequ
 	}
 	view, err := s.read(ctx)
 	if err != nil {
-		return &slimcppb.SiteChange{}, nil //nolint:nilerr // The change is made, and status has the same notes.
+		return &slimcppb.SiteChange{}, nil //nolint:nilerr // The change is made, and status or the log has the same notes.
 	}
 	notes := bounded(diagnose.Readmission(s.input(view), view.Fleet(), group).Texts(), maxNamed)
-	return &slimcppb.SiteChange{Notes: slices.Concat(notes, hiddenSecrets(view, view.Fleet(), group), stillOut(view, group))}, nil
+	return &slimcppb.SiteChange{Notes: slices.Concat(
+		s.unsafeSecrets(view, view.Fleet(), group), notes, hiddenSecrets(view, view.Fleet(), group), stillOut(view, group),
+	)}, nil
 }
 
 // RemoveSecret is RemoveDomain for any topology.

@@ -7,6 +7,7 @@ import (
 // LogWarnings logs the limits that the fleet has reached, and the ids that two processes
 // use. It costs a pass over the nodes.
 func (s *Service) LogWarnings() {
+	s.logUnsafeSecrets()
 	in := s.input(s.reader.View())
 	if found := diagnose.Duplicates(in); len(found) > 0 {
 		s.logger.Warn("duplicate node ids", "count", len(found), "first", found[0].Text())

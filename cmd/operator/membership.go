@@ -12,7 +12,9 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/internal/input"
+	"github.com/slim-cp/slim-cp/internal/linkkey"
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
@@ -99,6 +101,10 @@ func (t *tree) addMembership(command *cobra.Command, word noun, name, secret str
 		if status.Code(err) != codes.Unimplemented || keepOld != 0 { // An older replica has only upstream's call.
 			return err
 		}
+	}
+	// The answer to upstream's call has no room for a warning. A secret that is too short gets an error.
+	if len(secret) >= fsm.MinSecretBytes && linkkey.Guessable(secret) {
+		warn(command, linkkey.GuessableText(name))
 	}
 	return commit(t, command, action, &controlplanepb.AddDomainRequest{DomainName: name, Secret: secret}, word.add, text, name)
 }

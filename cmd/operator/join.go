@@ -26,9 +26,6 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// draftPrefix and an invitation's id name the file of the secret that was made for it.
-const draftPrefix = ".secret-"
-
 // joining is one run of "group join".
 type joining struct {
 	site.Site
@@ -37,8 +34,8 @@ type joining struct {
 	// redeemed is the cluster's answer.
 	redeemed *slimcppb.RedeemResponse
 	// route says how the cluster was reached.
-	route    string
-	warnings []string
+	route           string
+	warnings, notes []string
 }
 
 func (t *tree) joinGroupCommand() *cobra.Command {
@@ -80,10 +77,11 @@ func (t *tree) joinGroupCommand() *cobra.Command {
 	flags.StringVar(&j.CertFile, "cert-file", "", "`file` with a certificate by which the node serves the external endpoint itself, without mTLS")
 	flags.StringVar(&j.KeyFile, "key-file", "", "`file` with the key of that certificate")
 	flags.StringVar(&j.linkCAFile, "link-ca-file", "", "`file` with the CA of the sites that use --cert-file (default: that of the invitation)")
+	flags.BoolVar(&j.MTLSOnly, "mtls-only", false, "trust no CA on links, only the keys of neighbours; the site then cannot dial one that uses --cert-file")
 	flags.BoolVar(&j.noSidecar, "no-sidecar", false, "let the node connect to the control plane by itself")
 	flags.StringVar(&j.Sidecar, "sidecar-listen", defaultSidecar, "loopback `IP:PORT` at which the sidecar serves the node")
 	flags.BoolVar(&j.Kubernetes, "kubernetes", false, "write a Secret, values for upstream's chart and a kustomization instead")
-	flags.StringVar(&j.Image, "image", "", "with --kubernetes: the `image` of slim-cp, for the sidecar")
+	flags.StringVar(&j.Image, "image", "", "with --kubernetes: the `image` of slim-cp, for the sidecar; a tag below 0.4.0 gives files without mTLS")
 	return command
 }
 
@@ -122,6 +120,9 @@ func (j *joining) prepare(ctx context.Context, line *slimcppb.InvitationLine) (e
 			return fmt.Errorf("--cert-file and --key-file: %w", err)
 		}
 	}
+	if j.MTLSOnly { // The certificate above is judged by the CAs that other sites are likely to have.
+		j.LinkAuthorities = nil
+	}
 	if j.Dir, err = filepath.Abs(j.Dir); err != nil {
 		return err
 	}
@@ -151,18 +152,27 @@ func (j *joining) readCertificate(ctx context.Context) error {
 // run saves the secret as a draft, redeems, and only then touches the files of a node that may run.
 func (j *joining) run(ctx context.Context, line *slimcppb.InvitationLine) error {
 	hash := sha256.Sum256(line.GetCode())
-	draft := filepath.Join(j.Dir, draftPrefix+fsm.InvitationID(hash[:]))
+	draft := filepath.Join(j.Dir, site.DraftPrefix+fsm.InvitationID(hash[:]))
 	unlock, err := lockFolderOf(ctx, draft)
 	if err != nil {
 		return err
 	}
 	defer unlock()
+	if err := os.MkdirAll(j.Dir, 0o700); err != nil {
+		return err
+	}
+	unignore, err := j.KeepOutOfGit()
+	if err != nil {
+		return err
+	}
 	isNew, err := j.draftSecret(draft)
 	if err != nil {
+		unignore()
 		return err
 	}
 	if refused, err := j.redeem(ctx, line); err != nil {
 		if refused && isNew {
+			unignore()
 			_, _ = os.Remove(draft), os.Remove(j.Dir) // The second fails unless the directory is empty.
 		} else if refused {
 			err = fmt.Errorf("%w (the files of an earlier run in %s are unchanged)", err, j.Dir)
@@ -189,9 +199,6 @@ func (j *joining) draftSecret(path string) (isNew bool, err error) {
 			return false, fmt.Errorf("%s has %s already: give another --dir, or --force", j.Dir, name)
 		}
 	}
-	if err := os.MkdirAll(j.Dir, 0o700); err != nil {
-		return false, err
-	}
 	return true, durable.WriteFile(path, []byte(j.Secret))
 }
 
@@ -207,31 +214,36 @@ func (j *joining) write() error {
 	if len(outcome.Replaced) > 0 {
 		j.warnf("these files were replaced: %s; restart the site if it runs", strings.Join(outcome.Replaced, ", "))
 	}
-	if j.Kubernetes || j.noSidecar || j.Service != nil {
+	if j.Kubernetes || j.noSidecar {
 		return nil
 	}
-	return process.Prepare(filepath.Join(j.Dir, site.SidecarDir), netip.MustParseAddrPort(j.Sidecar).Addr().AsSlice())
-}
-
-func (j *joining) warnf(format string, args ...any) {
-	j.warnings = append(j.warnings, fmt.Sprintf(format, args...))
+	// The node ends at its start if it lacks the certificates for its sidecar, and it may be the faster.
+	listen := netip.MustParseAddrPort(j.Sidecar).Addr().AsSlice()
+	if j.Service == nil {
+		return process.Prepare(filepath.Join(j.Dir, site.SidecarDir), listen)
+	}
+	if len(outcome.Edited) > 0 { // Such files may name another directory.
+		return nil
+	}
+	if err := process.PrepareForUnit(site.StateDir, listen, j.Service.UID, j.Service.GID); err != nil {
+		j.warnf("start the sidecar before the node, since their certificates cannot be made now: %v", err)
+	}
+	return nil
 }
 
 // print says what keeps the site from working, and how to start it.
 func (j *joining) print(command *cobra.Command) error {
-	if j.LinkListen != "" && !j.redeemed.GetListsNeighbours() {
-		j.warnf("no site can link to this one yet, since the cluster is too old for links with mTLS: upgrade all replicas " +
-			`to 0.4.0 or later and run "slim-cp cluster finalize-upgrade", or repeat this command with --cert-file and --key-file`)
-	}
-	if j.Service != nil && j.CertFile != "" {
-		j.warnf("the node's unit must be able to read --cert-file and --key-file: give them to the group %s, outside of home directories", site.ServiceUser)
-	}
-	if j.Service == nil && j.HasPrivilegedPort() {
-		j.warnf("listening on port %d needs root or CAP_NET_BIND_SERVICE", j.LinkPort())
-	}
+	j.warnOfObstacles()
+	j.warnOfExposure()
 	warn(command, j.warnings...)
+	for _, note := range j.notes {
+		fmt.Fprintln(command.ErrOrStderr(), note)
+	}
 	commands := j.commands()
 	text := fmt.Sprintf("Group %s has joined, and its files are in %s.\n", printable(j.Group), printable(j.Dir))
+	if j.Kubernetes {
+		text += "Its .gitignore keeps secret.yaml out of git, so keep a copy of that file elsewhere.\n"
+	}
 	heading := "Start its node:"
 	if j.Service != nil {
 		heading = "Start its node, as root:"

@@ -45,6 +45,8 @@ func (j *joining) checkFlags() error {
 		return usageErrorf("--node-id and --sidecar-listen do not apply to --kubernetes")
 	case (j.Kubernetes && !j.noSidecar) != (j.Image != ""):
 		return usageErrorf("give --image with --kubernetes, unless there is no sidecar")
+	case j.MTLSOnly && (j.noSidecar || j.linkCAFile != "" || j.HasOldLayout()):
+		return usageErrorf("--mtls-only needs a sidecar of 0.4.0 or later, and excludes --link-ca-file")
 	}
 	if j.noSidecar {
 		j.Sidecar, sidecar = "", netip.AddrPort{}

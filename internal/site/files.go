@@ -22,6 +22,8 @@ type Site struct {
 	// Addresses are those of the control plane. The authorities are in DER; none stands for the system's.
 	Addresses                    []string
 	Authorities, LinkAuthorities [][]byte
+	// MTLSOnly says that the node trusts no CA on links, only the keys of its neighbours.
+	MTLSOnly bool
 	// Dir is the absolute path of the files.
 	Dir string
 	// Listen is where applications connect, and Sidecar where the node does; empty: it has no sidecar.
@@ -56,23 +58,34 @@ type layout struct {
 const (
 	// SidecarDir is the directory below Dir for the certificates of node and sidecar.
 	SidecarDir = "sidecar"
-	// stateDir takes its place under systemd and in a pod.
-	stateDir = "/var/lib/slim-cp-sidecar"
+	// StateDir takes its place under systemd and in a pod.
+	StateDir = "/var/lib/slim-cp-sidecar"
 
 	secretFile = "secret"
 
 	firstUnprivilegedPort = 1024
 	// podLinkPort is where a pod accepts links. Its Service has the port of the external endpoint.
 	podLinkPort = 46359
+	// sparePodLinkPort takes its place if applications have that port.
+	sparePodLinkPort = 46362
 )
 
 // LinkPort returns the port on which the site listens for links, or 0.
 func (s Site) LinkPort() uint16 {
-	if s.Kubernetes && s.External != "" {
-		return podLinkPort
+	switch {
+	case !s.HasLinksService():
+		return portOf(s.External)
+	case portOf(s.Listen) == podLinkPort:
+		return sparePodLinkPort
 	}
-	return portOf(s.External)
+	return podLinkPort
 }
+
+// HasLinksService reports whether the site accepts links through a Service of their own.
+func (s Site) HasLinksService() bool { return s.Kubernetes && s.External != "" && !s.HasOldLayout() }
+
+// TrustsSystemCAs reports whether the node trusts the CAs of its system when it dials.
+func (s Site) TrustsSystemCAs() bool { return len(s.LinkAuthorities) == 0 && !s.MTLSOnly }
 
 // HasPrivilegedPort reports whether listening for links needs a capability.
 func (s Site) HasPrivilegedPort() bool {
@@ -116,7 +129,7 @@ func (s Site) Files() (Files, error) {
 		names = append(names, "sidecar.yaml")
 	}
 	if s.Service != nil {
-		l.SidecarDir = stateDir
+		l.SidecarDir = StateDir
 		if s.HasPrivilegedPort() {
 			names = append(names, dropInFile)
 		}
@@ -126,10 +139,14 @@ func (s Site) Files() (Files, error) {
 
 // manifests gives the group's secret to the sidecar alone, if there is one.
 func (s Site) manifests() (Files, error) {
-	l := layout{Site: s, NodeDir: "/etc/slim", SettingsDir: "/etc/slim-cp-sidecar", SidecarDir: stateDir}
+	l := layout{Site: s, NodeDir: "/etc/slim", SettingsDir: "/etc/slim-cp-sidecar", SidecarDir: StateDir}
 	files, ofNode, credentials := Files{}, Files{}, Files{secretFile: []byte(s.Secret)}
 	credentials.addAuthorities("ca.pem", s.Authorities)
-	credentials.addAuthorities("link-ca.pem", s.LinkAuthorities)
+	if s.HasMTLS() {
+		credentials.addAuthorities("link-ca.pem", s.LinkAuthorities)
+	} else {
+		ofNode.addAuthorities("link-ca.pem", s.LinkAuthorities)
+	}
 	if s.CertFile != "" {
 		l.CertFile, l.KeyFile, ofNode["node.pem"], ofNode["node.key"] = l.NodeDir+"/node.pem", l.NodeDir+"/node.key", s.Cert, s.Key
 	}
@@ -141,7 +158,7 @@ func (s Site) manifests() (Files, error) {
 		files["secret.yaml"] = credentials.asSecret("slim-cp-sidecar")
 	}
 	files["secret.yaml"] = append(files["secret.yaml"], ofNode.asSecret("slim-site")...)
-	if s.External != "" {
+	if s.HasLinksService() {
 		err = errors.Join(err, l.render(files, "links.yaml"))
 	}
 	node := Files{}

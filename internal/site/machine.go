@@ -3,7 +3,9 @@ package site
 import (
 	"fmt"
 	"os"
+	"os/exec"
 	"os/user"
+	"path/filepath"
 	"strconv"
 )
 
@@ -15,6 +17,10 @@ const (
 
 	sidecarUnit, nodeUnit = "slim-cp-sidecar", "slim-cp-node"
 	dropInFile            = "low-port.conf"
+
+	nodeProgram = "slim"
+	// unitPath is the PATH that systemd gives a unit.
+	unitPath = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 )
 
 // Account is a user of the system, with its group.
@@ -35,6 +41,22 @@ func (s *Site) FitToMachine() {
 		gid, _ := strconv.Atoi(account.Gid)
 		s.Service = &Account{UID: uid, GID: gid}
 	}
+}
+
+// LacksNodeProgram returns where the program of the node is missing, or "" if it is there or not needed.
+func (s Site) LacksNodeProgram() string {
+	if s.Service == nil {
+		if _, err := exec.LookPath(nodeProgram); err == nil || s.Kubernetes {
+			return ""
+		}
+		return "the PATH"
+	}
+	for _, dir := range filepath.SplitList(unitPath) {
+		if _, err := exec.LookPath(filepath.Join(dir, nodeProgram)); err == nil {
+			return ""
+		}
+	}
+	return "the PATH of its unit"
 }
 
 // ServiceCommands start the site under systemd.

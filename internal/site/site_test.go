@@ -169,3 +169,17 @@ func TestLinksOfAPodHaveTheirOwnService(t *testing.T) {
 		}
 	}
 }
+
+func TestNodeTrustsTheSystemsCAsOnlyForWantOfOthers(t *testing.T) {
+	for _, c := range []struct {
+		authorities    [][]byte
+		mtlsOnly, want bool
+	}{{nil, false, true}, {nil, true, false}, {[][]byte{{1}}, false, false}} {
+		s := example()
+		s.LinkAuthorities, s.MTLSOnly = c.authorities, c.mtlsOnly
+		files, err := s.Files()
+		if got := at(t, files["node.yaml"], "services", "slim/0", "controller", "outbound_clients", "tls", "include_system_ca_certs_pool"); got != c.want {
+			t.Errorf("%+v: got %v, %v", c, got, err)
+		}
+	}
+}

@@ -11,25 +11,61 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/slim-cp/slim-cp/cluster/durable"
 	"github.com/slim-cp/slim-cp/internal/input"
 	"github.com/slim-cp/slim-cp/internal/selfsigned"
 )
 
+// unusedFile marks certificates that PrepareForUnit has made, until a sidecar starts with them.
+const unusedFile = "unused"
+
 // chooseDir returns the directory for the certificates, given the one that the sidecar's file names.
-// The default is the state directory of its systemd unit. Certificates that are there stay in use
+// The default is the state directory of its systemd unit. Certificates that were used there stay in use
 // whatever the file says: the unit of 0.3.0 overrode the file, and the node trusts them.
 func chooseDir(ofFile string) string {
 	ofUnit, _, _ := strings.Cut(os.Getenv("STATE_DIRECTORY"), ":")
 	if ofUnit == "" {
 		return ofFile
 	}
-	if _, err := os.Stat(filepath.Join(ofUnit, "sidecar.key")); err == nil || ofFile == "" {
+	if has(ofUnit, "sidecar.key") && !has(ofUnit, unusedFile) || ofFile == "" {
 		return ofUnit
 	}
 	if os.MkdirAll(ofFile, 0o700) != nil { // Such a file has only worked through that override.
 		return ofUnit
 	}
 	return ofFile
+}
+
+func has(dir, name string) bool {
+	_, err := os.Stat(filepath.Join(dir, name))
+	return err == nil
+}
+
+// PrepareForUnit is Prepare by root, for the state directory of the sidecar's unit. It leaves the
+// directory as systemd and the unit's user would have made it.
+func PrepareForUnit(dir string, listen net.IP, uid, gid int) error {
+	if has(dir, selfsigned.AuthorityFile) {
+		return nil
+	}
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		return err
+	}
+	if err := os.Chmod(dir, 0o750); err != nil { //nolint:gosec // It is a directory.
+		return err
+	}
+	// The user may own the directory already, so nothing here follows a link in it.
+	if err := durable.Replace(filepath.Join(dir, unusedFile), func(*os.File) error { return nil }); err != nil {
+		return err
+	}
+	if err := Prepare(dir, listen); err != nil {
+		return err
+	}
+	for _, name := range []string{unusedFile, selfsigned.AuthorityFile, "node.pem", "node.key", "sidecar.pem", "sidecar.key"} {
+		if err := os.Lchown(filepath.Join(dir, name), uid, gid); err != nil {
+			return err
+		}
+	}
+	return os.Chown(dir, uid, gid)
 }
 
 // Prepare makes the certificates of a sidecar and its node, unless a directory has them. With them
@@ -57,6 +93,7 @@ func loadOrMake(ctx context.Context, dir string, listen net.IP) (*tls.Config, er
 	if err := Prepare(dir, listen); err != nil {
 		return nil, err
 	}
+	_ = os.Remove(filepath.Join(dir, unusedFile)) // It is there only before the first start.
 	config, err := load(ctx, dir, listen)
 	if err != nil {
 		return nil, fmt.Errorf("%w; to get new certificates, remove %s and restart the sidecar and its node", err, filepath.Join(dir, selfsigned.AuthorityFile))

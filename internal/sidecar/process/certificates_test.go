@@ -57,3 +57,29 @@ func TestDirectoryOfTheUnitIsTheDefaultAndStaysInUse(t *testing.T) {
 		}
 	}
 }
+
+// An operator may name another directory between "group join" and the first start.
+func TestPreparedDirectoryOfTheUnitBindsOnlyOnceItWasUsed(t *testing.T) {
+	dir, own := filepath.Join(t.TempDir(), "state"), t.TempDir()
+	t.Setenv("STATE_DIRECTORY", dir)
+	prepare := func() {
+		t.Helper()
+		if err := PrepareForUnit(dir, net.IPv6loopback, os.Getuid(), os.Getgid()); err != nil {
+			t.Fatal(err)
+		}
+	}
+	prepare()
+	if info, err := os.Stat(filepath.Join(dir, "node.key")); err != nil || info.Mode() != 0o640 {
+		t.Errorf("the node's key is not for the group: %v, %v", info, err)
+	}
+	if got := chooseDir(own); got != own {
+		t.Errorf("before the first start, the directory is %s", got)
+	}
+	if _, err := loadOrMake(t.Context(), dir, net.IPv6loopback); err != nil {
+		t.Fatal(err)
+	}
+	prepare()
+	if got := chooseDir(own); got != dir {
+		t.Errorf("after a start and a second join, the directory is %s", got)
+	}
+}

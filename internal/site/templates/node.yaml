@@ -45,12 +45,12 @@ services:
       # The entry without an endpoint holds for every link. By default a node dials for ever.
       outbound_clients:
         - endpoint: ""
-{{- if .Sidecar}}
+{{- if .HasMTLS}}
           # The sidecar keeps these files up to date, and the node reads them whenever it dials.
           tls:
             ca_source: {type: file, path: {{printf "%s/neighbours.pem" .SidecarDir | quote}}}
             source: {type: file, cert: {{printf "%s/link.pem" .SidecarDir | quote}}, key: {{printf "%s/link.key" .SidecarDir | quote}}}
-            include_system_ca_certs_pool: {{not .LinkAuthorities}}
+            include_system_ca_certs_pool: {{.TrustsSystemCAs}}
 {{- else}}
           tls: {{trust .LinkAuthorities .NodeDir "link-ca.pem"}}
 {{- end}}

@@ -4,6 +4,7 @@ controller:
   endpoint: {{join .Addresses ",https://" | printf "https://%s" | quote}}
   tls: {{trust .Authorities .SettingsDir "ca.pem"}}
 auth: {type: shared_secret, secret: {{printf "${file:%s/secret}" .SettingsDir | quote}}}
+{{- if .HasMTLS}}
 links:
   mtls: true
 {{- if .LinkAuthorities}}
@@ -12,4 +13,5 @@ links:
 {{- if .LinkListen}}
   listen: ":{{.LinkPort}}"
   node: {{quote .LinkListen}}
+{{- end}}
 {{- end}}

@@ -1,0 +1,71 @@
+package operator
+
+import (
+	"fmt"
+	"net/netip"
+
+	"github.com/slim-cp/slim-cp/internal/site"
+)
+
+func (j *joining) warnf(format string, args ...any) {
+	j.warnings = append(j.warnings, fmt.Sprintf(format, args...))
+}
+
+// notef is warnf for what is usual, and still worth knowing.
+func (j *joining) notef(format string, args ...any) {
+	j.notes = append(j.notes, fmt.Sprintf(format, args...))
+}
+
+// warnOfObstacles says what keeps the site from working.
+func (j *joining) warnOfObstacles() {
+	if j.LinkListen != "" && !j.redeemed.GetListsNeighbours() {
+		j.warnf("no site can link to this one yet, since the cluster is too old for links with mTLS: upgrade all replicas " +
+			`to 0.4.0 or later and run "slim-cp cluster finalize-upgrade", or repeat this command with --cert-file and --key-file`)
+	}
+	if j.Service != nil && j.CertFile != "" {
+		j.warnf("the node's unit must be able to read --cert-file and --key-file: give them to the group %s, outside of home directories", site.ServiceUser)
+	}
+	if j.Service == nil && j.HasPrivilegedPort() {
+		j.warnf("listening on port %d needs root or CAP_NET_BIND_SERVICE", j.LinkPort())
+	}
+	if place := j.LacksNodeProgram(); place != "" {
+		j.notef(`The program slim, upstream's node, is missing from %s. Build it with "cargo install --locked agntcy-slim@3.4.6", and install it in /usr/local/bin.`, place)
+	}
+	if j.Image != "" {
+		j.warnOfImage()
+	}
+	if j.Kubernetes && j.CertFile != "" && !j.HasOldLayout() {
+		j.warnf("the port for links is on the Service slim-links, from links.yaml, and not on the chart's: point your Ingress or load balancer there")
+	}
+}
+
+func (j *joining) warnOfImage() {
+	const repeat = "repeat this command with an image of 0.4.0 or later"
+	switch kind := j.ImageKind(); {
+	case kind == site.ImageCurrent:
+	case kind == site.ImageUntold:
+		j.notef("The image must be of 0.4.0 or later, and its tag does not tell. A tag such as 0.3.0 gives the files for an older one.")
+	case kind == site.ImageWithoutSidecar:
+		j.warnf("the pod will not start, since an image before 0.3.0 has no sidecar: " + repeat)
+	case j.HasOldLayout():
+		j.warnf("the image is older than 0.4.0, so the site gets the files of 0.3.0 and cannot dial a hub with mTLS: to change that, " + repeat)
+	default:
+		j.warnf("the pod will not start, since an image before 0.4.0 cannot accept links: " + repeat + ", or with --cert-file and --key-file")
+	}
+}
+
+// warnOfExposure says who else gets in, or can pass for a hub.
+func (j *joining) warnOfExposure() {
+	switch {
+	case netip.MustParseAddrPort(j.Listen).Addr().IsLoopback():
+	case j.Kubernetes:
+		j.notef("Every pod can connect to the node's %s, without TLS or authentication. Restrict that with a NetworkPolicy, and do not expose the chart's Service.", j.Listen)
+	default:
+		j.warnf("--listen %s opens a port without TLS or authentication, and whoever connects there can reach the fleet: "+
+			"let a firewall admit only the site's own machines", j.Listen)
+	}
+	if j.HasMTLS() && j.TrustsSystemCAs() {
+		j.warnf("the invitation has no CA, so the node also takes a certificate of any CA of the system in place of a hub's key: " +
+			"unless a hub has --cert-file, repeat this command with --mtls-only")
+	}
+}

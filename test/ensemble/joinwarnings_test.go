@@ -1,0 +1,73 @@
+package ensemble_test
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+func TestJoinSaysWhatIsOpenOrMissing(t *testing.T) {
+	e := formInviting(t, secretsFile(""))
+	line, _ := e.invite("berlin")
+	dir := t.TempDir()
+	const pod = "--kubernetes --image registry.example.org/slim-cp"
+	for flags, want := range map[string][]string{
+		"":                       {"!authentication", "!CA of the system"},
+		"--listen [::1]:21000":   {"!authentication"},
+		"--listen 0.0.0.0:21000": {"Warning: --listen 0.0.0.0:21000 opens a port without TLS or authentication"},
+		"--listen [::]:21000":    {"without TLS or authentication"},
+		pod:                      {"without TLS or authentication", "0.4.0 or later", "out of git", "!program slim"},
+		pod + ":0.4.0":           {"!0.4.0 or later"},
+		pod + ":0.3.0":           {"cannot dial a hub with mTLS"},
+		pod + ":0.2.0":           {"has no sidecar"},
+		pod + ":0.3.0 --external-endpoint hub.example:21001": {"cannot accept links"},
+	} {
+		e.says(joinAt(dir, line, strings.Fields(flags)...), append(want, "has joined")...)
+	}
+}
+
+func TestJoinWithMTLSOnlyTrustsNoCA(t *testing.T) {
+	e := formInviting(t, secretsFile(""))
+	line, _ := e.invite("berlin")
+	dir := t.TempDir()
+	e.says(joinAt(dir, line, "--mtls-only"), "has joined")
+	if !strings.Contains(read(t, dir, "node.yaml"), "include_system_ca_certs_pool: false") || strings.Contains(read(t, dir, "sidecar.yaml"), "ca_file") {
+		t.Errorf("the node trusts a CA:\n%s%s", read(t, dir, "node.yaml"), read(t, dir, "sidecar.yaml"))
+	}
+	for _, flags := range []string{"--no-sidecar", "--link-ca-file " + e.ca.CA(), "--kubernetes --image slim-cp:0.3.0"} {
+		e.says(joinAt(dir, line, strings.Fields("--mtls-only "+flags)...), "--mtls-only needs", "!has joined")
+	}
+}
+
+func TestJoinLeavesGitNoSecret(t *testing.T) {
+	e := formInviting(t, secretsFile(""))
+	for group, flags := range map[string][]string{"host": nil, "alone": {"--no-sidecar"}, "pod": {"--kubernetes", "--image", "slim-cp"}, "failed": nil} {
+		line, _ := e.invite(group)
+		dir := t.TempDir()
+		save(t, dir, ".gitignore", "own")
+		save(t, dir, "own", "")
+		if group == "failed" {
+			line = e.via(line, e.links.open(t, "nobody"))
+		}
+		e.try("a", joinAt(dir, line, flags...)...)
+		ignored := read(t, dir, ".gitignore")
+		for _, name := range []string{"secret", "secret.yaml"} { // --force keeps an edited file as NAME.old.
+			if _, err := os.Stat(filepath.Join(dir, name)); err == nil {
+				save(t, dir, name, "edited")
+			}
+		}
+		e.try("a", joinAt(dir, line, append(flags, "--force")...)...)
+		git := exec.CommandContext(t.Context(), "sh", "-c", "git init -q && git add . && git ls-files")
+		git.Dir, git.Env = dir, []string{"PATH=" + os.Getenv("PATH"), "HOME=" + t.TempDir()}
+		output, err := git.CombinedOutput()
+		if staged := string(output); err != nil || strings.Contains(staged, "secret") || strings.Contains(staged, ".key") ||
+			strings.Contains(staged, "own") || strings.Contains(staged, ".yaml") == (group == "failed") {
+			t.Errorf("%s: git takes\n%s%v", group, staged, err)
+		}
+		if again := read(t, dir, ".gitignore"); again != ignored {
+			t.Errorf("%s: a second run changes .gitignore to\n%s", group, again)
+		}
+	}
+}

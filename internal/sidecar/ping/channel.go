@@ -21,8 +21,8 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/slim-cp/slim-cp/internal/dial"
-	"github.com/slim-cp/slim-cp/internal/sidecar/ping/wire"
 	"github.com/slim-cp/slim-cp/internal/redact"
+	"github.com/slim-cp/slim-cp/internal/sidecar/ping/wire"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	dataplanepb "github.com/slim-cp/slim-cp/proto/dataplane/v1"
 )

@@ -125,8 +125,8 @@ linters:
         auth:
           list-mode: lax
           files: ["**/auth/*.go", "**/auth/login/*.go", "!$test"]
-          allow: [github.com/slim-cp/slim-cp/config, github.com/slim-cp/slim-cp/caller, github.com/slim-cp/slim-cp/spire, github.com/slim-cp/slim-cp/logging, github.com/slim-cp/slim-cp/internal/input, github.com/slim-cp/slim-cp/internal/sleep]
-          deny: [{pkg: github.com/slim-cp/slim-cp, desc: "auth uses config, caller, logging, spire, internal/input and internal/sleep only"}]
+          allow: [github.com/slim-cp/slim-cp/config, github.com/slim-cp/slim-cp/caller, github.com/slim-cp/slim-cp/spire, github.com/slim-cp/slim-cp/logging, github.com/slim-cp/slim-cp/internal/expiry, github.com/slim-cp/slim-cp/internal/input, github.com/slim-cp/slim-cp/internal/sleep]
+          deny: [{pkg: github.com/slim-cp/slim-cp, desc: "auth uses config, caller, logging, spire, internal/expiry, internal/input and internal/sleep only"}]
         clusterfiles:
           list-mode: lax
           files: ["**/internal/clusterfiles/*.go", "!$test"]

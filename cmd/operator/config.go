@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/slim-cp/slim-cp/config"
+	"github.com/slim-cp/slim-cp/internal/clusterfiles"
 	"github.com/slim-cp/slim-cp/internal/input"
 	"github.com/slim-cp/slim-cp/internal/preflight"
 	"github.com/slim-cp/slim-cp/internal/sidecar/process"
@@ -24,6 +25,7 @@ func (t *tree) replicaConfigCommand() *cobra.Command {
 		Long: "Report all errors and warnings of a configuration file, as a replica does when it starts. " +
 			"The variables and files that ${env:NAME} and ${file:PATH} name must exist. " +
 			"It does not open files of certificates or keys, ports or the data directory.\n\n" +
+			"A replica's file in a directory of \"config generate\" finds its folder under /etc/slim-cp, as it will on its machine.\n\n" +
 			"A sidecar's file is known by its keys. It is checked with the certificates and tokens that it names.\n\n" +
 			"Exit codes: 0 the file is valid, 1 it has errors (with --strict: or warnings), 2 usage.",
 		RunE: func(command *cobra.Command, _ []string) error { return checkConfig(command, file, strict) },
@@ -62,6 +64,10 @@ func inspectConfig(ctx context.Context, path string) (problems []config.Problem,
 	if text, err := input.Read(ctx, path, input.Configuration); err == nil && process.IsFile(text) {
 		return sidecarProblems(ctx, path, text), " is valid as a sidecar's file"
 	}
+	if clusterfiles.IsSettings(path) {
+		return clusterfiles.CheckSettings(ctx, path), " is valid as the settings of all replicas"
+	}
+	ctx = clusterfiles.AsInstalled(ctx, path)
 	settings, problems := config.Inspect(ctx, path)
 	if settings != nil {
 		problems = append(problems, preflight.Check(path, settings)...)

@@ -53,6 +53,7 @@ slim-cp group remove berlin
 slim-cp group evict berlin
 slim-cp group allow berlin
 slim-cp eviction list
+slim-cp group invite berlin > berlin.invitation   # on a generated cluster
 slim-cp group invite berlin --address slim-cp.example.org:50052 --ca-file ca.pem > berlin.invitation
 slim-cp group join -   # reads the invitation from standard input
 slim-cp group join hub.invitation --dir /etc/slim --external-endpoint hub.example.org:46359
@@ -110,7 +111,8 @@ slim-cp config explain sessions.failover_grace
 slim-cp config explain cluster.raft   # a whole section
 slim-cp config generate cp-1.example.org cp-2.example.org cp-3.example.org
 slim-cp config generate cp-4.example.org --remove cp-3   # replace a replica
-slim-cp config generate --operator alice
+slim-cp config generate --operator alice --reader bob
+slim-cp config generate --remove alice   # end her access
 slim-cp config generate --renew
 `
 	slimctlExamples = `

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
-	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -23,10 +22,14 @@ func (t *tree) generateCommand() *cobra.Command {
 		Long: "Write the CAs, a folder for each replica and operator, and a topology, and print the next commands. " +
 			"HOST is a DNS name or an IP address. The command needs no network. " +
 			"The replicas form their cluster when all have started.\n\n" +
-			"Run it again to add a replica or an operator, or to renew the certificates. " +
-			"It never overwrites a CA, an encryption key or a file that you have edited.",
+			"Run it again to add a replica, an administrator or a reader, to remove one, or to renew the certificates. " +
+			"It never overwrites a CA, an encryption key or a file that you have edited.\n\n" +
+			"Put your own settings into " + clusterfiles.SettingsFile + " in the directory. Each run merges them into the file of every replica.",
 		Args: cobra.ArbitraryArgs, ValidArgsFunction: cobra.NoFileCompletions,
 		RunE: func(command *cobra.Command, hosts []string) error {
+			if err := refuseFlagsAsHosts(command, hosts); err != nil {
+				return err
+			}
 			request.Hosts = hosts
 			if !command.Flags().Changed("dir") && clusterfiles.IsGenerated(".") {
 				dir = "."
@@ -38,12 +41,23 @@ func (t *tree) generateCommand() *cobra.Command {
 	flags.StringVar(&dir, "dir", defaultClusterDir, "the `directory` of the files; not needed inside a generated one")
 	flags.StringSliceVar(&request.Addresses, "address", nil, "add a `HOST` by which sites reach the replicas, such as a load balancer")
 	flags.StringSliceVar(&request.Operators, "operator", nil, "add an administrator of this `name` (the first is admin by default)")
-	flags.StringSliceVar(&request.Remove, "remove", nil, "drop the replica, address or operator of this `name`; revokes nothing")
+	flags.StringSliceVar(&request.Readers, "reader", nil, "add a reader of this `name`, who can see the fleet and change nothing")
+	flags.StringSliceVar(&request.Remove, "remove", nil, "drop the replica or address of this `name`, or end the access of that operator")
 	flags.BoolVar(&request.Renew, "renew", false, "replace the certificates and keys of all replicas and operators")
-	for _, flag := range []string{"address", "operator", "remove"} {
+	for _, flag := range []string{"address", "operator", "reader", "remove"} {
 		completeFlag(command, flag, cobra.NoFileCompletions)
 	}
 	return command
+}
+
+// refuseFlagsAsHosts keeps "config generate renew" from adding a replica of that name.
+func refuseFlagsAsHosts(command *cobra.Command, hosts []string) error {
+	for _, host := range hosts {
+		if flag := command.Flags().Lookup(strings.ToLower(host)); flag != nil {
+			return usageErrorf("host %q is named like a flag: write --%s, or %q if a machine has that name", host, flag.Name, host+".")
+		}
+	}
+	return nil
 }
 
 func (t *tree) generate(command *cobra.Command, dir string, request clusterfiles.Request) error {
@@ -75,103 +89,6 @@ func (t *tree) generate(command *cobra.Command, dir string, request clusterfiles
 	if err != nil {
 		return err
 	}
-	warn(command, result.Warnings...)
-	return printGenerated(command, dir, result)
-}
-
-// nextStep is something that the user does with generated files.
-type nextStep struct {
-	text     string
-	commands []string
-}
-
-func printGenerated(command *cobra.Command, dir string, result clusterfiles.Result) error {
-	var text strings.Builder
-	switch {
-	case result.First:
-		fmt.Fprintf(&text, "Wrote the files of a new cluster of %s.\n", counted(len(result.Replicas), "replica"))
-		text.WriteString("Never copy them over those of a running cluster, which would lose its encryption key.\n")
-	case len(result.Written) == 0:
-		text.WriteString("No file has changed.\n")
-	default:
-		fmt.Fprintf(&text, "Wrote %s.\n", counted(len(result.Written), "file"))
-	}
-	enter := nextStep{"The directory has the keys of the CAs: keep it private, and back it up", []string{"cd " + shellWord(dir)}}
-	var steps []any
-	for _, step := range slices.Concat([]nextStep{enter}, replicaSteps(result), operatorSteps(result)) {
-		text.WriteString("\n" + indented(step.text+":", step.commands))
-		steps = append(steps, map[string]any{"text": step.text, "commands": step.commands})
-	}
-	replicas := mapped(result.Replicas, func(replica clusterfiles.Replica) any {
-		return map[string]any{"name": replica.Name, "host": replica.Host, "folder": replica.Folder()}
-	})
-	return Print(command, text.String(), map[string]any{
-		"dir": dir, "replicas": replicas, "operators": result.Operators, "addresses": result.Southbound,
-		"written": append([]string{}, result.Written...), "steps": steps,
-	}, result.Written...)
-}
-
-// replicaSteps bring the folders that have changed into service.
-func replicaSteps(result clusterfiles.Result) (steps []nextStep) {
-	const openToService = "chown -R root:slim-cp /etc/slim-cp && chmod -R g+rX,o= /etc/slim-cp"
-	var copies, added, changed []string
-	for _, replica := range result.Replicas {
-		switch {
-		case slices.Contains(result.Added, replica):
-			added = append(added, replica.Name)
-			copies = append(copies, "ssh root@"+replica.Host+" mkdir -p /etc/slim-cp")
-		case result.Changed(replica.Folder()):
-			changed = append(changed, replica.Name)
-		default:
-			continue
-		}
-		host := replica.Host
-		if strings.Contains(host, ":") {
-			host = "[" + host + "]"
-		}
-		copies = append(copies, "scp "+replica.Folder()+"/* "+shellWord("root@"+host+":/etc/slim-cp/"))
-	}
-	if len(copies) > 0 {
-		steps = append(steps, nextStep{"Copy each replica's folder to its machine", copies})
-	}
-	if len(added) > 0 {
-		steps = append(steps, nextStep{
-			"Start the service, as root on " + strings.Join(added, ", "),
-			[]string{"systemd-sysusers slim-cp.conf", openToService, "systemctl enable --now slim-cp"},
-		})
-	}
-	if len(changed) > 0 {
-		steps = append(steps, nextStep{
-			"As root on " + strings.Join(changed, ", ") + " (a change of encryption keys needs a restart)",
-			[]string{openToService, "systemctl reload slim-cp"},
-		})
-	}
-	return steps
-}
-
-// operatorSteps lead from running replicas to the first site.
-func operatorSteps(result clusterfiles.Result) (steps []nextStep) {
-	for i, name := range result.Operators {
-		if folder := clusterfiles.OperatorFolder(name); i == 0 || result.Changed(folder) {
-			steps = append(steps, nextStep{"Connect as " + name + ", who needs only the folder " + folder, []string{
-				fmt.Sprintf(`export SLIM_CP_CONTEXT=%s %s="$PWD/%s/%s"`, name, contextsVariable, folder, clusterfiles.ContextsFile),
-				fmt.Sprint("slim-cp cluster status --wait --expect-replicas ", len(result.Replicas)),
-			}})
-		}
-	}
-	invite := func(group string) string {
-		return fmt.Sprintf("slim-cp group invite %s --address %s --ca-file %s > %[1]s.invitation",
-			group, shellWord(strings.Join(result.Southbound, ",")), clusterfiles.CAFile)
-	}
-	if !result.First {
-		return append(steps, nextStep{"To invite a site", []string{invite("NAME")}})
-	}
-	return append(steps,
-		nextStep{"Apply the topology", []string{"slim-cp topology apply " + clusterfiles.TopologyFile}},
-		nextStep{"Invite the hub, and then each other site by its own name", []string{invite("hub")}},
-		nextStep{"Copy the invitation to the site, and join there; only the hub needs an external endpoint", []string{
-			"sudo slim-cp group join hub.invitation --dir /etc/slim --external-endpoint HOST:46359",
-			"sudo systemctl enable --now slim-cp-sidecar slim-cp-node",
-		}},
-	)
+	defer warn(command, result.Warnings...) // After the steps they are not scrolled away.
+	return printGenerated(command, dir, request, result)
 }

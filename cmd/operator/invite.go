@@ -9,6 +9,8 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
+	"io/fs"
+	"path/filepath"
 	"regexp"
 	"strconv"
 	"strings"
@@ -16,6 +18,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/slim-cp/slim-cp/internal/clusterfiles"
 	"github.com/slim-cp/slim-cp/internal/dial"
 	"github.com/slim-cp/slim-cp/internal/input"
 	"github.com/slim-cp/slim-cp/internal/site"
@@ -34,29 +37,79 @@ func (t *tree) inviteCommand() *cobra.Command {
 		Use:   "invite NAME",
 		Short: "Print a line with which one site can join as this group",
 		Long: "Print a line with which one site can join as this group, by \"slim-cp group join\". Whoever has the line can do that, so pass it on as you would a password. " +
+			"With a context of \"config generate\" it needs no flag: the addresses and the CA are in the operator's folder. " +
 			"It needs registration by shared secrets, and a southbound listener with TLS and without client_ca, auth or SPIRE.",
 		Args: exactly("NAME"), ValidArgsFunction: positions(t.groupNames),
-		RunE: func(command *cobra.Command, args []string) (err error) {
+		RunE: func(command *cobra.Command, args []string) error {
 			line := &slimcppb.InvitationLine{Group: args[0], Code: make([]byte, site.CodeBytes)}
 			_, _ = rand.Read(line.Code) // It never fails.
-			if line.Addresses, err = tlsAddresses(addresses); err != nil {
-				return usageErrorf("--address: %v", err)
-			}
-			ctx, cancel := t.reading(command)
-			defer cancel()
-			if line.Authorities, err = readAuthorities(ctx, caFile); err != nil {
-				return fmt.Errorf("--ca-file: %w", err)
+			if err := t.addWayToCluster(command, line, addresses, caFile); err != nil {
+				return err
 			}
 			return t.invite(command, line, &slimcppb.InviteRequest{Group: args[0], LifeNanos: int64(life), Replace: replace})
 		},
 	}
 	flags := command.Flags()
-	flags.StringSliceVar(&addresses, "address", nil, "`HOST:PORT` at which the site reaches the southbound port, or those of all replicas (required)")
-	flags.StringVar(&caFile, "ca-file", "", "`file` with the CA of that port's certificate (default: the site's system has it)")
+	flags.StringSliceVar(&addresses, "address", nil, "`HOST:PORT` at which the site reaches the southbound port, or those of all replicas (default: those of a generated context)")
+	flags.StringVar(&caFile, "ca-file", "", "`file` with the CA of that port's certificate (default: that of a generated context; with --address, the site's system has it)")
 	flags.Var(&life, "expires", "how long the invitation can be redeemed")
 	flags.BoolVar(&replace, "replace", false, "let the site replace the secret that the group has, and so take the place of an evicted site")
 	completeFlag(command, "address", cobra.NoFileCompletions)
 	return command
+}
+
+// addWayToCluster gives an invitation its addresses and CAs. Without --address both come from the operator's
+// folder. With it the CA does not, since such an address may lead to a proxy with a public certificate.
+func (t *tree) addWayToCluster(command *cobra.Command, line *slimcppb.InvitationLine, addresses []string, caFile string) error {
+	ctx, cancel := t.reading(command)
+	defer cancel()
+	trusted, err := t.trustedCAFile(command)
+	if err != nil {
+		return err
+	}
+	addressSource, caSource := "--address", "--ca-file"
+	switch {
+	case trusted == "":
+	case command.Flags().Changed("address"):
+		if caFile == "" {
+			warn(command, "the invitation has no CA, so the site's system must trust the certificate at that address. "+
+				"If the replicas' own CA has signed it, invite again with --ca-file "+shellWord(trusted))
+		}
+	default:
+		// The folder of the CA in use is that of the cluster in use, whatever its context is called.
+		generated, err := clusterfiles.ReadInvitations(ctx, filepath.Dir(trusted))
+		if errors.Is(err, fs.ErrNotExist) {
+			return usageErrorf(`--address is missing: give HOST:PORT of the southbound port, or run "config generate" again `+
+				"for an operator's folder with %s", clusterfiles.InvitationsFile)
+		}
+		if err != nil {
+			return err
+		}
+		addresses, addressSource = generated.Addresses, filepath.Join(filepath.Dir(trusted), clusterfiles.InvitationsFile)
+		if caFile == "" {
+			caFile, caSource = generated.CAFile, addressSource
+		}
+	}
+	if line.Addresses, err = tlsAddresses(addresses); err != nil {
+		return usageErrorf("%s: %v", addressSource, err)
+	}
+	if line.Authorities, err = readAuthorities(ctx, caFile); err != nil {
+		return fmt.Errorf("%s: %w", caSource, err)
+	}
+	return nil
+}
+
+// trustedCAFile returns the file by which the command verifies the replicas, "" if it has none.
+func (t *tree) trustedCAFile(command *cobra.Command) (string, error) {
+	given := t.connection
+	given.contexts = readContexts
+	if err := given.applyEnvironment(command.Flags(), t.vocabulary); err != nil {
+		return "", err
+	}
+	if err := given.applyContext(); err != nil {
+		return "", err
+	}
+	return given.caFile, nil
 }
 
 // tlsAddresses returns at least one HOST:PORT.

@@ -4,15 +4,14 @@ import (
 	"bytes"
 	"context"
 	"crypto/sha256"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 
-	"github.com/slim-cp/slim-cp/cluster/durable"
 	"github.com/slim-cp/slim-cp/internal/input"
 )
 
@@ -27,6 +26,14 @@ type directory struct {
 
 	sources, derived []file
 	warnings         []string
+	// refusals are the edited files that stand in the way of the request.
+	refusals []string
+
+	// These name the replicas that need a restart, and those whose edited files grant other roles.
+	restart, otherRoles []string
+	accessChanged       bool
+	// issued and kept count the certificates that the run has made, and those that are the user's own.
+	issued, kept int
 }
 
 type file struct {
@@ -44,7 +51,10 @@ func openDirectory(ctx context.Context, root string) (*directory, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := d.inventory.decode(content); err != nil {
+	switch err := d.inventory.decode(content); {
+	case errors.Is(err, errNewerFormat):
+		return nil, fmt.Errorf("%s: %w", d.path(inventoryFile), err)
+	case err != nil:
 		return nil, fmt.Errorf("%s is damaged, restore it from a backup: %w", d.path(inventoryFile), err)
 	}
 	return d, nil
@@ -70,7 +80,7 @@ func (d *directory) warnf(format string, args ...any) {
 	d.warnings = append(d.warnings, fmt.Sprintf(format, args...))
 }
 
-// inspect returns a file as it is, without content if it is missing, and whether the user has made it so.
+// inspect returns a file in its plain form, without content if it is missing, and whether the user has made it so.
 func (d *directory) inspect(ctx context.Context, name string) (present file, edited bool, err error) {
 	info, err := os.Lstat(d.path(name))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -80,28 +90,57 @@ func (d *directory) inspect(ctx context.Context, name string) (present file, edi
 		return file{}, false, err
 	}
 	content, err := d.read(ctx, name)
+	content = plainForm(content)
 	generated := info.Mode().IsRegular() && slices.Contains(d.inventory.Digests[name], digest(content))
 	return file{name, content}, !generated, err
+}
+
+// plainForm undoes what git, an editor or a store of secrets does to a text that nobody has edited: another
+// encoding, other line endings, and white space at the ends. Generated files are in this form.
+func plainForm(content []byte) []byte {
+	text := strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(string(input.Text(content)))
+	plain := []byte{}
+	for line := range strings.Lines(strings.TrimRight(text, " \t\n")) {
+		plain = append(plain, strings.TrimRight(line, " \t\n")+"\n"...)
+	}
+	return plain
 }
 
 // update gives files their content. One that was edited stays, and gets NAME.new beside it.
 func (d *directory) update(ctx context.Context, files ...file) error {
 	for _, wanted := range files {
-		present, edited, err := d.inspect(ctx, wanted.name)
-		if err == nil && edited && !bytes.Equal(present.content, wanted.content) {
+		stays, err := d.put(ctx, wanted)
+		if stays {
 			d.warnf("%s was edited, so it stays: compare it with %[1]s.new", d.path(wanted.name))
-			present, edited, err = d.inspect(ctx, wanted.name+".new")
+			err = d.propose(ctx, wanted)
 		}
-		switch {
-		case err != nil:
+		if err != nil {
 			return err
-		case bytes.Equal(present.content, wanted.content):
-			d.inventory.Digests[present.name] = union(d.inventory.Digests[present.name], []string{digest(wanted.content)})
-		case !edited:
-			d.replace(present, wanted.content)
 		}
 	}
 	return nil
+}
+
+// propose writes NAME.new beside an edited file.
+func (d *directory) propose(ctx context.Context, wanted file) error {
+	_, err := d.put(ctx, file{wanted.name + ".new", wanted.content})
+	return err
+}
+
+// put gives a file its content, or reports that it stays because it was edited.
+func (d *directory) put(ctx context.Context, wanted file) (stays bool, err error) {
+	present, edited, err := d.inspect(ctx, wanted.name)
+	switch {
+	case err != nil:
+		return false, err
+	case bytes.Equal(present.content, plainForm(wanted.content)):
+		d.inventory.Digests[present.name] = union(d.inventory.Digests[present.name], []string{digest(wanted.content)})
+	case edited:
+		return true, nil
+	default:
+		d.replace(present, wanted.content)
+	}
+	return false, nil
 }
 
 func (d *directory) replace(present file, content []byte) {
@@ -113,34 +152,18 @@ func (d *directory) replace(present file, content []byte) {
 	d.derived = append(d.derived, file{present.name, content})
 }
 
-func digest(content []byte) string { return fmt.Sprintf("%x", sha256.Sum256(content)) }
+func digest(content []byte) string { return fmt.Sprintf("%x", sha256.Sum256(plainForm(content))) }
 
+// commit writes the inventory ahead of the folders, so that a directory has its mark before a file has roles.
 func (d *directory) commit() error {
-	content, err := json.MarshalIndent(d.inventory, "", "  ")
+	content, err := d.inventory.encode()
 	if err != nil {
 		return err
 	}
-	for _, f := range slices.Concat(d.sources, []file{{inventoryFile, append(content, '\n')}}, d.derived) {
-		if err := write(d.path(f.name), f.content); err != nil {
+	for _, f := range slices.Concat(d.sources, []file{{inventoryFile, content}}, d.derived) {
+		if err := d.write(f); err != nil {
 			return err
 		}
 	}
 	return nil
-}
-
-// write makes a file that only its owner can read. A file that it replaces keeps its mode, since the
-// user may have opened it to a container.
-func write(path string, content []byte) error {
-	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
-		return err
-	}
-	return durable.Replace(path, func(to *os.File) error {
-		if _, err := to.Write(content); err != nil {
-			return err
-		}
-		if before, err := os.Stat(path); err == nil {
-			return to.Chmod(before.Mode().Perm())
-		}
-		return nil
-	})
 }

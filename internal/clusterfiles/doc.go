@@ -1,7 +1,11 @@
 // Package clusterfiles writes the directory of "slim-cp config generate": the CAs, a topology, and a
 // folder for each replica and operator.
 //
-// The CAs, encryption keys and topology at the top are sources: they are made once and then belong to
-// the user. The folders follow from the sources and the inventory, and each run brings them up to date.
-// The inventory has a digest of each file in them, by which a run recognizes an edit and leaves it alone.
+// The CAs, encryption keys, topology and shared settings at the top are sources: they are made once and
+// then belong to the user. The folders follow from the sources and the inventory, and each run brings them
+// up to date. The inventory has a digest of each file in them, by which a run recognizes an edit and
+// leaves it alone.
+//
+// Read generate.go first, which has the order of a run. settings.go and merge.go make a replica's file,
+// roles.go decides who has access, and edits.go judges a file that the user has changed.
 package clusterfiles

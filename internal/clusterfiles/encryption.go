@@ -48,7 +48,7 @@ func (d *directory) openEncryptionKeys(ctx context.Context) (keys []file, err er
 	case len(keys) > maxEncryptionKeys:
 		return nil, fmt.Errorf("%s has more than %d encryption keys: move the oldest elsewhere", d.root, maxEncryptionKeys)
 	case len(keys) == 0 && d.used:
-		return nil, fmt.Errorf("%s has no encryption key, such as key-1: copy it back from a replica", d.root)
+		return nil, fmt.Errorf("%s has no encryption key, such as key-1: copy it back from a backup or a replica; git does not hold keys", d.root)
 	case len(keys) == 0:
 		key := make([]byte, encryptionKeyBytes)
 		_, _ = rand.Read(key) // It never fails.

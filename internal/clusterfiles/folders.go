@@ -5,17 +5,18 @@ import (
 	"context"
 	"crypto/x509"
 	"embed"
-	"net"
 	"slices"
 	"strings"
 	"text/template"
+
+	"go.yaml.in/yaml/v3"
 )
 
-// The ports are those of templates/slim-cp.yaml.
 const (
-	northboundPort = "50051"
-	southboundPort = "50052"
-	clusterPort    = "50053"
+	replicaFileName = "slim-cp.yaml"
+	operatorCAName  = "operator-ca"
+	// installedAt is where a replica's machine has its folder.
+	installedAt = "/etc/slim-cp"
 )
 
 //go:embed templates
@@ -36,30 +37,44 @@ func render(name string, values map[string]any) ([]byte, error) {
 type sources struct {
 	serverCA, operatorCA, clusterCA ca
 	encryptionKeys                  []file
+	shared                          *yaml.Node // It is nil without shared settings.
+}
+
+// addSource makes a source from the template of its name.
+func (d *directory) addSource(name string) error {
+	content, err := render(name, nil)
+	d.sources = append(d.sources, file{name, content})
+	return err
 }
 
 func (d *directory) openSources(ctx context.Context) (s sources, err error) {
+	if !d.used { // It comes first, so that no key is ever there without it.
+		if err := d.ignoreKeys(ctx); err != nil {
+			return s, err
+		}
+	}
 	if s.serverCA, err = d.openCA(ctx, strings.TrimSuffix(CAFile, ".pem")); err != nil {
 		return s, err
 	}
-	if s.operatorCA, err = d.openCA(ctx, "operator-ca"); err != nil {
+	if s.operatorCA, err = d.openCA(ctx, operatorCAName); err != nil {
 		return s, err
 	}
 	if s.clusterCA, err = d.openCA(ctx, "cluster-ca"); err != nil {
 		return s, err
 	}
 	if !d.has(TopologyFile) {
-		topology, err := render(TopologyFile, nil)
-		if err != nil {
+		if err := d.addSource(TopologyFile); err != nil {
 			return s, err
 		}
-		d.sources = append(d.sources, file{TopologyFile, topology})
+	}
+	if s.shared, err = d.openSettings(ctx); err != nil {
+		return s, err
 	}
 	s.encryptionKeys, err = d.openEncryptionKeys(ctx)
 	return s, err
 }
 
-func (d *directory) updateReplica(ctx context.Context, replica Replica, from sources, renew bool) error {
+func (d *directory) updateReplica(ctx context.Context, replica Replica, from sources, renew bool, c change) error {
 	folder := replica.Folder()
 	// The loopback names serve a tunnel to the console, and the published ports of containers.
 	dialled := slices.Concat([]string{replica.Host}, d.inventory.Addresses, []string{"localhost", "127.0.0.1", "::1"})
@@ -75,19 +90,17 @@ func (d *directory) updateReplica(ctx context.Context, replica Replica, from sou
 		}
 	}
 	files := []file{from.operatorCA.copyIn(folder), from.clusterCA.copyIn(folder)}
-	var keyNames []string
 	for _, key := range from.encryptionKeys {
 		files = append(files, file{folder + "/" + key.name, key.content})
-		keyNames = append(keyNames, key.name)
 	}
-	settings, err := render("slim-cp.yaml", map[string]any{
-		"Name": replica.Name, "Host": replica.Host, "Keys": keyNames,
-		"Advertise": net.JoinHostPort(replica.Host, clusterPort), "Join": withPort(d.inventory.hosts(), clusterPort),
-	})
+	if err := d.update(ctx, files...); err != nil {
+		return err
+	}
+	wanted, err := d.replicaFile(replica, from)
 	if err != nil {
 		return err
 	}
-	return d.update(ctx, append(files, file{folder + "/slim-cp.yaml", settings})...)
+	return d.updateReplicaFile(ctx, replica, wanted, c)
 }
 
 func (d *directory) updateOperator(ctx context.Context, name string, from sources, renew bool) error {
@@ -99,10 +112,14 @@ func (d *directory) updateOperator(ctx context.Context, name string, from source
 	if err := d.updateLeaf(ctx, wanted, renew); err != nil {
 		return err
 	}
-	servers := strings.Join(withPort(d.inventory.hosts(), northboundPort), ",")
+	servers := strings.Join(withPort(d.inventory.hosts(), from.port("northbound")), ",")
 	contexts, err := render(ContextsFile, map[string]any{"Name": name, "Servers": servers})
 	if err != nil {
 		return err
 	}
-	return d.update(ctx, from.serverCA.copyIn(folder), file{folder + "/" + ContextsFile, contexts})
+	invitations, err := render(InvitationsFile, map[string]any{"Addresses": withPort(d.inventory.dialledHosts(), from.port("southbound"))})
+	if err != nil {
+		return err
+	}
+	return d.update(ctx, from.serverCA.copyIn(folder), file{folder + "/" + ContextsFile, contexts}, file{folder + "/" + InvitationsFile, invitations})
 }

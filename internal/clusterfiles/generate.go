@@ -1,17 +1,25 @@
 package clusterfiles
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
+
+	"go.yaml.in/yaml/v3"
 )
 
 // The files that the next commands name.
 const (
 	CAFile       = "ca.pem"
 	TopologyFile = "fleet.yaml"
-	ContextsFile = "contexts.yaml" // in an operator's folder
+	SettingsFile = "all-replicas.yaml"
+
+	// These are in an operator's folder.
+	ContextsFile    = "contexts.yaml"
+	InvitationsFile = "invitations.yaml"
 )
 
 const replicasFolder = "replicas"
@@ -35,7 +43,8 @@ func OperatorFolder(name string) string { return "operators/" + name }
 type Request struct {
 	Hosts     []string
 	Addresses []string // further hosts that lead to the replicas, such as a load balancer
-	Operators []string
+	Operators []string // They become administrators.
+	Readers   []string
 	Remove    []string // replicas, addresses and operators; their folders stay
 	Renew     bool
 }
@@ -51,18 +60,35 @@ func (r *Request) Normalize() (err error) {
 	if r.Addresses, err = parseHosts(r.Addresses); err != nil {
 		return err
 	}
-	return checkOperators(r.Operators)
+	for _, name := range r.Readers {
+		if slices.Contains(r.Operators, name) {
+			return fmt.Errorf("%.80q cannot be both an administrator and a reader", name)
+		}
+	}
+	return checkOperators(slices.Concat(r.Operators, r.Readers))
 }
 
 // Result describes the directory after a run.
 type Result struct {
-	First      bool // no run came before
-	Replicas   []Replica
-	Added      []Replica
-	Operators  []string
+	First    bool // no run came before
+	Replicas []Replica
+	Added    []Replica
+	Retired  []Replica
+	// Restart names the replicas whose files have changed in more than SIGHUP reads.
+	Restart []string
+	// Operators are all who have a folder. Readers are those among them who can change nothing.
+	Operators, Readers []string
+	// Grants are the roles in the generated files. Without any, each operator's certificate is an administrator's.
+	Grants []Grant
+	// AccessChanged says that the run concerns who has which role.
+	AccessChanged bool
+	// OtherRoles names the replicas whose edited files grant other roles.
+	OtherRoles []string
 	Southbound []string // the HOST:PORTs that sites dial
 	Written    []string // the new and changed files within the directory
-	Warnings   []string
+	// Issued counts the new certificates, and Kept those that are the user's own.
+	Issued, Kept int
+	Warnings     []string
 }
 
 // Changed reports whether the run has written to a folder.
@@ -82,39 +108,70 @@ func Generate(ctx context.Context, root string, request Request) (Result, error)
 	if err != nil {
 		return Result{}, err
 	}
-	before := d.inventory.hosts()
-	if d.warnings, err = d.inventory.change(request); err != nil {
-		return Result{}, err
-	}
 	from, err := d.openSources(ctx)
 	if err != nil {
 		return Result{}, err
 	}
+	d.inventory.Settings = from.shared != nil
+	c, err := d.inventory.apply(request, from.hasRoles())
+	if err != nil {
+		return Result{}, err
+	}
+	d.warnings = append(d.warnings, c.warnings...)
+	// The replicas' files differ only in their names and addresses, so one stands for all.
+	sample, err := d.replicaFile(d.inventory.Replicas[0], from)
+	if err != nil {
+		return Result{}, err
+	}
+	if err := cmp.Or(d.checkSettings(sample, from), d.checkRoles(sample.settings, request, c)); err != nil {
+		return Result{}, err
+	}
 	for _, replica := range d.inventory.Replicas {
-		if err := d.updateReplica(ctx, replica, from, request.Renew); err != nil {
+		if err := d.updateReplica(ctx, replica, from, request.Renew, c); err != nil {
 			return Result{}, err
 		}
+	}
+	if len(d.refusals) > 0 {
+		return Result{}, refusal(d.refusals)
 	}
 	for _, name := range d.inventory.Operators {
 		if err := d.updateOperator(ctx, name, from, request.Renew); err != nil {
 			return Result{}, err
 		}
+		d.warnOfOtherName(ctx, name, sample.settings)
 	}
-	return d.result(before), d.commit()
+	if request.Renew && d.issued == 0 {
+		return Result{}, fmt.Errorf("--renew can renew nothing: all %d certificates in %s are your own, or their keys are; delete those that it should issue", d.kept, root)
+	}
+	if err := d.commit(); err != nil {
+		return Result{}, err
+	}
+	d.warnOfOpenKeys()
+	return d.result(c, from, sample.settings), nil
 }
 
-func (d *directory) result(hostsBefore []string) Result {
-	dialled := d.inventory.Addresses
-	if len(dialled) == 0 {
-		dialled = d.inventory.hosts()
-	}
+// refusal is an error of several lines.
+type refusal []string
+
+func (r refusal) Error() string { return strings.Join(r, "\n") }
+
+// Lines lets a command print each reason as an error of its own.
+func (r refusal) Lines() []string { return r }
+
+func (d *directory) result(c change, from sources, settings *yaml.Node) Result {
 	result := Result{
-		First: !d.used, Replicas: d.inventory.Replicas, Operators: d.inventory.Operators,
-		Southbound: withPort(dialled, southboundPort), Warnings: union(d.warnings),
+		First: !d.used, Replicas: d.inventory.Replicas, Added: c.added, Retired: c.retired, Restart: d.restart,
+		Operators: d.inventory.Operators, OtherRoles: d.otherRoles,
+		AccessChanged: d.accessChanged || len(c.newReaders) > 0 || len(c.removedOperators) > 0,
+		Southbound:    withPort(d.inventory.dialledHosts(), from.port("southbound")),
+		Issued:        d.issued, Kept: d.kept, Warnings: union(d.warnings),
 	}
-	for _, replica := range result.Replicas {
-		if !slices.Contains(hostsBefore, replica.Host) {
-			result.Added = append(result.Added, replica)
+	if listeners := northbound(settings); len(listeners) > 0 {
+		result.Grants = grantsOf(listeners[0])
+	}
+	for _, name := range result.Operators {
+		if roleOf(settings, name) == roleReader {
+			result.Readers = append(result.Readers, name)
 		}
 	}
 	for _, written := range slices.Concat(d.sources, d.derived) {

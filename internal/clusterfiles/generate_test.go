@@ -35,6 +35,33 @@ func generate(t *testing.T, request Request) Result {
 	return result
 }
 
+func write(name string, content []byte) error { return os.WriteFile(name, content, 0o600) }
+
+// wantRefusal checks that a run fails with some texts, and changes nothing.
+func wantRefusal(t *testing.T, request Request, texts ...string) {
+	t.Helper()
+	before := contents(t)
+	_, err := Generate(t.Context(), ".", request)
+	if err == nil {
+		t.Fatalf("%+v is accepted", request)
+	}
+	wantTexts(t, err.Error(), texts...)
+	if !maps.Equal(before, contents(t)) {
+		t.Errorf("%+v is refused, but has changed files", request)
+	}
+}
+
+func wantTexts(t *testing.T, got string, texts ...string) {
+	t.Helper()
+	for _, text := range texts {
+		if !strings.Contains(got, text) {
+			t.Errorf("want %q in %q", text, got)
+		}
+	}
+}
+
+func warningsOf(result Result) string { return strings.Join(result.Warnings, "\n") }
+
 func contents(t *testing.T) map[string]string {
 	t.Helper()
 	all := map[string]string{}
@@ -135,10 +162,10 @@ func TestLaterRunsChangeOnlyWhatTheyMust(t *testing.T) {
 		added   int
 	}{
 		"the same": {three, "", 0},
-		"operator": {Request{Operators: []string{"alice@example.org"}}, "inventory.json", 4},
-		"replica":  {Request{Hosts: []string{"cp-4"}}, "contexts.yaml inventory.json slim-cp.yaml", 8},
-		"remove":   {Request{Remove: []string{"cp-3"}}, "contexts.yaml inventory.json slim-cp.yaml", 0},
-		"address":  {Request{Addresses: []string{"lb"}}, "inventory.json server.key server.pem", 0},
+		"operator": {Request{Operators: []string{"alice@example.org"}}, "inventory.json", 5},
+		"replica":  {Request{Hosts: []string{"cp-4"}}, "contexts.yaml inventory.json invitations.yaml slim-cp.yaml", 8},
+		"remove":   {Request{Remove: []string{"cp-3"}}, "contexts.yaml inventory.json invitations.yaml slim-cp.yaml", 0},
+		"address":  {Request{Addresses: []string{"lb"}}, "inventory.json invitations.yaml server.key server.pem", 0},
 		"renew":    {Request{Renew: true}, "cluster.key cluster.pem inventory.json operator.key operator.pem server.key server.pem", 0},
 	} {
 		t.Run(name, func(t *testing.T) {

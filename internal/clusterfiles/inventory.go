@@ -13,22 +13,42 @@ import (
 const (
 	inventoryFile = "inventory.json"
 	firstOperator = "admin"
+
+	// markedFormat is the format of a directory with roles or shared settings. Other directories name
+	// no format, and 0.4.0 can go on managing them.
+	markedFormat = 2
+	// mark keeps 0.4.0 out of such a directory, since its next run would strip the roles and settings from
+	// the replicas' files. That version ignores the format, but refuses an operator of this name, and quotes it.
+	mark = "NOT DAMAGED: this directory needs slim-cp 0.5.0 or later"
 )
+
+var errNewerFormat = errors.New("a newer slim-cp has written it: use that version")
 
 // inventory is what one run leaves for the next.
 type inventory struct {
+	Format    int       `json:"format,omitempty"`
 	Replicas  []Replica `json:"replicas"`
 	Addresses []string  `json:"addresses,omitempty"`
-	Operators []string  `json:"operators"`
+	// Operators have a folder each, whatever their role.
+	Operators []string `json:"operators"`
+	// Roles has the role that runs have given to each operator. It is nil until a run needs roles.
+	Roles map[string]string `json:"roles,omitzero"`
+	// Settings says that the replicas' files have shared settings, which must not vanish with a lost file.
+	Settings bool `json:"settings,omitempty"`
 	// Digests has the SHA-256 of each generated file, and that of its version before. The inventory is
 	// written ahead of the files, so after an interrupted run neither version is taken for an edit.
 	Digests map[string][]string `json:"digests"`
 }
 
 func (v *inventory) decode(content []byte) error {
-	if err := json.Unmarshal(input.Text(content), v); err != nil {
+	err := json.Unmarshal(input.Text(content), v)
+	if v.Format > markedFormat { // Another format may give a field another type.
+		return errNewerFormat
+	}
+	if err != nil {
 		return err
 	}
+	v.Operators = slices.DeleteFunc(v.Operators, func(name string) bool { return name == mark })
 	if len(v.Replicas) == 0 || v.Digests == nil {
 		return errors.New("it lacks replicas or digests")
 	}
@@ -37,8 +57,24 @@ func (v *inventory) decode(content []byte) error {
 			return fmt.Errorf("%.80q is not the name of a replica", replica.Name)
 		}
 	}
-	_, err := parseHosts(slices.Concat(v.hosts(), v.Addresses))
+	for name, role := range v.Roles {
+		if !slices.Contains(v.Operators, name) || role != roleAdmin && role != roleReader {
+			return fmt.Errorf("it gives the role %.80q to %.80q, and does not know one of them", role, name)
+		}
+	}
+	_, err = parseHosts(slices.Concat(v.hosts(), v.Addresses))
 	return cmp.Or(err, checkOperators(v.Operators))
+}
+
+func (v *inventory) encode() ([]byte, error) {
+	written := *v
+	written.Format = 0
+	if v.Roles != nil || v.Settings {
+		written.Format = markedFormat
+		written.Operators = slices.Concat(v.Operators, []string{mark})
+	}
+	content, err := json.MarshalIndent(written, "", "  ")
+	return append(content, '\n'), err
 }
 
 func (v *inventory) hosts() (hosts []string) {
@@ -48,59 +84,21 @@ func (v *inventory) hosts() (hosts []string) {
 	return hosts
 }
 
-// change removes before it adds, so that a replica can keep its name on another host.
-func (v *inventory) change(request Request) (warnings []string, err error) {
-	before := slices.Clone(v.Replicas)
-	for _, name := range request.Remove {
-		if !v.remove(name) {
-			warnings = append(warnings, fmt.Sprintf("there is no replica, address or operator %.80q to remove", name))
-		}
+// dialledHosts returns the hosts that invitations name.
+func (v *inventory) dialledHosts() []string {
+	if len(v.Addresses) > 0 {
+		return v.Addresses
 	}
-	all := slices.Concat(v.hosts(), request.Hosts)
-	for _, host := range request.Hosts {
-		if slices.Contains(v.hosts(), host) {
-			continue
-		}
-		name := replicaName(host, all)
-		taken := slices.ContainsFunc(v.Replicas, func(other Replica) bool { return other.Name == name })
-		if taken || !validReplicaName.MatchString(name) {
-			return nil, fmt.Errorf("host %s: another replica's name begins the same: give another name or its address", host)
-		}
-		v.Replicas = append(v.Replicas, Replica{Name: name, Host: host})
-	}
-	if len(v.Replicas) == 0 {
-		return nil, ErrNoReplicas
-	}
-	stays := func(old Replica) bool {
-		return slices.ContainsFunc(v.Replicas, func(replica Replica) bool { return replica.Name == old.Name })
-	}
-	if len(before) > 0 && !slices.ContainsFunc(before, stays) {
-		return nil, errors.New("the new replicas would form a second cluster: add them first, and remove the others when they have joined")
-	}
-	v.Addresses, v.Operators = union(v.Addresses, request.Addresses), union(v.Operators, request.Operators)
-	if len(v.Operators) == 0 {
-		if len(before) > 0 {
-			return nil, errors.New("no operator would be left: add another one first")
-		}
-		v.Operators = []string{firstOperator}
-	}
-	if count := len(v.Replicas); count%2 == 0 {
-		warnings = append(warnings, fmt.Sprintf("%d replicas survive no more failures than %d", count, count-1))
-	}
-	return warnings, nil
+	return v.hosts()
 }
 
-func (v *inventory) remove(name string) (found bool) {
-	host, _ := parseHost(name) // An operator's name need not be a host.
-	named := func(entry string) bool {
-		matches := entry == name || entry == host
-		found = found || matches
-		return matches
-	}
-	v.Replicas = slices.DeleteFunc(v.Replicas, func(r Replica) bool { return named(r.Name) || named(r.Host) })
-	v.Addresses = slices.DeleteFunc(v.Addresses, named)
-	v.Operators = slices.DeleteFunc(v.Operators, named)
-	return found
+// hasIssued reports whether an operator has ever had a folder. The digests outlive an operator's removal.
+func (v *inventory) hasIssued(operator string) bool {
+	return v.Digests[OperatorFolder(operator)+"/"+ContextsFile] != nil
+}
+
+func (v *inventory) hasReplica(name string) bool {
+	return slices.ContainsFunc(v.Replicas, func(replica Replica) bool { return replica.Name == name })
 }
 
 // union returns the entries of all lists in their order, each once.

@@ -48,6 +48,7 @@ func (d *directory) updateLeaf(ctx context.Context, wanted leaf, renew bool) err
 		return err
 	}
 	if certificateEdited || keyEdited {
+		d.kept++
 		d.warnf("%s or its key was edited, so both stay: delete them to get new ones", d.path(certificate.name))
 		return nil
 	}
@@ -65,6 +66,7 @@ func (d *directory) updateLeaf(ctx context.Context, wanted leaf, renew bool) err
 	if err != nil {
 		return err
 	}
+	d.issued++
 	d.replace(key, newKey)
 	d.replace(certificate, newChain)
 	return nil

@@ -76,7 +76,7 @@ func replicaName(host string, all []string) string {
 		}
 		return "ip-" + strings.NewReplacer(".", "-", ":", "-").Replace(host)
 	}
-	label, _, _ := strings.Cut(host, ".")
+	label := firstLabel(host)
 	for _, other := range all {
 		if other != host && strings.HasPrefix(other+".", label+".") {
 			return host

@@ -8,6 +8,7 @@ import (
 	"io"
 	"io/fs"
 	"os"
+	"path/filepath"
 	"strings"
 	"sync"
 	"time"
@@ -67,6 +68,27 @@ func WithStdin(ctx context.Context, stdin io.Reader) context.Context {
 	return context.WithValue(ctx, streamsKey{}, &streams{stdin: stdin})
 }
 
+type overlayKey struct{}
+
+// overlay lets the files of one folder stand in for those of another.
+type overlay struct{ covered, folder string }
+
+// WithOverlay returns a context in which a file below covered is read from folder, if that has it.
+func WithOverlay(ctx context.Context, covered, folder string) context.Context {
+	return context.WithValue(ctx, overlayKey{}, overlay{covered, folder})
+}
+
+func overlaid(ctx context.Context, path string) string {
+	if o, ok := ctx.Value(overlayKey{}).(overlay); ok {
+		if name, below := strings.CutPrefix(path, o.covered+"/"); below {
+			if _, err := os.Stat(filepath.Join(o.folder, name)); err == nil {
+				return filepath.Join(o.folder, name)
+			}
+		}
+	}
+	return path
+}
+
 // Read returns the bytes of a file as they are. It blocks for a pipe until that or the
 // context ends. A pipe is opened once: later calls return the same bytes. The error is a
 // *fs.PathError.
@@ -75,6 +97,7 @@ func Read(ctx context.Context, path string, kind Kind) ([]byte, error) {
 	if !ok {
 		all = ofProcess
 	}
+	path = overlaid(ctx, path)
 	var info fs.FileInfo
 	var err error
 	if path != Stdin {

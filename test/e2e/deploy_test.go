@@ -30,7 +30,9 @@ func TestDeployGuide(t *testing.T) {
 	s.want("slim-cp topology show", "shared_secret")
 	s.want("cat fleet.yaml", page.Section(t, "deploy.md", "5. Say which groups to link")[0].Text)
 	s.section("deploy.md", "5. Say which groups to link")
-	s.section("deploy.md", "6. Invite the hub")
+	s.shell(workstation, "cp -r operators/admin local")
+	s.write(filepath.Join(s.folder, "local/invitations.yaml"), s.localize(workstation, s.shell(workstation, "cat local/invitations.yaml")))
+	s.shell(workstation, "SLIM_CP_CONTEXTS_FILE=local/contexts.yaml\n"+page.Section(t, "deploy.md", "6. Invite the hub")[0].Text)
 	s.want("slim-cp group join - < hub.invitation; slim-cp snapshot save saved", "secrets with key")
 	s.section("../README.md", "Run a cluster")
 	if status := s.shell(workstation, "slim-cp cluster status --wait"); strings.Contains(status, "differs") {
@@ -95,6 +97,6 @@ func TestGeneratePrintsCommands(t *testing.T) {
 		}
 	}
 	s.want(script.String()+"pwd", "/it's $a dir\n", "replicas/ip-2001-db8--1/slim-cp.yaml root@[2001:db8::1]:/etc/slim-cp/",
-		"group invite hub --address [2001:db8::1]:50052,192.0.2.1:50052,cp-3:50052 --ca-file ca.pem")
+		"group invite hub\n")
 	s.want("slim-cp config generate cp-1 --renew --dir mistyped || echo exit $?; test ! -e mistyped", "exit 2")
 }

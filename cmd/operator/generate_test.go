@@ -1,0 +1,143 @@
+package operator
+
+import (
+	"context"
+	"crypto/tls"
+	"encoding/json"
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/credentials"
+
+	"github.com/slim-cp/slim-cp/internal/site"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+)
+
+func generateLine(t *testing.T, arguments string) outcome {
+	t.Helper()
+	return run(t, Options{}, strings.Fields("config generate "+arguments)...)
+}
+
+func TestGenerateSaysWhatItDoes(t *testing.T) {
+	isolate(t)
+	for _, step := range []struct {
+		arguments, begins string
+		says              []string
+	}{
+		{"cp-1 cp-2 cp-3 --operator admin,alice", "Wrote the files of a new cluster of 3 replica(s)", []string{"git is no backup", "group invite hub > hub.invitation"}},
+		{"", "This is the existing cluster", []string{"No file has changed."}},
+		{"--renew", "This is the existing cluster", []string{"Renewed 8 of 8 certificate(s).", "As root on cp-1, cp-2, cp-3:", "systemctl reload"}},
+		{"--reader bob", "This is the existing cluster", []string{
+			"- admin: admin, alice\n- reader: bob\n- Nobody else.", "0.4.0 needs a restart", "operators/bob (hand it over only now",
+		}},
+		{"--remove alice", "This is the existing cluster", []string{"- admin: admin\n- reader: bob\n", "systemctl reload"}},
+		{"cp-4 --remove cp-3", "Added cp-4 to the existing cluster", []string{"3 replica(s): cp-1, cp-2, cp-4.", "data directory", "cluster remove cp-3"}},
+	} {
+		got := generateLine(t, step.arguments)
+		wantOutcome(t, got, ExitDone, step.says...)
+		if !strings.HasPrefix(got.stdout, step.begins) || got.stderr != "" {
+			t.Errorf("%q prints:\n%s%s", step.arguments, got.stdout, got.stderr)
+		}
+		// Whoever pastes the steps must be an administrator in the later ones.
+		if last := got.stdout[strings.LastIndex(got.stdout, "SLIM_CP_CONTEXT="):]; strings.HasPrefix(last, "SLIM_CP_CONTEXT=bob") {
+			t.Errorf("%q leaves a reader's context:\n%s", step.arguments, got.stdout)
+		}
+	}
+	writeFile(t, "slim-cluster/all-replicas.yaml", "cluster: {snapshots: {retain: 72}}")
+	wantOutcome(t, generateLine(t, ""), ExitDone, "cp-1, cp-2, cp-4, one at a time", "systemctl restart")
+
+	var document struct {
+		New   bool `json:"new_cluster"`
+		Roles map[string][]string
+	}
+	if err := json.Unmarshal([]byte(generateLine(t, "-o json").stdout), &document); err != nil || fmt.Sprint(document) != "{false map[admin:[admin] reader:[bob]]}" {
+		t.Errorf("%v: %v", document, err)
+	}
+}
+
+func TestHostNamedLikeAFlag(t *testing.T) {
+	isolate(t)
+	for _, arguments := range []string{"renew", "Renew", "cp-1 remove cp-3", "cp-1 operator alice", "cp-1 reader bob", "cp-1 dir a", "cp-1 output json", "help"} {
+		wantOutcome(t, generateLine(t, arguments), ExitUsage, "named like a flag")
+	}
+	if _, err := os.Stat(defaultClusterDir); err == nil {
+		t.Error("a refused run has made the directory")
+	}
+	wantOutcome(t, generateLine(t, "renew. reader.example.org"), ExitDone, "replicas/renew/", "replicas/reader/")
+}
+
+func TestGeneratedFilesPassTheirCheck(t *testing.T) {
+	isolate(t)
+	check := func(file string) outcome { return run(t, Options{}, "config", "check", "--strict", file) }
+	for _, arguments := range []string{"cp-1 cp-2 cp-3", "--reader bob"} {
+		wantOutcome(t, generateLine(t, arguments), ExitDone)
+		for _, file := range []string{"replicas/cp-1/slim-cp.yaml", "all-replicas.yaml", "fleet.yaml"} {
+			wantOutcome(t, check("slim-cluster/"+file), ExitDone, "is valid")
+		}
+	}
+	writeFile(t, "slim-cluster/all-replicas.yaml", "limits: {links: many}")
+	wantOutcome(t, check("slim-cluster/all-replicas.yaml"), ExitFailed, "limits.links")
+	t.Chdir("slim-cluster/replicas/cp-2")
+	wantOutcome(t, check("slim-cp.yaml"), ExitDone)
+	writeFile(t, "key-1", "short")
+	wantOutcome(t, check("slim-cp.yaml"), ExitFailed, "encryption.keys")
+}
+
+type inviter struct {
+	slimcppb.UnimplementedSiteServiceServer
+}
+
+func (inviter) Invite(context.Context, *slimcppb.InviteRequest) (*slimcppb.InviteResponse, error) {
+	return &slimcppb.InviteResponse{}, nil
+}
+
+func TestInviteTakesAddressesAndCAFromTheOperatorsFolder(t *testing.T) {
+	isolate(t)
+	wantOutcome(t, generateLine(t, "cp-1 cp-2 cp-3"), ExitDone)
+	pair, err := tls.LoadX509KeyPair("slim-cluster/replicas/cp-1/server.pem", "slim-cluster/replicas/cp-1/server.key")
+	if err != nil {
+		t.Fatal(err)
+	}
+	server, listener := grpc.NewServer(grpc.Creds(credentials.NewServerTLSFromCert(&pair))), listen(t)
+	slimcppb.RegisterSiteServiceServer(server, inviter{})
+	go func() { _ = server.Serve(listener) }()
+	t.Cleanup(server.Stop)
+	t.Setenv(contextsVariable, "slim-cluster/operators/admin/contexts.yaml")
+	invite := func(flags string) outcome {
+		return run(t, Options{}, strings.Fields("group invite berlin --context admin --server "+listener.Addr().String()+" "+flags)...)
+	}
+	want := func(flags, addresses string, authorities int, warned bool) {
+		t.Helper()
+		got := invite(flags)
+		line, err := site.Decode(got.stdout)
+		if err != nil {
+			t.Fatalf("%q: %v\n%s", flags, err, got.stderr)
+		}
+		if strings.Join(line.GetAddresses(), ",") != addresses || len(line.GetAuthorities()) != authorities {
+			t.Errorf("%q: the invitation has %q and %d CAs", flags, line.GetAddresses(), len(line.GetAuthorities()))
+		}
+		if strings.Contains(got.stderr, "--ca-file slim-cluster/operators/admin/ca.pem") != warned {
+			t.Errorf("%q: %s", flags, got.stderr)
+		}
+	}
+	var both []byte
+	for _, name := range []string{"ca", "cluster-ca"} {
+		certificate, _ := os.ReadFile("slim-cluster/" + name + ".pem")
+		both = append(both, certificate...)
+	}
+	writeFile(t, "both.pem", string(both))
+	want("", "cp-1:50052,cp-2:50052,cp-3:50052", 1, false)
+	want("--ca-file both.pem", "cp-1:50052,cp-2:50052,cp-3:50052", 2, false)
+	want("--address lb:443", "lb:443", 0, true)
+	want("--address lb:443 --ca-file both.pem", "lb:443", 2, false)
+	wantOutcome(t, generateLine(t, "--address slim-cp.example.org"), ExitDone)
+	want("", "slim-cp.example.org:50052", 1, false)
+
+	// With another CA the command may be talking to another cluster.
+	wantOutcome(t, invite("--tls.ca_file both.pem"), ExitUsage, "--address is missing")
+	writeFile(t, "slim-cluster/operators/admin/invitations.yaml", "ca_file: ca.pem")
+	wantOutcome(t, invite(""), ExitFailed, "invitations.yaml has no addresses")
+}

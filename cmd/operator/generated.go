@@ -1,0 +1,201 @@
+package operator
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/slim-cp/slim-cp/internal/clusterfiles"
+)
+
+// nextStep is something that the user does with generated files.
+type nextStep struct {
+	text     string
+	commands []string
+}
+
+// printGenerated says what "config generate" has done, and what the user does next.
+func printGenerated(command *cobra.Command, dir string, request clusterfiles.Request, result clusterfiles.Result) error {
+	var text strings.Builder
+	text.WriteString(generatedSummary(dir, request, result))
+	if result.AccessChanged || len(result.Grants) > 0 && len(request.Operators)+len(request.Readers) > 0 {
+		text.WriteString("\n" + accessSummary(result))
+	}
+	enter := nextStep{"The directory has the keys of the CAs: keep it private, and back it up", []string{"cd " + shellWord(dir)}}
+	var steps []any
+	for _, step := range slices.Concat([]nextStep{enter}, replicaSteps(result), operatorSteps(result), retiringSteps(result), siteSteps(result)) {
+		text.WriteString("\n" + indented(step.text+":", step.commands))
+		steps = append(steps, map[string]any{"text": step.text, "commands": step.commands})
+	}
+	replicas := mapped(result.Replicas, func(replica clusterfiles.Replica) any {
+		return map[string]any{"name": replica.Name, "host": replica.Host, "folder": replica.Folder()}
+	})
+	roles := map[string]any{}
+	for _, grant := range result.Grants {
+		roles[grant.Role] = append([]string{}, grant.Names...)
+	}
+	return Print(command, text.String(), map[string]any{
+		"dir": dir, "new_cluster": result.First, "replicas": replicas, "operators": result.Operators, "roles": roles,
+		"addresses": result.Southbound, "written": append([]string{}, result.Written...), "steps": steps,
+	}, result.Written...)
+}
+
+// generatedSummary begins with whether the run has made a cluster or added to one, since the same command does both.
+func generatedSummary(dir string, request clusterfiles.Request, result clusterfiles.Result) string {
+	dir, size := printable(dir), counted(len(result.Replicas), "replica")
+	hosts := func(replicas []clusterfiles.Replica) string {
+		return strings.Join(mapped(replicas, func(replica clusterfiles.Replica) string { return replica.Host }), ", ")
+	}
+	var lines []string
+	switch {
+	case result.First:
+		return fmt.Sprintf("Wrote the files of a new cluster of %s into %s.\n", size, dir) +
+			"Never copy them over those of a running cluster, which would lose its encryption key.\n" +
+			"A .gitignore keeps the keys out of git, so git is no backup of this directory.\n"
+	case len(result.Added) > 0:
+		lines = append(lines, fmt.Sprintf("Added %s to the existing cluster in %s.", hosts(result.Added), dir),
+			fmt.Sprintf("It now has %s: %s.", size, hosts(result.Replicas)))
+	default:
+		lines = append(lines, fmt.Sprintf("This is the existing cluster in %s, with %s: %s.", dir, size, hosts(result.Replicas)))
+	}
+	if request.Renew {
+		lines = append(lines, fmt.Sprintf("Renewed %d of %s.", result.Issued, counted(result.Issued+result.Kept, "certificate")))
+	}
+	if len(result.Written) == 0 {
+		lines = append(lines, "No file has changed.")
+	} else {
+		lines = append(lines, fmt.Sprintf("Wrote %s.", counted(len(result.Written), "file")))
+	}
+	return strings.Join(lines, "\n") + "\n"
+}
+
+// accessSummary says who keeps access. Its lines are not indented, since indented lines are commands.
+func accessSummary(result clusterfiles.Result) string {
+	heading := "Access, once the replicas have read their new files"
+	if len(result.OtherRoles) > 0 {
+		heading += " (not at " + strings.Join(result.OtherRoles, ", ") + ", whose files were edited)"
+	}
+	lines := []string{heading + ":"}
+	everybody := false
+	for _, grant := range result.Grants {
+		who := slices.Clone(grant.Names)
+		if grant.Claims {
+			who = append(who, "tokens with its claims")
+		}
+		everybody = everybody || slices.Contains(grant.Names, "*")
+		lines = append(lines, printable("- "+grant.Role+": "+strings.Join(who, ", ")))
+	}
+	switch {
+	case len(result.Grants) == 0:
+		lines = append(lines, "- There are no roles, so each caller who gets in has the default role of the listener.")
+	case !everybody:
+		lines = append(lines, "- Nobody else. To keep a certificate that was issued by hand, name it under northbound.roles in "+clusterfiles.SettingsFile+".")
+	}
+	return strings.Join(lines, "\n") + "\n"
+}
+
+// replicaSteps bring the folders that have changed into service.
+func replicaSteps(result clusterfiles.Result) (steps []nextStep) {
+	const openToService = "chown -R root:slim-cp /etc/slim-cp && chmod -R g+rX,o= /etc/slim-cp"
+	var copies, added, restarted, reloaded []string
+	for _, replica := range result.Replicas {
+		switch {
+		case slices.Contains(result.Added, replica):
+			added = append(added, replica.Name)
+			copies = append(copies, "ssh root@"+replica.Host+" mkdir -p /etc/slim-cp")
+		case !result.Changed(replica.Folder()):
+			continue
+		case slices.Contains(result.Restart, replica.Name):
+			restarted = append(restarted, replica.Name)
+		default:
+			reloaded = append(reloaded, replica.Name)
+		}
+		copies = append(copies, "scp "+replica.Folder()+"/* "+shellWord("root@"+bracketed(replica.Host)+":/etc/slim-cp/"))
+	}
+	if len(copies) > 0 {
+		steps = append(steps, nextStep{"Copy each replica's folder to its machine", copies})
+	}
+	if len(added) > 0 {
+		text := "Start the service, as root on " + strings.Join(added, ", ")
+		if !result.First && len(result.Retired) > 0 {
+			text += " (if the machine was a replica under another name, first move its data directory /var/lib/slim-cp aside)"
+		}
+		steps = append(steps, nextStep{text, []string{"systemd-sysusers slim-cp.conf", openToService, "systemctl enable --now slim-cp"}})
+	}
+	if len(restarted) > 0 {
+		steps = append(steps, nextStep{
+			"As root on " + strings.Join(restarted, ", ") + `, one at a time, with "slim-cp cluster status --wait" in between`,
+			[]string{openToService, "systemctl restart slim-cp"},
+		})
+	}
+	if len(reloaded) > 0 {
+		text := "As root on " + strings.Join(reloaded, ", ")
+		if result.AccessChanged {
+			text += " (a replica of 0.4.0 needs a restart for new roles)"
+		}
+		steps = append(steps, nextStep{text, []string{openToService, "systemctl reload slim-cp"}})
+	}
+	return steps
+}
+
+// bracketed returns a host as it stands before a colon.
+func bracketed(host string) string {
+	if strings.Contains(host, ":") {
+		return "[" + host + "]"
+	}
+	return host
+}
+
+// operatorSteps leave the shell with the context of an administrator, which the later steps need.
+func operatorSteps(result clusterfiles.Result) (steps []nextStep) {
+	connect := func(name, text string) nextStep {
+		folder := clusterfiles.OperatorFolder(name)
+		return nextStep{"Connect as " + name + ", who needs only the folder " + folder + text, []string{
+			fmt.Sprintf(`export SLIM_CP_CONTEXT=%s %s="$PWD/%s/%s"`, name, contextsVariable, folder, clusterfiles.ContextsFile),
+			fmt.Sprint("slim-cp cluster status --wait --expect-replicas ", len(result.Replicas)),
+		}}
+	}
+	var administrators []nextStep
+	for _, name := range result.Operators {
+		changed := result.Changed(clusterfiles.OperatorFolder(name))
+		switch {
+		case !slices.Contains(result.Readers, name):
+			if changed || len(administrators) == 0 {
+				administrators = append(administrators, connect(name, ""))
+			}
+		case changed && result.AccessChanged:
+			steps = append(steps, connect(name, " (hand it over only now: a replica without roles takes a reader for an administrator)"))
+		case changed:
+			steps = append(steps, connect(name, ""))
+		}
+	}
+	return append(steps, administrators...)
+}
+
+// retiringSteps take replicas out of the cluster. Dropping one from the files leaves it a member.
+func retiringSteps(result clusterfiles.Result) []nextStep {
+	if len(result.Retired) == 0 {
+		return nil
+	}
+	return []nextStep{{
+		`Take the old replicas out of the cluster, one at a time; "cluster leave" at one that still runs is gentler on its nodes`,
+		mapped(result.Retired, func(replica clusterfiles.Replica) string { return "slim-cp cluster remove " + replica.Name }),
+	}}
+}
+
+// siteSteps lead from running replicas to the first site.
+func siteSteps(result clusterfiles.Result) []nextStep {
+	if !result.First {
+		return []nextStep{{"To invite a site", []string{"slim-cp group invite NAME > NAME.invitation"}}}
+	}
+	return []nextStep{
+		{"Apply the topology", []string{"slim-cp topology apply " + clusterfiles.TopologyFile}},
+		{"Invite the hub, and then each other site by its own name", []string{"slim-cp group invite hub > hub.invitation"}},
+		{"Copy the invitation to the site, and join there; only the hub needs an external endpoint", []string{
+			"sudo slim-cp group join hub.invitation --dir /etc/slim --external-endpoint HOST:46359",
+			"sudo systemctl enable --now slim-cp-sidecar slim-cp-node",
+		}},
+	}
+}

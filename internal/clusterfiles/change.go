@@ -1,0 +1,153 @@
+package clusterfiles
+
+import (
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"strings"
+)
+
+// change is what a request has done to the inventory.
+type change struct {
+	// added are on a host that had no replica. founded are those among them whose name is new too.
+	added, founded []Replica
+	// retired are the replicas whose names are gone.
+	retired []Replica
+	// removedOperators are to lose their access.
+	removedOperators []string
+	newReaders       []string
+	warnings         []string
+}
+
+// apply removes before it adds, so that a replica can keep its name on another host.
+func (v *inventory) apply(request Request, sharedRoles bool) (change, error) {
+	var c change
+	before := inventory{Replicas: slices.Clone(v.Replicas), Operators: slices.Clone(v.Operators)}
+	for _, name := range request.Remove {
+		v.remove(name, &c)
+	}
+	if err := refuseSecondList(before.Replicas, v.Replicas, request.Hosts); err != nil {
+		return c, err
+	}
+	if err := v.addReplicas(request.Hosts); err != nil {
+		return c, err
+	}
+	for _, replica := range v.Replicas {
+		if !slices.Contains(before.hosts(), replica.Host) {
+			c.added = append(c.added, replica)
+		}
+		if !before.hasReplica(replica.Name) {
+			c.founded = append(c.founded, replica)
+		}
+	}
+	for _, replica := range before.Replicas {
+		if !v.hasReplica(replica.Name) {
+			c.retired = append(c.retired, replica)
+		}
+	}
+	first := len(before.Replicas) == 0
+	if !first && len(c.retired) == len(before.Replicas) {
+		return c, errors.New("the new replicas would form a second cluster: add them first, and remove the others when they have joined")
+	}
+	if count := len(v.Replicas); count%2 == 0 {
+		c.warnings = append(c.warnings, fmt.Sprintf("%d replicas survive no more failures than %d", count, count-1))
+	}
+	v.Addresses = union(v.Addresses, request.Addresses)
+
+	if first && len(request.Operators) == 0 {
+		request.Operators = []string{firstOperator}
+	}
+	for _, name := range slices.Concat(request.Operators, request.Readers) {
+		if !slices.Contains(v.Operators, name) && v.hasIssued(name) {
+			c.warnings = append(c.warnings, fmt.Sprintf("%s was removed before, and the old certificate of that name now works again: "+
+				"if another person may have it, remove the name and choose a new one", name))
+		}
+		c.removedOperators = slices.DeleteFunc(c.removedOperators, func(removed string) bool { return removed == name })
+	}
+	v.Operators = union(v.Operators, request.Operators, request.Readers)
+	if len(v.Operators) == 0 {
+		return c, errors.New("no operator would be left: add another one first")
+	}
+	v.giveRoles(request, sharedRoles, &c)
+	return c, nil
+}
+
+func (v *inventory) remove(name string, c *change) {
+	host, _ := parseHost(name) // An operator's name need not be a host.
+	found := false
+	named := func(entry string) bool {
+		matches := entry == name || entry == host
+		found = found || matches
+		return matches
+	}
+	v.Replicas = slices.DeleteFunc(v.Replicas, func(r Replica) bool { return named(r.Name) || named(r.Host) })
+	v.Addresses = slices.DeleteFunc(v.Addresses, named)
+	for _, operator := range union([]string{name, strings.ToLower(name), host}) {
+		// 0.4.0 dropped an operator from the list, and left the access. So a name that it has
+		// removed can be removed again.
+		if slices.Contains(v.Operators, operator) || !found && v.hasIssued(operator) {
+			found = true
+			v.Operators = slices.DeleteFunc(v.Operators, func(other string) bool { return other == operator })
+			c.removedOperators = union(c.removedOperators, []string{operator})
+		}
+	}
+	if !found {
+		c.warnings = append(c.warnings, fmt.Sprintf("there is no replica, address or operator %.80q to remove", name))
+	}
+}
+
+func (v *inventory) addReplicas(hosts []string) error {
+	all := slices.Concat(v.hosts(), hosts)
+	for _, host := range hosts {
+		if slices.Contains(v.hosts(), host) {
+			continue
+		}
+		name := replicaName(host, all)
+		if v.hasReplica(name) || !validReplicaName.MatchString(name) {
+			return fmt.Errorf("host %s: another replica's name begins the same: give another name or its address", host)
+		}
+		v.Replicas = append(v.Replicas, Replica{Name: name, Host: host})
+	}
+	if len(v.Replicas) == 0 {
+		return ErrNoReplicas
+	}
+	return nil
+}
+
+// refuseSecondList refuses hosts that were meant to take the place of the present ones. After
+// cp-1.staging and cp-2.staging, the list cp-1.prod and cp-2.prod is that of another cluster. Adding it
+// would lead the machines of production into staging. A corrected typing error looks the same.
+func refuseSecondList(before, staying []Replica, hosts []string) error {
+	unmatched := map[string]int{}
+	for _, host := range hosts {
+		unmatched[firstLabel(host)]++
+	}
+	for _, replica := range before {
+		label := firstLabel(replica.Host)
+		if unmatched[label] == 0 {
+			return nil
+		}
+		unmatched[label]--
+	}
+	var left []string
+	for _, replica := range staying {
+		if !slices.Contains(hosts, replica.Host) {
+			left = append(left, replica.Host)
+		}
+	}
+	if len(before) < 2 || len(left) == 0 {
+		return nil
+	}
+	return fmt.Errorf("this directory has a cluster with %s, and the hosts repeat its names: for another cluster use another --dir; "+
+		"to replace hosts add --remove %[1]s; to keep them and grow, list them too", strings.Join(left, ","))
+}
+
+// firstLabel returns an IP address whole.
+func firstLabel(host string) string {
+	if net.ParseIP(host) != nil {
+		return host
+	}
+	label, _, _ := strings.Cut(host, ".")
+	return label
+}

@@ -1,0 +1,161 @@
+package clusterfiles
+
+import (
+	"slices"
+
+	"go.yaml.in/yaml/v3"
+
+	"github.com/slim-cp/slim-cp/internal/input"
+)
+
+// patchKey marks a key for deletion, as in the patches of Talos and Kubernetes: {$patch: delete}.
+const patchKey = "$patch"
+
+// merge lays a patch over a tree, and returns the result. It changes base, and shares no node with patch.
+//
+// Maps are merged key by key, and a list gains the items that it lacks. Any other value is replaced, and so
+// is a map whose type changes, because each type has its own keys. An empty value changes nothing: it is
+// what remains of a section whose keys were commented out.
+func merge(base, patch *yaml.Node) *yaml.Node {
+	switch {
+	case patch.Kind == yaml.MappingNode:
+		otherType := lookUp(patch, "type") != nil && lookUp(base, "type") != nil && textAt(patch, "type") != textAt(base, "type")
+		if base == nil || base.Kind != yaml.MappingNode || otherType {
+			base = &yaml.Node{Kind: yaml.MappingNode, Style: patch.Style}
+		}
+		for i := 0; i+1 < len(patch.Content); i += 2 {
+			mergeKey(base, patch.Content[i], patch.Content[i+1])
+		}
+		return base
+	case patch.Kind == yaml.SequenceNode:
+		if base == nil || base.Kind != yaml.SequenceNode {
+			base = &yaml.Node{Kind: yaml.SequenceNode, Style: patch.Style}
+		}
+		generated := base.Content
+		for _, item := range patch.Content {
+			same := func(other *yaml.Node) bool { return item.Kind == yaml.ScalarNode && other.Value == item.Value }
+			if !slices.ContainsFunc(generated, same) {
+				base.Content = append(base.Content, merge(nil, item))
+			}
+		}
+		return base
+	case base != nil && isEmpty(patch):
+		return base
+	}
+	return &yaml.Node{Kind: yaml.ScalarNode, Style: patch.Style, Tag: patch.Tag, Value: patch.Value}
+}
+
+func mergeKey(base, key, value *yaml.Node) {
+	at := indexOf(base, key.Value)
+	deletes := textAt(value, patchKey) == "delete"
+	switch {
+	case deletes && at >= 0:
+		base.Content = slices.Delete(base.Content, at-1, at+1)
+	case deletes:
+	case at < 0:
+		base.Content = append(base.Content, merge(nil, key), merge(nil, value))
+	case isListeners(key.Value) && value.Kind == yaml.SequenceNode:
+		base.Content[at] = mergeListeners(base.Content[at], value)
+	default:
+		base.Content[at] = merge(base.Content[at], value)
+	}
+}
+
+func isListeners(key string) bool { return key == "northbound" || key == "southbound" }
+
+// mergeListeners adds a list of listeners to the generated one. An item that has its endpoint, or none,
+// changes the generated listener.
+func mergeListeners(generated, patch *yaml.Node) *yaml.Node {
+	list := &yaml.Node{Kind: yaml.SequenceNode, Content: []*yaml.Node{generated}}
+	for _, item := range patch.Content {
+		if endpoint := textAt(item, "endpoint"); endpoint == "" || endpoint == textAt(generated, "endpoint") {
+			list.Content[0] = merge(list.Content[0], item)
+		} else {
+			list.Content = append(list.Content, merge(nil, item))
+		}
+	}
+	return list
+}
+
+// nest returns the patch that sets a value at a path.
+func nest(value *yaml.Node, path ...string) *yaml.Node {
+	for _, key := range slices.Backward(path) {
+		value = &yaml.Node{Kind: yaml.MappingNode, Content: []*yaml.Node{{Kind: yaml.ScalarNode, Value: key}, value}}
+	}
+	return value
+}
+
+func isEmpty(node *yaml.Node) bool {
+	return node == nil || node.Kind == yaml.ScalarNode && node.ShortTag() == "!!null"
+}
+
+// indexOf returns the place of a key's value in a map, -1 if it is not there.
+func indexOf(node *yaml.Node, key string) int {
+	if node == nil || node.Kind != yaml.MappingNode {
+		return -1
+	}
+	for i := 0; i+1 < len(node.Content); i += 2 {
+		if node.Content[i].Value == key {
+			return i + 1
+		}
+	}
+	return -1
+}
+
+// lookUp returns the value at a path, nil if it is missing or empty.
+func lookUp(node *yaml.Node, path ...string) *yaml.Node {
+	for _, key := range path {
+		at := indexOf(node, key)
+		if at < 0 || isEmpty(node.Content[at]) {
+			return nil
+		}
+		node = node.Content[at]
+	}
+	return node
+}
+
+func textAt(node *yaml.Node, path ...string) string {
+	if found := lookUp(node, path...); found != nil {
+		return found.Value
+	}
+	return ""
+}
+
+// items returns those of a list. Any other value counts as a list of one.
+func items(node *yaml.Node) []*yaml.Node {
+	switch {
+	case node == nil:
+		return nil
+	case node.Kind == yaml.SequenceNode:
+		return node.Content
+	}
+	return []*yaml.Node{node}
+}
+
+// flatten returns the values of a tree by their paths, such as cluster.join. The first map in a list has
+// the path of the list, so that one listener and a list of one are the same.
+func flatten(node *yaml.Node) map[string][]string {
+	values := map[string][]string{}
+	var walk func(node *yaml.Node, path string)
+	walk = func(node *yaml.Node, path string) {
+		switch {
+		case isEmpty(node):
+		case node.Kind == yaml.MappingNode:
+			for i := 0; i+1 < len(node.Content); i += 2 {
+				walk(node.Content[i+1], input.KeyPath(path, node.Content[i].Value))
+			}
+		case node.Kind == yaml.SequenceNode:
+			for i, item := range node.Content {
+				if i > 0 && item.Kind != yaml.ScalarNode {
+					walk(item, input.ItemPath(path, i))
+				} else {
+					walk(item, path)
+				}
+			}
+		default:
+			values[path] = append(values[path], node.Value)
+		}
+	}
+	walk(node, "")
+	return values
+}

@@ -1,0 +1,242 @@
+package clusterfiles
+
+import (
+	"encoding/json"
+	"fmt"
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/slim-cp/slim-cp/config"
+)
+
+// wantRoles checks the names under each role, as a replica reads them from its file.
+func wantRoles(t *testing.T, want string, replicas ...string) {
+	t.Helper()
+	for _, name := range replicas {
+		if got := rolesText(settingsOf(t, "replicas/"+name).Northbound[0]); got != want {
+			t.Errorf("%s has the roles %q, want %q", name, got, want)
+		}
+	}
+}
+
+func rolesText(listener config.Listener) string {
+	var parts []string
+	for _, role := range rolesByRank {
+		if given, ok := listener.Roles[role]; ok {
+			parts = append(parts, fmt.Sprint(role, given.Names))
+		}
+	}
+	return strings.Join(parts, " ")
+}
+
+func share(t *testing.T, settings string) {
+	t.Helper()
+	check(t, write(SettingsFile, []byte(settings)))
+}
+
+func edit(t *testing.T, replica, old, replacement string) {
+	t.Helper()
+	name := "replicas/" + replica + "/slim-cp.yaml"
+	wantTexts(t, contents(t)[name], old)
+	check(t, write(name, []byte(strings.Replace(contents(t)[name], old, replacement, 1))))
+}
+
+func withOperators(t *testing.T, names ...string) {
+	t.Helper()
+	t.Chdir(t.TempDir())
+	generate(t, Request{Hosts: three.Hosts, Operators: names})
+}
+
+func TestRolesBeginWithTheFirstReader(t *testing.T) {
+	withOperators(t, "admin", "alice")
+	if result := generate(t, Request{Operators: []string{"carol"}, Renew: true}); result.AccessChanged {
+		t.Error("an administrator changes nobody's access")
+	}
+	wantRoles(t, "", "cp-1")
+
+	result := generate(t, Request{Readers: []string{"bob", "007"}})
+	if !result.AccessChanged || len(result.Restart) > 0 || fmt.Sprint(result.Readers) != "[bob 007]" {
+		t.Errorf("%+v", result)
+	}
+	generate(t, Request{Hosts: []string{"cp-4", "cp-5"}, Operators: []string{"dave"}})
+	generate(t, Request{Renew: true})
+	wantRoles(t, "admin[admin alice carol dave] reader[bob 007]", "cp-1", "cp-2", "cp-3", "cp-4", "cp-5")
+
+	generate(t, Request{Operators: []string{"bob"}, Readers: []string{"alice"}, Remove: []string{"007"}})
+	wantRoles(t, "admin[admin carol bob dave] reader[alice]", "cp-1", "cp-5")
+}
+
+func TestNewClusterWithOnlyAReaderGetsAnAdministrator(t *testing.T) {
+	t.Chdir(t.TempDir())
+	generate(t, Request{Hosts: three.Hosts, Readers: []string{"bob"}})
+	wantRoles(t, "admin[admin] reader[bob]", "cp-1")
+	wantRefusal(t, Request{Remove: []string{"admin"}}, "no administrator")
+	wantRefusal(t, Request{Readers: []string{"admin"}}, "no administrator")
+	wantRefusal(t, Request{Readers: []string{"eve"}, Operators: []string{"eve"}}, "both")
+	wantRefusal(t, Request{Readers: []string{"*"}}, "accepted are")
+}
+
+func TestRemovedOperatorLosesAccess(t *testing.T) {
+	withOperators(t, "admin", "alice")
+	generate(t, Request{Remove: []string{"alice"}, Operators: []string{"alice"}})
+	wantRoles(t, "", "cp-1")
+	if result := generate(t, Request{Remove: []string{"Alice"}}); !result.AccessChanged || len(result.Warnings) > 0 {
+		t.Errorf("%+v", result)
+	}
+	wantRoles(t, "admin[admin]", "cp-1", "cp-2", "cp-3")
+	wantTexts(t, warningsOf(generate(t, Request{Remove: []string{"alcie"}})), `no replica, address or operator "alcie"`)
+	wantTexts(t, warningsOf(generate(t, Request{Readers: []string{"alice"}})), "alice was removed before", "old certificate")
+	if again := generate(t, Request{Readers: []string{"alice"}}); len(again.Warnings)+len(again.Written) > 0 {
+		t.Errorf("the same run again: %+v", again)
+	}
+}
+
+// 0.4.0 only dropped the name from its list.
+func TestOperatorWhomAnOlderVersionRemovedCanBeLockedOut(t *testing.T) {
+	withOperators(t, "admin", "alice")
+	check(t, write(inventoryFile, []byte(strings.Replace(contents(t)[inventoryFile], ",\n    \"alice\"", "", 1))))
+	generate(t, Request{Remove: []string{"alice"}})
+	wantRoles(t, "admin[admin]", "cp-1")
+}
+
+func TestEditedRolesAreMovedWithoutPromotingAnybody(t *testing.T) {
+	withOperators(t, "admin", "colleague")
+	const roles = "northbound:\n  roles: {admin: {names: [admin, by-hand]}, reader: {names: [\"*\"]}}\n"
+	for _, replica := range []string{"cp-1", "cp-2", "cp-3"} {
+		edit(t, replica, "northbound:\n", roles)
+	}
+	grow, reader := Request{Hosts: []string{"cp-4"}}, Request{Readers: []string{"bob"}}
+	wantRefusal(t, grow, "cp-1/slim-cp.yaml", "cp-3/slim-cp.yaml", "move northbound.roles into all-replicas.yaml")
+	wantRefusal(t, reader, "would not make bob a reader", "move northbound.roles into all-replicas.yaml")
+	if renewed := generate(t, Request{Renew: true, Operators: []string{"carol"}}); renewed.Issued != 9 || len(renewed.OtherRoles) != 3 {
+		t.Errorf("edited files must go on working: %+v", renewed)
+	}
+
+	share(t, strings.Replace(roles, "admin, by-hand", "by-hand, admin", 1))
+	wantTexts(t, warningsOf(generate(t, grow)), "if you need nothing of it, delete replicas/cp-1/slim-cp.yaml")
+	wantRoles(t, `admin[by-hand admin] reader[*]`, "cp-4")
+	wantRefusal(t, reader, "delete replicas/cp-1/slim-cp.yaml")
+	for _, replica := range []string{"cp-1", "cp-2", "cp-3"} {
+		check(t, os.Remove("replicas/"+replica+"/slim-cp.yaml"))
+	}
+	generate(t, reader)
+	wantRoles(t, `admin[by-hand admin] reader[* bob]`, "cp-1", "cp-4")
+}
+
+func TestOtherEditsKeepNoReplicaOut(t *testing.T) {
+	withOperators(t, "admin", "alice")
+	edit(t, "cp-2", "admin:\n", "tracing: {log_level: debug}\nadmin:\n")
+	edit(t, "cp-2", "  strict_init: true\n", "")
+	result := generate(t, Request{Hosts: []string{"cp-4", "cp-5"}})
+	wantTexts(t, warningsOf(result), "move tracing.log_level, the deletion of cluster.strict_init into all-replicas.yaml")
+
+	// The edited file has no roles, so there a reader would be an administrator, and alice stays one.
+	wantRefusal(t, Request{Readers: []string{"bob"}}, "cp-2/slim-cp.yaml", "tracing.log_level")
+	wantTexts(t, warningsOf(generate(t, Request{Remove: []string{"alice"}})), "alice still has the role admin at cp-2")
+	wantRefusal(t, Request{Hosts: []string{"cp-6"}}, "cp-2/slim-cp.yaml")
+	generate(t, Request{Hosts: []string{"cp-6"}, Remove: []string{"cp-2"}})
+	wantRoles(t, "admin[admin]", "cp-6")
+}
+
+func TestWhichEditsGrantOtherRoles(t *testing.T) {
+	const listener = "northbound:\n  endpoint: \"0.0.0.0:50051\"\n"
+	for name, test := range map[string]struct {
+		old, replacement string
+		refused          bool
+	}{
+		"a login":             {listener, listener + "  auth: {type: oidc, issuer_url: 'https://a', audience: b}\n", true},
+		"no client's CA":      {"    client_ca: {type: file, path: /etc/slim-cp/operator-ca.pem}\n", "", true},
+		"roles, and not YAML": {listener, listener + "  roles: {admin\n", true},
+		"another path":        {"/etc/slim-cp/operator-ca.pem", "/opt/operator-ca.pem", false},
+		"a comment":           {listener, listener + "  # roles: {}\n", false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			withOperators(t)
+			edit(t, "cp-1", test.old, test.replacement)
+			if _, err := Generate(t.Context(), ".", Request{Hosts: []string{"cp-4"}}); (err != nil) != test.refused {
+				t.Errorf("got %v", err)
+			}
+		})
+	}
+}
+
+func TestSharedRolesHaveTheLastWord(t *testing.T) {
+	withOperators(t, "admin", "ci", "alice")
+	share(t, "northbound: {roles: {operator: {names: [ci]}}}")
+	wantRefusal(t, Request{}, "no role is given to admin, alice")
+	generate(t, Request{Operators: []string{"admin", "alice", "ci"}})
+	wantRoles(t, "admin[admin alice] operator[ci]", "cp-1")
+	wantRefusal(t, Request{Readers: []string{"ci"}}, "ci cannot become a reader", SettingsFile)
+	wantRefusal(t, Request{Remove: []string{"ci"}}, "ci would keep the role operator", SettingsFile)
+
+	share(t, `northbound: {roles: {reader: {names: ["*"]}}}`)
+	wantTexts(t, warningsOf(generate(t, Request{Remove: []string{"alice"}})), "alice was removed, but still has the role reader")
+}
+
+func TestRolesDoNotVanishWithTheSharedSettings(t *testing.T) {
+	withOperators(t, "admin", "colleague")
+	share(t, "northbound: {roles: {admin: {names: [admin]}, reader: {names: [colleague]}}}")
+	generate(t, Request{})
+	share(t, "")
+	wantRefusal(t, Request{Renew: true}, "no role is given to admin, colleague")
+}
+
+func TestFurtherListenerOfOperatorsGetsTheRoles(t *testing.T) {
+	withOperators(t)
+	share(t, `northbound:
+  - {endpoint: "unix:///run/slim-cp/api.sock", tls: {insecure: true}}
+  - endpoint: "0.0.0.0:443"
+    tls:
+      source: {type: file, cert: /etc/slim-cp/server.pem, key: /etc/slim-cp/server.key}
+      client_ca: {type: file, path: /etc/slim-cp/operator-ca.pem}
+`)
+	generate(t, Request{Readers: []string{"bob"}})
+	var got []string
+	for _, listener := range settingsOf(t, "replicas/cp-1").Northbound {
+		got = append(got, rolesText(listener))
+	}
+	if want := "admin[admin] reader[bob]||admin[admin] reader[bob]"; strings.Join(got, "|") != want {
+		t.Errorf("the listeners have the roles %q", got)
+	}
+}
+
+func TestOwnCertificateOfAnotherNameGetsAWarning(t *testing.T) {
+	withOperators(t, "admin", "alice")
+	check(t, write("operators/alice/operator.pem", []byte(contents(t)["replicas/cp-1/cluster.pem"])))
+	if before := warningsOf(generate(t, Request{})); strings.Contains(before, "no role") {
+		t.Errorf("without roles: %s", before)
+	}
+	wantTexts(t, warningsOf(generate(t, Request{Readers: []string{"bob"}})), `operators/alice/operator.pem is for "cp-1", who has no role`)
+}
+
+func TestMarkKeepsOlderVersionsOut(t *testing.T) {
+	// 0.4.0 reads this field, and refuses the directory unless checkOperators accepts it.
+	refusedBefore := func() bool {
+		var old struct{ Operators []string }
+		check(t, json.Unmarshal([]byte(contents(t)[inventoryFile]), &old))
+		return checkOperators(old.Operators) != nil
+	}
+	withOperators(t, "admin", "alice")
+	for _, step := range []struct {
+		settings string
+		request  Request
+		marked   bool
+	}{
+		{"# nothing yet", Request{Renew: true}, false},
+		{"tracing: {log_level: debug}", Request{}, true},
+		{"", Request{}, false},
+		{"", Request{Remove: []string{"alice"}}, true},
+		{"", Request{Operators: []string{"alice"}}, true},
+	} {
+		share(t, step.settings)
+		if generate(t, step.request); refusedBefore() != step.marked {
+			t.Errorf("after %+v the mark is wrong", step)
+		}
+	}
+	marked := contents(t)[inventoryFile]
+	check(t, write(inventoryFile, []byte(strings.Replace(marked, `"format": 2`, `"format": 3`, 1))))
+	wantRefusal(t, Request{}, "a newer slim-cp")
+	check(t, write(inventoryFile, []byte(strings.Replace(marked, `"alice": "admin"`, `"alice": "root"`, 1))))
+	wantRefusal(t, Request{}, "damaged", `"root"`)
+}

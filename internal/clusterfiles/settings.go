@@ -1,0 +1,208 @@
+package clusterfiles
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"regexp"
+	"slices"
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+
+	"github.com/slim-cp/slim-cp/config"
+	"github.com/slim-cp/slim-cp/internal/input"
+	"github.com/slim-cp/slim-cp/internal/preflight"
+)
+
+// These are the ports of templates/slim-cp.yaml.
+var defaultPorts = map[string]string{"northbound": "50051", "southbound": "50052", "cluster": "50053"}
+
+// ownKeys differ from replica to replica, or follow from the list of replicas.
+var ownKeys = []string{"cluster.name", "cluster.advertise", "cluster.bootstrap_expect"}
+
+// inlinePEM matches the end of a key whose value is judged at the map above, as a certificate is with its key.
+var inlinePEM = regexp.MustCompile(`\.(cert|key|data)$`)
+
+// openSettings reads the shared settings, and returns nil if there are none.
+func (d *directory) openSettings(ctx context.Context) (*yaml.Node, error) {
+	path := d.path(SettingsFile)
+	if !d.has(SettingsFile) {
+		if d.inventory.Settings {
+			return nil, fmt.Errorf("%s is missing, and the replicas would lose its settings: put it back, or make an empty one", path)
+		}
+		return nil, d.addSource(SettingsFile)
+	}
+	content, err := input.Read(ctx, path, input.Configuration)
+	if err != nil {
+		return nil, err
+	}
+	shared, err := parseTree(content)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", path, err)
+	}
+	if shared != nil && shared.Kind != yaml.MappingNode {
+		return nil, fmt.Errorf("%s: accepted is a map of settings, as in a replica's file", path)
+	}
+	for _, key := range ownKeys {
+		if lookUp(shared, strings.Split(key, ".")...) != nil {
+			return nil, fmt.Errorf("%s: %s follows from the list of replicas: take it out", path, key)
+		}
+	}
+	if shared == nil || len(shared.Content) == 0 {
+		return nil, nil
+	}
+	return shared, nil
+}
+
+// parseTree returns the tree of a file without aliases, nil if the file is empty. References stay as they
+// are written, since the replicas' machines have what they name.
+func parseTree(content []byte) (root *yaml.Node, err error) {
+	if root, err = input.YAML(content, input.Configuration); root == nil {
+		return nil, err
+	}
+	fail := func(line int, _, text string) { err = cmp.Or[error](err, &input.LineError{Line: line, Text: text}) }
+	root, _ = input.Resolver{Syntax: input.Nowhere, Fail: fail, Warn: func(int, string, string) {}}.Resolve(root)
+	return root, cmp.Or(err, repeatedKey(root))
+}
+
+// repeatedKey finds a key that stands twice in a map, where a merge would silently keep the second value.
+func repeatedKey(node *yaml.Node) error {
+	seen := map[string]bool{}
+	for i, child := range node.Content {
+		if node.Kind == yaml.MappingNode && i%2 == 0 {
+			if seen[child.Value] {
+				return &input.LineError{Line: child.Line, Text: fmt.Sprintf("the key %.80q stands twice: write its values under one", child.Value)}
+			}
+			seen[child.Value] = true
+		}
+		if err := repeatedKey(child); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// port returns that of a section's generated listener, which the shared settings may have moved.
+func (s sources) port(section string) string {
+	_, port, _ := net.SplitHostPort(textAt(s.shared, section, "endpoint")) // It is empty unless they have.
+	if port == "" || strings.Trim(port, "0123456789") != "" {
+		return defaultPorts[section]
+	}
+	return port
+}
+
+// replicaFile is the slim-cp.yaml that a replica should have.
+type replicaFile struct {
+	file
+	// plain is the template alone. settings has the shared settings and the roles too.
+	plain, settings *yaml.Node
+}
+
+func (d *directory) replicaFile(replica Replica, from sources) (wanted replicaFile, err error) {
+	var keyNames []string
+	for _, key := range from.encryptionKeys {
+		keyNames = append(keyNames, key.name)
+	}
+	port := from.port("cluster")
+	wanted.name = replica.Folder() + "/" + replicaFileName
+	wanted.content, err = render(replicaFileName, map[string]any{
+		"Name": replica.Name, "Host": replica.Host, "Keys": keyNames,
+		"Advertise": net.JoinHostPort(replica.Host, port), "Join": withPort(d.inventory.hosts(), port),
+	})
+	if err != nil {
+		return wanted, err
+	}
+	if wanted.plain, err = parseTree(wanted.content); err != nil {
+		return wanted, err
+	}
+	wanted.settings = merge(nil, wanted.plain)
+	if from.shared == nil && d.inventory.Roles == nil {
+		return wanted, nil
+	}
+	if from.shared != nil {
+		merge(wanted.settings, from.shared)
+	}
+	d.inventory.addRoles(wanted.settings)
+
+	var text bytes.Buffer
+	fmt.Fprintf(&text, "# The replica %s. This folder belongs at %s on %s.\n", replica.Name, installedAt, replica.Host)
+	fmt.Fprintf(&text, "# \"slim-cp config generate\" writes this file. Put your own settings into %s.\n", SettingsFile)
+	encoder := yaml.NewEncoder(&text)
+	encoder.SetIndent(2)
+	if err := cmp.Or(encoder.Encode(wanted.settings), encoder.Close()); err != nil {
+		return wanted, fmt.Errorf("%s: %w", d.path(SettingsFile), err)
+	}
+	wanted.content = text.Bytes()
+	return wanted, nil
+}
+
+// settingsProblems returns what a replica would say of its file, as problems of the shared settings.
+func (d *directory) settingsProblems(wanted replicaFile, from sources) []config.Problem {
+	text := string(wanted.content)
+	for _, key := range from.encryptionKeys {
+		text = strings.ReplaceAll(text, "${file:"+installedAt+"/"+key.name+"}", strings.TrimSpace(string(key.content)))
+	}
+	// Only a replica's machine can resolve the other references. They are read as plain text here, and what
+	// is said about their keys does not count.
+	unresolved, malformed := references(text)
+	settings, err := config.Parse("", []byte(strings.ReplaceAll(text, "${", "$${")))
+	problems, _ := errors.AsType[config.Errors](err) // Parse has no other error.
+	if settings != nil {
+		problems = slices.Concat(settings.Unserved(), preflight.Check("", settings))
+		for _, warning := range settings.Warnings {
+			_, text, _ := strings.Cut(warning, ": ") // It begins with a line of the merged file.
+			problems = append(problems, config.Problem{Text: text, Warning: true})
+		}
+	}
+	problems = slices.DeleteFunc(problems, func(problem config.Problem) bool { return unresolved[problem.Key] })
+	problems = append(problems, malformed...)
+	for i := range problems {
+		problems[i].File, problems[i].Line = d.path(SettingsFile), 0
+	}
+	return problems
+}
+
+// references returns the keys whose values depend on a reference, and the references that are malformed.
+func references(text string) (keys map[string]bool, malformed []config.Problem) {
+	tree, err := parseTree([]byte(text))
+	if err != nil {
+		return nil, nil // The caller's own parser reports it.
+	}
+	keys = map[string]bool{}
+	wellFormed := false
+	elsewhere := func(string) (string, error) {
+		wellFormed = true
+		return "", errors.ErrUnsupported
+	}
+	fail := func(_ int, key, text string) {
+		if !wellFormed {
+			malformed = append(malformed, config.Problem{Key: key, Text: text})
+		}
+		wellFormed = false
+		keys[key] = true
+		for inlinePEM.MatchString(key) {
+			key = inlinePEM.ReplaceAllString(key, "")
+			keys[key] = true
+		}
+	}
+	sources := map[string]input.Source{"env": elsewhere, "file": elsewhere}
+	input.Resolver{Sources: sources, Fail: fail, Warn: func(int, string, string) {}}.Resolve(tree)
+	return keys, malformed
+}
+
+// checkSettings refuses shared settings with which a replica would not start.
+func (d *directory) checkSettings(wanted replicaFile, from sources) error {
+	if from.shared == nil {
+		return nil
+	}
+	problems := config.Errors(d.settingsProblems(wanted, from))
+	if len(problems.Lines()) > 0 {
+		return problems
+	}
+	d.warnings = append(d.warnings, problems.Warnings()...)
+	return nil
+}

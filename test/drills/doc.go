@@ -11,7 +11,7 @@
 //
 // The traffic tests have no fault: channels and multicast calls must cost other applications nothing.
 //
-// TestGuides runs the blocks of the guides unchanged, from "config generate" to a renewal.
+// TestGuides runs the blocks of the guides unchanged, from "config generate" to a restore onto new machines.
 //
 // "make drills", "make nemesis" and "make traffic" run them.
 // They need Linux, root, iproute2 and haproxy.

@@ -9,6 +9,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -139,7 +140,12 @@ func (g *guideLab) shell(c *computer, text string) string {
 func (g *guideLab) enter(c *computer, block string) string {
 	g.t.Helper()
 	g.typed = append(g.typed, strings.Split(strings.TrimSpace(block), "\n")...)
-	return g.shell(c, block)
+	// The guide says to add further replicas to its loops.
+	var names []string
+	for _, replica := range g.cluster {
+		names = append(names, replica.name)
+	}
+	return g.shell(c, strings.ReplaceAll(block, "in cp-1 cp-2 cp-3;", "in "+strings.Join(names, " ")+";"))
 }
 
 // follow runs sections of a guide at the desk, or on the replicas where a block says so.
@@ -147,16 +153,38 @@ func (g *guideLab) follow(name string, headings ...string) (printed string) {
 	g.t.Helper()
 	for _, heading := range headings {
 		for _, block := range page.Section(g.t, name, heading) {
-			if strings.HasPrefix(block.Text, "# on each replica\n") {
-				for _, replica := range g.cluster {
-					printed += g.enter(replica, block.Text)
-				}
-			} else if block.Language == "bash" {
-				printed += g.enter(g.desk, block.Text)
+			if block.Language != "bash" {
+				continue
+			}
+			for _, c := range g.computersOf(block.Text) {
+				printed += g.enter(c, block.Text)
 			}
 		}
 	}
 	return printed
+}
+
+// computersOf says where a block runs, by its first line.
+func (g *guideLab) computersOf(block string) []*computer {
+	first, _, _ := strings.Cut(block, "\n")
+	switch {
+	case first == "# on each replica":
+		return g.cluster
+	case strings.HasPrefix(first, "# on cp-"):
+		return slices.DeleteFunc(slices.Clone(g.cluster), func(c *computer) bool { return !strings.Contains(first, c.name) })
+	}
+	return []*computer{g.desk}
+}
+
+// replaceComputer ends a computer for good, and gives its name to an empty one with another address.
+func (g *guideLab) replaceComputer(old *computer) *computer {
+	for _, unit := range old.units {
+		unit.Kill(g.t)
+	}
+	check(g.t, os.RemoveAll(old.disk))
+	// The file is mounted in running programs, so it is changed in place.
+	g.shell(g.desk, fmt.Sprintf(`others=$(grep -v ' %s.example.org$' /etc/hosts); echo "$others" > /etc/hosts`, old.name))
+	return g.addComputer(old.name, 0)
 }
 
 // startUnit runs the command of a packaged unit as root. The tests of test/deploy have the real systemd.

@@ -54,8 +54,9 @@ func TestGuides(t *testing.T) {
 	g.restore(berlin)
 	g.expectNoLoss("the restore", start)
 	g.evictCutOffSite(hub, berlin, evicted)
-	g.renewCertificates()
-	g.expectNoLoss("the eviction of another site, and the renewal", start)
+	g.expectNoLoss("the eviction of another site", start)
+	g.secondWeek()
+	g.expectNoLoss("the second week", start)
 	if !g.getsReplies(bystander, "hub") {
 		t.Error("the remaining site gets no replies")
 	}
@@ -231,23 +232,6 @@ func (g *guideLab) evictCutOffSite(hub, site *computer, itsApp *process.Process)
 		g.t.Errorf("the evicted site has sent %d messages: want some, and none to arrive", len(late))
 	}
 	delete(g.lab.traffic.flows, name)
-}
-
-func (g *guideLab) renewCertificates() {
-	serial := func(replica *computer) string {
-		conn := g.dialTLS(g.desk, replica, guideSouthboundPort, "")
-		check(g.t, greet(conn))
-		return conn.ConnectionState().PeerCertificates[0].SerialNumber.String()
-	}
-	before := map[*computer]string{}
-	for _, replica := range g.cluster {
-		before[replica] = serial(replica)
-	}
-	g.follow("rotate.md", "Rotate certificates, keys and secrets", "Renew certificates")
-	for _, replica := range g.cluster {
-		g.await("the new certificate of "+replica.name, func() bool { return serial(replica) != before[replica] })
-	}
-	g.follow("deploy.md", "Check")
 }
 
 // secret is a text that must not leave its file.

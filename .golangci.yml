@@ -242,6 +242,7 @@ linters:
             - github.com/slim-cp/slim-cp/auth
             - github.com/slim-cp/slim-cp/watch
             - github.com/slim-cp/slim-cp/tracing
+            - github.com/slim-cp/slim-cp/internal/channelids
             - github.com/slim-cp/slim-cp/internal/diagnose
             - github.com/slim-cp/slim-cp/internal/dialfailure
             - github.com/slim-cp/slim-cp/internal/nearest
@@ -249,7 +250,7 @@ linters:
             - github.com/slim-cp/slim-cp/internal/sidecar/note
             - github.com/slim-cp/slim-cp/internal/sleep
             - github.com/slim-cp/slim-cp/internal/shorten
-          deny: [{pkg: github.com/slim-cp/slim-cp, desc: "reconciler and northbound use southbound, cluster, keyring, auth, watch, tracing, fsm, segmenttemplate, caller, budget, metrics, logging, internal/diagnose, internal/dialfailure, internal/fleetdoc, internal/nearest, internal/redact, internal/shorten and proto only"}]
+          deny: [{pkg: github.com/slim-cp/slim-cp, desc: "reconciler and northbound use southbound, cluster, keyring, auth, watch, tracing, fsm, segmenttemplate, caller, budget, metrics, logging, internal/channelids, internal/diagnose, internal/dialfailure, internal/fleetdoc, internal/nearest, internal/redact, internal/shorten and proto only"}]
         diagnose:
           list-mode: lax
           files: ["**/internal/diagnose/*.go", "!$test"]

@@ -164,6 +164,7 @@ release-test: venv ## "go install", archives, the .deb and a joined site under s
 lint: $(golangci) lint-scripts
 	$(golangci) run ./...
 	go run ./scripts/maporder ./fsm ./fsm/topology ./spt ./internal/namerules ./internal/shorten ./internal/unicode15
+	go run ./scripts/outcomes ./reconciler/...
 	go mod tidy -diff
 	scripts/proto.sh check
 

@@ -27,7 +27,7 @@ const (
 // audit compares what the state says that a node announces with the names that
 // local applications serve in its own table, which is the truth (protocol N8).
 // The view is that of when the list was asked for.
-func (d *driver) audit(view *fsm.View, routes []*controllerpb.RouteEntry) []*slimcppb.Audit {
+func (d *listDriver) audit(view *fsm.View, routes []*controllerpb.RouteEntry) []*slimcppb.Audit {
 	local := map[fsm.Name]struct{}{}
 	for _, entry := range routes {
 		if name, err := fsm.ParseName(entry.GetName()); err == nil && servedLocally(entry) {
@@ -64,6 +64,16 @@ func servedLocally(entry *controllerpb.RouteEntry) bool {
 	for _, connection := range entry.GetConnections() {
 		switch connection.GetConnectionType() {
 		case controllerpb.ConnectionType_CONNECTION_TYPE_LOCAL, controllerpb.ConnectionType_CONNECTION_TYPE_EDGE:
+			return true
+		}
+	}
+	return false
+}
+
+// hasDoubts reports whether a withdrawal waits for the node's answer about its name.
+func (d *listDriver) hasDoubts(view *fsm.View) bool {
+	for name := range view.NamesOf(d.id) {
+		if doubted(view, d.id, name) {
 			return true
 		}
 	}
@@ -108,7 +118,7 @@ func (c *auditChunks) add(name fsm.Name, list func(*slimcppb.Audit) *[]*slimcppb
 // settleDoubts lets those doubted withdrawals stand that no list has settled in
 // their time, which is that of each name: a node may withdraw one name after the
 // other.
-func (d *driver) settleDoubts() {
+func (d *listDriver) settleDoubts() {
 	view := d.l.view()
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -146,7 +156,7 @@ func (d *driver) settleDoubts() {
 }
 
 // settled: the log has taken withdrawals that no list had settled, or it may have.
-func (d *driver) settled(result fsm.Result, err error) {
+func (d *listDriver) settled(result fsm.Result, err error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.settling--
@@ -159,7 +169,7 @@ func (d *driver) settled(result fsm.Result, err error) {
 // listWithdrawn reads the lists again if a withdrawal stands that none had settled in
 // time. One that was asked for before cannot bring the name back if the node serves it
 // after all. d.mu is held.
-func (d *driver) listWithdrawn(view *fsm.View) {
+func (d *listDriver) listWithdrawn(view *fsm.View) {
 	for name, known := range d.doubts {
 		if _, announced := desired.AnnouncerOf(view, d.id, name); !announced && known.over() {
 			d.read(resync.UnconfirmedWithdrawal)
@@ -169,7 +179,7 @@ func (d *driver) listWithdrawn(view *fsm.View) {
 }
 
 // observed makes a command of what was read from the node's lists.
-func (d *driver) observed(observed *slimcppb.Observed) *slimcppb.Command {
+func (d *target) observed(observed *slimcppb.Observed) *slimcppb.Command {
 	observed.NodeId, observed.Session = d.id, d.session.Name.Proto()
 	return &slimcppb.Command{Payload: &slimcppb.Command_Observed{Observed: observed}}
 }

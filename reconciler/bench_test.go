@@ -10,6 +10,7 @@ import (
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/reconciler/internal/mirror"
+	"github.com/slim-cp/slim-cp/reconciler/internal/slot"
 	"github.com/slim-cp/slim-cp/southbound"
 )
 
@@ -128,8 +129,8 @@ func (d *desk) settle() {
 			d.l.take(changes, view)
 			worked = true
 		}
-		worked = d.work(d.l.links, linkWork) || worked
-		worked = d.work(d.l.routes, routeWork) || worked
+		worked = d.work(d.l.links, slot.Links) || worked
+		worked = d.work(d.l.routes, slot.Routes) || worked
 		answers := d.answers
 		d.answers = nil
 		for _, answer := range answers {
@@ -150,7 +151,7 @@ func (d *desk) settle() {
 	}
 }
 
-func (d *desk) work(q queue, what workKind) (worked bool) {
+func (d *desk) work(q queue, what slot.Work) (worked bool) {
 	for q.Len() > 0 {
 		id, _ := q.Get()
 		d.l.reconcile(id, what)

@@ -91,7 +91,7 @@ func TestConfirmationsUnderChurnAreFewAndTheLastIsNotLost(t *testing.T) {
 func (d *driver) makeBusy() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.churn.rate, d.churn.lastPass = 2*busyNames, time.Now()
+	d.routes.churn.rate, d.routes.churn.lastPass = 2*busyNames, time.Now()
 }
 
 func TestABusyDriverSleepsUntilItsBeatAndNoLonger(t *testing.T) {
@@ -120,7 +120,7 @@ func TestABusyDriverSleepsUntilItsBeatAndNoLonger(t *testing.T) {
 func (l *lagging) deferConfirmation(d *driver) (confirmed func() bool) {
 	l.t.Helper()
 	d.mu.Lock()
-	d.churn.refilled = time.Now().Add(confirmBurst * confirmInterval)
+	d.routes.churn.refilled = time.Now().Add(confirmBurst * confirmInterval)
 	d.mu.Unlock()
 	l.changeSecond(3, false)
 	index := l.store.View().Index()
@@ -156,7 +156,7 @@ func TestALaterRouteThatWaitsHoldsBackNoEarlierConfirmation(t *testing.T) {
 		d := l.routed()
 		confirmed := l.deferConfirmation(d)
 		d.mu.Lock()
-		d.batch.blocked = true
+		d.routes.batch.Block()
 		d.mu.Unlock()
 		if wait(confirmInterval); !confirmed() {
 			t.Error("the log is not told of the route that the node has set")

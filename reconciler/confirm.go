@@ -8,48 +8,69 @@ import (
 
 	"github.com/slim-cp/slim-cp/fsm"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/reconciler/internal/batch"
 	"github.com/slim-cp/slim-cp/reconciler/internal/desired"
-	"github.com/slim-cp/slim-cp/reconciler/internal/resync"
+	"github.com/slim-cp/slim-cp/reconciler/internal/slot"
 )
 
 // confirm ends a batch: the node holds everything that the view wanted when the
 // batch was opened, apart from what it refused.
-func (d *driver) confirm(view *fsm.View, node *fsm.Node, forwarding fsm.ForwardingLinks) {
-	index := d.batch.index
-	if d.batch.blocked || d.batch.unfinished || len(d.mirror.Unconfirmed) > 0 {
+func (d *routeDriver) confirm(view *fsm.View, node *fsm.Node, forwarding fsm.ForwardingLinks) slot.Next {
+	ended := d.batch.Close()
+	index := ended.Index
+	if !ended.Complete || len(d.mirror.Unconfirmed) > 0 {
 		index = d.churn.unconfirmed
 	}
-	d.batch.close()
-	d.routesNoted = d.routesNoted || d.batch.waiting()
 	failed := d.currentFailures(view, forwarding)
 	switch {
-	case d.batch.refused && len(failed) > 0:
+	case ended.Refused && len(failed) > 0:
 		d.retryFailures()
 	case len(failed) == 0:
-		d.routeAttempts = 0
+		d.attempts = 0
 	}
 	if len(failed) > fsm.MaxFailures {
 		index, failed = 0, failed[:fsm.MaxFailures] // They are too many to tell one by one.
 	}
-	stale, wait := d.staleLinks(view), d.batch.reportedWait(view)
+	stale, wait := d.batch.StaleLinks(view), d.batch.ReportedWait(view)
 	noNews := slices.EqualFunc(node.Failures, failed, sameFailure) && slices.Equal(node.StaleLinks, stale) && node.Wait == wait
-	if noNews && !d.indexIsDue(index) {
-		d.queueNotedRoutes()
-		return
+	if noNews && !d.indexIsDue(index, ended) {
+		if d.batch.Waiting() {
+			return slot.Later(slot.Routes, 0)
+		}
+		return slot.Idle()
 	}
 	d.churn.unconfirmed = 0
-	d.propose(&slimcppb.Command{Payload: &slimcppb.Command_NodeReconciled{NodeReconciled: &slimcppb.NodeReconciled{
-		NodeId: d.id, Session: d.session.Name.Proto(), Index: index, Failures: failed, StaleLinks: stale, Wait: wait.Proto(),
-	}}})
+	again := slot.Nothing
+	if d.batch.Waiting() {
+		again = slot.Routes
+	}
+	return slot.Propose(d.reconciled(&slimcppb.NodeReconciled{Index: index, Failures: failed, StaleLinks: stale, Wait: wait.Proto()}), again)
+}
+
+// reconciled makes a command of what the node has answered.
+func (d *target) reconciled(outcome *slimcppb.NodeReconciled) *slimcppb.Command {
+	outcome.NodeId = d.id
+	outcome.Session = d.session.Name.Proto()
+	return &slimcppb.Command{Payload: &slimcppb.Command_NodeReconciled{NodeReconciled: outcome}}
+}
+
+// addTroubles adds what is wrong with the routes to an outcome about links, since each outcome replaces the last.
+func (d *routeDriver) addTroubles(view *fsm.View, outcome *slimcppb.NodeReconciled) {
+	outcome.StaleLinks = d.batch.StaleLinks(view)
+	outcome.Wait = d.batch.ReportedWait(view).Proto()
+	if len(d.failures) > 0 { // Finding the forwarding links costs a hub all its links.
+		failed := d.currentFailures(view, view.ForwardingLinks(d.id))
+		outcome.Failures = failed[:min(len(failed), fsm.MaxFailures)]
+	}
 }
 
 // indexIsDue reports whether an index is worth a proposal now. One that follows a change of links or paths
 // always is, since a drain waits for it.
-func (d *driver) indexIsDue(index uint64) bool {
-	if index == 0 || !d.batch.relevant && d.churn.unconfirmed == 0 {
+func (d *routeDriver) indexIsDue(index uint64, ended batch.Result) bool {
+	if index == 0 || !ended.Relevant && d.churn.unconfirmed == 0 {
 		return false // A write that changes nothing would only wake others.
 	}
-	if !d.batch.routine {
+	if !ended.Routine {
 		return true
 	}
 	wait := d.churn.confirmWait(time.Now())
@@ -61,18 +82,18 @@ func (d *driver) indexIsDue(index uint64) bool {
 }
 
 // confirmNow has a batch opened, even without names, if a confirmation is still waiting.
-func (d *driver) confirmNow() {
+func (d *routeDriver) confirmNow() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	if d.churn.unconfirmed > 0 {
-		d.batch.nextConfirms = true
+		d.batch.MarkConfirmation()
 		d.l.routes.Add(d.id)
 	}
 }
 
 // currentFailures are the refused routes that are still wanted, for the state to
 // keep, by link and name.
-func (d *driver) currentFailures(view *fsm.View, forwarding fsm.ForwardingLinks) []*slimcppb.RouteFailure {
+func (d *routeDriver) currentFailures(view *fsm.View, forwarding fsm.ForwardingLinks) []*slimcppb.RouteFailure {
 	var current []fsm.RouteFailure
 	for key, failure := range d.failures {
 		if !desired.Over(forwarding, key.LinkID, desired.LookUp(view, key.Name)) {
@@ -99,55 +120,22 @@ func sameFailure(known fsm.RouteFailure, failed *slimcppb.RouteFailure) bool {
 
 // retryFailures tries refused routes again after a back-off, until the attempts
 // are used up.
-func (d *driver) retryFailures() {
-	d.routeAttempts++
-	if d.routeAttempts > d.l.MaxRequeues {
-		d.logger.Warn("gave up on refused routes until the node's next event", "attempts", d.routeAttempts-1)
-		d.routeAttempts = 0
+func (d *routeDriver) retryFailures() {
+	d.attempts++
+	if d.attempts > d.l.MaxRequeues {
+		d.logger.Warn("gave up on refused routes until the node's next event", "attempts", d.attempts-1)
+		d.attempts = 0
 		return
 	}
-	d.after(timerFailures, retryDelay(d.l.BaseRetryDelay, d.routeAttempts))
+	d.after(timerFailures, slot.RetryDelay(d.l.BaseRetryDelay, d.attempts))
 }
 
 // markFailures makes the driver try the refused routes again.
-func (d *driver) markFailures() {
+func (d *routeDriver) markFailures() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.sweeping = false
 	for key := range d.failures {
-		d.batch.mark(key.Name)
+		d.batch.Mark(key.Name)
 	}
-}
-
-// propose commits what an answer told; the slot stays taken until it is applied
-// here, so that the next look sees its effect (protocol C1).
-func (d *driver) propose(command *slimcppb.Command) {
-	if d.flight == nil {
-		d.occupy()
-	}
-	flight := d.flight
-	flight.phase = flightProposing
-	d.l.outbox.send(outgoing{command: command, done: func(result fsm.Result, err error) {
-		d.proposed(flight, result, err)
-	}})
-}
-
-func (d *driver) proposed(flight *flight, result fsm.Result, err error) {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	if d.stopped != nil || d.flight != flight {
-		return
-	}
-	if err != nil {
-		d.l.counters.records.WithLabelValues(resultError).Inc()
-		// Not the node's failure: no attempt is counted.
-		d.logger.Debug("outcome was not recorded", "error", err)
-		d.reads.Request(resync.OutcomeNotRecorded)
-		d.flight = nil
-		d.l.links.AddAfter(d.id, proposeRetryDelay)
-		return
-	}
-	d.l.counters.records.WithLabelValues(resultDone).Inc()
-	d.minIndex = max(d.minIndex, result.Index)
-	d.freeSlot()
 }

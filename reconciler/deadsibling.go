@@ -9,6 +9,7 @@ import (
 	"github.com/slim-cp/slim-cp/reconciler/internal/desired"
 	"github.com/slim-cp/slim-cp/reconciler/internal/mirror"
 	"github.com/slim-cp/slim-cp/reconciler/internal/resync"
+	"github.com/slim-cp/slim-cp/reconciler/internal/slot"
 	"github.com/slim-cp/slim-cp/southbound"
 	"github.com/slim-cp/slim-cp/southbound/push"
 )
@@ -24,26 +25,26 @@ import (
 // deadPeerWait is how long a node waits for a peer, less a margin for the two clocks.
 const deadPeerWait = 4 * time.Second
 
-// callRoutes is callAll for the increments that delete and set routes. While a sibling may be dead it
+// callRoutes sends the increments that delete and set routes. While a sibling may be dead it
 // sends one full state in their place, and handle gets an answer for each increment all the same.
-func (d *driver) callRoutes(increments []southbound.Call, deletes, sets []mirror.Key, handle func([]southbound.Answer)) {
+func (d *routeDriver) callRoutes(increments []southbound.Call, deletes, sets []mirror.Key, handle slot.Handler) slot.Next {
 	view, sent := d.l.view(), time.Now()
 	command, ok := d.routesAsFullState(deletes, sets)
 	if !ok {
-		d.callAll(increments, func(answers []southbound.Answer) {
+		return d.ask(slot.Request{Calls: increments, Sets: sets, Handle: func(answers []southbound.Answer) slot.Next {
 			if time.Since(sent) >= deadPeerWait {
 				d.peersAnswered = 0 // A sibling without a stream may have died since.
 			}
-			handle(answers)
-		})
-		return
+			return handle(answers)
+		}})
 	}
 	// The node tells its peers only of a name that it did not offer yet.
 	told := slices.IndexFunc(sets, func(route mirror.Key) bool {
 		_, own := desired.AnnouncerOf(view, d.id, route.Name.Name())
 		return !own && !d.mirror.RoutesName(route.Name)
 	})
-	d.call(southbound.Call{Command: command}, func(answer southbound.Answer) {
+	return d.ask(slot.Request{Calls: []southbound.Call{{Command: command}}, Sets: sets, Handle: func(whole []southbound.Answer) slot.Next {
+		answer := whole[0]
 		if told >= 0 && time.Since(sent) < deadPeerWait && routeAcks(answer.Ack)[sets[told]].GetSuccess() {
 			d.peersAnswered = view.Index()
 		}
@@ -52,12 +53,12 @@ func (d *driver) callRoutes(increments []southbound.Call, deletes, sets []mirror
 		if len(sets) == 0 {
 			answers = answers[:1]
 		}
-		handle(answers[len(answers)-len(increments):])
-	})
+		return handle(answers[len(answers)-len(increments):])
+	}})
 }
 
 // routesAsFullState returns false if increments are to be sent.
-func (d *driver) routesAsFullState(deletes, sets []mirror.Key) (*controllerpb.ConfigurationCommand, bool) {
+func (d *routeDriver) routesAsFullState(deletes, sets []mirror.Key) (*controllerpb.ConfigurationCommand, bool) {
 	if len(deletes) <= 1 && len(sets) <= 1 || d.mirror.Assumed || !push.SiblingMayBeDead(d.l.view(), d.id, d.peersAnswered) {
 		return nil, false
 	}

@@ -7,8 +7,16 @@
 // at a time, and reports the outcome to the log. A worker never waits for a
 // node: the answer queues the node again.
 //
+// Read these files first:
+//
+//   - reconciler.go has the leadership and its queues, and follow.go turns changes of the state into work.
+//   - driver.go decides which part of a driver has the turn, and target.go has what the parts share.
+//   - lists.go, routes.go and links.go begin the three parts. step.go compares one name.
+//
 // The decisions have packages of their own, under internal:
 //
+//   - slot keeps one request in flight, and deals with its failures.
+//   - batch says which names are compared next.
 //   - resync says why and when a node's lists are read.
 //   - release says why a route waits.
 //   - liveness says when a node without a session departs.

@@ -104,7 +104,7 @@ func (l *leadership) moveLink(link *fsm.Link, nodeID string) {
 
 // closeWait returns the time until the next look, if a moved link is not to be dialled yet because
 // another node still holds the connection that it replaces. The driver's own goes in the command that dials.
-func (d *driver) closeWait(view *fsm.View, link *fsm.Link) time.Duration {
+func (d *linkDriver) closeWait(view *fsm.View, link *fsm.Link) time.Duration {
 	former, closing := view.Closing(link)
 	if !closing || former.SourceNode == d.id || d.l.lastClosed.Load() == former.ID {
 		return 0

@@ -27,7 +27,7 @@ func (l *leadership) follow(ctx context.Context, feed *fsm.Feed) {
 func (l *leadership) take(changes fsm.Changes, view *fsm.View) {
 	for _, forgotten := range changes.Forgotten {
 		if d, ok := l.driver(forgotten.NodeID); ok {
-			d.onWithdrawal(view.NameKey(forgotten.Name))
+			d.routes.onWithdrawal(view.NameKey(forgotten.Name))
 		}
 	}
 	pathsChanged := changes.All || changes.Trees || len(changes.Links) > 0

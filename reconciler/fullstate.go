@@ -11,7 +11,7 @@ import (
 	"github.com/slim-cp/slim-cp/reconciler/internal/desired"
 	"github.com/slim-cp/slim-cp/reconciler/internal/mirror"
 	"github.com/slim-cp/slim-cp/reconciler/internal/resync"
-	"github.com/slim-cp/slim-cp/southbound"
+	"github.com/slim-cp/slim-cp/reconciler/internal/slot"
 	"github.com/slim-cp/slim-cp/southbound/push"
 )
 
@@ -23,24 +23,24 @@ const maxFullState = 3_500_000
 // sendFullState dials a link in the only form in which the node uses its own credentials
 // (protocol C5). That dial has no bound.
 // The meaning of a failure is as in dialError.
-func (d *driver) sendFullState(view *fsm.View, link *fsm.Link, meaning dialfailure.Kind) {
+func (d *linkDriver) sendFullState(view *fsm.View, link *fsm.Link, meaning dialfailure.Kind) slot.Next {
 	kept := func(id string, held *mirror.Link) bool { return id != link.ID && (!held.Outgoing || d.keeps(view, id)) }
 	dial := push.Connection(link, push.ServerConfig(link, push.Enforced(view, link)))
-	command, cut := d.fullState(kept, nil, d.routesOfDial(view, link), dial)
+	command, cut := d.routes.fullState(kept, nil, d.routes.routesOfDial(view, link), dial)
 	if cut > 0 {
 		d.logger.Warn("full state is too large: some routes are missing until increments set them", "routes", cut)
 	}
-	d.call(southbound.Call{Command: command}, func(answer southbound.Answer) {
-		// What the node kept of its links and routes its lists tell.
-		d.reads.Request(resync.FullState)
-		d.linksReconciled(d.linksDialled([]*fsm.Link{link}, connectionAcks(answer.Ack), meaning), nil)
+	request := commandRequest(command, func(ack *controllerpb.ConfigurationCommandAck) slot.Next {
+		d.reads.Request(resync.FullState) // The lists tell which links and routes the node has kept.
+		return d.report(d.dialled([]*fsm.Link{link}, connectionAcks(ack), meaning), nil)
 	})
-	d.flight.unbounded = link.ID
+	request.UnboundedDial = link.ID
+	return d.ask(request)
 }
 
 // routesOfDial returns the routes that go out with the dial of a link. The others follow as
 // increments, in the order of protocol C16.
-func (d *driver) routesOfDial(view *fsm.View, link *fsm.Link) (routes []mirror.Key) {
+func (d *routeDriver) routesOfDial(view *fsm.View, link *fsm.Link) (routes []mirror.Key) {
 	node, ok := view.Node(d.id)
 	if !ok {
 		return nil
@@ -60,7 +60,7 @@ func (d *driver) routesOfDial(view *fsm.View, link *fsm.Link) (routes []mirror.K
 // fullState is what the node holds over the links that are kept, less some routes and with others,
 // and the links to dial. It names links that are only kept without a configuration, so that a dead
 // one is refused at once instead of dialled (protocol C6). cut counts the routes that do not fit.
-func (d *driver) fullState(kept func(id string, held *mirror.Link) bool, deletes, sets []mirror.Key, dials ...*controllerpb.Connection) (
+func (d *routeDriver) fullState(kept func(id string, held *mirror.Link) bool, deletes, sets []mirror.Key, dials ...*controllerpb.Connection) (
 	command *controllerpb.ConfigurationCommand, cut int,
 ) {
 	command = &controllerpb.ConfigurationCommand{Reconcile: true}

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/reconciler/internal/channels"
+	"github.com/slim-cp/slim-cp/internal/channelids"
 	"github.com/slim-cp/slim-cp/reconciler/internal/desired"
 	"github.com/slim-cp/slim-cp/reconciler/internal/release"
 )
@@ -77,14 +77,14 @@ func (s *lateSites) waiting() bool {
 }
 
 // mayNeed reports whether a node's route over a link would be wanted if a late site announced its
-// name. If so, the node is reviewed when that is known.
-func (s *lateSites) mayNeed(view *fsm.View, node *fsm.Node, link *fsm.Link, name desired.Name) bool {
+// name. If so, it adds to the reviews that the node is to be reviewed when that is known.
+func (s *lateSites) mayNeed(view *fsm.View, node *fsm.Node, link *fsm.Link, name desired.Name, r *reviews) bool {
 	if !s.waiting() {
 		return false
 	}
 	var groups []string
 	if name.Record != nil {
-		if !channels.Paired(view, name.Record.Name) {
+		if !channelids.Of(view, name.Record.Name).Paired() {
 			return false // The application is known to be elsewhere. Only a channel may have members at the late site too.
 		}
 		groups = name.Record.Groups()
@@ -104,12 +104,23 @@ func (s *lateSites) mayNeed(view *fsm.View, node *fsm.Node, link *fsm.Link, name
 		}
 		paths := view.Paths(view.ClassAlone(name.Key.Name(), append(slices.Clip(groups), late)))
 		if _, leads := paths.Hop(node.Group, peer); leads {
-			s.keepers[node.ID] = true
-			s.review(node.ID, time.Until(s.until))
+			r.lateSites = max(r.lateSites, len(s.unread))
 			return true
 		}
 	}
 	return false
+}
+
+// keep has a node reviewed when a late site has been read. The node has kept a route while so many sites were
+// unread. If one has been read since then, done has not found the node among the keepers.
+func (s *lateSites) keep(nodeID string, unread int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.keepers[nodeID] = true
+	s.review(nodeID, time.Until(s.until))
+	if len(s.unread) < unread {
+		s.review(nodeID, release.ReadInterval)
+	}
 }
 
 // isLate reports whether a group has a node that is unread. s.mu is held.

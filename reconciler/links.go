@@ -1,7 +1,6 @@
 package reconciler
 
 import (
-	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -13,9 +12,20 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/reconciler/internal/linkstate"
 	"github.com/slim-cp/slim-cp/reconciler/internal/resync"
-	"github.com/slim-cp/slim-cp/southbound"
+	"github.com/slim-cp/slim-cp/reconciler/internal/slot"
 	"github.com/slim-cp/slim-cp/southbound/push"
 )
+
+// linkDriver is the part of a driver that has the node dial and end links.
+type linkDriver struct {
+	*target
+	// routes is needed because links carry routes: a full state names both, and routes go before their connection.
+	routes *routeDriver
+
+	pace pace
+	// redialBy is the time until which a redial leaves the slot to routes. It is zero if none waits.
+	redialBy time.Time
+}
 
 // linkPlan is one command about links (protocol C4).
 type linkPlan struct {
@@ -27,24 +37,26 @@ type linkPlan struct {
 	untested *fsm.Link
 	// keepsForFarEnd: the deletions wait for the group at their other end, and the dials with them.
 	keepsForFarEnd bool
-	effects
+	// links counts all links of the node, and due are those that it has to dial, in this command or a later one.
+	links int
+	due   []*fsm.Link
+	// redialBy is the driver's next value of that field.
+	redialBy time.Time
+	linkEffects
 }
 
-// reconcileLinks sends the next difference between the links that the node dialled
-// and those that it should have dialled. Called with the lock held and the slot
-// free.
-func (d *driver) reconcileLinks(view *fsm.View) {
+// reconcile sends the next difference between the links that the node has dialled and those that it should have.
+func (d *linkDriver) reconcile(view *fsm.View) slot.Next {
 	plan := d.planLinks(view)
-	d.applyEffects(view, plan.effects, linkWork)
+	d.pace.links = plan.links
+	d.pace.planned(plan, plan.due)
+	d.redialBy = plan.redialBy
+	d.applyEffects(view, plan.linkEffects)
 	if routes := d.routesToWithdraw(view, plan.deletes); len(routes) > 0 {
-		d.sendRoutes(routes, nil, func(ackOf) {
-			d.linksNoted = true
-			d.freeSlot()
-		})
-		return
+		return d.routes.deleteRoutes(routes).Then(slot.Links)
 	}
 	if plan.keepsForFarEnd {
-		return
+		return slot.Idle()
 	}
 	// Only in an increment can a dial be bounded, so what fits into one goes first
 	// and what needs credentials follows alone.
@@ -52,22 +64,23 @@ func (d *driver) reconcileLinks(view *fsm.View) {
 	plan.creates = slices.DeleteFunc(slices.Clone(dials), (*fsm.Link).NeedsCredentials)
 	switch {
 	case len(plan.deletes)+len(plan.creates) > 0:
-		d.sendLinks(view, plan)
+		return d.sendLinks(view, plan)
 	case len(dials) > 0:
-		d.dialUnbounded(view, dials[0])
+		return d.dialUnbounded(view, dials[0])
 	case len(plan.gone)+len(d.newlyTested(view)) > 0:
-		d.linksReconciled(nil, plan.gone)
+		return d.report(nil, plan.gone)
 	case plan.untested != nil:
-		d.testDial(view, plan.untested, func(*controllerpb.ConnectionAck) { d.linksReconciled(nil, nil) })
+		return d.testDial(view, plan.untested, func(*controllerpb.ConnectionAck) slot.Next { return d.report(nil, nil) })
 	}
+	return slot.Idle()
 }
 
-func (d *driver) planLinks(view *fsm.View) linkPlan {
+// planLinks compares the links of the node with its mirror. It arms no timer, and proposes nothing.
+func (d *linkDriver) planLinks(view *fsm.View) linkPlan {
 	var plan linkPlan
-	var due []*fsm.Link
-	d.pace.links = 0
 	for link := range view.LinksOf(d.id) {
-		if d.pace.links++; link.SourceNode != d.id {
+		plan.links++
+		if link.SourceNode != d.id {
 			continue
 		}
 		if !link.Live() {
@@ -78,29 +91,28 @@ func (d *driver) planLinks(view *fsm.View) linkPlan {
 		}
 		if d.seemsToStand(link) {
 			plan.relist = true
-		} else if d.dialDue(view, link, &plan.effects) {
-			due = append(due, link)
+		} else if d.dialDue(view, link, &plan.linkEffects) {
+			plan.due = append(plan.due, link)
 		} else if d.untested(view, link) {
 			plan.untested = link
 		}
 	}
-	plan.creates = d.selectDials(view, due, &plan.effects)
-	plan.deletes = d.superfluous(view, &plan.effects)
+	plan.creates, plan.redialBy = d.selectDials(view, plan.due, &plan.linkEffects)
+	plan.deletes = d.superfluous(view, &plan.nextLook)
 	plan.keepsForFarEnd = plan.after(min(d.releasing().FarEndWait(view, plan.deletes, d.l.releases.Plan), closePause))
-	d.pace.planned(plan, due)
 	return plan
 }
 
 // seemsToStand reports whether a link stands by the state, and the node does not hold it:
 // a claim of an older connection came late. The lists tell.
-func (d *driver) seemsToStand(link *fsm.Link) bool {
+func (d *linkDriver) seemsToStand(link *fsm.Link) bool {
 	held, ok := d.mirror.Link(link.ID)
 	return link.Status == fsm.LinkApplied && (!ok || !held.Outgoing)
 }
 
 // dialDue reports whether a link is to be dialled now. If not, it adds to the effects what has to
 // happen first.
-func (d *driver) dialDue(view *fsm.View, link *fsm.Link, a *effects) bool {
+func (d *linkDriver) dialDue(view *fsm.View, link *fsm.Link, a *linkEffects) bool {
 	if !push.GroupConnected(view, link.DestGroup) {
 		return false // protocol C7; the group's next registration wakes us
 	}
@@ -126,9 +138,10 @@ func (d *driver) dialDue(view *fsm.View, link *fsm.Link, a *effects) bool {
 		if node, ok := view.Node(link.EndpointNode); ok && node.State == fsm.NodePresent && !node.Connected() {
 			return false // it returns or departs soon, and a dial would hold up the link to its sibling
 		}
-		retry := &d.linkStates.Of(link.ID).Retry
+		retry := d.linkStates.Of(link.ID).Retry
 		if retry.Due.IsZero() || retry.Failures != link.Failures {
-			*retry = linkstate.Retry{Failures: link.Failures, Due: time.Now().Add(dialDelay(link.Failures))}
+			retry = linkstate.Retry{Failures: link.Failures, Due: time.Now().Add(dialfailure.BackOff(link.Failures))}
+			a.retries = append(a.retries, linkRetry{link.ID, retry})
 			if link.Failures%rerouteAfter == 0 {
 				a.reroute = append(a.reroute, link)
 			}
@@ -175,15 +188,9 @@ func (l *leadership) nodeReached(view *fsm.View, nodeID string) bool {
 	return ok && l.Nodes.Reached(session.Name.ReplicaID)
 }
 
-// dialDelay is the back-off of a link that failed: 1 s x 2^(failures-1), up to
-// 60 s (protocol C11).
-func dialDelay(failures uint32) time.Duration {
-	return min(time.Second<<min(max(failures, 1)-1, 6), time.Minute)
-}
-
 // keeps reports whether the node is to keep an outgoing connection: one of its links, and
 // without orphan detection also one of others.
-func (d *driver) keeps(view *fsm.View, id string) bool {
+func (d *linkDriver) keeps(view *fsm.View, id string) bool {
 	if link, ok := view.Link(id); ok && link.Live() && link.SourceNode == d.id {
 		return true
 	}
@@ -191,7 +198,7 @@ func (d *driver) keeps(view *fsm.View, id string) bool {
 }
 
 // superfluous returns the outgoing connections that the node is not to keep.
-func (d *driver) superfluous(view *fsm.View, a *effects) []string {
+func (d *linkDriver) superfluous(view *fsm.View, a *nextLook) []string {
 	var ids []string
 	for id, held := range d.mirror.Links() {
 		// The accepting end cannot end a connection (protocol C12).
@@ -203,7 +210,12 @@ func (d *driver) superfluous(view *fsm.View, a *effects) []string {
 	return ids
 }
 
-func (d *driver) sendLinks(view *fsm.View, plan linkPlan) {
+// hasSuperfluous reports whether the node has a connection to end now.
+func (d *linkDriver) hasSuperfluous(view *fsm.View) bool {
+	return len(d.superfluous(view, &nextLook{})) > 0
+}
+
+func (d *linkDriver) sendLinks(view *fsm.View, plan linkPlan) slot.Next {
 	command := &controllerpb.ConfigurationCommand{ConnectionsToDelete: plan.deletes}
 	for _, link := range plan.creates {
 		config := push.ClientConfig(link, push.Enforced(view, link))
@@ -212,11 +224,12 @@ func (d *driver) sendLinks(view *fsm.View, plan linkPlan) {
 	if len(plan.deletes) > 0 {
 		d.repairs()
 	}
-	d.call(southbound.Call{Command: command}, func(answer southbound.Answer) {
-		acks := connectionAcks(answer.Ack)
-		d.linksDeleted(plan.deletes, acks)
-		d.linksReconciled(d.linksDialled(plan.creates, acks, dialfailure.NoAnswer), nil)
-	})
+	deletes, creates := plan.deletes, plan.creates
+	return d.ask(commandRequest(command, func(ack *controllerpb.ConfigurationCommandAck) slot.Next {
+		acks := connectionAcks(ack)
+		d.deleted(deletes, acks)
+		return d.report(d.dialled(creates, acks, dialfailure.NoAnswer), nil)
+	}))
 }
 
 func connectionAcks(ack *controllerpb.ConfigurationCommandAck) map[string]*controllerpb.ConnectionAck {
@@ -227,15 +240,15 @@ func connectionAcks(ack *controllerpb.ConfigurationCommandAck) map[string]*contr
 	return acks
 }
 
-// linksDeleted takes the answers to deletions.
-func (d *driver) linksDeleted(ids []string, acks map[string]*controllerpb.ConnectionAck) {
+// deleted takes the answers to deletions.
+func (d *linkDriver) deleted(ids []string, acks map[string]*controllerpb.ConnectionAck) {
 	for _, id := range ids {
 		ack := acks[id]
 		if !ack.GetSuccess() && !connectionMissing(ack.GetErrorMsg()) {
 			d.logger.Warn("node refused to end a link", "link", id, "error", ack.GetErrorMsg())
 			retry := &d.linkStates.Of(id).Retry
 			retry.Failures++
-			retry.Due = time.Now().Add(dialDelay(retry.Failures)) // The next plan waits for it.
+			retry.Due = time.Now().Add(dialfailure.BackOff(retry.Failures)) // The next plan waits for it.
 			continue
 		}
 		d.noteEnded(id, maps.Keys(d.mirror.Add(id).Routes))
@@ -244,8 +257,8 @@ func (d *driver) linksDeleted(ids []string, acks map[string]*controllerpb.Connec
 	}
 }
 
-// linksDialled takes the answers to dials.
-func (d *driver) linksDialled(links []*fsm.Link, acks map[string]*controllerpb.ConnectionAck, meaning dialfailure.Kind) []*slimcppb.LinkAck {
+// dialled takes the answers to dials.
+func (d *linkDriver) dialled(links []*fsm.Link, acks map[string]*controllerpb.ConnectionAck, meaning dialfailure.Kind) []*slimcppb.LinkAck {
 	var outcome []*slimcppb.LinkAck
 	for _, link := range links {
 		ack := acks[link.ID]
@@ -269,7 +282,7 @@ func (d *driver) linksDialled(links []*fsm.Link, acks map[string]*controllerpb.C
 
 // linkHeld notes a dialled link. If routes are known over an older connection of
 // it, what the new one has must be listed (protocol L1).
-func (d *driver) linkHeld(link *fsm.Link) {
+func (d *linkDriver) linkHeld(link *fsm.Link) {
 	held := d.mirror.Add(link.ID)
 	if !held.Outgoing { // A node does not dial an id that it holds.
 		held.Outgoing, held.Keepalive = true, push.Enforced(d.l.view(), link).GetKeepalive() != nil
@@ -279,91 +292,16 @@ func (d *driver) linkHeld(link *fsm.Link) {
 	}
 }
 
-// linksReconciled reports the outcome of a push of links.
-func (d *driver) linksReconciled(acks []*slimcppb.LinkAck, gone []string) {
-	d.linksNoted = true
+// report tells the log the outcome of a command about links, and has the links compared again.
+func (d *linkDriver) report(acks []*slimcppb.LinkAck, gone []string) slot.Next {
 	view := d.l.view()
 	tested := d.newlyTested(view)
 	if len(acks)+len(gone)+len(tested) == 0 {
-		d.freeSlot()
-		return
+		return slot.Done(slot.Links)
 	}
-	command := &slimcppb.NodeReconciled{
-		NodeId: d.id, Session: d.session.Name.Proto(), Links: acks, GoneLinks: gone, TestedLinks: tested, StaleLinks: d.staleLinks(view),
-		Wait: d.batch.reportedWait(view).Proto(),
-	}
-	if len(d.failures) > 0 { // finding the forwarding links costs a hub all its links
-		failed := d.currentFailures(view, view.ForwardingLinks(d.id))
-		command.Failures = failed[:min(len(failed), fsm.MaxFailures)]
-	}
-	d.propose(&slimcppb.Command{Payload: &slimcppb.Command_NodeReconciled{NodeReconciled: command}})
-}
-
-// firstAnswered takes the answer to the first command. Whatever it was, the lists
-// are read next (protocol C3).
-func (d *driver) firstAnswered(flight *flight, first southbound.First, answer southbound.Answer) {
-	d.answered(flight, answer.Err, func() {
-		d.linksNoted, d.routesNoted = true, true
-		if first.Command == nil {
-			d.freeSlot() // what a new driver wants is still wanted
-			return
-		}
-		if d.inherited != nil && d.dialsRecorded(first.Links) {
-			d.freeSlot() // an earlier leader has taken the answer
-			return
-		}
-		d.inherited = nil
-		d.reads.Request(resync.NewSession)
-		d.linksReconciled(d.linksDialled(first.Links, connectionAcks(answer.Ack), dialfailure.NoAnswer), nil)
-	})
-}
-
-// disagreeAfter is how often in a row a node may say that it has no connection
-// of a link which its other end lists (protocol C10).
-const disagreeAfter = 3
-
-// connectionMissing handles an answer in which a node says, once or more often,
-// that it has no connection of a link. The answer is about the connection of the
-// view by which the command was made. The lists of both ends tell what is left of
-// it; the routes over it wait.
-func (d *driver) connectionMissing(sent *fsm.View, linkID string) {
-	view, state := d.l.view(), d.linkStates.Of(linkID)
-	dialled := linkstate.DialledBy(sent, linkID)
-	link, ok := view.Link(linkID)
-	if ok && dialled != linkstate.DialledBy(view, linkID) {
-		// The source has registered again since, and dials the link anew: of that
-		// connection nothing was said. The link's change has marked its routes.
-		state.Missing = 0
-		return
-	}
-	if ok && !hasSession(view, link.SourceNode) {
-		// The ends do not disagree. The source comes back, or who takes over from
-		// it dials the same link.
-		d.backOffRoutes(linkID, time.Second, dialled)
-		return
-	}
-	asked := state.RouteBackoff.Since
-	state.Missing++
-	d.backOffRoutes(linkID, min(time.Second<<(min(state.Missing, 6)-1), 30*time.Second), dialled)
-	if !ok {
-		return
-	}
-	d.logger.Info("node has no connection for a link", "link", linkID, "times", state.Missing)
-	// A source that has said nothing since it was asked does not disagree: it may have lost power.
-	if state.Missing >= disagreeAfter && d.l.silence.answeredSince(link.SourceNode, asked) {
-		d.l.replaceLink(link, fmt.Sprintf("ends disagree: %s lists no connection, %s does", d.id, link.PeerOf(d.id)), timerKey(timerMark, d.id))
-		return
-	}
-	if link.SourceNode != d.id {
-		d.l.timers.Add(readTimer(resync.LinkInDoubt, linkID))
-	}
-}
-
-// backOffRoutes keeps routes over a link back for a while. The lists come first.
-func (d *driver) backOffRoutes(linkID string, delay time.Duration, dialled fsm.SessionName) {
-	d.linkStates.Of(linkID).RouteBackoff = linkstate.RouteBackoff{Since: time.Now(), Until: time.Now().Add(delay), Dialled: dialled}
-	d.after(timerMark, delay)
-	d.reads.Request(resync.ConnectionMissing)
+	outcome := &slimcppb.NodeReconciled{Links: acks, GoneLinks: gone, TestedLinks: tested}
+	d.routes.addTroubles(view, outcome)
+	return slot.Propose(d.reconciled(outcome), slot.Links)
 }
 
 func hasSession(view *fsm.View, nodeID string) bool {

@@ -3,6 +3,8 @@ package reconciler
 import (
 	"testing"
 	"time"
+
+	"github.com/slim-cp/slim-cp/internal/dialfailure"
 )
 
 // What nodes say about a connection that they do not have, by release and command.
@@ -28,7 +30,7 @@ func TestConnectionMissing(t *testing.T) {
 func TestDialsBackOff(t *testing.T) {
 	want := []time.Duration{1, 2, 4, 8, 16, 32, 60, 60, 60}
 	for i, seconds := range want {
-		if delay := dialDelay(uint32(i + 1)); delay != seconds*time.Second {
+		if delay := dialfailure.BackOff(uint32(i + 1)); delay != seconds*time.Second {
 			t.Errorf("%v after failure %d, want %v", delay, i+1, seconds*time.Second)
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/slim-cp/slim-cp/metrics"
 	"github.com/slim-cp/slim-cp/reconciler/internal/mirror"
 	"github.com/slim-cp/slim-cp/reconciler/internal/resync"
+	"github.com/slim-cp/slim-cp/reconciler/internal/slot"
 	"github.com/slim-cp/slim-cp/southbound"
 	"github.com/slim-cp/slim-cp/southbound/push"
 )
@@ -68,7 +69,7 @@ func (c *counters) answered(err error) {
 		result = resultAnswered
 	case errors.Is(err, southbound.ErrTimeout):
 		result = resultTimeout
-	case isUnreached(err):
+	case slot.IsUnreached(err):
 		result = resultUnreachable
 	}
 	c.requests.WithLabelValues(result).Inc()
@@ -121,11 +122,11 @@ func (r *Reconciler) Collectors() []prometheus.Collector {
 		metrics.Gauge(subsystem, "outcomes_waiting", "Outcomes that wait to be proposed.", nil, read(func(l *leadership) int { return l.outbox.size() })),
 		metrics.Gauge(subsystem, "unread_nodes", "Nodes whose lists were not read yet in their session.", nil, read(func(l *leadership) int { return int(l.deletions.Unread.Load()) })),
 	}
-	for _, cause := range []string{heldByTakeover, heldByMany} {
+	for _, cause := range []string{slot.HeldByTakeover, slot.HeldByMany} {
 		list = append(list, metrics.Gauge(subsystem, "silence_held",
 			"1 while the leader suspends marking nodes as silent, by cause. new_leader: the leadership has just begun; many_nodes: many nodes do not answer.",
 			metrics.Labels{"cause": cause}, read(func(l *leadership) int {
-				if l.silence.held() == cause {
+				if l.silence.Held() == cause {
 					return 1
 				}
 				return 0

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/reconciler/internal/slot"
 )
 
 const (
@@ -20,13 +21,13 @@ const (
 // cost the square of its tenants when they arrive. The first change after a pause is not delayed,
 // and those that follow it closely are taken together.
 type pace struct {
-	links int                    // of the node, at the last pass over them
-	next  map[workKind]time.Time // when the next pass may begin
-	dials []*fsm.Link            // that were due at the last pass
+	links int                     // of the node, at the last pass over them
+	next  map[slot.Work]time.Time // when the next pass may begin
+	dials []*fsm.Link             // that were due at the last pass
 }
 
 // wait returns the time until a pass may begin. If that is now, the pass counts as begun.
-func (p *pace) wait(what workKind) time.Duration {
+func (p *pace) wait(what slot.Work) time.Duration {
 	if p.links < pacedLinks {
 		return 0
 	}
@@ -34,7 +35,7 @@ func (p *pace) wait(what workKind) time.Duration {
 		return wait
 	}
 	if p.next == nil {
-		p.next = map[workKind]time.Time{}
+		p.next = map[slot.Work]time.Time{}
 	}
 	p.next[what] = time.Now().Add(min(time.Duration(p.links)*pausePerLink, maxPause))
 	return 0
@@ -46,7 +47,7 @@ func (p *pace) planned(plan linkPlan, due []*fsm.Link) {
 	p.dials = nil
 	switch {
 	case len(plan.deletes) > 0, plan.untested != nil, slices.ContainsFunc(due, func(link *fsm.Link) bool { return !isFirstPlainDial(link) }):
-		delete(p.next, linkWork)
+		delete(p.next, slot.Links)
 	case p.links >= pacedLinks:
 		p.dials = due
 	}
@@ -58,14 +59,14 @@ func isFirstPlainDial(link *fsm.Link) bool {
 
 // dialDuringPause sends the next dial that the last pass has left, if it is still due. That pass
 // found no connection to end, so none of the same pair can stand in its way.
-func (d *driver) dialDuringPause(view *fsm.View) {
+func (d *linkDriver) dialDuringPause(view *fsm.View) slot.Next {
 	for len(d.pace.dials) > 0 {
 		link, ok := view.Link(d.pace.dials[0].ID)
 		d.pace.dials = d.pace.dials[1:]
 		ownFirstDial := ok && link.SourceNode == d.id && isFirstPlainDial(link)
-		if ownFirstDial && !d.seemsToStand(link) && d.dialDue(view, link, &effects{}) {
-			d.sendLinks(view, linkPlan{creates: []*fsm.Link{link}})
-			return
+		if ownFirstDial && !d.seemsToStand(link) && d.dialDue(view, link, &linkEffects{}) {
+			return d.sendLinks(view, linkPlan{creates: []*fsm.Link{link}})
 		}
 	}
+	return slot.Idle()
 }

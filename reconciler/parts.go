@@ -67,7 +67,10 @@ func (l *leadership) sibling(nodeID string) (liveness.Sibling, bool) {
 
 func (l *leadership) harms(view *fsm.View, node *fsm.Node, forwarding fsm.ForwardingLinks, link *fsm.Link, name desired.Name) bool {
 	with := &comparison{view: view, node: node, forwarding: forwarding}
-	return !l.late.mayNeed(view, node, link, name) && l.harmOf(with, mirror.Key{LinkID: link.ID, Name: name.Key}) != ""
+	var due reviews
+	harms := !l.late.mayNeed(view, node, link, name, &due) && l.harmOf(with, mirror.Key{LinkID: link.ID, Name: name.Key}, &due) != ""
+	l.applyReviews(node.ID, due)
+	return harms
 }
 
 func (d *driver) lastRoutes() map[mirror.Key]struct{} {

@@ -9,6 +9,7 @@ import (
 
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	"github.com/slim-cp/slim-cp/reconciler/internal/resync"
+	"github.com/slim-cp/slim-cp/reconciler/internal/slot"
 	"github.com/slim-cp/slim-cp/southbound"
 )
 
@@ -69,7 +70,7 @@ func (r *Reconciler) list(ctx context.Context, nodeID string, connections bool) 
 		default:
 		}
 	}}
-	if err := d.ask(request); err != nil {
+	if err := d.lists.enqueue(request); err != nil {
 		return southbound.Answer{}, err
 	}
 	select {
@@ -79,7 +80,7 @@ func (r *Reconciler) list(ctx context.Context, nodeID string, connections bool) 
 		}
 		return answer, answer.Err
 	case <-ctx.Done():
-		return southbound.Answer{}, d.withdraw(request)
+		return southbound.Answer{}, d.lists.withdraw(request)
 	}
 }
 
@@ -88,7 +89,7 @@ const maxListRequests = 64
 
 var errTooManyRequests = errors.New("too many requests wait for the node")
 
-func (d *driver) ask(request *listRequest) error {
+func (d *listDriver) enqueue(request *listRequest) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	switch {
@@ -103,26 +104,31 @@ func (d *driver) ask(request *listRequest) error {
 }
 
 // withdraw takes a request back that was not answered in time and says why.
-func (d *driver) withdraw(request *listRequest) error {
+func (d *listDriver) withdraw(request *listRequest) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.requests = slices.DeleteFunc(d.requests, func(waiting *listRequest) bool { return waiting == request })
-	if d.flight == nil {
-		return &BusyError{NodeID: d.id}
+	if since, taken := d.slot.Since(); taken {
+		return &BusyError{NodeID: d.id, Since: time.Since(since)}
 	}
-	return &BusyError{NodeID: d.id, Since: time.Since(d.flight.since)}
+	return &BusyError{NodeID: d.id}
 }
 
-// serve sends the oldest operator's request. Called with the lock held and the
-// slot free.
-func (d *driver) serve() {
+// serve sends the oldest request that waits.
+func (d *listDriver) serve() slot.Next {
 	request := d.requests[0]
 	d.requests = d.requests[1:]
 	d.l.countRead(d.id, request.why)
-	call := southbound.Call{ListConnections: request.connections, ListRoutes: !request.connections}
-	d.call(call, func(answer southbound.Answer) {
-		request.deliver(answer)
-		d.freeSlot()
+	next := d.ask(slot.Request{
+		Calls:  []southbound.Call{{ListConnections: request.connections, ListRoutes: !request.connections}},
+		Failed: request.finish,
+		Handle: func(answers []southbound.Answer) slot.Next {
+			request.deliver(answers[0])
+			return slot.Done(slot.Nothing)
+		},
 	})
-	d.flight.request = request
+	if len(d.requests) > 0 {
+		return next.Then(slot.Links) // Any look serves the next request.
+	}
+	return next
 }

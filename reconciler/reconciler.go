@@ -21,6 +21,7 @@ import (
 	"github.com/slim-cp/slim-cp/reconciler/internal/release"
 	"github.com/slim-cp/slim-cp/reconciler/internal/resync"
 	"github.com/slim-cp/slim-cp/reconciler/internal/siblings"
+	"github.com/slim-cp/slim-cp/reconciler/internal/slot"
 	"github.com/slim-cp/slim-cp/southbound"
 	"github.com/slim-cp/slim-cp/tracing"
 )
@@ -169,7 +170,7 @@ type leadership struct {
 	lists        *resync.Limiter
 	liveness     *liveness.Tracker
 	housekeeping *housekeeping.Keeper
-	silence      *silenceJudge
+	silence      *slot.Judge
 	releases     *release.Board
 	moves        release.MoveClock
 	siblings     *siblings.Watcher
@@ -219,13 +220,13 @@ func newLeadership(options Options, term uint64) *leadership {
 	l.current.Store(view)
 	l.outbox = &outbox{view: l.view, propose: l.propose, ready: make(chan struct{}, 1), slots: make(chan struct{}, outboxParallel)}
 	l.undeletable = newUndeletableLog()
-	l.channels = channels.New(func(nodeID string) { l.reviewRoutes(nodeID, undeletableInterval) })
+	l.channels = channels.New()
 	l.keptOut = &keptOut{names: map[string]outside{}, lookLater: func() { l.timers.AddAfter(timer{kind: timerRoom}, roomPause) }}
 	l.late.review = l.reviewRoutes
 	l.lists = resync.NewLimiter(func(nodeID string) { l.links.Add(nodeID) })
 	l.releases, l.liveness, l.siblings = l.newBoard(view), l.newTracker(), l.newSiblingWatcher()
 	l.housekeeping = housekeeping.New(housekeeping.Options{Store: options.Store, Propose: l.propose, Logger: options.Logger})
-	l.silence = newSilenceJudge(options.Logger)
+	l.silence = slot.NewJudge(options.Logger)
 	return l
 }
 
@@ -256,8 +257,8 @@ func (l *leadership) run(ctx context.Context) {
 	group.Go(func() { l.siblings.Run(ctx) })
 	group.Go(func() { l.housekeeping.Run(ctx) })
 	for range l.Workers {
-		group.Go(func() { work(l.links, func(id string) { l.reconcile(id, linkWork) }) })
-		group.Go(func() { work(l.routes, func(id string) { l.reconcile(id, routeWork) }) })
+		group.Go(func() { work(l.links, func(id string) { l.reconcile(id, slot.Links) }) })
+		group.Go(func() { work(l.routes, func(id string) { l.reconcile(id, slot.Routes) }) })
 	}
 	group.Go(func() { work(l.timers, l.tick) })
 	<-ctx.Done()
@@ -331,15 +332,7 @@ func (l *leadership) stopDrivers() {
 	}
 }
 
-// workKind is what a queue wants reconciled.
-type workKind int
-
-const (
-	linkWork workKind = iota
-	routeWork
-)
-
-func (l *leadership) reconcile(id string, what workKind) {
+func (l *leadership) reconcile(id string, what slot.Work) {
 	if d, ok := l.driver(id); ok {
 		d.reconcile(what)
 	}

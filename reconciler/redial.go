@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/dialfailure"
 	"github.com/slim-cp/slim-cp/southbound/push"
 )
 
@@ -21,22 +22,29 @@ const (
 	redialPause = 100 * time.Millisecond
 )
 
-// selectDials returns those of the due links that the next command dials. A redial waits while the
-// node has routes to change, such as those of the detour around that link.
-func (d *driver) selectDials(view *fsm.View, due []*fsm.Link, a *effects) []*fsm.Link {
-	dials := push.Select(view, slices.DeleteFunc(slices.Clone(due), func(link *fsm.Link) bool { return d.awaitsSignOfLife(view, link, a) }))
-	// A busy node always has names that await its beat.
-	hasRoutes := d.batch.open || d.batch.nextAll || d.batch.waiting() && !d.churn.awaitsBeat
-	if len(dials) > 0 && dials[0].Failures > 0 && hasRoutes {
-		if d.redialBy.IsZero() {
-			d.redialBy = time.Now().Add(routesFirst)
-		}
-		if a.after(min(time.Until(d.redialBy), redialPause)) {
-			return nil
-		}
+// selectDials returns those of the due links that the next command dials. A redial waits while the node has
+// routes to change, such as those of the detour around that link. The time at which that wait ends is zero
+// if no redial waits.
+func (d *linkDriver) selectDials(view *fsm.View, due []*fsm.Link, a *linkEffects) (dials []*fsm.Link, redialBy time.Time) {
+	dials = push.Select(view, slices.DeleteFunc(slices.Clone(due), func(link *fsm.Link) bool { return d.awaitsSignOfLife(view, link, a) }))
+	if len(dials) == 0 || dials[0].Failures == 0 || !d.routes.hasWork() {
+		return dials, time.Time{}
 	}
-	d.redialBy = time.Time{}
-	return dials
+	redialBy = d.redialBy
+	if redialBy.IsZero() {
+		redialBy = time.Now().Add(routesFirst)
+	}
+	if a.after(min(time.Until(redialBy), redialPause)) {
+		return nil, redialBy
+	}
+	return dials, time.Time{}
+}
+
+// hasWork reports whether there are routes to compare now. A busy node always has names that await its beat,
+// and those do not count.
+func (d *routeDriver) hasWork() bool {
+	_, all := d.batch.Marked()
+	return d.batch.IsOpen() || all || d.batch.Waiting() && !d.churn.awaitsBeat
 }
 
 // awaitsSignOfLife reports whether a redial waits for the dialled node to answer the leader, and has
@@ -44,24 +52,24 @@ func (d *driver) selectDials(view *fsm.View, due []*fsm.Link, a *effects) []*fsm
 //
 // Say b1 loses power. a1 notices after 8 s, and its first dial has failed after 12 s. At 16 s the link
 // moves to b2. A redial to b1 at 13 s would keep a1 from dialling b2 until 21 s.
-func (d *driver) awaitsSignOfLife(view *fsm.View, link *fsm.Link, a *effects) bool {
+func (d *linkDriver) awaitsSignOfLife(view *fsm.View, link *fsm.Link, a *linkEffects) bool {
 	dialled, ok := view.Node(link.EndpointNode)
 	if link.Status != fsm.LinkFailed || !ok || !dialled.Connected() {
 		return false
 	}
 	due := d.linkStates.Of(link.ID).Retry.Due
-	failed := due.Add(-dialDelay(link.Failures))
-	if d.l.silence.answeredSince(dialled.ID, failed) || time.Since(due) >= signOfLifeWait {
+	failed := due.Add(-dialfailure.BackOff(link.Failures))
+	if d.l.silence.AnsweredSince(dialled.ID, failed) || time.Since(due) >= signOfLifeWait {
 		return false
 	}
 	a.ask = append(a.ask, dialled.ID)
 	return a.after(redialPause)
 }
 
-// mayStillDial reports whether the request that is out is younger than the timeout that an operator
+// mayStillDial reports whether a request that has been out for some time is younger than the timeout that an operator
 // gave to one of the node's dials. Silence would hand that link to a sibling, which is as slow.
-func (d *driver) mayStillDial() bool {
-	view, waited := d.l.view(), time.Since(d.flight.since)-silenceSettle
+func (d *linkDriver) mayStillDial(waited time.Duration) bool {
+	view := d.l.view()
 	for link := range view.LinksOf(d.id) {
 		unmade := link.SourceNode == d.id && (link.Status == fsm.LinkPending || link.Status == fsm.LinkFailed)
 		if unmade && waited < time.Duration(push.Enforced(view, link).GetTimeoutMs())*time.Millisecond {

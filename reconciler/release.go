@@ -18,7 +18,7 @@ import (
 // This file is the driver's part of protocol C16: what its mirror says to the plan of its group.
 
 // releasing returns what package release needs to know of the node. d.mu is held.
-func (d *driver) releasing() release.Node {
+func (d *target) releasing() release.Node {
 	return release.Node{ID: d.id, Group: d.group, Mirror: d.mirror, Links: d.linkStates, Channels: d.l.channels}
 }
 
@@ -26,18 +26,14 @@ func (d *driver) releasing() release.Node {
 func (d *driver) Pending(view *fsm.View) (found []release.Pending, read bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	var setting []mirror.Key
-	if d.flight != nil {
-		setting = d.flight.sets
-	}
-	return d.releasing().Pending(view, setting, func(linkID string) bool { return d.manages(view, linkID) })
+	return d.releasing().Pending(view, d.slot.Setting(), func(linkID string) bool { return d.manages(view, linkID) })
 }
 
 // Offers implements release.Member.
 func (d *driver) Offers(name fsm.NameKey) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.mirror.CanDelete(name) || d.flight != nil && slices.ContainsFunc(d.flight.sets, func(route mirror.Key) bool { return route.Name == name })
+	return d.mirror.CanDelete(name) || slices.ContainsFunc(d.slot.Setting(), func(route mirror.Key) bool { return route.Name == name })
 }
 
 // PeerRoutes implements release.Member.
@@ -45,7 +41,7 @@ func (d *driver) PeerRoutes(sibling *fsm.Node, done func(map[fsm.NameKey]struct{
 	toSibling := func(over *controllerpb.ConnectionEntry) bool {
 		return over.GetConnectionType() == controllerpb.ConnectionType_CONNECTION_TYPE_PEER && over.GetPeerNodeId() == sibling.LocalID
 	}
-	err := d.ask(&listRequest{why: resync.PeerQuery, deliver: func(answer southbound.Answer) {
+	err := d.lists.enqueue(&listRequest{why: resync.PeerQuery, deliver: func(answer southbound.Answer) {
 		names := map[fsm.NameKey]struct{}{}
 		for _, entry := range answer.Routes {
 			if name, err := fsm.ParseName(entry.GetName()); err == nil && slices.ContainsFunc(entry.GetConnections(), toSibling) {
@@ -60,14 +56,14 @@ func (d *driver) PeerRoutes(sibling *fsm.Node, done func(map[fsm.NameKey]struct{
 }
 
 // mirrorChanged has the plan of the group made anew, if the mirror can matter to it. d.mu is held.
-func (d *driver) mirrorChanged(oldRoutes bool) {
+func (d *target) mirrorChanged(oldRoutes bool) {
 	if oldRoutes || d.l.releases.Plan(d.group).Waits() {
 		d.l.timers.Add(timerKey(timerRelease, d.group))
 	}
 }
 
 // noteEnded notes that routes have gone with their connection, unless the node has reported that.
-func (d *driver) noteEnded(linkID string, names iter.Seq[fsm.NameKey]) {
+func (d *target) noteEnded(linkID string, names iter.Seq[fsm.NameKey]) {
 	d.endedAt = time.Now()
 	if d.releasing().OnLinkEnded(d.l.view(), linkID, names) {
 		d.mirrorChanged(true)
@@ -76,16 +72,18 @@ func (d *driver) noteEnded(linkID string, names iter.Seq[fsm.NameKey]) {
 
 // noteEndedLinks takes the connections of the mirror that a list no longer shows. A loss that was
 // reported while the list was on its way is not reported again, so it is kept.
-func (d *driver) noteEndedLinks(view *fsm.View, fresh map[string]*mirror.Link) {
+func (d *listDriver) noteEndedLinks(view *fsm.View, fresh map[string]*mirror.Link) {
+	asked, listing := d.slot.Since()
 	for id, before := range d.mirror.Links() {
 		switch after, held := fresh[id]; {
 		case !held:
-			if d.noteEnded(id, maps.Keys(before.Routes)); len(before.Routes) > 0 {
+			d.noteEnded(id, maps.Keys(before.Routes))
+			if len(before.Routes) > 0 {
 				d.l.siblings.RoutesEnded(d.group)
 			}
 		case before.Number != 0 && before.Number != after.Number:
 			// The report was about the connection before this one. The number is 0 until a list has shown it.
-		case d.flight != nil && !before.Reported.Before(d.flight.since):
+		case listing && !before.Reported.Before(asked):
 			after.Reported = before.Reported
 		}
 	}
@@ -99,7 +97,7 @@ func (d *driver) noteEndedLinks(view *fsm.View, fresh map[string]*mirror.Link) {
 
 // routesToWithdraw returns routes over connections that the node is about to end. A sibling may
 // offer their names already, so a node with siblings deletes them first.
-func (d *driver) routesToWithdraw(view *fsm.View, linkIDs []string) (routes []mirror.Key) {
+func (d *linkDriver) routesToWithdraw(view *fsm.View, linkIDs []string) (routes []mirror.Key) {
 	if group, ok := view.Group(d.group); !ok || group.Present < 2 {
 		return nil
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/slim-cp/slim-cp/fsm"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/reconciler/internal/mirror"
+	"github.com/slim-cp/slim-cp/reconciler/internal/slot"
 	"github.com/slim-cp/slim-cp/southbound/push"
 )
 
@@ -42,7 +43,7 @@ func withSource(t *testing.T, play func(t *testing.T, d *driver, view *fsm.View,
 func TestDialWithCredentialsSetsNoNameThatTheNodeHasYetToRelease(t *testing.T) {
 	withSource(t, func(t *testing.T, d *driver, view *fsm.View, link *fsm.Link) {
 		want := func(count int, when string) {
-			if routes := d.routesOfDial(view, link); len(routes) != count {
+			if routes := d.routes.routesOfDial(view, link); len(routes) != count {
 				t.Errorf("%s the dial has the routes %v", when, routes)
 			}
 		}
@@ -52,19 +53,19 @@ func TestDialWithCredentialsSetsNoNameThatTheNodeHasYetToRelease(t *testing.T) {
 		d.noteEnded("other", maps.Keys(d.mirror.Add("other").Routes))
 		d.mirror.Drop("other")
 		want(0, "before the loss of that link is reported")
-		d.onWithdrawal(timerName.Key())
+		d.routes.onWithdrawal(timerName.Key())
 		want(1, "after the report")
 	})
 }
 
 func TestReportOfALossDoesNotCountForTheNextConnection(t *testing.T) {
 	withSource(t, func(t *testing.T, d *driver, view *fsm.View, link *fsm.Link) {
-		d.flight = &flight{since: time.Now()}
+		d.slot.Follow(slot.Ask(slot.Request{})) // No call goes out, so the slot stays taken.
 		d.mirror.Add(link.ID).Number = 1
 		d.mirror.NoteReported(link.ID)
 		for number, want := range map[uint64]bool{1: true, 2: false} {
 			listed := &mirror.Link{Connection: mirror.Connection{Number: number}}
-			if d.noteEndedLinks(view, map[string]*mirror.Link{link.ID: listed}); listed.Reported.IsZero() == want {
+			if d.lists.noteEndedLinks(view, map[string]*mirror.Link{link.ID: listed}); listed.Reported.IsZero() == want {
 				t.Errorf("the loss of connection %d counts as reported: %v", number, !want)
 			}
 		}
@@ -90,7 +91,7 @@ func TestRoutesBesideADeadPodGoAsAFullStateOnlyIfItHoldsThemAll(t *testing.T) {
 			deletes, sets []mirror.Key
 			want          bool
 		}{"a few": {nil, routes[1:3], true}, "too many": {nil, routes[1:], false}, "one set again": {routes[:1], routes[:2], false}} {
-			if _, got := d.routesAsFullState(c.deletes, c.sets); got != c.want {
+			if _, got := d.routes.routesAsFullState(c.deletes, c.sets); got != c.want {
 				t.Errorf("%s: a full state is sent: %t", name, got)
 			}
 		}
@@ -102,7 +103,7 @@ func TestRoutesAreWithdrawnInCommandsOfBoundedSize(t *testing.T) {
 		for i := range push.MaxRoutes + 1 {
 			d.mirror.Add(link.ID).Routes[fsm.Name{C0: "org", C1: "ns", C2: fmt.Sprint(i)}.Key()] = mirror.Route{}
 		}
-		if count := len(d.routesToWithdraw(view, []string{link.ID})); count != push.MaxRoutes {
+		if count := len(d.links.routesToWithdraw(view, []string{link.ID})); count != push.MaxRoutes {
 			t.Errorf("%d routes in one command", count)
 		}
 	})

@@ -10,8 +10,7 @@ import (
 // firstGeneration is that of a state that was never restored.
 const firstGeneration = 1
 
-// generations remembers of which state the nodes' lists were read, over the
-// leaderships of this process.
+// generations records the last restore after which this process has read all nodes, over its leaderships.
 type generations struct {
 	mu   sync.Mutex
 	read uint64
@@ -31,12 +30,16 @@ func (g *generations) note(generation uint64) {
 	g.read = max(g.read, generation)
 }
 
-// deletionsWait returns how long the driver's node keeps routes that seem to be
-// superfluous.
+// deletionsWait returns how long nodes keep routes that seem to be superfluous.
 func (l *leadership) deletionsWait(view *fsm.View) release.Wait {
-	wait := l.deletions.ToDelete()
-	if l.deletions.Begun() && wait.Left == 0 && !l.late.waiting() {
+	l.noteRestoreRead(view)
+	return l.deletions.ToDelete()
+}
+
+// noteRestoreRead records that all nodes have been read since a restore, once that is so. A later leadership
+// of this process then holds up no deletion.
+func (l *leadership) noteRestoreRead(view *fsm.View) {
+	if l.deletions.Begun() && l.deletions.ToDelete().Left == 0 && !l.late.waiting() {
 		l.generations.note(view.Generation())
 	}
-	return wait
 }

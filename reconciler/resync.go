@@ -17,19 +17,19 @@ const (
 )
 
 // read wakes the driver to read lists as soon as they have their turn. d.mu is held.
-func (d *driver) read(why resync.Reason) {
+func (d *target) read(why resync.Reason) {
 	d.reads.Request(why)
 	d.l.links.Add(d.id)
 }
 
 // readAfter plans a read. d.mu is held.
-func (d *driver) readAfter(why resync.Reason, delay time.Duration) {
+func (d *target) readAfter(why resync.Reason, delay time.Duration) {
 	d.reads.RequestAt(why, time.Now().Add(delay))
 	d.after(timerReads, delay)
 }
 
 // readWhatIsDue begins the planned reads whose time has come.
-func (d *driver) readWhatIsDue() {
+func (d *listDriver) readWhatIsDue() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	due, next := d.reads.Due(time.Now())
@@ -43,7 +43,7 @@ func (d *driver) readWhatIsDue() {
 }
 
 // requestIfNeeded drops a request that has waited, if its reason no longer holds. d.mu is held.
-func (d *driver) requestIfNeeded(why resync.Reason) (needed bool) {
+func (d *listDriver) requestIfNeeded(why resync.Reason) (needed bool) {
 	switch why {
 	case resync.SoonAfterRegistration, resync.LaterAfterRegistration:
 		needed = d.mirror.LinkCount() > 0 || d.holdsLinks(d.l.view())
@@ -52,7 +52,7 @@ func (d *driver) requestIfNeeded(why resync.Reason) (needed bool) {
 	case resync.NamesNotRepeated:
 		needed = d.replayed && d.hasUnrepeatedName(d.l.view())
 	case resync.SignOfLife:
-		needed = d.flight == nil // The answer to any request will do.
+		needed = !d.slot.Taken() // The answer to any request will do.
 	default:
 		needed, d.sweeping = true, false // An event has asked, so a repair is not to the sweep's credit.
 	}
@@ -71,7 +71,7 @@ func (l *leadership) read(nodeID string, why resync.Reason) bool {
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.requestIfNeeded(why) {
+	if d.lists.requestIfNeeded(why) {
 		l.links.Add(nodeID)
 	}
 	return true

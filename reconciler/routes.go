@@ -8,64 +8,96 @@ import (
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/internal/shorten"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
+	"github.com/slim-cp/slim-cp/reconciler/internal/batch"
 	"github.com/slim-cp/slim-cp/reconciler/internal/desired"
 	"github.com/slim-cp/slim-cp/reconciler/internal/mirror"
+	"github.com/slim-cp/slim-cp/reconciler/internal/release"
 	"github.com/slim-cp/slim-cp/reconciler/internal/resync"
+	"github.com/slim-cp/slim-cp/reconciler/internal/slot"
 	"github.com/slim-cp/slim-cp/southbound"
 	"github.com/slim-cp/slim-cp/southbound/push"
 )
 
-// reconcileRoutes sends the next difference between what the node holds and what
-// it should hold. Called with the lock held and the slot free.
-func (d *driver) reconcileRoutes(view *fsm.View, node *fsm.Node) {
-	d.releasing().ResumeLinks(view)
-	if d.staleMirror(view) {
-		d.listBeforeRoutes(resync.LinkRedialled)
-		return
-	}
-	if !d.batch.open && !d.batch.waiting() {
-		return
-	}
-	forwarding := view.ForwardingLinks(d.id)
-	if !d.batch.open {
-		d.batch.start(view, d.mirror.RouteCount(), func() ([]desired.Name, bool) {
-			d.l.undeletable.forget(d.id)
-			names, stamped := d.differing(view, node, forwarding)
-			if recalled := d.l.releases.Plan(d.group).RecalledFrom(view, d.id, d.mirror.CanDelete); len(recalled) > 0 {
-				names = slices.Compact(slices.SortedFunc(slices.Values(append(names, recalled...)), desired.Compare))
-			}
-			d.comparedAt = 0
-			if len(names) == 0 && !stamped {
-				d.comparedAt = view.Index()
-			}
-			return names, stamped
-		})
-	}
-	next := d.nextStep(view, node, forwarding)
-	d.applyEffects(view, next.effects, routeWork)
-	switch {
-	case len(next.sets) > 0 && len(d.superfluous(view, &effects{})) > 0:
-		// The routes over those connections go only with them, and no name may have two (E15).
-		d.routesNoted = true
-		d.reconcileLinks(view)
-	case len(next.deletes)+len(next.sets) == 0:
-		d.confirm(view, node, forwarding)
-	case d.mirror.Assumed && push.SiblingMayBeDead(view, d.id, d.peersAnswered):
-		d.listBeforeRoutes(resync.FullState) // The step goes out as a full state, which removes what it does not name.
-	default:
-		d.sendStep(view, node, next)
-	}
+// routeDriver is the part of a driver that brings the node's routes to those that the view wants.
+type routeDriver struct {
+	*target
+	batch *batch.Batch
+	churn churn
+
+	// failures are the routes that the node has refused, and attempts counts the batches in a row that had some.
+	failures map[mirror.Key]fsm.RouteFailure
+	attempts int
+	// withdrawn are those routes of the request in flight whose name the node has withdrawn meanwhile (protocol N6).
+	withdrawn []mirror.Key
+	// peersAnswered is an index at which the node had no dead peer. It is 0 if none is known.
+	peersAnswered uint64
 }
 
-func (d *driver) listBeforeRoutes(why resync.Reason) {
-	d.routesNoted = true
+// atRest reports whether no route waits or has failed.
+func (d *routeDriver) atRest() bool { return d.batch.AtRest() && len(d.failures) == 0 }
+
+// onWithdrawal records that the node may be unable to delete this name's routes. The withdrawal may be that of a
+// lost route, and not of an application, so the node's list is read. Before schema 6, the state doubts a
+// withdrawal only while the name has another announcer (protocol N7).
+func (d *routeDriver) onWithdrawal(name fsm.NameKey) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.mirror.RoutesName(name) || time.Since(d.endedAt) < release.KeepaliveLimit {
+		d.readAfter(resync.LostRoute, doubtInterval) // One list serves a second's withdrawals.
+	}
+	d.mirror.OnWithdrawal(name)
+	for _, route := range d.slot.Setting() {
+		if route.Name == name {
+			d.mirror.Add(route.LinkID).Reported = time.Now()
+			d.withdrawn = append(d.withdrawn, route)
+		}
+	}
+	if d.releasing().OnWithdrawal(name) {
+		d.after(timerMark, 0) // The node's own routes may have waited for the report.
+	}
+	d.mirrorChanged(false)
+}
+
+// openBatch starts a batch of what is marked, unless one is open.
+func (d *routeDriver) openBatch(view *fsm.View, node *fsm.Node, forwarding fsm.ForwardingLinks) {
+	if d.batch.IsOpen() {
+		return
+	}
+	d.batch.Start(view, d.mirror.RouteCount(), func(trySums bool) batch.Pass {
+		d.l.undeletable.forget(d.id)
+		pass := d.differing(view, node, forwarding, trySums)
+		if recalled := d.l.releases.Plan(d.group).RecalledFrom(view, d.id, d.mirror.CanDelete); len(recalled) > 0 {
+			pass.Names = slices.Compact(slices.SortedFunc(slices.Values(append(pass.Names, recalled...)), desired.Compare))
+		}
+		d.comparedAt = 0
+		if len(pass.Names) == 0 && !pass.Relevant {
+			d.comparedAt = view.Index()
+		}
+		return pass
+	})
+}
+
+// takeStep sends a step, or ends the batch if the step has nothing to send.
+func (d *routeDriver) takeStep(view *fsm.View, node *fsm.Node, forwarding fsm.ForwardingLinks, next step) slot.Next {
+	switch {
+	case len(next.deletes)+len(next.sets) == 0:
+		return d.confirm(view, node, forwarding)
+	case d.mirror.Assumed && push.SiblingMayBeDead(view, d.id, d.peersAnswered):
+		return d.listFirst(resync.FullState) // The step goes out as a full state, which removes what it does not name.
+	}
+	return d.sendStep(view, node, next)
+}
+
+// listFirst has the node's lists read, and the routes compared after them.
+func (d *routeDriver) listFirst(why resync.Reason) slot.Next {
 	d.read(why)
+	return slot.Idle().Then(slot.Routes)
 }
 
 // staleMirror reports whether a link over which the node holds routes was made again
 // since they were known, or one whose old connection it may still have: then its lists must be
 // read before a route is set (protocol L1, C12). It brings the others up to date.
-func (d *driver) staleMirror(view *fsm.View) bool {
+func (d *routeDriver) staleMirror(view *fsm.View) bool {
 	for id, held := range d.mirror.Links() {
 		link, ok := view.Link(id)
 		if !ok || !link.Live() {
@@ -86,12 +118,11 @@ func (d *driver) staleMirror(view *fsm.View) bool {
 // manyMissing is how many missing routes suggest that a node lacks nearly all. Their list then grows once.
 const manyMissing = 256
 
-// differing returns every name of which the node holds too many or too few
-// routes, and whether something was stamped since the node's last confirmation.
-func (d *driver) differing(view *fsm.View, node *fsm.Node, forwarding fsm.ForwardingLinks) (names []desired.Name, stamped bool) {
+// differing passes over all names. With trySums it first tries to show by sums that none differs.
+func (d *routeDriver) differing(view *fsm.View, node *fsm.Node, forwarding fsm.ForwardingLinks, trySums bool) batch.Pass {
 	held := d.mirror.RouteCount()
 	if forwarding.Empty() && held == 0 {
-		return nil, false
+		return batch.Pass{}
 	}
 	var withdrawn []*fsm.Tombstone
 	for tombstone := range view.Tombstones() {
@@ -99,10 +130,11 @@ func (d *driver) differing(view *fsm.View, node *fsm.Node, forwarding fsm.Forwar
 			withdrawn = append(withdrawn, tombstone)
 		}
 	}
-	stamped = view.RulesRevision() > node.Acked || len(withdrawn) > 0
-	if d.batch.trySums && d.settledBySums(view, node, forwarding) {
-		return nil, stamped
+	stamped := view.RulesRevision() > node.Acked || len(withdrawn) > 0
+	if trySums && d.settledBySums(view, node, forwarding) {
+		return batch.Pass{Relevant: stamped}
 	}
+	var names []desired.Name
 	var last *fsm.Link // most nodes have one link
 	var routes map[fsm.NameKey]mirror.Route
 	for link, record := range view.NodeRoutes(node.ID) {
@@ -120,19 +152,18 @@ func (d *driver) differing(view *fsm.View, node *fsm.Node, forwarding fsm.Forwar
 			names = append(names, desired.Of(record))
 		}
 	}
-	d.batch.noSurplus = held == 0
 	if held > 0 {
 		names = append(names, d.surplus(view, forwarding, withdrawn, held)...)
 		slices.SortFunc(names, desired.Compare)
 		names = slices.Compact(names)
 	}
-	return names, stamped
+	return batch.Pass{Names: names, Relevant: stamped, NoSurplus: held == 0}
 }
 
 // surplus returns the name of each route that the node holds and should not, of which there are so many at
 // most. To look up all its routes costs several passes. So those come first that nearly always are the
 // surplus: the routes of withdrawn names, and those that the node cannot delete.
-func (d *driver) surplus(view *fsm.View, forwarding fsm.ForwardingLinks, withdrawn []*fsm.Tombstone, most int) (names []desired.Name) {
+func (d *routeDriver) surplus(view *fsm.View, forwarding fsm.ForwardingLinks, withdrawn []*fsm.Tombstone, most int) (names []desired.Name) {
 	isWithdrawn := make(map[fsm.NameKey]bool, len(withdrawn))
 	for _, tombstone := range withdrawn {
 		isWithdrawn[tombstone.Name.Key()] = true
@@ -157,15 +188,15 @@ func (d *driver) surplus(view *fsm.View, forwarding fsm.ForwardingLinks, withdra
 
 // lacks reports whether a route is to be set that the node should hold: while its link
 // is not applied it waits (protocol L5).
-func (d *driver) lacks(link *fsm.Link, name fsm.NameKey) bool {
+func (d *routeDriver) lacks(link *fsm.Link, name fsm.NameKey) bool {
 	return link.Status == fsm.LinkApplied && !d.mirror.Holds(link.ID, name)
 }
 
 // sendStep sends the deletions and the sets of a step, as two commands with no wait between
 // them, and then deletes the routes that the new ones have replaced (protocol C4).
-func (d *driver) sendStep(view *fsm.View, node *fsm.Node, next step) {
+func (d *routeDriver) sendStep(view *fsm.View, node *fsm.Node, next step) slot.Next {
 	d.repairs()
-	d.sendRoutes(next.deletes, next.sets, func(of ackOf) {
+	return d.sendRoutes(next.deletes, next.sets, func(of ackOf) slot.Next {
 		missing := map[string]struct{}{}
 		unset := map[fsm.NameKey]bool{}
 		for _, key := range next.sets {
@@ -181,19 +212,20 @@ func (d *driver) sendStep(view *fsm.View, node *fsm.Node, next step) {
 		}
 		for linkID := range missing {
 			d.connectionMissing(view, linkID)
-			d.batch.blocked = true
+			d.batch.Block()
 		}
-		d.batch.at, d.routesNoted = next.upTo, true
-		for _, name := range next.again {
-			d.batch.mark(name)
-			d.batch.unfinished = true
+		d.batch.Advance(next.names, next.again)
+		replaced := slices.DeleteFunc(next.replaced, func(key mirror.Key) bool { return unset[key.Name] })
+		if len(replaced) > 0 {
+			return d.deleteRoutes(replaced).Then(slot.Routes)
 		}
-		if replaced := slices.DeleteFunc(next.replaced, func(key mirror.Key) bool { return unset[key.Name] }); len(replaced) > 0 {
-			d.sendRoutes(replaced, nil, func(ackOf) { d.freeSlot() })
-		} else {
-			d.freeSlot()
-		}
+		return slot.Done(slot.Routes)
 	})
+}
+
+// deleteRoutes sends one command that deletes routes.
+func (d *routeDriver) deleteRoutes(routes []mirror.Key) slot.Next {
+	return d.sendRoutes(routes, nil, func(ackOf) slot.Next { return slot.Done(slot.Nothing) })
 }
 
 // notMentioned stands in for the error of a route without an acknowledgement.
@@ -203,8 +235,8 @@ const notMentioned = "the node's answer does not mention the route"
 type ackOf func(mirror.Key) *controllerpb.RouteAck
 
 // sendRoutes sends a command for each list that is not empty, and takes the answers to the
-// deletions. handle is as in call, and gets the answers to the sets.
-func (d *driver) sendRoutes(deletes, sets []mirror.Key, handle func(ackOf)) {
+// deletions. The handler gets the answers to the sets.
+func (d *routeDriver) sendRoutes(deletes, sets []mirror.Key, handle func(ackOf) slot.Next) slot.Next {
 	var calls []southbound.Call
 	if len(deletes) > 0 {
 		calls = append(calls, routeCall(push.RoutesToDelete, deletes))
@@ -212,7 +244,8 @@ func (d *driver) sendRoutes(deletes, sets []mirror.Key, handle func(ackOf)) {
 	if len(sets) > 0 {
 		calls = append(calls, routeCall(push.RoutesToSet, sets))
 	}
-	d.callRoutes(calls, deletes, sets, func(answers []southbound.Answer) {
+	d.withdrawn = nil
+	return d.callRoutes(calls, deletes, sets, func(answers []southbound.Answer) slot.Next {
 		var of ackOf
 		if len(deletes) > 0 {
 			of = d.readAcks(push.RoutesToDelete, deletes, answers[0])
@@ -223,9 +256,8 @@ func (d *driver) sendRoutes(deletes, sets []mirror.Key, handle func(ackOf)) {
 		if len(sets) > 0 {
 			of = d.readAcks(push.RoutesToSet, sets, answers[len(answers)-1])
 		}
-		handle(of)
+		return handle(of)
 	})
-	d.flight.sets = sets
 }
 
 func routeCall(section push.Section, routes []mirror.Key) southbound.Call {
@@ -237,7 +269,7 @@ func routeCall(section push.Section, routes []mirror.Key) southbound.Call {
 }
 
 // readAcks counts the answer to a command with routes, and returns what it says of each.
-func (d *driver) readAcks(section push.Section, routes []mirror.Key, answer southbound.Answer) ackOf {
+func (d *routeDriver) readAcks(section push.Section, routes []mirror.Key, answer southbound.Answer) ackOf {
 	success, acks := &controllerpb.RouteAck{Success: true}, routeAcks(answer.Ack)
 	of := func(key mirror.Key) *controllerpb.RouteAck {
 		if answer.AllRoutesDone {
@@ -265,7 +297,7 @@ func routeAcks(ack *controllerpb.ConfigurationCommandAck) map[mirror.Key]*contro
 
 // checkInherited plans a list after the deletion of a route that an earlier leader may have set twice.
 // The route of a name that moves loses messages at once. A long list must serve many deletions.
-func (d *driver) checkInherited(view *fsm.View, name fsm.NameKey, route mirror.Route) {
+func (d *routeDriver) checkInherited(view *fsm.View, name fsm.NameKey, route mirror.Route) {
 	if moves, short := desired.LookUp(view, name).Record != nil, view.NameCount() < d.l.LongList; moves && short {
 		d.readAfter(resync.InheritedRoute, doubtInterval)
 	} else if moves || short || route.SetUnread && hasInstance(view, name) {
@@ -284,7 +316,7 @@ func hasInstance(view *fsm.View, name fsm.NameKey) bool {
 // needsProof reports whether commands must wait for a list that shows a deleted route gone. A route that
 // was set during a takeover needs that only if its name moves, or is a channel's, since channels leave
 // routes behind. Otherwise each agent that started then would stop all gateways when it ends.
-func (d *driver) needsProof(name fsm.NameKey, route mirror.Route) bool {
+func (d *routeDriver) needsProof(name fsm.NameKey, route mirror.Route) bool {
 	if route.Repeated || route.Doubtful {
 		return true
 	}
@@ -292,7 +324,7 @@ func (d *driver) needsProof(name fsm.NameKey, route mirror.Route) bool {
 }
 
 // deleted takes the answer to a deletion; nil if the node did not mention it.
-func (d *driver) deleted(key mirror.Key, ack *controllerpb.RouteAck) {
+func (d *routeDriver) deleted(key mirror.Key, ack *controllerpb.RouteAck) {
 	held, ok := d.mirror.Link(key.LinkID)
 	if !ok {
 		return
@@ -317,7 +349,7 @@ func (d *driver) deleted(key mirror.Key, ack *controllerpb.RouteAck) {
 	// The node will not delete it: only the end of the connection will. The lists tell
 	// whether that has come already.
 	d.reads.Request(resync.DeletionUnproven)
-	d.batch.blocked = true
+	d.batch.Block()
 	d.l.counters.undeletable.Add(1)
 	held.Routes[key.Name] = mirror.Route{Undeletable: true}
 	d.releasing().OnDeletionRefused(key.LinkID)
@@ -331,17 +363,17 @@ func (d *driver) deleted(key mirror.Key, ack *controllerpb.RouteAck) {
 
 // set takes the answer to a route that was set; nil if the node did not mention
 // it.
-func (d *driver) set(view *fsm.View, node *fsm.Node, key mirror.Key, ack *controllerpb.RouteAck) {
+func (d *routeDriver) set(view *fsm.View, node *fsm.Node, key mirror.Key, ack *controllerpb.RouteAck) {
 	switch text := ack.GetErrorMsg(); {
 	case ack.GetSuccess():
 		held := d.mirror.Add(key.LinkID)
 		if len(held.Routes) == 0 {
 			held.Revision = d.knowledge(view).Revision(key.LinkID)
 			if d.mirror.LinkCount() == 1 { // The whole batch goes over this link.
-				held.Routes = make(map[fsm.NameKey]mirror.Route, len(d.batch.rest()))
+				held.Routes = make(map[fsm.NameKey]mirror.Route, len(d.batch.Rest()))
 			}
 		}
-		held.Routes[key.Name] = mirror.Route{SetUnread: d.mirror.Assumed, Doubtful: slices.Contains(d.flight.withdrawn, key)}
+		held.Routes[key.Name] = mirror.Route{SetUnread: d.mirror.Assumed, Doubtful: slices.Contains(d.withdrawn, key)}
 		delete(d.failures, key)
 		d.linkStates.Of(key.LinkID).Missing = 0
 	case ack == nil:
@@ -364,7 +396,7 @@ func connectionMissing(text string) bool {
 const maxRefusalBytes = 1000
 
 // routeFailed remembers a refused route and tries it again later.
-func (d *driver) routeFailed(view *fsm.View, node *fsm.Node, key mirror.Key, text string) {
+func (d *routeDriver) routeFailed(view *fsm.View, node *fsm.Node, key mirror.Key, text string) {
 	link, linked := view.Link(key.LinkID)
 	record, announced := view.NameRecord(key.Name.Name())
 	if !linked || !announced {
@@ -375,6 +407,6 @@ func (d *driver) routeFailed(view *fsm.View, node *fsm.Node, key mirror.Key, tex
 		LinkID: key.LinkID, Name: key.Name.Name(), Error: text,
 		Revision: view.RouteRevision(link, node.ID, record),
 	}
-	d.batch.refused = true
+	d.batch.NoteRefusal()
 	d.logger.Warn("node refused a route", "route", key.Name.Name(), "link", key.LinkID, "error", text)
 }

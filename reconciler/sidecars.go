@@ -31,10 +31,10 @@ func (r *Reconciler) AskSidecar(ctx context.Context, nodeID string, question *sl
 
 // manages reports whether the driver removes a connection, and the routes over it, if the state does
 // not know them. A held node keeps what another cluster made it dial (protocol H2).
-func (d *driver) manages(view *fsm.View, linkID string) bool {
+func (d *target) manages(view *fsm.View, linkID string) bool {
 	return view.OwnLinkID(linkID) || d.session.Held && fsm.IsLinkID(linkID)
 }
 
 // keptRoutes reports whether the node's own stream is older than the session, so that the node can
 // still delete the routes that it had before (protocol N6).
-func (d *driver) keptRoutes() bool { return d.stage == stageContinued || d.session.Continued }
+func (d *target) keptRoutes() bool { return d.stage == stageContinued || d.session.Continued }

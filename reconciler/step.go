@@ -20,10 +20,10 @@ type step struct {
 	sets     []mirror.Key
 	replaced []mirror.Key // deleted once the set of their name is acknowledged
 	swaps    int          // how many of the deletes still carry messages
-	upTo     int          // the batch is done up to here once the sets are answered
+	names    int          // how many names of the batch are done once the sets are answered
 	// again are names whose new routes are set only after the answer to these deletions.
 	again []fsm.NameKey
-	effects
+	routeEffects
 }
 
 // comparison is what all names of one step are compared with.
@@ -38,7 +38,7 @@ type comparison struct {
 	otherGateways bool
 }
 
-func (d *driver) compareWith(view *fsm.View, node *fsm.Node, forwarding fsm.ForwardingLinks) comparison {
+func (d *routeDriver) compareWith(view *fsm.View, node *fsm.Node, forwarding fsm.ForwardingLinks) comparison {
 	with := comparison{view: view, node: node, forwarding: forwarding, turns: d.l.moves.Turns()}
 	with.waits = d.releasing().Waits(view, forwarding, d.l.releases.Plan(d.group), with.turns)
 	if group, ok := view.Group(d.group); ok && group.Present > 1 {
@@ -47,21 +47,24 @@ func (d *driver) compareWith(view *fsm.View, node *fsm.Node, forwarding fsm.Forw
 	return with
 }
 
-// nextStep compares names of the batch until a command is full.
-func (d *driver) nextStep(view *fsm.View, node *fsm.Node, forwarding fsm.ForwardingLinks) step {
+// nextStep compares names of the batch until a command is full. It changes neither the batch nor the mirror,
+// and arms no timer.
+func (d *routeDriver) nextStep(view *fsm.View, node *fsm.Node, forwarding fsm.ForwardingLinks) step {
 	with := d.compareWith(view, node, forwarding)
 	most := routesPerCommand(view)
-	next := step{sets: make([]mirror.Key, 0, min(len(d.batch.rest()), most+1))}
+	next := step{sets: make([]mirror.Key, 0, min(len(d.batch.Rest()), most+1))}
+	next.found.Relevant = d.batch.Relevant()
 	size := 0
-	for i, name := range d.batch.rest() {
+	for i, name := range d.batch.Rest() {
 		before := next
-		d.compare(&with, d.batch.current(view, name), &next)
+		d.compare(&with, d.batch.Current(view, name), &next)
 		size += commandSize(next.deletes[len(before.deletes):]) + commandSize(next.sets[len(before.sets):])
 		full := size > push.MaxBytes || max(len(next.deletes), len(next.sets), len(next.replaced)) > most || next.swaps > maxSwaps
 		if full && (len(before.deletes) > 0 || len(before.sets) > 0) {
+			before.reviews = next.reviews // The registry of channels names the other nodes only once.
 			return before
 		}
-		next.upTo = d.batch.at + i + 1
+		next.names = i + 1
 	}
 	return next
 }
@@ -93,12 +96,12 @@ func otherGateways(view *fsm.View, node *fsm.Node) bool {
 }
 
 // compare adds to a step what of a name the node must delete and set.
-func (d *driver) compare(with *comparison, name desired.Name, next *step) {
+func (d *routeDriver) compare(with *comparison, name desired.Name, next *step) {
 	if _, unknown := d.mirror.Unconfirmed[name.Key]; unknown {
-		d.batch.blocked = true // the list is on its way
+		next.found.Blocked = true // The list is on its way.
 		return
 	}
-	d.batch.relevant = d.batch.relevant || changedSince(with.view, name, with.node.Acked)
+	next.found.Relevant = next.found.Relevant || changedSince(with.view, name, with.node.Acked)
 	firstDelete, firstSet := len(next.deletes), len(next.sets)
 	working := d.compareHeld(with, name, next)
 	if name.Record == nil {
@@ -138,7 +141,7 @@ func changedSince(view *fsm.View, name desired.Name, index uint64) bool {
 
 // compareWanted adds the routes of an announced name that the node lacks or a sibling has recalled,
 // and reports whether one of them is held back.
-func (d *driver) compareWanted(with *comparison, name desired.Name, next *step) (heldBack bool) {
+func (d *routeDriver) compareWanted(with *comparison, name desired.Name, next *step) (heldBack bool) {
 	for _, link := range with.forwarding.Links(name.Record) {
 		key := mirror.Key{LinkID: link.ID, Name: name.Key}
 		route, held := d.mirror.RoutesOver(link.ID)[name.Key]
@@ -146,7 +149,7 @@ func (d *driver) compareWanted(with *comparison, name desired.Name, next *step) 
 		if !recalled && !d.lacks(link, name.Key) {
 			continue
 		}
-		d.batch.relevant = true
+		next.found.Relevant = true
 		switch waits := next.holdBack(with.waits.ToSet(link.ID, name)); {
 		case waits && recalled:
 			heldBack, next.deletes = true, append(next.deletes, key)
@@ -161,8 +164,8 @@ func (d *driver) compareWanted(with *comparison, name desired.Name, next *step) 
 
 // compareHeld adds the deletions of a name's routes that are of no use. It returns the routes
 // that are no longer wanted but still carry the name's messages.
-func (d *driver) compareHeld(with *comparison, name desired.Name, next *step) (working []mirror.Key) {
-	if !d.batch.mayHaveSurplus(name.Key) {
+func (d *routeDriver) compareHeld(with *comparison, name desired.Name, next *step) (working []mirror.Key) {
+	if !d.batch.MayHaveSurplus(name.Key) {
 		return nil
 	}
 	for id, held := range d.mirror.Links() {
@@ -172,25 +175,26 @@ func (d *driver) compareHeld(with *comparison, name desired.Name, next *step) (w
 		}
 		link, known := with.view.Link(id)
 		isEnd := known && link.Live() && link.End(d.group) == d.id
-		if isEnd && route.Found && d.l.late.mayNeed(with.view, with.node, link, name) {
+		if isEnd && route.Found && d.l.late.mayNeed(with.view, with.node, link, name, &next.reviews) {
 			continue
 		}
-		d.batch.relevant = d.batch.relevant || !route.Undeletable // Every sweep finds a route that has to stay.
+		next.found.Relevant = next.found.Relevant || !route.Undeletable // Every sweep finds a route that has to stay.
 		if !isEnd && (held.Outgoing || !d.manages(with.view, id)) {
 			continue // it goes with its connection, which this node ends, or which is not ours
 		}
-		key, restoring := mirror.Key{LinkID: id, Name: name.Key}, d.l.deletionsWait(with.view)
+		key, restoring := mirror.Key{LinkID: id, Name: name.Key}, d.l.deletions.ToDelete()
+		next.surplus = true
 		switch {
 		case restoring.Left > 0: // the name may be one that the state has yet to learn of
-			d.noteStale(with, key, misleads(with, key))
+			next.keep(key, misleads(with, key))
 			next.holdBack(restoring)
 		case route.Undeletable:
-			stays := undeletableRoute{link, name.Key, d.l.harmOf(with, key)}
-			d.noteStale(with, key, stays.harm != "")
+			stays := undeletableRoute{link, name.Key, d.l.harmOf(with, key, &next.reviews)}
+			next.keep(key, stays.harm != "")
 			if isEnd && (stays.harm != "" || !desired.IsPing(name.Key.Name())) && !slices.ContainsFunc(next.undeletable, stays.standsFor) {
 				next.undeletable = append(next.undeletable, stays)
 			}
-		case isEnd && carriesMessages(link, held) && name.Record != nil && !desired.IsChannel(name.Record):
+		case isEnd && carriesMessages(link, held) && name.Record != nil && !desired.InSeveralGroups(name.Record):
 			working = append(working, key)
 		default:
 			next.deletes = append(next.deletes, key)

@@ -54,7 +54,7 @@ func (l *leadership) classSums(view *fsm.View) ([]classSum, bool) {
 
 // settledBySums reports whether the node holds exactly the routes that it should, and has
 // confirmed each of them. It is false too when there are no sums.
-func (d *driver) settledBySums(view *fsm.View, node *fsm.Node, forwarding fsm.ForwardingLinks) bool {
+func (d *routeDriver) settledBySums(view *fsm.View, node *fsm.Node, forwarding fsm.ForwardingLinks) bool {
 	classes, ok := d.l.classSums(view)
 	if !ok {
 		return false

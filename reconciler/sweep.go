@@ -2,6 +2,7 @@ package reconciler
 
 import (
 	"context"
+	"hash/fnv"
 	"time"
 
 	"github.com/slim-cp/slim-cp/internal/sleep"
@@ -21,6 +22,13 @@ const (
 func sweepPlace(id string) (slice, sweeps int) {
 	place := spread(id, sweepSlices*routeSweeps)
 	return place / routeSweeps, place % routeSweeps
+}
+
+// spread returns a number below n that is the same for the same id.
+func spread(id string, n int) int {
+	hash := fnv.New32a()
+	_, _ = hash.Write([]byte(id)) // never fails
+	return int(hash.Sum32() % uint32(n))
 }
 
 // sweep checks every connected node once a period, from the second period on. It finds what
@@ -44,22 +52,21 @@ func (d *driver) swept() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.sweeps++
-	d.sweeping = d.flight == nil && !d.reads.Wanted() && d.batch.atRest() && len(d.failures) == 0
+	d.sweeping = !d.slot.Taken() && !d.reads.Wanted() && d.routes.atRest()
 	if d.sweeps%routeSweeps == 0 {
 		d.read(resync.RouteSweep)
 	} else {
 		d.read(resync.Sweep)
 	}
 	if d.comparedAt < d.l.changedAt.Load() {
-		d.batch.markAll()
-		d.batch.trySums = true
+		d.routes.batch.MarkAllAsUnchanged()
 		d.l.routes.Add(d.id)
 	}
 }
 
 // repairs notes that the driver is about to mend something. If no event has led to that, the
 // node has drifted, or an event was missed. d.mu is held.
-func (d *driver) repairs() {
+func (d *target) repairs() {
 	if d.sweeping {
 		d.sweeping = false
 		d.l.counters.sweepRepairs.Add(1)

@@ -10,6 +10,7 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/reconciler/internal/mirror"
 	"github.com/slim-cp/slim-cp/reconciler/internal/resync"
+	"github.com/slim-cp/slim-cp/reconciler/internal/slot"
 	"github.com/slim-cp/slim-cp/southbound"
 )
 
@@ -22,7 +23,7 @@ func (l *lagging) sweepSource() (compared bool) {
 	rest()
 	d.swept()
 	d.mu.Lock()
-	compared, d.sweeps, d.reads = d.batch.waiting(), 0, resync.Schedule{}
+	compared, d.sweeps, d.reads = d.routes.batch.Waiting(), 0, resync.Schedule{}
 	var connections []*controllerpb.ConnectionEntry
 	for id := range d.mirror.Links() {
 		connections = append(connections, &controllerpb.ConnectionEntry{
@@ -92,7 +93,7 @@ func TestASweepComparesRoutesAfterACommandOrNewTrees(t *testing.T) {
 		d, _ := l.driver(link.SourceNode)
 		l.sweepSource()
 		d.mu.Lock()
-		d.call(southbound.Call{}, func(southbound.Answer) { d.freeSlot() })
+		d.slot.Follow(d.ask(slot.Request{Calls: []southbound.Call{{}}, Handle: func([]southbound.Answer) slot.Next { return slot.Done(slot.Nothing) }}))
 		d.mu.Unlock()
 		l.asked(d.id, func(southbound.Call) bool { return true })[0].answer(southbound.Answer{})
 		if !l.sweepSource() {
@@ -143,7 +144,7 @@ func (d *driver) isSettledBySums() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.l.classSums(view) // the first caller gets none
-	return d.settledBySums(view, node, view.ForwardingLinks(d.id))
+	return d.routes.settledBySums(view, node, view.ForwardingLinks(d.id))
 }
 
 func TestSumsTellWhetherANodeHoldsItsRoutes(t *testing.T) {
@@ -262,7 +263,7 @@ func TestSumsDoNotSettleAnUnconfirmedRevision(t *testing.T) {
 		node.Acked = view.RouteRevision(link, d.id, record) - 1
 		d.mu.Lock()
 		defer d.mu.Unlock()
-		if d.settledBySums(view, &node, view.ForwardingLinks(d.id)) {
+		if d.routes.settledBySums(view, &node, view.ForwardingLinks(d.id)) {
 			t.Error("settled one revision early")
 		}
 	})

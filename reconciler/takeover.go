@@ -9,6 +9,7 @@ import (
 	"github.com/slim-cp/slim-cp/reconciler/internal/desired"
 	"github.com/slim-cp/slim-cp/reconciler/internal/mirror"
 	"github.com/slim-cp/slim-cp/reconciler/internal/resync"
+	"github.com/slim-cp/slim-cp/southbound"
 )
 
 const (
@@ -26,10 +27,10 @@ const (
 	readLaterSpread = 30
 )
 
-// planFirstLists decides whether a new driver can begin with the node's connections alone
+// planFirst decides whether a new driver can begin with the node's connections alone
 // (protocol C15, N8). Every node lists every name of the fleet, so reading all route lists
 // costs nodes times names.
-func (d *driver) planFirstLists(view *fsm.View, node *fsm.Node) {
+func (d *listDriver) planFirst(view *fsm.View, node *fsm.Node) {
 	_, found := d.l.found[d.session.Name]
 	long, linked := view.NameCount() >= d.l.LongList, d.holdsLinks(view)
 	first := resync.ShortStart
@@ -51,9 +52,27 @@ func (d *driver) planFirstLists(view *fsm.View, node *fsm.Node) {
 	d.reads.Request(first)
 }
 
+// planAfter asks for the lists that the beginning of the node's stream calls for.
+func (d *listDriver) planAfter(first southbound.First) {
+	if first.Burst && d.inherited == nil {
+		// Nobody knows whether a predecessor has read the lists since the burst. A takeover reads them anyway.
+		d.reads.Request(resync.NewSession)
+	}
+	if first.Continued && d.replayed {
+		// The node knows of no new session, and announces nothing again (protocol S5).
+		d.reads.Request(resync.NewSession)
+	}
+}
+
+// startAfresh drops what earlier leaders knew, and has the lists read in its place.
+func (d *listDriver) startAfresh() {
+	d.inherited = nil
+	d.reads.Request(resync.NewSession)
+}
+
 // hasUnrepeatedName reports whether the state has a name of the node that it has not announced again in
 // this session. A node tells all its names when it registers, but not those that ended while it had no stream.
-func (d *driver) hasUnrepeatedName(view *fsm.View) bool {
+func (d *listDriver) hasUnrepeatedName(view *fsm.View) bool {
 	hasNames := false
 	for name := range view.NamesOf(d.id) {
 		if announcer, _ := desired.AnnouncerOf(view, d.id, name); announcer.Epoch != d.session.Epoch {
@@ -66,13 +85,13 @@ func (d *driver) hasUnrepeatedName(view *fsm.View) bool {
 
 // takeOver fills the mirror with what the node has confirmed to earlier leaders, so that
 // changes go on before its routes are listed. The list follows in any case. d.mu is held.
-func (d *driver) takeOver(connections []*controllerpb.ConnectionEntry) {
+func (d *listDriver) takeOver(connections []*controllerpb.ConnectionEntry) {
 	assumed, ok := d.confirmed(d.inherited, connections)
-	d.inherited = nil
 	if !ok {
-		d.reads.Request(resync.NewSession)
+		d.startAfresh()
 		return
 	}
+	d.inherited = nil
 	d.mirror = assumed
 	d.reads.Assume()
 	if len(assumed.Unconfirmed) > 0 {
@@ -83,7 +102,7 @@ func (d *driver) takeOver(connections []*controllerpb.ConnectionEntry) {
 
 // confirmed returns the mirror of a node by a view. It is false unless the node holds exactly
 // the links that it has confirmed, has refused no route, and was not silent.
-func (d *driver) confirmed(view *fsm.View, connections []*controllerpb.ConnectionEntry) (*mirror.Mirror, bool) {
+func (d *listDriver) confirmed(view *fsm.View, connections []*controllerpb.ConnectionEntry) (*mirror.Mirror, bool) {
 	node, ok := view.Node(d.id)
 	if !ok || node.Silent || len(node.Failures) > 0 {
 		return nil, false
@@ -124,7 +143,7 @@ func (d *driver) confirmed(view *fsm.View, connections []*controllerpb.Connectio
 
 // linksConfirmed reports whether the node's connections are its links in a view, and neither
 // these nor the trees have changed since it confirmed its routes.
-func (d *driver) linksConfirmed(view *fsm.View, node *fsm.Node, m *mirror.Mirror) bool {
+func (d *listDriver) linksConfirmed(view *fsm.View, node *fsm.Node, m *mirror.Mirror) bool {
 	known, live := d.knowledge(view), 0
 	for link := range view.LinksOf(d.id) {
 		if !link.Live() {
@@ -140,9 +159,9 @@ func (d *driver) linksConfirmed(view *fsm.View, node *fsm.Node, m *mirror.Mirror
 	return live == m.LinkCount()
 }
 
-// dialsRecorded reports whether none of the links of a first command waits for its outcome.
-func (d *driver) dialsRecorded(links []*fsm.Link) bool {
-	return !slices.ContainsFunc(links, func(pushed *fsm.Link) bool {
+// inheritsDials reports whether earlier leaders have recorded the outcome of each dial of a first command.
+func (d *listDriver) inheritsDials(links []*fsm.Link) bool {
+	return d.inherited != nil && !slices.ContainsFunc(links, func(pushed *fsm.Link) bool {
 		link, ok := d.inherited.Link(pushed.ID)
 		return ok && link.Status == fsm.LinkPending
 	})

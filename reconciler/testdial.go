@@ -7,8 +7,9 @@ import (
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/internal/dialfailure"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/reconciler/internal/resync"
-	"github.com/slim-cp/slim-cp/southbound"
+	"github.com/slim-cp/slim-cp/reconciler/internal/slot"
 	"github.com/slim-cp/slim-cp/southbound/push"
 )
 
@@ -20,60 +21,57 @@ import (
 const testHolds = 150 * time.Millisecond
 
 // dialUnbounded makes a link that needs the node's own settings.
-func (d *driver) dialUnbounded(view *fsm.View, link *fsm.Link) {
+func (d *linkDriver) dialUnbounded(view *fsm.View, link *fsm.Link) slot.Next {
 	if d.mirror.Assumed { // a full state would repeat routes that the mirror does not know
 		d.read(resync.FullState)
-		return
+		return slot.Idle()
 	}
 	clock := &d.linkStates.Of(link.ID).Passed
 	justPassed := d.passed(link) && clock.Running() && time.Since(clock.Start()) < testHolds
 	clock.Stop()
 	if justPassed {
-		d.sendFullState(view, link, dialfailure.Refused)
-		return
+		return d.sendFullState(view, link, dialfailure.Refused)
 	}
 	if push.Enforced(view, link).GetNoTestDials() {
-		d.sendFullState(view, link, dialfailure.Unknown)
-		return
+		return d.sendFullState(view, link, dialfailure.Unknown)
 	}
 	// A link that has stood and never passed a test may go through the node's proxy. One in its
 	// last attempt has stood only without the node's settings.
 	lastAttempt := link.FullState && link.Exhausted
 	excused := !link.ReachedAt.IsZero() && !lastAttempt && !link.Tested && !d.passed(link)
-	d.testDial(view, link, func(ack *controllerpb.ConnectionAck) {
+	return d.testDial(view, link, func(ack *controllerpb.ConnectionAck) slot.Next {
 		view := d.l.view()
 		switch now, ok := view.Link(link.ID); {
 		case push.TestFailed(ack) && !excused:
-			d.linksReconciled(d.linksDialled([]*fsm.Link{link}, map[string]*controllerpb.ConnectionAck{link.ID: ack}, dialfailure.NoAnswer), nil)
+			return d.report(d.dialled([]*fsm.Link{link}, map[string]*controllerpb.ConnectionAck{link.ID: ack}, dialfailure.NoAnswer), nil)
 		case !ok || now.SourceRevision != link.SourceRevision || !hasSession(view, link.EndpointNode):
-			d.linksReconciled(nil, nil)
+			return d.report(nil, nil)
 		case d.closeWait(view, link) > 0:
 			d.linkStates.Of(link.ID).Passed.Start()
-			d.linksReconciled(nil, nil)
+			return d.report(nil, nil)
 		case push.TestFailed(ack):
-			d.sendFullState(view, link, dialfailure.Unknown)
+			return d.sendFullState(view, link, dialfailure.Unknown)
 		default:
-			d.sendFullState(view, link, dialfailure.Refused)
+			return d.sendFullState(view, link, dialfailure.Refused)
 		}
 	})
 }
 
-// testDial has the node try a link's endpoint, with both versions of TLS if need be. handle is as in call.
-func (d *driver) testDial(view *fsm.View, link *fsm.Link, handle func(*controllerpb.ConnectionAck)) {
+// testDial has the node try a link's endpoint, with both versions of TLS if need be.
+func (d *linkDriver) testDial(view *fsm.View, link *fsm.Link, handle func(*controllerpb.ConnectionAck) slot.Next) slot.Next {
 	enforced, began := push.Enforced(view, link), time.Now()
-	d.sendTest(link, push.TestDial(link, enforced), func(ack *controllerpb.ConnectionAck) {
+	return d.sendTest(link, push.TestDial(link, enforced), func(ack *controllerpb.ConnectionAck) slot.Next {
 		if second := push.SecondTestDial(link, enforced, time.Since(began)); second != nil && push.TestFailed(ack) {
-			d.sendTest(link, second, handle)
-		} else {
-			handle(ack)
+			return d.sendTest(link, second, handle)
 		}
+		return handle(ack)
 	})
 }
 
-func (d *driver) sendTest(link *fsm.Link, test *controllerpb.Connection, handle func(*controllerpb.ConnectionAck)) {
+func (d *linkDriver) sendTest(link *fsm.Link, test *controllerpb.Connection, handle func(*controllerpb.ConnectionAck) slot.Next) slot.Next {
 	command := &controllerpb.ConfigurationCommand{ConnectionsToCreate: []*controllerpb.Connection{test}}
-	d.call(southbound.Call{Command: command}, func(answer southbound.Answer) {
-		ack := connectionAcks(answer.Ack)[test.GetLinkId()]
+	return d.ask(commandRequest(command, func(answer *controllerpb.ConfigurationCommandAck) slot.Next {
+		ack := connectionAcks(answer)[test.GetLinkId()]
 		state := d.linkStates.Of(link.ID)
 		state.Tested = true
 		if !push.TestFailed(ack) {
@@ -84,25 +82,25 @@ func (d *driver) sendTest(link *fsm.Link, test *controllerpb.Connection, handle 
 		if ack.GetSuccess() {
 			d.mirror.Add(test.GetLinkId()).Outgoing = true // so that it is ended
 		}
-		handle(ack)
-	})
+		return handle(ack)
+	}))
 }
 
 // passed reports whether a link's endpoint has answered a test dial of this session.
-func (d *driver) passed(link *fsm.Link) bool {
+func (d *linkDriver) passed(link *fsm.Link) bool {
 	return d.linkStates.Of(link.ID).Answered == link.Endpoint
 }
 
 // untested reports whether a link that stands is to be tested now. One from before the upgrade
 // would otherwise be excused from the test when its endpoint has died.
-func (d *driver) untested(view *fsm.View, link *fsm.Link) bool {
+func (d *linkDriver) untested(view *fsm.View, link *fsm.Link) bool {
 	tried := d.linkStates.Of(link.ID).Tested
 	return link.Status == fsm.LinkApplied && link.NeedsCredentials() && !link.Tested && !tried &&
 		view.ActiveSchema() >= fsm.FlowSchema && !push.Enforced(view, link).GetNoTestDials()
 }
 
 // newlyTested returns the links that have passed a test of which the state does not know.
-func (d *driver) newlyTested(view *fsm.View) (ids []string) {
+func (d *linkDriver) newlyTested(view *fsm.View) (ids []string) {
 	if view.ActiveSchema() < fsm.FlowSchema {
 		return nil
 	}
@@ -117,11 +115,20 @@ func (d *driver) newlyTested(view *fsm.View) (ids []string) {
 	return ids
 }
 
+// silenceReport returns the command that tells the log whether the node is silent, and in which dials it may hang.
+func (d *linkDriver) silenceReport(silent bool, unboundedDial string) *slimcppb.Command {
+	observed := &slimcppb.Observed{Silent: &silent}
+	if silent {
+		observed.HungLinks = d.hungLinks(unboundedDial)
+	}
+	return d.observed(observed)
+}
+
 // hungLinks returns the links in whose dial a silent node may hang (protocol C9). If it has
 // been silent since before this leadership, that may be any that it has yet to dial.
-func (d *driver) hungLinks() (ids []string) {
-	if d.flight != nil && d.flight.unbounded != "" {
-		return []string{d.flight.unbounded}
+func (d *linkDriver) hungLinks(unboundedDial string) (ids []string) {
+	if unboundedDial != "" {
+		return []string{unboundedDial}
 	}
 	if _, found := d.l.found[d.session.Name]; !found || d.mirror.Listed {
 		return nil

@@ -65,16 +65,16 @@ func (l *leadership) tick(t timer) {
 func (l *leadership) tickDriver(d *driver, kind timerKind) {
 	switch kind {
 	case timerReads:
-		d.readWhatIsDue()
+		d.lists.readWhatIsDue()
 	case timerSilence:
 		d.checkSilence()
 	case timerFailures:
-		d.markFailures()
+		d.routes.markFailures()
 		l.routes.Add(d.id)
 	case timerConfirm:
-		d.confirmNow()
+		d.routes.confirmNow()
 	case timerDoubts:
-		d.settleDoubts()
+		d.lists.settleDoubts()
 	case timerMark:
 		d.markAll(0) // The state has not changed.
 		l.routes.Add(d.id)

@@ -18,7 +18,7 @@ const maxTraced = 64
 type span struct{ what, subject string }
 
 // traced returns a callback that adds a command to the traces of its causes, and calls done.
-func (d *driver) traced(call southbound.Call, done func(southbound.Answer)) func(southbound.Answer) {
+func (d *target) traced(call southbound.Call, done func(southbound.Answer)) func(southbound.Answer) {
 	if d.l.Tracer == nil || call.ListConnections || call.ListRoutes {
 		return done
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/slim-cp/slim-cp/fsm"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/reconciler/internal/slot"
 	"github.com/slim-cp/slim-cp/southbound"
 )
 
@@ -75,8 +76,8 @@ func lag(t *testing.T, play func(l *lagging)) {
 		ctx, cancel := context.WithCancel(t.Context())
 		var running sync.WaitGroup
 		running.Go(func() { l.outbox.run(ctx) })
-		running.Go(func() { work(l.links, func(id string) { l.reconcile(id, linkWork) }) })
-		running.Go(func() { work(l.routes, func(id string) { l.reconcile(id, routeWork) }) })
+		running.Go(func() { work(l.links, func(id string) { l.reconcile(id, slot.Links) }) })
+		running.Go(func() { work(l.routes, func(id string) { l.reconcile(id, slot.Routes) }) })
 		running.Go(func() { work(l.timers, l.tick) })
 		defer func() {
 			cancel()

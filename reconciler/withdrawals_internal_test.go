@@ -35,7 +35,7 @@ func TestWhichWithdrawalsAreAuditedAfterwards(t *testing.T) {
 				c.before(d)
 				others := d.l.timers.Len()
 				for range 10 {
-					d.onWithdrawal(timerName.Key())
+					d.routes.onWithdrawal(timerName.Key())
 				}
 				wait(2 * doubtInterval)
 				if audits := d.l.timers.Len() - others; (audits == 1) != c.audited || audits > 1 {

@@ -1,4 +1,4 @@
-// Package dialfailure has the words for the ways in which the dial of a link fails.
+// Package dialfailure has the words for the ways in which the dial of a link fails, and the wait after that.
 //
 // A node has the same word for a closed port and for a certificate that it does not trust. Only the
 // leader can tell them apart, by the test dial that went before (protocol C7). It stores its verdict

@@ -6,23 +6,12 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/channelids"
 )
 
-// Each member of a channel announces two ids of its name: one for data, and one for control. The
-// replicas of a service that share an identity announce one. So a name is a channel's once two of its
-// ids each have several announcers.
-//
-// Two identities of a service that move at the same time look the same. But a node announces a
-// channel's ids in pairs, so a lasting odd number of them takes the verdict back.
-
-// unpairedLimit is how long a node may announce an odd number of a channel's ids. It outlasts the
-// audit of a withdrawal (protocol N8).
-const unpairedLimit = 10 * time.Second
-
-// Registry knows the channels of one leadership. Its methods may be called with any lock held.
+// Registry knows the channels of one leadership. It follows package channelids, and also remembers a channel
+// whose members have left. Its methods may be called with any lock held.
 type Registry struct {
-	review func(nodeID string)
-
 	mu    sync.Mutex
 	live  map[fsm.Name]*channel // by service
 	ended *recent
@@ -36,11 +25,8 @@ type channel struct {
 	surplus  map[fsm.Name]surplusRoutes
 }
 
-// New returns a registry that knows no channel. It calls review, which must not block, for a node
-// that should ask about its surplus routes again.
-func New(review func(nodeID string)) *Registry {
-	return &Registry{review: review, live: map[fsm.Name]*channel{}, ended: newRecent()}
-}
+// New returns a registry that knows no channel.
+func New() *Registry { return &Registry{live: map[fsm.Name]*channel{}, ended: newRecent()} }
 
 func serviceOf(name fsm.Name) fsm.Name {
 	name.ID = fsm.NoInstance
@@ -86,11 +72,11 @@ func (r *Registry) candidates(changes fsm.Changes, view *fsm.View) map[fsm.Name]
 }
 
 func (r *Registry) update(view *fsm.View, service fsm.Name) {
-	ids, shared := countIDs(view, service)
-	if !r.knows(service) && shared < 2 {
+	ids := channelids.Of(view, service)
+	if !r.knows(service) && !ids.SharesTwo() {
 		return
 	}
-	if len(ids) == 0 {
+	if len(ids.ByNode) == 0 {
 		delete(r.live, service)
 		r.ended.add(service)
 		return
@@ -102,38 +88,13 @@ func (r *Registry) update(view *fsm.View, service fsm.Name) {
 		r.ended.remove(service)
 	}
 	c.changed = time.Now()
-	maps.DeleteFunc(c.unpaired, func(nodeID string, _ time.Time) bool { return ids[nodeID]%2 == 0 })
-	for nodeID, count := range ids {
-		if count%2 == 1 && c.unpaired[nodeID].IsZero() {
+	maps.DeleteFunc(c.unpaired, func(nodeID string, _ time.Time) bool { return !ids.Unpaired(nodeID) })
+	for nodeID := range ids.ByNode {
+		if ids.Unpaired(nodeID) && c.unpaired[nodeID].IsZero() {
 			c.unpaired[nodeID] = c.changed
 		}
 	}
 	c.forgive(view)
-}
-
-// countIDs returns how many ids of a service each node announces, and how many ids have several announcers.
-func countIDs(view *fsm.View, service fsm.Name) (byNode map[string]int, shared int) {
-	byNode = map[string]int{}
-	for record := range view.Instances(service) {
-		if len(record.Announcers) > 1 {
-			shared++
-		}
-		for _, announcer := range record.Announcers {
-			byNode[announcer.NodeID]++
-		}
-	}
-	return byNode, shared
-}
-
-// Paired reports whether each node announces the ids of a name in pairs, as a channel's members do.
-func Paired(view *fsm.View, name fsm.Name) bool {
-	ids, _ := countIDs(view, name)
-	for _, count := range ids {
-		if count%2 == 1 {
-			return false
-		}
-	}
-	return true
 }
 
 // Knows reports whether a name is that of a channel, which may have ended.
@@ -159,7 +120,7 @@ func (r *Registry) knows(service fsm.Name) bool {
 // trustedUntil returns when the name ceases to count as a channel's; zero while all ids are in pairs.
 func (c *channel) trustedUntil() (end time.Time) {
 	for _, since := range c.unpaired {
-		end = earlier(end, since.Add(unpairedLimit))
+		end = earlier(end, since.Add(channelids.UnpairedLimit))
 	}
 	return end
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/channelids"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -25,7 +26,7 @@ func withTriangle(t *testing.T, play func(*testing.T, *triangle)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		f := &triangle{t: t, store: fsm.New(), sequences: map[string]uint64{}}
-		f.Registry = New(func(id string) { f.reviewed = append(f.reviewed, id) })
+		f.Registry = New()
 		f.apply(&slimcppb.Command{Payload: &slimcppb.Command_InitCluster{InitCluster: &slimcppb.InitCluster{ClusterId: "test", ActiveSchema: fsm.SchemaVersion}}})
 		f.apply(&slimcppb.Command{Payload: &slimcppb.Command_LeaderStarted{LeaderStarted: &slimcppb.LeaderStarted{Term: 1, ReplicaId: "r1", BootId: "b1"}}})
 		f.configure(nil, mesh())
@@ -110,7 +111,8 @@ func (f *triangle) link(a, b string) *fsm.Link {
 func (f *triangle) judge(from, to string) Verdict {
 	f.t.Helper()
 	node, _ := f.store.View().Node(from + "/n")
-	verdict, known := f.Judge(f.store.View(), f.name, node, f.link(from, to))
+	verdict, others, known := f.Judge(f.store.View(), f.name, node, f.link(from, to))
+	f.reviewed = append(f.reviewed, others...)
 	if !known {
 		f.t.Fatal("the channel is not known")
 	}
@@ -179,9 +181,9 @@ func TestServiceWithTheNameOfAnEndedChannelIsNoChannel(t *testing.T) {
 			t.Fatal("the ended channel is forgotten")
 		}
 		f.change("a", false, 3)
-		pass(unpairedLimit / 2)
+		pass(channelids.UnpairedLimit / 2)
 		f.change("b", false, 4) // Another instance must not put the verdict off.
-		pass(unpairedLimit / 2)
+		pass(channelids.UnpairedLimit / 2)
 		for i := range 2 {
 			if f.Knows(f.name) {
 				t.Errorf("answer %d calls it a channel", i+1)
@@ -194,7 +196,7 @@ func TestMemberMayAnnounceItsIDsOneByOne(t *testing.T) {
 	withTriangle(t, func(t *testing.T, f *triangle) {
 		f.change("a", false, 1)
 		f.change("a", false, 2)
-		if pass(unpairedLimit); !f.Knows(f.name) {
+		if pass(channelids.UnpairedLimit); !f.Knows(f.name) {
 			t.Error("the channel is forgotten")
 		}
 	})

@@ -45,33 +45,34 @@ type Verdict struct {
 	Until time.Time
 }
 
-// Judge notes that a node cannot delete its unwanted route of a name over a link that it uses. It
+// Judge notes that a node cannot delete its unwanted route of a name over a link that it uses. A new such
+// route can close a circle with the routes of other nodes, whose ids it returns so that they ask again. It
 // returns false if the name is not known to be a channel's.
-func (r *Registry) Judge(view *fsm.View, name fsm.Name, node *fsm.Node, link *fsm.Link) (Verdict, bool) {
+func (r *Registry) Judge(view *fsm.View, name fsm.Name, node *fsm.Node, link *fsm.Link) (_ Verdict, others []string, _ bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if !r.knows(serviceOf(name)) {
-		return Verdict{}, false
+		return Verdict{}, nil, false
 	}
 	c := r.live[serviceOf(name)]
 	if c == nil {
-		return Verdict{}, true
+		return Verdict{}, nil, true
 	}
 	var due time.Time
 	if record, ok := view.NameRecord(name); ok {
 		over := hop{node.Group, link.PeerGroup(node.Group)}
-		route := c.note(view, name, over, surplusRoute{nodeID: node.ID, linkID: link.ID, revision: link.RevisionAt(node.ID)}, r.review)
+		var route *surplusRoute
+		route, others = c.note(view, name, over, surplusRoute{nodeID: node.ID, linkID: link.ID, revision: link.RevisionAt(node.ID)})
 		does := newFlow(view, record, c.surplus[name]).harmOf(over)
 		if due = c.due(route, does); !time.Now().Before(due) && does != harmless {
-			return Verdict{Harm: string(does)}, true
+			return Verdict{Harm: string(does)}, others, true
 		}
 	}
-	return Verdict{Until: earlier(due, c.trustedUntil())}, true
+	return Verdict{Until: earlier(due, c.trustedUntil())}, others, true
 }
 
-// note returns the record of a route. A new one can close a circle with the others, so their nodes
-// are to ask again.
-func (c *channel) note(view *fsm.View, name fsm.Name, over hop, route surplusRoute, review func(nodeID string)) *surplusRoute {
+// note returns the record of a route. If that is new, it also returns the nodes of the other routes.
+func (c *channel) note(view *fsm.View, name fsm.Name, over hop, route surplusRoute) (_ *surplusRoute, others []string) {
 	if c.surplus[name] == nil {
 		c.surplus[name] = surplusRoutes{}
 	}
@@ -79,11 +80,11 @@ func (c *channel) note(view *fsm.View, name fsm.Name, over hop, route surplusRou
 	routes.dropEnded(view)
 	if routes[over] == nil {
 		for _, other := range routes {
-			review(other.nodeID)
+			others = append(others, other.nodeID)
 		}
 		routes[over] = &route
 	}
-	return routes[over]
+	return routes[over], others
 }
 
 // due returns when a route has to go for the harm that it does now; zero if it does none.

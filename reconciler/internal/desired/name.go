@@ -41,8 +41,8 @@ func AnnouncerOf(view *fsm.View, nodeID string, name fsm.Name) (fsm.Announcer, b
 	return fsm.Announcer{}, false
 }
 
-// IsChannel reports whether several groups announce a name.
-func IsChannel(record *fsm.NameRecord) bool {
+// InSeveralGroups reports whether several groups announce one id of a name, as the members of a channel do.
+func InSeveralGroups(record *fsm.NameRecord) bool {
 	return len(record.Announcers) > 1 && len(record.Groups()) > 1
 }
 

@@ -71,7 +71,7 @@ func (p Plan) waitOf(nodeID string, name fsm.NameKey) (longest Wait) {
 // recalled reports whether a node has to give a name up for now. Several gateways hold a channel
 // by right, so channels stay.
 func (p Plan) recalled(nodeID string, name desired.Name) bool {
-	return name.Record != nil && !desired.IsChannel(name.Record) && slices.ContainsFunc(p.releases, func(r Pending) bool {
+	return name.Record != nil && !desired.InSeveralGroups(name.Record) && slices.ContainsFunc(p.releases, func(r Pending) bool {
 		return r.recalls() && r.NodeID != nodeID && r.covers(name.Key) && time.Now().Before(r.until)
 	})
 }

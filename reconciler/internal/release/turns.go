@@ -90,7 +90,7 @@ func (t Turns) ofMove(view *fsm.View, group string, record *fsm.NameRecord, sets
 
 // ofChannel returns the wait until a name may get a route, if it is a channel.
 func (t Turns) ofChannel(record *fsm.NameRecord) time.Duration {
-	if t.elapsed >= channelTurn || !desired.IsChannel(record) {
+	if t.elapsed >= channelTurn || !desired.InSeveralGroups(record) {
 		return 0
 	}
 	return channelTurn - t.elapsed

@@ -91,7 +91,7 @@ func (o *offers) judge(view *fsm.View, settled func(fsm.Name) bool, nodeID strin
 		// session names no instance, so the route of any other instance takes those too. A link for that
 		// other instance does not help, since the message may have come over it. A channel's
 		// message takes every route, so a stale one costs it nothing.
-		if record, ok := view.NameRecord(name); !exposed[serviceOf(name)] || o.isChannel(name) || ok && len(record.Announcers) > 1 {
+		if record, ok := view.NameRecord(name); !exposed[serviceOf(name)] || o.takesEveryRoute(name) || ok && len(record.Announcers) > 1 {
 			continue
 		}
 		for _, sibling := range siblings {
@@ -133,7 +133,7 @@ func (o *offers) cannotOffer(view *fsm.View, sibling string, name fsm.Name) bool
 	record, announced := view.NameRecord(name)
 	node, known := view.Node(sibling)
 	switch {
-	case o.isChannel(name), known && node.Connected():
+	case o.takesEveryRoute(name), known && node.Connected():
 		return false
 	case !announced:
 		return !known || node.State == fsm.NodeDeparted || node.Held()
@@ -152,9 +152,9 @@ func (o *offers) cannotOffer(view *fsm.View, sibling string, name fsm.Name) bool
 	})
 }
 
-// isChannel reports whether a name is known as a channel's, or has one of the reserved ids, which many
-// applications share.
-func (o *offers) isChannel(name fsm.Name) bool {
+// takesEveryRoute reports whether a name's messages go to all who announce it. That holds for a known channel,
+// and for the reserved ids, which many applications share.
+func (o *offers) takesEveryRoute(name fsm.Name) bool {
 	return bytes.HasPrefix(name.ID[:], fsm.NoInstance[1:]) || o.knowsChannel != nil && o.knowsChannel(name)
 }
 

@@ -1,4 +1,4 @@
-package reconciler
+package slot
 
 import (
 	"fmt"
@@ -12,7 +12,7 @@ import (
 func TestManySilentNodesAreNotBelieved(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const many = 200
-		judge := newSilenceJudge(hclog.NewNullLogger())
+		judge := NewJudge(hclog.NewNullLogger())
 		said := func(say func(string), count int) {
 			for i := range count {
 				say(fmt.Sprint("m", i))

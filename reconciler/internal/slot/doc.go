@@ -1,0 +1,26 @@
+// Package slot keeps the driver's central rule: a node has one request in flight (protocol C1).
+//
+// Nobody takes or frees the slot by hand. Whoever has had the turn returns a [Next], which says what
+// follows, and [Slot.Follow] carries that out. So a handler cannot forget the slot and leave its node
+// without commands. This asks a node for its connections, and has its links compared afterwards:
+//
+//	return slot.Ask(slot.Request{
+//		Calls: []southbound.Call{{ListConnections: true}},
+//		Handle: func(answers []southbound.Answer) slot.Next {
+//			use(answers[0].Connections)
+//			return slot.Done(slot.Links)
+//		},
+//	})
+//
+// A handler gets only answers. The slot deals with everything else (protocol C9):
+//
+//	What happens                       The slot            Then
+//	the request does not get through   is freed            the lists are read after a second
+//	the request fails                  is freed            the lists are read after a back-off
+//	the request times out              stays taken         one pair of lists probes the node
+//	the answer comes after that        is freed            the lists are read at once
+//	the node says nothing for long     stays taken         the log learns that the node is silent
+//	the log does not take a proposal   is freed            the lists are read after a second
+//
+// Read next.go first, then slot.go. failures.go and silence.go have the rows of this table.
+package slot

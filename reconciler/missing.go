@@ -1,0 +1,58 @@
+package reconciler
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/reconciler/internal/linkstate"
+	"github.com/slim-cp/slim-cp/reconciler/internal/resync"
+)
+
+// disagreeAfter is how often in a row a node may say that it has no connection
+// of a link which its other end lists (protocol C10).
+const disagreeAfter = 3
+
+// connectionMissing handles an answer in which a node says, once or more often,
+// that it has no connection of a link. The answer is about the connection of the
+// view by which the command was made. The lists of both ends tell what is left of
+// it; the routes over it wait.
+func (d *routeDriver) connectionMissing(sent *fsm.View, linkID string) {
+	view, state := d.l.view(), d.linkStates.Of(linkID)
+	dialled := linkstate.DialledBy(sent, linkID)
+	link, ok := view.Link(linkID)
+	if ok && dialled != linkstate.DialledBy(view, linkID) {
+		// The source has registered again since, and dials the link anew: of that
+		// connection nothing was said. The link's change has marked its routes.
+		state.Missing = 0
+		return
+	}
+	if ok && !hasSession(view, link.SourceNode) {
+		// The ends do not disagree. The source comes back, or who takes over from
+		// it dials the same link.
+		d.backOffRoutes(linkID, time.Second, dialled)
+		return
+	}
+	asked := state.RouteBackoff.Since
+	state.Missing++
+	d.backOffRoutes(linkID, min(time.Second<<(min(state.Missing, 6)-1), 30*time.Second), dialled)
+	if !ok {
+		return
+	}
+	d.logger.Info("node has no connection for a link", "link", linkID, "times", state.Missing)
+	// A source that has said nothing since it was asked does not disagree: it may have lost power.
+	if state.Missing >= disagreeAfter && d.l.silence.AnsweredSince(link.SourceNode, asked) {
+		d.l.replaceLink(link, fmt.Sprintf("ends disagree: %s lists no connection, %s does", d.id, link.PeerOf(d.id)), timerKey(timerMark, d.id))
+		return
+	}
+	if link.SourceNode != d.id {
+		d.l.timers.Add(readTimer(resync.LinkInDoubt, linkID))
+	}
+}
+
+// backOffRoutes keeps routes over a link back for a while. The lists come first.
+func (d *routeDriver) backOffRoutes(linkID string, delay time.Duration, dialled fsm.SessionName) {
+	d.linkStates.Of(linkID).RouteBackoff = linkstate.RouteBackoff{Since: time.Now(), Until: time.Now().Add(delay), Dialled: dialled}
+	d.after(timerMark, delay)
+	d.reads.Request(resync.ConnectionMissing)
+}

@@ -38,6 +38,8 @@ type API struct {
 	fleet   slimcppb.FleetServiceServer
 	store   *fsm.Store
 	audit   http.Handler
+	// diagnoser gives the map what status has.
+	diagnoser diagnoser
 	// diagnosed is the result of latest.
 	diagnosed *diagnosed
 }
@@ -46,6 +48,7 @@ type API struct {
 // is a slimcppb.FleetServiceServer too, as northbound.Service is. The history is not used.
 func NewAPI(service slimcppb.ClusterServiceServer, store *fsm.Store, _ *watch.History) *API {
 	api := &API{service: service, store: store, fleet: slimcppb.UnimplementedFleetServiceServer{}}
+	api.diagnoser = diagnoserOf(service, store)
 	if fleet, ok := service.(slimcppb.FleetServiceServer); ok {
 		api.fleet = fleet
 	}

@@ -2,9 +2,12 @@ package console
 
 import (
 	"sync"
+	"time"
 
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/internal/diagnose"
+	"github.com/slim-cp/slim-cp/northbound"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 // health is the colour of something on the map, from the best to the worst.
@@ -25,11 +28,23 @@ type diagnosed struct {
 	health func() *diagnose.Health
 }
 
-// withDiagnosis judges a view at the time of its own clock, which is at most a few seconds old while
-// there is a leader.
-func withDiagnosis(view *fsm.View) *diagnosed {
+// diagnoser is a service that says what a diagnosis needs, as northbound.Service does.
+type diagnoser interface {
+	DiagnosisOf(view *fsm.View) diagnose.Input
+}
+
+// diagnoserOf returns the service itself if it can be. For any other service the diagnosis has no keys, and
+// goes by the state's own clock.
+func diagnoserOf(service slimcppb.ClusterServiceServer, store *fsm.Store) diagnoser {
+	if own, ok := service.(diagnoser); ok {
+		return own
+	}
+	return northbound.NewService(northbound.Options{Now: func() time.Time { return store.View().Clock() }})
+}
+
+func (api *API) withDiagnosis(view *fsm.View) *diagnosed {
 	return &diagnosed{view, sync.OnceValue(func() *diagnose.Health {
-		return diagnose.Faults(diagnose.Input{View: view, Now: view.Clock()}).Health()
+		return diagnose.Faults(api.diagnoser.DiagnosisOf(view)).Health()
 	})}
 }
 
@@ -37,7 +52,7 @@ func withDiagnosis(view *fsm.View) *diagnosed {
 // The caller has the turn for the state.
 func (api *API) latest() *diagnosed {
 	if view := api.store.View(); api.diagnosed == nil || api.diagnosed.View != view {
-		api.diagnosed = withDiagnosis(view)
+		api.diagnosed = api.withDiagnosis(view)
 	}
 	return api.diagnosed
 }

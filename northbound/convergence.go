@@ -30,6 +30,10 @@ func (s *Service) input(view *fsm.View) diagnose.Input {
 	return diagnose.Input{View: view, Now: s.now(), Keys: s.keyring}
 }
 
+// DiagnosisOf gives the console the input of status. Nobody else puts one together, so that the readers of a
+// replica cannot disagree.
+func (s *Service) DiagnosisOf(view *fsm.View) diagnose.Input { return s.input(view) }
+
 // Convergence says whether every node holds what the state wants, and what is
 // still missing. It costs the names and links of the fleet, not its routes.
 func (s *Service) Convergence(ctx context.Context, request *slimcppb.ConvergenceRequest) (*slimcppb.ConvergenceResponse, error) {

@@ -2,10 +2,14 @@ package northbound
 
 import (
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/channelids"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/test/findings"
@@ -28,6 +32,42 @@ func TestChannelsOfTenantsAreNoDeadEnd(t *testing.T) {
 	}
 	if f.confirmAll(); len(f.convergence().GetCauses()) > 0 {
 		t.Error(findings.Of(f.convergence()))
+	}
+}
+
+// The hub and tenant b share one service or channel. Tenant c reaches the hub, but b has no way back to c.
+func TestOnlyIDsInPairsAreAChannel(t *testing.T) {
+	const long = 2 * channelids.UnpairedLimit
+	for name, test := range map[string]struct {
+		ids     map[string][]int
+		age     time.Duration
+		deadEnd bool
+	}{
+		"one copy at each site":       {map[string][]int{"a/1": {1}, "b/1": {2}}, 0, true},
+		"a second copy has just come": {map[string][]int{"a/1": {1}, "a/2": {1}, "b/1": {2}, "b/2": {2}}, 0, true},
+		"two copies at each site":     {map[string][]int{"a/1": {1}, "a/2": {1}, "b/1": {2}, "b/2": {2}}, long, true},
+		"a channel at each site":      {map[string][]int{"a/1": {1, 2}, "b/1": {3, 4}, "b/2": {3, 4}}, long, false},
+		"a member is joining":         {map[string][]int{"a/1": {1, 2}, "a/2": {1}, "b/1": {3, 4}, "b/2": {3, 4}}, 0, false},
+		"one id stays alone":          {map[string][]int{"a/1": {1, 2}, "a/2": {1}, "b/1": {3, 4}, "b/2": {3, 4}}, long, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := serviceFleet(t, "abc", "", spokes("of-$group", "a", "$group"))
+			f.register("a/2")
+			f.register("b/2")
+			for _, node := range slices.Sorted(maps.Keys(test.ids)) {
+				for _, id := range test.ids[node] {
+					f.announceID(node, id)
+				}
+			}
+			f.confirmAll()
+			f.clock = f.clock.Add(test.age)
+			named := slices.ContainsFunc(f.convergence().GetCauses(), func(cause *slimcppb.Cause) bool {
+				return cause.GetReason() == slimcppb.Reason_REASON_NO_PATH
+			})
+			if named != test.deadEnd {
+				t.Errorf("the findings are %v", findings.Of(f.convergence()))
+			}
+		})
 	}
 }
 

@@ -33,9 +33,10 @@ type census struct {
 }
 
 // takeCensus counts.
-func takeCensus(view *fsm.View) census {
+func takeCensus(in diagnose.Input) census {
+	view := in.View
 	c := census{nodes: map[fsm.NodeState]int{}, names: view.NameCount(), links: map[fsm.LinkStatus]int{}}
-	c.limits, c.memoryUsed = diagnose.LimitsReached(diagnose.Input{View: view, Now: view.Clock()}), diagnose.MemoryUsed(view)
+	c.limits, c.memoryUsed = diagnose.LimitsReached(in), diagnose.MemoryUsed(view)
 	for node := range view.Nodes() {
 		c.nodes[node.State]++
 		if node.Connected() {
@@ -91,7 +92,7 @@ func (s *Service) Collectors() []prometheus.Collector {
 }
 
 func (s *Service) stateCollector() prometheus.Collector {
-	state := metrics.NewCached(censusInterval, func() census { return takeCensus(s.reader.View()) })
+	state := metrics.NewCached(censusInterval, func() census { return takeCensus(s.input(s.reader.View())) })
 	routeCount := metrics.NewCached(routesInterval, s.takeRouteCensus)
 	gauges := &metrics.Gauges{}
 	nodes := gauges.Add("state", "nodes", "Nodes in this replica's state, by state.", "state")

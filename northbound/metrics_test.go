@@ -90,7 +90,7 @@ func BenchmarkStateMetrics(b *testing.B) {
 	service := NewService(f.options())
 	b.Run("records", func(b *testing.B) {
 		for b.Loop() {
-			takeCensus(f.view())
+			takeCensus(service.DiagnosisOf(f.view()))
 		}
 	})
 	b.Run("routes", func(b *testing.B) {

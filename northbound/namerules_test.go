@@ -148,7 +148,7 @@ func TestRefusalsAreShown(t *testing.T) {
 				t.Errorf("no warning %v in %v", reason, got)
 			}
 		}
-		if c := takeCensus(f.view()); c.refused+c.reported != 1 || c.reported == 1 != report {
+		if c := takeCensus(NewService(f.options()).DiagnosisOf(f.view())); c.refused+c.reported != 1 || c.reported == 1 != report {
 			t.Errorf("the metric counts %d refused and %d reported", c.refused, c.reported)
 		}
 		names, err := NewService(f.options()).ListNames(handlerContext(), &slimcppb.ListNamesRequest{Group: "b"})

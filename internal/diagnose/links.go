@@ -197,7 +197,7 @@ func (c *checker) linkState(link *fsm.Link) (lines []string) {
 			link.SourceNode, c.at(link.UpdatedAt), link.DestGroup)
 	case fsm.LinkFailed:
 		say("it was dialled at %s and failed, %d in a row: %s", c.at(link.UpdatedAt), link.Failures, link.StatusMessage)
-		say("the next try is due at %s", link.UpdatedAt.Add(redialAfter(link.Failures)).UTC().Format(time.RFC3339))
+		say("the next try is due at %s", link.UpdatedAt.Add(dialfailure.BackOff(link.Failures)).UTC().Format(time.RFC3339))
 	case fsm.LinkApplied:
 		say("it has been up since %s, from node %s to node %s", c.at(link.UpdatedAt), link.SourceNode, link.DestNode)
 	}
@@ -231,10 +231,4 @@ func (c *checker) notDialledReason(link *fsm.Link) string {
 		return fmt.Sprintf("group %s has no connected node", link.DestGroup)
 	}
 	return ""
-}
-
-// redialAfter is how long a link waits after that many failed dials in a row:
-// 1 s, doubled each time, at most 60 s (protocol C11).
-func redialAfter(failures uint32) time.Duration {
-	return min(time.Second<<(min(max(failures, 1), 7)-1), time.Minute)
 }

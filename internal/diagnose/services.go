@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/channelids"
 	"github.com/slim-cp/slim-cp/internal/fleetdoc"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
@@ -93,17 +94,9 @@ func (c *checker) spreadServices() iter.Seq[fsm.Name] {
 	}
 }
 
-// isChannel reports whether two ids of a name each have several announcers (protocol N13). Nobody opens
-// a session to a channel's name, so it has no first messages.
-func (c *checker) isChannel(name fsm.Name) bool {
-	shared := 0
-	for record := range c.view.Instances(name) {
-		if len(record.Announcers) > 1 {
-			shared++
-		}
-	}
-	return shared >= 2
-}
+// isChannel reports whether a name is a channel's (protocol N13). Nobody opens a session to such a name, so it
+// has no first messages.
+func (c *checker) isChannel(name fsm.Name) bool { return channelids.Of(c.view, name).IsChannel(c.now) }
 
 // deadEnd finds that a group's sessions come to an instance that has no way back (protocol N10). An
 // instance on their way counts too: the state does not know whether it runs in its node's process, where

@@ -130,8 +130,8 @@ linters:
         clusterfiles:
           list-mode: lax
           files: ["**/internal/clusterfiles/*.go", "!$test"]
-          allow: [github.com/slim-cp/slim-cp/cluster/durable, github.com/slim-cp/slim-cp/internal/input, github.com/slim-cp/slim-cp/config, github.com/slim-cp/slim-cp/internal/preflight]
-          deny: [{pkg: github.com/slim-cp/slim-cp, desc: "internal/clusterfiles uses config, internal/preflight, cluster/durable and internal/input only"}]
+          allow: [github.com/slim-cp/slim-cp/cluster/durable, github.com/slim-cp/slim-cp/internal/input, github.com/slim-cp/slim-cp/config, github.com/slim-cp/slim-cp/internal/preflight, github.com/slim-cp/slim-cp/internal/gitignore]
+          deny: [{pkg: github.com/slim-cp/slim-cp, desc: "internal/clusterfiles uses config, internal/gitignore, internal/preflight, cluster/durable and internal/input only"}]
         caller:
           list-mode: lax
           files: ["**/caller/*.go", "!$test"]

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -43,7 +44,18 @@ func (j *joining) redeem(ctx context.Context, line *slimcppb.InvitationLine) (re
 	case codes.Aborted, codes.DeadlineExceeded, codes.Canceled:
 		return false, &exitError{ExitUnknownOutcome, errors.New(failed + " (run the same command again)")}
 	}
+	if strings.Contains(failed, "unknown authority") { // Another try would fail in the same way.
+		return false, errors.New(failed + ": " + untrustedAdvice(line))
+	}
 	return false, errors.New(failed + " (the same command can be run again)")
+}
+
+// untrustedAdvice says what to do about a certificate that no trusted CA has signed.
+func untrustedAdvice(line *slimcppb.InvitationLine) string {
+	if len(line.GetAuthorities()) == 0 {
+		return `the invitation has no CA, and this system does not trust the cluster's: ask for a new invitation, from "group invite" with --ca-file`
+	}
+	return "the CA in the invitation has not signed that certificate: ask for a new invitation with the right --ca-file, or check for a proxy that inspects TLS"
 }
 
 // sayRoute names a proxy that the redemption has needed, since a service does not get the shell's variables.

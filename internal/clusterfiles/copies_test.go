@@ -98,7 +98,7 @@ func TestModesOfRenewedKeys(t *testing.T) {
 
 func TestGitTakesNoKey(t *testing.T) {
 	t.Chdir(t.TempDir())
-	check(t, write(ignoreFile, []byte("mine")))
+	check(t, write(".gitignore", []byte("mine")))
 	generate(t, Request{Hosts: three.Hosts, Readers: []string{"bob"}})
 	for _, name := range []string{"key-1.retired", "hub.invitation", "state.snapshot", "mine"} {
 		check(t, write(name, []byte("PRIVATE KEY")))
@@ -119,8 +119,8 @@ func TestGitTakesNoKey(t *testing.T) {
 // Whoever keeps an older directory in git on purpose would lose each new key without a word.
 func TestExistingDirectoryGetsNoIgnoreFile(t *testing.T) {
 	withOperators(t)
-	check(t, os.Remove(ignoreFile))
-	if written := generate(t, Request{Renew: true}).Written; slices.Contains(written, ignoreFile) {
+	check(t, os.Remove(".gitignore"))
+	if written := generate(t, Request{Renew: true}).Written; slices.Contains(written, ".gitignore") {
 		t.Errorf("it wrote %q", written)
 	}
 }

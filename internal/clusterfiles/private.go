@@ -1,19 +1,17 @@
 package clusterfiles
 
 import (
-	"bytes"
 	"context"
+	"errors"
 	"io/fs"
 	"os"
 	"path"
 	"path/filepath"
-	"slices"
 	"strings"
 
 	"github.com/slim-cp/slim-cp/cluster/durable"
+	"github.com/slim-cp/slim-cp/internal/gitignore"
 )
-
-const ignoreFile = ".gitignore"
 
 // ignored are the keys, and the other secrets that the guides write into the directory.
 var ignored = []string{"*.key", "*.key.*", "key-[0-9]*", "*.invitation", "*.secret", "*.snapshot"}
@@ -25,19 +23,14 @@ func isKey(name string) bool {
 
 // ignoreKeys keeps the keys out of git. The lines of a .gitignore that is there stay.
 func (d *directory) ignoreKeys(ctx context.Context) error {
-	present, _, err := d.inspect(ctx, ignoreFile)
-	if err != nil {
+	present, err := d.read(ctx, gitignore.Name)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	lines := strings.Split(string(present.content), "\n")
-	missing := slices.DeleteFunc(slices.Clone(ignored), func(pattern string) bool { return slices.Contains(lines, pattern) })
-	if len(missing) == 0 {
-		return nil
+	const comment = "The keys of slim-cp stay out of git, so git is no backup of this directory."
+	if addition := gitignore.Addition(present, comment, ignored); addition != "" {
+		d.sources = append(d.sources, file{gitignore.Name, append(present, addition...)})
 	}
-	content := bytes.NewBuffer(present.content)
-	content.WriteString("# The keys of slim-cp stay out of git, so git is no backup of this directory.\n")
-	content.WriteString(strings.Join(missing, "\n") + "\n")
-	d.sources = append(d.sources, file{ignoreFile, content.Bytes()})
 	return nil
 }
 

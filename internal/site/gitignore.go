@@ -6,14 +6,12 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"slices"
-	"strings"
+
+	"github.com/slim-cp/slim-cp/internal/gitignore"
 )
 
 // DraftPrefix and an invitation's id name the file of the secret that was made for it.
 const DraftPrefix = ".secret-"
-
-const ignoreFile = ".gitignore"
 
 // privatePatterns match the files with secrets and keys, and what Save and a crash leave beside them.
 // Dir may be a folder of the user's, so they match nothing else.
@@ -25,7 +23,7 @@ var privatePatterns = []string{
 // KeepOutOfGit adds to the .gitignore of Dir what that lacks. It keeps the user's own lines, so the
 // file never counts as edited. If it has made the file, undo removes it.
 func (s Site) KeepOutOfGit() (undo func(), err error) {
-	path := filepath.Join(s.Dir, ignoreFile)
+	path := filepath.Join(s.Dir, gitignore.Name)
 	present, err := os.ReadFile(path)
 	undo = func() {}
 	if errors.Is(err, fs.ErrNotExist) {
@@ -33,14 +31,9 @@ func (s Site) KeepOutOfGit() (undo func(), err error) {
 	} else if err != nil {
 		return undo, fmt.Errorf("keep the secret out of git: %w", err)
 	}
-	lines := strings.Split(strings.ReplaceAll(string(present), "\r\n", "\n"), "\n")
-	missing := slices.DeleteFunc(slices.Clone(privatePatterns), func(pattern string) bool { return slices.Contains(lines, pattern) })
-	if len(missing) == 0 {
+	text := gitignore.Addition(present, "The secret and the keys of a SLIM site.", privatePatterns)
+	if text == "" {
 		return undo, nil
-	}
-	text := "# The secret and the keys of a SLIM site.\n" + strings.Join(missing, "\n") + "\n"
-	if len(present) > 0 {
-		text = "\n" + text // The last line may lack its end.
 	}
 	file, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
 	if err == nil {

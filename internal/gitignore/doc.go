@@ -1,0 +1,2 @@
+// Package gitignore keeps generated secrets out of git, also in a folder that has a .gitignore of the user's.
+package gitignore

@@ -20,16 +20,35 @@ venv_a2a := test/interop/a2a/venv
 # What "slim-cp version" says; without git it is what the Go tool knows.
 version = $(shell git describe --tags --always --dirty 2>/dev/null)
 
-.PHONY: build console bench-scale test e2e attack kills kills-large chaos interop spire venv venv2 lint vuln verify-all bench bench-long fuzz demo up proto clean
+# Every main package in cmd/ is installed and shipped.
+commands = $(sort $(notdir $(patsubst %/,%,$(dir $(shell grep -lx 'package main' cmd/*/*.go)))))
+# $(call with_tools,SET) installs a set of programs if need be, and puts them on the PATH.
+with_tools = PATH=$$(scripts/deploy-tools.sh $(1));
+
+##@ Build and try
+.PHONY: help build build-import up demo clean
+
+help: ## this list
+	@awk -F ':.*## ' '/^##@ / { printf "%s%s\n", gap, substr($$0, 5); gap = "\n" } /^[a-z0-9-]+:.*## / { printf "  %-15s %s\n", $$1, $$2 }' Makefile
 
 build: ## bin/slim-cp, bin/slimctl and bin/slim-node
 	go build -ldflags '-X main.version=$(version)' -o bin/ ./cmd/slim-cp ./cmd/slimctl ./cmd/slim-node
 
-.PHONY: build-import
 build-import: ## bin/slim-cp-import, which reads upstream's database; SQLite takes a minute to compile
 	go build -o bin/ ./cmd/slim-cp-import
 
-.PHONY: test-short test-race test-race-ci library-faults
+up: build ## "slim-cp dev" until Ctrl-C: DEV="--groups 20"
+	@exec bin/slim-cp dev $(DEV)
+
+demo: build ## three replicas and a simulated fleet: the leader, all replicas and a site are killed, a state restored
+	scripts/demo.sh
+
+clean: ## removes what the other targets have made in this checkout
+	rm -rf bin dist $(venv) $(venv2) $(venv_a2a) scripts/lint/{node_modules,venv}
+
+##@ Test with Go alone
+.PHONY: test test-short test-race test-race-ci models fuzz library-faults compat apidiff
+
 test: ## all tests but those of running binaries: TEST="-count=1"; SEED=7 gives the property tests other cases
 	@scripts/test.sh plain $(TEST)
 
@@ -42,14 +61,15 @@ test-race: ## the same as "test" with the race detector, which needs a C compile
 test-race-ci: ## the detector for the concurrent packages, and for a sample of the simulated worlds
 	@scripts/test.sh race-sample $(TEST)
 
-.PHONY: models
 models: ## the random models of the reconciler with new seeds: ROUNDS=200 of each
 	go test -count=1 -timeout 4h -vet=off -run '^TestModel' ./reconciler -args -model.rounds $(or $(ROUNDS),200)
+
+fuzz: ## every decoder of bytes from outside, 10 s each
+	scripts/fuzz.sh 10s
 
 library-faults: ## hashicorp/raft still has the faults that package cluster works around
 	LIBRARY_FAULTS=1 go test -count=1 -timeout 20m ./cluster/...
 
-.PHONY: compat apidiff
 compat: $(apidiff) ## what docs/api.md promises: nothing of a released version is gone, and stored data opens
 	APIDIFF=$(apidiff) go test -count=1 -vet=off -parallel 4 -tags compat -run '^TestCompat' ./test/compat ./config ./internal/sidecar/process ./cmd/slim-cp ./cmd/slimctl ./cmd/slim-node
 
@@ -59,23 +79,11 @@ apidiff: $(apidiff)
 $(apidiff):
 	GOBIN=$(@D) go install golang.org/x/exp/cmd/apidiff@$(apidiff_version)
 
+##@ Test the running programs
+.PHONY: e2e chaos attack kills kills-large memory console alerts
+
 e2e: build-import ## the built binaries as processes, beside those of the version before, too
 	go test -count=1 -timeout 20m -p 1 -parallel 4 -tags e2e ./test/e2e ./test/attack ./test/upgrade
-
-.PHONY: alerts
-alerts: ## the alert rules over time, and rules and dashboard in a real Prometheus; needs prometheus and promtool
-	promtool test rules deploy/monitoring/alerts_test.yml
-	go test -count=1 -tags e2e ./deploy/monitoring
-
-kills: ## fifty faults of replicas while 40 nodes announce names: no link may change its id
-	go test -count=1 -timeout 60m -tags e2e -v -run '^TestKilledProcessesChangeNoLinkID$$' ./test/e2e -args -kills 50 -kills.groups 20 -kills.nodes 2 -kills.names 5
-
-kills-large: ## the leader of 2,000 nodes with 10,000 names dies five times: no node and no link may be lost
-	go test -count=1 -timeout 60m -tags e2e -v -run '^TestKilledLeaderLosesNoNode$$' ./test/e2e -args -kills 5 -kills.groups 100 -kills.nodes 20 -kills.names 100
-
-.PHONY: memory
-memory: ## too many names for limits of 128 to 512 MiB: no replica may be killed; as root
-	go test -count=1 -timeout 30m -tags e2e -v -run '^TestNamesBeyondTheMemoryLimit$$' ./test/e2e -args -memory
 
 chaos: ## five replicas under faults, ten minutes: CHAOS="-chaos.time 90s -chaos.seed N"
 	go test -count=1 -timeout 90m -tags chaos -v ./test/chaos -args $(CHAOS)
@@ -83,16 +91,37 @@ chaos: ## five replicas under faults, ten minutes: CHAOS="-chaos.time 90s -chaos
 attack: ## what strangers may do to a replica's ports, 10 s each: ATTACK="-attack.time 60s"
 	go test -count=1 -timeout 60m -tags e2e -v ./test/attack -args -attack.time 10s $(ATTACK)
 
+kills: ## fifty faults of replicas while 40 nodes announce names: no link may change its id
+	go test -count=1 -timeout 60m -tags e2e -v -run '^TestKilledProcessesChangeNoLinkID$$' ./test/e2e -args -kills 50 -kills.groups 20 -kills.nodes 2 -kills.names 5
+
+kills-large: ## the leader of 2,000 nodes with 10,000 names dies five times: no node and no link may be lost
+	go test -count=1 -timeout 60m -tags e2e -v -run '^TestKilledLeaderLosesNoNode$$' ./test/e2e -args -kills 5 -kills.groups 100 -kills.nodes 20 -kills.names 100
+
+memory: ## too many names for limits of 128 to 512 MiB: no replica may be killed; as root
+	go test -count=1 -timeout 30m -tags e2e -v -run '^TestNamesBeyondTheMemoryLimit$$' ./test/e2e -args -memory
+
+console: test/console/node_modules/.package-lock.json ## the console in Chromium: CONSOLE="-pictures DIR" saves screenshots
+	go test -count=1 -timeout 15m -tags console -v ./test/console -args $(CONSOLE)
+
+%/node_modules/.package-lock.json: %/package.json
+	cd $* && npm install --no-progress --no-audit --no-fund --no-package-lock
+	touch $@
+
+alerts: ## the alert rules over time, and rules and dashboard in a real Prometheus; needs prometheus and promtool
+	promtool test rules deploy/monitoring/alerts_test.yml
+	go test -count=1 -tags e2e ./deploy/monitoring
+
+##@ Test with real SLIM nodes
+.PHONY: interop a2a drills drills-ci drills-ci nemesis nemesis-ci nemesis-ci traffic spire venv venv2
+
 # Nodes and applications are of both releases in turn, then of the newer one alone.
 interop: venv venv2 ## real SLIM nodes and applications; those of one replica again on followers
 	go test -count=1 -timeout 10m -parallel 4 -tags interop ./test/interop -args -releases 2,3
 	go test -count=1 -timeout 10m -parallel 4 -tags interop -run '^TestScenario(0|1|2[0-2])' ./test/interop -args -followers -releases 3
 
-.PHONY: a2a
 a2a: venv $(venv_a2a)/.installed ## the example of docs/applications.md: slima2a across two sites
 	go test -count=1 -timeout 10m -tags interop -v -run '^TestA2AExample$$' ./test/interop -args -a2a -releases 3
 
-.PHONY: drills drills-ci nemesis nemesis-ci traffic bench-channels
 drills: venv ## what faults cost the messages between real nodes; as root: DRILLS="-drills.rows 2,5 -drills.runs 3"
 	$(call with_tools,drills) go test -count=1 -timeout 90m -tags drills -v -skip '^Test(Nemesis|Traffic)' ./test/drills -args $(DRILLS)
 
@@ -108,18 +137,8 @@ nemesis-ci: nemesis ## one short seed with sidecars and the loss of all replicas
 traffic: venv ## multicast calls and channels of real applications harm nobody; as root: TRAFFIC="-traffic.calls 20 -traffic.channels 5"
 	go test -count=1 -timeout 30m -tags drills -v -run '^TestTraffic' ./test/drills -args $(TRAFFIC)
 
-bench-channels: venv ## what 1,000 ended channels cost real nodes and the leader; as root: TRAFFIC="-traffic.ended 5000"
-	go test -run '^$$' -bench EndedChannels -benchtime 1x -timeout 0 -tags drills -v ./test/drills -args $(TRAFFIC)
-
 spire: venv venv2 ## real nodes that register with SPIRE itself, which is built once: some eight minutes
 	go test -count=1 -timeout 10m -tags spire -v ./test/spire -args -spire "$$(scripts/spire.sh)"
-
-console: test/console/node_modules/.package-lock.json ## the console in Chromium: CONSOLE="-pictures DIR" saves screenshots
-	go test -count=1 -timeout 15m -tags console -v ./test/console -args $(CONSOLE)
-
-%/node_modules/.package-lock.json: %/package.json
-	cd $* && npm install --no-progress --no-audit --no-fund --no-package-lock
-	touch $@
 
 venv: $(venv)/.installed
 venv2: $(venv2)/.installed
@@ -129,12 +148,65 @@ venv2: $(venv2)/.installed
 	$(@D)/bin/pip install --disable-pip-version-check -r $<
 	touch $@
 
-# Every main package in cmd/ is installed and shipped.
-commands = $(sort $(notdir $(patsubst %/,%,$(dir $(shell grep -lx 'package main' cmd/*/*.go)))))
-# $(call with_tools,SET) installs a set of programs if need be, and puts them on the PATH.
-with_tools = PATH=$$(scripts/deploy-tools.sh $(1));
+##@ Check and generate
+.PHONY: lint lint-scripts vuln verify-all docs man proto
 
-.PHONY: all man install uninstall release image deploy-test kube-test release-test
+lint: $(golangci) lint-scripts ## the linters of all languages, and that generated code is current
+	$(golangci) run ./...
+	go run ./scripts/maporder ./fsm ./fsm/topology ./spt ./internal/namerules ./internal/shorten ./internal/unicode15
+	go run ./scripts/outcomes ./reconciler/...
+	go mod tidy -diff
+	scripts/proto.sh check
+
+lint-scripts: scripts/lint/node_modules/.package-lock.json scripts/lint/venv/.installed ## shell, JavaScript and Python; needs shellcheck
+	scripts/lint/run.sh
+
+$(golangci):
+	GOBIN=$(@D) go install github.com/golangci/golangci-lint/v2/cmd/golangci-lint@$(golangci_version)
+
+vuln: ## known vulnerabilities of dependencies, by an offline database
+	scripts/vuln.sh
+
+verify-all: ## what CI runs, the searches with new seeds, and what needs SPIRE or more time
+	.ci/run all
+
+docs: build ## docs/cli and the tables of keys, methods and reasons, from the code
+	bin/slim-cp manual > docs/cli/slim-cp.md
+	bin/slimctl manual > docs/cli/slimctl.md
+	go test -vet=off ./config -run '^TestDocsAreCurrent$$' -update
+	go test -vet=off ./docs -run '^TestGenerated' -update
+
+man: build ## man pages in bin/man
+	rm -rf bin/man && mkdir bin/man
+	bin/slim-cp manual --man bin/man
+	bin/slimctl manual --man bin/man
+
+proto: ## generated code from the wire schemas
+	scripts/proto.sh
+
+##@ Measure
+.PHONY: bench bench-scale bench-links bench-channels bench-long soak
+
+bench: ## time and memory of the hot paths
+	go test -run '^$$' -bench . -benchmem -timeout 30m ./...
+
+bench-scale: ## what fleets of up to 10,000 nodes cost, and churn: FLEET=2000-nodes SCALE="-before DIR_WITH_BINARIES"
+	go test -run '^$$' -bench 'Scale/$(FLEET)' -benchtime 1x -timeout 120m -tags e2e ./test/scale -args $(SCALE)
+
+bench-links: venv ## a link of real nodes whose TLS the hub's sidecar terminates, beside one with the node's own TLS
+	go test -run '^$$' -bench Links -benchtime 1x -timeout 15m -tags e2e ./test/scale
+
+bench-channels: venv ## what 1,000 ended channels cost real nodes and the leader; as root: TRAFFIC="-traffic.ended 5000"
+	go test -run '^$$' -bench EndedChannels -benchtime 1x -timeout 0 -tags drills -v ./test/drills -args $(TRAFFIC)
+
+bench-long: ## ten minutes of full load with each of the timings: no election that nobody asked for
+	go test -run '^$$' -bench SteadyLeadership -benchtime 1x -timeout 40m ./test/load -steady.time 10m
+
+soak: ## 30 minutes of churn, in which heap, goroutines and disk must level off: SOAK="-soak.time 1h -soak.rate 50 -groups 100"
+	go test -run '^$$' -bench Soak -benchtime 1x -timeout 0 -tags e2e ./test/scale -args -groups 10 $(SOAK)
+
+##@ Install and release
+.PHONY: all install uninstall release image deploy-test kube-test release-test
 
 all: man ## every command and the man pages, in bin/
 	go build -ldflags '-X main.version=$(version)' -o bin/ $(commands:%=./cmd/%)
@@ -160,67 +232,3 @@ kube-test: venv ## the chart under a real kubelet, while real nodes exchange mes
 
 release-test: venv ## "go install", archives, the .deb and a joined site under systemd, the image, the compose file and the chart's pods; as root
 	$(call with_tools,release containers) go test -count=1 -timeout 40m -tags deploy -v -run '^TestRelease' ./test/deploy
-
-lint: $(golangci) lint-scripts
-	$(golangci) run ./...
-	go run ./scripts/maporder ./fsm ./fsm/topology ./spt ./internal/namerules ./internal/shorten ./internal/unicode15
-	go run ./scripts/outcomes ./reconciler/...
-	go mod tidy -diff
-	scripts/proto.sh check
-
-.PHONY: lint-scripts
-lint-scripts: scripts/lint/node_modules/.package-lock.json scripts/lint/venv/.installed ## shell, JavaScript and Python; needs shellcheck
-	scripts/lint/run.sh
-
-$(golangci):
-	GOBIN=$(@D) go install github.com/golangci/golangci-lint/v2/cmd/golangci-lint@$(golangci_version)
-
-vuln: ## known vulnerabilities of dependencies, by an offline database
-	scripts/vuln.sh
-
-verify-all: ## what CI runs, the searches with new seeds, and what needs SPIRE or more time
-	.ci/run all
-
-bench: ## time and memory of the hot paths
-	go test -run '^$$' -bench . -benchmem -timeout 30m ./...
-
-bench-scale: ## what fleets of up to 10,000 nodes cost, and churn: FLEET=2000-nodes SCALE="-before DIR_WITH_BINARIES"
-	go test -run '^$$' -bench 'Scale/$(FLEET)' -benchtime 1x -timeout 120m -tags e2e ./test/scale -args $(SCALE)
-
-.PHONY: bench-links soak
-soak: ## 30 minutes of churn, in which heap, goroutines and disk must level off: SOAK="-soak.time 1h -soak.rate 50 -groups 100"
-	go test -run '^$$' -bench Soak -benchtime 1x -timeout 0 -tags e2e ./test/scale -args -groups 10 $(SOAK)
-
-bench-links: venv ## a link of real nodes whose TLS the hub's sidecar terminates, beside one with the node's own TLS
-	go test -run '^$$' -bench Links -benchtime 1x -timeout 15m -tags e2e ./test/scale
-
-bench-long: ## ten minutes of full load with each of the timings: no election that nobody asked for
-	go test -run '^$$' -bench SteadyLeadership -benchtime 1x -timeout 40m ./test/load -steady.time 10m
-
-fuzz: ## every decoder of bytes from outside, 10 s each
-	scripts/fuzz.sh 10s
-
-demo: build ## three replicas and a simulated fleet: the leader, all replicas and a site are killed, a state restored
-	scripts/demo.sh
-
-up: build ## "slim-cp dev" until Ctrl-C: DEV="--groups 20"
-	@exec bin/slim-cp dev $(DEV)
-
-.PHONY: man docs
-
-man: build ## man pages in bin/man
-	rm -rf bin/man && mkdir bin/man
-	bin/slim-cp manual --man bin/man
-	bin/slimctl manual --man bin/man
-
-docs: build ## docs/cli and the tables of keys, methods and reasons, from the code
-	bin/slim-cp manual > docs/cli/slim-cp.md
-	bin/slimctl manual > docs/cli/slimctl.md
-	go test -vet=off ./config -run '^TestDocsAreCurrent$$' -update
-	go test -vet=off ./docs -run '^TestGenerated' -update
-
-proto: ## generated code from the wire schemas
-	scripts/proto.sh
-
-clean:
-	rm -rf bin dist $(venv) $(venv2) $(venv_a2a) scripts/lint/{node_modules,venv}

@@ -17,4 +17,12 @@
 //
 // The library underneath, hashicorp/raft, has public faults. Each one that this
 // package steers around is named where it does so; docs/internals/cluster.md lists them.
+//
+// Read these files first:
+//
+//   - replica.go is what callers use, and open.go puts it together.
+//   - propose.go and reads.go have the ways of a change and of a read.
+//   - statemachine.go hands committed entries to the fsm.
+//   - leader.go runs the work of a leadership.
+//   - membership.go changes who is a member.
 package cluster

@@ -24,4 +24,10 @@
 // for the content of a file; `$${` is a literal `${`. Messages show a value as
 // it is written in the file, never what a reference stands for, and the values
 // of secrets not at all.
+//
+// Read these files first:
+//
+//   - config.go has the types, and keys.go describes every key.
+//   - load.go reads a file, with the helpers of decode.go.
+//   - sections.go leads to the decoder of each section.
 package config

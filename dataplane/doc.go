@@ -15,4 +15,10 @@
 // subscriptions that the datapath does not answer, a loss of power, a firewall, a link
 // that falls silent, a certificate that nobody trusts, a cut between siblings.
 // A node that is told to dial an endpoint that refuses, without a bound, is wedged until it answers.
+//
+// Read these files first:
+//
+//   - node.go is one simulated node, and fleet.go a set of them.
+//   - command.go carries out what a control plane sends.
+//   - table.go and deliver.go say where a message arrives.
 package dataplane

@@ -15,7 +15,7 @@ import (
 
 const module = "github.com/slim-cp/slim-cp/"
 
-// ranks returns the line of each package in the table of packages on a page.
+// ranks returns the line of each package in the tables of packages on a page, which end at the next main heading.
 func ranks(t *testing.T, page, head string) map[string]int {
 	t.Helper()
 	text, err := os.ReadFile(page)
@@ -26,10 +26,11 @@ func ranks(t *testing.T, page, head string) map[string]int {
 	if !found {
 		t.Fatalf("%s has no table %q", page, head)
 	}
+	table, _, _ = strings.Cut(table, "\n## ")
 	rank := map[string]int{}
 	for at, line := range strings.Split(table, "\n")[1:] {
 		if !strings.HasPrefix(line, "|") {
-			break
+			continue
 		}
 		for _, match := range regexp.MustCompile("`([a-z/-]+)`").FindAllStringSubmatch(strings.Split(line, "|")[1], -1) {
 			rank[match[1]] = at
@@ -51,7 +52,7 @@ func of(rank map[string]int, name string) (int, bool) {
 	return 0, false
 }
 
-// Imports point downwards in the table that says so.
+// Imports point downwards in the tables that say so.
 func TestImportsPointDownwards(t *testing.T) {
 	for page, head := range map[string]string{"internals/architecture.md": "| Package |"} {
 		rank := ranks(t, page, head)

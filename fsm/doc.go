@@ -16,4 +16,12 @@
 // revision is not newer than that.
 //
 // docs/internals/fsm.md explains the revisions, the snapshot file and the invariants.
+//
+// Read these files first:
+//
+//   - records.go has the nodes, links and names that the state is made of.
+//   - store.go and view.go are the two ways in: to apply, and to read.
+//   - commands.go leads from each command to its handler.
+//   - apply_node.go follows a node from its registration to its departure.
+//   - routes.go computes the routes.
 package fsm

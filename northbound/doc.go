@@ -27,4 +27,11 @@
 // the replica's own copy of the state.
 //
 // Both generations of method names, Domain and Group, run the same handlers.
+//
+// Read these files first:
+//
+//   - service.go has what every call can use, and intercept.go what every call passes.
+//   - access.go says which role a call needs.
+//   - nodes.go is a list, and mutate.go the way of a change.
+//   - errors.go maps errors to the codes of gRPC.
 package northbound

@@ -34,4 +34,10 @@
 //
 // Each step has a time limit of its own, so that the replica always gets the time that
 // its files need.
+//
+// Read these files first:
+//
+//   - server.go starts a replica, and stop.go stops it.
+//   - listeners.go binds the ports.
+//   - readiness.go and gate.go decide when nodes are let in.
 package server

@@ -15,4 +15,11 @@
 // refused or cut off while it registers never comes back. So streams are ended
 // only where a rule says so, and a registration is answered even when no leader
 // is known. docs/internals/protocol.md has the rules.
+//
+// Read these files first:
+//
+//   - service.go has the table of streams, and stream.go the life of one.
+//   - states.go has the phases of a stream and their invariants.
+//   - registration.go and reader.go take what a node says.
+//   - calls.go sends what the leader wants sent.
 package southbound

@@ -16,4 +16,12 @@
 // error. The exit code is 0 for done, 1 for failed, 2 for wrong usage, 3 for a
 // change that may or may not have been made or a join that is not complete, and 4
 // for a fleet that has not converged.
+//
+// Read these files first:
+//
+//   - operator.go builds the tree, and execute.go runs a command.
+//   - segment.go is a short noun, and shows the pattern of all.
+//   - client.go has fetch and submit, by which every command calls.
+//   - flags.go says which replica is asked, and how.
+//   - print.go has the formats.
 package operator

@@ -245,12 +245,14 @@ linters:
             - github.com/slim-cp/slim-cp/internal/channelids
             - github.com/slim-cp/slim-cp/internal/diagnose
             - github.com/slim-cp/slim-cp/internal/dialfailure
+            - github.com/slim-cp/slim-cp/internal/input
+            - github.com/slim-cp/slim-cp/internal/linkkey
             - github.com/slim-cp/slim-cp/internal/nearest
             - github.com/slim-cp/slim-cp/internal/redact
             - github.com/slim-cp/slim-cp/internal/sidecar/note
             - github.com/slim-cp/slim-cp/internal/sleep
             - github.com/slim-cp/slim-cp/internal/shorten
-          deny: [{pkg: github.com/slim-cp/slim-cp, desc: "reconciler and northbound use southbound, cluster, keyring, auth, watch, tracing, fsm, segmenttemplate, caller, budget, metrics, logging, internal/channelids, internal/diagnose, internal/dialfailure, internal/fleetdoc, internal/nearest, internal/redact, internal/shorten and proto only"}]
+          deny: [{pkg: github.com/slim-cp/slim-cp, desc: "reconciler and northbound use southbound, cluster, keyring, auth, watch, tracing, fsm, segmenttemplate, caller, budget, metrics, logging, internal/channelids, internal/diagnose, internal/dialfailure, internal/fleetdoc, internal/input, internal/linkkey, internal/nearest, internal/redact, internal/shorten and proto only"}]
         diagnose:
           list-mode: lax
           files: ["**/internal/diagnose/*.go", "!$test"]

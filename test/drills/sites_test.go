@@ -96,7 +96,9 @@ func TestSiteGetsASecondNodeAndANewSecret(t *testing.T) {
 // sitesGuide returns the blocks of docs/sites.md by heading, with ports below the range that clients
 // get. One name stands for all replicas.
 func sitesGuide(t *testing.T) map[string][]string {
-	inLab := strings.NewReplacer("$replicas", fmt.Sprint("slim-cp.example.org:", southboundPort), ":463", ":263", "sudo ", "")
+	// The lab's cluster has no generated context, so an invitation needs the flags.
+	invite := fmt.Sprintf("group invite --address slim-cp.example.org:%d --ca-file ca.pem ", southboundPort)
+	inLab := strings.NewReplacer("group invite ", invite, ":463", ":263", "sudo ", "")
 	guide := map[string][]string{}
 	for _, block := range page.Blocks(t, "sites.md") {
 		guide[block.Heading] = append(guide[block.Heading], inLab.Replace(block.Text))

@@ -2,7 +2,8 @@
 // opens whole. "make compat" runs it.
 //
 // testdata/promised has a folder for each released version, which lists what that version
-// offered. From 0.3.0 on it also has an invitation, and the files of two sites that have joined.
+// offered. From 0.3.0 on it also has an invitation, the files of two sites that have joined, and
+// what its command lines of "group join" wrote, which the same lines must still write.
 // testdata/stored has what a commit of each format version wrote. The script record.sh makes both
 // from commits. Nobody edits them to make a test pass. Their keys and secrets protect nothing.
 //
@@ -11,6 +12,8 @@
 // invitations in each state, old secrets, settings of single groups, a held node and a context with
 // a token command. What is called early is in Raft's snapshot, and what is called late in the log.
 // Its invitations and the old secrets of "group add" are compared until they end in December 2027.
+// That of format 7 adds lost services, counts of evictions and hubs with mTLS. It also has a directory
+// of "config generate", whose CAs end in December 2036, with its cluster's data and two linked sites.
 //
 // Commands and configuration keys are known only inside their packages, so each of those has
 // a file compat_test.go that calls this package.

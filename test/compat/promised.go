@@ -12,6 +12,7 @@ import (
 
 // lacking names the versions that are older than what a file describes. All others must have it.
 var lacking = map[string][]string{
+	"joins.txt":                 {"0.1.0", "0.2.0"},
 	"sidecar-configuration.txt": {"0.1.0", "0.2.0"},
 	"sidecar-metrics.txt":       {"0.1.0", "0.2.0"},
 	"sites.tar.gz":              {"0.1.0", "0.2.0"},

@@ -85,9 +85,11 @@ func TestCompatMetrics(t *testing.T) {
 // A sidecar without a node has all its metrics, and connects to nobody.
 func TestCompatSidecarMetrics(t *testing.T) {
 	t.Parallel()
-	binaries, admin := present(t), freeAddress(t)
+	binaries, admin, dir := present(t), freeAddress(t), t.TempDir()
+	write(t, dir, "sidecar.yaml", fmt.Sprintf("auth: {type: shared_secret, secret: %s}\nlinks: {mtls: true, listen: %q, node: %q}\n",
+		secretOf("hub"), freeAddress(t), freeAddress(t)))
 	process.Start(t, process.Spec{Name: "sidecar", Path: binaries.Path("slim-cp"), Args: []string{
-		"sidecar", "--dir", t.TempDir(), "--server", freeAddress(t), "--listen", freeAddress(t), "--admin", admin,
+		"sidecar", "--config", filepath.Join(dir, "sidecar.yaml"), "--dir", t.TempDir(), "--server", freeAddress(t), "--listen", freeAddress(t), "--admin", admin,
 	}})
 	metricsAt(t, admin).Keeps(t, "sidecar-metrics")
 }
@@ -249,7 +251,8 @@ func (s shell) runAll(t *testing.T) {
 	s.follow(t, first, "slim-cp monitor --no-logs")
 	s.follow(t, first, "slim-cp monitor --no-events")
 	s.follow(t, first, "slim-cp segment list --watch")
-	run("slim-cp status --wait", "slim-cp cluster status --wait", "slim-cp audit list", "slim-cp log-level",
+	run("slim-cp status --wait", "slim-cp cluster status --wait", "slim-cp cluster status --wait --expect-replicas 3",
+		"slim-cp audit list", "slim-cp log-level",
 		"slim-cp explain link group-1 group-2", "slim-cp explain link group-1 group-3", "slim-cp explain route org/group-3/app-1 group-1",
 		"slim-cp debug bundle", "slim-cp snapshot save saved", "slim-cp snapshot inspect saved",
 		"slim-cp topology apply -c secrets.yaml --dry-run", "slim-cp topology apply -c secrets.yaml",
@@ -266,6 +269,9 @@ func (s shell) runAll(t *testing.T) {
 	s.run(t, first, "slim-cp context add c --server $", first.Northbound)
 	s.run(t, first, "slim-cp context add d --server $ --token-command true", "https://"+first.Northbound)
 	run("slim-cp context use c", "slim-cp context list", "slim-cp context remove c", "slim-cp context remove d")
+	run("slim-cp config generate cp-1.example.org cp-2.example.org cp-3.example.org --address slim-cp.example.org",
+		"slim-cp config generate", "slim-cp config generate cp-4.example.org --operator alice", "slim-cp config generate --renew",
+		"slim-cp config generate --remove cp-4", "slim-cp config generate --renew --dir missing")
 	s.previewImport(t, first)
 }
 

@@ -58,6 +58,8 @@ func (s shell) runSites(t *testing.T) {
 	s.run(t, r, "slim-cp group invite berlin --address $", r.Southbound)
 	s.run(t, r, "slim-cp group invite berlin --replace --address $", r.Southbound)
 	s.run(t, r, "slim-cp group join $ --kubernetes --image slim-cp --dir pod", invite("pod"))
+	s.run(t, r, "slim-cp group join $ --external-endpoint hub.example:46359 --dir hub", invite("hub"))
+	run("config check hub/sidecar.yaml")
 	s.run(t, r, "slim-cp invitation revoke $", invite("oslo", "-o", "name"))
 	run("invitation list", "invitation revoke 000000000000", "group invite rome", "group join mistyped")
 

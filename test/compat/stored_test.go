@@ -40,6 +40,7 @@ const (
 	factsFile    = "facts.txt"  // what the writer listed
 	namesFile    = "names.txt"  // names, their rules and drained nodes, which writers list from schema 5 on
 	sitesFile    = "sites.json" // a siteState, from schema 6 on
+	savedFile    = "saved.txt"  // lost services, counts of evictions and hubs with mTLS, from schema 7 on
 	contextsFile = "contexts.yaml"
 )
 
@@ -54,8 +55,8 @@ func secretOf(group string) string { return "secret-of-" + group + "-0123456789a
 func TestCompatStoredData(t *testing.T) {
 	t.Parallel()
 	archives, _ := filepath.Glob("testdata/stored/*.tar.gz")
-	if len(archives) < 7 {
-		t.Fatalf("want an archive of each of six formats and one with encrypted secrets, have %v", archives)
+	if len(archives) < 8 {
+		t.Fatalf("want an archive of each of seven formats and one with encrypted secrets, have %v", archives)
 	}
 	for _, archive := range archives {
 		t.Run(filepath.Base(archive), func(t *testing.T) {
@@ -72,6 +73,9 @@ func TestCompatStoredData(t *testing.T) {
 				}
 				if format >= 6 {
 					wantSites(t, r, read(t, dir, sitesFile), restored)
+				}
+				if format >= 7 {
+					wantListed(t, read(t, dir, savedFile), savedFacts(t, r))
 				}
 			}
 			restores := func(file string) func(*testing.T) {
@@ -100,6 +104,10 @@ func TestCompatStoredData(t *testing.T) {
 			part(t, "snapshot", restores(filepath.Join(dir, snapshotFile)))
 			if _, err := os.Stat(filepath.Join(dir, contextsFile)); err == nil {
 				part(t, "contexts file", func(t *testing.T) { wantContexts(t, dir) })
+			}
+			if format >= 7 {
+				part(t, "generated directory", func(t *testing.T) { wantGenerated(t, archive, false) })
+				part(t, "snapshot of the generated cluster", func(t *testing.T) { wantGenerated(t, archive, true) })
 			}
 		})
 	}
@@ -270,6 +278,9 @@ func writeFacts(t *testing.T, r *process.Replica, dir string) (files []string) {
 		must(t, err)
 		add(sitesFile, string(text))
 	}
+	if schema >= 7 {
+		add(savedFile, strings.Join(savedFacts(t, r), "\n"))
+	}
 	return files
 }
 
@@ -282,6 +293,9 @@ func storeGiven(t *testing.T) {
 	tar(t, "-xzf", *given, "-C", copied)
 	r := process.StartMember(t, process.Binaries(*writer), process.Member{Name: "cp-1", DataDir: filepath.Join(copied, dataDir), YAML: read(t, dir, fleetFile)})
 	args := []string{"--owner=0", "--group=0", "--sort=name", "-czf", *archive, "-C", dir, dataDir, snapshotFile, fleetFile, contextsFile}
+	if _, err := os.Stat(filepath.Join(dir, generatedDir)); err == nil {
+		args = append(args, generatedDir)
+	}
 	tar(t, append(args, writeFacts(t, r, dir)...)...)
 }
 

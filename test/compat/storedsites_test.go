@@ -5,11 +5,13 @@ package compat_test
 import (
 	"encoding/json"
 	"fmt"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/test/process"
 )
 
@@ -105,22 +107,62 @@ func wantSites(t *testing.T, r *process.Replica, text string, restored bool) {
 	}
 }
 
+// savedFacts lists what schema 7 adds to the state. No command shows all of that, so it reads a snapshot
+// that the replica saves now.
+func savedFacts(t *testing.T, r *process.Replica) (lines []string) {
+	t.Helper()
+	path, store := filepath.Join(t.TempDir(), snapshotFile), fsm.New()
+	r.MustOperate(t, "snapshot", "save", path)
+	must(t, store.Restore(strings.NewReader(read(t, "", path))))
+	view := store.View()
+	// The evictions of these have ended, and nothing but their counts is left of them.
+	groups := append(view.SecretGroups(), "allowed-early", "allowed-late", "removed-early")
+	for eviction := range view.Evictions() {
+		groups = append(groups, eviction.Group)
+	}
+	for _, group := range groups {
+		lines = append(lines, fmt.Sprintf("evictions %s %d", group, view.EvictionCount(group)))
+	}
+	for node := range view.Nodes() {
+		if len(node.Lost.Services) > 0 {
+			lines = append(lines, fmt.Sprintf("lost %s %v time=%d", node.ID, node.Lost.Services, node.Lost.At.UnixNano()))
+		}
+		if detail, _ := node.ExternalDetail(); detail.MTLS {
+			lines = append(lines, fmt.Sprintf("mtls %s %s", node.ID, detail.ExternalEndpoint))
+		}
+	}
+	slices.Sort(lines)
+	return slices.Compact(lines)
+}
+
 type groupSecret struct{ group, value string }
+
+// chosenSecrets are those that sites have chosen when they joined, by archive.
+var chosenSecrets = map[string][]groupSecret{
+	"6-a81c7be.tar.gz": {
+		{"used-early", "BS46PMLSGBDD355B2KBZPT7I7PZ4PXVQ4W6L37VKKIJQUQSRYU3W"},
+		{"used-late", "UNXEKMCG42IJHDW3LU7J4LES7UWDV3RQWHBZGVG2A65OIF4U5P4I"},
+	},
+	"7-8990f62.tar.gz": {
+		{"used-early", "SQWA6QUVTWVH3GD432IM3YAJEYCUD4QCRHTPDCN753TUCEWXT5PW"},
+		{"hub-early", "5CTZEVMIRZD3D3NGLR5KXLSWVDFKK3C53PJ2ZRPQJGS7WDQDWN3Z"},
+		{"used-late", "6BQWYAMHUFAFXTDYTQOE7XABXVC37II5E54AMYUQNVJIZ7CXH6BU"},
+		{"hub-late", "JJOYOF4T3LFKPQBLU52ZIE5DP7V5HMDW5ET6DW7XQCTZMFVNMIXS"},
+	},
+}
 
 // secretsIn returns the secrets of an archive that are valid today. No command lists them.
 func secretsIn(archive string) (secrets []groupSecret) {
 	for _, group := range secretGroups {
 		secrets = append(secrets, groupSecret{group, secretOf(group)})
 	}
-	if archive != "6-a81c7be.tar.gz" {
+	if chosenSecrets[archive] == nil {
 		return secrets
 	}
+	secrets = append(secrets, chosenSecrets[archive]...)
 	secrets = append(secrets, []groupSecret{
 		// A file has set these two, so the old one never ends.
 		{"rome", secretOf("rome")}, {"rome", secretOf("old-rome")},
-		// Sites have chosen these two when they joined.
-		{"used-early", "BS46PMLSGBDD355B2KBZPT7I7PZ4PXVQ4W6L37VKKIJQUQSRYU3W"},
-		{"used-late", "UNXEKMCG42IJHDW3LU7J4LES7UWDV3RQWHBZGVG2A65OIF4U5P4I"},
 		{"rotated-early", secretOf("rotated-early")}, {"rotated-late", secretOf("rotated-late")},
 	}...)
 	// "group add --keep-old" keeps a secret for a year at most.

@@ -42,7 +42,7 @@ func (s Surface) Keeps(tb testing.TB, kind string) {
 		if err != nil {
 			tb.Fatal(err)
 		}
-		for _, line := range s.lacks(string(promised)) {
+		for _, line := range s.Lacks(string(promised)) {
 			tb.Errorf("BREAK in %s of %s: %s", kind, promise.Version, line)
 		}
 	}
@@ -69,7 +69,18 @@ func (s Surface) recordIn(path string) error {
 	return os.WriteFile(path, []byte(both.String()), 0o644)
 }
 
-func (s Surface) lacks(promised string) (lines []string) {
+// ParseSurface reads what String has written.
+func ParseSurface(text string) Surface {
+	surface := Surface{}
+	for line := range strings.Lines(text) {
+		subject, properties, _ := strings.Cut(line, ":")
+		surface.Add(subject, strings.Fields(properties)...)
+	}
+	return surface
+}
+
+// Lacks returns a line for each subject or property that a recorded surface has, and this one does not.
+func (s Surface) Lacks(promised string) (lines []string) {
 	for line := range strings.Lines(promised) {
 		subject, properties, _ := strings.Cut(line, ":")
 		present, ok := s[subject]

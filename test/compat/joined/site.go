@@ -1,6 +1,7 @@
 package joined
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -44,6 +45,8 @@ func New() *Sites {
 type Site struct {
 	Node  *dataplane.Node
 	Admin string // The sidecar serves probes and metrics here.
+	// External is where other sites dial it.
+	External string
 	// Dials counts the connections of the node to its sidecar. With each further one it has lost its stream.
 	Dials atomic.Int64
 }
@@ -83,7 +86,7 @@ func (s *Sites) StartWith(tb testing.TB, binaries process.Binaries, nodeFile []b
 	tb.Cleanup(node.Kill)
 	must(tb, node.Start())
 	s.servePings(tb, node, options.Endpoint)
-	site.Node = node
+	site.Node, site.External = node, options.ExternalEndpoint
 	site.WaitAttached(tb)
 	return site
 }
@@ -99,13 +102,22 @@ func (s *Site) WaitAttached(tb testing.TB) {
 	})
 }
 
-// nodeOptions adds an external endpoint in the simulated network, so that any two sites can be linked.
+// listener is one of the servers in a node's file.
+type listener struct {
+	Endpoint string
+	Metadata struct {
+		External string `yaml:"external_endpoint"`
+	}
+}
+
+// nodeOptions takes the last listener, since a simulated node has only one. If that has no external
+// endpoint, it adds one in the simulated network, so that any two sites can be linked.
 func nodeOptions(tb testing.TB, text []byte) dataplane.NodeOptions {
 	tb.Helper()
 	var file struct {
 		Services map[string]struct {
 			Group      string `yaml:"domain_name"`
-			Dataplane  struct{ Servers []struct{ Endpoint string } }
+			Dataplane  struct{ Servers []listener }
 			Controller struct {
 				Clients []struct {
 					Endpoint string
@@ -129,8 +141,10 @@ func nodeOptions(tb testing.TB, text []byte) dataplane.NodeOptions {
 	roots.AppendCertsFromPEM(authority)
 	pair, err := tls.LoadX509KeyPair(client.TLS.Source.Cert, client.TLS.Source.Key)
 	must(tb, err)
+	last := service.Dataplane.Servers[len(service.Dataplane.Servers)-1]
 	return dataplane.NodeOptions{
-		ID: nodeID, Group: service.Group, Endpoint: service.Dataplane.Servers[0].Endpoint, ExternalEndpoint: service.Group + ".example:1",
+		ID: nodeID, Group: service.Group, Endpoint: last.Endpoint,
+		ExternalEndpoint: cmp.Or(last.Metadata.External, service.Group+".example:1"), TLSRequired: last.Metadata.External != "",
 		Servers: []dataplane.Server{{strings.TrimPrefix(client.Endpoint, "https://")}},
 		TLS:     &tls.Config{RootCAs: roots, Certificates: []tls.Certificate{pair}, NextProtos: []string{"h2"}},
 	}

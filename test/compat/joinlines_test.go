@@ -1,0 +1,194 @@
+//go:build compat
+
+package compat_test
+
+import (
+	"encoding/json"
+	"flag"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/slim-cp/slim-cp/test/authority"
+	"github.com/slim-cp/slim-cp/test/compat"
+	"github.com/slim-cp/slim-cp/test/process"
+)
+
+var (
+	joinsBinaries = flag.String("joins.binaries", "", "TestRecordJoins runs the slim-cp in this folder")
+	joinsVersion  = flag.String("joins.version", "", "TestRecordJoins records for this version")
+)
+
+const (
+	joinsFile = "joins.txt"
+
+	onHost          = "--dir ROOT/site --node-id n"
+	inPod           = "--dir ROOT/site --kubernetes --image registry.example.org/slim-cp:VERSION"
+	withUnits       = "--dir /etc/slim --node-id n"
+	withCertificate = " --external-endpoint 127.0.0.1:8443 --cert-file ROOT/hub.pem --key-file ROOT/hub.key"
+	withMTLS        = " --external-endpoint hub.example.org:443"
+)
+
+// joinLine is a use of "group join" in a script. VERSION stands for the version that the script was
+// written for, and ROOT for a temporary folder.
+type joinLine struct {
+	name, flags string
+	withoutCA   bool // The invitation has none.
+}
+
+// A version promises the lines that it accepts.
+var joinLines = []joinLine{
+	{name: "host", flags: onHost},
+	{name: "host-without-ca", flags: onHost, withoutCA: true},
+	{name: "host-with-ports", flags: onHost + " --listen 0.0.0.0:21001 --sidecar-listen 127.0.0.2:21002 --link-ca-file ROOT/link-ca.pem"},
+	{name: "host-without-sidecar", flags: onHost + " --no-sidecar"},
+	{name: "host-with-certificate", flags: onHost + withCertificate},
+	{name: "host-with-mtls", flags: onHost + withMTLS},
+	{name: "units", flags: withUnits},
+	{name: "units-with-mtls", flags: withUnits + withMTLS},
+	{name: "pod", flags: inPod},
+	{name: "pod-without-ca", flags: inPod, withoutCA: true},
+	{name: "pod-with-certificate", flags: inPod + withCertificate + " --link-ca-file ROOT/link-ca.pem"},
+	{name: "pod-with-mtls", flags: inPod + withMTLS},
+	{name: "latest-pod", flags: "--dir ROOT/site --kubernetes --image slim-cp --listen 0.0.0.0:46359" + withCertificate},
+	{name: "lone-pod", flags: "--dir ROOT/site --kubernetes --no-sidecar" + withCertificate},
+}
+
+// announced lists what the lines of a version no longer write, with words by which docs/versions.md
+// says so. A pod whose image is pinned to its version keeps all but the size of a volume.
+var announced = map[string][]struct{ lost, words string }{
+	"0.3.0": {
+		{`^(host|units|latest-pod).* has lost \S*outbound_clients\[0\]\.tls\.ca_source\.path=`, "`neighbours.pem`"},
+		{`^latest-pod Secret/slim-site/link-ca.pem is gone`, "`link-ca.pem`"},
+		{`^(latest|lone)-pod values.yaml has lost \S*(service\.data\[1\]|servers\[1\]\.endpoint=)`, "`slim-links`"},
+		{`^units (sidecar/\S+ is gone|\S+ has lost \S*=/etc/slim/sidecar)`, "`/var/lib/slim-cp-sidecar`"},
+		{`^units (commands has lost|\S+ has lost mode=)`, "`systemctl`"},
+		{`patch.yaml has lost \S*sizeLimit=1Mi`, "8 MiB"},
+	},
+}
+
+// Old files that go on working are not enough: a script joins its next site with the newest slim-cp.
+func TestCompatJoinLines(t *testing.T) {
+	t.Parallel()
+	notes := read(t, "../../docs", "versions.md")
+	for _, promise := range compat.Promised(t, joinsFile) {
+		t.Run(promise.Version, func(t *testing.T) {
+			t.Parallel()
+			promised := read(t, filepath.Dir(promise.Path), joinsFile)
+			written, skipped := runJoinLines(t, present(t), promise.Version)
+			for _, lost := range written.Lacks(promised) {
+				if name, _, _ := strings.Cut(lost, " "); !skipped[name] && !isAnnounced(promise.Version, lost, notes) {
+					t.Errorf("BREAK in what a line of %s writes: %s", promise.Version, lost)
+				}
+			}
+			wantReadable(t, written, promised, filepath.Dir(promise.Path))
+		})
+	}
+}
+
+func isAnnounced(version, lost, notes string) bool {
+	for _, change := range announced[version] {
+		if regexp.MustCompile(change.lost).MatchString(lost) && strings.Contains(notes, change.words) {
+			return true
+		}
+	}
+	return false
+}
+
+// wantReadable fails if a pod's sidecar gets a key that its version lacks, since it would not start.
+func wantReadable(t *testing.T, written compat.Surface, promised, folder string) {
+	t.Helper()
+	known := read(t, folder, "sidecar-configuration.txt")
+	for _, line := range joinLines {
+		subject := line.name + " Secret/slim-cp-sidecar/sidecar.yaml"
+		if !strings.Contains(line.flags, "VERSION") || !strings.Contains(promised, subject) {
+			continue
+		}
+		for _, setting := range written[subject] {
+			path, _, _ := strings.Cut(setting, "=")
+			keys := compat.Surface{}
+			for section, rest := "sidecar", strings.TrimPrefix(path, "."); rest != ""; {
+				var key string
+				key, rest, _ = strings.Cut(rest, ".")
+				keys.Add(section, key)
+				section += "." + key
+			}
+			if unknown := compat.ParseSurface(known).Lacks(keys.String()); len(unknown) > 0 {
+				t.Errorf("BREAK: the image of %s cannot read %s in %s", filepath.Base(folder), path, subject)
+			}
+		}
+	}
+}
+
+// TestRecordJoins keeps what the lines write with the binary of a commit.
+func TestRecordJoins(t *testing.T) {
+	if *joinsBinaries == "" {
+		t.Skip("record.sh runs this")
+	}
+	written, skipped := runJoinLines(t, process.Binaries(*joinsBinaries), *joinsVersion)
+	if len(skipped) > 0 {
+		t.Fatalf("this machine cannot run %v", skipped)
+	}
+	write(t, filepath.Join("testdata", "promised", *joinsVersion), joinsFile, written.String())
+}
+
+// runJoinLines returns what the lines write and print, and the names of those that this machine cannot run.
+func runJoinLines(t *testing.T, binaries process.Binaries, version string) (written compat.Surface, skipped map[string]bool) {
+	t.Helper()
+	issuer, linkIssuer := authority.New(t), authority.New(t)
+	linkIssuer.Issue(t, "hub")
+	r := startForSites(t, issuer.Issue(t, "cp-1"))
+	inputs := map[string]string{
+		"ca.pem": read(t, "", issuer.CA()), "link-ca.pem": read(t, "", linkIssuer.CA()),
+		"hub.pem": read(t, "", linkIssuer.Path("hub.pem")), "hub.key": read(t, "", linkIssuer.Path("hub.key")),
+	}
+	written, skipped = compat.Surface{}, map[string]bool{}
+	for _, line := range joinLines {
+		root := t.TempDir()
+		for name, content := range inputs {
+			write(t, root, name, content)
+		}
+		invite := []string{"group", "invite", "berlin", "--replace", "--address", r.Southbound}
+		if !line.withoutCA {
+			invite = append(invite, "--ca-file", issuer.CA())
+		}
+		flags := strings.Fields(strings.NewReplacer("ROOT", root, "VERSION", version).Replace(line.flags))
+		spec := process.Spec{
+			Name: line.name, Path: binaries.Path("slim-cp"), Env: []string{"SSL_CERT_FILE=" + issuer.CA()}, LogLines: 1,
+			Args: append([]string{"group", "join", r.MustOperate(t, invite...), "-o", "json"}, flags...),
+		}
+		files := siteFolder{line: line.name, dir: filepath.Join(root, "site"), inputs: inputs, varying: strings.NewReplacer(root, "ROOT", r.Southbound, "REPLICA")}
+		if strings.HasPrefix(line.flags, withUnits) {
+			if err := exec.CommandContext(t.Context(), "unshare", "--map-root-user", "--mount", "true").Run(); err != nil {
+				t.Logf("%s is skipped, since it needs a mount namespace: %v", line.name, err)
+				skipped[line.name] = true
+				continue
+			}
+			spec, files.root, files.dir = withPackage(t, spec, root), root, filepath.Join(root, "etc", "slim")
+		}
+		// A line that is refused adds nothing, so all that was promised of it is reported.
+		if code, stdout, _ := process.Run(t, spec, commandTime); code == 0 {
+			var printed struct{ Commands []string }
+			must(t, json.Unmarshal([]byte(stdout), &printed))
+			files.add(written, "commands", printed.Commands...)
+			files.describe(t, written)
+		}
+	}
+	return written, skipped
+}
+
+// withPackage runs a command as the root of a machine that has the package's user. Its /etc and
+// /var/lib are below root. The namespace has only one user, so the package's is an alias of that.
+func withPackage(t *testing.T, spec process.Spec, root string) process.Spec {
+	t.Helper()
+	must(t, os.MkdirAll(filepath.Join(root, "etc"), 0o700))
+	must(t, os.MkdirAll(filepath.Join(root, "var", "lib"), 0o700))
+	write(t, root, "etc/passwd", "slim-cp-sidecar:x:0:0::/:/bin/false\n")
+	script := fmt.Sprintf(`mount --bind %[1]q/var/lib /var/lib && mount --bind %[1]q/etc /etc && exec "$0" "$@"`, root)
+	spec.Path, spec.Args = "unshare", append([]string{"--map-root-user", "--mount", "sh", "-c", script, spec.Path}, spec.Args...)
+	return spec
+}

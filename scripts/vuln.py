@@ -28,18 +28,17 @@ def report_calls(findings: list[dict[str, Any]]) -> int:
     return int(ours > 0)
 
 
-def report_go(config: dict[str, Any], findings: list[dict[str, Any]]) -> None:
+def report_go(go: str, findings: list[dict[str, Any]]) -> None:
     """List the vulnerabilities of the Go that builds the code."""
-    go, day = config["go_version"], config["db_last_modified"][:10]
     known = {
         finding["osv"]: finding.get("fixed_version", "no version")
         for finding in findings
         if finding["trace"][0]["module"] == "stdlib"
     }
     if not known:
-        print(f"{go} has no known vulnerabilities, by the database of {day}")
+        print(f"{go} has no known vulnerabilities")
         return
-    print(f"WARNING: {go} has known vulnerabilities, by the database of {day}. Build with a newer Go.")
+    print(f"WARNING: {go} has known vulnerabilities. Build with a newer Go.")
     for name, fixed in sorted(known.items()):
         print(f"  {name}, fixed in {fixed}")
 
@@ -54,7 +53,7 @@ def main() -> int:
     findings = [message["finding"] for message in received if "finding" in message]
     if sys.argv[1:] != ["go"]:
         return report_calls(findings)
-    report_go(received[0]["config"], findings)
+    report_go(received[0]["config"]["go_version"], findings)
     return 0
 
 

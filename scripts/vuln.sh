@@ -29,6 +29,7 @@ check() {
   "$tools/govulncheck" -db "file://$cache/$database/db" -format json "$@"
 }
 
+echo "by the database golang.org/x/vulndb@$database:"
 case ${1:-} in
 "") check ./cmd/... | python3 scripts/vuln.py ;;
 go) check -C cmd/slim-cp -scan module | python3 scripts/vuln.py go ;;

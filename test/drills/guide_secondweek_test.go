@@ -9,7 +9,8 @@ import (
 	"github.com/slim-cp/slim-cp/test/page"
 )
 
-// secondWeek does the chores that follow the first day. It edits no replica's file.
+// secondWeek does the chores that follow the first day, and restoreOntoNewMachines ends it. Neither edits a
+// replica's file.
 func (g *guideLab) secondWeek() {
 	g.follow("deploy.md", "Add a colleague")
 	g.expectRole("alice", "admin")
@@ -28,13 +29,6 @@ func (g *guideLab) secondWeek() {
 	g.renewCertificates()
 	g.expectReader("bob")
 	g.expectLockedOut("alice")
-
-	g.restoreOntoNewMachines()
-	g.expectReader("bob")
-	g.expectLockedOut("alice")
-	if status := g.shell(g.desk, "slim-cp cluster status --wait"); strings.Contains(status, "Warning") || !strings.Contains(status, "failure tolerance: 2") {
-		g.t.Errorf("at the end of the week:\n%s", status)
-	}
 }
 
 // as runs a command with an operator's folder, at one replica.
@@ -110,4 +104,10 @@ func (g *guideLab) restoreOntoNewMachines() {
 		g.enter(g.desk, strings.ReplaceAll(block.Text, "--expect-replicas 3", fmt.Sprint("--expect-replicas ", len(g.cluster))))
 	}
 	g.shell(g.desk, "slim-cp status --wait --expect-groups hub,paris; slim-cp ping hub paris")
+
+	g.expectReader("bob")
+	g.expectLockedOut("alice")
+	if status := g.shell(g.desk, "slim-cp cluster status --wait"); strings.Contains(status, "Warning") || !strings.Contains(status, "failure tolerance: 2") {
+		g.t.Errorf("after the restore:\n%s", status)
+	}
 }

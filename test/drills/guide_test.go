@@ -61,6 +61,8 @@ func TestGuides(t *testing.T) {
 		t.Error("the remaining site gets no replies")
 	}
 	g.expectNoLeak(append(secrets, g.secrets()...))
+	g.restoreOntoNewMachines()
+	g.expectNoLoss("the restore onto new machines", start)
 }
 
 func (g *guideLab) deploy() {

@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/slim-cp/slim-cp/test/authority"
 )
 
 func TestJoinSaysWhatIsOpenOrMissing(t *testing.T) {
@@ -69,5 +71,16 @@ func TestJoinLeavesGitNoSecret(t *testing.T) {
 		if again := read(t, dir, ".gitignore"); again != ignored {
 			t.Errorf("%s: a second run changes .gitignore to\n%s", group, again)
 		}
+	}
+}
+
+func TestJoinThatDoesNotTrustTheClusterAsksForANewInvitation(t *testing.T) {
+	e := formInviting(t, secretsFile(""))
+	for caFile, want := range map[string]string{"": "the invitation has no CA", authority.New(t).CA(): "has not signed that certificate"} {
+		invite := []string{"group", "invite", "berlin", "--address", e.address("c")}
+		if caFile != "" {
+			invite = append(invite, "--ca-file", caFile)
+		}
+		e.says(joinAt(t.TempDir(), e.operate("b", invite...)), want, "ask for a new invitation", "!can be run again")
 	}
 }

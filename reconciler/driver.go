@@ -164,21 +164,29 @@ func (d *driver) reconcile(what slot.Work) {
 	d.lists.yieldTurn()
 }
 
-// next says what the free slot is used for. The cases are in the order of their urgency.
+// next says what the free slot is used for in a look at some work.
 func (d *driver) next(view *fsm.View, node *fsm.Node, what slot.Work) slot.Next {
-	switch pause := d.slot.Pause(); {
-	case len(d.lists.requests) > 0:
-		return d.lists.serve().Then(what)
-	case pause > 0:
-		return slot.Later(what, pause)
-	case d.lists.takeTurn(view):
-		return d.lists.askLists().Then(what)
-	case d.reads.BlocksCommands():
-		return slot.Idle().Then(what) // The turn of the lists wakes the driver.
-	case what == slot.Links:
+	if first, found := d.goesFirst(view); found {
+		return first.Then(what)
+	}
+	if what == slot.Links {
 		return d.reconcileLinks(view)
 	}
 	return d.reconcileRoutes(view, node)
+}
+
+// goesFirst returns what comes before links and routes, if anything does. Its cases are in the order of their
+// urgency. The work that has had to give way follows them.
+func (d *driver) goesFirst(view *fsm.View) (slot.Next, bool) {
+	switch pause := d.slot.Pause(); {
+	case len(d.lists.requests) > 0:
+		return d.lists.serve(), true
+	case pause > 0:
+		return slot.Later(slot.Nothing, pause), true
+	case d.lists.takeTurn(view):
+		return d.lists.askLists(), true
+	}
+	return slot.Idle(), d.reads.BlocksCommands() // The turn of the lists wakes the driver.
 }
 
 // reconcileLinks passes over the node's links, unless that has to wait.

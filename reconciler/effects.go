@@ -14,7 +14,7 @@ import (
 )
 
 // Planning returns a command, and effects: what the plan asks for beside that command. It only notes them, and
-// applyEffects carries them out. So a plan can be dropped, and a test can read it.
+// applyEffects carries them out. So the order of timers and proposals stands in one place.
 
 // nextLook is the time until the first wait of a plan ends. It is 0 if there is none.
 type nextLook struct{ lookAgain time.Duration }

@@ -29,7 +29,8 @@ type Request struct {
 	// Failed, if it is set, learns why Handle is not called. It may be called more than once.
 	Failed func(error)
 
-	// Lists says that the calls read the node's lists, for which the driver holds a place of the resync.Limiter.
+	// Lists says that the calls read the node's lists, for which the driver has acquired a place of the
+	// resync.Limiter. Any other request leaves it unset, also if it asks for a list.
 	Lists bool
 	// Sets are the routes that the request sets. The mirror has them only after the answer.
 	Sets []mirror.Key

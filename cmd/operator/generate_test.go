@@ -31,19 +31,18 @@ func TestGenerateSaysWhatItDoes(t *testing.T) {
 		{"", "This is the existing cluster", []string{"No file has changed."}},
 		{"--renew", "This is the existing cluster", []string{"Renewed 8 of 8 certificate(s).", "As root on cp-1, cp-2, cp-3:", "systemctl reload"}},
 		{"--reader bob", "This is the existing cluster", []string{
-			"- admin: admin, alice\n- reader: bob\n- Nobody else.", "0.4.0 needs a restart", "operators/bob (hand it over only now",
+			"- admin: admin, alice\n- reader: bob\n- Nobody else.", "0.4.0 needs a restart", "no warning about roles, give bob the folder operators/bob",
 		}},
 		{"--remove alice", "This is the existing cluster", []string{"- admin: admin\n- reader: bob\n", "systemctl reload"}},
-		{"cp-4 --remove cp-3", "Added cp-4 to the existing cluster", []string{"3 replica(s): cp-1, cp-2, cp-4.", "data directory", "cluster remove cp-3"}},
+		{"cp-4 --remove cp-3", "Added cp-4 to the existing cluster", []string{"3 replica(s): cp-1, cp-2, cp-4.", "data directory", "cluster remove cp-3\n\nTo invite a site:\n  slim-cp group invite NAME > NAME.invitation\n\nWhen"}},
 	} {
 		got := generateLine(t, step.arguments)
 		wantOutcome(t, got, ExitDone, step.says...)
 		if !strings.HasPrefix(got.stdout, step.begins) || got.stderr != "" {
 			t.Errorf("%q prints:\n%s%s", step.arguments, got.stdout, got.stderr)
 		}
-		// Whoever pastes the steps must be an administrator in the later ones.
-		if last := got.stdout[strings.LastIndex(got.stdout, "SLIM_CP_CONTEXT="):]; strings.HasPrefix(last, "SLIM_CP_CONTEXT=bob") {
-			t.Errorf("%q leaves a reader's context:\n%s", step.arguments, got.stdout)
+		if strings.Contains(got.stdout, "export SLIM_CP_CONTEXT=bob") {
+			t.Errorf("%q leaves a reader's context for the later steps:\n%s", step.arguments, got.stdout)
 		}
 	}
 	writeFile(t, "slim-cluster/all-replicas.yaml", "cluster: {snapshots: {retain: 72}}")

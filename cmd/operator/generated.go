@@ -25,7 +25,7 @@ func printGenerated(command *cobra.Command, dir string, request clusterfiles.Req
 	}
 	enter := nextStep{"The directory has the keys of the CAs: keep it private, and back it up", []string{"cd " + shellWord(dir)}}
 	var steps []any
-	for _, step := range slices.Concat([]nextStep{enter}, replicaSteps(result), operatorSteps(result), retiringSteps(result), siteSteps(result)) {
+	for _, step := range slices.Concat([]nextStep{enter}, replicaSteps(result), administratorSteps(result), retiringSteps(result), siteSteps(result), readerSteps(result)) {
 		text.WriteString("\n" + indented(step.text+":", step.commands))
 		steps = append(steps, map[string]any{"text": step.text, "commands": step.commands})
 	}
@@ -148,30 +148,35 @@ func bracketed(host string) string {
 	return host
 }
 
-// operatorSteps leave the shell with the context of an administrator, which the later steps need.
-func operatorSteps(result clusterfiles.Result) (steps []nextStep) {
-	connect := func(name, text string) nextStep {
-		folder := clusterfiles.OperatorFolder(name)
-		return nextStep{"Connect as " + name + ", who needs only the folder " + folder + text, []string{
-			fmt.Sprintf(`export SLIM_CP_CONTEXT=%s %s="$PWD/%s/%s"`, name, contextsVariable, folder, clusterfiles.ContextsFile),
-			fmt.Sprint("slim-cp cluster status --wait --expect-replicas ", len(result.Replicas)),
-		}}
-	}
-	var administrators []nextStep
+// contextOf returns the variables that make commands use an operator's folder.
+func contextOf(operator string) string {
+	return fmt.Sprintf(`SLIM_CP_CONTEXT=%s %s="$PWD/%s/%s"`, operator, contextsVariable, clusterfiles.OperatorFolder(operator), clusterfiles.ContextsFile)
+}
+
+// administratorSteps leave the shell with a context that can do the later steps.
+func administratorSteps(result clusterfiles.Result) (steps []nextStep) {
 	for _, name := range result.Operators {
-		changed := result.Changed(clusterfiles.OperatorFolder(name))
-		switch {
-		case !slices.Contains(result.Readers, name):
-			if changed || len(administrators) == 0 {
-				administrators = append(administrators, connect(name, ""))
-			}
-		case changed && result.AccessChanged:
-			steps = append(steps, connect(name, " (hand it over only now: a replica without roles takes a reader for an administrator)"))
-		case changed:
-			steps = append(steps, connect(name, ""))
+		folder := clusterfiles.OperatorFolder(name)
+		if !slices.Contains(result.Readers, name) && (len(steps) == 0 || result.Changed(folder)) {
+			steps = append(steps, nextStep{"Connect as " + name + ", who needs only the folder " + folder, []string{
+				"export " + contextOf(name), fmt.Sprint("slim-cp cluster status --wait --expect-replicas ", len(result.Replicas)),
+			}})
 		}
 	}
-	return append(steps, administrators...)
+	return steps
+}
+
+// readerSteps come last, because any replica that has no roles yet takes a reader for an administrator.
+func readerSteps(result clusterfiles.Result) (steps []nextStep) {
+	for _, name := range result.Readers {
+		if folder := clusterfiles.OperatorFolder(name); result.Changed(folder) {
+			steps = append(steps, nextStep{
+				fmt.Sprintf(`When "cluster status" has no warning about roles, give %s the folder %s. This shows the role reader`, name, folder),
+				[]string{contextOf(name) + " slim-cp whoami"},
+			})
+		}
+	}
+	return steps
 }
 
 // retiringSteps take replicas out of the cluster. Dropping one from the files leaves it a member.

@@ -21,7 +21,7 @@ type change struct {
 }
 
 // apply removes before it adds, so that a replica can keep its name on another host.
-func (v *inventory) apply(request Request, sharedRoles bool) (change, error) {
+func (v *inventory) apply(request Request, own ownRoles) (change, error) {
 	var c change
 	before := inventory{Replicas: slices.Clone(v.Replicas), Operators: slices.Clone(v.Operators)}
 	for _, name := range request.Remove {
@@ -69,7 +69,7 @@ func (v *inventory) apply(request Request, sharedRoles bool) (change, error) {
 	if len(v.Operators) == 0 {
 		return c, errors.New("no operator would be left: add another one first")
 	}
-	v.giveRoles(request, sharedRoles, &c)
+	v.giveRoles(request, own, &c)
 	return c, nil
 }
 

@@ -7,5 +7,5 @@
 // leaves it alone.
 //
 // Read generate.go first, which has the order of a run. settings.go and merge.go make a replica's file,
-// roles.go decides who has access, and edits.go judges a file that the user has changed.
+// roles.go and rolechecks.go decide who has access, and edits.go judges a file that the user has changed.
 package clusterfiles

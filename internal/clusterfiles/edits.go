@@ -15,6 +15,20 @@ import (
 // which is no setting of the user's.
 var followedKeys = slices.Concat(ownKeys, []string{"cluster.join", "encryption.keys"})
 
+// editedSettings returns those of the replicas' files that were edited and can be read.
+func (d *directory) editedSettings(ctx context.Context) (all []*yaml.Node, err error) {
+	for _, replica := range d.inventory.Replicas {
+		present, edited, err := d.inspect(ctx, replica.Folder()+"/"+replicaFileName)
+		if err != nil {
+			return nil, err
+		}
+		if settings, malformed := parseTree(present.content); edited && malformed == nil && len(northbound(settings)) > 0 {
+			all = append(all, settings)
+		}
+	}
+	return all, nil
+}
+
 // updateReplicaFile writes a replica's slim-cp.yaml, unless the user has edited it.
 func (d *directory) updateReplicaFile(ctx context.Context, replica Replica, wanted replicaFile, c change) error {
 	present, edited, err := d.inspect(ctx, wanted.name)
@@ -62,7 +76,7 @@ func (d *directory) updateReplicaFile(ctx context.Context, replica Replica, want
 // adviceOn says how an edited file becomes a generated one again.
 func (d *directory) adviceOn(replica Replica, edited *yaml.Node, wanted replicaFile) string {
 	retry := "delete " + replica.Folder() + "/" + replicaFileName + "* and run this command again"
-	keys := editedKeys(edited, wanted)
+	keys := d.editedKeys(edited, wanted)
 	if len(keys) == 0 {
 		return "compare it with " + replicaFileName + ".new; if you need nothing of it, " + retry
 	}
@@ -70,10 +84,12 @@ func (d *directory) adviceOn(replica Replica, edited *yaml.Node, wanted replicaF
 }
 
 // editedKeys returns the keys of an edited file that the generated one would lose or bring back.
-func editedKeys(edited *yaml.Node, wanted replicaFile) (keys []string) {
+func (d *directory) editedKeys(edited *yaml.Node, wanted replicaFile) (keys []string) {
 	has, plain, gets := flatten(edited), flatten(wanted.plain), flatten(wanted.settings)
 	for _, key := range slices.Sorted(maps.Keys(has)) {
-		lost := slices.ContainsFunc(has[key], func(value string) bool { return !slices.Contains(gets[key], value) })
+		lost := slices.ContainsFunc(has[key], func(value string) bool {
+			return !slices.Contains(gets[key], value) && !d.isTakenAway(key, value, wanted.settings)
+		})
 		if lost && !slices.Contains(followedKeys, key) {
 			keys = append(keys, section(key))
 		}
@@ -84,6 +100,13 @@ func editedKeys(edited *yaml.Node, wanted replicaFile) (keys []string) {
 		}
 	}
 	return union(keys)
+}
+
+// isTakenAway reports whether a value of an edited file gives an operator a role that a run has taken away since.
+// Whoever moved that into the shared settings would give it back at every replica.
+func (d *directory) isTakenAway(key, name string, wanted *yaml.Node) bool {
+	role := strings.TrimSuffix(strings.TrimPrefix(key, "northbound.roles."), ".names")
+	return slices.Contains(rolesByRank, role) && d.inventory.hasIssued(name) && outranks(role, roleOf(wanted, name))
 }
 
 // section shortens a path to two keys, such as northbound.roles.

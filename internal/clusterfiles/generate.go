@@ -113,7 +113,11 @@ func Generate(ctx context.Context, root string, request Request) (Result, error)
 		return Result{}, err
 	}
 	d.inventory.Settings = from.shared != nil
-	c, err := d.inventory.apply(request, from.hasRoles())
+	edited, err := d.editedSettings(ctx)
+	if err != nil {
+		return Result{}, err
+	}
+	c, err := d.inventory.apply(request, ownRoles{shared: from.sharedRoles(), edited: edited})
 	if err != nil {
 		return Result{}, err
 	}
@@ -123,7 +127,7 @@ func Generate(ctx context.Context, root string, request Request) (Result, error)
 	if err != nil {
 		return Result{}, err
 	}
-	if err := cmp.Or(d.checkSettings(sample, from), d.checkRoles(sample.settings, request, c)); err != nil {
+	if err := cmp.Or(d.checkSettings(sample, from), d.checkRoles(sample.settings, request)); err != nil {
 		return Result{}, err
 	}
 	for _, replica := range d.inventory.Replicas {

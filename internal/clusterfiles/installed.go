@@ -50,6 +50,7 @@ func settingsProblemsIn(ctx context.Context, root string) ([]config.Problem, err
 	if from.shared, err = d.openSettings(ctx); err != nil {
 		return nil, err
 	}
+	d.inventory.giveRoles(Request{}, ownRoles{shared: from.sharedRoles()}, &change{})
 	wanted, err := d.replicaFile(d.inventory.Replicas[0], from)
 	if err != nil {
 		return nil, err

@@ -58,7 +58,7 @@ func (v *inventory) decode(content []byte) error {
 		}
 	}
 	for name, role := range v.Roles {
-		if !slices.Contains(v.Operators, name) || role != roleAdmin && role != roleReader {
+		if !slices.Contains(v.Operators, name) || role != roleNone && !slices.Contains(rolesByRank, role) {
 			return fmt.Errorf("it gives the role %.80q to %.80q, and does not know one of them", role, name)
 		}
 	}

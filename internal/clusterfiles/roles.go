@@ -1,23 +1,23 @@
 package clusterfiles
 
 import (
-	"context"
-	"errors"
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
-
-	"github.com/slim-cp/slim-cp/internal/input"
 )
 
 const (
 	roleAdmin    = "admin"
 	roleOperator = "operator"
 	roleReader   = "reader"
-	everybody    = "*"
+	// roleNone is in the inventory for an operator whom an edited file had locked out.
+	roleNone = "none"
+
+	everybody = "*"
 )
 
 // rolesByRank begins with the role that may do most.
@@ -30,66 +30,87 @@ type Grant struct {
 	Claims bool // Tokens with certain claims have the role too.
 }
 
+// ownRoles are the roles that the user has written.
+type ownRoles struct {
+	// shared are those that the shared settings give to the generated listener.
+	shared []Grant
+	// edited are the settings of the replicas' edited files.
+	edited []*yaml.Node
+}
+
+// least returns the lowest role that an operator has at a replica whose file was edited.
+func (o ownRoles) least(name string) string {
+	least := roleAdmin
+	for _, settings := range o.edited {
+		if role := roleOf(settings, name); outranks(least, role) {
+			least = role
+		}
+	}
+	return cmp.Or(least, roleNone)
+}
+
+// outranks reports whether a role may do more than another. Either may be "".
+func outranks(role, other string) bool {
+	ranks := append(slices.Clone(rolesByRank), "")
+	return slices.Index(ranks, role) < slices.Index(ranks, other)
+}
+
 // giveRoles records the roles that a request asks for.
 //
 // Without roles every certificate of the operators' CA is an administrator's, also one that was issued by
-// hand, and any roles lock those out. So a directory gets roles only when a request needs them. All its
-// operators then stay administrators, unless the shared settings have roles: those may have been moved
-// there from edited files, and say who is only a reader.
-func (v *inventory) giveRoles(request Request, sharedRoles bool, c *change) {
-	needed := len(request.Readers) > 0 || len(c.removedOperators) > 0
+// hand, and any roles lock those out. So a directory gets roles only when a request needs them. Its operators
+// then keep what they have, which is the role admin unless the user has written roles. A name that the shared
+// settings list has no role here, or it would get that one back when its line is deleted there.
+func (v *inventory) giveRoles(request Request, own ownRoles, c *change) {
 	if v.Roles == nil {
-		if !needed && !sharedRoles {
+		if len(request.Readers)+len(c.removedOperators)+len(own.shared) == 0 {
 			return
 		}
 		v.Roles = map[string]string{}
-		if !sharedRoles {
-			request.Operators = v.Operators
-		}
-	}
-	for _, name := range request.Readers {
-		if v.Roles[name] != roleReader {
-			c.newReaders = append(c.newReaders, name)
+		if len(own.shared) == 0 {
+			for _, name := range v.Operators {
+				v.Roles[name] = own.least(name)
+			}
 		}
 	}
 	for _, name := range request.Operators {
 		v.Roles[name] = roleAdmin
 	}
 	for _, name := range request.Readers {
+		if v.Roles[name] != roleReader || !v.hasIssued(name) {
+			c.newReaders = append(c.newReaders, name)
+		}
 		v.Roles[name] = roleReader
 	}
-	for _, name := range c.removedOperators {
-		delete(v.Roles, name)
-	}
+	maps.DeleteFunc(v.Roles, func(name, _ string) bool {
+		listed := slices.ContainsFunc(own.shared, func(grant Grant) bool { return slices.Contains(grant.Names, name) })
+		return listed || slices.Contains(c.removedOperators, name)
+	})
 }
 
-// hasRoles reports whether the shared settings give roles to the generated listener.
-func (s sources) hasRoles() bool {
+// sharedRoles returns the roles that the shared settings give to the generated listener.
+func (s sources) sharedRoles() []Grant {
 	if s.shared == nil {
-		return false
+		return nil
 	}
 	endpoint := &yaml.Node{Kind: yaml.ScalarNode, Value: "0.0.0.0:" + defaultPorts["northbound"]}
 	listeners := northbound(merge(nest(endpoint, "northbound", "endpoint"), s.shared))
-	return len(listeners) > 0 && len(grantsOf(listeners[0])) > 0
+	if len(listeners) == 0 {
+		return nil
+	}
+	return grantsOf(listeners[0])
 }
 
-// addRoles writes// addRoles writes the inventory's roles into a replica's settings. A name that the shared settings have
-// under some role gets no other.
+// addRoles writes the inventory's roles into a replica's settings.
 func (v *inventory) addRoles(settings *yaml.Node) {
 	listeners := northbound(settings)
 	if v.Roles == nil || len(listeners) == 0 {
 		return
 	}
-	named := map[string]bool{}
-	for _, grant := range grantsOf(listeners[0]) {
-		for _, name := range grant.Names {
-			named[name] = true
-		}
-	}
 	for _, role := range rolesByRank {
 		names := &yaml.Node{Kind: yaml.SequenceNode, Style: yaml.FlowStyle}
 		for _, name := range v.Operators {
-			if v.Roles[name] == role && !named[name] {
+			if v.Roles[name] == role {
 				names.Content = append(names.Content, &yaml.Node{Kind: yaml.ScalarNode, Style: yaml.DoubleQuotedStyle, Value: name})
 			}
 		}
@@ -108,8 +129,21 @@ func (v *inventory) addRoles(settings *yaml.Node) {
 // northbound returns the northbound listeners of a replica's settings. The first is the generated one.
 func northbound(settings *yaml.Node) []*yaml.Node { return items(lookUp(settings, "northbound")) }
 
+// trustsOperators reports whether a listener names the file of the operators' CA.
 func trustsOperators(listener *yaml.Node) bool {
-	return strings.HasSuffix(textAt(listener, "tls", "client_ca", "path"), "/"+operatorCAName+".pem")
+	named := textAt(listener, "tls", "client_ca", "path") + textAt(listener, "tls", "client_ca", "data")
+	return strings.Contains(named, operatorCAName+".pem")
+}
+
+// mayAdmitOperators reports whether an operator's certificate alone may open a listener. Any file of CAs may
+// have the operators' among them.
+func mayAdmitOperators(listener *yaml.Node) bool {
+	kind := textAt(listener, "tls", "client_ca", "type")
+	return (kind == "file" || kind == "pem") && authOf(listener) == ""
+}
+
+func authOf(listener *yaml.Node) string {
+	return strings.TrimPrefix(textAt(listener, "auth", "type"), "none")
 }
 
 func grantsOf(listener *yaml.Node) (grants []Grant) {
@@ -129,7 +163,7 @@ func grantsOf(listener *yaml.Node) (grants []Grant) {
 func roleOf(settings *yaml.Node, name string) string {
 	for _, role := range rolesByRank {
 		for i, listener := range northbound(settings) {
-			if i > 0 && !trustsOperators(listener) {
+			if i > 0 && !mayAdmitOperators(listener) {
 				continue
 			}
 			grants := grantsOf(listener)
@@ -153,7 +187,7 @@ func (g Grant) has(name string) bool {
 func access(settings *yaml.Node) []string {
 	var all []string
 	for _, listener := range northbound(settings) {
-		auth := strings.TrimPrefix(textAt(listener, "auth", "type"), "none")
+		auth := authOf(listener)
 		if auth == "" && lookUp(listener, "tls", "client_ca") == nil {
 			continue
 		}
@@ -164,73 +198,4 @@ func access(settings *yaml.Node) []string {
 		all = append(all, fmt.Sprintf("%q %q", auth, roles))
 	}
 	return slices.Compact(slices.Sorted(slices.Values(all)))
-}
-
-// checkRoles refuses settings in which somebody has another role than the request says, since the shared
-// settings have the last word.
-func (d *directory) checkRoles(settings *yaml.Node, request Request, c change) error {
-	if d.inventory.Roles == nil {
-		return nil
-	}
-	shared, listeners := d.path(SettingsFile), northbound(settings)
-	// Roles that have vanished from the shared settings must not make everybody an administrator.
-	vanished := len(listeners) == 0 || len(grantsOf(listeners[0])) == 0
-	var without []string
-	for _, name := range d.inventory.Operators {
-		if vanished || roleOf(settings, name) == "" {
-			without = append(without, name)
-		}
-	}
-	if len(without) > 0 {
-		return fmt.Errorf("no role is given to %s: name each with --operator, --reader or --remove, or under northbound.roles in %s",
-			strings.Join(without, ", "), shared)
-	}
-	if len(listeners) == 1 && lookUp(listeners[0], "roles", roleAdmin) == nil {
-		return errors.New("no administrator would be left: add one with --operator")
-	}
-	for _, name := range request.Readers {
-		if role := roleOf(settings, name); role != roleReader {
-			return fmt.Errorf("%s cannot become a reader: northbound.roles in %s gives that name the role %s", name, shared, role)
-		}
-	}
-	for _, name := range c.removedOperators {
-		if role := roleOf(settings, name); role != roleOf(settings, everybody) {
-			return fmt.Errorf("%s would keep the role %s: take that name out of northbound.roles in %s first", name, role, shared)
-		}
-	}
-	for _, name := range d.inventory.formerOperators() {
-		if role := roleOf(settings, name); role != "" {
-			d.warnf("%s was removed, but still has the role %s: see northbound.roles in %s", name, role, shared)
-		}
-	}
-	return nil
-}
-
-// formerOperators returns those who had a folder, and so may still have a valid certificate.
-func (v *inventory) formerOperators() (names []string) {
-	for _, file := range slices.Sorted(maps.Keys(v.Digests)) {
-		name := strings.TrimSuffix(strings.TrimPrefix(file, OperatorFolder("")), "/"+ContextsFile)
-		if v.hasIssued(name) && !slices.Contains(v.Operators, name) {
-			names = append(names, name)
-		}
-	}
-	return names
-}
-
-// warnOfOtherName warns of an operator's own certificate that the roles do not know, since they go by
-// the names in a certificate and not by its folder.
-func (d *directory) warnOfOtherName(ctx context.Context, operator string, settings *yaml.Node) {
-	present, edited, _ := d.inspect(ctx, OperatorFolder(operator)+"/operator.pem") // updateLeaf has reported an error.
-	chain, _ := input.Certificates(present.content)
-	if !edited || len(chain) == 0 {
-		return
-	}
-	leaf := chain[0]
-	names := slices.Concat([]string{leaf.Subject.CommonName}, leaf.DNSNames, leaf.EmailAddresses)
-	for _, uri := range leaf.URIs {
-		names = append(names, uri.String())
-	}
-	if !slices.ContainsFunc(names, func(name string) bool { return roleOf(settings, name) != "" }) {
-		d.warnf("%s is for %.80q, who has no role: add that name to northbound.roles in %s", d.path(present.name), names[0], SettingsFile)
-	}
 }

@@ -165,13 +165,66 @@ func TestSharedRolesHaveTheLastWord(t *testing.T) {
 	withOperators(t, "admin", "ci", "alice")
 	share(t, "northbound: {roles: {operator: {names: [ci]}}}")
 	wantRefusal(t, Request{}, "no role is given to admin, alice")
-	generate(t, Request{Operators: []string{"admin", "alice", "ci"}})
+	wantTexts(t, warningsOf(generate(t, Request{Operators: []string{"admin", "alice", "ci"}})), "ci is no administrator")
 	wantRoles(t, "admin[admin alice] operator[ci]", "cp-1")
 	wantRefusal(t, Request{Readers: []string{"ci"}}, "ci cannot become a reader", SettingsFile)
-	wantRefusal(t, Request{Remove: []string{"ci"}}, "ci would keep the role operator", SettingsFile)
+	wantRefusal(t, Request{Remove: []string{"ci"}}, "ci is removed, but would keep the role operator", SettingsFile)
 
+	share(t, `northbound: {roles: {admin: {names: ["*"]}}}`)
+	wantRefusal(t, Request{Remove: []string{"alice"}}, "alice is removed, but would keep the role admin")
 	share(t, `northbound: {roles: {reader: {names: ["*"]}}}`)
-	wantTexts(t, warningsOf(generate(t, Request{Remove: []string{"alice"}})), "alice was removed, but still has the role reader")
+	wantTexts(t, warningsOf(generate(t, Request{Remove: []string{"alice"}})), "alice is removed, but still has the role reader")
+	share(t, `northbound: {roles: {reader: {names: ["*"]}, admin: {names: [alice]}}}`)
+	wantRefusal(t, Request{}, "alice is removed, but would keep the role admin")
+}
+
+func TestDeletingALineOfTheSharedRolesPromotesNobody(t *testing.T) {
+	withOperators(t, "admin", "bob")
+	generate(t, Request{Readers: []string{"rita"}})
+	share(t, "northbound: {roles: {reader: {names: [bob]}}}")
+	generate(t, Request{})
+	wantRoles(t, "admin[admin] reader[bob rita]", "cp-1")
+	share(t, "")
+	wantRefusal(t, Request{}, "no role is given to bob:")
+}
+
+func TestFirstRolesGiveNobodyMoreThanEditedFilesDo(t *testing.T) {
+	withOperators(t, "admin", "bob", "carol", "ci", "eve")
+	edit(t, "cp-1", "northbound:\n", "northbound:\n  roles: {admin: {names: [admin, carol]}, operator: {names: [ci]}, reader: {names: [bob]}}\n")
+	generate(t, Request{Remove: []string{"carol"}})
+	wantRoles(t, "admin[admin] operator[ci] reader[bob]", "cp-2")
+	generate(t, Request{Operators: []string{"eve"}})
+	wantRoles(t, "admin[admin eve] operator[ci] reader[bob]", "cp-2")
+}
+
+func TestAdviceMovesNoRoleThatWasTakenAway(t *testing.T) {
+	withOperators(t, "admin", "bob", "carol")
+	generate(t, Request{Readers: []string{"rita"}})
+	edit(t, "cp-2", "admin:\n", "admin: # a comment\n")
+	generate(t, Request{Remove: []string{"bob"}})
+	wantRefusal(t, Request{Hosts: []string{"cp-4"}}, "if you need nothing of it")
+	edit(t, "cp-2", `["rita"]`, `["rita", "carol"]`)
+	wantRefusal(t, Request{Hosts: []string{"cp-4"}}, "move northbound.roles")
+}
+
+func TestFurtherListenerThatMayTrustOperatorsNeedsRoles(t *testing.T) {
+	listener := func(ca, more string) string {
+		return `northbound: [{endpoint: "0.0.0.0:443", ` + more + `tls: {source: {type: file, cert: a, key: b}, client_ca: ` + ca + `}}]`
+	}
+	withOperators(t)
+	reader := Request{Readers: []string{"bob"}}
+	share(t, listener("{type: file, path: /etc/all-cas.pem}", ""))
+	generate(t, Request{})
+	wantRefusal(t, reader, `"0.0.0.0:443" has client_ca and no roles`)
+	share(t, listener("{type: file, path: /etc/all-cas.pem}", `roles: {admin: {names: ["*"]}}, `))
+	wantRefusal(t, reader, "bob cannot become a reader")
+	share(t, listener("{type: spire}", ""))
+	generate(t, reader)
+	share(t, listener(`{type: pem, data: "${file:/etc/slim-cp/operator-ca.pem}"}`, ""))
+	generate(t, reader)
+	if text := contents(t)["replicas/cp-1/slim-cp.yaml"]; strings.Count(text, `"bob"`) != 2 {
+		t.Errorf("not both listeners have the roles:\n%s", text)
+	}
 }
 
 func TestRolesDoNotVanishWithTheSharedSettings(t *testing.T) {

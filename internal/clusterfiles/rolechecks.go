@@ -1,0 +1,103 @@
+package clusterfiles
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+
+	"github.com/slim-cp/slim-cp/internal/input"
+)
+
+// checkRoles refuses settings in which somebody has another role than the user means. That can happen
+// because the shared settings have the last word.
+func (d *directory) checkRoles(settings *yaml.Node, request Request) error {
+	if d.inventory.Roles == nil {
+		return nil
+	}
+	if err := d.checkEverybodyHasARole(settings); err != nil {
+		return err
+	}
+	shared := d.path(SettingsFile)
+	for _, name := range request.Readers {
+		if role := roleOf(settings, name); role != roleReader {
+			return fmt.Errorf("%s cannot become a reader: northbound.roles in %s gives that name the role %s", name, shared, role)
+		}
+	}
+	for _, name := range request.Operators {
+		// This is no error, since it is the way to a certificate for the role operator.
+		if role := roleOf(settings, name); role != roleAdmin {
+			d.warnf("%s is no administrator: northbound.roles in %s gives that name the role %s", name, shared, role)
+		}
+	}
+	for _, name := range d.inventory.formerOperators() {
+		switch role := roleOf(settings, name); {
+		case role == "":
+		case role == roleReader && roleOf(settings, everybody) == roleReader:
+			d.warnf(`%s is removed, but still has the role reader: northbound.roles in %s gives it to "*"`, name, shared)
+		default:
+			return fmt.Errorf("%s is removed, but would keep the role %s: take that name, or \"*\", out of northbound.roles in %s", name, role, shared)
+		}
+	}
+	return nil
+}
+
+// checkEverybodyHasARole keeps roles from vanishing or from leaving somebody out without a word.
+func (d *directory) checkEverybodyHasARole(settings *yaml.Node) error {
+	shared, listeners := d.path(SettingsFile), northbound(settings)
+	vanished := len(listeners) == 0 || len(grantsOf(listeners[0])) == 0
+	var without []string
+	for _, name := range d.inventory.Operators {
+		if vanished || cmp.Or(roleOf(nest(listeners[0], "northbound"), name), d.inventory.Roles[name]) == "" {
+			without = append(without, name)
+		}
+	}
+	if len(without) > 0 {
+		return fmt.Errorf("no role is given to %s: name each with --operator, --reader or --remove, or under northbound.roles in %s",
+			strings.Join(without, ", "), shared)
+	}
+	for _, listener := range listeners[1:] {
+		if mayAdmitOperators(listener) && len(grantsOf(listener)) == 0 {
+			return fmt.Errorf("%s: the listener %.80q has client_ca and no roles, so it could take a reader or a removed operator "+
+				"for an administrator: give it roles", shared, textAt(listener, "endpoint"))
+		}
+	}
+	if len(listeners) == 1 && lookUp(listeners[0], "roles", roleAdmin) == nil {
+		return errors.New("no administrator would be left: add one with --operator")
+	}
+	return nil
+}
+
+// formerOperators returns those who had a folder, and so may still have a valid certificate.
+func (v *inventory) formerOperators() (names []string) {
+	for _, file := range slices.Sorted(maps.Keys(v.Digests)) {
+		name := strings.TrimSuffix(strings.TrimPrefix(file, OperatorFolder("")), "/"+ContextsFile)
+		if v.hasIssued(name) && !slices.Contains(v.Operators, name) {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
+// warnOfOtherName warns of an operator's own certificate that the roles do not know, since they go by
+// the names in a certificate and not by its folder.
+func (d *directory) warnOfOtherName(ctx context.Context, operator string, settings *yaml.Node) {
+	present, edited, _ := d.inspect(ctx, OperatorFolder(operator)+"/operator.pem") // updateLeaf has reported an error.
+	chain, _ := input.Certificates(present.content)
+	if !edited || len(chain) == 0 {
+		return
+	}
+	leaf := chain[0]
+	names := slices.Concat([]string{leaf.Subject.CommonName}, leaf.DNSNames, leaf.EmailAddresses)
+	for _, uri := range leaf.URIs {
+		names = append(names, uri.String())
+	}
+	if !slices.ContainsFunc(names, func(name string) bool { return roleOf(settings, name) != "" }) {
+		d.warnf("%s is for %.80q, who has no role: add that name to northbound.roles in %s", d.path(present.name), names[0], SettingsFile)
+	}
+}

@@ -291,6 +291,7 @@ func BenchmarkOneChange(b *testing.B) {
 			b.ReportAllocs()
 			changes := 0
 			for b.Loop() {
+				d.l.drivers["a/n"].routes.churn = churn{} // A lone change waits for no beat, and is confirmed at once.
 				d.announce("b/n", changes%2 == 1, routes, routes+1)
 				d.settle()
 				changes++

@@ -20,11 +20,7 @@ func access(settings config.Listener, users *login.Login) northbound.Access {
 		Loopback: onlyLocal(settings), AnonymousAdmin: settings.AllowAnonymousAdmin,
 		Workloads: settings.TLS.ClientCA.Type == config.SourceSPIRE,
 	}
-	for _, role := range []caller.Role{caller.Admin, caller.Operator, caller.Reader} {
-		if given, ok := settings.Roles[role.String()]; ok {
-			a.Grants = append(a.Grants, caller.Grant{Role: role, Names: given.Names, Claims: given.Claims})
-		}
-	}
+	a.Grants = grantsOf(settings.Roles)
 	if users != nil {
 		identify := users.Anybody
 		if slices.ContainsFunc(a.Grants, givesByName) {
@@ -36,6 +32,15 @@ func access(settings config.Listener, users *login.Login) northbound.Access {
 		}
 	}
 	return a
+}
+
+func grantsOf(roles map[string]config.Role) (grants caller.Grants) {
+	for _, role := range []caller.Role{caller.Admin, caller.Operator, caller.Reader} {
+		if given, ok := roles[role.String()]; ok {
+			grants = append(grants, caller.Grant{Role: role, Names: given.Names, Claims: given.Claims})
+		}
+	}
+	return grants
 }
 
 func givesByName(grant caller.Grant) bool {

@@ -32,7 +32,7 @@ func (s *Server) checkRestart(now time.Time) {
 	} else {
 		notes = slices.Concat(s.startNotes(file, now), s.stateNotes(file), s.unloadedRoles(file))
 	}
-	notes = append(notes, s.lostNames(file, now)...)
+	notes = slices.Concat(notes, s.lostNames(file, now), s.roleNotes(now))
 	before := s.restartNotes.Swap(&notes)
 	for _, note := range notes {
 		if before == nil || !slices.Contains(*before, note) {

@@ -7,6 +7,7 @@ import (
 	"reflect"
 	"slices"
 	"sync/atomic"
+	"time"
 
 	"github.com/slim-cp/slim-cp/auth/login"
 	"github.com/slim-cp/slim-cp/caller"
@@ -19,6 +20,7 @@ type listenerRoles struct {
 	users    *login.Login
 	access   *northbound.LiveAccess
 	settings atomic.Pointer[config.Listener] // as at the start, but with the roles in use
+	returned returnedRoles
 }
 
 func newListenerRoles(settings config.Listener, users *login.Login) *listenerRoles {
@@ -44,10 +46,23 @@ func (s *Server) reloadRoles(file *config.Config) {
 			s.logger.Warn("the roles of a listener stay as they are until a restart", "listener", running.Key, "reason", obstacle)
 		case rolesDigest(roles) != rolesDigest(running.Roles):
 			each.roles.replace(roles)
+			if names := each.roles.returned.reloaded(running.Roles, roles, time.Now()); len(names) > 0 {
+				s.logger.Warn("a reload has given back roles that were taken away", "listener", running.Key, "names", slices.Sorted(slices.Values(names)))
+			}
 			s.logger.Info("the roles of the file are active", "listener", running.Key,
 				"roles", rolesDigest(roles), "admin", admins(*each.roles.settings.Load()))
 		}
 	}
+}
+
+// roleNotes tell of roles that a reload has given back.
+func (s *Server) roleNotes(now time.Time) (notes []string) {
+	for _, each := range s.grpcServers.north {
+		if note := each.roles.returned.note(each.settings.Key, now); note != "" {
+			notes = append(notes, note)
+		}
+	}
+	return notes
 }
 
 // rolesFor returns the roles that a file has for a running listener, or else what keeps that listener

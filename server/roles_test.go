@@ -138,6 +138,47 @@ func TestRolesAreReloadedWithoutALeader(t *testing.T) {
 	w.want("without roles again", "admin")
 }
 
+func TestRolesThatComeBackAreNoted(t *testing.T) {
+	roles := func(role string, names ...string) map[string]config.Role {
+		return map[string]config.Role{role: {Names: names}}
+	}
+	ada, both := roles("admin", "ada"), roles("admin", "ada", "joe")
+	for name, test := range map[string]struct {
+		files []map[string]config.Role
+		noted bool
+	}{
+		"the first roles":         {[]map[string]config.Role{nil, ada}, false},
+		"a new administrator":     {[]map[string]config.Role{nil, ada, both}, false},
+		"a removed one is back":   {[]map[string]config.Role{both, ada, both}, true},
+		"a reader is promoted":    {[]map[string]config.Role{roles("reader", "joe"), both}, false},
+		"a demoted one is back":   {[]map[string]config.Role{both, roles("reader", "joe"), both}, true},
+		"he is removed once more": {[]map[string]config.Role{both, ada, both, ada}, false},
+		"all roles are gone":      {[]map[string]config.Role{ada, nil}, true},
+		"and are put back":        {[]map[string]config.Role{ada, nil, ada}, false},
+	} {
+		var returned returnedRoles
+		now := time.Now()
+		for i, file := range test.files[1:] {
+			returned.reloaded(test.files[i], file, now)
+		}
+		if note := returned.note("northbound", now); (note != "") != test.noted {
+			t.Errorf("%s: the note is %q", name, note)
+		}
+		if note := returned.note("northbound", now.Add(returnedFor+time.Second)); note != "" {
+			t.Errorf("%s: a day later the note is %q", name, note)
+		}
+	}
+}
+
+func TestStatusTellsOfAnOlderFilesRoles(t *testing.T) {
+	w := startWithRoles(t, joeReads, "")
+	until(t, "nodes are let in", w.Serving)
+	w.reload(w.fileWith(onlyAda))
+	w.wantNote("when joe is removed", "")
+	w.reload(w.fileWith(joeReads))
+	w.wantNote("with the older file", "has given back a role")
+}
+
 func TestLostRolesEndCallsUnderWay(t *testing.T) {
 	w := startWithRoles(t, "", "")
 	until(t, "nodes are let in", w.Serving)

@@ -29,12 +29,12 @@ func TestGenerateSaysWhatItDoes(t *testing.T) {
 	}{
 		{"cp-1 cp-2 cp-3 --operator admin,alice", "Wrote the files of a new cluster of 3 replica(s)", []string{"git is no backup", "group invite hub > hub.invitation"}},
 		{"", "This is the existing cluster", []string{"No file has changed."}},
-		{"--renew", "This is the existing cluster", []string{"Renewed 8 of 8 certificate(s).", "As root on cp-1, cp-2, cp-3:", "systemctl reload"}},
+		{"--renew", "This is the existing cluster", []string{"Renewed 8 of 8 certificate(s).", "administrator's: admin, alice, and any other", "As root on cp-1, cp-2, cp-3:", "systemctl reload"}},
 		{"--reader bob", "This is the existing cluster", []string{
-			"- admin: admin, alice\n- reader: bob\n- Nobody else.", "0.4.0 needs a restart", "no warning about roles, give bob the folder operators/bob",
+			"- admin: admin, alice\n- reader: bob\n- Nobody else.", "0.4.0 needs a restart", "Give bob the folder operators/bob only when",
 		}},
 		{"--remove alice", "This is the existing cluster", []string{"- admin: admin\n- reader: bob\n", "systemctl reload"}},
-		{"cp-4 --remove cp-3", "Added cp-4 to the existing cluster", []string{"3 replica(s): cp-1, cp-2, cp-4.", "data directory", "cluster remove cp-3\n\nTo invite a site:\n  slim-cp group invite NAME > NAME.invitation\n\nWhen"}},
+		{"cp-4 --remove cp-3", "Added cp-4 to the existing cluster", []string{"3 replica(s): cp-1, cp-2, cp-4.", "data directory", "cluster remove cp-3\n\nTo invite a site:\n  slim-cp group invite NAME > NAME.invitation\n\nGive bob"}},
 	} {
 		got := generateLine(t, step.arguments)
 		wantOutcome(t, got, ExitDone, step.says...)
@@ -47,6 +47,9 @@ func TestGenerateSaysWhatItDoes(t *testing.T) {
 	}
 	writeFile(t, "slim-cluster/all-replicas.yaml", "cluster: {snapshots: {retain: 72}}")
 	wantOutcome(t, generateLine(t, ""), ExitDone, "cp-1, cp-2, cp-4, one at a time", "systemctl restart")
+
+	writeFile(t, "slim-cluster/all-replicas.yaml", `northbound: [{endpoint: "0.0.0.0:50061", tls: {insecure: true}}]`)
+	wantOutcome(t, generateLine(t, "--renew"), ExitDone, "- reader: bob\n", "The listener 0.0.0.0:50061 has its own rules")
 
 	var document struct {
 		New   bool `json:"new_cluster"`

@@ -20,7 +20,9 @@ type nextStep struct {
 func printGenerated(command *cobra.Command, dir string, request clusterfiles.Request, result clusterfiles.Result) error {
 	var text strings.Builder
 	text.WriteString(generatedSummary(dir, request, result))
-	if result.AccessChanged || len(result.Grants) > 0 && len(request.Operators)+len(request.Readers) > 0 {
+	// A renewal is copied to every replica, and may come from an older copy of the directory with older roles.
+	namesSomebody := len(result.Grants) > 0 && len(request.Operators)+len(request.Readers) > 0
+	if result.AccessChanged || request.Renew || namesSomebody {
 		text.WriteString("\n" + accessSummary(result))
 	}
 	enter := nextStep{"The directory has the keys of the CAs: keep it private, and back it up", []string{"cd " + shellWord(dir)}}
@@ -89,9 +91,12 @@ func accessSummary(result clusterfiles.Result) string {
 	}
 	switch {
 	case len(result.Grants) == 0:
-		lines = append(lines, "- There are no roles, so each caller who gets in has the default role of the listener.")
+		lines = append(lines, "- There are no roles, so every certificate of operator-ca is an administrator's: "+strings.Join(result.Operators, ", ")+", and any other.")
 	case !everybody:
 		lines = append(lines, "- Nobody else. To keep a certificate that was issued by hand, name it under northbound.roles in "+clusterfiles.SettingsFile+".")
+	}
+	for _, endpoint := range result.OtherListeners {
+		lines = append(lines, printable("- The listener "+endpoint+" has its own rules, in "+clusterfiles.SettingsFile+"."))
 	}
 	return strings.Join(lines, "\n") + "\n"
 }
@@ -171,7 +176,7 @@ func readerSteps(result clusterfiles.Result) (steps []nextStep) {
 	for _, name := range result.Readers {
 		if folder := clusterfiles.OperatorFolder(name); result.Changed(folder) {
 			steps = append(steps, nextStep{
-				fmt.Sprintf(`When "cluster status" has no warning about roles, give %s the folder %s. This shows the role reader`, name, folder),
+				fmt.Sprintf(`Give %s the folder %s only when this shows the role reader, and "cluster status" has no warning about roles`, name, folder),
 				[]string{contextOf(name) + " slim-cp whoami"},
 			})
 		}

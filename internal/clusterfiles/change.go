@@ -30,6 +30,9 @@ func (v *inventory) apply(request Request, own ownRoles) (change, error) {
 	if err := refuseSecondList(before.Replicas, v.Replicas, request.Hosts); err != nil {
 		return c, err
 	}
+	if err := v.refuseStrayNames(before.hosts(), request); err != nil {
+		return c, err
+	}
 	if err := v.addReplicas(request.Hosts); err != nil {
 		return c, err
 	}
@@ -48,7 +51,8 @@ func (v *inventory) apply(request Request, own ownRoles) (change, error) {
 	}
 	first := len(before.Replicas) == 0
 	if !first && len(c.retired) == len(before.Replicas) {
-		return c, errors.New("the new replicas would form a second cluster: add them first, and remove the others when they have joined")
+		return c, errors.New("the new replicas would form a second cluster: add them first, and remove the others when they have joined. " +
+			"If the old machines are lost, do both runs before you start a replica")
 	}
 	if count := len(v.Replicas); count%2 == 0 {
 		c.warnings = append(c.warnings, fmt.Sprintf("%d replicas survive no more failures than %d", count, count-1))
@@ -111,6 +115,22 @@ func (v *inventory) addReplicas(hosts []string) error {
 	}
 	if len(v.Replicas) == 0 {
 		return ErrNoReplicas
+	}
+	return nil
+}
+
+// refuseStrayNames refuses a new host that was meant as the second value of a flag. "--remove bob alice" would
+// add a replica called alice, and leave her an administrator.
+func (v *inventory) refuseStrayNames(present []string, request Request) error {
+	// Among hosts with dots or numbers, a word without either stands out.
+	likeAMachine := func(host string) bool { return strings.ContainsAny(host, ".:0123456789") }
+	othersAre := slices.ContainsFunc(slices.Concat(present, request.Hosts), likeAMachine)
+	for _, host := range request.Hosts {
+		followsReader := len(request.Readers) > 0 && othersAre && !likeAMachine(host)
+		if !slices.Contains(present, host) && (v.hasIssued(host) || followsReader) {
+			return fmt.Errorf("host %s looks like the name of an operator: put commas between the names of a flag, as in --remove alice,bob; "+
+				"give a machine of that name with its domain", host)
+		}
 	}
 	return nil
 }

@@ -42,6 +42,13 @@ func TestSecondListOfHosts(t *testing.T) {
 	}
 }
 
+func TestSecondNameOfAFlagBecomesNoReplica(t *testing.T) {
+	withOperators(t, "admin", "alice", "bob")
+	wantRefusal(t, Request{Hosts: []string{"alice"}, Remove: []string{"bob"}}, "host alice looks like", "--remove alice,bob")
+	wantRefusal(t, Request{Hosts: []string{"erin"}, Readers: []string{"dave"}}, "host erin looks like")
+	generate(t, Request{Hosts: []string{"alice.example.org"}, Readers: []string{"dave"}})
+}
+
 func TestReplicaThatKeepsItsNameIsNotRetired(t *testing.T) {
 	t.Chdir(t.TempDir())
 	generate(t, three)

@@ -43,6 +43,12 @@ func TestFilesAsToolsLeaveThemAreNoEdits(t *testing.T) {
 	}
 }
 
+func TestAnotherKeyUnderTheSameNameOverwritesNothing(t *testing.T) {
+	withOperators(t)
+	check(t, write("key-1", keyFile("", make([]byte, encryptionKeyBytes)).content))
+	wantRefusal(t, Request{}, "key-1 is another key than replicas/cp-1/key-1")
+}
+
 func TestRenewalOfNothingFails(t *testing.T) {
 	t.Chdir(t.TempDir())
 	generate(t, Request{Hosts: three.Hosts[:1]})

@@ -40,7 +40,8 @@ func (d *directory) updateReplicaFile(ctx context.Context, replica Replica, want
 		if needsRestart(settings, wanted.settings) {
 			d.restart = append(d.restart, replica.Name)
 		}
-		if present.content != nil && !slices.Equal(access(settings), access(wanted.settings)) {
+		// A deleted file may have had any roles.
+		if !slices.Contains(c.founded, replica) && !slices.Equal(access(settings), access(wanted.settings)) {
 			d.accessChanged = true
 		}
 		return d.update(ctx, wanted.file)

@@ -1,6 +1,7 @@
 package clusterfiles
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"crypto/rand"
@@ -9,6 +10,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"path"
 	"regexp"
 	"slices"
 	"strings"
@@ -57,6 +59,17 @@ func (d *directory) openEncryptionKeys(ctx context.Context) (keys []file, err er
 	}
 	slices.SortFunc(keys, func(a, b file) int { return cmp.Or(len(b.name)-len(a.name), cmp.Compare(b.name, a.name)) })
 	return keys, nil
+}
+
+// checkSameKey refuses to replace the copy of an encryption key by another key of its name. That copy may be
+// the last one of the key that the cluster and its backups need.
+func (d *directory) checkSameKey(ctx context.Context, wanted file) error {
+	present, edited, err := d.inspect(ctx, wanted.name)
+	if err != nil || edited || present.content == nil || bytes.Equal(present.content, wanted.content) {
+		return err
+	}
+	return fmt.Errorf("%s is another key than %s: copy that one back, and give a new key the next number; "+
+		"if no cluster and no backup needs it, delete it in each replica's folder", d.path(path.Base(wanted.name)), d.path(wanted.name))
 }
 
 func keyFile(name string, key []byte) file {

@@ -91,7 +91,11 @@ func (d *directory) updateReplica(ctx context.Context, replica Replica, from sou
 	}
 	files := []file{from.operatorCA.copyIn(folder), from.clusterCA.copyIn(folder)}
 	for _, key := range from.encryptionKeys {
-		files = append(files, file{folder + "/" + key.name, key.content})
+		copied := file{folder + "/" + key.name, key.content}
+		if err := d.checkSameKey(ctx, copied); err != nil {
+			return err
+		}
+		files = append(files, copied)
 	}
 	if err := d.update(ctx, files...); err != nil {
 		return err

@@ -80,6 +80,8 @@ type Result struct {
 	Operators, Readers []string
 	// Grants are the roles in the generated files. Without any, each operator's certificate is an administrator's.
 	Grants []Grant
+	// OtherListeners are the endpoints of further northbound listeners, where other callers may have access.
+	OtherListeners []string
 	// AccessChanged says that the run concerns who has which role.
 	AccessChanged bool
 	// OtherRoles names the replicas whose edited files grant other roles.
@@ -117,7 +119,8 @@ func Generate(ctx context.Context, root string, request Request) (Result, error)
 	if err != nil {
 		return Result{}, err
 	}
-	c, err := d.inventory.apply(request, ownRoles{shared: from.sharedRoles(), edited: edited})
+	own := ownRoles{shared: from.sharedRoles(), edited: edited}
+	c, err := d.inventory.apply(request, own)
 	if err != nil {
 		return Result{}, err
 	}
@@ -127,7 +130,7 @@ func Generate(ctx context.Context, root string, request Request) (Result, error)
 	if err != nil {
 		return Result{}, err
 	}
-	if err := cmp.Or(d.checkSettings(sample, from), d.checkRoles(sample.settings, request)); err != nil {
+	if err := cmp.Or(d.checkSettings(sample, from), d.checkRoles(sample.settings, request, own)); err != nil {
 		return Result{}, err
 	}
 	for _, replica := range d.inventory.Replicas {
@@ -172,6 +175,11 @@ func (d *directory) result(c change, from sources, settings *yaml.Node) Result {
 	}
 	if listeners := northbound(settings); len(listeners) > 0 {
 		result.Grants = grantsOf(listeners[0])
+		for _, listener := range listeners[1:] {
+			if !slices.Equal(access(nest(listener, "northbound")), access(nest(listeners[0], "northbound"))) {
+				result.OtherListeners = append(result.OtherListeners, textAt(listener, "endpoint"))
+			}
+		}
 	}
 	for _, name := range result.Operators {
 		if roleOf(settings, name) == roleReader {

@@ -16,8 +16,13 @@ import (
 
 // checkRoles refuses settings in which somebody has another role than the user means. That can happen
 // because the shared settings have the last word.
-func (d *directory) checkRoles(settings *yaml.Node, request Request) error {
+func (d *directory) checkRoles(settings *yaml.Node, request Request, own ownRoles) error {
 	if d.inventory.Roles == nil {
+		for _, name := range d.inventory.formerOperators() {
+			if own.least(name) == roleAdmin {
+				d.warnf("%s was removed by an older version, and is still an administrator: use --remove %[1]s again", name)
+			}
+		}
 		return nil
 	}
 	if err := d.checkEverybodyHasARole(settings); err != nil {

@@ -114,7 +114,8 @@ func (v *inventory) addRoles(settings *yaml.Node) {
 				names.Content = append(names.Content, &yaml.Node{Kind: yaml.ScalarNode, Style: yaml.DoubleQuotedStyle, Value: name})
 			}
 		}
-		if len(names.Content) > 0 {
+		// A value that is no list stays, for the check of the settings to name.
+		if own := lookUp(listeners[0], "roles", role, "names"); len(names.Content) > 0 && (own == nil || own.Kind == yaml.SequenceNode) {
 			merge(listeners[0], nest(names, "roles", role, "names"))
 		}
 	}

@@ -96,6 +96,7 @@ func TestRemovedOperatorLosesAccess(t *testing.T) {
 func TestOperatorWhomAnOlderVersionRemovedCanBeLockedOut(t *testing.T) {
 	withOperators(t, "admin", "alice")
 	check(t, write(inventoryFile, []byte(strings.Replace(contents(t)[inventoryFile], ",\n    \"alice\"", "", 1))))
+	wantTexts(t, warningsOf(generate(t, Request{})), "alice was removed by an older version, and is still an administrator")
 	generate(t, Request{Remove: []string{"alice"}})
 	wantRoles(t, "admin[admin]", "cp-1")
 }

@@ -30,6 +30,9 @@ var inlinePEM = regexp.MustCompile(`\.(cert|key|data)$`)
 // openSettings reads the shared settings, and returns nil if there are none.
 func (d *directory) openSettings(ctx context.Context) (*yaml.Node, error) {
 	path := d.path(SettingsFile)
+	if misnamed := strings.TrimSuffix(SettingsFile, ".yaml") + ".yml"; d.has(misnamed) {
+		d.warnf("%s is not read: its settings belong into %s", d.path(misnamed), SettingsFile)
+	}
 	if !d.has(SettingsFile) {
 		if d.inventory.Settings {
 			return nil, fmt.Errorf("%s is missing, and the replicas would lose its settings: put it back, or make an empty one", path)
@@ -54,6 +57,11 @@ func (d *directory) openSettings(ctx context.Context) (*yaml.Node, error) {
 	}
 	if shared == nil || len(shared.Content) == 0 {
 		return nil, nil
+	}
+	for i := 0; i < len(shared.Content); i += 2 {
+		if key := shared.Content[i]; strings.Contains(key.Value, ".") {
+			return nil, fmt.Errorf("%s: line %d: write %.80q as a key below a key, such as northbound: {roles: …}", path, key.Line, key.Value)
+		}
 	}
 	return shared, nil
 }
@@ -159,9 +167,29 @@ func (d *directory) settingsProblems(wanted replicaFile, from sources) []config.
 		}
 	}
 	problems = slices.DeleteFunc(problems, func(problem config.Problem) bool { return unresolved[problem.Key] })
-	problems = append(problems, malformed...)
+	problems = slices.Concat(problems, malformed, d.unfitForAll(wanted.settings))
 	for i := range problems {
 		problems[i].File, problems[i].Line = d.path(SettingsFile), 0
+	}
+	return problems
+}
+
+// unfitForAll finds settings that are valid for one replica, and that break a cluster in which all have them.
+func (d *directory) unfitForAll(settings *yaml.Node) (problems []config.Problem) {
+	for _, section := range []string{"northbound", "southbound", "cluster"} {
+		listeners := items(lookUp(settings, section))
+		if len(listeners) == 0 {
+			problems = append(problems, config.Problem{Key: section, Text: "the generated files need this section: do not delete it"})
+			continue
+		}
+		host, _, _ := net.SplitHostPort(textAt(listeners[0], "endpoint"))
+		if address := net.ParseIP(host); address != nil && !address.IsUnspecified() && len(d.inventory.Replicas) > 1 {
+			problems = append(problems, config.Problem{Key: section + ".endpoint", Warning: true, Text: fmt.Sprintf(
+				"every replica would listen on %s alone, and not at the address of its own host: write 0.0.0.0", host)})
+		}
+	}
+	if lookUp(settings, "encryption", "keys") == nil {
+		problems = append(problems, config.Problem{Key: "encryption", Warning: true, Text: "without their keys, replicas cannot open secrets that are already encrypted"})
 	}
 	return problems
 }

@@ -86,20 +86,37 @@ func TestBadSharedSettingsAreRefused(t *testing.T) {
 		"cluster:\n\tname: a": "line 2",
 		"- a":                 "a map of settings",
 		"limits: {links: 1}\nlimits: {groups: 1}": `line 2: the key "limits" stands twice`,
-		"a: &a [*a]":                                "alias",
-		"cluster: {name: same}":                     "cluster.name follows from",
-		"cluster: {snapshots: {retain: many}}":      "cluster.snapshots.retain",
-		"northbound: {roles: {readers: {}}}":        "readers",
-		"northbound: {tls: {$patch: replace}}":      "$patch",
-		`admin: {endpoint: "127.0.0.1:50051"}`:      "admin.endpoint",
-		`cluster: {data_dir: "${env:A}", join: 17}`: "cluster.join",
-		`cluster: {data_dir: "${environment:A}"}`:   "cluster.data_dir",
+		"a: &a [*a]":                                   "alias",
+		"northbound.roles: {}":                         "as a key below a key",
+		"cluster: {$patch: delete}":                    "do not delete it",
+		"northbound: {roles: {admin: {names: alice}}}": "a list of names",
+		"cluster: {name: same}":                        "cluster.name follows from",
+		"cluster: {snapshots: {retain: many}}":         "cluster.snapshots.retain",
+		"northbound: {roles: {readers: {}}}":           "readers",
+		"northbound: {tls: {$patch: replace}}":         "$patch",
+		`admin: {endpoint: "127.0.0.1:50051"}`:         "admin.endpoint",
+		`cluster: {data_dir: "${env:A}", join: 17}`:    "cluster.join",
+		`cluster: {data_dir: "${environment:A}"}`:      "cluster.data_dir",
 	} {
 		share(t, settings)
 		wantRefusal(t, Request{}, SettingsFile, want)
 		problems := config.Errors(CheckSettings(t.Context(), SettingsFile))
 		wantTexts(t, problems.Error(), want)
 	}
+}
+
+func TestDoubtfulSharedSettingsGetAWarning(t *testing.T) {
+	withOperators(t)
+	for settings, want := range map[string]string{
+		`southbound: {endpoint: "192.0.2.1:50052"}`: "every replica would listen on 192.0.2.1",
+		"encryption: {$patch: delete}":              "cannot open secrets",
+		"limts: {links: 1}":                         "limts",
+	} {
+		share(t, settings)
+		wantTexts(t, warningsOf(generate(t, Request{})), SettingsFile, want)
+	}
+	check(t, write("all-replicas.yml", nil))
+	wantTexts(t, warningsOf(generate(t, Request{})), "all-replicas.yml is not read")
 }
 
 func TestSharedSettingsMayNameWhatOnlyTheMachinesHave(t *testing.T) {

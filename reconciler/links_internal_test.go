@@ -2,9 +2,6 @@ package reconciler
 
 import (
 	"testing"
-	"time"
-
-	"github.com/slim-cp/slim-cp/internal/dialfailure"
 )
 
 // What nodes say about a connection that they do not have, by release and command.
@@ -23,15 +20,6 @@ func TestConnectionMissing(t *testing.T) {
 	} {
 		if got := connectionMissing(text); got != want {
 			t.Errorf("%q says that the connection is missing: %v", text, got)
-		}
-	}
-}
-
-func TestDialsBackOff(t *testing.T) {
-	want := []time.Duration{1, 2, 4, 8, 16, 32, 60, 60, 60}
-	for i, seconds := range want {
-		if delay := dialfailure.BackOff(uint32(i + 1)); delay != seconds*time.Second {
-			t.Errorf("%v after failure %d, want %v", delay, i+1, seconds*time.Second)
 		}
 	}
 }

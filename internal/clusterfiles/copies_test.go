@@ -102,6 +102,16 @@ func TestModesOfRenewedKeys(t *testing.T) {
 	}
 }
 
+func TestProposedKeyThatAGroupCanReadGetsAWarning(t *testing.T) {
+	withOperators(t)
+	const proposed = "replicas/cp-1/server.key.new"
+	check(t, write(proposed, []byte("PRIVATE KEY")))
+	for name, mode := range map[string]fs.FileMode{".": 0o750, "replicas": 0o750, "replicas/cp-1": 0o750, proposed: 0o640} {
+		check(t, os.Chmod(name, mode))
+	}
+	wantTexts(t, warningsOf(generate(t, Request{})), "other users can read "+proposed)
+}
+
 func TestGitTakesNoKey(t *testing.T) {
 	t.Chdir(t.TempDir())
 	check(t, write(".gitignore", []byte("mine")))

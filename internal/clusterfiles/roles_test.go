@@ -140,6 +140,12 @@ func TestOtherEditsKeepNoReplicaOut(t *testing.T) {
 	wantRoles(t, "admin[admin]", "cp-6")
 }
 
+func TestEditedFileKeepsAnAdministratorFromBecomingAReader(t *testing.T) {
+	withOperators(t, "admin", "alice")
+	edit(t, "cp-2", "admin:\n", "admin: # a comment\n")
+	wantRefusal(t, Request{Readers: []string{"alice"}}, "cp-2/slim-cp.yaml", "would not make alice a reader")
+}
+
 func TestWhichEditsGrantOtherRoles(t *testing.T) {
 	const listener = "northbound:\n  endpoint: \"0.0.0.0:50051\"\n"
 	for name, test := range map[string]struct {
@@ -179,6 +185,22 @@ func TestSharedRolesHaveTheLastWord(t *testing.T) {
 	wantRefusal(t, Request{}, "alice is removed, but would keep the role admin")
 }
 
+func TestReaderWhomTheSharedRolesNameCannotBeRemoved(t *testing.T) {
+	withOperators(t, "admin", "bob")
+	share(t, "northbound: {roles: {admin: {names: [admin]}, reader: {names: [bob]}}}")
+	wantRefusal(t, Request{Remove: []string{"bob"}}, "bob is removed, but would keep the role reader")
+}
+
+func TestChangeOfTheSharedRolesIsReported(t *testing.T) {
+	withOperators(t)
+	share(t, "northbound: {roles: {admin: {names: [admin, by-hand]}}}")
+	generate(t, Request{})
+	share(t, "northbound: {roles: {admin: {names: [admin]}}}")
+	if !generate(t, Request{}).AccessChanged {
+		t.Error("the user is not told that the replicas need their new files to lock by-hand out")
+	}
+}
+
 func TestDeletingALineOfTheSharedRolesPromotesNobody(t *testing.T) {
 	withOperators(t, "admin", "bob")
 	generate(t, Request{Readers: []string{"rita"}})
@@ -196,6 +218,14 @@ func TestFirstRolesGiveNobodyMoreThanEditedFilesDo(t *testing.T) {
 	wantRoles(t, "admin[admin] operator[ci] reader[bob]", "cp-2")
 	generate(t, Request{Operators: []string{"eve"}})
 	wantRoles(t, "admin[admin eve] operator[ci] reader[bob]", "cp-2")
+}
+
+func TestFirstRolesAreTheLowestOfAllEditedFiles(t *testing.T) {
+	withOperators(t, "admin", "bob", "carol", "eve")
+	edit(t, "cp-1", "northbound:\n", "northbound:\n  roles: {admin: {names: [admin, carol]}, reader: {names: [bob]}}\n")
+	edit(t, "cp-2", "northbound:\n", "northbound:\n  roles: {admin: {names: [admin, bob]}, reader: {names: [carol]}}\n")
+	generate(t, Request{Remove: []string{"eve"}})
+	wantRoles(t, "admin[admin] reader[bob carol]", "cp-3")
 }
 
 func TestAdviceMovesNoRoleThatWasTakenAway(t *testing.T) {
@@ -216,6 +246,8 @@ func TestFurtherListenerThatMayTrustOperatorsNeedsRoles(t *testing.T) {
 	reader := Request{Readers: []string{"bob"}}
 	share(t, listener("{type: file, path: /etc/all-cas.pem}", ""))
 	generate(t, Request{})
+	wantRefusal(t, reader, `"0.0.0.0:443" has client_ca and no roles`)
+	share(t, listener(`{type: pem, data: "${env:ALL_CAS}"}`, ""))
 	wantRefusal(t, reader, `"0.0.0.0:443" has client_ca and no roles`)
 	share(t, listener("{type: file, path: /etc/all-cas.pem}", `roles: {admin: {names: ["*"]}}, `))
 	wantRefusal(t, reader, "bob cannot become a reader")
@@ -252,6 +284,21 @@ func TestFurtherListenerOfOperatorsGetsTheRoles(t *testing.T) {
 	}
 	if want := "admin[admin] reader[bob]||admin[admin] reader[bob]"; strings.Join(got, "|") != want {
 		t.Errorf("the listeners have the roles %q", got)
+	}
+}
+
+func TestFurtherListenerKeepsItsOwnRoles(t *testing.T) {
+	withOperators(t)
+	share(t, `northbound:
+  - endpoint: "0.0.0.0:443"
+    roles: {reader: {names: [bob]}}
+    tls:
+      source: {type: file, cert: /etc/slim-cp/server.pem, key: /etc/slim-cp/server.key}
+      client_ca: {type: file, path: /etc/slim-cp/operator-ca.pem}
+`)
+	generate(t, Request{Readers: []string{"bob"}})
+	if got := rolesText(settingsOf(t, "replicas/cp-1").Northbound[1]); got != "reader[bob]" {
+		t.Errorf("the listener for readers has the roles %q", got)
 	}
 }
 

@@ -156,6 +156,7 @@ func TestOtherRequestsReachNoReplica(t *testing.T) {
 		{"GET /console/api/map", nil, http.StatusForbidden},
 		{"GET /" + other.secret + "/api/map", nil, http.StatusForbidden},
 		{"GET /" + p.secret[1:] + "/api/map", nil, http.StatusForbidden},
+		{"GET /" + p.secret[:1] + "/api/map", nil, http.StatusForbidden},
 		{"GET /SECRET/api/map", []string{"Host", "rebound.example"}, http.StatusForbidden},
 		{"GET /SECRET/api/map", []string{"Origin", "http://127.0.0.1:8080"}, http.StatusForbidden},
 		{"GET /SECRET/api/map", []string{"Sec-Fetch-Site", "same-site"}, http.StatusForbidden}, // another port of 127.0.0.1
@@ -174,6 +175,15 @@ func TestOtherRequestsReachNoReplica(t *testing.T) {
 	}
 	if asked := admin.requests(); len(asked) > 0 {
 		t.Errorf("the replica was asked for %s", asked[0].RequestURI)
+	}
+}
+
+func TestCredentialsFollowNoRedirect(t *testing.T) {
+	admin, other := startAdmin(t, "cp-1"), startAdmin(t, "other")
+	admin.fail(func(w http.ResponseWriter, r *http.Request) { http.Redirect(w, r, other.URL, http.StatusFound) })
+	status, _, body := ask(t, startProxy(t, fixed(admin.endpoint(login))), "GET /SECRET/api/map")
+	if status != http.StatusFound || len(other.requests()) > 0 {
+		t.Errorf("%d %s, and the other server has had %d requests", status, body, len(other.requests()))
 	}
 }
 
@@ -254,6 +264,22 @@ func TestCheckSaysThatACertificateIsMissing(t *testing.T) {
 	trust := &tls.Config{RootCAs: x509.NewCertPool(), MinVersion: tls.VersionTLS12}
 	trust.RootCAs.AddCert(server.Certificate())
 	if _, err := fixed(dial.Endpoint{Address: listener.Addr().String(), TLS: trust}).Check(t.Context()); !errors.Is(err, errRefused) {
+		t.Errorf("the user is told: %v", err)
+	}
+}
+
+func TestCertificateMustHaveTheServerName(t *testing.T) {
+	listener, err := net.Listen("tcp", process.Loopback(process.FreePort(t)))
+	if err != nil {
+		t.Fatal(err)
+	}
+	server := &httptest.Server{Listener: listener, Config: &http.Server{ReadHeaderTimeout: time.Second, ErrorLog: log.New(io.Discard, "", 0)}}
+	server.StartTLS()
+	defer server.Close()
+	trust := &tls.Config{RootCAs: x509.NewCertPool(), MinVersion: tls.VersionTLS12}
+	trust.RootCAs.AddCert(server.Certificate())
+	endpoint := dial.Endpoint{Address: listener.Addr().String(), TLS: trust, ServerName: "other.test"}
+	if _, err := fixed(endpoint).Check(t.Context()); !strings.Contains(fmt.Sprint(err), "not other.test") {
 		t.Errorf("the user is told: %v", err)
 	}
 }

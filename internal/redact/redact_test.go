@@ -38,6 +38,11 @@ var configs = []struct{ name, given, want string }{
 		`{"endpoint":"wss://hub/","proxy":{"url":"http://proxy:3128"},"auth":{"issuer_url":"https://id/realm"}}`,
 	},
 	{
+		"logins in an origin and an issuer",
+		`{"origin":"https://u:x@site","auth":{"claims":{"issuer":"https://u:x@id"}}}`,
+		`{"origin":"https://site","auth":{"claims":{"issuer":"https://id"}}}`,
+	},
+	{
 		"harmless keys in other places",
 		`{"headers":{"endpoint":"x"},"metadata":{"tls":{"tls_version":"x"}},"tls.tls_version":"x","Link_ID":"x"}`,
 		`{"headers":{"endpoint":*},"metadata":{"tls":{"tls_version":*}},"tls.tls_version":*,"Link_ID":*}`,
@@ -104,6 +109,7 @@ func TestText(t *testing.T) {
 		"no local credentials configured for https://u:x@hub:1 yet": "no local credentials configured for https://hub:1 yet",
 		`proxy "u:x@proxy:3128" refuses url=wss://hub/?token=x`:     `proxy "proxy:3128" refuses url=wss://hub/`,
 		`invalid: ClientConfig { auth: Basic { password: "x" } }`:   "invalid: ClientConfig " + Mask,
+		"cannot reach wss://hub/?token=x":                           "cannot reach wss://hub/",
 		`cannot use {"password":"x`:                                 "cannot use " + Mask,
 		"bad key: -----BEGIN PRIVATE KEY-----\nx\n":                 "bad key: " + Mask,
 	} {

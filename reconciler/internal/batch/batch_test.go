@@ -99,3 +99,29 @@ func TestANameThatChangesDuringAPassMayHaveSurplusRoutes(t *testing.T) {
 		t.Error("the routes of a changed name are not searched")
 	}
 }
+
+// A confirmed index tells operators that the node has all its routes.
+func TestOnlyABatchThatLeavesNothingOutIsComplete(t *testing.T) {
+	for what, test := range map[string]struct {
+		first    Findings
+		again    []fsm.NameKey
+		complete bool
+	}{
+		"all is done":                     {complete: true},
+		"a route of the first part waits": {first: Findings{Blocked: true}},
+		"a name is left for later":        {again: []fsm.NameKey{someName.Key()}},
+	} {
+		b := New()
+		b.Mark(someName.Key())
+		b.Start(fsm.New().View(), 0, nil)
+		b.Note(test.first)
+		b.Note(Findings{})
+		b.Advance(1, test.again)
+		if complete := b.Close().Complete; complete != test.complete {
+			t.Errorf("%s: the batch is complete: %v", what, complete)
+		}
+		if marked, _ := b.Marked(); marked != len(test.again) {
+			t.Errorf("%s: the next batch has %d names", what, marked)
+		}
+	}
+}

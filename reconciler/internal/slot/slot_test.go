@@ -288,6 +288,10 @@ func TestTransitions(t *testing.T) {
 			r.given(r.silenced, r.ends(0, nil))
 			return r.logs(0, nil)
 		}, `silent false in ""; propose`, "free, report out"},
+		"a silent node answers late": {func(r *rig) func() {
+			r.given(r.silenced, r.logs(0, nil), r.ends(0, southbound.ErrTimeout))
+			return r.calls[0].Late
+		}, `silent false in ""; propose; queue links after 0s`, "free, lists wanted, report out"},
 
 		"an answer comes after the stop": {func(r *rig) func() {
 			r.given(r.asks(Done(Links)), func() { r.Stop(errOther) })
@@ -352,6 +356,43 @@ func TestRoutesBeingSetAreSeenUntilTheSlotIsFree(t *testing.T) {
 	if len(r.Setting()) != 0 || r.Taken() {
 		t.Errorf("in the state %q the slot sets %v", r.state(), r.Setting())
 	}
+}
+
+// Otherwise a slow node would be read for ever, and told nothing.
+func TestCommandsGetATurnAfterSlowLists(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRig()
+		r.given(r.asksLists(Done(Nothing)), passes(time.Second), r.ends(0, nil), r.ends(1, nil))
+		if r.reads.Delay(time.Now()) == 0 {
+			t.Error("the next lists may be asked for at once")
+		}
+	})
+}
+
+// A fault of the network must not cost the whole fleet its links.
+func TestNodesThatFallSilentTogetherAreNotBlamed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		judge := NewJudge(hclog.NewNullLogger())
+		passes(silenceHold)()
+		var rigs []*rig
+		for i := range silentFew + 1 {
+			r := newRig()
+			r.options.NodeID, r.options.Judge = fmt.Sprint("a/", i), judge
+			r.given(r.asks(Done(Nothing)), r.saysNothing(0))
+			rigs = append(rigs, r)
+		}
+		first := rigs[0]
+		if first.CheckSilence(); len(first.proposals) > 0 {
+			t.Fatal("one of many nodes is reported as silent")
+		}
+		for _, other := range rigs[1:] {
+			other.Stop(errOther)
+		}
+		first.given(first.saysNothing(0), first.CheckSilence)
+		if len(first.proposals) == 0 {
+			t.Error("the node is not reported as silent, although the sessions of the others are over")
+		}
+	})
 }
 
 func TestZeroOutcomeFailsATest(t *testing.T) {

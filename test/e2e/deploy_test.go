@@ -30,9 +30,7 @@ func TestDeployGuide(t *testing.T) {
 	s.want("slim-cp topology show", "shared_secret")
 	s.want("cat fleet.yaml", page.Section(t, "deploy.md", "5. Say which groups to link")[0].Text)
 	s.section("deploy.md", "5. Say which groups to link")
-	s.shell(workstation, "cp -r operators/admin local")
-	s.write(filepath.Join(s.folder, "local/invitations.yaml"), s.localize(workstation, s.shell(workstation, "cat local/invitations.yaml")))
-	s.shell(workstation, "SLIM_CP_CONTEXTS_FILE=local/contexts.yaml\n"+page.Section(t, "deploy.md", "6. Invite the hub")[0].Text)
+	s.section("deploy.md", "6. Invite the hub")
 	s.want("slim-cp group join - < hub.invitation; slim-cp snapshot save saved", "secrets with key")
 	s.section("../README.md", "Run a cluster")
 	if status := s.shell(workstation, "slim-cp cluster status --wait"); strings.Contains(status, "differs") {

@@ -111,12 +111,7 @@ func (s *site) localize(machine, text string) string {
 func (s *site) localizeFiles(machine string) {
 	contexts, _ := filepath.Glob(filepath.Join(s.folder, "operators/*/contexts.yaml")) // The pattern is valid.
 	for _, path := range contexts {
-		if text, err := os.ReadFile(path); err == nil {
-			s.write(path+".next", s.localize(workstation, string(text)))
-			if err := os.Rename(path+".next", path+".local"); err != nil { // A watcher may be reading it.
-				s.t.Fatal(err)
-			}
-		}
+		s.localizeContext(path)
 	}
 	path := filepath.Join(s.root, machine, "etc/slim-cp/slim-cp.yaml")
 	content, err := os.ReadFile(path)
@@ -132,6 +127,28 @@ cluster:
 		text, _, _ = strings.Cut(text, "\ntopology:")
 	}
 	s.write(path, s.localize(machine, text))
+}
+
+// localizeContext gives a context a copy with the test's ports. "group invite" finds its addresses beside
+// the CA, so the copy names the CA by a link in a folder that has those addresses too.
+func (s *site) localizeContext(path string) {
+	folder := filepath.Dir(path)
+	contexts, err := os.ReadFile(path)
+	invitations, otherErr := os.ReadFile(filepath.Join(folder, "invitations.yaml"))
+	if err != nil || otherErr != nil {
+		return // The folder has been moved.
+	}
+	local := filepath.Join(folder, "local")
+	if os.Mkdir(local, 0o700) == nil {
+		if err := os.Symlink("../ca.pem", filepath.Join(local, "ca.pem")); err != nil {
+			s.t.Fatal(err)
+		}
+	}
+	s.write(filepath.Join(local, "invitations.yaml"), s.localize(workstation, string(invitations)))
+	s.write(path+".next", s.localize(workstation, strings.Replace(string(contexts), "ca_file: ca.pem", "ca_file: local/ca.pem", 1)))
+	if err := os.Rename(path+".next", path+".local"); err != nil { // A watcher may be reading it.
+		s.t.Fatal(err)
+	}
 }
 
 // spec runs a script in a mount namespace of its own, where the names of the machines lead to loopback.

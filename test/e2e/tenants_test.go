@@ -24,7 +24,7 @@ func TestHowToPlatformWithTenants(t *testing.T) {
 
 	network, secrets := dataplane.NewNetwork(dataplane.NetworkOptions{}), map[string]string{}
 	for _, group := range []string{"hub", "acme", "globex"} {
-		secrets[group] = s.shell(workstation, fmt.Sprintf("slim-cp group join - --dir %s < %[1]s.invitation > /dev/null; cat %[1]s/secret", group))
+		secrets[group] = s.shell(workstation, fmt.Sprintf("slim-cp group join - --dir %s < %[1]s.invitation &> /dev/null; cat %[1]s/secret", group))
 	}
 	s.startNode(network, dataplane.NodeOptions{Group: "hub", ID: "1", ExternalEndpoint: "hub.example:1"}, secrets["hub"], "hub/api/chat", "hub/internal/db")
 	acme := s.startNode(network, dataplane.NodeOptions{Group: "acme", ID: "1"}, secrets["acme"], "acme/app/client")

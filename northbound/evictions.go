@@ -77,7 +77,8 @@ func cutOffNotes(view *fsm.View, group, local string) (notes []string) {
 	}
 	// A hub admits the key of a neighbour also while the two have no link. One node has no key of its own.
 	for node := range view.Nodes() {
-		if local == "" && node.Group != group && hasMTLS(node) && diagnose.IsCutOff(node) && view.Allowed(node.Group, group) {
+		cutOffHub := hasMTLS(node) && diagnose.IsCutOff(node)
+		if cutOffHub && local == "" && node.Group != group && view.Allowed(node.Group, group) {
 			note(node, "admits the key of", group)
 		}
 	}

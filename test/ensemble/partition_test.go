@@ -157,6 +157,7 @@ func TestNobodyDepartsRightAfterALeaderChange(t *testing.T) {
 	settings := defaults()
 	settings.hold = 4 * time.Second
 	e := formWith(t, settings)
+	formed := time.Now()
 	dead := e.leader()
 	survivors := e.followers()
 	e.joinWith("pair", "goes", onlyDials, dead) // the first of its group holds the links
@@ -165,6 +166,9 @@ func TestNobodyDepartsRightAfterALeaderChange(t *testing.T) {
 	e.join("pair", "stays", survivors[0])
 	e.converged()
 	began := time.Now()
+	if e.leader() != dead {
+		began = formed // A busy machine has caused an election already, and the times begin with that.
+	}
 	e.kill(dead.name)
 	var lost time.Time // by the leader's stamp
 	e.eventually("the node departs", func() error {

@@ -4,111 +4,128 @@ import (
 	"context"
 	"errors"
 	"net"
+	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/connectivity"
 	"google.golang.org/grpc/credentials"
-	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/test/bufconn"
+
+	"github.com/slim-cp/slim-cp/internal/sleep"
 )
 
 var errNoSuchHost = errors.New("no such host")
 
+// The machines of these tests: one is silent, one refuses, and one has the replica.
+const dark, refusing, alive = "127.0.0.1", "127.0.0.2", "127.0.0.3"
+
 func lookUp(ctx context.Context, host string) ([]string, error) {
 	switch host {
+	case dark, refusing, alive:
+		return []string{host}, nil
 	case "all":
-		return []string{"127.0.0.1", "127.0.0.2", "127.0.0.3"}, nil
+		return []string{dark, refusing, alive}, nil
 	case "slow":
-		select {
-		case <-time.After(5 * time.Second):
-			return []string{"127.0.0.3"}, nil
-		case <-ctx.Done():
+		if sleep.For(ctx, 5*time.Second) {
+			return []string{alive}, nil
 		}
-	case "dead":
-		return []string{"127.0.0.1"}, nil
 	case "silent":
 		<-ctx.Done()
 	}
 	return nil, errNoSuchHost
 }
 
-func TestDeadReplicasAndNameServersCostUnderASecond(t *testing.T) {
-	connects(t, time.Second, false, "silent:1", "all:1", "unknown:1")
-}
-
-func TestPatientAttemptFindsAReplicaWhoseNameIsSlow(t *testing.T) {
-	connects(t, 6*time.Second, true, "dead:1", "slow:1")
-}
-
-// connects fails the test unless the one replica that lives, 127.0.0.3, is reached in time.
-func connects(t *testing.T, within time.Duration, patient bool, addresses ...string) {
+// connectInBubble connects to a cluster whose replica refuses until some time has passed.
+func connectInBubble(t *testing.T, cluster Cluster, refusesFor time.Duration, options ...grpc.DialOption) (took time.Duration, err error) {
 	t.Helper()
+	setProxies(t, "")
 	synctest.Test(t, func(t *testing.T) {
-		listener, server := bufconn.Listen(1<<10), grpc.NewServer()
+		listener, server, began := bufconn.Listen(1<<10), grpc.NewServer(), time.Now()
 		go func() { _ = server.Serve(listener) }()
 		defer server.Stop()
-		ctx, cancel := context.WithTimeout(t.Context(), within)
-		defer cancel()
-		options, err := anyOf(ctx, addresses, patient, lookUp)
-		if err != nil {
-			t.Fatal(err)
-		}
-		connection, err := grpc.NewClient("dns:///silent:1", append(options, grpc.WithTransportCredentials(insecure.NewCredentials()),
-			grpc.WithContextDialer(func(ctx context.Context, address string) (net.Conn, error) {
-				if address != "127.0.0.3:1" {
-					<-ctx.Done()
-				}
-				return listener.DialContext(ctx)
-			}))...)
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer connection.Close()
-		connection.Connect()
-		for state := connection.GetState(); state != connectivity.Ready; state = connection.GetState() {
-			if !connection.WaitForStateChange(ctx, state) {
-				t.Fatalf("the connection is %v", state)
+		cluster.lookUp = lookUp
+		network := grpc.WithContextDialer(func(ctx context.Context, address string) (net.Conn, error) {
+			if address == dark+":1" {
+				<-ctx.Done()
 			}
+			if address != alive+":1" || time.Since(began) < refusesFor {
+				return nil, errors.New("connection refused")
+			}
+			return listener.DialContext(ctx)
+		})
+		var connection *grpc.ClientConn
+		if connection, _, err = cluster.Connect(t.Context(), append(options, network)...); err == nil {
+			_ = connection.Close()
 		}
-		if _, err := anyOf(ctx, []string{"unknown:1"}, false, lookUp); !errors.Is(err, errNoSuchHost) {
-			t.Errorf("an unknown name gives %v", err)
-		}
+		took = time.Since(began)
 	})
+	return took, err
+}
+
+func TestSilentAddressDelaysNoOther(t *testing.T) {
+	for name, c := range map[string]struct {
+		addresses, further string
+		refusesFor, within time.Duration
+	}{
+		"dead replicas and name servers":         {addresses: "silent:1 all:1 unknown:1", within: time.Second},
+		"the name of the replica is slow":        {addresses: dark + ":1 slow:1", within: 5*time.Second + stagger},
+		"the replica restarts":                   {addresses: dark + ":1 " + alive + ":1", refusesFor: 2 * time.Second, within: 2*time.Second + retryPause},
+		"it restarts, and one name has them all": {addresses: "all:1", refusesFor: 2 * time.Second, within: 2*time.Second + retryPause},
+		"it restarts, and a name is silent":      {addresses: "silent:1 " + alive + ":1", refusesFor: 2 * time.Second, within: 2*time.Second + retryPause},
+		"only a further address answers":         {addresses: dark + ":1", further: alive + ":1", within: stagger},
+	} {
+		t.Run(name, func(t *testing.T) {
+			cluster := Cluster{Addresses: strings.Fields(c.addresses), Further: strings.Fields(c.further)}
+			if took, err := connectInBubble(t, cluster, c.refusesFor); err != nil || took > c.within {
+				t.Errorf("after %v, want %v at most: %v", took, c.within, err)
+			}
+		})
+	}
+}
+
+func TestFailureNamesEachAddress(t *testing.T) {
+	_, err := connectInBubble(t, Cluster{Addresses: []string{"all:1", "unknown:1"}}, time.Hour)
+	for _, want := range []string{dark + ": no answer", "connection refused", "unknown:1: no such host"} {
+		if err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("the error lacks %q: %v", want, err)
+		}
+	}
+}
+
+func TestFurtherAddressesComeLastAndOnce(t *testing.T) {
+	cluster, firsts := Cluster{Addresses: []string{"a:1", "b:1"}, Further: []string{"b:1", "c:1"}}, map[string]bool{}
+	for range 64 {
+		order := cluster.inOrder()
+		if len(order) != 3 || slices.Index(order, "c:1") != 2 {
+			t.Fatalf("the order is %v", order)
+		}
+		firsts[order[0]] = true
+	}
+	if len(firsts) != 2 {
+		t.Errorf("only %v ever comes first, so all sidecars would choose one replica", firsts)
+	}
 }
 
 // namesAsked notes the name that TLS would look for in a certificate.
 type namesAsked struct {
 	credentials.TransportCredentials
-	names chan string
+	name *string
 }
 
 func (n namesAsked) ClientHandshake(ctx context.Context, name string, conn net.Conn) (net.Conn, credentials.AuthInfo, error) {
-	n.names <- name
+	*n.name = name
 	return n.TransportCredentials.ClientHandshake(ctx, name, conn)
 }
 
 func TestEachReplicaIsVerifiedUnderItsOwnName(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		listener, server := bufconn.Listen(1<<10), grpc.NewServer()
-		go func() { _ = server.Serve(listener) }()
-		defer server.Stop()
-		options, err := anyOf(t.Context(), []string{"unknown:1", "all:1"}, false, lookUp)
-		if err != nil {
-			t.Fatal(err)
-		}
-		asked := namesAsked{insecure.NewCredentials(), make(chan string, 3)}
-		connection, err := grpc.NewClient("dns:///unknown:1", append(options, grpc.WithTransportCredentials(asked),
-			grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return listener.DialContext(ctx) }))...)
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer connection.Close()
-		connection.Connect()
-		if name := <-asked.names; name != "all:1" {
-			t.Errorf("the replica is verified as %q", name)
-		}
+	var name string
+	asked := WrapTransport(func(plain credentials.TransportCredentials) credentials.TransportCredentials {
+		return namesAsked{plain, &name}
 	})
+	if _, err := connectInBubble(t, Cluster{Addresses: []string{"unknown:1", "all:1"}}, 0, asked); err != nil || name != "all:1" {
+		t.Errorf("the replica is verified as %q: %v", name, err)
+	}
 }

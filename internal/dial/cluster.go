@@ -5,26 +5,29 @@ import (
 	"context"
 	"net"
 	"slices"
+	"time"
 
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/connectivity"
-	"google.golang.org/grpc/status"
 )
 
 // Directly describes a connection without a proxy.
 const Directly = "directly"
 
+// headStart is how long the direct route is tried alone. A firewall may drop packets in silence.
+const headStart = 2 * time.Second
+
 // Cluster is the replicas as a site reaches them.
 type Cluster struct {
 	// Addresses are HOST:PORT of each, or one Unix socket.
 	Addresses []string
+	// Further are HOST:PORT of more replicas. They are tried after the Addresses.
+	Further []string
 	// Common is what they share. Its Address and Proxy are not used.
 	Common Endpoint
 	// Proxy is nil if the settings have no such block.
 	Proxy *ProxySettings
-	// Patient waits longer for names that are slow to resolve. It is for the attempt after a failure.
-	Patient bool
+	// LastRoute is what the last successful Connect has said of its route, if there was one.
+	LastRoute string
 
 	lookUp func(context.Context, string) ([]string, error) // Tests replace the system's resolver.
 }
@@ -36,11 +39,10 @@ func (c Cluster) Connect(ctx context.Context, options ...grpc.DialOption) (_ *gr
 	if err != nil {
 		return nil, "", err
 	}
-	if len(routes) != 1 {
-		return race(ctx, routes)
+	if c.LastRoute != "" && c.LastRoute != Directly { // This site needs its proxy, and must not wait for it again.
+		return race(ctx, routes, 0)
 	}
-	connection, err := routes[0].connect(ctx)
-	return connection, routes[0].name, err
+	return race(ctx, routes, headStart)
 }
 
 // routes decides for each address, since NO_PROXY may name only some. They have one scheme, and so one proxy.
@@ -48,7 +50,7 @@ func (c Cluster) routes(ctx context.Context, options []grpc.DialOption) (routes 
 	var direct, proxied []string
 	var through *Proxy
 	var unusable error
-	for _, address := range c.Addresses {
+	for _, address := range c.inOrder() {
 		to := Endpoint{Address: address, TLS: c.Common.TLS}
 		proxy, err := c.Proxy.For(ctx, to, new([]string))
 		if err != nil {
@@ -82,47 +84,21 @@ func (c Cluster) routes(ctx context.Context, options []grpc.DialOption) (routes 
 }
 
 func (c Cluster) connect(ctx context.Context, addresses []string, proxy *Proxy, options []grpc.DialOption) (*grpc.ClientConn, error) {
-	first := c.Common
-	first.Address, first.Proxy = addresses[0], proxy
-	if !IsUnix(first.Address) {
-		lookUp := c.lookUp
-		if proxy != nil {
-			lookUp = nil
-		} else if lookUp == nil {
-			lookUp = net.DefaultResolver.LookupHost
-		}
-		spread, err := anyOf(ctx, addresses, c.Patient, lookUp)
-		if err != nil {
-			return nil, status.Error(codes.Unavailable, err.Error())
-		}
-		options = slices.Concat(options, spread)
+	replicas := anyOf{common: c.Common, options: options, lookUp: c.lookUp}
+	replicas.common.Proxy = proxy
+	if replicas.lookUp == nil {
+		replicas.lookUp = net.DefaultResolver.LookupHost
 	}
-	connection, err := first.Dial(options...)
-	if err != nil {
-		return nil, err
-	}
-	if err := awaitReady(ctx, connection); err != nil {
-		_ = connection.Close()
-		return nil, err
-	}
-	return connection, nil
+	return replicas.connect(ctx, addresses)
 }
 
-// awaitReady waits for the handshakes of TLS and HTTP/2, since a firewall may accept TCP itself.
-func awaitReady(ctx context.Context, connection *grpc.ClientConn) error {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	for {
-		connection.Connect()
-		switch state := connection.GetState(); {
-		case state == connectivity.Ready:
-			return nil
-		case state == connectivity.TransientFailure:
-			// gRPC tells the reason only to a call, which fails without being sent.
-			_, err := connection.NewStream(ctx, &grpc.StreamDesc{}, "/grpc.health.v1.Health/Check")
-			return err
-		case !connection.WaitForStateChange(ctx, state):
-			return status.FromContextError(ctx.Err()).Err()
+// inOrder returns each address once: the configured ones in a random order, and then the further ones.
+func (c Cluster) inOrder() []string {
+	addresses := shuffled(c.Addresses)
+	for _, address := range shuffled(c.Further) {
+		if !slices.Contains(addresses, address) {
+			addresses = append(addresses, address)
 		}
 	}
+	return addresses
 }

@@ -154,3 +154,21 @@ func TestNodeMakesNoExceptionForLoopback(t *testing.T) {
 		}
 	}
 }
+
+func TestSiteThatNeededItsProxyDoesNotWaitForItAgain(t *testing.T) {
+	replica, trust := startReplica(t, "far.test")
+	proxy := startProxy(t, replica)
+	setProxies(t, "HTTPS_PROXY=u:s3cret@"+proxy)
+	cluster := Cluster{Addresses: []string{"far.test:1"}, Common: Endpoint{TLS: trust}, LastRoute: "through the proxy " + proxy}
+	cluster.lookUp = func(ctx context.Context, _ string) ([]string, error) {
+		<-ctx.Done() // The firewall drops all that is direct.
+		return nil, ctx.Err()
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), headStart)
+	defer cancel()
+	connection, _, err := cluster.Connect(ctx)
+	if err != nil {
+		t.Fatal(err)
+	}
+	_ = connection.Close()
+}

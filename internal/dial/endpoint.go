@@ -48,6 +48,11 @@ func (e Endpoint) Dial(more ...grpc.DialOption) (*grpc.ClientConn, error) {
 			transport = namedTLS{transport, e.ServerName, e.Address}
 		}
 	}
+	for _, option := range more {
+		if wrapper, ok := option.(transportWrapper); ok {
+			transport = wrapper.wrap(transport)
+		}
+	}
 	options := append([]grpc.DialOption{
 		grpc.WithTransportCredentials(transport),
 		grpc.WithUserAgent(e.UserAgent),
@@ -79,18 +84,25 @@ func (e Endpoint) Dial(more ...grpc.DialOption) (*grpc.ClientConn, error) {
 	return connection, nil
 }
 
+// WrapTransport is an option of Dial for a caller that has to see the bytes of its connections. gRPC
+// itself ignores it.
+func WrapTransport(wrap func(credentials.TransportCredentials) credentials.TransportCredentials) grpc.DialOption {
+	return transportWrapper{wrap: wrap}
+}
+
+type transportWrapper struct {
+	grpc.EmptyDialOption
+	wrap func(credentials.TransportCredentials) credentials.TransportCredentials
+}
+
 // namedTLS verifies a name of its own, where gRPC would verify the authority of the calls.
 type namedTLS struct {
 	credentials.TransportCredentials
 	name, address string
 }
 
-// dialledAs is the key under which an IP address carries the HOST:PORT that it stands for.
-type dialledAs struct{}
-
 func (n namedTLS) ClientHandshake(ctx context.Context, _ string, conn net.Conn) (net.Conn, credentials.AuthInfo, error) {
-	dialled, _ := credentials.ClientHandshakeInfoFromContext(ctx).Attributes.Value(dialledAs{}).(string)
-	return n.TransportCredentials.ClientHandshake(ctx, cmp.Or(n.name, dialled, n.address), conn)
+	return n.TransportCredentials.ClientHandshake(ctx, cmp.Or(n.name, n.address), conn)
 }
 
 // headers are sent with every call, also in plain text: whether the network

@@ -15,10 +15,9 @@ import (
 )
 
 const (
-	// headStart is how long the direct route is tried alone. A firewall may drop packets in silence.
-	headStart = 2 * time.Second
-	// raceTimeout ends a race before its caller gives up, so that the error can name each route.
-	raceTimeout = 12 * time.Second
+	// raceTimeout bounds a race. It also ends reportTime before its caller gives up, which may be another
+	// race, so that the error can name each route.
+	raceTimeout, reportTime = 12 * time.Second, 50 * time.Millisecond
 	// retryPause is the wait before a route is tried again, while another one is undecided.
 	retryPause = 500 * time.Millisecond
 )
@@ -38,13 +37,23 @@ type outcome struct {
 
 // race returns the first connection that is made. A route starts when the one before it has failed or
 // had its head start. The race is lost when each route has failed once.
-func race(ctx context.Context, routes []route) (*grpc.ClientConn, string, error) {
-	ctx, cancel := context.WithTimeout(ctx, raceTimeout)
+func race(ctx context.Context, routes []route, headStart time.Duration) (*grpc.ClientConn, string, error) {
+	if len(routes) == 1 {
+		connection, err := routes[0].connect(ctx)
+		return connection, routes[0].name, err
+	}
+	timeout := raceTimeout
+	if deadline, limited := ctx.Deadline(); limited {
+		timeout = min(timeout, time.Until(deadline)-reportTime)
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	outcomes, failures := make(chan outcome), make([]error, len(routes))
 	for next := 0; ctx.Err() == nil && slices.Contains(failures, nil); next++ {
+		var startNext <-chan time.Time
 		if next < len(routes) {
 			go routes[next].keepTrying(ctx, next, outcomes)
+			startNext = time.After(headStart)
 		}
 		select {
 		case got := <-outcomes:
@@ -54,7 +63,7 @@ func race(ctx context.Context, routes []route) (*grpc.ClientConn, string, error)
 			if ctx.Err() == nil {
 				failures[got.index] = got.err
 			}
-		case <-time.After(headStart):
+		case <-startNext:
 		case <-ctx.Done():
 		}
 	}

@@ -41,7 +41,7 @@ func TestRace(t *testing.T) {
 					return nil, ctx.Err()
 				}}
 			}
-			_, got, err := race(t.Context(), []route{timed("direct", c.direct), timed("proxy", c.proxy)})
+			_, got, err := race(t.Context(), []route{timed("direct", c.direct), timed("proxy", c.proxy)}, headStart)
 			if got += status.Convert(err).Message(); got != c.want || time.Since(began) != c.after {
 				t.Errorf("%s: %q after %v", name, got, time.Since(began))
 			}

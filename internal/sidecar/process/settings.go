@@ -7,7 +7,7 @@ import (
 	"io"
 	"net/netip"
 	"slices"
-	"time"
+	"sync/atomic"
 
 	"github.com/hashicorp/go-hclog"
 	"google.golang.org/grpc"
@@ -50,9 +50,8 @@ type Settings struct {
 	logger  hclog.Logger
 	issued  *credential.Issued
 
-	// One attempt to connect runs at a time.
-	triedAt time.Time // It is when the last one began.
-	route   string    // It is how the last connection was made.
+	// route is how the last connection was made. Several attempts may run at once.
+	route atomic.Value
 }
 
 // Load reads and checks the settings, and logs their warnings.
@@ -108,8 +107,6 @@ func (s *Settings) read(ctx context.Context) (file, error) {
 }
 
 func (s *Settings) connect(ctx context.Context, options ...grpc.DialOption) (*grpc.ClientConn, error) {
-	before := s.triedAt
-	s.triedAt = time.Now()
 	f, err := s.read(ctx)
 	if err != nil {
 		return nil, err
@@ -121,10 +118,9 @@ func (s *Settings) connect(ctx context.Context, options ...grpc.DialOption) (*gr
 	if cluster.Common.Authorization, err = f.Controller.Auth.Header(ctx, s.issued); err != nil {
 		return nil, fmt.Errorf("controller.auth: %w", err)
 	}
-	cluster.Patient = time.Since(before) < time.Minute
+	cluster.LastRoute, _ = s.route.Load().(string)
 	connection, route, err := cluster.Connect(ctx, options...)
-	if err == nil && route != s.route {
-		s.route = route
+	if err == nil && s.route.Swap(route) != route {
 		s.logger.Info("reached the cluster", "route", route)
 	}
 	return connection, err

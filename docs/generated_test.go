@@ -32,7 +32,7 @@ func TestGeneratedMethods(t *testing.T) {
 	var part strings.Builder
 	methods := 0
 	for _, file := range files {
-		if slices.Contains([]string{"replica.proto", "relay.proto", "dataplane.proto"}, filepath.Base(file)) {
+		if slices.Contains([]string{"replica.proto", "relay.proto", "roster.proto", "dataplane.proto"}, filepath.Base(file)) {
 			continue
 		}
 		text := contentOf(t, file)

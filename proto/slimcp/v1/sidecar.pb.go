@@ -222,8 +222,12 @@ type SidecarNote struct {
 	// To such a sidecar: whom to trust. Each list replaces the one before.
 	Neighbours *NeighbourList `protobuf:"bytes,7,opt,name=neighbours,proto3" json:"neighbours,omitempty"`
 	// To the sidecar, in a request for the route list. The last chunk of the answer carries the sums.
-	SumRoutes     *SumRoutes `protobuf:"bytes,8,opt,name=sum_routes,json=sumRoutes,proto3" json:"sum_routes,omitempty"`
-	RouteSums     *RouteSums `protobuf:"bytes,9,opt,name=route_sums,json=routeSums,proto3" json:"route_sums,omitempty"`
+	SumRoutes *SumRoutes `protobuf:"bytes,8,opt,name=sum_routes,json=sumRoutes,proto3" json:"sum_routes,omitempty"`
+	RouteSums *RouteSums `protobuf:"bytes,9,opt,name=route_sums,json=routeSums,proto3" json:"route_sums,omitempty"`
+	// To the replica, in the registration and after each change.
+	Report *SidecarReport `protobuf:"bytes,13,opt,name=report,proto3" json:"report,omitempty"`
+	// To a sidecar that has sent a report. Each list replaces the one before.
+	Replicas      *ReplicaList `protobuf:"bytes,14,opt,name=replicas,proto3" json:"replicas,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -317,6 +321,20 @@ func (x *SidecarNote) GetSumRoutes() *SumRoutes {
 func (x *SidecarNote) GetRouteSums() *RouteSums {
 	if x != nil {
 		return x.RouteSums
+	}
+	return nil
+}
+
+func (x *SidecarNote) GetReport() *SidecarReport {
+	if x != nil {
+		return x.Report
+	}
+	return nil
+}
+
+func (x *SidecarNote) GetReplicas() *ReplicaList {
+	if x != nil {
+		return x.Replicas
 	}
 	return nil
 }
@@ -792,7 +810,7 @@ var File_proto_slimcp_v1_sidecar_proto protoreflect.FileDescriptor
 
 const file_proto_slimcp_v1_sidecar_proto_rawDesc = "" +
 	"\n" +
-	"\x1dproto/slimcp/v1/sidecar.proto\x12\tslimcp.v1\x1a\"proto/dataplane/v1/dataplane.proto\x1a\x1dproto/slimcp/v1/cluster.proto\x1a\x1bproto/slimcp/v1/relay.proto\"}\n" +
+	"\x1dproto/slimcp/v1/sidecar.proto\x12\tslimcp.v1\x1a\"proto/dataplane/v1/dataplane.proto\x1a\x1dproto/slimcp/v1/cluster.proto\x1a\x1bproto/slimcp/v1/relay.proto\x1a\x1cproto/slimcp/v1/roster.proto\"}\n" +
 	"\vPingRequest\x12\x12\n" +
 	"\x04from\x18\x01 \x01(\tR\x04from\x12\x0e\n" +
 	"\x02to\x18\x02 \x01(\tR\x02to\x12\x1b\n" +
@@ -807,7 +825,7 @@ const file_proto_slimcp_v1_sidecar_proto_rawDesc = "" +
 	"\x04sent\x18\x05 \x01(\rR\x04sent\x12$\n" +
 	"\x0eround_trips_us\x18\x06 \x03(\rR\froundTripsUs\x12\x14\n" +
 	"\x05lines\x18\a \x03(\tR\x05lines\x12.\n" +
-	"\bfindings\x18\b \x03(\v2\x12.slimcp.v1.FindingR\bfindings\"\x9f\x03\n" +
+	"\bfindings\x18\b \x03(\v2\x12.slimcp.v1.FindingR\bfindings\"\x85\x04\n" +
 	"\vSidecarNote\x12*\n" +
 	"\x05terms\x18\x01 \x01(\v2\x14.slimcp.v1.HoldTermsR\x05terms\x12\x18\n" +
 	"\aevicted\x18\x02 \x01(\bR\aevicted\x12\x1b\n" +
@@ -822,7 +840,9 @@ const file_proto_slimcp_v1_sidecar_proto_rawDesc = "" +
 	"\n" +
 	"sum_routes\x18\b \x01(\v2\x14.slimcp.v1.SumRoutesR\tsumRoutes\x123\n" +
 	"\n" +
-	"route_sums\x18\t \x01(\v2\x14.slimcp.v1.RouteSumsR\trouteSums\"Z\n" +
+	"route_sums\x18\t \x01(\v2\x14.slimcp.v1.RouteSumsR\trouteSums\x120\n" +
+	"\x06report\x18\r \x01(\v2\x18.slimcp.v1.SidecarReportR\x06report\x122\n" +
+	"\breplicas\x18\x0e \x01(\v2\x16.slimcp.v1.ReplicaListR\breplicas\"Z\n" +
 	"\tSumRoutes\x120\n" +
 	"\x06digest\x18\x01 \x01(\v2\x18.slimcp.v1.DigestRequestR\x06digest\x12\x1b\n" +
 	"\tpeer_seed\x18\x02 \x01(\x06R\bpeerSeed\"a\n" +
@@ -884,10 +904,12 @@ var file_proto_slimcp_v1_sidecar_proto_goTypes = []any{
 	(*PingStep)(nil),      // 9: slimcp.v1.PingStep
 	(*PingResult)(nil),    // 10: slimcp.v1.PingResult
 	(*Finding)(nil),       // 11: slimcp.v1.Finding
-	(*DigestRequest)(nil), // 12: slimcp.v1.DigestRequest
-	(*Digest)(nil),        // 13: slimcp.v1.Digest
-	(*PeerSums)(nil),      // 14: slimcp.v1.PeerSums
-	(*v1.Name)(nil),       // 15: dataplane.proto.v1.Name
+	(*SidecarReport)(nil), // 12: slimcp.v1.SidecarReport
+	(*ReplicaList)(nil),   // 13: slimcp.v1.ReplicaList
+	(*DigestRequest)(nil), // 14: slimcp.v1.DigestRequest
+	(*Digest)(nil),        // 15: slimcp.v1.Digest
+	(*PeerSums)(nil),      // 16: slimcp.v1.PeerSums
+	(*v1.Name)(nil),       // 17: dataplane.proto.v1.Name
 }
 var file_proto_slimcp_v1_sidecar_proto_depIdxs = []int32{
 	11, // 0: slimcp.v1.PingResponse.findings:type_name -> slimcp.v1.Finding
@@ -898,19 +920,21 @@ var file_proto_slimcp_v1_sidecar_proto_depIdxs = []int32{
 	6,  // 5: slimcp.v1.SidecarNote.neighbours:type_name -> slimcp.v1.NeighbourList
 	3,  // 6: slimcp.v1.SidecarNote.sum_routes:type_name -> slimcp.v1.SumRoutes
 	4,  // 7: slimcp.v1.SidecarNote.route_sums:type_name -> slimcp.v1.RouteSums
-	12, // 8: slimcp.v1.SumRoutes.digest:type_name -> slimcp.v1.DigestRequest
-	13, // 9: slimcp.v1.RouteSums.digest:type_name -> slimcp.v1.Digest
-	14, // 10: slimcp.v1.RouteSums.peers:type_name -> slimcp.v1.PeerSums
-	7,  // 11: slimcp.v1.NeighbourList.neighbours:type_name -> slimcp.v1.Neighbour
-	15, // 12: slimcp.v1.PingStep.name:type_name -> dataplane.proto.v1.Name
-	15, // 13: slimcp.v1.PingStep.to:type_name -> dataplane.proto.v1.Name
-	0,  // 14: slimcp.v1.SidecarService.Ping:input_type -> slimcp.v1.PingRequest
-	1,  // 15: slimcp.v1.SidecarService.Ping:output_type -> slimcp.v1.PingResponse
-	15, // [15:16] is the sub-list for method output_type
-	14, // [14:15] is the sub-list for method input_type
-	14, // [14:14] is the sub-list for extension type_name
-	14, // [14:14] is the sub-list for extension extendee
-	0,  // [0:14] is the sub-list for field type_name
+	12, // 8: slimcp.v1.SidecarNote.report:type_name -> slimcp.v1.SidecarReport
+	13, // 9: slimcp.v1.SidecarNote.replicas:type_name -> slimcp.v1.ReplicaList
+	14, // 10: slimcp.v1.SumRoutes.digest:type_name -> slimcp.v1.DigestRequest
+	15, // 11: slimcp.v1.RouteSums.digest:type_name -> slimcp.v1.Digest
+	16, // 12: slimcp.v1.RouteSums.peers:type_name -> slimcp.v1.PeerSums
+	7,  // 13: slimcp.v1.NeighbourList.neighbours:type_name -> slimcp.v1.Neighbour
+	17, // 14: slimcp.v1.PingStep.name:type_name -> dataplane.proto.v1.Name
+	17, // 15: slimcp.v1.PingStep.to:type_name -> dataplane.proto.v1.Name
+	0,  // 16: slimcp.v1.SidecarService.Ping:input_type -> slimcp.v1.PingRequest
+	1,  // 17: slimcp.v1.SidecarService.Ping:output_type -> slimcp.v1.PingResponse
+	17, // [17:18] is the sub-list for method output_type
+	16, // [16:17] is the sub-list for method input_type
+	16, // [16:16] is the sub-list for extension type_name
+	16, // [16:16] is the sub-list for extension extendee
+	0,  // [0:16] is the sub-list for field type_name
 }
 
 func init() { file_proto_slimcp_v1_sidecar_proto_init() }
@@ -920,6 +944,7 @@ func file_proto_slimcp_v1_sidecar_proto_init() {
 	}
 	file_proto_slimcp_v1_cluster_proto_init()
 	file_proto_slimcp_v1_relay_proto_init()
+	file_proto_slimcp_v1_roster_proto_init()
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

@@ -232,6 +232,7 @@ func (s *Server) wire() (err error) {
 		Logger:          s.logger.Named("southbound"),
 		Keyring:         s.keyring,
 		Tracer:          s.tracer,
+		Ready:           func() bool { return s.notReadyReason() == "" && s.problem() == "" },
 		MaxReceiveBytes: limits.MaxMessageSize,
 		Limits: southbound.Limits{
 			SessionsPerReplica: limits.SessionsPerReplica, SessionsPerHost: limits.SessionsPerHost,

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/sidecar/heartbeat"
 	"github.com/slim-cp/slim-cp/internal/sidecar/note"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/southbound/retry"
@@ -26,6 +27,8 @@ type sidecar struct {
 	told *slimcppb.HoldTerms
 	// watching begins the lists of neighbours.
 	watching sync.Once
+	// beats is nil if the sidecar is too old for them.
+	beats *beats
 }
 
 // sidecarOf returns nil for the stream of a node that connects by itself.
@@ -34,13 +37,18 @@ func sidecarOf(ctx context.Context, view *fsm.View) *sidecar {
 	if len(values) == 0 {
 		return nil
 	}
-	return &sidecar{
+	s := &sidecar{
 		continued: values[0] == note.Continued && view.ActiveSchema() >= fsm.WitnessSchema,
 		sums:      slices.Contains(metadata.ValueFromIncomingContext(ctx, note.SumsHeader), note.SumsVersion),
 	}
+	if slices.Contains(metadata.ValueFromIncomingContext(ctx, note.BeatsHeader), note.BeatsVersion) {
+		s.beats = &beats{}
+	}
+	return s
 }
 
 func (s *sidecar) continues() bool { return s != nil && s.continued }
+func (s *sidecar) hasBeats() bool  { return s != nil && s.beats != nil }
 func (s *sidecar) lostNode() bool  { return s != nil && s.nodeGone.Load() }
 
 // carriesLinks reports whether the node would drop its links with the stream.
@@ -60,9 +68,15 @@ func (st *stream) tellTerms() {
 		HoldMs:          uint64(view.Hold().Milliseconds()),
 		ListsNeighbours: st.registration.command.GetLinkKey() && view.ActiveSchema() >= fsm.LinkKeySchema,
 	}
+	if st.sidecar.hasBeats() {
+		terms.BeatMs = uint32(heartbeat.Period.Milliseconds())
+	}
 	st.mu.Lock()
 	defer st.mu.Unlock()
 	if !proto.Equal(terms, st.sidecar.told) && st.outbox.offerNoted(note.Message(&slimcppb.SidecarNote{Terms: terms}), nil) {
+		if st.sidecar.told == nil && st.sidecar.hasBeats() {
+			st.service.beating.add(st)
+		}
 		st.sidecar.told = terms
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/internal/sidecar/note"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 // handle takes one message of a registered node. It may block while too much of
@@ -17,6 +18,9 @@ import (
 func (st *stream) handle(message *controllerpb.ControlMessage) {
 	switch payload := message.GetPayload().(type) {
 	case *controllerpb.ControlMessage_ConfigCommand:
+		if st.sidecar.hasBeats() {
+			st.sidecar.beats.Announced()
+		}
 		st.burst.begin()
 		st.learn(message.GetMessageId(), payload.ConfigCommand)
 		st.burst.end()
@@ -27,14 +31,26 @@ func (st *stream) handle(message *controllerpb.ControlMessage) {
 	case *controllerpb.ControlMessage_DeregisterNodeRequest:
 		st.beginDeregister(message.GetMessageId())
 	default:
-		if st.sidecar != nil && note.Of(message.GetAck()).GetNodeGone() {
-			st.sidecar.nodeGone.Store(true)
-			st.end(errNodeGone)
+		if st.sidecar != nil && st.takeNote(note.Of(message.GetAck())) {
 			return
 		}
 		st.service.stats.ignored.Add(1)
 		st.log.Debug("ignored a message", "payload", payloadName(message))
 	}
+}
+
+// takeNote takes what a sidecar says of its own, and reports whether that was understood.
+func (st *stream) takeNote(said *slimcppb.SidecarNote) bool {
+	switch {
+	case said.GetNodeGone():
+		st.sidecar.nodeGone.Store(true)
+		st.end(errNodeGone)
+	case said.GetBeat() != nil && st.sidecar.hasBeats():
+		st.sidecar.beats.Returned(said.GetBeat())
+	default:
+		return false
+	}
+	return true
 }
 
 // learn takes what a node says of itself: names first, then withdrawals, then

@@ -74,6 +74,9 @@ type Options struct {
 	MaxReceiveBytes int
 	// MaxPending is DefaultMaxPending if it is 0.
 	MaxPending int
+	// Ready reports whether a sidecar should leave a silent replica for this one. It must not block. If it
+	// is nil, the replica is ready until it drains.
+	Ready func() bool
 }
 
 // Hooks are told what happens to sessions on this replica. They are called from
@@ -107,6 +110,7 @@ type Service struct {
 	maxPending      int
 	limits          limiter
 	created         time.Time
+	ready           func() bool
 
 	counter        atomic.Uint64 // of session names
 	stats          stats
@@ -117,6 +121,7 @@ type Service struct {
 	quarantine     *room
 	flapping       flappingNodes
 	batcher        registrationBatcher
+	beating        beatingStreams
 	// unregistered are the streams that have their headers and no answer yet.
 	unregistered *room
 
@@ -161,6 +166,8 @@ func New(options Options) *Service {
 		maxPending:      cmp.Or(options.MaxPending, DefaultMaxPending),
 		limits:          newLimiter(options.Limits),
 		created:         time.Now(),
+		ready:           options.Ready,
+		beating:         beatingStreams{streams: map[*stream]struct{}{}},
 		lockouts:        lockouts{store: options.Store, ready: make(chan struct{}, 1)},
 		neighbours:      neighbours.New(options.Store.View, options.Keyring),
 		quarantine:      newRoom(maxQuarantined),
@@ -178,6 +185,7 @@ func New(options Options) *Service {
 	feed := s.store.Subscribe()
 	s.running.Go(func() { s.follow(feed) })
 	s.running.Go(s.routeWithoutLeader)
+	s.running.Go(func() { s.beating.run(s.background, s.store) })
 	s.running.Go(func() { s.neighbours.Run(s.background) })
 	s.running.Go(func() { s.lockouts.run(s.background, s.propose) })
 	return s

@@ -194,10 +194,7 @@ func (st *stream) serve(login Login) error {
 	if err := st.rpc.SendHeader(nil); err != nil {
 		return err
 	}
-	st.outbox.offer(&controllerpb.ControlMessage{
-		MessageId: uuid.NewString(),
-		Payload:   &controllerpb.ControlMessage_Ack{Ack: &controllerpb.Ack{Success: true}},
-	})
+	st.outbox.offer(st.greeting())
 	request, err := st.awaitFirst()
 	if err != nil {
 		return err

@@ -6,13 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/google/uuid"
-	"google.golang.org/grpc"
-	"google.golang.org/grpc/keepalive"
-	"google.golang.org/grpc/metadata"
 	"google.golang.org/grpc/peer"
 	"google.golang.org/protobuf/proto"
 
@@ -30,8 +28,6 @@ const (
 	// idleTimeout ends a stream that a proxy keeps open for a dead replica. A replica says something
 	// every 25 s (protocol X8).
 	idleTimeout = time.Minute
-	// pingAfter is gRPC's minimum.
-	pingAfter, pingTimeout = 10 * time.Second, 3 * time.Second
 	// partingTimeout bounds the telling that the node is gone.
 	partingTimeout = time.Second
 	// refusalPause spares the cluster: each refusal costs it a read at the leader and a log line.
@@ -56,9 +52,16 @@ func (n *node) stayAttached() {
 	var tries retry.Backoff
 	var logged string
 	var loggedAt time.Time
+	var successor *channel
+	defer func() {
+		if successor != nil {
+			successor.close()
+		}
+	}()
 	for n.ctx.Err() == nil {
-		begun, a := time.Now(), &attempt{node: n}
+		begun, a := time.Now(), &attempt{node: n, channel: successor, stamps: make(chan uint32, 1)}
 		err := a.run()
+		successor = a.successor
 		if a.attached && !a.holds && !errors.Is(err, errGoodbye) {
 			n.end(errCannotHold) // The cluster believes that the node has dropped its links.
 		}
@@ -110,7 +113,13 @@ func withHint(err error) string {
 // attempt is one stream to a replica.
 type attempt struct {
 	*node
+	// channel is set from the start if a probe has found the replica.
+	*channel
 	up *uplink
+	// successor is the stream to another replica, if this one has fallen silent. Read it after run.
+	successor *channel
+	// stamps holds that of the beat which is to go back.
+	stamps chan uint32
 	// attached says that the cluster serves the node. A successful answer does not show that, since a
 	// replica also gives it to nodes that have to wait (protocol A6).
 	attached bool
@@ -125,6 +134,8 @@ type attempt struct {
 func (a *attempt) run() (err error) {
 	// The stream outlives the node by a moment, to tell of its end.
 	ctx, cancel := context.WithCancelCause(context.WithoutCancel(a.ctx))
+	var watching sync.WaitGroup
+	defer watching.Wait()
 	defer cancel(nil)
 	abandon := context.AfterFunc(a.ctx, func() { cancel(nil) })
 	defer abandon()
@@ -136,24 +147,34 @@ func (a *attempt) run() (err error) {
 			err = context.Cause(ctx)
 		}
 	}()
-	connection, err := a.sidecar.options.Connect(ctx, grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: pingAfter, Timeout: pingTimeout}))
-	if err != nil {
-		return err
+	if a.channel == nil {
+		if a.channel, err = a.sidecar.open(ctx, a.served); err != nil {
+			return err
+		}
 	}
-	defer connection.Close()
-	if err := a.register(ctx, connection); err != nil {
+	defer a.close()
+	context.AfterFunc(ctx, a.close)
+	if err := a.register(ctx); err != nil {
 		return err
 	}
 	abandon() // The cluster may hold the node from now on, also if its answer never comes.
 	defer context.AfterFunc(a.ctx, func() { a.part(ctx); cancel(nil) })()
 	go a.followFiles(ctx, cancel)
+	watch := sync.OnceFunc(func() {
+		replica := a.greeting.GetReplicaId()
+		watching.Go(func() { a.leaveIfSilent(ctx, cancel, replica) })
+		go a.returnBeats(ctx)
+	})
 	for {
-		m, err := a.up.stream.Recv()
+		m, err := a.receive()
 		if err == nil {
 			err = a.take(m)
 		}
 		if err != nil {
 			return err
+		}
+		if a.greeting != nil {
+			watch()
 		}
 		if a.uplink.Load() != nil {
 			watchdog.Reset(idleTimeout)
@@ -161,16 +182,10 @@ func (a *attempt) run() (err error) {
 	}
 }
 
-func (a *attempt) register(ctx context.Context, connection *grpc.ClientConn) error {
-	request, kind := proto.CloneOf(a.request), note.New
+func (a *attempt) register(ctx context.Context) (err error) {
+	request := proto.CloneOf(a.request)
 	if a.served {
-		request.Connections, kind = nil, note.Continued // That report is old.
-	}
-	// Only the sidecar's own headers go out, never the node's.
-	outgoing := metadata.NewOutgoingContext(ctx, metadata.Pairs(note.Header, kind, note.SumsHeader, note.SumsVersion))
-	stream, err := controllerpb.NewControllerServiceClient(connection).OpenControlChannel(outgoing, grpc.MaxCallRecvMsgSize(note.MaxReplicaBytes))
-	if err != nil {
-		return err
+		request.Connections = nil // That report is old.
 	}
 	if err := a.offerMTLS(ctx, request); err != nil {
 		return err
@@ -181,7 +196,7 @@ func (a *attempt) register(ctx context.Context, connection *grpc.ClientConn) err
 		}
 	}
 	registration := &controllerpb.ControlMessage_RegisterNodeRequest{RegisterNodeRequest: request}
-	a.up = &uplink{stream: stream, listID: uuid.NewString()}
+	a.up = &uplink{stream: a.stream, announced: a.watch.Announced, listID: uuid.NewString()}
 	a.up.pass(&message{MessageId: uuid.NewString(), Payload: registration})
 	return nil
 }
@@ -191,8 +206,15 @@ func (a *attempt) take(m *message) error {
 	switch said := note.OfReplica(m.GetAck()); {
 	case said.GetEvicted():
 		return errEvicted
+	case said.GetGreeting() != nil:
+		a.greeting = said.GetGreeting()
+		return nil
+	case said.GetBeat() != nil:
+		a.takeBeat(said.GetBeat())
+		return nil
 	case said.GetTerms() != nil:
 		a.holds = true
+		a.watch.Agree(time.Duration(said.GetTerms().GetBeatMs()) * time.Millisecond)
 		a.setAttached(said.GetTerms())
 		return nil
 	case said.GetNeighbours() != nil:

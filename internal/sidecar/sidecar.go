@@ -22,6 +22,9 @@ import (
 const (
 	// maxNodeMessage bounds a message of the node, as a replica does.
 	maxNodeMessage = 64 << 20
+	// windowBytes is fixed on both sides of the sidecar. Left to gRPC, the window grows with the path,
+	// which gRPC measures by a ping for each message.
+	windowBytes = 4 << 20
 	// A frozen node is given up as soon as a replica would (protocol X8).
 	nodePingAfter, nodePingTimeout = 10 * time.Second, 5 * time.Second
 )
@@ -29,7 +32,7 @@ const (
 // Options are what a Sidecar needs.
 type Options struct {
 	// Connect prepares a connection to some replica. It is called for each attempt, so that it can
-	// read files that were renewed.
+	// read files that were renewed. Several probes may call it at once.
 	Connect func(ctx context.Context, options ...grpc.DialOption) (*grpc.ClientConn, error)
 	// Token makes the credentials of one registration. If it is nil there are none: the node's own
 	// token would open only the first session.
@@ -59,6 +62,7 @@ func New(options Options) *Sidecar { return &Sidecar{options: options, turn: mak
 // The caller chooses how the node proves itself.
 func (s *Sidecar) Serve(ctx context.Context, listener net.Listener, security grpc.ServerOption) error {
 	server := grpc.NewServer(security, grpc.MaxRecvMsgSize(maxNodeMessage), grpc.MaxConcurrentStreams(1), grpc.WaitForHandlers(true),
+		grpc.StaticStreamWindowSize(windowBytes), grpc.StaticConnWindowSize(windowBytes),
 		grpc.ConnectionTimeout(nodePingAfter), grpc.ForceServerCodecV2(budget.Codec()),
 		grpc.KeepaliveParams(keepalive.ServerParameters{Time: nodePingAfter, Timeout: nodePingTimeout}),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: time.Nanosecond, PermitWithoutStream: true}))

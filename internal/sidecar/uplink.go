@@ -20,6 +20,8 @@ type uplink struct {
 	listID string
 	names  []*controllerpb.Route
 	summed summedLists
+	// announced is told of each announcement before it is sent.
+	announced func()
 }
 
 // pass blocks while the replica does not read, until the stream ends.
@@ -40,6 +42,9 @@ func (u *uplink) pass(m *message) {
 		}
 		announce := &controllerpb.ControlMessage_ConfigCommand{ConfigCommand: &controllerpb.ConfigurationCommand{RoutesToSet: u.names}}
 		m, u.names = &message{MessageId: uuid.NewString(), Payload: announce}, nil
+	}
+	if m.GetConfigCommand() != nil {
+		u.announced()
 	}
 	_ = u.stream.Send(m) // The attempt's reader learns why the stream has ended.
 }

@@ -224,6 +224,10 @@ type SidecarNote struct {
 	// To the sidecar, in a request for the route list. The last chunk of the answer carries the sums.
 	SumRoutes *SumRoutes `protobuf:"bytes,8,opt,name=sum_routes,json=sumRoutes,proto3" json:"sum_routes,omitempty"`
 	RouteSums *RouteSums `protobuf:"bytes,9,opt,name=route_sums,json=routeSums,proto3" json:"route_sums,omitempty"`
+	// To a sidecar that understands beats, in the first message of a stream.
+	Greeting *Greeting `protobuf:"bytes,10,opt,name=greeting,proto3" json:"greeting,omitempty"`
+	// To such a sidecar, which sends the stamp back.
+	Beat *Beat `protobuf:"bytes,11,opt,name=beat,proto3" json:"beat,omitempty"`
 	// To the replica, in the registration and after each change.
 	Report *SidecarReport `protobuf:"bytes,13,opt,name=report,proto3" json:"report,omitempty"`
 	// To a sidecar that has sent a report. Each list replaces the one before.
@@ -321,6 +325,20 @@ func (x *SidecarNote) GetSumRoutes() *SumRoutes {
 func (x *SidecarNote) GetRouteSums() *RouteSums {
 	if x != nil {
 		return x.RouteSums
+	}
+	return nil
+}
+
+func (x *SidecarNote) GetGreeting() *Greeting {
+	if x != nil {
+		return x.Greeting
+	}
+	return nil
+}
+
+func (x *SidecarNote) GetBeat() *Beat {
+	if x != nil {
+		return x.Beat
 	}
 	return nil
 }
@@ -636,6 +654,7 @@ type HoldTerms struct {
 	state           protoimpl.MessageState `protogen:"open.v1"`
 	HoldMs          uint64                 `protobuf:"varint,1,opt,name=hold_ms,json=holdMs,proto3" json:"hold_ms,omitempty"`                            // how long the sidecar may be alone; 0: no limit
 	ListsNeighbours bool                   `protobuf:"varint,2,opt,name=lists_neighbours,json=listsNeighbours,proto3" json:"lists_neighbours,omitempty"` // The cluster is new enough to answer the sidecar's MTLSOffer.
+	BeatMs          uint32                 `protobuf:"varint,3,opt,name=beat_ms,json=beatMs,proto3" json:"beat_ms,omitempty"`                            // the time between two beats; 0: the replica sends none
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -684,6 +703,127 @@ func (x *HoldTerms) GetListsNeighbours() bool {
 	return false
 }
 
+func (x *HoldTerms) GetBeatMs() uint32 {
+	if x != nil {
+		return x.BeatMs
+	}
+	return 0
+}
+
+// Greeting says which replica a stream has reached (protocol H8).
+type Greeting struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	ReplicaId     string                 `protobuf:"bytes,1,opt,name=replica_id,json=replicaId,proto3" json:"replica_id,omitempty"`
+	Ready         bool                   `protobuf:"varint,2,opt,name=ready,proto3" json:"ready,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Greeting) Reset() {
+	*x = Greeting{}
+	mi := &file_proto_slimcp_v1_sidecar_proto_msgTypes[9]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Greeting) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Greeting) ProtoMessage() {}
+
+func (x *Greeting) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_slimcp_v1_sidecar_proto_msgTypes[9]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Greeting.ProtoReflect.Descriptor instead.
+func (*Greeting) Descriptor() ([]byte, []int) {
+	return file_proto_slimcp_v1_sidecar_proto_rawDescGZIP(), []int{9}
+}
+
+func (x *Greeting) GetReplicaId() string {
+	if x != nil {
+		return x.ReplicaId
+	}
+	return ""
+}
+
+func (x *Greeting) GetReady() bool {
+	if x != nil {
+		return x.Ready
+	}
+	return false
+}
+
+// Beat shows that the other end of a stream lives (protocol H8).
+type Beat struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Stamp         uint32                 `protobuf:"varint,1,opt,name=stamp,proto3" json:"stamp,omitempty"`                                  // Only the replica knows what it means.
+	RoundTripMs   uint32                 `protobuf:"varint,2,opt,name=round_trip_ms,json=roundTripMs,proto3" json:"round_trip_ms,omitempty"` // as the replica has measured it with earlier beats
+	Last          bool                   `protobuf:"varint,3,opt,name=last,proto3" json:"last,omitempty"`                                    // No beat follows, unless the node announces something.
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Beat) Reset() {
+	*x = Beat{}
+	mi := &file_proto_slimcp_v1_sidecar_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Beat) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Beat) ProtoMessage() {}
+
+func (x *Beat) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_slimcp_v1_sidecar_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Beat.ProtoReflect.Descriptor instead.
+func (*Beat) Descriptor() ([]byte, []int) {
+	return file_proto_slimcp_v1_sidecar_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *Beat) GetStamp() uint32 {
+	if x != nil {
+		return x.Stamp
+	}
+	return 0
+}
+
+func (x *Beat) GetRoundTripMs() uint32 {
+	if x != nil {
+		return x.RoundTripMs
+	}
+	return 0
+}
+
+func (x *Beat) GetLast() bool {
+	if x != nil {
+		return x.Last
+	}
+	return false
+}
+
 // PingStep makes an application with a name, unless it exists. That answers pings for half a minute.
 type PingStep struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -698,7 +838,7 @@ type PingStep struct {
 
 func (x *PingStep) Reset() {
 	*x = PingStep{}
-	mi := &file_proto_slimcp_v1_sidecar_proto_msgTypes[9]
+	mi := &file_proto_slimcp_v1_sidecar_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -710,7 +850,7 @@ func (x *PingStep) String() string {
 func (*PingStep) ProtoMessage() {}
 
 func (x *PingStep) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_sidecar_proto_msgTypes[9]
+	mi := &file_proto_slimcp_v1_sidecar_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -723,7 +863,7 @@ func (x *PingStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PingStep.ProtoReflect.Descriptor instead.
 func (*PingStep) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_sidecar_proto_rawDescGZIP(), []int{9}
+	return file_proto_slimcp_v1_sidecar_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *PingStep) GetName() *v1.Name {
@@ -764,7 +904,7 @@ type PingResult struct {
 
 func (x *PingResult) Reset() {
 	*x = PingResult{}
-	mi := &file_proto_slimcp_v1_sidecar_proto_msgTypes[10]
+	mi := &file_proto_slimcp_v1_sidecar_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -776,7 +916,7 @@ func (x *PingResult) String() string {
 func (*PingResult) ProtoMessage() {}
 
 func (x *PingResult) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_sidecar_proto_msgTypes[10]
+	mi := &file_proto_slimcp_v1_sidecar_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -789,7 +929,7 @@ func (x *PingResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PingResult.ProtoReflect.Descriptor instead.
 func (*PingResult) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_sidecar_proto_rawDescGZIP(), []int{10}
+	return file_proto_slimcp_v1_sidecar_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *PingResult) GetProblem() string {
@@ -825,7 +965,7 @@ const file_proto_slimcp_v1_sidecar_proto_rawDesc = "" +
 	"\x04sent\x18\x05 \x01(\rR\x04sent\x12$\n" +
 	"\x0eround_trips_us\x18\x06 \x03(\rR\froundTripsUs\x12\x14\n" +
 	"\x05lines\x18\a \x03(\tR\x05lines\x12.\n" +
-	"\bfindings\x18\b \x03(\v2\x12.slimcp.v1.FindingR\bfindings\"\x85\x04\n" +
+	"\bfindings\x18\b \x03(\v2\x12.slimcp.v1.FindingR\bfindings\"\xdb\x04\n" +
 	"\vSidecarNote\x12*\n" +
 	"\x05terms\x18\x01 \x01(\v2\x14.slimcp.v1.HoldTermsR\x05terms\x12\x18\n" +
 	"\aevicted\x18\x02 \x01(\bR\aevicted\x12\x1b\n" +
@@ -840,7 +980,10 @@ const file_proto_slimcp_v1_sidecar_proto_rawDesc = "" +
 	"\n" +
 	"sum_routes\x18\b \x01(\v2\x14.slimcp.v1.SumRoutesR\tsumRoutes\x123\n" +
 	"\n" +
-	"route_sums\x18\t \x01(\v2\x14.slimcp.v1.RouteSumsR\trouteSums\x120\n" +
+	"route_sums\x18\t \x01(\v2\x14.slimcp.v1.RouteSumsR\trouteSums\x12/\n" +
+	"\bgreeting\x18\n" +
+	" \x01(\v2\x13.slimcp.v1.GreetingR\bgreeting\x12#\n" +
+	"\x04beat\x18\v \x01(\v2\x0f.slimcp.v1.BeatR\x04beat\x120\n" +
 	"\x06report\x18\r \x01(\v2\x18.slimcp.v1.SidecarReportR\x06report\x122\n" +
 	"\breplicas\x18\x0e \x01(\v2\x16.slimcp.v1.ReplicaListR\breplicas\"Z\n" +
 	"\tSumRoutes\x120\n" +
@@ -862,10 +1005,19 @@ const file_proto_slimcp_v1_sidecar_proto_rawDesc = "" +
 	"\x04keys\x18\x02 \x03(\fR\x04keys\x12\x14\n" +
 	"\x05hosts\x18\x03 \x03(\tR\x05hosts\x12'\n" +
 	"\x0fkeys_incomplete\x18\x04 \x01(\bR\x0ekeysIncomplete\x12\x1c\n" +
-	"\tevictions\x18\x05 \x01(\x04R\tevictions\"O\n" +
+	"\tevictions\x18\x05 \x01(\x04R\tevictions\"h\n" +
 	"\tHoldTerms\x12\x17\n" +
 	"\ahold_ms\x18\x01 \x01(\x04R\x06holdMs\x12)\n" +
-	"\x10lists_neighbours\x18\x02 \x01(\bR\x0flistsNeighbours\"\x8a\x01\n" +
+	"\x10lists_neighbours\x18\x02 \x01(\bR\x0flistsNeighbours\x12\x17\n" +
+	"\abeat_ms\x18\x03 \x01(\rR\x06beatMs\"?\n" +
+	"\bGreeting\x12\x1d\n" +
+	"\n" +
+	"replica_id\x18\x01 \x01(\tR\treplicaId\x12\x14\n" +
+	"\x05ready\x18\x02 \x01(\bR\x05ready\"T\n" +
+	"\x04Beat\x12\x14\n" +
+	"\x05stamp\x18\x01 \x01(\rR\x05stamp\x12\"\n" +
+	"\rround_trip_ms\x18\x02 \x01(\rR\vroundTripMs\x12\x12\n" +
+	"\x04last\x18\x03 \x01(\bR\x04last\"\x8a\x01\n" +
 	"\bPingStep\x12,\n" +
 	"\x04name\x18\x01 \x01(\v2\x18.dataplane.proto.v1.NameR\x04name\x12(\n" +
 	"\x02to\x18\x02 \x01(\v2\x18.dataplane.proto.v1.NameR\x02to\x12\x14\n" +
@@ -890,7 +1042,7 @@ func file_proto_slimcp_v1_sidecar_proto_rawDescGZIP() []byte {
 	return file_proto_slimcp_v1_sidecar_proto_rawDescData
 }
 
-var file_proto_slimcp_v1_sidecar_proto_msgTypes = make([]protoimpl.MessageInfo, 11)
+var file_proto_slimcp_v1_sidecar_proto_msgTypes = make([]protoimpl.MessageInfo, 13)
 var file_proto_slimcp_v1_sidecar_proto_goTypes = []any{
 	(*PingRequest)(nil),   // 0: slimcp.v1.PingRequest
 	(*PingResponse)(nil),  // 1: slimcp.v1.PingResponse
@@ -901,40 +1053,44 @@ var file_proto_slimcp_v1_sidecar_proto_goTypes = []any{
 	(*NeighbourList)(nil), // 6: slimcp.v1.NeighbourList
 	(*Neighbour)(nil),     // 7: slimcp.v1.Neighbour
 	(*HoldTerms)(nil),     // 8: slimcp.v1.HoldTerms
-	(*PingStep)(nil),      // 9: slimcp.v1.PingStep
-	(*PingResult)(nil),    // 10: slimcp.v1.PingResult
-	(*Finding)(nil),       // 11: slimcp.v1.Finding
-	(*SidecarReport)(nil), // 12: slimcp.v1.SidecarReport
-	(*ReplicaList)(nil),   // 13: slimcp.v1.ReplicaList
-	(*DigestRequest)(nil), // 14: slimcp.v1.DigestRequest
-	(*Digest)(nil),        // 15: slimcp.v1.Digest
-	(*PeerSums)(nil),      // 16: slimcp.v1.PeerSums
-	(*v1.Name)(nil),       // 17: dataplane.proto.v1.Name
+	(*Greeting)(nil),      // 9: slimcp.v1.Greeting
+	(*Beat)(nil),          // 10: slimcp.v1.Beat
+	(*PingStep)(nil),      // 11: slimcp.v1.PingStep
+	(*PingResult)(nil),    // 12: slimcp.v1.PingResult
+	(*Finding)(nil),       // 13: slimcp.v1.Finding
+	(*SidecarReport)(nil), // 14: slimcp.v1.SidecarReport
+	(*ReplicaList)(nil),   // 15: slimcp.v1.ReplicaList
+	(*DigestRequest)(nil), // 16: slimcp.v1.DigestRequest
+	(*Digest)(nil),        // 17: slimcp.v1.Digest
+	(*PeerSums)(nil),      // 18: slimcp.v1.PeerSums
+	(*v1.Name)(nil),       // 19: dataplane.proto.v1.Name
 }
 var file_proto_slimcp_v1_sidecar_proto_depIdxs = []int32{
-	11, // 0: slimcp.v1.PingResponse.findings:type_name -> slimcp.v1.Finding
+	13, // 0: slimcp.v1.PingResponse.findings:type_name -> slimcp.v1.Finding
 	8,  // 1: slimcp.v1.SidecarNote.terms:type_name -> slimcp.v1.HoldTerms
-	9,  // 2: slimcp.v1.SidecarNote.ping:type_name -> slimcp.v1.PingStep
-	10, // 3: slimcp.v1.SidecarNote.ping_result:type_name -> slimcp.v1.PingResult
+	11, // 2: slimcp.v1.SidecarNote.ping:type_name -> slimcp.v1.PingStep
+	12, // 3: slimcp.v1.SidecarNote.ping_result:type_name -> slimcp.v1.PingResult
 	5,  // 4: slimcp.v1.SidecarNote.mtls:type_name -> slimcp.v1.MTLSOffer
 	6,  // 5: slimcp.v1.SidecarNote.neighbours:type_name -> slimcp.v1.NeighbourList
 	3,  // 6: slimcp.v1.SidecarNote.sum_routes:type_name -> slimcp.v1.SumRoutes
 	4,  // 7: slimcp.v1.SidecarNote.route_sums:type_name -> slimcp.v1.RouteSums
-	12, // 8: slimcp.v1.SidecarNote.report:type_name -> slimcp.v1.SidecarReport
-	13, // 9: slimcp.v1.SidecarNote.replicas:type_name -> slimcp.v1.ReplicaList
-	14, // 10: slimcp.v1.SumRoutes.digest:type_name -> slimcp.v1.DigestRequest
-	15, // 11: slimcp.v1.RouteSums.digest:type_name -> slimcp.v1.Digest
-	16, // 12: slimcp.v1.RouteSums.peers:type_name -> slimcp.v1.PeerSums
-	7,  // 13: slimcp.v1.NeighbourList.neighbours:type_name -> slimcp.v1.Neighbour
-	17, // 14: slimcp.v1.PingStep.name:type_name -> dataplane.proto.v1.Name
-	17, // 15: slimcp.v1.PingStep.to:type_name -> dataplane.proto.v1.Name
-	0,  // 16: slimcp.v1.SidecarService.Ping:input_type -> slimcp.v1.PingRequest
-	1,  // 17: slimcp.v1.SidecarService.Ping:output_type -> slimcp.v1.PingResponse
-	17, // [17:18] is the sub-list for method output_type
-	16, // [16:17] is the sub-list for method input_type
-	16, // [16:16] is the sub-list for extension type_name
-	16, // [16:16] is the sub-list for extension extendee
-	0,  // [0:16] is the sub-list for field type_name
+	9,  // 8: slimcp.v1.SidecarNote.greeting:type_name -> slimcp.v1.Greeting
+	10, // 9: slimcp.v1.SidecarNote.beat:type_name -> slimcp.v1.Beat
+	14, // 10: slimcp.v1.SidecarNote.report:type_name -> slimcp.v1.SidecarReport
+	15, // 11: slimcp.v1.SidecarNote.replicas:type_name -> slimcp.v1.ReplicaList
+	16, // 12: slimcp.v1.SumRoutes.digest:type_name -> slimcp.v1.DigestRequest
+	17, // 13: slimcp.v1.RouteSums.digest:type_name -> slimcp.v1.Digest
+	18, // 14: slimcp.v1.RouteSums.peers:type_name -> slimcp.v1.PeerSums
+	7,  // 15: slimcp.v1.NeighbourList.neighbours:type_name -> slimcp.v1.Neighbour
+	19, // 16: slimcp.v1.PingStep.name:type_name -> dataplane.proto.v1.Name
+	19, // 17: slimcp.v1.PingStep.to:type_name -> dataplane.proto.v1.Name
+	0,  // 18: slimcp.v1.SidecarService.Ping:input_type -> slimcp.v1.PingRequest
+	1,  // 19: slimcp.v1.SidecarService.Ping:output_type -> slimcp.v1.PingResponse
+	19, // [19:20] is the sub-list for method output_type
+	18, // [18:19] is the sub-list for method input_type
+	18, // [18:18] is the sub-list for extension type_name
+	18, // [18:18] is the sub-list for extension extendee
+	0,  // [0:18] is the sub-list for field type_name
 }
 
 func init() { file_proto_slimcp_v1_sidecar_proto_init() }
@@ -951,7 +1107,7 @@ func file_proto_slimcp_v1_sidecar_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_slimcp_v1_sidecar_proto_rawDesc), len(file_proto_slimcp_v1_sidecar_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   11,
+			NumMessages:   13,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -1,0 +1,105 @@
+package heartbeat
+
+import (
+	"context"
+	"net"
+	"time"
+
+	"google.golang.org/grpc/credentials"
+)
+
+// On a slow line a beat may wait for many seconds behind a long message. So the watch is told of each
+// byte, and not only of whole messages.
+//
+// But a proxy that terminates HTTP/2 sends frames of its own, such as window updates, also when the
+// replica behind it is dead. So a byte counts while it is still encrypted, and afterwards only if it
+// belongs to a DATA frame.
+
+// Wrap returns credentials whose connections tell the watch what arrives.
+func (w *Watch) Wrap(inner credentials.TransportCredentials) credentials.TransportCredentials {
+	return watchedCredentials{inner, w}
+}
+
+type watchedCredentials struct {
+	credentials.TransportCredentials
+	watch *Watch
+}
+
+// ClientHandshake implements credentials.TransportCredentials.
+func (c watchedCredentials) ClientHandshake(ctx context.Context, authority string, socket net.Conn) (net.Conn, credentials.AuthInfo, error) {
+	secured, info, err := c.TransportCredentials.ClientHandshake(ctx, authority, encryptedConn{socket, c.watch})
+	if err != nil {
+		return nil, nil, err
+	}
+	return &decryptedConn{Conn: secured, socket: socket, watch: c.watch}, info, nil
+}
+
+// Clone implements credentials.TransportCredentials.
+func (c watchedCredentials) Clone() credentials.TransportCredentials {
+	return c.watch.Wrap(c.TransportCredentials.Clone())
+}
+
+// encryptedConn is the connection below TLS.
+type encryptedConn struct {
+	net.Conn
+	watch *Watch
+}
+
+func (c encryptedConn) Read(p []byte) (int, error) {
+	n, err := c.Conn.Read(p)
+	if n > 0 {
+		c.watch.setArriving(time.Now())
+	}
+	return n, err
+}
+
+// decryptedConn is the connection above TLS. One goroutine reads it.
+type decryptedConn struct {
+	net.Conn
+	// socket is nil once its timeout is lifted.
+	socket net.Conn
+	watch  *Watch
+	frames frames
+}
+
+func (c *decryptedConn) Read(p []byte) (int, error) {
+	n, err := c.Conn.Read(p)
+	if c.frames.hasData(p[:n]) {
+		c.watch.Heard()
+	}
+	c.watch.setArriving(time.Time{})
+	if c.socket != nil && c.watch.agreed() {
+		// gRPC has the kernel end a connection whose bytes stay unacknowledged for as long as a ping
+		// may take. With a beat always under way, that would cut each line that stalls for 3 s.
+		liftUserTimeout(c.socket)
+		c.socket = nil
+	}
+	return n, err
+}
+
+// An HTTP/2 frame begins with three bytes of length, one of type, and five more (RFC 9113, section 4.1).
+const frameHeaderBytes, frameTypeAt, frameTypeData = 9, 3, 0
+
+// frames follows the borders of the frames that a server sends.
+type frames struct {
+	header [frameHeaderBytes]byte
+	// filled counts the bytes of the next header, and left those that remain of the present frame.
+	filled, left int
+}
+
+// hasData takes the next bytes of the connection, and reports whether any is payload of a DATA frame.
+func (f *frames) hasData(p []byte) (found bool) {
+	for len(p) > 0 {
+		if f.left > 0 {
+			n := min(f.left, len(p))
+			f.left, p = f.left-n, p[n:]
+			found = found || f.header[frameTypeAt] == frameTypeData
+			continue
+		}
+		n := copy(f.header[f.filled:], p)
+		if f.filled, p = f.filled+n, p[n:]; f.filled == frameHeaderBytes {
+			f.filled, f.left = 0, int(f.header[0])<<16|int(f.header[1])<<8|int(f.header[2])
+		}
+	}
+	return found
+}

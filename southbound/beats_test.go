@@ -1,0 +1,120 @@
+package southbound_test
+
+import (
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/slim-cp/slim-cp/internal/sidecar/note"
+	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/southbound"
+)
+
+var withBeats = []string{note.Header, note.New, note.BeatsHeader, note.BeatsVersion}
+
+// behindSidecar registers a node on a stream with these headers.
+func (r *rig) behindSidecar(group string, headers []string, details ...*controllerpb.ConnectionDetails) *node {
+	n := r.open(true, headers...)
+	n.send(registerMessage(request(group, "1", details...)))
+	synctest.Wait()
+	return n
+}
+
+// beatsWithin spells what comes within some seconds: "T" for terms that promise beats, "b" for a beat,
+// and "l" for one that is marked as the last. Commands are answered, and a list of routes is not.
+func (n *node) beatsWithin(seconds int) (spelt string) {
+	for range seconds {
+		<-time.After(time.Second)
+		for synctest.Wait(); len(n.inbox) > 0; {
+			m := <-n.inbox
+			switch said := note.OfReplica(m.GetAck()); {
+			case said.GetTerms().GetBeatMs() > 0:
+				spelt += "T"
+			case said.GetBeat().GetLast():
+				spelt += "l"
+			case said.GetBeat() != nil:
+				spelt += "b"
+			case m.GetConfigCommand() != nil || m.GetConnectionListRequest() != nil:
+				n.answer(m)
+			}
+		}
+	}
+	return spelt
+}
+
+func (n *node) expectBeats(seconds int, want string) {
+	n.t.Helper()
+	if got := n.beatsWithin(seconds); got != want {
+		n.t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+func TestBeatsFollowARegistrationAndEachAnnouncement(t *testing.T) {
+	run(t, func(_ *testing.T, r *rig) {
+		n := r.behindSidecar("a", withBeats)
+		n.expectBeats(10, "Tbbl")
+		n.announce("x")
+		n.expectBeats(2, "bb")
+		n.withdraw("x")
+		n.expectBeats(10, "bbl")
+	})
+}
+
+func TestGatewayHasBeatsAllTheTimeUnlessItsSidecarIsOld(t *testing.T) {
+	run(t, func(_ *testing.T, r *rig) {
+		r.join("hub", "1", external("hub.example.org:443"))
+		gateway, old := r.behindSidecar("a", withBeats), r.behindSidecar("b", []string{note.Header, note.New})
+		gateway.expectBeats(8, "Tbbbbbbbb")
+		old.announce("x")
+		old.expectBeats(5, "")
+	})
+}
+
+func TestBeatsGoOnWhileAListMayHideAnAnnouncement(t *testing.T) {
+	run(t, func(_ *testing.T, r *rig) {
+		n := r.behindSidecar("a", withBeats)
+		n.expectBeats(5, "Tbbl")
+		r.call(southbound.Call{NodeID: "a/1", Session: r.session("a/1"), Term: 1, ListRoutes: true})
+		n.expectBeats(5, "bbbbb")
+	})
+}
+
+func TestBeatTellsTheRoundTripOfAnEarlierOne(t *testing.T) {
+	run(t, func(t *testing.T, r *rig) {
+		n := r.behindSidecar("a", withBeats)
+		nextBeat := func() (beat *slimcppb.Beat) {
+			for beat == nil {
+				beat = note.OfReplica((<-n.inbox).GetAck()).GetBeat()
+			}
+			return beat
+		}
+		first := nextBeat()
+		<-time.After(300 * time.Millisecond)
+		n.send(note.Message(&slimcppb.SidecarNote{Beat: first}))
+		if second := nextBeat(); second.GetRoundTripMs() != 300 {
+			t.Errorf("the second beat is %v", second)
+		}
+	})
+}
+
+func TestProbeIsGreetedAndRegistersNothing(t *testing.T) {
+	var ready atomic.Bool
+	runWith(t, southbound.Options{Ready: ready.Load}, func(t *testing.T, r *rig) {
+		before := r.replica.store.View().Index()
+		greeted := func(headers ...string) *controllerpb.Ack { return r.open(true, headers...).next().GetAck() }
+		for _, want := range []bool{false, true} {
+			ready.Store(want)
+			if greeting := note.OfReplica(greeted(withBeats...)).GetGreeting(); greeting.GetReplicaId() != "cp-1" || greeting.GetReady() != want {
+				t.Errorf("the greeting is %v, want ready: %t", greeting, want)
+			}
+		}
+		if ack := greeted(); !ack.GetSuccess() || note.OfReplica(ack) != nil {
+			t.Errorf("a node without a sidecar is greeted with %v", ack)
+		}
+		if index := r.replica.store.View().Index(); index != before {
+			t.Errorf("the log has grown from %d to %d", before, index)
+		}
+	})
+}

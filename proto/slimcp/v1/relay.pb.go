@@ -979,7 +979,9 @@ type RelayCall struct {
 	// Of a brief route list. A replica that does not know it sends the routes.
 	Digest *DigestRequest `protobuf:"bytes,10,opt,name=digest,proto3" json:"digest,omitempty"`
 	// Of a brief route list: the seed of the answer's PeerSums; 0: none are wanted.
-	PeerSeed      uint64 `protobuf:"fixed64,11,opt,name=peer_seed,json=peerSeed,proto3" json:"peer_seed,omitempty"`
+	PeerSeed uint64 `protobuf:"fixed64,11,opt,name=peer_seed,json=peerSeed,proto3" json:"peer_seed,omitempty"`
+	// Of a list of connections. A replica that does not know it sends no recall.
+	Recall        *RecallRequest `protobuf:"bytes,12,opt,name=recall,proto3" json:"recall,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1089,6 +1091,13 @@ func (x *RelayCall) GetPeerSeed() uint64 {
 		return x.PeerSeed
 	}
 	return 0
+}
+
+func (x *RelayCall) GetRecall() *RecallRequest {
+	if x != nil {
+		return x.Recall
+	}
+	return nil
 }
 
 // DigestRequest asks for sums in place of the routes over links (protocol C15).
@@ -1271,6 +1280,7 @@ type RelayAnswer struct {
 	AllRoutesDone bool      `protobuf:"varint,11,opt,name=all_routes_done,json=allRoutesDone,proto3" json:"all_routes_done,omitempty"`
 	Digest        *Digest   `protobuf:"bytes,12,opt,name=digest,proto3" json:"digest,omitempty"`
 	PeerSums      *PeerSums `protobuf:"bytes,13,opt,name=peer_sums,json=peerSums,proto3" json:"peer_sums,omitempty"`
+	Recall        *Recall   `protobuf:"bytes,14,opt,name=recall,proto3" json:"recall,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1396,11 +1406,18 @@ func (x *RelayAnswer) GetPeerSums() *PeerSums {
 	return nil
 }
 
+func (x *RelayAnswer) GetRecall() *Recall {
+	if x != nil {
+		return x.Recall
+	}
+	return nil
+}
+
 var File_proto_slimcp_v1_relay_proto protoreflect.FileDescriptor
 
 const file_proto_slimcp_v1_relay_proto_rawDesc = "" +
 	"\n" +
-	"\x1bproto/slimcp/v1/relay.proto\x12\tslimcp.v1\x1a$proto/controller/v1/controller.proto\x1a\x1bproto/slimcp/v1/types.proto\"\xd6\x02\n" +
+	"\x1bproto/slimcp/v1/relay.proto\x12\tslimcp.v1\x1a$proto/controller/v1/controller.proto\x1a\x1cproto/slimcp/v1/ledger.proto\x1a\x1bproto/slimcp/v1/types.proto\"\xd6\x02\n" +
 	"\n" +
 	"RelayEvent\x12+\n" +
 	"\x06attach\x18\x01 \x01(\v2\x11.slimcp.v1.AttachH\x00R\x06attach\x12/\n" +
@@ -1450,7 +1467,7 @@ const file_proto_slimcp_v1_relay_proto_rawDesc = "" +
 	"\acounter\x18\x02 \x01(\x04R\acounter\"A\n" +
 	"\fSessionBurst\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x18\n" +
-	"\acounter\x18\x02 \x01(\x04R\acounter\"\xed\x02\n" +
+	"\acounter\x18\x02 \x01(\x04R\acounter\"\x9f\x03\n" +
 	"\tRelayCall\x12\x17\n" +
 	"\acall_id\x18\x01 \x01(\x04R\x06callId\x12'\n" +
 	"\x04kind\x18\x02 \x01(\x0e2\x13.slimcp.v1.CallKindR\x04kind\x12\x12\n" +
@@ -1464,7 +1481,8 @@ const file_proto_slimcp_v1_relay_proto_rawDesc = "" +
 	"\x05brief\x18\t \x01(\bR\x05brief\x120\n" +
 	"\x06digest\x18\n" +
 	" \x01(\v2\x18.slimcp.v1.DigestRequestR\x06digest\x12\x1b\n" +
-	"\tpeer_seed\x18\v \x01(\x06R\bpeerSeed\"9\n" +
+	"\tpeer_seed\x18\v \x01(\x06R\bpeerSeed\x120\n" +
+	"\x06recall\x18\f \x01(\v2\x18.slimcp.v1.RecallRequestR\x06recall\"9\n" +
 	"\rDigestRequest\x12\x12\n" +
 	"\x04seed\x18\x01 \x01(\x06R\x04seed\x12\x14\n" +
 	"\x05names\x18\x02 \x03(\fR\x05names\">\n" +
@@ -1477,7 +1495,7 @@ const file_proto_slimcp_v1_relay_proto_rawDesc = "" +
 	"\n" +
 	"HeardEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\x06R\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x06R\x05value:\x028\x01\"\x9e\x04\n" +
+	"\x05value\x18\x02 \x01(\x06R\x05value:\x028\x01\"\xc9\x04\n" +
 	"\vRelayAnswer\x12\x14\n" +
 	"\x05token\x18\x01 \x01(\tR\x05token\x12\x17\n" +
 	"\acall_id\x18\x02 \x01(\x04R\x06callId\x12*\n" +
@@ -1493,7 +1511,8 @@ const file_proto_slimcp_v1_relay_proto_rawDesc = "" +
 	" \x01(\v2\x0f.slimcp.v1.PartR\x04part\x12&\n" +
 	"\x0fall_routes_done\x18\v \x01(\bR\rallRoutesDone\x12)\n" +
 	"\x06digest\x18\f \x01(\v2\x11.slimcp.v1.DigestR\x06digest\x120\n" +
-	"\tpeer_sums\x18\r \x01(\v2\x13.slimcp.v1.PeerSumsR\bpeerSums*\xb9\x01\n" +
+	"\tpeer_sums\x18\r \x01(\v2\x13.slimcp.v1.PeerSumsR\bpeerSums\x12)\n" +
+	"\x06recall\x18\x0e \x01(\v2\x11.slimcp.v1.RecallR\x06recall*\xb9\x01\n" +
 	"\bCallKind\x12\x19\n" +
 	"\x15CALL_KIND_UNSPECIFIED\x10\x00\x12\x15\n" +
 	"\x11CALL_KIND_COMMAND\x10\x01\x12\x1e\n" +
@@ -1554,9 +1573,11 @@ var file_proto_slimcp_v1_relay_proto_goTypes = []any{
 	nil,                                // 19: slimcp.v1.PeerSums.HeardEntry
 	(*Part)(nil),                       // 20: slimcp.v1.Part
 	(*SessionName)(nil),                // 21: slimcp.v1.SessionName
-	(*v1.ConfigurationCommandAck)(nil), // 22: controller.proto.v1.ConfigurationCommandAck
-	(*v1.ConnectionEntry)(nil),         // 23: controller.proto.v1.ConnectionEntry
-	(*v1.RouteEntry)(nil),              // 24: controller.proto.v1.RouteEntry
+	(*RecallRequest)(nil),              // 22: slimcp.v1.RecallRequest
+	(*v1.ConfigurationCommandAck)(nil), // 23: controller.proto.v1.ConfigurationCommandAck
+	(*v1.ConnectionEntry)(nil),         // 24: controller.proto.v1.ConnectionEntry
+	(*v1.RouteEntry)(nil),              // 25: controller.proto.v1.RouteEntry
+	(*Recall)(nil),                     // 26: slimcp.v1.Recall
 }
 var file_proto_slimcp_v1_relay_proto_depIdxs = []int32{
 	4,  // 0: slimcp.v1.RelayEvent.attach:type_name -> slimcp.v1.Attach
@@ -1574,23 +1595,25 @@ var file_proto_slimcp_v1_relay_proto_depIdxs = []int32{
 	0,  // 12: slimcp.v1.RelayCall.kind:type_name -> slimcp.v1.CallKind
 	21, // 13: slimcp.v1.RelayCall.session:type_name -> slimcp.v1.SessionName
 	15, // 14: slimcp.v1.RelayCall.digest:type_name -> slimcp.v1.DigestRequest
-	19, // 15: slimcp.v1.PeerSums.heard:type_name -> slimcp.v1.PeerSums.HeardEntry
-	1,  // 16: slimcp.v1.RelayAnswer.error:type_name -> slimcp.v1.CallError
-	22, // 17: slimcp.v1.RelayAnswer.ack:type_name -> controller.proto.v1.ConfigurationCommandAck
-	23, // 18: slimcp.v1.RelayAnswer.connections:type_name -> controller.proto.v1.ConnectionEntry
-	24, // 19: slimcp.v1.RelayAnswer.routes:type_name -> controller.proto.v1.RouteEntry
-	20, // 20: slimcp.v1.RelayAnswer.part:type_name -> slimcp.v1.Part
-	16, // 21: slimcp.v1.RelayAnswer.digest:type_name -> slimcp.v1.Digest
-	17, // 22: slimcp.v1.RelayAnswer.peer_sums:type_name -> slimcp.v1.PeerSums
-	2,  // 23: slimcp.v1.RelayService.Events:input_type -> slimcp.v1.RelayEvent
-	18, // 24: slimcp.v1.RelayService.Calls:input_type -> slimcp.v1.RelayAnswer
-	3,  // 25: slimcp.v1.RelayService.Events:output_type -> slimcp.v1.RelaySignal
-	14, // 26: slimcp.v1.RelayService.Calls:output_type -> slimcp.v1.RelayCall
-	25, // [25:27] is the sub-list for method output_type
-	23, // [23:25] is the sub-list for method input_type
-	23, // [23:23] is the sub-list for extension type_name
-	23, // [23:23] is the sub-list for extension extendee
-	0,  // [0:23] is the sub-list for field type_name
+	22, // 15: slimcp.v1.RelayCall.recall:type_name -> slimcp.v1.RecallRequest
+	19, // 16: slimcp.v1.PeerSums.heard:type_name -> slimcp.v1.PeerSums.HeardEntry
+	1,  // 17: slimcp.v1.RelayAnswer.error:type_name -> slimcp.v1.CallError
+	23, // 18: slimcp.v1.RelayAnswer.ack:type_name -> controller.proto.v1.ConfigurationCommandAck
+	24, // 19: slimcp.v1.RelayAnswer.connections:type_name -> controller.proto.v1.ConnectionEntry
+	25, // 20: slimcp.v1.RelayAnswer.routes:type_name -> controller.proto.v1.RouteEntry
+	20, // 21: slimcp.v1.RelayAnswer.part:type_name -> slimcp.v1.Part
+	16, // 22: slimcp.v1.RelayAnswer.digest:type_name -> slimcp.v1.Digest
+	17, // 23: slimcp.v1.RelayAnswer.peer_sums:type_name -> slimcp.v1.PeerSums
+	26, // 24: slimcp.v1.RelayAnswer.recall:type_name -> slimcp.v1.Recall
+	2,  // 25: slimcp.v1.RelayService.Events:input_type -> slimcp.v1.RelayEvent
+	18, // 26: slimcp.v1.RelayService.Calls:input_type -> slimcp.v1.RelayAnswer
+	3,  // 27: slimcp.v1.RelayService.Events:output_type -> slimcp.v1.RelaySignal
+	14, // 28: slimcp.v1.RelayService.Calls:output_type -> slimcp.v1.RelayCall
+	27, // [27:29] is the sub-list for method output_type
+	25, // [25:27] is the sub-list for method input_type
+	25, // [25:25] is the sub-list for extension type_name
+	25, // [25:25] is the sub-list for extension extendee
+	0,  // [0:25] is the sub-list for field type_name
 }
 
 func init() { file_proto_slimcp_v1_relay_proto_init() }
@@ -1598,6 +1621,7 @@ func file_proto_slimcp_v1_relay_proto_init() {
 	if File_proto_slimcp_v1_relay_proto != nil {
 		return
 	}
+	file_proto_slimcp_v1_ledger_proto_init()
 	file_proto_slimcp_v1_types_proto_init()
 	file_proto_slimcp_v1_relay_proto_msgTypes[0].OneofWrappers = []any{
 		(*RelayEvent_Attach)(nil),

@@ -231,7 +231,15 @@ type SidecarNote struct {
 	// To the replica, in the registration and after each change.
 	Report *SidecarReport `protobuf:"bytes,13,opt,name=report,proto3" json:"report,omitempty"`
 	// To a sidecar that has sent a report. Each list replaces the one before.
-	Replicas      *ReplicaList `protobuf:"bytes,14,opt,name=replicas,proto3" json:"replicas,omitempty"`
+	Replicas *ReplicaList `protobuf:"bytes,14,opt,name=replicas,proto3" json:"replicas,omitempty"`
+	// To the sidecar, in a request for the connections. The last chunk of the answer carries the recall.
+	RecallRequest *RecallRequest `protobuf:"bytes,17,opt,name=recall_request,json=recallRequest,proto3" json:"recall_request,omitempty"`
+	Recall        *Recall        `protobuf:"bytes,18,opt,name=recall,proto3" json:"recall,omitempty"`
+	// To the sidecar, ahead of the answer to its registration: what the state has of the node's names.
+	KnownNames *KnownNames `protobuf:"bytes,19,opt,name=known_names,json=knownNames,proto3" json:"known_names,omitempty"`
+	// To a replica that has said so, in each notice of the node. Back to the sidecar: the log has this
+	// notice, and all before it.
+	Notice        *Notice `protobuf:"bytes,20,opt,name=notice,proto3" json:"notice,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -353,6 +361,34 @@ func (x *SidecarNote) GetReport() *SidecarReport {
 func (x *SidecarNote) GetReplicas() *ReplicaList {
 	if x != nil {
 		return x.Replicas
+	}
+	return nil
+}
+
+func (x *SidecarNote) GetRecallRequest() *RecallRequest {
+	if x != nil {
+		return x.RecallRequest
+	}
+	return nil
+}
+
+func (x *SidecarNote) GetRecall() *Recall {
+	if x != nil {
+		return x.Recall
+	}
+	return nil
+}
+
+func (x *SidecarNote) GetKnownNames() *KnownNames {
+	if x != nil {
+		return x.KnownNames
+	}
+	return nil
+}
+
+func (x *SidecarNote) GetNotice() *Notice {
+	if x != nil {
+		return x.Notice
 	}
 	return nil
 }
@@ -950,7 +986,7 @@ var File_proto_slimcp_v1_sidecar_proto protoreflect.FileDescriptor
 
 const file_proto_slimcp_v1_sidecar_proto_rawDesc = "" +
 	"\n" +
-	"\x1dproto/slimcp/v1/sidecar.proto\x12\tslimcp.v1\x1a\"proto/dataplane/v1/dataplane.proto\x1a\x1dproto/slimcp/v1/cluster.proto\x1a\x1bproto/slimcp/v1/relay.proto\x1a\x1cproto/slimcp/v1/roster.proto\"}\n" +
+	"\x1dproto/slimcp/v1/sidecar.proto\x12\tslimcp.v1\x1a\"proto/dataplane/v1/dataplane.proto\x1a\x1dproto/slimcp/v1/cluster.proto\x1a\x1cproto/slimcp/v1/ledger.proto\x1a\x1bproto/slimcp/v1/relay.proto\x1a\x1cproto/slimcp/v1/roster.proto\"}\n" +
 	"\vPingRequest\x12\x12\n" +
 	"\x04from\x18\x01 \x01(\tR\x04from\x12\x0e\n" +
 	"\x02to\x18\x02 \x01(\tR\x02to\x12\x1b\n" +
@@ -965,7 +1001,7 @@ const file_proto_slimcp_v1_sidecar_proto_rawDesc = "" +
 	"\x04sent\x18\x05 \x01(\rR\x04sent\x12$\n" +
 	"\x0eround_trips_us\x18\x06 \x03(\rR\froundTripsUs\x12\x14\n" +
 	"\x05lines\x18\a \x03(\tR\x05lines\x12.\n" +
-	"\bfindings\x18\b \x03(\v2\x12.slimcp.v1.FindingR\bfindings\"\xdb\x04\n" +
+	"\bfindings\x18\b \x03(\v2\x12.slimcp.v1.FindingR\bfindings\"\xaa\x06\n" +
 	"\vSidecarNote\x12*\n" +
 	"\x05terms\x18\x01 \x01(\v2\x14.slimcp.v1.HoldTermsR\x05terms\x12\x18\n" +
 	"\aevicted\x18\x02 \x01(\bR\aevicted\x12\x1b\n" +
@@ -985,7 +1021,12 @@ const file_proto_slimcp_v1_sidecar_proto_rawDesc = "" +
 	" \x01(\v2\x13.slimcp.v1.GreetingR\bgreeting\x12#\n" +
 	"\x04beat\x18\v \x01(\v2\x0f.slimcp.v1.BeatR\x04beat\x120\n" +
 	"\x06report\x18\r \x01(\v2\x18.slimcp.v1.SidecarReportR\x06report\x122\n" +
-	"\breplicas\x18\x0e \x01(\v2\x16.slimcp.v1.ReplicaListR\breplicas\"Z\n" +
+	"\breplicas\x18\x0e \x01(\v2\x16.slimcp.v1.ReplicaListR\breplicas\x12?\n" +
+	"\x0erecall_request\x18\x11 \x01(\v2\x18.slimcp.v1.RecallRequestR\rrecallRequest\x12)\n" +
+	"\x06recall\x18\x12 \x01(\v2\x11.slimcp.v1.RecallR\x06recall\x126\n" +
+	"\vknown_names\x18\x13 \x01(\v2\x15.slimcp.v1.KnownNamesR\n" +
+	"knownNames\x12)\n" +
+	"\x06notice\x18\x14 \x01(\v2\x11.slimcp.v1.NoticeR\x06notice\"Z\n" +
 	"\tSumRoutes\x120\n" +
 	"\x06digest\x18\x01 \x01(\v2\x18.slimcp.v1.DigestRequestR\x06digest\x12\x1b\n" +
 	"\tpeer_seed\x18\x02 \x01(\x06R\bpeerSeed\"a\n" +
@@ -1060,10 +1101,14 @@ var file_proto_slimcp_v1_sidecar_proto_goTypes = []any{
 	(*Finding)(nil),       // 13: slimcp.v1.Finding
 	(*SidecarReport)(nil), // 14: slimcp.v1.SidecarReport
 	(*ReplicaList)(nil),   // 15: slimcp.v1.ReplicaList
-	(*DigestRequest)(nil), // 16: slimcp.v1.DigestRequest
-	(*Digest)(nil),        // 17: slimcp.v1.Digest
-	(*PeerSums)(nil),      // 18: slimcp.v1.PeerSums
-	(*v1.Name)(nil),       // 19: dataplane.proto.v1.Name
+	(*RecallRequest)(nil), // 16: slimcp.v1.RecallRequest
+	(*Recall)(nil),        // 17: slimcp.v1.Recall
+	(*KnownNames)(nil),    // 18: slimcp.v1.KnownNames
+	(*Notice)(nil),        // 19: slimcp.v1.Notice
+	(*DigestRequest)(nil), // 20: slimcp.v1.DigestRequest
+	(*Digest)(nil),        // 21: slimcp.v1.Digest
+	(*PeerSums)(nil),      // 22: slimcp.v1.PeerSums
+	(*v1.Name)(nil),       // 23: dataplane.proto.v1.Name
 }
 var file_proto_slimcp_v1_sidecar_proto_depIdxs = []int32{
 	13, // 0: slimcp.v1.PingResponse.findings:type_name -> slimcp.v1.Finding
@@ -1078,19 +1123,23 @@ var file_proto_slimcp_v1_sidecar_proto_depIdxs = []int32{
 	10, // 9: slimcp.v1.SidecarNote.beat:type_name -> slimcp.v1.Beat
 	14, // 10: slimcp.v1.SidecarNote.report:type_name -> slimcp.v1.SidecarReport
 	15, // 11: slimcp.v1.SidecarNote.replicas:type_name -> slimcp.v1.ReplicaList
-	16, // 12: slimcp.v1.SumRoutes.digest:type_name -> slimcp.v1.DigestRequest
-	17, // 13: slimcp.v1.RouteSums.digest:type_name -> slimcp.v1.Digest
-	18, // 14: slimcp.v1.RouteSums.peers:type_name -> slimcp.v1.PeerSums
-	7,  // 15: slimcp.v1.NeighbourList.neighbours:type_name -> slimcp.v1.Neighbour
-	19, // 16: slimcp.v1.PingStep.name:type_name -> dataplane.proto.v1.Name
-	19, // 17: slimcp.v1.PingStep.to:type_name -> dataplane.proto.v1.Name
-	0,  // 18: slimcp.v1.SidecarService.Ping:input_type -> slimcp.v1.PingRequest
-	1,  // 19: slimcp.v1.SidecarService.Ping:output_type -> slimcp.v1.PingResponse
-	19, // [19:20] is the sub-list for method output_type
-	18, // [18:19] is the sub-list for method input_type
-	18, // [18:18] is the sub-list for extension type_name
-	18, // [18:18] is the sub-list for extension extendee
-	0,  // [0:18] is the sub-list for field type_name
+	16, // 12: slimcp.v1.SidecarNote.recall_request:type_name -> slimcp.v1.RecallRequest
+	17, // 13: slimcp.v1.SidecarNote.recall:type_name -> slimcp.v1.Recall
+	18, // 14: slimcp.v1.SidecarNote.known_names:type_name -> slimcp.v1.KnownNames
+	19, // 15: slimcp.v1.SidecarNote.notice:type_name -> slimcp.v1.Notice
+	20, // 16: slimcp.v1.SumRoutes.digest:type_name -> slimcp.v1.DigestRequest
+	21, // 17: slimcp.v1.RouteSums.digest:type_name -> slimcp.v1.Digest
+	22, // 18: slimcp.v1.RouteSums.peers:type_name -> slimcp.v1.PeerSums
+	7,  // 19: slimcp.v1.NeighbourList.neighbours:type_name -> slimcp.v1.Neighbour
+	23, // 20: slimcp.v1.PingStep.name:type_name -> dataplane.proto.v1.Name
+	23, // 21: slimcp.v1.PingStep.to:type_name -> dataplane.proto.v1.Name
+	0,  // 22: slimcp.v1.SidecarService.Ping:input_type -> slimcp.v1.PingRequest
+	1,  // 23: slimcp.v1.SidecarService.Ping:output_type -> slimcp.v1.PingResponse
+	23, // [23:24] is the sub-list for method output_type
+	22, // [22:23] is the sub-list for method input_type
+	22, // [22:22] is the sub-list for extension type_name
+	22, // [22:22] is the sub-list for extension extendee
+	0,  // [0:22] is the sub-list for field type_name
 }
 
 func init() { file_proto_slimcp_v1_sidecar_proto_init() }
@@ -1099,6 +1148,7 @@ func file_proto_slimcp_v1_sidecar_proto_init() {
 		return
 	}
 	file_proto_slimcp_v1_cluster_proto_init()
+	file_proto_slimcp_v1_ledger_proto_init()
 	file_proto_slimcp_v1_relay_proto_init()
 	file_proto_slimcp_v1_roster_proto_init()
 	type x struct{}

@@ -23,6 +23,7 @@ func cluster(to **Cluster) decode {
 			"data_dir":         filePath(&c.DataDir, "the path of a directory"),
 			"endpoint":         endpoint(&c.Endpoint),
 			"advertise":        hostPort(&c.Advertise),
+			"site_address":     optional(siteAddress(&c.SiteAddress)),
 			"insecure":         boolean(&c.Insecure),
 			"tls":              optional(func(v value) { serverTLS(&c.TLS, v, fields{"peer_identity": optional(c.PeerIdentity.decode)}) }),
 			"bootstrap_expect": integer(&c.BootstrapExpect, 0, math.MaxInt32),
@@ -117,6 +118,15 @@ func hostPort(to *string) decode {
 			return
 		}
 		*to = text
+	}
+}
+
+// siteAddress decodes an address that other machines can dial.
+func siteAddress(to *string) decode {
+	return func(v value) {
+		if hostPort(to)(v); *to != "" && isUnspecified(*to) {
+			v.fail(strconv.Quote(*to) + " is every address of a host: accepted: " + acceptedHostPort + " at which sites reach this replica")
+		}
 	}
 }
 

@@ -175,7 +175,9 @@ type Cluster struct {
 	DataDir   string
 	Endpoint  Endpoint
 	Advertise string // host:port for the other replicas
-	Insecure  bool   // plaintext
+	// SiteAddress is the host:port at which sites reach this replica. Sidecars learn it, unless it is empty.
+	SiteAddress string
+	Insecure    bool // plaintext
 	// TLS is mutual: Source is this replica's certificate towards both sides, and
 	// ClientCA vouches for the other replicas whichever side dialled.
 	TLS             ServerTLS

@@ -49,6 +49,7 @@ func Keys() []Key {
 		{"cluster.data_dir", "required", "the directory of the log; no `database` section is needed"},
 		{"cluster.endpoint", "`0.0.0.0:50053`", "where the other replicas connect"},
 		{"cluster.advertise", "the endpoint", "`HOST:PORT` by which the other replicas reach this one; required if the endpoint is every address"},
+		{"cluster.site_address", "none", "`HOST:PORT` at which sites reach this replica's southbound listener, whose certificate must have that host. [Sidecars learn it](sidecar.md#new-replicas). SIGHUP reads it again"},
 		{"cluster.tls", "required, or `insecure: true`", "as `tls` of a listener, with a certificate and a CA: replicas prove themselves to each other"},
 		{"cluster.tls.peer_identity.mode", "`warn`", "what happens to a replica whose certificate does not contain its name. `warn`: the log names it; `require`: it is refused, and a replica whose own certificate does not contain it does not start; `off`: no check"},
 		{"cluster.tls.peer_identity.names", "`[\"{name}\"]`", "DNS names or URIs, of which a replica's certificate contains one exactly; `{name}` is the name in its id"},

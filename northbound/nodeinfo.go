@@ -29,7 +29,7 @@ func (s *Service) GetNode(ctx context.Context, request *slimcppb.GetNodeRequest)
 	info := &slimcppb.NodeInfo{
 		NodeId: node.ID, Group: node.Group, State: watch.NodeState(node), FirstSeenUnixNanos: unixNanos(node.CreatedAt),
 		SinceUnixNanos: unixNanos(node.LastSession.At), Replica: fsm.ReplicaName(node.LastSession.Name.ReplicaID),
-		Endpoints: node.Endpoints(), Drain: diagnose.Drain(view, node),
+		Endpoints: node.Endpoints(), Drain: diagnose.Drain(view, node), Sidecar: s.sidecarOf(node),
 	}
 	s.addFindings(view, info)
 	if session, ok := node.CommandSession(); ok {

@@ -54,6 +54,8 @@ type Options struct {
 	// Provisional returns the full ids of the nodes whose session on this replica
 	// is not in the state yet (protocol S6). Nil: there are none.
 	Provisional func() []string
+	// Sidecars returns what the sidecar of a session says of itself, or nil. Nil: that is never known.
+	Sidecars func(fsm.SessionName) *slimcppb.SidecarReport
 	// TrustReplicas: only members of the cluster can pass calls on, so what they say of
 	// their callers counts.
 	TrustReplicas bool
@@ -86,6 +88,7 @@ type Service struct {
 	slimcppb.UnimplementedSiteServiceServer
 	slimcppb.UnimplementedSidecarServiceServer
 	slimcppb.UnimplementedAccessServiceServer
+	slimcppb.UnimplementedSidecarListServiceServer
 
 	reader        Reader
 	proposer      Proposer
@@ -94,6 +97,7 @@ type Service struct {
 	whileQuorum   func(context.Context) (context.Context, context.CancelFunc)
 	notes         func() []string
 	provisional   func() []string
+	sidecars      func(fsm.SessionName) *slimcppb.SidecarReport
 	trustReplicas bool
 	cannotInvite  string
 	redeeming     *budget.Quota
@@ -125,6 +129,7 @@ func NewService(options Options) *Service {
 		whileQuorum:   options.WhileQuorum,
 		notes:         options.Notes,
 		provisional:   options.Provisional,
+		sidecars:      options.Sidecars,
 		trustReplicas: options.TrustReplicas,
 		cannotInvite:  options.CannotInvite,
 		redeeming:     budget.NewQuota(maxRedeeming),
@@ -167,6 +172,7 @@ func (s *Service) RegisterPeerServices(registrar grpc.ServiceRegistrar) {
 func (s *Service) register(registrar grpc.ServiceRegistrar) {
 	controlplanepb.RegisterControlPlaneServiceServer(registrar, s)
 	slimcppb.RegisterSidecarServiceServer(registrar, s)
+	slimcppb.RegisterSidecarListServiceServer(registrar, s)
 	slimcppb.RegisterAccessServiceServer(registrar, s)
 	slimcppb.RegisterClusterServiceServer(registrar, s)
 	slimcppb.RegisterFleetServiceServer(registrar, s)

@@ -33,6 +33,8 @@ type Situation struct {
 	// change turns the fleet of working into the situation, unless build makes another.
 	change func(*fleet)
 	build  func(*testing.T) *fleet
+	// report is what the sidecar of Node says of itself.
+	report *slimcppb.SidecarReport
 }
 
 // Serve returns the service of a replica in the situation, and its state.
@@ -46,7 +48,14 @@ func (s Situation) Serve(t *testing.T) (*Service, *fsm.Store) {
 	if s.change != nil {
 		s.change(f)
 	}
-	return NewService(f.options()), f.store
+	options := f.options()
+	options.Sidecars = func(session fsm.SessionName) *slimcppb.SidecarReport {
+		if node, ok := f.store.View().SessionNode(session); ok && node.ID == s.Node {
+			return s.report
+		}
+		return nil
+	}
+	return NewService(options), f.store
 }
 
 const (
@@ -119,6 +128,9 @@ var admissionSituations = []Situation{{
 }, {
 	Reason: slimcppb.Reason_REASON_NODE_HELD_BACK, Subject: "a/9", Node: "a/9", Quiet: true,
 	change: func(f *fleet) { f.lockOut("a/9", "login", true) },
+}, {
+	Reason: slimcppb.Reason_REASON_SIDECAR_CANNOT_WRITE, Subject: "a/1", Node: "a/1", Quiet: true,
+	report: &slimcppb.SidecarReport{WriteFailure: "/var/link.key: no space left on device"},
 }, {
 	Reason: slimcppb.Reason_REASON_CREDENTIALS_OUTDATED, Subject: "a/1", Node: "a/1", Quiet: true,
 	change: func(f *fleet) { f.configure(&slimcppb.FleetConfig{RegistrationAuth: fsm.SharedSecret}) },

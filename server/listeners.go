@@ -58,6 +58,7 @@ func (s *Server) listen() (*grpcServers, error) {
 		WhileQuorum:   s.replica.WhileQuorum,
 		Notes:         s.notes,
 		Provisional:   s.nodes.Provisional,
+		Sidecars:      s.roster.Report,
 		TrustReplicas: s.trustsReplicas(),
 		CannotInvite:  cannotRedeem(s.settings.Southbound...),
 		Memory:        s.answersMemory,

@@ -24,6 +24,7 @@ import (
 	"github.com/slim-cp/slim-cp/config"
 	"github.com/slim-cp/slim-cp/console"
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/roster"
 	"github.com/slim-cp/slim-cp/internal/sleep"
 	"github.com/slim-cp/slim-cp/keyring"
 	"github.com/slim-cp/slim-cp/logging"
@@ -98,6 +99,7 @@ type Server struct {
 	publisher   *fleetfile.Publisher
 	relay       *backgroundRelay
 	router      *relay.Router
+	roster      *roster.Roster
 	drain       *drain
 	reload      chan struct{} // holds a token when the file is to be read again
 	// certificates of the listeners.
@@ -208,6 +210,7 @@ func (s *Server) Start(ctx context.Context) error {
 		case <-s.background.Done():
 		}
 	})
+	s.running.Go(func() { s.roster.Run(s.background) })
 	s.running.Go(func() { s.history.Run(s.background) })
 	s.running.Go(func() { s.followFiles(s.background) })
 	s.running.Go(func() { watchOperators(s.background, s.operatorConns, s.plan.Operators, s.logger) })
@@ -225,7 +228,10 @@ func (s *Server) wire() (err error) {
 		return err
 	}
 	limits := s.settings.Limits
+	s.roster = s.newRoster()
+	s.replica.RegisterPeerService(s.roster.Register)
 	s.nodes = southbound.New(southbound.Options{
+		Roster:          s.roster,
 		SVIDs:           s.svids,
 		Proposer:        s.replica,
 		Store:           s.store,

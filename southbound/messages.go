@@ -47,6 +47,8 @@ func (st *stream) takeNote(said *slimcppb.SidecarNote) bool {
 		st.end(errNodeGone)
 	case said.GetBeat() != nil && st.sidecar.hasBeats():
 		st.sidecar.beats.Returned(said.GetBeat())
+	case said.GetReport() != nil:
+		st.takeReport(said.GetReport())
 	default:
 		return false
 	}

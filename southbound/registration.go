@@ -51,6 +51,7 @@ type registration struct {
 	undialable []error
 	// appliedIndex is the replica's when the request was read (protocol S1).
 	appliedIndex uint64
+	rosterEntry  rosterEntry
 }
 
 // errFirstMessage: the stream does not begin with a registration.
@@ -76,7 +77,11 @@ func parseRegistration(view *fsm.View, message *controllerpb.ControlMessage, pee
 	if peer != nil {
 		r.command.PeerAddress = peer.String()
 	}
-	offer := note.Of(request).GetMtls()
+	said := note.Of(request)
+	if said.GetReport() != nil {
+		r.rosterEntry.report = note.Bounded(said.GetReport())
+	}
+	offer := said.GetMtls()
 	r.command.LinkKey = offer != nil
 	r.readDetails(request.GetConnectionDetails(), peer, offer.GetListener())
 	r.readLinks(view, request.GetConnections())

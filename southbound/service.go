@@ -69,6 +69,8 @@ type Options struct {
 	Keyring keyring.Keyring
 	// Tracer records the changes of nodes; it may be nil.
 	Tracer *tracing.Tracer
+	// Roster may be nil: then sidecars learn of no replica.
+	Roster Roster
 	Limits Limits
 	// MaxReceiveBytes is DefaultMaxReceiveBytes if it is 0.
 	MaxReceiveBytes int
@@ -118,6 +120,7 @@ type Service struct {
 	lostSessions   *LostSessions
 	lockouts       lockouts
 	neighbours     *neighbours.Directory
+	roster         *rosterLink // It is nil without Options.Roster.
 	quarantine     *room
 	flapping       flappingNodes
 	batcher        registrationBatcher
@@ -182,6 +185,7 @@ func New(options Options) *Service {
 	s.background, s.stop = context.WithCancel(context.Background())
 	s.draining, s.beginDrain = context.WithCancel(context.Background())
 	s.lostSessions = NewLostSessions(s.background, s.store, lossWorkers, s.proposer.Propose)
+	s.followRoster(options.Roster)
 	feed := s.store.Subscribe()
 	s.running.Go(func() { s.follow(feed) })
 	s.running.Go(s.routeWithoutLeader)

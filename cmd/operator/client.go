@@ -26,6 +26,7 @@ type client struct {
 	slimcppb.AccessServiceClient
 	slimcppb.MonitorServiceClient
 	slimcppb.SidecarServiceClient
+	slimcppb.SidecarListServiceClient
 
 	asked endpoint
 }
@@ -39,6 +40,7 @@ func newClient(connection *grpc.ClientConn, asked endpoint) client {
 		slimcppb.NewAccessServiceClient(connection),
 		slimcppb.NewMonitorServiceClient(connection),
 		slimcppb.NewSidecarServiceClient(connection),
+		slimcppb.NewSidecarListServiceClient(connection),
 		asked,
 	}
 }

@@ -35,10 +35,14 @@ func (t *tree) nodeCommand() *cobra.Command {
 }
 
 func (t *tree) nodeListing() listing {
-	return listing{
+	list := listing{
 		key: "nodes", columns: "NODE_ID " + t.vocabulary.membership.heading + " STATUS ENDPOINT PUBLIC_ENDPOINT TLS AUTH",
 		wide: "GROUP ENDPOINT TLS AUTH", upstreamWide: "TLS AUTH", subject: "NODE_ID",
 	}
+	if t.vocabulary.ownTables {
+		list.columns, list.wide = list.columns+" SIDECAR", list.wide+" SIDECAR"
+	}
+	return list
 }
 
 // fetchNodes returns all nodes, and the trailer, which says more of them.
@@ -47,15 +51,16 @@ func (t *tree) fetchNodes(command *cobra.Command, action string) ([]*controlplan
 }
 
 func (t *tree) listNodes(command *cobra.Command) error {
-	nodes, trailer, err := t.fetchNodes(command, "list nodes")
+	fetched, err := t.fetchNodeList(command)
 	if err != nil {
 		return err
 	}
+	nodes, trailer := fetched.nodes, fetched.trailer
 	for _, id := range keep(trailer.Get(duplicateKey), t.inGroup) {
 		warn(command, "two processes use the id "+printable(id)+`; "slim-cp status" shows their addresses`)
 	}
 	list, connected, stateOf := t.nodeListing(), 0, t.nodeStates(command, trailer)
-	mtls := marksIn(trailer, "slimcp-mtls-bin")
+	mtls, held := marksIn(trailer, "slimcp-mtls-bin"), marksIn(trailer, "slimcp-held-bin")
 	for i, node := range nodes {
 		if !t.inGroup(node.GetId()) {
 			continue
@@ -75,7 +80,11 @@ func (t *tree) listNodes(command *cobra.Command) error {
 				auth = withMTLS(first)
 			}
 		}
-		list.add(node, node.GetId(), t.orAbsent(node.GetDomain()), stateOf(i, node), t.orAbsent(endpoint), t.orAbsent(public), tls, auth)
+		cells := []string{node.GetId(), t.orAbsent(node.GetDomain()), stateOf(i, node), t.orAbsent(endpoint), t.orAbsent(public), tls, auth}
+		if t.vocabulary.ownTables {
+			cells = append(cells, t.orAbsent(sidecarVersion(held.Bit(i) == 1, fetched.sidecars[node.GetId()])))
+		}
+		list.add(node, cells...)
 	}
 	list.heading = counted(len(list.items), "node") + " registered"
 	if t.vocabulary.ownTables && connected < len(list.items) {

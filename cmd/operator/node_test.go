@@ -48,7 +48,7 @@ func TestNodeListShowsMTLS(t *testing.T) {
 	server := serve(t, &sitesWithMTLS{})
 	table := runLine(t, server, "node list -o wide", ExitDone).stdout
 	for _, row := range []string{`hub/1 .* MTLS`, `site/1 .* MTLS \(dials only\)`, `bare/1 .* NONE`} {
-		if !regexp.MustCompile(row + `\n`).MatchString(table) {
+		if !regexp.MustCompile(row + ` +-\n`).MatchString(table) {
 			t.Errorf("no row matches %s:\n%s", row, table)
 		}
 	}

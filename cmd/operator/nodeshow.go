@@ -52,8 +52,8 @@ func (t *tree) nodeText(info *slimcppb.NodeInfo) string {
 	} else {
 		fact("Replica", info.GetReplica())
 	}
-	if info.GetHeld() {
-		fact("Sidecar", "yes")
+	if version := sidecarVersion(info.GetHeld(), info.GetSidecar()); version != "" {
+		fact("Sidecar", "yes, version "+version)
 	}
 	if first := info.GetFirstSeenUnixNanos(); first != 0 {
 		fact("First seen", agoText(first))

@@ -3,6 +3,7 @@ cluster:
   data_dir: /var/lib/plane
   endpoint: 0.0.0.0:20053
   advertise: cp-1.example:20053
+  site_address: cp-1.example:20052
   tls:
     source: {type: file, cert: /c, key: /k}
     client_ca: {type: file, path: /ca}

@@ -13,7 +13,10 @@ import (
 
 // followedKeys change with the replicas and the encryption keys. An edited file falls behind in them,
 // which is no setting of the user's.
-var followedKeys = slices.Concat(ownKeys, []string{"cluster.join", "encryption.keys"})
+var followedKeys = slices.Concat(ownKeys, []string{"cluster.join", "encryption.keys", siteAddressKey})
+
+// siteAddressKey is missing in the files of 0.4.0, without anybody having deleted it.
+const siteAddressKey = "cluster.site_address"
 
 // editedSettings returns those of the replicas' files that were edited and can be read.
 func (d *directory) editedSettings(ctx context.Context) (all []*yaml.Node, err error) {
@@ -96,7 +99,7 @@ func (d *directory) editedKeys(edited *yaml.Node, wanted replicaFile) (keys []st
 		}
 	}
 	for _, key := range slices.Sorted(maps.Keys(plain)) {
-		if has[key] == nil && gets[key] != nil && !slices.Contains(keys, section(key)) {
+		if has[key] == nil && gets[key] != nil && key != siteAddressKey && !slices.Contains(keys, section(key)) {
 			keys = append(keys, "the deletion of "+section(key))
 		}
 	}
@@ -122,7 +125,7 @@ func needsRestart(before, after *yaml.Node) bool {
 	fixed := func(settings *yaml.Node) map[string][]string {
 		values := flatten(settings)
 		maps.DeleteFunc(values, func(key string, _ []string) bool {
-			reloaded := key == "tracing.log_level" || strings.HasPrefix(key, "northbound") && strings.HasSuffix(section(key), ".roles")
+			reloaded := key == "tracing.log_level" || key == siteAddressKey || strings.HasPrefix(key, "northbound") && strings.HasSuffix(section(key), ".roles")
 			onlyToJoin := key == "cluster.join" || key == "cluster.bootstrap_expect"
 			return reloaded || onlyToJoin
 		})

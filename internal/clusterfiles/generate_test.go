@@ -165,7 +165,7 @@ func TestLaterRunsChangeOnlyWhatTheyMust(t *testing.T) {
 		"operator": {Request{Operators: []string{"alice@example.org"}}, "inventory.json", 5},
 		"replica":  {Request{Hosts: []string{"cp-4"}}, "contexts.yaml inventory.json invitations.yaml slim-cp.yaml", 8},
 		"remove":   {Request{Remove: []string{"cp-3"}}, "contexts.yaml inventory.json invitations.yaml slim-cp.yaml", 0},
-		"address":  {Request{Addresses: []string{"lb"}}, "inventory.json invitations.yaml server.key server.pem", 0},
+		"address":  {Request{Addresses: []string{"lb"}}, "inventory.json invitations.yaml server.key server.pem slim-cp.yaml", 0},
 		"renew":    {Request{Renew: true}, "cluster.key cluster.pem inventory.json operator.key operator.pem server.key server.pem", 0},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -120,6 +120,7 @@ func (d *directory) replicaFile(replica Replica, from sources) (wanted replicaFi
 	wanted.content, err = render(replicaFileName, map[string]any{
 		"Name": replica.Name, "Host": replica.Host, "Keys": keyNames,
 		"Advertise": net.JoinHostPort(replica.Host, port), "Join": withPort(d.inventory.hosts(), port),
+		"SiteAddress": d.siteAddress(replica, from),
 	})
 	if err != nil {
 		return wanted, err
@@ -146,6 +147,14 @@ func (d *directory) replicaFile(replica Replica, from sources) (wanted replicaFi
 	}
 	wanted.content = text.Bytes()
 	return wanted, nil
+}
+
+// siteAddress is what a replica advertises to sites. It is empty behind a load balancer, which sites must not bypass.
+func (d *directory) siteAddress(replica Replica, from sources) string {
+	if len(d.inventory.Addresses) > 0 {
+		return ""
+	}
+	return net.JoinHostPort(replica.Host, from.port("southbound"))
 }
 
 // settingsProblems returns what a replica would say of its file, as problems of the shared settings.

@@ -47,6 +47,8 @@ type Options struct {
 	NoFleet bool
 	// Topology is one of Topologies, or the path of a file for "topology apply".
 	Topology string
+	// Version is that of the program.
+	Version string
 	// Ended is told of each replica that ends while the cluster runs.
 	Ended func(replica, how string)
 }
@@ -136,7 +138,9 @@ func (c *Cluster) start(life context.Context) error {
 	if err != nil {
 		return err
 	}
-	c.forSidecars = simfleet.Cluster{Address: taken.nodes(), TLS: &tls.Config{RootCAs: input.Pool(authority), MinVersion: tls.VersionTLS13}}
+	c.forSidecars = simfleet.Cluster{
+		Address: taken.nodes(), TLS: &tls.Config{RootCAs: input.Pool(authority), MinVersion: tls.VersionTLS13}, Version: c.options.Version,
+	}
 	if _, err := c.revive(life, ""); err != nil {
 		return err
 	}

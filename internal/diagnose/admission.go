@@ -43,9 +43,30 @@ func (c *checker) lockedOut(lockout *slimcppb.Lockout) *Finding {
 }
 
 // Readmission returns the findings about nodes that could not register again under a fleet configuration,
-// or soon cannot. They are those of one group, or without a group of all.
+// or soon cannot, and about those whose link key may lag behind their secret. They are those of one group,
+// or without a group of all.
 func Readmission(in Input, fleet *slimcppb.FleetConfig, group string) Findings {
-	return newChecker(in).admission(fleet).findings(group)
+	c := newChecker(in)
+	all := c.admission(fleet).findings(group)
+	for node := range c.view.Nodes() {
+		if session, _ := node.CommandSession(); session.LinkKey && (group == "" || node.Group == group) {
+			all.add(c.cannotWrite(node))
+		}
+	}
+	return all
+}
+
+// cannotWrite passes on that a sidecar fails to write a file. Its node may lack a new key or a new
+// neighbour then, or the sidecar would lose something at a restart.
+func (c *checker) cannotWrite(node *fsm.Node) *Finding {
+	if c.sidecar == nil {
+		return nil
+	}
+	failure := c.sidecar(node).GetWriteFailure()
+	if failure == "" {
+		return nil
+	}
+	return aboutNode(slimcppb.Reason_REASON_SIDECAR_CANNOT_WRITE, node, "the sidecar of node %s cannot write %s", node.ID, failure)
 }
 
 // admission tells whether connected nodes could register again under a fleet configuration, with

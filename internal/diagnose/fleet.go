@@ -17,23 +17,26 @@ type Input struct {
 	// Notes are what the replica has to say of itself, and Keys decrypt the groups' secrets.
 	Notes []string
 	Keys  keyring.Keyring
+	// Sidecar returns what a node's sidecar says of itself, or nil. It may be nil.
+	Sidecar func(*fsm.Node) *slimcppb.SidecarReport
 	// WaitIndex is that of the last report, for a caller who waits.
 	WaitIndex uint64
 }
 
 // checker has the checks. It belongs to one goroutine.
 type checker struct {
-	view  *fsm.View
-	now   time.Time
-	keys  keyring.Keyring
-	pairs *Pairs
-	nodes map[string]*fsm.Node
+	view    *fsm.View
+	now     time.Time
+	keys    keyring.Keyring
+	pairs   *Pairs
+	nodes   map[string]*fsm.Node
+	sidecar func(*fsm.Node) *slimcppb.SidecarReport
 	// recentFrom is the result of firstRecentIndex, once that has been needed.
 	recentFrom uint64
 }
 
 func newChecker(in Input) *checker {
-	return &checker{view: in.View, now: in.Now, keys: in.Keys, pairs: NewPairs(in.View), nodes: map[string]*fsm.Node{}}
+	return &checker{view: in.View, now: in.Now, keys: in.Keys, sidecar: in.Sidecar, pairs: NewPairs(in.View), nodes: map[string]*fsm.Node{}}
 }
 
 // node remembers what it has looked up, since a gateway is needed for each of its links and classes of names.
@@ -159,7 +162,7 @@ func (c *checker) advice(notes []string) (advice Findings) {
 	advice.add(c.memoryRunsOut())
 	advice.add(c.suspectEndpoints()...)
 	for node := range c.view.Nodes() {
-		advice.add(undialable(node), c.drained(node))
+		advice.add(undialable(node), c.drained(node), c.cannotWrite(node))
 	}
 	advice.add(CaseMismatches(c.view, c.view.Fleet())...)
 	return advice
@@ -217,6 +220,6 @@ func Node(in Input, id string) Findings {
 		return f.Subject == ofNode(id) || f.Subject == ofGroup(node.Group) || slices.Contains(f.Related, ofNode(id))
 	}
 	all.add(append(c.limits(Limits()...), c.suspectEndpoints()...).Where(isOwn)...)
-	all.add(undialable(node), c.admission(c.view.Fleet()).check(node), c.drained(node))
+	all.add(undialable(node), c.admission(c.view.Fleet()).check(node), c.drained(node), c.cannotWrite(node))
 	return all.WorstFirst()
 }

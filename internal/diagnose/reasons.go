@@ -19,6 +19,7 @@ const (
 	helpUnlinked  = "two-groups-are-not-linked"
 	helpLink      = "a-link-fails"
 	helpRefused   = "a-node-is-refused"
+	helpWrite     = "a-sidecar-cannot-write"
 	helpDuplicate = "two-processes-have-one-id"
 	helpLimit     = "a-limit-is-reached"
 	helpReplica   = "a-replica-is-down"
@@ -78,6 +79,10 @@ var reasons = map[slimcppb.Reason]row{
 	slimcppb.Reason_REASON_OLD_SECRET: {
 		section: helpRefused,
 		remedy:  "give the node its group's new secret",
+	},
+	slimcppb.Reason_REASON_SIDECAR_CANNOT_WRITE: {
+		section: helpWrite,
+		remedy:  "free space or correct the permissions at that site, and keep its group's old secret until then",
 	},
 	slimcppb.Reason_REASON_DUPLICATE_NODE_ID: {
 		impact: Loss, section: helpDuplicate,

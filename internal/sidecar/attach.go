@@ -128,6 +128,8 @@ type attempt struct {
 	// identity is nil unless the node's links have mTLS, and listed says that a list of neighbours has come.
 	identity *links.Identity
 	listed   atomic.Bool
+	// reported is what the sidecar has said of itself last.
+	reported *slimcppb.SidecarReport
 }
 
 // run returns why the stream has ended.
@@ -187,7 +189,7 @@ func (a *attempt) register(ctx context.Context) (err error) {
 	if a.served {
 		request.Connections = nil // That report is old.
 	}
-	if err := a.offerMTLS(ctx, request); err != nil {
+	if err := a.introduce(ctx, request); err != nil {
 		return err
 	}
 	if request.Credentials = ""; a.sidecar.options.Token != nil {
@@ -219,6 +221,9 @@ func (a *attempt) take(m *message) error {
 		return nil
 	case said.GetNeighbours() != nil:
 		a.takeNeighbours(said.GetNeighbours())
+		return nil
+	case said.GetReplicas() != nil:
+		a.takeReplicas(said.GetReplicas())
 		return nil
 	case m.GetAck() != nil:
 		return nil

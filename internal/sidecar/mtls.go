@@ -5,11 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"time"
 
 	"google.golang.org/protobuf/proto"
 
-	"github.com/slim-cp/slim-cp/internal/sidecar/note"
 	"github.com/slim-cp/slim-cp/internal/sleep"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
@@ -17,22 +15,18 @@ import (
 
 // This file ties package links to the streams (protocol H6). Without Options.Links it does nothing.
 
-// rereadPeriod is how often an attached sidecar looks for a new secret, and for new CAs of links.
-const rereadPeriod = 2 * time.Second
-
 var errNewSecret = errors.New("the sidecar has a new secret")
 
-// offerMTLS notes in a registration that the sidecar wants the list of neighbours.
-func (a *attempt) offerMTLS(ctx context.Context, request *controllerpb.RegisterNodeRequest) (err error) {
+// offerMTLS returns how a registration asks for the list of neighbours, or nil.
+func (a *attempt) offerMTLS(ctx context.Context) (_ *slimcppb.MTLSOffer, err error) {
 	trust := a.sidecar.options.Links
 	if trust == nil {
-		return nil
+		return nil, nil
 	}
 	if a.identity, err = trust.Identify(ctx, a.request); err != nil {
-		return fmt.Errorf("make the link key: %w", err)
+		return nil, fmt.Errorf("make the link key: %w", err)
 	}
-	note.Attach(request, &slimcppb.SidecarNote{Mtls: &slimcppb.MTLSOffer{Listener: a.identity.Listener.GetEndpoint()}})
-	return nil
+	return &slimcppb.MTLSOffer{Listener: a.identity.Listener.GetEndpoint()}, nil
 }
 
 // useIdentity gives the node its files before it gets a command. A cluster before schema 6 has no terms.
@@ -41,6 +35,7 @@ func (a *attempt) useIdentity(terms *slimcppb.HoldTerms) {
 		return
 	}
 	a.sidecar.options.Links.Registered(a.identity)
+	sleep.Wake(a.sidecar.wrote)
 	if a.identity.Listener != nil && !terms.GetListsNeighbours() {
 		a.log.Error("no site can link to this node, since the cluster is too old for links with mTLS: " +
 			"upgrade all replicas to 0.4.0 or later, and finalize the upgrade")
@@ -53,18 +48,18 @@ func (a *attempt) takeNeighbours(list *slimcppb.NeighbourList) {
 		trust.Registered(a.identity)
 		trust.SetNeighbours(list)
 		a.listed.Store(true)
+		sleep.Wake(a.sidecar.wrote)
 	}
 }
 
-// followFiles runs until the attempt ends, and ends it when the sidecar should register with a new secret.
-func (a *attempt) followFiles(ctx context.Context, end context.CancelCauseFunc) {
+// refreshLinks follows new CAs of links, and reports whether the sidecar should register with a new secret.
+func (a *attempt) refreshLinks(ctx context.Context) (newSecret bool) {
 	trust := a.sidecar.options.Links
-	for trust != nil && sleep.For(ctx, rereadPeriod) {
-		trust.Refresh()
-		if a.listed.Load() && trust.HasNewSecret(ctx) {
-			end(errNewSecret)
-		}
+	if trust == nil {
+		return false
 	}
+	trust.Refresh()
+	return a.listed.Load() && trust.HasNewSecret(ctx)
 }
 
 // listeners returns the node's listeners as they look from its own machine. The one behind the sidecar

@@ -17,6 +17,7 @@ import (
 	"github.com/slim-cp/slim-cp/internal/sidecar/links"
 	"github.com/slim-cp/slim-cp/internal/sidecar/ping"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 const (
@@ -42,6 +43,12 @@ type Options struct {
 	OpenPing ping.Opener
 	// Links gives the node's links mTLS. If it is nil, the node secures them by itself.
 	Links *links.Trust
+	// Version is what the cluster is told. Without one the sidecar says nothing of itself, and gets no list of replicas.
+	Version string
+	// Learn takes each list of replicas. It may be nil.
+	Learn func(*slimcppb.ReplicaList)
+	// Flush tries the caller's failed writes again, and returns the note.WriteFailure of each file. It may be nil.
+	Flush func() []string
 }
 
 // Sidecar serves one node at a time.
@@ -50,12 +57,16 @@ type Sidecar struct {
 	// turn is taken by the stream that is served.
 	turn chan struct{}
 	node atomic.Pointer[node] // It is nil while no node is served.
+	// wrote holds a token when a file may have been written.
+	wrote chan struct{}
 
 	attachments, failures, releases atomic.Uint64
 }
 
 // New returns a sidecar that does not serve yet.
-func New(options Options) *Sidecar { return &Sidecar{options: options, turn: make(chan struct{}, 1)} }
+func New(options Options) *Sidecar {
+	return &Sidecar{options: options, turn: make(chan struct{}, 1), wrote: make(chan struct{}, 1)}
+}
 
 // Serve serves nodes until the context ends. It returns when the cluster has been told that the node
 // is gone, or after a second. A sidecar that is alone may take withdrawTimeout more.

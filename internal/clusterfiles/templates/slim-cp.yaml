@@ -14,6 +14,10 @@ cluster:
   data_dir: /var/lib/slim-cp
   endpoint: "0.0.0.0:50053"
   advertise: "{{.Advertise}}"
+{{- if .SiteAddress}}
+  # Sidecars learn this address, and try it when those of their own file fail.
+  site_address: "{{.SiteAddress}}"
+{{- end}}
   tls:
     source: {type: file, cert: /etc/slim-cp/cluster.pem, key: /etc/slim-cp/cluster.key}
     client_ca: {type: file, path: /etc/slim-cp/cluster-ca.pem}

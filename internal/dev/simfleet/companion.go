@@ -22,6 +22,8 @@ const bufferSize = 16 << 10
 type Cluster struct {
 	Address string
 	TLS     *tls.Config
+	// Version is the one that the sidecars report.
+	Version string
 }
 
 func (c Cluster) connect(_ context.Context, options ...grpc.DialOption) (*grpc.ClientConn, error) {
@@ -39,7 +41,7 @@ func startCompanion(cluster Cluster, pings ping.Opener) *companion {
 	ctx, cancel := context.WithCancel(context.Background())
 	stopped := make(chan struct{})
 	c := &companion{
-		Sidecar:  sidecar.New(sidecar.Options{Connect: cluster.connect, OpenPing: pings, Logger: hclog.NewNullLogger()}),
+		Sidecar:  sidecar.New(sidecar.Options{Connect: cluster.connect, OpenPing: pings, Version: cluster.Version, Logger: hclog.NewNullLogger()}),
 		listener: bufconn.Listen(bufferSize),
 		stop:     func() { cancel(); <-stopped }, // Serve bounds its own end.
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/cluster/durable"
 	"github.com/slim-cp/slim-cp/internal/dial"
+	"github.com/slim-cp/slim-cp/internal/sidecar/note"
 	"github.com/slim-cp/slim-cp/internal/sleep"
 )
 
@@ -33,6 +35,8 @@ const (
 type Issued struct {
 	logger hclog.Logger
 	web    *http.Client
+	// unsaved says why the file lacks the newest refresh token. It is read while a request holds mu.
+	unsaved atomic.Value
 
 	// mu guards the following fields. It is held during a request, since a refresh token may be valid only once.
 	mu       sync.Mutex
@@ -111,6 +115,7 @@ func (i *Issued) update(ctx context.Context, o OIDC, maxAge time.Duration) (err 
 	switch age := time.Since(i.askedAt); {
 	case given != i.given:
 		i.given, i.refresh, i.last = given, given, nil
+		i.unsaved.Store("")
 	case o != i.settings:
 		i.last = nil
 	case i.failure != nil && age < failurePause:
@@ -134,11 +139,28 @@ func (i *Issued) update(ctx context.Context, o OIDC, maxAge time.Duration) (err 
 	return nil
 }
 
+// Flush tries again to save a refresh token, unless a request is under way. It returns why that still
+// fails, or "".
+func (i *Issued) Flush(ctx context.Context) string {
+	if failure, _ := i.unsaved.Load().(string); failure != "" && i.mu.TryLock() {
+		path := i.settings.RefreshTokenFile
+		if given, err := readToken(ctx, path); err == nil && given != i.given { // An operator's new token stays.
+			i.unsaved.Store("")
+		} else {
+			i.save(path)
+		}
+		i.mu.Unlock()
+	}
+	failure, _ := i.unsaved.Load().(string)
+	return failure
+}
+
 // save keeps a new refresh token for the next start. The caller holds mu.
 func (i *Issued) save(path string) {
 	err := errors.New("refresh_token_file is not set")
 	if path != "" {
 		err = durable.WriteFile(path, []byte(i.refresh))
+		i.unsaved.Store(note.WriteFailure(path, err))
 	}
 	if err == nil {
 		i.given = i.refresh

@@ -1,6 +1,7 @@
 package credential
 
 import (
+	"errors"
 	"context"
 	"fmt"
 	"io"
@@ -103,4 +104,31 @@ func TestTokensOutlastARestartAndAnOutageOfTheIssuer(t *testing.T) {
 			t.Error("an expired token is used")
 		}
 	})
+}
+
+func TestRefreshTokenThatCannotBeSavedIsReportedAndSavedLater(t *testing.T) {
+	for operators, want := range map[string]string{"0": "1", "renewed": "renewed"} {
+		synctest.Test(t, func(t *testing.T) {
+			s := &issuer{idle: time.Hour, lives: `"expires_in": 3600,`}
+			issued, login := s.client(io.Discard)
+			path := filepath.Join(t.TempDir(), "refresh")
+			login.RefreshTokenFile = path
+			if err := errors.Join(os.WriteFile(path, []byte("0"), 0o600), os.Mkdir(path+".tmp", 0o700)); err != nil {
+				t.Fatal(err)
+			}
+			if _, err := login.Header(t.Context(), issued); err != nil {
+				t.Fatal(err)
+			}
+			if got := issued.Flush(t.Context()); got != path+": is a directory" {
+				t.Errorf("the failure is %q", got)
+			}
+			if err := errors.Join(os.WriteFile(path, []byte(operators), 0o600), os.Remove(path+".tmp")); err != nil {
+				t.Fatal(err)
+			}
+			failure := issued.Flush(t.Context())
+			if saved, _ := os.ReadFile(path); failure != "" || string(saved) != want {
+				t.Errorf("the failure is %q, and the file has %q instead of %q", failure, saved, want)
+			}
+		})
+	}
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/slim-cp/slim-cp/cluster/durable"
 	"github.com/slim-cp/slim-cp/internal/input"
 	"github.com/slim-cp/slim-cp/internal/linkkey"
+	"github.com/slim-cp/slim-cp/internal/sidecar/note"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -26,6 +27,13 @@ const (
 	neighboursFile  = "neighbours.pem"
 )
 
+const (
+	// trialFile exists only during a rehearsal.
+	trialFile = "link.trial"
+	// keyPairBytes is more than a key and its certificate take.
+	keyPairBytes = 2 << 10
+)
+
 // files are those with which the node dials. Their contents are in PEM.
 type files struct {
 	dir    string
@@ -34,6 +42,8 @@ type files struct {
 
 	certificate, key []byte
 	anchors, cas     []byte
+	// failures say which files the last write has left out, and why.
+	failures []string
 }
 
 // loadAnchors takes over whom an earlier run has trusted. A replica without a leader sends no list, but
@@ -81,6 +91,7 @@ func (f *files) setAnchors(own *linkkey.Key, neighbours []*slimcppb.Neighbour) (
 // write replaces the files that differ. If ca_file cannot be read, its last CAs stay.
 func (f *files) write(ctx context.Context) error {
 	unread := f.readCAs(ctx)
+	f.failures = nil
 	return errors.Join(unread, f.replace(keyFile, f.key), f.replace(certificateFile, f.certificate),
 		f.replace(neighboursFile, slices.Concat(f.anchors, f.cas)))
 }
@@ -110,9 +121,34 @@ func (f *files) replace(name string, content []byte) error {
 		return errors.Join(err, file.Chmod(f.mode))
 	})
 	if err != nil {
+		f.failures = append(f.failures, note.WriteFailure(path, err))
 		return fmt.Errorf("write %s: %w", path, err)
 	}
 	return nil
+}
+
+// rehearse finds out whether the files of a new key could be written, and changes none of them.
+func (f *files) rehearse() error {
+	path := filepath.Join(f.dir, trialFile)
+	err := durable.Replace(path, func(file *os.File) error {
+		_, err := file.Write(make([]byte, len(f.anchors)+len(f.cas)+keyPairBytes))
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	return os.Remove(path)
+}
+
+// hasKey reports whether the node's file has a key already.
+func (f *files) hasKey(key *linkkey.Key) bool {
+	certificate, err := key.Certificate("")
+	var wanted files
+	if err != nil || wanted.setCertificate(certificate) != nil {
+		return false
+	}
+	present, _ := os.ReadFile(filepath.Join(f.dir, keyFile)) // A file that cannot be read has to be written.
+	return bytes.Equal(present, wanted.key)
 }
 
 func appendCertificate(text, der []byte) []byte {

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io/fs"
 	"net"
+	"path/filepath"
 	"slices"
 	"sync"
 	"time"
@@ -15,6 +16,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/slim-cp/slim-cp/internal/linkkey"
+	"github.com/slim-cp/slim-cp/internal/sidecar/note"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
@@ -49,6 +51,8 @@ type Trust struct {
 	// evictions has the last count of each neighbour's evictions. It outlasts the list, as connections do.
 	evictions map[string]uint64
 	loggedAt  time.Time
+	// noRoom says why the files of a key that is not in use yet could not be written.
+	noRoom error
 }
 
 // Identity is how a node's site proves itself on links.
@@ -86,6 +90,7 @@ func (t *Trust) Identify(ctx context.Context, node *controllerpb.RegisterNodeReq
 	if err != nil {
 		return nil, err
 	}
+	t.rehearse(key) // The registration must say so if the node will not get the key that it stands for.
 	identity, host := &Identity{group: node.GetDomainName(), key: key}, ""
 	for _, listener := range node.GetConnectionDetails() {
 		external, valid := linkkey.Host(listener.GetExternalEndpoint())
@@ -114,7 +119,7 @@ func (t *Trust) Registered(identity *Identity) {
 	if t.identity == identity {
 		return
 	}
-	t.identity = identity
+	t.identity, t.noRoom = identity, nil
 	err := t.files.setCertificate(identity.certificate)
 	if t.files.anchors == nil {
 		err = errors.Join(err, t.files.setAnchors(identity.key, nil))
@@ -213,16 +218,48 @@ func (t *Trust) report(err error) {
 
 // HasNewSecret reports whether the settings have another secret than the one in use, and the cluster
 // knows it. A secret that the cluster does not know yet must not cost the sidecar its session.
+//
+// While the new key cannot be written, the sidecar stays with the old secret for as long as that is
+// valid. The node still dials with the old key, so the cluster must not take the change for done.
 func (t *Trust) HasNewSecret(ctx context.Context) bool {
 	t.mu.Lock()
 	identity, known := t.identity, t.list.GetOwnKeys()
 	t.mu.Unlock()
 	others := slices.DeleteFunc(slices.Clone(known), func(key []byte) bool { return bytes.Equal(key, identity.key.Public()) })
-	if len(others) == 0 {
-		return false
+	if len(others) > 0 {
+		if key, err := t.readKey(ctx, identity.group); err == nil && hasKey(others, key.Public()) {
+			return t.rehearse(key) || !hasKey(known, identity.key.Public())
+		}
 	}
-	key, err := t.readKey(ctx, identity.group)
-	return err == nil && hasKey(others, key.Public())
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.noRoom = nil
+	return false
+}
+
+// rehearse reports whether the node can be given a key.
+func (t *Trust) rehearse(key *linkkey.Key) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.noRoom = nil
+	if !t.files.hasKey(key) {
+		t.noRoom = t.files.rehearse()
+	}
+	if t.noRoom != nil {
+		t.report(fmt.Errorf("write the key of a new secret: %w", t.noRoom))
+	}
+	return t.noRoom == nil
+}
+
+// WriteFailures say which of the node's files cannot be written, and why.
+func (t *Trust) WriteFailures() []string {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	failures := slices.Clone(t.files.failures)
+	if failure := note.WriteFailure(filepath.Join(t.options.Dir, keyFile), t.noRoom); failure != "" && !slices.Contains(failures, failure) {
+		failures = append(failures, failure)
+	}
+	return failures
 }
 
 // Shut accepts no more links until the next list. Those that are up stay.

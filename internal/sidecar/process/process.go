@@ -33,8 +33,7 @@ type Options struct {
 	// Listen is where the node connects, and Admin where probes and metrics are served, if anywhere.
 	Listen, Admin string
 	// Dir holds the certificates of node and sidecar.
-	Dir     string
-	Version string
+	Dir string
 	// LinkSettings say whether the node's links have mTLS, by a key that follows from Secret.
 	LinkSettings links.Settings
 	Secret       func(context.Context) (string, error)

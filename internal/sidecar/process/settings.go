@@ -49,6 +49,7 @@ type Settings struct {
 	atStart file
 	logger  hclog.Logger
 	issued  *credential.Issued
+	learnt  *learnt // Run sets it.
 
 	// route is how the last connection was made. Several attempts may run at once.
 	route atomic.Value
@@ -89,9 +90,13 @@ func Load(ctx context.Context, flags Flags, log io.Writer) (_ *Settings, err err
 // Run serves until the context ends.
 func (s *Settings) Run(ctx context.Context, version string) error {
 	f := s.atStart
+	s.learnt = loadLearnt(ctx, f.Dir, string(f.Controller.Endpoint), s.logger)
 	return Run(ctx, Options{
-		Options: sidecar.Options{Connect: s.connect, Token: s.token, Logger: s.logger},
-		Listen:  f.Listen, Admin: f.Admin, Dir: f.Dir, Version: version,
+		Options: sidecar.Options{
+			Connect: s.connect, Token: s.token, Logger: s.logger, Version: version, Learn: s.learnt.take,
+			Flush: func() []string { return []string{s.learnt.flush(), s.issued.Flush(ctx)} },
+		},
+		Listen: f.Listen, Admin: f.Admin, Dir: f.Dir,
 		LinkSettings: f.Links, Secret: s.secret,
 		Background: func(ctx context.Context) { s.issued.KeepFresh(ctx, s.login) },
 	})
@@ -118,6 +123,7 @@ func (s *Settings) connect(ctx context.Context, options ...grpc.DialOption) (*gr
 	if cluster.Common.Authorization, err = f.Controller.Auth.Header(ctx, s.issued); err != nil {
 		return nil, fmt.Errorf("controller.auth: %w", err)
 	}
+	cluster.Further = s.learnt.addresses(string(f.Controller.Endpoint))
 	cluster.LastRoute, _ = s.route.Load().(string)
 	connection, route, err := cluster.Connect(ctx, options...)
 	if err == nil && s.route.Swap(route) != route {

@@ -23,6 +23,94 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+type ListSidecarsRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ListSidecarsRequest) Reset() {
+	*x = ListSidecarsRequest{}
+	mi := &file_proto_slimcp_v1_fleet_proto_msgTypes[0]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ListSidecarsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ListSidecarsRequest) ProtoMessage() {}
+
+func (x *ListSidecarsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_slimcp_v1_fleet_proto_msgTypes[0]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ListSidecarsRequest.ProtoReflect.Descriptor instead.
+func (*ListSidecarsRequest) Descriptor() ([]byte, []int) {
+	return file_proto_slimcp_v1_fleet_proto_rawDescGZIP(), []int{0}
+}
+
+type SidecarEntry struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	NodeId        string                 `protobuf:"bytes,1,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
+	Sidecar       *SidecarReport         `protobuf:"bytes,2,opt,name=sidecar,proto3" json:"sidecar,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SidecarEntry) Reset() {
+	*x = SidecarEntry{}
+	mi := &file_proto_slimcp_v1_fleet_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SidecarEntry) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SidecarEntry) ProtoMessage() {}
+
+func (x *SidecarEntry) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_slimcp_v1_fleet_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SidecarEntry.ProtoReflect.Descriptor instead.
+func (*SidecarEntry) Descriptor() ([]byte, []int) {
+	return file_proto_slimcp_v1_fleet_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *SidecarEntry) GetNodeId() string {
+	if x != nil {
+		return x.NodeId
+	}
+	return ""
+}
+
+func (x *SidecarEntry) GetSidecar() *SidecarReport {
+	if x != nil {
+		return x.Sidecar
+	}
+	return nil
+}
+
 type GetNodeRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	NodeId        string                 `protobuf:"bytes,1,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
@@ -32,7 +120,7 @@ type GetNodeRequest struct {
 
 func (x *GetNodeRequest) Reset() {
 	*x = GetNodeRequest{}
-	mi := &file_proto_slimcp_v1_fleet_proto_msgTypes[0]
+	mi := &file_proto_slimcp_v1_fleet_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -44,7 +132,7 @@ func (x *GetNodeRequest) String() string {
 func (*GetNodeRequest) ProtoMessage() {}
 
 func (x *GetNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_fleet_proto_msgTypes[0]
+	mi := &file_proto_slimcp_v1_fleet_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -57,7 +145,7 @@ func (x *GetNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetNodeRequest.ProtoReflect.Descriptor instead.
 func (*GetNodeRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_fleet_proto_rawDescGZIP(), []int{0}
+	return file_proto_slimcp_v1_fleet_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *GetNodeRequest) GetNodeId() string {
@@ -94,14 +182,16 @@ type NodeInfo struct {
 	Refusals     []string `protobuf:"bytes,16,rep,name=refusals,proto3" json:"refusals,omitempty"`
 	RefusalCount uint64   `protobuf:"varint,17,opt,name=refusal_count,json=refusalCount,proto3" json:"refusal_count,omitempty"`
 	// What status says of the node and its links, the worst first, up to 100.
-	Findings      []*Finding `protobuf:"bytes,31,rep,name=findings,proto3" json:"findings,omitempty"`
+	Findings []*Finding `protobuf:"bytes,31,rep,name=findings,proto3" json:"findings,omitempty"`
+	// Absent: it has no sidecar, it is cut off, or its replica has not passed on what the sidecar says.
+	Sidecar       *SidecarReport `protobuf:"bytes,32,opt,name=sidecar,proto3" json:"sidecar,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *NodeInfo) Reset() {
 	*x = NodeInfo{}
-	mi := &file_proto_slimcp_v1_fleet_proto_msgTypes[1]
+	mi := &file_proto_slimcp_v1_fleet_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -113,7 +203,7 @@ func (x *NodeInfo) String() string {
 func (*NodeInfo) ProtoMessage() {}
 
 func (x *NodeInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_fleet_proto_msgTypes[1]
+	mi := &file_proto_slimcp_v1_fleet_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -126,7 +216,7 @@ func (x *NodeInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeInfo.ProtoReflect.Descriptor instead.
 func (*NodeInfo) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_fleet_proto_rawDescGZIP(), []int{1}
+	return file_proto_slimcp_v1_fleet_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *NodeInfo) GetNodeId() string {
@@ -262,6 +352,13 @@ func (x *NodeInfo) GetFindings() []*Finding {
 	return nil
 }
 
+func (x *NodeInfo) GetSidecar() *SidecarReport {
+	if x != nil {
+		return x.Sidecar
+	}
+	return nil
+}
+
 // NodeLink is a link as one of its ends sees it.
 type NodeLink struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
@@ -280,7 +377,7 @@ type NodeLink struct {
 
 func (x *NodeLink) Reset() {
 	*x = NodeLink{}
-	mi := &file_proto_slimcp_v1_fleet_proto_msgTypes[2]
+	mi := &file_proto_slimcp_v1_fleet_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -292,7 +389,7 @@ func (x *NodeLink) String() string {
 func (*NodeLink) ProtoMessage() {}
 
 func (x *NodeLink) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_fleet_proto_msgTypes[2]
+	mi := &file_proto_slimcp_v1_fleet_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -305,7 +402,7 @@ func (x *NodeLink) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeLink.ProtoReflect.Descriptor instead.
 func (*NodeLink) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_fleet_proto_rawDescGZIP(), []int{2}
+	return file_proto_slimcp_v1_fleet_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *NodeLink) GetLinkId() string {
@@ -378,7 +475,7 @@ type Drain struct {
 
 func (x *Drain) Reset() {
 	*x = Drain{}
-	mi := &file_proto_slimcp_v1_fleet_proto_msgTypes[3]
+	mi := &file_proto_slimcp_v1_fleet_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -390,7 +487,7 @@ func (x *Drain) String() string {
 func (*Drain) ProtoMessage() {}
 
 func (x *Drain) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_fleet_proto_msgTypes[3]
+	mi := &file_proto_slimcp_v1_fleet_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -403,7 +500,7 @@ func (x *Drain) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Drain.ProtoReflect.Descriptor instead.
 func (*Drain) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_fleet_proto_rawDescGZIP(), []int{3}
+	return file_proto_slimcp_v1_fleet_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Drain) GetSinceUnixNanos() int64 {
@@ -447,7 +544,7 @@ type ListNamesRequest struct {
 
 func (x *ListNamesRequest) Reset() {
 	*x = ListNamesRequest{}
-	mi := &file_proto_slimcp_v1_fleet_proto_msgTypes[4]
+	mi := &file_proto_slimcp_v1_fleet_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -459,7 +556,7 @@ func (x *ListNamesRequest) String() string {
 func (*ListNamesRequest) ProtoMessage() {}
 
 func (x *ListNamesRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_fleet_proto_msgTypes[4]
+	mi := &file_proto_slimcp_v1_fleet_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -472,7 +569,7 @@ func (x *ListNamesRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNamesRequest.ProtoReflect.Descriptor instead.
 func (*ListNamesRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_fleet_proto_rawDescGZIP(), []int{4}
+	return file_proto_slimcp_v1_fleet_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *ListNamesRequest) GetPrefix() string {
@@ -521,7 +618,7 @@ type ListNamesResponse struct {
 
 func (x *ListNamesResponse) Reset() {
 	*x = ListNamesResponse{}
-	mi := &file_proto_slimcp_v1_fleet_proto_msgTypes[5]
+	mi := &file_proto_slimcp_v1_fleet_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -533,7 +630,7 @@ func (x *ListNamesResponse) String() string {
 func (*ListNamesResponse) ProtoMessage() {}
 
 func (x *ListNamesResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_fleet_proto_msgTypes[5]
+	mi := &file_proto_slimcp_v1_fleet_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -546,7 +643,7 @@ func (x *ListNamesResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListNamesResponse.ProtoReflect.Descriptor instead.
 func (*ListNamesResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_fleet_proto_rawDescGZIP(), []int{5}
+	return file_proto_slimcp_v1_fleet_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *ListNamesResponse) GetNames() []*NameInfo {
@@ -586,7 +683,7 @@ type NameInfo struct {
 
 func (x *NameInfo) Reset() {
 	*x = NameInfo{}
-	mi := &file_proto_slimcp_v1_fleet_proto_msgTypes[6]
+	mi := &file_proto_slimcp_v1_fleet_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -598,7 +695,7 @@ func (x *NameInfo) String() string {
 func (*NameInfo) ProtoMessage() {}
 
 func (x *NameInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_fleet_proto_msgTypes[6]
+	mi := &file_proto_slimcp_v1_fleet_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -611,7 +708,7 @@ func (x *NameInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NameInfo.ProtoReflect.Descriptor instead.
 func (*NameInfo) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_fleet_proto_rawDescGZIP(), []int{6}
+	return file_proto_slimcp_v1_fleet_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *NameInfo) GetName() string {
@@ -680,7 +777,7 @@ type ListEventsRequest struct {
 
 func (x *ListEventsRequest) Reset() {
 	*x = ListEventsRequest{}
-	mi := &file_proto_slimcp_v1_fleet_proto_msgTypes[7]
+	mi := &file_proto_slimcp_v1_fleet_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -692,7 +789,7 @@ func (x *ListEventsRequest) String() string {
 func (*ListEventsRequest) ProtoMessage() {}
 
 func (x *ListEventsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_fleet_proto_msgTypes[7]
+	mi := &file_proto_slimcp_v1_fleet_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -705,7 +802,7 @@ func (x *ListEventsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListEventsRequest.ProtoReflect.Descriptor instead.
 func (*ListEventsRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_fleet_proto_rawDescGZIP(), []int{7}
+	return file_proto_slimcp_v1_fleet_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *ListEventsRequest) GetSinceUnixNanos() int64 {
@@ -769,7 +866,7 @@ type ListEventsResponse struct {
 
 func (x *ListEventsResponse) Reset() {
 	*x = ListEventsResponse{}
-	mi := &file_proto_slimcp_v1_fleet_proto_msgTypes[8]
+	mi := &file_proto_slimcp_v1_fleet_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -781,7 +878,7 @@ func (x *ListEventsResponse) String() string {
 func (*ListEventsResponse) ProtoMessage() {}
 
 func (x *ListEventsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_fleet_proto_msgTypes[8]
+	mi := &file_proto_slimcp_v1_fleet_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -794,7 +891,7 @@ func (x *ListEventsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListEventsResponse.ProtoReflect.Descriptor instead.
 func (*ListEventsResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_fleet_proto_rawDescGZIP(), []int{8}
+	return file_proto_slimcp_v1_fleet_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *ListEventsResponse) GetEvents() []*Event {
@@ -827,7 +924,7 @@ type DrainNodeRequest struct {
 
 func (x *DrainNodeRequest) Reset() {
 	*x = DrainNodeRequest{}
-	mi := &file_proto_slimcp_v1_fleet_proto_msgTypes[9]
+	mi := &file_proto_slimcp_v1_fleet_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -839,7 +936,7 @@ func (x *DrainNodeRequest) String() string {
 func (*DrainNodeRequest) ProtoMessage() {}
 
 func (x *DrainNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_fleet_proto_msgTypes[9]
+	mi := &file_proto_slimcp_v1_fleet_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -852,7 +949,7 @@ func (x *DrainNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainNodeRequest.ProtoReflect.Descriptor instead.
 func (*DrainNodeRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_fleet_proto_rawDescGZIP(), []int{9}
+	return file_proto_slimcp_v1_fleet_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *DrainNodeRequest) GetNodeId() string {
@@ -870,7 +967,7 @@ type DrainNodeResponse struct {
 
 func (x *DrainNodeResponse) Reset() {
 	*x = DrainNodeResponse{}
-	mi := &file_proto_slimcp_v1_fleet_proto_msgTypes[10]
+	mi := &file_proto_slimcp_v1_fleet_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -882,7 +979,7 @@ func (x *DrainNodeResponse) String() string {
 func (*DrainNodeResponse) ProtoMessage() {}
 
 func (x *DrainNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_fleet_proto_msgTypes[10]
+	mi := &file_proto_slimcp_v1_fleet_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -895,7 +992,7 @@ func (x *DrainNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainNodeResponse.ProtoReflect.Descriptor instead.
 func (*DrainNodeResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_fleet_proto_rawDescGZIP(), []int{10}
+	return file_proto_slimcp_v1_fleet_proto_rawDescGZIP(), []int{12}
 }
 
 type UndrainNodeRequest struct {
@@ -907,7 +1004,7 @@ type UndrainNodeRequest struct {
 
 func (x *UndrainNodeRequest) Reset() {
 	*x = UndrainNodeRequest{}
-	mi := &file_proto_slimcp_v1_fleet_proto_msgTypes[11]
+	mi := &file_proto_slimcp_v1_fleet_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -919,7 +1016,7 @@ func (x *UndrainNodeRequest) String() string {
 func (*UndrainNodeRequest) ProtoMessage() {}
 
 func (x *UndrainNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_fleet_proto_msgTypes[11]
+	mi := &file_proto_slimcp_v1_fleet_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -932,7 +1029,7 @@ func (x *UndrainNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UndrainNodeRequest.ProtoReflect.Descriptor instead.
 func (*UndrainNodeRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_fleet_proto_rawDescGZIP(), []int{11}
+	return file_proto_slimcp_v1_fleet_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *UndrainNodeRequest) GetNodeId() string {
@@ -951,7 +1048,7 @@ type UndrainNodeResponse struct {
 
 func (x *UndrainNodeResponse) Reset() {
 	*x = UndrainNodeResponse{}
-	mi := &file_proto_slimcp_v1_fleet_proto_msgTypes[12]
+	mi := &file_proto_slimcp_v1_fleet_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -963,7 +1060,7 @@ func (x *UndrainNodeResponse) String() string {
 func (*UndrainNodeResponse) ProtoMessage() {}
 
 func (x *UndrainNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_fleet_proto_msgTypes[12]
+	mi := &file_proto_slimcp_v1_fleet_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -976,7 +1073,7 @@ func (x *UndrainNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UndrainNodeResponse.ProtoReflect.Descriptor instead.
 func (*UndrainNodeResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_fleet_proto_rawDescGZIP(), []int{12}
+	return file_proto_slimcp_v1_fleet_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *UndrainNodeResponse) GetChanged() bool {
@@ -995,7 +1092,7 @@ type ForgetNodeRequest struct {
 
 func (x *ForgetNodeRequest) Reset() {
 	*x = ForgetNodeRequest{}
-	mi := &file_proto_slimcp_v1_fleet_proto_msgTypes[13]
+	mi := &file_proto_slimcp_v1_fleet_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1007,7 +1104,7 @@ func (x *ForgetNodeRequest) String() string {
 func (*ForgetNodeRequest) ProtoMessage() {}
 
 func (x *ForgetNodeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_fleet_proto_msgTypes[13]
+	mi := &file_proto_slimcp_v1_fleet_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1020,7 +1117,7 @@ func (x *ForgetNodeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetNodeRequest.ProtoReflect.Descriptor instead.
 func (*ForgetNodeRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_fleet_proto_rawDescGZIP(), []int{13}
+	return file_proto_slimcp_v1_fleet_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *ForgetNodeRequest) GetNodeId() string {
@@ -1038,7 +1135,7 @@ type ForgetNodeResponse struct {
 
 func (x *ForgetNodeResponse) Reset() {
 	*x = ForgetNodeResponse{}
-	mi := &file_proto_slimcp_v1_fleet_proto_msgTypes[14]
+	mi := &file_proto_slimcp_v1_fleet_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1050,7 +1147,7 @@ func (x *ForgetNodeResponse) String() string {
 func (*ForgetNodeResponse) ProtoMessage() {}
 
 func (x *ForgetNodeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_fleet_proto_msgTypes[14]
+	mi := &file_proto_slimcp_v1_fleet_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1063,7 +1160,7 @@ func (x *ForgetNodeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetNodeResponse.ProtoReflect.Descriptor instead.
 func (*ForgetNodeResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_fleet_proto_rawDescGZIP(), []int{14}
+	return file_proto_slimcp_v1_fleet_proto_rawDescGZIP(), []int{16}
 }
 
 type ForgetGroupRequest struct {
@@ -1075,7 +1172,7 @@ type ForgetGroupRequest struct {
 
 func (x *ForgetGroupRequest) Reset() {
 	*x = ForgetGroupRequest{}
-	mi := &file_proto_slimcp_v1_fleet_proto_msgTypes[15]
+	mi := &file_proto_slimcp_v1_fleet_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1087,7 +1184,7 @@ func (x *ForgetGroupRequest) String() string {
 func (*ForgetGroupRequest) ProtoMessage() {}
 
 func (x *ForgetGroupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_fleet_proto_msgTypes[15]
+	mi := &file_proto_slimcp_v1_fleet_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1100,7 +1197,7 @@ func (x *ForgetGroupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetGroupRequest.ProtoReflect.Descriptor instead.
 func (*ForgetGroupRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_fleet_proto_rawDescGZIP(), []int{15}
+	return file_proto_slimcp_v1_fleet_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ForgetGroupRequest) GetGroup() string {
@@ -1122,7 +1219,7 @@ type ForgetGroupResponse struct {
 
 func (x *ForgetGroupResponse) Reset() {
 	*x = ForgetGroupResponse{}
-	mi := &file_proto_slimcp_v1_fleet_proto_msgTypes[16]
+	mi := &file_proto_slimcp_v1_fleet_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1134,7 +1231,7 @@ func (x *ForgetGroupResponse) String() string {
 func (*ForgetGroupResponse) ProtoMessage() {}
 
 func (x *ForgetGroupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_fleet_proto_msgTypes[16]
+	mi := &file_proto_slimcp_v1_fleet_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1147,7 +1244,7 @@ func (x *ForgetGroupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetGroupResponse.ProtoReflect.Descriptor instead.
 func (*ForgetGroupResponse) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_fleet_proto_rawDescGZIP(), []int{16}
+	return file_proto_slimcp_v1_fleet_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ForgetGroupResponse) GetNodes() uint64 {
@@ -1175,9 +1272,13 @@ var File_proto_slimcp_v1_fleet_proto protoreflect.FileDescriptor
 
 const file_proto_slimcp_v1_fleet_proto_rawDesc = "" +
 	"\n" +
-	"\x1bproto/slimcp/v1/fleet.proto\x12\tslimcp.v1\x1a\x1dproto/slimcp/v1/cluster.proto\x1a\x1dproto/slimcp/v1/monitor.proto\x1a\x1bproto/slimcp/v1/types.proto\")\n" +
+	"\x1bproto/slimcp/v1/fleet.proto\x12\tslimcp.v1\x1a\x1dproto/slimcp/v1/cluster.proto\x1a\x1dproto/slimcp/v1/monitor.proto\x1a\x1cproto/slimcp/v1/roster.proto\x1a\x1bproto/slimcp/v1/types.proto\"\x15\n" +
+	"\x13ListSidecarsRequest\"[\n" +
+	"\fSidecarEntry\x12\x17\n" +
+	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x122\n" +
+	"\asidecar\x18\x02 \x01(\v2\x18.slimcp.v1.SidecarReportR\asidecar\")\n" +
 	"\x0eGetNodeRequest\x12\x17\n" +
-	"\anode_id\x18\x01 \x01(\tR\x06nodeId\"\x99\x05\n" +
+	"\anode_id\x18\x01 \x01(\tR\x06nodeId\"\xcd\x05\n" +
 	"\bNodeInfo\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\tR\x05group\x12\x14\n" +
@@ -1200,7 +1301,8 @@ const file_proto_slimcp_v1_fleet_proto_rawDesc = "" +
 	"\x04held\x18\x1e \x01(\bH\x00R\x04held\x88\x01\x01\x12\x1a\n" +
 	"\brefusals\x18\x10 \x03(\tR\brefusals\x12#\n" +
 	"\rrefusal_count\x18\x11 \x01(\x04R\frefusalCount\x12.\n" +
-	"\bfindings\x18\x1f \x03(\v2\x12.slimcp.v1.FindingR\bfindingsB\a\n" +
+	"\bfindings\x18\x1f \x03(\v2\x12.slimcp.v1.FindingR\bfindings\x122\n" +
+	"\asidecar\x18  \x01(\v2\x18.slimcp.v1.SidecarReportR\asidecarB\a\n" +
 	"\x05_held\"\xe2\x01\n" +
 	"\bNodeLink\x12\x17\n" +
 	"\alink_id\x18\x01 \x01(\tR\x06linkId\x12\x1d\n" +
@@ -1274,7 +1376,9 @@ const file_proto_slimcp_v1_fleet_proto_rawDesc = "" +
 	"\vUndrainNode\x12\x1d.slimcp.v1.UndrainNodeRequest\x1a\x1e.slimcp.v1.UndrainNodeResponse\x12I\n" +
 	"\n" +
 	"ForgetNode\x12\x1c.slimcp.v1.ForgetNodeRequest\x1a\x1d.slimcp.v1.ForgetNodeResponse\x12L\n" +
-	"\vForgetGroup\x12\x1d.slimcp.v1.ForgetGroupRequest\x1a\x1e.slimcp.v1.ForgetGroupResponseB5Z3github.com/slim-cp/slim-cp/proto/slimcp/v1;slimcppbb\x06proto3"
+	"\vForgetGroup\x12\x1d.slimcp.v1.ForgetGroupRequest\x1a\x1e.slimcp.v1.ForgetGroupResponse2_\n" +
+	"\x12SidecarListService\x12I\n" +
+	"\fListSidecars\x12\x1e.slimcp.v1.ListSidecarsRequest\x1a\x17.slimcp.v1.SidecarEntry0\x01B5Z3github.com/slim-cp/slim-cp/proto/slimcp/v1;slimcppbb\x06proto3"
 
 var (
 	file_proto_slimcp_v1_fleet_proto_rawDescOnce sync.Once
@@ -1288,61 +1392,68 @@ func file_proto_slimcp_v1_fleet_proto_rawDescGZIP() []byte {
 	return file_proto_slimcp_v1_fleet_proto_rawDescData
 }
 
-var file_proto_slimcp_v1_fleet_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
+var file_proto_slimcp_v1_fleet_proto_msgTypes = make([]protoimpl.MessageInfo, 19)
 var file_proto_slimcp_v1_fleet_proto_goTypes = []any{
-	(*GetNodeRequest)(nil),      // 0: slimcp.v1.GetNodeRequest
-	(*NodeInfo)(nil),            // 1: slimcp.v1.NodeInfo
-	(*NodeLink)(nil),            // 2: slimcp.v1.NodeLink
-	(*Drain)(nil),               // 3: slimcp.v1.Drain
-	(*ListNamesRequest)(nil),    // 4: slimcp.v1.ListNamesRequest
-	(*ListNamesResponse)(nil),   // 5: slimcp.v1.ListNamesResponse
-	(*NameInfo)(nil),            // 6: slimcp.v1.NameInfo
-	(*ListEventsRequest)(nil),   // 7: slimcp.v1.ListEventsRequest
-	(*ListEventsResponse)(nil),  // 8: slimcp.v1.ListEventsResponse
-	(*DrainNodeRequest)(nil),    // 9: slimcp.v1.DrainNodeRequest
-	(*DrainNodeResponse)(nil),   // 10: slimcp.v1.DrainNodeResponse
-	(*UndrainNodeRequest)(nil),  // 11: slimcp.v1.UndrainNodeRequest
-	(*UndrainNodeResponse)(nil), // 12: slimcp.v1.UndrainNodeResponse
-	(*ForgetNodeRequest)(nil),   // 13: slimcp.v1.ForgetNodeRequest
-	(*ForgetNodeResponse)(nil),  // 14: slimcp.v1.ForgetNodeResponse
-	(*ForgetGroupRequest)(nil),  // 15: slimcp.v1.ForgetGroupRequest
-	(*ForgetGroupResponse)(nil), // 16: slimcp.v1.ForgetGroupResponse
-	(*ConnectionDetail)(nil),    // 17: slimcp.v1.ConnectionDetail
-	(*Event)(nil),               // 18: slimcp.v1.Event
-	(*Finding)(nil),             // 19: slimcp.v1.Finding
-	(*Name)(nil),                // 20: slimcp.v1.Name
-	(EventKind)(0),              // 21: slimcp.v1.EventKind
+	(*ListSidecarsRequest)(nil), // 0: slimcp.v1.ListSidecarsRequest
+	(*SidecarEntry)(nil),        // 1: slimcp.v1.SidecarEntry
+	(*GetNodeRequest)(nil),      // 2: slimcp.v1.GetNodeRequest
+	(*NodeInfo)(nil),            // 3: slimcp.v1.NodeInfo
+	(*NodeLink)(nil),            // 4: slimcp.v1.NodeLink
+	(*Drain)(nil),               // 5: slimcp.v1.Drain
+	(*ListNamesRequest)(nil),    // 6: slimcp.v1.ListNamesRequest
+	(*ListNamesResponse)(nil),   // 7: slimcp.v1.ListNamesResponse
+	(*NameInfo)(nil),            // 8: slimcp.v1.NameInfo
+	(*ListEventsRequest)(nil),   // 9: slimcp.v1.ListEventsRequest
+	(*ListEventsResponse)(nil),  // 10: slimcp.v1.ListEventsResponse
+	(*DrainNodeRequest)(nil),    // 11: slimcp.v1.DrainNodeRequest
+	(*DrainNodeResponse)(nil),   // 12: slimcp.v1.DrainNodeResponse
+	(*UndrainNodeRequest)(nil),  // 13: slimcp.v1.UndrainNodeRequest
+	(*UndrainNodeResponse)(nil), // 14: slimcp.v1.UndrainNodeResponse
+	(*ForgetNodeRequest)(nil),   // 15: slimcp.v1.ForgetNodeRequest
+	(*ForgetNodeResponse)(nil),  // 16: slimcp.v1.ForgetNodeResponse
+	(*ForgetGroupRequest)(nil),  // 17: slimcp.v1.ForgetGroupRequest
+	(*ForgetGroupResponse)(nil), // 18: slimcp.v1.ForgetGroupResponse
+	(*SidecarReport)(nil),       // 19: slimcp.v1.SidecarReport
+	(*ConnectionDetail)(nil),    // 20: slimcp.v1.ConnectionDetail
+	(*Event)(nil),               // 21: slimcp.v1.Event
+	(*Finding)(nil),             // 22: slimcp.v1.Finding
+	(*Name)(nil),                // 23: slimcp.v1.Name
+	(EventKind)(0),              // 24: slimcp.v1.EventKind
 }
 var file_proto_slimcp_v1_fleet_proto_depIdxs = []int32{
-	17, // 0: slimcp.v1.NodeInfo.endpoints:type_name -> slimcp.v1.ConnectionDetail
-	2,  // 1: slimcp.v1.NodeInfo.links:type_name -> slimcp.v1.NodeLink
-	18, // 2: slimcp.v1.NodeInfo.events:type_name -> slimcp.v1.Event
-	3,  // 3: slimcp.v1.NodeInfo.drain:type_name -> slimcp.v1.Drain
-	19, // 4: slimcp.v1.NodeInfo.findings:type_name -> slimcp.v1.Finding
-	20, // 5: slimcp.v1.ListNamesRequest.after:type_name -> slimcp.v1.Name
-	6,  // 6: slimcp.v1.ListNamesResponse.names:type_name -> slimcp.v1.NameInfo
-	20, // 7: slimcp.v1.ListNamesResponse.next:type_name -> slimcp.v1.Name
-	21, // 8: slimcp.v1.ListEventsRequest.kinds:type_name -> slimcp.v1.EventKind
-	18, // 9: slimcp.v1.ListEventsResponse.events:type_name -> slimcp.v1.Event
-	0,  // 10: slimcp.v1.FleetService.GetNode:input_type -> slimcp.v1.GetNodeRequest
-	4,  // 11: slimcp.v1.FleetService.ListNames:input_type -> slimcp.v1.ListNamesRequest
-	7,  // 12: slimcp.v1.FleetService.ListEvents:input_type -> slimcp.v1.ListEventsRequest
-	9,  // 13: slimcp.v1.FleetService.DrainNode:input_type -> slimcp.v1.DrainNodeRequest
-	11, // 14: slimcp.v1.FleetService.UndrainNode:input_type -> slimcp.v1.UndrainNodeRequest
-	13, // 15: slimcp.v1.FleetService.ForgetNode:input_type -> slimcp.v1.ForgetNodeRequest
-	15, // 16: slimcp.v1.FleetService.ForgetGroup:input_type -> slimcp.v1.ForgetGroupRequest
-	1,  // 17: slimcp.v1.FleetService.GetNode:output_type -> slimcp.v1.NodeInfo
-	5,  // 18: slimcp.v1.FleetService.ListNames:output_type -> slimcp.v1.ListNamesResponse
-	8,  // 19: slimcp.v1.FleetService.ListEvents:output_type -> slimcp.v1.ListEventsResponse
-	10, // 20: slimcp.v1.FleetService.DrainNode:output_type -> slimcp.v1.DrainNodeResponse
-	12, // 21: slimcp.v1.FleetService.UndrainNode:output_type -> slimcp.v1.UndrainNodeResponse
-	14, // 22: slimcp.v1.FleetService.ForgetNode:output_type -> slimcp.v1.ForgetNodeResponse
-	16, // 23: slimcp.v1.FleetService.ForgetGroup:output_type -> slimcp.v1.ForgetGroupResponse
-	17, // [17:24] is the sub-list for method output_type
-	10, // [10:17] is the sub-list for method input_type
-	10, // [10:10] is the sub-list for extension type_name
-	10, // [10:10] is the sub-list for extension extendee
-	0,  // [0:10] is the sub-list for field type_name
+	19, // 0: slimcp.v1.SidecarEntry.sidecar:type_name -> slimcp.v1.SidecarReport
+	20, // 1: slimcp.v1.NodeInfo.endpoints:type_name -> slimcp.v1.ConnectionDetail
+	4,  // 2: slimcp.v1.NodeInfo.links:type_name -> slimcp.v1.NodeLink
+	21, // 3: slimcp.v1.NodeInfo.events:type_name -> slimcp.v1.Event
+	5,  // 4: slimcp.v1.NodeInfo.drain:type_name -> slimcp.v1.Drain
+	22, // 5: slimcp.v1.NodeInfo.findings:type_name -> slimcp.v1.Finding
+	19, // 6: slimcp.v1.NodeInfo.sidecar:type_name -> slimcp.v1.SidecarReport
+	23, // 7: slimcp.v1.ListNamesRequest.after:type_name -> slimcp.v1.Name
+	8,  // 8: slimcp.v1.ListNamesResponse.names:type_name -> slimcp.v1.NameInfo
+	23, // 9: slimcp.v1.ListNamesResponse.next:type_name -> slimcp.v1.Name
+	24, // 10: slimcp.v1.ListEventsRequest.kinds:type_name -> slimcp.v1.EventKind
+	21, // 11: slimcp.v1.ListEventsResponse.events:type_name -> slimcp.v1.Event
+	2,  // 12: slimcp.v1.FleetService.GetNode:input_type -> slimcp.v1.GetNodeRequest
+	6,  // 13: slimcp.v1.FleetService.ListNames:input_type -> slimcp.v1.ListNamesRequest
+	9,  // 14: slimcp.v1.FleetService.ListEvents:input_type -> slimcp.v1.ListEventsRequest
+	11, // 15: slimcp.v1.FleetService.DrainNode:input_type -> slimcp.v1.DrainNodeRequest
+	13, // 16: slimcp.v1.FleetService.UndrainNode:input_type -> slimcp.v1.UndrainNodeRequest
+	15, // 17: slimcp.v1.FleetService.ForgetNode:input_type -> slimcp.v1.ForgetNodeRequest
+	17, // 18: slimcp.v1.FleetService.ForgetGroup:input_type -> slimcp.v1.ForgetGroupRequest
+	0,  // 19: slimcp.v1.SidecarListService.ListSidecars:input_type -> slimcp.v1.ListSidecarsRequest
+	3,  // 20: slimcp.v1.FleetService.GetNode:output_type -> slimcp.v1.NodeInfo
+	7,  // 21: slimcp.v1.FleetService.ListNames:output_type -> slimcp.v1.ListNamesResponse
+	10, // 22: slimcp.v1.FleetService.ListEvents:output_type -> slimcp.v1.ListEventsResponse
+	12, // 23: slimcp.v1.FleetService.DrainNode:output_type -> slimcp.v1.DrainNodeResponse
+	14, // 24: slimcp.v1.FleetService.UndrainNode:output_type -> slimcp.v1.UndrainNodeResponse
+	16, // 25: slimcp.v1.FleetService.ForgetNode:output_type -> slimcp.v1.ForgetNodeResponse
+	18, // 26: slimcp.v1.FleetService.ForgetGroup:output_type -> slimcp.v1.ForgetGroupResponse
+	1,  // 27: slimcp.v1.SidecarListService.ListSidecars:output_type -> slimcp.v1.SidecarEntry
+	20, // [20:28] is the sub-list for method output_type
+	12, // [12:20] is the sub-list for method input_type
+	12, // [12:12] is the sub-list for extension type_name
+	12, // [12:12] is the sub-list for extension extendee
+	0,  // [0:12] is the sub-list for field type_name
 }
 
 func init() { file_proto_slimcp_v1_fleet_proto_init() }
@@ -1352,17 +1463,18 @@ func file_proto_slimcp_v1_fleet_proto_init() {
 	}
 	file_proto_slimcp_v1_cluster_proto_init()
 	file_proto_slimcp_v1_monitor_proto_init()
+	file_proto_slimcp_v1_roster_proto_init()
 	file_proto_slimcp_v1_types_proto_init()
-	file_proto_slimcp_v1_fleet_proto_msgTypes[1].OneofWrappers = []any{}
+	file_proto_slimcp_v1_fleet_proto_msgTypes[3].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_slimcp_v1_fleet_proto_rawDesc), len(file_proto_slimcp_v1_fleet_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   17,
+			NumMessages:   19,
 			NumExtensions: 0,
-			NumServices:   1,
+			NumServices:   2,
 		},
 		GoTypes:           file_proto_slimcp_v1_fleet_proto_goTypes,
 		DependencyIndexes: file_proto_slimcp_v1_fleet_proto_depIdxs,

@@ -371,3 +371,112 @@ var FleetService_ServiceDesc = grpc.ServiceDesc{
 	Streams:  []grpc.StreamDesc{},
 	Metadata: "proto/slimcp/v1/fleet.proto",
 }
+
+const (
+	SidecarListService_ListSidecars_FullMethodName = "/slimcp.v1.SidecarListService/ListSidecars"
+)
+
+// SidecarListServiceClient is the client API for SidecarListService service.
+//
+// For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
+type SidecarListServiceClient interface {
+	// ListSidecars lists what the sidecars of the connected nodes say of themselves. It leaves out those at
+	// a replica that runs 0.4.0 or cannot be reached.
+	ListSidecars(ctx context.Context, in *ListSidecarsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[SidecarEntry], error)
+}
+
+type sidecarListServiceClient struct {
+	cc grpc.ClientConnInterface
+}
+
+func NewSidecarListServiceClient(cc grpc.ClientConnInterface) SidecarListServiceClient {
+	return &sidecarListServiceClient{cc}
+}
+
+func (c *sidecarListServiceClient) ListSidecars(ctx context.Context, in *ListSidecarsRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[SidecarEntry], error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	stream, err := c.cc.NewStream(ctx, &SidecarListService_ServiceDesc.Streams[0], SidecarListService_ListSidecars_FullMethodName, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	x := &grpc.GenericClientStream[ListSidecarsRequest, SidecarEntry]{ClientStream: stream}
+	if err := x.ClientStream.SendMsg(in); err != nil {
+		return nil, err
+	}
+	if err := x.ClientStream.CloseSend(); err != nil {
+		return nil, err
+	}
+	return x, nil
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type SidecarListService_ListSidecarsClient = grpc.ServerStreamingClient[SidecarEntry]
+
+// SidecarListServiceServer is the server API for SidecarListService service.
+// All implementations must embed UnimplementedSidecarListServiceServer
+// for forward compatibility.
+type SidecarListServiceServer interface {
+	// ListSidecars lists what the sidecars of the connected nodes say of themselves. It leaves out those at
+	// a replica that runs 0.4.0 or cannot be reached.
+	ListSidecars(*ListSidecarsRequest, grpc.ServerStreamingServer[SidecarEntry]) error
+	mustEmbedUnimplementedSidecarListServiceServer()
+}
+
+// UnimplementedSidecarListServiceServer must be embedded to have
+// forward compatible implementations.
+//
+// NOTE: this should be embedded by value instead of pointer to avoid a nil
+// pointer dereference when methods are called.
+type UnimplementedSidecarListServiceServer struct{}
+
+func (UnimplementedSidecarListServiceServer) ListSidecars(*ListSidecarsRequest, grpc.ServerStreamingServer[SidecarEntry]) error {
+	return status.Error(codes.Unimplemented, "method ListSidecars not implemented")
+}
+func (UnimplementedSidecarListServiceServer) mustEmbedUnimplementedSidecarListServiceServer() {}
+func (UnimplementedSidecarListServiceServer) testEmbeddedByValue()                            {}
+
+// UnsafeSidecarListServiceServer may be embedded to opt out of forward compatibility for this service.
+// Use of this interface is not recommended, as added methods to SidecarListServiceServer will
+// result in compilation errors.
+type UnsafeSidecarListServiceServer interface {
+	mustEmbedUnimplementedSidecarListServiceServer()
+}
+
+func RegisterSidecarListServiceServer(s grpc.ServiceRegistrar, srv SidecarListServiceServer) {
+	// If the following call panics, it indicates UnimplementedSidecarListServiceServer was
+	// embedded by pointer and is nil.  This will cause panics if an
+	// unimplemented method is ever invoked, so we test this at initialization
+	// time to prevent it from happening at runtime later due to I/O.
+	if t, ok := srv.(interface{ testEmbeddedByValue() }); ok {
+		t.testEmbeddedByValue()
+	}
+	s.RegisterService(&SidecarListService_ServiceDesc, srv)
+}
+
+func _SidecarListService_ListSidecars_Handler(srv interface{}, stream grpc.ServerStream) error {
+	m := new(ListSidecarsRequest)
+	if err := stream.RecvMsg(m); err != nil {
+		return err
+	}
+	return srv.(SidecarListServiceServer).ListSidecars(m, &grpc.GenericServerStream[ListSidecarsRequest, SidecarEntry]{ServerStream: stream})
+}
+
+// This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
+type SidecarListService_ListSidecarsServer = grpc.ServerStreamingServer[SidecarEntry]
+
+// SidecarListService_ServiceDesc is the grpc.ServiceDesc for SidecarListService service.
+// It's only intended for direct use with grpc.RegisterService,
+// and not to be introspected or modified (even as a copy)
+var SidecarListService_ServiceDesc = grpc.ServiceDesc{
+	ServiceName: "slimcp.v1.SidecarListService",
+	HandlerType: (*SidecarListServiceServer)(nil),
+	Methods:     []grpc.MethodDesc{},
+	Streams: []grpc.StreamDesc{
+		{
+			StreamName:    "ListSidecars",
+			Handler:       _SidecarListService_ListSidecars_Handler,
+			ServerStreams: true,
+		},
+	},
+	Metadata: "proto/slimcp/v1/fleet.proto",
+}

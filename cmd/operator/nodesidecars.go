@@ -1,0 +1,53 @@
+package operator
+
+import (
+	"cmp"
+	"context"
+
+	"github.com/spf13/cobra"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/status"
+
+	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+)
+
+// nodeList is what one replica says of all nodes.
+type nodeList struct {
+	nodes    []*controlplanepb.NodeEntry
+	trailer  metadata.MD
+	sidecars map[string]*slimcppb.SidecarReport // by the node's id
+}
+
+// fetchNodeList asks for the sidecars only if their column is needed. A replica of 0.4.0 knows none.
+func (t *tree) fetchNodeList(command *cobra.Command) (list nodeList, err error) {
+	err = t.connect(command, 0, "list nodes", func(ctx context.Context, c client) (err error) {
+		list = nodeList{sidecars: map[string]*slimcppb.SidecarReport{}}
+		list.nodes, err = collect(c.ListNodes(ctx, &controlplanepb.NodeListRequest{}, grpc.Trailer(&list.trailer)))
+		if err != nil || !t.vocabulary.ownTables || t.format != formatWide && t.sort == "" {
+			return err
+		}
+		entries, err := collect(c.ListSidecars(ctx, &slimcppb.ListSidecarsRequest{}))
+		if status.Code(err) == codes.Unimplemented {
+			return nil
+		}
+		for _, entry := range entries {
+			list.sidecars[entry.GetNodeId()] = entry.GetSidecar()
+		}
+		return err
+	})
+	return list, err
+}
+
+// sidecarVersion is one word, so that it can be a cell. It is empty for a node without a sidecar.
+func sidecarVersion(held bool, report *slimcppb.SidecarReport) string {
+	switch {
+	case report != nil:
+		return cmp.Or(report.GetVersion(), "<=0.4.0")
+	case held:
+		return "unknown"
+	}
+	return ""
+}

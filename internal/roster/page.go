@@ -1,0 +1,60 @@
+package roster
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/slim-cp/slim-cp/internal/sidecar/note"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+)
+
+const (
+	// maxDistinct reports go out in full, and as many again with shortFailure in place of their own
+	// text. So a page stays below the 1 MiB of an answer between replicas, whatever the sidecars say.
+	maxDistinct  = 500
+	shortFailure = "a file that its log names"
+)
+
+// page is what one replica knows at first hand.
+type page struct {
+	bootID, address string
+	// reports are by the counters of the sessions.
+	reports map[uint64]*slimcppb.SidecarReport
+}
+
+// proto sends each distinct report once: most sidecars of a fleet say the same.
+func (p *page) proto() *slimcppb.RosterPage {
+	type texts struct{ version, failure string }
+	message := &slimcppb.RosterPage{BootId: p.bootID, SiteAddress: p.address}
+	groups := map[texts]*slimcppb.ReportedSessions{}
+	for _, counter := range slices.Sorted(maps.Keys(p.reports)) {
+		said := texts{p.reports[counter].GetVersion(), p.reports[counter].GetWriteFailure()}
+		if groups[said] == nil && len(groups) >= maxDistinct && said.failure != "" {
+			said.failure = shortFailure
+		}
+		if groups[said] == nil && len(groups) < 2*maxDistinct {
+			groups[said] = &slimcppb.ReportedSessions{Report: &slimcppb.SidecarReport{Version: said.version, WriteFailure: said.failure}}
+			message.Sidecars = append(message.Sidecars, groups[said])
+		}
+		if group := groups[said]; group != nil {
+			group.Counters = append(group.Counters, counter)
+		}
+	}
+	return message
+}
+
+// pageOf bounds what another replica has sent. Sidecars check the form of the address.
+func pageOf(message *slimcppb.RosterPage) *page {
+	p := &page{bootID: message.GetBootId(), reports: map[uint64]*slimcppb.SidecarReport{}}
+	if address := message.GetSiteAddress(); len(address) <= note.MaxAddressBytes {
+		p.address = address
+	}
+	groups := message.GetSidecars()
+	for _, group := range groups[:min(len(groups), 2*maxDistinct)] {
+		report := note.Bounded(group.GetReport())
+		for _, counter := range group.GetCounters() {
+			p.reports[counter] = report
+		}
+	}
+	return p
+}

@@ -1,0 +1,27 @@
+package server
+
+import (
+	"github.com/slim-cp/slim-cp/config"
+	"github.com/slim-cp/slim-cp/internal/roster"
+)
+
+func (s *Server) newRoster() *roster.Roster {
+	members := func() (ids []string) {
+		for _, member := range s.replica.Members() {
+			ids = append(ids, member.ReplicaID)
+		}
+		return ids
+	}
+	return roster.New(roster.Options{
+		ReplicaID: s.replica.ReplicaID(), BootID: s.replica.BootID(), Address: siteAddress(s.settings),
+		Members: members, Conn: s.replica.MemberConn, Logger: s.logger.Named("roster"),
+	})
+}
+
+// siteAddress is empty for a replica that advertises no address to sites.
+func siteAddress(settings *config.Config) string {
+	if settings.Cluster == nil {
+		return ""
+	}
+	return settings.Cluster.SiteAddress
+}

@@ -113,6 +113,7 @@ func (o Options) Without(change func(*Failpoints)) Options {
 func WithoutMainLoopHeartbeats(r *Failpoints) { r.mainLoopHeartbeats = true }
 func WithoutSingleFlight(r *Failpoints)       { r.singleFlight = true }
 func WithoutReadConfirmation(r *Failpoints)   { r.readConfirmation = true }
+func WithoutEarlyElections(r *Failpoints)     { r.earlyElections = true }
 
 // RestoreMark returns what a restore that begins now notes on the disk.
 func (r *Replica) RestoreMark() []byte {

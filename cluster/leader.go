@@ -67,6 +67,19 @@ func (l *leader) leads() error {
 	return err
 }
 
+// awaitOpen waits a moment if this replica is elected and has not started its work yet. A follower
+// forwards proposals as soon as it hears of a new leader. If they were refused, it would try again
+// only when it learns that LeaderStarted is committed, which takes up to twice the commitTimeout.
+func (l *leader) awaitOpen(ctx context.Context) {
+	settled := func() bool { return l.leads() == nil || l.raft.State() != raft.Leader }
+	if settled() {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, routePause)
+	defer cancel()
+	l.leaders.until(ctx, settled)
+}
+
 func (l *leader) propose(ctx context.Context, term uint64, command *slimcppb.Command) (result fsm.Result, err error) {
 	begun := time.Now()
 	defer func() { l.commands.count(command, begun, result, err) }()

@@ -106,6 +106,7 @@ func (r *Replica) Collectors() []prometheus.Collector {
 			return metrics.Flag(known)
 		}),
 		metrics.Counter(subsystem, "leader_changes_total", "Leaders that this replica has seen begin.", nil, r.leaders.begun.Load),
+		metrics.Counter(subsystem, "early_elections_total", "Elections that this replica began before its timeout, because the leader's port refused every voter.", nil, r.earlyElections),
 		metrics.Gauge(subsystem, "term", "Raft's term.", nil, r.raft.CurrentTerm),
 		metrics.Gauge(subsystem, "last_index", "Index of the last entry of this replica's log.", nil, r.raft.LastIndex),
 		metrics.Gauge(subsystem, "commit_index", "Index of the last entry that this replica knows to be committed.", nil, r.raft.CommitIndex),

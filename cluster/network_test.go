@@ -7,6 +7,7 @@ import (
 	"net"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 	"time"
 )
@@ -17,6 +18,7 @@ type network struct {
 	mu        sync.Mutex
 	addresses map[string]string // of listeners, by advertised HOST:PORT
 	cut       map[[2]string]bool
+	refused   map[[2]string]bool          // who dials whom in vain, although the port is open
 	frozen    map[[2]string]chan struct{} // a replica, or who dialled whom; closed when it thaws
 	conns     map[net.Conn][2]string
 	bandwidth map[string]int  // of a replica's incoming links, in bytes per second
@@ -56,9 +58,13 @@ func (n *network) dial(from string) func(context.Context, string, string) (net.C
 		n.mu.Lock()
 		target, known := n.addresses[address]
 		cut, pipe := n.cut[[2]string{from + ":1", address}], n.pipes[target]
+		refused := n.refused[[2]string{from + ":1", address}]
 		n.mu.Unlock()
 		if !known {
 			return nil, fmt.Errorf("no such host: %s", address)
+		}
+		if refused {
+			return nil, syscall.ECONNREFUSED
 		}
 		if cut {
 			<-ctx.Done() // as a black hole does
@@ -259,7 +265,7 @@ func (p *pipeListener) connect(ctx context.Context, _, _ string) (net.Conn, erro
 	case p.conns <- far:
 		return near, nil
 	case <-p.closed:
-		return nil, net.ErrClosed
+		return nil, syscall.ECONNREFUSED
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}

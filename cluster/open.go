@@ -33,7 +33,7 @@ func Open(ctx context.Context, options Options, store *fsm.Store, logger hclog.L
 	}
 	r := &Replica{
 		options: options, logger: logger, repeated: logging.LimitTo(logger, hclog.Warn, 1), store: store, bootID: uuid.NewString(),
-		changes: &changeLock{changing: make(chan struct{}, 1)}, network: alone{},
+		changes: &changeLock{changing: make(chan struct{}, 1)}, network: alone{}, earlyElections: func() uint64 { return 0 },
 		running: running{raftEnded: make(chan struct{}), closed: make(chan struct{})},
 	}
 	r.life = newLifetime(logger, func(reason string) error { return r.dir.MarkRemoved(reason) })

@@ -128,6 +128,7 @@ type failpoints struct {
 	mainLoopHeartbeats bool // hashicorp/raft#695
 	singleFlight       bool // hashicorp/raft#612
 	readConfirmation   bool // VerifyLeader counts non-voters and old answers
+	earlyElections     bool // The replica does not answer MayStand, like one of 0.4.0.
 }
 
 var replicaName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,62}$`)

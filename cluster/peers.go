@@ -79,7 +79,7 @@ func (r *Replica) startAmongPeers(config *raft.Config) error {
 	}
 	r.network = p
 	r.store.SetCheckpointHandler(func(state *fsm.Snapshot) { r.hashes.take(state, &r.life.calls) })
-	transport := raftnet.New(raftnet.Options{
+	transport, candidacy := raftnet.New(raftnet.Options{
 		Listener: p.trust.Port.Raft(), Dial: r.dials.dial, Gate: p.gate, MaxHandshakes: peers.MaxHandshakes, Logger: config.Logger,
 		FastHeartbeats: without.mainLoopHeartbeats, Pipeline: without.singleFlight,
 	})
@@ -110,14 +110,17 @@ func (r *Replica) startAmongPeers(config *raft.Config) error {
 	}
 	r.proposals, r.members = propose.NewRouter(r.leader.proposer, r.toLeader), members
 	p.RegisterReplica(service{
-		raft: r.raft, proposer: r.leader.proposer, reads: r.reads, members: members, gate: p.gate, dir: r.dir, life: r.life, describe: r.describe,
+		raft: r.raft, leader: r.leader, reads: r.reads, members: members, gate: p.gate, dir: r.dir, life: r.life, describe: r.describe,
 	})
+	early := r.newEarlyElections(p, candidacy)
+	r.earlyElections = early.Begun
 
 	r.startWork(followers{memberChanges: members, gate: p.gate, verification: &r.reads.verification, survey: r.survey},
 		func(ctx context.Context) { members.keepMembership(ctx, recorder, r.adoptCluster) },
 		func(ctx context.Context) { r.readiness.catchUp(ctx, r.reads.indexToWaitFor) },
 		func(ctx context.Context) { r.dials.watch(ctx, r.raft) },
-		r.health.watchProgress, r.health.watchCalls, r.quorum.watch)
+		func(ctx context.Context) { keepVotersConnected(ctx, r.raft, p.Network, r.store) },
+		early.Run, r.health.watchProgress, r.health.watchCalls, r.quorum.watch)
 	for _, work := range []func(context.Context, uint64){members.denyRemoved, members.runAutopilot, members.keepAddress, r.checkpoints.run} {
 		r.LeadWith(work)
 	}

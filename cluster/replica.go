@@ -52,6 +52,8 @@ type Replica struct {
 	network   network
 	proposals proposals
 	members   memberChanges
+	// earlyElections returns how many this replica has begun.
+	earlyElections func() uint64
 
 	restoring sync.Mutex // held while a snapshot is received and installed
 	running   running

@@ -9,7 +9,6 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/slim-cp/slim-cp/cluster/internal/datadir"
-	"github.com/slim-cp/slim-cp/cluster/internal/propose"
 	"github.com/slim-cp/slim-cp/cluster/internal/raftnet"
 	"github.com/slim-cp/slim-cp/cluster/peer"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
@@ -19,7 +18,7 @@ import (
 type service struct {
 	slimcppb.UnimplementedReplicaServiceServer
 	raft     consensus
-	proposer *propose.Proposer
+	leader   *leader
 	reads    *reads
 	members  *membership
 	gate     *raftnet.Gate
@@ -29,7 +28,8 @@ type service struct {
 }
 
 func (s service) Propose(ctx context.Context, request *slimcppb.ProposeRequest) (*slimcppb.ProposeResponse, error) {
-	return s.proposer.Answer(ctx, request)
+	s.leader.awaitOpen(ctx)
+	return s.leader.proposer.Answer(ctx, request)
 }
 
 func (s service) ReadIndex(ctx context.Context, _ *slimcppb.ReadIndexRequest) (*slimcppb.ReadIndexResponse, error) {

@@ -57,7 +57,7 @@ func Keys() []Key {
 		{"cluster.bootstrap_expect", "`0`", "with N, a replica of `join` creates the cluster when N of them see each other"},
 		{"cluster.join", "none", "cluster ports (`HOST:PORT`) of replicas to join, tried until it succeeds. If it is shorter than `bootstrap_expect`, each IP address of a name is tried"},
 		{"cluster.strict_init", "`false`", "`true`: `cluster init` is refused while a replica of `join` does not answer, since that one may have a cluster"},
-		{"cluster.raft.heartbeat_timeout", "`500ms`", "a replica that hears nothing from the leader for this long starts an election; fast: `250ms`"},
+		{"cluster.raft.heartbeat_timeout", "`500ms`", "a replica that hears nothing from the leader for this long starts an election, unless [the leader was killed](internals/cluster.md#elections), which is noticed at once; fast: `250ms`"},
 		{"cluster.raft.election_timeout", "`500ms`, at least the heartbeat's", "an election without a winner is repeated after this time; fast: `250ms`"},
 		{"cluster.raft.leader_lease_timeout", "`400ms`, at most the heartbeat's", "a leader that reaches no majority for this long steps down; fast: `200ms`"},
 		{"cluster.raft.snapshot_threshold", "`8192`", "log entries between two of Raft's own snapshots"},

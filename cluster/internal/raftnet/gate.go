@@ -301,11 +301,7 @@ func (g *Gate) led(caller string) bool {
 // preVote answers a candidate that is not in this replica's configuration, as the
 // library answers one that is.
 func (g *Gate) preVote(request *raft.RequestPreVoteRequest) *raft.RequestPreVoteResponse {
-	stats := g.raft.Stats()
-	lastIndex, lastTerm := number(stats, "last_log_index"), number(stats, "last_log_term")
-	if snapshot := number(stats, "last_snapshot_index"); snapshot > lastIndex {
-		lastIndex, lastTerm = snapshot, number(stats, "last_snapshot_term")
-	}
+	lastIndex, lastTerm := g.LastEntry()
 	term := g.raft.CurrentTerm()
 	newer := request.LastLogTerm > lastTerm || request.LastLogTerm == lastTerm && request.LastLogIndex >= lastIndex
 	return &raft.RequestPreVoteResponse{

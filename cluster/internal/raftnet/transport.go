@@ -15,6 +15,7 @@ import (
 	"github.com/slim-cp/slim-cp/cluster/internal/callers"
 	"github.com/slim-cp/slim-cp/cluster/internal/errs"
 	"github.com/slim-cp/slim-cp/cluster/peer"
+	"github.com/slim-cp/slim-cp/internal/sleep"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -66,7 +67,8 @@ type memberTransport struct {
 	*raft.NetworkTransport // calls others; it accepts nothing
 	gate                   *Gate
 	logger                 hclog.Logger
-	requests               chan raft.RPC
+	inbox                  inbox
+	disconnected           chan struct{} // It holds a token when a caller has lost its last connection.
 	serving                sync.WaitGroup
 	closed                 chan struct{}
 	closeOnce              sync.Once
@@ -100,17 +102,17 @@ type Options struct {
 	FastHeartbeats, Pipeline bool
 }
 
-// New returns Raft's transport over the cluster port.
-func New(options Options) Transport {
+// New returns Raft's transport over the cluster port, and the part of it that early elections use.
+func New(options Options) (Transport, Candidacy) {
 	config := raft.NetworkTransportConfig{MaxPool: maxPool, MaxRPCsInFlight: maxInFlight, Timeout: Timeout, Logger: options.Logger}
 	if options.Pipeline {
 		config.MaxRPCsInFlight = raft.DefaultMaxRPCsInFlight
 	}
 	transport := newMemberTransport(config, options)
 	if options.FastHeartbeats {
-		return transport
+		return transport, transport
 	}
-	return mainLoopTransport{Transport: transport}
+	return mainLoopTransport{Transport: transport}, transport
 }
 
 func newMemberTransport(config raft.NetworkTransportConfig, options Options) *memberTransport {
@@ -124,10 +126,11 @@ func newMemberTransport(config raft.NetworkTransportConfig, options Options) *me
 		return boundAnswers(conn, func(err error) { gate.note(id, err) }), nil
 	}
 	config.Stream = streamLayer{Queue: peer.NewQueue(context.Background(), advertised(gate.Advertise), 0), dial: dial}
+	closed := make(chan struct{})
 	t := &memberTransport{
 		NetworkTransport: raft.NewNetworkTransportWithConfig(&config),
 		gate:             gate, logger: config.Logger,
-		requests: make(chan raft.RPC), closed: make(chan struct{}), callers: map[string]*callerConns{},
+		inbox: newInbox(closed), disconnected: make(chan struct{}, 1), closed: closed, callers: map[string]*callerConns{},
 		nonMembers: callers.NewTable(callers.NonMembersLimit(options.MaxHandshakes)),
 	}
 	t.serving.Go(func() { t.accept(options.Listener) })
@@ -135,7 +138,7 @@ func newMemberTransport(config raft.NetworkTransportConfig, options Options) *me
 }
 
 // Consumer implements raft.Transport.
-func (t *memberTransport) Consumer() <-chan raft.RPC { return t.requests }
+func (t *memberTransport) Consumer() <-chan raft.RPC { return t.inbox.requests }
 
 // EncodePeer implements raft.Transport: a request names the address of its sender,
 // since older versions dial it. A receiver puts the id in its place (gate.go).
@@ -202,6 +205,7 @@ func (t *memberTransport) leave(caller string) {
 	defer t.mu.Unlock()
 	if t.callers[caller].open--; t.callers[caller].open == 0 {
 		delete(t.callers, caller)
+		sleep.Wake(t.disconnected)
 	}
 }
 
@@ -264,12 +268,10 @@ func (t *memberTransport) pass(caller string, conn *boundedConn, request raft.RP
 		handler(request)
 		return true
 	}
-	select {
-	case t.requests <- request:
-		return true
-	case <-t.closed:
-		return false
+	if _, ok := request.Command.(*raft.TimeoutNowRequest); ok {
+		return t.passHandOver(caller, t.gate.raft.CurrentTerm(), request)
 	}
+	return t.inbox.put(context.Background(), request) == nil
 }
 
 func isHeartbeat(command any) bool {

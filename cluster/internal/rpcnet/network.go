@@ -190,13 +190,17 @@ func (n *Network) conn(key connKey, target string, dial func(context.Context, st
 // Forget closes the connections to replicas that are not kept, and those to mere
 // addresses.
 func (n *Network) Forget(keep func(id string) bool) {
+	var forgotten []*grpc.ClientConn
 	n.mu.Lock()
-	defer n.mu.Unlock()
 	for key, conn := range n.conns {
 		if !keep(key.replica) {
-			_ = conn.Close()
+			forgotten = append(forgotten, conn)
 			delete(n.conns, key)
 		}
+	}
+	n.mu.Unlock()
+	for _, conn := range forgotten {
+		_ = conn.Close() // This takes seconds if the replica is silent, and must not hold up calls to others.
 	}
 }
 

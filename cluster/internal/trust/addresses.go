@@ -27,8 +27,8 @@ func (t *Trust) met(answer *slimcppb.HelloAnswer, address string) error {
 
 // addressesOf returns where a replica may be, the likeliest first: where it answered
 // last, where it said that it is, what Raft's configuration and the state have, and
-// the join list of the configuration file.
-func (t *Trust) addressesOf(id string) []string {
+// then the further addresses.
+func (t *Trust) addressesOf(id string, further []string) []string {
 	answered, _ := t.answered.Get(id)
 	known, _ := t.seen.Get(id)
 	candidates := []string{answered, known.advertise}
@@ -38,7 +38,7 @@ func (t *Trust) addressesOf(id string) []string {
 	if record, ok := t.Store.View().Replica(id); ok {
 		candidates = append(candidates, record.Address)
 	}
-	candidates = append(candidates, t.Join...)
+	candidates = append(candidates, further...)
 	var found []string
 	seen := map[string]bool{"": true, t.Advertise: id != t.Dir.ReplicaID()} // here is this replica
 	for _, candidate := range candidates {
@@ -52,5 +52,11 @@ func (t *Trust) addressesOf(id string) []string {
 
 // Dial opens a connection to a replica, wherever it is.
 func (t *Trust) Dial(ctx context.Context, kind slimcppb.ConnectionKind, id string) (net.Conn, *slimcppb.HelloAnswer, error) {
-	return t.Port.DialReplica(ctx, kind, id, t.addressesOf(id))
+	return t.Port.DialReplica(ctx, kind, id, t.addressesOf(id, t.Join))
+}
+
+// Refuses reports whether a replica's port refuses connections. The join list is left out, since
+// the other replicas listen there.
+func (t *Trust) Refuses(ctx context.Context, id string) bool {
+	return t.Port.Refuses(ctx, id, t.addressesOf(id, nil))
 }

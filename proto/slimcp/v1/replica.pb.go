@@ -1933,6 +1933,121 @@ func (*CorruptionNoticeResponse) Descriptor() ([]byte, []int) {
 	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{25}
 }
 
+type MayStandRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The leader whose port refuses the caller, and its term.
+	LeaderId string `protobuf:"bytes,1,opt,name=leader_id,json=leaderId,proto3" json:"leader_id,omitempty"`
+	Term     uint64 `protobuf:"varint,2,opt,name=term,proto3" json:"term,omitempty"`
+	// The last entry of the caller's log.
+	LastIndex     uint64 `protobuf:"varint,3,opt,name=last_index,json=lastIndex,proto3" json:"last_index,omitempty"`
+	LastTerm      uint64 `protobuf:"varint,4,opt,name=last_term,json=lastTerm,proto3" json:"last_term,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MayStandRequest) Reset() {
+	*x = MayStandRequest{}
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[26]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MayStandRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MayStandRequest) ProtoMessage() {}
+
+func (x *MayStandRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[26]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MayStandRequest.ProtoReflect.Descriptor instead.
+func (*MayStandRequest) Descriptor() ([]byte, []int) {
+	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{26}
+}
+
+func (x *MayStandRequest) GetLeaderId() string {
+	if x != nil {
+		return x.LeaderId
+	}
+	return ""
+}
+
+func (x *MayStandRequest) GetTerm() uint64 {
+	if x != nil {
+		return x.Term
+	}
+	return 0
+}
+
+func (x *MayStandRequest) GetLastIndex() uint64 {
+	if x != nil {
+		return x.LastIndex
+	}
+	return 0
+}
+
+func (x *MayStandRequest) GetLastTerm() uint64 {
+	if x != nil {
+		return x.LastTerm
+	}
+	return 0
+}
+
+type MayStandResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The leader's port refuses this voter too, and it leaves the election to the caller.
+	Agreed        bool `protobuf:"varint,1,opt,name=agreed,proto3" json:"agreed,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MayStandResponse) Reset() {
+	*x = MayStandResponse{}
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[27]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MayStandResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MayStandResponse) ProtoMessage() {}
+
+func (x *MayStandResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_slimcp_v1_replica_proto_msgTypes[27]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MayStandResponse.ProtoReflect.Descriptor instead.
+func (*MayStandResponse) Descriptor() ([]byte, []int) {
+	return file_proto_slimcp_v1_replica_proto_rawDescGZIP(), []int{27}
+}
+
+func (x *MayStandResponse) GetAgreed() bool {
+	if x != nil {
+		return x.Agreed
+	}
+	return false
+}
+
 var File_proto_slimcp_v1_replica_proto protoreflect.FileDescriptor
 
 const file_proto_slimcp_v1_replica_proto_rawDesc = "" +
@@ -2085,7 +2200,15 @@ const file_proto_slimcp_v1_replica_proto_rawDesc = "" +
 	"\x17CorruptionNoticeRequest\x12\x16\n" +
 	"\x06reason\x18\x01 \x01(\tR\x06reason\x12'\n" +
 	"\x0fconfirmed_index\x18\x02 \x01(\x04R\x0econfirmedIndex\"\x1a\n" +
-	"\x18CorruptionNoticeResponse*d\n" +
+	"\x18CorruptionNoticeResponse\"~\n" +
+	"\x0fMayStandRequest\x12\x1b\n" +
+	"\tleader_id\x18\x01 \x01(\tR\bleaderId\x12\x12\n" +
+	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x1d\n" +
+	"\n" +
+	"last_index\x18\x03 \x01(\x04R\tlastIndex\x12\x1b\n" +
+	"\tlast_term\x18\x04 \x01(\x04R\blastTerm\"*\n" +
+	"\x10MayStandResponse\x12\x16\n" +
+	"\x06agreed\x18\x01 \x01(\bR\x06agreed*d\n" +
 	"\x0eConnectionKind\x12\x1f\n" +
 	"\x1bCONNECTION_KIND_UNSPECIFIED\x10\x00\x12\x18\n" +
 	"\x14CONNECTION_KIND_RAFT\x10\x01\x12\x17\n" +
@@ -2120,7 +2243,9 @@ const file_proto_slimcp_v1_replica_proto_rawDesc = "" +
 	"\aRelease\x12\x19.slimcp.v1.ReleaseRequest\x1a\x1a.slimcp.v1.ReleaseResponse\x12S\n" +
 	"\bDistrust\x12\".slimcp.v1.CorruptionNoticeRequest\x1a#.slimcp.v1.CorruptionNoticeResponse2L\n" +
 	"\x0fNodeListService\x129\n" +
-	"\bNodeList\x12\x1a.slimcp.v1.NodeListRequest\x1a\x0f.slimcp.v1.Part0\x01B5Z3github.com/slim-cp/slim-cp/proto/slimcp/v1;slimcppbb\x06proto3"
+	"\bNodeList\x12\x1a.slimcp.v1.NodeListRequest\x1a\x0f.slimcp.v1.Part0\x012V\n" +
+	"\x0fElectionService\x12C\n" +
+	"\bMayStand\x12\x1a.slimcp.v1.MayStandRequest\x1a\x1b.slimcp.v1.MayStandResponseB5Z3github.com/slim-cp/slim-cp/proto/slimcp/v1;slimcppbb\x06proto3"
 
 var (
 	file_proto_slimcp_v1_replica_proto_rawDescOnce sync.Once
@@ -2135,7 +2260,7 @@ func file_proto_slimcp_v1_replica_proto_rawDescGZIP() []byte {
 }
 
 var file_proto_slimcp_v1_replica_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_proto_slimcp_v1_replica_proto_msgTypes = make([]protoimpl.MessageInfo, 26)
+var file_proto_slimcp_v1_replica_proto_msgTypes = make([]protoimpl.MessageInfo, 28)
 var file_proto_slimcp_v1_replica_proto_goTypes = []any{
 	(ConnectionKind)(0),              // 0: slimcp.v1.ConnectionKind
 	(Refusal)(0),                     // 1: slimcp.v1.Refusal
@@ -2166,8 +2291,10 @@ var file_proto_slimcp_v1_replica_proto_goTypes = []any{
 	(*ReleaseResponse)(nil),          // 26: slimcp.v1.ReleaseResponse
 	(*CorruptionNoticeRequest)(nil),  // 27: slimcp.v1.CorruptionNoticeRequest
 	(*CorruptionNoticeResponse)(nil), // 28: slimcp.v1.CorruptionNoticeResponse
-	(*PortCounters)(nil),             // 29: slimcp.v1.PortCounters
-	(*Part)(nil),                     // 30: slimcp.v1.Part
+	(*MayStandRequest)(nil),          // 29: slimcp.v1.MayStandRequest
+	(*MayStandResponse)(nil),         // 30: slimcp.v1.MayStandResponse
+	(*PortCounters)(nil),             // 31: slimcp.v1.PortCounters
+	(*Part)(nil),                     // 32: slimcp.v1.Part
 }
 var file_proto_slimcp_v1_replica_proto_depIdxs = []int32{
 	0,  // 0: slimcp.v1.Hello.kind:type_name -> slimcp.v1.ConnectionKind
@@ -2175,7 +2302,7 @@ var file_proto_slimcp_v1_replica_proto_depIdxs = []int32{
 	1,  // 2: slimcp.v1.HelloAnswer.refusal:type_name -> slimcp.v1.Refusal
 	4,  // 3: slimcp.v1.HelloAnswer.challenge:type_name -> slimcp.v1.Challenge
 	11, // 4: slimcp.v1.ReplicaDescription.hashes:type_name -> slimcp.v1.StateHash
-	29, // 5: slimcp.v1.ReplicaDescription.ports:type_name -> slimcp.v1.PortCounters
+	31, // 5: slimcp.v1.ReplicaDescription.ports:type_name -> slimcp.v1.PortCounters
 	10, // 6: slimcp.v1.ReplicaDescription.dial_failures:type_name -> slimcp.v1.DialFailure
 	18, // 7: slimcp.v1.ProposeResponse.outcomes:type_name -> slimcp.v1.Outcome
 	2,  // 8: slimcp.v1.Outcome.error:type_name -> slimcp.v1.ProposalError
@@ -2189,18 +2316,20 @@ var file_proto_slimcp_v1_replica_proto_depIdxs = []int32{
 	25, // 16: slimcp.v1.ReplicaService.Release:input_type -> slimcp.v1.ReleaseRequest
 	27, // 17: slimcp.v1.ReplicaService.Distrust:input_type -> slimcp.v1.CorruptionNoticeRequest
 	7,  // 18: slimcp.v1.NodeListService.NodeList:input_type -> slimcp.v1.NodeListRequest
-	9,  // 19: slimcp.v1.ReplicaService.Describe:output_type -> slimcp.v1.ReplicaDescription
-	13, // 20: slimcp.v1.ReplicaService.Join:output_type -> slimcp.v1.JoinResponse
-	15, // 21: slimcp.v1.ReplicaService.Pledge:output_type -> slimcp.v1.BootstrapPromiseResponse
-	17, // 22: slimcp.v1.ReplicaService.Propose:output_type -> slimcp.v1.ProposeResponse
-	20, // 23: slimcp.v1.ReplicaService.ReadIndex:output_type -> slimcp.v1.ReadIndexResponse
-	22, // 24: slimcp.v1.ReplicaService.Confirm:output_type -> slimcp.v1.ConfirmResponse
-	24, // 25: slimcp.v1.ReplicaService.Farewell:output_type -> slimcp.v1.RemovalNoticeResponse
-	26, // 26: slimcp.v1.ReplicaService.Release:output_type -> slimcp.v1.ReleaseResponse
-	28, // 27: slimcp.v1.ReplicaService.Distrust:output_type -> slimcp.v1.CorruptionNoticeResponse
-	30, // 28: slimcp.v1.NodeListService.NodeList:output_type -> slimcp.v1.Part
-	19, // [19:29] is the sub-list for method output_type
-	9,  // [9:19] is the sub-list for method input_type
+	29, // 19: slimcp.v1.ElectionService.MayStand:input_type -> slimcp.v1.MayStandRequest
+	9,  // 20: slimcp.v1.ReplicaService.Describe:output_type -> slimcp.v1.ReplicaDescription
+	13, // 21: slimcp.v1.ReplicaService.Join:output_type -> slimcp.v1.JoinResponse
+	15, // 22: slimcp.v1.ReplicaService.Pledge:output_type -> slimcp.v1.BootstrapPromiseResponse
+	17, // 23: slimcp.v1.ReplicaService.Propose:output_type -> slimcp.v1.ProposeResponse
+	20, // 24: slimcp.v1.ReplicaService.ReadIndex:output_type -> slimcp.v1.ReadIndexResponse
+	22, // 25: slimcp.v1.ReplicaService.Confirm:output_type -> slimcp.v1.ConfirmResponse
+	24, // 26: slimcp.v1.ReplicaService.Farewell:output_type -> slimcp.v1.RemovalNoticeResponse
+	26, // 27: slimcp.v1.ReplicaService.Release:output_type -> slimcp.v1.ReleaseResponse
+	28, // 28: slimcp.v1.ReplicaService.Distrust:output_type -> slimcp.v1.CorruptionNoticeResponse
+	32, // 29: slimcp.v1.NodeListService.NodeList:output_type -> slimcp.v1.Part
+	30, // 30: slimcp.v1.ElectionService.MayStand:output_type -> slimcp.v1.MayStandResponse
+	20, // [20:31] is the sub-list for method output_type
+	9,  // [9:20] is the sub-list for method input_type
 	9,  // [9:9] is the sub-list for extension type_name
 	9,  // [9:9] is the sub-list for extension extendee
 	0,  // [0:9] is the sub-list for field type_name
@@ -2220,9 +2349,9 @@ func file_proto_slimcp_v1_replica_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_slimcp_v1_replica_proto_rawDesc), len(file_proto_slimcp_v1_replica_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   26,
+			NumMessages:   28,
 			NumExtensions: 0,
-			NumServices:   2,
+			NumServices:   3,
 		},
 		GoTypes:           file_proto_slimcp_v1_replica_proto_goTypes,
 		DependencyIndexes: file_proto_slimcp_v1_replica_proto_depIdxs,

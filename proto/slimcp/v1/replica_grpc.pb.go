@@ -564,3 +564,115 @@ var NodeListService_ServiceDesc = grpc.ServiceDesc{
 	},
 	Metadata: "proto/slimcp/v1/replica.proto",
 }
+
+const (
+	ElectionService_MayStand_FullMethodName = "/slimcp.v1.ElectionService/MayStand"
+)
+
+// ElectionServiceClient is the client API for ElectionService service.
+//
+// For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
+//
+// ElectionService lets the voters agree that their leader's process has ended, so that one of
+// them stands for election before its timeout. An older version does not have the service,
+// and so never agrees.
+type ElectionServiceClient interface {
+	// MayStand asks a voter whether the caller may stand at once.
+	MayStand(ctx context.Context, in *MayStandRequest, opts ...grpc.CallOption) (*MayStandResponse, error)
+}
+
+type electionServiceClient struct {
+	cc grpc.ClientConnInterface
+}
+
+func NewElectionServiceClient(cc grpc.ClientConnInterface) ElectionServiceClient {
+	return &electionServiceClient{cc}
+}
+
+func (c *electionServiceClient) MayStand(ctx context.Context, in *MayStandRequest, opts ...grpc.CallOption) (*MayStandResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(MayStandResponse)
+	err := c.cc.Invoke(ctx, ElectionService_MayStand_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+// ElectionServiceServer is the server API for ElectionService service.
+// All implementations must embed UnimplementedElectionServiceServer
+// for forward compatibility.
+//
+// ElectionService lets the voters agree that their leader's process has ended, so that one of
+// them stands for election before its timeout. An older version does not have the service,
+// and so never agrees.
+type ElectionServiceServer interface {
+	// MayStand asks a voter whether the caller may stand at once.
+	MayStand(context.Context, *MayStandRequest) (*MayStandResponse, error)
+	mustEmbedUnimplementedElectionServiceServer()
+}
+
+// UnimplementedElectionServiceServer must be embedded to have
+// forward compatible implementations.
+//
+// NOTE: this should be embedded by value instead of pointer to avoid a nil
+// pointer dereference when methods are called.
+type UnimplementedElectionServiceServer struct{}
+
+func (UnimplementedElectionServiceServer) MayStand(context.Context, *MayStandRequest) (*MayStandResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method MayStand not implemented")
+}
+func (UnimplementedElectionServiceServer) mustEmbedUnimplementedElectionServiceServer() {}
+func (UnimplementedElectionServiceServer) testEmbeddedByValue()                         {}
+
+// UnsafeElectionServiceServer may be embedded to opt out of forward compatibility for this service.
+// Use of this interface is not recommended, as added methods to ElectionServiceServer will
+// result in compilation errors.
+type UnsafeElectionServiceServer interface {
+	mustEmbedUnimplementedElectionServiceServer()
+}
+
+func RegisterElectionServiceServer(s grpc.ServiceRegistrar, srv ElectionServiceServer) {
+	// If the following call panics, it indicates UnimplementedElectionServiceServer was
+	// embedded by pointer and is nil.  This will cause panics if an
+	// unimplemented method is ever invoked, so we test this at initialization
+	// time to prevent it from happening at runtime later due to I/O.
+	if t, ok := srv.(interface{ testEmbeddedByValue() }); ok {
+		t.testEmbeddedByValue()
+	}
+	s.RegisterService(&ElectionService_ServiceDesc, srv)
+}
+
+func _ElectionService_MayStand_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(MayStandRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ElectionServiceServer).MayStand(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: ElectionService_MayStand_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ElectionServiceServer).MayStand(ctx, req.(*MayStandRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+// ElectionService_ServiceDesc is the grpc.ServiceDesc for ElectionService service.
+// It's only intended for direct use with grpc.RegisterService,
+// and not to be introspected or modified (even as a copy)
+var ElectionService_ServiceDesc = grpc.ServiceDesc{
+	ServiceName: "slimcp.v1.ElectionService",
+	HandlerType: (*ElectionServiceServer)(nil),
+	Methods: []grpc.MethodDesc{
+		{
+			MethodName: "MayStand",
+			Handler:    _ElectionService_MayStand_Handler,
+		},
+	},
+	Streams:  []grpc.StreamDesc{},
+	Metadata: "proto/slimcp/v1/replica.proto",
+}

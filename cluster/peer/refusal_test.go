@@ -1,0 +1,42 @@
+package peer
+
+import (
+	"context"
+	"net"
+	"syscall"
+	"testing"
+	"testing/synctest"
+)
+
+func TestOnlyAPortThatRefusesEverywhereCountsAsGone(t *testing.T) {
+	port := &Port{options: Options{Dial: func(ctx context.Context, _, address string) (net.Conn, error) {
+		switch address {
+		case "open":
+			near, _ := net.Pipe()
+			return near, nil
+		case "refusing":
+			return nil, &net.OpError{Op: "dial", Err: syscall.ECONNREFUSED}
+		case "unknown":
+			return nil, &net.DNSError{IsNotFound: true}
+		}
+		<-ctx.Done()
+		return nil, ctx.Err()
+	}}}
+	synctest.Test(t, func(t *testing.T) {
+		for _, test := range []struct {
+			addresses []string
+			want      bool
+		}{
+			{[]string{"refusing"}, true},
+			{[]string{"unknown", "refusing"}, true},
+			{[]string{"refusing", "open"}, false},
+			{[]string{"refusing", "silent"}, false},
+			{[]string{"unknown"}, false},
+			{nil, false},
+		} {
+			if got := port.Refuses(t.Context(), "a", test.addresses); got != test.want {
+				t.Errorf("%v: refuses is %v", test.addresses, got)
+			}
+		}
+	})
+}

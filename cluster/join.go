@@ -10,7 +10,6 @@ import (
 	"github.com/hashicorp/raft"
 	"google.golang.org/grpc"
 
-	"github.com/slim-cp/slim-cp/cluster/internal/errs"
 	"github.com/slim-cp/slim-cp/cluster/internal/propose"
 	"github.com/slim-cp/slim-cp/cluster/peer"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
@@ -213,37 +212,4 @@ func (m *membership) ask(id string) {
 	if replicaID.MatchString(id) {
 		m.trust.Asked(id)
 	}
-}
-
-func (m *membership) leave(ctx context.Context) error {
-	ctx, cancel := withDeadline(ctx)
-	defer cancel()
-	if leading, _ := m.leader.current(); leading {
-		if _, err := m.transfer(ctx, ""); err != nil {
-			return err
-		}
-	}
-	var err error
-	var open error // of a request whose outcome is not known; it may be repeated
-	m.leaders.until(ctx, func() bool {
-		if err = m.askRelease(ctx); errors.Is(m.life.err(), ErrRemoved) {
-			err = nil // it was told before the answer came
-		}
-		if errors.Is(err, ErrUnknownOutcome) {
-			open = err
-		}
-		return !errors.Is(err, ErrNoLeader) && !errors.Is(err, ErrNotLeader) && !errors.Is(err, ErrUnknownOutcome)
-	})
-	return errs.StillOpen(open, err)
-}
-
-func (m *membership) askRelease(ctx context.Context) error {
-	conn, _, err := m.toLeader.conn(false)
-	if err != nil {
-		return err
-	}
-	return callMember(ctx, conn, func(header grpc.CallOption) error {
-		_, err := slimcppb.NewReplicaServiceClient(conn).Release(ctx, &slimcppb.ReleaseRequest{ReplicaId: m.raft.ownID}, header)
-		return err
-	})
 }

@@ -31,7 +31,7 @@ const (
 
 // membership changes who the members are, and keeps this replica's place among them. Its
 // files are membership.go, membership_admit.go and transfer.go for the leader's side, and
-// join.go, bootstrap.go and membership_watch.go for the replica's own.
+// join.go, leave.go, bootstrap.go and membership_watch.go for the replica's own.
 type membership struct {
 	raft             consensus
 	leaders          *leaderWatch

@@ -369,6 +369,24 @@ func TestRemovalOfTheLeader(t *testing.T) {
 	}
 }
 
+// The leader cuts the connections of a replica that it has removed, which may lose the answer.
+func TestRemovalOfTheReplicaThatIsAskedSurvivesALostAnswer(t *testing.T) {
+	for leaving, want := range map[error]codes.Code{nil: codes.OK, cluster.ErrNoLeader: codes.Aborted} {
+		p := newPair(t)
+		broken := make(chan struct{})
+		p.follower.err = leaving
+		p.leader.during = func() {
+			go p.stopLeader()
+			<-broken
+		}
+		_, err := p.RemoveReplica(t.Context(), &slimcppb.RemoveReplicaRequest{Replica: p.follower.id})
+		close(broken)
+		if status.Code(err) != want {
+			t.Errorf("got %v, want %v", err, want)
+		}
+	}
+}
+
 // What a replica does for itself it does itself.
 func TestOwnChanges(t *testing.T) {
 	p := newPair(t)

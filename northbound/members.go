@@ -4,6 +4,9 @@ import (
 	"context"
 	"fmt"
 
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
@@ -18,11 +21,18 @@ func (s *Service) RemoveReplica(ctx context.Context, request *slimcppb.RemoveRep
 	if err := s.makeFollower(ctx, request.GetReplica()); err != nil {
 		return nil, err
 	}
-	return changeAtLeader(ctx, s, "remove replica", []any{"replica", request.GetReplica()},
+	response, err := changeAtLeader(ctx, s, "remove replica", []any{"replica", request.GetReplica()},
 		slimcppb.ClusterService_RemoveReplica_FullMethodName, request,
 		func(ctx context.Context) (*slimcppb.RemoveReplicaResponse, error) {
 			return &slimcppb.RemoveReplicaResponse{}, s.membershipStatus(s.cluster.Remove(ctx, request.GetReplica()))
 		})
+	// The removal of this very replica cuts off the leader's answer. Leave finds out what became of it.
+	if status.Code(err) == codes.Aborted && !fromReplica(ctx) && request.GetReplica() == s.cluster.ReplicaID() {
+		if _, failed := s.Leave(ctx, &slimcppb.LeaveRequest{}); failed == nil {
+			return &slimcppb.RemoveReplicaResponse{}, nil
+		}
+	}
+	return response, err
 }
 
 // AllowReplica lets a new replica join under the name of a removed one.

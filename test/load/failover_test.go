@@ -2,55 +2,82 @@ package load_test
 
 import (
 	"context"
+	"flag"
 	"fmt"
 	"slices"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
-	"google.golang.org/grpc"
-	"google.golang.org/grpc/credentials/insecure"
-
 	"github.com/slim-cp/slim-cp/dataplane"
-	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
 	dataplanepb "github.com/slim-cp/slim-cp/proto/dataplane/v1"
-	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/test/process"
 )
 
-const (
-	// leaderKills of one failover benchmark.
-	leaderKills = 20
-	// failoverTime bounds one failover, and what follows it.
-	failoverTime = 30 * time.Second
-)
+var leaderChanges = flag.Int("failover.rounds", 20, "how often BenchmarkFailover and BenchmarkHandOver change the leader")
 
-// Sections of the cluster configuration: the defaults, and what the documentation
-// gives for replicas in one zone.
-const (
-	defaultTimings = "insecure: true, autopilot: {stabilization_time: 300ms}"
-	fastTimings    = defaultTimings + ", raft: {heartbeat_timeout: 250ms, election_timeout: 250ms, leader_lease_timeout: 200ms}"
-)
+// failoverTime bounds one failover, and what follows it.
+const failoverTime = 30 * time.Second
 
-// BenchmarkFailover kills the leader of three local processes again and again. It
-// reports, in milliseconds, how long after the kill a survivor answered an operator's write,
-// and how long after that write a node had the route of a name announced at the kill.
+// fault ends a leader's process in one way. It returns when the process does nothing any more.
+type fault struct {
+	name   string
+	strike func(*testing.B, *process.Process)
+}
+
+var faults = []fault{
+	{"kill", func(b *testing.B, leader *process.Process) { leader.Kill(b) }},
+	// A stopped process falls silent and its connections stay open, as when its machine loses power.
+	{"power-loss", func(b *testing.B, leader *process.Process) {
+		leader.Signal(b, syscall.SIGSTOP)
+		if _, err := syscall.Wait4(leader.Pid(), nil, syscall.WUNTRACED, nil); err != nil {
+			b.Fatal(err)
+		}
+	}},
+}
+
+// BenchmarkFailover ends the leader of local processes again and again, by a kill and by a power
+// loss. It reports, in milliseconds, how long after the fault a survivor answered an operator's write,
+// and how long after that write a node had the route of a name announced at the fault. With
+// "-args -before DIR -etcd etcd" it also measures older binaries and etcd, and reports the ratios
+// of the median write to theirs.
 func BenchmarkFailover(b *testing.B) {
-	for name, section := range map[string]string{"defaults": defaultTimings, "fast": fastTimings} {
-		b.Run("timings="+name, func(b *testing.B) {
-			replicas := formCluster(b, section, "")
-			var writes, routes []time.Duration
-			for b.Loop() {
-				for len(writes) < leaderKills {
-					write, route := killLeader(b, replicas, len(writes))
-					writes, routes = append(writes, write), append(routes, route-write)
-				}
+	for _, fault := range faults {
+		b.Run(fault.name, func(b *testing.B) {
+			others := map[string]time.Duration{}
+			if *olderBinaries != "" {
+				b.Run("before", func(b *testing.B) {
+					others["before"] = failOver(b, formClusterOf(b, process.Binaries(*olderBinaries), defaultTimings, ""), fault)
+				})
 			}
-			reportTimes(b, "write", writes)
-			reportTimes(b, "route", routes)
+			if *etcdBinary != "" {
+				b.Run("etcd", func(b *testing.B) { others["etcd"] = failOverEtcd(b, formEtcd(b), fault) })
+			}
+			b.Run("timings=defaults", func(b *testing.B) {
+				median := failOver(b, formCluster(b, defaultTimings, ""), fault)
+				for name, other := range others {
+					b.ReportMetric(float64(median)/float64(other), "write/"+name)
+				}
+			})
+			b.Run("timings=fast", func(b *testing.B) { failOver(b, formCluster(b, fastTimings, ""), fault) })
 		})
 	}
+}
+
+// failOver reports the times of several failovers, and returns the median of the first write.
+func failOver(b *testing.B, members []*member, fault fault) time.Duration {
+	b.Helper()
+	var writes, routes []time.Duration
+	for b.Loop() {
+		for len(writes) < *leaderChanges {
+			write, route := loseLeader(b, members, fault, len(writes))
+			writes, routes = append(writes, write), append(routes, route-write)
+		}
+	}
+	reportTimes(b, "route", routes)
+	return reportTimes(b, "write", writes)
 }
 
 // BenchmarkHandOver has the leader hand over to each other replica in turn, and
@@ -59,120 +86,21 @@ func BenchmarkHandOver(b *testing.B) {
 	replicas := formCluster(b, defaultTimings, "")
 	var gaps []time.Duration
 	for b.Loop() {
-		for len(gaps) < leaderKills {
+		for len(gaps) < *leaderChanges {
 			gaps = append(gaps, handOver(b, replicas, len(gaps)))
 		}
 	}
 	reportTimes(b, "gap", gaps)
 }
 
-func reportTimes(b *testing.B, what string, times []time.Duration) {
+// reportTimes returns the median.
+func reportTimes(b *testing.B, what string, times []time.Duration) time.Duration {
 	b.Helper()
 	sorted := slices.Sorted(slices.Values(times))
 	b.ReportMetric(float64(sorted[len(sorted)/2].Microseconds())/1000, what+"-median-ms")
 	b.ReportMetric(float64(sorted[len(sorted)-1].Microseconds())/1000, what+"-worst-ms")
 	b.ReportMetric(0, "ns/op")
-}
-
-// member is a replica's process with a connection of an operator.
-type member struct {
-	*process.Replica
-	conn *grpc.ClientConn
-}
-
-func (m *member) write(ctx context.Context, segment string) error {
-	_, err := controlplanepb.NewControlPlaneServiceClient(m.conn).AddSegment(ctx, &controlplanepb.AddSegmentRequest{Name: segment})
-	return err
-}
-
-func (m *member) status(ctx context.Context) (*slimcppb.ClusterStatusResponse, error) {
-	return slimcppb.NewClusterServiceClient(m.conn).ClusterStatus(ctx, &slimcppb.ClusterStatusRequest{})
-}
-
-// formCluster runs three replicas, each with a data directory of its own.
-func formCluster(b *testing.B, section, yaml string) []*member {
-	b.Helper()
-	binaries, err := process.Build()
-	if err != nil {
-		b.Fatal(err)
-	}
-	var members []*member
-	for i := range 3 {
-		replica := process.StartMember(b, binaries, process.Member{Name: fmt.Sprintf("cp-%d", i+1), Section: section, YAML: yaml})
-		conn, err := grpc.NewClient(replica.Northbound, grpc.WithTransportCredentials(insecure.NewCredentials()))
-		if err != nil {
-			b.Fatal(err)
-		}
-		b.Cleanup(func() { _ = conn.Close() })
-		members = append(members, &member{Replica: replica, conn: conn})
-	}
-	members[0].MustOperate(b, "cluster", "init")
-	for _, m := range members[1:] {
-		m.MustOperate(b, "cluster", "join", members[0].Cluster)
-	}
-	waitTolerant(b, members)
-	return members
-}
-
-// waitTolerant waits until one replica may fail.
-func waitTolerant(b *testing.B, members []*member) {
-	b.Helper()
-	poll(b, "every replica healthy", func(ctx context.Context) bool {
-		for _, m := range members {
-			status, err := m.status(ctx)
-			if err != nil || status.GetFailureTolerance() != 1 {
-				return false
-			}
-		}
-		return true
-	})
-}
-
-// leaderOf returns the leader and the others.
-func leaderOf(b *testing.B, members []*member) (leader *member, others []*member) {
-	b.Helper()
-	poll(b, "a leader", func(ctx context.Context) bool {
-		status, err := members[0].status(ctx)
-		if err != nil {
-			return false
-		}
-		leader, others = nil, nil
-		for _, m := range members {
-			if isLeader(status, m) {
-				leader = m
-			} else {
-				others = append(others, m)
-			}
-		}
-		return leader != nil
-	})
-	return leader, others
-}
-
-func isLeader(status *slimcppb.ClusterStatusResponse, m *member) bool {
-	for _, replica := range status.GetReplicas() {
-		if replica.GetReplicaId() == status.GetLeaderId() {
-			return replica.GetName() == m.Member.Name
-		}
-	}
-	return false
-}
-
-func poll(b *testing.B, what string, condition func(context.Context) bool) {
-	b.Helper()
-	deadline := time.Now().Add(failoverTime)
-	for {
-		ctx, cancel := context.WithTimeout(b.Context(), 2*time.Second)
-		done := condition(ctx)
-		cancel()
-		if done {
-			return
-		}
-		if time.Now().After(deadline) {
-			b.Fatal("not in time:", what)
-		}
-		<-time.After(5 * time.Millisecond)
-	}
+	return sorted[len(sorted)/2]
 }
 
 // linkedPair runs a node on each of two replicas, in groups that are linked. routed gets the
@@ -202,12 +130,12 @@ func linkedPair(b *testing.B, members []*member, round int, routed chan<- time.T
 	return pair
 }
 
-// killLeader ends the leader with SIGKILL, and brings it back.
-func killLeader(b *testing.B, members []*member, round int) (write, route time.Duration) {
+// loseLeader ends the leader, and brings it back.
+func loseLeader(b *testing.B, members []*member, fault fault, round int) (write, route time.Duration) {
 	b.Helper()
 	leader, survivors := leaderOf(b, members)
 	routed := make(chan time.Time, 2)
-	pair := linkedPair(b, survivors, round, routed)
+	pair := linkedPair(b, survivors[:2], round, routed)
 	// spread has each node announce a name, and returns when the second route was set.
 	spread := func(name string) (last time.Time) {
 		for _, node := range pair {
@@ -225,8 +153,8 @@ func killLeader(b *testing.B, members []*member, round int) (write, route time.D
 	defer pair[0].Kill()
 	defer pair[1].Kill()
 	spread("before")
-	leader.Kill(b)
 	began := time.Now()
+	fault.strike(b, leader.Process)
 	var measuring sync.WaitGroup
 	var first atomic.Int64
 	for at, survivor := range survivors {
@@ -248,6 +176,7 @@ func killLeader(b *testing.B, members []*member, round int) (write, route time.D
 	if first.Load() == 0 {
 		b.Fatal("no survivor answered a write")
 	}
+	leader.Kill(b)
 	leader.Start(b)
 	waitTolerant(b, members)
 	return time.Duration(first.Load()), route

@@ -4,9 +4,7 @@ import (
 	"context"
 	"flag"
 	"fmt"
-	"os/exec"
 	"path/filepath"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -19,7 +17,6 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 	"google.golang.org/grpc/encoding"
-	"google.golang.org/protobuf/encoding/protowire"
 
 	"github.com/slim-cp/slim-cp/cluster"
 	controlplanepb "github.com/slim-cp/slim-cp/proto/controlplane/v1"
@@ -27,42 +24,57 @@ import (
 	"github.com/slim-cp/slim-cp/test/process"
 )
 
-var etcdBinary = flag.String("etcd", "", "name or path of an etcd that BenchmarkMutations compares with")
+var mutationsTime = flag.Duration("mutations.time", 5*time.Second, "how long BenchmarkMutations measures each system")
 
 // valueBytes is the size of what one mutation writes.
 const valueBytes = 200
 
 // BenchmarkMutations measures, in one run, durable mutations through three members
 // with the callers spread over all of them: commands as the streams of nodes propose
-// them, operators' calls over gRPC, the Raft library alone and behind gRPC, and if it is asked for
-// ("-args -etcd etcd") puts of the same size of a three-member etcd.
+// them, operators' calls over gRPC, and the Raft library alone and behind gRPC. With
+// "-args -before DIR -etcd etcd" it also measures operators' calls of older binaries and
+// etcd's puts of the same size, and reports the ratios of the operators' rate to theirs.
 func BenchmarkMutations(b *testing.B) {
-	type system struct {
-		name  string
-		start func(*testing.B) []mutator
-	}
-	systems := []system{{"library", startLibrary}, {"commands", startCommands}, {"bare", startBare}, {"operators", startOperators}}
-	if *etcdBinary != "" {
-		systems = append(systems, system{"etcd", startEtcd})
-	}
 	for _, callers := range []int{64, 256} {
-		for _, system := range systems {
-			b.Run(fmt.Sprintf("%s/callers=%d", system.name, callers), func(b *testing.B) {
-				members := system.start(b)
-				mutateFor(b, members, callers, time.Second) // warm
-				const period = 5 * time.Second
-				own, children := process.FamilySeconds(b)
-				rate := mutateFor(b, members, callers, period)
-				ownAfter, childrenAfter := process.FamilySeconds(b)
-				for b.Loop() { //nolint:revive // the rate is measured once, over a time of its own
+		measure := func(name string, start func(*testing.B) []mutator, others map[string]float64) (rate float64) {
+			b.Run(fmt.Sprintf("%s/callers=%d", name, callers), func(b *testing.B) {
+				rate = measureMutations(b, start(b), callers)
+				for name, other := range others {
+					if other > 0 { // The pattern of -bench may have left it out.
+						b.ReportMetric(rate/other, "rate/"+name)
+					}
 				}
-				b.ReportMetric(rate, "mutations/s")
-				b.ReportMetric((childrenAfter-children)*1000/rate/period.Seconds(), "servers-cpu-ms/op")
-				b.ReportMetric((ownAfter-own)*1000/rate/period.Seconds(), "own-cpu-ms/op")
-				b.ReportMetric(0, "ns/op")
 			})
+			return rate
 		}
+		measure("library", startLibrary, nil)
+		measure("commands", startCommands, nil)
+		measure("bare", startBare, nil)
+		others := map[string]float64{}
+		if *olderBinaries != "" {
+			others["before"] = measure("before", startOlderOperators, nil)
+		}
+		if *etcdBinary != "" {
+			others["etcd"] = measure("etcd", startEtcd, nil)
+		}
+		measure("operators", startOperators, others)
 	}
+}
+
+// measureMutations reports the rate, which it returns, and the processor time of a mutation.
+func measureMutations(b *testing.B, members []mutator, callers int) float64 {
+	b.Helper()
+	mutateFor(b, members, callers, time.Second) // warm
+	own, children := process.FamilySeconds(b)
+	rate := mutateFor(b, members, callers, *mutationsTime)
+	ownAfter, childrenAfter := process.FamilySeconds(b)
+	for b.Loop() { //nolint:revive // the rate is measured once, over a time of its own
+	}
+	b.ReportMetric(rate, "mutations/s")
+	b.ReportMetric((childrenAfter-children)*1000/rate/mutationsTime.Seconds(), "servers-cpu-ms/op")
+	b.ReportMetric((ownAfter-own)*1000/rate/mutationsTime.Seconds(), "own-cpu-ms/op")
+	b.ReportMetric(0, "ns/op")
+	return rate
 }
 
 // mutator writes through one member: the caller's own key, again and again.
@@ -108,6 +120,11 @@ const sharedSecret = "topology: {registration_auth: {type: shared_secret}}\n"
 func startOperators(b *testing.B) []mutator {
 	b.Helper()
 	return secretSetters(formCluster(b, defaultTimings, sharedSecret))
+}
+
+func startOlderOperators(b *testing.B) []mutator {
+	b.Helper()
+	return secretSetters(formClusterOf(b, process.Binaries(*olderBinaries), defaultTimings, sharedSecret))
 }
 
 func secretSetters(members []*member) []mutator {
@@ -183,50 +200,6 @@ func (rawCodec) Unmarshal(data []byte, message any) error {
 }
 
 var _ encoding.Codec = rawCodec{}
-
-// startEtcd runs a three-member etcd with its defaults.
-func startEtcd(b *testing.B) []mutator {
-	b.Helper()
-	binary, err := exec.LookPath(*etcdBinary)
-	if err != nil {
-		b.Fatal(err)
-	}
-	var names, clients, peers, initial []string
-	for i := range 3 {
-		names = append(names, fmt.Sprintf("e%d", i))
-		clients = append(clients, "http://"+process.Loopback(process.FreePort(b)))
-		peers = append(peers, "http://"+process.Loopback(process.FreePort(b)))
-		initial = append(initial, names[i]+"="+peers[i])
-	}
-	var mutators []mutator
-	for i, name := range names {
-		process.Start(b, process.Spec{Name: name, Path: binary, Args: []string{
-			"--name", name, "--data-dir", filepath.Join(b.TempDir(), "etcd"), "--log-level", "error",
-			"--listen-client-urls", clients[i], "--advertise-client-urls", clients[i],
-			"--listen-peer-urls", peers[i], "--initial-advertise-peer-urls", peers[i],
-			"--initial-cluster", strings.Join(initial, ","), "--initial-cluster-state", "new",
-		}})
-		conn := dial(b, strings.TrimPrefix(clients[i], "http://"))
-		mutators = append(mutators, func(ctx context.Context, caller int, value []byte) error {
-			const key, content protowire.Number = 1, 2
-			put := protowire.AppendTag(nil, key, protowire.BytesType)
-			put = protowire.AppendString(put, fmt.Sprintf("group-%d", caller))
-			put = protowire.AppendTag(put, content, protowire.BytesType)
-			put = protowire.AppendBytes(put, value)
-			var answer []byte
-			return conn.Invoke(ctx, "/etcdserverpb.KV/Put", &put, &answer, grpc.ForceCodec(rawCodec{}), grpc.WaitForReady(true))
-		})
-	}
-	poll(b, "etcd answers", func(ctx context.Context) bool {
-		for _, put := range mutators {
-			if put(ctx, 0, []byte("x")) != nil {
-				return false
-			}
-		}
-		return true
-	})
-	return mutators
-}
 
 // startLibrary runs three replicas of the library alone, set up as it is here; only
 // the leader takes writes.

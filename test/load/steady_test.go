@@ -12,8 +12,8 @@ var steadyTime = flag.Duration("steady.time", 2*time.Minute, "how long Benchmark
 // steadyCallers keep a cluster on one machine busy.
 const steadyCallers = 256
 
-// BenchmarkSteadyLeadership loads three local processes with operators' changes. It
-// fails if anybody else is elected meanwhile: nobody asked for it.
+// BenchmarkSteadyLeadership loads three local processes, or five with "-args -replicas 5", with
+// operators' changes. It fails if anybody else is elected meanwhile: nobody asked for it.
 func BenchmarkSteadyLeadership(b *testing.B) {
 	for name, section := range map[string]string{"defaults": defaultTimings, "fast": fastTimings} {
 		b.Run("timings="+name, func(b *testing.B) {

@@ -1,0 +1,171 @@
+package load_test
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"google.golang.org/grpc"
+	"google.golang.org/protobuf/encoding/protowire"
+
+	"github.com/slim-cp/slim-cp/test/process"
+)
+
+var etcdBinary = flag.String("etcd", "", "name or path of an etcd that BenchmarkFailover and BenchmarkMutations compare with")
+
+// etcdRetry is the time between two puts during a failover. A follower of etcd drops a put that it
+// has passed to a dead leader, and a caller that waited for that one would measure its own timeout.
+const etcdRetry = 10 * time.Millisecond
+
+// These are the numbers of the fields of etcd's API that the benchmarks use.
+const (
+	putKey, putValue           protowire.Number = 1, 2
+	statusHeader, statusLeader protowire.Number = 1, 4
+	headerMember               protowire.Number = 2
+)
+
+// etcdMember is a process of etcd with a client's connection.
+type etcdMember struct {
+	*process.Process
+	spec process.Spec
+	conn *grpc.ClientConn
+}
+
+func (m *etcdMember) call(ctx context.Context, method string, request []byte) (answer []byte, err error) {
+	err = m.conn.Invoke(ctx, "/etcdserverpb."+method, &request, &answer, grpc.ForceCodec(rawCodec{}), grpc.WaitForReady(true))
+	return answer, err
+}
+
+// put is a mutator.
+func (m *etcdMember) put(ctx context.Context, caller int, value []byte) error {
+	put := protowire.AppendTag(nil, putKey, protowire.BytesType)
+	put = protowire.AppendString(put, fmt.Sprintf("group-%d", caller))
+	put = protowire.AppendTag(put, putValue, protowire.BytesType)
+	_, err := m.call(ctx, "KV/Put", protowire.AppendBytes(put, value))
+	return err
+}
+
+func (m *etcdMember) leads(ctx context.Context) bool {
+	status, err := m.call(ctx, "Maintenance/Status", nil)
+	header, _ := protowire.ConsumeBytes(field(status, statusHeader))
+	leader := field(status, statusLeader)
+	return err == nil && leader != nil && slices.Equal(leader, field(header, headerMember))
+}
+
+// field returns the encoded value of a field of a message, nil if it has none.
+func field(message []byte, wanted protowire.Number) []byte {
+	for {
+		number, _, length := protowire.ConsumeField(message)
+		if length < 0 {
+			return nil
+		}
+		if number == wanted {
+			return message[protowire.SizeTag(number):length]
+		}
+		message = message[length:]
+	}
+}
+
+// formEtcd runs a cluster of etcd with its defaults.
+func formEtcd(b *testing.B) []*etcdMember {
+	b.Helper()
+	binary, err := exec.LookPath(*etcdBinary)
+	if err != nil {
+		b.Fatal(err)
+	}
+	var names, peers, initial []string
+	for i := range *clusterSize {
+		names = append(names, fmt.Sprintf("e%d", i))
+		peers = append(peers, "http://"+process.Loopback(process.FreePort(b)))
+		initial = append(initial, names[i]+"="+peers[i])
+	}
+	var members []*etcdMember
+	for i, name := range names {
+		client := process.Loopback(process.FreePort(b))
+		spec := process.Spec{Name: name, Path: binary, Args: []string{
+			"--name", name, "--data-dir", filepath.Join(b.TempDir(), "etcd"), "--log-level", "error",
+			"--listen-client-urls", "http://" + client, "--advertise-client-urls", "http://" + client,
+			"--listen-peer-urls", peers[i], "--initial-advertise-peer-urls", peers[i],
+			"--initial-cluster", strings.Join(initial, ","), "--initial-cluster-state", "new",
+		}}
+		members = append(members, &etcdMember{Process: process.Start(b, spec), spec: spec, conn: dial(b, client)})
+	}
+	waitEtcd(b, members)
+	return members
+}
+
+// waitEtcd waits until every member takes a put.
+func waitEtcd(b *testing.B, members []*etcdMember) {
+	b.Helper()
+	poll(b, "etcd answers", func(ctx context.Context) bool {
+		return !slices.ContainsFunc(members, func(m *etcdMember) bool { return m.put(ctx, 0, []byte("x")) != nil })
+	})
+}
+
+func startEtcd(b *testing.B) []mutator {
+	b.Helper()
+	var mutators []mutator
+	for _, m := range formEtcd(b) {
+		mutators = append(mutators, m.put)
+	}
+	return mutators
+}
+
+// failOverEtcd is failOver for etcd.
+func failOverEtcd(b *testing.B, members []*etcdMember, fault fault) time.Duration {
+	b.Helper()
+	var writes []time.Duration
+	for b.Loop() {
+		for len(writes) < *leaderChanges {
+			var at int
+			poll(b, "a leader of etcd", func(ctx context.Context) bool {
+				at = slices.IndexFunc(members, func(m *etcdMember) bool { return m.leads(ctx) })
+				return at >= 0
+			})
+			leader, began := members[at], time.Now()
+			fault.strike(b, leader.Process)
+			writes = append(writes, firstPut(b, slices.Delete(slices.Clone(members), at, at+1)).Sub(began))
+			leader.Kill(b)
+			leader.Process = process.Start(b, leader.spec)
+			waitEtcd(b, members)
+		}
+	}
+	return reportTimes(b, "write", writes)
+}
+
+// firstPut returns when one of the members first answered a put.
+func firstPut(b *testing.B, members []*etcdMember) time.Time {
+	b.Helper()
+	var putting sync.WaitGroup
+	defer putting.Wait()
+	ctx, cancel := context.WithTimeout(b.Context(), failoverTime)
+	defer cancel()
+	answered := make(chan time.Time, 1)
+	for ticks := time.Tick(etcdRetry); ; {
+		for _, m := range members {
+			putting.Go(func() {
+				if m.put(ctx, 0, []byte("x")) != nil {
+					return
+				}
+				select {
+				case answered <- time.Now():
+				default:
+				}
+			})
+		}
+		select {
+		case first := <-answered:
+			return first
+		case <-ticks:
+		case <-ctx.Done():
+			b.Fatal("no member of etcd answered a put")
+		}
+	}
+}

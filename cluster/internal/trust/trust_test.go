@@ -83,7 +83,7 @@ func TestWhereAReplicaIsLookedFor(t *testing.T) {
 		if err := trust.met(&slimcppb.HelloAnswer{ReplicaId: step.answers, ClusterId: step.cluster}, "x:1"); err != nil {
 			t.Fatal(err)
 		}
-		if got := trust.addressesOf("b"); !slices.Equal(got, step.want) {
+		if got := trust.addressesOf("b", trust.Join); !slices.Equal(got, step.want) {
 			t.Errorf("after %s of cluster %s answered: %v", step.answers, step.cluster, got)
 		}
 	}

@@ -123,8 +123,13 @@ func commonFlags(commands []*cobra.Command) *pflag.FlagSet {
 }
 
 func visitFlags(command *cobra.Command, visit func(*pflag.Flag)) {
-	command.LocalFlags().VisitAll(visit)
-	command.InheritedFlags().VisitAll(visit)
+	for _, flags := range []*pflag.FlagSet{command.LocalFlags(), command.InheritedFlags()} {
+		flags.VisitAll(func(flag *pflag.Flag) {
+			if !flag.Hidden {
+				visit(flag)
+			}
+		})
+	}
 }
 
 func block(text string) string { return "\n```text\n" + strings.TrimRight(text, "\n") + "\n```\n" }

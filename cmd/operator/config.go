@@ -35,7 +35,7 @@ func (t *tree) replicaConfigCommand() *cobra.Command {
 	explain := verbCommand("explain [KEY]", "Show the meaning and default of a key, or of all keys in a section", func(command *cobra.Command, args []string) error {
 		return t.explainKey(command, strings.Join(args, ""))
 	}, keyNames)
-	return nounCommand(&cobra.Command{Use: "config", Short: "The configuration file of a replica"}, check, explain, t.generateCommand())
+	return nounCommand(&cobra.Command{Use: "config", Short: `Write the files of a cluster ("config generate"), and check them`}, check, explain, t.generateCommand())
 }
 
 // takeFile lets a command take a configuration file as its argument, by --config, or by -f as kubectl does.

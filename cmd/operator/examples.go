@@ -45,6 +45,12 @@ slim-cp segment list
 slim-cp segment list --group berlin --verbose
 slim-cp segment add partners
 slim-cp segment remove partners
+slim-cp group invite berlin > berlin.invitation   # on a generated cluster
+slim-cp group invite berlin --address slim-cp.example.org:50052 --ca-file ca.pem > berlin.invitation
+slim-cp group join berlin.invitation --dir /etc/slim   # at the site, as root
+slim-cp group join hub.invitation --dir /etc/slim --external-endpoint hub.example.org:46359
+slim-cp group join -   # reads the invitation from standard input
+slim-cp group join - --kubernetes --image registry.example.org/slim-cp:0.5.0
 slim-cp group list
 slim-cp group list --sort -node_count   # the largest first
 slim-cp group add berlin --secret-file berlin.secret
@@ -53,11 +59,6 @@ slim-cp group remove berlin
 slim-cp group evict berlin
 slim-cp group allow berlin
 slim-cp eviction list
-slim-cp group invite berlin > berlin.invitation   # on a generated cluster
-slim-cp group invite berlin --address slim-cp.example.org:50052 --ca-file ca.pem > berlin.invitation
-slim-cp group join -   # reads the invitation from standard input
-slim-cp group join hub.invitation --dir /etc/slim --external-endpoint hub.example.org:46359
-slim-cp group join - --kubernetes --image registry.example.org/slim-cp:0.5.0
 slim-cp invitation list
 slim-cp invitation revoke 5d41402abc4b
 slim-cp group forget berlin
@@ -105,15 +106,15 @@ slim-cp context add prod --server cp-1:50051,cp-2:50051,cp-3:50051 --tls.ca_file
 slim-cp context use prod
 slim-cp context list
 slim-cp context remove local
-slim-cp config check slim-cp.yaml
-slim-cp config check slim-cp.yaml --strict -o json   # in CI
-slim-cp config explain sessions.failover_grace
-slim-cp config explain cluster.raft   # a whole section
 slim-cp config generate cp-1.example.org cp-2.example.org cp-3.example.org
 slim-cp config generate cp-4.example.org --remove cp-3   # replace a replica
 slim-cp config generate --operator alice --reader bob
 slim-cp config generate --remove alice   # end her access
 slim-cp config generate --renew
+slim-cp config check slim-cp.yaml
+slim-cp config check slim-cp.yaml --strict -o json   # in CI
+slim-cp config explain sessions.failover_grace
+slim-cp config explain cluster.raft   # a whole section
 `
 	slimctlExamples = `
 slimctl controller node list
@@ -150,7 +151,8 @@ func (d Dialect) examples() string {
 	return slimCPExamples
 }
 
-// addExamples gives the commands of a noun their lines of the examples.
+// addExamples gives the commands of a noun their lines of the examples. The noun itself shows the
+// first line of each command, in the order of the examples, so that the usual task comes first.
 func addExamples(noun *cobra.Command, examples string) {
 	for line := range strings.Lines(examples) {
 		words := strings.Fields(strings.Replace(line, " controller ", " ", 1))
@@ -158,6 +160,9 @@ func addExamples(noun *cobra.Command, examples string) {
 			continue
 		}
 		if command, _, err := noun.Find(words[2:]); err == nil && !command.HasSubCommands() {
+			if command != noun && command.Example == "" {
+				addExample(noun, line)
+			}
 			addExample(command, line)
 		}
 	}

@@ -19,8 +19,10 @@ func (t *tree) explainCommand() *cobra.Command {
 	route := &cobra.Command{
 		Use:   "route NAME GROUP",
 		Short: "Say how messages for a name go from a group, or what is in the way",
-		Long: "Say how messages for a name go from a group, or what is in the way. NAME is C0/C1/C2 for all instances, " +
-			"or C0/C1/C2/ID for one, with ID a UUID or NULL_COMPONENT. GROUP may be the id of one of its nodes.",
+		Long: "Say how messages for a name go from a group, or what is in the way. " +
+			"NAME has three parts, such as acme/shop/cart, and stands for all instances of that service. " +
+			"To ask about one instance, add its id as a fourth part, as \"name list -o wide\" prints it. " +
+			"GROUP may also be a node, such as berlin/node-1.",
 		Args: exactly("NAME GROUP"),
 		RunE: func(command *cobra.Command, args []string) error {
 			subject := "Route to " + args[0] + " from group " + args[1]

@@ -86,6 +86,27 @@ func (c *connectionFlags) define(flags *pflag.FlagSet, v vocabulary, defaultServ
 	flags.StringVar(&c.serverName, serverNameFlag, "", usage(serverNameFlag, "use TLS and expect this `name` in the server's certificate, instead of its host"))
 }
 
+// ownAddress is the annotation of a command that knows by itself whom to ask, as "group join" does
+// from its invitation. Of the connection flags such a command uses only the timeout.
+const ownAddress = "own-address"
+
+// hideUnusedConnectionFlags takes these flags out of the help of a noun's commands that have their
+// own address. The commands still accept the flags, since scripts may pass them to every command.
+func hideUnusedConnectionFlags(noun *cobra.Command) {
+	for _, command := range noun.Commands() {
+		if _, own := command.Annotations[ownAddress]; !own {
+			continue
+		}
+		noun.PersistentFlags().VisitAll(func(flag *pflag.Flag) {
+			if flag.Name != timeoutFlag {
+				hidden := *flag // The noun's other commands go on showing the original.
+				hidden.Hidden = true
+				command.Flags().AddFlag(&hidden)
+			}
+		})
+	}
+}
+
 // variable names the environment variable of a flag.
 func variable(v vocabulary, flag string) string {
 	if flag == configFlag {

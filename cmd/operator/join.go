@@ -49,6 +49,7 @@ func (t *tree) joinGroupCommand() *cobra.Command {
 			"As root and with --dir " + site.ServiceDir + ", it sets the files up for the systemd units of the package.\n\n" +
 			"It makes and saves the group's secret first. So if it fails halfway, run it again with the same --dir. That undoes no edit.",
 		Args: exactly("INVITATION"), ValidArgsFunction: cobra.NoFileCompletions,
+		Annotations: map[string]string{ownAddress: ""},
 		RunE: func(command *cobra.Command, args []string) error {
 			ctx, cancel := t.reading(command)
 			defer cancel()

@@ -25,6 +25,7 @@ import (
 func (t *tree) membershipCommands() []*cobra.Command {
 	group := t.membershipCommand(groupNoun())
 	if t.vocabulary.ownTables {
+		group.Short = `Add a site ("group invite", "group join"), and manage the groups`
 		group.AddCommand(t.forgetGroupCommand(), t.inviteCommand(), t.joinGroupCommand())
 		group.AddCommand(t.evictionCommands("Group", "NAME", t.groupNames)...)
 		return []*cobra.Command{group}

@@ -63,6 +63,7 @@ func NewCommands(options Options) []*cobra.Command {
 		if options.ConnectionFlags == nil {
 			t.connection.define(command.PersistentFlags(), t.vocabulary, options.Server)
 			completeFlag(command, contextFlag, offer(contextNames))
+			hideUnusedConnectionFlags(command)
 		}
 	}
 	if options.Dialect == SlimCP { // these ask no control plane

@@ -4,6 +4,7 @@ package main
 
 import (
 	"context"
+	"fmt"
 	"io"
 	"log"
 	"os"
@@ -23,6 +24,19 @@ import (
 
 // flushTimeout bounds how long the end waits for the reader of what is said last.
 const flushTimeout = time.Second
+
+const summary = "A highly available control plane for SLIM"
+
+// firstSteps are the commands of the guides, in the order in which a new user needs them.
+const firstSteps = `  slim-cp dev                                       # try a simulated fleet on this machine
+  slim-cp config generate cp-1 cp-2 cp-3            # write the files of three replicas
+  slim-cp group invite berlin > berlin.invitation   # invite a site
+  slim-cp group join berlin.invitation              # at the site: write the files of its node
+  slim-cp status                                    # check the fleet`
+
+const exitCodes = `Exit codes: 0 done, 1 failed or no answer, 2 wrong command line,
+3 a change may or may not have been made, or is not complete, 4 a check has failed.
+The help of serve, status, ping, explain, node drain and cluster status has the details.`
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
@@ -50,12 +64,10 @@ func flush(w *logging.Writer) {
 func newRoot() *cobra.Command {
 	var file string
 	root := &cobra.Command{
-		Use:   "slim-cp",
-		Short: "A highly available control plane for SLIM",
-		Long: "A highly available control plane for SLIM.\n\n" +
-			"Exit codes: 0 done, 1 failed or no answer, 2 wrong command line, 3 a change may or may not have been made, or is not complete, " +
-			"4 not converged (status), different (topology apply with --exit-code), not working (explain, ping), not healthy (cluster status with --wait or --exit-code). For those of serve: slim-cp serve --help.",
-		Example: "  slim-cp dev\n  slim-cp serve --config slim-cp.yaml\n  slim-cp status --server cp-1:50051\n  slim-cp explain link berlin paris",
+		Use:     "slim-cp",
+		Short:   summary,
+		Long:    summary + ".\n\n" + exitCodes,
+		Example: firstSteps,
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if file == "" {
@@ -73,16 +85,30 @@ func newRoot() *cobra.Command {
 	})...)
 	operator.AddVersion(root, versionText())
 	groupCommands(root)
+	endHelpWithExitCodes(root)
 	return root
+}
+
+// endHelpWithExitCodes lets the first screen begin with the examples. The man page and the
+// reference take the exit codes from the root's description, where cobra would print them first.
+func endHelpWithExitCodes(root *cobra.Command) {
+	usual := root.HelpFunc()
+	root.SetHelpFunc(func(command *cobra.Command, args []string) {
+		if command != root {
+			usual(command, args)
+			return
+		}
+		fmt.Fprintf(root.OutOrStdout(), "%s.\n\n%s\n%s\n", summary, root.UsageString(), exitCodes)
+	})
 }
 
 // groupCommands sorts the help by task, as the README sorts the pages.
 func groupCommands(root *cobra.Command) {
 	for _, group := range [][2]string{
-		{"Start", "dev serve import"},
-		{"Sites and tenants", "group invitation eviction node sidecar topology link segment"},
+		{"Start", "dev config group serve"},
+		{"Sites and tenants", "invitation eviction node sidecar topology link segment"},
 		{"Find out whether messages arrive", "status console ping explain events name route connection"},
-		{"Run the cluster", "cluster snapshot config context whoami audit monitor log-level debug"},
+		{"Run the cluster", "cluster snapshot context whoami audit monitor log-level debug import"},
 	} {
 		root.AddGroup(&cobra.Group{ID: group[0], Title: group[0] + ":"})
 		for _, command := range root.Commands() {
@@ -101,7 +127,7 @@ func newServe() *cobra.Command {
 		Long: "Run a replica until SIGTERM. Without --config the file ./config.yaml is used if it exists, " +
 			"and the defaults if not.\n\n" +
 			"Exit codes: 0 stopped, 1 did not start or failed, 2 wrong command line, 10 removed from the cluster, 11 the disk failed or its data is damaged, 12 the log needs a newer version.",
-		Example: "  slim-cp serve --config /etc/slim-cp/config.yaml",
+		Example: "  slim-cp serve --config /etc/slim-cp/slim-cp.yaml",
 		Args:    cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return serve(cmd.Context(), file, cmd.OutOrStdout(), cmd.ErrOrStderr())

@@ -185,7 +185,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Nodes were refused.
-          description: "The reason is {{ $labels.reason }}. A refused node does not reconnect until you restart it."
+          description: "The reason is {{ $labels.reason }}. Fix the cause. A sidecar then tries again by itself, but a node without one needs a restart."
           runbook_url: https://github.com/slim-cp/slim-cp/blob/main/docs/troubleshooting.md#a-node-is-refused
 
       # These rules read the leader's state: that of a replica that is cut off is stale.

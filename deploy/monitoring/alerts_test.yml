@@ -354,7 +354,7 @@ tests:
           - exp_labels: {severity: warning, job: slim-cp, reason: bad_token}
             exp_annotations:
               summary: Nodes were refused.
-              description: "The reason is bad_token. A refused node does not reconnect until you restart it."
+              description: "The reason is bad_token. Fix the cause. A sidecar then tries again by itself, but a node without one needs a restart."
               runbook_url: https://github.com/slim-cp/slim-cp/blob/main/docs/troubleshooting.md#a-node-is-refused
       - {alertname: SlimCPNodesRefused, eval_time: 25m}
 

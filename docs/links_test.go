@@ -46,7 +46,12 @@ func pagesLike(t *testing.T, patterns ...string) (pages []string) {
 }
 
 func TestLinksLeadSomewhere(t *testing.T) {
-	pages := pagesLike(t, "../*.md", "*.md", "*/*.md", "../test/*.md")
+	wantLiveLinks(t, pagesLike(t, "../*.md", "*.md", "*/*.md", "../test/*.md"))
+}
+
+// wantLiveLinks checks that each relative link of the pages leads to a file, and to a part that it has.
+func wantLiveLinks(t *testing.T, pages []string) {
+	t.Helper()
 	links, parts := 0, map[string]map[string]bool{} // by page
 	for _, page := range pages {
 		text, err := os.ReadFile(page)

@@ -13,12 +13,32 @@ prefix=${PREFIX:-/usr/local}
 [[ $prefix =~ ^/[A-Za-z0-9/._+-]*$ ]] || { echo "install.sh: PREFIX must be an absolute path of letters, digits and /._+-" >&2; exit 2; }
 root=${DESTDIR:-}$prefix
 units=$root/lib/systemd/system
+manual=share/doc/slim-cp
+repository=https://github.com/slim-cp/slim-cp/blob/main
 
 # put MODE DIRECTORY FILE...
 put() {
   [ $# -gt 2 ] || return 0
   mkdir -p "$root/$2"
   install -m "$1" "${@:3}" "$root/$2"
+}
+
+# put_pages PAGE... installs pages of the manual. The Go source and the tests' own page
+# are not installed, so links to them lead to the repository instead.
+put_pages() {
+  local page
+  for page in "$@"; do
+    mkdir -p "$root/$manual/$(dirname "$page")"
+    sed -E 's,\]\((\.\./)*([^):]*\.go|test/README\.md)\),]('"$repository"'/\2),g' "$page" >"$root/$manual/$page"
+  done
+}
+
+# put_beside_pages FILE... installs files at their paths in the repository, which the pages link to.
+put_beside_pages() {
+  local file
+  for file in "$@"; do
+    put 644 "$manual/$(dirname "$file")" "$file"
+  done
 }
 
 case $1 in
@@ -30,15 +50,17 @@ install)
   while read -r page; do
     put 644 "share/man/man${page##*.}" "$page"
   done < <(find bin/man -type f -name '*.[1-8]' 2>/dev/null)
-  put 644 share/doc/slim-cp LICENSE README.md CHANGELOG.md CONTRIBUTING.md SECURITY.md
-  put 644 share/doc/slim-cp/docs docs/*.{md,svg}
-  put 644 share/doc/slim-cp/docs/cli docs/cli/*.md
-  put 644 share/doc/slim-cp/docs/internals docs/internals/*.md
-  put 644 share/doc/slim-cp/docs/images docs/images/*
-  put 644 share/doc/slim-cp/examples deploy/systemd/slim-cp.yaml deploy/proxy/*
+  put_pages README.md CHANGELOG.md CONTRIBUTING.md SECURITY.md docs/*.md docs/{cli,internals}/*.md
+  put_beside_pages LICENSE docs/*.svg docs/images/* \
+    deploy/monitoring/{alerts.yml,dashboard.json,prometheus.yml} \
+    deploy/{compose,docker,fast,proxy,systemd}/* deploy/node/{,kubernetes/}*.yaml \
+    deploy/helm/slim-cp/{*.yaml,templates/*} proto/*/v1/*.proto \
+    config/testdata/{all-documented-keys,cluster-and-admin}.yaml test/interop/slim_{channel,rpc}.py
+  # Scripts may still copy these files from where earlier versions have installed them.
+  put 644 "$manual/examples" deploy/systemd/slim-cp.yaml deploy/proxy/*
+  put 644 "$manual/examples/node" deploy/node/*.yaml
+  put 644 "$manual/examples/node/kubernetes" deploy/node/kubernetes/*.yaml
   put 644 lib/sysusers.d deploy/systemd/slim-cp.conf
-  put 644 share/doc/slim-cp/examples/node deploy/node/*.yaml
-  put 644 share/doc/slim-cp/examples/node/kubernetes deploy/node/kubernetes/*.yaml
   mkdir -p "$units"
   for unit in deploy/systemd/*.service; do
     sed "s|/usr/local/bin/|${prefix%/}/bin/|" "$unit" >"$units/${unit##*/}"
@@ -48,7 +70,7 @@ uninstall)
   for name in "${@:2}"; do
     rm -f "$root/bin/$name" "$root"/share/man/man?/"$name"{,[.-]*}.[1-8]
   done
-  rm -rf "$root/share/doc/slim-cp" "$root/lib/sysusers.d/slim-cp.conf" "$units"/slim-cp{,-sidecar,-node}.service
+  rm -rf "${root:?}/$manual" "$root/lib/sysusers.d/slim-cp.conf" "$units"/slim-cp{,-sidecar,-node}.service
   ;;
 *) echo "usage: install.sh install|uninstall BINARY..." >&2; exit 2 ;;
 esac

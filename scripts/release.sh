@@ -45,6 +45,7 @@ deb() {
   DESTDIR=$root PREFIX=/usr scripts/install.sh install "$2"/*
   find "$root" -path '*/share/man/*' -type f -exec gzip -9n {} +
   mv "$root/usr/share/doc/slim-cp/"{LICENSE,copyright}
+  sed -i 's/](LICENSE)/](copyright)/' "$root/usr/share/doc/slim-cp/README.md"
   find "$root" -exec touch -d "@$SOURCE_DATE_EPOCH" {} +
   ROOT=$root ARCH=$3 VERSION=$version nfpm package --config deploy/deb/nfpm.yaml --target "$work/out/$1.deb" >/dev/null
 }

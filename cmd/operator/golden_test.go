@@ -17,6 +17,9 @@ var update = flag.Bool("update", false, "write the golden files in testdata anew
 // anyAge matches a relative time at the end of a row, which depends on the day of the test.
 var anyAge = regexp.MustCompile(`(?m)(\d+[smhdy] ago|in \d+[smhdy])$`)
 
+// anyRule matches the line below the head of a table.
+var anyRule = regexp.MustCompile(`(?m)^  -+$`)
+
 // dialects names the golden folders and the words before a noun.
 var dialects = []struct {
 	folder  string
@@ -108,11 +111,19 @@ func TestGolden(t *testing.T) {
 					if variant.output != "table" {
 						folder = "documents"
 					}
-					compareGolden(t, filepath.Join("testdata", folder, c.file+variant.suffix), anyAge.ReplaceAllString(got.stdout, "AGE"))
+					compareGolden(t, filepath.Join("testdata", folder, c.file+variant.suffix), withoutAges(got.stdout))
 				})
 			}
 		}
 	}
+}
+
+// withoutAges also masks the rule of a table with ages, since "100d ago" widens its column.
+func withoutAges(output string) string {
+	if !anyAge.MatchString(output) {
+		return output
+	}
+	return anyRule.ReplaceAllString(anyAge.ReplaceAllString(output, "AGE"), "  RULE")
 }
 
 func compareGolden(t *testing.T, path, got string) {

@@ -58,8 +58,8 @@ var joinLines = []joinLine{
 	{name: "lone-pod", flags: "--dir ROOT/site --kubernetes --no-sidecar" + withCertificate},
 }
 
-// announced lists what the lines of a version no longer write, with words by which docs/versions.md
-// says so. A pod whose image is pinned to its version keeps all but the size of a volume.
+// announced lists what the lines of a version no longer write, with words by which the pages
+// of versions say so. A pod whose image is pinned to its version keeps all but the size of a volume.
 var announced = map[string][]struct{ lost, words string }{
 	"0.3.0": {
 		{`^(host|units|latest-pod).* has lost \S*outbound_clients\[0\]\.tls\.ca_source\.path=`, "`neighbours.pem`"},
@@ -74,7 +74,7 @@ var announced = map[string][]struct{ lost, words string }{
 // Old files that go on working are not enough: a script joins its next site with the newest slim-cp.
 func TestCompatJoinLines(t *testing.T) {
 	t.Parallel()
-	notes := read(t, "../../docs", "versions.md")
+	notes := read(t, "../../docs", "versions.md") + read(t, "../../docs", "older-versions.md")
 	for _, promise := range compat.Promised(t, joinsFile) {
 		t.Run(promise.Version, func(t *testing.T) {
 			t.Parallel()

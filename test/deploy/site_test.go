@@ -69,7 +69,7 @@ func testJoinedSite(t *testing.T, deb string) {
 	shell("echo HTTPS_PROXY=http://127.0.0.1:1 > /etc/default/slim-cp-node")
 	commands := startPrinted(shell(joinHub))
 	guide := map[string]string{}
-	for _, block := range page.Blocks(t, "sites.md") {
+	for _, block := range page.Blocks(t, "join.md") {
 		guide[block.Heading] = block.Text
 	}
 	wantText(t, guide["Port 443"], commands...)

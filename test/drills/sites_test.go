@@ -21,7 +21,7 @@ import (
 // evictionTime is how soon an evicted site has no route.
 const evictionTime = 5 * time.Second
 
-// Real nodes join and leave in the other ways of docs/sites.md, by the commands that these print:
+// Real nodes join and leave in the other ways of docs/join.md, by the commands that these print:
 // commands manage the links, the hub has a certificate, and one site has no sidecar.
 func TestSites(t *testing.T) {
 	prepare(t)
@@ -93,14 +93,14 @@ func TestSiteGetsASecondNodeAndANewSecret(t *testing.T) {
 	l.shell(nil, verify)
 }
 
-// sitesGuide returns the blocks of docs/sites.md by heading, with ports below the range that clients
-// get. One name stands for all replicas.
+// sitesGuide returns the blocks of docs/sites.md and docs/peers.md by heading, with ports below the
+// range that clients get. One name stands for all replicas.
 func sitesGuide(t *testing.T) map[string][]string {
 	// The lab's cluster has no generated context, so an invitation needs the flags.
 	invite := fmt.Sprintf("group invite --address slim-cp.example.org:%d --ca-file ca.pem ", southboundPort)
 	inLab := strings.NewReplacer("group invite ", invite, ":463", ":263", "sudo ", "")
 	guide := map[string][]string{}
-	for _, block := range page.Blocks(t, "sites.md") {
+	for _, block := range append(page.Blocks(t, "sites.md"), page.Blocks(t, "peers.md")...) {
 		guide[block.Heading] = append(guide[block.Heading], inLab.Replace(block.Text))
 	}
 	return guide

@@ -74,7 +74,7 @@ func TestDeployWithOwnFiles(t *testing.T) {
 		s.service(name, "start")
 	}
 	s.environment = definition.FindString(page.Section(t, "deploy.md", "4. Connect")[0].Text)
-	form := page.Section(t, "deploy.md", "Form a cluster by hand")[0].Text
+	form := page.Section(t, "variations.md", "Form a cluster by hand")[0].Text
 	s.want(form, "has made a new cluster")
 	if again := s.shell(workstation, form); strings.Contains(again, "new cluster") {
 		t.Errorf("the second time:\n%s", again)

@@ -24,6 +24,7 @@ func TestHowTos(t *testing.T) {
 	f := s.startFleet()
 	s.section("deploy.md", "Check")
 	s.follow("troubleshooting.md", nil)
+	s.section("operate.md", "Use slimctl")
 	s.follow("monitor.md", nil)
 
 	// test/upgrade has two versions; here only the steps count.
@@ -62,7 +63,7 @@ func TestHowTos(t *testing.T) {
 	s.follow("replace.md", nil)
 	s.wantServed(f, links)
 	if status := s.shell(workstation, "slim-cp cluster status -o wide"); strings.Contains(status, "cp-3") ||
-		!containsAll(status, []string{"cp-4", s.localize(workstation, "cp-2.example.org:50063")}) {
+		!containsAll(status, []string{"cp-4", s.localize(workstation, "cp-2.example.net:50053")}) {
 		t.Errorf("cp-3 was not replaced, or cp-2 has not moved:\n%s", status)
 	}
 }
@@ -76,11 +77,22 @@ func TestHowToRotate(t *testing.T) {
 		return regexp.MustCompile(`secrets with key "\w+"`).FindAllString(s.shell(workstation, "rm -f keys; slim-cp snapshot save keys"), -1)
 	}
 	before := keys()
-	s.follow("rotate.md", nil)
+	s.follow("rotate.md", map[string]func(){
+		"1. Generate the files again": func() {
+			s.shell(workstation, `mv old "$MACHINES/first-operator"; cp operators/admin/operator.* "$MACHINES"`)
+			s.folder = s.root
+			s.shell(workstation, "rm -r slim-cluster")
+		},
+		"3. Give the replicas the new files": func() { s.folder = filepath.Join(s.root, "slim-cluster") },
+	})
 	if after := keys(); len(after) != 1 || slices.Equal(after, before) {
 		t.Errorf("before the rotation: %q, after it: %q", before, after)
 	}
-	s.shell(workstation, "! slim-cp node list --tls.cert_file old/operator.pem --tls.key_file old/operator.key")
+	for _, stem := range []string{"../first-operator/operator", "../operator"} {
+		s.want("! slim-cp node list --tls.cert_file "+stem+".pem --tls.key_file "+stem+".key", "UNAVAILABLE")
+	}
+	// The new directory has kept the key that encrypts the secrets.
+	s.want("slim-cp snapshot restore --dry-run keys", "Would replace")
 }
 
 // startFleet starts nodes that never give up, because the test kills replicas in a row.

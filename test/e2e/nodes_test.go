@@ -43,7 +43,7 @@ func TestNodesAreDrainedAndForgotten(t *testing.T) {
 	shows("status --stale", "8 of 8 nodes", "has been drained for")
 	shows("topology show --stale", "neighbors")
 	shows("explain link group-1 group-2 --stale", "works")
-	r.Stop(t) // A kill could cost nodes that speak plaintext (docs/variations.md).
+	r.Stop(t) // A kill could cost nodes that speak plaintext (docs/without-sidecars.md).
 	f.control(t, "kill", node)
 	for _, r := range replicas {
 		r.Launch(t)

@@ -39,12 +39,19 @@ const standIns = `
 systemd-sysusers() { :; }
 chown() { :; }
 ssh() { local host=${1#root@}; "${@:2:$#-2}" "$MACHINES/${host%%.*}${!#}"; }
-scp() { local to=${!#}; local host=${to#root@}; cp "${@:1:$#-1}" "$MACHINES/${host%%.*}${to#*:}"; }
+scp() {
+  local word host words=()
+  for word; do
+    if [[ $word == root@* ]]; then host=${word#root@}; word=$MACHINES/${host%%.*}${word#*:}; fi
+    words+=("$word")
+  done
+  cp "${words[@]}"
+}
 `
 
 var (
 	siteMachines = []string{"cp-1", "cp-2", "cp-3"}
-	siteAddress  = regexp.MustCompile(`(cp-\d\.example\.org|0\.0\.0\.0|127\.0\.0\.1):500\d\d`)
+	siteAddress  = regexp.MustCompile(`(cp-\d\.example\.(?:org|net)|0\.0\.0\.0|127\.0\.0\.1):500\d\d`)
 	sitePath     = regexp.MustCompile(`/(etc|var/lib|usr/local/bin)/slim-cp`)
 	systemctl    = regexp.MustCompile(`(?m)^systemctl (\w+|enable --now) slim-cp$`)
 	definition   = regexp.MustCompile(`(?m)^export .*\n|^\w+\(\) \{\n(?s:.*)^\}\n`)
@@ -63,7 +70,7 @@ func installSite(t *testing.T) *site {
 	t.Helper()
 	root := t.TempDir()
 	s := &site{t: t, root: root, folder: root, addresses: map[string]string{}, replicas: map[string]*process.Replica{}}
-	s.write(filepath.Join(root, "hosts"), "127.0.0.1 localhost cp-1.example.org cp-2.example.org cp-3.example.org cp-4.example.org\n")
+	s.write(filepath.Join(root, "hosts"), "127.0.0.1 localhost cp-1.example.org cp-2.example.org cp-3.example.org cp-4.example.org cp-2.example.net\n")
 	for _, name := range append([]string{"cp-4"}, siteMachines...) {
 		s.shell(name, fmt.Sprintf(`mkdir -p /var/lib/slim-cp "$(dirname /usr/local/bin/slim-cp)"
 			ln -s %q /usr/local/bin/slim-cp`, binaries.Path("slim-cp")))
@@ -93,6 +100,7 @@ func (s *site) write(path, text string) {
 func (s *site) localize(machine, text string) string {
 	text = siteAddress.ReplaceAllStringFunc(text, func(address string) string {
 		host, port, _ := strings.Cut(address, ":")
+		address = strings.Replace(address, ".net:", ".org:", 1) // A machine keeps its ports in another domain.
 		if !strings.HasPrefix(host, "cp-") {
 			host, address = "127.0.0.1", machine+".example.org:"+port
 		}
@@ -104,7 +112,8 @@ func (s *site) localize(machine, text string) string {
 	if machine != workstation {
 		text = sitePath.ReplaceAllString(text, filepath.Join(s.root, machine)+"$0")
 	}
-	return strings.ReplaceAll(text, "contexts.yaml", "contexts.yaml.local")
+	// The simulated fleet numbers its groups.
+	return strings.NewReplacer("contexts.yaml", "contexts.yaml.local", "berlin/node-1", "group-1/node-1").Replace(text)
 }
 
 // localizeFiles adapts copies of the generated files, so that "config generate" sees no edit.
@@ -155,10 +164,13 @@ func (s *site) localizeContext(path string) {
 func (s *site) spec(machine, script string) process.Spec {
 	s.localizeFiles(machine)
 	prelude := `mount --bind "$MACHINES/hosts" /etc/hosts` + standIns + s.environment
+	if machine != workstation { // A replica's machine has no operator's credentials.
+		prelude += "unset ${!SLIM_CP_@}\n"
+	}
 	return process.Spec{
 		Name: script, Path: "unshare", Dir: s.folder,
 		Args: []string{"--map-root-user", "--mount", "bash", "-euo", "pipefail", "-c", s.localize(machine, prelude+script)},
-		Env:  []string{"MACHINES=" + s.root, "PATH=" + string(binaries) + string(os.PathListSeparator) + os.Getenv("PATH")},
+		Env:  []string{"MACHINES=" + s.root, "HOME=" + s.root, "PATH=" + string(binaries) + string(os.PathListSeparator) + os.Getenv("PATH")},
 	}
 }
 
@@ -204,12 +216,13 @@ func (s *site) service(machine, verb string) {
 // heading.
 func (s *site) follow(name string, before map[string]func()) {
 	s.t.Helper()
-	for _, block := range page.Blocks(s.t, name) {
+	blocks := page.Blocks(s.t, name)
+	for i, block := range blocks {
 		if happen := before[block.Heading]; happen != nil {
 			happen()
 			delete(before, block.Heading)
 		}
-		s.run(block)
+		s.run(block, blocks[i+1:])
 	}
 	for heading := range before {
 		s.t.Fatalf("%s has no commands under %q", name, heading)
@@ -219,14 +232,18 @@ func (s *site) follow(name string, before map[string]func()) {
 // section runs the bash blocks under one heading of a page.
 func (s *site) section(name, heading string) {
 	s.t.Helper()
-	for _, block := range page.Section(s.t, name, heading) {
-		s.run(block)
+	blocks := page.Section(s.t, name, heading)
+	for i, block := range blocks {
+		s.run(block, blocks[i+1:])
 	}
 }
 
-func (s *site) run(block page.Block) {
+// afterEachReplica begins a block that runs between the replicas of the block before it.
+const afterEachReplica = "# on your workstation, after each replica\n"
+
+func (s *site) run(block page.Block, following []page.Block) {
 	s.t.Helper()
-	if block.Language != "bash" {
+	if block.Language != "bash" || strings.HasPrefix(block.Text, afterEachReplica) {
 		return
 	}
 	if strings.HasSuffix(block.Text, "# until Ctrl-C\n") {
@@ -240,6 +257,9 @@ func (s *site) run(block page.Block) {
 			if i < len(verbs) {
 				s.service(machine, verbs[i][1])
 			}
+		}
+		if len(following) > 0 && strings.HasPrefix(following[0].Text, afterEachReplica) {
+			s.shell(workstation, following[0].Text)
 		}
 	}
 	s.environment += definition.FindString(block.Text)

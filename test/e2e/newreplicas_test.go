@@ -12,8 +12,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
-	"github.com/slim-cp/slim-cp/cmd/operator"
 	"github.com/slim-cp/slim-cp/dataplane"
 	"github.com/slim-cp/slim-cp/test/observer"
 	"github.com/slim-cp/slim-cp/test/process"
@@ -72,10 +72,12 @@ func TestSiteFollowsTheMembersOfItsCluster(t *testing.T) {
 	for _, added := range []*process.Replica{second, third} {
 		added.MustOperate(t, "cluster", "join", first.Cluster)
 	}
+	_, version, _ := process.Run(t, process.Spec{Name: "version", Path: binaries.Path("slim-cp"), Args: []string{"version"}}, time.Minute)
+	release := regexp.MustCompile(`\d+\.\d+\.\d+`).FindString(version)
 	for _, replica := range []*process.Replica{first, third} {
 		waitSaid(t, replica, "status", "the sidecar of node a/n cannot write", true)
-		waitSaid(t, replica, "node list -o wide", operator.Release, true)
-		waitSaid(t, replica, "node show a/n", "yes, version "+operator.Release, true)
+		waitSaid(t, replica, "node list -o wide", release, true)
+		waitSaid(t, replica, "node show a/n", "yes, version "+release, true)
 	}
 	must(0, os.Remove(saved))
 	site.waitLearnt(t, first.Southbound, second.Southbound, third.Southbound)

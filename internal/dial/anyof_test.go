@@ -109,6 +109,16 @@ func TestFurtherAddressesComeLastAndOnce(t *testing.T) {
 	}
 }
 
+func TestAnEqualFurtherAddressMayComeFirst(t *testing.T) {
+	cluster := Cluster{Addresses: []string{"a:1"}, Further: []string{"a:1", "b:1"}, Equal: true}
+	for range 64 {
+		if slices.Equal(cluster.inOrder(), []string{"b:1", "a:1"}) {
+			return
+		}
+	}
+	t.Error("a proxy that answers for a dead replica would win each race")
+}
+
 // namesAsked notes the name that TLS would look for in a certificate.
 type namesAsked struct {
 	credentials.TransportCredentials

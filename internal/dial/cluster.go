@@ -22,6 +22,8 @@ type Cluster struct {
 	Addresses []string
 	// Further are HOST:PORT of more replicas. They are tried after the Addresses.
 	Further []string
+	// Equal gives the Further addresses the same chance to come first.
+	Equal bool
 	// Common is what they share. Its Address and Proxy are not used.
 	Common Endpoint
 	// Proxy is nil if the settings have no such block.
@@ -99,6 +101,9 @@ func (c Cluster) inOrder() []string {
 		if !slices.Contains(addresses, address) {
 			addresses = append(addresses, address)
 		}
+	}
+	if c.Equal {
+		return shuffled(addresses)
 	}
 	return addresses
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/slim-cp/slim-cp/internal/sidecar"
 	"github.com/slim-cp/slim-cp/internal/sidecar/credential"
 	"github.com/slim-cp/slim-cp/logging"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 // DefaultListen is where a node finds its sidecar.
@@ -53,6 +54,8 @@ type Settings struct {
 
 	// route is how the last connection was made. Several attempts may run at once.
 	route atomic.Value
+	// unserved says that the last connection has led to no registration. A proxy may answer for a dead replica.
+	unserved atomic.Bool
 }
 
 // Load reads and checks the settings, and logs their warnings.
@@ -93,7 +96,7 @@ func (s *Settings) Run(ctx context.Context, version string) error {
 	s.learnt = loadLearnt(ctx, f.Dir, string(f.Controller.Endpoint), s.logger)
 	return Run(ctx, Options{
 		Options: sidecar.Options{
-			Connect: s.connect, Token: s.token, Logger: s.logger, Version: version, Learn: s.learnt.take,
+			Connect: s.connect, Token: s.token, Logger: s.logger, Version: version, Learn: s.learn,
 			Flush: func() []string { return []string{s.learnt.flush(), s.issued.Flush(ctx)} },
 		},
 		Listen: f.Listen, Admin: f.Admin, Dir: f.Dir,
@@ -124,12 +127,23 @@ func (s *Settings) connect(ctx context.Context, options ...grpc.DialOption) (*gr
 		return nil, fmt.Errorf("controller.auth: %w", err)
 	}
 	cluster.Further = s.learnt.addresses(string(f.Controller.Endpoint))
+	cluster.Equal = s.unserved.Load()
 	cluster.LastRoute, _ = s.route.Load().(string)
 	connection, route, err := cluster.Connect(ctx, options...)
-	if err == nil && s.route.Swap(route) != route {
+	if err != nil {
+		return nil, err
+	}
+	s.unserved.Store(true)
+	if s.route.Swap(route) != route {
 		s.logger.Info("reached the cluster", "route", route)
 	}
-	return connection, err
+	return connection, nil
+}
+
+// learn takes the list of replicas, which follows each registration.
+func (s *Settings) learn(list *slimcppb.ReplicaList) {
+	s.unserved.Store(false)
+	s.learnt.take(list)
 }
 
 func (s *Settings) token(ctx context.Context, group, node string) (string, error) {

@@ -23,7 +23,11 @@ func (t *Tracker) Check(nodeID string) {
 	if decision.askSiblings {
 		t.askSibling(view, node, away, len(evidence.links.down) > 0)
 	}
-	switch due, leaving := t.isDue(nodeID, t.dueAt(away, decision.grace)), node.State == fsm.NodeLeaving; {
+	departs := t.dueAt(away, decision.grace)
+	if decision.witnessed {
+		departs = away.since.Add(decision.grace)
+	}
+	switch due, leaving := t.isDue(nodeID, departs), node.State == fsm.NodeLeaving; {
 	case due && leaving:
 		t.Propose(nodeID, &slimcppb.Command{Payload: &slimcppb.Command_NodeLeft{NodeLeft: &slimcppb.NodeLeft{NodeId: nodeID}}})
 	case due:
@@ -41,7 +45,9 @@ func (t *Tracker) Check(nodeID string) {
 // (protocol N4). If only its replica was lost, its links may still work, so only those that are down
 // are avoided.
 func (t *Tracker) avoid(view *fsm.View, node *fsm.Node, away absence, down []*fsm.Link) {
-	if view.ActiveSchema() < fsm.FlowSchema || !t.awayForFailover(view, node, away) {
+	// A node without a sidecar drops its links when it loses its replica, and dials them again when it returns.
+	witnessed := len(down) > 0 && (node.Held() || !away.replicaLost)
+	if view.ActiveSchema() < fsm.FlowSchema || !t.awayForFailover(view, node, away, witnessed) {
 		return
 	}
 	links := view.LinksOf(node.ID)
@@ -86,7 +92,7 @@ func (t *Tracker) markAway(view *fsm.View, node *fsm.Node, away absence) {
 
 // moveLinks gives siblings the links of a node that stays, since it can be given no routes.
 func (t *Tracker) moveLinks(view *fsm.View, node *fsm.Node, away absence, links []*fsm.Link) {
-	if len(links) == 0 || !t.awayForFailover(view, node, away) {
+	if len(links) == 0 || !t.awayForFailover(view, node, away, false) {
 		return
 	}
 	for _, link := range links {
@@ -96,12 +102,12 @@ func (t *Tracker) moveLinks(view *fsm.View, node *fsm.Node, away absence, links 
 
 // awayForFailover reports whether a node has been away for the failover grace. If not, it has the
 // node checked then.
-func (t *Tracker) awayForFailover(view *fsm.View, node *fsm.Node, away absence) bool {
+func (t *Tracker) awayForFailover(view *fsm.View, node *fsm.Node, away absence, witnessed bool) bool {
 	grace := gracesOf(view).failover
 	due := away.since.Add(grace)
 	// A detour takes nothing from a node that returns. So the late start of protocol D3 is only for
 	// nodes that may all be away for the same reason.
-	if away.replicaLost || away.inherited {
+	if (away.replicaLost || away.inherited) && !witnessed {
 		due = t.dueAt(away, grace)
 	}
 	return t.isDue(node.ID, due)

@@ -59,6 +59,8 @@ type linkReport struct {
 	down          []*fsm.Link // These are known to be down.
 }
 
+func (r linkReport) allDown() bool { return r.count > 0 && len(r.down) == r.count }
+
 // siblingReport is the answer of the sibling that was asked last.
 type siblingReport struct {
 	answered bool // So the sibling is not cut off too.
@@ -76,6 +78,8 @@ type decision struct {
 	moves []*fsm.Link
 	// askSiblings says that their next answer could change the decision.
 	askSiblings bool
+	// witnessed says that others have seen the node fail, so its grace need not wait for returning nodes (protocol D3).
+	witnessed bool
 }
 
 func decide(node *fsm.Node, g graces, e evidence) decision {
@@ -85,7 +89,7 @@ func decide(node *fsm.Node, g graces, e evidence) decision {
 	case node.State == fsm.NodeLeaving:
 		return decision{}
 	case node.Held():
-		return decideHeld(g, e)
+		return decideHeld(node.LastSession.Reason, g, e)
 	}
 	return decidePlain(node.LastSession.Reason, g, e)
 }
@@ -103,7 +107,7 @@ func decidePlain(reason slimcppb.LossReason, g graces, e evidence) decision {
 	case replicaUnreachable:
 		return decision{} // Its links are in doubt, and a sibling can take them at once.
 	case e.hasSibling && reason == slimcppb.LossReason_LOSS_REASON_ENDED:
-		return decision{grace: g.failover}
+		return decision{grace: g.failover, witnessed: e.links.allDown()}
 	}
 	return decision{grace: g.departure}
 }
@@ -114,16 +118,17 @@ func decidePlain(reason slimcppb.LossReason, g graces, e evidence) decision {
 // Say that the gateway a1 is cut off, and that a2 still has a session. If the whole site is cut off,
 // a2's session ends up to 10 s later. A link that moved to a2 meanwhile could never be dialled. So
 // only a sibling that answers counts.
-func decideHeld(g graces, e evidence) decision {
+func decideHeld(reason slimcppb.LossReason, g graces, e evidence) decision {
 	noLinkUp := len(e.links.down) == e.links.count
-	lostAllLinks := noLinkUp && e.links.count > 0
+	lostAllLinks := e.links.allDown()
 	seenAlive := e.sibling.accepted || e.outlived
 	d := decision{askSiblings: true}
 	switch {
 	case lostAllLinks && !e.sibling.answered:
 		d.grace = g.departure
 	case noLinkUp && e.sibling.lost, lostAllLinks && !seenAlive:
-		return decision{grace: g.failover}
+		ownEnd := e.sibling.lost || reason == slimcppb.LossReason_LOSS_REASON_ENDED
+		return decision{grace: g.failover, witnessed: lostAllLinks && ownEnd}
 	case g.hold == 0:
 		d.grace = noLimit
 	default:

@@ -11,6 +11,7 @@ import asyncio
 import contextlib
 import itertools
 import sys
+import time
 from datetime import timedelta
 
 import slim_bindings as slim
@@ -21,6 +22,7 @@ from app import (
     full_name,
     initialize,
     input_lines,
+    is_answered,
     open_session,
     post,
     spawn,
@@ -34,6 +36,7 @@ CALL_TIMEOUT = timedelta(seconds=14)
 STRAGGLER_TIMEOUT = 2
 VISIT_TIMEOUT = 5
 MAX_VISITS = 1000
+KNOCK_PERIOD = 0.2
 # Retries and MLS would both hide the second copy of a message.
 CHANNEL = slim.SessionConfig(
     session_type=slim.SessionType.GROUP,
@@ -150,6 +153,23 @@ class Application:
 
     async def hang_up(self) -> None:
         await self.channel.close_async(CALL_TIMEOUT)
+
+    async def knock(self, host: str) -> str:
+        """Starts, asks the host again and again, and returns the seconds until the first answer."""
+        began = time.monotonic()
+        answered = asyncio.Event()
+
+        async def ask() -> None:
+            if await is_answered(self.app, host):
+                answered.set()
+
+        await self.start()
+        await self.app.set_route_async(full_name(host), self.connection)
+        while not answered.is_set():
+            self.tasks.append(asyncio.create_task(ask()))
+            with contextlib.suppress(TimeoutError):
+                await asyncio.wait_for(answered.wait(), KNOCK_PERIOD)
+        return f"{time.monotonic() - began:.3f}"
 
     async def visit(self, delay: str, period: str, *hosts: str) -> None:
         """Sends clients with this name to the hosts in turn, until the order to quit."""

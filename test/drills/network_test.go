@@ -3,6 +3,7 @@
 package drills_test
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net"
@@ -42,6 +43,9 @@ type host struct {
 	address           netip.Addr
 	namespace, device *os.File
 	slow              atomic.Bool
+	// The following fields are guarded by network.mu. A line is nil unless the host has a narrow one.
+	up, down *line
+	sent     map[*host]int // bytes of IP packets, by their receiver
 }
 
 // connection is one direction of a TCP connection.
@@ -59,26 +63,32 @@ type packet struct {
 func newNetwork(t testing.TB) *network {
 	n := &network{t: t, hosts: map[netip.Addr]*host{}, blocked: map[[2]*host]int{}, connections: map[connection]bool{}}
 	for i := range n.queues {
-		n.queues[i] = make(chan packet, 4096)
-		go func() {
-			for {
-				select {
-				case p := <-n.queues[i]:
-					<-time.After(time.Until(p.due))
-					_, _ = p.to.device.Write(p.data) // a network may lose packets
-				case <-t.Context().Done():
-					return
-				}
-			}
-		}()
+		n.queues[i] = n.newQueue()
 	}
 	return n
+}
+
+// newQueue returns a queue whose packets are delivered in order, each when it is due.
+func (n *network) newQueue() chan packet {
+	queue := make(chan packet, 4096)
+	go func() {
+		for {
+			select {
+			case p := <-queue:
+				<-time.After(time.Until(p.due))
+				_, _ = p.to.device.Write(p.data) // a network may lose packets
+			case <-n.t.Context().Done():
+				return
+			}
+		}
+	}()
+	return queue
 }
 
 // add makes a host at a site.
 func (n *network) add(site int) *host {
 	n.mu.Lock()
-	h := &host{site: site, address: netip.AddrFrom4([4]byte{10, 77, byte(site), byte(len(n.hosts) + 1)})}
+	h := &host{site: site, address: netip.AddrFrom4([4]byte{10, 77, byte(site), byte(len(n.hosts) + 1)}), sent: map[*host]int{}}
 	n.hosts[h.address] = h
 	n.mu.Unlock()
 	if err := visit(h.create); err != nil {
@@ -173,6 +183,11 @@ func (n *network) forward(from *host, data []byte) {
 		return
 	}
 	n.connections[c] = false
+	from.sent[to] += len(data)
+	if narrow := cmp.Or(from.up, to.down); narrow != nil {
+		narrow.carry(data, to)
+		return
+	}
 	if from.site == to.site {
 		_, _ = to.device.Write(data) // a network may lose packets
 		return

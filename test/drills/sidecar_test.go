@@ -23,6 +23,7 @@ var three = layout{fleet: "a1@1 a2@2 a3@3 b1@2 c1@3", links: "ab ac", talk: "ab 
 var heldDrills = []drill{
 	{name: "held-follower-killed", layout: held(pair), wanted: noLoss, before: leadElsewhere(1), fault: killReplicaOfDialler},
 	{name: "held-leader-killed", layout: held(pair), wanted: noLoss, before: leadElsewhere(0), fault: killReplicaOfDialler},
+	{name: "held-leader-power", layout: held(pair), wanted: noLoss, before: leadElsewhere(0), fault: keepingLinks(cutReplicaOfDialler)},
 	{name: "held-rolling-restart", layout: held(pair), wanted: noLoss, fault: (*lab).restartReplicas},
 	{name: "held-replicas-down-briefly", layout: held(pair), wanted: noLoss, fault: replicasDown(20 * s)},
 	{name: "held-replicas-down-long", layout: held(chain), wanted: noLoss, fault: replicasDown(away)},

@@ -13,6 +13,10 @@ func (a *applier) announce(command *slimcppb.Announce) Result {
 		return Result{Err: err}
 	}
 	defer a.resyncIfRoom(node, a.namesFull(node))
+	if now, _ := node.CommandSession(); session.Held && now.Continued && now.Epoch > session.Epoch {
+		// The sidecar has left this session, and has sent the same notices elsewhere. A name may have ended since.
+		a.resync(node.ID)
+	}
 	for _, change := range command.GetChanges() {
 		name, err := nameFromProto(change.GetName())
 		if err != nil {

@@ -224,6 +224,9 @@ func (t *tables) Nodes() iter.Seq[*Node] { return scan(t.nodes) }
 // NodeCount returns the number of node records.
 func (t *tables) NodeCount() int { return t.nodes.len() }
 
+// GroupCount returns the number of groups.
+func (t *tables) GroupCount() int { return t.groups.len() }
+
 // Link returns a link by its id, also one that is being deleted.
 func (t *tables) Link(id string) (*Link, bool) {
 	return lookUp(t.links, &linkKeys, func(key *Link) { key.ID = id })

@@ -36,6 +36,7 @@ type driver struct {
 	slice, sweeps int
 }
 
+// newDriver returns a driver whose first lists have yet to be planned.
 func newDriver(l *leadership, node *fsm.Node, session fsm.Session, view *fsm.View) *driver {
 	l.deletions.Unread.Add(1)
 	d := &driver{target: &target{
@@ -54,7 +55,6 @@ func newDriver(l *leadership, node *fsm.Node, session fsm.Session, view *fsm.Vie
 	d.links = linkDriver{target: d.target, routes: &d.routes}
 	d.slot = d.newSlot(node.Silent)
 	d.slice, d.sweeps = sweepPlace(node.ID)
-	d.lists.planFirst(view, node)
 	return d
 }
 

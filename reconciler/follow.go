@@ -2,6 +2,7 @@ package reconciler
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"time"
 
@@ -71,6 +72,7 @@ func (l *leadership) followAll(view *fsm.View) map[string]struct{} {
 	for _, d := range l.driversWhere(func(d *driver) bool { _, known := view.Node(d.id); return !known }) {
 		l.followNode(d.id, view)
 	}
+	maps.DeleteFunc(l.heritages, func(id string, _ *heritage) bool { _, known := view.Node(id); return !known })
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	marked := make(map[string]struct{}, len(l.drivers))
@@ -242,24 +244,28 @@ func (l *leadership) followNode(id string, view *fsm.View) {
 	if known && node.State == fsm.NodePresent {
 		session, wanted = node.CommandSession()
 	}
-	l.mu.Lock()
-	old, had := l.drivers[id]
-	over := had && (!wanted || old.session.Name != session.Name)
-	if over {
-		delete(l.drivers, id)
+	old, had := l.driver(id)
+	if had && wanted && old.session.Name == session.Name {
+		return
 	}
 	var created *driver
-	if wanted && (!had || over) {
+	if wanted { // The node must count as unread all the time, or a restore's hold could end between the two drivers.
 		created = newDriver(l, node, session, view)
-		l.drivers[id] = created
 	}
-	l.mu.Unlock()
 	var replaced fsm.SessionName
-	if over {
+	if had {
 		replaced = old.session.Name
 		old.stop(ErrSessionOver)
 		l.liveness.OnSessionEnded(replaced, old.lastRoutes)
 	}
+	left := l.passHeritage(id, view, old)
+	l.mu.Lock()
+	delete(l.drivers, id)
+	if wanted {
+		created.lists.planFirst(view, node, left)
+		l.drivers[id] = created
+	}
+	l.mu.Unlock()
 	if created != nil {
 		l.liveness.OnRegistered(id, session.Name, replaced)
 		created.start()

@@ -1,6 +1,7 @@
 package reconciler
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/slim-cp/slim-cp/fsm"
@@ -20,8 +21,14 @@ type listDriver struct {
 	// batch is marked whenever a list replaces the mirror.
 	batch *batch.Batch
 
-	// inherited is what earlier leaders knew, until the mirror is made of it or of a list.
-	inherited *fsm.View
+	// inherited is what earlier drivers knew, until the node's first answer or a list has come.
+	inherited *heritage
+	// guess is made of that, and lasts until there is a mirror or its digest has differed.
+	guess *mirror.Mirror
+	// recalled says that the mirror comes from the sidecar's ledger, and that no list has checked it.
+	recalled bool
+	// afterBurst says that the node may have dropped announcements before this driver began.
+	afterBurst bool
 	// replayed says that the node's own announcements stand in for its route list, until one is read. It is
 	// never set together with inherited.
 	replayed bool
@@ -64,6 +71,9 @@ func (d *listDriver) takeTurn(view *fsm.View) bool {
 	if !d.reads.Wanted() {
 		return false
 	}
+	if d.prepareGuess(); d.inherited != nil {
+		return true // The bound is not for these: they are only a gateway's connections, and each new name waits for them.
+	}
 	if wait := d.reads.Delay(time.Now()); wait > 0 {
 		d.l.links.AddAfter(d.id, wait)
 		return false
@@ -104,14 +114,14 @@ func (d *listDriver) connectionsRequest() slot.Request {
 	asked := d.l.view() // What changes after this view is not in the list.
 	return slot.Request{
 		Lists:  true,
-		Calls:  []southbound.Call{{ListConnections: true, Brief: true}},
-		Handle: func(answers []southbound.Answer) slot.Next { return d.connectionsListed(asked, answers[0].Connections) },
+		Calls:  []southbound.Call{{ListConnections: true, Brief: true, Recall: d.recallRequest()}},
+		Handle: func(answers []southbound.Answer) slot.Next { return d.connectionsListed(asked, &answers[0]) },
 	}
 }
 
 func (d *listDriver) bothListsRequest(timeout time.Duration) slot.Request {
 	asked := d.l.view() // What changes after this view is not in the lists.
-	digest := d.mirror.DigestRequest()
+	digest := d.expected().DigestRequest()
 	return slot.Request{
 		Lists: true,
 		Calls: []southbound.Call{
@@ -124,14 +134,21 @@ func (d *listDriver) bothListsRequest(timeout time.Duration) slot.Request {
 	}
 }
 
+// expected returns what the node's next list is compared with.
+func (d *listDriver) expected() *mirror.Mirror { return cmp.Or(d.guess, d.mirror) }
+
 // connectionsListed takes the node's connections alone: enough to see which
 // links stand. If they are not those that the mirror knows, the routes are
 // listed too.
-func (d *listDriver) connectionsListed(view *fsm.View, connections []*controllerpb.ConnectionEntry) slot.Next {
+func (d *listDriver) connectionsListed(view *fsm.View, answer *southbound.Answer) slot.Next {
+	if d.inherited != nil {
+		return d.takeOver(view, answer)
+	}
+	if answer.Recall.GetResumed() {
+		d.replayed = false // The state has the node's names, although this session has not announced them.
+	}
 	switch {
-	case d.inherited != nil:
-		d.takeOver(connections)
-	case d.mirror.Differs(connections, d.knowledge(view)):
+	case d.mirror.Differs(answer.Connections, d.knowledge(view)):
 		d.reads.Request(resync.ConnectionsDiffer)
 	case !d.mirror.Assumed:
 		d.mirror.Listed = true // without links there are no routes
@@ -144,7 +161,7 @@ func (d *listDriver) connectionsListed(view *fsm.View, connections []*controller
 // look and in all later ones. Until then names that are newer than a backup may look as
 // if nobody announced them.
 func (d *listDriver) noteRead() {
-	if !d.learned && d.mirror.Listed && !d.reads.BlocksCommands() && d.auditing == 0 {
+	if !d.learned && d.mirror.Listed && !d.recalled && !d.reads.BlocksCommands() && d.auditing == 0 {
 		d.learned = true
 		d.l.deletions.Unread.Add(-1)
 		d.l.late.done(d.id)
@@ -167,33 +184,62 @@ func (d *listDriver) audited(result fsm.Result, err error) {
 // listed takes the node's lists: they replace the mirror, and what they say of
 // the node's own links and names goes to the log.
 func (d *listDriver) listed(view *fsm.View, connections []*controllerpb.ConnectionEntry, list *southbound.Answer, seed uint64) slot.Next {
-	fresh := d.mirror.Read(connections, list.Routes, d.knowledge(view))
+	expected := d.expected()
+	d.guess = nil
+	fresh := expected.Read(connections, list.Routes, d.knowledge(view))
 	switch {
 	case list.Digest == nil:
 		d.l.counters.routeLists.WithLabelValues(resultDecoded).Inc()
-	case d.mirror.Matches(fresh, list.Digest, seed):
+	case expected.Matches(fresh, list.Digest, seed):
 		d.l.counters.routeLists.WithLabelValues(resultMatched).Inc()
-		d.mirror.Complete(fresh, list.Digest)
+		expected.Complete(fresh, list.Digest)
 	default:
 		d.l.counters.routeLists.WithLabelValues(resultDiffered).Inc()
-		d.mirror.Mismatched = true
+		expected.Mismatched = true
 		d.reads.Request(resync.DigestDiffers)
 		return slot.Done(slot.Nothing)
 	}
+	d.reads.Listed()
+	drifted := d.load(view, fresh, list.Digest != nil)
+	return d.report(view, drifted, d.audit(view, list.Routes))
+}
+
+// load replaces the mirror, and has all names compared. It returns the ids of the links that have lost routes.
+func (d *listDriver) load(view *fsm.View, fresh map[string]*mirror.Link, asExpected bool) (drifted []string) {
 	d.watchDuplicates(view, fresh)
 	d.noteEndedLinks(view, fresh)
-	drifted := d.mirror.Load(fresh)
-	d.inherited, d.replayed = nil, false
+	first := !d.mirror.Listed
+	drifted = d.mirror.Load(fresh)
+	if first {
+		d.noteInheritedRefusals()
+	}
+	d.inherited, d.guess = nil, nil
+	d.replayed, d.recalled = false, false
 	d.forgetLinks(view)
 	d.askSources(view)
-	if list.Digest != nil {
+	if asExpected {
 		d.batch.MarkAllAsUnchanged()
 	} else {
 		d.batch.MarkAll()
 	}
 	d.searchOrphans(view)
+	return drifted
+}
+
+// noteInheritedRefusals treats the routes that the node has refused an earlier driver like those refused now.
+func (d *listDriver) noteInheritedRefusals() {
+	for id, held := range d.mirror.Links() {
+		for range held.Names(true) {
+			d.releasing().OnDeletionRefused(id)
+			d.mirrorChanged(true)
+			break
+		}
+	}
+}
+
+// report tells the log what a new mirror says of the node's links, and what its list has said of its names.
+func (d *listDriver) report(view *fsm.View, drifted []string, audits []*slimcppb.Audit) slot.Next {
 	observed := &slimcppb.Observed{Links: d.observe(view), DriftedLinks: d.standing(view, drifted)}
-	audits := d.audit(view, list.Routes)
 	if len(observed.Links)+len(observed.DriftedLinks)+len(audits) == 0 {
 		return slot.Done(slot.Links | slot.Routes)
 	}

@@ -17,7 +17,7 @@ import (
 // counters are what the leaderships of this replica have done.
 type counters struct {
 	requests, routesSet, routesDeleted, linksDialled, records *prometheus.CounterVec
-	routeLists, routeAcks, listReads                          *prometheus.CounterVec
+	routeLists, routeAcks, listReads, recalls                 *prometheus.CounterVec
 	abandoned, undeletable, sweepRepairs                      atomic.Uint64
 }
 
@@ -31,6 +31,7 @@ const (
 	resultRefused     = "refused"
 	resultMatched     = "matched"
 	resultDiffered    = "differed"
+	resultUnknown     = "unknown"
 	resultDecoded     = "decoded"
 )
 
@@ -50,6 +51,9 @@ func newCounters() *counters {
 		routeLists: metrics.NewCounterVec(subsystem, "route_lists_total",
 			"Route lists of nodes, by result. matched: the digest was as expected; differed: it was not; decoded: the routes over links were read one by one, as after a registration or a difference.",
 			"result", resultMatched, resultDiffered, resultDecoded),
+		recalls: metrics.NewCounterVec(subsystem, "recalls_total",
+			"Gateways whose sidecar was asked for their routes after a change of leader or replica, by result. matched: no route list was needed; differed: the routes were not as expected; unknown: the sidecar could not tell, or it or its replica is older than 0.5.0.",
+			"result", resultMatched, resultDiffered, resultUnknown),
 		listReads: metrics.NewCounterVec(subsystem, "list_reads_total",
 			"Reads of the lists of nodes, by reason. A read that serves several reasons counts for each.",
 			"reason", resync.Labels()...),
@@ -114,7 +118,7 @@ func (r *Reconciler) Collectors() []prometheus.Collector {
 		}
 	}
 	list := []prometheus.Collector{
-		c.requests, c.routesSet, c.routesDeleted, c.linksDialled, c.records, c.routeLists, c.routeAcks, c.listReads,
+		c.requests, c.routesSet, c.routesDeleted, c.linksDialled, c.records, c.routeLists, c.routeAcks, c.listReads, c.recalls,
 		metrics.Counter(subsystem, "abandoned_nodes_total", "Times that a node failed so often that it waits for its next event or a sweep.", nil, c.abandoned.Load),
 		metrics.Counter(subsystem, "undeletable_routes_total", "Routes that a node could not delete.", nil, c.undeletable.Load),
 		metrics.Counter(subsystem, "sweep_repairs_total", "Times that a sweep found a node to differ from the state although no event had said so.", nil, c.sweepRepairs.Load),

@@ -189,6 +189,8 @@ type leadership struct {
 	sums       nameSums
 	// forwarders is for the goroutine that follows the state.
 	forwarders *forwarderCache
+	// heritages wait for the return of held nodes, by node id. They are for the same goroutine.
+	heritages map[string]*heritage
 
 	// mu guards the following fields. It is taken before a driver's own lock,
 	// never after.
@@ -212,6 +214,7 @@ func newLeadership(options Options, term uint64) *leadership {
 		drains:     map[string]drainWait{},
 		dials:      map[string]dial{},
 		forwarders: &forwarderCache{},
+		heritages:  map[string]*heritage{},
 		sums:       nameSums{seed: maphash.MakeSeed()},
 	}
 	l.inherited = options.Store.TakeInherited(term)

@@ -48,7 +48,7 @@ func (d *listDriver) requestIfNeeded(why resync.Reason) (needed bool) {
 	case resync.SoonAfterRegistration, resync.LaterAfterRegistration:
 		needed = d.mirror.LinkCount() > 0 || d.holdsLinks(d.l.view())
 	case resync.AssumedRoutes:
-		needed = d.mirror.Assumed
+		needed = d.mirror.Assumed || d.recalled
 	case resync.NamesNotRepeated:
 		needed = d.replayed && d.hasUnrepeatedName(d.l.view())
 	case resync.SignOfLife:

@@ -29,6 +29,8 @@ type routeDriver struct {
 	attempts int
 	// withdrawn are those routes of the request in flight whose name the node has withdrawn meanwhile (protocol N6).
 	withdrawn []mirror.Key
+	// unanswered are the routes of the last command, until the node has answered it.
+	unanswered []mirror.Key
 	// peersAnswered is an index at which the node had no dead peer. It is 0 if none is known.
 	peersAnswered uint64
 }
@@ -244,8 +246,9 @@ func (d *routeDriver) sendRoutes(deletes, sets []mirror.Key, handle func(ackOf) 
 	if len(sets) > 0 {
 		calls = append(calls, routeCall(push.RoutesToSet, sets))
 	}
-	d.withdrawn = nil
+	d.withdrawn, d.unanswered = nil, slices.Concat(deletes, sets)
 	return d.callRoutes(calls, deletes, sets, func(answers []southbound.Answer) slot.Next {
+		d.unanswered = nil
 		var of ackOf
 		if len(deletes) > 0 {
 			of = d.readAcks(push.RoutesToDelete, deletes, answers[0])

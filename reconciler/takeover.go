@@ -1,24 +1,20 @@
 package reconciler
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
 	"github.com/slim-cp/slim-cp/fsm"
-	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/reconciler/internal/desired"
 	"github.com/slim-cp/slim-cp/reconciler/internal/mirror"
 	"github.com/slim-cp/slim-cp/reconciler/internal/resync"
+	"github.com/slim-cp/slim-cp/reconciler/internal/slot"
 	"github.com/slim-cp/slim-cp/southbound"
 )
 
 const (
-	// verifyAfter is when the first assumed mirror is compared with its node's list, and
-	// verifySpread over how many seconds the others follow. What waited for a leader goes first.
-	verifyAfter  = 2 * time.Second
-	verifySpread = 8
-	// maxUnconfirmedBytes bounds the names that a request for a digest has.
-	maxUnconfirmedBytes = 256 << 10
 	// recentRegistration is how old a session is at most of which a predecessor may
 	// not have read the lists yet (protocol N8). The clock is the state's.
 	recentRegistration = 2 * time.Minute
@@ -27,18 +23,37 @@ const (
 	readLaterSpread = 30
 )
 
+// checkPlan spreads the lists that check the first mirrors of a fleet. What has waited for a leader goes first.
+type checkPlan struct{ after, perGroup time.Duration }
+
+var (
+	assumedCheck  = checkPlan{after: 2 * time.Second, perGroup: 80 * time.Millisecond}
+	recalledCheck = checkPlan{after: 10 * time.Second, perGroup: time.Second}
+)
+
+func (p checkPlan) delay(view *fsm.View, nodeID string) time.Duration {
+	const least, most = 8 * time.Second, 10 * time.Minute
+	over := min(max(time.Duration(view.GroupCount())*p.perGroup, least), most)
+	return p.after + time.Duration(spread(nodeID, int(over.Milliseconds())))*time.Millisecond
+}
+
 // planFirst decides whether a new driver can begin with the node's connections alone
 // (protocol C15, N8). Every node lists every name of the fleet, so reading all route lists
 // costs nodes times names.
-func (d *listDriver) planFirst(view *fsm.View, node *fsm.Node) {
+func (d *listDriver) planFirst(view *fsm.View, node *fsm.Node, left *heritage) {
 	_, found := d.l.found[d.session.Name]
 	long, linked := view.NameCount() >= d.l.LongList, d.holdsLinks(view)
 	first := resync.ShortStart
 	switch {
-	case d.l.deletionsWait(view).Left > 0 || d.hasDoubts(view) || node.MayHoldOldRoutes():
+	case d.l.deletionsWait(view).Left > 0 || node.MayHoldOldRoutes():
 		first = resync.NewSession
-	case linked && found && long && d.l.inherited != nil:
-		d.inherited = d.l.inherited
+	case linked && long && left != nil:
+		d.inherit(left)
+		if d.hasDoubts(view) { // Only the doubted names have to wait for the list.
+			d.reads.RequestAt(resync.UnconfirmedWithdrawal, d.created.Add(doubtInterval))
+		}
+	case d.hasDoubts(view):
+		first = resync.NewSession
 	case !linked && long && d.l.ReconcilePeriod > 0:
 		d.replayed = true
 		d.reads.RequestAt(resync.NamesNotRepeated, d.created.Add(laterAfter))
@@ -52,9 +67,19 @@ func (d *listDriver) planFirst(view *fsm.View, node *fsm.Node) {
 	d.reads.Request(first)
 }
 
+// inherit takes a heritage with the doubts about it. It is of no use if commands must wait for a list.
+func (d *listDriver) inherit(left *heritage) {
+	for _, why := range left.doubts {
+		d.reads.Request(why)
+	}
+	if !d.reads.BlocksCommands() {
+		d.inherited = left
+	}
+}
+
 // planAfter asks for the lists that the beginning of the node's stream calls for.
 func (d *listDriver) planAfter(first southbound.First) {
-	if first.Burst && d.inherited == nil {
+	if d.afterBurst = first.Burst; first.Burst && d.inherited == nil {
 		// Nobody knows whether a predecessor has read the lists since the burst. A takeover reads them anyway.
 		d.reads.Request(resync.NewSession)
 	}
@@ -64,9 +89,9 @@ func (d *listDriver) planAfter(first southbound.First) {
 	}
 }
 
-// startAfresh drops what earlier leaders knew, and has the lists read in its place.
+// startAfresh drops what earlier drivers knew, and has the lists read in its place.
 func (d *listDriver) startAfresh() {
-	d.inherited = nil
+	d.inherited, d.guess = nil, nil
 	d.reads.Request(resync.NewSession)
 }
 
@@ -83,86 +108,78 @@ func (d *listDriver) hasUnrepeatedName(view *fsm.View) bool {
 	return d.session.Resumed && !hasNames // Its names may have gone with the session before.
 }
 
-// takeOver fills the mirror with what the node has confirmed to earlier leaders, so that
-// changes go on before its routes are listed. The list follows in any case. d.mu is held.
-func (d *listDriver) takeOver(connections []*controllerpb.ConnectionEntry) {
-	assumed, ok := d.confirmed(d.inherited, connections)
-	if !ok {
-		d.startAfresh()
+// prepareGuess makes the guess that the first request checks. Without one the lists are read.
+func (d *listDriver) prepareGuess() {
+	if d.inherited == nil || d.guess != nil {
 		return
 	}
+	if d.guess = d.guessRoutes(d.inherited); d.guess == nil {
+		d.startAfresh()
+	}
+}
+
+// recallRequest returns what a list of connections asks of the node's sidecar, or nil (protocol H10).
+func (d *listDriver) recallRequest() *slimcppb.RecallRequest {
+	switch {
+	case !d.session.Held:
+		return nil
+	case d.inherited != nil:
+		return &slimcppb.RecallRequest{Names: d.guess.UnconfirmedNames(), Refused: d.inherited.mirror == nil}
+	case d.replayed && !d.mirror.Listed:
+		return &slimcppb.RecallRequest{} // The answer says whether the names had to be repeated.
+	}
+	return nil
+}
+
+// takeOver makes the first mirror of the guess, so that changes go on before the node's routes are
+// listed. The list follows in any case. d.mu is held.
+func (d *listDriver) takeOver(view *fsm.View, answer *southbound.Answer) slot.Next {
+	if fresh, ok := d.guess.Recalled(answer.Connections, answer.Recall.GetRoutes(), d.knowledge(view)); ok {
+		return d.takeRecalled(view, fresh, answer.Recall.GetResumed())
+	}
+	if answer.Recall.GetRoutes() != nil {
+		d.l.counters.recalls.WithLabelValues(resultDiffered).Inc()
+	} else if d.session.Held {
+		d.l.counters.recalls.WithLabelValues(resultUnknown).Inc()
+	}
+	earlier := d.inherited.view
 	d.inherited = nil
-	d.mirror = assumed
+	assumed := d.guess.Assume(answer.Connections, d.knowledge(cmp.Or(earlier, view)))
+	if !d.mayAssume(earlier, assumed) {
+		d.reads.Request(resync.NewSession) // The guess still spares the network that list, if its digest matches.
+		return slot.Done(slot.Links)
+	}
+	d.mirror, d.guess = assumed, nil
 	d.reads.Assume()
 	if len(assumed.Unconfirmed) > 0 {
 		d.reads.Request(resync.AssumedRoutes)
 	}
-	d.readAfter(resync.AssumedRoutes, verifyAfter+time.Duration(spread(d.id, verifySpread*1000))*time.Millisecond)
+	d.readAfter(resync.AssumedRoutes, assumedCheck.delay(view, d.id))
+	return slot.Done(slot.Links)
 }
 
-// confirmed returns the mirror of a node by a view. It is false unless the node holds exactly
-// the links that it has confirmed, has refused no route, and was not silent.
-func (d *listDriver) confirmed(view *fsm.View, connections []*controllerpb.ConnectionEntry) (*mirror.Mirror, bool) {
-	node, ok := view.Node(d.id)
-	if !ok || node.Silent || len(node.Failures) > 0 {
-		return nil, false
+// takeRecalled takes links whose routes the sidecar has seen the node acknowledge. That is as much as any
+// driver knows between two lists, so the next one is in no hurry.
+func (d *listDriver) takeRecalled(view *fsm.View, fresh map[string]*mirror.Link, resumed bool) slot.Next {
+	d.l.counters.recalls.WithLabelValues(resultMatched).Inc()
+	d.reads.Assume()
+	d.load(view, fresh, true)
+	d.recalled = true
+	check := recalledCheck
+	if d.afterBurst {
+		check = assumedCheck
 	}
-	m := mirror.Assume(connections, d.knowledge(view))
-	if session, _ := node.CommandSession(); session.Name != d.session.Name || !d.linksConfirmed(view, node, m) {
-		return nil, false
+	d.readAfter(resync.AssumedRoutes, check.delay(view, d.id))
+	if d.replayed = !resumed; d.replayed {
+		d.readAfter(resync.NamesNotRepeated, soonAfter)
 	}
-	room := maxUnconfirmedBytes
-	unconfirmed := func(name fsm.NameKey) (fits bool) {
-		m.Unconfirmed[name] = struct{}{}
-		room -= len(name.Encoded())
-		return room >= 0
-	}
-	for tombstone := range view.Tombstones() {
-		if tombstone.Revision > node.Acked && !unconfirmed(tombstone.Name.Key()) {
-			return nil, false
-		}
-	}
-	forwarding := view.ForwardingLinks(d.id)
-	for record := range view.Names() {
-		if revision := view.NameRevision(record); revision > node.Acked {
-			// A second announcer or another instance may have taken a route away. Any other loss
-			// leaves a tombstone.
-			concerned := len(record.Announcers) > 1 || revision != record.Announcers[0].First.Index || len(forwarding.Links(record)) > 0
-			if concerned && !unconfirmed(record.Key) {
-				return nil, false
-			}
-			continue
-		}
-		for _, link := range forwarding.Links(record) {
-			held := m.Add(link.ID)
-			held.Routes[record.Key] = mirror.Route{Found: true, Doubtful: !held.Outgoing && !d.keptRoutes() && d.predatesSession(link, record)}
-		}
-	}
-	return m, true
-}
-
-// linksConfirmed reports whether the node's connections are its links in a view, and neither
-// these nor the trees have changed since it confirmed its routes.
-func (d *listDriver) linksConfirmed(view *fsm.View, node *fsm.Node, m *mirror.Mirror) bool {
-	known, live := d.knowledge(view), 0
-	for link := range view.LinksOf(d.id) {
-		if !link.Live() {
-			continue
-		}
-		live++
-		held, ok := m.Link(link.ID)
-		sameConnection := ok && !held.Duplicate && held.Outgoing == (link.SourceNode == d.id) && held.Peer == known.Peer(link.ID)
-		if !sameConnection || link.Status != fsm.LinkApplied || view.RouteRevision(link, d.id, &fsm.NameRecord{}) > node.Acked {
-			return false
-		}
-	}
-	return live == m.LinkCount()
+	return d.report(view, nil, nil)
 }
 
 // inheritsDials reports whether earlier leaders have recorded the outcome of each dial of a first command.
 func (d *listDriver) inheritsDials(links []*fsm.Link) bool {
-	return d.inherited != nil && !slices.ContainsFunc(links, func(pushed *fsm.Link) bool {
-		link, ok := d.inherited.Link(pushed.ID)
+	return d.inherited != nil && d.inherited.view != nil && !slices.ContainsFunc(links, func(pushed *fsm.Link) bool {
+		link, ok := d.inherited.view.Link(pushed.ID)
 		return ok && link.Status == fsm.LinkPending
 	})
 }

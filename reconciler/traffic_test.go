@@ -60,12 +60,17 @@ func routeListsOf(w *world.World, node *dataplane.Node) (lists int) {
 	return lists
 }
 
+// beatBytes bounds what a gateway sends each second for the heartbeat (protocol H8).
+const beatBytes = 28
+
 func (s *meteredSite) wantCost(t *testing.T, what string, lists int, maxBytes int64, change func()) {
 	t.Helper()
 	s.Taps.Record()
 	s.sent.Store(0)
+	began := time.Now()
 	change()
 	pass(20 * time.Second)
+	maxBytes += beatBytes * int64(time.Since(began)/time.Second)
 	if read, sent := routeListsOf(s.World, s.node), s.sent.Load(); read != lists || sent > maxBytes {
 		t.Errorf("%s costs %d route lists and %d bytes, want %d and at most %d", what, read, sent, lists, maxBytes)
 	}

@@ -61,6 +61,8 @@ type Call struct {
 	Digest *slimcppb.DigestRequest
 	// PeerSeed, unless it is 0, asks in a brief call for routes for Answer.PeerSums.
 	PeerSeed uint64
+	// Recall, in a call for connections, asks the node's sidecar for Answer.Recall (protocol H10).
+	Recall *slimcppb.RecallRequest
 }
 
 // Answer is what a node answered. Unless Err is nil the other fields are empty:
@@ -78,6 +80,8 @@ type Answer struct {
 	Digest *slimcppb.Digest
 	// PeerSums is nil unless they were asked for. An older replica never sends them.
 	PeerSums *slimcppb.PeerSums
+	// Recall is nil unless it was asked for. An older replica or sidecar never sends it.
+	Recall *slimcppb.Recall
 }
 
 // Call sends a request to a node and returns at once. done is called exactly
@@ -116,6 +120,7 @@ func (s *Service) call(call Call, message *controllerpb.ControlMessage, done fun
 		return ErrNoSession
 	}
 	st.called.Store(true)
+	st.sidecar.askForRecall(call, message.GetConnectionListRequest())
 	timeout := cmp.Or(call.Timeout, DefaultCallTimeout)
 	return st.request(message, request{
 		timeout: timeout, done: st.burst.watch(call, done), late: call.Late, silent: call.Silent,

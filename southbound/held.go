@@ -29,6 +29,8 @@ type sidecar struct {
 	watching sync.Once
 	// beats is nil if the sidecar is too old for them.
 	beats *beats
+	// ledger is nil if the sidecar is too old for one.
+	ledger *ledger
 }
 
 // sidecarOf returns nil for the stream of a node that connects by itself.
@@ -43,6 +45,9 @@ func sidecarOf(ctx context.Context, view *fsm.View) *sidecar {
 	}
 	if slices.Contains(metadata.ValueFromIncomingContext(ctx, note.BeatsHeader), note.BeatsVersion) {
 		s.beats = &beats{}
+	}
+	if slices.Contains(metadata.ValueFromIncomingContext(ctx, note.LedgerHeader), note.LedgerVersion) {
+		s.ledger = &ledger{}
 	}
 	return s
 }

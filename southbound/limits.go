@@ -184,6 +184,7 @@ func (p *proposals) takeBatch() *batch {
 		if next == nil || !ok {
 			return next
 		}
+		p.markSecondAnnouncements(view, next)
 		room, limit := view.NameRoom(node, len(next.changes))
 		if limit == "" {
 			return next

@@ -60,8 +60,8 @@ func (st *stream) takeNote(said *slimcppb.SidecarNote) bool {
 // withdrawal may be about a link that it lost long ago and does not count, and
 // an announcement may be the repetition of all its names (protocol N7).
 func (st *stream) learn(messageID string, command *controllerpb.ConfigurationCommand) {
-	now := st.current().phase
-	early := now == phaseEarly
+	now, notice := st.current().phase, st.sidecar.noticeOf(command)
+	early := now == phaseEarly && !notice.GetResumed()
 	if now == phaseLeaving {
 		return // a node that is leaving announces nothing any more
 	}
@@ -80,9 +80,10 @@ func (st *stream) learn(messageID string, command *controllerpb.ConfigurationCom
 	}
 	for _, entry := range command.GetConnectionsReceived() {
 		if id := entry.GetLinkId(); id != "" {
-			st.learnClaim(id, messageID, early)
+			st.learnClaim(id, messageID, now == phaseEarly)
 		}
 	}
+	st.noticeHeard(notice)
 }
 
 func (st *stream) learnName(route *controllerpb.Route, add func(fsm.Name) bool) {

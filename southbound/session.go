@@ -202,6 +202,7 @@ func (p *proposals) setCommitted() {
 	sleep.Wake(p.sessionLost) // it may be lost again: whoever follows the state did not expect it yet
 	p.service.stats.registrations.Add(1)
 	if !again {
+		p.checkKnownNames()
 		close(p.committed)
 	}
 }
@@ -264,8 +265,10 @@ func (p *proposals) publishPending(ctx context.Context) outcome {
 			if !p.slow(ctx) {
 				return stopped
 			}
+			heard := p.sidecar.lastNotice()
 			p.inFlight = p.takeBatch()
 			if p.inFlight == nil {
+				p.confirmNotices(heard)
 				return idle
 			}
 			p.flapping.charge(p.inFlight.flapBytes)

@@ -329,6 +329,7 @@ func (st *stream) answer() error {
 		first.Links, first.Command = push.First(view, st.registration.nodeID)
 	}
 	st.tellTerms()
+	st.tellKnownNames()
 	st.sendNeighbours()
 	messages := firstMessages(first.Command)
 	first.MessageID = messages[0].GetMessageId()

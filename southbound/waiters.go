@@ -6,6 +6,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/slim-cp/slim-cp/internal/redact"
+	"github.com/slim-cp/slim-cp/internal/sidecar/note"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	"github.com/slim-cp/slim-cp/southbound/brief"
 )
@@ -194,6 +195,7 @@ func (w *waiter) add(message *controllerpb.ControlMessage) bool {
 	case *controllerpb.ControlMessage_ConnectionListResponse:
 		w.addConnections(payload.ConnectionListResponse.GetEntries())
 		done = payload.ConnectionListResponse.GetDone()
+		w.answer.Recall = note.OfList(payload.ConnectionListResponse).GetRecall()
 	case *controllerpb.ControlMessage_RouteListResponse:
 		w.addRoutes(payload.RouteListResponse.GetEntries())
 		done = payload.RouteListResponse.GetDone()

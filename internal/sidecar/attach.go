@@ -123,6 +123,8 @@ type attempt struct {
 	// attached says that the cluster serves the node. A successful answer does not show that, since a
 	// replica also gives it to nodes that have to wait (protocol A6).
 	attached bool
+	// knownNames is nil unless the replica has said what it has of the node's names.
+	knownNames *slimcppb.KnownNames
 	// holds says that the cluster has sent its terms.
 	holds bool
 	// identity is nil unless the node's links have mTLS, and listed says that a list of neighbours has come.
@@ -225,16 +227,19 @@ func (a *attempt) take(m *message) error {
 	case said.GetReplicas() != nil:
 		a.takeReplicas(said.GetReplicas())
 		return nil
+	case said.GetKnownNames() != nil:
+		a.knownNames = said.GetKnownNames()
+		return nil
+	case said.GetNotice() != nil:
+		a.ledger.Confirm(said.GetNotice().GetNumber())
+		return nil
 	case m.GetAck() != nil:
 		return nil
 	case m.GetRegisterNodeResponse() != nil:
 		if !m.GetRegisterNodeResponse().GetSuccess() {
 			return errRefused
 		}
-		// The uplink needs only the names of applications, and a digest keeps the rest from being decoded.
-		a.up.summed.expect(a.up.listID, &slimcppb.SumRoutes{Digest: &slimcppb.DigestRequest{}})
-		a.uplink.Store(a.up)
-		return a.send(&message{MessageId: a.up.listID, Payload: &controllerpb.ControlMessage_RouteListRequest{RouteListRequest: &controllerpb.RouteListRequest{}}})
+		return a.beginPassing()
 	case m.GetDeregisterNodeResponse() != nil:
 		return cmp.Or(a.send(m), errGoodbye)
 	case note.Of(m.GetConfigCommand()) != nil:

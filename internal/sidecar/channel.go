@@ -53,7 +53,8 @@ func headers(continued bool) metadata.MD {
 	if continued {
 		kind = note.Continued
 	}
-	return metadata.Pairs(note.Header, kind, note.SumsHeader, note.SumsVersion, note.BeatsHeader, note.BeatsVersion)
+	return metadata.Pairs(note.Header, kind, note.SumsHeader, note.SumsVersion, note.BeatsHeader, note.BeatsVersion,
+		note.LedgerHeader, note.LedgerVersion)
 }
 
 // receive returns the replica's next message.

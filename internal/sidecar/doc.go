@@ -5,6 +5,6 @@
 // server, on loopback. It registers the node at a replica, passes messages both ways, and registers
 // it again at any replica when that fails. The node notices none of this.
 //
-// The sidecar stores nothing and queues nothing. While it is alone it drops what the node says,
-// since the cluster reads the node's lists when the sidecar is attached again.
+// The sidecar queues no command. It keeps a ledger in memory, from which it tells the next replica what
+// that has missed. If the ledger cannot tell, the node's lists are read when the sidecar is attached again.
 package sidecar

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -11,6 +12,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"google.golang.org/grpc"
 
+	"github.com/slim-cp/slim-cp/internal/sidecar/ledger"
 	"github.com/slim-cp/slim-cp/internal/sidecar/ping"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 )
@@ -40,8 +42,11 @@ type node struct {
 	unread  chan struct{} // It is closed when all that the node said has been passed on.
 	hold    hold
 	pings   ping.Apps
-	// uplink is where the node's messages go. While it is nil they are dropped.
+	// uplink is where the node's messages go. While it is nil only the ledger gets them.
 	uplink atomic.Pointer[uplink]
+	ledger *ledger.Ledger
+	// noticeOrder is held while notices are passed on, so that a new one does not overtake those that are sent again.
+	noticeOrder sync.Mutex
 	// question is nil unless the sidecar waits for an answer of the node.
 	question atomic.Pointer[question]
 	// served says that some cluster has had the node since it connected. Only stayAttached uses it.
@@ -51,7 +56,7 @@ type node struct {
 // greet answers the node's registration at once: a node that waits for 10 s gives up for good
 // (protocol A1).
 func greet(stream nodeStream, s *Sidecar) (*node, error) {
-	n := &node{sidecar: s, queue: make(chan *message, queuedMessages), unread: make(chan struct{})}
+	n := &node{sidecar: s, ledger: ledger.New(), queue: make(chan *message, queuedMessages), unread: make(chan struct{})}
 	n.pings.Open = s.options.OpenPing
 	n.ctx, n.end = context.WithCancelCause(context.WithoutCancel(stream.Context()))
 	registered := make(chan *message, 1)
@@ -81,16 +86,20 @@ func (n *node) read(stream nodeStream, registered chan<- *message) {
 	for {
 		m := &message{}
 		err := stream.RecvMsg(incoming{m, n})
-		switch up := n.uplink.Load(); {
-		case err != nil:
+		if err != nil {
 			n.end(err)
 			return
+		}
+		n.ledger.Answered(m)
+		switch up := n.uplink.Load(); {
 		case registered != nil && m.GetRegisterNodeRequest() != nil:
 			registered <- m
 			registered = nil
 		case n.question.Load().take(m):
+		case m.GetConfigCommand() != nil:
+			n.takeNotice(m)
 		case up != nil:
-			up.pass(m)
+			n.passAnswer(up, m)
 		case m.GetDeregisterNodeRequest() != nil:
 			_ = n.send(&message{Payload: &controllerpb.ControlMessage_DeregisterNodeResponse{
 				DeregisterNodeResponse: &controllerpb.DeregisterNodeResponse{OriginalMessageId: m.GetMessageId(), Success: true},
@@ -103,6 +112,7 @@ func (n *node) write(stream nodeStream) {
 	for {
 		select {
 		case m := <-n.queue:
+			n.ledger.Sending(m)
 			if err := stream.Send(m); err != nil {
 				n.end(err)
 			}

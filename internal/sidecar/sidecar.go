@@ -71,12 +71,12 @@ func New(options Options) *Sidecar {
 // Serve serves nodes until the context ends. It returns when the cluster has been told that the node
 // is gone, or after a second. A sidecar that is alone may take withdrawTimeout more.
 // The caller chooses how the node proves itself.
-func (s *Sidecar) Serve(ctx context.Context, listener net.Listener, security grpc.ServerOption) error {
-	server := grpc.NewServer(security, grpc.MaxRecvMsgSize(maxNodeMessage), grpc.MaxConcurrentStreams(1), grpc.WaitForHandlers(true),
+func (s *Sidecar) Serve(ctx context.Context, listener net.Listener, security grpc.ServerOption, more ...grpc.ServerOption) error {
+	server := grpc.NewServer(append(more, security, grpc.MaxRecvMsgSize(maxNodeMessage), grpc.MaxConcurrentStreams(1), grpc.WaitForHandlers(true),
 		grpc.StaticStreamWindowSize(windowBytes), grpc.StaticConnWindowSize(windowBytes),
 		grpc.ConnectionTimeout(nodePingAfter), grpc.ForceServerCodecV2(budget.Codec()),
 		grpc.KeepaliveParams(keepalive.ServerParameters{Time: nodePingAfter, Timeout: nodePingTimeout}),
-		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: time.Nanosecond, PermitWithoutStream: true}))
+		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: time.Nanosecond, PermitWithoutStream: true}))...)
 	controllerpb.RegisterControllerServiceServer(server, service{sidecar: s})
 	defer s.disconnectLinks("the sidecar stops")
 	defer server.Stop()

@@ -34,8 +34,12 @@ var _ budget.Trimmer = incoming{}
 
 // Trim takes out of a chunk what the sums stand for, so that it is never decoded.
 func (m incoming) Trim(encoded []byte) []byte {
-	up := m.node.uplink.Load()
-	if chunk, ok := brief.Open(encoded); ok && up != nil {
+	chunk, ok := brief.Open(encoded)
+	if !ok {
+		return encoded
+	}
+	m.node.ledger.ReadChunk(chunk)
+	if up := m.node.uplink.Load(); up != nil {
 		if list := up.summed.find(chunk.RequestID); list != nil {
 			return list.reader.Trim(chunk)
 		}

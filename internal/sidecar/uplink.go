@@ -11,15 +11,18 @@ import (
 
 // uplink passes the node's messages to a replica.
 //
-// A node repeats all its names when it registers, but this node knows of no new registration. So the
-// uplink asks for its route list, and repeats the names in its place. The node answers in order, so
-// they reach the replica before any answer does, as a node's own would (protocol N7).
+// A node repeats all its names when it registers, but this node knows of no new registration. So unless
+// the ledger can tell what the replica lacks, the uplink asks for the node's route list, and repeats the
+// names in its place. The node answers in order, so they reach the replica before any answer does, as a
+// node's own would (protocol N7).
 type uplink struct {
 	mu     sync.Mutex
 	stream controllerpb.ControllerService_OpenControlChannelClient
 	listID string
 	names  []*controllerpb.Route
 	summed summedLists
+	// numbers says that the replica confirms notices, and resumed that it has needed no repetition (protocol H11).
+	numbers, resumed bool
 	// announced is told of each announcement before it is sent.
 	announced func()
 }

@@ -16,8 +16,14 @@ const maxConnections = 1 << 14
 // order of a list, and a route that is listed twice counts twice. Replicas and sidecars of different
 // versions must agree on it, or they read every list in full (protocol H7).
 func Hash(seed uint64, encodedName, linkID string) uint64 {
-	return hashString(hashString(seed, encodedName), linkID)
+	return HashRoute(hashString(seed, encodedName), linkID)
 }
+
+// HashName is the first half of Hash.
+func HashName(seed uint64, encodedName []byte) uint64 { return hash(seed, encodedName) }
+
+// HashRoute is the second half of Hash.
+func HashRoute(nameHash uint64, linkID string) uint64 { return hashString(nameHash, linkID) }
 
 // hashString is hash without a copy.
 func hashString(seed uint64, content string) uint64 {

@@ -74,7 +74,7 @@ func callToProto(call southbound.Call) (message *slimcppb.RelayCall, err error) 
 	return &slimcppb.RelayCall{
 		Kind: kindOf(call), Term: call.Term, NodeId: call.NodeID, Session: call.Session.Proto(),
 		TimeoutMs: call.Timeout.Milliseconds(), Command: call.Encoded, TellSilence: call.Silent != nil,
-		Brief: call.Brief, Digest: call.Digest, PeerSeed: call.PeerSeed,
+		Brief: call.Brief, Digest: call.Digest, PeerSeed: call.PeerSeed, Recall: call.Recall,
 	}, err
 }
 
@@ -83,7 +83,7 @@ func callFromProto(message *slimcppb.RelayCall) southbound.Call {
 	call := southbound.Call{
 		NodeID: message.GetNodeId(), Session: sessionFromProto(message.GetSession()), Term: message.GetTerm(),
 		Timeout: time.Duration(message.GetTimeoutMs()) * time.Millisecond, Brief: message.GetBrief(), Digest: message.GetDigest(),
-		PeerSeed: message.GetPeerSeed(),
+		PeerSeed: message.GetPeerSeed(), Recall: message.GetRecall(),
 	}
 	switch message.GetKind() {
 	case slimcppb.CallKind_CALL_KIND_LIST_CONNECTIONS:
@@ -100,7 +100,7 @@ func answerToProto(answer southbound.Answer, id uint64) *slimcppb.RelayAnswer {
 	return &slimcppb.RelayAnswer{
 		CallId: id, Error: callErrorToProto(answer.Err), MessageId: answer.MessageID,
 		Ack: answer.Ack, Connections: answer.Connections, Routes: answer.Routes,
-		AllRoutesDone: answer.AllRoutesDone, Digest: answer.Digest, PeerSums: answer.PeerSums,
+		AllRoutesDone: answer.AllRoutesDone, Digest: answer.Digest, PeerSums: answer.PeerSums, Recall: answer.Recall,
 	}
 }
 
@@ -109,6 +109,7 @@ func answerFromProto(message *slimcppb.RelayAnswer) southbound.Answer {
 	if answer.Err == nil {
 		answer.Ack, answer.AllRoutesDone, answer.Digest = message.GetAck(), message.GetAllRoutesDone(), message.GetDigest()
 		answer.Connections, answer.Routes, answer.PeerSums = message.GetConnections(), message.GetRoutes(), message.GetPeerSums()
+		answer.Recall = message.GetRecall()
 	}
 	return answer
 }

@@ -43,25 +43,26 @@ func churnScenarios() (all []scenario) {
 	return all
 }
 
-// churn starts agents at random times and nodes until the context ends, and returns when all have ended.
-// The rate counts starts and ends. An agent's instance id holds the time of its start.
-func (r *run) churn(ctx context.Context, rate int) (started int) {
+// churn starts agents at random times and nodes until the context ends, and returns their starts
+// when all have ended. The rate counts starts and ends. An agent's instance id holds the time of its start.
+func (r *run) churn(ctx context.Context, rate int, life time.Duration) (starts []time.Time) {
 	var living sync.WaitGroup
 	defer living.Wait()
 	random, nodes := rand.New(rand.NewPCG(1, 2)), r.fleet.Nodes()
 	for next := time.Now(); ctx.Err() == nil; <-time.After(time.Until(next)) {
-		started++
+		start := time.Now()
+		starts = append(starts, start)
 		node := nodes[random.IntN(len(nodes))]
-		name := dataplane.NewName(agents, "default", fmt.Sprint("agent-", started),
-			uint64(time.Now().UnixNano()), random.Uint64())
+		name := dataplane.NewName(agents, "default", fmt.Sprint("agent-", len(starts)),
+			uint64(start.UnixNano()), random.Uint64())
 		living.Go(func() {
 			node.Announce(name)
-			<-time.After(agentLife)
+			<-time.After(life)
 			node.Withdraw(name)
 		})
 		next = next.Add(time.Duration(random.ExpFloat64() * 2 / float64(rate) * float64(time.Second)))
 	}
-	return started
+	return starts
 }
 
 // arrivals times the routes of agents. A route that is set twice counts once.
@@ -73,6 +74,7 @@ type arrivals struct {
 type agentRoute struct {
 	node  string
 	agent uint64
+	start int64 // in nanoseconds of Unix time
 }
 
 // timeArrivals times the routes that are set from now until its next call.
@@ -84,19 +86,24 @@ func (r *run) timeArrivals() *arrivals {
 
 func (a *arrivals) add(node string, name *dataplanepb.Name) {
 	id := name.GetName().GetNameId()
-	route := agentRoute{node, id.GetId_1()}
+	route := agentRoute{node, id.GetId_1(), int64(id.GetId_0())}
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if _, seen := a.delays[route]; !seen {
-		a.delays[route] = time.Since(time.Unix(0, int64(id.GetId_0())))
+		a.delays[route] = time.Since(time.Unix(0, route.start))
 	}
 }
 
-func (a *arrivals) milliseconds() (all []float64) {
+func (a *arrivals) milliseconds() []float64 { return a.millisecondsSince(time.Unix(0, 0)) }
+
+// millisecondsSince leaves out the agents that started before some time.
+func (a *arrivals) millisecondsSince(earliest time.Time) (all []float64) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	for _, delay := range a.delays {
-		all = append(all, delay.Seconds()*1000)
+	for route, delay := range a.delays {
+		if route.start >= earliest.UnixNano() {
+			all = append(all, delay.Seconds()*1000)
+		}
 	}
 	return all
 }
@@ -119,7 +126,7 @@ func (r *run) measureChurn(rate int) {
 	ctx, cancel := context.WithTimeout(r.Context(), *churnTime)
 	defer cancel()
 	used := r.processorTime()
-	started := r.churn(ctx, rate)
+	started := len(r.churn(ctx, rate, agentLife))
 	r.quietFor(agentLife)
 	changes := float64(2 * started)
 	r.note("churn: changes a second", changes/churnTime.Seconds())

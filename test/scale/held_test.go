@@ -10,6 +10,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/hashicorp/go-hclog"
@@ -22,14 +23,14 @@ import (
 	"github.com/slim-cp/slim-cp/test/process"
 )
 
-// adjust fits a node to the scenario. Only the metered site has processes of the measured binaries as
-// its sidecars, since hundreds of them would take the replicas' processors.
+// adjust fits a node to the scenario. Unless that asks for more, only the metered site has processes of
+// the measured binaries as its sidecars, since hundreds of them would take the replicas' processors.
 func (r *run) adjust(binaries process.Binaries, node *dataplane.NodeOptions) {
 	if r.realistic && node.Group != hubGroup {
 		node.ExternalEndpoint = ""
 	}
 	switch {
-	case r.sidecars && node.Group == meteredGroup:
+	case r.sidecarProcesses, r.sidecars && node.Group == meteredGroup:
 		r.holdByProcess(binaries, node)
 	case r.sidecars:
 		r.holdInProcess(node)
@@ -39,8 +40,10 @@ func (r *run) adjust(binaries process.Binaries, node *dataplane.NodeOptions) {
 func (r *run) holdByProcess(binaries process.Binaries, node *dataplane.NodeOptions) {
 	var endpoints []string
 	for _, member := range r.members {
-		endpoints = append(endpoints, "http://"+r.sent.proxy(r, member.Southbound))
+		endpoints = append(endpoints, "http://"+r.proxies[member].Addr().String())
 	}
+	first := len(r.metered) % len(endpoints) // So the sites are spread, even if sidecars keep to the order.
+	endpoints = slices.Concat(endpoints[first:], endpoints[:first])
 	s := startSidecar(r, binaries, fmt.Sprintf("controller: {endpoint: %q}", strings.Join(endpoints, ",")))
 	r.metered = append(r.metered, s)
 	own, err := tls.LoadX509KeyPair(filepath.Join(s.dir, "node.pem"), filepath.Join(s.dir, "node.key"))

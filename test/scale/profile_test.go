@@ -26,18 +26,20 @@ func (r *run) leader() (leader *process.Replica) {
 	return leader
 }
 
-// profileLeader begins a CPU profile if the flags ask for one. The result waits for its end.
-func (r *run) profileLeader() (wait func()) {
+func (r *run) profileLeader() (wait func()) { return r.profile(r.leader(), "") }
+
+// profile begins a CPU profile if the flags ask for one. The result waits for its end.
+func (r *run) profile(member *process.Replica, suffix string) (wait func()) {
 	if *profiles == "" {
 		return func() {}
 	}
 	if err := os.MkdirAll(*profiles, 0o750); err != nil {
 		r.Fatal(err)
 	}
-	path := filepath.Join(*profiles, r.name+"."+filepath.Base(r.Name())+".pprof")
-	leader, saved := r.leader(), make(chan error, 1)
+	path := filepath.Join(*profiles, r.name+"."+filepath.Base(r.Name())+suffix+".pprof")
+	saved := make(chan error, 1)
 	go func() {
-		profile, err := profileOf(leader, fmt.Sprintf("profile?seconds=%.0f", min(*churnTime, time.Minute).Seconds()))
+		profile, err := profileOf(member, fmt.Sprintf("profile?seconds=%.0f", min(*churnTime, time.Minute).Seconds()))
 		if err == nil {
 			err = os.WriteFile(path, profile, 0o600)
 		}

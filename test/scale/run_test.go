@@ -5,6 +5,7 @@ package scale_test
 import (
 	"cmp"
 	"fmt"
+	"net"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -52,7 +53,8 @@ type run struct {
 	arrivals atomic.Pointer[arrivals] // It is nil unless the routes of agents are timed.
 	attempts atomic.Int64             // of the sidecars in this process
 	metered  []*sidecarProcess
-	sent     meter // by the metered sidecars
+	sent     meter                             // by the metered sidecars
+	proxies  map[*process.Replica]net.Listener // through which those connect
 
 	emptyMemory, emptyGoroutines float64
 
@@ -112,8 +114,10 @@ func (r *run) start(binaries process.Binaries) {
 		}
 	}
 	r.members = process.Form(r, binaries, members...)
+	r.proxies = map[*process.Replica]net.Listener{}
 	for _, member := range r.members {
 		member.WaitStdout(r, process.StartedLine, deadline)
+		r.proxies[member] = r.sent.proxy(r, member.Southbound, r.roundTrip)
 	}
 	survivor := r.members[r.replicas/2]
 	conn, err := grpc.NewClient(survivor.Northbound, grpc.WithTransportCredentials(insecure.NewCredentials()))

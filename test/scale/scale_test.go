@@ -18,7 +18,7 @@ var (
 	before = flag.String("before", "", "folder with the binaries to compare with")
 	idle   = flag.Duration("idle", 100*time.Second, "how long a converged fleet is watched")
 
-	fleetGroups = flag.Int("groups", 100, "groups in the cases cold-start, churn and site, and in the soak")
+	fleetGroups = flag.Int("groups", 100, "groups in the cases cold-start, churn, site and failover, and in the soak")
 	fleetNames  = flag.Int("names", 10000, "standing names of all those groups together")
 	churnTime   = flag.Duration("churn", 10*time.Second, "how long agents start, and how long a profile lasts")
 	sweepPeriod = flag.Duration("period", 3*time.Second, "reconcile_period in the case site-idle, which takes ten")
@@ -35,7 +35,10 @@ type scenario struct {
 	// realistic makes all sites dial the hub, and their lists as long as those of real nodes.
 	realistic bool
 	sidecars  bool
-	hubNames  int // beyond those of each group
+	// sidecarProcesses gives all sites processes as their sidecars, roundTrip away from the replicas.
+	sidecarProcesses bool
+	roundTrip        time.Duration
+	hubNames         int // beyond those of each group
 	// These are appended to a replica's file, and to its cluster section.
 	moreYAML, moreCluster string
 }
@@ -75,7 +78,7 @@ func BenchmarkScale(b *testing.B) {
 		b.Fatal(err)
 	}
 	defer debug.SetGCPercent(debug.SetGCPercent(200)) // the fleet takes the replicas' processors
-	for _, s := range slices.Concat(fleetScenarios(), churnScenarios(), siteScenarios()) {
+	for _, s := range slices.Concat(fleetScenarios(), churnScenarios(), siteScenarios(), failoverScenarios()) {
 		b.Run(s.name, func(b *testing.B) {
 			old, now := &run{scenario: s}, &run{scenario: s}
 			if *before != "" {

@@ -4,14 +4,9 @@ package scale_test
 
 import (
 	"fmt"
-	"io"
-	"net"
-	"sync/atomic"
-	"testing"
 	"time"
 
 	"github.com/slim-cp/slim-cp/dataplane"
-	"github.com/slim-cp/slim-cp/test/process"
 )
 
 const (
@@ -55,7 +50,8 @@ func (r *run) meterWithdrawals() {
 	r.members[0].Start(r)
 	r.until("registered", time.Second, func() bool { return r.metric(registrationsTotal) >= float64(r.groups*r.nodes) })
 	r.converge()
-	r.awaitSilence(12 * time.Second) // A new leader spreads its lists over 10 s.
+	<-time.After(20 * time.Second) // A new leader has checked a small fleet by then.
+	r.awaitSilence(time.Second)
 	r.note("restart: a site sends, KB", float64(r.sent.Swap(0))/1000)
 	count := min(r.names, 6)
 	for i := range count {
@@ -74,40 +70,4 @@ func (r *run) awaitSilence(interval time.Duration) {
 		<-time.After(interval)
 		return r.sent.Load()-earlier < 1000
 	})
-}
-
-// meter counts the bytes that clients send through its proxies.
-type meter struct{ atomic.Int64 }
-
-func (m *meter) Write(p []byte) (int, error) {
-	m.Add(int64(len(p)))
-	return len(p), nil
-}
-
-// proxy returns an address that leads to the target.
-func (m *meter) proxy(tb testing.TB, target string) string {
-	listener, err := net.Listen("tcp", process.Loopback(process.FreePort(tb)))
-	if err != nil {
-		tb.Fatal(err)
-	}
-	tb.Cleanup(func() { _ = listener.Close() })
-	go func() {
-		for client, err := listener.Accept(); err == nil; client, err = listener.Accept() {
-			go m.pass(client, target)
-		}
-	}()
-	return listener.Addr().String()
-}
-
-func (m *meter) pass(client net.Conn, target string) {
-	defer client.Close()
-	server, err := net.Dial("tcp", target)
-	if err != nil {
-		return
-	}
-	go func() {
-		defer server.Close()
-		_, _ = io.Copy(server, io.TeeReader(client, m))
-	}()
-	_, _ = io.Copy(client, server)
 }

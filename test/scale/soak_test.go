@@ -66,7 +66,7 @@ func (r *run) soak(gauges []*gauge) {
 	defer churning.Wait()
 	ctx, stop := context.WithCancel(r.Context())
 	defer stop()
-	churning.Go(func() { r.churn(ctx, *soakRate) })
+	churning.Go(func() { r.churn(ctx, *soakRate, agentLife) })
 
 	fmt.Print("minute")
 	for _, g := range gauges {

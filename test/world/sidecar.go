@@ -28,6 +28,8 @@ type dialer = func(context.Context, string) (net.Conn, error)
 type sidecarMachine struct {
 	dial    dialer // It leads to the control plane.
 	process atomic.Pointer[sidecarProcess]
+	// routeLists counts those that the node has been asked for.
+	routeLists atomic.Int64
 }
 
 // sidecarProcess is one life of a sidecar.
@@ -104,10 +106,32 @@ func (w *World) StartSidecar(node *dataplane.Node) {
 	m.process.Store(p)
 	go func() {
 		defer close(p.stopped)
-		if err := p.Serve(ctx, p.listener, grpc.Creds(plain)); err != nil && m.process.Load() == p {
+		if err := p.Serve(ctx, p.listener, grpc.Creds(plain), grpc.ChainStreamInterceptor(m.watchNode)); err != nil && m.process.Load() == p {
 			w.t.Errorf("the sidecar of %s: %v", node.ID(), err)
 		}
 	}()
+}
+
+// watchNode sees what the sidecar sends to its node.
+func (m *sidecarMachine) watchNode(server any, stream grpc.ServerStream, _ *grpc.StreamServerInfo, handle grpc.StreamHandler) error {
+	return handle(server, watchedStream{stream, m})
+}
+
+type watchedStream struct {
+	grpc.ServerStream
+	machine *sidecarMachine
+}
+
+func (s watchedStream) SendMsg(m any) error {
+	if message, ok := m.(*controllerpb.ControlMessage); ok && message.GetRouteListRequest() != nil {
+		s.machine.routeLists.Add(1)
+	}
+	return s.ServerStream.SendMsg(m)
+}
+
+// RouteLists counts those that a node with a sidecar has been asked for, by a replica or by the sidecar itself.
+func (w *World) RouteLists(node *dataplane.Node) int {
+	return int(w.sidecars[node.ID()].routeLists.Load())
 }
 
 // over returns a dialer whose connections the world can cut.

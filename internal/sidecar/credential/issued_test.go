@@ -1,8 +1,8 @@
 package credential
 
 import (
-	"errors"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"

@@ -25,6 +25,10 @@ const (
 	SumsHeader = "slim-cp-sidecar-sums"
 	// SumsVersion is its value. It stands for the hashes, and for what is left out of a list.
 	SumsVersion = "1"
+	// LedgerHeader marks the stream of a sidecar that keeps a ledger (protocol H10, H11).
+	LedgerHeader = "slim-cp-sidecar-ledger"
+	// LedgerVersion is its value. It stands for the hashes of its sums.
+	LedgerVersion = "1"
 	// BeatsHeader marks the stream of a sidecar that reads greetings and returns beats (protocol H8).
 	BeatsHeader = "slim-cp-sidecar-beats"
 	// BeatsVersion is its value.

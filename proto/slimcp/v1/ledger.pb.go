@@ -4,7 +4,7 @@
 // 	protoc        v3.21.12
 // source: proto/slimcp/v1/ledger.proto
 
-// What a sidecar remembers of its node, so that a new leader or replica needs no route list (protocol H8, H9).
+// What a sidecar remembers of its node, so that a new leader or replica needs no route list (protocol H10, H11).
 
 package slimcppb
 

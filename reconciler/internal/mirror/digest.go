@@ -15,11 +15,7 @@ func (m *Mirror) DigestRequest() *slimcppb.DigestRequest {
 	if m.Mismatched || m.RouteCount() == 0 {
 		return nil
 	}
-	request := &slimcppb.DigestRequest{Seed: rand.Uint64()}
-	for name := range m.Unconfirmed {
-		request.Names = append(request.Names, []byte(name.Encoded()))
-	}
-	return request
+	return &slimcppb.DigestRequest{Seed: rand.Uint64(), Names: m.UnconfirmedNames()}
 }
 
 // Matches reports whether a digest is that of the mirror's routes and of those that came

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/fsm"
-	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 )
 
 // Mirror is what a node holds in one session, from its lists and from what it
@@ -89,11 +88,6 @@ func (h *Link) Names(undeletable bool) iter.Seq[fsm.NameKey] {
 
 // New returns the mirror of a node of which nothing is known.
 func New() *Mirror { return &Mirror{links: map[string]*Link{}} }
-
-// Assume returns a mirror with the listed connections. The caller adds the routes that it assumes.
-func Assume(connections []*controllerpb.ConnectionEntry, known Knowledge) *Mirror {
-	return &Mirror{Assumed: true, Unconfirmed: map[fsm.NameKey]struct{}{}, links: readConnections(connections, known)}
-}
 
 // Link returns what the node holds of a link.
 func (m *Mirror) Link(id string) (*Link, bool) {

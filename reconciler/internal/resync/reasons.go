@@ -31,8 +31,8 @@ const (
 
 	// For the next reasons both lists are read, and commands go on until that has its turn.
 
-	// AssumedRoutes checks the routes that the node confirmed to an earlier leader, 2 to 10 s after a
-	// short start. It is due at once if some were unconfirmed.
+	// AssumedRoutes checks the routes that a driver has taken over, some time after its short start. It
+	// is due at once if some were unconfirmed, and no sidecar has recalled them.
 	AssumedRoutes
 	// RecentRegistration follows the short start of a node whose names the earlier leader may not have read.
 	RecentRegistration

@@ -31,11 +31,14 @@ type Schedule struct {
 	deadlines map[Reason]time.Time
 	// commandsUntil ends the turn that commands have after a slow read.
 	commandsUntil time.Time
+	// doubts wait for a route list to begin, and checking for one to be taken.
+	doubts, checking reasonSet
 }
 
 // Request asks for a read. A read that has begun does not serve it, since that may show an older state.
 func (s *Schedule) Request(why Reason) {
 	s.wanted |= reasons[why].reads
+	s.doubts |= doubtOf(why)
 	if !slices.Contains(s.why, why) {
 		s.why = append(s.why, why)
 	}
@@ -43,6 +46,7 @@ func (s *Schedule) Request(why Reason) {
 
 // RequestAt makes a reason due at a time, unless it is due earlier. So one read serves many events.
 func (s *Schedule) RequestAt(why Reason, at time.Time) {
+	s.doubts |= doubtOf(why)
 	if s.deadlines == nil {
 		s.deadlines = map[Reason]time.Time{}
 	}
@@ -95,6 +99,9 @@ func (s *Schedule) Begin(takingOver bool) (connectionsOnly bool, why []Reason) {
 	}
 	connectionsOnly, why = !s.WantsRoutes(), s.why
 	s.wanted, s.why = readNothing, nil
+	if !connectionsOnly {
+		s.doubts, s.checking = 0, s.checking|s.doubts
+	}
 	return connectionsOnly, why
 }
 

@@ -82,6 +82,9 @@ type group struct {
 	due, firstEvent       time.Time
 	lastEvent, lastLookAt time.Time
 	last                  outcome // of the last look
+	// The next look takes place only if something has needed it, or if cutOff has a node that has not returned.
+	needed bool
+	cutOff map[string]bool
 }
 
 // New returns a Watcher that looks at nothing until Run.
@@ -112,15 +115,21 @@ func (w *Watcher) Changed(changes fsm.Changes, view *fsm.View) {
 			settled[node.Group] = settled[node.Group] || node.CreatedAt.Before(since)
 		}
 		for node := range view.Nodes() { // an earlier leader may not have got to its look
-			if node.SiblingFaults != nil || leftOrReturned(node, since) || settled[node.Group] && node.CreatedAt.After(since) {
+			switch {
+			case node.SiblingFaults != nil, settled[node.Group] && node.CreatedAt.After(since):
 				w.cameOrWent(node.Group, node.SiblingFaults != nil)
+			case leftOrReturned(node, since):
+				w.sessionChanged(node.Group, node, true, view)
 			}
 		}
 	}
 	for _, id := range changes.Nodes {
-		if name, changed := w.followNode(id, view); changed {
-			node, ok := view.Node(id)
-			w.cameOrWent(name, ok && node.SiblingFaults != nil)
+		_, wasConnected := w.sessions[id]
+		name, changed := w.followNode(id, view)
+		if node, ok := view.Node(id); changed && ok {
+			w.sessionChanged(name, node, wasConnected, view)
+		} else if changed {
+			w.cameOrWent(name, false)
 		}
 	}
 	for _, change := range changes.Links {
@@ -200,7 +209,8 @@ func (w *Watcher) followNode(id string, view *fsm.View) (name string, changed bo
 	name = max(now.group, before.group) // they are the same, or one is empty
 	g := w.groups[name]
 	if g == nil {
-		g = &group{sums: map[string]*balance{}, timer: time.AfterFunc(quietTime, func() { w.queue.Add(name) })}
+		g = &group{sums: map[string]*balance{}, cutOff: map[string]bool{}}
+		g.timer = time.AfterFunc(quietTime, func() { w.queue.Add(name) })
 		w.groups[name] = g
 	}
 	w.sessions[id], g.sums[id] = now, nil
@@ -212,6 +222,24 @@ func (w *Watcher) followNode(id string, view *fsm.View) (name string, changed bo
 		delete(w.groups, name)
 	}
 	return name, true
+}
+
+// sessionChanged plans a look at the group of a node, unless only its sidecar has moved to another replica.
+// Neither the node nor its peers notice that, and all sidecars of a lost replica move at once. A node that
+// is cut off may be on such a move, so its look is called off if it returns in time. w.mu is held.
+func (w *Watcher) sessionChanged(name string, node *fsm.Node, wasConnected bool, view *fsm.View) {
+	session, connected := node.CommandSession()
+	switch g := w.groups[name]; {
+	case g == nil || node.SiblingFaults != nil || w.isSmall(view):
+	case !connected && node.Held() && node.State == fsm.NodePresent:
+		g.cutOff[node.ID] = true
+		g.postpone()
+		return
+	case session.Continued && !session.Resumed && (wasConnected || g.cutOff[node.ID]):
+		delete(g.cutOff, node.ID)
+		return
+	}
+	w.cameOrWent(name, node.SiblingFaults != nil)
 }
 
 // cameOrWent plans a look at the group of a node, which may have a finding. w.mu is held.
@@ -230,6 +258,11 @@ func (w *Watcher) cameOrWent(name string, reported bool) {
 
 // event plans a look for when the group has come to rest.
 func (g *group) event() {
+	g.needed = true
+	g.postpone()
+}
+
+func (g *group) postpone() {
 	now := time.Now()
 	if g.firstEvent.IsZero() {
 		g.firstEvent = now
@@ -240,6 +273,7 @@ func (g *group) event() {
 
 // plan makes a look begin after a wait, unless one is due earlier.
 func (g *group) plan(wait time.Duration) {
+	g.needed = true
 	if due := time.Now().Add(wait); g.due.IsZero() || due.Before(g.due) {
 		g.due = due
 		g.timer.Reset(wait)
@@ -289,6 +323,12 @@ func (w *Watcher) begin(name string) (g *group, last outcome, ok bool) {
 	if g = w.groups[name]; g == nil || g.due.IsZero() || time.Now().Before(g.due) {
 		return nil, last, false
 	}
+	if !g.needed && len(g.cutOff) == 0 {
+		g.due, g.firstEvent = time.Time{}, time.Time{}
+		return nil, last, false
+	}
+	g.needed = false
+	clear(g.cutOff)
 	crowded := !g.firstEvent.IsZero() && g.firstEvent.Before(w.crowdedAt.Add(quietTime))
 	if !g.firstEvent.IsZero() || w.namesAt > g.last.index {
 		g.last.fingerprint = 0 // the same lists may mean something else now

@@ -1,0 +1,28 @@
+package resync
+
+import (
+	"slices"
+	"testing"
+	"time"
+)
+
+func TestADoubtLastsUntilALaterRouteListIsTaken(t *testing.T) {
+	var s Schedule
+	want := func(when string, doubts ...Reason) {
+		t.Helper()
+		if got := s.Doubts(); !slices.Equal(got, doubts) {
+			t.Errorf("%s the doubts are %v, want %v", when, got, doubts)
+		}
+	}
+	s.Request(Sweep)
+	s.RequestAt(InheritedRoute, time.Unix(1, 0))
+	s.Begin(false)
+	s.Listed()
+	want("after the connections", InheritedRoute)
+	s.Request(RequestFailed)
+	s.Begin(false)
+	s.Request(DeletionUnproven)
+	want("during a list", DeletionUnproven, InheritedRoute)
+	s.Listed()
+	want("after it", DeletionUnproven)
+}

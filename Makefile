@@ -134,7 +134,7 @@ nemesis: venv ## random faults with real nodes, some five minutes for a seed; as
 nemesis-ci: NEMESIS = -nemesis.seed 3007
 nemesis-ci: nemesis ## one short seed with sidecars and the loss of all replicas
 
-traffic: venv ## multicast calls and channels of real applications harm nobody; as root: TRAFFIC="-traffic.calls 20 -traffic.channels 5"
+traffic: venv ## multicast calls and channels harm nobody, slow lines move no sidecar, an idle site sends little; as root: TRAFFIC="-traffic.calls 20 -traffic.channels 5"
 	go test -count=1 -timeout 30m -tags drills -v -run '^TestTraffic' ./test/drills -args $(TRAFFIC)
 
 spire: venv venv2 ## real nodes that register with SPIRE itself, which is built once: some eight minutes
@@ -185,7 +185,7 @@ proto: ## generated code from the wire schemas
 	scripts/proto.sh
 
 ##@ Measure
-.PHONY: bench bench-scale bench-links bench-channels bench-long soak
+.PHONY: bench bench-scale bench-links bench-channels bench-clients bench-long soak
 
 bench: ## time and memory of the hot paths
 	go test -run '^$$' -bench . -benchmem -timeout 30m ./...
@@ -198,6 +198,9 @@ bench-links: venv ## a link of real nodes whose TLS the hub's sidecar terminates
 
 bench-channels: venv ## what 1,000 ended channels cost real nodes and the leader; as root: TRAFFIC="-traffic.ended 5000"
 	go test -run '^$$' -bench EndedChannels -benchtime 1x -timeout 0 -tags drills -v ./test/drills -args $(TRAFFIC)
+
+bench-clients: venv ## how long new real clients wait when the leader goes; as root: DRILLS="-before DIR_WITH_BINARIES"
+	go test -run '^$$' -bench NewClients -benchtime 1x -timeout 0 -tags drills ./test/drills -args $(DRILLS)
 
 bench-long: ## ten minutes of full load with each of the timings: no election that nobody asked for
 	go test -run '^$$' -bench SteadyLeadership -benchtime 1x -timeout 40m ./test/load -steady.time 10m

@@ -229,4 +229,17 @@ func TestTheTimeoutsApplyUnlessAllVotersAgree(t *testing.T) {
 			wantTimeouts(t, e)
 		})
 	})
+	t.Run("a voter is fenced", func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) {
+			e := newEnsemble(t)
+			e.fencing = true
+			e.form("a", "b", "c", "d", "e")
+			pass(time.Second)
+			e.replicas["e"].Fence("a test")
+			e.kill(e.leader())
+			if successor := e.leader(); e.earlyElections() != 0 {
+				t.Errorf("%s was elected early", successor)
+			}
+		})
+	})
 }

@@ -179,3 +179,6 @@ func (r *Replica) SinceSnapshotBytes() time.Duration { return r.dir.Log.Disk.Sin
 
 // Confirm returns nil if this replica surely still leads a term.
 func (r *Replica) Confirm(term uint64) error { return r.reads.peers.confirm(term) }
+
+// Fence takes the replica out of Raft, as the loss of confirmed entries does.
+func (r *Replica) Fence(reason string) { r.dir.Fence(reason) }

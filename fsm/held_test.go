@@ -3,6 +3,7 @@ package fsm
 import (
 	"bytes"
 	"errors"
+	"strings"
 	"testing"
 
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
@@ -89,4 +90,18 @@ func TestDepartedNodeIsNotHeld(t *testing.T) {
 	if h.depart("a/n", session); h.held("a/n") {
 		t.Error("the node is held")
 	}
+}
+
+// The old replica proposes x late. The sidecar has sent x again through the new session, and then its end.
+func TestAnAnnouncementOfASessionThatTheSidecarHasLeftHasTheListRead(t *testing.T) {
+	h, x := newHistoryOf(t, WitnessSchema), appName("x", 1)
+	left := h.registerHeld("a", "n", false)
+	present := h.registerHeld("a", "n", true)
+	changes := h.changesOf(func() {
+		h.announce(present, x)
+		h.withdraw(present, x)
+	})
+	equal(t, "lists for the present session", len(changes.Resync), 0)
+	changes = h.changesOf(func() { h.announce(left, x) })
+	equal(t, "lists for the session that was left", strings.Join(changes.Resync, " "), "a/n")
 }

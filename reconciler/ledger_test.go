@@ -8,6 +8,7 @@ import (
 	"github.com/slim-cp/slim-cp/dataplane"
 	"github.com/slim-cp/slim-cp/reconciler"
 	"github.com/slim-cp/slim-cp/southbound"
+	"github.com/slim-cp/slim-cp/test/scrape"
 	"github.com/slim-cp/slim-cp/test/world"
 )
 
@@ -236,5 +237,64 @@ func TestANameOutlivesOneOfTwoApplicationsAfterAMove(t *testing.T) {
 		a.Withdraw(world.Name("x"))
 		pass(time.Minute)
 		wantRouted(t, w, b, "x", true)
+	})
+}
+
+// The node may have dropped names in a burst. The list that would show them is lost with the stream.
+func TestAListThatTheLastDriverWantedIsReadAfterAMove(t *testing.T) {
+	largeAndHeld(t, func(t *testing.T, w *world.World, a, _ *dataplane.Node) {
+		w.Taps.Set(func(call *southbound.Call) func(*southbound.Answer) {
+			if !call.ListRoutes {
+				return nil
+			}
+			return func(*southbound.Answer) { pass(4 * time.Second) }
+		})
+		lists := countNodeLists(w, a)
+		announceBurst(a)
+		if pass(2 * time.Second); lists() != 1 {
+			t.Fatalf("the burst has caused %d route lists", lists())
+		}
+		w.Taps.Set(nil)
+		w.CloseStream(a)
+		if pass(5 * time.Second); lists() != 2 {
+			t.Errorf("%d route lists have followed the move, want 1", lists()-1)
+		}
+	})
+}
+
+func announceBurst(node *dataplane.Node) {
+	for i := range 70 {
+		node.Announce(world.Name(fmt.Sprint("agent ", i)))
+		pass(time.Millisecond)
+	}
+}
+
+// A repetition has the names that are left, and says nothing of those that have ended.
+func TestANameThatARepetitionLacksEndsBeforeTheRecallIsChecked(t *testing.T) {
+	largeAndHeld(t, func(t *testing.T, w *world.World, a, b *dataplane.Node) {
+		w.Outage(func() {
+			announceBurst(a)
+			a.Withdraw(world.Name("x"))
+			pass(100 * time.Millisecond)
+		})
+		pass(5 * time.Second)
+		wantRouted(t, w, b, "x", false)
+	})
+}
+
+// After a restore, deletions wait for the unread nodes. A recall tells none of a node's own names.
+func TestANodeIsUnreadUntilAListHasCheckedItsRecall(t *testing.T) {
+	largeAndHeld(t, func(t *testing.T, w *world.World, _, _ *dataplane.Node) {
+		unread := func() float64 {
+			return scrape.Collect(t, w.Reconciler().Collectors()...).Series["slimcp_reconciler_unread_nodes"]
+		}
+		w.Resign()
+		w.Lead()
+		if pass(5 * time.Second); unread() != 2 {
+			t.Errorf("%v nodes are unread after the recalls", unread())
+		}
+		if pass(time.Minute); unread() != 0 {
+			t.Errorf("%v nodes are unread after the lists", unread())
+		}
 	})
 }

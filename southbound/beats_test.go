@@ -118,3 +118,14 @@ func TestProbeIsGreetedAndRegistersNothing(t *testing.T) {
 		}
 	})
 }
+
+func TestReplicaThatDrainsIsNotReadyForAProbe(t *testing.T) {
+	run(t, func(t *testing.T, r *rig) {
+		if err := r.service.Drain(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		if greeting := note.OfReplica(r.open(true, withBeats...).next().GetAck()).GetGreeting(); greeting == nil || greeting.GetReady() {
+			t.Errorf("the greeting is %v", greeting)
+		}
+	})
+}

@@ -6,6 +6,7 @@ import (
 	"net"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -138,4 +139,24 @@ func TestEachReplicaIsVerifiedUnderItsOwnName(t *testing.T) {
 	if _, err := connectInBubble(t, Cluster{Addresses: []string{"unknown:1", "all:1"}}, 0, asked); err != nil || name != "all:1" {
 		t.Errorf("the replica is verified as %q: %v", name, err)
 	}
+}
+
+func TestSiteThatNeededNoProxyGivesTheDirectRouteItsHeadStartAgain(t *testing.T) {
+	var asked atomic.Bool
+	proxy := listen(t)
+	go func() {
+		for conn, err := proxy.Accept(); err == nil; conn, err = proxy.Accept() {
+			asked.Store(true)
+			_ = conn.Close()
+		}
+	}()
+	setProxies(t, "HTTP_PROXY="+proxy.Addr().String())
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), headStart/2)
+		defer cancel()
+		cluster := Cluster{Addresses: []string{"silent:1"}, LastRoute: Directly, lookUp: lookUp}
+		if _, _, err := cluster.Connect(ctx); err == nil || asked.Load() {
+			t.Errorf("the proxy was asked: %t, and the error is %v", asked.Load(), err)
+		}
+	})
 }

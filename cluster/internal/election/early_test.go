@@ -18,6 +18,7 @@ const patience = 500 * time.Millisecond
 type voter struct {
 	state              election.State
 	connected, listens bool // These describe the leader.
+	connectsDuringDial bool
 	disconnected       chan struct{}
 	stood              chan struct{}
 }
@@ -30,10 +31,14 @@ func newVoter() (*voter, *election.Early) {
 	return v, election.New(election.Options{ID: "c", Raft: v, Peers: v, Patience: patience, Logger: hclog.NewNullLogger()})
 }
 
-func (v *voter) State() election.State                { return v.state }
-func (v *voter) Connected(string) bool                { return v.connected }
-func (v *voter) Disconnected() <-chan struct{}        { return v.disconnected }
-func (v *voter) Refuses(context.Context, string) bool { return !v.listens }
+func (v *voter) State() election.State         { return v.state }
+func (v *voter) Connected(string) bool         { return v.connected }
+func (v *voter) Disconnected() <-chan struct{} { return v.disconnected }
+
+func (v *voter) Refuses(context.Context, string) bool {
+	v.connected = v.connected || v.connectsDuringDial
+	return !v.listens
+}
 
 func (v *voter) MayStand(context.Context, string, *slimcppb.MayStandRequest) bool { return true }
 
@@ -68,6 +73,7 @@ func TestWhomAVoterAgreesTo(t *testing.T) {
 		{"a shorter log", "b", func(v *voter) { v.state.LastIndex = 9 }, false},
 		{"a shorter log of a later term", "d", func(v *voter) { v.state.LastTerm, v.state.LastIndex = 2, 9 }, true},
 		{"the leader is connected", "b", func(v *voter) { v.connected = true }, false},
+		{"the leader connects during the dial", "b", func(v *voter) { v.connectsDuringDial = true }, false},
 		{"the leader can be dialled", "b", func(v *voter) { v.listens = true }, false},
 		{"a later term has begun", "b", func(v *voter) { v.state.Term = 4 }, false},
 		{"another replica leads", "b", func(v *voter) { v.state.Leader = "e" }, false},

@@ -111,3 +111,29 @@ func TestManyNoticesNeedARepetitionOnlyInABurstOrUnconfirmed(t *testing.T) {
 		})
 	}
 }
+
+// The node may have made its list before the burst, and may have dropped notices in it.
+func TestAListThatABurstHasOvertakenIsNotBelieved(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := listed(t, nil, nil)
+		id := r.askForList()
+		var names []string
+		for i := range 100 {
+			names = append(names, fmt.Sprint("agent ", i))
+			r.Confirm(r.announce(names[i]))
+		}
+		r.answerList(id, nil, nil)
+		if _, ok := r.resume(names...); ok {
+			t.Error("it resumes without the names that the node may have dropped")
+		}
+	})
+}
+
+func TestAConfirmationLeavesTheLaterNotices(t *testing.T) {
+	r := listed(t, nil, nil)
+	first, second := r.announce("a"), r.announce("b")
+	r.Confirm(first)
+	if missed, ok := r.resume("a"); !ok || !slices.Equal(missed, []uint64{second}) {
+		t.Errorf("missed are %v, resumed: %v", missed, ok)
+	}
+}

@@ -78,3 +78,15 @@ func TestARecallTellsUnconfirmedAndRefusedRoutes(t *testing.T) {
 		t.Errorf("a refusal has outlived its route: %v", told)
 	}
 }
+
+// A newer node may list something that ReadChunk does not understand.
+func TestAListWithAnUnreadChunkIsNotBelieved(t *testing.T) {
+	r := &rig{Ledger: ledger.New(), t: t}
+	id := r.askForList()
+	unread := &controllerpb.RouteListResponse{OriginalMessageId: id}
+	r.Answered(&message{Payload: &controllerpb.ControlMessage_RouteListResponse{RouteListResponse: unread}})
+	r.answerList(id, []string{"own"}, []string{"a"})
+	if _, resumed := r.resume("own"); resumed || r.recall(&slimcppb.RecallRequest{}) != nil {
+		t.Error("a part of the list is taken for all of it")
+	}
+}

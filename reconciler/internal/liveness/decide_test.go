@@ -75,3 +75,26 @@ func TestDecide(t *testing.T) {
 		t.Errorf("with a hold of 0: %+v", got)
 	}
 }
+
+// A node whose replica is lost may be about to return, whatever has become of its links (protocol D3).
+func TestWhichFailuresOfAHeldNodeAreWitnessed(t *testing.T) {
+	const ended, unreachable = slimcppb.LossReason_LOSS_REASON_ENDED, slimcppb.LossReason_LOSS_REASON_UNREACHABLE
+	down := linkReport{count: 1, down: []*fsm.Link{{ID: "x"}}}
+	lists, lost := siblingReport{answered: true}, siblingReport{answered: true, lost: true}
+	for _, c := range []struct {
+		name   string
+		reason slimcppb.LossReason
+		evidence
+		want bool
+	}{
+		{"its stream has ended", ended, evidence{links: down, sibling: lists}, true},
+		{"its replica is lost", unreachable, evidence{links: down, sibling: lists}, false},
+		{"its replica is lost, and a sibling has lost it", unreachable, evidence{links: down, sibling: lost}, true},
+		{"it has no links", ended, evidence{sibling: lost}, false},
+	} {
+		node := &fsm.Node{State: fsm.NodePresent, LastSession: fsm.LostSession{Held: true, Reason: c.reason}}
+		if got := decide(node, graces{}, c.evidence).witnessed; got != c.want {
+			t.Errorf("%s: witnessed is %t", c.name, got)
+		}
+	}
+}

@@ -72,8 +72,9 @@ func slowestFirstReply(b *testing.B, fault func(*lab, *machine)) time.Duration {
 	l.await("the first messages", func() bool { return time.Now().After(l.ready) && l.traffic.steady(2*time.Second) })
 	knock := func(number int) order {
 		client := guest{site.crowd, fmt.Sprint("client", number)}
-		defer client.tell("quit")
-		return client.tell("knock", "c")
+		reply := client.tell("knock", "c")
+		client.tell("quit")
+		return reply
 	}
 	check(b, knock(0)().err)
 

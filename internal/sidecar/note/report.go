@@ -12,8 +12,10 @@ import (
 )
 
 const (
-	// MaxReplicas bounds a list of replicas, and MaxAddressBytes each address in it.
-	MaxReplicas, MaxAddressBytes = 64, 260
+	// MaxReplicas bounds a list of replicas.
+	MaxReplicas = 64
+	// MaxAddressBytes bounds each address in it.
+	MaxAddressBytes = 260
 
 	maxVersionBytes, maxFailureBytes = 64, 512
 )

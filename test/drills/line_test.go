@@ -85,9 +85,9 @@ func TestTrafficOnASlowLineMovesNoSidecar(t *testing.T) {
 		shape
 		saturated bool
 	}{
-		"round trips of 1.2 s":      {shape{100e6, 600 * time.Millisecond, s}, false},
-		"saturated, a deep buffer":  {shape{2e6, 20 * time.Millisecond, s}, true},
-		"saturated, a short buffer": {shape{2e6, 20 * time.Millisecond, 100 * time.Millisecond}, true},
+		"round trips of 1.2 s":          {shape{100e6, 600 * time.Millisecond, s}, false},
+		"saturated with a deep buffer":  {shape{2e6, 20 * time.Millisecond, s}, true},
+		"saturated with a short buffer": {shape{2e6, 20 * time.Millisecond, 100 * time.Millisecond}, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

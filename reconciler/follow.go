@@ -256,7 +256,7 @@ func (l *leadership) followNode(id string, view *fsm.View) {
 	if had {
 		replaced = old.session.Name
 		old.stop(ErrSessionOver)
-		l.liveness.OnSessionEnded(replaced, old.lastRoutes)
+		l.liveness.OnSessionEnded(old.session, old.lastRoutes)
 	}
 	left := l.passHeritage(id, view, old)
 	l.mu.Lock()

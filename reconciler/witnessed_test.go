@@ -3,27 +3,25 @@ package reconciler_test
 import (
 	"testing"
 	"time"
-
-	"github.com/slim-cp/slim-cp/test/world"
 )
 
 // The tests of this file are about a node that dies just as the leader changes (protocol D3).
 
 func TestANewLeaderReplacesAGatewayWhoseLinkIsDown(t *testing.T) {
-	for name, withSidecars := range map[string]bool{"with sidecars": true, "without": false} {
-		for _, group := range []string{"a", "b"} {
-			t.Run(name+", group "+group, func(t *testing.T) {
-				withSites(t, world.Options{}, []string{"a~b"}, func(_ *testing.T, s *sites) {
-					if s.changes = append(s.changes, withServerKeepalive); withSidecars {
-						s.changes = append(s.changes, world.WithSidecar)
-					}
+	for group, peer := range map[string]string{"a": "b", "b": "a"} {
+		for what, withSidecar := range map[string]bool{"node": false, "machine": true} {
+			t.Run(what+" of "+group, func(t *testing.T) {
+				withHeldSites(t, []string{"a~b"}, func(_ *testing.T, s *sites) {
 					twoByTwo(s)
-					gateway := s.gateway(group, map[string]string{"a": "b", "b": "a"}[group])
-					survivors := []string{s.other(gateway), s.Link("a", "b").PeerOf(gateway.ID())}
+					gateway := s.gateway(group, peer)
+					survivors := []string{s.other(gateway), s.gateway(peer, group).ID()}
 					s.Resign()
 					s.Lead()
+					if pass(time.Second); withSidecar {
+						s.KillSidecar(gateway)
+					}
 					gateway.Kill()
-					s.expectGap(4*time.Second, survivors...)
+					s.expectGap(5*time.Second, survivors...)
 				})
 			})
 		}

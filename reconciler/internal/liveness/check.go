@@ -35,7 +35,7 @@ func (t *Tracker) Check(nodeID string) {
 		depart := &slimcppb.DepartNode{NodeId: nodeID, LastSession: node.LastSession.Name.Proto()}
 		t.Propose(nodeID, &slimcppb.Command{Payload: &slimcppb.Command_DepartNode{DepartNode: depart}})
 	case !leaving:
-		t.avoid(view, node, away, evidence.links.down)
+		t.avoid(view, node, away, evidence)
 		t.markAway(view, node, away)
 		t.moveLinks(view, node, away, decision.moves)
 	}
@@ -44,9 +44,10 @@ func (t *Tracker) Check(nodeID string) {
 // avoid leads the names of other groups around a node that has been away for the failover grace
 // (protocol N4). If only its replica was lost, its links may still work, so only those that are down
 // are avoided.
-func (t *Tracker) avoid(view *fsm.View, node *fsm.Node, away absence, down []*fsm.Link) {
+func (t *Tracker) avoid(view *fsm.View, node *fsm.Node, away absence, e evidence) {
+	down := e.links.down
 	// A node without a sidecar drops its links when it loses its replica, and dials them again when it returns.
-	witnessed := len(down) > 0 && (node.Held() || !away.replicaLost)
+	witnessed := len(down) > 0 && (node.Held() || e.ownEnd)
 	if view.ActiveSchema() < fsm.FlowSchema || !t.awayForFailover(view, node, away, witnessed) {
 		return
 	}

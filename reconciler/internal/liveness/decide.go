@@ -37,6 +37,8 @@ type evidence struct {
 	// lacksRoutes reports whether the state wants a route that the node has not confirmed. It is a
 	// function since it reads all names, and few decisions need it.
 	lacksRoutes func() bool
+	// ownEnd says that the node's sidecar has reported its end, or that a replica has seen the sidecar's stream end.
+	ownEnd bool
 
 	// The other fields are only for a node with a sidecar.
 
@@ -89,7 +91,7 @@ func decide(node *fsm.Node, g graces, e evidence) decision {
 	case node.State == fsm.NodeLeaving:
 		return decision{}
 	case node.Held():
-		return decideHeld(node.LastSession.Reason, g, e)
+		return decideHeld(g, e)
 	}
 	return decidePlain(node.LastSession.Reason, g, e)
 }
@@ -107,7 +109,7 @@ func decidePlain(reason slimcppb.LossReason, g graces, e evidence) decision {
 	case replicaUnreachable:
 		return decision{} // Its links are in doubt, and a sibling can take them at once.
 	case e.hasSibling && reason == slimcppb.LossReason_LOSS_REASON_ENDED:
-		return decision{grace: g.failover, witnessed: e.links.allDown()}
+		return decision{grace: g.failover, witnessed: e.ownEnd && e.links.allDown()}
 	}
 	return decision{grace: g.departure}
 }
@@ -118,7 +120,7 @@ func decidePlain(reason slimcppb.LossReason, g graces, e evidence) decision {
 // Say that the gateway a1 is cut off, and that a2 still has a session. If the whole site is cut off,
 // a2's session ends up to 10 s later. A link that moved to a2 meanwhile could never be dialled. So
 // only a sibling that answers counts.
-func decideHeld(reason slimcppb.LossReason, g graces, e evidence) decision {
+func decideHeld(g graces, e evidence) decision {
 	noLinkUp := len(e.links.down) == e.links.count
 	lostAllLinks := e.links.allDown()
 	seenAlive := e.sibling.accepted || e.outlived
@@ -127,8 +129,7 @@ func decideHeld(reason slimcppb.LossReason, g graces, e evidence) decision {
 	case lostAllLinks && !e.sibling.answered:
 		d.grace = g.departure
 	case noLinkUp && e.sibling.lost, lostAllLinks && !seenAlive:
-		ownEnd := e.sibling.lost || reason == slimcppb.LossReason_LOSS_REASON_ENDED
-		return decision{grace: g.failover, witnessed: lostAllLinks && ownEnd}
+		return decision{grace: g.failover, witnessed: lostAllLinks && (e.ownEnd || e.sibling.lost)}
 	case g.hold == 0:
 		d.grace = noLimit
 	default:

@@ -87,7 +87,8 @@ func TestWhichFailuresOfAHeldNodeAreWitnessed(t *testing.T) {
 		evidence
 		want bool
 	}{
-		{"its stream has ended", ended, evidence{links: down, sibling: lists}, true},
+		{"its stream has ended", ended, evidence{links: down, sibling: lists, ownEnd: true}, true},
+		{"the state was restored", ended, evidence{links: down, sibling: lists}, false},
 		{"its replica is lost", unreachable, evidence{links: down, sibling: lists}, false},
 		{"its replica is lost, and a sibling has lost it", unreachable, evidence{links: down, sibling: lost}, true},
 		{"it has no links", ended, evidence{sibling: lost}, false},

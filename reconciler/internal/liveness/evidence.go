@@ -51,7 +51,7 @@ func (t *Tracker) gather(view *fsm.View, node *fsm.Node, away absence) evidence 
 		return evidence{}
 	}
 	e := evidence{
-		links: t.reportLinks(view, node), sibling: away.poll.report, outlived: away.outlived,
+		links: t.reportLinks(view, node), sibling: away.poll.report, outlived: away.outlived, ownEnd: endedByItself(node, away),
 		lacksRoutes:   func() bool { return lacksRoutes(view, node, t.routesOf(view, node, away)) },
 		outdatedLinks: func() map[string]bool { return t.outdatedLinks(view, node, t.routesOf(view, node, away)) },
 	}
@@ -63,6 +63,13 @@ func (t *Tracker) gather(view *fsm.View, node *fsm.Node, away absence) evidence 
 		t.update(node, func(a *absence) { a.outlived = true })
 	}
 	return e
+}
+
+// endedByItself reports whether links that are down show a failure of the node. They do not for a node
+// without a sidecar, which also drops them when its replica restarts. Nor do they after a restore, which
+// ends every session and takes back all that the nodes had confirmed.
+func endedByItself(node *fsm.Node, away absence) bool {
+	return away.reportedGone || node.Held() && node.LastSession.Reason == slimcppb.LossReason_LOSS_REASON_ENDED && node.Acked > 0
 }
 
 func (t *Tracker) reportLinks(view *fsm.View, node *fsm.Node) (report linkReport) {

@@ -39,9 +39,9 @@ type Options struct {
 // Tracker follows the absent and leaving nodes of one leadership. Create it with New.
 type Tracker struct {
 	Options
-	// ended has the mirrors of the nodes whose sessions the present batch of changes has ended.
+	// ended has the sessions that the present batch of changes has ended.
 	// Only the goroutine that follows the state uses it.
-	ended map[fsm.SessionName]LastRoutes
+	ended map[fsm.SessionName]endedSession
 
 	mu       sync.Mutex
 	absences map[string]absence
@@ -49,6 +49,11 @@ type Tracker struct {
 	returned map[string]time.Time
 	// graceStartsAt is the earliest start of any grace (protocol D3).
 	graceStartsAt time.Time
+}
+
+type endedSession struct {
+	routes LastRoutes
+	held   bool
 }
 
 // absence is the time that a node has been without a session, by this leader's own clock.
@@ -60,6 +65,8 @@ type absence struct {
 	replicaLost bool
 	// inherited says that the leader found the node so, and did not see its session end.
 	inherited bool
+	// reportedGone says that the node's sidecar has told of its end.
+	reportedGone bool
 
 	poll     siblingPoll
 	outlived bool
@@ -73,7 +80,7 @@ type absence struct {
 func New(options Options) *Tracker {
 	return &Tracker{
 		Options: options, graceStartsAt: time.Now().Add(options.DepartureHold),
-		ended: map[fsm.SessionName]LastRoutes{}, absences: map[string]absence{}, returned: map[string]time.Time{},
+		ended: map[fsm.SessionName]endedSession{}, absences: map[string]absence{}, returned: map[string]time.Time{},
 	}
 }
 
@@ -85,8 +92,8 @@ func (t *Tracker) Absences() int {
 }
 
 // OnSessionEnded takes what is known of a node's routes. The caller then calls Follow.
-func (t *Tracker) OnSessionEnded(session fsm.SessionName, routes LastRoutes) {
-	t.ended[session] = routes
+func (t *Tracker) OnSessionEnded(session fsm.Session, routes LastRoutes) {
+	t.ended[session.Name] = endedSession{routes, session.Held}
 }
 
 // OnRegistered records that a node has a new session. The one that it replaces is zero if the node had none.
@@ -155,8 +162,9 @@ func (t *Tracker) followNode(node *fsm.Node, inherited bool) {
 	t.mu.Lock()
 	if known, ok := t.absences[node.ID]; !ok || known.session != last.Name || known.leaving != leaving {
 		t.absences[node.ID] = absence{
-			session: last.Name, leaving: leaving, inherited: inherited, since: time.Now(), lastRoutes: t.ended[last.Name],
-			replicaLost: !leaving && (node.Held() || last.Reason != slimcppb.LossReason_LOSS_REASON_ENDED),
+			session: last.Name, leaving: leaving, inherited: inherited, since: time.Now(), lastRoutes: t.ended[last.Name].routes,
+			reportedGone: t.ended[last.Name].held && !last.Held,
+			replicaLost:  !leaving && (node.Held() || last.Reason != slimcppb.LossReason_LOSS_REASON_ENDED),
 		}
 	}
 	t.mu.Unlock()

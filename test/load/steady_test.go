@@ -1,9 +1,13 @@
 package load_test
 
 import (
+	"context"
 	"flag"
+	"strings"
 	"testing"
 	"time"
+
+	"github.com/slim-cp/slim-cp/fsm"
 )
 
 // steadyTime is how long full load lasts.
@@ -20,7 +24,10 @@ func BenchmarkSteadyLeadership(b *testing.B) {
 			members := formCluster(b, section, sharedSecret)
 			leader, _ := leaderOf(b, members)
 			before := term(b, leader)
-			mutators := secretSetters(members)
+			var mutators []mutator
+			for _, mutate := range secretSetters(members) {
+				mutators = append(mutators, beyondTheRequestLimit(mutate))
+			}
 			var rate float64
 			for b.Loop() {
 				rate = mutateFor(b, mutators, steadyCallers, *steadyTime)
@@ -28,9 +35,21 @@ func BenchmarkSteadyLeadership(b *testing.B) {
 			if after := term(b, leader); after != before {
 				b.Errorf("term %d after %s of load, %d before", after, *steadyTime, before)
 			}
-			b.ReportMetric(rate, "mutations/s")
+			b.ReportMetric(rate, "calls/s")
 			b.ReportMetric(0, "ns/op")
 		})
+	}
+}
+
+// beyondTheRequestLimit goes on when the state remembers no more request ids, which full load reaches
+// within a minute. Only Apply refuses such a change, so it has loaded Raft like any other.
+func beyondTheRequestLimit(mutate mutator) mutator {
+	return func(ctx context.Context, caller int, value []byte) error {
+		err := mutate(ctx, caller, value)
+		if err != nil && strings.Contains(err.Error(), fsm.ErrManyRequests.Error()) {
+			return nil
+		}
+		return err
 	}
 }
 

@@ -161,7 +161,9 @@ func (d *listDriver) connectionsListed(view *fsm.View, answer *southbound.Answer
 // look and in all later ones. Until then names that are newer than a backup may look as
 // if nobody announced them.
 func (d *listDriver) noteRead() {
-	if !d.learned && d.mirror.Listed && !d.recalled && !d.reads.BlocksCommands() && d.auditing == 0 {
+	fromList := d.mirror.Listed && !d.recalled
+	settled := !d.reads.BlocksCommands() && d.auditing == 0
+	if !d.learned && fromList && settled {
 		d.learned = true
 		d.l.deletions.Unread.Add(-1)
 		d.l.late.done(d.id)

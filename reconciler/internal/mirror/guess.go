@@ -75,7 +75,9 @@ func (m *Mirror) Recalled(connections []*controllerpb.ConnectionEntry, recalled 
 	fresh, sum := m.over(readConnections(connections, known)), recalled.GetSum()
 	for id, link := range fresh {
 		guessed, ok := m.links[id]
-		if link.Duplicate || ok && len(guessed.Routes) > 0 && guessed.Number != 0 && guessed.Number != link.Number {
+		hadRoutes := ok && len(guessed.Routes) > 0
+		redialled := hadRoutes && guessed.Number != 0 && guessed.Number != link.Number
+		if link.Duplicate || redialled {
 			return nil, false
 		}
 		for name := range link.Routes {

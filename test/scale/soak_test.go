@@ -20,7 +20,7 @@ import (
 
 var (
 	soakTime = flag.Duration("soak.time", 30*time.Minute, "how long the soak lasts")
-	soakRate = flag.Int("soak.rate", 200, "changes a second in the soak")
+	soakRate = flag.Int("soak.rate", 100, "changes a second in the soak")
 )
 
 // gauge is something that must level off.

@@ -80,10 +80,14 @@ $(apidiff):
 	GOBIN=$(@D) go install golang.org/x/exp/cmd/apidiff@$(apidiff_version)
 
 ##@ Test the running programs
-.PHONY: e2e chaos attack kills kills-large memory console alerts
+.PHONY: e2e e2e-ci chaos attack kills kills-large memory console alerts
 
+e2e_packages = ./test/e2e ./test/attack ./test/upgrade
 e2e: build-import ## the built binaries as processes, beside those of the version before, too
-	go test -count=1 -timeout 20m -p 1 -parallel 4 -tags e2e ./test/e2e ./test/attack ./test/upgrade
+	go test -count=1 -timeout 20m -p 1 -parallel 4 -tags e2e $(e2e_packages)
+
+e2e-ci: e2e_packages = ./test/e2e ./test/upgrade
+e2e-ci: e2e ## the same without what "attack" runs
 
 chaos: ## five replicas under faults, ten minutes: CHAOS="-chaos.time 90s -chaos.seed N"
 	go test -count=1 -timeout 90m -tags chaos -v ./test/chaos -args $(CHAOS)
@@ -112,11 +116,14 @@ alerts: ## the alert rules over time, and rules and dashboard in a real Promethe
 	go test -count=1 -tags e2e ./deploy/monitoring
 
 ##@ Test with real SLIM nodes
-.PHONY: interop a2a drills drills-ci drills-ci nemesis nemesis-ci nemesis-ci traffic spire venv venv2
+.PHONY: interop interop-ci interop-followers a2a drills drills-ci nemesis nemesis-ci traffic spire venv venv2
 
-# Nodes and applications are of both releases in turn, then of the newer one alone.
-interop: venv venv2 ## real SLIM nodes and applications; those of one replica again on followers
+interop: interop-ci interop-followers ## real SLIM nodes and applications: both of the following
+
+interop-ci: venv venv2 ## all scenarios, with nodes and applications of both releases in turn
 	go test -count=1 -timeout 10m -parallel 4 -tags interop ./test/interop -args -releases 2,3
+
+interop-followers: venv venv2 ## the scenarios of one replica again on followers, with the newer release
 	go test -count=1 -timeout 10m -parallel 4 -tags interop -run '^TestScenario(0|1|2[0-2])' ./test/interop -args -followers -releases 3
 
 a2a: venv $(venv_a2a)/.installed ## the example of docs/applications.md: slima2a across two sites
@@ -205,8 +212,8 @@ bench-clients: venv ## how long new real clients wait when the leader goes; as r
 bench-long: ## ten minutes of full load with each of the timings: no election that nobody asked for
 	go test -run '^$$' -bench SteadyLeadership -benchtime 1x -timeout 40m ./test/load -steady.time 10m
 
-soak: ## 30 minutes of churn, in which heap, goroutines and disk must level off: SOAK="-soak.time 1h -soak.rate 50 -groups 100"
-	go test -run '^$$' -bench Soak -benchtime 1x -timeout 0 -tags e2e ./test/scale -args -groups 10 $(SOAK)
+soak: ## 30 minutes of churn, in which heap, goroutines and disk must level off: SOAK="-soak.time 1h -soak.rate 50 -groups 10"
+	go test -run '^$$' -bench Soak -benchtime 1x -timeout 0 -tags e2e ./test/scale -args $(SOAK)
 
 ##@ Install and release
 .PHONY: all install uninstall release image deploy-test kube-test release-test

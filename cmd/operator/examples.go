@@ -48,7 +48,7 @@ slim-cp segment remove partners
 slim-cp group invite berlin > berlin.invitation   # on a generated cluster
 slim-cp group invite berlin --address slim-cp.example.org:50052 --ca-file ca.pem > berlin.invitation
 slim-cp group join berlin.invitation --dir /etc/slim   # at the site, as root
-slim-cp group join hub.invitation --dir /etc/slim --external-endpoint hub.example.org:46359
+slim-cp group join hub-a.invitation --dir /etc/slim --external-endpoint hub-a.example.org:46359
 slim-cp group join -   # reads the invitation from standard input
 slim-cp group join - --kubernetes --image registry.example.org/slim-cp:0.5.0
 slim-cp group list
@@ -106,10 +106,11 @@ slim-cp context add prod --server cp-1:50051,cp-2:50051,cp-3:50051 --tls.ca_file
 slim-cp context use prod
 slim-cp context list
 slim-cp context remove local
-slim-cp config generate cp-1.example.org cp-2.example.org cp-3.example.org
+slim-cp config generate cp-1.example.org cp-2.example.org cp-3.example.org --hubs hub-a,hub-b
 slim-cp config generate cp-4.example.org --remove cp-3   # replace a replica
 slim-cp config generate --operator alice --reader bob
 slim-cp config generate --remove alice   # end her access
+slim-cp config generate --hubs hub,hub-b   # add a second hub
 slim-cp config generate --renew
 slim-cp config check slim-cp.yaml
 slim-cp config check slim-cp.yaml --strict -o json   # in CI

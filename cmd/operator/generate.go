@@ -22,6 +22,8 @@ func (t *tree) generateCommand() *cobra.Command {
 		Long: "Write the CAs, a folder for each replica and operator, and a topology, and print the next commands. " +
 			"HOST is a DNS name or an IP address. The command needs no network. " +
 			"The replicas form their cluster when all have started.\n\n" +
+			"With --hubs the topology links every group with each hub, so that any one hub can stop. " +
+			"Without the flag, a new directory gets one hub, the group \"hub\".\n\n" +
 			"Run it again to add a replica, an administrator or a reader, to remove one, or to renew the certificates. " +
 			"It never overwrites a CA, an encryption key or a file that you have edited.\n\n" +
 			"Put your own settings into " + clusterfiles.SettingsFile + " in the directory. Each run merges them into the file of every replica.",
@@ -29,6 +31,9 @@ func (t *tree) generateCommand() *cobra.Command {
 		RunE: func(command *cobra.Command, hosts []string) error {
 			if err := refuseFlagsAsHosts(command, hosts); err != nil {
 				return err
+			}
+			if command.Flags().Changed("hubs") && len(request.Hubs) == 0 {
+				return usageErrorf("--hubs is empty: name the groups that other sites dial, as in --hubs hub-a,hub-b")
 			}
 			request.Hosts = hosts
 			if !command.Flags().Changed("dir") && clusterfiles.IsGenerated(".") {
@@ -39,12 +44,13 @@ func (t *tree) generateCommand() *cobra.Command {
 	}
 	flags := command.Flags()
 	flags.StringVar(&dir, "dir", defaultClusterDir, "the `directory` of the files; not needed inside a generated one")
+	flags.StringSliceVar(&request.Hubs, "hubs", nil, "link every group with these `groups`, such as hub-a,hub-b; a later run names all hubs again")
 	flags.StringSliceVar(&request.Addresses, "address", nil, "add a `HOST` by which sites reach the replicas, such as a load balancer")
 	flags.StringSliceVar(&request.Operators, "operator", nil, "add an administrator of this `name` (the first is admin by default)")
 	flags.StringSliceVar(&request.Readers, "reader", nil, "add a reader of this `name`, who can see the fleet and change nothing")
 	flags.StringSliceVar(&request.Remove, "remove", nil, "drop the replica or address of this `name`, or end the access of that operator")
 	flags.BoolVar(&request.Renew, "renew", false, "replace the certificates and keys of all replicas and operators")
-	for _, flag := range []string{"address", "operator", "reader", "remove"} {
+	for _, flag := range []string{"hubs", "address", "operator", "reader", "remove"} {
 		completeFlag(command, flag, cobra.NoFileCompletions)
 	}
 	return command

@@ -6,6 +6,8 @@ import (
 	"encoding/json"
 	"fmt"
 	"os"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -57,6 +59,52 @@ func TestGenerateSaysWhatItDoes(t *testing.T) {
 	}
 	if err := json.Unmarshal([]byte(generateLine(t, "-o json").stdout), &document); err != nil || fmt.Sprint(document) != "{false map[admin:[admin] reader:[bob]]}" {
 		t.Errorf("%v: %v", document, err)
+	}
+}
+
+func TestGenerateSaysHowHubsJoin(t *testing.T) {
+	isolate(t)
+	for _, arguments := range []string{"cp-1 --hubs=", "cp-1 --hubs hub-a, hub-b", "cp-1 --hubs hub-a,hub-a", "cp-1 hubs hub-a"} {
+		wantOutcome(t, generateLine(t, arguments), ExitUsage, "hub")
+	}
+	const apply, inviteSite = "slim-cp topology apply fleet.yaml", "slim-cp group invite NAME > NAME.invitation"
+	joining := func(hubs ...string) []string {
+		invitations := mapped(hubs, func(hub string) string { return fmt.Sprintf("slim-cp group invite %s > %[1]s.invitation", hub) })
+		joins := mapped(hubs, func(hub string) string {
+			return "sudo slim-cp group join " + hub + ".invitation --dir /etc/slim --external-endpoint HOST:46359"
+		})
+		return slices.Concat([]string{apply}, invitations, joins)
+	}
+	for _, step := range []struct {
+		arguments string
+		want      []string
+	}{
+		{"cp-1 cp-2 cp-3 --hubs hub-a,hub-b", joining("hub-a", "hub-b")},
+		{"cp-1 cp-2 cp-3 --hubs hub-a,hub-b", []string{inviteSite}},
+		{"--hubs hub-a,hub-b --hubs hub-c", joining("hub-c")},
+		{"--hubs hub-b,hub-c", []string{apply, inviteSite}},
+		{"cp-1 --dir other", joining("hub")},
+	} {
+		got := generateLine(t, step.arguments)
+		if commands := regexp.MustCompile(`(sudo )?slim-cp (topology|group) .*`).FindAllString(got.stdout, -1); !slices.Equal(commands, step.want) {
+			t.Errorf("%q prints %q, want %q\n%s", step.arguments, commands, step.want, got.stderr)
+		}
+	}
+}
+
+func TestGenerateWarnsOfALostKeyOnlyIfItMadeOne(t *testing.T) {
+	isolate(t)
+	const warning = "Never copy them over"
+	wantOutcome(t, generateLine(t, "cp-1 --dir lost"), ExitDone, warning)
+	key, err := os.ReadFile("lost/key-1")
+	if err != nil {
+		t.Fatal(err)
+	}
+	writeFile(t, "key-1", string(key))
+	got := generateLine(t, "cp-1 --dir .")
+	wantOutcome(t, got, ExitDone, "docs/rotate.md#replace-a-lost-generated-directory")
+	if strings.Contains(got.stdout, warning) {
+		t.Errorf("with the cluster's own key:\n%s", got.stdout)
 	}
 }
 

@@ -27,7 +27,7 @@ func printGenerated(command *cobra.Command, dir string, request clusterfiles.Req
 	}
 	enter := nextStep{"The directory has the keys of the CAs: keep it private, and back it up", []string{"cd " + shellWord(dir)}}
 	var steps []any
-	for _, step := range slices.Concat([]nextStep{enter}, replicaSteps(result), administratorSteps(result), retiringSteps(result), siteSteps(result), readerSteps(result)) {
+	for _, step := range slices.Concat([]nextStep{enter}, replicaSteps(result), administratorSteps(result), retiringSteps(result), siteSteps(request, result), readerSteps(result)) {
 		text.WriteString("\n" + indented(step.text+":", step.commands))
 		steps = append(steps, map[string]any{"text": step.text, "commands": step.commands})
 	}
@@ -54,7 +54,7 @@ func generatedSummary(dir string, request clusterfiles.Request, result clusterfi
 	switch {
 	case result.First:
 		return fmt.Sprintf("Wrote the files of a new cluster of %s into %s.\n", size, dir) +
-			"Never copy them over those of a running cluster, which would lose its encryption key.\n" +
+			runningClusterAdvice(result) +
 			"A .gitignore keeps the keys out of git, so git is no backup of this directory.\n"
 	case len(result.Added) > 0:
 		lines = append(lines, fmt.Sprintf("Added %s to the existing cluster in %s.", hosts(result.Added), dir),
@@ -71,6 +71,15 @@ func generatedSummary(dir string, request clusterfiles.Request, result clusterfi
 		lines = append(lines, fmt.Sprintf("Wrote %s.", counted(len(result.Written), "file")))
 	}
 	return strings.Join(lines, "\n") + "\n"
+}
+
+// runningClusterAdvice is for a user who takes a new directory for that of a cluster which already runs.
+func runningClusterAdvice(result clusterfiles.Result) string {
+	if result.OwnKey {
+		return "They have the encryption key that was in the directory. If it is that of a running cluster,\n" +
+			"follow docs/rotate.md#replace-a-lost-generated-directory in place of the steps below.\n"
+	}
+	return "Never copy them over those of a running cluster, which would lose its encryption key.\n"
 }
 
 // accessSummary says who keeps access. Its lines are not indented, since indented lines are commands.
@@ -195,17 +204,42 @@ func retiringSteps(result clusterfiles.Result) []nextStep {
 	}}
 }
 
-// siteSteps lead from running replicas to the first site.
-func siteSteps(result clusterfiles.Result) []nextStep {
-	if !result.First {
-		return []nextStep{{"To invite a site", []string{"slim-cp group invite NAME > NAME.invitation"}}}
+// siteSteps lead from running replicas to the first site, or bring a topology with other hubs into service.
+func siteSteps(request clusterfiles.Request, result clusterfiles.Result) []nextStep {
+	apply := nextStep{"Apply the topology", []string{"slim-cp topology apply " + clusterfiles.TopologyFile}}
+	invite := nextStep{"To invite a site", []string{"slim-cp group invite NAME > NAME.invitation"}}
+	hubsChanged := len(request.Hubs) > 0 && slices.Contains(result.Written, clusterfiles.TopologyFile)
+	switch {
+	case !result.First && !hubsChanged:
+		return []nextStep{invite}
+	case len(result.NewHubs) == 0: // A hub was dropped, or the topology is the user's own.
+		return []nextStep{apply, invite}
 	}
-	return []nextStep{
-		{"Apply the topology", []string{"slim-cp topology apply " + clusterfiles.TopologyFile}},
-		{"Invite the hub, and then each other site by its own name", []string{"slim-cp group invite hub > hub.invitation"}},
-		{"Copy the invitation to the site, and join there; only the hub needs an external endpoint", []string{
-			"sudo slim-cp group join hub.invitation --dir /etc/slim --external-endpoint HOST:46359",
+	return append([]nextStep{apply}, hubSteps(result.NewHubs, result.First)...)
+}
+
+// hubSteps let some hubs join.
+func hubSteps(hubs []string, first bool) []nextStep {
+	join := func(hub string) []string {
+		return []string{
+			"sudo slim-cp group join " + hub + ".invitation --dir /etc/slim --external-endpoint HOST:46359",
 			"sudo systemctl enable --now slim-cp-sidecar slim-cp-node",
-		}},
+		}
 	}
+	invite := nextStep{
+		"Invite the hubs, and then each other site by its own name",
+		mapped(hubs, func(hub string) string { return "slim-cp group invite " + hub + " > " + hub + ".invitation" }),
+	}
+	switch {
+	case !first:
+		invite.text = "Invite each new hub"
+	case len(hubs) == 1:
+		invite.text = "Invite the hub, and then each other site by its own name"
+		return []nextStep{invite, {"Copy the invitation to the site, and join there; only the hub needs an external endpoint", join(hubs[0])}}
+	}
+	steps := []nextStep{invite}
+	for _, hub := range hubs {
+		steps = append(steps, nextStep{"Copy " + hub + ".invitation to a machine of its own, and join there; HOST is that machine, as sites dial it", join(hub)})
+	}
+	return steps
 }

@@ -28,11 +28,11 @@ const flushTimeout = time.Second
 const summary = "A highly available control plane for SLIM"
 
 // firstSteps are the commands of the guides, in the order in which a new user needs them.
-const firstSteps = `  slim-cp dev                                       # try a simulated fleet on this machine
-  slim-cp config generate cp-1 cp-2 cp-3            # write the files of three replicas
-  slim-cp group invite berlin > berlin.invitation   # invite a site
-  slim-cp group join berlin.invitation              # at the site: write the files of its node
-  slim-cp status                                    # check the fleet`
+const firstSteps = `  slim-cp dev                                                 # try a simulated fleet here
+  slim-cp config generate cp-1 cp-2 cp-3 --hubs hub-a,hub-b   # write the files of a cluster
+  slim-cp group invite berlin > berlin.invitation             # invite a site
+  slim-cp group join berlin.invitation                        # at the site: write its files
+  slim-cp status                                              # check the fleet`
 
 const exitCodes = `Exit codes: 0 done, 1 failed or no answer, 2 wrong command line,
 3 a change may or may not have been made, or is not complete, 4 a check has failed.

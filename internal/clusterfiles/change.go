@@ -33,6 +33,9 @@ func (v *inventory) apply(request Request, own ownRoles) (change, error) {
 	if err := v.refuseStrayNames(before.hosts(), request); err != nil {
 		return c, err
 	}
+	if err := refuseStrayHubs(before.hosts(), request); err != nil {
+		return c, err
+	}
 	if err := v.addReplicas(request.Hosts); err != nil {
 		return c, err
 	}
@@ -122,8 +125,6 @@ func (v *inventory) addReplicas(hosts []string) error {
 // refuseStrayNames refuses a new host that was meant as the second value of a flag. "--remove bob alice" would
 // add a replica called alice, and leave her an administrator.
 func (v *inventory) refuseStrayNames(present []string, request Request) error {
-	// Among hosts with dots or numbers, a word without either stands out.
-	likeAMachine := func(host string) bool { return strings.ContainsAny(host, ".:0123456789") }
 	othersAre := slices.ContainsFunc(slices.Concat(present, request.Hosts), likeAMachine)
 	for _, host := range request.Hosts {
 		followsReader := len(request.Readers) > 0 && othersAre && !likeAMachine(host)
@@ -134,6 +135,9 @@ func (v *inventory) refuseStrayNames(present []string, request Request) error {
 	}
 	return nil
 }
+
+// likeAMachine reports whether a host has a dot or a number. Among such hosts, a word without either stands out.
+func likeAMachine(host string) bool { return strings.ContainsAny(host, ".:0123456789") }
 
 // refuseSecondList refuses hosts that were meant to take the place of the present ones. After
 // cp-1.staging and cp-2.staging, the list cp-1.prod and cp-2.prod is that of another cluster. Adding it

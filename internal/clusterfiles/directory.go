@@ -32,6 +32,8 @@ type directory struct {
 	// These name the replicas that need a restart, and those whose edited files grant other roles.
 	restart, otherRoles []string
 	accessChanged       bool
+	// newHubs are the hubs that the run has added to the topology.
+	newHubs []string
 	// issued and kept count the certificates that the run has made, and those that are the user's own.
 	issued, kept int
 }

@@ -4,8 +4,9 @@
 // The CAs, encryption keys, topology and shared settings at the top are sources: they are made once and
 // then belong to the user. The folders follow from the sources and the inventory, and each run brings them
 // up to date. The inventory has a digest of each file in them, by which a run recognizes an edit and
-// leaves it alone.
+// leaves it alone. The topology is written again only for other hubs, and only if nobody has edited it.
 //
 // Read generate.go first, which has the order of a run. settings.go and merge.go make a replica's file,
-// roles.go and rolechecks.go decide who has access, and edits.go judges a file that the user has changed.
+// roles.go and rolechecks.go decide who has access, edits.go judges a file that the user has changed, and
+// hubs.go makes the topology.
 package clusterfiles

@@ -62,11 +62,6 @@ func (d *directory) openSources(ctx context.Context) (s sources, err error) {
 	if s.clusterCA, err = d.openCA(ctx, "cluster-ca"); err != nil {
 		return s, err
 	}
-	if !d.has(TopologyFile) {
-		if err := d.addSource(TopologyFile); err != nil {
-			return s, err
-		}
-	}
 	if s.shared, err = d.openSettings(ctx); err != nil {
 		return s, err
 	}

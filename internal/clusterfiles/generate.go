@@ -46,6 +46,7 @@ type Request struct {
 	Operators []string // They become administrators.
 	Readers   []string
 	Remove    []string // replicas, addresses and operators; their folders stay
+	Hubs      []string // all groups that the topology links with every other; none leaves the topology as it is
 	Renew     bool
 }
 
@@ -65,7 +66,7 @@ func (r *Request) Normalize() (err error) {
 			return fmt.Errorf("%.80q cannot be both an administrator and a reader", name)
 		}
 	}
-	return checkOperators(slices.Concat(r.Operators, r.Readers))
+	return cmp.Or(checkOperators(slices.Concat(r.Operators, r.Readers)), checkHubs(r.Hubs))
 }
 
 // Result describes the directory after a run.
@@ -86,6 +87,10 @@ type Result struct {
 	AccessChanged bool
 	// OtherRoles names the replicas whose edited files grant other roles.
 	OtherRoles []string
+	// NewHubs are the hubs that the run has added to the topology.
+	NewHubs []string
+	// OwnKey says that the encryption keys were in the directory before the run.
+	OwnKey     bool
 	Southbound []string // the HOST:PORTs that sites dial
 	Written    []string // the new and changed files within the directory
 	// Issued counts the new certificates, and Kept those that are the user's own.
@@ -125,6 +130,10 @@ func Generate(ctx context.Context, root string, request Request) (Result, error)
 		return Result{}, err
 	}
 	d.warnings = append(d.warnings, c.warnings...)
+	if err := d.updateTopology(ctx, request.Hubs); err != nil {
+		return Result{}, err
+	}
+	d.warnOfWeakHubs(request.Hubs)
 	// The replicas' files differ only in their names and addresses, so one stands for all.
 	sample, err := d.replicaFile(d.inventory.Replicas[0], from)
 	if err != nil {
@@ -168,7 +177,7 @@ func (r refusal) Lines() []string { return r }
 func (d *directory) result(c change, from sources, settings *yaml.Node) Result {
 	result := Result{
 		First: !d.used, Replicas: d.inventory.Replicas, Added: c.added, Retired: c.retired, Restart: d.restart,
-		Operators: d.inventory.Operators, OtherRoles: d.otherRoles,
+		Operators: d.inventory.Operators, OtherRoles: d.otherRoles, NewHubs: d.newHubs,
 		AccessChanged: d.accessChanged || len(c.newReaders) > 0 || len(c.removedOperators) > 0,
 		Southbound:    withPort(d.inventory.dialledHosts(), from.port("southbound")),
 		Issued:        d.issued, Kept: d.kept, Warnings: union(d.warnings),
@@ -189,5 +198,6 @@ func (d *directory) result(c change, from sources, settings *yaml.Node) Result {
 	for _, written := range slices.Concat(d.sources, d.derived) {
 		result.Written = append(result.Written, written.name)
 	}
+	result.OwnKey = !slices.ContainsFunc(result.Written, encryptionKeyName.MatchString)
 	return result
 }

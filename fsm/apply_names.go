@@ -187,8 +187,8 @@ func (a *applier) withdrawAll(nodeID string) {
 }
 
 // announcement finds a node among the announcers of a name.
-func (a *applier) announcement(name Name, nodeID string) (record *NameRecord, at int, ok bool) {
-	if record, ok = a.NameRecord(name); !ok {
+func (t *tables) announcement(name Name, nodeID string) (record *NameRecord, at int, ok bool) {
+	if record, ok = t.NameRecord(name); !ok {
 		return nil, 0, false
 	}
 	at = slices.IndexFunc(record.Announcers, func(announcer Announcer) bool { return announcer.NodeID == nodeID })

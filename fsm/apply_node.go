@@ -91,7 +91,7 @@ func (a *applier) openSession(command *slimcppb.RegisterNode, session Session) (
 		// The node is back before its old streams have ended: it is judged afresh
 		// (protocol D5).
 		a.removeNode(old)
-		known, node.DrainedAt = false, old.DrainedAt
+		known, node.DrainedAt, node.DrainedIndex = false, old.DrainedAt, old.DrainedIndex
 	}
 	var detailsBefore []ConnectionDetail
 	if known {
@@ -106,6 +106,7 @@ func (a *applier) openSession(command *slimcppb.RegisterNode, session Session) (
 	node.LastSession, node.LastNames, node.Lost = LostSession{}, LastNames{}, LostServices{}
 	if newest, _ := node.CommandSession(); newest.Name == session.Name {
 		newCommandSession(node, newest)
+		node.Aside = a.asideAfter(session, node.Aside)
 	}
 	a.setNode(node)
 	a.nodeChanged(id)

@@ -18,7 +18,7 @@ func (v *View) Check() error {
 	if err := j.err(); err != nil {
 		return err
 	}
-	if err := cmp.Or(v.checkGraph(), v.checkBlocked()); err != nil {
+	if err := cmp.Or(v.checkGraph(), v.checkBlocked(), v.checkBypassed()); err != nil {
 		return err
 	}
 	for record := range v.Names() {
@@ -103,6 +103,9 @@ func (j *judge) checkNodes() {
 		}
 		if isDialable(node) {
 			group.Dialable++
+		}
+		if isMarked(node) {
+			group.marked++
 		}
 		counted[node.Group] = group
 		if node.Connected() == !node.LastSession.Name.IsZero() {

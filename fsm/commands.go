@@ -23,6 +23,8 @@ var handlers = []handler{
 	byLeader(WitnessSchema, (*applier).markAway),
 	byAnybody(FlowSchema, (*applier).drainNode),
 	byLeader(FlowSchema, (*applier).moveLink),
+	byAnybody(BypassSchema, (*applier).stepAside),
+	byLeader(BypassSchema, (*applier).setAside),
 	byLeader(WitnessSchema, (*applier).setSiblingFaults),
 	byLeader(WitnessSchema, (*applier).released),
 	byAnybody(anySchema, (*applier).forgetNode),

@@ -188,8 +188,11 @@ func (a *applier) drainNode(command *slimcppb.DrainNode) Result {
 
 func (a *applier) setDrained(old *Node, at time.Time) *Node {
 	node := *old
-	node.DrainedAt = at
-	a.nodes.set(&node) // no index knows the field
+	node.DrainedAt, node.DrainedIndex = at, 0
+	if node.Drained() && a.bypasses() {
+		node.DrainedIndex = a.index()
+	}
+	a.setNode(&node)
 	return &node
 }
 

@@ -190,6 +190,7 @@ func goldenHistory(t *testing.T) *history {
 	h.goldenMaintenance()
 	h.goldenRelease()
 	h.goldenHold()
+	h.goldenAside()
 	h.goldenTemplate()
 	h.goldenGroups()
 	h.goldenChanges()
@@ -369,6 +370,16 @@ func (h *history) goldenHold() {
 	h.registerHeld("held", "continued", true)
 	h.lose(h.registerHeld("held", "cut-off", false))
 	h.must(goneCommand("held/gone", h.registerHeld("held", "gone", false)))
+}
+
+// goldenAside leaves a node in each state of a step aside, and a group whose only node is drained.
+func (h *history) goldenAside() {
+	h.must(stepAsideCommand(h.registerHeld("stopping", "n", false)))
+	h.must(stepAsideCommand(h.registerHeld("returning", "n", false)))
+	h.registerHeld("returning", "n", false)
+	h.must(setAsideCommand("unreachable/n", h.registerHeld("unreachable", "n", false), Unreachable, 0))
+	h.register("bypassed", "n")
+	h.must(drainCommand("bypassed/n", true))
 }
 
 // goldenRelease leaves a node that is releasing and whose routes wait, beside one that has released.

@@ -156,6 +156,7 @@ func (j *judge) judgeNodes() {
 		j.since(WitnessSchema, marked || node.LastSession.Held, "node %q is held", node.ID)
 		j.judgeLastNames(node)
 		j.judgeLostServices(node)
+		j.judgeMarks(node)
 		if len(node.StaleLinks) > MaxFailures || len(node.StaleLinks) > 0 && !j.flows() {
 			j.say("node %q has %d links with stale routes under schema %d", node.ID, len(node.StaleLinks), j.meta.ActiveSchema)
 		}

@@ -181,7 +181,7 @@ func (l *loader) finish(outside bool) error {
 	}
 	l.tables.graph = l.tables.expand(l.applier.presentGroups())
 	l.tables.blocked = l.tables.allBlocked()
-	l.tables.graph = l.tables.graph.Avoiding(l.tables.blocked)
+	l.tables.graph = l.tables.graph.Avoiding(l.tables.blocked).Bypassing(l.tables.allBypassed())
 	l.tables.compileRules()
 	l.finishServices()
 	m := &l.tables.meta

@@ -68,6 +68,7 @@ func (a *applier) countNode(old, node *Node) {
 	count(&group.Present, present(old), present(node))
 	count(&group.Connected, isCandidate(old), isCandidate(node))
 	count(&group.Dialable, isDialable(old), isDialable(node))
+	count(&group.marked, isMarked(old), isMarked(node))
 	if group.Name != "" {
 		count(&a.present, wasPresent, group.Present > 0)
 	}
@@ -75,6 +76,7 @@ func (a *applier) countNode(old, node *Node) {
 	keepIf(node != nil, a.members, key)
 	keepIf(isCandidate(node), a.connected, key)
 	keepIf(group.Nodes > 0, a.groups, &group)
+	a.settleBypass(&group)
 	if isPresent := group.Present > 0; isPresent != wasPresent {
 		a.regroup(group.Name, isPresent)
 	} else if group.Dialable > 0 != wasDialable || a.flows() && group.Connected > 0 != wasConnected {

@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"slices"
 	"testing"
@@ -84,7 +85,15 @@ func (f *fleet) draw(t *rapid.T) *slimcppb.Command {
 func (f *fleet) drawMaintenance(t *rapid.T, group, id string) *slimcppb.Command {
 	link := f.drawLink(t)
 	end := rapid.SampledFrom([]string{link.SourceNode, link.EndpointNode, id}).Draw(t, "end")
+	var latest SessionName
+	var mark Aside
+	if node, ok := f.view().Node(end); ok {
+		session, _ := node.CommandSession()
+		latest, mark = cmp.Or(session.Name, node.LastSession.Name), node.Aside
+	}
+	state := slimcppb.AsideState(rapid.Int32Range(0, 4).Draw(t, "aside"))
 	return rapid.SampledFrom([]*slimcppb.Command{
+		stepAsideCommand(latest), setAsideCommand(end, latest, state, mark.Index),
 		drainCommand(end, true), moveCommand(end, link), drainCommand(link.SourceNode, true), moveCommand(link.SourceNode, link),
 		drainCommand(end, false), forgetNodeCommand(end), forgetGroupCommand(group), markCommand("cp-2", link.StatusMessage),
 		siblingFaultsCommand(id, 1), siblingFaultsCommand(end, 0),

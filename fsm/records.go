@@ -132,6 +132,10 @@ type Node struct {
 	SiblingFaults *SiblingFaults
 	// DrainedAt is when an operator drained the node; zero if it is not drained (protocol D7).
 	DrainedAt time.Time
+	// DrainedIndex orders the drains. It is 0 for one from before BypassSchema.
+	DrainedIndex uint64
+	// Aside is zero unless the node has stepped aside (protocol B2).
+	Aside Aside
 	// Releasing is the index at which the node last lost the use of a link whose names may move to a
 	// sibling. It is 0 once the siblings wait for the node no longer (protocol C16).
 	Releasing uint64
@@ -395,6 +399,8 @@ type Group struct {
 	Present   int // nodes that have not departed
 	Connected int // nodes with a session
 	Dialable  int // nodes that have not departed and have an external endpoint
+
+	marked int // nodes that have not departed, and are drained or have stepped aside
 }
 
 // UnlinkedGroup is a group of which some links have yet to be compared with the

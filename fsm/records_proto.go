@@ -77,6 +77,7 @@ func (n *Node) proto() *slimcppb.NodeRecord {
 		LastNameCount:    n.LastNames.Count,
 
 		LostServices: n.Lost.Services, ServicesLostUnixNanos: timeToProto(n.Lost.At),
+		DrainedIndex: n.DrainedIndex, AsideState: n.Aside.State, AsideIndex: n.Aside.Index,
 	}
 	for _, session := range n.Sessions {
 		record.Sessions = append(record.Sessions, &slimcppb.SessionRecord{
@@ -114,6 +115,9 @@ func nodeFromProto(record *slimcppb.NodeRecord) (*Node, error) {
 		Wait:       routeWaitFromProto(record.GetWait()),
 		LastNames:  LastNames{Services: record.GetLastServices(), Count: record.GetLastNameCount()},
 		Lost:       LostServices{Services: record.GetLostServices(), At: timeFromProto(record.GetServicesLostUnixNanos())},
+
+		DrainedIndex: record.GetDrainedIndex(),
+		Aside:        Aside{State: record.GetAsideState(), Index: record.GetAsideIndex()},
 	}
 	if node.ID != NodeID(node.Group, node.LocalID) {
 		return nil, fmt.Errorf("%w: node %s is not %s in group %s", ErrBadID, unicode15.Quote(node.ID), unicode15.Quote(node.LocalID), unicode15.Quote(node.Group))

@@ -251,6 +251,9 @@ func (a *applier) finalizeUpgrade(command *slimcppb.FinalizeUpgrade) Result {
 	if a.witnesses() != witnessed {
 		a.treesChanged() // services leave their dead ends
 	}
+	for group := range a.Groups() {
+		a.settleBypass(group)
+	}
 	a.changes.Fleet = true // The terms of sidecars depend on the schema.
 	a.addMembershipKey(command.GetMembershipKey())
 	return Result{}

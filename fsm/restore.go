@@ -219,8 +219,10 @@ func restored(file, present *tables, now time.Time) tables {
 	}
 	for node := range scan(file.nodes) {
 		node = withoutSessions(node, &t.meta)
+		node.Aside = Aside{} // Whether a hub is stopping is a matter of the present.
 		if newer, ok := present.Node(node.ID); ok {
 			node.LastSession.Held = newer.Held() // A sidecar may have come or gone since the file was saved.
+			node.Aside = newer.Aside
 		}
 		t.nodes.set(node)
 	}

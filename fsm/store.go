@@ -10,7 +10,10 @@ import (
 )
 
 // SchemaVersion is the newest schema of commands that this binary knows.
-const SchemaVersion = 7
+const SchemaVersion = 8
+
+// BypassSchema is the first in which paths lead around drained groups, and in which a node can step aside.
+const BypassSchema = 8
 
 // diagnosisSchema is the first in which the state knows the services that ended with their node,
 // when paths last changed, and that the predecessor of a link was never claimed.

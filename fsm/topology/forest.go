@@ -45,6 +45,7 @@ func (g *Graph) Forest(groups []string) *Forest {
 
 func (g *Graph) buildForest(groups []string) *Forest {
 	f := &Forest{hops: map[string][]Hop{}}
+	groups = g.bypassed.bestFirst(groups) // The members of a channel meet at the root.
 	var parts []part
 	for _, segment := range g.segmentsOf(groups...) {
 		var members []string
@@ -61,7 +62,7 @@ func (g *Graph) buildForest(groups []string) *Forest {
 			parts = append(parts, p)
 		}
 	}
-	f.addParts(parts, g.blocked)
+	f.addParts(parts, g.blocked, g.bypassed)
 	f.sortHops()
 	return f
 }
@@ -72,22 +73,17 @@ func (f *Forest) sortHops() {
 	}
 }
 
-// addParts adds the hops of all parts. The edges that are usable come first: a
-// blocked pair of one segment must not leave out a path of another one.
-func (f *Forest) addParts(parts []part, blocked Pairs) {
-	if len(parts) == 1 && blocked.Len() == 0 { // one tree has no cycle
+// addParts adds the hops of all parts. The edges that are usable come first, and among them those
+// that touch no bypassed group: neither may leave out a better path of another segment.
+func (f *Forest) addParts(parts []part, blocked Pairs, bypassed Bypassed) {
+	if len(parts) == 1 { // one tree has no cycle
 		f.addTree(parts[0])
 		return
 	}
 	joined := newUnion()
-	whole := make([]bool, len(parts))
-	for i, p := range parts {
-		whole[i] = joined.addAll(p.tree, func(a, b string) bool { return !blocked.Has(a, b) })
-	}
-	if blocked.Len() > 0 {
-		for i, p := range parts {
-			whole[i] = joined.addAll(p.tree, blocked.Has) && whole[i]
-		}
+	whole := slices.Repeat([]bool{true}, len(parts))
+	for _, e := range edgesBestFirst(parts, blocked, bypassed) {
+		whole[e.part] = joined.add(e.group, e.parent) && whole[e.part]
 	}
 	for i, p := range parts {
 		if whole[i] {
@@ -99,6 +95,40 @@ func (f *Forest) addParts(parts []part, blocked Pairs) {
 			f.addDetours(p, joined)
 		}
 	}
+}
+
+// treeEdge is an edge of one of several parts.
+type treeEdge struct {
+	part          int
+	group, parent string
+	bypass        Bypass // the worse one of its ends
+}
+
+// edgesBestFirst returns the edges of all parts. Those that are equally good are in order of their
+// parts, and breadth first. No path passes a root, so it does not matter whether that is bypassed.
+func edgesBestFirst(parts []part, blocked Pairs, bypassed Bypassed) []treeEdge {
+	var usable, unusable []treeEdge
+	for i, p := range parts {
+		for group := range p.tree.Reach() {
+			parent, ok := p.tree.Parent(group)
+			if !ok {
+				continue
+			}
+			e := treeEdge{part: i, group: group, parent: parent, bypass: bypassed[group]}
+			if above := bypassed[parent]; parent != p.members[0] && above.Compare(e.bypass) > 0 {
+				e.bypass = above
+			}
+			if blocked.Has(group, parent) {
+				unusable = append(unusable, e)
+			} else {
+				usable = append(usable, e)
+			}
+		}
+	}
+	if len(bypassed) > 0 {
+		slices.SortStableFunc(usable, func(a, b treeEdge) int { return a.bypass.Compare(b.bypass) })
+	}
+	return append(usable, unusable...)
 }
 
 // part is a tree of a segment with the announcing groups in it, the oldest
@@ -115,7 +145,7 @@ func (g *Graph) partOf(segment Segment, members []string) (part, []string) {
 	if g.keepsRoots && len(members) == 1 { // two members must not meet at a root that is cut off
 		usable = usableTowards(segment, g.blocked, members[0])
 	}
-	tree, ok := usableTree(segment.Graph, usable, members[0])
+	tree, ok := usableTree(segment.Graph, usable, members[0], g.bypassed)
 	if !ok {
 		return part{}, nil
 	}
@@ -245,18 +275,6 @@ func (u *union) root(group string) string {
 		}
 		group = parent
 	}
-}
-
-// addAll uses the edges of a tree that are wanted, breadth first, and reports
-// whether all of them are used.
-func (u *union) addAll(tree pathTree, wanted func(a, b string) bool) bool {
-	all := true
-	for group := range tree.Reach() {
-		if parent, ok := tree.Parent(group); ok && wanted(group, parent) && !u.add(group, parent) {
-			all = false
-		}
-	}
-	return all
 }
 
 // add reports whether the edge is used.

@@ -13,7 +13,7 @@ import (
 	"github.com/slim-cp/slim-cp/spt"
 )
 
-// drawGraph draws segments over a few groups, and some of their pairs as blocked.
+// drawGraph draws segments over a few groups, some of their pairs as blocked, and some groups as bypassed.
 func drawGraph(t *rapid.T) ([]string, *topology.Graph) {
 	var groups []string
 	for i := range rapid.IntRange(2, 8).Draw(t, "groups") {
@@ -43,7 +43,11 @@ func drawGraph(t *rapid.T) ([]string, *topology.Graph) {
 			t.Fatalf("the graphs differ at group %s", group)
 		}
 	}
-	return groups, graph
+	bypassed := topology.Bypassed{}
+	for since := range rapid.Uint64Range(0, 3).Draw(t, "bypassed") {
+		bypassed[one.Draw(t, "bypassed group")] = topology.Bypass{Degree: rapid.IntRange(1, 2).Draw(t, "degree"), Since: since}
+	}
+	return groups, graph.Bypassing(bypassed)
 }
 
 func joined(graph *spt.Graph, a, b string) bool {
@@ -109,7 +113,7 @@ func TestKeepsPathsIsNeverWrong(t *testing.T) {
 			}
 			segments = append(segments, topology.FromEdges(segment.Name, edges, groups))
 		}
-		without := topology.New(segments, graph.Blocked())
+		without := topology.New(segments, graph.Blocked()).Bypassing(graph.Bypassed())
 		announcing := rapid.SliceOfNDistinct(rapid.SampledFrom(groups), 1, 3, rapid.ID).Filter(func(drawn []string) bool {
 			return !slices.Contains(drawn, gone)
 		}).Draw(t, "announcing")

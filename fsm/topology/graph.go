@@ -32,6 +32,7 @@ type expansion struct {
 	groups     []string  // that are present, in order
 	templates  []*source // segments that have an instance for each group
 	keepsRoots bool      // see Options
+	bypassed   Bypassed
 	// ring is what HasRing returns, once that is known.
 	ring *atomic.Pointer[bool]
 }

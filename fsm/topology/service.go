@@ -107,6 +107,7 @@ func (g *Graph) buildLayout(service Service) *Layout {
 		if at := slices.Index(order, service.Root); at > 0 {
 			order = slices.Insert(slices.Delete(order, at, at+1), 0, service.Root)
 		}
+		order = g.bypassed.bestFirst(order)
 		layout.Root, chosen = order[0], g.choose(service, groups, g.share(order, sites, own))
 	}
 	// A channel needs every route of its groups.

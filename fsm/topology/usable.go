@@ -82,13 +82,14 @@ type pathTree interface {
 // joins with it. Groups between which a path without blocked pairs exists are
 // joined by such a path; a blocked pair is in the tree only where the configured
 // tree leads over it to groups that nothing else joins, so that they have a
-// route that can be explained and that works as soon as the pair does.
-func usableTree(graph, usable *spt.Graph, root string) (pathTree, bool) {
+// route that can be explained and that works as soon as the pair does. Within these
+// rules, paths lead around bypassed groups.
+func usableTree(graph, usable *spt.Graph, root string, bypassed Bypassed) (pathTree, bool) {
 	configured, ok := graph.Tree(root)
-	if !ok || usable == graph {
+	if !ok || usable == graph && !bypassed.inside(configured) {
 		return configured, ok
 	}
-	t := &joinedTree{parents: map[string]string{}}
+	t := &joinedTree{parents: map[string]string{}, bypassed: bypassed}
 	t.join(usable, root, "")
 	for group := range configured.Reach() {
 		if !t.Reached(group) {
@@ -101,8 +102,9 @@ func usableTree(graph, usable *spt.Graph, root string) (pathTree, bool) {
 
 // joinedTree is made of shortest path trees of parts without blocked pairs.
 type joinedTree struct {
-	parents map[string]string // of every group; empty for the root
-	order   []string
+	parents  map[string]string // of every group; empty for the root
+	order    []string
+	bypassed Bypassed
 }
 
 // join adds the part in which a group is, below a parent in another one.
@@ -112,6 +114,10 @@ func (t *joinedTree) join(usable *spt.Graph, entry, parent string) {
 		return
 	}
 	tree, _ := usable.Tree(entry) // A group with edges is in the graph.
+	if t.bypassed.inside(tree) {
+		t.growAround(usable, tree)
+		return
+	}
 	for group := range tree.Reach() {
 		if above, ok := tree.Parent(group); ok {
 			t.add(group, above)

@@ -76,6 +76,7 @@ const (
 	Reason_REASON_PEER_MISSING         Reason = 65 // a ping has found that two nodes of a group are not connected
 	Reason_REASON_HOSTS_OVERLAP        Reason = 66 // two neighbours of a site have equal or nested hosts, so one could pose as the other
 	Reason_REASON_CALLER_CERTIFICATE   Reason = 67 // the certificate of who asks, or the CA that it trusts, expires soon; the command adds this itself
+	Reason_REASON_NODE_ASIDE           Reason = 78 // routes lead around a connected hub, which stops, returns or cannot be reached
 	Reason_REASON_SIDECAR_CANNOT_WRITE Reason = 68 // a sidecar cannot write one of its files
 )
 
@@ -131,6 +132,7 @@ var (
 		65: "REASON_PEER_MISSING",
 		66: "REASON_HOSTS_OVERLAP",
 		67: "REASON_CALLER_CERTIFICATE",
+		78: "REASON_NODE_ASIDE",
 		68: "REASON_SIDECAR_CANNOT_WRITE",
 	}
 	Reason_value = map[string]int32{
@@ -183,6 +185,7 @@ var (
 		"REASON_PEER_MISSING":         65,
 		"REASON_HOSTS_OVERLAP":        66,
 		"REASON_CALLER_CERTIFICATE":   67,
+		"REASON_NODE_ASIDE":           78,
 		"REASON_SIDECAR_CANNOT_WRITE": 68,
 	}
 )
@@ -3832,7 +3835,7 @@ const file_proto_slimcp_v1_cluster_proto_rawDesc = "" +
 	"\x04info\x18\x01 \x01(\v2\x17.slimcp.v1.SnapshotInfoR\x04info\"\x14\n" +
 	"\x12ListChangesRequest\"H\n" +
 	"\x13ListChangesResponse\x121\n" +
-	"\achanges\x18\x01 \x03(\v2\x17.slimcp.v1.ChangeRecordR\achanges*\xd5\n" +
+	"\achanges\x18\x01 \x03(\v2\x17.slimcp.v1.ChangeRecordR\achanges*\xec\n" +
 	"\n" +
 	"\x06Reason\x12\x16\n" +
 	"\x12REASON_UNSPECIFIED\x10\x00\x12\x1c\n" +
@@ -3884,7 +3887,8 @@ const file_proto_slimcp_v1_cluster_proto_rawDesc = "" +
 	"\x13REASON_SERVICE_LOST\x10@\x12\x17\n" +
 	"\x13REASON_PEER_MISSING\x10A\x12\x18\n" +
 	"\x14REASON_HOSTS_OVERLAP\x10B\x12\x1d\n" +
-	"\x19REASON_CALLER_CERTIFICATE\x10C\x12\x1f\n" +
+	"\x19REASON_CALLER_CERTIFICATE\x10C\x12\x15\n" +
+	"\x11REASON_NODE_ASIDE\x10N\x12\x1f\n" +
 	"\x1bREASON_SIDECAR_CANNOT_WRITE\x10D*\x9c\x01\n" +
 	"\vSubjectKind\x12\x16\n" +
 	"\x12SUBJECT_KIND_FLEET\x10\x00\x12\x16\n" +

@@ -126,6 +126,8 @@ type Command struct {
 	//	*Command_ForgetNode
 	//	*Command_ForgetGroup
 	//	*Command_MarkReplica
+	//	*Command_StepAside
+	//	*Command_SetAside
 	//	*Command_SetSiblingFaults
 	//	*Command_Released
 	//	*Command_HoldSession
@@ -588,6 +590,24 @@ func (x *Command) GetMarkReplica() *MarkReplica {
 	return nil
 }
 
+func (x *Command) GetStepAside() *StepAside {
+	if x != nil {
+		if x, ok := x.Payload.(*Command_StepAside); ok {
+			return x.StepAside
+		}
+	}
+	return nil
+}
+
+func (x *Command) GetSetAside() *SetAside {
+	if x != nil {
+		if x, ok := x.Payload.(*Command_SetAside); ok {
+			return x.SetAside
+		}
+	}
+	return nil
+}
+
 func (x *Command) GetSetSiblingFaults() *SetSiblingFaults {
 	if x != nil {
 		if x, ok := x.Payload.(*Command_SetSiblingFaults); ok {
@@ -851,6 +871,14 @@ type Command_MarkReplica struct {
 	MarkReplica *MarkReplica `protobuf:"bytes,64,opt,name=mark_replica,json=markReplica,proto3,oneof"`
 }
 
+type Command_StepAside struct {
+	StepAside *StepAside `protobuf:"bytes,67,opt,name=step_aside,json=stepAside,proto3,oneof"`
+}
+
+type Command_SetAside struct {
+	SetAside *SetAside `protobuf:"bytes,68,opt,name=set_aside,json=setAside,proto3,oneof"`
+}
+
 type Command_SetSiblingFaults struct {
 	SetSiblingFaults *SetSiblingFaults `protobuf:"bytes,75,opt,name=set_sibling_faults,json=setSiblingFaults,proto3,oneof"`
 }
@@ -974,6 +1002,10 @@ func (*Command_ForgetNode) isCommand_Payload() {}
 func (*Command_ForgetGroup) isCommand_Payload() {}
 
 func (*Command_MarkReplica) isCommand_Payload() {}
+
+func (*Command_StepAside) isCommand_Payload() {}
+
+func (*Command_SetAside) isCommand_Payload() {}
 
 func (*Command_SetSiblingFaults) isCommand_Payload() {}
 
@@ -1591,6 +1623,121 @@ func (x *DrainNode) GetDrained() bool {
 	return false
 }
 
+// StepAside marks the node of a session as about to stop (protocol B2). Schema 8.
+type StepAside struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Session       *SessionName           `protobuf:"bytes,1,opt,name=session,proto3" json:"session,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StepAside) Reset() {
+	*x = StepAside{}
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StepAside) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StepAside) ProtoMessage() {}
+
+func (x *StepAside) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StepAside.ProtoReflect.Descriptor instead.
+func (*StepAside) Descriptor() ([]byte, []int) {
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *StepAside) GetSession() *SessionName {
+	if x != nil {
+		return x.Session
+	}
+	return nil
+}
+
+// SetAside changes or clears the mark that leads routes around a node (protocol B3, B4). It has no
+// effect if the node has a newer session, or if its mark has changed. Schema 8.
+type SetAside struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	NodeId        string                 `protobuf:"bytes,1,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
+	Session       *SessionName           `protobuf:"bytes,2,opt,name=session,proto3" json:"session,omitempty"`
+	State         AsideState             `protobuf:"varint,3,opt,name=state,proto3,enum=slimcp.v1.AsideState" json:"state,omitempty"`
+	Replaces      uint64                 `protobuf:"varint,4,opt,name=replaces,proto3" json:"replaces,omitempty"` // the index of the mark as seen when decided; 0: there was none
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SetAside) Reset() {
+	*x = SetAside{}
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SetAside) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SetAside) ProtoMessage() {}
+
+func (x *SetAside) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SetAside.ProtoReflect.Descriptor instead.
+func (*SetAside) Descriptor() ([]byte, []int) {
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *SetAside) GetNodeId() string {
+	if x != nil {
+		return x.NodeId
+	}
+	return ""
+}
+
+func (x *SetAside) GetSession() *SessionName {
+	if x != nil {
+		return x.Session
+	}
+	return nil
+}
+
+func (x *SetAside) GetState() AsideState {
+	if x != nil {
+		return x.State
+	}
+	return AsideState_ASIDE_STATE_UNSPECIFIED
+}
+
+func (x *SetAside) GetReplaces() uint64 {
+	if x != nil {
+		return x.Replaces
+	}
+	return 0
+}
+
 // MoveLink replaces a link of a drained node by one of a sibling (protocol D7). Schema 5.
 type MoveLink struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1603,7 +1750,7 @@ type MoveLink struct {
 
 func (x *MoveLink) Reset() {
 	*x = MoveLink{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[11]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1615,7 +1762,7 @@ func (x *MoveLink) String() string {
 func (*MoveLink) ProtoMessage() {}
 
 func (x *MoveLink) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[11]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1628,7 +1775,7 @@ func (x *MoveLink) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MoveLink.ProtoReflect.Descriptor instead.
 func (*MoveLink) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{11}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *MoveLink) GetNodeId() string {
@@ -1663,7 +1810,7 @@ type SetSiblingFaults struct {
 
 func (x *SetSiblingFaults) Reset() {
 	*x = SetSiblingFaults{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[12]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1675,7 +1822,7 @@ func (x *SetSiblingFaults) String() string {
 func (*SetSiblingFaults) ProtoMessage() {}
 
 func (x *SetSiblingFaults) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[12]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1688,7 +1835,7 @@ func (x *SetSiblingFaults) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetSiblingFaults.ProtoReflect.Descriptor instead.
 func (*SetSiblingFaults) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{12}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *SetSiblingFaults) GetNodeId() string {
@@ -1715,7 +1862,7 @@ type ForgetNode struct {
 
 func (x *ForgetNode) Reset() {
 	*x = ForgetNode{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[13]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1727,7 +1874,7 @@ func (x *ForgetNode) String() string {
 func (*ForgetNode) ProtoMessage() {}
 
 func (x *ForgetNode) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[13]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1740,7 +1887,7 @@ func (x *ForgetNode) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetNode.ProtoReflect.Descriptor instead.
 func (*ForgetNode) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{13}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *ForgetNode) GetNodeId() string {
@@ -1761,7 +1908,7 @@ type ForgetGroup struct {
 
 func (x *ForgetGroup) Reset() {
 	*x = ForgetGroup{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[14]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1773,7 +1920,7 @@ func (x *ForgetGroup) String() string {
 func (*ForgetGroup) ProtoMessage() {}
 
 func (x *ForgetGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[14]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1786,7 +1933,7 @@ func (x *ForgetGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ForgetGroup.ProtoReflect.Descriptor instead.
 func (*ForgetGroup) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{14}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ForgetGroup) GetGroup() string {
@@ -1807,7 +1954,7 @@ type MarkReplica struct {
 
 func (x *MarkReplica) Reset() {
 	*x = MarkReplica{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[15]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1819,7 +1966,7 @@ func (x *MarkReplica) String() string {
 func (*MarkReplica) ProtoMessage() {}
 
 func (x *MarkReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[15]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1832,7 +1979,7 @@ func (x *MarkReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MarkReplica.ProtoReflect.Descriptor instead.
 func (*MarkReplica) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{15}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *MarkReplica) GetReplicaId() string {
@@ -1859,7 +2006,7 @@ type NodeLeft struct {
 
 func (x *NodeLeft) Reset() {
 	*x = NodeLeft{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[16]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1871,7 +2018,7 @@ func (x *NodeLeft) String() string {
 func (*NodeLeft) ProtoMessage() {}
 
 func (x *NodeLeft) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[16]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1884,7 +2031,7 @@ func (x *NodeLeft) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeLeft.ProtoReflect.Descriptor instead.
 func (*NodeLeft) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{16}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *NodeLeft) GetNodeId() string {
@@ -1906,7 +2053,7 @@ type Announce struct {
 
 func (x *Announce) Reset() {
 	*x = Announce{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[17]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1918,7 +2065,7 @@ func (x *Announce) String() string {
 func (*Announce) ProtoMessage() {}
 
 func (x *Announce) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[17]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1931,7 +2078,7 @@ func (x *Announce) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Announce.ProtoReflect.Descriptor instead.
 func (*Announce) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{17}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Announce) GetSession() *SessionName {
@@ -1970,7 +2117,7 @@ type NameChange struct {
 
 func (x *NameChange) Reset() {
 	*x = NameChange{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[18]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1982,7 +2129,7 @@ func (x *NameChange) String() string {
 func (*NameChange) ProtoMessage() {}
 
 func (x *NameChange) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[18]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1995,7 +2142,7 @@ func (x *NameChange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NameChange.ProtoReflect.Descriptor instead.
 func (*NameChange) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{18}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *NameChange) GetName() *Name {
@@ -2040,7 +2187,7 @@ type ClaimLink struct {
 
 func (x *ClaimLink) Reset() {
 	*x = ClaimLink{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[19]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2052,7 +2199,7 @@ func (x *ClaimLink) String() string {
 func (*ClaimLink) ProtoMessage() {}
 
 func (x *ClaimLink) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[19]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2065,7 +2212,7 @@ func (x *ClaimLink) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClaimLink.ProtoReflect.Descriptor instead.
 func (*ClaimLink) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{19}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *ClaimLink) GetSession() *SessionName {
@@ -2121,7 +2268,7 @@ type NodeReconciled struct {
 
 func (x *NodeReconciled) Reset() {
 	*x = NodeReconciled{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[20]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2133,7 +2280,7 @@ func (x *NodeReconciled) String() string {
 func (*NodeReconciled) ProtoMessage() {}
 
 func (x *NodeReconciled) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[20]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2146,7 +2293,7 @@ func (x *NodeReconciled) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NodeReconciled.ProtoReflect.Descriptor instead.
 func (*NodeReconciled) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{20}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *NodeReconciled) GetNodeId() string {
@@ -2224,7 +2371,7 @@ type Released struct {
 
 func (x *Released) Reset() {
 	*x = Released{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[21]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2236,7 +2383,7 @@ func (x *Released) String() string {
 func (*Released) ProtoMessage() {}
 
 func (x *Released) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[21]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2249,7 +2396,7 @@ func (x *Released) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Released.ProtoReflect.Descriptor instead.
 func (*Released) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{21}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Released) GetNodeId() string {
@@ -2278,7 +2425,7 @@ type LinkAck struct {
 
 func (x *LinkAck) Reset() {
 	*x = LinkAck{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[22]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2290,7 +2437,7 @@ func (x *LinkAck) String() string {
 func (*LinkAck) ProtoMessage() {}
 
 func (x *LinkAck) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[22]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2303,7 +2450,7 @@ func (x *LinkAck) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LinkAck.ProtoReflect.Descriptor instead.
 func (*LinkAck) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{22}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *LinkAck) GetLinkId() string {
@@ -2346,7 +2493,7 @@ type RouteFailure struct {
 
 func (x *RouteFailure) Reset() {
 	*x = RouteFailure{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[23]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2358,7 +2505,7 @@ func (x *RouteFailure) String() string {
 func (*RouteFailure) ProtoMessage() {}
 
 func (x *RouteFailure) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[23]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2371,7 +2518,7 @@ func (x *RouteFailure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RouteFailure.ProtoReflect.Descriptor instead.
 func (*RouteFailure) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{23}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *RouteFailure) GetName() *Name {
@@ -2421,7 +2568,7 @@ type Observed struct {
 
 func (x *Observed) Reset() {
 	*x = Observed{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[24]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2433,7 +2580,7 @@ func (x *Observed) String() string {
 func (*Observed) ProtoMessage() {}
 
 func (x *Observed) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[24]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2446,7 +2593,7 @@ func (x *Observed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Observed.ProtoReflect.Descriptor instead.
 func (*Observed) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{24}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Observed) GetNodeId() string {
@@ -2514,7 +2661,7 @@ type Audit struct {
 
 func (x *Audit) Reset() {
 	*x = Audit{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[25]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2526,7 +2673,7 @@ func (x *Audit) String() string {
 func (*Audit) ProtoMessage() {}
 
 func (x *Audit) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[25]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2539,7 +2686,7 @@ func (x *Audit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Audit.ProtoReflect.Descriptor instead.
 func (*Audit) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{25}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Audit) GetAsked() uint64 {
@@ -2586,7 +2733,7 @@ type LinkObservation struct {
 
 func (x *LinkObservation) Reset() {
 	*x = LinkObservation{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[26]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2598,7 +2745,7 @@ func (x *LinkObservation) String() string {
 func (*LinkObservation) ProtoMessage() {}
 
 func (x *LinkObservation) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[26]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2611,7 +2758,7 @@ func (x *LinkObservation) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LinkObservation.ProtoReflect.Descriptor instead.
 func (*LinkObservation) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{26}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *LinkObservation) GetLinkId() string {
@@ -2691,7 +2838,7 @@ type ReplaceLink struct {
 
 func (x *ReplaceLink) Reset() {
 	*x = ReplaceLink{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[27]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2703,7 +2850,7 @@ func (x *ReplaceLink) String() string {
 func (*ReplaceLink) ProtoMessage() {}
 
 func (x *ReplaceLink) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[27]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2716,7 +2863,7 @@ func (x *ReplaceLink) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReplaceLink.ProtoReflect.Descriptor instead.
 func (*ReplaceLink) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{27}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ReplaceLink) GetLinkId() string {
@@ -2779,7 +2926,7 @@ type PurgeTombstones struct {
 
 func (x *PurgeTombstones) Reset() {
 	*x = PurgeTombstones{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[28]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2791,7 +2938,7 @@ func (x *PurgeTombstones) String() string {
 func (*PurgeTombstones) ProtoMessage() {}
 
 func (x *PurgeTombstones) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[28]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2804,7 +2951,7 @@ func (x *PurgeTombstones) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PurgeTombstones.ProtoReflect.Descriptor instead.
 func (*PurgeTombstones) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{28}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *PurgeTombstones) GetKeys() []*TombstoneKey {
@@ -2832,7 +2979,7 @@ type TombstoneKey struct {
 
 func (x *TombstoneKey) Reset() {
 	*x = TombstoneKey{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[29]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2844,7 +2991,7 @@ func (x *TombstoneKey) String() string {
 func (*TombstoneKey) ProtoMessage() {}
 
 func (x *TombstoneKey) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[29]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2857,7 +3004,7 @@ func (x *TombstoneKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TombstoneKey.ProtoReflect.Descriptor instead.
 func (*TombstoneKey) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{29}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *TombstoneKey) GetName() *Name {
@@ -2894,7 +3041,7 @@ type LeaderStarted struct {
 
 func (x *LeaderStarted) Reset() {
 	*x = LeaderStarted{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[30]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2906,7 +3053,7 @@ func (x *LeaderStarted) String() string {
 func (*LeaderStarted) ProtoMessage() {}
 
 func (x *LeaderStarted) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[30]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2919,7 +3066,7 @@ func (x *LeaderStarted) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaderStarted.ProtoReflect.Descriptor instead.
 func (*LeaderStarted) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{30}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *LeaderStarted) GetTerm() uint64 {
@@ -2961,7 +3108,7 @@ type SetFleetConfig struct {
 
 func (x *SetFleetConfig) Reset() {
 	*x = SetFleetConfig{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[31]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2973,7 +3120,7 @@ func (x *SetFleetConfig) String() string {
 func (*SetFleetConfig) ProtoMessage() {}
 
 func (x *SetFleetConfig) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[31]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2986,7 +3133,7 @@ func (x *SetFleetConfig) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetFleetConfig.ProtoReflect.Descriptor instead.
 func (*SetFleetConfig) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{31}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *SetFleetConfig) GetConfig() *FleetConfig {
@@ -3037,7 +3184,7 @@ type InitCluster struct {
 
 func (x *InitCluster) Reset() {
 	*x = InitCluster{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[32]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3049,7 +3196,7 @@ func (x *InitCluster) String() string {
 func (*InitCluster) ProtoMessage() {}
 
 func (x *InitCluster) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[32]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3062,7 +3209,7 @@ func (x *InitCluster) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InitCluster.ProtoReflect.Descriptor instead.
 func (*InitCluster) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{32}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *InitCluster) GetClusterId() string {
@@ -3096,7 +3243,7 @@ type AddSegment struct {
 
 func (x *AddSegment) Reset() {
 	*x = AddSegment{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[33]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3108,7 +3255,7 @@ func (x *AddSegment) String() string {
 func (*AddSegment) ProtoMessage() {}
 
 func (x *AddSegment) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[33]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3121,7 +3268,7 @@ func (x *AddSegment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddSegment.ProtoReflect.Descriptor instead.
 func (*AddSegment) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{33}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *AddSegment) GetName() string {
@@ -3140,7 +3287,7 @@ type RemoveSegment struct {
 
 func (x *RemoveSegment) Reset() {
 	*x = RemoveSegment{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[34]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3152,7 +3299,7 @@ func (x *RemoveSegment) String() string {
 func (*RemoveSegment) ProtoMessage() {}
 
 func (x *RemoveSegment) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[34]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3165,7 +3312,7 @@ func (x *RemoveSegment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveSegment.ProtoReflect.Descriptor instead.
 func (*RemoveSegment) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{34}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *RemoveSegment) GetName() string {
@@ -3187,7 +3334,7 @@ type AddEdge struct {
 
 func (x *AddEdge) Reset() {
 	*x = AddEdge{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[35]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3199,7 +3346,7 @@ func (x *AddEdge) String() string {
 func (*AddEdge) ProtoMessage() {}
 
 func (x *AddEdge) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[35]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3212,7 +3359,7 @@ func (x *AddEdge) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddEdge.ProtoReflect.Descriptor instead.
 func (*AddEdge) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{35}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *AddEdge) GetSegment() string {
@@ -3247,7 +3394,7 @@ type RemoveEdge struct {
 
 func (x *RemoveEdge) Reset() {
 	*x = RemoveEdge{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[36]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3259,7 +3406,7 @@ func (x *RemoveEdge) String() string {
 func (*RemoveEdge) ProtoMessage() {}
 
 func (x *RemoveEdge) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[36]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3272,7 +3419,7 @@ func (x *RemoveEdge) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveEdge.ProtoReflect.Descriptor instead.
 func (*RemoveEdge) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{36}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *RemoveEdge) GetSegment() string {
@@ -3308,7 +3455,7 @@ type AddGroup struct {
 
 func (x *AddGroup) Reset() {
 	*x = AddGroup{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[37]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3320,7 +3467,7 @@ func (x *AddGroup) String() string {
 func (*AddGroup) ProtoMessage() {}
 
 func (x *AddGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[37]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3333,7 +3480,7 @@ func (x *AddGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddGroup.ProtoReflect.Descriptor instead.
 func (*AddGroup) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{37}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *AddGroup) GetSecret() *GroupSecret {
@@ -3368,7 +3515,7 @@ type RemoveGroup struct {
 
 func (x *RemoveGroup) Reset() {
 	*x = RemoveGroup{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[38]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3380,7 +3527,7 @@ func (x *RemoveGroup) String() string {
 func (*RemoveGroup) ProtoMessage() {}
 
 func (x *RemoveGroup) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[38]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3393,7 +3540,7 @@ func (x *RemoveGroup) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveGroup.ProtoReflect.Descriptor instead.
 func (*RemoveGroup) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{38}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *RemoveGroup) GetGroup() string {
@@ -3421,7 +3568,7 @@ type Evict struct {
 
 func (x *Evict) Reset() {
 	*x = Evict{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[39]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3433,7 +3580,7 @@ func (x *Evict) String() string {
 func (*Evict) ProtoMessage() {}
 
 func (x *Evict) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[39]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3446,7 +3593,7 @@ func (x *Evict) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Evict.ProtoReflect.Descriptor instead.
 func (*Evict) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{39}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *Evict) GetGroup() string {
@@ -3474,7 +3621,7 @@ type Allow struct {
 
 func (x *Allow) Reset() {
 	*x = Allow{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[40]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3486,7 +3633,7 @@ func (x *Allow) String() string {
 func (*Allow) ProtoMessage() {}
 
 func (x *Allow) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[40]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3499,7 +3646,7 @@ func (x *Allow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Allow.ProtoReflect.Descriptor instead.
 func (*Allow) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{40}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *Allow) GetGroup() string {
@@ -3529,7 +3676,7 @@ type Invite struct {
 
 func (x *Invite) Reset() {
 	*x = Invite{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[41]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3541,7 +3688,7 @@ func (x *Invite) String() string {
 func (*Invite) ProtoMessage() {}
 
 func (x *Invite) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[41]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3554,7 +3701,7 @@ func (x *Invite) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Invite.ProtoReflect.Descriptor instead.
 func (*Invite) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{41}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *Invite) GetGroup() string {
@@ -3595,7 +3742,7 @@ type Revoke struct {
 
 func (x *Revoke) Reset() {
 	*x = Revoke{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[42]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3607,7 +3754,7 @@ func (x *Revoke) String() string {
 func (*Revoke) ProtoMessage() {}
 
 func (x *Revoke) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[42]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3620,7 +3767,7 @@ func (x *Revoke) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Revoke.ProtoReflect.Descriptor instead.
 func (*Revoke) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{42}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *Revoke) GetId() string {
@@ -3641,7 +3788,7 @@ type Redeem struct {
 
 func (x *Redeem) Reset() {
 	*x = Redeem{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[43]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3653,7 +3800,7 @@ func (x *Redeem) String() string {
 func (*Redeem) ProtoMessage() {}
 
 func (x *Redeem) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[43]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3666,7 +3813,7 @@ func (x *Redeem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Redeem.ProtoReflect.Descriptor instead.
 func (*Redeem) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{43}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *Redeem) GetCodeHash() []byte {
@@ -3693,7 +3840,7 @@ type NoteLockouts struct {
 
 func (x *NoteLockouts) Reset() {
 	*x = NoteLockouts{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[44]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3705,7 +3852,7 @@ func (x *NoteLockouts) String() string {
 func (*NoteLockouts) ProtoMessage() {}
 
 func (x *NoteLockouts) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[44]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3718,7 +3865,7 @@ func (x *NoteLockouts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NoteLockouts.ProtoReflect.Descriptor instead.
 func (*NoteLockouts) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{44}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *NoteLockouts) GetLockouts() []*Lockout {
@@ -3738,7 +3885,7 @@ type ExpireNodes struct {
 
 func (x *ExpireNodes) Reset() {
 	*x = ExpireNodes{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[45]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3750,7 +3897,7 @@ func (x *ExpireNodes) String() string {
 func (*ExpireNodes) ProtoMessage() {}
 
 func (x *ExpireNodes) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[45]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3763,7 +3910,7 @@ func (x *ExpireNodes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ExpireNodes.ProtoReflect.Descriptor instead.
 func (*ExpireNodes) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{45}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *ExpireNodes) GetNodeIds() []string {
@@ -3795,7 +3942,7 @@ type RecordReplica struct {
 
 func (x *RecordReplica) Reset() {
 	*x = RecordReplica{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[46]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3807,7 +3954,7 @@ func (x *RecordReplica) String() string {
 func (*RecordReplica) ProtoMessage() {}
 
 func (x *RecordReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[46]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3820,7 +3967,7 @@ func (x *RecordReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecordReplica.ProtoReflect.Descriptor instead.
 func (*RecordReplica) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{46}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *RecordReplica) GetReplicaId() string {
@@ -3897,7 +4044,7 @@ type RemoveReplica struct {
 
 func (x *RemoveReplica) Reset() {
 	*x = RemoveReplica{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[47]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3909,7 +4056,7 @@ func (x *RemoveReplica) String() string {
 func (*RemoveReplica) ProtoMessage() {}
 
 func (x *RemoveReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[47]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3922,7 +4069,7 @@ func (x *RemoveReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveReplica.ProtoReflect.Descriptor instead.
 func (*RemoveReplica) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{47}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *RemoveReplica) GetReplicaId() string {
@@ -3949,7 +4096,7 @@ type AllowReplica struct {
 
 func (x *AllowReplica) Reset() {
 	*x = AllowReplica{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[48]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3961,7 +4108,7 @@ func (x *AllowReplica) String() string {
 func (*AllowReplica) ProtoMessage() {}
 
 func (x *AllowReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[48]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3974,7 +4121,7 @@ func (x *AllowReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AllowReplica.ProtoReflect.Descriptor instead.
 func (*AllowReplica) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{48}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *AllowReplica) GetName() string {
@@ -3994,7 +4141,7 @@ type EncryptSecrets struct {
 
 func (x *EncryptSecrets) Reset() {
 	*x = EncryptSecrets{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[49]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4006,7 +4153,7 @@ func (x *EncryptSecrets) String() string {
 func (*EncryptSecrets) ProtoMessage() {}
 
 func (x *EncryptSecrets) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[49]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4019,7 +4166,7 @@ func (x *EncryptSecrets) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EncryptSecrets.ProtoReflect.Descriptor instead.
 func (*EncryptSecrets) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{49}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *EncryptSecrets) GetSecrets() []*EncryptedSecret {
@@ -4041,7 +4188,7 @@ type EncryptedSecret struct {
 
 func (x *EncryptedSecret) Reset() {
 	*x = EncryptedSecret{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[50]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4053,7 +4200,7 @@ func (x *EncryptedSecret) String() string {
 func (*EncryptedSecret) ProtoMessage() {}
 
 func (x *EncryptedSecret) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[50]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4066,7 +4213,7 @@ func (x *EncryptedSecret) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EncryptedSecret.ProtoReflect.Descriptor instead.
 func (*EncryptedSecret) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{50}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *EncryptedSecret) GetSecret() *GroupSecret {
@@ -4101,7 +4248,7 @@ type FinalizeUpgrade struct {
 
 func (x *FinalizeUpgrade) Reset() {
 	*x = FinalizeUpgrade{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[51]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4113,7 +4260,7 @@ func (x *FinalizeUpgrade) String() string {
 func (*FinalizeUpgrade) ProtoMessage() {}
 
 func (x *FinalizeUpgrade) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[51]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4126,7 +4273,7 @@ func (x *FinalizeUpgrade) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinalizeUpgrade.ProtoReflect.Descriptor instead.
 func (*FinalizeUpgrade) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{51}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *FinalizeUpgrade) GetSchema() uint32 {
@@ -4153,7 +4300,7 @@ type Checkpoint struct {
 
 func (x *Checkpoint) Reset() {
 	*x = Checkpoint{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[52]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4165,7 +4312,7 @@ func (x *Checkpoint) String() string {
 func (*Checkpoint) ProtoMessage() {}
 
 func (x *Checkpoint) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[52]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4178,7 +4325,7 @@ func (x *Checkpoint) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Checkpoint.ProtoReflect.Descriptor instead.
 func (*Checkpoint) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{52}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{54}
 }
 
 // HoldReplica notes whether an operator keeps a replica from voting, so that
@@ -4193,7 +4340,7 @@ type HoldReplica struct {
 
 func (x *HoldReplica) Reset() {
 	*x = HoldReplica{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[53]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4205,7 +4352,7 @@ func (x *HoldReplica) String() string {
 func (*HoldReplica) ProtoMessage() {}
 
 func (x *HoldReplica) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[53]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4218,7 +4365,7 @@ func (x *HoldReplica) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldReplica.ProtoReflect.Descriptor instead.
 func (*HoldReplica) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{53}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *HoldReplica) GetReplicaId() string {
@@ -4250,7 +4397,7 @@ type Probe struct {
 
 func (x *Probe) Reset() {
 	*x = Probe{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[54]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4262,7 +4409,7 @@ func (x *Probe) String() string {
 func (*Probe) ProtoMessage() {}
 
 func (x *Probe) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[54]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4275,7 +4422,7 @@ func (x *Probe) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Probe.ProtoReflect.Descriptor instead.
 func (*Probe) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{54}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *Probe) GetConfirmed() []*ConfirmedIndex {
@@ -4303,7 +4450,7 @@ type SetClockBack struct {
 
 func (x *SetClockBack) Reset() {
 	*x = SetClockBack{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[55]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4315,7 +4462,7 @@ func (x *SetClockBack) String() string {
 func (*SetClockBack) ProtoMessage() {}
 
 func (x *SetClockBack) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[55]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4328,7 +4475,7 @@ func (x *SetClockBack) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetClockBack.ProtoReflect.Descriptor instead.
 func (*SetClockBack) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{55}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *SetClockBack) GetPosition() uint64 {
@@ -4348,7 +4495,7 @@ type MakeLinks struct {
 
 func (x *MakeLinks) Reset() {
 	*x = MakeLinks{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[56]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4360,7 +4507,7 @@ func (x *MakeLinks) String() string {
 func (*MakeLinks) ProtoMessage() {}
 
 func (x *MakeLinks) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[56]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4373,7 +4520,7 @@ func (x *MakeLinks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MakeLinks.ProtoReflect.Descriptor instead.
 func (*MakeLinks) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{56}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{58}
 }
 
 // Note has no effect but that its caller is in the history: of a change that no command
@@ -4386,7 +4533,7 @@ type Note struct {
 
 func (x *Note) Reset() {
 	*x = Note{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[57]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4398,7 +4545,7 @@ func (x *Note) String() string {
 func (*Note) ProtoMessage() {}
 
 func (x *Note) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[57]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4411,7 +4558,7 @@ func (x *Note) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Note.ProtoReflect.Descriptor instead.
 func (*Note) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{57}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{59}
 }
 
 // ConfirmedIndex is how far a replica's log reached.
@@ -4425,7 +4572,7 @@ type ConfirmedIndex struct {
 
 func (x *ConfirmedIndex) Reset() {
 	*x = ConfirmedIndex{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[58]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4437,7 +4584,7 @@ func (x *ConfirmedIndex) String() string {
 func (*ConfirmedIndex) ProtoMessage() {}
 
 func (x *ConfirmedIndex) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[58]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4450,7 +4597,7 @@ func (x *ConfirmedIndex) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConfirmedIndex.ProtoReflect.Descriptor instead.
 func (*ConfirmedIndex) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{58}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *ConfirmedIndex) GetReplicaId() string {
@@ -4481,7 +4628,7 @@ type ImportDatabase struct {
 
 func (x *ImportDatabase) Reset() {
 	*x = ImportDatabase{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[59]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4493,7 +4640,7 @@ func (x *ImportDatabase) String() string {
 func (*ImportDatabase) ProtoMessage() {}
 
 func (x *ImportDatabase) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[59]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4506,7 +4653,7 @@ func (x *ImportDatabase) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportDatabase.ProtoReflect.Descriptor instead.
 func (*ImportDatabase) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{59}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *ImportDatabase) GetSha256() string {
@@ -4549,7 +4696,7 @@ type ImportedSegment struct {
 
 func (x *ImportedSegment) Reset() {
 	*x = ImportedSegment{}
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[60]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4561,7 +4708,7 @@ func (x *ImportedSegment) String() string {
 func (*ImportedSegment) ProtoMessage() {}
 
 func (x *ImportedSegment) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[60]
+	mi := &file_proto_slimcp_v1_entry_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4574,7 +4721,7 @@ func (x *ImportedSegment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportedSegment.ProtoReflect.Descriptor instead.
 func (*ImportedSegment) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{60}
+	return file_proto_slimcp_v1_entry_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *ImportedSegment) GetName() string {
@@ -4597,7 +4744,7 @@ const file_proto_slimcp_v1_entry_proto_rawDesc = "" +
 	"\n" +
 	"\x1bproto/slimcp/v1/entry.proto\x12\tslimcp.v1\x1a\x1bproto/slimcp/v1/types.proto\"7\n" +
 	"\x05Entry\x12.\n" +
-	"\bcommands\x18\x01 \x03(\v2\x12.slimcp.v1.CommandR\bcommands\"\xa6\x19\n" +
+	"\bcommands\x18\x01 \x03(\v2\x12.slimcp.v1.CommandR\bcommands\"\x91\x1a\n" +
 	"\aCommand\x12\x16\n" +
 	"\x06schema\x18\x01 \x01(\rR\x06schema\x12\x1e\n" +
 	"\n" +
@@ -4658,7 +4805,10 @@ const file_proto_slimcp_v1_entry_proto_rawDesc = "" +
 	"\vforget_node\x18> \x01(\v2\x15.slimcp.v1.ForgetNodeH\x00R\n" +
 	"forgetNode\x12;\n" +
 	"\fforget_group\x18? \x01(\v2\x16.slimcp.v1.ForgetGroupH\x00R\vforgetGroup\x12;\n" +
-	"\fmark_replica\x18@ \x01(\v2\x16.slimcp.v1.MarkReplicaH\x00R\vmarkReplica\x12K\n" +
+	"\fmark_replica\x18@ \x01(\v2\x16.slimcp.v1.MarkReplicaH\x00R\vmarkReplica\x125\n" +
+	"\n" +
+	"step_aside\x18C \x01(\v2\x14.slimcp.v1.StepAsideH\x00R\tstepAside\x122\n" +
+	"\tset_aside\x18D \x01(\v2\x13.slimcp.v1.SetAsideH\x00R\bsetAside\x12K\n" +
 	"\x12set_sibling_faults\x18K \x01(\v2\x1b.slimcp.v1.SetSiblingFaultsH\x00R\x10setSiblingFaults\x121\n" +
 	"\breleased\x18A \x01(\v2\x13.slimcp.v1.ReleasedH\x00R\breleased\x12;\n" +
 	"\fhold_session\x18B \x01(\v2\x16.slimcp.v1.HoldSessionH\x00R\vholdSession\x12(\n" +
@@ -4718,7 +4868,14 @@ const file_proto_slimcp_v1_entry_proto_rawDesc = "" +
 	"\blink_ids\x18\x03 \x03(\tR\alinkIds\">\n" +
 	"\tDrainNode\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x18\n" +
-	"\adrained\x18\x02 \x01(\bR\adrained\"X\n" +
+	"\adrained\x18\x02 \x01(\bR\adrained\"=\n" +
+	"\tStepAside\x120\n" +
+	"\asession\x18\x01 \x01(\v2\x16.slimcp.v1.SessionNameR\asession\"\x9e\x01\n" +
+	"\bSetAside\x12\x17\n" +
+	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x120\n" +
+	"\asession\x18\x02 \x01(\v2\x16.slimcp.v1.SessionNameR\asession\x12+\n" +
+	"\x05state\x18\x03 \x01(\x0e2\x15.slimcp.v1.AsideStateR\x05state\x12\x1a\n" +
+	"\breplaces\x18\x04 \x01(\x04R\breplaces\"X\n" +
 	"\bMoveLink\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x17\n" +
 	"\alink_id\x18\x02 \x01(\tR\x06linkId\x12\x1a\n" +
@@ -4938,7 +5095,7 @@ func file_proto_slimcp_v1_entry_proto_rawDescGZIP() []byte {
 	return file_proto_slimcp_v1_entry_proto_rawDescData
 }
 
-var file_proto_slimcp_v1_entry_proto_msgTypes = make([]protoimpl.MessageInfo, 61)
+var file_proto_slimcp_v1_entry_proto_msgTypes = make([]protoimpl.MessageInfo, 63)
 var file_proto_slimcp_v1_entry_proto_goTypes = []any{
 	(*Entry)(nil),            // 0: slimcp.v1.Entry
 	(*Command)(nil),          // 1: slimcp.v1.Command
@@ -4951,166 +5108,174 @@ var file_proto_slimcp_v1_entry_proto_goTypes = []any{
 	(*MarkAway)(nil),         // 8: slimcp.v1.MarkAway
 	(*AvoidLinks)(nil),       // 9: slimcp.v1.AvoidLinks
 	(*DrainNode)(nil),        // 10: slimcp.v1.DrainNode
-	(*MoveLink)(nil),         // 11: slimcp.v1.MoveLink
-	(*SetSiblingFaults)(nil), // 12: slimcp.v1.SetSiblingFaults
-	(*ForgetNode)(nil),       // 13: slimcp.v1.ForgetNode
-	(*ForgetGroup)(nil),      // 14: slimcp.v1.ForgetGroup
-	(*MarkReplica)(nil),      // 15: slimcp.v1.MarkReplica
-	(*NodeLeft)(nil),         // 16: slimcp.v1.NodeLeft
-	(*Announce)(nil),         // 17: slimcp.v1.Announce
-	(*NameChange)(nil),       // 18: slimcp.v1.NameChange
-	(*ClaimLink)(nil),        // 19: slimcp.v1.ClaimLink
-	(*NodeReconciled)(nil),   // 20: slimcp.v1.NodeReconciled
-	(*Released)(nil),         // 21: slimcp.v1.Released
-	(*LinkAck)(nil),          // 22: slimcp.v1.LinkAck
-	(*RouteFailure)(nil),     // 23: slimcp.v1.RouteFailure
-	(*Observed)(nil),         // 24: slimcp.v1.Observed
-	(*Audit)(nil),            // 25: slimcp.v1.Audit
-	(*LinkObservation)(nil),  // 26: slimcp.v1.LinkObservation
-	(*ReplaceLink)(nil),      // 27: slimcp.v1.ReplaceLink
-	(*PurgeTombstones)(nil),  // 28: slimcp.v1.PurgeTombstones
-	(*TombstoneKey)(nil),     // 29: slimcp.v1.TombstoneKey
-	(*LeaderStarted)(nil),    // 30: slimcp.v1.LeaderStarted
-	(*SetFleetConfig)(nil),   // 31: slimcp.v1.SetFleetConfig
-	(*InitCluster)(nil),      // 32: slimcp.v1.InitCluster
-	(*AddSegment)(nil),       // 33: slimcp.v1.AddSegment
-	(*RemoveSegment)(nil),    // 34: slimcp.v1.RemoveSegment
-	(*AddEdge)(nil),          // 35: slimcp.v1.AddEdge
-	(*RemoveEdge)(nil),       // 36: slimcp.v1.RemoveEdge
-	(*AddGroup)(nil),         // 37: slimcp.v1.AddGroup
-	(*RemoveGroup)(nil),      // 38: slimcp.v1.RemoveGroup
-	(*Evict)(nil),            // 39: slimcp.v1.Evict
-	(*Allow)(nil),            // 40: slimcp.v1.Allow
-	(*Invite)(nil),           // 41: slimcp.v1.Invite
-	(*Revoke)(nil),           // 42: slimcp.v1.Revoke
-	(*Redeem)(nil),           // 43: slimcp.v1.Redeem
-	(*NoteLockouts)(nil),     // 44: slimcp.v1.NoteLockouts
-	(*ExpireNodes)(nil),      // 45: slimcp.v1.ExpireNodes
-	(*RecordReplica)(nil),    // 46: slimcp.v1.RecordReplica
-	(*RemoveReplica)(nil),    // 47: slimcp.v1.RemoveReplica
-	(*AllowReplica)(nil),     // 48: slimcp.v1.AllowReplica
-	(*EncryptSecrets)(nil),   // 49: slimcp.v1.EncryptSecrets
-	(*EncryptedSecret)(nil),  // 50: slimcp.v1.EncryptedSecret
-	(*FinalizeUpgrade)(nil),  // 51: slimcp.v1.FinalizeUpgrade
-	(*Checkpoint)(nil),       // 52: slimcp.v1.Checkpoint
-	(*HoldReplica)(nil),      // 53: slimcp.v1.HoldReplica
-	(*Probe)(nil),            // 54: slimcp.v1.Probe
-	(*SetClockBack)(nil),     // 55: slimcp.v1.SetClockBack
-	(*MakeLinks)(nil),        // 56: slimcp.v1.MakeLinks
-	(*Note)(nil),             // 57: slimcp.v1.Note
-	(*ConfirmedIndex)(nil),   // 58: slimcp.v1.ConfirmedIndex
-	(*ImportDatabase)(nil),   // 59: slimcp.v1.ImportDatabase
-	(*ImportedSegment)(nil),  // 60: slimcp.v1.ImportedSegment
-	(*Caller)(nil),           // 61: slimcp.v1.Caller
-	(*RenderedSegments)(nil), // 62: slimcp.v1.RenderedSegments
-	(*NameLimit)(nil),        // 63: slimcp.v1.NameLimit
-	(*SessionName)(nil),      // 64: slimcp.v1.SessionName
-	(*ConnectionDetail)(nil), // 65: slimcp.v1.ConnectionDetail
-	(LossReason)(0),          // 66: slimcp.v1.LossReason
-	(*SiblingFaults)(nil),    // 67: slimcp.v1.SiblingFaults
-	(*Name)(nil),             // 68: slimcp.v1.Name
-	(*RouteWait)(nil),        // 69: slimcp.v1.RouteWait
-	(*FleetConfig)(nil),      // 70: slimcp.v1.FleetConfig
-	(*GroupSecret)(nil),      // 71: slimcp.v1.GroupSecret
-	(*Lockout)(nil),          // 72: slimcp.v1.Lockout
+	(*StepAside)(nil),        // 11: slimcp.v1.StepAside
+	(*SetAside)(nil),         // 12: slimcp.v1.SetAside
+	(*MoveLink)(nil),         // 13: slimcp.v1.MoveLink
+	(*SetSiblingFaults)(nil), // 14: slimcp.v1.SetSiblingFaults
+	(*ForgetNode)(nil),       // 15: slimcp.v1.ForgetNode
+	(*ForgetGroup)(nil),      // 16: slimcp.v1.ForgetGroup
+	(*MarkReplica)(nil),      // 17: slimcp.v1.MarkReplica
+	(*NodeLeft)(nil),         // 18: slimcp.v1.NodeLeft
+	(*Announce)(nil),         // 19: slimcp.v1.Announce
+	(*NameChange)(nil),       // 20: slimcp.v1.NameChange
+	(*ClaimLink)(nil),        // 21: slimcp.v1.ClaimLink
+	(*NodeReconciled)(nil),   // 22: slimcp.v1.NodeReconciled
+	(*Released)(nil),         // 23: slimcp.v1.Released
+	(*LinkAck)(nil),          // 24: slimcp.v1.LinkAck
+	(*RouteFailure)(nil),     // 25: slimcp.v1.RouteFailure
+	(*Observed)(nil),         // 26: slimcp.v1.Observed
+	(*Audit)(nil),            // 27: slimcp.v1.Audit
+	(*LinkObservation)(nil),  // 28: slimcp.v1.LinkObservation
+	(*ReplaceLink)(nil),      // 29: slimcp.v1.ReplaceLink
+	(*PurgeTombstones)(nil),  // 30: slimcp.v1.PurgeTombstones
+	(*TombstoneKey)(nil),     // 31: slimcp.v1.TombstoneKey
+	(*LeaderStarted)(nil),    // 32: slimcp.v1.LeaderStarted
+	(*SetFleetConfig)(nil),   // 33: slimcp.v1.SetFleetConfig
+	(*InitCluster)(nil),      // 34: slimcp.v1.InitCluster
+	(*AddSegment)(nil),       // 35: slimcp.v1.AddSegment
+	(*RemoveSegment)(nil),    // 36: slimcp.v1.RemoveSegment
+	(*AddEdge)(nil),          // 37: slimcp.v1.AddEdge
+	(*RemoveEdge)(nil),       // 38: slimcp.v1.RemoveEdge
+	(*AddGroup)(nil),         // 39: slimcp.v1.AddGroup
+	(*RemoveGroup)(nil),      // 40: slimcp.v1.RemoveGroup
+	(*Evict)(nil),            // 41: slimcp.v1.Evict
+	(*Allow)(nil),            // 42: slimcp.v1.Allow
+	(*Invite)(nil),           // 43: slimcp.v1.Invite
+	(*Revoke)(nil),           // 44: slimcp.v1.Revoke
+	(*Redeem)(nil),           // 45: slimcp.v1.Redeem
+	(*NoteLockouts)(nil),     // 46: slimcp.v1.NoteLockouts
+	(*ExpireNodes)(nil),      // 47: slimcp.v1.ExpireNodes
+	(*RecordReplica)(nil),    // 48: slimcp.v1.RecordReplica
+	(*RemoveReplica)(nil),    // 49: slimcp.v1.RemoveReplica
+	(*AllowReplica)(nil),     // 50: slimcp.v1.AllowReplica
+	(*EncryptSecrets)(nil),   // 51: slimcp.v1.EncryptSecrets
+	(*EncryptedSecret)(nil),  // 52: slimcp.v1.EncryptedSecret
+	(*FinalizeUpgrade)(nil),  // 53: slimcp.v1.FinalizeUpgrade
+	(*Checkpoint)(nil),       // 54: slimcp.v1.Checkpoint
+	(*HoldReplica)(nil),      // 55: slimcp.v1.HoldReplica
+	(*Probe)(nil),            // 56: slimcp.v1.Probe
+	(*SetClockBack)(nil),     // 57: slimcp.v1.SetClockBack
+	(*MakeLinks)(nil),        // 58: slimcp.v1.MakeLinks
+	(*Note)(nil),             // 59: slimcp.v1.Note
+	(*ConfirmedIndex)(nil),   // 60: slimcp.v1.ConfirmedIndex
+	(*ImportDatabase)(nil),   // 61: slimcp.v1.ImportDatabase
+	(*ImportedSegment)(nil),  // 62: slimcp.v1.ImportedSegment
+	(*Caller)(nil),           // 63: slimcp.v1.Caller
+	(*RenderedSegments)(nil), // 64: slimcp.v1.RenderedSegments
+	(*NameLimit)(nil),        // 65: slimcp.v1.NameLimit
+	(*SessionName)(nil),      // 66: slimcp.v1.SessionName
+	(*ConnectionDetail)(nil), // 67: slimcp.v1.ConnectionDetail
+	(LossReason)(0),          // 68: slimcp.v1.LossReason
+	(AsideState)(0),          // 69: slimcp.v1.AsideState
+	(*SiblingFaults)(nil),    // 70: slimcp.v1.SiblingFaults
+	(*Name)(nil),             // 71: slimcp.v1.Name
+	(*RouteWait)(nil),        // 72: slimcp.v1.RouteWait
+	(*FleetConfig)(nil),      // 73: slimcp.v1.FleetConfig
+	(*GroupSecret)(nil),      // 74: slimcp.v1.GroupSecret
+	(*Lockout)(nil),          // 75: slimcp.v1.Lockout
 }
 var file_proto_slimcp_v1_entry_proto_depIdxs = []int32{
 	1,  // 0: slimcp.v1.Entry.commands:type_name -> slimcp.v1.Command
-	61, // 1: slimcp.v1.Command.caller:type_name -> slimcp.v1.Caller
+	63, // 1: slimcp.v1.Command.caller:type_name -> slimcp.v1.Caller
 	2,  // 2: slimcp.v1.Command.register_node:type_name -> slimcp.v1.RegisterNode
 	5,  // 3: slimcp.v1.Command.session_lost:type_name -> slimcp.v1.SessionLost
 	6,  // 4: slimcp.v1.Command.deregister_node:type_name -> slimcp.v1.DeregisterNode
 	7,  // 5: slimcp.v1.Command.depart_node:type_name -> slimcp.v1.DepartNode
-	16, // 6: slimcp.v1.Command.node_left:type_name -> slimcp.v1.NodeLeft
-	17, // 7: slimcp.v1.Command.announce:type_name -> slimcp.v1.Announce
-	19, // 8: slimcp.v1.Command.claim_link:type_name -> slimcp.v1.ClaimLink
-	20, // 9: slimcp.v1.Command.node_reconciled:type_name -> slimcp.v1.NodeReconciled
-	24, // 10: slimcp.v1.Command.observed:type_name -> slimcp.v1.Observed
-	27, // 11: slimcp.v1.Command.replace_link:type_name -> slimcp.v1.ReplaceLink
-	28, // 12: slimcp.v1.Command.purge_tombstones:type_name -> slimcp.v1.PurgeTombstones
-	30, // 13: slimcp.v1.Command.leader_started:type_name -> slimcp.v1.LeaderStarted
-	31, // 14: slimcp.v1.Command.set_fleet_config:type_name -> slimcp.v1.SetFleetConfig
-	32, // 15: slimcp.v1.Command.init_cluster:type_name -> slimcp.v1.InitCluster
-	33, // 16: slimcp.v1.Command.add_segment:type_name -> slimcp.v1.AddSegment
-	34, // 17: slimcp.v1.Command.remove_segment:type_name -> slimcp.v1.RemoveSegment
-	35, // 18: slimcp.v1.Command.add_edge:type_name -> slimcp.v1.AddEdge
-	36, // 19: slimcp.v1.Command.remove_edge:type_name -> slimcp.v1.RemoveEdge
-	37, // 20: slimcp.v1.Command.add_group:type_name -> slimcp.v1.AddGroup
-	38, // 21: slimcp.v1.Command.remove_group:type_name -> slimcp.v1.RemoveGroup
-	45, // 22: slimcp.v1.Command.expire_nodes:type_name -> slimcp.v1.ExpireNodes
-	46, // 23: slimcp.v1.Command.record_replica:type_name -> slimcp.v1.RecordReplica
-	47, // 24: slimcp.v1.Command.remove_replica:type_name -> slimcp.v1.RemoveReplica
-	51, // 25: slimcp.v1.Command.finalize_upgrade:type_name -> slimcp.v1.FinalizeUpgrade
-	52, // 26: slimcp.v1.Command.checkpoint:type_name -> slimcp.v1.Checkpoint
-	53, // 27: slimcp.v1.Command.hold_replica:type_name -> slimcp.v1.HoldReplica
-	62, // 28: slimcp.v1.Command.set_rendered_segments:type_name -> slimcp.v1.RenderedSegments
-	54, // 29: slimcp.v1.Command.probe:type_name -> slimcp.v1.Probe
-	56, // 30: slimcp.v1.Command.make_links:type_name -> slimcp.v1.MakeLinks
-	57, // 31: slimcp.v1.Command.note:type_name -> slimcp.v1.Note
-	48, // 32: slimcp.v1.Command.allow_replica:type_name -> slimcp.v1.AllowReplica
-	49, // 33: slimcp.v1.Command.encrypt_secrets:type_name -> slimcp.v1.EncryptSecrets
-	59, // 34: slimcp.v1.Command.import_database:type_name -> slimcp.v1.ImportDatabase
+	18, // 6: slimcp.v1.Command.node_left:type_name -> slimcp.v1.NodeLeft
+	19, // 7: slimcp.v1.Command.announce:type_name -> slimcp.v1.Announce
+	21, // 8: slimcp.v1.Command.claim_link:type_name -> slimcp.v1.ClaimLink
+	22, // 9: slimcp.v1.Command.node_reconciled:type_name -> slimcp.v1.NodeReconciled
+	26, // 10: slimcp.v1.Command.observed:type_name -> slimcp.v1.Observed
+	29, // 11: slimcp.v1.Command.replace_link:type_name -> slimcp.v1.ReplaceLink
+	30, // 12: slimcp.v1.Command.purge_tombstones:type_name -> slimcp.v1.PurgeTombstones
+	32, // 13: slimcp.v1.Command.leader_started:type_name -> slimcp.v1.LeaderStarted
+	33, // 14: slimcp.v1.Command.set_fleet_config:type_name -> slimcp.v1.SetFleetConfig
+	34, // 15: slimcp.v1.Command.init_cluster:type_name -> slimcp.v1.InitCluster
+	35, // 16: slimcp.v1.Command.add_segment:type_name -> slimcp.v1.AddSegment
+	36, // 17: slimcp.v1.Command.remove_segment:type_name -> slimcp.v1.RemoveSegment
+	37, // 18: slimcp.v1.Command.add_edge:type_name -> slimcp.v1.AddEdge
+	38, // 19: slimcp.v1.Command.remove_edge:type_name -> slimcp.v1.RemoveEdge
+	39, // 20: slimcp.v1.Command.add_group:type_name -> slimcp.v1.AddGroup
+	40, // 21: slimcp.v1.Command.remove_group:type_name -> slimcp.v1.RemoveGroup
+	47, // 22: slimcp.v1.Command.expire_nodes:type_name -> slimcp.v1.ExpireNodes
+	48, // 23: slimcp.v1.Command.record_replica:type_name -> slimcp.v1.RecordReplica
+	49, // 24: slimcp.v1.Command.remove_replica:type_name -> slimcp.v1.RemoveReplica
+	53, // 25: slimcp.v1.Command.finalize_upgrade:type_name -> slimcp.v1.FinalizeUpgrade
+	54, // 26: slimcp.v1.Command.checkpoint:type_name -> slimcp.v1.Checkpoint
+	55, // 27: slimcp.v1.Command.hold_replica:type_name -> slimcp.v1.HoldReplica
+	64, // 28: slimcp.v1.Command.set_rendered_segments:type_name -> slimcp.v1.RenderedSegments
+	56, // 29: slimcp.v1.Command.probe:type_name -> slimcp.v1.Probe
+	58, // 30: slimcp.v1.Command.make_links:type_name -> slimcp.v1.MakeLinks
+	59, // 31: slimcp.v1.Command.note:type_name -> slimcp.v1.Note
+	50, // 32: slimcp.v1.Command.allow_replica:type_name -> slimcp.v1.AllowReplica
+	51, // 33: slimcp.v1.Command.encrypt_secrets:type_name -> slimcp.v1.EncryptSecrets
+	61, // 34: slimcp.v1.Command.import_database:type_name -> slimcp.v1.ImportDatabase
 	9,  // 35: slimcp.v1.Command.avoid_links:type_name -> slimcp.v1.AvoidLinks
 	8,  // 36: slimcp.v1.Command.mark_away:type_name -> slimcp.v1.MarkAway
 	10, // 37: slimcp.v1.Command.drain_node:type_name -> slimcp.v1.DrainNode
-	11, // 38: slimcp.v1.Command.move_link:type_name -> slimcp.v1.MoveLink
-	13, // 39: slimcp.v1.Command.forget_node:type_name -> slimcp.v1.ForgetNode
-	14, // 40: slimcp.v1.Command.forget_group:type_name -> slimcp.v1.ForgetGroup
-	15, // 41: slimcp.v1.Command.mark_replica:type_name -> slimcp.v1.MarkReplica
-	12, // 42: slimcp.v1.Command.set_sibling_faults:type_name -> slimcp.v1.SetSiblingFaults
-	21, // 43: slimcp.v1.Command.released:type_name -> slimcp.v1.Released
-	3,  // 44: slimcp.v1.Command.hold_session:type_name -> slimcp.v1.HoldSession
-	39, // 45: slimcp.v1.Command.evict:type_name -> slimcp.v1.Evict
-	40, // 46: slimcp.v1.Command.allow:type_name -> slimcp.v1.Allow
-	44, // 47: slimcp.v1.Command.note_lockouts:type_name -> slimcp.v1.NoteLockouts
-	41, // 48: slimcp.v1.Command.invite:type_name -> slimcp.v1.Invite
-	42, // 49: slimcp.v1.Command.revoke:type_name -> slimcp.v1.Revoke
-	43, // 50: slimcp.v1.Command.redeem:type_name -> slimcp.v1.Redeem
-	55, // 51: slimcp.v1.Command.set_clock_back:type_name -> slimcp.v1.SetClockBack
-	63, // 52: slimcp.v1.Command.name_limit:type_name -> slimcp.v1.NameLimit
-	64, // 53: slimcp.v1.RegisterNode.session:type_name -> slimcp.v1.SessionName
-	65, // 54: slimcp.v1.RegisterNode.details:type_name -> slimcp.v1.ConnectionDetail
-	4,  // 55: slimcp.v1.RegisterNode.links:type_name -> slimcp.v1.ReportedLink
-	64, // 56: slimcp.v1.HoldSession.session:type_name -> slimcp.v1.SessionName
-	64, // 57: slimcp.v1.SessionLost.session:type_name -> slimcp.v1.SessionName
-	66, // 58: slimcp.v1.SessionLost.reason:type_name -> slimcp.v1.LossReason
-	64, // 59: slimcp.v1.DeregisterNode.session:type_name -> slimcp.v1.SessionName
-	64, // 60: slimcp.v1.DepartNode.last_session:type_name -> slimcp.v1.SessionName
-	64, // 61: slimcp.v1.MarkAway.last_session:type_name -> slimcp.v1.SessionName
-	64, // 62: slimcp.v1.AvoidLinks.last_session:type_name -> slimcp.v1.SessionName
-	67, // 63: slimcp.v1.SetSiblingFaults.faults:type_name -> slimcp.v1.SiblingFaults
-	64, // 64: slimcp.v1.Announce.session:type_name -> slimcp.v1.SessionName
-	18, // 65: slimcp.v1.Announce.changes:type_name -> slimcp.v1.NameChange
-	68, // 66: slimcp.v1.NameChange.name:type_name -> slimcp.v1.Name
-	64, // 67: slimcp.v1.ClaimLink.session:type_name -> slimcp.v1.SessionName
-	64, // 68: slimcp.v1.NodeReconciled.session:type_name -> slimcp.v1.SessionName
-	22, // 69: slimcp.v1.NodeReconciled.links:type_name -> slimcp.v1.LinkAck
-	23, // 70: slimcp.v1.NodeReconciled.failures:type_name -> slimcp.v1.RouteFailure
-	69, // 71: slimcp.v1.NodeReconciled.wait:type_name -> slimcp.v1.RouteWait
-	68, // 72: slimcp.v1.RouteFailure.name:type_name -> slimcp.v1.Name
-	64, // 73: slimcp.v1.Observed.session:type_name -> slimcp.v1.SessionName
-	26, // 74: slimcp.v1.Observed.links:type_name -> slimcp.v1.LinkObservation
-	25, // 75: slimcp.v1.Observed.audit:type_name -> slimcp.v1.Audit
-	68, // 76: slimcp.v1.Audit.present:type_name -> slimcp.v1.Name
-	68, // 77: slimcp.v1.Audit.absent:type_name -> slimcp.v1.Name
-	68, // 78: slimcp.v1.Audit.kept:type_name -> slimcp.v1.Name
-	29, // 79: slimcp.v1.PurgeTombstones.keys:type_name -> slimcp.v1.TombstoneKey
-	68, // 80: slimcp.v1.TombstoneKey.name:type_name -> slimcp.v1.Name
-	70, // 81: slimcp.v1.SetFleetConfig.config:type_name -> slimcp.v1.FleetConfig
-	62, // 82: slimcp.v1.SetFleetConfig.rendered:type_name -> slimcp.v1.RenderedSegments
-	71, // 83: slimcp.v1.AddGroup.secret:type_name -> slimcp.v1.GroupSecret
-	71, // 84: slimcp.v1.Redeem.secret:type_name -> slimcp.v1.GroupSecret
-	72, // 85: slimcp.v1.NoteLockouts.lockouts:type_name -> slimcp.v1.Lockout
-	50, // 86: slimcp.v1.EncryptSecrets.secrets:type_name -> slimcp.v1.EncryptedSecret
-	71, // 87: slimcp.v1.EncryptedSecret.secret:type_name -> slimcp.v1.GroupSecret
-	58, // 88: slimcp.v1.Probe.confirmed:type_name -> slimcp.v1.ConfirmedIndex
-	60, // 89: slimcp.v1.ImportDatabase.segments:type_name -> slimcp.v1.ImportedSegment
-	71, // 90: slimcp.v1.ImportDatabase.secrets:type_name -> slimcp.v1.GroupSecret
-	91, // [91:91] is the sub-list for method output_type
-	91, // [91:91] is the sub-list for method input_type
-	91, // [91:91] is the sub-list for extension type_name
-	91, // [91:91] is the sub-list for extension extendee
-	0,  // [0:91] is the sub-list for field type_name
+	13, // 38: slimcp.v1.Command.move_link:type_name -> slimcp.v1.MoveLink
+	15, // 39: slimcp.v1.Command.forget_node:type_name -> slimcp.v1.ForgetNode
+	16, // 40: slimcp.v1.Command.forget_group:type_name -> slimcp.v1.ForgetGroup
+	17, // 41: slimcp.v1.Command.mark_replica:type_name -> slimcp.v1.MarkReplica
+	11, // 42: slimcp.v1.Command.step_aside:type_name -> slimcp.v1.StepAside
+	12, // 43: slimcp.v1.Command.set_aside:type_name -> slimcp.v1.SetAside
+	14, // 44: slimcp.v1.Command.set_sibling_faults:type_name -> slimcp.v1.SetSiblingFaults
+	23, // 45: slimcp.v1.Command.released:type_name -> slimcp.v1.Released
+	3,  // 46: slimcp.v1.Command.hold_session:type_name -> slimcp.v1.HoldSession
+	41, // 47: slimcp.v1.Command.evict:type_name -> slimcp.v1.Evict
+	42, // 48: slimcp.v1.Command.allow:type_name -> slimcp.v1.Allow
+	46, // 49: slimcp.v1.Command.note_lockouts:type_name -> slimcp.v1.NoteLockouts
+	43, // 50: slimcp.v1.Command.invite:type_name -> slimcp.v1.Invite
+	44, // 51: slimcp.v1.Command.revoke:type_name -> slimcp.v1.Revoke
+	45, // 52: slimcp.v1.Command.redeem:type_name -> slimcp.v1.Redeem
+	57, // 53: slimcp.v1.Command.set_clock_back:type_name -> slimcp.v1.SetClockBack
+	65, // 54: slimcp.v1.Command.name_limit:type_name -> slimcp.v1.NameLimit
+	66, // 55: slimcp.v1.RegisterNode.session:type_name -> slimcp.v1.SessionName
+	67, // 56: slimcp.v1.RegisterNode.details:type_name -> slimcp.v1.ConnectionDetail
+	4,  // 57: slimcp.v1.RegisterNode.links:type_name -> slimcp.v1.ReportedLink
+	66, // 58: slimcp.v1.HoldSession.session:type_name -> slimcp.v1.SessionName
+	66, // 59: slimcp.v1.SessionLost.session:type_name -> slimcp.v1.SessionName
+	68, // 60: slimcp.v1.SessionLost.reason:type_name -> slimcp.v1.LossReason
+	66, // 61: slimcp.v1.DeregisterNode.session:type_name -> slimcp.v1.SessionName
+	66, // 62: slimcp.v1.DepartNode.last_session:type_name -> slimcp.v1.SessionName
+	66, // 63: slimcp.v1.MarkAway.last_session:type_name -> slimcp.v1.SessionName
+	66, // 64: slimcp.v1.AvoidLinks.last_session:type_name -> slimcp.v1.SessionName
+	66, // 65: slimcp.v1.StepAside.session:type_name -> slimcp.v1.SessionName
+	66, // 66: slimcp.v1.SetAside.session:type_name -> slimcp.v1.SessionName
+	69, // 67: slimcp.v1.SetAside.state:type_name -> slimcp.v1.AsideState
+	70, // 68: slimcp.v1.SetSiblingFaults.faults:type_name -> slimcp.v1.SiblingFaults
+	66, // 69: slimcp.v1.Announce.session:type_name -> slimcp.v1.SessionName
+	20, // 70: slimcp.v1.Announce.changes:type_name -> slimcp.v1.NameChange
+	71, // 71: slimcp.v1.NameChange.name:type_name -> slimcp.v1.Name
+	66, // 72: slimcp.v1.ClaimLink.session:type_name -> slimcp.v1.SessionName
+	66, // 73: slimcp.v1.NodeReconciled.session:type_name -> slimcp.v1.SessionName
+	24, // 74: slimcp.v1.NodeReconciled.links:type_name -> slimcp.v1.LinkAck
+	25, // 75: slimcp.v1.NodeReconciled.failures:type_name -> slimcp.v1.RouteFailure
+	72, // 76: slimcp.v1.NodeReconciled.wait:type_name -> slimcp.v1.RouteWait
+	71, // 77: slimcp.v1.RouteFailure.name:type_name -> slimcp.v1.Name
+	66, // 78: slimcp.v1.Observed.session:type_name -> slimcp.v1.SessionName
+	28, // 79: slimcp.v1.Observed.links:type_name -> slimcp.v1.LinkObservation
+	27, // 80: slimcp.v1.Observed.audit:type_name -> slimcp.v1.Audit
+	71, // 81: slimcp.v1.Audit.present:type_name -> slimcp.v1.Name
+	71, // 82: slimcp.v1.Audit.absent:type_name -> slimcp.v1.Name
+	71, // 83: slimcp.v1.Audit.kept:type_name -> slimcp.v1.Name
+	31, // 84: slimcp.v1.PurgeTombstones.keys:type_name -> slimcp.v1.TombstoneKey
+	71, // 85: slimcp.v1.TombstoneKey.name:type_name -> slimcp.v1.Name
+	73, // 86: slimcp.v1.SetFleetConfig.config:type_name -> slimcp.v1.FleetConfig
+	64, // 87: slimcp.v1.SetFleetConfig.rendered:type_name -> slimcp.v1.RenderedSegments
+	74, // 88: slimcp.v1.AddGroup.secret:type_name -> slimcp.v1.GroupSecret
+	74, // 89: slimcp.v1.Redeem.secret:type_name -> slimcp.v1.GroupSecret
+	75, // 90: slimcp.v1.NoteLockouts.lockouts:type_name -> slimcp.v1.Lockout
+	52, // 91: slimcp.v1.EncryptSecrets.secrets:type_name -> slimcp.v1.EncryptedSecret
+	74, // 92: slimcp.v1.EncryptedSecret.secret:type_name -> slimcp.v1.GroupSecret
+	60, // 93: slimcp.v1.Probe.confirmed:type_name -> slimcp.v1.ConfirmedIndex
+	62, // 94: slimcp.v1.ImportDatabase.segments:type_name -> slimcp.v1.ImportedSegment
+	74, // 95: slimcp.v1.ImportDatabase.secrets:type_name -> slimcp.v1.GroupSecret
+	96, // [96:96] is the sub-list for method output_type
+	96, // [96:96] is the sub-list for method input_type
+	96, // [96:96] is the sub-list for extension type_name
+	96, // [96:96] is the sub-list for extension extendee
+	0,  // [0:96] is the sub-list for field type_name
 }
 
 func init() { file_proto_slimcp_v1_entry_proto_init() }
@@ -5160,6 +5325,8 @@ func file_proto_slimcp_v1_entry_proto_init() {
 		(*Command_ForgetNode)(nil),
 		(*Command_ForgetGroup)(nil),
 		(*Command_MarkReplica)(nil),
+		(*Command_StepAside)(nil),
+		(*Command_SetAside)(nil),
 		(*Command_SetSiblingFaults)(nil),
 		(*Command_Released)(nil),
 		(*Command_HoldSession)(nil),
@@ -5172,8 +5339,8 @@ func file_proto_slimcp_v1_entry_proto_init() {
 		(*Command_SetClockBack)(nil),
 		(*Command_NameLimit)(nil),
 	}
-	file_proto_slimcp_v1_entry_proto_msgTypes[24].OneofWrappers = []any{}
-	file_proto_slimcp_v1_entry_proto_msgTypes[26].OneofWrappers = []any{
+	file_proto_slimcp_v1_entry_proto_msgTypes[26].OneofWrappers = []any{}
+	file_proto_slimcp_v1_entry_proto_msgTypes[28].OneofWrappers = []any{
 		(*LinkObservation_Up)(nil),
 		(*LinkObservation_Down)(nil),
 	}
@@ -5183,7 +5350,7 @@ func file_proto_slimcp_v1_entry_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_slimcp_v1_entry_proto_rawDesc), len(file_proto_slimcp_v1_entry_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   61,
+			NumMessages:   63,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

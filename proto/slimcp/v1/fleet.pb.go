@@ -184,7 +184,9 @@ type NodeInfo struct {
 	// What status says of the node and its links, the worst first, up to 100.
 	Findings []*Finding `protobuf:"bytes,31,rep,name=findings,proto3" json:"findings,omitempty"`
 	// Absent: it has no sidecar, it is cut off, or its replica has not passed on what the sidecar says.
-	Sidecar       *SidecarReport `protobuf:"bytes,32,opt,name=sidecar,proto3" json:"sidecar,omitempty"`
+	Sidecar *SidecarReport `protobuf:"bytes,32,opt,name=sidecar,proto3" json:"sidecar,omitempty"`
+	// Why routes lead around it, apart from a drain. Absent: it has not stepped aside.
+	Aside         *AsideState `protobuf:"varint,33,opt,name=aside,proto3,enum=slimcp.v1.AsideState,oneof" json:"aside,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -359,6 +361,13 @@ func (x *NodeInfo) GetSidecar() *SidecarReport {
 	return nil
 }
 
+func (x *NodeInfo) GetAside() AsideState {
+	if x != nil && x.Aside != nil {
+		return *x.Aside
+	}
+	return AsideState_ASIDE_STATE_UNSPECIFIED
+}
+
 // NodeLink is a link as one of its ends sees it.
 type NodeLink struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
@@ -468,7 +477,12 @@ type Drain struct {
 	Moving         uint64                 `protobuf:"varint,2,opt,name=moving,proto3" json:"moving,omitempty"`   // links that have yet to move, or are on their way
 	Staying        uint64                 `protobuf:"varint,3,opt,name=staying,proto3" json:"staying,omitempty"` // links that no peer can take
 	// What the drain waits for now, in plain words.
-	WaitsFor      string `protobuf:"bytes,4,opt,name=waits_for,json=waitsFor,proto3" json:"waits_for,omitempty"`
+	WaitsFor string `protobuf:"bytes,4,opt,name=waits_for,json=waitsFor,proto3" json:"waits_for,omitempty"`
+	// The node is a hub that keeps its links, and routes lead around it. A link is then moving until its
+	// other end has confirmed that, and staying if there is a harm. Absent: false.
+	Bypassed *bool `protobuf:"varint,5,opt,name=bypassed,proto3,oneof" json:"bypassed,omitempty"`
+	// What a stop of the node would do to others, in plain words. Absent: nothing that is known.
+	Harm          *string `protobuf:"bytes,6,opt,name=harm,proto3,oneof" json:"harm,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -527,6 +541,20 @@ func (x *Drain) GetStaying() uint64 {
 func (x *Drain) GetWaitsFor() string {
 	if x != nil {
 		return x.WaitsFor
+	}
+	return ""
+}
+
+func (x *Drain) GetBypassed() bool {
+	if x != nil && x.Bypassed != nil {
+		return *x.Bypassed
+	}
+	return false
+}
+
+func (x *Drain) GetHarm() string {
+	if x != nil && x.Harm != nil {
+		return *x.Harm
 	}
 	return ""
 }
@@ -1278,7 +1306,7 @@ const file_proto_slimcp_v1_fleet_proto_rawDesc = "" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x122\n" +
 	"\asidecar\x18\x02 \x01(\v2\x18.slimcp.v1.SidecarReportR\asidecar\")\n" +
 	"\x0eGetNodeRequest\x12\x17\n" +
-	"\anode_id\x18\x01 \x01(\tR\x06nodeId\"\xcd\x05\n" +
+	"\anode_id\x18\x01 \x01(\tR\x06nodeId\"\x89\x06\n" +
 	"\bNodeInfo\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\tR\x05group\x12\x14\n" +
@@ -1302,8 +1330,10 @@ const file_proto_slimcp_v1_fleet_proto_rawDesc = "" +
 	"\brefusals\x18\x10 \x03(\tR\brefusals\x12#\n" +
 	"\rrefusal_count\x18\x11 \x01(\x04R\frefusalCount\x12.\n" +
 	"\bfindings\x18\x1f \x03(\v2\x12.slimcp.v1.FindingR\bfindings\x122\n" +
-	"\asidecar\x18  \x01(\v2\x18.slimcp.v1.SidecarReportR\asidecarB\a\n" +
-	"\x05_held\"\xe2\x01\n" +
+	"\asidecar\x18  \x01(\v2\x18.slimcp.v1.SidecarReportR\asidecar\x120\n" +
+	"\x05aside\x18! \x01(\x0e2\x15.slimcp.v1.AsideStateH\x01R\x05aside\x88\x01\x01B\a\n" +
+	"\x05_heldB\b\n" +
+	"\x06_aside\"\xe2\x01\n" +
 	"\bNodeLink\x12\x17\n" +
 	"\alink_id\x18\x01 \x01(\tR\x06linkId\x12\x1d\n" +
 	"\n" +
@@ -1314,12 +1344,16 @@ const file_proto_slimcp_v1_fleet_proto_rawDesc = "" +
 	"\bendpoint\x18\x05 \x01(\tR\bendpoint\x12\x16\n" +
 	"\x06status\x18\x06 \x01(\tR\x06status\x12\x16\n" +
 	"\x06detail\x18\a \x01(\tR\x06detail\x12\x14\n" +
-	"\x05stays\x18\b \x01(\tR\x05stays\"\x80\x01\n" +
+	"\x05stays\x18\b \x01(\tR\x05stays\"\xd0\x01\n" +
 	"\x05Drain\x12(\n" +
 	"\x10since_unix_nanos\x18\x01 \x01(\x03R\x0esinceUnixNanos\x12\x16\n" +
 	"\x06moving\x18\x02 \x01(\x04R\x06moving\x12\x18\n" +
 	"\astaying\x18\x03 \x01(\x04R\astaying\x12\x1b\n" +
-	"\twaits_for\x18\x04 \x01(\tR\bwaitsFor\"\x96\x01\n" +
+	"\twaits_for\x18\x04 \x01(\tR\bwaitsFor\x12\x1f\n" +
+	"\bbypassed\x18\x05 \x01(\bH\x00R\bbypassed\x88\x01\x01\x12\x17\n" +
+	"\x04harm\x18\x06 \x01(\tH\x01R\x04harm\x88\x01\x01B\v\n" +
+	"\t_bypassedB\a\n" +
+	"\x05_harm\"\x96\x01\n" +
 	"\x10ListNamesRequest\x12\x16\n" +
 	"\x06prefix\x18\x01 \x01(\tR\x06prefix\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\tR\x05group\x12\x17\n" +
@@ -1417,8 +1451,9 @@ var file_proto_slimcp_v1_fleet_proto_goTypes = []any{
 	(*ConnectionDetail)(nil),    // 20: slimcp.v1.ConnectionDetail
 	(*Event)(nil),               // 21: slimcp.v1.Event
 	(*Finding)(nil),             // 22: slimcp.v1.Finding
-	(*Name)(nil),                // 23: slimcp.v1.Name
-	(EventKind)(0),              // 24: slimcp.v1.EventKind
+	(AsideState)(0),             // 23: slimcp.v1.AsideState
+	(*Name)(nil),                // 24: slimcp.v1.Name
+	(EventKind)(0),              // 25: slimcp.v1.EventKind
 }
 var file_proto_slimcp_v1_fleet_proto_depIdxs = []int32{
 	19, // 0: slimcp.v1.SidecarEntry.sidecar:type_name -> slimcp.v1.SidecarReport
@@ -1428,32 +1463,33 @@ var file_proto_slimcp_v1_fleet_proto_depIdxs = []int32{
 	5,  // 4: slimcp.v1.NodeInfo.drain:type_name -> slimcp.v1.Drain
 	22, // 5: slimcp.v1.NodeInfo.findings:type_name -> slimcp.v1.Finding
 	19, // 6: slimcp.v1.NodeInfo.sidecar:type_name -> slimcp.v1.SidecarReport
-	23, // 7: slimcp.v1.ListNamesRequest.after:type_name -> slimcp.v1.Name
-	8,  // 8: slimcp.v1.ListNamesResponse.names:type_name -> slimcp.v1.NameInfo
-	23, // 9: slimcp.v1.ListNamesResponse.next:type_name -> slimcp.v1.Name
-	24, // 10: slimcp.v1.ListEventsRequest.kinds:type_name -> slimcp.v1.EventKind
-	21, // 11: slimcp.v1.ListEventsResponse.events:type_name -> slimcp.v1.Event
-	2,  // 12: slimcp.v1.FleetService.GetNode:input_type -> slimcp.v1.GetNodeRequest
-	6,  // 13: slimcp.v1.FleetService.ListNames:input_type -> slimcp.v1.ListNamesRequest
-	9,  // 14: slimcp.v1.FleetService.ListEvents:input_type -> slimcp.v1.ListEventsRequest
-	11, // 15: slimcp.v1.FleetService.DrainNode:input_type -> slimcp.v1.DrainNodeRequest
-	13, // 16: slimcp.v1.FleetService.UndrainNode:input_type -> slimcp.v1.UndrainNodeRequest
-	15, // 17: slimcp.v1.FleetService.ForgetNode:input_type -> slimcp.v1.ForgetNodeRequest
-	17, // 18: slimcp.v1.FleetService.ForgetGroup:input_type -> slimcp.v1.ForgetGroupRequest
-	0,  // 19: slimcp.v1.SidecarListService.ListSidecars:input_type -> slimcp.v1.ListSidecarsRequest
-	3,  // 20: slimcp.v1.FleetService.GetNode:output_type -> slimcp.v1.NodeInfo
-	7,  // 21: slimcp.v1.FleetService.ListNames:output_type -> slimcp.v1.ListNamesResponse
-	10, // 22: slimcp.v1.FleetService.ListEvents:output_type -> slimcp.v1.ListEventsResponse
-	12, // 23: slimcp.v1.FleetService.DrainNode:output_type -> slimcp.v1.DrainNodeResponse
-	14, // 24: slimcp.v1.FleetService.UndrainNode:output_type -> slimcp.v1.UndrainNodeResponse
-	16, // 25: slimcp.v1.FleetService.ForgetNode:output_type -> slimcp.v1.ForgetNodeResponse
-	18, // 26: slimcp.v1.FleetService.ForgetGroup:output_type -> slimcp.v1.ForgetGroupResponse
-	1,  // 27: slimcp.v1.SidecarListService.ListSidecars:output_type -> slimcp.v1.SidecarEntry
-	20, // [20:28] is the sub-list for method output_type
-	12, // [12:20] is the sub-list for method input_type
-	12, // [12:12] is the sub-list for extension type_name
-	12, // [12:12] is the sub-list for extension extendee
-	0,  // [0:12] is the sub-list for field type_name
+	23, // 7: slimcp.v1.NodeInfo.aside:type_name -> slimcp.v1.AsideState
+	24, // 8: slimcp.v1.ListNamesRequest.after:type_name -> slimcp.v1.Name
+	8,  // 9: slimcp.v1.ListNamesResponse.names:type_name -> slimcp.v1.NameInfo
+	24, // 10: slimcp.v1.ListNamesResponse.next:type_name -> slimcp.v1.Name
+	25, // 11: slimcp.v1.ListEventsRequest.kinds:type_name -> slimcp.v1.EventKind
+	21, // 12: slimcp.v1.ListEventsResponse.events:type_name -> slimcp.v1.Event
+	2,  // 13: slimcp.v1.FleetService.GetNode:input_type -> slimcp.v1.GetNodeRequest
+	6,  // 14: slimcp.v1.FleetService.ListNames:input_type -> slimcp.v1.ListNamesRequest
+	9,  // 15: slimcp.v1.FleetService.ListEvents:input_type -> slimcp.v1.ListEventsRequest
+	11, // 16: slimcp.v1.FleetService.DrainNode:input_type -> slimcp.v1.DrainNodeRequest
+	13, // 17: slimcp.v1.FleetService.UndrainNode:input_type -> slimcp.v1.UndrainNodeRequest
+	15, // 18: slimcp.v1.FleetService.ForgetNode:input_type -> slimcp.v1.ForgetNodeRequest
+	17, // 19: slimcp.v1.FleetService.ForgetGroup:input_type -> slimcp.v1.ForgetGroupRequest
+	0,  // 20: slimcp.v1.SidecarListService.ListSidecars:input_type -> slimcp.v1.ListSidecarsRequest
+	3,  // 21: slimcp.v1.FleetService.GetNode:output_type -> slimcp.v1.NodeInfo
+	7,  // 22: slimcp.v1.FleetService.ListNames:output_type -> slimcp.v1.ListNamesResponse
+	10, // 23: slimcp.v1.FleetService.ListEvents:output_type -> slimcp.v1.ListEventsResponse
+	12, // 24: slimcp.v1.FleetService.DrainNode:output_type -> slimcp.v1.DrainNodeResponse
+	14, // 25: slimcp.v1.FleetService.UndrainNode:output_type -> slimcp.v1.UndrainNodeResponse
+	16, // 26: slimcp.v1.FleetService.ForgetNode:output_type -> slimcp.v1.ForgetNodeResponse
+	18, // 27: slimcp.v1.FleetService.ForgetGroup:output_type -> slimcp.v1.ForgetGroupResponse
+	1,  // 28: slimcp.v1.SidecarListService.ListSidecars:output_type -> slimcp.v1.SidecarEntry
+	21, // [21:29] is the sub-list for method output_type
+	13, // [13:21] is the sub-list for method input_type
+	13, // [13:13] is the sub-list for extension type_name
+	13, // [13:13] is the sub-list for extension extendee
+	0,  // [0:13] is the sub-list for field type_name
 }
 
 func init() { file_proto_slimcp_v1_fleet_proto_init() }
@@ -1466,6 +1502,7 @@ func file_proto_slimcp_v1_fleet_proto_init() {
 	file_proto_slimcp_v1_roster_proto_init()
 	file_proto_slimcp_v1_types_proto_init()
 	file_proto_slimcp_v1_fleet_proto_msgTypes[3].OneofWrappers = []any{}
+	file_proto_slimcp_v1_fleet_proto_msgTypes[5].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

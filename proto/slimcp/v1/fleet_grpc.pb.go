@@ -42,7 +42,7 @@ type FleetServiceClient interface {
 	ListNames(ctx context.Context, in *ListNamesRequest, opts ...grpc.CallOption) (*ListNamesResponse, error)
 	// ListEvents returns the latest events that the replica asked has kept.
 	ListEvents(ctx context.Context, in *ListEventsRequest, opts ...grpc.CallOption) (*ListEventsResponse, error)
-	// DrainNode marks a node, so that its links move to its peers, and returns at once.
+	// DrainNode marks a node, so that its links move to its peers or routes lead around it, and returns at once.
 	// GetNode tells the progress. Repeating it tries the links again that had to stay.
 	DrainNode(ctx context.Context, in *DrainNodeRequest, opts ...grpc.CallOption) (*DrainNodeResponse, error)
 	// UndrainNode takes that mark away. No link moves back.
@@ -144,7 +144,7 @@ type FleetServiceServer interface {
 	ListNames(context.Context, *ListNamesRequest) (*ListNamesResponse, error)
 	// ListEvents returns the latest events that the replica asked has kept.
 	ListEvents(context.Context, *ListEventsRequest) (*ListEventsResponse, error)
-	// DrainNode marks a node, so that its links move to its peers, and returns at once.
+	// DrainNode marks a node, so that its links move to its peers or routes lead around it, and returns at once.
 	// GetNode tells the progress. Repeating it tries the links again that had to stay.
 	DrainNode(context.Context, *DrainNodeRequest) (*DrainNodeResponse, error)
 	// UndrainNode takes that mark away. No link moves back.

@@ -169,6 +169,7 @@ type RelayEvent struct {
 	//	*RelayEvent_Draining
 	//	*RelayEvent_Tick
 	//	*RelayEvent_Part
+	//	*RelayEvent_MissedBeat
 	Event         isRelayEvent_Event `protobuf_oneof:"event"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -274,6 +275,15 @@ func (x *RelayEvent) GetPart() *Part {
 	return nil
 }
 
+func (x *RelayEvent) GetMissedBeat() *MissedBeat {
+	if x != nil {
+		if x, ok := x.Event.(*RelayEvent_MissedBeat); ok {
+			return x.MissedBeat
+		}
+	}
+	return nil
+}
+
 type isRelayEvent_Event interface {
 	isRelayEvent_Event()
 }
@@ -308,6 +318,10 @@ type RelayEvent_Part struct {
 	Part *Part `protobuf:"bytes,7,opt,name=part,proto3,oneof"` // of an encoded RelayEvent
 }
 
+type RelayEvent_MissedBeat struct {
+	MissedBeat *MissedBeat `protobuf:"bytes,8,opt,name=missed_beat,json=missedBeat,proto3,oneof"`
+}
+
 func (*RelayEvent_Attach) isRelayEvent_Event() {}
 
 func (*RelayEvent_Ready) isRelayEvent_Event() {}
@@ -321,6 +335,8 @@ func (*RelayEvent_Draining) isRelayEvent_Event() {}
 func (*RelayEvent_Tick) isRelayEvent_Event() {}
 
 func (*RelayEvent_Part) isRelayEvent_Event() {}
+
+func (*RelayEvent_MissedBeat) isRelayEvent_Event() {}
 
 type RelaySignal struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -962,6 +978,59 @@ func (x *SessionBurst) GetCounter() uint64 {
 	return 0
 }
 
+// MissedBeat says that the sidecar of a hub owes the return of a beat. It is repeated each second (protocol B4).
+type MissedBeat struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	NodeId        string                 `protobuf:"bytes,1,opt,name=node_id,json=nodeId,proto3" json:"node_id,omitempty"`
+	Counter       uint64                 `protobuf:"varint,2,opt,name=counter,proto3" json:"counter,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *MissedBeat) Reset() {
+	*x = MissedBeat{}
+	mi := &file_proto_slimcp_v1_relay_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *MissedBeat) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*MissedBeat) ProtoMessage() {}
+
+func (x *MissedBeat) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_slimcp_v1_relay_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use MissedBeat.ProtoReflect.Descriptor instead.
+func (*MissedBeat) Descriptor() ([]byte, []int) {
+	return file_proto_slimcp_v1_relay_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *MissedBeat) GetNodeId() string {
+	if x != nil {
+		return x.NodeId
+	}
+	return ""
+}
+
+func (x *MissedBeat) GetCounter() uint64 {
+	if x != nil {
+		return x.Counter
+	}
+	return 0
+}
+
 type RelayCall struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	CallId uint64                 `protobuf:"varint,1,opt,name=call_id,json=callId,proto3" json:"call_id,omitempty"`
@@ -988,7 +1057,7 @@ type RelayCall struct {
 
 func (x *RelayCall) Reset() {
 	*x = RelayCall{}
-	mi := &file_proto_slimcp_v1_relay_proto_msgTypes[12]
+	mi := &file_proto_slimcp_v1_relay_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1000,7 +1069,7 @@ func (x *RelayCall) String() string {
 func (*RelayCall) ProtoMessage() {}
 
 func (x *RelayCall) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_relay_proto_msgTypes[12]
+	mi := &file_proto_slimcp_v1_relay_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1013,7 +1082,7 @@ func (x *RelayCall) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayCall.ProtoReflect.Descriptor instead.
 func (*RelayCall) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_relay_proto_rawDescGZIP(), []int{12}
+	return file_proto_slimcp_v1_relay_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *RelayCall) GetCallId() uint64 {
@@ -1112,7 +1181,7 @@ type DigestRequest struct {
 
 func (x *DigestRequest) Reset() {
 	*x = DigestRequest{}
-	mi := &file_proto_slimcp_v1_relay_proto_msgTypes[13]
+	mi := &file_proto_slimcp_v1_relay_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1124,7 +1193,7 @@ func (x *DigestRequest) String() string {
 func (*DigestRequest) ProtoMessage() {}
 
 func (x *DigestRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_relay_proto_msgTypes[13]
+	mi := &file_proto_slimcp_v1_relay_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1137,7 +1206,7 @@ func (x *DigestRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DigestRequest.ProtoReflect.Descriptor instead.
 func (*DigestRequest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_relay_proto_rawDescGZIP(), []int{13}
+	return file_proto_slimcp_v1_relay_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *DigestRequest) GetSeed() uint64 {
@@ -1165,7 +1234,7 @@ type Digest struct {
 
 func (x *Digest) Reset() {
 	*x = Digest{}
-	mi := &file_proto_slimcp_v1_relay_proto_msgTypes[14]
+	mi := &file_proto_slimcp_v1_relay_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1177,7 +1246,7 @@ func (x *Digest) String() string {
 func (*Digest) ProtoMessage() {}
 
 func (x *Digest) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_relay_proto_msgTypes[14]
+	mi := &file_proto_slimcp_v1_relay_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1190,7 +1259,7 @@ func (x *Digest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Digest.ProtoReflect.Descriptor instead.
 func (*Digest) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_relay_proto_rawDescGZIP(), []int{14}
+	return file_proto_slimcp_v1_relay_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Digest) GetConnections() []uint64 {
@@ -1218,7 +1287,7 @@ type PeerSums struct {
 
 func (x *PeerSums) Reset() {
 	*x = PeerSums{}
-	mi := &file_proto_slimcp_v1_relay_proto_msgTypes[15]
+	mi := &file_proto_slimcp_v1_relay_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1230,7 +1299,7 @@ func (x *PeerSums) String() string {
 func (*PeerSums) ProtoMessage() {}
 
 func (x *PeerSums) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_relay_proto_msgTypes[15]
+	mi := &file_proto_slimcp_v1_relay_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1243,7 +1312,7 @@ func (x *PeerSums) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PeerSums.ProtoReflect.Descriptor instead.
 func (*PeerSums) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_relay_proto_rawDescGZIP(), []int{15}
+	return file_proto_slimcp_v1_relay_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *PeerSums) GetOffered() uint64 {
@@ -1287,7 +1356,7 @@ type RelayAnswer struct {
 
 func (x *RelayAnswer) Reset() {
 	*x = RelayAnswer{}
-	mi := &file_proto_slimcp_v1_relay_proto_msgTypes[16]
+	mi := &file_proto_slimcp_v1_relay_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1299,7 +1368,7 @@ func (x *RelayAnswer) String() string {
 func (*RelayAnswer) ProtoMessage() {}
 
 func (x *RelayAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_relay_proto_msgTypes[16]
+	mi := &file_proto_slimcp_v1_relay_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1312,7 +1381,7 @@ func (x *RelayAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RelayAnswer.ProtoReflect.Descriptor instead.
 func (*RelayAnswer) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_relay_proto_rawDescGZIP(), []int{16}
+	return file_proto_slimcp_v1_relay_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *RelayAnswer) GetToken() string {
@@ -1417,7 +1486,7 @@ var File_proto_slimcp_v1_relay_proto protoreflect.FileDescriptor
 
 const file_proto_slimcp_v1_relay_proto_rawDesc = "" +
 	"\n" +
-	"\x1bproto/slimcp/v1/relay.proto\x12\tslimcp.v1\x1a$proto/controller/v1/controller.proto\x1a\x1cproto/slimcp/v1/ledger.proto\x1a\x1bproto/slimcp/v1/types.proto\"\xd6\x02\n" +
+	"\x1bproto/slimcp/v1/relay.proto\x12\tslimcp.v1\x1a$proto/controller/v1/controller.proto\x1a\x1cproto/slimcp/v1/ledger.proto\x1a\x1bproto/slimcp/v1/types.proto\"\x90\x03\n" +
 	"\n" +
 	"RelayEvent\x12+\n" +
 	"\x06attach\x18\x01 \x01(\v2\x11.slimcp.v1.AttachH\x00R\x06attach\x12/\n" +
@@ -1426,7 +1495,9 @@ const file_proto_slimcp_v1_relay_proto_rawDesc = "" +
 	"\x05burst\x18\x04 \x01(\v2\x17.slimcp.v1.SessionBurstH\x00R\x05burst\x121\n" +
 	"\bdraining\x18\x05 \x01(\v2\x13.slimcp.v1.DrainingH\x00R\bdraining\x12%\n" +
 	"\x04tick\x18\x06 \x01(\v2\x0f.slimcp.v1.TickH\x00R\x04tick\x12%\n" +
-	"\x04part\x18\a \x01(\v2\x0f.slimcp.v1.PartH\x00R\x04partB\a\n" +
+	"\x04part\x18\a \x01(\v2\x0f.slimcp.v1.PartH\x00R\x04part\x128\n" +
+	"\vmissed_beat\x18\b \x01(\v2\x15.slimcp.v1.MissedBeatH\x00R\n" +
+	"missedBeatB\a\n" +
 	"\x05event\"\xb4\x01\n" +
 	"\vRelaySignal\x121\n" +
 	"\battached\x18\x01 \x01(\v2\x13.slimcp.v1.AttachedH\x00R\battached\x12A\n" +
@@ -1466,6 +1537,10 @@ const file_proto_slimcp_v1_relay_proto_rawDesc = "" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x18\n" +
 	"\acounter\x18\x02 \x01(\x04R\acounter\"A\n" +
 	"\fSessionBurst\x12\x17\n" +
+	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x18\n" +
+	"\acounter\x18\x02 \x01(\x04R\acounter\"?\n" +
+	"\n" +
+	"MissedBeat\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x18\n" +
 	"\acounter\x18\x02 \x01(\x04R\acounter\"\x9f\x03\n" +
 	"\tRelayCall\x12\x17\n" +
@@ -1549,7 +1624,7 @@ func file_proto_slimcp_v1_relay_proto_rawDescGZIP() []byte {
 }
 
 var file_proto_slimcp_v1_relay_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_proto_slimcp_v1_relay_proto_msgTypes = make([]protoimpl.MessageInfo, 18)
+var file_proto_slimcp_v1_relay_proto_msgTypes = make([]protoimpl.MessageInfo, 19)
 var file_proto_slimcp_v1_relay_proto_goTypes = []any{
 	(CallKind)(0),                      // 0: slimcp.v1.CallKind
 	(CallError)(0),                     // 1: slimcp.v1.CallError
@@ -1565,19 +1640,20 @@ var file_proto_slimcp_v1_relay_proto_goTypes = []any{
 	(*PushedLink)(nil),                 // 11: slimcp.v1.PushedLink
 	(*SessionEnded)(nil),               // 12: slimcp.v1.SessionEnded
 	(*SessionBurst)(nil),               // 13: slimcp.v1.SessionBurst
-	(*RelayCall)(nil),                  // 14: slimcp.v1.RelayCall
-	(*DigestRequest)(nil),              // 15: slimcp.v1.DigestRequest
-	(*Digest)(nil),                     // 16: slimcp.v1.Digest
-	(*PeerSums)(nil),                   // 17: slimcp.v1.PeerSums
-	(*RelayAnswer)(nil),                // 18: slimcp.v1.RelayAnswer
-	nil,                                // 19: slimcp.v1.PeerSums.HeardEntry
-	(*Part)(nil),                       // 20: slimcp.v1.Part
-	(*SessionName)(nil),                // 21: slimcp.v1.SessionName
-	(*RecallRequest)(nil),              // 22: slimcp.v1.RecallRequest
-	(*v1.ConfigurationCommandAck)(nil), // 23: controller.proto.v1.ConfigurationCommandAck
-	(*v1.ConnectionEntry)(nil),         // 24: controller.proto.v1.ConnectionEntry
-	(*v1.RouteEntry)(nil),              // 25: controller.proto.v1.RouteEntry
-	(*Recall)(nil),                     // 26: slimcp.v1.Recall
+	(*MissedBeat)(nil),                 // 14: slimcp.v1.MissedBeat
+	(*RelayCall)(nil),                  // 15: slimcp.v1.RelayCall
+	(*DigestRequest)(nil),              // 16: slimcp.v1.DigestRequest
+	(*Digest)(nil),                     // 17: slimcp.v1.Digest
+	(*PeerSums)(nil),                   // 18: slimcp.v1.PeerSums
+	(*RelayAnswer)(nil),                // 19: slimcp.v1.RelayAnswer
+	nil,                                // 20: slimcp.v1.PeerSums.HeardEntry
+	(*Part)(nil),                       // 21: slimcp.v1.Part
+	(*SessionName)(nil),                // 22: slimcp.v1.SessionName
+	(*RecallRequest)(nil),              // 23: slimcp.v1.RecallRequest
+	(*v1.ConfigurationCommandAck)(nil), // 24: controller.proto.v1.ConfigurationCommandAck
+	(*v1.ConnectionEntry)(nil),         // 25: controller.proto.v1.ConnectionEntry
+	(*v1.RouteEntry)(nil),              // 26: controller.proto.v1.RouteEntry
+	(*Recall)(nil),                     // 27: slimcp.v1.Recall
 }
 var file_proto_slimcp_v1_relay_proto_depIdxs = []int32{
 	4,  // 0: slimcp.v1.RelayEvent.attach:type_name -> slimcp.v1.Attach
@@ -1586,34 +1662,35 @@ var file_proto_slimcp_v1_relay_proto_depIdxs = []int32{
 	13, // 3: slimcp.v1.RelayEvent.burst:type_name -> slimcp.v1.SessionBurst
 	7,  // 4: slimcp.v1.RelayEvent.draining:type_name -> slimcp.v1.Draining
 	6,  // 5: slimcp.v1.RelayEvent.tick:type_name -> slimcp.v1.Tick
-	20, // 6: slimcp.v1.RelayEvent.part:type_name -> slimcp.v1.Part
-	5,  // 7: slimcp.v1.RelaySignal.attached:type_name -> slimcp.v1.Attached
-	8,  // 8: slimcp.v1.RelaySignal.draining_noted:type_name -> slimcp.v1.DrainingNoted
-	6,  // 9: slimcp.v1.RelaySignal.tick:type_name -> slimcp.v1.Tick
-	10, // 10: slimcp.v1.SessionReady.first:type_name -> slimcp.v1.FirstPush
-	11, // 11: slimcp.v1.FirstPush.links:type_name -> slimcp.v1.PushedLink
-	0,  // 12: slimcp.v1.RelayCall.kind:type_name -> slimcp.v1.CallKind
-	21, // 13: slimcp.v1.RelayCall.session:type_name -> slimcp.v1.SessionName
-	15, // 14: slimcp.v1.RelayCall.digest:type_name -> slimcp.v1.DigestRequest
-	22, // 15: slimcp.v1.RelayCall.recall:type_name -> slimcp.v1.RecallRequest
-	19, // 16: slimcp.v1.PeerSums.heard:type_name -> slimcp.v1.PeerSums.HeardEntry
-	1,  // 17: slimcp.v1.RelayAnswer.error:type_name -> slimcp.v1.CallError
-	23, // 18: slimcp.v1.RelayAnswer.ack:type_name -> controller.proto.v1.ConfigurationCommandAck
-	24, // 19: slimcp.v1.RelayAnswer.connections:type_name -> controller.proto.v1.ConnectionEntry
-	25, // 20: slimcp.v1.RelayAnswer.routes:type_name -> controller.proto.v1.RouteEntry
-	20, // 21: slimcp.v1.RelayAnswer.part:type_name -> slimcp.v1.Part
-	16, // 22: slimcp.v1.RelayAnswer.digest:type_name -> slimcp.v1.Digest
-	17, // 23: slimcp.v1.RelayAnswer.peer_sums:type_name -> slimcp.v1.PeerSums
-	26, // 24: slimcp.v1.RelayAnswer.recall:type_name -> slimcp.v1.Recall
-	2,  // 25: slimcp.v1.RelayService.Events:input_type -> slimcp.v1.RelayEvent
-	18, // 26: slimcp.v1.RelayService.Calls:input_type -> slimcp.v1.RelayAnswer
-	3,  // 27: slimcp.v1.RelayService.Events:output_type -> slimcp.v1.RelaySignal
-	14, // 28: slimcp.v1.RelayService.Calls:output_type -> slimcp.v1.RelayCall
-	27, // [27:29] is the sub-list for method output_type
-	25, // [25:27] is the sub-list for method input_type
-	25, // [25:25] is the sub-list for extension type_name
-	25, // [25:25] is the sub-list for extension extendee
-	0,  // [0:25] is the sub-list for field type_name
+	21, // 6: slimcp.v1.RelayEvent.part:type_name -> slimcp.v1.Part
+	14, // 7: slimcp.v1.RelayEvent.missed_beat:type_name -> slimcp.v1.MissedBeat
+	5,  // 8: slimcp.v1.RelaySignal.attached:type_name -> slimcp.v1.Attached
+	8,  // 9: slimcp.v1.RelaySignal.draining_noted:type_name -> slimcp.v1.DrainingNoted
+	6,  // 10: slimcp.v1.RelaySignal.tick:type_name -> slimcp.v1.Tick
+	10, // 11: slimcp.v1.SessionReady.first:type_name -> slimcp.v1.FirstPush
+	11, // 12: slimcp.v1.FirstPush.links:type_name -> slimcp.v1.PushedLink
+	0,  // 13: slimcp.v1.RelayCall.kind:type_name -> slimcp.v1.CallKind
+	22, // 14: slimcp.v1.RelayCall.session:type_name -> slimcp.v1.SessionName
+	16, // 15: slimcp.v1.RelayCall.digest:type_name -> slimcp.v1.DigestRequest
+	23, // 16: slimcp.v1.RelayCall.recall:type_name -> slimcp.v1.RecallRequest
+	20, // 17: slimcp.v1.PeerSums.heard:type_name -> slimcp.v1.PeerSums.HeardEntry
+	1,  // 18: slimcp.v1.RelayAnswer.error:type_name -> slimcp.v1.CallError
+	24, // 19: slimcp.v1.RelayAnswer.ack:type_name -> controller.proto.v1.ConfigurationCommandAck
+	25, // 20: slimcp.v1.RelayAnswer.connections:type_name -> controller.proto.v1.ConnectionEntry
+	26, // 21: slimcp.v1.RelayAnswer.routes:type_name -> controller.proto.v1.RouteEntry
+	21, // 22: slimcp.v1.RelayAnswer.part:type_name -> slimcp.v1.Part
+	17, // 23: slimcp.v1.RelayAnswer.digest:type_name -> slimcp.v1.Digest
+	18, // 24: slimcp.v1.RelayAnswer.peer_sums:type_name -> slimcp.v1.PeerSums
+	27, // 25: slimcp.v1.RelayAnswer.recall:type_name -> slimcp.v1.Recall
+	2,  // 26: slimcp.v1.RelayService.Events:input_type -> slimcp.v1.RelayEvent
+	19, // 27: slimcp.v1.RelayService.Calls:input_type -> slimcp.v1.RelayAnswer
+	3,  // 28: slimcp.v1.RelayService.Events:output_type -> slimcp.v1.RelaySignal
+	15, // 29: slimcp.v1.RelayService.Calls:output_type -> slimcp.v1.RelayCall
+	28, // [28:30] is the sub-list for method output_type
+	26, // [26:28] is the sub-list for method input_type
+	26, // [26:26] is the sub-list for extension type_name
+	26, // [26:26] is the sub-list for extension extendee
+	0,  // [0:26] is the sub-list for field type_name
 }
 
 func init() { file_proto_slimcp_v1_relay_proto_init() }
@@ -1631,6 +1708,7 @@ func file_proto_slimcp_v1_relay_proto_init() {
 		(*RelayEvent_Draining)(nil),
 		(*RelayEvent_Tick)(nil),
 		(*RelayEvent_Part)(nil),
+		(*RelayEvent_MissedBeat)(nil),
 	}
 	file_proto_slimcp_v1_relay_proto_msgTypes[1].OneofWrappers = []any{
 		(*RelaySignal_Attached)(nil),
@@ -1643,7 +1721,7 @@ func file_proto_slimcp_v1_relay_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_slimcp_v1_relay_proto_rawDesc), len(file_proto_slimcp_v1_relay_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   18,
+			NumMessages:   19,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

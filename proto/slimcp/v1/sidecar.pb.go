@@ -239,9 +239,15 @@ type SidecarNote struct {
 	KnownNames *KnownNames `protobuf:"bytes,19,opt,name=known_names,json=knownNames,proto3" json:"known_names,omitempty"`
 	// To a replica that has said so, in each notice of the node. Back to the sidecar: the log has this
 	// notice, and all before it.
-	Notice        *Notice `protobuf:"bytes,20,opt,name=notice,proto3" json:"notice,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Notice *Notice `protobuf:"bytes,20,opt,name=notice,proto3" json:"notice,omitempty"`
+	// To a replica whose terms allow it, again and again until the answer lets the node stop.
+	StopRequest *StopRequest `protobuf:"bytes,21,opt,name=stop_request,json=stopRequest,proto3" json:"stop_request,omitempty"`
+	StopAnswer  *StopAnswer  `protobuf:"bytes,22,opt,name=stop_answer,json=stopAnswer,proto3" json:"stop_answer,omitempty"`
+	// To the sidecar, in a command. The acknowledgement carries the result.
+	LinkProbe       *LinkProbe       `protobuf:"bytes,23,opt,name=link_probe,json=linkProbe,proto3" json:"link_probe,omitempty"`
+	LinkProbeResult *LinkProbeResult `protobuf:"bytes,24,opt,name=link_probe_result,json=linkProbeResult,proto3" json:"link_probe_result,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *SidecarNote) Reset() {
@@ -393,6 +399,241 @@ func (x *SidecarNote) GetNotice() *Notice {
 	return nil
 }
 
+func (x *SidecarNote) GetStopRequest() *StopRequest {
+	if x != nil {
+		return x.StopRequest
+	}
+	return nil
+}
+
+func (x *SidecarNote) GetStopAnswer() *StopAnswer {
+	if x != nil {
+		return x.StopAnswer
+	}
+	return nil
+}
+
+func (x *SidecarNote) GetLinkProbe() *LinkProbe {
+	if x != nil {
+		return x.LinkProbe
+	}
+	return nil
+}
+
+func (x *SidecarNote) GetLinkProbeResult() *LinkProbeResult {
+	if x != nil {
+		return x.LinkProbeResult
+	}
+	return nil
+}
+
+// StopRequest says that the node is about to stop (protocol B2).
+type StopRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Impatient     bool                   `protobuf:"varint,1,opt,name=impatient,proto3" json:"impatient,omitempty"` // It has waited long enough for other hubs to step back.
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StopRequest) Reset() {
+	*x = StopRequest{}
+	mi := &file_proto_slimcp_v1_sidecar_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StopRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StopRequest) ProtoMessage() {}
+
+func (x *StopRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_slimcp_v1_sidecar_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StopRequest.ProtoReflect.Descriptor instead.
+func (*StopRequest) Descriptor() ([]byte, []int) {
+	return file_proto_slimcp_v1_sidecar_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *StopRequest) GetImpatient() bool {
+	if x != nil {
+		return x.Impatient
+	}
+	return false
+}
+
+type StopAnswer struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// What the node should wait for, in plain words; empty: it may stop.
+	WaitsFor string `protobuf:"bytes,1,opt,name=waits_for,json=waitsFor,proto3" json:"waits_for,omitempty"`
+	// Why it may stop although it has not stepped aside, in plain words; empty: it has.
+	WhyNot        string `protobuf:"bytes,2,opt,name=why_not,json=whyNot,proto3" json:"why_not,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *StopAnswer) Reset() {
+	*x = StopAnswer{}
+	mi := &file_proto_slimcp_v1_sidecar_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *StopAnswer) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*StopAnswer) ProtoMessage() {}
+
+func (x *StopAnswer) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_slimcp_v1_sidecar_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use StopAnswer.ProtoReflect.Descriptor instead.
+func (*StopAnswer) Descriptor() ([]byte, []int) {
+	return file_proto_slimcp_v1_sidecar_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *StopAnswer) GetWaitsFor() string {
+	if x != nil {
+		return x.WaitsFor
+	}
+	return ""
+}
+
+func (x *StopAnswer) GetWhyNot() string {
+	if x != nil {
+		return x.WhyNot
+	}
+	return ""
+}
+
+// LinkProbe asks whether a hub answers by the way that the node's link takes (protocol B4). Without an
+// endpoint it only asks for a sign of life of the sidecar.
+type LinkProbe struct {
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Endpoint string                 `protobuf:"bytes,1,opt,name=endpoint,proto3" json:"endpoint,omitempty"` // a URL
+	// Another hub that the node dials. A sidecar that cannot reach this one either cannot tell.
+	Control       string `protobuf:"bytes,2,opt,name=control,proto3" json:"control,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LinkProbe) Reset() {
+	*x = LinkProbe{}
+	mi := &file_proto_slimcp_v1_sidecar_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LinkProbe) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LinkProbe) ProtoMessage() {}
+
+func (x *LinkProbe) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_slimcp_v1_sidecar_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LinkProbe.ProtoReflect.Descriptor instead.
+func (*LinkProbe) Descriptor() ([]byte, []int) {
+	return file_proto_slimcp_v1_sidecar_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *LinkProbe) GetEndpoint() string {
+	if x != nil {
+		return x.Endpoint
+	}
+	return ""
+}
+
+func (x *LinkProbe) GetControl() string {
+	if x != nil {
+		return x.Control
+	}
+	return ""
+}
+
+// LinkProbeResult has neither field set if the sidecar cannot tell.
+type LinkProbeResult struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Reached       bool                   `protobuf:"varint,1,opt,name=reached,proto3" json:"reached,omitempty"`
+	Failed        bool                   `protobuf:"varint,2,opt,name=failed,proto3" json:"failed,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LinkProbeResult) Reset() {
+	*x = LinkProbeResult{}
+	mi := &file_proto_slimcp_v1_sidecar_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LinkProbeResult) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LinkProbeResult) ProtoMessage() {}
+
+func (x *LinkProbeResult) ProtoReflect() protoreflect.Message {
+	mi := &file_proto_slimcp_v1_sidecar_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LinkProbeResult.ProtoReflect.Descriptor instead.
+func (*LinkProbeResult) Descriptor() ([]byte, []int) {
+	return file_proto_slimcp_v1_sidecar_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *LinkProbeResult) GetReached() bool {
+	if x != nil {
+		return x.Reached
+	}
+	return false
+}
+
+func (x *LinkProbeResult) GetFailed() bool {
+	if x != nil {
+		return x.Failed
+	}
+	return false
+}
+
 // SumRoutes asks for a route list without the routes to peers, and without the settings of connections.
 type SumRoutes struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -404,7 +645,7 @@ type SumRoutes struct {
 
 func (x *SumRoutes) Reset() {
 	*x = SumRoutes{}
-	mi := &file_proto_slimcp_v1_sidecar_proto_msgTypes[3]
+	mi := &file_proto_slimcp_v1_sidecar_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -416,7 +657,7 @@ func (x *SumRoutes) String() string {
 func (*SumRoutes) ProtoMessage() {}
 
 func (x *SumRoutes) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_sidecar_proto_msgTypes[3]
+	mi := &file_proto_slimcp_v1_sidecar_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -429,7 +670,7 @@ func (x *SumRoutes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SumRoutes.ProtoReflect.Descriptor instead.
 func (*SumRoutes) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_sidecar_proto_rawDescGZIP(), []int{3}
+	return file_proto_slimcp_v1_sidecar_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *SumRoutes) GetDigest() *DigestRequest {
@@ -457,7 +698,7 @@ type RouteSums struct {
 
 func (x *RouteSums) Reset() {
 	*x = RouteSums{}
-	mi := &file_proto_slimcp_v1_sidecar_proto_msgTypes[4]
+	mi := &file_proto_slimcp_v1_sidecar_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -469,7 +710,7 @@ func (x *RouteSums) String() string {
 func (*RouteSums) ProtoMessage() {}
 
 func (x *RouteSums) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_sidecar_proto_msgTypes[4]
+	mi := &file_proto_slimcp_v1_sidecar_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -482,7 +723,7 @@ func (x *RouteSums) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RouteSums.ProtoReflect.Descriptor instead.
 func (*RouteSums) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_sidecar_proto_rawDescGZIP(), []int{4}
+	return file_proto_slimcp_v1_sidecar_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *RouteSums) GetDigest() *Digest {
@@ -509,7 +750,7 @@ type MTLSOffer struct {
 
 func (x *MTLSOffer) Reset() {
 	*x = MTLSOffer{}
-	mi := &file_proto_slimcp_v1_sidecar_proto_msgTypes[5]
+	mi := &file_proto_slimcp_v1_sidecar_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -521,7 +762,7 @@ func (x *MTLSOffer) String() string {
 func (*MTLSOffer) ProtoMessage() {}
 
 func (x *MTLSOffer) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_sidecar_proto_msgTypes[5]
+	mi := &file_proto_slimcp_v1_sidecar_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -534,7 +775,7 @@ func (x *MTLSOffer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MTLSOffer.ProtoReflect.Descriptor instead.
 func (*MTLSOffer) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_sidecar_proto_rawDescGZIP(), []int{5}
+	return file_proto_slimcp_v1_sidecar_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *MTLSOffer) GetListener() string {
@@ -558,7 +799,7 @@ type NeighbourList struct {
 
 func (x *NeighbourList) Reset() {
 	*x = NeighbourList{}
-	mi := &file_proto_slimcp_v1_sidecar_proto_msgTypes[6]
+	mi := &file_proto_slimcp_v1_sidecar_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -570,7 +811,7 @@ func (x *NeighbourList) String() string {
 func (*NeighbourList) ProtoMessage() {}
 
 func (x *NeighbourList) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_sidecar_proto_msgTypes[6]
+	mi := &file_proto_slimcp_v1_sidecar_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -583,7 +824,7 @@ func (x *NeighbourList) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use NeighbourList.ProtoReflect.Descriptor instead.
 func (*NeighbourList) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_sidecar_proto_rawDescGZIP(), []int{6}
+	return file_proto_slimcp_v1_sidecar_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *NeighbourList) GetNeighbours() []*Neighbour {
@@ -623,7 +864,7 @@ type Neighbour struct {
 
 func (x *Neighbour) Reset() {
 	*x = Neighbour{}
-	mi := &file_proto_slimcp_v1_sidecar_proto_msgTypes[7]
+	mi := &file_proto_slimcp_v1_sidecar_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -635,7 +876,7 @@ func (x *Neighbour) String() string {
 func (*Neighbour) ProtoMessage() {}
 
 func (x *Neighbour) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_sidecar_proto_msgTypes[7]
+	mi := &file_proto_slimcp_v1_sidecar_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -648,7 +889,7 @@ func (x *Neighbour) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Neighbour.ProtoReflect.Descriptor instead.
 func (*Neighbour) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_sidecar_proto_rawDescGZIP(), []int{7}
+	return file_proto_slimcp_v1_sidecar_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Neighbour) GetGroup() string {
@@ -691,13 +932,14 @@ type HoldTerms struct {
 	HoldMs          uint64                 `protobuf:"varint,1,opt,name=hold_ms,json=holdMs,proto3" json:"hold_ms,omitempty"`                            // how long the sidecar may be alone; 0: no limit
 	ListsNeighbours bool                   `protobuf:"varint,2,opt,name=lists_neighbours,json=listsNeighbours,proto3" json:"lists_neighbours,omitempty"` // The cluster is new enough to answer the sidecar's MTLSOffer.
 	BeatMs          uint32                 `protobuf:"varint,3,opt,name=beat_ms,json=beatMs,proto3" json:"beat_ms,omitempty"`                            // the time between two beats; 0: the replica sends none
+	StepsAside      bool                   `protobuf:"varint,4,opt,name=steps_aside,json=stepsAside,proto3" json:"steps_aside,omitempty"`                // The replica answers a StopRequest.
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
 
 func (x *HoldTerms) Reset() {
 	*x = HoldTerms{}
-	mi := &file_proto_slimcp_v1_sidecar_proto_msgTypes[8]
+	mi := &file_proto_slimcp_v1_sidecar_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -709,7 +951,7 @@ func (x *HoldTerms) String() string {
 func (*HoldTerms) ProtoMessage() {}
 
 func (x *HoldTerms) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_sidecar_proto_msgTypes[8]
+	mi := &file_proto_slimcp_v1_sidecar_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -722,7 +964,7 @@ func (x *HoldTerms) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldTerms.ProtoReflect.Descriptor instead.
 func (*HoldTerms) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_sidecar_proto_rawDescGZIP(), []int{8}
+	return file_proto_slimcp_v1_sidecar_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *HoldTerms) GetHoldMs() uint64 {
@@ -746,6 +988,13 @@ func (x *HoldTerms) GetBeatMs() uint32 {
 	return 0
 }
 
+func (x *HoldTerms) GetStepsAside() bool {
+	if x != nil {
+		return x.StepsAside
+	}
+	return false
+}
+
 // Greeting says which replica a stream has reached (protocol H8).
 type Greeting struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -757,7 +1006,7 @@ type Greeting struct {
 
 func (x *Greeting) Reset() {
 	*x = Greeting{}
-	mi := &file_proto_slimcp_v1_sidecar_proto_msgTypes[9]
+	mi := &file_proto_slimcp_v1_sidecar_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -769,7 +1018,7 @@ func (x *Greeting) String() string {
 func (*Greeting) ProtoMessage() {}
 
 func (x *Greeting) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_sidecar_proto_msgTypes[9]
+	mi := &file_proto_slimcp_v1_sidecar_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -782,7 +1031,7 @@ func (x *Greeting) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Greeting.ProtoReflect.Descriptor instead.
 func (*Greeting) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_sidecar_proto_rawDescGZIP(), []int{9}
+	return file_proto_slimcp_v1_sidecar_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Greeting) GetReplicaId() string {
@@ -811,7 +1060,7 @@ type Beat struct {
 
 func (x *Beat) Reset() {
 	*x = Beat{}
-	mi := &file_proto_slimcp_v1_sidecar_proto_msgTypes[10]
+	mi := &file_proto_slimcp_v1_sidecar_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -823,7 +1072,7 @@ func (x *Beat) String() string {
 func (*Beat) ProtoMessage() {}
 
 func (x *Beat) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_sidecar_proto_msgTypes[10]
+	mi := &file_proto_slimcp_v1_sidecar_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -836,7 +1085,7 @@ func (x *Beat) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Beat.ProtoReflect.Descriptor instead.
 func (*Beat) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_sidecar_proto_rawDescGZIP(), []int{10}
+	return file_proto_slimcp_v1_sidecar_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Beat) GetStamp() uint32 {
@@ -874,7 +1123,7 @@ type PingStep struct {
 
 func (x *PingStep) Reset() {
 	*x = PingStep{}
-	mi := &file_proto_slimcp_v1_sidecar_proto_msgTypes[11]
+	mi := &file_proto_slimcp_v1_sidecar_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -886,7 +1135,7 @@ func (x *PingStep) String() string {
 func (*PingStep) ProtoMessage() {}
 
 func (x *PingStep) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_sidecar_proto_msgTypes[11]
+	mi := &file_proto_slimcp_v1_sidecar_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -899,7 +1148,7 @@ func (x *PingStep) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PingStep.ProtoReflect.Descriptor instead.
 func (*PingStep) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_sidecar_proto_rawDescGZIP(), []int{11}
+	return file_proto_slimcp_v1_sidecar_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *PingStep) GetName() *v1.Name {
@@ -940,7 +1189,7 @@ type PingResult struct {
 
 func (x *PingResult) Reset() {
 	*x = PingResult{}
-	mi := &file_proto_slimcp_v1_sidecar_proto_msgTypes[12]
+	mi := &file_proto_slimcp_v1_sidecar_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -952,7 +1201,7 @@ func (x *PingResult) String() string {
 func (*PingResult) ProtoMessage() {}
 
 func (x *PingResult) ProtoReflect() protoreflect.Message {
-	mi := &file_proto_slimcp_v1_sidecar_proto_msgTypes[12]
+	mi := &file_proto_slimcp_v1_sidecar_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -965,7 +1214,7 @@ func (x *PingResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PingResult.ProtoReflect.Descriptor instead.
 func (*PingResult) Descriptor() ([]byte, []int) {
-	return file_proto_slimcp_v1_sidecar_proto_rawDescGZIP(), []int{12}
+	return file_proto_slimcp_v1_sidecar_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *PingResult) GetProblem() string {
@@ -1001,7 +1250,7 @@ const file_proto_slimcp_v1_sidecar_proto_rawDesc = "" +
 	"\x04sent\x18\x05 \x01(\rR\x04sent\x12$\n" +
 	"\x0eround_trips_us\x18\x06 \x03(\rR\froundTripsUs\x12\x14\n" +
 	"\x05lines\x18\a \x03(\tR\x05lines\x12.\n" +
-	"\bfindings\x18\b \x03(\v2\x12.slimcp.v1.FindingR\bfindings\"\xaa\x06\n" +
+	"\bfindings\x18\b \x03(\v2\x12.slimcp.v1.FindingR\bfindings\"\x9a\b\n" +
 	"\vSidecarNote\x12*\n" +
 	"\x05terms\x18\x01 \x01(\v2\x14.slimcp.v1.HoldTermsR\x05terms\x12\x18\n" +
 	"\aevicted\x18\x02 \x01(\bR\aevicted\x12\x1b\n" +
@@ -1026,7 +1275,25 @@ const file_proto_slimcp_v1_sidecar_proto_rawDesc = "" +
 	"\x06recall\x18\x12 \x01(\v2\x11.slimcp.v1.RecallR\x06recall\x126\n" +
 	"\vknown_names\x18\x13 \x01(\v2\x15.slimcp.v1.KnownNamesR\n" +
 	"knownNames\x12)\n" +
-	"\x06notice\x18\x14 \x01(\v2\x11.slimcp.v1.NoticeR\x06notice\"Z\n" +
+	"\x06notice\x18\x14 \x01(\v2\x11.slimcp.v1.NoticeR\x06notice\x129\n" +
+	"\fstop_request\x18\x15 \x01(\v2\x16.slimcp.v1.StopRequestR\vstopRequest\x126\n" +
+	"\vstop_answer\x18\x16 \x01(\v2\x15.slimcp.v1.StopAnswerR\n" +
+	"stopAnswer\x123\n" +
+	"\n" +
+	"link_probe\x18\x17 \x01(\v2\x14.slimcp.v1.LinkProbeR\tlinkProbe\x12F\n" +
+	"\x11link_probe_result\x18\x18 \x01(\v2\x1a.slimcp.v1.LinkProbeResultR\x0flinkProbeResult\"+\n" +
+	"\vStopRequest\x12\x1c\n" +
+	"\timpatient\x18\x01 \x01(\bR\timpatient\"B\n" +
+	"\n" +
+	"StopAnswer\x12\x1b\n" +
+	"\twaits_for\x18\x01 \x01(\tR\bwaitsFor\x12\x17\n" +
+	"\awhy_not\x18\x02 \x01(\tR\x06whyNot\"A\n" +
+	"\tLinkProbe\x12\x1a\n" +
+	"\bendpoint\x18\x01 \x01(\tR\bendpoint\x12\x18\n" +
+	"\acontrol\x18\x02 \x01(\tR\acontrol\"C\n" +
+	"\x0fLinkProbeResult\x12\x18\n" +
+	"\areached\x18\x01 \x01(\bR\areached\x12\x16\n" +
+	"\x06failed\x18\x02 \x01(\bR\x06failed\"Z\n" +
 	"\tSumRoutes\x120\n" +
 	"\x06digest\x18\x01 \x01(\v2\x18.slimcp.v1.DigestRequestR\x06digest\x12\x1b\n" +
 	"\tpeer_seed\x18\x02 \x01(\x06R\bpeerSeed\"a\n" +
@@ -1046,11 +1313,13 @@ const file_proto_slimcp_v1_sidecar_proto_rawDesc = "" +
 	"\x04keys\x18\x02 \x03(\fR\x04keys\x12\x14\n" +
 	"\x05hosts\x18\x03 \x03(\tR\x05hosts\x12'\n" +
 	"\x0fkeys_incomplete\x18\x04 \x01(\bR\x0ekeysIncomplete\x12\x1c\n" +
-	"\tevictions\x18\x05 \x01(\x04R\tevictions\"h\n" +
+	"\tevictions\x18\x05 \x01(\x04R\tevictions\"\x89\x01\n" +
 	"\tHoldTerms\x12\x17\n" +
 	"\ahold_ms\x18\x01 \x01(\x04R\x06holdMs\x12)\n" +
 	"\x10lists_neighbours\x18\x02 \x01(\bR\x0flistsNeighbours\x12\x17\n" +
-	"\abeat_ms\x18\x03 \x01(\rR\x06beatMs\"?\n" +
+	"\abeat_ms\x18\x03 \x01(\rR\x06beatMs\x12\x1f\n" +
+	"\vsteps_aside\x18\x04 \x01(\bR\n" +
+	"stepsAside\"?\n" +
 	"\bGreeting\x12\x1d\n" +
 	"\n" +
 	"replica_id\x18\x01 \x01(\tR\treplicaId\x12\x14\n" +
@@ -1083,63 +1352,71 @@ func file_proto_slimcp_v1_sidecar_proto_rawDescGZIP() []byte {
 	return file_proto_slimcp_v1_sidecar_proto_rawDescData
 }
 
-var file_proto_slimcp_v1_sidecar_proto_msgTypes = make([]protoimpl.MessageInfo, 13)
+var file_proto_slimcp_v1_sidecar_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
 var file_proto_slimcp_v1_sidecar_proto_goTypes = []any{
-	(*PingRequest)(nil),   // 0: slimcp.v1.PingRequest
-	(*PingResponse)(nil),  // 1: slimcp.v1.PingResponse
-	(*SidecarNote)(nil),   // 2: slimcp.v1.SidecarNote
-	(*SumRoutes)(nil),     // 3: slimcp.v1.SumRoutes
-	(*RouteSums)(nil),     // 4: slimcp.v1.RouteSums
-	(*MTLSOffer)(nil),     // 5: slimcp.v1.MTLSOffer
-	(*NeighbourList)(nil), // 6: slimcp.v1.NeighbourList
-	(*Neighbour)(nil),     // 7: slimcp.v1.Neighbour
-	(*HoldTerms)(nil),     // 8: slimcp.v1.HoldTerms
-	(*Greeting)(nil),      // 9: slimcp.v1.Greeting
-	(*Beat)(nil),          // 10: slimcp.v1.Beat
-	(*PingStep)(nil),      // 11: slimcp.v1.PingStep
-	(*PingResult)(nil),    // 12: slimcp.v1.PingResult
-	(*Finding)(nil),       // 13: slimcp.v1.Finding
-	(*SidecarReport)(nil), // 14: slimcp.v1.SidecarReport
-	(*ReplicaList)(nil),   // 15: slimcp.v1.ReplicaList
-	(*RecallRequest)(nil), // 16: slimcp.v1.RecallRequest
-	(*Recall)(nil),        // 17: slimcp.v1.Recall
-	(*KnownNames)(nil),    // 18: slimcp.v1.KnownNames
-	(*Notice)(nil),        // 19: slimcp.v1.Notice
-	(*DigestRequest)(nil), // 20: slimcp.v1.DigestRequest
-	(*Digest)(nil),        // 21: slimcp.v1.Digest
-	(*PeerSums)(nil),      // 22: slimcp.v1.PeerSums
-	(*v1.Name)(nil),       // 23: dataplane.proto.v1.Name
+	(*PingRequest)(nil),     // 0: slimcp.v1.PingRequest
+	(*PingResponse)(nil),    // 1: slimcp.v1.PingResponse
+	(*SidecarNote)(nil),     // 2: slimcp.v1.SidecarNote
+	(*StopRequest)(nil),     // 3: slimcp.v1.StopRequest
+	(*StopAnswer)(nil),      // 4: slimcp.v1.StopAnswer
+	(*LinkProbe)(nil),       // 5: slimcp.v1.LinkProbe
+	(*LinkProbeResult)(nil), // 6: slimcp.v1.LinkProbeResult
+	(*SumRoutes)(nil),       // 7: slimcp.v1.SumRoutes
+	(*RouteSums)(nil),       // 8: slimcp.v1.RouteSums
+	(*MTLSOffer)(nil),       // 9: slimcp.v1.MTLSOffer
+	(*NeighbourList)(nil),   // 10: slimcp.v1.NeighbourList
+	(*Neighbour)(nil),       // 11: slimcp.v1.Neighbour
+	(*HoldTerms)(nil),       // 12: slimcp.v1.HoldTerms
+	(*Greeting)(nil),        // 13: slimcp.v1.Greeting
+	(*Beat)(nil),            // 14: slimcp.v1.Beat
+	(*PingStep)(nil),        // 15: slimcp.v1.PingStep
+	(*PingResult)(nil),      // 16: slimcp.v1.PingResult
+	(*Finding)(nil),         // 17: slimcp.v1.Finding
+	(*SidecarReport)(nil),   // 18: slimcp.v1.SidecarReport
+	(*ReplicaList)(nil),     // 19: slimcp.v1.ReplicaList
+	(*RecallRequest)(nil),   // 20: slimcp.v1.RecallRequest
+	(*Recall)(nil),          // 21: slimcp.v1.Recall
+	(*KnownNames)(nil),      // 22: slimcp.v1.KnownNames
+	(*Notice)(nil),          // 23: slimcp.v1.Notice
+	(*DigestRequest)(nil),   // 24: slimcp.v1.DigestRequest
+	(*Digest)(nil),          // 25: slimcp.v1.Digest
+	(*PeerSums)(nil),        // 26: slimcp.v1.PeerSums
+	(*v1.Name)(nil),         // 27: dataplane.proto.v1.Name
 }
 var file_proto_slimcp_v1_sidecar_proto_depIdxs = []int32{
-	13, // 0: slimcp.v1.PingResponse.findings:type_name -> slimcp.v1.Finding
-	8,  // 1: slimcp.v1.SidecarNote.terms:type_name -> slimcp.v1.HoldTerms
-	11, // 2: slimcp.v1.SidecarNote.ping:type_name -> slimcp.v1.PingStep
-	12, // 3: slimcp.v1.SidecarNote.ping_result:type_name -> slimcp.v1.PingResult
-	5,  // 4: slimcp.v1.SidecarNote.mtls:type_name -> slimcp.v1.MTLSOffer
-	6,  // 5: slimcp.v1.SidecarNote.neighbours:type_name -> slimcp.v1.NeighbourList
-	3,  // 6: slimcp.v1.SidecarNote.sum_routes:type_name -> slimcp.v1.SumRoutes
-	4,  // 7: slimcp.v1.SidecarNote.route_sums:type_name -> slimcp.v1.RouteSums
-	9,  // 8: slimcp.v1.SidecarNote.greeting:type_name -> slimcp.v1.Greeting
-	10, // 9: slimcp.v1.SidecarNote.beat:type_name -> slimcp.v1.Beat
-	14, // 10: slimcp.v1.SidecarNote.report:type_name -> slimcp.v1.SidecarReport
-	15, // 11: slimcp.v1.SidecarNote.replicas:type_name -> slimcp.v1.ReplicaList
-	16, // 12: slimcp.v1.SidecarNote.recall_request:type_name -> slimcp.v1.RecallRequest
-	17, // 13: slimcp.v1.SidecarNote.recall:type_name -> slimcp.v1.Recall
-	18, // 14: slimcp.v1.SidecarNote.known_names:type_name -> slimcp.v1.KnownNames
-	19, // 15: slimcp.v1.SidecarNote.notice:type_name -> slimcp.v1.Notice
-	20, // 16: slimcp.v1.SumRoutes.digest:type_name -> slimcp.v1.DigestRequest
-	21, // 17: slimcp.v1.RouteSums.digest:type_name -> slimcp.v1.Digest
-	22, // 18: slimcp.v1.RouteSums.peers:type_name -> slimcp.v1.PeerSums
-	7,  // 19: slimcp.v1.NeighbourList.neighbours:type_name -> slimcp.v1.Neighbour
-	23, // 20: slimcp.v1.PingStep.name:type_name -> dataplane.proto.v1.Name
-	23, // 21: slimcp.v1.PingStep.to:type_name -> dataplane.proto.v1.Name
-	0,  // 22: slimcp.v1.SidecarService.Ping:input_type -> slimcp.v1.PingRequest
-	1,  // 23: slimcp.v1.SidecarService.Ping:output_type -> slimcp.v1.PingResponse
-	23, // [23:24] is the sub-list for method output_type
-	22, // [22:23] is the sub-list for method input_type
-	22, // [22:22] is the sub-list for extension type_name
-	22, // [22:22] is the sub-list for extension extendee
-	0,  // [0:22] is the sub-list for field type_name
+	17, // 0: slimcp.v1.PingResponse.findings:type_name -> slimcp.v1.Finding
+	12, // 1: slimcp.v1.SidecarNote.terms:type_name -> slimcp.v1.HoldTerms
+	15, // 2: slimcp.v1.SidecarNote.ping:type_name -> slimcp.v1.PingStep
+	16, // 3: slimcp.v1.SidecarNote.ping_result:type_name -> slimcp.v1.PingResult
+	9,  // 4: slimcp.v1.SidecarNote.mtls:type_name -> slimcp.v1.MTLSOffer
+	10, // 5: slimcp.v1.SidecarNote.neighbours:type_name -> slimcp.v1.NeighbourList
+	7,  // 6: slimcp.v1.SidecarNote.sum_routes:type_name -> slimcp.v1.SumRoutes
+	8,  // 7: slimcp.v1.SidecarNote.route_sums:type_name -> slimcp.v1.RouteSums
+	13, // 8: slimcp.v1.SidecarNote.greeting:type_name -> slimcp.v1.Greeting
+	14, // 9: slimcp.v1.SidecarNote.beat:type_name -> slimcp.v1.Beat
+	18, // 10: slimcp.v1.SidecarNote.report:type_name -> slimcp.v1.SidecarReport
+	19, // 11: slimcp.v1.SidecarNote.replicas:type_name -> slimcp.v1.ReplicaList
+	20, // 12: slimcp.v1.SidecarNote.recall_request:type_name -> slimcp.v1.RecallRequest
+	21, // 13: slimcp.v1.SidecarNote.recall:type_name -> slimcp.v1.Recall
+	22, // 14: slimcp.v1.SidecarNote.known_names:type_name -> slimcp.v1.KnownNames
+	23, // 15: slimcp.v1.SidecarNote.notice:type_name -> slimcp.v1.Notice
+	3,  // 16: slimcp.v1.SidecarNote.stop_request:type_name -> slimcp.v1.StopRequest
+	4,  // 17: slimcp.v1.SidecarNote.stop_answer:type_name -> slimcp.v1.StopAnswer
+	5,  // 18: slimcp.v1.SidecarNote.link_probe:type_name -> slimcp.v1.LinkProbe
+	6,  // 19: slimcp.v1.SidecarNote.link_probe_result:type_name -> slimcp.v1.LinkProbeResult
+	24, // 20: slimcp.v1.SumRoutes.digest:type_name -> slimcp.v1.DigestRequest
+	25, // 21: slimcp.v1.RouteSums.digest:type_name -> slimcp.v1.Digest
+	26, // 22: slimcp.v1.RouteSums.peers:type_name -> slimcp.v1.PeerSums
+	11, // 23: slimcp.v1.NeighbourList.neighbours:type_name -> slimcp.v1.Neighbour
+	27, // 24: slimcp.v1.PingStep.name:type_name -> dataplane.proto.v1.Name
+	27, // 25: slimcp.v1.PingStep.to:type_name -> dataplane.proto.v1.Name
+	0,  // 26: slimcp.v1.SidecarService.Ping:input_type -> slimcp.v1.PingRequest
+	1,  // 27: slimcp.v1.SidecarService.Ping:output_type -> slimcp.v1.PingResponse
+	27, // [27:28] is the sub-list for method output_type
+	26, // [26:27] is the sub-list for method input_type
+	26, // [26:26] is the sub-list for extension type_name
+	26, // [26:26] is the sub-list for extension extendee
+	0,  // [0:26] is the sub-list for field type_name
 }
 
 func init() { file_proto_slimcp_v1_sidecar_proto_init() }
@@ -1157,7 +1434,7 @@ func file_proto_slimcp_v1_sidecar_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_slimcp_v1_sidecar_proto_rawDesc), len(file_proto_slimcp_v1_sidecar_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   13,
+			NumMessages:   17,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

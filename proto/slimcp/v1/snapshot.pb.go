@@ -753,6 +753,9 @@ type NodeRecord struct {
 	LastNameCount         uint32                 `protobuf:"varint,31,opt,name=last_name_count,json=lastNameCount,proto3" json:"last_name_count,omitempty"`                           // Schema 6.
 	LostServices          []string               `protobuf:"bytes,32,rep,name=lost_services,json=lostServices,proto3" json:"lost_services,omitempty"`                                 // Schema 7.
 	ServicesLostUnixNanos int64                  `protobuf:"varint,33,opt,name=services_lost_unix_nanos,json=servicesLostUnixNanos,proto3" json:"services_lost_unix_nanos,omitempty"` // Schema 7.
+	DrainedIndex          uint64                 `protobuf:"varint,34,opt,name=drained_index,json=drainedIndex,proto3" json:"drained_index,omitempty"`                                // Schema 8.
+	AsideState            AsideState             `protobuf:"varint,35,opt,name=aside_state,json=asideState,proto3,enum=slimcp.v1.AsideState" json:"aside_state,omitempty"`            // Schema 8.
+	AsideIndex            uint64                 `protobuf:"varint,36,opt,name=aside_index,json=asideIndex,proto3" json:"aside_index,omitempty"`                                      // Schema 8.
 	unknownFields         protoimpl.UnknownFields
 	sizeCache             protoimpl.SizeCache
 }
@@ -923,6 +926,27 @@ func (x *NodeRecord) GetLostServices() []string {
 func (x *NodeRecord) GetServicesLostUnixNanos() int64 {
 	if x != nil {
 		return x.ServicesLostUnixNanos
+	}
+	return 0
+}
+
+func (x *NodeRecord) GetDrainedIndex() uint64 {
+	if x != nil {
+		return x.DrainedIndex
+	}
+	return 0
+}
+
+func (x *NodeRecord) GetAsideState() AsideState {
+	if x != nil {
+		return x.AsideState
+	}
+	return AsideState_ASIDE_STATE_UNSPECIFIED
+}
+
+func (x *NodeRecord) GetAsideIndex() uint64 {
+	if x != nil {
+		return x.AsideIndex
 	}
 	return 0
 }
@@ -2526,7 +2550,7 @@ const file_proto_slimcp_v1_snapshot_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\fR\x05value\"H\n" +
 	"\x13UnlinkedGroupRecord\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x1b\n" +
-	"\tnext_peer\x18\x02 \x01(\tR\bnextPeer\"\xa2\x06\n" +
+	"\tnext_peer\x18\x02 \x01(\tR\bnextPeer\"\xa0\a\n" +
 	"\n" +
 	"NodeRecord\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\tR\x06nodeId\x12\x14\n" +
@@ -2550,7 +2574,12 @@ const file_proto_slimcp_v1_snapshot_proto_rawDesc = "" +
 	"\rlast_services\x18\x1e \x03(\tR\flastServices\x12&\n" +
 	"\x0flast_name_count\x18\x1f \x01(\rR\rlastNameCount\x12#\n" +
 	"\rlost_services\x18  \x03(\tR\flostServices\x127\n" +
-	"\x18services_lost_unix_nanos\x18! \x01(\x03R\x15servicesLostUnixNanos\"\x88\x03\n" +
+	"\x18services_lost_unix_nanos\x18! \x01(\x03R\x15servicesLostUnixNanos\x12#\n" +
+	"\rdrained_index\x18\" \x01(\x04R\fdrainedIndex\x126\n" +
+	"\vaside_state\x18# \x01(\x0e2\x15.slimcp.v1.AsideStateR\n" +
+	"asideState\x12\x1f\n" +
+	"\vaside_index\x18$ \x01(\x04R\n" +
+	"asideIndex\"\x88\x03\n" +
 	"\rSessionRecord\x120\n" +
 	"\asession\x18\x01 \x01(\v2\x16.slimcp.v1.SessionNameR\asession\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x1a\n" +
@@ -2758,11 +2787,12 @@ var file_proto_slimcp_v1_snapshot_proto_goTypes = []any{
 	(*ConnectionDetail)(nil),    // 29: slimcp.v1.ConnectionDetail
 	(*SiblingFaults)(nil),       // 30: slimcp.v1.SiblingFaults
 	(*RouteWait)(nil),           // 31: slimcp.v1.RouteWait
-	(*SessionName)(nil),         // 32: slimcp.v1.SessionName
-	(LossReason)(0),             // 33: slimcp.v1.LossReason
-	(*Name)(nil),                // 34: slimcp.v1.Name
-	(AuthMethod)(0),             // 35: slimcp.v1.AuthMethod
-	(*GroupSecret)(nil),         // 36: slimcp.v1.GroupSecret
+	(AsideState)(0),             // 32: slimcp.v1.AsideState
+	(*SessionName)(nil),         // 33: slimcp.v1.SessionName
+	(LossReason)(0),             // 34: slimcp.v1.LossReason
+	(*Name)(nil),                // 35: slimcp.v1.Name
+	(AuthMethod)(0),             // 36: slimcp.v1.AuthMethod
+	(*GroupSecret)(nil),         // 37: slimcp.v1.GroupSecret
 }
 var file_proto_slimcp_v1_snapshot_proto_depIdxs = []int32{
 	3,  // 0: slimcp.v1.SnapshotRecord.state:type_name -> slimcp.v1.StateRecord
@@ -2792,24 +2822,25 @@ var file_proto_slimcp_v1_snapshot_proto_depIdxs = []int32{
 	11, // 24: slimcp.v1.NodeRecord.failures:type_name -> slimcp.v1.FailureRecord
 	30, // 25: slimcp.v1.NodeRecord.sibling_faults:type_name -> slimcp.v1.SiblingFaults
 	31, // 26: slimcp.v1.NodeRecord.wait:type_name -> slimcp.v1.RouteWait
-	32, // 27: slimcp.v1.SessionRecord.session:type_name -> slimcp.v1.SessionName
-	29, // 28: slimcp.v1.SessionRecord.details:type_name -> slimcp.v1.ConnectionDetail
-	32, // 29: slimcp.v1.LostSession.session:type_name -> slimcp.v1.SessionName
-	33, // 30: slimcp.v1.LostSession.reason:type_name -> slimcp.v1.LossReason
-	34, // 31: slimcp.v1.FailureRecord.name:type_name -> slimcp.v1.Name
-	35, // 32: slimcp.v1.LinkRecord.auth_method:type_name -> slimcp.v1.AuthMethod
-	34, // 33: slimcp.v1.NameRecord.name:type_name -> slimcp.v1.Name
-	14, // 34: slimcp.v1.NameRecord.announcers:type_name -> slimcp.v1.AnnouncerRecord
-	34, // 35: slimcp.v1.TombstoneRecord.name:type_name -> slimcp.v1.Name
-	32, // 36: slimcp.v1.EndedSessionRecord.session:type_name -> slimcp.v1.SessionName
-	18, // 37: slimcp.v1.SegmentRecord.edges:type_name -> slimcp.v1.EdgeRecord
-	36, // 38: slimcp.v1.SecretRecord.secret:type_name -> slimcp.v1.GroupSecret
-	32, // 39: slimcp.v1.TokenRecord.session:type_name -> slimcp.v1.SessionName
-	40, // [40:40] is the sub-list for method output_type
-	40, // [40:40] is the sub-list for method input_type
-	40, // [40:40] is the sub-list for extension type_name
-	40, // [40:40] is the sub-list for extension extendee
-	0,  // [0:40] is the sub-list for field type_name
+	32, // 27: slimcp.v1.NodeRecord.aside_state:type_name -> slimcp.v1.AsideState
+	33, // 28: slimcp.v1.SessionRecord.session:type_name -> slimcp.v1.SessionName
+	29, // 29: slimcp.v1.SessionRecord.details:type_name -> slimcp.v1.ConnectionDetail
+	33, // 30: slimcp.v1.LostSession.session:type_name -> slimcp.v1.SessionName
+	34, // 31: slimcp.v1.LostSession.reason:type_name -> slimcp.v1.LossReason
+	35, // 32: slimcp.v1.FailureRecord.name:type_name -> slimcp.v1.Name
+	36, // 33: slimcp.v1.LinkRecord.auth_method:type_name -> slimcp.v1.AuthMethod
+	35, // 34: slimcp.v1.NameRecord.name:type_name -> slimcp.v1.Name
+	14, // 35: slimcp.v1.NameRecord.announcers:type_name -> slimcp.v1.AnnouncerRecord
+	35, // 36: slimcp.v1.TombstoneRecord.name:type_name -> slimcp.v1.Name
+	33, // 37: slimcp.v1.EndedSessionRecord.session:type_name -> slimcp.v1.SessionName
+	18, // 38: slimcp.v1.SegmentRecord.edges:type_name -> slimcp.v1.EdgeRecord
+	37, // 39: slimcp.v1.SecretRecord.secret:type_name -> slimcp.v1.GroupSecret
+	33, // 40: slimcp.v1.TokenRecord.session:type_name -> slimcp.v1.SessionName
+	41, // [41:41] is the sub-list for method output_type
+	41, // [41:41] is the sub-list for method input_type
+	41, // [41:41] is the sub-list for extension type_name
+	41, // [41:41] is the sub-list for extension extendee
+	0,  // [0:41] is the sub-list for field type_name
 }
 
 func init() { file_proto_slimcp_v1_snapshot_proto_init() }

@@ -205,6 +205,59 @@ func (WaitReason) EnumDescriptor() ([]byte, []int) {
 	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{2}
 }
 
+// AsideState says why routes lead around a node that no operator need have drained (protocol B2 to B4).
+type AsideState int32
+
+const (
+	AsideState_ASIDE_STATE_UNSPECIFIED AsideState = 0 // The node has not stepped aside.
+	AsideState_ASIDE_STATE_RETURNING   AsideState = 1 // It is back, and waits for its links and routes.
+	AsideState_ASIDE_STATE_STOPPING    AsideState = 2 // Its sidecar has said that it will stop.
+	AsideState_ASIDE_STATE_UNREACHABLE AsideState = 3 // Its beats have ended, and its neighbours cannot reach it.
+)
+
+// Enum value maps for AsideState.
+var (
+	AsideState_name = map[int32]string{
+		0: "ASIDE_STATE_UNSPECIFIED",
+		1: "ASIDE_STATE_RETURNING",
+		2: "ASIDE_STATE_STOPPING",
+		3: "ASIDE_STATE_UNREACHABLE",
+	}
+	AsideState_value = map[string]int32{
+		"ASIDE_STATE_UNSPECIFIED": 0,
+		"ASIDE_STATE_RETURNING":   1,
+		"ASIDE_STATE_STOPPING":    2,
+		"ASIDE_STATE_UNREACHABLE": 3,
+	}
+)
+
+func (x AsideState) Enum() *AsideState {
+	p := new(AsideState)
+	*p = x
+	return p
+}
+
+func (x AsideState) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (AsideState) Descriptor() protoreflect.EnumDescriptor {
+	return file_proto_slimcp_v1_types_proto_enumTypes[3].Descriptor()
+}
+
+func (AsideState) Type() protoreflect.EnumType {
+	return &file_proto_slimcp_v1_types_proto_enumTypes[3]
+}
+
+func (x AsideState) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use AsideState.Descriptor instead.
+func (AsideState) EnumDescriptor() ([]byte, []int) {
+	return file_proto_slimcp_v1_types_proto_rawDescGZIP(), []int{3}
+}
+
 // SessionName names one registered southbound stream (protocol S1). It is drawn
 // when the registration request is read.
 type SessionName struct {
@@ -2404,7 +2457,13 @@ const file_proto_slimcp_v1_types_proto_rawDesc = "" +
 	"\x15WAIT_REASON_OLD_ROUTE\x10\x05\x12\x1e\n" +
 	"\x1aWAIT_REASON_OLD_CONNECTION\x10\x06\x12\x16\n" +
 	"\x12WAIT_REASON_REPORT\x10\a\x12\x16\n" +
-	"\x12WAIT_REASON_UNREAD\x10\bB5Z3github.com/slim-cp/slim-cp/proto/slimcp/v1;slimcppbb\x06proto3"
+	"\x12WAIT_REASON_UNREAD\x10\b*{\n" +
+	"\n" +
+	"AsideState\x12\x1b\n" +
+	"\x17ASIDE_STATE_UNSPECIFIED\x10\x00\x12\x19\n" +
+	"\x15ASIDE_STATE_RETURNING\x10\x01\x12\x18\n" +
+	"\x14ASIDE_STATE_STOPPING\x10\x02\x12\x1b\n" +
+	"\x17ASIDE_STATE_UNREACHABLE\x10\x03B5Z3github.com/slim-cp/slim-cp/proto/slimcp/v1;slimcppbb\x06proto3"
 
 var (
 	file_proto_slimcp_v1_types_proto_rawDescOnce sync.Once
@@ -2418,65 +2477,66 @@ func file_proto_slimcp_v1_types_proto_rawDescGZIP() []byte {
 	return file_proto_slimcp_v1_types_proto_rawDescData
 }
 
-var file_proto_slimcp_v1_types_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
+var file_proto_slimcp_v1_types_proto_enumTypes = make([]protoimpl.EnumInfo, 4)
 var file_proto_slimcp_v1_types_proto_msgTypes = make([]protoimpl.MessageInfo, 28)
 var file_proto_slimcp_v1_types_proto_goTypes = []any{
 	(AuthMethod)(0),            // 0: slimcp.v1.AuthMethod
 	(LossReason)(0),            // 1: slimcp.v1.LossReason
 	(WaitReason)(0),            // 2: slimcp.v1.WaitReason
-	(*SessionName)(nil),        // 3: slimcp.v1.SessionName
-	(*Name)(nil),               // 4: slimcp.v1.Name
-	(*ConnectionDetail)(nil),   // 5: slimcp.v1.ConnectionDetail
-	(*FleetConfig)(nil),        // 6: slimcp.v1.FleetConfig
-	(*NameRules)(nil),          // 7: slimcp.v1.NameRules
-	(*NameRule)(nil),           // 8: slimcp.v1.NameRule
-	(*GroupList)(nil),          // 9: slimcp.v1.GroupList
-	(*Limits)(nil),             // 10: slimcp.v1.Limits
-	(*GroupSecret)(nil),        // 11: slimcp.v1.GroupSecret
-	(*Invitation)(nil),         // 12: slimcp.v1.Invitation
-	(*Lockout)(nil),            // 13: slimcp.v1.Lockout
-	(*Topology)(nil),           // 14: slimcp.v1.Topology
-	(*RenderedSegments)(nil),   // 15: slimcp.v1.RenderedSegments
-	(*Segment)(nil),            // 16: slimcp.v1.Segment
-	(*Adjacency)(nil),          // 17: slimcp.v1.Adjacency
-	(*EnforcedConnection)(nil), // 18: slimcp.v1.EnforcedConnection
-	(*GroupConnection)(nil),    // 19: slimcp.v1.GroupConnection
-	(*Keepalive)(nil),          // 20: slimcp.v1.Keepalive
-	(*Graces)(nil),             // 21: slimcp.v1.Graces
-	(*ConnectionCounters)(nil), // 22: slimcp.v1.ConnectionCounters
-	(*Part)(nil),               // 23: slimcp.v1.Part
-	(*PortCounters)(nil),       // 24: slimcp.v1.PortCounters
-	(*Caller)(nil),             // 25: slimcp.v1.Caller
-	(*ChangeRecord)(nil),       // 26: slimcp.v1.ChangeRecord
-	(*SiblingFaults)(nil),      // 27: slimcp.v1.SiblingFaults
-	(*FaultyRoutes)(nil),       // 28: slimcp.v1.FaultyRoutes
-	(*RouteWait)(nil),          // 29: slimcp.v1.RouteWait
-	(*NameLimit)(nil),          // 30: slimcp.v1.NameLimit
+	(AsideState)(0),            // 3: slimcp.v1.AsideState
+	(*SessionName)(nil),        // 4: slimcp.v1.SessionName
+	(*Name)(nil),               // 5: slimcp.v1.Name
+	(*ConnectionDetail)(nil),   // 6: slimcp.v1.ConnectionDetail
+	(*FleetConfig)(nil),        // 7: slimcp.v1.FleetConfig
+	(*NameRules)(nil),          // 8: slimcp.v1.NameRules
+	(*NameRule)(nil),           // 9: slimcp.v1.NameRule
+	(*GroupList)(nil),          // 10: slimcp.v1.GroupList
+	(*Limits)(nil),             // 11: slimcp.v1.Limits
+	(*GroupSecret)(nil),        // 12: slimcp.v1.GroupSecret
+	(*Invitation)(nil),         // 13: slimcp.v1.Invitation
+	(*Lockout)(nil),            // 14: slimcp.v1.Lockout
+	(*Topology)(nil),           // 15: slimcp.v1.Topology
+	(*RenderedSegments)(nil),   // 16: slimcp.v1.RenderedSegments
+	(*Segment)(nil),            // 17: slimcp.v1.Segment
+	(*Adjacency)(nil),          // 18: slimcp.v1.Adjacency
+	(*EnforcedConnection)(nil), // 19: slimcp.v1.EnforcedConnection
+	(*GroupConnection)(nil),    // 20: slimcp.v1.GroupConnection
+	(*Keepalive)(nil),          // 21: slimcp.v1.Keepalive
+	(*Graces)(nil),             // 22: slimcp.v1.Graces
+	(*ConnectionCounters)(nil), // 23: slimcp.v1.ConnectionCounters
+	(*Part)(nil),               // 24: slimcp.v1.Part
+	(*PortCounters)(nil),       // 25: slimcp.v1.PortCounters
+	(*Caller)(nil),             // 26: slimcp.v1.Caller
+	(*ChangeRecord)(nil),       // 27: slimcp.v1.ChangeRecord
+	(*SiblingFaults)(nil),      // 28: slimcp.v1.SiblingFaults
+	(*FaultyRoutes)(nil),       // 29: slimcp.v1.FaultyRoutes
+	(*RouteWait)(nil),          // 30: slimcp.v1.RouteWait
+	(*NameLimit)(nil),          // 31: slimcp.v1.NameLimit
 }
 var file_proto_slimcp_v1_types_proto_depIdxs = []int32{
 	0,  // 0: slimcp.v1.ConnectionDetail.auth_method:type_name -> slimcp.v1.AuthMethod
-	14, // 1: slimcp.v1.FleetConfig.topology:type_name -> slimcp.v1.Topology
-	18, // 2: slimcp.v1.FleetConfig.enforced_connection:type_name -> slimcp.v1.EnforcedConnection
-	21, // 3: slimcp.v1.FleetConfig.graces:type_name -> slimcp.v1.Graces
-	11, // 4: slimcp.v1.FleetConfig.secrets:type_name -> slimcp.v1.GroupSecret
-	10, // 5: slimcp.v1.FleetConfig.limits:type_name -> slimcp.v1.Limits
-	7,  // 6: slimcp.v1.FleetConfig.names:type_name -> slimcp.v1.NameRules
-	19, // 7: slimcp.v1.FleetConfig.group_connections:type_name -> slimcp.v1.GroupConnection
-	8,  // 8: slimcp.v1.NameRules.rules:type_name -> slimcp.v1.NameRule
-	9,  // 9: slimcp.v1.NameRule.announce:type_name -> slimcp.v1.GroupList
-	9,  // 10: slimcp.v1.NameRule.export:type_name -> slimcp.v1.GroupList
-	11, // 11: slimcp.v1.GroupSecret.old:type_name -> slimcp.v1.GroupSecret
-	16, // 12: slimcp.v1.Topology.segments:type_name -> slimcp.v1.Segment
-	16, // 13: slimcp.v1.RenderedSegments.segments:type_name -> slimcp.v1.Segment
-	17, // 14: slimcp.v1.Segment.links:type_name -> slimcp.v1.Adjacency
-	20, // 15: slimcp.v1.EnforcedConnection.keepalive:type_name -> slimcp.v1.Keepalive
-	18, // 16: slimcp.v1.GroupConnection.settings:type_name -> slimcp.v1.EnforcedConnection
-	22, // 17: slimcp.v1.PortCounters.nodes:type_name -> slimcp.v1.ConnectionCounters
-	22, // 18: slimcp.v1.PortCounters.operators:type_name -> slimcp.v1.ConnectionCounters
-	25, // 19: slimcp.v1.ChangeRecord.caller:type_name -> slimcp.v1.Caller
-	28, // 20: slimcp.v1.SiblingFaults.missing:type_name -> slimcp.v1.FaultyRoutes
-	28, // 21: slimcp.v1.SiblingFaults.stale:type_name -> slimcp.v1.FaultyRoutes
-	4,  // 22: slimcp.v1.FaultyRoutes.names:type_name -> slimcp.v1.Name
+	15, // 1: slimcp.v1.FleetConfig.topology:type_name -> slimcp.v1.Topology
+	19, // 2: slimcp.v1.FleetConfig.enforced_connection:type_name -> slimcp.v1.EnforcedConnection
+	22, // 3: slimcp.v1.FleetConfig.graces:type_name -> slimcp.v1.Graces
+	12, // 4: slimcp.v1.FleetConfig.secrets:type_name -> slimcp.v1.GroupSecret
+	11, // 5: slimcp.v1.FleetConfig.limits:type_name -> slimcp.v1.Limits
+	8,  // 6: slimcp.v1.FleetConfig.names:type_name -> slimcp.v1.NameRules
+	20, // 7: slimcp.v1.FleetConfig.group_connections:type_name -> slimcp.v1.GroupConnection
+	9,  // 8: slimcp.v1.NameRules.rules:type_name -> slimcp.v1.NameRule
+	10, // 9: slimcp.v1.NameRule.announce:type_name -> slimcp.v1.GroupList
+	10, // 10: slimcp.v1.NameRule.export:type_name -> slimcp.v1.GroupList
+	12, // 11: slimcp.v1.GroupSecret.old:type_name -> slimcp.v1.GroupSecret
+	17, // 12: slimcp.v1.Topology.segments:type_name -> slimcp.v1.Segment
+	17, // 13: slimcp.v1.RenderedSegments.segments:type_name -> slimcp.v1.Segment
+	18, // 14: slimcp.v1.Segment.links:type_name -> slimcp.v1.Adjacency
+	21, // 15: slimcp.v1.EnforcedConnection.keepalive:type_name -> slimcp.v1.Keepalive
+	19, // 16: slimcp.v1.GroupConnection.settings:type_name -> slimcp.v1.EnforcedConnection
+	23, // 17: slimcp.v1.PortCounters.nodes:type_name -> slimcp.v1.ConnectionCounters
+	23, // 18: slimcp.v1.PortCounters.operators:type_name -> slimcp.v1.ConnectionCounters
+	26, // 19: slimcp.v1.ChangeRecord.caller:type_name -> slimcp.v1.Caller
+	29, // 20: slimcp.v1.SiblingFaults.missing:type_name -> slimcp.v1.FaultyRoutes
+	29, // 21: slimcp.v1.SiblingFaults.stale:type_name -> slimcp.v1.FaultyRoutes
+	5,  // 22: slimcp.v1.FaultyRoutes.names:type_name -> slimcp.v1.Name
 	2,  // 23: slimcp.v1.RouteWait.reason:type_name -> slimcp.v1.WaitReason
 	24, // [24:24] is the sub-list for method output_type
 	24, // [24:24] is the sub-list for method input_type
@@ -2499,7 +2559,7 @@ func file_proto_slimcp_v1_types_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_proto_slimcp_v1_types_proto_rawDesc), len(file_proto_slimcp_v1_types_proto_rawDesc)),
-			NumEnums:      3,
+			NumEnums:      4,
 			NumMessages:   28,
 			NumExtensions: 0,
 			NumServices:   0,

@@ -1,0 +1,99 @@
+package fsm
+
+import (
+	"fmt"
+
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+)
+
+// A hub steps aside before it stops, and is set aside when it has lost power (protocol B2 to B4). The
+// mark is apart from an operator's drain: a hub that returns undoes no drain, and the services that
+// are lost with it are still reported.
+//
+//	none ── StepAside ──▶ Stopping ────┐ a new process, or the leader
+//	none ── the leader ─▶ Unreachable ─┴─▶ Returning ── the leader ─▶ none
+
+// The states of a node that has stepped aside. A node with a higher one is less fit to pass messages on.
+const (
+	Returning   = slimcppb.AsideState_ASIDE_STATE_RETURNING
+	Stopping    = slimcppb.AsideState_ASIDE_STATE_STOPPING
+	Unreachable = slimcppb.AsideState_ASIDE_STATE_UNREACHABLE
+)
+
+// Aside is the mark of a node that has stepped aside.
+type Aside struct {
+	State slimcppb.AsideState
+	// Index is the one at which the node came into that state.
+	Index uint64
+}
+
+// IsAside reports whether the node has stepped aside, and has yet to step back.
+func (n *Node) IsAside() bool { return n.Aside != Aside{} }
+
+// GoesDown reports whether the node is stopping or cannot be reached.
+func (n *Node) GoesDown() bool { return n.Aside.State >= Stopping }
+
+func (a *applier) stepAside(command *slimcppb.StepAside) Result {
+	node, ok := a.SessionNode(sessionNameFromProto(command.GetSession()))
+	if !ok {
+		return Result{Err: ErrUnknownSession}
+	}
+	if _, err := a.commandSession(node.ID, command.GetSession()); err != nil {
+		return Result{Err: err}
+	}
+	a.changeAside(node, Stopping)
+	return Result{NodeID: node.ID}
+}
+
+// setAside also takes a node whose session has ended, since that of a hub without power ends at any time.
+func (a *applier) setAside(command *slimcppb.SetAside) Result {
+	node, ok := a.Node(command.GetNodeId())
+	if !ok {
+		return Result{Err: ErrUnknownNode}
+	}
+	latest := node.LastSession.Name
+	if session, ok := node.CommandSession(); ok {
+		latest = session.Name
+	}
+	switch state := command.GetState(); {
+	case state < 0 || state > Unreachable:
+		return Result{Err: fmt.Errorf("%w: there is no state %d of a node that has stepped aside", ErrInvalid, state)}
+	case latest != sessionNameFromProto(command.GetSession()), node.Aside.Index != command.GetReplaces():
+		return Result{Err: ErrStale}
+	}
+	a.changeAside(node, command.GetState())
+	return Result{NodeID: node.ID}
+}
+
+func (a *applier) changeAside(old *Node, state slimcppb.AsideState) {
+	if old.Aside.State == state {
+		return
+	}
+	node := *old
+	if node.Aside = (Aside{}); state != 0 {
+		node.Aside = Aside{State: state, Index: a.index()}
+	}
+	a.setNode(&node)
+	a.nodeChanged(node.ID)
+}
+
+// asideAfter returns the mark of a node that has a new session. If only its sidecar has moved to another
+// replica, the node is still about to stop. Otherwise it has returned, whatever its sidecar's version is.
+func (a *applier) asideAfter(session Session, before Aside) Aside {
+	if before.State < Stopping || session.Continued || session.Resumed {
+		return before
+	}
+	return Aside{State: Returning, Index: a.index()}
+}
+
+func (j *judge) judgeMarks(node *Node) {
+	j.since(BypassSchema, node.DrainedIndex > 0 || node.IsAside(), "node %q has the index of a drain, or has stepped aside", node.ID)
+	j.index(node.DrainedIndex, "the drain of node %q", node.ID)
+	j.index(node.Aside.Index, "the step aside of node %q", node.ID)
+	if node.DrainedIndex > 0 && !node.Drained() {
+		j.say("node %q has the index of a drain, and is not drained", node.ID)
+	}
+	if node.IsAside() && (node.Aside.State < Returning || node.Aside.State > Unreachable) {
+		j.say("node %q has stepped aside into state %d, which there is not", node.ID, node.Aside.State)
+	}
+}

@@ -1,0 +1,126 @@
+package fsm
+
+import (
+	"testing"
+
+	"github.com/slim-cp/slim-cp/fsm/topology"
+	"github.com/slim-cp/slim-cp/proto/slimcp/v1"
+)
+
+func stepAsideCommand(session SessionName) *slimcppb.Command {
+	return &slimcppb.Command{Schema: BypassSchema, Payload: &slimcppb.Command_StepAside{StepAside: &slimcppb.StepAside{Session: session.Proto()}}}
+}
+
+func setAsideCommand(id string, session SessionName, state slimcppb.AsideState, replaces uint64) *slimcppb.Command {
+	set := &slimcppb.SetAside{NodeId: id, Session: session.Proto(), State: state, Replaces: replaces}
+	return &slimcppb.Command{Schema: BypassSchema, Term: testTerm, Payload: &slimcppb.Command_SetAside{SetAside: set}}
+}
+
+// hubsAndSites has the hubs a and b, the sites x and y, and a name at x.
+func hubsAndSites(t *testing.T, schema uint32) (*history, Name) {
+	h, name := newHistoryOf(t, schema), appName("app", 1)
+	h.must(topologyCommand(linksSegment(DefaultSegment, [2]string{"a", topology.Wildcard}, [2]string{"b", topology.Wildcard})))
+	for _, group := range []string{"a", "b", "x", "y"} {
+		h.registerHeld(group, "n", false)
+	}
+	h.stand()
+	h.announce(h.commandSession("x/n"), name)
+	h.expectPath(name, "y", "a", "x")
+	return h, name
+}
+
+func TestDrainedHubIsBypassedOnceAllItsNodesAre(t *testing.T) {
+	h, name := hubsAndSites(t, SchemaVersion)
+	sibling := h.register("a", "2")
+	h.must(drainCommand("a/n", true))
+	h.expectPath(name, "y", "a", "x")
+
+	h.lose(sibling)
+	equal(t, "trees changed", h.changesOf(func() { h.depart("a/2", sibling) }).Trees, true)
+	h.expectPath(name, "y", "b", "x")
+	equal(t, "the link", h.between("a", "x").Status, LinkApplied)
+	h.reopen()
+	h.expectPath(name, "y", "b", "x")
+
+	equal(t, "trees changed", h.changesOf(func() { h.must(drainCommand("a/n", false)) }).Trees, true)
+	h.expectPath(name, "y", "a", "x")
+	h.check()
+}
+
+func TestHubThatWasDrainedLastCarriesTheMessages(t *testing.T) {
+	h, name := hubsAndSites(t, SchemaVersion)
+	h.must(drainCommand("a/n", true))
+	h.must(drainCommand("b/n", true))
+	h.must(drainCommand("a/n", true)) // To repeat a drain is no new one.
+	h.reopen()
+	h.expectPath(name, "y", "b", "x")
+
+	h.must(stepAsideCommand(h.commandSession("b/n")))
+	h.expectPath(name, "y", "a", "x")
+}
+
+func TestFinalizingMovesRoutesOffDrainedGroups(t *testing.T) {
+	h, name := hubsAndSites(t, BypassSchema-1)
+	h.must(drainCommand("a/n", true))
+	h.refuse(stepAsideCommand(h.commandSession("a/n")), ErrInactiveSchema)
+	h.reopen()
+	h.expectPath(name, "y", "a", "x")
+
+	h.must(recordCommand("cp-1", SchemaVersion))
+	equal(t, "trees changed", h.changesOf(func() { h.must(finalizeCommand(SchemaVersion)) }).Trees, true)
+	h.expectPath(name, "y", "b", "x")
+	h.check()
+}
+
+func TestOnlyANewProcessEndsAStop(t *testing.T) {
+	h, name := hubsAndSites(t, SchemaVersion)
+	first := h.commandSession("a/n")
+	h.must(stepAsideCommand(first))
+	stopping := h.node("a/n").Aside
+	h.must(stepAsideCommand(first))
+	h.registerHeld("a", "n", true)
+	equal(t, "the mark after a move of the sidecar", h.node("a/n").Aside, stopping)
+
+	returned := h.register("a", "n") // It has no sidecar any more.
+	equal(t, "the state", h.node("a/n").Aside.State, Returning)
+	h.refuse(stepAsideCommand(first), ErrStale)
+	h.refuse(setAsideCommand("a/n", first, 0, h.node("a/n").Aside.Index), ErrStale)
+	h.refuse(setAsideCommand("a/n", returned, 0, stopping.Index), ErrStale)
+	h.refuse(setAsideCommand("a/n", returned, Unreachable+1, h.node("a/n").Aside.Index), ErrInvalid)
+	h.stand()
+	h.expectPath(name, "y", "b", "x")
+
+	h.must(setAsideCommand("a/n", returned, 0, h.node("a/n").Aside.Index))
+	h.expectPath(name, "y", "a", "x")
+	h.check()
+}
+
+func TestStepAsideIsApartFromADrain(t *testing.T) {
+	h, _ := hubsAndSites(t, SchemaVersion)
+	a, b := h.commandSession("a/n"), h.commandSession("b/n")
+	h.must(drainCommand("a/n", true))
+	h.must(stepAsideCommand(a))
+	h.must(setAsideCommand("a/n", a, 0, h.node("a/n").Aside.Index))
+	equal(t, "drained after a step back", h.node("a/n").Drained(), true)
+
+	h.announce(b, appName("only", 1))
+	h.must(stepAsideCommand(b))
+	h.must(drainCommand("b/n", false))
+	equal(t, "aside after an undrain", h.node("b/n").Aside.State, Stopping)
+	h.lose(b)
+	h.depart("b/n", b)
+	equal(t, "lost services", len(h.node("b/n").Lost.Services), 1)
+	h.check()
+}
+
+func TestRestoreKeepsThePresentStepsAside(t *testing.T) {
+	h, _ := hubsAndSites(t, SchemaVersion)
+	a := h.commandSession("a/n")
+	h.must(stepAsideCommand(a))
+	file := snapshotBytes(t, h.store)
+	h.must(setAsideCommand("a/n", a, 0, h.node("a/n").Aside.Index))
+	h.must(stepAsideCommand(h.commandSession("b/n")))
+	h.restore(file)
+	equal(t, "the bypassed hubs", [2]bool{h.view().Bypassed("a"), h.view().Bypassed("b")}, [2]bool{false, true})
+	h.check()
+}

@@ -1,0 +1,161 @@
+package fsm
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/slim-cp/slim-cp/fsm/topology"
+)
+
+// This file says whether a hub can stop now, for a drain and for a sidecar that asks (protocol B1, B2).
+
+// works reports whether messages pass a link, as far as the state knows.
+func (l *Link) works() bool { return l.Status == LinkApplied && !l.shunned() }
+
+// Relays reports whether a group lies between two of its neighbours that have no working link with each other.
+func (v *View) Relays(group string) bool { return v.graph.Relays(group) }
+
+// IsHub reports whether a group has several neighbours, and is there for their sake. With only one
+// site, two hubs relay nothing. They differ from that site in that they can be dialled.
+func (v *View) IsHub(group string) bool {
+	return v.graph.Branches(group) && (v.dialable(group) || v.Relays(group))
+}
+
+// waysBeside returns the ways that are left to a hub's neighbours, over working links that end at none of
+// some groups. It costs the links of the fleet.
+//
+// A group without a connected node can be given no new routes, and the loss of its idle links is found only
+// by a sweep. So only its link with the hub counts. Another group that goes down does not count at all.
+func (v *View) waysBeside(hub string, avoided func(group string) bool) *topology.Ways {
+	usable := func(group, peer string) bool {
+		record, _ := v.Group(group)
+		goesDown := group != hub && v.graph.Bypassed()[group].Degree >= drainedDegree+int(Stopping)
+		return !goesDown && !avoided(group) && (record.Connected > 0 || peer == hub)
+	}
+	return v.graph.Ways(func(a, b string) bool {
+		link, ok := v.LinkBetween(a, b)
+		return ok && link.works() && usable(a, b) && usable(b, a)
+	})
+}
+
+// workingNeighbours returns the groups with which a group has a link that works.
+func (v *View) workingNeighbours(group string) (neighbours []string) {
+	for peer := range v.LinkedGroups(group) {
+		if link, ok := v.LinkBetween(group, peer); ok && link.works() {
+			neighbours = append(neighbours, peer)
+		}
+	}
+	return neighbours
+}
+
+// HasWayAround reports whether any two neighbours of a group reach each other without it. It costs the
+// links of the fleet.
+func (v *View) HasWayAround(group string) bool {
+	return v.waysBeside(group, func(other string) bool { return other == group }).JoinsAnyTwo(v.workingNeighbours(group))
+}
+
+// Separates returns two groups that only this one joins. It costs the links of the fleet.
+func (v *View) Separates(group string) (pair [2]string, found bool) {
+	return v.waysBeside(group, func(string) bool { return false }).SeparatedBy(group, nil)
+}
+
+// StillJoins returns two groups whose paths pass a bypassed group: every other way passes a group that is
+// less fit, or is too long. It costs the links of the fleet.
+func (v *View) StillJoins(group string) (pair [2]string, found bool) {
+	bypassed := v.graph.Bypassed()
+	noFitter := func(other string) bool { return other != group && bypassed[other].Compare(bypassed[group]) >= 0 }
+	if pair, found = v.waysBeside(group, noFitter).SeparatedBy(group, nil); found {
+		return pair, true
+	}
+	// The way around a group is longest for its own neighbours, so one tree shows whether it is too long.
+	neighbours := v.workingNeighbours(group)
+	for _, from := range neighbours {
+		if slices.Contains(v.Forest(neighbours[:1]).Path(from, neighbours[0]), group) {
+			return [2]string{neighbours[0], from}, true
+		}
+	}
+	return pair, false
+}
+
+// SoleService returns a service of a node that only marked nodes announce, if it has one.
+func (v *View) SoleService(node *Node) (service string, found bool) {
+	for name := range v.NamesOf(node.ID) {
+		record, at, ok := v.announcement(name, node.ID)
+		if !ok || ServiceOf(name) == service || !v.serves(name, record.Announcers[at]) {
+			continue
+		}
+		if service = ServiceOf(name); !v.servedByUnmarked(name) {
+			return service, true
+		}
+	}
+	return "", false
+}
+
+func (v *View) servedByUnmarked(service Name) bool {
+	for record := range v.Instances(service) {
+		for _, announcer := range record.Announcers {
+			if node, _ := v.Node(announcer.NodeID); !isMarked(node) && v.serves(record.Name, announcer) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// Unconfirmed returns the neighbours of a node that may still send the messages of others to it. One
+// that reaches no replica keeps its old routes, so it is among them for as long as its link works.
+func (v *View) Unconfirmed(node *Node) (neighbours []*Node) {
+	for _, link := range v.GatewayLinks(node) {
+		peer, ok := v.Node(link.PeerOf(node.ID))
+		if !ok || !link.works() || peer.GoesDown() {
+			continue
+		}
+		if !v.FollowsPaths(peer) || slices.Contains(peer.StaleLinks, link.ID) {
+			neighbours = append(neighbours, peer)
+		}
+	}
+	return neighbours
+}
+
+// FollowsPaths reports whether a node has confirmed its routes for the present paths and its present
+// links. Names that have changed since then do not count, or a busy node would never be done.
+func (v *View) FollowsPaths(node *Node) bool {
+	behind := func(link *Link) bool {
+		return link.Status == LinkApplied && max(v.meta.TreesRevision, link.RevisionAt(node.ID)) > node.Acked
+	}
+	if len(node.Failures) > 0 {
+		return false
+	}
+	if !slices.ContainsFunc(slices.Collect(v.LinksOf(node.ID)), behind) {
+		return true
+	}
+	for link := range v.NodeRoutes(node.ID) { // A link without routes gives a node nothing to confirm.
+		if behind(link) {
+			return false
+		}
+	}
+	return true
+}
+
+// LacksLink reports whether a link of a node's group with a connected neighbour does not work.
+func (v *View) LacksLink(node *Node) bool {
+	for peer := range v.LinkedGroups(node.Group) {
+		link, _ := v.LinkBetween(node.Group, peer)
+		if group, ok := v.Group(peer); ok && group.Connected > 0 && !link.works() {
+			return true
+		}
+	}
+	return false
+}
+
+// ReturningHub returns a node of another group that is about to step back.
+func (v *View) ReturningHub(besides string) (*Node, bool) {
+	for _, group := range slices.Sorted(maps.Keys(v.graph.Bypassed())) {
+		for id := range v.ConnectedMembers(group) {
+			if node, _ := v.Node(id); group != besides && node.Aside.State == Returning && !node.Silent {
+				return node, true
+			}
+		}
+	}
+	return nil, false
+}

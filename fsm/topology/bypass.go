@@ -1,0 +1,156 @@
+package topology
+
+import (
+	"cmp"
+	"container/heap"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/slim-cp/slim-cp/spt"
+)
+
+// A bypassed group keeps its links, and is a leaf of every tree, unless no other working path
+// reaches the groups behind it (protocol B1).
+//
+// Say that the hubs a and b are each linked with the sites x and y, and that a is bypassed. The tree of
+// x reaches a and b at once, and then y through b. Now y loses its link with b. The tree of x still
+// grows from b first, finds nothing, and reaches y through a.
+//
+// To block a's pairs instead would not do. Trees could then not tell a from a hub that is dead.
+
+// maxPathLinks is as many links as a message can pass. A longer way around a group is no working way.
+const maxPathLinks = 5
+
+// Bypass says how much paths shun a group. It is zero for a group that they do not shun.
+type Bypass struct {
+	// Degree is higher for a group that is less fit to pass messages on.
+	Degree int
+	// Since orders the groups of one degree. The latest is the fittest, so that a second drain moves no
+	// message back to a group that its operator may be stopping.
+	Since uint64
+}
+
+// Compare orders groups, the fittest first.
+func (b Bypass) Compare(other Bypass) int {
+	return cmp.Or(cmp.Compare(b.Degree, other.Degree), cmp.Compare(other.Since, b.Since))
+}
+
+// Bypassed has the groups that paths lead around. Graphs share it, so it is not changed once they have it.
+type Bypassed map[string]Bypass
+
+// With returns a copy in which a group has another bypass.
+func (b Bypassed) With(group string, bypass Bypass) Bypassed {
+	changed := Bypassed{}
+	maps.Copy(changed, b)
+	if changed[group] = bypass; bypass == (Bypass{}) {
+		delete(changed, group)
+	}
+	return changed
+}
+
+// bestFirst returns the groups, the fittest first and otherwise in their order.
+func (b Bypassed) bestFirst(groups []string) []string {
+	if len(b) == 0 || len(groups) < 2 {
+		return groups
+	}
+	return slices.SortedStableFunc(slices.Values(groups), func(x, y string) int { return b[x].Compare(b[y]) })
+}
+
+// inside reports whether a path of a tree passes a bypassed group.
+func (b Bypassed) inside(tree *spt.Tree) bool {
+	if len(b) == 0 {
+		return false
+	}
+	for group := range tree.Reach() {
+		if parent, ok := tree.Parent(group); ok && parent != tree.Root() && b[parent] != (Bypass{}) {
+			return true
+		}
+	}
+	return false
+}
+
+// Bypassing returns the same topology with other bypassed groups, which become its own.
+func (g *Graph) Bypassing(bypassed Bypassed) *Graph {
+	e := g.expansion
+	e.bypassed = bypassed
+	return newGraph(e, g.blocked)
+}
+
+// Bypassed returns the groups that paths lead around. They belong to the graph.
+func (g *Graph) Bypassed() Bypassed { return g.bypassed }
+
+// RootOf returns the one of some announcing groups at which their trees begin.
+func (g *Graph) RootOf(groups []string) string { return g.bypassed.bestFirst(groups)[0] }
+
+// Relays reports whether a segment has two neighbours of a group that have no usable link with each other.
+func (g *Graph) Relays(group string) bool {
+	return slices.ContainsFunc(g.segmentsOf(group), func(s Segment) bool {
+		return s.Usable().Degree(group) > 1 && !s.Usable().Simplicial(group)
+	})
+}
+
+// growAround adds the groups of a shortest path tree, whose root it has already, by paths that avoid
+// bypassed groups. The tree grows from such a group only when it cannot grow from a fitter one.
+func (t *joinedTree) growAround(usable *spt.Graph, shortest *spt.Tree) {
+	missing := len(slices.Collect(shortest.Reach())) - 1
+	for tips := (&tips{{group: shortest.Root()}}); tips.Len() > 0; {
+		from, _ := heap.Pop(tips).(tip)
+		if from.links > 0 {
+			t.order = append(t.order, from.group)
+		}
+		if missing == 0 {
+			continue // In a mesh, the neighbours of all other groups would cost its edges.
+		}
+		for peer := range usable.Neighbors(from.group) {
+			if !t.Reached(peer) {
+				t.parents[peer] = from.group
+				heap.Push(tips, tip{group: peer, links: from.links + 1, bypass: t.bypassed[peer]})
+				missing--
+			}
+		}
+	}
+}
+
+// tip is a group of a tree from which the tree has yet to grow.
+type tip struct {
+	group  string
+	links  int // between the group and the root
+	bypass Bypass
+}
+
+// tips is a heap. Without bypassed groups its order is that of a shortest path tree.
+type tips []tip
+
+func (h tips) Len() int      { return len(h) }
+func (h tips) Swap(i, j int) { h[i], h[j] = h[j], h[i] }
+func (h *tips) Push(x any)   { *h = append(*h, x.(tip)) }
+
+func (h tips) Less(i, j int) bool {
+	a, b := h[i], h[j]
+	if aInRange, bInRange := a.links < maxPathLinks, b.links < maxPathLinks; aInRange != bInRange {
+		return aInRange
+	}
+	return cmp.Or(a.bypass.Compare(b.bypass), cmp.Compare(a.links, b.links), strings.Compare(a.group, b.group)) < 0
+}
+
+func (h *tips) Pop() any {
+	last := (*h)[len(*h)-1]
+	*h = (*h)[:len(*h)-1]
+	return last
+}
+
+// JoinsAnyTwo reports whether two of some groups reach each other.
+func (w *Ways) JoinsAnyTwo(groups []string) bool {
+	seen := map[*place]bool{} // by the root of a connected part; looked up only
+	for _, group := range groups {
+		for _, s := range w.of[group] {
+			root := s.places[group].root
+			if seen[root] {
+				return true
+			}
+			seen[root] = true
+		}
+	}
+	return false
+}

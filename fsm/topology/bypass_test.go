@@ -1,0 +1,111 @@
+package topology_test
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"pgregory.net/rapid"
+
+	"github.com/slim-cp/slim-cp/fsm/topology"
+	"github.com/slim-cp/slim-cp/spt"
+)
+
+// graphOfText reads segments such as "a~b b~c | a~c", in which each group is one letter.
+func graphOfText(text, blockedPairs string) *topology.Graph {
+	var segments []topology.Segment
+	for i, links := range strings.Split(text, "|") {
+		var edges [][2]string
+		for link := range strings.FieldsSeq(links) {
+			edges = append(edges, [2]string{link[:1], link[2:]})
+		}
+		segments = append(segments, topology.FromEdges(string(rune('0'+i)), edges, strings.Split("abcdefghxyz", "")))
+	}
+	blocked := topology.NewPairs()
+	for link := range strings.FieldsSeq(blockedPairs) {
+		blocked.Put(link[:1], link[2:], true)
+	}
+	return topology.New(segments, blocked)
+}
+
+func TestPathsLeadAroundBypassedGroups(t *testing.T) {
+	const twoHubs = "a~b a~x a~y a~z b~x b~y b~z"
+	first, second, stopping := topology.Bypass{Degree: 1, Since: 5}, topology.Bypass{Degree: 1, Since: 6}, topology.Bypass{Degree: 3, Since: 7}
+	for name, c := range map[string]struct {
+		links, blocked string
+		bypassed       topology.Bypassed
+		announcing     string
+		paths          []string
+	}{
+		"the other hub":               {twoHubs, "", topology.Bypassed{"a": first}, "x", []string{"ybx", "ax", "bx"}},
+		"its own names stay":          {twoHubs, "", topology.Bypassed{"a": first}, "a", []string{"xa", "ya", "ba"}},
+		"only where a way works":      {twoHubs, "b~y", topology.Bypassed{"a": first}, "x", []string{"yax", "zbx"}},
+		"a drained hub, no dead one":  {twoHubs, "a~b b~x b~y b~z", topology.Bypassed{"a": first}, "x", []string{"yax"}},
+		"the hub drained last":        {twoHubs, "", topology.Bypassed{"a": first, "b": second}, "x", []string{"ybx"}},
+		"whatever its name":           {twoHubs, "", topology.Bypassed{"a": second, "b": first}, "x", []string{"yax"}},
+		"drained rather than stopped": {twoHubs, "", topology.Bypassed{"a": stopping, "b": first}, "x", []string{"ybx"}},
+		"a channel meets elsewhere":   {twoHubs, "", topology.Bypassed{"a": first}, "axy", []string{"xby", "ybx", "ax"}},
+		"a segment for each hub":      {"a~x a~y | b~x b~y", "", topology.Bypassed{"a": first}, "x", []string{"ybx"}},
+		"own names in two segments":   {"a~b a~x a~y | a~b b~x b~y", "", topology.Bypassed{"a": first}, "a", []string{"xa", "ya"}},
+		"the longest way that works":  {"a~b b~c c~d d~e e~f f~g g~a", "", topology.Bypassed{"a": first}, "b", []string{"gfedcb"}},
+		"no way that is too long":     {"a~b b~c c~d d~e e~f f~g g~h h~a", "", topology.Bypassed{"a": first}, "b", []string{"hab", "gfedcb"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			forest := graphOfText(c.links, c.blocked).Bypassing(c.bypassed).Forest(strings.Split(c.announcing, ""))
+			for _, want := range c.paths {
+				if got := strings.Join(forest.Path(want[:1], want[len(want)-1:]), ""); got != want {
+					t.Errorf("the path is %q, want %q", got, want)
+				}
+			}
+		})
+	}
+}
+
+// distanceAround counts the links of the shortest path that passes no bypassed group.
+func distanceAround(graph *spt.Graph, bypassed topology.Bypassed, from, to string) (links int, found bool) {
+	distances := map[string]int{to: 0}
+	for queue := []string{to}; len(queue) > 0; queue = queue[1:] {
+		if _, shunned := bypassed[queue[0]]; shunned && queue[0] != to {
+			continue
+		}
+		for peer := range graph.Neighbors(queue[0]) {
+			if _, known := distances[peer]; !known {
+				distances[peer], queue = distances[queue[0]]+1, append(queue, peer)
+			}
+		}
+	}
+	links, found = distances[from]
+	return links, found
+}
+
+func TestNoPathPassesABypassedGroupWithoutNeed(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		groups, graph := drawGraph(t)
+		to := rapid.SampledFrom(groups).Draw(t, "announcing")
+		for _, from := range groups {
+			path := graph.Forest([]string{to}).Path(from, to)
+			passes := len(path) > 2 && slices.ContainsFunc(path[1:len(path)-1], func(group string) bool { return graph.Bypassed()[group].Degree > 0 })
+			for _, segment := range graph.Segments() {
+				if links, found := distanceAround(segment.Usable(), graph.Bypassed(), from, to); passes && found && links <= 5 {
+					t.Fatalf("the path %v passes one of %v, and segment %s has a way around", path, graph.Bypassed(), segment.Name)
+				}
+			}
+		}
+	})
+}
+
+func TestRelays(t *testing.T) {
+	for text, want := range map[[2]string]bool{
+		{"a~x a~y", ""}:         true,
+		{"a~x | a~y", ""}:       false,
+		{"a~x a~y x~y", ""}:     false,
+		{"a~x a~y x~y", "x~y"}:  true,
+		{"a~x a~y", "a~y"}:      false,
+		{"a~x | a~y a~z", ""}:   true,
+		{"a~x x~y y~z z~b", ""}: false,
+	} {
+		if got := graphOfText(text[0], text[1]).Relays("a"); got != want {
+			t.Errorf("a relays in %q: %t, want %t", text, got, want)
+		}
+	}
+}

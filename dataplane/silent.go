@@ -2,6 +2,8 @@ package dataplane
 
 import (
 	"cmp"
+	"context"
+	"fmt"
 	"net"
 	"sync/atomic"
 	"time"
@@ -105,6 +107,25 @@ func (w *Network) drops(from *memoryDatapath, config ClientConfig) bool {
 	target := w.listeners[config.address()]
 	return w.powerless[config.address()] || from.proxied && !config.own ||
 		target != nil && w.blocked[[2]string{from.group, target.group}]
+}
+
+// Reach returns nil if the URL of a link answers to the node's machine. It makes no link. Where a dial
+// would get no answer at all, it blocks until the context ends.
+func (n *Node) Reach(ctx context.Context, endpoint string) error {
+	d, w, config := n.datapath, n.datapath.network, ClientConfig{Endpoint: endpoint}
+	if w.drops(d, config) {
+		<-ctx.Done()
+		return fmt.Errorf("%s: %w", endpoint, ErrUnreachable)
+	}
+	if !sleep.For(ctx, w.dialTime) {
+		return ctx.Err()
+	}
+	w.mu.RLock()
+	defer w.mu.RUnlock()
+	if target := w.listeners[config.address()]; target == nil || target.refusing {
+		return fmt.Errorf("%s: %w", endpoint, ErrUnreachable)
+	}
+	return nil
 }
 
 // poweredConn is a connection to a control plane that falls silent with its machine.

@@ -12,7 +12,8 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// DrainNode marks a node, so that the leader moves its links to its siblings (protocol D7).
+// DrainNode marks a node, so that the leader moves its links to its siblings (protocol D7), or routes to
+// another hub (protocol B1).
 func (s *Service) DrainNode(ctx context.Context, request *slimcppb.DrainNodeRequest) (*slimcppb.DrainNodeResponse, error) {
 	_, err := s.setDrained(ctx, "drain node", request.GetNodeId(), true)
 	return &slimcppb.DrainNodeResponse{}, err
@@ -117,8 +118,8 @@ func leftOfGroup(view *fsm.View, group string) (notes []string) {
 }
 
 // whyItStays says why a link does not leave a drained node; empty if it does, or need not.
-func whyItStays(view *fsm.View, link *fsm.Link, node *fsm.Node) string {
-	if !node.Drained() {
+func whyItStays(view *fsm.View, link *fsm.Link, node *fsm.Node, drain *slimcppb.Drain) string {
+	if drain.GetStaying() == 0 {
 		return ""
 	}
 	switch peer := link.PeerGroup(node.Group); view.Obstacle(link, node) {

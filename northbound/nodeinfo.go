@@ -38,12 +38,15 @@ func (s *Service) GetNode(ctx context.Context, request *slimcppb.GetNodeRequest)
 	if node.Held() {
 		info.Held = new(true)
 	}
+	if node.IsAside() {
+		info.Aside = new(node.Aside.State)
+	}
 	links := view.GatewayLinks(node)
 	info.LinkCount = uint64(len(links))
 	for _, link := range atMost(links, maxListed) {
 		info.Links = append(info.Links, &slimcppb.NodeLink{
 			LinkId: link.ID, PeerGroup: link.PeerGroup(node.Group), PeerNodeId: link.PeerOf(node.ID), Outgoing: link.SourceNode == node.ID,
-			Endpoint: link.Endpoint, Status: link.Status.String(), Detail: shown(link.StatusMessage), Stays: whyItStays(view, link, node),
+			Endpoint: link.Endpoint, Status: link.Status.String(), Detail: shown(link.StatusMessage), Stays: whyItStays(view, link, node, info.GetDrain()),
 		})
 	}
 	for name := range view.NamesOf(node.ID) {

@@ -96,7 +96,10 @@ var nodeSituations = []Situation{{
 	change: func(f *fleet) { f.dieWith("a/2", "only"); f.pass(15 * time.Minute) },
 }, {
 	Reason: slimcppb.Reason_REASON_NODE_DRAINED, Subject: "a/1", Node: "a/1", Quiet: true,
-	change: func(f *fleet) { f.do(&slimcppb.DrainNode{NodeId: "a/1", Drained: true}) },
+	change: func(f *fleet) { f.do(&slimcppb.DrainNode{NodeId: "a/1", Drained: true}); f.confirmAll() },
+}, {
+	Reason: slimcppb.Reason_REASON_NODE_ASIDE, Subject: "a/1", Node: "a/1", Colours: "a?",
+	change: func(f *fleet) { f.do(&slimcppb.StepAside{Session: f.sessions["a/1"].name}); f.confirmAll() },
 }, {
 	Reason: slimcppb.Reason_REASON_DUPLICATE_NODE_ID, Subject: "a/2", Impact: diagnose.Loss, Colours: "a!",
 	Node: "a/2", Explain: toApp, Verdict: works,

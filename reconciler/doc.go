@@ -20,6 +20,7 @@
 //   - resync says why and when a node's lists are read.
 //   - release says why a route waits.
 //   - liveness says when a node without a session departs.
+//   - hubs says when routes lead around a hub that has lost power, and when a hub steps back.
 //   - channels says which surplus routes of a channel may stay.
 //   - siblings finds wrong routes between the nodes of a group.
 //   - housekeeping tidies the state.

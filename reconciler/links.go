@@ -120,6 +120,9 @@ func (d *linkDriver) dialDue(view *fsm.View, link *fsm.Link, a *linkEffects) boo
 		a.replace = append(a.replace, replacement{link, reason})
 		return false
 	}
+	if dialled, ok := view.Node(link.EndpointNode); ok && dialled.GoesDown() {
+		return false // The dial would hold up the routes around that hub. The next change of its mark wakes us.
+	}
 	if link.NeedsCredentials() {
 		// The dial of a full state has no bound, so an address at which nobody listens would hold the node up for ever.
 		if !hasSession(view, link.EndpointNode) || view.Withheld(link) {

@@ -77,6 +77,7 @@ func TestModelWithoutSweeps(t *testing.T) {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) { playRoundWithoutSweeps(t, newRound(seed, 8, counts)) })
 	}
 	expectEveryKind(t, slices.Concat(reportedEvents, moveEvents, trafficEvents), counts, len(seeds) >= modelRounds, 10)
+	expectEveryKind(t, hubEvents, counts, len(seeds) >= modelRounds, 3)
 }
 
 // playRoundWithoutSweeps plays a round of TestModelWithoutSweeps, and returns its steps.
@@ -93,6 +94,10 @@ func playRoundWithoutSweeps(t *testing.T, r round) (steps []string) {
 		}
 		if r.seed%5 < 2 {
 			m.shared, m.topologies = false, [][]*slimcppb.Segment{twoHubs(), twoHubs()[1:], {world.Segment("spoke-$group", "$group~g1")}}
+		}
+		if r.hasTwoHubs() {
+			m.useTwoHubs()
+			m.topologies = hubTopologies(m.shared)
 		}
 		defer m.printStory()
 		m.populate(withServerKeepalive)
@@ -246,7 +251,8 @@ func (m *model) block() bool {
 
 // cutSiblings takes the network from two nodes of a group. No node reports that.
 func (m *model) cutSiblings() bool {
-	group := m.members[m.random.IntN(modelGroups)*modelMembers:]
+	group := m.members[len(m.members)%modelMembers:] // Two hubs have no siblings, and come first.
+	group = group[m.random.IntN(len(group)/modelMembers)*modelMembers:]
 	a, b := group[m.random.IntN(modelMembers)].node.ID(), group[m.random.IntN(modelMembers)].node.ID()
 	if a == b || len(m.mends) > 2 {
 		return m.mendOne()

@@ -48,6 +48,7 @@ func TestModel(t *testing.T) {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) { playRound(t, newRound(seed, modelQuiesces, counts)) })
 	}
 	expectEveryKind(t, slices.Concat(events, moveEvents, trafficEvents), counts, len(seeds) >= sweptRounds, 20)
+	expectEveryKind(t, hubEvents, counts, len(seeds) >= sweptRounds, 3)
 }
 
 // expectEveryKind logs how often each kind of step had an effect. After a full run, each must have had
@@ -116,6 +117,9 @@ func playRound(t *testing.T, r round) (steps []string) {
 	options.Reconciler.OrphanDetection = random.IntN(2) == 0
 	world.Run(t, options, func(t *testing.T, w *world.World) {
 		m := &model{t: t, w: w, random: random, counts: r.counts, events: slices.Concat(events, moveEvents, trafficEvents)}
+		if r.hasTwoHubs() {
+			m.useTwoHubs()
+		}
 		defer m.printStory()
 		m.populate()
 		for range r.rests {
@@ -145,6 +149,7 @@ type model struct {
 	topologies [][]*slimcppb.Segment
 	topology   []*slimcppb.Segment // The last one that was drawn; a remedy may have replaced it.
 	shared     bool
+	twoHubs    bool
 	meshed     bool // by a remedy
 	stalled    bool // the log
 	unswept    bool // no sweep finds what nodes do not report
@@ -193,14 +198,18 @@ func (m *model) populate(common ...func(*dataplane.NodeOptions)) {
 	sidecars := m.random.IntN(3) // for no node, for half of them, or for all
 	for g := range modelGroups {
 		for i := range modelMembers {
+			hub := m.twoHubs && g < 2
+			if hub && i > 0 {
+				continue
+			}
 			changes := slices.Clone(common)
-			if m.random.IntN(2) < sidecars {
+			if m.random.IntN(2) < sidecars || hub {
 				changes = append(changes, world.WithSidecar)
 			}
-			if i == 2 && g == 1 {
+			if i == 2 && g == 1 || m.twoHubs && !hub {
 				changes = append(changes, world.NoExternal)
 			}
-			if g == 4 { // The dials to this group have no bound.
+			if g == 4 || hub && g == 0 { // The dials to this group have no bound.
 				changes = append(changes, withTLS)
 			}
 			local := g == 3
@@ -240,6 +249,9 @@ func (m *model) chooseTopologies() {
 			twoHubs(),
 			{},
 		}
+	}
+	if m.twoHubs {
+		m.topologies = hubTopologies(m.shared)
 	}
 	for _, member := range m.members {
 		for _, text := range slices.Sorted(maps.Keys(member.names)) {

@@ -4,9 +4,11 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/sidecar/note"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/reconciler/internal/desired"
+	"github.com/slim-cp/slim-cp/reconciler/internal/hubs"
 	"github.com/slim-cp/slim-cp/reconciler/internal/liveness"
 	"github.com/slim-cp/slim-cp/reconciler/internal/mirror"
 	"github.com/slim-cp/slim-cp/reconciler/internal/release"
@@ -42,6 +44,25 @@ func (l *leadership) newTracker() *liveness.Tracker {
 			l.replaceLink(link, reason, timerKey(timerNode, nodeID))
 		},
 	})
+}
+
+func (l *leadership) newHubWatcher() *hubs.Watcher {
+	return hubs.New(hubs.Options{
+		View: l.view, Logger: l.Logger, Probe: l.probeLink,
+		CheckAfter: func(nodeID string, delay time.Duration) { l.timers.AddAfter(timerKey(timerAside, nodeID), delay) },
+		Propose: func(nodeID string, command *slimcppb.Command) {
+			l.proposeWithRetry(command, timerKey(timerAside, nodeID))
+		},
+	})
+}
+
+// probeLink asks a sidecar past its node's driver. A sidecar of 0.4.0 takes every note in a command for
+// a step of a ping, so the note also has the one step that does nothing.
+func (l *leadership) probeLink(node *fsm.Node, probe *slimcppb.LinkProbe, done func(*slimcppb.LinkProbeResult)) {
+	session, _ := node.CommandSession()
+	question := note.Attach(&controllerpb.ConfigurationCommand{}, &slimcppb.SidecarNote{LinkProbe: probe, Ping: &slimcppb.PingStep{End: true}})
+	call := southbound.Call{NodeID: node.ID, Session: session.Name, Term: l.term, Command: question, Timeout: hubs.ProbeTimeout}
+	l.Nodes.Call(call, func(answer southbound.Answer) { done(note.Of(answer.Ack).GetLinkProbeResult()) })
 }
 
 func (l *leadership) withMirror(nodeID string, read func(*mirror.Mirror)) {

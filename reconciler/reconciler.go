@@ -17,6 +17,7 @@ import (
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/reconciler/internal/channels"
 	"github.com/slim-cp/slim-cp/reconciler/internal/housekeeping"
+	"github.com/slim-cp/slim-cp/reconciler/internal/hubs"
 	"github.com/slim-cp/slim-cp/reconciler/internal/liveness"
 	"github.com/slim-cp/slim-cp/reconciler/internal/release"
 	"github.com/slim-cp/slim-cp/reconciler/internal/resync"
@@ -169,6 +170,7 @@ type leadership struct {
 	keptOut      *keptOut
 	lists        *resync.Limiter
 	liveness     *liveness.Tracker
+	hubs         *hubs.Watcher
 	housekeeping *housekeeping.Keeper
 	silence      *slot.Judge
 	releases     *release.Board
@@ -228,6 +230,7 @@ func newLeadership(options Options, term uint64) *leadership {
 	l.late.review = l.reviewRoutes
 	l.lists = resync.NewLimiter(func(nodeID string) { l.links.Add(nodeID) })
 	l.releases, l.liveness, l.siblings = l.newBoard(view), l.newTracker(), l.newSiblingWatcher()
+	l.hubs = l.newHubWatcher()
 	l.housekeeping = housekeeping.New(housekeeping.Options{Store: options.Store, Propose: l.propose, Logger: options.Logger})
 	l.silence = slot.NewJudge(options.Logger)
 	return l
@@ -252,6 +255,8 @@ func (l *leadership) run(ctx context.Context) {
 		// A node drops announcements when it has many at once (protocol N8).
 		Burst:    func(nodeID string, _ fsm.SessionName) { l.read(nodeID, resync.Burst) },
 		Attached: func(string) { l.liveness.Postpone() },
+
+		MissedBeat: l.hubs.OnMissedBeat,
 	})()
 	var group sync.WaitGroup
 	group.Go(func() { l.follow(ctx, feed) })

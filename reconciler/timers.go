@@ -29,6 +29,7 @@ const (
 	timerDoubts                      // It checks the node's unconfirmed withdrawals.
 	timerNode                        // It checks a node that has no session, or is leaving.
 	timerDrain                       // It moves the next link of a drained node.
+	timerAside                       // It checks a node that has stepped aside.
 	timerLink                        // It checks a link that nobody has claimed, by the link's id.
 	timerRelease                     // It reviews what the nodes of a group have yet to release, by the group.
 	timerRoom                        // It checks whether names that were kept out fit now, and has no id.
@@ -47,6 +48,8 @@ func (l *leadership) tick(t timer) {
 		l.liveness.Check(t.id)
 	case timerDrain:
 		l.checkDrain(t.id)
+	case timerAside:
+		l.hubs.Check(t.id)
 	case timerRelease:
 		l.releases.Review(t.id)
 	case timerRoom:

@@ -46,6 +46,7 @@ func (b *beatingStreams) run(ctx context.Context, store *fsm.Store) {
 	sleep.Every(ctx, heartbeat.Period, func() {
 		view := store.View()
 		for _, st := range b.living() {
+			st.reportMissedBeat(view)
 			st.beat(view)
 		}
 	})
@@ -72,6 +73,13 @@ func (st *stream) beat(view *fsm.View) {
 	if !st.outbox.offerNoted(note.Message(&slimcppb.SidecarNote{Beat: next}), func() { beats.queued.Store(false) }) {
 		beats.queued.Store(false)
 		beats.Announced() // The sidecar still waits for the last beat.
+	}
+}
+
+// reportMissedBeat lets the leader ask the neighbours of a hub that may have lost power (protocol B4).
+func (st *stream) reportMissedBeat(view *fsm.View) {
+	if view.ActiveSchema() >= fsm.BypassSchema && st.sidecar.beats.Missed() && isGateway(view, st.registration.nodeID) {
+		st.service.tell(func(hooks *Hooks) sessionHook { return hooks.MissedBeat }, st.registration.nodeID, st.sessionName())
 	}
 }
 

@@ -31,6 +31,8 @@ type sidecar struct {
 	beats *beats
 	// ledger is nil if the sidecar is too old for one.
 	ledger *ledger
+	// stopping says that a StopRequest is being answered.
+	stopping atomic.Bool
 }
 
 // sidecarOf returns nil for the stream of a node that connects by itself.
@@ -72,6 +74,7 @@ func (st *stream) tellTerms() {
 	terms := &slimcppb.HoldTerms{
 		HoldMs:          uint64(view.Hold().Milliseconds()),
 		ListsNeighbours: st.registration.command.GetLinkKey() && view.ActiveSchema() >= fsm.LinkKeySchema,
+		StepsAside:      view.ActiveSchema() >= fsm.BypassSchema,
 	}
 	if st.sidecar.hasBeats() {
 		terms.BeatMs = uint32(heartbeat.Period.Milliseconds())

@@ -49,6 +49,8 @@ func (st *stream) takeNote(said *slimcppb.SidecarNote) bool {
 		st.sidecar.beats.Returned(said.GetBeat())
 	case said.GetReport() != nil:
 		st.takeReport(said.GetReport())
+	case said.GetStopRequest() != nil:
+		st.takeStopRequest(said.GetStopRequest())
 	default:
 		return false
 	}

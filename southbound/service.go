@@ -92,6 +92,8 @@ type Hooks struct {
 	// Burst: the node has said so much so fast that it may have dropped some of
 	// it, and is quiet now: its lists tell what is true (protocol N8).
 	Burst func(nodeID string, session fsm.SessionName)
+	// MissedBeat is called each second while the sidecar of a gateway owes the return of a beat (protocol B4).
+	MissedBeat func(nodeID string, session fsm.SessionName)
 	// Attached: another replica was reached, for the first time or again. Only a
 	// Router tells it.
 	Attached func(replicaID string)

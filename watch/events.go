@@ -101,6 +101,10 @@ func nodeEvent(view *fsm.View, id string) *slimcppb.Event {
 		if node.Drained() {
 			event.Detail = strings.TrimPrefix(event.Detail+", drained", ", ")
 		}
+		if node.IsAside() {
+			state := strings.ToLower(strings.TrimPrefix(node.Aside.State.String(), "ASIDE_STATE_"))
+			event.Detail = strings.TrimPrefix(event.Detail+", stepped aside: "+state, ", ")
+		}
 	}
 	return event
 }

@@ -18,7 +18,7 @@ const drainWait = 10 * time.Minute
 
 func (t *tree) drainCommand() *cobra.Command {
 	var detach bool
-	command := t.nodeVerb("drain", "Move a node's links to its peers, so that it can be stopped", func(command *cobra.Command, id string) error {
+	command := t.nodeVerb("drain", "Move a node's links to its peers, or a hub's routes to another hub, so that it can be stopped", func(command *cobra.Command, id string) error {
 		answer, err := submit(t, command, "drain node", &slimcppb.DrainNodeRequest{NodeId: id}, client.DrainNode)
 		switch {
 		case err != nil:
@@ -34,10 +34,12 @@ func (t *tree) drainCommand() *cobra.Command {
 	})
 	command.Long = command.Short + ".\n\n" +
 		"The links move one at a time, and the node gets no new ones while a peer can take them. Its applications keep their names. " +
+		"A hub whose nodes are all drained keeps its links, and routes lead around it wherever they can. " +
 		"The mark stays until \"node undrain\", also if the node or the cluster restarts.\n\n" +
-		"The command returns when no link is left, or says why one must stay. --" + timeoutFlag + " limits the wait (10m if it is not given); " +
+		"The command returns when no link is left, or when the neighbours of a hub have their new routes. " +
+		"It says why if a link must stay, or if a stop would separate groups or lose a service. --" + timeoutFlag + " limits the wait (10m if it is not given); " +
 		"neither its end nor Ctrl-C stops the drain.\n\n" +
-		"Exit codes: 0 no link is left, 1 failed or no answer, 2 usage, 3 the outcome is not known, 4 links are left."
+		"Exit codes: 0 the node can stop, 1 failed or no answer, 2 usage, 3 the outcome is not known, 4 it is still needed."
 	command.Flags().BoolVar(&detach, "detach", false, "return at once, without waiting for the links")
 	return command
 }
@@ -61,7 +63,13 @@ func (t *tree) awaitDrain(command *cobra.Command, id string) (info *slimcppb.Nod
 
 func (t *tree) printDrain(command *cobra.Command, info *slimcppb.NodeInfo) error {
 	drain, id := info.GetDrain(), info.GetNodeId()
+	if drain.GetBypassed() {
+		return t.printBypass(command, info)
+	}
 	var lines []string
+	if harm := drain.GetHarm(); harm != "" {
+		lines = append(lines, harm)
+	}
 	for _, link := range info.GetLinks() {
 		if why := link.GetStays(); why != "" {
 			lines = append(lines, fmt.Sprintf("the link with group %s stays: %s", link.GetPeerGroup(), why))
@@ -77,16 +85,36 @@ func (t *tree) printDrain(command *cobra.Command, info *slimcppb.NodeInfo) error
 	case drain.GetStaying() > 0:
 		problem = counted(int(drain.GetStaying()), "link") + " must stay"
 	default:
-		if names := info.GetNameCount(); names > 0 {
-			lines = append(lines, "its applications still announce "+counted(int(names), "name")+", which go when it stops")
-		}
-		return t.printVerdict(command, true, "Node "+id+" is drained: no link is left", lines, info, id)
+		return t.printVerdict(command, true, "Node "+id+" is drained: no link is left", append(lines, namesLeft(info)...), info, id)
 	}
 	return cmp.Or(t.printVerdict(command, false, "Node "+id+" is still a gateway", lines, info, id), notConverged(problem))
 }
 
+// printBypass is printDrain for a hub that keeps its links.
+func (t *tree) printBypass(command *cobra.Command, info *slimcppb.NodeInfo) error {
+	drain, id := info.GetDrain(), info.GetNodeId()
+	var problem string
+	switch {
+	case drain.GetMoving() > 0:
+		problem = counted(int(drain.GetMoving()), "neighbour") + " without the new routes; the drain goes on"
+	case drain.GetHarm() != "":
+		problem = "the node is still needed"
+	default:
+		return t.printVerdict(command, true, "Node "+id+" is drained: routes lead around it", namesLeft(info), info, id)
+	}
+	lines := keep([]string{drain.GetWaitsFor(), drain.GetHarm()}, func(line string) bool { return line != "" })
+	return cmp.Or(t.printVerdict(command, false, "Node "+id+" cannot stop yet", lines, info, id), notConverged(problem))
+}
+
+func namesLeft(info *slimcppb.NodeInfo) []string {
+	if info.GetNameCount() == 0 {
+		return nil
+	}
+	return []string{"its applications still announce " + counted(int(info.GetNameCount()), "name") + ", which go when it stops"}
+}
+
 func (t *tree) undrainCommand() *cobra.Command {
-	return t.nodeVerb("undrain", "Let a drained node get new links again; none moves back", func(command *cobra.Command, id string) error {
+	return t.nodeVerb("undrain", "Let a drained node get new links and routes again; no link moves back", func(command *cobra.Command, id string) error {
 		answer, err := submit(t, command, "undrain node", &slimcppb.UndrainNodeRequest{NodeId: id}, client.UndrainNode)
 		if err != nil {
 			return err

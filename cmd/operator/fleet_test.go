@@ -22,6 +22,9 @@ type fleetStub struct {
 	// moving falls with each look at the node; stays is why its link stays.
 	moving uint64
 	stays  string
+	// bypassed and harm are those of its drain.
+	bypassed bool
+	harm     string
 }
 
 func (s *fleetStub) event() *slimcppb.Event {
@@ -32,6 +35,9 @@ func (s *fleetStub) GetNode(ctx context.Context, request *slimcppb.GetNodeReques
 	s.mu.Lock()
 	s.moving -= min(s.moving, 1)
 	drain := &slimcppb.Drain{Moving: s.moving, WaitsFor: cmp.Or(s.text, "a dial"), Staying: uint64(min(len(s.stays), 1))}
+	if s.bypassed || s.harm != "" {
+		drain.Bypassed, drain.Harm = &s.bypassed, &s.harm
+	}
 	s.mu.Unlock()
 	return &slimcppb.NodeInfo{
 		NodeId: request.GetNodeId(), Group: s.text, State: "CONNECTED", SinceUnixNanos: 1e18, Replica: "cp-2", Address: "10.0.0.1:9", Problem: s.text,
@@ -90,6 +96,10 @@ func TestDrainWaitsOrSaysWhyNot(t *testing.T) {
 		{&fleetStub{moving: 1000}, "--detach", ExitDone, "is being drained"},
 		{&fleetStub{moving: 1000}, "--timeout 2s", ExitNotConverged, "still a gateway\n  a dial"},
 		{&fleetStub{moving: 2, text: "b", stays: "no peer"}, "", ExitNotConverged, "the link with group b stays: no peer"},
+		{&fleetStub{moving: 3, bypassed: true}, "", ExitDone, "is drained: routes lead around it\n  its applications still announce 7 names"},
+		{&fleetStub{moving: 1000, bypassed: true, text: "x is cut off"}, "--timeout 1s", ExitNotConverged, "cannot stop yet\n  x is cut off"},
+		{&fleetStub{bypassed: true, harm: "it would lose x"}, "", ExitNotConverged, "  it would lose x"},
+		{&fleetStub{stays: "no peer", harm: "it would separate x"}, "", ExitNotConverged, "still a gateway\n  it would separate x"},
 	} {
 		wantParts(t, runLine(t, serve(t, c.server), "node drain a/1 "+c.flags, c.code).stdout, c.want)
 	}

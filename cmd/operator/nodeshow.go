@@ -59,8 +59,16 @@ func (t *tree) nodeText(info *slimcppb.NodeInfo) string {
 		fact("First seen", agoText(first))
 	}
 	if drain := info.GetDrain(); drain != nil {
-		fact("Drained", fmt.Sprintf("since %s; %s to move, %d must stay", agoText(drain.GetSinceUnixNanos()), counted(int(drain.GetMoving()), "link"), drain.GetStaying()))
+		progress := fmt.Sprintf("%s to move, %d must stay", counted(int(drain.GetMoving()), "link"), drain.GetStaying())
+		if drain.GetBypassed() {
+			progress = "it keeps its links, and routes lead around it"
+		}
+		fact("Drained", "since "+agoText(drain.GetSinceUnixNanos())+"; "+progress)
 		fact("Waits for", drain.GetWaitsFor())
+		fact("But", drain.GetHarm())
+	}
+	if info.Aside != nil {
+		fact("Aside", strings.ToLower(enumText(info.GetAside())))
 	}
 	refusals := ""
 	if info.GetRefusalCount() > 0 {

@@ -3,6 +3,7 @@ package operator
 import (
 	"context"
 	"errors"
+	"fmt"
 	"os/signal"
 	"slices"
 	"syscall"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/config"
 	"github.com/slim-cp/slim-cp/internal/sidecar/process"
+	"github.com/slim-cp/slim-cp/internal/site"
 )
 
 // NewSidecarCommand builds "slim-cp sidecar".
@@ -31,6 +33,33 @@ func NewSidecarCommand(version string) *cobra.Command {
 	flags.StringVar(&given.Dir, "dir", "", "the `directory` for the certificates of node and sidecar")
 	flags.StringVar(&given.Listen, "listen", "", "the loopback `address` to which the node connects (default "+process.DefaultListen+")")
 	flags.StringVar(&given.Admin, "admin", "", "the `address` of probes and metrics")
+	command.AddCommand(newStepAsideCommand())
+	return command
+}
+
+func newStepAsideCommand() *cobra.Command {
+	var dir string
+	command := &cobra.Command{
+		Use:   "step-aside",
+		Short: "Wait until the messages of other groups no longer pass a hub that is about to stop",
+		Long: "Wait until the messages of other groups no longer pass a hub that is about to stop. Run it on the hub's machine, before its node is stopped; " +
+			"the node's systemd unit does. It takes 30 s at most, and returns at once if no messages pass the node, or if they have no other way. " +
+			"The hub steps back by itself after its restart, or after two minutes without one.\n\n" +
+			"Exit codes: 0 there is nothing more to wait for, 1 no sidecar answers, 2 wrong command line, 4 the wait has run out.",
+		Example: "  slim-cp sidecar step-aside\n  slim-cp sidecar step-aside --dir ./sidecar",
+		Args:    cobra.NoArgs,
+		RunE: func(command *cobra.Command, _ []string) error {
+			outcome, err := process.StepAside(command.Context(), dir)
+			if errors.As(err, new(process.GaveUpError)) {
+				return &exitError{ExitNotConverged, err}
+			}
+			if err == nil {
+				_, err = fmt.Fprintln(command.OutOrStdout(), printable(outcome))
+			}
+			return err
+		},
+	}
+	command.Flags().StringVar(&dir, "dir", site.StateDir, "the `directory` with which the sidecar runs")
 	return command
 }
 

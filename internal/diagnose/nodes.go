@@ -1,7 +1,6 @@
 package diagnose
 
 import (
-	"cmp"
 	"fmt"
 	"strings"
 	"time"
@@ -15,7 +14,7 @@ const mendSidecar = "check that the sidecar of node %s runs; its log says why it
 
 // nodeFaults runs the checks that need only a node's record.
 func (c *checker) nodeFaults(node *fsm.Node) (faults Findings) {
-	faults.add(c.absence(node), c.duplicate(node), c.staleRoutes(node), c.siblingRoutes(node), c.drainUnderWay(node))
+	faults.add(c.absence(node), c.duplicate(node), c.staleRoutes(node), c.siblingRoutes(node), c.drainUnderWay(node), aside(node))
 	return append(faults, c.lostServices(node)...)
 }
 
@@ -200,45 +199,4 @@ func faultyRoutesText(routes fsm.FaultyRoutes) string {
 		text += fmt.Sprintf(" and %d more", more)
 	}
 	return text
-}
-
-// Drain says how far a node's links have moved; nil if it is not drained.
-func Drain(view *fsm.View, node *fsm.Node) *slimcppb.Drain {
-	if !node.Drained() {
-		return nil
-	}
-	drain := &slimcppb.Drain{SinceUnixNanos: node.DrainedAt.UnixNano()}
-	for _, link := range view.GatewayLinks(node) {
-		if view.Obstacle(link, node) == fsm.NoObstacle {
-			drain.Moving++
-		} else {
-			drain.Staying++
-		}
-	}
-	if link, moving := view.Moving(node); moving {
-		drain.Moving++
-		drain.WaitsFor = fmt.Sprintf("the link with group %s is %v: %s",
-			link.PeerGroup(node.Group), link.Status, shown(cmp.Or(link.StatusMessage, "its routes are being set")))
-	}
-	return drain
-}
-
-func (c *checker) drainUnderWay(node *fsm.Node) *Finding {
-	moving := Drain(c.view, node).GetMoving()
-	if moving == 0 {
-		return nil
-	}
-	f := aboutNode(slimcppb.Reason_REASON_NODE_DRAINED, node, "node %s is being drained: links that have yet to move: %d", node.ID, moving)
-	f.Blocking = true
-	return f
-}
-
-// drained reminds of a node's mark, since a forgotten one costs a group its spare gateway.
-func (c *checker) drained(node *fsm.Node) *Finding {
-	drain := Drain(c.view, node)
-	if drain == nil || drain.GetMoving() > 0 {
-		return nil
-	}
-	return aboutNode(slimcppb.Reason_REASON_NODE_DRAINED, node,
-		"node %s has been drained since %s; links that must stay: %d", node.ID, c.at(node.DrainedAt), drain.GetStaying())
 }

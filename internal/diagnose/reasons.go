@@ -60,6 +60,10 @@ var reasons = map[slimcppb.Reason]row{
 		section: helpOthers,
 		remedy:  `run "slim-cp node undrain" when the work on it is done`,
 	},
+	slimcppb.Reason_REASON_NODE_ASIDE: {
+		blocks: true, section: helpOthers,
+		remedy: "wait: a hub steps back by itself when it has its links and routes",
+	},
 	slimcppb.Reason_REASON_NODE_HUNG: {
 		impact: Loss, section: helpLink,
 		remedy: "give the endpoint a certificate that the node trusts, and both the same tls_version",

@@ -233,6 +233,9 @@ func (a *attempt) take(m *message) error {
 	case said.GetNotice() != nil:
 		a.ledger.Confirm(said.GetNotice().GetNumber())
 		return nil
+	case said.GetStopAnswer() != nil:
+		a.stopAnswer.Store(said.GetStopAnswer())
+		return nil
 	case m.GetAck() != nil:
 		return nil
 	case m.GetRegisterNodeResponse() != nil:
@@ -260,13 +263,19 @@ func (a *attempt) take(m *message) error {
 
 // answerNote answers a command that is meant for the sidecar.
 func (a *attempt) answerNote(m *message) {
-	result := a.pings.Do(a.ctx, a.listeners(), note.Of(m.GetConfigCommand()).GetPing())
-	ack := note.Attach(&controllerpb.ConfigurationCommandAck{OriginalMessageId: m.GetMessageId()}, &slimcppb.SidecarNote{PingResult: result})
+	question, answer := note.Of(m.GetConfigCommand()), &slimcppb.SidecarNote{}
+	if probe := question.GetLinkProbe(); probe != nil {
+		answer.LinkProbeResult = a.sidecar.probeLink(a.ctx, probe)
+	} else {
+		answer.PingResult = a.pings.Do(a.ctx, a.listeners(), question.GetPing())
+	}
+	ack := note.Attach(&controllerpb.ConfigurationCommandAck{OriginalMessageId: m.GetMessageId()}, answer)
 	a.up.pass(&message{MessageId: uuid.NewString(), Payload: &controllerpb.ControlMessage_ConfigCommandAck{ConfigCommandAck: ack}})
 }
 
 func (a *attempt) setAttached(terms *slimcppb.HoldTerms) {
 	limit := time.Duration(terms.GetHoldMs()) * time.Millisecond
+	a.stepsAside.Store(terms.GetStepsAside())
 	a.hold.attached(limit)
 	a.useIdentity(terms)
 	if !a.attached {

@@ -15,6 +15,7 @@ import (
 	"github.com/slim-cp/slim-cp/internal/sidecar/ledger"
 	"github.com/slim-cp/slim-cp/internal/sidecar/ping"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
 const (
@@ -51,6 +52,9 @@ type node struct {
 	question atomic.Pointer[question]
 	// served says that some cluster has had the node since it connected. Only stayAttached uses it.
 	served bool
+	// stepsAside is from the latest terms, and stopAnswer is the latest answer to a StopRequest.
+	stepsAside atomic.Bool
+	stopAnswer atomic.Pointer[slimcppb.StopAnswer]
 }
 
 // greet answers the node's registration at once: a node that waits for 10 s gives up for good

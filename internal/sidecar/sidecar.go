@@ -41,6 +41,9 @@ type Options struct {
 	Logger hclog.Logger
 	// OpenPing is how a ping reaches a simulated node. If it is nil, a ping dials the node's listeners.
 	OpenPing ping.Opener
+	// Reach connects to the URL of a link by the way that the node takes, and hangs up. Only the context
+	// bounds it. If it is nil, the sidecar cannot tell the leader whether a hub answers.
+	Reach func(ctx context.Context, endpoint string) error
 	// Links gives the node's links mTLS. If it is nil, the node secures them by itself.
 	Links *links.Trust
 	// Version is what the cluster is told. Without one the sidecar says nothing of itself, and gets no list of replicas.
@@ -69,7 +72,8 @@ func New(options Options) *Sidecar {
 }
 
 // Serve serves nodes until the context ends. It returns when the cluster has been told that the node
-// is gone, or after a second. A sidecar that is alone may take withdrawTimeout more.
+// is gone, or after a second. A sidecar that is alone may take withdrawTimeout more, and that of a hub
+// first steps aside, since the node's links end with the sidecar.
 // The caller chooses how the node proves itself.
 func (s *Sidecar) Serve(ctx context.Context, listener net.Listener, security grpc.ServerOption, more ...grpc.ServerOption) error {
 	server := grpc.NewServer(append(more, security, grpc.MaxRecvMsgSize(maxNodeMessage), grpc.MaxConcurrentStreams(1), grpc.WaitForHandlers(true),
@@ -82,6 +86,7 @@ func (s *Sidecar) Serve(ctx context.Context, listener net.Listener, security grp
 	defer server.Stop()
 	defer context.AfterFunc(ctx, func() {
 		if n := s.node.Load(); n != nil {
+			_, _ = s.StepAside(context.Background()) // It logs the outcome, and the sidecar stops in any case.
 			n.withdrawMoved()
 		}
 		server.Stop()

@@ -3,6 +3,7 @@ package sidecar
 import (
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/google/uuid"
 
@@ -25,6 +26,8 @@ type uplink struct {
 	numbers, resumed bool
 	// announced is told of each announcement before it is sent.
 	announced func()
+	// askingToStop says that a StopRequest is being sent.
+	askingToStop atomic.Bool
 }
 
 // pass blocks while the replica does not read, until the stream ends.

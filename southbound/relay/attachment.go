@@ -216,6 +216,8 @@ func (a *attachment) take(event *slimcppb.RelayEvent) {
 	case *slimcppb.RelayEvent_Burst:
 		a.noteBurst(event.Burst.GetCounter())
 		a.registry.router.sessionBurst(event.Burst.GetNodeId(), a.name(event.Burst.GetCounter()))
+	case *slimcppb.RelayEvent_MissedBeat:
+		a.registry.router.missedBeat(event.MissedBeat.GetNodeId(), a.name(event.MissedBeat.GetCounter()))
 	case *slimcppb.RelayEvent_Draining:
 		a.registry.logger.Info("a replica is shutting down", "replica", a.replicaID)
 		a.registry.draining(a)

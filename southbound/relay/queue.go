@@ -35,6 +35,7 @@ const (
 	eventReady eventKind = iota
 	eventEnded
 	eventBurst
+	eventMissedBeat
 	eventDraining
 )
 

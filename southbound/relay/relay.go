@@ -86,6 +86,9 @@ func New(options Options) *Relay {
 		},
 		Ended: func(nodeID string, session fsm.SessionName) { r.tell(func(u *uplink) { u.ended(nodeID, session) }) },
 		Burst: func(nodeID string, session fsm.SessionName) { r.tell(func(u *uplink) { u.burst(nodeID, session) }) },
+		MissedBeat: func(nodeID string, session fsm.SessionName) {
+			r.tell(func(u *uplink) { u.missedBeat(nodeID, session) })
+		},
 	})
 	return r
 }

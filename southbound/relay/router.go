@@ -111,6 +111,12 @@ func (r *Router) sessionBurst(nodeID string, session fsm.SessionName) {
 	}
 }
 
+func (r *Router) missedBeat(nodeID string, session fsm.SessionName) {
+	if hooks := r.hooks.Load(); hooks != nil && hooks.MissedBeat != nil {
+		hooks.MissedBeat(nodeID, session)
+	}
+}
+
 func (r *Router) replicaAttached(replicaID string) {
 	if hooks := r.hooks.Load(); hooks != nil && hooks.Attached != nil {
 		hooks.Attached(replicaID)

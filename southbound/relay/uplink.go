@@ -252,6 +252,12 @@ func (u *uplink) ended(nodeID string, session fsm.SessionName) {
 	}})
 }
 
+func (u *uplink) missedBeat(nodeID string, session fsm.SessionName) {
+	u.put(eventKey{counter: session.Counter, kind: eventMissedBeat}, &slimcppb.RelayEvent{Event: &slimcppb.RelayEvent_MissedBeat{
+		MissedBeat: &slimcppb.MissedBeat{NodeId: nodeID, Counter: session.Counter},
+	}})
+}
+
 func (u *uplink) burst(nodeID string, session fsm.SessionName) {
 	u.put(eventKey{counter: session.Counter, kind: eventBurst}, &slimcppb.RelayEvent{Event: &slimcppb.RelayEvent_Burst{
 		Burst: &slimcppb.SessionBurst{NodeId: nodeID, Counter: session.Counter},

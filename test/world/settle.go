@@ -113,6 +113,9 @@ func (w *World) leftovers() (defects []string) {
 		defects = append(defects, fmt.Sprintf("tombstone of %s at %s", tombstone.Name, tombstone.Announcer.NodeID))
 	}
 	for node := range view.Nodes() {
+		if node.IsAside() && node.Connected() {
+			defects = append(defects, fmt.Sprintf("node %s has not stepped back: %v", node.ID, node.Aside.State))
+		}
 		for _, link := range view.GatewayLinks(node) {
 			if node.Drained() && node.Connected() && view.Obstacle(link, node) == fsm.NoObstacle {
 				defects = append(defects, fmt.Sprintf("link %s has not left the drained node %s", link.ID, node.ID))

@@ -98,7 +98,7 @@ func (w *World) StartSidecar(node *dataplane.Node) {
 	p := &sidecarProcess{listener: bufconn.Listen(64 << 10), stop: stop, stopped: make(chan struct{})}
 	plain := insecure.NewCredentials()
 	p.Sidecar = sidecar.New(sidecar.Options{
-		Logger: w.logger.Named("sidecar"),
+		Logger: w.logger.Named("sidecar"), Reach: node.Reach,
 		Connect: func(_ context.Context, options ...grpc.DialOption) (*grpc.ClientConn, error) {
 			return grpc.NewClient("passthrough:///control-plane", append(options, grpc.WithTransportCredentials(plain), grpc.WithContextDialer(p.over(m.dial)))...)
 		},
@@ -219,6 +219,23 @@ func (w *World) StopSidecar(node *dataplane.Node) {
 	p.stop()
 	<-p.stopped
 	w.sidecars[node.ID()].process.Store(nil)
+}
+
+// StepAside does what the unit of a node does before it stops the node. The sidecar must run.
+func (w *World) StepAside(node *dataplane.Node) (outcome string, err error) {
+	return w.sidecarOf(node).StepAside(w.t.Context())
+}
+
+// ShutDown stops a node and its sidecar as systemd does, and then takes the machine's power.
+func (w *World) ShutDown(node *dataplane.Node) {
+	if w.sidecarOf(node) == nil {
+		node.Kill()
+	} else {
+		_, _ = w.StepAside(node) // The unit ignores the outcome too.
+		node.Kill()
+		w.StopSidecar(node)
+	}
+	node.PowerOff()
 }
 
 // CloseStream cuts the stream on which the control plane serves a node: its sidecar's, if it has one.

@@ -2,7 +2,7 @@
 //
 // A machine that loses power ends no connection, and gRPC notices only after 13 s. So the replica sends
 // a beat each second, unasked, and the sidecar sends each beat back. A Sender is the replica's end of
-// that, and a Watch is the sidecar's.
+// that, and a Watch is the sidecar's. The same beats tell the replica that a hub may have lost power.
 //
 // Only a gateway has beats all the time, since every new name needs a route there. Any other node
 // needs its replica when it announces a name, and has beats for some seconds after that.

@@ -27,6 +27,8 @@ type Sender struct {
 	roundTrip time.Duration
 	// epoch is when the first beat was made. The stamps count from it.
 	epoch time.Time
+	// owedSince is when the first beat was made since one has come back. It is zero if there is none.
+	owedSince time.Time
 }
 
 // Announced says that the sidecar has passed an announcement on, and now waits for beats.
@@ -49,6 +51,9 @@ func (s *Sender) Next(needed bool) *slimcppb.Beat {
 	if s.epoch.IsZero() {
 		s.epoch = now
 	}
+	if s.owedSince.IsZero() {
+		s.owedSince = now
+	}
 	s.promised = more
 	return &slimcppb.Beat{Stamp: s.stamp(now), RoundTripMs: uint32(s.roundTrip.Milliseconds()), Last: !more}
 }
@@ -60,6 +65,14 @@ func (s *Sender) Returned(beat *slimcppb.Beat) {
 	defer s.mu.Unlock()
 	took := time.Duration(s.stamp(time.Now())-beat.GetStamp()) * time.Millisecond
 	s.roundTrip = max(min(took, maxRoundTrip), s.roundTrip*3/4)
+	s.owedSince = time.Time{}
+}
+
+// Missed reports whether the sidecar is late with the return of a beat (protocol B4).
+func (s *Sender) Missed() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return !s.owedSince.IsZero() && time.Since(s.owedSince) > slack+2*s.roundTrip
 }
 
 // stamp wraps around after 49 days. The difference of two stamps is right all the same.

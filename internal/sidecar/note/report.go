@@ -29,6 +29,9 @@ func Bounded(report *slimcppb.SidecarReport) *slimcppb.SidecarReport {
 	}
 }
 
+// OneLine makes one short line of a text that the other end has sent.
+func OneLine(text string) string { return oneLine(text, maxFailureBytes) }
+
 func oneLine(text string, limit int) string {
 	return strings.Map(func(r rune) rune {
 		if !unicode.IsPrint(r) {

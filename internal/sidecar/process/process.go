@@ -65,6 +65,7 @@ func Run(ctx context.Context, options Options) error {
 		}
 		defer serveAdmin(probes, s, options).Close()
 	}
+	defer serveAside(s, options)()
 	options.Logger.Info("waiting for the node", "listen", listener.Addr(), "dir", options.Dir, "version", options.Version)
 	if err := systemd.Notify("READY=1"); err != nil {
 		options.Logger.Warn("cannot notify systemd", "error", err)

@@ -31,7 +31,7 @@ type MoveClock struct {
 	// run that does not end must not hold routes back for ever.
 	first, last time.Time
 	index       uint64 // of the view after the last change
-	// failed is when paths last changed because a link on them was lost.
+	// failed is when paths last changed because a link or a hub on them was lost.
 	failed time.Time
 }
 
@@ -45,6 +45,11 @@ func (c *MoveClock) Follow(changes fsm.Changes, view *fsm.View) {
 	now := time.Now()
 	if now.Sub(c.last) > maxTurns*turnLength {
 		c.first = now
+	}
+	for _, id := range changes.Nodes {
+		if node, ok := view.Node(id); ok && node.Aside.State == fsm.Unreachable && node.Aside.Index > c.index {
+			c.failed = now
+		}
 	}
 	c.last, c.index = now, view.Index()
 	for _, change := range changes.Links {

@@ -1,0 +1,89 @@
+package sidecar
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/slim-cp/slim-cp/internal/sidecar/note"
+	"github.com/slim-cp/slim-cp/internal/sleep"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+)
+
+// This file has a hub step aside before it stops (protocol B2). The sidecar asks again and again, and
+// its replica says what the node should still wait for.
+
+const (
+	// StepAsideLimit bounds the whole wait. It is well below the 90 s after which systemd kills.
+	StepAsideLimit = 30 * time.Second
+	// otherHubLimit is the part of it in which the node waits for another hub to step back.
+	otherHubLimit = 20 * time.Second
+	// stopAnswerLimit is how long no replica may answer. It has room for a move to another one (protocol H8).
+	stopAnswerLimit = 4 * time.Second
+	// stopPause is the time between two requests.
+	stopPause = 100 * time.Millisecond
+	// inFlightTime lets the messages pass that had set out before their routes moved.
+	inFlightTime = 500 * time.Millisecond
+)
+
+// ErrGaveUp is wrapped by the error of a wait that has ended before routes led around the node.
+var ErrGaveUp = errors.New("the node has not stepped aside in time")
+
+// StepAside returns when the messages of other groups no longer pass the node, or when it is of no use to
+// wait for that. The text says which of these it is. Several callers may wait at once.
+func (s *Sidecar) StepAside(ctx context.Context) (outcome string, err error) {
+	n := s.node.Load()
+	if n == nil {
+		return "the node does not step aside: it is not connected to its sidecar", nil
+	}
+	whyNot, err := n.awaitStop(ctx)
+	switch {
+	case err != nil:
+		n.log.Warn("messages that pass the node may be lost when it stops", "error", err)
+		return "", err
+	case whyNot != "":
+		outcome = "the node does not step aside: " + whyNot
+	default:
+		sleep.For(ctx, inFlightTime)
+		outcome = "the node has stepped aside"
+	}
+	n.log.Info(outcome)
+	return outcome, nil
+}
+
+// awaitStop returns why the node has not stepped aside, unless it has.
+func (n *node) awaitStop(ctx context.Context) (whyNot string, err error) {
+	if attached, _, _ := n.hold.status(); !attached {
+		return "its sidecar reaches no replica", nil
+	}
+	if !n.stepsAside.Load() {
+		return "that needs a cluster of 0.5.0 whose upgrade is finalized", nil
+	}
+	began := time.Now()
+	answeredAt, waitsFor := began, "an answer"
+	last := n.stopAnswer.Load() // That of an earlier wait does not count.
+	for ctx.Err() == nil && time.Since(began) < StepAsideLimit && time.Since(answeredAt) < stopAnswerLimit {
+		n.askToStop(&slimcppb.StopRequest{Impatient: time.Since(began) >= otherHubLimit})
+		if !sleep.For(n.ctx, stopPause) {
+			return "it has ended already", nil
+		}
+		if answer := n.stopAnswer.Load(); answer != last {
+			if answer.GetWaitsFor() == "" {
+				return note.OneLine(answer.GetWhyNot()), nil
+			}
+			last, answeredAt, waitsFor = answer, time.Now(), note.OneLine(answer.GetWaitsFor())
+		}
+	}
+	return "", fmt.Errorf("%w: after %.0f s it still waits for %s", ErrGaveUp, time.Since(began).Seconds(), waitsFor)
+}
+
+// askToStop never blocks. It drops the request while an earlier one waits for a replica that does not read.
+func (n *node) askToStop(request *slimcppb.StopRequest) {
+	if up := n.uplink.Load(); up != nil && up.askingToStop.CompareAndSwap(false, true) {
+		go func() {
+			defer up.askingToStop.Store(false)
+			up.pass(note.Message(&slimcppb.SidecarNote{StopRequest: request}))
+		}()
+	}
+}

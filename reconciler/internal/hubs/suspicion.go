@@ -1,0 +1,134 @@
+package hubs
+
+import (
+	"sync"
+	"time"
+
+	"github.com/slim-cp/slim-cp/fsm"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/southbound/push"
+)
+
+const (
+	// ProbeTimeout bounds the wait for a sidecar's answer. It is above the time that a sidecar takes at most.
+	ProbeTimeout = 12 * time.Second
+	// maxWitnesses bounds how many neighbours are asked at once.
+	maxWitnesses = 5
+	// objectionTime is how long the other witnesses have to reach a hub, if one fails at once.
+	objectionTime = 1500 * time.Millisecond
+)
+
+// witness is a neighbour that dials a suspect, and another hub too.
+type witness struct {
+	node  *fsm.Node
+	probe *slimcppb.LinkProbe
+}
+
+// OnMissedBeat has the neighbours of a hub asked, unless they are being asked already.
+func (w *Watcher) OnMissedBeat(nodeID string, session fsm.SessionName) {
+	view := w.View()
+	node, ok := view.Node(nodeID)
+	if !ok || !isSuspect(view, node, session) {
+		return
+	}
+	round, begun := w.beginRound(nodeID)
+	if !begun {
+		return
+	}
+	witnesses := witnessesOf(view, node, round)
+	inquiry := newInquiry(len(witnesses), func(unreachable bool) {
+		if unreachable {
+			w.set(node, fsm.Unreachable, "routes lead around a hub that neither the replicas nor its neighbours reach")
+		}
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		delete(w.suspects, nodeID)
+	})
+	for _, asked := range witnesses {
+		w.Probe(asked.node, asked.probe, inquiry.take)
+	}
+}
+
+// isSuspect reports whether routes could lead around a node that has missed a beat, and do not yet.
+func isSuspect(view *fsm.View, node *fsm.Node, session fsm.SessionName) bool {
+	if newest, _ := node.CommandSession(); newest.Name != session || node.GoesDown() {
+		return false
+	}
+	group, _ := view.Group(node.Group)
+	return group.Present == 1 && view.Relays(node.Group)
+}
+
+func (w *Watcher) beginRound(nodeID string) (round int, begun bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.suspects[nodeID] {
+		return 0, false
+	}
+	w.suspects[nodeID] = true
+	w.rounds++
+	return w.rounds, true
+}
+
+// witnessesOf returns other witnesses in each round, since some may be too old to answer.
+func witnessesOf(view *fsm.View, suspect *fsm.Node, round int) (asked []witness) {
+	var all []witness
+	for link := range view.LinksOf(suspect.ID) {
+		source, ok := view.Node(link.SourceNode)
+		if !ok || link.DestNode != suspect.ID || link.Status != fsm.LinkApplied || !source.Connected() || !source.Held() {
+			continue
+		}
+		if control, ok := controlOf(view, link); ok {
+			all = append(all, witness{source, &slimcppb.LinkProbe{Endpoint: push.EndpointURL(link), Control: push.EndpointURL(control)}})
+		}
+	}
+	for i := range min(len(all), maxWitnesses) {
+		asked = append(asked, all[(round*maxWitnesses+i)%len(all)])
+	}
+	return asked
+}
+
+// controlOf returns another link that the source of a link has dialled, and that should work.
+func controlOf(view *fsm.View, link *fsm.Link) (*fsm.Link, bool) {
+	for other := range view.LinksOf(link.SourceNode) {
+		dialled, ok := view.Node(other.DestNode)
+		if ok && other.ID != link.ID && other.SourceNode == link.SourceNode && other.Status == fsm.LinkApplied && !dialled.GoesDown() {
+			return other, true
+		}
+	}
+	return nil, false
+}
+
+// inquiry gathers the answers of one round. A hub is unreachable if one witness fails, and none reaches it.
+type inquiry struct {
+	decide func(unreachable bool)
+
+	mu      sync.Mutex
+	waiting int
+	failed  bool
+	// objections says that the time for objections is still running.
+	objections bool
+	decided    bool
+}
+
+// newInquiry calls decide once. It does not wait for every witness, since one may have lost power too.
+func newInquiry(witnesses int, decide func(unreachable bool)) *inquiry {
+	q := &inquiry{decide: decide, waiting: witnesses, objections: true}
+	time.AfterFunc(objectionTime, func() { q.update(false, func() { q.objections = false }) })
+	return q
+}
+
+func (q *inquiry) take(result *slimcppb.LinkProbeResult) {
+	q.update(result.GetReached(), func() { q.waiting, q.failed = q.waiting-1, q.failed || result.GetFailed() })
+}
+
+func (q *inquiry) update(reached bool, change func()) {
+	q.mu.Lock()
+	change()
+	due := !q.decided && (reached || q.waiting == 0 || q.failed && !q.objections)
+	unreachable := q.failed && !reached
+	q.decided = q.decided || due
+	q.mu.Unlock()
+	if due {
+		q.decide(unreachable)
+	}
+}

@@ -1,0 +1,174 @@
+package hubs
+
+import (
+	"sync"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"github.com/slim-cp/slim-cp/fsm"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+)
+
+const (
+	// stopLimit ends the mark of a hub that has not stopped after all. It outlasts the 90 s that systemd
+	// gives a process to end.
+	stopLimit = 2 * time.Minute
+	// unreachableHold is the least time for which a hub counts as unreachable. By then the keepalives have
+	// ended those of its links that the fault has killed.
+	unreachableHold = 10 * time.Second
+	// askPause is the time between two questions to the sidecar of an unreachable hub.
+	askPause = time.Second
+	// A returning hub waits for its links for linksLimit, and for its routes for routesLimit. Paths lead
+	// around a link that is not up in any case.
+	linksLimit, routesLimit = 15 * time.Second, time.Minute
+	// returnPause is the time between two looks at a returning hub. The feed does not tell of confirmations.
+	returnPause = 100 * time.Millisecond
+)
+
+// Options are what a Watcher needs. No function may block, and none is called with the watcher's lock held.
+type Options struct {
+	View   func() *fsm.View
+	Logger hclog.Logger
+	// CheckAfter has Check called for a node.
+	CheckAfter func(nodeID string, delay time.Duration)
+	// Propose has Check called again if the log does not take the command.
+	Propose func(nodeID string, command *slimcppb.Command)
+	// Probe asks the sidecar of a connected node. It calls done once, from another goroutine, within
+	// ProbeTimeout. The result is nil if there is no answer, or the sidecar is too old for the question.
+	Probe func(node *fsm.Node, probe *slimcppb.LinkProbe, done func(*slimcppb.LinkProbeResult))
+}
+
+// Watcher follows the hubs for one leadership. Create it with New.
+type Watcher struct {
+	Options
+
+	mu    sync.Mutex
+	marks map[string]mark
+	// suspects are the nodes whose neighbours are being asked, and rounds counts all such questions.
+	suspects map[string]bool
+	rounds   int
+}
+
+// mark is what a leader knows of the mark of a connected node.
+type mark struct {
+	index   uint64
+	session fsm.SessionName
+	// since is when this leader first saw the mark together with that session.
+	since  time.Time
+	asking bool
+}
+
+// New returns a watcher for a leadership that begins now.
+func New(options Options) *Watcher {
+	return &Watcher{Options: options, marks: map[string]mark{}, suspects: map[string]bool{}}
+}
+
+// Follow has those nodes checked whose marks the changes concern.
+func (w *Watcher) Follow(changes fsm.Changes, view *fsm.View) {
+	for _, id := range changes.Nodes {
+		if node, ok := view.Node(id); ok && node.IsAside() || w.knows(id) {
+			w.CheckAfter(id, 0)
+		}
+	}
+	if changes.All {
+		for node := range view.Nodes() {
+			if node.IsAside() {
+				w.CheckAfter(node.ID, 0)
+			}
+		}
+	}
+}
+
+func (w *Watcher) knows(nodeID string) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	_, known := w.marks[nodeID]
+	return known
+}
+
+// Check takes the next step towards a node's return, and has itself called again if that is not due.
+func (w *Watcher) Check(nodeID string) {
+	view := w.View()
+	node, ok := view.Node(nodeID)
+	if !ok || !node.IsAside() || !node.Connected() {
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		delete(w.marks, nodeID)
+		return
+	}
+	age := w.ageOfMark(node)
+	switch node.Aside.State {
+	case fsm.Stopping:
+		if w.isDue(nodeID, stopLimit-age) {
+			w.set(node, fsm.Returning, "a hub has stepped aside, and has not stopped")
+		}
+	case fsm.Unreachable:
+		if w.isDue(nodeID, unreachableHold-age) {
+			w.askHub(node)
+		}
+	case fsm.Returning:
+		if mayStepBack(view, node, age) {
+			w.set(node, 0, "a hub steps back")
+		} else {
+			w.CheckAfter(nodeID, returnPause)
+		}
+	}
+}
+
+// mayStepBack leaves a silent node aside for as long as it is silent: it can be given no routes.
+func mayStepBack(view *fsm.View, node *fsm.Node, waited time.Duration) bool {
+	hasLinks := waited >= linksLimit || !view.LacksLink(node)
+	return hasLinks && !node.Silent && (waited >= routesLimit || view.FollowsPaths(node))
+}
+
+func (w *Watcher) ageOfMark(node *fsm.Node) time.Duration {
+	session, _ := node.CommandSession()
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if known := w.marks[node.ID]; known.index != node.Aside.Index || known.session != session.Name {
+		w.marks[node.ID] = mark{index: node.Aside.Index, session: session.Name, since: time.Now()}
+	}
+	return time.Since(w.marks[node.ID].since)
+}
+
+// isDue reports whether no time is left. Otherwise it has the node checked then.
+func (w *Watcher) isDue(nodeID string, left time.Duration) bool {
+	if left > 0 {
+		w.CheckAfter(nodeID, left)
+	}
+	return left <= 0
+}
+
+// askHub waits for a sign of life. That no beat is reported as missed would be none: the hub's replica
+// may have failed too.
+func (w *Watcher) askHub(node *fsm.Node) {
+	if w.setAsking(node.ID, true) {
+		return
+	}
+	w.Probe(node, &slimcppb.LinkProbe{}, func(result *slimcppb.LinkProbeResult) {
+		if result != nil {
+			w.set(node, fsm.Returning, "a hub answers again")
+		}
+		w.setAsking(node.ID, false)
+		w.CheckAfter(node.ID, askPause)
+	})
+}
+
+func (w *Watcher) setAsking(nodeID string, asking bool) (was bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	known, ok := w.marks[nodeID]
+	if was, known.asking = known.asking, asking; ok {
+		w.marks[nodeID] = known
+	}
+	return was
+}
+
+// set proposes another state for a connected node. Apply refuses it if the node is no longer as it is given.
+func (w *Watcher) set(node *fsm.Node, state slimcppb.AsideState, why string) {
+	w.Logger.Info(why, "node", node.ID)
+	session, _ := node.CommandSession()
+	set := &slimcppb.SetAside{NodeId: node.ID, Session: session.Name.Proto(), State: state, Replaces: node.Aside.Index}
+	w.Propose(node.ID, &slimcppb.Command{Schema: fsm.BypassSchema, Payload: &slimcppb.Command_SetAside{SetAside: set}})
+}

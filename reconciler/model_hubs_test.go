@@ -1,0 +1,77 @@
+package reconciler_test
+
+import (
+	"slices"
+	"testing/synctest"
+	"time"
+
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/test/world"
+)
+
+// In every fourth round g1 and g2 are the hubs of the guides: each has one node with a sidecar, and the
+// other groups dial both.
+
+func (r round) hasTwoHubs() bool { return r.seed%4 == 2 }
+
+var hubEvents = []event{
+	{"a hub is drained", 5, (*model).drainHub},
+	{"a hub is rebooted", 8, (*model).rebootHub},
+	{"a hub is cut off silently", 2, (*model).silenceHub},
+}
+
+func isHub(member *member) bool { return member.node.Group() == "g1" || member.node.Group() == "g2" }
+
+// useTwoHubs must be called before populate.
+func (m *model) useTwoHubs() {
+	m.twoHubs, m.events = true, slices.Concat(m.events, hubEvents)
+}
+
+// hubTopologies have one segment if names may be shared.
+func hubTopologies(shared bool) [][]*slimcppb.Segment {
+	if shared {
+		return [][]*slimcppb.Segment{{world.Segment("hubs", "g1~*", "g2~*")}}
+	}
+	return [][]*slimcppb.Segment{
+		{world.Segment("one", "g1~*"), world.Segment("two", "g2~*")},
+		{world.Segment("tenant-$group", "$group~g1", "$group~g2", "g1~g2")},
+	}
+}
+
+func (m *model) drainHub() bool {
+	synctest.Wait()
+	hub, _ := m.pick(isHub)
+	m.setDrained(hub, m.random.IntN(2) == 0)
+	return true
+}
+
+// rebootHub stops a hub as its units do. Mostly it returns.
+func (m *model) rebootHub() bool {
+	hub, ok := m.pick(func(member *member) bool { return isHub(member) && member.running })
+	if !ok {
+		return false
+	}
+	m.note("shut %s down", hub.node.ID())
+	m.w.ShutDown(hub.node)
+	if hub.running = m.random.IntN(4) > 0; hub.running {
+		m.pass(time.Duration(m.random.IntN(20_000)) * time.Millisecond)
+		m.note("boot %s", hub.node.ID())
+		m.w.Start(hub.node)
+		hub.cut = false
+	}
+	return true
+}
+
+// silenceHub ends a hub's beats for some seconds, and nothing else.
+func (m *model) silenceHub() bool {
+	hub, ok := m.pick(func(member *member) bool { return isHub(member) && member.running && !member.isolated })
+	if !ok {
+		return false
+	}
+	m.note("%s is silently without the control plane", hub.node.ID())
+	hub.cut = true
+	m.w.IsolateSilently(hub.node)
+	m.pass(time.Duration(m.random.IntN(8000)) * time.Millisecond)
+	m.w.Isolate(hub.node, false)
+	return true
+}

@@ -1,0 +1,80 @@
+package southbound
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/sidecar/note"
+	"github.com/slim-cp/slim-cp/internal/sleep"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+)
+
+// This file answers a sidecar whose node is about to stop (protocol B2). Each answer follows from the
+// state alone, so the sidecar may move to another replica meanwhile, and the leader may change.
+
+const (
+	// stopPause is the least time between two requests of one sidecar, since an answer may cost the links of the fleet.
+	stopPause = 50 * time.Millisecond
+	// electionTime is how long a replica may know no leader before it tells a hub not to wait for one.
+	electionTime = 2 * time.Second
+	// stepAsideTimeout bounds the proposal. The sidecar's next request repeats it.
+	stepAsideTimeout = time.Second
+)
+
+// takeStopRequest never blocks. It drops a request that comes too soon.
+func (st *stream) takeStopRequest(request *slimcppb.StopRequest) {
+	if !st.sidecar.stopping.CompareAndSwap(false, true) {
+		return
+	}
+	st.service.running.Go(func() {
+		defer st.sidecar.stopping.Store(false)
+		st.outbox.offer(note.Message(&slimcppb.SidecarNote{StopAnswer: st.answerStop(request)}))
+		sleep.For(st.ctx, stopPause)
+	})
+}
+
+func (st *stream) answerStop(request *slimcppb.StopRequest) *slimcppb.StopAnswer {
+	view, session := st.service.store.View(), st.sessionName()
+	if known, since := st.service.proposer.LeaderKnown(); !known && time.Since(since) >= electionTime {
+		return &slimcppb.StopAnswer{WhyNot: "the cluster has no leader"}
+	}
+	node, registered := view.SessionNode(session)
+	if !registered {
+		return &slimcppb.StopAnswer{WaitsFor: "its registration"}
+	}
+	if answer := judgeStop(view, node, request.GetImpatient()); answer != nil {
+		return answer
+	}
+	ctx, cancel := context.WithTimeout(st.ctx, stepAsideTimeout)
+	defer cancel()
+	step := &slimcppb.Command_StepAside{StepAside: &slimcppb.StepAside{Session: session.Proto()}}
+	if result, err := st.service.propose(ctx, &slimcppb.Command{Schema: fsm.BypassSchema, Payload: step}); err == nil && result.Err == nil {
+		st.log.Info("a hub steps aside, since it is about to stop")
+	}
+	return &slimcppb.StopAnswer{WaitsFor: "the leader to take the step aside"}
+}
+
+// judgeStop returns nil if the node should step aside now.
+func judgeStop(view *fsm.View, node *fsm.Node, impatient bool) *slimcppb.StopAnswer {
+	if group, _ := view.Group(node.Group); node.State != fsm.NodePresent || group.Present > 1 {
+		return &slimcppb.StopAnswer{WhyNot: "its group has other nodes"}
+	}
+	// A returning hub may lack the links that make this node a relay, or that are the way around it.
+	if other, returning := view.ReturningHub(node.Group); returning && !impatient && view.IsHub(node.Group) && !node.GoesDown() {
+		return &slimcppb.StopAnswer{WaitsFor: "node " + other.ID + " to step back"}
+	}
+	switch {
+	case !view.Relays(node.Group):
+		return &slimcppb.StopAnswer{WhyNot: "no messages of other groups pass it"}
+	case !view.HasWayAround(node.Group):
+		return &slimcppb.StopAnswer{WhyNot: "there is no other way for the messages that pass it"}
+	case node.Aside.State != fsm.Stopping:
+		return nil
+	}
+	if waiting := view.Unconfirmed(node); len(waiting) > 0 {
+		return &slimcppb.StopAnswer{WaitsFor: fmt.Sprintf("the routes of node %s (neighbours left: %d)", waiting[0].ID, len(waiting))}
+	}
+	return &slimcppb.StopAnswer{}
+}

@@ -131,7 +131,7 @@ func (e engine) testCompose(t *testing.T) {
 		return run(t, e.onHost("env", "--chdir", folder, path, "bash", "-ec", script)...)
 	}
 	shell(page.Section(t, "variations.md", "Containers")[0].Text)
-	shell("slim-cp group join - < private/hub.invitation")
+	shell("slim-cp group join - < private/hub-a.invitation")
 	waitOutput(t, "failure tolerance: 1", compose("exec -T cp-1 slim-cp cluster status")...)
 	waitOutput(t, "+\n+\n+\n", "docker", "ps", "--filter", "health=healthy", "--format", "+")
 

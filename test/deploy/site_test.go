@@ -26,7 +26,9 @@ print(f"--volume=/usr/lib/{sysconfig.get_config_var('MULTIARCH')}:/opt/libraries
 	invitingReplica = `
 northbound: {endpoint: "127.0.0.1:50051", tls: {insecure: true}}
 southbound: {endpoint: "127.0.0.1:20052", tls: {source: {type: file, cert: /etc/slim-cp/cp.pem, key: /etc/slim-cp/cp.key}}}
-topology: {links: [{group: hub, neighbors: ["*"]}], registration_auth: {type: shared_secret}}
+topology:
+  links: [{group: hub-a, neighbors: ["*"]}, {group: hub-b, neighbors: ["*"]}]
+  registration_auth: {type: shared_secret}
 `
 )
 
@@ -41,7 +43,8 @@ func startSiteMachine(t *testing.T, deb string) func(string) string {
 	write(t, files, "slim-cp.yaml", invitingReplica)
 	flags := strings.Split(strings.TrimSpace(run(t, "test/interop/venv/bin/python", "-c", pythonVolumes)), "\n")
 	// Docker would let everybody listen on low ports, and a client could take one of the default ports.
-	shell := startMachine(t, deb, append(flags, "--volume", files+":/files:ro", "--add-host", "hub.example.org:127.0.0.1",
+	shell := startMachine(t, deb, append(flags, "--volume", files+":/files:ro",
+		"--add-host", "hub-a.example.org:127.0.0.1", "--add-host", "hub-b.example.org:127.0.0.1",
 		"--sysctl", "net.ipv4.ip_unprivileged_port_start=1024", "--sysctl", "net.ipv4.ip_local_port_range=51000 60999")...)
 	shell(`cd /files && dpkg -i /slim-cp.deb && install slim /usr/local/bin && install slim_node.py /opt &&
 		install -m 644 cp.* slim-cp.yaml /etc/slim-cp && systemctl start slim-cp`)
@@ -51,12 +54,12 @@ func startSiteMachine(t *testing.T, deb string) func(string) string {
 // testJoinedSite runs a hub on port 443 under the packaged units, by the commands that "group join" prints.
 func testJoinedSite(t *testing.T, deb string) {
 	shell := startSiteMachine(t, deb)
-	for _, group := range []string{"hub", "berlin"} {
+	for _, group := range []string{"hub-a", "berlin"} {
 		shell("slim-cp group invite " + group + " --address 127.0.0.1:20052 --ca-file /files/ca.pem > " + group + ".invitation")
 	}
 	wantPing := func() {
 		t.Helper()
-		shell("timeout 120 sh -c 'until slim-cp ping hub berlin; do sleep 1; done'")
+		shell("timeout 120 sh -c 'until slim-cp ping hub-a berlin; do sleep 1; done'")
 	}
 	startPrinted := func(printed string) []string {
 		t.Helper()
@@ -64,7 +67,7 @@ func testJoinedSite(t *testing.T, deb string) {
 		shell(strings.Join(commands, " && "))
 		return commands
 	}
-	const joinHub = "slim-cp group join hub.invitation --dir /etc/slim --external-endpoint hub.example.org:443"
+	const joinHub = "slim-cp group join hub-a.invitation --dir /etc/slim --external-endpoint hub-a.example.org:443"
 	// A node that dialled its sidecar through this proxy would never register.
 	shell("echo HTTPS_PROXY=http://127.0.0.1:1 > /etc/default/slim-cp-node")
 	commands := startPrinted(shell(joinHub))

@@ -103,7 +103,7 @@ func (g *guideLab) restoreOntoNewMachines() {
 	for _, block := range page.Section(g.t, "backup.md", "Rebuild a lost cluster") {
 		g.enter(g.desk, strings.ReplaceAll(block.Text, "--expect-replicas 3", fmt.Sprint("--expect-replicas ", len(g.cluster))))
 	}
-	g.shell(g.desk, "slim-cp status --wait --expect-groups hub,paris; slim-cp ping hub paris")
+	g.shell(g.desk, "slim-cp status --wait --expect-groups hub-a,hub-b,paris; slim-cp ping hub-a paris")
 
 	g.expectReader("bob")
 	g.expectLockedOut("alice")

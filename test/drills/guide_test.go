@@ -36,15 +36,15 @@ func TestGuides(t *testing.T) {
 	g := newGuideLab(t)
 	g.deploy()
 	g.expectCommands("the cluster", 3)
-	hub := g.addSite("hub", "Add the hub")
-	berlin := g.addSite("berlin", "Add a site")
-	paris := g.addSite("paris", "Add a site")
+	hub, _ := g.addHubs()
+	berlin := g.addSite("berlin")
+	paris := g.addSite("paris")
 	g.shell(g.desk, "slim-cp ping berlin paris")
 	secrets := g.secrets()
 
 	g.startApp(hub)
-	evicted := g.startApp(berlin, "hub")
-	bystander := g.startApp(paris, "hub")
+	evicted := g.startApp(berlin, hub.name)
+	bystander := g.startApp(paris, hub.name)
 	g.await("messages", func() bool { return g.lab.traffic.steady(time.Second) })
 	start := time.Now()
 
@@ -57,7 +57,7 @@ func TestGuides(t *testing.T) {
 	g.expectNoLoss("the eviction of another site", start)
 	g.secondWeek()
 	g.expectNoLoss("the second week", start)
-	if !g.getsReplies(bystander, "hub") {
+	if !g.getsReplies(bystander, hub.name) {
 		t.Error("the remaining site gets no replies")
 	}
 	g.expectNoLeak(append(secrets, g.secrets()...))
@@ -68,18 +68,25 @@ func TestGuides(t *testing.T) {
 func (g *guideLab) deploy() {
 	printed := g.follow("deploy.md",
 		"1. Generate the files", "2. Copy the folders", "3. Start the replicas", "4. Connect", "5. Say which groups to link")
-	for line := range strings.Lines(page.Section(g.t, "sites.md", "Add the hub")[1].Text) {
-		if line = strings.ReplaceAll(line, "hub.example.org", "HOST"); !strings.Contains(printed, line) {
+	for line := range strings.Lines(page.Section(g.t, "sites.md", "Add the hubs")[1].Text) {
+		if line = strings.ReplaceAll(line, "hub-a.example.org", "HOST"); !strings.Contains(printed, line) {
 			g.t.Errorf("\"config generate\" does not print the guide's %q", line)
 		}
 	}
 }
 
-// addSite follows a section of docs/sites.md: it invites, joins, and checks if the section does.
-func (g *guideLab) addSite(group, heading string) *computer {
+func (g *guideLab) addHubs() (a, b *computer) {
+	return g.join("Add the hubs", "hub-a", "hub-a"), g.join("Add the hubs", "hub-a", "hub-b")
+}
+
+func (g *guideLab) addSite(group string) *computer { return g.join("Add a site", "berlin", group) }
+
+// join follows a section of docs/sites.md for a group, in place of the section's example: it invites,
+// joins, and checks if the section does.
+func (g *guideLab) join(heading, example, group string) *computer {
 	var blocks []string
 	for _, block := range page.Section(g.t, "sites.md", heading) {
-		blocks = append(blocks, strings.ReplaceAll(block.Text, "berlin", group))
+		blocks = append(blocks, strings.ReplaceAll(block.Text, example, group))
 	}
 	c := g.addComputer(group, len(group))
 	g.enter(g.desk, blocks[0])
@@ -203,7 +210,7 @@ func (g *guideLab) restore(site *computer) {
 		g.t.Errorf("the restore does not name the group whose secret it takes back:\n%s", printed)
 	}
 	g.await("the snapshot's secrets", func() bool { return !g.finds("OLD_SECRET") && !g.finds("CREDENTIALS_OUTDATED") })
-	g.shell(g.desk, "slim-cp ping hub "+site.name)
+	g.shell(g.desk, "slim-cp ping hub-a "+site.name)
 }
 
 func (g *guideLab) finds(reason string) bool {

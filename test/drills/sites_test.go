@@ -31,7 +31,7 @@ func TestSites(t *testing.T) {
 
 	l.ca.IssueWith(t, "hub", func(c *x509.Certificate) { c.DNSNames = []string{"hub.example.org"} })
 	ofHub := fmt.Sprintf("--cert-file %s --key-file %s", l.ca.Path("hub.pem"), l.ca.Path("hub.key"))
-	hub := l.addSite("hub", guide["Add the hub"], ofHub)
+	hub := l.addSite("hub", guide["Add the hubs"], ofHub)
 	berlin := l.addSite("berlin", guide["Add a site"], "")
 	t.Log(l.shell(nil, verify))
 	paris := l.addSite("paris", guide["Add a site"], "--no-sidecar --link-ca-file ca.pem")
@@ -69,7 +69,7 @@ func TestSiteGetsASecondNodeAndANewSecret(t *testing.T) {
 	prepare(t)
 	l := startSiteLab(t, `registration_auth: {type: shared_secret}, links: [{group: hub, neighbors: ["*"]}]`)
 	guide := sitesGuide(t)
-	l.addSite("hub", guide["Add the hub"], "")
+	l.addSite("hub", guide["Add the hubs"], "")
 	first := l.addSite("berlin", guide["Add a site"], "--node-id node-1")
 	second := &site{machine: &machine{host: l.net.add(0), name: "second"}}
 	l.nameHost(first, "node-1.berlin.example")
@@ -94,11 +94,12 @@ func TestSiteGetsASecondNodeAndANewSecret(t *testing.T) {
 }
 
 // sitesGuide returns the blocks of docs/sites.md and docs/peers.md by heading, with ports below the
-// range that clients get. One name stands for all replicas.
+// range that clients get. One name stands for all replicas, and the fleet has one hub, the group "hub".
 func sitesGuide(t *testing.T) map[string][]string {
 	// The lab's cluster has no generated context, so an invitation needs the flags.
 	invite := fmt.Sprintf("group invite --address slim-cp.example.org:%d --ca-file ca.pem ", southboundPort)
-	inLab := strings.NewReplacer("group invite ", invite, ":463", ":263", "sudo ", "")
+	inLab := strings.NewReplacer("group invite ", invite, ":463", ":263", "sudo ", "",
+		"hub-a,hub-b", "hub", "hub-a", "hub", "--expect-nodes 4", "--expect-nodes 3")
 	guide := map[string][]string{}
 	for _, block := range append(page.Blocks(t, "sites.md"), page.Blocks(t, "peers.md")...) {
 		guide[block.Heading] = append(guide[block.Heading], inLab.Replace(block.Text))

@@ -30,8 +30,8 @@ func TestDeployGuide(t *testing.T) {
 	s.want("slim-cp topology show", "shared_secret")
 	s.want("cat fleet.yaml", page.Section(t, "deploy.md", "5. Say which groups to link")[0].Text)
 	s.section("deploy.md", "5. Say which groups to link")
-	s.section("deploy.md", "6. Invite the hub")
-	s.want("slim-cp group join - < hub.invitation; slim-cp snapshot save saved", "secrets with key")
+	s.section("deploy.md", "6. Invite the hubs")
+	s.want("slim-cp group join - < hub-a.invitation; slim-cp snapshot save saved", "secrets with key")
 	s.section("../README.md", "Run a cluster")
 	if status := s.shell(workstation, "slim-cp cluster status --wait"); strings.Contains(status, "differs") {
 		t.Errorf("the replicas' files are at odds with the topology:\n%s", status)
@@ -61,7 +61,7 @@ func TestRebuiltMachineFormsNoSecondCluster(t *testing.T) {
 	s.want("! "+initFirst, "join it instead")
 	s.service("cp-3", "start")
 	s.awaitOutput("cluster status --server cp-1.example.org:50051", "failure tolerance: 1")
-	s.want("slim-cp topology show --server cp-1.example.org:50051", "hub")
+	s.want("slim-cp topology show --server cp-1.example.org:50051", "hub-a", "hub-b")
 }
 
 func TestDeployWithOwnFiles(t *testing.T) {
@@ -86,7 +86,7 @@ func TestDeployWithOwnFiles(t *testing.T) {
 func TestGeneratePrintsCommands(t *testing.T) {
 	t.Parallel()
 	s := installSite(t)
-	printed := s.shell(workstation, `slim-cp config generate 2001:db8::1 192.0.2.1 cp-3 --dir "it's \$a dir"`)
+	printed := s.shell(workstation, `slim-cp config generate 2001:db8::1 192.0.2.1 cp-3 --hubs hub-a,hub-b --dir "it's \$a dir"`)
 	var script strings.Builder
 	script.WriteString(`shopt -s failglob; for c in ssh scp sudo chmod systemctl slim-cp; do eval "$c() { echo \"\$*\" >&2; }"; done` + "\n")
 	for line := range strings.Lines(printed) {
@@ -95,6 +95,6 @@ func TestGeneratePrintsCommands(t *testing.T) {
 		}
 	}
 	s.want(script.String()+"pwd", "/it's $a dir\n", "replicas/ip-2001-db8--1/slim-cp.yaml root@[2001:db8::1]:/etc/slim-cp/",
-		"group invite hub\n")
+		"group invite hub-a\n", "group invite hub-b\n")
 	s.want("slim-cp config generate cp-1 --renew --dir mistyped || echo exit $?; test ! -e mistyped", "exit 2")
 }

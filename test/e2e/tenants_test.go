@@ -23,27 +23,34 @@ func TestHowToPlatformWithTenants(t *testing.T) {
 	s.shell(workstation, guide[1].Text)
 
 	network, secrets := dataplane.NewNetwork(dataplane.NetworkOptions{}), map[string]string{}
-	for _, group := range []string{"hub", "acme", "globex"} {
+	for _, group := range []string{"hub-a", "hub-b", "acme", "globex"} {
 		secrets[group] = s.shell(workstation, fmt.Sprintf("slim-cp group join - --dir %s < %[1]s.invitation &> /dev/null; cat %[1]s/secret", group))
 	}
-	s.startNode(network, dataplane.NodeOptions{Group: "hub", ID: "1", ExternalEndpoint: "hub.example:1"}, secrets["hub"], "hub/api/chat", "hub/internal/db")
+	hubA := s.startNode(network, dataplane.NodeOptions{Group: "hub-a", ID: "1", ExternalEndpoint: "hub-a.example:1"}, secrets["hub-a"],
+		"hub/api/chat", "hub/internal/db", "hub-a/jobs/client")
+	hubB := s.startNode(network, dataplane.NodeOptions{Group: "hub-b", ID: "1", ExternalEndpoint: "hub-b.example:1"}, secrets["hub-b"])
+	hubB.Announce(dataplane.NewName("hub", "api", "chat", 3, 3))
 	acme := s.startNode(network, dataplane.NodeOptions{Group: "acme", ID: "1"}, secrets["acme"], "acme/app/client")
 	globex := s.startNode(network, dataplane.NodeOptions{Group: "globex", ID: "1"}, secrets["globex"], "globex/app/client")
-	s.awaitOutput("name list", "hub/api/chat", "hub/internal/db", "acme/app/client", "globex/app/client")
-	if printed := s.shell(workstation, guide[2].Text); !containsAll(printed, []string{"2 of 2 links applied", "the way back"}) {
+	s.awaitOutput("name list", "hub/api/chat", "hub-b/1", "hub/internal/db", "hub-a/jobs/client", "acme/app/client", "globex/app/client")
+	if printed := s.shell(workstation, guide[2].Text); !containsAll(printed, []string{"5 of 5 links applied", "the way back"}) {
 		t.Errorf("the check prints:\n%s", printed)
 	}
+	s.want("slim-cp explain route hub-a/jobs/client hub-b", "hub-b → hub-a")
 
 	acme.Announce(dataplane.NewName("hub", "api", "chat", 2, 2))
 	s.awaitOutput("status", "does not let group acme announce it")
-	s.startNode(network, dataplane.NodeOptions{Group: "hub", ID: "2"}, secrets["acme"])
-	s.awaitOutput("status --wait", "Converged", "3 of 3 nodes", "node hub/2 from", "was refused")
+	s.startNode(network, dataplane.NodeOptions{Group: "hub-a", ID: "2"}, secrets["acme"])
+	s.awaitOutput("status --wait", "Converged", "4 of 4 nodes", "node hub-a/2 from", "was refused")
 	for tenant, other := range map[*dataplane.Node]string{acme: "globex/", globex: "acme/"} {
 		routes := s.shell(workstation, "slim-cp route list -n "+tenant.ID())
 		if !strings.Contains(routes, "hub/api/chat") || strings.Contains(routes, "hub/internal") || strings.Contains(routes, other) {
 			t.Errorf("%s holds:\n%s", tenant.ID(), routes)
 		}
 	}
+
+	hubA.Kill()
+	s.awaitOutput("explain route hub/api/chat globex --caller globex/app/client", "are served by group hub-b\n")
 }
 
 // startNode starts a simulated node that presents a secret. "slim-node fleet" cannot do that.

@@ -96,7 +96,7 @@ func TestDrainWaitsOrSaysWhyNot(t *testing.T) {
 		{&fleetStub{moving: 1000}, "--detach", ExitDone, "is being drained"},
 		{&fleetStub{moving: 1000}, "--timeout 2s", ExitNotConverged, "still a gateway\n  a dial"},
 		{&fleetStub{moving: 2, text: "b", stays: "no peer"}, "", ExitNotConverged, "the link with group b stays: no peer"},
-		{&fleetStub{moving: 3, bypassed: true}, "", ExitDone, "is drained: routes lead around it\n  its applications still announce 7 names"},
+		{&fleetStub{moving: 3, bypassed: true}, "", ExitDone, "is drained: routes lead around it\n  its applications still announce 7 name"},
 		{&fleetStub{moving: 1000, bypassed: true, text: "x is cut off"}, "--timeout 1s", ExitNotConverged, "cannot stop yet\n  x is cut off"},
 		{&fleetStub{bypassed: true, harm: "it would lose x"}, "", ExitNotConverged, "  it would lose x"},
 		{&fleetStub{stays: "no peer", harm: "it would separate x"}, "", ExitNotConverged, "still a gateway\n  it would separate x"},

@@ -93,7 +93,6 @@ func (l *lab) nodeConfig(n *machine) string {
 		text = regexp.MustCompile(`(?m)^ *(`+keys+`):.*\n`).ReplaceAllString(text, "")
 	}
 	config := l.parse(text)
-	config["runtime"] = object{"n_cores": 1}
 	service := at(config, "services", "slim/0")
 	service["node_id"], service["domain_name"] = n.name, n.group()
 

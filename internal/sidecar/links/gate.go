@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"github.com/slim-cp/slim-cp/internal/linkkey"
+	"github.com/slim-cp/slim-cp/internal/sidecar/pacing"
 )
 
 const (
@@ -22,9 +23,7 @@ const (
 	// maxGroupConnections keeps a neighbour from using up the sidecar's files. A link needs one.
 	maxGroupConnections = 64
 	nodeDialTimeout     = 3 * time.Second
-	// writeTimeout ends a connection of which one side takes nothing. The nodes' keepalives end an idle one.
-	writeTimeout = time.Minute
-	acceptPause  = 100 * time.Millisecond
+	acceptPause         = 100 * time.Millisecond
 )
 
 var (
@@ -122,21 +121,14 @@ func (g *gate) serve(conn net.Conn) {
 	}
 	defer node.Close()
 	g.log.Debug("accepted a connection", "group", group, "remote", conn.RemoteAddr())
-	// Either side's end is the link's end, and the nodes report it.
-	ended := make(chan struct{}, 2)
-	pass := func(to, from net.Conn) {
-		_, _ = io.Copy(boundedWriter{to}, from)
-		ended <- struct{}{}
-	}
-	go pass(node, secured)
-	go pass(secured, node)
-	<-ended
+	pacing.LimitUnsent(conn)
+	pacing.Join(secured, node) // Either side's end is the link's end, and the nodes report it.
 }
 
 // handshake admits a neighbour. Anybody else only raises a counter, since strangers must not fill the log.
 func (g *gate) handshake(conn net.Conn) (secured *tls.Conn, group string, err error) {
 	defer g.handshakes.end(conn)
-	secured = tls.Server(conn, g.security())
+	secured = tls.Server(withoutProxyHeader(conn), g.security())
 	_ = conn.SetDeadline(time.Now().Add(handshakeTimeout)) // It fails only if the handshake will.
 	if err = secured.Handshake(); err == nil {
 		group, err = g.admit(conn, secured.ConnectionState())
@@ -226,14 +218,4 @@ func (g *gate) status() Status {
 		Listening: g.listener != nil, Connections: len(g.connections),
 		UnknownKeys: g.unknownKeys.Load(), FailedHandshakes: g.failedHandshakes.Load(),
 	}
-}
-
-// boundedWriter gives each write a deadline.
-type boundedWriter struct{ conn net.Conn }
-
-func (w boundedWriter) Write(p []byte) (int, error) {
-	if err := w.conn.SetWriteDeadline(time.Now().Add(writeTimeout)); err != nil {
-		return 0, err
-	}
-	return w.conn.Write(p)
 }

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+	"github.com/pires/go-proxyproto"
 	"google.golang.org/grpc/test/bufconn"
 
 	"github.com/slim-cp/slim-cp/internal/linkkey"
@@ -156,6 +157,29 @@ func TestStrangersOnlyRaiseACounter(t *testing.T) {
 			t.Errorf("got %+v, want %+v", got, want)
 		}
 		expect(t, "the log is quiet", hub.log.Len() == logged)
+	})
+}
+
+func TestPROXYHeaderOfALoadBalancerIsPassedOver(t *testing.T) {
+	withStar(t, func(t *testing.T, hub, a, _ *site) {
+		stranger := newSite(t, "c", t.TempDir()).security().Certificates
+		from := &net.TCPAddr{IP: net.ParseIP("2001:db8::1"), Port: 1}
+		for _, version := range []byte{1, 2} {
+			behindBalancer := func(security *tls.Config) net.Conn {
+				conn := must(hub.port.Dial())
+				must(proxyproto.HeaderProxyFromAddrs(version, from, from).WriteTo(conn))
+				return tls.Client(conn, security)
+			}
+			security := a.security()
+			expect(t, "a neighbour gets in", reachesNode(behindBalancer(security)))
+			security = a.security()
+			security.Certificates = stranger
+			expect(t, "a stranger is refused", !reachesNode(behindBalancer(security)))
+		}
+		unfinished, began := must(hub.port.Dial()), time.Now()
+		must(unfinished.Write([]byte("PROXY TCP4")))
+		_, _ = io.ReadAll(unfinished)
+		expect(t, "half a header is not waited for", time.Since(began) <= handshakeTimeout+lingerTimeout)
 	})
 }
 

@@ -1,0 +1,8 @@
+//go:build !linux
+
+package pacing
+
+import "net"
+
+// LimitUnsent does nothing here, so a ping also waits behind the socket's buffer.
+func LimitUnsent(net.Conn) {}

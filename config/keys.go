@@ -91,7 +91,7 @@ func Keys() []Key {
 		{"enforce_node_connection.backoff", "the node's own", "milliseconds between two attempts to connect, for the links of all nodes"},
 		{"enforce_node_connection.timeout", "the node's own; for plain links and test dials 2 s, and 8 s after a failure", "milliseconds for one attempt to connect, with its name lookup, for the links of all nodes"},
 		{"enforce_node_connection.keepalive", "a ping after `3s`, answered within `5s`", "of the dialling end of each link: `tcp_keepalive`, `http2_keepalive`, `timeout`, `keep_alive_while_idle`. `off` leaves it to the node"},
-		{"enforce_node_connection.test_dials", "`true`", "a node retries a TLS link for ever and does nothing else meanwhile, so first check that the endpoint answers; `false` for nodes that dial through a proxy"},
+		{"enforce_node_connection.test_dials", "`true`", "a node retries a TLS link for ever and does nothing else meanwhile, so first check that the endpoint answers; `false` for nodes whose own file names a proxy"},
 		{"enforce_node_connection.groups", "none", "`{GROUP: {…}}` with the four keys above, for [the links of one group](#settings-of-links)"},
 		{"limits.max_message_size", "`64`", "MiB in one message of a node, from 4 to 2047"},
 		{"limits.sessions_per_replica", "`20000`", "streams of nodes on this replica. [What happens at each limit](security.md#limits)"},

@@ -212,9 +212,13 @@ func (c *controller) ensureLink(connection *controllerpb.Connection) error {
 	}
 	if c.node.options.BoundedDials {
 		config.Backoff.Bounded, config.Backoff.Retries = true, 1
+		config.timeout = cmp.Or(config.timeout, ownConnectTimeout)
 	}
 	return c.open(config)
 }
+
+// ownConnectTimeout is that of a node with BoundedDials, unless a full state names another.
+const ownConnectTimeout = 2 * time.Second
 
 func (c *controller) hasCredentials(endpoint string) bool {
 	return slices.Contains(c.node.options.OutboundCredentials, endpoint)

@@ -70,7 +70,7 @@ type NodeOptions struct {
 	LookupTime time.Duration
 	// TLS12: the node's server and its own settings for dials speak TLS 1.2, and not 1.3.
 	TLS12 bool
-	// BoundedDials says that the node's own settings give up a dial after one retry, as deploy/node/node.yaml advises.
+	// BoundedDials says that the node's own settings give up a dial after two attempts of 2 s, as deploy/node/node.yaml advises.
 	BoundedDials bool
 	// NoPeerKeepalive: as under Kubernetes discovery, each change of routes waits 5 s for a sibling
 	// that has lost power, until that is started again or 50 s have passed.

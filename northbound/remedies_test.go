@@ -50,6 +50,17 @@ func TestRemedyOfAFailedDialToASidecar(t *testing.T) {
 	}{
 		{fsm.LinkKeySchema, dialfailure.Refused, "leads to the sidecar of node a/1"},
 		{fsm.LinkKeySchema, dialfailure.NoAnswer, "links.listen of the sidecar of node a/1"},
+		{fsm.LinkKeySchema, dialfailure.Silent, "firewall"},
+		{fsm.LinkKeySchema, dialfailure.Closed, "links.listen of the sidecar of node a/1"},
+		{fsm.LinkKeySchema, dialfailure.Lookup, "name servers of node b/1"},
+		{fsm.LinkKeySchema, dialfailure.Slow, "name servers and the line of node b/1"},
+		{fsm.LinkKeySchema, dialfailure.Handshake, "PROXY header"},
+		{fsm.LinkKeySchema, dialfailure.ProxyLogin, `"tunnel: true" in the sidecar of node b/1`},
+		{fsm.LinkKeySchema, dialfailure.ProxyFails, "the proxy of node b/1"},
+		{fsm.LinkKeySchema, dialfailure.NoProxyIgnored, "NO_PROXY"},
+		{fsm.LinkKeySchema, dialfailure.NodeAlone, "proxy variables"},
+		{fsm.LinkKeySchema - 1, dialfailure.Lookup, "name servers"},
+		{fsm.LinkKeySchema - 1, dialfailure.Closed, "finalize-upgrade"},
 		{fsm.LinkKeySchema - 1, dialfailure.NoAnswer, "finalize-upgrade"},
 		{fsm.LinkKeySchema - 1, dialfailure.Unknown, "finalize-upgrade"}, // A leader of 0.3.0 has judged the dial.
 	} {

@@ -25,7 +25,11 @@ const maxFullState = 3_500_000
 // The meaning of a failure is as in dialError.
 func (d *linkDriver) sendFullState(view *fsm.View, link *fsm.Link, meaning dialfailure.Kind) slot.Next {
 	kept := func(id string, held *mirror.Link) bool { return id != link.ID && (!held.Outgoing || d.keeps(view, id)) }
-	dial := push.Connection(link, push.ServerConfig(link, push.Enforced(view, link)))
+	enforced := push.Enforced(view, link)
+	if d.linkStates.Of(link.ID).Slow {
+		enforced = push.AfterSlowTest(enforced)
+	}
+	dial := push.Connection(link, push.ServerConfig(link, enforced))
 	command, cut := d.routes.fullState(kept, nil, d.routes.routesOfDial(view, link), dial)
 	if cut > 0 {
 		d.logger.Warn("full state is too large: some routes are missing until increments set them", "routes", cut)

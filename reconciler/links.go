@@ -25,6 +25,8 @@ type linkDriver struct {
 	pace pace
 	// redialBy is the time until which a redial leaves the slot to routes. It is zero if none waits.
 	redialBy time.Time
+	// isolated says that the node had no working link at the last pass.
+	isolated bool
 }
 
 // linkPlan is one command about links (protocol C4).
@@ -47,6 +49,7 @@ type linkPlan struct {
 
 // reconcile sends the next difference between the links that the node has dialled and those that it should have.
 func (d *linkDriver) reconcile(view *fsm.View) slot.Next {
+	d.isolated = push.Isolated(view, d.id)
 	plan := d.planLinks(view)
 	d.pace.links = plan.links
 	d.pace.planned(plan, plan.due)
@@ -149,7 +152,8 @@ func (d *linkDriver) dialDue(view *fsm.View, link *fsm.Link, a *linkEffects) boo
 				a.reroute = append(a.reroute, link)
 			}
 		}
-		return !a.after(time.Until(retry.Due))
+		_, due := d.redialTimes(retry)
+		return !a.after(time.Until(due))
 	}
 	return false
 }
@@ -276,6 +280,10 @@ func (d *linkDriver) dialled(links []*fsm.Link, acks map[string]*controllerpb.Co
 			d.linkStates.Of(link.ID).Retry = linkstate.Retry{}
 		} else {
 			d.mirror.Drop(link.ID)
+			if d.repeatsFailure(link, result.Error) {
+				d.linkStates.Of(link.ID).Retry.Repeated = time.Now()
+				continue
+			}
 			d.logger.Warn("link failed", "link", link.ID, "endpoint", link.Endpoint, "error", result.Error)
 		}
 		outcome = append(outcome, result)

@@ -218,7 +218,7 @@ func TestFailedLinkIsDialledAgain(t *testing.T) {
 		for _, command := range w.Taps.Commands(a.ID()) {
 			count += len(command.GetConnectionsToCreate())
 		}
-		if count < 2 || count > 5 {
+		if count < 2 || count > 6 {
 			t.Errorf("%d dials in 10 s", count)
 		}
 		b.RefuseConnections(false)

@@ -6,6 +6,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/internal/dialfailure"
+	"github.com/slim-cp/slim-cp/reconciler/internal/linkstate"
 	"github.com/slim-cp/slim-cp/southbound/push"
 )
 
@@ -20,13 +21,16 @@ const (
 	signOfLifeWait = 15 * time.Second
 	// redialPause is the wait before a dial that is held back is looked at again.
 	redialPause = 100 * time.Millisecond
+	// slowDialLasts is how long a real dial after a slow test can take: three attempts of 8 s, and their pauses.
+	slowDialLasts = 25 * time.Second
 )
 
 // selectDials returns those of the due links that the next command dials. A redial waits while the node has
 // routes to change, such as those of the detour around that link. The time at which that wait ends is zero
 // if no redial waits.
 func (d *linkDriver) selectDials(view *fsm.View, due []*fsm.Link, a *linkEffects) (dials []*fsm.Link, redialBy time.Time) {
-	dials = push.Select(view, slices.DeleteFunc(slices.Clone(due), func(link *fsm.Link) bool { return d.awaitsSignOfLife(view, link, a) }))
+	ready := slices.DeleteFunc(slices.Clone(due), func(link *fsm.Link) bool { return d.awaitsSignOfLife(view, link, a) })
+	dials = push.Select(view, d.inTurn(ready))
 	if len(dials) == 0 || dials[0].Failures == 0 || !d.routes.hasWork() {
 		return dials, time.Time{}
 	}
@@ -47,6 +51,37 @@ func (d *routeDriver) hasWork() bool {
 	return d.batch.IsOpen() || all || d.batch.Waiting() && !d.churn.awaitsBeat
 }
 
+// redialTimes returns when a dial has failed, and when the next is due. The record has the full back-off,
+// which shrinks as soon as the node has lost its last working link.
+func (d *linkDriver) redialTimes(retry linkstate.Retry) (failed, due time.Time) {
+	failed = retry.Due.Add(-dialfailure.BackOff(retry.Failures))
+	if retry.Repeated.After(failed) {
+		failed = retry.Repeated
+	}
+	return failed, failed.Add(dialfailure.RedialWait(retry.Failures, d.isolated))
+}
+
+// repeatsFailure reports whether a dial has failed as the one before it, and ahead of the full back-off. The
+// log does not get such a failure, or each isolated site would add an entry every few seconds.
+func (d *linkDriver) repeatsFailure(link *fsm.Link, message string) bool {
+	retry := d.linkStates.Of(link.ID).Retry
+	early := link.Status == fsm.LinkFailed && retry.Failures == link.Failures && time.Now().Before(retry.Due)
+	return early && dialfailure.In(message) == dialfailure.In(link.StatusMessage)
+}
+
+// inTurn leaves an isolated node the redial that has been due longest. The state cannot tell which that is,
+// since it lacks the repeated failures.
+func (d *linkDriver) inTurn(due []*fsm.Link) []*fsm.Link {
+	if !d.isolated || len(due) == 0 || slices.ContainsFunc(due, func(link *fsm.Link) bool { return link.Status != fsm.LinkFailed }) {
+		return due
+	}
+	return []*fsm.Link{slices.MinFunc(due, func(a, b *fsm.Link) int {
+		_, first := d.redialTimes(d.linkStates.Of(a.ID).Retry)
+		_, second := d.redialTimes(d.linkStates.Of(b.ID).Retry)
+		return first.Compare(second)
+	})}
+}
+
 // awaitsSignOfLife reports whether a redial waits for the dialled node to answer the leader, and has
 // that node asked.
 //
@@ -57,8 +92,7 @@ func (d *linkDriver) awaitsSignOfLife(view *fsm.View, link *fsm.Link, a *linkEff
 	if link.Status != fsm.LinkFailed || !ok || !dialled.Connected() {
 		return false
 	}
-	due := d.linkStates.Of(link.ID).Retry.Due
-	failed := due.Add(-dialfailure.BackOff(link.Failures))
+	failed, due := d.redialTimes(d.linkStates.Of(link.ID).Retry)
 	if d.l.silence.AnsweredSince(dialled.ID, failed) || time.Since(due) >= signOfLifeWait {
 		return false
 	}
@@ -67,12 +101,16 @@ func (d *linkDriver) awaitsSignOfLife(view *fsm.View, link *fsm.Link, a *linkEff
 }
 
 // mayStillDial reports whether a request that has been out for some time is younger than the timeout that an operator
-// gave to one of the node's dials. Silence would hand that link to a sibling, which is as slow.
+// or a slow test gave to one of the node's dials. Silence would hand that link to a sibling, which is as slow.
 func (d *linkDriver) mayStillDial(waited time.Duration) bool {
 	view := d.l.view()
 	for link := range view.LinksOf(d.id) {
 		unmade := link.SourceNode == d.id && (link.Status == fsm.LinkPending || link.Status == fsm.LinkFailed)
-		if unmade && waited < time.Duration(push.Enforced(view, link).GetTimeoutMs())*time.Millisecond {
+		if !unmade {
+			continue
+		}
+		timeout := time.Duration(push.Enforced(view, link).GetTimeoutMs()) * time.Millisecond
+		if waited < timeout || waited < slowDialLasts && d.linkStates.Of(link.ID).Slow {
 			return true
 		}
 	}

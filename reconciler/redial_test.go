@@ -45,6 +45,77 @@ func TestSlowLookupDelaysALinkButDoesNotPreventIt(t *testing.T) {
 	})
 }
 
+func withBoundedDials(options *dataplane.NodeOptions) { options.BoundedDials = true }
+
+// The files of "group join" give the real dial 2 s.
+func TestRealDialGetsTheTimeThatItsTestNeeded(t *testing.T) {
+	withSites(t, world.Options{}, []string{"a~b"}, func(t *testing.T, s *sites) {
+		s.add("b", "n", withTLS)
+		pass(30 * time.Second)
+		s.add("a", "n", lookupsTake(5*time.Second), withBoundedDials, world.NoExternal)
+		s.neverSilent(16*time.Second, "a/n")
+		s.expectGap(0, "a/n", "b/n")
+	})
+}
+
+// Each attempt of the real dial begins with a lookup, so together they outlast the limit of silence.
+func TestSlowLookupsAndAWrongCertificateSilenceNobody(t *testing.T) {
+	withSites(t, world.Options{}, []string{"a~b"}, func(t *testing.T, s *sites) {
+		s.add("b", "n", withTLS).SpoilCertificate(true)
+		pass(30 * time.Second)
+		s.add("a", "n", lookupsTake(7*time.Second), withBoundedDials, world.NoExternal)
+		s.neverSilent(time.Minute, "a/n")
+	})
+}
+
+func TestSiteWithoutAWorkingLinkTriesAgainWithinFiveSeconds(t *testing.T) {
+	for closed := 75 * time.Second; closed < 80*time.Second; closed += 2 * time.Second {
+		onBothKinds(t, []string{"a~h1", "a~h2"}, func(_ *testing.T, s *sites) {
+			s.add("h1", "n").RefuseConnections(true)
+			second := s.add("h2", "n")
+			second.RefuseConnections(true)
+			s.add("a", "n", world.NoExternal)
+			pass(closed)
+			second.RefuseConnections(false)
+			s.expectGap(4*time.Second, "a/n", "h2/n")
+		})
+	}
+}
+
+// Without a sidecar's word each of these dials takes 8 s, so the others are always due.
+func TestRedialsOfAnIsolatedSiteTakeTurns(t *testing.T) {
+	hubs := []string{"h1", "h2", "h3"}
+	for _, cured := range hubs {
+		withSites(t, world.Options{}, []string{"a~h1", "a~h2", "a~h3"}, func(_ *testing.T, s *sites) {
+			for _, hub := range hubs {
+				s.add(hub, "n")
+				s.Network.Block("a", hub, true)
+			}
+			s.add("a", "n", withBoundedDials, world.NoExternal)
+			pass(5 * time.Minute)
+			s.Network.Block("a", cured, false)
+			s.expectGap(25*time.Second, "a/n", cured+"/n")
+		})
+	}
+}
+
+// While a node has routes that a dial would hold back, it dials seldom.
+func TestBackOffEndsWithTheLastWorkingLink(t *testing.T) {
+	onBothKinds(t, []string{"a~h1", "a~h2"}, func(t *testing.T, s *sites) {
+		first, second := s.add("h1", "n"), s.add("h2", "n")
+		second.RefuseConnections(true)
+		s.add("a", "n", world.NoExternal)
+		pass(80 * time.Second)
+		if link := s.Link("a", "h2"); link.Failures > 10 {
+			t.Errorf("the link is %+v", link)
+		}
+		second.RefuseConnections(false)
+		first.RefuseConnections(true)
+		s.Network.Break(s.Link("a", "h1").ID)
+		s.expectGap(4*time.Second, "a/n", "h2/n")
+	})
+}
+
 // If the node were taken for silent, its link would go back and forth between the siblings.
 func TestSlowerLookupNeedsTheTimeout(t *testing.T) {
 	onBothKinds(t, []string{"a~b"}, func(t *testing.T, s *sites) {

@@ -11,8 +11,17 @@ import (
 // A link that fails for good is tried at a bounded rate, and the log does not grow
 // with what changes nothing (kubernetes/kubernetes#27634).
 func TestALinkThatAlwaysFailsMakesNoStorm(t *testing.T) {
+	t.Run("beside a working link", func(t *testing.T) { expectNoStorm(t, 10, "c") })
+	t.Run("at a node without one", func(t *testing.T) { expectNoStorm(t, 20) }) // It tries every 3 s.
+}
+
+func expectNoStorm(t *testing.T, triesAMinute int, reached ...string) {
+	t.Helper()
 	world.Run(t, world.Options{}, func(t *testing.T, w *world.World) {
 		a, b := w.Join("a", "n", world.NoExternal), w.AddNode("b", "n")
+		for _, group := range reached {
+			w.Join(group, "n")
+		}
 		b.RefuseConnections(true)
 		w.Converge()
 		w.Start(b)
@@ -26,7 +35,7 @@ func TestALinkThatAlwaysFailsMakesNoStorm(t *testing.T) {
 				tries++
 			}
 		}
-		if tries < 2 || tries > 10*minutes {
+		if tries < 2 || tries > triesAMinute*minutes {
 			t.Errorf("%d commands in %d minutes", tries, minutes)
 		}
 		if grown := w.View().Index() - began; grown > 10*minutes {

@@ -70,10 +70,11 @@ func (d *linkDriver) testDial(view *fsm.View, link *fsm.Link, handle func(*contr
 
 func (d *linkDriver) sendTest(link *fsm.Link, test *controllerpb.Connection, handle func(*controllerpb.ConnectionAck) slot.Next) slot.Next {
 	command := &controllerpb.ConfigurationCommand{ConnectionsToCreate: []*controllerpb.Connection{test}}
+	began := time.Now()
 	return d.ask(commandRequest(command, func(answer *controllerpb.ConfigurationCommandAck) slot.Next {
 		ack := connectionAcks(answer)[test.GetLinkId()]
 		state := d.linkStates.Of(link.ID)
-		state.Tested = true
+		state.Tested, state.Slow = true, !push.TestFailed(ack) && push.TestWasSlow(time.Since(began))
 		if !push.TestFailed(ack) {
 			state.Answered = link.Endpoint
 		} else if !d.passed(link) {
@@ -146,7 +147,7 @@ func (d *linkDriver) hungLinks(unboundedDial string) (ids []string) {
 func dialError(link *fsm.Link, ack *controllerpb.ConnectionAck, meaning dialfailure.Kind) string {
 	switch {
 	case push.TestFailed(ack) && meaning != dialfailure.Unknown:
-		return meaning.Message(ack.GetErrorMsg())
+		return dialfailure.Explain(ack.GetErrorMsg(), meaning)
 	case strings.Contains(ack.GetErrorMsg(), "grpc error"): // TCP and TLS have succeeded.
 		return dialfailure.Refused.Message(ack.GetErrorMsg())
 	}

@@ -31,6 +31,9 @@ func (j *joining) warnOfObstacles() {
 	if place := j.LacksNodeProgram(); place != "" {
 		j.notef(`The program slim, upstream's node, is missing from %s. Build it with "cargo install --locked agntcy-slim@3.4.6", and install it in /usr/local/bin.`, place)
 	}
+	if j.Tunnel {
+		j.notef("A node would misread the login in HTTPS_PROXY or an entry of NO_PROXY, so its sidecar dials the links. Give the sidecar these variables.")
+	}
 	if j.Image != "" {
 		j.warnOfImage()
 	}

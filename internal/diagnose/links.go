@@ -95,10 +95,11 @@ func failedDial(link *fsm.Link, history []string) *Finding {
 	case kind == dialfailure.NoAnswer:
 		f.withRemedy("check the firewall, DNS, and the external_endpoint of node %s", link.EndpointNode)
 		if link.NeedsCredentials() {
-			f.withDetail("if nodes reach it only through a proxy, set enforce_node_connection.test_dials to false")
+			f.withDetail("if only the node's file names its proxy, set enforce_node_connection.test_dials to false")
 		}
+		f.withDetail("the node does not say which step has failed, so a failed lookup and a proxy's refusal look the same")
 		if link.TLSRequired {
-			f.withDetail("a port without TLS looks the same")
+			f.withDetail("so do a port without TLS, and a load balancer that sends PROXY headers")
 		}
 		f.withDetail("if its name takes more than 8 s to look up, set enforce_node_connection.timeout")
 	case kind == dialfailure.Refused && link.TLSRequired:
@@ -106,8 +107,39 @@ func failedDial(link *fsm.Link, history []string) *Finding {
 			withDetail("other credentials or another tls_version in the node's outbound_clients look the same")
 	case kind == dialfailure.Refused:
 		f.withRemedy("check that the port leads to node %s, and which credentials that asks for", link.EndpointNode)
+	default:
+		adviseOnStep(f, link, kind)
 	}
 	return f
+}
+
+// adviseOnStep gives the remedy for the step at which the sidecar of the dialling node has failed (protocol C17).
+func adviseOnStep(f *Finding, link *fsm.Link, step dialfailure.Kind) {
+	const tunnel = `set "tunnel: true" in the sidecar of node %s, and make that sidecar the proxy in the node's outbound_clients`
+	switch source, dialled := link.SourceNode, link.EndpointNode; step {
+	case dialfailure.Lookup:
+		f.withRemedy("check the name servers of node %s, and the name in the external_endpoint of node %s", source, dialled).
+			withDetail("if a lookup takes more than 8 s, set enforce_node_connection.timeout")
+	case dialfailure.Silent, dialfailure.Closed:
+		f.withRemedy("check the firewall, and the external_endpoint of node %s", dialled)
+	case dialfailure.Handshake:
+		f.withRemedy("check that this address leads to a port of node %s with TLS, and that a load balancer there "+
+			"passes TCP through, has a backend, and sends no PROXY header", dialled)
+	case dialfailure.ProxyLogin:
+		f.withRemedy(tunnel+"; the sidecar needs the right login in its HTTPS_PROXY", source)
+	case dialfailure.NoProxyIgnored:
+		f.withRemedy("name the host in the node's NO_PROXY, without * or a port; or "+tunnel, source)
+	case dialfailure.ProxyFails:
+		f.withRemedy("check that the proxy of node %s runs, allows CONNECT to this port, and reaches this address", source)
+	case dialfailure.Slow:
+		f.withRemedy("check the name servers and the line of node %s; if it lasts, set enforce_node_connection.timeout", source)
+	case dialfailure.NodeAlone:
+		f.withRemedy("give node %s the proxy variables of its sidecar; its log has the error", source)
+	}
+	onlyDirectly := step == dialfailure.Lookup || step == dialfailure.Silent || step == dialfailure.Closed
+	if onlyDirectly && link.NeedsCredentials() {
+		f.withDetail("if only the node's file names its proxy, set enforce_node_connection.test_dials to false")
+	}
 }
 
 // endGone finds a link that the state has as up, and that has lost an end. An accepting node that has
@@ -197,7 +229,11 @@ func (c *checker) linkState(link *fsm.Link) (lines []string) {
 			link.SourceNode, c.at(link.UpdatedAt), link.DestGroup)
 	case fsm.LinkFailed:
 		say("it was dialled at %s and failed, %d in a row: %s", c.at(link.UpdatedAt), link.Failures, link.StatusMessage)
-		say("the next try is due at %s", link.UpdatedAt.Add(dialfailure.BackOff(link.Failures)).UTC().Format(time.RFC3339))
+		if wait := dialfailure.RedialWait(link.Failures, push.Isolated(c.view, link.SourceNode)); wait < dialfailure.BackOff(link.Failures) {
+			say("node %s has no working link, so it tries again %v after each failure, and not all are counted", link.SourceNode, wait)
+		} else {
+			say("the next try is due at %s", link.UpdatedAt.Add(wait).UTC().Format(time.RFC3339))
+		}
 	case fsm.LinkApplied:
 		say("it has been up since %s, from node %s to node %s", c.at(link.UpdatedAt), link.SourceNode, link.DestNode)
 	}

@@ -2,6 +2,7 @@ package diagnose
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/slim-cp/slim-cp/fsm"
@@ -74,10 +75,22 @@ func (c *checker) adviseOnMTLS(f *Finding, link *fsm.Link) {
 			"outbound_clients of node %s names its sidecar's link.pem, link.key and neighbours.pem", acceptor.ID, source.ID)
 	case ok && kind == dialfailure.NoAnswer:
 		f.withRemedy("check the firewall, DNS, and that this address leads to links.listen of the sidecar of node %s", acceptor.ID)
-	case acceptor != nil && kind != dialfailure.Refused && c.mayAwaitUpgrade(acceptor):
+	case ok && (kind == dialfailure.Silent || kind == dialfailure.Closed):
+		f.withRemedy("check the firewall, and that this address leads to links.listen of the sidecar of node %s", acceptor.ID)
+	case ok && kind == dialfailure.Handshake:
+		f.withRemedy("check that this address leads to links.listen of the sidecar of node %s, and that a load balancer there "+
+			"passes TCP through and has a backend; a sidecar of 0.4.0 takes no PROXY header", acceptor.ID)
+	case acceptor != nil && looksShut(kind) && c.mayAwaitUpgrade(acceptor):
 		f.withRemedy("if the sidecar of node %s has links.listen, upgrade all replicas and run \"slim-cp cluster finalize-upgrade\"; "+
 			"otherwise check the firewall, DNS, the certificates and the external_endpoint", acceptor.ID)
 	}
+}
+
+// looksShut reports whether a shut port can make a dial fail in this way, also behind a proxy or a load balancer.
+func looksShut(kind dialfailure.Kind) bool {
+	return slices.Contains([]dialfailure.Kind{
+		dialfailure.Unknown, dialfailure.NoAnswer, dialfailure.Closed, dialfailure.Handshake, dialfailure.ProxyFails,
+	}, kind)
 }
 
 // mayAwaitUpgrade reports whether a node's sidecar may keep its port shut for want of a list of neighbours.

@@ -73,7 +73,7 @@ func (e Endpoint) Dial(more ...grpc.DialOption) (*grpc.ClientConn, error) {
 	escaped := strings.ReplaceAll(e.Address, "%", "%25") // An IPv6 address may have a zone.
 	target := "dns:///" + escaped
 	if e.Proxy != nil { // It resolves the name.
-		target, options = "passthrough:///"+escaped, append(options, grpc.WithContextDialer(e.Proxy.dial))
+		target, options = "passthrough:///"+escaped, append(options, grpc.WithContextDialer(e.Proxy.Dial))
 	} else if IsUnix(e.Address) {
 		target = e.Address
 	}

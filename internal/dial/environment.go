@@ -10,7 +10,6 @@ import (
 	"net/netip"
 	"net/url"
 	"os"
-	"strings"
 
 	"golang.org/x/net/http/httpproxy"
 )
@@ -50,13 +49,7 @@ func (s *ProxySettings) fallback(ctx context.Context, to Endpoint) (*Proxy, erro
 // proxy. It makes no exception for loopback, and only addresses and networks in NO_PROXY count.
 func NodeWouldUseProxy(address netip.Addr) bool {
 	environment := nodeEnvironment()
-	for entry := range strings.SplitSeq(environment.NoProxy, ",") {
-		entry = strings.TrimSpace(entry)
-		if network, _ := netip.ParsePrefix(entry); entry == address.String() || network.Contains(address) {
-			return false
-		}
-	}
-	return environment.HTTPSProxy != ""
+	return environment.HTTPSProxy != "" && !nodeExcepts(environment.NoProxy, address.String())
 }
 
 // HTTPClient returns a client for HTTPS that obeys HTTPS_PROXY. Without that, it falls back on ALL_PROXY.
@@ -79,7 +72,7 @@ func directOrTunnel(ctx context.Context, network, address string) (net.Conn, err
 	if direct == nil {
 		return conn, nil
 	}
-	conn, err := proxy.dial(ctx, address)
+	conn, err := proxy.Dial(ctx, address)
 	if err != nil {
 		return nil, fmt.Errorf("%w; %w", direct, err)
 	}

@@ -86,8 +86,8 @@ func (s *ProxySettings) locate(to Endpoint) (*url.URL, error) {
 	return proxyIn(httpproxy.FromEnvironment(), to)
 }
 
-// dial asks the proxy for a tunnel to an address. It blocks until the context ends at most.
-func (p *Proxy) dial(ctx context.Context, address string) (net.Conn, error) {
+// Dial asks the proxy for a tunnel to an address. It blocks until the context ends at most.
+func (p *Proxy) Dial(ctx context.Context, address string) (net.Conn, error) {
 	raw, err := (&net.Dialer{}).DialContext(ctx, "tcp", p.address)
 	if err != nil {
 		return nil, fmt.Errorf("proxy: %w", err)
@@ -104,7 +104,7 @@ func (p *Proxy) dial(ctx context.Context, address string) (net.Conn, error) {
 		answer, err = http.ReadResponse(received, request) //nolint:bodyclose // The body is the tunnel.
 	}
 	if err == nil && answer.StatusCode/100 != 2 {
-		err = fmt.Errorf("it answered %.100q", answer.Status)
+		err = &ProxyRefusal{Code: answer.StatusCode, status: answer.Status}
 	}
 	if err != nil {
 		_ = raw.Close()

@@ -95,6 +95,9 @@ func (n *node) read(stream nodeStream, registered chan<- *message) {
 			return
 		}
 		n.ledger.Answered(m)
+		if dials := n.sidecar.options.Dials; dials != nil && m.GetConfigCommandAck() != nil {
+			dials.Answered(m.GetConfigCommandAck())
+		}
 		switch up := n.uplink.Load(); {
 		case registered != nil && m.GetRegisterNodeRequest() != nil:
 			registered <- m
@@ -117,6 +120,9 @@ func (n *node) write(stream nodeStream) {
 		select {
 		case m := <-n.queue:
 			n.ledger.Sending(m)
+			if dials := n.sidecar.options.Dials; dials != nil {
+				dials.Sending(m.GetConfigCommand())
+			}
 			if err := stream.Send(m); err != nil {
 				n.end(err)
 			}

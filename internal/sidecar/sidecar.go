@@ -15,6 +15,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/budget"
 	"github.com/slim-cp/slim-cp/internal/sidecar/links"
+	"github.com/slim-cp/slim-cp/internal/sidecar/outbound"
 	"github.com/slim-cp/slim-cp/internal/sidecar/ping"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
@@ -46,6 +47,8 @@ type Options struct {
 	Reach func(ctx context.Context, endpoint string) error
 	// Links gives the node's links mTLS. If it is nil, the node secures them by itself.
 	Links *links.Trust
+	// Dials examines and tunnels the dials of the node. It is nil for a simulated one.
+	Dials *outbound.Dials
 	// Version is what the cluster is told. Without one the sidecar says nothing of itself, and gets no list of replicas.
 	Version string
 	// Learn takes each list of replicas. It may be nil.

@@ -34,6 +34,8 @@ type Site struct {
 	LinkListen string
 	// DualStack says that a listener for IPv6 on this machine also takes IPv4.
 	DualStack bool
+	// Tunnel says that the node dials its links through its sidecar, since it would misread the proxy variables.
+	Tunnel bool
 	// Service is the user of the packaged units, if they are to run the site.
 	Service *Account
 	// Kubernetes asks for manifests. They hold Cert and Key, and name the sidecar's Image.

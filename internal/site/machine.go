@@ -7,6 +7,8 @@ import (
 	"os/user"
 	"path/filepath"
 	"strconv"
+
+	"github.com/slim-cp/slim-cp/internal/dial"
 )
 
 const (
@@ -26,13 +28,14 @@ const (
 // Account is a user of the system, with its group.
 type Account struct{ UID, GID int }
 
-// FitToMachine sets DualStack and Service for a site that will run on this machine.
+// FitToMachine sets DualStack, Tunnel and Service for a site that will run on this machine.
 func (s *Site) FitToMachine() {
 	if s.Kubernetes {
 		return
 	}
 	only, _ := os.ReadFile("/proc/sys/net/ipv6/bindv6only") // A kernel without IPv6 lacks the file.
 	s.DualStack = string(only) == "0\n"
+	s.Tunnel = s.Sidecar != "" && dial.NodeMisreadsProxy()
 	if s.Dir != ServiceDir || s.Sidecar == "" || os.Geteuid() != 0 {
 		return
 	}

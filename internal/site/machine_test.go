@@ -21,3 +21,20 @@ func TestMissingProgramOfTheNodeIsNoticed(t *testing.T) {
 		t.Errorf("the program is missed in %s", place)
 	}
 }
+
+func TestSidecarTunnelsOnlyWhereTheNodeWouldMisreadTheProxy(t *testing.T) {
+	t.Setenv("NO_PROXY", "localhost")
+	for proxy, want := range map[string][2]any{"http://proxy:3128": {}, "http://site:s3cret@proxy:3128": {true, "http://127.0.0.1:46360"}} {
+		t.Setenv("HTTPS_PROXY", proxy)
+		s := example()
+		s.FitToMachine()
+		files, err := s.Files()
+		if err != nil {
+			t.Fatal(err)
+		}
+		ofNode := at(t, files["node.yaml"], "services", "slim/0", "controller", "outbound_clients", "proxy", "url")
+		if got := [2]any{at(t, files["sidecar.yaml"], "tunnel"), ofNode}; got != want {
+			t.Errorf("%s: got %v, want %v", proxy, got, want)
+		}
+	}
+}

@@ -27,6 +27,16 @@ func firstDialsOrOneRedial(links []*fsm.Link) []*fsm.Link {
 	})}
 }
 
+// Isolated reports whether a node has no link that works, or is about to.
+func Isolated(view *fsm.View, nodeID string) bool {
+	for link := range view.LinksOf(nodeID) {
+		if link.Live() && (link.Status == fsm.LinkApplied || link.Status == fsm.LinkConnecting) {
+			return false
+		}
+	}
+	return true
+}
+
 // deadPeerLasts is how long Linux keeps a connection on which nothing is acknowledged.
 const deadPeerLasts = 15 * time.Minute
 

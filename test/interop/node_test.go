@@ -3,6 +3,7 @@
 package interop_test
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -27,6 +28,7 @@ type nodeSpec struct {
 	balancer     *balancer  // likewise
 	peers        []nodeSpec // the other nodes of the group
 	internal     bool       // announces no external endpoint
+	external     string     // announced in place of the port, if it is set
 	secret       string     // of its group; empty if nodes prove nothing
 	sidecarDir   string     // of the sidecar that is its control plane, if that is one
 	login        bool       // its data plane asks for a password
@@ -58,7 +60,7 @@ services:
 		text += "          auth: {type: basic, username: app, password: secret}\n"
 	}
 	if !s.internal {
-		text += fmt.Sprintf("          metadata: {external_endpoint: %q}\n", s.endpoint())
+		text += fmt.Sprintf("          metadata: {external_endpoint: %q}\n", cmp.Or(s.external, s.endpoint()))
 	}
 	if s.sidecarDir != "" {
 		text += fmt.Sprintf(`    controller:

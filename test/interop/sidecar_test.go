@@ -26,6 +26,12 @@ func (c *cluster) withSidecar(t *testing.T, group string, release int) nodeSpec 
 // startSidecar is withSidecar for a test that reads the sidecar's log.
 func (c *cluster) startSidecar(t *testing.T, group string, release int) (nodeSpec, *process.Process) {
 	t.Helper()
+	return c.startSidecarWith(t, group, release, "")
+}
+
+// startSidecarWith adds to the sidecar's file, and to its environment.
+func (c *cluster) startSidecarWith(t *testing.T, group string, release int, settings string, env ...string) (nodeSpec, *process.Process) {
+	t.Helper()
 	spec := c.spec(t, group, "node", c.replicas...)
 	var addresses []string
 	for _, r := range c.replicas {
@@ -35,11 +41,12 @@ func (c *cluster) startSidecar(t *testing.T, group string, release int) (nodeSpe
 	file := filepath.Join(t.TempDir(), "sidecar.yaml")
 	text := fmt.Sprintf("controller: {endpoint: %q, tls: {ca_source: {type: file, path: %q}}}\nauth: {type: shared_secret, secret: %q}\n",
 		strings.Join(addresses, ","), spec.ca, siteSecret)
-	if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
+	if err := os.WriteFile(file, []byte(text+settings), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	sidecar := process.Start(t, process.Spec{
 		Name: "sidecar of " + group, Path: binaries.Path("slim-cp"), Args: []string{"sidecar", "-c", file, "--dir", spec.sidecarDir, "--listen", spec.controlPlane},
+		Env: env,
 	})
 	sidecar.WaitFor(t, "its start", nodeStart, func(line process.Line) bool { return strings.Contains(line.Text, "waiting for the node") })
 	return spec, sidecar

@@ -32,8 +32,9 @@ type file struct {
 		Origin     string              `yaml:"origin"`
 		Headers    map[string]string   `yaml:"headers"`
 	} `yaml:"controller"`
-	Auth  credential.Registration `yaml:"auth"`
-	Links links.Settings          `yaml:"links"`
+	Auth   credential.Registration `yaml:"auth"`
+	Links  links.Settings          `yaml:"links"`
+	Tunnel bool                    `yaml:"tunnel"`
 }
 
 // sidecarTLS is dial.TLSSettings with SPIRE as a further source.

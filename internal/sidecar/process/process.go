@@ -17,6 +17,7 @@ import (
 	"github.com/slim-cp/slim-cp/admin"
 	"github.com/slim-cp/slim-cp/internal/sidecar"
 	"github.com/slim-cp/slim-cp/internal/sidecar/links"
+	"github.com/slim-cp/slim-cp/internal/sidecar/outbound"
 	"github.com/slim-cp/slim-cp/internal/systemd"
 	"github.com/slim-cp/slim-cp/metrics"
 )
@@ -37,6 +38,8 @@ type Options struct {
 	// LinkSettings say whether the node's links have mTLS, by a key that follows from Secret.
 	LinkSettings links.Settings
 	Secret       func(context.Context) (string, error)
+	// Tunnel says that the node has the sidecar as the proxy of its links.
+	Tunnel bool
 	// Background runs once the ports are taken, so that a sidecar started twice uses up no refresh token.
 	Background func(context.Context)
 }
@@ -57,6 +60,8 @@ func Run(ctx context.Context, options Options) error {
 			return err
 		}
 	}
+	options.Dials = outbound.New(outbound.Options{Tunnel: options.Tunnel, Listen: listener.Addr().String(), Logger: options.Logger})
+	defer options.Dials.Close()
 	s := sidecar.New(options.Options)
 	if options.Admin != "" {
 		probes, err := net.Listen("tcp", options.Admin)
@@ -78,7 +83,8 @@ func Run(ctx context.Context, options Options) error {
 	return s.Serve(ctx, listener, grpc.Creds(&watchedTLS{TransportCredentials: credentials.NewTLS(security), options: options}))
 }
 
-// watchedTLS logs failed handshakes, since the node itself reports only a broken pipe.
+// watchedTLS logs failed handshakes, since the node itself reports only a broken pipe. It leaves a
+// request for a tunnel to package outbound.
 type watchedTLS struct {
 	credentials.TransportCredentials
 	options  Options
@@ -86,6 +92,9 @@ type watchedTLS struct {
 }
 
 func (w *watchedTLS) ServerHandshake(conn net.Conn) (net.Conn, credentials.AuthInfo, error) {
+	if conn = w.options.Dials.Divert(conn); conn == nil {
+		return nil, nil, credentials.ErrConnDispatched
+	}
 	secured, info, err := w.TransportCredentials.ServerHandshake(conn)
 	if now := time.Now().Unix() / 10; err != nil && w.loggedAt.Swap(now) != now {
 		w.options.Logger.Warn("refused a connection: the node's file needs https://, ca.pem as its ca_source, and node.pem and node.key as its source",

@@ -100,7 +100,7 @@ func (s *Settings) Run(ctx context.Context, version string) error {
 			Flush: func() []string { return []string{s.learnt.flush(), s.issued.Flush(ctx)} },
 		},
 		Listen: f.Listen, Admin: f.Admin, Dir: f.Dir,
-		LinkSettings: f.Links, Secret: s.secret,
+		LinkSettings: f.Links, Secret: s.secret, Tunnel: f.Tunnel,
 		Background: func(ctx context.Context) { s.issued.KeepFresh(ctx, s.login) },
 	})
 }

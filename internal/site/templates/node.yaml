@@ -54,5 +54,9 @@ services:
 {{- else}}
           tls: {{trust .LinkAuthorities .NodeDir "link-ca.pem"}}
 {{- end}}
+{{- if .Tunnel}}
+          # The sidecar dials for the node, which knows neither a login in HTTPS_PROXY nor *.x in NO_PROXY.
+          proxy: {url: {{printf "http://%s" .Sidecar | quote}}}
+{{- end}}
           connect_timeout: 2s
           backoff: {type: fixed_interval, interval: 500ms, max_attempts: 2}

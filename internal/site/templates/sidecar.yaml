@@ -4,6 +4,9 @@ controller:
   endpoint: {{join .Addresses ",https://" | printf "https://%s" | quote}}
   tls: {{trust .Authorities .SettingsDir "ca.pem"}}
 auth: {type: shared_secret, secret: {{printf "${file:%s/secret}" .SettingsDir | quote}}}
+{{- if .Tunnel}}
+tunnel: true
+{{- end}}
 {{- if .HasMTLS}}
 links:
   mtls: true

@@ -17,6 +17,8 @@ type Record struct {
 	// Tested says that the node has made a test dial, and Answered is the endpoint that has answered one.
 	Tested   bool
 	Answered string
+	// Slow says that the last test has passed, but has taken long, as behind a slow name server.
+	Slow bool
 	// Ended is nil unless the node has lost the connection and has not reported that. It outlives the link.
 	Ended *Ended
 	// RefusedDeletion says that the node has refused to delete a route over the link. The clock Stuck
@@ -34,6 +36,8 @@ type Record struct {
 type Retry struct {
 	Failures uint32
 	Due      time.Time
+	// Repeated is when a dial ahead of that time has last failed, which is not counted.
+	Repeated time.Time
 }
 
 // RouteBackoff delays the routes over a link, but only while the same session of its source has dialled

@@ -62,6 +62,7 @@ func Run(ctx context.Context, options Options) error {
 	}
 	options.Dials = outbound.New(outbound.Options{Tunnel: options.Tunnel, Listen: listener.Addr().String(), Logger: options.Logger})
 	defer options.Dials.Close()
+	options.Reach = func(ctx context.Context, endpoint string) error { return aboutHub(options.Dials.Probe(ctx, endpoint)) }
 	s := sidecar.New(options.Options)
 	if options.Admin != "" {
 		probes, err := net.Listen("tcp", options.Admin)

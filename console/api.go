@@ -94,6 +94,7 @@ func (api *API) status(ctx context.Context, arguments url.Values) (any, error) {
 	for _, cause := range slices.Concat(response.GetSummary().GetCauses(), response.GetCauses()) {
 		messages = append(messages, cause.GetMessages()...)
 	}
+	messages = append(messages, response.GetSinglePointsOfFailure().GetMessages()...)
 	return withMentions(api.store.View(), response, messages)
 }
 

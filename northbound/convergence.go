@@ -21,7 +21,7 @@ const (
 	// maxExamples is how many findings a cause has in any answer.
 	maxExamples = 10
 	// maxVerboseBytes bounds the further findings of a list of causes. A verbose answer has two such
-	// lists, and must fit into the 4 MiB that gRPC clients accept by default.
+	// lists and a short one, and must fit into the 4 MiB that gRPC clients accept by default.
 	maxVerboseBytes = 3 << 19
 )
 
@@ -49,8 +49,13 @@ func (s *Service) Convergence(ctx context.Context, request *slimcppb.Convergence
 		Nodes: report.Nodes, ConnectedNodes: report.ConnectedNodes, DepartedNodes: report.DepartedNodes, HeldNodes: unlessZero(report.HeldNodes),
 		Links: report.Links, AppliedLinks: report.AppliedLinks, WaitingPairs: unlessZero(report.WaitingPairs),
 		Routes: report.Routes, AppliedRoutes: report.AppliedRoutes,
-		Causes: causes(report.Findings, request),
 	}
+	if request.GetVerbose() {
+		response.Causes = causes(report.Findings, request)
+	} else {
+		response.Causes = causes(report.Brief(), request)
+	}
+	response.SinglePointsOfFailure = singlePoints(report, request)
 	response.Lines = bounded(report.Findings.Where(func(f *diagnose.Finding) bool { return f.Blocking }).Texts(), maxConvergenceLines)
 	response.Warnings = warningLines(report.Findings)
 	if impact := report.Findings.Impact(); impact > diagnose.None {
@@ -115,6 +120,17 @@ func causes(findings diagnose.Findings, request *slimcppb.ConvergenceRequest) (a
 		all = append(all, cause)
 	}
 	return all
+}
+
+// singlePoints returns the cause that names the single points of failure, or nil if there is none.
+func singlePoints(report *diagnose.Report, request *slimcppb.ConvergenceRequest) *slimcppb.Cause {
+	own := report.SinglePoints.Where(func(f *diagnose.Finding) bool { return f.Concerns(request.GetGroup()) })
+	if len(own) == 0 {
+		return nil
+	}
+	cause := causes(atMost(own, maxConvergenceLines), request)[0]
+	cause.Count = uint64(len(own))
+	return cause
 }
 
 func findingMessages(findings diagnose.Findings) (messages []*slimcppb.Finding) {

@@ -69,17 +69,21 @@ func takeCensus(in diagnose.Input) census {
 type routeCensus struct {
 	diagnose.Counts
 	risks   map[slimcppb.Reason]int
+	hubs    map[diagnose.Impact]int // that are down
 	counted time.Time
 }
 
 func (s *Service) takeRouteCensus() routeCensus {
 	in := s.input(s.reader.View())
 	report := diagnose.Faults(in)
-	c := routeCensus{Counts: report.Counts, counted: in.Now, risks: map[slimcppb.Reason]int{}}
+	c := routeCensus{Counts: report.Counts, counted: in.Now, risks: map[slimcppb.Reason]int{}, hubs: map[diagnose.Impact]int{}}
 	for _, f := range report.Findings {
 		if f.Impact > diagnose.None {
 			c.risks[f.Reason]++
 		}
+	}
+	for _, f := range report.DownHubs() {
+		c.hubs[f.Impact]++
 	}
 	return c
 }
@@ -102,6 +106,7 @@ func (s *Service) stateCollector() prometheus.Collector {
 	unlinked := gauges.Add("state", "unlinked_pairs", "Pairs of groups with nodes that the topology links and that have no link.")
 	routes := gauges.Add("state", "routes", "Routes that nodes should hold, by status: applied, pending, or refused by the node (failed).", "status")
 	risks := gauges.Add("state", "delivery_risks", "Findings of status for which messages are lost or may be, by reason.", "reason")
+	hubs := gauges.Add("state", "hubs_down", "Hubs without a connected node, by the impact: none (messages go around it), unknown (it is cut off) or loss.", "impact")
 	overdue := gauges.Add("state", "overdue_nodes", "Nodes that have refused a route, or have not confirmed a route or a removal for 30 s.")
 	counted := gauges.Add("state", "routes_counted_timestamp_seconds", "When the routes were counted: some 10 s ago, of a large fleet up to a minute.")
 	limits := gauges.Add("state", "limit_reached", "Nodes or groups that have reached a limit; 1 if the fleet has.", "limit")
@@ -142,6 +147,9 @@ func (s *Service) stateCollector() prometheus.Collector {
 			for _, reason := range diagnose.RiskReasons() {
 				show(risks, float64(c.risks[reason]), strings.ToLower(strings.TrimPrefix(reason.String(), "REASON_")))
 			}
+			show(hubs, float64(c.hubs[diagnose.None]), "none")
+			show(hubs, float64(c.hubs[diagnose.Unknown]), "unknown")
+			show(hubs, float64(c.hubs[diagnose.Loss]), "loss")
 			show(counted, float64(c.counted.UnixMilli())/1000)
 		}
 	}

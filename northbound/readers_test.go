@@ -122,7 +122,10 @@ func (r readers) checkStatus() {
 	if strings.Contains(text, "loss: ") != (r.Impact == diagnose.Loss) {
 		r.t.Error("status must speak of a loss if and only if there is one")
 	}
-	f := r.own(findings.Of(status))
+	if strings.HasPrefix(text, "Messages are lost: ") != (r.Impact == diagnose.Loss) || strings.HasPrefix(text, "Messages at risk: ") != (r.Impact == diagnose.Unknown) {
+		r.t.Error("the first words of status must give the worst impact")
+	}
+	f := r.own(append(findings.Of(status), status.GetSinglePointsOfFailure().GetFindings()...))
 	if (f == nil) != r.OnlyExplained || f.GetImpact() != r.Impact {
 		r.t.Errorf("status has %v", findings.Of(status))
 	}

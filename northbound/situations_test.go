@@ -64,7 +64,7 @@ const (
 )
 
 // Situations has at least one row for each reason that a view can show.
-var Situations = slices.Concat(nodeSituations, admissionSituations, groupSituations, linkSituations, mtlsSituations, routeSituations)
+var Situations = slices.Concat(nodeSituations, admissionSituations, groupSituations, hubSituations, linkSituations, mtlsSituations, routeSituations)
 
 var nodeSituations = []Situation{{
 	Name: "a spare node has just stopped", Reason: slimcppb.Reason_REASON_NODE_DISCONNECTED, Subject: "a/2", Colours: "a?",
@@ -214,6 +214,27 @@ var groupSituations = []Situation{{
 }, {
 	Reason: slimcppb.Reason_REASON_NOT_IN_TOPOLOGY, Subject: "a~b", Explain: theLink, Verdict: fails, Quiet: true, OnlyExplained: true,
 	build: func(t *testing.T) *fleet { return serviceFleet(t, "ab", "", &slimcppb.Segment{Name: "empty"}) },
+}}
+
+var hubSituations = []Situation{{
+	Reason: slimcppb.Reason_REASON_SINGLE_POINT_OF_FAILURE, Subject: "h/1", Quiet: true,
+	build: oneHub,
+}, {
+	Name: "the only hub", Reason: slimcppb.Reason_REASON_GROUP_DISCONNECTED, Subject: "h", Impact: diagnose.Loss, Colours: "h! a~h! b~h!",
+	Node: "h/1", Explain: "route org/ns/b a", Verdict: fails,
+	build: oneHub, change: func(f *fleet) { f.remove("h/1") },
+}, {
+	Name: "a spare hub", Reason: slimcppb.Reason_REASON_GROUP_DISCONNECTED, Subject: "h", Colours: "h? a~h- b~h- h~i-",
+	Node: "h/1", Explain: "link a h", Verdict: fails, Quiet: true,
+	build: twoHubs, change: func(f *fleet) { f.remove("h/1") },
+}, {
+	Name: "a spare hub without power", Reason: slimcppb.Reason_REASON_GROUP_DISCONNECTED, Subject: "h", Colours: "h? a~h? b~h? h~i?",
+	Node: "h/1", Explain: "link a h", Verdict: fails, Quiet: true,
+	build: twoHubs, change: func(f *fleet) { f.cutOff("h/1"); f.failLink("a", "h"); f.avoid("h/1"); f.pass(time.Hour) },
+}, {
+	Name: "a hub in use is cut off", Reason: slimcppb.Reason_REASON_GROUP_DISCONNECTED, Subject: "h", Impact: diagnose.Unknown,
+	Colours: "h? a~h? b~h? h~i?", Node: "h/1",
+	build: twoHubs, change: func(f *fleet) { f.cutOff("h/1"); f.pass(time.Hour) },
 }}
 
 var linkSituations = []Situation{{

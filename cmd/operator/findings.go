@@ -51,6 +51,8 @@ func (s findingStyle) headline(finding *slimcppb.Finding) string {
 		return "loss: " + line
 	case finding.GetImpact() == slimcppb.Impact_IMPACT_UNKNOWN:
 		return "at risk: " + line
+	case finding.GetReason() == slimcppb.Reason_REASON_SINGLE_POINT_OF_FAILURE:
+		return "note: " + line
 	case s.warning:
 		return "warning: " + line
 	}

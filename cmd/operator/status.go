@@ -40,6 +40,8 @@ func (t *tree) statusCommand() *cobra.Command {
 		Long: "Say whether every node holds what it should, or what is missing.\n\n" +
 			"With --wait it returns as soon as that is so; --" + timeoutFlag + " then limits the whole wait (1m if it is not given). " +
 			"Where names come and go all the time, it returns once the nodes have all changes from before the wait.\n\n" +
+			"A note names each node whose loss would separate other groups, and fails no check. " +
+			"Nor does a hub that is down, if messages go around it and no service is lost.\n\n" +
 			"Nodes that departed are listed for sessions.node_retention; with --expect-all the fleet is not converged while there are any. " +
 			"An empty fleet is converged, so a script that has just started nodes names them by --expect-nodes or --expect-groups.\n\n" +
 			"Exit codes: 0 all is converged, 1 no answer, 2 usage, 4 not converged or, with --strict, messages are at risk.",
@@ -175,6 +177,9 @@ func (t *tree) printStatus(command *cobra.Command, answer *slimcppb.ConvergenceR
 	if summary != nil && !t.showsAll() {
 		causes = summary.GetCauses()
 	}
+	if notes := answer.GetSinglePointsOfFailure(); notes != nil {
+		causes = append(slices.Clip(causes), notes)
+	}
 	lines := causeLines(causes, t.showsAll())
 	if answer.GetBusy() && summary == nil {
 		lines = slices.Insert(lines, 0, "no fault: recent changes are on their way to the nodes, and --wait waits for them")
@@ -253,19 +258,26 @@ func passing(err error) bool {
 	return false
 }
 
+// verdictWords says the worst that is so, in the words of fleetBadge in the console.
+func verdictWords(answer *slimcppb.ConvergenceResponse) string {
+	switch {
+	case answer.GetSummary().GetImpact() == slimcppb.Impact_IMPACT_LOSS:
+		return "Messages are lost"
+	case answer.GetSummary().GetMessagesAtRisk():
+		return "Messages at risk"
+	case answer.GetBusy():
+		return "Keeping up"
+	case answer.GetConverged():
+		return "Converged"
+	}
+	return "Not converged"
+}
+
 func (t *tree) statusHeading(answer *slimcppb.ConvergenceResponse) string {
-	verdict := "Converged"
-	if !answer.GetConverged() {
-		verdict = "Not converged"
-	}
-	risk := ""
-	if answer.GetSummary().GetMessagesAtRisk() {
-		risk = ", messages at risk"
-	}
 	asides := ifAny(", %d departed", answer.GetDepartedNodes()) + ifAny(", %d with a sidecar", answer.GetHeldNodes())
 	// What a lost site had stays in the totals, or they would look complete.
-	heading := fmt.Sprintf("%s%s%s: %d of %d nodes connected%s, %d of %d links applied, %d of %d routes applied",
-		verdict, t.onlyWide(" at index %d", answer.GetIndex()), risk,
+	heading := fmt.Sprintf("%s%s: %d of %d nodes connected%s, %d of %d links applied, %d of %d routes applied",
+		verdictWords(answer), t.onlyWide(" at index %d", answer.GetIndex()),
 		answer.GetConnectedNodes(), answer.GetNodes()+answer.GetDepartedNodes(), asides,
 		answer.GetAppliedLinks(), answer.GetLinks()+answer.GetWaitingPairs(),
 		answer.GetAppliedRoutes(), answer.GetRoutes())

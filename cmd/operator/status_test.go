@@ -36,6 +36,28 @@ func TestStatus(t *testing.T) {
 	}
 }
 
+// The console's badge has the same words.
+func TestStatusBeginsWithItsVerdict(t *testing.T) {
+	risk := func(impact *slimcppb.Impact) *slimcppb.Summary {
+		return &slimcppb.Summary{MessagesAtRisk: true, Impact: impact}
+	}
+	for _, c := range []struct {
+		answer *slimcppb.ConvergenceResponse
+		want   string
+	}{
+		{&slimcppb.ConvergenceResponse{Converged: true}, "Converged"},
+		{&slimcppb.ConvergenceResponse{}, "Not converged"},
+		{&slimcppb.ConvergenceResponse{Busy: new(true)}, "Keeping up"},
+		{&slimcppb.ConvergenceResponse{Converged: true, Summary: risk(slimcppb.Impact_IMPACT_LOSS.Enum())}, "Messages are lost"},
+		{&slimcppb.ConvergenceResponse{Busy: new(true), Summary: risk(slimcppb.Impact_IMPACT_UNKNOWN.Enum())}, "Messages at risk"},
+		{&slimcppb.ConvergenceResponse{Summary: risk(nil)}, "Messages at risk"}, // An older replica gives no impact.
+	} {
+		if got := (&tree{}).statusHeading(c.answer); !strings.HasPrefix(got, c.want+": 0 of 0 nodes") {
+			t.Errorf("%v gives %q, want %q", c.answer, got, c.want)
+		}
+	}
+}
+
 func TestStatusWarns(t *testing.T) {
 	isolate(t)
 	server := &stub{warnings: []string{"two processes with one id: a/1"}}

@@ -25,7 +25,13 @@ const impacts = ["IMPACT_LOSS", "IMPACT_UNKNOWN", "IMPACT_NONE"];
 const worstFirst = (a, b) => impacts.indexOf(a.impact) - impacts.indexOf(b.impact);
 
 /** @param {{reason: string, impact: string}} found */
-const title = ({ reason, impact }) => badge(impact === "IMPACT_LOSS" ? "bad" : "waiting",
+function colour({ reason, impact }) {
+  if (reason === "REASON_SINGLE_POINT_OF_FAILURE") return "absent";
+  return impact === "IMPACT_LOSS" ? "bad" : "waiting";
+}
+
+/** @param {{reason: string, impact: string}} found */
+const title = ({ reason, impact }) => badge(colour({ reason, impact }),
   reason.replace("REASON_", "").replace("NODE_GONE", "NODE_DEPARTED").replaceAll("_", " ").toLowerCase());
 
 /**
@@ -53,13 +59,15 @@ const section = (same, count, mentions) => html("div", { class: "findings" },
   note(["See ", html("code", {}, same[0].help)]));
 
 /**
- * causes lists what is wrong, the worst first. Routine work would only flicker.
- * @param {Cause[]} all
+ * causes lists what is wrong, the worst first, and then what one more failure would cost. Routine work
+ * would only flicker.
+ * @param {{causes: Cause[], summary?: {causes: Cause[]}, singlePointsOfFailure?: Cause}} status
  * @param {Mentions} mentions
  */
-export const causes = (all, mentions) => all
+export const causes = (status, mentions) => (status.summary ?? status).causes
   .filter((cause) => cause.findings.some((finding) => !finding.routine))
   .toSorted((a, b) => worstFirst(a, b) || Number(a.warning) - Number(b.warning))
+  .concat(status.singlePointsOfFailure ?? [])
   .map((cause) => section(cause.findings, Number(cause.count), mentions));
 
 /**

@@ -116,7 +116,7 @@ function showStatus({ answer, mentions }, totals, status) {
   replace(status,
     answer.converged && !atRisk && note("Every node holds what it should. Select a group to see its nodes and links."),
     answer.busy && !atRisk && note("Recent changes are on their way to the nodes, and none is overdue."),
-    causes((answer.summary ?? answer).causes, mentions));
+    causes(answer, mentions));
 }
 
 function describe(group, signal) {

@@ -39,7 +39,7 @@ const group = {
   }),
   more(subject, signal) {
     const element = html("div");
-    follow("status", subject, signal, ({ answer, mentions }) => replace(element, findingsCard(causes((answer.summary ?? answer).causes, mentions))));
+    follow("status", subject, signal, ({ answer, mentions }) => replace(element, findingsCard(causes(answer, mentions))));
     return element;
   },
 };

@@ -189,6 +189,31 @@ groups:
           runbook_url: https://github.com/slim-cp/slim-cp/blob/main/docs/troubleshooting.md#a-node-is-refused
 
       # These rules read the leader's state: that of a replica that is cut off is stale.
+      - alert: SlimCPHubDown
+        expr: |
+          max by (namespace, job) (
+            slimcp_state_hubs_down{impact="loss"} and ignoring (impact) slimcp_cluster_is_leader == 1
+          ) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: A hub is down, and messages are lost.
+          description: "Hubs that are down with no way around them, or with a service's last instance: {{ $value }}. slim-cp status names them."
+          runbook_url: https://github.com/slim-cp/slim-cp/blob/main/docs/troubleshooting.md#a-hub-is-down
+
+      # A reboot ends before this fires.
+      - alert: SlimCPSpareHubDown
+        expr: |
+          max by (namespace, job) (
+            slimcp_state_hubs_down{impact="none"} and ignoring (impact) slimcp_cluster_is_leader == 1
+          ) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: A hub is down, and messages go around it.
+          description: "Such hubs: {{ $value }}. slim-cp status names them, and what the next failure would cost."
+          runbook_url: https://github.com/slim-cp/slim-cp/blob/main/docs/troubleshooting.md#a-hub-is-down
+
       - alert: SlimCPMessagesAtRisk
         expr: |
           max by (namespace, job, reason) (

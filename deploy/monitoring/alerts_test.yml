@@ -433,6 +433,36 @@ tests:
               runbook_url: https://github.com/slim-cp/slim-cp/blob/main/docs/troubleshooting.md#messages-do-not-arrive
       - {alertname: SlimCPMessagesAtRisk, eval_time: 20m}
 
+  # One of two hubs is down for 20 minutes, and then both. The follower's count is not looked at.
+  - interval: 1m
+    input_series:
+      - {series: 'slimcp_state_hubs_down{job="slim-cp", instance="cp-1", impact="none"}', values: 0x9 1x19 0x30}
+      - {series: 'slimcp_state_hubs_down{job="slim-cp", instance="cp-1", impact="loss"}', values: 0x29 2x9 0x20}
+      - {series: 'slimcp_state_hubs_down{job="slim-cp", instance="cp-2", impact="loss"}', values: 1x60}
+      - {series: 'slimcp_cluster_is_leader{job="slim-cp", instance="cp-1"}', values: 1x60}
+      - {series: 'slimcp_cluster_is_leader{job="slim-cp", instance="cp-2"}', values: 0x60}
+    alert_rule_test:
+      - {alertname: SlimCPSpareHubDown, eval_time: 19m}
+      - alertname: SlimCPSpareHubDown
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: slim-cp}
+            exp_annotations:
+              summary: A hub is down, and messages go around it.
+              description: "Such hubs: 1. slim-cp status names them, and what the next failure would cost."
+              runbook_url: https://github.com/slim-cp/slim-cp/blob/main/docs/troubleshooting.md#a-hub-is-down
+      - {alertname: SlimCPSpareHubDown, eval_time: 30m}
+      - {alertname: SlimCPHubDown, eval_time: 30m}
+      - alertname: SlimCPHubDown
+        eval_time: 31m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: slim-cp}
+            exp_annotations:
+              summary: A hub is down, and messages are lost.
+              description: "Hubs that are down with no way around them, or with a service's last instance: 2. slim-cp status names them."
+              runbook_url: https://github.com/slim-cp/slim-cp/blob/main/docs/troubleshooting.md#a-hub-is-down
+      - {alertname: SlimCPHubDown, eval_time: 40m}
+
   # The link is first pending, then failed.
   - interval: 1m
     input_series:

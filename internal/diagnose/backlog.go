@@ -156,6 +156,10 @@ func (c *checker) countRoutes(counts *Counts, all backlogs, class *fsm.NameClass
 	if len(pending) == 0 {
 		return
 	}
+	if c.endsAtSpare(link) {
+		counts.PendingRoutes += uint64(len(pending))
+		return
+	}
 	b := all.of(node.ID)
 	b.pending += uint64(len(pending))
 	if b.firstPending == "" {
@@ -205,7 +209,7 @@ func (c *checker) firstPending(names []*fsm.NameRecord, link *fsm.Link, node *fs
 func (c *checker) countFailures(counts *Counts, all backlogs, node *fsm.Node) {
 	for _, failure := range node.Failures {
 		link, record := c.failedRoute(node, failure)
-		if record == nil {
+		if record == nil || c.endsAtSpare(link) {
 			continue
 		}
 		b := all.of(node.ID)

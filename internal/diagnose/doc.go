@@ -8,6 +8,8 @@
 // The checks have two callers. Fleet runs all of them, for status, the metrics and the console. Link
 // and Route follow a message, and run those of what it passes, for explain and ping.
 //
+// One verdict is given after the checks: hubs.go excuses a hub that is down and that nobody misses.
+//
 // Read finding.go and reasons.go first, then fleet.go and trace.go. The tests are in package northbound:
 // situations_test.go has a state for each finding, and TestAllReadersAgree asks every reader about it.
 package diagnose

@@ -73,7 +73,11 @@ type Finding struct {
 	secondary bool
 	// incident is the cause of an outage in a summary, where it also stands for its consequences.
 	incident string
-	faults   *fsm.SiblingFaults
+	// ofHub marks the outage of a hub. ofSpare marks that of a spare hub, and all that follows from it.
+	ofHub, ofSpare bool
+	// section replaces that of its reason in the help page.
+	section string
+	faults  *fsm.SiblingFaults
 }
 
 // found returns a finding with the impact that its reason has in the table.
@@ -145,7 +149,7 @@ func (f *Finding) Proto() *slimcppb.Finding {
 	row := reasons[f.Reason]
 	message := &slimcppb.Finding{
 		Reason: f.Reason, Subject: f.Subject.proto(), Impact: f.Impact, Groups: f.Groups, Routine: f.Routine,
-		Cause: f.Cause, Remedy: cmp.Or(f.Remedy, row.remedy), Details: f.Details, Help: helpPage + "#" + row.section,
+		Cause: f.Cause, Remedy: cmp.Or(f.Remedy, row.remedy), Details: f.Details, Help: helpPage + "#" + cmp.Or(f.section, row.section),
 		SiblingFaults: f.faults.Proto(),
 	}
 	for _, subject := range f.Related {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/fsm/topology"
 	"github.com/slim-cp/slim-cp/keyring"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
@@ -33,10 +34,20 @@ type checker struct {
 	sidecar func(*fsm.Node) *slimcppb.SidecarReport
 	// recentFrom is the result of firstRecentIndex, once that has been needed.
 	recentFrom uint64
+	layout     layout
+	// hubs, roles and named remember the results of isHub, roleOf and namedTopology.
+	hubs  map[string]bool
+	roles map[string]role
+	named *topology.Graph
 }
 
 func newChecker(in Input) *checker {
-	return &checker{view: in.View, now: in.Now, keys: in.Keys, sidecar: in.Sidecar, pairs: NewPairs(in.View), nodes: map[string]*fsm.Node{}}
+	c := &checker{
+		view: in.View, now: in.Now, keys: in.Keys, sidecar: in.Sidecar, pairs: NewPairs(in.View),
+		nodes: map[string]*fsm.Node{}, hubs: map[string]bool{}, roles: map[string]role{},
+	}
+	c.layout = c.newLayout()
+	return c
 }
 
 // node remembers what it has looked up, since a gateway is needed for each of its links and classes of names.
@@ -64,6 +75,9 @@ type Counts struct {
 type Report struct {
 	Counts
 	Findings Findings
+	// SinglePoints are about the nodes whose loss would separate other groups. Nothing is wrong yet, so
+	// they are apart from the findings.
+	SinglePoints Findings
 	// WaitIndex is for the next Input of a caller who waits.
 	WaitIndex uint64
 }
@@ -80,18 +94,23 @@ func (r *Report) Busy() bool {
 
 // Fleet runs every check. It costs the names and links of the fleet, not its routes.
 func Fleet(in Input) *Report {
-	report := Faults(in)
-	report.Findings.add(newChecker(in).advice(in.Notes)...)
+	c := newChecker(in)
+	report := c.faults(in.WaitIndex)
+	report.Findings.add(c.advice(in.Notes)...)
+	report.SinglePoints = c.singlePoints()
 	return report
 }
 
-// Faults is Fleet without the advice, which has no impact and blocks nothing. It is for readers that ask often.
-func Faults(in Input) *Report {
-	c, r := newChecker(in), &Report{}
+// Faults is Fleet without the advice and the single points of failure, which have no impact and block nothing.
+// It is for readers that ask often.
+func Faults(in Input) *Report { return newChecker(in).faults(in.WaitIndex) }
+
+func (c *checker) faults(waitIndex uint64) *Report {
+	r := &Report{}
 	classes := c.view.NameClasses()
 	c.surveyNodes(r)
 	for group := range c.view.Groups() {
-		r.Findings.add(c.outage(group))
+		r.Findings.add(c.withRole(c.outage(group)))
 	}
 	c.surveyPairs(r)
 	c.surveyLinks(r)
@@ -102,7 +121,8 @@ func Faults(in Input) *Report {
 	r.Findings.add(c.spreadServiceFaults()...)
 	r.Findings.add(c.limits(Limits()...)...)
 	r.Findings.add(c.failedTemplate())
-	c.endWait(r, in.WaitIndex, confirmed)
+	c.excuseSpares(r.Findings)
+	c.endWait(r, waitIndex, confirmed)
 	return r
 }
 
@@ -176,7 +196,7 @@ func (r *Report) Summary() Findings {
 	for _, f := range r.Findings {
 		if isOutage(f) {
 			outage := *f
-			outage.Cause, outage.Blocking = f.incident, true
+			outage.Cause, outage.Blocking = f.incident, !f.ofSpare
 			first, outages[f.Subject.Name] = append(first, &outage), &outage
 		}
 	}
@@ -207,7 +227,7 @@ func Node(in Input, id string) Findings {
 		return all
 	}
 	if group, ok := c.view.Group(node.Group); ok {
-		all.add(c.outage(group))
+		all.add(c.withRole(c.outage(group)))
 	}
 	all.add(c.nodeFaults(node)...)
 	for link := range c.view.Links() {
@@ -221,5 +241,6 @@ func Node(in Input, id string) Findings {
 	}
 	all.add(append(c.limits(Limits()...), c.suspectEndpoints()...).Where(isOwn)...)
 	all.add(undialable(node), c.admission(c.view.Fleet()).check(node), c.drained(node), c.cannotWrite(node))
+	c.excuseSpares(all)
 	return all.WorstFirst()
 }

@@ -81,15 +81,20 @@ func (c *checker) failedTemplate() *Finding {
 		"the topology is the last good one, since its template fails for the groups that there are: %s", problem)
 }
 
-// CaseMismatches finds the groups of a fleet configuration that have no node, while a group has one whose
-// name differs only by case.
-func CaseMismatches(view *fsm.View, config *slimcppb.FleetConfig) (mismatches Findings) {
-	var names []string
-	for _, segment := range config.GetTopology().GetSegments() {
+// namesIn returns the groups of some segments as they are written, with wildcards and repetitions.
+func namesIn(segments []*slimcppb.Segment) (names []string) {
+	for _, segment := range segments {
 		for _, adjacency := range segment.GetLinks() {
 			names = append(append(names, adjacency.GetGroup()), adjacency.GetNeighbors()...)
 		}
 	}
+	return names
+}
+
+// CaseMismatches finds the groups of a fleet configuration that have no node, while a group has one whose
+// name differs only by case.
+func CaseMismatches(view *fsm.View, config *slimcppb.FleetConfig) (mismatches Findings) {
+	names := namesIn(config.GetTopology().GetSegments())
 	for _, secret := range config.GetSecrets() {
 		names = append(names, secret.GetGroup())
 	}

@@ -13,6 +13,8 @@ const helpPage = "docs/troubleshooting.md"
 const (
 	helpMessages  = "messages-do-not-arrive"
 	helpSite      = "a-site-is-down-or-cut-off"
+	helpHub       = "a-hub-is-down"
+	helpSingle    = "one-machine-is-a-single-point-of-failure"
 	helpService   = "a-service-is-lost"
 	helpRoutes    = "routes-are-overdue"
 	helpPeers     = "restart-a-group-of-static-peers"
@@ -108,6 +110,10 @@ var reasons = map[slimcppb.Reason]row{
 	slimcppb.Reason_REASON_GROUP_CASE_MISMATCH: {
 		section: helpUnlinked,
 		remedy:  "spell the group as its nodes do",
+	},
+	slimcppb.Reason_REASON_SINGLE_POINT_OF_FAILURE: {
+		section: helpSingle,
+		remedy:  "give those groups a second way, such as another hub",
 	},
 	slimcppb.Reason_REASON_TEMPLATE_FAILED: {
 		impact: Unknown, section: helpUnlinked,

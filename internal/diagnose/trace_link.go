@@ -16,9 +16,18 @@ import (
 // remembers, or nil.
 func Link(in Input, a, b string, losses *slimcppb.LinkLosses) *Trace {
 	t := newTracer(in)
+	way := t.view.Forest([]string{b}).Path(a, b)
+	indirect := len(way) > 2 && !t.view.Allowed(a, b)
+	if indirect {
+		t.passHubs(way)
+	} else if way == nil {
+		for _, group := range atMost(t.missingBetween(a, b), maxNamed) {
+			t.failHub(group)
+		}
+	}
 	t.explainPair(a, b)
 	// The verdict is about the link itself, for scripts that wait for one.
-	if way := t.view.Forest([]string{b}).Path(a, b); len(way) > 2 && !t.view.Allowed(a, b) {
+	if indirect {
 		before := t.failures
 		t.explainWay(way)
 		if t.failures == before {

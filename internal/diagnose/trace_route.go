@@ -164,6 +164,10 @@ func (t *tracer) sayAnnouncers(record *fsm.NameRecord) {
 
 // isolation says why messages do not get from one group to another.
 func (t *tracer) isolation(from, to string) string {
+	if missing := t.missingBetween(from, to); len(missing) > 0 {
+		return fmt.Sprintf("there is no way from group %s to group %s: the topology joins them through %s, where no node is connected",
+			from, to, groupsText(missing))
+	}
 	both := t.segmentsWith(func(s fsm.SegmentInfo) bool {
 		return slices.Contains(s.Groups, from) && slices.Contains(s.Groups, to)
 	})
@@ -190,6 +194,7 @@ func (t *tracer) sayDetour(path, configured []string) {
 // explainPath checks every hop of a path.
 func (t *tracer) explainPath(path []string, record *fsm.NameRecord) {
 	t.say("messages for %v go %s", record.Name, strings.Join(path, " → "))
+	t.passHubs(path)
 	way := &slimcppb.Way{Groups: path}
 	for i, to := range path[1:] {
 		works := t.passHop(path[i], to, record)
@@ -200,6 +205,9 @@ func (t *tracer) explainPath(path []string, record *fsm.NameRecord) {
 		if link, linked := t.view.LinkBetween(path[i], to); linked {
 			t.passEnds(link)
 		}
+	}
+	if last := len(path) - 1; t.isBroken(path[last-1], path[last]) {
+		t.failHub(path[last])
 	}
 	for _, group := range path { // A node that is no gateway of this path offers its routes to its siblings too.
 		t.passNodes(t.view.Members(group))

@@ -79,6 +79,7 @@ func (t *tracer) withheld(record *fsm.NameRecord, group string) *Finding {
 		t.explainName(record, group)
 		if len(groups) > 0 && !connected { // No way leads to that group, whatever the name.
 			f.Subject, f.Cause = ofGroup(groups[0]), t.isolation(group, groups[0])
+			t.blameMissing(f, group, groups[0])
 		}
 		return f
 	}
@@ -91,6 +92,7 @@ func (t *tracer) failWithheld(withheld Findings) {
 	for _, reason := range []slimcppb.Reason{slimcppb.Reason_REASON_NAME_NOT_EXPORTED, slimcppb.Reason_REASON_NO_PATH, slimcppb.Reason_REASON_NAME_REFUSED} {
 		if same := withheld.Where(func(f *Finding) bool { return f.Reason == reason }); len(same) > 0 {
 			for _, f := range atMost(same, maxInstances) {
+				t.failHubsOf(f)
 				t.record(f, Loss)
 				t.passBlocked(f.Related)
 			}
@@ -99,9 +101,12 @@ func (t *tracer) failWithheld(withheld Findings) {
 	}
 }
 
-// passBlocked adds why some pairs of groups cannot be used.
-func (t *tracer) passBlocked(pairs []Subject) {
-	for _, pair := range pairs {
+// passBlocked adds why the links among some subjects cannot be used.
+func (t *tracer) passBlocked(subjects []Subject) {
+	for _, pair := range subjects {
+		if pair.Kind != slimcppb.SubjectKind_SUBJECT_KIND_LINK {
+			continue
+		}
 		if link, linked := t.view.LinkBetween(pair.Name, pair.Peer); linked {
 			t.passLink(link)
 		} else {
@@ -132,6 +137,9 @@ func (t *tracer) explainUnannounced(wanted Pattern) {
 		t.say("the name is not found%s", hint)
 	}
 	for node := range t.view.Nodes() {
+		if slices.Contains(node.LastNames.Services, fsm.ServiceOf(wanted.Name)) && !t.isSpare(node.Group) {
+			t.failHub(node.Group)
+		}
 		for _, lost := range t.lostServices(node) {
 			if lost.Subject == ofService(fsm.ServiceOf(wanted.Name)) {
 				t.record(lost, lost.Impact)
@@ -182,6 +190,7 @@ func (t *tracer) explainService(wanted Pattern, group string) {
 		t.say("sessions from group %s are served by %s", group, groupsText(servers))
 	}
 	if f := cmp.Or(t.deadEnd(w, wanted.Name, group), t.longSession(w, way)); f != nil {
+		t.failHubsOf(f)
 		t.fail(f)
 		t.passBlocked(f.Related)
 		return

@@ -258,6 +258,8 @@ async function mesh() {
 async function star() {
   await page.goto(origin);
   await count(".group", 300);
+  await see(".side", /single point of failure.*the loss of node group-1\/node-1 would separate/s);
+  await see(".figures", /converged\s*Nodes/);
   cause("a group dies");
   await see(".group.bad", "group-42:");
   await inspect("star");

@@ -23,7 +23,7 @@ func TestStatusIsAVerdictToPageOn(t *testing.T) {
 
 		"$CP" dev kill group-3 | grep 'Killed group-3/node-1, group-3/node-2'
 		for _ in $(seq 200); do "$CP" status --wait | grep '3 departed' && break; sleep 0.1; done
-		"$CP" status | grep '^Converged, messages at risk: 5 of 8 nodes connected, 3 departed, 5 with a sidecar, 3 of 6 links applied'
+		"$CP" status | grep '^Messages are lost: 5 of 8 nodes connected, 3 departed, 5 with a sidecar, 3 of 6 links applied'
 		"$CP" status | grep -m 1 '^  [^ ]' | grep 'group group-3 is down: 2 nodes, 3 links, [1-9]'
 		test "$("$CP" status | grep -c group-3)" = 1
 		test "$("$CP" status --strict > /dev/null || echo $?)" = 4

@@ -30,11 +30,12 @@ func TestNamesBeyondTheMemoryLimit(t *testing.T) {
 			startFleet(t, r, c.groups, c.nodes, c.names, "--topology", "star:group-1")
 			limit := regexp.MustCompile(`memory is enough for \d+ names, and the fleet has (\d+)`)
 			var said string
-			for deadline := time.Now().Add(4 * time.Minute); !limit.MatchString(said) || !strings.HasPrefix(said, "Converged"); <-time.After(2 * time.Second) {
+			var exitCode int
+			for deadline := time.Now().Add(4 * time.Minute); !limit.MatchString(said) || exitCode != 0; <-time.After(2 * time.Second) {
 				if r.Exited() || time.Now().After(deadline) {
 					t.Fatalf("the replica has ended: %v; status said:\n%s", r.Exited(), said)
 				}
-				_, said, _ = r.Operate(t, "status", "-o", "wide")
+				exitCode, said, _ = r.Operate(t, "status", "-o", "wide")
 			}
 			if all := fmt.Sprintf("%[1]d of %[1]d nodes connected", c.groups*c.nodes); !strings.Contains(said, all) {
 				t.Errorf("status says:\n%s", said)

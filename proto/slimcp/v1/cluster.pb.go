@@ -27,57 +27,58 @@ const (
 type Reason int32
 
 const (
-	Reason_REASON_UNSPECIFIED          Reason = 0
-	Reason_REASON_NODE_DISCONNECTED    Reason = 1  // a node has no stream, and may come back
-	Reason_REASON_NODE_SILENT          Reason = 2  // a node is connected but does not answer; restart it if that lasts
-	Reason_REASON_NODE_LEAVING         Reason = 3  // a node deregistered or was evicted
-	Reason_REASON_NODE_GONE            Reason = 4  // a node has departed
-	Reason_REASON_DUPLICATE_NODE_ID    Reason = 5  // two processes use one node id
-	Reason_REASON_GROUP_DISCONNECTED   Reason = 6  // a group has no connected node
-	Reason_REASON_GROUP_SILENT         Reason = 7  // no connected node of a group answers
-	Reason_REASON_GROUP_CASE_MISMATCH  Reason = 8  // the configuration spells a group in another case than its nodes
-	Reason_REASON_ENDPOINT_MISSING     Reason = 9  // neither of two groups has an external endpoint
-	Reason_REASON_ENDPOINT_MALFORMED   Reason = 10 // nobody can dial an external endpoint
-	Reason_REASON_ENDPOINT_SHARED      Reason = 11 // nodes of two groups have the same external endpoint
-	Reason_REASON_ENDPOINT_LOCAL       Reason = 12 // an external endpoint does not lead to another machine
-	Reason_REASON_NOT_IN_TOPOLOGY      Reason = 13 // no segment links two groups
-	Reason_REASON_TEMPLATE_FAILED      Reason = 14 // the template of segments fails for the present groups
-	Reason_REASON_LINK_PENDING         Reason = 15 // a link is being made
-	Reason_REASON_LINK_UNCLAIMED       Reason = 16 // a link was dialled, and no node has claimed it
-	Reason_REASON_LINK_FAILED          Reason = 17 // the last dial of a link failed
-	Reason_REASON_LINK_DISPUTED        Reason = 18 // two nodes claim the same end of a link
-	Reason_REASON_NAME_NOT_ANNOUNCED   Reason = 19 // nobody announces a name
-	Reason_REASON_NO_PATH              Reason = 20 // no path leads to a group that announces a name, or back from it
-	Reason_REASON_ROUTE_PENDING        Reason = 21 // a node has not confirmed a route
-	Reason_REASON_ROUTE_FAILED         Reason = 22 // a node refused a route
-	Reason_REASON_REMOVAL_PENDING      Reason = 23 // a node may still hold a deleted link or route
-	Reason_REASON_LIMIT_REACHED        Reason = 24 // a limit of the fleet is reached
-	Reason_REASON_REPLICA_NOTE         Reason = 25 // a replica has a note about its file, keys, certificates or state
-	Reason_REASON_REPLICA_UNREACHABLE  Reason = 26 // a replica does not answer
-	Reason_REASON_REPLICA_CORRUPT      Reason = 27 // the state of a replica must not be used
-	Reason_REASON_REPLICA_STOPPING     Reason = 28 // a replica is shutting down
-	Reason_REASON_REPLICA_DISK_FAILED  Reason = 29 // a replica cannot write its log
-	Reason_REASON_REPLICA_UNHEALTHY    Reason = 30 // a replica has another problem, such as lag or no leader
-	Reason_REASON_LINK_END_GONE        Reason = 31 // the node at an end of a link has lost its stream
-	Reason_REASON_PATH_TOO_LONG        Reason = 32 // messages would have to pass too many nodes
-	Reason_REASON_ROUTE_STALE          Reason = 33 // a node keeps routes that mislead messages
-	Reason_REASON_NODE_HUNG            Reason = 34 // a node hangs in a dial that it repeats for ever
-	Reason_REASON_NAME_REFUSED         Reason = 35 // a rule does not let a group announce a name
-	Reason_REASON_NAME_NOT_EXPORTED    Reason = 36 // a rule gives a group no route to a name
-	Reason_REASON_RULES_UNPROTECTED    Reason = 37 // there are rules for names, but nodes do not prove their group
-	Reason_REASON_NODE_DRAINED         Reason = 38 // a node is drained, or its links still move
-	Reason_REASON_LINK_UNSTABLE        Reason = 39 // a link is lost again and again while both its nodes are well
-	Reason_REASON_SIBLING_ROUTES       Reason = 45 // a node lacks routes to a peer, or keeps some that lead nowhere
-	Reason_REASON_NODE_REFUSED         Reason = 60 // a replica has refused a node
-	Reason_REASON_NODE_HELD_BACK       Reason = 61 // a node waits for a limit, or until its credentials can be judged
-	Reason_REASON_CREDENTIALS_OUTDATED Reason = 62 // a connected node could not register again
-	Reason_REASON_OLD_SECRET           Reason = 63 // a node uses a secret that is about to end
-	Reason_REASON_SERVICE_LOST         Reason = 64 // the last instance of a service has departed with its node
-	Reason_REASON_PEER_MISSING         Reason = 65 // a ping has found that two nodes of a group are not connected
-	Reason_REASON_HOSTS_OVERLAP        Reason = 66 // two neighbours of a site have equal or nested hosts, so one could pose as the other
-	Reason_REASON_CALLER_CERTIFICATE   Reason = 67 // the certificate of who asks, or the CA that it trusts, expires soon; the command adds this itself
-	Reason_REASON_NODE_ASIDE           Reason = 78 // routes lead around a connected hub, which stops, returns or cannot be reached
-	Reason_REASON_SIDECAR_CANNOT_WRITE Reason = 68 // a sidecar cannot write one of its files
+	Reason_REASON_UNSPECIFIED             Reason = 0
+	Reason_REASON_NODE_DISCONNECTED       Reason = 1  // a node has no stream, and may come back
+	Reason_REASON_NODE_SILENT             Reason = 2  // a node is connected but does not answer; restart it if that lasts
+	Reason_REASON_NODE_LEAVING            Reason = 3  // a node deregistered or was evicted
+	Reason_REASON_NODE_GONE               Reason = 4  // a node has departed
+	Reason_REASON_DUPLICATE_NODE_ID       Reason = 5  // two processes use one node id
+	Reason_REASON_GROUP_DISCONNECTED      Reason = 6  // a group has no connected node
+	Reason_REASON_GROUP_SILENT            Reason = 7  // no connected node of a group answers
+	Reason_REASON_GROUP_CASE_MISMATCH     Reason = 8  // the configuration spells a group in another case than its nodes
+	Reason_REASON_ENDPOINT_MISSING        Reason = 9  // neither of two groups has an external endpoint
+	Reason_REASON_ENDPOINT_MALFORMED      Reason = 10 // nobody can dial an external endpoint
+	Reason_REASON_ENDPOINT_SHARED         Reason = 11 // nodes of two groups have the same external endpoint
+	Reason_REASON_ENDPOINT_LOCAL          Reason = 12 // an external endpoint does not lead to another machine
+	Reason_REASON_NOT_IN_TOPOLOGY         Reason = 13 // no segment links two groups
+	Reason_REASON_TEMPLATE_FAILED         Reason = 14 // the template of segments fails for the present groups
+	Reason_REASON_LINK_PENDING            Reason = 15 // a link is being made
+	Reason_REASON_LINK_UNCLAIMED          Reason = 16 // a link was dialled, and no node has claimed it
+	Reason_REASON_LINK_FAILED             Reason = 17 // the last dial of a link failed
+	Reason_REASON_LINK_DISPUTED           Reason = 18 // two nodes claim the same end of a link
+	Reason_REASON_NAME_NOT_ANNOUNCED      Reason = 19 // nobody announces a name
+	Reason_REASON_NO_PATH                 Reason = 20 // no path leads to a group that announces a name, or back from it
+	Reason_REASON_ROUTE_PENDING           Reason = 21 // a node has not confirmed a route
+	Reason_REASON_ROUTE_FAILED            Reason = 22 // a node refused a route
+	Reason_REASON_REMOVAL_PENDING         Reason = 23 // a node may still hold a deleted link or route
+	Reason_REASON_LIMIT_REACHED           Reason = 24 // a limit of the fleet is reached
+	Reason_REASON_REPLICA_NOTE            Reason = 25 // a replica has a note about its file, keys, certificates or state
+	Reason_REASON_REPLICA_UNREACHABLE     Reason = 26 // a replica does not answer
+	Reason_REASON_REPLICA_CORRUPT         Reason = 27 // the state of a replica must not be used
+	Reason_REASON_REPLICA_STOPPING        Reason = 28 // a replica is shutting down
+	Reason_REASON_REPLICA_DISK_FAILED     Reason = 29 // a replica cannot write its log
+	Reason_REASON_REPLICA_UNHEALTHY       Reason = 30 // a replica has another problem, such as lag or no leader
+	Reason_REASON_LINK_END_GONE           Reason = 31 // the node at an end of a link has lost its stream
+	Reason_REASON_PATH_TOO_LONG           Reason = 32 // messages would have to pass too many nodes
+	Reason_REASON_ROUTE_STALE             Reason = 33 // a node keeps routes that mislead messages
+	Reason_REASON_NODE_HUNG               Reason = 34 // a node hangs in a dial that it repeats for ever
+	Reason_REASON_NAME_REFUSED            Reason = 35 // a rule does not let a group announce a name
+	Reason_REASON_NAME_NOT_EXPORTED       Reason = 36 // a rule gives a group no route to a name
+	Reason_REASON_RULES_UNPROTECTED       Reason = 37 // there are rules for names, but nodes do not prove their group
+	Reason_REASON_NODE_DRAINED            Reason = 38 // a node is drained, or its links still move
+	Reason_REASON_LINK_UNSTABLE           Reason = 39 // a link is lost again and again while both its nodes are well
+	Reason_REASON_SIBLING_ROUTES          Reason = 45 // a node lacks routes to a peer, or keeps some that lead nowhere
+	Reason_REASON_NODE_REFUSED            Reason = 60 // a replica has refused a node
+	Reason_REASON_NODE_HELD_BACK          Reason = 61 // a node waits for a limit, or until its credentials can be judged
+	Reason_REASON_CREDENTIALS_OUTDATED    Reason = 62 // a connected node could not register again
+	Reason_REASON_OLD_SECRET              Reason = 63 // a node uses a secret that is about to end
+	Reason_REASON_SERVICE_LOST            Reason = 64 // the last instance of a service has departed with its node
+	Reason_REASON_PEER_MISSING            Reason = 65 // a ping has found that two nodes of a group are not connected
+	Reason_REASON_HOSTS_OVERLAP           Reason = 66 // two neighbours of a site have equal or nested hosts, so one could pose as the other
+	Reason_REASON_CALLER_CERTIFICATE      Reason = 67 // the certificate of who asks, or the CA that it trusts, expires soon; the command adds this itself
+	Reason_REASON_NODE_ASIDE              Reason = 78 // routes lead around a connected hub, which stops, returns or cannot be reached
+	Reason_REASON_SIDECAR_CANNOT_WRITE    Reason = 68 // a sidecar cannot write one of its files
+	Reason_REASON_SINGLE_POINT_OF_FAILURE Reason = 69 // the loss of one node would separate other groups; it is only a note
 )
 
 // Enum value maps for Reason.
@@ -134,59 +135,61 @@ var (
 		67: "REASON_CALLER_CERTIFICATE",
 		78: "REASON_NODE_ASIDE",
 		68: "REASON_SIDECAR_CANNOT_WRITE",
+		69: "REASON_SINGLE_POINT_OF_FAILURE",
 	}
 	Reason_value = map[string]int32{
-		"REASON_UNSPECIFIED":          0,
-		"REASON_NODE_DISCONNECTED":    1,
-		"REASON_NODE_SILENT":          2,
-		"REASON_NODE_LEAVING":         3,
-		"REASON_NODE_GONE":            4,
-		"REASON_DUPLICATE_NODE_ID":    5,
-		"REASON_GROUP_DISCONNECTED":   6,
-		"REASON_GROUP_SILENT":         7,
-		"REASON_GROUP_CASE_MISMATCH":  8,
-		"REASON_ENDPOINT_MISSING":     9,
-		"REASON_ENDPOINT_MALFORMED":   10,
-		"REASON_ENDPOINT_SHARED":      11,
-		"REASON_ENDPOINT_LOCAL":       12,
-		"REASON_NOT_IN_TOPOLOGY":      13,
-		"REASON_TEMPLATE_FAILED":      14,
-		"REASON_LINK_PENDING":         15,
-		"REASON_LINK_UNCLAIMED":       16,
-		"REASON_LINK_FAILED":          17,
-		"REASON_LINK_DISPUTED":        18,
-		"REASON_NAME_NOT_ANNOUNCED":   19,
-		"REASON_NO_PATH":              20,
-		"REASON_ROUTE_PENDING":        21,
-		"REASON_ROUTE_FAILED":         22,
-		"REASON_REMOVAL_PENDING":      23,
-		"REASON_LIMIT_REACHED":        24,
-		"REASON_REPLICA_NOTE":         25,
-		"REASON_REPLICA_UNREACHABLE":  26,
-		"REASON_REPLICA_CORRUPT":      27,
-		"REASON_REPLICA_STOPPING":     28,
-		"REASON_REPLICA_DISK_FAILED":  29,
-		"REASON_REPLICA_UNHEALTHY":    30,
-		"REASON_LINK_END_GONE":        31,
-		"REASON_PATH_TOO_LONG":        32,
-		"REASON_ROUTE_STALE":          33,
-		"REASON_NODE_HUNG":            34,
-		"REASON_NAME_REFUSED":         35,
-		"REASON_NAME_NOT_EXPORTED":    36,
-		"REASON_RULES_UNPROTECTED":    37,
-		"REASON_NODE_DRAINED":         38,
-		"REASON_LINK_UNSTABLE":        39,
-		"REASON_SIBLING_ROUTES":       45,
-		"REASON_NODE_REFUSED":         60,
-		"REASON_NODE_HELD_BACK":       61,
-		"REASON_CREDENTIALS_OUTDATED": 62,
-		"REASON_OLD_SECRET":           63,
-		"REASON_SERVICE_LOST":         64,
-		"REASON_PEER_MISSING":         65,
-		"REASON_HOSTS_OVERLAP":        66,
-		"REASON_CALLER_CERTIFICATE":   67,
-		"REASON_NODE_ASIDE":           78,
-		"REASON_SIDECAR_CANNOT_WRITE": 68,
+		"REASON_UNSPECIFIED":             0,
+		"REASON_NODE_DISCONNECTED":       1,
+		"REASON_NODE_SILENT":             2,
+		"REASON_NODE_LEAVING":            3,
+		"REASON_NODE_GONE":               4,
+		"REASON_DUPLICATE_NODE_ID":       5,
+		"REASON_GROUP_DISCONNECTED":      6,
+		"REASON_GROUP_SILENT":            7,
+		"REASON_GROUP_CASE_MISMATCH":     8,
+		"REASON_ENDPOINT_MISSING":        9,
+		"REASON_ENDPOINT_MALFORMED":      10,
+		"REASON_ENDPOINT_SHARED":         11,
+		"REASON_ENDPOINT_LOCAL":          12,
+		"REASON_NOT_IN_TOPOLOGY":         13,
+		"REASON_TEMPLATE_FAILED":         14,
+		"REASON_LINK_PENDING":            15,
+		"REASON_LINK_UNCLAIMED":          16,
+		"REASON_LINK_FAILED":             17,
+		"REASON_LINK_DISPUTED":           18,
+		"REASON_NAME_NOT_ANNOUNCED":      19,
+		"REASON_NO_PATH":                 20,
+		"REASON_ROUTE_PENDING":           21,
+		"REASON_ROUTE_FAILED":            22,
+		"REASON_REMOVAL_PENDING":         23,
+		"REASON_LIMIT_REACHED":           24,
+		"REASON_REPLICA_NOTE":            25,
+		"REASON_REPLICA_UNREACHABLE":     26,
+		"REASON_REPLICA_CORRUPT":         27,
+		"REASON_REPLICA_STOPPING":        28,
+		"REASON_REPLICA_DISK_FAILED":     29,
+		"REASON_REPLICA_UNHEALTHY":       30,
+		"REASON_LINK_END_GONE":           31,
+		"REASON_PATH_TOO_LONG":           32,
+		"REASON_ROUTE_STALE":             33,
+		"REASON_NODE_HUNG":               34,
+		"REASON_NAME_REFUSED":            35,
+		"REASON_NAME_NOT_EXPORTED":       36,
+		"REASON_RULES_UNPROTECTED":       37,
+		"REASON_NODE_DRAINED":            38,
+		"REASON_LINK_UNSTABLE":           39,
+		"REASON_SIBLING_ROUTES":          45,
+		"REASON_NODE_REFUSED":            60,
+		"REASON_NODE_HELD_BACK":          61,
+		"REASON_CREDENTIALS_OUTDATED":    62,
+		"REASON_OLD_SECRET":              63,
+		"REASON_SERVICE_LOST":            64,
+		"REASON_PEER_MISSING":            65,
+		"REASON_HOSTS_OVERLAP":           66,
+		"REASON_CALLER_CERTIFICATE":      67,
+		"REASON_NODE_ASIDE":              78,
+		"REASON_SIDECAR_CANNOT_WRITE":    68,
+		"REASON_SINGLE_POINT_OF_FAILURE": 69,
 	}
 )
 
@@ -1140,7 +1143,8 @@ func (x *Summary) GetImpact() Impact {
 
 type ConvergenceRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The causes have all their findings, up to 1.5 MiB together.
+	// The causes have all their findings, up to 1.5 MiB together. Otherwise a hub that is down and
+	// has a way around it stands for the findings about its nodes and links.
 	Verbose bool `protobuf:"varint,1,opt,name=verbose,proto3" json:"verbose,omitempty"`
 	// The causes leave out what concerns only other groups. The rest of the answer is
 	// about the whole fleet.
@@ -1231,9 +1235,12 @@ type ConvergenceResponse struct {
 	// Only routes and removals are pending, and none is overdue. Absent: false.
 	Busy *bool `protobuf:"varint,32,opt,name=busy,proto3,oneof" json:"busy,omitempty"`
 	// What a caller who waits sends with its next request. Absent: 0.
-	WaitIndex     *uint64 `protobuf:"varint,33,opt,name=wait_index,json=waitIndex,proto3,oneof" json:"wait_index,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	WaitIndex *uint64 `protobuf:"varint,33,opt,name=wait_index,json=waitIndex,proto3,oneof" json:"wait_index,omitempty"`
+	// The nodes whose loss would separate other groups. They are no fault, so they are neither among
+	// the causes nor among the warnings. Absent: there is none, or an older version answers.
+	SinglePointsOfFailure *Cause `protobuf:"bytes,34,opt,name=single_points_of_failure,json=singlePointsOfFailure,proto3,oneof" json:"single_points_of_failure,omitempty"`
+	unknownFields         protoimpl.UnknownFields
+	sizeCache             protoimpl.SizeCache
 }
 
 func (x *ConvergenceResponse) Reset() {
@@ -1383,6 +1390,13 @@ func (x *ConvergenceResponse) GetWaitIndex() uint64 {
 		return *x.WaitIndex
 	}
 	return 0
+}
+
+func (x *ConvergenceResponse) GetSinglePointsOfFailure() *Cause {
+	if x != nil {
+		return x.SinglePointsOfFailure
+	}
+	return nil
 }
 
 type ApplyFleetConfigRequest struct {
@@ -3649,7 +3663,7 @@ const file_proto_slimcp_v1_cluster_proto_rawDesc = "" +
 	"\averbose\x18\x01 \x01(\bR\averbose\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\tR\x05group\x12\x1d\n" +
 	"\n" +
-	"wait_index\x18\x03 \x01(\x04R\twaitIndex\"\x88\x05\n" +
+	"wait_index\x18\x03 \x01(\x04R\twaitIndex\"\xf5\x05\n" +
 	"\x13ConvergenceResponse\x12\x1c\n" +
 	"\tconverged\x18\x01 \x01(\bR\tconverged\x12\x14\n" +
 	"\x05lines\x18\x02 \x03(\tR\x05lines\x12\x14\n" +
@@ -3670,13 +3684,15 @@ const file_proto_slimcp_v1_cluster_proto_rawDesc = "" +
 	"held_nodes\x18\x1e \x01(\x04H\x02R\theldNodes\x88\x01\x01\x12\x17\n" +
 	"\x04busy\x18  \x01(\bH\x03R\x04busy\x88\x01\x01\x12\"\n" +
 	"\n" +
-	"wait_index\x18! \x01(\x04H\x04R\twaitIndex\x88\x01\x01B\x10\n" +
+	"wait_index\x18! \x01(\x04H\x04R\twaitIndex\x88\x01\x01\x12N\n" +
+	"\x18single_points_of_failure\x18\" \x01(\v2\x10.slimcp.v1.CauseH\x05R\x15singlePointsOfFailure\x88\x01\x01B\x10\n" +
 	"\x0e_waiting_pairsB\n" +
 	"\n" +
 	"\b_summaryB\r\n" +
 	"\v_held_nodesB\a\n" +
 	"\x05_busyB\r\n" +
-	"\v_wait_index\"z\n" +
+	"\v_wait_indexB\x1b\n" +
+	"\x19_single_points_of_failure\"z\n" +
 	"\x17ApplyFleetConfigRequest\x12.\n" +
 	"\x06config\x18\x01 \x01(\v2\x16.slimcp.v1.FleetConfigR\x06config\x12\x14\n" +
 	"\x05force\x18\x02 \x01(\bR\x05force\x12\x19\n" +
@@ -3835,8 +3851,7 @@ const file_proto_slimcp_v1_cluster_proto_rawDesc = "" +
 	"\x04info\x18\x01 \x01(\v2\x17.slimcp.v1.SnapshotInfoR\x04info\"\x14\n" +
 	"\x12ListChangesRequest\"H\n" +
 	"\x13ListChangesResponse\x121\n" +
-	"\achanges\x18\x01 \x03(\v2\x17.slimcp.v1.ChangeRecordR\achanges*\xec\n" +
-	"\n" +
+	"\achanges\x18\x01 \x03(\v2\x17.slimcp.v1.ChangeRecordR\achanges*\x90\v\n" +
 	"\x06Reason\x12\x16\n" +
 	"\x12REASON_UNSPECIFIED\x10\x00\x12\x1c\n" +
 	"\x18REASON_NODE_DISCONNECTED\x10\x01\x12\x16\n" +
@@ -3889,7 +3904,8 @@ const file_proto_slimcp_v1_cluster_proto_rawDesc = "" +
 	"\x14REASON_HOSTS_OVERLAP\x10B\x12\x1d\n" +
 	"\x19REASON_CALLER_CERTIFICATE\x10C\x12\x15\n" +
 	"\x11REASON_NODE_ASIDE\x10N\x12\x1f\n" +
-	"\x1bREASON_SIDECAR_CANNOT_WRITE\x10D*\x9c\x01\n" +
+	"\x1bREASON_SIDECAR_CANNOT_WRITE\x10D\x12\"\n" +
+	"\x1eREASON_SINGLE_POINT_OF_FAILURE\x10E*\x9c\x01\n" +
 	"\vSubjectKind\x12\x16\n" +
 	"\x12SUBJECT_KIND_FLEET\x10\x00\x12\x16\n" +
 	"\x12SUBJECT_KIND_GROUP\x10\x01\x12\x15\n" +
@@ -4024,66 +4040,67 @@ var file_proto_slimcp_v1_cluster_proto_depIdxs = []int32{
 	2,  // 16: slimcp.v1.Summary.impact:type_name -> slimcp.v1.Impact
 	10, // 17: slimcp.v1.ConvergenceResponse.causes:type_name -> slimcp.v1.Cause
 	13, // 18: slimcp.v1.ConvergenceResponse.summary:type_name -> slimcp.v1.Summary
-	55, // 19: slimcp.v1.ApplyFleetConfigRequest.config:type_name -> slimcp.v1.FleetConfig
-	18, // 20: slimcp.v1.ApplyFleetConfigResponse.keys:type_name -> slimcp.v1.KeyChange
-	55, // 21: slimcp.v1.GetFleetConfigResponse.config:type_name -> slimcp.v1.FleetConfig
-	56, // 22: slimcp.v1.GetFleetConfigResponse.command_segments:type_name -> slimcp.v1.Segment
-	55, // 23: slimcp.v1.PreviewFleetConfigRequest.config:type_name -> slimcp.v1.FleetConfig
-	18, // 24: slimcp.v1.PreviewFleetConfigResponse.keys:type_name -> slimcp.v1.KeyChange
-	25, // 25: slimcp.v1.ClusterStatusResponse.replicas:type_name -> slimcp.v1.ReplicaStatus
-	3,  // 26: slimcp.v1.ReplicaStatus.role:type_name -> slimcp.v1.ReplicaRole
-	57, // 27: slimcp.v1.ReplicaStatus.ports:type_name -> slimcp.v1.PortCounters
-	0,  // 28: slimcp.v1.ReplicaStatus.reason:type_name -> slimcp.v1.Reason
-	26, // 29: slimcp.v1.ReplicaStatus.encryption_keys:type_name -> slimcp.v1.EncryptionKeyIDs
-	3,  // 30: slimcp.v1.JoinProgress.role:type_name -> slimcp.v1.ReplicaRole
-	46, // 31: slimcp.v1.SnapshotInfo.records:type_name -> slimcp.v1.SnapshotRecords
-	45, // 32: slimcp.v1.SaveSnapshotResponse.info:type_name -> slimcp.v1.SnapshotInfo
-	50, // 33: slimcp.v1.RestoreSnapshotRequest.options:type_name -> slimcp.v1.RestoreOptions
-	45, // 34: slimcp.v1.RestoreSnapshotResponse.info:type_name -> slimcp.v1.SnapshotInfo
-	58, // 35: slimcp.v1.ListChangesResponse.changes:type_name -> slimcp.v1.ChangeRecord
-	4,  // 36: slimcp.v1.ClusterService.ExplainLink:input_type -> slimcp.v1.ExplainLinkRequest
-	5,  // 37: slimcp.v1.ClusterService.ExplainRoute:input_type -> slimcp.v1.ExplainRouteRequest
-	14, // 38: slimcp.v1.ClusterService.Convergence:input_type -> slimcp.v1.ConvergenceRequest
-	16, // 39: slimcp.v1.ClusterService.ApplyFleetConfig:input_type -> slimcp.v1.ApplyFleetConfigRequest
-	21, // 40: slimcp.v1.ClusterService.PreviewFleetConfig:input_type -> slimcp.v1.PreviewFleetConfigRequest
-	19, // 41: slimcp.v1.ClusterService.GetFleetConfig:input_type -> slimcp.v1.GetFleetConfigRequest
-	23, // 42: slimcp.v1.ClusterService.ClusterStatus:input_type -> slimcp.v1.ClusterStatusRequest
-	27, // 43: slimcp.v1.ClusterService.Init:input_type -> slimcp.v1.InitRequest
-	29, // 44: slimcp.v1.ClusterService.Join:input_type -> slimcp.v1.JoinClusterRequest
-	31, // 45: slimcp.v1.ClusterService.Leave:input_type -> slimcp.v1.LeaveRequest
-	33, // 46: slimcp.v1.ClusterService.RemoveReplica:input_type -> slimcp.v1.RemoveReplicaRequest
-	35, // 47: slimcp.v1.ClusterService.AllowReplica:input_type -> slimcp.v1.AllowReplicaRequest
-	37, // 48: slimcp.v1.ClusterService.PromoteReplica:input_type -> slimcp.v1.PromoteReplicaRequest
-	39, // 49: slimcp.v1.ClusterService.DemoteReplica:input_type -> slimcp.v1.DemoteReplicaRequest
-	41, // 50: slimcp.v1.ClusterService.TransferLeadership:input_type -> slimcp.v1.TransferLeadershipRequest
-	43, // 51: slimcp.v1.ClusterService.FinalizeUpgrade:input_type -> slimcp.v1.FinalizeUpgradeRequest
-	52, // 52: slimcp.v1.ClusterService.ListChanges:input_type -> slimcp.v1.ListChangesRequest
-	47, // 53: slimcp.v1.ClusterService.SaveSnapshot:input_type -> slimcp.v1.SaveSnapshotRequest
-	49, // 54: slimcp.v1.ClusterService.RestoreSnapshot:input_type -> slimcp.v1.RestoreSnapshotRequest
-	7,  // 55: slimcp.v1.ClusterService.ExplainLink:output_type -> slimcp.v1.Explanation
-	7,  // 56: slimcp.v1.ClusterService.ExplainRoute:output_type -> slimcp.v1.Explanation
-	15, // 57: slimcp.v1.ClusterService.Convergence:output_type -> slimcp.v1.ConvergenceResponse
-	17, // 58: slimcp.v1.ClusterService.ApplyFleetConfig:output_type -> slimcp.v1.ApplyFleetConfigResponse
-	22, // 59: slimcp.v1.ClusterService.PreviewFleetConfig:output_type -> slimcp.v1.PreviewFleetConfigResponse
-	20, // 60: slimcp.v1.ClusterService.GetFleetConfig:output_type -> slimcp.v1.GetFleetConfigResponse
-	24, // 61: slimcp.v1.ClusterService.ClusterStatus:output_type -> slimcp.v1.ClusterStatusResponse
-	28, // 62: slimcp.v1.ClusterService.Init:output_type -> slimcp.v1.InitResponse
-	30, // 63: slimcp.v1.ClusterService.Join:output_type -> slimcp.v1.JoinProgress
-	32, // 64: slimcp.v1.ClusterService.Leave:output_type -> slimcp.v1.LeaveResponse
-	34, // 65: slimcp.v1.ClusterService.RemoveReplica:output_type -> slimcp.v1.RemoveReplicaResponse
-	36, // 66: slimcp.v1.ClusterService.AllowReplica:output_type -> slimcp.v1.AllowReplicaResponse
-	38, // 67: slimcp.v1.ClusterService.PromoteReplica:output_type -> slimcp.v1.PromoteReplicaResponse
-	40, // 68: slimcp.v1.ClusterService.DemoteReplica:output_type -> slimcp.v1.DemoteReplicaResponse
-	42, // 69: slimcp.v1.ClusterService.TransferLeadership:output_type -> slimcp.v1.TransferLeadershipResponse
-	44, // 70: slimcp.v1.ClusterService.FinalizeUpgrade:output_type -> slimcp.v1.FinalizeUpgradeResponse
-	53, // 71: slimcp.v1.ClusterService.ListChanges:output_type -> slimcp.v1.ListChangesResponse
-	48, // 72: slimcp.v1.ClusterService.SaveSnapshot:output_type -> slimcp.v1.SaveSnapshotResponse
-	51, // 73: slimcp.v1.ClusterService.RestoreSnapshot:output_type -> slimcp.v1.RestoreSnapshotResponse
-	55, // [55:74] is the sub-list for method output_type
-	36, // [36:55] is the sub-list for method input_type
-	36, // [36:36] is the sub-list for extension type_name
-	36, // [36:36] is the sub-list for extension extendee
-	0,  // [0:36] is the sub-list for field type_name
+	10, // 19: slimcp.v1.ConvergenceResponse.single_points_of_failure:type_name -> slimcp.v1.Cause
+	55, // 20: slimcp.v1.ApplyFleetConfigRequest.config:type_name -> slimcp.v1.FleetConfig
+	18, // 21: slimcp.v1.ApplyFleetConfigResponse.keys:type_name -> slimcp.v1.KeyChange
+	55, // 22: slimcp.v1.GetFleetConfigResponse.config:type_name -> slimcp.v1.FleetConfig
+	56, // 23: slimcp.v1.GetFleetConfigResponse.command_segments:type_name -> slimcp.v1.Segment
+	55, // 24: slimcp.v1.PreviewFleetConfigRequest.config:type_name -> slimcp.v1.FleetConfig
+	18, // 25: slimcp.v1.PreviewFleetConfigResponse.keys:type_name -> slimcp.v1.KeyChange
+	25, // 26: slimcp.v1.ClusterStatusResponse.replicas:type_name -> slimcp.v1.ReplicaStatus
+	3,  // 27: slimcp.v1.ReplicaStatus.role:type_name -> slimcp.v1.ReplicaRole
+	57, // 28: slimcp.v1.ReplicaStatus.ports:type_name -> slimcp.v1.PortCounters
+	0,  // 29: slimcp.v1.ReplicaStatus.reason:type_name -> slimcp.v1.Reason
+	26, // 30: slimcp.v1.ReplicaStatus.encryption_keys:type_name -> slimcp.v1.EncryptionKeyIDs
+	3,  // 31: slimcp.v1.JoinProgress.role:type_name -> slimcp.v1.ReplicaRole
+	46, // 32: slimcp.v1.SnapshotInfo.records:type_name -> slimcp.v1.SnapshotRecords
+	45, // 33: slimcp.v1.SaveSnapshotResponse.info:type_name -> slimcp.v1.SnapshotInfo
+	50, // 34: slimcp.v1.RestoreSnapshotRequest.options:type_name -> slimcp.v1.RestoreOptions
+	45, // 35: slimcp.v1.RestoreSnapshotResponse.info:type_name -> slimcp.v1.SnapshotInfo
+	58, // 36: slimcp.v1.ListChangesResponse.changes:type_name -> slimcp.v1.ChangeRecord
+	4,  // 37: slimcp.v1.ClusterService.ExplainLink:input_type -> slimcp.v1.ExplainLinkRequest
+	5,  // 38: slimcp.v1.ClusterService.ExplainRoute:input_type -> slimcp.v1.ExplainRouteRequest
+	14, // 39: slimcp.v1.ClusterService.Convergence:input_type -> slimcp.v1.ConvergenceRequest
+	16, // 40: slimcp.v1.ClusterService.ApplyFleetConfig:input_type -> slimcp.v1.ApplyFleetConfigRequest
+	21, // 41: slimcp.v1.ClusterService.PreviewFleetConfig:input_type -> slimcp.v1.PreviewFleetConfigRequest
+	19, // 42: slimcp.v1.ClusterService.GetFleetConfig:input_type -> slimcp.v1.GetFleetConfigRequest
+	23, // 43: slimcp.v1.ClusterService.ClusterStatus:input_type -> slimcp.v1.ClusterStatusRequest
+	27, // 44: slimcp.v1.ClusterService.Init:input_type -> slimcp.v1.InitRequest
+	29, // 45: slimcp.v1.ClusterService.Join:input_type -> slimcp.v1.JoinClusterRequest
+	31, // 46: slimcp.v1.ClusterService.Leave:input_type -> slimcp.v1.LeaveRequest
+	33, // 47: slimcp.v1.ClusterService.RemoveReplica:input_type -> slimcp.v1.RemoveReplicaRequest
+	35, // 48: slimcp.v1.ClusterService.AllowReplica:input_type -> slimcp.v1.AllowReplicaRequest
+	37, // 49: slimcp.v1.ClusterService.PromoteReplica:input_type -> slimcp.v1.PromoteReplicaRequest
+	39, // 50: slimcp.v1.ClusterService.DemoteReplica:input_type -> slimcp.v1.DemoteReplicaRequest
+	41, // 51: slimcp.v1.ClusterService.TransferLeadership:input_type -> slimcp.v1.TransferLeadershipRequest
+	43, // 52: slimcp.v1.ClusterService.FinalizeUpgrade:input_type -> slimcp.v1.FinalizeUpgradeRequest
+	52, // 53: slimcp.v1.ClusterService.ListChanges:input_type -> slimcp.v1.ListChangesRequest
+	47, // 54: slimcp.v1.ClusterService.SaveSnapshot:input_type -> slimcp.v1.SaveSnapshotRequest
+	49, // 55: slimcp.v1.ClusterService.RestoreSnapshot:input_type -> slimcp.v1.RestoreSnapshotRequest
+	7,  // 56: slimcp.v1.ClusterService.ExplainLink:output_type -> slimcp.v1.Explanation
+	7,  // 57: slimcp.v1.ClusterService.ExplainRoute:output_type -> slimcp.v1.Explanation
+	15, // 58: slimcp.v1.ClusterService.Convergence:output_type -> slimcp.v1.ConvergenceResponse
+	17, // 59: slimcp.v1.ClusterService.ApplyFleetConfig:output_type -> slimcp.v1.ApplyFleetConfigResponse
+	22, // 60: slimcp.v1.ClusterService.PreviewFleetConfig:output_type -> slimcp.v1.PreviewFleetConfigResponse
+	20, // 61: slimcp.v1.ClusterService.GetFleetConfig:output_type -> slimcp.v1.GetFleetConfigResponse
+	24, // 62: slimcp.v1.ClusterService.ClusterStatus:output_type -> slimcp.v1.ClusterStatusResponse
+	28, // 63: slimcp.v1.ClusterService.Init:output_type -> slimcp.v1.InitResponse
+	30, // 64: slimcp.v1.ClusterService.Join:output_type -> slimcp.v1.JoinProgress
+	32, // 65: slimcp.v1.ClusterService.Leave:output_type -> slimcp.v1.LeaveResponse
+	34, // 66: slimcp.v1.ClusterService.RemoveReplica:output_type -> slimcp.v1.RemoveReplicaResponse
+	36, // 67: slimcp.v1.ClusterService.AllowReplica:output_type -> slimcp.v1.AllowReplicaResponse
+	38, // 68: slimcp.v1.ClusterService.PromoteReplica:output_type -> slimcp.v1.PromoteReplicaResponse
+	40, // 69: slimcp.v1.ClusterService.DemoteReplica:output_type -> slimcp.v1.DemoteReplicaResponse
+	42, // 70: slimcp.v1.ClusterService.TransferLeadership:output_type -> slimcp.v1.TransferLeadershipResponse
+	44, // 71: slimcp.v1.ClusterService.FinalizeUpgrade:output_type -> slimcp.v1.FinalizeUpgradeResponse
+	53, // 72: slimcp.v1.ClusterService.ListChanges:output_type -> slimcp.v1.ListChangesResponse
+	48, // 73: slimcp.v1.ClusterService.SaveSnapshot:output_type -> slimcp.v1.SaveSnapshotResponse
+	51, // 74: slimcp.v1.ClusterService.RestoreSnapshot:output_type -> slimcp.v1.RestoreSnapshotResponse
+	56, // [56:75] is the sub-list for method output_type
+	37, // [37:56] is the sub-list for method input_type
+	37, // [37:37] is the sub-list for extension type_name
+	37, // [37:37] is the sub-list for extension extendee
+	0,  // [0:37] is the sub-list for field type_name
 }
 
 func init() { file_proto_slimcp_v1_cluster_proto_init() }

@@ -225,7 +225,7 @@ func (d *linkDriver) hasSuperfluous(view *fsm.View) bool {
 func (d *linkDriver) sendLinks(view *fsm.View, plan linkPlan) slot.Next {
 	command := &controllerpb.ConfigurationCommand{ConnectionsToDelete: plan.deletes}
 	for _, link := range plan.creates {
-		config := push.ClientConfig(link, push.Enforced(view, link))
+		config := push.ClientConfig(link, boundedSettings(view, link))
 		command.ConnectionsToCreate = append(command.ConnectionsToCreate, push.Connection(link, config))
 	}
 	if len(plan.deletes) > 0 {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/fsm"
 	"github.com/slim-cp/slim-cp/internal/dialfailure"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/reconciler/internal/linkstate"
 	"github.com/slim-cp/slim-cp/southbound/push"
 )
@@ -21,6 +22,8 @@ const (
 	signOfLifeWait = 15 * time.Second
 	// redialPause is the wait before a dial that is held back is looked at again.
 	redialPause = 100 * time.Millisecond
+	// longRedialEvery is after how many counted failures redials are long again, if that has proved useless.
+	longRedialEvery = 16
 	// slowDialLasts is how long a real dial after a slow test can take: three attempts of 8 s, and their pauses.
 	slowDialLasts = 25 * time.Second
 )
@@ -49,6 +52,22 @@ func (d *linkDriver) selectDials(view *fsm.View, due []*fsm.Link, a *linkEffects
 func (d *routeDriver) hasWork() bool {
 	_, all := d.batch.Marked()
 	return d.batch.IsOpen() || all || d.batch.Waiting() && !d.churn.awaitsBeat
+}
+
+// boundedSettings returns those of a test, or of the dial in an increment.
+func boundedSettings(view *fsm.View, link *fsm.Link) *slimcppb.EnforcedConnection {
+	if waitsInVain(link) {
+		return push.ShortRedial(push.Enforced(view, link))
+	}
+	return push.Enforced(view, link)
+}
+
+// waitsInVain reports whether the node's sidecar has waited for the endpoint as long as a redial would, and
+// got no connection. A long redial would then only hold back the node's routes, and its dial to another hub.
+// Some redials are long all the same, since the node's own way may be another.
+func waitsInVain(link *fsm.Link) bool {
+	kind := dialfailure.In(link.StatusMessage)
+	return (kind == dialfailure.Silent || kind == dialfailure.ProxyFails) && link.Failures%longRedialEvery != 0
 }
 
 // redialTimes returns when a dial has failed, and when the next is due. The record has the full back-off,

@@ -59,7 +59,7 @@ func (d *linkDriver) dialUnbounded(view *fsm.View, link *fsm.Link) slot.Next {
 
 // testDial has the node try a link's endpoint, with both versions of TLS if need be.
 func (d *linkDriver) testDial(view *fsm.View, link *fsm.Link, handle func(*controllerpb.ConnectionAck) slot.Next) slot.Next {
-	enforced, began := push.Enforced(view, link), time.Now()
+	enforced, began := boundedSettings(view, link), time.Now()
 	return d.sendTest(link, push.TestDial(link, enforced), func(ack *controllerpb.ConnectionAck) slot.Next {
 		if second := push.SecondTestDial(link, enforced, time.Since(began)); second != nil && push.TestFailed(ack) {
 			return d.sendTest(link, second, handle)

@@ -45,12 +45,6 @@ var advice = map[Kind]string{
 	NodeAlone:      "compare the proxy variables of the two",
 }
 
-// NodeWord is a node's word for every failure of TCP or TLS.
-const NodeWord = "configuration error"
-
-// Unreachable reports whether a node's answer to a dial says that TCP or TLS has failed.
-func Unreachable(answer string) bool { return strings.Contains(answer, NodeWord) }
-
 // Message returns the message of a link, with the node's own words. Lists, events and the log show
 // nothing else, so it has a short remedy too.
 func (k Kind) Message(nodeError string) string {

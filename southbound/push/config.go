@@ -11,7 +11,6 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/internal/dialfailure"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
@@ -27,8 +26,6 @@ const (
 	// redialTimeout bounds the later ones. It outlasts a lookup that first waits 5 s for a dead name
 	// server, and ends before the node counts as silent (protocol C9).
 	redialTimeout = 8 * time.Second
-	// longRedialEvery is after how many counted failures redials get that time again, if it has proved useless.
-	longRedialEvery = 16
 	// requestTimeout bounds the wait for the first answer on a new connection: the
 	// kernel of a process that hangs takes connections on. It does not end the
 	// stream that the answer begins.
@@ -123,18 +120,10 @@ func dialTimeout(link *fsm.Link, enforced *slimcppb.EnforcedConnection) time.Dur
 	switch {
 	case enforced.GetTimeoutMs() > 0:
 		return milliseconds(uint64(enforced.GetTimeoutMs()))
-	case link.Failures > 0 && !waitsInVain(link):
+	case link.Failures > 0:
 		return redialTimeout
 	}
 	return connectTimeout
-}
-
-// waitsInVain reports whether the node's sidecar has waited for the endpoint as long as a redial would, and
-// got no answer. A long redial would then only hold back the node's routes, and its dial to another hub.
-// Some redials are long all the same, since the node's own way may be another.
-func waitsInVain(link *fsm.Link) bool {
-	kind := dialfailure.In(link.StatusMessage)
-	return (kind == dialfailure.Silent || kind == dialfailure.ProxyFails) && link.Failures%longRedialEvery != 0
 }
 
 // TestWasSlow reports whether a test dial has taken so long that the node's own timeout, which is 2 s in the
@@ -143,12 +132,22 @@ func TestWasSlow(took time.Duration) bool { return took > connectTimeout/2 }
 
 // AfterSlowTest returns the settings for the real dial that follows such a test. It gets the time of a redial.
 func AfterSlowTest(enforced *slimcppb.EnforcedConnection) *slimcppb.EnforcedConnection {
-	patient := &slimcppb.EnforcedConnection{}
-	proto.Merge(patient, enforced)
-	if patient.GetTimeoutMs() == 0 {
-		patient.TimeoutMs = new(uint32(redialTimeout.Milliseconds()))
+	return withTimeout(enforced, redialTimeout)
+}
+
+// ShortRedial returns the settings for a redial that gets only the time of a first dial.
+func ShortRedial(enforced *slimcppb.EnforcedConnection) *slimcppb.EnforcedConnection {
+	return withTimeout(enforced, connectTimeout)
+}
+
+// withTimeout leaves a timeout that an operator has set.
+func withTimeout(enforced *slimcppb.EnforcedConnection, timeout time.Duration) *slimcppb.EnforcedConnection {
+	changed := &slimcppb.EnforcedConnection{}
+	proto.Merge(changed, enforced)
+	if changed.GetTimeoutMs() == 0 {
+		changed.TimeoutMs = new(uint32(timeout.Milliseconds()))
 	}
-	return patient
+	return changed
 }
 
 // TestDial renders a dial that only finds out whether a link's endpoint answers (protocol C7).
@@ -177,16 +176,19 @@ func testDial(link *fsm.Link, enforced *slimcppb.EnforcedConnection, tlsVersion 
 	return &controllerpb.Connection{LinkId: config.LinkID, ConfigData: marshal(config)}
 }
 
+// unreachable is a node's word for every failure of TCP or TLS.
+const unreachable = "configuration error"
+
 // TestFailed reports whether a node's answer to a test dial says that TCP or TLS failed. An
 // answer in unknown words is no failure, so that a new release of the nodes still gets its links.
 func TestFailed(ack *controllerpb.ConnectionAck) bool {
-	return dialfailure.Unreachable(ack.GetErrorMsg())
+	return strings.Contains(ack.GetErrorMsg(), unreachable)
 }
 
 // DialError is a node's answer to a dial, for people.
 func DialError(link *fsm.Link, ack *controllerpb.ConnectionAck) string {
-	return strings.Replace(ack.GetErrorMsg(), dialfailure.NodeWord,
-		`unreachable, or TLS failed (the node's "`+dialfailure.NodeWord+`"): check the external_endpoint of node `+link.EndpointNode, 1)
+	return strings.Replace(ack.GetErrorMsg(), unreachable,
+		`unreachable, or TLS failed (the node's "`+unreachable+`"): check the external_endpoint of node `+link.EndpointNode, 1)
 }
 
 // IsOurs reports whether this cluster had a connection made, as a link or by a test dial that

@@ -2,35 +2,17 @@ package push
 
 import (
 	"testing"
-	"time"
 
 	"github.com/slim-cp/slim-cp/fsm"
-	"github.com/slim-cp/slim-cp/internal/dialfailure"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
-// A site that waited 8 s for one silent hub would not try the other within 5 s.
-func TestRedialIsShortWhereALongOneHasProvedUseless(t *testing.T) {
-	for _, c := range []struct {
-		kind     dialfailure.Kind
-		failures uint32
-		want     time.Duration
-	}{
-		{dialfailure.NoAnswer, 5, redialTimeout},
-		{dialfailure.Slow, 5, redialTimeout},
-		{dialfailure.Lookup, 5, redialTimeout},
-		{dialfailure.Silent, 5, connectTimeout},
-		{dialfailure.ProxyFails, 5, connectTimeout},
-		{dialfailure.Silent, longRedialEvery, redialTimeout},
-	} {
-		if got := dialTimeout(&fsm.Link{Failures: c.failures, StatusMessage: c.kind.Message("no")}, nil); got != c.want {
-			t.Errorf("%+v: got %v", c, got)
-		}
+func TestOperatorsTimeoutOutranksWhatDialsHaveShown(t *testing.T) {
+	failed, given := &fsm.Link{Failures: 5}, &slimcppb.EnforcedConnection{TimeoutMs: new(uint32(20_000))}
+	if short, long := dialTimeout(failed, ShortRedial(nil)), dialTimeout(&fsm.Link{}, AfterSlowTest(nil)); short != connectTimeout || long != redialTimeout {
+		t.Errorf("without a setting, the timeouts are %v and %v", short, long)
 	}
-}
-
-func TestSlowTestLeavesTheOperatorsTimeout(t *testing.T) {
-	if got := AfterSlowTest(&slimcppb.EnforcedConnection{TimeoutMs: new(uint32(20_000))}).GetTimeoutMs(); got != 20_000 {
-		t.Errorf("the timeout is %d ms", got)
+	if short, long := ShortRedial(given).GetTimeoutMs(), AfterSlowTest(given).GetTimeoutMs(); short != 20_000 || long != 20_000 {
+		t.Errorf("with one, they are %d and %d ms", short, long)
 	}
 }

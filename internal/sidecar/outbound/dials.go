@@ -11,8 +11,8 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
-	"github.com/slim-cp/slim-cp/internal/dialfailure"
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
+	"github.com/slim-cp/slim-cp/southbound/push"
 )
 
 const (
@@ -143,7 +143,7 @@ func (d *Dials) Answered(ack *controllerpb.ConfigurationCommandAck) {
 	for _, status := range ack.GetConnectionsStatus() {
 		switch dialled := d.links[status.GetLinkId()]; {
 		case dialled == nil || !dialled.bounded:
-		case !dialfailure.Unreachable(status.GetErrorMsg()):
+		case !push.TestFailed(status):
 			dialled.trouble = nil
 		case dialled.trouble == nil:
 			dialled.trouble = &trouble{}

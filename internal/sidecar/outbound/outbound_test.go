@@ -24,7 +24,7 @@ import (
 
 const (
 	hub, password = "hub.test:443", "s3cret"
-	unreachable   = "Connection failed: " + dialfailure.NodeWord
+	unreachable   = "Connection failed: configuration error"
 	patience      = 10 * time.Second
 )
 

@@ -129,16 +129,18 @@ interop-followers: venv venv2 ## the scenarios of one replica again on followers
 a2a: venv $(venv_a2a)/.installed ## the example of docs/applications.md: slima2a across two sites
 	go test -count=1 -timeout 10m -tags interop -v -run '^TestA2AExample$$' ./test/interop -args -a2a -releases 3
 
-drills: venv ## what faults cost the messages between real nodes; as root: DRILLS="-drills.rows 2,5 -drills.runs 3"
-	$(call with_tools,drills) go test -count=1 -timeout 90m -tags drills -v -skip '^Test(Nemesis|Traffic)' ./test/drills -args $(DRILLS)
+not_drills = Nemesis|Traffic
+drills: venv ## what faults and patch day cost the messages between real nodes; as root: DRILLS="-drills.rows 2,5 -drills.runs 3"
+	$(call with_tools,drills) go test -count=1 -timeout 90m -tags drills -v -skip '^Test($(not_drills))' ./test/drills -args $(DRILLS)
 
 drills-ci: DRILLS = -drills.rows 1-acceptor-stopped/tls/unbounded,2-dialler-power/tls/default,4-link-blocked/tls/unbounded,6-transit-power/plain/default,9-link-moves/plain/default,held-leader-killed/tls,held-replicas-down-briefly/plain,held-accepting-sidecar-killed/mtls
+drills-ci: not_drills = Nemesis|Traffic|PatchDay
 drills-ci: drills ## five of the worst faults, and three with sidecars
 
-nemesis: venv ## random faults with real nodes, some five minutes for a seed; as root: NEMESIS="-nemesis.seed 7 -nemesis.seeds 20"
+nemesis: venv ## random faults with real nodes, in a fleet of any shape and in one with two hubs, some five minutes each for a seed; as root: NEMESIS="-nemesis.seed 7 -nemesis.seeds 20"
 	go test -count=1 -timeout 0 -tags drills -v -run '^TestNemesis' ./test/drills -args $(NEMESIS)
 
-nemesis-ci: NEMESIS = -nemesis.seed 3007
+nemesis-ci: NEMESIS = -test.skip TwoHubs -nemesis.seed 3007
 nemesis-ci: nemesis ## one short seed with sidecars and the loss of all replicas
 
 traffic: venv ## multicast calls and channels harm nobody, slow lines move no sidecar, an idle site sends little; as root: TRAFFIC="-traffic.calls 20 -traffic.channels 5"
@@ -240,5 +242,5 @@ deploy-test: ## "make install", the chart against a Kubernetes API server, hapro
 kube-test: venv ## the chart under a real kubelet, while real nodes exchange messages; as root: KUBE="-run /console"
 	$(call with_tools,kube) go test -count=1 -timeout 45m -parallel 2 -tags kube -v ./test/kube $(KUBE)
 
-release-test: venv ## "go install", archives, the .deb and a joined site under systemd, the image, the compose file and the chart's pods; as root
+release-test: venv ## "go install", archives, the .deb, a joined site and the stop of a hub under systemd, the image, the compose file and the chart's pods; as root
 	$(call with_tools,release containers) go test -count=1 -timeout 40m -tags deploy -v -run '^TestRelease' ./test/deploy

@@ -12,6 +12,7 @@
 // The traffic tests have no fault: channels and multicast calls must cost other applications nothing.
 //
 // TestGuides runs the blocks of the guides unchanged, from "config generate" to a restore onto new machines.
+// TestPatchDay reboots each machine of the guides' fleet in turn, and the sites that are up must lose no message.
 //
 // "make drills", "make nemesis" and "make traffic" run them.
 // They need Linux, root, iproute2 and haproxy.

@@ -176,6 +176,9 @@ func (v variant) run(t *testing.T) (r result) {
 	case r.lost > 0 && v.wanted == noLoss && v.sidecars != "":
 		t.Errorf("%d messages were lost in spite of the sidecars\n%s", r.lost, l.state())
 	}
+	if v.once && r.duplicated > 0 {
+		t.Errorf("%d messages arrived twice\n%s", r.duplicated, l.state())
+	}
 	return r
 }
 

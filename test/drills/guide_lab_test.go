@@ -57,6 +57,7 @@ systemctl() { echo "+ systemctl $*"; }
 var (
 	systemctlCall = regexp.MustCompile(`(?m)^\+ systemctl (enable --now|\S+) (.*)$`)
 	execStart     = regexp.MustCompile(`(?m)^ExecStart=\S*/(.*)$`)
+	execStop      = regexp.MustCompile(`(?m)^ExecStop=-?\S*/(.*)$`)
 )
 
 // guideLab runs the blocks of the guides as they are written, with their hosts, ports and paths.
@@ -189,7 +190,7 @@ func (g *guideLab) replaceComputer(old *computer) *computer {
 
 // startUnit runs the command of a packaged unit as root. The tests of test/deploy have the real systemd.
 func (g *guideLab) startUnit(c *computer, unit string) {
-	file := g.read("../../deploy/systemd/" + unit + ".service")
+	file := g.unitFile(unit)
 	socket := filepath.Join(g.lab.folder, fmt.Sprint("notify-", len(g.programs)))
 	notices, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Name: socket})
 	check(g.t, err)
@@ -206,6 +207,29 @@ func (g *guideLab) startUnit(c *computer, unit string) {
 		_, err = notices.Read(make([]byte, 1024))
 		check(g.t, err)
 	}
+}
+
+// shutDown stops the units of a computer as systemd does, and takes the computer off the network.
+// Its result boots the computer again.
+func (g *guideLab) shutDown(c *computer) (boot func()) {
+	units := where([]string{"slim-cp", "slim-cp-sidecar", "slim-cp-node"}, func(unit string) bool { return c.units[unit] != nil })
+	for _, unit := range slices.Backward(units) {
+		for _, command := range execStop.FindAllStringSubmatch(g.unitFile(unit), -1) {
+			g.shell(c, command[1])
+		}
+		c.units[unit].Terminate(g.t, setupTime)
+	}
+	reconnect := g.lab.net.block(c.host, nil)
+	return func() {
+		reconnect()
+		for _, unit := range units {
+			g.startUnit(c, unit)
+		}
+	}
+}
+
+func (g *guideLab) unitFile(unit string) string {
+	return g.read("../../deploy/systemd/" + unit + ".service")
 }
 
 func (g *guideLab) read(path string) string {

@@ -22,6 +22,8 @@ type drill struct {
 	// sporadic marks a fault that hits only some messages for as long as it lasts, so that
 	// messages flow between two losses. Its losses count as late only after wanted.
 	sporadic bool
+	// once fails the drill if a message arrives twice.
+	once     bool
 	only     transport
 	profiles []profile // beside the default one
 	before   func(*lab)
@@ -191,7 +193,7 @@ type variant struct {
 func (v variant) String() string { return fmt.Sprintf("%s/%s/%s", v.name, v.transport, v.profile) }
 
 func variants() (all []variant) {
-	for _, d := range slices.Concat(drills, heldDrills) {
+	for _, d := range slices.Concat(drills, heldDrills, hubDrills) {
 		for _, p := range append([]profile{standard}, d.profiles...) {
 			for _, links := range []transport{plain, secure, mutual} {
 				if links == mutual && d.sidecars != allGroups {

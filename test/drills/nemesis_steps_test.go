@@ -12,12 +12,15 @@ import (
 	"github.com/slim-cp/slim-cp/test/process"
 )
 
-// steps holds all that a seed can do. A step that does not fit the fleet as it is returns false.
-// A change of this table gives every seed other steps, also the one of "make nemesis-ci".
-var steps = []struct {
+// step is something that a seed can do. take returns false if the step does not fit the fleet as it is.
+type step struct {
 	weight int
 	take   func(*nemesis) bool
-}{
+}
+
+// steps holds all that a seed of TestNemesis can do.
+// A change of this table gives every seed other steps, also the one of "make nemesis-ci".
+var steps = []step{
 	{2, func(n *nemesis) bool { return n.loseNode(killed) }},
 	{2, func(n *nemesis) bool { return n.loseNode(stopped) }},
 	{3, func(n *nemesis) bool { return n.loseNode(powerless) }},
@@ -53,7 +56,7 @@ const maxLasting = 3
 
 func (n *nemesis) step() {
 	var lots []func(*nemesis) bool
-	for _, step := range steps {
+	for _, step := range n.scenario.steps {
 		lots = append(lots, slices.Repeat([]func(*nemesis) bool{step.take}, step.weight)...)
 	}
 	for taken := false; !taken; {

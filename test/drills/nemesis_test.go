@@ -7,6 +7,7 @@ import (
 	"flag"
 	"fmt"
 	"math/rand/v2"
+	"path"
 	"slices"
 	"strings"
 	"testing"
@@ -36,9 +37,10 @@ const (
 // seed and on earlier choices, so a seed repeats its steps, though not their exact timing.
 type nemesis struct {
 	*lab
-	random *rand.Rand
-	began  time.Time
-	story  []string
+	scenario scenario
+	random   *rand.Rand
+	began    time.Time
+	story    []string
 
 	groups   []string
 	segments map[string][]string // the linked pairs of groups, such as "ab"
@@ -50,6 +52,8 @@ type nemesis struct {
 	lostSidecar map[*process.Process]bool
 	// unheard holds the nodes that may have departed without a record of their services.
 	unheard map[*process.Process]bool
+	// drainedHubs holds the hubs that an operator has drained.
+	drainedHubs map[*machine]bool
 	// lasting holds the faults that have not ended, the oldest first.
 	lasting []fault
 	rounds  int // of questions
@@ -67,7 +71,19 @@ type fault struct {
 	hidden bool
 }
 
+// scenario is a kind of fleet, and what may happen to it.
+type scenario struct {
+	stream uint64                 // with the seed, it starts the generator of the fleet and the steps
+	fleet  func(*nemesis) variant // also sets the groups
+	link   func(*nemesis)         // makes the first topology
+	steps  []step
+}
+
 func TestNemesis(t *testing.T) {
+	runSeeds(t, scenario{fleet: (*nemesis).drawFleet, link: func(n *nemesis) { n.reshape() }, steps: steps})
+}
+
+func runSeeds(t *testing.T, kind scenario) {
 	if *seedCount < 1 || *sideBySide < 1 {
 		t.Fatal("-nemesis.seeds and -nemesis.parallel must be at least 1")
 	}
@@ -77,27 +93,29 @@ func TestNemesis(t *testing.T) {
 	running.SetLimit(*sideBySide)
 	for i := range *seedCount {
 		running.Go(func() error {
-			t.Run(fmt.Sprint("seed=", first+i), func(t *testing.T) { runSeed(t, first+i) })
+			t.Run(fmt.Sprint("seed=", first+i), func(t *testing.T) { runSeed(t, kind, first+i) })
 			return nil
 		})
 	}
 	check(t, running.Wait())
 }
 
-func runSeed(t *testing.T, seed uint64) {
+func runSeed(t *testing.T, kind scenario, seed uint64) {
 	n := &nemesis{
-		random: rand.New(rand.NewPCG(seed, 0)), segments: map[string][]string{}, lostSidecar: map[*process.Process]bool{},
+		scenario: kind, drainedHubs: map[*machine]bool{},
+		random: rand.New(rand.NewPCG(seed, kind.stream)), segments: map[string][]string{}, lostSidecar: map[*process.Process]bool{},
 		unheard: map[*process.Process]bool{},
 		habits:  rand.New(rand.NewPCG(seed, 1)), visited: map[*crowd]bool{},
 		services: map[*machine]*process.Process{}, isolated: map[*machine]bool{}, earlier: map[*process.Process]bool{},
 	}
-	n.lab = newLab(t, n.drawFleet())
+	n.lab = newLab(t, kind.fleet(n))
 	t.Cleanup(func() { // This comes after the last lines of the programs.
 		story := strings.Join(n.story, "\n")
 		n.keep("steps.txt", story+"\n")
 		t.Log("\n" + story)
 		if t.Failed() {
-			t.Logf("The logs are in %s. To repeat it: make nemesis NEMESIS=\"-nemesis.seed %d -nemesis.before=%s\"", n.kept(), seed, *earlier)
+			t.Logf("The logs are in %s. To repeat it: make nemesis NEMESIS='-test.run ^%s$$ -nemesis.seed %d -nemesis.before=%s'",
+				n.kept(), path.Dir(t.Name()), seed, *earlier)
 		}
 	})
 	if seed%3 == 0 {
@@ -158,7 +176,7 @@ func (n *nemesis) setUp() {
 			r.args[0], n.earlier[r.Process] = binaries.Path("slim-cp"), true
 		}
 	}
-	n.reshape()
+	n.scenario.link(n)
 	n.addNodes()
 	n.boot(n.nodes...)
 	n.toggleService()

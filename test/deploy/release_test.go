@@ -54,6 +54,7 @@ func TestReleaseFiles(t *testing.T) {
 	})
 	t.Run("systemd", func(t *testing.T) { testPackage(t, base+".deb") })
 	t.Run("site", func(t *testing.T) { testJoinedSite(t, base+".deb") })
+	t.Run("hub", func(t *testing.T) { testHubStepsAside(t, base+".deb") })
 }
 
 // The module can be installed by its path, with a git repository of this checkout in the place of a

@@ -15,12 +15,6 @@ func (l *Link) works() bool { return l.Status == LinkApplied && !l.shunned() }
 // Relays reports whether a group lies between two of its neighbours that have no working link with each other.
 func (v *View) Relays(group string) bool { return v.graph.Relays(group) }
 
-// IsHub reports whether a group has several neighbours, and is there for their sake. With only one
-// site, two hubs relay nothing. They differ from that site in that they can be dialled.
-func (v *View) IsHub(group string) bool {
-	return v.graph.Branches(group) && (v.dialable(group) || v.Relays(group))
-}
-
 // waysBeside returns the ways that are left to a hub's neighbours, over working links that end at none of
 // some groups. It costs the links of the fleet.
 //

@@ -61,13 +61,12 @@ func judgeStop(view *fsm.View, node *fsm.Node, impatient bool) *slimcppb.StopAns
 	if group, _ := view.Group(node.Group); node.State != fsm.NodePresent || group.Present > 1 {
 		return &slimcppb.StopAnswer{WhyNot: "its group has other nodes"}
 	}
-	// A returning hub may lack the links that make this node a relay, or that are the way around it.
-	if other, returning := view.ReturningHub(node.Group); returning && !impatient && view.IsHub(node.Group) && !node.GoesDown() {
-		return &slimcppb.StopAnswer{WaitsFor: "node " + other.ID + " to step back"}
-	}
-	switch {
-	case !view.Relays(node.Group):
+	if !view.Relays(node.Group) {
 		return &slimcppb.StopAnswer{WhyNot: "no messages of other groups pass it"}
+	}
+	switch other, returning := view.ReturningHub(node.Group); {
+	case returning && !impatient && !node.GoesDown():
+		return &slimcppb.StopAnswer{WaitsFor: "node " + other.ID + " to step back"}
 	case !view.HasWayAround(node.Group):
 		return &slimcppb.StopAnswer{WhyNot: "there is no other way for the messages that pass it"}
 	case node.Aside.State != fsm.Stopping:

@@ -11,11 +11,16 @@ import (
 // Drain says how far a node's links have moved, or how far routes lead around it if it is a hub. It is
 // nil if the node is not drained.
 func Drain(view *fsm.View, node *fsm.Node) *slimcppb.Drain {
+	return newChecker(Input{View: view}).drain(node)
+}
+
+func (c *checker) drain(node *fsm.Node) *slimcppb.Drain {
 	if !node.Drained() {
 		return nil
 	}
+	view := c.view
 	drain, links := &slimcppb.Drain{SinceUnixNanos: node.DrainedAt.UnixNano()}, view.GatewayLinks(node)
-	if len(links) > 0 && view.Bypassed(node.Group) && view.IsHub(node.Group) {
+	if len(links) > 1 && view.Bypassed(node.Group) && (view.Relays(node.Group) || c.isHub(node.Group)) {
 		describeBypass(view, node, uint64(len(links)), drain)
 		return drain
 	}
@@ -81,7 +86,7 @@ func whyUnconfirmed(neighbour *fsm.Node) string {
 }
 
 func (c *checker) drainUnderWay(node *fsm.Node) *Finding {
-	drain := Drain(c.view, node)
+	drain := c.drain(node)
 	if drain.GetMoving() == 0 {
 		return nil
 	}
@@ -95,7 +100,7 @@ func (c *checker) drainUnderWay(node *fsm.Node) *Finding {
 
 // drained reminds of a node's mark, since a forgotten one costs a group its spare gateway, or a fleet its spare hub.
 func (c *checker) drained(node *fsm.Node) *Finding {
-	drain := Drain(c.view, node)
+	drain := c.drain(node)
 	if drain == nil || drain.GetMoving() > 0 {
 		return nil
 	}

@@ -106,7 +106,9 @@ func (a *applier) openSession(command *slimcppb.RegisterNode, session Session) (
 	node.LastSession, node.LastNames, node.Lost = LostSession{}, LastNames{}, LostServices{}
 	if newest, _ := node.CommandSession(); newest.Name == session.Name {
 		newCommandSession(node, newest)
-		node.Aside = a.asideAfter(session, node.Aside)
+		if known {
+			node.Aside = a.asideAfter(session, old)
+		}
 	}
 	a.setNode(node)
 	a.nodeChanged(id)

@@ -73,7 +73,7 @@ func (a *applier) rulesChanged() {
 func (a *applier) topologyChanged() {
 	before := a.graph
 	a.graph = a.expand(a.presentGroups())
-	if a.flows() && !a.pairsChanged {
+	if a.flows() && !a.pairsChanged && len(a.graph.Bypassed()) == 0 { // A leaf can end a bypass: see KeepsPaths.
 		if leaves, ok := a.graph.NewLeaves(before); ok && a.attachLeaves(leaves) {
 			return
 		}

@@ -41,7 +41,7 @@ func (a *applier) stepAside(command *slimcppb.StepAside) Result {
 	if _, err := a.commandSession(node.ID, command.GetSession()); err != nil {
 		return Result{Err: err}
 	}
-	a.changeAside(node, Stopping)
+	a.changeAside(node, Stopping) // A new index also renews an earlier mark.
 	return Result{NodeID: node.ID}
 }
 
@@ -66,9 +66,6 @@ func (a *applier) setAside(command *slimcppb.SetAside) Result {
 }
 
 func (a *applier) changeAside(old *Node, state slimcppb.AsideState) {
-	if old.Aside.State == state {
-		return
-	}
 	node := *old
 	if node.Aside = (Aside{}); state != 0 {
 		node.Aside = Aside{State: state, Index: a.index()}
@@ -79,9 +76,10 @@ func (a *applier) changeAside(old *Node, state slimcppb.AsideState) {
 
 // asideAfter returns the mark of a node that has a new session. If only its sidecar has moved to another
 // replica, the node is still about to stop. Otherwise it has returned, whatever its sidecar's version is.
-func (a *applier) asideAfter(session Session, before Aside) Aside {
-	if before.State < Stopping || session.Continued || session.Resumed {
-		return before
+// So has a node whose end the state has seen, although its sidecar may have moved since the restart.
+func (a *applier) asideAfter(session Session, old *Node) Aside {
+	if !old.GoesDown() || old.Held() && (session.Continued || session.Resumed) {
+		return old.Aside
 	}
 	return Aside{State: Returning, Index: a.index()}
 }

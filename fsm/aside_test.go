@@ -76,8 +76,9 @@ func TestOnlyANewProcessEndsAStop(t *testing.T) {
 	h, name := hubsAndSites(t, SchemaVersion)
 	first := h.commandSession("a/n")
 	h.must(stepAsideCommand(first))
-	stopping := h.node("a/n").Aside
 	h.must(stepAsideCommand(first))
+	stopping := h.node("a/n").Aside
+	equal(t, "the index of a renewed mark", stopping.Index, h.view().Index())
 	h.registerHeld("a", "n", true)
 	equal(t, "the mark after a move of the sidecar", h.node("a/n").Aside, stopping)
 
@@ -93,6 +94,14 @@ func TestOnlyANewProcessEndsAStop(t *testing.T) {
 	h.must(setAsideCommand("a/n", returned, 0, h.node("a/n").Aside.Index))
 	h.expectPath(name, "y", "a", "x")
 	h.check()
+}
+
+func TestHubWhoseEndWasSeenReturnsAlsoByAContinuedSession(t *testing.T) {
+	h, _ := hubsAndSites(t, SchemaVersion)
+	h.must(stepAsideCommand(h.commandSession("a/n")))
+	h.must(goneCommand("a/n", h.commandSession("a/n")))
+	h.registerHeld("a", "n", true)
+	equal(t, "the state", h.node("a/n").Aside.State, Returning)
 }
 
 func TestStepAsideIsApartFromADrain(t *testing.T) {

@@ -3,6 +3,7 @@ package fsm
 import (
 	"maps"
 	"slices"
+	"sync"
 
 	"github.com/slim-cp/slim-cp/fsm/topology"
 )
@@ -61,39 +62,40 @@ func (v *View) StillJoins(group string) (pair [2]string, found bool) {
 	if pair, found = v.waysBeside(group, noFitter).SeparatedBy(group, nil); found {
 		return pair, true
 	}
-	// The way around a group is longest for its own neighbours, so one tree shows whether it is too long.
-	neighbours := v.workingNeighbours(group)
-	for _, from := range neighbours {
-		if slices.Contains(v.Forest(neighbours[:1]).Path(from, neighbours[0]), group) {
-			return [2]string{neighbours[0], from}, true
-		}
-	}
-	return pair, false
+	return v.graph.LongWayAround(group)
 }
 
-// SoleService returns a service of a node that only marked nodes announce, if it has one.
+// SoleService returns a service of a hub's node that some neighbour would lose with it: that neighbour
+// reaches no other instance on a connected node that is not marked. It costs the links of the fleet.
 func (v *View) SoleService(node *Node) (service string, found bool) {
+	neighbours := v.workingNeighbours(node.Group)
+	ways := sync.OnceValue(func() *topology.Ways {
+		return v.waysBeside(node.Group, func(other string) bool { return other == node.Group })
+	})
 	for name := range v.NamesOf(node.ID) {
 		record, at, ok := v.announcement(name, node.ID)
 		if !ok || ServiceOf(name) == service || !v.serves(name, record.Announcers[at]) {
 			continue
 		}
-		if service = ServiceOf(name); !v.servedByUnmarked(name) {
+		service = ServiceOf(name)
+		if others := v.unmarkedServers(name); len(others) == 0 || !ways().EachReachesOne(neighbours, others) {
 			return service, true
 		}
 	}
 	return "", false
 }
 
-func (v *View) servedByUnmarked(service Name) bool {
+// unmarkedServers returns the groups in which a connected node that is not marked has an instance of a service.
+func (v *View) unmarkedServers(service Name) (groups []string) {
 	for record := range v.Instances(service) {
 		for _, announcer := range record.Announcers {
-			if node, _ := v.Node(announcer.NodeID); !isMarked(node) && v.serves(record.Name, announcer) {
-				return true
+			if node, _ := v.Node(announcer.NodeID); isCandidate(node) && !isMarked(node) && v.serves(record.Name, announcer) {
+				groups = append(groups, announcer.Group)
 			}
 		}
 	}
-	return false
+	slices.Sort(groups)
+	return slices.Compact(groups)
 }
 
 // Unconfirmed returns the neighbours of a node that may still send the messages of others to it. One

@@ -158,12 +158,8 @@ func TestDrainOfAHubSaysWhatAStopWouldCost(t *testing.T) {
 		before func(*hubFleet)
 		harm   string
 	}{
-		"the other hub is off": {func(f *hubFleet) { f.PowerOff(f.b) }, "they have no other way that works"},
-		"a site lacks a link": {func(f *hubFleet) {
-			f.Network.Block("b", "x", true)
-			f.Network.Break(f.Link("b", "x").ID)
-			f.b.Announce(world.Name("b"))
-		}, " and x: "},
+		"the other hub is off":     {func(f *hubFleet) { f.PowerOff(f.b) }, "they have no other way that works"},
+		"a site lacks a link":      {func(f *hubFleet) { f.failLink("b", "x") }, " and x: "},
 		"the other hub is drained": {func(f *hubFleet) { f.setDrained(f.b, true) }, "or pass a hub that is drained"},
 		"its only instance":        {func(f *hubFleet) { instance(1)(f.a) }, "a stop would lose org/ns/service"},
 		"one of two instances":     {func(f *hubFleet) { instance(1)(f.a); instance(2)(f.b) }, ""},
@@ -238,6 +234,21 @@ func TestHubsStopAndStartWithoutALoss(t *testing.T) {
 			go func() { pass(300 * time.Millisecond); f.Resign(); pass(time.Second); f.Lead() }()
 			reboot(f, f.a, 20*time.Second)
 		},
+		"the sidecar is between two replicas": func(f *hubFleet) {
+			f.Isolate(f.a, true)
+			synctest.Wait()
+			go func() { pass(300 * time.Millisecond); f.Isolate(f.a, false) }()
+			reboot(f, f.a, 20*time.Second)
+		},
+		"just before an earlier step aside ends": func(f *hubFleet) {
+			f.stepAside(f.a, "has stepped aside", 3*time.Second)
+			pass(117 * time.Second)
+			f.stepAside(f.a, "has stepped aside", 3*time.Second)
+			pass(10 * time.Second)
+			f.PowerOff(f.a)
+			pass(20 * time.Second)
+			f.Start(f.a)
+		},
 		"the sidecar moves meanwhile": func(f *hubFleet) {
 			go func() { pass(300 * time.Millisecond); f.CloseStream(f.a) }()
 			reboot(f, f.a, 20*time.Second)
@@ -278,6 +289,55 @@ func TestHubDoesNotWaitInVain(t *testing.T) {
 			})
 		})
 	}
+}
+
+// failLink makes the link of two groups fail for good, and lets the leader find that out.
+func (f *hubFleet) failLink(a, b string) {
+	f.Network.Block(a, b, true)
+	f.Network.Break(f.Link(a, b).ID)
+	f.b.Announce(world.Name("b"))
+	pass(time.Minute)
+}
+
+func TestHubSaysWhichSiteStillNeedsIt(t *testing.T) {
+	withHubs(t, world.Options{}, func(t *testing.T, f *hubFleet) {
+		f.failLink("b", "z")
+		f.stepAside(f.a, "and z have no other way", 5*time.Second)
+		f.expectCarrier("b")
+	})
+}
+
+func TestInstanceThatATenantCannotReachDoesNotReplaceThatOfAHub(t *testing.T) {
+	withHubs(t, world.Options{}, func(t *testing.T, f *hubFleet) {
+		f.SetTopology(world.Segment("tenant-$group", "$group~a", "$group~b", "a~b"))
+		for i, node := range []*dataplane.Node{f.a, f.Network.Node("x/n")} {
+			node.Announce(dataplane.NewName("org", "ns", "service", 0, uint64(i+1)))
+		}
+		pass(time.Minute)
+		if drain := f.drainWithin(f.a, 10*time.Second); !strings.Contains(drain.GetHarm(), "would lose org/ns/service") {
+			t.Errorf("the drain is %v", drain)
+		}
+		f.setDrained(f.a, false)
+		f.ShutDown(f.a)
+		for _, when := range []string{"at once", "after its departure"} {
+			pass(8 * time.Second)
+			if down := diagnose.Faults(diagnose.Input{View: f.View(), Now: time.Now()}).DownHubs(); down.Impact() != diagnose.Loss {
+				t.Errorf("%s, status says %v", when, down.Texts())
+			}
+		}
+	})
+}
+
+func TestHubIsNoSpareWhileASiteKeepsItsOldRoutes(t *testing.T) {
+	withHubs(t, world.Options{}, func(t *testing.T, f *hubFleet) {
+		f.Isolate(f.Network.Node("x/n"), true)
+		f.PowerOff(f.a)
+		pass(3 * time.Minute)
+		down := diagnose.Faults(diagnose.Input{View: f.View(), Now: time.Now()}).DownHubs()
+		if down.Impact() != diagnose.Unknown || !strings.Contains(down[0].Cause, "x/n is cut off") {
+			t.Errorf("status says %v", down.Texts())
+		}
+	})
 }
 
 func TestSiteDoesNotStepAside(t *testing.T) {

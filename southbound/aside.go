@@ -21,6 +21,8 @@ const (
 	electionTime = 2 * time.Second
 	// stepAsideTimeout bounds the proposal. The sidecar's next request repeats it.
 	stepAsideTimeout = time.Second
+	// renewAfter keeps a hub from stopping under a mark that the leader is about to end (protocol B3).
+	renewAfter = time.Minute
 )
 
 // takeStopRequest never blocks. It drops a request that comes too soon.
@@ -44,20 +46,21 @@ func (st *stream) answerStop(request *slimcppb.StopRequest) *slimcppb.StopAnswer
 	if !registered {
 		return &slimcppb.StopAnswer{WaitsFor: "its registration"}
 	}
-	if answer := judgeStop(view, node, request.GetImpatient()); answer != nil {
+	if answer := judgeStop(view, node, request.GetImpatient(), time.Since(st.sidecar.steppedAt) < renewAfter); answer != nil {
 		return answer
 	}
 	ctx, cancel := context.WithTimeout(st.ctx, stepAsideTimeout)
 	defer cancel()
 	step := &slimcppb.Command_StepAside{StepAside: &slimcppb.StepAside{Session: session.Proto()}}
 	if result, err := st.service.propose(ctx, &slimcppb.Command{Schema: fsm.BypassSchema, Payload: step}); err == nil && result.Err == nil {
+		st.sidecar.steppedAt = time.Now()
 		st.log.Info("a hub steps aside, since it is about to stop")
 	}
 	return &slimcppb.StopAnswer{WaitsFor: "the leader to take the step aside"}
 }
 
 // judgeStop returns nil if the node should step aside now.
-func judgeStop(view *fsm.View, node *fsm.Node, impatient bool) *slimcppb.StopAnswer {
+func judgeStop(view *fsm.View, node *fsm.Node, impatient, justStepped bool) *slimcppb.StopAnswer {
 	if group, _ := view.Group(node.Group); node.State != fsm.NodePresent || group.Present > 1 {
 		return &slimcppb.StopAnswer{WhyNot: "its group has other nodes"}
 	}
@@ -69,11 +72,14 @@ func judgeStop(view *fsm.View, node *fsm.Node, impatient bool) *slimcppb.StopAns
 		return &slimcppb.StopAnswer{WaitsFor: "node " + other.ID + " to step back"}
 	case !view.HasWayAround(node.Group):
 		return &slimcppb.StopAnswer{WhyNot: "there is no other way for the messages that pass it"}
-	case node.Aside.State != fsm.Stopping:
+	case node.Aside.State != fsm.Stopping || !justStepped:
 		return nil
 	}
 	if waiting := view.Unconfirmed(node); len(waiting) > 0 {
 		return &slimcppb.StopAnswer{WaitsFor: fmt.Sprintf("the routes of node %s (neighbours left: %d)", waiting[0].ID, len(waiting))}
+	}
+	if pair, found := view.StillJoins(node.Group); found {
+		return &slimcppb.StopAnswer{WhyNot: fmt.Sprintf("groups %s and %s have no other way; routes that have one lead around it", pair[0], pair[1])}
 	}
 	return &slimcppb.StopAnswer{}
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/protobuf/proto"
@@ -31,8 +32,10 @@ type sidecar struct {
 	beats *beats
 	// ledger is nil if the sidecar is too old for one.
 	ledger *ledger
-	// stopping says that a StopRequest is being answered.
-	stopping atomic.Bool
+	// stopping says that a StopRequest is being answered. Whoever has set it may use steppedAt, the time at
+	// which this stream last had its node step aside.
+	stopping  atomic.Bool
+	steppedAt time.Time
 }
 
 // sidecarOf returns nil for the stream of a node that connects by itself.

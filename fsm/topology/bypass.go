@@ -90,33 +90,62 @@ func (g *Graph) Relays(group string) bool {
 	})
 }
 
-// growAround adds the groups of a shortest path tree, whose root it has already, by paths that avoid
-// bypassed groups. The tree grows from such a group only when it cannot grow from a fitter one.
-func (t *joinedTree) growAround(usable *spt.Graph, shortest *spt.Tree) {
-	missing := len(slices.Collect(shortest.Reach())) - 1
-	for tips := (&tips{{group: shortest.Root()}}); tips.Len() > 0; {
-		from, _ := heap.Pop(tips).(tip)
-		if from.links > 0 {
-			t.order = append(t.order, from.group)
+// hasCentre reports whether a group that is not bypassed, other than the given one, has a usable link with
+// all others. No way around a bypassed group is then too long, whichever groups come and go.
+func (s Segment) hasCentre(besides string) bool {
+	usable := s.Usable()
+	return slices.ContainsFunc(usable.Vertices(), func(group string) bool {
+		return group != besides && s.of.bypassed[group] == Bypass{} && usable.Degree(group) == usable.Len()-1
+	})
+}
+
+// LongWayAround returns two groups whose path passes a bypassed group in a segment where the way around
+// it may be too long. In such a segment it costs a tree for each group.
+func (g *Graph) LongWayAround(group string) (pair [2]string, found bool) {
+	for _, segment := range g.segmentsOf(group) {
+		if segment.hasCentre(group) {
+			continue
 		}
-		if missing == 0 {
-			continue // In a mesh, the neighbours of all other groups would cost its edges.
-		}
-		for peer := range usable.Neighbors(from.group) {
-			if !t.Reached(peer) {
-				t.parents[peer] = from.group
-				heap.Push(tips, tip{group: peer, links: from.links + 1, bypass: t.bypassed[peer]})
-				missing--
+		for _, goal := range segment.Graph.Vertices() {
+			for from := range segment.Graph.Neighbors(group) {
+				if _, passes := g.Forest([]string{goal}).Hop(from, group); passes && goal != group {
+					return [2]string{min(from, goal), max(from, goal)}, true
+				}
 			}
 		}
 	}
+	return pair, false
 }
 
-// tip is a group of a tree from which the tree has yet to grow.
+// around returns the groups of a shortest path tree but its root, each after its parent, with paths that
+// avoid bypassed groups. The tree grows from such a group only when it cannot grow from a fitter one.
+// It is false if that puts a group out of a message's range, which would be worse than any stop.
+func (b Bypassed) around(usable *spt.Graph, shortest *spt.Tree) (grown []tip, ok bool) {
+	size, reached := len(slices.Collect(shortest.Reach())), map[string]bool{shortest.Root(): true}
+	for tips := (&tips{{group: shortest.Root()}}); tips.Len() > 0; {
+		from, _ := heap.Pop(tips).(tip)
+		if least, _ := shortest.Depth(from.group); from.links > maxPathLinks && least <= maxPathLinks {
+			return nil, false
+		}
+		grown = append(grown, from)
+		if len(reached) == size {
+			continue // In a mesh, the neighbours of all other groups would cost its edges.
+		}
+		for peer := range usable.Neighbors(from.group) {
+			if !reached[peer] {
+				reached[peer] = true
+				heap.Push(tips, tip{group: peer, parent: from.group, links: from.links + 1, bypass: b[peer]})
+			}
+		}
+	}
+	return grown[1:], true
+}
+
+// tip is a group that a growing tree has reached.
 type tip struct {
-	group  string
-	links  int // between the group and the root
-	bypass Bypass
+	group, parent string
+	links         int // between the group and the root
+	bypass        Bypass
 }
 
 // tips is a heap. Without bypassed groups its order is that of a shortest path tree.
@@ -128,9 +157,6 @@ func (h *tips) Push(x any)   { *h = append(*h, x.(tip)) }
 
 func (h tips) Less(i, j int) bool {
 	a, b := h[i], h[j]
-	if aInRange, bInRange := a.links < maxPathLinks, b.links < maxPathLinks; aInRange != bInRange {
-		return aInRange
-	}
 	return cmp.Or(a.bypass.Compare(b.bypass), cmp.Compare(a.links, b.links), strings.Compare(a.group, b.group)) < 0
 }
 
@@ -153,4 +179,12 @@ func (w *Ways) JoinsAnyTwo(groups []string) bool {
 		}
 	}
 	return false
+}
+
+// EachReachesOne reports whether each of some groups is one of the goals, or reaches one.
+func (w *Ways) EachReachesOne(groups, goals []string) bool {
+	now := w.without("", nil)
+	return !slices.ContainsFunc(groups, func(group string) bool {
+		return !slices.ContainsFunc(goals, func(goal string) bool { return goal == group || now.joined(group, goal) })
+	})
 }

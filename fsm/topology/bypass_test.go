@@ -48,7 +48,8 @@ func TestPathsLeadAroundBypassedGroups(t *testing.T) {
 		"a segment for each hub":      {"a~x a~y | b~x b~y", "", topology.Bypassed{"a": first}, "x", []string{"ybx"}},
 		"own names in two segments":   {"a~b a~x a~y | a~b b~x b~y", "", topology.Bypassed{"a": first}, "a", []string{"xa", "ya"}},
 		"the longest way that works":  {"a~b b~c c~d d~e e~f f~g g~a", "", topology.Bypassed{"a": first}, "b", []string{"gfedcb"}},
-		"no way that is too long":     {"a~b b~c c~d d~e e~f f~g g~h h~a", "", topology.Bypassed{"a": first}, "b", []string{"hab", "gfedcb"}},
+		"no way that is too long":     {"a~b b~c c~d d~e e~f f~g g~h h~a", "", topology.Bypassed{"a": first}, "b", []string{"hab", "ghab"}},
+		"nor one for a group behind":  {"a~b b~c c~d d~e e~f f~g g~a g~x", "", topology.Bypassed{"a": first}, "b", []string{"xgab"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			forest := graphOfText(c.links, c.blocked).Bypassing(c.bypassed).Forest(strings.Split(c.announcing, ""))
@@ -61,21 +62,20 @@ func TestPathsLeadAroundBypassedGroups(t *testing.T) {
 	}
 }
 
-// distanceAround counts the links of the shortest path that passes no bypassed group.
-func distanceAround(graph *spt.Graph, bypassed topology.Bypassed, from, to string) (links int, found bool) {
-	distances := map[string]int{to: 0}
+// joinedAround reports whether a path joins two groups that passes no bypassed one.
+func joinedAround(graph *spt.Graph, bypassed topology.Bypassed, from, to string) bool {
+	reached := map[string]bool{to: true}
 	for queue := []string{to}; len(queue) > 0; queue = queue[1:] {
 		if _, shunned := bypassed[queue[0]]; shunned && queue[0] != to {
 			continue
 		}
 		for peer := range graph.Neighbors(queue[0]) {
-			if _, known := distances[peer]; !known {
-				distances[peer], queue = distances[queue[0]]+1, append(queue, peer)
+			if !reached[peer] {
+				reached[peer], queue = true, append(queue, peer)
 			}
 		}
 	}
-	links, found = distances[from]
-	return links, found
+	return reached[from]
 }
 
 func TestNoPathPassesABypassedGroupWithoutNeed(t *testing.T) {
@@ -86,7 +86,8 @@ func TestNoPathPassesABypassedGroupWithoutNeed(t *testing.T) {
 			path := graph.Forest([]string{to}).Path(from, to)
 			passes := len(path) > 2 && slices.ContainsFunc(path[1:len(path)-1], func(group string) bool { return graph.Bypassed()[group].Degree > 0 })
 			for _, segment := range graph.Segments() {
-				if links, found := distanceAround(segment.Usable(), graph.Bypassed(), from, to); passes && found && links <= 5 {
+				// In a larger segment some way around may be too long.
+				if passes && segment.Graph.Len() <= 6 && joinedAround(segment.Usable(), graph.Bypassed(), from, to) {
 					t.Fatalf("the path %v passes one of %v, and segment %s has a way around", path, graph.Bypassed(), segment.Name)
 				}
 			}
@@ -106,6 +107,17 @@ func TestRelays(t *testing.T) {
 	} {
 		if got := graphOfText(text[0], text[1]).Relays("a"); got != want {
 			t.Errorf("a relays in %q: %t, want %t", text, got, want)
+		}
+	}
+}
+
+func TestLeafCanMakeTheWayAroundTooLong(t *testing.T) {
+	const ring, twoHubs = "a~b b~c c~d d~e e~f f~g g~a", "a~b a~c a~d a~e a~f a~x b~c b~d b~e b~f b~x"
+	drained := topology.Bypassed{"a": {Degree: 1}}
+	for links, long := range map[string]bool{ring: false, ring + " g~x": true, twoHubs: false} {
+		graph := graphOfText(links, "").Bypassing(drained)
+		if pair, found := graph.LongWayAround("a"); found != long || graph.KeepsPaths("x") == long {
+			t.Errorf("%s: paths pass a between %q, and x keeps the paths of others: %t", links, pair, graph.KeepsPaths("x"))
 		}
 	}
 }

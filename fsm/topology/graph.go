@@ -194,6 +194,9 @@ func (g *Graph) KeepsPaths(group string) bool {
 		if segment.Graph.Degree(group) > 1 && (found || !segment.Graph.Simplicial(group) || !segment.keepsUsablePaths(group)) {
 			return false
 		}
+		if len(g.bypassed) > 0 && segment.Graph.Len() > maxPathLinks+1 && !segment.hasCentre(group) {
+			return false // Even a leaf may be the group for which the way around a bypassed one is too long.
+		}
 		if found && len(g.Neighbors(group)) > 1 {
 			return false
 		}

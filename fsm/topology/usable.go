@@ -115,8 +115,12 @@ func (t *joinedTree) join(usable *spt.Graph, entry, parent string) {
 	}
 	tree, _ := usable.Tree(entry) // A group with edges is in the graph.
 	if t.bypassed.inside(tree) {
-		t.growAround(usable, tree)
-		return
+		if grown, ok := t.bypassed.around(usable, tree); ok {
+			for _, reached := range grown {
+				t.add(reached.group, reached.parent)
+			}
+			return
+		}
 	}
 	for group := range tree.Reach() {
 		if above, ok := tree.Parent(group); ok {

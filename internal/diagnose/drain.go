@@ -68,7 +68,7 @@ func harmOfStop(view *fsm.View, node *fsm.Node) string {
 		}
 	}
 	if service, found := view.SoleService(node); found {
-		return fmt.Sprintf("a stop would lose %s: it has no instance on a node that is not drained", shown(service))
+		return fmt.Sprintf("a stop would lose %s: not every neighbour reaches another instance that is not drained", shown(service))
 	}
 	return ""
 }

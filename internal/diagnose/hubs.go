@@ -19,6 +19,8 @@ type role struct {
 	hub, spare bool
 	// missed says what the others lack without a hub. It is empty if that is not known.
 	missed string
+	// unsure says that they may lack nothing after all.
+	unsure bool
 }
 
 // roleOf returns the role of a group, which is the zero value while a node of it is connected.
@@ -56,11 +58,14 @@ func (c *checker) findRole(group string) role {
 	if at := slices.IndexFunc(neighbours, func(other string) bool { return !c.layout.ways().Linked(other) }); at >= 0 {
 		return role{hub: true, missed: fmt.Sprintf("group %s has no other link that works", neighbours[at])}
 	}
-	if service := c.serviceOnlyIn(group); service != "" {
-		return role{hub: true, missed: service + " has no other instance"}
+	if service := c.serviceOnlyIn(group, neighbours); service != "" {
+		return role{hub: true, missed: service + " has no other instance that all its callers reach"}
 	}
 	if c.isInUse(group, neighbours) {
 		return role{hub: true, missed: "routes still lead to it"}
+	}
+	if id := c.cutOffNeighbour(group); id != "" {
+		return role{hub: true, unsure: true, missed: fmt.Sprintf("node %s is cut off, and its routes may still lead to it", id)}
 	}
 	knowsLostServices := c.view.ActiveSchema() >= fsm.LinkKeySchema
 	return role{hub: true, spare: len(neighbours) > 0 && knowsLostServices}
@@ -105,24 +110,27 @@ func (c *checker) hasEndpoint(group string) bool {
 	})
 }
 
-// serviceOnlyIn returns a service that is lost with the nodes of a group, or will be when they depart.
-func (c *checker) serviceOnlyIn(group string) string {
+// serviceOnlyIn returns a service that is lost with the nodes of a group, or will be when they depart. It is
+// also lost if one of some neighbours reaches no other instance.
+func (c *checker) serviceOnlyIn(group string, neighbours []string) string {
+	reached := func(servers []string) bool {
+		return len(servers) > 0 && c.layout.ways().EachReachesOne(neighbours, servers)
+	}
 	for id := range c.view.Members(group) {
 		node, _ := c.node(id)
 		if len(node.Lost.Services) > 0 {
 			return node.Lost.Services[0]
 		}
-		if node.Drained() { // It departs without a record of lost services (protocol D8).
-			for _, service := range node.LastNames.Services {
-				if !c.isServed(nameOfService(service)) {
-					return service
-				}
+		for _, service := range node.LastNames.Services {
+			// A drained node departs without a record of lost services (protocol D8).
+			if servers := c.serversOf(nameOfService(service)); (node.Drained() || len(servers) > 0) && !reached(servers) {
+				return service
 			}
 		}
 		checked := "" // Names are in order, so the instances of a service follow each other.
 		for name := range c.view.NamesOf(id) {
 			if service := fsm.ServiceOf(name); service != checked && c.offers(id, name) {
-				if checked = service; !c.isServed(name) {
+				if checked = service; !reached(c.serversOf(name)) {
 					return service
 				}
 			}
@@ -147,16 +155,32 @@ func (c *checker) offers(nodeID string, name fsm.Name) bool {
 	})
 }
 
-// isServed reports whether a service has an instance in a group with a connected node.
-func (c *checker) isServed(service fsm.Name) bool {
+// serversOf returns the groups with a connected node that have an instance of a service.
+func (c *checker) serversOf(service fsm.Name) (groups []string) {
 	for record := range c.view.Instances(service) {
-		if slices.ContainsFunc(record.Announcers, func(a fsm.Announcer) bool {
-			return a.Group != "" && !c.isDown(a.Group) && !c.isRefused(record.Name, a)
-		}) {
-			return true
+		for _, a := range record.Announcers {
+			if a.Group != "" && !c.isDown(a.Group) && !c.isRefused(record.Name, a) {
+				groups = append(groups, a.Group)
+			}
 		}
 	}
-	return false
+	slices.Sort(groups)
+	return slices.Compact(groups)
+}
+
+// cutOffNeighbour returns a node of a hub's site that has kept its routes from before the present paths.
+func (c *checker) cutOffNeighbour(hub string) string {
+	for _, group := range c.layout.graph().Neighbors(hub) {
+		if !c.isDown(group) || c.isHub(group) {
+			continue
+		}
+		for id := range c.view.Members(group) {
+			if node, _ := c.node(id); IsCutOff(node) && node.Acked < c.view.TreesRevision() {
+				return id
+			}
+		}
+	}
+	return ""
 }
 
 func (c *checker) isRefused(name fsm.Name, announcer fsm.Announcer) bool {
@@ -194,6 +218,9 @@ func (c *checker) withRole(outage *Finding) *Finding {
 	if missed := c.roleOf(outage.Subject.Name).missed; missed != "" {
 		outage.Cause += "; " + missed
 		outage.incident += "; " + missed
+	}
+	if c.roleOf(outage.Subject.Name).unsure {
+		outage.Impact = Unknown
 	}
 	return outage
 }

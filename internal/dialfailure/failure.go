@@ -10,6 +10,8 @@ type Failure struct {
 	Kind Kind
 	// Detail is what the sidecar has seen. It has no login of a proxy.
 	Detail string
+	// Cause is the error that Detail describes. It may be nil.
+	Cause error
 }
 
 func (f *Failure) Error() string { return fmt.Sprintf("%s: %s", f.Kind, f.Detail) }
@@ -32,3 +34,6 @@ func Explain(answer string, known Kind) string {
 	}
 	return known.Message(answer)
 }
+
+// Unwrap returns the cause.
+func (f *Failure) Unwrap() error { return f.Cause }

@@ -7,7 +7,7 @@ import (
 
 func TestMessageNamesTheStepThatTheSidecarHasFound(t *testing.T) {
 	for _, kind := range kinds {
-		message := Explain((&Failure{kind, "a detail"}).AddTo("configuration error"), NoAnswer)
+		message := Explain((&Failure{Kind: kind, Detail: "a detail"}).AddTo("configuration error"), NoAnswer)
 		if In(message) != kind || advice[kind] == "" || !strings.HasSuffix(message, "a detail; the node says: configuration error)") {
 			t.Errorf("%q: the message is %q", kind, message)
 		}

@@ -4,10 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/slim-cp/slim-cp/internal/sidecar/note"
 	"github.com/slim-cp/slim-cp/internal/sleep"
+	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 )
 
@@ -21,11 +23,15 @@ const (
 	otherHubLimit = 20 * time.Second
 	// stopAnswerLimit is how long no replica may answer. It has room for a move to another one (protocol H8).
 	stopAnswerLimit = 4 * time.Second
+	// moveLimit is how long a sidecar whose stream has ended may take to reach another replica.
+	moveLimit = 2 * time.Second
 	// stopPause is the time between two requests.
 	stopPause = 100 * time.Millisecond
 	// inFlightTime lets the messages pass that had set out before their routes moved.
 	inFlightTime = 500 * time.Millisecond
 )
+
+const noReplica = "its sidecar reaches no replica"
 
 // ErrGaveUp is wrapped by the error of a wait that has ended before routes led around the node.
 var ErrGaveUp = errors.New("the node has not stepped aside in time")
@@ -37,7 +43,11 @@ func (s *Sidecar) StepAside(ctx context.Context) (outcome string, err error) {
 	if n == nil {
 		return "the node does not step aside: it is not connected to its sidecar", nil
 	}
+	began := time.Now()
 	whyNot, err := n.awaitStop(ctx)
+	if waited := time.Since(began) > stopPause*3/2; err == nil && (whyNot == "" || waited) {
+		sleep.For(ctx, inFlightTime) // Some routes may have moved even if the node is still needed.
+	}
 	switch {
 	case err != nil:
 		n.log.Warn("messages that pass the node may be lost when it stops", "error", err)
@@ -45,7 +55,6 @@ func (s *Sidecar) StepAside(ctx context.Context) (outcome string, err error) {
 	case whyNot != "":
 		outcome = "the node does not step aside: " + whyNot
 	default:
-		sleep.For(ctx, inFlightTime)
 		outcome = "the node has stepped aside"
 	}
 	n.log.Info(outcome)
@@ -54,8 +63,8 @@ func (s *Sidecar) StepAside(ctx context.Context) (outcome string, err error) {
 
 // awaitStop returns why the node has not stepped aside, unless it has.
 func (n *node) awaitStop(ctx context.Context) (whyNot string, err error) {
-	if attached, _, _ := n.hold.status(); !attached {
-		return "its sidecar reaches no replica", nil
+	if n.isStranded() {
+		return noReplica, nil
 	}
 	if !n.stepsAside.Load() {
 		return "that needs a cluster of 0.5.0 whose upgrade is finalized", nil
@@ -68,6 +77,9 @@ func (n *node) awaitStop(ctx context.Context) (whyNot string, err error) {
 		if !sleep.For(n.ctx, stopPause) {
 			return "it has ended already", nil
 		}
+		if n.isStranded() {
+			return noReplica, nil
+		}
 		if answer := n.stopAnswer.Load(); answer != last {
 			if answer.GetWaitsFor() == "" {
 				return note.OneLine(answer.GetWhyNot()), nil
@@ -76,6 +88,16 @@ func (n *node) awaitStop(ctx context.Context) (whyNot string, err error) {
 		}
 	}
 	return "", fmt.Errorf("%w: after %.0f s it still waits for %s", ErrGaveUp, time.Since(began).Seconds(), waitsFor)
+}
+
+// isStranded reports whether it is of no use to wait for a replica. Only a node that others dial, as they
+// do a hub, waits for a sidecar that is on its way from one replica to the next.
+func (n *node) isStranded() bool {
+	attached, alone, _ := n.hold.status()
+	dialled := slices.ContainsFunc(n.request.GetConnectionDetails(), func(listener *controllerpb.ConnectionDetails) bool {
+		return listener.GetExternalEndpoint() != ""
+	})
+	return !attached && (alone >= moveLimit || !dialled || !n.stepsAside.Load())
 }
 
 // askToStop never blocks. It drops the request while an earlier one waits for a replica that does not read.

@@ -23,7 +23,7 @@ const (
 )
 
 // ErrCannotTell is wrapped by an error of Options.Reach that says nothing about the hub, as a failed lookup does.
-var ErrCannotTell = errors.New("the connection has failed before it could reach the hub")
+var ErrCannotTell = errors.New("the failure does not show that the hub is gone")
 
 // probeLink closes only the connections that it has opened.
 func (s *Sidecar) probeLink(ctx context.Context, probe *slimcppb.LinkProbe) *slimcppb.LinkProbeResult {

@@ -123,7 +123,7 @@ func failed(kind dialfailure.Kind, err error) *dialfailure.Failure {
 	if errors.Is(err, context.DeadlineExceeded) && !isOperation(err) {
 		return &dialfailure.Failure{Kind: kind, Detail: "no answer came in time"}
 	}
-	return &dialfailure.Failure{Kind: kind, Detail: fmt.Sprintf("%.300s", err)}
+	return &dialfailure.Failure{Kind: kind, Detail: fmt.Sprintf("%.300s", err), Cause: err}
 }
 
 // isOperation reports whether an error names what was tried, such as "dial tcp 192.0.2.1:443".

@@ -1,9 +1,14 @@
 package process
 
 import (
+	"crypto/tls"
 	"errors"
+	"io"
+	"net"
+	"net/http"
 	"testing"
 
+	"github.com/slim-cp/slim-cp/internal/dial"
 	"github.com/slim-cp/slim-cp/internal/dialfailure"
 	"github.com/slim-cp/slim-cp/internal/sidecar"
 )
@@ -15,6 +20,14 @@ func TestOnlySomeStepsOfADialConcernTheHub(t *testing.T) {
 	} {
 		if err := aboutHub(&dialfailure.Failure{Kind: kind}); err == nil || errors.Is(err, sidecar.ErrCannotTell) == concerns {
 			t.Errorf("%s: %v", kind, err)
+		}
+	}
+	for cause, concerns := range map[error]bool{
+		&dial.ProxyRefusal{Code: http.StatusForbidden}: false, &dial.ProxyRefusal{Code: http.StatusBadGateway}: true,
+		&net.OpError{Op: "remote error", Err: tls.AlertError(40)}: false, &net.OpError{Op: "read", Err: io.EOF}: true,
+	} {
+		if err := aboutHub(&dialfailure.Failure{Kind: dialfailure.Handshake, Cause: cause}); errors.Is(err, sidecar.ErrCannotTell) == concerns {
+			t.Errorf("%v: %v", cause, err)
 		}
 	}
 	if err := aboutHub(nil); err != nil {

@@ -15,7 +15,7 @@ func TestMessageNamesTheStepThatTheSidecarHasFound(t *testing.T) {
 }
 
 func TestWordsOfANewerSidecarAreKept(t *testing.T) {
-	message := Explain((&Failure{"something new fails", "a detail"}).AddTo("configuration error"), NoAnswer)
+	message := Explain((&Failure{Kind: "something new fails", Detail: "a detail"}).AddTo("configuration error"), NoAnswer)
 	if In(message) != NoAnswer || !strings.Contains(message, "something new fails: a detail") {
 		t.Errorf("the message is %q", message)
 	}

@@ -175,7 +175,7 @@ func (v *View) Anchors(group string, record *NameRecord) bool {
 	if class.layout(v.graph) != nil && v.prefersNearest(record.Name) {
 		return slices.Contains(groups, group)
 	}
-	return v.SharedRoot(class) == group || len(groups) > 2 && v.graph.RootOf(groups) == group
+	return v.SharedRoot(class) == group || len(groups) > 2 && groups[0] == group
 }
 
 // NameClass holds the names of one class. The same nodes forward them over the same links.

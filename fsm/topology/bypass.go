@@ -49,7 +49,10 @@ func (b Bypassed) With(group string, bypass Bypass) Bypassed {
 	return changed
 }
 
-// bestFirst returns the groups, the fittest first and otherwise in their order.
+// bestFirst returns the groups of a service's instances, the fittest first and otherwise in their order.
+//
+// A channel keeps its oldest member as the root, bypassed or not. Any other root would change as members
+// leave, and a node whose member has left cannot delete its old routes: messages would circle (protocol N13).
 func (b Bypassed) bestFirst(groups []string) []string {
 	if len(b) == 0 || len(groups) < 2 {
 		return groups
@@ -79,9 +82,6 @@ func (g *Graph) Bypassing(bypassed Bypassed) *Graph {
 
 // Bypassed returns the groups that paths lead around. They belong to the graph.
 func (g *Graph) Bypassed() Bypassed { return g.bypassed }
-
-// RootOf returns the one of some announcing groups at which their trees begin.
-func (g *Graph) RootOf(groups []string) string { return g.bypassed.bestFirst(groups)[0] }
 
 // Relays reports whether a segment has two neighbours of a group that have no usable link with each other.
 func (g *Graph) Relays(group string) bool {

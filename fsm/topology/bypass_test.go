@@ -44,7 +44,8 @@ func TestPathsLeadAroundBypassedGroups(t *testing.T) {
 		"the hub drained last":        {twoHubs, "", topology.Bypassed{"a": first, "b": second}, "x", []string{"ybx"}},
 		"whatever its name":           {twoHubs, "", topology.Bypassed{"a": second, "b": first}, "x", []string{"yax"}},
 		"drained rather than stopped": {twoHubs, "", topology.Bypassed{"a": stopping, "b": first}, "x", []string{"ybx"}},
-		"a channel meets elsewhere":   {twoHubs, "", topology.Bypassed{"a": first}, "axy", []string{"xby", "ybx", "ax"}},
+		"a channel of a site":         {twoHubs, "", topology.Bypassed{"a": first}, "xay", []string{"xby", "ybx", "ax"}},
+		"a channel of its own":        {twoHubs, "", topology.Bypassed{"a": first}, "axy", []string{"xay", "yax"}},
 		"a segment for each hub":      {"a~x a~y | b~x b~y", "", topology.Bypassed{"a": first}, "x", []string{"ybx"}},
 		"own names in two segments":   {"a~b a~x a~y | a~b b~x b~y", "", topology.Bypassed{"a": first}, "a", []string{"xa", "ya"}},
 		"the longest way that works":  {"a~b b~c c~d d~e e~f f~g g~a", "", topology.Bypassed{"a": first}, "b", []string{"gfedcb"}},
@@ -119,5 +120,15 @@ func TestLeafCanMakeTheWayAroundTooLong(t *testing.T) {
 		if pair, found := graph.LongWayAround("a"); found != long || graph.KeepsPaths("x") == long {
 			t.Errorf("%s: paths pass a between %q, and x keeps the paths of others: %t", links, pair, graph.KeepsPaths("x"))
 		}
+	}
+}
+
+func TestSharedTreeOfAServiceBeginsAtAGroupThatIsNotBypassed(t *testing.T) {
+	graph := graphOfText("a~b b~c c~d d~e e~f f~a", "").Bypassing(topology.Bypassed{"a": {Degree: 1}})
+	layout := graph.Layout("service", func() topology.Service {
+		return topology.Service{Sites: [][]string{{"a"}, {"c"}, {"e"}}, Root: "a"}
+	})
+	if path := layout.Forest([]string{"c"}).Path("f", "c"); layout.Root != "c" || slices.Contains(path, "a") {
+		t.Errorf("the root is %q, and a path is %v", layout.Root, path)
 	}
 }

@@ -45,7 +45,6 @@ func (g *Graph) Forest(groups []string) *Forest {
 
 func (g *Graph) buildForest(groups []string) *Forest {
 	f := &Forest{hops: map[string][]Hop{}}
-	groups = g.bypassed.bestFirst(groups) // The members of a channel meet at the root.
 	var parts []part
 	for _, segment := range g.segmentsOf(groups...) {
 		var members []string

@@ -476,6 +476,21 @@ func TestHubIsNotSuspectedWithoutWitnessesOrBeforeTheUpgrade(t *testing.T) {
 	t.Run("an old cluster", func(t *testing.T) { withHubs(t, world.Options{Schema: fsm.BypassSchema - 1}, check) })
 }
 
+func TestHubWaitsForOneThatWasUnreachableAMomentAgo(t *testing.T) {
+	withHubs(t, world.Options{}, func(t *testing.T, f *hubFleet) {
+		session, _ := f.Record("a/n").CommandSession()
+		set := &slimcppb.SetAside{NodeId: "a/n", Session: session.Name.Proto(), State: fsm.Unreachable}
+		f.Apply(&slimcppb.Command{Term: f.View().LeaderTerm(), Payload: &slimcppb.Command_SetAside{SetAside: set}})
+		pass(2 * time.Second)
+		f.losesNothing(func() {
+			began := time.Now()
+			if f.ShutDown(f.b); time.Since(began) < 5*time.Second {
+				t.Errorf("the first hub has stepped back after %v, before its keepalives could end a dead link", time.Since(began))
+			}
+		})
+	})
+}
+
 func TestHubThatAnswersAgainStepsBackWithItsLinks(t *testing.T) {
 	withHubs(t, world.Options{}, func(t *testing.T, f *hubFleet) {
 		link := f.Link("a", "x")

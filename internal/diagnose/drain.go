@@ -106,8 +106,9 @@ func (c *checker) drained(node *fsm.Node) *Finding {
 	}
 	outlook := fmt.Sprintf("links that must stay: %d", drain.GetStaying())
 	if drain.GetBypassed() {
-		outlook = cmp.Or(drain.GetHarm(), "routes lead around it")
+		outlook = "routes lead around it"
 	}
+	outlook = cmp.Or(drain.GetHarm(), outlook)
 	return aboutNode(slimcppb.Reason_REASON_NODE_DRAINED, node, "node %s has been drained since %s; %s", node.ID, c.at(node.DrainedAt), outlook)
 }
 
@@ -117,7 +118,11 @@ func aside(node *fsm.Node) *Finding {
 	if !node.IsAside() || !node.Connected() {
 		return nil
 	}
-	return aboutNode(slimcppb.Reason_REASON_NODE_ASIDE, node, "routes lead around node %s: %s", node.ID, whyAside(node.Aside.State))
+	f := aboutNode(slimcppb.Reason_REASON_NODE_ASIDE, node, "routes avoid node %s where they can: %s", node.ID, whyAside(node.Aside.State))
+	if node.Aside.State == fsm.Unreachable {
+		f.withRemedy("check that its machine runs, and its network")
+	}
+	return f
 }
 
 // whyAside is the reason in plain words.

@@ -52,6 +52,9 @@ func (c *checker) disconnected(node *fsm.Node) *Finding {
 // outlookOfHeld says what is known of a node that is cut off. A sidecar that was killed looks the same
 // until a link is reported down.
 func (c *checker) outlookOfHeld(node *fsm.Node) string {
+	if node.Aside.State == fsm.Unreachable {
+		return whyAside(fsm.Unreachable) + ", so its machine may be off"
+	}
 	if c.hasLinkDown(node) {
 		return "a link is down, so the node or its sidecar may have stopped"
 	}

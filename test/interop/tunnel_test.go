@@ -4,6 +4,7 @@ package interop_test
 
 import (
 	"context"
+	"encoding/base64"
 	"errors"
 	"io"
 	"net"
@@ -12,7 +13,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/slim-cp/slim-cp/internal/dial"
 	"github.com/slim-cp/slim-cp/test/observer"
 	"github.com/slim-cp/slim-cp/test/process"
 )
@@ -54,7 +54,7 @@ func TestLinksPassAProxyWithALogin(t *testing.T) {
 	l := c.ask(t, c.replicas[0])
 	hub := c.withSidecar(t, "hub", 3)
 	hub.external = "hub.test:443"
-	proxy := startProxy(t, dial.Basic("site", "s3cret"), hub.endpoint())
+	proxy := startProxy(t, "Basic "+base64.StdEncoding.EncodeToString([]byte("site:s3cret")), hub.endpoint())
 	site := func(group string, release int, password string) nodeSpec {
 		spec, _ := c.startSidecarWith(t, group, release, "tunnel: true\n", "HTTP_PROXY=http://site:"+password+"@"+proxy, "NO_PROXY=localhost")
 		spec.internal = true

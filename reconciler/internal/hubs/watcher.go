@@ -14,8 +14,8 @@ const (
 	// stopLimit ends the mark of a hub that has not stopped after all. It outlasts the 90 s that systemd
 	// gives a process to end.
 	stopLimit = 2 * time.Minute
-	// unreachableHold is the least time for which a hub counts as unreachable. By then the keepalives have
-	// ended those of its links that the fault has killed.
+	// unreachableHold is the least time from the mark of an unreachable hub until it steps back. By then the
+	// keepalives have ended those of its links that the fault has killed.
 	unreachableHold = 10 * time.Second
 	// askPause is the time between two questions to the sidecar of an unreachable hub.
 	askPause = time.Second
@@ -55,8 +55,10 @@ type mark struct {
 	index   uint64
 	session fsm.SessionName
 	// since is when this leader first saw the mark together with that session.
-	since  time.Time
-	asking bool
+	since time.Time
+	// unreachableAt outlasts the change of the mark to returning. It is zero for a hub that has stopped.
+	unreachableAt time.Time
+	asking        bool
 }
 
 // New returns a watcher for a leadership that begins now.
@@ -97,18 +99,17 @@ func (w *Watcher) Check(nodeID string) {
 		delete(w.marks, nodeID)
 		return
 	}
-	age := w.ageOfMark(node)
+	known := w.markOf(node)
+	age := time.Since(known.since)
 	switch node.Aside.State {
 	case fsm.Stopping:
 		if w.isDue(nodeID, stopLimit-age) {
 			w.set(node, fsm.Returning, "a hub has stepped aside, and has not stopped")
 		}
 	case fsm.Unreachable:
-		if w.isDue(nodeID, unreachableHold-age) {
-			w.askHub(node)
-		}
+		w.askHub(node)
 	case fsm.Returning:
-		if mayStepBack(view, node, age) {
+		if time.Since(known.unreachableAt) >= unreachableHold && mayStepBack(view, node, age) {
 			w.set(node, 0, "a hub steps back")
 		} else {
 			w.CheckAfter(nodeID, returnPause)
@@ -122,14 +123,19 @@ func mayStepBack(view *fsm.View, node *fsm.Node, waited time.Duration) bool {
 	return hasLinks && !node.Silent && (waited >= routesLimit || view.FollowsPaths(node))
 }
 
-func (w *Watcher) ageOfMark(node *fsm.Node) time.Duration {
+func (w *Watcher) markOf(node *fsm.Node) mark {
 	session, _ := node.CommandSession()
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if known := w.marks[node.ID]; known.index != node.Aside.Index || known.session != session.Name {
-		w.marks[node.ID] = mark{index: node.Aside.Index, session: session.Name, since: time.Now()}
+	known := w.marks[node.ID]
+	if known.index != node.Aside.Index || known.session != session.Name {
+		known = mark{index: node.Aside.Index, session: session.Name, since: time.Now(), unreachableAt: known.unreachableAt}
+		if node.Aside.State == fsm.Unreachable {
+			known.unreachableAt = known.since
+		}
+		w.marks[node.ID] = known
 	}
-	return time.Since(w.marks[node.ID].since)
+	return known
 }
 
 // isDue reports whether no time is left. Otherwise it has the node checked then.

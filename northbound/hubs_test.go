@@ -129,6 +129,18 @@ func TestStatusNamesEachSinglePointOfFailure(t *testing.T) {
 	}
 }
 
+// The links of the node that is cut off still stand, and its peer has yet to take them over.
+func TestLinksThatRoutesAvoidAreNoWayAround(t *testing.T) {
+	f := twoHubs(t)
+	f.register("i/2", gateway("i-ext:2"))
+	f.cutOff("i/1")
+	f.avoid("i/1")
+	named := f.convergence().GetSinglePointsOfFailure().GetFindings()
+	if len(named) != 1 || named[0].GetSubject().GetName() != "h/1" {
+		t.Errorf("status names %v, want h/1", named)
+	}
+}
+
 func TestSpareHubThatIsDownIsAWarning(t *testing.T) {
 	fleets := map[string]func(*testing.T) *fleet{
 		"sites":    twoHubs,

@@ -217,3 +217,26 @@ func TestFirstRedialAfterAnOutageMakesATLSLink(t *testing.T) {
 		}
 	}
 }
+
+// The node's answers are lost on their way to the leader, and it accepts links all the same.
+func TestRedialWaitsForASignOfLifeOnlyForAWhile(t *testing.T) {
+	withSites(t, world.Options{}, []string{"a~b"}, func(t *testing.T, s *sites) {
+		b := s.add("b", "n")
+		s.add("a", "n", world.NoExternal)
+		s.Settle()
+		s.Taps.Set(slowNode("b/n", time.Minute))
+		b.RefuseConnections(true)
+		s.Network.Break(s.Link("a", "b").ID)
+		s.Eventually("a dial fails", 10*time.Second, func() error {
+			if link := s.Link("a", "b"); link.Status != fsm.LinkFailed {
+				return fmt.Errorf("the link is %v", link.Status)
+			}
+			return nil
+		})
+		b.RefuseConnections(false)
+		pass(18 * time.Second)
+		if link := s.Link("a", "b"); link.Status == fsm.LinkFailed {
+			t.Errorf("the link is %+v", link)
+		}
+	})
+}

@@ -132,3 +132,12 @@ func TestSharedTreeOfAServiceBeginsAtAGroupThatIsNotBypassed(t *testing.T) {
 		t.Errorf("the root is %q, and a path is %v", layout.Root, path)
 	}
 }
+
+// A site with an instance of its own does not miss that of its only hub.
+func TestGroupWithoutAWayReachesItself(t *testing.T) {
+	ways := graphOfText("a~x a~y", "").Ways(func(string, string) bool { return false })
+	sites := []string{"x", "y"}
+	if !ways.EachReachesOne(sites, sites) || ways.EachReachesOne(sites, sites[:1]) {
+		t.Error("each site must reach itself, and not the other")
+	}
+}

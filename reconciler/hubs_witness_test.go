@@ -1,0 +1,81 @@
+package reconciler_test
+
+import (
+	"fmt"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/slim-cp/slim-cp/internal/sidecar/note"
+	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
+	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
+	"github.com/slim-cp/slim-cp/southbound"
+	"github.com/slim-cp/slim-cp/test/world"
+)
+
+// answerProbes replaces the sidecars' answers about a suspect. It may delay them, and nil is no answer.
+func (f *hubFleet) answerProbes(answer func(witness string) *slimcppb.LinkProbeResult) {
+	f.Taps.Set(func(call *southbound.Call) func(*southbound.Answer) {
+		if note.Of(call.Command).GetLinkProbe().GetEndpoint() == "" {
+			return nil
+		}
+		return func(given *southbound.Answer) {
+			given.Ack = note.Attach(&controllerpb.ConfigurationCommandAck{}, &slimcppb.SidecarNote{LinkProbeResult: answer(call.NodeID)})
+		}
+	})
+}
+
+// expectNoMark watches the hub a until just before a silent stream ends.
+func (f *hubFleet) expectNoMark() {
+	f.t.Helper()
+	for range 70 {
+		if pass(100 * time.Millisecond); f.Record("a/n").IsAside() {
+			f.t.Fatal("the hub is set aside")
+		}
+	}
+}
+
+func TestSlowWitnessCanSpeakForAHub(t *testing.T) {
+	withHubs(t, world.Options{}, func(t *testing.T, f *hubFleet) {
+		f.answerProbes(func(witness string) *slimcppb.LinkProbeResult {
+			if witness == "z/n" {
+				return &slimcppb.LinkProbeResult{Failed: true}
+			}
+			pass(time.Second)
+			return &slimcppb.LinkProbeResult{Reached: true}
+		})
+		f.IsolateSilently(f.a)
+		f.expectNoMark()
+	})
+}
+
+func TestEveryWitnessOfAHubHasItsTurn(t *testing.T) {
+	withHubs(t, world.Options{}, func(t *testing.T, f *hubFleet) {
+		for i := range 4 {
+			f.add(fmt.Sprint("site", i), "n", world.WithSidecar, world.NoExternal)
+		}
+		f.Settle()
+		var asked sync.Map
+		f.answerProbes(func(witness string) *slimcppb.LinkProbeResult {
+			asked.Store(witness, true)
+			return nil
+		})
+		f.IsolateSilently(f.a)
+		f.expectNoMark()
+		for link := range f.View().LinksOf("a/n") {
+			if _, ok := asked.Load(link.SourceNode); !ok && link.PeerGroup("a") != "b" {
+				t.Errorf("node %s was never asked", link.SourceNode)
+			}
+		}
+	})
+}
+
+// The links of such a hub move to its other node.
+func TestHubWithAPeerIsNotSuspected(t *testing.T) {
+	withHubs(t, world.Options{}, func(t *testing.T, f *hubFleet) {
+		f.Join("a", "2", world.WithSidecar, withTLS, withServerKeepalive)
+		f.Settle()
+		f.PowerOff(f.a)
+		f.expectNoMark()
+	})
+}

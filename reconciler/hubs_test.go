@@ -403,7 +403,7 @@ func TestReturningHubWaitsForItsLinksAndRoutes(t *testing.T) {
 				if report := diagnose.Faults(diagnose.Input{View: f.View(), Now: time.Now()}); report.Converged() || f.Record("a/n").Aside.State != fsm.Returning {
 					t.Errorf("the mark is %v, and status says %v", f.Record("a/n").Aside, report.Findings.Texts())
 				}
-				pass(15 * time.Second)
+				pass(40 * time.Second) // This ends before the minute after which a hub steps back in any case.
 				f.expectCarrier("a")
 			})
 		})

@@ -42,7 +42,8 @@ func (c *checker) isDown(group string) bool { return !c.pairs.dialling(group).co
 // routes return to it when no other way is left.
 func (c *checker) carries(a, b string) bool {
 	link, linked := c.view.LinkBetween(a, b)
-	return linked && link.Status == fsm.LinkApplied && !c.view.Blocked(a, b) && !c.isDown(a) && !c.isDown(b)
+	usable := linked && link.Status == fsm.LinkApplied && !c.view.Blocked(a, b)
+	return usable && !c.isDown(a) && !c.isDown(b)
 }
 
 // singlePoints finds the nodes whose loss would separate other groups.

@@ -74,7 +74,9 @@ func witnessesOf(view *fsm.View, suspect *fsm.Node, round int) (asked []witness)
 	var all []witness
 	for link := range view.LinksOf(suspect.ID) {
 		source, ok := view.Node(link.SourceNode)
-		if !ok || link.DestNode != suspect.ID || link.Status != fsm.LinkApplied || !source.Connected() || !source.Held() {
+		canBeAsked := ok && source.Connected() && source.Held()
+		leadsToSuspect := link.DestNode == suspect.ID && link.Status == fsm.LinkApplied
+		if !canBeAsked || !leadsToSuspect {
 			continue
 		}
 		if control, ok := controlOf(view, link); ok {
@@ -91,7 +93,9 @@ func witnessesOf(view *fsm.View, suspect *fsm.Node, round int) (asked []witness)
 func controlOf(view *fsm.View, link *fsm.Link) (*fsm.Link, bool) {
 	for other := range view.LinksOf(link.SourceNode) {
 		dialled, ok := view.Node(other.DestNode)
-		if ok && other.ID != link.ID && other.SourceNode == link.SourceNode && other.Status == fsm.LinkApplied && !dialled.GoesDown() {
+		isAnotherDial := other.ID != link.ID && other.SourceNode == link.SourceNode
+		shouldWork := ok && other.Status == fsm.LinkApplied && !dialled.GoesDown()
+		if isAnotherDial && shouldWork {
 			return other, true
 		}
 	}
@@ -124,7 +128,8 @@ func (q *inquiry) take(result *slimcppb.LinkProbeResult) {
 func (q *inquiry) update(reached bool, change func()) {
 	q.mu.Lock()
 	change()
-	due := !q.decided && (reached || q.waiting == 0 || q.failed && !q.objections)
+	failureStands := q.failed && !q.objections
+	due := !q.decided && (reached || q.waiting == 0 || failureStands)
 	unreachable := q.failed && !reached
 	q.decided = q.decided || due
 	q.mu.Unlock()

@@ -160,7 +160,12 @@ func (m *membership) noteJoining(ctx context.Context, clusterID string) error {
 		return err
 	}
 	defer m.changes.unlock()
-	if len(m.raft.members()) > 0 {
+	// A replica has the list of members a moment before it has the id of their cluster.
+	switch own := m.dir.OwnCluster(); {
+	case m.raft.isOutside() || own == clusterID:
+	case own != "" && m.dir.ClusterID() == "":
+		return fmt.Errorf("%w: this replica is joining cluster %s", ErrMembership, own)
+	default:
 		return fmt.Errorf("%w: this replica has initialised a cluster of its own", ErrMembership)
 	}
 	joins := &m.joins

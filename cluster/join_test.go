@@ -4,9 +4,12 @@ import (
 	"context"
 	"errors"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/hashicorp/raft"
 
 	"github.com/slim-cp/slim-cp/cluster"
 )
@@ -189,5 +192,67 @@ func TestOutsideACluster(t *testing.T) {
 				t.Errorf("%s: %v", what, err)
 			}
 		}
+	})
+}
+
+// lateCommits is a transport that does not tell its replica what is committed, until it is released.
+type lateCommits struct {
+	cluster.PeerTransport
+	requests chan raft.RPC
+	released atomic.Bool
+}
+
+func (l *lateCommits) Consumer() <-chan raft.RPC { return l.requests }
+
+func (l *lateCommits) pass(ctx context.Context) {
+	for {
+		select {
+		case rpc := <-l.PeerTransport.Consumer():
+			if request, ok := rpc.Command.(*raft.AppendEntriesRequest); ok && !l.released.Load() {
+				request.LeaderCommitIndex = 0
+			}
+			select {
+			case l.requests <- rpc:
+			case <-ctx.Done():
+			}
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// A newcomer has the list of members a moment before it has applied the cluster's id. An operator's
+// join can meet that moment, when the replica is joining by cluster.join too.
+func TestJoinWhileTheReplicaIsTakenIn(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		e, late := newEnsemble(t), &lateCommits{requests: make(chan raft.RPC)}
+		e.form("a", "b")
+		d := e.start("d", func(o *cluster.Options) {
+			*o = o.WithTransport(func(transport cluster.PeerTransport) cluster.PeerTransport {
+				late.PeerTransport = transport
+				go late.pass(t.Context())
+				return late
+			})
+		})
+		if err := d.Join(t.Context(), "a:1"); err != nil {
+			t.Fatalf("the first join: %v", err)
+		}
+		eventually(t, "d knows the members", func() bool { return len(d.Members()) > 0 })
+		if d.ClusterID() != "" {
+			t.Fatal("d has applied the cluster's id")
+		}
+		if err := d.Join(t.Context(), "b:1"); err != nil {
+			t.Errorf("the second join: %v", err)
+		}
+
+		other := e.start("x")
+		if err := other.Init(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		if err := d.Join(t.Context(), "x:1"); err == nil || !strings.Contains(err.Error(), "is joining cluster "+e.replicas["a"].ClusterID()) {
+			t.Errorf("a join of another cluster: %v", err)
+		}
+		late.released.Store(true)
+		eventually(t, "d votes", func() bool { return voters(d)["d"] })
 	})
 }

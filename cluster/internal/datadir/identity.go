@@ -88,10 +88,12 @@ func (i *Identity) OwnCluster() string {
 // Boots returns the number of the present start.
 func (i *Identity) Boots() uint64 { return i.get().Boots }
 
-// Join notes, durably, which cluster the replica is joining; empty: none.
+// Join notes, durably, which cluster the replica is joining; empty: none. A member joins no more.
 func (i *Identity) Join(clusterID string) error {
 	return i.update(func(record *identityRecord) error {
-		record.Joining = clusterID
+		if record.ClusterID == "" {
+			record.Joining = clusterID
+		}
 		return nil
 	})
 }

@@ -56,6 +56,8 @@ type Options struct {
 	Console, ConsoleAPI http.Handler
 	// ConsoleAudit serves its audit list, which needs a role of its own. It may be nil.
 	ConsoleAudit http.Handler
+	// Ending is called for anybody who asks for /ending, as a pod's preStop hook does. It may be nil, and must not block.
+	Ending func()
 }
 
 // Server serves one listener.
@@ -91,6 +93,12 @@ func Serve(listener net.Listener, options Options) *Server {
 	mux.Handle("GET "+consolePath+"api/", s.authorized(Console, http.StripPrefix(consolePath+"api", options.ConsoleAPI)))
 	if options.ConsoleAudit != nil {
 		mux.Handle("GET "+consolePath+"api/audit", s.authorized(Audit, options.ConsoleAudit))
+	}
+	if options.Ending != nil {
+		mux.HandleFunc("GET /ending", func(w http.ResponseWriter, _ *http.Request) {
+			options.Ending()
+			w.WriteHeader(http.StatusNoContent)
+		})
 	}
 	s.http = &http.Server{
 		Handler:           guard(s.bounded(relativeRedirects(mux)), isLoopback(listener.Addr())),

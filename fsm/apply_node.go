@@ -133,6 +133,9 @@ func (a *applier) sessionLost(command *slimcppb.SessionLost) Result {
 	}
 	a.nodeGone(command.GetGoneNodeId(), name)
 	a.endSession(name, command.GetReason())
+	if command.GetGoodbye() {
+		a.takeGoodbye(command.GetGoneNodeId(), name)
+	}
 	a.deny(endedSession{name: name, index: a.index()})
 	return Result{}
 }
@@ -211,6 +214,7 @@ func (a *applier) departNode(command *slimcppb.DepartNode) Result {
 		return Result{Err: ErrStale}
 	}
 	a.depart(node, NodeDeparted)
+	a.dropIfReplaced(node.ID)
 	return Result{NodeID: node.ID}
 }
 
@@ -353,11 +357,13 @@ func (a *applier) dropNode(node *Node) {
 }
 
 // expireNodes removes records of nodes that the leader found departed for the
-// retention.
+// retention, or replaced.
 func (a *applier) expireNodes(command *slimcppb.ExpireNodes) Result {
 	for _, id := range command.GetNodeIds() {
 		if node, ok := a.Node(id); ok && node.State == NodeDeparted && !node.Connected() && !node.Drained() {
 			a.dropNode(node)
+		} else {
+			a.dropIfReplaced(id)
 		}
 	}
 	return Result{}

@@ -191,6 +191,7 @@ func goldenHistory(t *testing.T) *history {
 	h.goldenRelease()
 	h.goldenHold()
 	h.goldenAside()
+	h.goldenGoodbye()
 	h.goldenTemplate()
 	h.goldenGroups()
 	h.goldenChanges()
@@ -380,6 +381,13 @@ func (h *history) goldenAside() {
 	h.must(setAsideCommand("unreachable/n", h.registerHeld("unreachable", "n", false), Unreachable, 0))
 	h.register("bypassed", "n")
 	h.must(drainCommand("bypassed/n", true))
+}
+
+// goldenGoodbye leaves no record of a node that has a successor, and that of the last node of its group.
+func (h *history) goldenGoodbye() {
+	first, last := h.registerHeld("pods", "first", false), h.registerHeld("pods", "last", false)
+	h.must(goodbyeCommand("pods/first", first))
+	h.must(goodbyeCommand("pods/last", last))
 }
 
 // goldenRelease leaves a node that is releasing and whose routes wait, beside one that has released.

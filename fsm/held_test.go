@@ -27,6 +27,12 @@ func goneCommand(id string, name SessionName) *slimcppb.Command {
 	return command
 }
 
+func goodbyeCommand(id string, name SessionName) *slimcppb.Command {
+	command := goneCommand(id, name)
+	command.GetSessionLost().Goodbye = true
+	return command
+}
+
 func (h *history) held(id string) bool {
 	node, ok := h.view().Node(id)
 	return ok && node.Held()

@@ -154,6 +154,7 @@ func (j *judge) judgeNodes() {
 		j.since(WitnessSchema, node.SiblingFaults != nil, "node %q has faulty routes to siblings", node.ID)
 		marked := slices.ContainsFunc(node.Sessions, func(s Session) bool { return s.Held || s.Continued })
 		j.since(WitnessSchema, marked || node.LastSession.Held, "node %q is held", node.ID)
+		j.since(goodbyeSchema, node.LastSession.Goodbye, "node %q has said goodbye", node.ID)
 		j.judgeLastNames(node)
 		j.judgeLostServices(node)
 		j.judgeMarks(node)
@@ -223,6 +224,7 @@ func (j *judge) judgeLinks() {
 			j.say("link %s has marks that schema %d does not know", link.ID, j.meta.ActiveSchema)
 		}
 		j.since(WitnessSchema, link.Losses != Losses{}, "link %s has losses", link.ID)
+		j.since(goodbyeSchema, link.Losses.Source != "", "link %s names the source of its last loss", link.ID)
 		j.since(diagnosisSchema, link.Unclaimed, "link %s follows an unclaimed one", link.ID)
 		j.at(link.Losses.Last, "the last loss of link %s", link.ID)
 		j.at(link.CreatedAt, "the beginning of link %s", link.ID)

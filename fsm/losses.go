@@ -1,6 +1,9 @@
 package fsm
 
-import "time"
+import (
+	"cmp"
+	"time"
+)
 
 const (
 	// lossWindow is the time without a loss that ends a series of them.
@@ -14,6 +17,8 @@ type Losses struct {
 	Count uint32
 	Last  time.Time
 	Node  string // It held the accepting end at the last loss.
+	// Source held the dialling end then. It is empty for a loss from before schema 8.
+	Source string
 }
 
 // Unstable reports whether the link is being lost again and again.
@@ -25,17 +30,21 @@ func (l Losses) Unstable(now time.Time) bool {
 //
 // Whether a node caused a loss shows only later: b1 is killed, a1 reports the link as lost, and then
 // b1's session ends. So each loss first judges the one before it, and takes its place if a node was at
-// fault. However often b1 restarts, the count stays at one.
+// fault. However often b1 restarts, the count stays at one. So it does in a rollout, where each loss has
+// another source.
 func (a *applier) withLoss(old *Link) *Link {
 	if !a.witnesses() || old.Status != LinkApplied {
 		return old
 	}
 	link, before := *old, old.Losses
 	link.Losses = Losses{Count: before.Count, Last: a.now(), Node: old.DestNode}
+	if a.meta.ActiveSchema >= goodbyeSchema {
+		link.Losses.Source = old.SourceNode
+	}
 	switch {
 	case before.Count == 0 || a.now().Sub(before.Last) >= lossWindow:
 		link.Losses.Count = 1
-	case a.connectedSince(old.SourceNode, before.Last) && a.connectedSince(before.Node, before.Last):
+	case a.connectedSince(cmp.Or(before.Source, old.SourceNode), before.Last) && a.connectedSince(before.Node, before.Last):
 		link.Losses.Count++
 	}
 	return &link

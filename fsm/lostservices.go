@@ -93,6 +93,7 @@ func (a *applier) serviceReturned(name Name, announcer Announcer) {
 			node.Lost = LostServices{}
 		}
 		a.setNode(&node)
+		a.dropIfReplaced(node.ID)
 	}
 }
 

@@ -97,6 +97,8 @@ type LostSession struct {
 	Away bool
 	// Held says that a sidecar held the node, and has not reported its end (protocol H3).
 	Held bool
+	// Goodbye says that the node has ended on purpose, and is not expected back (protocol D9).
+	Goodbye bool
 }
 
 // RouteFailure is a route that the node refused.

@@ -90,6 +90,7 @@ func (n *Node) proto() *slimcppb.NodeRecord {
 	if last := n.LastSession; !last.Name.IsZero() {
 		record.LastSession = &slimcppb.LostSession{
 			Session: last.Name.Proto(), Reason: last.Reason, LostUnixNanos: timeToProto(last.At), Index: last.Index, Away: last.Away, Held: last.Held,
+			Goodbye: last.Goodbye,
 		}
 	}
 	for _, failure := range n.Failures {
@@ -139,6 +140,7 @@ func nodeFromProto(record *slimcppb.NodeRecord) (*Node, error) {
 		node.LastSession = LostSession{
 			Name: sessionNameFromProto(last.GetSession()), Reason: last.GetReason(),
 			At: timeFromProto(last.GetLostUnixNanos()), Index: last.GetIndex(), Away: last.GetAway(), Held: last.GetHeld(),
+			Goodbye: last.GetGoodbye(),
 		}
 	}
 	for _, failure := range record.GetFailures() {
@@ -167,7 +169,7 @@ func (l *Link) proto() *slimcppb.LinkRecord {
 		ClaimMessageId: l.ClaimMessage, DisputedBy: l.DisputedBy, Acked: l.Acked, Gone: l.Gone,
 		Tried: l.Tried, FullState: l.FullState, Exhausted: l.Exhausted,
 		Avoided: l.Avoided, Tested: l.Tested, HungIndex: l.HungAt, MovedFrom: l.MovedFrom, LastResort: l.LastResort,
-		Losses: l.Losses.Count, LostUnixNanos: timeToProto(l.Losses.Last), LostNodeId: l.Losses.Node,
+		Losses: l.Losses.Count, LostUnixNanos: timeToProto(l.Losses.Last), LostNodeId: l.Losses.Node, LostSourceId: l.Losses.Source,
 	}
 }
 
@@ -184,7 +186,7 @@ func linkFromProto(r *slimcppb.LinkRecord) *Link {
 		ClaimMessage: r.GetClaimMessageId(), DisputedBy: r.GetDisputedBy(), Acked: r.GetAcked(), Gone: r.GetGone(),
 		Tried: r.GetTried(), FullState: r.GetFullState(), Exhausted: r.GetExhausted(),
 		Avoided: r.GetAvoided(), Tested: r.GetTested(), HungAt: r.GetHungIndex(), MovedFrom: r.GetMovedFrom(), LastResort: r.GetLastResort(),
-		Losses: Losses{Count: r.GetLosses(), Last: timeFromProto(r.GetLostUnixNanos()), Node: r.GetLostNodeId()},
+		Losses: Losses{Count: r.GetLosses(), Last: timeFromProto(r.GetLostUnixNanos()), Node: r.GetLostNodeId(), Source: r.GetLostSourceId()},
 	}
 }
 

@@ -15,6 +15,9 @@ const SchemaVersion = 8
 // BypassSchema is the first in which paths lead around drained groups, and in which a node can step aside.
 const BypassSchema = 8
 
+// goodbyeSchema is the first that tells the end of a pod from a fault (protocol D9, L6).
+const goodbyeSchema = 8
+
 // diagnosisSchema is the first in which the state knows the services that ended with their node,
 // when paths last changed, and that the predecessor of a link was never claimed.
 const diagnosisSchema = 7

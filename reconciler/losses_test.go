@@ -55,6 +55,14 @@ func TestLossesThatANodeOrReplicaCausesMakeNoLinkUnstable(t *testing.T) {
 			node.Kill()
 			s.Start(node)
 		},
+		"the dialling node is replaced by a sibling": func(s *sites) {
+			node := s.gateway("a", "b")
+			s.Network.Break(s.Link("a", "b").ID)
+			pass(200 * time.Millisecond)
+			node.Kill()
+			pass(20 * time.Second)
+			s.Start(node)
+		},
 		"the accepting node is drained": func(s *sites) {
 			id := s.gateway("b", "a").ID()
 			s.Apply(&slimcppb.Command{Payload: &slimcppb.Command_DrainNode{DrainNode: &slimcppb.DrainNode{NodeId: id, Drained: true}}})
@@ -66,7 +74,9 @@ func TestLossesThatANodeOrReplicaCausesMakeNoLinkUnstable(t *testing.T) {
 			withSites(t, world.Options{}, []string{"a~b"}, func(t *testing.T, s *sites) {
 				s.add("b", "n1")
 				s.add("b", "n2")
-				s.add("a", "n", world.NoExternal)
+				for _, id := range []string{"n1", "n2", "n3"} {
+					s.add("a", id, world.NoExternal)
+				}
 				s.Settle()
 				for range 5 {
 					fault(s)

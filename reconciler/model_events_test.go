@@ -286,6 +286,11 @@ func (m *model) restartSibling() bool {
 
 func (m *model) restartNode(member *member, pause time.Duration) {
 	m.note("restart %s", member.node.ID())
+	// The kubelet also calls the hook of a node that it restarts, so an id can return after its goodbye.
+	if pause.Milliseconds()%2 == 1 && m.w.HasSidecar(member.node) {
+		m.note("it says goodbye")
+		m.w.ExpectEnd(member.node)
+	}
 	member.node.Kill()
 	member.cut = false
 	m.pass(pause)

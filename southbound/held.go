@@ -24,6 +24,8 @@ type sidecar struct {
 	// sums says that the sidecar sums route lists as this replica would.
 	sums     bool
 	nodeGone atomic.Bool
+	// goodbye says that the node is gone for good (protocol D9).
+	goodbye atomic.Bool
 	// told are the terms that the sidecar was sent last. stream.mu guards them.
 	told *slimcppb.HoldTerms
 	// watching begins the lists of neighbours.

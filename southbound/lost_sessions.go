@@ -40,6 +40,7 @@ type lostSession struct {
 	name     fsm.SessionName
 	reason   slimcppb.LossReason
 	goneNode string // The sidecar of this node has lost it.
+	goodbye  bool   // That node has ended for good.
 }
 
 // NewLostSessions returns an empty queue. Wait for it when its context has ended.
@@ -110,7 +111,7 @@ func (l *LostSessions) work() {
 // end proposes the end of one session.
 func (l *LostSessions) end(lost lostSession) {
 	command := &slimcppb.Command{Payload: &slimcppb.Command_SessionLost{SessionLost: &slimcppb.SessionLost{
-		Session: lost.name.Proto(), Reason: lost.reason, GoneNodeId: lost.goneNode,
+		Session: lost.name.Proto(), Reason: lost.reason, GoneNodeId: lost.goneNode, Goodbye: lost.goodbye,
 	}}}
 	var tries retry.Backoff
 	for l.ctx.Err() == nil {

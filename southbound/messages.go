@@ -43,6 +43,7 @@ func (st *stream) handle(message *controllerpb.ControlMessage) {
 func (st *stream) takeNote(said *slimcppb.SidecarNote) bool {
 	switch {
 	case said.GetNodeGone():
+		st.sidecar.goodbye.Store(said.GetGoodbye())
 		st.sidecar.nodeGone.Store(true)
 		st.end(errNodeGone)
 	case said.GetBeat() != nil && st.sidecar.hasBeats():

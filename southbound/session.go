@@ -373,7 +373,7 @@ func (p *proposals) finish() {
 	}
 	lost := lostSession{name: p.sessionName(), reason: slimcppb.LossReason_LOSS_REASON_ENDED}
 	if p.sidecar.lostNode() {
-		lost.goneNode = p.registration.nodeID
+		lost.goneNode, lost.goodbye = p.registration.nodeID, p.sidecar.goodbye.Load()
 	} else if p.service.isDraining() {
 		return // the leader ends the sessions of a stopping replica (protocol A3)
 	}

@@ -104,7 +104,8 @@ func failedDial(link *fsm.Link, history []string) *Finding {
 		f.withDetail("if its name takes more than 8 s to look up, set enforce_node_connection.timeout")
 	case kind == dialfailure.Refused && link.TLSRequired:
 		f.withRemedy("check the certificates: their CAs, names and dates; the log of node %s has the error", link.SourceNode).
-			withDetail("other credentials or another tls_version in the node's outbound_clients look the same")
+			withDetail("other credentials or another tls_version in the node's outbound_clients look the same").
+			withDetail("so does node %s, if it is stopping or hangs", link.EndpointNode)
 	case kind == dialfailure.Refused:
 		f.withRemedy("check that the port leads to node %s, and which credentials that asks for", link.EndpointNode)
 	default:
@@ -187,7 +188,7 @@ func (c *checker) unstable(link *fsm.Link) *Finding {
 	if !link.Live() || !link.Losses.Unstable(c.now) {
 		return nil
 	}
-	for _, id := range []string{link.SourceNode, link.Losses.Node} {
+	for _, id := range []string{cmp.Or(link.Losses.Source, link.SourceNode), link.Losses.Node} {
 		if node, ok := c.node(id); !ok || c.absence(node) != nil {
 			return nil
 		}

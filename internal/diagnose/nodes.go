@@ -23,6 +23,9 @@ func (c *checker) absence(node *fsm.Node) *Finding {
 	switch {
 	case node.State == fsm.NodeLeaving:
 		return aboutNode(slimcppb.Reason_REASON_NODE_LEAVING, node, "node %s is leaving: it deregistered or was evicted", node.ID)
+	case c.isHandingOver(node):
+		return aboutNode(slimcppb.Reason_REASON_NODE_LEAVING, node, "node %s is leaving: its pod has ended, and other nodes of its group go on", node.ID).
+			withImpact(None)
 	case node.State == fsm.NodeDeparted:
 		return aboutNode(slimcppb.Reason_REASON_NODE_GONE, node, "node %s has departed: it has not been connected since %s", node.ID, c.at(node.LastSession.At))
 	case !node.Connected():
@@ -31,6 +34,13 @@ func (c *checker) absence(node *fsm.Node) *Finding {
 		return aboutNode(slimcppb.Reason_REASON_NODE_SILENT, node, "node %s is connected but does not answer: it gets no new links", node.ID)
 	}
 	return nil
+}
+
+// isHandingOver reports whether a node has said goodbye, and nothing is missed so far. Its applications get
+// as long to connect to another node as they would after a crash.
+func (c *checker) isHandingOver(node *fsm.Node) bool {
+	grace := time.Duration(c.view.Fleet().GetGraces().GetDepartureMs()) * time.Millisecond
+	return c.view.Replaced(node) || c.view.HasSuccessor(node) && c.now.Sub(node.LastSession.At) < grace
 }
 
 // disconnected has no impact at first. In a rollout some node is always on its way out, and it departs

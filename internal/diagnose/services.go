@@ -23,7 +23,7 @@ const (
 
 // lostServices finds the services whose last instance has departed with a node (protocol D8).
 func (c *checker) lostServices(node *fsm.Node) (lost Findings) {
-	if node.State != fsm.NodeDeparted || node.Drained() {
+	if node.State != fsm.NodeDeparted || node.Drained() || c.isHandingOver(node) {
 		return nil
 	}
 	for _, service := range node.Lost.Services {

@@ -289,9 +289,10 @@ func (a *attempt) setAttached(terms *slimcppb.HoldTerms) {
 // part tells the cluster that the node is gone, behind the node's last words. The end of the stream
 // would not say that: a proxy may end it too.
 func (a *attempt) part(ctx context.Context) {
+	lastWords := &slimcppb.SidecarNote{NodeGone: true, Goodbye: a.saysGoodbye()}
 	go func() {
 		<-a.unread
-		a.up.pass(note.Message(&slimcppb.SidecarNote{NodeGone: true}))
+		a.up.pass(note.Message(lastWords))
 		a.up.close()
 	}()
 	sleep.For(ctx, partingTimeout)

@@ -55,6 +55,8 @@ type node struct {
 	// stepsAside is from the latest terms, and stopAnswer is the latest answer to a StopRequest.
 	stepsAside atomic.Bool
 	stopAnswer atomic.Pointer[slimcppb.StopAnswer]
+	// endExpectedUntil is nil unless ExpectEnd was called.
+	endExpectedUntil atomic.Pointer[time.Time]
 }
 
 // greet answers the node's registration at once: a node that waits for 10 s gives up for good

@@ -65,6 +65,8 @@ type Sidecar struct {
 	node atomic.Pointer[node] // It is nil while no node is served.
 	// wrote holds a token when a file may have been written.
 	wrote chan struct{}
+	// stopping says that the sidecar itself is ending the node's stream.
+	stopping atomic.Bool
 
 	attachments, failures, releases atomic.Uint64
 }
@@ -92,6 +94,7 @@ func (s *Sidecar) Serve(ctx context.Context, listener net.Listener, security grp
 			_, _ = s.StepAside(context.Background()) // It logs the outcome, and the sidecar stops in any case.
 			n.withdrawMoved()
 		}
+		s.stopping.Store(true)
 		server.Stop()
 	})()
 	if err := server.Serve(listener); !errors.Is(err, grpc.ErrServerStopped) {

@@ -5,6 +5,7 @@ import (
 	"net"
 	"sync"
 	"sync/atomic"
+	"testing/synctest"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
@@ -236,6 +237,21 @@ func (w *World) ShutDown(node *dataplane.Node) {
 		w.StopSidecar(node)
 	}
 	node.PowerOff()
+}
+
+// ExpectEnd calls the hook of a node's pod, if its sidecar runs.
+func (w *World) ExpectEnd(node *dataplane.Node) {
+	if p := w.sidecarOf(node); p != nil {
+		p.ExpectEnd()
+	}
+}
+
+// EndPod stops a node and its sidecar as Kubernetes does with a pod of the chart for sites.
+func (w *World) EndPod(node *dataplane.Node) {
+	w.ExpectEnd(node)
+	node.Kill()
+	synctest.Wait() // The kubelet stops the sidecar when the node's process has ended.
+	w.StopSidecar(node)
 }
 
 // CloseStream cuts the stream on which the control plane serves a node: its sidecar's, if it has one.

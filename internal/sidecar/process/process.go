@@ -2,11 +2,8 @@ package process
 
 import (
 	"context"
-	"crypto/tls"
-	"errors"
 	"fmt"
 	"net"
-	"net/http"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -14,19 +11,11 @@ import (
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials"
 
-	"github.com/slim-cp/slim-cp/admin"
 	"github.com/slim-cp/slim-cp/internal/sidecar"
 	"github.com/slim-cp/slim-cp/internal/sidecar/links"
 	"github.com/slim-cp/slim-cp/internal/sidecar/outbound"
 	"github.com/slim-cp/slim-cp/internal/systemd"
-	"github.com/slim-cp/slim-cp/metrics"
 )
-
-// maxAdminConnections is plenty for a kubelet and some Prometheus servers.
-const maxAdminConnections = 32
-
-// subsystem begins the names of the sidecar's metrics.
-const subsystem = "sidecar"
 
 // Options are what a process needs.
 type Options struct {
@@ -102,34 +91,4 @@ func (w *watchedTLS) ServerHandshake(conn net.Conn) (net.Conn, credentials.AuthI
 			"dir", w.options.Dir, "error", err)
 	}
 	return secured, info, err
-}
-
-// serveAdmin serves probes that never depend on the cluster or the node. Kubernetes would take an
-// unready pod away from its peers, and it starts the node only when the sidecar has started.
-func serveAdmin(listener net.Listener, s *sidecar.Sidecar, options Options) *admin.Server {
-	registry := metrics.NewRegistry(options.Version)
-	registry.MustRegister(
-		metrics.Gauge(subsystem, "node_connected", "1 if the node has a stream to the sidecar.", nil, func() int { return metrics.Flag(s.Status().NodeConnected) }),
-		metrics.Gauge(subsystem, "attached", "1 if a replica serves the node.", nil, func() int { return metrics.Flag(s.Status().Attached) }),
-		metrics.Gauge(subsystem, "alone_seconds", "For how long no replica has served the node.", nil, func() float64 { return s.Status().Alone.Seconds() }),
-		metrics.Gauge(subsystem, "hold_seconds", "How long the sidecar may be cut off; 0 if there is no limit.", nil, func() float64 { return s.Status().Hold.Seconds() }),
-		metrics.Counter(subsystem, "attachments_total", "Streams on which a replica has served the node.", nil, func() uint64 { return s.Status().Attachments }),
-		metrics.Counter(subsystem, "failures_total", "Streams to replicas that have failed or ended.", nil, func() uint64 { return s.Status().Failures }),
-		metrics.Counter(subsystem, "releases_total", "Times that the sidecar has taken the node's links away.", nil, func() uint64 { return s.Status().Releases }),
-	)
-	if options.LinkSettings.Listen != "" {
-		registry.MustRegister(linkMetrics(options.Links.Status)...)
-	}
-	listening := func() []admin.Check { return []admin.Check{{Name: "listening"}} }
-	return admin.Serve(listener, admin.Options{
-		Live: listening, Ready: listening, Metrics: registry, Logger: options.Logger, Limit: maxAdminConnections,
-		Console: http.NotFoundHandler(), ConsoleAPI: http.NotFoundHandler(),
-		TLS: func(*tls.ClientHelloInfo) (*tls.Config, error) { return nil, errors.ErrUnsupported },
-		Authorize: func(_ *http.Request, _ net.Addr, resource admin.Resource) *admin.Refusal {
-			if resource == admin.Metrics {
-				return nil
-			}
-			return &admin.Refusal{Status: http.StatusNotFound, Text: "a sidecar serves /livez, /readyz and /metrics"}
-		},
-	})
 }

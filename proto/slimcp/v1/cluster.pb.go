@@ -30,7 +30,7 @@ const (
 	Reason_REASON_UNSPECIFIED             Reason = 0
 	Reason_REASON_NODE_DISCONNECTED       Reason = 1  // a node has no stream, and may come back
 	Reason_REASON_NODE_SILENT             Reason = 2  // a node is connected but does not answer; restart it if that lasts
-	Reason_REASON_NODE_LEAVING            Reason = 3  // a node deregistered or was evicted
+	Reason_REASON_NODE_LEAVING            Reason = 3  // a node deregistered or was evicted, or its pod has just ended
 	Reason_REASON_NODE_GONE               Reason = 4  // a node has departed
 	Reason_REASON_DUPLICATE_NODE_ID       Reason = 5  // two processes use one node id
 	Reason_REASON_GROUP_DISCONNECTED      Reason = 6  // a group has no connected node

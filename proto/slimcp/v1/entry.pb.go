@@ -1301,6 +1301,7 @@ type SessionLost struct {
 	Session       *SessionName           `protobuf:"bytes,1,opt,name=session,proto3" json:"session,omitempty"`
 	Reason        LossReason             `protobuf:"varint,2,opt,name=reason,proto3,enum=slimcp.v1.LossReason" json:"reason,omitempty"`
 	GoneNodeId    string                 `protobuf:"bytes,3,opt,name=gone_node_id,json=goneNodeId,proto3" json:"gone_node_id,omitempty"` // The sidecar of this node has said that it lost the node (protocol H3). Schema 6.
+	Goodbye       bool                   `protobuf:"varint,4,opt,name=goodbye,proto3" json:"goodbye,omitempty"`                          // That node has ended for good (protocol D9). Schema 8.
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1354,6 +1355,13 @@ func (x *SessionLost) GetGoneNodeId() string {
 		return x.GoneNodeId
 	}
 	return ""
+}
+
+func (x *SessionLost) GetGoodbye() bool {
+	if x != nil {
+		return x.Goodbye
+	}
+	return false
 }
 
 // DeregisterNode starts the end of a node (protocol D5).
@@ -4846,12 +4854,13 @@ const file_proto_slimcp_v1_entry_proto_rawDesc = "" +
 	"\asession\x18\x01 \x01(\v2\x16.slimcp.v1.SessionNameR\asession\"C\n" +
 	"\fReportedLink\x12\x17\n" +
 	"\alink_id\x18\x01 \x01(\tR\x06linkId\x12\x1a\n" +
-	"\bincoming\x18\x02 \x01(\bR\bincoming\"\x90\x01\n" +
+	"\bincoming\x18\x02 \x01(\bR\bincoming\"\xaa\x01\n" +
 	"\vSessionLost\x120\n" +
 	"\asession\x18\x01 \x01(\v2\x16.slimcp.v1.SessionNameR\asession\x12-\n" +
 	"\x06reason\x18\x02 \x01(\x0e2\x15.slimcp.v1.LossReasonR\x06reason\x12 \n" +
 	"\fgone_node_id\x18\x03 \x01(\tR\n" +
-	"goneNodeId\"B\n" +
+	"goneNodeId\x12\x18\n" +
+	"\agoodbye\x18\x04 \x01(\bR\agoodbye\"B\n" +
 	"\x0eDeregisterNode\x120\n" +
 	"\asession\x18\x01 \x01(\v2\x16.slimcp.v1.SessionNameR\asession\"`\n" +
 	"\n" +

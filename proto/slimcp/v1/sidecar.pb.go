@@ -246,8 +246,10 @@ type SidecarNote struct {
 	// To the sidecar, in a command. The acknowledgement carries the result.
 	LinkProbe       *LinkProbe       `protobuf:"bytes,23,opt,name=link_probe,json=linkProbe,proto3" json:"link_probe,omitempty"`
 	LinkProbeResult *LinkProbeResult `protobuf:"bytes,24,opt,name=link_probe_result,json=linkProbeResult,proto3" json:"link_probe_result,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// To the replica, with node_gone: the node's pod ends, so its id will not return (protocol D9).
+	Goodbye       bool `protobuf:"varint,25,opt,name=goodbye,proto3" json:"goodbye,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *SidecarNote) Reset() {
@@ -425,6 +427,13 @@ func (x *SidecarNote) GetLinkProbeResult() *LinkProbeResult {
 		return x.LinkProbeResult
 	}
 	return nil
+}
+
+func (x *SidecarNote) GetGoodbye() bool {
+	if x != nil {
+		return x.Goodbye
+	}
+	return false
 }
 
 // StopRequest says that the node is about to stop (protocol B2).
@@ -1250,7 +1259,7 @@ const file_proto_slimcp_v1_sidecar_proto_rawDesc = "" +
 	"\x04sent\x18\x05 \x01(\rR\x04sent\x12$\n" +
 	"\x0eround_trips_us\x18\x06 \x03(\rR\froundTripsUs\x12\x14\n" +
 	"\x05lines\x18\a \x03(\tR\x05lines\x12.\n" +
-	"\bfindings\x18\b \x03(\v2\x12.slimcp.v1.FindingR\bfindings\"\x9a\b\n" +
+	"\bfindings\x18\b \x03(\v2\x12.slimcp.v1.FindingR\bfindings\"\xb4\b\n" +
 	"\vSidecarNote\x12*\n" +
 	"\x05terms\x18\x01 \x01(\v2\x14.slimcp.v1.HoldTermsR\x05terms\x12\x18\n" +
 	"\aevicted\x18\x02 \x01(\bR\aevicted\x12\x1b\n" +
@@ -1281,7 +1290,8 @@ const file_proto_slimcp_v1_sidecar_proto_rawDesc = "" +
 	"stopAnswer\x123\n" +
 	"\n" +
 	"link_probe\x18\x17 \x01(\v2\x14.slimcp.v1.LinkProbeR\tlinkProbe\x12F\n" +
-	"\x11link_probe_result\x18\x18 \x01(\v2\x1a.slimcp.v1.LinkProbeResultR\x0flinkProbeResult\"+\n" +
+	"\x11link_probe_result\x18\x18 \x01(\v2\x1a.slimcp.v1.LinkProbeResultR\x0flinkProbeResult\x12\x18\n" +
+	"\agoodbye\x18\x19 \x01(\bR\agoodbye\"+\n" +
 	"\vStopRequest\x12\x1c\n" +
 	"\timpatient\x18\x01 \x01(\bR\timpatient\"B\n" +
 	"\n" +

@@ -1081,8 +1081,9 @@ type LostSession struct {
 	Reason        LossReason             `protobuf:"varint,2,opt,name=reason,proto3,enum=slimcp.v1.LossReason" json:"reason,omitempty"`
 	LostUnixNanos int64                  `protobuf:"varint,3,opt,name=lost_unix_nanos,json=lostUnixNanos,proto3" json:"lost_unix_nanos,omitempty"`
 	Index         uint64                 `protobuf:"varint,4,opt,name=index,proto3" json:"index,omitempty"`
-	Away          bool                   `protobuf:"varint,5,opt,name=away,proto3" json:"away,omitempty"` // Schema 6.
-	Held          bool                   `protobuf:"varint,6,opt,name=held,proto3" json:"held,omitempty"` // Schema 6.
+	Away          bool                   `protobuf:"varint,5,opt,name=away,proto3" json:"away,omitempty"`       // Schema 6.
+	Held          bool                   `protobuf:"varint,6,opt,name=held,proto3" json:"held,omitempty"`       // Schema 6.
+	Goodbye       bool                   `protobuf:"varint,7,opt,name=goodbye,proto3" json:"goodbye,omitempty"` // Schema 8.
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1155,6 +1156,13 @@ func (x *LostSession) GetAway() bool {
 func (x *LostSession) GetHeld() bool {
 	if x != nil {
 		return x.Held
+	}
+	return false
+}
+
+func (x *LostSession) GetGoodbye() bool {
+	if x != nil {
+		return x.Goodbye
 	}
 	return false
 }
@@ -1393,6 +1401,7 @@ type LinkRecord struct {
 	LostUnixNanos    int64                  `protobuf:"varint,36,opt,name=lost_unix_nanos,json=lostUnixNanos,proto3" json:"lost_unix_nanos,omitempty"` // Schema 6.
 	LostNodeId       string                 `protobuf:"bytes,37,opt,name=lost_node_id,json=lostNodeId,proto3" json:"lost_node_id,omitempty"`           // Schema 6.
 	Unclaimed        bool                   `protobuf:"varint,38,opt,name=unclaimed,proto3" json:"unclaimed,omitempty"`                                // Schema 7.
+	LostSourceId     string                 `protobuf:"bytes,39,opt,name=lost_source_id,json=lostSourceId,proto3" json:"lost_source_id,omitempty"`     // Schema 8.
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
 }
@@ -1663,6 +1672,13 @@ func (x *LinkRecord) GetUnclaimed() bool {
 		return x.Unclaimed
 	}
 	return false
+}
+
+func (x *LinkRecord) GetLostSourceId() string {
+	if x != nil {
+		return x.LostSourceId
+	}
+	return ""
 }
 
 type NameRecord struct {
@@ -2593,14 +2609,15 @@ const file_proto_slimcp_v1_snapshot_proto_rawDesc = "" +
 	"\n" +
 	"credential\x18\x14 \x01(\tR\n" +
 	"credential\x12\x19\n" +
-	"\blink_key\x18\x15 \x01(\bR\alinkKey\"\xd4\x01\n" +
+	"\blink_key\x18\x15 \x01(\bR\alinkKey\"\xee\x01\n" +
 	"\vLostSession\x120\n" +
 	"\asession\x18\x01 \x01(\v2\x16.slimcp.v1.SessionNameR\asession\x12-\n" +
 	"\x06reason\x18\x02 \x01(\x0e2\x15.slimcp.v1.LossReasonR\x06reason\x12&\n" +
 	"\x0flost_unix_nanos\x18\x03 \x01(\x03R\rlostUnixNanos\x12\x14\n" +
 	"\x05index\x18\x04 \x01(\x04R\x05index\x12\x12\n" +
 	"\x04away\x18\x05 \x01(\bR\x04away\x12\x12\n" +
-	"\x04held\x18\x06 \x01(\bR\x04held\"|\n" +
+	"\x04held\x18\x06 \x01(\bR\x04held\x12\x18\n" +
+	"\agoodbye\x18\a \x01(\bR\agoodbye\"|\n" +
 	"\x0eEvictionRecord\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\tR\x05group\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12!\n" +
@@ -2615,7 +2632,7 @@ const file_proto_slimcp_v1_snapshot_proto_rawDesc = "" +
 	"\x04name\x18\x02 \x01(\v2\x0f.slimcp.v1.NameR\x04name\x12\x1a\n" +
 	"\brevision\x18\x03 \x01(\x04R\brevision\x12\x14\n" +
 	"\x05error\x18\x04 \x01(\tR\x05error\x12,\n" +
-	"\x12updated_unix_nanos\x18\x05 \x01(\x03R\x10updatedUnixNanos\"\xff\b\n" +
+	"\x12updated_unix_nanos\x18\x05 \x01(\x03R\x10updatedUnixNanos\"\xa5\t\n" +
 	"\n" +
 	"LinkRecord\x12\x17\n" +
 	"\alink_id\x18\x01 \x01(\tR\x06linkId\x12$\n" +
@@ -2661,7 +2678,8 @@ const file_proto_slimcp_v1_snapshot_proto_rawDesc = "" +
 	"\x0flost_unix_nanos\x18$ \x01(\x03R\rlostUnixNanos\x12 \n" +
 	"\flost_node_id\x18% \x01(\tR\n" +
 	"lostNodeId\x12\x1c\n" +
-	"\tunclaimed\x18& \x01(\bR\tunclaimed\"\x85\x02\n" +
+	"\tunclaimed\x18& \x01(\bR\tunclaimed\x12$\n" +
+	"\x0elost_source_id\x18' \x01(\tR\flostSourceId\"\x85\x02\n" +
 	"\n" +
 	"NameRecord\x12#\n" +
 	"\x04name\x18\x01 \x01(\v2\x0f.slimcp.v1.NameR\x04name\x12\x1a\n" +

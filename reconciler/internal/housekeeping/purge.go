@@ -116,12 +116,18 @@ func (k *Keeper) purgeable(view *fsm.View, seen map[removal]time.Time, retention
 }
 
 // expire removes the records of nodes that departed long ago, and the oldest of too many.
-// Days are counted by stamped time (protocol D6).
+// Days are counted by stamped time (protocol D6). It also removes the last node of a group that has said
+// goodbye, once a new node has connected (protocol D9).
 func (k *Keeper) expire(ctx context.Context) {
 	view := k.Store.View()
 	expired := expiredNodes(view.Nodes(), time.Duration(view.Fleet().GetGraces().GetNodeRetentionMs())*time.Millisecond)
+	for node := range view.Nodes() {
+		if view.Replaced(node) {
+			expired = append(expired, node.ID)
+		}
+	}
 	for ids := range slices.Chunk(expired, purgeLimit) {
-		k.Logger.Info("forgetting nodes that departed long ago", "nodes", len(ids))
+		k.Logger.Info("forgetting nodes that departed long ago, or were replaced", "nodes", len(ids))
 		payload := &slimcppb.Command_ExpireNodes{ExpireNodes: &slimcppb.ExpireNodes{NodeIds: ids}}
 		if _, err := k.Propose(ctx, &slimcppb.Command{Payload: payload}); err != nil {
 			k.Logger.Debug("nodes were not forgotten", "error", err)

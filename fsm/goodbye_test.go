@@ -1,0 +1,35 @@
+package fsm
+
+import "testing"
+
+func TestGoodbyeCountsOnlyForTheLastSession(t *testing.T) {
+	for name, c := range map[string]struct {
+		end     func(h *history, session SessionName)
+		dropped bool
+	}{
+		"it ends the session": {func(h *history, s SessionName) { h.must(goodbyeCommand("a/n", s)) }, true},
+		"the leader was quicker than the news": {func(h *history, s SessionName) {
+			h.lose(s)
+			h.must(goodbyeCommand("a/n", s))
+		}, true},
+		"the node has returned before the news": {func(h *history, s SessionName) {
+			h.registerHeld("a", "n", false)
+			h.must(goodbyeCommand("a/n", s))
+		}, false},
+		"the node has returned, and is cut off before the news": {func(h *history, s SessionName) {
+			h.lose(s)
+			h.lose(h.registerHeld("a", "n", false))
+			h.must(goodbyeCommand("a/n", s))
+		}, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			h := newHistoryOf(t, goodbyeSchema)
+			h.register("a", "sibling")
+			c.end(h, h.registerHeld("a", "n", false))
+			node, known := h.view().Node("a/n")
+			if known == c.dropped || known && node.LastSession.Goodbye {
+				t.Errorf("the record is %+v", node)
+			}
+		})
+	}
+}

@@ -130,6 +130,24 @@ func TestStatusNamesEachSinglePointOfFailure(t *testing.T) {
 }
 
 // The links of the node that is cut off still stand, and its peer has yet to take them over.
+func TestSinglePointOfFailureAdvisesByItsCause(t *testing.T) {
+	for advice, c := range map[string]struct {
+		build  func(*testing.T) *fleet
+		change func(*fleet)
+	}{
+		"such as another hub":    {oneHub, func(*fleet) {}},
+		"bring back the hub":     {twoHubs, func(f *fleet) { f.remove("h/1") }},
+		"a link of it is not up": {twoHubs, func(f *fleet) { f.cutLink("a", "i") }},
+	} {
+		f := c.build(t)
+		c.change(f)
+		points := f.convergence().GetSinglePointsOfFailure().GetFindings()
+		if len(points) != 1 || !strings.Contains(points[0].GetRemedy(), advice) {
+			t.Errorf("want one note with %q, got %+v", advice, points)
+		}
+	}
+}
+
 func TestLinksThatRoutesAvoidAreNoWayAround(t *testing.T) {
 	f := twoHubs(t)
 	f.register("i/2", gateway("i-ext:2"))

@@ -119,7 +119,7 @@ func (t *tree) undrainCommand() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		result := " can be a gateway again"
+		result := " is no longer drained"
 		if !answer.GetChanged() {
 			result = " is not drained"
 		}

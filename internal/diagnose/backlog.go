@@ -131,7 +131,7 @@ func (c *checker) forbiddenRoutes(node *fsm.Node) *Finding {
 	if !node.Connected() || node.Acked >= c.view.RulesRevision() || c.view.ForwardingLinks(node.ID).Empty() {
 		return nil
 	}
-	f := aboutNode(slimcppb.Reason_REASON_REMOVAL_PENDING, node, "node %s may still hold routes that a rule forbids", node.ID)
+	f := aboutNode(slimcppb.Reason_REASON_REMOVAL_PENDING, node, "node %s has not confirmed the latest paths and rules, so it may still hold routes that a rule forbids", node.ID)
 	return c.rated(f, node, c.view.RulesRevision())
 }
 

@@ -14,6 +14,8 @@ import (
 type layout struct {
 	graph func() *topology.Graph
 	ways  func() *topology.Ways
+	// planned has the ways that there would be if every link that can be dialled were up.
+	planned func() *topology.Ways
 	// gaps has, for a group without a connected node, two others that only it would join.
 	gaps func() map[string][2]string
 }
@@ -21,6 +23,9 @@ type layout struct {
 func (c *checker) newLayout() (l layout) {
 	l.graph = sync.OnceValue(func() *topology.Graph { return c.view.GraphOver(c.groupNames()).Configured() })
 	l.ways = sync.OnceValue(func() *topology.Ways { return l.graph().Ways(c.carries) })
+	l.planned = sync.OnceValue(func() *topology.Ways {
+		return l.graph().Ways(func(a, b string) bool { return c.pairs.CanBeDialled(a) || c.pairs.CanBeDialled(b) })
+	})
 	l.gaps = sync.OnceValue(func() map[string][2]string { return l.ways().Gaps(c.isDown, c.isHub) })
 	return l
 }
@@ -65,7 +70,7 @@ func (c *checker) singlePoint(group string) *Finding {
 	if len(nodes) > 1 {
 		nodes, peersTake = fsm.Dialable(nodes), c.pairs.CanBeDialled
 	}
-	if len(nodes) != 1 {
+	if len(nodes) != 1 || nodes[0].Aside.State == fsm.Unreachable { // Such a node is lost already.
 		return nil
 	}
 	pair, separates := c.layout.ways().SeparatedBy(group, peersTake)
@@ -74,8 +79,11 @@ func (c *checker) singlePoint(group string) *Finding {
 	}
 	f := aboutNode(slimcppb.Reason_REASON_SINGLE_POINT_OF_FAILURE, nodes[0],
 		"the loss of node %s would separate other groups, such as %s and %s", nodes[0].ID, pair[0], pair[1])
-	if neighbours := c.layout.graph().Neighbors(pair[0]); slices.ContainsFunc(neighbours, c.isDownHub) {
-		f.withRemedy("bring back the hub that is down before you stop this node")
+	if slices.ContainsFunc(c.layout.graph().Neighbors(pair[0]), c.isDownHub) {
+		return f.withRemedy("bring back the hub that is down before you stop this node")
+	}
+	if _, always := c.layout.planned().SeparatedBy(group, peersTake); !always {
+		return f.withRemedy("the topology has a second way, but a link of it is not up: wait for that link, or mend it, before you stop this node")
 	}
 	return f
 }

@@ -33,7 +33,7 @@ var kinds = []Kind{Lookup, Silent, Closed, Handshake, ProxyLogin, ProxyFails, No
 
 var advice = map[Kind]string{
 	NoAnswer:       "check the firewall and the external_endpoint",
-	Refused:        "check the certificates and credentials",
+	Refused:        "check the certificates and credentials, unless the node there is stopping or hangs",
 	Lookup:         "check the site's name servers and the external_endpoint",
 	Silent:         "check the firewall and the external_endpoint",
 	Closed:         "check the firewall and the external_endpoint",

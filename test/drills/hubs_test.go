@@ -3,15 +3,33 @@
 package drills_test
 
 import (
+	"path/filepath"
 	"strings"
 )
 
 // twoHubs is the topology of the guides: the sites a, b and c dial the hubs h and i.
 var twoHubs = held(layout{fleet: "a1@1 b1@2 c1@3 h1@1 i1@2", links: "ah ai bh bi ch ci hi", talk: "ab ac bc", diallers: "abc"})
 
+// hubDrills are the faults of the guides' fleet. scripts/failure-chart.py draws them.
 var hubDrills = []drill{
 	// The watch outlasts the departure of the hub, which changes links and routes once more.
 	{name: "held-hub-power", layout: twoHubs, wanted: 5 * s, watch: 30 * s, only: mutual, once: true, fault: func(l *lab) { cutPower(l, carrier(l)) }},
+	{name: "held-hub-killed", layout: twoHubs, wanted: 5 * s, watch: 30 * s, only: mutual, once: true, fault: func(l *lab) { kill(l, carrier(l)) }},
+	{name: "held-hub-stopped", layout: twoHubs, wanted: noLoss, watch: 30 * s, only: mutual, once: true, fault: shutDownCarrier},
+	{name: "held-hub-drained", layout: twoHubs, wanted: noLoss, only: mutual, once: true, fault: func(l *lab) { l.must("node", "drain", carrier(l).id()) }},
+	{name: "held-hubs-leader-killed", layout: twoHubs, wanted: noLoss, only: mutual, once: true, before: leadElsewhere(0), fault: killReplicaOfDialler},
+	{name: "held-hubs-leader-power", layout: twoHubs, wanted: noLoss, only: mutual, once: true, before: leadElsewhere(0), fault: cutReplicaOfDialler},
+	{name: "held-hubs-replicas-down", layout: twoHubs, wanted: noLoss, only: mutual, once: true, fault: replicasDown(away)},
+	{name: "held-hubs-site-cut-off", layout: twoHubs, wanted: noLoss, only: mutual, once: true, fault: cutOffSites("a")},
+}
+
+// shutDownCarrier stops the hub in use as its units do.
+func shutDownCarrier(l *lab) {
+	hub := carrier(l)
+	hub.run(l.t, binaries.Path("slim-cp"), "sidecar", "step-aside", "--dir", filepath.Join(l.folder, hub.sidecar.name))
+	hub.Terminate(l.t, setupTime)
+	hub.sidecar.Terminate(l.t, setupTime)
+	l.net.block(hub.host, nil)
 }
 
 // carrier returns the one of twoHubs through which the sites talk.

@@ -4,6 +4,7 @@ package scale_test
 
 import (
 	"fmt"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -24,6 +25,7 @@ const (
 	linkSecret = "the secret of a site, 32 bytes or more"
 
 	realNode = `tracing: {log_level: warn}
+runtime: {n_cores: %d}
 services:
   slim/0:
     node_id: node-GROUP
@@ -39,14 +41,22 @@ services:
 )
 
 // BenchmarkLinks compares a link whose TLS the hub's sidecar terminates with one whose TLS the hub's node
-// terminates. The two take turns, so that other work on the machine slows both alike.
+// terminates. It then compares nodes that have a thread for each processor with nodes that have one.
 func BenchmarkLinks(b *testing.B) {
 	binaries, err := process.Build()
 	if err != nil {
 		b.Fatal(err)
 	}
-	byNode, bySidecar := startLink(b, binaries, false), startLink(b, binaries, true)
-	fmt.Printf("  %-58s %10s %10s %6s\n", "TLS is terminated by the", "node", "sidecar", "ratio")
+	const heading, allThreads = "  %-58s %10s %10s %6s\n", 0
+	bySidecar := startLink(b, binaries, true, allThreads)
+	fmt.Printf(heading, "TLS is terminated by the", "node", "sidecar", "ratio")
+	compareLinks(startLink(b, binaries, false, allThreads), bySidecar)
+	fmt.Printf(heading, "threads of each node", fmt.Sprint(runtime.NumCPU()), "1", "ratio")
+	compareLinks(bySidecar, startLink(b, binaries, true, 1))
+}
+
+// compareLinks lets two links take turns, so that other work on the machine slows both alike.
+func compareLinks(base, changed *link) {
 	for _, load := range []func(*link) []figure{
 		(*link).pace,
 		func(l *link) []figure { return l.flood(1) },
@@ -55,7 +65,7 @@ func BenchmarkLinks(b *testing.B) {
 	} {
 		var first, second [][]figure
 		for range linkRounds {
-			first, second = append(first, load(byNode)), append(second, load(bySidecar))
+			first, second = append(first, load(base)), append(second, load(changed))
 		}
 		for i, f := range first[0] {
 			one, other := medianOf(first, i), medianOf(second, i)
@@ -95,13 +105,13 @@ type realSite struct {
 // siteSettings are the parts of a site's files that concern links. DIR stands for the sidecar's folder.
 type siteSettings struct{ sidecar, listener, dialTLS string }
 
-func startRealSite(b *testing.B, binaries process.Binaries, replica, group string, settings siteSettings) *realSite {
+func startRealSite(b *testing.B, binaries process.Binaries, replica, group string, settings siteSettings, threads int) *realSite {
 	s := &realSite{name: dataplane.FleetName(group, 1)}
 	s.sidecar = startSidecar(b, binaries, fmt.Sprintf(
 		"controller: {endpoint: 'http://%s', tls: {insecure: true}}\nauth: {type: shared_secret, secret: %q}\n%s",
 		replica, linkSecret, settings.sidecar))
 	apps := process.Loopback(process.FreePort(b))
-	config := fmt.Sprintf(realNode, apps, settings.listener, settings.dialTLS, s.sidecar.listen)
+	config := fmt.Sprintf(realNode, threads, apps, settings.listener, settings.dialTLS, s.sidecar.listen)
 	config = strings.NewReplacer("GROUP", group, "DIR", s.sidecar.dir).Replace(config)
 	s.node = process.Start(b, process.Spec{
 		Name: "node of " + group, Path: "../interop/venv/bin/python",
@@ -153,15 +163,15 @@ type link struct {
 // windowKilobytes of a flood are under way. With far less, delayed acknowledgements would set its pace.
 const windowKilobytes = 2048
 
-func startLink(b *testing.B, binaries process.Binaries, bySidecar bool) *link {
+func startLink(b *testing.B, binaries process.Binaries, bySidecar bool, threads int) *link {
 	replica := process.StartReplica(b, binaries, fmt.Sprintf("database: {type: raft, path: %q}\n"+
 		"topology: {links: [{group: hub, neighbors: [dialler]}], "+
 		"registration_auth: {type: shared_secret, secrets: {hub: %[2]q, dialler: %[2]q}}}\n", b.TempDir(), linkSecret))
 	hub, dialler := linkSettings(b, bySidecar)
 	l := &link{
 		B: b, echoes: make(chan struct{}, windowKilobytes),
-		hub:     startRealSite(b, binaries, replica.Southbound, "hub", hub),
-		dialler: startRealSite(b, binaries, replica.Southbound, "dialler", dialler),
+		hub:     startRealSite(b, binaries, replica.Southbound, "hub", hub, threads),
+		dialler: startRealSite(b, binaries, replica.Southbound, "dialler", dialler, threads),
 	}
 	go l.hub.serve(func(m ping.Message) {
 		m.From, m.To = m.To, m.From

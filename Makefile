@@ -202,7 +202,7 @@ bench: ## time and memory of the hot paths
 bench-scale: ## what fleets of up to 10,000 nodes cost, and churn: FLEET=2000-nodes SCALE="-before DIR_WITH_BINARIES"
 	go test -run '^$$' -bench 'Scale/$(FLEET)' -benchtime 1x -timeout 120m -tags e2e ./test/scale -args $(SCALE)
 
-bench-links: venv ## a link of real nodes whose TLS the hub's sidecar terminates, beside one with the node's own TLS
+bench-links: venv ## a link of real nodes whose TLS the hub's sidecar terminates, beside one with the node's own TLS, and one with single threads
 	go test -run '^$$' -bench Links -benchtime 1x -timeout 15m -tags e2e ./test/scale
 
 bench-channels: venv ## what 1,000 ended channels cost real nodes and the leader; as root: TRAFFIC="-traffic.ended 5000"
@@ -239,7 +239,7 @@ image: ## a container image: IMAGE=slim-cp ARCH=amd64
 deploy-test: ## "make install", the chart against a Kubernetes API server, haproxy and nginx
 	$(call with_tools,test) go test -count=1 -timeout 15m -parallel 4 -tags deploy -skip '^TestRelease' ./test/deploy
 
-kube-test: venv ## the chart under a real kubelet, while real nodes exchange messages; as root: KUBE="-run /console"
+kube-test: venv ## the guide and both charts under a real kubelet, while real nodes exchange messages; as root: KUBE="-run /guide"
 	$(call with_tools,kube) go test -count=1 -timeout 45m -parallel 2 -tags kube -v ./test/kube $(KUBE)
 
 release-test: venv ## "go install", archives, the .deb, a joined site and the stop of a hub under systemd, the image, the compose file and the chart's pods; as root

@@ -54,7 +54,7 @@ install)
   put_beside_pages LICENSE docs/*.svg docs/images/* \
     deploy/monitoring/{alerts.yml,dashboard.json,prometheus.yml} \
     deploy/{compose,docker,fast,proxy,systemd}/* deploy/node/{,kubernetes/}*.yaml \
-    deploy/helm/slim-cp/{*.yaml,templates/*} proto/*/v1/*.proto \
+    deploy/helm/*/{*.yaml,*.json,templates/*} proto/*/v1/*.proto \
     config/testdata/{all-documented-keys,cluster-and-admin}.yaml test/interop/slim_{channel,rpc}.py
   # Scripts may still copy these files from where earlier versions have installed them.
   put 644 "$manual/examples" deploy/systemd/slim-cp.yaml deploy/proxy/*

@@ -62,8 +62,8 @@ files() {
     SYFT_CHECK_FOR_APP_UPDATE=false SYFT_GOLANG_SEARCH_LOCAL_MOD_CACHE_LICENSES=true SYFT_GOLANG_LOCAL_MOD_CACHE_DIR=$(go env GOMODCACHE) \
       syft scan "dir:$work/$name" --source-name slim-cp --source-version "$version" --output "spdx-json=$work/out/$name.spdx.json"
   done
-  helm package deploy/helm/slim-cp --version "$version" --app-version "$version" --destination "$work/out" >/dev/null
-  (cd "$work/out" && sha256sum slim-cp* >SHA256SUMS)
+  helm package deploy/helm/slim-cp deploy/helm/slim-site --version "$version" --app-version "$version" --destination "$work/out" >/dev/null
+  (cd "$work/out" && sha256sum slim-* >SHA256SUMS)
   mkdir -p "${out%/*}"
   rm -rf "$out"
   mv "$work/out" "$out"

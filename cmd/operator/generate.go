@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -12,6 +13,9 @@ import (
 )
 
 const defaultClusterDir = "slim-cluster"
+
+// podFlags are the flags of a cluster in Kubernetes.
+var podFlags = []string{"kubernetes", "image", "namespace", "replicas"}
 
 func (t *tree) generateCommand() *cobra.Command {
 	var request clusterfiles.Request
@@ -24,6 +28,8 @@ func (t *tree) generateCommand() *cobra.Command {
 			"The replicas form their cluster when all have started.\n\n" +
 			"With --hubs the topology links every group with each hub, so that any one hub can stop. " +
 			"Without the flag, a new directory gets one hub, the group \"hub\".\n\n" +
+			"With --kubernetes the replicas are pods, and no HOST is named. The command then writes a Secret and values for the chart slim-cp. " +
+			"Only --address publishes a port, and only that for sites.\n\n" +
 			"Run it again to add a replica, an administrator or a reader, to remove one, or to renew the certificates. " +
 			"It never overwrites a CA, an encryption key or a file that you have edited.\n\n" +
 			"Put your own settings into " + clusterfiles.SettingsFile + " in the directory. Each run merges them into the file of every replica.",
@@ -34,6 +40,9 @@ func (t *tree) generateCommand() *cobra.Command {
 			}
 			if command.Flags().Changed("hubs") && len(request.Hubs) == 0 {
 				return usageErrorf("--hubs is empty: name the groups that other sites dial, as in --hubs hub-a,hub-b")
+			}
+			if command.Flags().Changed("replicas") && request.Pods == 0 {
+				return usageErrorf("--replicas 0 would leave no replica")
 			}
 			request.Hosts = hosts
 			if !command.Flags().Changed("dir") && clusterfiles.IsGenerated(".") {
@@ -50,7 +59,11 @@ func (t *tree) generateCommand() *cobra.Command {
 	flags.StringSliceVar(&request.Readers, "reader", nil, "add a reader of this `name`, who can see the fleet and change nothing")
 	flags.StringSliceVar(&request.Remove, "remove", nil, "drop the replica or address of this `name`, or end the access of that operator")
 	flags.BoolVar(&request.Renew, "renew", false, "replace the certificates and keys of all replicas and operators")
-	for _, flag := range []string{"hubs", "address", "operator", "reader", "remove"} {
+	flags.BoolVar(&request.Kubernetes, "kubernetes", false, "write the files of a cluster in Kubernetes; later runs remember it")
+	flags.StringVar(&request.Place.Image, "image", "", "in Kubernetes: the `image` of slim-cp")
+	flags.StringVar(&request.Place.Namespace, "namespace", "", "in Kubernetes: the `namespace` of the replicas (default slim)")
+	flags.IntVar(&request.Pods, "replicas", 0, "in Kubernetes: the `number` of replicas (3 at first)")
+	for _, flag := range []string{"hubs", "address", "operator", "reader", "remove", "image", "namespace", "replicas"} {
 		completeFlag(command, flag, cobra.NoFileCompletions)
 	}
 	return command
@@ -59,7 +72,8 @@ func (t *tree) generateCommand() *cobra.Command {
 // refuseFlagsAsHosts keeps "config generate renew" from adding a replica of that name.
 func refuseFlagsAsHosts(command *cobra.Command, hosts []string) error {
 	for _, host := range hosts {
-		if flag := command.Flags().Lookup(strings.ToLower(host)); flag != nil {
+		// A machine may be called like a flag for pods, since a cluster of pods refuses every host.
+		if flag := command.Flags().Lookup(strings.ToLower(host)); flag != nil && !slices.Contains(podFlags, flag.Name) {
 			return usageErrorf("host %q is named like a flag: write --%s, or %q if a machine has that name", host, flag.Name, host+".")
 		}
 	}
@@ -74,8 +88,8 @@ func (t *tree) generate(command *cobra.Command, dir string, request clusterfiles
 		return usageErrorf("--dir is empty")
 	case !clusterfiles.IsGenerated(dir) && (request.Renew || len(request.Remove) > 0):
 		return usageErrorf("%s has no generated files: name their directory with --dir", dir)
-	case !clusterfiles.IsGenerated(dir) && len(request.Hosts) == 0:
-		return usageErrorf("HOST is missing: %s HOST..., or --dir with generated files", command.CommandPath())
+	case !clusterfiles.IsGenerated(dir) && len(request.Hosts) == 0 && !request.Kubernetes:
+		return usageErrorf("HOST is missing: %s HOST..., or --kubernetes, or --dir with generated files", command.CommandPath())
 	}
 	dir, err := filepath.Abs(dir)
 	if err != nil {
@@ -91,6 +105,9 @@ func (t *tree) generate(command *cobra.Command, dir string, request clusterfiles
 	result, err := clusterfiles.Generate(ctx, dir, request)
 	if errors.Is(err, clusterfiles.ErrNoReplicas) {
 		return usageErrorf("--remove would leave no replica")
+	}
+	if errors.As(err, new(clusterfiles.FlagError)) {
+		return usageErrorf("%w", err)
 	}
 	if err != nil {
 		return err

@@ -62,6 +62,29 @@ func TestGenerateSaysWhatItDoes(t *testing.T) {
 	}
 }
 
+func TestGenerateSaysHowPodsGetTheirFiles(t *testing.T) {
+	isolate(t)
+	for _, arguments := range []string{"--kubernetes", "--kubernetes --image slim-cp cp-1", "cp-1 --image slim-cp", "--kubernetes --image slim-cp --replicas 0"} {
+		wantOutcome(t, generateLine(t, arguments), ExitUsage, "--")
+	}
+	const upgrade = "--namespace control -f secret.yaml\n  helm upgrade --install slim-cp CHART --namespace control --wait --values values.yaml --values own-values.yaml\n"
+	for _, step := range []struct {
+		arguments string
+		says      []string
+	}{
+		{"--kubernetes --image slim-cp:1 --namespace control", []string{
+			"CHART is the file slim-cp-VERSION.tgz", "create namespace control", "port-forward --namespace control",
+			"--image slim-cp:1 --via 127.0.0.1:50052 --dir sites/hub --external-endpoint slim-links.slim-hub.svc:443",
+		}},
+		{"--replicas 5", []string{"Added slim-control-3, slim-control-4 to", "--expect-replicas 5"}},
+		{"--replicas 3", []string{"cluster remove slim-control-4\n", "cluster remove slim-control-3\n\nCHART", "delete pvc data-slim-control-3"}},
+		{"--reader bob", []string{"- reader: bob", "Give bob the folder"}},
+		{"--address cp.example.org --hubs hub,hub-b", []string{"--dir sites/hub-b --external-endpoint HOST:443"}},
+	} {
+		wantOutcome(t, generateLine(t, step.arguments), ExitDone, append(step.says, upgrade)...)
+	}
+}
+
 func TestGenerateSaysHowHubsJoin(t *testing.T) {
 	isolate(t)
 	for _, arguments := range []string{"cp-1 --hubs=", "cp-1 --hubs hub-a, hub-b", "cp-1 --hubs hub-a,hub-a", "cp-1 hubs hub-a"} {

@@ -27,12 +27,12 @@ func printGenerated(command *cobra.Command, dir string, request clusterfiles.Req
 	}
 	enter := nextStep{"The directory has the keys of the CAs: keep it private, and back it up", []string{"cd " + shellWord(dir)}}
 	var steps []any
-	for _, step := range slices.Concat([]nextStep{enter}, replicaSteps(result), administratorSteps(result), retiringSteps(result), siteSteps(request, result), readerSteps(result)) {
+	for _, step := range append([]nextStep{enter}, nextSteps(request, result)...) {
 		text.WriteString("\n" + indented(step.text+":", step.commands))
 		steps = append(steps, map[string]any{"text": step.text, "commands": step.commands})
 	}
 	replicas := mapped(result.Replicas, func(replica clusterfiles.Replica) any {
-		return map[string]any{"name": replica.Name, "host": replica.Host, "folder": replica.Folder()}
+		return map[string]any{"name": replica.Name, "host": replica.Host, "folder": result.FolderOf(replica)}
 	})
 	roles := map[string]any{}
 	for _, grant := range result.Grants {
@@ -44,10 +44,20 @@ func printGenerated(command *cobra.Command, dir string, request clusterfiles.Req
 	}, result.Written...)
 }
 
+func nextSteps(request clusterfiles.Request, result clusterfiles.Result) []nextStep {
+	if result.Kubernetes != nil {
+		return kubernetesSteps(request, result)
+	}
+	return slices.Concat(replicaSteps(result), administratorSteps(result), retiringSteps(result), siteSteps(request, result), readerSteps(result))
+}
+
 // generatedSummary begins with whether the run has made a cluster or added to one, since the same command does both.
 func generatedSummary(dir string, request clusterfiles.Request, result clusterfiles.Result) string {
 	dir, size := printable(dir), counted(len(result.Replicas), "replica")
 	hosts := func(replicas []clusterfiles.Replica) string {
+		if result.Kubernetes != nil {
+			return strings.Join(mapped(replicas, func(replica clusterfiles.Replica) string { return replica.Name }), ", ")
+		}
 		return strings.Join(mapped(replicas, func(replica clusterfiles.Replica) string { return replica.Host }), ", ")
 	}
 	var lines []string
@@ -215,11 +225,12 @@ func siteSteps(request clusterfiles.Request, result clusterfiles.Result) []nextS
 	case len(result.NewHubs) == 0: // A hub was dropped, or the topology is the user's own.
 		return []nextStep{apply, invite}
 	}
-	return append([]nextStep{apply}, hubSteps(result.NewHubs, result.First)...)
+	return append([]nextStep{apply}, hubSteps(result)...)
 }
 
-// hubSteps let some hubs join.
-func hubSteps(hubs []string, first bool) []nextStep {
+// hubSteps let the new hubs join.
+func hubSteps(result clusterfiles.Result) []nextStep {
+	hubs := result.NewHubs
 	join := func(hub string) []string {
 		return []string{
 			"sudo slim-cp group join " + hub + ".invitation --dir /etc/slim --external-endpoint HOST:46359",
@@ -231,10 +242,15 @@ func hubSteps(hubs []string, first bool) []nextStep {
 		mapped(hubs, func(hub string) string { return "slim-cp group invite " + hub + " > " + hub + ".invitation" }),
 	}
 	switch {
-	case !first:
+	case !result.First:
 		invite.text = "Invite each new hub"
 	case len(hubs) == 1:
 		invite.text = "Invite the hub, and then each other site by its own name"
+	}
+	switch {
+	case result.Kubernetes != nil:
+		return []nextStep{invite, hubsInKubernetes(hubs, result)}
+	case result.First && len(hubs) == 1:
 		return []nextStep{invite, {"Copy the invitation to the site, and join there; only the hub needs an external endpoint", join(hubs[0])}}
 	}
 	steps := []nextStep{invite}

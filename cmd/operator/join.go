@@ -30,6 +30,7 @@ import (
 type joining struct {
 	site.Site
 	linkCAFile       string
+	namespace        string
 	noSidecar, force bool
 	// redeemed is the cluster's answer.
 	redeemed *slimcppb.RedeemResponse
@@ -81,7 +82,11 @@ func (t *tree) joinGroupCommand() *cobra.Command {
 	flags.BoolVar(&j.MTLSOnly, "mtls-only", false, "trust no CA on links, only the keys of neighbours; the site then cannot dial one that uses --cert-file")
 	flags.BoolVar(&j.noSidecar, "no-sidecar", false, "let the node connect to the control plane by itself")
 	flags.StringVar(&j.Sidecar, "sidecar-listen", defaultSidecar, "loopback `IP:PORT` at which the sidecar serves the node")
-	flags.BoolVar(&j.Kubernetes, "kubernetes", false, "write a Secret, values for upstream's chart and a kustomization instead")
+	flags.BoolVar(&j.Kubernetes, "kubernetes", false, "write Secrets and values for the chart slim-site instead, and a kustomization for upstream's chart")
+	flags.StringVar(&j.namespace, "namespace", "", "with --kubernetes: the `namespace` in the printed commands (default slim-GROUP)")
+	flags.StringVar(&j.Via, "via", "", "redeem at this `HOST:PORT`, such as a port-forward; the certificate must still have the invitation's name, and the files keep its address")
+	completeFlag(command, "namespace", cobra.NoFileCompletions)
+	completeFlag(command, "via", cobra.NoFileCompletions)
 	flags.StringVar(&j.Image, "image", "", "with --kubernetes: the `image` of slim-cp, for the sidecar; a tag below 0.4.0 gives files without mTLS")
 	return command
 }
@@ -230,55 +235,4 @@ func (j *joining) write() error {
 		j.warnf("start the sidecar before the node, since their certificates cannot be made now: %v", err)
 	}
 	return nil
-}
-
-// print says what keeps the site from working, and how to start it.
-func (j *joining) print(command *cobra.Command) error {
-	j.warnOfObstacles()
-	j.warnOfExposure()
-	warn(command, j.warnings...)
-	for _, note := range j.notes {
-		fmt.Fprintln(command.ErrOrStderr(), note)
-	}
-	commands := j.commands()
-	text := fmt.Sprintf("Group %s has joined, and its files are in %s.\n", printable(j.Group), printable(j.Dir))
-	if j.Kubernetes {
-		text += "Its .gitignore keeps secret.yaml out of git, so keep a copy of that file elsewhere.\n"
-	}
-	heading := "Start its node:"
-	if j.Service != nil {
-		heading = "Start its node, as root:"
-	}
-	text += j.serviceHint() + indented(heading, commands)
-	return Print(command, text, map[string]any{"group": j.Group, "dir": j.Dir, "commands": commands}, j.Group)
-}
-
-// serviceHint says how the site can run under systemd, unless it is set up for that.
-func (j *joining) serviceHint() string {
-	const install = "To run it under systemd, install the package of slim-cp"
-	switch {
-	case j.Service != nil || j.Kubernetes || j.noSidecar:
-		return ""
-	case j.Dir == site.ServiceDir:
-		return install + " and repeat this command as root.\n"
-	}
-	return fmt.Sprintf("%s, rename that directory to %s,\nand repeat this command as root with --dir %[2]s.\n", install, site.ServiceDir)
-}
-
-// commands start the node.
-func (j *joining) commands() []string {
-	path := func(name string) string { return shellWord(filepath.Join(j.Dir, name)) }
-	switch node := "slim --config " + path("node.yaml"); {
-	case j.Kubernetes:
-		return []string{
-			"helm template slim UPSTREAM_CHART --namespace slim --values " + path("values.yaml") + " > " + path("chart.yaml"),
-			"kubectl create namespace slim", "kubectl apply --namespace slim --kustomize " + path(""),
-		}
-	case j.Service != nil:
-		return j.ServiceCommands()
-	case j.noSidecar:
-		return []string{node}
-	default:
-		return []string{"slim-cp sidecar --config " + path("sidecar.yaml") + " &", node}
-	}
 }

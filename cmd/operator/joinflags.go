@@ -11,6 +11,7 @@ import (
 
 	"github.com/slim-cp/slim-cp/auth"
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/clusterfiles"
 	"github.com/slim-cp/slim-cp/internal/dial"
 	"github.com/slim-cp/slim-cp/internal/linkkey"
 )
@@ -45,6 +46,12 @@ func (j *joining) checkFlags() error {
 		return usageErrorf("--node-id and --sidecar-listen do not apply to --kubernetes")
 	case (j.Kubernetes && !j.noSidecar) != (j.Image != ""):
 		return usageErrorf("give --image with --kubernetes, unless there is no sidecar")
+	case j.namespace != "" && !j.Kubernetes:
+		return usageErrorf("--namespace needs --kubernetes")
+	case j.namespace != "" && clusterfiles.CheckNamespace(j.namespace) != nil:
+		return usageErrorf("--%w", clusterfiles.CheckNamespace(j.namespace))
+	case j.Via != "" && dial.CheckAddress(j.Via) != nil:
+		return usageErrorf("--via: accepted is HOST:PORT, with an IPv6 address in brackets")
 	case j.MTLSOnly && (j.noSidecar || j.linkCAFile != "" || j.HasOldLayout()):
 		return usageErrorf("--mtls-only needs a sidecar of 0.4.0 or later, and excludes --link-ca-file")
 	}

@@ -38,7 +38,7 @@ func (j *joining) warnOfObstacles() {
 		j.warnOfImage()
 	}
 	if j.Kubernetes && j.CertFile != "" && !j.HasOldLayout() {
-		j.warnf("the port for links is on the Service slim-links, from links.yaml, and not on the chart's: point your Ingress or load balancer there")
+		j.warnf("the port for links is on the Service slim-links, and not on the Service slim: point your Ingress or load balancer there")
 	}
 }
 
@@ -46,6 +46,8 @@ func (j *joining) warnOfImage() {
 	const repeat = "repeat this command with an image of 0.4.0 or later"
 	switch kind := j.ImageKind(); {
 	case kind == site.ImageCurrent:
+	case kind == site.ImageWithoutHooks:
+		j.notef("With an image of 0.4.0, a rollout of pods that the cluster refuses does not stall, and each replaced pod leaves a warning.")
 	case kind == site.ImageUntold:
 		j.notef("The image must be of 0.4.0 or later, and its tag does not tell. A tag such as 0.3.0 gives the files for an older one.")
 	case kind == site.ImageWithoutSidecar:

@@ -47,6 +47,9 @@ func (j *joining) redeem(ctx context.Context, line *slimcppb.InvitationLine) (re
 	if strings.Contains(failed, "unknown authority") { // Another try would fail in the same way.
 		return false, errors.New(failed + ": " + untrustedAdvice(line))
 	}
+	if j.Kubernetes && j.Via == "" {
+		return false, errors.New(failed + " (the same command can be run again; if only pods reach that address, add --via with a port-forward)")
+	}
 	return false, errors.New(failed + " (the same command can be run again)")
 }
 

@@ -70,10 +70,12 @@ func (d *directory) has(name string) bool {
 	return !errors.Is(err, fs.ErrNotExist)
 }
 
-// read also finds the sources that this run has made.
+// read also finds the files that this run has made.
 func (d *directory) read(ctx context.Context, name string) ([]byte, error) {
-	if i := slices.IndexFunc(d.sources, func(source file) bool { return source.name == name }); i >= 0 {
-		return d.sources[i].content, nil
+	for _, made := range slices.Concat(d.sources, d.derived) {
+		if made.name == name {
+			return made.content, nil
+		}
 	}
 	return input.Read(ctx, d.path(name), input.Keys)
 }

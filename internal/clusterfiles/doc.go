@@ -8,5 +8,6 @@
 //
 // Read generate.go first, which has the order of a run. settings.go and merge.go make a replica's file,
 // roles.go and rolechecks.go decide who has access, edits.go judges a file that the user has changed, and
-// hubs.go makes the topology.
+// hubs.go makes the topology. For a cluster in Kubernetes, kubernetes.go names the pods, and chart.go
+// writes a Secret and values in place of the replicas' files.
 package clusterfiles

@@ -69,37 +69,65 @@ func (d *directory) openSources(ctx context.Context) (s sources, err error) {
 	return s, err
 }
 
-func (d *directory) updateReplica(ctx context.Context, replica Replica, from sources, renew bool, c change) error {
-	folder := replica.Folder()
-	// The loopback names serve a tunnel to the console, and the published ports of containers.
-	dialled := slices.Concat([]string{replica.Host}, d.inventory.Addresses, []string{"localhost", "127.0.0.1", "::1"})
+// updateReplicas brings the folder of each machine up to date.
+func (d *directory) updateReplicas(ctx context.Context, from sources, renew bool, c change) error {
+	for _, replica := range d.inventory.Replicas {
+		keys := keyFolder{
+			path: replica.Folder(), subject: replica.Name,
+			serverHosts: []string{replica.Host}, peerHosts: []string{replica.Host, replica.Name},
+		}
+		if _, err := d.updateKeys(ctx, keys, from, renew); err != nil {
+			return err
+		}
+		wanted, err := d.replicaFile(replica, from)
+		if err != nil {
+			return err
+		}
+		if err := d.updateReplicaFile(ctx, replica, wanted, c); err != nil {
+			return err
+		}
+	}
+	if len(d.refusals) > 0 {
+		return refusal(d.refusals)
+	}
+	return nil
+}
+
+// keyFolder describes a folder with the certificates and keys of replicas.
+type keyFolder struct {
+	path, subject string
+	// serverHosts are what operators and sites dial, and peerHosts what other replicas do.
+	serverHosts, peerHosts []string
+}
+
+// updateKeys returns the names of the folder's files.
+func (d *directory) updateKeys(ctx context.Context, folder keyFolder, from sources, renew bool) (names []string, err error) {
+	// The loopback names serve a tunnel to the console, a port-forward, and the published ports of containers.
+	dialled := slices.Concat(folder.serverHosts, d.inventory.Addresses, []string{"localhost", "127.0.0.1", "::1"})
 	for _, wanted := range []leaf{{
-		stem: folder + "/server", issuer: from.serverCA, subject: replica.Name, hosts: dialled,
+		stem: folder.path + "/server", issuer: from.serverCA, subject: folder.subject, hosts: dialled,
 		usages: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth},
 	}, {
-		stem: folder + "/cluster", issuer: from.clusterCA, subject: replica.Name, hosts: []string{replica.Host, replica.Name},
+		stem: folder.path + "/cluster", issuer: from.clusterCA, subject: folder.subject, hosts: folder.peerHosts,
 		usages: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
 	}} {
 		if err := d.updateLeaf(ctx, wanted, renew); err != nil {
-			return err
+			return nil, err
 		}
+		names = append(names, wanted.stem+".pem", wanted.stem+".key")
 	}
-	files := []file{from.operatorCA.copyIn(folder), from.clusterCA.copyIn(folder)}
+	copies := []file{from.operatorCA.copyIn(folder.path), from.clusterCA.copyIn(folder.path)}
 	for _, key := range from.encryptionKeys {
-		copied := file{folder + "/" + key.name, key.content}
+		copied := file{folder.path + "/" + key.name, key.content}
 		if err := d.checkSameKey(ctx, copied); err != nil {
-			return err
+			return nil, err
 		}
-		files = append(files, copied)
+		copies = append(copies, copied)
 	}
-	if err := d.update(ctx, files...); err != nil {
-		return err
+	for _, copied := range copies {
+		names = append(names, copied.name)
 	}
-	wanted, err := d.replicaFile(replica, from)
-	if err != nil {
-		return err
-	}
-	return d.updateReplicaFile(ctx, replica, wanted, c)
+	return names, d.update(ctx, copies...)
 }
 
 func (d *directory) updateOperator(ctx context.Context, name string, from sources, renew bool) error {
@@ -111,7 +139,7 @@ func (d *directory) updateOperator(ctx context.Context, name string, from source
 	if err := d.updateLeaf(ctx, wanted, renew); err != nil {
 		return err
 	}
-	servers := strings.Join(withPort(d.inventory.hosts(), from.port("northbound")), ",")
+	servers := strings.Join(withPort(d.inventory.operatedHosts(), from.port("northbound")), ",")
 	contexts, err := render(ContextsFile, map[string]any{"Name": name, "Servers": servers})
 	if err != nil {
 		return err

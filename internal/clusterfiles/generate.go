@@ -27,6 +27,9 @@ const replicasFolder = "replicas"
 // ErrNoReplicas says that neither the request nor the directory has a replica.
 var ErrNoReplicas = errors.New("there is no replica")
 
+// FlagError says that a request does not fit the kind of cluster, of machines or of pods.
+type FlagError struct{ error }
+
 // Replica is one machine of the cluster.
 type Replica struct {
 	Name string `json:"name"`
@@ -48,6 +51,10 @@ type Request struct {
 	Remove    []string // replicas, addresses and operators; their folders stay
 	Hubs      []string // all groups that the topology links with every other; none leaves the topology as it is
 	Renew     bool
+	// Kubernetes asks for a new cluster of pods. Place and Pods are also for an existing one, and may be zero.
+	Kubernetes bool
+	Place      Kubernetes
+	Pods       int
 }
 
 // Normalize checks the hosts and names, and gives each host its one spelling.
@@ -66,7 +73,10 @@ func (r *Request) Normalize() (err error) {
 			return fmt.Errorf("%.80q cannot be both an administrator and a reader", name)
 		}
 	}
-	return cmp.Or(checkOperators(slices.Concat(r.Operators, r.Readers)), checkHubs(r.Hubs))
+	if r.Pods < 0 || r.Pods > maxPods {
+		return fmt.Errorf("%d replicas: accepted are 1 to %d", r.Pods, maxPods)
+	}
+	return cmp.Or(checkOperators(slices.Concat(r.Operators, r.Readers)), checkHubs(r.Hubs), r.Place.check())
 }
 
 // Result describes the directory after a run.
@@ -96,6 +106,17 @@ type Result struct {
 	// Issued counts the new certificates, and Kept those that are the user's own.
 	Issued, Kept int
 	Warnings     []string
+	// Kubernetes is nil unless the replicas are pods. Published says that sites outside of it can reach them.
+	Kubernetes *Kubernetes
+	Published  bool
+}
+
+// FolderOf returns the folder that has a replica's files.
+func (r Result) FolderOf(replica Replica) string {
+	if r.Kubernetes != nil {
+		return podsFolder
+	}
+	return replica.Folder()
 }
 
 // Changed reports whether the run has written to a folder.
@@ -114,6 +135,9 @@ func Generate(ctx context.Context, root string, request Request) (Result, error)
 	d, err := openDirectory(ctx, root)
 	if err != nil {
 		return Result{}, err
+	}
+	if request, err = d.inventory.placePods(request); err != nil {
+		return Result{}, FlagError{err}
 	}
 	from, err := d.openSources(ctx)
 	if err != nil {
@@ -142,13 +166,13 @@ func Generate(ctx context.Context, root string, request Request) (Result, error)
 	if err := cmp.Or(d.checkSettings(sample, from), d.checkRoles(sample.settings, request, own)); err != nil {
 		return Result{}, err
 	}
-	for _, replica := range d.inventory.Replicas {
-		if err := d.updateReplica(ctx, replica, from, request.Renew, c); err != nil {
-			return Result{}, err
-		}
+	if d.inventory.Kubernetes != nil {
+		err = d.updateChartFiles(ctx, sample.settings, from, request.Renew)
+	} else {
+		err = d.updateReplicas(ctx, from, request.Renew, c)
 	}
-	if len(d.refusals) > 0 {
-		return Result{}, refusal(d.refusals)
+	if err != nil {
+		return Result{}, err
 	}
 	for _, name := range d.inventory.Operators {
 		if err := d.updateOperator(ctx, name, from, request.Renew); err != nil {
@@ -181,6 +205,7 @@ func (d *directory) result(c change, from sources, settings *yaml.Node) Result {
 		AccessChanged: d.accessChanged || len(c.newReaders) > 0 || len(c.removedOperators) > 0,
 		Southbound:    withPort(d.inventory.dialledHosts(), from.port("southbound")),
 		Issued:        d.issued, Kept: d.kept, Warnings: union(d.warnings),
+		Kubernetes: d.inventory.Kubernetes, Published: len(d.inventory.Addresses) > 0,
 	}
 	if listeners := northbound(settings); len(listeners) > 0 {
 		result.Grants = grantsOf(listeners[0])

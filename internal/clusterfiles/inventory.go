@@ -14,7 +14,7 @@ const (
 	inventoryFile = "inventory.json"
 	firstOperator = "admin"
 
-	// markedFormat is the format of a directory with roles or shared settings. Other directories name
+	// markedFormat is the format of a directory with roles, shared settings or pods. Other directories name
 	// no format, and 0.4.0 can go on managing them.
 	markedFormat = 2
 	// mark keeps 0.4.0 out of such a directory, since its next run would strip the roles and settings from
@@ -29,6 +29,8 @@ type inventory struct {
 	Format    int       `json:"format,omitempty"`
 	Replicas  []Replica `json:"replicas"`
 	Addresses []string  `json:"addresses,omitempty"`
+	// Kubernetes is nil unless the replicas are pods.
+	Kubernetes *Kubernetes `json:"kubernetes,omitempty"`
 	// Operators have a folder each, whatever their role.
 	Operators []string `json:"operators"`
 	// Roles has the role that runs have given to each operator. It is nil until a run needs roles.
@@ -62,6 +64,11 @@ func (v *inventory) decode(content []byte) error {
 			return fmt.Errorf("it gives the role %.80q to %.80q, and does not know one of them", role, name)
 		}
 	}
+	if place := v.Kubernetes; place != nil {
+		if err := cmp.Or(CheckNamespace(place.Namespace), place.check()); err != nil {
+			return err
+		}
+	}
 	_, err = parseHosts(slices.Concat(v.hosts(), v.Addresses))
 	return cmp.Or(err, checkOperators(v.Operators))
 }
@@ -69,7 +76,7 @@ func (v *inventory) decode(content []byte) error {
 func (v *inventory) encode() ([]byte, error) {
 	written := *v
 	written.Format = 0
-	if v.Roles != nil || v.Settings {
+	if v.Roles != nil || v.Settings || v.Kubernetes != nil {
 		written.Format = markedFormat
 		written.Operators = slices.Concat(v.Operators, []string{mark})
 	}
@@ -86,10 +93,29 @@ func (v *inventory) hosts() (hosts []string) {
 
 // dialledHosts returns the hosts that invitations name.
 func (v *inventory) dialledHosts() []string {
-	if len(v.Addresses) > 0 {
+	switch {
+	case len(v.Addresses) > 0:
 		return v.Addresses
+	case v.Kubernetes != nil:
+		return []string{v.Kubernetes.serviceHost()}
 	}
 	return v.hosts()
+}
+
+// operatedHosts returns the hosts that the contexts of operators name. Pods are reached by a port-forward.
+func (v *inventory) operatedHosts() []string {
+	if v.Kubernetes != nil {
+		return []string{"127.0.0.1"}
+	}
+	return v.hosts()
+}
+
+// keysAt returns where a running replica has its certificates and keys.
+func (v *inventory) keysAt() string {
+	if v.Kubernetes != nil {
+		return mountedAt
+	}
+	return installedAt
 }
 
 // hasIssued reports whether an operator has ever had a folder. The digests outlive an operator's removal.

@@ -7,6 +7,7 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/slim-cp/slim-cp/cluster/durable"
@@ -18,7 +19,7 @@ var ignored = []string{"*.key", "*.key.*", "key-[0-9]*", "*.invitation", "*.secr
 
 func isKey(name string) bool {
 	name = strings.TrimSuffix(path.Base(name), ".new")
-	return path.Ext(name) == ".key" || encryptionKeyName.MatchString(name)
+	return path.Ext(name) == ".key" || encryptionKeyName.MatchString(name) || name == SecretFile
 }
 
 // ignoreKeys keeps the keys out of git. The lines of a .gitignore that is there stay.
@@ -28,7 +29,11 @@ func (d *directory) ignoreKeys(ctx context.Context) error {
 		return err
 	}
 	const comment = "The keys of slim-cp stay out of git, so git is no backup of this directory."
-	if addition := gitignore.Addition(present, comment, ignored); addition != "" {
+	patterns := ignored
+	if d.inventory.Kubernetes != nil {
+		patterns = slices.Concat(ignored, []string{SecretFile + "*"})
+	}
+	if addition := gitignore.Addition(present, comment, patterns); addition != "" {
 		d.sources = append(d.sources, file{gitignore.Name, append(present, addition...)})
 	}
 	return nil

@@ -120,7 +120,7 @@ func (d *directory) replicaFile(replica Replica, from sources) (wanted replicaFi
 	wanted.content, err = render(replicaFileName, map[string]any{
 		"Name": replica.Name, "Host": replica.Host, "Keys": keyNames,
 		"Advertise": net.JoinHostPort(replica.Host, port), "Join": withPort(d.inventory.hosts(), port),
-		"SiteAddress": d.siteAddress(replica, from),
+		"SiteAddress": d.siteAddress(replica, from), "KeysAt": d.inventory.keysAt(), "SharesKey": d.inventory.Kubernetes != nil,
 	})
 	if err != nil {
 		return wanted, err
@@ -149,9 +149,9 @@ func (d *directory) replicaFile(replica Replica, from sources) (wanted replicaFi
 	return wanted, nil
 }
 
-// siteAddress is what a replica advertises to sites. It is empty behind a load balancer, which sites must not bypass.
+// siteAddress is what a replica advertises to sites. It is empty behind a load balancer or a Service, which sites must not bypass.
 func (d *directory) siteAddress(replica Replica, from sources) string {
-	if len(d.inventory.Addresses) > 0 {
+	if len(d.inventory.Addresses) > 0 || d.inventory.Kubernetes != nil {
 		return ""
 	}
 	return net.JoinHostPort(replica.Host, from.port("southbound"))
@@ -161,7 +161,7 @@ func (d *directory) siteAddress(replica Replica, from sources) string {
 func (d *directory) settingsProblems(wanted replicaFile, from sources) []config.Problem {
 	text := string(wanted.content)
 	for _, key := range from.encryptionKeys {
-		text = strings.ReplaceAll(text, "${file:"+installedAt+"/"+key.name+"}", strings.TrimSpace(string(key.content)))
+		text = strings.ReplaceAll(text, "${file:"+d.inventory.keysAt()+"/"+key.name+"}", strings.TrimSpace(string(key.content)))
 	}
 	// Only a replica's machine can resolve the other references. They are read as plain text here, and what
 	// is said about their keys does not count.

@@ -2,6 +2,7 @@ package site
 
 import (
 	"bytes"
+	"crypto/sha256"
 	"embed"
 	"encoding/base64"
 	"encoding/pem"
@@ -24,6 +25,8 @@ type Site struct {
 	Authorities, LinkAuthorities [][]byte
 	// MTLSOnly says that the node trusts no CA on links, only the keys of its neighbours.
 	MTLSOnly bool
+	// Via is where the invitation is redeemed in place of Addresses, such as a port-forward. No file names it.
+	Via string
 	// Dir is the absolute path of the files.
 	Dir string
 	// Listen is where applications connect, and Sidecar where the node does; empty: it has no sidecar.
@@ -55,6 +58,8 @@ type layout struct {
 	Site
 	NodeDir, SettingsDir, SidecarDir string
 	NodeFile                         string
+	// SettingsSum is a digest of what a pod reads from its Secrets only at its start.
+	SettingsSum string
 }
 
 const (
@@ -162,6 +167,10 @@ func (s Site) manifests() (Files, error) {
 	files["secret.yaml"] = append(files["secret.yaml"], ofNode.asSecret("slim-site")...)
 	if s.HasLinksService() {
 		err = errors.Join(err, l.render(files, "links.yaml"))
+	}
+	if s.FitsChart() {
+		l.SettingsSum = fmt.Sprintf("%x", sha256.Sum256(slices.Concat(credentials["sidecar.yaml"], s.Cert)))
+		err = errors.Join(err, l.render(files, ValuesFile))
 	}
 	node := Files{}
 	err = errors.Join(err, l.render(node, "node.yaml"))

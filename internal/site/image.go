@@ -6,10 +6,11 @@ import (
 	"strings"
 )
 
-// The minor versions of 0.x that brought the sidecar, and its settings for links with mTLS.
+// The minor versions of 0.x that brought the sidecar, its settings for links with mTLS, and what the chart asks of it.
 const (
 	sidecarMinor = 3
 	mtlsMinor    = 4
+	hooksMinor   = 5
 )
 
 // versionTag matches the end of an image whose tag begins like 0.3.0, v0.3 or 0.3.0-dev.7.
@@ -23,6 +24,7 @@ const (
 	ImageUntold ImageKind = iota
 	ImageWithoutSidecar
 	ImageWithoutMTLS
+	ImageWithoutHooks
 	ImageCurrent
 )
 
@@ -36,8 +38,10 @@ func (s Site) ImageKind() ImageKind {
 	major, _ := strconv.Atoi(version[1]) // The pattern admits only small numbers.
 	minor, _ := strconv.Atoi(version[2])
 	switch {
-	case major > 0 || minor >= mtlsMinor:
+	case major > 0 || minor >= hooksMinor:
 		return ImageCurrent
+	case minor >= mtlsMinor:
+		return ImageWithoutHooks
 	case minor >= sidecarMinor:
 		return ImageWithoutMTLS
 	}

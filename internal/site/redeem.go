@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"fmt"
+	"net"
 	"slices"
 	"time"
 
@@ -41,6 +42,10 @@ func (s Site) Redeem(ctx context.Context, code []byte) (last Redemption, err err
 	err = status.Error(codes.InvalidArgument, "the invitation has no address")
 	for i, address := range s.Addresses {
 		last = Redemption{Address: address}
+		if s.Via != "" { // It leads to any one of the replicas, whose certificate must have a name of the invitation.
+			common.ServerName, _, _ = net.SplitHostPort(address)
+			last.Address, address = s.Via+" as "+common.ServerName, s.Via
+		}
 		var connection *grpc.ClientConn
 		connection, last.Route, err = dial.Cluster{Addresses: []string{address}, Common: common}.Connect(ctx, s.patience(ctx, i)...)
 		if err == nil {

@@ -245,6 +245,7 @@ func TestChartInKubernetes(t *testing.T) {
 		})
 	}
 	t.Run("a node with a sidecar", func(t *testing.T) { patchNodeChart(t, api) })
+	t.Run("the chart for sites", func(t *testing.T) { validateSiteChart(t, api) })
 	t.Run("decoding is strict", func(t *testing.T) {
 		misspelled := render(t, "--set", "resources.limit.cpu=1")[statefulSet]
 		wantText(t, fmt.Sprint(api.validate(namespace, misspelled)), "unknown field")
@@ -286,7 +287,8 @@ spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}}`)
 	wantText(t, fmt.Sprint(err), "copy the claim slim-control-db to data-slim-control-0")
 	check(t, api.call(http.MethodPost, "/api/v1/namespaces/"+namespace+"/persistentvolumeclaims", `{"metadata": {"name": "data-slim-control-0"},
 		"spec": {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "10Gi"}}, "dataSource": {"kind": "PersistentVolumeClaim", "name": "slim-control-db"}}}`))
-	wantText(t, run(t, api.helm("upgrade", "cp", chart)...), "slim-control.control.svc:50052", "Set tls.southboundSecret", "50051 asks for no credentials")
+	wantText(t, run(t, api.helm("upgrade", "cp", chart)...), "slim-control.control.svc:50052", "Set tls.southboundSecret", "50051 asks for no credentials",
+		"no registration_auth", "in clear on the volumes", "by port 50055", "config generate --kubernetes")
 	check(t, api.call(http.MethodGet, claim, ""))
 }
 

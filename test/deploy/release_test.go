@@ -35,10 +35,15 @@ func TestReleaseFiles(t *testing.T) {
 		artifact+".tar.gz: OK", artifact+".deb: OK", artifact+".spdx.json: OK", packagedChart+": OK")
 	wantText(t, run(t, "helm", "template", filepath.Join(release, packagedChart)), `image: "slim-cp:`+version+`"`)
 
+	wantText(t, read(t, release, "SHA256SUMS"), "slim-site-"+version+".tgz")
+	wantText(t, run(t, "helm", "template", filepath.Join(release, "slim-site-"+version+".tgz"), "--set", "group=a"), `image: "slim-cp:`+version+`"`)
+
 	archive := t.TempDir()
 	run(t, "tar", "-xf", base+".tar.gz", "-C", archive, "--strip-components=1")
 	wantInstalled(t, archive, "/usr/local", "")
 	wantText(t, run(t, archive+"/bin/slim-cp", "version"), version)
+	wantText(t, run(t, archive+"/bin/slim-cp", "config", "generate", "--kubernetes", "--image", "slim-cp", "--dir", t.TempDir()),
+		archive+"/share/doc/slim-cp/deploy/helm/slim-cp")
 
 	deb := t.TempDir()
 	run(t, "dpkg-deb", "--extract", base+".deb", deb)

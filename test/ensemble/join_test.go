@@ -24,7 +24,7 @@ func TestSecondJoinUndoesNoEdit(t *testing.T) {
 	e := formInviting(t, secretsFile(""))
 	for group, c := range map[string]struct{ flags, files string }{
 		"host": {"", "node.yaml sidecar.yaml ca.pem link-ca.pem secret"},
-		"pod":  {"--kubernetes --image slim-cp", "values.yaml secret.yaml patch.yaml kustomization.yaml"},
+		"pod":  {"--kubernetes --image slim-cp", "site-values.yaml values.yaml secret.yaml patch.yaml kustomization.yaml"},
 	} {
 		line, _ := e.invite(group)
 		dir := t.TempDir()

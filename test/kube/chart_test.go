@@ -13,8 +13,10 @@ import (
 
 func TestChart(t *testing.T) {
 	startLab(t)
+	t.Run("guide", followGuide) // It runs alone, since it measures gaps and takes the ports of the guide.
 	for name, test := range map[string]func(release){
 		"life": lifeOfACluster, "older": upgradeOfOlderChart, "full": fullReplicas, "console": consoleWithLogin, "first": typoInTheInstallation,
+		"own": upgradeWithOwnValues,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -40,7 +42,7 @@ func lifeOfACluster(r release) {
 		do()
 		r.awaitHealthy(3)
 		r.await(operate(0, "status --wait --expect-nodes 2"), "Converged")
-		t.Logf("%s: %.0f s, and all %d messages so far have arrived", name, time.Since(began).Seconds(), f.wantNoLoss(t))
+		t.Logf("%s: %.0f s, and all %d messages so far have arrived", name, time.Since(began).Seconds(), f.wantNoLoss(t, time.Time{}))
 	}
 	const grace = "departure_grace: 7m"
 
@@ -101,12 +103,7 @@ func lifeOfACluster(r release) {
 // upgradeOfOlderChart makes mistakes that no check stops, in the upgrade from the chart of the last release.
 func upgradeOfOlderChart(r release) {
 	t := r.t
-	base := strings.TrimSpace(read(t, root+"/test/upgrade/BASE"))
-	if _, err := try("git", "cat-file", "-e", base); err != nil {
-		t.Skipf("commit %s is not in this checkout", base)
-	}
-	r.run("mkdir old && git -C " + inProject(t, ".") + " archive " + base + " " + chart + " | tar -x -C old")
-	r.install("old/"+chart, "{}")
+	r.installOlder("{}")
 	r.awaitHealthy(3)
 
 	r.run(upgrade("--no-hooks " + typo + " --set tls.clusterSecret=misspelled"))
@@ -159,6 +156,19 @@ func typoInTheInstallation(r release) {
 	r.awaitHealthy(3)
 }
 
+// upgradeWithOwnValues gives a release of the last chart this one, which has further values.
+func upgradeWithOwnValues(r release) {
+	r.installOlder("{replicaCount: 1, service: {type: NodePort}, config: {sessions: {departure_grace: 6m}}}")
+	r.awaitHealthy(1)
+	r.run(operate(0, "segment add before-the-upgrade"))
+	for _, values := range []string{"--reuse-values", "--values values.yaml --set image.repository=" + image + ",image.tag=lab"} {
+		wantText(r.t, r.run("helm upgrade slim-cp "+chart+" --wait "+values), "service.type NodePort publishes that port too", "no registration_auth")
+		r.awaitHealthy(1)
+		wantText(r.t, r.run(operate(0, "segment list --server 127.0.0.1:50055")), "before-the-upgrade")
+		wantText(r.t, r.run(operate(0, "topology show")), "departure_grace: 6m")
+	}
+}
+
 func fullReplicas(r release) {
 	r.install(chart, "config: {limits: {sessions_per_replica: 2}}")
 	r.awaitHealthy(3)
@@ -187,7 +197,7 @@ config:
     endpoint: "0.0.0.0:50051"
     tls: {source: {type: pem, cert: %q, key: %q}}
     auth: {type: basic, users: {alice: the-password-of-alice}}`, read(t, ca.Path("north.pem")), read(t, ca.Path("north.key"))))
-	start(t, "env", "KUBECONFIG="+r.kubeconfig, "bash", "-c", "exec "+r.guide("Operators and the console"))
+	start(t, "env", "KUBECONFIG="+r.kubeconfig, "kubectl", "port-forward", "slim-control-0", "50054")
 	get := "curl -sS -o /dev/null -w '%{http_code}' --cacert " + ca.CA() + " https://localhost:50054/console/api/cluster"
 	r.await(get+" --user alice:the-password-of-alice", "200")
 	wantText(t, r.run(get), "401")

@@ -3,6 +3,7 @@
 package kube_test
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -36,10 +37,16 @@ func startFleet(r release, ca *authority.Authority) fleet {
 	berlin := startBerlin(r, fmt.Sprintf(controller, "/etc/slim-cp-sidecar/ca.pem"), ca.CA())
 	r.await(operate(0, "status --wait --expect-nodes 2"), "Converged")
 
-	app := func(address, name, other string) *process.Process {
-		return start(t, inProject(t, python), inProject(t, "test/drills/app.py"), "http://"+address+":46357", name, "talk:"+other)
+	return startApps(t, "paris", machine, "berlin", berlin)
+}
+
+// startApps starts an application at the node of each of two sites, and returns when messages arrive.
+func startApps(t *testing.T, site, host, otherSite, otherHost string) fleet {
+	t.Helper()
+	app := func(host, name, other string) *process.Process {
+		return start(t, inProject(t, python), inProject(t, "test/drills/app.py"), "http://"+host+":46357", name, "talk:"+other)
 	}
-	f := fleet{apps: []*process.Process{app(machine, "paris", "berlin"), app(berlin, "berlin", "paris")}}
+	f := fleet{apps: []*process.Process{app(host, site, otherSite), app(otherHost, otherSite, site)}}
 	for _, app := range f.apps {
 		app.WaitStdout(t, "got ", waitTime)
 	}
@@ -122,9 +129,16 @@ func startBerlin(r release, controller, ca string) string {
 	return r.run("kubectl get pods --selector app=slim -o jsonpath='{.items[0].status.podIP}'")
 }
 
-// wantNoLoss waits until both applications have got a message that was sent after the call. Every
-// message before it must have arrived too. It returns how many these are.
-func (f fleet) wantNoLoss(t *testing.T) (count int) {
+// cost is what some time has cost the messages of both applications.
+type cost struct {
+	sent int
+	lost []time.Time   // These are the times at which the lost ones were sent.
+	gap  time.Duration // It is the longest time in which an application got nothing.
+}
+
+// costSince waits until both applications have got a message that was sent after the call, and judges
+// those that were sent from a time until the call.
+func (f fleet) costSince(t *testing.T, since time.Time) (c cost) {
 	t.Helper()
 	now := time.Now()
 	for i, sender := range f.apps {
@@ -138,17 +152,31 @@ func (f fleet) wantNoLoss(t *testing.T) (count int) {
 			}
 			return fmt.Errorf("no new message of application %d arrives", i)
 		})
-		var lost []string
+		var last time.Time
 		for number := 0; sent[number].Before(now); number++ {
-			if count++; got[number].IsZero() {
-				lost = append(lost, sent[number].Format("15:04:05.0"))
+			switch {
+			case sent[number].Before(since):
+				continue
+			case got[number].IsZero():
+				c.lost = append(c.lost, sent[number])
+			case !last.IsZero():
+				c.gap = max(c.gap, got[number].Sub(last))
 			}
-		}
-		if len(lost) > 0 {
-			t.Fatalf("%d messages of application %d were lost, from %s to %s", len(lost), i, lost[0], lost[len(lost)-1])
+			c.sent, last = c.sent+1, cmp.Or(got[number], last)
 		}
 	}
-	return count
+	return c
+}
+
+// wantNoLoss fails if a message was lost that was sent since a time. It returns how many were sent.
+func (f fleet) wantNoLoss(t *testing.T, since time.Time) int {
+	t.Helper()
+	c := f.costSince(t, since)
+	if len(c.lost) > 0 {
+		const clock = "15:04:05.0"
+		t.Fatalf("%d messages were lost, from %s to %s", len(c.lost), c.lost[0].Format(clock), c.lost[len(c.lost)-1].Format(clock))
+	}
+	return c.sent
 }
 
 // reported returns when an application has sent or got each message, by its number.

@@ -3,15 +3,11 @@
 package kube_test
 
 import (
-	"crypto/sha256"
 	"crypto/x509"
 	"fmt"
 	"net"
 	"os"
 	"os/exec"
-	"path/filepath"
-	"regexp"
-	"runtime"
 	"strings"
 	"syscall"
 	"testing"
@@ -24,9 +20,13 @@ const (
 	machine  = "10.88.0.1"
 	pods     = "10.88.0.0/24"
 	services = "10.89.0.0/24"
+	// apiService is the address at which pods reach the API server.
+	apiService = "10.89.0.1"
 
 	image      = "localhost/slim-cp"
 	pauseImage = "localhost/pause:lab"
+	// guideImage is the name under which the guide has pushed that image.
+	guideImage = "registry.example.org/slim-cp:0.5.0"
 	// volumes is how many claims the tests may make. No volume is used twice, so a new claim is empty.
 	volumes = 50
 )
@@ -43,6 +43,7 @@ func startLab(t *testing.T) {
 	check(t, err)
 	importImage(t, pauseImage, `["sleep", "infinity"]`, sleep)
 	importImage(t, image+":lab", `["slim-cp"]`, inProject(t, "bin/slim-cp"), inProject(t, "bin/slim-node"))
+	run(t, "ctr", "--namespace", "k8s.io", "images", "tag", image+":lab", guideImage)
 
 	storage := `
 apiVersion: storage.k8s.io/v1
@@ -116,7 +117,9 @@ route add `+services+` dev pods
 func startControlPlane(t *testing.T, folder string) (kubeconfig string) {
 	t.Helper()
 	ca := authority.New(t)
-	ca.IssueWith(t, "api", func(c *x509.Certificate) { c.IPAddresses = append(c.IPAddresses, net.ParseIP(machine)) })
+	ca.IssueWith(t, "api", func(c *x509.Certificate) {
+		c.IPAddresses = append(c.IPAddresses, net.ParseIP(machine), net.ParseIP(apiService))
+	})
 	ca.IssueWith(t, "admin", func(c *x509.Certificate) { c.Subject.Organization = []string{"system:masters"} })
 	kubeconfig = write(t, folder, "kubeconfig", fmt.Sprintf(`
 clusters: [{name: lab, cluster: {server: "https://%s:6443", certificate-authority: %q}}]
@@ -134,7 +137,7 @@ current-context: lab`, machine, ca.CA(), ca.Path("admin.pem"), ca.Path("admin.ke
 	start(t, "kube-apiserver", "--etcd-servers=http://127.0.0.1:2379", "--advertise-address", machine, "--service-cluster-ip-range", services,
 		"--tls-cert-file", ca.Path("api.pem"), "--tls-private-key-file", key, "--client-ca-file", ca.CA(),
 		"--service-account-key-file", key, "--service-account-signing-key-file", key, "--service-account-issuer=https://lab",
-		"--kubelet-preferred-address-types=InternalIP")
+		"--kubelet-preferred-address-types=InternalIP", "--authorization-mode=RBAC")
 	eventually(t, func() error {
 		_, err := try("kubectl", "get", "--raw", "/readyz")
 		return err
@@ -193,25 +196,4 @@ volumePluginDir: %q
   }
   cache 30
 }`, machine, kubeconfig)))
-}
-
-// importImage makes an image like the product's, which has no shell and no tar, from programs and their libraries.
-func importImage(t *testing.T, name, entrypoint string, programs ...string) {
-	t.Helper()
-	folder := t.TempDir()
-	files := filepath.Join(folder, "files")
-	for _, program := range programs {
-		run(t, "install", "-D", "--target-directory", files+"/usr/local/bin", program)
-		libraries, _ := try("ldd", program) // It fails for a static program.
-		for _, library := range regexp.MustCompile(`/\S+`).FindAllString(libraries, -1) {
-			run(t, "install", "-D", library, files+library)
-		}
-	}
-	run(t, "tar", "--create", "--file", folder+"/layer", "--directory", files, ".")
-	write(t, folder, "config", fmt.Sprintf(`{"os": "linux", "architecture": %q, "rootfs": {"type": "layers", "diff_ids": ["sha256:%x"]},
-		"config": {"User": "65532:65532", "Env": ["PATH=/usr/local/bin"], "Entrypoint": %s}}`,
-		runtime.GOARCH, sha256.Sum256([]byte(read(t, folder+"/layer"))), entrypoint))
-	write(t, folder, "manifest.json", fmt.Sprintf(`[{"RepoTags": [%q], "Config": "config", "Layers": ["layer"]}]`, name))
-	run(t, "tar", "--create", "--file", folder+"/image", "--directory", folder, "manifest.json", "config", "layer")
-	run(t, "ctr", "--namespace", "k8s.io", "images", "import", folder+"/image")
 }

@@ -21,21 +21,29 @@ type release struct {
 	folder     string // The guide's commands run here.
 }
 
-// newRelease makes the namespace. If the test fails, it shows what the pods have said.
+// newRelease makes the namespace.
 func newRelease(t *testing.T, namespace string) release {
+	t.Helper()
+	r := newWorkstation(t, namespace)
+	r.run("kubectl create namespace " + namespace)
+	return r
+}
+
+// newWorkstation is newRelease for a namespace that the test makes. If the test fails, it shows what the pods have said.
+func newWorkstation(t *testing.T, namespace string) release {
 	t.Helper()
 	r := release{t: t, namespace: namespace, folder: t.TempDir()}
 	r.kubeconfig = write(t, r.folder, "kubeconfig", read(t, os.Getenv("KUBECONFIG")))
 	check(t, os.Chmod(r.kubeconfig, 0o600))
 	check(t, os.Symlink(inProject(t, "deploy"), r.folder+"/deploy"))
-	r.run("kubectl config set-context --current --namespace " + namespace + " && kubectl create namespace " + namespace)
+	r.run("kubectl config set-context --current --namespace " + namespace)
 	t.Cleanup(func() {
 		if t.Failed() {
 			text, _ := r.try(`kubectl get pods,pvc -o wide; kubectl get events --field-selector type=Warning | tail -n 20
 				for pod in $(kubectl get pods -o name); do kubectl logs --all-containers --prefix --tail 30 $pod || true; done`)
 			t.Log(text)
 		}
-		r.run("kubectl delete namespace --wait=false " + namespace)
+		r.run("kubectl delete namespace --ignore-not-found --wait=false " + namespace)
 	})
 	return r
 }
@@ -82,6 +90,17 @@ func (r release) install(chart, values string) {
 	r.t.Helper()
 	write(r.t, r.folder, "values.yaml", values)
 	r.run("helm install slim-cp " + chart + " --wait --values values.yaml --set image.repository=" + image + ",image.tag=lab")
+}
+
+// installOlder installs the chart of the last release.
+func (r release) installOlder(values string) {
+	r.t.Helper()
+	base := strings.TrimSpace(read(r.t, root+"/test/upgrade/BASE"))
+	if _, err := try("git", "cat-file", "-e", base); err != nil {
+		r.t.Skipf("commit %s is not in this checkout", base)
+	}
+	r.run("mkdir old && git -C " + inProject(r.t, ".") + " archive " + base + " " + chart + " | tar -x -C old")
+	r.install("old/"+chart, values)
 }
 
 // upgrade returns the command that changes some values.

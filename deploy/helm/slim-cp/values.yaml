@@ -1,4 +1,5 @@
-# The keys of upstream's chart mean the same here. docs/kubernetes.md lists the differences.
+# "slim-cp config generate --kubernetes" writes values for a cluster that is closed to strangers.
+# These defaults are upstream's, and leave the Service open. Upstream's keys mean the same here.
 
 # Three replicas survive one failure, five survive two.
 # Before you lower it, run "slim-cp cluster remove" for the pods that will go.
@@ -43,12 +44,26 @@ tls:
 localListener:
   enabled: true
   port: 50055
+  socket: false # true: a Unix socket in place of the port, which no port-forward reaches
 
+# A Secret whose files config names, such as that of "slim-cp config generate --kubernetes".
+extraSecret:
+  name: ""
+  mountPath: /keys
+
+# It has the ports of operators and of nodes. To publish only the latter, use southboundService.
 service:
   type: ClusterIP
   annotations: {}
   north: [{name: north, port: 50051}] # operators
   south: [{name: south, port: 50052}] # nodes
+
+# A second Service, NAME-southbound, with the ports of service.south alone.
+southboundService:
+  enabled: false
+  type: LoadBalancer # It must pass TCP through.
+  annotations: {}
+  loadBalancerSourceRanges: []
 
 # A volume for each replica, at /db. Kubernetes does not let these values change later.
 persistence:

@@ -3,12 +3,12 @@
 northbound:
   endpoint: "0.0.0.0:50051"
   tls:
-    source: {type: file, cert: /etc/slim-cp/server.pem, key: /etc/slim-cp/server.key}
-    client_ca: {type: file, path: /etc/slim-cp/operator-ca.pem}
+    source: {type: file, cert: {{.KeysAt}}/server.pem, key: {{.KeysAt}}/server.key}
+    client_ca: {type: file, path: {{.KeysAt}}/operator-ca.pem}
 southbound:
   endpoint: "0.0.0.0:50052"
   tls:
-    source: {type: file, cert: /etc/slim-cp/server.pem, key: /etc/slim-cp/server.key}
+    source: {type: file, cert: {{.KeysAt}}/server.pem, key: {{.KeysAt}}/server.key}
 cluster:
   name: "{{.Name}}"
   data_dir: /var/lib/slim-cp
@@ -19,9 +19,9 @@ cluster:
   site_address: "{{.SiteAddress}}"
 {{- end}}
   tls:
-    source: {type: file, cert: /etc/slim-cp/cluster.pem, key: /etc/slim-cp/cluster.key}
-    client_ca: {type: file, path: /etc/slim-cp/cluster-ca.pem}
-    peer_identity: {mode: require}
+    source: {type: file, cert: {{.KeysAt}}/cluster.pem, key: {{.KeysAt}}/cluster.key}
+    client_ca: {type: file, path: {{.KeysAt}}/cluster-ca.pem}
+    peer_identity: {mode: {{if .SharesKey}}"off"{{else}}require{{end}}}
   # A new cluster forms only if all these replicas answer, and none of them is a member of one.
   bootstrap_expect: {{len .Join}}
   strict_init: true
@@ -34,7 +34,7 @@ admin:
 encryption:
   keys:
 {{- range .Keys}}
-    - "${file:/etc/slim-cp/{{.}}}"
+    - "${file:{{$.KeysAt}}/{{.}}}"
 {{- end}}
 # No stranger can register, even before fleet.yaml is applied.
 topology:

@@ -83,7 +83,7 @@ rollout replaces it. The list of replicas is no part of the name: scaling restar
   {{ end }}
 {{ end }}
 {{ if $values.localListener.enabled }}
-  {{ $local := dict "endpoint" (printf "127.0.0.1:%d" (int $values.localListener.port)) "tls" (dict "insecure" true) }}
+  {{ $local := dict "endpoint" (include "slim-cp.localEndpoint" (first .)) "tls" (dict "insecure" true) }}
   {{ $_ := set $config "northbound" (append $config.northbound $local) }}
 {{ end }}
 {{ range $key, $_ := pick ($config.admin | default dict) "enabled" "endpoint" }}

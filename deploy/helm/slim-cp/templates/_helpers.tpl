@@ -63,6 +63,11 @@ slim-cp:{{ .Chart.AppVersion }}
 {{- end }}
 {{- end }}
 
+{{/* Where the listener for "kubectl exec" is. */}}
+{{- define "slim-cp.localEndpoint" -}}
+{{ if .Values.localListener.socket }}unix:///tmp/slim-cp.sock{{ else }}127.0.0.1:{{ int .Values.localListener.port }}{{ end }}
+{{- end }}
+
 {{/* The Secret of the cluster port; empty if config.cluster needs none. */}}
 {{- define "slim-cp.clusterSecret" -}}
 {{- $cluster := (.Values.config).cluster | default dict }}
@@ -123,7 +128,7 @@ Therefore its file has the name of its pod, and another pod does not start.
 {{/* Refuses values that would lose the state or the quorum. */}}
 {{- define "slim-cp.check" -}}
 {{- include "slim-cp.checkKeys" (list "" .Values) }}
-{{- range $section := list "image" "tls" "localListener" "service" "persistence" "snapshots" "recovery" "spire" "ingressNorth" "ingressSouth" "networkPolicy" "podDisruptionBudget" "serviceAccount" }}
+{{- range $section := list "image" "tls" "localListener" "extraSecret" "service" "southboundService" "persistence" "snapshots" "recovery" "spire" "ingressNorth" "ingressSouth" "networkPolicy" "podDisruptionBudget" "serviceAccount" }}
 {{- with get $.Values $section }}{{ include "slim-cp.checkKeys" (list (print $section ".") .) }}{{ end }}
 {{- end }}
 {{- include "slim-cp.checkSouthbound" . }}
@@ -157,7 +162,7 @@ unknown keys pass, since upstream's files and parent charts have some.
 {{- $prefix := first . }}
 {{- $seen := dict }}
 {{- range $key, $value := last . }}
-  {{- if and (kindIs "string" $value) (has (lower (toString $value)) (list "false" "no" "off")) (has $key (list "enabled" "create" "startEmpty" "useCSIDriver" "upgradeWithPodsDown")) }}
+  {{- if and (kindIs "string" $value) (has (lower (toString $value)) (list "false" "no" "off")) (has $key (list "enabled" "create" "socket" "startEmpty" "useCSIDriver" "upgradeWithPodsDown")) }}
     {{- fail (printf "%s%s: the text %q counts as true: write false without quotes" $prefix $key $value) }}
   {{- end }}
   {{- range ternary 0 (add1 (len $key)) (kindIs "invalid" $value) | int | until }}

@@ -63,7 +63,7 @@ containers:
       - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
       - {name: POD_IP, valueFrom: {fieldRef: {fieldPath: status.podIP}}}
       {{- if .Values.localListener.enabled }}
-      - {name: SLIM_CP_SERVER, value: "127.0.0.1:{{ .Values.localListener.port }}"}
+      - {name: SLIM_CP_SERVER, value: {{ include "slim-cp.localEndpoint" . | quote }}}
       {{- end }}
       {{- with $env }}
       {{- toYaml . | nindent 6 }}
@@ -95,6 +95,9 @@ containers:
       - {name: {{ $port }}-tls, mountPath: /tls/{{ $port }}, readOnly: true}
       {{- end }}
       {{- end }}
+      {{- if (.Values.extraSecret).name }}
+      - {name: extra-secret, mountPath: {{ .Values.extraSecret.mountPath | default "/keys" | quote }}, readOnly: true}
+      {{- end }}
       {{- if $spire.enabled }}
       - {name: spire, mountPath: {{ ternary $spire.hostSocketPath $spire.socketDir $hostSocket | quote }}, readOnly: true}
       {{- end }}
@@ -116,6 +119,9 @@ volumes:
   {{- if $secret }}
   - {name: {{ $port }}-tls, secret: {secretName: {{ quote $secret }}}}
   {{- end }}
+  {{- end }}
+  {{- with (.Values.extraSecret).name }}
+  - {name: extra-secret, secret: {secretName: {{ quote . }}}}
   {{- end }}
   {{- if and $spire.enabled (ternary (not $hostSocket) $spire.useCSIDriver (kindIs "invalid" $spire.useCSIDriver)) }}
   - {name: spire, csi: {driver: {{ quote $spire.csiDriver }}, readOnly: true}}

@@ -25,3 +25,25 @@ spec:
   ports:
     - {name: cluster, port: 50053, targetPort: cluster}
     - {name: admin, port: 50054, targetPort: admin}
+{{- with .Values.southboundService }}
+{{- if .enabled }}
+---
+apiVersion: v1
+kind: Service
+metadata:
+  {{- include "slim-cp.metadata" (list $ "-southbound") | nindent 2 }}
+  {{- with .annotations }}
+  annotations: {{ include "slim-cp.texts" . }}
+  {{- end }}
+spec:
+  type: {{ .type | default "LoadBalancer" }}
+  {{- with .loadBalancerSourceRanges }}
+  loadBalancerSourceRanges: {{ toJson . }}
+  {{- end }}
+  selector: {{- include "slim-cp.selector" $ | nindent 4 }}
+  ports:
+    {{- range $ports.south }}
+    - {name: {{ quote .name }}, port: {{ .port }}, targetPort: {{ quote .name }}}
+    {{- end }}
+{{- end }}
+{{- end }}

@@ -1,0 +1,62 @@
+package operator
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/slim-cp/slim-cp/internal/clusterfiles"
+	"github.com/slim-cp/slim-cp/internal/site"
+)
+
+// kubernetesSteps are the steps of "config generate" for a cluster whose replicas are pods.
+func kubernetesSteps(request clusterfiles.Request, result clusterfiles.Result) []nextStep {
+	namespace := result.Kubernetes.Namespace
+	chart, missing := findChart("slim-cp")
+	install := nextStep{"Install the cluster", installCommands(namespace, clusterfiles.SecretFile, "slim-cp", chart, clusterfiles.ValuesFile, clusterfiles.OwnValuesFile)}
+	if !result.First {
+		install.text = "Bring the cluster up to date with these files"
+		install.commands = install.commands[1:]
+	}
+	if missing != "" {
+		install.text = missing + " " + install.text
+	}
+	forward := nextStep{
+		`Reach it, for all commands and "slim-cp console"; start the port-forward again whenever its pod has restarted`,
+		[]string{"kubectl port-forward --namespace " + namespace + " statefulset/" + clusterfiles.Workload + " 50051 50052 50054 > /dev/null &"},
+	}
+	before, after := shrinkingSteps(result)
+	return slices.Concat(before, []nextStep{install}, after, []nextStep{forward}, administratorSteps(result), siteSteps(request, result), readerSteps(result))
+}
+
+// shrinkingSteps stand around the upgrade that stops some pods. The chart refuses to cost the quorum, and a
+// volume that stayed would give a later pod the identity of a removed replica.
+func shrinkingSteps(result clusterfiles.Result) (before, after []nextStep) {
+	if len(result.Retired) == 0 {
+		return nil, nil
+	}
+	kubectl := "kubectl --namespace " + result.Kubernetes.Namespace
+	remove, forget := nextStep{text: "Take the last replicas out of the cluster"}, nextStep{text: "Delete their volumes"}
+	for _, replica := range slices.Backward(result.Retired) {
+		remove.commands = append(remove.commands, fmt.Sprintf("%s exec %s-0 -- slim-cp cluster remove %s", kubectl, clusterfiles.Workload, replica.Name))
+		forget.commands = append(forget.commands, kubectl+" delete pvc data-"+replica.Name)
+	}
+	return []nextStep{remove}, []nextStep{forget}
+}
+
+// hubsInKubernetes is the step by which some hubs join, each in a namespace of its own.
+func hubsInKubernetes(hubs []string, result clusterfiles.Result) nextStep {
+	step := nextStep{text: "Join each hub, and run the commands that this prints; other sites need no external endpoint"}
+	if result.Published {
+		step.text += ". HOST is a name for the hub's load balancer"
+	}
+	for _, hub := range hubs {
+		host := "HOST"
+		if !result.Published { // All sites are in this Kubernetes then.
+			host = "slim-links." + site.Namespace(hub) + ".svc"
+		}
+		step.commands = append(step.commands, fmt.Sprintf(
+			"slim-cp group join %s.invitation --kubernetes --image %s --via 127.0.0.1:50052 --dir sites/%[1]s --external-endpoint %[3]s:443",
+			hub, result.Kubernetes.Image, host))
+	}
+	return step
+}

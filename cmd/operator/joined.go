@@ -1,0 +1,76 @@
+package operator
+
+import (
+	"cmp"
+	"fmt"
+	"path/filepath"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/slim-cp/slim-cp/internal/site"
+)
+
+// print says what keeps the site from working, and how to start it.
+func (j *joining) print(command *cobra.Command) error {
+	j.warnOfObstacles()
+	j.warnOfExposure()
+	warn(command, j.warnings...)
+	for _, note := range j.notes {
+		fmt.Fprintln(command.ErrOrStderr(), note)
+	}
+	commands := j.commands()
+	text := fmt.Sprintf("Group %s has joined, and its files are in %s.\n", printable(j.Group), printable(j.Dir))
+	if j.Kubernetes {
+		text += "Its .gitignore keeps secret.yaml out of git, so keep a copy of that file elsewhere.\n"
+	}
+	heading := "Start its node:"
+	if j.Service != nil {
+		heading = "Start its node, as root:"
+	}
+	document := map[string]any{"group": j.Group, "dir": j.Dir, "commands": commands}
+	if j.FitsChart() { // Scripts that run the commands of the JSON go on deploying upstream's chart.
+		heading, commands = j.chartCommands()
+		document["chart_commands"] = commands
+	}
+	return Print(command, text+j.serviceHint()+indented(heading, commands), document, j.Group)
+}
+
+// chartCommands install the site by the chart slim-site.
+func (j *joining) chartCommands() (heading string, commands []string) {
+	chart, missing := findChart("slim-site")
+	namespace := cmp.Or(j.namespace, site.Namespace(j.Group))
+	return strings.TrimSpace(missing + " Start its pods:"),
+		installCommands(namespace, filepath.Join(j.Dir, "secret.yaml"), "slim", chart, filepath.Join(j.Dir, site.ValuesFile))
+}
+
+// serviceHint says how the site can run under systemd, unless it is set up for that.
+func (j *joining) serviceHint() string {
+	const install = "To run it under systemd, install the package of slim-cp"
+	switch {
+	case j.Service != nil || j.Kubernetes || j.noSidecar:
+		return ""
+	case j.Dir == site.ServiceDir:
+		return install + " and repeat this command as root.\n"
+	}
+	return fmt.Sprintf("%s, rename that directory to %s,\nand repeat this command as root with --dir %[2]s.\n", install, site.ServiceDir)
+}
+
+// commands start the node.
+func (j *joining) commands() []string {
+	path := func(name string) string { return shellWord(filepath.Join(j.Dir, name)) }
+	switch node := "slim --config " + path("node.yaml"); {
+	case j.Kubernetes:
+		namespace := cmp.Or(j.namespace, "slim")
+		return []string{
+			"helm template slim UPSTREAM_CHART --namespace " + namespace + " --values " + path("values.yaml") + " > " + path("chart.yaml"),
+			"kubectl create namespace " + namespace, "kubectl apply --namespace " + namespace + " --kustomize " + path(""),
+		}
+	case j.Service != nil:
+		return j.ServiceCommands()
+	case j.noSidecar:
+		return []string{node}
+	default:
+		return []string{"slim-cp sidecar --config " + path("sidecar.yaml") + " &", node}
+	}
+}

@@ -1,0 +1,56 @@
+{{/* The node's file, with the user's settings. */}}
+{{- define "slim-site.nodeFile" -}}
+{{ mergeOverwrite (include "slim-site.nodeDefaults" . | fromYaml) (deepCopy (.Values.node.config | default dict)) | toYaml }}
+{{- end }}
+
+{{/* It is the file that "group join" writes for a machine, with peers and threads. */}}
+{{- define "slim-site.nodeDefaults" -}}
+{{- $links := .Values.links }}
+{{- $dir := "/var/lib/slim-cp-sidecar" -}}
+tracing: {log_level: info}
+runtime: {n_cores: {{ int .Values.node.threads }}}
+services:
+  slim/0:
+    node_id: ${env:POD_NAME}
+    domain_name: {{ required `group: give the file site-values.yaml of "slim-cp group join --kubernetes"` .Values.group | quote }}
+    peers:
+      topology: full_mesh
+      discovery:
+        type: kubernetes
+        namespace: {{ .Release.Namespace | quote }}
+        service_name: {{ .Release.Name | quote }}
+        port: {{ include "slim-site.port" .Values.node.listen }}
+    dataplane:
+      servers:
+        - endpoint: {{ quote .Values.node.listen }}
+          tls: {insecure: true}
+          keepalive: {time: 5s, timeout: 5s}
+        {{- if and $links.externalEndpoint $links.certificateSecret }}
+        - endpoint: "{{ ternary "[::]" "0.0.0.0" (hasPrefix "[" $links.externalEndpoint) }}:{{ int $links.port }}"
+          tls: {source: {type: file, cert: /etc/slim/node.pem, key: /etc/slim/node.key}}
+          keepalive: {time: 5s, timeout: 5s}
+          metadata: {external_endpoint: {{ quote $links.externalEndpoint }}}
+        {{- else if $links.externalEndpoint }}
+        - endpoint: {{ quote $links.nodeListen }}
+          tls: {insecure: true}
+          keepalive: {time: 5s, timeout: 5s}
+          metadata: {external_endpoint: {{ quote $links.externalEndpoint }}, client_config: {tls: {insecure: false}}}
+        {{- end }}
+    controller:
+      servers: []
+      clients:
+        - endpoint: https://127.0.0.1:46360
+          tls:
+            ca_source: {type: file, path: {{ $dir }}/ca.pem}
+            source: {type: file, cert: {{ $dir }}/node.pem, key: {{ $dir }}/node.key}
+          backoff: {type: fixed_interval, interval: 200ms}
+          proxy: {url: ""}
+      outbound_clients:
+        - endpoint: ""
+          tls:
+            ca_source: {type: file, path: {{ $dir }}/neighbours.pem}
+            source: {type: file, cert: {{ $dir }}/link.pem, key: {{ $dir }}/link.key}
+            include_system_ca_certs_pool: {{ $links.trustSystemCAs }}
+          connect_timeout: 2s
+          backoff: {type: fixed_interval, interval: 500ms, max_attempts: 2}
+{{- end }}

@@ -1,0 +1,72 @@
+# "slim-cp group join --kubernetes" writes the Secret, and the values that depend on the site.
+
+group: ""
+# It holds sidecar.yaml, and the files that this names. The node cannot read it.
+secret: slim-cp-sidecar
+
+# Applications connect to any pod. A rollout stops no pod before its successor is ready.
+replicaCount: 2
+# In this time a new pod meets its peers, and gets its routes.
+minReadySeconds: 5
+# A new pod is ready only when the cluster has served it, so a rollout of pods that are refused stalls.
+# But a pod that starts while no replica answers then serves no applications. false: it does.
+waitForCluster: true
+
+node:
+  image: ghcr.io/agntcy/slim:3.3.9
+  # With several threads, three pods can stall for seconds in a rollout. 0: one for each processor.
+  threads: 1
+  # Applications and peers connect here, without TLS or authentication.
+  listen: "0.0.0.0:46357"
+  # Merged into the node's file, such as {tracing: {log_level: debug}}. A list replaces the chart's.
+  config: {}
+  env: []
+  resources:
+    requests: {cpu: 100m, memory: 64Mi}
+
+sidecar:
+  image: "" # where you pushed the result of "make image"; default: slim-cp of the chart's appVersion
+  env: []
+  # A hub's sidecar carries the messages of all its links.
+  resources:
+    requests: {cpu: 10m, memory: 64Mi}
+
+# The ports must be those of sidecar.yaml, so change them by "group join".
+links:
+  externalEndpoint: "" # HOST:PORT at which other sites dial this one; empty: it only dials
+  port: 46359          # of the pod
+  nodeListen: "127.0.0.1:46358" # where the node takes links from the sidecar
+  # A Secret with node.pem and node.key. The node then accepts links itself, and admits anybody.
+  certificateSecret: ""
+  trustSystemCAs: false
+  # The Service RELEASE-links. A load balancer must pass TCP through.
+  service:
+    type: LoadBalancer
+    annotations: {}
+
+# Evictions take one pod at a time.
+podDisruptionBudget:
+  enabled: true
+
+# Default: the pods spread over machines and zones, as far as they can.
+topologySpreadConstraints: []
+affinity: {}
+nodeSelector: {}
+tolerations: []
+priorityClassName: ""
+imagePullPolicy: IfNotPresent
+imagePullSecrets: []
+podAnnotations: {}
+podLabels: {}
+
+# These meet the Pod Security Standard "restricted".
+podSecurityContext:
+  runAsNonRoot: true
+  runAsUser: 65532
+  runAsGroup: 65532
+  fsGroup: 65532
+  seccompProfile: {type: RuntimeDefault}
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities: {drop: [ALL]}

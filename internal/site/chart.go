@@ -1,0 +1,46 @@
+package site
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"net"
+	"regexp"
+	"strings"
+)
+
+const (
+	// ValuesFile has the values for the chart slim-site.
+	ValuesFile = "site-values.yaml"
+
+	// maxNamespace is the length that Kubernetes allows.
+	maxNamespace = 63
+)
+
+var (
+	notInNamespace = regexp.MustCompile(`[^a-z0-9]+`)
+	serviceName    = regexp.MustCompile(`(?i)\.svc(\.cluster\.local)?\.?$`)
+)
+
+// FitsChart reports whether the chart slim-site can run the site. Its pods always have a sidecar with mTLS.
+func (s Site) FitsChart() bool { return s.Kubernetes && s.HasMTLS() }
+
+// PublishesLinks reports whether a hub gets a load balancer. One whose node admits anybody gets none, and
+// neither does one that is dialled by the name of its Service.
+func (s Site) PublishesLinks() bool {
+	host, _, _ := net.SplitHostPort(s.External)
+	return s.LinkListen != "" && !serviceName.MatchString(host)
+}
+
+// Namespace returns the default namespace of a group's site, such as slim-berlin. Two groups never share
+// one, since the second would replace the Secret of the first. So a name that Kubernetes would refuse gets
+// a digest: EU_West has slim-eu-west- and six digits.
+func Namespace(group string) string {
+	const digestLength = 6
+	exact := "slim-" + group
+	name := strings.TrimRight(notInNamespace.ReplaceAllString(strings.ToLower(exact), "-"), "-")
+	if name == exact && len(name) <= maxNamespace {
+		return name
+	}
+	digest := fmt.Sprintf("%x", sha256.Sum256([]byte(group)))
+	return name[:min(len(name), maxNamespace-digestLength-1)] + "-" + digest[:digestLength]
+}

@@ -1,0 +1,21 @@
+# Values for the chart slim-site. Its values.yaml explains them, and has more.
+group: {{quote .Group}}
+node:
+  listen: {{quote .Listen}}
+sidecar:
+  image: {{quote .Image}}
+links:
+  trustSystemCAs: {{.TrustsSystemCAs}}
+{{- if .External}}
+  externalEndpoint: {{quote .External}}
+  port: {{.LinkPort}}
+{{- if .LinkListen}}
+  nodeListen: {{quote .LinkListen}}
+{{- else}}
+  certificateSecret: slim-site
+{{- end}}
+  service: {type: {{if .PublishesLinks}}LoadBalancer{{else}}ClusterIP{{end}}}
+{{- end}}
+# The pods read these parts of the Secrets only at their start, so a change rolls them.
+podAnnotations:
+  checksum/settings: {{quote .SettingsSum}}

@@ -1,0 +1,141 @@
+//go:build deploy
+
+package deploy_test
+
+import (
+	"fmt"
+	"reflect"
+	"testing"
+
+	"go.yaml.in/yaml/v3"
+
+	"github.com/slim-cp/slim-cp/internal/site"
+)
+
+const (
+	siteChart   = "deploy/helm/slim-site"
+	deployment  = "Deployment/slim"
+	sitePodSpec = deployment + " spec template spec"
+)
+
+// joinedSites returns the files of each kind of site that "group join --kubernetes" writes.
+func joinedSites(t *testing.T) map[string]site.Files {
+	t.Helper()
+	all := map[string]site.Files{}
+	for name, change := range map[string]func(*site.Site){
+		"a site":              func(*site.Site) {},
+		"with the system CAs": func(s *site.Site) { s.LinkAuthorities = nil },
+		"with an odd name":    func(s *site.Site) { s.Group = `yes: "no" #1` },
+		"a hub":               func(s *site.Site) { s.External, s.LinkListen = "hub.example.org:443", "127.0.0.1:46358" },
+		"with other ports": func(s *site.Site) {
+			s.External, s.LinkListen, s.Listen = "[2001:db8::1]:8443", "127.0.0.1:21000", "[::]:46359"
+		},
+		"with a certificate": func(s *site.Site) {
+			s.External, s.CertFile, s.Cert, s.Key = "[2001:db8::1]:443", "hub.pem", []byte("certificate"), []byte("key")
+		},
+	} {
+		s := site.Site{
+			Group: "berlin", Secret: "secret", Addresses: []string{"cp.example.org:50052"}, LinkAuthorities: [][]byte{{1}},
+			Listen: "0.0.0.0:46357", Sidecar: "127.0.0.1:46360", Kubernetes: true, Image: "registry.example.org:5000/slim-cp:1",
+		}
+		change(&s)
+		files, err := s.Files()
+		check(t, err)
+		all[name] = files
+	}
+	return all
+}
+
+func siteManifest(t *testing.T, files site.Files, args ...string) (string, error) {
+	t.Helper()
+	values := write(t, t.TempDir(), site.ValuesFile, string(files[site.ValuesFile]))
+	return try(append([]string{"helm", "template", "slim", siteChart, "--namespace", "restricted", "--values", values}, args...)...)
+}
+
+func renderSite(t *testing.T, files site.Files, args ...string) objects {
+	t.Helper()
+	manifest, err := siteManifest(t, files, args...)
+	check(t, err)
+	if again, _ := siteManifest(t, files, args...); again != manifest {
+		t.Error("two renderings differ")
+	}
+	return parseObjects(t, manifest)
+}
+
+func nodeFileOf(t *testing.T, rendered objects) (file any) {
+	t.Helper()
+	check(t, yaml.Unmarshal([]byte(field(rendered, "ConfigMap/slim data config.yaml")), &file))
+	return file
+}
+
+// The chart repeats the template of a node's file, so this test keeps the two alike.
+func TestSiteChartRunsTheNodeThatJoinDescribes(t *testing.T) {
+	t.Parallel()
+	for name, files := range joinedSites(t) {
+		rendered, joined := renderSite(t, files), parseObjects(t, string(files["values.yaml"]))[none+"/"+none]
+		for _, key := range []string{"domain_name", "dataplane", "controller"} {
+			got, want := at(nodeFileOf(t, rendered), "services slim/0 "+key), at(joined, "slim config services slim/0 "+key)
+			if want == nil || !reflect.DeepEqual(got, want) {
+				t.Errorf("%s: %s is\n%v, want\n%v", name, key, got, want)
+			}
+		}
+		links := parseObjects(t, string(files["links.yaml"]))
+		for _, key := range []string{"type", "ports", "selector"} {
+			if got, want := field(rendered, "Service/slim-links spec "+key), field(links, "Service/slim-links spec "+key); got != want {
+				t.Errorf("%s: the Service for links has the %s %s, want %s", name, key, got, want)
+			}
+		}
+	}
+}
+
+func TestSiteChartRendersValues(t *testing.T) {
+	t.Parallel()
+	files := joinedSites(t)["a hub"]
+	const served = sitePodSpec + " initContainers slim-cp-sidecar readinessProbe httpGet path"
+	for values, wanted := range map[string]map[string]string{
+		"": {
+			deployment + " spec replicas":                              "2",
+			deployment + " spec strategy rollingUpdate maxUnavailable": "0",
+			"PodDisruptionBudget/slim spec maxUnavailable":             "1",
+			served:                                  "/readyz?include=served",
+			sitePodSpec + " initContainers 0 image": "registry.example.org:5000/slim-cp:1",
+			sitePodSpec + " containers slim lifecycle preStop httpGet path": "/ending",
+			sitePodSpec + " containers slim volumeMounts sidecar-settings":  none,
+			"node runtime n_cores": "1",
+		},
+		"waitForCluster=false":                {served: none},
+		"node.threads=0":                      {"node runtime n_cores": "0"},
+		"node.config.tracing.log_level=debug": {"node tracing log_level": "debug", "node services slim/0 domain_name": "berlin"},
+	} {
+		rendered := renderSite(t, files, "--set", values)
+		rendered["node"] = nodeFileOf(t, rendered)
+		for path, want := range wanted {
+			if got := field(rendered, path); got != want {
+				t.Errorf("with %q, %s is %s, want %s", values, path, got, want)
+			}
+		}
+	}
+	for values, want := range map[string]string{"group=": "site-values.yaml", "replicas=3": "replicas", "node.thread=2": "thread", "waitForCluster=no": "boolean"} {
+		_, err := siteManifest(t, files, "--set", values)
+		wantText(t, fmt.Sprint(err), want)
+	}
+}
+
+// validateSiteChart gives the API server each kind of site, in a namespace that admits only restricted pods.
+func validateSiteChart(t *testing.T, api apiServer) {
+	t.Helper()
+	sites := joinedSites(t)
+	for _, files := range sites {
+		rendered := renderSite(t, files)
+		for _, object := range rendered {
+			check(t, api.validate("restricted", object))
+		}
+		check(t, api.validate("restricted", map[string]any{
+			"apiVersion": "v1", "kind": "Pod", "metadata": map[string]any{"name": "slim"}, "spec": at(rendered, sitePodSpec),
+		}))
+	}
+	install := api.helm("upgrade", "--install", "slim", siteChart, "--namespace", "restricted", "--set")
+	run(t, append(install, "group=berlin")...)
+	_, err := try(append(install, "group=paris")...)
+	wantText(t, fmt.Sprint(err), `this release is the site "berlin"`)
+}

@@ -35,7 +35,8 @@ func followGuide(t *testing.T) {
 
 	// A goodbye hides no outage.
 	g.run(upgradeSite("berlin", "--set replicaCount=0"))
-	g.await(operate(0, "status")+" || true", "NODE_GONE")
+	g.await(operate(0, "status -o wide")+" || true", "NODE_GONE")
+	wantText(t, g.run("! "+operate(0, "status --strict")), "group berlin is down")
 }
 
 // endingJobs begins a script whose port-forward ends with it.

@@ -80,7 +80,7 @@ $(apidiff):
 	GOBIN=$(@D) go install golang.org/x/exp/cmd/apidiff@$(apidiff_version)
 
 ##@ Test the running programs
-.PHONY: e2e e2e-ci chaos attack kills kills-large memory console alerts
+.PHONY: e2e e2e-ci chaos attack kills kills-large memory console console-ci alerts
 
 e2e_packages = ./test/e2e ./test/attack ./test/upgrade
 e2e: build-import ## the built binaries as processes, beside those of the version before, too
@@ -106,6 +106,9 @@ memory: ## too many names for limits of 128 to 512 MiB: no replica may be killed
 
 console: test/console/node_modules/.package-lock.json ## the console in Chromium: CONSOLE="-pictures DIR" saves screenshots
 	go test -count=1 -timeout 15m -tags console -v ./test/console -args $(CONSOLE)
+
+console-ci: CONSOLE = -test.skip 'AMeshOfForty|AStarOfThreeHundred'
+console-ci: console ## the same without two of the three large maps
 
 %/node_modules/.package-lock.json: %/package.json
 	cd $* && npm install --no-progress --no-audit --no-fund --no-package-lock

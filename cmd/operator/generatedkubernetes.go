@@ -21,8 +21,11 @@ func kubernetesSteps(request clusterfiles.Request, result clusterfiles.Result) [
 		install.text = missing + " " + install.text
 	}
 	forward := nextStep{
-		`Reach it, for all commands and "slim-cp console"; start the port-forward again whenever its pod has restarted`,
+		`Reach it, for all commands and "slim-cp console"`,
 		[]string{"kubectl port-forward --namespace " + namespace + " statefulset/" + clusterfiles.Workload + " 50051 50052 50054 > /dev/null &"},
+	}
+	if !result.First {
+		forward.text = "Stop the earlier port-forward, which does not outlast a restart of its pod, and start a new one"
 	}
 	before, after := shrinkingSteps(result)
 	return slices.Concat(before, []nextStep{install}, after, []nextStep{forward}, administratorSteps(result), siteSteps(request, result), readerSteps(result))

@@ -40,8 +40,9 @@ func (j *joining) print(command *cobra.Command) error {
 func (j *joining) chartCommands() (heading string, commands []string) {
 	chart, missing := findChart("slim-site")
 	namespace := cmp.Or(j.namespace, site.Namespace(j.Group))
+	path := func(name string) string { return filepath.Join(j.Dir, name) }
 	return strings.TrimSpace(missing + " Start its pods:"),
-		installCommands(namespace, filepath.Join(j.Dir, "secret.yaml"), "slim", chart, filepath.Join(j.Dir, site.ValuesFile))
+		installCommands(namespace, path("secret.yaml"), "slim", chart, path(site.ValuesFile), path(site.OwnValuesFile))
 }
 
 // serviceHint says how the site can run under systemd, unless it is set up for that.

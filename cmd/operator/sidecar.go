@@ -33,6 +33,7 @@ func NewSidecarCommand(version string) *cobra.Command {
 	flags.StringVar(&given.Dir, "dir", "", "the `directory` for the certificates of node and sidecar")
 	flags.StringVar(&given.Listen, "listen", "", "the loopback `address` to which the node connects (default "+process.DefaultListen+")")
 	flags.StringVar(&given.Admin, "admin", "", "the `address` of probes and metrics")
+	flags.BoolVar(&given.Tunnel, "tunnel", false, "dial the links of a node that has the sidecar as its proxy")
 	command.AddCommand(newStepAsideCommand())
 	return command
 }

@@ -68,6 +68,9 @@ func (d *directory) refuseChartKeys(shared, settings *yaml.Node) error {
 			return fmt.Errorf("%s: the chart sets %s: take it out", d.path(SettingsFile), key)
 		}
 	}
+	if textAt(settings, "cluster", "tls", "peer_identity", "mode") != "off" {
+		return fmt.Errorf("%s: the pods share one certificate, so cluster.tls.peer_identity cannot tell them apart: take it out", d.path(SettingsFile))
+	}
 	for _, section := range []string{"northbound", "southbound"} {
 		// checkSettings has seen that there is a listener.
 		if endpoint := textAt(items(lookUp(settings, section))[0], "endpoint"); !strings.HasSuffix(endpoint, ":"+defaultPorts[section]) {
@@ -106,7 +109,7 @@ func (d *directory) valuesOf(settings *yaml.Node, secret []byte) ([]byte, error)
 		deletion := nest(&yaml.Node{Kind: yaml.ScalarNode, Value: "delete"}, patchKey)
 		merge(settings, nest(deletion, strings.Split(key, ".")...))
 	}
-	escapeTemplates(settings)
+	keepText(settings)
 	var config bytes.Buffer
 	encoder := yaml.NewEncoder(&config)
 	encoder.SetIndent(2)
@@ -124,10 +127,17 @@ func (d *directory) valuesOf(settings *yaml.Node, secret []byte) ([]byte, error)
 	})
 }
 
-// escapeTemplates keeps the user's text from the chart, which runs the strings of its value config as templates.
-func escapeTemplates(node *yaml.Node) {
+// oldBooleans are the words that the YAML of Helm takes for true or false.
+var oldBooleans = []string{"y", "yes", "on", "n", "no", "off"}
+
+// keepText keeps the user's text as it is. Helm would turn the mode off into false, and the chart runs
+// the strings of its value config as templates.
+func keepText(node *yaml.Node) {
 	node.Value = strings.ReplaceAll(node.Value, "{{", "{{`{{`}}")
+	if slices.Contains(oldBooleans, strings.ToLower(node.Value)) {
+		node.Style = yaml.DoubleQuotedStyle
+	}
 	for _, child := range node.Content {
-		escapeTemplates(child)
+		keepText(child)
 	}
 }

@@ -14,7 +14,7 @@ const (
 	inventoryFile = "inventory.json"
 	firstOperator = "admin"
 
-	// markedFormat is the format of a directory with roles, shared settings or pods. Other directories name
+	// markedFormat is the format of a directory with roles or shared settings. Other directories name
 	// no format, and 0.4.0 can go on managing them.
 	markedFormat = 2
 	// mark keeps 0.4.0 out of such a directory, since its next run would strip the roles and settings from
@@ -76,7 +76,7 @@ func (v *inventory) decode(content []byte) error {
 func (v *inventory) encode() ([]byte, error) {
 	written := *v
 	written.Format = 0
-	if v.Roles != nil || v.Settings || v.Kubernetes != nil {
+	if v.Roles != nil || v.Settings {
 		written.Format = markedFormat
 		written.Operators = slices.Concat(v.Operators, []string{mark})
 	}

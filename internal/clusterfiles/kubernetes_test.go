@@ -62,7 +62,7 @@ func TestPodsGetTheKeysOfReplicasAndNoneOfACA(t *testing.T) {
 		"replicaCount": "3", "image.repository": "registry.example.org:5000/slim-cp", "image.tag": "1.2",
 		"localListener.socket": "true", "southboundService.enabled": "false", "config.cluster.site_address": "",
 		"config.northbound.tls.client_ca.path": "/keys/operator-ca.pem", "config.encryption.keys": "${file:/keys/key-1}",
-		"config.topology.registration_auth.type": "shared_secret",
+		"config.topology.registration_auth.type": "shared_secret", "config.northbound.roles.admin.names": "admin",
 	} {
 		if got := value(t, path); got != want {
 			t.Errorf("%s is %q, want %q", path, got, want)
@@ -119,10 +119,11 @@ func TestSharedSettingsStayTextInTheValues(t *testing.T) {
 		t.Error(got)
 	}
 	for settings, want := range map[string]string{
-		`cluster: {data_dir: /elsewhere}`:        "the chart sets cluster.data_dir",
-		`admin: {enabled: false}`:                "the chart sets admin.enabled",
-		`southbound: {endpoint: "0.0.0.0:443"}`:  "keeps the port 50052",
-		`northbound: {endpoint: "0.0.0.0:8443"}`: "keeps the port 50051",
+		`cluster: {data_dir: /elsewhere}`:                  "the chart sets cluster.data_dir",
+		`cluster: {tls: {peer_identity: {mode: require}}}`: "the pods share one certificate",
+		`admin: {enabled: false}`:                          "the chart sets admin.enabled",
+		`southbound: {endpoint: "0.0.0.0:443"}`:            "keeps the port 50052",
+		`northbound: {endpoint: "0.0.0.0:8443"}`:           "keeps the port 50051",
 	} {
 		check(t, write(SettingsFile, []byte(settings)))
 		wantRefusal(t, Request{}, want)

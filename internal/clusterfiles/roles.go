@@ -63,7 +63,8 @@ func outranks(role, other string) bool {
 // settings list has no role here, or it would get that one back when its line is deleted there.
 func (v *inventory) giveRoles(request Request, own ownRoles, c *change) {
 	if v.Roles == nil {
-		if len(request.Readers)+len(c.removedOperators)+len(own.shared) == 0 {
+		// "helm rollback" can bring back any earlier values, so none for pods may take everybody for an administrator.
+		if len(request.Readers)+len(c.removedOperators)+len(own.shared) == 0 && v.Kubernetes == nil {
 			return
 		}
 		v.Roles = map[string]string{}

@@ -2,8 +2,12 @@ package site
 
 import (
 	"crypto/sha256"
+	"errors"
 	"fmt"
+	"io/fs"
 	"net"
+	"os"
+	"path/filepath"
 	"regexp"
 	"strings"
 )
@@ -11,6 +15,8 @@ import (
 const (
 	// ValuesFile has the values for the chart slim-site.
 	ValuesFile = "site-values.yaml"
+	// OwnValuesFile has those of the user.
+	OwnValuesFile = "own-values.yaml"
 
 	// maxNamespace is the length that Kubernetes allows.
 	maxNamespace = 63
@@ -23,6 +29,19 @@ var (
 
 // FitsChart reports whether the chart slim-site can run the site. Its pods always have a sidecar with mTLS.
 func (s Site) FitsChart() bool { return s.Kubernetes && s.HasMTLS() }
+
+// offerOwnValues makes the file for the user's values, unless it is there. No later join compares it, so
+// the values outlast a change of flags, and --force.
+func (s Site) offerOwnValues() error {
+	if _, err := os.Lstat(filepath.Join(s.Dir, OwnValuesFile)); !s.FitsChart() || !errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	files := Files{}
+	if err := (layout{Site: s}).render(files, OwnValuesFile); err != nil {
+		return err
+	}
+	return s.write(files, []string{OwnValuesFile})
+}
 
 // PublishesLinks reports whether a hub gets a load balancer. One whose node admits anybody gets none, and
 // neither does one that is dialled by the name of its Service.

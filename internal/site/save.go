@@ -24,6 +24,9 @@ type Outcome struct{ Edited, Replaced []string }
 // since the files of node and sidecar must fit each other. If it is forced, it keeps an edit as NAME.old.
 func (s Site) Save(force bool) (Outcome, error) {
 	files, err := s.Files()
+	if err == nil {
+		err = s.offerOwnValues()
+	}
 	if err != nil {
 		return Outcome{}, err
 	}

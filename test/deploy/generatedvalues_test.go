@@ -42,11 +42,12 @@ func TestGeneratedValuesCloseTheChart(t *testing.T) {
 	}
 }
 
-// generateForKubernetes returns a generated directory with an address for sites, and braces in a setting.
+// generateForKubernetes returns a generated directory with an address for sites, and settings that Helm could misread.
 func generateForKubernetes(t *testing.T) string {
 	t.Helper()
 	folder := t.TempDir()
-	write(t, folder, clusterfiles.SettingsFile, `cluster: {snapshots: {path: "/snapshots/{{ .Release.Name }}"}}`)
+	write(t, folder, clusterfiles.SettingsFile, `
+cluster: {snapshots: {path: "/snapshots/{{ .Release.Name }}"}, tls: {peer_identity: {mode: off}}}`)
 	_, err := clusterfiles.Generate(t.Context(), folder, clusterfiles.Request{
 		Kubernetes: true, Place: clusterfiles.Kubernetes{Namespace: namespace, Image: "slim-cp:1"}, Addresses: []string{"cp.example.org"},
 	})

@@ -103,7 +103,11 @@ func TestSiteChartRendersValues(t *testing.T) {
 			sitePodSpec + " containers slim volumeMounts sidecar-settings":  none,
 			"node runtime n_cores": "1",
 		},
-		"waitForCluster=false":                {served: none},
+		"waitForCluster=false": {served: none},
+		"links.tunnel=true": {
+			sitePodSpec + " initContainers 0 args 9":                       "--tunnel",
+			"node services slim/0 controller outbound_clients 0 proxy url": "http://127.0.0.1:46360",
+		},
 		"node.threads=0":                      {"node runtime n_cores": "0"},
 		"node.config.tracing.log_level=debug": {"node tracing log_level": "debug", "node services slim/0 domain_name": "berlin"},
 	} {

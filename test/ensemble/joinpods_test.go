@@ -26,6 +26,21 @@ func TestJoinPrintsTheCommandsOfTheChartForSites(t *testing.T) {
 	}
 }
 
+func TestOwnValuesOfASiteOutlastFurtherJoins(t *testing.T) {
+	e := formInviting(t, secretsFile(""))
+	line, _ := e.invite("hub")
+	dir := t.TempDir()
+	e.says(joinAt(dir, line, "--kubernetes", "--image", "slim-cp"), "--values "+dir+"/own-values.yaml")
+	own := read(t, dir, "own-values.yaml") + "replicaCount: 3\n"
+	save(t, dir, "own-values.yaml", own)
+	for _, flags := range []string{"--external-endpoint hub.example:443", "--external-endpoint hub.example:8443 --force"} {
+		e.says(joinAt(dir, line, strings.Fields("--kubernetes --image slim-cp "+flags)...), "replaced: ", "site-values.yaml, ", "!edited")
+		if got := read(t, dir, "own-values.yaml"); got != own {
+			t.Errorf("after %s the user's values are:\n%s", flags, got)
+		}
+	}
+}
+
 func TestJoinViaAnotherAddressVerifiesTheNameOfTheInvitation(t *testing.T) {
 	e := formInviting(t, secretsFile(""))
 	line, _ := e.invite("berlin")

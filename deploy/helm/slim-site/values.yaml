@@ -39,6 +39,8 @@ links:
   # A Secret with node.pem and node.key. The node then accepts links itself, and admits anybody.
   certificateSecret: ""
   trustSystemCAs: false
+  # true: the sidecar dials the links, by HTTPS_PROXY and NO_PROXY in sidecar.env. A node would drop a proxy's login.
+  tunnel: false
   # The Service RELEASE-links. A load balancer must pass TCP through.
   service:
     type: LoadBalancer

@@ -24,12 +24,16 @@ import (
 const DefaultListen = "127.0.0.1:46360"
 
 // Flags name a sidecar's file, and replace some of its keys.
-type Flags struct{ Config, Server, Dir, Listen, Admin string }
+type Flags struct {
+	Config, Server, Dir, Listen, Admin string
+	Tunnel                             bool
+}
 
 func (g Flags) decode(ctx context.Context, text []byte) (f file, failures, warnings []input.Problem) {
 	failures, warnings = input.Format{Syntax: input.WhereNamed}.Decode(ctx, text, &f)
 	f.Dir, f.Listen, f.Admin = cmp.Or(g.Dir, chooseDir(f.Dir)), cmp.Or(g.Listen, f.Listen, DefaultListen), cmp.Or(g.Admin, f.Admin)
 	f.Controller.Endpoint = cmp.Or(input.Commas(g.Server), f.Controller.Endpoint)
+	f.Tunnel = f.Tunnel || g.Tunnel
 	f.LogLevel, f.LogFormat = cmp.Or(f.LogLevel, "info"), cmp.Or(f.LogFormat, "text")
 	return f, failures, warnings
 }

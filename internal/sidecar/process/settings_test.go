@@ -48,3 +48,14 @@ func TestLearntAddressComesFirstOnlyAfterAConnectionWithoutARegistration(t *test
 		t.Error("the learnt address is never tried")
 	})
 }
+
+func TestFlagOrFileTurnsTheTunnelOn(t *testing.T) {
+	for _, c := range []struct {
+		flag, want bool
+		text       string
+	}{{false, false, "{}"}, {true, true, "{}"}, {false, true, "tunnel: true"}} {
+		if f, _, _ := (Flags{Tunnel: c.flag}).decode(t.Context(), []byte(c.text)); f.Tunnel != c.want {
+			t.Errorf("%+v: the tunnel is %v", c, f.Tunnel)
+		}
+	}
+}

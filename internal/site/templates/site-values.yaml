@@ -1,4 +1,4 @@
-# Values for the chart slim-site. Its values.yaml explains them, and has more.
+# "slim-cp group join" writes these values for the chart slim-site. Put your own into own-values.yaml.
 group: {{quote .Group}}
 node:
   listen: {{quote .Listen}}

@@ -51,6 +51,9 @@ services:
             ca_source: {type: file, path: {{ $dir }}/neighbours.pem}
             source: {type: file, cert: {{ $dir }}/link.pem, key: {{ $dir }}/link.key}
             include_system_ca_certs_pool: {{ $links.trustSystemCAs }}
+          {{- if $links.tunnel }}
+          proxy: {url: "http://127.0.0.1:46360"}
+          {{- end }}
           connect_timeout: 2s
           backoff: {type: fixed_interval, interval: 500ms, max_attempts: 2}
 {{- end }}

@@ -52,7 +52,7 @@ spec:
           image: {{ .Values.sidecar.image | default (print "slim-cp:" .Chart.AppVersion) | quote }}
           imagePullPolicy: {{ .Values.imagePullPolicy }}
           restartPolicy: Always
-          args: [sidecar, --config, /etc/slim-cp-sidecar/sidecar.yaml, --dir, /var/lib/slim-cp-sidecar, --listen, "127.0.0.1:46360", --admin, ":{{ $admin }}"]
+          args: [sidecar, --config, /etc/slim-cp-sidecar/sidecar.yaml, --dir, /var/lib/slim-cp-sidecar, --listen, "127.0.0.1:46360", --admin, ":{{ $admin }}"{{ if $links.tunnel }}, --tunnel{{ end }}]
           {{- with .Values.sidecar.env }}
           env: {{ toJson . }}
           {{- end }}

@@ -1,0 +1,5 @@
+# Your own values for the chart slim-site. "slim-cp group join" never changes this file.
+#
+# replicaCount: 3
+# sidecar:
+#   resources: {requests: {cpu: 500m}}

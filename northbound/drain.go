@@ -85,7 +85,7 @@ func (s *Service) ForgetGroup(ctx context.Context, request *slimcppb.ForgetGroup
 			switch err := cmp.Or(needSchema(view, fsm.FlowSchema), view.MayForgetGroup(group)); {
 			case !errors.Is(err, fsm.ErrUnknownGroup):
 				return err
-			case len(response.Notes) > 0:
+			case len(response.Notes) > 0, view.Evicted(group, ""): // An eviction has dropped the records.
 				return errUnchanged
 			}
 			return unlessRepeated(ctx, view, unknownGroup(view, group))

@@ -245,6 +245,17 @@ func TestForgettingEndsTheWarnings(t *testing.T) {
 	}
 }
 
+// The eviction of a site that has stopped leaves nothing to forget.
+func TestForgettingAnEvictedGroupSucceeds(t *testing.T) {
+	f := newFollowed(t)
+	forget := func() error { return errorOf(f.ForgetGroup(t.Context(), &slimcppb.ForgetGroupRequest{Group: "b"})) }
+	wantRefusal(t, forget(), codes.NotFound, "group b")
+	f.apply(&slimcppb.Command{Schema: fsm.WitnessSchema, Payload: &slimcppb.Command_Evict{Evict: &slimcppb.Evict{Group: "b"}}})
+	if err := forget(); err != nil {
+		t.Error(err)
+	}
+}
+
 func TestMaintenanceWaitsForTheUpgrade(t *testing.T) {
 	f := &fleet{tb: t, store: fsm.New(), clock: epoch, sessions: map[string]*session{}}
 	f.apply(&slimcppb.Command{Payload: &slimcppb.Command_InitCluster{InitCluster: &slimcppb.InitCluster{ClusterId: "old", ActiveSchema: fsm.FlowSchema - 1}}})

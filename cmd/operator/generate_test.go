@@ -62,6 +62,14 @@ func TestGenerateSaysWhatItDoes(t *testing.T) {
 	}
 }
 
+func TestGenerateRestartsAReplicaThatHasMoved(t *testing.T) {
+	isolate(t)
+	if first := generateLine(t, "cp-1.example.org cp-2.example.org cp-3.example.org"); strings.Contains(first.stdout, "restart") {
+		t.Errorf("a new cluster is restarted:\n%s", first.stdout)
+	}
+	wantOutcome(t, generateLine(t, "cp-2.example.net --remove cp-2"), ExitDone, "systemctl enable --now slim-cp\n  systemctl restart slim-cp\n")
+}
+
 func TestGenerateSaysHowPodsGetTheirFiles(t *testing.T) {
 	isolate(t)
 	for _, arguments := range []string{"--kubernetes", "--kubernetes --image slim-cp cp-1", "cp-1 --image slim-cp", "--kubernetes --image slim-cp --replicas 0"} {

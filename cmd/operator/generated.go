@@ -146,7 +146,11 @@ func replicaSteps(result clusterfiles.Result) (steps []nextStep) {
 		if !result.First && len(result.Retired) > 0 {
 			text += " (if the machine was a replica under another name, first move its data directory /var/lib/slim-cp aside)"
 		}
-		steps = append(steps, nextStep{text, []string{"systemd-sysusers slim-cp.conf", openToService, "systemctl enable --now slim-cp"}})
+		start := []string{"systemd-sysusers slim-cp.conf", openToService, "systemctl enable --now slim-cp"}
+		if len(result.Moved) > 0 { // A replica that runs takes its new address only at a restart.
+			start = append(start, "systemctl restart slim-cp")
+		}
+		steps = append(steps, nextStep{text, start})
 	}
 	if len(restarted) > 0 {
 		steps = append(steps, nextStep{

@@ -85,6 +85,8 @@ type Result struct {
 	Replicas []Replica
 	Added    []Replica
 	Retired  []Replica
+	// Moved are those among Added that have kept their name, and may run already.
+	Moved []Replica
 	// Restart names the replicas whose files have changed in more than SIGHUP reads.
 	Restart []string
 	// Operators are all who have a folder. Readers are those among them who can change nothing.
@@ -207,6 +209,7 @@ func (d *directory) result(c change, from sources, settings *yaml.Node) Result {
 		Issued:        d.issued, Kept: d.kept, Warnings: union(d.warnings),
 		Kubernetes: d.inventory.Kubernetes, Published: len(d.inventory.Addresses) > 0,
 	}
+	result.Moved = slices.DeleteFunc(slices.Clone(c.added), func(replica Replica) bool { return slices.Contains(c.founded, replica) })
 	if listeners := northbound(settings); len(listeners) > 0 {
 		result.Grants = grantsOf(listeners[0])
 		for _, listener := range listeners[1:] {

@@ -68,7 +68,7 @@ type Sidecar struct {
 	// stopping says that the sidecar itself is ending the node's stream.
 	stopping atomic.Bool
 
-	attachments, failures, releases atomic.Uint64
+	attachments, failures, releases, nodesEnded atomic.Uint64
 }
 
 // New returns a sidecar that does not serve yet.
@@ -127,7 +127,7 @@ func (v service) OpenControlChannel(stream nodeStream) error {
 			return nil
 		}
 	}
-	defer func() { s.node.Store(nil); <-s.turn }()
+	defer func() { s.node.Store(nil); s.nodesEnded.Add(1); <-s.turn }()
 	s.node.Store(n)
 	n.log.Info("node connected")
 	n.stayAttached()
@@ -145,12 +145,12 @@ type Status struct {
 	// Hold is how long it may be alone; 0 means without a limit.
 	Hold time.Duration
 	// These count since the start. A release takes the node's links and routes away.
-	Attachments, Failures, Releases uint64
+	Attachments, Failures, Releases, NodesEnded uint64
 }
 
 // Status never blocks.
 func (s *Sidecar) Status() Status {
-	status := Status{Attachments: s.attachments.Load(), Failures: s.failures.Load(), Releases: s.releases.Load()}
+	status := Status{Attachments: s.attachments.Load(), Failures: s.failures.Load(), Releases: s.releases.Load(), NodesEnded: s.nodesEnded.Load()}
 	if n := s.node.Load(); n != nil {
 		status.NodeConnected = true
 		status.Attached, status.Alone, status.Hold = n.hold.status()

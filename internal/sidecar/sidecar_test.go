@@ -273,6 +273,9 @@ func TestFrozenNodeIsReportedAsGone(t *testing.T) {
 		if began, m := time.Now(), replica.next(); !note.Of(m.GetAck()).GetNodeGone() || time.Since(began) > 15*time.Second {
 			t.Errorf("after %v the replica is told %v", time.Since(began), m)
 		}
+		if pass(5 * time.Second); r.Status().NodesEnded != 1 {
+			t.Errorf("the status is %+v", r.Status())
+		}
 	})
 }
 

@@ -66,7 +66,7 @@ func TestJoinLeavesGitNoSecret(t *testing.T) {
 		git.Dir, git.Env = dir, []string{"PATH=" + os.Getenv("PATH"), "HOME=" + t.TempDir()}
 		output, err := git.CombinedOutput()
 		if staged := string(output); err != nil || strings.Contains(staged, "secret") || strings.Contains(staged, ".key") ||
-			strings.Contains(staged, "own") || strings.Contains(staged, ".yaml") == (group == "failed") {
+			strings.Contains(staged, "own\n") || strings.Contains(staged, ".yaml") == (group == "failed") {
 			t.Errorf("%s: git takes\n%s%v", group, staged, err)
 		}
 		if again := read(t, dir, ".gitignore"); again != ignored {

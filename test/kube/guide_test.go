@@ -30,8 +30,10 @@ func followGuide(t *testing.T) {
 	g.wantClosed()
 	g.fleet = startApps(t, "hub", "slim.slim-hub.svc", "berlin", "slim.slim-berlin.svc")
 	g.rollSites()
+	g.restartSidecars()
 	g.rollOutStaleSecret()
 	g.changeCluster()
+	g.await(g.guide("Back up")+"ls", ".snapshot")
 
 	// A goodbye hides no outage.
 	g.run(upgradeSite("berlin", "--set replicaCount=0"))
@@ -97,9 +99,7 @@ func (g guided) rollSites() {
 		began := time.Now()
 		g.run(change.commands)
 		g.wantNothingLeft(change.nodes)
-		g.fleet.costSince(g.t, began) // The gap of the last pod is over when messages arrive again.
-		cost := g.fleet.costSince(g.t, began)
-		g.t.Logf("%s: the longest gap is %.1f s, and %d of %d messages are lost", change.name, cost.gap.Seconds(), len(cost.lost), cost.sent)
+		g.logCost(change.name, began)
 	}
 	// Any refusal would fire an alert.
 	for pod := range 3 {
@@ -125,6 +125,32 @@ func (g guided) wantNothingLeft(nodes int) {
 			g.t.Fatalf("a clean change has left:\n%s", status)
 		}
 	}
+}
+
+// restartSidecars ends the sidecar of each of Berlin's pods in turn, since what a node does then depends on
+// whether its name sorts before its peer's. Each pod must find its peer again, and keep its record.
+func (g guided) restartSidecars() {
+	for pod := range strings.FieldsSeq(g.run("kubectl -n slim-berlin get pods -o jsonpath='{.items[*].metadata.name}'")) {
+		began, get := time.Now(), "kubectl -n slim-berlin get pod "+pod+" -o jsonpath="
+		container := strings.TrimPrefix(g.run(get+"{.status.initContainerStatuses[0].containerID}"), "containerd://")
+		g.run("ctr --namespace k8s.io tasks kill " + container)
+		g.await("test $("+get+"{.status.containerStatuses[0].restartCount}) -gt 0", "")
+		g.run("kubectl -n slim-berlin wait --timeout 2m --for condition=Ready pod/" + pod)
+		g.await(operate(0, "ping --count 3 berlin/"+pod+" hub"), "3 of 3 answered")
+		g.wantNothingLeft(4)
+		g.logCost("restart a sidecar", began)
+		if events := g.run(operate(0, "node show berlin/"+pod)); strings.Contains(events, "REMOVED") {
+			g.t.Errorf("the node has said goodbye:\n%s", events)
+		}
+	}
+}
+
+// logCost waits until messages arrive again, and logs what they have suffered since a time.
+func (g guided) logCost(change string, since time.Time) {
+	g.t.Helper()
+	g.fleet.costSince(g.t, since) // The last gap is over when this returns.
+	cost := g.fleet.costSince(g.t, since)
+	g.t.Logf("%s: the longest gap is %.1f s, and %d of %d messages are lost", change, cost.gap.Seconds(), len(cost.lost), cost.sent)
 }
 
 // rollOutStaleSecret must stall, and cost no message.

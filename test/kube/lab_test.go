@@ -28,7 +28,7 @@ const (
 	// guideImage is the name under which the guide has pushed that image.
 	guideImage = "registry.example.org/slim-cp:0.5.0"
 	// volumes is how many claims the tests may make. No volume is used twice, so a new claim is empty.
-	volumes = 50
+	volumes = 60
 )
 
 // startLab returns when Kubernetes can run the chart. kubectl and helm then talk to it.

@@ -3,3 +3,4 @@
 #
 # resources: {limits: {memory: 1Gi}}
 # persistence: {storageClass: fast}
+# snapshots: {storageClass: other-disks}

@@ -6,6 +6,8 @@ image: {repository: "{{.Repository}}", tag: "{{.Tag}}"}
 localListener: {socket: true}
 # This Service has only the port for sites. "config generate --address" turns it on.
 southboundService: {enabled: {{.Published}}}
+# The scheduled snapshots get a volume of their own. Kubernetes takes this only at the installation.
+snapshots: {size: 10Gi}
 # New keys restart the pods, one by one.
 podAnnotations: {checksum/keys: "{{.SecretSum}}"}
 extraSecret: {name: slim-control-keys, mountPath: {{.MountedAt}}}

@@ -5,8 +5,6 @@ import (
 	"errors"
 	"net"
 	"net/http"
-	"os"
-	"path/filepath"
 
 	"github.com/slim-cp/slim-cp/admin"
 	"github.com/slim-cp/slim-cp/internal/sidecar"
@@ -18,13 +16,11 @@ const (
 	maxAdminConnections = 32
 	// subsystem begins the names of the sidecar's metrics.
 	subsystem = "sidecar"
-	// servedFile says that the cluster has served a node of this directory. A pod's directory lasts as long as the pod.
-	servedFile = "served"
 )
 
-// serveAdmin serves probes that depend on the cluster only for a caller who includes the check "served".
+// serveAdmin serves probes that depend on the cluster or the node only for a caller who includes a check of pod.go.
 // Kubernetes would take an unready pod away from its peers, and it starts the node only when the sidecar has started.
-func serveAdmin(listener net.Listener, s *sidecar.Sidecar, options Options) *admin.Server {
+func serveAdmin(listener net.Listener, s *sidecar.Sidecar, pod pod, options Options) *admin.Server {
 	registry := metrics.NewRegistry(options.Version)
 	registry.MustRegister(
 		metrics.Gauge(subsystem, "node_connected", "1 if the node has a stream to the sidecar.", nil, func() int { return metrics.Flag(s.Status().NodeConnected) }),
@@ -38,11 +34,15 @@ func serveAdmin(listener net.Listener, s *sidecar.Sidecar, options Options) *adm
 	if options.LinkSettings.Listen != "" {
 		registry.MustRegister(linkMetrics(options.Links.Status)...)
 	}
-	listening := func() []admin.Check { return []admin.Check{{Name: "listening"}} }
-	served := servedCheck{path: filepath.Join(options.Dir, servedFile), status: s.Status}
-	ready := func() []admin.Check { return append(listening(), served.check()) }
+	live := func() []admin.Check { return []admin.Check{{Name: "listening"}, pod.paired(s.Status())} }
+	ready := func() []admin.Check { return append(live(), pod.served(s.Status())) }
+	ending := func() {
+		if !pod.restartsNode(s.Status()) {
+			s.ExpectEnd()
+		}
+	}
 	return admin.Serve(listener, admin.Options{
-		Live: listening, Ready: ready, Ending: s.ExpectEnd, Metrics: registry, Logger: options.Logger, Limit: maxAdminConnections,
+		Live: live, Ready: ready, Ending: ending, Metrics: registry, Logger: options.Logger, Limit: maxAdminConnections,
 		Console: http.NotFoundHandler(), ConsoleAPI: http.NotFoundHandler(),
 		TLS: func(*tls.ClientHelloInfo) (*tls.Config, error) { return nil, errors.ErrUnsupported },
 		Authorize: func(_ *http.Request, _ net.Addr, resource admin.Resource) *admin.Refusal {
@@ -52,23 +52,4 @@ func serveAdmin(listener net.Listener, s *sidecar.Sidecar, options Options) *adm
 			return &admin.Refusal{Status: http.StatusNotFound, Text: "a sidecar serves /livez, /readyz and /metrics"}
 		},
 	})
-}
-
-// servedCheck keeps a new pod unready until the cluster has served its node, so that a rollout of pods which
-// the cluster refuses stalls. Neither an outage nor a restart of the sidecar takes that back.
-type servedCheck struct {
-	path   string
-	status func() sidecar.Status
-}
-
-func (c servedCheck) check() admin.Check {
-	check := admin.Check{Name: "served", Optional: true}
-	switch _, err := os.Stat(c.path); {
-	case err == nil:
-	case c.status().Attachments > 0:
-		_ = os.WriteFile(c.path, nil, 0o600) // The next probe tries again, and until a restart the count is enough.
-	default:
-		check.Problem = "the cluster has not served the node yet: the sidecar's log says why"
-	}
-	return check
 }

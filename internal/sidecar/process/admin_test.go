@@ -3,17 +3,16 @@ package process
 import (
 	"net"
 	"net/http"
-	"path/filepath"
 	"testing"
-
-	"github.com/hashicorp/go-hclog"
+	"testing/synctest"
+	"time"
 
 	"github.com/slim-cp/slim-cp/internal/sidecar"
 	testprocess "github.com/slim-cp/slim-cp/test/process"
 )
 
 func TestPodStaysServedThroughAnOutageAndARestart(t *testing.T) {
-	path := filepath.Join(t.TempDir(), servedFile)
+	dir := t.TempDir()
 	for _, step := range []struct {
 		when   string
 		status sidecar.Status
@@ -23,22 +22,42 @@ func TestPodStaysServedThroughAnOutageAndARestart(t *testing.T) {
 		{"when the cluster has served it, and is down again", sidecar.Status{NodeConnected: true, Attachments: 1}, true},
 		{"after a restart of the sidecar", sidecar.Status{}, true},
 	} {
-		check := servedCheck{path: path, status: func() sidecar.Status { return step.status }}.check()
+		check := podOf(dir).served(step.status)
 		if (check.Problem == "") != step.served {
 			t.Errorf("%s the check says %q", step.when, check.Problem)
 		}
 	}
 }
 
-func TestOnlyAProbeThatAsksWaitsForTheCluster(t *testing.T) {
+func TestNodeRestartsOnceAfterItsSidecarAndWithoutAGoodbye(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		first, later := podOf(t.TempDir()), podOf(directoryWithKey(t, "dir", 0o600).Dir)
+		running, restarted := sidecar.Status{NodeConnected: true}, sidecar.Status{NodeConnected: true, NodesEnded: 1}
+		if first.paired(running).Problem != "" || first.restartsNode(running) {
+			t.Error("the first sidecar of a pod has its node restarted")
+		}
+		if later.paired(running).Problem == "" || !later.restartsNode(running) {
+			t.Error("the node outlives its sidecar, or says goodbye")
+		}
+		if later.paired(restarted).Problem != "" || later.restartsNode(restarted) {
+			t.Error("the node is restarted twice")
+		}
+		if <-time.After(time.Minute); later.restartsNode(running) {
+			t.Error("a pod whose probe does not ask never says goodbye")
+		}
+	})
+}
+
+func TestOnlyAProbeThatAsksDependsOnTheClusterOrTheNode(t *testing.T) {
 	listener, err := net.Listen("tcp", testprocess.Loopback(testprocess.FreePort(t)))
 	if err != nil {
 		t.Fatal(err)
 	}
-	options := Options{Dir: t.TempDir(), Options: sidecar.Options{Logger: hclog.NewNullLogger()}}
-	defer serveAdmin(listener, sidecar.New(options.Options), options).Close()
+	options := directoryWithKey(t, "of-an-earlier-sidecar", 0o600)
+	defer serveAdmin(listener, sidecar.New(options.Options), podOf(options.Dir), options).Close()
 	for path, want := range map[string]int{
 		"/readyz": http.StatusOK, "/livez": http.StatusOK, "/readyz?include=served": http.StatusServiceUnavailable, "/ending": http.StatusNoContent,
+		"/livez?include=paired": http.StatusServiceUnavailable, "/readyz?include=paired": http.StatusServiceUnavailable,
 	} {
 		request, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+listener.Addr().String()+path, nil)
 		if err != nil {

@@ -40,6 +40,7 @@ func Run(ctx context.Context, options Options) error {
 		return fmt.Errorf("listen: %w", err)
 	}
 	defer listener.Close()
+	pod := podOf(options.Dir)
 	security, err := loadOrMake(ctx, options.Dir, listener.Addr().(*net.TCPAddr).IP)
 	if err != nil {
 		return fmt.Errorf("dir: %w", err)
@@ -58,7 +59,7 @@ func Run(ctx context.Context, options Options) error {
 		if err != nil {
 			return fmt.Errorf("admin: %w", err)
 		}
-		defer serveAdmin(probes, s, options).Close()
+		defer serveAdmin(probes, s, pod, options).Close()
 	}
 	defer serveAside(s, options)()
 	options.Logger.Info("waiting for the node", "listen", listener.Addr(), "dir", options.Dir, "version", options.Version)

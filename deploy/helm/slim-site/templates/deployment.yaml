@@ -59,10 +59,12 @@ spec:
           ports: [{name: sidecar-admin, containerPort: {{ $admin }}}]
           startupProbe: {httpGet: {path: /readyz, port: {{ $admin }}}, periodSeconds: 1, failureThreshold: 60}
           livenessProbe: {httpGet: {path: /livez, port: {{ $admin }}}, periodSeconds: 10, timeoutSeconds: 5, failureThreshold: 6}
-          {{- if .Values.waitForCluster }}
-          # A pod that is not ready loses its peers, so a slow answer must not count before the liveness probe acts.
-          readinessProbe: {httpGet: {path: "/readyz?include=served", port: {{ $admin }}}, periodSeconds: 2, timeoutSeconds: 5, failureThreshold: 30}
-          {{- end }}
+          # A pod that is not ready loses its peers, so a slow answer must not count before a liveness probe acts.
+          readinessProbe:
+            httpGet: {path: "/readyz?include=paired{{ if .Values.waitForCluster }}&include=served{{ end }}", port: {{ $admin }}}
+            periodSeconds: 2
+            timeoutSeconds: 5
+            failureThreshold: 30
           terminationMessagePolicy: FallbackToLogsOnError
           resources: {{ toJson .Values.sidecar.resources }}
           securityContext: {{ toJson .Values.securityContext }}
@@ -81,7 +83,9 @@ spec:
             {{- toYaml . | nindent 12 }}
             {{- end }}
           ports: [{name: applications, containerPort: {{ $port }}}]
-          readinessProbe: {tcpSocket: {port: {{ $port }}}, periodSeconds: 2, timeoutSeconds: 5, failureThreshold: 6}
+          readinessProbe: {tcpSocket: {port: {{ $port }}}, periodSeconds: 2, timeoutSeconds: 5, failureThreshold: 30}
+          # It restarts the node after its sidecar. The peers have dropped the pod by then, and take back only a new node.
+          livenessProbe: {httpGet: {path: "/livez?include=paired", port: {{ $admin }}}, periodSeconds: 1, timeoutSeconds: 10, failureThreshold: 5}
           # The sidecar says goodbye when the node then ends. The hook returns at once, since the peers have
           # dropped this pod already, and every wait loses messages.
           lifecycle:

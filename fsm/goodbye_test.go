@@ -33,3 +33,14 @@ func TestGoodbyeCountsOnlyForTheLastSession(t *testing.T) {
 		})
 	}
 }
+
+func TestLastPodThatDepartsBesideANewOneLeavesNoRecord(t *testing.T) {
+	h := newHistoryOf(t, goodbyeSchema)
+	last := h.registerHeld("a", "last", false)
+	h.must(goodbyeCommand("a/last", last))
+	h.register("a", "new")
+	h.must(departCommand("a/last", last))
+	if node, known := h.view().Node("a/last"); known {
+		t.Errorf("the record is %+v", node)
+	}
+}

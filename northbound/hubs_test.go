@@ -129,7 +129,14 @@ func TestStatusNamesEachSinglePointOfFailure(t *testing.T) {
 	}
 }
 
-// The links of the node that is cut off still stand, and its peer has yet to take them over.
+func TestUnreachableHubIsNoSinglePointOfFailure(t *testing.T) {
+	f := oneHub(t)
+	f.do(&slimcppb.SetAside{NodeId: "h/1", Session: f.sessions["h/1"].name, State: fsm.Unreachable})
+	if points := f.convergence().GetSinglePointsOfFailure().GetFindings(); len(points) > 0 {
+		t.Errorf("status warns of the loss of a node that is lost already: %v", points)
+	}
+}
+
 func TestSinglePointOfFailureAdvisesByItsCause(t *testing.T) {
 	for advice, c := range map[string]struct {
 		build  func(*testing.T) *fleet
@@ -148,6 +155,7 @@ func TestSinglePointOfFailureAdvisesByItsCause(t *testing.T) {
 	}
 }
 
+// The links of the node that is cut off still stand, and its peer has yet to take them over.
 func TestLinksThatRoutesAvoidAreNoWayAround(t *testing.T) {
 	f := twoHubs(t)
 	f.register("i/2", gateway("i-ext:2"))

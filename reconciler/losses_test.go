@@ -1,6 +1,7 @@
 package reconciler_test
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -87,6 +88,25 @@ func TestLossesThatANodeOrReplicaCausesMakeNoLinkUnstable(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestLineIsNotBlamedForALastLossThatItsDiallerCaused(t *testing.T) {
+	withPods(t, world.Options{}, func(t *testing.T, s *sites) {
+		for range 2 {
+			s.Network.Break(s.Link("a", "b").ID)
+			pass(30 * time.Second)
+		}
+		node := s.gateway("a", "b")
+		s.Network.Break(s.Link("a", "b").ID)
+		pass(200 * time.Millisecond)
+		node.Kill()
+		if pass(time.Minute); !s.unstable() || s.Link("a", "b").SourceNode == node.ID() {
+			t.Fatalf("the link is %+v", s.Link("a", "b"))
+		}
+		if slices.Contains(s.reasons(), slimcppb.Reason_REASON_LINK_UNSTABLE) {
+			t.Errorf("the findings are %v", s.reasons())
+		}
+	})
 }
 
 func TestKeepaliveOfAGroupCountsOnlyForItsLinks(t *testing.T) {

@@ -93,6 +93,11 @@ func TestGenerateSaysHowPodsGetTheirFiles(t *testing.T) {
 	}
 }
 
+func TestGenerateForwardsThePortsThatItsStepsUse(t *testing.T) {
+	isolate(t)
+	wantOutcome(t, generateLine(t, "--kubernetes --image slim-cp:1"), ExitDone, "statefulset/slim-control 50051 50052 50054 ", "--via 127.0.0.1:50052 ")
+}
+
 func TestGenerateSaysHowHubsJoin(t *testing.T) {
 	isolate(t)
 	for _, arguments := range []string{"cp-1 --hubs=", "cp-1 --hubs hub-a, hub-b", "cp-1 --hubs hub-a,hub-a", "cp-1 hubs hub-a"} {

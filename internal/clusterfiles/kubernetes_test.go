@@ -161,3 +161,27 @@ func TestPodsAndMachinesDoNotMix(t *testing.T) {
 	generate(t, three)
 	wantRefusal(t, pods, "a cluster of machines")
 }
+
+func TestSecretAndCertificatesAreForTheChosenNamespace(t *testing.T) {
+	t.Chdir(t.TempDir())
+	generate(t, Request{Kubernetes: true, Place: Kubernetes{Image: "slim-cp", Namespace: "control"}})
+	wantTexts(t, contents(t)[SecretFile], `namespace: "control"`)
+	wantServedAs(t, "server", "slim-control.control.svc")
+	wantServedAs(t, "cluster", "slim-control-0.slim-control-replicas.control.svc")
+}
+
+func TestSecretThatOthersCanReadGetsAWarning(t *testing.T) {
+	t.Chdir(t.TempDir())
+	generate(t, pods)
+	check(t, os.Chmod(".", 0o750))
+	check(t, os.Chmod(SecretFile, 0o640))
+	wantTexts(t, warningsOf(generate(t, Request{})), "other users can read "+SecretFile)
+}
+
+// The image stands in values.yaml, and in the commands that a run prints.
+func TestInventoryWithADamagedImageStopsARun(t *testing.T) {
+	t.Chdir(t.TempDir())
+	generate(t, pods)
+	check(t, write(inventoryFile, []byte(strings.Replace(contents(t)[inventoryFile], "slim-cp:1.2", "slim-cp 1.2", 1))))
+	wantRefusal(t, Request{}, inventoryFile, "accepted is a name such as")
+}

@@ -1,6 +1,7 @@
 package site
 
 import (
+	"bytes"
 	"regexp"
 	"strings"
 	"testing"
@@ -32,5 +33,34 @@ func TestOnlyAHubWithMTLSAndAnOutsideNameIsPublished(t *testing.T) {
 	}
 	if (Site{External: "hub.example.org:443", CertFile: "hub.pem"}).PublishesLinks() {
 		t.Error("a node that admits anybody is published")
+	}
+}
+
+func TestValuesRollThePodsForWhatTheyReadOnlyAtTheirStart(t *testing.T) {
+	valuesAfter := func(change func(*Site)) []byte {
+		s := Site{
+			Group: "hub", Secret: "secret", Addresses: []string{"cp.example.org:50052"}, Kubernetes: true, Image: "slim-cp:1",
+			Listen: "0.0.0.0:46357", Sidecar: "127.0.0.1:46360", External: "hub.example.org:443",
+			CertFile: "hub.pem", Cert: []byte("certificate"), Key: []byte("key"),
+		}
+		change(&s)
+		files, err := s.Files()
+		if err != nil {
+			t.Fatal(err)
+		}
+		return files[ValuesFile]
+	}
+	before := valuesAfter(func(*Site) {})
+	for name, c := range map[string]struct {
+		change func(*Site)
+		rolls  bool
+	}{
+		"certificate": {func(s *Site) { s.Cert = []byte("renewed") }, true},
+		"address":     {func(s *Site) { s.Addresses = []string{"cp.example.net:50052"} }, true},
+		"secret":      {func(s *Site) { s.Secret = "rotated" }, false},
+	} {
+		if rolls := !bytes.Equal(valuesAfter(c.change), before); rolls != c.rolls {
+			t.Errorf("a new %s rolls the pods: %v", name, rolls)
+		}
 	}
 }

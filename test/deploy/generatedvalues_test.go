@@ -42,6 +42,25 @@ func TestGeneratedValuesCloseTheChart(t *testing.T) {
 	}
 }
 
+func TestGeneratedValuesMountTheGeneratedSecret(t *testing.T) {
+	t.Parallel()
+	folder := generateForKubernetes(t)
+	name := field(render(t, "--values", folder+"/values.yaml"), podSpec+" volumes extra-secret secret secretName")
+	if parseObjects(t, read(t, folder, clusterfiles.SecretFile))["Secret/"+name] == nil {
+		t.Errorf("the pods wait for the Secret %s", name)
+	}
+}
+
+func TestGeneratedValuesTakeTheUsersSourceRanges(t *testing.T) {
+	t.Parallel()
+	folder := generateForKubernetes(t)
+	own := write(t, folder, clusterfiles.OwnValuesFile, "southboundService: {loadBalancerSourceRanges: [192.0.2.0/24]}")
+	rendered := render(t, "--values", folder+"/values.yaml", "--values", own)
+	if ranges := field(rendered, "Service/slim-control-southbound spec loadBalancerSourceRanges"); ranges != "[192.0.2.0/24]" {
+		t.Errorf("the load balancer admits %s", ranges)
+	}
+}
+
 // generateForKubernetes returns a generated directory with an address for sites, and settings that Helm could misread.
 func generateForKubernetes(t *testing.T) string {
 	t.Helper()

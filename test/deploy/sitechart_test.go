@@ -126,6 +126,66 @@ func TestSiteChartRendersValues(t *testing.T) {
 	}
 }
 
+func TestSiteChartRollsItsPodsOnlyForNewSettings(t *testing.T) {
+	t.Parallel()
+	const annotations = deployment + " spec template metadata annotations"
+	sites := joinedSites(t)
+	before := field(renderSite(t, sites["a site"]), annotations)
+	for values, want := range map[string]bool{
+		"node.config.tracing.log_level=debug": true, "podAnnotations.checksum/settings=other": true, "replicaCount=3": false,
+	} {
+		if rolls := field(renderSite(t, sites["a site"], "--set", values), annotations) != before; rolls != want {
+			t.Errorf("with %s the pods roll: %v", values, rolls)
+		}
+	}
+}
+
+func TestSiteChartLetsNodesFindTheirPeers(t *testing.T) {
+	t.Parallel()
+	rendered := renderSite(t, joinedSites(t)["with other ports"])
+	discovery := at(nodeFileOf(t, rendered), "services slim/0 peers discovery")
+	const role, binding = "Role/slim-peer-discovery", "RoleBinding/slim-peer-discovery"
+	service := "Service/" + field(discovery, "service_name")
+	for path, want := range map[string]string{
+		service + " metadata namespace":      field(discovery, "namespace"),
+		service + " spec ports 0 targetPort": field(discovery, "port"),
+		service + " spec ports 0 name":       "applications",
+		service + " spec selector":           field(rendered, deployment+" spec template metadata labels"),
+		role + " rules 0 resources":          "[endpointslices]",
+		role + " rules 0 verbs":              "[list watch]",
+		binding + " roleRef name":            field(rendered, role+" metadata name"),
+		binding + " subjects 0 name":         field(rendered, sitePodSpec+" serviceAccountName"),
+	} {
+		if got := field(rendered, path); got != want {
+			t.Errorf("%s is %s, want %s", path, got, want)
+		}
+	}
+}
+
+// That port has no authentication.
+func TestSiteChartNeverPublishesThePortOfApplications(t *testing.T) {
+	t.Parallel()
+	if kind := field(renderSite(t, joinedSites(t)["a hub"]), "Service/slim spec type"); kind != "ClusterIP" {
+		t.Errorf("the Service has the type %s", kind)
+	}
+}
+
+func TestSiteChartMountsTheCertificateOfANode(t *testing.T) {
+	t.Parallel()
+	files := joinedSites(t)["with a certificate"]
+	rendered := renderSite(t, files)
+	folder := field(rendered, sitePodSpec+" containers slim volumeMounts site mountPath")
+	secret := "Secret/" + field(rendered, sitePodSpec+" volumes site secret secretName")
+	for key, name := range map[string]string{"cert": "node.pem", "key": "node.key"} {
+		if path := field(nodeFileOf(t, rendered), "services slim/0 dataplane servers 1 tls source "+key); path != folder+"/"+name {
+			t.Errorf("the node reads %s, and the Secret is at %s", path, folder)
+		}
+		if at(parseObjects(t, string(files["secret.yaml"])), secret+" data "+name) == nil {
+			t.Errorf("%s lacks %s", secret, name)
+		}
+	}
+}
+
 // validateSiteChart gives the API server each kind of site, in a namespace that admits only restricted pods.
 func validateSiteChart(t *testing.T, api apiServer) {
 	t.Helper()

@@ -103,7 +103,11 @@ func lastWordsAfterHook(t *testing.T, p pod) *slimcppb.SidecarNote {
 	}
 	s, stopped := sidecar.New(options), make(chan error)
 	go func() { stopped <- s.Serve(t.Context(), nodes, grpc.Creds(insecure.NewCredentials())) }()
-	t.Cleanup(func() { <-stopped })
+	t.Cleanup(func() {
+		if err := <-stopped; err != nil {
+			t.Error(err)
+		}
+	})
 	defer serveAdmin(probes, s, p, Options{Options: options}).Close()
 
 	node, err := connectTo(nodes)

@@ -68,6 +68,7 @@ func (s *sites) watchDrain(spokes []string, gap time.Duration, halfway func()) {
 }
 
 func TestDrainMovesOneLinkAtATime(t *testing.T) {
+	t.Parallel()
 	for _, siblings := range []int{1, 2} {
 		for role, dials := range map[string]bool{"dialling": true, "accepting": false} {
 			t.Run(fmt.Sprint(role, " with ", siblings), func(t *testing.T) {

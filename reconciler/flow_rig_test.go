@@ -77,9 +77,10 @@ func (s *sites) addGroups(groups ...string) {
 
 // arrive returns an error unless all messages arrive, both ways, between each two of the nodes.
 func (s *sites) arrive(ids ...string) error {
-	for _, from := range ids {
-		for _, to := range ids {
-			if share := s.Network.Share(from, world.Name(to)); share < 1 {
+	for _, to := range ids {
+		name := world.Name(to)
+		for _, from := range ids {
+			if share := s.Network.Share(from, name); share < 1 {
 				return fmt.Errorf("%.0f %% of the messages from %s to %s arrive", 100*share, from, to)
 			}
 		}

@@ -40,6 +40,7 @@ func TestCutOffGatewayKeepsTheLinksThatItDialled(t *testing.T) {
 }
 
 func TestCutOffGatewayLosesOnlyTheLinkThatNeedsIt(t *testing.T) {
+	t.Parallel()
 	for name, change := range map[string]func(*sites){
 		"it is down":       func(s *sites) { s.Network.Break(s.Link("a", "b").ID) },
 		"it lacks a route": func(s *sites) { s.Network.Node("b/n").Announce(world.Name("new")) },

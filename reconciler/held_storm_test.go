@@ -12,6 +12,7 @@ import (
 // The models judge a fleet at rest. Here only the control plane fails, so no message may be lost at any time.
 func TestStormInTheClusterCostsHeldNodesNothing(t *testing.T) {
 	suite.Heavy(t)
+	t.Parallel()
 	ids := []string{"a/n", "b/n", "c/n"}
 	for _, seed := range modelSeeds(5) {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {

@@ -83,6 +83,7 @@ func (s *sites) steady(fault func(), ids ...string) {
 }
 
 func TestFaultsOfTheClusterCostHeldNodesNothing(t *testing.T) {
+	t.Parallel()
 	isolate := func(groups ...string) func(*sites) {
 		return func(s *sites) {
 			var nodes []*dataplane.Node
@@ -142,6 +143,7 @@ func TestResumedNodeIsSentNoRouteThatItHas(t *testing.T) {
 }
 
 func TestNamesOfAnHourWithoutReplicasAreRightWithinFiveSeconds(t *testing.T) {
+	t.Parallel()
 	withHeldSites(t, chain, func(t *testing.T, s *sites) {
 		s.addGroups("a", "b", "c")
 		nodes := []*dataplane.Node{s.Network.Node("a/n"), s.Network.Node("b/n"), s.Network.Node("c/n")}
@@ -179,6 +181,7 @@ func TestLinkThatEndedDuringAnOutageIsDialledAgain(t *testing.T) {
 }
 
 func TestDeadGatewayCostsNoMoreWithASidecar(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct {
 		fault func(*sites, *dataplane.Node)
 		gap   time.Duration
@@ -214,6 +217,7 @@ func TestRestartOfASidecarCostsOneDial(t *testing.T) {
 }
 
 func TestCutOffNodeDepartsWhenItsLinksAreDown(t *testing.T) {
+	t.Parallel()
 	withHold(t, world.Options{}, func(t *testing.T, s *sites, a, _ *dataplane.Node) {
 		s.Isolate(a, true)
 		if pass(time.Hour); departed(s.World, a.ID()) {
@@ -227,6 +231,7 @@ func TestCutOffNodeDepartsWhenItsLinksAreDown(t *testing.T) {
 }
 
 func TestCutOffNodeWithoutLinksStaysWhileItsSiblingSeesIt(t *testing.T) {
+	t.Parallel()
 	withHold(t, world.Options{}, func(t *testing.T, s *sites, _, _ *dataplane.Node) {
 		inner := s.add("a", "inner", world.NoExternal)
 		s.Settle()
@@ -263,6 +268,7 @@ func TestLinkLeavesACutOffGatewayWhenItNeedsNewRoutes(t *testing.T) {
 }
 
 func TestHoldEnds(t *testing.T) {
+	t.Parallel()
 	withHold(t, holdFor(time.Hour), func(t *testing.T, s *sites, a, _ *dataplane.Node) {
 		s.Isolate(a, true)
 		pass(30 * time.Minute)
@@ -298,6 +304,7 @@ func TestHoldOfALoneNodeOutlastsLeadersAndEnds(t *testing.T) {
 }
 
 func TestHoldWithoutALimitDoesNotEnd(t *testing.T) {
+	t.Parallel()
 	// A firewall that drops the dials spares the test most of a day's attempts.
 	dropsDials := func(options *dataplane.NodeOptions) {
 		dial := options.Dialer
@@ -352,6 +359,7 @@ func TestAnotherClusterReplacesOrRemovesHeldLinks(t *testing.T) {
 }
 
 func TestRestoreKeepsACutOffNodeHeld(t *testing.T) {
+	t.Parallel()
 	withHold(t, world.Options{}, func(_ *testing.T, s *sites, a, _ *dataplane.Node) {
 		s.steady(func() {
 			saved := s.Save()
@@ -379,6 +387,7 @@ func TestSidecarHoldsOnlyAfterTheUpgrade(t *testing.T) {
 }
 
 func TestShorterHoldAppliesToANodeThatIsCutOffAlready(t *testing.T) {
+	t.Parallel()
 	withHold(t, holdFor(0), func(t *testing.T, s *sites, a, _ *dataplane.Node) {
 		s.Isolate(a, true)
 		pass(time.Hour)

@@ -207,6 +207,7 @@ func TestDrainOfAHubWaitsForASiteThatIsCutOff(t *testing.T) {
 }
 
 func TestHubsStopAndStartWithoutALoss(t *testing.T) {
+	t.Parallel()
 	reboot := func(f *hubFleet, hub *dataplane.Node, down time.Duration) {
 		f.ShutDown(hub)
 		pass(down)

@@ -100,6 +100,7 @@ func TestLimitLetsANameInWhenAnotherNodeMakesRoom(t *testing.T) {
 }
 
 func TestLimitLetsAllNamesInAtOnceThatHaveRoom(t *testing.T) {
+	t.Parallel()
 	const waiting = 6
 	for name, groups := range map[string]int{"in one group": 1, "each in its own group": waiting} {
 		t.Run(name, func(t *testing.T) {

@@ -72,6 +72,7 @@ func repairDeadline() time.Duration {
 // session works or is explained in the time that the graces allow, and no sweep helps.
 func TestModelWithoutSweeps(t *testing.T) {
 	suite.Heavy(t)
+	t.Parallel()
 	seeds, counts := modelSeeds(modelRounds), map[string]int{}
 	for _, seed := range seeds {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) { playRoundWithoutSweeps(t, newRound(seed, 8, counts)) })

@@ -53,6 +53,7 @@ func (m *model) printStory() {
 // from the first far more than two runs of one world do.
 func TestSeedRepeatsItsSteps(t *testing.T) {
 	suite.Heavy(t)
+	t.Parallel()
 	const seed = 3
 	for name, play := range map[string]func(*testing.T, round) []string{"with sweeps": playRound, "without sweeps": playRoundWithoutSweeps} {
 		t.Run(name, func(t *testing.T) {

@@ -42,6 +42,7 @@ const (
 // again, but goroutines may take other turns, so a rare failure needs -count.
 func TestModel(t *testing.T) {
 	suite.Heavy(t)
+	t.Parallel()
 	seeds := modelSeeds(sweptRounds)
 	counts := map[string]int{}
 	for _, seed := range seeds {

@@ -160,6 +160,7 @@ func (m *model) endClients(keep int) {
 // of other applications, each member hears each other one once, and "status" finds nothing new.
 func TestModelWithoutFaults(t *testing.T) {
 	suite.Heavy(t)
+	t.Parallel()
 	seeds, counts := modelSeeds(calmRounds), map[string]int{}
 	for _, seed := range seeds {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) { playRoundWithoutFaults(t, newRound(seed, 3, counts)) })

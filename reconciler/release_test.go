@@ -77,6 +77,7 @@ func TestRemovedLinkEndsBeforeItsNamesGetOtherRoutes(t *testing.T) {
 // A link may be removed while its routes are being set, or while a sibling of its end gets the same names.
 // The group of three dials with even seeds, and accepts with odd ones.
 func TestTopologyChangesAgainWhileRoutesMove(t *testing.T) {
+	t.Parallel()
 	choices := [][]string{{"a~b", "d~a"}, {"a~b", "a~c", "d~a"}, {"d~a"}, {"a~b"}}
 	for seed := range uint64(70) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {

@@ -66,6 +66,7 @@ func TestUndeletableRouteOfANameThatIsGoneCostsNoLink(t *testing.T) {
 
 func TestAThousandUndeletableRoutesCostALinkWhereMemoryIsShort(t *testing.T) {
 	suite.Heavy(t)
+	t.Parallel()
 	world.Run(t, noSweep(world.Options{}), func(t *testing.T, w *world.World) {
 		limit := &slimcppb.NameLimit{Allowed: 5000, Capacity: 5000, MemoryBytes: 64 << 20}
 		w.Apply(&slimcppb.Command{Term: w.View().LeaderTerm(), Payload: &slimcppb.Command_NameLimit{NameLimit: limit}})

@@ -16,7 +16,7 @@ build_flags=()
 # "go test" does not see that variable.
 export RAPID_SEED=${SEED:-1}
 [[ -z ${SEED:-} ]] || flags=(-count=1 "$@")
-# The compiler, the linker and the tests spend much of their time collecting garbage.
+# The linker and the tests spend much of their time collecting garbage.
 export GOGC=${GOGC:-300}
 
 # with_tests PATTERN... lists the packages that have tests, each once and in the order of the
@@ -28,7 +28,9 @@ with_tests() {
 # compile PACKAGE... fills the build cache, so that no compiler starves a test with real elections.
 compile() {
   echo "compiling the tests of $# packages, which takes some minutes the first time"
-  go list ${build_flags[@]+"${build_flags[@]}"} -test -export -v -f '{{""}}' "$@" 2>&1 | show_progress
+  # A compiler is short-lived, so it need collect no garbage unless its package is very large.
+  GOGC=off GOMEMLIMIT=${GOMEMLIMIT:-768MiB} \
+    go list ${build_flags[@]+"${build_flags[@]}"} -test -export -v -f '{{""}}' "$@" 2>&1 | show_progress
   echo "running them; a package is printed when it and those before it have ended"
 }
 

@@ -20,7 +20,11 @@ FAULTS = {
     "held-hub-drained": "The hub in use is drained",
     "held-hub-stopped": "The hub in use is shut down",
     "held-hub-killed": "The node of that hub is killed",
+    "held-hub-sidecar-killed": "The sidecar of that hub crashes",
     "held-hub-power": "The machine of that hub loses power",
+    "held-hub-hung": "The node of that hub hangs",
+    "held-hubs-site-sidecar-killed": "The sidecar of a site crashes",
+    "held-hubs-link-silent": "A firewall drops a site's link in silence",
 }
 
 # A row has the drill, its runs, the lost and sent messages, the repeated ones, and the gap.

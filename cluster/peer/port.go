@@ -400,6 +400,7 @@ func (p *Port) DialReplica(ctx context.Context, kind slimcppb.ConnectionKind, wa
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	type attempt struct {
+		target int
 		conn   net.Conn
 		answer *slimcppb.HelloAnswer
 		err    error
@@ -408,7 +409,7 @@ func (p *Port) DialReplica(ctx context.Context, kind slimcppb.ConnectionKind, wa
 	targets := p.resolved.targets(wanted, addresses)
 	for i, to := range targets {
 		go func() {
-			var a attempt
+			a := attempt{target: i}
 			if sleep.For(ctx, time.Duration(i)*dialStagger) {
 				a.conn, a.answer, a.err = p.dial(ctx, to, p.hello(kind, wanted))
 			} else {
@@ -423,30 +424,21 @@ func (p *Port) DialReplica(ctx context.Context, kind slimcppb.ConnectionKind, wa
 			}
 		}()
 	}
-	var failed error
+	failures := make([]error, len(targets))
 	for range targets {
 		select {
 		case a := <-attempts:
 			if a.err == nil {
 				return a.conn, a.answer, nil
 			}
-			// That others answer at their own addresses says nothing about why this one is away.
-			if failed == nil || !errors.Is(a.err, ErrOtherReplica) {
-				failed = alsoFailed(failed, a.err)
-			}
+			failures[a.target] = a.err
 		case <-ctx.Done():
-			return nil, nil, alsoFailed(failed, fmt.Errorf("no answer from %s or its name server: %w", addresses[0], ctx.Err()))
+			silent := slices.Index(failures, nil)
+			failures[silent] = fmt.Errorf("no answer from %s or its name server: %w", targets[silent].address, ctx.Err())
+			return nil, nil, joinFailures(failures)
 		}
 	}
-	return nil, nil, failed
-}
-
-// alsoFailed puts two errors into one line.
-func alsoFailed(before, err error) error {
-	if before == nil {
-		return err
-	}
-	return fmt.Errorf("%w; %w", before, err)
+	return nil, nil, joinFailures(failures)
 }
 
 func (p *Port) dial(ctx context.Context, to target, hello *slimcppb.Hello) (net.Conn, *slimcppb.HelloAnswer, error) {

@@ -27,8 +27,11 @@ FAULTS = {
     "held-hubs-link-silent": "A firewall drops a site's link in silence",
 }
 
-# A row has the drill, its runs, the lost and sent messages, the repeated ones, and the gap.
-ROW = re.compile(r"(?P<drill>[\w-]+)/mtls/default +\d+ +(?P<lost>\d+) of \d+ +\d+ +(?P<gap>[\d.]+)s ")
+# A row has the drill, its runs, the lost and sent messages, the repeated ones, the longest gap,
+# and the time from the first lost message to the last.
+ROW = re.compile(
+    r"(?P<drill>[\w-]+)/mtls/default +\d+ +(?P<lost>\d+) of \d+ +\d+ +(?P<gap>[\d.]+)s +(?P<losing>[\d.]+)s "
+)
 
 WIDTH, ROW_HEIGHT, TOP, BARS_LEFT, BARS_WIDTH = 720, 28, 44, 300, 340
 STYLE = """text { font: 14px sans-serif; fill: #1f2328 }
@@ -37,10 +40,10 @@ STYLE = """text { font: 14px sans-serif; fill: #1f2328 }
 
 class Cost(NamedTuple):
     lost: int
-    gap: float
+    seconds: float
 
     def label(self) -> str:
-        return f"{self.gap:.1f} s" if self.lost else "no message lost"
+        return f"{self.seconds:.1f} s" if self.lost else "no message lost"
 
 
 def read_costs(lines: Iterable[str]) -> dict[str, Cost]:
@@ -49,7 +52,8 @@ def read_costs(lines: Iterable[str]) -> dict[str, Cost]:
         if (row := ROW.match(line)) and row["drill"] in FAULTS:
             if "FAILED" in line:
                 sys.exit(f"failure-chart.py: the drill {row['drill']} has failed")
-            costs[row["drill"]] = Cost(int(row["lost"]), float(row["gap"]))
+            # A fault can make two short gaps, so the longest gap alone would understate its cost.
+            costs[row["drill"]] = Cost(int(row["lost"]), max(float(row["gap"]), float(row["losing"])))
     if missing := [drill for drill in FAULTS if drill not in costs]:
         sys.exit(f"failure-chart.py: the input has no result of {', '.join(missing)}")
     return costs
@@ -60,7 +64,7 @@ def text(x: float, y: float, content: str, attributes: str = "") -> str:
 
 
 def draw(costs: dict[str, Cost]) -> str:
-    seconds = math.ceil(max([1.0] + [cost.gap for cost in costs.values() if cost.lost]))
+    seconds = math.ceil(max([1.0] + [cost.seconds for cost in costs.values() if cost.lost]))
     scale, bottom = BARS_WIDTH / seconds, TOP + ROW_HEIGHT * len(FAULTS)
     summary = " ".join(f"{fault}: {costs[drill].label()}." for drill, fault in FAULTS.items())
     parts = [
@@ -77,7 +81,7 @@ def draw(costs: dict[str, Cost]) -> str:
     parts.append(f'<line x1="{BARS_LEFT}" x2="{BARS_LEFT + BARS_WIDTH}" y1="{bottom}" y2="{bottom}"/>')
     for place, (drill, fault) in enumerate(FAULTS.items()):
         cost, y = costs[drill], TOP + place * ROW_HEIGHT
-        length = cost.gap * scale if cost.lost else 0
+        length = cost.seconds * scale if cost.lost else 0
         parts.append(text(12, y + 18, fault))
         if length:
             parts.append(f'<rect x="{BARS_LEFT}" y="{y + 4}" width="{length:.0f}" height="{ROW_HEIGHT - 8}"/>')

@@ -98,6 +98,9 @@ func Run(t *testing.T, options Options, play func(t *testing.T, w *World)) {
 		w := newWorld(t, options)
 		defer w.close()
 		defer w.saveJournalOfFailure()
+		// The first leader must have read the empty state, or it would take a test's first links
+		// for those of an earlier leader.
+		synctest.Wait()
 		play(t, w)
 	})
 }

@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 """Draws what each failure costs the default fleet, from the table that the drills print.
 
-    make drills DRILLS="-drills.rows held-hubs?" | scripts/failure-chart.py > docs/failures.svg
+    make drills DRILLS="-test.run TestDrills -drills.rows held-hubs? -drills.runs 3" |
+        scripts/failure-chart.py > docs/failures.svg
 """
 
 import math

@@ -5,6 +5,7 @@ import (
 	"sync"
 
 	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/reconciler/internal/mirror"
 )
 
 // nameSums holds a sum of hashes for each class of names. Sweeps share them, so that the
@@ -70,11 +71,7 @@ func (d *routeDriver) settledBySums(view *fsm.View, node *fsm.Node, forwarding f
 		if held.Duplicate {
 			return false, false
 		}
-		var sum uint64
-		for name := range held.Routes {
-			sum += d.l.sums.hash(name)
-		}
-		balance[id] -= sum
+		balance[id] -= d.heldSum(id, held)
 	}
 	for _, rest := range balance {
 		if rest != 0 {
@@ -82,4 +79,22 @@ func (d *routeDriver) settledBySums(view *fsm.View, node *fsm.Node, forwarding f
 		}
 	}
 	return true, unconfirmed
+}
+
+// heldSum returns the sum of the names that the node routes over a link. When a hub restarts, each link that
+// comes back has every site compare its routes. Thanks to this sum, that costs a site the classes of names,
+// and not the names.
+func (d *routeDriver) heldSum(linkID string, held *mirror.Link) uint64 {
+	sum, known := d.heldSums[linkID]
+	if known {
+		return sum
+	}
+	for name := range held.Routes {
+		sum += d.l.sums.hash(name)
+	}
+	if d.heldSums == nil {
+		d.heldSums = map[string]uint64{}
+	}
+	d.heldSums[linkID] = sum
+	return sum
 }

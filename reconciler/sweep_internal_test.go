@@ -167,7 +167,7 @@ func TestSumsTellWhetherANodeHoldsItsRoutes(t *testing.T) {
 			d := l.routed()
 			link, _ := l.pair()
 			d.mu.Lock()
-			d.mirror = mirror.New()
+			d.mirror, d.heldSums = mirror.New(), nil
 			for id, names := range test.routes {
 				held := d.mirror.Add(cmp.Or(id, link.ID))
 				for _, name := range names {
@@ -180,6 +180,24 @@ func TestSumsTellWhetherANodeHoldsItsRoutes(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestHeldRoutesAreSummedOnceUntilTheNextRequest(t *testing.T) {
+	lag(t, func(l *lagging) {
+		d := l.routed()
+		link, _ := l.pair()
+		d.mu.Lock()
+		d.mirror.Add(link.ID).Remove(timerName.Key()) // Only a second look at the mirror could notice this.
+		d.mu.Unlock()
+		if !d.isSettledBySums() {
+			t.Error("the routes were summed again, though the node was asked nothing")
+		}
+		d.wantConnections()
+		rest()
+		if d.isSettledBySums() {
+			t.Error("the sum has outlasted a request")
+		}
+	})
 }
 
 // The sums of an earlier sweep must not hide what has changed since.

@@ -49,6 +49,9 @@ type target struct {
 	// comparedAt is the index of the view in which all routes were found right. It is 0 if they were not, or if
 	// the node has been sent a command since.
 	comparedAt uint64
+	// heldSums has the sums of the mirror's routes that were needed since the last request, by link id. Only
+	// the answer to a request adds a route to the mirror or removes one, and no routes are compared meanwhile.
+	heldSums map[string]uint64
 }
 
 // stage says what became of the first command of a driver's stream (protocol C3). It changes once.
@@ -100,6 +103,7 @@ func commandRequest(command *controllerpb.ConfigurationCommand, handle func(*con
 
 // send hands one call to the node's stream. Only the slot calls it.
 func (d *target) send(call southbound.Call, done func(southbound.Answer)) {
+	d.heldSums = nil
 	call.NodeID = d.id
 	call.Session = d.session.Name
 	call.Term = d.l.term

@@ -2,11 +2,15 @@ package reconciler_test
 
 import (
 	"fmt"
+	"maps"
+	"slices"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/slim-cp/slim-cp/dataplane"
+	"github.com/slim-cp/slim-cp/fsm"
 	slimcppb "github.com/slim-cp/slim-cp/proto/slimcp/v1"
 	"github.com/slim-cp/slim-cp/southbound"
 	"github.com/slim-cp/slim-cp/test/world"
@@ -55,12 +59,113 @@ func TestANodeThatFirstTellsItsPeerKeepsItsHealthyLink(t *testing.T) {
 	})
 }
 
+// Late withdrawals make the leader doubt that the node can delete its routes over the spare. It must not leave
+// a name without a route while it finds that out for all the others.
+func TestADoubtedRouteOfANodeWithPeersMovesInOneGo(t *testing.T) {
+	const roundTrip = 50 * time.Millisecond
+	withHubs(t, world.Options{}, func(t *testing.T, f *hubFleet) {
+		f.setDrained(f.add("x", "second", world.WithSidecar, world.NoExternal), true) // Both links stay with x/n.
+		f.announceMany("y/n", 800)
+		f.Network.Node("x/n").WithdrawLate(dataplane.Lateness{OnTheWay: 6 * time.Second})
+		f.a.Kill()
+		pass(8 * time.Second)
+		f.Settle()
+		f.Taps.Record()
+		f.Taps.Set(func(*southbound.Call) func(*southbound.Answer) {
+			return func(*southbound.Answer) { pass(roundTrip) }
+		})
+		f.Start(f.a)
+		pass(20 * time.Second)
+		f.expectCarrier("a")
+		if moved, gap := longestGap(f.Taps.Pushes("x/n")); moved < 800 || gap > 5*roundTrip {
+			t.Errorf("%d routes have moved, and one was missing for %v", moved, gap)
+		}
+	})
+}
+
+// longestGap counts the names that were deleted and then set, and returns the longest time in between.
+func longestGap(pushes []world.Push) (moved int, longest time.Duration) {
+	deletedAt := map[string]time.Time{}
+	for _, push := range pushes {
+		for _, route := range push.Command.GetRoutesToDelete() {
+			deletedAt[world.Key(route.GetName()).String()] = push.At
+		}
+		for _, route := range push.Command.GetRoutesToSet() {
+			if at, deleted := deletedAt[world.Key(route.GetName()).String()]; deleted {
+				moved, longest = moved+1, max(longest, push.At.Sub(at))
+			}
+		}
+	}
+	return moved, longest
+}
+
+// limitMemory gives the leader the smallest budget.
+func (f *hubFleet) limitMemory() {
+	limit := &slimcppb.NameLimit{Capacity: 100_000, Allowed: 100_000, MemoryBytes: 32 << 20}
+	f.Apply(&slimcppb.Command{Term: f.View().LeaderTerm(), Payload: &slimcppb.Command_NameLimit{NameLimit: limit}})
+}
+
+// The lists of two slow sites leave room for a full state, but not for a third list.
+func TestADialDoesNotWaitForAListThatWaitsForRoom(t *testing.T) {
+	withHubs(t, world.Options{}, func(t *testing.T, f *hubFleet) {
+		f.announceMany("a/n", 900)
+		f.limitMemory()
+		f.Taps.Set(func(call *southbound.Call) func(*southbound.Answer) {
+			if call.ListRoutes && !call.Brief {
+				return func(*southbound.Answer) { pass(30 * time.Second) }
+			}
+			return nil
+		})
+		for _, id := range []string{"y/n", "z/n", "x/n"} {
+			go func() { _, _ = f.Reconciler().ListRoutes(t.Context(), id) }()
+			pass(time.Second)
+		}
+		f.b.Kill()
+		pass(time.Second)
+		f.Start(f.b)
+		pass(5 * time.Second)
+		if link := f.Link("x", "b"); link.Status != fsm.LinkApplied {
+			t.Errorf("the link is %v", link.Status)
+		}
+		pass(time.Minute)
+		f.Settle()
+	})
+}
+
+// The budget has room for one list of all names. But the sites do not see those, and list only their own.
+func TestSitesThatSeeFewNamesAreListedTogether(t *testing.T) {
+	withHubs(t, world.Options{}, func(t *testing.T, f *hubFleet) {
+		f.SetTopology(world.Segment("hubs", "a~b", "a~x", "a~y", "a~z", "b~x", "b~y", "b~z"))
+		f.add("apart", "n", world.WithSidecar)
+		f.announceMany("apart/n", 2000)
+		f.limitMemory()
+		asked := map[string]time.Time{}
+		var mu sync.Mutex
+		f.Taps.Set(func(call *southbound.Call) func(*southbound.Answer) {
+			mu.Lock()
+			defer mu.Unlock()
+			if _, again := asked[call.NodeID]; again || !call.ListRoutes || !slices.Contains(siteIDs, call.NodeID) {
+				return nil
+			}
+			asked[call.NodeID] = time.Now()
+			return func(*southbound.Answer) { pass(time.Second) }
+		})
+		f.a.Kill()
+		pass(20 * time.Second)
+		mu.Lock()
+		defer mu.Unlock()
+		times := slices.SortedFunc(maps.Values(asked), time.Time.Compare)
+		if len(times) != len(siteIDs) || times[len(times)-1].Sub(times[0]) >= time.Second {
+			t.Errorf("the sites were asked for their routes at %v", asked)
+		}
+	})
+}
+
 // Each full state takes more than half of the smallest budget. The first one is answered only after a long time.
 func TestFullStatesTakeTurnsAndPassASlowSite(t *testing.T) {
 	withHubs(t, world.Options{}, func(t *testing.T, f *hubFleet) {
 		f.announceMany("a/n", 2700)
-		limit := &slimcppb.NameLimit{Capacity: 100_000, Allowed: 100_000, MemoryBytes: 32 << 20}
-		f.Apply(&slimcppb.Command{Term: f.View().LeaderTerm(), Payload: &slimcppb.Command_NameLimit{NameLimit: limit}})
+		f.limitMemory()
 		var sent, open atomic.Int32
 		f.Taps.Set(func(call *southbound.Call) func(*southbound.Answer) {
 			switch {

@@ -27,6 +27,8 @@ type linkDriver struct {
 	redialBy time.Time
 	// isolated says that the node had no working link at the last pass.
 	isolated bool
+	// awaitsRoom says that the full state of a dial has found no room in the budget of memory.
+	awaitsRoom bool
 }
 
 // linkPlan is one command about links (protocol C4).

@@ -81,14 +81,19 @@ func (d *listDriver) takeTurn(view *fsm.View) bool {
 	return d.l.lists.Acquire(d.reader(), d.reads.Rank(d.holdsLinks(view)), d.listBytes(view))
 }
 
-// listBytes estimates what is decoded of the lists that are wanted. A digest stands for the routes of the mirror.
+// listBytes estimates what is decoded of the lists that are wanted. A digest stands for all routes over links,
+// which leaves the node's own names and those that the digest excepts.
 func (d *listDriver) listBytes(view *fsm.View) int {
 	names := 0
-	if d.reads.WantsRoutes() {
+	switch expected := d.expected(); {
+	case !d.reads.WantsRoutes():
+	case expected.TakesDigest():
+		names = len(expected.Unconfirmed)
+		for range view.NamesOf(d.id) {
+			names++
+		}
+	default:
 		names = view.NameCount()
-	}
-	if expected := d.expected(); !expected.Mismatched {
-		names = max(0, names-expected.RouteCount())
 	}
 	return resync.ConnectionListBytes + names*resync.BriefRouteBytes
 }

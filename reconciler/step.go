@@ -22,7 +22,7 @@ type step struct {
 	swaps    int          // how many of the deletes still carry messages
 	names    int          // how many names of the batch are done once the sets are answered
 	// again are names whose new routes are set only after the answer to these deletions.
-	again []fsm.NameKey
+	again []desired.Name
 	routeEffects
 }
 
@@ -135,7 +135,7 @@ func (d *routeDriver) compare(with *comparison, name desired.Name, next *step) {
 		}
 	}
 	if with.hasPeers && len(next.sets) > firstSet && slices.ContainsFunc(next.deletes[firstDelete:], d.mirror.MayRefuse) {
-		next.sets, next.again = next.sets[:firstSet], append(next.again, name.Key)
+		next.sets, next.again = next.sets[:firstSet], append(next.again, name)
 	}
 }
 

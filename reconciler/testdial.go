@@ -27,8 +27,8 @@ func (d *linkDriver) dialUnbounded(view *fsm.View, link *fsm.Link) slot.Next {
 		return slot.Idle()
 	}
 	// Room is asked for only after a test has passed, so that a dead endpoint takes none. A driver that had to
-	// wait for it tests again.
-	if d.l.lists.Waits(d.unscheduled()) {
+	// wait for it tests again. Its place in the line may also be for a list, which holds no dial up.
+	if d.awaitsRoom = d.awaitsRoom && d.l.lists.Waits(d.unscheduled()); d.awaitsRoom {
 		return slot.Idle()
 	}
 	clock := &d.linkStates.Of(link.ID).Passed

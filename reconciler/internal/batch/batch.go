@@ -38,8 +38,6 @@ type Batch struct {
 	// cause is what the routes wait for, and waitingSince is since when they have waited without a break.
 	cause        fsm.RouteWait
 	waitingSince time.Time
-	// unfinished says that names of this batch get their routes in the next one.
-	unfinished bool
 	// refused says that the node has refused a route of this batch.
 	refused bool
 }
@@ -129,15 +127,13 @@ func (b *Batch) Start(view *fsm.View, held int, all func(trySums bool) Pass) {
 		}
 		slices.SortFunc(pass.Names, desired.Compare)
 	}
-	// A batch that finishes another is as urgent as that one.
-	b.routine = !b.nextAll && (b.routine || !b.unfinished)
+	b.routine = !b.nextAll
 	b.clearMarks()
 	b.open = true
 	b.index = view.Index()
 	b.names = pass.Names
 	b.relevant = pass.Relevant
 	b.noSurplus = pass.NoSurplus
-	b.unfinished = false
 	b.refused = false
 }
 
@@ -207,13 +203,11 @@ func (b *Batch) Block() { b.blocked = true }
 // NoteRefusal records that the node has refused a route of the open batch.
 func (b *Batch) NoteRefusal() { b.refused = true }
 
-// Advance takes the first names of the rest for done. The names in again are finished by the next batch.
-func (b *Batch) Advance(done int, again []fsm.NameKey) {
-	b.names = b.names[done:]
-	for _, name := range again {
-		b.Mark(name)
-		b.unfinished = true
-	}
+// Advance takes the first names of the rest for done, except for some of them that are to be compared again.
+// Those come next, since they have lost their old route and still lack the new one.
+func (b *Batch) Advance(done int, again []desired.Name) {
+	b.names = b.names[done-len(again):]
+	copy(b.names, again)
 }
 
 // reportAfter is how long routes wait before the log is told why. Most waits last a round trip.
@@ -266,5 +260,5 @@ type Result struct {
 func (b *Batch) Close() Result {
 	b.open = false
 	b.names = nil
-	return Result{Index: b.index, Complete: !b.blocked && !b.unfinished, Relevant: b.relevant, Routine: b.routine, Refused: b.refused}
+	return Result{Index: b.index, Complete: !b.blocked, Relevant: b.relevant, Routine: b.routine, Refused: b.refused}
 }

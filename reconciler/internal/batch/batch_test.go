@@ -1,6 +1,7 @@
 package batch
 
 import (
+	"slices"
 	"strconv"
 	"testing"
 
@@ -74,17 +75,29 @@ func TestANameThatIsMarkedAgainIsLookedUpAgain(t *testing.T) {
 	}
 }
 
-func TestFinishingAnUrgentBatchIsNotRoutine(t *testing.T) {
-	view, all := fsm.New().View(), func(bool) Pass { return Pass{} }
-	for _, unfinished := range []bool{false, true} {
-		b := New()
-		b.MarkAll()
-		b.Start(view, 0, all)
-		b.unfinished = unfinished
-		b.Mark(someName.Key())
-		if b.Start(view, 0, all); b.routine == unfinished {
-			t.Errorf("the first batch is unfinished: %v; the second is routine: %v", unfinished, b.routine)
-		}
+func TestOnlyABatchOfSingleNamesIsRoutine(t *testing.T) {
+	b, view, all := New(), fsm.New().View(), func(bool) Pass { return Pass{} }
+	b.MarkAll()
+	if b.Start(view, 0, all); b.Close().Routine {
+		t.Error("a pass over all names is routine")
+	}
+	b.Mark(someName.Key())
+	if b.Start(view, 0, all); !b.Close().Routine {
+		t.Error("the change of one name is not routine")
+	}
+}
+
+func TestNamesThatAreComparedAgainComeNext(t *testing.T) {
+	var names []desired.Name
+	for _, first := range []string{"a", "b", "c", "d"} {
+		names = append(names, desired.Name{Key: fsm.Name{C0: first}.Key()})
+	}
+	b := New()
+	b.MarkAll()
+	b.Start(fsm.New().View(), 0, func(bool) Pass { return Pass{Names: slices.Clone(names)} })
+	b.Advance(3, names[:2])
+	if want := []desired.Name{names[0], names[1], names[3]}; !slices.Equal(b.Rest(), want) {
+		t.Errorf("the rest is %v, want %v", b.Rest(), want)
 	}
 }
 
@@ -104,24 +117,19 @@ func TestANameThatChangesDuringAPassMayHaveSurplusRoutes(t *testing.T) {
 func TestOnlyABatchThatLeavesNothingOutIsComplete(t *testing.T) {
 	for what, test := range map[string]struct {
 		first    Findings
-		again    []fsm.NameKey
 		complete bool
 	}{
 		"all is done":                     {complete: true},
 		"a route of the first part waits": {first: Findings{Blocked: true}},
-		"a name is left for later":        {again: []fsm.NameKey{someName.Key()}},
 	} {
 		b := New()
 		b.Mark(someName.Key())
 		b.Start(fsm.New().View(), 0, nil)
 		b.Note(test.first)
 		b.Note(Findings{})
-		b.Advance(1, test.again)
+		b.Advance(1, nil)
 		if complete := b.Close().Complete; complete != test.complete {
 			t.Errorf("%s: the batch is complete: %v", what, complete)
-		}
-		if marked, _ := b.Marked(); marked != len(test.again) {
-			t.Errorf("%s: the next batch has %d names", what, marked)
 		}
 	}
 }

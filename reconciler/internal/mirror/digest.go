@@ -8,11 +8,14 @@ import (
 	"github.com/slim-cp/slim-cp/southbound/brief"
 )
 
+// TakesDigest reports whether a digest is likely to save the reading of the node's routes.
+func (m *Mirror) TakesDigest() bool { return !m.Mismatched && m.RouteCount() > 0 }
+
 // DigestRequest returns the request for a digest in place of the node's routes (protocol
 // C15), nil if there is nothing to compare it with. Each has a new seed, so that two lists
 // do not collide twice.
 func (m *Mirror) DigestRequest() *slimcppb.DigestRequest {
-	if m.Mismatched || m.RouteCount() == 0 {
+	if !m.TakesDigest() {
 		return nil
 	}
 	return &slimcppb.DigestRequest{Seed: rand.Uint64(), Names: m.UnconfirmedNames()}

@@ -70,18 +70,27 @@ type Limiter struct {
 	bytes, slowBytes int
 	// passedBytes is the part of bytes whose requests have passed a larger one.
 	passedBytes int
+	// huge is the one request under way that exceeds both budgets together, or nil.
+	huge *listPlace
 }
 
 // listPlace is a driver's place in the line, or among those whose list is read.
 type listPlace struct {
 	reader Reader
 	rank   Rank
-	bytes  int
+	size
 	state  placeState
 	passed bool
 	timer  *time.Timer // while reading
 	// granted is closed when a caller of Await has its place. It is nil for a driver.
 	granted chan struct{}
+}
+
+// size is what a request counts for.
+type size struct {
+	bytes int
+	// isHuge says that the request is far larger than that, so that two like it must never meet.
+	isHuge bool
 }
 
 type placeState int
@@ -105,7 +114,8 @@ func (l *Limiter) Acquire(reader Reader, rank Rank, bytes int) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	place, ok := l.places[reader]
-	if ok && place.state == placeReading && l.outgrows(place, bytes) {
+	wanted := l.weigh(bytes)
+	if ok && place.state == placeReading && l.outgrows(place, wanted) {
 		l.vacate(place, placeYielded)
 	}
 	switch {
@@ -123,10 +133,10 @@ func (l *Limiter) Acquire(reader Reader, rank Rank, bytes int) bool {
 	}
 	switch place.state { // The request may have become another one since the driver first asked.
 	case placeWaiting:
-		place.bytes = l.weigh(bytes)
+		place.size = wanted
 	case placeReading:
 		l.count(place, -1)
-		place.bytes = l.weigh(bytes)
+		place.bytes = wanted.bytes
 		l.count(place, 1)
 	}
 	l.grant(reader)
@@ -134,18 +144,21 @@ func (l *Limiter) Acquire(reader Reader, rank Rank, bytes int) bool {
 }
 
 // weigh lets a request pass however large it is. It leaves room for small ones, but not for another like it.
-func (l *Limiter) weigh(bytes int) int { return min(bytes, l.budget()/4*3) }
+func (l *Limiter) weigh(bytes int) size {
+	budget := l.budget()
+	return size{bytes: min(bytes, budget/4*3), isHuge: bytes > 2*budget}
+}
 
 // outgrows reports whether a request has grown beyond the budget since it got its place. l.mu is held.
-func (l *Limiter) outgrows(place *listPlace, bytes int) bool {
-	more := l.weigh(bytes) - place.bytes
-	return more > 0 && l.bytes+more > l.budget()
+func (l *Limiter) outgrows(place *listPlace, wanted size) bool {
+	more := wanted.bytes - place.bytes
+	return more > 0 && l.bytes+more > l.budget() || wanted.isHuge && !place.isHuge
 }
 
 // Await is Acquire for a check that has its own goroutine, and the lowest rank. It also returns when the
 // context ends. The caller calls leave in any case.
 func (l *Limiter) Await(ctx context.Context, bytes int) (leave func()) {
-	place := &listPlace{rank: rankOther, bytes: l.weigh(bytes), granted: make(chan struct{})}
+	place := &listPlace{rank: rankOther, size: l.weigh(bytes), granted: make(chan struct{})}
 	l.mu.Lock()
 	l.enqueue(place)
 	l.grant(Reader{})
@@ -199,6 +212,9 @@ func (l *Limiter) vacate(place *listPlace, state placeState) {
 		l.slow--
 		l.slowBytes -= place.bytes
 	}
+	if l.huge == place {
+		l.huge = nil
+	}
 	place.state = state
 	l.grant(Reader{})
 }
@@ -217,6 +233,9 @@ func (l *Limiter) grant(asking Reader) {
 		}
 		place.state = placeReading
 		l.count(place, 1)
+		if place.isHuge {
+			l.huge = place
+		}
 		place.timer = time.AfterFunc(listTime, func() { l.slowDown(place) })
 		if place.granted != nil {
 			close(place.granted)
@@ -240,7 +259,7 @@ func (l *Limiter) next() *listPlace {
 			l.lines[rank] = l.lines[rank][1:]
 		}
 		for _, place := range l.lines[rank] {
-			if !waits(place) {
+			if !waits(place) || place.isHuge && l.huge != nil {
 				continue
 			}
 			fits := l.bytes == 0 || l.bytes+place.bytes <= budget

@@ -303,3 +303,38 @@ func TestSmallRequestsPassALargeOneWithoutStarvingIt(t *testing.T) {
 		}
 	})
 }
+
+// The budget counts such a list as smaller than it is, so it would admit a second one once the first is slow.
+func TestOnlyOneListIsReadThatExceedsBothBudgets(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, fleet := newLine(), fleetOf(3)
+		l.Acquire(fleet[0], RankUnscheduled, 3*maxListBytes)
+		l.Acquire(fleet[1], RankUnscheduled, 3*maxListBytes)
+		<-time.After(time.Minute)
+		if !l.Waits(fleet[1]) {
+			t.Error("two huge lists are read at once")
+		}
+		if !l.Acquire(fleet[2], RankUnscheduled, maxListBytes) {
+			t.Error("a large full state waits for the huge lists")
+		}
+		l.Leave(fleet[2])
+		if l.Leave(fleet[0]); l.Waits(fleet[1]) {
+			t.Error("the second huge list still waits")
+		}
+		l.Leave(fleet[1])
+	})
+}
+
+func TestAListThatBecomesHugeWaitsForAnotherOne(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, fleet := newLine(), fleetOf(2)
+		l.Acquire(fleet[0], rankOther, 1)
+		l.Acquire(fleet[0], rankOther, 3*maxListBytes)
+		<-time.After(time.Minute)
+		if !l.Acquire(fleet[1], rankOther, 1) || l.Acquire(fleet[1], rankOther, 3*maxListBytes) {
+			t.Error("the small list waits, or the grown one does not")
+		}
+		l.Leave(fleet[0])
+		l.Leave(fleet[1])
+	})
+}

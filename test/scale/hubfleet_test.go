@@ -127,9 +127,17 @@ func (f *hubFleet) until(what string, interval time.Duration, holds func() bool)
 	}
 }
 
+// routesOfADial is how many routes of a site fit into a full state. With more, each dial deletes the rest, and the
+// leader sets them again (protocol C5).
+const routesOfADial = 26_000
+
 // harm lists what no event of a hub may cause.
 func (f *hubFleet) harm() (found []string) {
-	for _, line := range []string{"node lost routes without reporting it", "only a new link removes a route"} {
+	lines := []string{"only a new link removes a route"}
+	if f.routes/int64(len(f.sites)) <= routesOfADial {
+		lines = append(lines, "node lost routes without reporting it")
+	}
+	for _, line := range lines {
 		if count := strings.Count(f.members[0].Text(process.Stderr), line); count > 0 {
 			found = append(found, fmt.Sprintf("%d lines %q", count, line))
 		}

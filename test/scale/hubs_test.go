@@ -41,6 +41,7 @@ func (r *run) measureHubs(binaries process.Binaries) {
 		f.moveBy(f.boot)
 		f.awaitWhole()
 	})
+	_, r.coldPeak = f.members[0].Megabytes(r)
 	r.hubEvent(f, "stepping aside", func() {
 		f.moveBy(func() {
 			set := f.set.Load()
@@ -58,6 +59,9 @@ func (r *run) measureHubs(binaries process.Binaries) {
 	})
 	r.note("spare's restart: processor time to a cold start's", r.hubEvent(f, "spare's restart", f.restartSpare)/cold)
 	r.hubEvent(f, "power loss", func() { f.moveBy(f.hub.powerOff) })
+	if _, peak := f.members[0].Megabytes(r); r.earlier != nil && r.earlier.coldPeak > 0 {
+		r.note("leader's peak memory to the earlier cold start's", peak/r.earlier.coldPeak)
+	}
 	r.harm = append(r.harm, f.harm()...)
 	r.wantNone("defects of delivery", float64(len(f.network.Sample(dataplane.OneNode, 500).Complete(dataplane.Everything))))
 }

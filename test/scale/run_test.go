@@ -58,6 +58,10 @@ type run struct {
 
 	emptyMemory, emptyGoroutines float64
 
+	// earlier is the run of the binaries to compare with, and coldPeak the leader's megabytes after a cold start.
+	earlier  *run
+	coldPeak float64
+
 	figures []figure
 	harm    []string // that the fleet has taken
 }

@@ -84,6 +84,7 @@ func BenchmarkScale(b *testing.B) {
 		b.Run(s.name, func(b *testing.B) {
 			old, now := &run{scenario: s}, &run{scenario: s}
 			if *before != "" {
+				now.earlier = old
 				b.Run("before", func(b *testing.B) { old.measure(b, process.Binaries(*before)) })
 			}
 			b.Run("now", func(b *testing.B) {

@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import traceback
 
 import slim_bindings as slim
 from common import PARIS, connect, run
@@ -12,12 +13,21 @@ def answer(question: str) -> str:
     return question.replace("ping", "pong")
 
 
+def answer_or_error(question: bytes) -> str:
+    """Without a reply, the caller would only see a timeout."""
+    try:
+        return answer(question.decode())
+    except Exception:  # noqa: BLE001 (any fault of the agent)
+        traceback.print_exc()
+        return "The agent has failed"
+
+
 async def serve(session: slim.Session) -> None:
     with contextlib.suppress(slim.SlimError):  # The caller has closed the session, or is gone.
         while True:
             message = await session.get_message_async(None)
             # A thread keeps a slow answer from blocking the event loop.
-            reply = await asyncio.to_thread(answer, message.payload.decode())
+            reply = await asyncio.to_thread(answer_or_error, message.payload)
             await session.publish_and_wait_async(reply.encode(), None, None)
 
 

@@ -86,6 +86,7 @@ func (g *guideLab) renewCertificates() {
 		before[replica] = serial(replica)
 	}
 	g.follow("rotate.md", "Rotate certificates, keys and secrets", "Renew certificates")
+	g.follow("change.md", "Hand out new files")
 	for _, replica := range g.cluster {
 		g.await("the new certificate of "+replica.name, func() bool { return serial(replica) != before[replica] })
 	}

@@ -25,7 +25,7 @@ func TestHowTos(t *testing.T) {
 	s.section("deploy.md", "Check")
 	s.follow("troubleshooting.md", nil)
 	s.section("operate.md", "Use slimctl")
-	s.follow("monitor.md", nil)
+	s.follow("monitor.md", map[string]func(){"Debug": s.handOutFiles})
 
 	// test/upgrade has two versions; here only the steps count. test/drills has the hubs and sidecars.
 	links := s.linkIDs()
@@ -80,12 +80,16 @@ func TestHowToRotate(t *testing.T) {
 	}
 	before := keys()
 	s.follow("rotate.md", map[string]func(){
+		"Replace the CAs": s.handOutFiles,
 		"1. Generate the files again": func() {
 			s.shell(workstation, `mv old "$MACHINES/first-operator"; cp operators/admin/operator.* "$MACHINES"`)
 			s.folder = s.root
 			s.shell(workstation, "rm -r slim-cluster")
 		},
-		"3. Give the replicas the new files": func() { s.folder = filepath.Join(s.root, "slim-cluster") },
+		"3. Give the replicas the new files": func() {
+			s.folder = filepath.Join(s.root, "slim-cluster")
+			s.handOutFiles()
+		},
 	})
 	if after := keys(); len(after) != 1 || slices.Equal(after, before) {
 		t.Errorf("before the rotation: %q, after it: %q", before, after)
@@ -96,6 +100,9 @@ func TestHowToRotate(t *testing.T) {
 	// The new directory has kept the key that encrypts the secrets.
 	s.want("slim-cp snapshot restore --dry-run keys", "Would replace")
 }
+
+// handOutFiles takes the step to which a guide sends its reader after "config generate".
+func (s *site) handOutFiles() { s.section("change.md", "Hand out new files") }
 
 // startFleet starts nodes that never give up, because the test kills replicas in a row.
 func (s *site) startFleet() *fleet {

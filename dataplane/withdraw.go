@@ -62,6 +62,9 @@ type Lateness struct {
 	// EachName is the round trip to the node's peers. It tells them of one name after the other, and only
 	// then forgets and withdraws the names.
 	EachName time.Duration
+	// EachReport is what the node takes to forget and withdraw one name. A real node searches all its routes
+	// for that, and carries out commands meanwhile.
+	EachReport time.Duration
 	// OnTheWay is how long the withdrawals then take to the leader, while the node's answers pass them.
 	OnTheWay time.Duration
 }
@@ -74,13 +77,24 @@ func (n *Node) WithdrawLate(lateness Lateness) { n.lateness.Store(&lateness) }
 func (n *Node) RoutesRemovedByDials() int { return int(n.removedByDials.Load()) }
 
 func (c *controller) withdrawLate(names []*dataplanepb.Name, late Lateness) {
-	time.AfterFunc(time.Duration(len(names))*late.EachName, func() {
+	toldPeers := time.Duration(len(names)) * late.EachName
+	if late.EachReport == 0 {
+		c.forgetAfter(toldPeers, names, late.OnTheWay)
+		return
+	}
+	for i := range names {
+		c.forgetAfter(toldPeers+time.Duration(i)*late.EachReport, names[i:i+1], late.OnTheWay)
+	}
+}
+
+func (c *controller) forgetAfter(delay time.Duration, names []*dataplanepb.Name, onTheWay time.Duration) {
+	time.AfterFunc(delay, func() {
 		c.mu.Lock()
 		defer c.mu.Unlock()
 		for _, name := range names {
 			delete(c.tracked, keyOf(name))
 		}
-		time.AfterFunc(late.OnTheWay, func() {
+		time.AfterFunc(onTheWay, func() {
 			for _, name := range names {
 				c.notify(&controllerpb.ConfigurationCommand{RoutesToDelete: []*controllerpb.Route{{Name: name}}})
 			}

@@ -59,6 +59,38 @@ func TestANodeThatFirstTellsItsPeerKeepsItsHealthyLink(t *testing.T) {
 	})
 }
 
+func TestANodeThatForgetsItsRoutesSlowlyKeepsItsHealthyLink(t *testing.T) {
+	withHubs(t, world.Options{}, func(_ *testing.T, f *hubFleet) {
+		f.announceMany("y/n", 500)
+		f.Network.Node("x/n").WithdrawLate(dataplane.Lateness{EachReport: 5 * time.Millisecond})
+		f.Taps.Set(func(call *southbound.Call) func(*southbound.Answer) {
+			if !call.ListRoutes {
+				return nil
+			}
+			return func(*southbound.Answer) { pass(600 * time.Millisecond) } // After so slow a list, commands get a turn.
+		})
+		f.crashAndReturn()
+	})
+}
+
+// A hub with thousands of names takes longer for its routes than the turn that it has before the sites.
+func TestAKilledHubGetsItsRoutesBeforeTheMessages(t *testing.T) {
+	withHubs(t, world.Options{}, func(_ *testing.T, f *hubFleet) {
+		f.a.Kill()
+		pass(8 * time.Second)
+		f.Taps.Set(func(call *southbound.Call) func(*southbound.Answer) {
+			if call.NodeID != "a/n" {
+				return nil
+			}
+			return func(*southbound.Answer) { pass(2 * time.Second) }
+		})
+		f.losesNothing(func() { f.Start(f.a) })
+		f.Taps.Set(nil)
+		f.awaitStatus()
+		f.expectCarrier("a")
+	})
+}
+
 // Late withdrawals make the leader doubt that the node can delete its routes over the spare. It must not leave
 // a name without a route while it finds that out for all the others.
 func TestADoubtedRouteOfANodeWithPeersMovesInOneGo(t *testing.T) {

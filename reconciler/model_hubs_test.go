@@ -105,6 +105,7 @@ func (m *model) crashHubWithLateWithdrawals() bool {
 	late := dataplane.Lateness{
 		EachName: time.Duration(m.random.IntN(4)) * time.Millisecond, OnTheWay: time.Duration(m.random.IntN(3000)) * time.Millisecond,
 	}
+	late.EachReport = late.EachName
 	m.note("%s crashes, and the withdrawals are late by %+v", hub.node.ID(), late)
 	for _, member := range m.members {
 		member.node.WithdrawLate(late)

@@ -46,6 +46,8 @@ type node struct {
 	// uplink is where the node's messages go. While it is nil only the ledger gets them.
 	uplink atomic.Pointer[uplink]
 	ledger *ledger.Ledger
+	// forgetting holds new routes back while the node withdraws those of a lost link.
+	forgetting forgetting
 	// noticeOrder is held while notices are passed on, so that a new one does not overtake those that are sent again.
 	noticeOrder sync.Mutex
 	// question is nil unless the sidecar waits for an answer of the node.
@@ -121,6 +123,9 @@ func (n *node) write(stream nodeStream) {
 	for {
 		select {
 		case m := <-n.queue:
+			if len(m.GetConfigCommand().GetRoutesToSet()) > 0 {
+				n.forgetting.await(n.ctx)
+			}
 			n.ledger.Sending(m)
 			if dials := n.sidecar.options.Dials; dials != nil {
 				dials.Sending(m.GetConfigCommand())

@@ -34,6 +34,10 @@ func (a *attempt) beginPassing() error {
 
 // takeNotice passes a notice of the node on. While no replica takes it, only the ledger does.
 func (n *node) takeNotice(m *message) {
+	if lost := n.ledger.CountForeign(m.GetConfigCommand().GetRoutesToDelete()); lost > 0 {
+		n.forgetting.begin(lost)
+		defer n.forgetting.end()
+	}
 	n.noticeOrder.Lock()
 	defer n.noticeOrder.Unlock()
 	number := n.ledger.Noticed(m.GetConfigCommand())

@@ -129,6 +129,19 @@ func (l *Ledger) Noticed(command *controllerpb.ConfigurationCommand) uint64 {
 	return notice.Number
 }
 
+// CountForeign counts the names that are not known to be the node's own. A node withdraws such names when it
+// loses a link.
+func (l *Ledger) CountForeign(routes []*controllerpb.Route) (count int) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, route := range routes {
+		if name, ok := encode(route.GetName()); ok && l.lastNames.names[name] == 0 {
+			count++
+		}
+	}
+	return count
+}
+
 // announce reports whether the name is new to the ledger.
 func (l *Ledger) announce(name string) bool {
 	l.tellLists(change{name, true})

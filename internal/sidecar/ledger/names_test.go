@@ -30,6 +30,14 @@ func TestTheSumOfTheStateSaysWhichNoticesAreMissed(t *testing.T) {
 	}
 }
 
+func TestOnlyTheNamesOfOthersAreForeign(t *testing.T) {
+	r := listed(t, []string{"listed"}, nil)
+	r.announce("announced")
+	if count := r.CountForeign(routes(nil, "listed", "far", "announced", "away")); count != 2 {
+		t.Errorf("%d names are foreign, want 2", count)
+	}
+}
+
 func TestANoticeThatChangesNoSumIsSentAgain(t *testing.T) {
 	r := listed(t, []string{"a"}, nil)
 	second := r.announce("a")

@@ -13,6 +13,9 @@ import (
 //	failure    1      2      3       4       5 and later
 //	hold       none   30 s   2 min   8 min   32 min
 //
+// Even without a hold the hub is marked as returning, so that it has its routes before it gets the messages. With
+// thousands of names that takes longer than the turn that it has ahead of the sites (protocol C4).
+//
 // The count is in the leader's memory. The end of a hold is in the state, so that every replica can tell it.
 
 const (
@@ -64,30 +67,32 @@ func (w *Watcher) countFailure(before, view *fsm.View, node *fsm.Node) (failed b
 	return failed
 }
 
-// beginHold reports whether it has proposed the hold that a returned node has yet to get.
+// beginHold reports whether it has proposed the mark that a node has yet to get after a failure.
 func (w *Watcher) beginHold(node *fsm.Node) bool {
-	hold := w.dueHold(node)
-	if hold == 0 {
+	hold, due := w.dueHold(node)
+	if !due {
 		return false
 	}
-	w.Logger.Warn("a hub is held down, since it fails again and again", "node", node.ID, "for", hold)
+	if hold > 0 {
+		w.Logger.Warn("a hub is held down, since it fails again and again", "node", node.ID, "for", hold)
+	}
 	w.propose(node, &slimcppb.SetAside{State: fsm.Returning, HoldMs: uint32(hold.Milliseconds())})
 	return true
 }
 
 // dueHold returns the same hold again until the node's mark shows it, since a proposal can be lost.
-func (w *Watcher) dueHold(node *fsm.Node) time.Duration {
+func (w *Watcher) dueHold(node *fsm.Node) (hold time.Duration, due bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	h := w.hubs[node.Group]
 	if h == nil || node.GoesDown() || time.Since(h.failures.last) >= forgetAfter || h.failures.begun[node.ID] {
-		return 0
+		return 0, false
 	}
-	if node.IsHeldDown() && node.Aside.Index > h.failures.index {
+	if (node.IsHeldDown() || h.failures.hold == 0) && node.Aside.Index > h.failures.index {
 		h.failures.begun[node.ID] = true
-		return 0
+		return 0, false
 	}
-	return h.failures.hold
+	return h.failures.hold, true
 }
 
 // holdLeft is bounded by the time for which this leader has seen the mark, since the state's clock may be ahead.

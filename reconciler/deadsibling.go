@@ -32,7 +32,7 @@ func (d *routeDriver) callRoutes(work slot.Work, increments []southbound.Call, d
 	var command []byte
 	cut := 0
 	if d.needsFullState(deletes, sets) {
-		if !d.takeRoom(work, (d.mirror.RouteCount()+len(sets))*resync.EncodedRouteBytes) {
+		if !d.takeRoom(work, d.fullStateBytes(len(sets))) {
 			d.batch.MarkAll() // The batch may count these names as done already.
 			return slot.Idle()
 		}

@@ -26,8 +26,8 @@ const maxFullState = 3_500_000
 // The meaning of a failure is as in dialError.
 func (d *linkDriver) sendFullState(view *fsm.View, link *fsm.Link, meaning dialfailure.Kind) slot.Next {
 	sets := d.routes.routesOfDial(view, link)
-	if !d.takeRoom(slot.Links, (d.mirror.RouteCount()+len(sets))*resync.EncodedRouteBytes) {
-		d.awaitsRoom = true
+	if bytes := d.fullStateBytes(len(sets)); !d.takeRoom(slot.Links, bytes) {
+		d.awaitedBytes = bytes
 		return slot.Idle()
 	}
 	kept := func(id string, held *mirror.Link) bool { return id != link.ID && (!held.Outgoing || d.keeps(view, id)) }

@@ -137,31 +137,40 @@ func (f *hubFleet) limitMemory() {
 	f.Apply(&slimcppb.Command{Term: f.View().LeaderTerm(), Payload: &slimcppb.Command_NameLimit{NameLimit: limit}})
 }
 
-// The lists of two slow sites leave room for a full state, but not for a third list.
+// The lists of two slow nodes leave room for one full state at a time, but not for a third list. So x finds no
+// room for its dial at first, unless it is the first site to dial.
 func TestADialDoesNotWaitForAListThatWaitsForRoom(t *testing.T) {
-	withHubs(t, world.Options{}, func(t *testing.T, f *hubFleet) {
-		f.announceMany("a/n", 900)
-		f.limitMemory()
-		f.Taps.Set(func(call *southbound.Call) func(*southbound.Answer) {
-			if call.ListRoutes && !call.Brief {
-				return func(*southbound.Answer) { pass(30 * time.Second) }
+	for _, isFirst := range []bool{true, false} {
+		withHubs(t, world.Options{}, func(t *testing.T, f *hubFleet) {
+			f.announceMany("a/n", 900)
+			f.limitMemory()
+			f.Taps.Set(func(call *southbound.Call) func(*southbound.Answer) {
+				var delay time.Duration
+				switch {
+				case call.ListRoutes && !call.Brief:
+					delay = 30 * time.Second
+				case call.Command.GetReconcile():
+					delay = time.Second
+				case len(call.Command.GetConnectionsToCreate()) > 0 && (call.NodeID == "x/n") != isFirst:
+					delay = 500 * time.Millisecond
+				}
+				return func(*southbound.Answer) { <-time.After(delay) }
+			})
+			for _, id := range []string{"y/n", "a/n", "x/n"} {
+				go func() { _, _ = f.Reconciler().ListRoutes(t.Context(), id) }()
+				pass(time.Second)
 			}
-			return nil
-		})
-		for _, id := range []string{"y/n", "z/n", "x/n"} {
-			go func() { _, _ = f.Reconciler().ListRoutes(t.Context(), id) }()
+			f.b.Kill()
 			pass(time.Second)
-		}
-		f.b.Kill()
-		pass(time.Second)
-		f.Start(f.b)
-		pass(5 * time.Second)
-		if link := f.Link("x", "b"); link.Status != fsm.LinkApplied {
-			t.Errorf("the link is %v", link.Status)
-		}
-		pass(time.Minute)
-		f.Settle()
-	})
+			f.Start(f.b)
+			pass(5500 * time.Millisecond)
+			if link := f.Link("x", "b"); link.Status != fsm.LinkApplied {
+				t.Errorf("x dials first: %v; its link is %v", isFirst, link.Status)
+			}
+			pass(time.Minute)
+			f.Settle()
+		})
+	}
 }
 
 // The budget has room for one list of all names. But the sites do not see those, and list only their own.

@@ -27,8 +27,8 @@ type linkDriver struct {
 	redialBy time.Time
 	// isolated says that the node had no working link at the last pass.
 	isolated bool
-	// awaitsRoom says that the full state of a dial has found no room in the budget of memory.
-	awaitsRoom bool
+	// awaitedBytes is the size of a dial's full state that has found no room in the budget of memory, or 0.
+	awaitedBytes int
 }
 
 // linkPlan is one command about links (protocol C4).

@@ -19,6 +19,12 @@ func (d *target) takeRoom(work slot.Work, bytes int) bool {
 	return d.l.lists.Acquire(d.unscheduled(), resync.RankUnscheduled, bytes)
 }
 
+// fullStateBytes estimates a full state with so many routes beyond those of the mirror. One message bounds it, so
+// it never counts as larger than the budget, and never waits for a huge list to end.
+func (d *target) fullStateBytes(more int) int {
+	return min((d.mirror.RouteCount()+more)*resync.EncodedRouteBytes, resync.Budget(d.l.view()))
+}
+
 // yieldRoom passes the room on that a request no longer needs. A driver that waits keeps its place.
 func (d *target) yieldRoom() { d.l.lists.Yield(d.unscheduled()) }
 

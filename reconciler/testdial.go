@@ -27,10 +27,11 @@ func (d *linkDriver) dialUnbounded(view *fsm.View, link *fsm.Link) slot.Next {
 		return slot.Idle()
 	}
 	// Room is asked for only after a test has passed, so that a dead endpoint takes none. A driver that had to
-	// wait for it tests again. Its place in the line may also be for a list, which holds no dial up.
-	if d.awaitsRoom = d.awaitsRoom && d.l.lists.Waits(d.unscheduled()); d.awaitsRoom {
+	// wait for it tests again. It names its size each time, since a larger list may wait in the same place.
+	if d.awaitedBytes > 0 && !d.takeRoom(slot.Links, d.awaitedBytes) {
 		return slot.Idle()
 	}
+	d.awaitedBytes = 0
 	clock := &d.linkStates.Of(link.ID).Passed
 	justPassed := d.passed(link) && clock.Running() && time.Since(clock.Start()) < testHolds
 	clock.Stop()

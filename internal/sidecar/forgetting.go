@@ -16,7 +16,7 @@ import (
 // the end of the healthy link with hub-b removes that route. And that end makes the node forget x again.
 //
 // The leader hears of withdrawals late, through the log. The sidecar sees them at once, so it is the one
-// that holds new routes back until they are over (protocol H13).
+// that holds commands back until they are over (protocol H13).
 
 const (
 	// manyWithdrawals are too many for the node to be done with them before the leader can react.

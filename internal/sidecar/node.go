@@ -46,7 +46,7 @@ type node struct {
 	// uplink is where the node's messages go. While it is nil only the ledger gets them.
 	uplink atomic.Pointer[uplink]
 	ledger *ledger.Ledger
-	// forgetting holds new routes back while the node withdraws those of a lost link.
+	// forgetting holds commands back while the node withdraws those of a lost link.
 	forgetting forgetting
 	// noticeOrder is held while notices are passed on, so that a new one does not overtake those that are sent again.
 	noticeOrder sync.Mutex
@@ -123,7 +123,7 @@ func (n *node) write(stream nodeStream) {
 	for {
 		select {
 		case m := <-n.queue:
-			if len(m.GetConfigCommand().GetRoutesToSet()) > 0 {
+			if m.GetConfigCommand() != nil { // A deletion or a test dial must not get far ahead of the routes that follow it.
 				n.forgetting.await(n.ctx)
 			}
 			n.ledger.Sending(m)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"net"
 	"slices"
+	"strconv"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -303,5 +304,38 @@ func TestNamesOfAllApplicationsAreRepeated(t *testing.T) {
 		if want := []string{"CONNECTION_TYPE_LOCAL", "CONNECTION_TYPE_EDGE"}; !slices.Equal(names, want) {
 			t.Errorf("the names are %v, want %v", names, want)
 		}
+	})
+}
+
+func TestCommandsWaitWhileTheNodeWithdrawsTheNamesOfALink(t *testing.T) {
+	withRig(t, func(t *testing.T, r *rig) {
+		node, _ := r.connect(&controllerpb.RegisterNodeRequest{})
+		replica, _ := r.accept()
+		attach(replica, node)
+		notify := func(notice *controllerpb.ConfigurationCommand) {
+			node.send(&message{Payload: &controllerpb.ControlMessage_ConfigCommand{ConfigCommand: notice}})
+			replica.next()
+		}
+		expectDelay := func(what string, m *message, want time.Duration) {
+			t.Helper()
+			began := time.Now()
+			if replica.send(m); node.next() == nil || time.Since(began) != want {
+				t.Errorf("%s has waited for %v, want %v", what, time.Since(began), want)
+			}
+		}
+		var own, foreign []*controllerpb.Route
+		for i := range 32 {
+			own = append(own, &controllerpb.Route{Name: fsm.Name{C0: "own", C1: "b", C2: strconv.Itoa(i)}.Wire()})
+			foreign = append(foreign, &controllerpb.Route{Name: fsm.Name{C0: "far", C1: "b", C2: strconv.Itoa(i)}.Wire()})
+		}
+		command := &message{Payload: &controllerpb.ControlMessage_ConfigCommand{ConfigCommand: &controllerpb.ConfigurationCommand{RoutesToSet: foreign}}}
+		list := &message{Payload: &controllerpb.ControlMessage_ConnectionListRequest{ConnectionListRequest: &controllerpb.ConnectionListRequest{}}}
+
+		notify(&controllerpb.ConfigurationCommand{RoutesToSet: own})
+		notify(&controllerpb.ConfigurationCommand{RoutesToDelete: own})
+		expectDelay("a command after the end of the node's own names", command, 0)
+		notify(&controllerpb.ConfigurationCommand{RoutesToDelete: foreign})
+		expectDelay("a list", list, 0)
+		expectDelay("a command", command, 100*time.Millisecond)
 	})
 }

@@ -136,7 +136,10 @@ func (l *Limiter) Acquire(reader Reader, rank Rank, bytes int) bool {
 		place.size = wanted
 	case placeReading:
 		l.count(place, -1)
-		place.bytes = wanted.bytes
+		if place.isHuge && !wanted.isHuge {
+			l.huge = nil
+		}
+		place.size = wanted
 		l.count(place, 1)
 	}
 	l.grant(reader)
@@ -172,14 +175,6 @@ func (l *Limiter) Await(ctx context.Context, bytes int) (leave func()) {
 		defer l.mu.Unlock()
 		l.vacate(place, placeLeft)
 	}
-}
-
-// Waits reports whether a driver stands in a line.
-func (l *Limiter) Waits(reader Reader) bool {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	place, ok := l.places[reader]
-	return ok && place.state == placeWaiting
 }
 
 // Leave gives a driver's place back, whatever it is.

@@ -23,6 +23,14 @@ func newLine() *line {
 	return l
 }
 
+// Waits reports whether a driver stands in a line.
+func (l *line) Waits(reader Reader) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	place, ok := l.places[reader]
+	return ok && place.state == placeWaiting
+}
+
 func fleetOf(count int) []Reader {
 	drivers := make([]Reader, count)
 	for i := range drivers {
@@ -333,6 +341,19 @@ func TestAListThatBecomesHugeWaitsForAnotherOne(t *testing.T) {
 		<-time.After(time.Minute)
 		if !l.Acquire(fleet[1], rankOther, 1) || l.Acquire(fleet[1], rankOther, 3*maxListBytes) {
 			t.Error("the small list waits, or the grown one does not")
+		}
+		l.Leave(fleet[0])
+		l.Leave(fleet[1])
+	})
+}
+
+func TestAPlaceThatShrinksLetsAHugeListPass(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, fleet := newLine(), fleetOf(2)
+		l.Acquire(fleet[0], RankUnscheduled, 2*maxListBytes+1)
+		l.Acquire(fleet[1], RankUnscheduled, 2*maxListBytes+1)
+		if l.Acquire(fleet[0], RankUnscheduled, 1); l.Waits(fleet[1]) {
+			t.Error("the huge list still waits")
 		}
 		l.Leave(fleet[0])
 		l.Leave(fleet[1])

@@ -158,7 +158,7 @@ func TestADialDoesNotWaitForAListThatWaitsForRoom(t *testing.T) {
 			})
 			for _, id := range []string{"y/n", "a/n", "x/n"} {
 				go func() { _, _ = f.Reconciler().ListRoutes(t.Context(), id) }()
-				pass(time.Second)
+				pass(1500 * time.Millisecond) // The second list is under way before x asks.
 			}
 			f.b.Kill()
 			pass(time.Second)

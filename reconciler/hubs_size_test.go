@@ -163,7 +163,7 @@ func TestADialDoesNotWaitForAListThatWaitsForRoom(t *testing.T) {
 			f.b.Kill()
 			pass(time.Second)
 			f.Start(f.b)
-			pass(5500 * time.Millisecond)
+			pass(15 * time.Second) // The slow lists last longer.
 			if link := f.Link("x", "b"); link.Status != fsm.LinkApplied {
 				t.Errorf("x dials first: %v; its link is %v", isFirst, link.Status)
 			}

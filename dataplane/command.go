@@ -106,11 +106,7 @@ func (c *controller) applyState(command *controllerpb.ConfigurationCommand, ack 
 		wanted[key] = true
 		set = append(set, &controllerpb.RouteAck{Route: r})
 	}
-	before := len(ack.GetRoutesStatus())
-	c.removeUnlistedRoutes(wanted, ack)
-	if slices.ContainsFunc(command.GetConnectionsToCreate(), func(link *controllerpb.Connection) bool { return link.GetConfigData() != "{}" }) {
-		c.node.removedByDials.Add(int64(len(ack.GetRoutesStatus()) - before))
-	}
+	c.countRemovedByDial(command, c.removeUnlistedRoutes(wanted, ack))
 	wait, added := c.subscriptionWait(), false // all wait at the same time
 	for _, pending := range set {
 		connection, found := c.datapath.Lookup(pending.GetRoute().GetLinkId())
@@ -147,8 +143,8 @@ func (c *controller) removeUnlistedLinks(listed []*controllerpb.Connection, ack 
 }
 
 // removeUnlistedRoutes ends the routes that are tracked and not wanted. It
-// cannot see any others. The acknowledgements name no link.
-func (c *controller) removeUnlistedRoutes(wanted map[route]bool, ack *controllerpb.ConfigurationCommandAck) {
+// cannot see any others. The acknowledgements name no link. It returns the connection of each route.
+func (c *controller) removeUnlistedRoutes(wanted map[route]bool, ack *controllerpb.ConfigurationCommandAck) (connections []uint64) {
 	c.mu.Lock()
 	stale := make(map[nameKey]map[uint64]*dataplanepb.Name)
 	for key, subscriptions := range c.tracked {
@@ -167,12 +163,14 @@ func (c *controller) removeUnlistedRoutes(wanted map[route]bool, ack *controller
 	for _, key := range slices.SortedFunc(maps.Keys(stale), compareKeys) {
 		for _, connection := range slices.Sorted(maps.Keys(stale[key])) {
 			name := stale[key][connection]
+			connections = append(connections, connection)
 			ack.RoutesStatus = append(ack.RoutesStatus, routeAck(&controllerpb.Route{Name: name}, c.unsubscribe(wait, name, connection)))
 		}
 	}
 	if len(stale) > 0 {
 		c.awaitPeers()
 	}
+	return connections
 }
 
 // deleteLink ends a link. The accepting end says yes, forgets the link's routes

@@ -1,6 +1,7 @@
 package dataplane
 
 import (
+	"slices"
 	"time"
 
 	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
@@ -72,9 +73,27 @@ type Lateness struct {
 // WithdrawLate holds for each connection that the node loses from now on.
 func (n *Node) WithdrawLate(lateness Lateness) { n.lateness.Store(&lateness) }
 
-// RoutesRemovedByDials counts the routes that the node has deleted because a full state with a new link did
-// not name them.
+// RoutesRemovedByDials counts the routes over other links that the node has deleted because a full state with a
+// new link did not name them.
 func (n *Node) RoutesRemovedByDials() int { return int(n.removedByDials.Load()) }
+
+// countRemovedByDial takes the connection of each route that a full state has removed. A node may still hold
+// a silent connection of the link that it is to dial. The routes over that carry nothing, and do not count.
+func (c *controller) countRemovedByDial(command *controllerpb.ConfigurationCommand, connections []uint64) {
+	dials := false
+	for _, link := range command.GetConnectionsToCreate() {
+		if link.GetConfigData() == "{}" {
+			continue
+		}
+		dials = true
+		if held, ok := c.datapath.Lookup(link.GetLinkId()); ok {
+			connections = slices.DeleteFunc(connections, func(id uint64) bool { return id == held.ID })
+		}
+	}
+	if dials {
+		c.node.removedByDials.Add(int64(len(connections)))
+	}
+}
 
 func (c *controller) withdrawLate(names []*dataplanepb.Name, late Lateness) {
 	toldPeers := time.Duration(len(names)) * late.EachName

@@ -96,9 +96,10 @@ func (m *model) crashHub() bool {
 	return true
 }
 
-// crashHubWithLateWithdrawals lets the routes over the other hub pass the withdrawals of the lost links.
+// crashHubWithLateWithdrawals lets the routes over the other hub pass the withdrawals of the lost links. It takes
+// g1, since only that hub is dialled with full states.
 func (m *model) crashHubWithLateWithdrawals() bool {
-	hub, ok := m.pick(func(member *member) bool { return isHub(member) && member.running })
+	hub, ok := m.pick(func(member *member) bool { return member.node.Group() == "g1" && member.running })
 	if !ok {
 		return false
 	}
@@ -106,6 +107,7 @@ func (m *model) crashHubWithLateWithdrawals() bool {
 		EachName: time.Duration(m.random.IntN(4)) * time.Millisecond, OnTheWay: time.Duration(m.random.IntN(3000)) * time.Millisecond,
 	}
 	late.EachReport = late.EachName
+	m.pass(30 * time.Second) // Only a hub that carries messages, beside a spare that works, has routes to move.
 	m.note("%s crashes, and the withdrawals are late by %+v", hub.node.ID(), late)
 	for _, member := range m.members {
 		member.node.WithdrawLate(late)

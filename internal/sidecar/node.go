@@ -46,7 +46,7 @@ type node struct {
 	// uplink is where the node's messages go. While it is nil only the ledger gets them.
 	uplink atomic.Pointer[uplink]
 	ledger *ledger.Ledger
-	// forgetting holds commands back while the node withdraws those of a lost link.
+	// forgetting holds commands back while the node withdraws the names of a lost link.
 	forgetting forgetting
 	// noticeOrder is held while notices are passed on, so that a new one does not overtake those that are sent again.
 	noticeOrder sync.Mutex

@@ -13,7 +13,8 @@ async def main(member: str) -> None:
     with contextlib.suppress(slim.SlimError):  # The moderator has removed this member.
         while True:
             message = await channel.get_message_async(None)
-            print(f"{member} hears: {message.payload.decode()}", flush=True)
+            # The line goes out in one write, since several members may share a terminal.
+            print(f"{member} hears: {message.payload.decode()}\n", end="", flush=True)
 
 
 parser = argparse.ArgumentParser(description=__doc__)

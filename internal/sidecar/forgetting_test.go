@@ -1,9 +1,14 @@
 package sidecar
 
 import (
+	"strconv"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/sidecar/ledger"
+	controllerpb "github.com/slim-cp/slim-cp/proto/controller/v1"
 )
 
 func TestRoutesWaitOnlyForALongRunOfWithdrawals(t *testing.T) {
@@ -52,6 +57,33 @@ func TestWithdrawalsWithPausesAreNoRun(t *testing.T) {
 		}
 		if left := f.left(); left > 0 {
 			t.Errorf("routes wait for %v", left)
+		}
+	})
+}
+
+// slowReplica takes a second to read each message.
+type slowReplica struct {
+	controllerpb.ControllerService_OpenControlChannelClient
+}
+
+func (slowReplica) Send(*message) error {
+	<-time.After(time.Second)
+	return nil
+}
+
+// The sidecar reads no further withdrawal while one waits for the replica, so that time is no pause.
+func TestARunOfWithdrawalsLastsWhileTheReplicaDoesNotRead(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := &node{ledger: ledger.New()}
+		n.uplink.Store(&uplink{stream: slowReplica{}, listID: "list", announced: func() {}})
+		notice := &controllerpb.ConfigurationCommand{}
+		for i := range manyWithdrawals {
+			name := fsm.Name{C0: "far", C1: "b", C2: strconv.Itoa(i)}
+			notice.RoutesToDelete = append(notice.RoutesToDelete, &controllerpb.Route{Name: name.Wire()})
+		}
+		n.takeNotice(noticeMessage(notice))
+		if left := n.forgetting.left(); left != withdrawalPause {
+			t.Errorf("routes wait for %v after the replica has read the notice, want %v", left, withdrawalPause)
 		}
 	})
 }

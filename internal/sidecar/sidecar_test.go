@@ -337,5 +337,12 @@ func TestCommandsWaitWhileTheNodeWithdrawsTheNamesOfALink(t *testing.T) {
 		notify(&controllerpb.ConfigurationCommand{RoutesToDelete: foreign})
 		expectDelay("a list", list, 0)
 		expectDelay("a command", command, 100*time.Millisecond)
+
+		// Other notices do not prolong a run, and a command waits even if it sets no route.
+		deletion := &message{Payload: &controllerpb.ControlMessage_ConfigCommand{ConfigCommand: &controllerpb.ConfigurationCommand{RoutesToDelete: foreign}}}
+		notify(&controllerpb.ConfigurationCommand{RoutesToDelete: foreign})
+		pass(60 * time.Millisecond)
+		notify(&controllerpb.ConfigurationCommand{RoutesToSet: own})
+		expectDelay("a deletion after an announcement", deletion, 40*time.Millisecond)
 	})
 }

@@ -33,7 +33,9 @@ func TestTheSumOfTheStateSaysWhichNoticesAreMissed(t *testing.T) {
 func TestOnlyTheNamesOfOthersAreForeign(t *testing.T) {
 	r := listed(t, []string{"listed"}, nil)
 	r.announce("announced")
-	if count := r.CountForeign(routes(nil, "listed", "far", "announced", "away")); count != 2 {
+	r.announce("twice")
+	r.announce("twice")
+	if count := r.CountForeign(routes(nil, "listed", "far", "announced", "twice", "away")); count != 2 {
 		t.Errorf("%d names are foreign, want 2", count)
 	}
 }

@@ -359,3 +359,51 @@ func TestAPlaceThatShrinksLetsAHugeListPass(t *testing.T) {
 		l.Leave(fleet[1])
 	})
 }
+
+func TestAListThatJustFitsBothBudgetsIsNotHuge(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, fleet := newLine(), fleetOf(2)
+		l.Acquire(fleet[0], RankUnscheduled, 3*maxListBytes)
+		<-time.After(time.Minute)
+		if !l.Acquire(fleet[1], RankUnscheduled, 2*maxListBytes) {
+			t.Error("the list waits for a huge one that is slow")
+		}
+		l.Leave(fleet[0])
+		l.Leave(fleet[1])
+	})
+}
+
+// A driver that was woken asks again for the place that it has got.
+func TestAskingAgainLetsNoSecondHugeListPass(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, fleet := newLine(), fleetOf(3)
+		for range 2 {
+			if !l.Acquire(fleet[0], RankUnscheduled, 3*maxListBytes) || !l.Acquire(fleet[1], RankUnscheduled, 1) {
+				t.Error("the first huge list waits, or the small one does")
+			}
+			l.Acquire(fleet[2], RankUnscheduled, 3*maxListBytes)
+		}
+		<-time.After(time.Minute)
+		if !l.Waits(fleet[2]) {
+			t.Error("two huge lists are read at once")
+		}
+		for _, reader := range fleet {
+			l.Leave(reader)
+		}
+	})
+}
+
+func TestAHugeListWaitsForAHugeCheckOfSiblings(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, driver := newLine(), Reader{NodeID: "n"}
+		leave := l.Await(t.Context(), 3*maxListBytes)
+		<-time.After(time.Minute)
+		if l.Acquire(driver, RankUnscheduled, 3*maxListBytes) {
+			t.Error("two huge lists are read at once")
+		}
+		if leave(); l.Waits(driver) {
+			t.Error("the list still waits after the check")
+		}
+		l.Leave(driver)
+	})
+}

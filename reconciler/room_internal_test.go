@@ -1,0 +1,80 @@
+package reconciler
+
+import (
+	"testing"
+
+	"github.com/slim-cp/slim-cp/fsm"
+	"github.com/slim-cp/slim-cp/internal/dialfailure"
+	"github.com/slim-cp/slim-cp/reconciler/internal/mirror"
+	"github.com/slim-cp/slim-cp/reconciler/internal/resync"
+)
+
+func TestAListWeighsTheNamesThatNoDigestStandsFor(t *testing.T) {
+	for what, test := range map[string]struct {
+		reason                          resync.Reason
+		ownsNames, excepts, hasDiffered bool
+		names                           int
+	}{
+		"connections alone":             {reason: resync.ShortStart, ownsNames: true},
+		"a digest of all routes":        {reason: resync.Burst},
+		"a digest beside own names":     {reason: resync.Burst, ownsNames: true, names: 2},
+		"a digest that excepts a name":  {reason: resync.Burst, excepts: true, names: 1},
+		"a list after a digest differs": {reason: resync.Burst, hasDiffered: true, names: 2},
+	} {
+		lag(t, func(l *lagging) {
+			id := l.routed().id
+			link, _ := l.pair()
+			l.changeSecond(3, false)
+			if test.ownsNames {
+				id = link.DestGroup + "/n1"
+			}
+			d := listDriver{target: &target{id: id, mirror: mirror.New()}}
+			d.mirror.Add(link.ID).Routes[timerName.Key()] = mirror.Route{}
+			d.mirror.Mismatched = test.hasDiffered
+			if test.excepts {
+				d.mirror.Unconfirmed = map[fsm.NameKey]struct{}{timerName.Key(): {}}
+			}
+			d.reads.Request(test.reason)
+			if got, want := d.listBytes(l.store.View()), resync.ConnectionListBytes+test.names*resync.BriefRouteBytes; got != want {
+				t.Errorf("%s: the weight is %d bytes, want %d", what, got, want)
+			}
+		})
+	}
+}
+
+func TestAFullStateWeighsItsRoutesUpToTheBudget(t *testing.T) {
+	lag(t, func(l *lagging) {
+		d := l.routed()
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		if got, want := d.fullStateBytes(2), 3*resync.EncodedRouteBytes; got != want {
+			t.Errorf("one held route and two new ones weigh %d bytes, want %d", got, want)
+		}
+		if got, want := d.fullStateBytes(1_000_000), resync.Budget(l.view()); got != want {
+			t.Errorf("a million routes weigh %d bytes, want %d", got, want)
+		}
+	})
+}
+
+func TestADialThatFindsNoRoomIsTestedAgainOnlyInItsTurn(t *testing.T) {
+	lag(t, func(l *lagging) {
+		d, view := l.routed(), l.view()
+		link, _ := l.pair()
+		large, small := resync.Reader{NodeID: "large"}, resync.Reader{NodeID: "small"}
+		l.lists.Acquire(large, resync.RankUnscheduled, resync.Budget(view)/4*3)
+		l.lists.Acquire(small, resync.RankUnscheduled, resync.Budget(view)/4)
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		d.slot.Follow(d.links.sendFullState(view, link, dialfailure.Refused))
+		d.slot.Follow(d.links.dialUnbounded(view, link))
+		l.expect(0, d.id, dials, "the dial is tested while it waits for room")
+
+		l.lists.Leave(large)
+		l.lists.Leave(small)
+		d.slot.Follow(d.links.dialUnbounded(view, link))
+		l.expect(1, d.id, dials, "the dial is tested in its turn")
+		if d.links.awaitedBytes != 0 {
+			t.Error("the next dial would take room before its test has passed")
+		}
+	})
+}

@@ -34,7 +34,9 @@ type sites struct {
 func withSites(t *testing.T, options world.Options, links []string, play func(*testing.T, *sites)) {
 	t.Helper()
 	options.Topology, options.DialTime = []*slimcppb.Segment{world.Segment("all", links...)}, dialTime
-	options.Log = modelOutput()
+	if options.Log == nil {
+		options.Log = modelOutput()
+	}
 	world.Run(t, noSweep(options), func(t *testing.T, w *world.World) {
 		w.Taps.Set(func(*southbound.Call) func(*southbound.Answer) {
 			return func(*southbound.Answer) { pass(roundTrip) }

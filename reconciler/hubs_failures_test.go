@@ -58,6 +58,18 @@ func TestHubInACrashLoopIsHeldDownForLongerEachTime(t *testing.T) {
 	})
 }
 
+func TestLogWarnsOfAHoldOnlyFromTheSecondFailure(t *testing.T) {
+	var log lockedLog
+	withHubs(t, world.Options{Log: &log}, func(t *testing.T, f *hubFleet) {
+		for i, want := range []bool{false, true} {
+			f.crash(f.a)
+			if got := log.has("a hub is held down"); got != want {
+				t.Errorf("after failure %d the log warns of a hold: %v", i+1, got)
+			}
+		}
+	})
+}
+
 func TestHoldOfAHubEnds(t *testing.T) {
 	for name, end := range map[string]func(*hubFleet){
 		"by an undrain":      func(f *hubFleet) { f.setDrained(f.a, false) },

@@ -112,7 +112,30 @@ func TestADoubtedRouteOfANodeWithPeersMovesInOneGo(t *testing.T) {
 		if moved, gap := longestGap(f.Taps.Pushes("x/n")); moved < 800 || gap > 5*roundTrip {
 			t.Errorf("%d routes have moved, and one was missing for %v", moved, gap)
 		}
+		// A real node waits for its peer after each deletion, so further ones prolong the gap.
+		if commands := mostDeletionsInAGap(f.Taps.Pushes("x/n")); commands != 1 {
+			t.Errorf("a route was missing during %d commands that delete, want 1", commands)
+		}
 	})
+}
+
+// mostDeletionsInAGap returns the most commands that delete routes from a name's deletion until it is set again.
+func mostDeletionsInAGap(pushes []world.Push) (most int) {
+	deletions, deletedBy := 0, map[string]int{}
+	for _, push := range pushes {
+		if len(push.Command.GetRoutesToDelete()) > 0 {
+			deletions++
+		}
+		for _, route := range push.Command.GetRoutesToDelete() {
+			deletedBy[world.Key(route.GetName()).String()] = deletions
+		}
+		for _, route := range push.Command.GetRoutesToSet() {
+			if first, deleted := deletedBy[world.Key(route.GetName()).String()]; deleted {
+				most = max(most, deletions-first+1)
+			}
+		}
+	}
+	return most
 }
 
 // longestGap counts the names that were deleted and then set, and returns the longest time in between.

@@ -65,6 +65,9 @@ func (d *routeDriver) nextStep(view *fsm.View, node *fsm.Node, forwarding fsm.Fo
 	next.found.Relevant = d.batch.Relevant()
 	size := 0
 	for i, name := range d.batch.Rest() {
+		if i == d.batch.Again() && len(next.sets) > 0 {
+			break // These routes are missing, and the deletions of further names would go ahead of them.
+		}
 		before := next
 		d.compare(&with, d.batch.Current(view, name), &next)
 		size += commandSize(next.deletes[len(before.deletes):]) + commandSize(next.sets[len(before.sets):])

@@ -23,6 +23,8 @@ type Batch struct {
 	index uint64
 	// names are those that have yet to be done.
 	names []desired.Name
+	// again is how many of the first names have lost their old route and still lack the new one.
+	again int
 	// relevant says that there is something to confirm.
 	relevant bool
 	// noSurplus says that a pass over all names has found only missing routes, as at a new gateway.
@@ -131,7 +133,7 @@ func (b *Batch) Start(view *fsm.View, held int, all func(trySums bool) Pass) {
 	b.clearMarks()
 	b.open = true
 	b.index = view.Index()
-	b.names = pass.Names
+	b.names, b.again = pass.Names, 0
 	b.relevant = pass.Relevant
 	b.noSurplus = pass.NoSurplus
 	b.refused = false
@@ -208,7 +210,11 @@ func (b *Batch) NoteRefusal() { b.refused = true }
 func (b *Batch) Advance(done int, again []desired.Name) {
 	b.names = b.names[done-len(again):]
 	copy(b.names, again)
+	b.again = len(again) + max(0, b.again-done)
 }
+
+// Again returns how many of the first names of the rest are there to be compared again.
+func (b *Batch) Again() int { return b.again }
 
 // reportAfter is how long routes wait before the log is told why. Most waits last a round trip.
 const reportAfter = time.Second

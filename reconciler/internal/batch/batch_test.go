@@ -99,6 +99,12 @@ func TestNamesThatAreComparedAgainComeNext(t *testing.T) {
 	if want := []desired.Name{names[0], names[1], names[3]}; !slices.Equal(b.Rest(), want) {
 		t.Errorf("the rest is %v, want %v", b.Rest(), want)
 	}
+	for want := 2; want >= 0; want-- {
+		if b.Again() != want {
+			t.Errorf("%d names are to be compared again, want %d", b.Again(), want)
+		}
+		b.Advance(1, nil)
+	}
 }
 
 // Otherwise a name that moves during a long batch would get its new route beside the old one.
